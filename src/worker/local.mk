@@ -18,6 +18,7 @@ libworker_a_SOURCES += %D%/load.c
 libworker_a_SOURCES += %D%/mounts.c %D%/mounts.h
 libworker_a_SOURCES += %D%/neighbours.c
 libworker_a_SOURCES += %D%/passing.c %D%/passing.h
+libworker_a_SOURCES += %D%/yield.c %D%/yield.h
 libworker_a_SOURCES += %D%/news.c %D%/news.h
 libworker_a_SOURCES += %D%/open.c
 libworker_a_SOURCES += %D%/pins.c %D%/pins.h

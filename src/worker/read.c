@@ -55,6 +55,12 @@ struct reader {
 	uint64_t run;   /* bytes read in order before these */
 	uint64_t bytes; /* of reads.bytes, for this one */
 
+	/* For yield.h: the caller is a client on another host, or a worker
+	 * whose range ends with these bytes; and when the answer began to
+	 * leave. */
+	bool yields, ends_yield;
+	uint64_t answered_ms;
+
 	enum reader_state state;
 	bool skip_store;   /* it has bytes that it cannot read now */
 	bool skip_loan;    /* it could not lend its file */
@@ -71,6 +77,7 @@ struct reader {
 
 	/* One for each thing that a reader waits for. */
 	struct list link; /* in reads.waiting */
+	struct yield_wait admitted;
 	struct store_req store;
 	struct store_loan loan;
 	struct file_wait info;
@@ -79,6 +86,7 @@ struct reader {
 };
 
 /* The way of a call, in this order. */
+static void on_admitted(struct yield_wait *wait);
 static void begin_readers(struct worker *w);
 static void reader_step(struct reader *r);
 static void on_lent(struct store_req *req, ssize_t n);
@@ -100,6 +108,7 @@ static void on_cancel(void *owner)
 		return;
 	}
 	list_remove(&r->link);
+	list_remove(&r->admitted.link);
 	list_remove(&r->info.link);
 	list_remove(&r->set.link);
 	list_remove(&r->fetched.link);
@@ -149,6 +158,8 @@ void serve_read(void *role, struct rpc_call *call, const void *request)
 	r->ahead = !req->peer && !req->instead_of;
 	if (!r->peer)
 		r->run = read_follows(w, r->id, r->offset, r->len);
+	list_init(&r->link);
+	list_init(&r->admitted.link);
 	list_init(&r->info.link);
 	list_init(&r->set.link);
 	list_init(&r->fetched.link);
@@ -157,9 +168,22 @@ void serve_read(void *role, struct rpc_call *call, const void *request)
 	if (!r->peer) {
 		w->copies.reads++;
 		copies_note_read(w, reader_block(r), call);
+		r->yields = !rpc_call_peer(call)->local;
+	} else if (rpc_call_peer(call)->role == RPC_WORKER) {
+		r->ends_yield = req->range <= req->len;
+		yield_begin(&w->yield, r->id);
 	}
-	list_push_back(&w->reads.waiting, &r->link);
-	begin_readers(w);
+	r->admitted.done = on_admitted;
+	if (!r->yields || yield_admits(&w->yield, r->id, &r->admitted))
+		on_admitted(&r->admitted);
+}
+
+static void on_admitted(struct yield_wait *wait)
+{
+	struct reader *r = container_of(wait, struct reader, admitted);
+
+	list_push_back(&r->w->reads.waiting, &r->link);
+	begin_readers(r->w);
 }
 
 /* In the order in which they came, as far as there is room for their bytes. One
@@ -434,6 +458,7 @@ static void reader_answer(struct reader *r, const char *bytes)
 	metric_add(counts[r->source][1], r->len);
 	if (r->ahead)
 		read_ahead(r->w, r->id, r->offset, r->len, r->run);
+	r->answered_ms = loop_now_ms(r->w->loop);
 	if (r->lent)
 		rpc_reply_file(r->call, &reply, r->loan.fd, r->offset, r->len,
 			       reader_end, r);
@@ -458,6 +483,11 @@ static void reader_end(void *owner)
 
 	w->reads.bytes -= r->bytes;
 	w->copies.reads -= !r->peer;
+	if (r->yields && r->answered_ms)
+		yield_note_answer(&w->yield, r->id,
+				  loop_now_ms(w->loop) - r->answered_ms);
+	if (r->ends_yield)
+		yield_end(&w->yield, r->id);
 	if (r->lent)
 		store_return(&r->loan);
 	if (r->sending)

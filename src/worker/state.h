@@ -21,6 +21,7 @@
  *	pace.h     how fast a load may fetch
  *	copies.h   copies of blocks on workers that are not their home
  *	passing.h  long files that several hosts read at the same time
+ *	yield.h    readers pause for a copy when the link is full
  *	tiers.h    what the tiers hold and move
  */
 #pragma once
@@ -43,6 +44,7 @@
 #include "worker/shares.h"
 #include "worker/tiers.h"
 #include "worker/worker.h"
+#include "worker/yield.h"
 
 struct worker {
 	struct worker_options o;
@@ -82,6 +84,7 @@ struct worker {
 	struct busiest busiest;
 	struct copies copies;
 	struct passing passing;
+	struct yield yield;
 
 	/* Posted or in flight, with a callback to come. */
 	unsigned busy;

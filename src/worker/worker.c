@@ -118,6 +118,7 @@ int worker_start(struct worker **out, const struct worker_options *o,
 	listeners_init(&w->control.listeners);
 	in_use_start(w);
 	copies_start(w);
+	yield_init(&w->yield, w->loop);
 	fetches_open(w);
 	prefetch_open(w);
 	start_server(w);
@@ -187,6 +188,7 @@ static void on_drained(void *owner)
 	fetches_stop(w);
 	control_stop(w);
 	copies_stop(w);
+	yield_stop(&w->yield);
 	cluster_stop(&w->cluster);
 	w->served = true;
 	in_use_forget(w);

@@ -46,3 +46,5 @@ check_PROGRAMS += %D%/test_prefetch
 check_PROGRAMS += %D%/test_passing
 %C%_test_passing_SOURCES = %D%/test_passing.c $(WORKER_FIXTURE)
 %C%_test_passing_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_yield
+%C%_test_yield_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)
