@@ -165,10 +165,13 @@
 	F(u64, opens)
 
 /* The rules that hold from now on for each of these files, whatever their info
- * has said.  `files`: how many of them are here. */
-#define HEED_REQUEST(F)   \
-	F(u64_array, ids) \
-	F(rules_array, rules)
+ * has said.  `others`: those of other files may have changed too, and are to be
+ * asked for again before these are fetched.  `files`: how many of them are
+ * here. */
+#define HEED_REQUEST(F)       \
+	F(u64_array, ids)     \
+	F(rules_array, rules) \
+	F(bool, others)
 #define HEED_REPLY(F) F(u64, files)
 
 /* Keeps a copy of one block, though the worker is not its home: it is got from

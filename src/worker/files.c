@@ -3,8 +3,9 @@
  *
  * When all goes well: the first who needs the info of a file has the master
  * asked, for all who need it meanwhile; the answer also tells who has some of
- * the file.  That is asked again when the set of workers has changed.  The info
- * stays for as long as somebody uses the file, and as one of the last MAX_IDLE.
+ * the file.  That is asked again when the set of workers or a rule has changed.
+ * The info stays for as long as somebody uses the file, and as one of the last
+ * MAX_IDLE.
  *
  * What can fail: the master, whose error is told to who waits; but where only
  * the holders are asked for, under-storage will do.
@@ -132,6 +133,7 @@ static void tell_all(struct file *f, int code, const struct err *err)
 struct file_ask {
 	struct cluster_call call;
 	struct file *file;
+	uint64_t rule_changes; /* as they were counted when it was put */
 };
 
 /* Who waits for the answer has had it. */
@@ -162,8 +164,10 @@ static void on_file(struct cluster_call *call, int code, const void *reply)
 			continue;
 		next = file_get(f->w, r->next.at[i].id);
 		(void)learn(next, &r->next.at[i], &err);
+		next->rule_changes = ask->rule_changes;
 		file_put(next);
 	}
+	f->rule_changes = ask->rule_changes;
 	f->asking = false;
 	tell_all(f, code, &call->err);
 	ask_over(ask);
@@ -174,9 +178,16 @@ static void on_holders(struct cluster_call *call, int code, const void *reply)
 {
 	struct file_ask *ask = container_of(call, struct file_ask, call);
 	struct file *f = ask->file;
+	const struct file_reply *r = reply;
 
+	/* A call of heed that came meanwhile may be newer than the answer. */
+	if (!code && ask->rule_changes == f->w->files.rule_changes) {
+		f->rules = file_rules(&r->file.rules);
+		copies_ruled(f->w, f->id, &r->file.rules);
+	}
+	f->rule_changes = ask->rule_changes;
 	if (!code)
-		learn_holders(f, reply);
+		learn_holders(f, r);
 	else
 		f->epoch = f->w->cluster.set.live.epoch;
 	f->asking = false;
@@ -196,6 +207,7 @@ static void ask_master(struct file *f, const struct file_request *req,
 	f->users++;
 	ask = mem_alloc(sizeof(*ask));
 	ask->file = f;
+	ask->rule_changes = f->w->files.rule_changes;
 	cluster_ask(&f->w->cluster, &ask->call, how, RPC_MASTER_METHOD(file),
 		    req, done);
 }
@@ -206,7 +218,9 @@ bool file_ask_holders(struct file *f, struct file_wait *wait)
 	const struct cluster_how how = { .once = true };
 	const struct cluster *c = &f->w->cluster;
 
-	if (f->epoch >= c->set.live.epoch || c->set.live.n < 2 || c->stopped)
+	if (c->stopped ||
+	    (f->rule_changes == f->w->files.rule_changes &&
+	     (f->epoch >= c->set.live.epoch || c->set.live.n < 2)))
 		return true;
 	list_push_back(&f->waiting, &wait->link);
 	ask_master(f, &req, &how, on_holders);

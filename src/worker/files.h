@@ -31,6 +31,7 @@ struct file {
 	struct ufs_version version;
 	/* Those that hold now: the master says when they become others. */
 	struct store_rules rules;
+	uint64_t rule_changes; /* that of `files` when they were asked for */
 	/* Who the master says has some of it, in the set of that epoch. */
 	struct file_holder {
 		uint32_t worker;
@@ -57,6 +58,7 @@ struct files {
 	struct map by_id;
 	struct list idle; /* longest first */
 	size_t n_idle;
+	uint64_t rule_changes; /* times that the master has told of some */
 };
 
 /* What the store has to know of what people say. */
@@ -66,8 +68,9 @@ struct file *file_get(struct worker *w, uint64_t id);
 void file_put(struct file *f);
 /* Whether its info is here; else `wait` is told when it is, or why not. */
 bool file_ask_info(struct file *f, struct file_wait *wait);
-/* Whether its holders are those of the worker set that we know; else `wait` is
- * told when the master has answered, or does not. */
+/* Whether its holders are those of the worker set that we know, and no rule has
+ * changed since it was asked for; else `wait` is told when the master has
+ * answered, or does not. */
 bool file_ask_holders(struct file *f, struct file_wait *wait);
 /* How many copies rules let there be; 0: any number. */
 unsigned file_max_copies(const struct rules *rules);

@@ -2,10 +2,25 @@
  * Answers the call `heed`: what people say of files has changed.
  *
  * Rules come with the info of a file, and are kept with what is cached of it;
- * so both are told.
+ * so both are told.  The master names only files that are cached here; the
+ * rules of others are asked for again before their next fetch.
  */
 
 #include "worker/state.h"
+
+/* What a rule has kept out of the store may go there when it is read again. */
+static void forget_never_cached(struct worker *w)
+{
+	struct list *l, *next;
+	struct fetch *fetch;
+
+	for (l = w->fetches.kept.next; l != &w->fetches.kept; l = next) {
+		next = l->next;
+		fetch = list_entry(l, struct fetch, queue);
+		if (fetch->outcome == OUTCOME_NEVER && !fetch->file->ahead)
+			fetch_forget(fetch);
+	}
+}
 
 void serve_heed(void *role, struct rpc_call *call, const void *request)
 {
@@ -16,6 +31,10 @@ void serve_heed(void *role, struct rpc_call *call, const void *request)
 	struct file *f;
 	size_t i;
 
+	if (req->others) {
+		w->files.rule_changes++;
+		forget_never_cached(w);
+	}
 	for (i = 0; i < req->ids.n && i < req->rules.n; i++) {
 		copies_ruled(w, req->ids.at[i], &req->rules.at[i]);
 		rules = file_rules(&req->rules.at[i]);

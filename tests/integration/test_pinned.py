@@ -3,6 +3,7 @@ is asked for."""
 
 import os
 import random
+import re
 import time
 import urllib.parse
 
@@ -18,6 +19,13 @@ def key_of(target):
     """The object of a request, without its bucket."""
     return urllib.parse.unquote(target.split("?")[0]).lstrip("/").split(
         "/", 1)[1]
+
+
+def pinned_bytes(cluster):
+    """Of all workers; None while one does not answer."""
+    p = cluster.admin("metrics", check=False)
+    return None if p.returncode else sum(map(int, re.findall(
+        r"^acached_cache_pinned_bytes (\d+)$", p.stdout, re.M)))
 
 
 class Read:
@@ -93,7 +101,11 @@ def test_what_is_pinned_later_stays_and_what_is_never_cached_is_not(
         assert "never cached, as" in why
 
     cluster.fs("unpin", "/s3/kept")
-    read.epoch(3)
+    acached.wait_for("the worker has heard of it",
+                     lambda: pinned_bytes(cluster) == 0)
+    # The others nearly fill the cache, and are read last.
+    acached.forget_pages(read.mounted, [n for n in read.names if "rest" in n])
+    acached.read_all(cluster.at("s3", "rest"), os.path.join(read.top, "rest"))
     assert read.epoch(4)["kept"] > 20
 
 

@@ -29,7 +29,14 @@ static void on_expired(struct journal_req *req,
 		       const struct namespace_result *res)
 {
 	struct expiry *e = container_of(req, struct expiry, req);
+	const struct workers *w = e->workers;
+	size_t i;
 
+	for (i = 0; i < w->n && !res->code && res->id && !e->stopped; i++)
+		if (!w->at[i]->live)
+			reports_ttl_missed(w->o.reports,
+					   (struct missed_ttl){ w->at[i]->id,
+								res->id, 0 });
 	/* -ENOENT: it has another TTL since. */
 	look_in(e, res->code && res->code != -ENOENT ? AGAIN_MS : 0);
 }
@@ -72,6 +79,57 @@ static bool file_expires(struct drop_below *d, const struct inode_view *v)
 	       (!rules.pinned || by[RULE_PIN] == e->ruled_by[RULE_PIN]);
 }
 
+/* The TTL is gone by now, and so is a pin of the same path. */
+static bool file_has_expired(struct drop_below *d, const struct inode_view *v)
+{
+	const struct expiry *e = container_of(d, struct expiry, drop);
+	uint64_t by[RULE_KINDS];
+	struct rules rules;
+
+	return !namespace_ruled_by(tree(e), v->id, by) &&
+	       !namespace_rules(tree(e), v->id, &rules) && !rules.pinned &&
+	       by[RULE_TTL] == e->ruled_by[RULE_TTL];
+}
+
+static void on_missed_dropped(struct drop_below *d)
+{
+	struct expiry *e = container_of(d, struct expiry, drop);
+
+	if (d->code)
+		reports_ttl_missed(e->workers->o.reports,
+				   (struct missed_ttl){ d->only, e->root, 0 });
+	look_in(e, d->code ? AGAIN_MS : 0);
+}
+
+/* Whether a worker is back that has missed the end of a TTL; it drops now. */
+static bool drop_missed(struct expiry *e)
+{
+	struct reports *r = e->workers->o.reports;
+	const struct known_worker *k;
+	size_t i;
+
+	for (i = r->n_missed; i-- > 0;) {
+		k = workers_get(e->workers, r->missed[i].worker);
+		if (!k || !k->live)
+			continue;
+		e->root = r->missed[i].root;
+		r->missed[i] = r->missed[--r->n_missed];
+		if (namespace_ruled_by(tree(e), e->root, e->ruled_by))
+			continue;
+		e->busy = true;
+		e->drop = (struct drop_below){
+			.loop = e->loop,
+			.workers = e->workers,
+			.only = k->id,
+			.goes = file_has_expired,
+			.done = on_missed_dropped,
+		};
+		drop_below_start(&e->drop, e->root);
+		return true;
+	}
+	return false;
+}
+
 /* Looks at a part of the rules. */
 static bool find_ended(struct expiry *e)
 {
@@ -90,8 +148,13 @@ static void on_look(struct timer *timer)
 	struct inode_view v;
 	size_t rest;
 
-	if (loop_now_ms(e->loop) < e->not_before_ms || !find_ended(e)) {
+	if (loop_now_ms(e->loop) < e->not_before_ms) {
 		look_in(e, LOOK_MS);
+		return;
+	}
+	if (!find_ended(e)) {
+		if (!drop_missed(e))
+			look_in(e, LOOK_MS);
 		return;
 	}
 	e->busy = true;

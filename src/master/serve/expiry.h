@@ -4,7 +4,8 @@
  * Whoever leads looks for those that are over, also since before it led: the
  * workers drop what they have below the path, and when all of them have, the
  * journal is told that the TTL is gone.  So one that is interrupted is done
- * again by the next leader.  Master's loop.
+ * again by the next leader.  A worker that is away drops its part when it is
+ * back (struct missed_ttl).  Master's loop.
  */
 #pragma once
 

@@ -174,6 +174,8 @@ static void on_applied(void *owner, const struct journal_record *record,
 	if (m->journal && !res->code) /* else it still reads its log */
 		reports_stale(&m->reports, journal_namespace(m->journal),
 			      res->stale, res->n_stale);
+	if (record->type == JOURNAL_expire && !res->code && res->id)
+		reports_ttl_ended(&m->reports, res->id, loop_now_ms(m->o.loop));
 	if (m->term)
 		term_applied(m->term, record, res);
 }

@@ -102,7 +102,8 @@ static void on_turn(struct task *turn)
 		if (n && d->goes && !d->goes(d, &v))
 			continue;
 		for (k = 0; k < n; k++)
-			drop_at(d, holders[k], v.id);
+			if (!d->only || d->only == holders[k])
+				drop_at(d, holders[k], v.id);
 	}
 	if (i == A_TURN) {
 		loop_post(d->loop, &d->turn, on_turn);

@@ -10,6 +10,7 @@
 struct drop_below {
 	struct loop *loop;
 	struct workers *workers;
+	uint32_t only; /* the one worker that is to drop; 0: all are */
 	/* Whether a file is to go; NULL: each is. */
 	bool (*goes)(struct drop_below *d, const struct inode_view *v);
 	/* Comes once, never before drop_below_start() returns. */

@@ -14,13 +14,11 @@
 #define A_TURN      2000 /* inodes or files looked at */
 #define A_CALL      1000 /* files */
 #define HEED_MS     30000
+#define SOON_MS     10 /* after a call has failed; it doubles up to AGAIN_MS */
 #define AGAIN_MS    1000
 #define HOLDERS_MAX 64
 /* What is reported so long after a change may have an older info. */
 #define INFO_MS 60000
-/* A worker that registers hears of a file without rules too, if that may be
- * new to it. */
-#define MISSED_MS (UINT64_C(3600) * 1000)
 
 /* What one worker is still to be told. */
 struct heeding {
@@ -32,7 +30,13 @@ struct heeding {
 	 * that. */
 	uint64_t held;
 	bool tours;
-	bool tells; /* what it has, in many reports */
+	bool tells;    /* what it has, in many reports */
+	bool returned; /* it has not reported since it registered */
+	/* It is still to hear that rules have changed at all; the call that is
+	 * under way says so. */
+	bool others, others_sent;
+	bool calling;
+	uint64_t again_ms;
 	struct rpc_pending pending;
 	struct timer again;
 };
@@ -91,6 +95,7 @@ static void on_heeded(struct rpc_pending *p, int code,
 	const size_t sent = g->sent;
 
 	g->sent = 0;
+	g->calling = false;
 	if (g->h->stopped || !k->live)
 		return;
 	if (!p->answered)
@@ -98,9 +103,14 @@ static void on_heeded(struct rpc_pending *p, int code,
 	if (code && code != -EOPNOTSUPP) { /* that one is too old for it */
 		log_debug("rules not told", "worker=%" PRIu32 " error=\"%s\"",
 			  g->worker, p->err.msg);
-		loop_timer_start(g->h->loop, &g->again, AGAIN_MS, on_again);
+		g->others |= g->others_sent;
+		g->again_ms = g->again_ms ? 2 * g->again_ms : SOON_MS;
+		if (g->again_ms > AGAIN_MS)
+			g->again_ms = AGAIN_MS;
+		loop_timer_start(g->h->loop, &g->again, g->again_ms, on_again);
 		return;
 	}
+	g->again_ms = 0;
 	g->first += sent;
 	send_rules(g);
 }
@@ -112,7 +122,7 @@ static void send_rules(struct heeding *g)
 	struct heed_request req = { .rules.at = rules };
 	size_t i;
 
-	if (g->h->stopped || g->sent || g->first == g->n ||
+	if (g->h->stopped || g->calling || (g->first == g->n && !g->others) ||
 	    !list_empty(&g->again.link))
 		return;
 	if (!k || !k->live) { /* it hears of all when it registers */
@@ -124,7 +134,10 @@ static void send_rules(struct heeding *g)
 		if (namespace_rules(tree(g->h), g->files[g->first + i],
 				    &rules[i]))
 			rules[i] = (struct rules){ 0 }; /* it is no more */
-	req.ids.at = g->files + g->first;
+	g->calling = true;
+	req.others = g->others_sent = g->others;
+	g->others = false;
+	req.ids.at = g->sent ? g->files + g->first : NULL;
 	req.ids.n = req.rules.n = g->sent;
 	g->pending = (struct rpc_pending){
 		.deadline_ms = loop_now_ms(g->h->loop) + HEED_MS,
@@ -188,17 +201,17 @@ static void look_at(struct heeding *g, uint64_t file, bool changed)
 		tell_later(g, file);
 }
 
-/* Some of what a worker holds. */
+/* Some of what a worker holds.  It hears of files without rules too: these may
+ * have been taken back, however long ago. */
 static void tour_some(struct heeding *g)
 {
 	const struct holders *all = &g->h->workers->o.reports->holders;
-	const bool changed = changed_within(g->h, MISSED_MS);
 	uint64_t files[A_TURN];
 	unsigned i, n;
 
 	n = holders_files(all, g->worker, &g->held, files, A_TURN);
 	for (i = 0; i < n; i++)
-		look_at(g, files[i], changed);
+		tell_later(g, files[i]);
 	g->tours = g->held != 0;
 }
 
@@ -235,6 +248,10 @@ static void on_turn(struct task *turn)
 
 void heeder_changed(struct heeder *h, uint64_t id)
 {
+	size_t i;
+
+	for (i = 0; i < h->workers->n; i++)
+		heeding_of(h, h->workers->at[i]->id)->others = true;
 	if (h->n_changed == h->changed_room) {
 		h->changed_room = h->changed_room ? 2 * h->changed_room : 16;
 		h->changed = mem_resize(h->changed, h->changed_room,
@@ -244,13 +261,24 @@ void heeder_changed(struct heeder *h, uint64_t id)
 	post(h);
 }
 
+static void tour_begin(struct heeding *g)
+{
+	g->tours = true;
+	g->held = 0;
+	post(g->h);
+}
+
 void heeder_registered(struct heeder *h, uint32_t worker)
 {
 	struct heeding *g = heeding_of(h, worker);
 
-	g->tours = true;
-	g->held = 0;
-	post(h);
+	if (!namespace_ruled_ms(tree(h)))
+		return;
+	/* Calls that failed while it was away are no reason to wait now. */
+	loop_timer_stop(&g->again);
+	g->again_ms = 0;
+	g->returned = g->others = true;
+	tour_begin(g);
 }
 
 /* Of many files, as when a worker tells all that it has, it hears when it has
@@ -258,20 +286,22 @@ void heeder_registered(struct heeder *h, uint32_t worker)
 void heeder_reported(struct heeder *h, const struct heartbeat_request *req)
 {
 	const size_t n = req->added.n + req->complete.n;
-	const bool changed = changed_within(h, INFO_MS);
 	struct heeding *g;
+	bool changed;
 	size_t i;
 
 	if (!namespace_ruled_ms(tree(h)))
 		return;
 	g = heeding_of(h, req->worker);
+	changed = g->returned || req->full || changed_within(h, INFO_MS);
+	g->returned = false;
 	if (n > A_TURN) {
 		g->tells = true;
 		return;
 	}
 	if (g->tells) {
 		g->tells = false;
-		heeder_registered(h, req->worker);
+		tour_begin(g);
 		return;
 	}
 	for (i = 0; i < n; i++)
@@ -304,7 +334,7 @@ bool heeder_idle(const struct heeder *h)
 	size_t i;
 
 	for (i = 0; i < h->n; i++)
-		if (h->at[i]->sent)
+		if (h->at[i]->calling)
 			return false;
 	return !h->posted;
 }

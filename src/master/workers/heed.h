@@ -5,7 +5,9 @@
  * to be told when they become others: after each change of a rule, for all that
  * lies below its path; when a worker registers, who may have forgotten them or
  * missed a change, for all that it has; and for what is reported soon after a
- * change, when its info may be older.  All in slices of the loop.
+ * change, when its info may be older.  All in slices of the loop.  Every worker
+ * also hears that there was a change, since it keeps infos of files that it has
+ * not cached.
  *
  * For each worker there is a list of files.  The rules are looked up when they
  * are sent, and what was not answered is sent again.  Master's loop.

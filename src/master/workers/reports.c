@@ -7,6 +7,9 @@
 
 #define FORGET_MS  (UINT64_C(3600) * 1000)
 #define DOUBTS_MIN 64
+#define SILENT_MS  8000  /* a worker reports to each master within 4 s */
+#define MISSED_MAX 4096  /* TTLs that are noted */
+#define MISSED_MS  60000 /* after its return the leader has seen to them */
 
 void reports_init(struct reports *r)
 {
@@ -19,6 +22,7 @@ void reports_close(struct reports *r)
 	holders_close(&r->holders);
 	free(r->at);
 	free(r->doubts);
+	free(r->missed);
 }
 
 static void count(const struct reports *r)
@@ -127,6 +131,51 @@ void reports_stale(struct reports *r, const struct namespace *ns,
 			doubt(r, ns, files[i]);
 }
 
+/* ---- TTLs that workers have missed ---- */
+
+void reports_ttl_missed(struct reports *r, struct missed_ttl missed)
+{
+	size_t i;
+
+	for (i = 0; i < r->n_missed; i++)
+		if (r->missed[i].worker == missed.worker &&
+		    r->missed[i].root == missed.root)
+			break;
+	if (i == MISSED_MAX)
+		i = missed.root % MISSED_MAX;
+	else if (i == r->n_missed)
+		r->missed =
+			mem_resize(r->missed, ++r->n_missed, sizeof(missed));
+	r->missed[i] = missed;
+}
+
+void reports_ttl_ended(struct reports *r, uint64_t root, uint64_t now_ms)
+{
+	size_t i;
+
+	for (i = 0; i < r->n; i++)
+		if (now_ms - r->at[i].seen_ms >= SILENT_MS)
+			reports_ttl_missed(r,
+					   (struct missed_ttl){ r->at[i].worker,
+								root, 0 });
+}
+
+/* A master that does not lead is not told when the files have been dropped, so
+ * notes go some time after their worker is back. */
+static void age_missed(struct reports *r, uint32_t worker, uint64_t now_ms)
+{
+	size_t i;
+
+	for (i = r->n_missed; i-- > 0;) {
+		if (r->missed[i].worker != worker)
+			continue;
+		if (!r->missed[i].back_ms)
+			r->missed[i].back_ms = now_ms;
+		else if (now_ms - r->missed[i].back_ms >= MISSED_MS)
+			r->missed[i] = r->missed[--r->n_missed];
+	}
+}
+
 /* ---- reports ---- */
 
 static void take_held(struct reports *r, const struct namespace *ns,
@@ -183,6 +232,7 @@ bool reports_take(struct reports *r, const struct namespace *ns,
 	w->life = req->life;
 	w->heard = req->number;
 	w->seen_ms = now_ms;
+	age_missed(r, req->worker, now_ms);
 	count(r);
 	return true;
 }

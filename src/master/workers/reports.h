@@ -21,6 +21,13 @@ struct reporter {
 	uint64_t seen_ms;     /* loop's time */
 };
 
+/* A TTL has ended while a worker was away, who still has what lies below it. */
+struct missed_ttl {
+	uint32_t worker;
+	uint64_t root;
+	uint64_t back_ms; /* when it reported again; 0: it has not */
+};
+
 struct reports {
 	struct holders holders;
 	struct reporter *at;
@@ -28,6 +35,8 @@ struct reports {
 	uint64_t *doubts; /* files */
 	size_t n_doubts, room;
 	size_t n_put_off; /* the first of them: their holders must register */
+	struct missed_ttl *missed;
+	size_t n_missed;
 };
 
 void reports_init(struct reports *r);
@@ -42,6 +51,11 @@ bool reports_take(struct reports *r, const struct namespace *ns,
 /* These versions are no more. */
 void reports_stale(struct reports *r, const struct namespace *ns,
 		   const uint64_t *files, size_t n);
+
+/* The TTL of an inode has ended: it is noted for each worker that is silent. */
+void reports_ttl_ended(struct reports *r, uint64_t root, uint64_t now_ms);
+/* The same for a worker of which the leader knows that it is away. */
+void reports_ttl_missed(struct reports *r, struct missed_ttl missed);
 
 /* The worker still has these, which it was to drop. */
 void reports_not_dropped(struct reports *r, const struct namespace *ns,

@@ -63,6 +63,11 @@ static void serve_heed(void *role, struct rpc_call *call, const void *request)
 	struct fake_worker *w = role;
 	size_t i;
 
+	if (w->deaf) {
+		rpc_fail(call, -EIO, "as told");
+		return;
+	}
+	w->others += req->others;
 	assert_int_equal(req->ids.n, req->rules.n);
 	for (i = 0; i < req->ids.n; i++) {
 		map_remove(&w->pinned, req->ids.at[i]);

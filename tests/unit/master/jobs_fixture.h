@@ -33,6 +33,8 @@ struct fake_worker {
 	struct map has;    /* files */
 	struct map pinned; /* files that it was told are */
 	uint64_t heeded;   /* files of which it heard */
+	unsigned others;   /* times that it heard of changes to other files */
+	bool deaf;         /* calls of heed fail */
 	uint64_t loads, drops;
 	int failing; /* loads that shall fail */
 	int failure; /* by this code; 0: EIO */

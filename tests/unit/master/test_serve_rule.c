@@ -241,6 +241,86 @@ static void contradictions_are_refused_with_the_numbers(
 		-EINVAL);
 }
 
+/* The first worker has a file, and knows that it is pinned. */
+static uint64_t pinned_file(void)
+{
+	const uint64_t file = stat_path("/data/0/0/f", false);
+
+	worker_register(0);
+	worker_register(1);
+	assert_int_equal(pin("/data", true), 0);
+	pass(1, 0, file);
+	assert_true(knows_pin(0, file));
+	return file;
+}
+
+static void come_back_with(uint64_t file)
+{
+	worker_register(0);
+	heartbeat(0, &file, 1);
+	sim_run(f.loop, 50);
+}
+
+static void a_worker_that_restarts_is_told_at_once(void **state ATTR_UNUSED)
+{
+	const uint64_t file = pinned_file();
+
+	f.workers[0].deaf = true;
+	assert_int_equal(pin("/data", false), 0);
+	sim_run(f.loop, 2500);
+	f.workers[0].deaf = false;
+	come_back_with(file);
+	assert_false(knows_pin(0, file));
+}
+
+static void a_change_is_told_after_hours_and_by_the_next_leader(
+	void **state ATTR_UNUSED)
+{
+	const uint64_t file = pinned_file();
+
+	sim_run(f.loop, 20 * SECOND_MS); /* it is lost */
+	assert_int_equal(pin("/data", false), 0);
+	sim_master_crash(&f.master);
+	sim_run(f.loop, 120 * MINUTE * SECOND_MS);
+	sim_master_start(&f.master);
+	sim_run(f.loop, 2000);
+	come_back_with(file);
+	assert_false(knows_pin(0, file));
+}
+
+static void a_worker_without_the_files_hears_of_a_change(
+	void **state ATTR_UNUSED)
+{
+	worker_register(0);
+	sim_run(f.loop, 100);
+	assert_int_equal(f.workers[0].others, 0);
+	assert_int_equal(pin("/data", true), 0);
+	worker_register(1);
+	pass(3, 0, 0);
+	assert_int_equal(f.workers[0].others, 1);
+	assert_int_equal(f.workers[1].others, 1);
+}
+
+static void a_ttl_ends_for_a_worker_that_was_away(void **state ATTR_UNUSED)
+{
+	const uint64_t files[] = { stat_path("/data/0/0/f", false),
+				   stat_path("/data/0/3/f", false),
+				   stat_path("/data/1/1/f", false) };
+
+	worker_register(0);
+	heartbeat(0, files, 3);
+	assert_int_equal(pin("/data/0/3", true), 0);
+	assert_int_equal(say("/data/0", GIVEN_TTL, (struct rules){ 0 }, 20000),
+			 0);
+	sim_run(f.loop, MINUTE * SECOND_MS);
+	worker_register(0);
+	worker_register(1);
+	heartbeat(0, files, 3);
+	pass(MINUTE, 1, files[0]); /* the other one has read it since */
+	assert_int_equal(f.workers[0].drops, 1);
+	assert_int_equal(f.workers[1].drops, 0);
+}
+
 TEST_MAIN(TEST_WITH(a_holder_is_told_of_a_change),
 	  TEST_WITH(who_reports_later_hears_it_too),
 	  TEST_WITH(who_was_away_hears_of_all_that_it_has),
@@ -248,4 +328,8 @@ TEST_MAIN(TEST_WITH(a_holder_is_told_of_a_change),
 	  TEST_WITH(a_pin_that_does_not_fit_is_refused),
 	  TEST_WITH(a_ttl_ends_within_a_minute),
 	  TEST_WITH(a_ttl_that_ended_without_masters_is_ended_by_the_next),
-	  TEST_WITH(contradictions_are_refused_with_the_numbers))
+	  TEST_WITH(contradictions_are_refused_with_the_numbers),
+	  TEST_WITH(a_worker_that_restarts_is_told_at_once),
+	  TEST_WITH(a_change_is_told_after_hours_and_by_the_next_leader),
+	  TEST_WITH(a_worker_without_the_files_hears_of_a_change),
+	  TEST_WITH(a_ttl_ends_for_a_worker_that_was_away))

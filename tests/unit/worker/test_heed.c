@@ -14,10 +14,10 @@ static struct store_rules rules_of(uint64_t id)
 	return st.rules;
 }
 
-/* How many of these files are here. */
+/* How many of these files are here.  Without any, others have changed. */
 static uint64_t heed(const uint64_t *ids, const struct rules *rules, size_t n)
 {
-	const struct heed_request req = { { ids, n }, { rules, n } };
+	const struct heed_request req = { { ids, n }, { rules, n }, !n };
 	struct heed_reply reply;
 
 	assert_int_equal(call_worker(0, RPC_WORKER_METHOD(heed), &req, &reply,
@@ -165,9 +165,30 @@ static void a_worker_heeds_before_it_has_registered(void **state ATTR_UNUSED)
 	assert_int_equal(that_stay(id, id + 1), 1);
 }
 
+/* The master names only files of which the worker has something. */
+static void rules_of_what_is_not_cached_are_asked_for_again(
+	void **state ATTR_UNUSED)
+{
+	put_file(1, 100 * KIB);
+	put_file(2, 100 * KIB);
+	f.files[1].rules.never = true;
+	f.files[2].rules =
+		(struct rules){ .pinned = true, .quota_dir = 7, .quota = MIB };
+	read_file(1);
+	open_file(2);
+	f.files[1].rules = f.files[2].rules = (struct rules){ 0 };
+	heed(NULL, NULL, 0);
+	read_file(1);
+	read_file(2);
+	assert_int_equal(in_store(1), 100 * KIB);
+	assert_false(rules_of(2).pinned);
+	assert_int_equal(rules_of(2).group, 0);
+}
+
 TEST_MAIN(TEST_WITH(rules_come_with_the_info_of_a_file),
 	  TEST_WITH(what_is_never_cached_is_fetched_each_time),
 	  TEST_WITH(new_rules_hold_for_what_is_here_and_what_comes),
 	  TEST_WITH(a_pin_holds_at_the_home_of_a_file),
 	  TEST_WITH(what_is_pinned_comes_when_others_let_go),
-	  TEST_WITH(a_worker_heeds_before_it_has_registered))
+	  TEST_WITH(a_worker_heeds_before_it_has_registered),
+	  TEST_WITH(rules_of_what_is_not_cached_are_asked_for_again))
