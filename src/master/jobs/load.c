@@ -16,7 +16,8 @@
  * What can fail: a worker does not answer, or keeps only a part: it is asked
  * again (job_file.h).  The check finds a file lost, which a crash of its worker
  * may do: it is loaded once more, unless so many are lost that the cache must
- * be too small for them.  After a file that failed there is no check.
+ * be too small for them.  After a file that failed there is no check, but
+ * the reports of the others are awaited all the same.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -27,9 +28,10 @@
 #include "master/jobs/job_file.h"
 #include "master/jobs/job_walk.h"
 #include "master/jobs/load_where.h"
+#include "master/jobs/unreported.h"
 
 #define EXPLAIN_MS    30000
-#define REPORTS_MS    200 /* in which workers tell us what they have */
+#define REPORTS_MS    10  /* between two looks at the workers' reports */
 #define RELOADS_LEAST 256 /* files that are loaded once more, */
 #define RELOADS_SHARE 10  /* and this part of all files */
 
@@ -44,8 +46,7 @@ struct load {
 	bool verify;    /* the check compares with checksums */
 	uint64_t begun; /* bytes that the files take whose turn it was */
 	uint64_t reloads;
-	/* Workers have loaded files that their reports do not name yet. */
-	bool reports_missing;
+	struct unreported unreported;
 	struct timer reports_due;
 };
 
@@ -148,6 +149,9 @@ static void home_answered(struct home *h, int code, bool complete)
 			       code);
 	if (code && !f->err.code)
 		err_set(&f->err, code, "%s", h->pending.err.msg);
+	if (complete && f->file.length)
+		unreported_add(&load_of(f)->unreported, w, f->file.id,
+			       h->worker, f->n_homes <= copies_now(f));
 	f->complete &= complete;
 	if (--f->unanswered > 0)
 		return;
@@ -214,17 +218,9 @@ static void on_explained(struct rpc_pending *pending, int code,
 			 const void *reply)
 {
 	struct home *h = container_of(pending, struct home, pending);
-	const struct load_file *f = h->of;
-	const struct holders *known =
-		&f->file.job->jobs->o.workers->o.reports->holders;
 	const struct explain_reply *r = reply;
-	const bool shared = f->n_homes > 1;
-	const bool reported =
-		shared ? holders_has(known, f->file.id, h->worker)
-		       : holders_is_complete(known, f->file.id, h->worker);
+	const bool shared = h->of->n_homes > 1;
 
-	if (!code && f->file.length && !reported)
-		load_of(f)->reports_missing = true;
 	home_answered(
 		h, code,
 		!code && (r->complete || (shared && has_its_blocks(h, r))));
@@ -439,7 +435,7 @@ static bool load_next_phase(struct job *job)
 		job_walk_restart(&l->walk);
 		return true;
 	}
-	if (l->phase != CHECK || !l->reports_missing)
+	if (!unreported_prune(&l->unreported, job->jobs->o.workers))
 		return false;
 	l->phase = AWAIT_REPORTS;
 	return true;
@@ -466,6 +462,7 @@ static bool load_close(struct job *job)
 	if (!job_walk_close(&l->walk))
 		return false;
 	load_where_close(&l->where);
+	unreported_close(&l->unreported);
 	return true;
 }
 

@@ -332,6 +332,7 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 		return;
 	}
 	seen(k);
+	k->heartbeats++;
 	k->used = req->used;
 	take_tiers(k, &req->tiers);
 	if (k->capacity != req->capacity) {

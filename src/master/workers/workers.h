@@ -46,6 +46,7 @@ struct known_worker {
 	unsigned n_tiers;
 	uint64_t seen_ms;      /* loop's time */
 	uint64_t seen_wall_ms; /* for reports */
+	uint64_t heartbeats;   /* So many have come from it. */
 	/* To call it, by peer_rpc(): a connection that may be gone on the next
 	 * turn. */
 	struct peer peer;

@@ -163,6 +163,68 @@ static void what_does_not_fit_is_left_out(void **state ATTR_UNUSED)
 	assert_string_equal(f.state, "done");
 }
 
+/* The job runs until the first worker has reported all that it has. */
+static void assert_waits_for_report(const char *end)
+{
+	static const char *const paths[] = { "/data/large/a", "/data/large/b",
+					     "/data/large/c" };
+	struct fake_worker *w = &f.workers[0];
+	uint64_t ids[ARRAY_SIZE(paths)];
+	struct heartbeat_request req = {
+		.worker = w->id,
+		.capacity = 1 << 30,
+		.complete = { ids, 0 },
+	};
+	size_t i;
+
+	sim_run(f.loop, 3 * SECOND_MS);
+	heartbeat(0, NULL, 0); /* This one was on its way already. */
+	sim_run(f.loop, SECOND_MS);
+	look_at(job);
+	assert_string_equal(f.state, "running");
+	for (i = 0; i < ARRAY_SIZE(paths); i++)
+		if (map_get(&w->has, stat_path(paths[i], false)))
+			ids[req.complete.n++] = f.id;
+	begin(&w->pending);
+	rpc_call(w->master, RPC_MASTER_METHOD(heartbeat), &w->pending, &req,
+		 on_any);
+	assert_int_equal(await(), 0);
+	sim_run(f.loop, 100);
+	look_at(job);
+	assert_string_equal(f.state, end);
+}
+
+static void a_load_waits_for_a_late_report(void **state ATTR_UNUSED)
+{
+	const struct load_options how = { 0 };
+
+	put_large_files();
+	worker_register(0);
+	assert_int_equal(load("/data/large/a", &how), 0);
+	assert_waits_for_report("done");
+}
+
+static void a_load_that_left_files_out_waits_too(void **state ATTR_UNUSED)
+{
+	const struct load_options how = { 0 };
+
+	put_large_files();
+	worker_register(0);
+	assert_int_equal(load("/data/large", &how), 0);
+	assert_waits_for_report("failed");
+}
+
+static void no_report_of_a_lost_worker_is_awaited(void **state ATTR_UNUSED)
+{
+	const struct load_options how = { 0 };
+
+	worker_register(0);
+	assert_int_equal(load("/data", &how), 0);
+	sim_run(f.loop, WORKERS_DEAD_MS + SECOND_MS);
+	look_at(job);
+	assert_string_equal(f.state, "done");
+}
+
 static void files_are_loaded_while_others_are_looked_for(
 	void **state ATTR_UNUSED)
 {
@@ -204,5 +266,8 @@ TEST_MAIN(TEST_WITH(each_worker_has_its_copy),
 	  TEST_WITH(what_cannot_go_is_not_begun),
 	  TEST_WITH(the_share_of_a_lost_worker_goes_to_the_others),
 	  TEST_WITH(what_does_not_fit_is_left_out),
+	  TEST_WITH(a_load_waits_for_a_late_report),
+	  TEST_WITH(a_load_that_left_files_out_waits_too),
+	  TEST_WITH(no_report_of_a_lost_worker_is_awaited),
 	  TEST_WITH(files_are_loaded_while_others_are_looked_for),
 	  TEST_WITH(names_alone_are_learned))

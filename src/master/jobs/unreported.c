@@ -1,0 +1,61 @@
+#include "master/jobs/unreported.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+
+/* The next heartbeat may have left before the file was cached.  The one after
+ * it is made only when that was answered. */
+#define HEARTBEATS_AWAITED 2
+
+struct unreported_file {
+	uint64_t file;
+	uint64_t
+		heartbeats; /* So many had come when the worker had the file. */
+	uint32_t worker;
+	bool whole;
+};
+
+static bool is_awaited(const struct unreported_file *f, const struct workers *w)
+{
+	const struct known_worker *k = workers_get(w, f->worker);
+	const struct holders *known = &w->o.reports->holders;
+
+	if (!k || !k->live ||
+	    k->heartbeats >= f->heartbeats + HEARTBEATS_AWAITED)
+		return false;
+	return f->whole ? !holders_is_complete(known, f->file, f->worker)
+			: !holders_has(known, f->file, f->worker);
+}
+
+size_t unreported_prune(struct unreported *u, const struct workers *w)
+{
+	size_t i, left = 0;
+
+	for (i = 0; i < u->n; i++)
+		if (is_awaited(&u->at[i], w))
+			u->at[left++] = u->at[i];
+	u->n = left;
+	return left;
+}
+
+void unreported_add(struct unreported *u, const struct workers *w,
+		    uint64_t file, uint32_t worker, bool whole)
+{
+	const struct known_worker *k = workers_get(w, worker);
+	const struct unreported_file f = { file, k ? k->heartbeats : 0, worker,
+					   whole };
+
+	if (!is_awaited(&f, w))
+		return;
+	if (u->n == u->room && unreported_prune(u, w) >= u->room / 2) {
+		u->room = u->room ? 2 * u->room : 64;
+		u->at = mem_resize(u->at, u->room, sizeof(*u->at));
+	}
+	u->at[u->n++] = f;
+}
+
+void unreported_close(struct unreported *u)
+{
+	free(u->at);
+}
