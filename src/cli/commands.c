@@ -186,8 +186,8 @@ static const struct cli_flag load_flags[] = {
 	{ OPT_EXCLUDED_HOST_FILE, "excluded-host-file", "FILE",
 	  "the same, a host a line" },
 	{ OPT_BANDWIDTH, "bandwidth", "BYTES",
-	  "each worker fetches so many a second at most; K, M, G and T are "
-	  "units" },
+	  "each worker fetches so many a second at most, and does not yield "
+	  "to readers; K, M, G and T are units" },
 	{ OPT_PARTIAL_LISTING, "partial-listing", NULL,
 	  "begin before all files are found; how many there are is then known "
 	  "late" },

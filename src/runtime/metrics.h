@@ -66,6 +66,8 @@
 	  "bytes evicted")                                                     \
 	M(COUNTER, not_admitted, "acached_not_admitted_total", "",             \
 	  "fills that the policy did not cache")                               \
+	M(COUNTER, load_yields, "acached_load_yields_total", "",               \
+	  "fetches of loads that waited for the sake of readers")              \
 	M(COUNTER, damaged_files, "acached_damaged_files_total", "",           \
 	  "cached files dropped since their bytes were wrong or unreadable")   \
 	M(COUNTER, scrubbed_files, "acached_scrubbed_files_total", "",         \

@@ -5,7 +5,8 @@
  * When all goes well: it is learned what the file is, and who the workers are.
  * Then the loader goes through the file: it has a few units fetched ahead, and
  * waits for each until it is in the store.  With a limit it waits for its turn
- * before that (pace.h), and has as much under way as comes in a moment.
+ * before that (pace.h), and has as much under way as comes in a moment.  A
+ * job's load without a limit yields to readers instead (throttle.h).
  *
  * What can fail: a fetch, whose error is told.  What is fetched and not cached
  * ends the load: it is not complete.
@@ -35,6 +36,8 @@ struct loader {
 	unsigned n_chosen;
 	struct pace *pace; /* NULL: no limit */
 	struct pace_wait turn;
+	bool yields;
+	struct throttle_turn yielding;
 	struct file_wait info;
 	struct peer_set_wait set;
 	struct fetch_wait cached;
@@ -70,6 +73,7 @@ static void loader_end(struct loader *l)
 	struct worker *w = l->w;
 
 	load_end(w);
+	throttle_leave(w, &l->yielding);
 	if (l->pace)
 		pace_put(&w->load.paces, l->pace);
 	if (l->file) {
@@ -184,6 +188,8 @@ static unsigned load_units(const struct loader *l)
 	const uint64_t n = l->pace ? l->pace->bandwidth / MOMENTS / FETCH_UNIT
 				   : LOAD_AHEAD;
 
+	if (l->yields && throttle_has_readers(l->w))
+		return 1;
 	return n < 1 ? 1 : n < LOAD_AHEAD ? (unsigned)n : LOAD_AHEAD;
 }
 
@@ -201,6 +207,8 @@ static struct fetch *load_fetch(struct loader *l, uint64_t at)
 	l->fetched += fetch->len;
 	if (l->pace)
 		pace_fetched(l->pace, fetch->len);
+	if (l->yields)
+		throttle_fetched(l->w, fetch->len);
 	return fetch;
 }
 
@@ -230,14 +238,32 @@ static void load_ahead(struct loader *l)
 	}
 }
 
+/* A reader may have fetched meanwhile what was missing. */
+static void load_after_wait(struct loader *l)
+{
+	l->at = load_next(l, l->at);
+	load_go_on(l);
+}
+
 static void on_load_turn(struct pace_wait *wait)
 {
-	load_go_on(container_of(wait, struct loader, turn));
+	load_after_wait(container_of(wait, struct loader, turn));
+}
+
+static void on_yielded(struct throttle_turn *turn)
+{
+	load_after_wait(container_of(turn, struct loader, yielding));
 }
 
 static void load_step(struct loader *l)
 {
 	l->at = load_next(l, l->at);
+	if (l->yields && l->at < l->file->length) {
+		throttle_leave(l->w, &l->yielding);
+		l->yielding.mount = l->file->mount;
+		if (!throttle_take(l->w, &l->yielding))
+			return;
+	}
 	/* Who is through need not wait, unless nobody else knows what is owed.
 	 */
 	if (l->pace && (l->at < l->file->length || l->pace->users == 1) &&
@@ -346,6 +372,9 @@ void serve_load(void *role, struct rpc_call *call, const void *request)
 	if (req->bandwidth)
 		l->pace = pace_get(&w->load.paces, w->loop, req->job,
 				   req->bandwidth);
+	l->yields = req->job && !req->bandwidth;
+	l->yielding.begin = on_yielded;
+	list_init(&l->yielding.link);
 	l->turn.done = on_load_turn;
 	list_init(&l->turn.link);
 	l->complete = true;

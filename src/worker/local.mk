@@ -31,6 +31,7 @@ libworker_a_SOURCES += %D%/serve.c %D%/serve.h
 libworker_a_SOURCES += %D%/shares.c %D%/shares.h
 libworker_a_SOURCES += %D%/sources.c %D%/sources.h
 libworker_a_SOURCES += %D%/state.h
+libworker_a_SOURCES += %D%/throttle.c %D%/throttle.h
 libworker_a_SOURCES += %D%/tiers.c %D%/tiers.h
 libworker_a_SOURCES += %D%/verify.c
 libworker_a_SOURCES += %D%/worker.c %D%/worker.h

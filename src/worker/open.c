@@ -195,6 +195,7 @@ void serve_open(void *role, struct rpc_call *call, const void *request)
 	}
 	store_touch(w->store, req->id);
 	history_note_open(w, req->id, st.complete, st.present > 0);
+	throttle_note_reader(w, THROTTLE_READ_MS);
 	busiest_note(w, req->id);
 	copies_note_open(w, req->id);
 	if (rv == 0) {
@@ -202,5 +203,6 @@ void serve_open(void *role, struct rpc_call *call, const void *request)
 		return;
 	}
 	metric_add(METRIC_opens_miss, 1);
+	throttle_note_miss(w);
 	open_unknown(w, call, req->id);
 }

@@ -166,6 +166,7 @@ void serve_read(void *role, struct rpc_call *call, const void *request)
 	worker_begin(w);
 	rpc_call_on_cancel(call, on_cancel, r);
 	if (!r->peer) {
+		throttle_note_reader(w, THROTTLE_READ_MS);
 		w->copies.reads++;
 		copies_note_read(w, reader_block(r), call);
 		r->yields = !rpc_call_peer(call)->local;

@@ -20,6 +20,10 @@ static void serve_release(void *role, struct rpc_call *call,
 	for (i = 0; i < req->ids.n; i++)
 		reply.released += grant_release(role, rpc_call_session(call),
 						req->ids.at[i]);
+	if (req->opened.n)
+		throttle_note_reader(w, THROTTLE_READ_MS);
+	if (req->in_use.n)
+		throttle_note_reader(w, THROTTLE_IN_USE_MS);
 	for (i = 0; i < req->opened.n; i++) {
 		store_touch(w->store, req->opened.at[i]);
 		busiest_note(w, req->opened.at[i]);

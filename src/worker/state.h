@@ -19,6 +19,7 @@
  *	busiest.h  what is opened most
  *	heat.h     how much each block is used
  *	pace.h     how fast a load may fetch
+ *	throttle.h  how loads yield to readers
  *	copies.h   copies of blocks on workers that are not their home
  *	passing.h  long files that several hosts read at the same time
  *	yield.h    readers pause for a copy when the link is full
@@ -42,6 +43,7 @@
 #include "worker/prefetch.h"
 #include "worker/serve.h"
 #include "worker/shares.h"
+#include "worker/throttle.h"
 #include "worker/tiers.h"
 #include "worker/worker.h"
 #include "worker/yield.h"
@@ -77,6 +79,7 @@ struct worker {
 		uint64_t ended_ms;
 		struct pace *paces;
 	} load;
+	struct throttle throttle;
 
 	struct prefetch prefetch;
 	struct verifies verifies;

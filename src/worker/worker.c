@@ -121,6 +121,7 @@ int worker_start(struct worker **out, const struct worker_options *o,
 	yield_init(&w->yield, w->loop);
 	fetches_open(w);
 	prefetch_open(w);
+	throttle_open(w);
 	start_server(w);
 	rv = listen_all(w, err);
 	if (rv) {

@@ -10,6 +10,7 @@
 
 #include "rpc/auth.h"
 #include "rpc/server.h"
+#include "runtime/cpu_times.h"
 #include "store/store.h"
 #include "ufs/ufs.h"
 
@@ -33,6 +34,8 @@ struct worker_options {
 	uint64_t max_kept;    /* bytes not cached, kept a while; 0: 64 MiB */
 	uint64_t max_filling; /* bytes that wait for disks; 0: 512 MiB */
 	uint64_t max_ahead;   /* bytes kept for who reads soon; 0: 256 MiB */
+	/* May be NULL: then loads do not heed how busy the host is. */
+	bool (*cpu_times)(struct cpu_times *t);
 	/* May be NULL: the master knows us, from now on or again. */
 	void (*registered)(void *owner);
 	/* May be NULL: each master failed so, with nobody answering; it is

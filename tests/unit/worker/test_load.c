@@ -2,6 +2,9 @@
 
 #include "worker_fixture.h"
 
+#include "runtime/metrics.h"
+#include "worker/throttle.h"
+
 static void a_file_is_loaded_whole(void **state ATTR_UNUSED)
 {
 	const struct load_request req = { .id = 1 };
@@ -115,8 +118,139 @@ static void who_is_not_named_loads_nothing(void **state ATTR_UNUSED)
 	}
 }
 
+enum { MANY = 60, READ_FILE = MANY + 1 };
+
+static struct rpc_pending many[MANY];
+static unsigned n_loaded, n_failed;
+
+static void on_one_of_many(struct rpc_pending *p ATTR_UNUSED, int code,
+			   const void *reply)
+{
+	if (!code && ((const struct load_reply *)reply)->complete)
+		n_loaded++;
+	else
+		n_failed++;
+}
+
+/* Somebody has just read; then MANY files are to be loaded. */
+static void load_beside_reader(uint64_t job, uint64_t bandwidth)
+{
+	struct load_request req = { .job = job, .bandwidth = bandwidth };
+
+	put_file(READ_FILE, KIB);
+	assert_int_equal(read_file(READ_FILE), KIB);
+	n_loaded = n_failed = 0;
+	for (req.id = 1; req.id <= MANY; req.id++) {
+		put_file(req.id, 256 * KIB);
+		many[req.id - 1] = (struct rpc_pending){ .fd = -1 };
+		rpc_call(f.nodes[0].client, RPC_WORKER_METHOD(load),
+			 &many[req.id - 1], &req, on_one_of_many);
+	}
+}
+
+/* A client tells each second that it has opened a granted file. */
+static void read_granted_for(unsigned seconds)
+{
+	const uint64_t id = READ_FILE;
+	const struct release_request req = { .opened = { &id, 1 } };
+	struct release_reply reply;
+
+	while (seconds--) /* A call lets a second pass. */
+		assert_int_equal(call_worker(0, RPC_WORKER_METHOD(release),
+					     &req, &reply, sizeof(reply)),
+				 0);
+}
+
+static void a_load_is_slow_while_a_busy_host_reads(void **state ATTR_UNUSED)
+{
+	const uint64_t yields = metric_value(METRIC_load_yields);
+
+	f.busy_percent = 90;
+	load_beside_reader(7, 0);
+	read_granted_for(5);
+	assert_in_range(n_loaded, 8, 30);
+	assert_true(metric_value(METRIC_load_yields) > yields);
+	run(THROTTLE_READ_MS);
+	assert_int_equal(n_loaded, MANY);
+}
+
+static void a_load_takes_what_readers_leave_idle(void **state ATTR_UNUSED)
+{
+	load_beside_reader(7, 0);
+	read_granted_for(2);
+	assert_int_equal(n_loaded, MANY);
+}
+
+static void a_load_takes_more_beside_misses(void **state ATTR_UNUSED)
+{
+	f.busy_percent = 60;
+	put_file(READ_FILE + 1, KIB);
+	load_beside_reader(7, 0);
+	read_granted_for(2);
+	assert_in_range(n_loaded, 1, 20);
+	open_file(READ_FILE + 1);
+	read_granted_for(1);
+	assert_int_equal(n_loaded, MANY);
+}
+
+static void a_load_leaves_connections_to_readers(void **state ATTR_UNUSED)
+{
+	const struct fake_ufs_faults slow = { .min_ms = 2000, .max_ms = 2000 };
+
+	load_beside_reader(7, 0);
+	fake_ufs_set(f.ufs, &slow);
+	read_granted_for(15);
+	assert_int_equal(n_loaded, MANY);
+	assert_int_equal(numbers()->most_reading, THROTTLE_TURNS);
+}
+
+static void a_load_with_a_bandwidth_does_not_yield(void **state ATTR_UNUSED)
+{
+	f.busy_percent = 90;
+	load_beside_reader(7, 100 * MIB);
+	read_granted_for(1);
+	assert_int_equal(n_loaded, MANY);
+}
+
+static void missing_copies_do_not_yield(void **state ATTR_UNUSED)
+{
+	f.busy_percent = 90;
+	load_beside_reader(0, 0);
+	read_granted_for(1);
+	assert_int_equal(n_loaded, MANY);
+}
+
+static void a_load_that_yields_can_be_cancelled(void **state ATTR_UNUSED)
+{
+	f.busy_percent = 90;
+	load_beside_reader(7, 0);
+	run(100);
+	rpc_cancel(&many[MANY - 1]);
+	run(2 * THROTTLE_READ_MS);
+	assert_int_equal(n_loaded, MANY - 1);
+	assert_int_equal(in_store(MANY), 0);
+}
+
+static void a_reader_may_fetch_what_a_load_waits_for(void **state ATTR_UNUSED)
+{
+	load_beside_reader(7, 4 * MIB);
+	run(100);
+	assert_int_equal(read_file(MANY), 256 * KIB);
+	run(5000);
+	assert_int_equal(n_failed, 0);
+	assert_int_equal(n_loaded, MANY);
+}
+
 TEST_MAIN(TEST_WITH(a_file_is_loaded_whole),
 	  TEST_WITH(a_load_is_as_fast_as_it_may_be),
+	  TEST_WITH(a_load_is_slow_while_a_busy_host_reads),
+	  TEST_WITH(a_load_takes_what_readers_leave_idle),
+	  TEST_WITH(a_load_takes_more_beside_misses),
+	  TEST_WITH(a_load_leaves_connections_to_readers),
+	  TEST_WITH(a_load_with_a_bandwidth_does_not_yield),
+	  TEST_WITH(missing_copies_do_not_yield),
+	  TEST_WITH(a_load_that_yields_can_be_cancelled),
+	  TEST_WITH(a_reader_may_fetch_what_a_load_waits_for),
 	  TEST_WITH(who_is_not_named_loads_nothing),
 	  TEST_WITH(a_file_that_does_not_fit_is_not_loaded),
 	  TEST_WITH(a_load_replaces_what_is_not_used))

@@ -253,6 +253,15 @@ static void open_store(struct node *n)
 	assert_int_equal(store_open(&n->store, &o, &err), 0);
 }
 
+static bool cpu_times(struct cpu_times *t)
+{
+	f.cpu.busy += f.busy_percent;
+	f.cpu.idle += 100 - f.busy_percent;
+	f.cpu.processors = 1;
+	*t = f.cpu;
+	return true;
+}
+
 void node_start(unsigned i)
 {
 	struct node *n = &f.nodes[i];
@@ -266,6 +275,7 @@ void node_start(unsigned i)
 		.host = "host",
 		.open_ufs = f.open_ufs ? f.open_ufs : fake_ufs_open,
 		.wall_ms = wall_ms,
+		.cpu_times = cpu_times,
 		.max_fetching = f.max_fetching,
 		.max_filling = f.max_filling,
 		.max_ahead = f.max_ahead,

@@ -40,6 +40,8 @@ struct fixture {
 	uint64_t capacity, max_fetching, max_filling, max_ahead;
 	uint64_t block_size; /* told to who registers from now on */
 	const char *evictor;
+	unsigned busy_percent; /* The host's one processor is so busy. */
+	struct cpu_times cpu;
 	int (*open_ufs)(struct ufs **out, const struct ufs_env *env,
 			const char *uri, struct err *err); /* NULL: fake */
 	struct node nodes[N_WORKERS];
