@@ -1,24 +1,39 @@
 """Two data sets share a cache, each with a quota: one is read again and again,
 while the other, ten times its share, is scanned from an S3 that takes 20 ms for
-each answer."""
+each answer.
+
+Hits are those of an epoch before and after a whole scan.  Latency is measured
+in short phases, in which the scan runs and stands still in turns.  In a third
+phase the same scan goes past acached, as raw GETs: that is what the S3 server
+costs the readers by running on their processors."""
 
 import os
 import signal
 import subprocess
+import time
+from functools import partial
 
 import acached
-from measure import medians, pick, target
+from measure import in_phases, latencies, pick, target
 from s3proxy import die_with_parent
 from systems import Acached
-from world import Relay
+from world import Problem, Relay
 
 TITLE = "Neighbours with quotas: what a scan costs the other data set"
-KEYS = ("case", "system")
+KEYS = ("case", "readers", "system")
 MS = 20
 SCANNERS = 2
+# Phases are so many times shorter than usual, and there are as many more.
+SHORTER = 4
 # What files take on disk beside their bytes.
 SPARE = 1.1
-ALONE, BESIDE = "alone", "beside a scan"
+READERS = (1, 8)
+BEFORE, AFTER = "before a scan", "after a scan"
+ALONE, BESIDE, BESIDE_RAW = "alone", "beside a scan", "beside raw GETs"
+
+
+def gets(relay):
+    return relay.counts()["get"][0]
 
 
 class Neighbours:
@@ -33,6 +48,8 @@ class Neighbours:
         self.relay = Relay(os.path.join(world.tools, "relay"),
                            world.server.port, world.path("relay.ours"))
         self.system = Acached(world)
+        self.scans = {}
+        self.phases = 0
 
     def start(self):
         s = self.system
@@ -41,68 +58,90 @@ class Neighbours:
         s.cluster.mount_s3("/theirs", "theirs", self.world.relay.endpoint)
         for path in ("/ours", "/theirs"):
             s.cluster.fs("setQuota", path, str(self.share))
-        self.read(0)
+        self.hits()
 
-    def read(self, seed):
-        """All of ours, by one reader."""
+    def hits(self):
+        """Reads all of ours once, and returns how many in 100 were cached."""
         top = os.path.join(self.system.top, "ours")
         acached.forget_pages(top, self.ours.names)
-        before = self.relay.counts()["get"][0]
-        got = self.world.read("files", top, self.ours.list, 1, seed, 1)
-        gets = self.relay.counts()["get"][0] - before
-        return {"p50 us": got["p50_us"], "p99 us": got["p99_us"],
-                "hits %": 100 * (1 - gets / got["operations"])}
+        before = gets(self.relay)
+        got = self.world.read("files", top, self.ours.list, 1, 0, 1)
+        return 100 * (1 - (gets(self.relay) - before) / got["operations"])
 
-    def scan(self, seed):
-        """Reads all of theirs, once."""
-        top = os.path.join(self.system.top, "theirs")
-        acached.forget_pages(top, self.theirs.names)
+    def scan_all(self):
+        """Nobody uses ours meanwhile, so only the quota keeps it cached."""
+        self.world.read("files", os.path.join(self.system.top, "theirs"),
+                        self.theirs.list, 32, 0, 1)
+
+    def spawn(self, *argv):
         return subprocess.Popen(
-            [os.path.join(self.world.tools, "reader"), "files", top,
-             self.theirs.list, str(SCANNERS), str(seed), "1"],
+            [os.path.join(self.world.tools, "reader"), *map(str, argv)],
             stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
             preexec_fn=die_with_parent)
 
+    def begin_scan(self, case):
+        theirs = self.theirs
+        if case == BESIDE_RAW:
+            return self.spawn("http", self.world.relay.port, "GET", theirs.top,
+                              theirs.targets, SCANNERS, self.phases)
+        top = os.path.join(self.system.top, "theirs")
+        acached.forget_pages(top, theirs.names)
+        return self.spawn("files", top, theirs.list, SCANNERS, self.phases, 1)
+
+    def read(self, readers):
+        """Ours is read for a phase."""
+        self.phases += 1
+        before = gets(self.world.relay)
+        got = self.world.read(
+            "epochs", os.path.join(self.system.top, "ours"), self.ours.list,
+            readers, self.phases, self.world.sizes.phase_ms // SHORTER)
+        return {**latencies(got), "scanned per s":
+                (gets(self.world.relay) - before) / got["seconds"]}
+
+    def read_beside(self, case, readers):
+        """The scan goes on for a phase, or begins again if it has ended."""
+        scan = self.scans.get(case)
+        if scan and scan.poll():
+            raise Problem("the scan has failed")
+        if not scan or scan.returncode == 0:
+            scan = self.scans[case] = self.begin_scan(case)
+        scan.send_signal(signal.SIGCONT)
+        row = self.read(readers)
+        scan.send_signal(signal.SIGSTOP)
+        time.sleep(2 * MS / 1000)  # Its last requests are answered meanwhile.
+        return row
+
+    def turn(self, readers):
+        return (self.read(readers), self.read_beside(BESIDE, readers),
+                self.read_beside(BESIDE_RAW, readers))
+
     def close(self):
+        for scan in self.scans.values():
+            scan.kill()
+            scan.wait()
         self.system.destroy()
         self.relay.close()
 
 
-def turn(both, at, rows):
-    """For as long as a scan takes; it stands still for every second read, so
-    that what else the machine does costs both cases the same."""
-    scan = both.scan(at)
-    try:
-        while scan.poll() is None:
-            rows.append({"case": BESIDE, **both.read(len(rows))})
-            scan.send_signal(signal.SIGSTOP)
-            rows.append({"case": ALONE, **both.read(len(rows))})
-            scan.send_signal(signal.SIGCONT)
-    finally:
-        scan.kill()
-        scan.wait()
-
-
 def bench(world):
-    rows = []
     both = Neighbours(world)
     world.relay.delay(MS)
     try:
         both.start()
-        for at in range(world.rounds):
-            turn(both, at, rows)
+        before = both.hits()
+        both.scan_all()
+        after = both.hits()
+        rows = [{"case": case, "system": "acached", "hits %": hits,
+                 "shown": "%.1f %% hits" % hits}
+                for case, hits in ((BEFORE, before), (AFTER, after))]
+        for n in READERS:
+            rows += [{**r, "readers": n} for r in in_phases(
+                world, partial(both.turn, n), (ALONE, BESIDE, BESIDE_RAW),
+                SHORTER)]
     finally:
         world.relay.delay(0)
         both.close()
-    for r in rows:
-        r["system"] = "acached"
-    rows = medians(rows, KEYS)
-    for r in rows:
-        r["shown"] = "%.1f %% hits, p99 %.0f us" % (r["hits %"], r["p99 us"])
-        world.say("%s: %s" % (r["case"], r["shown"]))
-    alone, beside = pick(rows, case=ALONE), pick(rows, case=BESIDE)
     return rows, [
-        target("points of hits lost", alone["hits %"] - beside["hits %"], 1,
-               True, case=BESIDE),
-        target("× p99 alone", beside["p99 us"] / alone["p99 us"], 1.2, True,
-               case=BESIDE)]
+        target("points of hits lost", before - after, 1, True, case=AFTER),
+        *(target("× p99 alone", pick(rows, case=BESIDE, readers=n)["× p99"],
+                 1.2, True, case=BESIDE, readers=n) for n in READERS)]

@@ -3,6 +3,7 @@
  *
  *	reader make   TOP LIST SIZE
  *	reader files  TOP LIST THREADS SEED PASSES
+ *	reader epochs TOP LIST THREADS SEED MILLISECONDS
  *	reader stream TOP NAME BLOCK
  *	reader random TOP NAME BLOCK COUNT SEED
  *	reader http   PORT METHOD TOP LIST THREADS SEED
@@ -14,6 +15,9 @@
  * checked (bench.h).  Prints one JSON value: operations, bytes, wrong pages,
  * seconds, CPU seconds of this process, and microseconds of the middle and the
  * 99th of a hundred operations.
+ *
+ * epochs is files for a time, of a data set that is larger than the page cache:
+ * the pages of each file are dropped when it was read, which is not timed.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -33,6 +37,9 @@
 
 enum { THREADS_MAX = 256, HTTP_HEAD = 16 << 10 };
 
+/* No mountpoint serves more files than this in a millisecond. */
+enum { FILES_PER_MS = 200 };
+
 /* What one thread has. */
 struct reader {
 	pthread_t thread;
@@ -40,6 +47,7 @@ struct reader {
 	size_t size;
 	uint64_t bytes;
 	uint64_t wrong;
+	uint64_t untimed_ns; /* of the last operation */
 	int socket;
 };
 
@@ -55,6 +63,7 @@ static size_t n_names, n_turns;
 static uint32_t *order; /* which name comes at each turn */
 static uint64_t *times; /* ns, of each turn */
 static _Atomic size_t next_turn;
+static uint64_t end_ns; /* Epochs end then; it is 0 for other verbs. */
 static int top;
 static const char *method;
 static struct sockaddr_in server = { .sin_family = AF_INET };
@@ -183,6 +192,12 @@ static size_t load(struct reader *r, const char *path)
 		if (!n)
 			break;
 		have += (size_t)n;
+	}
+	if (end_ns) {
+		uint64_t began = bench_now_ns();
+
+		posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+		r->untimed_ns = bench_now_ns() - began;
 	}
 	close(fd);
 	r->wrong += have < size;
@@ -348,7 +363,9 @@ static void *take_turns(void *arg)
 			ask_one(r, &names[order[i]]);
 		else
 			read_one(r, &names[order[i]]);
-		times[i] = bench_now_ns() - began;
+		times[i] = bench_now_ns() - began - r->untimed_ns;
+		if (end_ns && began >= end_ns)
+			return NULL;
 	}
 }
 
@@ -401,6 +418,8 @@ static void run_threads(size_t n)
 	}
 	for (size_t i = 0; i < n; i++)
 		pthread_join(all[i].thread, NULL);
+	if (next_turn < n_turns)
+		n_turns = next_turn;
 	report(all, n, bench_now_ns() - began);
 }
 
@@ -439,7 +458,8 @@ static void read_blocks(const char *path, size_t block, size_t count,
 
 static int usage(void)
 {
-	fputs("usage: reader make|files|stream|random|http ...\n", stderr);
+	fputs("usage: reader make|files|epochs|stream|random|http ...\n",
+	      stderr);
 	return 2;
 }
 
@@ -458,6 +478,14 @@ int main(int argc, char **argv)
 		open_top(argv[2]);
 		read_list(argv[3]);
 		shuffle(number(argv[5]), number(argv[6]));
+		run_threads(number(argv[4]));
+	} else if (!strcmp(verb, "epochs") && argc == 7) {
+		size_t ms = number(argv[6]);
+
+		open_top(argv[2]);
+		read_list(argv[3]);
+		shuffle(number(argv[5]), 1 + ms * FILES_PER_MS / (n_names + 1));
+		end_ns = bench_now_ns() + ms * 1000000;
 		run_threads(number(argv[4]));
 	} else if (!strcmp(verb, "stream") && argc == 5) {
 		open_top(argv[2]);

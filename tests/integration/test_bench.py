@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import subprocess
 import sys
 
@@ -13,7 +14,7 @@ import rgw
 RUN = os.path.join(acached.TOP, "tests", "bench", "run")
 pytestmark = pytest.mark.slow
 BENCHES = {"small": 4, "latency": 3, "big": 4, "listing": 3, "many": 3,
-           "neighbours": 2, "masters": 6, "failover": 2}
+           "neighbours": 5, "loading": 5, "masters": 6, "failover": 2}
 
 
 @pytest.fixture(scope="module")
@@ -97,6 +98,24 @@ def test_names_are_kept_by_one_server_and_by_three(results):
                 assert all(r["per s"] > 0 and r["system CPU us"] > 0
                            for r in rows)
     assert rows_of(masters, system="disk")[0]["per s"] > 0
+
+
+def test_readers_are_measured_with_and_without_a_neighbour(results):
+    for name in ("loading", "neighbours"):
+        ratios = [t["measured"] for t in results[0][name]["targets"]
+                  if t["target"] == "× p99 alone"]
+        assert len(ratios) == 2 and min(ratios) > 0, name
+
+
+def test_a_load_is_compared_with_rclone_where_that_is(results, tmp_path):
+    subprocess.run(
+        [sys.executable, RUN, "--program", acached.binary(), "--size", "tiny",
+         "--rounds", "1", "--out", str(tmp_path), "loading"],
+        timeout=240, check=True)
+    result = json.loads((tmp_path / "loading.json").read_text())
+    compared = "× rclone copy" in [t["target"] for t in result["targets"]]
+    assert compared == bool(shutil.which("rclone")), result["skipped"]
+    assert compared != ("rclone" in result["skipped"])
 
 
 def test_the_readme_has_the_tables_between_its_markers(results):

@@ -63,7 +63,7 @@ public_addr = 127.0.0.1
 cluster_addr = 127.0.0.1
 osd_data = {dir}/osd
 osd_objectstore = memstore
-memstore_device_bytes = 4294967296
+memstore_device_bytes = 8589934592
 [client.rgw]
 # without tcp_nodelay Nagle's algorithm is what one measures
 rgw_frontends = beast endpoint=127.0.0.1:{port} tcp_nodelay=1

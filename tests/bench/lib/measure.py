@@ -102,6 +102,28 @@ def in_turns(world, systems, run, begin=None, rounds=None):
                 system.destroy()
 
 
+def latencies(got):
+    """The columns of a phase, from what the reader says of itself."""
+    return {"per s": got["operations"] / got["seconds"],
+            "p50 us": got["p50_us"], "p99 us": got["p99_us"]}
+
+
+def in_phases(world, turn, cases, times=1):
+    """Calls turn() many times, which measures a short phase of each case.
+    Returns a row for each case.  Its "× p99" is the median ratio to the first
+    case of the same turn, since what else the machine does is much the same
+    within a turn."""
+    turns = [turn() for _ in range(times * world.rounds * world.sizes.turns)]
+    rows = medians([{"case": case, "system": "acached", **row,
+                     "× p99": row["p99 us"] / phases[0]["p99 us"]}
+                    for phases in turns for case, row in zip(cases, phases)],
+                   ("case", "system"))
+    for r in rows:
+        r["shown"] = "%.0f/s, p99 %.0f µs" % (r["per s"], r["p99 us"])
+        world.say("%s: %s" % (r["case"], r["shown"]))
+    return rows
+
+
 def pick(rows, **want):
     """The row with these values, or None."""
     for r in rows:

@@ -21,6 +21,9 @@ from world import Problem, remove
 
 TICKS = os.sysconf("SC_CLK_TCK")
 READY_S = 30
+# Whatever is measured looks for neither keys nor S3 beyond this machine.
+LOCAL = {"AWS_EC2_METADATA_DISABLED": "true",
+         "AWS_ENDPOINT_URL": "http://127.0.0.1:1"}
 
 
 def cpu_of(pid):
@@ -121,7 +124,7 @@ class System:
     def env(self, **more):
         env = rgw.clean_env()
         env[acached.MARK] = self.mark
-        env.update(more)
+        env.update(LOCAL, **more)
         return env
 
     def spawn(self, *argv, **env):
@@ -190,6 +193,11 @@ class Native(System):
         return [self.top]
 
 
+class LocalCluster(acached.Cluster):
+    def env(self, **more):
+        return super().env(**LOCAL, **more)
+
+
 class Acached(System):
     name = "acached"
     rival = False
@@ -202,14 +210,18 @@ class Acached(System):
         self.start_with("--ufs", "s3://" + data.bucket, *acached.s3_options(
             self.world.relay.endpoint))
 
-    def start_with(self, *more):
-        """With nothing cached, and mounted only what `more` says."""
+    def new_cluster(self):
+        """It has no state, and nothing of it runs yet."""
         self.destroy()
         remove(self.dir)
-        self.cluster = acached.Cluster(self.dir.rstrip("/"),
-                                       self.world.program)
+        self.cluster = LocalCluster(self.dir.rstrip("/"), self.world.program)
         self.mark = self.cluster.mark
         self.cache = self.cluster.state
+        return self.cluster
+
+    def start_with(self, *more):
+        """With nothing cached, and mounted only what `more` says."""
+        self.new_cluster()
         self.http = "127.0.0.1:%d" % rgw.free_ports(1)[0]
         self.start_cluster(*more)
 
@@ -266,12 +278,17 @@ class Rclone(System):
         self.spawn("rclone", "mount", "bench:" + self.bucket, self.mountpoint,
                    "--config", "/dev/null", "--cache-dir", self.cache,
                    "--vfs-cache-mode", "full", "--read-only",
-                   RCLONE_CONFIG_BENCH_TYPE="s3",
-                   RCLONE_CONFIG_BENCH_PROVIDER="Ceph",
-                   RCLONE_CONFIG_BENCH_ACCESS_KEY_ID=rgw.ACCESS_KEY,
-                   RCLONE_CONFIG_BENCH_SECRET_ACCESS_KEY=rgw.SECRET_KEY,
-                   RCLONE_CONFIG_BENCH_ENDPOINT=self.world.relay.endpoint)
+                   **self.remote(self.world.relay.endpoint))
         self.wait_mounted()
+
+    @staticmethod
+    def remote(endpoint):
+        """The environment in which "bench:" is that S3 server."""
+        return {"RCLONE_CONFIG_BENCH_TYPE": "s3",
+                "RCLONE_CONFIG_BENCH_PROVIDER": "Ceph",
+                "RCLONE_CONFIG_BENCH_ACCESS_KEY_ID": rgw.ACCESS_KEY,
+                "RCLONE_CONFIG_BENCH_SECRET_ACCESS_KEY": rgw.SECRET_KEY,
+                "RCLONE_CONFIG_BENCH_ENDPOINT": endpoint}
 
 
 class MountS3(System):

@@ -43,6 +43,10 @@ SIZES = {name: {n: of[i] for n, of in {
     "picture_step": (1, 4, 60),
     # tiny ones, all cached
     "many": (1000000, 100000, 2000),
+    # for fs load
+    "loaded_files": (20000, 10000, 40),
+    # turns of phases in a round, with and without what disturbs readers
+    "turns": (4, 4, 1), "phase_ms": (1000, 1000, 50),
     # deaths of a master that leads
     "deaths": (50, 20, 2)}.items()}
     for i, name in enumerate(("full", "quick", "tiny"))}
