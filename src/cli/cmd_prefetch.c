@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -121,8 +122,8 @@ static int tell_line(struct telling *t, char *line, size_t len)
 static int wait_for_reader(struct telling *t)
 {
 	const char end[] = { PREFETCH_END, '\n' };
+	const int rv = tell(t, end, sizeof(end));
 	struct pollfd p = { .fd = t->fd };
-	int rv = tell(t, end, sizeof(end));
 
 	while (!rv && poll(&p, 1, -1) <= 0)
 		;
@@ -148,6 +149,7 @@ int cmd_prefetch(struct cli *cli, int argc, char **argv)
 	list = strcmp(t.name, "-") == 0 ? stdin : fopen(t.name, "re");
 	if (!list)
 		return cli_fail(cli, "%s: %s", t.name, strerror(errno));
+	signal(SIGPIPE, SIG_IGN); /* tell() goes on after EPIPE */
 	while (!rv && (n = getline(&line, &size, list)) >= 0)
 		rv = tell_line(&t, line, (size_t)n);
 	if (!rv && ferror(list))

@@ -1,11 +1,13 @@
 """Files that are fetched because a program has said that it will read them."""
 
+import fcntl
 import json
 import os
 import random
 import signal
 import subprocess
 import sys
+import termios
 import time
 
 import pytest
@@ -141,6 +143,29 @@ def test_the_command_tells_a_list_and_ends_with_the_reader(served, workdir):
     for name in names:
         read(served, name)
     assert gets(served) == len(names)
+    assert command.process.wait(10) == 0
+
+
+def test_the_command_goes_on_with_a_restarted_mountpoint(served, workdir):
+    first, second = full(served)[:2]
+    path = os.path.join(workdir, "list")
+    os.mkfifo(path)
+    command = served.cluster.spawn("fs", "prefetch", "--list", path)
+    with open(path, "w", buffering=1) as f:
+        print(os.path.join(served.data, first), file=f)
+        acached.wait_for("the first is fetched", lambda: gets(served) >= 1)
+        # The next line is written while nobody serves the mountpoint.
+        supervisor = acached.parent_of(served.cluster.child("fuse"))
+        os.kill(supervisor, signal.SIGSTOP)
+        old = served.cluster.kill("fuse")
+        acached.wait_for("it is dead", lambda: not acached.alive(old) and len(
+            os.listdir("/proc/%d/task" % old)) == 1)
+        print(os.path.join(served.data, second), file=f)
+        acached.wait_for("the line is taken", lambda: not any(
+            fcntl.ioctl(f, termios.FIONREAD, bytes(4))))
+        os.kill(supervisor, signal.SIGCONT)
+    acached.wait_for("the second is fetched", lambda: gets(served) >= 2)
+    read(served, second)
     assert command.process.wait(10) == 0
 
 
