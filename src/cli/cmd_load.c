@@ -143,6 +143,44 @@ static int submit_list(struct load *l)
 	return rv;
 }
 
+static bool is_running_load(const struct job_info *j)
+{
+	return j->kind.len == 4 && memcmp(j->kind.ptr, "load", 4) == 0 &&
+	       j->state.len == 7 && memcmp(j->state.ptr, "running", 7) == 0;
+}
+
+static bool is_within(const char *path, const char *top)
+{
+	const size_t len = strcmp(top, "/") == 0 ? 0 : strlen(top);
+
+	return strncmp(path, top, len) == 0 && (!path[len] || path[len] == '/');
+}
+
+/* Names the first load that runs at, above or below the path. */
+static int warn_of_overlap(void *arg, const void *reply)
+{
+	const struct jobs_reply *r = reply;
+	const struct load *l = arg;
+	const struct job_info *j;
+	bool found = false;
+	char *path;
+	size_t i;
+
+	for (i = 0; i < r->jobs.n && !found; i++) {
+		j = &r->jobs.at[i];
+		path = mem_strn(j->path.ptr, j->path.len);
+		found = is_running_load(j) && j->id < l->ids[0] &&
+			(is_within(path, l->name) || is_within(l->name, path));
+		if (found)
+			cli_warn(l->cli,
+				 "job %llu is loading %s already: both go on, "
+				 "each with its own options",
+				 (unsigned long long)j->id, path);
+		free(path);
+	}
+	return 0;
+}
+
 static int submit(struct load *l)
 {
 	struct jobs_seen seen;
@@ -154,6 +192,8 @@ static int submit(struct load *l)
 	if (rv)
 		return rv;
 	rv = l->is_list ? submit_list(l) : submit_one(l, l->name, NULL, 0);
+	if (!rv && !l->is_list)
+		rv = cli_call(l->cli, client_jobs(0), warn_of_overlap, l);
 	seen = (struct jobs_seen){ .ids = l->ids, .n = l->n_ids };
 	if (!rv && !cli_flag(l->cli, 's'))
 		rv = jobs_watch(l->cli, &seen);
@@ -335,10 +375,26 @@ static int progress(struct load *l)
 	return CLI_DONE;
 }
 
+/* A path may have been submitted more than once. */
+static int on_running_jobs(void *arg, const void *reply)
+{
+	const struct jobs_reply *r = reply;
+	struct load *l = arg;
+	size_t i;
+
+	l->ids = mem_array(r->jobs.n + 1, sizeof(*l->ids));
+	for (i = 0; i < r->jobs.n; i++)
+		if (is_running_load(&r->jobs.at[i]) &&
+		    is_named(&r->jobs.at[i], l->name))
+			l->ids[l->n_ids++] = r->jobs.at[i].id;
+	return 0;
+}
+
 static int stop_jobs(struct load *l)
 {
 	size_t i, stopped = 0;
-	int rv = find_jobs(l);
+	int rv = cli_call(l->cli, client_jobs(0),
+			  l->is_list ? on_jobs : on_running_jobs, l);
 
 	for (i = 0; i < l->n_ids && !rv; i++) {
 		rv = cli_call(l->cli, client_cancel_job(l->ids[i]), NULL, NULL);

@@ -136,6 +136,45 @@ def test_what_cannot_be_is_refused_in_one_sentence(c):
     assert rules(c, "/s/class0") == {"copies": {"min": 0, "max": 2, "by": "/s"}}
 
 
+def test_wrong_paths_and_numbers_change_nothing(c):
+    wrong = [("fs", command, *before, path, *after)
+             for path in ("/s/none", "/none", first(c) + "/below")
+             for command, before, after in (
+                 ("pin", (), ()), ("unpin", (), ()), ("setTtl", (), ("1h",)),
+                 ("unsetTtl", (), ()), ("setQuota", (), ("1M",)),
+                 ("setReplication", ("--min", "1"), ()), ("free", (), ()),
+                 ("load", (), ()), ("syncMetadata", (), ()))]
+    for n in ("-2", str(2 ** 64 + 1), "99999999999T", "1e3", ""):
+        wrong += [("fs", "setQuota", "/s", n), ("fs", "setTtl", "/s", n),
+                  ("fs", "setReplication", "--min=" + n, "/s"),
+                  ("fs", "setReplication", "--min=1", "--max=" + n, "/s"),
+                  ("fs", "load", "--replication=" + n, "/s"),
+                  ("fs", "load", "--bandwidth=" + n, "/s"),
+                  ("admin", "rebalance", "--rate=" + n),
+                  ("admin", "decommission", n), ("admin", "recommission", n)]
+    wrong += [("fs", "setReplication", "--min=%d" % (2 ** 32 + 1), "/s"),
+              ("fs", "setReplication", "--min=1", "--max=0", "/s"),
+              ("fs", "pin", "/s", "ssd", "tape"), ("fs", "pin", "/s", "mem"),
+              ("admin", "recommission", "7")]
+    done = [c.run(*words, "--state", c.state, check=False) for words in wrong]
+    # A mistake of usage is followed by a line that names the help.
+    assert not [p for p in done if p.returncode not in (1, 2) or
+                not 1 <= len(p.stderr.splitlines()) <= p.returncode]
+    assert rules(c, first(c)) == {}
+
+
+def test_loads_that_overlap_say_so_and_stop_together(c):
+    def submit(path):
+        return c.fs("load", "--submit", "--bandwidth", "1K", path).stderr
+
+    c.fs("free", "/s")
+    assert not submit("/s/class0")
+    assert "is loading /s/class0 already" in submit("/s/class0")
+    assert not submit("/s/class1")
+    assert len(submit("/s").splitlines()) == 1
+    assert c.fs_json("load", "--stop", "/s/class0") == {"stopped": 2}
+
+
 def test_a_pin_of_more_than_fits_is_refused(c, workdir):
     os.mkdir(workdir + "/more")
     with open(workdir + "/more/large", "wb") as f:
