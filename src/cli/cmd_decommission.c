@@ -14,8 +14,25 @@
 
 struct look {
 	struct cli *cli;
+	uint32_t worker; /* that is drained; 0: blocks are rebalanced */
+	bool live;       /* that worker */
+	uint64_t epoch;
 	struct replication_reply last;
 };
+
+static int on_workers(void *arg, const void *reply)
+{
+	const struct workers_reply *r = reply;
+	struct look *l = arg;
+	size_t i;
+
+	l->epoch = r->epoch;
+	l->live = false;
+	for (i = 0; i < r->workers.n; i++)
+		l->live |= r->workers.at[i].id == l->worker &&
+			   r->workers.at[i].live;
+	return 0;
+}
 
 static int on_replication(void *arg, const void *reply)
 {
@@ -45,17 +62,42 @@ static void pause_ms(unsigned ms)
 	nanosleep(&t, NULL);
 }
 
-/* Until all is copied, or no more can be.  `moves`: of a rebalancing. */
-static int await_copies(struct cli *cli, bool moves)
+/* Asks how far it is.  That counts only while the workers stay the same: one
+ * that is away has nothing to drain, and a new leader knows of no rebalancing.
+ */
+static int look_once(struct look *l, uint64_t rate)
 {
-	struct look l = { .cli = cli };
+	const uint64_t epoch = l->epoch;
+	int rv = cli_call(l->cli, client_replication(), on_replication, l);
+
+	if (!rv)
+		rv = cli_call(l->cli, client_workers(), on_workers, l);
+	if (rv || l->epoch == epoch)
+		return rv;
+	l->last = (struct replication_reply){ 0 };
+	return rate ? cli_call(l->cli, client_rebalance(rate), NULL, NULL) : 0;
+}
+
+/* Until all is copied from `worker`, or moved at `rate`, or no more can be. */
+static int await_copies(struct cli *cli, uint32_t worker, uint64_t rate)
+{
+	struct look l = { .cli = cli, .worker = worker };
+	const bool moves = rate > 0;
 	uint64_t said = 0, files, bytes, stuck = 0;
 
 	for (;;) {
-		if (cli_call(cli, client_replication(), on_replication, &l))
+		if (look_once(&l, rate))
 			return cli_failed(cli);
 		files = moves ? l.last.move_files : l.last.retire_files;
 		bytes = moves ? l.last.move_bytes : l.last.retire_bytes;
+		if (l.last.settled && !moves && !l.live) {
+			cli_fail(
+				cli,
+				"worker %u is decommissioned, but it is not "
+				"running: what only it has could not be copied",
+				worker);
+			return CLI_PARTLY;
+		}
 		if (l.last.settled && !files)
 			return CLI_DONE;
 		if (!l.last.settled && l.last.looked)
@@ -103,7 +145,7 @@ static int decommission(struct cli *cli, const char *worker, bool back)
 	if (cli_call(cli, client_decommission(id, back), NULL, NULL))
 		return cli_failed(cli);
 	if (!back && !cli_flag(cli, 'n'))
-		rv = await_copies(cli, false);
+		rv = await_copies(cli, id, 0);
 	if (rv)
 		return rv;
 	if (cli->json)
@@ -142,7 +184,7 @@ int cmd_rebalance(struct cli *cli, int argc ATTR_UNUSED,
 	if (cli_call(cli, client_rebalance(rate), NULL, NULL))
 		return cli_failed(cli);
 	if (rate && !cli_flag(cli, 'n'))
-		rv = await_copies(cli, true);
+		rv = await_copies(cli, 0, rate);
 	if (rv)
 		return rv;
 	if (cli->json)

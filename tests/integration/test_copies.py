@@ -3,6 +3,7 @@
 import glob
 import os
 import re
+import signal
 import threading
 import time
 
@@ -208,6 +209,16 @@ def test_a_worker_is_decommissioned_and_comes_back(cluster, workdir):
         assert cluster.admin("decommission", wrong, check=False).returncode
     p = cluster.admin("decommission", "77", check=False)
     assert "never such a worker" in p.stderr
+
+
+def test_a_worker_that_is_gone_is_not_called_drained(cluster, workdir):
+    c = Cached(cluster, workdir, 2, 10)
+    c.workers[0].signal(signal.SIGTERM)
+    cluster.wait_workers(1)
+    gone, = [i for i, w in cluster.workers().items() if not w["live"]]
+    p = cluster.admin("decommission", gone, check=False)
+    assert p.returncode == 3 and "it is not running" in p.stderr, p
+    assert cluster.workers()[gone]["decommissioned"]
 
 
 def test_the_last_worker_stays(cluster, workdir):

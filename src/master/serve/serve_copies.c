@@ -53,6 +53,8 @@ void serve_decommission(void *role, struct rpc_call *call, const void *request)
 	struct decommission_op *op;
 	struct term *t = role;
 
+	if (gather_defers(role, call, request, serve_decommission))
+		return;
 	if (!req->back && !others_stay(t, req->worker)) {
 		rpc_fail(call, -EBUSY,
 			 "worker %" PRIu32 " stays: there is no other that "
@@ -72,6 +74,8 @@ void serve_replication(void *role, struct rpc_call *call, const void *request)
 	struct term *t = role;
 	const struct replicator_state *s = &t->replicator.state;
 
+	if (gather_defers(role, call, request, serve_replication))
+		return;
 	if (req->rebalance)
 		replicator_rebalance(&t->replicator, req->rate);
 	const struct replication_reply reply = {

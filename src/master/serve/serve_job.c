@@ -46,6 +46,8 @@ void serve_submit_job(void *role, struct rpc_call *call, const void *request)
 	struct submit_op *op;
 	struct err err;
 
+	if (gather_defers(role, call, request, serve_submit_job))
+		return;
 	if (jobs_check(&t->jobs, req, &err)) {
 		rpc_fail_err(call, err.code, &err);
 		return;
@@ -196,8 +198,11 @@ static void on_free_resolved(struct resolve *r, int code, const struct err *err)
 void serve_free(void *role, struct rpc_call *call, const void *request)
 {
 	const struct free_request *req = request;
-	struct free_op *op = mem_alloc(sizeof(*op));
+	struct free_op *op;
 
+	if (gather_defers(role, call, request, serve_free))
+		return;
+	op = mem_alloc(sizeof(*op));
 	op->term = role;
 	op->call = call;
 	op->force = req->force;

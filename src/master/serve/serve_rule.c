@@ -139,6 +139,8 @@ void serve_set_rule(void *role, struct rpc_call *call, const void *request)
 	const struct set_rule_request *req = request;
 	struct rule_op *op;
 
+	if (gather_defers(role, call, request, serve_set_rule))
+		return;
 	if (req->ttl_ms > TTL_MAX_MS) {
 		rpc_fail(call, -EINVAL, "a TTL is 100 years at most");
 		return;

@@ -3,6 +3,7 @@
  *
  * After a restart of the master nobody is told the set until all workers that
  * the journal knows have registered again, or three heartbeats have passed.
+ * Commands and jobs that depend on the workers also wait for their reports.
  */
 
 #include <errno.h>
@@ -14,8 +15,8 @@
 
 #define UUID_LEN  16
 #define GATHER_MS 3000 /* three heartbeats */
-/* In a report; it is one of several, perhaps. */
-#define MANY_FILES 10000
+
+static void gather_tell_set(struct term *t);
 
 schema_str str_of(const char *s)
 {
@@ -52,7 +53,7 @@ static void reply_registered(struct term *t, struct rpc_call *call,
 	heeder_registered(&t->heeder, id);
 	expiry_wait(&t->expiry);
 	if (t->workers.n_live >= t->gathering.known)
-		gather_end(t);
+		gather_tell_set(t);
 	namespace_totals(journal_namespace(t->o.journal), &totals);
 	reply.epoch = t->workers.epoch;
 	reply.heartbeat_ms = WORKERS_HEARTBEAT_MS;
@@ -117,10 +118,13 @@ void serve_heartbeat(void *role, struct rpc_call *call, const void *request)
 	workers_heartbeat(&t->workers, req, &reply);
 	heeder_reported(&t->heeder, req);
 	replicator_reported(&t->replicator, &req->complete);
-	if (req->added.n + req->complete.n >= MANY_FILES)
+	if (req->added.n + req->complete.n >= WORKERS_MANY_FILES)
 		expiry_wait(&t->expiry);
 	reply.mounts = t->mount_changes;
 	rpc_reply(call, &reply);
+	if (!list_empty(&t->gathering.expiry.link) && !t->gathering.waiting &&
+	    workers_have_reported(&t->workers))
+		gather_end(t);
 }
 
 static void take_holds(struct reports *r, struct journal *j, uint64_t now_ms,
@@ -212,10 +216,12 @@ static void reply_workers(const struct term *t, struct rpc_call *call)
 	free(infos);
 }
 
-/* A call for the set of workers that waits until they have come back. */
+/* A call that waits until the workers have come back. */
 struct gatherer {
 	struct list link;
 	struct rpc_call *call;
+	const void *request; /* of a command, as is `handler` */
+	rpc_handler handler;
 };
 
 void serve_workers(void *role, struct rpc_call *call,
@@ -233,13 +239,12 @@ void serve_workers(void *role, struct rpc_call *call,
 	list_push_back(&t->gathering.calls, &g->link);
 }
 
-void gather_end(struct term *t)
+static void gather_tell_set(struct term *t)
 {
 	struct gatherer *g;
 	struct list *link;
 
 	t->gathering.waiting = false;
-	loop_timer_stop(&t->gathering.expiry);
 	replicator_look(&t->replicator, 0);
 	while ((link = list_pop_front(&t->gathering.calls))) {
 		g = list_entry(link, struct gatherer, link);
@@ -248,6 +253,41 @@ void gather_end(struct term *t)
 				 err_text(ERR_NOT_LEADER));
 		else
 			reply_workers(t, g->call);
+		free(g);
+	}
+}
+
+bool gather_defers(struct term *t, struct rpc_call *call, const void *request,
+		   rpc_handler handler)
+{
+	struct gatherer *g;
+
+	if (list_empty(&t->gathering.expiry.link))
+		return false;
+	g = mem_alloc(sizeof(*g));
+	g->call = call;
+	g->request = request;
+	g->handler = handler;
+	list_push_back(&t->gathering.commands, &g->link);
+	return true;
+}
+
+void gather_end(struct term *t)
+{
+	struct gatherer *g;
+	struct list *link;
+
+	loop_timer_stop(&t->gathering.expiry);
+	gather_tell_set(t);
+	if (t->state == TERM_SERVES)
+		jobs_resume(&t->jobs);
+	while ((link = list_pop_front(&t->gathering.commands))) {
+		g = list_entry(link, struct gatherer, link);
+		if (t->state != TERM_SERVES)
+			rpc_fail(g->call, ERR_NOT_LEADER, "%s",
+				 err_text(ERR_NOT_LEADER));
+		else
+			g->handler(t, g->call, g->request);
 		free(g);
 	}
 }
@@ -262,9 +302,12 @@ void gather_begin(struct term *t)
 	struct namespace_totals totals;
 
 	namespace_totals(journal_namespace(t->o.journal), &totals);
+	list_init(&t->gathering.commands);
 	t->gathering.known = totals.workers;
 	t->gathering.waiting = totals.workers > 0;
 	if (t->gathering.waiting)
 		loop_timer_start(t->o.loop, &t->gathering.expiry, GATHER_MS,
 				 on_gather_expired);
+	else
+		jobs_resume(&t->jobs);
 }

@@ -140,6 +140,9 @@ const char *own_address(const struct master *m);
 /* Begins to wait for the workers; ends it, and answers who waits. */
 void gather_begin(struct term *t);
 void gather_end(struct term *t);
+/* Whether a command has to wait for them; `handler` then gets it again. */
+bool gather_defers(struct term *t, struct rpc_call *call, const void *request,
+		   rpc_handler handler);
 
 /* Good as long as `v` and `version`, in which the text of that may lie. */
 struct attr attr_of(const struct inode_view *v, char version[VERSION_MAX]);

@@ -193,7 +193,6 @@ struct term *term_begin(const struct term_options *o)
 	init_parts(t);
 	gather_begin(t);
 	reach_all(t);
-	jobs_resume(&t->jobs);
 	syncer_look(&t->syncer);
 	reclaimer_look(&t->reclaimer);
 	namespace_totals(tree(t), &totals);

@@ -65,6 +65,9 @@ struct term {
 		uint64_t known;      /* workers */
 		struct timer expiry; /* for those that do not come */
 		struct list calls;
+		/* Commands and jobs wait for the workers' reports too, for as
+		 * long as `expiry` runs. */
+		struct list commands;
 	} gathering;
 
 	/* private: the end */

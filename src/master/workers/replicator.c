@@ -80,8 +80,9 @@ static unsigned copies_wanted_of(const struct replicator *r, uint64_t file,
 	return min < staying ? min : staying;
 }
 
-/* One that has some of a file of several blocks is taken to have what it
- * should: who is asked to load it knows better. */
+/* Reports do not say which blocks of a file a worker has.  So only whole copies
+ * satisfy a rule or a drain; else the workers are asked to load their blocks,
+ * which costs nothing where they have them. */
 static bool has_it(const struct replicator *r, const struct inode_view *v,
 		   uint32_t worker)
 {
@@ -90,6 +91,19 @@ static bool has_it(const struct replicator *r, const struct inode_view *v,
 	return v->length > block_size(r)
 		       ? holders_has(h, v->id, worker)
 		       : holders_is_complete(h, v->id, worker);
+}
+
+/* Whether the home of a block behind the first has nothing of the file. */
+static bool lacks_a_home(const struct replicator *r, const struct inode_view *v)
+{
+	const struct worker_set set = workers_set(r->o.workers);
+	const uint64_t size = block_size(r);
+	struct block_id block = { .file = v->id, .index = 1 };
+
+	for (; size && block.index * size < v->length; block.index++)
+		if (!has_it(r, v, placement_home(&set, block)))
+			return true;
+	return false;
 }
 
 static enum lacks what_lacks(const struct replicator *r,
@@ -102,6 +116,7 @@ static enum lacks what_lacks(const struct replicator *r,
 	uint32_t at[HOLDERS_MAX];
 	unsigned n = workers_holders(r->o.workers, v->id, at, HOLDERS_MAX), i;
 	bool at_home = false, retired = false;
+	unsigned whole = 0;
 
 	*have = 0;
 	for (i = 0; i < n; i++) {
@@ -112,15 +127,17 @@ static enum lacks what_lacks(const struct replicator *r,
 			continue;
 		}
 		++*have;
+		whole += holders_is_complete(&r->o.workers->o.reports->holders,
+					     v->id, at[i]);
 		at_home |= at[i] == home;
 	}
 	if (!home || !v->length)
 		return LACKS_NOTHING;
-	if (*have < wanted)
+	if (whole < wanted)
 		return LACKS_COPIES;
-	if (!*have && retired)
+	if (!whole && retired)
 		return LACKS_STAYING;
-	if (r->rate && *have && !at_home)
+	if (r->rate && *have && (!at_home || lacks_a_home(r, v)))
 		return LACKS_HOME;
 	return max && *have > max && v->length <= block_size(r) ? LACKS_LIMIT
 								: LACKS_NOTHING;
@@ -342,6 +359,10 @@ static void copy_next(struct replicator *r)
 	}
 	if (r->stopped || r->looking || r->n || r->under_way)
 		return;
+	/* What is left to do does not wait for the next routine look. */
+	if ((r->changed || r->state.failed) &&
+	    r->turn.at_ms > loop_now_ms(r->o.loop) + AGAIN_MS)
+		loop_timer_stop(&r->turn);
 	if (r->changed)
 		look_later(r, SOON_MS);
 	else if (r->state.failed)
@@ -395,7 +416,8 @@ static void on_turn(struct timer *t)
 	}
 	if (!r->looking) {
 		r->looking = true;
-		r->changed = r->overtaken = false;
+		r->changed = !workers_have_reported(r->o.workers);
+		r->overtaken = false;
 		r->at = r->n = 0;
 		r->state = (struct replicator_state){ 0 };
 	}
@@ -437,7 +459,7 @@ static void look_again(struct replicator *r, uint64_t delay_ms)
 
 void replicator_look(struct replicator *r, uint64_t delay_ms)
 {
-	r->overtaken = true;
+	r->begun = r->overtaken = true;
 	look_again(r, delay_ms);
 }
 
@@ -445,7 +467,7 @@ void replicator_reported(struct replicator *r, const schema_u64_array *files)
 {
 	size_t i;
 
-	if (r->stopped || (!has_rules(r) && !has_retired(r)))
+	if (r->stopped || !r->begun || (!has_rules(r) && !has_retired(r)))
 		return;
 	if (files->n > SLICE) {
 		look_again(r, SOON_MS);

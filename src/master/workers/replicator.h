@@ -25,6 +25,7 @@ struct replicator_options {
 
 struct replicator {
 	struct replicator_options o;
+	bool begun; /* by the first replicator_look(): the workers are back */
 	bool stopped;
 
 	/* The look through what workers hold. */

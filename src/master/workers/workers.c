@@ -183,11 +183,13 @@ uint64_t workers_register(struct workers *w, uint32_t id,
 	k->retired = namespace_worker_retired(w->o.tree(w->o.owner), id);
 	k->capacity = req->capacity;
 	k->used = req->used;
-	k->live = true;
+	k->live = k->reporting = true;
 	seen(k);
 	heard = reports_heard(w->o.reports, id, req->life);
 	if (changed)
 		new_epoch(w);
+	else if (w->o.changed)
+		w->o.changed(w->o.owner);
 	log_info("worker registered",
 		 "worker=%" PRIu32 " address=%s capacity=%" PRIu64
 		 " epoch=%" PRIu64 " kept_reports=%d",
@@ -351,6 +353,9 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 					      .removed = req->removed,
 				      },
 				      k->seen_ms);
+	if (reply->report ||
+	    req->added.n + req->complete.n < WORKERS_MANY_FILES)
+		k->reporting = reply->report;
 	if (req->leaving) {
 		take_out(k);
 		reply->epoch = w->epoch;
@@ -360,6 +365,16 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 	}
 	workers_drop_stale(w);
 	send_drops(k);
+}
+
+bool workers_have_reported(const struct workers *w)
+{
+	size_t i;
+
+	for (i = 0; i < w->n; i++)
+		if (w->at[i]->live && w->at[i]->reporting)
+			return false;
+	return true;
 }
 
 /* Calls. */

@@ -21,6 +21,8 @@
 
 #define WORKERS_HEARTBEAT_MS 1000
 #define WORKERS_DEAD_MS      9000 /* noticed within 500 ms more */
+/* A report with so many files may be one of several. */
+#define WORKERS_MANY_FILES 10000
 
 struct workers_options {
 	struct loop *loop;
@@ -28,7 +30,8 @@ struct workers_options {
 	struct namespace *(*tree)(void *owner);
 	uint64_t (*wall_ms)(void *owner);
 	void *owner;
-	void (*changed)(void *owner); /* the epoch has; may be NULL */
+	void (*changed)(void *owner); /* the set has, or one has restarted; may
+					 be NULL */
 	const char *host; /* ours; a worker here is reached by its socket */
 	struct reports *reports; /* which outlast this master's term */
 };
@@ -37,7 +40,9 @@ struct workers_options {
 struct known_worker {
 	uint32_t id;
 	bool live;
-	bool retired; /* decommissioned: it gets no blocks */
+	bool retired;   /* decommissioned: it gets no blocks */
+	bool reporting; /* it has not told all that it has since it registered
+			 */
 	char **addresses;
 	size_t n_addresses;
 	char *host;
@@ -106,3 +111,6 @@ enum cached_share workers_cached(const struct workers *w, uint64_t file,
 /* Has the doubts in the reports looked at: what is no more is dropped by who
  * holds it. */
 void workers_drop_stale(struct workers *w);
+
+/* Whether each live worker has told all that it has. */
+bool workers_have_reported(const struct workers *w);

@@ -198,8 +198,117 @@ static void another_master_goes_on(void **state_ ATTR_UNUSED)
 	assert_int_equal(f.workers[1].has.used, FILES);
 }
 
+static void restart_master(void)
+{
+	sim_master_crash(&f.master);
+	sim_master_start(&f.master);
+	sim_run(f.loop, 1000);
+}
+
+static void a_drain_is_not_over_before_all_have_reported(
+	void **state_ ATTR_UNUSED)
+{
+	load_all();
+	f.workers[1].failing = FILES;
+	assert_int_equal(decommission(f.workers[0].id, false), 0);
+	restart_master();
+	worker_register(1);
+	worker_register(0);
+	report(1);
+	sim_run(f.loop, 500);
+	ask_state(false, 0);
+	assert_false(state.settled);
+	f.workers[1].failing = 0;
+	live(2);
+	assert_int_equal(f.workers[1].has.used, FILES);
+}
+
+/* That another worker has some blocks says nothing of the others. */
+static void a_file_of_many_blocks_is_drained(void **state_ ATTR_UNUSED)
+{
+	uint64_t file;
+
+	fake_ufs_put(f.bucket, "large", UINT64_C(1) << 32);
+	file = stat_path("/data/large", false);
+	worker_register(0);
+	worker_register(1);
+	heartbeat(0, &file, 1);
+	heartbeat(1, &file, 1);
+	assert_int_equal(decommission(f.workers[0].id, false), 0);
+	sim_run(f.loop, SECOND_MS);
+	assert_int_equal(f.workers[1].loads, 1);
+	ask_state(false, 0);
+	assert_true(state.settled);
+}
+
+static void a_copy_of_a_new_file_is_tried_again_soon(void **state_ ATTR_UNUSED)
+{
+	worker_register(0);
+	worker_register(1);
+	say(GIVEN_MIN, 2);
+	live(5);
+	map_put(&f.workers[0].has, stat_path("/data/0/0/f", false), &f);
+	f.workers[1].failing = 1;
+	report(0);
+	sim_run(f.loop, 7 * SECOND_MS);
+	assert_int_equal(f.workers[1].has.used, 1);
+}
+
+static int early_code;
+
+static void on_early(struct rpc_pending *p ATTR_UNUSED, int code,
+		     const void *reply ATTR_UNUSED)
+{
+	early_code = code;
+}
+
+/* The call reaches a new leader when only the first worker is back. */
+static int ask_early(const struct rpc_method *method, const void *req)
+{
+	static struct rpc_pending early;
+
+	restart_master();
+	worker_register(0);
+	report(0);
+	early = (struct rpc_pending){ .fd = -1 };
+	early_code = 1;
+	rpc_call(f.client, method, &early, req, on_early);
+	sim_run(f.loop, 200);
+	worker_register(1);
+	live(1);
+	return early_code;
+}
+
+static void commands_wait_for_workers_that_come_back(void **state_ ATTR_UNUSED)
+{
+	const struct set_rule_request pin = {
+		.origin = { 10, 1 },
+		.path = bytes("/data/large"),
+		.given = GIVEN_PIN,
+		.rules.pinned = true,
+	};
+	const struct submit_job_request load = {
+		.origin = { 10, 2 },
+		.kind = str("load"),
+		.path = bytes("/data/0"),
+		.load.copies = 2,
+	};
+	const struct decommission_request drain = { { 10, 3 }, 1, false };
+
+	fake_ufs_put(f.bucket, "large", UINT64_C(3) << 29);
+	worker_register(0);
+	worker_register(1);
+	assert_int_equal(ask_early(RPC_MASTER_METHOD(set_rule), &pin), 0);
+	assert_int_equal(ask_early(RPC_MASTER_METHOD(submit_job), &load), 0);
+	assert_int_equal(ask_early(RPC_MASTER_METHOD(decommission), &drain), 0);
+}
+
 TEST_MAIN(TEST_WITH(what_only_a_decommissioned_worker_has_is_copied),
 	  TEST_WITH(what_cannot_be_copied_is_counted_and_tried_again),
 	  TEST_WITH(rebalancing_keeps_its_rate),
 	  TEST_WITH(a_rule_has_copies_made_and_dropped),
-	  TEST_WITH(another_master_goes_on))
+	  TEST_WITH(another_master_goes_on),
+	  TEST_WITH(a_drain_is_not_over_before_all_have_reported),
+	  TEST_WITH(a_file_of_many_blocks_is_drained),
+	  TEST_WITH(a_copy_of_a_new_file_is_tried_again_soon),
+	  TEST_WITH(commands_wait_for_workers_that_come_back))
