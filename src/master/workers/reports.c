@@ -74,6 +74,8 @@ void reports_expire(struct reports *r, uint64_t now_ms)
 {
 	size_t i;
 
+	holders_sweep(&r->holders);
+	count(r);
 	for (i = 0; i < r->n; i++)
 		if (now_ms - r->at[i].seen_ms >= FORGET_MS) {
 			reports_forget(r, r->at[i].worker);
@@ -220,6 +222,8 @@ bool reports_take(struct reports *r, const struct namespace *ns,
 	struct reporter *w;
 	size_t i;
 
+	if (!req->worker) /* no worker has this id */
+		return false;
 	if (req->full)
 		reports_forget(r, req->worker);
 	else if (!follows(find(r, req->worker), req))

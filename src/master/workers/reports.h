@@ -63,8 +63,8 @@ void reports_not_dropped(struct reports *r, const struct namespace *ns,
 
 /* Forgets what a worker has said. */
 void reports_forget(struct reports *r, uint32_t worker);
-/* The same for one who has said nothing for an hour: all files are walked for
- * it, so that one of many goes with each call. */
+/* The same for one who has said nothing for an hour.  Each call also frees a
+ * slice of what was forgotten. */
 void reports_expire(struct reports *r, uint64_t now_ms);
 /* Forgets all. */
 void reports_clear(struct reports *r);

@@ -217,9 +217,40 @@ static void whatever_happens_they_are_who_said_so(void **state ATTR_UNUSED)
 		n += get(UINT64_C(1) << 32 | slot) > 0;
 	}
 	assert_int_equal(holders_files_held(&h), n);
+	assert_false(holders_sweep(&h));
 }
 
-TEST_MAIN(TEST_WITH(a_file_has_the_holders_that_said_so),
+static void a_worker_with_a_million_files_goes_in_slices(
+	void **state ATTR_UNUSED)
+{
+	enum { MILLION = 1000000 };
+	unsigned slices = 0;
+	uint64_t file;
+
+	for (file = 1; file <= MILLION; file++) {
+		holders_complete(&h, file, 1);
+		if (file % 4 == 0)
+			holders_add(&h, file, 2);
+	}
+	holders_remove_worker(&h, 1);
+	assert_true(holders_files_held(&h) > MILLION / 2);
+	/* It is back with a part of half of them before they are swept. */
+	for (file = 1; file <= MILLION; file++) {
+		assert_int_equal(get(file), file % 4 == 0);
+		if (file % 8 < 4)
+			holders_add(&h, file, 1);
+	}
+	while (holders_sweep(&h))
+		assert_true(++slices < 1000);
+	assert_int_equal(holders_files_held(&h), MILLION / 8 * 5);
+	for (file = 1; file <= MILLION; file++) {
+		assert_int_equal(get(file), (file % 4 == 0) + (file % 8 < 4));
+		assert_false(holders_is_complete(&h, file, 1));
+	}
+}
+
+TEST_MAIN(TEST_WITH(a_worker_with_a_million_files_goes_in_slices),
+	  TEST_WITH(a_file_has_the_holders_that_said_so),
 	  TEST_WITH(who_has_all_of_it_is_known),
 	  TEST_WITH(one_that_has_it_no_more_goes),
 	  TEST_WITH(a_worker_goes_with_all_it_has),
