@@ -53,12 +53,14 @@ class TwoWorkers(Acached):
 
 class RcloneCopy(Rclone):
     def load(self, data):
+        # It has a session of its own as our daemons do, since the kernel may
+        # share the processors out by sessions.
         subprocess.run(
             ["rclone", "copy", "--transfers", str(TRANSFERS), "--config",
              "/dev/null", "bench:" + data.bucket, self.cache],
             env=self.env(**self.remote(self.world.server.endpoint)),
             stdin=subprocess.DEVNULL, check=True, timeout=READER_S,
-            preexec_fn=die_with_parent)
+            preexec_fn=die_with_parent, start_new_session=True)
         return self.cache
 
 
