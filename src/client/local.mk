@@ -5,6 +5,7 @@ libclient_a_SOURCES = \
 	%D%/grants.c \
 	%D%/in_use.c \
 	%D%/internal.h \
+	%D%/leases.c %D%/leases.h \
 	%D%/operations.c %D%/operations.h \
 	%D%/piece.c %D%/piece.h \
 	%D%/read.c \

@@ -22,16 +22,17 @@ struct client_operation client_stat(const char *path, bool refresh)
 	};
 }
 
-struct client_operation client_getattr(uint64_t id)
+struct client_operation client_getattr(uint64_t id, uint64_t session)
 {
 	return (struct client_operation){
 		.method = RPC_MASTER_METHOD(getattr),
-		.request.getattr = { .id = id },
+		.request.getattr = { .id = id, .session = session },
 	};
 }
 
 struct client_operation client_lookup(uint64_t directory, const char *name,
-				      size_t len, uint32_t next)
+				      size_t len, uint32_t next,
+				      uint64_t session)
 {
 	return (struct client_operation){
 		.method = RPC_MASTER_METHOD(lookup),
@@ -39,6 +40,7 @@ struct client_operation client_lookup(uint64_t directory, const char *name,
 			.parent = directory,
 			.name = { name, len },
 			.next = next,
+			.session = session,
 		},
 	};
 }
@@ -56,6 +58,7 @@ struct client_operation client_list(const struct client_list *l)
 			.known = l->entries == CLIENT_ENTRIES_KNOWN,
 			.after_name = bytes_of(l->after_name),
 			.with_rules = l->rules,
+			.session = l->session,
 		},
 	};
 }

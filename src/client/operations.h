@@ -43,7 +43,8 @@ void client_run_at(const struct client_process *process,
 
 /*
  * Names and attributes.  Ids are those of versions (wire/messages.h): -ESTALE
- * if that version is no more.
+ * if that version is no more.  `session` is that of client/leases.h for who
+ * keeps the answer, else 0.
  */
 
 /* What is at a path: struct stat_reply.  `refresh`: under-storage is asked
@@ -51,12 +52,14 @@ void client_run_at(const struct client_process *process,
 struct client_operation client_stat(const char *path, bool refresh);
 
 /* The attributes of a version: struct getattr_reply. */
-struct client_operation client_getattr(uint64_t id);
+struct client_operation client_getattr(uint64_t id, uint64_t session);
 
 /* A name in a directory: struct lookup_reply, with up to `next` of the names
- * that are known to be behind it; -ENOENT if there is none. */
+ * that are known to be behind it; if there is none, -ENOENT or, for a session,
+ * an id of 0. */
 struct client_operation client_lookup(uint64_t directory, const char *name,
-				      size_t len, uint32_t next);
+				      size_t len, uint32_t next,
+				      uint64_t session);
 
 /* Which entries a listing has. */
 enum client_entries {
@@ -75,6 +78,7 @@ struct client_list {
 	uint32_t limit; /* entries of a page; 0: 1,000, which is the most */
 	enum client_entries entries;
 	bool rules; /* the reply has them of each entry */
+	uint64_t session;
 };
 
 /* A page of a directory, in the master's order: struct list_reply.  If it says
@@ -349,6 +353,7 @@ struct client_operation {
 	const struct rpc_method *method;
 	uint32_t worker; /* who is asked; 0: the master */
 	bool now;        /* a worker that does not answer at once fails it */
+	bool endless;    /* it waits for a master until it is cancelled */
 	bool changes;    /* the tree: the request begins with its origin */
 	void *data;      /* where raw bytes of the answer go; or NULL */
 	size_t data_len;
@@ -387,6 +392,7 @@ struct client_operation {
 		struct remove_member_request remove_member;
 		struct remove_request remove;
 		struct rename_request rename;
+		struct renew_request renew;
 		struct replication_request replication;
 		struct report_request report;
 		struct scrub_request scrub;

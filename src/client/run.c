@@ -26,6 +26,7 @@ void client_run(struct client *c, struct cluster_call *call,
 	struct cluster_how how = {
 		.target = operation.worker ? CLUSTER_WORKER : CLUSTER_MASTER,
 		.worker = operation.worker,
+		.endless = operation.endless,
 		.data = operation.data,
 		.data_len = operation.data_len,
 	};

@@ -180,7 +180,8 @@ static void start_limit(struct cluster_call *call)
 {
 	struct cluster *c = call->cluster;
 
-	if (call->deadline_ms || (call->how.once && call->how.answer_ms))
+	if (call->deadline_ms || call->how.endless ||
+	    (call->how.once && call->how.answer_ms))
 		return;
 	call->wait_ms = patience(c, call->how.target);
 	call->deadline_ms = loop_now_ms(c->o.loop) + call->wait_ms;

@@ -34,9 +34,10 @@ struct cluster_how {
 	uint32_t worker;       /* CLUSTER_WORKER, CLUSTER_WORKER_NOW */
 	uint64_t file, offset; /* CLUSTER_HOME: in the block */
 	bool once;             /* not again if who should answer is missing */
-	uint64_t answer_ms;    /* for the answer to each attempt */
-	void *data;            /* where raw bytes of the answer go */
-	size_t data_len;       /* room */
+	bool endless;       /* who is missing is waited for without a limit */
+	uint64_t answer_ms; /* for the answer to each attempt */
+	void *data;         /* where raw bytes of the answer go */
+	size_t data_len;    /* room */
 	/* Comes before each attempt, when call->worker, ->instead_of and
 	 * ->epoch are known: may encode another request and set
 	 * call->pending.data. */

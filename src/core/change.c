@@ -55,6 +55,7 @@ static void link_child(struct namespace *ns, uint32_t slot)
 	assert(!known);
 	index_insert(ns, d, &p, slot);
 	d->n_children++;
+	note_new_name(ns, inode_at(ns, slot)->parent);
 }
 
 /* Takes it out. */
@@ -66,6 +67,7 @@ static void unlink_child(struct namespace *ns, uint32_t slot)
 	bool known = index_seek(ns, d, name.ptr, name.len, &p);
 
 	assert(known);
+	note_gone(ns, slot);
 	index_remove(ns, d, &p);
 	d->n_children--;
 	if ((d->flags & DIR_SWEEPING) && inode_seen(ns, slot) == d->sweep)
@@ -163,6 +165,7 @@ static void clear(struct namespace *ns, uint32_t top)
 
 void tree_clear(struct namespace *ns, uint32_t dir)
 {
+	ns->changed_all |= dir_of(ns, dir)->n_children > 0;
 	clear(ns, dir);
 	if (ns->image->sliced)
 		reclaim(ns, RECLAIM_AT_ONCE);

@@ -175,6 +175,7 @@ static void check_rest(const struct namespace *ns, struct sums *s)
 		w = at_ref(ns, ref);
 		s->bytes += arena_round(sizeof(*w));
 	}
+	s->bytes += im->n_sessions * arena_round(sizeof(struct lease_session));
 	s->bytes += im->n_clients * arena_round(sizeof(struct dedup_client));
 }
 

@@ -39,13 +39,20 @@ uint64_t dir_time(const struct namespace *ns, uint32_t slot)
 		->mtime_ns;
 }
 
+static void set_time(struct namespace *ns, uint32_t slot, uint64_t time_ns)
+{
+	if (dir_time(ns, slot) != time_ns)
+		note_attrs(ns, slot);
+	inode_at(ns, slot)->mtime_ns = time_ns;
+}
+
 void dir_time_found(struct namespace *ns, uint32_t slot, uint64_t found_ns)
 {
 	struct inode *i = inode_at(ns, slot);
 	struct dir *d = dir_of(ns, slot);
 
 	if (found_ns) {
-		i->mtime_ns = found_ns;
+		set_time(ns, slot, found_ns);
 		d->flags &= (uint8_t)~DIR_TIME_OURS;
 		return;
 	}
@@ -61,16 +68,13 @@ void dir_time_listed(struct namespace *ns, uint32_t slot, uint64_t file_ns)
 	if (!(d->flags & DIR_TIME_OURS) || d->complete_ms || !file_ns)
 		return;
 	if (!(d->flags & DIR_TIME_LISTED) || is_later(file_ns, i->mtime_ns))
-		i->mtime_ns = file_ns;
+		set_time(ns, slot, file_ns);
 	d->flags |= DIR_TIME_LISTED;
 }
 
 void dir_time_changed(struct namespace *ns, uint32_t slot, uint64_t time_ms)
 {
-	struct inode *i = inode_at(ns, slot);
-	uint64_t was = dir_time(ns, slot);
+	const uint64_t was = dir_time(ns, slot), now = time_ms * MS;
 
-	i->mtime_ns = time_ms * MS;
-	if (!is_later(i->mtime_ns, was))
-		i->mtime_ns = was + MS;
+	set_time(ns, slot, is_later(now, was) ? now : was + MS);
 }

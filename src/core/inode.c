@@ -246,6 +246,7 @@ bool inode_renew(struct namespace *ns, uint32_t slot, const struct content *c)
 	if (i->generation == UINT32_MAX)
 		return false;
 	is_stale(ns, slot);
+	note_gone(ns, slot);
 	i->generation++;
 	i->data = pack(ns, inode_name(ns, slot), c);
 	arena_free(&ns->arena, old, size);
@@ -265,6 +266,8 @@ void inode_set_attrs(struct namespace *ns, uint32_t slot,
 
 	assert(((attrs_of(ns, i)->mode ^ c->mode) & MODE_TYPE) == 0);
 	i->attrs = attrs_get(ns, c);
+	if (i->attrs != attrs || i->mtime_ns != c->mtime_ns)
+		note_attrs(ns, slot);
 	attrs_put(ns, attrs);
 	i->mtime_ns = c->mtime_ns;
 }

@@ -27,6 +27,7 @@ libcore_a_SOURCES += %D%/placement.c %D%/placement.h
 libcore_a_SOURCES += %D%/reclaim.c
 libcore_a_SOURCES += %D%/rule_tree.c %D%/rule_tree.h
 libcore_a_SOURCES += %D%/rules.c %D%/rules.h
+libcore_a_SOURCES += %D%/sessions.c
 libcore_a_SOURCES += %D%/subtree.c %D%/subtree.h
 libcore_a_SOURCES += %D%/tiers.c %D%/tiers.h
 libcore_a_SOURCES += %D%/tree.h

@@ -202,6 +202,7 @@ static int mount_existing(struct namespace *ns, const struct mount_record *r,
 		inode_set_attrs(ns, slot, c);
 		res->id = m->id;
 		res->updated = true;
+		ns->changed_all = true; /* how old answers may be, perhaps */
 		return 0;
 	}
 	if (r->update)
@@ -215,6 +216,7 @@ static int mount_existing(struct namespace *ns, const struct mount_record *r,
 	m->root = slot;
 	set_owner(m, r, c);
 	inode_set_attrs(ns, slot, c);
+	note_new_name(ns, slot);
 	if (!(dir_of(ns, slot)->flags & DIR_MADE))
 		dir_of(ns, slot)->flags |= DIR_STAYS;
 	dir_of(ns, slot)->flags |= DIR_TIME_OURS;
@@ -272,6 +274,7 @@ static void remove_mount_point(struct namespace *ns, uint32_t slot,
 		 !tree_is_mount_point(ns, slot));
 	dir_time_changed(ns, slot, time_ms);
 	dir_of(ns, slot)->complete_ms = 0;
+	ns->changed_all = true; /* nothing keeps its names in step any more */
 }
 
 int unmount_apply(struct namespace *ns, const struct unmount_record *r,

@@ -160,6 +160,8 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 		return worker_apply(ns, &r->worker, res);
 	case JOURNAL_decommission:
 		return decommission_apply(ns, &r->decommission);
+	case JOURNAL_session:
+		return session_apply(ns, &r->session);
 	case JOURNAL_compare:
 		break;
 	case JOURNAL_create:
@@ -193,6 +195,8 @@ void namespace_apply(struct namespace *ns, const struct journal_record *record,
 	ns->cursor->dir = 0;
 	ns->stale = (uint64_t *)(void *)ns;
 	ns->n_stale = 0;
+	ns->n_changes = 0;
+	ns->changed_all = false;
 	if (client)
 		known = dedup_find(ns, client, record->stamp.sequence);
 	if (known) {
@@ -204,6 +208,9 @@ void namespace_apply(struct namespace *ns, const struct journal_record *record,
 	res->code = apply(ns, record, res);
 	res->stale = ns->stale;
 	res->n_stale = ns->n_stale;
+	res->changes = ns->changes;
+	res->n_changes = ns->n_changes;
+	res->changed_all = ns->changed_all;
 	if (client)
 		dedup_remember(ns, client, record->stamp.sequence, res);
 }

@@ -54,7 +54,8 @@ void namespace_set_cluster(struct namespace *ns, const uint8_t uuid[16]);
  * What became of a command: `code` 0, or why it was refused; a refusal leaves
  * the tree as it was.  `id` is the mount's, the job's or the worker's.
  * `stale`, of `n_stale`, are ids of file versions that are no more, valid until
- * the next apply: their blocks may go.
+ * the next apply: their blocks may go.  `changes`, valid as long, are what it
+ * has made untrue of earlier answers; with `changed_all` there is more of that.
  */
 struct namespace_result {
 	int code;
@@ -62,6 +63,9 @@ struct namespace_result {
 	bool updated; /* mount: only the options */
 	const uint64_t *stale;
 	size_t n_stale;
+	const struct change *changes;
+	size_t n_changes;
+	bool changed_all;
 };
 
 /*
@@ -165,6 +169,10 @@ int namespace_job_path(const struct namespace *ns, uint64_t job,
 uint32_t namespace_worker(const struct namespace *ns, schema_bytes uuid);
 /* Whether it was decommissioned. */
 bool namespace_worker_retired(const struct namespace *ns, uint32_t id);
+
+/* Calls for each client that may hold leases, in the order of their coming. */
+void namespace_sessions(const struct namespace *ns,
+			void (*each)(void *owner, uint64_t id), void *owner);
 
 struct namespace_totals {
 	uint8_t uuid[16]; /* of the cluster; zero before its record */

@@ -32,6 +32,7 @@
 #define DEDUP_RESULTS 64
 #define ROOT_SLOT     1
 #define INDEX_DEPTH   16
+#define CHANGES_MAX   1024 /* of one command that are told one by one */
 
 #define TARGET_MAX 4095 /* bytes of a link's */
 
@@ -137,6 +138,12 @@ struct worker_id {
 	uint8_t uuid[16];
 };
 
+/* A client that may hold leases. */
+struct lease_session {
+	uint64_t id;
+	uint32_t next, pad;
+};
+
 struct dedup_result {
 	uint64_t sequence, id;
 	int32_t code;
@@ -210,7 +217,8 @@ struct image {
 	uint32_t segment[MAX_SEGMENTS];
 	uint32_t sliced; /* what is large is reclaimed by records of its own */
 	uint32_t rules;  /* struct rule_table; 0: there are none */
-	uint64_t ruled_ms; /* when something was said last */
+	uint64_t ruled_ms;             /* when something was said last */
+	uint32_t sessions, n_sessions; /* struct lease_session */
 };
 
 /* A place in an index, before an entry or at the end; lost by any change. */
@@ -235,6 +243,10 @@ struct namespace
 	size_t n_stale;
 	struct cursor *cursor;
 	struct cursor cursor_space;
+	/* Of the command that is applied, as struct namespace_result has it. */
+	struct change changes[CHANGES_MAX];
+	size_t n_changes;
+	bool changed_all;
 };
 
 static inline void *at_ref(const struct namespace *ns, uint32_t ref)
@@ -415,6 +427,14 @@ int expire_apply(struct namespace *ns, const struct expire_record *r,
 void rules_move(struct namespace *ns, uint32_t slot, uint32_t dir,
 		schema_bytes name);
 void rules_remove(struct namespace *ns, uint32_t slot);
+
+/* sessions.c */
+int session_apply(struct namespace *ns, const struct session_record *r);
+/* For who holds leases: an entry is about to leave its name, it has other
+ * attributes, a directory has a new name. */
+void note_gone(struct namespace *ns, uint32_t slot);
+void note_attrs(struct namespace *ns, uint32_t slot);
+void note_new_name(struct namespace *ns, uint32_t dir);
 
 /* dedup.c */
 const struct dedup_result *dedup_find(const struct namespace *ns,

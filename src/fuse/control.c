@@ -60,11 +60,6 @@ struct control *control_new(struct loop *loop, const char *mountpoint,
 	return c;
 }
 
-void control_free(struct control *c)
-{
-	free(c);
-}
-
 void control_closed(struct control *c, unsigned pipe)
 {
 	c->used[pipe] = false;

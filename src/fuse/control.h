@@ -31,7 +31,6 @@ typedef void (*control_fn)(void *owner, unsigned pipe, int fd, bool new);
 /* `mountpoint` must stay. */
 struct control *control_new(struct loop *loop, const char *mountpoint,
 			    control_fn opened, void *owner);
-void control_free(struct control *c);
 void control_closed(struct control *c, unsigned pipe);
 /* Another process served the mountpoint before: what programs have open goes on
  * here. */

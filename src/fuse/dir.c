@@ -28,12 +28,22 @@ struct entry {
 	struct attr attr; /* without the bytes of version and target */
 };
 
+/* A listing that the kernel keeps, or is putting together. */
+struct listed {
+	uint64_t id;
+	struct lease_stamp stamp; /* of its oldest page */
+	unsigned handles;         /* which are open and may add to it */
+};
+
 /* An open directory. */
 struct dir {
 	uint64_t handle;
 	uint64_t id, parent;
 	uint64_t after; /* what the page comes after */
 	uint64_t made_ms;
+	struct lease_stamp stamp;
+	struct listed
+		*listed;  /* NULL: the kernel keeps nothing that it reads */
 	struct entry *at; /* names follow in the same memory */
 	size_t n, next;   /* where the last request stopped */
 	bool more, loaded;
@@ -47,19 +57,10 @@ void fs_dirs_init(struct fs *fs)
 
 static void dir_free(struct dir *d)
 {
+	if (d->listed)
+		d->listed->handles--;
 	free(d->at);
 	free(d);
-}
-
-void fs_dirs_close(struct fs *fs)
-{
-	struct map_slot *slot;
-	size_t at = 0;
-
-	while ((slot = map_next(&fs->dirs, &at)))
-		dir_free(slot->value);
-	map_close(&fs->dirs);
-	free(fs->listed);
 }
 
 static struct dir *dir_new(struct fs *fs, uint64_t handle)
@@ -71,24 +72,42 @@ static struct dir *dir_new(struct fs *fs, uint64_t handle)
 	return d;
 }
 
-/* The kernel may keep the listing it has while a new one might be as old. */
+/* The kernel may keep the listing it has while that is true.  It begins another
+ * one when no handle is left that could add old entries to it. */
 void fs_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
 	struct fs *fs = fs_of(req);
-	struct fs_listed *l = &fs->listed[ino % LISTED];
-	uint64_t now_ms = loop_now_ms(fs->loop);
-	struct dir *d;
+	const uint64_t id = fs_id(fs, ino);
+	struct listed *l = &fs->listed[id % LISTED];
+	struct dir *d = dir_new(fs, ++fs->last_handle);
 
-	fi->cache_readdir = 1;
-	fi->keep_cache = l->id == ino && now_ms - l->ms < fs->o.ttl_ms;
-	if (!fi->keep_cache)
-		*l = (struct fs_listed){ ino, now_ms };
-	d = dir_new(fs, ++fs->last_handle);
+	fi->keep_cache = l->id == id &&
+			 leases_hold(fs->leases, lease_listing(id), l->stamp);
+	fi->cache_readdir = fi->keep_cache || !l->handles;
+	if (fi->cache_readdir) {
+		if (!fi->keep_cache)
+			*l = (struct listed){ .id = id };
+		l->handles++;
+		d->listed = l;
+	}
 	fi->fh = d->handle;
 	if (fuse_reply_open(req, fi) == -ENOENT) { /* was interrupted */
 		map_remove(&fs->dirs, d->handle);
 		dir_free(d);
 	}
+}
+
+/* Who has the directory open may rewind it, of which the kernel tells nobody.
+ */
+void fs_dirs_changed(void *owner, uint64_t dir)
+{
+	const struct fs *fs = owner;
+	const struct listed *l = &fs->listed[dir % LISTED];
+	const struct listed *end = l + (dir ? 1 : LISTED);
+
+	for (; l < end; l++)
+		if (l->handles)
+			session_drop_listing(fs->o.device, fs_node(fs, l->id));
 }
 
 void fs_releasedir(fuse_req_t req, fuse_ino_t ino ATTR_UNUSED,
@@ -135,7 +154,7 @@ static bool is_fresh(const struct fs *fs, const struct dir *d)
 /* One answer under construction. */
 struct out {
 	struct request *r;
-	uint64_t age_ms; /* of what it says */
+	struct lease_stamp stamp; /* of what it says */
 	char *buf;
 	size_t len, room;
 };
@@ -148,7 +167,7 @@ static bool put(struct out *o, const char *name, const struct attr *a,
 	size_t n;
 
 	if (with_attr) {
-		fs_entry(o->r->fs, a, o->age_ms, &e);
+		fs_entry(o->r->fs, a, o->stamp, &e);
 	} else {
 		e.attr.st_ino = a->id;
 		e.attr.st_mode = a->mode;
@@ -181,10 +200,9 @@ static bool put_dots(struct out *o, const struct dir *d)
 /* Fills the answer from the page, from entry `at` on, and sends it. */
 static void answer_from(struct request *r, struct dir *d, size_t at)
 {
-	struct out o = { .r = r, .room = r->size };
+	struct out o = { .r = r, .stamp = d->stamp, .room = r->size };
 	bool dots = r->offset == 0 || r->offset == AFTER_DOT;
 
-	o.age_ms = loop_now_ms(r->fs->loop) - d->made_ms;
 	o.buf = buffers_get(&r->fs->buffers, r->size);
 	if (!dots || put_dots(&o, d)) {
 		for (; at < d->n; at++)
@@ -204,6 +222,13 @@ static void load(struct fs *fs, struct dir *d, const struct list_reply *p,
 	size_t i, names = 0;
 	char *name;
 
+	d->stamp = leases_stamp(fs->leases, p->id, true, p->leased,
+				p->change != 0);
+	if (d->listed && !d->listed->stamp.at_ms) {
+		d->listed->stamp = d->stamp;
+		/* Attributes come with a new listing at less cost. */
+		d->listed->stamp.lasting = false;
+	}
 	for (i = 0; i < p->entries.n; i++)
 		names += p->entries.at[i].name.len + 1;
 	free(d->at);
@@ -216,7 +241,7 @@ static void load(struct fs *fs, struct dir *d, const struct list_reply *p,
 		d->at[i].attr.version.ptr = NULL;
 		d->at[i].attr.target.ptr = NULL;
 		names_put(&fs->names, p->id, e->name.ptr, e->name.len, &e->attr,
-			  p->change);
+			  d->stamp);
 		memcpy(name, e->name.ptr, e->name.len);
 		name += e->name.len;
 		*name++ = '\0';
@@ -253,6 +278,7 @@ static void readdir_ask(struct request *r)
 				.id = request_id(r),
 				.after = after_of(r),
 				.after_name = name_before(r),
+				.session = r->fs->o.lease_session,
 			}));
 }
 
@@ -264,8 +290,6 @@ static void readdir_answer(struct request *r, const void *reply)
 	if (!d)
 		d = dir_new(r->fs, r->fi.fh);
 	load(r->fs, d, reply, after_of(r));
-	names_seen(&r->fs->names, ((const struct list_reply *)reply)->change,
-		   r->asked_ms);
 	if (r->node == FUSE_ROOT_ID)
 		d->parent = d->id;
 	answer_from(r, d, 0);

@@ -13,7 +13,7 @@
 #define LOG_MODULE "fuse"
 #include "runtime/log.h"
 
-enum { LOGGED_A_SECOND = 10, NAMES_MS = 250 };
+enum { LOGGED_A_SECOND = 10 };
 
 /* What programs like Python read at once, however little they want.  More would
  * cost those who jump about, and saves nothing: who reads in order has the
@@ -89,11 +89,21 @@ void fs_stat(struct fs *fs, const struct attr *a, struct stat *st)
 		};
 }
 
-void fs_entry(struct fs *fs, const struct attr *a, uint64_t age_ms,
+uint64_t fs_id(const struct fs *fs, fuse_ino_t node)
+{
+	return node == FUSE_ROOT_ID ? fs->root : node;
+}
+
+fuse_ino_t fs_node(const struct fs *fs, uint64_t id)
+{
+	return id == fs->root ? FUSE_ROOT_ID : id;
+}
+
+void fs_entry(struct fs *fs, const struct attr *a, struct lease_stamp stamp,
 	      struct fuse_entry_param *e)
 {
-	uint64_t ttl_ms = fs->o.ttl_ms;
-	double left_s = age_ms < ttl_ms ? (double)(ttl_ms - age_ms) / 1000 : 0;
+	const double left_s =
+		(double)leases_lend(fs->leases, a->id, stamp) / 1000;
 
 	*e = (struct fuse_entry_param){
 		.ino = a->id,
@@ -131,7 +141,7 @@ void fs_reply_error(fuse_req_t req, uint64_t node, const char *what, int code,
 	if (number == EIO)
 		log_eio(fs_of(req), node, what, code, err);
 	if (number == ESTALE) /* the kernel looks its name up again */
-		names_doubt(&fs_of(req)->names);
+		leases_doubt(fs_of(req)->leases, node);
 	fuse_reply_err(req, number);
 }
 
@@ -221,10 +231,39 @@ static void open_control(struct fs *fs)
 			control_new(fs->loop, fs->o.mountpoint, on_control, fs);
 }
 
+/*
+ * The kernel needs the attributes for the next use of the entry.  For one that
+ * is gone it gets ESTALE then, and looks the name up again.
+ *
+ * Names are not taken from it: that waits for the lock of their directory,
+ * which a lookup may hold that waits for us, and a process that waits there
+ * cannot be killed and replaced.
+ */
+static bool on_changed(void *owner, uint64_t id)
+{
+	const struct fs *fs = owner;
+
+	return session_expire_attrs(fs->o.device, fs_node(fs, id));
+}
+
+static void open_leases(struct fs *fs)
+{
+	const struct leases_options o = {
+		.client = fs->o.client,
+		.session = fs->o.lease_session,
+		.loan_ms = fs->o.ttl_ms,
+		.successor = fs->o.successor,
+		.changed = on_changed,
+		.relisted = fs_dirs_changed,
+		.owner = fs,
+	};
+
+	fs->leases = leases_new(fs->loop, &o);
+}
+
 void fs_init(struct fs *fs, struct loop *loop, const struct fs_options *o)
 {
 	*fs = (struct fs){ .loop = loop, .o = *o, .root = o->root };
-	fs->ttl_s = (double)o->ttl_ms / 1000;
 	if (!fs->root && strcmp(o->path, "/") == 0)
 		fs->root = FUSE_ROOT_ID;
 	/* Handles of another process of this mountpoint are none of ours. */
@@ -233,8 +272,7 @@ void fs_init(struct fs *fs, struct loop *loop, const struct fs_options *o)
 	open_files_init(&fs->open, loop, o->client, o->memory, SESSION_MEMORY);
 	open_control(fs);
 	names_init(&fs->names);
-	/* The kernel keeps it for what is left of the TTL. */
-	fs->names_ms = o->ttl_ms / 4 < NAMES_MS ? o->ttl_ms / 4 : NAMES_MS;
+	open_leases(fs);
 	fs->statfs = mem_alloc(sizeof(*fs->statfs));
 	fs_dirs_init(fs);
 	buffers_init(&fs->buffers);
@@ -242,15 +280,7 @@ void fs_init(struct fs *fs, struct loop *loop, const struct fs_options *o)
 	memset(fs->hot, 0, FS_HOT); /* present */
 }
 
-void fs_close(struct fs *fs)
+void fs_leave(struct fs *fs, bool unmounted, void (*left)(void *fs))
 {
-	fs_dirs_close(fs);
-	buffers_put(&fs->buffers, fs->hot, FS_HOT);
-	buffers_close(&fs->buffers);
-	names_close(&fs->names);
-	free(fs->statfs);
-	open_files_close(&fs->open);
-	control_free(fs->control);
-	prefetch_free(fs->prefetch);
-	free(fs->seen);
+	leases_close(fs->leases, unmounted, left);
 }

@@ -36,6 +36,10 @@ struct fs_options {
 	const char *mountpoint; /* NULL: it has no control file */
 	uint64_t ttl_ms;        /* of names and attributes in the kernel */
 	int memory;             /* the session's memory file */
+	int device;             /* and its descriptor of /dev/fuse */
+	uint64_t
+		lease_session; /* the same for each process of the mountpoint */
+	bool successor;        /* another process has served it before */
 };
 
 enum {
@@ -46,15 +50,11 @@ enum {
 struct fs {
 	struct loop *loop;
 	struct fs_options o;
-	double ttl_s;
 	uint64_t root; /* node 1; 0: not known yet */
 
 	uint64_t last_handle;
-	struct map dirs; /* struct dir, by handle */
-	/* When a listing was last made from what the master said, by id. */
-	struct fs_listed {
-		uint64_t id, ms;
-	} * listed;
+	struct map dirs;       /* struct dir, by handle */
+	struct listed *listed; /* the listings that the kernel has: dir.c */
 
 	/* Attributes of files that the kernel was told of last, by id.  All but
 	 * the owner and the mode never change. */
@@ -67,7 +67,7 @@ struct fs {
 	struct prefetch *prefetch;
 
 	struct names names;
-	uint64_t names_ms; /* for how long they are taken as of now */
+	struct leases *leases;
 
 	struct buffers buffers;
 	void *hot; /* for reads answered on the loop */
@@ -84,8 +84,9 @@ struct fs {
 void fs_ops(struct fuse_lowlevel_ops *ops, bool xattr);
 
 void fs_init(struct fs *fs, struct loop *loop, const struct fs_options *o);
-/* Nothing may be in flight. */
-void fs_close(struct fs *fs);
+/* Gives up the leases, so that no change waits for them; then `left` comes with
+ * `fs`, and ends the process. */
+void fs_leave(struct fs *fs, bool unmounted, void (*left)(void *fs));
 
 /* For the handlers. */
 struct fs *fs_of(fuse_req_t req);
@@ -96,10 +97,12 @@ bool fs_known(const struct fs *fs, uint64_t id, struct attr *out);
 uint64_t fs_length(const struct fs *fs, uint64_t id);
 /* The kernel's attributes, which are remembered. */
 void fs_stat(struct fs *fs, const struct attr *a, struct stat *st);
-/* What was so `age_ms` ago, with what is left of the TTLs; `ino` is what the
- * kernel calls it. */
-void fs_entry(struct fs *fs, const struct attr *a, uint64_t age_ms,
+/* The entry for the kernel, with as long a TTL as its lease allows. */
+void fs_entry(struct fs *fs, const struct attr *a, struct lease_stamp stamp,
 	      struct fuse_entry_param *e);
+/* The master's id of a node; 0: node 1 is not known yet. */
+uint64_t fs_id(const struct fs *fs, fuse_ino_t node);
+fuse_ino_t fs_node(const struct fs *fs, uint64_t id);
 void fs_reply_error(fuse_req_t req, uint64_t node, const char *what, int code,
 		    const struct err *err);
 
@@ -120,7 +123,8 @@ void fs_readdirplus(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 		    struct fuse_file_info *fi);
 void fs_releasedir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
 void fs_dirs_init(struct fs *fs);
-void fs_dirs_close(struct fs *fs);
+/* As leases_options.relisted. */
+void fs_dirs_changed(void *fs, uint64_t dir);
 void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
 void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	     struct fuse_file_info *fi);

@@ -7,6 +7,7 @@
  */
 
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +15,9 @@
 #include <sys/signalfd.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#define XXH_INLINE_ALL
+#include <xxhash.h>
 
 #include "base/mem.h"
 #include "client/operations.h"
@@ -54,6 +58,7 @@ static struct server {
 	struct watch *signals;
 	struct timer timer;
 	uint64_t drain_until_ms;
+	bool unmounted;
 	struct cluster_call call; /* the first one to a master */
 	struct timer patience;    /* with masters that do not answer it */
 } server;
@@ -65,6 +70,11 @@ static void fail(const char *what, const struct err *err)
 	_exit(EXIT_FAILURE);
 }
 
+static void on_left(void *fs ATTR_UNUSED)
+{
+	_exit(server.unmounted ? ROLE_EXIT_UNMOUNTED : EXIT_SUCCESS);
+}
+
 /* What hangs for longer comes again to the next process, or was asked for by
  * programs on a mountpoint that goes away. */
 static void on_drain(struct timer *t)
@@ -73,8 +83,9 @@ static void on_drain(struct timer *t)
 
 	if (session_in_flight(s->session) == 0 ||
 	    loop_now_ms(s->loop) >= s->drain_until_ms)
-		_exit(EXIT_SUCCESS);
-	loop_timer_start(s->loop, t, DRAIN_LOOK_MS, on_drain);
+		fs_leave(&s->fs, false, on_left);
+	else
+		loop_timer_start(s->loop, t, DRAIN_LOOK_MS, on_drain);
 }
 
 static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
@@ -117,7 +128,9 @@ static void on_mounted(void *owner)
 
 static void on_ended(void *owner ATTR_UNUSED)
 {
-	_exit(ROLE_EXIT_UNMOUNTED);
+	server.unmounted = true;
+	watch_set(server.signals, 0);
+	fs_leave(&server.fs, true, on_left);
 }
 
 /* Half of the descriptors for grants; the rest for connections and the like. */
@@ -282,6 +295,34 @@ static void on_no_master(struct timer *t)
 	start_session(s);
 }
 
+/* The role's directory is locked, so no other process under this kernel gets
+ * the same number.  The next one of this mountpoint does, and no change waits
+ * for the lease of a process that was killed. */
+static uint64_t lease_session(const struct role_env *env)
+{
+	struct {
+		char boot[40];
+		char host[256]; /* machines cloned while they ran share a boot
+				 */
+		uint64_t device, inode;
+	} of = { 0 };
+	const int fd =
+		open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC);
+	struct stat st;
+
+	if (fd >= 0 && read(fd, of.boot, sizeof(of.boot)) > 0 &&
+	    gethostname(of.host, sizeof(of.host)) == 0 &&
+	    stat(env->dir, &st) == 0) {
+		of.device = st.st_dev;
+		of.inode = st.st_ino;
+	} else {
+		secret_random(&of, sizeof(of));
+	}
+	if (fd >= 0)
+		close(fd);
+	return XXH3_64bits(&of, sizeof(of)) | 1;
+}
+
 int fuse_main(const struct role_env *env)
 {
 	struct server *s = &server;
@@ -298,6 +339,9 @@ int fuse_main(const struct role_env *env)
 		.path = env->path,
 		.ttl_ms = env->config->fuse_attr_ttl,
 		.memory = env->memory_fd,
+		.device = env->fuse_fd,
+		.lease_session = lease_session(env),
+		.successor = env->starts > 0,
 		.mountpoint = env->mountpoint,
 	};
 	start_client(s);

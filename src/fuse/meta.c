@@ -16,61 +16,69 @@ enum {
 /* Ids tell so many apart. */
 #define MOST_INODES (UINT64_C(1) << 32)
 
+/* What the master has said of a name, if that is still true; else NULL. */
+static const struct known_name *still_known(const struct fs *fs,
+					    fuse_ino_t parent, const char *name)
+{
+	const uint64_t dir = fs_id(fs, parent);
+	const struct known_name *k =
+		names_get(&fs->names, dir, name, strlen(name));
+
+	if (!k || !leases_hold(fs->leases,
+			       k->attr.id ? k->attr.id : lease_listing(dir),
+			       k->stamp))
+		return NULL;
+	return k;
+}
+
+/* The kernel may not keep that a name is missing: nothing could tell it when
+ * the name comes. */
+static void reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name,
+			 const struct known_name *k)
+{
+	struct fuse_entry_param e;
+
+	if (k->attr.id) {
+		fs_entry(fs_of(req), &k->attr, k->stamp, &e);
+		fuse_reply_entry(req, &e);
+	} else if (!control_lookup_missing(fs_of(req)->control, req, parent,
+					   name)) {
+		fuse_reply_err(req, ENOENT);
+	}
+}
+
 static void lookup_ask(struct request *r)
 {
 	request_call(r, client_lookup(request_id(r), r->text, strlen(r->text),
-				      r->fs->names_ms ? NEXT : 0));
+				      NEXT, r->fs->o.lease_session));
 }
 
 static void lookup_answer(struct request *r, const void *reply)
 {
 	const struct lookup_reply *p = reply;
 	struct names *names = &r->fs->names;
-	uint64_t parent = request_id(r);
-	struct fuse_entry_param e;
+	const uint64_t parent = request_id(r);
+	const struct known_name k = {
+		p->attr,
+		leases_stamp(r->fs->leases, parent, !p->attr.id, p->leased,
+			     p->change != 0),
+	};
 	const struct dirent *d;
+	size_t i;
 
-	names_seen(names, p->change, r->asked_ms);
-	for (d = p->next.at; d < p->next.at + p->next.n; d++)
+	for (i = 0; p->change && i < p->next.n; i++) {
+		d = &p->next.at[i];
 		names_put(names, parent, d->name.ptr, d->name.len, &d->attr,
-			  p->change);
-	names_put(names, parent, r->text, strlen(r->text), &p->attr, p->change);
-	fs_entry(r->fs, &p->attr, 0, &e);
-	fuse_reply_entry(r->req, &e);
+			  k.stamp);
+	}
+	names_put(names, parent, r->text, strlen(r->text), &k.attr, k.stamp);
+	reply_lookup(r->req, r->node, r->text, &k);
 }
 
-/* A name that is known, and still was a moment ago. */
-static bool lookup_known(struct fs *fs, fuse_req_t req, fuse_ino_t parent,
-			 const char *name, size_t len)
-{
-	uint64_t age_ms = loop_now_ms(fs->loop) - fs->names.as_of_ms;
-	struct fuse_entry_param e;
-	const struct attr *a;
-
-	if (parent == FUSE_ROOT_ID)
-		parent = fs->root;
-	if (age_ms >= fs->names_ms || !parent)
-		return false;
-	a = names_get(&fs->names, parent, name, len);
-	if (!a)
-		return false;
-	fs_entry(fs, a, age_ms, &e);
-	fuse_reply_entry(req, &e);
-	return true;
-}
-
-/* The kernel keeps that there is no such name, too. */
 static void lookup_fail(struct request *r, int code)
 {
-	const struct fuse_entry_param none = {
-		.entry_timeout = r->fs->ttl_s,
-	};
-
-	if (code == -ENOENT &&
-	    control_lookup_missing(r->fs->control, r->req, r->node, r->text))
-		return;
-	if (code == -ENOENT && r->fs->o.ttl_ms)
-		fuse_reply_entry(r->req, &none);
+	if (code == -ENOENT)
+		lookup_answer(r, &(struct lookup_reply){ 0 });
 	else
 		fs_reply_error(r->req, r->node, "lookup", code, &r->call.err);
 }
@@ -83,29 +91,42 @@ void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 		lookup_answer,
 		lookup_fail,
 	};
-
-	size_t len = strlen(name);
+	const struct known_name *k = still_known(fs_of(req), parent, name);
 
 	if (control_lookup(fs_of(req)->control, req, parent, name))
 		return;
-	if (len > NAME_LEN)
+	if (strlen(name) > NAME_LEN)
 		fuse_reply_err(req, ENAMETOOLONG);
-	else if (!lookup_known(fs_of(req), req, parent, name, len))
+	else if (k)
+		reply_lookup(req, parent, name, k);
+	else
 		request_start(request_new(req, &ops, parent, name));
+}
+
+static void reply_getattr(fuse_req_t req, const struct known_name *k)
+{
+	struct fuse_entry_param e;
+
+	fs_entry(fs_of(req), &k->attr, k->stamp, &e);
+	fuse_reply_attr(req, &e.attr, e.attr_timeout);
 }
 
 static void getattr_ask(struct request *r)
 {
-	request_call(r, client_getattr(request_id(r)));
+	request_call(r, client_getattr(request_id(r), r->fs->o.lease_session));
 }
 
 static void getattr_answer(struct request *r, const void *reply)
 {
 	const struct getattr_reply *p = reply;
-	struct stat st;
+	const struct known_name k = {
+		p->attr,
+		leases_stamp(r->fs->leases, p->parent, false, p->leased, true),
+	};
 
-	fs_stat(r->fs, &p->attr, &st);
-	fuse_reply_attr(r->req, &st, r->fs->ttl_s);
+	if (p->leased)
+		names_put(&r->fs->names, p->attr.id, "", 0, &k.attr, k.stamp);
+	reply_getattr(r->req, &k);
 }
 
 /* Who has a file open sees the attributes of the version that he reads, though
@@ -120,7 +141,8 @@ static void getattr_fail(struct request *r, int code)
 		return;
 	}
 	fs_stat(r->fs, a, &st);
-	fuse_reply_attr(r->req, &st, r->fs->ttl_s);
+	fuse_reply_attr(r->req, &st,
+			code == -ESTALE ? (double)r->fs->o.ttl_ms / 1000 : 0);
 }
 
 void fs_getattr(fuse_req_t req, fuse_ino_t ino,
@@ -132,8 +154,11 @@ void fs_getattr(fuse_req_t req, fuse_ino_t ino,
 		getattr_answer,
 		getattr_fail,
 	};
+	const struct known_name *k = still_known(fs_of(req), ino, "");
 
-	if (!control_getattr(req, ino))
+	if (k)
+		reply_getattr(req, k);
+	else if (!control_getattr(req, ino))
 		request_start(request_new(req, &ops, ino, NULL));
 }
 

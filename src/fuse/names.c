@@ -6,8 +6,8 @@
 #include "base/mem.h"
 
 struct name {
-	uint64_t parent, change;
-	struct attr attr;
+	uint64_t parent;
+	struct known_name known;
 	char *text; /* NULL: free */
 	size_t len;
 };
@@ -43,22 +43,6 @@ static struct name *slot(const struct names *n, uint64_t parent,
 	return &n->slots[(h >> 32) % NAMES_SLOTS];
 }
 
-/* Numbers ascend; an answer that was overtaken by a later one says nothing. */
-void names_seen(struct names *n, uint64_t change, uint64_t asked_ms)
-{
-	if (!change || change < n->change ||
-	    (n->known && change == n->change && asked_ms < n->as_of_ms))
-		return;
-	n->known = true;
-	n->change = change;
-	n->as_of_ms = asked_ms;
-}
-
-void names_doubt(struct names *n)
-{
-	n->known = false;
-}
-
 static bool name_is(const struct name *s, uint64_t parent, const void *name,
 		    size_t len)
 {
@@ -67,7 +51,7 @@ static bool name_is(const struct name *s, uint64_t parent, const void *name,
 }
 
 void names_put(struct names *n, uint64_t parent, const void *name, size_t len,
-	       const struct attr *a, uint64_t change)
+	       const struct attr *a, struct lease_stamp stamp)
 {
 	struct name *s = slot(n, parent, name, len);
 
@@ -77,21 +61,15 @@ void names_put(struct names *n, uint64_t parent, const void *name, size_t len,
 		s->parent = parent;
 		s->len = len;
 	}
-	s->change = change;
-	s->attr = *a;
-	s->attr.version.ptr = NULL;
-	s->attr.target.ptr = NULL;
+	s->known = (struct known_name){ *a, stamp };
+	s->known.attr.version.ptr = NULL;
+	s->known.attr.target.ptr = NULL;
 }
 
-const struct attr *names_get(const struct names *n, uint64_t parent,
-			     const void *name, size_t len)
+const struct known_name *names_get(const struct names *n, uint64_t parent,
+				   const void *name, size_t len)
 {
-	const struct name *s;
+	const struct name *s = slot(n, parent, name, len);
 
-	if (!n->known)
-		return NULL;
-	s = slot(n, parent, name, len);
-	return name_is(s, parent, name, len) && s->change == n->change
-		       ? &s->attr
-		       : NULL;
+	return name_is(s, parent, name, len) ? &s->known : NULL;
 }

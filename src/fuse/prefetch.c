@@ -448,11 +448,3 @@ struct prefetch *prefetch_new(struct loop *loop,
 	map_init(&p->by_id);
 	return p;
 }
-
-void prefetch_free(struct prefetch *p)
-{
-	loop_timer_stop(&p->tick);
-	map_close(&p->by_id);
-	free(p->opened);
-	free(p);
-}

@@ -31,8 +31,6 @@ struct prefetch_options {
 /* The options are copied, what they point to must stay. */
 struct prefetch *prefetch_new(struct loop *loop,
 			      const struct prefetch_options *o);
-/* There is no list, and nothing in flight. */
-void prefetch_free(struct prefetch *p);
 
 /* A list comes from the pipe `fd`, which is ours until closed(): soon if it is
  * `new`; else there may be a program that has it open. */

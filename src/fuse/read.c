@@ -161,7 +161,7 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	wait_begun(&o->wait);
 	o->asking = !fs_known(fs, ino, &a);
 	if (o->asking)
-		client_run(fs->o.client, &o->getattr, client_getattr(ino),
+		client_run(fs->o.client, &o->getattr, client_getattr(ino, 0),
 			   on_attr);
 	else
 		open_at_worker(o);

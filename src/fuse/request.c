@@ -31,7 +31,7 @@ static void on_cancel(struct wait *w)
 
 uint64_t request_id(const struct request *r)
 {
-	return r->node == FUSE_ROOT_ID ? r->fs->root : r->node;
+	return fs_id(r->fs, r->node);
 }
 
 static void fail(struct request *r, int code)
@@ -81,7 +81,6 @@ static void on_reply(struct cluster_call *call, int code, const void *reply)
 void request_call(struct request *r, struct client_operation operation)
 {
 	r->calling = true;
-	r->asked_ms = loop_now_ms(r->fs->loop);
 	wait_begun(&r->wait);
 	client_run(r->fs->o.client, &r->call, operation, on_reply);
 }

@@ -32,9 +32,8 @@ struct request {
 	const struct request_ops *ops;
 	struct cluster_call call;
 	fuse_ino_t node;
-	uint64_t asked_ms; /* when the last call was made */
-	bool calling;      /* an operation runs */
-	bool retried;      /* with node 1 found again */
+	bool calling; /* an operation runs */
+	bool retried; /* with node 1 found again */
 
 	/* The rest is for the ops, which use what they need. */
 	char *text;

@@ -411,3 +411,26 @@ void session_stop(struct session *s)
 		watch_free(s->watch);
 	s->watch = NULL;
 }
+
+static bool invalidate(int device, fuse_ino_t node, bool pages)
+{
+	const struct {
+		struct fuse_out_header head;
+		struct fuse_notify_inval_inode_out inval;
+	} notice = {
+		{ .len = sizeof(notice), .error = FUSE_NOTIFY_INVAL_INODE },
+		{ .ino = node, .off = pages ? 0 : -1 },
+	};
+
+	return write(device, &notice, sizeof(notice)) >= 0;
+}
+
+bool session_expire_attrs(int device, fuse_ino_t node)
+{
+	return invalidate(device, node, false);
+}
+
+void session_drop_listing(int device, fuse_ino_t dir)
+{
+	invalidate(device, dir, true);
+}

@@ -54,3 +54,9 @@ void session_stop(struct session *s);
 unsigned session_in_flight(const struct session *s);
 
 void *session_owner(fuse_req_t req);
+
+/* Has the kernel ask for the attributes of a node before it uses them again;
+ * false if it does not know the node.  Never waits, and leaves its pages. */
+bool session_expire_attrs(int device, fuse_ino_t node);
+/* The same for a directory, and for the listing that it keeps of it. */
+void session_drop_listing(int device, fuse_ino_t dir);

@@ -175,7 +175,7 @@ void fs_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
 
 static void list_ask(struct request *r)
 {
-	request_call(r, client_getattr(request_id(r)));
+	request_call(r, client_getattr(request_id(r), 0));
 }
 
 static void list_answer(struct request *r, const void *reply)

@@ -27,17 +27,11 @@ static struct out *begin(struct rpc_call *call, enum frame_kind kind,
 	return out_new(&call->session->server->outs, &e, body);
 }
 
-static void answer(struct rpc_call *call, struct out *o, size_t payload)
+static void send_answer(struct rpc_call *call, struct out *o)
 {
 	struct rpc_session *s = call->session;
 	const struct rpc_peer *peer = &s->conn.peer;
 
-	if (out_finish(o, payload)) {
-		out_drop(o, s->server->loop);
-		rpc_fail(call, -EMSGSIZE, "the reply to %s is too long",
-			 call->method->name);
-		return;
-	}
 	if (call->cancelled) {
 		out_drop(o, s->server->loop);
 	} else {
@@ -46,6 +40,39 @@ static void answer(struct rpc_call *call, struct out *o, size_t payload)
 		conn_send(&s->conn, o);
 	}
 	call_done(call);
+}
+
+static void answer(struct rpc_call *call, struct out *o, size_t payload)
+{
+	if (out_finish(o, payload)) {
+		out_drop(o, rpc_call_loop(call));
+		rpc_fail(call, -EMSGSIZE, "the reply to %s is too long",
+			 call->method->name);
+	} else if (call->on_held) {
+		rpc_call_on_cancel(call, NULL, NULL);
+		call->held = o;
+		call->on_held(call->held_owner, call);
+	} else {
+		send_answer(call, o);
+	}
+}
+
+void rpc_call_hold(struct rpc_call *call,
+		   void (*fn)(void *owner, struct rpc_call *call), void *owner)
+{
+	call->on_held = fn;
+	call->held_owner = owner;
+}
+
+void rpc_call_release(struct rpc_call *call, int code)
+{
+	call->on_held = NULL;
+	if (!code) {
+		send_answer(call, call->held);
+		return;
+	}
+	out_drop(call->held, rpc_call_loop(call));
+	rpc_fail_err(call, code, NULL);
 }
 
 static struct out *begin_reply(struct rpc_call *call, const void *reply,

@@ -207,6 +207,7 @@ static int on_call(struct rpc_session *s, const struct frame *f,
 	int rv;
 
 	call->id = f->e.id;
+	call->on_held = NULL;
 	call->deadline_ms =
 		f->e.extra ? loop_now_ms(s->server->loop) + f->e.extra : 0;
 	keep_body(call, &f->e);

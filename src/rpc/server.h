@@ -86,6 +86,13 @@ void rpc_call_on_cancel(struct rpc_call *call, void (*fn)(void *owner),
 void rpc_call_on_answered(struct rpc_call *call, void (*fn)(void *owner),
 			  void *owner);
 
+/* The answer that the handler gives will be held back: `fn` comes in its place,
+ * and sees to it that rpc_call_release() is called, at once or later. */
+void rpc_call_hold(struct rpc_call *call,
+		   void (*fn)(void *owner, struct rpc_call *call), void *owner);
+/* Sends that answer, or fails the call instead if `code` is not 0. */
+void rpc_call_release(struct rpc_call *call, int code);
+
 /* Sends a notice of wire/messages.h, already encoded. */
 void rpc_notify(struct rpc_session *s, unsigned number, const void *body,
 		size_t len);

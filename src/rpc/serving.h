@@ -67,6 +67,10 @@ struct rpc_call {
 	void *cancel_owner;
 	void (*on_answered)(void *owner);
 	void *answered_owner;
+	/* See rpc_call_hold(); `held` is the answer that waits. */
+	void (*on_held)(void *owner, struct rpc_call *call);
+	void *held_owner;
+	struct out *held;
 	uint8_t small[BODY_SMALL];
 	max_align_t request[];
 };

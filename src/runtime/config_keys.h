@@ -65,7 +65,7 @@
 	  "metrics and health of the mountpoint over HTTP; empty: none")       \
 	K("fuse.attr-ttl", duration, fuse_attr_ttl, "1s",                      \
 	  "a time such as 500ms, 5s, 2m or 1h",                                \
-	  "how long the kernel keeps names and attributes")                    \
+	  "how long the kernel keeps names; over 5s they may be that old")     \
 	K("block.size", block, block_size, "256M", "1M to 4G, a power of two", \
 	  "of a new cluster; fixed in its journal from then on")               \
 	K("log.level", choice, log_level, "info", "error, warn, info, debug",  \

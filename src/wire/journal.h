@@ -157,25 +157,32 @@ SCHEMA_ARRAY(found)
 	F(u32, worker)         \
 	F(bool, back)
 
+/* A client may hold leases from now on, of which the next leader has to know;
+ * or no more, when its session is `over`. */
+#define SESSION_RECORD(F) \
+	F(u64, id)        \
+	F(bool, over)
+
 /* number, name, fields */
-#define JOURNAL_RECORDS(R)               \
-	R(1, cluster, CLUSTER_RECORD)    \
-	R(2, mount, MOUNT_RECORD)        \
-	R(3, unmount, UNMOUNT_RECORD)    \
-	R(4, learn, LEARN_RECORD)        \
-	R(5, forget, FORGET_RECORD)      \
-	R(6, job, JOB_RECORD)            \
-	R(7, job_end, JOB_END_RECORD)    \
-	R(8, worker, WORKER_RECORD)      \
-	R(9, create, CREATE_RECORD)      \
-	R(10, rename, RENAME_RECORD)     \
-	R(11, remove, REMOVE_RECORD)     \
-	R(12, set_attr, SET_ATTR_RECORD) \
-	R(13, reclaim, RECLAIM_RECORD)   \
-	R(15, compare, COMPARE_RECORD)   \
-	R(16, rule, RULE_RECORD)         \
-	R(17, expire, EXPIRE_RECORD)     \
-	R(18, decommission, DECOMMISSION_RECORD)
+#define JOURNAL_RECORDS(R)                       \
+	R(1, cluster, CLUSTER_RECORD)            \
+	R(2, mount, MOUNT_RECORD)                \
+	R(3, unmount, UNMOUNT_RECORD)            \
+	R(4, learn, LEARN_RECORD)                \
+	R(5, forget, FORGET_RECORD)              \
+	R(6, job, JOB_RECORD)                    \
+	R(7, job_end, JOB_END_RECORD)            \
+	R(8, worker, WORKER_RECORD)              \
+	R(9, create, CREATE_RECORD)              \
+	R(10, rename, RENAME_RECORD)             \
+	R(11, remove, REMOVE_RECORD)             \
+	R(12, set_attr, SET_ATTR_RECORD)         \
+	R(13, reclaim, RECLAIM_RECORD)           \
+	R(15, compare, COMPARE_RECORD)           \
+	R(16, rule, RULE_RECORD)                 \
+	R(17, expire, EXPIRE_RECORD)             \
+	R(18, decommission, DECOMMISSION_RECORD) \
+	R(19, session, SESSION_RECORD)
 
 #define RECORD_DECLARE(number, name, FIELDS) \
 	SCHEMA_STRUCT(name##_record, FIELDS)

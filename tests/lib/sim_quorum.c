@@ -35,14 +35,14 @@ void sim_quorum_start(struct sim_quorum *q, unsigned i)
 	sim_master_start(&q->at[i]);
 }
 
-struct change {
+struct member_change {
 	struct journal_change change;
 	int calls, code;
 };
 
 static void on_changed(struct journal_change *c, int code)
 {
-	struct change *a = container_of(c, struct change, change);
+	struct member_change *a = container_of(c, struct member_change, change);
 
 	a->calls++;
 	a->code = code;
@@ -50,7 +50,8 @@ static void on_changed(struct journal_change *c, int code)
 
 int sim_quorum_change(struct sim_quorum *q, unsigned i, bool there)
 {
-	struct change a = { .change = { .id = i + 1, .done = on_changed } };
+	struct member_change a = { .change = { .id = i + 1,
+					       .done = on_changed } };
 	unsigned ms;
 
 	a.change.address = there ? sim_address(i + 1) : NULL;

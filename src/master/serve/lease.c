@@ -6,7 +6,7 @@
 #include "master/serve/state.h"
 
 /* Less than the election timeout, as clocks do not run alike. */
-#define LEASE_MS    (JOURNAL_ELECTION_MS * 9 / 10)
+#define FOLLOWED_MS (JOURNAL_ELECTION_MS * 9 / 10)
 #define LOOK_MS     50
 #define MEMBERS_MAX 64
 #define ALWAYS      (UINT64_MAX / 2)
@@ -57,7 +57,7 @@ static bool holds(const struct lease *l, uint64_t since_ms)
 		return true;
 	/* Who was told to lead need not wait for the election timeout. */
 	return !journal_has_named_heir(l->m->journal) &&
-	       now_ms < l->followed_ms + LEASE_MS;
+	       now_ms < l->followed_ms + FOLLOWED_MS;
 }
 
 static void on_look(struct timer *t)

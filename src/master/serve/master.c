@@ -171,6 +171,8 @@ static void on_applied(void *owner, const struct journal_record *record,
 		learn_cluster(m);
 	if (record->type == JOURNAL_compare)
 		compare_applied(&m->compare, &record->compare);
+	else if (m->journal)
+		change_log_add(&m->changes, journal_namespace(m->journal), res);
 	if (m->journal && !res->code) /* else it still reads its log */
 		reports_stale(&m->reports, journal_namespace(m->journal),
 			      res->stale, res->n_stale);
@@ -288,6 +290,7 @@ static void on_leads(void *owner, int code, const struct err *err)
 		.identity = &m->identity,
 		.host = m->o.host,
 		.reports = &m->reports,
+		.changes = &m->changes,
 		.member = m->o.member,
 		.negative_ttl_ms = m->o.negative_ttl_ms,
 		.wall_ms = wall_ms,
@@ -514,6 +517,7 @@ struct master *master_start(const struct master_options *o)
 	lease_init(&m->lease, m);
 	compare_init(&m->compare, m);
 	reports_init(&m->reports);
+	change_log_init(&m->changes);
 	list_init(&m->past);
 	list_init(&m->leader_waits);
 	list_init(&m->look.link);
@@ -548,6 +552,7 @@ static void on_journal_closed(void *owner)
 	free(m->leader);
 	free(m->block_size_warning);
 	reports_close(&m->reports);
+	change_log_close(&m->changes);
 	free(m);
 	stopped(stopped_owner, true);
 }

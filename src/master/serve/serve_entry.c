@@ -51,6 +51,7 @@ static void change(struct term *t, struct rpc_call *call,
 	op->reply = reply;
 	r->stamp.client = origin->client;
 	r->stamp.sequence = origin->sequence;
+	sessions_hold_answer(&t->sessions, call);
 	journal_submit(t->o.journal, r, &op->journal, on_changed);
 }
 

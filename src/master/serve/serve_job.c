@@ -79,6 +79,8 @@ void serve_jobs(void *role, struct rpc_call *call, const void *request)
 		at = info.id;
 		if (req->id && req->id != info.id)
 			continue;
+		if (info.ended_ms) /* and what it has learned is seen */
+			sessions_hold_answer(&t->sessions, call);
 		jobs_progress(&t->jobs, &info);
 		if (n == room) {
 			room = room ? 2 * room : 16;

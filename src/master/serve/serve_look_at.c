@@ -55,5 +55,6 @@ void serve_look_at(void *role, struct rpc_call *call, const void *request)
 	op->term = role;
 	op->call = call;
 	op->req = request;
+	sessions_hold_answer(&op->term->sessions, call);
 	look_on(op);
 }

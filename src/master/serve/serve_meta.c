@@ -68,6 +68,28 @@ static uint64_t change_of(struct term *t, uint64_t dir)
 	return totals.change;
 }
 
+/* leases */
+
+void serve_renew(void *role, struct rpc_call *call, const void *request)
+{
+	sessions_renew(&((struct term *)role)->sessions, call, request);
+}
+
+/* Gives the session a lease on the entries of a directory, and perhaps on its
+ * listing; none where each use has to ask under-storage. */
+static uint64_t lease_on(struct term *t, uint64_t session, uint64_t dir,
+			 bool listing)
+{
+	struct inode_view v;
+
+	if (!session || namespace_get(tree(t), dir, &v) ||
+	    !freshness_interval(&t->loader, v.mount))
+		return 0;
+	if (listing)
+		sessions_lease(&t->sessions, session, lease_listing(dir));
+	return sessions_lease(&t->sessions, session, dir);
+}
+
 /* lookup */
 
 struct lookup {
@@ -102,18 +124,38 @@ static size_t names_behind(struct term *t, const struct inode_view *v,
 }
 
 static void reply_lookup(struct term *t, struct rpc_call *call,
-			 const struct inode_view *v, uint32_t next)
+			 const struct lookup_request *req,
+			 const struct inode_view *v)
 {
 	struct dirent names[NEXT_MAX];
 	char version[VERSION_MAX];
 	struct lookup_reply reply = {
 		.attr = attr_of(v, version),
 		.change = change_of(t, v->parent),
+		.leased = lease_on(t, req->session, v->parent, false),
 	};
 
 	reply.next.at = names;
-	reply.next.n = names_behind(t, v, names, most_next(next));
+	reply.next.n = names_behind(t, v, names, most_next(req->next));
 	rpc_reply(call, &reply);
+}
+
+/* A session may keep that there is no such name, if the tree says so too. */
+static void fail_lookup(struct term *t, struct rpc_call *call,
+			const struct lookup_request *req, int code,
+			const struct err *err)
+{
+	struct lookup_reply none = { 0 };
+	struct inode_view v;
+
+	if (code == -ENOENT &&
+	    namespace_child(tree(t), req->parent, req->name.ptr, req->name.len,
+			    &v) == -ENOENT)
+		none.leased = lease_on(t, req->session, req->parent, true);
+	if (none.leased)
+		rpc_reply(call, &none);
+	else
+		fail_call(call, code, err);
 }
 
 static void on_looked_up(struct loader_wait *w, int code, const struct err *err)
@@ -126,9 +168,9 @@ static void on_looked_up(struct loader_wait *w, int code, const struct err *err)
 				       op->req->name.ptr, op->req->name.len,
 				       &v);
 	if (code)
-		fail_call(op->call, code, err);
+		fail_lookup(op->term, op->call, op->req, code, err);
 	else
-		reply_lookup(op->term, op->call, &v, op->req->next);
+		reply_lookup(op->term, op->call, op->req, &v);
 	free(op);
 }
 
@@ -146,16 +188,7 @@ static struct lookup *lookup_op(struct term *t, struct rpc_call *call,
 /* What is known now is what there is, as far as under-storage has told. */
 static void on_looked_again(struct fresh_look *w)
 {
-	struct lookup *op = container_of(w, struct lookup, look);
-	struct inode_view v;
-	int rv = namespace_child(tree(op->term), op->req->parent,
-				 op->req->name.ptr, op->req->name.len, &v);
-
-	if (rv)
-		fail_call(op->call, rv, NULL);
-	else
-		reply_lookup(op->term, op->call, &v, op->req->next);
-	free(op);
+	on_looked_up(&container_of(w, struct lookup, look)->wait, 0, NULL);
 }
 
 /* One component that may be a name. */
@@ -190,12 +223,12 @@ void serve_lookup(void *role, struct rpc_call *call, const void *request)
 		return;
 	}
 	if (rv == 0) {
-		reply_lookup(t, call, &v, req->next);
+		reply_lookup(t, call, req, &v);
 		return;
 	}
 	if (rv != -ENOENT || namespace_get(tree(t), req->parent, &dir) ||
 	    loader_absent(&t->loader, &dir, req->name.ptr, req->name.len)) {
-		fail_call(call, rv, NULL);
+		fail_lookup(t, call, req, rv, NULL);
 		return;
 	}
 	op = lookup_op(t, call, req);
@@ -217,6 +250,8 @@ void serve_getattr(void *role, struct rpc_call *call, const void *request)
 		return;
 	}
 	reply.attr = attr_of(&v, version);
+	reply.leased = sessions_lease(&t->sessions, req->session, v.parent);
+	reply.parent = v.parent;
 	rpc_reply(call, &reply);
 }
 
@@ -359,6 +394,8 @@ void serve_stat(void *role, struct rpc_call *call, const void *request)
 		freshness_look(&t->loader, &v, &op->look, on_stat_looked_again);
 		return;
 	}
+	if (req->refresh)
+		sessions_hold_answer(&t->sessions, call);
 	resolve_start(&op->resolve, &t->loader, req->path.ptr, req->path.len,
 		      req->refresh, on_stat_resolved);
 }
@@ -406,6 +443,7 @@ static void reply_list(struct term *t, struct rpc_call *call,
 		.id = dir->id,
 		.parent = dir->parent,
 		.change = change_of(t, dir->id),
+		.leased = lease_on(t, req->session, dir->id, true),
 	};
 	struct entry_space spaces[LIST_MAX];
 	struct dirent entries[LIST_MAX];
@@ -525,6 +563,8 @@ void serve_list(void *role, struct rpc_call *call, const void *request)
 	struct list_op *op;
 	int rv;
 
+	if (req->refresh)
+		sessions_hold_answer(&t->sessions, call);
 	if (req->id)
 		rv = namespace_get(tree(t), req->id, &dir);
 	else

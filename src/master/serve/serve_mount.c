@@ -156,6 +156,9 @@ static void on_mounted(struct journal_req *journal,
 	const schema_str *path = &op->req->path;
 
 	turn_over(op->term);
+	/* A start renews the options before its own mountpoint is back. */
+	if (!res->code && (op->update || !res->updated || res->n_changes))
+		sessions_hold_answer(&op->term->sessions, op->call);
 	if (res->code == -EBUSY)
 		refuse_busy(op);
 	else if (res->code)
@@ -479,6 +482,7 @@ static void on_unmount_turn(struct mount_turn *turn)
 	r.stamp.client = op->req->origin.client;
 	r.stamp.sequence = op->req->origin.sequence;
 	r.unmount.path = op->req->path;
+	sessions_hold_answer(&op->term->sessions, op->call);
 	journal_submit(op->term->o.journal, &r, &op->journal, on_unmounted);
 }
 

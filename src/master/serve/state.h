@@ -27,8 +27,9 @@ struct master {
 	unsigned n_addresses;
 	struct lease lease;
 	struct reports reports; /* of the workers */
-	struct term *term;      /* NULL: another master leads, or nobody */
-	char *leader; /* where that other is reached; NULL: not known */
+	struct change_log changes;
+	struct term *term; /* NULL: another master leads, or nobody */
+	char *leader;      /* where that other is reached; NULL: not known */
 	uint64_t started_ms;
 	char *block_size_warning; /* or NULL */
 	bool fscking;             /* a check of the tree is under way */
@@ -61,6 +62,7 @@ void serve_probe(void *role, struct rpc_call *call, const void *req);
 void serve_check(void *role, struct rpc_call *call, const void *req);
 void serve_paths(void *role, struct rpc_call *call, const void *req);
 void serve_suspect(void *role, struct rpc_call *call, const void *req);
+void serve_renew(void *role, struct rpc_call *call, const void *req);
 void serve_look_at(void *role, struct rpc_call *call, const void *req);
 
 void serve_mount(void *role, struct rpc_call *call, const void *req);

@@ -57,6 +57,7 @@ void term_applied(struct term *t, const struct journal_record *record,
 
 	if (res->code)
 		return;
+	sessions_applied(&t->sessions, res);
 	reclaimer_look(&t->reclaimer);
 	namespace_totals(tree(t), &totals);
 	metric_set(METRIC_inodes, totals.inodes);
@@ -156,6 +157,12 @@ static void init_parts(struct term *t)
 		.loader = &t->loader,
 		.workers = &t->workers,
 	};
+	const struct sessions_options sessions = {
+		.loop = t->o.loop,
+		.journal = t->o.journal,
+		.log = t->o.changes,
+		.syncer = &t->syncer,
+	};
 	struct journal_numbers numbers;
 
 	list_init(&t->mount_turns);
@@ -166,6 +173,7 @@ static void init_parts(struct term *t)
 	t->mount_changes = wall_ms(t);
 	loader_init(&t->loader, &loader);
 	syncer_init(&t->syncer, &t->loader);
+	sessions_init(&t->sessions, &sessions);
 	replicator_init(&t->replicator, &replicator);
 	workers_init(&t->workers, &workers);
 	journal_numbers(t->o.journal, &numbers);
@@ -226,7 +234,7 @@ static bool is_quiet(const struct term *t)
 	return !t->calls && !t->reclaimer.waiting && jobs_idle(&t->jobs) &&
 	       heeder_idle(&t->heeder) && expiry_idle(&t->expiry) &&
 	       loader_idle(&t->loader) && syncer_idle(&t->syncer) &&
-	       replicator_idle(&t->replicator);
+	       replicator_idle(&t->replicator) && sessions_idle(&t->sessions);
 }
 
 static void on_look(struct timer *timer)
@@ -253,6 +261,7 @@ void term_end(struct term *t, uint64_t drain_ms, void (*ended)(void *owner),
 	jobs_stop(&t->jobs);
 	heeder_stop(&t->heeder);
 	syncer_stop(&t->syncer);
+	sessions_stop(&t->sessions);
 	expiry_stop(&t->expiry);
 	reclaimer_stop(&t->reclaimer);
 	replicator_stop(&t->replicator);
@@ -273,6 +282,7 @@ bool term_idle(const struct term *t)
 
 void term_free(struct term *t)
 {
+	sessions_close(&t->sessions);
 	heeder_close(&t->heeder);
 	workers_close(&t->workers);
 	replicator_close(&t->replicator);

@@ -10,6 +10,7 @@
 #pragma once
 
 #include "master/jobs/jobs.h"
+#include "master/leases/sessions.h"
 #include "master/metadata/loader.h"
 #include "master/metadata/mounts.h"
 #include "master/metadata/sync.h"
@@ -27,6 +28,7 @@ struct term_options {
 	const struct rpc_identity *identity; /* with the cluster's id */
 	const char *host;                    /* this machine's name */
 	struct reports *reports;             /* of the workers */
+	struct change_log *changes;          /* of the tree */
 	uint64_t member;                     /* this master */
 	uint64_t negative_ttl_ms;
 	uint64_t (*wall_ms)(void *owner);
@@ -49,6 +51,7 @@ struct term {
 	struct list mount_turns; /* serve_mount.c's: the first is journalled */
 	struct loader loader;
 	struct syncer syncer;
+	struct sessions sessions;
 	struct workers workers;
 	struct heeder heeder;
 	struct expiry expiry;

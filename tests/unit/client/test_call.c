@@ -39,7 +39,7 @@ static void on_getattr(struct cluster_call *call, int code, const void *reply)
 static void getattr(uint64_t id)
 {
 	f.done = 0;
-	client_run(f.fake.client, &f.call, client_getattr(id), on_getattr);
+	client_run(f.fake.client, &f.call, client_getattr(id, 0), on_getattr);
 	assert_int_equal(f.done, 0);
 }
 

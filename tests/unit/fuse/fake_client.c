@@ -23,7 +23,7 @@ struct client_grant {
 
 bool fake_replaced;
 static struct client_grant grants[2];
-static uint64_t asked, change = 5;
+static uint64_t asked;
 
 /* A request on its way: `private` of call, read and open. */
 struct fake {
@@ -124,7 +124,7 @@ static void list(struct cluster_call *call, struct fake *f)
 	enum { PAGE = 700 }; /* the server's limit, less than was asked for */
 	static struct dirent entries[PAGE];
 	static char names[PAGE][32];
-	struct list_reply p = { .id = f->id, .parent = 1, .change = change };
+	struct list_reply p = { .id = f->id, .parent = 1, .change = 5 };
 	struct {
 		size_t i, n;
 	} at = { 0, 0 };
@@ -155,7 +155,7 @@ static void list(struct cluster_call *call, struct fake *f)
 /* In "wide" with the name behind it, if that is wanted. */
 static void lookup(struct cluster_call *call, struct fake *f)
 {
-	struct lookup_reply l = { .change = change };
+	struct lookup_reply l = { .change = 5 };
 	char name[32];
 	struct dirent next = { .name = { name, 0 } };
 	uint64_t id;
@@ -197,7 +197,6 @@ static void answer(struct cluster_call *call, struct fake *f)
 	switch (f->method->number) {
 	case MASTER_CALL_lookup:
 		asked++;
-		change += strcmp(f->text, "bump") == 0;
 		lookup(call, f);
 		break;
 	case MASTER_CALL_getattr:
@@ -230,6 +229,9 @@ static void answer(struct cluster_call *call, struct fake *f)
 		file.file.path.ptr = "a/big";
 		file.file.path.len = 5;
 		call->done(call, f->id == FAKE_SUB ? -EISDIR : 0, &file);
+		break;
+	case MASTER_CALL_renew: /* as a master of 0.1.0 */
+		call->done(call, -EOPNOTSUPP, NULL);
 		break;
 	case MASTER_CALL_mounts:
 		call->done(call, 0, &mounts);

@@ -218,27 +218,13 @@ static bool costs_a_question(const char *name)
 	return asked() != before;
 }
 
-/* On a busy machine the answer may be too old by then. */
-static void is_known(const char *name)
-{
-	int tries = 0;
-
-	while (costs_a_question(name))
-		assert_true(++tries < 8);
-}
-
-static void a_name_is_asked_for_again_only_after_a_change(
+static void without_leases_a_name_is_asked_for_once_a_ttl(
 	void **state ATTR_UNUSED)
 {
-	struct stat st;
-
 	if (!m.dir)
 		skip();
 	assert_true(costs_a_question("big"));
-	is_known("big");
-	stat(mounted_path(&m, "bump"), &st);
 	assert_true(costs_a_question("big"));
-	is_known("big");
 }
 
 static bool the_next_costs_a_question(int i)
@@ -287,7 +273,6 @@ static bool outlives_its_page(void)
 	close(fd);
 	usleep(200000);
 	assert_int_equal(stat(mounted_path(&m, "wide"), &st), 0);
-	stat(mounted_path(&m, "bump"), &st); /* only the kernel may know */
 	assert_int_equal(stat(mounted_path(&m, "asked"), &st), 0);
 	before = asked();
 	assert_int_equal(stat(mounted_path(&m, "wide/file-00030"), &st), 0);
@@ -315,7 +300,7 @@ TEST_MAIN(TEST_WITH(a_wide_directory_is_listed_whole_and_in_order),
 	  TEST_WITH(telldir_finds_its_place_again),
 	  TEST_WITH(dot_and_dotdot_come_first),
 	  TEST_WITH(entries_have_their_attributes),
-	  TEST_WITH(a_name_is_asked_for_again_only_after_a_change),
+	  TEST_WITH(without_leases_a_name_is_asked_for_once_a_ttl),
 	  TEST_WITH(a_name_is_told_with_the_one_before_it),
 	  TEST_AFTER(what_an_old_page_says_ends_with_its_ttl, setup_short_ttl),
 	  TEST_AFTER(a_subtree_is_shown_as_the_root, setup_subtree),

@@ -180,7 +180,7 @@ static void on_getattr(struct rpc_pending *p, int code, const void *reply)
 
 int getattr(uint64_t id)
 {
-	const struct getattr_request req = { id };
+	const struct getattr_request req = { .id = id };
 
 	begin();
 	rpc_call(f.client, RPC_MASTER_METHOD(getattr), &f.pending, &req,

@@ -15,7 +15,7 @@ static void on_lookup(struct rpc_pending *p, int code, const void *reply)
 
 static int lookup(uint64_t parent, const char *name)
 {
-	const struct lookup_request req = { parent, bytes(name), 0 };
+	const struct lookup_request req = { parent, bytes(name), 0, 0 };
 
 	begin();
 	rpc_call(f.client, RPC_MASTER_METHOD(lookup), &f.pending, &req,
@@ -48,7 +48,7 @@ static void on_lookup_more(struct rpc_pending *p, int code, const void *reply)
 
 static const char *behind(uint64_t dir, const char *name, uint32_t next)
 {
-	const struct lookup_request req = { dir, bytes(name), next };
+	const struct lookup_request req = { dir, bytes(name), next, 0 };
 
 	begin();
 	rpc_call(f.client, RPC_MASTER_METHOD(lookup), &f.pending, &req,
@@ -264,7 +264,7 @@ static void who_comes_after_a_page_has_answered_asks_anew(
 	void **state ATTR_UNUSED)
 {
 	const struct fake_ufs_faults slow = { .stat_back_ms = 8000 };
-	struct lookup_request req = { 0, bytes("x"), 0 };
+	struct lookup_request req = { 0, bytes("x"), 0, 0 };
 	const struct list_request all = { .path = bytes("/data"),
 					  .refresh = true };
 	struct rpc_pending p[3] = { { .fd = -1 }, { .fd = -1 }, { .fd = -1 } };

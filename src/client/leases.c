@@ -1,0 +1,329 @@
+/*
+ * When all goes well a call `renew` is open at the master.  Its answer makes
+ * the lease last until LEASE_MS after it was sent, and names changes: their
+ * position is noted by key, so that earlier answers hold no more, in whichever
+ * order they came.  The next call acknowledges them, or a later one does when
+ * loans have to end first.
+ *
+ * Without an answer the lease runs out, and nothing holds until there is one.
+ * That says what was missed, or that all is to be forgotten.
+ */
+#include "client/leases.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "client/operations.h"
+
+#define LOG_MODULE "client"
+#include "runtime/log.h"
+
+enum {
+	/* Clocks do not run alike, and the kernel counts a loan from when the
+	 * program that asked wakes up, in ticks. */
+	SLACK_MS = 100,
+	RETRY_MS = 1000, /* after a refusal */
+	LEAVE_MS = 200,
+};
+
+/* What is known of the keys of one slot. */
+struct key_state {
+	uint64_t changed;    /* answers before this position are wrong */
+	uint64_t doubted_ms; /* those that came before this time may be */
+	uint64_t lent_until_ms;
+};
+
+struct leases {
+	struct loop *loop;
+	struct leases_options o;
+	uint64_t until_ms; /* the end of the lease */
+	bool unsupported;  /* by the masters */
+	bool refused;      /* as the log has said */
+	bool late;         /* as the last reply has it */
+
+	struct key_state all; /* of every key */
+	struct key_state *keys;
+	struct lease_set held;
+	/* Is added to positions in stamps and states, so that they ascend
+	 * though those of a cluster that has lost the end of its journal do
+	 * not. */
+	uint64_t offset;
+
+	/* Changes up to `done` are acknowledged, those up to `next` will be
+	 * when `loans_end` fires, and those up to `heard` may be at
+	 * `heard_due_ms`. */
+	uint64_t done, next, heard, heard_due_ms;
+	struct timer loans_end;
+
+	struct cluster_call call;
+	bool calling;   /* else `pause` runs */
+	bool tell_held; /* with the next call */
+	uint64_t sent_ms;
+	struct timer pause;
+	void (*closed)(void *owner); /* not NULL: the session is being left */
+};
+
+static uint64_t now_ms(const struct leases *l)
+{
+	return loop_clock_us(l->loop) / 1000;
+}
+
+static void raise_to(uint64_t *value, uint64_t least)
+{
+	if (*value < least)
+		*value = least;
+}
+
+static uint64_t ms_until(uint64_t at_ms, uint64_t now)
+{
+	return at_ms > now ? at_ms - now : 0;
+}
+
+/* ---- answers that are kept ---- */
+
+struct lease_stamp leases_stamp(struct leases *l, uint64_t dir, bool listing,
+				uint64_t leased, bool lasting)
+{
+	if (leased)
+		lease_set_add(&l->held, dir);
+	if (leased && listing)
+		lease_set_add(&l->held, lease_listing(dir));
+	return (struct lease_stamp){
+		.position = leased ? leased + l->offset : 0,
+		.at_ms = now_ms(l) & INT64_MAX,
+		.lasting = leased && lasting,
+	};
+}
+
+/* Until when the answer holds, unless a change is told; 0: no more. */
+static uint64_t holds_until(const struct leases *l, uint64_t key,
+			    struct lease_stamp stamp)
+{
+	const struct key_state *k = &l->keys[lease_slot(key)];
+	const uint64_t at_ms = stamp.at_ms, brief_ms = at_ms + l->o.loan_ms;
+
+	if (at_ms <= k->doubted_ms || l->closed)
+		return 0;
+	if (l->unsupported)
+		return brief_ms;
+	if (stamp.position < k->changed || stamp.position < l->all.changed)
+		return 0;
+	return (stamp.lasting && !l->late) || l->until_ms < brief_ms
+		       ? l->until_ms
+		       : brief_ms;
+}
+
+bool leases_hold(const struct leases *l, uint64_t key, struct lease_stamp stamp)
+{
+	return now_ms(l) < holds_until(l, key, stamp);
+}
+
+uint64_t leases_lend(struct leases *l, uint64_t key, struct lease_stamp stamp)
+{
+	const uint64_t now = now_ms(l);
+	uint64_t ms = ms_until(holds_until(l, key, stamp), now);
+
+	if (!ms || !l->o.loan_ms)
+		return 0;
+	if (l->o.loan_ms > LEASE_MS)
+		return l->unsupported ? ms : l->o.loan_ms;
+	if (ms > l->o.loan_ms)
+		ms = l->o.loan_ms;
+	raise_to(&l->keys[lease_slot(key)].lent_until_ms, now + ms + SLACK_MS);
+	raise_to(&l->all.lent_until_ms, now + ms + SLACK_MS);
+	return ms;
+}
+
+void leases_doubt(struct leases *l, uint64_t id)
+{
+	l->keys[lease_slot(id)].doubted_ms = now_ms(l);
+}
+
+/* ---- changes ---- */
+
+static void on_loans_ended(struct timer *t);
+
+/* Moves `done` on as far as loans allow; later changes do not put off the
+ * acknowledgement of earlier ones. */
+static void acknowledge(struct leases *l)
+{
+	const uint64_t wait_ms =
+		ms_until(l->heard_due_ms, loop_now_ms(l->loop));
+
+	if (!list_empty(&l->loans_end.link))
+		return;
+	l->next = l->heard;
+	if (wait_ms)
+		loop_timer_start(l->loop, &l->loans_end, wait_ms,
+				 on_loans_ended);
+	else
+		l->done = l->heard;
+}
+
+static void on_loans_ended(struct timer *t)
+{
+	struct leases *l = container_of(t, struct leases, loans_end);
+
+	l->done = l->next;
+	acknowledge(l);
+	if (l->calling) /* the next call says it */
+		client_cancel(&l->call);
+}
+
+static void take_change(struct leases *l, const struct change *c,
+			uint64_t position)
+{
+	struct key_state *k = &l->keys[lease_slot(c->id)];
+
+	if (!c->id || c->gone) {
+		l->keys[lease_slot(lease_listing(c->dir))].changed = position;
+		l->o.relisted(l->o.owner, c->dir);
+	}
+	if (!c->id)
+		return;
+	k->changed = position;
+	if (!l->o.changed(l->o.owner, c->id) || c->gone)
+		raise_to(&l->heard_due_ms, k->lent_until_ms);
+}
+
+static void take_reply(struct leases *l, const struct renew_reply *r)
+{
+	size_t i;
+
+	if (r->position < l->heard) {
+		l->offset += 2 * l->heard;
+		l->done = l->next = 0;
+	}
+	for (i = 0; i < r->changes.n; i++)
+		take_change(l, &r->changes.at[i], r->position + l->offset);
+	if (r->all) {
+		l->all.changed = r->position + l->offset;
+		l->o.relisted(l->o.owner, 0);
+		raise_to(&l->heard_due_ms, l->all.lent_until_ms);
+	}
+	l->heard = r->position;
+	l->until_ms = l->sent_ms + LEASE_MS - 2 * SLACK_MS;
+	l->tell_held = r->tell_held;
+	l->late = r->late;
+	l->unsupported = l->refused = false;
+	acknowledge(l);
+}
+
+/* ---- the session ---- */
+
+static void on_renewed(struct cluster_call *call, int code, const void *reply);
+
+static void ask_master(struct leases *l, struct renew_request req,
+		       cluster_done_fn done)
+{
+	const struct client_operation operation = {
+		.method = RPC_MASTER_METHOD(renew),
+		.endless = true,
+		.request.renew = req,
+	};
+
+	l->calling = true;
+	l->sent_ms = now_ms(l);
+	client_run(l->o.client, &l->call, operation, done);
+}
+
+static void renew(struct leases *l)
+{
+	const struct renew_request req = {
+		.session = l->o.session,
+		.heard = l->heard,
+		.done = l->done,
+		.held = { l->held.bits,
+			  l->tell_held ? sizeof(l->held.bits) : 0 },
+	};
+
+	ask_master(l, req, on_renewed);
+}
+
+static void on_pause_over(struct timer *t)
+{
+	renew(container_of(t, struct leases, pause));
+}
+
+static void on_left(struct cluster_call *call, int code ATTR_UNUSED,
+		    const void *reply ATTR_UNUSED)
+{
+	struct leases *l = container_of(call, struct leases, call);
+
+	loop_timer_stop(&l->pause);
+	l->closed(l->o.owner);
+	free(l->keys);
+	free(l);
+}
+
+static void on_leave_unanswered(struct timer *t)
+{
+	client_cancel(&container_of(t, struct leases, pause)->call);
+}
+
+static void leave(struct leases *l)
+{
+	const struct renew_request req = {
+		.session = l->o.session,
+		.leave_ms =
+			1 + (uint32_t)ms_until(l->all.lent_until_ms, now_ms(l)),
+	};
+
+	ask_master(l, req, on_left);
+	loop_timer_start(l->loop, &l->pause, LEAVE_MS, on_leave_unanswered);
+}
+
+static void on_renewed(struct cluster_call *call, int code, const void *reply)
+{
+	struct leases *l = container_of(call, struct leases, call);
+
+	l->calling = false;
+	if (l->closed) {
+		leave(l);
+		return;
+	}
+	if (!code)
+		take_reply(l, reply);
+	if (!code || code == -ECANCELED) {
+		renew(l);
+		return;
+	}
+	if (!l->refused)
+		log_info("no leases on directories", "why=\"%s\"",
+			 call->err.msg);
+	l->refused = true;
+	l->unsupported = code == -EOPNOTSUPP;
+	l->until_ms = 0;
+	loop_timer_start(l->loop, &l->pause,
+			 l->unsupported ? LEASE_MS : RETRY_MS, on_pause_over);
+}
+
+struct leases *leases_new(struct loop *loop, const struct leases_options *o)
+{
+	struct leases *l = mem_alloc(sizeof(*l));
+
+	l->loop = loop;
+	l->o = *o;
+	l->keys = mem_array(LEASE_SLOTS, sizeof(*l->keys));
+	list_init(&l->loans_end.link);
+	list_init(&l->pause.link);
+	if (o->successor && o->loan_ms <= LEASE_MS)
+		l->all.lent_until_ms = now_ms(l) + o->loan_ms + SLACK_MS;
+	renew(l);
+	return l;
+}
+
+void leases_close(struct leases *l, bool borrower_gone,
+		  void (*closed)(void *owner))
+{
+	l->closed = closed;
+	if (borrower_gone)
+		l->all.lent_until_ms = 0;
+	loop_timer_stop(&l->loans_end);
+	loop_timer_stop(&l->pause);
+	if (l->calling)
+		client_cancel(&l->call);
+	else
+		leave(l);
+}

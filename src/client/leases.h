@@ -1,0 +1,60 @@
+/*
+ * Leases on directories, for a client that keeps what the master has told it:
+ * says whether an answer is still true, without asking (wire/leases.h).
+ *
+ * The client may lend answers to a cache that cannot be emptied on demand, as
+ * the kernel's names are.  A loan ends within `loan_ms`, and before the lease
+ * does; a change is acknowledged when the loans of what it changes have ended.
+ * So nothing old is used even if this process is killed or stands still.
+ *
+ * With masters that are too old for leases an answer holds for `loan_ms`.
+ * Belongs to the client's loop.
+ */
+#pragma once
+
+#include "client/client.h"
+
+struct leases;
+
+struct leases_options {
+	struct client *client;
+	uint64_t session; /* not 0, and no other running client's */
+	/* With more than LEASE_MS a loan is that long whatever happens, and no
+	 * change waits for it. */
+	uint64_t loan_ms;
+	bool successor; /* of a process of this session, whose loans may last */
+	/* The entry `id` has changed or is gone.  Returns true if its
+	 * attributes were taken back from who had borrowed them. */
+	bool (*changed)(void *owner, uint64_t id);
+	/* The directory has other names, or any may have if it is 0. */
+	void (*relisted)(void *owner, uint64_t dir);
+	void *owner;
+};
+
+struct leases *leases_new(struct loop *loop, const struct leases_options *o);
+/* Ends the session as soon as the loans have, or at once if the borrower is
+ * gone.  `closed` comes within 200 ms, and then `l` is freed. */
+void leases_close(struct leases *l, bool borrower_gone,
+		  void (*closed)(void *owner));
+
+/* To be kept with an answer.  All zero is one that holds no more. */
+struct lease_stamp {
+	uint64_t position;
+	uint64_t at_ms   : 63; /* when it came */
+	uint64_t lasting : 1;  /* else it holds for `loan_ms` at most */
+};
+
+/* An answer about the directory `dir` has come with this `leased`; it tells of
+ * its `listing` too, or only of entries. */
+struct lease_stamp leases_stamp(struct leases *l, uint64_t dir, bool listing,
+				uint64_t leased, bool lasting);
+
+/* Whether what the answer said of `key` is still true: of the entry with that
+ * id, or of lease_listing() of a directory. */
+bool leases_hold(const struct leases *l, uint64_t key,
+		 struct lease_stamp stamp);
+/* Lends it; for how many milliseconds, which may be none. */
+uint64_t leases_lend(struct leases *l, uint64_t key, struct lease_stamp stamp);
+
+/* Somebody has said that this version is no more, before the master did. */
+void leases_doubt(struct leases *l, uint64_t id);

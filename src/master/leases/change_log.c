@@ -1,0 +1,86 @@
+#include "master/leases/change_log.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+
+struct logged_change {
+	uint64_t position;
+	struct change change;
+};
+
+void change_log_init(struct change_log *log)
+{
+	*log = (struct change_log){
+		.ring = mem_array(CHANGE_LOG_SIZE, sizeof(*log->ring)),
+	};
+}
+
+void change_log_close(struct change_log *log)
+{
+	free(log->ring);
+}
+
+/* `commands`: of how many since the last call the changes are known. */
+static void move_on(struct change_log *log, const struct namespace *ns,
+		    unsigned commands)
+{
+	struct namespace_totals totals;
+
+	namespace_totals(ns, &totals);
+	if (totals.applied != log->applied + commands)
+		log->from = totals.change;
+	log->applied = totals.applied;
+	log->position = totals.change;
+}
+
+void change_log_add(struct change_log *log, const struct namespace *ns,
+		    const struct namespace_result *res)
+{
+	struct logged_change *at;
+	size_t i;
+
+	move_on(log, ns, 1);
+	if (res->changed_all)
+		log->from = log->position;
+	for (i = 0; i < res->n_changes; i++) {
+		at = &log->ring[log->n++ % CHANGE_LOG_SIZE];
+		if (at->position > log->from)
+			log->from = at->position;
+		*at = (struct logged_change){ log->position, res->changes[i] };
+	}
+}
+
+void change_log_catch_up(struct change_log *log, const struct namespace *ns)
+{
+	move_on(log, ns, 0);
+}
+
+bool change_concerns(const struct change *c, const struct lease_set *held)
+{
+	return !held ||
+	       lease_set_has(held, c->id ? c->dir : lease_listing(c->dir));
+}
+
+size_t change_log_since(const struct change_log *log, uint64_t heard,
+			const struct lease_set *held, struct change *out,
+			size_t max, bool *all)
+{
+	const struct logged_change *at;
+	size_t back, n = 0;
+
+	*all = heard < log->from;
+	for (back = 1; back <= CHANGE_LOG_SIZE && back <= log->n; back++) {
+		at = &log->ring[(log->n - back) % CHANGE_LOG_SIZE];
+		if (at->position <= heard)
+			break;
+		if (!change_concerns(&at->change, held))
+			continue;
+		if (n == max) {
+			*all = true;
+			break;
+		}
+		out[n++] = at->change;
+	}
+	return n;
+}

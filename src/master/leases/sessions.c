@@ -1,0 +1,409 @@
+/*
+ * When all goes well: the first `renew` of a client is answered when its
+ * session is in the journal.  Each later one waits for a change in a directory
+ * that it has a lease on, or for a second.  The next one acknowledges the
+ * change, and the answers that were held back for it are sent.
+ *
+ * A client that says nothing for LEASE_MS has stopped using what it was told,
+ * by its own clock.  Its session ends, which counts as an acknowledgement of
+ * everything.  A connection that breaks says nothing about that.
+ */
+#include "master/leases/sessions.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+
+#define LOG_MODULE "master"
+#include "runtime/log.h"
+
+enum {
+	RENEW_WAIT_MS = LEASE_MS / 5,
+	REPLY_CHANGES = 4096, /* more are not told one by one */
+};
+
+struct session {
+	struct sessions *t;
+	uint64_t id;
+	struct list link, behind;
+	struct timer expiry; /* runs once the journal has the session */
+	uint64_t connection; /* by which it was renewed last */
+
+	struct journal_req record;
+	bool beginning; /* its record is on its way into the journal */
+
+	/* Positions: that of its record, of which a client that has not heard
+	 * may keep nothing; that of the last change that concerns it; and up to
+	 * which it has heard of changes, and has acknowledged them. */
+	uint64_t begun, owed, heard, done;
+	struct rpc_call *renew; /* which waits for `reply`; or NULL */
+	struct timer reply;
+
+	/* Leases of an earlier leader are missing in `held`.  What the client
+	 * says of them counts once it was asked: else it was meant for that
+	 * one. */
+	bool inherited, asked_for_held;
+	struct lease_set held;
+};
+
+struct held_answer {
+	struct list link;
+	struct rpc_call *call;
+	uint64_t position; /* of the tree when it was given */
+};
+
+/* ---- answers that are held back ---- */
+
+static void release_answers(struct sessions *t, uint64_t position, int code)
+{
+	struct held_answer *a;
+
+	while (!list_empty(&t->answers)) {
+		a = list_entry(t->answers.next, struct held_answer, link);
+		if (a->position > position)
+			return;
+		list_pop_front(&t->answers);
+		rpc_call_release(a->call, code);
+		free(a);
+	}
+}
+
+static void on_look(struct timer *timer)
+{
+	struct sessions *t = container_of(timer, struct sessions, look);
+	uint64_t seen_by_all = UINT64_MAX;
+	const struct session *s;
+	const struct list *l;
+
+	for (l = t->behind.next; l != &t->behind; l = l->next) {
+		s = list_entry(l, struct session, behind);
+		if (s->done < seen_by_all)
+			seen_by_all = s->done;
+	}
+	release_answers(t, seen_by_all, 0);
+}
+
+/* Once for all acknowledgements of a turn. */
+static void look_soon(struct sessions *t)
+{
+	if (!list_empty(&t->answers) && list_empty(&t->look.link))
+		loop_timer_start(t->o.loop, &t->look, 0, on_look);
+}
+
+static void on_answer(void *owner, struct rpc_call *call)
+{
+	struct sessions *t = owner;
+	struct held_answer *a;
+
+	if (list_empty(&t->behind)) {
+		rpc_call_release(call, 0);
+	} else if (t->stopped) {
+		rpc_call_release(call, -ESHUTDOWN);
+	} else {
+		a = mem_alloc(sizeof(*a));
+		a->call = call;
+		a->position = t->o.log->position;
+		list_push_back(&t->answers, &a->link);
+	}
+}
+
+void sessions_hold_answer(struct sessions *t, struct rpc_call *call)
+{
+	rpc_call_hold(call, on_answer, t);
+}
+
+/* ---- telling a client ---- */
+
+static const struct lease_set *leases_of(const struct session *s)
+{
+	return s->inherited ? NULL : &s->held;
+}
+
+/* The client keeps nothing, or what it keeps is not of this session, or of a
+ * journal whose end was lost with most of the masters. */
+static bool begins_anew(const struct session *s)
+{
+	return !s->heard || s->heard < s->begun ||
+	       s->heard > s->t->o.log->position;
+}
+
+static void on_reply_due(struct timer *timer)
+{
+	struct session *s = container_of(timer, struct session, reply);
+	const struct sessions_options *o = &s->t->o;
+	struct rpc_call *call = s->renew;
+	struct change changes[REPLY_CHANGES];
+	struct renew_reply reply = {
+		.position = o->log->position,
+		.changes.at = changes,
+		.all = begins_anew(s),
+		.tell_held = s->inherited,
+		.late = syncer_is_late(o->syncer),
+	};
+
+	if (!reply.all && s->owed > s->heard)
+		reply.changes.n =
+			change_log_since(o->log, s->heard, leases_of(s),
+					 changes, REPLY_CHANGES, &reply.all);
+	s->asked_for_held = true;
+	s->renew = NULL;
+	rpc_reply(call, &reply);
+}
+
+static void plan_reply(struct session *s)
+{
+	const bool news = begins_anew(s) || s->inherited || s->owed > s->heard;
+
+	loop_timer_stop(&s->reply);
+	if (s->renew && !s->beginning)
+		loop_timer_start(s->t->o.loop, &s->reply,
+				 news ? 0 : RENEW_WAIT_MS, on_reply_due);
+}
+
+static void fail_renew(struct session *s, int code)
+{
+	struct rpc_call *call = s->renew;
+
+	s->renew = NULL;
+	loop_timer_stop(&s->reply);
+	if (call)
+		rpc_fail_err(call, code, NULL);
+}
+
+static void fall_behind(struct session *s)
+{
+	s->owed = s->t->o.log->position;
+	if (list_empty(&s->behind))
+		list_push_back(&s->t->behind, &s->behind);
+	plan_reply(s);
+}
+
+void sessions_applied(struct sessions *t, const struct namespace_result *res)
+{
+	struct session *s;
+	struct list *l;
+	bool concerns;
+	size_t i;
+
+	if (!res->n_changes && !res->changed_all)
+		return;
+	for (l = t->all.next; l != &t->all; l = l->next) {
+		s = list_entry(l, struct session, link);
+		concerns = res->changed_all;
+		for (i = 0; !concerns && i < res->n_changes; i++)
+			concerns =
+				change_concerns(&res->changes[i], leases_of(s));
+		if (concerns && !s->beginning)
+			fall_behind(s);
+	}
+}
+
+uint64_t sessions_lease(struct sessions *t, uint64_t session, uint64_t key)
+{
+	struct session *s = map_get(&t->by_id, session);
+
+	if (!s || s->beginning || t->stopped)
+		return 0;
+	lease_set_add(&s->held, key);
+	return t->o.log->position;
+}
+
+/* ---- the life of a session ---- */
+
+static struct session *session_new(struct sessions *t, uint64_t id)
+{
+	struct session *s = mem_alloc(sizeof(*s));
+
+	s->t = t;
+	s->id = id;
+	list_init(&s->behind);
+	list_init(&s->expiry.link);
+	list_init(&s->reply.link);
+	list_push_back(&t->all, &s->link);
+	map_put(&t->by_id, id, s);
+	return s;
+}
+
+static void session_unlink(struct session *s, int code)
+{
+	fail_renew(s, code);
+	map_remove(&s->t->by_id, s->id);
+	list_remove(&s->link);
+	list_remove(&s->behind);
+	look_soon(s->t);
+}
+
+/* An end that is not journalled costs the next leader a wait. */
+static void on_ended(struct journal_req *req,
+		     const struct namespace_result *res ATTR_UNUSED)
+{
+	struct session *s = container_of(req, struct session, record);
+
+	s->t->records--;
+	free(s);
+}
+
+static void on_expired(struct timer *timer)
+{
+	struct session *s = container_of(timer, struct session, expiry);
+	struct journal_record r = {
+		.type = JOURNAL_session,
+		.session = { s->id, true },
+	};
+
+	if (!list_empty(&s->behind) && !list_empty(&s->t->answers))
+		log_info("changes have waited for a mountpoint that is away",
+			 "session=%016" PRIx64, s->id);
+	session_unlink(s, -EAGAIN);
+	s->t->records++;
+	journal_submit(s->t->o.journal, &r, &s->record, on_ended);
+}
+
+/* From now on, though the loop's time may have stood still for a while. */
+static void expire_in(struct session *s, uint64_t ms)
+{
+	struct loop *loop = s->t->o.loop;
+	const uint64_t at_ms = loop_clock_us(loop) / 1000 + ms;
+
+	loop_timer_stop(&s->expiry);
+	if (!s->beginning && !s->t->stopped)
+		loop_timer_start(loop, &s->expiry, at_ms - loop_now_ms(loop),
+				 on_expired);
+}
+
+static void on_begun(struct journal_req *req,
+		     const struct namespace_result *res)
+{
+	struct session *s = container_of(req, struct session, record);
+
+	s->t->records--;
+	s->beginning = false;
+	if (res->code) {
+		session_unlink(s, res->code);
+		free(s);
+		return;
+	}
+	s->begun = s->t->o.log->position;
+	s->heard = 0;
+	expire_in(s, LEASE_MS);
+	plan_reply(s);
+}
+
+static struct session *session_begin(struct sessions *t, uint64_t id)
+{
+	struct session *s = session_new(t, id);
+	struct journal_record r = {
+		.type = JOURNAL_session,
+		.session = { id, false },
+	};
+
+	s->beginning = true;
+	t->records++;
+	journal_submit(t->o.journal, &r, &s->record, on_begun);
+	return s;
+}
+
+static void take_renewal(struct session *s, const struct renew_request *req)
+{
+	const uint8_t *held = req->held.ptr;
+	size_t i;
+
+	s->heard = req->heard;
+	if (req->done > s->done && !begins_anew(s))
+		s->done = req->done;
+	if (s->done >= s->owed)
+		list_remove(&s->behind);
+	look_soon(s->t);
+	if (req->held.len != sizeof(s->held.bits) || !s->asked_for_held)
+		return;
+	for (i = 0; i < req->held.len; i++)
+		s->held.bits[i] |= held[i];
+	s->inherited = false;
+}
+
+void sessions_renew(struct sessions *t, struct rpc_call *call,
+		    const struct renew_request *req)
+{
+	const uint64_t connection = rpc_session_number(rpc_call_session(call));
+	struct session *s = map_get(&t->by_id, req->session);
+
+	if (req->leave_ms) {
+		/* The next process of the mountpoint may have it by now. */
+		if (s && s->connection == connection &&
+		    req->leave_ms < LEASE_MS)
+			expire_in(s, req->leave_ms);
+		rpc_reply(call, &(struct renew_reply){ 0 });
+		return;
+	}
+	if (!req->session) {
+		rpc_fail(call, -EINVAL, "0 is no session");
+		return;
+	}
+	if (!s && t->by_id.used >= SESSIONS_MAX) {
+		rpc_fail(call, -EUSERS, "%d mountpoints hold leases already",
+			 SESSIONS_MAX);
+		return;
+	}
+	if (!s)
+		s = session_begin(t, req->session);
+	fail_renew(s, -EAGAIN);
+	s->renew = call;
+	s->connection = connection;
+	take_renewal(s, req);
+	expire_in(s, LEASE_MS);
+	plan_reply(s);
+}
+
+/* ---- a term ---- */
+
+static void inherit(void *owner, uint64_t id)
+{
+	struct session *s = session_new(owner, id);
+
+	s->inherited = true;
+	fall_behind(s);
+	expire_in(s, LEASE_MS);
+}
+
+void sessions_init(struct sessions *t, const struct sessions_options *o)
+{
+	*t = (struct sessions){ .o = *o };
+	map_init(&t->by_id);
+	list_init(&t->all);
+	list_init(&t->behind);
+	list_init(&t->answers);
+	list_init(&t->look.link);
+	change_log_catch_up(o->log, journal_namespace(o->journal));
+	namespace_sessions(journal_namespace(o->journal), inherit, t);
+}
+
+void sessions_stop(struct sessions *t)
+{
+	struct session *s;
+	struct list *l;
+
+	t->stopped = true;
+	loop_timer_stop(&t->look);
+	release_answers(t, UINT64_MAX, -ESHUTDOWN);
+	for (l = t->all.next; l != &t->all; l = l->next) {
+		s = list_entry(l, struct session, link);
+		loop_timer_stop(&s->expiry);
+		fail_renew(s, -ESHUTDOWN);
+	}
+}
+
+bool sessions_idle(const struct sessions *t)
+{
+	return !t->records;
+}
+
+void sessions_close(struct sessions *t)
+{
+	struct list *l;
+
+	while ((l = list_pop_front(&t->all)))
+		free(list_entry(l, struct session, link));
+	map_close(&t->by_id);
+}

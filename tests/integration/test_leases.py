@@ -1,0 +1,209 @@
+"""Mountpoints hold leases on directories: they ask nobody while nothing
+changes, and what a command has changed is seen when it returns."""
+
+import ctypes
+import os
+import signal
+import subprocess
+import threading
+import time
+
+import acached
+import hosts as net
+import pytest
+from quorum import Masters
+
+
+def read(path):
+    with open(path, "rb") as f:
+        return f.read()
+
+
+def wait_sessions(cluster, n, seconds=10):
+    acached.wait_for("%d sessions" % n, lambda: cluster.report()["numbers"][
+        "lease_sessions"] == n, seconds)
+
+
+@pytest.fixture
+def mounted(cluster, bucket):
+    """Starts a node with a bucket whose directory d it has read."""
+    def start(*more):
+        for name in ("changed", "gone", "same"):
+            bucket.put("d/" + name, b"first")
+        cluster.start(*more)
+        wait_sessions(cluster, 1)
+        cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
+        cluster.fs("ls", "-R", "/s3")
+        top = cluster.at("s3/d")
+        assert [read(top + "/" + n) for n in os.listdir(top)] == [b"first"] * 3
+        return top
+    return start
+
+
+@pytest.mark.parametrize("command", [("ls", "-f"), ("syncMetadata",)])
+def test_a_change_is_pushed_to_the_kernel(cluster, bucket, mounted, command):
+    """By itself the kernel would keep all of it for an hour."""
+    top = mounted("--set", "fuse.attr-ttl=1h")
+    assert not os.path.exists(top + "/new")
+    before = os.stat(top).st_mtime_ns
+    bucket.put("d/changed", b"another content")
+    bucket.put("d/new", b"new")
+    bucket.s3.delete_object(Bucket=bucket.name, Key="d/gone")
+    cluster.fs(*command, "/s3/d")
+    assert read(top + "/changed") == b"another content"
+    assert read(top + "/new") == b"new"
+    with pytest.raises(FileNotFoundError):
+        os.stat(top + "/gone")
+    assert os.stat(top).st_mtime_ns > before
+    assert sorted(os.listdir(top)) == ["changed", "new", "same"]
+
+
+def test_each_command_is_seen_when_it_returns(cluster, bucket, mounted):
+    top = mounted()
+    assert not os.path.exists(cluster.at("a"))
+    cluster.fs("mkdir", "-p", "/a/b")
+    assert os.listdir(cluster.at("a")) == ["b"]
+    cluster.fs("chmod", "700", "/a")
+    assert os.stat(cluster.at("a")).st_mode & 0o777 == 0o700
+    cluster.fs("mv", "/a", "/z")
+    assert not os.path.exists(cluster.at("a"))
+    assert os.path.isdir(cluster.at("z/b"))
+    cluster.fs("rm", "-R", "/z")
+    assert not os.path.exists(cluster.at("z/b"))
+    with open(top + "/changed", "rb") as old:
+        bucket.put("d/changed", b"another content")
+        cluster.fs("ls", "-f", "/s3/d")
+        assert read(top + "/changed") == b"another content"
+        assert old.read() == b"first"
+    cluster.fs("unmount", "/s3")
+    assert not os.path.exists(top + "/changed")
+    assert os.listdir(cluster.mountpoint) == []
+
+
+def test_a_directory_that_is_rewound_has_the_new_name(cluster, mounted):
+    """os.listdir() would look at its time, and so tell the kernel."""
+    mounted()
+    fd = os.open(cluster.mountpoint, os.O_RDONLY | os.O_DIRECTORY)
+
+    def entries():
+        os.lseek(fd, 0, os.SEEK_SET)
+        buf, found = ctypes.create_string_buffer(4096), b""
+        while (n := ctypes.CDLL(None).getdents64(fd, buf, len(buf))) > 0:
+            found += buf.raw[:n]
+        return found
+
+    try:
+        assert b"s3" in entries()
+        cluster.fs("mkdir", "/latecomer")
+        assert b"latecomer" in entries()
+    finally:
+        os.close(fd)
+
+
+def test_what_is_leased_needs_no_master(cluster, mounted):
+    """The kernel keeps nothing, so the mountpoint is asked for each name."""
+    top = mounted("--set", "fuse.attr-ttl=0")
+    master = cluster.child("master")
+    os.kill(master, signal.SIGSTOP)
+    try:
+        assert subprocess.run(["cat", top + "/same"], capture_output=True,
+                              timeout=10, check=True).stdout == b"first"
+    finally:
+        os.kill(master, signal.SIGCONT)
+
+
+def test_a_mountpoint_has_one_session_and_gives_it_back(cluster):
+    cluster.master_node()
+    node = cluster.fuse_node("reader")
+    wait_sessions(cluster, 1)
+    cluster.wait_restarted("fuse", cluster.kill("fuse"))
+    cluster.fs("mkdir", "/a")
+    assert os.listdir(node.mountpoint) == ["a"]
+    assert cluster.report()["numbers"]["lease_sessions"] == 1
+    node.started.process.terminate()
+    node.started.process.wait(20)
+    wait_sessions(cluster, 0, seconds=3)
+
+
+@pytest.fixture
+def hosts():
+    why = net.missing()
+    if why:
+        pytest.skip(why)
+    made = net.Hosts(4)
+    yield made
+    made.close()
+
+
+class Watcher(threading.Thread):
+    """Looks at the size of a file again and again.  `least` is the size that
+    was acknowledged last."""
+
+    def __init__(self, path):
+        super().__init__(daemon=True)
+        self.path = path
+        self.least = self.seen = self.looks = 0
+        self.wrong = []
+        self.over = threading.Event()
+        self.start()
+
+    def run(self):
+        while not self.over.wait(0.002):
+            least = self.least
+            try:
+                self.seen = os.stat(self.path).st_size
+            except OSError as e:
+                self.wrong.append(e)
+            if self.seen < least:
+                self.wrong.append((self.seen, least))
+            self.looks += 1
+
+
+@pytest.mark.slow
+def test_nothing_old_is_seen_in_a_partition_or_a_fail_over(
+        cluster, hosts, workdir):
+    source = os.path.join(workdir, "source")
+    os.mkdir(source)
+    masters = Masters(cluster, hosts=hosts).start_all()
+    node = cluster.fuse_node("reader", host=hosts[3])
+    masters.write("/data", source)
+
+    def grow():
+        with open(source + "/file", "a") as f:
+            f.write("x")
+        masters.run("fs", "ls", "-f", "/data")
+        return os.path.getsize(source + "/file")
+
+    def kill_leader():
+        leader = masters[masters.leader()]
+        leader.kill()
+        return leader.restart
+
+    def cut_off():
+        hosts[3].unplug()
+        return hosts[3].plug
+
+    def freeze():
+        node.signal(signal.SIGSTOP)
+        return lambda: node.signal(signal.SIGCONT)
+
+    grow()
+    watcher = Watcher(node.at("data/file"))
+    try:
+        for faults in ([], [kill_leader], [cut_off], [freeze],
+                       [cut_off, kill_leader]):
+            mends = [fault() for fault in faults]
+            start = time.monotonic()
+            watcher.least = grow()
+            print("\n    %s: answered after %.1f s" % (
+                [f.__name__ for f in faults], time.monotonic() - start))
+            masters.quorum()  # the watcher looks while the fault lasts
+            for mend in mends:
+                mend()
+            enough = watcher.looks + 200
+            acached.wait_for("looks", lambda n=enough: watcher.looks > n, 30)
+            assert watcher.seen == watcher.least
+    finally:
+        watcher.over.set()
+    watcher.join(30)
+    assert not watcher.wrong

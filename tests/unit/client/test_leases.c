@@ -1,0 +1,418 @@
+/* Clients with leases and three real masters, on the simulated net. */
+#include "lib/test.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "client/leases.h"
+#include "client/operations.h"
+#include "lib/fake_ufs.h"
+#include "lib/sim.h"
+#include "lib/sim_quorum.h"
+#include "master/serve/state.h"
+
+#define URI "fake://bucket"
+
+enum { MASTERS = 3, LOAN_MS = 1000, AT_ONCE_MS = 60 };
+
+static const uint8_t key[32] = "the key of the simulated cluster";
+
+/* What the holder was told of a name. */
+struct kept {
+	uint64_t dir, id, key;
+	struct lease_stamp stamp;
+};
+
+static struct fixture {
+	struct sim_net *net;
+	struct fake_ufs *bucket;
+	struct sim_quorum masters;
+	struct loop *loop, *holder_loop;
+	struct client *writer, *holder;
+	struct leases *leases;
+	uint64_t data;     /* the directory at which the bucket is mounted */
+	uint64_t told;     /* the id of which the holder heard last */
+	uint64_t relisted; /* and the directory */
+
+	struct cluster_call call;
+	bool done;
+	int code;
+	struct kept kept;
+} f;
+
+static struct client *client_on(struct loop *loop)
+{
+	const char *const all[] = { sim_address(1), sim_address(2),
+				    sim_address(3), NULL };
+	const struct client_options o = {
+		.masters = all,
+		.identity = { .role = RPC_CLIENT, .key = key },
+	};
+
+	return client_new(loop, &o);
+}
+
+static bool on_changed(void *owner ATTR_UNUSED, uint64_t id)
+{
+	f.told = id;
+	return true;
+}
+
+static void on_relisted(void *owner ATTR_UNUSED, uint64_t dir)
+{
+	f.relisted = dir;
+}
+
+static void start_holder(bool successor)
+{
+	struct leases_options o = {
+		.session = 7,
+		.loan_ms = LOAN_MS,
+		.successor = successor,
+		.changed = on_changed,
+		.relisted = on_relisted,
+	};
+
+	sim_net_join(f.net, f.holder_loop);
+	o.client = f.holder = client_on(f.holder_loop);
+	f.leases = leases_new(f.holder_loop, &o);
+	sim_run(f.loop, 100);
+}
+
+static void on_closed(void *owner ATTR_UNUSED)
+{
+	f.leases = NULL;
+}
+
+static void stop_holder(void)
+{
+	leases_close(f.leases, true, on_closed);
+	sim_run(f.loop, 210);
+	assert_null(f.leases);
+	client_close(f.holder);
+	sim_run(f.loop, 10);
+	sim_net_leave(f.net, f.holder_loop);
+}
+
+static void on_done(struct cluster_call *call ATTR_UNUSED, int code,
+		    const void *reply ATTR_UNUSED)
+{
+	f.done = true;
+	f.code = code;
+}
+
+/* How long the call still took. */
+static uint64_t await(void)
+{
+	uint64_t ms;
+
+	for (ms = 0; !f.done; ms++) {
+		assert_true(ms < 40000);
+		sim_run(f.loop, 1);
+	}
+	f.done = false;
+	assert_int_equal(f.code, 0);
+	return ms;
+}
+
+static uint64_t command(struct client_operation operation)
+{
+	client_run(f.writer, &f.call, operation, on_done);
+	return await();
+}
+
+static void on_lookup(struct cluster_call *call, int code, const void *reply)
+{
+	const struct lookup_reply *r = reply;
+	struct kept *k = &f.kept;
+
+	on_done(call, code, reply);
+	assert_int_equal(code, 0);
+	k->id = r->attr.id;
+	k->key = k->id ? k->id : lease_listing(k->dir);
+	k->stamp = leases_stamp(f.leases, k->dir, !k->id, r->leased,
+				r->change != 0);
+}
+
+static struct kept look_up(uint64_t dir, const char *name)
+{
+	f.kept.dir = dir;
+	client_run(f.holder, &f.call,
+		   client_lookup(dir, name, strlen(name), 0, 7), on_lookup);
+	await();
+	return f.kept;
+}
+
+static bool holds(struct kept k)
+{
+	return leases_hold(f.leases, k.key, k.stamp);
+}
+
+static void begin_replace(const char *name)
+{
+	char path[64];
+
+	fake_ufs_put(f.bucket, name, 5);
+	snprintf(path, sizeof(path), "/data/%s", name);
+	client_run(f.writer, &f.call, client_stat(path, true), on_done);
+}
+
+/* Uploads an object and has the masters look at it; how long that took. */
+static uint64_t replace(const char *name)
+{
+	begin_replace(name);
+	return await();
+}
+
+static void cut_off_holder(bool parted)
+{
+	unsigned i;
+
+	for (i = 0; i < MASTERS; i++)
+		if (f.masters.at[i].loop)
+			sim_net_part(f.net, f.holder_loop, f.masters.at[i].loop,
+				     parted);
+}
+
+static unsigned kill_leader(void)
+{
+	const unsigned leader = sim_quorum_elect(&f.masters);
+
+	sim_master_crash(&f.masters.at[leader]);
+	return leader;
+}
+
+static int setup(void **state ATTR_UNUSED)
+{
+	f = (struct fixture){ 0 };
+	f.loop = sim_new();
+	f.holder_loop = sim_new_beside(f.loop);
+	f.net = sim_net_new(1);
+	sim_net_join(f.net, f.loop);
+	f.bucket = fake_ufs_new(URI, 1);
+	sim_quorum_init(&f.masters, MASTERS, f.loop, f.net, key);
+	f.writer = client_on(f.loop);
+	command(client_mount(
+		&(struct client_mount){ .path = "/data", .uri = URI }));
+	replace("a");
+	replace("b");
+	replace("other/c");
+	start_holder(false);
+	f.data = look_up(1, "data").id;
+	return 0;
+}
+
+static int teardown(void **state ATTR_UNUSED)
+{
+	const unsigned leader = sim_quorum_elect(&f.masters);
+
+	namespace_check(master_namespace(f.masters.at[leader].master));
+	if (f.leases)
+		stop_holder();
+	client_close(f.writer);
+	sim_run(f.loop, 100);
+	sim_quorum_close(&f.masters);
+	fake_ufs_free(f.bucket);
+	sim_net_leave(f.net, f.loop);
+	sim_net_free(f.net);
+	sim_free(f.holder_loop);
+	sim_free(f.loop);
+	return 0;
+}
+
+static void an_answer_holds_until_its_entry_changes(void **state ATTR_UNUSED)
+{
+	const struct kept a = look_up(f.data, "a"), b = look_up(f.data, "b");
+
+	sim_run(f.loop, 60000);
+	assert_true(holds(a));
+	assert_true(replace("a") < AT_ONCE_MS);
+	assert_false(holds(a));
+	assert_true(holds(b));
+	assert_true(holds(look_up(f.data, "a")));
+}
+
+static void a_missing_name_is_missing_until_it_comes(void **state ATTR_UNUSED)
+{
+	struct kept none = look_up(f.data, "new");
+
+	assert_int_equal(none.id, 0);
+	assert_true(holds(none));
+	assert_true(replace("new") < AT_ONCE_MS);
+	assert_int_equal(f.relisted, f.data);
+	assert_false(holds(none));
+	none = look_up(f.data,
+		       "unseen"); /* under-storage may get it any time */
+	sim_run(f.loop, LOAN_MS);
+	assert_false(holds(none));
+}
+
+static void a_change_waits_for_what_was_lent(void **state ATTR_UNUSED)
+{
+	const struct kept a = look_up(f.data, "a");
+
+	assert_int_equal(leases_lend(f.leases, a.key, a.stamp), LOAN_MS);
+	begin_replace("a");
+	sim_run(f.loop, AT_ONCE_MS);
+	assert_int_not_equal(f.told, 0);
+	assert_int_equal(leases_lend(f.leases, a.key, a.stamp), 0);
+	assert_in_range(await(), LOAN_MS - AT_ONCE_MS, LOAN_MS + 200);
+}
+
+static void who_is_cut_off_is_waited_for_once(void **state ATTR_UNUSED)
+{
+	const struct kept a = look_up(f.data, "a"), b = look_up(f.data, "b");
+
+	cut_off_holder(true);
+	assert_true(replace("other/c") < AT_ONCE_MS);
+	assert_in_range(replace("a"), LEASE_MS / 2, LEASE_MS);
+	assert_false(holds(a));
+	assert_true(replace("b") < AT_ONCE_MS);
+	cut_off_holder(false);
+	sim_run(f.loop, 3000);
+	assert_false(holds(b));
+	assert_true(holds(look_up(f.data, "b")));
+}
+
+static void leases_outlive_their_leader(void **state ATTR_UNUSED)
+{
+	const struct kept a = look_up(f.data, "a"), b = look_up(f.data, "b");
+
+	kill_leader();
+	sim_quorum_elect(&f.masters);
+	assert_true(replace("other/c") < 2 * AT_ONCE_MS);
+	sim_run(f.loop, 2 * LEASE_MS);
+	assert_true(holds(a));
+	assert_true(replace("a") < AT_ONCE_MS);
+	assert_false(holds(a));
+	assert_true(holds(b));
+	cut_off_holder(true); /* it has told which directories it holds */
+	assert_true(replace("other/c") < AT_ONCE_MS);
+}
+
+static void a_new_leader_waits_for_who_is_cut_off(void **state ATTR_UNUSED)
+{
+	const struct kept a = look_up(f.data, "a");
+
+	cut_off_holder(true);
+	kill_leader();
+	assert_true(replace("a") > LEASE_MS / 2);
+	assert_false(holds(a));
+}
+
+static void nobody_waits_for_who_has_left(void **state ATTR_UNUSED)
+{
+	look_up(f.data, "a");
+	stop_holder();
+	assert_true(replace("a") < AT_ONCE_MS);
+	kill_leader();
+	assert_true(replace("a") < LEASE_MS / 2);
+}
+
+static void a_successor_answers_for_earlier_loans(void **state ATTR_UNUSED)
+{
+	look_up(f.data, "a");
+	sim_net_crash(f.net, f.holder_loop);
+	stop_holder();
+	start_holder(true);
+	assert_in_range(replace("a"), LOAN_MS - 100, LOAN_MS + 200);
+}
+
+static void nothing_holds_below_what_is_unmounted(void **state ATTR_UNUSED)
+{
+	const struct kept c = look_up(look_up(f.data, "other").id, "c");
+
+	assert_true(holds(c));
+	command(client_unmount("/data"));
+	assert_false(holds(c));
+}
+
+static void more_changes_than_the_log_has_are_not_missed(
+	void **state ATTR_UNUSED)
+{
+	const struct kept a = look_up(f.data, "a");
+	const struct client_list again = { .path = "/data/other",
+					   .entries =
+						   CLIENT_ENTRIES_REFRESHED };
+	char name[32];
+	unsigned i, round;
+
+	for (round = 0; round < 2; round++) {
+		for (i = 0; i <= CHANGE_LOG_SIZE; i++) {
+			snprintf(name, sizeof(name), "other/%05u", i);
+			fake_ufs_put(f.bucket, name, 1);
+		}
+		if (round == 0)
+			command(client_list(&again));
+	}
+	cut_off_holder(true);
+	sim_run(f.loop, 1100); /* its open call is answered, without news */
+	begin_replace("a");
+	sim_run(f.loop, AT_ONCE_MS);
+	client_cancel(&f.call);
+	sim_run(f.loop, 1);
+	f.done = false;
+	client_run(f.writer, &f.call, client_list(&again), on_done);
+	sim_run(f.loop, 1000);
+	assert_true(holds(a));
+	cut_off_holder(false);
+	await();
+	assert_false(holds(a));
+}
+
+/* Whatever fails, and whenever: when a change is answered, the old answer holds
+ * no more and no loan of it lasts. */
+static void no_fault_lets_an_old_answer_outlive_a_change(
+	void **state ATTR_UNUSED)
+{
+	unsigned seed = 1, round, ms, part_ms, heal_ms, kill_ms, dead, held = 0;
+	uint64_t lent_until_ms = 0, loan_ms;
+	struct kept a;
+
+	for (round = 0; round < 200; round++) {
+		sim_run(f.loop, (unsigned)rand_r(&seed) % 2000);
+		a = look_up(f.data, "a");
+		held += holds(a);
+		part_ms = (unsigned)rand_r(&seed) % 16;
+		heal_ms = (unsigned)rand_r(&seed) % 8000;
+		kill_ms = (unsigned)rand_r(&seed) % (round % 2 ? 16 : 4000);
+		dead = MASTERS;
+		begin_replace("a");
+		for (ms = 0; !f.done; ms++) {
+			loan_ms = round % 3 ? leases_lend(f.leases, a.key,
+							  a.stamp)
+					    : 0;
+			if (loan_ms)
+				lent_until_ms = loop_now_ms(f.loop) + loan_ms;
+			if (ms == part_ms || ms == heal_ms)
+				cut_off_holder(ms == part_ms);
+			if (ms == kill_ms)
+				dead = kill_leader();
+			sim_run(f.loop, 1);
+		}
+		await();
+		assert_false(holds(a));
+		assert_true(lent_until_ms <= loop_now_ms(f.loop));
+		cut_off_holder(false);
+		if (dead < MASTERS)
+			sim_quorum_start(&f.masters, dead);
+		sim_run(f.loop, 1000);
+		assert_false(holds(a));
+	}
+	assert_true(held > 150);
+}
+
+TEST_MAIN(TEST_WITH(an_answer_holds_until_its_entry_changes),
+	  TEST_WITH(a_missing_name_is_missing_until_it_comes),
+	  TEST_WITH(a_change_waits_for_what_was_lent),
+	  TEST_WITH(who_is_cut_off_is_waited_for_once),
+	  TEST_WITH(leases_outlive_their_leader),
+	  TEST_WITH(a_new_leader_waits_for_who_is_cut_off),
+	  TEST_WITH(nobody_waits_for_who_has_left),
+	  TEST_WITH(a_successor_answers_for_earlier_loans),
+	  TEST_WITH(nothing_holds_below_what_is_unmounted),
+	  TEST_WITH(more_changes_than_the_log_has_are_not_missed),
+	  TEST_WITH(no_fault_lets_an_old_answer_outlive_a_change))
