@@ -141,9 +141,12 @@ static void on_cancelled(struct journal_req *journal,
 void serve_cancel_job(void *role, struct rpc_call *call, const void *request)
 {
 	const struct cancel_job_request *req = request;
-	struct cancel_op *op = mem_alloc(sizeof(*op));
 	struct term *t = role;
+	struct cancel_op *op;
 
+	if (gather_defers(t, call, request, serve_cancel_job))
+		return; /* the job is resumed first */
+	op = mem_alloc(sizeof(*op));
 	op->call = call;
 	jobs_cancel(&t->jobs, req->id, &req->origin, &op->journal,
 		    on_cancelled);

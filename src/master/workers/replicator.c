@@ -137,7 +137,9 @@ static enum lacks what_lacks(const struct replicator *r,
 		return LACKS_COPIES;
 	if (!whole && retired)
 		return LACKS_STAYING;
-	if (r->rate && *have && (!at_home || lacks_a_home(r, v)))
+	/* Of a file that one worker has a part of, the rest was never read. */
+	if (r->rate && *have &&
+	    (!at_home || ((whole || *have > 1) && lacks_a_home(r, v))))
 		return LACKS_HOME;
 	return max && *have > max && v->length <= block_size(r) ? LACKS_LIMIT
 								: LACKS_NOTHING;
