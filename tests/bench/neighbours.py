@@ -5,8 +5,14 @@ each answer.
 Hits are those of an epoch before and after a whole scan.  Latency is measured
 in short phases, in which the scan runs and stands still in turns.  In a third
 phase the same scan goes past acached, as raw GETs: that is what the S3 server
-costs the readers by running on their processors."""
+costs the readers by running on their processors.
 
+The scanning job has a mountpoint of its own, as on another node.  In a cluster
+it would have other processors too, and so would S3; PLACES says who is given
+which half of this machine's."""
+
+import contextlib
+import glob
 import os
 import signal
 import subprocess
@@ -14,13 +20,13 @@ import time
 from functools import partial
 
 import acached
-from measure import in_phases, latencies, pick, target
+from measure import in_phases, latencies, target
 from s3proxy import die_with_parent
 from systems import Acached
 from world import Problem, Relay
 
 TITLE = "Neighbours with quotas: what a scan costs the other data set"
-KEYS = ("case", "readers", "system")
+KEYS = ("case", "readers", "CPUs", "system")
 MS = 20
 SCANNERS = 2
 # Phases are so many times shorter than usual, and there are as many more.
@@ -30,6 +36,12 @@ SPARE = 1.1
 READERS = (1, 8)
 BEFORE, AFTER = "before a scan", "after a scan"
 ALONE, BESIDE, BESIDE_RAW = "alone", "beside a scan", "beside raw GETs"
+# The halves that run the readers with their mountpoint, the worker with the
+# master, and the scanning job with its mountpoint and S3.
+FIRST, SECOND, BOTH = (0,), (1,), (0, 1)
+PLACES = {"their own": (FIRST, SECOND, SECOND),
+          "the worker's": (FIRST, FIRST, SECOND),
+          "everybody's": (BOTH, BOTH, BOTH)}
 
 
 def gets(relay):
@@ -50,6 +62,10 @@ class Neighbours:
         self.system = Acached(world)
         self.scans = {}
         self.phases = 0
+        self.cpus = sorted(os.sched_getaffinity(0))
+        self.their_top = os.path.join(self.system.dir, "other")
+        self.their_halves = BOTH
+        self.their_node = None
 
     def start(self):
         s = self.system
@@ -58,7 +74,31 @@ class Neighbours:
         s.cluster.mount_s3("/theirs", "theirs", self.world.relay.endpoint)
         for path in ("/ours", "/theirs"):
             s.cluster.fs("setQuota", path, str(self.share))
+        os.mkdir(self.their_top)
+        self.their_node = s.cluster.spawn("--role=fuse", "--state",
+                                          s.cluster.state, self.their_top)
+        self.their_node.wait_ready()
         self.hits()
+
+    def confine(self, pids, halves):
+        cpus = [cpu for half in halves for cpu in self.cpus[half::2]]
+        for pid in pids:
+            for thread in glob.glob("/proc/%d/task/*" % pid):
+                with contextlib.suppress(ProcessLookupError):
+                    os.sched_setaffinity(int(os.path.basename(thread)),
+                                         cpus or self.cpus)
+
+    def place(self, readers, worker, others):
+        """Readers inherit the processors of this process."""
+        c = self.system.cluster
+        self.confine([os.getpid(), *c.pids()], readers)
+        self.confine([c.child("worker"), c.child("master")], worker)
+        self.confine(self.s3_pids() + acached.descendants(self.their_node.pid),
+                     others)
+        self.their_halves = others
+
+    def s3_pids(self):
+        return [*self.world.server.pids(), self.world.relay.process.pid]
 
     def hits(self):
         """Reads all of ours once, and returns how many in 100 were cached."""
@@ -70,7 +110,7 @@ class Neighbours:
 
     def scan_all(self):
         """Nobody uses ours meanwhile, so only the quota keeps it cached."""
-        self.world.read("files", os.path.join(self.system.top, "theirs"),
+        self.world.read("files", os.path.join(self.their_top, "theirs"),
                         self.theirs.list, 32, 0, 1)
 
     def spawn(self, *argv):
@@ -84,7 +124,7 @@ class Neighbours:
         if case == BESIDE_RAW:
             return self.spawn("http", self.world.relay.port, "GET", theirs.top,
                               theirs.targets, SCANNERS, self.phases)
-        top = os.path.join(self.system.top, "theirs")
+        top = os.path.join(self.their_top, "theirs")
         acached.forget_pages(top, theirs.names)
         return self.spawn("files", top, theirs.list, SCANNERS, self.phases, 1)
 
@@ -105,6 +145,7 @@ class Neighbours:
             raise Problem("the scan has failed")
         if not scan or scan.returncode == 0:
             scan = self.scans[case] = self.begin_scan(case)
+        self.confine([scan.pid], self.their_halves)
         scan.send_signal(signal.SIGCONT)
         row = self.read(readers)
         scan.send_signal(signal.SIGSTOP)
@@ -116,6 +157,7 @@ class Neighbours:
                 self.read_beside(BESIDE_RAW, readers))
 
     def close(self):
+        self.confine([os.getpid(), *self.s3_pids()], BOTH)
         for scan in self.scans.values():
             scan.kill()
             scan.wait()
@@ -134,14 +176,17 @@ def bench(world):
         rows = [{"case": case, "system": "acached", "hits %": hits,
                  "shown": "%.1f %% hits" % hits}
                 for case, hits in ((BEFORE, before), (AFTER, after))]
-        for n in READERS:
-            rows += [{**r, "readers": n} for r in in_phases(
-                world, partial(both.turn, n), (ALONE, BESIDE, BESIDE_RAW),
-                SHORTER)]
+        for cpus, halves in PLACES.items():
+            both.place(*halves)
+            for n in READERS:
+                rows += [{**r, "readers": n, "CPUs": cpus} for r in in_phases(
+                    world, partial(both.turn, n), (ALONE, BESIDE, BESIDE_RAW),
+                    SHORTER)]
     finally:
         world.relay.delay(0)
         both.close()
     return rows, [
         target("points of hits lost", before - after, 1, True, case=AFTER),
-        *(target("× p99 alone", pick(rows, case=BESIDE, readers=n)["× p99"],
-                 1.2, True, case=BESIDE, readers=n) for n in READERS)]
+        *(target("× p99 alone", r["× p99"], 1.2, True, case=BESIDE,
+                 readers=r["readers"], CPUs=r["CPUs"])
+          for r in rows if r["case"] == BESIDE)]
