@@ -66,6 +66,7 @@ void load_end(struct worker *w)
 {
 	w->load.calls--;
 	w->load.ended_ms = loop_now_ms(w->loop);
+	coalesce_loaded(w);
 }
 
 static void loader_end(struct loader *l)

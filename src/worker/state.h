@@ -20,6 +20,7 @@
  *	heat.h     how much each block is used
  *	pace.h     how fast a load may fetch
  *	throttle.h  how loads yield to readers
+ *	coalesce.h  how loads save wake-ups where nobody reads
  *	copies.h   copies of blocks on workers that are not their home
  *	passing.h  long files that several hosts read at the same time
  *	yield.h    readers pause for a copy when the link is full
@@ -29,6 +30,7 @@
 
 #include "worker/ahead.h"
 #include "worker/busiest.h"
+#include "worker/coalesce.h"
 #include "worker/control.h"
 #include "worker/copies.h"
 #include "worker/fetches.h"
@@ -80,6 +82,7 @@ struct worker {
 		struct pace *paces;
 	} load;
 	struct throttle throttle;
+	struct coalesce coalesce;
 
 	struct prefetch prefetch;
 	struct verifies verifies;

@@ -29,6 +29,7 @@ void throttle_note_reader(struct worker *w, uint64_t ms)
 {
 	const uint64_t until_ms = loop_now_ms(w->loop) + ms;
 
+	coalesce_stop(w);
 	if (w->throttle.readers_until_ms < until_ms)
 		w->throttle.readers_until_ms = until_ms;
 }

@@ -132,19 +132,61 @@ static void on_one_of_many(struct rpc_pending *p ATTR_UNUSED, int code,
 		n_failed++;
 }
 
-/* Somebody has just read; then MANY files are to be loaded. */
-static void load_beside_reader(uint64_t job, uint64_t bandwidth)
+static void load_many(uint64_t job, uint64_t bandwidth)
 {
 	struct load_request req = { .job = job, .bandwidth = bandwidth };
 
-	put_file(READ_FILE, KIB);
-	assert_int_equal(read_file(READ_FILE), KIB);
 	n_loaded = n_failed = 0;
 	for (req.id = 1; req.id <= MANY; req.id++) {
 		put_file(req.id, 256 * KIB);
 		many[req.id - 1] = (struct rpc_pending){ .fd = -1 };
 		rpc_call(f.nodes[0].client, RPC_WORKER_METHOD(load),
 			 &many[req.id - 1], &req, on_one_of_many);
+	}
+}
+
+/* Somebody has just read; then MANY files are to be loaded. */
+static void load_beside_reader(uint64_t job, uint64_t bandwidth)
+{
+	put_file(READ_FILE, KIB);
+	assert_int_equal(read_file(READ_FILE), KIB);
+	load_many(job, bandwidth);
+}
+
+/* Begins a load; whether the worker's loop takes to sleeping before its end. */
+static bool load_coalesces(unsigned busy_percent)
+{
+	const struct fake_ufs_faults spread = { .min_ms = 10, .max_ms = 220 };
+
+	f.busy_percent = busy_percent;
+	fake_ufs_set(f.ufs, &spread);
+	load_many(7, 0);
+	while (n_loaded + n_failed < MANY && !f.nodes[0].loop->coalesce_us)
+		run(1);
+	return f.nodes[0].loop->coalesce_us > 0;
+}
+
+static void a_busy_host_loads_in_batches(void **state ATTR_UNUSED)
+{
+	assert_true(load_coalesces(95));
+	run(300);
+	assert_int_equal(n_loaded, MANY);
+	assert_int_equal(f.nodes[0].loop->coalesce_us, 0);
+}
+
+static void an_idle_host_does_not(void **state ATTR_UNUSED)
+{
+	assert_false(load_coalesces(30));
+	assert_int_equal(n_loaded, MANY);
+}
+
+static void a_reader_ends_the_batches(void **state ATTR_UNUSED)
+{
+	assert_true(load_coalesces(95));
+	throttle_note_reader(f.nodes[0].worker, THROTTLE_READ_MS);
+	while (n_loaded + n_failed < MANY) {
+		assert_int_equal(f.nodes[0].loop->coalesce_us, 0);
+		run(1);
 	}
 }
 
@@ -242,6 +284,9 @@ static void a_reader_may_fetch_what_a_load_waits_for(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(a_file_is_loaded_whole),
+	  TEST_WITH(a_busy_host_loads_in_batches),
+	  TEST_WITH(an_idle_host_does_not),
+	  TEST_WITH(a_reader_ends_the_batches),
 	  TEST_WITH(a_load_is_as_fast_as_it_may_be),
 	  TEST_WITH(a_load_is_slow_while_a_busy_host_reads),
 	  TEST_WITH(a_load_takes_what_readers_leave_idle),
