@@ -190,6 +190,9 @@ static void another_master_goes_on(void **state_ ATTR_UNUSED)
 	sim_master_crash(&f.master);
 	sim_master_start(&f.master);
 	f.workers[1].hold = false;
+	while (f.workers[1].n_held) /* nobody hears that any more */
+		rpc_fail_err(f.workers[1].held[--f.workers[1].n_held],
+			     -ECANCELED, NULL);
 	sim_run(f.loop, 3000);
 	worker_register(0);
 	worker_register(1);
