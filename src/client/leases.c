@@ -171,18 +171,19 @@ static void on_loans_ended(struct timer *t)
 		client_cancel(&l->call);
 }
 
-static void take_change(struct leases *l, const struct change *c,
-			uint64_t position)
+static void take_change(struct leases *l, const struct change *c)
 {
+	const uint64_t position = c->position + l->offset;
 	struct key_state *k = &l->keys[lease_slot(c->id)];
 
 	if (!c->id || c->gone) {
-		l->keys[lease_slot(lease_listing(c->dir))].changed = position;
+		raise_to(&l->keys[lease_slot(lease_listing(c->dir))].changed,
+			 position);
 		l->o.relisted(l->o.owner, c->dir);
 	}
 	if (!c->id)
 		return;
-	k->changed = position;
+	raise_to(&k->changed, position);
 	if (!l->o.changed(l->o.owner, c->id) || c->gone)
 		raise_to(&l->heard_due_ms, k->lent_until_ms);
 }
@@ -196,7 +197,7 @@ static void take_reply(struct leases *l, const struct renew_reply *r)
 		l->done = l->next = 0;
 	}
 	for (i = 0; i < r->changes.n; i++)
-		take_change(l, &r->changes.at[i], r->position + l->offset);
+		take_change(l, &r->changes.at[i]);
 	if (r->all) {
 		l->all.changed = r->position + l->offset;
 		l->o.relisted(l->o.owner, 0);

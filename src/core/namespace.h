@@ -63,7 +63,7 @@ struct namespace_result {
 	bool updated; /* mount: only the options */
 	const uint64_t *stale;
 	size_t n_stale;
-	const struct change *changes;
+	const struct change *changes; /* without their position */
 	size_t n_changes;
 	bool changed_all;
 };

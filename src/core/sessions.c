@@ -75,7 +75,9 @@ static void note_entry(struct namespace *ns, uint32_t slot, bool gone)
 {
 	const uint64_t dir = inode_id(ns, inode_at(ns, slot)->parent);
 
-	note_change(ns, (struct change){ dir, inode_id(ns, slot), gone });
+	note_change(ns, (struct change){ .dir = dir,
+					 .id = inode_id(ns, slot),
+					 .gone = gone });
 }
 
 void note_gone(struct namespace *ns, uint32_t slot)

@@ -106,7 +106,8 @@ void fs_dirs_changed(void *owner, uint64_t dir)
 	const struct listed *end = l + (dir ? 1 : LISTED);
 
 	for (; l < end; l++)
-		if (l->handles)
+		if (l->handles &&
+		    !leases_hold(fs->leases, lease_listing(l->id), l->stamp))
 			session_drop_listing(fs->o.device, fs_node(fs, l->id));
 }
 

@@ -22,13 +22,14 @@
 /* A session ends so long after its last `renew` was sent. */
 #define LEASE_MS 5000
 
-/* What an earlier answer said is not true any more.  The entry `id` of the
- * directory `dir` has other attributes, or is `gone` from its name.  With an
- * `id` of 0 the directory has new names. */
-#define CHANGE(F)   \
-	F(u64, dir) \
-	F(u64, id)  \
-	F(bool, gone)
+/* What an answer before `position` said is not true any more.  The entry `id`
+ * of the directory `dir` has other attributes, or is `gone` from its name. With
+ * an `id` of 0 the directory has new names. */
+#define CHANGE(F)     \
+	F(u64, dir)   \
+	F(u64, id)    \
+	F(bool, gone) \
+	F(u64, position)
 
 /*
  * Begins or renews a session, and asks for the changes after position `heard`;

@@ -4,11 +4,6 @@
 
 #include "base/mem.h"
 
-struct logged_change {
-	uint64_t position;
-	struct change change;
-};
-
 void change_log_init(struct change_log *log)
 {
 	*log = (struct change_log){
@@ -37,7 +32,7 @@ static void move_on(struct change_log *log, const struct namespace *ns,
 void change_log_add(struct change_log *log, const struct namespace *ns,
 		    const struct namespace_result *res)
 {
-	struct logged_change *at;
+	struct change *at;
 	size_t i;
 
 	move_on(log, ns, 1);
@@ -47,7 +42,8 @@ void change_log_add(struct change_log *log, const struct namespace *ns,
 		at = &log->ring[log->n++ % CHANGE_LOG_SIZE];
 		if (at->position > log->from)
 			log->from = at->position;
-		*at = (struct logged_change){ log->position, res->changes[i] };
+		*at = res->changes[i];
+		at->position = log->position;
 	}
 }
 
@@ -66,7 +62,7 @@ size_t change_log_since(const struct change_log *log, uint64_t heard,
 			const struct lease_set *held, struct change *out,
 			size_t max, bool *all)
 {
-	const struct logged_change *at;
+	const struct change *at;
 	size_t back, n = 0;
 
 	*all = heard < log->from;
@@ -74,13 +70,13 @@ size_t change_log_since(const struct change_log *log, uint64_t heard,
 		at = &log->ring[(log->n - back) % CHANGE_LOG_SIZE];
 		if (at->position <= heard)
 			break;
-		if (!change_concerns(&at->change, held))
+		if (!change_concerns(at, held))
 			continue;
 		if (n == max) {
 			*all = true;
 			break;
 		}
-		out[n++] = at->change;
+		out[n++] = *at;
 	}
 	return n;
 }

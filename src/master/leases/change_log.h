@@ -14,7 +14,7 @@ struct change_log {
 	uint64_t position; /* of the tree */
 	uint64_t from;     /* all changes after this position are in the ring */
 	uint64_t applied;  /* commands, by which a gap is noticed */
-	struct logged_change *ring;
+	struct change *ring;
 	uint64_t n; /* that were ever put into it */
 };
 

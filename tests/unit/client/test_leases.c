@@ -250,6 +250,26 @@ static void a_missing_name_is_missing_until_it_comes(void **state ATTR_UNUSED)
 	assert_false(holds(none));
 }
 
+/* As in the first walk of a tree, where each directory has just been learned.
+ */
+static void a_change_before_an_answer_leaves_it_true(void **state ATTR_UNUSED)
+{
+	const struct client_create make = { .at = { 1, "x/y" },
+					    .mode = S_IFREG,
+					    .parents = true };
+	const struct client_set_attr own = { .at = make.at,
+					     .given = GIVEN_UID,
+					     .uid = 5 };
+	struct kept y;
+
+	look_up(f.data, "a");
+	command(client_create(&make));
+	command(client_set_attr(&own));
+	y = look_up(look_up(1, "x").id, "y");
+	replace("a"); /* with which the earlier change is told */
+	assert_true(holds(y));
+}
+
 static void a_change_waits_for_what_was_lent(void **state ATTR_UNUSED)
 {
 	const struct kept a = look_up(f.data, "a");
@@ -407,6 +427,7 @@ static void no_fault_lets_an_old_answer_outlive_a_change(
 
 TEST_MAIN(TEST_WITH(an_answer_holds_until_its_entry_changes),
 	  TEST_WITH(a_missing_name_is_missing_until_it_comes),
+	  TEST_WITH(a_change_before_an_answer_leaves_it_true),
 	  TEST_WITH(a_change_waits_for_what_was_lent),
 	  TEST_WITH(who_is_cut_off_is_waited_for_once),
 	  TEST_WITH(leases_outlive_their_leader),
