@@ -175,7 +175,7 @@ static void lookup(struct cluster_call *call, struct fake *f)
 
 static void answer(struct cluster_call *call, struct fake *f)
 {
-	struct getattr_reply g;
+	struct getattr_reply g = { 0 };
 	static const uint32_t holders[] = { 9 };
 	struct stat_reply s = { 0 };
 	struct report_reply rep = { 0 };
