@@ -161,6 +161,20 @@ static void catch_interrupt(const struct cli *cli, const struct jobs_seen *seen,
 		signal(SIGINT, SIG_IGN);
 }
 
+/* A part of the time that has passed, or of what is left at the rate so far if
+ * that is less: the command returns soon after the job has ended. */
+static uint64_t next_look_ms(const struct jobs_seen *s, uint64_t took_ms)
+{
+	uint64_t ms = took_ms;
+
+	if (s->files_done > s->files / 2 && s->files_done <= s->files)
+		ms = took_ms * (s->files - s->files_done) / s->files_done;
+	ms /= 4;
+	return ms < POLL_MIN_MS   ? POLL_MIN_MS
+	       : ms > POLL_MAX_MS ? POLL_MAX_MS
+				  : ms;
+}
+
 int jobs_watch(struct cli *cli, struct jobs_seen *seen)
 {
 	const unsigned columns = terminal_columns(cli->errors);
@@ -183,9 +197,7 @@ int jobs_watch(struct cli *cli, struct jobs_seen *seen)
 			print_progress(cli, seen, now, columns);
 			said = now;
 		}
-		wait = now / 4 < POLL_MAX_MS ? now / 4 : POLL_MAX_MS;
-		if (wait < POLL_MIN_MS)
-			wait = POLL_MIN_MS;
+		wait = next_look_ms(seen, now);
 	}
 	if (columns) {
 		fputs("\r\033[K", cli->errors);
