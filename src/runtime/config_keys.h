@@ -52,6 +52,10 @@
 	  "bytes a second, in K, M or G",                                      \
 	  "how fast blocks may move between tiers, for each directory that "   \
 	  "is not of the slowest tier")                                        \
+	K("worker.scan-rate", rate, worker_scan_rate, "unlimited",             \
+	  "bytes a second, in K, M or G, or unlimited",                        \
+	  "how fast data sets that have used up their quota are fetched "      \
+	  "while one within its quota is being read")                          \
 	K("worker.scrub-rate", rate, worker_scrub_rate, "16M",                 \
 	  "bytes a second, in K, M or G",                                      \
 	  "how fast each directory is read by the scrubber, which looks for "  \

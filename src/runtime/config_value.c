@@ -165,8 +165,8 @@ static int parse_block(const char *text, const char *accepts ATTR_UNUSED,
 static int parse_rate(const char *text, const char *accepts ATTR_UNUSED,
 		      void *field, const char **why)
 {
-	struct config_size size;
-	int rv = size_from(text, &size, why);
+	struct config_size size = { 0 };
+	int rv = strcmp(text, "unlimited") ? size_from(text, &size, why) : 0;
 
 	if (rv)
 		return rv;

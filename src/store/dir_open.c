@@ -234,9 +234,12 @@ int dir_open(struct dir *d, struct store *s, const struct store_dir *o,
 	list_init(&d->scrub.at.link);
 	list_init(&d->scrub.timer.link);
 	rv = workpool_new(&d->pool, "disk", s->threads);
+	if (!rv)
+		rv = workpool_new(&d->fills, "fill", s->threads);
 	if (rv)
 		return err_set(err, rv, "threads for %s: %s", d->path,
 			       err_text(rv));
+	workpool_set_background(d->fills);
 	rv = open_path(d, err);
 	if (!rv)
 		rv = index_open(d, &clean, err);

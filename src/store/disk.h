@@ -77,7 +77,9 @@ struct entry {
  * who goes when the group has its share is decided among its own. */
 struct group {
 	uint64_t id, quota;
-	uint64_t used; /* bytes on disk */
+	uint64_t used;   /* bytes on disk */
+	uint64_t lacked; /* the bytes of the last fill, if it was over the share
+			  */
 	struct evictor *evictor;
 };
 
@@ -137,6 +139,7 @@ struct dir {
 	int fd, lock_fd;
 	uint64_t capacity;
 	struct workpool *pool;
+	struct workpool *fills; /* No read queues behind these. */
 	struct evictor *evictor;
 	atomic_bool may_not_wait; /* RWF_NOWAIT works here, as far as known */
 	struct chore *reaper, *checker;

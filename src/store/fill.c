@@ -78,6 +78,8 @@ static int try_dir_locked(struct fill *f, struct dir *d,
 	f->room = room_for_locked(f->req, d, f->is_new);
 	n = f->pinned ? NULL : n;
 	over = g ? rules_over_locked(d->store, g, f->room.bytes) : 0;
+	if (g)
+		g->lacked = over ? f->room.bytes : 0;
 	if (over) {
 		rv = room_make_in_group_locked(d, g, over, n, f->room, gone,
 					       ask);
@@ -402,7 +404,7 @@ void store_fill(struct store *s, struct store_req *req, store_done_fn done)
 	req->binding = s->binding;
 	mutex_unlock(&s->mutex);
 	if (d)
-		workpool_submit(d->pool, req->loop, &req->task, fill_work,
+		workpool_submit(d->fills, req->loop, &req->task, fill_work,
 				on_done);
 	else
 		loop_post(req->loop, &req->task, on_no_room);

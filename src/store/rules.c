@@ -141,6 +141,20 @@ uint64_t rules_over_locked(const struct store *s, const struct group *g,
 	return g->used + more > share ? g->used + more - share : 0;
 }
 
+bool store_quota_is_full(struct store *s, const struct store_rules *rules)
+{
+	const struct group *g;
+	bool full;
+
+	if (!rules->group)
+		return false;
+	mutex_lock(&s->mutex);
+	g = map_get(&s->groups, rules->group);
+	full = g && g->lacked && rules_over_locked(s, g, g->lacked);
+	mutex_unlock(&s->mutex);
+	return full;
+}
+
 void rules_close(struct store *s)
 {
 	struct map_slot *slot;

@@ -19,6 +19,9 @@ static void close_dirs(struct store *s)
 	unsigned i;
 
 	for (i = 0; i < s->n_dirs; i++)
+		if (s->dirs[i].fills)
+			workpool_close(s->dirs[i].fills);
+	for (i = 0; i < s->n_dirs; i++)
 		if (s->dirs[i].pool)
 			workpool_close(s->dirs[i].pool);
 	for (i = 0; i < s->n_dirs; i++)

@@ -196,6 +196,8 @@ void store_set_eviction(struct store *s, uint64_t file,
  */
 bool store_set_rules(struct store *s, uint64_t file,
 		     const struct store_rules *rules);
+/* Whether there is a quota, and it has no room for the last file that came. */
+bool store_quota_is_full(struct store *s, const struct store_rules *rules);
 /* Those that are pinned, in an array to be freed; how many. */
 size_t store_list_pinned(struct store *s, uint64_t **files);
 /* Bytes of capacity that all workers have together: a quota is divided by it.

@@ -222,11 +222,29 @@ static void choose_range(const struct file *f, uint64_t at, uint64_t end,
 	*to = least(*to, f->length);
 }
 
+static void fetch_queue(struct fetch *fetch)
+{
+	struct worker *w = fetch->file->w;
+
+	shares_wait(&w->fetches.shares, &fetch->turn, fetch->file->mount,
+		    fetch->len);
+	begin_queued(w);
+}
+
+static void on_delayed(struct timer *t)
+{
+	struct fetch *fetch = container_of(t, struct fetch, again);
+
+	list_remove(&fetch->queue);
+	fetch_queue(fetch);
+}
+
 struct fetch *fetch_start(struct file *f, uint64_t at, uint64_t end,
 			  uint32_t instead_of)
 {
 	struct fetch *fetch = mem_alloc(sizeof(*fetch));
 	struct worker *w = f->w;
+	uint64_t delay_ms;
 
 	choose_range(f, at, end, &fetch->offset, &fetch->end);
 	assert(at >= fetch->offset && at < fetch->end);
@@ -245,8 +263,13 @@ struct fetch *fetch_start(struct file *f, uint64_t at, uint64_t end,
 	list_push_back(&f->fetches, &fetch->link);
 	worker_begin(w);
 	fetch->state = FETCH_QUEUED;
-	shares_wait(&w->fetches.shares, &fetch->turn, f->mount, fetch->len);
-	begin_queued(w);
+	delay_ms = scans_delay_ms(w, &f->rules, fetch->len);
+	if (delay_ms && !fetch->cancelled) {
+		list_push_back(&w->fetches.delayed, &fetch->queue);
+		loop_timer_start(w->loop, &fetch->again, delay_ms, on_delayed);
+	} else {
+		fetch_queue(fetch);
+	}
 	return fetch;
 }
 
@@ -419,6 +442,7 @@ void fetches_open(struct worker *w)
 		    o->max_fetching ? o->max_fetching : MAX_FETCHING);
 	w->fetches.max_kept = o->max_kept ? o->max_kept : MAX_KEPT;
 	w->fetches.max_filling = o->max_filling ? o->max_filling : MAX_FILLING;
+	list_init(&w->fetches.delayed);
 	list_init(&w->fetches.active);
 	list_init(&w->fetches.kept);
 }
@@ -429,11 +453,17 @@ void fetches_stop(struct worker *w)
 	struct share_wait *turn;
 	struct list *l, *next;
 	struct err err = { 0 };
+	struct fetch *fetch;
 
 	all->stopped = true;
 	err_set(&err, -ECANCELED, "the worker stops");
 	while (!list_empty(&all->kept))
 		fetch_forget(list_entry(all->kept.next, struct fetch, queue));
+	while ((l = list_pop_front(&all->delayed))) {
+		fetch = list_entry(l, struct fetch, queue);
+		loop_timer_stop(&fetch->again);
+		fetch_end(fetch, -ECANCELED, &err);
+	}
 	while ((turn = shares_drop(&all->shares)))
 		fetch_end(container_of(turn, struct fetch, turn), -ECANCELED,
 			  &err);

@@ -19,7 +19,7 @@
 #define PEERS_ASKED 3                   /* at most, for one fetch */
 
 enum fetch_state {
-	FETCH_QUEUED,    /* waits for its turn: see shares.h */
+	FETCH_QUEUED,    /* waits for its turn: see scans.h, shares.h */
 	FETCH_LOCATING,  /* it is being learned who has the range */
 	FETCH_FROM_PEER, /* another worker was asked for it */
 	FETCH_FROM_UFS,  /* under-storage is being read: `mount` is in use */
@@ -36,7 +36,7 @@ struct fetch {
 	struct list link; /* in file->fetches, until it has ended */
 
 	enum fetch_state state;
-	struct list queue; /* in fetches.active or fetches.kept */
+	struct list queue; /* in fetches.delayed, .active or .kept */
 	unsigned refs;
 	bool cancelled; /* what is asked from now on is cancelled at once */
 	uint64_t started_ms;
@@ -71,7 +71,7 @@ struct fetch {
 	struct ufs_req ufs;
 	struct store_req fill;
 	struct timer forget; /* of FETCH_KEPT */
-	struct timer again;  /* of a fill that found no room */
+	struct timer again;  /* of a delay, or a fill that found no room */
 	unsigned fills;      /* that did */
 };
 
@@ -87,6 +87,7 @@ struct fetch_wait {
 
 struct fetches {
 	struct shares shares; /* the bytes of those whose turn it is */
+	struct list delayed;  /* those that yield to a neighbour: scans.h */
 	struct list active;   /* those that are neither queued nor kept */
 	struct list kept;     /* the first is the first to be forgotten */
 	uint64_t kept_bytes, max_kept;

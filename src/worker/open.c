@@ -197,6 +197,7 @@ void serve_open(void *role, struct rpc_call *call, const void *request)
 	history_note_open(w, req->id, st.complete, st.present > 0);
 	throttle_note_reader(w, THROTTLE_READ_MS);
 	busiest_note(w, req->id);
+	scans_note_use(w, req->id);
 	copies_note_open(w, req->id);
 	if (rv == 0) {
 		open_here(w, call, req, &st);

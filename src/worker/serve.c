@@ -27,10 +27,12 @@ static void serve_release(void *role, struct rpc_call *call,
 	for (i = 0; i < req->opened.n; i++) {
 		store_touch(w->store, req->opened.at[i]);
 		busiest_note(w, req->opened.at[i]);
+		scans_note_use(w, req->opened.at[i]);
 		copies_note_open(w, req->opened.at[i]);
 	}
 	for (i = 0; i < req->in_use.n; i++) {
 		in_use_open(w, req->in_use.at[i]);
+		scans_note_use(w, req->in_use.at[i]);
 		copies_note_open(w, req->in_use.at[i]);
 	}
 	rpc_reply(call, &reply);

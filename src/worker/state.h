@@ -20,6 +20,7 @@
  *	heat.h     how much each block is used
  *	pace.h     how fast a load may fetch
  *	throttle.h  how loads yield to readers
+ *	scans.h    how a data set over its quota yields to its neighbours
  *	coalesce.h  how loads save wake-ups where nobody reads
  *	copies.h   copies of blocks on workers that are not their home
  *	passing.h  long files that several hosts read at the same time
@@ -43,6 +44,7 @@
 #include "worker/passing.h"
 #include "worker/pins.h"
 #include "worker/prefetch.h"
+#include "worker/scans.h"
 #include "worker/serve.h"
 #include "worker/shares.h"
 #include "worker/throttle.h"
@@ -83,6 +85,7 @@ struct worker {
 	} load;
 	struct throttle throttle;
 	struct coalesce coalesce;
+	struct scans scans;
 
 	struct prefetch prefetch;
 	struct verifies verifies;

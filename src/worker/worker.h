@@ -34,6 +34,7 @@ struct worker_options {
 	uint64_t max_kept;    /* bytes not cached, kept a while; 0: 64 MiB */
 	uint64_t max_filling; /* bytes that wait for disks; 0: 512 MiB */
 	uint64_t max_ahead;   /* bytes kept for who reads soon; 0: 256 MiB */
+	uint64_t scan_rate;   /* bytes a second, see scans.h; 0: no limit */
 	/* May be NULL: then loads do not heed how busy the host is. */
 	bool (*cpu_times)(struct cpu_times *t);
 	/* May be NULL: the master knows us, from now on or again. */

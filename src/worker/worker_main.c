@@ -323,6 +323,7 @@ static int start(struct process *p, struct err *err)
 		.host = p->host,
 		.pool = p->ufs_pool,
 		.own = p->own,
+		.scan_rate = p->env->config->worker_scan_rate,
 		.cpu_times = cpu_times_read,
 		.registered = on_registered,
 		.unheard = on_unheard,

@@ -9,7 +9,8 @@ costs the readers by running on their processors.
 
 The scanning job has a mountpoint of its own, as on another node.  In a cluster
 it would have other processors too, and so would S3; PLACES says who is given
-which half of this machine's."""
+which half of this machine's.  All is measured without a limit for the scan, and
+with `worker.scan-rate`."""
 
 import contextlib
 import glob
@@ -23,12 +24,13 @@ import acached
 from measure import in_phases, latencies, target
 from s3proxy import die_with_parent
 from systems import Acached
-from world import Problem, Relay
+from world import Problem, Relay, remove
 
 TITLE = "Neighbours with quotas: what a scan costs the other data set"
-KEYS = ("case", "readers", "CPUs", "system")
+KEYS = ("case", "readers", "CPUs", "scan rate", "system")
 MS = 20
 SCANNERS = 2
+LIMITS = {"any": (), "400K": ("--set", "worker.scan-rate=400K")}
 # Phases are so many times shorter than usual, and there are as many more.
 SHORTER = 4
 # What files take on disk beside their bytes.
@@ -67,9 +69,9 @@ class Neighbours:
         self.their_halves = BOTH
         self.their_node = None
 
-    def start(self):
+    def start(self, *more):
         s = self.system
-        s.start_with("--set", "worker.capacity=%d" % (2.2 * self.share))
+        s.start_with("--set", "worker.capacity=%d" % (2.2 * self.share), *more)
         s.cluster.mount_s3("/ours", "ours", self.relay.endpoint)
         s.cluster.mount_s3("/theirs", "theirs", self.world.relay.endpoint)
         for path in ("/ours", "/theirs"):
@@ -162,14 +164,15 @@ class Neighbours:
             scan.kill()
             scan.wait()
         self.system.destroy()
+        remove(self.system.dir)
         self.relay.close()
 
 
-def bench(world):
+def with_limit(world, more):
     both = Neighbours(world)
     world.relay.delay(MS)
     try:
-        both.start()
+        both.start(*more)
         before = both.hits()
         both.scan_all()
         after = both.hits()
@@ -190,3 +193,14 @@ def bench(world):
         *(target("× p99 alone", r["× p99"], 1.2, True, case=BESIDE,
                  readers=r["readers"], CPUs=r["CPUs"])
           for r in rows if r["case"] == BESIDE)]
+
+
+def bench(world):
+    rows, targets = [], []
+    for rate, more in LIMITS.items():
+        found, aims = with_limit(world, more)
+        for row in found + [t["row"] for t in aims]:
+            row["scan rate"] = rate
+        rows += found
+        targets += aims
+    return rows, targets

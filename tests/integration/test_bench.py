@@ -101,7 +101,7 @@ def test_names_are_kept_by_one_server_and_by_three(results):
 
 
 def test_readers_are_measured_with_and_without_a_neighbour(results):
-    for name, n in (("loading", 2), ("neighbours", 6)):
+    for name, n in (("loading", 2), ("neighbours", 12)):
         ratios = [t["measured"] for t in results[0][name]["targets"]
                   if t["target"] == "× p99 alone"]
         assert len(ratios) == n and min(ratios) > 0, name

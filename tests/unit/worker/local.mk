@@ -48,3 +48,6 @@ check_PROGRAMS += %D%/test_passing
 %C%_test_passing_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_yield
 %C%_test_yield_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_scans
+%C%_test_scans_SOURCES = %D%/test_scans.c $(WORKER_FIXTURE)
+%C%_test_scans_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)

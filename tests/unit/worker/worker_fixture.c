@@ -279,6 +279,7 @@ void node_start(unsigned i)
 		.max_fetching = f.max_fetching,
 		.max_filling = f.max_filling,
 		.max_ahead = f.max_ahead,
+		.scan_rate = f.scan_rate,
 	};
 	struct err err;
 

@@ -1,0 +1,31 @@
+/*
+ * A data set that has used up its quota yields to its neighbours.
+ *
+ * A quota keeps a scan from taking others' room, but its misses still take
+ * processors, the link and the storage's requests.  With `worker.scan-rate`
+ * they are fetched at that rate, those of all such data sets together, while
+ * somebody uses cached files of another quota that has room left.
+ *
+ * On the worker's loop.
+ */
+#pragma once
+
+#include "store/store.h"
+
+/* No fetch is delayed for longer, so that no read runs into its deadline. */
+#define SCANS_DELAY_MAX_MS 5000
+
+struct worker;
+
+struct scans {
+	uint64_t neighbour; /* This group was used last, */
+	uint64_t until_ms;  /* and counts as present until then. */
+	uint64_t paid_us;   /* All that was fetched is paid for then. */
+};
+
+/* Somebody has opened the file, or still has it open. */
+void scans_note_use(struct worker *w, uint64_t file);
+/* How long a fetch of `len` bytes of a file with these rules has to wait.  The
+ * bytes count as fetched. */
+uint64_t scans_delay_ms(struct worker *w, const struct store_rules *rules,
+			uint64_t len);

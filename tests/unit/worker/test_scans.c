@@ -1,0 +1,107 @@
+/* A data set over its quota yields to one that is within its own. */
+
+#include "worker_fixture.h"
+
+#include "worker/scans.h"
+
+#define SIZE (100 * KIB)
+
+enum { OURS = 1, THEIRS = 20, UNREAD = 30, AT_ONCE = 10 };
+
+static struct reading readings[AT_ONCE];
+
+/* Their quota is used up, and ours is not. */
+static void start_with(uint64_t scan_rate)
+{
+	uint64_t id;
+
+	node_stop(0);
+	f.scan_rate = scan_rate;
+	node_start(0);
+	run(100);
+	for (id = OURS; id < UNREAD + AT_ONCE; id++) {
+		put_file(id, SIZE);
+		f.files[id].rules.quota_dir = id < THEIRS ? 7 : 8;
+		f.files[id].rules.quota = id < THEIRS ? 30 * SIZE : 3 * SIZE;
+	}
+	read_file(OURS);
+	for (id = THEIRS; id < UNREAD; id++)
+		read_file(id);
+}
+
+/* Reads files side by side, and returns how many had come after `ms`. */
+static unsigned read_within(uint64_t first, uint64_t ms)
+{
+	unsigned i, n = 0;
+
+	for (i = 0; i < AT_ONCE; i++)
+		read_begin(&readings[i], 0, first + i, 0, SIZE);
+	run(ms);
+	for (i = 0; i < AT_ONCE; i++)
+		n += readings[i].calls > 0;
+	run(SCANS_DELAY_MAX_MS);
+	for (i = 0; i < AT_ONCE; i++) {
+		read_end(&readings[i]);
+		assert_int_equal(readings[i].n, SIZE);
+	}
+	return n;
+}
+
+static void a_scan_keeps_its_rate_beside_a_neighbour(void **state ATTR_UNUSED)
+{
+	start_with(4 * SIZE);
+	open_file(OURS);
+	assert_int_equal(read_within(UNREAD, 900), 4);
+}
+
+static void the_neighbours_misses_do_not_wait(void **state ATTR_UNUSED)
+{
+	start_with(SIZE);
+	open_file(OURS);
+	assert_int_equal(read_within(OURS + 1, 200), AT_ONCE);
+}
+
+static void a_scan_is_free_when_the_neighbour_has_gone(void **state ATTR_UNUSED)
+{
+	start_with(SIZE);
+	open_file(OURS);
+	run(5000);
+	open_file(THEIRS);
+	assert_int_equal(read_within(UNREAD, 200), AT_ONCE);
+}
+
+static void without_a_rate_nobody_waits(void **state ATTR_UNUSED)
+{
+	start_with(0);
+	open_file(OURS);
+	assert_int_equal(read_within(UNREAD, 200), AT_ONCE);
+}
+
+static void no_read_waits_until_it_fails(void **state ATTR_UNUSED)
+{
+	start_with(1);
+	open_file(OURS);
+	assert_int_equal(read_within(UNREAD, 200), 1);
+}
+
+static void a_stop_ends_what_is_delayed(void **state ATTR_UNUSED)
+{
+	start_with(1);
+	open_file(OURS);
+	read_begin(&readings[0], 0, UNREAD, 0, SIZE);
+	read_begin(&readings[1], 0, UNREAD + 1, 0, SIZE);
+	run(200);
+	rpc_cancel(&readings[1].pending);
+	run(10);
+	node_stop(0);
+	read_end(&readings[0]);
+	read_end(&readings[1]);
+	assert_int_not_equal(readings[1].code, 0);
+}
+
+TEST_MAIN(TEST_WITH(a_scan_keeps_its_rate_beside_a_neighbour),
+	  TEST_WITH(the_neighbours_misses_do_not_wait),
+	  TEST_WITH(a_scan_is_free_when_the_neighbour_has_gone),
+	  TEST_WITH(without_a_rate_nobody_waits),
+	  TEST_WITH(no_read_waits_until_it_fails),
+	  TEST_WITH(a_stop_ends_what_is_delayed))
