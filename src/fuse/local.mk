@@ -11,6 +11,7 @@ libfuse_a_SOURCES += %D%/journal.c %D%/journal.h
 libfuse_a_SOURCES += %D%/meta.c
 libfuse_a_SOURCES += %D%/names.c %D%/names.h
 libfuse_a_SOURCES += %D%/nowait.c %D%/nowait.h
+libfuse_a_SOURCES += %D%/open.c
 libfuse_a_SOURCES += %D%/open_files.c %D%/open_files.h
 libfuse_a_SOURCES += %D%/prefetch.c %D%/prefetch.h
 libfuse_a_SOURCES += %D%/read.c

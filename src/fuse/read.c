@@ -1,5 +1,5 @@
 /*
- * Opening and reading files.
+ * Reading files.
  *
  * A file that lies whole on this host is read from its granted descriptor: at
  * once, if it is short and in the page cache, else on a pool.  All else is
@@ -7,28 +7,14 @@
  */
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdlib.h>
 #include <time.h>
 
 #include "base/mem.h"
-#include "client/operations.h"
 #include "fuse/fs.h"
 #include "fuse/wait.h"
 #include "runtime/io.h"
 #include "runtime/metrics.h"
-
-/* An OPEN that waits: for the master, if the attributes of the file are not
- * known, then for the worker. */
-struct opening {
-	struct fs *fs;
-	struct wait wait;
-	struct fuse_file_info fi;
-	fuse_ino_t node;
-	bool asking; /* `getattr` runs; else `open` does */
-	struct cluster_call getattr;
-	struct client_open open;
-};
 
 /* A READ that was not answered at once. */
 struct reading {
@@ -55,123 +41,6 @@ static uint64_t now_us(void)
 
 	clock_gettime(CLOCK_MONOTONIC, &t);
 	return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
-}
-
-/* The handle is for the end: a node id is all that a read needs. */
-static void reply_open(struct fs *fs, fuse_req_t req, fuse_ino_t node,
-		       struct fuse_file_info *fi)
-{
-	struct attr a;
-
-	fi->fh = fs_known(fs, node, &a) ? open_files_add(&fs->open, &a) : 0;
-	fi->keep_cache = 1;
-	fi->noflush = 1;
-	if (fuse_reply_open(req, fi) == -ENOENT) /* was interrupted */
-		open_files_remove(&fs->open, fi->fh);
-}
-
-static bool is_granted(struct fs *fs, uint64_t id)
-{
-	struct client_grant *g = client_grant_get(fs->o.client, id);
-
-	if (g)
-		client_grant_put(g);
-	return g != NULL;
-}
-
-static void on_open(struct client_open *open, int code)
-{
-	struct opening *o = container_of(open, struct opening, open);
-	fuse_req_t req = o->wait.req;
-
-	wait_over(&o->wait);
-	if (req && code) {
-		fs_reply_error(req, o->node, "open", code, &open->err);
-	} else if (req) {
-		metric_add(is_granted(o->fs, o->node) ? METRIC_opens_local
-			   : open->complete           ? METRIC_opens_remote
-						      : METRIC_opens_miss,
-			   1);
-		reply_open(o->fs, req, o->node, &o->fi);
-	}
-	free(o);
-}
-
-static void open_at_worker(struct opening *o)
-{
-	o->open.id = o->node;
-	o->open.length = fs_length(o->fs, o->node);
-	client_open(o->fs->o.client, &o->open, on_open);
-}
-
-/* A file can be opened without its attributes, but not if it is no more. */
-static void on_attr(struct cluster_call *call, int code, const void *reply)
-{
-	struct opening *o = container_of(call, struct opening, getattr);
-	const struct getattr_reply *p = reply;
-	struct stat st;
-
-	o->asking = false;
-	if (o->wait.req && code != -ESTALE) {
-		if (!code)
-			fs_stat(o->fs, &p->attr, &st);
-		open_at_worker(o);
-		return;
-	}
-	wait_over(&o->wait);
-	if (o->wait.req)
-		fs_reply_error(o->wait.req, o->node, "open", code, &call->err);
-	free(o);
-}
-
-static void on_open_cancel(struct wait *w)
-{
-	struct opening *o = container_of(w, struct opening, wait);
-
-	if (o->asking)
-		client_cancel(&o->getattr);
-	else
-		client_open_cancel(&o->open);
-}
-
-void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
-{
-	struct fs *fs = fs_of(req);
-	struct opening *o;
-	struct attr a;
-
-	if ((fi->flags & O_ACCMODE) != O_RDONLY) {
-		fuse_reply_err(req, EROFS);
-		return;
-	}
-	prefetch_opened(fs->prefetch, ino);
-	if (fs_known(fs, ino, &a) && client_grant_open(fs->o.client, ino)) {
-		metric_add(METRIC_opens_local, 1);
-		reply_open(fs, req, ino, fi);
-		return;
-	}
-	o = mem_alloc(sizeof(*o));
-	o->fs = fs;
-	o->fi = *fi;
-	o->node = ino;
-	if (!wait_init(&o->wait, fs->loop, req, on_open_cancel)) {
-		free(o);
-		return;
-	}
-	wait_begun(&o->wait);
-	o->asking = !fs_known(fs, ino, &a);
-	if (o->asking)
-		client_run(fs->o.client, &o->getattr, client_getattr(ino, 0),
-			   on_attr);
-	else
-		open_at_worker(o);
-}
-
-void fs_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
-{
-	prefetch_released(fs_of(req)->prefetch, ino);
-	open_files_remove(&fs_of(req)->open, fi->fh);
-	fuse_reply_err(req, 0);
 }
 
 static void reading_free(struct reading *rd)
