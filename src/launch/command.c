@@ -75,7 +75,7 @@ void command_help(FILE *out)
 		fprintf(out, "  %-26s %s\n", left, rows[i].help);
 	}
 	fprintf(out, "  %-26s %s\n", "-o WORD[,WORD...]",
-		"mount options: xattr, nonempty, noexec, noatime");
+		"mount options: dataset, xattr, nonempty, noexec, noatime");
 }
 
 /* Prints `before``name``after` if it begins with `word`. */

@@ -31,6 +31,8 @@ static const struct word {
 } words[] = {
 	{ .name = "nonempty", .nonempty = true },
 	{ .name = "xattr", .role = true },
+	{ .name = "dataset", .role = true },
+	{ .name = "general", .role = true },
 	{ .name = "noexec", .flag = MS_NOEXEC },
 	{ .name = "noatime", .flag = MS_NOATIME },
 	/* What holds anyway, or is for mount(8) and systemd. */
@@ -69,7 +71,8 @@ static int take_word(struct fuse_mount *m, const char *word, struct err *err)
 	if (w == words + ARRAY_SIZE(words))
 		return err_set(err, -EINVAL,
 			       "-o %s: not known; give nonempty, xattr, "
-			       "noexec, noatime, or what mount(8) takes",
+			       "dataset, general, noexec, noatime, or what "
+			       "mount(8) takes",
 			       word);
 	m->flags |= w->flag;
 	m->nonempty |= w->nonempty;
