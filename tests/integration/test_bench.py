@@ -116,6 +116,9 @@ def test_a_load_is_compared_with_rclone_where_that_is(results, tmp_path):
     compared = "× rclone copy" in [t["target"] for t in result["targets"]]
     assert compared == bool(shutil.which("rclone")), result["skipped"]
     assert compared != ("rclone" in result["skipped"])
+    ratios = {t["target"]: t["measured"] for t in result["targets"]}
+    assert ratios.get("× best rival (rclone)") == ratios.get("× rclone copy")
+    assert compared == result["versions"].get("rclone", "?")[0].isdigit()
 
 
 def test_the_readme_has_the_tables_between_its_markers(results):

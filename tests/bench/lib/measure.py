@@ -148,3 +148,28 @@ def ratio(a, b, field):
 
 def value(row, field):
     return row.get(field) if row else None
+
+
+MARGIN = 1.3
+
+
+def places(rows, keys, rivals):
+    """A target for each rate of acached's that rivals have too: first place,
+    by MARGIN unless the raw client or the disk is not so far ahead itself."""
+    found = []
+    for ours in rows:
+        case = {k: ours[k] for k in keys
+                if k != "system" and ours.get(k) is not None}
+        # A raw client may read in other pieces.
+        field = "MB/s" if "MB/s" in ours else "per s"
+        rates = {r["system"]: r[field] for r in rows if r.get(field) and
+                 all(r.get(k) == v for k, v in case.items())}
+        best = max(rates.keys() & rivals, key=rates.get, default=None)
+        if ours["system"] != "acached" or not best:
+            continue
+        bound = rates.get(RAW) or rates.get("native")
+        room = not bound or bound >= MARGIN * rates[best]
+        found.append(target("× best rival (%s)" % best,
+                            ours[field] / rates[best], MARGIN if room else 1,
+                            **case))
+    return found

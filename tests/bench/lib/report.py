@@ -27,11 +27,13 @@ def table(rows):
 
 
 def about(result):
-    return "%s UTC, commit %s, %s, medians of %d round%s%s." % (
+    rivals = ", ".join(map(" ".join, result.get("versions", {}).items()))
+    return "%s UTC, commit %s, %s, medians of %d round%s%s%s." % (
         result["date"], result["commit"], result["machine"], result["rounds"],
         "" if result["rounds"] == 1 else "s",
         "" if result["size"] == "full" else
-        ", less data (--size %s)" % result["size"])
+        ", less data (--size %s)" % result["size"],
+        rivals and "; beside " + rivals)
 
 
 def skipped(result):

@@ -72,8 +72,14 @@ class System:
             return "no %s on this machine" % cls.program
         return None
 
-    def version(self):
-        return ""
+    @classmethod
+    def version(cls):
+        """As its program says it."""
+        p = subprocess.run([cls.program, "--version"], capture_output=True,
+                           text=True, check=False, timeout=READY_S,
+                           env={**rgw.clean_env(), **LOCAL})
+        found = re.search(r"\d+\.\d[\w.+-]*", p.stdout + p.stderr)
+        return found.group() if found else "of an unknown version"
 
     # starting and ending
 
@@ -298,6 +304,7 @@ class MountS3(System):
     def serve(self):
         self.spawn("mount-s3", self.bucket, self.mountpoint, "--foreground",
                    "--read-only", "--cache", self.cache, "--force-path-style",
+                   "--maximum-throughput-gbps", "10",  # else it asks EC2
                    "--endpoint-url", self.world.relay.endpoint,
                    AWS_ACCESS_KEY_ID=rgw.ACCESS_KEY,
                    AWS_SECRET_ACCESS_KEY=rgw.SECRET_KEY,
@@ -354,6 +361,7 @@ class JuiceFS(System):
 
 
 ALL = (Native, Acached, S3fs, Rclone, JuiceFS, MountS3, Geesefs)
+RIVALS = {cls.name: cls for cls in ALL if cls.rival}
 
 
 def available(world, classes):
