@@ -26,6 +26,7 @@ static const struct check {
 	{ "mountpoints", doctor_mountpoints },
 	{ "cluster", doctor_cluster },
 	{ "storage", doctor_storage },
+	{ "passthrough", doctor_passthrough },
 };
 
 static const char *const levels[] = { "ok", "warning", "problem" };

@@ -19,7 +19,7 @@
  * at it.
  */
 struct client_grant {
-	struct list link;   /* in c->lru */
+	struct list link;   /* in c->lru, where the wanted ones come first */
 	struct list opened; /* in c->opened */
 	uint64_t id;
 	uint32_t worker;
@@ -247,10 +247,12 @@ static void on_sweep(struct timer *t)
 	for (; at != &c->lru; at = next) {
 		next = at->next;
 		g = list_entry(at, struct client_grant, link);
-		if (g->wanted && is_idle(g))
+		if (!g->wanted)
+			break;
+		if (is_idle(g))
 			drop_and_release(c, g);
 		else
-			more |= g->wanted;
+			more = true;
 	}
 	if (more)
 		start_sweep(c);
@@ -275,6 +277,8 @@ void client_grants_let_go(struct client *c, uint32_t worker,
 		g = map_get(&c->grants, notice->ids.at[i]);
 		if (g && g->worker == worker && !is_idle(g)) {
 			g->wanted = true;
+			list_remove(&g->link);
+			list_push_back(c->lru.next, &g->link);
 			start_sweep(c);
 			continue;
 		}

@@ -270,6 +270,13 @@ void fs_init(struct fs *fs, struct loop *loop, const struct fs_options *o)
 	secret_random(&fs->last_handle, sizeof(fs->last_handle));
 	fs->seen = mem_array(FS_SEEN, sizeof(*fs->seen));
 	open_files_init(&fs->open, loop, o->client, o->memory, SESSION_MEMORY);
+	fs->passthrough = (struct passthrough){
+		.open = &fs->open,
+		.client = o->client,
+		.device = o->device,
+		.least = o->passthrough,
+	};
+	passthrough_init(&fs->passthrough);
 	open_control(fs);
 	names_init(&fs->names);
 	open_leases(fs);

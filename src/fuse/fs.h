@@ -25,6 +25,7 @@
 #include "fuse/names.h"
 #include "fuse/nowait.h"
 #include "fuse/open_files.h"
+#include "fuse/passthrough.h"
 #include "fuse/prefetch.h"
 #include "fuse/session.h"
 
@@ -35,6 +36,7 @@ struct fs_options {
 	uint64_t root;          /* its id; 0: to be found out */
 	const char *mountpoint; /* NULL: it has no control file */
 	uint64_t ttl_ms;        /* of names and attributes in the kernel */
+	uint64_t passthrough;   /* from this size on; 0: never */
 	int memory;             /* the session's memory file */
 	int device;             /* and its descriptor of /dev/fuse */
 	uint64_t
@@ -63,6 +65,7 @@ struct fs {
 		uint32_t mode, uid, gid;
 	} * seen;
 	struct open_files open;
+	struct passthrough passthrough;
 	struct control *control;
 	struct prefetch *prefetch;
 

@@ -338,6 +338,7 @@ int fuse_main(const struct role_env *env)
 	s->fs_options = (struct fs_options){
 		.path = env->path,
 		.ttl_ms = env->config->fuse_attr_ttl,
+		.passthrough = env->config->fuse_passthrough,
 		.memory = env->memory_fd,
 		.device = env->fuse_fd,
 		.lease_session = lease_session(env),

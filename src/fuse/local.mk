@@ -13,6 +13,7 @@ libfuse_a_SOURCES += %D%/names.c %D%/names.h
 libfuse_a_SOURCES += %D%/nowait.c %D%/nowait.h
 libfuse_a_SOURCES += %D%/open.c
 libfuse_a_SOURCES += %D%/open_files.c %D%/open_files.h
+libfuse_a_SOURCES += %D%/passthrough.c %D%/passthrough.h
 libfuse_a_SOURCES += %D%/prefetch.c %D%/prefetch.h
 libfuse_a_SOURCES += %D%/read.c
 libfuse_a_SOURCES += %D%/readahead.c %D%/readahead.h

@@ -28,11 +28,9 @@ static void reply_open(struct fs *fs, fuse_req_t req, fuse_ino_t node,
 {
 	struct attr a;
 
-	fi->fh = fs_known(fs, node, &a) ? open_files_add(&fs->open, &a) : 0;
-	fi->keep_cache = 1;
-	fi->noflush = 1;
-	if (fuse_reply_open(req, fi) == -ENOENT) /* was interrupted */
-		open_files_remove(&fs->open, fi->fh);
+	if (!fs_known(fs, node, &a))
+		a = (struct attr){ .id = node };
+	passthrough_reply_open(&fs->passthrough, req, &a, fi->flags);
 }
 
 static bool is_granted(struct fs *fs, uint64_t id)
@@ -135,6 +133,6 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 void fs_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
 	prefetch_released(fs_of(req)->prefetch, ino);
-	open_files_remove(&fs_of(req)->open, fi->fh);
+	passthrough_release(&fs_of(req)->passthrough, ino, fi->fh);
 	fuse_reply_err(req, 0);
 }

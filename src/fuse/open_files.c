@@ -21,17 +21,21 @@ _Static_assert(OPEN_FILES_MAX == 1 << INDEX_BITS, "an index is that long");
 struct open_table {
 	uint64_t last;        /* the number of the last handle */
 	_Atomic uint32_t end; /* no entry from here on was ever used */
-	uint32_t reserved[13];
+	uint32_t overflowed;  /* an open was not remembered */
+	int32_t last_backing;
+	uint32_t reserved[11];
 	struct open_entry {
 		_Atomic uint64_t handle; /* 0: unused; written last */
 		uint64_t id, length, mtime_ns;
 		uint32_t mode, uid, gid, reserved;
 	} at[OPEN_FILES_MAX];
+	struct backing backings[OPEN_FILES_MAX]; /* one for each entry */
 };
 
 /* A version that is open, once or several times. */
 struct open_file {
 	struct attr attr;
+	struct backing backing;
 	size_t opens;
 };
 
@@ -51,7 +55,9 @@ static void on_tell(struct timer *t)
 	files = mem_array(o->by_id.used, sizeof(*files));
 	while ((slot = map_next(&o->by_id, &at))) {
 		f = slot->value;
-		files[n++] = (struct client_file){ f->attr.id, f->attr.length };
+		if (f->attr.mode)
+			files[n++] = (struct client_file){ f->attr.id,
+							   f->attr.length };
 	}
 	client_in_use(o->client, files, n);
 	free(files);
@@ -66,7 +72,8 @@ static void tell_later(struct open_files *o, uint64_t delay_ms)
 	loop_timer_start(o->loop, &o->timer, delay_ms, on_tell);
 }
 
-static void note_open(struct open_files *o, const struct attr *a)
+static void note_open(struct open_files *o, const struct attr *a,
+		      struct backing backing)
 {
 	struct open_file *f = map_get(&o->by_id, a->id);
 
@@ -74,7 +81,9 @@ static void note_open(struct open_files *o, const struct attr *a)
 		f = mem_alloc(sizeof(*f));
 		map_put(&o->by_id, a->id, f);
 	}
-	f->attr = *a;
+	if (a->mode)
+		f->attr = *a;
+	f->backing = backing;
 	f->attr.version = (schema_bytes){ 0 };
 	f->attr.target = (schema_bytes){ 0 };
 	f->opens++;
@@ -100,14 +109,16 @@ static void take_over(struct open_files *o)
 			note_unused(o, i);
 			continue;
 		}
-		note_open(o, &(struct attr){
-				     .id = e->id,
-				     .length = e->length,
-				     .mode = e->mode,
-				     .uid = e->uid,
-				     .gid = e->gid,
-				     .mtime_ns = e->mtime_ns,
-			     });
+		note_open(o,
+			  &(struct attr){
+				  .id = e->id,
+				  .length = e->length,
+				  .mode = e->mode,
+				  .uid = e->uid,
+				  .gid = e->gid,
+				  .mtime_ns = e->mtime_ns,
+			  },
+			  o->table->backings[i]);
 	}
 	if (o->by_id.used)
 		tell_later(o, 0);
@@ -131,6 +142,7 @@ static struct open_table *map_table(int memory, off_t offset)
 		 MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 	if (t == MAP_FAILED)
 		abort();
+	t->overflowed = true;
 	return t;
 }
 
@@ -157,19 +169,26 @@ void open_files_close(struct open_files *o)
 	munmap(o->table, sizeof(*o->table));
 }
 
-uint64_t open_files_add(struct open_files *o, const struct attr *a)
+uint64_t open_files_add(struct open_files *o, const struct attr *a,
+			struct backing backing)
 {
 	struct open_table *t = o->table;
 	struct open_entry *e;
 	uint64_t handle;
 	uint32_t i;
 
+	if (backing.id > t->last_backing)
+		t->last_backing = backing.id;
 	if (o->n_unused) {
 		i = o->unused[--o->n_unused];
 	} else {
 		i = atomic_load(&t->end);
-		if (i >= OPEN_FILES_MAX)
+		if (i >= OPEN_FILES_MAX) {
+			t->overflowed = true;
+			if (backing.id) /* Later opens have to name it too. */
+				note_open(o, a, backing);
 			return 0;
+		}
 		atomic_store(&t->end, i + 1);
 	}
 	e = &t->at[i];
@@ -179,32 +198,54 @@ uint64_t open_files_add(struct open_files *o, const struct attr *a)
 	e->mode = a->mode;
 	e->uid = a->uid;
 	e->gid = a->gid;
+	t->backings[i] = backing;
 	handle = ++t->last << INDEX_BITS | i;
 	atomic_store(&e->handle, handle);
-	note_open(o, a);
+	note_open(o, a, backing);
 	tell_later(o, CLIENT_IN_USE_MS);
 	return handle;
 }
 
-void open_files_remove(struct open_files *o, uint64_t handle)
+int32_t open_files_remove(struct open_files *o, uint64_t handle)
 {
 	struct open_entry *e = &o->table->at[INDEX(handle)];
 	struct open_file *f;
+	int32_t unneeded = 0;
 
 	if (!handle || atomic_load(&e->handle) != handle)
-		return;
+		return 0;
 	f = map_get(&o->by_id, e->id);
 	if (--f->opens == 0) {
+		unneeded = f->backing.id;
 		map_remove(&o->by_id, e->id);
 		free(f);
 	}
 	atomic_store(&e->handle, 0);
 	note_unused(o, INDEX(handle));
+	return unneeded;
 }
 
 const struct attr *open_files_get(const struct open_files *o, uint64_t id)
 {
 	const struct open_file *f = map_get(&o->by_id, id);
 
-	return f ? &f->attr : NULL;
+	return f && f->attr.mode ? &f->attr : NULL;
+}
+
+const struct backing *open_files_backing(const struct open_files *o,
+					 uint64_t id)
+{
+	const struct open_file *f = map_get(&o->by_id, id);
+
+	return f ? &f->backing : NULL;
+}
+
+int32_t open_files_last_backing(const struct open_files *o)
+{
+	return o->table->last_backing;
+}
+
+bool open_files_knows_all(const struct open_files *o)
+{
+	return !o->table->overflowed;
 }

@@ -21,6 +21,13 @@
 /* More are opened all the same, and not remembered. */
 enum { OPEN_FILES_MAX = 1 << 18 };
 
+/* The file from which the kernel reads an open one: passthrough.h. */
+struct backing {
+	int32_t id; /* The kernel's number for it; 0: there is none. */
+	uint32_t padding;
+	uint64_t device, inode;
+};
+
 struct open_files {
 	struct loop *loop;
 	struct client *client;
@@ -39,10 +46,20 @@ void open_files_init(struct open_files *o, struct loop *loop,
 void open_files_close(struct open_files *o);
 
 /* A handle for the kernel, never one that was used before; 0: there are too
- * many.  The bytes of version and target are not kept. */
-uint64_t open_files_add(struct open_files *o, const struct attr *a);
-/* One that is not there is no matter: a request may come twice. */
-void open_files_remove(struct open_files *o, uint64_t handle);
+ * many.  The bytes of version and target are not kept; with mode 0 only the id
+ * is known.  All opens of a file have the same `backing`. */
+uint64_t open_files_add(struct open_files *o, const struct attr *a,
+			struct backing backing);
+/* One that is not there is no matter: a request may come twice.  Returns the id
+ * of a backing file that no open needs any more, or 0. */
+int32_t open_files_remove(struct open_files *o, uint64_t handle);
 
-/* NULL: nobody has it open. */
+/* NULL: nobody has it open, or its attributes are not known. */
 const struct attr *open_files_get(const struct open_files *o, uint64_t id);
+/* NULL: nobody has it open. */
+const struct backing *open_files_backing(const struct open_files *o,
+					 uint64_t id);
+/* The greatest id of a backing file that any process has added. */
+int32_t open_files_last_backing(const struct open_files *o);
+/* False from the first open on that was not remembered. */
+bool open_files_knows_all(const struct open_files *o);

@@ -19,8 +19,9 @@
 #include "runtime/log.h"
 
 /* The kernel's ABI after Linux 6.1 (7.38), whose header Debian 12 has. */
-#define INIT2_HAS_RESEND (1u << 7)           /* FUSE_HAS_RESEND, of flags2 */
-#define UNIQUE_RESENT    (UINT64_C(1) << 63) /* FUSE_UNIQUE_RESEND */
+#define INIT2_HAS_RESEND  (1u << 7)           /* FUSE_HAS_RESEND, of flags2 */
+#define INIT2_PASSTHROUGH (1u << 5)           /* FUSE_PASSTHROUGH, of flags2 */
+#define UNIQUE_RESENT     (UINT64_C(1) << 63) /* FUSE_UNIQUE_RESEND */
 enum { NOTIFY_RESEND = 7, UNIQUE_INTERRUPT = 1 };
 
 enum {
@@ -81,13 +82,52 @@ static uint64_t init_unique(const struct session *s)
 	return head_of(s->memory->init)->unique & ~UNIQUE_RESENT;
 }
 
-static bool kernel_resends(const struct session *s)
+static bool kernel_offers(const struct session *s, uint32_t flag2)
 {
 	const struct fuse_init_in *in =
 		(const void *)(s->memory->init + sizeof(struct fuse_in_header));
 
-	return !s->o.no_resend && (in->flags & FUSE_INIT_EXT) &&
-	       (in->flags2 & INIT2_HAS_RESEND);
+	return (in->flags & FUSE_INIT_EXT) && (in->flags2 & flag2);
+}
+
+static bool kernel_resends(const struct session *s)
+{
+	return !s->o.no_resend && kernel_offers(s, INIT2_HAS_RESEND);
+}
+
+static bool has_passthrough(const struct session *s)
+{
+	const struct fuse_init_out *out =
+		(const void *)(s->memory->answer +
+			       sizeof(struct fuse_out_header));
+
+	return out->flags2 & INIT2_PASSTHROUGH;
+}
+
+bool session_has_passthrough(fuse_req_t req)
+{
+	return has_passthrough(fuse_req_userdata(req));
+}
+
+/* libfuse 3.14 does not know of it, so it is added to its answer to INIT.  A
+ * mountpoint that was made without it stays so. */
+static void ask_for_passthrough(const struct session *s, struct iovec *body)
+{
+	struct fuse_init_out *out = body->iov_base;
+	/* With 2, backing files could lie on overlayfs, but none could be
+	 * mounted on top of us. */
+	const uint32_t max_stack_depth = 1;
+
+	if (body->iov_len != sizeof(*out) ||
+	    !kernel_offers(s, INIT2_PASSTHROUGH) ||
+	    (s->memory->answer_len && !has_passthrough(s)))
+		return;
+	out->flags |= FUSE_INIT_EXT;
+	out->flags2 |= INIT2_PASSTHROUGH;
+	/* It follows flags2, where older headers have padding. */
+	memcpy((char *)out + offsetof(struct fuse_init_out, flags2) +
+		       sizeof(out->flags2),
+	       &max_stack_depth, sizeof(max_stack_depth));
 }
 
 static size_t flatten(char *to, size_t room, const struct iovec *iov, int n)
@@ -110,9 +150,11 @@ static ssize_t answer_init(struct session *s, int fd, struct iovec *iov, int n)
 {
 	struct memory *m = s->memory;
 	char answer[INIT_MAX];
-	size_t len = flatten(answer, sizeof(answer), iov, n);
 	const size_t head = sizeof(struct fuse_out_header);
+	size_t len;
 
+	ask_for_passthrough(s, &iov[n - 1]);
+	len = flatten(answer, sizeof(answer), iov, n);
 	if (m->answer_len &&
 	    (m->answer_len != len ||
 	     memcmp(m->answer + head, answer + head, len - head) != 0)) {

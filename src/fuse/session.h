@@ -54,6 +54,8 @@ void session_stop(struct session *s);
 unsigned session_in_flight(const struct session *s);
 
 void *session_owner(fuse_req_t req);
+/* Whether the kernel has agreed to read backing files by itself. */
+bool session_has_passthrough(fuse_req_t req);
 
 /* Has the kernel ask for the attributes of a node before it uses them again;
  * false if it does not know the node.  Never waits, and leaves its pages. */

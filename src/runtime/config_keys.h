@@ -70,6 +70,9 @@
 	K("fuse.attr-ttl", duration, fuse_attr_ttl, "1s",                      \
 	  "a time such as 500ms, 5s, 2m or 1h",                                \
 	  "how long the kernel keeps names; over 5s they may be that old")     \
+	K("fuse.passthrough", least, fuse_passthrough, "64K",                  \
+	  "a size in K, M or G, or off",                                       \
+	  "from this size on the kernel reads cached files by itself")         \
 	K("block.size", block, block_size, "256M", "1M to 4G, a power of two", \
 	  "of a new cluster; fixed in its journal from then on")               \
 	K("log.level", choice, log_level, "info", "error, warn, info, debug",  \

@@ -162,11 +162,12 @@ static int parse_block(const char *text, const char *accepts ATTR_UNUSED,
 	return 0;
 }
 
-static int parse_rate(const char *text, const char *accepts ATTR_UNUSED,
-		      void *field, const char **why)
+/* Bytes, or the word `none` for 0. */
+static int bytes_from(const char *text, const char *none, void *field,
+		      const char **why)
 {
 	struct config_size size = { 0 };
-	int rv = strcmp(text, "unlimited") ? size_from(text, &size, why) : 0;
+	int rv = strcmp(text, none) ? size_from(text, &size, why) : 0;
 
 	if (rv)
 		return rv;
@@ -174,6 +175,18 @@ static int parse_rate(const char *text, const char *accepts ATTR_UNUSED,
 		return -EINVAL;
 	*(uint64_t *)field = size.bytes;
 	return 0;
+}
+
+static int parse_rate(const char *text, const char *accepts ATTR_UNUSED,
+		      void *field, const char **why)
+{
+	return bytes_from(text, "unlimited", field, why);
+}
+
+static int parse_least(const char *text, const char *accepts ATTR_UNUSED,
+		       void *field, const char **why)
+{
+	return bytes_from(text, "off", field, why);
 }
 
 /* HOST:PORT or [HOST]:PORT. */
@@ -407,4 +420,5 @@ const struct config_kind config_kind_duration = { parse_duration, NULL };
 const struct config_kind config_kind_size = { parse_size, NULL };
 const struct config_kind config_kind_block = { parse_block, NULL };
 const struct config_kind config_kind_rate = { parse_rate, NULL };
+const struct config_kind config_kind_least = { parse_least, NULL };
 const struct config_kind config_kind_dirs = { parse_dirs, clear_dirs };

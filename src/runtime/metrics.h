@@ -202,6 +202,19 @@
 	  "and ENOSYS")                                                        \
 	M(COUNTER, upcalls_resent, "acached_fuse_resent_total", "",            \
 	  "requests that a child before this one had left unanswered")         \
+	M(COUNTER, passthrough_used, "acached_fuse_passthrough_total",         \
+	  "outcome=\"used\"",                                                  \
+	  "opens of large files that the kernel reads by itself, or why not")  \
+	M(COUNTER, passthrough_not_local, "acached_fuse_passthrough_total",    \
+	  "outcome=\"not_local\"", "")                                         \
+	M(COUNTER, passthrough_busy, "acached_fuse_passthrough_total",         \
+	  "outcome=\"busy\"", "")                                              \
+	M(COUNTER, passthrough_no_kernel, "acached_fuse_passthrough_total",    \
+	  "outcome=\"no_kernel\"", "")                                         \
+	M(COUNTER, passthrough_no_privilege, "acached_fuse_passthrough_total", \
+	  "outcome=\"no_privilege\"", "")                                      \
+	M(COUNTER, passthrough_file_system, "acached_fuse_passthrough_total",  \
+	  "outcome=\"file_system\"", "")                                       \
 	M(GAUGE, upcalls_in_flight, "acached_fuse_in_flight", "",              \
 	  "requests of the kernel not answered yet")                           \
 	M(HISTOGRAM, fuse_read_us, "acached_fuse_read_seconds", "",            \

@@ -1,0 +1,125 @@
+#include "fuse/passthrough.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/fuse.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
+
+#include "runtime/metrics.h"
+
+/* The kernel's ABI 7.40, which is newer than the header of Debian 12. */
+struct backing_map {
+	int32_t fd;
+	uint32_t flags;
+	uint64_t padding;
+};
+
+struct open_out {
+	uint64_t handle;
+	uint32_t flags;
+	int32_t backing;
+};
+
+#define OPEN_PASSTHROUGH (1u << 7)
+#define BACKING_OPEN     _IOW(FUSE_DEV_IOC_MAGIC, 1, struct backing_map)
+#define BACKING_CLOSE    _IOW(FUSE_DEV_IOC_MAGIC, 2, uint32_t)
+
+static void backing_close(const struct passthrough *p, int32_t id)
+{
+	(void)ioctl(p->device, BACKING_CLOSE, &id);
+}
+
+void passthrough_init(struct passthrough *p)
+{
+	const int32_t last = open_files_last_backing(p->open);
+
+	map_init(&p->held);
+	if (last < INT32_MAX && open_files_knows_all(p->open))
+		backing_close(p, last + 1); /* The kernel counts upwards. */
+}
+
+/* Makes the granted file the backing of `a`, or sees that it is that already.
+ * Returns what is to be counted. */
+static enum metric back_by(const struct passthrough *p, const struct attr *a,
+			   int fd, struct backing *b)
+{
+	const struct backing_map map = { .fd = fd };
+	struct stat st;
+	int id;
+
+	/* The kernel would end a read where the backing file ends. */
+	if (fstat(fd, &st) || (uint64_t)st.st_size != a->length)
+		return METRIC_passthrough_not_local;
+	if (b->id && b->device == st.st_dev && b->inode == st.st_ino)
+		return METRIC_passthrough_used;
+	if (open_files_backing(p->open, a->id) ||
+	    !open_files_knows_all(p->open))
+		return METRIC_passthrough_busy;
+	id = ioctl(p->device, BACKING_OPEN, &map);
+	if (id <= 0)
+		return errno == EPERM ? METRIC_passthrough_no_privilege
+				      : METRIC_passthrough_file_system;
+	*b = (struct backing){ .id = id,
+			       .device = st.st_dev,
+			       .inode = st.st_ino };
+	return METRIC_passthrough_used;
+}
+
+/* Whether this open is read from *b, which is that of the other opens or none
+ * at first. */
+static bool passes(struct passthrough *p, fuse_req_t req, const struct attr *a,
+		   struct backing *b)
+{
+	struct client_grant *g;
+	enum metric outcome;
+
+	if (!p->least || a->length < p->least)
+		return false;
+	g = client_grant_get(p->client, a->id);
+	if (!session_has_passthrough(req))
+		outcome = METRIC_passthrough_no_kernel;
+	else if (!g)
+		outcome = METRIC_passthrough_not_local;
+	else
+		outcome = back_by(p, a, client_grant_fd(g), b);
+	metric_add(outcome, 1);
+	if (outcome == METRIC_passthrough_used)
+		g = map_put(&p->held, a->id, g);
+	if (g)
+		client_grant_put(g);
+	return outcome == METRIC_passthrough_used;
+}
+
+void passthrough_reply_open(struct passthrough *p, fuse_req_t req,
+			    const struct attr *a, int flags)
+{
+	const struct backing *others = open_files_backing(p->open, a->id);
+	struct backing b = others ? *others : (struct backing){ 0 };
+	struct open_out out = { .flags = FOPEN_NOFLUSH };
+
+	/* A disk refuses O_DIRECT reads that are not aligned, and we do not. */
+	if (!(flags & O_DIRECT) && passes(p, req, a, &b))
+		out.flags |= OPEN_PASSTHROUGH;
+	else if (b.id) /* It has to be named, but the reads come to us. */
+		out.flags |= OPEN_PASSTHROUGH | FOPEN_DIRECT_IO;
+	else
+		out.flags |= FOPEN_KEEP_CACHE;
+	out.backing = b.id;
+	out.handle = open_files_add(p->open, a, b);
+	if (fuse_reply_buf(req, (const char *)&out, sizeof(out)) == -ENOENT)
+		passthrough_release(p, a->id, out.handle); /* was interrupted */
+}
+
+void passthrough_release(struct passthrough *p, uint64_t id, uint64_t handle)
+{
+	const int32_t unneeded = open_files_remove(p->open, handle);
+	struct client_grant *g;
+
+	if (!unneeded)
+		return;
+	backing_close(p, unneeded);
+	g = map_remove(&p->held, id);
+	if (g)
+		client_grant_put(g);
+}

@@ -1,0 +1,114 @@
+"""Each child is killed again and again under readers that compare every byte,
+in each mode in which a mountpoint can serve a file."""
+
+import mmap
+import os
+import random
+import threading
+import time
+
+import data
+import pytest
+
+import acached
+
+SIZES = (1000, 40000, 100000, 1500000, 9000000)
+FILES = 15
+MODES = {
+    "passthrough": (),
+    "page-cache": ("--set", "fuse.passthrough=off"),
+    "dataset": ("-o", "dataset"),
+}
+
+
+def by_read(fd, size):
+    return os.pread(fd, size + 1, 0)
+
+
+def by_mapping(fd, _):
+    with mmap.mmap(fd, 0, mmap.MAP_SHARED, mmap.PROT_READ) as m:
+        copy = os.memfd_create("copy")
+        try:
+            # A fault in a system call lets other threads run, and if it fails
+            # it is an error and not SIGBUS.
+            return os.pread(copy, os.write(copy, m), 0)
+        finally:
+            os.close(copy)
+
+
+class Reader(threading.Thread):
+    """Reads files at random.  It keeps the last `held` open and reads them
+    again later, so that opens overlap and outlive crashes."""
+
+    def __init__(self, want, way, held):
+        super().__init__(daemon=True)
+        self.want, self.way, self.held = want, way, held
+        self.files, self.failure, self.wanted = 0, None, True
+        self.start()
+
+    def check(self, path, fd):
+        same = self.way(fd, len(self.want[path])) == self.want[path]
+        assert same, path
+        os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+
+    def run(self):
+        opened = []
+        try:
+            while self.wanted:
+                path = random.choice(list(self.want))
+                opened.append((path, os.open(path, os.O_RDONLY)))
+                self.check(*opened[-1])
+                if len(opened) > self.held:
+                    self.check(*opened[0])
+                    os.close(opened.pop(0)[1])
+                self.files += 1
+        except (OSError, AssertionError) as e:
+            self.failure = e
+        finally:
+            for _, fd in opened:
+                os.close(fd)
+
+    def goes_on(self):
+        before = self.files
+        acached.wait_for("a reader goes on", lambda: self.failure or
+                         self.files > before + 1, 60)
+        assert not self.failure
+
+
+@pytest.fixture
+def tree(workdir):
+    top = os.path.join(workdir, "source")
+    return top, data.make_tree(top, FILES, sizes=SIZES, dirs=3)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("rounds", [10, pytest.param(100, marks=[
+    pytest.mark.long, pytest.mark.timeout(900)])])
+@pytest.mark.parametrize("mode", MODES)
+def test_no_kill_is_seen_in_any_mode(serve, mode, rounds):
+    served = serve(*MODES[mode])
+    cluster, want = served.cluster, {}
+    for name in served.names:
+        with open(os.path.join(served.top, name), "rb") as f:
+            want[os.path.join(served.data, name)] = f.read()
+    readers = [Reader(want, way, held)
+               for way in (by_read, by_mapping) for held in (0, 2)]
+    try:
+        for turn in range(rounds):
+            began = time.monotonic()
+            if turn % 3 == 2:  # Cold files are read too.
+                cluster.fs("free", "/s3", check=False)
+            for role in random.sample(("fuse", "worker", "master"), 3):
+                cluster.wait_restarted(role, cluster.kill(role))
+                for r in readers:
+                    r.goes_on()
+            # The supervisor gives up a child that dies 60 times in a minute.
+            time.sleep(max(0, began + 1.2 - time.monotonic()))
+    finally:
+        for r in readers:
+            r.wanted = False
+        for r in readers:
+            r.join(60)
+    assert not [r.failure for r in readers if r.failure or r.is_alive()]
+    print("%s: %d kills under %d files" % (mode, 3 * rounds,
+                                           sum(r.files for r in readers)))

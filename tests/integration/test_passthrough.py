@@ -1,0 +1,193 @@
+"""The kernel reads large cached files by itself, and where it cannot, they are
+read all the same."""
+
+import contextlib
+import glob
+import json
+import mmap
+import os
+import pathlib
+import random
+import signal
+import subprocess
+
+import acached
+import pytest
+
+SIZES = {"small": 20000, "large": 3000001}
+BYTES = {name: random.Random(n).randbytes(n) for name, n in SIZES.items()}
+LARGE = BYTES["large"]
+
+
+class Host:
+    """A cluster of one host over a directory with these two files."""
+
+    def __init__(self, cluster, workdir):
+        self.cluster = cluster
+        self.source = pathlib.Path(workdir, "source")
+        self.source.mkdir()
+        for name, content in BYTES.items():
+            (self.source / name).write_bytes(content)
+        self.files = contextlib.ExitStack()
+
+    def start(self, *more, load=True):
+        self.cluster.start("--ufs", self.source.as_uri(), *more)
+        self.open().close()
+        if self.opens("no_kernel"):
+            pytest.skip("the kernel has no FUSE passthrough")
+        if load:
+            self.cluster.fs("load", "/")
+
+    def open(self, name="large", flags=0):
+        fd = os.open(self.cluster.at(name), os.O_RDONLY | flags)
+        return self.files.enter_context(open(fd, "rb", 0))
+
+    def metric(self, name):
+        found = self.cluster.admin_json("metrics", "--target", "fuse", name)
+        return sum(n for of in found.values() for n in of.values())
+
+    def opens(self, outcome):
+        return self.metric('acached_fuse_passthrough_total{outcome="%s"}'
+                           % outcome)
+
+    def reads(self):
+        return self.metric("acached_reads_total")
+
+    def doctor(self):
+        said = self.cluster.admin("doctor", "--json", check=False).stdout
+        return {f["check"]: f for f in json.loads(said)}["passthrough"]
+
+    def backing(self):
+        (path,) = [p for p in glob.glob(self.cluster.state + "/*/cache/*/*")
+                   if os.path.getsize(p) == len(LARGE)]
+        return path
+
+
+@pytest.fixture
+def host(cluster, workdir):
+    if os.geteuid():
+        pytest.skip("passthrough needs root")
+    made = Host(cluster, workdir)
+    with made.files:
+        yield made
+
+
+def content(f):
+    return os.pread(f.fileno(), 2 * len(LARGE), 0)
+
+
+def mapped(f):
+    with mmap.mmap(f.fileno(), 0, mmap.MAP_SHARED, mmap.PROT_READ) as m:
+        return m[:]
+
+
+def test_a_large_file_is_read_without_the_fuse_child(host):
+    host.start()
+    f = host.open()
+    assert host.opens("used") == 1
+    child = host.cluster.child("fuse")
+    os.kill(child, signal.SIGSTOP)
+    try:
+        assert content(f) == LARGE
+    finally:
+        os.kill(child, signal.SIGCONT)
+    assert mapped(f) == LARGE and host.reads() == 0
+    assert mapped(host.open("small")) == BYTES["small"] and host.reads() > 0
+    assert host.doctor()["found"].startswith("used by 1 opens")
+    direct = host.open(flags=os.O_DIRECT)
+    assert os.pread(direct.fileno(), 1001, 7) == LARGE[7:1008]
+
+
+def test_opens_that_overlap_agree_also_over_a_crash(host):
+    def crash():
+        host.cluster.wait_restarted("fuse", host.cluster.kill("fuse"))
+
+    host.start(load=False)
+    with host.open() as cold:
+        host.cluster.fs("load", "/")
+        crash()
+        with host.open() as second:
+            assert mapped(cold) == mapped(second) == LARGE
+        assert (host.opens("busy"), host.opens("used")) == (1, 0)
+    first = host.open()
+    assert host.opens("used") == 1
+    crash()
+    assert content(host.open()) == content(first) == LARGE
+    assert (host.opens("used"), host.reads()) == (1, 0)
+
+
+def test_a_freed_file_is_read_on_and_leaves_with_its_reader(host, workdir):
+    disk = os.path.join(workdir, "disk")
+    os.mkdir(disk)
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64m", "none", disk],
+                   check=True)
+
+    def is_on_disk():
+        s = os.statvfs(disk)
+        return (s.f_blocks - s.f_bfree) * s.f_frsize > len(LARGE)
+
+    host.start("--set", "worker.dirs=%s=32M" % disk)
+    with host.open() as f:
+        host.cluster.fs("free", "/")
+        assert content(f) == LARGE and is_on_disk() and host.reads() == 0
+    acached.wait_for("its space is free", lambda: not is_on_disk())
+
+
+def test_a_new_open_does_not_read_what_was_found_damaged(host):
+    host.start()
+    host.open()
+    path = host.backing()
+    with open(path, "r+b") as f:
+        f.write(b"rotten")
+    host.cluster.admin("scrub", "start", "--rate", "1G")
+    acached.wait_for("it is dropped", lambda: not os.path.exists(path))
+    acached.wait_for("right bytes", lambda: content(host.open()) == LARGE)
+
+
+def test_a_backing_file_that_was_cut_short_is_not_passed(host):
+    host.start()
+    host.open().close()
+    os.truncate(host.backing(), 1000)
+    assert content(host.open()) == LARGE
+
+
+def test_passthrough_can_be_turned_off(host):
+    host.start("--set", "fuse.passthrough=off")
+    assert mapped(host.open()) == LARGE
+    assert host.opens("used") == 0 and host.reads() > 0
+
+
+def test_a_cache_on_overlayfs_is_read_without_passthrough(host, workdir):
+    dirs = [os.path.join(workdir, d) for d in ("low", "up", "work", "disk")]
+    for d in dirs:
+        os.mkdir(d)
+    if subprocess.call(["mount", "-t", "overlay", "none", dirs[3], "-o",
+                        "lowerdir=%s,upperdir=%s,workdir=%s" % (*dirs[:3],)]):
+        pytest.skip("overlayfs cannot be mounted here")
+    host.start("--set", "worker.dirs=%s=32M" % dirs[3])
+    assert mapped(host.open()) == LARGE and host.opens("file_system") == 1
+    assert "overlayfs" in host.doctor()["mend"]
+
+
+class UserNamespace:
+    """Who runs in it may mount FUSE, and lacks the machine's CAP_SYS_ADMIN."""
+
+    @staticmethod
+    def argv(argv):
+        return ["unshare", "--map-root-user", "--mount", *argv]
+
+
+def test_without_the_privilege_it_is_read_without_passthrough(host):
+    if subprocess.call(UserNamespace.argv(["true"])):
+        pytest.skip("no user namespaces")
+    c = host.cluster
+    host.start()
+    other = os.path.join(c.dir, "other")
+    os.mkdir(other)
+    node = c.spawn("--role=fuse", "--state", c.state, other, host=UserNamespace)
+    node.wait_ready()
+    assert LARGE == subprocess.check_output(
+        ["nsenter", "--user", "--mount", "--preserve-credentials", "--target",
+         str(node.pid), "cat", other + "/large"], timeout=30)
+    found = host.doctor()
+    assert found["level"] == "warning" and "CAP_SYS_ADMIN" in found["found"]
