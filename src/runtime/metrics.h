@@ -108,6 +108,21 @@
 	  "memory that cached blocks may take: room in a tmpfs")               \
 	M(GAUGE, memory_used, "acached_cache_memory_used_bytes", "",           \
 	  "memory that cached blocks take: used in a tmpfs")                   \
+	M(GAUGE, buffers_limit, "acached_buffer_limit_bytes", "",              \
+	  "this process's part of memory.limit")                               \
+	M(GAUGE, buffers_used, "acached_buffer_bytes", "state=\"used\"",       \
+	  "buffers for the bytes of files")                                    \
+	M(GAUGE, buffers_spare, "acached_buffer_bytes", "state=\"spare\"", "") \
+	M(GAUGE, buffers_peak, "acached_buffer_peak_bytes", "",                \
+	  "the most that were used at once")                                   \
+	M(COUNTER, buffers_reused, "acached_buffer_taken_bytes_total",         \
+	  "from=\"pool\"", "buffers of 16 KiB and more by their origin")       \
+	M(COUNTER, buffers_new, "acached_buffer_taken_bytes_total",            \
+	  "from=\"system\"", "")                                               \
+	M(COUNTER, fetch_waits, "acached_buffer_waits_total", "by=\"fetch\"",  \
+	  "times that a buffer had to be waited for")                          \
+	M(COUNTER, read_waits, "acached_buffer_waits_total", "by=\"read\"",    \
+	  "")                                                                  \
 	M(COUNTER, rpcs, "acached_rpcs_total", "", "calls served")             \
 	M(COUNTER, rpc_errors, "acached_rpc_errors_total", "",                 \
 	  "calls answered with an error")                                      \

@@ -21,6 +21,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "runtime/buffer.h"
 #include "runtime/metrics.h"
 #include "worker/sources.h"
 #include "worker/state.h"
@@ -60,7 +61,7 @@ void fetch_put(struct fetch *fetch)
 {
 	if (--fetch->refs)
 		return;
-	free(fetch->buf);
+	buffer_put(fetch->buf, fetch->len);
 	file_put(fetch->file);
 	free(fetch);
 }
@@ -253,7 +254,6 @@ struct fetch *fetch_start(struct file *f, uint64_t at, uint64_t end,
 	f->users++;
 	fetch->refs = 1;
 	fetch->len = (size_t)(fetch->end - fetch->offset);
-	fetch->buf = mem_resize(NULL, fetch->len, 1);
 	fetch->instead_of = instead_of;
 	fetch->cancelled = w->fetches.stopped;
 	fetch->started_ms = loop_now_ms(w->loop);
@@ -310,6 +310,7 @@ static void begin_queued(struct worker *w)
 	while ((turn = shares_next(&w->fetches.shares))) {
 		fetch = container_of(turn, struct fetch, turn);
 		fetch->state = FETCH_LOCATING;
+		fetch->buf = buffer_get(fetch->len);
 		list_push_back(&w->fetches.active, &fetch->queue);
 		/* Or it is wanted here all the same: a copy is made. */
 		fetch->is_home |=

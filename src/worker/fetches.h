@@ -41,7 +41,7 @@ struct fetch {
 	bool cancelled; /* what is asked from now on is cancelled at once */
 	uint64_t started_ms;
 
-	char *buf;
+	char *buf;   /* NULL while it is queued */
 	size_t got;  /* the first `got` bytes of `buf` have come */
 	size_t kept; /* so many stay as they are: they may be being sent */
 	enum read_source source; /* where they come from */

@@ -315,7 +315,7 @@ static bool read_fetch(struct reader *r, struct fetch *fetch)
 {
 	const uint64_t at = r->offset + r->done, all = r->offset + r->len;
 	const uint64_t end = all < fetch->end ? all : fetch->end;
-	const char *bytes = fetch->buf + (at - fetch->offset);
+	const char *bytes;
 
 	if (fetch->offset + fetch->got < end) {
 		r->fetched.done = on_fetched;
@@ -327,6 +327,7 @@ static bool read_fetch(struct reader *r, struct fetch *fetch)
 		reader_fail(r, -ENOENT, NULL);
 		return false;
 	}
+	bytes = fetch->buf + (at - fetch->offset);
 	r->unsettled |= fetch->unsettled;
 	if (fetch->source > r->source)
 		r->source = fetch->source;

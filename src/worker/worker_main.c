@@ -15,6 +15,7 @@
 #include "http/admin.h"
 #include "launch/role.h"
 #include "rpc/transport.h"
+#include "runtime/buffer.h"
 #include "runtime/cache_room.h"
 #include "runtime/loop_uv.h"
 #include "runtime/secret.h"
@@ -130,6 +131,7 @@ static int open_loop(struct process *p, struct err *err)
 
 	p->loop = loop_uv_new();
 	transport_real_init(p->loop);
+	buffer_pool_start(p->loop, UINT64_C(1) << 30);
 	p->signals = watch_new(p->loop, p->signal_fd, on_signal, p);
 	watch_set(p->signals, WATCH_READ);
 	rv = workpool_new(&p->ufs_pool, "ufs", UFS_THREADS);
@@ -354,6 +356,7 @@ static void close_all(struct process *p)
 	store_close(p->store);
 	if (p->all_stopped)
 		worker_free(p->worker);
+	buffer_pool_stop();
 	watch_free(p->signals);
 	close(p->signal_fd);
 	secret_wipe(p->key, sizeof(p->key));
