@@ -202,11 +202,17 @@
  * what cannot be cached in memory until the caller cancels the call.  Answers
  * when there is nothing to keep: all is cached, or the worker stops. `fetched`:
  * something had to be fetched for it.  Errors are those of a read, and no later
- * read is told of them. */
+ * read is told of them.
+ *
+ * `window`, from a worker: somebody who reads in order will soon reach the
+ * block at `stream_at`, and needs so many bytes fetched ahead of him.  The
+ * answer does not wait for these. */
 #define FETCH_AHEAD_REQUEST(F) \
 	F(u64, id)             \
 	F(u64, len)            \
-	F(u64, epoch)
+	F(u64, epoch)          \
+	F(u64, stream_at)      \
+	F(u64, window)
 #define FETCH_AHEAD_REPLY(F) \
 	F(bool, cached)      \
 	F(bool, fetched)

@@ -1,11 +1,10 @@
 /*
  * Reading ahead, of a large file that is read in order.
  *
- * Who begins at the start and goes on gets the first unit whole, and from the
- * second one on the units after the one that is wanted, side by side, twice as
- * many with each unit: so who reads waits for bandwidth and not for latency.
- * Who begins elsewhere gets as much again as he has read in order so far, and
- * who jumps about what he asks for.
+ * Who begins at the start and goes on gets the first unit whole.  Who begins
+ * elsewhere gets as much again as he has read in order so far, and who jumps
+ * about what he asks for.  A reader who has come far enough in order becomes a
+ * stream (streams.h); the weights of a model are fetched whole (weights.h).
  *
  * What is there of a file does not tell how it is being read, since after many
  * jumps much is; so the ends of the last reads are remembered.
@@ -13,7 +12,10 @@
 
 #include "worker/state.h"
 
-enum { MOST = 6 }; /* units */
+/* More bytes than these, read in order, make a stream: from the start of a
+ * file, and from elsewhere. */
+#define STREAM_FROM_START (FETCH_UNIT / 2)
+#define STREAM_ELSEWHERE  FETCH_UNIT
 
 static struct read_end *read_end_slot(struct worker *w, uint64_t file,
 				      uint64_t at)
@@ -35,12 +37,38 @@ uint64_t read_follows(struct worker *w, uint64_t file, uint64_t offset,
 	return run;
 }
 
-/* Bytes, of one unit and one block: both are powers of two. */
-static uint64_t part_size(const struct file *f)
+uint64_t ahead_part_size(const struct file *f)
 {
 	const uint64_t block = f->w->control.block_size;
 
 	return block && block < FETCH_UNIT ? block : FETCH_UNIT;
+}
+
+uint64_t ahead_part_end(const struct file *f, uint64_t at)
+{
+	const uint64_t end = (at / ahead_part_size(f) + 1) * ahead_part_size(f);
+
+	return end < f->length ? end : f->length;
+}
+
+struct block_id ahead_block(const struct file *f, uint64_t at)
+{
+	const uint64_t size = f->w->control.block_size;
+
+	return (struct block_id){
+		.file = f->id,
+		.index = size ? (uint32_t)(at / size) : 0,
+	};
+}
+
+uint64_t ahead_budget(const struct worker *w)
+{
+	return w->fetches.shares.max / 2;
+}
+
+bool ahead_has_room(const struct worker *w)
+{
+	return w->fetches.shares.bytes + FETCH_UNIT <= ahead_budget(w);
 }
 
 uint64_t read_until(const struct file *f, uint64_t offset, size_t len,
@@ -48,8 +76,10 @@ uint64_t read_until(const struct file *f, uint64_t offset, size_t len,
 {
 	const uint64_t end = offset + len, block = f->w->control.block_size;
 	const uint64_t begun = offset - run, read = run + len;
-	const uint64_t part_end = ((end - 1) / part_size(f) + 1) * part_size(f);
+	const uint64_t part_end = ahead_part_end(f, end - 1);
 
+	if (f->weights.sweep)
+		return part_end;
 	if (read > STORE_PAGE && (block ? begun % block == 0 : begun == 0))
 		return part_end;
 	if (!run)
@@ -57,69 +87,20 @@ uint64_t read_until(const struct file *f, uint64_t offset, size_t len,
 	return end + read < part_end ? end + read : part_end;
 }
 
-/* How many units to fetch after the first that is read after `run` bytes. */
-static unsigned window(uint64_t run)
-{
-	unsigned n = 1;
-
-	for (; n < MOST && run >= FETCH_UNIT; run -= FETCH_UNIT)
-		n *= 2;
-	return n == 1 ? 0 : n < MOST ? n : MOST;
-}
-
-/* What cannot be cached pushes out what was kept before it, of which the file
- * has a share: how many units of those to come are still there when it is their
- * turn. */
-static unsigned keepable(const struct file *f)
-{
-	const struct fetches *all = &f->w->fetches;
-	const struct fetch *fetch;
-	const struct list *l;
-	uint64_t own = 0;
-
-	for (l = f->fetches.next; l != &f->fetches; l = l->next) {
-		fetch = list_entry(l, const struct fetch, link);
-		if (fetch->state == FETCH_KEPT)
-			own += fetch->len;
-	}
-	if (!own || all->kept_bytes + all->shares.bytes + MOST * FETCH_UNIT <=
-			    all->max_kept)
-		return MOST;
-	return (unsigned)(own / FETCH_UNIT) - (own >= FETCH_UNIT);
-}
-
 void read_ahead(struct worker *w, uint64_t file, uint64_t offset, size_t len,
 		uint64_t run)
 {
-	const uint64_t unit = offset / FETCH_UNIT * FETCH_UNIT;
-	const uint64_t block = w->control.block_size;
-	struct block_id id = { .file = file };
-	uint64_t at = unit + FETCH_UNIT;
-	unsigned left = 0;
-	struct file *f;
+	struct file *f = map_get(&w->files.by_id, file);
+	const uint64_t begun = offset - run;
 
-	if (!map_get(&w->files.by_id, file)) /* all of it is here */
+	/* A file becomes known with its first miss. */
+	if (!f || !f->has_info || f->length <= FETCH_UNIT || w->stopping ||
+	    !len || offset >= f->length)
 		return;
-	f = file_get(w, file);
-	if (!w->stopping && f->has_info && !f->dropped &&
-	    f->length > FETCH_UNIT &&
-	    offset - unit < len) /* the first read of this unit */
-		left = window(run);
-	if (left > 0 && left > keepable(f))
-		left = keepable(f);
-	for (; left > 0 && at < f->length; left--, at += FETCH_UNIT) {
-		if (block)
-			id.index = (uint32_t)(at / block);
-		/* Else it would wait, and what is wanted behind it. */
-		if (w->fetches.shares.bytes + FETCH_UNIT >
-		    w->fetches.shares.max / 2)
-			break;
-		/* Nor what belongs to others, but for what is passed on. */
-		if ((!block || id.index != offset / block ||
-		     f->length < PASSING_LEAST) &&
-		    !control_keeps(w, id, 0))
-			break;
-		fetch_missing(f, at, at + part_size(f), 0, false);
-	}
+	file_get(w, file);
+	if (!weights_note_read(f, offset, len) &&
+	    !streams_follow(f, offset, len) && run &&
+	    run + len > (begun ? STREAM_ELSEWHERE : STREAM_FROM_START))
+		streams_start(f, begun, offset, len);
 	file_put(f);
 }

@@ -6,8 +6,11 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+
+#include "core/placement.h"
 
 struct file;
 struct worker;
@@ -29,3 +32,15 @@ uint64_t read_until(const struct file *f, uint64_t offset, size_t len,
 /* These bytes are being read here: starts the units that come next, perhaps. */
 void read_ahead(struct worker *w, uint64_t file, uint64_t offset, size_t len,
 		uint64_t run);
+
+/* The rest is for streams.c and weights.c. */
+
+/* A part is what lies within one unit and one block. */
+uint64_t ahead_part_size(const struct file *f);
+uint64_t ahead_part_end(const struct file *f, uint64_t at);
+struct block_id ahead_block(const struct file *f, uint64_t at);
+/* Returns the bytes that reading ahead may take in all. */
+uint64_t ahead_budget(const struct worker *w);
+/* Returns whether another unit would begin at once.  One that has to wait would
+ * hold up what readers ask for after it. */
+bool ahead_has_room(const struct worker *w);

@@ -51,6 +51,7 @@ struct file *file_get(struct worker *w, uint64_t id)
 		list_init(&f->link);
 		list_init(&f->waiting);
 		list_init(&f->fetches);
+		list_init(&f->streams);
 		map_put(&w->files.by_id, id, f);
 	} else if (f->users == 0) {
 		list_remove(&f->link);

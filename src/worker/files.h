@@ -9,6 +9,7 @@
 #include "cluster/cluster.h"
 #include "store/store.h"
 #include "ufs/ufs.h"
+#include "worker/weights.h"
 
 struct worker;
 
@@ -42,6 +43,8 @@ struct file {
 	uint32_t copy_from; /* who is asked first, while a copy is made; or 0 */
 	struct list waiting; /* struct file_wait */
 	struct list fetches;
+	struct list streams;
+	struct weights weights;
 	/* What under-storage answered last, in words, and when: see
 	 * file_failed().  0: it did not fail. */
 	int failed;

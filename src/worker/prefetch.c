@@ -32,12 +32,13 @@ struct ahead {
 	struct worker *w;
 	struct rpc_call *call;
 	uint64_t id, len, epoch;
-	struct list link;  /* in prefetch.waiting or prefetch.begun */
-	struct file *file; /* NULL: its turn has not come */
-	bool fetching;     /* it counts in prefetch.fetching */
-	uint64_t at;       /* what is before this has come */
-	bool uncached;     /* some of that is not in the store */
-	bool fetched_some; /* some of it was not there */
+	uint64_t stream_at, window; /* as the request has them */
+	struct list link;           /* in prefetch.waiting or prefetch.begun */
+	struct file *file;          /* NULL: its turn has not come */
+	bool fetching;              /* it counts in prefetch.fetching */
+	uint64_t at;                /* what is before this has come */
+	bool uncached;              /* some of that is not in the store */
+	bool fetched_some;          /* some of it was not there */
 
 	/* One for each thing that it waits for. */
 	struct file_wait info;
@@ -142,6 +143,8 @@ static void ahead_fetch(struct ahead *a)
 {
 	const struct file *f = a->file;
 
+	if (a->window)
+		streams_expect(a->file, a->stream_at, a->window);
 	if (a->len > f->length) {
 		a->w->prefetch.bytes -= a->len - f->length;
 		a->len = f->length;
@@ -231,6 +234,8 @@ void serve_fetch_ahead(void *role, struct rpc_call *call, const void *request)
 	a->id = req->id;
 	a->len = req->len < MAX_ONE ? req->len : MAX_ONE;
 	a->epoch = req->epoch;
+	a->stream_at = req->stream_at;
+	a->window = req->window;
 	list_init(&a->info.link);
 	list_init(&a->set.link);
 	list_init(&a->fetched.link);

@@ -384,10 +384,10 @@ static bool read_missing(struct reader *r)
 				    : read_until(f, r->offset, r->len, r->run);
 		fetch_missing(f, r->offset + r->done, end, r->instead_of,
 			      r->skip_store);
-		if (r->ahead)
-			read_ahead(r->w, r->id, r->offset, r->len, r->run);
-		fetch = fetch_find(f, r->offset + r->done);
 	}
+	if (r->ahead)
+		read_ahead(r->w, r->id, r->offset, r->len, r->run);
+	fetch = fetch_find(f, r->offset + r->done);
 	/* None: it has come to the store meanwhile. */
 	return !fetch || read_fetch(r, fetch);
 }
@@ -423,6 +423,7 @@ static void on_fetched(struct fetch_wait *wait, int code, const struct err *err)
 /* Goes on until the call is answered, or has to wait. */
 static void reader_step(struct reader *r)
 {
+	struct fetch *held;
 	bool more = true;
 
 	while (more) {
@@ -430,8 +431,12 @@ static void reader_step(struct reader *r)
 			reader_answer(r, r->buf);
 			return;
 		}
-		if (!r->skip_store && store_present(r->w->store, r->id,
-						    r->offset + r->done, 1) > 0)
+		held = streams_find_fetch(r->w, r->id, r->offset + r->done);
+		if (held)
+			more = read_fetch(r, held);
+		else if (!r->skip_store &&
+			 store_present(r->w->store, r->id, r->offset + r->done,
+				       1) > 0)
 			more = read_stored(r);
 		else
 			more = read_missing(r);

@@ -5,6 +5,8 @@
  *	open.c read.c load.c serve.c   the calls that it serves: serve.h
  *	files.h    what must be known of a file to fetch it
  *	ahead.h    how much to fetch for a read
+ *	streams.h  what is fetched and held ahead of who reads in order
+ *	weights.h  files that are read whole, in any order
  *	fetches.h  ranges on their way here: one fetch each
  *	sources.h  where their bytes come from
  *	shares.h   whose turn it is to be fetched
@@ -47,6 +49,7 @@
 #include "worker/scans.h"
 #include "worker/serve.h"
 #include "worker/shares.h"
+#include "worker/streams.h"
 #include "worker/throttle.h"
 #include "worker/tiers.h"
 #include "worker/worker.h"
@@ -66,6 +69,7 @@ struct worker {
 	struct files files;
 	struct fetches fetches;
 	struct read_end read_ends[READ_ENDS]; /* by file and offset */
+	struct streams streams;
 	struct history history;
 	struct grants grants;
 	struct in_use in_use;

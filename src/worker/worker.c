@@ -112,6 +112,7 @@ int worker_start(struct worker **out, const struct worker_options *o,
 	open_cluster(w);
 	list_init(&w->mounts.waiting);
 	list_init(&w->files.idle);
+	list_init(&w->streams.all);
 	list_init(&w->reads.waiting);
 	list_init(&w->verifies.waiting);
 	list_init(&w->patience.link);
@@ -225,6 +226,7 @@ void worker_stop(struct worker *w, void (*stopped)(void *owner, bool all),
 	w->stopped = stopped;
 	w->stopped_owner = owner;
 	prefetch_stop(w);
+	streams_stop(w);
 	loop_timer_start(w->loop, &w->patience, PATIENCE_MS, on_impatience);
 	control_leave(w, on_left);
 }

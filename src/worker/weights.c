@@ -1,0 +1,164 @@
+#include "worker/weights.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "worker/state.h"
+
+/* A sweep begins after so many jumps, when one part in SHARE has been read. */
+#define JUMPS 3
+#define SHARE 64
+
+#define PAUSE_MS 2000 /* without reads, after which all is forgotten */
+#define LANES    32
+
+/* Fetches what is missing of a file, from where it was read last, and round. */
+struct sweep {
+	struct file *file;
+	uint64_t at;
+	uint64_t left; /* bytes to look at until it has been all round */
+	unsigned busy; /* lanes */
+
+	/* Each waits until one fetch has been written to the store. */
+	struct lane {
+		struct sweep *sweep;
+		struct fetch *fetch; /* NULL: the lane is free */
+		struct fetch_wait wait;
+	} lanes[LANES];
+};
+
+static void on_fetched(struct fetch_wait *wait, int code,
+		       const struct err *err);
+
+static bool is_named_like_weights(const struct file *f)
+{
+	static const char *const endings[] = {
+		".safetensors", ".gguf", ".pt", ".pth", ".ckpt",
+	};
+	const char *ending = strrchr(f->path, '.');
+	size_t i;
+
+	for (i = 0; ending && i < ARRAY_SIZE(endings); i++)
+		if (strcmp(ending, endings[i]) == 0)
+			return true;
+	return false;
+}
+
+static bool has_paused(const struct file *f)
+{
+	return loop_now_ms(f->w->loop) >= f->weights.end_ms + PAUSE_MS;
+}
+
+/* Starts the next range that is missing; NULL if there is none. */
+static struct fetch *sweep_next(struct sweep *s)
+{
+	struct file *f = s->file;
+	struct fetch *fetch, *started = NULL;
+	uint64_t end, n;
+
+	while (s->left && !started) {
+		end = ahead_part_end(f, s->at);
+		n = end - s->at;
+		if (control_keeps(f->w, ahead_block(f, s->at), 0))
+			n = store_present(f->w->store, f->id, s->at, n);
+		if (!n) {
+			fetch = fetch_find(f, s->at);
+			if (!fetch)
+				fetch = started = fetch_start(f, s->at, end, 0);
+			n = fetch->end - s->at;
+		}
+		s->at = (s->at + n) % f->length;
+		s->left -= n < s->left ? n : s->left;
+	}
+	return started;
+}
+
+/* Fills the free lanes, and ends the sweep if all stay free. */
+static void sweep_step(struct sweep *s)
+{
+	struct file *f = s->file;
+	struct lane *lane;
+
+	if (f->weights.refused || f->dropped || f->w->stopping || has_paused(f))
+		s->left = 0;
+	for (lane = s->lanes; lane < s->lanes + LANES; lane++) {
+		if (lane->fetch)
+			continue;
+		/* The rest of the budget is for what readers wait for. */
+		if (s->busy * FETCH_UNIT >= ahead_budget(f->w) / 2 ||
+		    !ahead_has_room(f->w))
+			break;
+		lane->fetch = sweep_next(s);
+		if (!lane->fetch)
+			break;
+		lane->sweep = s;
+		lane->wait.ahead = true;
+		lane->wait.done = on_fetched;
+		fetch_wait(lane->fetch, &lane->wait, UINT64_MAX);
+		s->busy++;
+	}
+	if (s->busy)
+		return;
+	f->weights.sweep = NULL;
+	f->weights.bytes = 0;
+	file_put(f);
+	free(s);
+}
+
+static void on_fetched(struct fetch_wait *wait, int code,
+		       const struct err *err ATTR_UNUSED)
+{
+	struct lane *lane = container_of(wait, struct lane, wait);
+	struct sweep *s = lane->sweep;
+	struct file *f = s->file;
+
+	if (code || !store_present(f->w->store, f->id, lane->fetch->offset, 1))
+		f->weights.refused = true;
+	lane->fetch = NULL;
+	s->busy--;
+	sweep_step(s);
+}
+
+/* A file that the cache cannot hold would push out its own first parts. */
+static bool may_fit(const struct file *f)
+{
+	const uint64_t workers = f->w->cluster.set.live.n;
+	struct store_totals totals;
+
+	store_totals(f->w->store, &totals);
+	return !f->rules.never &&
+	       (!f->rules.quota || f->length < f->rules.quota) &&
+	       f->length / (workers ? workers : 1) < totals.capacity;
+}
+
+bool weights_note_read(struct file *f, uint64_t offset, size_t len)
+{
+	struct weights *seen = &f->weights;
+	bool jumped;
+
+	if (len < STORE_PAGE || !is_named_like_weights(f) ||
+	    !control_keeps(f->w, ahead_block(f, offset), 0))
+		return false;
+	if (has_paused(f))
+		*seen = (struct weights){ .sweep = seen->sweep };
+	jumped = offset > seen->end + FETCH_UNIT ||
+		 offset + len + FETCH_UNIT < seen->end;
+	seen->jumps += jumped && seen->jumps < JUMPS;
+	seen->bytes += offset + len == seen->end ? 0 : len;
+	seen->end = offset + len;
+	seen->end_ms = loop_now_ms(f->w->loop);
+	if (!seen->sweep) {
+		if (seen->refused || seen->jumps < JUMPS ||
+		    seen->bytes < f->length / SHARE || !may_fit(f))
+			return false;
+		seen->sweep = mem_alloc(sizeof(*seen->sweep));
+		seen->sweep->file = file_get(f->w, f->id);
+	} else if (!jumped) {
+		return true;
+	}
+	seen->sweep->at = offset / STORE_PAGE * STORE_PAGE;
+	seen->sweep->left = f->length;
+	sweep_step(seen->sweep);
+	return seen->sweep != NULL;
+}

@@ -1,0 +1,33 @@
+/*
+ * The weights of a model are read whole, but tensor by tensor in any order, and
+ * mostly through a mapping, which waits for one range at a time.  So once a
+ * file with such a name has had large reads at several places, all of its
+ * blocks that belong here are fetched, side by side.  A header, a single tensor
+ * or small reads do not start that.
+ *
+ * It stops soon after the reads do, and at the first range that fails or that
+ * the store does not take.
+ *
+ * On the worker's loop.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct file;
+
+/* What is known of the reads of one file. */
+struct weights {
+	uint64_t bytes;  /* of large reads, since the last pause */
+	uint64_t end;    /* The last one ended here, */
+	uint64_t end_ms; /* at this time. */
+	uint16_t jumps;
+	bool refused;        /* A range has failed or was not cached. */
+	struct sweep *sweep; /* NULL unless the file is being fetched whole */
+};
+
+/* Notes a read, perhaps for the second time.  Returns whether the file is being
+ * fetched whole. */
+bool weights_note_read(struct file *f, uint64_t offset, size_t len);
