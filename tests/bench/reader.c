@@ -16,6 +16,8 @@
  * seconds, CPU seconds of this process, and microseconds of the middle and the
  * 99th of a hundred operations.
  *
+ * The method SAVE is a GET whose body is written to the file, unchecked.
+ *
  * epochs is files for a time, of a data set that is larger than the page cache:
  * the pages of each file are dropped when it was read, which is not timed.
  */
@@ -279,7 +281,7 @@ static void send_request(struct reader *r, const struct name *name)
 	n = snprintf(head, sizeof(head),
 		     "%s %s HTTP/1.1\r\nHost: 127.0.0.1\r\n%s"
 		     "Content-Length: %zu\r\n\r\n",
-		     method, name->target, range, body);
+		     put ? "PUT" : "GET", name->target, range, body);
 	send_all(r->socket, head, (size_t)n);
 	send_all(r->socket, r->buffer, body);
 }
@@ -332,6 +334,16 @@ static size_t get_response(struct reader *r)
 	return body;
 }
 
+static void save(const struct reader *r, const struct name *name, size_t n)
+{
+	int fd = openat(top, name->path, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+
+	if (fd < 0 ||
+	    pwrite(fd, r->buffer, n, (off_t)name->offset) != (ssize_t)n)
+		fail(name->path);
+	close(fd);
+}
+
 static void ask_one(struct reader *r, const struct name *name)
 {
 	size_t n;
@@ -342,6 +354,10 @@ static void ask_one(struct reader *r, const struct name *name)
 	if (!strcmp(method, "PUT"))
 		return;
 	r->bytes += n;
+	if (!strcmp(method, "SAVE")) {
+		save(r, name, n);
+		return;
+	}
 	r->wrong += bench_wrong(bench_seed(name->path), r->buffer, n,
 				name->offset) +
 		    (name->length && n != name->length);

@@ -1,0 +1,101 @@
+"""A model's weights, cold, with 20 ms before S3: every tensor of a file of
+safetensors in random order, beside a parallel download of the file to disk."""
+
+import importlib.util
+import os
+import sys
+
+from measure import (RAW, in_turns, measured, medians, pick, ratio, target,
+                     words_of)
+from report import show
+from systems import find
+from world import MIB, PART, Problem
+
+TITLE = "Weights in random order, cold with 20 ms before S3"
+KEYS = ("case", "system")
+NAME = "model.safetensors"
+MS = 20
+CONNECTIONS = 16
+DOWNLOAD = "download alone"
+TENSORS = os.path.join(os.path.dirname(__file__), "lib", "tensors.py")
+
+
+def has(world, package):
+    if importlib.util.find_spec(package):
+        return True
+    world.skipped[package] = "no such Python package on this machine"
+    return False
+
+
+def make(data):
+    import tensors
+    path = os.path.join(data.top, NAME)
+    tensors.write(path, data.world.sizes.big_mb * MIB)
+    data.size = data.bytes = os.path.getsize(path)
+    return data.upload()
+
+
+def load(world, how, top, seed):
+    got = world.ask(sys.executable, TENSORS, how, os.path.join(top, NAME), seed)
+    if got["wrong"]:
+        raise Problem("%s: %d tensors are wrong" % (how, got["wrong"]))
+    return got
+
+
+def download(world, data, top):
+    """Into the page cache: nothing waits for the disk."""
+    parts = data.targets + ".parts"
+    line = next(data.signed("GET"))
+    data.write(parts, ["%s\t%d\t%d" % (line, at, min(PART, data.bytes - at))
+                       for at in range(0, data.bytes, PART)])
+    got = world.read("http", world.relay.port, "SAVE", top, parts, CONNECTIONS,
+                     1)
+    return {**got, "operations": data.bytes // MIB}
+
+
+def targets(rows, cases):
+    return [target(what, ratio(pick(rows, system="acached", case=case),
+                               pick(rows, system=RAW, case=beside), "seconds"),
+                   1.2, True, case=case)
+            for case in cases
+            for what, beside in (("× time of a download", DOWNLOAD),
+                                 ("× time of download and load", case))]
+
+
+def bench(world):
+    if not has(world, "numpy"):
+        return [], []
+    cases = ["mmap"] + ["safe_open"] * has(world, "safetensors")
+    data = world.data("weights", [NAME], make)
+    rows = []
+
+    def add(turn, case, name, r):
+        rows.append({"case": case, "system": name, "round": turn, **r})
+        world.say("%s, %s: %.2f s" % (name, case, r["seconds"]))
+
+    def bare(turn):
+        top = world.path("download", "")
+        got = download(world, data, top)
+        add(turn, DOWNLOAD, RAW, words_of(got))
+        for case in cases:
+            then = load(world, case, top, turn)
+            add(turn, case, RAW, words_of(
+                {**then, **{k: got[k] + then[k] for k in ("seconds", "cpu")}}))
+        os.unlink(os.path.join(top, NAME))
+
+    def run(turn, system):
+        for case in cases:
+            system.start(data)
+            add(turn, case, system.name, measured(
+                world, system, "weights " + case,
+                lambda how=case: load(world, how, system.top, turn)))
+
+    world.relay.delay(MS)
+    try:
+        in_turns(world, [s for s in find(world) if s.cold], run, bare)
+    finally:
+        world.relay.delay(0)
+    rows = medians(rows, KEYS)
+    for r in rows:
+        r["shown"] = "%s MB/s, %s µs/MiB" % (show(r["MB/s"]), show(r["CPU us"]))
+    return rows, targets(rows, cases)
