@@ -369,7 +369,8 @@ void fetch_arrived(struct fetch *fetch)
 
 	fetch->state = FETCH_ARRIVED;
 	fetch->got = fetch->len;
-	fetch->took_ms = loop_now_ms(w->loop) - fetch->started_ms + 1;
+	fetch->complete = true;
+	streams_note_arrival(fetch);
 	metric_observe_us(METRIC_fill_us,
 			  (loop_now_ms(w->loop) - fetch->started_ms) * 1000);
 	shares_done(&w->fetches.shares, &fetch->turn);

@@ -40,7 +40,7 @@ struct fetch {
 	unsigned refs;
 	bool cancelled; /* what is asked from now on is cancelled at once */
 	uint64_t started_ms;
-	uint64_t took_ms; /* rounded up; 0 until all has come */
+	bool complete; /* All has come, and without an error. */
 
 	char *buf;   /* NULL while it is queued */
 	size_t got;  /* the first `got` bytes of `buf` have come */

@@ -43,7 +43,9 @@ struct file {
 	uint32_t copy_from; /* who is asked first, while a copy is made; or 0 */
 	struct list waiting; /* struct file_wait */
 	struct list fetches;
+	/* For reading ahead: see streams.h and weights.h. */
 	struct list streams;
+	uint64_t quickest_ms, quickest_until_ms;
 	struct weights weights;
 	/* What under-storage answered last, in words, and when: see
 	 * file_failed().  0: it did not fail. */

@@ -1,10 +1,9 @@
 /*
- * The window of a stream is how far ahead of the reader it fetches.  It doubles
- * when he has to wait for a range that was asked for too late, that is, less
- * than twice the time of the quickest fetch ago.  A range that takes longer is
- * held up by the others, and more of them would only cost memory.  So the
- * window settles near twice the product of latency and bandwidth, and stays
- * small for a slow reader.
+ * The window of a stream is how far ahead of the reader it fetches.  Each time
+ * he has read as much, it is set to what he reads in GAIN times the time of the
+ * quickest fetch.  While the window is what holds him back, that is more than
+ * before.  When the link, the storage or he himself is, it settles at GAIN
+ * times the product of latency and bandwidth; more would only cost memory.
  *
  * Where the window reaches the block of another worker, that one is told to
  * begin a stream of its own.
@@ -21,6 +20,10 @@
 #include "worker/state.h"
 
 #define FIRST_WINDOW (4 * FETCH_UNIT)
+#define GAIN         3 /* Some fetches take so much longer than the quickest. */
+
+/* The quickest fetch counts for so long: the next may have another source. */
+#define QUICKEST_MS 2000
 
 /* Reads come out of order.  One still belongs to a stream if it has overtaken
  * so many of its size, or lags by so many bytes. */
@@ -43,8 +46,7 @@ struct stream {
 	bool expected; /* It has proved itself at another worker. */
 
 	uint64_t window;
-	uint64_t grown_ms;    /* when the window was doubled last */
-	uint64_t quickest_ms; /* of its fetches of a whole part; 0: unknown */
+	uint64_t sized_at, sized_ms; /* where and when it was set last */
 
 	struct list holds; /* in the order of their offsets */
 	uint64_t read_ms;
@@ -86,9 +88,6 @@ static void stream_release_before(struct stream *s, uint64_t offset)
 		fetch = held_fetch(s->holds.next);
 		if (fetch->end > offset)
 			break;
-		if (fetch->took_ms && fetch->len == ahead_part_size(s->file) &&
-		    (!s->quickest_ms || fetch->took_ms < s->quickest_ms))
-			s->quickest_ms = fetch->took_ms;
 		free(list_entry(list_pop_front(&s->holds), struct hold, link));
 		s->file->w->streams.held_bytes -= fetch->len;
 		fetch_put(fetch);
@@ -109,7 +108,7 @@ struct fetch *streams_find_fetch(const struct worker *w, uint64_t file,
 		holds = &list_entry(l, struct stream, of_file)->holds;
 		for (h = holds->next; h != holds; h = h->next) {
 			fetch = held_fetch(h);
-			if (fetch->took_ms && at >= fetch->offset &&
+			if (fetch->complete && at >= fetch->offset &&
 			    at < fetch->end)
 				return fetch;
 		}
@@ -162,9 +161,9 @@ static struct stream *stream_new(struct file *f, uint64_t begun, uint64_t at)
 
 	s->file = file_get(w, f->id);
 	s->begun = begun;
-	s->reached = s->asked = at;
+	s->reached = s->asked = s->sized_at = at;
 	s->window = FIRST_WINDOW;
-	s->read_ms = loop_now_ms(w->loop);
+	s->read_ms = s->sized_ms = loop_now_ms(w->loop);
 	list_init(&s->holds);
 	list_push_back(&f->streams, &s->of_file);
 	list_push_back(&w->streams.all, &s->link);
@@ -274,19 +273,32 @@ static uint64_t stream_reach(const struct stream *s)
 	return s->expected ? reach : least(reach, earned);
 }
 
-static void stream_grow_if_late(struct stream *s, uint64_t end)
+void streams_note_arrival(const struct fetch *fetch)
 {
-	const struct fetch *fetch = fetch_find(s->file, end - 1);
+	struct file *f = fetch->file;
+	const uint64_t now_ms = loop_now_ms(f->w->loop);
+	const uint64_t took_ms = now_ms - fetch->started_ms + 1;
 
-	/* What was asked for under a smaller window says nothing of this one.
-	 */
-	if (!fetch || fetch->offset + fetch->got >= end ||
-	    fetch->started_ms <= s->grown_ms ||
-	    s->read_ms - fetch->started_ms >= 2 * s->quickest_ms ||
-	    stream_reach(s) < s->window)
+	if (fetch->len < ahead_part_size(f) / 2 ||
+	    (now_ms < f->quickest_until_ms && took_ms > f->quickest_ms))
 		return;
-	s->window *= 2;
-	s->grown_ms = s->read_ms;
+	f->quickest_ms = took_ms;
+	f->quickest_until_ms = now_ms + QUICKEST_MS;
+}
+
+static void stream_size_window(struct stream *s)
+{
+	const uint64_t bytes = s->reached - s->sized_at;
+	const uint64_t ms = s->read_ms - s->sized_ms + 1;
+
+	if (bytes < s->window)
+		return;
+	s->window = least(GAIN * s->file->quickest_ms * (bytes / ms),
+			  least(2 * s->window, ahead_budget(s->file->w)));
+	if (s->window < FIRST_WINDOW)
+		s->window = FIRST_WINDOW;
+	s->sized_at = s->reached;
+	s->sized_ms = s->read_ms;
 }
 
 static void stream_advance(struct stream *s, uint64_t offset, size_t len)
@@ -297,7 +309,7 @@ static void stream_advance(struct stream *s, uint64_t offset, size_t len)
 	if (s->asked < offset)
 		s->asked = offset;
 	stream_release_before(s, offset);
-	stream_grow_if_late(s, offset + len);
+	stream_size_window(s);
 	stream_fetch(s, offset, s->reached + stream_reach(s));
 	if (s->reached >= s->file->length)
 		stream_end(s);

@@ -40,5 +40,7 @@ void streams_expect(struct file *f, uint64_t offset, uint64_t window);
  */
 struct fetch *streams_find_fetch(const struct worker *w, uint64_t file,
 				 uint64_t at);
+/* Learns from a fetch that has just become complete how long one takes. */
+void streams_note_arrival(const struct fetch *fetch);
 /* Ends all streams.  Their fetches go on. */
 void streams_stop(struct worker *w);

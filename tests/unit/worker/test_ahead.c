@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 static void read_in_order(uint64_t id, uint64_t from, uint64_t to)
 {
@@ -17,10 +18,10 @@ static void what_is_read_in_order_is_fetched_ahead(void **state ATTR_UNUSED)
 	put_file(1, 60 * MIB);
 	read_in_order(1, 0, MIB);
 	assert_int_equal(numbers()->bytes, 4 * MIB);
-	read_in_order(1, MIB, 5 * MIB);
-	assert_int_equal(numbers()->bytes, (4 + 4 + 2 * 4) * MIB);
-	read_in_order(1, 5 * MIB, 9 * MIB);
-	assert_int_equal(numbers()->bytes, (8 + 4 + 4 * 4) * MIB);
+	read_in_order(1, MIB, 3 * MIB);
+	assert_int_equal(numbers()->bytes, (4 + 12) * MIB);
+	read_in_order(1, 3 * MIB, 9 * MIB);
+	assert_int_equal(numbers()->bytes, (12 + 16) * MIB);
 	/* Nothing for who jumps, to what is there or to what is not. */
 	read_in_order(1, 24 * MIB, 25 * MIB);
 	read_in_order(1, 50 * MIB, 51 * MIB);
@@ -83,17 +84,16 @@ static void what_was_fetched_ahead_in_vain_is_no_readers_error(
 	void **state ATTR_UNUSED)
 {
 	put_file(1, 60 * MIB);
-	read_in_order(1, 0, 4 * MIB);
-	/* The unit that is wanted comes, those after it do not. */
+	read_in_order(1, 0, 2 * MIB);
+	/* The next unit comes, those after it do not. */
 	fake_ufs_fail(f.ufs, 1, 2, -EIO);
-	assert_int_equal(read_some(1, 4 * MIB, MIB), MIB);
+	assert_int_equal(read_some(1, 2 * MIB, MIB), MIB);
 	assert_int_equal(numbers()->failed, 2);
 	assert_int_equal(read_some(1, 50 * MIB, MIB), MIB);
 	assert_int_equal(read_some(1, 8 * MIB, MIB), MIB);
 }
 
-/* What cannot be cached is fetched ahead as far as it is still kept when it is
- * wanted. */
+/* What cannot be cached is fetched ahead only as far as it can be held. */
 static void what_is_pushed_out_is_not_fetched_ahead(void **state ATTR_UNUSED)
 {
 	const uint64_t size = 40 * MIB, files = 8;
@@ -154,10 +154,147 @@ static void what_is_wanted_does_not_wait_for_what_may_be(
 		read_end(&r[id - 1]);
 }
 
+/* Reads a MiB, and lets no more time pass than that takes. */
+static void read_at_once(uint64_t offset)
+{
+	struct reading r;
+
+	read_begin(&r, 0, 1, offset, MIB);
+	while (!r.calls)
+		run(1);
+	read_end(&r);
+	assert_int_equal(r.n, MIB);
+}
+
+static void restart_with(uint64_t capacity, unsigned latency_ms)
+{
+	const struct fake_ufs_faults slow = { .min_ms = latency_ms,
+					      .max_ms = latency_ms };
+
+	node_stop(0);
+	f.capacity = capacity;
+	node_start(0);
+	fake_ufs_set(f.ufs, &slow);
+}
+
+/* Nothing is cached here, so this also shows that the stream holds it all. */
+static void the_window_grows_with_latency_up_to_the_budget(
+	void **state ATTR_UNUSED)
+{
+	uint64_t at;
+
+	f.max_fetching = 96 * MIB;
+	restart_with(MIB, 400);
+	put_file(1, 128 * MIB);
+	for (at = 0; at < 128 * MIB; at += MIB) {
+		read_at_once(at);
+		assert_true(numbers()->bytes <= at + 52 * MIB);
+	}
+	assert_in_range(numbers()->most_reading, 10, 12);
+	assert_int_equal(numbers()->bytes, 128 * MIB);
+}
+
+static void the_window_of_a_slow_reader_stays_small(void **state ATTR_UNUSED)
+{
+	restart_with(MIB, 20);
+	put_file(1, 200 * MIB);
+	read_in_order(1, 0, 40 * MIB);
+	assert_int_equal(numbers()->bytes, (40 + 16) * MIB);
+}
+
+static void streams_of_one_file_survive_reads_out_of_order(
+	void **state ATTR_UNUSED)
+{
+	const uint64_t second = 100 * MIB;
+	uint64_t i, at;
+
+	restart_with(MIB, 0);
+	put_file(1, 200 * MIB);
+	for (i = 0; i < 24; i++) {
+		at = (i < 8 ? i : i ^ 3) * MIB;
+		read_in_order(1, at, at + MIB);
+		read_in_order(1, second + at, second + at + MIB);
+	}
+	assert_int_equal(numbers()->bytes, 2 * (24 + 16) * MIB);
+}
+
+static void the_home_of_the_next_block_fetches_ahead_too(
+	void **state ATTR_UNUSED)
+{
+	const uint64_t block = 8 * MIB;
+	uint64_t id, theirs = 0;
+
+	f.block_size = block;
+	restart_with(300 * MIB, 0);
+	node_start(1);
+	run(3000);
+	for (id = 1; id < N_FILES && !theirs; id++) {
+		put_file(id, 2 * block);
+		read_some(id, 0, KIB);
+		if (!in_store(id)) /* The first block is not ours. */
+			continue;
+		read_in_order(id, 0, 4 * MIB);
+		theirs = store_present(f.nodes[1].store, id, block, block);
+		assert_int_equal(in_store(id) + theirs, 2 * block);
+	}
+	assert_int_equal(theirs, block);
+	assert_int_equal(numbers()->any_overlaps, 0);
+}
+
+/* Returns the bytes that were fetched for reads at four places. */
+static uint64_t read_here_and_there(uint64_t id, size_t len)
+{
+	const uint64_t before = numbers()->bytes, mib[] = { 0, 30, 10, 20 };
+	size_t i;
+
+	put_file(id, 40 * MIB + 5);
+	for (i = 0; i < ARRAY_SIZE(mib); i++)
+		assert_int_equal(read_some(id, mib[i] * MIB, len), len);
+	run(1000);
+	return numbers()->bytes - before;
+}
+
+static void weights_are_fetched_whole_for_large_reads_only(
+	void **state ATTR_UNUSED)
+{
+	restart_with(300 * MIB, 20);
+	assert_int_equal(read_here_and_there(1, MIB), (4 + 3) * MIB);
+	strcpy(f.ending, ".safetensors");
+	assert_int_equal(read_here_and_there(2, 4 * KIB), 4 * STORE_PAGE);
+	assert_int_equal(read_here_and_there(3, MIB), 40 * MIB + 5);
+	assert_int_equal(in_store(3), 40 * MIB + 5);
+	assert_true(numbers()->most_reading >= 8);
+}
+
+static void weights_larger_than_the_cache_are_not(void **state ATTR_UNUSED)
+{
+	restart_with(30 * MIB, 0);
+	strcpy(f.ending, ".safetensors");
+	assert_int_equal(read_here_and_there(1, MIB), (4 + 3) * MIB);
+}
+
+static void fetching_weights_stops_at_a_failure(void **state ATTR_UNUSED)
+{
+	f.max_fetching = 32 * MIB;
+	restart_with(300 * MIB, 20);
+	strcpy(f.ending, ".safetensors");
+	fake_ufs_fail(f.ufs, 4, 1, -EIO);
+	assert_true(read_here_and_there(1, MIB) < 20 * MIB);
+	assert_int_equal(numbers()->failed, 1);
+	read_in_order(1, 20 * MIB, 28 * MIB);
+}
+
 TEST_MAIN(TEST_WITH(what_is_read_in_order_is_fetched_ahead),
 	  TEST_WITH(who_jumps_about_gets_what_he_asks_for),
 	  TEST_WITH(who_begins_in_the_middle_gets_as_much_again),
 	  TEST_WITH(a_short_read_at_the_start_is_no_stream),
 	  TEST_WITH(what_was_fetched_ahead_in_vain_is_no_readers_error),
 	  TEST_WITH(what_is_pushed_out_is_not_fetched_ahead),
-	  TEST_WITH(what_is_wanted_does_not_wait_for_what_may_be))
+	  TEST_WITH(what_is_wanted_does_not_wait_for_what_may_be),
+	  TEST_WITH(the_window_grows_with_latency_up_to_the_budget),
+	  TEST_WITH(the_window_of_a_slow_reader_stays_small),
+	  TEST_WITH(streams_of_one_file_survive_reads_out_of_order),
+	  TEST_WITH(the_home_of_the_next_block_fetches_ahead_too),
+	  TEST_WITH(weights_are_fetched_whole_for_large_reads_only),
+	  TEST_WITH(weights_larger_than_the_cache_are_not),
+	  TEST_WITH(fetching_weights_stops_at_a_failure))

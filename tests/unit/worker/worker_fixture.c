@@ -124,7 +124,8 @@ static void say_file(struct file_info *out, uint64_t id)
 {
 	static char paths[N_FILES][40], versions[N_FILES][40];
 
-	snprintf(paths[id], sizeof(paths[id]), "dir/file-%u", (unsigned)id);
+	snprintf(paths[id], sizeof(paths[id]), "dir/file-%u%s", (unsigned)id,
+		 f.ending);
 	snprintf(versions[id], sizeof(versions[id]), "\"%016" PRIx64 "\"",
 		 f.files[id].content);
 	*out = (struct file_info){
@@ -390,7 +391,7 @@ void put_file(uint64_t id, uint64_t size)
 {
 	char path[40];
 
-	snprintf(path, sizeof(path), "dir/file-%u", (unsigned)id);
+	snprintf(path, sizeof(path), "dir/file-%u%s", (unsigned)id, f.ending);
 	f.files[id].size = size;
 	f.files[id].content = fake_ufs_put(f.ufs, path, size);
 }

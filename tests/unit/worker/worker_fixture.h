@@ -40,6 +40,7 @@ struct fixture {
 	uint64_t capacity, max_fetching, max_filling, max_ahead, scan_rate;
 	uint64_t block_size; /* told to who registers from now on */
 	const char *evictor;
+	char ending[16];       /* of the names of all files */
 	unsigned busy_percent; /* The host's one processor is so busy. */
 	struct cpu_times cpu;
 	int (*open_ufs)(struct ufs **out, const struct ufs_env *env,
