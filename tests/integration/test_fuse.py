@@ -179,7 +179,8 @@ def test_large_files_are_read_in_large_pieces(cluster, workdir, tree):
     with open(os.path.join(top, "large"), "rb") as f:
         want = f.read()
     settle(top)
-    cluster.start("--ufs", "file://" + top, "--set", "fuse.http=127.0.0.1:0")
+    cluster.start("--ufs", "file://" + top, "--set", "fuse.http=127.0.0.1:0",
+                  "--set", "fuse.passthrough=off")
     path = cluster.at("large")
 
     def read_uncached():
