@@ -43,7 +43,8 @@ run_bench = /usr/bin/python3 $(top_srcdir)/tests/bench/run \
 	$${PROFILE:+--profile} \
 	$${ROUNDS:+--rounds=$$ROUNDS} $${SYSTEMS:+"--systems=$$SYSTEMS"}
 bench_needs = acached$(EXEEXT) tests/bench/reader$(EXEEXT) \
-	tests/bench/relay$(EXEEXT) tests/bench/load$(EXEEXT)
+	tests/bench/relay$(EXEEXT) tests/bench/load$(EXEEXT) \
+	tests/bench/bare$(EXEEXT) tests/bench/remote$(EXEEXT)
 bench: $(bench_needs)
 	$(run_bench) $(BENCH)
 bench-readme: $(bench_needs)

@@ -25,6 +25,10 @@ struct client {
 	struct list reads;         /* of granted files */
 	struct latency latency[3]; /* of short reads, longer and long ones */
 	struct second_budget second_budget;
+	/* Blocks whose rest was cached when they were last read, by a hash, and
+	 * the bytes asked of them: see piece_lane(). */
+	uint32_t cached_blocks[64];
+	uint64_t cached_bytes;
 
 	/* Granted descriptors, least recently used first. */
 	struct workpool *disk;

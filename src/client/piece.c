@@ -29,6 +29,8 @@
 #define SHORT (128u << 10) /* bytes of a read */
 #define LONG  (1u << 20)
 
+#define BUNDLED (512u << 10) /* bytes of a read that shares a request */
+
 #define SECOND_ALONE_MS 1000 /* then the first is asked, at all events */
 
 struct second {
@@ -73,6 +75,32 @@ static unsigned piece_kind(const struct piece *p)
 	return p->wanted <= SHORT ? 0 : p->wanted <= LONG ? 1 : 2;
 }
 
+static uint32_t block_hash(const struct piece *p)
+{
+	const struct block_id b = piece_block(p);
+
+	return (uint32_t)((b.file * 4099 + b.index) *
+				  UINT64_C(0x9e3779b97f4a7c15) >>
+			  32);
+}
+
+static uint32_t *cached_slot(const struct piece *p)
+{
+	struct client *c = p->client;
+
+	return &c->cached_blocks[block_hash(p) % ARRAY_SIZE(c->cached_blocks)];
+}
+
+/* A worker reads ahead by the order of reads, so those of a block keep to one
+ * connection.  Once it is cached they take all in turn. */
+static uint32_t piece_lane(const struct piece *p)
+{
+	if (*cached_slot(p) != block_hash(p))
+		return block_hash(p);
+	p->client->cached_bytes += p->wanted;
+	return (uint32_t)(p->client->cached_bytes / CLIENT_READ_MAX);
+}
+
 /* ---- the end ---- */
 
 /* Nobody is being asked any more. */
@@ -109,6 +137,7 @@ static void count_answer(struct piece *p, struct cluster_call *call,
 	latency_count(&p->client->latency[piece_kind(p)],
 		      loop_now_ms(p->client->loop) - asked_ms);
 	second_budget_earn(&p->client->second_budget, bytes);
+	*cached_slot(p) = reply->rest_cached ? block_hash(p) : 0;
 	/* Who has it from another worker may be there to pass it on. */
 	if (call == &p->first)
 		cluster_told(call, &reply->copies, reply->waits,
@@ -137,6 +166,8 @@ static void prepare_first(struct cluster_call *call)
 	req.len = p->wanted;
 	call->pending.data = p->buf + p->got;
 	call->pending.data_len = p->wanted;
+	call->pending.lane = piece_lane(p);
+	call->pending.bundled = p->wanted <= BUNDLED;
 	cluster_encode(call, &req);
 	if (req.instead_of)
 		metric_add(METRIC_hops, 1);

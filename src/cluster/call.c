@@ -534,6 +534,8 @@ void cluster_ask(struct cluster *c, struct cluster_call *call,
 	call->pending.data = how->data;
 	call->pending.data_len = how->data_len;
 	call->pending.progress = NULL;
+	call->pending.lane = 0;
+	call->pending.bundled = false;
 	list_init(&call->retry.link);
 	list_init(&call->limit.link);
 	list_init(&call->set_wait.link);

@@ -116,6 +116,48 @@ void rpc_reply_file(struct rpc_call *call, const void *reply, int fd,
 	answer(call, o, len);
 }
 
+static bool open_offered(struct connection_write *w)
+{
+	struct rpc_offer *offer = container_of(w, struct out, write)->owner;
+
+	w->file = offer->open(offer);
+	return w->file >= 0;
+}
+
+static void on_offer_sent(struct connection_write *w, int code)
+{
+	struct out *o = container_of(w, struct out, write);
+	struct rpc_offer *offer = o->owner;
+	const bool declined = !code && w->file < 0;
+
+	out_free(o);
+	if (!declined)
+		call_done(offer->call);
+	offer->done(offer, declined ? -EAGAIN : code);
+}
+
+bool rpc_offer_file(struct rpc_call *call, const void *reply,
+		    struct rpc_offer *offer)
+{
+	struct conn *conn = &call->session->conn;
+	struct out *o = begin_reply(call, reply, 0);
+
+	assert(!call->on_held && offer->len);
+	if (call->cancelled || conn->phase == CONN_CLOSED ||
+	    out_finish(o, offer->len)) {
+		out_free(o);
+		return false;
+	}
+	offer->call = call;
+	o->owner = offer;
+	o->write.file_offset = offer->offset;
+	o->write.file_len = offer->len;
+	o->write.open = open_offered;
+	o->write.sent = on_offer_sent;
+	conn_send(conn, o);
+	return true;
+}
+
 static void close_passed(void *fd)
 {
 	close((int)(intptr_t)fd);
@@ -169,6 +211,13 @@ void rpc_fail_err(struct rpc_call *call, int code, const struct err *err)
 const struct rpc_peer *rpc_call_peer(const struct rpc_call *call)
 {
 	return &call->session->conn.peer;
+}
+
+uint64_t rpc_call_caller(const struct rpc_call *call)
+{
+	const struct rpc_session *s = call->session;
+
+	return s->conn.peer.session ? s->conn.peer.session : s->number;
 }
 
 uint64_t rpc_session_number(const struct rpc_session *s)

@@ -25,6 +25,12 @@ struct rpc_identity {
 	 * the id of the one that answers first.  Another one is refused from
 	 * then on, with -ESTALE.  NULL: any will do. */
 	uint8_t *joined;
+	/* A server takes so many connections of one client, and bundles of
+	 * calls.  0: one connection, and no bundles. */
+	uint32_t lanes;
+	/* rpc/ sets this.  A server tells each session its number; a further
+	 * connection of that client says the number back. */
+	uint64_t session;
 };
 
 /* What is known of the other end after the handshake. */
@@ -35,5 +41,7 @@ struct rpc_peer {
 	bool lz4;            /* replies to it may be compressed */
 	uint32_t uid;        /* of a local peer */
 	uint8_t cluster[16]; /* all zero: it did not say */
+	uint32_t lanes;      /* as in its identity */
+	uint64_t session;    /* the same */
 	char address[128];
 };

@@ -6,7 +6,9 @@
 
 #include "base/map.h"
 #include "base/mem.h"
+#include "rpc/bundle.h"
 #include "rpc/conn.h"
+#include "rpc/lanes.h"
 #include "rpc/method.h"
 #include "wire/compressed.h"
 
@@ -21,6 +23,20 @@
 #define WATCH_MS   300
 #define GONE_TICKS (SILENT_TICKS * KEEPALIVE_MS / WATCH_MS)
 
+/* One connection. */
+struct rpc_lane {
+	struct rpc_client *client;
+	bool connected; /* `conn` is in use */
+	bool ready;
+	struct conn conn;
+	struct list gathered; /* frames for the next bundle */
+	struct timer gathering;
+	/* Calls in flight, and for how long nothing has come
+	 * since conn.heard was `heard`. */
+	unsigned calls, heard;
+	uint64_t silent_ms;
+};
+
 struct rpc_client {
 	struct loop *loop;
 	char *address;
@@ -32,12 +48,18 @@ struct rpc_client {
 	uint32_t last_id;
 	unsigned refs; /* our owner, the connection, posted callbacks */
 
-	bool connected; /* `conn` is in use */
-	bool ready, closed;
-	struct conn conn;
+	bool closed;
+	struct rpc_lane first;
+	/* The first of these is `first`; others are made when needed and stay.
+	 * `n_lanes` were opened since `first` was. */
+	struct rpc_lane *lanes[LANES_MAX];
+	unsigned n_lanes;
+	struct lanes_meter meter;
+	struct rpc_identity beside; /* what further lanes say of themselves */
+
 	struct timer keepalive; /* runs while calls are in flight */
 	bool keeping;
-	unsigned heard; /* conn.heard when it was started */
+	unsigned heard; /* times_heard() when it was started */
 	int silent;     /* ticks without a word */
 
 	void (*watch)(void *owner, bool away); /* or NULL */
@@ -56,8 +78,12 @@ struct rpc_client {
 
 static void release(struct rpc_client *c)
 {
+	unsigned i;
+
 	if (--c->refs > 0)
 		return;
+	for (i = 1; i < LANES_MAX; i++)
+		free(c->lanes[i]);
 	msgpack_zone_destroy(&c->zone);
 	map_close(&c->calls);
 	out_pool_close(&c->outs);
@@ -66,11 +92,40 @@ static void release(struct rpc_client *c)
 	free(c);
 }
 
+/* ---- what goes out ---- */
+
+static void send_gathered(struct rpc_lane *lane)
+{
+	loop_timer_stop(&lane->gathering);
+	while (!list_empty(&lane->gathered))
+		conn_send(&lane->conn, bundle_make(&lane->gathered));
+}
+
+static void on_gathered(struct timer *t)
+{
+	send_gathered(container_of(t, struct rpc_lane, gathering));
+}
+
+/* No call overtakes those that wait for their bundle. */
+static void lane_send(struct rpc_lane *lane, struct out *o, bool bundled)
+{
+	if (!bundled || !lane->conn.peer.lanes || o->len > OUT_SMALL) {
+		send_gathered(lane);
+		conn_send(&lane->conn, o);
+		return;
+	}
+	if (list_empty(&lane->gathered))
+		loop_timer_start(lane->client->loop, &lane->gathering, 0,
+				 on_gathered);
+	list_push_back(&lane->gathered, &o->write.link);
+}
+
 /* ---- the end of a call ---- */
 
 /* From here on the answer is decided, and comes once. */
 static void unlink_call(struct rpc_pending *p)
 {
+	p->sent_by->calls--;
 	map_remove(&p->client->calls, p->id);
 	list_remove(&p->link);
 	loop_timer_stop(&p->timer);
@@ -94,14 +149,16 @@ static void post_end(struct rpc_pending *p)
 }
 
 /* Tells the peer that nobody waits for `id`. */
-static void abandon(struct rpc_client *c, uint32_t id)
+static void abandon(struct rpc_lane *lane, uint32_t id)
 {
+	struct rpc_client *c = lane->client;
 	struct list *l;
 	struct out *o;
 
-	if (c->ready) {
-		conn_forget_payload(&c->conn, id);
-		conn_send_bare(&c->conn, FRAME_CANCEL, id);
+	if (lane->ready) {
+		send_gathered(lane);
+		conn_forget_payload(&lane->conn, id);
+		conn_send_bare(&lane->conn, FRAME_CANCEL, id);
 		return;
 	}
 	for (l = c->waiting.next; l != &c->waiting; l = l->next) {
@@ -121,7 +178,7 @@ static void on_deadline(struct timer *t)
 	uint32_t id = p->id;
 
 	unlink_call(p);
-	abandon(c, id);
+	abandon(p->sent_by, id);
 	err_set(&p->err, -ETIMEDOUT, "%s: %s: no answer in time", c->address,
 		p->method->name);
 	p->done(p, -ETIMEDOUT, NULL);
@@ -134,16 +191,20 @@ void rpc_cancel(struct rpc_pending *p)
 	if (!id) /* its callback is on its way */
 		return;
 	unlink_call(p);
-	abandon(p->client, id);
+	abandon(p->sent_by, id);
 	err_set(&p->err, -ECANCELED, "%s", err_text(-ECANCELED));
 	post_end(p);
 }
 
 /* ---- what comes ---- */
 
-static struct rpc_pending *find(struct rpc_client *c, uint32_t id)
+static void add_lanes(struct rpc_client *c, size_t bytes);
+
+static struct rpc_pending *find(const struct rpc_lane *lane, uint32_t id)
 {
-	return map_get(&c->calls, id);
+	struct rpc_pending *p = map_get(&lane->client->calls, id);
+
+	return p && p->sent_by == lane ? p : NULL;
 }
 
 static void *on_payload(void *owner, const struct frame *f)
@@ -162,9 +223,10 @@ static void on_progress(void *owner, const struct frame *f, size_t got)
 		p->progress(p, got);
 }
 
-static int on_reply(struct rpc_client *c, struct frame *f, struct err *err)
+static int on_reply(struct rpc_lane *lane, struct frame *f, struct err *err)
 {
-	struct rpc_pending *p = find(c, f->e.id);
+	struct rpc_pending *p = find(lane, f->e.id);
+	struct rpc_client *c = lane->client;
 	int rv;
 
 	if (!p) /* cancelled or late */
@@ -189,15 +251,18 @@ static int on_reply(struct rpc_client *c, struct frame *f, struct err *err)
 		p->fd = f->fd;
 		f->fd = -1;
 	}
+	if (p->lane)
+		add_lanes(c, f->payload_len);
 	p->done(p, rv, rv ? NULL : c->reply);
 	msgpack_zone_clear(&c->zone);
 	return 0;
 }
 
-static int on_error(struct rpc_client *c, const struct frame *f,
+static int on_error(struct rpc_lane *lane, const struct frame *f,
 		    struct err *err)
 {
-	struct rpc_pending *p = find(c, f->e.id);
+	struct rpc_pending *p = find(lane, f->e.id);
+	struct rpc_client *c = lane->client;
 	struct failure failure;
 	int code, rv;
 
@@ -223,7 +288,7 @@ static int on_notice(struct rpc_client *c, const struct frame *f,
 	const struct rpc_notice *n = NULL;
 	int rv;
 
-	if (c->conn.peer.role == RPC_WORKER &&
+	if (c->first.conn.peer.role == RPC_WORKER &&
 	    f->e.number < rpc_n_worker_notices)
 		n = &rpc_worker_notices[f->e.number];
 	if (!n || !n->name || !c->notice)
@@ -238,7 +303,8 @@ static int on_notice(struct rpc_client *c, const struct frame *f,
 
 static int on_frame(void *owner, struct frame *f, struct err *err)
 {
-	struct rpc_client *c = owner;
+	struct rpc_lane *lane = owner;
+	struct rpc_client *c = lane->client;
 	int rv;
 
 	if (c->closed)
@@ -246,10 +312,10 @@ static int on_frame(void *owner, struct frame *f, struct err *err)
 	c->refs++; /* a callback may close it */
 	switch (f->e.kind) {
 	case FRAME_REPLY:
-		rv = on_reply(c, f, err);
+		rv = on_reply(lane, f, err);
 		break;
 	case FRAME_ERROR:
-		rv = on_error(c, f, err);
+		rv = on_error(lane, f, err);
 		break;
 	case FRAME_NOTICE:
 		rv = on_notice(c, f, err);
@@ -268,13 +334,17 @@ static void heard(struct rpc_client *c);
 
 static void on_ready(void *owner)
 {
-	struct rpc_client *c = owner;
+	struct rpc_lane *lane = owner;
+	struct rpc_client *c = lane->client;
 	struct list *link;
 
-	c->ready = true;
+	lane->ready = true;
+	if (lane != &c->first)
+		return;
 	heard(c);
 	while ((link = list_pop_front(&c->waiting)))
-		conn_send(&c->conn, list_entry(link, struct out, write.link));
+		conn_send(&c->first.conn,
+			  list_entry(link, struct out, write.link));
 }
 
 static void drop_waiting(struct rpc_client *c)
@@ -285,19 +355,42 @@ static void drop_waiting(struct rpc_client *c)
 		out_free(list_entry(link, struct out, write.link));
 }
 
+/* From here on none of them writes to the buffer of a call. */
+static void close_further_lanes(struct rpc_client *c)
+{
+	struct rpc_lane *lane;
+
+	while (c->n_lanes > 1) {
+		lane = c->lanes[--c->n_lanes];
+		lane->ready = false;
+		if (lane->connected)
+			conn_close(&lane->conn, -ECANCELED, "closed here");
+	}
+}
+
 static void on_closed(void *owner, int code, const struct err *err)
 {
-	struct rpc_client *c = owner;
-	bool was_ready = c->ready;
+	struct rpc_lane *lane = owner;
+	struct rpc_client *c = lane->client;
+	bool was_ready = lane->ready;
 	struct list pending, *link;
 	struct rpc_pending *p;
 
-	c->connected = c->ready = false;
+	lane->connected = lane->ready = false;
+	send_gathered(lane); /* which drops them */
+	if (lane != &c->first) {
+		if (was_ready)
+			conn_close(&c->first.conn, code, "%s", err_text(code));
+		release(c);
+		return;
+	}
+	close_further_lanes(c);
 	drop_waiting(c);
 	list_take(&pending, &c->pending);
 	/* All are out of the map before the first callback makes a new call. */
 	for (link = pending.next; link != &pending; link = link->next) {
 		p = list_entry(link, struct rpc_pending, link);
+		p->sent_by->calls--;
 		map_remove(&c->calls, p->id);
 		loop_timer_stop(&p->timer);
 		p->id = 0;
@@ -322,23 +415,70 @@ static const struct conn_ops client_ops = {
 
 static void on_keepalive(struct timer *t);
 
+static unsigned times_heard(const struct rpc_client *c)
+{
+	unsigned i, sum = 0;
+
+	for (i = 0; i < c->n_lanes; i++)
+		sum += c->lanes[i]->conn.heard;
+	return sum;
+}
+
+static uint64_t tick_ms(const struct rpc_client *c)
+{
+	return c->watch ? WATCH_MS : KEEPALIVE_MS;
+}
+
 static void start_keepalive(struct rpc_client *c)
 {
 	c->keeping = true;
-	c->heard = c->conn.heard;
-	loop_timer_start(c->loop, &c->keepalive,
-			 c->watch ? WATCH_MS : KEEPALIVE_MS, on_keepalive);
+	c->heard = times_heard(c);
+	loop_timer_start(c->loop, &c->keepalive, tick_ms(c), on_keepalive);
+}
+
+static void lane_connect(struct rpc_client *c, struct rpc_lane *lane,
+			 const struct rpc_identity *me)
+{
+	struct transport *t = c->loop->transport;
+
+	lane->client = c;
+	lane->connected = true;
+	lane->silent_ms = 0;
+	list_init(&lane->gathered);
+	list_init(&lane->gathering.link);
+	c->refs++;
+	conn_init(&lane->conn, c->loop, t->ops->connect(t, c->address), NULL,
+		  c->address, me, &c->outs, &client_ops, lane);
 }
 
 static void connect_now(struct rpc_client *c)
 {
-	struct transport *t = c->loop->transport;
-
-	c->connected = true;
 	c->heard = 0;
-	c->refs++;
-	conn_init(&c->conn, c->loop, t->ops->connect(t, c->address), NULL,
-		  c->address, &c->identity, &c->outs, &client_ops, c);
+	lane_connect(c, &c->first, &c->identity);
+}
+
+/* `bytes` have come.  A lane that cannot be opened is not tried again; the
+ * first one takes its calls. */
+static void add_lanes(struct rpc_client *c, size_t bytes)
+{
+	const struct rpc_peer *server = &c->first.conn.peer;
+	const unsigned wanted =
+		lanes_wanted(&c->meter, loop_now_ms(c->loop), bytes, c->n_lanes,
+			     server->local ? 1 : server->lanes);
+	struct rpc_lane **lane;
+
+	for (; c->n_lanes < wanted; c->n_lanes++) {
+		lane = &c->lanes[c->n_lanes];
+		if (!*lane)
+			*lane = mem_alloc(sizeof(**lane));
+		if ((*lane)->connected) /* It is still being closed. */
+			return;
+		c->beside = c->identity;
+		c->beside.session = server->session;
+		memcpy(c->beside.cluster, server->cluster,
+		       sizeof(server->cluster));
+		lane_connect(c, *lane, &c->beside);
+	}
 }
 
 static void say_away(struct rpc_client *c, bool away)
@@ -362,7 +502,7 @@ static void gone(struct rpc_client *c)
 	c->silent = 0;
 	log_warn("peer is silent", "address=%s silent_ms=%d", c->address,
 		 SILENT_TICKS * KEEPALIVE_MS);
-	conn_close(&c->conn, -ECONNRESET, "silent for %d ms",
+	conn_close(&c->first.conn, -ECONNRESET, "silent for %d ms",
 		   SILENT_TICKS * KEEPALIVE_MS);
 }
 
@@ -370,9 +510,9 @@ static void gone(struct rpc_client *c)
  * handshake counts too; else it has a limit of its own. */
 static bool spoke(const struct rpc_client *c)
 {
-	if (!c->ready)
+	if (!c->first.ready)
 		return !c->watch;
-	return c->conn.heard != c->heard;
+	return times_heard(c) != c->heard;
 }
 
 static void watched_tick(struct rpc_client *c)
@@ -381,12 +521,26 @@ static void watched_tick(struct rpc_client *c)
 		say_away(c, true);
 	if (c->closed)
 		return;
-	if (!c->connected)
+	if (!c->first.connected)
 		connect_now(c);
-	else if (c->silent >= GONE_TICKS && c->ready)
+	else if (c->silent >= GONE_TICKS && c->first.ready)
 		gone(c);
-	else if (c->silent && c->ready)
-		conn_send_bare(&c->conn, FRAME_PING, 0);
+	else if (c->silent && c->first.ready)
+		conn_send_bare(&c->first.conn, FRAME_PING, 0);
+}
+
+/* The network may lose one connection and carry the others. */
+static void lane_tick(struct rpc_client *c, struct rpc_lane *lane)
+{
+	if (!lane->ready || !lane->calls || lane->heard != lane->conn.heard)
+		lane->silent_ms = 0;
+	else
+		lane->silent_ms += tick_ms(c);
+	lane->heard = lane->conn.heard;
+	if (lane->silent_ms >= (uint64_t)SILENT_TICKS * KEEPALIVE_MS)
+		gone(c);
+	else if (lane->silent_ms)
+		conn_send_bare(&lane->conn, FRAME_PING, 0);
 }
 
 /* While calls are in flight: a peer that says nothing is asked, and one that
@@ -396,12 +550,15 @@ static void on_keepalive(struct timer *t)
 {
 	struct rpc_client *c = container_of(t, struct rpc_client, keepalive);
 	bool has_spoken = spoke(c);
+	unsigned i;
 
 	c->keeping = false;
 	if (list_empty(&c->pending) && !c->away)
 		return;
 	start_keepalive(c);
 	c->refs++; /* a callback may close it */
+	for (i = 0; c->n_lanes > 1 && i < c->n_lanes; i++)
+		lane_tick(c, c->lanes[i]);
 	if (has_spoken)
 		heard(c);
 	else
@@ -411,7 +568,7 @@ static void on_keepalive(struct timer *t)
 	else if (c->silent == SILENT_TICKS)
 		gone(c);
 	else if (c->silent)
-		conn_send_bare(&c->conn, FRAME_PING, 0);
+		conn_send_bare(&c->first.conn, FRAME_PING, 0);
 	release(c);
 }
 
@@ -441,6 +598,7 @@ struct rpc_client *rpc_client_new(struct loop *loop, const char *address,
 	c->address = mem_str(address);
 	c->identity = *identity;
 	c->refs = 1;
+	c->lanes[c->n_lanes++] = &c->first;
 	out_pool_init(&c->outs, NULL);
 	map_init(&c->calls);
 	list_init(&c->pending);
@@ -479,8 +637,9 @@ void rpc_client_close(struct rpc_client *c)
 		post_end(p);
 	}
 	drop_waiting(c);
-	if (c->connected)
-		conn_close(&c->conn, -ECANCELED, "closed here");
+	close_further_lanes(c);
+	if (c->first.connected)
+		conn_close(&c->first.conn, -ECANCELED, "closed here");
 	release(c);
 }
 
@@ -512,6 +671,10 @@ static struct out *begin(struct rpc_client *c, const struct rpc_method *method,
 	struct envelope e = { .kind = FRAME_CALL, .number = method->number };
 
 	p->client = c;
+	p->sent_by = c->lanes[p->lane % c->n_lanes];
+	if (!p->sent_by->ready)
+		p->sent_by = &c->first;
+	p->sent_by->calls++;
 	p->method = method;
 	p->done = done;
 	p->data_got = 0;
@@ -537,10 +700,10 @@ static void submit(struct rpc_client *c, struct rpc_pending *p, struct out *o)
 		post_end(p);
 		return;
 	}
-	if (!c->connected)
+	if (!c->first.connected)
 		connect_now(c);
-	if (c->ready)
-		conn_send(&c->conn, o);
+	if (c->first.ready)
+		lane_send(p->sent_by, o, p->bundled);
 	else
 		list_push_back(&c->waiting, &o->write.link);
 	if (!c->keeping) {
@@ -578,7 +741,7 @@ bool rpc_is_refusal(int code)
 
 bool rpc_client_is_ready(const struct rpc_client *c)
 {
-	return c->ready;
+	return c->first.ready;
 }
 
 bool rpc_client_is_idle(const struct rpc_client *c)
@@ -588,11 +751,17 @@ bool rpc_client_is_idle(const struct rpc_client *c)
 
 uint64_t rpc_client_heard_ms(const struct rpc_client *c)
 {
-	return c->connected ? c->conn.heard_ms : 0;
+	uint64_t last = 0;
+	unsigned i;
+
+	for (i = 0; i < c->n_lanes; i++)
+		if (c->lanes[i]->connected && c->lanes[i]->conn.heard_ms > last)
+			last = c->lanes[i]->conn.heard_ms;
+	return last;
 }
 
 void rpc_client_ping(struct rpc_client *c)
 {
-	if (c->ready)
-		conn_send_bare(&c->conn, FRAME_PING, 0);
+	if (c->first.ready)
+		conn_send_bare(&c->first.conn, FRAME_PING, 0);
 }

@@ -2,6 +2,9 @@
  * Making calls.  One client per peer address and loop; it connects when first
  * used, pipelines calls, and reconnects.  It never retries: whether a call may
  * be repeated is known to client/, not here.
+ *
+ * Where many bytes come over TCP it opens further connections (rpc/lanes.h).
+ * They stand and fall with the first one.
  */
 #pragma once
 
@@ -31,6 +34,11 @@ struct rpc_pending {
 	size_t data_got;      /* how many came */
 	/* May be NULL: the first `got` bytes of data have come. */
 	void (*progress)(struct rpc_pending *p, size_t got);
+	/* Calls with the same number take the same connection, and so keep
+	 * their order while no connection is added.  0 is the first one. */
+	uint32_t lane;
+	/* It may share a request with others of this turn: rpc/bundle.h. */
+	bool bundled;
 	int fd;        /* a descriptor that came: the caller's; or -1 */
 	bool answered; /* by the peer: the code is its own, not ours */
 	struct err err;
@@ -38,6 +46,7 @@ struct rpc_pending {
 
 	/* private */
 	struct rpc_client *client;
+	struct rpc_lane *sent_by;
 	const struct rpc_method *method;
 	uint32_t id;
 	struct list link;

@@ -59,6 +59,7 @@ struct conn {
 	enum conn_phase phase;
 	uint64_t heard_ms; /* when bytes came last */
 	unsigned heard;    /* how often they came */
+	uint64_t session;  /* A server sets it, for its hello. */
 
 	/* private */
 	struct loop *loop;

@@ -55,6 +55,8 @@ size_t handshake_hello(const struct rpc_identity *me, const uint8_t *nonce,
 		.nonce = { nonce, CONN_NONCE_LEN },
 		.prove = prove,
 		.lz4 = true,
+		.lanes = me->lanes,
+		.session = me->session,
 	};
 	struct fixed_buffer b = { out, 0 };
 	msgpack_packer packer;
@@ -101,6 +103,8 @@ static int check_hello(const struct rpc_identity *me, const void *hello,
 	if (!rv) {
 		peer->role = (enum rpc_role)h.role;
 		peer->lz4 = h.lz4;
+		peer->lanes = h.lanes;
+		peer->session = h.session;
 		if (h.cluster.len)
 			memcpy(peer->cluster, h.cluster.ptr, 16);
 		*prove = h.prove;
@@ -149,9 +153,12 @@ static void say_hello(struct conn *c, bool prove)
 	uint8_t nonce[CONN_NONCE_LEN], *said = c->hello[c->server];
 	msgpack_packer body;
 	struct out *o = conn_begin(c, FRAME_HELLO, 0, 0, &body);
+	struct rpc_identity me = *c->me;
 
+	if (c->server)
+		me.session = c->session;
 	secret_random(nonce, sizeof(nonce));
-	c->hello_len[c->server] = handshake_hello(c->me, nonce, prove, said);
+	c->hello_len[c->server] = handshake_hello(&me, nonce, prove, said);
 	body.callback(body.data, (char *)said, c->hello_len[c->server]);
 	conn_finish(c, o);
 }

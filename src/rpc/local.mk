@@ -2,13 +2,16 @@ noinst_LIBRARIES += librpc.a
 librpc_a_SOURCES = \
 	%D%/answer.c \
 	%D%/auth.h \
+	%D%/bundle.c %D%/bundle.h \
 	%D%/client.c %D%/client.h \
 	%D%/conn.c %D%/conn.h \
 	%D%/handshake.c %D%/handshake.h \
+	%D%/lanes.c %D%/lanes.h \
 	%D%/method.c %D%/method.h \
 	%D%/process.c \
 	%D%/out.c %D%/out.h \
 	%D%/send_queue.c %D%/send_queue.h \
+	%D%/senders.c %D%/senders.h \
 	%D%/server.c %D%/server.h \
 	%D%/serving.h \
 	%D%/socket.c %D%/socket.h \

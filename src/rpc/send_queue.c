@@ -2,12 +2,17 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <string.h>
 #include <sys/sendfile.h>
 #include <sys/socket.h>
 
 #define MAX_IOV      64
 #define SENDFILE_MAX (1u << 20)
+
+/* Up to here the last, short packet of a file is a good part of its cost. */
+#define CORK_MOST (256u << 10)
 
 void send_queue_init(struct send_queue *q, int fd)
 {
@@ -25,6 +30,22 @@ void send_queue_push(struct send_queue *q, struct connection_write *w)
 {
 	assert(bytes_of(w) > 0);
 	list_push_back(&q->writes, &w->link);
+}
+
+unsigned send_queue_files(const struct send_queue *q, unsigned most)
+{
+	const struct list *l = q->writes.next;
+	unsigned n = 0;
+
+	for (; l != &q->writes && n < most; l = l->next)
+		n += list_entry(l, const struct connection_write, link)
+			     ->file_len > 0;
+	return n;
+}
+
+static bool is_unopened(const struct connection_write *w)
+{
+	return w->open && w->file < 0;
 }
 
 /* Adds what is left of a write's bytes in memory, of which `skip` are sent. */
@@ -55,7 +76,8 @@ static int gather_all(struct send_queue *q, struct iovec *iov, bool *more)
 	*more = false;
 	for (l = q->writes.next; l != &q->writes; l = l->next) {
 		w = list_entry(l, struct connection_write, link);
-		if (n > 0 && (w->pass_fd >= 0 || n > MAX_IOV - 2))
+		if (n > 0 &&
+		    (w->pass_fd >= 0 || is_unopened(w) || n > MAX_IOV - 2))
 			break;
 		n += gather(w, skip, iov + n);
 		skip = 0;
@@ -127,13 +149,30 @@ static void count_sent(struct send_queue *q, uint64_t n)
 	}
 }
 
+/* While more follows a short file, TCP shall send full packets only. */
+static void set_cork(struct send_queue *q, int on)
+{
+	if (!q->tcp || q->corked == on)
+		return;
+	q->corked = on;
+	setsockopt(q->fd, IPPROTO_TCP, TCP_CORK, &on, sizeof(on));
+}
+
 int send_queue_flush(struct send_queue *q)
 {
 	struct connection_write *w;
 	ssize_t n;
+	int rv = 0;
 
-	while (!list_empty(&q->writes) && !q->full) {
+	while (!list_empty(&q->writes) && !q->full && !rv) {
 		w = list_entry(q->writes.next, struct connection_write, link);
+		if (w->file_len && w->link.next != &q->writes)
+			set_cork(q, w->file_len <= CORK_MOST);
+		if (is_unopened(w) && !w->open(w)) {
+			list_remove(&w->link);
+			list_push_back(&q->sent, &w->link);
+			continue;
+		}
 		if (q->done < w->len + w->len2)
 			n = send_bytes(q);
 		else
@@ -143,9 +182,10 @@ int send_queue_flush(struct send_queue *q)
 		else if (errno == EAGAIN)
 			q->full = true;
 		else if (errno != EINTR)
-			return -errno;
+			rv = -errno;
 	}
-	return 0;
+	set_cork(q, false);
+	return rv;
 }
 
 static void tell(struct list *writes, int code)

@@ -7,6 +7,7 @@
 #include <sys/resource.h>
 
 #include "base/mem.h"
+#include "rpc/bundle.h"
 #include "runtime/metrics.h"
 
 #define LOG_MODULE "rpc"
@@ -233,6 +234,21 @@ static int on_call(struct rpc_session *s, const struct frame *f,
 	return rv;
 }
 
+static int on_bundle(struct rpc_session *s, const struct frame *f,
+		     struct err *err)
+{
+	struct envelope calls[FRAME_BUNDLE_MAX];
+	const int n = bundle_open(&f->e, calls);
+	int i, rv = 0;
+
+	if (n < 0)
+		return err_set(err, n, "bad bundle");
+	metric_add(METRIC_rpc_bundles, 1);
+	for (i = 0; i < n && !rv && s->conn.phase == CONN_READY; i++)
+		rv = on_call(s, &(struct frame){ .e = calls[i] }, err);
+	return rv;
+}
+
 static void on_cancel_frame(struct rpc_session *s, uint32_t id)
 {
 	struct rpc_call *call;
@@ -292,6 +308,7 @@ static void on_ready(void *owner)
 	struct rpc_session *s = owner;
 
 	s->was_ready = true;
+	metric_add(METRIC_rpc_lanes, s->conn.peer.session != 0);
 	no_stranger(s);
 }
 
@@ -304,6 +321,8 @@ static int on_frame(void *owner, struct frame *f, struct err *err)
 	switch (f->e.kind) {
 	case FRAME_CALL:
 		return on_call(s, f, err);
+	case FRAME_BUNDLE:
+		return on_bundle(s, f, err);
 	case FRAME_CANCEL:
 		on_cancel_frame(s, f->e.id);
 		return 0;
@@ -352,6 +371,7 @@ static void on_accepted(void *owner, struct connection *c,
 	list_push_back(&server->sessions, &s->link);
 	conn_init(&s->conn, server->loop, c, peer, peer->address,
 		  &server->identity, &server->outs, &session_ops, s);
+	s->conn.session = s->number;
 	a_stranger(s);
 }
 

@@ -72,6 +72,29 @@ void rpc_fail(struct rpc_call *call, int code, const char *fmt, ...)
 	ATTR_PRINTF(3, 4);
 void rpc_fail_err(struct rpc_call *call, int code, const struct err *err);
 
+/* An answer with bytes of a file that is opened only when it is their turn to
+ * leave, and may be declined then.  The caller's memory, until `done`. */
+struct rpc_offer {
+	uint64_t offset;
+	size_t len; /* not 0 */
+	/* On the thread that sends, once at most: a descriptor that stays until
+	 * `done`, or -1 to decline. */
+	int (*open)(struct rpc_offer *offer);
+	/* On the call's loop.  -EAGAIN: it was declined, and the call is still
+	 * to be answered.  Else the call is over, and `code` says why not all
+	 * bytes have left. */
+	void (*done)(struct rpc_offer *offer, int code);
+
+	/* private */
+	struct rpc_call *call;
+};
+
+/* False: no offer can be made, since nobody waits for it; answer otherwise. */
+bool rpc_offer_file(struct rpc_call *call, const void *reply,
+		    struct rpc_offer *offer) MUST_CHECK;
+
+/* Tells clients apart; all connections of one have the same number. */
+uint64_t rpc_call_caller(const struct rpc_call *call);
 const struct rpc_peer *rpc_call_peer(const struct rpc_call *call);
 struct rpc_session *rpc_call_session(const struct rpc_call *call);
 /* Tells the sessions of a server apart, also when one is gone. */

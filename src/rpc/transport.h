@@ -57,6 +57,9 @@ struct connection_write {
 	int file;
 	uint64_t file_offset, file_len;
 	int pass_fd;
+	/* May be NULL.  Sets `file` just before the write's turn, on any
+	 * thread.  After false nothing of it is sent, and `sent` comes. */
+	bool (*open)(struct connection_write *w);
 	void (*sent)(struct connection_write *w, int code);
 };
 
@@ -88,6 +91,10 @@ struct transport {
  * left, and its callbacks come inside. */
 void transport_real_init(struct loop *l);
 void transport_real_close(struct loop *l);
+/* While sending files takes `busy_percent` of the time of a core or more, up
+ * to `most` threads do it (rpc/senders.h).  0 ends that, and waits for them. */
+void transport_real_spread(struct loop *l, unsigned most,
+			   unsigned busy_percent);
 /* In a child that was forked while the loop ran: closes the sockets, and no
  * more; the parent's connections go on. */
 void transport_real_abandon(struct loop *l);

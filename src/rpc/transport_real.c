@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "rpc/send_queue.h"
+#include "rpc/senders.h"
 #include "rpc/socket.h"
 #include "runtime/watch.h"
 #include "runtime/workpool.h"
@@ -26,6 +26,7 @@ struct real {
 	struct loop *loop;
 	struct turn_end *turn_end;
 	struct workpool *resolver; /* NULL until a host name is looked up */
+	struct senders *senders;   /* NULL: the loop sends all itself */
 	struct list connections, listeners;
 	struct list dirty; /* connections with something to send */
 };
@@ -63,6 +64,12 @@ struct connection {
 	struct send_queue out;
 	int code; /* why it is closed */
 	struct task end;
+
+	/* While `out` is lent to a sender, new writes wait in `later`, and the
+	 * socket is not closed. */
+	bool lent;
+	struct list later;
+	struct send_job job;
 
 	/* While resolving and connecting. */
 	char *address;
@@ -120,6 +127,11 @@ static void fail(struct connection *c, int code)
 	c->state = CLOSED;
 	c->code = code;
 	list_remove(&c->dirty);
+	if (c->lent) { /* on_returned() does the rest */
+		watch_set(c->watch, 0);
+		shutdown(c->fd, SHUT_RDWR);
+		return;
+	}
 	release_socket(c);
 	if (!resolving) /* else on_resolved() does */
 		loop_post(c->real->loop, &c->end, on_end);
@@ -129,7 +141,7 @@ static void set_watch(struct connection *c)
 {
 	unsigned events = 0;
 
-	if (c->state == CONNECTING || c->out.full)
+	if (c->state == CONNECTING || (!c->lent && c->out.full))
 		events |= WATCH_WRITE;
 	if (c->state == OPEN && c->events && !c->paused)
 		events |= WATCH_READ;
@@ -138,10 +150,8 @@ static void set_watch(struct connection *c)
 
 static void read_some(struct connection *c);
 
-static void send_queued(struct connection *c)
+static void after_flush(struct connection *c, int rv)
 {
-	int rv = send_queue_flush(&c->out);
-
 	send_queue_tell_sent(&c->out);
 	if (c->state != OPEN)
 		return;
@@ -152,6 +162,41 @@ static void send_queued(struct connection *c)
 	if (c->events) /* it may have said why */
 		read_some(c);
 	fail(c, rv == -EPIPE ? -ECONNRESET : rv);
+}
+
+static void on_returned(struct send_job *job, int code)
+{
+	struct connection *c = container_of(job, struct connection, job);
+	struct list *link;
+
+	c->lent = false;
+	while ((link = list_pop_front(&c->later)))
+		send_queue_push(
+			&c->out,
+			list_entry(link, struct connection_write, link));
+	if (c->state == CLOSED) {
+		release_socket(c);
+		finish(c);
+		return;
+	}
+	if (!c->out.full && !list_empty(&c->out.writes))
+		mark_dirty(c);
+	after_flush(c, code);
+}
+
+static void send_queued(struct connection *c)
+{
+	struct real *r = c->real;
+	int rv;
+
+	list_remove(&c->dirty);
+	c->out.tcp = !c->local;
+	rv = r->senders ? senders_flush(r->senders, &c->job,
+					!list_empty(&r->dirty))
+			: send_queue_flush(&c->out);
+	c->lent = rv == -EINPROGRESS;
+	if (!c->lent)
+		after_flush(c, rv);
 }
 
 /* At the end of a turn: many small frames of a connection in one message. */
@@ -169,6 +214,10 @@ static void flush_all(void *owner)
 
 static void real_write(struct connection *c, struct connection_write *w)
 {
+	if (c->lent) {
+		list_push_back(&c->later, &w->link);
+		return;
+	}
 	send_queue_push(&c->out, w);
 	if (c->state == OPEN && !c->out.full)
 		mark_dirty(c);
@@ -235,7 +284,7 @@ static void on_ready(void *owner, int fd, unsigned events)
 		}
 		events |= WATCH_READ; /* which says what is the matter */
 	}
-	if (events & WATCH_WRITE) {
+	if ((events & WATCH_WRITE) && !c->lent) {
 		c->out.full = false;
 		send_queued(c);
 	}
@@ -319,6 +368,8 @@ static struct connection *connection_new(struct real *r, int fd)
 	c->state = OPEN;
 	list_init(&c->dirty);
 	send_queue_init(&c->out, fd);
+	list_init(&c->later);
+	c->job = (struct send_job){ .queue = &c->out, .done = on_returned };
 	list_push_back(&r->connections, &c->link);
 	if (fd >= 0)
 		c->watch = watch_new(r->loop, fd, on_ready, c);
@@ -363,7 +414,7 @@ static void real_start(struct connection *c,
 
 static void real_close(struct connection *c)
 {
-	if (c->state == OPEN)
+	if (c->state == OPEN && !c->lent)
 		send_queue_flush(&c->out);
 	fail(c, -ECANCELED);
 }
@@ -482,6 +533,15 @@ void transport_real_init(struct loop *l)
 	l->transport = &r->transport;
 }
 
+void transport_real_spread(struct loop *l, unsigned most, unsigned busy_percent)
+{
+	struct real *r = to_real(l->transport);
+
+	if (r->senders)
+		senders_close(r->senders);
+	r->senders = most ? senders_new(l, most, busy_percent) : NULL;
+}
+
 void transport_real_close(struct loop *l)
 {
 	struct real *r = to_real(l->transport);
@@ -491,6 +551,7 @@ void transport_real_close(struct loop *l)
 						       struct listener, link));
 	if (r->resolver)
 		workpool_close(r->resolver);
+	transport_real_spread(l, 0, 0);
 	flush_all(r);
 	do { /* what a callback posts is done too */
 		struct list *c;

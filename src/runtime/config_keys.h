@@ -63,6 +63,9 @@
 	K("worker.scrub-interval", duration, worker_scrub_interval, "7d",      \
 	  "a time such as 500ms, 5s, 2m, 1h or 7d",                            \
 	  "how often the scrubber begins; 0: only by acached admin scrub")     \
+	K("worker.loops", count, worker_loops, "auto", "auto, or 1 to 1024",   \
+	  "how many loops may check and send cached bytes; auto: one for "     \
+	  "each core that affinity and control group leave to the worker")     \
 	K("worker.http", endpoint, worker_http, "", "HOST:PORT",               \
 	  "metrics and health of the worker over HTTP; empty: none")           \
 	K("fuse.http", endpoint, fuse_http, "", "HOST:PORT",                   \

@@ -144,6 +144,18 @@ static int parse_size(const char *text, const char *accepts ATTR_UNUSED,
 	return size_from(text, field, why);
 }
 
+static int parse_count(const char *text, const char *accepts ATTR_UNUSED,
+		       void *field, const char **why ATTR_UNUSED)
+{
+	const unsigned long n = strtoul(text, NULL, 10);
+
+	if (strcmp(text, "auto") != 0 &&
+	    (text[strspn(text, "0123456789")] || n < 1 || n > 1024))
+		return -EINVAL;
+	*(unsigned *)field = (unsigned)n;
+	return 0;
+}
+
 static int parse_block(const char *text, const char *accepts ATTR_UNUSED,
 		       void *field, const char **why)
 {
@@ -417,6 +429,7 @@ const struct config_kind config_kind_endpoints = { parse_endpoints,
 const struct config_kind config_kind_addresses = { parse_addresses,
 						   clear_list };
 const struct config_kind config_kind_duration = { parse_duration, NULL };
+const struct config_kind config_kind_count = { parse_count, NULL };
 const struct config_kind config_kind_size = { parse_size, NULL };
 const struct config_kind config_kind_block = { parse_block, NULL };
 const struct config_kind config_kind_rate = { parse_rate, NULL };

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "runtime/cgroup.h"
 
 /* The number after `word` in a file, in units of `unit`; UINT64_MAX: none. */
 static uint64_t number_in(const char *path, const char *word, uint64_t unit)
@@ -27,44 +28,9 @@ static uint64_t number_in(const char *path, const char *word, uint64_t unit)
 	return n;
 }
 
-/* The group of the second version of control groups, as "/a/b"; NULL: there is
- * none. */
-static char *own_group(const char *root)
+static uint64_t bytes_in(const char *path)
 {
-	char *path = mem_printf("%s/proc/self/cgroup", root), *group = NULL;
-	FILE *file = fopen(path, "re");
-	char line[4096];
-
-	free(path);
-	while (file && !group && fgets(line, sizeof(line), file)) {
-		line[strcspn(line, "\n")] = '\0';
-		if (strncmp(line, "0::/", 4) == 0)
-			group = mem_str(line + 3);
-	}
-	if (file)
-		fclose(file);
-	return group;
-}
-
-/* A group has what all groups around it leave to it. */
-static uint64_t group_limit(const char *root)
-{
-	char *group = own_group(root), *path, *slash;
-	uint64_t least = UINT64_MAX, n;
-
-	while (group) {
-		path = mem_printf("%s/sys/fs/cgroup%s/memory.max", root,
-				  strcmp(group, "/") == 0 ? "" : group);
-		n = number_in(path, "", 1);
-		least = n < least ? n : least;
-		free(path);
-		slash = strrchr(group, '/');
-		if (slash[1] == '\0')
-			break;
-		slash[slash == group] = '\0';
-	}
-	free(group);
-	return least;
+	return number_in(path, "", 1);
 }
 
 uint64_t memory_limit(const char *root)
@@ -72,7 +38,7 @@ uint64_t memory_limit(const char *root)
 	char *path = mem_printf("%s/proc/meminfo", root);
 	uint64_t total = number_in(path, "MemTotal:", 1024);
 	uint64_t swap = number_in(path, "SwapTotal:", 1024);
-	uint64_t group = group_limit(root);
+	uint64_t group = cgroup_limit(root, "memory.max", bytes_in);
 
 	free(path);
 	/* What lies in a tmpfs may be swapped out. */

@@ -126,6 +126,12 @@
 	M(COUNTER, rpcs, "acached_rpcs_total", "", "calls served")             \
 	M(COUNTER, rpc_errors, "acached_rpc_errors_total", "",                 \
 	  "calls answered with an error")                                      \
+	M(COUNTER, rpc_bundles, "acached_rpc_bundles_total", "",               \
+	  "requests that carried several calls")                               \
+	M(COUNTER, rpc_lanes, "acached_rpc_lanes_total", "",                   \
+	  "connections that clients opened beside their first")                \
+	M(GAUGE, senders, "acached_send_loops", "",                            \
+	  "loops that were started to check and send cached bytes")            \
 	M(COUNTER, bad_frames, "acached_bad_frames_total", "",                 \
 	  "connections closed for a bad frame")                                \
 	M(GAUGE, inodes, "acached_inodes", "",                                 \

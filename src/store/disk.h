@@ -48,9 +48,11 @@ struct entry {
 	uint64_t on_disk;  /* the most that fills saw which are not settled */
 	uint64_t promised; /* bytes of `used` for who had it evicted */
 	uint32_t seq;
-	uint32_t users;     /* reads, fills and checks under way */
-	uint32_t fills;     /* of them */
-	uint32_t grants;    /* descriptors lent */
+	uint32_t users;  /* reads, fills and checks under way */
+	uint32_t fills;  /* of them */
+	uint32_t grants; /* descriptors lent */
+	uint32_t loans;  /* They share `loan_fd`, which the last one closes. */
+	int loan_fd;
 	uint32_t n_present; /* pages */
 	uint32_t n_runs;    /* of pages that lie side by side */
 	bool verified;      /* all that is present was written or compared
@@ -64,6 +66,7 @@ struct entry {
 	bool check_wanted;  /* a grant waits for it */
 	bool listed;        /* by its directory: it is not doomed, nor a copy
 			       that is being made */
+	bool send_failed;   /* Every loan reads its bytes from now on. */
 	bool pinned, never; /* as struct store_rules has them */
 	uint8_t tiers;
 	/* What store_set_eviction() said, and what holds with the rules. */

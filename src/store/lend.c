@@ -3,27 +3,81 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <stdlib.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
-#include "base/mem.h"
 #include "runtime/io.h"
 #include "store/disk.h"
+#include "store/page_cache.h"
+
+/* ---- the descriptor ---- */
+
+/* Loans of one file that overlap in time share it.  -1: it cannot be opened. */
+static int loan_open(struct entry *e, bool *send_failed)
+{
+	struct mutex *mutex = &e->dir->store->mutex;
+	int fd, own = -1;
+
+	mutex_lock(mutex);
+	if (!e->loans) {
+		mutex_unlock(mutex);
+		own = entry_open_file(e, O_RDONLY);
+		if (own < 0)
+			return -1;
+		mutex_lock(mutex);
+	}
+	if (e->loans++ == 0)
+		e->loan_fd = own;
+	fd = e->loan_fd;
+	*send_failed = e->send_failed;
+	mutex_unlock(mutex);
+	if (own >= 0 && own != fd)
+		close(own);
+	return fd;
+}
+
+static void loan_close(struct entry *e)
+{
+	int fd;
+
+	mutex_lock(&e->dir->store->mutex);
+	fd = --e->loans ? -1 : e->loan_fd;
+	mutex_unlock(&e->dir->store->mutex);
+	if (fd >= 0)
+		close(fd);
+}
+
+/* ---- checks ---- */
+
+/* All `len` bytes out of memory, or -EAGAIN. */
+static ssize_t read_at_once(const struct entry *e, int fd, void *buf,
+			    size_t len, uint64_t at)
+{
+	const struct iovec to = { .iov_base = buf, .iov_len = len };
+	const ssize_t n = preadv2(fd, &to, 1, (off_t)at,
+				  e->dir->in_memory ? 0 : RWF_NOWAIT);
+
+	return n == (ssize_t)len ? n : -EAGAIN;
+}
 
 /* All pages around the range: then they are in the page cache too. */
-static ssize_t compare(struct entry *e, int fd, const struct store_req *req)
+static ssize_t compare(struct entry *e, int fd, const struct store_req *req,
+		       bool at_once)
 {
 	uint64_t at = req->offset / STORE_PAGE * STORE_PAGE,
 		 end = req->offset + req->len;
 	uint64_t bad;
 	size_t len;
-	char *buf = mem_resize(NULL, STORE_PAGE, 1);
+	_Alignas(64) char buf[STORE_PAGE];
 	ssize_t n = 0;
 
 	for (; at < end && n >= 0; at += len) {
 		len = e->size - at < STORE_PAGE ? (size_t)(e->size - at)
 						: STORE_PAGE;
-		n = io_read_at(fd, buf, len, (off_t)at);
+		n = at_once ? read_at_once(e, fd, buf, len, at)
+			    : io_read_at(fd, buf, len, (off_t)at);
+		if (n < 0 && at_once)
+			break;
 		if (n < 0)
 			check_failed(e, (int)n, at);
 		else if (n < (ssize_t)len ||
@@ -33,23 +87,52 @@ static ssize_t compare(struct entry *e, int fd, const struct store_req *req)
 			continue;
 		n = -ENOENT;
 	}
-	free(buf);
 	return n < 0 ? n : (ssize_t)req->len;
 }
 
-static ssize_t lend(struct entry *e, const struct store_req *req)
+/* The last page of a file may be short. */
+static bool is_less_than_a_page(const struct entry *e,
+				const struct store_req *req)
 {
-	struct store_loan *loan = req->loan;
+	return req->len < STORE_PAGE &&
+	       (req->offset + req->len < e->size ||
+		req->offset > (e->size - 1) / STORE_PAGE * STORE_PAGE);
+}
+
+/* Whether less than a page can be sent without a wait for the disk. */
+static ssize_t probe(const struct entry *e, int fd, const struct store_req *req,
+		     bool send_failed)
+{
+	_Alignas(64) char buf[STORE_PAGE];
+
+	if (!send_failed && page_cache_has(fd, req->offset, req->len))
+		return (ssize_t)req->len;
+	return read_at_once(e, fd, buf, req->len, req->offset);
+}
+
+/* ---- loans ---- */
+
+/* The caller uses the entry, of which the range is present. */
+static ssize_t lend(struct entry *e, const struct store_req *req,
+		    struct store_loan *loan, bool verified, bool at_once)
+{
+	bool send_failed;
 	ssize_t n;
 
-	loan->fd = entry_open_file(e, O_RDONLY);
+	loan->fd = loan_open(e, &send_failed);
 	if (loan->fd < 0)
 		return -EAGAIN; /* a read finds out why */
-	n = compare(e, loan->fd, req);
-	if (n < 0)
-		close(loan->fd);
+	if (at_once && verified && is_less_than_a_page(e, req))
+		n = probe(e, loan->fd, req, send_failed);
 	else
-		loan->entry = e;
+		n = compare(e, loan->fd, req, at_once);
+	if (n < 0) {
+		loan_close(e);
+		return n;
+	}
+	loan->entry = e;
+	if (!verified && req->len == e->size)
+		check_passed(e);
 	return n;
 }
 
@@ -66,9 +149,8 @@ static ssize_t lend_work(struct task *t)
 	e = store_use(req->store, req, &len, &verified);
 	if (!e)
 		return -ENOENT;
-	n = len == req->len ? lend(e, req) : -EAGAIN;
-	if (n >= 0 && !verified && len == e->size)
-		check_passed(e);
+	n = len == req->len ? lend(e, req, req->loan, verified, false)
+			    : -EAGAIN;
 	if (n >= 0)
 		return n;
 	store_unuse(e, &gone);
@@ -83,15 +165,46 @@ void store_lend(struct store *s, struct store_req *req, struct store_loan *loan,
 	store_submit(s, req, lend_work, done);
 }
 
-void store_return(struct store_loan *loan)
+/* For who must not wait for a removal. */
+static void unuse_at_once(struct entry *e)
 {
-	struct entry *e = loan->entry;
 	struct dir *d = e->dir;
 	struct list gone;
 
-	close(loan->fd);
 	store_unuse(e, &gone);
 	if (!list_empty(&gone))
 		dir_reap(d, &gone);
+}
+
+ssize_t store_try_lend(struct store *s, const struct store_req *req,
+		       struct store_loan *loan)
+{
+	struct entry *e;
+	bool verified;
+	size_t len;
+	ssize_t n;
+
+	e = store_use(s, req, &len, &verified);
+	if (!e)
+		return -ENOENT;
+	n = len == req->len ? lend(e, req, loan, verified, true) : -EAGAIN;
+	if (n < 0)
+		unuse_at_once(e);
+	return n;
+}
+
+void store_doubt(const struct store_loan *loan)
+{
+	struct entry *e = loan->entry;
+
+	mutex_lock(&e->dir->store->mutex);
+	e->send_failed = true;
+	mutex_unlock(&e->dir->store->mutex);
+}
+
+void store_return(struct store_loan *loan)
+{
+	loan_close(loan->entry);
+	unuse_at_once(loan->entry);
 	loan->entry = NULL;
 }

@@ -12,6 +12,7 @@ libstore_a_SOURCES += %D%/lend.c
 libstore_a_SOURCES += %D%/medium.c %D%/medium.h
 libstore_a_SOURCES += %D%/move.c %D%/move.h
 libstore_a_SOURCES += %D%/mover.c
+libstore_a_SOURCES += %D%/page_cache.c %D%/page_cache.h
 libstore_a_SOURCES += %D%/read.c
 libstore_a_SOURCES += %D%/room.c
 libstore_a_SOURCES += %D%/rules.c

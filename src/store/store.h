@@ -134,6 +134,13 @@ struct store_loan {
  * used. -EAGAIN: not all of it is present.  -ENOENT: it cannot be read, too. */
 void store_lend(struct store *s, struct store_req *req, struct store_loan *loan,
 		store_done_fn done);
+/* The same at once and on any thread, if the bytes are in the page cache; else
+ * a code, and no callback comes.  Less than a page of a file that was all
+ * written or checked since the start is not checked. */
+ssize_t store_try_lend(struct store *s, const struct store_req *req,
+		       struct store_loan *loan);
+/* The bytes could not be read for sending: the next loan finds out why. */
+void store_doubt(const struct store_loan *loan);
 /* Any thread. */
 void store_return(struct store_loan *loan);
 

@@ -31,7 +31,8 @@
  * `asker`: the worker that asks, if it will pass the bytes on, of which there
  * are `range` in all: it may be told to `ask` another one for them.  `sent`: so
  * it was, and waits for what is on its way there.  `unsettled`: the file has
- * just changed, and they are not to be cached. */
+ * just changed, and they are not to be cached.  `rest_cached`: the worker has
+ * all that follows in the block, so further reads may come in any order. */
 #define READ_REQUEST(F)    \
 	F(u64, id)         \
 	F(u64, offset)     \
@@ -47,7 +48,8 @@
 	F(u32_array, copies) \
 	F(u32, waits)        \
 	F(u32, ask)          \
-	F(bool, unsettled)
+	F(bool, unsettled)   \
+	F(bool, rest_cached)
 
 /* `ids`: granted files that are held no longer.  `opened`: those that are held
  * and were opened again meanwhile.  `in_use`: files that programs have open,

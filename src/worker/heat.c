@@ -61,7 +61,7 @@ void heat_read(struct heat_table *t, struct block_id block,
 	       const struct rpc_call *call, uint64_t now_ms)
 {
 	copies_heat_read(&get(t, block, now_ms)->heat, now_ms,
-			 rpc_session_number(rpc_call_session(call)));
+			 rpc_call_caller(call));
 }
 
 unsigned heat_uses(const struct heat_table *t, struct block_id block,

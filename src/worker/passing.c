@@ -84,7 +84,7 @@ unsigned passing_copies(struct worker *w, struct block_id block,
 {
 	const struct peer_set *set = &w->cluster.set;
 	const struct rpc_peer *peer = rpc_call_peer(call);
-	const uint64_t reader = rpc_session_number(rpc_call_session(call));
+	const uint64_t reader = rpc_call_caller(call);
 	const uint32_t self = w->control.id;
 	unsigned n = copies_list(w, block, out);
 

@@ -1,7 +1,9 @@
 /*
  * Answers the call `read`: bytes of one version of a file.
  *
- * When all goes well: what the store has is read there, or sent from its file.
+ * When all goes well: what the store has is offered to the connection, and
+ * whoever sends for that checks it and sends it from its file.  What is short,
+ * or not in the page cache, is read or borrowed from the store first.
  * For the rest it is learned what the file is, and who the workers are; then
  * all missing ranges are fetched side by side (fetches.c), and the reader waits
  * for each in order.  He is answered out of the buffer that a fetch fills,
@@ -32,9 +34,10 @@
 /* What readers' buffers may take together. */
 #define MAX_READING (UINT64_C(512) << 20)
 
-/* From here on bytes of the store are sent from its files; what is less costs
- * less to read. */
-#define LEND_LEAST (UINT64_C(256) << 10)
+/* From here on bytes of the store are sent from its files, if they are in the
+ * page cache and if they are not; what is less costs less to read. */
+#define OFFER_LEAST (UINT64_C(16) << 10)
+#define LEND_LEAST  (UINT64_C(256) << 10)
 
 enum reader_state {
 	READER_WAITS,     /* for room, a file, the workers or a fetch */
@@ -63,6 +66,7 @@ struct reader {
 
 	enum reader_state state;
 	bool skip_store;   /* it has bytes that it cannot read now */
+	bool offered;      /* That is tried once. */
 	bool skip_loan;    /* it could not lend its file */
 	bool asked_set;    /* whether the worker set is newer was asked once */
 	struct file *file; /* NULL: all was in the store so far */
@@ -79,6 +83,7 @@ struct reader {
 	struct list link; /* in reads.waiting */
 	struct yield_wait admitted;
 	struct store_req store;
+	struct rpc_offer offer;
 	struct store_loan loan;
 	struct file_wait info;
 	struct peer_set_wait set;
@@ -89,6 +94,7 @@ struct reader {
 static void on_admitted(struct yield_wait *wait);
 static void begin_readers(struct worker *w);
 static void reader_step(struct reader *r);
+static bool reader_offer(struct reader *r);
 static void on_lent(struct store_req *req, ssize_t n);
 static void on_read(struct store_req *req, ssize_t n);
 static void on_info(struct file_wait *wait, int code, const struct err *err);
@@ -222,6 +228,8 @@ static bool read_stored(struct reader *r)
 		.offset = r->offset + r->done,
 		.len = r->len - r->done,
 	};
+	if (reader_offer(r))
+		return false;
 	if (!r->skip_loan && r->done == 0 && r->len > LEND_LEAST &&
 	    store_present(s, r->id, r->offset, r->len) == r->len) {
 		r->state = READER_IN_STORE;
@@ -443,14 +451,36 @@ static void reader_step(struct reader *r)
 	}
 }
 
-static void reader_answer(struct reader *r, const char *bytes)
+static void count_answer(const struct reader *r)
 {
 	static const enum metric counts[][2] = {
 		[SOURCE_LOCAL] = { METRIC_reads_local, METRIC_bytes_local },
 		[SOURCE_PEER] = { METRIC_reads_peer, METRIC_bytes_peer },
 		[SOURCE_UFS] = { METRIC_reads_ufs, METRIC_bytes_ufs },
 	};
-	uint32_t copies[COPIES_MAX];
+
+	metric_add(counts[r->source][0], 1);
+	metric_add(counts[r->source][1], r->len);
+}
+
+static bool is_rest_cached(const struct reader *r)
+{
+	const uint64_t block = r->w->control.block_size;
+	struct store_file_state st;
+	uint64_t rest;
+
+	if (!block || store_file_state(r->w->store, r->id, &st))
+		return false;
+	if (st.complete)
+		return true;
+	rest = store_present(r->w->store, r->id, r->offset, block);
+	return rest >= block - r->offset % block || r->offset + rest == st.size;
+}
+
+/* What goes with the bytes, which are about to leave. */
+static struct read_reply begin_answer(struct reader *r,
+				      uint32_t copies[COPIES_MAX])
+{
 	const struct read_reply reply = {
 		.source = r->source,
 		.copies = { copies,
@@ -459,13 +489,73 @@ static void reader_answer(struct reader *r, const char *bytes)
 						     r->call, copies) },
 		.waits = r->w->copies.reads,
 		.unsettled = r->unsettled,
+		.rest_cached = is_rest_cached(r),
 	};
 
-	metric_add(counts[r->source][0], 1);
-	metric_add(counts[r->source][1], r->len);
 	if (r->ahead)
 		read_ahead(r->w, r->id, r->offset, r->len, r->run);
 	r->answered_ms = loop_now_ms(r->w->loop);
+	return reply;
+}
+
+/* On the thread that sends. */
+static int on_offer_taken(struct rpc_offer *offer)
+{
+	struct reader *r = container_of(offer, struct reader, offer);
+
+	if (store_try_lend(r->w->store, &r->store, &r->loan) < 0)
+		return -1;
+	r->lent = true;
+	count_answer(r);
+	return r->loan.fd;
+}
+
+static void on_offer_done(struct rpc_offer *offer, int code)
+{
+	struct reader *r = container_of(offer, struct reader, offer);
+
+	if (code != -EAGAIN) {
+		if (code && r->lent && code != -ECONNRESET)
+			store_doubt(&r->loan);
+		reader_end(r);
+	} else if (r->state == READER_CANCELLED) {
+		reader_fail(r, -ECANCELED, NULL);
+	} else {
+		r->state = READER_WAITS;
+		r->answered_ms = 0;
+		reader_step(r);
+	}
+}
+
+/* Whether the bytes of `store` were offered. */
+static bool reader_offer(struct reader *r)
+{
+	uint32_t copies[COPIES_MAX];
+	struct read_reply reply;
+
+	if (r->offered || r->done || r->len < OFFER_LEAST ||
+	    store_present(r->w->store, r->id, r->offset, r->len) < r->len)
+		return false;
+	r->offered = true;
+	r->offer = (struct rpc_offer){
+		.offset = r->offset,
+		.len = r->len,
+		.open = on_offer_taken,
+		.done = on_offer_done,
+	};
+	reply = begin_answer(r, copies);
+	if (!rpc_offer_file(r->call, &reply, &r->offer))
+		return false;
+	r->state = READER_IN_STORE;
+	return true;
+}
+
+static void reader_answer(struct reader *r, const char *bytes)
+{
+	uint32_t copies[COPIES_MAX];
+	const struct read_reply reply = begin_answer(r, copies);
+
+	count_answer(r);
 	if (r->lent)
 		rpc_reply_file(r->call, &reply, r->loan.fd, r->offset, r->len,
 			       reader_end, r);

@@ -123,6 +123,7 @@ static void source_next(struct fetch *fetch)
 		.deadline_ms = loop_now_ms(w->loop) + PEER_MS,
 		.data = fetch->buf + fetch->kept,
 		.data_len = req.len,
+		.lane = (uint32_t)(req.id + req.offset / FETCH_UNIT),
 	};
 	rpc_call(peer_rpc(peer), RPC_WORKER_METHOD(read), &fetch->peer, &req,
 		 on_peer);

@@ -109,6 +109,7 @@ int worker_start(struct worker **out, const struct worker_options *o,
 	w->loop = o->loop;
 	w->store = o->store;
 	w->identity = *o->identity;
+	w->identity.lanes = o->lanes ? o->lanes : 1;
 	open_cluster(w);
 	list_init(&w->mounts.waiting);
 	list_init(&w->files.idle);

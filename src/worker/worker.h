@@ -3,8 +3,8 @@
  * from under-storage, and serves both to clients and peers.
  *
  * All of it lives on one loop, real or simulated; the store's disk threads do
- * what blocks.  What is cached is served without a master and without
- * under-storage.
+ * what blocks, and senders may check and send (rpc/senders.h).  What is cached
+ * is served without a master and without under-storage.
  */
 #pragma once
 
@@ -35,6 +35,7 @@ struct worker_options {
 	uint64_t max_filling; /* bytes that wait for disks; 0: 512 MiB */
 	uint64_t max_ahead;   /* bytes kept for who reads soon; 0: 256 MiB */
 	uint64_t scan_rate;   /* bytes a second, see scans.h; 0: no limit */
+	unsigned lanes;       /* connections that one client may use; 0: one */
 	/* May be NULL: then loads do not heed how busy the host is. */
 	bool (*cpu_times)(struct cpu_times *t);
 	/* May be NULL: the master knows us, from now on or again. */

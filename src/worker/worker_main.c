@@ -17,6 +17,7 @@
 #include "rpc/transport.h"
 #include "runtime/buffer.h"
 #include "runtime/cache_room.h"
+#include "runtime/cores.h"
 #include "runtime/loop_uv.h"
 #include "runtime/secret.h"
 #include "runtime/watch.h"
@@ -33,12 +34,19 @@
  * pages, which would cost more than copying into them. */
 #define HEAP_KEEPS (64 << 20)
 
+/* Further loops send once that takes so much of a core. */
+#define SPREAD_PERCENT 50
+
+/* Several connections use several paths, however few cores there are. */
+#define LANES_LEAST 4
+
 /* How long `ready` waits for a master to know us. */
 #define READY_MS 3000
 
 struct process {
 	const struct role_env *env;
 	struct loop *loop;
+	unsigned loops; /* that may send */
 	struct workpool *ufs_pool;
 	struct store_dir *dirs;
 	unsigned n_dirs;
@@ -132,6 +140,11 @@ static int open_loop(struct process *p, struct err *err)
 	p->loop = loop_uv_new();
 	transport_real_init(p->loop);
 	buffer_pool_start(p->loop, UINT64_C(1) << 30);
+	p->loops = p->env->config->worker_loops;
+	if (!p->loops)
+		p->loops = cores_usable("");
+	if (p->loops > 1)
+		transport_real_spread(p->loop, p->loops, SPREAD_PERCENT);
 	p->signals = watch_new(p->loop, p->signal_fd, on_signal, p);
 	watch_set(p->signals, WATCH_READ);
 	rv = workpool_new(&p->ufs_pool, "ufs", UFS_THREADS);
@@ -326,6 +339,7 @@ static int start(struct process *p, struct err *err)
 		.pool = p->ufs_pool,
 		.own = p->own,
 		.scan_rate = p->env->config->worker_scan_rate,
+		.lanes = p->loops > LANES_LEAST ? p->loops : LANES_LEAST,
 		.cpu_times = cpu_times_read,
 		.registered = on_registered,
 		.unheard = on_unheard,
@@ -353,6 +367,7 @@ static void close_all(struct process *p)
 	http_admin_stop(&p->http);
 	if (p->all_stopped)
 		workpool_close(p->ufs_pool);
+	transport_real_spread(p->loop, 0, 0); /* Senders use the store. */
 	store_close(p->store);
 	if (p->all_stopped)
 		worker_free(p->worker);

@@ -13,7 +13,8 @@ import rgw
 
 RUN = os.path.join(acached.TOP, "tests", "bench", "run")
 pytestmark = pytest.mark.slow
-BENCHES = {"small": 4, "latency": 3, "big": 4, "listing": 3, "many": 3,
+BENCHES = {"serving": 5,
+           "small": 4, "latency": 3, "big": 4, "listing": 3, "many": 3,
            "neighbours": 5, "loading": 5, "masters": 6, "failover": 2}
 
 

@@ -398,7 +398,7 @@ static void net_write(struct connection *c, struct connection_write *w)
 	list_push_back(&c->sent, &w->link);
 	if (c->ended || !c->other || !is_parted(c->other->node, c->node))
 		post_task(c);
-	if (c->ended)
+	if (c->ended || (w->open && !w->open(w)))
 		return;
 	chunk = copy(w);
 	if (!chunk || draw(net) % 1000000 < net->faults.cut_per_million) {

@@ -178,6 +178,15 @@ static void blocks_are_powers_of_two(void **state ATTR_UNUSED)
 	refuses_set("block.size=50%", "1M to 4G");
 }
 
+static void loops_are_a_number_or_auto(void **state ATTR_UNUSED)
+{
+	assert_int_equal(load("worker.loops=64", NULL), 0);
+	assert_int_equal(f.c.worker_loops, 64);
+	refuses_set("worker.loops=0", "auto, or 1 to 1024");
+	refuses_set("worker.loops=1025", "auto, or 1 to 1024");
+	refuses_set("worker.loops=2x", "auto, or 1 to 1024");
+}
+
 static void lists_are_commas_or_yaml(void **state ATTR_UNUSED)
 {
 	write_file("master.addresses: [10.0.0.1:7000, 'unix:/run/m']\n");
@@ -409,6 +418,7 @@ TEST_MAIN(TEST_WITH(nothing_given_is_every_default),
 	  TEST_WITH(an_empty_file_is_a_file), TEST_WITH(the_later_source_wins),
 	  TEST_WITH(sizes_are_binary), TEST_WITH(times_have_a_unit),
 	  TEST_WITH(blocks_are_powers_of_two),
+	  TEST_WITH(loops_are_a_number_or_auto),
 	  TEST_WITH(lists_are_commas_or_yaml),
 	  TEST_WITH(addresses_have_a_host_and_a_port),
 	  TEST_WITH(each_directory_has_its_room),

@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "lib/tempdir.h"
+#include "runtime/cores.h"
 #include "runtime/memory.h"
 
 #define GIB (UINT64_C(1) << 30)
@@ -84,7 +85,21 @@ static void nothing_is_known_without_proc(void **state ATTR_UNUSED)
 	assert_in_range(memory_limit(""), 1, UINT64_MAX - 1);
 }
 
-TEST_MAIN(TEST_WITH(the_machines_with_its_swap),
+static void a_quota_may_leave_fewer_cores(void **state ATTR_UNUSED)
+{
+	const unsigned all = cores_usable(f.root);
+
+	write_file("proc/self/cgroup", "0::/pods/one\n");
+	write_file("sys/fs/cgroup/pods/one/cpu.max", "max 100000\n");
+	assert_int_equal(cores_usable(f.root), all);
+	write_file("sys/fs/cgroup/pods/one/cpu.max", "150000 100000\n");
+	assert_int_equal(cores_usable(f.root), all < 2 ? all : 2);
+	write_file("sys/fs/cgroup/pods/cpu.max", "20000 100000\n");
+	assert_int_equal(cores_usable(f.root), 1);
+}
+
+TEST_MAIN(TEST_WITH(a_quota_may_leave_fewer_cores),
+	  TEST_WITH(the_machines_with_its_swap),
 	  TEST_WITH(a_control_group_may_leave_less),
 	  TEST_WITH(a_container_sees_its_group_as_the_root),
 	  TEST_WITH(nothing_is_known_without_proc))

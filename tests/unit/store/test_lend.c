@@ -114,6 +114,81 @@ static void what_is_lent_stays(void **state ATTR_UNUSED)
 	assert_true(disk_usage() <= 64 * MIB);
 }
 
-TEST_MAIN(TEST_WITH(what_is_present_is_lent),
+/* As a worker does it: what cannot be had at once is asked of a thread. */
+static ssize_t lend_soon(struct store_loan *loan, uint64_t offset, size_t len)
+{
+	const struct store_req req = { .file = 1,
+				       .offset = offset,
+				       .len = len };
+	const ssize_t n = store_try_lend(f.store, &req, loan);
+
+	return n == -EAGAIN ? lend(loan, 1, offset, len) : n;
+}
+
+static void no_whole_page_is_lent_unchecked(void **state ATTR_UNUSED)
+{
+	static const struct {
+		uint64_t size, offset, len;
+	} reads[] = {
+		{ MIB, 0, MIB },
+		{ MIB, STORE_PAGE, STORE_PAGE },
+		{ MIB, 5, STORE_PAGE },
+		{ 100000, 0, 100000 },
+		{ MIB + 20000, MIB - 7, 20007 },
+	};
+	struct store_loan loan;
+
+	for (size_t i = 0; i < ARRAY_SIZE(reads); i++) {
+		fill(1, reads[i].size);
+		flip_bit(backing_path(1), reads[i].offset + reads[i].len - 1);
+		assert_int_equal(
+			lend_soon(&loan, reads[i].offset, reads[i].len),
+			-ENOENT);
+		sim_run(f.loop, 1000);
+	}
+}
+
+static void after_a_start_a_part_is_checked_too(void **state ATTR_UNUSED)
+{
+	struct store_loan loan;
+
+	fill(1, MIB);
+	store_stop();
+	flip_bit(backing_path(1), 100);
+	store_start();
+	assert_int_equal(lend_soon(&loan, 0, 64 * KIB), -ENOENT);
+}
+
+static void what_could_not_be_sent_is_read_again(void **state ATTR_UNUSED)
+{
+	struct store_loan loan;
+
+	fill(1, MIB);
+	assert_int_equal(lend_soon(&loan, 0, 64 * KIB), 64 * KIB);
+	assert_int_equal(truncate(backing_path(1), 64 * KIB - 1), 0);
+	store_doubt(&loan);
+	store_return(&loan);
+	assert_int_equal(lend_soon(&loan, 0, 64 * KIB), -ENOENT);
+}
+
+static void loans_share_a_descriptor(void **state ATTR_UNUSED)
+{
+	struct store_loan a, b;
+
+	fill(1, MIB);
+	assert_int_equal(lend_soon(&a, 0, KIB), KIB);
+	assert_int_equal(lend_soon(&b, 0, MIB), MIB);
+	assert_int_equal(a.fd, b.fd);
+	store_return(&a);
+	compare(&b, 1, 0, MIB);
+	store_return(&b);
+	assert_int_equal(lseek(b.fd, 0, SEEK_CUR), -1);
+}
+
+TEST_MAIN(TEST_WITH(no_whole_page_is_lent_unchecked),
+	  TEST_WITH(after_a_start_a_part_is_checked_too),
+	  TEST_WITH(what_could_not_be_sent_is_read_again),
+	  TEST_WITH(loans_share_a_descriptor),
+	  TEST_WITH(what_is_present_is_lent),
 	  TEST_WITH(what_was_lent_whole_can_be_granted),
 	  TEST_WITH(a_flipped_bit_is_not_lent), TEST_WITH(what_is_lent_stays))

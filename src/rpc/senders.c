@@ -1,0 +1,123 @@
+#include "rpc/senders.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "runtime/metrics.h"
+#include "runtime/workpool.h"
+
+#define WINDOW_MS 50 /* over which it is judged whether the loop is busy */
+
+struct senders {
+	struct loop *loop;
+	unsigned most, busy_percent;
+	bool closed;
+	unsigned jobs; /* that have not come back */
+
+	/* Since `window_ms`, flushing has taken `spent_us` of all threads. */
+	uint64_t window_ms, spent_us;
+	bool busy; /* in the window before */
+
+	unsigned n;
+	struct sender {
+		struct workpool *thread;
+		unsigned jobs;
+	} at[];
+};
+
+struct senders *senders_new(struct loop *loop, unsigned most,
+			    unsigned busy_percent)
+{
+	struct senders *s = mem_alloc(sizeof(*s) + most * sizeof(s->at[0]));
+
+	s->loop = loop;
+	s->most = most;
+	s->busy_percent = busy_percent;
+	return s;
+}
+
+void senders_close(struct senders *s)
+{
+	while (s->n)
+		workpool_close(s->at[--s->n].thread);
+	s->closed = true;
+	if (!s->jobs)
+		free(s);
+}
+
+static bool is_busy(struct senders *s)
+{
+	const uint64_t passed_ms = loop_now_ms(s->loop) - s->window_ms;
+
+	if (passed_ms >= WINDOW_MS) {
+		s->busy = s->spent_us >= passed_ms * 10 * s->busy_percent;
+		s->window_ms += passed_ms;
+		s->spent_us = 0;
+	}
+	return s->busy;
+}
+
+/* The first that is idle, so that few stay warm; else a new one, or the one
+ * with the least to do.  False: no thread can be had. */
+static bool choose_sender(struct senders *s, unsigned *best)
+{
+	unsigned i;
+
+	*best = 0;
+	for (i = 1; i < s->n; i++)
+		if (s->at[i].jobs < s->at[*best].jobs)
+			*best = i;
+	if (s->n < s->most && (!s->n || s->at[*best].jobs) &&
+	    !workpool_new(&s->at[s->n].thread, "send", 1)) {
+		/* It shall not take the core from the loop that feeds it. */
+		workpool_set_background(s->at[s->n].thread);
+		*best = s->n++;
+		metric_set(METRIC_senders, s->n);
+	}
+	return s->n > 0;
+}
+
+/* On any thread. */
+static ssize_t flush_work(struct task *t)
+{
+	struct send_job *job = container_of(t, struct send_job, task);
+	const uint64_t begun_us = loop_clock_us(job->senders->loop);
+	const int rv = send_queue_flush(job->queue);
+
+	job->took_us = loop_clock_us(job->senders->loop) - begun_us;
+	return rv;
+}
+
+static void on_flushed(struct task *t)
+{
+	struct send_job *job = container_of(t, struct send_job, task);
+	struct senders *s = job->senders;
+
+	s->spent_us += job->took_us;
+	s->at[job->sender].jobs--;
+	if (--s->jobs == 0 && s->closed)
+		free(s);
+	job->done(job, (int)t->status);
+}
+
+int senders_flush(struct senders *s, struct send_job *job, bool more)
+{
+	const unsigned files = send_queue_files(job->queue, 2);
+	const bool alone = files == 1 && !more && !s->jobs;
+	int rv;
+
+	if (!files)
+		return send_queue_flush(job->queue);
+	job->senders = s;
+	if (!is_busy(s) || alone || !choose_sender(s, &job->sender)) {
+		rv = (int)flush_work(&job->task);
+		s->spent_us += job->took_us;
+		return rv;
+	}
+	s->jobs++;
+	s->at[job->sender].jobs++;
+	workpool_submit(s->at[job->sender].thread, s->loop, &job->task,
+			flush_work, on_flushed);
+	return -EINPROGRESS;
+}

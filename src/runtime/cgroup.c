@@ -1,0 +1,48 @@
+#include "runtime/cgroup.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+
+/* The group of the second version of control groups, as "/a/b"; NULL: there is
+ * none. */
+static char *own_group(const char *root)
+{
+	char *path = mem_printf("%s/proc/self/cgroup", root), *group = NULL;
+	FILE *file = fopen(path, "re");
+	char line[4096];
+
+	free(path);
+	while (file && !group && fgets(line, sizeof(line), file)) {
+		line[strcspn(line, "\n")] = '\0';
+		if (strncmp(line, "0::/", 4) == 0)
+			group = mem_str(line + 3);
+	}
+	if (file)
+		fclose(file);
+	return group;
+}
+
+/* A group has what all groups around it leave to it. */
+uint64_t cgroup_limit(const char *root, const char *name,
+		      uint64_t (*limit_in)(const char *path))
+{
+	char *group = own_group(root), *path, *slash;
+	uint64_t least = UINT64_MAX, n;
+
+	while (group) {
+		path = mem_printf("%s/sys/fs/cgroup%s/%s", root,
+				  strcmp(group, "/") == 0 ? "" : group, name);
+		n = limit_in(path);
+		least = n < least ? n : least;
+		free(path);
+		slash = strrchr(group, '/');
+		if (slash[1] == '\0')
+			break;
+		slash[slash == group] = '\0';
+	}
+	free(group);
+	return least;
+}

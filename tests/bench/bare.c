@@ -1,0 +1,177 @@
+/*
+ * bare: the least that a server of blocks can do, and a client for it.
+ *
+ *	bare FILE NAME BLOCK CONNECTIONS DEPTH MILLISECONDS
+ *
+ * A child keeps FILE open and runs one loop of epoll over loopback.  A request
+ * is an offset; its answer is that offset and then the block, by sendfile.  It
+ * looks nothing up and checks nothing.  The parent keeps DEPTH random requests
+ * in flight on each connection, and checks every page as one of NAME (bench.h).
+ * Prints one JSON value, as reader does, with the child's `server_cpu`.
+ */
+#include <arpa/inet.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <netinet/tcp.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <sys/epoll.h>
+#include <sys/resource.h>
+#include <sys/sendfile.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "bench.h"
+
+enum { MOST = 64 }; /* connections, and requests on each */
+
+static size_t block, connections, depth;
+static uint64_t blocks, asked, answered;
+
+static void must(bool ok, const char *what)
+{
+	if (ok)
+		return;
+	fprintf(stderr, "bare: %s failed\n", what);
+	exit(1);
+}
+
+static void add_socket(int poller, int fd)
+{
+	struct epoll_event e = { .events = EPOLLIN, .data.fd = fd };
+	const int on = 1;
+
+	must(!setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on)) &&
+		     !epoll_ctl(poller, EPOLL_CTL_ADD, fd, &e),
+	     "a connection");
+}
+
+/* Sockets block, which costs the least; the client always reads on. */
+static _Noreturn void serve(int listener, int file)
+{
+	const int poller = epoll_create1(0);
+	struct epoll_event ready[MOST];
+	off_t at[MOST];
+
+	for (size_t i = 0; i < connections; i++)
+		add_socket(poller, accept(listener, NULL, NULL));
+	for (;;) {
+		const int n = epoll_wait(poller, ready, MOST, -1);
+
+		for (int i = 0; i < n; i++) {
+			const int fd = ready[i].data.fd;
+			const ssize_t got = recv(fd, at, sizeof(at), 0);
+
+			if (got <= 0)
+				_exit(0);
+			must((size_t)got % sizeof(*at) == 0, "recv");
+			for (size_t k = 0; k < (size_t)got / sizeof(*at); k++)
+				must(send(fd, &at[k], sizeof(*at), MSG_MORE) ==
+						     sizeof(*at) &&
+					     sendfile(fd, file, &at[k],
+						      block) == (ssize_t)block,
+				     "send");
+		}
+	}
+}
+
+static void ask(int fd, size_t n)
+{
+	off_t at[MOST] = { 0 };
+
+	for (size_t i = 0; i < n; i++)
+		at[i] = (off_t)(bench_mix(asked++) % blocks * block);
+	must(send(fd, at, n * sizeof(*at), 0) > 0, "send");
+}
+
+/* Takes the answers that have begun to come; how many. */
+static size_t take(int fd, char *buf, uint64_t seed)
+{
+	const size_t len = sizeof(off_t) + block;
+	size_t n = 0;
+	ssize_t got;
+	off_t at;
+
+	for (; (got = recv(fd, buf, len, MSG_DONTWAIT)) > 0; n++) {
+		if ((size_t)got < len)
+			got += recv(fd, buf + got, len - (size_t)got,
+				    MSG_WAITALL);
+		memcpy(&at, buf, sizeof(at));
+		must((size_t)got == len && !bench_wrong(seed, buf + sizeof(at),
+							block, (uint64_t)at),
+		     "a read");
+	}
+	must(got < 0, "the server");
+	answered += n;
+	return n;
+}
+
+static void read_until(const struct sockaddr_in *server, uint64_t seed,
+		       uint64_t end_ns)
+{
+	const int poller = epoll_create1(0);
+	char *buf = malloc(sizeof(off_t) + block);
+	struct epoll_event ready;
+	int fd = -1;
+
+	must(buf, "malloc");
+	for (size_t i = 0; i < connections; i++) {
+		fd = socket(AF_INET, SOCK_STREAM, 0);
+		must(!connect(fd, (const void *)server, sizeof(*server)),
+		     "connect");
+		add_socket(poller, fd);
+		ask(fd, depth);
+	}
+	while (answered < asked) {
+		if (epoll_wait(poller, &ready, 1, -1) != 1)
+			continue;
+		const size_t n = take(ready.data.fd, buf, seed);
+
+		if (n && bench_now_ns() < end_ns)
+			ask(ready.data.fd, n);
+	}
+	close(fd); /* That ends the server. */
+	free(buf);
+}
+
+int main(int argc, char **argv)
+{
+	struct sockaddr_in at = {
+		.sin_family = AF_INET,
+		.sin_addr.s_addr = htonl(INADDR_LOOPBACK),
+	};
+	const int listener = socket(AF_INET, SOCK_STREAM, 0);
+	const uint64_t start_ns = bench_now_ns();
+	socklen_t len = sizeof(at);
+	struct rusage used;
+	pid_t child;
+	int file;
+
+	must(argc == 7, "reading the arguments");
+	file = open(argv[1], O_RDONLY);
+	block = strtoul(argv[3], NULL, 10);
+	connections = strtoul(argv[4], NULL, 10);
+	depth = strtoul(argv[5], NULL, 10);
+	must(file >= 0 && block && connections <= MOST && depth <= MOST,
+	     "reading the arguments");
+	blocks = (uint64_t)lseek(file, 0, SEEK_END) / block;
+	must(!bind(listener, (void *)&at, len) && !listen(listener, MOST) &&
+		     !getsockname(listener, (void *)&at, &len),
+	     "listen");
+	child = fork();
+	must(child >= 0, "fork");
+	if (child == 0)
+		serve(listener, file);
+	read_until(&at, bench_seed(argv[2]),
+		   start_ns + strtoull(argv[6], NULL, 10) * 1000000);
+	must(wait4(child, NULL, 0, &used) == child, "wait");
+	printf("{\"operations\": %" PRIu64 ", \"bytes\": %" PRIu64
+	       ", \"seconds\": %f, \"cpu\": %f, \"server_cpu\": %f}\n",
+	       answered, answered * block,
+	       (double)(bench_now_ns() - start_ns) / 1e9,
+	       (double)clock() / CLOCKS_PER_SEC,
+	       (double)(used.ru_utime.tv_sec + used.ru_stime.tv_sec) +
+		       (double)(used.ru_utime.tv_usec + used.ru_stime.tv_usec) /
+			       1e6);
+	return 0;
+}

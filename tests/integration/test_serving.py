@@ -1,0 +1,63 @@
+"""A worker that other hosts keep busy sends on several loops."""
+
+import glob
+import os
+import subprocess
+import time
+
+import pytest
+
+import acached
+from acached import wait_for
+from s3proxy import die_with_parent
+
+MIB = 1 << 20
+
+
+def tool(name):
+    path = os.path.join(os.path.dirname(acached.binary()), "tests/bench", name)
+    if not os.path.exists(path):
+        pytest.skip(path + ": not built")
+    return path
+
+
+def test_a_busy_worker_finds_damage_and_stops_in_order(cluster, tmp_path):
+    top, names = tmp_path / "top", tmp_path / "names"
+    top.mkdir()
+    names.write_text("a\nb\n")
+    subprocess.run([tool("reader"), "make", top, names, str(8 * MIB)],
+                   check=True, timeout=60)
+    time.sleep(2.1)  # A younger file is not cached.
+    cluster.master_node("--ufs", "file://%s" % top)
+    worker = cluster.worker_node("w", "--set", "worker.loops=3")
+    cluster.wait_workers(1)
+    cluster.fs("load", "/")
+    assert worker.metrics()["acached_send_loops"] == 0
+    readers = []
+
+    def read(block, ms, mode):
+        readers.append(subprocess.Popen(
+            [tool("remote"), cluster.master, cluster.key, names, str(block),
+             "4", "16", str(ms), mode], preexec_fn=die_with_parent))
+        return readers[-1]
+
+    try:
+        load = read(MIB, 200000, "drop")
+        wait_for("several loops send",
+                 lambda: worker.metrics()["acached_send_loops"] > 1, 60)
+        for path in glob.glob(worker.state + "/worker/cache/*/*"):
+            with open(path, "r+b") as f:
+                f.write(b"rotten")
+        assert read(128 << 10, 500, "check").wait(60) == 0
+        wait_for("the damage is found", lambda: cluster.log_text().count(
+            "cached bytes are wrong") >= 2, 60)
+        wait_for("short reads share requests",
+                 lambda: worker.metrics()["acached_rpc_bundles_total"] or
+                 read(64 << 10, 500, "check").wait(60), 60)
+        assert worker.metrics()["acached_send_loops"] <= 3
+        assert load.poll() is None and not any(r.poll() for r in readers)
+        cluster.stop(60)
+    finally:
+        for r in readers:
+            r.kill()
+            r.wait()

@@ -1,0 +1,369 @@
+/* Many reads at once: offers, bundles, lanes and senders. */
+#include "lib/test.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "lib/rpc_pair.h"
+#include "lib/sim.h"
+#include "rpc/bundle.h"
+#include "rpc/lanes.h"
+#include "runtime/metrics.h"
+
+enum { MIB = 1 << 20, CONTENT = 2 * MIB, CLIENTS = 4 };
+
+/* What the server does is chosen by the id that is read. */
+enum { SENT = 1, DECLINED, MISSING, HELD };
+
+struct served {
+	struct rpc_offer offer;
+	struct rpc_call *call;
+	uint64_t id;
+};
+
+static struct fixture {
+	struct rpc_pair pair;
+	pthread_t home;
+	int file;
+	char content[CONTENT];
+	int asked, ended, failed;   /* by clients */
+	int offers;                 /* that are not done */
+	uint64_t sessions, callers; /* a bit for each that was seen */
+	uint64_t last_offset;
+	bool overtaken;
+	atomic_int by_senders, held;
+	atomic_bool let_go;
+} f;
+
+static int on_open(struct rpc_offer *offer)
+{
+	const struct served *s = container_of(offer, struct served, offer);
+
+	if (!pthread_equal(pthread_self(), f.home)) {
+		f.by_senders++;
+		f.held += s->id == HELD;
+		while (s->id == HELD && !f.let_go)
+			usleep(1000);
+	}
+	return s->id == DECLINED ? -1 : f.file;
+}
+
+static void on_offer_done(struct rpc_offer *offer, int code)
+{
+	struct served *s = container_of(offer, struct served, offer);
+
+	assert_true(pthread_equal(pthread_self(), f.home));
+	if (code == -EAGAIN)
+		rpc_reply_data(s->call, &(struct read_reply){ 0 },
+			       f.content + offer->offset, offer->len, NULL,
+			       NULL);
+	f.offers--;
+	free(s);
+}
+
+static void serve_read(void *role ATTR_UNUSED, struct rpc_call *call,
+		       const void *request)
+{
+	const struct read_request *req = request;
+	struct served *s;
+
+	f.sessions |= UINT64_C(1) << rpc_session_number(rpc_call_session(call));
+	f.callers |= UINT64_C(1) << rpc_call_caller(call);
+	f.overtaken |= req->offset < f.last_offset;
+	f.last_offset = req->offset;
+	if (req->id == MISSING) {
+		rpc_fail(call, -ENOENT, "not here");
+		return;
+	}
+	s = mem_alloc(sizeof(*s));
+	s->call = call;
+	s->id = req->id;
+	s->offer = (struct rpc_offer){
+		.offset = req->offset,
+		.len = req->len,
+		.open = on_open,
+		.done = on_offer_done,
+	};
+	f.offers++;
+	assert_true(rpc_offer_file(call, &(struct read_reply){ 0 }, &s->offer));
+}
+
+struct reading {
+	struct rpc_pending pending;
+	uint64_t offset;
+	char buf[];
+};
+
+static void on_read(struct rpc_pending *p, int code,
+		    const void *reply ATTR_UNUSED)
+{
+	struct reading *r = container_of(p, struct reading, pending);
+
+	if (!code) {
+		assert_int_equal(p->data_got, p->data_len);
+		assert_true(memcmp(r->buf, f.content + r->offset,
+				   p->data_len) == 0);
+	}
+	f.failed += code != 0;
+	f.ended++;
+	free(r);
+}
+
+/* Each read has an offset of its own, and wishes for another lane. */
+static struct rpc_pending *ask(struct rpc_client *c, uint64_t id, uint32_t len)
+{
+	const struct read_request req = { .id = id,
+					  .offset = (uint64_t)++f.asked,
+					  .len = len };
+	struct reading *r = mem_alloc(sizeof(*r) + len);
+
+	r->offset = req.offset;
+	r->pending.data = r->buf;
+	r->pending.data_len = len;
+	r->pending.lane = (uint32_t)f.asked;
+	r->pending.bundled = len < MIB;
+	rpc_call(c, RPC_WORKER_METHOD(read), &r->pending, &req, on_read);
+	return &r->pending;
+}
+
+static void ask_many(int n, uint32_t len)
+{
+	while (n-- > 0)
+		ask(f.pair.client, SENT, len);
+}
+
+static void wait_for_all(void)
+{
+	rpc_pair_run(&f.pair, &f.ended, f.asked);
+	rpc_pair_run(&f.pair, &f.offers, 0);
+}
+
+static void start(uint32_t lanes)
+{
+	static const rpc_handler handlers[] = { [WORKER_CALL_read] =
+							serve_read };
+	const struct rpc_service service = {
+		.name = "worker",
+		.methods = rpc_worker_methods,
+		.handlers = handlers,
+		.n_methods = ARRAY_SIZE(handlers),
+	};
+
+	f.pair.server_me.lanes = lanes;
+	if (f.pair.kind == PAIR_SIM)
+		strcpy(f.pair.address, "worker:1");
+	rpc_pair_start(&f.pair, &service);
+	ask_many(1, 10);
+	wait_for_all();
+}
+
+static int setup(void **state)
+{
+	memset(&f, 0, sizeof(f));
+	signal(SIGPIPE, SIG_IGN);
+	f.home = pthread_self();
+	for (int i = 0; i < CONTENT; i++)
+		f.content[i] = (char)(i * 7 + i / 251);
+	f.file = memfd_create("content", MFD_CLOEXEC);
+	assert_int_equal(write(f.file, f.content, CONTENT), CONTENT);
+	rpc_pair_init(&f.pair, PAIR_KIND(state));
+	return 0;
+}
+
+static int teardown(void **state ATTR_UNUSED)
+{
+	f.let_go = true;
+	rpc_pair_close(&f.pair);
+	close(f.file);
+	return f.offers || f.ended != f.asked;
+}
+
+/* ---- bundles ---- */
+
+static void reads_of_one_turn_are_one_request(void **state ATTR_UNUSED)
+{
+	const uint64_t before = metric_value(METRIC_rpc_bundles);
+
+	start(1);
+	ask(f.pair.client, MISSING, 1000);
+	ask(f.pair.client, DECLINED, 1000);
+	ask_many(FRAME_BUNDLE_MAX, 1000);
+	wait_for_all();
+	assert_int_equal(f.failed, 1);
+	assert_int_equal(metric_value(METRIC_rpc_bundles) - before, 2);
+}
+
+static void a_bundle_keeps_its_place(void **state ATTR_UNUSED)
+{
+	start(1);
+	ask_many(3, 1000);
+	ask_many(1, MIB);
+	ask_many(3, 1000);
+	rpc_cancel(ask(f.pair.client, SENT, 1000));
+	wait_for_all();
+	assert_int_equal(f.failed, 1);
+	assert_false(f.overtaken);
+	ask_many(3, 1000); /* These are gathered when the client is closed. */
+}
+
+static int open_bundle(uint8_t n, enum frame_kind kind)
+{
+	const uint8_t call[] = { 0xc4, 6, 0x95, kind, 1, 2, 0, 0x90 };
+	struct envelope calls[FRAME_BUNDLE_MAX];
+	uint8_t body[1024] = { 0xdc, 0, n };
+	struct envelope e = { .body = body, .body_len = 3 };
+
+	for (; n > 0; n--, e.body_len += sizeof(call))
+		memcpy(body + e.body_len, call, sizeof(call));
+	return bundle_open(&e, calls);
+}
+
+static void a_bundle_has_a_limit_and_only_calls(void **state ATTR_UNUSED)
+{
+	assert_int_equal(open_bundle(FRAME_BUNDLE_MAX, FRAME_CALL),
+			 FRAME_BUNDLE_MAX);
+	assert_int_equal(open_bundle(FRAME_BUNDLE_MAX + 1, FRAME_CALL),
+			 ERR_BAD_MESSAGE);
+	assert_int_equal(open_bundle(1, FRAME_BUNDLE), ERR_BAD_MESSAGE);
+}
+
+/* ---- lanes ---- */
+
+/* 64 MiB; how many connections have carried them. */
+static int stream(uint64_t pause_ms)
+{
+	f.sessions = f.callers = 0;
+	for (int i = 0; i < 8; i++) {
+		ask_many(8, MIB);
+		wait_for_all();
+		sim_run(f.pair.client_loop, pause_ms);
+	}
+	return __builtin_popcountll(f.sessions);
+}
+
+static void only_a_fast_link_gets_more_connections(void **state ATTR_UNUSED)
+{
+	start(3);
+	assert_int_equal(stream(LANES_WINDOW_MS), 1);
+	assert_int_equal(stream(1), 3);
+	assert_int_equal(__builtin_popcountll(f.callers), 1);
+	assert_int_equal(f.failed, 0);
+}
+
+static void lanes_fall_together_and_come_back(void **state ATTR_UNUSED)
+{
+	start(2);
+	assert_int_equal(stream(1), 2);
+	ask_many(4, MIB);
+	ask_many(4, 1000);
+	sim_net_cut(f.pair.net, f.pair.client_loop, f.pair.server_loop);
+	wait_for_all();
+	assert_int_equal(f.failed, 8);
+	assert_int_equal(stream(1), 2);
+	assert_int_equal(f.failed, 8);
+}
+
+static void an_old_server_gets_plain_calls(void **state ATTR_UNUSED)
+{
+	const uint64_t before = metric_value(METRIC_rpc_bundles);
+
+	start(0);
+	ask_many(10, 1000);
+	assert_int_equal(stream(1), 1);
+	assert_int_equal(metric_value(METRIC_rpc_bundles), before);
+	assert_int_equal(f.failed, 0);
+}
+
+/* ---- senders ---- */
+
+static void a_calm_loop_starts_no_sender(void **state ATTR_UNUSED)
+{
+	transport_real_spread(f.pair.server_loop, 64, 100000);
+	start(1);
+	ask_many(20, 1000);
+	wait_for_all();
+	assert_int_equal(f.by_senders, 0);
+}
+
+static void senders_send_every_byte_in_its_place(void **state ATTR_UNUSED)
+{
+	struct rpc_pair *p = &f.pair;
+	struct rpc_client *c[CLIENTS];
+
+	transport_real_spread(p->server_loop, CLIENTS - 1, 0);
+	start(1);
+	for (int i = 0; i < CLIENTS; i++)
+		c[i] = rpc_client_new(p->client_loop, p->address,
+				      &p->client_me);
+	for (int i = 0; i < 600; i++) {
+		ask(c[i % CLIENTS], i % 7 ? SENT : DECLINED,
+		    i % 9 ? 20000 : MIB);
+		if (i % 100 == 99)
+			rpc_pair_settle(p);
+	}
+	wait_for_all();
+	assert_int_equal(f.failed, 0);
+	assert_true(f.by_senders > 0);
+	for (int i = 0; i < CLIENTS; i++)
+		rpc_client_close(c[i]);
+}
+
+static void hold_a_sender(void)
+{
+	transport_real_spread(f.pair.server_loop, 2, 0);
+	start(1);
+	ask(f.pair.client, HELD, 1000);
+	ask_many(1, 1000);
+	for (int i = 0; i < 2000 && !f.held; i++)
+		rpc_pair_settle(&f.pair);
+	assert_int_equal(f.held, 1);
+	ask_many(2, 1000);
+	rpc_pair_run(&f.pair, &f.offers, 4);
+}
+
+static void senders_work_side_by_side(void **state ATTR_UNUSED)
+{
+	struct rpc_pair *p = &f.pair;
+	struct rpc_client *other;
+
+	hold_a_sender();
+	other = rpc_client_new(p->client_loop, p->address, &p->client_me);
+	ask(other, SENT, MIB);
+	rpc_pair_run(p, &f.ended, 2);
+	assert_int_equal(metric_value(METRIC_senders), 2);
+	f.let_go = true;
+	wait_for_all();
+	assert_int_equal(f.failed, 0);
+	rpc_client_close(other);
+}
+
+/* Ids may be those of another cluster by the time that the sender goes on. */
+static void nothing_is_sent_after_a_close(void **state ATTR_UNUSED)
+{
+	hold_a_sender();
+	rpc_server_close(f.pair.server);
+	f.pair.server = NULL;
+	rpc_pair_run(&f.pair, &f.failed, 4);
+	assert_int_equal(f.offers, 4);
+}
+
+#define SIMULATED(fn) PAIR_TEST(fn, PAIR_SIM, "(simulated)")
+#define REAL(fn) \
+	PAIR_TEST(fn, PAIR_TCP, "(tcp)"), PAIR_TEST(fn, PAIR_UNIX, "(unix)")
+
+TEST_MAIN(ON_EACH(reads_of_one_turn_are_one_request),
+	  ON_EACH(a_bundle_keeps_its_place),
+	  SIMULATED(a_bundle_has_a_limit_and_only_calls),
+	  SIMULATED(only_a_fast_link_gets_more_connections),
+	  SIMULATED(lanes_fall_together_and_come_back),
+	  SIMULATED(an_old_server_gets_plain_calls),
+	  REAL(a_calm_loop_starts_no_sender),
+	  REAL(senders_send_every_byte_in_its_place),
+	  REAL(senders_work_side_by_side), REAL(nothing_is_sent_after_a_close))
