@@ -49,7 +49,8 @@ struct client *client_new(struct loop *loop, const struct client_options *o)
 	gethostname(host, sizeof(host) - 1);
 	c->loop = loop;
 	c->identity = o->identity;
-	c->identity.joined = c->joined;
+	if (!c->identity.joined)
+		c->identity.joined = c->joined;
 	cluster_init(&c->cluster, &cluster);
 	while (!c->id) /* 0 is the master's own */
 		secret_random(&c->id, sizeof(c->id));

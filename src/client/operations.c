@@ -312,6 +312,17 @@ struct client_operation client_explain(uint32_t worker, uint64_t id, bool now)
 	};
 }
 
+struct client_operation client_stale(uint32_t worker, uint64_t from,
+				     const uint64_t *in_use, size_t n)
+{
+	return (struct client_operation){
+		.method = RPC_WORKER_METHOD(stale),
+		.worker = worker,
+		.now = true,
+		.request.stale = { .from = from, .in_use = { in_use, n } },
+	};
+}
+
 struct client_operation client_worker_report(uint32_t worker)
 {
 	return (struct client_operation){

@@ -252,6 +252,11 @@ struct client_operation client_free_cached(const char *path, bool force);
  * seconds without an answer, and at once if the worker is known to be away. */
 struct client_operation client_explain(uint32_t worker, uint64_t id, bool now);
 
+/* A page of the old versions that a worker will drop: struct stale_reply.  It
+ * keeps those `in_use`.  Fails soon if the worker is away. */
+struct client_operation client_stale(uint32_t worker, uint64_t from,
+				     const uint64_t *in_use, size_t n);
+
 /* What a worker says of itself: struct worker_report_reply. */
 struct client_operation client_worker_report(uint32_t worker);
 
@@ -398,6 +403,7 @@ struct client_operation {
 		struct scrub_request scrub;
 		struct set_attr_request set_attr;
 		struct set_rule_request set_rule;
+		struct stale_request stale;
 		struct stat_request stat;
 		struct submit_job_request submit_job;
 		struct unmount_request unmount;

@@ -5,9 +5,14 @@
  * go on where another stopped, and entries that come or go meanwhile move none
  * of the others.  A page of the master's answers many requests of the kernel;
  * it is kept with the handle, for hardly longer than attributes may be.
+ *
+ * The kernel keeps a listing for as long as its lease holds, but attributes for
+ * a TTL only.  So a program that is seen to look at each entry gets a new
+ * listing after that time, which brings them at a fraction of a lookup's cost.
  */
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -15,7 +20,10 @@
 #include "fuse/request.h"
 
 enum {
-	LISTED = 1024, /* directories whose last listing is remembered */
+	LISTED_BITS = 15,
+	LISTED = 1 << LISTED_BITS, /* directories whose listing is remembered */
+	WALKERS = 64,
+	LOOKS = 8, /* lookups of files that show a walker to want attributes */
 	PAGE_MS = 200,
 	/* Offsets of "." and "..": no child has the root's id. */
 	AFTER_DOT = 1,
@@ -35,6 +43,12 @@ struct listed {
 	unsigned handles;         /* which are open and may add to it */
 };
 
+/* A thread of a program, and how many files it has looked up. */
+struct walker {
+	pid_t pid;
+	unsigned looks;
+};
+
 /* An open directory. */
 struct dir {
 	uint64_t handle;
@@ -47,12 +61,20 @@ struct dir {
 	struct entry *at; /* names follow in the same memory */
 	size_t n, next;   /* where the last request stopped */
 	bool more, loaded;
+	bool unread; /* the page came with the open, and was not used yet */
 };
 
 void fs_dirs_init(struct fs *fs)
 {
 	map_init(&fs->dirs);
 	fs->listed = mem_array(LISTED, sizeof(*fs->listed));
+	fs->walkers = mem_array(WALKERS, sizeof(*fs->walkers));
+}
+
+static struct listed *listed_slot(const struct fs *fs, uint64_t id)
+{
+	return &fs->listed[id * UINT64_C(0x9e3779b97f4a7c15) >>
+			   (64 - LISTED_BITS)];
 }
 
 static void dir_free(struct dir *d)
@@ -72,37 +94,12 @@ static struct dir *dir_new(struct fs *fs, uint64_t handle)
 	return d;
 }
 
-/* The kernel may keep the listing it has while that is true.  It begins another
- * one when no handle is left that could add old entries to it. */
-void fs_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
-{
-	struct fs *fs = fs_of(req);
-	const uint64_t id = fs_id(fs, ino);
-	struct listed *l = &fs->listed[id % LISTED];
-	struct dir *d = dir_new(fs, ++fs->last_handle);
-
-	fi->keep_cache = l->id == id &&
-			 leases_hold(fs->leases, lease_listing(id), l->stamp);
-	fi->cache_readdir = fi->keep_cache || !l->handles;
-	if (fi->cache_readdir) {
-		if (!fi->keep_cache)
-			*l = (struct listed){ .id = id };
-		l->handles++;
-		d->listed = l;
-	}
-	fi->fh = d->handle;
-	if (fuse_reply_open(req, fi) == -ENOENT) { /* was interrupted */
-		map_remove(&fs->dirs, d->handle);
-		dir_free(d);
-	}
-}
-
 /* Who has the directory open may rewind it, of which the kernel tells nobody.
  */
 void fs_dirs_changed(void *owner, uint64_t dir)
 {
 	const struct fs *fs = owner;
-	const struct listed *l = &fs->listed[dir % LISTED];
+	const struct listed *l = dir ? listed_slot(fs, dir) : fs->listed;
 	const struct listed *end = l + (dir ? 1 : LISTED);
 
 	for (; l < end; l++)
@@ -145,11 +142,13 @@ static bool dir_find(struct dir *d, uint64_t off, size_t *at)
 }
 
 /* With a TTL of nothing, a listing in progress is still one listing. */
-static bool is_fresh(const struct fs *fs, const struct dir *d)
+static bool is_fresh(const struct fs *fs, const struct dir *d, uint64_t from)
 {
 	uint64_t age_ms = loop_now_ms(fs->loop) - d->made_ms;
 
-	return age_ms <= fs->o.ttl_ms || age_ms <= PAGE_MS;
+	if (d->unread)
+		return leases_hold(fs->leases, lease_listing(d->id), d->stamp);
+	return from && (age_ms <= fs->o.ttl_ms || age_ms <= PAGE_MS);
 }
 
 /* One answer under construction. */
@@ -198,12 +197,26 @@ static bool put_dots(struct out *o, const struct dir *d)
 	return put(o, "..", &up, false, AFTER_DOTDOT);
 }
 
+/* The kernel adds the page to its listing.  One of several pages is kept for a
+ * TTL only: to learn there that attributes are wanted would cost too much. */
+static void note_page(struct fs *fs, const struct dir *d)
+{
+	struct listed *l = listed_slot(fs, d->id);
+
+	if (d->listed && !d->listed->stamp.at_ms)
+		d->listed->stamp = d->stamp;
+	if (l->id == d->id && (d->more || !d->listed))
+		l->stamp.lasting = false;
+}
+
 /* Fills the answer from the page, from entry `at` on, and sends it. */
 static void answer_from(struct request *r, struct dir *d, size_t at)
 {
 	struct out o = { .r = r, .stamp = d->stamp, .room = r->size };
 	bool dots = r->offset == 0 || r->offset == AFTER_DOT;
 
+	note_page(r->fs, d);
+	d->unread = false;
 	o.buf = buffers_get(&r->fs->buffers, r->size);
 	if (!dots || put_dots(&o, d)) {
 		for (; at < d->n; at++)
@@ -225,11 +238,7 @@ static void load(struct fs *fs, struct dir *d, const struct list_reply *p,
 
 	d->stamp = leases_stamp(fs->leases, p->id, true, p->leased,
 				p->change != 0);
-	if (d->listed && !d->listed->stamp.at_ms) {
-		d->listed->stamp = d->stamp;
-		/* Attributes come with a new listing at less cost. */
-		d->listed->stamp.lasting = false;
-	}
+	fs->lists_at_open = d->stamp.lasting;
 	for (i = 0; i < p->entries.n; i++)
 		names += p->entries.at[i].name.len + 1;
 	free(d->at);
@@ -250,7 +259,7 @@ static void load(struct fs *fs, struct dir *d, const struct list_reply *p,
 	d->n = p->entries.n;
 	d->next = 0;
 	d->id = p->id;
-	d->parent = p->parent;
+	d->parent = p->id == fs->root ? p->id : p->parent;
 	d->after = after;
 	d->more = p->more;
 	d->made_ms = loop_now_ms(fs->loop);
@@ -291,8 +300,6 @@ static void readdir_answer(struct request *r, const void *reply)
 	if (!d)
 		d = dir_new(r->fs, r->fi.fh);
 	load(r->fs, d, reply, after_of(r));
-	if (r->node == FUSE_ROOT_ID)
-		d->parent = d->id;
 	answer_from(r, d, 0);
 }
 
@@ -319,7 +326,7 @@ static void serve(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	r->plus = plus;
 	if (from == AFTER_DOT)
 		from = 0;
-	if (d && from && is_fresh(r->fs, d) && dir_find(d, from, &at) &&
+	if (d && is_fresh(r->fs, d, from) && dir_find(d, from, &at) &&
 	    (at < d->n || !d->more)) {
 		answer_from(r, d, at);
 		request_free(r);
@@ -338,4 +345,105 @@ void fs_readdirplus(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 		    struct fuse_file_info *fi)
 {
 	serve(req, ino, size, off, fi, true);
+}
+
+/* ---- opening ---- */
+
+static struct walker *walker_of(fuse_req_t req)
+{
+	const pid_t pid = fuse_req_ctx(req)->pid;
+	struct walker *w = &fs_of(req)->walkers[(unsigned)pid % WALKERS];
+
+	if (w->pid != pid)
+		*w = (struct walker){ .pid = pid };
+	return w;
+}
+
+void fs_dirs_note_lookup(fuse_req_t req)
+{
+	struct walker *w = walker_of(req);
+
+	w->looks += w->looks < LOOKS;
+}
+
+/* Whether the kernel's listing is true, and of use to who opens it. */
+static bool may_keep(fuse_req_t req, uint64_t id)
+{
+	const struct listed *l = listed_slot(fs_of(req), id);
+	struct lease_stamp stamp = l->stamp;
+
+	if (walker_of(req)->looks >= LOOKS)
+		stamp.lasting = false;
+	return l->id == id &&
+	       leases_hold(fs_of(req)->leases, lease_listing(id), stamp);
+}
+
+/* The kernel begins another listing when no handle is left that could add old
+ * entries to it.  `first` is the first page, or NULL. */
+static void reply_opendir(fuse_req_t req, uint64_t id,
+			  struct fuse_file_info *fi,
+			  const struct list_reply *first)
+{
+	struct fs *fs = fs_of(req);
+	struct listed *l = listed_slot(fs, id);
+	struct dir *d = dir_new(fs, ++fs->last_handle);
+
+	fi->keep_cache = may_keep(req, id);
+	fi->cache_readdir = fi->keep_cache || !l->handles;
+	if (fi->cache_readdir) {
+		if (!fi->keep_cache)
+			*l = (struct listed){ .id = id };
+		l->handles++;
+		d->listed = l;
+	}
+	if (first)
+		load(fs, d, first, 0);
+	d->unread = first != NULL;
+	fi->fh = d->handle;
+	if (fuse_reply_open(req, fi) == -ENOENT) { /* was interrupted */
+		map_remove(&fs->dirs, d->handle);
+		dir_free(d);
+	}
+}
+
+static void opendir_answer(struct request *r, const void *reply)
+{
+	reply_opendir(r->req, request_id(r), &r->fi, reply);
+}
+
+/* A directory that may not be listed can be opened all the same. */
+static void opendir_fail(struct request *r, int code)
+{
+	if (code == -EACCES || code == -EPERM)
+		opendir_answer(r, NULL);
+	else
+		fs_reply_error(r->req, r->node, "opendir", code, &r->call.err);
+}
+
+/*
+ * The kernel drops a listing if the directory's time is another than when that
+ * began, and a directory of S3 gets another time when it is listed first.  So
+ * the first page is asked for now, and the fstat() in opendir(3) has the new
+ * time.  O_NONBLOCK tells that function from who only wants a descriptor.
+ */
+void fs_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+{
+	static const struct request_ops ops = {
+		"opendir",
+		readdir_ask,
+		opendir_answer,
+		opendir_fail,
+	};
+	const struct fs *fs = fs_of(req);
+	const uint64_t id = fs_id(fs, ino);
+	struct request *r;
+
+	if (!fs->lists_at_open || !(fi->flags & O_NONBLOCK) ||
+	    listed_slot(fs, id)->id == id || !names_get_id(&fs->names, id)) {
+		reply_opendir(req, id, fi, NULL);
+		return;
+	}
+	r = request_new(req, &ops, ino, NULL);
+	r->fi = *fi;
+	request_start(r);
 }

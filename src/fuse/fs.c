@@ -25,41 +25,24 @@ struct fs *fs_of(fuse_req_t req)
 	return session_owner(req);
 }
 
-static struct fs_seen *seen_slot(const struct fs *fs, uint64_t id)
-{
-	uint64_t hash = id * UINT64_C(0x9e3779b97f4a7c15);
-
-	return &fs->seen[hash >> 48];
-}
-
 uint64_t fs_length(const struct fs *fs, uint64_t id)
 {
-	const struct fs_seen *s = seen_slot(fs, id);
-	const struct attr *a;
+	struct attr a;
 
-	if (s->id == id)
-		return s->length;
-	a = open_files_get(&fs->open, id);
-	return a ? a->length : UINT64_MAX;
+	return fs_known(fs, id, &a) ? a.length : UINT64_MAX;
 }
 
 bool fs_known(const struct fs *fs, uint64_t id, struct attr *out)
 {
-	const struct fs_seen *s = seen_slot(fs, id);
-	const struct attr *a = open_files_get(&fs->open, id);
+	const struct known_name *k = names_get_id(&fs->names, id);
+	const struct attr *a = k ? &k->attr : open_files_get(&fs->open, id);
+	struct snapshot_entry e;
 
-	if (s->id == id)
-		*out = (struct attr){
-			.id = id,
-			.length = s->length,
-			.mode = s->mode,
-			.uid = s->uid,
-			.gid = s->gid,
-			.mtime_ns = s->mtime_ns,
-		};
-	else if (a)
+	if (fs->o.snapshot && snapshot_get(fs->o.snapshot, id, &e))
+		a = &e.attr;
+	if (a)
 		*out = *a;
-	return s->id == id || a;
+	return a != NULL;
 }
 
 void fs_stat(struct fs *fs, const struct attr *a, struct stat *st)
@@ -83,10 +66,10 @@ void fs_stat(struct fs *fs, const struct attr *a, struct stat *st)
 		st->st_ctim = st->st_mtim;
 	if (S_ISLNK(a->mode))
 		st->st_size = (off_t)a->target.len;
-	if (S_ISREG(a->mode))
-		*seen_slot(fs, a->id) = (struct fs_seen){
-			a->id, a->length, a->mtime_ns, a->mode, a->uid, a->gid,
-		};
+	if (S_ISREG(a->mode) && !fs->o.snapshot &&
+	    !names_get_id(&fs->names, a->id))
+		names_put(&fs->names, a->id, "", 0, a,
+			  (struct lease_stamp){ 0 });
 }
 
 uint64_t fs_id(const struct fs *fs, fuse_ino_t node)
@@ -140,13 +123,14 @@ void fs_reply_error(fuse_req_t req, uint64_t node, const char *what, int code,
 
 	if (number == EIO)
 		log_eio(fs_of(req), node, what, code, err);
-	if (number == ESTALE) /* the kernel looks its name up again */
+	/* The kernel looks its name up again. */
+	if (number == ESTALE && fs_of(req)->leases)
 		leases_doubt(fs_of(req)->leases, node);
 	fuse_reply_err(req, number);
 }
 
 /* What this file system is, for the kernel: once a mountpoint. */
-static void on_init(void *owner ATTR_UNUSED, struct fuse_conn_info *conn)
+void fs_negotiate(void *owner ATTR_UNUSED, struct fuse_conn_info *conn)
 {
 	/* The page cache of a node never changes, so it need not be checked
 	 * against attributes; listings are dropped by opendir. */
@@ -177,7 +161,7 @@ static void fs_forget_multi(fuse_req_t req, size_t n ATTR_UNUSED,
 }
 
 static const struct fuse_lowlevel_ops handlers = {
-	.init = on_init,
+	.init = fs_negotiate,
 	.lookup = fs_lookup,
 	.forget = fs_forget,
 	.forget_multi = fs_forget_multi,
@@ -221,6 +205,7 @@ static void open_control(struct fs *fs)
 		.client = fs->o.client,
 		.path = fs->o.path,
 		.mountpoint = fs->o.mountpoint,
+		.reads_only = fs->o.snapshot != NULL,
 		.closed = on_list_closed,
 		.owner = fs,
 	};
@@ -268,7 +253,6 @@ void fs_init(struct fs *fs, struct loop *loop, const struct fs_options *o)
 		fs->root = FUSE_ROOT_ID;
 	/* Handles of another process of this mountpoint are none of ours. */
 	secret_random(&fs->last_handle, sizeof(fs->last_handle));
-	fs->seen = mem_array(FS_SEEN, sizeof(*fs->seen));
 	open_files_init(&fs->open, loop, o->client, o->memory, SESSION_MEMORY);
 	fs->passthrough = (struct passthrough){
 		.open = &fs->open,
@@ -279,7 +263,8 @@ void fs_init(struct fs *fs, struct loop *loop, const struct fs_options *o)
 	passthrough_init(&fs->passthrough);
 	open_control(fs);
 	names_init(&fs->names);
-	open_leases(fs);
+	if (!o->snapshot)
+		open_leases(fs);
 	fs->statfs = mem_alloc(sizeof(*fs->statfs));
 	fs_dirs_init(fs);
 	buffers_init(&fs->buffers);
@@ -289,5 +274,8 @@ void fs_init(struct fs *fs, struct loop *loop, const struct fs_options *o)
 
 void fs_leave(struct fs *fs, bool unmounted, void (*left)(void *fs))
 {
-	leases_close(fs->leases, unmounted, left);
+	if (fs->leases)
+		leases_close(fs->leases, unmounted, left);
+	else
+		left(fs);
 }

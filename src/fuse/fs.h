@@ -28,6 +28,8 @@
 #include "fuse/passthrough.h"
 #include "fuse/prefetch.h"
 #include "fuse/session.h"
+#include "fuse/snapshot.h"
+#include "fuse/unopened.h"
 
 struct fs_options {
 	struct client *client;
@@ -42,10 +44,11 @@ struct fs_options {
 	uint64_t
 		lease_session; /* the same for each process of the mountpoint */
 	bool successor;        /* another process has served it before */
+
+	struct snapshot *snapshot; /* NULL but for -o dataset */
 };
 
 enum {
-	FS_SEEN = 1 << 16,
 	FS_HOT = 256 << 10, /* the longest read that the loop may answer */
 };
 
@@ -57,20 +60,17 @@ struct fs {
 	uint64_t last_handle;
 	struct map dirs;       /* struct dir, by handle */
 	struct listed *listed; /* the listings that the kernel has: dir.c */
+	struct walker *walkers;
+	bool lists_at_open; /* the last page that came had a lasting lease */
 
-	/* Attributes of files that the kernel was told of last, by id.  All but
-	 * the owner and the mode never change. */
-	struct fs_seen {
-		uint64_t id, length, mtime_ns;
-		uint32_t mode, uid, gid;
-	} * seen;
 	struct open_files open;
 	struct passthrough passthrough;
 	struct control *control;
 	struct prefetch *prefetch;
 
 	struct names names;
-	struct leases *leases;
+	struct leases *leases; /* NULL where there is a snapshot */
+	struct unopened unopened;
 
 	struct buffers buffers;
 	void *hot; /* for reads answered on the loop */
@@ -110,6 +110,7 @@ void fs_reply_error(fuse_req_t req, uint64_t node, const char *what, int code,
 		    const struct err *err);
 
 /* Handlers, by file. */
+void fs_negotiate(void *owner, struct fuse_conn_info *conn);
 void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
 void fs_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
 void fs_readlink(fuse_req_t req, fuse_ino_t ino);
@@ -126,6 +127,8 @@ void fs_readdirplus(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 		    struct fuse_file_info *fi);
 void fs_releasedir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
 void fs_dirs_init(struct fs *fs);
+/* The request looks up something that is no directory. */
+void fs_dirs_note_lookup(fuse_req_t req);
 /* As leases_options.relisted. */
 void fs_dirs_changed(void *fs, uint64_t dir);
 void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);

@@ -8,6 +8,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,6 +22,7 @@
 
 #include "base/mem.h"
 #include "client/operations.h"
+#include "fuse/dataset.h"
 #include "fuse/fs.h"
 #include "fuse/readahead.h"
 #include "http/admin.h"
@@ -72,6 +74,11 @@ static void fail(const char *what, const struct err *err)
 
 static void on_left(void *fs ATTR_UNUSED)
 {
+	struct pollfd device = { .fd = server.env->fuse_fd };
+
+	/* SIGTERM may have come before we saw the mountpoint end. */
+	if (server.fs_options.snapshot && poll(&device, 1, 0) > 0)
+		snapshot_unlink(server.fs_options.snapshot);
 	_exit(server.unmounted ? ROLE_EXIT_UNMOUNTED : EXIT_SUCCESS);
 }
 
@@ -159,6 +166,8 @@ static void start_client(struct server *s)
 		err_set(&err, -EAGAIN, "cannot start threads");
 		fail("cannot start", &err);
 	}
+	if (s->fs_options.snapshot)
+		o.identity.joined = snapshot_cluster(s->fs_options.snapshot);
 	s->client = client_new(s->loop, &o);
 	s->fs_options.disk = o.disk;
 	s->fs_options.client = s->client;
@@ -205,6 +214,24 @@ static bool has_option(const struct role_env *env, const char *word)
 	return false;
 }
 
+/* The memory file is empty until a process has served the mountpoint: till then
+ * a snapshot is that of an earlier one. */
+static void open_snapshot(struct server *s)
+{
+	char *file = mem_printf("%s/snapshot", s->env->dir);
+	struct err err = { 0 };
+	struct stat st;
+	const bool anew = !fstat(s->env->memory_fd, &st) && st.st_size == 0;
+
+	if (!has_option(s->env, "dataset")) {
+		if (anew)
+			unlink(file);
+	} else if (snapshot_open(&s->fs_options.snapshot, file, anew, &err)) {
+		fail("cannot keep the snapshot of -o dataset", &err);
+	}
+	free(file);
+}
+
 static void start_session(struct server *s)
 {
 	struct fuse_lowlevel_ops ops;
@@ -221,6 +248,10 @@ static void start_session(struct server *s)
 
 	fs_ops(&ops, has_option(s->env, "xattr"));
 	fs_init(&s->fs, s->loop, &s->fs_options);
+	if (s->fs_options.snapshot) {
+		dataset_ops(&ops);
+		dataset_keep_versions(&s->fs);
+	}
 	if (session_new(&s->session, s->loop, &o, &err))
 		fail("cannot serve the mountpoint", &err);
 	if (s->env->starts > 0)
@@ -345,6 +376,7 @@ int fuse_main(const struct role_env *env)
 		.successor = env->starts > 0,
 		.mountpoint = env->mountpoint,
 	};
+	open_snapshot(s);
 	start_client(s);
 	start_rpc(s);
 	if (http_admin_start(&s->admin, s->loop, env->config->fuse_http, &err))

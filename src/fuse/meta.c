@@ -39,6 +39,8 @@ static void reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name,
 	struct fuse_entry_param e;
 
 	if (k->attr.id) {
+		if (!S_ISDIR(k->attr.mode))
+			fs_dirs_note_lookup(req);
 		fs_entry(fs_of(req), &k->attr, k->stamp, &e);
 		fuse_reply_entry(req, &e);
 	} else if (!control_lookup_missing(fs_of(req)->control, req, parent,
@@ -154,9 +156,11 @@ void fs_getattr(fuse_req_t req, fuse_ino_t ino,
 		getattr_answer,
 		getattr_fail,
 	};
-	const struct known_name *k = still_known(fs_of(req), ino, "");
+	const struct fs *fs = fs_of(req);
+	const struct known_name *k = names_get_id(&fs->names, fs_id(fs, ino));
 
-	if (k)
+	if (k && k->stamp.position &&
+	    leases_hold(fs->leases, k->attr.id, k->stamp))
 		reply_getattr(req, k);
 	else if (!control_getattr(req, ino))
 		request_start(request_new(req, &ops, ino, NULL));

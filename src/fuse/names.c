@@ -3,73 +3,129 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
 #include "base/mem.h"
+
+enum { CHAIN_BITS = 17, CHAINS = 1 << CHAIN_BITS };
 
 struct name {
 	uint64_t parent;
 	struct known_name known;
 	char *text; /* NULL: free */
 	size_t len;
+	/* A name that is not there is in no chain of ids. */
+	uint32_t next_by_name, next_by_id;
 };
 
 void names_init(struct names *n)
 {
 	/* Pages that are not touched cost nothing. */
-	*n = (struct names){ .slots = mem_array(NAMES_SLOTS,
-						sizeof(*n->slots)) };
+	*n = (struct names){
+		.slots = mem_array(1 + NAMES_SLOTS, sizeof(*n->slots)),
+		.by_name = mem_array(CHAINS, sizeof(*n->by_name)),
+		.by_id = mem_array(CHAINS, sizeof(*n->by_id)),
+	};
 }
 
 void names_close(struct names *n)
 {
 	size_t i;
 
-	for (i = 0; i < NAMES_SLOTS; i++)
+	for (i = 1; i <= NAMES_SLOTS; i++)
 		free(n->slots[i].text);
 	free(n->slots);
+	free(n->by_name);
+	free(n->by_id);
 }
 
-/* FNV-1a, its upper bits folded in. */
-static struct name *slot(const struct names *n, uint64_t parent,
-			 const void *name, size_t len)
+/* The link to that name's slot, or the 0 at the end of its chain. */
+static uint32_t *name_link(const struct names *n, uint64_t parent,
+			   const void *name, size_t len)
 {
-	const uint8_t *at = name;
-	uint64_t h = parent ^ UINT64_C(0xcbf29ce484222325);
-	size_t i;
+	uint32_t *link =
+		&n->by_name[XXH3_64bits_withSeed(name, len, parent) % CHAINS];
+	struct name *s;
 
-	for (i = 0; i < len; i++)
-		h = (h ^ at[i]) * UINT64_C(0x100000001b3);
-	h ^= h >> 29;
-	h *= UINT64_C(0xbf58476d1ce4e5b9);
-	return &n->slots[(h >> 32) % NAMES_SLOTS];
+	for (; *link; link = &s->next_by_name) {
+		s = &n->slots[*link];
+		if (s->parent == parent && s->len == len &&
+		    memcmp(s->text, name, len) == 0)
+			break;
+	}
+	return link;
 }
 
-static bool name_is(const struct name *s, uint64_t parent, const void *name,
-		    size_t len)
+static uint32_t *id_chain(const struct names *n, uint64_t id)
 {
-	return s->text && s->parent == parent && s->len == len &&
-	       memcmp(s->text, name, len) == 0;
+	return &n->by_id[id * UINT64_C(0x9e3779b97f4a7c15) >>
+			 (64 - CHAIN_BITS)];
+}
+
+static void unlink_id(struct names *n, uint32_t slot)
+{
+	const struct name *s = &n->slots[slot];
+	uint32_t *link = id_chain(n, s->known.attr.id);
+
+	if (!s->known.attr.id)
+		return;
+	while (*link != slot)
+		link = &n->slots[*link].next_by_id;
+	*link = s->next_by_id;
+}
+
+/* Gives the next slot to a new name, and leaves what it says of an id. */
+static uint32_t take_slot(struct names *n, uint64_t parent, const void *name,
+			  size_t len)
+{
+	struct name *s;
+
+	n->newest = n->newest % NAMES_SLOTS + 1;
+	s = &n->slots[n->newest];
+	if (s->text)
+		*name_link(n, s->parent, s->text, s->len) = s->next_by_name;
+	free(s->text);
+	s->text = mem_strn(name, len);
+	s->parent = parent;
+	s->len = len;
+	s->next_by_name = 0;
+	*name_link(n, parent, name, len) = n->newest;
+	return n->newest;
 }
 
 void names_put(struct names *n, uint64_t parent, const void *name, size_t len,
 	       const struct attr *a, struct lease_stamp stamp)
 {
-	struct name *s = slot(n, parent, name, len);
+	uint32_t slot = *name_link(n, parent, name, len);
+	struct name *s;
 
-	if (!name_is(s, parent, name, len)) {
-		free(s->text);
-		s->text = mem_strn(name, len);
-		s->parent = parent;
-		s->len = len;
-	}
+	if (!slot)
+		slot = take_slot(n, parent, name, len);
+	unlink_id(n, slot);
+	s = &n->slots[slot];
 	s->known = (struct known_name){ *a, stamp };
 	s->known.attr.version.ptr = NULL;
 	s->known.attr.target.ptr = NULL;
+	if (!a->id)
+		return;
+	s->next_by_id = *id_chain(n, a->id);
+	*id_chain(n, a->id) = slot;
 }
 
 const struct known_name *names_get(const struct names *n, uint64_t parent,
 				   const void *name, size_t len)
 {
-	const struct name *s = slot(n, parent, name, len);
+	const uint32_t slot = *name_link(n, parent, name, len);
 
-	return name_is(s, parent, name, len) ? &s->known : NULL;
+	return slot ? &n->slots[slot].known : NULL;
+}
+
+const struct known_name *names_get_id(const struct names *n, uint64_t id)
+{
+	uint32_t slot = *id_chain(n, id);
+
+	while (slot && n->slots[slot].known.attr.id != id)
+		slot = n->slots[slot].next_by_id;
+	return slot ? &n->slots[slot].known : NULL;
 }

@@ -8,10 +8,13 @@
 
 #include "client/leases.h"
 
-enum { NAMES_SLOTS = 1 << 18 }; /* a name is in one place, or forgotten */
+/* So many are kept; then the one that came first makes room. */
+enum { NAMES_SLOTS = 1 << 18 };
 
 struct names {
-	struct name *slots;
+	struct name *slots; /* are used in turn, from 1 on */
+	uint32_t newest;
+	uint32_t *by_name, *by_id; /* the first slot of each chain, or 0 */
 };
 
 /* What the master has said of a name; an id of 0: it is not there. */
@@ -30,3 +33,5 @@ void names_put(struct names *n, uint64_t parent, const void *name, size_t len,
 /* What was put last, which may hold no more; or NULL. */
 const struct known_name *names_get(const struct names *n, uint64_t parent,
 				   const void *name, size_t len);
+/* The same for the entry with that id, under whichever name. */
+const struct known_name *names_get_id(const struct names *n, uint64_t id);

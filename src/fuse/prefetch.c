@@ -139,13 +139,18 @@ static void ahead_drop(struct ahead *a)
 static void on_fetched(struct client_ahead *fetch)
 {
 	struct ahead *a = container_of(fetch, struct ahead, fetch);
+	struct order *o = a->order;
 
 	a->p->calls--;
 	a->state = AHEAD_THERE;
-	if (a->order)
-		a->order->warm = fetch->was_cached ? a->order->warm + 1 : 0;
-	if (a->gone)
+	if (o)
+		o->warm = fetch->was_cached ? o->warm + 1 : 0;
+	if (a->gone) {
 		free(a);
+	} else if (o && fetch->was_cached && a->p->o.reads_only) {
+		ahead_drop(a);
+		order_go_on(o);
+	}
 }
 
 static struct opened *opened_slot(const struct prefetch *p, uint64_t id)
@@ -424,6 +429,12 @@ void prefetch_opened(struct prefetch *p, uint64_t id)
 	ahead_leave_order(a);
 	list_push_back(&p->reading, &a->link);
 	order_go_on(o);
+}
+
+void prefetch_read(struct prefetch *p, uint64_t id, bool cached)
+{
+	if (!cached || map_get(&p->by_id, id))
+		prefetch_opened(p, id);
 }
 
 void prefetch_released(struct prefetch *p, uint64_t id)

@@ -23,6 +23,9 @@ struct prefetch_options {
 	struct client *client;
 	const char *path; /* of the namespace, that the mountpoint shows */
 	const char *mountpoint; /* where paths may begin */
+	/* Opens are not seen, nor what is read from the page cache; so a list
+	 * does not wait for the reader at files that are cached. */
+	bool reads_only;
 	/* A list is over: its pipe is closed. */
 	void (*closed)(void *owner, unsigned pipe);
 	void *owner;
@@ -39,3 +42,5 @@ void prefetch_list(struct prefetch *p, unsigned pipe, int fd, bool new);
 /* Somebody opens a file; somebody who had it open closes it. */
 void prefetch_opened(struct prefetch *p, uint64_t id);
 void prefetch_released(struct prefetch *p, uint64_t id);
+/* With `reads_only`: somebody begins to read a file. */
+void prefetch_read(struct prefetch *p, uint64_t id, bool cached);

@@ -55,6 +55,7 @@ static void on_read(struct client_read *read, ssize_t n)
 	fuse_req_t req = rd->wait.req;
 
 	wait_over(&rd->wait);
+	unopened_read_done(rd->fs, rd->node, rd->offset + rd->len);
 	if (req && n < 0)
 		fs_reply_error(req, rd->node, "read", (int)n, &read->err);
 	else if (req)

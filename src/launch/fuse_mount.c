@@ -95,6 +95,9 @@ int fuse_mount_options(struct fuse_mount *m, const char *options,
 	     word = strtok_r(NULL, ",", &save))
 		rv = take_word(m, word, err);
 	free(all);
+	if (!rv && strstr(m->words, "dataset") && strstr(m->words, "general"))
+		return err_set(err, -EINVAL,
+			       "-o dataset, -o general: give only one of them");
 	return rv;
 }
 

@@ -281,6 +281,8 @@ static void on_warning(void *owner ATTR_UNUSED, const char *what)
 	process_warn(what);
 }
 
+#define UFS_CHILD "mounting --ufs"
+
 /* The children of a command. */
 static unsigned plan(struct start *s, struct supervised *children)
 {
@@ -309,10 +311,14 @@ static unsigned plan(struct start *s, struct supervised *children)
 			child->drain_ms = FUSE_DRAIN_MS;
 			child->can_be_over = true;
 			child->starts = s->taken_over;
+			/* A snapshot would keep the root empty for good. */
+			if (c->ufs && !s->taken_over &&
+			    strstr(s->mount.words, "dataset"))
+				child->after = UFS_CHILD;
 		}
 		if (c->ufs && strcmp(c->roles[i], "master") == 0) {
 			*++child = (struct supervised){
-				.name = "mounting --ufs",
+				.name = UFS_CHILD,
 				.argv = ufs_argv(s),
 				.fds = { s->options_fd },
 				.n_fds = 1,

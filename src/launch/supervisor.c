@@ -205,7 +205,8 @@ static bool may_start(struct supervisor *s, const struct child *c)
 	for (other = s->children; other < end_of(s); other++)
 		if (c->starts == 0 && c->spec->after &&
 		    strcmp(other->spec->name, c->spec->after) == 0)
-			return other->state == READY;
+			return other->state ==
+			       (is_command(other) ? OVER : READY);
 	return true;
 }
 

@@ -31,7 +31,8 @@ struct supervised {
 	unsigned ready_ms; /* it must be ready after so long; 0: one minute */
 	unsigned drain_ms; /* and gone so long after SIGTERM, else SIGKILL */
 
-	/* Its first start waits until this one is ready; NULL: for nobody. */
+	/* Its first start waits until this one is ready, or has ended if it is
+	 * a command; NULL: for nobody. */
 	const char *after;
 	/* Not a role but a command: it must end with 0, once, and what it
 	 * writes last to its standard error says why if not.  What follows

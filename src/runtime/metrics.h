@@ -64,6 +64,8 @@
 	M(COUNTER, evictions, "acached_evictions_total", "", "files evicted")  \
 	M(COUNTER, evicted_bytes, "acached_evicted_bytes_total", "",           \
 	  "bytes evicted")                                                     \
+	M(COUNTER, old_versions_kept, "acached_old_versions_kept_total", "",   \
+	  "replaced or deleted files that were kept for who still uses them")  \
 	M(COUNTER, not_admitted, "acached_not_admitted_total", "",             \
 	  "fills that the policy did not cache")                               \
 	M(COUNTER, load_yields, "acached_load_yields_total", "",               \

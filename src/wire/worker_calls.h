@@ -61,6 +61,13 @@
 	F(u64_array, in_use)
 #define RELEASE_REPLY(F) F(u32, released)
 
+/* The versions that are no more and that the worker will drop, unless somebody
+ * names them as `in_use`, as in release: for who uses too many to name them
+ * all.  `from` is 0, or the `next` of the reply before; a round over the pages
+ * may miss some. */
+#define STALE_REQUEST(F) F(u64, from) F(u64_array, in_use)
+#define STALE_REPLY(F)   F(u64_array, ids) F(u64, next) F(bool, more)
+
 /* Caches the blocks of a file whose home the worker is; answers when they are
  * all there (`complete`), or will not be.  `copies`: of each block there shall
  * be so many, at its home and at those that follow in its order; the worker
@@ -234,7 +241,8 @@
 	C(12, heed, HEED_REQUEST, HEED_REPLY)                           \
 	C(13, copy, COPY_REQUEST, COPY_REPLY)                           \
 	C(14, busy, BUSY_REQUEST, BUSY_REPLY)                           \
-	C(16, fetch_ahead, FETCH_AHEAD_REQUEST, FETCH_AHEAD_REPLY)
+	C(16, fetch_ahead, FETCH_AHEAD_REQUEST, FETCH_AHEAD_REPLY)      \
+	C(17, stale, STALE_REQUEST, STALE_REPLY)
 
 /* Notices: sent by a server to its client, never answered.  let_go: the worker
  * wants the room of these granted files; release them soon. */

@@ -15,6 +15,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "runtime/metrics.h"
 #include "worker/state.h"
 
 /* Ten times as long as clients take to say it again (CLIENT_IN_USE_MS). */
@@ -22,6 +23,9 @@
 
 /* Versions that end in one turn of the loop. */
 #define ENDS_A_TURN 1000
+
+/* Versions that one call of stale looks at. */
+#define STALE_PAGE 4096
 
 struct version {
 	struct list link; /* in in_use.all */
@@ -101,6 +105,7 @@ void in_use_open(struct worker *w, uint64_t file)
 {
 	struct version *v = renew(w, file);
 
+	metric_add(METRIC_old_versions_kept, v->stale && !v->open);
 	v->open = true;
 	if (v->stale)
 		set_eviction(w, v);
@@ -118,9 +123,37 @@ void in_use_stale(struct worker *w, uint64_t file, bool sure)
 		return; /* it was said before, or nothing of it is here */
 	if (!v)
 		v = renew(w, file);
+	metric_add(METRIC_old_versions_kept, v->open);
 	v->stale = true;
 	v->sure = sure;
 	set_eviction(w, v);
+}
+
+/* What somebody has named a short while ago is left out. */
+void serve_stale(void *role, struct rpc_call *call, const void *request)
+{
+	const struct stale_request *req = request;
+	struct worker *w = role;
+	const uint64_t soon_ms = loop_now_ms(w->loop) + KEEP_MS * 3 / 4;
+	uint64_t ids[STALE_PAGE];
+	struct stale_reply reply = { .ids.at = ids };
+	const struct map_slot *slot;
+	const struct version *v;
+	size_t i, at = (size_t)req->from;
+
+	for (i = 0; i < req->in_use.n; i++)
+		in_use_open(w, req->in_use.at[i]);
+	for (i = 0; i < STALE_PAGE; i++) {
+		slot = map_next(&w->in_use.by_file, &at);
+		if (!slot)
+			break;
+		v = slot->value;
+		if (v->stale && (!v->open || v->until_ms < soon_ms))
+			ids[reply.ids.n++] = v->file;
+	}
+	reply.next = at;
+	reply.more = i == STALE_PAGE;
+	rpc_reply(call, &reply);
 }
 
 struct suspicion {

@@ -1,18 +1,23 @@
-"""Looking at a tree: ls -lR, find and du, the first and the second time."""
+"""Looking at a tree: ls -lR, find and du, the first and the second time; and
+at a larger one, of a local storage, that the master has listed before."""
 
 import os
 import resource
 import subprocess
 import time
 
+import many
 from measure import in_turns, measured, medians, pick, target, value
-from systems import find
-from world import Problem
+from systems import Acached, find
+from world import Problem, remove
 
 TITLE = "A tree: entries/s, CPU an entry"
 KEYS = ("case", "system")
 COMMANDS = (("ls -lR", ("ls", "-lR")), ("find", ("find",)),
             ("du", ("du", "-a")))
+LISTED_FILES = 100000
+LISTED = "%s, first time, listed by the master, -o %s"
+PROFILES = ("general", "dataset")
 
 
 def run(argv, top):
@@ -58,12 +63,34 @@ def one_system(world, data, system, turn, rows):
                                                   r["per s"]))
 
 
+def listed_tree(world, system, top, files, turn, rows):
+    dirs = len(os.listdir(top)) + 1
+    for profile in PROFILES:
+        system.start_with("--ufs", "file://" + top)
+        system.cluster.fs("loadMetadata", "-R", "/")
+        for name, argv in COMMANDS[:2]:
+            system.stop()
+            system.start_cluster("-o", profile)
+            label = LISTED % (name, profile)
+            r = measured(world, system, label, lambda: count(
+                run(argv, system.top), name, files + dirs, dirs))
+            rows.append({"case": label, "system": system.name, "round": turn,
+                         **r})
+            world.say("%s: %.0f entries/s" % (label, r["per s"]))
+
+
 def bench(world):
     rows = []
     data = world.tree()
     in_turns(world, find(world), lambda turn, system: one_system(
         world, data, system, turn, rows))
+    top, files = world.path("listed"), min(LISTED_FILES, world.sizes.many)
+    many.make(top, files)
+    in_turns(world, [Acached(world)], lambda turn, system: listed_tree(
+        world, system, top, files, turn, rows))
+    remove(top)
     rows = medians(rows, KEYS)
-    case = "ls -lR, second time"
+    cases = ["ls -lR, second time"] + [LISTED % ("find", p) for p in PROFILES]
     return rows, [target("entries/s", value(
-        pick(rows, system="acached", case=case), "per s"), 100000, case=case)]
+        pick(rows, system="acached", case=case), "per s"), 100000, case=case)
+        for case in cases]

@@ -35,6 +35,10 @@ check_PROGRAMS += %D%/test_read
 check_PROGRAMS += %D%/test_readahead
 %C%_test_readahead_LDADD = $(TESTFUSE_LIBS)
 
+check_PROGRAMS += %D%/test_snapshot
+%C%_test_snapshot_LDADD = $(TESTFUSE_LIBS)
+%C%_test_snapshot_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+
 check_PROGRAMS += %D%/test_wait
 %C%_test_wait_LDADD = $(TESTFUSE_LIBS)
 %C%_test_wait_CFLAGS = $(AM_CFLAGS) $(FUSE_CFLAGS)

@@ -42,6 +42,8 @@ static void a_name_is_what_was_put_last(void **state ATTR_UNUSED)
 	put(1, "a", 10, 5);
 	put(1, "a", 11, 6);
 	assert_int_equal(get(1, "a"), 11);
+	assert_null(names_get_id(&n, 10));
+	assert_ptr_equal(names_get_id(&n, 11), names_get(&n, 1, "a", 1));
 	assert_int_equal(names_get(&n, 1, "a", 1)->stamp.position, 6);
 	assert_null(names_get(&n, 1, "a", 1)->attr.version.ptr);
 }
@@ -58,13 +60,13 @@ static void directories_do_not_share_names(void **state ATTR_UNUSED)
 	assert_int_equal(get(1, ""), 0);
 }
 
-/* More names than places: each is right or forgotten. */
+/* More names than places: the newest are all known. */
 static void a_name_that_lost_its_place_is_asked_for(void **state ATTR_UNUSED)
 {
 	enum { MANY = 2 * NAMES_SLOTS };
 	char name[32];
 	uint64_t id;
-	int i, known = 0;
+	int i;
 
 	for (i = 1; i <= MANY; i++) {
 		snprintf(name, sizeof(name), "%d", i);
@@ -73,11 +75,10 @@ static void a_name_that_lost_its_place_is_asked_for(void **state ATTR_UNUSED)
 	for (i = 1; i <= MANY; i++) {
 		snprintf(name, sizeof(name), "%d", i);
 		id = get(7, name);
-		assert_true(id == 0 || id == (uint64_t)i);
-		known += id != 0;
+		assert_int_equal(id, i > MANY - NAMES_SLOTS ? i : 0);
+		assert_ptr_equal(names_get_id(&n, (uint64_t)i),
+				 names_get(&n, 7, name, strlen(name)));
 	}
-	assert_true(known > NAMES_SLOTS / 2);
-	assert_true(known <= NAMES_SLOTS);
 }
 
 TEST_MAIN(TEST_WITH(a_name_is_what_was_put_last),

@@ -58,6 +58,9 @@ static void words_are_flags_or_the_roles(void **state ATTR_UNUSED)
 	assert_int_equal(fuse_mount_options(&f.m, "xattr,turbo", &f.err),
 			 -EINVAL);
 	says("-o turbo: not known; give nonempty");
+	assert_int_equal(fuse_mount_options(&f.m, "dataset,general", &f.err),
+			 -EINVAL);
+	says("give only one");
 }
 
 static void a_mountpoint_is_seen_from_the_root(void **state ATTR_UNUSED)

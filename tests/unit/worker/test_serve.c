@@ -340,6 +340,29 @@ static void a_stale_version_stays_while_it_is_in_use(void **state ATTR_UNUSED)
 	assert_int_equal(in_store(1), 0);
 }
 
+/* As a dataset does, which learns from the worker what to name. */
+static void a_stale_version_stays_for_who_asks(void **state ATTR_UNUSED)
+{
+	const uint64_t id = 1;
+	const struct stale_request ask = { 0 }, keep = { .in_use = { &id, 1 } };
+	struct stale_reply reply;
+	int i;
+
+	put_file(id, 100 * KIB);
+	read_file(id);
+	tell_stale(id);
+	for (i = 0; i < 40; i++) {
+		assert_int_equal(CALL(stale, &ask, &reply), 0);
+		if (reply.ids.n)
+			assert_int_equal(CALL(stale, &keep, &reply), 0);
+		assert_int_equal(reply.ids.n, 0);
+		run(3000);
+	}
+	assert_int_equal(read_file(id), 100 * KIB);
+	run(60000);
+	assert_int_equal(in_store(id), 0);
+}
+
 static void a_stale_version_in_use_is_not_evicted(void **state ATTR_UNUSED)
 {
 	uint64_t id;
@@ -722,6 +745,7 @@ TEST_MAIN(TEST_WITH(an_open_tells_length_and_completeness),
 	  TEST_WITH(what_a_lost_session_held_is_free),
 	  TEST_WITH(a_dropped_file_is_asked_back),
 	  TEST_WITH(a_stale_version_stays_while_it_is_in_use),
+	  TEST_WITH(a_stale_version_stays_for_who_asks),
 	  TEST_WITH(a_stale_version_in_use_is_not_evicted),
 	  TEST_WITH(new_versions_take_the_room_of_old_ones),
 	  TEST_WITH(what_is_suspected_in_vain_can_be_opened),
