@@ -406,16 +406,26 @@ static void reply_opendir(fuse_req_t req, uint64_t id,
 	}
 }
 
+/* The page may have overtaken the news of the directory's new time. */
 static void opendir_answer(struct request *r, const void *reply)
 {
-	reply_opendir(r->req, request_id(r), &r->fi, reply);
+	const struct list_reply *p = reply;
+	struct attr a;
+
+	if (p->mtime_ns && fs_known(r->fs, p->id, &a) &&
+	    a.mtime_ns != p->mtime_ns) {
+		names_put(&r->fs->names, a.id, "", 0, &a,
+			  (struct lease_stamp){ 0 });
+		session_expire_attrs(r->fs->o.device, r->node);
+	}
+	reply_opendir(r->req, p->id, &r->fi, p);
 }
 
 /* A directory that may not be listed can be opened all the same. */
 static void opendir_fail(struct request *r, int code)
 {
 	if (code == -EACCES || code == -EPERM)
-		opendir_answer(r, NULL);
+		reply_opendir(r->req, request_id(r), &r->fi, NULL);
 	else
 		fs_reply_error(r->req, r->node, "opendir", code, &r->call.err);
 }

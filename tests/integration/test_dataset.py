@@ -236,3 +236,18 @@ def test_a_warm_tree_asks_no_master(cluster):
         os.stat(path)
     # Leases are renewed meanwhile, and the worker reports.
     assert calls() - before < 20 + 10 * (time.monotonic() - began)
+
+
+def test_a_second_walk_needs_no_listings(cluster, bucket):
+    """Each directory gets another time during the first."""
+    for i in range(40):
+        bucket.put("%d/f" % i, b"")
+    cluster.start(*HTTP)
+    wait_sessions(cluster, 1)
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
+
+    def walk():
+        assert sum(len(f) for _, _, f in os.walk(cluster.mountpoint)) == 40
+
+    walk()
+    assert asked(cluster, walk).get("readdirplus", 0) < 10

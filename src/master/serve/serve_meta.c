@@ -442,6 +442,7 @@ static void reply_list(struct term *t, struct rpc_call *call,
 	struct list_reply reply = {
 		.id = dir->id,
 		.parent = dir->parent,
+		.mtime_ns = dir->mtime_ns,
 		.change = change_of(t, dir->id),
 		.leased = lease_on(t, req->session, dir->id, true),
 	};
