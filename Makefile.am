@@ -44,7 +44,8 @@ run_bench = /usr/bin/python3 $(top_srcdir)/tests/bench/run \
 	$${ROUNDS:+--rounds=$$ROUNDS} $${SYSTEMS:+"--systems=$$SYSTEMS"}
 bench_needs = acached$(EXEEXT) tests/bench/reader$(EXEEXT) \
 	tests/bench/relay$(EXEEXT) tests/bench/load$(EXEEXT) \
-	tests/bench/bare$(EXEEXT) tests/bench/remote$(EXEEXT)
+	tests/bench/bare$(EXEEXT) tests/bench/remote$(EXEEXT) \
+	libacached.so.$(PACKAGE_VERSION)
 bench: $(bench_needs)
 	$(run_bench) $(BENCH)
 bench-readme: $(bench_needs)

@@ -1,6 +1,14 @@
 # What is installed besides the program.
 EXTRA_DIST += %D%/install-deps
 EXTRA_DIST += %D%/mount.fuse.acached.in
+EXTRA_DIST += %D%/python/pyproject.toml
+EXTRA_DIST += %D%/python/src/acached/__init__.py
+EXTRA_DIST += %D%/python/src/acached/_cluster.py
+EXTRA_DIST += %D%/python/src/acached/_file.py
+EXTRA_DIST += %D%/python/src/acached/_library.py
+EXTRA_DIST += %D%/python/src/acached/fsspec.py
+EXTRA_DIST += %D%/python/src/acached/py.typed
+EXTRA_DIST += %D%/python/src/acached/torch.py
 EXTRA_DIST += %D%/systemd/acached-master.service.in
 EXTRA_DIST += %D%/systemd/acached-worker.service.in
 EXTRA_DIST += %D%/systemd/acached-fuse@.service.in

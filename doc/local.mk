@@ -14,5 +14,6 @@ dist_doc_DATA += %D%/metrics.md
 dist_doc_DATA += %D%/operations.md
 dist_doc_DATA += %D%/performance.md
 dist_doc_DATA += %D%/protocol.md
+dist_doc_DATA += %D%/python.md
 dist_doc_DATA += %D%/training.md
 dist_doc_DATA += %D%/under-storage.md

@@ -1,5 +1,6 @@
 """The benches measure: each gives its rows, and the README gets the tables."""
 
+import importlib.util
 import json
 import os
 import shutil
@@ -120,6 +121,37 @@ def test_a_load_is_compared_with_rclone_where_that_is(results, tmp_path):
     ratios = {t["target"]: t["measured"] for t in result["targets"]}
     assert ratios.get("× best rival (rclone)") == ratios.get("× rclone copy")
     assert compared == result["versions"].get("rclone", "?")[0].isdigit()
+
+
+def run_tiny(name, out):
+    subprocess.run(
+        [sys.executable, RUN, "--program", acached.binary(), "--size", "tiny",
+         "--rounds", "1", "--systems", "native,acached", "--out", str(out),
+         name], timeout=240, check=True)
+    return json.loads((out / (name + ".json")).read_text())
+
+
+@pytest.mark.skipif(bool(rgw.missing_programs()), reason="no S3 server")
+def test_the_python_package_is_compared_with_the_mountpoint(tmp_path):
+    result = run_tiny("python", tmp_path)
+    assert len(result["targets"]) == 3
+    for row in rows_of(result, case="cold"):
+        assert row["GETs"] == 40
+        assert (row["up-calls"] < 1) == (row["system"] == "acached")
+
+
+@pytest.mark.skipif(bool(rgw.missing_programs()), reason="no S3 server")
+@pytest.mark.skipif(not importlib.util.find_spec("torch"),
+                    reason="python3-torch is not installed")
+def test_accelerator_use_is_compared_with_raw_and_native(tmp_path):
+    result = run_tiny("mlperf", tmp_path)
+    assert [t["target"] for t in result["targets"]] == ["× raw", "× native"] * 4
+    assert all(0 < r["accelerator use %"] < 100 for r in result["rows"])
+    for row in rows_of(result, system="acached"):
+        assert (row["S3 bytes / data"] > 0.99) == ("cold" in row["case"])
+    # A worker reads the 24 files of a batch one after the other.
+    raw, = rows_of(result, system="raw GETs", case="RetinaNet, cold with 20 ms")
+    assert raw["seconds"] > 24 * 0.02
 
 
 def test_the_readme_has_the_tables_between_its_markers(results):

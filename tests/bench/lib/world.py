@@ -2,6 +2,8 @@
 that counts and delays (relay.c), data sets there and in a local directory, and
 the reader (reader.c)."""
 
+import contextlib
+import copy
 import hashlib
 import hmac
 import json
@@ -41,6 +43,10 @@ SIZES = {name: {n: of[i] for n, of in {
     "load_ms": (3000, 1000, 100),
     # of 6 900 pictures each such
     "picture_step": (1, 4, 60),
+    # steps of emulated training, and the size of a sample of U-Net3D
+    "retinanet_steps": (240, 64, 2), "unet_cold_steps": (3, 1, 1),
+    "unet_warm_steps": (40, 12, 2),
+    "unet_bytes": (146600000, 146600000, 8500000),
     # tiny ones, all cached
     "many": (1000000, 100000, 2000),
     # for fs load
@@ -197,6 +203,19 @@ class World:
         where = os.path.join(self.scratch, *parts)
         os.makedirs(os.path.dirname(where), exist_ok=True)
         return where
+
+    @contextlib.contextmanager
+    def annex(self):
+        """A world with an S3 server and a directory of its own, for data that
+        is too large to stay until the end of the run."""
+        annex = copy.copy(self)
+        annex.scratch, annex.made = self.path("x"), {}
+        annex._server = annex._relay = None
+        try:
+            yield annex
+        finally:
+            annex.close()
+            remove(annex.scratch)
 
     def failed(self, system, error):
         self.say("%s failed: %s" % (system.name, error))

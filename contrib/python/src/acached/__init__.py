@@ -1,0 +1,14 @@
+"""Reads the files of an acached cluster without a mountpoint.
+
+    cluster = acached.Cluster()
+    pictures = cluster.read_many(["/images/1.png", "/images/2.png"])
+
+`acached.torch` has data sets, and `acached.fsspec` the file system behind
+acached:// URLs.  Only these two need other packages.
+"""
+
+from ._cluster import Cluster
+from ._file import File
+from ._library import Stat
+
+__all__ = ["Cluster", "File", "Stat"]

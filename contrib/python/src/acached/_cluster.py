@@ -1,0 +1,142 @@
+"""A cluster, and all that is asked of it by paths."""
+
+from __future__ import annotations
+
+import ctypes as c
+import math
+import os
+from collections.abc import Iterable
+from typing import Literal, overload
+
+from ._file import File, RawFile
+from ._library import (CItem, COptions, CStat, Handle, Path, Stat, alive, call,
+                       encode, last_error, library, new_bytes)
+
+FOR_EVER_MS = 2**64 - 1
+
+
+class Cluster:
+    """Reaches the cluster that is named, or the one that `acached fs` finds.
+
+    `masters` is "HOST:PORT[,HOST:PORT...]" or "unix:/PATH".  `wait` is how many
+    seconds a call waits for a master or a worker that is away; it may be
+    math.inf.  Nothing is connected before the first call.
+
+    Threads may share it.  A forked child and an unpickled copy make connections
+    of their own.  Failures are OSErrors with the errno of the cause.
+    """
+
+    def __init__(self, masters: str | None = None,
+                 state_dir: Path | None = None,
+                 config_file: Path | None = None, wait: float = 30) -> None:
+        if not wait > 0:
+            raise ValueError("wait must be more than 0 seconds")
+        self._arguments = (masters, state_dir, config_file, wait)
+        options = COptions(encode(masters or ""), encode(state_dir or ""),
+                           encode(config_file or ""),
+                           math.ceil(min(wait * 1000, FOR_EVER_MS)))
+        handle = Handle(library().acached_disconnect)
+        call(library().acached_connect, c.byref(options), c.sizeof(options),
+             c.byref(handle))
+        self._handle: Handle | None = handle
+
+    def __reduce__(self) -> tuple[type[Cluster], tuple[object, ...]]:
+        return type(self), self._arguments
+
+    def __enter__(self) -> Cluster:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Disconnects as soon as its calls are done and its files closed."""
+        self._handle = None
+
+    def stat(self, path: Path) -> Stat:
+        """Returns the attributes of a path; symbolic links are followed."""
+        found = CStat()
+        call(library().acached_stat, alive(self._handle, "cluster"),
+             encode(path), c.byref(found), c.sizeof(found), path=path)
+        return found.to_stat()
+
+    def listdir(self, path: Path) -> dict[str, Stat]:
+        """Returns the names in a directory, sorted, with their attributes.
+        Those of a symbolic link are the link's own."""
+        cluster = alive(self._handle, "cluster")
+        listing = Handle(library().acached_list_close, cluster)
+        call(library().acached_list, cluster, encode(path), c.byref(listing),
+             path=path)
+        name, found, entries = c.c_char_p(), CStat(), []
+        while call(library().acached_list_next, listing, c.byref(name),
+                   c.byref(found), c.sizeof(found), path=path):
+            entries.append((os.fsdecode(name.value or b""), found.to_stat()))
+        return dict(sorted(entries))
+
+    def open(self, path: Path) -> File:
+        """Opens a file for reading bytes; io.TextIOWrapper makes text of it."""
+        return File(RawFile(alive(self._handle, "cluster"), path))
+
+    def read(self, path: Path) -> bytes:
+        """Reads one whole file."""
+        return self.read_many([path])[0]
+
+    @overload
+    def read_many(self, paths: Iterable[Path], *,
+                  return_errors: Literal[False] = False) -> list[bytes]: ...
+
+    @overload
+    def read_many(self, paths: Iterable[Path], *,
+                  return_errors: Literal[True]) -> list[bytes | OSError]: ...
+
+    def read_many(self, paths: Iterable[Path], *, return_errors: bool = False
+                  ) -> list[bytes] | list[bytes | OSError]:
+        """Reads whole files side by side, and returns them in the given order.
+
+        The first failure is raised.  With `return_errors`, each takes the place
+        of its file instead.
+        """
+        if isinstance(paths, (str, bytes)):
+            raise TypeError("read_many() takes a list of paths; see read()")
+        names = [encode(path) for path in paths]
+        results = self._read_batch(names)
+        while again := [i for i, result in enumerate(results)
+                        if isinstance(result, InterruptedError)]:
+            for i, result in zip(again,
+                                 self._read_batch([names[i] for i in again])):
+                results[i] = result
+        if not return_errors:
+            for result in results:
+                if isinstance(result, OSError):
+                    raise result
+        return results
+
+    def _read_batch(self, names: list[bytes]) -> list[bytes | OSError]:
+        array = (CItem * len(names))()
+        items = array[:]
+        for item, name in zip(items, names):
+            item.path = name
+        results: list[bytes | OSError] = []
+        explained = False  # The library has a sentence for the first failure.
+        free = library().acached_free
+        try:
+            call(library().acached_read_many, alive(self._handle, "cluster"),
+                 array, c.sizeof(CItem), len(items))
+            for item in items:
+                if not item.error:
+                    results.append(new_bytes(item.buf, item.length))
+                    # Freeing at once keeps a large batch from lying here twice.
+                    copied, item.buf = item.buf, None
+                    free(copied)
+                elif explained:
+                    results.append(OSError(-item.error,
+                                           os.strerror(-item.error),
+                                           os.fsdecode(item.path)))
+                else:
+                    results.append(last_error(item.error, item.path))
+                    explained = True
+        except BaseException:
+            for item in items:
+                free(item.buf)
+            raise
+        return results

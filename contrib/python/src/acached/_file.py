@@ -1,0 +1,95 @@
+"""File objects.  Each reads the version of its file that was opened."""
+
+from __future__ import annotations
+
+import ctypes as c
+import errno
+import io
+import operator
+import os
+from typing import TYPE_CHECKING
+
+from ._library import (CStat, Handle, Path, Stat, alive, call, encode, library,
+                       new_bytes)
+
+if TYPE_CHECKING:
+    from _typeshed import WriteableBuffer
+
+
+class RawFile(io.RawIOBase):
+    """Keeps the position, and has the library fill the caller's memory."""
+
+    mode = "rb"
+
+    def __init__(self, cluster: Handle, path: Path) -> None:
+        handle, attributes = Handle(library().acached_close, cluster), CStat()
+        call(library().acached_open, cluster, encode(path), c.byref(handle),
+             path=path)
+        call(library().acached_fstat, handle, c.byref(attributes),
+             c.sizeof(attributes))
+        self.name = os.fsdecode(path)
+        self.stat = attributes.to_stat()
+        self._handle: Handle | None = handle
+        self._position = 0
+
+    def close(self) -> None:
+        self._handle = None
+        super().close()
+
+    def readable(self) -> bool:
+        return True
+
+    def seekable(self) -> bool:
+        return True
+
+    def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
+        alive(self._handle, "file")
+        origins = {os.SEEK_SET: 0, os.SEEK_CUR: self._position,
+                   os.SEEK_END: self.stat.size}
+        if whence not in origins or origins[whence] + offset < 0:
+            raise OSError(errno.EINVAL, os.strerror(errno.EINVAL), self.name)
+        self._position = origins[whence] + operator.index(offset)
+        return self._position
+
+    def _fill(self, memory: object, size: int, offset: int) -> int:
+        # Without min(), ctypes would wrap a huge offset around.
+        return call(library().acached_read, alive(self._handle, "file"), memory,
+                    size, min(offset, self.stat.size), path=self.name)
+
+    def pread(self, size: int, offset: int) -> bytes:
+        if size < 0 or offset < 0:
+            raise ValueError("size and offset must not be negative")
+        data = new_bytes(None, max(0, min(size, self.stat.size - offset)))
+        return data[:self._fill(data, len(data), offset)]
+
+    def readinto(self, buffer: WriteableBuffer) -> int:
+        size = memoryview(buffer).nbytes
+        # An empty array lends the address without a new type for each size.
+        memory = (c.c_char * 0).from_buffer(buffer)
+        n = self._fill(memory, size, self._position)
+        self._position += n
+        return n
+
+    def readall(self) -> bytes:
+        data = self.pread(self.stat.size, self._position)
+        self._position += len(data)
+        return data
+
+
+class File(io.BufferedReader):
+    """A binary file like that of open(path, "rb"), but without fileno()."""
+
+    raw: RawFile
+
+    @property
+    def size(self) -> int:
+        return self.raw.stat.size
+
+    def stat(self) -> Stat:
+        """Returns the attributes of the version that was opened."""
+        return self.raw.stat
+
+    def pread(self, size: int, offset: int) -> bytes:
+        """Reads at an offset and leaves the position alone, so that threads
+        can share the file.  The result is short only at the file's end."""
+        return self.raw.pread(size, offset)

@@ -1,0 +1,159 @@
+"""Declares acached/acached.h for ctypes, and owns what its functions make.
+
+A call releases the interpreter's lock, so other threads go on while it waits.
+"""
+
+from __future__ import annotations
+
+import ctypes as c
+import errno
+import functools
+import os
+import stat
+import sys
+from collections.abc import Callable
+from typing import Any, NamedTuple, Union
+
+SONAME = "libacached.so.0"
+
+Path = Union[str, bytes, "os.PathLike[str]", "os.PathLike[bytes]"]
+
+
+class Stat(NamedTuple):
+    """The attributes of a file or a directory."""
+
+    size: int
+    mtime_ns: int
+    version: int  # Each content that a file ever has gets another number.
+    mode: int
+    uid: int
+    gid: int
+
+    def is_file(self) -> bool:
+        return stat.S_ISREG(self.mode)
+
+    def is_dir(self) -> bool:
+        return stat.S_ISDIR(self.mode)
+
+    def is_symlink(self) -> bool:
+        return stat.S_ISLNK(self.mode)
+
+
+class COptions(c.Structure):
+    _fields_ = [("masters", c.c_char_p), ("state_dir", c.c_char_p),
+                ("config_file", c.c_char_p), ("wait_ms", c.c_uint64)]
+
+
+class CStat(c.Structure):
+    _fields_ = [("length", c.c_uint64), ("mtime_ns", c.c_int64),
+                ("version", c.c_uint64), ("mode", c.c_uint32),
+                ("uid", c.c_uint32), ("gid", c.c_uint32),
+                ("reserved", c.c_uint32)]
+
+    def to_stat(self) -> Stat:
+        return Stat(self.length, self.mtime_ns, self.version, self.mode,
+                    self.uid, self.gid)
+
+
+class CItem(c.Structure):
+    _fields_ = [("path", c.c_char_p), ("buf", c.c_void_p),
+                ("room", c.c_uint64), ("length", c.c_uint64),
+                ("error", c.c_int32), ("reserved", c.c_int32)]
+
+
+POINTER, SIZE = c.c_void_p, c.c_size_t
+
+# The type of each function's result comes before those of its arguments.
+PROTOTYPES: dict[str, tuple[Any, ...]] = {
+    "acached_connect": (c.c_int, POINTER, SIZE, POINTER),
+    "acached_disconnect": (None, POINTER),
+    "acached_stat": (c.c_int, POINTER, c.c_char_p, POINTER, SIZE),
+    "acached_read_many": (c.c_int64, POINTER, POINTER, SIZE, SIZE),
+    "acached_free": (None, POINTER),
+    "acached_open": (c.c_int, POINTER, c.c_char_p, POINTER),
+    "acached_read": (c.c_int64, POINTER, POINTER, SIZE, c.c_uint64),
+    "acached_fstat": (c.c_int, POINTER, POINTER, SIZE),
+    "acached_close": (None, POINTER),
+    "acached_list": (c.c_int, POINTER, c.c_char_p, POINTER),
+    "acached_list_next": (c.c_int, POINTER, POINTER, POINTER, SIZE),
+    "acached_list_close": (None, POINTER),
+    "acached_error": (c.c_char_p,),
+}
+
+# Copies bytes from an address; with None, the caller fills them afterwards.
+# ctypes.string_at() would cut the length to 32 bits.
+new_bytes: Callable[[int | None, int], bytes] = c.PYFUNCTYPE(
+    c.py_object, POINTER, c.c_ssize_t)(
+        ("PyBytes_FromStringAndSize", c.pythonapi))
+
+
+@functools.cache
+def library() -> c.CDLL:
+    """Loads libacached when it is needed first."""
+    try:
+        loaded = c.CDLL(os.environ.get("LIBACACHED") or SONAME)
+    except OSError as e:
+        raise ImportError(f"{e}: install acached and run ldconfig, or set "
+                          f"LIBACACHED to the path of {SONAME}") from None
+    for name, (result, *arguments) in PROTOTYPES.items():
+        function = getattr(loaded, name)
+        function.restype, function.argtypes = result, arguments
+    return loaded
+
+
+def encode(path: Path) -> bytes:
+    encoded = os.fsencode(path)
+    if 0 in encoded:  # C would end the path there, and read another file.
+        raise ValueError("embedded null byte")
+    return encoded
+
+
+def last_error(code: int, path: Path | None) -> OSError:
+    """Makes the exception for this thread's last failure."""
+    sentence = os.fsdecode(library().acached_error())
+    if path is None:
+        return OSError(-code, sentence)
+    name = os.fsdecode(path)
+    return OSError(-code, sentence.removeprefix(name + ": "), name)
+
+
+def call(function: Callable[..., int], *arguments: object,
+         path: Path | None = None) -> int:
+    """Returns the function's result, or raises its error.  Like Python's own
+    calls, it goes on after a signal whose handler raises nothing."""
+    while (result := function(*arguments)) == -errno.EINTR:
+        pass
+    if result < 0:
+        raise last_error(result, path)
+    return result
+
+
+class Handle(c.c_void_p):
+    """Points to an object of the library, and frees it with the last reference.
+
+    A call has a reference to its arguments.  So one thread may close a file
+    while another reads it, which the library itself does not allow.
+    """
+
+    # A cluster must outlive its files.  An attribute would not ensure that,
+    # since the collector finalizes the members of a cycle in any order.
+    parents: dict[int, Handle | None] = {}
+
+    def __init__(self, free: Callable[[int | None], None],
+                 parent: Handle | None = None) -> None:
+        super().__init__()
+        self.free = free
+        self.parents[id(self)] = parent
+
+    def __del__(self, exiting: Callable[[], bool] = sys.is_finalizing) -> None:
+        if exiting():  # Daemon threads may still be in the library.
+            return
+        address, self.value = self.value, None
+        self.free(address)
+        del self.parents[id(self)]
+
+
+def alive(handle: Handle | None, what: str) -> Handle:
+    if not handle:
+        raise ValueError(f"I/O operation on closed {what}")
+    return handle

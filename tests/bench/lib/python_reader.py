@@ -1,0 +1,61 @@
+"""Runs a program of tests/bench/readers, with contrib/python in its path.
+
+It gets a line of JSON for each job, and answers in the words of reader.c.  One
+process does many jobs, since PyTorch takes seconds to import.
+"""
+
+import json
+import os
+import select
+import signal
+import subprocess
+import sys
+
+import library
+from s3proxy import die_with_parent
+from world import READER_S, TOP, Problem
+
+
+class PythonReader:
+    def __init__(self, world, name):
+        self.name = name
+        self.log = world.path(name + ".log")
+        self.env = dict(
+            os.environ, LIBACACHED=library.beside(world.program),
+            PYTHONPATH=os.path.join(TOP, "contrib", "python", "src"))
+        self.process = None
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *exception):
+        self.stop()
+
+    def start(self):
+        program = os.path.join(TOP, "tests", "bench", "readers", self.name)
+        with open(self.log, "w") as log:
+            self.process = subprocess.Popen(
+                [sys.executable, "-B", program], env=self.env, text=True,
+                stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log,
+                preexec_fn=die_with_parent, start_new_session=True)
+
+    def stop(self):
+        """Ends it with its children.  The next job gets a new process."""
+        if self.process:
+            with self.process:
+                os.killpg(self.process.pid, signal.SIGKILL)
+        self.process = None
+
+    def read(self, data, **job):
+        """Returns what it says of itself; every page was checked."""
+        if not self.process:
+            self.start()
+        print(json.dumps({"source": [data.top, data.list], **job}),
+              file=self.process.stdin, flush=True)
+        if select.select([self.process.stdout], [], [], READER_S)[0] and \
+                (line := self.process.stdout.readline()):
+            return json.loads(line)
+        self.stop()
+        with open(self.log) as f:
+            last = f.read().strip().rpartition("\n")[2]
+        raise Problem("%s gave no answer: %s" % (self.name, last))

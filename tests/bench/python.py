@@ -1,0 +1,49 @@
+"""One thread of Python reads batches of small files: by read_many() of
+contrib/python, which is the column "acached", and by open() through acached's
+mountpoint and all others."""
+
+from measure import in_turns, measured, medians, pick, ratio, target
+from python_reader import PythonReader
+from report import show
+from systems import find
+
+TITLE = "Python, 100 KB files in batches of 64: files/s, CPU a file"
+KEYS = ("case", "system")
+MOUNTPOINT = "acached's mountpoint"
+# A new process holds no descriptors of cached files yet, like a loader's worker
+# in each epoch, or any reader of more files than it can keep open.
+COLD, NEW, AGAIN = "cold", "warm, new process", "warm, same process"
+PASSES = {COLD: 1, NEW: 1, AGAIN: 5}
+
+
+def read_cases(world, system, name, turn):
+    data = world.small()
+    system.start(data)
+    with PythonReader(world, "files.py") as reader:
+        for case, passes in PASSES.items():
+            if case == NEW:
+                reader.stop()
+            row = measured(
+                world, system, "python %s %s" % (name, case),
+                lambda: reader.read(data, top=system.top, passes=passes,
+                                    package=name == "acached", seed=turn))
+            if system.cold or case != COLD:
+                world.say("%s, %s: %s/s" % (name, case, show(row["per s"])))
+                yield {"case": case, "system": name, "round": turn, **row}
+
+
+def bench(world):
+    rows = []
+
+    def run(turn, system):
+        rows.extend(read_cases(world, system, system.name, turn))
+        if system.name == "acached":
+            rows.extend(read_cases(world, system, MOUNTPOINT, turn))
+
+    in_turns(world, find(world), run)
+    rows = medians(rows, KEYS)
+    return rows, [
+        target("× mountpoint", ratio(pick(rows, system="acached", case=case),
+                                     pick(rows, system=MOUNTPOINT, case=case),
+                                     "per s"), 1, case=case)
+        for case in PASSES]

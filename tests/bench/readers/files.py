@@ -1,0 +1,43 @@
+"""Reads shuffled batches of whole files in one thread, for the bench `python`.
+
+lib/python_reader.py says how it is asked.
+"""
+
+import json
+import random
+import sys
+import time
+
+import acached
+from source import Source
+
+BATCH = 64
+
+
+def read_file(path):
+    # Without a buffer Python saves a mountpoint the up-call of isatty().
+    with open(path, "rb", buffering=0) as f:
+        return f.read()
+
+
+def run(cluster, source, top, package, passes, seed):
+    source = Source(*source)
+    paths, rng = source.paths(top), random.Random(seed)
+    order = [i for _ in range(passes)
+             for i in rng.sample(range(len(paths)), len(paths))]
+    total, began, cpu = 0, time.monotonic(), time.process_time()
+    for at in range(0, len(order), BATCH):
+        indices = order[at:at + BATCH]
+        batch = [paths[i] for i in indices]
+        files = cluster.read_many(batch) if package else \
+            [read_file(path) for path in batch]
+        total += sum(map(source.check, indices, files))
+    return {"operations": len(order), "bytes": total,
+            "seconds": time.monotonic() - began,
+            "cpu": time.process_time() - cpu}
+
+
+if __name__ == "__main__":
+    with acached.Cluster() as shared:
+        for line in sys.stdin:
+            print(json.dumps(run(shared, **json.loads(line))), flush=True)
