@@ -1,12 +1,14 @@
 #include "library/engine.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 #include "library/file.h"
@@ -141,6 +143,24 @@ static unsigned max_grants(void)
 	return (unsigned)(files.rlim_cur / 4);
 }
 
+/*
+ * Makes room for the grants in the process's table of descriptors.  Once there
+ * is a second thread, the kernel waits for an RCU grace period each time that
+ * it doubles the table, and the first batches would wait with it.
+ */
+static void grow_descriptor_table(void)
+{
+	const int any = open("/", O_PATH | O_CLOEXEC);
+	int high;
+
+	if (any < 0)
+		return;
+	high = fcntl(any, F_DUPFD_CLOEXEC, (int)max_grants());
+	if (high >= 0)
+		close(high);
+	close(any);
+}
+
 static void make_client(struct engine *e, bool has_key, uint64_t wait_ms)
 {
 	char *addresses = mem_str(e->masters), *one, *save;
@@ -226,6 +246,7 @@ struct engine *engine_new(const char *masters, const char *key_file,
 	/* Without threads: callers read what is granted to us. */
 	lock_must(workpool_new(&e->disk, "disk", 0));
 	make_client(e, has_key, wait_ms);
+	grow_descriptor_table();
 	loop_timer_start(e->loop, &e->tell, CLIENT_IN_USE_MS, on_tell);
 	if (start_thread(e)) {
 		err_set(err, -EAGAIN, "cannot start a thread");

@@ -46,7 +46,6 @@ class Training:
 
     def train(self, state, **job):
         w = self.workload
-        os.sync()  # What earlier runs have written must not slow this one.
         self.world.relay.delay(MS)
         try:
             return self.trainer.read(

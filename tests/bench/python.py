@@ -1,6 +1,6 @@
-"""One thread of Python reads batches of small files: by read_many() of
-contrib/python, which is the column "acached", and by open() through acached's
-mountpoint and all others."""
+"""One thread of Python reads batches of small files: by contrib/python, whose
+view_many() is the column "acached", and by open() through acached's mountpoint
+and all others."""
 
 from measure import in_turns, measured, medians, pick, ratio, target
 from python_reader import PythonReader
@@ -10,6 +10,7 @@ from systems import find
 TITLE = "Python, 100 KB files in batches of 64: files/s, CPU a file"
 KEYS = ("case", "system")
 MOUNTPOINT = "acached's mountpoint"
+METHODS = {"acached": "view_many", "acached, as bytes": "read_many"}
 # A new process holds no descriptors of cached files yet, like a loader's worker
 # in each epoch, or any reader of more files than it can keep open.
 COLD, NEW, AGAIN = "cold", "warm, new process", "warm, same process"
@@ -26,7 +27,7 @@ def read_cases(world, system, name, turn):
             row = measured(
                 world, system, "python %s %s" % (name, case),
                 lambda: reader.read(data, top=system.top, passes=passes,
-                                    package=name == "acached", seed=turn))
+                                    method=METHODS.get(name), seed=turn))
             if system.cold or case != COLD:
                 world.say("%s, %s: %s/s" % (name, case, show(row["per s"])))
                 yield {"case": case, "system": name, "round": turn, **row}
@@ -36,14 +37,14 @@ def bench(world):
     rows = []
 
     def run(turn, system):
-        rows.extend(read_cases(world, system, system.name, turn))
-        if system.name == "acached":
-            rows.extend(read_cases(world, system, MOUNTPOINT, turn))
+        ours = system.name == "acached"
+        for name in [*METHODS, MOUNTPOINT] if ours else [system.name]:
+            rows.extend(read_cases(world, system, name, turn))
 
     in_turns(world, find(world), run)
     rows = medians(rows, KEYS)
     return rows, [
-        target("× mountpoint", ratio(pick(rows, system="acached", case=case),
-                                     pick(rows, system=MOUNTPOINT, case=case),
-                                     "per s"), 1, case=case)
-        for case in PASSES]
+        target(method + " × mountpoint", ratio(
+            pick(rows, system=name, case=case),
+            pick(rows, system=MOUNTPOINT, case=case), "per s"), 1, case=case)
+        for case in PASSES for name, method in METHODS.items()]

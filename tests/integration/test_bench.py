@@ -134,10 +134,10 @@ def run_tiny(name, out):
 @pytest.mark.skipif(bool(rgw.missing_programs()), reason="no S3 server")
 def test_the_python_package_is_compared_with_the_mountpoint(tmp_path):
     result = run_tiny("python", tmp_path)
-    assert len(result["targets"]) == 3
+    assert len(result["targets"]) == 6
     for row in rows_of(result, case="cold"):
         assert row["GETs"] == 40
-        assert (row["up-calls"] < 1) == (row["system"] == "acached")
+        assert (row["up-calls"] >= 1) == ("mountpoint" in row["system"])
 
 
 @pytest.mark.skipif(bool(rgw.missing_programs()), reason="no S3 server")

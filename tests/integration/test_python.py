@@ -1,6 +1,7 @@
 """contrib/python as users have it: installed by pip, and read through."""
 
 import concurrent.futures
+import ctypes
 import errno
 import gc
 import glob
@@ -136,6 +137,20 @@ def test_a_batch_has_each_file_or_error_in_its_place(client, files):
         client.read_many(path)
 
 
+def test_memory_is_used_again_after_its_last_view_only(client, files):
+    def address_of(view):
+        return ctypes.addressof(ctypes.c_char.from_buffer(view))
+
+    first, second = list(files)[:2]
+    kept = client.view_many([first])[0][:100]
+    assert client.view_many(files) == list(files.values())
+    assert client.view_many([second]) == [files[second]]
+    assert kept == files[first][:100]
+    address = address_of(kept)
+    del kept
+    assert address_of(client.view_many([second])[0]) == address
+
+
 def test_a_file_does_what_one_in_memory_does(client, files):
     def read_into(file, n):
         buffer = bytearray(n)
@@ -184,6 +199,16 @@ def test_a_closed_cluster_lasts_as_long_as_its_calls_and_files(served, client):
     with opening.result() as file:
         assert file.read() == data and engines() > before
     wait_for("the library's thread ends", lambda: engines() <= before)
+
+
+def test_there_is_room_for_descriptors_from_the_start(cluster, start_script):
+    cluster.start()
+    status = output_of(start_script(
+        "import acached, resource\n"
+        "resource.setrlimit(resource.RLIMIT_NOFILE, (1000, 1000))\n"
+        "acached.Cluster().stat('/')\n"
+        "print(open('/proc/self/status').read())"))
+    assert int(re.search(r"FDSize:\t(\d+)", " ".join(status))[1]) >= 250
 
 
 SIGNALLED = """

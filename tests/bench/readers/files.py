@@ -20,7 +20,7 @@ def read_file(path):
         return f.read()
 
 
-def run(cluster, source, top, package, passes, seed):
+def run(cluster, source, top, method, passes, seed):
     source = Source(*source)
     paths, rng = source.paths(top), random.Random(seed)
     order = [i for _ in range(passes)
@@ -29,7 +29,7 @@ def run(cluster, source, top, package, passes, seed):
     for at in range(0, len(order), BATCH):
         indices = order[at:at + BATCH]
         batch = [paths[i] for i in indices]
-        files = cluster.read_many(batch) if package else \
+        files = getattr(cluster, method)(batch) if method else \
             [read_file(path) for path in batch]
         total += sum(map(source.check, indices, files))
     return {"operations": len(order), "bytes": total,

@@ -9,8 +9,8 @@ from collections.abc import Iterable
 from typing import Literal, overload
 
 from ._file import File, RawFile
-from ._library import (CItem, COptions, CStat, Handle, Path, Stat, alive, call,
-                       encode, last_error, library, new_bytes)
+from ._library import (Block, CItem, COptions, CStat, Handle, Path, Stat, alive,
+                       call, encode, last_error, library)
 
 FOR_EVER_MS = 2**64 - 1
 
@@ -96,38 +96,49 @@ class Cluster:
         The first failure is raised.  With `return_errors`, each takes the place
         of its file instead.
         """
+        if not return_errors:
+            return [bytes(view) for view in self.view_many(paths)]
+        results: list[bytes | OSError] = [
+            result if isinstance(result, OSError) else bytes(result)
+            for result in self._fetch(paths)]
+        return results
+
+    def view_many(self, paths: Iterable[Path]) -> list[memoryview]:
+        """Is read_many() without the copy into bytes.  The memory is the
+        caller's, and serves another batch when its last view is gone."""
+        views = []
+        for result in self._fetch(paths):
+            if isinstance(result, OSError):
+                raise result
+            views.append(result)
+        return views
+
+    def _fetch(self, paths: Iterable[Path]) -> list[memoryview | OSError]:
+        """Asks again for the files that a signal has interrupted."""
         if isinstance(paths, (str, bytes)):
-            raise TypeError("read_many() takes a list of paths; see read()")
+            raise TypeError("a batch is a list of paths, not one path")
         names = [encode(path) for path in paths]
-        results = self._read_batch(names)
+        results = self._fetch_once(names)
         while again := [i for i, result in enumerate(results)
                         if isinstance(result, InterruptedError)]:
             for i, result in zip(again,
-                                 self._read_batch([names[i] for i in again])):
+                                 self._fetch_once([names[i] for i in again])):
                 results[i] = result
-        if not return_errors:
-            for result in results:
-                if isinstance(result, OSError):
-                    raise result
         return results
 
-    def _read_batch(self, names: list[bytes]) -> list[bytes | OSError]:
+    def _fetch_once(self, names: list[bytes]) -> list[memoryview | OSError]:
         array = (CItem * len(names))()
         items = array[:]
         for item, name in zip(items, names):
             item.path = name
-        results: list[bytes | OSError] = []
+        results: list[memoryview | OSError] = []
         explained = False  # The library has a sentence for the first failure.
-        free = library().acached_free
         try:
             call(library().acached_read_many, alive(self._handle, "cluster"),
                  array, c.sizeof(CItem), len(items))
             for item in items:
                 if not item.error:
-                    results.append(new_bytes(item.buf, item.length))
-                    # Freeing at once keeps a large batch from lying here twice.
-                    copied, item.buf = item.buf, None
-                    free(copied)
+                    results.append(Block.take(item))
                 elif explained:
                     results.append(OSError(-item.error,
                                            os.strerror(-item.error),
@@ -137,6 +148,6 @@ class Cluster:
                     explained = True
         except BaseException:
             for item in items:
-                free(item.buf)
+                library().acached_free(item.buf)
             raise
         return results

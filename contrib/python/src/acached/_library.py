@@ -80,9 +80,8 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "acached_error": (c.c_char_p,),
 }
 
-# Copies bytes from an address; with None, the caller fills them afterwards.
-# ctypes.string_at() would cut the length to 32 bits.
-new_bytes: Callable[[int | None, int], bytes] = c.PYFUNCTYPE(
+# With None, this makes bytes that the caller fills before anybody sees them.
+new_bytes: Callable[[None, int], bytes] = c.PYFUNCTYPE(
     c.py_object, POINTER, c.c_ssize_t)(
         ("PyBytes_FromStringAndSize", c.pythonapi))
 
@@ -151,6 +150,28 @@ class Handle(c.c_void_p):
         address, self.value = self.value, None
         self.free(address)
         del self.parents[id(self)]
+
+
+class Block(c.Array):  # type: ignore[type-arg]
+    """Owns the memory that the library has made for a file of a batch.
+
+    Only views of the right length are handed out.  A ctypes type for each
+    length would cost more than reading the file.
+    """
+
+    _type_ = c.c_ubyte
+    _length_ = sys.maxsize
+
+    @classmethod
+    def take(cls, item: CItem) -> memoryview:
+        address, item.buf = item.buf, None
+        if not address:
+            return memoryview(bytearray())
+        return memoryview(cls.from_address(address))[:item.length].cast("B")
+
+    def __del__(self, exiting: Callable[[], bool] = sys.is_finalizing) -> None:
+        if not exiting():
+            library().acached_free(c.addressof(self))
 
 
 def alive(handle: Handle | None, what: str) -> Handle:

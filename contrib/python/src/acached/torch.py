@@ -49,8 +49,9 @@ class FileDataset(torch.utils.data.Dataset[Any]):
         # A batch must not bypass what a subclass does to each item.
         if type(self).__getitem__ is not FileDataset.__getitem__:
             return [self[i] for i in indices]
-        files = self.cluster.read_many([self.paths[i] for i in indices])
-        return [self.make_item(i, data) for i, data in zip(indices, files)]
+        views = self.cluster.view_many([self.paths[i] for i in indices])
+        # Each copy is made when it is needed, in the memory of the last one.
+        return [self.make_item(i, bytes(v)) for i, v in zip(indices, views)]
 
     def make_item(self, index: int, data: bytes) -> Any:
         """Makes an item of its file's bytes.  Subclasses override this."""
