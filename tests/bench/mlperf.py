@@ -10,6 +10,7 @@ from measure import (RAW, in_turns, measured, medians, pick, ratio, target,
 from python_reader import PythonReader
 from report import show
 from systems import find
+from world import PART
 
 TITLE = "MLPerf Storage, emulated: accelerator use, MB/s"
 KEYS = ("case", "system")
@@ -24,7 +25,7 @@ Workload = collections.namedtuple(
 
 def workloads(sizes):
     return (Workload("RetinaNet", 24, 323000, 0.04755, 8,
-                     sizes.retinanet_steps, sizes.retinanet_steps),
+                     sizes.retinanet_cold_steps, sizes.retinanet_warm_steps),
             Workload("U-Net3D", 7, sizes.unet_bytes, 0.162, 4,
                      sizes.unet_cold_steps, sizes.unet_warm_steps))
 
@@ -61,8 +62,10 @@ class Training:
 
     def run_raw(self, turn):
         for package in (False, True):
-            got = self.train(COLD, package=package, seed=turn,
-                             gets=(self.world.relay.port, self.data.targets))
+            # Large files are read one by one with the package too.
+            if not package or self.workload.file_bytes <= PART:
+                got = self.train(COLD, package=package, seed=turn, gets=(
+                    self.world.relay.port, self.data.targets))
             self.add(case_of(self.workload, COLD, package), RAW, words_of(got))
 
     def run(self, turn, system):

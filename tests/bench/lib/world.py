@@ -44,8 +44,8 @@ SIZES = {name: {n: of[i] for n, of in {
     # of 6 900 pictures each such
     "picture_step": (1, 4, 60),
     # steps of emulated training, and the size of a sample of U-Net3D
-    "retinanet_steps": (240, 64, 2), "unet_cold_steps": (3, 1, 1),
-    "unet_warm_steps": (40, 12, 2),
+    "retinanet_cold_steps": (240, 32, 1), "retinanet_warm_steps": (240, 64, 2),
+    "unet_cold_steps": (3, 1, 1), "unet_warm_steps": (40, 12, 2),
     "unet_bytes": (146600000, 146600000, 8500000),
     # tiny ones, all cached
     "many": (1000000, 100000, 2000),
