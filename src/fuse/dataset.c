@@ -14,6 +14,7 @@
 
 #include "base/mem.h"
 #include "fuse/request.h"
+#include "runtime/buffer.h"
 
 #define TTL_S (365 * 86400.0)
 
@@ -180,7 +181,7 @@ static bool reply_listing(const struct request *r)
 
 	if (!snapshot_get(s, r->node, &found) || !found.sealed)
 		return false;
-	buf = buffers_get(&r->fs->buffers, r->size);
+	buf = buffer_get(r->size);
 	while (entry_at(s, r->node, offset++, &found)) {
 		e = kernel_entry(r->req, &found.attr);
 		n = fuse_add_direntry_plus(r->req, buf + len, r->size - len,
@@ -190,7 +191,7 @@ static bool reply_listing(const struct request *r)
 		len += n;
 	}
 	fuse_reply_buf(r->req, buf, len);
-	buffers_put(&r->fs->buffers, buf, r->size);
+	buffer_put(buf, r->size);
 	return true;
 }
 

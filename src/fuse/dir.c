@@ -18,6 +18,7 @@
 
 #include "base/mem.h"
 #include "fuse/request.h"
+#include "runtime/buffer.h"
 
 enum {
 	LISTED_BITS = 15,
@@ -217,7 +218,7 @@ static void answer_from(struct request *r, struct dir *d, size_t at)
 
 	note_page(r->fs, d);
 	d->unread = false;
-	o.buf = buffers_get(&r->fs->buffers, r->size);
+	o.buf = buffer_get(r->size);
 	if (!dots || put_dots(&o, d)) {
 		for (; at < d->n; at++)
 			if (!put(&o, d->at[at].name, &d->at[at].attr, true,
@@ -226,7 +227,7 @@ static void answer_from(struct request *r, struct dir *d, size_t at)
 		d->next = at;
 	}
 	fuse_reply_buf(r->req, o.buf, o.len);
-	buffers_put(&r->fs->buffers, o.buf, r->size);
+	buffer_put(o.buf, r->size);
 }
 
 /* Copies the master's page: the kernel takes it in small bites. */

@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "base/time_ns.h"
 #include "fuse/errors.h"
+#include "runtime/buffer.h"
 #include "runtime/secret.h"
 
 #define LOG_MODULE "fuse"
@@ -267,8 +268,7 @@ void fs_init(struct fs *fs, struct loop *loop, const struct fs_options *o)
 		open_leases(fs);
 	fs->statfs = mem_alloc(sizeof(*fs->statfs));
 	fs_dirs_init(fs);
-	buffers_init(&fs->buffers);
-	fs->hot = buffers_get(&fs->buffers, FS_HOT);
+	fs->hot = buffer_get(FS_HOT);
 	memset(fs->hot, 0, FS_HOT); /* present */
 }
 

@@ -20,7 +20,6 @@
 
 #include "base/map.h"
 #include "client/client.h"
-#include "fuse/buffers.h"
 #include "fuse/control.h"
 #include "fuse/names.h"
 #include "fuse/nowait.h"
@@ -72,7 +71,6 @@ struct fs {
 	struct leases *leases; /* NULL where there is a snapshot */
 	struct unopened unopened;
 
-	struct buffers buffers;
 	void *hot; /* for reads answered on the loop */
 	struct nowait nowait;
 

@@ -29,7 +29,9 @@
 #include "launch/role.h"
 #include "rpc/server.h"
 #include "rpc/transport.h"
+#include "runtime/buffer.h"
 #include "runtime/loop_uv.h"
+#include "runtime/memory.h"
 #include "runtime/secret.h"
 #include "runtime/watch.h"
 
@@ -364,6 +366,9 @@ int fuse_main(const struct role_env *env)
 	list_init(&s->timer.link);
 	s->loop = loop_uv_new();
 	transport_real_init(s->loop);
+	buffer_pool_start(
+		s->loop,
+		memory_budget(env->config->memory_limit, "").mountpoint);
 	s->signals = watch_new(s->loop, fd, on_signal, s);
 	watch_set(s->signals, WATCH_READ);
 	s->fs_options = (struct fs_options){

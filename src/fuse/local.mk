@@ -1,6 +1,5 @@
 noinst_LIBRARIES += libfuse.a
 libfuse_a_SOURCES =
-libfuse_a_SOURCES += %D%/buffers.c %D%/buffers.h
 libfuse_a_SOURCES += %D%/control.c %D%/control.h
 libfuse_a_SOURCES += %D%/dataset.c %D%/dataset.h
 libfuse_a_SOURCES += %D%/dataset_keep.c

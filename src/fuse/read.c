@@ -4,6 +4,11 @@
  * A file that lies whole on this host is read from its granted descriptor: at
  * once, if it is short and in the page cache, else on a pool.  All else is
  * read through client/.
+ *
+ * No READ waits for a buffer, or those that wait for a storage that hangs would
+ * hold up all others.  A buffer beyond the pool's limit takes memory only from
+ * its first byte until the answer (runtime/buffer.h), and each connection and
+ * each thread fills one at a time.
  */
 
 #include <errno.h>
@@ -13,6 +18,7 @@
 #include "base/mem.h"
 #include "fuse/fs.h"
 #include "fuse/wait.h"
+#include "runtime/buffer.h"
 #include "runtime/io.h"
 #include "runtime/metrics.h"
 
@@ -45,7 +51,7 @@ static uint64_t now_us(void)
 
 static void reading_free(struct reading *rd)
 {
-	buffers_put(&rd->fs->buffers, rd->buf, rd->len);
+	buffer_put(rd->buf, rd->len);
 	free(rd);
 }
 
@@ -71,6 +77,7 @@ static void on_read_cancel(struct wait *w)
 
 static void read_through_client(struct reading *rd)
 {
+	rd->buf = buffer_get(rd->len);
 	rd->read.id = rd->node;
 	rd->read.length = fs_length(rd->fs, rd->node);
 	rd->read.offset = rd->offset;
@@ -94,13 +101,17 @@ static void count_local(size_t n)
 static ssize_t read_granted(struct task *t)
 {
 	struct reading *rd = container_of(t, struct reading, task);
-	ssize_t n = io_read_at(client_grant_fd(rd->grant), rd->buf, rd->len,
+	void *buf = buffer_get(rd->len);
+	ssize_t n = io_read_at(client_grant_fd(rd->grant), buf, rd->len,
 			       (off_t)rd->offset);
 
-	if (n < 0 || (rd->exact && (size_t)n < rd->len))
-		return -EIO;
-	fuse_reply_buf(rd->req, rd->buf, (size_t)n);
-	count_local((size_t)n);
+	if (n < 0 || (rd->exact && (size_t)n < rd->len)) {
+		n = -EIO;
+	} else {
+		fuse_reply_buf(rd->req, buf, (size_t)n);
+		count_local((size_t)n);
+	}
+	buffer_put(buf, rd->len);
 	return n;
 }
 
@@ -157,7 +168,6 @@ void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	rd->offset = offset;
 	rd->len = size;
 	rd->exact = length != UINT64_MAX;
-	rd->buf = buffers_get(&fs->buffers, size);
 	rd->began_us = now_us();
 	rd->grant = g;
 	if (g)

@@ -6,19 +6,22 @@
 
 #include "base/mem.h"
 
-/* The group of the second version of control groups, as "/a/b"; NULL: there is
- * none. */
-static char *own_group(const char *root)
+/* Our group for a controller of version 1, or for "" that of version 2, as
+ * "/a/b"; NULL: there is none. */
+static char *own_group(const char *root, const char *controller)
 {
 	char *path = mem_printf("%s/proc/self/cgroup", root), *group = NULL;
 	FILE *file = fopen(path, "re");
-	char line[4096];
+	char line[4096], mark[64];
+	const char *at;
 
+	snprintf(mark, sizeof(mark), ":%s:/", controller);
 	free(path);
 	while (file && !group && fgets(line, sizeof(line), file)) {
 		line[strcspn(line, "\n")] = '\0';
-		if (strncmp(line, "0::/", 4) == 0)
-			group = mem_str(line + 3);
+		at = strstr(line, mark);
+		if (at)
+			group = mem_str(strchr(at, '/'));
 	}
 	if (file)
 		fclose(file);
@@ -26,14 +29,14 @@ static char *own_group(const char *root)
 }
 
 /* A group has what all groups around it leave to it. */
-uint64_t cgroup_limit(const char *root, const char *name,
-		      uint64_t (*limit_in)(const char *path))
+uint64_t cgroup_limit(const char *root, const char *controller,
+		      const char *name, uint64_t (*limit_in)(const char *path))
 {
-	char *group = own_group(root), *path, *slash;
+	char *group = own_group(root, controller), *path, *slash;
 	uint64_t least = UINT64_MAX, n;
 
 	while (group) {
-		path = mem_printf("%s/sys/fs/cgroup%s/%s", root,
+		path = mem_printf("%s/sys/fs/cgroup/%s%s/%s", root, controller,
 				  strcmp(group, "/") == 0 ? "" : group, name);
 		n = limit_in(path);
 		least = n < least ? n : least;

@@ -76,6 +76,11 @@
 	K("fuse.passthrough", least, fuse_passthrough, "64K",                  \
 	  "a size in K, M or G, or off",                                       \
 	  "from this size on the kernel reads cached files by itself")         \
+	K("memory.limit", memory, memory_limit, "auto",                        \
+	  "auto, or a size of 64M or more",                                    \
+	  "memory for the bytes of files on their way, 7/8 of it for the "     \
+	  "worker and 1/8 for the mountpoint; auto: a quarter of what the "    \
+	  "machine or the control group has, from 64M to 2G")                  \
 	K("block.size", block, block_size, "256M", "1M to 4G, a power of two", \
 	  "of a new cluster; fixed in its journal from then on")               \
 	K("log.level", choice, log_level, "info", "error, warn, info, debug",  \

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "runtime/memory.h"
 
 enum { MAX_DIRS = 1024 };
 
@@ -199,6 +200,24 @@ static int parse_least(const char *text, const char *accepts ATTR_UNUSED,
 		       void *field, const char **why)
 {
 	return bytes_from(text, "off", field, why);
+}
+
+static int parse_memory(const char *text, const char *accepts ATTR_UNUSED,
+			void *field, const char **why)
+{
+	struct config_size size = { 0 };
+	int rv = strcmp(text, "auto") ? size_from(text, &size, why) : 0;
+
+	if (rv)
+		return rv;
+	if (size.percent)
+		return -EINVAL;
+	if (size.bytes && size.bytes < MEMORY_LEAST) {
+		*why = "is too little to fetch and read with";
+		return -EINVAL;
+	}
+	*(uint64_t *)field = size.bytes;
+	return 0;
 }
 
 /* HOST:PORT or [HOST]:PORT. */
@@ -434,4 +453,5 @@ const struct config_kind config_kind_size = { parse_size, NULL };
 const struct config_kind config_kind_block = { parse_block, NULL };
 const struct config_kind config_kind_rate = { parse_rate, NULL };
 const struct config_kind config_kind_least = { parse_least, NULL };
+const struct config_kind config_kind_memory = { parse_memory, NULL };
 const struct config_kind config_kind_dirs = { parse_dirs, clear_dirs };

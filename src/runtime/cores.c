@@ -24,7 +24,7 @@ static uint64_t cores_in(const char *path)
 
 unsigned cores_usable(const char *root)
 {
-	const uint64_t quota = cgroup_limit(root, "cpu.max", cores_in);
+	const uint64_t quota = cgroup_limit(root, "", "cpu.max", cores_in);
 	unsigned n = 1;
 	cpu_set_t set;
 

@@ -38,11 +38,30 @@ uint64_t memory_limit(const char *root)
 	char *path = mem_printf("%s/proc/meminfo", root);
 	uint64_t total = number_in(path, "MemTotal:", 1024);
 	uint64_t swap = number_in(path, "SwapTotal:", 1024);
-	uint64_t group = cgroup_limit(root, "memory.max", bytes_in);
+	uint64_t group = cgroup_limit(root, "", "memory.max", bytes_in);
+	uint64_t v1 =
+		cgroup_limit(root, "memory", "memory.limit_in_bytes", bytes_in);
 
 	free(path);
+	if (v1 < group)
+		group = v1;
 	/* What lies in a tmpfs may be swapped out. */
 	if (total != UINT64_MAX && swap != UINT64_MAX)
 		total += swap;
 	return group < total ? group : total;
+}
+
+struct memory_budget memory_budget(uint64_t limit, const char *root)
+{
+	if (!limit) {
+		limit = memory_limit(root) / 4;
+		if (limit < MEMORY_LEAST)
+			limit = MEMORY_LEAST;
+		if (limit > MEMORY_USUAL)
+			limit = MEMORY_USUAL;
+	}
+	return (struct memory_budget){
+		.worker = limit - limit / 8,
+		.mountpoint = limit / 8,
+	};
 }

@@ -13,3 +13,15 @@
 /* Bytes; UINT64_MAX: not known.  `root` is "", or where a test has its proc/
  * and sys/. */
 uint64_t memory_limit(const char *root);
+
+/* The least value of memory.limit, and the most that "auto" comes to. */
+#define MEMORY_LEAST (UINT64_C(64) << 20)
+#define MEMORY_USUAL (UINT64_C(2) << 30)
+
+/* Bytes for the buffers of each role. */
+struct memory_budget {
+	uint64_t worker, mountpoint;
+};
+
+/* Divides memory.limit.  0 is "auto": a quarter of memory_limit(root). */
+struct memory_budget memory_budget(uint64_t limit, const char *root);

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "runtime/buffer.h"
 #include "runtime/io.h"
 #include "store/disk.h"
 
@@ -85,14 +86,14 @@ static ssize_t read_around(struct entry *e, int fd, const struct store_req *req,
 
 	if (to > e->size)
 		to = e->size;
-	buf = mem_alloc(to - from);
+	buf = buffer_get(to - from);
 	n = io_read_at(fd, buf, to - from, (off_t)from);
 	n = checked(e, buf, from, to - from, n, false);
 	if (n >= 0) {
 		memcpy(req->buf, buf + (req->offset - from), len);
 		n = (ssize_t)len;
 	}
-	free(buf);
+	buffer_put(buf, to - from);
 	return n;
 }
 

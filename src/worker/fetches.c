@@ -3,10 +3,10 @@
  * for all who want it, and the store is filled from the same buffer.
  *
  * When all goes well: who finds that a byte is neither in the store nor being
- * fetched starts a fetch, which waits for its turn (shares.h).  Its bytes come
- * from a source (sources.c); who waits is told as soon as his have come, before
- * the end of the range.  When all of it is here it is written to the store, and
- * the fetch ends.
+ * fetched starts a fetch, which waits for its turn (shares.h) and for memory
+ * (budget.h).  Its bytes come from a source (sources.c); who waits is told as
+ * soon as his have come, before the end of the range.  When all of it is here
+ * it is written to the store, and the fetch ends.
  *
  * Who stops waiting does not stop the fetch.
  *
@@ -28,13 +28,12 @@
 
 #define KEEP_MS 10000
 /* A pinned file has a right to room that others hold, who let it go soon. */
-#define FILL_MS      250
-#define FILLS_MAX    20
-#define MAX_FETCHING (UINT64_C(256) << 20)
-#define MAX_KEPT     (UINT64_C(64) << 20)
-#define MAX_FILLING  (UINT64_C(512) << 20)
+#define FILL_MS   250
+#define FILLS_MAX 20
+#define RETRY_MS  100 /* Disks may have turned out to hang meanwhile. */
 
 static void begin_queued(struct worker *w);
+static void retry_queued(struct worker *w, uint64_t delay_ms);
 static void on_filled(struct store_req *req, ssize_t result);
 
 /* ---- who waits for it ---- */
@@ -59,8 +58,14 @@ void fetch_get(struct fetch *fetch)
 
 void fetch_put(struct fetch *fetch)
 {
+	struct worker *w = fetch->file->w;
+
+	if (w->fetches.short_of_memory)
+		retry_queued(w, 0);
 	if (--fetch->refs)
 		return;
+	if (fetch->buf)
+		w->budget.held -= buffer_cost(fetch->len);
 	buffer_put(fetch->buf, fetch->len);
 	file_put(fetch->file);
 	free(fetch);
@@ -223,13 +228,20 @@ static void choose_range(const struct file *f, uint64_t at, uint64_t end,
 	*to = least(*to, f->length);
 }
 
+/* What is relayed waits for a fetch at its home.  It has a share of its own and
+ * leaves room for one of ours, or two workers could fill up with fetches that
+ * wait for each other. */
 static void fetch_queue(struct fetch *fetch)
 {
 	struct worker *w = fetch->file->w;
 
-	shares_wait(&w->fetches.shares, &fetch->turn, fetch->file->mount,
-		    fetch->len);
+	fetch->turn.leaves = fetch->relayed ? FETCH_UNIT : 0;
+	shares_wait(&w->fetches.shares, &fetch->turn,
+		    (uint64_t)fetch->relayed << 32 | fetch->file->mount,
+		    buffer_cost(fetch->len));
 	begin_queued(w);
+	if (fetch->state == FETCH_QUEUED)
+		metric_add(METRIC_fetch_waits, 1);
 }
 
 static void on_delayed(struct timer *t)
@@ -255,6 +267,7 @@ struct fetch *fetch_start(struct file *f, uint64_t at, uint64_t end,
 	fetch->refs = 1;
 	fetch->len = (size_t)(fetch->end - fetch->offset);
 	fetch->instead_of = instead_of;
+	fetch->relayed = !control_keeps(w, fetch_block(fetch), instead_of);
 	fetch->cancelled = w->fetches.stopped;
 	fetch->started_ms = loop_now_ms(w->loop);
 	list_init(&fetch->waiting);
@@ -301,22 +314,58 @@ struct block_id fetch_block(const struct fetch *fetch)
 	};
 }
 
-/* Begins those whose turn it is. */
-static void begin_queued(struct worker *w)
+/* Begins those whose turn it is; returns whether others wait for memory. */
+static bool begin_admitted(struct worker *w)
 {
 	struct share_wait *turn;
 	struct fetch *fetch;
 
-	while ((turn = shares_next(&w->fetches.shares))) {
+	while (!list_empty(&w->fetches.shares.hungry)) {
+		/* After a stop they only begin in order to fail. */
+		if (!w->fetches.stopped && !budget_admits_fetch(w))
+			return true;
+		turn = shares_next(&w->fetches.shares);
+		if (!turn)
+			break;
 		fetch = container_of(turn, struct fetch, turn);
 		fetch->state = FETCH_LOCATING;
 		fetch->buf = buffer_get(fetch->len);
+		w->budget.held += buffer_cost(fetch->len);
 		list_push_back(&w->fetches.active, &fetch->queue);
 		/* Or it is wanted here all the same: a copy is made. */
 		fetch->is_home |=
 			control_keeps(w, fetch_block(fetch), fetch->instead_of);
 		source_ask(fetch);
 	}
+	return false;
+}
+
+/* Kept ranges are forgotten from a timer only, when nobody points to them. */
+static void on_retry(struct timer *t)
+{
+	struct worker *w = container_of(t, struct worker, fetches.retry);
+
+	w->fetches.short_of_memory = false;
+	while (begin_admitted(w)) {
+		budget_make_room(w);
+		if (!budget_admits_fetch(w)) {
+			retry_queued(w, RETRY_MS);
+			return;
+		}
+	}
+}
+
+static void retry_queued(struct worker *w, uint64_t delay_ms)
+{
+	w->fetches.short_of_memory = true;
+	loop_timer_stop(&w->fetches.retry);
+	loop_timer_start(w->loop, &w->fetches.retry, delay_ms, on_retry);
+}
+
+static void begin_queued(struct worker *w)
+{
+	if (begin_admitted(w))
+		retry_queued(w, 0);
 }
 
 /* ---- what its source says ---- */
@@ -359,6 +408,8 @@ static enum outcome fetch_outcome(const struct fetch *fetch)
 	    w->fetches.filling + fetch->len >
 		    w->fetches.max_filling * (fetch->file->rules.pinned + 1))
 		return OUTCOME_BEHIND;
+	if (!fetch->load && budget_disks_hang(w, fetch->file->rules.pinned))
+		return OUTCOME_BEHIND;
 	return OUTCOME_CACHED;
 }
 
@@ -381,6 +432,8 @@ void fetch_arrived(struct fetch *fetch)
 		fetch_keep(fetch, outcome);
 		return;
 	}
+	if (!w->fetches.filling)
+		w->budget.disk_ms = loop_now_ms(w->loop);
 	w->fetches.filling += fetch->len;
 	fetch->fill = (struct store_req){
 		.loop = w->loop,
@@ -416,6 +469,7 @@ static void on_filled(struct store_req *req, ssize_t result)
 		return;
 	}
 	w->fetches.filling -= fetch->len;
+	w->budget.disk_ms = loop_now_ms(w->loop);
 	if (result == ERR_NOT_ADMITTED) {
 		fetch_keep(fetch, OUTCOME_NOT_ADMITTED);
 		return;
@@ -441,10 +495,10 @@ void fetches_open(struct worker *w)
 {
 	const struct worker_options *o = &w->o;
 
-	shares_open(&w->fetches.shares,
-		    o->max_fetching ? o->max_fetching : MAX_FETCHING);
-	w->fetches.max_kept = o->max_kept ? o->max_kept : MAX_KEPT;
-	w->fetches.max_filling = o->max_filling ? o->max_filling : MAX_FILLING;
+	shares_open(&w->fetches.shares, o->max_fetching);
+	w->fetches.max_kept = o->max_kept;
+	w->fetches.max_filling = o->max_filling;
+	list_init(&w->fetches.retry.link);
 	list_init(&w->fetches.delayed);
 	list_init(&w->fetches.active);
 	list_init(&w->fetches.kept);
@@ -459,6 +513,8 @@ void fetches_stop(struct worker *w)
 	struct fetch *fetch;
 
 	all->stopped = true;
+	all->short_of_memory = false;
+	loop_timer_stop(&all->retry);
 	err_set(&err, -ECANCELED, "the worker stops");
 	while (!list_empty(&all->kept))
 		fetch_forget(list_entry(all->kept.next, struct fetch, queue));

@@ -38,7 +38,8 @@ struct fetch {
 	enum fetch_state state;
 	struct list queue; /* in fetches.delayed, .active or .kept */
 	unsigned refs;
-	bool cancelled; /* what is asked from now on is cancelled at once */
+	unsigned senders; /* of these, answers on their way out */
+	bool cancelled;   /* what is asked from now on is cancelled at once */
 	uint64_t started_ms;
 	bool complete; /* All has come, and without an error. */
 
@@ -54,6 +55,8 @@ struct fetch {
 	bool is_home, unsettled;
 	uint64_t load;        /* the number of the load that wants it, or 0 */
 	enum outcome outcome; /* of FETCH_KEPT: why it is not cached */
+
+	bool relayed; /* Another worker was its home when it was started. */
 
 	/* Workers that were asked, and the home that is away and is not to be:
 	 * see read_request. */
@@ -93,6 +96,8 @@ struct fetches {
 	struct list kept;     /* the first is the first to be forgotten */
 	uint64_t kept_bytes, max_kept;
 	uint64_t filling, max_filling; /* bytes that wait for disks */
+	struct timer retry; /* It runs while fetches wait for memory. */
+	bool short_of_memory;
 	bool stopped; /* what is begun from now on is cancelled at once */
 };
 

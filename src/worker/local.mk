@@ -27,6 +27,7 @@ libworker_a_SOURCES += %D%/prefetch.c %D%/prefetch.h
 libworker_a_SOURCES += %D%/planned.c %D%/planned.h
 libworker_a_SOURCES += %D%/read.c
 libworker_a_SOURCES += %D%/pace.c %D%/pace.h
+libworker_a_SOURCES += %D%/budget.c %D%/budget.h
 libworker_a_SOURCES += %D%/busiest.c %D%/busiest.h
 libworker_a_SOURCES += %D%/scans.c %D%/scans.h
 libworker_a_SOURCES += %D%/serve.c %D%/serve.h

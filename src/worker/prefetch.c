@@ -22,8 +22,7 @@
 #include "base/mem.h"
 #include "worker/state.h"
 
-#define MAX_AHEAD (UINT64_C(256) << 20) /* bytes of all calls begun */
-#define MAX_ONE   (UINT64_C(16) << 20)  /* then reading in order fetches more */
+#define MAX_ONE (UINT64_C(16) << 20) /* then reading in order fetches more */
 
 enum { MAX_FETCHING = 128 }; /* calls */
 
@@ -233,6 +232,8 @@ void serve_fetch_ahead(void *role, struct rpc_call *call, const void *request)
 	a->call = call;
 	a->id = req->id;
 	a->len = req->len < MAX_ONE ? req->len : MAX_ONE;
+	if (a->len > w->prefetch.max_bytes)
+		a->len = w->prefetch.max_bytes;
 	a->epoch = req->epoch;
 	a->stream_at = req->stream_at;
 	a->window = req->window;
@@ -249,7 +250,7 @@ void prefetch_open(struct worker *w)
 {
 	list_init(&w->prefetch.waiting);
 	list_init(&w->prefetch.begun);
-	w->prefetch.max_bytes = w->o.max_ahead ? w->o.max_ahead : MAX_AHEAD;
+	w->prefetch.max_bytes = w->o.max_ahead;
 }
 
 /* The calls end as if they had been cancelled, but with an answer. */

@@ -31,7 +31,8 @@
 
 #define MAX_READ (16u << 20) /* bytes of one call */
 
-/* What readers' buffers may take together. */
+/* What calls may ask for together, which bounds the files that they hold open.
+ * A call that has had to wait for a fetch or a buffer does not count. */
 #define MAX_READING (UINT64_C(512) << 20)
 
 /* From here on bytes of the store are sent from its files, if they are in the
@@ -49,6 +50,7 @@ enum reader_state {
 struct reader {
 	struct worker *w;
 	struct rpc_call *call;
+	uint64_t session; /* the number of its connection */
 	uint64_t id, offset, epoch;
 	size_t len, done; /* bytes wanted, and those in `buf` */
 	uint32_t instead_of;
@@ -71,9 +73,9 @@ struct reader {
 	bool asked_set;    /* whether the worker set is newer was asked once */
 	struct file *file; /* NULL: all was in the store so far */
 
-	/* What is sent: `buf`, which is NULL until it is needed, or the buffer
+	/* What is sent: `buf`, which is taken when it is needed, or the buffer
 	 * of a fetch, or a file of the store. */
-	char *buf;
+	struct read_buffer buf;
 	struct fetch *sending;
 	bool lent;      /* `loan` is ours */
 	bool unsettled; /* some of it is: as a fetch has it */
@@ -154,6 +156,7 @@ void serve_read(void *role, struct rpc_call *call, const void *request)
 	r = mem_alloc(sizeof(*r));
 	r->w = w;
 	r->call = call;
+	r->session = rpc_session_number(rpc_call_session(call));
 	r->id = req->id;
 	r->offset = req->offset;
 	r->len = req->len;
@@ -214,6 +217,58 @@ static void begin_readers(struct worker *w)
 	w->reads.starting = false;
 }
 
+/* He may have to wait for long, so others begin.  He may be gone afterwards. */
+static void reader_stand_aside(struct reader *r)
+{
+	r->w->reads.bytes -= r->bytes;
+	r->bytes = 0;
+	begin_readers(r->w);
+}
+
+/* ---- a buffer of his own ---- */
+
+/* What may hold a reader up while he has a buffer. */
+enum party {
+	PARTY_CALLER = 1, /* All bytes are here, but may not be taken. */
+	PARTY_MOUNT,      /* Some bytes have to be fetched. */
+	PARTY_PEER_MOUNT, /* The same, and another worker's fetch waits for us.
+			   */
+};
+
+static bool is_stored(const struct reader *r)
+{
+	struct store_file_state st;
+
+	return store_present(r->w->store, r->id, r->offset, r->len) == r->len ||
+	       (store_file_state(r->w->store, r->id, &st) == 0 && st.complete);
+}
+
+static void on_buffer(struct read_buffer *b)
+{
+	reader_step(container_of(b, struct reader, buf));
+}
+
+/* Whether he has it now; else he waits for it. */
+static bool reader_take_buffer(struct reader *r, bool all_here)
+{
+	enum party party = PARTY_CALLER;
+	const struct file *f;
+	uint64_t which;
+
+	if (all_here) {
+		which = r->session;
+	} else {
+		f = map_get(&r->w->files.by_id, r->id);
+		party = r->peer ? PARTY_PEER_MOUNT : PARTY_MOUNT;
+		which = f && f->has_info ? f->mount : 0;
+	}
+	r->buf.granted = on_buffer;
+	if (read_buffer_take(r->w, &r->buf, which << 2 | party, r->len))
+		return true;
+	reader_stand_aside(r);
+	return false;
+}
+
 /* ---- from the store ---- */
 
 /* Whether there is more to do at once. */
@@ -236,9 +291,9 @@ static bool read_stored(struct reader *r)
 		store_lend(s, &r->store, &r->loan, on_lent);
 		return false;
 	}
-	if (!r->buf)
-		r->buf = mem_resize(NULL, r->len, 1);
-	r->store.buf = r->buf + r->done;
+	if (!r->buf.at && !reader_take_buffer(r, is_stored(r)))
+		return false;
+	r->store.buf = r->buf.at + r->done;
 	n = store_try_read(s, &r->store);
 	if (n == -EAGAIN) {
 		r->state = READER_IN_STORE;
@@ -328,6 +383,7 @@ static bool read_fetch(struct reader *r, struct fetch *fetch)
 	if (fetch->offset + fetch->got < end) {
 		r->fetched.done = on_fetched;
 		fetch_wait(fetch, &r->fetched, end);
+		reader_stand_aside(r);
 		return false;
 	}
 	/* The peer would cache it. */
@@ -339,15 +395,14 @@ static bool read_fetch(struct reader *r, struct fetch *fetch)
 	r->unsettled |= fetch->unsettled;
 	if (fetch->source > r->source)
 		r->source = fetch->source;
-	if (r->done == 0 && end == all) {
-		fetch_get(fetch);
+	if (r->done == 0 && end == all && budget_send(fetch)) {
 		r->sending = fetch;
 		reader_answer(r, bytes);
 		return false;
 	}
-	if (!r->buf)
-		r->buf = mem_resize(NULL, r->len, 1);
-	memcpy(r->buf + r->done, bytes, end - at);
+	if (!r->buf.at && !reader_take_buffer(r, end == all))
+		return false;
+	memcpy(r->buf.at + r->done, bytes, end - at);
 	r->done += end - at;
 	return true;
 }
@@ -380,7 +435,9 @@ static bool read_missing(struct reader *r)
 		return true;
 	fetch = fetch_find(f, r->offset + r->done);
 	/* Two that ask each other would wait for each other. */
-	if (fetch && r->peer && !r->passes && fetch->state == FETCH_FROM_PEER) {
+	if (fetch && r->peer && !r->passes &&
+	    (fetch->state == FETCH_FROM_PEER ||
+	     (fetch->state == FETCH_QUEUED && fetch->relayed))) {
 		reader_fail(r, -ENOENT, NULL);
 		return false;
 	}
@@ -436,7 +493,7 @@ static void reader_step(struct reader *r)
 
 	while (more) {
 		if (r->done >= r->len) {
-			reader_answer(r, r->buf);
+			reader_answer(r, r->buf.at);
 			return;
 		}
 		held = streams_find_fetch(r->w, r->id, r->offset + r->done);
@@ -588,10 +645,10 @@ static void reader_end(void *owner)
 	if (r->lent)
 		store_return(&r->loan);
 	if (r->sending)
-		fetch_put(r->sending);
+		budget_sent(r->sending);
 	if (r->file)
 		file_put(r->file);
-	free(r->buf);
+	read_buffer_close(w, &r->buf);
 	free(r);
 	begin_readers(w);
 	worker_end(w);

@@ -7,7 +7,7 @@
 
 struct share {
 	struct list link; /* in hungry, while `waiting` is not empty */
-	uint32_t mount;
+	uint64_t party;
 	uint64_t bytes; /* under way */
 	struct list waiting;
 };
@@ -15,13 +15,13 @@ struct share {
 void shares_open(struct shares *s, uint64_t max)
 {
 	*s = (struct shares){ .max = max };
-	map_init(&s->by_mount);
+	map_init(&s->by_party);
 	list_init(&s->hungry);
 }
 
 void shares_close(struct shares *s)
 {
-	map_close(&s->by_mount);
+	map_close(&s->by_party);
 }
 
 /* One for which nothing waits and nothing is under way is forgotten. */
@@ -31,34 +31,65 @@ static void settle(struct shares *s, struct share *h)
 		list_remove(&h->link);
 	if (!list_empty(&h->waiting) || h->bytes)
 		return;
-	map_remove(&s->by_mount, h->mount);
+	map_remove(&s->by_party, h->party);
 	free(h);
 }
 
-static struct share *share_get(struct shares *s, uint32_t mount)
+static struct share *share_get(struct shares *s, uint64_t party)
 {
-	struct share *h = map_get(&s->by_mount, mount);
+	struct share *h = map_get(&s->by_party, party);
 
 	if (h)
 		return h;
 	h = mem_alloc(sizeof(*h));
-	h->mount = mount;
+	h->party = party;
 	list_init(&h->link);
 	list_init(&h->waiting);
-	map_put(&s->by_mount, mount, h);
+	map_put(&s->by_party, party, h);
 	return h;
 }
 
-void shares_wait(struct shares *s, struct share_wait *w, uint32_t mount,
+void shares_wait(struct shares *s, struct share_wait *w, uint64_t party,
 		 size_t len)
 {
-	struct share *h = share_get(s, mount);
+	struct share *h = share_get(s, party);
 
-	w->mount = mount;
+	w->party = party;
 	w->len = len;
 	if (list_empty(&h->waiting))
 		list_push_back(&s->hungry, &h->link);
 	list_push_back(&h->waiting, &w->link);
+}
+
+static bool share_fits(const struct shares *s, const struct share *h,
+		       const struct share_wait *w)
+{
+	if (!s->bytes)
+		return true;
+	return s->bytes + w->len + w->leaves <= s->max &&
+	       (!h->bytes || h->bytes + w->len <= s->max - s->bytes);
+}
+
+bool shares_begin(struct shares *s, struct share_wait *w, uint64_t party,
+		  size_t len)
+{
+	struct share *h = share_get(s, party);
+
+	w->party = party;
+	w->len = len;
+	if (!list_empty(&h->waiting) || !share_fits(s, h, w)) {
+		shares_wait(s, w, party, len);
+		return false;
+	}
+	h->bytes += len;
+	s->bytes += len;
+	return true;
+}
+
+void shares_cancel(struct shares *s, struct share_wait *w)
+{
+	list_remove(&w->link);
+	settle(s, share_get(s, w->party));
 }
 
 struct share_wait *shares_next(struct shares *s)
@@ -70,10 +101,7 @@ struct share_wait *shares_next(struct shares *s)
 	for (l = s->hungry.next; l != &s->hungry; l = l->next) {
 		h = list_entry(l, struct share, link);
 		w = list_entry(h->waiting.next, struct share_wait, link);
-		if (s->bytes && s->bytes + w->len > s->max)
-			continue;
-		if (s->bytes && h->bytes &&
-		    h->bytes + w->len > s->max - s->bytes)
+		if (!share_fits(s, h, w))
 			continue;
 		list_remove(&w->link);
 		h->bytes += w->len;
@@ -88,7 +116,7 @@ struct share_wait *shares_next(struct shares *s)
 
 void shares_done(struct shares *s, const struct share_wait *w)
 {
-	struct share *h = share_get(s, w->mount);
+	struct share *h = share_get(s, w->party);
 
 	h->bytes -= w->len;
 	s->bytes -= w->len;

@@ -1,16 +1,17 @@
 /*
- * Who may fetch next: the bytes that are under way at once are bounded, and no
- * mount takes them all.
+ * Whose turn it is: the bytes that are under way at once are bounded, and no
+ * party takes them all.  A party is what may hang as a whole, such as a mount.
  *
- * A mount may have as many as are free besides, so one alone has at most half,
- * two have a third each, and there is always something left for a mount that
- * has none under way: if its storage is quick it does not wait for those that
- * hang.  Mounts take turns; within one, who came first is first.
+ * A party may have as many as are free besides, so one alone has at most half,
+ * two have a third each, and there is something left for a party that has none
+ * under way: if it is quick it does not wait for those that hang.  Parties take
+ * turns; within one, who came first is first.
  *
  * Decides only; on the worker's loop.
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -18,7 +19,7 @@
 #include "base/map.h"
 
 struct shares {
-	struct map by_mount; /* struct share */
+	struct map by_party; /* struct share */
 	struct list hungry;  /* those for which something waits */
 	uint64_t bytes, max; /* under way, and at most */
 };
@@ -26,16 +27,22 @@ struct shares {
 /* Embedded in what waits. */
 struct share_wait {
 	struct list link;
-	uint32_t mount;
+	uint64_t party;
 	size_t len;
+	size_t leaves; /* It begins only if so many bytes stay free. */
 };
 
 void shares_open(struct shares *s, uint64_t max);
 /* Nothing is under way or waits. */
 void shares_close(struct shares *s);
 
-void shares_wait(struct shares *s, struct share_wait *w, uint32_t mount,
+void shares_wait(struct shares *s, struct share_wait *w, uint64_t party,
 		 size_t len);
+/* Returns true if `w` is under way at once; else it waits. */
+bool shares_begin(struct shares *s, struct share_wait *w, uint64_t party,
+		  size_t len);
+/* Ends the wait of one that has not begun. */
+void shares_cancel(struct shares *s, struct share_wait *w);
 /* The next that may begin, and from then on is under way; NULL: none.  What is
  * larger than there is room for begins when nothing else is under way. */
 struct share_wait *shares_next(struct shares *s);

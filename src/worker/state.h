@@ -10,6 +10,7 @@
  *	fetches.h  ranges on their way here: one fetch each
  *	sources.h  where their bytes come from
  *	shares.h   whose turn it is to be fetched
+ *	budget.h   who may have how much memory
  *	mounts.h   under-storages, by mount
  *	prefetch.h  what will be read soon
  *	control.h  registration and reports, and the set of workers
@@ -32,6 +33,7 @@
 #pragma once
 
 #include "worker/ahead.h"
+#include "worker/budget.h"
 #include "worker/busiest.h"
 #include "worker/coalesce.h"
 #include "worker/control.h"
@@ -66,6 +68,7 @@ struct worker {
 	struct cluster cluster;
 	struct control control;
 	struct mounts mounts;
+	struct budget budget;
 	struct files files;
 	struct fetches fetches;
 	struct read_end read_ends[READ_ENDS]; /* by file and offset */

@@ -121,6 +121,7 @@ int worker_start(struct worker **out, const struct worker_options *o,
 	in_use_start(w);
 	copies_start(w);
 	yield_init(&w->yield, w->loop);
+	budget_open(w);
 	fetches_open(w);
 	prefetch_open(w);
 	throttle_open(w);
@@ -242,6 +243,7 @@ void worker_free(struct worker *w)
 	files_close(w);
 	in_use_forget(w);
 	shares_close(&w->fetches.shares);
+	budget_close(w);
 	history_close(&w->history);
 	busiest_close(&w->busiest);
 	pins_close(w);

@@ -30,12 +30,15 @@ struct worker_options {
 	int (*open_ufs)(struct ufs **out, const struct ufs_env *env,
 			const char *uri, struct err *err);
 	uint64_t (*wall_ms)(void); /* NULL: the system's clock */
-	uint64_t max_fetching;     /* bytes under way at once; 0: 256 MiB */
-	uint64_t max_kept;    /* bytes not cached, kept a while; 0: 64 MiB */
-	uint64_t max_filling; /* bytes that wait for disks; 0: 512 MiB */
-	uint64_t max_ahead;   /* bytes kept for who reads soon; 0: 256 MiB */
-	uint64_t scan_rate;   /* bytes a second, see scans.h; 0: no limit */
-	unsigned lanes;       /* connections that one client may use; 0: one */
+	/* Bytes of all buffers, as memory_budget() gives them; 0: the usual.
+	 * Those of the next four that are 0 follow from it. */
+	uint64_t memory;
+	uint64_t max_fetching; /* bytes under way at once */
+	uint64_t max_kept;     /* bytes not cached, kept a while */
+	uint64_t max_filling;  /* bytes that wait for disks */
+	uint64_t max_ahead;    /* bytes kept for who reads soon */
+	uint64_t scan_rate;    /* bytes a second, see scans.h; 0: no limit */
+	unsigned lanes;        /* connections that one client may use; 0: one */
 	/* May be NULL: then loads do not heed how busy the host is. */
 	bool (*cpu_times)(struct cpu_times *t);
 	/* May be NULL: the master knows us, from now on or again. */

@@ -19,6 +19,7 @@
 #include "runtime/cache_room.h"
 #include "runtime/cores.h"
 #include "runtime/loop_uv.h"
+#include "runtime/memory.h"
 #include "runtime/secret.h"
 #include "runtime/watch.h"
 #include "worker/worker.h"
@@ -30,9 +31,9 @@
 #define DISK_THREADS 4 /* a directory */
 #define UFS_THREADS  8
 
-/* Below this the heap gives buffers again without asking the system for fresh
- * pages, which would cost more than copying into them. */
-#define HEAP_KEEPS (64 << 20)
+/* What the heap of each thread may keep of what was freed.  Once this is set,
+ * malloc() no longer raises it by itself, to as much as 64 MiB. */
+#define HEAP_KEEPS (1 << 20)
 
 /* Further loops send once that takes so much of a core. */
 #define SPREAD_PERCENT 50
@@ -48,6 +49,7 @@ struct process {
 	struct loop *loop;
 	unsigned loops; /* that may send */
 	struct workpool *ufs_pool;
+	uint64_t memory; /* our part of memory.limit */
 	struct store_dir *dirs;
 	unsigned n_dirs;
 	struct store *store;
@@ -139,7 +141,8 @@ static int open_loop(struct process *p, struct err *err)
 
 	p->loop = loop_uv_new();
 	transport_real_init(p->loop);
-	buffer_pool_start(p->loop, UINT64_C(1) << 30);
+	p->memory = memory_budget(p->env->config->memory_limit, "").worker;
+	buffer_pool_start(p->loop, p->memory);
 	p->loops = p->env->config->worker_loops;
 	if (!p->loops)
 		p->loops = cores_usable("");
@@ -338,6 +341,7 @@ static int start(struct process *p, struct err *err)
 		.host = p->host,
 		.pool = p->ufs_pool,
 		.own = p->own,
+		.memory = p->memory,
 		.scan_rate = p->env->config->worker_scan_rate,
 		.lanes = p->loops > LANES_LEAST ? p->loops : LANES_LEAST,
 		.cpu_times = cpu_times_read,

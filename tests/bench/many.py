@@ -174,6 +174,6 @@ def bench(world):
         one.close()
     of = {r["case"]: r for r in one.rows}
     return medians(one.rows, KEYS), [
-        target("MiB PSS", of[IDLE]["PSS MB"], 100, True, case=IDLE)] + [
+        target("MiB PSS", of[IDLE]["PSS MB"], 30, True, case=IDLE)] + [
         target("s", of[case]["seconds"], 5, True, case=case, files=one.n)
         for case in (STOPPED, KILLED)]

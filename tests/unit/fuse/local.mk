@@ -9,8 +9,6 @@ TESTFUSE_LIBS = libfuse.a libtestfuse.a libtest.a libfuse.a libclient.a $(RPC_LI
 check_PROGRAMS += %D%/test_session
 %C%_test_session_LDADD = $(TESTFUSE_LIBS)
 
-check_PROGRAMS += %D%/test_buffers
-%C%_test_buffers_LDADD = $(TESTFUSE_LIBS)
 
 check_PROGRAMS += %D%/test_dir
 %C%_test_dir_LDADD = $(TESTFUSE_LIBS)

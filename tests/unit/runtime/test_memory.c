@@ -68,6 +68,19 @@ static void a_control_group_may_leave_less(void **state ATTR_UNUSED)
 	assert_int_equal(memory_limit(f.root), 2 * GIB);
 }
 
+static void the_budget_follows_a_group_of_version_1(void **state ATTR_UNUSED)
+{
+	const char *limit = "sys/fs/cgroup/memory/a/memory.limit_in_bytes";
+
+	write_file("proc/self/cgroup", "5:cpu:/x\n4:memory:/a/b\n0::/\n");
+	assert_int_equal(memory_budget(0, f.root).mountpoint, 2 * GIB / 8);
+	write_file(limit, "1073741824\n");
+	assert_int_equal(memory_budget(0, f.root).worker, GIB / 4 / 8 * 7);
+	write_file(limit, "100000000\n");
+	assert_int_equal(memory_budget(0, f.root).mountpoint, 8 << 20);
+	assert_int_equal(memory_budget(8 * GIB, f.root).worker, 7 * GIB);
+}
+
 static void a_container_sees_its_group_as_the_root(void **state ATTR_UNUSED)
 {
 	write_file("proc/self/cgroup", "0::/\n");
@@ -101,5 +114,6 @@ static void a_quota_may_leave_fewer_cores(void **state ATTR_UNUSED)
 TEST_MAIN(TEST_WITH(a_quota_may_leave_fewer_cores),
 	  TEST_WITH(the_machines_with_its_swap),
 	  TEST_WITH(a_control_group_may_leave_less),
+	  TEST_WITH(the_budget_follows_a_group_of_version_1),
 	  TEST_WITH(a_container_sees_its_group_as_the_root),
 	  TEST_WITH(nothing_is_known_without_proc))

@@ -21,6 +21,10 @@ check_PROGRAMS += %D%/test_rot
 check_PROGRAMS += %D%/test_ahead
 %C%_test_ahead_SOURCES = %D%/test_ahead.c $(WORKER_FIXTURE)
 %C%_test_ahead_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_budget
+%C%_test_budget_SOURCES = %D%/test_budget.c $(WORKER_FIXTURE)
+%C%_test_budget_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)
+%C%_test_budget_LDFLAGS = -Wl,--wrap=store_fill
 check_PROGRAMS += %D%/test_fetches
 %C%_test_fetches_SOURCES = %D%/test_fetches.c $(WORKER_FIXTURE)
 %C%_test_fetches_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)

@@ -19,7 +19,7 @@ static int setup(void **state ATTR_UNUSED)
 static int teardown(void **state ATTR_UNUSED)
 {
 	assert_int_equal(s.bytes, 0);
-	assert_int_equal(s.by_mount.used, 0);
+	assert_int_equal(s.by_party.used, 0);
 	shares_close(&s);
 	return 0;
 }
@@ -39,7 +39,7 @@ static void begin(unsigned n[4])
 
 	memset(n, 0, 4 * sizeof(*n));
 	while ((w = shares_next(&s)))
-		n[w->mount]++;
+		n[w->party]++;
 }
 
 static void end(uint32_t mount, unsigned from, unsigned to)

@@ -277,6 +277,7 @@ void node_start(unsigned i)
 		.open_ufs = f.open_ufs ? f.open_ufs : fake_ufs_open,
 		.wall_ms = wall_ms,
 		.cpu_times = cpu_times,
+		.memory = f.memory,
 		.max_fetching = f.max_fetching,
 		.max_filling = f.max_filling,
 		.max_ahead = f.max_ahead,

@@ -37,6 +37,7 @@ struct fixture {
 	struct loop *loop; /* of the clients */
 	struct rpc_identity identity;
 	char *parent;
+	uint64_t memory;
 	uint64_t capacity, max_fetching, max_filling, max_ahead, scan_rate;
 	uint64_t block_size; /* told to who registers from now on */
 	const char *evictor;
