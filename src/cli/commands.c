@@ -27,7 +27,7 @@ const struct cli_flag cli_common[] = {
 static const struct cli_flag mount_flags[] = {
 	{ 'o', "option", "KEY=VALUE", "an option of the storage" },
 	{ 'f', "option-file", "FILE", "options, KEY=VALUE a line; - is stdin" },
-	{ 'n', "no-check", NULL, "do not list one key first" },
+	{ 'n', "no-check", NULL, "do not list the storage first" },
 	{ 'k', "keep", NULL,
 	  "if it is mounted there, a storage that is away is a warning" },
 	{ 'r', "readonly", NULL, "every mount is so far; taken for scripts" },
@@ -41,7 +41,7 @@ static const struct cli_flag update_mount_flags[] = {
 	{ 'f', "option-file", "FILE", "options, KEY=VALUE a line; - is stdin" },
 	{ 'u', "unset", "KEY", "this option goes" },
 	{ OPT_REPLACE, "replace", NULL, "all options that are not given go" },
-	{ 'n', "no-check", NULL, "do not list one key first" },
+	{ 'n', "no-check", NULL, "do not list the storage first" },
 	{ 'r', "readonly", NULL, "every mount is so far; taken for scripts" },
 	{ 0 },
 };

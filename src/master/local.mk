@@ -19,6 +19,7 @@ libmaster_a_SOURCES += %D%/workers/holders.c %D%/workers/holders.h
 libmaster_a_SOURCES += %D%/journal/image_file.c %D%/journal/image_file.h
 libmaster_a_SOURCES += %D%/metadata/interest.c %D%/metadata/interest.h
 libmaster_a_SOURCES += %D%/metadata/key_look.c %D%/metadata/key_look.h
+libmaster_a_SOURCES += %D%/metadata/list_ahead.c %D%/metadata/list_ahead.h
 libmaster_a_SOURCES += %D%/metadata/listing.c %D%/metadata/listing.h
 libmaster_a_SOURCES += %D%/jobs/job_file.c %D%/jobs/job_file.h
 libmaster_a_SOURCES += %D%/jobs/job_walk.c %D%/jobs/job_walk.h

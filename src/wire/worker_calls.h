@@ -74,14 +74,16 @@
  * caches those of which it is to have one.  0: one.  `workers`: only these take
  * part in that order; none: all.  `bandwidth`: so many bytes a second are
  * fetched at most, for all calls of this `job` together; 0: no limit.  `full`:
- * there is no room for the rest. */
+ * there is no room for the rest.  `file`, unless its id is 0: what the call
+ * `file` would tell; no worker is known to have any of it. */
 #define LOAD_REQUEST(F)       \
 	F(u64, id)            \
 	F(u64, epoch)         \
 	F(u32, copies)        \
 	F(u32_array, workers) \
 	F(u64, job)           \
-	F(u64, bandwidth)
+	F(u64, bandwidth)     \
+	F(file_info, file)
 #define LOAD_REPLY(F)     \
 	F(u64, bytes)     \
 	F(u64, fetched)   \

@@ -228,6 +228,21 @@ bool file_ask_holders(struct file *f, struct file_wait *wait)
 	return false;
 }
 
+void file_take_info(struct file *f, const struct file_info *info,
+		    uint64_t epoch)
+{
+	const struct worker *w = f->w;
+	struct err err;
+
+	/* While we register, ids may still be those of another cluster. */
+	if (!info->id || info->id != f->id || f->has_info || f->asking ||
+	    !w->control.id || epoch != w->cluster.set.live.epoch ||
+	    learn(f, info, &err))
+		return;
+	f->epoch = epoch;
+	f->rule_changes = w->files.rule_changes;
+}
+
 bool file_ask_info(struct file *f, struct file_wait *wait)
 {
 	const struct cluster_how how = { 0 };

@@ -71,6 +71,10 @@ struct store_rules file_rules(const struct rules *said);
 /* Stays until file_put(). */
 struct file *file_get(struct worker *w, uint64_t id);
 void file_put(struct file *f);
+/* The master has sent this info unasked, and knew of no holders in the set of
+ * `epoch`.  It is passed over unless that is our set, and this file. */
+void file_take_info(struct file *f, const struct file_info *info,
+		    uint64_t epoch);
 /* Whether its info is here; else `wait` is told when it is, or why not. */
 bool file_ask_info(struct file *f, struct file_wait *wait);
 /* Whether its holders are those of the worker set that we know, and no rule has

@@ -384,6 +384,9 @@ void serve_load(void *role, struct rpc_call *call, const void *request)
 	list_init(&l->info.link);
 	list_init(&l->cached.link);
 	l->file = file_get(w, req->id);
+	/* Who could name a path could have any object cached as this file. */
+	if (rpc_call_peer(call)->has_key)
+		file_take_info(l->file, &req->file, req->epoch);
 	l->info.done = on_load_info;
 	worker_begin(w);
 	load_begin(w);

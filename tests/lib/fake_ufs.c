@@ -20,6 +20,7 @@ struct object {
 
 struct fake_ufs {
 	struct list link; /* all there are */
+	struct ufs_ops ops;
 	char *uri;
 	uint64_t random;
 	struct object *objects; /* by path */
@@ -562,7 +563,7 @@ int fake_ufs_open(struct ufs **out, const struct ufs_env *env, const char *uri,
 		return err_set(err, -EPROTONOSUPPORT,
 			       "mount %s: no such storage", uri);
 	h = mem_alloc(sizeof(*h));
-	h->ufs.ops = &ufs_fake;
+	h->ufs.ops = &f->ops;
 	h->ufs.env = *env;
 	h->f = f;
 	list_push_back(&handles, &h->link);
@@ -574,6 +575,7 @@ struct fake_ufs *fake_ufs_new(const char *uri, uint64_t seed)
 {
 	struct fake_ufs *f = mem_alloc(sizeof(*f));
 
+	f->ops = ufs_fake;
 	assert(!storage_of(uri));
 	f->uri = mem_str(uri);
 	f->random = seed;
@@ -593,6 +595,11 @@ void fake_ufs_free(struct fake_ufs *f)
 	free(f->objects);
 	free(f->uri);
 	free(f);
+}
+
+void fake_ufs_set_distant(struct fake_ufs *f)
+{
+	f->ops.distant = true;
 }
 
 void fake_ufs_set(struct fake_ufs *f, const struct fake_ufs_faults *faults)

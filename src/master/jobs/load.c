@@ -25,6 +25,7 @@
 
 #include "base/mem.h"
 #include "base/size.h"
+#include "core/rules.h"
 #include "master/jobs/job_file.h"
 #include "master/jobs/job_walk.h"
 #include "master/jobs/load_where.h"
@@ -226,6 +227,38 @@ static void on_explained(struct rpc_pending *pending, int code,
 		!code && (r->complete || (shared && has_its_blocks(h, r))));
 }
 
+/* What a file's info points to. */
+struct info_space {
+	char path[2048];
+	char version[VERSION_MAX];
+};
+
+/* This saves the worker a call.  Where it is empty, the worker asks, and hears
+ * of those who have some of the file too. */
+static struct file_info info_for_home(const struct load_file *f,
+				      struct info_space *space)
+{
+	const struct jobs *j = f->file.job->jobs;
+	const struct namespace *ns = journal_namespace(j->o.journal);
+	struct file_info info = { 0 };
+	struct inode_view v;
+	uint32_t holder;
+	ssize_t n;
+
+	if (workers_holders(j->o.workers, f->file.id, &holder, 1) ||
+	    namespace_get(ns, f->file.id, &v) || !v.mount || !S_ISREG(v.mode))
+		return info;
+	n = namespace_ufs_path(ns, v.id, space->path, sizeof(space->path));
+	if (n < 0 || namespace_rules(ns, v.id, &info.rules))
+		return info;
+	info.id = v.id;
+	info.mount = v.mount;
+	info.path = (schema_bytes){ space->path, (size_t)n };
+	info.length = v.length;
+	info.version = version_text(v.version, space->version);
+	return info;
+}
+
 static void ask_home(struct home *h)
 {
 	const struct load_file *f = h->of;
@@ -233,7 +266,8 @@ static void ask_home(struct home *h)
 	struct workers *w = j->o.workers;
 	struct rpc_client *client = peer_rpc(&workers_get(w, h->worker)->peer);
 	const struct load *l = load_of(f);
-	const struct load_request load = {
+	struct info_space space;
+	struct load_request load = {
 		.id = f->file.id,
 		.epoch = w->epoch,
 		.copies = copies_now(f),
@@ -249,6 +283,7 @@ static void ask_home(struct home *h)
 	h->asked = true;
 	h->pending = (struct rpc_pending){ .fd = -1 };
 	if (is_loading(f)) {
+		load.file = info_for_home(f, &space);
 		rpc_call(client, RPC_WORKER_METHOD(load), &h->pending, &load,
 			 on_loaded);
 		return;

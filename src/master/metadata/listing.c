@@ -114,6 +114,7 @@ static void listing_end(struct listing *g)
 	list_again(g);
 	if (!g->code)
 		loader_listed(g->l, g->dir, (unsigned)g->found.pages);
+	list_ahead_ended(g->l, g->dir, g->code);
 	free(g);
 }
 

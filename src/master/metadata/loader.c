@@ -49,6 +49,7 @@ void loader_init(struct loader *l, const struct loader_options *o)
 	map_init(&l->stats);
 	negative_init(&l->negative, o->negative_ttl_ms);
 	interest_init(&l->interest);
+	list_ahead_init(&l->ahead);
 	skipped_init(&l->skipped);
 	freshness_init(&l->fresh);
 }
@@ -70,6 +71,7 @@ void loader_close(struct loader *l)
 	map_close(&l->stats);
 	negative_close(&l->negative);
 	interest_close(&l->interest);
+	list_ahead_close(&l->ahead);
 	skipped_close(&l->skipped);
 	freshness_close(&l->fresh);
 }
@@ -405,15 +407,16 @@ static struct stat_op *stat_op_new(struct loader *l, uint64_t hash,
 static void note_interest(struct loader *l, uint64_t dir, const void *name,
 			  size_t len)
 {
-	struct inode_view v;
+	struct inode_view v, child;
 	unsigned pages;
 
 	if (namespace_get(tree(l), dir, &v) || !v.mount || v.complete_ms ||
-	    !namespace_child(tree(l), dir, name, len, &v))
+	    !namespace_child(tree(l), dir, name, len, &child))
 		return;
 	pages = interest_note(&l->interest, dir, loop_now_ms(l->o.loop));
 	if (pages)
 		listing_begin(l, dir, pages);
+	list_ahead_entered(l, &v, ENTERED_BY_LOOKUP);
 }
 
 /* The next `n` directories beside this one that are not known in full, round

@@ -12,6 +12,7 @@
 #include "master/journal/journal.h"
 #include "master/metadata/freshness.h"
 #include "master/metadata/interest.h"
+#include "master/metadata/list_ahead.h"
 #include "master/metadata/mounts.h"
 #include "master/metadata/negative.h"
 #include "master/metadata/skipped.h"
@@ -33,6 +34,7 @@ struct loader {
 	struct map stats;    /* by hash of directory and name */
 	struct negative negative;
 	struct interest interest;
+	struct list_ahead ahead;
 	struct skipped skipped;
 	struct freshness fresh;
 	uint64_t n_lists, n_stats; /* asked of under-storage */

@@ -9,6 +9,8 @@
 /* A second or so, where a storage's driver would go on for longer. */
 enum { CHECK_ATTEMPTS = 4 };
 
+enum { ROOT_NAMES = 1000 };
+
 struct storage {
 	struct storage_env env;
 	struct storage_look look;
@@ -238,6 +240,17 @@ static void go_list(struct task *t)
 	u->ops->list(u, &r->ufs, on_list);
 }
 
+static void go_list_root(struct task *t)
+{
+	struct storage_req *r = container_of(t, struct storage_req, task);
+
+	if (!open_storage(r))
+		return;
+	r->distant = r->storage->ufs->ops->distant;
+	r->ufs.limit = r->distant ? ROOT_NAMES : 1;
+	go_list(t);
+}
+
 /* On the master's loop again. */
 
 static void begin(struct storage *s, struct storage_req *r, const char *path,
@@ -273,6 +286,14 @@ void storage_list(struct storage *s, struct storage_req *r, const char *path,
 	if (limit == 1) /* a mount's check: somebody waits for it */
 		r->ufs.attempts = CHECK_ATTEMPTS;
 	loop_post(s->env.ufs_loop, &r->task, go_list);
+}
+
+void storage_list_root(struct storage *s, struct storage_req *r,
+		       void (*done)(struct storage_req *r))
+{
+	begin(s, r, "", done);
+	r->ufs.attempts = CHECK_ATTEMPTS;
+	loop_post(s->env.ufs_loop, &r->task, go_list_root);
 }
 
 void storage_list_more(struct storage_req *r)

@@ -49,6 +49,7 @@ struct storage_req {
 	struct storage_page page; /* the caller's: storage_page_free() */
 	bool more;                /* list: storage_list_more() has more */
 	unsigned skipped;         /* list: names that this page has not */
+	bool distant; /* storage_list_root(): as struct ufs_ops says */
 	void (*done)(struct storage_req *r);
 
 	/* private */
@@ -67,6 +68,10 @@ void storage_stat(struct storage *s, struct storage_req *r, const char *path,
 /* Calls back once a page, of about `limit` entries. */
 void storage_list(struct storage *s, struct storage_req *r, const char *path,
 		  unsigned limit, void (*done)(struct storage_req *r));
+/* The first page of the root, as the check of a new mount.  Of a storage that
+ * is not `distant` it has one entry. */
+void storage_list_root(struct storage *s, struct storage_req *r,
+		       void (*done)(struct storage_req *r));
 void storage_list_more(struct storage_req *r);
 /* Releases what a finished request holds, the page too. */
 void storage_req_close(struct storage_req *r);

@@ -521,6 +521,8 @@ static void list_dir(struct term *t, struct rpc_call *call,
 	bool known = !dir->mount || dir->complete_ms || req->known;
 	const bool as_known = req->refresh || req->after || req->known;
 
+	if (S_ISDIR(dir->mode) && !as_known)
+		list_ahead_entered(&t->loader, dir, ENTERED_BY_LISTING);
 	if (!S_ISDIR(dir->mode)) {
 		fail_call(call, -ENOTDIR, NULL);
 	} else if (known && !as_known &&

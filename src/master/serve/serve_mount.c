@@ -1,10 +1,14 @@
 /*
  * Answers the calls that change and show the mount table.
  *
- * A mount, and a change of its options, first asks the storage for one entry
+ * A mount, and a change of its options, first asks the storage for entries
  * with these options, unless the caller wants no check; only then it goes into
  * the journal.  What can fail: the options, the storage (its error is the
  * answer), and the path, which the namespace refuses.
+ *
+ * A new mount of a distant storage keeps the page of its root that this check
+ * brings, so that those names cost no request.  The root is not known in full
+ * by that: what is uploaded between the mount and its first use is seen.
  */
 
 #include <errno.h>
@@ -39,7 +43,10 @@ struct mount_op {
 	struct journal_req journal;
 	struct mount_request *update; /* `req` is this one; or NULL */
 	const struct update_mount_request *changes; /* which it is made of */
-	bool empty; /* the storage has nothing there */
+	bool empty;               /* the storage has nothing there */
+	struct storage_page root; /* These names go into the new mount. */
+	unsigned learning; /* So many records of them are on their way. */
+	struct mount_reply reply;
 };
 
 static struct namespace *tree(const struct term *t)
@@ -99,6 +106,7 @@ static void mount_end(struct mount_op *op)
 		storage_put(op->storage);
 	if (op->update)
 		update_free(op->update);
+	storage_page_free(&op->root);
 	free(op);
 }
 
@@ -146,19 +154,70 @@ static const char *mount_error_text(int code)
 	}
 }
 
+/* A record with names of the root of a new mount. */
+struct root_record {
+	struct journal_req journal;
+	struct mount_op *op;
+};
+
+/* The mount stands, whatever has become of the record. */
+static void on_root_learned(struct journal_req *journal,
+			    const struct namespace_result *res ATTR_UNUSED)
+{
+	struct root_record *r =
+		container_of(journal, struct root_record, journal);
+	struct mount_op *op = r->op;
+
+	free(r);
+	if (--op->learning)
+		return;
+	rpc_reply(op->call, &op->reply);
+	mount_end(op);
+}
+
+/* All records are submitted in the turn that has applied the mount, so that
+ * whatever else is found out about these names comes after them. */
+static void learn_root(struct mount_op *op)
+{
+	struct journal_record r = { .type = JOURNAL_learn };
+	struct root_record *record;
+	struct mount_view v;
+	size_t at, n;
+
+	if (namespace_mount(tree(op->term), op->reply.id, &v))
+		return;
+	r.learn.dir = v.root;
+	for (at = 0; at < op->root.n; at += n) {
+		n = op->root.n - at;
+		if (n > LOADER_BATCH)
+			n = LOADER_BATCH;
+		r.learn.found.at = op->root.at + at;
+		r.learn.found.n = n;
+		record = mem_alloc(sizeof(*record));
+		record->op = op;
+		op->learning++;
+		journal_submit(op->term->o.journal, &r, &record->journal,
+			       on_root_learned);
+	}
+}
+
 static void on_mounted(struct journal_req *journal,
 		       const struct namespace_result *res)
 {
 	struct mount_op *op = container_of(journal, struct mount_op, journal);
-	const struct mount_reply reply = { (uint32_t)res->id, res->updated,
-					   op->empty };
 	const struct update_mount_reply updated = { op->req->uri };
 	const schema_str *path = &op->req->path;
 
+	op->reply = (struct mount_reply){ (uint32_t)res->id, res->updated,
+					  op->empty };
+	if (!res->code && !res->updated && !op->term->loader.stopped)
+		learn_root(op);
 	turn_over(op->term);
 	/* A start renews the options before its own mountpoint is back. */
 	if (!res->code && (op->update || !res->updated || res->n_changes))
 		sessions_hold_answer(&op->term->sessions, op->call);
+	if (op->learning)
+		return;
 	if (res->code == -EBUSY)
 		refuse_busy(op);
 	else if (res->code)
@@ -168,7 +227,7 @@ static void on_mounted(struct journal_req *journal,
 	else if (op->update)
 		rpc_reply(op->call, &updated);
 	else
-		rpc_reply(op->call, &reply);
+		rpc_reply(op->call, &op->reply);
 	mount_end(op);
 }
 
@@ -265,6 +324,9 @@ static void on_mount_turn(struct mount_turn *turn)
 		op->req = op->update = update_merge(op->term, op->changes, &v);
 	}
 	req = op->req;
+	/* A first try was quicker, and newer names may be known by now. */
+	if (is_done(op->term, &req->origin))
+		storage_page_free(&op->root);
 	r.stamp.client = req->origin.client;
 	r.stamp.sequence = req->origin.sequence;
 	r.mount.path = req->path;
@@ -313,6 +375,10 @@ static void on_probed(struct storage_req *probe)
 	const bool empty = op->req->check && !op->update && !probe->page.n &&
 			   !probe->more && !probe->skipped;
 
+	if (probe->distant) {
+		op->root = probe->page;
+		probe->page = (struct storage_page){ 0 };
+	}
 	storage_req_close(probe);
 	if (probe->code) {
 		mount_refuse(op, probe);
@@ -352,6 +418,7 @@ static void mount_begin(struct term *t, struct rpc_call *call,
 	const struct storage_look look = { req->uid, req->gid, req->umask };
 	struct mount_op *op = mem_alloc(sizeof(*op));
 	struct err err = { 0 };
+	struct mount_view there;
 	int rv;
 
 	op->term = t;
@@ -372,7 +439,9 @@ static void mount_begin(struct term *t, struct rpc_call *call,
 		mount_end(op);
 		return;
 	}
-	if (req->check)
+	if (req->check && !find_mount(t, &req->path, &there))
+		storage_list_root(op->storage, &op->probe, on_probed);
+	else if (req->check)
 		storage_list(op->storage, &op->probe, "", 1, on_probed);
 	else
 		storage_check(op->storage, &op->probe, on_probed);

@@ -168,7 +168,7 @@ static void http_finish(struct http_req *r, CURLcode code)
 		release_slot(c, r, rv);
 		http_must(curl_multi_remove_handle(c->sockets.multi, h->easy));
 		http_handle_clear(h);
-		list_push_back(&c->idle, &h->link);
+		list_push_front(&c->idle, &h->link);
 	}
 	r->handle = NULL;
 	r->done(r, rv);

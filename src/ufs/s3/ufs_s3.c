@@ -206,7 +206,7 @@ static void answer(struct op *op, ssize_t rv)
 	if (op->xml) { /* large */
 		op_free(op);
 	} else {
-		list_push_back(&s3->idle_ops, &op->link);
+		list_push_front(&s3->idle_ops, &op->link);
 	}
 	req->state = NULL;
 	req->done(req, rv);
@@ -595,6 +595,7 @@ static void s3_cancel(struct ufs *u ATTR_UNUSED, struct ufs_req *req)
 const struct ufs_ops ufs_s3 = {
 	.scheme = "s3",
 	.options = s3_option_names,
+	.distant = true,
 	.open = s3_open,
 	.close = s3_close,
 	.stat = s3_stat,

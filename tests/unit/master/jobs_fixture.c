@@ -24,6 +24,7 @@ static void serve_load(void *role, struct rpc_call *call, const void *request)
 	struct fake_worker *w = role;
 
 	w->loads++;
+	w->with_info += req->file.id == req->id && req->file.path.len;
 	if (w->parts > 0) {
 		w->parts--;
 		reply.complete = false;

@@ -41,8 +41,9 @@ struct fake_worker {
 	int parts;   /* loads that shall be of a part only */
 	int damaged; /* files that prove to be, when read again */
 	uint64_t verified;
-	bool incomplete; /* explain says so */
-	bool hold;       /* loads are not answered */
+	bool incomplete;    /* explain says so */
+	bool hold;          /* loads are not answered */
+	unsigned with_info; /* So many loads said what the file is. */
 	struct rpc_call *held[2 * JOBS_PARALLEL];
 	unsigned n_held;
 	unsigned most_held;

@@ -272,6 +272,7 @@ static void a_bounded_number_is_loaded_at_a_time(void **state ATTR_UNUSED)
 	job = submit("load", "/data", false);
 	sim_run(f.loop, SECOND_MS);
 	assert_int_equal(w->n_held, JOBS_PARALLEL);
+	assert_int_equal(w->with_info, JOBS_PARALLEL);
 	look_at(job);
 	assert_string_equal(f.state, "running");
 	assert_int_equal(f.files, FILES);

@@ -25,6 +25,30 @@ static void a_file_is_loaded_whole(void **state ATTR_UNUSED)
 	assert_true(reply.complete);
 }
 
+/* How often the master is asked for a load that brings the file's info. */
+static unsigned asks_of_load(uint64_t id, uint64_t told_id, uint64_t epoch)
+{
+	const unsigned before = f.files_asked;
+	struct load_request req = { .id = id, .epoch = epoch };
+	struct load_reply reply;
+
+	put_file(id, 100 * KIB);
+	say_file(&req.file, told_id);
+	assert_int_equal(call_worker(0, RPC_WORKER_METHOD(load), &req, &reply,
+				     sizeof(reply)),
+			 0);
+	assert_true(reply.complete);
+	assert_int_equal(read_file(id), 100 * KIB);
+	return f.files_asked - before;
+}
+
+static void a_load_with_the_info_asks_no_master(void **state ATTR_UNUSED)
+{
+	assert_int_equal(asks_of_load(1, 1, f.epoch), 0);
+	assert_int_equal(asks_of_load(2, 1, f.epoch), 1);
+	assert_int_equal(asks_of_load(3, 3, 0), 1);
+}
+
 static void a_file_that_does_not_fit_is_not_loaded(void **state ATTR_UNUSED)
 {
 	const struct load_request req = { .id = 1 };
@@ -284,6 +308,7 @@ static void a_reader_may_fetch_what_a_load_waits_for(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(a_file_is_loaded_whole),
+	  TEST_WITH(a_load_with_the_info_asks_no_master),
 	  TEST_WITH(a_busy_host_loads_in_batches),
 	  TEST_WITH(an_idle_host_does_not),
 	  TEST_WITH(a_reader_ends_the_batches),

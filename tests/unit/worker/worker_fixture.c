@@ -119,8 +119,7 @@ static void serve_mounts(void *role ATTR_UNUSED, struct rpc_call *call,
 	rpc_reply(call, &reply);
 }
 
-/* What is known of a file, in a text of its own. */
-static void say_file(struct file_info *out, uint64_t id)
+void say_file(struct file_info *out, uint64_t id)
 {
 	static char paths[N_FILES][40], versions[N_FILES][40];
 

@@ -91,6 +91,8 @@ void run(uint64_t ms);
 
 /* Puts a file into under-storage and tells the master's table. */
 void put_file(uint64_t id, uint64_t size);
+/* What the master says of it, in a text of its own. */
+void say_file(struct file_info *out, uint64_t id);
 
 /* A call of read on its way. */
 struct reading {

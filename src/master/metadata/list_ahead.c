@@ -1,0 +1,189 @@
+#include "master/metadata/list_ahead.h"
+
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "base/mem.h"
+#include "master/metadata/listing.h"
+
+enum {
+	PAUSE_MS = 500,
+	/* A directory is being gone through when two of its children were
+	 * listed, and so many below it in all; or names were looked up in so
+	 * many of its children. */
+	LEAST_LISTED = 4,
+	LEAST_LOOKED_INTO = 8,
+	CREDIT_EACH = 16,
+	MAX_CREDIT = 256,
+	MAX_RUNNING = 48, /* A storage takes 64 requests at first. */
+	PAGES = 2,
+	NAMES_A_TURN = 2000,
+	MAX_VISITS = 16384,
+};
+
+/* A directory that was entered or listed ahead, or the parent of one. */
+struct visit {
+	struct list link; /* in the queue, or in no list */
+	uint64_t dir;
+	uint64_t after; /* Its children were looked at up to this one. */
+	uint32_t mount;
+	struct visit *parent; /* NULL until it is entered or listed ahead */
+	unsigned levels; /* So far the program goes below it, or its like. */
+	unsigned listed_below;
+	unsigned children_entered[ENTERED_WAYS];
+	bool entered[ENTERED_WAYS];
+	enum { NOT_AHEAD, AHEAD_RUNS, AHEAD_ENDED } state;
+};
+
+void list_ahead_init(struct list_ahead *a)
+{
+	*a = (struct list_ahead){ 0 };
+	map_init(&a->visits);
+	list_init(&a->queue);
+}
+
+void list_ahead_close(struct list_ahead *a)
+{
+	struct map_slot *slot;
+	size_t at = 0;
+
+	while ((slot = map_next(&a->visits, &at)))
+		free(slot->value);
+	map_close(&a->visits);
+}
+
+static struct visit *visit_get(struct loader *l, uint64_t dir, uint32_t mount)
+{
+	struct visit *d = map_get(&l->ahead.visits, dir);
+
+	if (!d) {
+		d = mem_alloc(sizeof(*d));
+		d->dir = dir;
+		list_init(&d->link);
+		map_put(&l->ahead.visits, dir, d);
+	}
+	d->mount = mount;
+	return d;
+}
+
+static bool is_gone_through(const struct visit *d)
+{
+	return (d->children_entered[ENTERED_BY_LISTING] >= 2 &&
+		d->listed_below >= LEAST_LISTED) ||
+	       d->children_entered[ENTERED_BY_LOOKUP] >= LEAST_LOOKED_INTO ||
+	       (d->state == AHEAD_ENDED && d->levels);
+}
+
+static void list_child(struct loader *l, struct visit *parent,
+		       const struct inode_view *dir)
+{
+	struct visit *d;
+
+	if (dir->complete_ms || map_get(&l->listings, dir->id))
+		return;
+	d = visit_get(l, dir->id, dir->mount);
+	if (d->state != NOT_AHEAD)
+		return;
+	d->parent = parent;
+	if (d->levels + 1 < parent->levels)
+		d->levels = parent->levels - 1;
+	d->state = AHEAD_RUNS;
+	l->ahead.running++;
+	l->ahead.credit--;
+	listing_begin(l, dir->id, PAGES);
+}
+
+static bool may_begin(const struct loader *l)
+{
+	return l->ahead.credit && l->ahead.running < MAX_RUNNING && !l->stopped;
+}
+
+static void list_queued(struct loader *l)
+{
+	const struct namespace *ns = journal_namespace(l->o.journal);
+	struct list *queue = &l->ahead.queue;
+	unsigned names = NAMES_A_TURN;
+	struct inode_view v;
+	struct visit *d;
+
+	for (; names && may_begin(l) && !list_empty(queue); names--) {
+		d = list_entry(queue->next, struct visit, link);
+		if (namespace_next(ns, d->dir, d->after, &v)) {
+			list_remove(&d->link);
+			continue;
+		}
+		d->after = v.id;
+		if (S_ISDIR(v.mode) && v.mount == d->mount)
+			list_child(l, d, &v);
+	}
+}
+
+static void visit_enter(struct visit *d, enum entered_by by)
+{
+	unsigned levels = 0;
+
+	d->entered[by] = true;
+	d->parent->children_entered[by]++;
+	while ((d = d->parent)) {
+		d->listed_below += by == ENTERED_BY_LISTING;
+		if (++levels > d->levels)
+			d->levels = levels;
+	}
+}
+
+void list_ahead_entered(struct loader *l, const struct inode_view *dir,
+			enum entered_by by)
+{
+	const uint64_t now_ms = loop_now_ms(l->o.loop);
+	struct list_ahead *a = &l->ahead;
+	struct visit *d;
+
+	if (!dir->mount || dir->is_mount_point ||
+	    !freshness_interval(l, dir->mount))
+		return;
+	if (a->visits.used >= MAX_VISITS ||
+	    (!a->running && now_ms - a->active_ms > PAUSE_MS)) {
+		list_ahead_close(a);
+		list_ahead_init(a);
+	}
+	d = map_get(&a->visits, dir->id);
+	if (d ? d->entered[by] : dir->complete_ms != 0)
+		return;
+	a->active_ms = now_ms;
+	d = visit_get(l, dir->id, dir->mount);
+	d->parent = visit_get(l, dir->parent, dir->mount);
+	visit_enter(d, by);
+	if (!is_gone_through(d->parent))
+		return;
+	/* What lies beside this one is wanted soonest. */
+	list_remove(&d->parent->link);
+	list_push_front(&a->queue, &d->parent->link);
+	if (a->credit + CREDIT_EACH <= MAX_CREDIT)
+		a->credit += CREDIT_EACH;
+	if (may_begin(l))
+		list_child(l, d->parent, dir);
+	list_queued(l);
+}
+
+void list_ahead_ended(struct loader *l, uint64_t dir, int code)
+{
+	struct list_ahead *a = &l->ahead;
+	struct visit *d = map_get(&a->visits, dir);
+
+	if (!d)
+		return;
+	/* Who has waited for the storage has made no pause. */
+	a->active_ms = loop_now_ms(l->o.loop);
+	if (d->state == AHEAD_RUNS) {
+		d->state = AHEAD_ENDED;
+		a->running--;
+	}
+	if (code) {
+		a->credit = 0;
+		return;
+	}
+	d->after = 0;
+	if (is_gone_through(d) && list_empty(&d->link))
+		list_push_back(&a->queue, &d->link);
+	list_queued(l);
+}

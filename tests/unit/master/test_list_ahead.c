@@ -1,0 +1,165 @@
+/* What is listed before anybody asks for it. */
+
+#include "master_fixture.h"
+
+#include <errno.h>
+#include <stdio.h>
+
+/* `n` directories in the root, each with this path below it. */
+static void put_dirs(int n, const char *below)
+{
+	char path[64];
+
+	while (n-- > 0) {
+		snprintf(path, sizeof(path), "%03d/%s", n, below);
+		fake_ufs_put(f.bucket, path, 1);
+	}
+}
+
+/* Returns the listings so far. */
+static uint64_t mount_and_list(void)
+{
+	assert_int_equal(mount("/data"), 0);
+	assert_int_equal(list("/data"), 0);
+	return n_lists();
+}
+
+static const char *path_of(int dir, const char *below)
+{
+	static char path[64];
+
+	snprintf(path, sizeof(path), "/data/%03d%s", dir, below);
+	return path;
+}
+
+static void walk(int from, int to, const char *below)
+{
+	for (; from < to; from++) {
+		assert_int_equal(list(path_of(from, "")), 0);
+		if (below)
+			assert_int_equal(list(path_of(from, below)), 0);
+		assert_true(f.n > 0);
+	}
+}
+
+static void a_walk_finds_directories_listed(void **state ATTR_UNUSED)
+{
+	uint64_t lists;
+
+	put_dirs(50, "sub/deeper/x");
+	lists = mount_and_list();
+	walk(0, 10, "/sub");
+	sim_run(f.loop, 1000);
+	/* Nothing was listed twice, or deeper than the walk goes. */
+	assert_int_equal(n_lists(), lists + 100);
+	walk(10, 50, "/sub");
+	assert_int_equal(n_lists(), lists + 100);
+}
+
+static void a_walk_that_stops_wastes_little(void **state ATTR_UNUSED)
+{
+	uint64_t lists;
+
+	put_dirs(300, "x");
+	lists = mount_and_list();
+	walk(0, 4, NULL);
+	sim_run(f.loop, 1000);
+	assert_int_equal(n_lists(), lists + 3 + 16);
+}
+
+static void who_looks_around_slowly_does_not_walk(void **state ATTR_UNUSED)
+{
+	uint64_t lists;
+	int i;
+
+	put_dirs(30, "x");
+	lists = mount_and_list();
+	for (i = 0; i < 10; i++) {
+		walk(i, i + 1, NULL);
+		sim_run(f.loop, 1000);
+	}
+	assert_int_equal(n_lists(), lists + 10);
+}
+
+static void a_long_directory_is_left_to_who_enters_it(void **state ATTR_UNUSED)
+{
+	const struct fake_ufs_faults small = { .page = 2 };
+	uint64_t lists;
+
+	put_dirs(4, "x");
+	put_many(100);
+	lists = mount_and_list();
+	fake_ufs_set(f.bucket, &small);
+	walk(0, 4, NULL);
+	sim_run(f.loop, 1000);
+	assert_int_equal(n_lists(), lists + 4 + 2);
+	assert_int_equal(list("/data/a"), 0);
+	assert_int_equal(f.n, 100);
+}
+
+static void a_failure_ahead_is_told_to_nobody(void **state ATTR_UNUSED)
+{
+	put_dirs(10, "x");
+	mount_and_list();
+	fake_ufs_fail(f.bucket, 4, 6, -EIO);
+	walk(0, 4, NULL);
+	sim_run(f.loop, 100);
+	assert_int_equal(fake_ufs_numbers(f.bucket)->failed, 6);
+	walk(4, 10, NULL);
+}
+
+static void names_in_many_directories_have_all_listed(void **state ATTR_UNUSED)
+{
+	uint64_t lists;
+	int i;
+
+	put_dirs(16, "x");
+	lists = mount_and_list();
+	for (i = 0; i < 8; i++) {
+		assert_int_equal(n_lists(), lists);
+		assert_int_equal(stat_path(path_of(i, "/x"), false), 0);
+	}
+	sim_run(f.loop, 1000);
+	assert_int_equal(n_lists(), lists + 16);
+}
+
+static void a_mount_knows_a_page_of_its_root(void **state ATTR_UNUSED)
+{
+	const struct list_request known = { .path = bytes("/data"),
+					    .known = true };
+
+	fake_ufs_set_distant(f.bucket);
+	put_dirs(2500, "x");
+	assert_int_equal(mount("/data"), 0);
+	begin();
+	rpc_call(f.client, RPC_MASTER_METHOD(list), &f.pending, &known,
+		 on_list);
+	assert_int_equal(await(), 0);
+	assert_int_equal(f.n, 1000);
+	assert_false(f.more);
+	assert_int_equal(n_lists(), 1);
+}
+
+static void what_comes_after_the_mount_is_seen(void **state ATTR_UNUSED)
+{
+	fake_ufs_set_distant(f.bucket);
+	put_dirs(2, "x");
+	assert_int_equal(mount("/data"), 0);
+	assert_int_equal(stat_path("/data/000", false), 0);
+	assert_int_equal(n_stats(), 0);
+	put_dirs(5, "x");
+	fake_ufs_remove(f.bucket, "001/x");
+	assert_int_equal(stat_path("/data/002", false), 0);
+	assert_int_equal(list("/data"), 0);
+	assert_int_equal(f.n, 4);
+	assert_int_equal(stat_path("/data/001", false), -ENOENT);
+}
+
+TEST_MAIN(TEST_WITH(a_walk_finds_directories_listed),
+	  TEST_WITH(a_walk_that_stops_wastes_little),
+	  TEST_WITH(who_looks_around_slowly_does_not_walk),
+	  TEST_WITH(a_long_directory_is_left_to_who_enters_it),
+	  TEST_WITH(a_failure_ahead_is_told_to_nobody),
+	  TEST_WITH(names_in_many_directories_have_all_listed),
+	  TEST_WITH(a_mount_knows_a_page_of_its_root),
+	  TEST_WITH(what_comes_after_the_mount_is_seen))
