@@ -134,3 +134,5 @@ struct client_file {
 /* Programs have these files open: the workers that have them keep what they
  * have of these versions, though there may be others by now. */
 void client_in_use(struct client *c, const struct client_file *files, size_t n);
+/* These were opened without client_open(), and would else look cold. */
+void client_opened(struct client *c, const struct client_file *files, size_t n);

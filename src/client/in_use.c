@@ -1,4 +1,4 @@
-/* Tells workers which of their files programs have open. */
+/* Tells workers which of their files programs have open, or had. */
 
 #include <stdlib.h>
 
@@ -74,10 +74,12 @@ static int by_worker(const void *a, const void *b)
 	return (x->worker > y->worker) - (x->worker < y->worker);
 }
 
-void client_in_use(struct client *c, const struct client_file *files, size_t n)
+static void tell(struct client *c, const struct client_file *files, size_t n,
+		 bool in_use)
 {
 	const struct peer_set *set = &c->cluster.set;
 	struct release_request req = { 0 };
+	schema_u64_array *told = in_use ? &req.in_use : &req.opened;
 	struct all_told all = { 0 };
 	uint64_t ids[IDS_MAX];
 	size_t i, n_workers;
@@ -91,14 +93,24 @@ void client_in_use(struct client *c, const struct client_file *files, size_t n)
 		add_workers(set, &all, &files[i], n_workers);
 	if (all.n)
 		qsort(all.at, all.n, sizeof(*all.at), by_worker);
-	req.in_use.at = ids;
+	told->at = ids;
 	for (i = 0; i < all.n; i++) {
-		ids[req.in_use.n++] = all.at[i].file;
+		ids[told->n++] = all.at[i].file;
 		if (i + 1 < all.n && all.at[i + 1].worker == all.at[i].worker &&
-		    req.in_use.n < IDS_MAX)
+		    told->n < IDS_MAX)
 			continue;
 		grants_tell(c, all.at[i].worker, &req);
-		req.in_use.n = 0;
+		told->n = 0;
 	}
 	free(all.at);
+}
+
+void client_in_use(struct client *c, const struct client_file *files, size_t n)
+{
+	tell(c, files, n, true);
+}
+
+void client_opened(struct client *c, const struct client_file *files, size_t n)
+{
+	tell(c, files, n, false);
 }

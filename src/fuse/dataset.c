@@ -280,7 +280,6 @@ void dataset_ops(struct fuse_lowlevel_ops *ops)
 	ops->getattr = dataset_getattr;
 	ops->readlink = dataset_readlink;
 	ops->open = dataset_open;
-	ops->read = unopened_read;
 	ops->release = NULL;
 	ops->opendir = dataset_open;
 	ops->readdir = NULL;

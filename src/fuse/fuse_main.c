@@ -44,7 +44,7 @@ enum {
 	DRAIN_MS = 2000, /* then the next process is sent the rest again */
 	DRAIN_LOOK_MS = 2,
 	DISK_THREADS = 4,
-	MAX_GRANTS = 1 << 16,
+	MAX_GRANTS = 1 << 17,
 	READAHEAD_KIB = 1024,
 };
 

@@ -61,9 +61,9 @@ static void lookup_answer(struct request *r, const void *reply)
 	struct names *names = &r->fs->names;
 	const uint64_t parent = request_id(r);
 	const struct known_name k = {
-		p->attr,
-		leases_stamp(r->fs->leases, parent, !p->attr.id, p->leased,
-			     p->change != 0),
+		.attr = p->attr,
+		.stamp = leases_stamp(r->fs->leases, parent, !p->attr.id,
+				      p->leased, p->change != 0),
 	};
 	const struct dirent *d;
 	size_t i;
@@ -122,8 +122,9 @@ static void getattr_answer(struct request *r, const void *reply)
 {
 	const struct getattr_reply *p = reply;
 	const struct known_name k = {
-		p->attr,
-		leases_stamp(r->fs->leases, p->parent, false, p->leased, true),
+		.attr = p->attr,
+		.stamp = leases_stamp(r->fs->leases, p->parent, false,
+				      p->leased, true),
 	};
 
 	if (p->leased)

@@ -104,7 +104,9 @@ void names_put(struct names *n, uint64_t parent, const void *name, size_t len,
 		slot = take_slot(n, parent, name, len);
 	unlink_id(n, slot);
 	s = &n->slots[slot];
-	s->known = (struct known_name){ *a, stamp };
+	s->known = (struct known_name){
+		*a, stamp, s->known.warm && s->known.attr.id == a->id
+	};
 	s->known.attr.version.ptr = NULL;
 	s->known.attr.target.ptr = NULL;
 	if (!a->id)
@@ -121,11 +123,24 @@ const struct known_name *names_get(const struct names *n, uint64_t parent,
 	return slot ? &n->slots[slot].known : NULL;
 }
 
-const struct known_name *names_get_id(const struct names *n, uint64_t id)
+static struct known_name *find_id(const struct names *n, uint64_t id)
 {
 	uint32_t slot = *id_chain(n, id);
 
 	while (slot && n->slots[slot].known.attr.id != id)
 		slot = n->slots[slot].next_by_id;
 	return slot ? &n->slots[slot].known : NULL;
+}
+
+const struct known_name *names_get_id(const struct names *n, uint64_t id)
+{
+	return find_id(n, id);
+}
+
+void names_set_warm(struct names *n, uint64_t id, bool warm)
+{
+	struct known_name *k = find_id(n, id);
+
+	if (k)
+		k->warm = warm;
 }

@@ -21,6 +21,7 @@ struct names {
 struct known_name {
 	struct attr attr; /* without the bytes of version and target */
 	struct lease_stamp stamp;
+	bool warm; /* its next open need not ask a worker (unopened.h) */
 };
 
 void names_init(struct names *n);
@@ -35,3 +36,6 @@ const struct known_name *names_get(const struct names *n, uint64_t parent,
 				   const void *name, size_t len);
 /* The same for the entry with that id, under whichever name. */
 const struct known_name *names_get_id(const struct names *n, uint64_t id);
+
+/* It stays so for as long as the name has that id. */
+void names_set_warm(struct names *n, uint64_t id, bool warm);

@@ -33,15 +33,6 @@ static void reply_open(struct fs *fs, fuse_req_t req, fuse_ino_t node,
 	passthrough_reply_open(&fs->passthrough, req, &a, fi->flags);
 }
 
-static bool is_granted(struct fs *fs, uint64_t id)
-{
-	struct client_grant *g = client_grant_get(fs->o.client, id);
-
-	if (g)
-		client_grant_put(g);
-	return g != NULL;
-}
-
 static void on_open(struct client_open *open, int code)
 {
 	struct opening *o = container_of(open, struct opening, open);
@@ -51,10 +42,7 @@ static void on_open(struct client_open *open, int code)
 	if (req && code) {
 		fs_reply_error(req, o->node, "open", code, &open->err);
 	} else if (req) {
-		metric_add(is_granted(o->fs, o->node) ? METRIC_opens_local
-			   : open->complete           ? METRIC_opens_remote
-						      : METRIC_opens_miss,
-			   1);
+		unopened_count(o->fs, o->node, open->complete);
 		reply_open(o->fs, req, o->node, &o->fi);
 	}
 	free(o);
@@ -113,6 +101,10 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 		reply_open(fs, req, ino, fi);
 		return;
 	}
+	if (unopened_defer(fs, ino)) {
+		reply_open(fs, req, ino, fi);
+		return;
+	}
 	o = mem_alloc(sizeof(*o));
 	o->fs = fs;
 	o->fi = *fi;
@@ -132,6 +124,7 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 
 void fs_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
+	unopened_release(fs_of(req), ino);
 	prefetch_released(fs_of(req)->prefetch, ino);
 	passthrough_release(&fs_of(req)->passthrough, ino, fi->fh);
 	fuse_reply_err(req, 0);

@@ -8,6 +8,7 @@ import os
 import shutil
 import subprocess
 import time
+import types
 
 import pytest
 
@@ -251,3 +252,33 @@ def test_a_second_walk_needs_no_listings(cluster, bucket):
 
     walk()
     assert asked(cluster, walk).get("readdirplus", 0) < 10
+
+
+def test_a_warm_open_asks_no_worker(cluster, workdir):
+    """The mountpoint has descriptors for a quarter of the files."""
+    top = os.path.join(workdir, "source")
+    names = data.make_tree(top, 400, sizes=(1000,))
+    settle(top)
+    cluster.start("--ufs", "file://" + top, *HTTP, mountpoint=False)
+    cluster.fs("load", "/")
+    limited = types.SimpleNamespace(
+        argv=lambda argv: ["prlimit", "--nofile=200", *argv])
+    cluster.spawn("--role=fuse", "--state", cluster.state, *HTTP,
+                  cluster.mountpoint, host=limited).wait_ready()
+    wait_sessions(cluster, 1)
+
+    def opens(role):
+        return sum(v for k, v in metrics(cluster, role).items()
+                   if k.startswith("acached_opens_total"))
+
+    def epoch():
+        before = opens("worker")
+        for name in names:
+            assert read(cluster.at(name)) == read(os.path.join(top, name))
+        return opens("worker") - before
+
+    assert epoch() == len(names)
+    acached.wait_for("an epoch without the worker", lambda: epoch() == 0)
+    acached.wait_for("hits", lambda: opens("fuse") >= 2 * len(names))
+    acached.forget_pages(cluster.mountpoint, names)
+    assert epoch() >= len(names) / 2

@@ -333,6 +333,12 @@ void client_in_use(struct client *c ATTR_UNUSED,
 {
 }
 
+void client_opened(struct client *c ATTR_UNUSED,
+		   const struct client_file *files ATTR_UNUSED,
+		   size_t n ATTR_UNUSED)
+{
+}
+
 void client_cancel(struct cluster_call *call)
 {
 	fake_cancel((void *)call->request, on_call);
