@@ -23,6 +23,7 @@
 enum {
 	LISTED_BITS = 15,
 	LISTED = 1 << LISTED_BITS, /* directories whose listing is remembered */
+	ASKS = 3, /* how often an open asks for its page again */
 	WALKERS = 64,
 	LOOKS = 8, /* lookups of files that show a walker to want attributes */
 	PAGE_MS = 200,
@@ -407,19 +408,19 @@ static void reply_opendir(fuse_req_t req, uint64_t id,
 	}
 }
 
-/* The page may have overtaken the news of the directory's new time. */
+/* The page may have overtaken the news of the directory's new time, which comes
+ * within another round trip.  To expire the attributes here would not do: the
+ * kernel ignores an answer to GETATTR that crosses the news. */
 static void opendir_answer(struct request *r, const void *reply)
 {
 	const struct list_reply *p = reply;
-	struct attr a;
+	const struct known_name *k = names_get_id(&r->fs->names, p->id);
 
-	if (p->mtime_ns && fs_known(r->fs, p->id, &a) &&
-	    a.mtime_ns != p->mtime_ns) {
-		names_put(&r->fs->names, a.id, "", 0, &a,
-			  (struct lease_stamp){ 0 });
-		session_expire_attrs(r->fs->o.device, r->node);
-	}
-	reply_opendir(r->req, p->id, &r->fi, p);
+	if (k && p->change && p->mtime_ns && k->attr.mtime_ns != p->mtime_ns &&
+	    leases_hold(r->fs->leases, p->id, k->stamp) && r->asked++ < ASKS)
+		readdir_ask(r);
+	else
+		reply_opendir(r->req, p->id, &r->fi, p);
 }
 
 /* A directory that may not be listed can be opened all the same. */

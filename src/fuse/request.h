@@ -41,7 +41,7 @@ struct request {
 	uint64_t offset;
 	struct fuse_file_info fi;
 	bool plus;
-	unsigned kind;
+	unsigned kind, asked;
 	uint32_t mount;
 };
 
