@@ -1,6 +1,7 @@
 #include "client/internal.h"
 
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -65,6 +66,29 @@ struct client *client_new(struct loop *loop, const struct client_options *o)
 	list_init(&c->opened);
 	list_init(&c->tell.link);
 	return c;
+}
+
+bool client_knows_workers(struct client *c)
+{
+	if (!c->cluster.set.live.workers)
+		cluster_refresh(&c->cluster);
+	return c->cluster.set.live.workers != NULL;
+}
+
+struct client *client_twin(const struct client *c, struct loop *loop,
+			   const char *const *masters)
+{
+	const struct client_options o = {
+		.masters = masters,
+		.identity = { .role = c->identity.role,
+			      .key = c->identity.key },
+		.wait_ms = c->cluster.o.wait_ms,
+		.host = c->cluster.host,
+	};
+	struct client *twin = client_new(loop, &o);
+
+	memcpy(twin->joined, c->identity.joined, sizeof(twin->joined));
+	return twin;
 }
 
 void client_put(struct client *c)

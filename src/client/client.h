@@ -36,6 +36,14 @@ void client_close(struct client *c); /* fails what is in flight: -ECANCELED */
  * descriptors, and no more; those of the parent stay. */
 void client_abandon(struct client *c);
 
+/* Whether a read would need no master to find its worker.  If not, one is
+ * asked. */
+bool client_knows_workers(struct client *c);
+/* A client without grants for a loop that does not run yet.  It takes no other
+ * cluster than that of `c`, which knows its workers. */
+struct client *client_twin(const struct client *c, struct loop *loop,
+			   const char *const *masters);
+
 /* See cluster_cancel(). */
 void client_cancel(struct cluster_call *call);
 

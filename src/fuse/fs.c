@@ -262,6 +262,8 @@ void fs_init(struct fs *fs, struct loop *loop, const struct fs_options *o)
 		.least = o->passthrough,
 	};
 	passthrough_init(&fs->passthrough);
+	fs->o.loops.client = o->client;
+	fs->loops = loops_new(loop, &fs->o.loops);
 	open_control(fs);
 	names_init(&fs->names);
 	if (!o->snapshot)

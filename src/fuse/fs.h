@@ -11,7 +11,7 @@
  * of the namespace.
  *
  * All on the loop's thread, but for reads of granted files, which a pool
- * answers itself.
+ * answers itself, and those that further loops do (loops.h).
  */
 #pragma once
 
@@ -21,6 +21,7 @@
 #include "base/map.h"
 #include "client/client.h"
 #include "fuse/control.h"
+#include "fuse/loops.h"
 #include "fuse/names.h"
 #include "fuse/nowait.h"
 #include "fuse/open_files.h"
@@ -32,14 +33,15 @@
 
 struct fs_options {
 	struct client *client;
-	struct workpool *disk;  /* for reads of granted files */
-	const char *path;       /* of the namespace, shown as the root */
-	uint64_t root;          /* its id; 0: to be found out */
-	const char *mountpoint; /* NULL: it has no control file */
-	uint64_t ttl_ms;        /* of names and attributes in the kernel */
-	uint64_t passthrough;   /* from this size on; 0: never */
-	int memory;             /* the session's memory file */
-	int device;             /* and its descriptor of /dev/fuse */
+	struct loops_options loops; /* but for their client */
+	struct workpool *disk;      /* for reads of granted files */
+	const char *path;           /* of the namespace, shown as the root */
+	uint64_t root;              /* its id; 0: to be found out */
+	const char *mountpoint;     /* NULL: it has no control file */
+	uint64_t ttl_ms;            /* of names and attributes in the kernel */
+	uint64_t passthrough;       /* from this size on; 0: never */
+	int memory;                 /* the session's memory file */
+	int device;                 /* and its descriptor of /dev/fuse */
 	uint64_t
 		lease_session; /* the same for each process of the mountpoint */
 	bool successor;        /* another process has served it before */
@@ -64,6 +66,7 @@ struct fs {
 
 	struct open_files open;
 	struct passthrough passthrough;
+	struct loops *loops;
 	struct control *control;
 	struct prefetch *prefetch;
 

@@ -30,6 +30,7 @@
 #include "rpc/server.h"
 #include "rpc/transport.h"
 #include "runtime/buffer.h"
+#include "runtime/cores.h"
 #include "runtime/loop_uv.h"
 #include "runtime/memory.h"
 #include "runtime/secret.h"
@@ -358,6 +359,7 @@ static uint64_t lease_session(const struct role_env *env)
 
 int fuse_main(const struct role_env *env)
 {
+	const unsigned loops = env->config->fuse_loops;
 	struct server *s = &server;
 	struct err err = { 0 };
 	int fd = open_signals();
@@ -375,6 +377,9 @@ int fuse_main(const struct role_env *env)
 		.path = env->path,
 		.ttl_ms = env->config->fuse_attr_ttl,
 		.passthrough = env->config->fuse_passthrough,
+		.loops = { .masters = env->masters,
+			   .most = loops ? loops : cores_usable(""),
+			   .always = loops > 0 },
 		.memory = env->memory_fd,
 		.device = env->fuse_fd,
 		.lease_session = lease_session(env),

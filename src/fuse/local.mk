@@ -9,6 +9,7 @@ libfuse_a_SOURCES += %D%/fs.c %D%/fs.h
 libfuse_a_SOURCES += %D%/fuse_main.c
 libfuse_a_SOURCES += %D%/ioctl.c
 libfuse_a_SOURCES += %D%/journal.c %D%/journal.h
+libfuse_a_SOURCES += %D%/loops.c %D%/loops.h
 libfuse_a_SOURCES += %D%/meta.c
 libfuse_a_SOURCES += %D%/names.c %D%/names.h
 libfuse_a_SOURCES += %D%/nowait.c %D%/nowait.h

@@ -38,7 +38,7 @@ struct reading {
 
 	/* Through client/. */
 	struct wait wait;
-	struct client_read read;
+	struct loops_read remote;
 };
 
 static uint64_t now_us(void)
@@ -55,40 +55,52 @@ static void reading_free(struct reading *rd)
 	free(rd);
 }
 
-static void on_read(struct client_read *read, ssize_t n)
+/* On any loop. */
+static void on_arrived(struct loops_read *r, size_t n)
 {
-	struct reading *rd = container_of(read, struct reading, read);
+	struct reading *rd = container_of(r, struct reading, remote);
+	fuse_req_t req = wait_take(&rd->wait);
+
+	if (req)
+		fuse_reply_buf(req, rd->buf, n);
+	buffer_put(rd->buf, rd->len);
+	rd->buf = NULL;
+}
+
+static void on_read(struct loops_read *r, ssize_t n)
+{
+	struct reading *rd = container_of(r, struct reading, remote);
 	fuse_req_t req = rd->wait.req;
 
 	wait_over(&rd->wait);
 	unopened_read_done(rd->fs, rd->node, rd->offset + rd->len);
-	if (req && n < 0)
-		fs_reply_error(req, rd->node, "read", (int)n, &read->err);
-	else if (req)
-		fuse_reply_buf(req, rd->buf, (size_t)n);
+	if (req)
+		fs_reply_error(req, rd->node, "read", (int)n, &r->read.err);
 	metric_observe_us(METRIC_fuse_read_us, now_us() - rd->began_us);
 	reading_free(rd);
 }
 
 static void on_read_cancel(struct wait *w)
 {
-	client_read_cancel(&container_of(w, struct reading, wait)->read);
+	loops_cancel(&container_of(w, struct reading, wait)->remote);
 }
 
 static void read_through_client(struct reading *rd)
 {
 	rd->buf = buffer_get(rd->len);
-	rd->read.id = rd->node;
-	rd->read.length = fs_length(rd->fs, rd->node);
-	rd->read.offset = rd->offset;
-	rd->read.buf = rd->buf;
-	rd->read.len = rd->len;
+	rd->remote.read.id = rd->node;
+	rd->remote.read.length = fs_length(rd->fs, rd->node);
+	rd->remote.read.offset = rd->offset;
+	rd->remote.read.buf = rd->buf;
+	rd->remote.read.len = rd->len;
 	if (!wait_init(&rd->wait, rd->fs->loop, rd->req, on_read_cancel)) {
 		reading_free(rd);
 		return;
 	}
 	wait_begun(&rd->wait);
-	client_read(rd->fs->o.client, &rd->read, on_read);
+	rd->remote.arrived = on_arrived;
+	rd->remote.done = on_read;
+	loops_read(rd->fs->loops, &rd->remote);
 }
 
 static void count_local(size_t n)

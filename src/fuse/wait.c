@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -61,17 +62,24 @@ static bool should_end(int pid)
 	return ended;
 }
 
+fuse_req_t wait_take(struct wait *w)
+{
+	return atomic_exchange(&w->req, NULL);
+}
+
 static void look(struct timer *t)
 {
 	struct wait *w = container_of(t, struct wait, timer);
-	fuse_req_t req = w->req;
+	fuse_req_t req;
 
 	if (!should_end(w->pid)) {
 		loop_timer_start(w->loop, t, LOOK_MS, look);
 		return;
 	}
 	/* The answer is due at once, however long the cancelling takes. */
-	w->req = NULL;
+	req = wait_take(w);
+	if (!req)
+		return;
 	fuse_reply_err(req, EINTR);
 	if (w->begun)
 		w->cancel(w);

@@ -17,7 +17,7 @@
 
 /* Embed it in the request. */
 struct wait {
-	fuse_req_t req; /* to be answered; NULL: was, by an interrupt */
+	_Atomic fuse_req_t req; /* to be answered; NULL: it was */
 
 	/* private */
 	struct loop *loop;
@@ -37,6 +37,8 @@ bool wait_init(struct wait *w, struct loop *loop, fuse_req_t req,
 void wait_begun(struct wait *w);
 /* It has ended, before w->req is answered. */
 void wait_over(struct wait *w);
+/* On any thread: the request is the caller's to answer, unless it is NULL. */
+fuse_req_t wait_take(struct wait *w);
 
 /* Whether the signals that are pending for a thread should end its wait.
  * `status` is its /proc/PID/status; an empty one is of a thread that has ended.

@@ -73,6 +73,9 @@
 	K("fuse.attr-ttl", duration, fuse_attr_ttl, "1s",                      \
 	  "a time such as 500ms, 5s, 2m or 1h",                                \
 	  "how long the kernel keeps names; over 5s they may be that old")     \
+	K("fuse.loops", count, fuse_loops, "auto", "auto, or 1 to 1024",       \
+	  "how many loops bring bytes from workers; auto: as many as the "     \
+	  "load needs, up to one a core")                                      \
 	K("fuse.passthrough", least, fuse_passthrough, "64K",                  \
 	  "a size in K, M or G, or off",                                       \
 	  "from this size on the kernel reads cached files by itself")         \

@@ -238,6 +238,8 @@
 	  "outcome=\"no_privilege\"", "")                                      \
 	M(COUNTER, passthrough_file_system, "acached_fuse_passthrough_total",  \
 	  "outcome=\"file_system\"", "")                                       \
+	M(COUNTER, fuse_handed, "acached_fuse_handed_total", "",               \
+	  "reads that the first loop has handed to another")                   \
 	M(GAUGE, upcalls_in_flight, "acached_fuse_in_flight", "",              \
 	  "requests of the kernel not answered yet")                           \
 	M(HISTOGRAM, fuse_read_us, "acached_fuse_read_seconds", "",            \

@@ -4,11 +4,14 @@ in each mode in which a mountpoint can serve a file."""
 import mmap
 import os
 import random
+import subprocess
+import sys
 import threading
 import time
 
 import data
 import pytest
+import readtree
 
 import acached
 
@@ -18,6 +21,7 @@ MODES = {
     "passthrough": (),
     "page-cache": ("--set", "fuse.passthrough=off"),
     "dataset": ("-o", "dataset"),
+    "loops": ("--set", "fuse.loops=3", "--set", "worker.capacity=4M"),
 }
 
 
@@ -112,3 +116,47 @@ def test_no_kill_is_seen_in_any_mode(serve, mode, rounds):
     assert not [r.failure for r in readers if r.failure or r.is_alive()]
     print("%s: %d kills under %d files" % (mode, 3 * rounds,
                                            sum(r.files for r in readers)))
+
+
+# Without read-ahead the kernel waits for the READ itself, and interrupts it.
+TOUCH = """
+import mmap, os, sys
+m = mmap.mmap(os.open(sys.argv[1], os.O_RDONLY), 0, prot=mmap.PROT_READ)
+m.madvise(mmap.MADV_RANDOM)
+m[0]
+"""
+
+
+def test_further_loops_read_and_are_interrupted(serve):
+    served = serve("--set", "fuse.loops=3")
+    cluster = served.cluster
+    cluster.fs("setReplication", "--max", "0", "/s3")
+
+    def handed():
+        (of,) = cluster.admin_json("metrics", "--target", "fuse").values()
+        return of["acached_fuse_handed_total"]
+
+    def read_small():
+        acached.forget_pages(served.data, small)
+        for name in small:
+            assert not readtree.compare(served.data, served.top, name)[1]
+        return handed()
+
+    small = [n for n in served.names
+             if os.path.getsize(os.path.join(served.top, n)) < 1 << 20]
+    before = acached.wait_for("another loop reads", read_small, 60)
+    served.proxy.inject({"fault": "stall"})
+    large = set(served.names) - set(small)
+    stuck = [subprocess.Popen([sys.executable, "-c", TOUCH,
+                               os.path.join(served.data, n)]) for n in large]
+    try:
+        acached.wait_for("reads wait there", lambda: handed() > before)
+        child = cluster.child("fuse")
+    finally:
+        for p in stuck:
+            p.kill()
+    for p in stuck:
+        p.wait(10)
+    served.proxy.clear()
+    served.read_all()
+    assert cluster.child("fuse") == child

@@ -460,6 +460,19 @@ void client_grant_put(struct client_grant *g)
 	assert(g->fd >= 0);
 }
 
+/* So a mountpoint over this double has one loop. */
+bool client_knows_workers(struct client *c ATTR_UNUSED)
+{
+	return false;
+}
+
+struct client *client_twin(const struct client *c ATTR_UNUSED,
+			   struct loop *loop ATTR_UNUSED,
+			   const char *const *masters ATTR_UNUSED)
+{
+	abort();
+}
+
 struct client *fake_client_new(struct loop *loop)
 {
 	struct client *c = mem_alloc(sizeof(*c));
