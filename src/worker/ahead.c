@@ -13,9 +13,10 @@
 #include "worker/state.h"
 
 /* More bytes than these, read in order, make a stream: from the start of a
- * file, and from elsewhere. */
+ * file, from elsewhere, and within weights. */
 #define STREAM_FROM_START (FETCH_UNIT / 2)
 #define STREAM_ELSEWHERE  FETCH_UNIT
+#define STREAM_TENSOR     (FETCH_UNIT / 4)
 
 static struct read_end *read_end_slot(struct worker *w, uint64_t file,
 				      uint64_t at)
@@ -78,13 +79,24 @@ uint64_t read_until(const struct file *f, uint64_t offset, size_t len,
 	const uint64_t begun = offset - run, read = run + len;
 	const uint64_t part_end = ahead_part_end(f, end - 1);
 
-	if (f->weights.sweep)
+	if (weights_is_tensor_read(f, len) && (run || f->weights.sweep))
 		return part_end;
 	if (read > STORE_PAGE && (block ? begun % block == 0 : begun == 0))
 		return part_end;
 	if (!run)
 		return end;
 	return end + read < part_end ? end + read : part_end;
+}
+
+static bool is_stream(const struct file *f, uint64_t begun, uint64_t run,
+		      size_t len)
+{
+	if (!run)
+		return false;
+	if (!begun)
+		return run + len > STREAM_FROM_START;
+	return run + len > (weights_is_tensor_read(f, len) ? STREAM_TENSOR
+							   : STREAM_ELSEWHERE);
 }
 
 void read_ahead(struct worker *w, uint64_t file, uint64_t offset, size_t len,
@@ -99,8 +111,7 @@ void read_ahead(struct worker *w, uint64_t file, uint64_t offset, size_t len,
 		return;
 	file_get(w, file);
 	if (!weights_note_read(f, offset, len) &&
-	    !streams_follow(f, offset, len) && run &&
-	    run + len > (begun ? STREAM_ELSEWHERE : STREAM_FROM_START))
+	    !streams_follow(f, offset, len) && is_stream(f, begun, run, len))
 		streams_start(f, begun, offset, len);
 	file_put(f);
 }

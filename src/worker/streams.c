@@ -43,7 +43,7 @@ struct stream {
 	/* Offsets: the reader has come from `begun` to `reached`, and what is
 	 * missing before `asked` has been asked for. */
 	uint64_t begun, reached, asked;
-	bool expected; /* It has proved itself at another worker. */
+	bool trusted; /* It may use its whole window from the beginning. */
 
 	uint64_t window;
 	uint64_t sized_at, sized_ms; /* where and when it was set last */
@@ -270,7 +270,7 @@ static uint64_t stream_reach(const struct stream *s)
 	const uint64_t reach =
 		least(s->window, share - least(share, FETCH_UNIT));
 
-	return s->expected ? reach : least(reach, earned);
+	return s->trusted ? reach : least(reach, earned);
 }
 
 void streams_note_arrival(const struct fetch *fetch)
@@ -352,11 +352,14 @@ static bool is_cached_ahead(const struct file *f, uint64_t offset)
 
 void streams_start(struct file *f, uint64_t begun, uint64_t offset, size_t len)
 {
-	/* A read that comes late must not bring back a stream that has ended.
-	 */
-	if (ahead_part_end(f, offset) < f->length &&
-	    !is_cached_ahead(f, offset))
-		stream_advance(stream_new(f, begun, offset), offset, len);
+	struct stream *s;
+
+	if (ahead_part_end(f, offset) == f->length ||
+	    is_cached_ahead(f, offset))
+		return;
+	s = stream_new(f, begun, offset);
+	s->trusted = weights_is_tensor_read(f, len);
+	stream_advance(s, offset, len);
 }
 
 void streams_expect(struct file *f, uint64_t offset, uint64_t window)
@@ -369,7 +372,7 @@ void streams_expect(struct file *f, uint64_t offset, uint64_t window)
 	    stream_find(f, offset, 0) || is_cached_ahead(f, offset))
 		return;
 	s = stream_new(f, offset, offset);
-	s->expected = true;
+	s->trusted = true;
 	s->window = least(window, ahead_budget(w));
 	stream_fetch(s, offset,
 		     offset + least(stream_reach(s), w->control.block_size));

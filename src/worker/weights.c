@@ -7,7 +7,7 @@
 #include "worker/state.h"
 
 /* A sweep begins after so many jumps, when one part in SHARE has been read. */
-#define JUMPS 3
+#define JUMPS 2
 #define SHARE 64
 
 #define PAUSE_MS 2000 /* without reads, after which all is forgotten */
@@ -31,12 +31,12 @@ struct sweep {
 static void on_fetched(struct fetch_wait *wait, int code,
 		       const struct err *err);
 
-static bool is_named_like_weights(const struct file *f)
+bool weights_is_tensor_read(const struct file *f, size_t len)
 {
 	static const char *const endings[] = {
 		".safetensors", ".gguf", ".pt", ".pth", ".ckpt",
 	};
-	const char *ending = strrchr(f->path, '.');
+	const char *ending = len < STORE_PAGE ? NULL : strrchr(f->path, '.');
 	size_t i;
 
 	for (i = 0; ending && i < ARRAY_SIZE(endings); i++)
@@ -137,7 +137,7 @@ bool weights_note_read(struct file *f, uint64_t offset, size_t len)
 	struct weights *seen = &f->weights;
 	bool jumped;
 
-	if (len < STORE_PAGE || !is_named_like_weights(f) ||
+	if (!weights_is_tensor_read(f, len) ||
 	    !control_keeps(f->w, ahead_block(f, offset), 0))
 		return false;
 	if (has_paused(f))

@@ -28,6 +28,8 @@ struct weights {
 	struct sweep *sweep; /* NULL unless the file is being fetched whole */
 };
 
+/* Returns whether this is a large read of a file named like weights. */
+bool weights_is_tensor_read(const struct file *f, size_t len);
 /* Notes a read, perhaps for the second time.  Returns whether the file is being
  * fetched whole. */
 bool weights_note_read(struct file *f, uint64_t offset, size_t len);

@@ -1,5 +1,6 @@
 """Whole trees are read through a mountpoint, from a directory and from S3."""
 
+import mmap
 import os
 
 import pytest
@@ -106,6 +107,36 @@ def test_parts_of_a_large_file(cluster, bucket, workdir):
     finally:
         os.close(fd)
     assert bucket.proxy.counts()["bytes"]["get"] < size
+
+
+def test_mapped_weights_are_fetched_whole_and_once(cluster, bucket, workdir):
+    top, name = os.path.join(workdir, "large"), "model.safetensors"
+    mib = 1 << 20
+    size = 64 * mib + 123
+    data.fill(os.path.join(top, name), size, 9)
+    bucket.upload(top, [name])
+    cluster.start()
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
+    with open(os.path.join(top, name), "rb") as f:
+        want = f.read()
+
+    def fetched():
+        return bucket.proxy.counts()["bytes"]["get"]
+
+    with open(cluster.at("s3/" + name), "rb") as f:
+        def read(*places):
+            """The kernel forgets them, so that the worker sees each time."""
+            with mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ) as mapped:
+                for at in places:
+                    assert mapped[at:at + 999] == want[at:at + 999]
+            os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+            return fetched()
+
+        assert read(0) <= 4 * mib
+        acached.wait_for("all of it is fetched",
+                         lambda: read(50 * mib, 10 * mib, 30 * mib) >= size)
+        assert f.read() == want
+    assert fetched() == size
 
 
 def test_a_mountpoint_is_read_only(served):
