@@ -298,6 +298,13 @@ int socket_listen(const char *address, char *bound, struct err *err)
 	return rv < 0 ? err_wrap(err, rv, "listen on %s", address) : rv;
 }
 
+void socket_tune_local(int fd)
+{
+	const int bytes = 1 << 20;
+
+	setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &bytes, sizeof(bytes));
+}
+
 void socket_tune(int fd)
 {
 	const int one = 1, idle_s = 30, interval_s = 10, probes = 3;

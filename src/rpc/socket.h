@@ -32,6 +32,9 @@ int socket_connect_tcp(const struct addrinfo *to, int *fd) MUST_CHECK;
 
 /* Small frames go at once, and a host that vanished is noticed. */
 void socket_tune(int fd);
+/* Lets a unix socket take the answer to a large read in one turn of the loop,
+ * as far as net.core.wmem_max allows. */
+void socket_tune_local(int fd);
 
 /* Who is at the other end of a connected socket. */
 void socket_peer(int fd, struct peer_credentials *out);

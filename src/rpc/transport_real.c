@@ -459,6 +459,8 @@ static void on_acceptable(void *owner, int fd, unsigned events ATTR_UNUSED)
 		c->local = peer.local;
 		if (!c->local)
 			socket_tune(new_fd);
+		else
+			socket_tune_local(new_fd);
 		l->accepted(l->owner, c, &peer);
 	}
 }

@@ -16,6 +16,11 @@
 #define LOG_MODULE "store"
 #include "runtime/log.h"
 
+/* A long write takes whole free blocks of 2 MiB for the page cache.  A virtual
+ * machine has given just those back to its host, and their first touch costs
+ * several times the copy.  Short writes use up the smaller blocks first. */
+#define WRITE_MOST ((size_t)256 << 10)
+
 /* One fill, on a disk thread. */
 struct fill {
 	const struct store_req *req;
@@ -242,13 +247,18 @@ int entry_create_file(struct entry *e)
 static int write_data(struct fill *f, int fd)
 {
 	const struct store_req *req = f->req;
+	const size_t most = in_parts(req) ? WRITE_MOST : req->len;
 	struct stat st;
-	int rv;
+	size_t at;
+	int rv = 0;
 
 	if (f->is_new && req->len < req->file_size &&
 	    ftruncate(fd, (off_t)req->file_size) < 0)
 		return -errno;
-	rv = file_write_at(fd, req->buf, req->len, req->offset);
+	for (at = 0; at < req->len && !rv; at += most)
+		rv = file_write_at(fd, (const char *)req->buf + at,
+				   req->len - at < most ? req->len - at : most,
+				   req->offset + at);
 	if (!rv && fstat(fd, &st) < 0)
 		rv = -errno;
 	f->on_disk = rv ? 0 : entry_disk_bytes(req->file_size, &st);
