@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -255,6 +256,10 @@ static int write_data(struct fill *f, int fd)
 	if (f->is_new && req->len < req->file_size &&
 	    ftruncate(fd, (off_t)req->file_size) < 0)
 		return -errno;
+	/* The file system lets one write at a time, and has the others spin.
+	 * Here they sleep, until the descriptor is closed. */
+	if (req->len > most)
+		(void)flock(fd, LOCK_EX);
 	for (at = 0; at < req->len && !rv; at += most)
 		rv = file_write_at(fd, (const char *)req->buf + at,
 				   req->len - at < most ? req->len - at : most,

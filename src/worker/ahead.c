@@ -110,8 +110,9 @@ void read_ahead(struct worker *w, uint64_t file, uint64_t offset, size_t len,
 	    !len || offset >= f->length)
 		return;
 	file_get(w, file);
-	if (!weights_note_read(f, offset, len) &&
-	    !streams_follow(f, offset, len) && is_stream(f, begun, run, len))
+	weights_note_read(f, offset, len);
+	if (!f->weights.sweep && !streams_follow(f, offset, len) &&
+	    is_stream(f, begun, run, len))
 		streams_start(f, begun, offset, len);
 	file_put(f);
 }

@@ -11,14 +11,20 @@
 #define SHARE 64
 
 #define PAUSE_MS 2000 /* without reads, after which all is forgotten */
-#define LANES    32
+
+/* Ranges under way.  There are fewer while they take SLOW times as long as the
+ * quickest, since the range that the reader waits for would too. */
+#define LANES_LEAST 4
+#define LANES_FIRST 8
+#define LANES       32
+#define SLOW        2
 
 /* Fetches what is missing of a file, from where it was read last, and round. */
 struct sweep {
 	struct file *file;
 	uint64_t at;
-	uint64_t left; /* bytes to look at until it has been all round */
-	unsigned busy; /* lanes */
+	uint64_t left;        /* bytes to look at until it has been all round */
+	unsigned busy, width; /* lanes that are in use, and that may be */
 
 	/* Each waits until one fetch has been written to the store. */
 	struct lane {
@@ -82,7 +88,8 @@ static void sweep_step(struct sweep *s)
 
 	if (f->weights.refused || f->dropped || f->w->stopping || has_paused(f))
 		s->left = 0;
-	for (lane = s->lanes; lane < s->lanes + LANES; lane++) {
+	for (lane = s->lanes; lane < s->lanes + LANES && s->busy < s->width;
+	     lane++) {
 		if (lane->fetch)
 			continue;
 		/* The rest of the budget is for what readers wait for. */
@@ -115,6 +122,11 @@ static void on_fetched(struct fetch_wait *wait, int code,
 
 	if (code || !store_present(f->w->store, f->id, lane->fetch->offset, 1))
 		f->weights.refused = true;
+	if (loop_now_ms(f->w->loop) - lane->fetch->started_ms >
+	    SLOW * f->quickest_ms)
+		s->width -= s->width > LANES_LEAST;
+	else
+		s->width += s->width < LANES;
 	lane->fetch = NULL;
 	s->busy--;
 	sweep_step(s);
@@ -132,14 +144,27 @@ static bool may_fit(const struct file *f)
 	       f->length / (workers ? workers : 1) < totals.capacity;
 }
 
-bool weights_note_read(struct file *f, uint64_t offset, size_t len)
+static void fetch_tensor(struct file *f, uint64_t at)
+{
+	unsigned parts;
+
+	for (parts = 0; parts < LANES_LEAST && at < f->length; parts++) {
+		if (!ahead_has_room(f->w) ||
+		    !control_keeps(f->w, ahead_block(f, at), 0))
+			return;
+		fetch_missing(f, at, ahead_part_end(f, at), 0, false);
+		at = ahead_part_end(f, at);
+	}
+}
+
+void weights_note_read(struct file *f, uint64_t offset, size_t len)
 {
 	struct weights *seen = &f->weights;
 	bool jumped;
 
 	if (!weights_is_tensor_read(f, len) ||
 	    !control_keeps(f->w, ahead_block(f, offset), 0))
-		return false;
+		return;
 	if (has_paused(f))
 		*seen = (struct weights){ .sweep = seen->sweep };
 	jumped = offset > seen->end + FETCH_UNIT ||
@@ -151,14 +176,16 @@ bool weights_note_read(struct file *f, uint64_t offset, size_t len)
 	if (!seen->sweep) {
 		if (seen->refused || seen->jumps < JUMPS ||
 		    seen->bytes < f->length / SHARE || !may_fit(f))
-			return false;
+			return;
 		seen->sweep = mem_alloc(sizeof(*seen->sweep));
 		seen->sweep->file = file_get(f->w, f->id);
+		seen->sweep->width = LANES_FIRST;
 	} else if (!jumped) {
-		return true;
+		return;
 	}
 	seen->sweep->at = offset / STORE_PAGE * STORE_PAGE;
 	seen->sweep->left = f->length;
+	/* The tensor that is wanted now does not wait for lanes. */
+	fetch_tensor(f, offset);
 	sweep_step(seen->sweep);
-	return seen->sweep != NULL;
 }

@@ -30,6 +30,5 @@ struct weights {
 
 /* Returns whether this is a large read of a file named like weights. */
 bool weights_is_tensor_read(const struct file *f, size_t len);
-/* Notes a read, perhaps for the second time.  Returns whether the file is being
- * fetched whole. */
-bool weights_note_read(struct file *f, uint64_t offset, size_t len);
+/* Notes a read, perhaps for the second time. */
+void weights_note_read(struct file *f, uint64_t offset, size_t len);

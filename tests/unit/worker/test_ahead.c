@@ -285,11 +285,11 @@ static void weights_larger_than_the_cache_are_not(void **state ATTR_UNUSED)
 
 static void fetching_weights_stops_at_a_failure(void **state ATTR_UNUSED)
 {
-	f.max_fetching = 32 * MIB;
+	f.max_fetching = 48 * MIB;
 	restart_with(300 * MIB, 20);
 	strcpy(f.ending, ".safetensors");
-	fake_ufs_fail(f.ufs, 3, 1, -EIO);
-	assert_true(read_here_and_there(1, MIB) < 20 * MIB);
+	fake_ufs_fail(f.ufs, 7, 1, -EIO);
+	assert_true(read_here_and_there(1, MIB) < 30 * MIB);
 	assert_int_equal(numbers()->failed, 1);
 	read_in_order(1, 20 * MIB, 28 * MIB);
 }
