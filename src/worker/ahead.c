@@ -100,7 +100,7 @@ static bool is_stream(const struct file *f, uint64_t begun, uint64_t run,
 }
 
 void read_ahead(struct worker *w, uint64_t file, uint64_t offset, size_t len,
-		uint64_t run)
+		uint64_t run, bool first)
 {
 	struct file *f = map_get(&w->files.by_id, file);
 	const uint64_t begun = offset - run;
@@ -110,7 +110,8 @@ void read_ahead(struct worker *w, uint64_t file, uint64_t offset, size_t len,
 	    !len || offset >= f->length)
 		return;
 	file_get(w, file);
-	weights_note_read(f, offset, len);
+	if (first)
+		weights_note_read(f, offset, len);
 	if (!f->weights.sweep && !streams_follow(f, offset, len) &&
 	    is_stream(f, begun, run, len))
 		streams_start(f, begun, offset, len);

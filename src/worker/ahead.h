@@ -29,9 +29,10 @@ uint64_t read_follows(struct worker *w, uint64_t file, uint64_t offset,
 /* Where to stop fetching for a read that follows `run` others. */
 uint64_t read_until(const struct file *f, uint64_t offset, size_t len,
 		    uint64_t run);
-/* These bytes are being read here: starts the units that come next, perhaps. */
+/* These bytes are being read here: starts the units that come next, perhaps.
+ * A read may be told of again; then `first` is false. */
 void read_ahead(struct worker *w, uint64_t file, uint64_t offset, size_t len,
-		uint64_t run);
+		uint64_t run, bool first);
 
 /* The rest is for streams.c and weights.c. */
 

@@ -70,6 +70,7 @@ struct reader {
 	bool skip_store;   /* it has bytes that it cannot read now */
 	bool offered;      /* That is tried once. */
 	bool skip_loan;    /* it could not lend its file */
+	bool looked_ahead; /* read_ahead() has been told of it. */
 	bool asked_set;    /* whether the worker set is newer was asked once */
 	struct file *file; /* NULL: all was in the store so far */
 
@@ -407,6 +408,14 @@ static bool read_fetch(struct reader *r, struct fetch *fetch)
 	return true;
 }
 
+static void reader_look_ahead(struct reader *r)
+{
+	if (r->ahead)
+		read_ahead(r->w, r->id, r->offset, r->len, r->run,
+			   !r->looked_ahead);
+	r->looked_ahead = true;
+}
+
 /* What the store does not have; whether there is more to do at once. */
 static bool read_missing(struct reader *r)
 {
@@ -450,8 +459,7 @@ static bool read_missing(struct reader *r)
 		fetch_missing(f, r->offset + r->done, end, r->instead_of,
 			      r->skip_store);
 	}
-	if (r->ahead)
-		read_ahead(r->w, r->id, r->offset, r->len, r->run);
+	reader_look_ahead(r);
 	fetch = fetch_find(f, r->offset + r->done);
 	/* None: it has come to the store meanwhile. */
 	return !fetch || read_fetch(r, fetch);
@@ -549,8 +557,7 @@ static struct read_reply begin_answer(struct reader *r,
 		.rest_cached = is_rest_cached(r),
 	};
 
-	if (r->ahead)
-		read_ahead(r->w, r->id, r->offset, r->len, r->run);
+	reader_look_ahead(r);
 	r->answered_ms = loop_now_ms(r->w->loop);
 	return reply;
 }

@@ -6,9 +6,12 @@
 #include "base/mem.h"
 #include "worker/state.h"
 
-/* A sweep begins after so many jumps, when one part in SHARE has been read. */
-#define JUMPS 2
+/* A sweep begins after so many jumps, when one part in SHARE has been read.  To
+ * copy one tensor takes up to three: memcpy() looks at both ends first. */
+#define JUMPS 4
 #define SHARE 64
+
+#define TENSOR_PARTS 4 /* are fetched from where the reader is */
 
 #define PAUSE_MS 2000 /* without reads, after which all is forgotten */
 
@@ -19,7 +22,7 @@
 #define LANES       32
 #define SLOW        2
 
-/* Fetches what is missing of a file, from where it was read last, and round. */
+/* Fetches what is missing of a file, from where it was read, and round. */
 struct sweep {
 	struct file *file;
 	uint64_t at;
@@ -144,23 +147,40 @@ static bool may_fit(const struct file *f)
 	       f->length / (workers ? workers : 1) < totals.capacity;
 }
 
-static void fetch_tensor(struct file *f, uint64_t at)
+/* The tensor that is being read does not wait for lanes. */
+static void fetch_tensor(struct file *f, uint64_t offset)
 {
-	unsigned parts;
+	const uint64_t part = ahead_part_size(f);
+	uint64_t at = offset / part * part;
+	unsigned i;
 
-	for (parts = 0; parts < LANES_LEAST && at < f->length; parts++) {
+	for (i = 0; i < TENSOR_PARTS && at < f->length; i++) {
 		if (!ahead_has_room(f->w) ||
 		    !control_keeps(f->w, ahead_block(f, at), 0))
 			return;
-		fetch_missing(f, at, ahead_part_end(f, at), 0, false);
-		at = ahead_part_end(f, at);
+		fetch_missing(f, at, at + part, 0, false);
+		if (f->weights.backwards && !at)
+			return;
+		at = f->weights.backwards ? at - part : at + part;
 	}
+}
+
+static void sweep_start(struct file *f, uint64_t offset)
+{
+	struct sweep *s = mem_alloc(sizeof(*s));
+
+	s->file = file_get(f->w, f->id);
+	s->at = offset / STORE_PAGE * STORE_PAGE;
+	s->left = f->length;
+	s->width = LANES_FIRST;
+	f->weights.sweep = s;
+	sweep_step(s);
 }
 
 void weights_note_read(struct file *f, uint64_t offset, size_t len)
 {
 	struct weights *seen = &f->weights;
-	bool jumped;
+	bool jumped, backwards, moved;
 
 	if (!weights_is_tensor_read(f, len) ||
 	    !control_keeps(f->w, ahead_block(f, offset), 0))
@@ -168,24 +188,20 @@ void weights_note_read(struct file *f, uint64_t offset, size_t len)
 	if (has_paused(f))
 		*seen = (struct weights){ .sweep = seen->sweep };
 	jumped = offset > seen->end + FETCH_UNIT ||
-		 offset + len + FETCH_UNIT < seen->end;
+		 offset + len + FETCH_UNIT < seen->start;
+	backwards = offset + len == seen->start;
+	moved = backwards != seen->backwards ||
+		ahead_part_end(f, offset) != ahead_part_end(f, seen->start);
 	seen->jumps += jumped && seen->jumps < JUMPS;
-	seen->bytes += offset + len == seen->end ? 0 : len;
+	seen->bytes += len;
+	seen->backwards = backwards;
+	seen->start = offset;
 	seen->end = offset + len;
 	seen->end_ms = loop_now_ms(f->w->loop);
-	if (!seen->sweep) {
-		if (seen->refused || seen->jumps < JUMPS ||
-		    seen->bytes < f->length / SHARE || !may_fit(f))
-			return;
-		seen->sweep = mem_alloc(sizeof(*seen->sweep));
-		seen->sweep->file = file_get(f->w, f->id);
-		seen->sweep->width = LANES_FIRST;
-	} else if (!jumped) {
-		return;
-	}
-	seen->sweep->at = offset / STORE_PAGE * STORE_PAGE;
-	seen->sweep->left = f->length;
-	/* The tensor that is wanted now does not wait for lanes. */
-	fetch_tensor(f, offset);
-	sweep_step(seen->sweep);
+
+	if (moved && (backwards || seen->sweep))
+		fetch_tensor(f, offset);
+	if (!seen->sweep && !seen->refused && seen->jumps == JUMPS &&
+	    seen->bytes >= f->length / SHARE && may_fit(f))
+		sweep_start(f, offset);
 }

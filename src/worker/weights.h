@@ -8,6 +8,9 @@
  * It stops soon after the reads do, and at the first range that fails or that
  * the store does not take.
  *
+ * memcpy() copies many tensors from their end.  Neither the kernel nor a stream
+ * reads ahead in that direction, so that is done here.
+ *
  * On the worker's loop.
  */
 #pragma once
@@ -20,9 +23,10 @@ struct file;
 
 /* What is known of the reads of one file. */
 struct weights {
-	uint64_t bytes;  /* of large reads, since the last pause */
-	uint64_t end;    /* The last one ended here, */
-	uint64_t end_ms; /* at this time. */
+	uint64_t bytes; /* of large reads, since the last pause */
+	/* The last one, and whether it ended where the one before began. */
+	uint64_t start, end, end_ms;
+	bool backwards;
 	uint16_t jumps;
 	bool refused;        /* A range has failed or was not cached. */
 	struct sweep *sweep; /* NULL unless the file is being fetched whole */
@@ -30,5 +34,5 @@ struct weights {
 
 /* Returns whether this is a large read of a file named like weights. */
 bool weights_is_tensor_read(const struct file *f, size_t len);
-/* Notes a read, perhaps for the second time. */
+/* Notes a read as it comes in. */
 void weights_note_read(struct file *f, uint64_t offset, size_t len);

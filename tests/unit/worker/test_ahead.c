@@ -241,10 +241,10 @@ static void the_home_of_the_next_block_fetches_ahead_too(
 	assert_int_equal(numbers()->any_overlaps, 0);
 }
 
-/* Returns the bytes that were fetched for reads at three places. */
+/* Returns the bytes that were fetched for reads at five places. */
 static uint64_t read_here_and_there(uint64_t id, size_t len)
 {
-	const uint64_t before = numbers()->bytes, mib[] = { 0, 30, 10 };
+	const uint64_t before = numbers()->bytes, mib[] = { 0, 30, 10, 36, 20 };
 	size_t i;
 
 	put_file(id, 40 * MIB + 5);
@@ -258,9 +258,9 @@ static void weights_are_fetched_whole_for_large_reads_only(
 	void **state ATTR_UNUSED)
 {
 	restart_with(300 * MIB, 20);
-	assert_int_equal(read_here_and_there(1, MIB), (4 + 2) * MIB);
+	assert_int_equal(read_here_and_there(1, MIB), (4 + 4) * MIB);
 	strcpy(f.ending, ".safetensors");
-	assert_int_equal(read_here_and_there(2, 4 * KIB), 3 * STORE_PAGE);
+	assert_int_equal(read_here_and_there(2, 4 * KIB), 5 * STORE_PAGE);
 	assert_int_equal(read_here_and_there(3, MIB), 40 * MIB + 5);
 	assert_int_equal(in_store(3), 40 * MIB + 5);
 	assert_true(numbers()->most_reading >= 8);
@@ -276,11 +276,27 @@ static void one_tensor_is_read_ahead_at_once_and_alone(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->bytes, (4 + 4 + 16) * MIB);
 }
 
+static void a_tensor_is_read_ahead_backwards_too(void **state ATTR_UNUSED)
+{
+	uint64_t mib;
+
+	restart_with(300 * MIB, 0);
+	strcpy(f.ending, ".pt");
+	put_file(1, 100 * MIB);
+	read_in_order(1, 23 * MIB, 24 * MIB);
+	read_in_order(1, 22 * MIB, 23 * MIB);
+	assert_int_equal(numbers()->bytes, 16 * MIB);
+	for (mib = 22; mib > 0; mib--)
+		read_in_order(1, (mib - 1) * MIB, mib * MIB);
+	assert_int_equal(numbers()->bytes, 24 * MIB);
+	assert_int_equal(numbers()->reads, 3 + 5);
+}
+
 static void weights_larger_than_the_cache_are_not(void **state ATTR_UNUSED)
 {
 	restart_with(30 * MIB, 0);
 	strcpy(f.ending, ".safetensors");
-	assert_int_equal(read_here_and_there(1, MIB), (4 + 2) * MIB);
+	assert_int_equal(read_here_and_there(1, MIB), (4 + 4) * MIB);
 }
 
 static void fetching_weights_stops_at_a_failure(void **state ATTR_UNUSED)
@@ -288,7 +304,7 @@ static void fetching_weights_stops_at_a_failure(void **state ATTR_UNUSED)
 	f.max_fetching = 48 * MIB;
 	restart_with(300 * MIB, 20);
 	strcpy(f.ending, ".safetensors");
-	fake_ufs_fail(f.ufs, 7, 1, -EIO);
+	fake_ufs_fail(f.ufs, 5, 1, -EIO);
 	assert_true(read_here_and_there(1, MIB) < 30 * MIB);
 	assert_int_equal(numbers()->failed, 1);
 	read_in_order(1, 20 * MIB, 28 * MIB);
@@ -307,5 +323,6 @@ TEST_MAIN(TEST_WITH(what_is_read_in_order_is_fetched_ahead),
 	  TEST_WITH(the_home_of_the_next_block_fetches_ahead_too),
 	  TEST_WITH(weights_are_fetched_whole_for_large_reads_only),
 	  TEST_WITH(one_tensor_is_read_ahead_at_once_and_alone),
+	  TEST_WITH(a_tensor_is_read_ahead_backwards_too),
 	  TEST_WITH(weights_larger_than_the_cache_are_not),
 	  TEST_WITH(fetching_weights_stops_at_a_failure))
