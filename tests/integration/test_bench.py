@@ -154,13 +154,10 @@ def test_accelerator_use_is_compared_with_raw_and_native(tmp_path):
     assert raw["seconds"] > 24 * 0.02
 
 
-def test_weights_are_loaded_beside_a_download(results, tmp_path):
+@pytest.mark.skipif(bool(rgw.missing_programs()), reason="no S3 server")
+def test_weights_are_loaded_beside_a_download(tmp_path):
     pytest.importorskip("numpy")
-    subprocess.run(
-        [sys.executable, RUN, "--program", acached.binary(), "--size", "tiny",
-         "--rounds", "1", "--systems", "acached", "--out", str(tmp_path),
-         "weights"], timeout=240, check=True)
-    result = json.loads((tmp_path / "weights.json").read_text())
+    result = run_tiny("weights", tmp_path)
     mine = {r["case"]: r for r in rows_of(result, system="acached")}
     assert 0.99 < mine["mmap"]["S3 bytes / data"] < 1.01
     assert ("safe_open" in mine) != ("safetensors" in result["skipped"])
