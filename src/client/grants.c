@@ -9,6 +9,7 @@
 
 #define SWEEP_MS    100
 #define TELL_MS     1000
+#define LATE_MS     20   /* between two tries for a late grant */
 #define RELEASE_MAX 1024 /* ids of one call */
 
 #define TELL_OPEN_MS 100 /* for who is told of an open, and grants nothing */
@@ -309,6 +310,41 @@ void client_grants_close(struct client *c)
 	loop_timer_stop(&c->sweep);
 	loop_timer_stop(&c->tell);
 	grants_forget(c, 0);
+}
+
+/* ---- for a file that is open already ---- */
+
+static void on_late_grant(struct cluster_call *call, int code,
+			  const void *reply ATTR_UNUSED)
+{
+	struct client *c = container_of(call, struct client, late);
+
+	if (!code && call->pending.fd >= 0) {
+		grants_add(c, c->late_id, call->worker, call->pending.fd);
+		call->pending.fd = -1;
+	}
+	c->late_ms = loop_now_ms(c->loop) + LATE_MS;
+}
+
+void grants_ask_late(struct client *c, uint64_t id, uint32_t worker)
+{
+	const struct open_request req = { .id = id,
+					  .grant = true,
+					  .again = true };
+	const struct cluster_how how = {
+		.target = CLUSTER_WORKER,
+		.worker = worker,
+		.once = true,
+	};
+
+	if (!c->max_grants || c->closed || loop_now_ms(c->loop) < c->late_ms ||
+	    map_get(&c->grants, id) ||
+	    !peer_is_local(peer_set_get(&c->cluster.set, worker)))
+		return;
+	c->late_id = id;
+	c->late_ms = UINT64_MAX;
+	cluster_ask(&c->cluster, &c->late, &how, RPC_WORKER_METHOD(open), &req,
+		    on_late_grant);
 }
 
 /* ---- opening ---- */

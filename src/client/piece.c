@@ -138,6 +138,8 @@ static void count_answer(struct piece *p, struct cluster_call *call,
 		      loop_now_ms(p->client->loop) - asked_ms);
 	second_budget_earn(&p->client->second_budget, bytes);
 	*cached_slot(p) = reply->rest_cached ? block_hash(p) : 0;
+	if (reply->rest_cached && p->offset >= CLIENT_READ_MAX / 2)
+		grants_ask_late(p->client, p->file, call->worker);
 	/* Who has it from another worker may be there to pass it on. */
 	if (call == &p->first)
 		cluster_told(call, &reply->copies, reply->waits,

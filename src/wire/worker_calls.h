@@ -9,11 +9,13 @@
  * Opens one version for reading.  `grant`: over a unix socket, a complete and
  * verified file is answered with its descriptor, which the caller holds until
  * worker call release, or let_go is asked of it and it releases.  `copies`: as
- * read_reply has them, of the first block.
+ * read_reply has them, of the first block.  `again`: the file is open already,
+ * and only its descriptor is wanted; that does not count as an open.
  */
 #define OPEN_REQUEST(F) \
 	F(u64, id)      \
-	F(bool, grant)
+	F(bool, grant)  \
+	F(bool, again)
 #define OPEN_REPLY(F)     \
 	F(u64, length)    \
 	F(bool, granted)  \

@@ -91,12 +91,8 @@ static void open_unknown(struct worker *w, struct rpc_call *call, uint64_t id)
 /* ---- a file that is here ---- */
 
 /* With the descriptor, if there is one. */
-static void answer(struct rpc_call *call, struct open_reply *reply, int fd)
+static void send_reply(struct rpc_call *call, struct open_reply *reply, int fd)
 {
-	metric_add(fd >= 0           ? METRIC_opens_local
-		   : reply->complete ? METRIC_opens_remote
-				     : METRIC_opens_miss,
-		   1);
 	reply->granted = fd >= 0;
 	if (fd < 0) {
 		rpc_reply(call, reply);
@@ -104,6 +100,15 @@ static void answer(struct rpc_call *call, struct open_reply *reply, int fd)
 	}
 	rpc_reply_fd(call, reply, fd);
 	close(fd);
+}
+
+static void answer(struct rpc_call *call, struct open_reply *reply, int fd)
+{
+	metric_add(fd >= 0           ? METRIC_opens_local
+		   : reply->complete ? METRIC_opens_remote
+				     : METRIC_opens_miss,
+		   1);
+	send_reply(call, reply, fd);
 }
 
 /* A call of open that waits for the file to be compared. */
@@ -180,6 +185,16 @@ static void open_here(struct worker *w, struct rpc_call *call,
 		answer(call, &reply, fd);
 }
 
+/* For somebody who has it open: the descriptor, if it can be had by now. */
+static void grant_late(struct worker *w, struct rpc_call *call, uint64_t id)
+{
+	const int fd = rpc_call_peer(call)->local
+			       ? grant_take(w, rpc_call_session(call), id, true)
+			       : -1;
+
+	send_reply(call, &(struct open_reply){ 0 }, fd);
+}
+
 void serve_open(void *role, struct rpc_call *call, const void *request)
 {
 	const struct open_request *req = request;
@@ -191,6 +206,10 @@ void serve_open(void *role, struct rpc_call *call, const void *request)
 	 * and finds the new one. */
 	if (in_use_is_stale(w, req->id)) {
 		rpc_fail(call, -ESTALE, "open: %s", err_text(-ESTALE));
+		return;
+	}
+	if (req->again) {
+		grant_late(w, call, req->id);
 		return;
 	}
 	store_touch(w->store, req->id);

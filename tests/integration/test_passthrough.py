@@ -116,6 +116,25 @@ def test_opens_that_overlap_agree_also_over_a_crash(host):
     assert (host.opens("used"), host.reads()) == (1, 0)
 
 
+def test_a_file_that_stays_open_is_granted_when_it_is_whole(host):
+    def sent_by_the_worker():
+        (of,) = host.cluster.admin_json("metrics", "--target",
+                                        "worker").values()
+        return of['acached_read_bytes_total{source="local"}']
+
+    def needs_no_worker():
+        before = sent_by_the_worker()
+        os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        assert content(f) == LARGE
+        return sent_by_the_worker() == before
+
+    host.start("--set", "fuse.loops=1", load=False)
+    f = host.open()
+    host.cluster.fs("load", "/")
+    assert not needs_no_worker()
+    acached.wait_for("its descriptor is granted", needs_no_worker)
+
+
 def test_a_freed_file_is_read_on_and_leaves_with_its_reader(host, workdir):
     disk = os.path.join(workdir, "disk")
     os.mkdir(disk)
