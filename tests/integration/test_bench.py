@@ -16,7 +16,8 @@ RUN = os.path.join(acached.TOP, "tests", "bench", "run")
 pytestmark = pytest.mark.slow
 BENCHES = {"serving": 5,
            "small": 4, "latency": 3, "big": 4, "listing": 3, "many": 3,
-           "neighbours": 5, "loading": 5, "masters": 6, "failover": 2}
+           "neighbours": 5, "loading": 5, "masters": 6, "failover": 2,
+           "mountpoint": 1}
 
 
 @pytest.fixture(scope="module")
