@@ -261,12 +261,16 @@ static void stream_fetch(struct stream *s, uint64_t offset, uint64_t until)
 
 /* Returns how much of its window a stream may use now.  The reader may stop at
  * any time, so that is in proportion to what he has read; one who began at the
- * start of the file is more likely to go on. */
+ * start of the file is more likely to go on.  What is passed from host to host
+ * starts slowly all the same, since each range delays the first at every hop.
+ */
 static uint64_t stream_reach(const struct stream *s)
 {
 	const struct worker *w = s->file->w;
 	const uint64_t share = ahead_budget(w) / w->streams.n;
-	const uint64_t earned = (s->reached - s->begun) * (s->begun ? 1 : 4);
+	const bool eager =
+		!s->begun && control_keeps(w, ahead_block(s->file, 0), 0);
+	const uint64_t earned = (s->reached - s->begun) * (eager ? 4 : 1);
 	const uint64_t reach =
 		least(s->window, share - least(share, FETCH_UNIT));
 
