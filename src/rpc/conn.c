@@ -16,6 +16,10 @@
 
 #define BUF_SIZE (16u << 10)
 
+/* After a long payload another one is likely.  So little more than its header
+ * is read, since what comes along is copied twice. */
+#define HEADER_LIKELY 128
+
 /* Before a peer has said who it is, it gets no more room than it needs. */
 #define HELLO_FRAME_MAX 1024
 #define HELLO_SIZE      (FRAME_LENGTHS + HELLO_FRAME_MAX)
@@ -284,6 +288,8 @@ static void *on_room(void *owner, size_t *len)
 	if (c->size - c->end < FRAME_LENGTHS)
 		make_room(c, c->end - c->start + FRAME_LENGTHS);
 	*len = c->size - c->end;
+	if (!c->end && c->frame.payload_len > BUF_SIZE)
+		*len = HEADER_LIKELY;
 	return c->buf + c->end;
 }
 

@@ -17,7 +17,8 @@
 #define LOG_MODULE "rpc"
 #include "runtime/log.h"
 
-#define READS_A_TURN   16 /* then the other connections' turn */
+#define READS_A_TURN   64         /* then the other connections' turn */
+#define BYTES_A_TURN   (4u << 20) /* the same */
 #define ACCEPTS_A_TURN 64
 #define ACCEPT_WAIT_MS 100 /* after running out of descriptors */
 
@@ -228,7 +229,7 @@ static void real_write(struct connection *c, struct connection_write *w)
 /* Until the socket is empty; a read that fills its room has perhaps more. */
 static void read_some(struct connection *c)
 {
-	size_t len;
+	size_t len, bytes = 0;
 	ssize_t n;
 	void *to;
 	int i, fd;
@@ -243,7 +244,9 @@ static void read_some(struct connection *c)
 		n = socket_receive(c->fd, c->local, to, len, &fd);
 		if (n > 0) {
 			c->events->received(c->owner, (size_t)n, fd);
-			if ((size_t)n < len && fd < 0)
+			bytes += (size_t)n;
+			if (((size_t)n < len && fd < 0) ||
+			    bytes >= BYTES_A_TURN)
 				return;
 		} else if (n == 0 || (errno != EAGAIN && errno != EINTR)) {
 			fail(c, n ? -errno : -ECONNRESET);

@@ -116,6 +116,8 @@ uint64_t entry_present(const struct entry *e, uint64_t offset, uint64_t len)
 	if (offset >= e->size)
 		return 0;
 	end = len < e->size - offset ? offset + len : e->size;
+	if (entry_complete(e))
+		return end - offset;
 	to = entry_next_page(e, offset / STORE_PAGE, false) * STORE_PAGE;
 	if (to <= offset)
 		return 0;

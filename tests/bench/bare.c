@@ -36,6 +36,15 @@ static void must(bool ok, const char *what)
 	exit(1);
 }
 
+/* It is not paced, as those of acached on loopback are not. */
+static int new_socket(void)
+{
+	const int fd = socket(AF_INET, SOCK_STREAM, 0);
+
+	setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, "reno", 4);
+	return fd;
+}
+
 static void add_socket(int poller, int fd)
 {
 	struct epoll_event e = { .events = EPOLLIN, .data.fd = fd };
@@ -84,21 +93,23 @@ static void ask(int fd, size_t n)
 	must(send(fd, at, n * sizeof(*at), 0) > 0, "send");
 }
 
-/* Takes the answers that have begun to come; how many. */
-static size_t take(int fd, char *buf, uint64_t seed)
+/* Takes the answers that have begun to come; how many.  Each request in flight
+ * has a buffer, as in remote.c. */
+static size_t take(int fd, char *buffers, uint64_t seed)
 {
-	const size_t len = sizeof(off_t) + block;
 	size_t n = 0;
 	ssize_t got;
-	off_t at;
+	uint64_t at;
 
-	for (; (got = recv(fd, buf, len, MSG_DONTWAIT)) > 0; n++) {
-		if ((size_t)got < len)
-			got += recv(fd, buf + got, len - (size_t)got,
-				    MSG_WAITALL);
-		memcpy(&at, buf, sizeof(at));
-		must((size_t)got == len && !bench_wrong(seed, buf + sizeof(at),
-							block, (uint64_t)at),
+	for (; (got = recv(fd, &at, sizeof(at), MSG_DONTWAIT)) > 0; n++) {
+		char *buf = buffers +
+			    (answered + n) % (connections * depth) * block;
+
+		if ((size_t)got < sizeof(at))
+			recv(fd, (char *)&at + got, sizeof(at) - (size_t)got,
+			     MSG_WAITALL);
+		must(recv(fd, buf, block, MSG_WAITALL) == (ssize_t)block &&
+			     !bench_wrong(seed, buf, block, at),
 		     "a read");
 	}
 	must(got < 0, "the server");
@@ -110,13 +121,12 @@ static void read_until(const struct sockaddr_in *server, uint64_t seed,
 		       uint64_t end_ns)
 {
 	const int poller = epoll_create1(0);
-	char *buf = malloc(sizeof(off_t) + block);
+	char *buffers = bench_buffer(connections * depth * block);
 	struct epoll_event ready;
 	int fd = -1;
 
-	must(buf, "malloc");
 	for (size_t i = 0; i < connections; i++) {
-		fd = socket(AF_INET, SOCK_STREAM, 0);
+		fd = new_socket();
 		must(!connect(fd, (const void *)server, sizeof(*server)),
 		     "connect");
 		add_socket(poller, fd);
@@ -125,13 +135,13 @@ static void read_until(const struct sockaddr_in *server, uint64_t seed,
 	while (answered < asked) {
 		if (epoll_wait(poller, &ready, 1, -1) != 1)
 			continue;
-		const size_t n = take(ready.data.fd, buf, seed);
+		const size_t n = take(ready.data.fd, buffers, seed);
 
 		if (n && bench_now_ns() < end_ns)
 			ask(ready.data.fd, n);
 	}
 	close(fd); /* That ends the server. */
-	free(buf);
+	free(buffers);
 }
 
 int main(int argc, char **argv)
@@ -140,7 +150,7 @@ int main(int argc, char **argv)
 		.sin_family = AF_INET,
 		.sin_addr.s_addr = htonl(INADDR_LOOPBACK),
 	};
-	const int listener = socket(AF_INET, SOCK_STREAM, 0);
+	const int listener = new_socket();
 	const uint64_t start_ns = bench_now_ns();
 	socklen_t len = sizeof(at);
 	struct rusage used;

@@ -54,6 +54,17 @@ static inline size_t bench_wrong(uint64_t seed, const char *bytes, size_t n,
 	return wrong;
 }
 
+/* Touched, and at the start of a page: on some processors the kernel copies
+ * several times slower to where malloc() puts a large buffer. */
+static inline char *bench_buffer(size_t len)
+{
+	void *buf;
+
+	if (posix_memalign(&buf, BENCH_PAGE, len))
+		abort();
+	return memset(buf, 1, len);
+}
+
 static inline uint64_t bench_now_ns(void)
 {
 	struct timespec t;

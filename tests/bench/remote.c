@@ -145,7 +145,7 @@ int main(int argc, char **argv)
 	loop = loop_uv_new();
 	transport_real_init(loop);
 	slots = mem_array(n_slots, sizeof(*slots));
-	buffers = memset(mem_array(n_slots, block), 1, n_slots * block);
+	buffers = bench_buffer(n_slots * block);
 	for (size_t i = 0; i < n_slots; i++) {
 		slots[i].client = i % depth ? slots[i - 1].client
 					    : client_new(loop, &options);
