@@ -9,5 +9,6 @@ libclient_a_SOURCES = \
 	%D%/operations.c %D%/operations.h \
 	%D%/piece.c %D%/piece.h \
 	%D%/read.c \
-	%D%/run.c
+	%D%/run.c \
+	%D%/sums.c %D%/sums.h
 libclient_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)

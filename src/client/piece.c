@@ -18,6 +18,7 @@
 
 #include "base/mem.h"
 #include "client/internal.h"
+#include "client/sums.h"
 #include "runtime/metrics.h"
 
 #define UNKNOWN_MS 50 /* until enough were counted */
@@ -162,6 +163,7 @@ static void prepare_first(struct cluster_call *call)
 		.offset = call->how.offset,
 		.epoch = call->epoch,
 		.instead_of = call->instead_of,
+		.checks = !p->came_wrong,
 	};
 
 	p->wanted = piece_len(p->client, req.offset, p->len - p->got);
@@ -224,6 +226,11 @@ static void on_first(struct cluster_call *call, int code, const void *reply)
 	}
 	if (code) {
 		piece_end(p, code, &call->err);
+		return;
+	}
+	if (!sums_agree(call, &((const struct read_reply *)reply)->sums)) {
+		p->came_wrong = true;
+		piece_ask(p);
 		return;
 	}
 	count_answer(p, call, reply, p->first_ms);

@@ -27,6 +27,7 @@ struct piece {
 	/* private */
 	uint32_t wanted; /* bytes behind `got`, by who is being asked */
 	bool cancelled;
+	bool came_wrong; /* From then on the worker checks, not we. */
 	struct cluster_call first;
 	bool first_asked;
 	uint64_t first_ms;     /* then */

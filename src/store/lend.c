@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <string.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -99,13 +100,24 @@ static bool is_less_than_a_page(const struct entry *e,
 		req->offset > (e->size - 1) / STORE_PAGE * STORE_PAGE);
 }
 
+/* The page cache also counts what is still being read ahead, of which the last
+ * byte comes last. */
+static bool is_in_memory(const struct entry *e, int fd,
+			 const struct store_req *req)
+{
+	char last;
+
+	return page_cache_has(fd, req->offset, req->len) &&
+	       read_at_once(e, fd, &last, 1, req->offset + req->len - 1) == 1;
+}
+
 /* Whether less than a page can be sent without a wait for the disk. */
 static ssize_t probe(const struct entry *e, int fd, const struct store_req *req,
 		     bool send_failed)
 {
 	_Alignas(64) char buf[STORE_PAGE];
 
-	if (!send_failed && page_cache_has(fd, req->offset, req->len))
+	if (!send_failed && is_in_memory(e, fd, req))
 		return (ssize_t)req->len;
 	return read_at_once(e, fd, buf, req->len, req->offset);
 }
@@ -122,7 +134,10 @@ static ssize_t lend(struct entry *e, const struct store_req *req,
 	loan->fd = loan_open(e, &send_failed);
 	if (loan->fd < 0)
 		return -EAGAIN; /* a read finds out why */
-	if (at_once && verified && is_less_than_a_page(e, req))
+	if (at_once && req->sums_sent && !send_failed &&
+	    is_in_memory(e, loan->fd, req))
+		n = (ssize_t)req->len;
+	else if (at_once && verified && is_less_than_a_page(e, req))
 		n = probe(e, loan->fd, req, send_failed);
 	else
 		n = compare(e, loan->fd, req, at_once);
@@ -190,6 +205,27 @@ ssize_t store_try_lend(struct store *s, const struct store_req *req,
 	n = len == req->len ? lend(e, req, loan, verified, true) : -EAGAIN;
 	if (n < 0)
 		unuse_at_once(e);
+	return n;
+}
+
+size_t store_sums(struct store *s, const struct store_req *req, uint32_t *sums,
+		  size_t most)
+{
+	size_t n = (size_t)entry_pages(req->len);
+	const struct entry *e;
+
+	if (req->offset % STORE_PAGE || n > most)
+		return 0;
+	mutex_lock(&s->mutex);
+	e = map_get(&s->files, req->file);
+	if (e && e->verified &&
+	    entry_present(e, req->offset, req->len) == req->len &&
+	    (req->len % STORE_PAGE == 0 || req->offset + req->len == e->size))
+		memcpy(sums, e->words + req->offset / STORE_PAGE,
+		       n * sizeof(*sums));
+	else
+		n = 0;
+	mutex_unlock(&s->mutex);
 	return n;
 }
 

@@ -102,6 +102,7 @@ struct store_req {
 	size_t len;
 	uint64_t load;            /* fill: as evict_node has it */
 	struct store_rules rules; /* fill: of a file that is new */
+	bool sums_sent; /* store_try_lend(): the receiver checks the bytes */
 	struct err err;
 
 	/* private */
@@ -139,6 +140,11 @@ void store_lend(struct store *s, struct store_req *req, struct store_loan *loan,
  * written or checked since the start is not checked. */
 ssize_t store_try_lend(struct store *s, const struct store_req *req,
 		       struct store_loan *loan);
+/* The checksums of a range, for a receiver that compares them; how many.  0:
+ * it is not up to `most` whole pages of a file that was written or checked
+ * since the start. */
+size_t store_sums(struct store *s, const struct store_req *req, uint32_t *sums,
+		  size_t most);
 /* The bytes could not be read for sending: the next loan finds out why. */
 void store_doubt(const struct store_loan *loan);
 /* Any thread. */

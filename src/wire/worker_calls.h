@@ -34,7 +34,11 @@
  * are `range` in all: it may be told to `ask` another one for them.  `sent`: so
  * it was, and waits for what is on its way there.  `unsettled`: the file has
  * just changed, and they are not to be cached.  `rest_cached`: the worker has
- * all that follows in the block, so further reads may come in any order. */
+ * all that follows in the block, so further reads may come in any order.
+ *
+ * `checks`: the caller compares the bytes with `sums`, if any come: a CRC32C
+ * for each READ_SUM_BYTES of them.  The worker need not have done so then. */
+#define READ_SUM_BYTES (UINT64_C(128) << 10)
 #define READ_REQUEST(F)    \
 	F(u64, id)         \
 	F(u64, offset)     \
@@ -44,14 +48,16 @@
 	F(u32, instead_of) \
 	F(u32, asker)      \
 	F(u32, range)      \
-	F(bool, sent)
+	F(bool, sent)      \
+	F(bool, checks)
 #define READ_REPLY(F)        \
 	F(u32, source)       \
 	F(u32_array, copies) \
 	F(u32, waits)        \
 	F(u32, ask)          \
 	F(bool, unsettled)   \
-	F(bool, rest_cached)
+	F(bool, rest_cached) \
+	F(u32_array, sums)
 
 /* `ids`: granted files that are held no longer.  `opened`: those that are held
  * and were opened again meanwhile.  `in_use`: files that programs have open,

@@ -40,6 +40,9 @@
 #define OFFER_LEAST (UINT64_C(16) << 10)
 #define LEND_LEAST  (UINT64_C(256) << 10)
 
+#define MAX_SUMS 32 /* with one answer */
+_Static_assert(READ_SUM_BYTES == STORE_PAGE, "checksums travel as they are");
+
 enum reader_state {
 	READER_WAITS,     /* for room, a file, the workers or a fetch */
 	READER_IN_STORE,  /* the store is using `store` and `buf` */
@@ -55,6 +58,7 @@ struct reader {
 	size_t len, done; /* bytes wanted, and those in `buf` */
 	uint32_t instead_of;
 	bool peer;      /* the caller is a worker: he gets what is here */
+	bool checks;    /* he is on another host, and compares checksums */
 	bool passes;    /* he passes it on, and what is missing is fetched */
 	bool ahead;     /* this is the place where his next reads come to */
 	uint64_t run;   /* bytes read in order before these */
@@ -163,6 +167,7 @@ void serve_read(void *role, struct rpc_call *call, const void *request)
 	r->len = req->len;
 	r->epoch = req->epoch;
 	r->peer = req->peer;
+	r->checks = req->checks && !rpc_call_peer(call)->local;
 	r->passes = req->asker || req->sent;
 	r->instead_of = req->instead_of;
 	r->ahead = !req->peer && !req->instead_of;
@@ -594,7 +599,7 @@ static void on_offer_done(struct rpc_offer *offer, int code)
 /* Whether the bytes of `store` were offered. */
 static bool reader_offer(struct reader *r)
 {
-	uint32_t copies[COPIES_MAX];
+	uint32_t copies[COPIES_MAX], sums[MAX_SUMS];
 	struct read_reply reply;
 
 	if (r->offered || r->done || r->len < OFFER_LEAST ||
@@ -608,6 +613,11 @@ static bool reader_offer(struct reader *r)
 		.done = on_offer_done,
 	};
 	reply = begin_answer(r, copies);
+	reply.sums.at = sums;
+	if (r->checks)
+		reply.sums.n =
+			store_sums(r->w->store, &r->store, sums, MAX_SUMS);
+	r->store.sums_sent = reply.sums.n > 0;
 	if (!rpc_offer_file(r->call, &reply, &r->offer))
 		return false;
 	r->state = READER_IN_STORE;

@@ -51,6 +51,21 @@ ssize_t __wrap_socket_receive(int sock, bool local, void *to, size_t len,
 	return recv(sock, to, len, MSG_TRUNC);
 }
 
+void __real_read_request_encode(const struct read_request *req,
+				msgpack_packer *out);
+void __wrap_read_request_encode(const struct read_request *req,
+				msgpack_packer *out);
+
+/* Who drops the bytes leaves their checksums to the worker. */
+void __wrap_read_request_encode(const struct read_request *req,
+				msgpack_packer *out)
+{
+	struct read_request own = *req;
+
+	own.checks &= !drops;
+	__real_read_request_encode(&own, out);
+}
+
 static _Noreturn void die(const char *why)
 {
 	fprintf(stderr, "remote: %s\n", why);

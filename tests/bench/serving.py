@@ -3,7 +3,7 @@
 remote.c reads as a mountpoint on another host does; bare.c is a loop of epoll
 and sendfile, over the worker's own backing file.  Where loops are compared the
 client also drops its bytes, since its copy would take a core of a small
-machine."""
+machine; then the worker compares the checksums."""
 
 import glob
 import os

@@ -21,17 +21,44 @@ def tool(name):
     return path
 
 
-def test_a_busy_worker_finds_damage_and_stops_in_order(cluster, tmp_path):
+def rot(worker):
+    for path in glob.glob(worker.state + "/worker/cache/*/*"):
+        with open(path, "r+b") as f:
+            f.read()  # It is in the page cache now.
+            f.seek(0)
+            f.write(b"rotten")
+
+
+def cached(cluster, tmp_path, size):
+    """A worker that has two files, and the list of them."""
     top, names = tmp_path / "top", tmp_path / "names"
     top.mkdir()
     names.write_text("a\nb\n")
-    subprocess.run([tool("reader"), "make", top, names, str(8 * MIB)],
+    subprocess.run([tool("reader"), "make", top, names, str(size)],
                    check=True, timeout=60)
     time.sleep(2.1)  # A younger file is not cached.
     cluster.master_node("--ufs", "file://%s" % top)
     worker = cluster.worker_node("w", "--set", "worker.loops=3")
     cluster.wait_workers(1)
     cluster.fs("load", "/")
+    return worker, names
+
+
+@pytest.mark.parametrize("size", (100000, MIB))
+def test_another_host_takes_no_rotten_byte(cluster, tmp_path, size):
+    worker, names = cached(cluster, tmp_path, size)
+    argv = [tool("remote"), cluster.master, cluster.key, names, str(size),
+            "1", "16", "0", "check"]
+    assert not subprocess.run(argv, check=True, timeout=60,
+                              capture_output=True).stderr.count(b"wrong")
+    rot(worker)
+    subprocess.run(argv, check=True, timeout=60)
+    wait_for("the damage is dropped", lambda: cluster.log_text().count(
+        "cached bytes are wrong") >= 2, 60)
+
+
+def test_a_busy_worker_finds_damage_and_stops_in_order(cluster, tmp_path):
+    worker, names = cached(cluster, tmp_path, 8 * MIB)
     assert worker.metrics()["acached_send_loops"] == 0
     readers = []
 
@@ -45,9 +72,7 @@ def test_a_busy_worker_finds_damage_and_stops_in_order(cluster, tmp_path):
         load = read(MIB, 200000, "drop")
         wait_for("several loops send",
                  lambda: worker.metrics()["acached_send_loops"] > 1, 60)
-        for path in glob.glob(worker.state + "/worker/cache/*/*"):
-            with open(path, "r+b") as f:
-                f.write(b"rotten")
+        rot(worker)
         assert read(128 << 10, 500, "check").wait(60) == 0
         wait_for("the damage is found", lambda: cluster.log_text().count(
             "cached bytes are wrong") >= 2, 60)

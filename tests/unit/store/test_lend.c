@@ -159,14 +159,13 @@ static void after_a_start_a_part_is_checked_too(void **state ATTR_UNUSED)
 	assert_int_equal(lend_soon(&loan, 0, 64 * KIB), -ENOENT);
 }
 
-static void what_could_not_be_sent_is_read_again(void **state ATTR_UNUSED)
+static void a_file_that_was_cut_is_not_lent(void **state ATTR_UNUSED)
 {
 	struct store_loan loan;
 
 	fill(1, MIB);
 	assert_int_equal(lend_soon(&loan, 0, 64 * KIB), 64 * KIB);
 	assert_int_equal(truncate(backing_path(1), 64 * KIB - 1), 0);
-	store_doubt(&loan);
 	store_return(&loan);
 	assert_int_equal(lend_soon(&loan, 0, 64 * KIB), -ENOENT);
 }
@@ -187,7 +186,7 @@ static void loans_share_a_descriptor(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(no_whole_page_is_lent_unchecked),
 	  TEST_WITH(after_a_start_a_part_is_checked_too),
-	  TEST_WITH(what_could_not_be_sent_is_read_again),
+	  TEST_WITH(a_file_that_was_cut_is_not_lent),
 	  TEST_WITH(loans_share_a_descriptor),
 	  TEST_WITH(what_is_present_is_lent),
 	  TEST_WITH(what_was_lent_whole_can_be_granted),

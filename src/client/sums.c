@@ -1,0 +1,55 @@
+#include "client/sums.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/crc32c.h"
+#include "base/mem.h"
+
+#define LOG_MODULE "client"
+#include "runtime/log.h"
+
+static void on_checked(struct cluster_call *call, int code ATTR_UNUSED,
+		       const void *reply ATTR_UNUSED)
+{
+	free(call);
+}
+
+/* The reader may turn to a copy next, so this worker is asked on the side. */
+static void have_checked(const struct cluster_call *bad)
+{
+	const struct cluster_how how = {
+		.target = CLUSTER_WORKER_NOW,
+		.worker = bad->worker,
+		.once = true,
+	};
+	const struct read_request req = {
+		.id = bad->how.file,
+		.offset = bad->how.offset,
+		.len = (uint32_t)bad->pending.data_got,
+		.peer = true,
+	};
+	struct cluster_call *call = mem_alloc(sizeof(*call));
+
+	log_warn("bytes of a worker are wrong, asked for again",
+		 "worker=%" PRIu32 " file=%" PRIu64 " offset=%" PRIu64,
+		 how.worker, req.id, req.offset);
+	cluster_ask(bad->cluster, call, &how, RPC_WORKER_METHOD(read), &req,
+		    on_checked);
+}
+
+bool sums_agree(const struct cluster_call *call, const schema_u32_array *sums)
+{
+	const char *at = call->pending.data;
+	size_t i, len, left = call->pending.data_got;
+
+	for (i = 0; i < sums->n; i++, at += len, left -= len) {
+		len = left < READ_SUM_BYTES ? left : READ_SUM_BYTES;
+		if (crc32c(0, at, len) != sums->at[i])
+			break;
+	}
+	if (!sums->n || (i == sums->n && !left))
+		return true;
+	have_checked(call);
+	return false;
+}
