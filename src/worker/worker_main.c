@@ -36,7 +36,7 @@
 #define HEAP_KEEPS (1 << 20)
 
 /* Further loops send once that takes so much of a core. */
-#define SPREAD_PERCENT 50
+#define SPREAD_PERCENT 70
 
 /* Several connections use several paths, however few cores there are. */
 #define LANES_LEAST 4
