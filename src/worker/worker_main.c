@@ -35,8 +35,10 @@
  * malloc() no longer raises it by itself, to as much as 64 MiB. */
 #define HEAP_KEEPS (1 << 20)
 
-/* Further loops send once that takes so much of a core. */
-#define SPREAD_PERCENT 70
+/* Further loops send once that takes so much of a core, and sooner if their
+ * number was configured. */
+#define SPREAD_PERCENT            70
+#define SPREAD_CONFIGURED_PERCENT 10
 
 /* Several connections use several paths, however few cores there are. */
 #define LANES_LEAST 4
@@ -147,7 +149,10 @@ static int open_loop(struct process *p, struct err *err)
 	if (!p->loops)
 		p->loops = cores_usable("");
 	if (p->loops > 1)
-		transport_real_spread(p->loop, p->loops, SPREAD_PERCENT);
+		transport_real_spread(p->loop, p->loops,
+				      p->env->config->worker_loops
+					      ? SPREAD_CONFIGURED_PERCENT
+					      : SPREAD_PERCENT);
 	p->signals = watch_new(p->loop, p->signal_fd, on_signal, p);
 	watch_set(p->signals, WATCH_READ);
 	rv = workpool_new(&p->ufs_pool, "ufs", UFS_THREADS);
