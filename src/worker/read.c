@@ -41,6 +41,7 @@
 #define LEND_LEAST  (UINT64_C(256) << 10)
 
 #define MAX_SUMS 32 /* with one answer */
+/* NOLINTNEXTLINE(misc-redundant-expression): they are defined apart. */
 _Static_assert(READ_SUM_BYTES == STORE_PAGE, "checksums travel as they are");
 
 enum reader_state {
