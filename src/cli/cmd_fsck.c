@@ -34,12 +34,12 @@ struct fsck {
 };
 
 /* How a worker and the master may differ about a file. */
-enum kind { GONE, UNTOLD, LOST, N_KINDS };
+enum kind { GONE, UNTOLD, NOT_THERE, N_KINDS };
 
 static const char *const kinds[N_KINDS] = {
 	[GONE] = "is held, but no version of a file any more",
 	[UNTOLD] = "is held, but the master does not know",
-	[LOST] = "is not held, but the master thinks so",
+	[NOT_THERE] = "is not held, but the master thinks so",
 };
 
 /* One look at a worker. */
@@ -130,7 +130,7 @@ static int on_holdings(void *arg, const void *reply)
 		note(l, UNTOLD, r->untold.at[i]);
 	for (i = 0; i < r->ids.n; i++)
 		if (!map_get(&l->ids, r->ids.at[i]))
-			note(l, LOST, r->ids.at[i]);
+			note(l, NOT_THERE, r->ids.at[i]);
 	if (l->listing)
 		l->next = r->next;
 	return 0;

@@ -100,6 +100,9 @@ struct client_operation client_create(const struct client_create *c)
 			.uid = c->uid,
 			.gid = c->gid,
 			.parents = c->parents,
+			.target = bytes_of(c->target ? c->target : ""),
+			.writing = c->writing,
+			.umask = c->umask,
 		},
 	};
 }
@@ -115,7 +118,8 @@ struct client_operation client_rename(struct client_at from,
 			.from = { from.directory, bytes_of(from.path) },
 			.to = { to.directory, bytes_of(to.path) },
 			.into = how == CLIENT_RENAME_INTO,
-			.keep = how != CLIENT_RENAME_OVER,
+			.keep = how == CLIENT_RENAME_KEEP || how == CLIENT_RENAME_INTO,
+			.exchange = how == CLIENT_RENAME_EXCHANGE,
 		},
 	};
 }
@@ -147,6 +151,84 @@ struct client_operation client_set_attr(const struct client_set_attr *s)
 			.mtime_ns = s->mtime_ns,
 		},
 	};
+}
+
+struct client_operation client_remove_cached(struct client_at at)
+{
+	struct client_operation op = client_remove(at, REMOVE_ALL);
+
+	op.request.remove.cache_only = true;
+	return op;
+}
+
+struct client_operation client_set_xattr(struct client_at at,
+					 struct xattr xattr, enum xattr_how how)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(set_xattr),
+		.changes = true,
+		.request.set_xattr = {
+			.at = { at.directory, bytes_of(at.path) },
+			.xattr = xattr,
+			.how = how,
+		},
+	};
+}
+
+struct client_operation client_xattrs(uint64_t ino)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(xattrs),
+		.request.xattrs = { ino },
+	};
+}
+
+struct client_operation client_plan_write(uint64_t ino)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(plan_write),
+		.request.plan_write = { ino },
+	};
+}
+
+struct client_operation client_persist(struct client_at at, bool all,
+				       uint64_t since)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(persist),
+		.request.persist = {
+			.at = { at.directory, bytes_of(at.path) },
+			.all = all,
+			.since = since,
+		},
+	};
+}
+
+struct client_operation client_change_as(struct client_operation change,
+					 uint64_t session, struct origin origin)
+{
+	assert(change.changes);
+	change.request.origin = origin;
+	switch (change.method->number) {
+	case MASTER_CALL_create:
+		change.request.create.session = session;
+		break;
+	case MASTER_CALL_rename:
+		change.request.rename.session = session;
+		break;
+	case MASTER_CALL_remove:
+		change.request.remove.session = session;
+		break;
+	case MASTER_CALL_set_attr:
+		change.request.set_attr.session = session;
+		break;
+	case MASTER_CALL_set_xattr:
+		change.request.set_xattr.session = session;
+		break;
+	default:
+		break;
+	}
+	return change;
 }
 
 /* What is said of data. */

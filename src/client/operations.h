@@ -113,11 +113,14 @@ struct client_at {
 
 struct client_create {
 	struct client_at at;
-	uint32_t mode; /* S_IFDIR or S_IFREG, and permissions */
+	uint32_t mode; /* with type bits */
 	uint32_t uid, gid;
 	/* Directories that lack on the way are made too, and a directory that
 	 * is there already is no error. */
 	bool parents;
+	const char *target; /* of a link */
+	bool writing;       /* a writer will commit its first version */
+	uint32_t umask;
 };
 
 /* Makes a directory or an empty file: struct create_reply. */
@@ -127,6 +130,7 @@ enum client_rename {
 	CLIENT_RENAME_OVER, /* a file that is there, or an empty directory */
 	CLIENT_RENAME_KEEP, /* -EEXIST: something is there */
 	CLIENT_RENAME_INTO, /* the same, but a directory gets it into itself */
+	CLIENT_RENAME_EXCHANGE, /* the two change places */
 };
 
 /* Moves an entry, which keeps its id: struct rename_reply. */
@@ -147,6 +151,32 @@ struct client_set_attr {
 
 /* Changes permissions, owner or time: struct set_attr_reply. */
 struct client_operation client_set_attr(const struct client_set_attr *s);
+
+/* Takes an entry and all below it out of the namespace, and leaves its storage
+ * as it is: struct remove_reply. */
+struct client_operation client_remove_cached(struct client_at at);
+
+/* Sets or removes an extended attribute: struct set_xattr_reply. */
+struct client_operation client_set_xattr(struct client_at at,
+					 struct xattr xattr,
+					 enum xattr_how how);
+/* All that an entry has: struct xattrs_reply. */
+struct client_operation client_xattrs(uint64_t ino);
+
+/* What client/writer.h needs to write a file: struct plan_write_reply. */
+struct client_operation client_plan_write(uint64_t ino);
+
+/* Waits a second at most for the storage, as wire/persist.h has it: struct
+ * persist_reply. */
+struct client_operation client_persist(struct client_at at, bool all,
+				       uint64_t since);
+
+/* One of the changes above, by who holds the leases of `session` and ends them
+ * by the reply's `applied`.  Runs with the same `origin` are applied once, in
+ * whichever process; with a client of 0 each run has its own. */
+struct client_operation client_change_as(struct client_operation change,
+					 uint64_t session,
+					 struct origin origin);
 
 /*
  * What is said of data.
@@ -395,6 +425,8 @@ struct client_operation {
 		struct mount_request mount;
 		struct mounts_request mounts;
 		struct paths_request paths;
+		struct persist_request persist;
+		struct plan_write_request plan_write;
 		struct probe_request probe;
 		struct quorum_request quorum;
 		struct remove_member_request remove_member;
@@ -406,6 +438,7 @@ struct client_operation {
 		struct scrub_request scrub;
 		struct set_attr_request set_attr;
 		struct set_rule_request set_rule;
+		struct set_xattr_request set_xattr;
 		struct stale_request stale;
 		struct stat_request stat;
 		struct submit_job_request submit_job;
@@ -413,5 +446,6 @@ struct client_operation {
 		struct update_mount_request update_mount;
 		struct worker_report_request worker_report;
 		struct workers_request workers;
+		struct xattrs_request xattrs;
 	} request;
 };

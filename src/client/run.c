@@ -36,7 +36,7 @@ void client_run(struct client *c, struct cluster_call *call,
 		how.once = true;
 		how.answer_ms = NOW_MS;
 	}
-	if (operation.changes)
+	if (operation.changes && !operation.request.origin.client)
 		operation.request.origin = (struct origin){
 			.client = c->id,
 			.sequence = ++c->sequence,

@@ -162,6 +162,12 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 		return decommission_apply(ns, &r->decommission);
 	case JOURNAL_session:
 		return session_apply(ns, &r->session);
+	case JOURNAL_commit:
+	case JOURNAL_set_xattr:
+	case JOURNAL_restage:
+	case JOURNAL_persist:
+	case JOURNAL_moved:
+	case JOURNAL_settle:
 	case JOURNAL_compare:
 		break;
 	case JOURNAL_create:

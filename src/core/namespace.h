@@ -66,6 +66,9 @@ struct namespace_result {
 	const struct change *changes; /* without their position */
 	size_t n_changes;
 	bool changed_all;
+	/* The version of a file that a commit, a removal or a rename over it
+	 * has ended, and where its bytes were; or NULL.  Valid as long. */
+	const struct file_info *ended;
 };
 
 /*
@@ -97,11 +100,19 @@ struct inode_view {
 	uint32_t mount;       /* id of the mount it lies in; 0: above all */
 	bool is_mount_point;  /* the root of `mount` */
 	uint64_t complete_ms; /* directories: when known in full, or 0 */
+	/* As in struct attr, but `ino` is never 0 and nothing is LOST. */
+	uint64_t ino, ctime_ns;
+	uint32_t persistence, flags;
+	struct staged staged;
 };
 
 /* -ENOENT: there is none.  -ESTALE: that version, or the inode, is no more. */
 int namespace_get(const struct namespace *ns, uint64_t id,
 		  struct inode_view *out) MUST_CHECK;
+/* The present version of the entry that has this `ino`, or has had this id
+ * since it has that `ino`. */
+int namespace_get_ino(const struct namespace *ns, uint64_t ino,
+		      struct inode_view *out) MUST_CHECK;
 /* -ENOENT, -ENOTDIR, -ESTALE. */
 int namespace_child(const struct namespace *ns, uint64_t parent,
 		    const void *name, size_t len,
@@ -136,6 +147,22 @@ ssize_t namespace_path(const struct namespace *ns, uint64_t id, char *buf,
  * -ENODEV if it lies in no mount. */
 ssize_t namespace_ufs_path(const struct namespace *ns, uint64_t id, char *buf,
 			   size_t size);
+
+/* What the strings of a struct file_info point to. */
+struct file_strings {
+	char path[4097], next_path[4097], version[VERSION_MAX];
+};
+
+/* Where the bytes of the file `v` are: all of `out` but its rules.  That is not
+ * at namespace_ufs_path() while the storage is behind a rename. */
+int namespace_locate(const struct namespace *ns, const struct inode_view *v,
+		     struct file_info *out,
+		     struct file_strings *strings) MUST_CHECK;
+
+/* The extended attribute at *place, which is 0 for the first and moves on to
+ * the next; false at the end. */
+bool namespace_next_xattr(const struct namespace *ns, uint64_t id,
+			  uint32_t *place, struct xattr *out);
 
 struct mount_view {
 	uint32_t id;

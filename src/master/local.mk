@@ -80,6 +80,7 @@ libmaster_a_SOURCES += %D%/serve/serve_job.c
 libmaster_a_SOURCES += %D%/serve/serve_look_at.c
 libmaster_a_SOURCES += %D%/serve/serve_meta.c
 libmaster_a_SOURCES += %D%/serve/serve_mount.c
+libmaster_a_SOURCES += %D%/serve/serve_persist.c
 libmaster_a_SOURCES += %D%/serve/serve_quorum.c
 libmaster_a_SOURCES += %D%/serve/serve_rule.c
 libmaster_a_SOURCES += %D%/serve/serve_worker.c

@@ -79,6 +79,10 @@
 	K("fuse.passthrough", least, fuse_passthrough, "64K",                  \
 	  "a size in K, M or G, or off",                                       \
 	  "from this size on the kernel reads cached files by itself")         \
+	K("replication.durable", choice, replication_durable, "1",             \
+	  "1, 2, 3, 4, 5",                                                     \
+	  "of masters: on the disks of how many workers a written file lies "  \
+	  "before close returns; with fewer workers it waits for the storage") \
 	K("memory.limit", memory, memory_limit, "auto",                        \
 	  "auto, or a size of 64M or more",                                    \
 	  "memory for the bytes of files on their way, 7/8 of it for the "     \

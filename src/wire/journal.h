@@ -53,7 +53,9 @@ SCHEMA_ARRAY(found)
 	F(mount_option_array, options) \
 	F(bool, update)
 
-#define UNMOUNT_RECORD(F) F(str, path)
+#define UNMOUNT_RECORD(F) \
+	F(str, path)      \
+	F(bool, force)
 
 /*
  * Part of a listing of directory `dir`, at most 500 entries.  `first` begins
@@ -99,8 +101,8 @@ SCHEMA_ARRAY(found)
 #define WORKER_RECORD(F) F(bytes, uuid)
 
 /*
- * Changes of entries that exist in the cache only, as the calls of the same
- * names ask for them.
+ * Changes of entries, as the calls of the same names ask for them
+ * (wire/entries.h).  `type` is an enum write_type.
  */
 
 #define CREATE_RECORD(F) \
@@ -108,17 +110,23 @@ SCHEMA_ARRAY(found)
 	F(u32, mode)     \
 	F(u32, uid)      \
 	F(u32, gid)      \
-	F(bool, parents)
+	F(bool, parents) \
+	F(bytes, target) \
+	F(bool, writing) \
+	F(u32, umask)    \
+	F(u32, type)
 
 #define RENAME_RECORD(F) \
 	F(path_at, from) \
 	F(path_at, to)   \
 	F(bool, into)    \
-	F(bool, keep)
+	F(bool, keep)    \
+	F(bool, exchange)
 
 #define REMOVE_RECORD(F) \
 	F(path_at, at)   \
-	F(u32, what)
+	F(u32, what)     \
+	F(bool, cache_only)
 
 #define SET_ATTR_RECORD(F) \
 	F(path_at, at)     \
@@ -127,6 +135,44 @@ SCHEMA_ARRAY(found)
 	F(u32, uid)        \
 	F(u32, gid)        \
 	F(u64, mtime_ns)
+
+#define COMMIT_RECORD(F)  \
+	F(u64, ino)       \
+	F(u64, base)      \
+	F(staged, staged) \
+	F(u64, length)    \
+	F(u64, mtime_ns)  \
+	F(u32, type)
+
+#define SET_XATTR_RECORD(F) \
+	F(path_at, at)      \
+	F(xattr, xattr)     \
+	F(u32, how)
+
+/* These workers have the staged bytes of the version `id` from now on. */
+#define RESTAGE_RECORD(F) F(u64, id) F(u32_array, workers)
+
+/*
+ * Persisting, as core/steps.h tells it, in this order and 1,000 of each at
+ * most.  The steps of `ends` have ended.  The entries in `wanted` are due,
+ * though they were NOT_PERSISTED.  Each of `claimed` that is due gets a step.
+ */
+#define PERSIST_RECORD(F)       \
+	F(step_end_array, ends) \
+	F(u64_array, wanted)    \
+	F(u64_array, claimed)
+
+/* The step that moves a directory has copied the files `paths` below it, which
+ * had the versions `were` and have `versions` now. */
+#define MOVED_RECORD(F)       \
+	F(u64, step)          \
+	F(bytes_array, paths) \
+	F(bytes_array, were)  \
+	F(bytes_array, versions)
+
+/* No answer of a storage is on its way that was asked for before so many steps
+ * had `ended`: these are forgotten. */
+#define SETTLE_RECORD(F) F(u64, ended)
 
 /* Frees so many inodes of what was removed before.  From the first one on, a
  * large directory that is removed is gone at once for all who ask, and its
@@ -182,7 +228,13 @@ SCHEMA_ARRAY(found)
 	R(16, rule, RULE_RECORD)                 \
 	R(17, expire, EXPIRE_RECORD)             \
 	R(18, decommission, DECOMMISSION_RECORD) \
-	R(19, session, SESSION_RECORD)
+	R(19, session, SESSION_RECORD)           \
+	R(20, commit, COMMIT_RECORD)             \
+	R(21, set_xattr, SET_XATTR_RECORD)       \
+	R(22, restage, RESTAGE_RECORD)           \
+	R(23, persist, PERSIST_RECORD)           \
+	R(24, moved, MOVED_RECORD)               \
+	R(25, settle, SETTLE_RECORD)
 
 #define RECORD_DECLARE(number, name, FIELDS) \
 	SCHEMA_STRUCT(name##_record, FIELDS)

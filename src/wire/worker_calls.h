@@ -258,7 +258,10 @@
 	C(14, busy, BUSY_REQUEST, BUSY_REPLY)                           \
 	C(16, fetch_ahead, FETCH_AHEAD_REQUEST, FETCH_AHEAD_REPLY)      \
 	C(17, stale, STALE_REQUEST, STALE_REPLY)                        \
-	C(18, worker_probe, WORKER_PROBE_REQUEST, WORKER_PROBE_REPLY)
+	C(18, worker_probe, WORKER_PROBE_REQUEST, WORKER_PROBE_REPLY)   \
+	DRAFT_CALLS(C)                                                  \
+	PERSIST_WORKER_CALLS(C)                                         \
+	KEEPING_WORKER_CALLS(C)
 
 /* Notices: sent by a server to its client, never answered.  let_go: the worker
  * wants the room of these granted files; release them soon.  `for_room`: it

@@ -86,26 +86,40 @@ static void dump_path_at(json_t *o, const char *name, const schema_path_at *v)
 	json_object_set_new(o, name, at);
 }
 
-static void dump_rules(json_t *o, const char *name, const schema_rules *v)
-{
-	json_t *rules = json_object();
+/* Defines dump_KIND() for a struct, which becomes an object. */
+#define DUMP_MEMBER(kind, field) dump_##kind(e, #field, &v->field);
+#define DUMP_STRUCT(kind, FIELDS)                            \
+	static void dump_##kind(json_t *o, const char *name, \
+				const schema_##kind *v)      \
+	{                                                    \
+		json_t *e = json_object();                   \
+                                                             \
+		FIELDS(DUMP_MEMBER)                          \
+		json_object_set_new(o, name, e);             \
+	}
 
-#define PUT(kind, field) dump_##kind(rules, #field, &v->field);
-	RULES(PUT)
-#undef PUT
-	json_object_set_new(o, name, rules);
-}
+/* Defines dump_KIND_array(), which shows the first elements. */
+#define DUMP_ARRAY(kind)                                                \
+	static void dump_##kind##_array(json_t *o, const char *name,    \
+					const schema_##kind##_array *v) \
+	{                                                               \
+		json_t *a = json_array();                               \
+                                                                        \
+		for (size_t i = 0; i < v->n && i < ARRAY_SHOWN; i++) {  \
+			dump_##kind(o, name, &v->at[i]);                \
+			json_array_append(a, json_object_get(o, name)); \
+		}                                                       \
+		json_object_set_new(o, name, a);                        \
+	}
 
-static void dump_load_options(json_t *o, const char *name,
-			      const schema_load_options *v)
-{
-	json_t *e = json_object();
-
-#define PUT(kind, field) dump_##kind(e, #field, &v->field);
-	LOAD_OPTIONS(PUT)
-#undef PUT
-	json_object_set_new(o, name, e);
-}
+DUMP_ARRAY(u32)
+DUMP_ARRAY(u64)
+DUMP_STRUCT(rules, RULES)
+DUMP_STRUCT(load_options, LOAD_OPTIONS)
+DUMP_STRUCT(staged, STAGED)
+DUMP_STRUCT(xattr, XATTR)
+DUMP_STRUCT(step_end, STEP_END)
+DUMP_ARRAY(step_end)
 
 static void dump_found_array(json_t *o, const char *name,
 			     const schema_found_array *v)

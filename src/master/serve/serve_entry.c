@@ -69,7 +69,7 @@ static struct attr attr_now(const struct entry_op *op, uint64_t id,
 static void reply_create(struct entry_op *op, uint64_t id)
 {
 	char version[VERSION_MAX];
-	const struct create_reply reply = { attr_now(op, id, version) };
+	const struct create_reply reply = { .attr = attr_now(op, id, version) };
 
 	rpc_reply(op->call, &reply);
 }
@@ -88,7 +88,7 @@ void serve_create(void *role, struct rpc_call *call, const void *request)
 
 static void reply_rename(struct entry_op *op, uint64_t id)
 {
-	const struct rename_reply reply = { id };
+	const struct rename_reply reply = { .id = id };
 
 	rpc_reply(op->call, &reply);
 }
@@ -106,7 +106,7 @@ void serve_rename(void *role, struct rpc_call *call, const void *request)
 
 static void reply_remove(struct entry_op *op, uint64_t id)
 {
-	const struct remove_reply reply = { id };
+	const struct remove_reply reply = { .id = id };
 
 	rpc_reply(op->call, &reply);
 }
@@ -125,7 +125,8 @@ void serve_remove(void *role, struct rpc_call *call, const void *request)
 static void reply_set_attr(struct entry_op *op, uint64_t id)
 {
 	char version[VERSION_MAX];
-	const struct set_attr_reply reply = { attr_now(op, id, version) };
+	const struct set_attr_reply reply = { .attr = attr_now(op, id,
+							       version) };
 
 	rpc_reply(op->call, &reply);
 }
@@ -140,4 +141,28 @@ void serve_set_attr(void *role, struct rpc_call *call, const void *request)
 	};
 
 	change(role, call, &req->origin, &r, reply_set_attr);
+}
+
+void serve_plan_write(void *role ATTR_UNUSED, struct rpc_call *call,
+		      const void *request ATTR_UNUSED)
+{
+	rpc_fail(call, -ENOSYS, "this master does not write");
+}
+
+void serve_commit(void *role ATTR_UNUSED, struct rpc_call *call,
+		  const void *request ATTR_UNUSED)
+{
+	rpc_fail(call, -ENOSYS, "this master does not write");
+}
+
+void serve_set_xattr(void *role ATTR_UNUSED, struct rpc_call *call,
+		     const void *request ATTR_UNUSED)
+{
+	rpc_fail(call, -ENOSYS, "this master does not write");
+}
+
+void serve_xattrs(void *role ATTR_UNUSED, struct rpc_call *call,
+		  const void *request ATTR_UNUSED)
+{
+	rpc_fail(call, -ENOSYS, "this master does not write");
 }

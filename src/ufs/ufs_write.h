@@ -1,0 +1,85 @@
+/*
+ * Writing to under-storage.  Loops, paths, retries and callbacks are as ufs.h
+ * has them.
+ *
+ * Each operation is durable when it ends, and may be done twice.  Directories
+ * that lack above what it makes are made, where a storage has any. -EOPNOTSUPP:
+ * the storage holds no such thing, and nothing was changed.
+ */
+
+#pragma once
+
+#include "ufs/ufs.h"
+
+/* Bytes that a put wants.  Several may be asked for at a time, and again. */
+struct ufs_pull {
+	uint64_t offset;
+	void *buf;
+	size_t len;
+	/* All `len` bytes are there, or the put fails with `code`. */
+	void (*done)(struct ufs_pull *pull, int code);
+};
+
+struct ufs_write;
+typedef void (*ufs_written_fn)(struct ufs_write *w, int code);
+
+/* The caller zeroes it, sets what the operation wants, and leaves it and what
+ * it points to alone until the callback, which comes when no pull is open. */
+struct ufs_write {
+	const char *path;
+	const char *to;           /* rename, copy */
+	const char *const *paths; /* remove: 1,000 at most */
+	size_t n_paths;
+	/* What is there, or is to be: mode, owner, time, size, target.  For a
+	 * copy the version too. */
+	struct ufs_stat stat;
+	/* put, copy, discard: unique among all who write to the storage, and
+	 * the same in each attempt.  Temporary names are made of it, and stat
+	 * and list never show those. */
+	uint64_t tag;
+	void (*pull)(struct ufs_write *w, struct ufs_pull *pull); /* put */
+	/* Is asked before each attempt at a request that changes what others
+	 * see; false ends the operation with -ECANCELED.  May be NULL. */
+	bool (*may_publish)(struct ufs_write *w);
+
+	/* The answer.  `version`: what stat and list say of these very bytes
+	 * from now on.  `was`: rename and set_attrs of a file: what they said
+	 * before. `has_attrs`: they show owner and mode as given.  `unsure`: a
+	 * request that changes what others see got no answer, and may take
+	 * effect yet. */
+	struct ufs_version version, was;
+	bool has_attrs, unsure;
+	struct err err;
+
+	/* private */
+	ufs_written_fn done;
+	struct task task;
+	void *driver, *state;
+};
+
+typedef void (*ufs_write_fn)(struct ufs *u, struct ufs_write *w,
+			     ufs_written_fn done);
+
+struct ufs_write_ops {
+	/* A file, in place of any other: others see the old one or the new one,
+	 * whole.  Parts go side by side, in 64 MiB of memory where the
+	 * storage's limits allow.  One that fails or is cancelled tidies up. */
+	ufs_write_fn put;
+	/* Removes what a put or a copy to `path` has left whose process died.
+	 */
+	ufs_write_fn discard;
+	/* A directory, which may be there, or a link, by stat.mode. */
+	ufs_write_fn make;
+	ufs_write_fn set_attrs;
+	/* A file, over any other, or a directory, at once; -ENOENT.  NULL where
+	 * there are only keys: such a storage has copy. */
+	ufs_write_fn rename;
+	/* A file of any size, inside the storage; ERR_CHANGED, -ENOENT. */
+	ufs_write_fn copy;
+	/* Files and links, or by stat.mode directories (their markers).  What
+	 * is missing is no error, nor is a directory that stays as it is not
+	 * empty. */
+	ufs_write_fn remove;
+	/* As that of struct ufs_ops. */
+	void (*cancel)(struct ufs *u, struct ufs_write *w);
+};
