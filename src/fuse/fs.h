@@ -46,6 +46,12 @@ struct fs_options {
 		lease_session; /* the same for each process of the mountpoint */
 	bool successor;        /* another process has served it before */
 
+	bool writable;    /* -o writable */
+	bool root_squash; /* root acts as nobody */
+	bool acl;         /* the kernel checks ACLs */
+	/* Of all that is written here; WRITE_INHERITED: as the master plans. */
+	enum write_type write_type;
+
 	struct snapshot *snapshot; /* NULL but for -o dataset */
 };
 

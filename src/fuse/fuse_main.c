@@ -385,6 +385,10 @@ int fuse_main(const struct role_env *env)
 		.lease_session = lease_session(env),
 		.successor = env->starts > 0,
 		.mountpoint = env->mountpoint,
+		.writable = env->writable,
+		.root_squash = has_option(env, "root_squash"),
+		.acl = has_option(env, "acl"),
+		.write_type = (enum write_type)env->write_type,
 	};
 	open_snapshot(s);
 	start_client(s);

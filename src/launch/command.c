@@ -76,7 +76,9 @@ void command_help(FILE *out)
 		fprintf(out, "  %-26s %s\n", left, rows[i].help);
 	}
 	fprintf(out, "  %-26s %s\n", "-o WORD[,WORD...]",
-		"mount options: dataset, xattr, nonempty, noexec, noatime");
+		"mount options: dataset, xattr, nonempty, noexec, noatime,");
+	fprintf(out, "  %-26s %s\n", "",
+		"writable, write_type=TYPE, root_squash, acl");
 }
 
 /* Prints `before``name``after` if it begins with `word`. */

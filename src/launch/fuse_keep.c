@@ -19,10 +19,17 @@
 #define MEMORY  PREFIX "memory-"
 #define DATASET PREFIX "dataset-"
 
-/* The kernel is told the profile once, so the other one must not find it. */
+/* The kernel is told once what the mountpoint is, so a start that wants another
+ * kind must not find its memory, and mounts anew. */
 static const char *memory_kind(const struct fuse_mount *m)
 {
-	return strstr(m->words, "dataset") ? DATASET : MEMORY;
+	const bool acl = strstr(m->words, "acl");
+
+	if (strstr(m->words, "dataset"))
+		return DATASET;
+	if (fuse_mount_is_writable(m))
+		return acl ? PREFIX "writable-acl-" : PREFIX "writable-";
+	return acl ? PREFIX "acl-" : MEMORY;
 }
 
 /* The device number and the source of the mountpoint of ours on top at `point`;

@@ -19,24 +19,31 @@
 #include "base/mem.h"
 #include "launch/spawn.h"
 #include "runtime/mountpoint.h"
+#include "wire/entries.h"
 
 #define MAX_READ  "1048576"
 #define ANSWER_MS 3000
+
+#define WRITE_TYPE_WORD "write_type="
 
 static const struct word {
 	const char *name;
 	unsigned long flag;
 	bool nonempty;
+	bool read_only;
 	bool role; /* for the fuse role to know */
 } words[] = {
 	{ .name = "nonempty", .nonempty = true },
 	{ .name = "xattr", .role = true },
 	{ .name = "dataset", .role = true },
 	{ .name = "general", .role = true },
+	{ .name = "writable", .role = true },
+	{ .name = "root_squash", .role = true },
+	{ .name = "acl", .role = true },
+	{ .name = "ro", .read_only = true },
 	{ .name = "noexec", .flag = MS_NOEXEC },
 	{ .name = "noatime", .flag = MS_NOATIME },
 	/* What holds anyway, or is for mount(8) and systemd. */
-	{ .name = "ro" },
 	{ .name = "rw" },
 	{ .name = "defaults" },
 	{ .name = "exec" },
@@ -58,6 +65,24 @@ static const struct word {
 	{ .name = "suid" },
 };
 
+/* What a snapshot cannot do: it never changes, and sees no opens to check. */
+static const char *const not_with_dataset[] = { "general", "writable",
+						"root_squash", "acl" };
+
+static int take_write_type(struct fuse_mount *m, const char *word,
+			   struct err *err)
+{
+	const char *name = word + strlen(WRITE_TYPE_WORD);
+
+	m->write_type = write_type_named(name, strlen(name));
+	if (m->write_type == WRITE_INHERITED)
+		return err_set(err, -EINVAL,
+			       "-o %s: not known; give async_through, "
+			       "cache_through, through or must_cache",
+			       word);
+	return 0;
+}
+
 static int take_word(struct fuse_mount *m, const char *word, struct err *err)
 {
 	const struct word *w;
@@ -65,23 +90,45 @@ static int take_word(struct fuse_mount *m, const char *word, struct err *err)
 
 	if (strncmp(word, "x-", 2) == 0 || strncmp(word, "comment=", 8) == 0)
 		return 0;
+	if (strncmp(word, WRITE_TYPE_WORD, strlen(WRITE_TYPE_WORD)) == 0)
+		return take_write_type(m, word, err);
 	for (w = words; w < words + ARRAY_SIZE(words); w++)
 		if (strcmp(w->name, word) == 0)
 			break;
 	if (w == words + ARRAY_SIZE(words))
 		return err_set(err, -EINVAL,
 			       "-o %s: not known; give nonempty, xattr, "
-			       "dataset, general, noexec, noatime, or what "
+			       "dataset, general, writable, write_type=TYPE, "
+			       "root_squash, acl, noexec, noatime, or what "
 			       "mount(8) takes",
 			       word);
 	m->flags |= w->flag;
 	m->nonempty |= w->nonempty;
+	m->read_only |= w->read_only;
 	if (w->role) {
 		more = mem_printf("%s%s%s", m->words, *m->words ? "," : "",
 				  word);
 		free(m->words);
 		m->words = more;
 	}
+	return 0;
+}
+
+static int check_words(const struct fuse_mount *m, struct err *err)
+{
+	size_t i;
+
+	for (i = 0; i < ARRAY_SIZE(not_with_dataset); i++)
+		if (strstr(m->words, "dataset") &&
+		    strstr(m->words, not_with_dataset[i]))
+			return err_set(err, -EINVAL,
+				       "-o dataset, -o %s: give only one of "
+				       "them",
+				       not_with_dataset[i]);
+	if (m->write_type != WRITE_INHERITED && !strstr(m->words, "writable"))
+		return err_set(err, -EINVAL,
+			       "-o write_type: the mountpoint is read-only; "
+			       "give -o writable too");
 	return 0;
 }
 
@@ -95,10 +142,12 @@ int fuse_mount_options(struct fuse_mount *m, const char *options,
 	     word = strtok_r(NULL, ",", &save))
 		rv = take_word(m, word, err);
 	free(all);
-	if (!rv && strstr(m->words, "dataset") && strstr(m->words, "general"))
-		return err_set(err, -EINVAL,
-			       "-o dataset, -o general: give only one of them");
-	return rv;
+	return rv ? rv : check_words(m, err);
+}
+
+bool fuse_mount_is_writable(const struct fuse_mount *m)
+{
+	return strstr(m->words, "writable") && !m->read_only;
 }
 
 /* The path of `arg` with links resolved above its last name: that one may be a
@@ -253,6 +302,8 @@ int fuse_mount_prepare(struct fuse_mount *m, struct err *err)
 
 static int attach_as_root(struct fuse_mount *m, struct err *err)
 {
+	const unsigned long flags = MS_NOSUID | MS_NODEV | m->flags |
+				    (fuse_mount_is_writable(m) ? 0 : MS_RDONLY);
 	char *options;
 	int rv = 0;
 
@@ -264,8 +315,7 @@ static int attach_as_root(struct fuse_mount *m, struct err *err)
 		mem_printf("fd=%d,rootmode=40000,user_id=%u,group_id=%u,"
 			   "default_permissions,allow_other,max_read=" MAX_READ,
 			   m->fd, getuid(), getgid());
-	if (mount(m->source, m->point, MOUNTPOINT_TYPE,
-		  MS_NOSUID | MS_NODEV | MS_RDONLY | m->flags, options) < 0)
+	if (mount(m->source, m->point, MOUNTPOINT_TYPE, flags, options) < 0)
 		rv = err_set(err, -errno, "%s: mount: %m", m->point);
 	free(options);
 	if (rv) {
@@ -330,9 +380,10 @@ static char *user_options(const struct fuse_mount *m)
 	char *source = escaped_source(m), *options;
 
 	options = mem_printf(
-		"ro,nosuid,nodev,default_permissions,max_read=" MAX_READ
+		"%s,nosuid,nodev,default_permissions,max_read=" MAX_READ
 		",subtype=acached,fsname=%s%s%s%s",
-		source, others_allowed() ? ",allow_other" : "",
+		fuse_mount_is_writable(m) ? "rw" : "ro", source,
+		others_allowed() ? ",allow_other" : "",
 		m->flags & MS_NOEXEC ? ",noexec" : "",
 		m->flags & MS_NOATIME ? ",noatime" : "");
 	free(source);

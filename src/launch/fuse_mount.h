@@ -17,12 +17,18 @@ struct fuse_mount {
 	char *words;  /* those of -o that are the role's, with commas between */
 	unsigned long flags; /* MS_... */
 	bool nonempty;
-	int fd; /* /dev/fuse; -1 while not mounted */
+	bool read_only;      /* -o ro was given */
+	unsigned write_type; /* an enum write_type, by -o write_type */
+	int fd;              /* /dev/fuse; -1 while not mounted */
 };
 
 /* Reads -o WORD,WORD...; a word that is not known is refused. */
 int fuse_mount_options(struct fuse_mount *m, const char *options,
 		       struct err *err) MUST_CHECK;
+
+/* By -o writable alone: `rw` and `defaults`, which mount(8) adds by itself,
+ * mean nothing.  `ro` outweighs it, as in `mount -r` of a line of fstab. */
+bool fuse_mount_is_writable(const struct fuse_mount *m);
 
 /* Sets m->point. */
 int fuse_mount_resolve(struct fuse_mount *m, const char *arg,

@@ -38,6 +38,8 @@ struct role_env {
 	const char *mountpoint;
 	const char *path;    /* the subtree to show; "/" */
 	const char *options; /* -o that mount(2) does not know: "xattr"; "" */
+	bool writable;       /* the kernel has mounted it so */
+	unsigned write_type; /* an enum write_type, by -o write_type */
 };
 
 /* The role serves.  `addresses`: "key=ADDRESS ..." for the `ready` line; they

@@ -235,6 +235,8 @@ static char **ufs_argv(const struct start *s)
 	}
 	if (c->replace)
 		argv[n++] = mem_str("--replace");
+	if (fuse_mount_is_writable(&s->mount))
+		argv[n++] = mem_str("--writable");
 	argv[n++] = mem_str("/");
 	argv[n++] = mem_str(c->ufs);
 	return argv;
@@ -388,6 +390,8 @@ static int run_role(struct start *s, const char *role, start_role_fn run,
 		.mountpoint = s->mount.point,
 		.path = s->c->path,
 		.options = s->mount.words,
+		.writable = fuse_mount_is_writable(&s->mount),
+		.write_type = s->mount.write_type,
 	};
 	int status;
 

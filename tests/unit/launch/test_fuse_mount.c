@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "launch/fuse_mount.h"
 #include "lib/tempdir.h"
+#include "wire/entries.h"
 
 /* What can be told without mounting: make check needs neither root nor FUSE. */
 static struct fixture {
@@ -61,6 +62,32 @@ static void words_are_flags_or_the_roles(void **state ATTR_UNUSED)
 	assert_int_equal(fuse_mount_options(&f.m, "dataset,general", &f.err),
 			 -EINVAL);
 	says("give only one");
+}
+
+/* Reads `options` alone. */
+static int parse(const char *options)
+{
+	fuse_mount_close(&f.m);
+	f.m.words = mem_str("");
+	return fuse_mount_options(&f.m, options, &f.err);
+}
+
+static void only_writable_makes_it_writable(void **state ATTR_UNUSED)
+{
+	assert_int_equal(parse("rw,defaults"), 0);
+	assert_false(fuse_mount_is_writable(&f.m));
+	assert_int_equal(parse("rw,writable,write_type=through"), 0);
+	assert_true(fuse_mount_is_writable(&f.m));
+	assert_int_equal(f.m.write_type, WRITE_THROUGH);
+	assert_int_equal(parse("ro,writable,rw"), 0);
+	assert_false(fuse_mount_is_writable(&f.m));
+
+	assert_int_equal(parse("writable,dataset"), -EINVAL);
+	says("-o dataset, -o writable: give only one");
+	assert_int_equal(parse("write_type=through"), -EINVAL);
+	says("give -o writable too");
+	assert_int_equal(parse("writable,write_type=fast"), -EINVAL);
+	says("-o write_type=fast: not known; give async_through");
 }
 
 static void a_mountpoint_is_seen_from_the_root(void **state ATTR_UNUSED)
@@ -122,6 +149,7 @@ static void what_others_mounted_is_refused(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(words_are_flags_or_the_roles),
+	  TEST_WITH(only_writable_makes_it_writable),
 	  TEST_WITH(a_mountpoint_is_seen_from_the_root),
 	  TEST_WITH(what_is_not_there_is_refused), TEST_WITH(a_file_is_refused),
 	  TEST_WITH(a_full_directory_is_refused),
