@@ -14,34 +14,6 @@
 #include "cli/list.h"
 #include "cli/text.h"
 
-#define ROOT 1 /* its id */
-
-static struct client_at at_path(const char *path)
-{
-	return (struct client_at){ ROOT, path };
-}
-
-/* Tells that it is done to `path`: with --json the path, else `text`, in which
- * "%s" is the path. */
-static void tell_done(struct cli *cli, const char *text, const char *path)
-{
-	const char *at = strstr(text, "%s");
-
-	if (cli->json) {
-		cli_print_item(cli, json_pack("{s:o}", "path",
-					      text_json(path, strlen(path))));
-		return;
-	}
-	fprintf(cli->out, "%.*s%s%s\n", (int)(at - text), text, TEXT_PATH(path),
-		at + 2);
-}
-
-/* With --json the paths that it was done to, or why there is none. */
-static int end_paths(struct cli *cli, int status)
-{
-	return status == CLI_FAILED ? status : cli_end_items(cli, status);
-}
-
 /* mkdir, touch */
 
 struct creating {
@@ -55,7 +27,7 @@ static int create_one(void *arg, const char *path)
 {
 	const struct creating *c = arg;
 	const struct client_create what = {
-		.at = at_path(path),
+		.at = cli_at(path),
 		.mode = c->mode,
 		.uid = geteuid(),
 		.gid = getegid(),
@@ -71,7 +43,7 @@ static int create_one(void *arg, const char *path)
 			       "%s: there is no directory above it%s", path,
 			       S_ISDIR(c->mode) ? "; -p makes it" : "");
 	if (!rv)
-		tell_done(c->cli, c->text, path);
+		cli_tell_done(c->cli, c->text, path);
 	return rv;
 }
 
@@ -92,7 +64,8 @@ int cmd_mkdir(struct cli *cli, int argc, char **argv)
 		.text = "Successfully created directory %s",
 	};
 
-	return end_paths(cli, cli_each_path(cli, argc, argv, create_one, &c));
+	return cli_end_paths(cli,
+			     cli_each_path(cli, argc, argv, create_one, &c));
 }
 
 int cmd_touch(struct cli *cli, int argc, char **argv)
@@ -103,7 +76,8 @@ int cmd_touch(struct cli *cli, int argc, char **argv)
 		.text = "%s has been created",
 	};
 
-	return end_paths(cli, cli_each_path(cli, argc, argv, create_one, &c));
+	return cli_end_paths(cli,
+			     cli_each_path(cli, argc, argv, create_one, &c));
 }
 
 /* mv */
@@ -112,7 +86,7 @@ static int move(struct cli *cli, const char *from, const char *to)
 {
 	int rv = cli_call(
 		cli,
-		client_rename(at_path(from), at_path(to), CLIENT_RENAME_INTO),
+		client_rename(cli_at(from), cli_at(to), CLIENT_RENAME_INTO),
 		NULL, NULL);
 	char *both;
 
@@ -157,7 +131,7 @@ static int remove_one(void *arg, const char *path)
 	const bool all = cli_flag(cli, 'R') || cli_flag(cli, 'r');
 	int rv = cli_call(
 		cli,
-		client_remove(at_path(path), all ? REMOVE_ALL : REMOVE_FILE),
+		client_remove(cli_at(path), all ? REMOVE_ALL : REMOVE_FILE),
 		NULL, NULL);
 
 	if (rv == -EISDIR)
@@ -166,13 +140,14 @@ static int remove_one(void *arg, const char *path)
 			       "\"rm -R %s\"",
 			       path, path);
 	if (!rv)
-		tell_done(cli, "%s has been removed", path);
+		cli_tell_done(cli, "%s has been removed", path);
 	return rv;
 }
 
 int cmd_rm(struct cli *cli, int argc, char **argv)
 {
-	return end_paths(cli, cli_each_path(cli, argc, argv, remove_one, cli));
+	return cli_end_paths(cli,
+			     cli_each_path(cli, argc, argv, remove_one, cli));
 }
 
 /* chmod, chown */
@@ -244,12 +219,12 @@ static int change_one(void *arg, const char *path)
 	struct changing *c = arg;
 	int rv;
 
-	c->what.at = at_path(path);
+	c->what.at = cli_at(path);
 	rv = cli_call(c->cli, client_set_attr(&c->what), NULL, NULL);
 	if (!rv && cli_flag(c->cli, 'R'))
 		rv = change_below(c, path);
 	if (!rv)
-		tell_done(c->cli, c->text, path);
+		cli_tell_done(c->cli, c->text, path);
 	return rv;
 }
 
@@ -260,7 +235,7 @@ static int change_all(struct changing *c, int argc, char **argv)
 
 	free(c->below);
 	free(c->text);
-	return end_paths(c->cli, rv);
+	return cli_end_paths(c->cli, rv);
 }
 
 int cmd_chmod(struct cli *cli, int argc, char **argv)

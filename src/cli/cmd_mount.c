@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <fnmatch.h>
-#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -12,18 +11,8 @@
 #include "base/option.h"
 #include "base/path.h"
 #include "cli/commands.h"
+#include "cli/mount_options.h"
 #include "cli/text.h"
-#include "runtime/textfile.h"
-
-/* Options as they will travel: secrets sealed. */
-struct options {
-	struct mount_option *at;
-	size_t n;
-	uint32_t uid, gid, umask;
-	unsigned given; /* CLIENT_UID | ...: which of these were given */
-};
-
-enum { MAX_OPTION_FILE = 1 << 20 };
 
 /* How long --keep waits for a storage, of what is mounted and of what is not.
  */
@@ -40,11 +29,13 @@ static void print_mount(struct cli *cli, const struct mount_info *m, int uri,
 	size_t i;
 
 	fprintf(cli->out,
-		"%-*s  on  %-*s  (%.*s, capacity=-1B, used=-1B, read-only, not "
+		"%-*s  on  %-*s  (%.*s, capacity=-1B, used=-1B, %sread-only, "
+		"not "
 		"shared, properties={",
 		uri, kind, path, TEXT_SHOWN(m->path),
 		is_local ? 5 : (int)strcspn(kind, ":"),
-		is_local ? "local" : kind);
+		is_local ? "local" : kind,
+		mount_options_writable(m->options) ? "not " : "");
 	for (i = 0; i < m->options.n; i++) {
 		const struct mount_option *o = &m->options.at[i];
 
@@ -77,6 +68,8 @@ static json_t *json_mount(const struct mount_info *m)
 	json_object_set_new(o, "uid", text_json_number(m->uid));
 	json_object_set_new(o, "gid", text_json_number(m->gid));
 	json_object_set_new(o, "umask", json_sprintf("%03o", m->umask));
+	json_object_set_new(o, "writable",
+			    json_boolean(mount_options_writable(m->options)));
 	json_object_set_new(o, "options", options);
 	return o;
 }
@@ -114,170 +107,12 @@ static int on_mounts(void *arg, const void *reply)
 	return 0;
 }
 
-static void seal(struct cli *cli, struct mount_option *o, const char *key,
-		 const char *value)
-{
-	const size_t len = strlen(value);
-	uint8_t purpose[SECRET_KEY_LEN];
-	void *sealed = mem_alloc(len + SECRET_OVERHEAD);
-
-	secret_derive(cli->key, "options", purpose);
-	secret_seal(purpose, key, value, len, sealed);
-	secret_wipe(purpose, sizeof(purpose));
-	o->sealed = (schema_bytes){ sealed, len + SECRET_OVERHEAD };
-	o->value = (schema_str){ "", 0 };
-}
-
-static int take_number(struct cli *cli, const char *key, const char *value,
-		       int base, uint32_t *out)
-{
-	char *end;
-	unsigned long n = strtoul(value, &end, base);
-
-	if (!value[0] || *end || n > UINT32_MAX)
-		return cli_misuse(cli, "%s=%s: want a number", key, value);
-	*out = (uint32_t)n;
-	return 0;
-}
-
-/* Masters and workers have other working directories than ours, so a file that
- * is found from here gets its whole path.  The value is the caller's. */
-static char *value_for_cluster(const char *key, const char *value)
-{
-	char here[PATH_MAX];
-
-	if (option_is_path(key, strlen(key)) && value[0] != '/' &&
-	    access(value, F_OK) == 0 && getcwd(here, sizeof(here)))
-		return mem_printf("%s/%s", here[1] ? here : "", value);
-	return mem_str(value);
-}
-
-/* Takes `key`, and wipes `given` if it is a secret. */
-static int add_option(struct cli *cli, struct options *to, char *key,
-		      char *given)
-{
-	struct mount_option *o;
-	char *value;
-
-	to->at = mem_resize(to->at, to->n + 1, sizeof(*to->at));
-	o = &to->at[to->n++];
-	*o = (struct mount_option){ .key = text_str(key) };
-	if (!option_is_secret(key, strlen(key))) {
-		if (option_uri_has_secret(given, strlen(given)))
-			return cli_misuse(cli, "%s " OPTION_URI_HAS_SECRET,
-					  key);
-		o->value = text_str(value_for_cluster(key, given));
-		return 0;
-	}
-	if (cli_need_key(cli))
-		return cli_failed(cli);
-	value = value_for_cluster(key, given);
-	seal(cli, o, key, value);
-	secret_wipe(value, strlen(value));
-	free(value);
-	memset(given, 'x', strlen(given));
-	return 0;
-}
-
-/* One "key=value", whose memory is wiped if it is a secret. */
-static int take_option(struct cli *cli, struct options *to, char *text)
-{
-	char *equals = strchr(text, '='), *key, *value;
-	int rv;
-
-	if (!equals || equals == text)
-		return cli_misuse(cli, "--option wants KEY=VALUE");
-	key = mem_strn(text, (size_t)(equals - text));
-	value = textfile_trim(equals + 1); /* scripts come with CRLF, too */
-	if (strcmp(key, "uid") == 0 || strcmp(key, "gid") == 0) {
-		rv = take_number(cli, key, value, 10,
-				 key[0] == 'u' ? &to->uid : &to->gid);
-		to->given |= key[0] == 'u' ? CLIENT_UID : CLIENT_GID;
-		free(key);
-		return rv;
-	}
-	if (strcmp(key, "umask") == 0) {
-		rv = take_number(cli, key, value, 8, &to->umask);
-		to->given |= CLIENT_UMASK;
-		free(key);
-		return rv;
-	}
-	return add_option(cli, to, key, value);
-}
-
-/* "key = value" of a file as "key=value"; NULL: the line has no =. */
-static char *join_line(char *line)
-{
-	char *equals = strchr(line, '='), *value;
-
-	if (!equals)
-		return NULL;
-	value = textfile_unquote(equals + 1);
-	*equals = '\0';
-	line = textfile_unquote(line);
-	return *line ? mem_printf("%s=%s", line, value) : NULL;
-}
-
-static int take_file(struct cli *cli, struct options *to, const char *path)
-{
-	struct textfile f;
-	char *line, *option;
-	struct err err;
-	int rv = 0;
-
-	if (textfile_open(&f, path, MAX_OPTION_FILE, &err))
-		return cli_fail(cli, "%s", err.msg);
-	while (!rv && (line = textfile_line(&f))) {
-		line = textfile_trim(line);
-		if (!line[0] || line[0] == '#')
-			continue;
-		option = join_line(line);
-		if (!option) {
-			rv = cli_misuse(cli, "%s:%u: KEY=VALUE is wanted", path,
-					f.line);
-			break;
-		}
-		rv = take_option(cli, to, option);
-		secret_wipe(option, strlen(option));
-		free(option);
-	}
-	textfile_close(&f);
-	return rv;
-}
-
-static int take_options(struct cli *cli, struct options *to)
-{
-	unsigned i;
-	int rv = 0;
-
-	for (i = 0; i < cli->n_values && !rv; i++) {
-		const struct cli_value *v = &cli->values[i];
-
-		if (v->flag->letter == 'o')
-			rv = take_option(cli, to, (char *)(uintptr_t)v->value);
-		else if (v->flag->letter == 'f')
-			rv = take_file(cli, to, v->value);
-	}
-	return rv;
-}
-
-static void free_options(struct options *o)
-{
-	size_t i;
-
-	for (i = 0; i < o->n; i++) {
-		free((char *)(uintptr_t)o->at[i].key.ptr);
-		if (o->at[i].sealed.len)
-			free((void *)(uintptr_t)o->at[i].sealed.ptr);
-		else
-			free((char *)(uintptr_t)o->at[i].value.ptr);
-	}
-	free(o->at);
-}
-
 struct mounted {
 	struct cli *cli;
 	const char *path, *uri;
+	struct mount_options *options;
+	uint32_t id; /* if `uri` is mounted at `path` already; else 0 */
+	bool has_own_options; /* the command was given some */
 };
 
 static int on_mounted(void *arg, const void *reply)
@@ -304,20 +139,51 @@ static int on_mounted(void *arg, const void *reply)
 	return 0;
 }
 
-/* The number of the mount if m->uri is what is mounted at m->path; else 0. */
-static int on_mounts_to_keep(void *arg, const void *reply)
+/* Mounting again changes neither whether the storage takes writes nor, unless
+ * it is given, the write type. */
+static void keep_how_it_writes(struct mounted *m, const struct mount_info *was)
+{
+	const schema_mount_option_array given = { m->options->at,
+						  m->options->n };
+	const bool writable = mount_options_writable(was->options);
+	const struct mount_option *type =
+		mount_options_find(was->options, WRITE_TYPE_OPTION);
+
+	if (writable ? cli_flag(m->cli, 'r') : mount_options_writable(given))
+		cli_warn(m->cli,
+			 "%s was mounted before and stays %s: `acached fs "
+			 "updateMount "
+			 "--%s %s` changes that",
+			 TEXT_PATH(m->uri), writable ? "writable" : "read-only",
+			 writable ? "readonly" : "writable",
+			 TEXT_PATH(m->path));
+	if (mount_options_find(given, WRITE_TYPE_OPTION))
+		type = NULL;
+	mount_options_set(m->options, WRITABLE_OPTION, NULL);
+	m->has_own_options = m->options->n || m->options->given;
+	if (writable)
+		mount_options_set(m->options, WRITABLE_OPTION, "true");
+	if (type)
+		mount_options_set(m->options, WRITE_TYPE_OPTION,
+				  TEXT_SHOWN(type->value));
+}
+
+static int on_mounts_before(void *arg, const void *reply)
 {
 	const struct mounts_reply *r = reply;
-	const struct mounted *m = arg;
+	struct mounted *m = arg;
 	const schema_str path = text_str(m->path);
 	const size_t len = path_trimmed(m->uri, strlen(m->uri));
 	const struct mount_info *i;
 
-	for (i = r->mounts.at; i < r->mounts.at + r->mounts.n; i++)
-		if (schema_str_same(&i->path, &path) &&
-		    path_trimmed(i->uri.ptr, i->uri.len) == len &&
-		    memcmp(i->uri.ptr, m->uri, len) == 0)
-			return (int)i->id;
+	for (i = r->mounts.at; i < r->mounts.at + r->mounts.n; i++) {
+		if (!schema_str_same(&i->path, &path) ||
+		    path_trimmed(i->uri.ptr, i->uri.len) != len ||
+		    memcmp(i->uri.ptr, m->uri, len) != 0)
+			continue;
+		m->id = i->id;
+		keep_how_it_writes(m, i);
+	}
 	return 0;
 }
 
@@ -370,17 +236,6 @@ static bool is_away(int code, const struct err *err)
 		if (strstr(err->msg, refusals[i]))
 			return false;
 	return true;
-}
-
-static bool has_option(const schema_mount_option_array *options,
-		       const schema_str *key)
-{
-	size_t i;
-
-	for (i = 0; i < options->n; i++)
-		if (schema_str_same(&options->at[i].key, key))
-			return true;
-	return false;
 }
 
 /* The session token that would not fit a new access key, in any dialect's
@@ -456,25 +311,21 @@ static int update_unseen(struct cli *cli, const struct client_mount *what,
 /* With --keep the storage may be away: what is cached is served without it.  It
  * is how a start mounts, for which somebody waits. */
 static int call_mount(struct cli *cli, const struct client_mount *what,
-		      unsigned given, struct mounted *m)
+		      struct mounted *m)
 {
-	struct mount_reply kept;
+	struct mount_reply kept = { .id = m->id };
 	int rv;
 
 	if (!cli_flag(cli, 'k'))
 		return mount_or_replace(cli, 0, what, m);
-	rv = cli_call(cli, client_mounts(), on_mounts_to_keep, m);
-	if (rv < 0)
-		return rv;
-	kept = (struct mount_reply){ .id = (uint32_t)rv };
 	rv = mount_or_replace(cli, kept.id ? KEEP_MS : FIRST_MS, what, m);
 	if (rv == -ETIMEDOUT)
 		err_wrap(&cli->err, rv, "%s: the storage says nothing", m->uri);
 	if (!rv || !kept.id || rv == -EINVAL)
 		return rv;
-	kept.updated = (what->options.n || given) && is_away(rv, &cli->err);
+	kept.updated = m->has_own_options && is_away(rv, &cli->err);
 	if (kept.updated) {
-		rv = update_unseen(cli, what, given);
+		rv = update_unseen(cli, what, m->options->given);
 		if (rv)
 			return rv;
 	}
@@ -487,11 +338,15 @@ static int call_mount(struct cli *cli, const struct client_mount *what,
 
 static int mount_one(struct cli *cli, const char *path, const char *uri)
 {
-	struct options options = { .uid = geteuid(), .gid = getegid() };
-	struct mounted m = { cli, path, uri };
+	struct mount_options options = { .uid = geteuid(), .gid = getegid() };
+	struct mounted m = {
+		.cli = cli, .path = path, .uri = uri, .options = &options
+	};
 	struct client_mount what;
-	int rv = take_options(cli, &options);
+	int rv = mount_options_take(cli, &options);
 
+	if (!rv && cli_call(cli, client_mounts(), on_mounts_before, &m))
+		rv = cli_failed(cli);
 	if (!rv) {
 		what = (struct client_mount){
 			.path = path,
@@ -502,11 +357,11 @@ static int mount_one(struct cli *cli, const char *path, const char *uri)
 			.options = { options.at, options.n },
 			.unchecked = cli_flag(cli, 'n'),
 		};
-		rv = call_mount(cli, &what, options.given, &m);
+		rv = call_mount(cli, &what, &m);
 		if (rv)
 			rv = cli_failed(cli);
 	}
-	free_options(&options);
+	mount_options_free(&options);
 	return rv;
 }
 
@@ -539,6 +394,7 @@ int cmd_mount(struct cli *cli, int argc, char **argv)
 struct updated {
 	struct cli *cli;
 	const char *path;
+	bool was_writable;
 };
 
 static int on_updated(void *arg, const void *reply)
@@ -558,7 +414,7 @@ static int on_updated(void *arg, const void *reply)
 	return 0;
 }
 
-/* The words after --unset. */
+/* The words after --unset, and the option that --readonly ends. */
 static schema_str_array unset_keys(const struct cli *cli)
 {
 	schema_str *keys = mem_array(cli->n_values + 1, sizeof(*keys));
@@ -567,78 +423,74 @@ static schema_str_array unset_keys(const struct cli *cli)
 	for (i = 0; i < cli->n_values; i++)
 		if (cli->values[i].flag->letter == 'u')
 			keys[n++] = text_str(cli->values[i].value);
+	if (cli_flag(cli, 'r'))
+		keys[n++] = text_str(WRITABLE_OPTION);
 	return (schema_str_array){ keys, n };
 }
 
-/* Options that the mount at `path` is to lose. */
-struct unset {
-	schema_str path;
-	schema_str_array keys;
-	char *missing; /* one of `keys` that is not set there; or NULL */
-};
-
-static int on_mounts_to_unset(void *arg, const void *reply)
+/* Looks at the mount as it is.  A word after --unset that was mistyped is not
+ * taken for done, and --replace does not make a mount read-only. */
+static int on_mounts_to_update(void *arg, const void *reply)
 {
 	const struct mounts_reply *r = reply;
-	struct unset *u = arg;
-	size_t i, k;
+	struct updated *u = arg;
+	const schema_str path = text_str(u->path);
+	const struct cli_value *v;
+	const struct mount_info *m;
 
-	for (i = 0; i < r->mounts.n; i++)
-		for (k = 0; schema_str_same(&r->mounts.at[i].path, &u->path) &&
-			    k < u->keys.n && !u->missing;
-		     k++)
-			if (!has_option(&r->mounts.at[i].options,
-					&u->keys.at[k]))
-				u->missing = mem_strn(u->keys.at[k].ptr,
-						      u->keys.at[k].len);
+	for (m = r->mounts.at; m < r->mounts.at + r->mounts.n; m++) {
+		if (!schema_str_same(&m->path, &path))
+			continue;
+		for (v = u->cli->values; v < u->cli->values + u->cli->n_values;
+		     v++)
+			if (v->flag->letter == 'u' &&
+			    !mount_options_find(m->options, v->value))
+				return err_set(&u->cli->err, -ENOENT,
+					       "%s: no option %s is set there",
+					       u->path, v->value);
+		u->was_writable = mount_options_writable(m->options);
+	}
 	return 0;
 }
 
-/* A word that was mistyped is not taken for done. */
-static int check_unset(struct cli *cli, const char *path)
+static int update(struct updated *u, struct mount_options *options)
 {
-	struct unset u = { text_str(path), unset_keys(cli), NULL };
-	int rv = 0;
+	struct cli *cli = u->cli;
+	const schema_mount_option_array given = { options->at, options->n };
+	struct client_mount_update what = {
+		.path = u->path,
+		.replace = cli_flag(cli, OPT_REPLACE),
+		.given = options->given,
+		.uid = options->uid,
+		.gid = options->gid,
+		.umask = options->umask,
+		.unchecked = cli_flag(cli, 'n'),
+	};
+	int rv = cli_call(cli, client_mounts(), on_mounts_to_update, u);
 
-	if (u.keys.n)
-		rv = cli_call(cli, client_mounts(), on_mounts_to_unset, &u);
 	if (rv)
-		rv = cli_failed_at(cli, path);
-	else if (u.missing)
-		rv = cli_fail(cli, "%s: no option %s is set there", path,
-			      u.missing);
-	free(u.missing);
-	free((void *)(uintptr_t)u.keys.at);
+		return rv;
+	if (cli_flag(cli, 'r'))
+		mount_options_set(options, WRITABLE_OPTION, NULL);
+	else if (what.replace && u->was_writable &&
+		 !mount_options_find(given, WRITABLE_OPTION))
+		mount_options_set(options, WRITABLE_OPTION, "true");
+	what.options = (schema_mount_option_array){ options->at, options->n };
+	what.unset = unset_keys(cli);
+	rv = cli_call(cli, client_update_mount(&what), on_updated, u);
+	free((void *)(uintptr_t)what.unset.at);
 	return rv;
 }
 
 static int update_one(struct cli *cli, const char *path)
 {
-	struct options options = { 0 };
-	struct updated u = { cli, path };
-	struct client_mount_update what;
-	int rv = take_options(cli, &options);
+	struct mount_options options = { 0 };
+	struct updated u = { .cli = cli, .path = path };
+	int rv = mount_options_take(cli, &options);
 
-	if (!rv)
-		rv = check_unset(cli, path);
-	if (!rv) {
-		what = (struct client_mount_update){
-			.path = path,
-			.options = { options.at, options.n },
-			.unset = unset_keys(cli),
-			.replace = cli_flag(cli, OPT_REPLACE),
-			.given = options.given,
-			.uid = options.uid,
-			.gid = options.gid,
-			.umask = options.umask,
-			.unchecked = cli_flag(cli, 'n'),
-		};
-		rv = cli_call(cli, client_update_mount(&what), on_updated, &u);
-		free((void *)(uintptr_t)what.unset.at);
-		if (rv)
-			rv = cli_failed_at(cli, path);
-	}
-	free_options(&options);
+	if (!rv && update(&u, &options))
+		rv = cli_failed_at(cli, path);
+	mount_options_free(&options);
 	return rv;
 }
 
@@ -655,6 +507,23 @@ int cmd_update_mount(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 	return rv;
 }
 
+static int unmount(struct cli *cli, const char *path)
+{
+	int rv = -EINPROGRESS;
+
+	if (!cli_flag(cli, 'f'))
+		rv = cli_call(cli, client_unmount(path), NULL, NULL);
+	if (rv != -EINPROGRESS)
+		return rv;
+	rv = cli_confirm(
+		cli,
+		"%s has changes that are not in its storage yet (`acached "
+		"fs persist` brings them there), and they would be lost",
+		path);
+	return rv ? rv
+		  : cli_call(cli, client_unmount_by_force(path), NULL, NULL);
+}
+
 int cmd_unmount(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 {
 	char *path;
@@ -662,7 +531,7 @@ int cmd_unmount(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 
 	if (rv)
 		return rv;
-	rv = cli_call(cli, client_unmount(path), NULL, NULL);
+	rv = unmount(cli, path);
 	if (rv)
 		rv = cli_failed(cli);
 	else if (cli->json)

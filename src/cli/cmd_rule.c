@@ -1,5 +1,6 @@
 /* Commands that say something of data, which then holds for all that lies below
- * the path: pin, unpin, setTtl, unsetTtl, setReplication, setQuota. */
+ * the path: pin, unpin, setTtl, unsetTtl, setReplication, setQuota,
+ * setWriteType, unsetWriteType. */
 
 #include <ctype.h>
 #include <errno.h>
@@ -10,7 +11,6 @@
 #include "cli/rules.h"
 #include "cli/text.h"
 
-#define TTL_MAX_MS (UINT64_C(100) * 365 * 86400 * 1000)
 #define COPIES_MAX 1000
 
 struct saying {
@@ -86,35 +86,6 @@ int cmd_unpin(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 	return say(cli, argv[0], &rule, tell_pinned);
 }
 
-/* "5000" and "5000ms", "90s", "30m", "12h", "7d"; -EINVAL, or -ERANGE: it is
- * too long. */
-static int parse_time(const char *s, uint64_t *ms)
-{
-	static const struct {
-		const char *name;
-		uint64_t ms;
-	} units[] = { { "", 1 },         { "ms", 1 },        { "s", 1000 },
-		      { "m", 60000 },    { "min", 60000 },   { "h", 3600000 },
-		      { "d", 86400000 }, { "day", 86400000 } };
-	unsigned long long n;
-	char *unit;
-	size_t i;
-
-	if (!isdigit((unsigned char)s[0]))
-		return -EINVAL;
-	errno = 0;
-	n = strtoull(s, &unit, 10);
-	for (i = 0; i < ARRAY_SIZE(units); i++)
-		if (strcasecmp(unit, units[i].name) == 0)
-			break;
-	if (i == ARRAY_SIZE(units) || (!n && !errno))
-		return -EINVAL;
-	if (errno || n > TTL_MAX_MS / units[i].ms)
-		return -ERANGE;
-	*ms = n * units[i].ms;
-	return 0;
-}
-
 static void tell_ttl(const struct saying *s)
 {
 	fprintf(s->cli->out,
@@ -128,7 +99,7 @@ int cmd_set_ttl(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 {
 	struct client_rule rule = { .given = GIVEN_TTL };
 	const int action = cli_choice(cli, 'a');
-	int rv = parse_time(argv[1], &rule.ttl_ms);
+	int rv = text_parse_time(argv[1], &rule.ttl_ms);
 
 	if (action == CLI_NO_SUCH_CHOICE)
 		return CLI_USAGE;
@@ -232,4 +203,34 @@ int cmd_set_quota(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 				  "%s is no size such as 500G, 2T, or none",
 				  argv[1]);
 	return say(cli, argv[0], &rule, tell_quota);
+}
+
+static void tell_write_type(const struct saying *s)
+{
+	const enum write_type type = s->rule.rules.write_type;
+
+	if (type)
+		fprintf(s->cli->out, "%s is written as %s\n",
+			TEXT_PATH(s->path), write_type_name(type));
+	else
+		fprintf(s->cli->out, "%s has no write type of its own\n",
+			TEXT_PATH(s->path));
+}
+
+int cmd_set_write_type(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+{
+	struct client_rule rule = { .given = GIVEN_WRITE_TYPE };
+	enum write_type type;
+
+	if (cli_write_type_named(cli, argv[1], &type))
+		return CLI_USAGE;
+	rule.rules.write_type = type;
+	return say(cli, argv[0], &rule, tell_write_type);
+}
+
+int cmd_unset_write_type(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+{
+	const struct client_rule rule = { .given = GIVEN_WRITE_TYPE };
+
+	return say(cli, argv[0], &rule, tell_write_type);
 }

@@ -30,7 +30,10 @@ static const struct cli_flag mount_flags[] = {
 	{ 'n', "no-check", NULL, "do not list the storage first" },
 	{ 'k', "keep", NULL,
 	  "if it is mounted there, a storage that is away is a warning" },
-	{ 'r', "readonly", NULL, "every mount is so far; taken for scripts" },
+	{ OPT_WRITABLE, "writable", NULL, "the storage takes writes" },
+	{ 'r', "readonly", NULL, "it takes none, which is the default" },
+	{ OPT_WRITE_TYPE, "write-type", WRITE_TYPES,
+	  "how files are written there, instead of async_through" },
 	{ OPT_REPLACE, "replace", NULL,
 	  "detach what else is mounted there, with what is cached of it" },
 	{ 0 },
@@ -42,7 +45,24 @@ static const struct cli_flag update_mount_flags[] = {
 	{ 'u', "unset", "KEY", "this option goes" },
 	{ OPT_REPLACE, "replace", NULL, "all options that are not given go" },
 	{ 'n', "no-check", NULL, "do not list the storage first" },
-	{ 'r', "readonly", NULL, "every mount is so far; taken for scripts" },
+	{ OPT_WRITABLE, "writable", NULL,
+	  "the storage takes writes from now on" },
+	{ 'r', "readonly", NULL, "it takes no more" },
+	{ OPT_WRITE_TYPE, "write-type", WRITE_TYPES,
+	  "how files are written there" },
+	{ 0 },
+};
+
+static const struct cli_flag unmount_flags[] = {
+	{ 'f', "force", NULL, "give up what is not persisted, without asking" },
+	{ 0 },
+};
+
+static const struct cli_flag persist_flags[] = {
+	{ 't', "timeout", "TIME",
+	  "wait no longer than 90s, 30m, 12h, or so many milliseconds" },
+	{ 'p', "parallelism", "N", "taken for scripts" },
+	{ 'w', "wait", "TIME", "taken for scripts" },
 	{ 0 },
 };
 
@@ -305,7 +325,8 @@ const struct cli_command cli_commands[] = {
 	  mkdir_flags, 1, INT_MAX, cmd_mkdir },
 	{ "fs", "mount", "[PATH URI]",
 	  "attach under-storage; without arguments, what is attached",
-	  "The same URI again at the same path only changes the options. Keys "
+	  "The same URI again at the same path only changes the options, and "
+	  "never whether it is writable. Keys "
 	  "are stored and sent encrypted, and shown as ******. Options are "
 	  "those of the storage, see UNDER-STORAGES in acached(1), and uid=, "
 	  "gid= and umask= (octal): how files appear.",
@@ -313,6 +334,13 @@ const struct cli_command cli_commands[] = {
 	{ "fs", "mv", "FROM TO", "move or rename a file or a directory",
 	  "Into TO, if that is a directory. Nothing is replaced. " CACHE_ONLY,
 	  none, 2, 2, cmd_mv },
+	{ "fs", "persist", "PATH...",
+	  "wait until under-storage has what was written",
+	  "Of all that lies below the path, also what was written as "
+	  "must_cache. "
+	  "It shows how much is left, and what holds it up. Persisting goes on "
+	  "if this command is interrupted or its time is up.",
+	  persist_flags, 1, INT_MAX, cmd_persist },
 	{ "fs", "pin", "PATH [TIER...]", "keep in the cache what is cached",
 	  "It is not evicted, and fs free refuses it. With TIER (memory, ssd, "
 	  "hdd) it is kept on these. " BELOW,
@@ -335,6 +363,16 @@ const struct cli_command cli_commands[] = {
 	  "TIME from now on: 90s, 30m, 12h, 7d, or a number of milliseconds. "
 	  "Names and under-storage stay as they are. " BELOW,
 	  ttl_flags, 2, 2, cmd_set_ttl },
+	{ "fs", "setWriteType", "PATH TYPE",
+	  "when what is written reaches the storage",
+	  "async_through: close returns when workers have it on their disks, "
+	  "and "
+	  "the storage follows. cache_through: when the storage has it. "
+	  "through: "
+	  "the same, and it is not cached. must_cache: it stays with the "
+	  "workers "
+	  "until fs persist. " BELOW,
+	  none, 2, 2, cmd_set_write_type },
 	{ "fs", "stat", "PATH", "what is known of a file",
 	  "First as Alluxio printed it, in so far as it is known here, "
 	  "then for people. With --format each of %N (name), %z (bytes), %u, "
@@ -359,12 +397,16 @@ const struct cli_command cli_commands[] = {
 	  "They exist in the cache only: above and beside what is mounted.",
 	  none, 1, INT_MAX, cmd_touch },
 	{ "fs", "unmount", "PATH", "detach under-storage",
-	  "What was cached of it goes; under-storage stays as it is.", none, 1,
-	  1, cmd_unmount },
+	  "What was cached of it goes; under-storage stays as it is. "
+	  "If there are changes that are not persisted, it asks.",
+	  unmount_flags, 1, 1, cmd_unmount },
 	{ "fs", "unpin", "PATH", "let it be evicted again", NULL, none, 1, 1,
 	  cmd_unpin },
 	{ "fs", "unsetTtl", "PATH", "what is cached has no end", NULL, none, 1,
 	  1, cmd_unset_ttl },
+	{ "fs", "unsetWriteType", "PATH",
+	  "write it as what it lies in is written", NULL, none, 1, 1,
+	  cmd_unset_write_type },
 	{ "fs", "updateMount", "PATH", "change the options of a mount",
 	  "What is known and cached stays. Options that are not named stay as "
 	  "they are. One key is listed with the new options first, and if that "

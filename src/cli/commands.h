@@ -18,8 +18,12 @@ enum {
 	OPT_MAX,
 	OPT_STOP,
 	OPT_FORMAT,
-	OPT_VERBOSE
+	OPT_VERBOSE,
+	OPT_WRITABLE,
+	OPT_WRITE_TYPE,
 };
+
+#define WRITE_TYPES "async_through|cache_through|through|must_cache"
 
 /* How `fs load` goes. */
 enum {

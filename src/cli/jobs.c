@@ -5,14 +5,12 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/terminal.h"
+#include "cli/progress.h"
 #include "cli/text.h"
 
-/* How often a job is asked for, the longer it takes the more seldom, and how
- * often a line says so when nobody is at a terminal. */
+/* How often a job is asked for, the longer it takes the more seldom. */
 #define POLL_MIN_MS 10
 #define POLL_MAX_MS 200
-#define LINE_MS     5000
 
 static bool same_text(const schema_str *s, const char *word)
 {
@@ -90,43 +88,13 @@ int jobs_look(struct cli *cli, struct jobs_seen *seen)
 	return rv;
 }
 
-static void print_progress(struct cli *cli, const struct jobs_seen *s,
-			   uint64_t took_ms, unsigned columns)
-{
-	const uint64_t rate = took_ms ? s->bytes_done * 1000 / took_ms : 0;
-	const unsigned percent =
-		s->bytes ? (unsigned)(s->bytes_done * 100 / s->bytes) : 0;
-	char done[32], all[32], per_s[32], line[256];
-
-	text_size(done, sizeof(done), s->bytes_done);
-	text_size(all, sizeof(all), s->bytes);
-	text_size(per_s, sizeof(per_s), rate);
-	snprintf(
-		line, sizeof(line),
-		"%3u%% %llu/%llu files, %s of %s, %s/s, ETA %llu s%s", percent,
-		(unsigned long long)s->files_done, (unsigned long long)s->files,
-		done, all, per_s,
-		(unsigned long long)(rate && s->bytes > s->bytes_done
-					     ? (s->bytes - s->bytes_done) / rate
-					     : 0),
-		s->verifying && s->verify ? ", verifying" : "");
-	if (columns) /* a line that is wrapped could not be erased */
-		fprintf(cli->errors, "\r\033[K%.*s", (int)columns - 1, line);
-	else
-		fprintf(cli->errors, "%s\n", line);
-	fflush(cli->errors);
-}
-
 /* Once, before the first file is there. */
-static void warn_of_room(struct cli *cli, const struct jobs_seen *s,
-			 unsigned columns)
+static void warn_of_room(struct cli *cli, const struct jobs_seen *s)
 {
 	char takes[32], room[32];
 
 	text_size(takes, sizeof(takes), s->takes);
 	text_size(room, sizeof(room), s->room);
-	if (columns)
-		fputs("\r\033[K", cli->errors);
 	cli_warn(cli,
 		 "the files take %s, and the workers have room for %s: what "
 		 "does not fit is left out",
@@ -177,32 +145,27 @@ static uint64_t next_look_ms(const struct jobs_seen *s, uint64_t took_ms)
 
 int jobs_watch(struct cli *cli, struct jobs_seen *seen)
 {
-	const unsigned columns = terminal_columns(cli->errors);
-	uint64_t start, said = 0, now, wait;
+	struct progress p;
 	bool warned = false;
 	int rv;
 
-	catch_interrupt(cli, seen, columns);
-	if (columns)
-		setvbuf(cli->errors, NULL, _IOFBF, 512);
-	for (start = loop_now_ms(cli->loop);; cli_wait(cli, wait)) {
-		rv = jobs_look(cli, seen);
-		now = loop_now_ms(cli->loop) - start;
-		if (rv || !seen->running)
-			break;
-		if (seen->room && !warned)
-			warn_of_room(cli, seen, columns);
-		warned |= seen->room > 0;
-		if (columns || now - said >= LINE_MS) {
-			print_progress(cli, seen, now, columns);
-			said = now;
+	progress_init(&p, cli);
+	catch_interrupt(cli, seen, p.columns);
+	while (!(rv = jobs_look(cli, seen)) && seen->running) {
+		if (seen->room && !warned) {
+			progress_clear(&p);
+			warn_of_room(cli, seen);
+			warned = true;
 		}
-		wait = next_look_ms(seen, now);
+		progress_count(
+			&p,
+			&(struct progress_count){ seen->files_done, seen->files,
+						  seen->bytes_done,
+						  seen->bytes },
+			seen->verifying && seen->verify ? ", verifying" : "");
+		cli_wait(cli, next_look_ms(seen, progress_took_ms(&p)));
 	}
-	if (columns) {
-		fputs("\r\033[K", cli->errors);
-		fflush(cli->errors); /* before standard output */
-	}
+	progress_clear(&p);
 	signal(SIGINT, SIG_DFL);
 	return rv;
 }

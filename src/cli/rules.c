@@ -74,6 +74,7 @@ json_t *rules_json(const struct rules *r, const schema_bytes_array *ruled_by)
 		[RULE_COPIES] = "copies",
 		[RULE_TTL] = "ttl",
 		[RULE_QUOTA] = "quota",
+		[RULE_WRITE_TYPE] = "write_type",
 	};
 	json_t *kinds[RULE_KINDS] = { 0 }, *all = json_object();
 	size_t i;
@@ -89,6 +90,9 @@ json_t *rules_json(const struct rules *r, const schema_bytes_array *ruled_by)
 	if (r->quota)
 		kinds[RULE_QUOTA] =
 			json_pack("{s:o}", "bytes", text_json_number(r->quota));
+	if (r->write_type)
+		kinds[RULE_WRITE_TYPE] = json_pack(
+			"{s:s}", "type", write_type_name(r->write_type));
 	for (i = 0; i < RULE_KINDS; i++) {
 		if (!kinds[i])
 			continue;
@@ -143,5 +147,10 @@ void rules_print(struct cli *cli, const struct rules *r,
 		text_size(text, sizeof(text), r->quota);
 		fprintf(cli->out, "%-12s%s of the cache", "quota:", text);
 		end_rule(cli, ruled_by, RULE_QUOTA, path);
+	}
+	if (r->write_type) {
+		fprintf(cli->out, "%-12s%s",
+			"write type:", write_type_name(r->write_type));
+		end_rule(cli, ruled_by, RULE_WRITE_TYPE, path);
 	}
 }

@@ -72,6 +72,22 @@ void terminal_show(FILE *f, const char *lines)
 	fflush(f);
 }
 
+bool terminal_can_ask(FILE *f)
+{
+	return isatty(fileno(f)) && isatty(STDIN_FILENO);
+}
+
+bool terminal_agrees(FILE *f, const char *sentence)
+{
+	char answer[64];
+
+	fprintf(f, "%s.  Go on? [y/N] ", sentence);
+	fflush(f);
+	return fgets(answer, sizeof(answer), stdin) &&
+	       (strcasecmp(answer, "y\n") == 0 ||
+		strcasecmp(answer, "yes\n") == 0);
+}
+
 /* Not from the background, where that would stop us. */
 static void restore(void)
 {

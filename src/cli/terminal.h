@@ -14,6 +14,11 @@ unsigned terminal_columns(FILE *f);
  * into its width, and as many as fit into its height. */
 void terminal_show(FILE *f, const char *lines);
 
+/* Whether somebody sees `f` and types our standard input. */
+bool terminal_can_ask(FILE *f);
+/* Shows a sentence, and asks whether to go on. */
+bool terminal_agrees(FILE *f, const char *sentence);
+
 /*
  * The keys of the terminal that standard input is, as they are pressed and
  * without showing them, until terminal_close() or a signal ends the process.

@@ -39,6 +39,35 @@ int text_parse_size(const char *s, uint64_t *out)
 	return 0;
 }
 
+#define TIME_MAX_MS (UINT64_C(100) * 365 * 86400 * 1000)
+
+int text_parse_time(const char *s, uint64_t *ms)
+{
+	static const struct {
+		const char *name;
+		uint64_t ms;
+	} units[] = { { "", 1 },         { "ms", 1 },        { "s", 1000 },
+		      { "m", 60000 },    { "min", 60000 },   { "h", 3600000 },
+		      { "d", 86400000 }, { "day", 86400000 } };
+	unsigned long long n;
+	char *unit;
+	size_t i;
+
+	if (!isdigit((unsigned char)s[0]))
+		return -EINVAL;
+	errno = 0;
+	n = strtoull(s, &unit, 10);
+	for (i = 0; i < ARRAY_SIZE(units); i++)
+		if (strcasecmp(unit, units[i].name) == 0)
+			break;
+	if (i == ARRAY_SIZE(units) || (!n && !errno))
+		return -EINVAL;
+	if (errno || n > TIME_MAX_MS / units[i].ms)
+		return -ERANGE;
+	*ms = n * units[i].ms;
+	return 0;
+}
+
 void text_time(char *out, size_t size, uint64_t time_ns)
 {
 	time_t seconds = (time_t)time_ns_in(time_ns, TIME_NS_S);

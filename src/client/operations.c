@@ -302,6 +302,14 @@ struct client_operation client_unmount(const char *path)
 	};
 }
 
+struct client_operation client_unmount_by_force(const char *path)
+{
+	struct client_operation o = client_unmount(path);
+
+	o.request.unmount.force = true;
+	return o;
+}
+
 struct client_operation client_probe(uint32_t mount)
 {
 	return (struct client_operation){

@@ -229,8 +229,10 @@ struct client_operation client_update_mount(
 	const struct client_mount_update *u);
 
 /* No reply to speak of.  -EINVAL: nothing is mounted there; -EBUSY: there are
- * mounts below it. */
+ * mounts below it; -EINPROGRESS: its storage lacks changes. */
 struct client_operation client_unmount(const char *path);
+/* The same, and those changes are given up. */
+struct client_operation client_unmount_by_force(const char *path);
 
 /* Whether the under-storage of a mount answers right now; its error if not. */
 struct client_operation client_probe(uint32_t mount);
