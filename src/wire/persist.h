@@ -33,7 +33,8 @@ enum step_result {
  * directories, renames, removals) and `bytes`.  `all`: what is NOT_PERSISTED is
  * persisted too.  `since`: 0 at first, then what the reply had; changes that
  * come later need not be waited for.  `trouble`, an errno, and `why`: the last
- * attempt at some of it has failed, and is made again.
+ * attempt at some of it has failed, and is made again.  `moved`: files that the
+ * renames of directories among it have copied so far.
  */
 #define PERSIST_REQUEST(F) \
 	F(path_at, at)     \
@@ -45,10 +46,75 @@ enum step_result {
 	F(u64, entries)  \
 	F(u64, bytes)    \
 	F(u32, trouble)  \
-	F(str, why)
+	F(str, why)      \
+	F(u64, moved)
+
+/*
+ * A worker changes a storage only while it has a permit, which ends PERMIT_MS
+ * after it has asked for it, by its own clock.  A request that it has sent by
+ * then is taken to have had its effect, or none, LANDING_MS later.  So a leader
+ * knows when a step that was never answered can do nothing any more.
+ *
+ * `permit`: the steps that came with this number may go on, and no others.  The
+ * numbers of a worker ascend.  `unwanted`: steps that are of no use any more.
+ */
+#define PERMIT_MS         4000
+#define LANDING_MS        4000
+#define PERMIT_REQUEST(F) F(u32, worker)
+#define PERMIT_REPLY(F)   F(u64, permit) F(u64_array, unwanted)
+
+/* A worker has copied files of a directory that it moves, as the record has it,
+ * and removes them when this is answered.  -ESTALE: the step is not its own. */
+#define MOVED_REQUEST(F)      \
+	F(u32, worker)        \
+	F(u64, permit)        \
+	F(u64, step)          \
+	F(bytes_array, paths) \
+	F(bytes_array, were)  \
+	F(bytes_array, versions)
+#define MOVED_REPLY(F) F(bool, taken)
+
+/*
+ * Carries out a step, as struct step_view has it (core/steps.h), and answers
+ * when the worker does nothing more for it.  `others`: further files that a
+ * STEP_DELETE removes.  `tag`: see struct ufs_write.  `again`: an earlier
+ * attempt may have left something, which is discarded first; `give_up`: no more
+ * than that is done.  `urgent`: somebody waits for it.
+ *
+ * `trouble`, an errno, and `why`: it has failed, and `end` says nothing.
+ * `unsure`: a request got no answer, and may take effect within LANDING_MS.
+ */
+#define CARRY_OUT_REQUEST(F)   \
+	F(u64, permit)         \
+	F(u64, step)           \
+	F(u64, tag)            \
+	F(u32, kind)           \
+	F(u32, mount)          \
+	F(bytes, path)         \
+	F(bytes, to)           \
+	F(bytes_array, others) \
+	F(u32, mode)           \
+	F(u32, uid)            \
+	F(u32, gid)            \
+	F(u64, length)         \
+	F(u64, mtime_ns)       \
+	F(bytes, target)       \
+	F(staged, staged)      \
+	F(bool, again)         \
+	F(bool, give_up)       \
+	F(bool, urgent)
+#define CARRY_OUT_REPLY(F) \
+	F(step_end, end)   \
+	F(u32, trouble)    \
+	F(str, why)        \
+	F(bool, unsure)
 
 /* Numbers 54 to 57. */
-#define PERSIST_LEADER_CALLS(C) C(54, persist, PERSIST_REQUEST, PERSIST_REPLY)
+#define PERSIST_LEADER_CALLS(C)                        \
+	C(54, persist, PERSIST_REQUEST, PERSIST_REPLY) \
+	C(55, permit, PERMIT_REQUEST, PERMIT_REPLY)    \
+	C(56, moved, MOVED_REQUEST, MOVED_REPLY)
 
 /* Numbers 28 to 31. */
-#define PERSIST_WORKER_CALLS(C)
+#define PERSIST_WORKER_CALLS(C) \
+	C(28, carry_out, CARRY_OUT_REQUEST, CARRY_OUT_REPLY)

@@ -78,6 +78,8 @@ void serve_commit(void *role, struct rpc_call *call, const void *request);
 void serve_set_xattr(void *role, struct rpc_call *call, const void *request);
 void serve_xattrs(void *role, struct rpc_call *call, const void *request);
 void serve_persist(void *role, struct rpc_call *call, const void *request);
+void serve_permit(void *role, struct rpc_call *call, const void *request);
+void serve_moved(void *role, struct rpc_call *call, const void *request);
 void serve_set_attr(void *role, struct rpc_call *call, const void *req);
 
 void serve_set_rule(void *role, struct rpc_call *call, const void *req);
