@@ -77,6 +77,7 @@ libmaster_a_SOURCES += %D%/serve/serve_copies.c
 libmaster_a_SOURCES += %D%/serve/serve_entry.c
 libmaster_a_SOURCES += %D%/serve/serve_fsck.c
 libmaster_a_SOURCES += %D%/serve/serve_job.c
+libmaster_a_SOURCES += %D%/serve/serve_keep.c
 libmaster_a_SOURCES += %D%/serve/serve_look_at.c
 libmaster_a_SOURCES += %D%/serve/serve_meta.c
 libmaster_a_SOURCES += %D%/serve/serve_mount.c

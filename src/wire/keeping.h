@@ -1,12 +1,61 @@
 /*
  * How long workers keep drafts, and versions that were replaced while they are
  * read.  Tables of wire/messages.h.
+ *
+ * A draft goes only by the answer to its own worker's call `keep`, which a
+ * master gives when it is sure that it leads.  What masters send by themselves
+ * only says when it is worth asking, so it does no harm if it comes late.
  */
 
 #pragma once
 
+#define KEEP_DRAFTS_MAX 1000 /* of one call */
+
+/* A draft of the file `ino`.  `id`, unless it is 0: the version that is its
+ * content after edit number `mark`. */
+#define DRAFT_INFO(F) \
+	F(u64, draft) \
+	F(u64, ino)   \
+	F(u64, id)    \
+	F(u64, mark)  \
+	F(bool, damaged)
+
+/*
+ * Which of a worker's drafts are `unneeded`: no file, step or reader has its
+ * bytes there.  `cached`: those of their `id`s that are to stay as cached
+ * files, in the same order, without path and version.  `crowded`: writers wait
+ * for room.  -EPROTO: the master is not of `cluster`.
+ */
+#define KEEP_REQUEST(F)             \
+	F(bytes, cluster)           \
+	F(u32, worker)              \
+	F(draft_info_array, drafts) \
+	F(bool, crowded)
+#define KEEP_REPLY(F) F(u64_array, unneeded) F(file_info_array, cached)
+
 /* Numbers 58 to 60. */
-#define KEEPING_LEADER_CALLS(C)
+#define KEEPING_LEADER_CALLS(C) C(58, keep, KEEP_REQUEST, KEEP_REPLY)
+
+/* These drafts may be unneeded by now, or any may with `all`: the worker asks.
+ * An `id` is that of a version that was persisted. */
+#define DRAFTS_SPARE_REQUEST(F) F(draft_info_array, drafts) F(bool, all)
+#define DRAFTS_SPARE_REPLY(F)   F(bool, taken)
+
+/* `lacking`: those of `drafts` that the worker does not have sealed up to their
+ * `mark`, or has damaged.  `open`: how many drafts writers have open there, if
+ * it is to `count` them. */
+#define DRAFTS_LACKING_REQUEST(F) F(draft_info_array, drafts) F(bool, count)
+#define DRAFTS_LACKING_REPLY(F)   F(draft_info_array, lacking) F(u64, open)
+
+/* Those of these versions that somebody may have open: a client has named it as
+ * in use within READERS_MS, `named_ms` ago; or it was opened so lately that
+ * this may yet come, and `named_ms` is UINT32_MAX. */
+#define READERS_MS         10000
+#define READERS_REQUEST(F) F(u64_array, ids)
+#define READERS_REPLY(F)   F(u64_array, ids) F(u32_array, named_ms)
 
 /* Numbers 32 to 35. */
-#define KEEPING_WORKER_CALLS(C)
+#define KEEPING_WORKER_CALLS(C)                                             \
+	C(32, drafts_spare, DRAFTS_SPARE_REQUEST, DRAFTS_SPARE_REPLY)       \
+	C(33, drafts_lacking, DRAFTS_LACKING_REQUEST, DRAFTS_LACKING_REPLY) \
+	C(34, readers, READERS_REQUEST, READERS_REPLY)

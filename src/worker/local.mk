@@ -14,6 +14,7 @@ libworker_a_SOURCES += %D%/heed.c
 libworker_a_SOURCES += %D%/history.c %D%/history.h
 libworker_a_SOURCES += %D%/in_use.c %D%/in_use.h
 libworker_a_SOURCES += %D%/known_set.c
+libworker_a_SOURCES += %D%/keeping.c %D%/keeping.h
 libworker_a_SOURCES += %D%/listeners.c %D%/listeners.h
 libworker_a_SOURCES += %D%/load.c
 libworker_a_SOURCES += %D%/mounts.c %D%/mounts.h

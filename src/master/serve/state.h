@@ -96,6 +96,7 @@ void serve_free(void *role, struct rpc_call *call, const void *req);
 
 void serve_decommission(void *role, struct rpc_call *call, const void *req);
 void serve_replication(void *role, struct rpc_call *call, const void *req);
+void serve_keep(void *role, struct rpc_call *call, const void *req);
 
 void serve_holdings(void *role, struct rpc_call *call, const void *req);
 

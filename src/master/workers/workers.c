@@ -89,6 +89,32 @@ enum cached_share workers_cached(const struct workers *w, uint64_t file,
 	return n > 0 ? CACHED_PART : CACHED_NOTHING;
 }
 
+unsigned workers_having(const struct workers *w, const struct inode_view *v,
+			uint32_t *out, unsigned max, uint32_t *cached)
+{
+	const schema_u32_array *staged = &v->staged.workers;
+	unsigned n = workers_holders(w, v->id, out, max), at;
+	const struct known_worker *k;
+	size_t i;
+
+	*cached = workers_cached(w, v->id, out, n);
+	for (i = staged->n; max && i-- > 0;) {
+		k = workers_get(w, staged->at[i]);
+		if (!k || !k->live)
+			continue;
+		*cached = CACHED_ALL;
+		for (at = 0; at < n && out[at] != k->id; at++)
+			;
+		if (at == max)
+			at--;
+		else if (at == n)
+			n++;
+		memmove(out + 1, out, at * sizeof(*out));
+		out[0] = k->id;
+	}
+	return n;
+}
+
 /* Life and death. */
 
 static void forget_addresses(struct known_worker *k)

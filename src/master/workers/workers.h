@@ -108,6 +108,11 @@ unsigned workers_holders(const struct workers *w, uint64_t file, uint32_t *out,
 enum cached_share workers_cached(const struct workers *w, uint64_t file,
 				 const uint32_t *holders, unsigned n);
 
+/* The live workers that have bytes of a file, those with its draft first, and
+ * how much of it they have. */
+unsigned workers_having(const struct workers *w, const struct inode_view *v,
+			uint32_t *out, unsigned max, uint32_t *cached);
+
 /* Has the doubts in the reports looked at: what is no more is dropped by who
  * holds it. */
 void workers_drop_stale(struct workers *w);
