@@ -39,7 +39,8 @@ struct ufs_write {
 	uint64_t tag;
 	void (*pull)(struct ufs_write *w, struct ufs_pull *pull); /* put */
 	/* Is asked before each attempt at a request that changes what others
-	 * see; false ends the operation with -ECANCELED.  May be NULL. */
+	 * see; false ends the operation with -ECANCELED.  On any thread; may be
+	 * NULL. */
 	bool (*may_publish)(struct ufs_write *w);
 
 	/* The answer.  `version`: what stat and list say of these very bytes

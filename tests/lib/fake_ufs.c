@@ -9,38 +9,9 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "lib/fake_ufs_state.h"
 
 #define PIECE (256U << 10) /* progress is reported so often */
-
-struct object {
-	char *path;
-	uint64_t size, content;
-	const char *target; /* of a link */
-};
-
-struct fake_ufs {
-	struct list link; /* all there are */
-	struct ufs_ops ops;
-	char *uri;
-	uint64_t random;
-	struct object *objects; /* by path */
-	size_t n, room;
-	uint64_t last_content;
-	struct list calls; /* in flight */
-	struct fake_ufs_faults faults;
-	struct fake_ufs_numbers numbers;
-	unsigned fail_after, fail_n;
-	int fail_code;
-	bool held;
-};
-
-/* What one loop has open. */
-struct handle {
-	struct ufs ufs;
-	struct fake_ufs *f;
-	struct list link;
-	unsigned n_calls;
-};
 
 struct call {
 	bool travels; /* what it answers is settled: */
@@ -48,7 +19,7 @@ struct call {
 	struct timer timer;
 	struct list link;
 	struct ufs_req *req;
-	struct handle *h;
+	struct fake_handle *h;
 	ssize_t (*run)(struct call *c);
 	int code; /* it ends with this instead */
 	size_t got;
@@ -65,7 +36,7 @@ static uint64_t mix(uint64_t z)
 	return z ^ z >> 31;
 }
 
-static uint64_t draw(struct fake_ufs *f, uint64_t n)
+uint64_t fake_draw(struct fake_ufs *f, uint64_t n)
 {
 	return mix(f->random += UINT64_C(0x9e3779b97f4a7c15)) % n;
 }
@@ -133,7 +104,7 @@ uint64_t fake_ufs_version(const void *version, size_t len)
 /* Objects. */
 
 /* The first that is not below `path`. */
-static size_t lower_bound(const struct fake_ufs *f, const char *path)
+size_t fake_lower_bound(const struct fake_ufs *f, const char *path)
 {
 	size_t lo = 0, hi = f->n, mid;
 
@@ -147,9 +118,9 @@ static size_t lower_bound(const struct fake_ufs *f, const char *path)
 	return lo;
 }
 
-static struct object *find(const struct fake_ufs *f, const char *path)
+struct fake_object *fake_find(const struct fake_ufs *f, const char *path)
 {
-	size_t i = lower_bound(f, path);
+	size_t i = fake_lower_bound(f, path);
 
 	if (i == f->n || strcmp(f->objects[i].path, path) != 0)
 		return NULL;
@@ -158,11 +129,11 @@ static struct object *find(const struct fake_ufs *f, const char *path)
 
 uint64_t fake_ufs_put(struct fake_ufs *f, const char *path, uint64_t size)
 {
-	struct object *o = find(f, path);
+	struct fake_object *o = fake_find(f, path);
 	size_t i;
 
 	if (!o) {
-		i = lower_bound(f, path);
+		i = fake_lower_bound(f, path);
 		if (f->n == f->room) {
 			f->room = f->room ? 2 * f->room : 64;
 			f->objects = mem_resize(f->objects, f->room,
@@ -170,27 +141,32 @@ uint64_t fake_ufs_put(struct fake_ufs *f, const char *path, uint64_t size)
 		}
 		o = &f->objects[i];
 		memmove(o + 1, o, (f->n++ - i) * sizeof(*o));
-		o->path = mem_str(path);
+		*o = (struct fake_object){ .path = mem_str(path) };
 	}
-	o->size = size;
-	o->content = ++f->last_content;
-	o->target = NULL;
+	free(o->bytes);
+	*o = (struct fake_object){ .path = o->path,
+				   .size = size,
+				   .uid = UINT32_MAX,
+				   .gid = UINT32_MAX };
+	o->content = o->pattern = ++f->last_content;
+	o->mtime_ns = o->content * 1000000000;
 	return o->content;
 }
 
 void fake_ufs_link(struct fake_ufs *f, const char *path, const char *target)
 {
 	fake_ufs_put(f, path, strlen(target));
-	find(f, path)->target = target;
+	fake_find(f, path)->target = target;
 }
 
 void fake_ufs_remove(struct fake_ufs *f, const char *path)
 {
-	struct object *o = find(f, path);
+	struct fake_object *o = fake_find(f, path);
 
 	if (!o)
 		return;
 	free(o->path);
+	free(o->bytes);
 	f->n--;
 	memmove(o, o + 1, (f->n - (size_t)(o - f->objects)) * sizeof(*o));
 }
@@ -198,29 +174,48 @@ void fake_ufs_remove(struct fake_ufs *f, const char *path)
 uint64_t fake_ufs_content(const struct fake_ufs *f, const char *path,
 			  uint64_t *size)
 {
-	const struct object *o = find(f, path);
+	const struct fake_object *o = fake_find(f, path);
 
 	if (o && size)
 		*size = o->size;
 	return o ? o->content : 0;
 }
 
-static void object_stat(const struct object *o, struct ufs_stat *st)
+void fake_object_stat(const struct fake_object *o, struct ufs_stat *st)
 {
 	*st = (struct ufs_stat){ .size = o->size,
-				 .mtime_ns = o->content * 1000000000,
-				 .mode = o->target ? S_IFLNK : S_IFREG,
+				 .mtime_ns = o->mtime_ns,
+				 .mode = (o->target ? S_IFLNK : S_IFREG) |
+					 o->permissions,
 				 .target = o->target,
-				 .uid = UINT32_MAX,
-				 .gid = UINT32_MAX };
+				 .uid = o->uid,
+				 .gid = o->gid };
 	set_version(&st->version, o->content);
 }
 
-static void dir_stat(struct ufs_stat *st)
+void fake_object_read(const struct fake_object *o, uint64_t offset, void *buf,
+		      size_t len)
+{
+	if (o->bytes)
+		memcpy(buf, o->bytes + offset, len);
+	else
+		fake_ufs_bytes(o->pattern, offset, buf, len);
+}
+
+/* `first` is the first key below the directory, whose prefix has `len` bytes.
+ */
+static void dir_stat(const struct fake_object *first, size_t len,
+		     struct ufs_stat *st)
 {
 	*st = (struct ufs_stat){ .mode = S_IFDIR,
 				 .uid = UINT32_MAX,
 				 .gid = UINT32_MAX };
+	if (!first || first->path[len] || first->uid == UINT32_MAX)
+		return;
+	st->mode |= first->permissions;
+	st->uid = first->uid;
+	st->gid = first->gid;
+	st->mtime_ns = first->mtime_ns;
 }
 
 /* "path/", or "" for the root; the caller's. */
@@ -229,30 +224,37 @@ static char *prefix_of(const char *path)
 	return *path ? mem_printf("%s/", path) : mem_str("");
 }
 
-static bool has_prefix(const struct fake_ufs *f, size_t i, const char *prefix)
+bool fake_has_prefix(const struct fake_ufs *f, size_t i, const char *prefix)
 {
 	return i < f->n &&
 	       strncmp(f->objects[i].path, prefix, strlen(prefix)) == 0;
+}
+
+int fake_ufs_stat(const struct fake_ufs *f, const char *path,
+		  struct ufs_stat *st)
+{
+	char *prefix = prefix_of(path);
+	const struct fake_object *o = fake_find(f, path);
+	int rv = 0;
+
+	if (!*path || fake_has_prefix(f, fake_lower_bound(f, prefix), prefix))
+		dir_stat(fake_find(f, prefix), strlen(prefix), st);
+	else if (o)
+		fake_object_stat(o, st);
+	else
+		rv = -ENOENT;
+	free(prefix);
+	return rv;
 }
 
 /* Requests. */
 
 static ssize_t run_stat(struct call *c)
 {
-	const struct fake_ufs *f = c->h->f;
-	char *prefix = prefix_of(c->req->path);
-	const struct object *o = find(f, c->req->path);
-	ssize_t rv = 0;
-
-	if (!*c->req->path || has_prefix(f, lower_bound(f, prefix), prefix))
-		dir_stat(&c->req->stat);
-	else if (o)
-		object_stat(o, &c->req->stat);
-	else
-		rv = err_set(&c->req->err, -ENOENT, "%s: no such object",
-			     c->req->path);
-	free(prefix);
-	return rv;
+	if (fake_ufs_stat(c->h->f, c->req->path, &c->req->stat))
+		return err_set(&c->req->err, -ENOENT, "%s: no such object",
+			       c->req->path);
+	return 0;
 }
 
 /* The index behind all that begin with the first `len` bytes of `path`. */
@@ -271,17 +273,22 @@ static size_t collect(const struct fake_ufs *f, const char *prefix, size_t *at,
 	const char *name, *slash;
 	size_t n = 0, len;
 
-	while (n < limit && has_prefix(f, *at, prefix)) {
+	while (n < limit && fake_has_prefix(f, *at, prefix)) {
 		name = f->objects[*at].path + skip;
+		if (!*name) { /* the directory itself */
+			++*at;
+			continue;
+		}
 		slash = strchr(name, '/');
 		len = slash ? (size_t)(slash - name) : strlen(name);
 		entries[n].name = mem_strn(name, len);
 		if (slash) {
-			dir_stat(&entries[n].stat);
+			dir_stat(&f->objects[*at], skip + len + 1,
+				 &entries[n].stat);
 			*at = skip_prefix(f, *at, f->objects[*at].path,
 					  skip + len + 1);
 		} else {
-			object_stat(&f->objects[*at], &entries[n].stat);
+			fake_object_stat(&f->objects[*at], &entries[n].stat);
 			++*at;
 		}
 		n++;
@@ -300,10 +307,11 @@ static ssize_t run_list(struct call *c)
 
 	if (req->limit && req->limit < limit)
 		limit = req->limit;
-	at = lower_bound(f, req->token ? req->token : prefix);
+	at = fake_lower_bound(f, req->token ? req->token : prefix);
 	free(req->token);
 	req->token = NULL;
-	if (*prefix && !has_prefix(f, lower_bound(f, prefix), prefix)) {
+	if (*prefix &&
+	    !fake_has_prefix(f, fake_lower_bound(f, prefix), prefix)) {
 		free(prefix);
 		return err_set(&req->err, -ENOENT, "%s: no such prefix",
 			       req->path);
@@ -311,7 +319,7 @@ static ssize_t run_list(struct call *c)
 	entries = mem_array(limit, sizeof(*entries));
 	req->n_entries = collect(f, prefix, &at, entries, limit);
 	req->entries = entries;
-	req->more = has_prefix(f, at, prefix);
+	req->more = fake_has_prefix(f, at, prefix);
 	if (req->more)
 		req->token = mem_str(f->objects[at].path);
 	free(prefix);
@@ -321,13 +329,13 @@ static ssize_t run_list(struct call *c)
 static ssize_t run_read(struct call *c)
 {
 	struct ufs_req *req = c->req;
-	const struct object *o = find(c->h->f, req->path);
+	const struct fake_object *o = fake_find(c->h->f, req->path);
 	size_t n = req->len;
 
 	if (!o)
 		return err_set(&req->err, -ENOENT, "%s: no such object",
 			       req->path);
-	object_stat(o, &req->stat);
+	fake_object_stat(o, &req->stat);
 	if (req->version &&
 	    !ufs_version_equal(req->version, &req->stat.version))
 		return err_set(&req->err, ERR_CHANGED, "%s: changed",
@@ -337,9 +345,9 @@ static ssize_t run_read(struct call *c)
 	if (n > o->size - req->offset)
 		n = (size_t)(o->size - req->offset);
 	if (c->got < n) {
-		fake_ufs_bytes(o->content, req->offset + c->got,
-			       (char *)req->buf + c->got,
-			       n - c->got < PIECE ? n - c->got : PIECE);
+		fake_object_read(o, req->offset + c->got,
+				 (char *)req->buf + c->got,
+				 n - c->got < PIECE ? n - c->got : PIECE);
 		c->got += n - c->got < PIECE ? n - c->got : PIECE;
 	}
 	if (c->got < n)
@@ -436,7 +444,7 @@ static void on_due(struct timer *t)
 	free_entries(entries, n_entries);
 }
 
-static int fault(struct fake_ufs *f)
+int fake_fault(struct fake_ufs *f)
 {
 	if (f->fail_n && f->fail_after == 0) {
 		f->fail_n--;
@@ -445,7 +453,7 @@ static int fault(struct fake_ufs *f)
 	}
 	if (f->fail_n)
 		f->fail_after--;
-	if (draw(f, 1000000) >= f->faults.fail_per_million)
+	if (fake_draw(f, 1000000) >= f->faults.fail_per_million)
 		return 0;
 	f->numbers.failed++;
 	return f->faults.code ? f->faults.code : -EIO;
@@ -454,7 +462,7 @@ static int fault(struct fake_ufs *f)
 static struct call *submit(struct ufs *u, struct ufs_req *req, ufs_done_fn done,
 			   ssize_t (*run)(struct call *c))
 {
-	struct handle *h = container_of(u, struct handle, ufs);
+	struct fake_handle *h = container_of(u, struct fake_handle, ufs);
 	struct call *c = mem_alloc(sizeof(*c));
 	const struct fake_ufs_faults *faults = &h->f->faults;
 	uint64_t wait;
@@ -468,14 +476,15 @@ static struct call *submit(struct ufs *u, struct ufs_req *req, ufs_done_fn done,
 	c->req = req;
 	c->h = h;
 	c->run = run;
-	c->code = fault(h->f);
+	c->code = fake_fault(h->f);
 	h->n_calls++;
 	if (run == run_read) {
 		count_read(c);
 		c->reads = true;
 	}
 	list_push_back(&h->f->calls, &c->link);
-	wait = faults->min_ms + draw(h->f, faults->max_ms - faults->min_ms + 1);
+	wait = faults->min_ms +
+	       fake_draw(h->f, faults->max_ms - faults->min_ms + 1);
 	loop_timer_start(u->env.loop, &c->timer, wait, on_due);
 	return c;
 }
@@ -508,7 +517,7 @@ static void fake_cancel(struct ufs *u, struct ufs_req *req)
 
 static void fake_close(struct ufs *u)
 {
-	struct handle *h = container_of(u, struct handle, ufs);
+	struct fake_handle *h = container_of(u, struct fake_handle, ufs);
 
 	assert(!h->n_calls);
 	list_remove(&h->link);
@@ -536,6 +545,7 @@ static const struct ufs_ops ufs_fake = {
 	.list = fake_list,
 	.read = fake_read,
 	.cancel = fake_cancel,
+	.write = &fake_flat_writes,
 };
 
 /* The storages. */
@@ -557,7 +567,7 @@ int fake_ufs_open(struct ufs **out, const struct ufs_env *env, const char *uri,
 		  struct err *err)
 {
 	struct fake_ufs *f = storage_of(uri);
-	struct handle *h;
+	struct fake_handle *h;
 
 	if (!f)
 		return err_set(err, -EPROTONOSUPPORT,
@@ -580,6 +590,7 @@ struct fake_ufs *fake_ufs_new(const char *uri, uint64_t seed)
 	f->uri = mem_str(uri);
 	f->random = seed;
 	list_init(&f->calls);
+	list_init(&f->writes);
 	list_push_back(&storages, &f->link);
 	return f;
 }
@@ -590,8 +601,11 @@ void fake_ufs_free(struct fake_ufs *f)
 
 	assert(list_empty(&f->calls));
 	list_remove(&f->link);
-	for (i = 0; i < f->n; i++)
+	fake_writes_close(f);
+	for (i = 0; i < f->n; i++) {
 		free(f->objects[i].path);
+		free(f->objects[i].bytes);
+	}
 	free(f->objects);
 	free(f->uri);
 	free(f);
@@ -623,6 +637,7 @@ void fake_ufs_hold(struct fake_ufs *f, bool hold)
 	f->held = hold;
 	if (hold)
 		return;
+	fake_writes_release(f);
 	for (link = f->calls.next; link != &f->calls; link = link->next) {
 		c = list_entry(link, struct call, link);
 		loop_timer_stop(&c->timer);
@@ -638,12 +653,12 @@ const struct fake_ufs_numbers *fake_ufs_numbers(const struct fake_ufs *f)
 void fake_ufs_drop(struct loop *l)
 {
 	struct list *link, *next, *call, *next_call;
-	struct handle *h;
+	struct fake_handle *h;
 	struct call *c;
 
 	for (link = handles.next; link != &handles; link = next) {
 		next = link->next;
-		h = list_entry(link, struct handle, link);
+		h = list_entry(link, struct fake_handle, link);
 		if (h->ufs.env.loop != l)
 			continue;
 		for (call = h->f->calls.next; call != &h->f->calls;
@@ -653,6 +668,7 @@ void fake_ufs_drop(struct loop *l)
 			if (c->h == h)
 				call_free(c);
 		}
+		fake_writes_drop(h);
 		fake_close(&h->ufs);
 	}
 }

@@ -6,6 +6,11 @@
  * answers take time and fail as told.  What an object contains follows from a
  * number, its content, which its version names: whoever has a version can tell
  * every byte that is right.  Times are in ms, sizes in bytes.
+ *
+ * It takes writes (ufs/ufs_write.h) as S3 does, or after
+ * fake_ufs_set_directories() as a file system does.  What is written, copied,
+ * renamed or given attributes gets a new version, which does not tell its
+ * bytes: fake_ufs_read() does.
  */
 
 #pragma once
@@ -21,6 +26,8 @@ struct fake_ufs_faults {
 	unsigned page;             /* entries a page; 0: 1,000 */
 	unsigned list_back_ms;     /* a page is so old when it comes */
 	unsigned stat_back_ms;     /* so is what one path is */
+	/* Writes that take effect, and then fail as `unsure`. */
+	unsigned lose_per_million;
 };
 
 struct fake_ufs_numbers {
@@ -31,6 +38,13 @@ struct fake_ufs_numbers {
 	/* Reads that overlapped one of the same version in flight: from the
 	 * same loop, and from any. */
 	uint64_t overlaps, any_overlaps;
+
+	uint64_t puts, discards, makes, set_attrs, renames, copies, removes;
+	uint64_t bytes_put;
+	unsigned writing, most_writing; /* operations in flight */
+	/* Puts and copies whose process crashed, and which nobody has discarded
+	 * or done again. */
+	unsigned leftovers;
 };
 
 /* `uri` such as "fake://bucket"; no two of the same at a time. */
@@ -49,6 +63,24 @@ void fake_ufs_remove(struct fake_ufs *f, const char *path);
 /* The content under this path and its size; 0: no object. */
 uint64_t fake_ufs_content(const struct fake_ufs *f, const char *path,
 			  uint64_t *size);
+
+/* What stat would answer; 0 or -ENOENT. */
+int fake_ufs_stat(const struct fake_ufs *f, const char *path,
+		  struct ufs_stat *st);
+/* The bytes of any file, short at its end; or -ENOENT. */
+ssize_t fake_ufs_read(const struct fake_ufs *f, const char *path,
+		      uint64_t offset, void *buf, size_t len);
+/* The i-th path in the order of bytes, or NULL.  That of a directory which was
+ * made ends in a slash. */
+const char *fake_ufs_path(const struct fake_ufs *f, size_t i);
+
+/* From now on it has directories, links, owners and rename, and no copy. */
+void fake_ufs_set_directories(struct fake_ufs *f);
+/* From now on it has no write operations, as a web server. */
+void fake_ufs_set_read_only(struct fake_ufs *f);
+/* The next `n` writes take effect, and then fail with -ETIMEDOUT as `unsure`.
+ */
+void fake_ufs_lose(struct fake_ufs *f, unsigned n);
 
 /* From now on it is `distant` (struct ufs_ops). */
 void fake_ufs_set_distant(struct fake_ufs *f);

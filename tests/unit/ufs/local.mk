@@ -18,6 +18,7 @@ check_PROGRAMS += \
 	%D%/hdfs/test_hdfs_config \
 	%D%/hdfs/test_hdfs_token \
 	%D%/local/test_beneath \
+	%D%/local/test_local_write \
 	%D%/local/test_own_dirs \
 	%D%/local/test_ufs_local \
 	%D%/s3/test_s3_adapt \
@@ -58,6 +59,7 @@ check_PROGRAMS += \
 %C%_hdfs_test_hdfs_config_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_hdfs_test_hdfs_token_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_local_test_beneath_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
+%C%_local_test_local_write_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_local_test_own_dirs_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_local_test_ufs_local_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_s3_test_s3_adapt_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)

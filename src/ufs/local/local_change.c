@@ -1,0 +1,526 @@
+#include "ufs/local/local_change.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "ufs/ufs_driver.h"
+#include "ufs/ufs_temporary.h"
+
+enum { HOLE = 4096, WRITE_BEHIND = 1 << 20 };
+
+/* Says that `call` has failed with errno. */
+static int failed(struct ufs_write *w, const char *call)
+{
+	/* EOPNOTSUPP would mean that no such thing can be stored. */
+	return err_set(&w->err, errno == EOPNOTSUPP ? -EIO : -errno, "%s: %m",
+		       call);
+}
+
+/* To be asked right before each call that changes what others see. */
+static int check_may_publish(struct ufs_write *w)
+{
+	return ufs_write_may_publish(w)
+		       ? 0
+		       : err_set(&w->err, -ECANCELED, "cancelled");
+}
+
+/* Some network file systems cannot sync a directory, and need not. */
+static int sync_fd(struct ufs_write *w, int fd)
+{
+	return fsync(fd) < 0 && errno != EINVAL ? failed(w, "fsync") : 0;
+}
+
+/* `dir` may be open with O_PATH. */
+static int sync_directory(struct ufs_write *w, int dir)
+{
+	int fd = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), rv;
+
+	if (fd < 0)
+		return failed(w, "open its directory");
+	rv = sync_fd(w, fd);
+	close(fd);
+	return rv;
+}
+
+static int open_name(int dir, const char *name, int flags)
+{
+	return openat(dir, name, flags | O_NOFOLLOW | O_CLOEXEC);
+}
+
+/* Returns a descriptor of the directory `name`, or a code. */
+static int enter(struct ufs_write *w, int dir, const char *name, bool make)
+{
+	int fd, rv;
+
+	if (strcmp(name, "..") == 0)
+		return err_set(&w->err, -EACCES, "the path leads out");
+	fd = open_name(dir, name, O_PATH | O_DIRECTORY);
+	if (fd < 0 && errno == ENOENT && make) {
+		if (mkdirat(dir, name, 0777) < 0 && errno != EEXIST)
+			return failed(w, "make a directory above it");
+		rv = sync_directory(w, dir);
+		if (rv)
+			return rv;
+		fd = open_name(dir, name, O_PATH | O_DIRECTORY);
+	}
+	return fd < 0 ? failed(w, "open a directory above it") : fd;
+}
+
+/* With `make` the directories that lack are made.  The root is "." in itself.
+ */
+static int place_open(const struct local *l, struct ufs_write *w,
+		      const char *path, bool make, struct local_place *at)
+{
+	const char *slash;
+	char *name;
+	int dir = own_dirs_check(l->own, &w->err), next;
+
+	*at = (struct local_place){ .dir = -1, .name = "." };
+	if (dir >= 0) {
+		dir = open(l->root[0] ? l->root : "/",
+			   O_PATH | O_DIRECTORY | O_CLOEXEC);
+		if (dir < 0)
+			dir = failed(w, "open the root");
+	}
+	/* A root that is away must not look like a file that is gone. */
+	if (dir < 0)
+		return dir == -ENOENT || dir == -ENOTDIR ? -ENODEV : dir;
+	for (; (slash = strchr(path, '/')); path = slash + 1, dir = next) {
+		name = mem_strn(path, (size_t)(slash - path));
+		next = enter(w, dir, name, make);
+		free(name);
+		close(dir);
+		if (next < 0)
+			return next == -ENOTDIR && !make ? -ENOENT : next;
+	}
+	if (strcmp(path, "..") == 0) {
+		close(dir);
+		return err_set(&w->err, -EACCES, "the path leads out");
+	}
+	*at = (struct local_place){ .dir = dir, .name = *path ? path : "." };
+	return 0;
+}
+
+static void place_close(struct local_place *at)
+{
+	if (at->dir >= 0)
+		close(at->dir);
+	at->dir = -1;
+}
+
+/* Attributes. */
+
+/* Whether errno says that we may not set this attribute, or nobody can. */
+static bool is_not_for_us(void)
+{
+	return errno == EPERM || errno == EACCES || errno == EINVAL ||
+	       errno == EOPNOTSUPP || errno == ENOSYS;
+}
+
+static uint32_t permissions_for(const struct ufs_write *w, bool owned)
+{
+	uint32_t mode = w->stat.mode & 07777;
+
+	/* A program must not run as us because its owner wanted it to run as
+	 * himself; and we have to read and fill what we have written. */
+	if (!owned && !S_ISDIR(w->stat.mode))
+		mode &= ~(uint32_t)(S_ISUID | S_ISGID);
+	if (!owned || geteuid() != 0)
+		mode |= S_ISDIR(w->stat.mode) ? S_IRWXU : S_IRUSR;
+	return mode;
+}
+
+/* Gives what it may to `fd`, or to the link `link` in the directory `fd`. */
+static int give_attrs(struct ufs_write *w, int fd, const char *link)
+{
+	const struct ufs_stat *st = &w->stat;
+	const struct timespec times[2] = {
+		{ .tv_nsec = UTIME_OMIT },
+		{ (time_t)(st->mtime_ns / NS_PER_S),
+		  (long)(st->mtime_ns % NS_PER_S) },
+	};
+	int rv;
+
+	if (st->uid != UINT32_MAX) {
+		rv = link ? fchownat(fd, link, st->uid, st->gid,
+				     AT_SYMLINK_NOFOLLOW)
+			  : fchown(fd, st->uid, st->gid);
+		if (rv < 0 && !is_not_for_us())
+			return failed(w, "chown");
+		if (!link && fchmod(fd, permissions_for(w, rv == 0)) < 0 &&
+		    !is_not_for_us())
+			return failed(w, "chmod");
+	} else if (!st->mtime_ns) {
+		return 0;
+	}
+	rv = link ? utimensat(fd, link, times, AT_SYMLINK_NOFOLLOW)
+		  : futimens(fd, times);
+	return rv < 0 && !is_not_for_us() ? failed(w, "set its time") : 0;
+}
+
+static int look(struct ufs_write *w, int fd, struct ufs_stat *st)
+{
+	struct stat sb;
+
+	*st = (struct ufs_stat){ 0 };
+	if (local_fstat(fd, &sb) < 0)
+		return failed(w, "stat");
+	local_fill_stat(st, &sb);
+	return 0;
+}
+
+static void answer_with(struct ufs_write *w, const struct ufs_stat *st)
+{
+	w->version = st->version;
+	w->has_attrs = st->uid == w->stat.uid && st->gid == w->stat.gid &&
+		       (S_ISLNK(st->mode) ||
+			(st->mode & 07777) == (w->stat.mode & 07777));
+}
+
+/* Renames what `fd` is open to, and makes that durable. */
+static int move(struct ufs_write *w, int fd, const struct local_place *from,
+		const struct local_place *to)
+{
+	struct ufs_stat before, after;
+	int rv = look(w, fd, &before);
+
+	if (!rv)
+		rv = check_may_publish(w);
+	if (rv)
+		return rv;
+	if (renameat(from->dir, from->name, to->dir, to->name) < 0)
+		return failed(w, "rename");
+	rv = look(w, fd, &after);
+	if (rv)
+		return rv;
+	/* If somebody has written to it meanwhile, it is to look replaced. */
+	if (after.size != before.size || after.mtime_ns != before.mtime_ns)
+		after.version = before.version;
+	w->was = before.version;
+	answer_with(w, &after);
+	return sync_directory(w, to->dir);
+}
+
+/* Files. */
+
+/* Leaves the temporary name free, and in directories that are there. */
+static int file_prepare(const struct local *l, struct ufs_write *w,
+			struct local_file *f)
+{
+	int rv = ufs_refuse_temporary(w->path, &w->err);
+
+	*f = (struct local_file){ .place.dir = -1, .fd = -1 };
+	if (!rv)
+		rv = place_open(l, w, w->path, true, &f->place);
+	if (rv)
+		return rv;
+	f->temporary = ufs_temporary_path("", w->tag);
+	if (unlinkat(f->place.dir, f->temporary, 0) < 0 && errno != ENOENT)
+		return failed(w, "remove an earlier attempt");
+	return 0;
+}
+
+int local_file_create(const struct local *l, struct ufs_write *w,
+		      struct local_file *f)
+{
+	int rv = file_prepare(l, w, f);
+
+	if (rv)
+		return rv;
+	f->fd = openat(f->place.dir, f->temporary,
+		       O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
+		       w->stat.uid == UINT32_MAX ? 0666 : 0600);
+	return f->fd < 0 ? failed(w, "create") : 0;
+}
+
+/* How many bytes at the start are in blocks that are all zeros, or are not. */
+static size_t run_length(const char *at, size_t len, bool zeros)
+{
+	size_t i, n;
+
+	for (i = 0; i < len; i += n) {
+		n = len - i < HOLE ? len - i : HOLE;
+		if ((!at[i] && memcmp(at + i, at + i + 1, n - 1) == 0) != zeros)
+			break;
+	}
+	return i;
+}
+
+int local_file_write(const struct local_file *f, const struct ufs_pull *bytes)
+{
+	const char *buf = bytes->buf;
+	size_t at = 0, end;
+	ssize_t n;
+
+	while (at < bytes->len) {
+		at += run_length(buf + at, bytes->len - at, true);
+		end = at + run_length(buf + at, bytes->len - at, false);
+		while (at < end) {
+			n = pwrite(f->fd, buf + at, end - at,
+				   (off_t)(bytes->offset + at));
+			if (n < 0 && errno != EINTR)
+				return -errno;
+			at += n > 0 ? (size_t)n : 0;
+		}
+	}
+	/* The disk works while the next parts come; fsync() tells failures. */
+	if (bytes->len >= WRITE_BEHIND)
+		sync_file_range(f->fd, (off_t)bytes->offset, (off_t)bytes->len,
+				SYNC_FILE_RANGE_WRITE);
+	return 0;
+}
+
+int local_file_seal(struct ufs_write *w, const struct local_file *f)
+{
+	int rv;
+
+	if (lseek(f->fd, 0, SEEK_END) != (off_t)w->stat.size &&
+	    ftruncate(f->fd, (off_t)w->stat.size) < 0)
+		return failed(w, "set its length");
+	rv = give_attrs(w, f->fd, NULL);
+	if (rv)
+		return rv;
+	return fsync(f->fd) < 0 ? failed(w, "fsync") : 0;
+}
+
+/* Another attempt with the same tag may have taken the name. */
+static bool has_its_name(const struct local_file *f)
+{
+	struct stat named, own;
+
+	return f->fd >= 0 && fstat(f->fd, &own) == 0 &&
+	       fstatat(f->place.dir, f->temporary, &named,
+		       AT_SYMLINK_NOFOLLOW) == 0 &&
+	       named.st_ino == own.st_ino;
+}
+
+int local_file_publish(struct ufs_write *w, struct local_file *f)
+{
+	const struct local_place from = { f->place.dir, f->temporary };
+	int rv;
+
+	if (!has_its_name(f))
+		return err_set(&w->err, -EAGAIN,
+			       "%s was removed while it was written",
+			       f->temporary);
+	rv = move(w, f->fd, &from, &f->place);
+	w->was.len = 0;
+	return rv;
+}
+
+void local_file_close(struct local_file *f)
+{
+	if (has_its_name(f))
+		unlinkat(f->place.dir, f->temporary, 0);
+	if (f->fd >= 0)
+		close(f->fd);
+	place_close(&f->place);
+	free(f->temporary);
+}
+
+int local_discard(const struct local *l, struct ufs_write *w)
+{
+	char *path = ufs_temporary_path(w->path, w->tag);
+	struct local_place at;
+	int rv = place_open(l, w, path, false, &at);
+
+	if (!rv)
+		rv = unlinkat(at.dir, at.name, 0) < 0
+			     ? failed(w, "remove")
+			     : sync_directory(w, at.dir);
+	place_close(&at);
+	free(path);
+	return rv == -ENOENT || rv == -ENAMETOOLONG ? 0 : rv;
+}
+
+/* Names. */
+
+static int change_attrs(struct ufs_write *w, const struct local_place *at)
+{
+	struct ufs_stat before, after;
+	const bool link = S_ISLNK(w->stat.mode);
+	int fd, rv;
+
+	/* A pipe that took the file's place must not hold us up. */
+	fd = open_name(at->dir, at->name,
+		       link ? O_PATH : O_RDONLY | O_NONBLOCK | O_NOCTTY);
+	if (fd < 0 && errno != ELOOP)
+		return failed(w, "open");
+	rv = fd < 0 ? 0 : look(w, fd, &before);
+	if (!rv && (fd < 0 || (before.mode ^ w->stat.mode) & S_IFMT))
+		rv = err_set(&w->err, -ENOENT,
+			     "something of another kind has its name");
+	if (!rv)
+		rv = check_may_publish(w);
+	if (!rv)
+		rv = give_attrs(w, link ? at->dir : fd, link ? at->name : NULL);
+	if (!rv)
+		rv = look(w, fd, &after);
+	if (!rv) {
+		w->was = before.version;
+		answer_with(w, &after);
+		rv = link ? sync_directory(w, at->dir) : sync_fd(w, fd);
+	}
+	if (fd >= 0)
+		close(fd);
+	return rv;
+}
+
+static int make_directory(const struct local *l, struct ufs_write *w)
+{
+	struct local_place at;
+	int rv = ufs_refuse_temporary(w->path, &w->err);
+
+	if (!rv)
+		rv = place_open(l, w, w->path, true, &at);
+	if (rv)
+		return rv;
+	if (mkdirat(at.dir, at.name, w->stat.uid == UINT32_MAX ? 0777 : 0700) &&
+	    errno != EEXIST)
+		rv = failed(w, "mkdir");
+	if (!rv)
+		rv = change_attrs(w, &at);
+	if (!rv)
+		rv = sync_directory(w, at.dir);
+	place_close(&at);
+	return rv == -ENOENT ? -ENOTDIR : rv;
+}
+
+static int make_link(const struct local *l, struct ufs_write *w)
+{
+	struct local_file f;
+	int rv = file_prepare(l, w, &f);
+
+	if (!rv && symlinkat(w->stat.target, f.place.dir, f.temporary) < 0)
+		/* That is how a file system says that it has no links. */
+		rv = errno == EPERM || errno == EOPNOTSUPP
+			     ? err_set(&w->err, -EOPNOTSUPP, "symlink: %m")
+			     : failed(w, "symlink");
+	if (!rv) {
+		f.fd = open_name(f.place.dir, f.temporary, O_PATH);
+		rv = f.fd < 0 ? failed(w, "open")
+			      : give_attrs(w, f.place.dir, f.temporary);
+	}
+	if (!rv)
+		rv = local_file_publish(w, &f);
+	local_file_close(&f);
+	return rv;
+}
+
+int local_make(const struct local *l, struct ufs_write *w)
+{
+	if (S_ISDIR(w->stat.mode))
+		return make_directory(l, w);
+	if (S_ISLNK(w->stat.mode))
+		return make_link(l, w);
+	return err_set(&w->err, -EOPNOTSUPP,
+		       "only files, directories and links are stored");
+}
+
+int local_set_attrs(const struct local *l, struct ufs_write *w)
+{
+	struct local_place at;
+	int rv = place_open(l, w, w->path, false, &at);
+
+	if (!rv)
+		rv = change_attrs(w, &at);
+	place_close(&at);
+	return rv;
+}
+
+static bool are_siblings(const char *a, const char *b)
+{
+	const char *end_a = strrchr(a, '/'), *end_b = strrchr(b, '/');
+
+	if (!end_a || !end_b)
+		return end_a == end_b;
+	return end_a - a == end_b - b && !memcmp(a, b, (size_t)(end_a - a));
+}
+
+/* rename() leaves both names if they are hard links of one file. */
+static int remove_twin(struct ufs_write *w, int fd,
+		       const struct local_place *from)
+{
+	struct stat named, moved;
+	struct ufs_stat st;
+	int rv;
+
+	/* With one link, the two names differ only in what the file system
+	 * ignores, such as case. */
+	if (fstatat(from->dir, from->name, &named, AT_SYMLINK_NOFOLLOW) < 0 ||
+	    fstat(fd, &moved) < 0 || named.st_ino != moved.st_ino ||
+	    S_ISDIR(named.st_mode) || named.st_nlink < 2 ||
+	    strcasecmp(w->path, w->to) == 0)
+		return 0;
+	if (unlinkat(from->dir, from->name, 0) < 0)
+		return failed(w, "remove");
+	rv = look(w, fd, &st);
+	w->version = st.version;
+	return rv ? rv : sync_directory(w, from->dir);
+}
+
+int local_rename(const struct local *l, struct ufs_write *w)
+{
+	struct local_place from = { .dir = -1 }, to = { .dir = -1 };
+	int fd = -1, rv = ufs_refuse_temporary(w->to, &w->err);
+
+	if (!rv)
+		rv = place_open(l, w, w->path, false, &from);
+	if (!rv) {
+		fd = open_name(from.dir, from.name, O_PATH);
+		rv = fd < 0 ? failed(w, "open")
+			    : place_open(l, w, w->to, true, &to);
+	}
+	if (!rv)
+		rv = move(w, fd, &from, &to);
+	if (!rv)
+		rv = remove_twin(w, fd, &from);
+	if (!rv && !are_siblings(w->path, w->to))
+		rv = sync_directory(w, from.dir);
+	if (fd >= 0)
+		close(fd);
+	place_close(&from);
+	place_close(&to);
+	return rv;
+}
+
+static int remove_name(struct ufs_write *w, const struct local_place *at)
+{
+	if (check_may_publish(w))
+		return -ECANCELED;
+	if (unlinkat(at->dir, at->name,
+		     S_ISDIR(w->stat.mode) ? AT_REMOVEDIR : 0) == 0)
+		return 0;
+	/* What has the name now, if anything, is not what was meant. */
+	if (errno == ENOENT || errno == ENOTEMPTY || errno == EEXIST ||
+	    errno == EISDIR || errno == ENOTDIR || errno == ENAMETOOLONG)
+		return 0;
+	return failed(w, "remove");
+}
+
+/* Names of one directory that follow each other share its sync. */
+int local_remove(const struct local *l, struct ufs_write *w)
+{
+	struct local_place at;
+	size_t i;
+	int rv;
+
+	for (i = 0; i < w->n_paths; i++) {
+		rv = place_open(l, w, w->paths[i], false, &at);
+		if (!rv)
+			rv = remove_name(w, &at);
+		if (!rv && (i + 1 == w->n_paths ||
+			    !are_siblings(w->paths[i], w->paths[i + 1])))
+			rv = sync_directory(w, at.dir);
+		place_close(&at);
+		if (rv && rv != -ENOENT)
+			return err_wrap(&w->err, rv, "%s/%s", l->root,
+					w->paths[i]);
+	}
+	return 0;
+}

@@ -1,0 +1,247 @@
+/*
+ * Writes to a local directory: which of local_change.h runs on the pool when.
+ *
+ * A put creates its file under a temporary name, writes parts as they are
+ * pulled, syncs, asks whether it may publish, and renames.  After a failure at
+ * any of these the temporary file is removed.  Every other operation is one
+ * task of the pool.
+ */
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "ufs/local/local_change.h"
+#include "ufs/ufs_driver.h"
+#include "ufs/ufs_parts.h"
+
+enum { PART_BYTES = 4 << 20, PARTS_AT_ONCE = 4 };
+
+struct write {
+	struct local *local;
+	struct ufs_write *w;
+	int (*change)(const struct local *l, struct ufs_write *w);
+	bool cancelled;
+
+	/* of a put */
+	struct local_file file;
+	struct ufs_parts parts;
+	int code;
+};
+
+static struct write *write_of(struct task *t)
+{
+	return container_of(t, struct ufs_write, task)->state;
+}
+
+static struct write *write_new(struct ufs *u, struct ufs_write *w,
+			       ufs_written_fn done)
+{
+	struct write *x = mem_alloc(sizeof(*x));
+
+	x->local = container_of(u, struct local, ufs);
+	x->w = w;
+	x->file.fd = x->file.place.dir = -1;
+	ufs_write_begin(w, done, x);
+	return x;
+}
+
+static void run(struct write *x, task_work_fn work, task_fn then)
+{
+	const struct ufs_env *env = &x->local->ufs.env;
+
+	workpool_submit(env->pool, env->loop, &x->w->task, work, then);
+}
+
+static bool may_publish(const struct write *x)
+{
+	return !x->cancelled && ufs_write_may_publish(x->w);
+}
+
+static void answer(struct write *x, int rv)
+{
+	struct ufs_write *w = x->w;
+
+	if (rv && x->change != local_remove)
+		err_wrap(&w->err, rv, "%s/%s", x->local->root, w->path);
+	free(x);
+	ufs_write_end(w, rv);
+}
+
+static void on_worked(struct task *t)
+{
+	answer(write_of(t), (int)t->status);
+}
+
+/* Puts. */
+
+static ssize_t put_end_work(struct task *t)
+{
+	struct write *x = write_of(t);
+
+	if (!x->code)
+		x->code = local_file_publish(x->w, &x->file);
+	local_file_close(&x->file);
+	return x->code;
+}
+
+static void put_end(struct write *x, int code)
+{
+	x->code = code || may_publish(x) ? code : -ECANCELED;
+	run(x, put_end_work, on_worked);
+}
+
+static void on_sealed(struct task *t)
+{
+	put_end(write_of(t), (int)t->status);
+}
+
+static ssize_t seal_work(struct task *t)
+{
+	struct write *x = write_of(t);
+
+	return local_file_seal(x->w, &x->file);
+}
+
+static void on_parts_ended(struct ufs_parts *parts, int code)
+{
+	struct write *x = container_of(parts, struct write, parts);
+
+	if (code)
+		put_end(x, code);
+	else
+		run(x, seal_work, on_sealed);
+}
+
+static ssize_t part_work(struct task *t)
+{
+	const struct ufs_part *part = container_of(t, struct ufs_part, task);
+	const struct write *x = container_of(part->parts, struct write, parts);
+
+	return local_file_write(&x->file, &part->bytes);
+}
+
+static void on_part_written(struct task *t)
+{
+	struct ufs_part *part = container_of(t, struct ufs_part, task);
+	const int rv = (int)t->status;
+
+	if (rv && !ufs_parts_failed(part->parts))
+		err_set(&part->parts->w->err, rv, "write: %s", err_text(rv));
+	ufs_part_done(part, rv);
+}
+
+static void send_part(struct ufs_part *part)
+{
+	const struct write *x = container_of(part->parts, struct write, parts);
+
+	workpool_submit(x->local->ufs.env.pool, x->parts.loop, &part->task,
+			part_work, on_part_written);
+}
+
+static void on_created(struct task *t)
+{
+	struct write *x = write_of(t);
+
+	if (t->status)
+		put_end(x, (int)t->status);
+	else
+		ufs_parts_start(&x->parts);
+}
+
+static ssize_t create_work(struct task *t)
+{
+	struct write *x = write_of(t);
+
+	return local_file_create(x->local, x->w, &x->file);
+}
+
+static void write_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	struct write *x = write_new(u, w, done);
+
+	x->parts = (struct ufs_parts){
+		.w = w,
+		.loop = u->env.loop,
+		.part_size = PART_BYTES,
+		.width = PARTS_AT_ONCE,
+		.send = send_part,
+		.ended = on_parts_ended,
+	};
+	run(x, create_work, on_created);
+}
+
+/* The other operations. */
+
+static ssize_t change_work(struct task *t)
+{
+	struct write *x = write_of(t);
+
+	return x->change(x->local, x->w);
+}
+
+static void on_change_due(struct task *t)
+{
+	struct write *x = write_of(t);
+
+	if (x->change == local_discard || may_publish(x))
+		run(x, change_work, on_worked);
+	else
+		answer(x, -ECANCELED);
+}
+
+static void change(struct ufs *u, struct ufs_write *w, ufs_written_fn done,
+		   int (*fn)(const struct local *l, struct ufs_write *w))
+{
+	write_new(u, w, done)->change = fn;
+	loop_post(u->env.loop, &w->task, on_change_due);
+}
+
+static void write_discard(struct ufs *u, struct ufs_write *w,
+			  ufs_written_fn done)
+{
+	change(u, w, done, local_discard);
+}
+
+static void write_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	change(u, w, done, local_make);
+}
+
+static void write_set_attrs(struct ufs *u, struct ufs_write *w,
+			    ufs_written_fn done)
+{
+	change(u, w, done, local_set_attrs);
+}
+
+static void write_rename(struct ufs *u, struct ufs_write *w,
+			 ufs_written_fn done)
+{
+	change(u, w, done, local_rename);
+}
+
+static void write_remove(struct ufs *u, struct ufs_write *w,
+			 ufs_written_fn done)
+{
+	change(u, w, done, local_remove);
+}
+
+static void write_cancel(struct ufs *u ATTR_UNUSED, struct ufs_write *w)
+{
+	struct write *x = w->state;
+
+	if (!x)
+		return;
+	x->cancelled = true;
+	ufs_parts_cancel(&x->parts);
+}
+
+const struct ufs_write_ops local_writes = {
+	.put = write_put,
+	.discard = write_discard,
+	.make = write_make,
+	.set_attrs = write_set_attrs,
+	.rename = write_rename,
+	.remove = write_remove,
+	.cancel = write_cancel,
+};

@@ -1,0 +1,60 @@
+/*
+ * A file on its way to a storage, in parts that go side by side within bounded
+ * memory.  Each part is pulled (ufs_write.h) and handed to the driver, and when
+ * the driver is through with it, its buffer takes the next.
+ *
+ * All on the storage's loop.
+ */
+#pragma once
+
+#include "ufs/ufs_write.h"
+
+enum { UFS_PARTS_WIDTH = 8 };
+
+struct ufs_parts;
+
+struct ufs_part {
+	struct ufs_pull bytes; /* Its `buf` is NULL in a copy. */
+	uint64_t index;        /* from 0 */
+	struct ufs_parts *parts;
+	/* These two are the driver's, from send() to ufs_part_done(). */
+	struct task task;
+	void *state;
+
+	/* private */
+	int code;
+};
+
+struct ufs_parts {
+	/* the caller's */
+	struct ufs_write *w;
+	struct loop *loop;
+	uint64_t part_size;
+	unsigned width; /* parts at a time, at most; 0: UFS_PARTS_WIDTH */
+	bool copy;      /* The storage has the bytes: nothing is pulled. */
+	/* The driver ends each with ufs_part_done(), after this has returned.
+	 * Parts come in any order unless `width` is 1.  An empty file has one.
+	 */
+	void (*send)(struct ufs_part *part);
+	/* No part is under way any more; 0, or the first failure.  Never before
+	 * ufs_parts_start() returns. */
+	void (*ended)(struct ufs_parts *parts, int code);
+
+	/* private */
+	struct ufs_part slots[UFS_PARTS_WIDTH];
+	uint64_t next;
+	unsigned busy;
+	int code;
+};
+
+/* The least number of MiB, from `usual` bytes on, in which `size` bytes are
+ * `max_parts` parts at most; in bytes. */
+uint64_t ufs_part_size(uint64_t size, uint64_t usual, unsigned max_parts);
+uint64_t ufs_parts_count(const struct ufs_parts *p);
+
+void ufs_parts_start(struct ufs_parts *p);
+/* A failure has its sentence in w->err by now, unless ufs_parts_failed(). */
+void ufs_part_done(struct ufs_part *part, int code);
+/* No more parts are sent.  It may come before the start, or after the end. */
+void ufs_parts_cancel(struct ufs_parts *p);
+bool ufs_parts_failed(const struct ufs_parts *p);

@@ -1,0 +1,555 @@
+/*
+ * The write operations of fake_ufs.h.  A put pulls its bytes, a few pieces at a
+ * time.  Then each operation takes its time, asks may_publish(), and has all of
+ * its effect at once.
+ */
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/mem.h"
+#include "lib/fake_ufs_state.h"
+
+enum { PULLS = 3, PULL_BYTES = 1 << 20 };
+
+struct write;
+
+struct piece {
+	struct ufs_pull pull;
+	struct write *write;
+	bool open;
+};
+
+struct write {
+	struct list link;
+	struct timer timer;
+	struct fake_handle *h;
+	struct ufs_write *w;
+	int (*run)(struct fake_ufs *f, struct write *x);
+	int code;   /* It ends with this instead. */
+	bool waits; /* It has all its bytes, and takes its time. */
+	unsigned char *bytes;
+	uint64_t size, asked;
+	struct piece pieces[PULLS];
+	unsigned n_open;
+};
+
+static bool has_directories(const struct fake_ufs *f)
+{
+	return f->ops.write->rename;
+}
+
+static bool is_directory(const struct fake_ufs *f, const char *path)
+{
+	struct ufs_stat st;
+
+	return fake_ufs_stat(f, path, &st) == 0 && S_ISDIR(st.mode);
+}
+
+static bool is_empty(const struct fake_ufs *f, const char *prefix)
+{
+	return !fake_has_prefix(
+		f, fake_lower_bound(f, prefix) + !!fake_find(f, prefix),
+		prefix);
+}
+
+/* Makes the directories above `path`, where the storage has any. */
+static int make_parents(struct fake_ufs *f, const char *path)
+{
+	char *copy = mem_str(path);
+	size_t i;
+	int rv = 0;
+
+	for (i = 0; has_directories(f) && path[i] && !rv; i++) {
+		if (path[i] != '/')
+			continue;
+		copy[i] = '\0';
+		rv = fake_find(f, copy) ? -ENOTDIR : 0;
+		copy[i] = '/';
+		copy[i + 1] = '\0';
+		if (!rv && !fake_find(f, copy))
+			fake_ufs_put(f, copy, 0);
+		copy[i + 1] = path[i + 1];
+	}
+	free(copy);
+	return rv;
+}
+
+static struct fake_object *add(struct fake_ufs *f, const char *path,
+			       uint64_t size)
+{
+	fake_ufs_put(f, path, size);
+	return fake_find(f, path);
+}
+
+static void tell_version(const struct fake_object *o, struct ufs_version *v)
+{
+	struct ufs_stat st;
+
+	fake_object_stat(o, &st);
+	*v = st.version;
+}
+
+static void give_attrs(const struct fake_ufs *f, struct fake_object *o,
+		       struct ufs_write *w)
+{
+	if (!has_directories(f) || w->stat.uid == UINT32_MAX)
+		return;
+	o->permissions = w->stat.mode & 07777;
+	o->uid = w->stat.uid;
+	o->gid = w->stat.gid;
+	o->mtime_ns = w->stat.mtime_ns;
+	w->has_attrs = true;
+}
+
+static int run_discard(struct fake_ufs *f, struct write *x)
+{
+	unsigned i = f->numbers.leftovers;
+
+	while (i--)
+		if (f->leftovers[i] == x->w->tag)
+			f->leftovers[i] = f->leftovers[--f->numbers.leftovers];
+	return 0;
+}
+
+static int make_room(struct fake_ufs *f, const char *path)
+{
+	if (has_directories(f) && is_directory(f, path))
+		return -EISDIR;
+	return make_parents(f, path);
+}
+
+static int run_put(struct fake_ufs *f, struct write *x)
+{
+	struct fake_object *o;
+	int rv = make_room(f, x->w->path);
+
+	if (rv)
+		return rv;
+	run_discard(f, x);
+	o = add(f, x->w->path, x->size);
+	o->bytes = x->bytes;
+	x->bytes = NULL;
+	give_attrs(f, o, x->w);
+	tell_version(o, &x->w->version);
+	f->numbers.bytes_put += x->size;
+	return 0;
+}
+
+static int make_directory(struct fake_ufs *f, struct ufs_write *w)
+{
+	char *key = mem_printf("%s/", w->path);
+	int rv = *w->path ? make_parents(f, key) : 0;
+
+	if (!rv && *w->path)
+		give_attrs(f, fake_find(f, key), w);
+	free(key);
+	return rv;
+}
+
+static int run_make(struct fake_ufs *f, struct write *x)
+{
+	struct ufs_write *w = x->w;
+	struct fake_object *o;
+	int rv;
+
+	if (has_directories(f) && S_ISDIR(w->stat.mode))
+		return make_directory(f, w);
+	if (!has_directories(f) || !S_ISLNK(w->stat.mode))
+		return -EOPNOTSUPP;
+	rv = make_room(f, w->path);
+	if (rv)
+		return rv;
+	f->targets = mem_resize(f->targets, f->n_targets + 1, sizeof(char *));
+	o = add(f, w->path, strlen(w->stat.target));
+	o->target = f->targets[f->n_targets++] = mem_str(w->stat.target);
+	give_attrs(f, o, w);
+	tell_version(o, &w->version);
+	return 0;
+}
+
+static int run_set_attrs(struct fake_ufs *f, struct write *x)
+{
+	struct fake_object *o = fake_find(f, x->w->path);
+
+	if (!has_directories(f))
+		return -EOPNOTSUPP;
+	if (is_directory(f, x->w->path))
+		return make_directory(f, x->w);
+	if (!o)
+		return -ENOENT;
+	tell_version(o, &x->w->was);
+	o->content = ++f->last_content;
+	give_attrs(f, o, x->w);
+	tell_version(o, &x->w->version);
+	return 0;
+}
+
+/* Returns the new object, which has the old one's version. */
+static struct fake_object *duplicate(struct fake_ufs *f, const char *from,
+				     const char *to)
+{
+	struct fake_object was = *fake_find(f, from), *o;
+
+	if (was.bytes)
+		was.bytes = mem_copy(was.bytes, was.size + 1);
+	o = add(f, to, 0);
+	was.path = o->path;
+	*o = was;
+	return o;
+}
+
+static int rename_directory(struct fake_ufs *f, const struct ufs_write *w)
+{
+	char *from = mem_printf("%s/", w->path), *to = mem_printf("%s/", w->to);
+	char *key, *moved;
+	int rv = !strncmp(to, from, strlen(from)) ? -EINVAL
+		 : !is_empty(f, to)               ? -ENOTEMPTY
+						  : make_parents(f, to);
+
+	if (!rv)
+		make_parents(f, from);
+	while (!rv && fake_has_prefix(f, fake_lower_bound(f, from), from)) {
+		key = mem_str(f->objects[fake_lower_bound(f, from)].path);
+		moved = mem_printf("%s%s", to, key + strlen(from));
+		duplicate(f, key, moved);
+		fake_ufs_remove(f, key);
+		free(key);
+		free(moved);
+	}
+	free(from);
+	free(to);
+	return rv;
+}
+
+static int run_rename(struct fake_ufs *f, struct write *x)
+{
+	struct ufs_write *w = x->w;
+	struct fake_object *o;
+	int rv;
+
+	if (is_directory(f, w->path))
+		return rename_directory(f, w);
+	if (!fake_find(f, w->path))
+		return -ENOENT;
+	rv = make_room(f, w->to);
+	if (rv)
+		return rv;
+	make_parents(f, w->path);
+	o = duplicate(f, w->path, w->to);
+	tell_version(o, &w->was);
+	o->content = ++f->last_content;
+	tell_version(o, &w->version);
+	fake_ufs_remove(f, w->path);
+	return 0;
+}
+
+static int run_copy(struct fake_ufs *f, struct write *x)
+{
+	struct ufs_write *w = x->w;
+	struct fake_object *o = fake_find(f, w->path);
+	struct ufs_version version;
+
+	if (!o)
+		return -ENOENT;
+	tell_version(o, &version);
+	if (!ufs_version_equal(&version, &w->stat.version))
+		return ERR_CHANGED;
+	run_discard(f, x);
+	o = duplicate(f, w->path, w->to);
+	o->content = ++f->last_content;
+	tell_version(o, &w->version);
+	return 0;
+}
+
+static int run_remove(struct fake_ufs *f, struct write *x)
+{
+	const struct ufs_write *w = x->w;
+	const bool directories = S_ISDIR(w->stat.mode);
+	char *key;
+	size_t i;
+
+	assert(w->n_paths <= 1000);
+	for (i = 0; i < w->n_paths; i++) {
+		key = mem_printf("%s%s", w->paths[i], directories ? "/" : "");
+		if (fake_find(f, key) && (!directories || is_empty(f, key))) {
+			make_parents(f, key);
+			fake_ufs_remove(f, key);
+		}
+		free(key);
+	}
+	return 0;
+}
+
+static void write_free(struct write *x)
+{
+	loop_timer_stop(&x->timer);
+	list_remove(&x->link);
+	x->h->f->numbers.writing--;
+	x->h->n_calls--;
+	free(x->bytes);
+	free(x);
+}
+
+static bool loses_answer(struct fake_ufs *f)
+{
+	if (!f->lose_n)
+		return f->faults.lose_per_million &&
+		       fake_draw(f, 1000000) < f->faults.lose_per_million;
+	f->lose_n--;
+	return true;
+}
+
+static void finish(struct write *x)
+{
+	struct fake_ufs *f = x->h->f;
+	struct ufs_write *w = x->w;
+	int rv = x->code;
+
+	if (!rv && x->run != run_discard && w->may_publish &&
+	    !w->may_publish(w))
+		rv = -ECANCELED;
+	if (!rv)
+		rv = x->run(f, x);
+	if (!rv && loses_answer(f)) {
+		f->numbers.failed++;
+		w->unsure = true;
+		w->version.len = w->was.len = 0;
+		rv = -ETIMEDOUT;
+	}
+	if (rv)
+		err_set(&w->err, rv, "%s: %s", w->path ? w->path : "remove",
+			err_text(rv));
+	write_free(x);
+	w->state = NULL;
+	w->done(w, rv);
+}
+
+static void on_due(struct timer *t);
+
+static void wake(struct write *x, uint64_t ms)
+{
+	loop_timer_stop(&x->timer);
+	loop_timer_start(x->h->ufs.env.loop, &x->timer, ms, on_due);
+}
+
+static void on_pulled(struct ufs_pull *pull, int code)
+{
+	struct piece *p = container_of(pull, struct piece, pull);
+
+	p->open = false;
+	p->write->n_open--;
+	if (!p->write->code)
+		p->write->code = code;
+	wake(p->write, 0);
+}
+
+static void pull_more(struct write *x)
+{
+	struct piece *p;
+
+	for (p = x->pieces; p < x->pieces + PULLS; p++) {
+		if (p->open || x->code || x->asked == x->size)
+			continue;
+		*p = (struct piece){ .write = x, .open = true };
+		p->pull.offset = x->asked;
+		p->pull.buf = x->bytes + x->asked;
+		p->pull.len = x->size - x->asked < PULL_BYTES
+				      ? (size_t)(x->size - x->asked)
+				      : PULL_BYTES;
+		p->pull.done = on_pulled;
+		x->asked += p->pull.len;
+		x->n_open++;
+		x->w->pull(x->w, &p->pull);
+	}
+}
+
+static void on_due(struct timer *t)
+{
+	struct write *x = container_of(t, struct write, timer);
+	struct fake_ufs *f = x->h->f;
+	const unsigned spread = f->faults.max_ms - f->faults.min_ms + 1;
+
+	if (!x->code && x->asked < x->size) {
+		pull_more(x);
+	} else if (x->n_open || (f->held && x->code != -ECANCELED)) {
+		return;
+	} else if (!x->waits && x->code != -ECANCELED) {
+		x->waits = true;
+		wake(x, f->faults.min_ms + fake_draw(f, spread));
+	} else {
+		finish(x);
+	}
+}
+
+static struct write *submit(struct ufs *u, struct ufs_write *w,
+			    ufs_written_fn done,
+			    int (*run)(struct fake_ufs *f, struct write *x))
+{
+	struct write *x = mem_alloc(sizeof(*x));
+	struct fake_ufs_numbers *n;
+
+	x->h = container_of(u, struct fake_handle, ufs);
+	x->w = w;
+	x->run = run;
+	list_init(&x->timer.link);
+	x->code = fake_fault(x->h->f);
+	w->done = done;
+	w->state = x;
+	w->version.len = w->was.len = 0;
+	w->has_attrs = w->unsure = false;
+	x->h->n_calls++;
+	n = &x->h->f->numbers;
+	if (++n->writing > n->most_writing)
+		n->most_writing = n->writing;
+	list_push_back(&x->h->f->writes, &x->link);
+	wake(x, 0);
+	return x;
+}
+
+static void fake_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	struct write *x = submit(u, w, done, run_put);
+
+	x->h->f->numbers.puts++;
+	x->size = w->stat.size;
+	x->bytes = mem_alloc(x->size + 1);
+}
+
+static void fake_discard(struct ufs *u, struct ufs_write *w,
+			 ufs_written_fn done)
+{
+	submit(u, w, done, run_discard)->h->f->numbers.discards++;
+}
+
+static void fake_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	submit(u, w, done, run_make)->h->f->numbers.makes++;
+}
+
+static void fake_set_attrs(struct ufs *u, struct ufs_write *w,
+			   ufs_written_fn done)
+{
+	submit(u, w, done, run_set_attrs)->h->f->numbers.set_attrs++;
+}
+
+static void fake_rename(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	submit(u, w, done, run_rename)->h->f->numbers.renames++;
+}
+
+static void fake_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	submit(u, w, done, run_copy)->h->f->numbers.copies++;
+}
+
+static void fake_remove(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	submit(u, w, done, run_remove)->h->f->numbers.removes++;
+}
+
+static void fake_cancel(struct ufs *u ATTR_UNUSED, struct ufs_write *w)
+{
+	struct write *x = w->state;
+
+	if (!x)
+		return;
+	x->code = -ECANCELED;
+	wake(x, 0);
+}
+
+const struct ufs_write_ops fake_flat_writes = {
+	.put = fake_put,
+	.discard = fake_discard,
+	.make = fake_make,
+	.set_attrs = fake_set_attrs,
+	.copy = fake_copy,
+	.remove = fake_remove,
+	.cancel = fake_cancel,
+};
+
+static const struct ufs_write_ops tree_writes = {
+	.put = fake_put,
+	.discard = fake_discard,
+	.make = fake_make,
+	.set_attrs = fake_set_attrs,
+	.rename = fake_rename,
+	.remove = fake_remove,
+	.cancel = fake_cancel,
+};
+
+void fake_writes_release(struct fake_ufs *f)
+{
+	struct list *link;
+
+	for (link = f->writes.next; link != &f->writes; link = link->next)
+		wake(list_entry(link, struct write, link), 0);
+}
+
+void fake_writes_drop(struct fake_handle *h)
+{
+	struct fake_ufs *f = h->f;
+	struct list *link, *next;
+	struct write *x;
+
+	for (link = f->writes.next; link != &f->writes; link = next) {
+		next = link->next;
+		x = list_entry(link, struct write, link);
+		if (x->h != h)
+			continue;
+		if (x->run == run_put || x->run == run_copy) {
+			f->leftovers = mem_resize(f->leftovers,
+						  f->numbers.leftovers + 1,
+						  sizeof(*f->leftovers));
+			f->leftovers[f->numbers.leftovers++] = x->w->tag;
+		}
+		write_free(x);
+	}
+}
+
+void fake_writes_close(struct fake_ufs *f)
+{
+	assert(list_empty(&f->writes));
+	while (f->n_targets)
+		free(f->targets[--f->n_targets]);
+	free(f->targets);
+	free(f->leftovers);
+}
+
+ssize_t fake_ufs_read(const struct fake_ufs *f, const char *path,
+		      uint64_t offset, void *buf, size_t len)
+{
+	const struct fake_object *o = fake_find(f, path);
+
+	if (!o)
+		return -ENOENT;
+	if (offset >= o->size)
+		return 0;
+	if (len > o->size - offset)
+		len = (size_t)(o->size - offset);
+	fake_object_read(o, offset, buf, len);
+	return (ssize_t)len;
+}
+
+const char *fake_ufs_path(const struct fake_ufs *f, size_t i)
+{
+	return i < f->n ? f->objects[i].path : NULL;
+}
+
+void fake_ufs_set_directories(struct fake_ufs *f)
+{
+	f->ops.write = &tree_writes;
+}
+
+void fake_ufs_set_read_only(struct fake_ufs *f)
+{
+	f->ops.write = NULL;
+}
+
+void fake_ufs_lose(struct fake_ufs *f, unsigned n)
+{
+	f->lose_n = n;
+}

@@ -1,0 +1,399 @@
+/* Writing to a directory; and that fake_ufs answers alike. */
+
+#include "lib/test.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "lib/fake_ufs.h"
+#include "lib/sim.h"
+#include "lib/tempdir.h"
+#include "ufs/ufs_write.h"
+
+#define MIB       (1u << 20)
+#define TEMPORARY ".acached-0000000000000007.tmp"
+
+static struct fixture {
+	char *dir;
+	struct fake_ufs *fake;
+	struct ufs_env env;
+	struct ufs *ufs;
+	const struct ufs_write_ops *ops;
+
+	struct ufs_write w;
+	struct ufs_req req;
+	int code, calls;
+	bool zeros, forbidden;
+	uint64_t fail_at;      /* The pull that has this offset fails. */
+	struct ufs_pull *held; /* With `hold`, the pull that waits. */
+	bool hold;
+} f;
+
+static void on_written(struct ufs_write *w ATTR_UNUSED, int code)
+{
+	f.code = code;
+	f.calls++;
+}
+
+static void on_answer(struct ufs_req *req, ssize_t rv)
+{
+	f.code = rv ? (int)rv : (int)req->n_entries;
+}
+
+static void pull(struct ufs_write *w ATTR_UNUSED, struct ufs_pull *p)
+{
+	fake_ufs_bytes(1, p->offset, p->buf, p->len);
+	if (f.zeros)
+		memset((char *)p->buf + 1, 0, p->len - 1);
+	if (f.hold)
+		f.held = p;
+	else
+		p->done(p, p->offset == f.fail_at ? -EHOSTDOWN : 0);
+}
+
+static bool may_publish(struct ufs_write *w ATTR_UNUSED)
+{
+	return !f.forbidden;
+}
+
+static void prepare(const char *path, uint32_t mode)
+{
+	f.w = (struct ufs_write){
+		.path = path,
+		.paths = &f.w.path,
+		.n_paths = 1,
+		.stat = { .mode = mode,
+			  .uid = getuid(),
+			  .gid = getgid(),
+			  .mtime_ns = 1234567890123456789 },
+		.tag = 7,
+		.pull = pull,
+		.may_publish = may_publish,
+	};
+}
+
+static int run(ufs_write_fn op)
+{
+	f.calls = 0;
+	op(f.ufs, &f.w, on_written);
+	assert_int_equal(f.calls, 0);
+	sim_run(f.env.loop, 10);
+	assert_int_equal(f.calls, !f.hold);
+	return f.code;
+}
+
+static int put(const char *path, uint64_t size)
+{
+	prepare(path, S_IFREG | 0640);
+	f.w.stat.size = size;
+	return run(f.ops->put);
+}
+
+static int move(const char *path, const char *to)
+{
+	prepare(path, 0);
+	f.w.to = to;
+	return run(f.ops->rename);
+}
+
+static int do_to(ufs_write_fn op, const char *path, uint32_t mode)
+{
+	prepare(path, mode);
+	f.w.stat.target = "target";
+	return run(op);
+}
+
+static int look(const char *path)
+{
+	f.req = (struct ufs_req){ .path = path };
+	f.ufs->ops->stat(f.ufs, &f.req, on_answer);
+	sim_run(f.env.loop, 10);
+	return f.code;
+}
+
+static int count_shown(const char *path)
+{
+	f.req = (struct ufs_req){ .path = path };
+	f.ufs->ops->list(f.ufs, &f.req, on_answer);
+	sim_run(f.env.loop, 10);
+	return f.code;
+}
+
+static const char *on_disk(const char *path)
+{
+	static char whole[512];
+
+	snprintf(whole, sizeof(whole), "%s/%s", f.dir, path);
+	return whole;
+}
+
+static void assert_version_is_that_of(const char *path)
+{
+	assert_int_equal(look(path), 0);
+	assert_true(ufs_version_equal(&f.req.stat.version, &f.w.version));
+}
+
+static void assert_bytes(const char *path, size_t size)
+{
+	char *buf = mem_alloc(size + 1);
+	int fd = f.fake ? -1 : open(on_disk(path), O_RDONLY);
+
+	assert_int_equal(f.fake ? fake_ufs_read(f.fake, path, 0, buf, size + 1)
+				: read(fd, buf, size + 1),
+			 size);
+	assert_int_equal(fake_ufs_compare(1, 0, buf, size), size);
+	if (fd >= 0)
+		close(fd);
+	free(buf);
+}
+
+static int setup(void **state ATTR_UNUSED)
+{
+	char uri[256];
+
+	f = (struct fixture){ .fail_at = UINT64_MAX, .dir = tempdir_make() };
+	f.env.loop = sim_new();
+	assert_int_equal(workpool_new(&f.env.pool, "nfs", 0), 0);
+	snprintf(uri, sizeof(uri), "file://%s", f.dir);
+	assert_int_equal(ufs_open(&f.ufs, &f.env, uri, NULL), 0);
+	f.ops = f.ufs->ops->write;
+	return 0;
+}
+
+static int setup_fake(void **state)
+{
+	setup(state);
+	f.ufs->ops->close(f.ufs);
+	f.fake = fake_ufs_new("fake://tree", 1);
+	fake_ufs_set_directories(f.fake);
+	assert_int_equal(fake_ufs_open(&f.ufs, &f.env, "fake://tree", NULL), 0);
+	f.ops = f.ufs->ops->write;
+	return 0;
+}
+
+static int teardown(void **state ATTR_UNUSED)
+{
+	f.ufs->ops->close(f.ufs);
+	if (f.fake)
+		fake_ufs_free(f.fake);
+	workpool_close(f.env.pool);
+	sim_free(f.env.loop);
+	tempdir_remove(f.dir);
+	return 0;
+}
+
+static void a_put_has_its_bytes_and_attributes(void **state ATTR_UNUSED)
+{
+	static const size_t sizes[] = { 21 * MIB + 5, 0, 1, 4 * MIB };
+	size_t i;
+
+	for (i = 0; i < ARRAY_SIZE(sizes); i++) {
+		assert_int_equal(put("a/b/c", sizes[i]), 0);
+		assert_true(f.w.has_attrs);
+		assert_version_is_that_of("a/b/c");
+		assert_int_equal(f.req.stat.mode, S_IFREG | 0640);
+		assert_int_equal(f.req.stat.mtime_ns, f.w.stat.mtime_ns);
+		assert_bytes("a/b/c", sizes[i]);
+	}
+	assert_int_equal(count_shown("a/b"), 1);
+	assert_int_equal(put("a/b", 1), -EISDIR);
+	assert_int_equal(put("a/b/c/d", 1), -ENOTDIR);
+}
+
+static void a_put_that_fails_leaves_the_old_file(void **state ATTR_UNUSED)
+{
+	assert_int_equal(put("a", 100), 0);
+	f.fail_at = 8 * MIB;
+	assert_int_equal(put("a", 30 * MIB), -EHOSTDOWN);
+	f.forbidden = true;
+	assert_int_equal(put("a", 5), -ECANCELED);
+	assert_int_equal(move("a", "b"), -ECANCELED);
+	assert_int_equal(do_to(f.ops->remove, "a", S_IFREG), -ECANCELED);
+	assert_bytes("a", 100);
+	assert_int_equal(access(on_disk(TEMPORARY), F_OK), -1);
+}
+
+static void a_cancelled_put_waits_for_its_pull(void **state ATTR_UNUSED)
+{
+	f.hold = true;
+	put("a", 5);
+	f.ops->cancel(f.ufs, &f.w);
+	sim_run(f.env.loop, 10);
+	assert_int_equal(f.calls, 0);
+	f.held->done(f.held, 0);
+	sim_run(f.env.loop, 10);
+	assert_int_equal(f.code, -ECANCELED);
+	assert_int_equal(look("a"), -ENOENT);
+	assert_int_equal(access(on_disk(TEMPORARY), F_OK), -1);
+}
+
+static void renames_and_attributes_tell_both_versions(void **state ATTR_UNUSED)
+{
+	struct ufs_version before;
+
+	assert_int_equal(put("a", 100), 0);
+	before = f.w.version;
+	assert_int_equal(move("a", "d/e/b"), 0);
+	assert_true(ufs_version_equal(&f.w.was, &before));
+	assert_version_is_that_of("d/e/b");
+	before = f.w.version;
+	assert_int_equal(do_to(f.ops->set_attrs, "d/e/b", S_IFREG | 0755), 0);
+	assert_true(ufs_version_equal(&f.w.was, &before));
+	assert_true(f.w.has_attrs);
+	before = f.w.version;
+	assert_int_equal(move("d", "x/y"), 0);
+	f.w.version = before;
+	assert_version_is_that_of("x/y/e/b");
+	assert_int_equal(f.req.stat.mode, S_IFREG | 0755);
+	assert_bytes("x/y/e/b", 100);
+	assert_int_equal(move("a", "q/b"), -ENOENT);
+	assert_int_equal(look("q"), -ENOENT);
+	assert_int_equal(do_to(f.ops->set_attrs, "a", S_IFREG), -ENOENT);
+}
+
+static void directories_and_links_are_made_twice(void **state ATTR_UNUSED)
+{
+	int i;
+
+	for (i = 0; i < 2; i++) {
+		assert_int_equal(do_to(f.ops->make, "a/d", S_IFDIR | 01750), 0);
+		assert_true(f.w.has_attrs);
+		assert_int_equal(do_to(f.ops->make, "a/l", S_IFLNK | 0777), 0);
+		assert_version_is_that_of("a/l");
+		assert_true(S_ISLNK(f.req.stat.mode));
+	}
+	assert_int_equal(do_to(f.ops->set_attrs, "a/l", S_IFLNK | 0777), 0);
+	assert_version_is_that_of("a/l");
+	assert_int_equal(look("a/d"), 0);
+	assert_int_equal(f.req.stat.mode, S_IFDIR | 01750);
+	assert_int_equal(count_shown("a/d"), 0);
+	assert_int_equal(do_to(f.ops->make, "p", S_IFIFO), -EOPNOTSUPP);
+	assert_int_equal(do_to(f.ops->make, "a/l", S_IFDIR), -ENOTDIR);
+}
+
+static void what_is_missing_or_not_empty_is_no_error(void **state ATTR_UNUSED)
+{
+	static const char *const paths[] = { "none/x", "d/none", "d/a", "d" };
+
+	assert_int_equal(put("d/a", 1), 0);
+	assert_int_equal(do_to(f.ops->remove, "d", S_IFDIR), 0);
+	assert_int_equal(look("d/a"), 0);
+	prepare(NULL, S_IFREG);
+	f.w.paths = paths;
+	f.w.n_paths = ARRAY_SIZE(paths);
+	assert_int_equal(run(f.ops->remove), 0);
+	assert_int_equal(count_shown("d"), 0);
+	assert_int_equal(do_to(f.ops->remove, "d", S_IFDIR), 0);
+	assert_int_equal(look("d"), -ENOENT);
+}
+
+static void zeros_become_holes(void **state ATTR_UNUSED)
+{
+	struct stat sb;
+
+	f.zeros = true;
+	assert_int_equal(put("a", 32 * MIB), 0);
+	assert_int_equal(stat(on_disk("a"), &sb), 0);
+	assert_int_equal(sb.st_size, 32 * MIB);
+	assert_true(sb.st_blocks * 512 < MIB);
+}
+
+static void a_temporary_file_is_hidden_and_discarded(void **state ATTR_UNUSED)
+{
+	tempdir_file(f.dir, TEMPORARY, "half");
+	assert_int_equal(look(TEMPORARY), -ENOENT);
+	assert_int_equal(count_shown(""), 0);
+	assert_int_equal(put(TEMPORARY, 1), -EINVAL);
+	assert_int_equal(do_to(f.ops->discard, "a", 0), 0);
+	assert_int_equal(access(on_disk(TEMPORARY), F_OK), -1);
+	assert_int_equal(do_to(f.ops->discard, "none/a", 0), 0);
+}
+
+static void a_put_never_publishes_another_attempt(void **state ATTR_UNUSED)
+{
+	f.hold = true;
+	put("a", 5);
+	assert_int_equal(unlink(on_disk(TEMPORARY)), 0);
+	tempdir_file(f.dir, TEMPORARY, "ha");
+	f.held->done(f.held, 0);
+	sim_run(f.env.loop, 10);
+	assert_int_equal(f.code, -EAGAIN);
+	assert_int_equal(look("a"), -ENOENT);
+	assert_int_equal(access(on_disk(TEMPORARY), F_OK), 0);
+}
+
+static void no_link_is_followed(void **state ATTR_UNUSED)
+{
+	char *outside = tempdir_make(), *file = mem_printf("%s/a", outside);
+	struct stat before, after;
+
+	tempdir_file(outside, "a", "theirs");
+	assert_int_equal(stat(file, &before), 0);
+	assert_int_equal(symlink(outside, on_disk("dir")), 0);
+	assert_int_equal(symlink(file, on_disk("file")), 0);
+	assert_int_equal(put("dir/a", 1), -ENOTDIR);
+	assert_int_equal(move("dir/a", "b"), -ENOENT);
+	assert_int_equal(do_to(f.ops->remove, "dir/a", S_IFREG), 0);
+	assert_int_equal(do_to(f.ops->set_attrs, "file", S_IFREG), -ENOENT);
+	assert_int_equal(put("file", 1), 0);
+	assert_int_equal(stat(file, &after), 0);
+	assert_memory_equal(&before.st_ctim, &after.st_ctim,
+			    sizeof(after.st_ctim));
+	free(file);
+	tempdir_remove(outside);
+}
+
+static void a_rename_over_a_hard_link_leaves_one(void **state ATTR_UNUSED)
+{
+	char *a = mem_str(on_disk("a"));
+
+	assert_int_equal(put("a", 9), 0);
+	assert_int_equal(link(a, on_disk("b")), 0);
+	assert_int_equal(move("a", "b"), 0);
+	assert_version_is_that_of("b");
+	assert_int_equal(look("a"), -ENOENT);
+	free(a);
+}
+
+static void a_root_that_is_away_is_no_missing_file(void **state ATTR_UNUSED)
+{
+	assert_int_equal(rmdir(f.dir), 0);
+	assert_int_equal(do_to(f.ops->remove, "a", S_IFREG), -ENODEV);
+	assert_int_equal(move("a", "b"), -ENODEV);
+	assert_int_equal(put("a", 1), -ENODEV);
+	assert_non_null(strstr(f.w.err.msg, "No such file or directory"));
+	assert_int_equal(mkdir(f.dir, 0700), 0);
+}
+
+#define REAL(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
+#define BOTH(test)                                                \
+	REAL(test),                                               \
+	{                                                         \
+#test " (fake)", test, setup_fake, teardown, NULL \
+	}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		BOTH(a_put_has_its_bytes_and_attributes),
+		BOTH(a_put_that_fails_leaves_the_old_file),
+		BOTH(a_cancelled_put_waits_for_its_pull),
+		BOTH(renames_and_attributes_tell_both_versions),
+		BOTH(directories_and_links_are_made_twice),
+		BOTH(what_is_missing_or_not_empty_is_no_error),
+		REAL(zeros_become_holes),
+		REAL(a_temporary_file_is_hidden_and_discarded),
+		REAL(a_put_never_publishes_another_attempt),
+		REAL(no_link_is_followed),
+		REAL(a_rename_over_a_hard_link_leaves_one),
+		REAL(a_root_that_is_away_is_no_missing_file),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
