@@ -367,7 +367,7 @@ static void a_root_that_is_away_is_no_missing_file(void **state ATTR_UNUSED)
 	assert_int_equal(do_to(f.ops->remove, "a", S_IFREG), -ENODEV);
 	assert_int_equal(move("a", "b"), -ENODEV);
 	assert_int_equal(put("a", 1), -ENODEV);
-	assert_non_null(strstr(f.w.err.msg, "No such file or directory"));
+	assert_non_null(strstr(f.w.err.msg, f.dir));
 	assert_int_equal(mkdir(f.dir, 0700), 0);
 }
 
