@@ -65,6 +65,7 @@ struct client *client_new(struct loop *loop, const struct client_options *o)
 	list_init(&c->sweep.link);
 	list_init(&c->opened);
 	list_init(&c->tell.link);
+	open_drafts_init(c);
 	return c;
 }
 
@@ -106,6 +107,7 @@ void client_close(struct client *c)
 	cluster_stop(&c->cluster);
 	reads_cancel(c);
 	client_grants_close(c);
+	open_drafts_end(c);
 	client_put(c);
 }
 

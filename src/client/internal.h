@@ -1,6 +1,7 @@
 /*
  * What the files of client/ share.  run.c runs operations, read.c reads, by
  * piece.c, grants.c keeps descriptors, in_use.c tells workers what is open.
+ * writer.c writes, by draft.c and merge.c; open_drafts.c tells workers of that.
  */
 #pragma once
 
@@ -13,6 +14,24 @@
 
 #define CLIENT_WAIT_MS  30000
 #define CLIENT_READ_MAX (4u << 20) /* bytes of one read call */
+
+/* Drafts that workers are to be told of. */
+struct draft_uses {
+	struct draft_use {
+		uint32_t worker;
+		uint64_t draft;
+	} * at;
+	size_t n, room;
+};
+
+struct open_drafts {
+	struct list open; /* struct draft */
+	struct draft_uses closed;
+	struct timer tell_open, tell_closed;
+	unsigned calls;
+	void (*finished)(void *owner); /* of writers_finish(); or NULL */
+	void *finished_owner;
+};
 
 struct client {
 	struct loop *loop;
@@ -43,6 +62,8 @@ struct client {
 	/* A grant is asked for late, or may be again from `late_ms` on. */
 	struct client_grant_ask late;
 	uint64_t late_ms;
+
+	struct open_drafts drafts;
 };
 
 void client_put(struct client *c);
@@ -50,6 +71,16 @@ void client_put(struct client *c);
 /* ---- read.c ---- */
 
 void reads_cancel(struct client *c);
+
+/* ---- open_drafts.c ---- */
+
+struct draft;
+
+void open_drafts_init(struct client *c);
+void open_drafts_end(struct client *c);
+/* It is open until it leaves the list, by its `link`. */
+void open_drafts_add(struct client *c, struct draft *d);
+void open_drafts_close(struct client *c, uint32_t worker, uint64_t draft);
 
 /* ---- grants.c ---- */
 

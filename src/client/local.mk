@@ -2,13 +2,18 @@ noinst_LIBRARIES += libclient.a
 libclient_a_SOURCES = \
 	%D%/ahead.c \
 	%D%/client.c %D%/client.h \
+	%D%/draft.c %D%/draft.h \
 	%D%/grants.c \
 	%D%/in_use.c \
 	%D%/internal.h \
 	%D%/leases.c %D%/leases.h \
+	%D%/merge.c %D%/merge.h \
+	%D%/open_drafts.c \
 	%D%/operations.c %D%/operations.h \
 	%D%/piece.c %D%/piece.h \
 	%D%/read.c \
 	%D%/run.c \
-	%D%/sums.c %D%/sums.h
+	%D%/sums.c %D%/sums.h \
+	%D%/writer.c %D%/writer.h \
+	%D%/writer_memory.c %D%/writer_memory.h
 libclient_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)

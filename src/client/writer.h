@@ -4,7 +4,8 @@
  *
  * All that a writer has accepted lies with workers or in its `memory`.  If that
  * outlives the process, the next one goes on there, wherever this one was
- * killed.  Once bytes are lost, all further operations fail with that cause.
+ * killed.  Once bytes are lost, all further operations fail with -EIO.  After
+ * any other failure what was accepted is still there, and can be committed.
  *
  * On the client's loop.
  */
@@ -35,6 +36,10 @@ struct writer *writer_resume(struct client *c, void *memory);
 /* No operation is under way.  What is not committed is given up, and the memory
  * is the caller's again at once. */
 void writer_close(struct writer *w);
+
+/* Before the process ends: workers are told at once of the writers that were
+ * closed, and need not keep room for them.  `done` comes later. */
+void writers_finish(struct client *c, void (*done)(void *owner), void *owner);
 
 uint64_t writer_length(const struct writer *w);
 /* The id of the version that it began with, or has committed last. */

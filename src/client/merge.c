@@ -1,0 +1,192 @@
+/*
+ * Asks the master for the present version, and the writer's worker for its
+ * edits, a page at a time.  The bytes of a write are read from the sealed
+ * draft: where later edits have changed them, these will do so again.
+ */
+#include "client/merge.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "client/internal.h"
+#include "client/operations.h"
+
+struct merge {
+	struct draft *from;
+	struct draft onto;
+	void *memory;       /* of `onto`; NULL until that is begun */
+	merge_done_fn done; /* NULL once it has come */
+	void *owner;
+	struct cluster_call call;
+	bool asking; /* `call` is under way */
+
+	uint64_t listed;    /* the writer's edits up to this one */
+	struct edit *edits; /* the last page of them */
+	size_t n_edits, at;
+	uint64_t shift; /* is added to offsets, modulo 2^64 */
+	char *buf;
+};
+
+static void merge_go_on(struct merge *m);
+
+static void merge_end(struct merge *m, int code, const struct err *err)
+{
+	const merge_done_fn done = m->done;
+
+	m->done = NULL;
+	done(m->owner, code, &m->onto, err);
+}
+
+static void on_listed(struct cluster_call *call, int code, const void *reply)
+{
+	struct merge *m = container_of(call, struct merge, call);
+	const struct draft_edits_reply *r = reply;
+
+	m->asking = false;
+	if (!code && !r->edits.n)
+		code = err_set(&call->err, -EIO,
+			       "a worker has not all that was written");
+	if (code) {
+		merge_end(m, code, &call->err);
+		return;
+	}
+	free(m->edits);
+	m->edits = mem_copy(r->edits.at, r->edits.n * sizeof(*m->edits));
+	m->n_edits = r->edits.n;
+	m->at = 0;
+	m->listed += r->edits.n;
+	merge_go_on(m);
+}
+
+static void list_edits(struct merge *m)
+{
+	const struct writer_state *s = &m->from->s;
+	const struct draft_edits_request req = { s->place.draft,
+						 m->listed - s->before_draft };
+	const struct cluster_how how = { CLUSTER_WORKER,
+					 .worker = s->place.workers[0] };
+
+	m->asking = true;
+	cluster_ask(&m->from->client->cluster, &m->call, &how,
+		    RPC_WORKER_METHOD(draft_edits), &req, on_listed);
+}
+
+static size_t next_len(const struct edit *e)
+{
+	return e->len < WRITE_BYTES_MAX ? e->len : WRITE_BYTES_MAX;
+}
+
+/* What lies behind the draft's end is cut off by a later edit. */
+static void on_read(struct cluster_call *call, int code,
+		    const void *reply ATTR_UNUSED)
+{
+	struct merge *m = container_of(call, struct merge, call);
+	struct edit *e = &m->edits[m->at];
+	const struct edit write = {
+		.kind = EDIT_WRITE,
+		.offset = e->offset + m->shift,
+		.bytes = { m->buf, call->pending.data_got },
+	};
+
+	m->asking = false;
+	if (code) {
+		merge_end(m, code, &call->err);
+		return;
+	}
+	if (write.bytes.len)
+		draft_add(&m->onto, &write);
+	e->offset += next_len(e);
+	e->len -= next_len(e);
+	m->at += !e->len;
+	merge_go_on(m);
+}
+
+static void merge_go_on(struct merge *m)
+{
+	const struct edit *e;
+	int rv = 0;
+
+	while (m->done && !m->asking && !(rv = draft_reach_room(&m->onto))) {
+		e = m->at < m->n_edits ? &m->edits[m->at] : NULL;
+		if (e && e->kind == EDIT_WRITE) {
+			m->asking = true;
+			draft_read(m->from, &m->call, e->offset, m->buf,
+				   next_len(e), on_read);
+		} else if (e) {
+			draft_add(&m->onto, &(struct edit){ e->kind,
+							    e->offset,
+							    e->len,
+							    { NULL, 0 } });
+			m->at++;
+		} else if (m->listed < m->from->s.last) {
+			list_edits(m);
+		} else {
+			rv = draft_reach_sealed(&m->onto);
+			break;
+		}
+	}
+	if (m->done && !m->asking && rv != -EINPROGRESS)
+		merge_end(m, rv, &m->onto.err);
+}
+
+static void on_moved(struct draft *d)
+{
+	merge_go_on(container_of(d, struct merge, onto));
+}
+
+static void on_planned(struct cluster_call *call, int code, const void *reply)
+{
+	struct merge *m = container_of(call, struct merge, call);
+	const struct writer_state *own = &m->from->s;
+	const struct plan_write_reply *r = reply;
+	struct writer_state s;
+
+	if (code) {
+		merge_end(m, code == -ENOENT ? -ESTALE : code, &call->err);
+		return;
+	}
+	s = draft_first_state(&r->attr, &r->plan);
+	m->memory = mem_resize(NULL, WRITER_MEMORY, 1);
+	m->buf = mem_resize(NULL, WRITE_BYTES_MAX, 1);
+	draft_init(&m->onto, m->from->client, writer_memory_init(m->memory), &s,
+		   on_moved);
+	/* A draft has one edit at least. */
+	draft_add(&m->onto,
+		  &(struct edit){ .kind = EDIT_RESIZE, .offset = s.length });
+	m->listed = own->committed;
+	if (own->only_appends) {
+		m->edits = mem_alloc(sizeof(*m->edits));
+		m->edits->offset = own->committed_length;
+		m->edits->len = own->length - own->committed_length;
+		m->n_edits = 1;
+		m->listed = own->last;
+		m->shift = s.length - own->committed_length;
+	}
+	merge_go_on(m);
+}
+
+struct merge *merge_start(struct draft *from, merge_done_fn done, void *owner)
+{
+	struct merge *m = mem_alloc(sizeof(*m));
+
+	m->from = from;
+	m->done = done;
+	m->owner = owner;
+	client_run(from->client, &m->call, client_plan_write(from->s.ino),
+		   on_planned);
+	return m;
+}
+
+void merge_free(struct merge *m, bool undecided)
+{
+	if (m->memory) {
+		if (undecided)
+			m->onto.s.intent = m->from->s.intent;
+		draft_close(&m->onto);
+	}
+	free(m->memory);
+	free(m->edits);
+	free(m->buf);
+	free(m);
+}

@@ -1,0 +1,154 @@
+/* Tells workers which drafts are open, now and then, and which were closed,
+ * some at a time. */
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "client/draft.h"
+#include "client/internal.h"
+
+enum {
+	CLOSED_MS = 20, /* for others that are closed soon */
+	IDS_MAX = 4096, /* of one call */
+	ANSWER_MS = 2000,
+};
+
+struct use_call {
+	struct cluster_call call;
+	struct client *client;
+};
+
+static void tell_finished(struct open_drafts *o)
+{
+	void (*finished)(void *owner) = o->finished;
+
+	if (!finished || o->calls)
+		return;
+	o->finished = NULL;
+	finished(o->finished_owner);
+}
+
+/* A worker that has not heard takes silence for the same, later. */
+static void on_told(struct cluster_call *call, int code ATTR_UNUSED,
+		    const void *reply ATTR_UNUSED)
+{
+	struct use_call *u = container_of(call, struct use_call, call);
+	struct open_drafts *o = &u->client->drafts;
+
+	free(u);
+	o->calls--;
+	tell_finished(o);
+}
+
+static void note(struct draft_uses *uses, uint32_t worker, uint64_t draft)
+{
+	if (uses->n == uses->room) {
+		uses->room = uses->room ? 2 * uses->room : 64;
+		uses->at = mem_resize(uses->at, uses->room, sizeof(*uses->at));
+	}
+	uses->at[uses->n++] = (struct draft_use){ worker, draft };
+}
+
+static int by_worker(const void *a, const void *b)
+{
+	const struct draft_use *x = a, *y = b;
+
+	return (x->worker > y->worker) - (x->worker < y->worker);
+}
+
+/* Empties `uses`. */
+static void tell(struct client *c, struct draft_uses *uses, bool open)
+{
+	struct draft_use_request req = { 0 };
+	schema_u64_array *told = open ? &req.open : &req.closed;
+	struct cluster_how how = { CLUSTER_WORKER, .answer_ms = ANSWER_MS };
+	uint64_t ids[IDS_MAX];
+	struct use_call *u;
+
+	if (uses->n)
+		qsort(uses->at, uses->n, sizeof(*uses->at), by_worker);
+	told->at = ids;
+	for (size_t i = 0; i < uses->n; i++) {
+		how.worker = uses->at[i].worker;
+		ids[told->n++] = uses->at[i].draft;
+		if (i + 1 < uses->n && uses->at[i + 1].worker == how.worker &&
+		    told->n < IDS_MAX)
+			continue;
+		/* Who ends does not wait for a worker that is away. */
+		how.once = open || c->drafts.finished;
+		u = mem_alloc(sizeof(*u));
+		u->client = c;
+		c->drafts.calls++;
+		cluster_ask(&c->cluster, &u->call, &how,
+			    RPC_WORKER_METHOD(draft_use), &req, on_told);
+		told->n = 0;
+	}
+	free(uses->at);
+	*uses = (struct draft_uses){ 0 };
+}
+
+static void on_open_due(struct timer *t)
+{
+	struct client *c = container_of(t, struct client, drafts.tell_open);
+	const struct list *all = &c->drafts.open;
+	struct draft_uses uses = { 0 };
+	const struct draft_place *p;
+
+	for (struct list *l = all->next; l != all; l = l->next) {
+		p = &list_entry(l, struct draft, link)->s.place;
+		for (unsigned i = 0; i < p->n_workers; i++)
+			note(&uses, p->workers[i], p->draft);
+	}
+	tell(c, &uses, true);
+	if (!list_empty(all))
+		loop_timer_start(c->loop, t, DRAFT_OPEN_MS, on_open_due);
+}
+
+static void on_closed_due(struct timer *t)
+{
+	struct client *c = container_of(t, struct client, drafts.tell_closed);
+
+	tell(c, &c->drafts.closed, false);
+	tell_finished(&c->drafts);
+}
+
+void open_drafts_init(struct client *c)
+{
+	list_init(&c->drafts.open);
+	list_init(&c->drafts.tell_open.link);
+	list_init(&c->drafts.tell_closed.link);
+}
+
+void open_drafts_end(struct client *c)
+{
+	loop_timer_stop(&c->drafts.tell_open);
+	loop_timer_stop(&c->drafts.tell_closed);
+	free(c->drafts.closed.at);
+	c->drafts.closed = (struct draft_uses){ 0 };
+}
+
+void open_drafts_add(struct client *c, struct draft *d)
+{
+	list_push_back(&c->drafts.open, &d->link);
+	if (list_empty(&c->drafts.tell_open.link) && !c->closed)
+		loop_timer_start(c->loop, &c->drafts.tell_open, DRAFT_OPEN_MS,
+				 on_open_due);
+}
+
+void open_drafts_close(struct client *c, uint32_t worker, uint64_t draft)
+{
+	if (c->closed)
+		return;
+	note(&c->drafts.closed, worker, draft);
+	if (list_empty(&c->drafts.tell_closed.link))
+		loop_timer_start(c->loop, &c->drafts.tell_closed, CLOSED_MS,
+				 on_closed_due);
+}
+
+void writers_finish(struct client *c, void (*done)(void *owner), void *owner)
+{
+	c->drafts.finished = done;
+	c->drafts.finished_owner = owner;
+	loop_timer_stop(&c->drafts.tell_closed);
+	loop_timer_start(c->loop, &c->drafts.tell_closed, 0, on_closed_due);
+}

@@ -1,0 +1,549 @@
+/*
+ * Runs the operations of a writer, one after the other; reads that follow each
+ * other go side by side.
+ *
+ * A write ends when its bytes are in the writer's memory, and there is room for
+ * the next; draft.c gets them to workers.  A commit has them sealed, notes in
+ * that memory what it is about to tell the master, tells it, and waits for the
+ * storage if the write type wants that or too few workers have the bytes.
+ *
+ * What can fail: a worker, see draft.c; the master's answer, then the same
+ * commit is sent first the next time; another host has committed, then merge.c
+ * makes another draft, which is committed instead.
+ */
+#include "client/writer.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "client/internal.h"
+#include "client/merge.h"
+#include "client/operations.h"
+
+enum { MERGES_IN_VAIN = 3 }; /* over one version that cannot be read */
+
+struct writer {
+	struct draft draft;
+	void *own_memory; /* or NULL */
+	struct list ops;  /* that wait; the first may have begun */
+	unsigned reads;   /* that have left `ops`, and are under way */
+	bool added;       /* the first is in memory, and waits for room */
+	bool advancing, closed;
+
+	/* Of the commit that is the first of `ops`. */
+	struct cluster_call call;
+	bool asking;         /* `call` or `merge` is under way */
+	int ended;           /* by these, with this code; or 0 */
+	struct merge *merge; /* until its commit is answered */
+	bool conflict;       /* the master has another version than we had */
+	bool removed;        /* there is no file to commit to */
+	unsigned in_vain;
+	struct commit_reply *reply; /* of the master; or NULL */
+	uint64_t persist_since, troubled_ms;
+};
+
+struct writer_read {
+	struct writer *writer;
+	struct writer_op *op;
+	struct cluster_call call;
+	struct client_read read;
+};
+
+static void advance(struct writer *w);
+
+static struct writer_op *first_op(const struct writer *w)
+{
+	return list_entry(w->ops.next, struct writer_op, link);
+}
+
+static void save(struct writer *w)
+{
+	writer_memory_save(w->draft.memory, &w->draft.s);
+}
+
+/* Passes on what a goal of the draft has said. */
+static int of_draft(struct writer *w, struct writer_op *op, int rv)
+{
+	if (rv && rv != -EINPROGRESS)
+		op->err = w->draft.err;
+	return rv;
+}
+
+/* ---- edits ---- */
+
+static int check_edit(const struct writer_state *s, struct writer_op *op)
+{
+	const uint64_t len = op->verb == WRITER_RESIZE ? 0 : op->len;
+
+	if (op->offset > FILE_BYTES_MAX || len > FILE_BYTES_MAX - op->offset)
+		return err_set(&op->err, -EFBIG,
+			       "a file has %" PRIu64 " TiB at most",
+			       FILE_BYTES_MAX >> 40);
+	if (s->quota && op->verb != WRITER_ZERO &&
+	    op->offset + len > s->quota && op->offset + len > s->length)
+		return err_set(&op->err, -EDQUOT,
+			       "the quota of its directory leaves %" PRIu64
+			       " bytes for the file",
+			       s->quota);
+	return 0;
+}
+
+static ssize_t run_edit(struct writer *w, struct writer_op *op)
+{
+	const bool writes =
+		op->verb == WRITER_WRITE || op->verb == WRITER_APPEND;
+	struct writer_state *s = &w->draft.s;
+	struct edit e = { .offset = op->offset };
+	int rv;
+
+	if (!w->added && (op->len || op->verb == WRITER_RESIZE)) {
+		rv = check_edit(s, op);
+		if (!rv)
+			rv = of_draft(w, op, draft_reach_room(&w->draft));
+		if (rv)
+			return rv;
+		e.kind = writes                      ? EDIT_WRITE
+			 : op->verb == WRITER_RESIZE ? EDIT_RESIZE
+						     : EDIT_ZERO;
+		e.len = e.kind == EDIT_RESIZE ? 0 : op->len;
+		if (writes)
+			e.bytes =
+				(schema_bytes){ op->state ? op->state : op->buf,
+						op->len };
+		s->only_appends &= op->verb == WRITER_APPEND &&
+				   op->offset >= s->committed_length;
+		draft_add(&w->draft, &e);
+		w->added = true;
+	}
+	/* So the next write need not be copied to wait for its turn. */
+	if (draft_is_congested(&w->draft))
+		return -EINPROGRESS;
+	return writes ? (ssize_t)op->len : 0;
+}
+
+/* ---- reads ---- */
+
+static void end_read(struct writer_read *r, ssize_t n, const struct err *err)
+{
+	struct writer *w = r->writer;
+	struct writer_op *op = r->op;
+
+	if (n < 0)
+		op->err = *err;
+	free(r);
+	w->reads--;
+	advance(w); /* first, as `done` may close the writer */
+	op->done(op, n == -ENODATA ? -EIO : n);
+}
+
+static void on_draft_read(struct cluster_call *call, int code,
+			  const void *reply ATTR_UNUSED)
+{
+	end_read(container_of(call, struct writer_read, call),
+		 code ? code : (ssize_t)call->pending.data_got, &call->err);
+}
+
+static void on_version_read(struct client_read *read, ssize_t n)
+{
+	end_read(container_of(read, struct writer_read, read), n, &read->err);
+}
+
+/* 1: it is under way by itself. */
+static int start_read(struct writer *w, struct writer_op *op)
+{
+	const struct writer_state *s = &w->draft.s;
+	struct writer_read *r;
+	size_t len;
+	int rv;
+
+	if (op->offset >= s->length || !op->len)
+		return 0;
+	rv = of_draft(w, op, draft_reach_taken(&w->draft));
+	if (rv)
+		return rv;
+	if (s->hollow)
+		return err_set(&op->err, -ESTALE,
+			       "the version that is being changed is no more");
+	len = op->len < s->length - op->offset ? op->len
+					       : s->length - op->offset;
+	r = mem_alloc(sizeof(*r));
+	r->writer = w;
+	r->op = op;
+	w->reads++;
+	if (s->place.draft) {
+		draft_read(&w->draft, &r->call, op->offset, op->buf, len,
+			   on_draft_read);
+		return 1;
+	}
+	r->read = (struct client_read){ .id = s->version,
+					.length = s->length,
+					.offset = op->offset,
+					.buf = op->buf,
+					.len = len };
+	client_read(w->draft.client, &r->read, on_version_read);
+	return 1;
+}
+
+/* ---- commits ---- */
+
+static void end_asking(struct writer *w, int code, const struct err *err)
+{
+	w->asking = false;
+	w->ended = code;
+	if (code)
+		first_op(w)->err = *err;
+	advance(w);
+}
+
+static void free_merge(struct writer *w)
+{
+	if (w->merge)
+		merge_free(w->merge, w->draft.s.intent.origin.client != 0);
+	w->merge = NULL;
+}
+
+static void free_reply(struct commit_reply *r)
+{
+	if (r)
+		free((void *)(uintptr_t)r->applied.changes.at);
+	free(r);
+}
+
+/* For `done`.  Of two commits for one operation the changes of the first are
+ * told by the leases, as those of others are. */
+static void keep_reply(struct writer *w, const struct commit_reply *r)
+{
+	const schema_change_array *changes = &r->applied.changes;
+
+	free_reply(w->reply);
+	w->reply = mem_copy(r, sizeof(*r));
+	w->reply->attr.version = w->reply->attr.target = (schema_bytes){ 0 };
+	w->reply->applied.changes.at =
+		changes->n ? mem_copy(changes->at,
+				      changes->n * sizeof(*changes->at))
+			   : NULL;
+}
+
+static void take_commit(struct writer *w, const struct commit_reply *r)
+{
+	struct writer_state *s = &w->draft.s;
+	const struct commit_intent i = s->intent;
+	const bool waits = s->type == WRITE_CACHE_THROUGH ||
+			   s->type == WRITE_THROUGH ||
+			   (i.place.draft && i.place.n_workers < s->durable);
+
+	keep_reply(w, r);
+	first_op(w)->merged |= i.merged;
+	s->intent = (struct commit_intent){ 0 };
+	s->anew = false;
+	s->owes_storage = waits && r->attr.persistence != NOT_PERSISTED &&
+			  r->attr.persistence != PERSISTED;
+	s->version = r->attr.id;
+	s->version_place = i.place;
+	s->committed = i.edit;
+	s->committed_length = i.own_length;
+	s->diverged = i.merged;
+	if (i.edit < s->last) { /* it was sent again after further edits */
+		save(w);
+		return;
+	}
+	s->length = s->committed_length = i.length;
+	s->diverged = false;
+	s->only_appends = true;
+	draft_committed(&w->draft);
+}
+
+static void on_committed(struct cluster_call *call, int code, const void *reply)
+{
+	struct writer *w = container_of(call, struct writer, call);
+
+	if (!code) {
+		take_commit(w, reply);
+	} else if (call->heard && code != -EAGAIN) {
+		w->draft.s.intent = (struct commit_intent){ 0 };
+		save(w);
+	}
+	free_merge(w);
+	w->conflict = code == ERR_CHANGED;
+	w->removed = code == -ESTALE || code == -ENOENT;
+	end_asking(w, w->conflict || w->removed ? 0 : code, &call->err);
+}
+
+/* A commit that is sent late must not name a draft that was dropped meanwhile.
+ * That of a merge cannot be sealed again. */
+static int check_intent(struct writer *w)
+{
+	struct writer_state *s = &w->draft.s;
+	const uint64_t now_ms = loop_now_ms(w->draft.client->loop);
+
+	if (s->intent.merged && now_ms - s->intent.made_ms > DRAFT_SEAL_MS) {
+		s->lost = -EIO;
+		save(w);
+	}
+	if (s->lost || (s->intent.place.draft && !s->intent.merged))
+		return draft_reach_sealed(&w->draft);
+	return 0;
+}
+
+static void send_intent(struct writer *w)
+{
+	const struct writer_state *s = &w->draft.s;
+	const struct cluster_how how = { .target = CLUSTER_MASTER };
+	const struct commit_request req = {
+		.origin = s->intent.origin,
+		.session = s->session,
+		.ino = s->ino,
+		.base = s->intent.base,
+		.staged = place_as_staged(&s->intent.place),
+		.length = s->intent.length,
+		.mtime_ns = s->intent.mtime_ns,
+		.type = s->type,
+	};
+
+	w->asking = true;
+	cluster_ask(&w->draft.client->cluster, &w->call, &how,
+		    RPC_MASTER_METHOD(commit), &req, on_committed);
+}
+
+/* `d` is sealed, or empty: the writer's own draft, or that of a merge. */
+static void intend(struct writer *w, const struct draft *d)
+{
+	struct writer_state *s = &w->draft.s;
+	struct client *c = w->draft.client;
+	const bool merged = d != &w->draft;
+
+	s->intent = (struct commit_intent){
+		.origin = { c->id, ++c->sequence },
+		.base = !merged && (s->anew || !s->length) ? 0 : d->s.version,
+		.length = d->s.length,
+		.mtime_ns = first_op(w)->mtime_ns,
+		.edit = s->last,
+		.own_length = s->length,
+		.made_ms = loop_now_ms(c->loop),
+		.merged = merged,
+	};
+	if (d->s.length)
+		s->intent.place = draft_place_now(d);
+	save(w);
+}
+
+static void on_merged(void *owner, int code, const struct draft *onto,
+		      const struct err *err)
+{
+	struct writer *w = owner;
+	struct err why = *err;
+
+	w->removed = code == -ESTALE;
+	if (!code && !onto->s.hollow) {
+		intend(w, onto);
+	} else {
+		if (!code && ++w->in_vain == MERGES_IN_VAIN)
+			code = err_set(&why, -EIO,
+				       "the file has changed meanwhile, and "
+				       "its new version cannot be read");
+		free_merge(w);
+	}
+	end_asking(w, w->removed ? 0 : code, &why);
+}
+
+/* The storage is given up on when it has failed for as long as a missing role
+ * is waited for.  The persisting goes on. */
+static void on_persisted(struct cluster_call *call, int code, const void *reply)
+{
+	struct writer *w = container_of(call, struct writer, call);
+	const struct client *c = w->draft.client;
+	const uint64_t now_ms = loop_now_ms(c->loop) + 1;
+	const struct persist_reply *r = reply;
+
+	if (code == -ESTALE || code == -ENOENT || (!code && r->done)) {
+		code = 0;
+		w->draft.s.owes_storage = false;
+		save(w);
+	} else if (!code) {
+		w->persist_since = r->since;
+		if (!r->trouble || !w->troubled_ms)
+			w->troubled_ms = r->trouble ? now_ms : 0;
+		if (r->trouble &&
+		    now_ms - w->troubled_ms >= c->cluster.o.wait_ms)
+			code = err_set(&call->err, -(int)r->trouble,
+				       "it is cached, but not in its storage "
+				       "yet: %.*s",
+				       (int)r->why.len, r->why.ptr);
+	}
+	end_asking(w, code, &call->err);
+}
+
+static int run_commit(struct writer *w, struct writer_op *op)
+{
+	const struct writer_state *s = &w->draft.s;
+	int rv = 0;
+
+	if (w->asking)
+		return -EINPROGRESS;
+	if (w->ended || w->removed)
+		return w->ended;
+	if (!s->intent.origin.client && (s->anew || s->last > s->committed)) {
+		if (s->length || s->lost)
+			rv = of_draft(w, op, draft_reach_sealed(&w->draft));
+		if (rv)
+			return rv;
+		if (s->length && (w->conflict || s->diverged)) {
+			w->asking = true;
+			w->merge = merge_start(&w->draft, on_merged, w);
+			return -EINPROGRESS;
+		}
+		intend(w, &w->draft);
+	}
+	if (s->intent.origin.client) {
+		rv = of_draft(w, op, check_intent(w));
+		if (rv)
+			return rv;
+		send_intent(w);
+	} else if (s->owes_storage) {
+		w->asking = true;
+		client_run(w->draft.client, &w->call,
+			   client_persist((struct client_at){ s->ino, "" },
+					  false, w->persist_since),
+			   on_persisted);
+	}
+	return w->asking ? -EINPROGRESS : 0;
+}
+
+/* ---- the queue ---- */
+
+static void end_first(struct writer *w, ssize_t result)
+{
+	struct writer_op *op = first_op(w);
+	struct commit_reply *reply = w->reply;
+
+	list_remove(&op->link);
+	free(op->state);
+	op->committed = reply;
+	w->reply = NULL;
+	w->added = w->conflict = w->removed = false;
+	w->ended = 0;
+	w->persist_since = w->troubled_ms = w->in_vain = 0;
+	op->done(op, result);
+	free_reply(reply);
+}
+
+static void advance(struct writer *w)
+{
+	struct writer_op *op;
+	ssize_t rv;
+
+	if (w->advancing)
+		return;
+	w->advancing = true;
+	while (!list_empty(&w->ops)) {
+		op = first_op(w);
+		if (op->verb == WRITER_READ)
+			rv = start_read(w, op);
+		else if (w->reads)
+			break;
+		else if (op->verb == WRITER_COMMIT)
+			rv = run_commit(w, op);
+		else
+			rv = run_edit(w, op);
+		if (rv == -EINPROGRESS)
+			break;
+		if (op->verb == WRITER_READ && rv == 1)
+			list_remove(&op->link);
+		else
+			end_first(w, rv);
+	}
+	/* The caller's bytes are not there any more after writer_run(). */
+	op = list_empty(&w->ops)
+		     ? NULL
+		     : list_entry(w->ops.prev, struct writer_op, link);
+	if (op && (op->verb == WRITER_WRITE || op->verb == WRITER_APPEND) &&
+	    op->len && !op->state && !(op == first_op(w) && w->added))
+		op->state = mem_copy(op->buf, op->len);
+	w->advancing = false;
+	if (w->closed)
+		free(w);
+}
+
+void writer_run(struct writer *w, struct writer_op *op)
+{
+	const bool writes =
+		op->verb == WRITER_WRITE || op->verb == WRITER_APPEND;
+
+	op->committed = NULL;
+	op->merged = false;
+	op->err.code = 0;
+	op->err.msg[0] = '\0';
+	op->state = w->advancing && writes && op->len
+			    ? mem_copy(op->buf, op->len)
+			    : NULL;
+	list_push_back(&w->ops, &op->link);
+	advance(w);
+}
+
+/* ---- the life of a writer ---- */
+
+static void on_moved(struct draft *d)
+{
+	advance(container_of(d, struct writer, draft));
+}
+
+static struct writer *writer_of(struct client *c, void *memory,
+				const struct writer_state *s)
+{
+	struct writer *w = mem_alloc(sizeof(*w));
+
+	list_init(&w->ops);
+	draft_init(&w->draft, c, memory, s, on_moved);
+	return w;
+}
+
+struct writer *writer_new(struct client *c, const struct writer_options *o)
+{
+	void *own = o->memory ? NULL : mem_resize(NULL, WRITER_MEMORY, 1);
+	struct writer_state s = draft_first_state(o->attr, o->plan);
+	struct writer *w;
+
+	s.session = o->session;
+	s.anew = o->anew;
+	if (o->anew)
+		s.length = s.committed_length = 0;
+	w = writer_of(c, writer_memory_init(own ? own : o->memory), &s);
+	w->own_memory = own;
+	return w;
+}
+
+struct writer *writer_resume(struct client *c, void *memory)
+{
+	struct writer_state s;
+
+	return writer_memory_load(memory, &s) ? writer_of(c, memory, &s) : NULL;
+}
+
+void writer_close(struct writer *w)
+{
+	assert(list_empty(&w->ops) && !w->reads);
+	draft_close(&w->draft);
+	free(w->own_memory);
+	w->closed = true;
+	if (!w->advancing)
+		free(w);
+}
+
+uint64_t writer_length(const struct writer *w)
+{
+	return w->draft.s.length;
+}
+
+uint64_t writer_version(const struct writer *w)
+{
+	return w->draft.s.version;
+}
+
+bool writer_is_dirty(const struct writer *w)
+{
+	const struct writer_state *s = &w->draft.s;
+
+	return s->anew || s->last > s->committed || s->owes_storage;
+}

@@ -1,0 +1,176 @@
+/* Two copies of the state, of which one counts; a ring of edits; and a ring of
+ * their bytes, around whose end no edit goes. */
+
+#include "client/writer_memory.h"
+
+#include <assert.h>
+#include <stdatomic.h>
+#include <string.h>
+
+#define LAYOUT     (UINT64_C(0x6163777201) << 24 | sizeof(struct writer_state))
+#define RING_BYTES (7 * EDIT_BYTES_MAX)
+#define RING_EDITS 1024
+/* That one operation may become: two whole ones, and one at the ring's end. */
+#define OPERATION_EDITS (WRITE_BYTES_MAX / EDIT_BYTES_MAX + 1)
+
+struct kept_edit {
+	uint64_t kind, offset, len;
+	uint64_t at; /* writer_state.end before its bytes */
+};
+
+struct writer_memory {
+	_Atomic uint64_t layout; /* 0 until the first state is saved */
+	_Atomic uint64_t current;
+	struct writer_state states[2];
+	struct kept_edit edits[RING_EDITS];
+	_Alignas(64) char ring[RING_BYTES];
+};
+
+_Static_assert(sizeof(struct writer_memory) <= WRITER_MEMORY, "it fits");
+
+struct writer_memory *writer_memory_init(void *bytes)
+{
+	struct writer_memory *m = bytes;
+
+	atomic_store(&m->layout, 0);
+	atomic_store(&m->current, 0);
+	return m;
+}
+
+void writer_memory_save(struct writer_memory *m, const struct writer_state *s)
+{
+	const uint64_t other = !atomic_load(&m->current);
+
+	m->states[other] = *s;
+	atomic_store_explicit(&m->current, other, memory_order_release);
+	atomic_store_explicit(&m->layout, LAYOUT, memory_order_release);
+}
+
+bool writer_memory_load(void *bytes, struct writer_state *out)
+{
+	struct writer_memory *m = bytes;
+	struct kept_edit *last;
+
+	if (atomic_load(&m->layout) != LAYOUT)
+		return false;
+	*out = m->states[atomic_load(&m->current)];
+	/* The last edit may have grown by a write that was not saved. */
+	last = &m->edits[out->last % RING_EDITS];
+	if (out->last > out->released && last->kind == EDIT_WRITE)
+		last->len = out->end - last->at;
+	return true;
+}
+
+uint64_t writer_memory_bytes_behind(const struct writer_memory *m,
+				    const struct writer_state *s, uint64_t edit)
+{
+	assert(edit >= s->released);
+	if (edit == s->last)
+		return 0;
+	return s->end - m->edits[(edit + 1) % RING_EDITS].at;
+}
+
+bool writer_memory_has_room(const struct writer_memory *m,
+			    const struct writer_state *s)
+{
+	return s->last - s->released + OPERATION_EDITS <= RING_EDITS &&
+	       writer_memory_bytes_behind(m, s, s->released) +
+			       WRITE_BYTES_MAX <=
+		       RING_BYTES;
+}
+
+static struct kept_edit *new_edit(struct writer_memory *m,
+				  struct writer_state *s, uint32_t kind,
+				  uint64_t offset)
+{
+	struct kept_edit *e = &m->edits[++s->last % RING_EDITS];
+
+	*e = (struct kept_edit){ .kind = kind, .offset = offset, .at = s->end };
+	return e;
+}
+
+static void add_write(struct writer_memory *m, struct writer_state *s,
+		      uint64_t offset, schema_bytes bytes, uint64_t sent)
+{
+	struct kept_edit *e = &m->edits[s->last % RING_EDITS];
+	const uint64_t stop = offset + bytes.len;
+	const char *from = bytes.ptr;
+	uint64_t at, n;
+
+	if (s->last <= sent || s->last == s->released ||
+	    e->kind != EDIT_WRITE || e->offset + e->len != offset ||
+	    bytes.len >= EDIT_BYTES_MAX)
+		e = NULL;
+	for (; offset < stop; offset += n, from += n) {
+		at = s->end % RING_BYTES;
+		if (!e || !at || e->len == EDIT_BYTES_MAX)
+			e = new_edit(m, s, EDIT_WRITE, offset);
+		n = stop - offset;
+		if (n > EDIT_BYTES_MAX - e->len)
+			n = EDIT_BYTES_MAX - e->len;
+		if (n > RING_BYTES - at)
+			n = RING_BYTES - at;
+		memcpy(m->ring + at, from, n);
+		e->len += n;
+		s->end += n;
+	}
+	if (stop > s->length)
+		s->length = stop;
+	s->draft_bytes += bytes.len;
+}
+
+void writer_memory_add(struct writer_memory *m, struct writer_state *s,
+		       const struct edit *operation, uint64_t sent)
+{
+	assert(writer_memory_has_room(m, s));
+	assert(operation->bytes.len <= WRITE_BYTES_MAX);
+	if (operation->kind == EDIT_WRITE)
+		add_write(m, s, operation->offset, operation->bytes, sent);
+	else
+		new_edit(m, s, operation->kind, operation->offset)->len =
+			operation->len;
+	if (operation->kind == EDIT_RESIZE)
+		s->length = operation->offset;
+	writer_memory_save(m, s);
+}
+
+void writer_memory_release(struct writer_memory *m, struct writer_state *s,
+			   uint64_t edit)
+{
+	if (edit > s->released)
+		s->released = edit;
+	/* Who writes little at a time keeps to the first pages. */
+	if (s->released == s->last)
+		s->end = 0;
+	writer_memory_save(m, s);
+}
+
+struct edit writer_memory_edit(const struct writer_memory *m, uint64_t edit)
+{
+	const struct kept_edit *e = &m->edits[edit % RING_EDITS];
+
+	return (struct edit){
+		.kind = (uint32_t)e->kind,
+		.offset = e->offset,
+		.len = e->len,
+		.bytes = { m->ring + e->at % RING_BYTES,
+			   e->kind == EDIT_WRITE ? e->len : 0 },
+	};
+}
+
+struct staged place_as_staged(const struct draft_place *p)
+{
+	return (struct staged){ p->draft,
+				p->mark,
+				{ p->workers, p->n_workers } };
+}
+
+struct draft_place place_of_staged(const struct staged *s)
+{
+	struct draft_place p = { .draft = s->draft, .mark = s->mark };
+
+	for (; p.n_workers < s->workers.n && p.n_workers < DURABLE_MAX;
+	     p.n_workers++)
+		p.workers[p.n_workers] = s->workers.at[p.n_workers];
+	return p;
+}
