@@ -9,6 +9,7 @@ libclient_a_SOURCES = \
 	%D%/leases.c %D%/leases.h \
 	%D%/merge.c %D%/merge.h \
 	%D%/open_drafts.c \
+	%D%/locks.c %D%/locks.h \
 	%D%/operations.c %D%/operations.h \
 	%D%/piece.c %D%/piece.h \
 	%D%/read.c \

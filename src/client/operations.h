@@ -431,6 +431,7 @@ struct client_operation {
 		struct plan_write_request plan_write;
 		struct probe_request probe;
 		struct quorum_request quorum;
+		struct renew_locks_request renew_locks;
 		struct remove_member_request remove_member;
 		struct remove_request remove;
 		struct rename_request rename;
@@ -439,12 +440,14 @@ struct client_operation {
 		struct report_request report;
 		struct scrub_request scrub;
 		struct set_attr_request set_attr;
+		struct set_locks_request set_locks;
 		struct set_rule_request set_rule;
 		struct set_xattr_request set_xattr;
 		struct stale_request stale;
 		struct stat_request stat;
 		struct submit_job_request submit_job;
 		struct unmount_request unmount;
+		struct test_lock_request test_lock;
 		struct update_mount_request update_mount;
 		struct worker_report_request worker_report;
 		struct workers_request workers;

@@ -21,6 +21,7 @@ libcore_a_SOURCES += %D%/inode.c
 libcore_a_SOURCES += %D%/jobs.c
 libcore_a_SOURCES += %D%/latency.c %D%/latency.h
 libcore_a_SOURCES += %D%/learn.c
+libcore_a_SOURCES += %D%/lock_table.c %D%/lock_table.h
 libcore_a_SOURCES += %D%/mounts.c
 libcore_a_SOURCES += %D%/namespace.c %D%/namespace.h
 libcore_a_SOURCES += %D%/placement.c %D%/placement.h

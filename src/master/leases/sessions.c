@@ -360,8 +360,11 @@ void sessions_renew(struct sessions *t, struct rpc_call *call,
 
 static void inherit(void *owner, uint64_t id)
 {
-	struct session *s = session_new(owner, id);
+	struct session *s;
 
+	if (is_lock_session(id))
+		return;
+	s = session_new(owner, id);
 	s->inherited = true;
 	fall_behind(s);
 	expire_in(s, LEASE_MS);

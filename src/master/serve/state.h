@@ -82,6 +82,10 @@ void serve_permit(void *role, struct rpc_call *call, const void *request);
 void serve_moved(void *role, struct rpc_call *call, const void *request);
 void serve_set_attr(void *role, struct rpc_call *call, const void *req);
 
+void serve_renew_locks(void *role, struct rpc_call *call, const void *req);
+void serve_set_locks(void *role, struct rpc_call *call, const void *req);
+void serve_test_lock(void *role, struct rpc_call *call, const void *req);
+
 void serve_set_rule(void *role, struct rpc_call *call, const void *req);
 
 void serve_register_worker(void *role, struct rpc_call *call, const void *req);

@@ -174,6 +174,7 @@ static void init_parts(struct term *t)
 	loader_init(&t->loader, &loader);
 	syncer_init(&t->syncer, &t->loader);
 	sessions_init(&t->sessions, &sessions);
+	lock_keeper_init(&t->locks, t->o.loop, t->o.journal);
 	replicator_init(&t->replicator, &replicator);
 	workers_init(&t->workers, &workers);
 	journal_numbers(t->o.journal, &numbers);
@@ -232,9 +233,10 @@ void term_answer(struct term *t, struct rpc_call *call, const void *req,
 static bool is_quiet(const struct term *t)
 {
 	return !t->calls && !t->reclaimer.waiting && jobs_idle(&t->jobs) &&
-	       heeder_idle(&t->heeder) && expiry_idle(&t->expiry) &&
-	       loader_idle(&t->loader) && syncer_idle(&t->syncer) &&
-	       replicator_idle(&t->replicator) && sessions_idle(&t->sessions);
+	       lock_keeper_idle(&t->locks) && heeder_idle(&t->heeder) &&
+	       expiry_idle(&t->expiry) && loader_idle(&t->loader) &&
+	       syncer_idle(&t->syncer) && replicator_idle(&t->replicator) &&
+	       sessions_idle(&t->sessions);
 }
 
 static void on_look(struct timer *timer)
@@ -262,6 +264,7 @@ void term_end(struct term *t, uint64_t drain_ms, void (*ended)(void *owner),
 	heeder_stop(&t->heeder);
 	syncer_stop(&t->syncer);
 	sessions_stop(&t->sessions);
+	lock_keeper_stop(&t->locks);
 	expiry_stop(&t->expiry);
 	reclaimer_stop(&t->reclaimer);
 	replicator_stop(&t->replicator);
@@ -283,6 +286,7 @@ bool term_idle(const struct term *t)
 void term_free(struct term *t)
 {
 	sessions_close(&t->sessions);
+	lock_keeper_close(&t->locks);
 	heeder_close(&t->heeder);
 	workers_close(&t->workers);
 	replicator_close(&t->replicator);

@@ -10,6 +10,7 @@
 #pragma once
 
 #include "master/jobs/jobs.h"
+#include "master/leases/locks.h"
 #include "master/leases/sessions.h"
 #include "master/metadata/loader.h"
 #include "master/metadata/mounts.h"
@@ -52,6 +53,7 @@ struct term {
 	struct loader loader;
 	struct syncer syncer;
 	struct sessions sessions;
+	struct lock_keeper locks;
 	struct workers workers;
 	struct heeder heeder;
 	struct expiry expiry;

@@ -13,3 +13,5 @@ check_PROGRAMS += %D%/test_second
 %C%_test_second_LDADD = libtest.a $(CLIENT_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_leases
 %C%_test_leases_LDADD = libtest.a libclient.a $(MASTER_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_locks
+%C%_test_locks_LDADD = libtest.a libclient.a $(MASTER_LIBS) $(CMOCKA_LIBS)

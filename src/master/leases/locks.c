@@ -1,0 +1,492 @@
+/*
+ * When all goes well: a session is begun by a record in the journal, and each
+ * renewal is kept for a second, so that its client hears at once of another
+ * leader.  Locks are set and tested in memory.
+ *
+ * A session that is not renewed ends by another record.  Its locks go only when
+ * that is applied: else the next leader might let it claim them again.  Calls
+ * wait while the locks of any session of an earlier leader are not known.
+ */
+#include "master/leases/locks.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "core/lock_table.h"
+
+#define LOG_MODULE "master"
+#include "runtime/log.h"
+
+enum { RENEW_WAIT_MS = LEASE_MS / 5, LOCK_SESSIONS_MAX = 16384 };
+
+struct lock_session {
+	struct lock_keeper *k;
+	uint64_t id, sequence;
+	struct list link;
+	bool told;              /* all of its locks are known */
+	struct rpc_call *renew; /* which is not answered yet; or NULL */
+	struct timer timer;     /* until that answer, or else its end */
+	struct journal_req record;
+};
+
+/* The owners of the locks are sessions. */
+struct locked_file {
+	struct held_lock *locks;
+	size_t n;
+};
+
+/* A call that cannot be answered yet, with one of the two requests. */
+struct waiting_call {
+	struct list link;
+	struct rpc_call *call;
+	const struct set_locks_request *set;
+	const struct test_lock_request *test;
+};
+
+/* ---- the locks ---- */
+
+/* Its type is LOCK_NONE if there is none. */
+static struct range_lock in_the_way(const struct lock_keeper *k,
+				    uint64_t session,
+				    const struct range_lock *locks, size_t n)
+{
+	const struct held_lock *other = NULL;
+	struct held_lock want = { .owner = session };
+	const struct locked_file *f;
+	size_t i;
+
+	for (i = 0; i < n && !other; i++) {
+		want.range = locks[i];
+		f = map_get(&k->files, locks[i].ino);
+		if (f)
+			other = lock_table_conflict(f->locks, f->n, &want);
+	}
+	return other ? other->range : (struct range_lock){ 0 };
+}
+
+static void add_locks(struct lock_keeper *k, uint64_t session,
+		      schema_range_lock_array locks)
+{
+	struct locked_file *f;
+	size_t i;
+
+	for (i = 0; i < locks.n; i++) {
+		f = map_get(&k->files, locks.at[i].ino);
+		if (!f) {
+			f = mem_alloc(sizeof(*f));
+			map_put(&k->files, locks.at[i].ino, f);
+		}
+		f->locks = mem_resize(f->locks, f->n + 1, sizeof(*f->locks));
+		f->locks[f->n++] = (struct held_lock){ .range = locks.at[i],
+						       .owner = session };
+	}
+}
+
+static void drop_locks(struct lock_keeper *k, uint64_t session, uint64_t ino)
+{
+	struct locked_file *f = map_get(&k->files, ino);
+	size_t i, kept = 0;
+
+	if (!f)
+		return;
+	for (i = 0; i < f->n; i++)
+		if (f->locks[i].owner != session)
+			f->locks[kept++] = f->locks[i];
+	f->n = kept;
+	if (kept)
+		return;
+	map_remove(&k->files, ino);
+	free(f->locks);
+	free(f);
+}
+
+static void drop_all_locks(struct lock_keeper *k, uint64_t session)
+{
+	uint64_t *inos = mem_array(k->files.used + 1, sizeof(*inos));
+	const struct map_slot *slot;
+	size_t at = 0, n = 0;
+
+	while ((slot = map_next(&k->files, &at)))
+		inos[n++] = slot->key;
+	while (n)
+		drop_locks(k, session, inos[--n]);
+	free(inos);
+}
+
+/* ---- setting and testing ---- */
+
+static void fail_ended(struct rpc_call *call)
+{
+	rpc_fail(call, -ENOLCK,
+		 "its locks are lost: no master has heard of it for %d s",
+		 LEASE_MS / 1000);
+}
+
+static void answer_set(struct lock_keeper *k, struct rpc_call *call,
+		       const struct set_locks_request *req)
+{
+	struct lock_session *s = map_get(&k->sessions, req->session);
+	struct set_locks_reply reply = { 0 };
+	struct inode_view v;
+
+	if (!s) {
+		fail_ended(call);
+		return;
+	}
+	if (req->sequence <= s->sequence) {
+		rpc_fail(call, -ESTALE, "a later request has come first");
+		return;
+	}
+	s->sequence = req->sequence;
+	reply.in_the_way = in_the_way(k, s->id, req->locks.at, req->locks.n);
+	if (reply.in_the_way.type == LOCK_NONE) {
+		drop_locks(k, s->id, req->ino);
+		add_locks(k, s->id, req->locks);
+	}
+	if (namespace_get(journal_namespace(k->journal), req->ino, &v) == 0)
+		reply.version = v.id;
+	rpc_reply(call, &reply);
+}
+
+/* False: it has to wait. */
+static bool answer_test(struct lock_keeper *k, struct rpc_call *call,
+			const struct test_lock_request *req)
+{
+	const struct test_lock_reply reply = {
+		in_the_way(k, req->session, &req->lock, 1),
+	};
+
+	if (req->wait && reply.in_the_way.type != LOCK_NONE)
+		return false;
+	rpc_reply(call, &reply);
+	return true;
+}
+
+static void end_wait(struct waiting_call *w)
+{
+	list_remove(&w->link);
+	free(w);
+}
+
+/* Answers who can be answered now that locks of the file have gone, or of any
+ * if it is 0.  Requests to set locks come first, as they may free some. */
+static void wake(struct lock_keeper *k, uint64_t ino)
+{
+	struct waiting_call *w;
+	struct list *l, *next;
+
+	if (k->untold)
+		return;
+	for (l = k->waiting.next; !ino && l != &k->waiting; l = next) {
+		next = l->next;
+		w = list_entry(l, struct waiting_call, link);
+		if (w->set) {
+			answer_set(k, w->call, w->set);
+			end_wait(w);
+		}
+	}
+	for (l = k->waiting.next; l != &k->waiting; l = next) {
+		next = l->next;
+		w = list_entry(l, struct waiting_call, link);
+		if ((!ino || w->test->lock.ino == ino) &&
+		    answer_test(k, w->call, w->test))
+			end_wait(w);
+	}
+}
+
+static void on_cancel(void *owner)
+{
+	struct waiting_call *w = owner;
+
+	rpc_fail_err(w->call, -ECANCELED, NULL);
+	end_wait(w);
+}
+
+static void begin_wait(struct lock_keeper *k, struct waiting_call what)
+{
+	struct waiting_call *w = mem_copy(&what, sizeof(what));
+
+	list_push_back(&k->waiting, &w->link);
+	rpc_call_on_cancel(w->call, on_cancel, w);
+}
+
+static bool are_of_one_file(const struct set_locks_request *req)
+{
+	size_t i;
+
+	for (i = 0; i < req->locks.n; i++)
+		if (req->locks.at[i].ino != req->ino)
+			return false;
+	return req->locks.n <= LOCKS_OF_FILE_MAX;
+}
+
+void lock_keeper_set(struct lock_keeper *k, struct rpc_call *call,
+		     const struct set_locks_request *req)
+{
+	if (k->stopped) {
+		rpc_fail_err(call, -ESHUTDOWN, NULL);
+	} else if (!are_of_one_file(req)) {
+		rpc_fail(call, -EINVAL, "not up to %d locks of one file",
+			 LOCKS_OF_FILE_MAX);
+	} else if (k->untold) {
+		begin_wait(k,
+			   (struct waiting_call){ .call = call, .set = req });
+	} else {
+		answer_set(k, call, req);
+		wake(k, req->ino);
+	}
+}
+
+void lock_keeper_test(struct lock_keeper *k, struct rpc_call *call,
+		      const struct test_lock_request *req)
+{
+	if (k->stopped)
+		rpc_fail_err(call, -ESHUTDOWN, NULL);
+	else if (k->untold || !answer_test(k, call, req))
+		begin_wait(k,
+			   (struct waiting_call){ .call = call, .test = req });
+}
+
+/* ---- the life of a session ---- */
+
+static struct lock_session *session_new(struct lock_keeper *k, uint64_t id)
+{
+	struct lock_session *s = mem_alloc(sizeof(*s));
+
+	s->k = k;
+	s->id = id;
+	list_init(&s->timer.link);
+	list_push_back(&k->all, &s->link);
+	return s;
+}
+
+static void session_free(struct lock_session *s)
+{
+	drop_all_locks(s->k, s->id);
+	list_remove(&s->link);
+	free(s);
+}
+
+static void fail_renew(struct lock_session *s, int code)
+{
+	if (s->renew)
+		rpc_fail_err(s->renew, code, NULL);
+	s->renew = NULL;
+	loop_timer_stop(&s->timer);
+}
+
+static void on_expired(struct timer *timer);
+
+/* From now on, though the loop's time may have stood still for a while. */
+static void expire_later(struct lock_session *s)
+{
+	struct loop *loop = s->k->loop;
+	const uint64_t at_ms = loop_clock_us(loop) / 1000 + LEASE_MS;
+
+	if (!s->k->stopped)
+		loop_timer_start(loop, &s->timer, at_ms - loop_now_ms(loop),
+				 on_expired);
+}
+
+static void on_ended(struct journal_req *req,
+		     const struct namespace_result *res)
+{
+	struct lock_session *s = container_of(req, struct lock_session, record);
+	struct lock_keeper *k = s->k;
+
+	k->records--;
+	if (res->code) {
+		expire_later(s);
+		return;
+	}
+	k->untold -= !s->told;
+	session_free(s);
+	wake(k, 0);
+}
+
+static void session_end(struct lock_session *s)
+{
+	struct journal_record r = {
+		.type = JOURNAL_session,
+		.session = { s->id, true },
+	};
+
+	fail_renew(s, -ENOLCK);
+	map_remove(&s->k->sessions, s->id);
+	s->k->records++;
+	journal_submit(s->k->journal, &r, &s->record, on_ended);
+}
+
+static void on_expired(struct timer *timer)
+{
+	struct lock_session *s =
+		container_of(timer, struct lock_session, timer);
+
+	log_info("the locks of a mountpoint that is away end",
+		 "session=%016" PRIx64, s->id);
+	session_end(s);
+}
+
+static void answer_renew(struct lock_session *s, bool tell)
+{
+	rpc_reply(s->renew, &(struct renew_locks_reply){ s->id, tell });
+	s->renew = NULL;
+	expire_later(s);
+}
+
+static void on_reply_due(struct timer *timer)
+{
+	answer_renew(container_of(timer, struct lock_session, timer), false);
+}
+
+static void on_begun(struct journal_req *req,
+		     const struct namespace_result *res)
+{
+	struct lock_session *s = container_of(req, struct lock_session, record);
+
+	s->k->records--;
+	if (res->code || s->k->stopped) {
+		fail_renew(s, res->code);
+		session_free(s);
+		return;
+	}
+	map_put(&s->k->sessions, s->id, s);
+	answer_renew(s, false);
+}
+
+static void session_begin(struct lock_keeper *k, struct rpc_call *call)
+{
+	struct lock_session *s =
+		session_new(k, lock_session_number(++k->last_number));
+	struct journal_record r = {
+		.type = JOURNAL_session,
+		.session = { s->id, false },
+	};
+
+	s->told = true;
+	s->renew = call;
+	k->records++;
+	journal_submit(k->journal, &r, &s->record, on_begun);
+}
+
+/* False: it claims what another one holds. */
+static bool take_told(struct lock_session *s,
+		      const struct renew_locks_request *req)
+{
+	struct lock_keeper *k = s->k;
+
+	if (req->locks.n > LOCKS_MAX ||
+	    in_the_way(k, s->id, req->locks.at, req->locks.n).type != LOCK_NONE)
+		return false;
+	s->sequence = req->sequence;
+	drop_all_locks(k, s->id);
+	add_locks(k, s->id, req->locks);
+	k->untold -= !s->told;
+	s->told = true;
+	wake(k, 0);
+	return true;
+}
+
+static void session_renew(struct lock_session *s, struct rpc_call *call,
+			  const struct renew_locks_request *req)
+{
+	const bool overtaken = req->tells && req->sequence <= s->sequence;
+
+	fail_renew(s, -EAGAIN);
+	s->renew = call;
+	if (req->leave || (req->tells && !overtaken && !take_told(s, req)))
+		session_end(s);
+	else if (overtaken || !s->told)
+		answer_renew(s, true);
+	else
+		loop_timer_start(s->k->loop, &s->timer, RENEW_WAIT_MS,
+				 on_reply_due);
+}
+
+void lock_keeper_renew(struct lock_keeper *k, struct rpc_call *call,
+		       const struct renew_locks_request *req)
+{
+	struct lock_session *s = map_get(&k->sessions, req->session);
+
+	if (k->stopped)
+		rpc_fail_err(call, -ESHUTDOWN, NULL);
+	else if (s)
+		session_renew(s, call, req);
+	else if (req->session)
+		fail_ended(call);
+	else if (k->sessions.used >= LOCK_SESSIONS_MAX)
+		rpc_fail(call, -EUSERS, "%d mountpoints hold locks already",
+			 LOCK_SESSIONS_MAX);
+	else
+		session_begin(k, call);
+}
+
+bool lock_keeper_has(const struct lock_keeper *k, uint64_t session)
+{
+	return map_get(&k->sessions, session) != NULL;
+}
+
+/* ---- a term ---- */
+
+static void inherit(void *owner, uint64_t id)
+{
+	struct lock_keeper *k = owner;
+	struct lock_session *s;
+
+	if (!is_lock_session(id))
+		return;
+	s = session_new(k, id);
+	map_put(&k->sessions, id, s);
+	k->untold++;
+	expire_later(s);
+}
+
+void lock_keeper_init(struct lock_keeper *k, struct loop *loop,
+		      struct journal *journal)
+{
+	struct namespace_totals totals;
+
+	/* Each session is a command, so no later leader gives its number. */
+	namespace_totals(journal_namespace(journal), &totals);
+	*k = (struct lock_keeper){ .loop = loop,
+				   .journal = journal,
+				   .last_number = totals.applied };
+	map_init(&k->sessions);
+	map_init(&k->files);
+	list_init(&k->all);
+	list_init(&k->waiting);
+	namespace_sessions(journal_namespace(journal), inherit, k);
+}
+
+void lock_keeper_stop(struct lock_keeper *k)
+{
+	struct waiting_call *w;
+	struct list *l;
+
+	k->stopped = true;
+	while ((l = list_pop_front(&k->waiting))) {
+		w = list_entry(l, struct waiting_call, link);
+		rpc_fail_err(w->call, -ESHUTDOWN, NULL);
+		free(w);
+	}
+	for (l = k->all.next; l != &k->all; l = l->next)
+		fail_renew(list_entry(l, struct lock_session, link),
+			   -ESHUTDOWN);
+}
+
+bool lock_keeper_idle(const struct lock_keeper *k)
+{
+	return !k->records;
+}
+
+void lock_keeper_close(struct lock_keeper *k)
+{
+	struct list *l;
+
+	while ((l = list_pop_front(&k->all)))
+		session_free(list_entry(l, struct lock_session, link));
+	map_close(&k->sessions);
+	map_close(&k->files);
+}

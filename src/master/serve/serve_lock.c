@@ -1,0 +1,18 @@
+/* Answers the calls of wire/locks.h, on the master's loop. */
+
+#include "master/serve/state.h"
+
+void serve_renew_locks(void *role, struct rpc_call *call, const void *req)
+{
+	lock_keeper_renew(&((struct term *)role)->locks, call, req);
+}
+
+void serve_set_locks(void *role, struct rpc_call *call, const void *req)
+{
+	lock_keeper_set(&((struct term *)role)->locks, call, req);
+}
+
+void serve_test_lock(void *role, struct rpc_call *call, const void *req)
+{
+	lock_keeper_test(&((struct term *)role)->locks, call, req);
+}

@@ -1,0 +1,352 @@
+/* Clients with locks and three real masters, on the simulated net. */
+#include "lib/test.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "client/locks.h"
+#include "lib/sim.h"
+#include "lib/sim_quorum.h"
+#include "master/serve/state.h"
+
+enum { MASTERS = 3, HOSTS = 3, AT_ONCE_MS = 60, INO = 77, RUNS = 1 };
+
+static const uint8_t key[32] = "the key of the simulated cluster";
+
+/* A mountpoint, with one operation at a time. */
+struct host {
+	struct loop *loop;
+	struct client *client;
+	struct locks *locks;
+	void *memory;
+	struct lock_op op;
+	int code;   /* or RUNS */
+	bool holds; /* as its program believes */
+};
+
+static struct fixture {
+	struct sim_net *net;
+	struct sim_quorum masters;
+	struct loop *loop;
+	struct host hosts[HOSTS];
+} f;
+
+static struct host *const a = &f.hosts[0], *const b = &f.hosts[1];
+
+static void host_start(struct host *h)
+{
+	const char *const all[] = { sim_address(1), sim_address(2),
+				    sim_address(3), NULL };
+	const struct client_options o = {
+		.masters = all,
+		.identity = { .role = RPC_CLIENT, .key = key },
+	};
+
+	sim_net_join(f.net, h->loop);
+	h->client = client_new(h->loop, &o);
+	h->locks = locks_new(h->client, h->memory);
+}
+
+static void host_kill(struct host *h)
+{
+	sim_net_crash(f.net, h->loop);
+	locks_close(h->locks);
+	client_close(h->client);
+	sim_run(f.loop, 10);
+	sim_net_leave(f.net, h->loop);
+}
+
+static void on_done(struct lock_op *op, int code)
+{
+	container_of(op, struct host, op)->code = code;
+}
+
+static struct held_lock whole(uint64_t owner, enum lock_type type)
+{
+	return (struct held_lock){ .range = { INO, 0, INT64_MAX, type, false },
+				   .owner = owner,
+				   .handle = owner };
+}
+
+static void begin(struct host *h, enum lock_verb verb, struct held_lock lock)
+{
+	h->op = (struct lock_op){ .verb = verb, .lock = lock, .done = on_done };
+	h->code = RUNS;
+	locks_run(h->locks, &h->op);
+}
+
+/* How long it still took. */
+static uint64_t await(struct host *h)
+{
+	uint64_t ms;
+
+	for (ms = 0; h->code == RUNS; ms++) {
+		assert_true(ms < 70000);
+		sim_run(f.loop, 1);
+	}
+	return ms;
+}
+
+static int run(struct host *h, enum lock_verb verb, struct held_lock lock)
+{
+	begin(h, verb, lock);
+	await(h);
+	return h->code;
+}
+
+static int try(struct host *h, enum lock_type type)
+{
+	return run(h, LOCKS_TRY, whole(1, type));
+}
+
+static void cut_off(struct host *h, bool parted)
+{
+	unsigned i;
+
+	for (i = 0; i < MASTERS; i++)
+		if (f.masters.at[i].loop)
+			sim_net_part(f.net, h->loop, f.masters.at[i].loop,
+				     parted);
+}
+
+static struct lock_keeper *keeper(void)
+{
+	return &f.masters.at[sim_quorum_elect(&f.masters)].master->term->locks;
+}
+
+static void restart_leader(void)
+{
+	const unsigned leader = sim_quorum_elect(&f.masters);
+
+	sim_master_crash(&f.masters.at[leader]);
+	sim_quorum_start(&f.masters, leader);
+}
+
+static int setup(void **state ATTR_UNUSED)
+{
+	struct host *h;
+
+	f = (struct fixture){ .loop = sim_new(), .net = sim_net_new(1) };
+	sim_net_join(f.net, f.loop);
+	sim_quorum_init(&f.masters, MASTERS, f.loop, f.net, key);
+	for (h = f.hosts; h < f.hosts + HOSTS; h++) {
+		h->loop = sim_new_beside(f.loop);
+		h->memory = mem_alloc(LOCKS_MEMORY);
+		host_start(h);
+	}
+	return 0;
+}
+
+static int teardown(void **state ATTR_UNUSED)
+{
+	struct host *h;
+
+	for (h = f.hosts; h < f.hosts + HOSTS; h++) {
+		host_kill(h);
+		free(h->memory);
+		sim_free(h->loop);
+	}
+	sim_quorum_close(&f.masters);
+	sim_net_leave(f.net, f.loop);
+	sim_net_free(f.net);
+	sim_free(f.loop);
+	return 0;
+}
+
+static void a_lock_holds_against_all_other_owners(void **state ATTR_UNUSED)
+{
+	assert_int_equal(try(a, LOCK_SHARED), 0);
+	assert_int_equal(try(b, LOCK_SHARED), 0);
+	assert_int_equal(try(b, LOCK_EXCLUSIVE), -EAGAIN);
+	assert_int_equal(try(a, LOCK_NONE), 0);
+	assert_int_equal(try(b, LOCK_EXCLUSIVE), 0);
+	sim_run(f.loop, 60000);
+	assert_int_equal(run(b, LOCKS_TRY, whole(2, LOCK_SHARED)), -EAGAIN);
+	assert_int_equal(run(a, LOCKS_TEST, whole(1, LOCK_SHARED)), -EAGAIN);
+	assert_int_equal(a->op.in_the_way.range.type, LOCK_EXCLUSIVE);
+	assert_int_equal(run(b, LOCKS_RELEASE, whole(1, LOCK_NONE)), 0);
+	assert_int_equal(run(a, LOCKS_TEST, whole(1, LOCK_EXCLUSIVE)), 0);
+}
+
+static void who_waits_gets_it_at_once(void **state ATTR_UNUSED)
+{
+	assert_int_equal(try(a, LOCK_EXCLUSIVE), 0);
+	begin(b, LOCKS_WAIT, whole(1, LOCK_SHARED));
+	sim_run(f.loop, 100000);
+	restart_leader();
+	sim_run(f.loop, 10000);
+	assert_int_equal(b->code, RUNS);
+	assert_int_equal(try(a, LOCK_SHARED), 0);
+	assert_true(await(b) < AT_ONCE_MS);
+	assert_int_equal(b->code, 0);
+}
+
+static void a_cancelled_lock_leaves_nothing(void **state ATTR_UNUSED)
+{
+	unsigned ms;
+
+	for (ms = 0; ms < 30; ms++) {
+		begin(a, LOCKS_WAIT, whole(1, LOCK_EXCLUSIVE));
+		sim_run(f.loop, ms % 5);
+		if (a->code == RUNS)
+			locks_cancel(&a->op);
+		await(a);
+		if (a->code == 0)
+			assert_int_equal(try(a, LOCK_NONE), 0);
+		sim_run(f.loop, AT_ONCE_MS);
+		assert_int_equal(try(b, LOCK_EXCLUSIVE), 0);
+		assert_int_equal(try(b, LOCK_NONE), 0);
+	}
+}
+
+static void a_new_leader_waits_until_all_have_told(void **state ATTR_UNUSED)
+{
+	assert_int_equal(try(a, LOCK_EXCLUSIVE), 0);
+	sim_stop(a->loop);
+	restart_leader();
+	begin(b, LOCKS_TRY, whole(1, LOCK_EXCLUSIVE));
+	sim_run(f.loop, LEASE_MS - 1000);
+	assert_int_equal(b->code, RUNS);
+	sim_continue(a->loop);
+	assert_true(await(b) < 1000);
+	assert_int_equal(b->code, -EAGAIN);
+	assert_false(locks_lost(a->locks, INO));
+}
+
+static void locks_outlast_a_long_time_without_masters(void **state ATTR_UNUSED)
+{
+	unsigned i;
+
+	assert_int_equal(try(a, LOCK_EXCLUSIVE), 0);
+	for (i = 0; i < MASTERS; i++)
+		sim_master_crash(&f.masters.at[i]);
+	sim_run(f.loop, 100000);
+	for (i = 0; i < MASTERS; i++)
+		sim_quorum_start(&f.masters, i);
+	assert_int_equal(try(b, LOCK_SHARED), -EAGAIN);
+	assert_int_equal(try(a, LOCK_NONE), 0);
+}
+
+static void the_next_process_goes_on_with_them(void **state ATTR_UNUSED)
+{
+	assert_int_equal(try(a, LOCK_EXCLUSIVE), 0);
+	host_kill(a);
+	host_start(a);
+	sim_run(f.loop, 60000);
+	assert_int_equal(try(b, LOCK_SHARED), -EAGAIN);
+	assert_int_equal(run(a, LOCKS_TRY, whole(2, LOCK_SHARED)), -EAGAIN);
+	assert_int_equal(try(a, LOCK_NONE), 0);
+	assert_int_equal(try(b, LOCK_SHARED), 0);
+}
+
+static void who_was_cut_off_finds_out(void **state ATTR_UNUSED)
+{
+	assert_int_equal(try(a, LOCK_EXCLUSIVE), 0);
+	assert_true(lock_keeper_has(keeper(), locks_session(a->locks, INO)));
+	cut_off(a, true);
+	begin(b, LOCKS_WAIT, whole(1, LOCK_EXCLUSIVE));
+	assert_in_range(await(b), LEASE_MS, LEASE_MS + 1100);
+	assert_false(lock_keeper_has(keeper(), locks_session(a->locks, INO)));
+	assert_int_equal(try(b, LOCK_NONE), 0);
+	restart_leader(); /* which must not let it claim them */
+	cut_off(a, false);
+	sim_run(f.loop, LEASE_MS);
+	assert_true(locks_lost(a->locks, INO));
+	assert_int_not_equal(locks_session(a->locks, INO), 0);
+	assert_int_equal(try(a, LOCK_EXCLUSIVE), -EIO);
+	assert_int_equal(try(a, LOCK_NONE), -EIO);
+	assert_false(locks_lost(a->locks, INO));
+	assert_int_equal(try(a, LOCK_EXCLUSIVE), 0);
+}
+
+static void an_idle_session_ends(void **state ATTR_UNUSED)
+{
+	assert_int_equal(try(a, LOCK_EXCLUSIVE), 0);
+	assert_int_equal(try(a, LOCK_NONE), 0);
+	assert_int_equal(keeper()->sessions.used, 1);
+	sim_run(f.loop, LEASE_MS);
+	assert_int_equal(keeper()->sessions.used, 0);
+	assert_int_equal(try(a, LOCK_EXCLUSIVE), 0);
+}
+
+static void too_many_locks_are_refused(void **state ATTR_UNUSED)
+{
+	struct held_lock byte = whole(1, LOCK_SHARED);
+	unsigned i;
+
+	for (i = 0; i <= LOCKS_OF_FILE_MAX; i++) {
+		byte.range.first = byte.range.last = 2 * i;
+		assert_int_equal(run(a, LOCKS_TRY, byte),
+				 i < LOCKS_OF_FILE_MAX ? 0 : -ENOLCK);
+	}
+	assert_int_equal(try(a, LOCK_NONE), 0);
+	assert_int_equal(try(b, LOCK_EXCLUSIVE), 0);
+}
+
+static unsigned below(unsigned limit)
+{
+	static uint64_t x = 1;
+
+	x = x * 6364136223846793005u + 1442695040888963407u;
+	return (unsigned)(x >> 33) % limit;
+}
+
+/* Its program locks, holds for a while, and unlocks; whether it has got it. */
+static bool program_step(struct host *h)
+{
+	if (h->code == RUNS) {
+		if (below(200) == 0)
+			locks_cancel(&h->op);
+	} else if (h->op.lock.range.type == LOCK_NONE || h->code) {
+		begin(h, LOCKS_WAIT, whole(1, LOCK_EXCLUSIVE));
+	} else if (!h->holds) {
+		h->holds = true;
+		return true;
+	} else if (below(20) == 0) {
+		h->holds = false;
+		begin(h, LOCKS_TRY, whole(1, LOCK_NONE));
+	}
+	return false;
+}
+
+static void there_are_never_two_holders(void **state ATTR_UNUSED)
+{
+	unsigned ms, holders, grants = 0;
+	struct host *h;
+
+	sim_net_set(f.net, &(struct sim_net_faults){ 1, 8, 2000 });
+	for (ms = 1; ms < 120000; ms++) {
+		holders = 0;
+		for (h = f.hosts; h < f.hosts + HOSTS; h++) {
+			grants += program_step(h);
+			holders += h->holds;
+			assert_false(locks_lost(h->locks, INO));
+		}
+		assert_true(holders <= 1);
+		h = &f.hosts[below(HOSTS)];
+		if (h->code != RUNS && below(300) == 0) {
+			host_kill(h);
+			host_start(h);
+		}
+		if (ms % 7000 == 0)
+			restart_leader();
+		sim_run(f.loop, 1);
+	}
+	assert_true(grants > 500);
+	for (h = f.hosts; h < f.hosts + HOSTS; h++) {
+		if (h->code == RUNS)
+			locks_cancel(&h->op);
+		await(h);
+	}
+}
+
+TEST_MAIN(TEST_WITH(a_lock_holds_against_all_other_owners),
+	  TEST_WITH(who_waits_gets_it_at_once),
+	  TEST_WITH(a_cancelled_lock_leaves_nothing),
+	  TEST_WITH(a_new_leader_waits_until_all_have_told),
+	  TEST_WITH(locks_outlast_a_long_time_without_masters),
+	  TEST_WITH(the_next_process_goes_on_with_them),
+	  TEST_WITH(who_was_cut_off_finds_out), TEST_WITH(an_idle_session_ends),
+	  TEST_WITH(too_many_locks_are_refused),
+	  TEST_WITH(there_are_never_two_holders))
