@@ -35,6 +35,7 @@ struct listing {
 	bool listed;    /* the last page is done */
 	bool complete;  /* the last record is on its way */
 	uint64_t asked; /* the page's place among all requests */
+	uint64_t begun; /* that of the first page */
 
 	/* Names that were asked for by themselves, by hash: after the page was,
 	 * so that the page says nothing of them; and before, with the answer on
@@ -371,6 +372,21 @@ unsigned listing_pages(const struct loader *l, uint64_t dir)
 	return g ? (unsigned)g->found.pages : 0;
 }
 
+uint64_t listing_oldest(const struct loader *l)
+{
+	uint64_t oldest = UINT64_MAX;
+	const struct map_slot *slot;
+	const struct listing *g;
+	size_t at = 0;
+
+	while ((slot = map_next(&l->listings, &at))) {
+		g = slot->value;
+		if (g->begun && g->begun < oldest)
+			oldest = g->begun;
+	}
+	return oldest;
+}
+
 void listing_stop_all(struct loader *l)
 {
 	struct map_slot *slot;
@@ -427,7 +443,7 @@ static void listing_start(struct listing *g, unsigned pages)
 		begin_sweep(g);
 	l->n_lists++;
 	g->asking = true;
-	g->asked = ++l->n_asked;
+	g->begun = g->asked = ++l->n_asked;
 	storage_list(s, &g->req, path, PAGE, on_page);
 }
 

@@ -30,6 +30,9 @@ void listing_begin(struct loader *l, uint64_t dir, unsigned pages);
  * 0: there is none. */
 unsigned listing_pages(const struct loader *l, uint64_t dir);
 
+/* As loader_oldest(), of the listings. */
+uint64_t listing_oldest(const struct loader *l);
+
 /* All listings under way fail, as soon as what they wait for has come. */
 void listing_stop_all(struct loader *l);
 

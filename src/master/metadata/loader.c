@@ -65,6 +65,21 @@ bool loader_idle(const struct loader *l)
 	return l->listings.used == 0 && l->stats.used == 0;
 }
 
+uint64_t loader_oldest(const struct loader *l)
+{
+	uint64_t oldest = listing_oldest(l);
+	const struct map_slot *slot;
+	const struct stat_op *s;
+	size_t at = 0;
+
+	while ((slot = map_next(&l->stats, &at))) {
+		s = slot->value;
+		if (s->asked && s->asked < oldest)
+			oldest = s->asked;
+	}
+	return oldest;
+}
+
 void loader_close(struct loader *l)
 {
 	map_close(&l->listings);

@@ -49,6 +49,9 @@ void loader_init(struct loader *l, const struct loader_options *o);
 void loader_stop(struct loader *l);
 /* Whether nothing is under way. */
 bool loader_idle(const struct loader *l);
+/* The place in `n_asked` of the oldest request from which something may yet be
+ * journalled, which for a listing is its first; UINT64_MAX: there is none. */
+uint64_t loader_oldest(const struct loader *l);
 void loader_close(struct loader *l); /* it is idle */
 
 /* What a listing, or a request for one name, has found: names that were not
