@@ -25,13 +25,16 @@ enum {
 	SLACK_MS = 100,
 	RETRY_MS = 1000, /* after a refusal */
 	LEAVE_MS = 200,
+	IN_THE_WAY_MS = 10000,
 };
 
 /* What is known of the keys of one slot. */
 struct key_state {
 	uint64_t changed;    /* answers before this position are wrong */
+	uint64_t by_others;  /* the same without our own changes */
 	uint64_t doubted_ms; /* those that came before this time may be */
 	uint64_t lent_until_ms;
+	uint64_t in_the_way_until_ms; /* of a listing */
 };
 
 struct leases {
@@ -98,16 +101,17 @@ struct lease_stamp leases_stamp(struct leases *l, uint64_t dir, bool listing,
 
 /* Until when the answer holds, unless a change is told; 0: no more. */
 static uint64_t holds_until(const struct leases *l, uint64_t key,
-			    struct lease_stamp stamp)
+			    struct lease_stamp stamp, bool but_own)
 {
 	const struct key_state *k = &l->keys[lease_slot(key)];
 	const uint64_t at_ms = stamp.at_ms, brief_ms = at_ms + l->o.loan_ms;
 
-	if (at_ms <= k->doubted_ms || l->closed)
+	if (at_ms <= k->doubted_ms || at_ms <= l->all.doubted_ms || l->closed)
 		return 0;
 	if (l->unsupported)
 		return brief_ms;
-	if (stamp.position < k->changed || stamp.position < l->all.changed)
+	if (stamp.position < (but_own ? k->by_others : k->changed) ||
+	    stamp.position < l->all.changed)
 		return 0;
 	return (stamp.lasting && !l->late) || l->until_ms < brief_ms
 		       ? l->until_ms
@@ -116,13 +120,20 @@ static uint64_t holds_until(const struct leases *l, uint64_t key,
 
 bool leases_hold(const struct leases *l, uint64_t key, struct lease_stamp stamp)
 {
-	return now_ms(l) < holds_until(l, key, stamp);
+	return now_ms(l) < holds_until(l, key, stamp, false);
 }
 
-uint64_t leases_lend(struct leases *l, uint64_t key, struct lease_stamp stamp)
+bool leases_hold_but_own(const struct leases *l, uint64_t key,
+			 struct lease_stamp stamp)
+{
+	return now_ms(l) < holds_until(l, key, stamp, true);
+}
+
+uint64_t leases_lend_attrs(struct leases *l, uint64_t key,
+			   struct lease_stamp stamp)
 {
 	const uint64_t now = now_ms(l);
-	uint64_t ms = ms_until(holds_until(l, key, stamp), now);
+	uint64_t ms = ms_until(holds_until(l, key, stamp, false), now);
 
 	if (!ms || !l->o.loan_ms)
 		return 0;
@@ -130,14 +141,46 @@ uint64_t leases_lend(struct leases *l, uint64_t key, struct lease_stamp stamp)
 		return l->unsupported ? ms : l->o.loan_ms;
 	if (ms > l->o.loan_ms)
 		ms = l->o.loan_ms;
-	raise_to(&l->keys[lease_slot(key)].lent_until_ms, now + ms + SLACK_MS);
 	raise_to(&l->all.lent_until_ms, now + ms + SLACK_MS);
 	return ms;
+}
+
+uint64_t leases_lend(struct leases *l, uint64_t key, struct lease_stamp stamp)
+{
+	const uint64_t ms = leases_lend_attrs(l, key, stamp);
+
+	if (ms && l->o.loan_ms <= LEASE_MS)
+		raise_to(&l->keys[lease_slot(key)].lent_until_ms,
+			 now_ms(l) + ms + SLACK_MS);
+	return ms;
+}
+
+bool leases_is_lent(const struct leases *l, uint64_t key)
+{
+	return l->o.loan_ms > LEASE_MS || l->unsupported ||
+	       now_ms(l) < l->keys[lease_slot(key)].lent_until_ms;
+}
+
+void leases_pass_loan(struct leases *l, uint64_t from, uint64_t to)
+{
+	raise_to(&l->keys[lease_slot(to)].lent_until_ms,
+		 l->keys[lease_slot(from)].lent_until_ms);
+}
+
+bool leases_are_in_the_way(const struct leases *l, uint64_t dir)
+{
+	return loop_now_ms(l->loop) <
+	       l->keys[lease_slot(lease_listing(dir))].in_the_way_until_ms;
 }
 
 void leases_doubt(struct leases *l, uint64_t id)
 {
 	l->keys[lease_slot(id)].doubted_ms = now_ms(l);
+}
+
+void leases_doubt_all(struct leases *l)
+{
+	l->all.doubted_ms = now_ms(l);
 }
 
 /* ---- changes ---- */
@@ -175,17 +218,49 @@ static void take_change(struct leases *l, const struct change *c)
 {
 	const uint64_t position = c->position + l->offset;
 	struct key_state *k = &l->keys[lease_slot(c->id)];
+	struct key_state *listing = &l->keys[lease_slot(lease_listing(c->dir))];
 
+	if (c->gone)
+		listing->in_the_way_until_ms =
+			loop_now_ms(l->loop) + IN_THE_WAY_MS;
 	if (!c->id || c->gone) {
-		raise_to(&l->keys[lease_slot(lease_listing(c->dir))].changed,
-			 position);
+		raise_to(&listing->changed, position);
+		raise_to(&listing->by_others, position);
 		l->o.relisted(l->o.owner, c->dir);
 	}
 	if (!c->id)
 		return;
 	raise_to(&k->changed, position);
+	raise_to(&k->by_others, position);
 	if (!l->o.changed(l->o.owner, c->id) || c->gone)
 		raise_to(&l->heard_due_ms, k->lent_until_ms);
+}
+
+struct lease_stamp leases_take_own(struct leases *l, const struct applied *a)
+{
+	struct lease_stamp stamp = leases_stamp(l, 0, false, 0, false);
+	const struct change *c;
+	uint64_t position;
+	size_t i;
+
+	for (i = 0; i < a->changes.n; i++) {
+		c = &a->changes.at[i];
+		position = c->position + l->offset;
+		if (!c->id || c->gone)
+			raise_to(&l->keys[lease_slot(lease_listing(c->dir))]
+					  .changed,
+				 position);
+		if (c->id)
+			raise_to(&l->keys[lease_slot(c->id)].changed, position);
+		stamp = leases_stamp(l, c->dir, false, a->position, true);
+	}
+	if (a->all) {
+		leases_doubt_all(l);
+		if (a->position)
+			raise_to(&l->all.changed, a->position + l->offset);
+		l->o.relisted(l->o.owner, 0);
+	}
+	return stamp;
 }
 
 static void take_reply(struct leases *l, const struct renew_reply *r)
@@ -199,7 +274,7 @@ static void take_reply(struct leases *l, const struct renew_reply *r)
 	for (i = 0; i < r->changes.n; i++)
 		take_change(l, &r->changes.at[i]);
 	if (r->all) {
-		l->all.changed = r->position + l->offset;
+		raise_to(&l->all.changed, r->position + l->offset);
 		l->o.relisted(l->o.owner, 0);
 		raise_to(&l->heard_due_ms, l->all.lent_until_ms);
 	}

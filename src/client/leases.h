@@ -58,3 +58,29 @@ uint64_t leases_lend(struct leases *l, uint64_t key, struct lease_stamp stamp);
 
 /* Somebody has said that this version is no more, before the master did. */
 void leases_doubt(struct leases *l, uint64_t id);
+/* The same of every answer so far. */
+void leases_doubt_all(struct leases *l);
+
+/* The same as leases_lend() for attributes alone, which `changed` takes back:
+ * the end of the entry does not wait for them. */
+uint64_t leases_lend_attrs(struct leases *l, uint64_t key,
+			   struct lease_stamp stamp);
+/* Whether a loan of leases_lend() may still last. */
+bool leases_is_lent(const struct leases *l, uint64_t key);
+/* Whether others have lately ended entries or versions in the directory.  The
+ * next of them would wait for what is lent there. */
+bool leases_are_in_the_way(const struct leases *l, uint64_t dir);
+
+/*
+ * Changes of this session itself.  The borrower knows of them, so `changed`
+ * does not come, and nothing waits for loans.
+ */
+
+/* Ends what the change has made untrue.  Returns the stamp of the attributes
+ * that have come with it. */
+struct lease_stamp leases_take_own(struct leases *l, const struct applied *a);
+/* As leases_hold(), for who has mended the answer after each own change. */
+bool leases_hold_but_own(const struct leases *l, uint64_t key,
+			 struct lease_stamp stamp);
+/* What was lent as the version `from` goes on as the version `to`. */
+void leases_pass_loan(struct leases *l, uint64_t from, uint64_t to);

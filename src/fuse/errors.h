@@ -22,7 +22,13 @@
 	E(-ENAMETOOLONG, ENAMETOOLONG, "a name of more than 255 bytes")        \
 	E(-ELOOP, ELOOP, "too many symbolic links")                            \
 	E(-EINVAL, EINVAL, "it is not a symbolic link, or a bad argument")     \
-	E(-EROFS, EROFS, "a write: the mountpoint is read-only")               \
+	E(-EROFS, EROFS, "a change: mountpoint or mount is read-only")         \
+	E(-EEXIST, EEXIST, "the name is there already")                        \
+	E(-ENOTEMPTY, ENOTEMPTY, "the directory is not empty")                 \
+	E(-EXDEV, EXDEV, "a rename from one mount into another")               \
+	E(-EBUSY, EBUSY, "it is a mount point, or leads to one")               \
+	E(-EDQUOT, EDQUOT, "more than a quota would wait to be persisted")     \
+	E(-EFBIG, EFBIG, "a file of more than 4 TiB")                          \
 	E(-ESTALE, ESTALE, "that version of the file is no more")              \
 	E(ERR_CHANGED, ESTALE, "under-storage has another version by now")     \
 	E(ERR_STALE_LEASE, ESTALE, "the lease has expired")                    \

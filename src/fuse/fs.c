@@ -78,6 +78,14 @@ uint64_t fs_id(const struct fs *fs, fuse_ino_t node)
 	return node == FUSE_ROOT_ID ? fs->root : node;
 }
 
+uint64_t fs_ino(const struct fs *fs, fuse_ino_t node)
+{
+	const uint64_t id = fs_id(fs, node);
+	struct attr a;
+
+	return fs_known(fs, id, &a) && a.ino ? a.ino : id;
+}
+
 fuse_ino_t fs_node(const struct fs *fs, uint64_t id)
 {
 	return id == fs->root ? FUSE_ROOT_ID : id;

@@ -112,6 +112,9 @@ void fs_entry(struct fs *fs, const struct attr *a, struct lease_stamp stamp,
 	      struct fuse_entry_param *e);
 /* The master's id of a node; 0: node 1 is not known yet. */
 uint64_t fs_id(const struct fs *fs, fuse_ino_t node);
+/* What the node's file is called in all its versions: attr.ino.  Only the id of
+ * a version, which the master takes too, if it is neither open nor known. */
+uint64_t fs_ino(const struct fs *fs, fuse_ino_t node);
 fuse_ino_t fs_node(const struct fs *fs, uint64_t id);
 void fs_reply_error(fuse_req_t req, uint64_t node, const char *what, int code,
 		    const struct err *err);

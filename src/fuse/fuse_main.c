@@ -242,6 +242,7 @@ static void start_session(struct server *s)
 		.device = s->env->fuse_fd,
 		.memory = s->env->memory_fd,
 		.starts = s->env->starts,
+		.writable = s->fs_options.writable,
 		.ops = &ops,
 		.owner = &s->fs,
 		.mounted = on_mounted,

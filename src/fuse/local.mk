@@ -1,5 +1,6 @@
 noinst_LIBRARIES += libfuse.a
 libfuse_a_SOURCES =
+libfuse_a_SOURCES += %D%/change.c %D%/change.h
 libfuse_a_SOURCES += %D%/control.c %D%/control.h
 libfuse_a_SOURCES += %D%/dataset.c %D%/dataset.h
 libfuse_a_SOURCES += %D%/dataset_keep.c
@@ -9,6 +10,7 @@ libfuse_a_SOURCES += %D%/fs.c %D%/fs.h
 libfuse_a_SOURCES += %D%/fuse_main.c
 libfuse_a_SOURCES += %D%/ioctl.c
 libfuse_a_SOURCES += %D%/journal.c %D%/journal.h
+libfuse_a_SOURCES += %D%/known.c %D%/known.h
 libfuse_a_SOURCES += %D%/loops.c %D%/loops.h
 libfuse_a_SOURCES += %D%/meta.c
 libfuse_a_SOURCES += %D%/names.c %D%/names.h

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/statvfs.h>
 
+#include "fuse/known.h"
 #include "fuse/request.h"
 
 enum {
@@ -15,21 +16,6 @@ enum {
 
 /* Ids tell so many apart. */
 #define MOST_INODES (UINT64_C(1) << 32)
-
-/* What the master has said of a name, if that is still true; else NULL. */
-static const struct known_name *still_known(const struct fs *fs,
-					    fuse_ino_t parent, const char *name)
-{
-	const uint64_t dir = fs_id(fs, parent);
-	const struct known_name *k =
-		names_get(&fs->names, dir, name, strlen(name));
-
-	if (!k || !leases_hold(fs->leases,
-			       k->attr.id ? k->attr.id : lease_listing(dir),
-			       k->stamp))
-		return NULL;
-	return k;
-}
 
 /* The kernel may not keep that a name is missing: nothing could tell it when
  * the name comes. */
@@ -73,7 +59,11 @@ static void lookup_answer(struct request *r, const void *reply)
 		names_put(names, parent, d->name.ptr, d->name.len, &d->attr,
 			  k.stamp);
 	}
-	names_put(names, parent, r->text, strlen(r->text), &k.attr, k.stamp);
+	/* One of our own changes may have overtaken the answer. */
+	if (k.attr.id || !r->fs->o.writable ||
+	    leases_hold(r->fs->leases, lease_listing(parent), k.stamp))
+		names_put(names, parent, r->text, strlen(r->text), &k.attr,
+			  k.stamp);
 	reply_lookup(r->req, r->node, r->text, &k);
 }
 
@@ -93,7 +83,8 @@ void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 		lookup_answer,
 		lookup_fail,
 	};
-	const struct known_name *k = still_known(fs_of(req), parent, name);
+	const struct known_name *k =
+		known_name(fs_of(req), fs_id(fs_of(req), parent), name);
 
 	if (control_lookup(fs_of(req)->control, req, parent, name))
 		return;
@@ -158,10 +149,9 @@ void fs_getattr(fuse_req_t req, fuse_ino_t ino,
 		getattr_fail,
 	};
 	const struct fs *fs = fs_of(req);
-	const struct known_name *k = names_get_id(&fs->names, fs_id(fs, ino));
+	const struct known_name *k = known_attrs(fs, fs_id(fs, ino));
 
-	if (k && k->stamp.position &&
-	    leases_hold(fs->leases, k->attr.id, k->stamp))
+	if (k)
 		reply_getattr(req, k);
 	else if (!control_getattr(req, ino))
 		request_start(request_new(req, &ops, ino, NULL));

@@ -10,6 +10,9 @@
 
 enum { CHAIN_BITS = 17, CHAINS = 1 << CHAIN_BITS };
 
+/* No entry has this name: its stamp is that of names_complete(). */
+#define COMPLETE "/"
+
 struct name {
 	uint64_t parent;
 	struct known_name known;
@@ -75,6 +78,18 @@ static void unlink_id(struct names *n, uint32_t slot)
 	*link = s->next_by_id;
 }
 
+static void link_id(struct names *n, uint32_t slot)
+{
+	struct name *s = &n->slots[slot];
+
+	s->known.attr.version.ptr = NULL;
+	s->known.attr.target.ptr = NULL;
+	if (!s->known.attr.id)
+		return;
+	s->next_by_id = *id_chain(n, s->known.attr.id);
+	*id_chain(n, s->known.attr.id) = slot;
+}
+
 /* Gives the next slot to a new name, and leaves what it says of an id. */
 static uint32_t take_slot(struct names *n, uint64_t parent, const void *name,
 			  size_t len)
@@ -83,6 +98,9 @@ static uint32_t take_slot(struct names *n, uint64_t parent, const void *name,
 
 	n->newest = n->newest % NAMES_SLOTS + 1;
 	s = &n->slots[n->newest];
+	if (s->text && s->len && s->known.attr.id) /* slot 0 is nobody's */
+		n->slots[*name_link(n, s->parent, COMPLETE, 1)].known.stamp =
+			(struct lease_stamp){ 0 };
 	if (s->text)
 		*name_link(n, s->parent, s->text, s->len) = s->next_by_name;
 	free(s->text);
@@ -105,14 +123,11 @@ void names_put(struct names *n, uint64_t parent, const void *name, size_t len,
 	unlink_id(n, slot);
 	s = &n->slots[slot];
 	s->known = (struct known_name){
-		*a, stamp, s->known.warm && s->known.attr.id == a->id
+		.attr = *a,
+		.stamp = stamp,
+		.warm = s->known.warm && s->known.attr.id == a->id,
 	};
-	s->known.attr.version.ptr = NULL;
-	s->known.attr.target.ptr = NULL;
-	if (!a->id)
-		return;
-	s->next_by_id = *id_chain(n, a->id);
-	*id_chain(n, a->id) = slot;
+	link_id(n, slot);
 }
 
 const struct known_name *names_get(const struct names *n, uint64_t parent,
@@ -123,12 +138,19 @@ const struct known_name *names_get(const struct names *n, uint64_t parent,
 	return slot ? &n->slots[slot].known : NULL;
 }
 
-static struct known_name *find_id(const struct names *n, uint64_t id)
+static uint32_t slot_of_id(const struct names *n, uint64_t id)
 {
 	uint32_t slot = *id_chain(n, id);
 
 	while (slot && n->slots[slot].known.attr.id != id)
 		slot = n->slots[slot].next_by_id;
+	return slot;
+}
+
+static struct known_name *find_id(const struct names *n, uint64_t id)
+{
+	const uint32_t slot = slot_of_id(n, id);
+
 	return slot ? &n->slots[slot].known : NULL;
 }
 
@@ -143,4 +165,40 @@ void names_set_warm(struct names *n, uint64_t id, bool warm)
 
 	if (k)
 		k->warm = warm;
+}
+
+void names_each_of(struct names *n, uint64_t id,
+		   void (*mend)(void *arg, uint64_t dir, struct known_name *k),
+		   void *arg)
+{
+	struct name *s;
+	uint32_t slot;
+
+	for (slot = *id_chain(n, id); slot; slot = s->next_by_id) {
+		s = &n->slots[slot];
+		if (s->known.attr.id == id)
+			mend(arg, s->len ? s->parent : 0, &s->known);
+	}
+}
+
+void names_renew(struct names *n, uint64_t from, const struct attr *to)
+{
+	uint32_t slot;
+
+	while (from != to->id && (slot = slot_of_id(n, from))) {
+		unlink_id(n, slot);
+		n->slots[slot].known.attr = *to;
+		n->slots[slot].known.warm = false;
+		link_id(n, slot);
+	}
+}
+
+void names_set_complete(struct names *n, uint64_t dir, struct lease_stamp stamp)
+{
+	names_put(n, dir, COMPLETE, 1, &(struct attr){ 0 }, stamp);
+}
+
+struct lease_stamp names_complete(const struct names *n, uint64_t dir)
+{
+	return n->slots[*name_link(n, dir, COMPLETE, 1)].known.stamp;
 }

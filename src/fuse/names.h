@@ -21,6 +21,9 @@ struct names {
 struct known_name {
 	struct attr attr; /* without the bytes of version and target */
 	struct lease_stamp stamp;
+	/* After own changes of the entry `stamp` is that of `attr` alone, and
+	 * the name was told at this position; else 0. */
+	uint64_t named;
 	bool warm; /* its next open need not ask a worker (unopened.h) */
 };
 
@@ -39,3 +42,18 @@ const struct known_name *names_get_id(const struct names *n, uint64_t id);
 
 /* It stays so for as long as the name has that id. */
 void names_set_warm(struct names *n, uint64_t id, bool warm);
+
+/* Calls `mend` for each name of that id, with the directory that it is in, or 0
+ * for the empty name.  It may change all but the id. */
+void names_each_of(struct names *n, uint64_t id,
+		   void (*mend)(void *arg, uint64_t dir, struct known_name *k),
+		   void *arg);
+/* The names of the version `from` get the attributes of its successor, and keep
+ * their stamps. */
+void names_renew(struct names *n, uint64_t from, const struct attr *to);
+
+/* All names that the directory has are here, for as long as `stamp` holds. */
+void names_set_complete(struct names *n, uint64_t dir,
+			struct lease_stamp stamp);
+/* That stamp; zeros if there is none, or one of its names has made room. */
+struct lease_stamp names_complete(const struct names *n, uint64_t dir);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "runtime/buffer.h"
 
 struct request *request_new(fuse_req_t req, const struct request_ops *ops,
 			    fuse_ino_t node, const char *text)
@@ -20,13 +21,23 @@ struct request *request_new(fuse_req_t req, const struct request_ops *ops,
 
 void request_free(struct request *r)
 {
+	buffer_put(r->buffer, r->size);
+	free(r->more);
 	free(r->text);
 	free(r);
 }
 
+/* What raised r->depth has ended. */
+static void leave(struct request *r)
+{
+	if (--r->depth == 0 && !r->calling)
+		request_free(r);
+}
+
 static void on_cancel(struct wait *w)
 {
-	client_cancel(&container_of(w, struct request, wait)->call);
+	if (!w->steadfast)
+		client_cancel(&container_of(w, struct request, wait)->call);
 }
 
 uint64_t request_id(const struct request *r)
@@ -45,37 +56,53 @@ static void fail(struct request *r, int code)
 
 static void begin(struct request *r);
 
-/* False: interrupted meanwhile, and freed. */
+/* What it has waited for has ended.  False: it was interrupted meanwhile. */
 static bool still_wanted(struct request *r)
 {
-	const bool wanted = r->wait.req;
-
+	r->calling = false;
 	wait_over(&r->wait);
-	if (!wanted)
-		request_free(r);
-	return wanted;
+	return r->wait.req != NULL;
 }
 
 static void on_reply(struct cluster_call *call, int code, const void *reply)
 {
 	struct request *r = container_of(call, struct request, call);
 
-	r->calling = false;
-	if (!still_wanted(r))
+	r->depth++;
+	if (r->changed)
+		r->changed(r, code, reply);
+	r->changed = NULL;
+	if (!still_wanted(r)) {
+		leave(r);
 		return;
+	}
 	if (code == -ESTALE && r->node == FUSE_ROOT_ID && !r->retried &&
 	    r->fs->o.path[1]) {
 		r->retried = true; /* the directory was made anew? */
 		r->fs->root = 0;
 		begin(r);
-		return;
-	}
-	if (code)
+	} else if (code) {
 		fail(r, code);
-	else
+	} else {
 		r->ops->answer(r, reply);
-	if (!r->calling)
-		request_free(r);
+	}
+	leave(r);
+}
+
+void *request_hold(struct request *r)
+{
+	assert(r->wait.steadfast);
+	r->calling = true;
+	wait_begun(&r->wait);
+	return r;
+}
+
+void request_go_on(void *held, int result)
+{
+	struct request *r = held;
+
+	r->call.err.msg[0] = '\0';
+	on_reply(&r->call, result < 0 ? result : 0, &result);
 }
 
 void request_call(struct request *r, struct client_operation operation)
@@ -90,19 +117,18 @@ static void on_root(struct cluster_call *call, int code, const void *reply)
 	struct request *r = container_of(call, struct request, call);
 	const struct stat_reply *stat = reply;
 
-	r->calling = false;
+	r->depth++;
 	if (!code && !S_ISDIR(stat->attr.mode))
 		code = -ENOTDIR;
 	if (!code)
 		r->fs->root = stat->attr.id;
-	if (!still_wanted(r))
-		return;
-	if (code)
-		fail(r, code);
-	else
-		r->ops->ask(r);
-	if (!r->calling)
-		request_free(r);
+	if (still_wanted(r)) {
+		if (code)
+			fail(r, code);
+		else
+			r->ops->ask(r);
+	}
+	leave(r);
 }
 
 /* Node 1 may have to be found first. */
@@ -120,8 +146,8 @@ static void begin(struct request *r)
 
 void request_start(struct request *r)
 {
+	r->depth++;
 	if (wait_init(&r->wait, r->fs->loop, r->req, on_cancel))
-		begin(r);
-	else
-		request_free(r); /* the interrupt was quicker */
+		begin(r); /* else the interrupt was quicker */
+	leave(r);
 }

@@ -16,7 +16,7 @@ struct request;
 /* What a kind of request does. */
 struct request_ops {
 	const char *name;
-	/* Calls request_call() once, with request_id(). */
+	/* Calls request_call() once, with request_id(); or answers. */
 	void (*ask)(struct request *r);
 	/* Answers r->req; `reply` is valid until it returns.  It may call
 	 * request_call() instead, to ask more. */
@@ -32,8 +32,17 @@ struct request {
 	const struct request_ops *ops;
 	struct cluster_call call;
 	fuse_ino_t node;
-	bool calling; /* an operation runs */
-	bool retried; /* with node 1 found again */
+	bool calling;   /* an operation runs */
+	bool retried;   /* with node 1 found again */
+	unsigned depth; /* so many of its own functions are running */
+
+	/* Of change.h.  `changed` gets the end of the call that runs, also if
+	 * the request was interrupted. */
+	uint64_t unique;
+	bool resent, drops_privileges;
+	unsigned change; /* the number of the call */
+	void (*changed)(struct request *r, int code, const void *reply);
+	struct lease_stamp stamp;
 
 	/* The rest is for the ops, which use what they need. */
 	char *text;
@@ -43,6 +52,8 @@ struct request {
 	bool plus;
 	unsigned kind, asked;
 	uint32_t mount;
+	void *more;   /* is freed with the request */
+	void *buffer; /* from buffer_get(`size`), and put with the request */
 };
 
 /* `text`: copied, NULL for none. */
@@ -57,3 +68,9 @@ void request_free(struct request *r);
 uint64_t request_id(const struct request *r);
 /* Runs an operation; r->ops gets its reply. */
 void request_call(struct request *r, struct client_operation operation);
+
+/* In the place of request_call(), for a request of change.h: it waits until
+ * request_go_on() is called with what this returns, which may be at once.  A
+ * negative `result` fails it; to any other the reply of `answer` points. */
+void *request_hold(struct request *r);
+void request_go_on(void *held, int result);

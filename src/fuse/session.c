@@ -13,20 +13,24 @@
 #include "base/mem.h"
 #include "fuse/journal.h"
 #include "runtime/metrics.h"
+#include "runtime/secret.h"
 #include "runtime/watch.h"
+#include "wire/messages.h"
 
 #define LOG_MODULE "fuse"
 #include "runtime/log.h"
 
 /* The kernel's ABI after Linux 6.1 (7.38), whose header Debian 12 has. */
-#define INIT2_HAS_RESEND  (1u << 7)           /* FUSE_HAS_RESEND, of flags2 */
-#define INIT2_PASSTHROUGH (1u << 5)           /* FUSE_PASSTHROUGH, of flags2 */
+#define INIT2_HAS_RESEND  (1u << 7) /* FUSE_HAS_RESEND, of flags2 */
+#define INIT2_PASSTHROUGH (1u << 5) /* FUSE_PASSTHROUGH, of flags2 */
+#define INIT2_DIRECT_MMAP (1u << 4) /* FUSE_DIRECT_IO_ALLOW_MMAP, of flags2 */
 #define UNIQUE_RESENT     (UINT64_C(1) << 63) /* FUSE_UNIQUE_RESEND */
 enum { NOTIFY_RESEND = 7, UNIQUE_INTERRUPT = 1 };
 
 enum {
 	DRAIN = 64, /* requests in one go; then the loop's others */
 	INIT_MAX = 256,
+	CHANGES = 1024, /* the last ones, which the master knows again */
 	MEMORY_MAGIC = 0x61636d31, /* "acm1": the layout of struct memory */
 };
 
@@ -43,6 +47,9 @@ struct memory {
 	/* Requests are read to here, so that none is lost on the way to the
 	 * journal.  As large as libfuse says it must be. */
 	_Alignas(4096) char rx[(1 << 20) + 4096];
+	/* Changes are numbered without gaps; the last ones have the uniques of
+	 * their requests here. */
+	uint64_t client, last_change, changes[CHANGES];
 };
 
 _Static_assert(sizeof(struct memory) <= SESSION_MEMORY, "it does not fit");
@@ -54,10 +61,11 @@ struct session {
 	struct watch *watch;
 	struct memory *memory;
 	struct session_options o;
-	bool replaying;  /* INIT's answer is not the kernel's business */
-	bool refused;    /* it differs from what the kernel was told */
-	bool journaled;  /* the kernel cannot resend */
-	uint64_t unique; /* of the request whose handler runs */
+	bool replaying; /* INIT's answer is not the kernel's business */
+	bool refused;   /* it differs from what the kernel was told */
+	bool journaled; /* the kernel cannot resend */
+	const struct fuse_in_header *request; /* whose handler runs */
+	uint64_t inherited; /* no later request has had a change before us */
 	atomic_uint in_flight;
 };
 
@@ -72,8 +80,50 @@ uint64_t session_unique(fuse_req_t req, bool *resent)
 {
 	const struct session *s = fuse_req_userdata(req);
 
-	*resent = s->unique & UNIQUE_RESENT;
-	return s->unique & ~UNIQUE_RESENT;
+	*resent = s->request->unique & UNIQUE_RESENT;
+	return s->request->unique & ~UNIQUE_RESENT;
+}
+
+/* libfuse 3.14 passes none of these on. */
+bool session_drops_privileges(fuse_req_t req)
+{
+	const struct session *s = fuse_req_userdata(req);
+	const union {
+		struct fuse_write_in write;
+		struct fuse_setattr_in setattr;
+		struct fuse_open_in open;
+	} *in = (const void *)(s->request + 1);
+
+	switch (s->request->opcode) {
+	case FUSE_WRITE:
+		return in->write.write_flags & FUSE_WRITE_KILL_SUIDGID;
+	case FUSE_SETATTR:
+		return in->setattr.valid & FATTR_KILL_SUIDGID;
+	case FUSE_OPEN:
+		return in->open.open_flags & FUSE_OPEN_KILL_SUIDGID;
+	case FUSE_FALLOCATE:
+		return s->request->uid != 0;
+	default:
+		return false;
+	}
+}
+
+void session_origin(fuse_req_t req, uint64_t unique, struct origin *out)
+{
+	const struct session *s = fuse_req_userdata(req);
+	struct memory *m = s->memory;
+	uint64_t n = m->last_change;
+
+	*out = (struct origin){ .client = m->client };
+	for (; unique <= s->inherited && n && m->last_change - n < CHANGES; n--)
+		if (m->changes[n % CHANGES] == unique) {
+			out->sequence = n;
+			return;
+		}
+	out->sequence = m->last_change + 1;
+	m->changes[out->sequence % CHANGES] = unique;
+	atomic_signal_fence(memory_order_seq_cst);
+	m->last_change = out->sequence;
 }
 
 unsigned session_in_flight(const struct session *s)
@@ -139,6 +189,29 @@ static void ask_for_passthrough(const struct session *s, struct iovec *body)
 	       &max_stack_depth, sizeof(max_stack_depth));
 }
 
+bool session_maps_direct(fuse_req_t req)
+{
+	return kernel_offers(fuse_req_userdata(req), INIT2_DIRECT_MMAP);
+}
+
+/* Nor does it know of these.  Without the first the kernel would ask for the
+ * attribute security.capability before each write. */
+static void ask_for_writing(const struct session *s, struct iovec *body)
+{
+	const struct fuse_init_in *in =
+		(const void *)(s->memory->init + sizeof(struct fuse_in_header));
+	struct fuse_init_out *out = body->iov_base;
+
+	if (body->iov_len != sizeof(*out) || !s->o.writable)
+		return;
+	out->flags &= ~(uint32_t)FUSE_HANDLE_KILLPRIV;
+	out->flags |= in->flags & FUSE_HANDLE_KILLPRIV_V2;
+	if (kernel_offers(s, INIT2_DIRECT_MMAP)) {
+		out->flags |= FUSE_INIT_EXT;
+		out->flags2 |= INIT2_DIRECT_MMAP;
+	}
+}
+
 static size_t flatten(char *to, size_t room, const struct iovec *iov, int n)
 {
 	size_t len = 0;
@@ -163,6 +236,7 @@ static ssize_t answer_init(struct session *s, int fd, struct iovec *iov, int n)
 	size_t len;
 
 	ask_for_passthrough(s, &iov[n - 1]);
+	ask_for_writing(s, &iov[n - 1]);
 	len = flatten(answer, sizeof(answer), iov, n);
 	if (m->answer_len &&
 	    (m->answer_len != len ||
@@ -308,13 +382,13 @@ static void process(struct session *s, void *request, size_t len)
 	const struct fuse_buf buf = { .mem = request, .size = len };
 	const struct fuse_in_header *head = head_of(request);
 
-	s->unique = head->unique;
+	s->request = head;
 	count(head);
 	if (head->opcode == FUSE_INIT)
 		keep_init(s, request, len);
 	else if (is_answered(head))
 		atomic_fetch_add(&s->in_flight, 1);
-	if (is_write(head))
+	if (!s->o.writable && is_write(head))
 		refuse_write(s, head);
 	else
 		fuse_session_process_buf(s->fuse, &buf);
@@ -395,6 +469,7 @@ static int map_memory(struct session *s, struct err *err)
 {
 	struct memory *m;
 	struct stat st;
+	unsigned i;
 
 	if (fstat(s->o.memory, &st) || (st.st_size < (off_t)sizeof(*m) &&
 					ftruncate(s->o.memory, sizeof(*m))))
@@ -409,6 +484,11 @@ static int map_memory(struct session *s, struct err *err)
 			       "this program: unmount it and mount it again");
 	m->magic = MEMORY_MAGIC;
 	s->memory = m;
+	while (!m->client)
+		secret_random(&m->client, sizeof(m->client));
+	for (i = 0; i < CHANGES; i++)
+		if (m->changes[i] > s->inherited)
+			s->inherited = m->changes[i];
 	return 0;
 }
 

@@ -24,6 +24,7 @@
 #include "base/err.h"
 #include "runtime/loop.h"
 
+struct origin;
 struct session;
 
 /* Bytes of the memory file that are the session's; others may use what is
@@ -35,6 +36,7 @@ struct session_options {
 	int memory;      /* a memory file, of any size */
 	unsigned starts; /* how many served before us */
 	bool no_resend;  /* for tests: as on a kernel without it */
+	bool writable;   /* else each change is answered with EROFS */
 	const struct fuse_lowlevel_ops *ops;
 	void *owner; /* session_owner() */
 
@@ -57,6 +59,15 @@ void *session_owner(fuse_req_t req);
 /* Only while its handler runs: the kernel's number of the request.  *resent: a
  * process before has read it, and has certainly not answered. */
 uint64_t session_unique(fuse_req_t req, bool *resent);
+/* Only while its handler runs: the program that writes, truncates or gives away
+ * a file must not leave it set-user-ID or set-group-ID. */
+bool session_drops_privileges(fuse_req_t req);
+/* Of the change that the request with that number asks for: the same in each
+ * process that the kernel sends it to. */
+void session_origin(fuse_req_t req, uint64_t unique, struct origin *out);
+/* Whether files that are open past the page cache can be mapped, and their
+ * writes end its pages (Linux 6.6). */
+bool session_maps_direct(fuse_req_t req);
 /* Whether the kernel has agreed to read backing files by itself. */
 bool session_has_passthrough(fuse_req_t req);
 

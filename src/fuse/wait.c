@@ -31,7 +31,7 @@ static uint64_t mask(const char *line, const char *name)
 
 /* A signal that ends the program is pending as SIGKILL in each thread.  The
  * line of groups may be long: it comes in pieces, which are no names. */
-bool wait_is_ended_by(FILE *status)
+static bool is_ended_by(FILE *status, uint64_t ending)
 {
 	uint64_t pending = 0, held = 0, handled = 0;
 	bool gone = true;
@@ -44,11 +44,16 @@ bool wait_is_ended_by(FILE *status)
 		handled |= mask(line, "SigCgt:");
 	}
 	pending &= ~held;
-	return gone || (pending & ENDING) || (pending & ~HARMLESS & ~handled);
+	return gone || (pending & ending) || (pending & ~HARMLESS & ~handled);
+}
+
+bool wait_is_ended_by(FILE *status)
+{
+	return is_ended_by(status, ENDING);
 }
 
 /* Who cannot be looked at (another pid namespace, a thread that has ended) is
- * taken at the kernel's word. */
+ * taken at the kernel's word, unless the wait is steadfast. */
 static bool should_end(const struct wait *w)
 {
 	char path[32];
@@ -58,8 +63,9 @@ static bool should_end(const struct wait *w)
 	snprintf(path, sizeof(path), "/proc/%d/status", w->pid);
 	status = w->pid > 0 ? fopen(path, "re") : NULL;
 	if (!status)
-		return w->interrupted;
-	ended = wait_is_ended_by(status) && (w->interrupted || !ferror(status));
+		return w->interrupted && !w->steadfast;
+	ended = is_ended_by(status, w->steadfast ? 0 : ENDING) &&
+		(w->interrupted || !ferror(status));
 	fclose(status);
 	return ended;
 }

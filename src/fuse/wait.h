@@ -18,6 +18,8 @@
 /* Embed it in the request. */
 struct wait {
 	_Atomic fuse_req_t req; /* to be answered; NULL: it was */
+	/* Set before wait_init(): only the end of the program ends the wait. */
+	bool steadfast;
 
 	/* private */
 	struct loop *loop;

@@ -291,6 +291,7 @@ class Cluster:
         self.program = program or binary()
         self.state = os.path.join(path, "state")
         self.mountpoint = os.path.join(path, "mnt")
+        self.storage = os.path.join(path, "storage")  # of start_writable()
         self.mark = uuid.uuid4().hex
         self.started = []
         self.ready = {}
@@ -332,6 +333,26 @@ class Cluster:
         s = self.spawn("--role=" + roles, "--state", self.state, *more, *where)
         self.ready = s.wait_ready(seconds)
         return self
+
+    def start_writable(self, *more, storage=None, **kw):
+        """All roles, with a writable mountpoint over `storage`: a URI, by
+        default the new directory `self.storage`."""
+        if not storage:
+            os.makedirs(self.storage, exist_ok=True)
+        return self.start("-o", "writable", "--ufs",
+                          storage or "file://" + self.storage, *more, **kw)
+
+    def start_writable_nodes(self, workers=1, mountpoints=2, *more):
+        """A master with `self.storage` mounted writable at /, workers, and
+        writable mountpoints; these two lists of nodes.  `more`: for the
+        master."""
+        os.makedirs(self.storage, exist_ok=True)
+        self.master_node(*more)
+        have = [self.worker_node("w%d" % i) for i in range(workers)]
+        self.wait_workers(workers)
+        self.fs("mount", "--writable", "/", "file://" + self.storage)
+        return have, [self.fuse_node("f%d" % i, "-o", "writable")
+                      for i in range(mountpoints)]
 
     def start_separate(self, more, where, seconds):
         of_master = {"--ufs", "--option"}

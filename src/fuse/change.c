@@ -1,0 +1,60 @@
+#include "fuse/change.h"
+
+#include <errno.h>
+
+#include "fuse/known.h"
+
+struct request *change_new(fuse_req_t req, const struct request_ops *ops,
+			   fuse_ino_t node, const char *text)
+{
+	struct request *r = request_new(req, ops, node, text);
+
+	r->unique = session_unique(req, &r->resent);
+	r->drops_privileges = session_drops_privileges(req);
+	r->wait.steadfast = true;
+	return r;
+}
+
+struct client_at change_at(const struct request *r)
+{
+	return (struct client_at){ request_id(r), "" };
+}
+
+static const struct applied *applied_of(const struct request *r,
+					const void *reply)
+{
+	switch (r->change) {
+	case MASTER_CALL_create:
+		return &((const struct create_reply *)reply)->applied;
+	case MASTER_CALL_rename:
+		return &((const struct rename_reply *)reply)->applied;
+	case MASTER_CALL_remove:
+		return &((const struct remove_reply *)reply)->applied;
+	case MASTER_CALL_set_attr:
+		return &((const struct set_attr_reply *)reply)->applied;
+	default:
+		assert(r->change == MASTER_CALL_set_xattr);
+		return &((const struct set_xattr_reply *)reply)->applied;
+	}
+}
+
+/* The leases do not tell of own changes.  So nothing is known any more after
+ * one whose end is unknown, or whose names no handler takes note of. */
+static void on_changed(struct request *r, int code, const void *reply)
+{
+	if (!code)
+		r->stamp = known_take(r->fs, applied_of(r, reply));
+	if (code ? !r->call.heard : !r->wait.req)
+		leases_doubt_all(r->fs->leases);
+}
+
+void change_call(struct request *r, struct client_operation change)
+{
+	struct origin origin;
+
+	session_origin(r->req, r->unique, &origin);
+	r->change = change.method->number;
+	r->changed = on_changed;
+	request_call(r,
+		     client_change_as(change, r->fs->o.lease_session, origin));
+}

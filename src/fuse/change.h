@@ -1,0 +1,26 @@
+/*
+ * A request of the kernel that changes something: request.h, with one change at
+ * the master.
+ *
+ * That is applied once, though the kernel may send the request to one process
+ * after the other.  What it has done is in the leases and in what is known
+ * (known.h) before `answer` comes, with the stamp of its attributes in
+ * r->stamp.
+ *
+ * Only the end of the program interrupts such a request, and the change goes on
+ * then: neither `answer` nor `fail` comes.
+ */
+#pragma once
+
+#include "fuse/request.h"
+
+/* As request_new(), while the handler runs; request_start() follows. */
+struct request *change_new(fuse_req_t req, const struct request_ops *ops,
+			   fuse_ino_t node, const char *text);
+
+/* In the place of request_call(), once a request: a create, rename, remove,
+ * set_attr or set_xattr of client/operations.h. */
+void change_call(struct request *r, struct client_operation change);
+
+/* The entry of the request's node, whichever version it has by now. */
+struct client_at change_at(const struct request *r);
