@@ -47,19 +47,11 @@ static int create_one(void *arg, const char *path)
 	return rv;
 }
 
-static uint32_t own_umask(void)
-{
-	const mode_t mask = umask(0);
-
-	umask(mask);
-	return mask;
-}
-
 int cmd_mkdir(struct cli *cli, int argc, char **argv)
 {
 	struct creating c = {
 		.cli = cli,
-		.mode = S_IFDIR | (0777 & ~own_umask()),
+		.mode = S_IFDIR | (0777 & ~cli_umask()),
 		.parents = cli_flag(cli, 'p'),
 		.text = "Successfully created directory %s",
 	};
@@ -72,7 +64,7 @@ int cmd_touch(struct cli *cli, int argc, char **argv)
 {
 	struct creating c = {
 		.cli = cli,
-		.mode = S_IFREG | (0666 & ~own_umask()),
+		.mode = S_IFREG | (0666 & ~cli_umask()),
 		.text = "%s has been created",
 	};
 

@@ -18,7 +18,7 @@ static int persist_one(void *arg, const char *path)
 		return rv;
 	if (p->limit_ms && !p->end_ms)
 		p->end_ms = loop_now_ms(p->cli->loop) + p->limit_ms;
-	rv = persisting_wait(p->cli, path, p->end_ms);
+	rv = persisting_wait(p->cli, path, true, p->end_ms);
 	if (!rv)
 		cli_tell_done(p->cli, "%s is persisted", path);
 	return rv;

@@ -11,6 +11,11 @@
 	"Only what exists in the cache alone; what a storage has is not " \
 	"changed."
 
+#define COPYING \
+	"Into TO, if that is a directory; of FROM/. the content is copied. A " \
+	"file gets its name when it is whole, and links stay links. The status " \
+	"is 3 if only a part was copied."
+
 #define BELOW                                                             \
 	"It holds for all that lies below, also for what appears later; " \
 	"what is said of a nearer path counts."
@@ -63,6 +68,18 @@ static const struct cli_flag persist_flags[] = {
 	  "wait no longer than 90s, 30m, 12h, or so many milliseconds" },
 	{ 'p', "parallelism", "N", "taken for scripts" },
 	{ 'w', "wait", "TIME", "taken for scripts" },
+	{ 0 },
+};
+
+/* Each of the three commands takes these from some row on. */
+static const struct cli_flag copy_flags[] = {
+	{ 'R', "recursive", NULL, "also directories, with all that is below" },
+	{ 'r', NULL, NULL, "the same" },
+	{ OPT_WRITE_TYPE, "write-type", WRITE_TYPES, "how the copies are written, instead of as their path says" },
+	{ 'f', "force", NULL, "replace files that are there" },
+	{ 'p', "preserve", NULL, "keep owner, group, mode and time" },
+	{ 't', "thread", "N", "so many files at a time instead of 16" },
+	{ OPT_BUFFER_SIZE, "buffersize", "BYTES", "taken for scripts" },
 	{ 0 },
 };
 
@@ -277,9 +294,16 @@ const struct cli_command cli_commands[] = {
 	{ "fs", "chown", "[OWNER][:GROUP] PATH...", "change owner or group",
 	  "Names of this machine, or numbers. " CACHE_ONLY, recursive_flags, 2,
 	  INT_MAX, cmd_chown },
+	{ "fs", "copyFromLocal", "FROM... TO", "copy files and directories of this machine",
+	  COPYING, copy_flags + 2, 2, INT_MAX, cmd_copy_from_local },
+	{ "fs", "copyToLocal", "FROM... TO", "copy files and directories to this machine",
+	  COPYING, copy_flags + 3, 2, INT_MAX, cmd_copy_to_local },
 	{ "fs", "count", "PATH...", "how many files, directories and bytes",
 	  "Of all that is below; the directory itself is not counted.",
 	  human_flags, 1, INT_MAX, cmd_count },
+	{ "fs", "cp", "FROM... TO", "copy files and directories",
+	  "Within a mount or across mounts; file:///PATH is a path of this machine. "
+	  COPYING, copy_flags, 2, INT_MAX, cmd_cp },
 	{ "fs", "distributedLoad", "[PATH]", "the same as load", NULL,
 	  load_flags, 0, 1, cmd_load },
 	{ "fs", "du", "PATH...", "how much there is, and how much is cached",

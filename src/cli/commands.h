@@ -21,6 +21,12 @@ enum {
 	OPT_VERBOSE,
 	OPT_WRITABLE,
 	OPT_WRITE_TYPE,
+	OPT_BUFFER_SIZE,
+	OPT_CACHE_ONLY,
+	OPT_ALLUXIO_ONLY,
+	OPT_OVERWRITE,
+	OPT_ACTIVE_JOBS,
+	OPT_BATCH_SIZE,
 };
 
 #define WRITE_TYPES "async_through|cache_through|through|must_cache"

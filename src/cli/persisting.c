@@ -44,7 +44,7 @@ static int on_persist(void *arg, const void *reply)
 	return 0;
 }
 
-int persisting_wait(struct cli *cli, const char *path, uint64_t end_ms)
+int persisting_wait(struct cli *cli, const char *path, bool all, uint64_t end_ms)
 {
 	struct waiting w = { .path = path };
 	int rv = cli_connect(cli);
@@ -53,7 +53,7 @@ int persisting_wait(struct cli *cli, const char *path, uint64_t end_ms)
 		return rv;
 	progress_init(&w.progress, cli);
 	do
-		rv = cli_call(cli, client_persist(cli_at(path), true, w.since),
+		rv = cli_call(cli, client_persist(cli_at(path), all, w.since),
 			      on_persist, &w);
 	while (!rv && !w.done && (!end_ms || loop_now_ms(cli->loop) < end_ms));
 	progress_clear(&w.progress);
