@@ -1,5 +1,4 @@
-/* Commands that change entries which exist in the cache only: mkdir, touch, mv,
- * rm, chmod, chown. */
+/* Commands that change entries: mkdir, touch, chmod, chown. */
 
 #include <errno.h>
 #include <grp.h>
@@ -72,76 +71,6 @@ int cmd_touch(struct cli *cli, int argc, char **argv)
 			     cli_each_path(cli, argc, argv, create_one, &c));
 }
 
-/* mv */
-
-static int move(struct cli *cli, const char *from, const char *to)
-{
-	int rv = cli_call(
-		cli,
-		client_rename(cli_at(from), cli_at(to), CLIENT_RENAME_INTO),
-		NULL, NULL);
-	char *both;
-
-	if (rv == -EEXIST)
-		return cli_failed_at(cli, to);
-	if (rv) { /* because of either */
-		both = mem_printf("%s to %s", from, to);
-		rv = cli_failed_at(cli, both);
-		free(both);
-		return rv;
-	}
-	if (cli->json)
-		return cli_print_json(
-			cli, json_pack("{s:o, s:o}", "from",
-				       text_json(from, strlen(from)), "to",
-				       text_json(to, strlen(to))));
-	fprintf(cli->out, "Renamed %s to %s\n", TEXT_PATH(from), TEXT_PATH(to));
-	return CLI_DONE;
-}
-
-int cmd_mv(struct cli *cli, int argc ATTR_UNUSED, char **argv)
-{
-	char *from, *to;
-	int rv = cli_path(cli, argv[0], &from);
-
-	if (rv)
-		return rv;
-	rv = cli_path(cli, argv[1], &to);
-	if (!rv) {
-		rv = move(cli, from, to);
-		free(to);
-	}
-	free(from);
-	return rv;
-}
-
-/* rm */
-
-static int remove_one(void *arg, const char *path)
-{
-	struct cli *cli = arg;
-	const bool all = cli_flag(cli, 'R') || cli_flag(cli, 'r');
-	int rv = cli_call(
-		cli,
-		client_remove(cli_at(path), all ? REMOVE_ALL : REMOVE_FILE),
-		NULL, NULL);
-
-	if (rv == -EISDIR)
-		return err_set(&cli->err, rv,
-			       "%s is a directory, to remove it, please use "
-			       "\"rm -R %s\"",
-			       path, path);
-	if (!rv)
-		cli_tell_done(cli, "%s has been removed", path);
-	return rv;
-}
-
-int cmd_rm(struct cli *cli, int argc, char **argv)
-{
-	return cli_end_paths(cli,
-			     cli_each_path(cli, argc, argv, remove_one, cli));
-}
-
 /* chmod, chown */
 
 struct changing {
@@ -183,8 +112,8 @@ static int list_below(struct changing *c, const char *path)
 	return rv == -ENOTDIR || rv == -ENOENT ? 0 : rv;
 }
 
-/* What has gone meanwhile needs no change.  What a storage has gets none, and
- * is not even listed. */
+/* What has gone meanwhile needs no change.  What a read-only storage has gets
+ * none, and is not even listed. */
 static int change_below(struct changing *c, const char *path)
 {
 	int rv = list_below(c, path);

@@ -1,10 +1,13 @@
 /* `fs loadMetadata` has the master learn names and attributes, `fs free` has
- * the workers drop what they have cached. */
+ * the workers drop what they have cached, `fs getCmdStatus` tells of any job.
+ */
 
+#include <ctype.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/cli.h"
+#include "cli/commands.h"
 #include "cli/jobs.h"
 #include "cli/text.h"
 
@@ -24,6 +27,33 @@ int cmd_load_metadata(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 	rv = rv ? cli_failed_at(cli, path) : jobs_finish(cli, path, &seen);
 	free(path);
 	return rv;
+}
+
+int cmd_job_status(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+{
+	char *end, done[32], all[32];
+	const uint64_t id = strtoull(argv[0], &end, 10);
+	struct jobs_seen seen = { .ids = &id, .n = 1 };
+	int rv = 0;
+
+	if (!isdigit((unsigned char)argv[0][0]) || *end || !id)
+		return cli_misuse(cli, "%s is no number of a job", argv[0]);
+	if (cli_flag(cli, OPT_STOP))
+		rv = cli_call(cli, client_cancel_job(id), NULL, NULL);
+	if (!rv)
+		rv = jobs_look(cli, &seen);
+	if (rv)
+		return cli_fail(cli, "job %" PRIu64 ": %s", id, cli->err.msg);
+	if (cli->json)
+		return cli_print_json(cli, jobs_json(&seen));
+	text_size(done, sizeof(done), seen.bytes_done);
+	text_size(all, sizeof(all), seen.bytes);
+	fprintf(cli->out,
+		"Job %" PRIu64 " %s: %" PRIu64 " of %" PRIu64
+		" files, %s of %s, %" PRIu64 " left out%s%s\n",
+		id, jobs_state(&seen), seen.files_done, seen.files, done, all,
+		seen.failed, seen.error[0] ? ": " : "", TEXT_PATH(seen.error));
+	return CLI_DONE;
 }
 
 struct freed {

@@ -7,13 +7,20 @@
 #include <limits.h>
 #include <string.h>
 
-#define CACHE_ONLY                                                        \
-	"Only what exists in the cache alone; what a storage has is not " \
-	"changed."
+#define WHERE \
+	"In writable mounts, and in the cache alone above and beside mounts."
 
-#define COPYING \
+#define BY_JOB                                                                \
+	"A job of the master, for which workers move the bytes: it goes on "  \
+	"if "                                                                 \
+	"this command is interrupted, and under another leader. Owner, mode " \
+	"and "                                                                \
+	"time are kept."
+
+#define COPYING                                                                \
 	"Into TO, if that is a directory; of FROM/. the content is copied. A " \
-	"file gets its name when it is whole, and links stay links. The status " \
+	"file gets its name when it is whole, and links stay links. The "      \
+	"status "                                                              \
 	"is 3 if only a part was copied."
 
 #define BELOW                                                             \
@@ -75,7 +82,8 @@ static const struct cli_flag persist_flags[] = {
 static const struct cli_flag copy_flags[] = {
 	{ 'R', "recursive", NULL, "also directories, with all that is below" },
 	{ 'r', NULL, NULL, "the same" },
-	{ OPT_WRITE_TYPE, "write-type", WRITE_TYPES, "how the copies are written, instead of as their path says" },
+	{ OPT_WRITE_TYPE, "write-type", WRITE_TYPES,
+	  "how the copies are written, instead of as their path says" },
 	{ 'f', "force", NULL, "replace files that are there" },
 	{ 'p', "preserve", NULL, "keep owner, group, mode and time" },
 	{ 't', "thread", "N", "so many files at a time instead of 16" },
@@ -192,6 +200,42 @@ static const struct cli_flag mkdir_flags[] = {
 static const struct cli_flag rm_flags[] = {
 	{ 'R', "recursive", NULL, "also directories, with all that is below" },
 	{ 'r', NULL, NULL, "the same" },
+	{ 'f', "force", NULL, "do not ask; what is not there is no failure" },
+	{ OPT_CACHE_ONLY, "cache-only", NULL,
+	  "the storage keeps what it has, which is found again" },
+	{ OPT_ALLUXIO_ONLY, "alluxioOnly", NULL, "the same" },
+	{ 'U', NULL, NULL, "taken for scripts" },
+	{ 0 },
+};
+
+static const struct cli_flag mv_flags[] = {
+	{ OPT_WRITE_TYPE, "write-type", WRITE_TYPES,
+	  "how copies in another mount are written" },
+	{ 'f', "force", NULL, "do not ask before files leave all storages" },
+	{ 0 },
+};
+
+static const struct cli_flag distributed_mv_flags[] = {
+	{ OPT_WRITE_TYPE, "write-type", WRITE_TYPES,
+	  "how copies in another mount are written" },
+	{ 'f', "force", NULL, "do not ask before files leave all storages" },
+	{ 's', "async", NULL, "return when the job is accepted" },
+	{ 0 },
+};
+
+static const struct cli_flag distributed_cp_flags[] = {
+	{ OPT_WRITE_TYPE, "write-type", WRITE_TYPES,
+	  "how the copies are written, instead of as their path says" },
+	{ 'f', "force", NULL, "replace files that are there" },
+	{ OPT_OVERWRITE, "overwrite", "true|false", "true is the same" },
+	{ 's', "async", NULL, "return when the job is accepted" },
+	{ OPT_ACTIVE_JOBS, "active-jobs", "N", "taken for scripts" },
+	{ OPT_BATCH_SIZE, "batch-size", "N", "taken for scripts" },
+	{ 0 },
+};
+
+static const struct cli_flag job_status_flags[] = {
+	{ OPT_STOP, "stop", NULL, "end it first" },
 	{ 0 },
 };
 
@@ -289,23 +333,33 @@ const struct cli_command cli_commands[] = {
 	  "path.",
 	  checksum_flags, 1, INT_MAX, cmd_checksum },
 	{ "fs", "chmod", "MODE PATH...", "change permissions",
-	  "MODE is octal. " CACHE_ONLY, recursive_flags, 2, INT_MAX,
-	  cmd_chmod },
+	  "MODE is octal. " WHERE, recursive_flags, 2, INT_MAX, cmd_chmod },
 	{ "fs", "chown", "[OWNER][:GROUP] PATH...", "change owner or group",
-	  "Names of this machine, or numbers. " CACHE_ONLY, recursive_flags, 2,
+	  "Names of this machine, or numbers. " WHERE, recursive_flags, 2,
 	  INT_MAX, cmd_chown },
-	{ "fs", "copyFromLocal", "FROM... TO", "copy files and directories of this machine",
-	  COPYING, copy_flags + 2, 2, INT_MAX, cmd_copy_from_local },
-	{ "fs", "copyToLocal", "FROM... TO", "copy files and directories to this machine",
-	  COPYING, copy_flags + 3, 2, INT_MAX, cmd_copy_to_local },
+	{ "fs", "copyFromLocal", "FROM... TO",
+	  "copy files and directories of this machine", COPYING, copy_flags + 2,
+	  2, INT_MAX, cmd_copy_from_local },
+	{ "fs", "copyToLocal", "FROM... TO",
+	  "copy files and directories to this machine", COPYING, copy_flags + 3,
+	  2, INT_MAX, cmd_copy_to_local },
 	{ "fs", "count", "PATH...", "how many files, directories and bytes",
 	  "Of all that is below; the directory itself is not counted.",
 	  human_flags, 1, INT_MAX, cmd_count },
 	{ "fs", "cp", "FROM... TO", "copy files and directories",
-	  "Within a mount or across mounts; file:///PATH is a path of this machine. "
-	  COPYING, copy_flags, 2, INT_MAX, cmd_cp },
+	  "Within a mount or across mounts; file:///PATH is a path of this "
+	  "machine. " COPYING,
+	  copy_flags, 2, INT_MAX, cmd_cp },
+	{ "fs", "distributedCp", "FROM TO",
+	  "have the workers copy files and directories",
+	  "Into TO, if that is a directory; of FROM/. the content is "
+	  "copied. " BY_JOB,
+	  distributed_cp_flags, 2, 2, cmd_distributed_cp },
 	{ "fs", "distributedLoad", "[PATH]", "the same as load", NULL,
 	  load_flags, 0, 1, cmd_load },
+	{ "fs", "distributedMv", "FROM TO",
+	  "have the workers move files to another mount", "As mv. " BY_JOB,
+	  distributed_mv_flags, 2, 2, cmd_distributed_mv },
 	{ "fs", "du", "PATH...", "how much there is, and how much is cached",
 	  NULL, du_flags, 1, INT_MAX, cmd_du },
 	{ "fs", "explain", "PATH", "where the bytes of a file are, and why",
@@ -319,6 +373,8 @@ const struct cli_command cli_commands[] = {
 	  free_flags, 1, INT_MAX, cmd_free },
 	{ "fs", "getCapacityBytes", "", "the room of all workers",
 	  "Of those that are alive.", none, 0, 0, cmd_capacity },
+	{ "fs", "getCmdStatus", "JOB", "how far a job of the master is", NULL,
+	  job_status_flags, 1, 1, cmd_job_status },
 	{ "fs", "getUsedBytes", "", "how much of it is used",
 	  "Of the workers that are alive.", none, 0, 0, cmd_used },
 	{ "fs", "head", "PATH...", "print the first bytes of files", NULL,
@@ -338,15 +394,16 @@ const struct cli_command cli_commands[] = {
 	{ "fs", "location", "PATH", "which workers have a file", NULL, none, 1,
 	  1, cmd_location },
 	{ "fs", "ls", "PATH...", "list directories",
-	  "Columns: mode, owner, group, bytes, PERSISTED (NOT_PERSISTED "
-	  "if it exists in the cache only), time of the last "
+	  "Columns: mode, owner, group, bytes, whether the storage has it "
+	  "(PERSISTED, "
+	  "TO_BE_PERSISTED, NOT_PERSISTED, or LOST while no worker has it "
+	  "either), time of the last "
 	  "change, how much is cached or DIR, path.",
 	  ls_flags, 1, INT_MAX, cmd_ls },
 	{ "fs", "masterInfo", "", "which master leads, and which there are",
 	  NULL, none, 0, 0, cmd_master_info },
-	{ "fs", "mkdir", "PATH...", "make directories",
-	  "They exist in the cache only: above and beside what is mounted.",
-	  mkdir_flags, 1, INT_MAX, cmd_mkdir },
+	{ "fs", "mkdir", "PATH...", "make directories", WHERE, mkdir_flags, 1,
+	  INT_MAX, cmd_mkdir },
 	{ "fs", "mount", "[PATH URI]",
 	  "attach under-storage; without arguments, what is attached",
 	  "The same URI again at the same path only changes the options, and "
@@ -356,8 +413,10 @@ const struct cli_command cli_commands[] = {
 	  "gid= and umask= (octal): how files appear.",
 	  mount_flags, 0, 2, cmd_mount },
 	{ "fs", "mv", "FROM TO", "move or rename a file or a directory",
-	  "Into TO, if that is a directory. Nothing is replaced. " CACHE_ONLY,
-	  none, 2, 2, cmd_mv },
+	  "Into TO, if that is a directory. Nothing is replaced. "
+	  "Across mounts all is copied first, and the source goes when the "
+	  "other storage has it.",
+	  mv_flags, 2, 2, cmd_mv },
 	{ "fs", "persist", "PATH...",
 	  "wait until under-storage has what was written",
 	  "Of all that lies below the path, also what was written as "
@@ -376,7 +435,12 @@ const struct cli_command cli_commands[] = {
 	  "mountpoint, or absolute. It ends when the last one was read; if it "
 	  "is interrupted, the list is forgotten.",
 	  prefetch_flags, 0, 1, cmd_prefetch },
-	{ "fs", "rm", "PATH...", "remove files and directories", CACHE_ONLY,
+	{ "fs", "rm", "PATH...", "remove files and directories",
+	  "From their storage too, which must be writable. It asks before it "
+	  "removes "
+	  "what is not persisted, and before it empties / or a mount point; "
+	  "without a "
+	  "terminal that needs --force.",
 	  rm_flags, 1, INT_MAX, cmd_rm },
 	{ "fs", "setQuota", "PATH SIZE", "how much cache a directory may use",
 	  "Of all workers together; none ends it. K, M, G and T are units.",
@@ -417,9 +481,8 @@ const struct cli_command cli_commands[] = {
 	  "The status is 0 for yes, 1 for no, and 3 if that could not be found "
 	  "out.",
 	  test_flags, 1, 1, cmd_test },
-	{ "fs", "touch", "PATH...", "make empty files",
-	  "They exist in the cache only: above and beside what is mounted.",
-	  none, 1, INT_MAX, cmd_touch },
+	{ "fs", "touch", "PATH...", "make empty files", WHERE, none, 1, INT_MAX,
+	  cmd_touch },
 	{ "fs", "unmount", "PATH", "detach under-storage",
 	  "What was cached of it goes; under-storage stays as it is. "
 	  "If there are changes that are not persisted, it asks.",

@@ -1,6 +1,6 @@
 /*
- * Runs a copy: finds its items, makes directories and links one after the other,
- * keeps `parallel` files under way (copy_file.c), and at last finishes
+ * Runs a copy: finds its items, makes directories and links one after the
+ * other, keeps `parallel` files under way (copy_file.c), and at last finishes
  * directories, the deepest first.
  *
  * A failure that the next file would have too, such as a full cache, stops it.
@@ -28,7 +28,8 @@ static char *join(const char *root, const char *below)
 {
 	if (!*below)
 		return mem_str(root);
-	return mem_printf("%.*s%s", (int)path_trimmed(root, strlen(root)), root, below);
+	return mem_printf("%.*s%s", (int)path_trimmed(root, strlen(root)), root,
+			  below);
 }
 
 char *copy_from_path(const struct copy_item *item)
@@ -47,7 +48,8 @@ char *copy_temporary(const char *path)
 	uint64_t number;
 
 	secret_random(&number, sizeof(number));
-	return mem_printf("%.*s.copying-%016" PRIx64, slash ? (int)(slash - path) + 1 : 0, path, number);
+	return mem_printf("%.*s.copying-%016" PRIx64,
+			  slash ? (int)(slash - path) + 1 : 0, path, number);
 }
 
 static bool lies_in(const char *path, const char *dir)
@@ -60,9 +62,11 @@ static bool lies_in(const char *path, const char *dir)
 int copy_refuse_itself(struct cli *cli, const char *from, const char *to)
 {
 	if (strcmp(from, to) == 0)
-		return err_set(&cli->err, -EINVAL, "%s is its own destination", from);
+		return err_set(&cli->err, -EINVAL, "%s is its own destination",
+			       from);
 	if (lies_in(to, from))
-		return err_set(&cli->err, -EINVAL, "%s cannot go into itself, to %s", from, to);
+		return err_set(&cli->err, -EINVAL,
+			       "%s cannot go into itself, to %s", from, to);
 	return 0;
 }
 
@@ -89,7 +93,8 @@ int copy_destination(struct cli *cli, const char *from, bool content,
 	if (rv != 1 || !path_name_ok(name, (size_t)(from + len - name)))
 		content = true;
 	below = mem_printf("/%.*s", (int)(from + len - name), name);
-	*out = (struct copy_place){ to->side, join(to->path, content ? "" : below) };
+	*out = (struct copy_place){ to->side,
+				    join(to->path, content ? "" : below) };
 	free(below);
 	return 0;
 }
@@ -97,7 +102,9 @@ int copy_destination(struct cli *cli, const char *from, bool content,
 int copy_explain(struct err *err, int code, const char *path, const char *why)
 {
 	if (code == -EEXIST)
-		return err_set(err, code, "%s is there already; --force replaces files", path);
+		return err_set(err, code,
+			       "%s is there already; --force replaces files",
+			       path);
 	if (!why || !*why)
 		why = err_text(code);
 	if (strstr(why, path))
@@ -120,7 +127,8 @@ void copy_found(struct copy *c, struct copy_root *root, const char *path,
 	i = &c->items[c->n_items++];
 	*i = *item;
 	i->root = root;
-	i->below = mem_str(path == top ? "" : path + path_trimmed(top, strlen(top)));
+	i->below = mem_str(path == top ? ""
+				       : path + path_trimmed(top, strlen(top)));
 	if (S_ISREG(i->mode)) {
 		c->count.files++;
 		c->count.bytes += i->length;
@@ -130,7 +138,8 @@ void copy_found(struct copy *c, struct copy_root *root, const char *path,
 /* Whether anything is at `to`, or else whether its directory is there. */
 static int look_at_destination(struct cli *cli, const struct copy_place *to)
 {
-	const char *slash = memrchr(to->path, '/', path_trimmed(to->path, strlen(to->path)));
+	const char *slash = memrchr(to->path, '/',
+				    path_trimmed(to->path, strlen(to->path)));
 	struct copy_place above = { to->side, NULL };
 	int rv = copy_is_directory(cli, to);
 
@@ -142,7 +151,8 @@ static int look_at_destination(struct cli *cli, const struct copy_place *to)
 	rv = copy_is_directory(cli, &above);
 	free(above.path);
 	if (rv == -ENOENT)
-		return err_set(&cli->err, rv, "%s: there is no directory above it", to->path);
+		return err_set(&cli->err, rv,
+			       "%s: there is no directory above it", to->path);
 	return rv < 0 ? rv : 0;
 }
 
@@ -154,7 +164,8 @@ int copy_add(struct copy *c, const struct copy_place *from,
 	int rv = from->side->look(c->cli, from->path, &top);
 
 	if (!rv && S_ISDIR(top.mode) && !c->recursive)
-		rv = err_set(&c->cli->err, -EISDIR, "%s is a directory; -R copies it", from->path);
+		rv = err_set(&c->cli->err, -EISDIR,
+			     "%s is a directory; -R copies it", from->path);
 	if (!rv && from->side == to->side)
 		rv = copy_refuse_itself(c->cli, from->path, to->path);
 	if (!rv)
@@ -167,7 +178,8 @@ int copy_add(struct copy *c, const struct copy_place *from,
 	root->from = (struct copy_place){ from->side, mem_str(from->path) };
 	root->to = (struct copy_place){ to->side, mem_str(to->path) };
 	root->merges = rv;
-	c->roots = mem_resize(c->roots, c->n_roots + 1, sizeof(struct copy_root *));
+	c->roots = mem_resize(c->roots, c->n_roots + 1,
+			      sizeof(struct copy_root *));
 	c->roots[c->n_roots++] = root;
 	copy_found(c, root, root->from.path, &top);
 	rv = S_ISDIR(top.mode) ? from->side->walk(c, root) : 0;
@@ -196,7 +208,8 @@ void copy_close(struct copy *c)
 
 /* Failures and signals. */
 
-static void leave_out(struct copy *c, struct copy_item *item, const struct err *err)
+static void leave_out(struct copy *c, struct copy_item *item,
+		      const struct err *err)
 {
 	item->state = COPY_LEFT_OUT;
 	item->root->incomplete = true;
@@ -255,11 +268,13 @@ static void make_item(struct copy *c, struct copy_item *item)
 	char *path = can ? copy_to_path(item) : copy_from_path(item);
 	struct err err;
 	const int rv = can ? item->root->to.side->make(c, item, path)
-			   : err_set(&c->cli->err, -EINVAL, "it is no file, directory or link");
+			   : err_set(&c->cli->err, -EINVAL,
+				     "it is no file, directory or link");
 
 	item->state = rv == 1 ? COPY_MERGED : COPY_MADE;
 	if (rv == -EEXIST && S_ISDIR(item->mode))
-		err_set(&err, rv, "%s is there already, and is no directory", path);
+		err_set(&err, rv, "%s is there already, and is no directory",
+			path);
 	else if (rv < 0)
 		copy_explain(&err, rv, path, c->cli->err.msg);
 	if (rv < 0)
@@ -317,6 +332,14 @@ void copy_file_ended(struct copy_file *f)
 		loop_uv_stop(c->cli->loop);
 }
 
+static void on_writers_finished(void *owner)
+{
+	struct copy *c = owner;
+
+	c->at_work--;
+	loop_uv_stop(c->cli->loop);
+}
+
 static void copy_files(struct copy *c)
 {
 	const unsigned n = c->parallel ? c->parallel : COPY_PARALLEL;
@@ -333,6 +356,10 @@ static void copy_files(struct copy *c)
 		begin_next_file(c, &files[i]);
 	while (c->at_work)
 		loop_uv_run(c->cli->loop);
+	c->at_work++;
+	writers_finish(c->cli->client, on_writers_finished, c);
+	while (c->at_work)
+		loop_uv_run(c->cli->loop);
 	for (i = 0; i < n; i++)
 		copy_file_close(&files[i]);
 	free(files);
@@ -346,7 +373,8 @@ static void wait_for_storages(struct copy *c)
 
 	for (i = 0; i < c->n_roots && !c->stopping; i++) {
 		root = c->roots[i];
-		if (root->through && root->files && persisting_wait(c->cli, root->to.path, false, 0)) {
+		if (root->through && root->files &&
+		    persisting_wait(c->cli, root->to.path, false, 0)) {
 			cli_failed_at(c->cli, root->to.path);
 			root->incomplete = true;
 		}
@@ -362,7 +390,8 @@ void copy_run(struct copy *c)
 	handle_signals(on_signal);
 	loop_timer_start(c->cli->loop, &c->tick, TICK_MS, on_tick);
 	for (i = 0; i < c->n_items && !c->stopping; i++)
-		if (c->items[i].state == COPY_WAITS && !S_ISREG(c->items[i].mode))
+		if (c->items[i].state == COPY_WAITS &&
+		    !S_ISREG(c->items[i].mode))
 			make_item(c, &c->items[i]);
 	copy_files(c);
 	for (i = c->n_items; i-- > 0;) {
@@ -375,7 +404,9 @@ void copy_run(struct copy *c)
 	progress_clear(&c->progress);
 	handle_signals(SIG_DFL);
 	if (caught) {
-		cli_fail(c->cli, "interrupted: %" PRIu64 " of %" PRIu64 " files are copied",
+		cli_fail(c->cli,
+			 "interrupted: %" PRIu64 " of %" PRIu64
+			 " files are copied",
 			 c->count.files_done, c->count.files);
 		raise(caught);
 	}

@@ -27,9 +27,9 @@ struct copy_place {
 /* One argument of the command, and what becomes of it. */
 struct copy_root {
 	struct copy_place from, to;
-	bool merges;    /* something is at `to` already */
+	bool merges;     /* something is at `to` already */
 	bool incomplete; /* not all of it is copied */
-	bool through;   /* its write type wants the storage to be waited for */
+	bool through;    /* its write type wants the storage to be waited for */
 	uint64_t files, bytes; /* that are copied */
 };
 

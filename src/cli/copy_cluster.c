@@ -21,7 +21,9 @@ static int describe(void *arg, const struct dirent *e)
 	const struct attr *a = &e->attr;
 
 	*(struct copy_item *)arg = (struct copy_item){
-		.target = S_ISLNK(a->mode) ? mem_strn(a->target.ptr, a->target.len) : NULL,
+		.target = S_ISLNK(a->mode)
+				  ? mem_strn(a->target.ptr, a->target.len)
+				  : NULL,
 		.id = a->id,
 		.length = a->length,
 		.mtime_ns = a->mtime_ns,
@@ -33,7 +35,8 @@ static int describe(void *arg, const struct dirent *e)
 	return 0;
 }
 
-static int cluster_look(struct cli *cli, const char *path, struct copy_item *out)
+static int cluster_look(struct cli *cli, const char *path,
+			struct copy_item *out)
 {
 	const int rv = list_self(cli, path, false, describe, out);
 	const struct err why = cli->err;
@@ -69,7 +72,9 @@ static int cluster_walk(struct copy *c, struct copy_root *root)
 	return list_walk(&w, root->from.path);
 }
 
-static struct client_operation create_like(const struct copy *c, const struct copy_item *item, const char *path)
+static struct client_operation create_like(const struct copy *c,
+					   const struct copy_item *item,
+					   const char *path)
 {
 	return client_create(&(struct client_create){
 		.at = cli_at(path),
@@ -82,26 +87,33 @@ static struct client_operation create_like(const struct copy *c, const struct co
 	});
 }
 
-static int replace_by_link(struct copy *c, const struct copy_item *item, const char *path)
+static int replace_by_link(struct copy *c, const struct copy_item *item,
+			   const char *path)
 {
 	char *temporary = copy_temporary(path);
 	struct err why;
 	int rv = cli_call(c->cli, create_like(c, item, temporary), NULL, NULL);
 
 	if (!rv)
-		rv = cli_call(c->cli, client_rename(cli_at(temporary), cli_at(path), CLIENT_RENAME_OVER), NULL, NULL);
+		rv = cli_call(c->cli,
+			      client_rename(cli_at(temporary), cli_at(path),
+					    CLIENT_RENAME_OVER),
+			      NULL, NULL);
 	if (rv) {
 		why = c->cli->err;
-		cli_call(c->cli, client_remove(cli_at(temporary), REMOVE_FILE), NULL, NULL);
+		cli_call(c->cli, client_remove(cli_at(temporary), REMOVE_FILE),
+			 NULL, NULL);
 		c->cli->err = why;
 	}
 	free(temporary);
 	return rv;
 }
 
-static int cluster_make(struct copy *c, const struct copy_item *item, const char *path)
+static int cluster_make(struct copy *c, const struct copy_item *item,
+			const char *path)
 {
-	const struct copy_place there = { &copy_cluster, (char *)(uintptr_t)path };
+	const struct copy_place there = { &copy_cluster,
+					  (char *)(uintptr_t)path };
 	int rv;
 
 	if (item->root->merges && S_ISDIR(item->mode)) {
@@ -124,7 +136,8 @@ struct xattrs {
 
 static int on_xattrs(void *arg, const void *reply)
 {
-	const schema_xattr_array *all = &((const struct xattrs_reply *)reply)->xattrs;
+	const schema_xattr_array *all =
+		&((const struct xattrs_reply *)reply)->xattrs;
 	struct xattrs *kept = arg;
 	const struct xattr *x;
 
@@ -145,7 +158,10 @@ static int copy_xattrs(struct cli *cli, uint64_t from, const char *to)
 
 	for (i = 0; i < all.n; i++) {
 		if (!rv)
-			rv = cli_call(cli, client_set_xattr(cli_at(to), all.at[i], XATTR_ANYHOW), NULL, NULL);
+			rv = cli_call(cli,
+				      client_set_xattr(cli_at(to), all.at[i],
+						       XATTR_ANYHOW),
+				      NULL, NULL);
 		free((void *)(uintptr_t)all.at[i].name.ptr);
 		free((void *)(uintptr_t)all.at[i].value.ptr);
 	}
@@ -153,7 +169,8 @@ static int copy_xattrs(struct cli *cli, uint64_t from, const char *to)
 	return rv;
 }
 
-static int cluster_finish(struct copy *c, const struct copy_item *item, const char *path)
+static int cluster_finish(struct copy *c, const struct copy_item *item,
+			  const char *path)
 {
 	const struct client_set_attr time = {
 		.at = cli_at(path),
@@ -178,7 +195,8 @@ static void cluster_open(struct copy_file *f)
 
 static void on_read(struct client_read *read, ssize_t n)
 {
-	copy_chunk_done(container_of(read, struct copy_chunk, read), n, read->err.msg);
+	copy_chunk_done(container_of(read, struct copy_chunk, read), n,
+			read->err.msg);
 }
 
 static void cluster_read(struct copy_chunk *chunk)
@@ -202,13 +220,15 @@ static struct copy_file *file_of(struct cluster_call *call)
 	return container_of(call, struct copy_file, call);
 }
 
-static void ask(struct copy_file *f, struct client_operation operation, cluster_done_fn done)
+static void ask(struct copy_file *f, struct client_operation operation,
+		cluster_done_fn done)
 {
 	f->call = (struct cluster_call){ 0 };
 	client_run(f->copy->cli->client, &f->call, operation, done);
 }
 
-static void on_staged(struct cluster_call *call, int code, const void *reply ATTR_UNUSED)
+static void on_staged(struct cluster_call *call, int code,
+		      const void *reply ATTR_UNUSED)
 {
 	copy_file_staged(file_of(call), code, call->err.msg);
 }
@@ -233,16 +253,18 @@ static void on_created(struct cluster_call *call, int code, const void *reply)
 		plan.type = WRITE_ASYNC_THROUGH;
 	if (!f->writer_memory)
 		f->writer_memory = mem_resize(NULL, WRITER_MEMORY, 1);
-	f->writer = writer_new(f->copy->cli->client, &(struct writer_options){
-		.memory = f->writer_memory,
-		.attr = &r->attr,
-		.plan = &plan,
-		.anew = true,
-	});
+	f->writer = writer_new(f->copy->cli->client,
+			       &(struct writer_options){
+				       .memory = f->writer_memory,
+				       .attr = &r->attr,
+				       .plan = &plan,
+				       .anew = true,
+			       });
 	copy_file_staged(f, 0, NULL);
 }
 
-static void on_looked(struct cluster_call *call, int code, const void *reply ATTR_UNUSED)
+static void on_looked(struct cluster_call *call, int code,
+		      const void *reply ATTR_UNUSED)
 {
 	struct copy_file *f = file_of(call);
 
@@ -263,7 +285,8 @@ static void cluster_create(struct copy_file *f)
 
 static void on_written(struct writer_op *op, ssize_t result)
 {
-	copy_chunk_done(container_of(op, struct copy_chunk, write), result, op->err.msg);
+	copy_chunk_done(container_of(op, struct copy_chunk, write), result,
+			op->err.msg);
 }
 
 static void cluster_write(struct copy_chunk *chunk)
@@ -294,8 +317,11 @@ static void on_committed(struct writer_op *op, ssize_t result)
 		return;
 	}
 	close_writer(f);
-	ask(f, client_rename(cli_at(f->temporary), cli_at(f->to),
-			     f->copy->replace ? CLIENT_RENAME_OVER : CLIENT_RENAME_KEEP), on_staged);
+	ask(f,
+	    client_rename(cli_at(f->temporary), cli_at(f->to),
+			  f->copy->replace ? CLIENT_RENAME_OVER
+					   : CLIENT_RENAME_KEEP),
+	    on_staged);
 }
 
 static void on_resized(struct writer_op *op, ssize_t result)

@@ -1,7 +1,7 @@
 /*
  * Copies one file.
  *
- * When all goes well: the source is opened and a temporary file is made.  Chunks
+ * When all goes well: the source is opened and a temporary file is made. Chunks
  * are read ahead, and written in their order; those of zeros are left as holes.
  * Then the temporary file gets its name.
  *
@@ -27,7 +27,8 @@ static void post_turn(struct copy_file *f)
 	loop_post(f->copy->cli->loop, &f->turn, on_turn);
 }
 
-static void keep_failure(struct copy_file *f, int code, const char *path, const char *why)
+static void keep_failure(struct copy_file *f, int code, const char *path,
+			 const char *why)
 {
 	if (code < 0 && !f->err.code)
 		copy_explain(&f->err, code, path, why);
@@ -55,8 +56,10 @@ void copy_chunk_done(struct copy_chunk *chunk, ssize_t n, const char *why)
 		keep_failure(f, (int)n, f->to, why);
 		chunk_free(chunk);
 	} else {
-		if (n == -ESTALE || n == ERR_CHANGED || (n >= 0 && (size_t)n != chunk->len))
-			keep_failure(f, -ESTALE, f->from, "it has changed while it was copied");
+		if (n == -ESTALE || n == ERR_CHANGED ||
+		    (n >= 0 && (size_t)n != chunk->len))
+			keep_failure(f, -ESTALE, f->from,
+				     "it has changed while it was copied");
 		keep_failure(f, (int)n, f->from, why);
 		chunk->state = CHUNK_READ;
 	}
@@ -78,7 +81,8 @@ static void begin_writes(struct copy_file *f)
 			return;
 		f->written_to += chunk->len;
 		chunk->state = CHUNK_WRITING;
-		if (chunk->buf[0] || memcmp(chunk->buf, chunk->buf + 1, chunk->len - 1) != 0)
+		if (chunk->buf[0] ||
+		    memcmp(chunk->buf, chunk->buf + 1, chunk->len - 1) != 0)
 			f->item->root->to.side->write(chunk);
 		else
 			chunk_free(chunk);
@@ -114,7 +118,8 @@ static bool move_bytes(struct copy_file *f)
 	begin_writes(f);
 	begin_reads(f);
 	for (chunk = f->chunks; chunk < f->chunks + COPY_CHUNKS; chunk++)
-		if (chunk->state == CHUNK_READING || chunk->state == CHUNK_WRITING)
+		if (chunk->state == CHUNK_READING ||
+		    chunk->state == CHUNK_WRITING)
 			return false;
 	return f->err.code || f->written_to == f->item->length;
 }
@@ -162,7 +167,8 @@ static void on_turn(struct task *t)
 	}
 }
 
-void copy_file_start(struct copy_file *f, struct copy *c, struct copy_item *item)
+void copy_file_start(struct copy_file *f, struct copy *c,
+		     struct copy_item *item)
 {
 	f->copy = c;
 	f->item = item;

@@ -1,5 +1,6 @@
 /* The side of a copy that is this machine.  Files are opened, read and written
- * on threads.  An argument that is a link is followed; those below it are not. */
+ * on threads.  An argument that is a link is followed; those below it are not.
+ */
 
 #include <errno.h>
 #include <fcntl.h>
@@ -23,7 +24,8 @@ static int failed(struct cli *cli, int code, const char *path)
 static void describe(const struct stat *st, struct copy_item *out)
 {
 	out->length = (uint64_t)st->st_size;
-	out->mtime_ns = time_ns_of(&st->st_mtim);
+	out->mtime_ns = (uint64_t)st->st_mtim.tv_sec * TIME_NS_S +
+			(uint64_t)st->st_mtim.tv_nsec;
 	out->mode = st->st_mode;
 	out->uid = st->st_uid;
 	out->gid = st->st_gid;
@@ -45,7 +47,8 @@ static int take_entry(struct copy *c, struct copy_root *root, const FTSENT *e)
 	char target[PATH_MAX];
 	ssize_t n;
 
-	if (e->fts_info == FTS_DNR || e->fts_info == FTS_ERR || e->fts_info == FTS_NS)
+	if (e->fts_info == FTS_DNR || e->fts_info == FTS_ERR ||
+	    e->fts_info == FTS_NS)
 		return -e->fts_errno;
 	if (e->fts_info == FTS_DC)
 		return -ELOOP;
@@ -65,8 +68,11 @@ static int take_entry(struct copy *c, struct copy_root *root, const FTSENT *e)
 static int local_walk(struct copy *c, struct copy_root *root)
 {
 	const char *path = root->from.path;
-	char *top[] = { mem_printf("%.*s/", (int)path_trimmed(path, strlen(path)), path), NULL };
-	FTS *walk = fts_open(top, FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR, NULL);
+	char *top[] = { mem_printf("%.*s/",
+				   (int)path_trimmed(path, strlen(path)), path),
+			NULL };
+	FTS *walk =
+		fts_open(top, FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR, NULL);
 	int rv = walk ? 0 : failed(c->cli, -errno, path), code;
 	const FTSENT *e;
 
@@ -91,7 +97,8 @@ static int give_name(const char *temporary, const char *path, bool replace)
 	struct stat st;
 
 	if (!replace) {
-		if (renameat2(AT_FDCWD, temporary, AT_FDCWD, path, RENAME_NOREPLACE) == 0)
+		if (renameat2(AT_FDCWD, temporary, AT_FDCWD, path,
+			      RENAME_NOREPLACE) == 0)
 			return 0;
 		if (errno != EINVAL && errno != ENOSYS)
 			return -errno;
@@ -104,7 +111,9 @@ static int give_name(const char *temporary, const char *path, bool replace)
 static int make_link(const struct copy *c, const char *target, const char *path)
 {
 	char *temporary = copy_temporary(path);
-	int rv = symlink(target, temporary) < 0 ? -errno : give_name(temporary, path, c->replace);
+	int rv = symlink(target, temporary) < 0
+			 ? -errno
+			 : give_name(temporary, path, c->replace);
 
 	if (rv)
 		unlink(temporary);
@@ -121,14 +130,17 @@ static int make_directory(const struct copy_item *item, const char *path)
 		return 0;
 	if (errno != EEXIST)
 		return -errno;
-	if ((*item->below ? lstat : stat)(path, &st) == 0 && S_ISDIR(st.st_mode))
+	if ((*item->below ? lstat : stat)(path, &st) == 0 &&
+	    S_ISDIR(st.st_mode))
 		return 1;
 	return -EEXIST;
 }
 
-static int local_make(struct copy *c, const struct copy_item *item, const char *path)
+static int local_make(struct copy *c, const struct copy_item *item,
+		      const char *path)
 {
-	const int rv = S_ISDIR(item->mode) ? make_directory(item, path) : make_link(c, item->target, path);
+	const int rv = S_ISDIR(item->mode) ? make_directory(item, path)
+					   : make_link(c, item->target, path);
 
 	return rv < 0 ? failed(c->cli, rv, path) : rv;
 }
@@ -137,15 +149,23 @@ static int local_make(struct copy *c, const struct copy_item *item, const char *
  * run as him. */
 static int preserve(const struct copy_item *item, const char *path)
 {
-	const struct timespec times[] = { { .tv_nsec = UTIME_OMIT }, time_ns_spec(item->mtime_ns) };
+	const struct timespec times[] = {
+		{ .tv_nsec = UTIME_OMIT },
+		{ time_ns_in(item->mtime_ns, TIME_NS_S),
+		  time_ns_rest(item->mtime_ns, TIME_NS_S) }
+	};
 	const bool owned = lchown(path, item->uid, item->gid) == 0;
 
-	if (!S_ISLNK(item->mode) && chmod(path, item->mode & (owned ? 07777 : 01777)) < 0)
+	if (!S_ISLNK(item->mode) &&
+	    chmod(path, item->mode & (owned ? 07777 : 01777)) < 0)
 		return -errno;
-	return utimensat(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW) < 0 ? -errno : 0;
+	return utimensat(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW) < 0
+		       ? -errno
+		       : 0;
 }
 
-static int local_finish(struct copy *c, const struct copy_item *item, const char *path)
+static int local_finish(struct copy *c, const struct copy_item *item,
+			const char *path)
 {
 	int rv = 0;
 
@@ -154,7 +174,8 @@ static int local_finish(struct copy *c, const struct copy_item *item, const char
 	if (c->preserve)
 		rv = preserve(item, path);
 	else if (S_ISDIR(item->mode) && (item->mode & S_IRWXU) != S_IRWXU)
-		rv = chmod(path, item->mode & 0777 & ~c->umask) < 0 ? -errno : 0;
+		rv = chmod(path, item->mode & 0777 & ~c->umask) < 0 ? -errno
+								    : 0;
 	return rv ? failed(c->cli, rv, path) : 0;
 }
 
@@ -172,7 +193,8 @@ static void on_staged(struct task *t)
 
 static void stage(struct copy_file *f, task_work_fn work)
 {
-	workpool_submit(f->copy->disk, f->copy->cli->loop, &f->task, work, on_staged);
+	workpool_submit(f->copy->disk, f->copy->cli->loop, &f->task, work,
+			on_staged);
 }
 
 /* It may be another than the walk has seen, and a pipe must not hold us up. */
@@ -181,7 +203,8 @@ static ssize_t open_work(struct task *t)
 	struct copy_file *f = file_of(t);
 	struct stat st;
 
-	f->from_fd = open(f->from, O_RDONLY | O_NONBLOCK | O_CLOEXEC | (*f->item->below ? O_NOFOLLOW : 0));
+	f->from_fd = open(f->from, O_RDONLY | O_NONBLOCK | O_CLOEXEC |
+					   (*f->item->below ? O_NOFOLLOW : 0));
 	if (f->from_fd < 0 || fstat(f->from_fd, &st) < 0)
 		return -errno;
 	if (!S_ISREG(st.st_mode))
@@ -221,26 +244,31 @@ static ssize_t chunk_work(struct task *t)
 
 	while (done < k->len && n) {
 		if (k->state == CHUNK_READING)
-			n = pread(k->file->from_fd, k->buf + done, k->len - done, (off_t)(k->offset + done));
+			n = pread(k->file->from_fd, k->buf + done,
+				  k->len - done, (off_t)(k->offset + done));
 		else
-			n = pwrite(k->file->to_fd, k->buf + done, k->len - done, (off_t)(k->offset + done));
+			n = pwrite(k->file->to_fd, k->buf + done, k->len - done,
+				   (off_t)(k->offset + done));
 		if (n < 0 && errno != EINTR)
 			return -errno;
 		done += n > 0 ? (size_t)n : 0;
 	}
-	return done < k->len && k->state == CHUNK_WRITING ? -EIO : (ssize_t)done;
+	return done < k->len && k->state == CHUNK_WRITING ? -EIO
+							  : (ssize_t)done;
 }
 
 static void on_chunk(struct task *t)
 {
-	copy_chunk_done(container_of(t, struct copy_chunk, task), t->status, NULL);
+	copy_chunk_done(container_of(t, struct copy_chunk, task), t->status,
+			NULL);
 }
 
 static void local_transfer(struct copy_chunk *chunk)
 {
 	const struct copy *c = chunk->file->copy;
 
-	workpool_submit(c->disk, c->cli->loop, &chunk->task, chunk_work, on_chunk);
+	workpool_submit(c->disk, c->cli->loop, &chunk->task, chunk_work,
+			on_chunk);
 }
 
 static ssize_t keep_work(struct task *t)

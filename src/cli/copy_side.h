@@ -41,7 +41,13 @@ struct copy_file {
 	struct writer_op resize, commit;
 
 	/* copy_file.c's */
-	enum { FILE_OPEN, FILE_CREATE, FILE_MOVE, FILE_KEEP, FILE_DISCARD } stage;
+	enum {
+		FILE_OPEN,
+		FILE_CREATE,
+		FILE_MOVE,
+		FILE_KEEP,
+		FILE_DISCARD
+	} stage;
 	bool staging; /* the side has not ended the stage yet */
 	struct copy_chunk chunks[COPY_CHUNKS];
 	uint64_t read_to, written_to; /* as far as that has begun */
@@ -59,9 +65,11 @@ struct copy_side {
 	/* Calls copy_found() for all below a root's directory. */
 	int (*walk)(struct copy *c, struct copy_root *root);
 	/* Makes a directory or a link; 1: that directory is there already. */
-	int (*make)(struct copy *c, const struct copy_item *item, const char *path);
+	int (*make)(struct copy *c, const struct copy_item *item,
+		    const char *path);
 	/* Gives a copy what it could not have before all was written. */
-	int (*finish)(struct copy *c, const struct copy_item *item, const char *path);
+	int (*finish)(struct copy *c, const struct copy_item *item,
+		      const char *path);
 
 	/* These end by copy_file_staged() or copy_chunk_done(), at any time. */
 
@@ -69,7 +77,8 @@ struct copy_side {
 	void (*read)(struct copy_chunk *chunk);
 	void (*create)(struct copy_file *f); /* the temporary file */
 	void (*write)(struct copy_chunk *chunk);
-	/* Gives it the item's length, since zeros are not written, and its name. */
+	/* Gives it the item's length, since zeros are not written, and its
+	 * name. */
 	void (*keep)(struct copy_file *f);
 	void (*discard)(struct copy_file *f);
 };
@@ -89,7 +98,8 @@ void copy_chunk_done(struct copy_chunk *chunk, ssize_t n, const char *why);
 /* Between copy.c and copy_file.c. */
 
 /* copy_file_ended() comes on a later turn, with f->err. */
-void copy_file_start(struct copy_file *f, struct copy *c, struct copy_item *item);
+void copy_file_start(struct copy_file *f, struct copy *c,
+		     struct copy_item *item);
 void copy_file_ended(struct copy_file *f);
 void copy_file_close(struct copy_file *f);
 /* Sets `err` to what is said of a failure at `path`. */

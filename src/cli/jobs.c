@@ -52,6 +52,7 @@ static void add(struct jobs_seen *seen, const struct job_info *j)
 	seen->failed += j->failed;
 	seen->verify |= j->verify;
 	seen->verifying |= j->verifying;
+	seen->persisting |= j->verifying && !same_text(&j->kind, "load");
 	seen->bandwidth = j->load.bandwidth;
 	if (!seen->room && j->room) {
 		seen->room = j->room;
@@ -124,7 +125,8 @@ static void catch_interrupt(const struct cli *cli, const struct jobs_seen *seen,
 		 cli->command->run == cmd_load
 			 ? "; the same command with --progress tells how far "
 			   "it is, with --stop it ends it"
-			 : "");
+			 : "; `acached fs getCmdStatus` tells how far it is, "
+			   "with --stop it ends it");
 	if (signal(SIGINT, interrupted) == SIG_IGN) /* by who started us */
 		signal(SIGINT, SIG_IGN);
 }
@@ -157,12 +159,13 @@ int jobs_watch(struct cli *cli, struct jobs_seen *seen)
 			warn_of_room(cli, seen);
 			warned = true;
 		}
-		progress_count(
-			&p,
-			&(struct progress_count){ seen->files_done, seen->files,
-						  seen->bytes_done,
-						  seen->bytes },
-			seen->verifying && seen->verify ? ", verifying" : "");
+		progress_count(&p,
+			       &(struct progress_count){
+				       seen->files_done, seen->files,
+				       seen->bytes_done, seen->bytes },
+			       seen->persisting ? ", persisting"
+			       : seen->verifying && seen->verify ? ", verifying"
+								 : "");
 		cli_wait(cli, next_look_ms(seen, progress_took_ms(&p)));
 	}
 	progress_clear(&p);

@@ -13,6 +13,7 @@ struct jobs_seen {
 	uint64_t files_done, files, bytes_done, bytes, failed;
 	uint64_t started_ms, ended_ms; /* the first, the last */
 	bool verify, verifying;
+	bool persisting;    /* all is copied, and the storage is waited for */
 	uint64_t bandwidth; /* a worker; 0: no limit */
 	/* Of the first one that is larger than the cache: what its files take,
 	 * and what there is room for; 0: none is. */

@@ -44,7 +44,8 @@ static int on_persist(void *arg, const void *reply)
 	return 0;
 }
 
-int persisting_wait(struct cli *cli, const char *path, bool all, uint64_t end_ms)
+int persisting_wait(struct cli *cli, const char *path, bool all,
+		    uint64_t end_ms)
 {
 	struct waiting w = { .path = path };
 	int rv = cli_connect(cli);

@@ -358,6 +358,25 @@ struct client_operation client_load_metadata(const char *path, bool recursive)
 	};
 }
 
+struct client_operation client_copy(struct client_copy *c)
+{
+	c->words[COPY_JOB_TO] = bytes_of(c->to);
+	c->words[COPY_JOB_TYPE] =
+		bytes_of(c->type ? write_type_name(c->type) : "inherited");
+	c->words[COPY_JOB_IF_THERE] =
+		bytes_of(c->replace ? COPY_JOB_REPLACE : "keep");
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(submit_job),
+		.changes = true,
+		.request.submit_job = {
+			.kind = str_of(c->move ? MOVE_JOB : COPY_JOB),
+			.path = bytes_of(c->from),
+			.recursive = true,
+			.paths = { c->words, COPY_JOB_WORDS },
+		},
+	};
+}
+
 struct client_operation client_jobs(uint64_t id)
 {
 	return (struct client_operation){

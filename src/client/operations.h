@@ -18,6 +18,7 @@
 #pragma once
 
 #include "client/client.h"
+#include "wire/copy_job.h"
 
 struct client_operation;
 
@@ -259,6 +260,20 @@ struct client_operation client_load(const struct client_load *l);
 /* Begins to load names and attributes from under-storage, of a directory or
  * all below it: struct submit_job_reply. */
 struct client_operation client_load_metadata(const char *path, bool recursive);
+
+struct client_copy {
+	const char *from, *to; /* `to` is the copy itself */
+	enum write_type type;
+	bool replace; /* files that are there */
+	bool move;    /* each source goes when its copy is safe */
+
+	/* private */
+	schema_bytes words[COPY_JOB_WORDS];
+};
+
+/* Begins to have workers copy a file or a tree: struct submit_job_reply.  `c`
+ * lives as long as its strings.  -EINVAL: the one lies in the other. */
+struct client_operation client_copy(struct client_copy *c);
 
 /* How one job goes, or each if `id` is 0: struct jobs_reply.  -ENOENT: that one
  * is not known, or not any more. */

@@ -12,6 +12,7 @@ libwire_a_SOURCES += %D%/quorum.c %D%/quorum.h
 libwire_a_SOURCES += %D%/schema.c %D%/schema.h
 libwire_a_SOURCES += %D%/version.h
 libwire_a_SOURCES += %D%/worker_calls.h
+libwire_a_SOURCES += %D%/copy_job.h
 libwire_a_SOURCES += %D%/drafts.h
 libwire_a_SOURCES += %D%/entries.c %D%/entries.h
 libwire_a_SOURCES += %D%/keeping.h

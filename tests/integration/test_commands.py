@@ -689,6 +689,11 @@ WORDS = {
         "setTtl": ["/none", "1d"], "unsetTtl": ["/none"],
         "rm": ["/none"], "stat": ["/cli"], "test": ["-e", "/cli"],
         "syncMetadata": ["/cli"], "touch": ["/new"],
+        "copyFromLocal": ["/none", "/new"], "copyToLocal": ["/none", "/new"],
+        "cp": ["/none", "/new"], "distributedCp": ["/none", "/new"],
+        "distributedMv": ["/none", "/new"], "getCmdStatus": ["1"],
+        "persist": ["/cli"], "setWriteType": ["/none", "through"],
+        "unsetWriteType": ["/none"],
         "unmount": ["/none"], "updateMount": ["/"],
     },
     "admin": {
