@@ -1,6 +1,7 @@
 /* Adding and removing children: indexes and counts stay right. */
 
 #include "core/index.h"
+#include "core/written.h"
 
 /* Directories that one mount may make. */
 #define SLOTS_SPARE 4096
@@ -55,6 +56,8 @@ static void link_child(struct namespace *ns, uint32_t slot)
 	assert(!known);
 	index_insert(ns, d, &p, slot);
 	d->n_children++;
+	if (own_of(ns, slot))
+		sums_enter(ns, slot);
 	note_new_name(ns, inode_at(ns, slot)->parent);
 }
 
@@ -68,6 +71,8 @@ static void unlink_child(struct namespace *ns, uint32_t slot)
 
 	assert(known);
 	note_gone(ns, slot);
+	if (own_of(ns, slot))
+		sums_leave(ns, slot);
 	index_remove(ns, d, &p);
 	d->n_children--;
 	if ((d->flags & DIR_SWEEPING) && inode_seen(ns, slot) == d->sweep)
@@ -90,6 +95,14 @@ void tree_move(struct namespace *ns, uint32_t slot, uint32_t dir,
 	unlink_child(ns, slot);
 	inode_rename(ns, slot, dir, name);
 	link_child(ns, slot);
+}
+
+uint32_t tree_succeed(struct namespace *ns, uint32_t slot)
+{
+	unlink_child(ns, slot);
+	slot = inode_succeed(ns, slot);
+	link_child(ns, slot);
+	return slot;
 }
 
 void tree_drop_rival(struct namespace *ns, struct dir *d)
@@ -136,8 +149,10 @@ static void clear(struct namespace *ns, uint32_t top)
 
 	for (;;) {
 		whole = !dir_of(ns, dir)->mounts_below;
-		if (whole && ns->image->sliced)
+		if (whole && ns->image->sliced) {
+			sums_clear(ns, dir);
 			cut_off(ns, dir_of(ns, dir));
+		}
 		slot = whole ? index_pop(ns, dir_of(ns, dir))
 			     : child_after(ns, dir, after, &p);
 		if (slot && is_dir(ns, slot) &&
@@ -177,4 +192,39 @@ void tree_remove(struct namespace *ns, uint32_t slot)
 		tree_clear(ns, slot);
 	if (!tree_leads_to_mount(ns, slot))
 		remove_leaf(ns, slot);
+}
+
+/* Whether there may be something below it that is not kept. */
+static bool has_to_prune(const struct namespace *ns, uint32_t slot)
+{
+	return is_dir(ns, slot) && !own_has(ns, slot, OWN_UNPLACED);
+}
+
+/* The same walk as clear(), into the directories below which something is kept.
+ */
+void tree_prune(struct namespace *ns, uint32_t top)
+{
+	uint32_t dir = top, after = 0, slot;
+	struct index_place p;
+
+	if (!sums_of(ns, top).kept) {
+		tree_remove(ns, top);
+		return;
+	}
+	while (has_to_prune(ns, dir)) {
+		slot = child_after(ns, dir, after, &p);
+		if (!slot && dir == top)
+			return;
+		after = slot ? slot : dir;
+		if (!slot) {
+			dir = inode_at(ns, dir)->parent;
+		} else if (tree_is_mount_point(ns, slot)) {
+			continue;
+		} else if (!sums_of(ns, slot).kept) {
+			tree_remove(ns, slot);
+		} else if (has_to_prune(ns, slot)) {
+			dir = slot;
+			after = 0;
+		}
+	}
 }

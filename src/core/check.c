@@ -1,6 +1,7 @@
 /* Whether a tree is consistent; every byte of the arena accounted for. */
 
 #include "core/index.h"
+#include "core/written.h"
 
 struct sums {
 	uint64_t bytes; /* live in the arena */
@@ -80,6 +81,7 @@ static void check_slots(const struct namespace *ns, struct sums *s)
 		if (!i->attrs)
 			continue;
 		s->inodes++;
+		s->references += own_of(ns, slot) != NULL;
 		want(s, is_dir(ns, i->parent) || is_cut_off(ns, slot),
 		     inode_id(ns, slot), "a file's parent is no directory");
 		if (is_dir(ns, slot)) {
@@ -152,6 +154,7 @@ static void check_rest(const struct namespace *ns, struct sums *s)
 	const struct job *j;
 	const struct job_load *l;
 	const struct worker_id *w;
+	const struct dedup_client *c;
 	uint32_t ref, running = 0, ended = 0;
 
 	for (ref = im->jobs; ref; ref = j->next) {
@@ -176,7 +179,11 @@ static void check_rest(const struct namespace *ns, struct sums *s)
 		s->bytes += arena_round(sizeof(*w));
 	}
 	s->bytes += im->n_sessions * arena_round(sizeof(struct lease_session));
-	s->bytes += im->n_clients * arena_round(sizeof(struct dedup_client));
+	for (ref = im->oldest_client; ref; ref = c->newer) {
+		c = at_ref(ns, ref);
+		s->bytes += arena_round(sizeof(*c));
+		s->bytes += c->earlier ? arena_round(DEDUP_EARLIER_BYTES) : 0;
+	}
 }
 
 static void check_rules(const struct namespace *ns, struct sums *s)
@@ -201,6 +208,11 @@ static void check_rules(const struct namespace *ns, struct sums *s)
 	want(s, n == t->n, 0, "rules are counted wrong");
 }
 
+static void on_found(void *owner, const char *what, uint64_t id)
+{
+	want(owner, false, id, what);
+}
+
 uint64_t namespace_fsck(const struct namespace *ns,
 			void (*found)(void *owner, const char *what,
 				      uint64_t id),
@@ -215,6 +227,7 @@ uint64_t namespace_fsck(const struct namespace *ns,
 	check_mounts(ns, &s);
 	check_rest(ns, &s);
 	check_rules(ns, &s);
+	s.bytes += check_written(ns, on_found, &s);
 	want(&s, s.inodes == im->n_inodes, 0, "files are counted wrong");
 	want(&s, s.directories == im->n_directories, 0,
 	     "directories are counted wrong");

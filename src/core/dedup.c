@@ -1,6 +1,20 @@
-/* Results of the last commands of the last clients, for their retries. */
+/*
+ * Results of the last commands of the last clients, for their retries.
+ *
+ * A client has a ring of the last few.  In a tree that is written, one that has
+ * sent more gets a table for those that leave the ring.
+ */
 
 #include "core/tree.h"
+
+static struct dedup_result *earlier_at(const struct namespace *ns,
+				       const struct dedup_client *c,
+				       uint64_t sequence)
+{
+	struct dedup_result *table = at_ref(ns, c->earlier);
+
+	return &table[sequence % DEDUP_WINDOW];
+}
 
 static uint32_t *bucket_of(const struct namespace *ns, uint64_t client)
 {
@@ -35,6 +49,9 @@ const struct dedup_result *dedup_find(const struct namespace *ns,
 	for (i = 0; i < n; i++)
 		if (c->ring[i].sequence == sequence)
 			return &c->ring[i];
+	if (c->earlier && sequence &&
+	    earlier_at(ns, c, sequence)->sequence == sequence)
+		return earlier_at(ns, c, sequence);
 	return NULL;
 }
 
@@ -77,6 +94,7 @@ static void forget_oldest(struct namespace *ns)
 	for (at = bucket_of(ns, c->client); *at != ref; at = &other->next)
 		other = at_ref(ns, *at);
 	*at = c->next;
+	arena_free(&ns->arena, c->earlier, DEDUP_EARLIER_BYTES);
 	arena_free(&ns->arena, ref, sizeof(*c));
 	ns->image->n_clients--;
 }
@@ -98,6 +116,18 @@ static uint32_t new_client(struct namespace *ns, uint64_t client)
 	return ref;
 }
 
+/* The oldest result of a full ring is about to leave it. */
+static void keep_earlier(struct namespace *ns, struct dedup_client *c)
+{
+	const struct dedup_result *old = &c->ring[c->n % DEDUP_RESULTS];
+
+	if (!c->earlier && tree_has_room(ns, DEDUP_EARLIER_BYTES, 0))
+		c->earlier = arena_alloc(&ns->arena, DEDUP_EARLIER_BYTES);
+	if (c->earlier &&
+	    earlier_at(ns, c, old->sequence)->sequence < old->sequence)
+		*earlier_at(ns, c, old->sequence) = *old;
+}
+
 void dedup_remember(struct namespace *ns, uint64_t client, uint64_t sequence,
 		    const struct namespace_result *res)
 {
@@ -109,6 +139,8 @@ void dedup_remember(struct namespace *ns, uint64_t client, uint64_t sequence,
 	c = at_ref(ns, ref);
 	unlink_client(ns, c);
 	link_newest(ns, ref);
+	if (ns->image->writing && c->n >= DEDUP_RESULTS)
+		keep_earlier(ns, c);
 	c->ring[c->n % DEDUP_RESULTS] = (struct dedup_result){
 		.sequence = sequence,
 		.id = res->id,

@@ -8,10 +8,13 @@
  * When a listing that was complete turns out to be another, the directory gets
  * the time of that command, and in any case a later one than it had: programs
  * that keep what they have read of a directory go by that.
+ *
+ * A directory in which somebody has changed a name has the time of that, and
+ * not the one at which the storage followed (OWN_TIME).
  */
 
 #include "base/time_ns.h"
-#include "core/tree.h"
+#include "core/written.h"
 
 #define MS (uint64_t) TIME_NS_MS
 
@@ -26,7 +29,7 @@ uint64_t dir_time(const struct namespace *ns, uint32_t slot)
 	const struct inode *i = inode_at(ns, slot);
 	uint32_t mount = attrs_of(ns, i)->mount;
 
-	if (i->mtime_ns)
+	if (i->mtime_ns || own_has(ns, slot, OWN_TIME))
 		return i->mtime_ns;
 	/* It was learned by a version that kept no time for it. */
 	if (dir_of(ns, slot)->complete_ms)
@@ -52,7 +55,8 @@ void dir_time_found(struct namespace *ns, uint32_t slot, uint64_t found_ns)
 	struct dir *d = dir_of(ns, slot);
 
 	if (found_ns) {
-		set_time(ns, slot, found_ns);
+		if (!own_has(ns, slot, OWN_TIME))
+			set_time(ns, slot, found_ns);
 		d->flags &= (uint8_t)~DIR_TIME_OURS;
 		return;
 	}
@@ -65,7 +69,8 @@ void dir_time_listed(struct namespace *ns, uint32_t slot, uint64_t file_ns)
 	struct inode *i = inode_at(ns, slot);
 	struct dir *d = dir_of(ns, slot);
 
-	if (!(d->flags & DIR_TIME_OURS) || d->complete_ms || !file_ns)
+	if (!(d->flags & DIR_TIME_OURS) || d->complete_ms || !file_ns ||
+	    own_has(ns, slot, OWN_TIME))
 		return;
 	if (!(d->flags & DIR_TIME_LISTED) || is_later(file_ns, i->mtime_ns))
 		set_time(ns, slot, file_ns);
@@ -75,6 +80,35 @@ void dir_time_listed(struct namespace *ns, uint32_t slot, uint64_t file_ns)
 void dir_time_changed(struct namespace *ns, uint32_t slot, uint64_t time_ms)
 {
 	const uint64_t was = dir_time(ns, slot), now = time_ms * MS;
+	struct own *o = own_of(ns, slot);
 
 	set_time(ns, slot, is_later(now, was) ? now : was + MS);
+	if (o && o->ctime_ns)
+		o->ctime_ns = time_after(ns, o->ctime_ns);
+}
+
+uint64_t time_after(const struct namespace *ns, uint64_t was)
+{
+	const uint64_t now = ns->now_ms * MS;
+
+	return was - now < MS ? was + 1 : now;
+}
+
+struct own *entry_changed(struct namespace *ns, uint32_t slot)
+{
+	struct own *o = inode_own(ns, slot);
+
+	o->ctime_ns = time_after(ns, o->ctime_ns);
+	note_attrs(ns, slot);
+	return o;
+}
+
+void dir_written(struct namespace *ns, uint32_t slot)
+{
+	if (!ns->image->writing) {
+		dir_time_changed(ns, slot, ns->now_ms);
+		return;
+	}
+	set_time(ns, slot, time_after(ns, dir_time(ns, slot)));
+	entry_changed(ns, slot)->flags |= OWN_TIME;
 }

@@ -1,139 +1,154 @@
 /*
- * Entries that exist in the cache only: CREATE, RENAME, REMOVE, SET_ATTR.
+ * Entries that somebody makes, removes or gives attributes: CREATE, REMOVE,
+ * SET_ATTR.
  *
- * They are what lies in no mount: directories and empty files that somebody has
- * made, and the directories that mounts made above themselves.  What lies in a
- * mount, and the mount point, are a storage's, and refused with -EROFS.
+ * The namespace changes at once.  In a mount, what is made or given attributes
+ * gets into a backlog, and what is removed becomes a step if the storage may
+ * have it.  What lies in no mount exists in the cache only.
  */
 
 #include <errno.h>
+#include <string.h>
 
 #include "base/path.h"
-#include "core/tree.h"
+#include "base/time_ns.h"
+#include "core/target.h"
 
-#define MODE_FILE  0100000U
-#define MODE_BITS  07777U
-#define PATH_LIMIT 4096
-#define CREATE_ROOM \
-	(UINT64_C(8) << 20) /* 4,096 bytes are 2,048 names at most */
+#define MODE_SETGID 02000U
 
-/* Where a path leads. */
-struct target {
-	uint32_t dir;      /* the last directory on the way */
-	uint32_t slot;     /* what has the name in it; 0: nothing */
-	schema_bytes name; /* the first one that is missing, if any is */
-	size_t end;        /* of the name in the path */
-	bool more;         /* names follow behind one that is missing */
-};
+/* ---- create ---- */
 
-static bool is_stored(const struct namespace *ns, uint32_t slot)
+static bool is_special(uint32_t mode)
 {
-	return attrs_of(ns, inode_at(ns, slot))->mount != 0;
+	return (mode & MODE_TYPE) == MODE_PIPE ||
+	       (mode & MODE_TYPE) == MODE_SOCKET;
 }
 
-static int check_path(const schema_bytes *path)
+static int check_create(const struct namespace *ns,
+			const struct create_record *r)
 {
-	const char *name;
-	size_t at, n;
-
-	if (path->len > PATH_LIMIT)
+	if (r->type > WRITE_MUST_CACHE)
+		return -EINVAL;
+	if (mode_is_dir(r->mode) || mode_is_file(r->mode))
+		return 0;
+	if (!mode_is_link(r->mode))
+		return ns->image->writing && is_special(r->mode) ? 0 : -EINVAL;
+	if (r->target.len > TARGET_MAX)
 		return -ENAMETOOLONG;
-	for (at = 0; (name = path_component(path->ptr, path->len, &at, &n));
-	     at += n)
-		if (!path_name_ok(name, n))
-			return n > PATH_NAME_MAX ? -ENAMETOOLONG : -EINVAL;
-	return 0;
+	return r->target.len && !memchr(r->target.ptr, 0, r->target.len)
+		       ? 0
+		       : -EINVAL;
 }
 
-/* Follows the path until a name is missing.  -EROFS: it leads into a mount. */
-static int follow(const struct namespace *ns, const struct path_at *at,
-		  struct target *t)
+/* Whether the names from t->name on may be made. */
+static int may_make(const struct namespace *ns, const schema_bytes *path,
+		    const struct target *t)
 {
-	const schema_bytes *path = &at->path;
-	schema_bytes name;
-	int rv = check_path(path);
+	uint64_t room = CHANGE_ROOM;
+	size_t at = t->end, len = path_length(ns, t->dir);
+	schema_bytes name = t->name;
 
-	if (!rv)
-		rv = inode_lookup(ns, at->dir, &t->slot);
-	if (rv)
-		return rv;
-	t->dir = inode_at(ns, t->slot)->parent;
-	t->name = inode_name(ns, t->slot);
-	t->more = false;
-	for (t->end = 0; (name.ptr = path_component(path->ptr, path->len,
-						    &t->end, &name.len));
-	     t->end += name.len) {
-		if (!t->slot) {
-			t->more = true;
-			return 0;
-		}
-		if (!is_dir(ns, t->slot))
-			return -ENOTDIR;
-		if (is_stored(ns, t->slot))
-			return -EROFS;
-		t->dir = t->slot;
-		t->name = name;
-		t->slot = tree_child(ns, t->dir, name.ptr, name.len);
+	for (; ns->image->writing && name.ptr;
+	     name.ptr = path_component(path->ptr, path->len, &at, &name.len),
+	     at += name.ptr ? name.len : 0) {
+		len += 1 + name.len;
+		room += xattrs_inherited_room(ns, t->dir);
+		if (name.len > NEW_NAME_MAX || len > PATH_BYTES_MAX)
+			return -ENAMETOOLONG;
 	}
-	return 0;
+	return tree_has_room(ns, room, 0) ? 0 : -ENOSPC;
 }
 
-/* The same to something that is there, and may be changed. */
-static int follow_to_entry(const struct namespace *ns, const struct path_at *at,
-			   struct target *t)
+/* A new entry is all the journal's, and in a mount it waits for its put. */
+static void own_new(struct namespace *ns, uint32_t slot,
+		    const struct create_record *r)
 {
-	int rv = follow(ns, at, t);
+	struct own *o = inode_own(ns, slot);
+	const uint32_t mode = o->attrs.mode;
+	const bool writing = r->writing && mode_is_file(mode);
+	struct lag *l;
 
-	if (rv)
-		return rv;
-	if (!t->slot)
-		return -ENOENT;
-	return is_stored(ns, t->slot) ? -EROFS : 0;
+	o->ctime_ns = inode_at(ns, slot)->mtime_ns;
+	o->flags = OWN_OWNER | OWN_TIME;
+	if (o->attrs.mount)
+		o->flags |= OWN_UNPLACED;
+	if (o->attrs.mount && mode_is_dir(mode)) {
+		o->flags |= OWN_NEW;
+		dir_of(ns, slot)->complete_ms = ns->now_ms;
+	}
+	if (o->attrs.mount && is_special(mode)) {
+		o->flags |= OWN_JOURNAL_ONLY;
+	} else if (o->attrs.mount || writing) {
+		l = backlog_need(ns, slot, NEEDS_PUT);
+		l->type = r->type ? (uint8_t)r->type : WRITE_ASYNC_THROUGH;
+		l->writing = writing;
+		backlog_sort(ns, slot);
+	}
+	sums_enter(ns, slot);
 }
 
-/* Whether it may leave its directory. */
-static int may_leave(const struct namespace *ns, uint32_t slot)
+static uint32_t make_entry(struct namespace *ns, const struct target *t,
+			   const struct create_record *r, uint32_t mode,
+			   uint32_t umask)
 {
-	return slot == ROOT_SLOT || tree_leads_to_mount(ns, slot) ? -EBUSY : 0;
+	const struct attrs *above = attrs_of(ns, inode_at(ns, t->dir));
+	struct content c = {
+		.mode = mode,
+		.uid = r->uid,
+		.gid = r->gid,
+		.mount = above->mount,
+		.mtime_ns = ns->now_ms * (uint64_t)TIME_NS_MS,
+	};
+	uint32_t slot;
+
+	if (!ns->image->writing)
+		return tree_add(ns, t->dir, t->name, &c);
+	if (above->mode & MODE_SETGID) {
+		c.gid = above->gid;
+		c.mode |= mode_is_dir(mode) ? MODE_SETGID : 0;
+	}
+	if (mode_is_link(mode)) {
+		c.mode = MODE_LINK | 0777;
+		c.target = r->target;
+		c.length = r->target.len;
+	}
+	slot = tree_add(ns, t->dir, t->name, &c);
+	own_new(ns, slot, r);
+	if (!mode_is_link(mode))
+		xattrs_inherit(ns, slot, umask);
+	return slot;
 }
 
 /* Makes the directories that lack above the last name, which is then t->name.
  * Who may read a file may search them, and their owner may do all. */
-static void make_parents(struct namespace *ns, const schema_bytes *path,
-			 struct target *t, const struct content *like)
+static void make_parents(struct namespace *ns, const struct create_record *r,
+			 struct target *t)
 {
-	struct content c = *like;
+	const schema_bytes *path = &r->at.path;
+	const uint32_t mode =
+		MODE_DIR | 0700 | (r->mode & 0777) | (r->mode & 0444) >> 2;
 	schema_bytes next;
 
-	c.mode = MODE_DIR | 0700 | (c.mode & 0777) | (c.mode & 0444) >> 2;
 	for (; (next.ptr = path_component(path->ptr, path->len, &t->end,
 					  &next.len));
 	     t->end += next.len) {
-		t->dir = tree_add(ns, t->dir, t->name, &c);
+		t->dir = make_entry(ns, t, r, mode, r->umask & 077);
 		t->name = next;
 	}
 }
 
 int create_apply(struct namespace *ns, const struct create_record *r,
-		 uint64_t time_ms, struct namespace_result *res)
+		 struct namespace_result *res)
 {
-	const struct content c = {
-		.mode = r->mode & (MODE_TYPE | MODE_BITS),
-		.uid = r->uid,
-		.gid = r->gid,
-		.mtime_ns = time_ms * 1000000,
-	};
-	const bool dir = mode_is_dir(c.mode);
 	struct target t;
-	int rv;
+	int rv = check_create(ns, r);
 
-	if (!dir && (c.mode & MODE_TYPE) != MODE_FILE)
-		return -EINVAL;
-	rv = follow(ns, &r->at, &t);
+	if (!rv)
+		rv = target_follow(ns, &r->at, &t);
 	if (rv)
 		return rv;
 	if (t.slot) {
-		if (!r->parents || !dir || !is_dir(ns, t.slot))
+		if (!r->parents || !mode_is_dir(r->mode) || !is_dir(ns, t.slot))
 			return -EEXIST;
 		dir_of(ns, t.slot)->flags &= (uint8_t)~DIR_MADE;
 		res->id = inode_id(ns, t.slot);
@@ -141,135 +156,110 @@ int create_apply(struct namespace *ns, const struct create_record *r,
 	}
 	if (t.more && !r->parents)
 		return -ENOENT;
-	if (!tree_has_room(ns, CREATE_ROOM, 0))
-		return -ENOSPC;
-	dir_time_changed(ns, t.dir, time_ms);
-	make_parents(ns, &r->at.path, &t, &c);
-	res->id = inode_id(ns, tree_add(ns, t.dir, t.name, &c));
+	rv = may_make(ns, &r->at.path, &t);
+	if (rv)
+		return rv;
+	dir_written(ns, t.dir);
+	make_parents(ns, r, &t);
+	res->id = inode_id(ns, make_entry(ns, &t, r,
+					  r->mode & (MODE_TYPE | MODE_BITS),
+					  r->umask & 0777));
 	return 0;
 }
 
-static bool lies_below(const struct namespace *ns, uint32_t slot, uint32_t top)
-{
-	while (slot != top && slot != ROOT_SLOT)
-		slot = inode_at(ns, slot)->parent;
-	return slot == top;
-}
+/* ---- remove ---- */
 
-/* Whether `slot` may take the place of `old`, as rename(2) has it. */
-static int may_replace(const struct namespace *ns, uint32_t slot, uint32_t old)
+static int may_remove(const struct namespace *ns, const struct remove_record *r,
+		      uint32_t slot)
 {
-	if (is_stored(ns, old))
-		return -EROFS;
-	if (!is_dir(ns, old))
-		return is_dir(ns, slot) ? -ENOTDIR : 0;
-	if (!is_dir(ns, slot))
+	int rv = may_leave(ns, slot);
+
+	if (rv)
+		return rv;
+	if (r->what == REMOVE_FILE && is_dir(ns, slot))
 		return -EISDIR;
-	return dir_of(ns, old)->n_children ? -ENOTEMPTY : 0;
-}
-
-/* Where the entry of `from` goes. */
-static int follow_to_new_place(const struct namespace *ns,
-			       const struct rename_record *r,
-			       const struct target *from, struct target *to)
-{
-	int rv = follow(ns, &r->to, to);
-
-	if (rv)
-		return rv;
-	if (r->into && to->slot && is_dir(ns, to->slot)) {
-		if (is_stored(ns, to->slot))
-			return -EROFS;
-		to->dir = to->slot;
-		to->name = inode_name(ns, from->slot);
-		to->slot = tree_child(ns, to->dir, to->name.ptr, to->name.len);
-	}
-	if (to->more)
-		return -ENOENT;
-	return lies_below(ns, to->dir, from->slot) ? -EINVAL : 0;
-}
-
-int rename_apply(struct namespace *ns, const struct rename_record *r,
-		 uint64_t time_ms, struct namespace_result *res)
-{
-	struct target from, to;
-	int rv = follow_to_entry(ns, &r->from, &from);
-
-	if (!rv)
-		rv = may_leave(ns, from.slot);
-	if (!rv)
-		rv = follow_to_new_place(ns, r, &from, &to);
-	if (rv)
-		return rv;
-	res->id = inode_id(ns, from.slot);
-	if (to.slot && r->keep)
-		return -EEXIST;
-	if (to.slot == from.slot)
-		return 0;
-	rv = to.slot ? may_replace(ns, from.slot, to.slot) : 0;
-	if (rv)
-		return rv;
-	if (!tree_has_room(ns, CREATE_ROOM, 1))
-		return -ENOSPC;
-	if (to.slot) {
-		rules_remove(ns, to.slot);
-		tree_remove(ns, to.slot);
-	}
-	rules_move(ns, from.slot, to.dir, to.name);
-	tree_move(ns, from.slot, to.dir, to.name);
-	dir_time_changed(ns, from.dir, time_ms);
-	if (to.dir != from.dir)
-		dir_time_changed(ns, to.dir, time_ms);
-	return 0;
+	if (r->what == REMOVE_DIRECTORY)
+		rv = is_dir(ns, slot) ? may_go_empty(ns, slot) : -ENOTDIR;
+	return rv ? rv : may_change(ns, slot);
 }
 
 int remove_apply(struct namespace *ns, const struct remove_record *r,
-		 uint64_t time_ms, struct namespace_result *res)
+		 struct namespace_result *res)
 {
 	struct target t;
-	int rv = follow_to_entry(ns, &r->at, &t);
+	bool stays;
+	int rv = target_find(ns, &r->at, &t);
 
 	if (!rv)
-		rv = may_leave(ns, t.slot);
+		rv = may_remove(ns, r, t.slot);
 	if (rv)
 		return rv;
-	if (r->what == REMOVE_FILE && is_dir(ns, t.slot))
-		return -EISDIR;
-	if (r->what == REMOVE_DIRECTORY && !is_dir(ns, t.slot))
-		return -ENOTDIR;
-	if (r->what == REMOVE_DIRECTORY && dir_of(ns, t.slot)->n_children)
-		return -ENOTEMPTY;
 	res->id = inode_id(ns, t.slot);
-	rules_remove(ns, t.slot);
+	note_ended(ns, t.slot);
+	stays = r->cache_only && is_placed(ns, t.slot);
+	if (!stays)
+		rules_remove(ns, t.slot);
+	if (!stays && is_placed(ns, t.slot))
+		step_delete(ns, t.slot,
+			    is_dir(ns, t.slot) && r->what != REMOVE_DIRECTORY
+				    ? STEP_DELETE_TREE
+				    : STEP_DELETE);
 	tree_remove(ns, t.slot);
-	dir_time_changed(ns, t.dir, time_ms);
+	dir_written(ns, t.dir);
+	if (stays)
+		dir_doubt(ns, t.dir, t.name);
+	else
+		dir_left(ns, t.dir);
 	return 0;
+}
+
+/* ---- attributes ---- */
+
+void entry_set_attrs(struct namespace *ns, uint32_t slot,
+		     const struct content *c, uint32_t flags)
+{
+	const struct inode *i = inode_at(ns, slot);
+	struct own *o = entry_changed(ns, slot);
+	const bool differs = o->attrs.mode != c->mode ||
+			     o->attrs.uid != c->uid || o->attrs.gid != c->gid ||
+			     i->mtime_ns != c->mtime_ns;
+
+	inode_set_attrs(ns, slot, c);
+	xattrs_follow_mode(ns, slot);
+	o->flags |= differs ? flags : flags & OWN_TIME;
+	/* A mount point never showed those of the storage's root. */
+	if (differs && o->attrs.mount && !(o->flags & OWN_JOURNAL_ONLY) &&
+	    !tree_is_mount_point(ns, slot))
+		backlog_add(ns, slot, NEEDS_ATTRS);
 }
 
 int set_attr_apply(struct namespace *ns, const struct set_attr_record *r,
 		   struct namespace_result *res)
 {
-	const struct attrs *a;
+	const uint32_t owner = GIVEN_MODE | GIVEN_UID | GIVEN_GID;
+	char version[VERSION_MAX];
 	struct content c;
 	struct target t;
-	int rv = follow_to_entry(ns, &r->at, &t);
+	int rv = target_find(ns, &r->at, &t);
 
+	if (!rv)
+		rv = may_change(ns, t.slot);
 	if (rv)
 		return rv;
-	if (!tree_has_room(ns, sizeof(*a), 0))
+	if (!tree_has_room(ns, sizeof(struct attrs), 0))
 		return -ENOSPC;
-	a = attrs_of(ns, inode_at(ns, t.slot));
-	c = (struct content){
-		.mode = a->mode,
-		.uid = r->given & GIVEN_UID ? r->uid : a->uid,
-		.gid = r->given & GIVEN_GID ? r->gid : a->gid,
-		.mtime_ns = r->given & GIVEN_TIME
-				    ? r->mtime_ns
-				    : inode_at(ns, t.slot)->mtime_ns,
-	};
-	if (r->given & GIVEN_MODE)
+	c = inode_content(ns, t.slot, version);
+	c.uid = r->given & GIVEN_UID ? r->uid : c.uid;
+	c.gid = r->given & GIVEN_GID ? r->gid : c.gid;
+	c.mtime_ns = r->given & GIVEN_TIME ? r->mtime_ns : c.mtime_ns;
+	if ((r->given & GIVEN_MODE) && !mode_is_link(c.mode))
 		c.mode = (c.mode & MODE_TYPE) | (r->mode & MODE_BITS);
-	inode_set_attrs(ns, t.slot, &c);
+	if (ns->image->writing)
+		entry_set_attrs(ns, t.slot, &c,
+				(r->given & owner ? OWN_OWNER : 0) |
+					(r->given & GIVEN_TIME ? OWN_TIME : 0));
+	else
+		inode_set_attrs(ns, t.slot, &c);
 	res->id = inode_id(ns, t.slot);
 	return 0;
 }

@@ -1,4 +1,11 @@
-/* What under-storage has: LEARN and FORGET. */
+/*
+ * What under-storage has: LEARN and FORGET.
+ *
+ * Where the storage is behind the namespace, what it says is passed over: of
+ * names that steps have, and of entries that it lacks.  An entry that somebody
+ * has changed keeps what only the journal has for as long as the storage has
+ * that version of it.
+ */
 
 #include <errno.h>
 #include <string.h>
@@ -6,6 +13,7 @@
 #include "base/path.h"
 #include "base/time_ns.h"
 #include "core/index.h"
+#include "core/written.h"
 
 /* More than an entry can take beside its bytes: the inode's share of a segment,
  * attributes, a directory, nodes of its index. */
@@ -29,6 +37,46 @@ static struct content content_of(const struct found *f, uint32_t mount)
 		.version = f->version,
 		.target = f->target,
 	};
+}
+
+/* What was found, with the owner, mode and time that only the journal has.  The
+ * storage's mode has lost the umask of the mount. */
+static struct content with_own(const struct namespace *ns, uint32_t slot,
+			       const struct content *found)
+{
+	const struct own *o = own_of(ns, slot);
+	struct content c = *found;
+
+	if (!o)
+		return c;
+	if ((o->flags & OWN_OWNER) ||
+	    c.mode == (o->attrs.mode & ~mount_of(ns, slot)->umask))
+		c.mode = o->attrs.mode;
+	if (o->flags & OWN_OWNER) {
+		c.uid = o->attrs.uid;
+		c.gid = o->attrs.gid;
+	}
+	if (o->flags & OWN_TIME)
+		c.mtime_ns = inode_at(ns, slot)->mtime_ns;
+	return c;
+}
+
+/* Whether a step has this name, or one below it; `node` is the directory's. */
+static bool has_steps(const struct namespace *ns, uint32_t node,
+		      schema_bytes name)
+{
+	return node && node_below(ns, node, name);
+}
+
+/* Whether what was found says nothing of the entry `slot`, which may be 0. */
+static bool is_passed_over(const struct namespace *ns, uint32_t node,
+			   uint32_t slot, const struct found *f)
+{
+	if (has_steps(ns, node, f->name))
+		return true;
+	if (!slot || !own_of(ns, slot) || !sums_of(ns, slot).kept)
+		return false;
+	return lag_of(ns, slot) || !is_dir(ns, slot) || !mode_is_dir(f->mode);
 }
 
 /* Notes that it was found, if there is a listing. */
@@ -101,14 +149,21 @@ static void dir_over_dir(struct namespace *ns, uint32_t slot,
 			 const struct content *found)
 {
 	struct dir *d = dir_of(ns, slot);
-	struct content c = *found;
+	struct content c = with_own(ns, slot, found);
 
 	if (tree_is_mount_point(ns, slot))
 		return;
+	if (own_has(ns, slot, OWN_JOURNAL_ONLY)) {
+		sums_leave(ns, slot);
+		own_of(ns, slot)->flags &= ~(uint32_t)OWN_JOURNAL_ONLY;
+		sums_enter(ns, slot);
+		note_attrs(ns, slot);
+	}
 	d->flags &= (uint8_t)~DIR_MADE;
 	tree_drop_rival(ns, d);
 	c.mtime_ns = inode_at(ns, slot)->mtime_ns;
 	inode_set_attrs(ns, slot, &c);
+	xattrs_follow_mode(ns, slot);
 	dir_time_found(ns, slot, found->mtime_ns);
 }
 
@@ -118,16 +173,29 @@ static uint32_t file_over_file(struct namespace *ns, uint32_t slot,
 {
 	const struct inode *i = inode_at(ns, slot);
 	const uint32_t dir = i->parent;
+	const struct content ours = with_own(ns, slot, c);
 	struct stored_version version;
 	schema_bytes target;
+	bool alike;
 
 	inode_strings(ns, i, &version, &target);
-	if (((attrs_of(ns, i)->mode ^ c->mode) & MODE_TYPE) == 0 &&
-	    i->length == c->length && version_is(version, c->version) &&
-	    (!mode_is_link(c->mode) || same_bytes(target, c->target))) {
-		inode_set_attrs(ns, slot, c);
+	alike = ((attrs_of(ns, i)->mode ^ c->mode) & MODE_TYPE) == 0 &&
+		i->length == c->length &&
+		(!mode_is_link(c->mode) || same_bytes(target, c->target));
+	if (alike && version_is(version, c->version)) {
+		inode_set_attrs(ns, slot, &ours);
+		xattrs_follow_mode(ns, slot);
 		return slot;
 	}
+	/* The id is new, since the bytes may be others. */
+	if (alike && own_has(ns, slot, OWN_UNSURE) &&
+	    inode_renew(ns, slot, &ours)) {
+		own_of(ns, slot)->flags &= ~(uint32_t)OWN_UNSURE;
+		xattrs_follow_mode(ns, slot);
+		return slot;
+	}
+	if (own_of(ns, slot))
+		inode_disown(ns, slot);
 	if (inode_renew(ns, slot, c))
 		return slot;
 	tree_remove(ns, slot);
@@ -135,7 +203,7 @@ static uint32_t file_over_file(struct namespace *ns, uint32_t slot,
 }
 
 /* Whether it was not known so. */
-static bool learn_one(struct namespace *ns, uint32_t dir,
+static bool learn_one(struct namespace *ns, uint32_t dir, uint32_t node,
 		      const struct learn_record *r, const struct found *f,
 		      uint64_t time_ms)
 {
@@ -144,6 +212,11 @@ static bool learn_one(struct namespace *ns, uint32_t dir,
 	uint32_t slot = tree_child(ns, dir, f->name.ptr, f->name.len);
 	const uint64_t was = slot ? inode_id(ns, slot) : 0;
 
+	if (is_passed_over(ns, node, slot, f)) {
+		if (slot)
+			saw(ns, dir_of(ns, dir), slot);
+		return false;
+	}
 	if (slot && is_dir(ns, slot) && !mode_is_dir(f->mode))
 		return file_over_dir(ns, dir, slot, r, f, &c);
 	if (slot && is_dir(ns, slot)) {
@@ -222,7 +295,7 @@ static bool has_rival(const struct namespace *ns, uint32_t slot, uint8_t sweep)
 }
 
 /* Removes what was not seen, and ends the listing.  Whether there was any. */
-static bool end_sweep(struct namespace *ns, uint32_t dir)
+static bool end_sweep(struct namespace *ns, uint32_t dir, uint32_t node)
 {
 	struct dir *d = dir_of(ns, dir);
 	bool changed = false;
@@ -233,7 +306,13 @@ static bool end_sweep(struct namespace *ns, uint32_t dir)
 	index_seek(ns, d, "", 0, &p);
 	while (d->n_seen < d->n_children && (slot = index_at(ns, &p))) {
 		if (inode_seen(ns, slot) == d->sweep ||
-		    tree_is_mount_point(ns, slot)) {
+		    tree_is_mount_point(ns, slot) ||
+		    has_steps(ns, node, inode_name(ns, slot))) {
+			index_step(&p);
+			continue;
+		}
+		if (sums_of(ns, slot).kept) {
+			tree_prune(ns, slot);
 			index_step(&p);
 			continue;
 		}
@@ -250,16 +329,51 @@ static bool end_sweep(struct namespace *ns, uint32_t dir)
 	return changed;
 }
 
-/* The directory that a record is about, if it is one in a mount. */
-static int find_dir(const struct namespace *ns, uint64_t id, uint32_t *slot)
+/* The directory that a record is about, if it is one in a mount and not hidden,
+ * and its node among the paths of steps. */
+static int find_dir(const struct namespace *ns, uint64_t id, uint32_t *slot,
+		    uint32_t *node)
 {
+	struct steps_above steps;
 	int rv = inode_lookup(ns, id, slot);
 
 	if (rv)
 		return rv;
 	if (!is_dir(ns, *slot))
 		return -ENOTDIR;
-	return attrs_of(ns, inode_at(ns, *slot))->mount ? 0 : -EINVAL;
+	if (!mount_of(ns, *slot))
+		return -EINVAL;
+	steps = steps_above_dir(ns, *slot);
+	*node = steps.node;
+	return steps.covered ? -EAGAIN : 0;
+}
+
+bool namespace_is_news(const struct namespace *ns, uint64_t dir,
+		       const struct found *f)
+{
+	struct content c = content_of(f, 0), is;
+	char version[VERSION_MAX];
+	uint32_t slot, node;
+	const int rv = find_dir(ns, dir, &slot, &node);
+
+	if (rv)
+		return true; /* the record is refused, and says why */
+	slot = tree_child(ns, slot, f->name.ptr, f->name.len);
+	if (is_passed_over(ns, node, slot, f))
+		return false;
+	if (!slot || own_has(ns, slot, OWN_JOURNAL_ONLY) ||
+	    ((mode_of(ns, slot) ^ f->mode) & MODE_TYPE))
+		return true;
+	c = with_own(ns, slot, &c);
+	is = inode_content(ns, slot, version);
+	if (is.mode != c.mode || is.uid != c.uid || is.gid != c.gid)
+		return true;
+	/* Object storage does not know how old a directory is: we do. */
+	if (mode_is_dir(c.mode))
+		return f->mtime_ns && c.mtime_ns != dir_time(ns, slot);
+	return is.length != c.length || is.mtime_ns != c.mtime_ns ||
+	       !same_bytes(is.version, c.version) ||
+	       !same_bytes(is.target, c.target);
 }
 
 static bool found_ok(const struct found *f)
@@ -275,9 +389,9 @@ int learn_apply(struct namespace *ns, const struct learn_record *r,
 	uint64_t room = SEGMENT_SLOTS * sizeof(struct inode);
 	bool changed = false;
 	struct dir *d;
-	uint32_t slot;
+	uint32_t slot, node;
 	size_t i;
-	int rv = find_dir(ns, r->dir, &slot);
+	int rv = find_dir(ns, r->dir, &slot, &node);
 
 	if (rv)
 		return rv;
@@ -296,38 +410,40 @@ int learn_apply(struct namespace *ns, const struct learn_record *r,
 		dir_time_found(ns, slot, 0);
 	if (r->first)
 		begin_sweep(ns, d);
+	if (r->first && own_of(ns, slot))
+		own_of(ns, slot)->flags &= ~(uint32_t)OWN_DOUBTED;
 	for (i = 0; i < r->found.n; i++)
-		changed |= learn_one(ns, slot, r, &r->found.at[i], time_ms);
+		changed |=
+			learn_one(ns, slot, node, r, &r->found.at[i], time_ms);
 	if (r->last)
-		changed |= end_sweep(ns, slot);
+		changed |= end_sweep(ns, slot, node);
 	if (changed && d->complete_ms)
 		dir_time_changed(ns, slot, time_ms);
-	if (r->last)
-		d->complete_ms = time_ms;
-	if (r->whole) {
+	if (r->whole)
 		d->flags &= (uint8_t)~DIR_SWEEPING;
+	if ((r->last || r->whole) && !own_has(ns, slot, OWN_DOUBTED))
 		d->complete_ms = time_ms;
-	}
 	return 0;
 }
 
 int forget_apply(struct namespace *ns, const struct forget_record *r,
 		 uint64_t time_ms)
 {
-	uint32_t dir, slot;
+	uint32_t dir, slot, node;
 	bool changed = false;
 	size_t i;
-	int rv = find_dir(ns, r->dir, &dir);
+	int rv = find_dir(ns, r->dir, &dir, &node);
 
 	if (rv)
 		return rv;
 	for (i = 0; i < r->names.n; i++) {
 		slot = tree_child(ns, dir, r->names.at[i].ptr,
 				  r->names.at[i].len);
-		if (!slot || tree_is_mount_point(ns, slot))
+		if (!slot || tree_is_mount_point(ns, slot) ||
+		    has_steps(ns, node, r->names.at[i]))
 			continue;
-		tree_remove(ns, slot);
-		changed = true;
+		changed |= !sums_of(ns, slot).kept;
+		tree_prune(ns, slot);
 	}
 	if (changed && dir_of(ns, dir)->complete_ms)
 		dir_time_changed(ns, dir, time_ms);

@@ -5,6 +5,7 @@
 
 #include "base/path.h"
 #include "core/index.h"
+#include "core/written.h"
 
 #define PATH_LIMIT    4096
 #define URI_LIMIT     4096
@@ -70,6 +71,7 @@ static void set_options(struct namespace *ns, struct mount *m,
 	m->n_options = (uint32_t)options->n;
 	m->options_size = (uint32_t)options_size(options);
 	m->options = 0;
+	m->writable = options_take_writes(options);
 	if (!options->n)
 		return;
 	m->options = arena_alloc(&ns->arena, m->options_size);
@@ -181,6 +183,13 @@ static int check_mount(const struct namespace *ns, const struct mount_record *r)
 		       : -ENOSPC;
 }
 
+/* Whether the storage lacks something of the namespace. */
+static bool mount_lags(const struct namespace *ns, const struct mount *m)
+{
+	return m->writable &&
+	       (backlog_of_mount(ns, m) || steps_of_mount(ns, m->id));
+}
+
 /* The path exists: the same mount again gets new options, an empty root that is
  * no mount's may become one. */
 static int mount_existing(struct namespace *ns, const struct mount_record *r,
@@ -195,11 +204,14 @@ static int mount_existing(struct namespace *ns, const struct mount_record *r,
 		if (m->uri_len != r->uri.len ||
 		    memcmp(at_ref(ns, m->uri), r->uri.ptr, r->uri.len) != 0)
 			return -EBUSY;
+		if (!options_take_writes(&r->options) && mount_lags(ns, m))
+			return -EINPROGRESS;
 		set_options(ns, m, &r->options);
 		set_owner(m, r, c);
 		c->mount = attrs_of(ns, inode_at(ns, slot))->mount;
 		c->mtime_ns = v->mtime_ns;
-		inode_set_attrs(ns, slot, c);
+		if (!own_has(ns, slot, OWN_OWNER))
+			inode_set_attrs(ns, slot, c);
 		res->id = m->id;
 		res->updated = true;
 		ns->changed_all = true; /* how old answers may be, perhaps */
@@ -211,6 +223,7 @@ static int mount_existing(struct namespace *ns, const struct mount_record *r,
 		return -EEXIST;
 	if (dir_of(ns, slot)->n_children)
 		return -ENOTEMPTY;
+	inode_disown(ns, slot);
 	c->mount = new_mount(ns, r);
 	m = at_ref(ns, c->mount);
 	m->root = slot;
@@ -297,9 +310,15 @@ int unmount_apply(struct namespace *ns, const struct unmount_record *r,
 	if (d->mounts_below)
 		return -EBUSY;
 	ref = attrs_of(ns, inode_at(ns, slot))->mount;
+	if (mount_lags(ns, at_ref(ns, ref))) {
+		if (!r->force)
+			return -EINPROGRESS;
+		steps_drop_mount(ns, v.mount);
+	}
 	res->id = v.mount;
 	rules_remove(ns, slot);
 	tree_clear(ns, slot);
+	inode_disown(ns, slot);
 	count_mount(ns, slot, -1);
 	c = (struct content){ .mode = MODE_DIR | 0755, .mtime_ns = v.mtime_ns };
 	inode_set_attrs(ns, slot, &c); /* no mount's any more */

@@ -10,6 +10,7 @@
 
 #include "base/path.h"
 #include "core/index.h"
+#include "core/written.h"
 
 #define BYTE_ORDER_MARK 0x01020304U
 #define LEAST_ARENA     (16U << 20)
@@ -48,7 +49,7 @@ struct namespace *namespace_create(void *arena, size_t size)
 
 	memset(im, 0, sizeof(*im));
 	memcpy(im->magic, magic, sizeof(magic));
-	im->version = TREE_VERSION;
+	im->version = TREE_UNWRITTEN;
 	im->byte_order = BYTE_ORDER_MARK;
 	im->arena.used = arena_round(sizeof(*im));
 	im->n_slots = ROOT_SLOT;
@@ -82,7 +83,10 @@ static bool totals_ok(const struct image *im, size_t len)
 	return (uint64_t)im->n_inodes + im->n_free + im->n_retired + 1 ==
 		       im->n_slots &&
 	       im->n_directories <= im->n_inodes && im->n_tombs <= im->n_free &&
-	       im->n_clients <= DEDUP_CLIENTS;
+	       im->n_clients <= DEDUP_CLIENTS &&
+	       (im->version > TREE_UNWRITTEN) == (im->writing != 0) &&
+	       (!im->writing ||
+		(uint64_t)im->writing * 8 + sizeof(struct writing) <= len);
 }
 
 int namespace_open(struct namespace **out, void *arena, size_t size,
@@ -110,7 +114,8 @@ int namespace_open(struct namespace **out, void *arena, size_t size,
 	ns = handle(arena, size);
 	if (!is_dir(ns, ROOT_SLOT))
 		return err_set(err, -EBADMSG, "a damaged image: no root");
-	im->version = TREE_VERSION;
+	if (im->version < TREE_UNWRITTEN)
+		im->version = TREE_UNWRITTEN;
 	*out = ns;
 	return 0;
 }
@@ -136,11 +141,25 @@ static int cluster_apply(struct namespace *ns, const struct cluster_record *r,
 	return 0;
 }
 
+/* From here on the tree is one that only masters which write can read.  All of
+ * those reclaim in slices. */
+static void begin_writing(struct namespace *ns)
+{
+	struct image *im = ns->image;
+
+	im->writing = arena_alloc(&ns->arena, sizeof(struct writing));
+	im->version = TREE_VERSION;
+	im->sliced = 1;
+}
+
 static int apply(struct namespace *ns, const struct journal_record *r,
 		 struct namespace_result *res)
 {
 	const uint64_t time_ms = r->stamp.time_ms;
 
+	ns->now_ms = time_ms;
+	if (!ns->image->writing && journal_record_needs(r) >= JOURNAL_commit)
+		begin_writing(ns);
 	switch (r->type) {
 	case JOURNAL_cluster:
 		return cluster_apply(ns, &r->cluster, time_ms);
@@ -163,19 +182,25 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 	case JOURNAL_session:
 		return session_apply(ns, &r->session);
 	case JOURNAL_commit:
+		return commit_apply(ns, &r->commit, res);
 	case JOURNAL_set_xattr:
+		return set_xattr_apply(ns, &r->set_xattr, res);
 	case JOURNAL_restage:
+		return restage_apply(ns, &r->restage, res);
 	case JOURNAL_persist:
+		return persist_apply(ns, &r->persist);
 	case JOURNAL_moved:
+		return moved_apply(ns, &r->moved);
 	case JOURNAL_settle:
+		return settle_apply(ns, &r->settle);
 	case JOURNAL_compare:
 		break;
 	case JOURNAL_create:
-		return create_apply(ns, &r->create, time_ms, res);
+		return create_apply(ns, &r->create, res);
 	case JOURNAL_rename:
-		return rename_apply(ns, &r->rename, time_ms, res);
+		return rename_apply(ns, &r->rename, res);
 	case JOURNAL_remove:
-		return remove_apply(ns, &r->remove, time_ms, res);
+		return remove_apply(ns, &r->remove, res);
 	case JOURNAL_set_attr:
 		return set_attr_apply(ns, &r->set_attr, res);
 	case JOURNAL_reclaim:
@@ -203,6 +228,7 @@ void namespace_apply(struct namespace *ns, const struct journal_record *record,
 	ns->n_stale = 0;
 	ns->n_changes = 0;
 	ns->changed_all = false;
+	ns->has_ended = false;
 	if (client)
 		known = dedup_find(ns, client, record->stamp.sequence);
 	if (known) {
@@ -217,7 +243,8 @@ void namespace_apply(struct namespace *ns, const struct journal_record *record,
 	res->changes = ns->changes;
 	res->n_changes = ns->n_changes;
 	res->changed_all = ns->changed_all;
-	if (client)
+	res->ended = ns->has_ended ? &ns->ended : NULL;
+	if (client && res->code != -EAGAIN)
 		dedup_remember(ns, client, record->stamp.sequence, res);
 }
 
@@ -225,6 +252,19 @@ bool namespace_has_applied(const struct namespace *ns, uint64_t client,
 			   uint64_t sequence)
 {
 	return client && dedup_find(ns, client, sequence);
+}
+
+static void view_own(const struct namespace *ns, uint32_t slot,
+		     struct inode_view *out)
+{
+	const struct own *o = own_of(ns, slot);
+
+	out->ino = o->ino;
+	out->ctime_ns = o->ctime_ns;
+	out->persistence = persistence_of(ns, slot);
+	out->flags |= o->attrs.xattrs ? ATTR_HAS_XATTRS : 0;
+	if (o->lag)
+		out->staged = staged_view(&lag_of(ns, slot)->staged);
 }
 
 static void view(const struct namespace *ns, uint32_t slot,
@@ -247,6 +287,13 @@ static void view(const struct namespace *ns, uint32_t slot,
 	out->mount = m ? m->id : 0;
 	out->is_mount_point = m && m->root == slot;
 	out->complete_ms = dir ? dir_of(ns, slot)->complete_ms : 0;
+	out->ino = out->id;
+	out->ctime_ns = 0;
+	out->persistence = m ? PERSISTED : NOT_PERSISTED;
+	out->flags = !m || m->writable ? ATTR_WRITABLE : 0;
+	out->staged = (struct staged){ 0 };
+	if (!a->refs)
+		view_own(ns, slot, out);
 }
 
 int namespace_get(const struct namespace *ns, uint64_t id,
@@ -254,6 +301,17 @@ int namespace_get(const struct namespace *ns, uint64_t id,
 {
 	uint32_t slot;
 	int rv = inode_lookup(ns, id, &slot);
+
+	if (!rv)
+		view(ns, slot, out);
+	return rv;
+}
+
+int namespace_get_ino(const struct namespace *ns, uint64_t ino,
+		      struct inode_view *out)
+{
+	uint32_t slot;
+	int rv = inode_lookup_ino(ns, ino, &slot);
 
 	if (!rv)
 		view(ns, slot, out);
@@ -398,6 +456,20 @@ static ssize_t names_up(const struct namespace *ns, uint32_t slot,
 		slot = inode_at(ns, slot)->parent;
 	}
 	return (ssize_t)at;
+}
+
+bool storage_path_of(const struct namespace *ns, uint32_t slot,
+		     struct storage_path *out)
+{
+	const ssize_t at =
+		names_up(ns, slot, true, out->bytes, sizeof(out->bytes));
+
+	if (at < 0)
+		return false;
+	out->len = sizeof(out->bytes) - (size_t)at;
+	if (out->len) /* without the first "/" */
+		memmove(out->bytes, out->bytes + at + 1, --out->len);
+	return true;
 }
 
 ssize_t namespace_path(const struct namespace *ns, uint64_t id, char *buf,

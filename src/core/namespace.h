@@ -30,6 +30,11 @@ struct namespace;
 
 #define NAMESPACE_ROOT UINT64_C(1)
 
+/* A client that has the answers to all its commands up to sequence n may send
+ * those up to n + DEDUP_WINDOW: each is applied once, however often it comes.
+ */
+#define DEDUP_WINDOW 1024
+
 /*
  * `arena` is zeroed, aligned to 2 MiB, at least 16 MiB, and as large as the
  * tree may get, of which 32 GiB are used at most; untouched pages cost nothing.
@@ -79,8 +84,11 @@ struct namespace_result {
  * there), -EEXIST, -ENOTEMPTY, -ENOTDIR or, to update, -ENOENT; unmounts with
  * -EINVAL (no mount point) or -EBUSY (mounts below); all with -ENOSPC when the
  * arena is full. A (client, sequence) that was applied before changes nothing
- * and gets the same code, id and updated; the last 64 results of each of the
- * last 1,024 clients are remembered, in the image too.
+ * and gets the same code, id and updated, and nothing else; the results of the
+ * last 1,024 clients are remembered, in the image too, but for -EAGAIN.
+ *
+ * -EAGAIN: a directory that is to go is not known in full; a listing is of a
+ * directory that steps hide (core/steps.h); too many moves wait.
  */
 void namespace_apply(struct namespace *ns, const struct journal_record *record,
 		     struct namespace_result *res);
@@ -148,13 +156,20 @@ ssize_t namespace_path(const struct namespace *ns, uint64_t id, char *buf,
 ssize_t namespace_ufs_path(const struct namespace *ns, uint64_t id, char *buf,
 			   size_t size);
 
+/* Whether it would change anything to learn `f` in the directory.  What only
+ * the journal has of an entry, such as its owner, is no difference. */
+bool namespace_is_news(const struct namespace *ns, uint64_t dir,
+		       const struct found *f);
+
 /* What the strings of a struct file_info point to. */
 struct file_strings {
 	char path[4097], next_path[4097], version[VERSION_MAX];
+	uint32_t workers[DURABLE_MAX];
 };
 
 /* Where the bytes of the file `v` are: all of `out` but its rules.  That is not
- * at namespace_ufs_path() while the storage is behind a rename. */
+ * at namespace_ufs_path() while the storage is behind a rename.  A file in no
+ * mount has a `mount` of 0 and no path.  -ENAMETOOLONG. */
 int namespace_locate(const struct namespace *ns, const struct inode_view *v,
 		     struct file_info *out,
 		     struct file_strings *strings) MUST_CHECK;

@@ -5,6 +5,7 @@
 
 #include "core/rule_tree.h"
 #include "core/tiers.h"
+#include "core/written.h"
 
 #define MAX_RULES  100000
 #define PATH_LIMIT 4096
@@ -13,8 +14,10 @@
 #define BUCKETS_A_LOOK (RULE_BUCKETS / 4)
 
 #define KIND(kind) (1U << (kind))
-#define GIVEN_ALL  (GIVEN_PIN | GIVEN_MIN | GIVEN_MAX | GIVEN_TTL | GIVEN_QUOTA)
-#define TIERS_ALL  (IN_MEMORY | IN_SSD | IN_HDD)
+#define GIVEN_ALL                                                      \
+	(GIVEN_PIN | GIVEN_MIN | GIVEN_MAX | GIVEN_TTL | GIVEN_QUOTA | \
+	 GIVEN_WRITE_TYPE)
+#define TIERS_ALL (IN_MEMORY | IN_SSD | IN_HDD)
 
 _Static_assert(IN_MEMORY == 1 << TIER_MEMORY && IN_SSD == 1 << TIER_SSD &&
 		       IN_HDD == 1 << TIER_HDD,
@@ -38,6 +41,8 @@ static void lay_over(struct said *all, const struct said *nearer)
 	}
 	if (nearer->kinds & KIND(RULE_QUOTA))
 		all->quota = nearer->quota;
+	if (nearer->kinds & KIND(RULE_WRITE_TYPE))
+		all->write_type = nearer->write_type;
 	all->kinds |= nearer->kinds;
 }
 
@@ -87,8 +92,19 @@ int namespace_rules(const struct namespace *ns, uint64_t id, struct rules *out)
 		.ttl_delete = said.ttl_delete,
 		.quota_dir = said.quota ? by[RULE_QUOTA] : 0,
 		.quota = said.quota,
+		.write_type = said.write_type,
 	};
 	return 0;
+}
+
+uint32_t rules_quota(const struct namespace *ns, uint32_t slot, uint64_t *quota)
+{
+	uint64_t by[RULE_KINDS];
+	struct said said;
+
+	find_said(ns, slot, &said, by);
+	*quota = said.quota;
+	return (uint32_t)by[RULE_QUOTA];
 }
 
 uint64_t namespace_ruled_ms(const struct namespace *ns)
@@ -164,6 +180,12 @@ static int say(struct said *s, const struct said *above,
 		s->quota = r->rules.quota;
 		set_kind(s, RULE_QUOTA, s->quota);
 	}
+	if (r->given & GIVEN_WRITE_TYPE) {
+		if (r->rules.write_type > WRITE_MUST_CACHE)
+			return -EINVAL;
+		s->write_type = r->rules.write_type;
+		set_kind(s, RULE_WRITE_TYPE, s->write_type);
+	}
 	return r->given & (GIVEN_MIN | GIVEN_MAX) ? say_copies(s, above, r) : 0;
 }
 
@@ -217,10 +239,15 @@ void rules_move(struct namespace *ns, uint32_t slot, uint32_t dir,
 		schema_bytes name)
 {
 	const uint32_t ref = rule_of(ns, slot);
-	uint32_t up;
+	uint32_t up, waiting;
 
 	if (!ref)
 		return;
+	/* Rules that have waited at the new path give way. */
+	up = ns->image->writing ? rule_of(ns, dir) : 0;
+	waiting = up ? rule_below(ns, up, name) : 0;
+	if (waiting)
+		rule_free_all(ns, waiting);
 	up = rule_make(ns, dir);
 	rule_move(ns, ref, up, name);
 }
@@ -293,7 +320,8 @@ static bool has_ttl(const struct rule *r)
 }
 
 /* Removes what exists in the cache only at and below a path, unless something
- * there has a TTL of its own.  Mounts stay, and what leads to them. */
+ * there has a TTL of its own.  Mounts and bytes that somebody has written stay,
+ * and what leads to them. */
 static void remove_expired(struct namespace *ns, uint32_t slot, uint32_t ref,
 			   uint64_t time_ms)
 {
@@ -305,6 +333,10 @@ static void remove_expired(struct namespace *ns, uint32_t slot, uint32_t ref,
 	while ((at = rule_next(ns, at, ref)))
 		if (has_ttl(rule_at(ns, at)))
 			return;
+	if (sums_of(ns, slot).kept) {
+		tree_prune(ns, slot);
+		return;
+	}
 	if (slot == ROOT_SLOT || tree_leads_to_mount(ns, slot)) {
 		tree_clear(ns, slot);
 		return;

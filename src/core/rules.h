@@ -1,7 +1,7 @@
 /*
  * Rules: what people say of a path, and of all that lies below it.
  *
- * There are four kinds (enum rule_kind); of two rules of one kind the nearer
+ * There are five kinds (enum rule_kind); of two rules of one kind the nearer
  * one holds.  A rule belongs to the path and not to what lies there: it waits
  * for a file that under-storage loses and has again, and binds what appears
  * later.  It moves with an entry that somebody renames, and ends with one that

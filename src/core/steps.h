@@ -12,7 +12,14 @@
  * done twice, as it may be by the next leader.
  *
  * Until a step has ended and is settled, nothing that the storage says of its
- * paths is learned.  Views are valid until the next apply.
+ * paths is learned.  It is settled when each listing that began before its end
+ * has had its last record, and each request for one name too.
+ *
+ * A put or new attributes that were given up may have been done all the same.
+ * After a move or a delete that was given up, the storage is right, and its
+ * directories are listed anew.  Mount points, pipes and sockets get no steps.
+ *
+ * Views are valid until the next apply.
  */
 
 #pragma once
@@ -58,7 +65,9 @@ enum backlog {
 	BACKLOG_NONE,
 	BACKLOG_DUE,     /* to be claimed; who became due first is first */
 	BACKLOG_CLAIMED, /* a step has it; due again after that if it changes */
-	BACKLOG_RESTING, /* must_cache, not committed yet, or in no mount */
+	/* must_cache; not committed yet, which alone is TO_BE_PERSISTED; a file
+	 * that the storage refuses; bytes in no mount. */
+	BACKLOG_RESTING,
 	BACKLOGS
 };
 
@@ -93,9 +102,19 @@ struct steps_totals {
 
 struct steps_totals steps_totals(const struct namespace *ns);
 
-/* Whether the storage is behind the namespace in this directory as a whole, so
- * that it is of no use to ask it: the directory is new, or is being moved. */
+/*
+ * Whether the storage is behind the namespace in this directory as a whole, so
+ * that it is of no use to ask it: the directory is new, or is being moved.
+ * `learn` and `forget` in it are refused with -EAGAIN.  An answer that was
+ * asked for before it came to be hidden says nothing, not even that a name is
+ * missing.
+ */
 bool steps_hide_dir(const struct namespace *ns, uint64_t dir);
-/* The same for one name in it, which may be there or not. */
+/* Whether it is hidden and not known in full.  Who needs a name that is not
+ * known, or all names, then waits until it is hidden no more.  In a hidden
+ * directory that does not wait, the namespace has all that there is. */
+bool steps_dir_waits(const struct namespace *ns, uint64_t dir);
+/* Whether the directory is hidden, or this name in it, which may be there or
+ * not; so is a name below which there is something that the storage lacks. */
 bool steps_hide_name(const struct namespace *ns, uint64_t dir,
 		     schema_bytes name);

@@ -17,24 +17,33 @@
 #include "core/namespace.h"
 
 /* Type bits of a mode, which are those of stat(2). */
-#define MODE_TYPE 0170000U
-#define MODE_DIR  0040000U
-#define MODE_LINK 0120000U
+#define MODE_TYPE   0170000U
+#define MODE_PIPE   0010000U
+#define MODE_DIR    0040000U
+#define MODE_FILE   0100000U
+#define MODE_LINK   0120000U
+#define MODE_SOCKET 0140000U
+#define MODE_BITS   07777U
 
-#define TREE_VERSION  3
-#define TREE_OLDEST   2 /* which has every version as it is: version.h */
-#define SEGMENT_BITS  13
-#define SEGMENT_SLOTS (1U << SEGMENT_BITS)
-#define MAX_SEGMENTS  32768
-#define TOMBS         16384 /* removed inodes whose slot and name are kept */
-#define BUCKETS       1024
-#define DEDUP_CLIENTS 1024
-#define DEDUP_RESULTS 64
-#define ROOT_SLOT     1
-#define INDEX_DEPTH   16
-#define CHANGES_MAX   1024 /* of one command that are told one by one */
+#define TREE_VERSION   4
+#define TREE_UNWRITTEN 3 /* which has nothing of written.h */
+#define TREE_OLDEST    2 /* which has every version as it is: version.h */
+#define SEGMENT_BITS   13
+#define SEGMENT_SLOTS  (1U << SEGMENT_BITS)
+#define MAX_SEGMENTS   32768
+#define TOMBS          16384 /* removed inodes whose slot and name are kept */
+#define BUCKETS        1024
+#define DEDUP_CLIENTS  1024
+#define DEDUP_RESULTS  64
+#define ROOT_SLOT      1
+#define INDEX_DEPTH    16
+#define CHANGES_MAX    1024 /* of one command that are told one by one */
 
 #define TARGET_MAX 4095 /* bytes of a link's */
+
+/* What has to be free for somebody to change an entry: more than 2,048 names of
+ * a path take, and room for persisting to go on when changes are refused. */
+#define CHANGE_ROOM (UINT64_C(8) << 20)
 
 /*
  * A generation is (incarnation << 16 | change): a slot that is used again gets
@@ -49,6 +58,7 @@ struct inode {
 		uint64_t length;    /* of a file */
 		uint32_t dir;       /* struct dir */
 		uint32_t next_free; /* of a removed one: slot */
+		uint32_t successor; /* slot: inode_succeed() */
 	};
 	uint64_t mtime_ns;
 };
@@ -64,8 +74,11 @@ struct packed {
 struct attrs {
 	uint32_t mode, uid, gid;
 	uint32_t mount; /* struct mount; 0: above all */
-	uint32_t refs;
-	uint32_t next; /* in its bucket */
+	uint32_t refs;  /* 0: they begin a struct own (written.h) */
+	union {
+		uint32_t next;   /* in its bucket */
+		uint32_t xattrs; /* of a struct own: xattrs.c */
+	};
 };
 
 #define DIR_SWEEPING    1  /* between `first` and `last` of a listing */
@@ -106,6 +119,7 @@ struct mount {
 	uint32_t uid, gid, umask;
 	uint32_t uri, uri_len;
 	uint32_t options, options_size, n_options;
+	uint32_t writable;
 };
 
 struct job {
@@ -156,7 +170,12 @@ struct dedup_client {
 	uint32_t older, newer; /* by last use */
 	uint32_t n;            /* ever put into the ring */
 	struct dedup_result ring[DEDUP_RESULTS];
+	/* DEDUP_WINDOW results that have left the ring, each at its sequence
+	 * modulo that; 0: none has, since the tree is written. */
+	uint32_t earlier;
 };
+
+#define DEDUP_EARLIER_BYTES (DEDUP_WINDOW * sizeof(struct dedup_result))
 
 /* What is said of one path: rules.h.  Only what `kinds` names counts, a bit of
  * enum rule_kind each; else as in struct rules. */
@@ -164,7 +183,7 @@ struct said {
 	uint32_t kinds;
 	uint32_t pinned, tiers;
 	uint32_t min, max, never;
-	uint32_t ttl_delete, pad;
+	uint32_t ttl_delete, write_type;
 	uint64_t ttl_end_ms, quota;
 };
 
@@ -219,6 +238,7 @@ struct image {
 	uint32_t rules;  /* struct rule_table; 0: there are none */
 	uint64_t ruled_ms;             /* when something was said last */
 	uint32_t sessions, n_sessions; /* struct lease_session */
+	uint32_t writing;              /* struct writing; 0: not yet */
 };
 
 /* A place in an index, before an entry or at the end; lost by any change. */
@@ -247,6 +267,10 @@ struct namespace
 	struct change changes[CHANGES_MAX];
 	size_t n_changes;
 	bool changed_all;
+	bool has_ended;
+	struct file_info ended;
+	struct file_strings ended_strings;
+	uint64_t now_ms; /* its time */
 };
 
 static inline void *at_ref(const struct namespace *ns, uint32_t ref)
@@ -276,6 +300,11 @@ static inline struct attrs *attrs_of(const struct namespace *ns,
 static inline bool mode_is_dir(uint32_t mode)
 {
 	return (mode & MODE_TYPE) == MODE_DIR;
+}
+
+static inline bool mode_is_file(uint32_t mode)
+{
+	return (mode & MODE_TYPE) == MODE_FILE;
 }
 
 static inline bool mode_is_link(uint32_t mode)
@@ -407,13 +436,13 @@ int decommission_apply(struct namespace *ns,
 		       const struct decommission_record *r);
 int worker_apply(struct namespace *ns, const struct worker_record *r,
 		 struct namespace_result *res);
-/* entries.c */
+/* entries.c, rename.c */
 int create_apply(struct namespace *ns, const struct create_record *r,
-		 uint64_t time_ms, struct namespace_result *res);
+		 struct namespace_result *res);
 int rename_apply(struct namespace *ns, const struct rename_record *r,
-		 uint64_t time_ms, struct namespace_result *res);
+		 struct namespace_result *res);
 int remove_apply(struct namespace *ns, const struct remove_record *r,
-		 uint64_t time_ms, struct namespace_result *res);
+		 struct namespace_result *res);
 int set_attr_apply(struct namespace *ns, const struct set_attr_record *r,
 		   struct namespace_result *res);
 

@@ -54,6 +54,35 @@ int schema_get_journal_record(struct schema_cursor *from,
 
 SCHEMA_MESSAGE_DEFINE(journal_record)
 
+bool options_take_writes(const schema_mount_option_array *options)
+{
+	const schema_str key = { WRITABLE_OPTION, sizeof(WRITABLE_OPTION) - 1 };
+	const schema_str yes = { "true", 4 };
+	bool writable = false;
+
+	for (size_t i = 0; i < options->n; i++)
+		if (schema_str_same(&options->at[i].key, &key))
+			writable = schema_str_same(&options->at[i].value, &yes);
+	return writable;
+}
+
+static bool uses_writing(const struct journal_record *r)
+{
+	if (r->type == JOURNAL_mount)
+		return options_take_writes(&r->mount.options);
+	if (r->type == JOURNAL_create)
+		return r->create.type || r->create.umask || r->create.writing ||
+		       r->create.target.len;
+	return (r->type == JOURNAL_rename && r->rename.exchange) ||
+	       (r->type == JOURNAL_rule && (r->rule.given & GIVEN_WRITE_TYPE));
+}
+
+/* `cache_only` and `force` make no difference until a mount takes writes. */
+enum journal_type journal_record_needs(const struct journal_record *r)
+{
+	return uses_writing(r) ? JOURNAL_settle : r->type;
+}
+
 const char *journal_type_name(unsigned number)
 {
 	switch (number) {

@@ -269,5 +269,12 @@ typedef struct journal_record schema_journal_record;
 SCHEMA_KIND(journal_record)
 SCHEMA_MESSAGE(journal_record)
 
+/* The type that a master has to know to apply the record as it is meant.  That
+ * is a later one than its own if it uses a field that came with writing. */
+enum journal_type journal_record_needs(const struct journal_record *r);
+
+/* Whether they have WRITABLE_OPTION. */
+bool options_take_writes(const schema_mount_option_array *options);
+
 /* The name of a record type; "?" if there is none. */
 const char *journal_type_name(unsigned number);

@@ -217,7 +217,8 @@ void journal_submit(struct journal *j, struct journal_record *record,
 		refuse(j, req, -EAGAIN);
 		return;
 	}
-	if (j->o.all_know && !j->o.all_know(j->o.owner, record->type)) {
+	if (j->o.all_know &&
+	    !j->o.all_know(j->o.owner, journal_record_needs(record))) {
 		refuse(j, req, -EOPNOTSUPP);
 		return;
 	}

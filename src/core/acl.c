@@ -1,0 +1,66 @@
+#include "core/acl.h"
+
+#include <string.h>
+
+#define ENTRY_BYTES 8
+
+/* In the order in which a list has them. */
+enum tag {
+	TAG_OWNER = 1,
+	TAG_USER = 2,
+	TAG_OWNING_GROUP = 4,
+	TAG_GROUP = 8,
+	TAG_MASK = 16,
+	TAG_OTHERS = 32,
+};
+
+#define TAGS_NAMED  (TAG_USER | TAG_GROUP)
+#define TAGS_NEEDED (TAG_OWNER | TAG_OWNING_GROUP | TAG_OTHERS)
+
+/* Where the permissions lie in an entry. */
+#define PERMISSIONS 2
+
+bool acl_is_valid(const unsigned char *acl, size_t len)
+{
+	unsigned seen = 0, last = 0, tag;
+
+	if (len < ACL_HEAD_BYTES || (len - ACL_HEAD_BYTES) % ENTRY_BYTES ||
+	    memcmp(acl, "\2\0\0", ACL_HEAD_BYTES) != 0)
+		return false;
+	for (size_t at = ACL_HEAD_BYTES; at < len; at += ENTRY_BYTES) {
+		tag = acl[at];
+		if (!tag || (tag & (tag - 1)) || tag > TAG_OTHERS ||
+		    acl[at + 1] || acl[at + PERMISSIONS] > 7 ||
+		    acl[at + PERMISSIONS + 1])
+			return false;
+		if (tag < last || (tag == last && !(tag & TAGS_NAMED)))
+			return false;
+		seen |= last = tag;
+	}
+	return (seen & TAGS_NEEDED) == TAGS_NEEDED &&
+	       (!(seen & TAGS_NAMED) || (seen & TAG_MASK));
+}
+
+bool acl_is_extended(size_t len)
+{
+	return len > ACL_HEAD_BYTES + 3 * ENTRY_BYTES;
+}
+
+/* The owner is the first and others are the last.  The mask comes before them,
+ * and in a list that has none the owning group does. */
+#define OF_OWNER       (ACL_HEAD_BYTES + PERMISSIONS)
+#define OF_GROUP(len)  ((len) - (size_t)2 * ENTRY_BYTES + PERMISSIONS)
+#define OF_OTHERS(len) ((len) - (size_t)ENTRY_BYTES + PERMISSIONS)
+
+uint32_t acl_mode(const unsigned char *acl, size_t len)
+{
+	return (uint32_t)(acl[OF_OWNER] << 6 | acl[OF_GROUP(len)] << 3 |
+			  acl[OF_OTHERS(len)]);
+}
+
+void acl_set_mode(unsigned char *acl, size_t len, uint32_t mode)
+{
+	acl[OF_OWNER] = mode >> 6 & 7;
+	acl[OF_GROUP(len)] = mode >> 3 & 7;
+	acl[OF_OTHERS(len)] = mode & 7;
+}

@@ -1,0 +1,104 @@
+/*
+ * New bytes of a file: COMMIT and RESTAGE.
+ *
+ * A commit gives the file another id, and no version: the storage has none of
+ * these bytes until their put has ended.  A step that has claimed the file goes
+ * on with the version that it was made of.
+ */
+
+#include <errno.h>
+
+#include "core/target.h"
+
+static int check_commit(const struct commit_record *r)
+{
+	if (r->length > FILE_BYTES_MAX)
+		return -EFBIG;
+	if (r->type > WRITE_MUST_CACHE || r->staged.workers.n > DURABLE_MAX ||
+	    (r->staged.draft ? !r->staged.workers.n : r->length > 0))
+		return -EINVAL;
+	return 0;
+}
+
+static int may_commit(const struct namespace *ns, const struct commit_record *r,
+		      uint32_t slot)
+{
+	const uint64_t staged = sums_of_one(ns, slot).bytes;
+	int rv;
+
+	if (!mode_is_file(mode_of(ns, slot)))
+		return is_dir(ns, slot) ? -EISDIR : -EINVAL;
+	if (is_read_only(ns, slot))
+		return -EROFS;
+	if (r->base && r->base != inode_id(ns, slot))
+		return ERR_CHANGED;
+	rv = may_change(ns, slot);
+	if (!rv && r->length > staged)
+		rv = may_stage(ns, slot, 0, r->length - staged);
+	return rv;
+}
+
+int commit_apply(struct namespace *ns, const struct commit_record *r,
+		 struct namespace_result *res)
+{
+	char version[VERSION_MAX];
+	struct content c;
+	struct lag *l;
+	struct own *o;
+	uint32_t slot;
+	int rv = check_commit(r);
+
+	if (!rv && inode_lookup_ino(ns, r->ino, &slot))
+		rv = -ESTALE;
+	if (!rv)
+		rv = may_commit(ns, r, slot);
+	if (rv)
+		return rv;
+	note_ended(ns, slot);
+	o = inode_own(ns, slot);
+	if (inode_at(ns, slot)->generation == UINT32_MAX)
+		slot = tree_succeed(ns, slot);
+	c = inode_content(ns, slot, version);
+	c.version.len = 0;
+	c.length = r->length;
+	c.mtime_ns = r->mtime_ns ? r->mtime_ns : time_after(ns, c.mtime_ns);
+	sums_leave(ns, slot);
+	inode_renew(ns, slot, &c);
+	o->ctime_ns = time_after(ns, o->ctime_ns);
+	o->flags |= OWN_TIME;
+	l = backlog_need(ns, slot, NEEDS_PUT);
+	l->staged = (struct draft_place){ 0 };
+	if (r->staged.draft) {
+		l->staged.draft = r->staged.draft;
+		l->staged.mark = r->staged.mark;
+		staged_set_workers(&l->staged, &r->staged.workers);
+	}
+	l->type = r->type ? (uint8_t)r->type : WRITE_ASYNC_THROUGH;
+	l->writing = l->refused = false;
+	if (!c.mount && !r->staged.draft) /* the journal has all of it */
+		l->needs = 0;
+	backlog_sort(ns, slot);
+	sums_enter(ns, slot);
+	res->id = inode_id(ns, slot);
+	return 0;
+}
+
+int restage_apply(struct namespace *ns, const struct restage_record *r,
+		  struct namespace_result *res)
+{
+	struct step *s;
+	struct lag *l;
+	uint32_t slot;
+
+	if (r->workers.n > DURABLE_MAX)
+		return -EINVAL;
+	l = inode_lookup(ns, r->id, &slot) ? NULL : lag_of(ns, slot);
+	if (!l || !l->staged.draft)
+		return -ESTALE;
+	staged_set_workers(&l->staged, &r->workers);
+	s = step_find(ns, l->step);
+	if (s && s->id == r->id)
+		staged_set_workers(&s->staged, &r->workers);
+	res->id = r->id;
+	return 0;
+}
