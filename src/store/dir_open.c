@@ -206,6 +206,14 @@ static int share_disk(struct dir *d, unsigned percent, struct err *err)
 	return 0;
 }
 
+void dir_fit(struct dir *d)
+{
+	if (!d->draft_bytes || d->service == OUT_OF_SERVICE)
+		return;
+	d->capacity += d->draft_bytes / 100 * d->percent;
+	fit(d);
+}
+
 /* A disk that fails is no reason not to start, a mistake of the operator is. */
 static bool is_disks_fault(int code)
 {
@@ -223,6 +231,7 @@ int dir_open(struct dir *d, struct store *s, const struct store_dir *o,
 	d->path = mem_str(o->path);
 	d->tier = o->tier;
 	d->capacity = o->capacity;
+	d->percent = o->percent;
 	d->max_entries = UINT64_MAX;
 	d->fd = d->lock_fd = d->index_fd = -1;
 	d->evictor = policy->create();

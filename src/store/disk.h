@@ -6,6 +6,7 @@
  * log of index.h; and XX/ID.SEQ, the backing file of one version of one file,
  * sparse, each byte at its own offset.  SEQ tells the backing files of one id
  * apart, so that one that is going does not meet one that is coming.
+ * Drafts have a folder of their own: draft_log.h.
  *
  * One mutex guards all that changes; it is never held over I/O or a callback.
  * Functions named _locked are called with it.  An entry stays in memory while
@@ -132,7 +133,9 @@ enum service {
 	OUT_OF_SERVICE,
 };
 
-struct mover; /* mover.c */
+struct mover;  /* mover.c */
+struct shelf;  /* draft_log.h */
+struct drafts; /* draft_table.h */
 
 struct dir {
 	struct store *store;
@@ -141,8 +144,11 @@ struct dir {
 	bool in_memory; /* its file system is */
 	int fd, lock_fd;
 	uint64_t capacity;
+	unsigned percent; /* of its disk, if the capacity is that; or 0 */
 	struct workpool *pool;
 	struct workpool *fills; /* No read queues behind these. */
+	struct workpool *drafting; /* NULL until a draft is written */
+	struct shelf *shelf;       /* where that is */
 	struct evictor *evictor;
 	atomic_bool may_not_wait; /* RWF_NOWAIT works here, as far as known */
 	struct chore *reaper, *checker;
@@ -159,7 +165,7 @@ struct dir {
 	uint64_t n_entries;
 	uint64_t max_entries; /* that the disk has inodes for, as last seen */
 	bool lacked_inodes;   /* it has been said */
-	uint64_t entry_bytes, granted_bytes;
+	uint64_t entry_bytes, granted_bytes, draft_bytes;
 	uint64_t leaving_bytes;  /* of entry_bytes: doomed, not removed yet */
 	uint64_t promised_bytes; /* of them: charged a second time already, to
 				    who waits for the removal */
@@ -204,6 +210,8 @@ struct store {
 	uint64_t scrub_rate, scrub_interval_ms;
 	void (*failed)(void *owner, const char *dir, const struct err *err);
 	void *owner;
+
+	struct drafts *drafts; /* of the thread that has opened it */
 
 	atomic_bool full; /* a directory has been, once */
 
@@ -280,6 +288,7 @@ void entry_path(const struct entry *e, char path[40]);
 int entry_open_file(const struct entry *e, int flags);
 /* A new one, for writing. */
 int entry_create_file(struct entry *e);
+int entry_make_subdir(struct entry *e);
 
 /* dir.c */
 struct entry *dir_next_locked(struct dir *d, struct list *after);
@@ -379,6 +388,8 @@ bool read_verifies(struct entry *e);
 /* dir_open.c */
 int dir_open(struct dir *d, struct store *s, const struct store_dir *o,
 	     const struct evictor_ops *policy, struct err *err) MUST_CHECK;
+/* Its drafts are known: what is cached has the rest of the room. */
+void dir_fit(struct dir *d);
 /* No work may be in flight.  Lets its threads end. */
 void dir_close(struct dir *d);
 
@@ -387,6 +398,12 @@ void store_changed_locked(struct store *s, uint64_t file,
 			  enum store_change what);
 /* Has the holders of granted files let them go. */
 void store_ask_back(struct store *s, const uint64_t *files, size_t n);
+
+/* draft_load.c */
+void draft_tables_open(struct store *s, uint64_t memory);
+/* Those of the cluster that the store has now, in place of all others. */
+void draft_load_all(struct store *s);
+void draft_tables_close(struct store *s);
 
 /* tiers.c */
 /* The slowest tier that is in service; TIER_AUTO: there is none. */

@@ -216,7 +216,7 @@ static int begin(struct fill *f)
 	return rv;
 }
 
-static int make_subdir(struct entry *e)
+int entry_make_subdir(struct entry *e)
 {
 	struct dir *d = e->dir;
 	unsigned i = (unsigned)(e->node.id % N_SUBDIRS);
@@ -239,7 +239,7 @@ int entry_create_file(struct entry *e)
 
 	if (fd != -ENOENT)
 		return fd;
-	rv = make_subdir(e);
+	rv = entry_make_subdir(e);
 	return rv ? rv : entry_open_file(e, O_WRONLY | O_CREAT);
 }
 

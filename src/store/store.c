@@ -19,6 +19,9 @@ static void close_dirs(struct store *s)
 	unsigned i;
 
 	for (i = 0; i < s->n_dirs; i++)
+		if (s->dirs[i].drafting)
+			workpool_close(s->dirs[i].drafting);
+	for (i = 0; i < s->n_dirs; i++)
 		if (s->dirs[i].fills)
 			workpool_close(s->dirs[i].fills);
 	for (i = 0; i < s->n_dirs; i++)
@@ -88,6 +91,7 @@ int store_open(struct store **out, const struct store_options *options,
 	s->failed = options->failed;
 	s->owner = options->owner;
 	mutex_init(&s->mutex);
+	draft_tables_open(s, options->draft_memory);
 	for (i = 0; i < options->n_dirs && !rv; i++, s->n_dirs++)
 		rv = dir_open(&s->dirs[i], s, &options->dirs[i], policy, err);
 	if (!rv)
@@ -98,6 +102,9 @@ int store_open(struct store **out, const struct store_options *options,
 		store_close(s);
 		return rv;
 	}
+	draft_load_all(s);
+	for (i = 0; i < s->n_dirs; i++)
+		dir_fit(&s->dirs[i]);
 	tiers_opened(s);
 	for (i = 0; i < s->n_dirs; i++)
 		scrub_open(&s->dirs[i]);
@@ -111,6 +118,7 @@ void store_close(struct store *s)
 	s->closing = true;
 	mutex_unlock(&s->mutex);
 	close_dirs(s);
+	draft_tables_close(s);
 	free_held(s);
 	rules_close(s);
 	map_close(&s->files);
@@ -132,16 +140,22 @@ const uint8_t *store_cluster(const struct store *s)
 	return s->cluster;
 }
 
-bool store_bind(struct store *s, const uint8_t cluster[16])
+bool store_is_bound(const struct store *s)
 {
 	static const uint8_t unknown[16];
+
+	return memcmp(s->cluster, unknown, sizeof(unknown)) != 0;
+}
+
+bool store_bind(struct store *s, const uint8_t cluster[16])
+{
 	bool same, empty;
 	struct list gone;
 	unsigned i;
 
 	mutex_lock(&s->mutex);
 	same = memcmp(s->cluster, cluster, sizeof(s->cluster)) == 0;
-	empty = !same && memcmp(s->cluster, unknown, sizeof(unknown)) != 0;
+	empty = !same && store_is_bound(s);
 	memcpy(s->cluster, cluster, sizeof(s->cluster));
 	s->binding += empty;
 	mutex_unlock(&s->mutex);
@@ -155,6 +169,8 @@ bool store_bind(struct store *s, const uint8_t cluster[16])
 		dir_remove_all(&gone);
 		index_flush(&s->dirs[i]);
 	}
+	if (!same)
+		draft_load_all(s);
 	return empty;
 }
 

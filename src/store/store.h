@@ -53,6 +53,9 @@ struct store_options {
 	/* How fast a directory is scrubbed, bytes a second, 0: no limit; and
 	 * how often, 0: when store_scrub() says so. */
 	uint64_t scrub_rate, scrub_interval_ms;
+	/* Bytes for the tables of drafts (drafts.h); 0: an eighth of what the
+	 * process may use. */
+	uint64_t draft_memory;
 	/* Called on any thread when a directory goes out of service. */
 	void (*failed)(void *owner, const char *dir, const struct err *err);
 	void *owner;
@@ -69,6 +72,7 @@ int store_open(struct store **out, const struct store_options *options,
 bool store_bind(struct store *s, const uint8_t cluster[16]);
 /* That cluster, all zero if it is not known; on the same thread. */
 const uint8_t *store_cluster(const struct store *s);
+bool store_is_bound(const struct store *s); /* to one that is known */
 /* No request may be in flight.  Leaves the mark of a clean stop. */
 void store_close(struct store *s);
 

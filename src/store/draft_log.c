@@ -1,0 +1,480 @@
+/*
+ * Appends to the log of a draft, on a disk thread.
+ *
+ * When all goes well: each piece gets its place and its checksum, cached files
+ * go to make room, and the record is written with its bytes.  The disk is told
+ * to write as they come, so that little is left for the sync of a seal.
+ *
+ * What can fail:
+ *	room       nothing was written
+ *	a write    the files are cut back to the last record, and the same can
+ *		   be tried again
+ *	a sync     the page cache may show bytes that the disk never gets: the
+ *		   files are cut back to what was synced, and take no more
+ */
+
+#include "store/draft_log.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/crc32c.h"
+#include "store/file_io.h"
+
+#define FLUSH_BYTES (UINT64_C(4) << 20)
+/* So much at most is not synced, and has to be compared at the next start. */
+#define SYNC_BYTES (UINT64_C(256) << 20)
+/* Shorter writes are gathered, since a copy costs less than a system call. */
+#define GATHERED ((size_t)32 << 10)
+
+/* One append. */
+struct append {
+	struct log_files *files;
+	struct log_files next; /* as they are with the record */
+	uint64_t record_at;
+	int log, data; /* descriptors, or -1 */
+};
+
+void log_path(const struct log_files *f, bool data, char path[LOG_PATH])
+{
+	const int n = snprintf(path, LOG_PATH, "%s/%016" PRIx64 ".%" PRIx64,
+			       f->shelf->name, f->draft, f->seq);
+
+	if (!data)
+		snprintf(path + n, (size_t)(LOG_PATH - n), ".%" PRIx64,
+			 f->head);
+}
+
+uint64_t record_size(const struct record_head *head)
+{
+	return sizeof(*head) + head->n_runs * sizeof(struct run) +
+	       head->n_pieces * sizeof(struct piece);
+}
+
+uint32_t record_sum(const struct draft_record *r, uint64_t at)
+{
+	const struct record_head *head = &r->head;
+	uint32_t sum = crc32c(0, &at, sizeof(at));
+
+	sum = crc32c(sum, (const char *)&head->flags,
+		     sizeof(*head) - offsetof(struct record_head, flags));
+	if (head->n_runs)
+		sum = crc32c(sum, r->runs, head->n_runs * sizeof(*r->runs));
+	if (head->n_pieces)
+		sum = crc32c(sum, r->pieces,
+			     head->n_pieces * sizeof(*r->pieces));
+	return sum;
+}
+
+/* ---- room ---- */
+
+static uint64_t file_bytes(uint64_t len)
+{
+	return len ? (len + DISK_UNIT - 1) / DISK_UNIT * DISK_UNIT + INODE_SHARE
+		   : 0;
+}
+
+/* With the records that follow a seal, for which no room is looked for. */
+static uint64_t disk_bytes(struct log_ends end)
+{
+	return file_bytes(end.data) +
+	       file_bytes(end.log ? end.log + 2 * sizeof(struct record_head)
+				  : 0);
+}
+
+static void charge_locked(struct log_files *f, uint64_t bytes)
+{
+	if (!f->shelf->aside)
+		f->shelf->dir->draft_bytes += bytes - f->charged;
+	f->charged = bytes;
+}
+
+void log_charge(struct log_files *f)
+{
+	struct store *s = f->shelf->dir->store;
+
+	mutex_lock(&s->mutex);
+	charge_locked(f, disk_bytes(f->end));
+	mutex_unlock(&s->mutex);
+}
+
+static int make_room(struct log_files *f, struct log_ends end, bool *hopeless)
+{
+	const uint64_t bytes = disk_bytes(end);
+	struct dir *d = f->shelf->dir;
+	struct buffer ask = { 0 };
+	struct list gone;
+	int rv = -ENOSPC;
+
+	if (bytes <= f->charged)
+		return 0;
+	list_init(&gone);
+	mutex_lock(&d->store->mutex);
+	*hopeless = bytes + dir_used_locked(d) - d->entry_bytes -
+			    d->draft_bytes + DIR_SLACK >
+		    d->capacity;
+	if (!*hopeless)
+		rv = room_make_locked(d, NULL,
+				      (struct room){ bytes - f->charged, 0 },
+				      &gone, &ask);
+	/* Pinned files have the rest. */
+	*hopeless |= rv == ERR_NOT_ADMITTED && d->draft_bytes == f->charged &&
+		     !d->leaving_bytes;
+	if (!rv)
+		charge_locked(f, bytes);
+	mutex_unlock(&d->store->mutex);
+	dir_remove_all(&gone);
+	room_ask(d->store, &ask);
+	return rv ? -ENOSPC : 0;
+}
+
+/* ---- where the bytes go ---- */
+
+/* Places the pieces that go on in order, and gives all their checksums. */
+static void place_in_order(struct log_files *next, struct draft_record *r,
+			   const void *const *bytes)
+{
+	const bool in_head = !next->end.log && r->head.flags & RECORD_SEALS;
+	uint64_t *end = in_head ? &next->head : &next->end.data;
+	struct piece *piece;
+	uint32_t i;
+
+	next->scattered |= next->head > 0;
+	for (i = 0; i < r->head.n_pieces; i++) {
+		piece = &r->pieces[i];
+		if (piece->kind != STORE_WRITE || !piece->len)
+			continue;
+		if (piece->offset == next->next && piece->offset % STORE_PAGE)
+			piece->seed = next->sum;
+		next->sum = piece->sum = crc32c(piece->seed, bytes[i], piece->len);
+		next->next = piece->offset + piece->len;
+		next->scattered |= piece->offset != *end;
+		if (next->scattered) {
+			piece->at = UINT64_MAX;
+			r->head.bytes += piece->len;
+		} else {
+			piece->at = piece->offset;
+			piece->flags |= in_head ? 0 : PIECE_APART;
+			*end += piece->len;
+		}
+	}
+}
+
+/* The others lie behind the record, which is complete then. */
+static void place(struct append *a, struct draft_record *r,
+		  const void *const *bytes)
+{
+	uint64_t at;
+	uint32_t i;
+
+	place_in_order(&a->next, r, bytes);
+	a->record_at = a->next.end.log ? a->next.end.log : a->next.head;
+	at = a->record_at + record_size(&r->head);
+	for (i = 0; i < r->head.n_pieces; i++) {
+		if (r->pieces[i].at != UINT64_MAX)
+			continue;
+		r->pieces[i].at = at;
+		at += r->pieces[i].len;
+	}
+	a->next.end.log = at;
+	r->head.magic = DRAFT_MAGIC;
+	r->head.crc = record_sum(r, a->record_at);
+}
+
+/* ---- writing ---- */
+
+/* Bytes on their way to one file: `len` of the caller's, or `gathered`. */
+struct output {
+	int fd, code;
+	uint64_t at;
+	const char *bytes;
+	size_t len;
+	struct buffer gathered;
+};
+
+static void output_write(struct output *o, const void *bytes, size_t len)
+{
+	if (!o->code)
+		o->code = file_write_at(o->fd, bytes, len, o->at);
+	o->at += len;
+}
+
+static void output_settle(struct output *o, bool all)
+{
+	if (o->len && o->len < GATHERED) {
+		memcpy(buffer_add(&o->gathered, o->len), o->bytes, o->len);
+		o->len = 0;
+	}
+	if (o->len || all) {
+		output_write(o, o->gathered.at, o->gathered.len);
+		output_write(o, o->bytes, o->len);
+		o->gathered.len = o->len = 0;
+	}
+}
+
+static void output_add(struct output *o, const void *bytes, size_t len)
+{
+	if (!o->len || o->bytes + o->len != bytes) {
+		output_settle(o, false);
+		o->bytes = bytes;
+	}
+	o->len += len;
+}
+
+static int output_end(struct output *o)
+{
+	output_settle(o, true);
+	buffer_close(&o->gathered);
+	return o->code;
+}
+
+static int write_record(struct append *a, const struct draft_record *r,
+			const void *const *bytes)
+{
+	struct output log = { .fd = a->log, .at = a->files->end.log };
+	struct output data = { .fd = a->data, .at = a->files->end.data };
+	const struct piece *piece;
+	uint32_t i;
+
+	for (i = 0; i < r->head.n_pieces; i++) {
+		piece = &r->pieces[i];
+		if (bytes[i] && piece->flags & PIECE_APART)
+			output_add(&data, bytes[i], piece->len);
+		else if (bytes[i] && piece->at < a->record_at)
+			output_add(&log, bytes[i], piece->len);
+	}
+	log.code = output_end(&data);
+	output_add(&log, &r->head, sizeof(r->head));
+	output_add(&log, r->runs, r->head.n_runs * sizeof(*r->runs));
+	output_add(&log, r->pieces, r->head.n_pieces * sizeof(*r->pieces));
+	for (i = 0; i < r->head.n_pieces; i++) {
+		piece = &r->pieces[i];
+		if (bytes[i] && !(piece->flags & PIECE_APART) &&
+		    piece->at > a->record_at)
+			output_add(&log, bytes[i], piece->len);
+	}
+	return output_end(&log);
+}
+
+static int open_file(const struct log_files *f, bool data, bool is_new)
+{
+	const int flags = O_WRONLY | O_CLOEXEC | (is_new ? O_CREAT : 0);
+	const int dir = f->shelf->dir->fd;
+	char path[LOG_PATH];
+	int fd;
+
+	log_path(f, data, path);
+	fd = openat(dir, path, flags, 0600);
+	if (fd < 0 && errno == ENOENT && is_new &&
+	    (mkdirat(dir, f->shelf->name, 0700) == 0 || errno == EEXIST))
+		fd = openat(dir, path, flags, 0600);
+	return fd < 0 ? -errno : fd;
+}
+
+static void remove_file(const struct log_files *f, bool data)
+{
+	char path[LOG_PATH];
+
+	log_path(f, data, path);
+	(void)unlinkat(f->shelf->dir->fd, path, 0);
+}
+
+void log_remove(struct log_files *f)
+{
+	remove_file(f, false);
+	if (f->end.data || f->torn)
+		remove_file(f, true);
+	f->end = (struct log_ends){ 0 };
+	log_charge(f);
+}
+
+static bool syncs(const struct log_files *f)
+{
+	return f->shelf->dir->store->threads > 0;
+}
+
+/* The cut is synced, or records behind it could come back after new ones. */
+static int cut_file(struct log_files *f, bool data, uint64_t len)
+{
+	int fd, rv = 0;
+
+	if (!len) {
+		remove_file(f, data);
+		return 0;
+	}
+	fd = open_file(f, data, false);
+	if (fd < 0)
+		return fd;
+	if (ftruncate(fd, (off_t)len) < 0) {
+		rv = -errno;
+	} else if (syncs(f) && fdatasync(fd) < 0) {
+		rv = -errno;
+		f->failed = true;
+	}
+	close(fd);
+	return rv;
+}
+
+static int cut(struct log_files *f, struct log_ends end)
+{
+	int rv = cut_file(f, false, end.log);
+
+	if (!rv)
+		rv = cut_file(f, true, end.data);
+	f->torn = rv != 0;
+	return rv;
+}
+
+/* ---- syncing ---- */
+
+static int sync_folder(struct shelf *shelf)
+{
+	const int fd = openat(shelf->dir->fd, shelf->name,
+			      O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	const int rv = fd < 0 || fsync(fd) < 0 ? -errno : 0;
+
+	if (fd >= 0)
+		close(fd);
+	return rv;
+}
+
+/* Those of all files that were made before the call. */
+static int sync_names(struct shelf *shelf)
+{
+	uint64_t asked;
+	int rv = 0;
+
+	if (!atomic_load(&shelf->rooted)) {
+		if (fsync(shelf->dir->fd) < 0)
+			return -errno;
+		atomic_store(&shelf->rooted, true);
+	}
+	if (shelf->syncs_names)
+		return 0;
+	asked = atomic_fetch_add(&shelf->asked, 1) + 1;
+	mutex_lock(&shelf->syncing);
+	if (shelf->synced < asked) {
+		asked = atomic_load(&shelf->asked);
+		rv = sync_folder(shelf);
+		shelf->synced = rv ? shelf->synced : asked;
+	}
+	mutex_unlock(&shelf->syncing);
+	return rv;
+}
+
+static void flush(int fd, uint64_t *flushed, uint64_t end)
+{
+	/* The last page is not whole yet, and would be written twice. */
+	end -= end % DISK_UNIT;
+	if (fd < 0 || end < *flushed + FLUSH_BYTES)
+		return;
+	(void)sync_file_range(fd, (off_t)*flushed, (off_t)(end - *flushed),
+			      SYNC_FILE_RANGE_WRITE);
+	*flushed = end;
+}
+
+/* Without it the next start has more to compare, and that is all. */
+static void note_synced(struct append *a)
+{
+	struct draft_record r = {
+		.head = { .magic = DRAFT_MAGIC, .flags = RECORD_SYNCED },
+	};
+	struct log_files *f = &a->next;
+
+	r.head.crc = record_sum(&r, f->end.log);
+	if (!file_write_at(a->log, &r.head, sizeof(r.head), f->end.log))
+		f->end.log += sizeof(r.head);
+	f->synced = f->kept = f->flushed = f->end;
+}
+
+static int sync_files(struct append *a)
+{
+	struct log_files *f = &a->next;
+	const bool has_data = f->end.data > f->synced.data;
+	int rv = 0;
+
+	if (syncs(f) && ((has_data && fdatasync(a->data) < 0) ||
+			 fdatasync(a->log) < 0)) {
+		a->files->failed = true;
+		return -errno;
+	}
+	if (syncs(f) && (!f->synced.log || (has_data && !f->synced.data)))
+		rv = sync_names(f->shelf);
+	if (!rv)
+		note_synced(a);
+	return rv;
+}
+
+static int write_files(struct append *a, const struct draft_record *r,
+		       const void *const *bytes)
+{
+	struct log_files *f = &a->next;
+	int rv;
+
+	a->log = open_file(f, false, !a->files->end.log);
+	if (a->log < 0)
+		return a->log;
+	if (f->end.data > f->synced.data) {
+		a->data = open_file(f, true, !a->files->end.data);
+		if (a->data < 0)
+			return a->data;
+	}
+	rv = write_record(a, r, bytes);
+	if (rv)
+		return rv;
+	if (r->head.flags & RECORD_SEALS ||
+	    f->end.log + f->end.data >
+		    f->synced.log + f->synced.data + SYNC_BYTES)
+		return sync_files(a);
+	if (syncs(f)) {
+		flush(a->data, &f->flushed.data, f->end.data);
+		flush(a->log, &f->flushed.log, f->end.log);
+	}
+	return 0;
+}
+
+/* Some file systems tell of a failed write only here, and of any that was not
+ * synced. */
+static int close_file(struct append *a, int fd, int rv)
+{
+	if (fd < 0 || close(fd) == 0 || errno == EINTR)
+		return rv;
+	a->files->failed = true;
+	return rv ? rv : -errno;
+}
+
+int log_append(struct log_files *f, struct draft_record *r,
+	       const void *const *bytes, bool *hopeless)
+{
+	struct append a = { .files = f, .log = -1, .data = -1 };
+	int rv = f->failed ? -EIO : 0;
+
+	if (!rv && f->torn)
+		rv = cut(f, f->end);
+	if (rv)
+		return rv;
+	a.next = *f;
+	place(&a, r, bytes);
+	if (r->head.n_pieces)
+		rv = make_room(f, a.next.end, hopeless);
+	if (rv)
+		return rv;
+	a.next.charged = f->charged;
+	rv = write_files(&a, r, bytes);
+	rv = close_file(&a, a.data, close_file(&a, a.log, rv));
+	if (!rv) {
+		*f = a.next;
+	} else {
+		/* The name of a new log is that of this attempt. */
+		if (!f->end.log)
+			remove_file(&a.next, false);
+		(void)cut(f, f->failed ? f->kept : f->end);
+	}
+	if (f->charged != disk_bytes(f->end))
+		log_charge(f);
+	return rv;
+}

@@ -1,0 +1,211 @@
+/*
+ * Reads the content of a draft at a mark.
+ *
+ * When all goes well: the loop finds the pieces that make up the range, and a
+ * disk thread lays them over each other, each compared with its checksum.
+ * Those that lie in the range whole are read straight into the caller's buffer.
+ *
+ * What can fail: the draft is dropped meanwhile, and then it is not here; or
+ * its bytes are wrong, and then it is known as damaged, and stays.
+ */
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/crc32c.h"
+#include "base/mem.h"
+#include "runtime/buffer.h"
+#include "runtime/io.h"
+#include "store/draft_table.h"
+
+#define LOG_MODULE "store"
+#include "runtime/log.h"
+
+struct draft_read {
+	struct task task;
+	struct store_draft_req *req;
+	struct draft_log *log;
+	struct log_reader reader;
+	struct layers layers;
+};
+
+void log_reader_open(struct log_reader *r, const struct log_files *f)
+{
+	*r = (struct log_reader){ .dir = f->shelf->dir->fd, .fds = { -1, -1 } };
+	log_path(f, false, r->paths[0]);
+	log_path(f, true, r->paths[1]);
+}
+
+void log_reader_close(struct log_reader *r)
+{
+	size_t i;
+
+	for (i = 0; i < ARRAY_SIZE(r->fds); i++)
+		if (r->fds[i] >= 0)
+			close(r->fds[i]);
+	buffer_put(r->page, STORE_PAGE);
+}
+
+/* `n` pieces that lie side by side. */
+static int read_pieces(struct log_reader *r, const struct piece *piece,
+		       size_t n, char *to)
+{
+	const size_t len = piece[n - 1].at + piece[n - 1].len - piece->at;
+	const bool apart = piece->flags & PIECE_APART;
+	ssize_t got;
+
+	if (r->fds[apart] < 0)
+		r->fds[apart] =
+			openat(r->dir, r->paths[apart], O_RDONLY | O_CLOEXEC);
+	if (r->fds[apart] < 0)
+		return errno == ENOENT ? -EBADMSG : -errno;
+	got = io_read_at(r->fds[apart], to, len, (off_t)piece->at);
+	if (got != (ssize_t)len)
+		return got < 0 ? (int)got : -EBADMSG;
+	for (; n; n--, to += piece++->len)
+		if (crc32c(piece->seed, to, piece->len) != piece->sum)
+			return -EBADMSG;
+	return 0;
+}
+
+int log_reader_check(struct log_reader *r, const struct piece *piece)
+{
+	if (!r->page)
+		r->page = buffer_get(STORE_PAGE);
+	return read_pieces(r, piece, 1, r->page);
+}
+
+/* How many of the `most` pieces from this one on are read at once. */
+static size_t count_adjacent(const struct piece *piece, size_t most,
+			     uint64_t end)
+{
+	size_t n;
+
+	for (n = 1; n < most; n++, piece++)
+		if (piece[1].kind != STORE_WRITE ||
+		    (piece[1].flags ^ piece->flags) & PIECE_APART ||
+		    piece[1].offset != piece->offset + piece->len ||
+		    piece[1].at != piece->at + piece->len ||
+		    piece[1].offset + piece[1].len > end)
+			break;
+	return n;
+}
+
+static ssize_t read_work(struct task *t)
+{
+	struct draft_read *r = container_of(t, struct draft_read, task);
+	const uint64_t offset = r->req->offset, end = offset + r->req->len;
+	const struct piece *piece;
+	char *buf = r->req->buf;
+	uint64_t from, to;
+	size_t i, n;
+	int rv = 0;
+
+	if (r->layers.has_gaps)
+		memset(buf, 0, r->req->len);
+	for (i = 0; i < r->layers.n && !rv; i += n) {
+		piece = &r->layers.at[i];
+		from = piece->offset > offset ? piece->offset : offset;
+		to = piece->offset + piece->len;
+		to = to < end ? to : end;
+		n = 1;
+		if (piece->kind != STORE_WRITE) {
+			memset(buf + (from - offset), 0, to - from);
+		} else if (to - from == piece->len) {
+			n = count_adjacent(piece, r->layers.n - i, end);
+			rv = read_pieces(&r->reader, piece, n,
+					 buf + (from - offset));
+		} else if (!(rv = log_reader_check(&r->reader, piece))) {
+			memcpy(buf + (from - offset),
+			       r->reader.page + (from - piece->offset),
+			       to - from);
+		}
+	}
+	log_reader_close(&r->reader);
+	return rv;
+}
+
+static int missing(struct store_draft_req *req)
+{
+	return err_set(&req->err, -ENODATA,
+		       "draft %016" PRIx64 " with %" PRIu64
+		       " edits is not at this worker",
+		       req->draft, req->mark);
+}
+
+static void on_missing(struct task *t)
+{
+	struct store_draft_req *req =
+		container_of(t, struct store_draft_req, task);
+
+	req->done(req, missing(req));
+}
+
+static int read_failed(struct draft_read *r, int code)
+{
+	const char *dir = r->log->named.shelf->dir->path;
+	struct store_draft_req *req = r->req;
+
+	if (r->log->leaving)
+		return missing(req);
+	if (code != -EBADMSG && code != -EIO)
+		return err_set(&req->err, code, "%s/%s: read: %s", dir,
+			       r->reader.paths[0], err_text(code));
+	err_set(&req->err, -EIO,
+		"%s/%s: what was written near byte %" PRIu64
+		" of the file is damaged on this disk",
+		dir, r->reader.paths[0], req->offset);
+	if (!r->log->damaged)
+		log_error("draft damaged", "error=\"%s\"", req->err.msg);
+	r->log->damaged = true;
+	return -EIO;
+}
+
+static void on_read(struct task *t)
+{
+	struct draft_read *r = container_of(t, struct draft_read, task);
+	const int code = t->status ? read_failed(r, (int)t->status) : 0;
+	struct store_draft_req *req = r->req;
+
+	log_put(r->log);
+	free(r->layers.at);
+	free(r);
+	req->done(req, code);
+}
+
+void store_draft_read(struct store *s, struct store_draft_req *req,
+		      store_draft_fn done)
+{
+	const struct branch *b = draft_branch_at(s, req->draft, req->mark);
+	uint64_t end, hole_end;
+	struct draft_read *r;
+	struct view view;
+
+	req->done = done;
+	if (!b) {
+		loop_post(s->loop, &req->task, on_missing);
+		return;
+	}
+	req->length = branch_length(b, req->mark);
+	if (req->offset >= req->length)
+		req->len = 0;
+	else if (req->len > req->length - req->offset)
+		req->len = (size_t)(req->length - req->offset);
+	end = req->offset + req->len;
+	hole_end = end < req->length ? pieces_hole_end(&b->log->pieces, end) : 0;
+	hole_end = hole_end < req->length ? hole_end : req->length;
+	req->hole = hole_end > end ? hole_end - end : 0;
+
+	r = mem_alloc(sizeof(*r));
+	r->req = req;
+	r->log = b->log;
+	r->log->users++;
+	view = branch_view(b, req->mark);
+	pieces_find(&r->log->pieces, &view, req->offset, req->len, &r->layers);
+	log_reader_open(&r->reader, &r->log->named);
+	workpool_submit(r->log->named.shelf->dir->pool, s->loop, &r->task,
+			read_work, on_read);
+}

@@ -1,0 +1,297 @@
+/* What is known of drafts without a look at their files. */
+
+#include "store/draft_table.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+
+/* Of a draft with one branch and its log, and what the worker has for it. */
+#define DRAFT_MEMORY 1024
+
+struct draft_log *log_new(struct shelf *shelf, uint64_t draft, uint64_t seq)
+{
+	struct draft_log *log = mem_alloc(sizeof(*log));
+
+	log->files.shelf = shelf;
+	log->files.draft = draft;
+	log->files.seq = seq;
+	log->named = log->files;
+	list_init(&log->branches);
+	list_init(&log->jobs);
+	return log;
+}
+
+static struct drafts *drafts_of(const struct draft_log *log)
+{
+	return log->named.shelf->dir->store->drafts;
+}
+
+void log_put(struct draft_log *log)
+{
+	if (--log->users)
+		return;
+	drafts_of(log)->memory -= (uint64_t)log->pieces.n * PIECE_MEMORY;
+	pieces_close(&log->pieces);
+	free(log);
+}
+
+struct branch *branch_new(struct draft_log *log, uint64_t draft,
+			  const struct run *runs, size_t n_runs)
+{
+	struct branch *b = mem_alloc(sizeof(*b));
+
+	b->log = log;
+	b->draft = draft;
+	b->runs = n_runs ? mem_copy(runs, n_runs * sizeof(*runs)) : NULL;
+	b->n_runs = n_runs;
+	list_init(&b->link);
+	list_push_back(&log->branches, &b->in_log);
+	log->users++;
+	drafts_of(log)->memory += DRAFT_MEMORY;
+	return b;
+}
+
+void branch_free(struct branch *b)
+{
+	drafts_of(b->log)->memory -= DRAFT_MEMORY;
+	list_remove(&b->link);
+	list_remove(&b->in_log);
+	log_put(b->log);
+	free(b->ends.at);
+	free(b->runs);
+	free(b);
+}
+
+void branch_apply(struct branch *b, const struct draft_record *r)
+{
+	struct pieces *all = &b->log->pieces;
+	const uint32_t n = r->head.n_pieces;
+	uint32_t i;
+
+	if (n && (!b->n_runs || b->runs[b->n_runs - 1].to != all->n)) {
+		b->runs = mem_resize(b->runs, b->n_runs + 1, sizeof(*b->runs));
+		b->runs[b->n_runs++] = (struct run){ all->n, all->n };
+	}
+	for (i = 0; i < n; i++) {
+		pieces_add(all, &r->pieces[i]);
+		b->runs[b->n_runs - 1].to = all->n;
+		if (r->pieces[i].flags & PIECE_LAST)
+			numbers_add(&b->ends, all->n);
+	}
+	drafts_of(b->log)->memory += (uint64_t)n * PIECE_MEMORY;
+	b->begun = true;
+	b->closed = r->head.flags & RECORD_CLOSES;
+	if (r->head.flags & RECORD_SEALS && b->ends.n)
+		b->sealed = branch_mark(b);
+}
+
+uint64_t branch_mark(const struct branch *b)
+{
+	return b->first + b->ends.n - 1;
+}
+
+struct view branch_view(const struct branch *b, uint64_t mark)
+{
+	return (struct view){ b->runs, b->n_runs, b->ends.at[mark - b->first] };
+}
+
+uint64_t branch_length(const struct branch *b, uint64_t mark)
+{
+	return b->log->pieces.at[b->ends.at[mark - b->first] - 1].length;
+}
+
+struct draft *draft_get(struct store *s, uint64_t id)
+{
+	struct draft *d = map_get(&s->drafts->by_id, id);
+
+	if (d)
+		return d;
+	d = mem_alloc(sizeof(*d));
+	d->id = id;
+	list_init(&d->branches);
+	list_init(&d->link);
+	map_put(&s->drafts->by_id, id, d);
+	return d;
+}
+
+struct branch *draft_branch_at(struct store *s, uint64_t id, uint64_t mark)
+{
+	const struct draft *d = map_get(&s->drafts->by_id, id);
+	struct branch *b, *found = NULL;
+	struct list *l;
+
+	if (!d)
+		return NULL;
+	for (l = d->branches.next; l != &d->branches; l = l->next) {
+		b = list_entry(l, struct branch, link);
+		if (mark >= b->first && mark <= branch_mark(b) &&
+		    (!found || found->log->damaged))
+			found = b;
+	}
+	return found;
+}
+
+struct branch *draft_top(const struct draft *d)
+{
+	struct branch *b, *top = NULL;
+	struct list *l;
+
+	if (!d)
+		return NULL;
+	for (l = d->branches.next; l != &d->branches; l = l->next) {
+		b = list_entry(l, struct branch, link);
+		if (!top || branch_mark(b) > branch_mark(top))
+			top = b;
+	}
+	return top;
+}
+
+void draft_free(struct store *s, struct draft *d)
+{
+	struct list *l;
+
+	if (map_get(&s->drafts->by_id, d->id) == d)
+		map_remove(&s->drafts->by_id, d->id);
+	while ((l = list_pop_front(&d->branches)))
+		branch_free(list_entry(l, struct branch, link));
+	if (d->pending)
+		branch_free(d->pending);
+	list_remove(&d->link);
+	free(d);
+}
+
+static bool is_memory(const struct dir *d)
+{
+	return d->in_memory || d->tier == TIER_MEMORY;
+}
+
+bool draft_may_lie_in(const struct dir *d)
+{
+	const struct store *s = d->store;
+	unsigned i;
+
+	for (i = 0; is_memory(d) && i < s->n_dirs; i++)
+		if (!is_memory(&s->dirs[i]) ||
+		    (d->tier == TIER_MEMORY && s->dirs[i].tier != TIER_MEMORY))
+			return false;
+	return true;
+}
+
+/* ---- what others ask ---- */
+
+static bool tell_state(const struct branch *b, uint64_t mark,
+		       struct store_draft_state *out)
+{
+	*out = (struct store_draft_state){
+		.ino = b->ino,
+		.bytes = b->log->bytes,
+		.mark = mark,
+		.length = branch_length(b, mark),
+		.sealed = b->sealed,
+		.closed = b->closed,
+		.damaged = b->log->damaged,
+	};
+	return true;
+}
+
+bool store_draft_state(struct store *s, uint64_t draft,
+		       struct store_draft_state *out)
+{
+	const struct draft *d = map_get(&s->drafts->by_id, draft);
+	const struct branch *top = draft_top(d), *b;
+	const struct list *l;
+
+	if (!top)
+		return false;
+	tell_state(top, branch_mark(top), out);
+	for (l = d->branches.next; l != &d->branches; l = l->next) {
+		b = list_entry(l, struct branch, link);
+		out->bytes += b == top ? 0 : b->log->bytes;
+		if (b->sealed > out->sealed)
+			out->sealed = b->sealed;
+	}
+	return true;
+}
+
+bool store_draft_state_at(struct store *s, uint64_t draft, uint64_t mark,
+			  struct store_draft_state *out)
+{
+	const struct branch *b = draft_branch_at(s, draft, mark);
+
+	return b && tell_state(b, mark, out);
+}
+
+bool store_draft_is_plain(struct store *s, uint64_t draft, uint64_t mark)
+{
+	const struct branch *b = draft_branch_at(s, draft, mark);
+	struct view view;
+	bool apart;
+
+	if (!b || b->log->damaged ||
+	    b->log->branches.next != b->log->branches.prev)
+		return false;
+	view = branch_view(b, mark);
+	return pieces_are_plain(&b->log->pieces, &view, &apart, NULL);
+}
+
+ssize_t store_draft_edits(struct store *s, uint64_t draft, uint64_t after,
+			  struct store_edit *out, size_t most)
+{
+	const struct branch *top = draft_top(map_get(&s->drafts->by_id, draft));
+	const struct branch *b = draft_branch_at(s, draft, after + 1);
+	const struct piece *first, *last;
+	size_t n;
+
+	if (top && after == branch_mark(top))
+		return 0;
+	if (!b || after < b->first || after > branch_mark(b))
+		return -ENODATA;
+	for (n = 0; n < most && after + n < branch_mark(b); n++) {
+		last = b->log->pieces.at + b->ends.at[after + n + 1 - b->first];
+		for (first = --last; !(first->flags & PIECE_FIRST);)
+			first--;
+		out[n] = (struct store_edit){
+			.kind = first->kind,
+			.offset = first->offset,
+		};
+		if (first->kind != STORE_RESIZE)
+			out[n].len = last->offset + last->len - first->offset;
+	}
+	return (ssize_t)n;
+}
+
+size_t store_list_drafts(struct store *s, uint64_t **drafts)
+{
+	const struct map *all = &s->drafts->by_id;
+	const struct map_slot *slot;
+	size_t at = 0, n = 0;
+
+	*drafts = mem_array(all->used + 1, sizeof(**drafts));
+	while ((slot = map_next(all, &at)))
+		if (draft_top(slot->value))
+			(*drafts)[n++] = slot->key;
+	return n;
+}
+
+void store_draft_totals(struct store *s, struct store_draft_totals *out)
+{
+	const struct drafts *all = s->drafts;
+	uint64_t room = 0, percent;
+	const struct dir *d;
+
+	*out = (struct store_draft_totals){ .drafts = all->by_id.used };
+	mutex_lock(&s->mutex);
+	for (d = s->dirs; d < s->dirs + s->n_dirs; d++) {
+		out->bytes += d->draft_bytes;
+		if (draft_may_lie_in(d) && d->service != OUT_OF_SERVICE)
+			room += d->capacity;
+	}
+	room -= room < s->totals.pinned ? room : s->totals.pinned;
+	mutex_unlock(&s->mutex);
+	percent = out->bytes / (room / 100 + 1);
+	if (percent < all->memory * 100 / all->max_memory)
+		percent = all->memory * 100 / all->max_memory;
+	out->percent = percent < 100 ? (unsigned)percent : 100;
+}

@@ -1,0 +1,265 @@
+/*
+ * Each region of the file lists the pieces that touch it.  A range is found by
+ * going back through that list, from the last piece of the content, until all
+ * of it is covered.  So an edit costs one entry, and a mark nothing.
+ */
+
+#include "store/pieces.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+
+#define FEW    16 /* The first pieces are not worth a table of regions. */
+#define WIDE   8  /* A hole of more regions is listed in none of them. */
+#define PROBED 4096 /* regions that are tried before all are gone through */
+
+static uint64_t least(uint64_t a, uint64_t b)
+{
+	return a < b ? a : b;
+}
+
+static uint64_t most(uint64_t a, uint64_t b)
+{
+	return a > b ? a : b;
+}
+
+void numbers_add(struct numbers *list, uint32_t number)
+{
+	if (list->n == list->room) {
+		list->room += list->room / 2 + 4;
+		list->at = mem_resize(list->at, list->room, sizeof(*list->at));
+	}
+	list->at[list->n++] = number;
+}
+
+void pieces_add(struct pieces *p, const struct piece *piece)
+{
+	const uint64_t last = (piece->offset + piece->len - 1) / REGION;
+	uint64_t region = piece->offset / REGION;
+	const uint32_t number = p->n;
+	struct numbers *list;
+
+	if (p->n == p->room) {
+		p->room += p->room / 2 + 2;
+		p->at = mem_resize(p->at, p->room, sizeof(*p->at));
+	}
+	p->at[p->n++] = *piece;
+	if (!piece->len)
+		return;
+	if (number < FEW || last - region >= WIDE) {
+		numbers_add(&p->wide, number);
+		return;
+	}
+	for (; region <= last; region++) {
+		list = map_get(&p->regions, region);
+		if (!list) {
+			list = mem_alloc(sizeof(*list));
+			map_put(&p->regions, region, list);
+		}
+		numbers_add(list, number);
+	}
+}
+
+void pieces_close(struct pieces *p)
+{
+	struct map_slot *slot;
+	size_t at = 0;
+
+	while ((slot = map_next(&p->regions, &at))) {
+		free(((struct numbers *)slot->value)->at);
+		free(slot->value);
+	}
+	map_close(&p->regions);
+	free(p->wide.at);
+	free(p->at);
+}
+
+/* ---- finding a range ---- */
+
+/* What no piece has covered yet, in ascending order. */
+struct gaps {
+	struct gap {
+		uint64_t from, to;
+	} *at;
+	size_t n, room;
+};
+
+/* Takes a range out of the gaps; whether any of it was in them. */
+static bool gaps_cover(struct gaps *g, uint64_t from, uint64_t to)
+{
+	size_t first = 0, last = g->n, middle, n = 0;
+	struct gap rest[2];
+
+	while (first < last) {
+		middle = (first + last) / 2;
+		if (g->at[middle].to <= from)
+			first = middle + 1;
+		else
+			last = middle;
+	}
+	while (last < g->n && g->at[last].from < to)
+		last++;
+	if (first == last)
+		return false;
+	if (g->at[first].from < from)
+		rest[n++] = (struct gap){ g->at[first].from, from };
+	if (g->at[last - 1].to > to)
+		rest[n++] = (struct gap){ to, g->at[last - 1].to };
+	if (g->n == g->room) {
+		g->room *= 2;
+		g->at = mem_resize(g->at, g->room, sizeof(*g->at));
+	}
+	memmove(g->at + first + n, g->at + last,
+		(g->n - last) * sizeof(*g->at));
+	memcpy(g->at + first, rest, n * sizeof(*rest));
+	g->n = g->n + n - (last - first);
+	return true;
+}
+
+/* How many of the list are before `end`. */
+static uint32_t count_before(const struct numbers *list, uint32_t end)
+{
+	uint32_t low = 0, high = list ? list->n : 0, middle;
+
+	while (low < high) {
+		middle = low + (high - low) / 2;
+		if (list->at[middle] < end)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low;
+}
+
+/* A hole is cut to the range, since it may reach into other regions. */
+static void layers_add(struct layers *out, const struct piece *piece,
+		       struct gap range)
+{
+	struct piece *layer;
+
+	if (out->n == out->room) {
+		out->room = out->room * 2 + 8;
+		out->at = mem_resize(out->at, out->room, sizeof(*out->at));
+	}
+	layer = &out->at[out->n++];
+	*layer = *piece;
+	if (piece->kind == STORE_WRITE)
+		return;
+	layer->offset = most(piece->offset, range.from);
+	layer->len =
+		least(piece->offset + piece->len, range.to) - layer->offset;
+}
+
+/* Adds the layers of a range in one region, the last one first. */
+static void find_in_region(const struct pieces *p, const struct view *view,
+			   struct gap range, struct gaps *gaps,
+			   struct layers *out)
+{
+	const struct numbers *near = map_get(&p->regions, range.from / REGION);
+	uint32_t n_near = count_before(near, view->end);
+	uint32_t n_wide = count_before(&p->wide, view->end);
+	size_t run = view->n_runs;
+	const struct piece *piece;
+	uint32_t number;
+
+	gaps->at[0] = range;
+	gaps->n = 1;
+	while (gaps->n && (n_near || n_wide)) {
+		if (n_near &&
+		    (!n_wide || near->at[n_near - 1] > p->wide.at[n_wide - 1]))
+			number = near->at[--n_near];
+		else
+			number = p->wide.at[--n_wide];
+		while (run && view->runs[run - 1].from > number)
+			run--;
+		if (!run || number >= view->runs[run - 1].to)
+			continue;
+		piece = &p->at[number];
+		if (gaps_cover(gaps, piece->offset, piece->offset + piece->len))
+			layers_add(out, piece, range);
+	}
+	out->has_gaps |= gaps->n > 0;
+}
+
+void pieces_find(const struct pieces *p, const struct view *view,
+		 uint64_t offset, uint64_t len, struct layers *out)
+{
+	struct gaps gaps = { .at = mem_array(8, sizeof(*gaps.at)), .room = 8 };
+	struct gap range = { .from = offset + len };
+	struct piece swapped;
+	size_t i;
+
+	*out = (struct layers){ 0 };
+	while (range.from > offset) {
+		range.to = range.from;
+		range.from = most((range.to - 1) / REGION * REGION, offset);
+		find_in_region(p, view, range, &gaps, out);
+	}
+	free(gaps.at);
+	for (i = 0; i < out->n / 2; i++) {
+		swapped = out->at[i];
+		out->at[i] = out->at[out->n - 1 - i];
+		out->at[out->n - 1 - i] = swapped;
+	}
+}
+
+uint64_t pieces_hole_end(const struct pieces *p, uint64_t offset)
+{
+	const uint64_t region = offset / REGION;
+	const struct map_slot *slot;
+	const struct piece *piece;
+	uint64_t end = UINT64_MAX;
+	size_t i, at = 0;
+
+	for (i = 0; i < least(p->n, FEW); i++) {
+		piece = &p->at[i];
+		if (piece->kind == STORE_WRITE &&
+		    piece->offset + piece->len > offset)
+			end = least(end, piece->offset);
+	}
+	for (i = 0; p->regions.used > PROBED && i < PROBED; i++)
+		if (map_get(&p->regions, region + i))
+			return most(least(end, (region + i) * REGION), offset);
+	while (end > offset && (slot = map_next(&p->regions, &at)))
+		if (slot->key >= region)
+			end = least(end, slot->key * REGION);
+	return most(end, offset);
+}
+
+uint64_t pieces_most_bytes(const struct pieces *p)
+{
+	return p->regions.used * REGION + FEW * STORE_PAGE;
+}
+
+bool pieces_are_plain(const struct pieces *p, const struct view *view,
+		      bool *apart, uint32_t *sums)
+{
+	const struct piece *piece;
+	const struct run *run;
+	uint64_t written = 0;
+	uint32_t i, sum = 0;
+
+	for (run = view->runs; run < view->runs + view->n_runs; run++) {
+		for (i = run->from; i < run->to && i < view->end; i++) {
+			piece = &p->at[i];
+			if (!piece->len || (piece->kind != STORE_WRITE &&
+					    piece->offset >= written))
+				continue;
+			if (!written)
+				*apart = piece->flags & PIECE_APART;
+			if (piece->kind != STORE_WRITE ||
+			    piece->offset != written || piece->at != written ||
+			    *apart != (bool)(piece->flags & PIECE_APART) ||
+			    piece->seed != (written % STORE_PAGE ? sum : 0) ||
+			    written + piece->len > p->at[view->end - 1].length)
+				return false;
+			sum = piece->sum;
+			if (sums)
+				sums[written / STORE_PAGE] = sum;
+			written += piece->len;
+		}
+	}
+	return written && written == p->at[view->end - 1].length;
+}
