@@ -204,7 +204,8 @@ static uint64_t whole_units(uint64_t bytes)
 uint64_t dir_used_locked(const struct dir *d)
 {
 	/* The directory itself and its lock take a unit each. */
-	return d->entry_bytes + d->draft_bytes + whole_units(d->index_bytes + d->pending.len) +
+	return d->entry_bytes + d->draft_bytes +
+	       whole_units(d->index_bytes + d->pending.len) +
 	       whole_units(d->index_rewrite) + (d->n_subdirs + 2) * DISK_UNIT;
 }
 

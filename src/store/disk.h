@@ -133,9 +133,9 @@ enum service {
 	OUT_OF_SERVICE,
 };
 
-struct mover;  /* mover.c */
-struct shelf;  /* draft_log.h */
-struct drafts; /* draft_table.h */
+struct mover;       /* mover.c */
+struct shelf;       /* draft_log.h */
+struct draft_table; /* draft_table.h */
 
 struct dir {
 	struct store *store;
@@ -146,7 +146,7 @@ struct dir {
 	uint64_t capacity;
 	unsigned percent; /* of its disk, if the capacity is that; or 0 */
 	struct workpool *pool;
-	struct workpool *fills; /* No read queues behind these. */
+	struct workpool *fills;    /* No read queues behind these. */
 	struct workpool *drafting; /* NULL until a draft is written */
 	struct shelf *shelf;       /* where that is */
 	struct evictor *evictor;
@@ -211,7 +211,7 @@ struct store {
 	void (*failed)(void *owner, const char *dir, const struct err *err);
 	void *owner;
 
-	struct drafts *drafts; /* of the thread that has opened it */
+	struct draft_table *drafts; /* of the thread that has opened it */
 
 	atomic_bool full; /* a directory has been, once */
 

@@ -90,8 +90,8 @@ static bool list_locked(struct entry *e, const struct store_rules *rules,
 	return true;
 }
 
-void log_keep(struct log_files *f, const struct store_draft_req *req,
-	      bool apart, const uint32_t *sums, bool verified)
+void draft_log_keep(struct log_files *f, const struct store_draft_req *req,
+		    bool apart, const uint32_t *sums, bool verified)
 {
 	struct dir *d = f->shelf->dir;
 	struct entry *e = entry_new(d, req->file, req->length);
@@ -107,12 +107,12 @@ void log_keep(struct log_files *f, const struct store_draft_req *req,
 	e->seq = d->next_seq++;
 	mutex_unlock(&d->store->mutex);
 	/* A log without its data would be a damaged draft after a crash. */
-	log_path(f, false, path);
+	draft_log_path(f, false, path);
 	if (apart)
 		(void)unlinkat(d->fd, path, 0);
-	log_path(f, apart, path);
+	draft_log_path(f, apart, path);
 	taken = taken && take_file(e, path) == 0;
-	log_remove(f);
+	draft_log_remove(f);
 
 	mutex_lock(&d->store->mutex);
 	listed = taken && is_wanted_locked(f, req) &&

@@ -198,7 +198,7 @@ static int replay(struct replay *p)
 /* Among the branches of its draft, the one of the latest log is the first. */
 static void add_branch(struct store *s, struct branch *b)
 {
-	struct draft *d = draft_get(s, b->draft);
+	struct stored_draft *d = stored_get(s, b->draft);
 	struct list *l = d->branches.next;
 
 	while (l != &d->branches &&
@@ -221,7 +221,7 @@ static bool load_log(struct draft_log *log)
 	int rv;
 
 	log->users++;
-	log_path(f, false, path);
+	draft_log_path(f, false, path);
 	p.fd = openat(d->fd, path, O_RDONLY | O_CLOEXEC);
 	rv = replay(&p);
 	if (p.fd >= 0)
@@ -240,13 +240,13 @@ static bool load_log(struct draft_log *log)
 	f->failed = log->failed = log->damaged = rv != 0;
 	stays = rv || !list_empty(&log->branches);
 	if (stays)
-		log_charge(f);
+		draft_log_charge(f);
 	else
-		log_remove(f);
+		draft_log_remove(f);
 	log->bytes = f->charged;
 	map_close(&p.branches);
 	buffer_close(&p.unsynced);
-	log_put(log);
+	draft_log_put(log);
 	return stays;
 }
 
@@ -259,7 +259,7 @@ static int parse_name(const char *name, struct log_files *f)
 
 static void load_folder(struct shelf *shelf, DIR *folder)
 {
-	struct drafts *all = shelf->dir->store->drafts;
+	struct draft_table *all = shelf->dir->store->drafts;
 	struct map logs = { 0 }; /* those that stay, by seq */
 	struct draft_log *log;
 	struct log_files name;
@@ -270,7 +270,7 @@ static void load_folder(struct shelf *shelf, DIR *folder)
 			continue;
 		if (name.seq >= all->next_seq)
 			all->next_seq = name.seq + 1;
-		log = log_new(shelf, name.draft, name.seq);
+		log = draft_log_new(shelf, name.draft, name.seq);
 		log->files.head = log->named.head = name.head;
 		log->loaded = true;
 		if (load_log(log))
@@ -357,14 +357,14 @@ static void load_dir(struct dir *d)
 		tell_of_others(d);
 }
 
-static void set_aside(struct drafts *all)
+static void set_aside(struct draft_table *all)
 {
 	const struct map_slot *slot;
 	size_t at = 0;
 
 	while ((slot = map_next(&all->by_id, &at)))
 		list_push_back(&all->aside,
-			       &((struct draft *)slot->value)->link);
+			       &((struct stored_draft *)slot->value)->link);
 	map_close(&all->by_id);
 	map_init(&all->by_id);
 }
@@ -388,13 +388,13 @@ void draft_tables_open(struct store *s, uint64_t memory)
 
 void draft_tables_close(struct store *s)
 {
-	struct drafts *all = s->drafts;
+	struct draft_table *all = s->drafts;
 	struct shelf *shelf;
 	struct list *l;
 
 	set_aside(all);
 	while ((l = list_pop_front(&all->aside)))
-		draft_free(s, list_entry(l, struct draft, link));
+		stored_free(s, list_entry(l, struct stored_draft, link));
 	while ((l = list_pop_front(&all->shelves))) {
 		shelf = list_entry(l, struct shelf, link);
 		mutex_close(&shelf->syncing);

@@ -39,7 +39,7 @@ struct append {
 	int log, data; /* descriptors, or -1 */
 };
 
-void log_path(const struct log_files *f, bool data, char path[LOG_PATH])
+void draft_log_path(const struct log_files *f, bool data, char path[LOG_PATH])
 {
 	const int n = snprintf(path, LOG_PATH, "%s/%016" PRIx64 ".%" PRIx64,
 			       f->shelf->name, f->draft, f->seq);
@@ -93,7 +93,7 @@ static void charge_locked(struct log_files *f, uint64_t bytes)
 	f->charged = bytes;
 }
 
-void log_charge(struct log_files *f)
+void draft_log_charge(struct log_files *f)
 {
 	struct store *s = f->shelf->dir->store;
 
@@ -150,7 +150,8 @@ static void place_in_order(struct log_files *next, struct draft_record *r,
 			continue;
 		if (piece->offset == next->next && piece->offset % STORE_PAGE)
 			piece->seed = next->sum;
-		next->sum = piece->sum = crc32c(piece->seed, bytes[i], piece->len);
+		next->sum = piece->sum =
+			crc32c(piece->seed, bytes[i], piece->len);
 		next->next = piece->offset + piece->len;
 		next->scattered |= piece->offset != *end;
 		if (next->scattered) {
@@ -267,7 +268,7 @@ static int open_file(const struct log_files *f, bool data, bool is_new)
 	char path[LOG_PATH];
 	int fd;
 
-	log_path(f, data, path);
+	draft_log_path(f, data, path);
 	fd = openat(dir, path, flags, 0600);
 	if (fd < 0 && errno == ENOENT && is_new &&
 	    (mkdirat(dir, f->shelf->name, 0700) == 0 || errno == EEXIST))
@@ -279,17 +280,17 @@ static void remove_file(const struct log_files *f, bool data)
 {
 	char path[LOG_PATH];
 
-	log_path(f, data, path);
+	draft_log_path(f, data, path);
 	(void)unlinkat(f->shelf->dir->fd, path, 0);
 }
 
-void log_remove(struct log_files *f)
+void draft_log_remove(struct log_files *f)
 {
 	remove_file(f, false);
 	if (f->end.data || f->torn)
 		remove_file(f, true);
 	f->end = (struct log_ends){ 0 };
-	log_charge(f);
+	draft_log_charge(f);
 }
 
 static bool syncs(const struct log_files *f)
@@ -397,8 +398,8 @@ static int sync_files(struct append *a)
 	const bool has_data = f->end.data > f->synced.data;
 	int rv = 0;
 
-	if (syncs(f) && ((has_data && fdatasync(a->data) < 0) ||
-			 fdatasync(a->log) < 0)) {
+	if (syncs(f) &&
+	    ((has_data && fdatasync(a->data) < 0) || fdatasync(a->log) < 0)) {
 		a->files->failed = true;
 		return -errno;
 	}
@@ -447,8 +448,8 @@ static int close_file(struct append *a, int fd, int rv)
 	return rv ? rv : -errno;
 }
 
-int log_append(struct log_files *f, struct draft_record *r,
-	       const void *const *bytes, bool *hopeless)
+int draft_log_append(struct log_files *f, struct draft_record *r,
+		     const void *const *bytes, bool *hopeless)
 {
 	struct append a = { .files = f, .log = -1, .data = -1 };
 	int rv = f->failed ? -EIO : 0;
@@ -475,6 +476,6 @@ int log_append(struct log_files *f, struct draft_record *r,
 		(void)cut(f, f->failed ? f->kept : f->end);
 	}
 	if (f->charged != disk_bytes(f->end))
-		log_charge(f);
+		draft_log_charge(f);
 	return rv;
 }

@@ -84,7 +84,7 @@ struct log_files {
 #define LOG_PATH 112
 
 /* draft_log.c */
-void log_path(const struct log_files *f, bool data, char path[LOG_PATH]);
+void draft_log_path(const struct log_files *f, bool data, char path[LOG_PATH]);
 uint64_t record_size(const struct record_head *head); /* without its bytes */
 uint32_t record_sum(const struct draft_record *r, uint64_t at);
 #define DRAFT_MAGIC UINT32_C(0xd4af7106)
@@ -93,13 +93,13 @@ uint32_t record_sum(const struct draft_record *r, uint64_t at);
  * those of each piece, whose places and checksums are set here.  -ENOSPC: there
  * is no room, and if *hopeless there will be none.
  */
-int log_append(struct log_files *f, struct draft_record *r,
-	       const void *const *bytes, bool *hopeless);
+int draft_log_append(struct log_files *f, struct draft_record *r,
+		     const void *const *bytes, bool *hopeless);
 /* The directory is charged for the files as they are, without a search for
  * room. */
-void log_charge(struct log_files *f);
+void draft_log_charge(struct log_files *f);
 /* What is left of them. */
-void log_remove(struct log_files *f);
+void draft_log_remove(struct log_files *f);
 
 /* draft_read.c: reads the pieces of one log. */
 struct log_reader {
@@ -116,5 +116,5 @@ int log_reader_check(struct log_reader *r, const struct piece *piece);
 
 /* draft_keep.c: makes the cached file `req->file`, of `req->length` bytes with
  * these checksums, out of one of the two files, and removes the other. */
-void log_keep(struct log_files *f, const struct store_draft_req *req,
-	      bool apart, const uint32_t *sums, bool verified);
+void draft_log_keep(struct log_files *f, const struct store_draft_req *req,
+		    bool apart, const uint32_t *sums, bool verified);

@@ -35,8 +35,8 @@ struct draft_read {
 void log_reader_open(struct log_reader *r, const struct log_files *f)
 {
 	*r = (struct log_reader){ .dir = f->shelf->dir->fd, .fds = { -1, -1 } };
-	log_path(f, false, r->paths[0]);
-	log_path(f, true, r->paths[1]);
+	draft_log_path(f, false, r->paths[0]);
+	draft_log_path(f, true, r->paths[1]);
 }
 
 void log_reader_close(struct log_reader *r)
@@ -170,7 +170,7 @@ static void on_read(struct task *t)
 	const int code = t->status ? read_failed(r, (int)t->status) : 0;
 	struct store_draft_req *req = r->req;
 
-	log_put(r->log);
+	draft_log_put(r->log);
 	free(r->layers.at);
 	free(r);
 	req->done(req, code);
@@ -179,7 +179,7 @@ static void on_read(struct task *t)
 void store_draft_read(struct store *s, struct store_draft_req *req,
 		      store_draft_fn done)
 {
-	const struct branch *b = draft_branch_at(s, req->draft, req->mark);
+	const struct branch *b = stored_branch_at(s, req->draft, req->mark);
 	uint64_t end, hole_end;
 	struct draft_read *r;
 	struct view view;
@@ -195,7 +195,8 @@ void store_draft_read(struct store *s, struct store_draft_req *req,
 	else if (req->len > req->length - req->offset)
 		req->len = (size_t)(req->length - req->offset);
 	end = req->offset + req->len;
-	hole_end = end < req->length ? pieces_hole_end(&b->log->pieces, end) : 0;
+	hole_end =
+		end < req->length ? pieces_hole_end(&b->log->pieces, end) : 0;
 	hole_end = hole_end < req->length ? hole_end : req->length;
 	req->hole = hole_end > end ? hole_end - end : 0;
 

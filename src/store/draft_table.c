@@ -10,7 +10,8 @@
 /* Of a draft with one branch and its log, and what the worker has for it. */
 #define DRAFT_MEMORY 1024
 
-struct draft_log *log_new(struct shelf *shelf, uint64_t draft, uint64_t seq)
+struct draft_log *draft_log_new(struct shelf *shelf, uint64_t draft,
+				uint64_t seq)
 {
 	struct draft_log *log = mem_alloc(sizeof(*log));
 
@@ -23,12 +24,12 @@ struct draft_log *log_new(struct shelf *shelf, uint64_t draft, uint64_t seq)
 	return log;
 }
 
-static struct drafts *drafts_of(const struct draft_log *log)
+static struct draft_table *drafts_of(const struct draft_log *log)
 {
 	return log->named.shelf->dir->store->drafts;
 }
 
-void log_put(struct draft_log *log)
+void draft_log_put(struct draft_log *log)
 {
 	if (--log->users)
 		return;
@@ -58,7 +59,7 @@ void branch_free(struct branch *b)
 	drafts_of(b->log)->memory -= DRAFT_MEMORY;
 	list_remove(&b->link);
 	list_remove(&b->in_log);
-	log_put(b->log);
+	draft_log_put(b->log);
 	free(b->ends.at);
 	free(b->runs);
 	free(b);
@@ -102,9 +103,9 @@ uint64_t branch_length(const struct branch *b, uint64_t mark)
 	return b->log->pieces.at[b->ends.at[mark - b->first] - 1].length;
 }
 
-struct draft *draft_get(struct store *s, uint64_t id)
+struct stored_draft *stored_get(struct store *s, uint64_t id)
 {
-	struct draft *d = map_get(&s->drafts->by_id, id);
+	struct stored_draft *d = map_get(&s->drafts->by_id, id);
 
 	if (d)
 		return d;
@@ -116,9 +117,9 @@ struct draft *draft_get(struct store *s, uint64_t id)
 	return d;
 }
 
-struct branch *draft_branch_at(struct store *s, uint64_t id, uint64_t mark)
+struct branch *stored_branch_at(struct store *s, uint64_t id, uint64_t mark)
 {
-	const struct draft *d = map_get(&s->drafts->by_id, id);
+	const struct stored_draft *d = map_get(&s->drafts->by_id, id);
 	struct branch *b, *found = NULL;
 	struct list *l;
 
@@ -133,7 +134,7 @@ struct branch *draft_branch_at(struct store *s, uint64_t id, uint64_t mark)
 	return found;
 }
 
-struct branch *draft_top(const struct draft *d)
+struct branch *stored_top(const struct stored_draft *d)
 {
 	struct branch *b, *top = NULL;
 	struct list *l;
@@ -148,7 +149,7 @@ struct branch *draft_top(const struct draft *d)
 	return top;
 }
 
-void draft_free(struct store *s, struct draft *d)
+void stored_free(struct store *s, struct stored_draft *d)
 {
 	struct list *l;
 
@@ -167,7 +168,7 @@ static bool is_memory(const struct dir *d)
 	return d->in_memory || d->tier == TIER_MEMORY;
 }
 
-bool draft_may_lie_in(const struct dir *d)
+bool dir_takes_drafts(const struct dir *d)
 {
 	const struct store *s = d->store;
 	unsigned i;
@@ -184,6 +185,12 @@ bool draft_may_lie_in(const struct dir *d)
 static bool tell_state(const struct branch *b, uint64_t mark,
 		       struct store_draft_state *out)
 {
+	const struct dir *d = b->log->named.shelf->dir;
+	bool lost;
+
+	mutex_lock(&d->store->mutex);
+	lost = d->service == OUT_OF_SERVICE;
+	mutex_unlock(&d->store->mutex);
 	*out = (struct store_draft_state){
 		.ino = b->ino,
 		.bytes = b->log->bytes,
@@ -191,7 +198,7 @@ static bool tell_state(const struct branch *b, uint64_t mark,
 		.length = branch_length(b, mark),
 		.sealed = b->sealed,
 		.closed = b->closed,
-		.damaged = b->log->damaged,
+		.damaged = b->log->damaged || lost,
 	};
 	return true;
 }
@@ -199,8 +206,8 @@ static bool tell_state(const struct branch *b, uint64_t mark,
 bool store_draft_state(struct store *s, uint64_t draft,
 		       struct store_draft_state *out)
 {
-	const struct draft *d = map_get(&s->drafts->by_id, draft);
-	const struct branch *top = draft_top(d), *b;
+	const struct stored_draft *d = map_get(&s->drafts->by_id, draft);
+	const struct branch *top = stored_top(d), *b;
 	const struct list *l;
 
 	if (!top)
@@ -218,14 +225,14 @@ bool store_draft_state(struct store *s, uint64_t draft,
 bool store_draft_state_at(struct store *s, uint64_t draft, uint64_t mark,
 			  struct store_draft_state *out)
 {
-	const struct branch *b = draft_branch_at(s, draft, mark);
+	const struct branch *b = stored_branch_at(s, draft, mark);
 
 	return b && tell_state(b, mark, out);
 }
 
 bool store_draft_is_plain(struct store *s, uint64_t draft, uint64_t mark)
 {
-	const struct branch *b = draft_branch_at(s, draft, mark);
+	const struct branch *b = stored_branch_at(s, draft, mark);
 	struct view view;
 	bool apart;
 
@@ -239,8 +246,9 @@ bool store_draft_is_plain(struct store *s, uint64_t draft, uint64_t mark)
 ssize_t store_draft_edits(struct store *s, uint64_t draft, uint64_t after,
 			  struct store_edit *out, size_t most)
 {
-	const struct branch *top = draft_top(map_get(&s->drafts->by_id, draft));
-	const struct branch *b = draft_branch_at(s, draft, after + 1);
+	const struct branch *top =
+		stored_top(map_get(&s->drafts->by_id, draft));
+	const struct branch *b = stored_branch_at(s, draft, after + 1);
 	const struct piece *first, *last;
 	size_t n;
 
@@ -270,14 +278,14 @@ size_t store_list_drafts(struct store *s, uint64_t **drafts)
 
 	*drafts = mem_array(all->used + 1, sizeof(**drafts));
 	while ((slot = map_next(all, &at)))
-		if (draft_top(slot->value))
+		if (stored_top(slot->value))
 			(*drafts)[n++] = slot->key;
 	return n;
 }
 
 void store_draft_totals(struct store *s, struct store_draft_totals *out)
 {
-	const struct drafts *all = s->drafts;
+	const struct draft_table *all = s->drafts;
 	uint64_t room = 0, percent;
 	const struct dir *d;
 
@@ -285,7 +293,7 @@ void store_draft_totals(struct store *s, struct store_draft_totals *out)
 	mutex_lock(&s->mutex);
 	for (d = s->dirs; d < s->dirs + s->n_dirs; d++) {
 		out->bytes += d->draft_bytes;
-		if (draft_may_lie_in(d) && d->service != OUT_OF_SERVICE)
+		if (dir_takes_drafts(d) && d->service != OUT_OF_SERVICE)
 			room += d->capacity;
 	}
 	room -= room < s->totals.pinned ? room : s->totals.pinned;

@@ -40,14 +40,14 @@ struct branch {
 	bool closed;
 };
 
-struct draft {
+struct stored_draft {
 	uint64_t id;
 	struct list branches;   /* those with a mark, the newest first */
 	struct branch *pending; /* by store_draft_begin(); or NULL */
 	struct list link;       /* in drafts.aside */
 };
 
-struct drafts {
+struct draft_table {
 	struct map by_id;
 	struct list shelves;
 	/* Those of other clusters, since requests for them may be under way. */
@@ -58,8 +58,9 @@ struct drafts {
 };
 
 /* draft_table.c */
-struct draft_log *log_new(struct shelf *shelf, uint64_t draft, uint64_t seq);
-void log_put(struct draft_log *log);
+struct draft_log *draft_log_new(struct shelf *shelf, uint64_t draft,
+				uint64_t seq);
+void draft_log_put(struct draft_log *log);
 /* One that sees these runs, and no draft has yet. */
 struct branch *branch_new(struct draft_log *log, uint64_t draft,
 			  const struct run *runs, size_t n_runs);
@@ -70,12 +71,12 @@ uint64_t branch_mark(const struct branch *b); /* its last one */
 struct view branch_view(const struct branch *b, uint64_t mark);
 uint64_t branch_length(const struct branch *b, uint64_t mark);
 /* It is made if there is none. */
-struct draft *draft_get(struct store *s, uint64_t id);
+struct stored_draft *stored_get(struct store *s, uint64_t id);
 /* The branch that has the mark; NULL: none. */
-struct branch *draft_branch_at(struct store *s, uint64_t id, uint64_t mark);
+struct branch *stored_branch_at(struct store *s, uint64_t id, uint64_t mark);
 /* The one that edits go to; NULL: none. */
-struct branch *draft_top(const struct draft *d);
+struct branch *stored_top(const struct stored_draft *d);
 /* With its branches. */
-void draft_free(struct store *s, struct draft *d);
+void stored_free(struct store *s, struct stored_draft *d);
 /* Whether a directory is for drafts. */
-bool draft_may_lie_in(const struct dir *d);
+bool dir_takes_drafts(const struct dir *d);

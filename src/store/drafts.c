@@ -37,7 +37,7 @@ struct job {
 	enum job_kind kind;
 	struct store *store;
 	struct store_draft_req *req;
-	struct draft *draft;
+	struct stored_draft *draft;
 	struct branch *branch;
 
 	struct draft_record record;
@@ -77,7 +77,7 @@ static struct shelf *choose_shelf(struct store *s, uint64_t length)
 
 	mutex_lock(&s->mutex);
 	for (d = s->dirs; d < s->dirs + s->n_dirs; d++)
-		if (d->service != OUT_OF_SERVICE && draft_may_lie_in(d) &&
+		if (d->service != OUT_OF_SERVICE && dir_takes_drafts(d) &&
 		    (!best || is_better_locked(d, best, length)))
 			best = d;
 	mutex_unlock(&s->mutex);
@@ -96,7 +96,7 @@ static struct branch *share_base(struct store *s,
 				 const struct store_draft_start *start)
 {
 	const struct branch *base =
-		draft_branch_at(s, start->base, start->base_mark);
+		stored_branch_at(s, start->base, start->base_mark);
 	struct draft_log *log = base ? base->log : NULL;
 	uint64_t live = start->length;
 	struct branch *b;
@@ -131,14 +131,14 @@ int store_draft_begin(struct store *s, const struct store_draft_start *start,
 			return err_set(err, -EIO,
 				       "no disk of the worker is in service: "
 				       "see its log");
-		b = branch_new(
-			log_new(shelf, start->draft, s->drafts->next_seq++),
-			start->draft, NULL, 0);
+		b = branch_new(draft_log_new(shelf, start->draft,
+					     s->drafts->next_seq++),
+			       start->draft, NULL, 0);
 	}
 	b->ino = start->ino;
 	b->first = start->mark;
 	b->first_length = start->length;
-	draft_get(s, start->draft)->pending = b;
+	stored_get(s, start->draft)->pending = b;
 	return needs_bytes;
 }
 
@@ -152,7 +152,8 @@ static struct piece *add_piece(struct job *job, enum store_edit_kind kind,
 
 	if (n == job->room) {
 		job->room = job->room * 2 + 8;
-		r->pieces = mem_resize(r->pieces, job->room, sizeof(*r->pieces));
+		r->pieces =
+			mem_resize(r->pieces, job->room, sizeof(*r->pieces));
 		job->bytes =
 			mem_resize(job->bytes, job->room, sizeof(*job->bytes));
 	}
@@ -195,7 +196,7 @@ static void add_edit(struct job *job, const struct store_edit *e, uint8_t flags)
 
 static int check_memory(struct job *job)
 {
-	const struct drafts *all = job->store->drafts;
+	const struct draft_table *all = job->store->drafts;
 	const uint64_t more = job->record.head.n_pieces;
 	const uint64_t own = job->branch->log->pieces.n + more;
 
@@ -216,7 +217,8 @@ static int plan_write(struct job *job)
 	const struct store_draft_req *req = job->req;
 	const struct branch *b = job->branch;
 	const uint64_t mark = b->ends.n ? branch_mark(b) : b->first;
-	const struct store_edit cut = { STORE_RESIZE, b->first_length, 0, NULL };
+	const struct store_edit cut = { STORE_RESIZE, b->first_length, 0,
+					NULL };
 	const struct log_files *f = &b->log->files;
 	uint64_t i = mark + 1 - req->first;
 
@@ -230,6 +232,10 @@ static int plan_write(struct job *job)
 			       "draft %016" PRIx64 " has %" PRIu64
 			       " edits, not %" PRIu64,
 			       b->draft, mark, req->first - 1);
+	if (req->seal && b->log->damaged)
+		return err_set(&job->req->err, -EIO,
+			       "%s: what was written is damaged on this disk",
+			       f->shelf->dir->path);
 	if (!b->ends.n)
 		add_edit(job, &cut, PIECE_LAST);
 	for (; i < req->n_edits; i++)
@@ -256,7 +262,7 @@ static int plan_drop(struct job *job)
 	}
 	log->leaving = true;
 	if (job->kind != JOB_DROP || !req->file || log->damaged ||
-	    draft_branch_at(job->store, b->draft, req->mark) != b)
+	    stored_branch_at(job->store, b->draft, req->mark) != b)
 		return 0;
 	view = branch_view(b, req->mark);
 	if (!pieces_are_plain(&log->pieces, &view, &job->apart, NULL))
@@ -307,15 +313,16 @@ static ssize_t job_work(struct task *t)
 	int rv;
 
 	if (job->sums) {
-		log_keep(&log->files, req, job->apart, job->sums,
-			 job->verified);
+		draft_log_keep(&log->files, req, job->apart, job->sums,
+			       job->verified);
 		return 0;
 	}
 	if (log->leaving) {
-		log_remove(&log->files);
+		draft_log_remove(&log->files);
 		return 0;
 	}
-	rv = log_append(&log->files, &job->record, job->bytes, &req->hopeless);
+	rv = draft_log_append(&log->files, &job->record, job->bytes,
+			      &req->hopeless);
 	if (rv == -ENOSPC && req->hopeless)
 		return err_set(&req->err, rv,
 			       "%s: the file is larger than the room for it "
@@ -329,8 +336,8 @@ static ssize_t job_work(struct task *t)
 
 static struct workpool *pool_of(struct dir *d)
 {
-	if (!d->drafting &&
-	    workpool_new(&d->drafting, "draft", d->store->threads ? THREADS : 0))
+	if (!d->drafting && workpool_new(&d->drafting, "draft",
+					 d->store->threads ? THREADS : 0))
 		return d->pool;
 	return d->drafting;
 }
@@ -350,7 +357,8 @@ static void job_start(struct job *job)
 }
 
 static void job_submit(struct store *s, struct store_draft_req *req,
-		       enum job_kind kind, struct draft *d, struct branch *b)
+		       enum job_kind kind, struct stored_draft *d,
+		       struct branch *b)
 {
 	struct job *job = mem_alloc(sizeof(*job));
 	const bool first = list_empty(&b->log->jobs);
@@ -365,7 +373,7 @@ static void job_submit(struct store *s, struct store_draft_req *req,
 		job_start(job);
 }
 
-static struct branch *first_branch(const struct draft *d)
+static struct branch *first_branch(const struct stored_draft *d)
 {
 	return list_empty(&d->branches)
 		       ? NULL
@@ -375,13 +383,13 @@ static struct branch *first_branch(const struct draft *d)
 /* A drop goes on with the next branch; whether it does. */
 static bool end_removal(struct job *job)
 {
-	struct draft *d = job->draft;
+	struct stored_draft *d = job->draft;
 
 	if (job->branch == d->pending)
 		d->pending = NULL;
 	branch_free(job->branch);
 	if (!first_branch(d))
-		draft_free(job->store, d);
+		stored_free(job->store, d);
 	else if (job->kind == JOB_DROP)
 		return true;
 	return false;
@@ -428,7 +436,7 @@ static void on_job_done(struct task *t)
 	}
 	if (!list_empty(&log->jobs))
 		job_start(list_entry(log->jobs.next, struct job, link));
-	log_put(log);
+	draft_log_put(log);
 	if (goes_on)
 		job_submit(job->store, req, JOB_DROP, job->draft,
 			   first_branch(job->draft));
@@ -455,13 +463,13 @@ static void on_missing(struct task *t)
 static void request(struct store *s, struct store_draft_req *req,
 		    enum job_kind kind, store_draft_fn done)
 {
-	struct draft *d = map_get(&s->drafts->by_id, req->draft);
+	struct stored_draft *d = map_get(&s->drafts->by_id, req->draft);
 	struct branch *b = NULL;
 
 	if (d && kind != JOB_CLOSE && kind != JOB_DROP)
 		b = d->pending;
 	if (!b && kind != JOB_FILL && kind != JOB_ABANDON)
-		b = draft_top(d);
+		b = stored_top(d);
 	req->done = done;
 	req->hopeless = false;
 	if (b)

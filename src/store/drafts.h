@@ -47,8 +47,8 @@ struct store_draft_req {
 	struct store_rules rules;
 
 	uint64_t length; /* answer: of the content at `mark` */
-	uint64_t hole;   /* answer: so many zeros at least follow what was read */
-	bool hopeless;   /* answer, with -ENOSPC: no other draft is in the way */
+	uint64_t hole; /* answer: so many zeros at least follow what was read */
+	bool hopeless; /* answer, with -ENOSPC: no other draft is in the way */
 	struct err err;
 
 	/* private */

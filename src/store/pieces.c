@@ -11,8 +11,8 @@
 
 #include "base/mem.h"
 
-#define FEW    16 /* The first pieces are not worth a table of regions. */
-#define WIDE   8  /* A hole of more regions is listed in none of them. */
+#define FEW    16   /* The first pieces are not worth a table of regions. */
+#define WIDE   8    /* A hole of more regions is listed in none of them. */
 #define PROBED 4096 /* regions that are tried before all are gone through */
 
 static uint64_t least(uint64_t a, uint64_t b)
@@ -82,7 +82,7 @@ void pieces_close(struct pieces *p)
 struct gaps {
 	struct gap {
 		uint64_t from, to;
-	} *at;
+	} * at;
 	size_t n, room;
 };
 

@@ -49,13 +49,14 @@ enum edit_kind {
 #define DRAFT_WRITE_REPLY(F) F(u64, mark) F(u64, length)
 
 /* The content after edit `mark`, sealed or not, as raw payload of 4 MiB at
- * most, checked, and short only at the end.  -ENODATA: it is not here. */
+ * most, checked, and short only at the end.  `hole`: so many zeros at least
+ * follow it.  -ENODATA: it is not here. */
 #define DRAFT_READ_REQUEST(F) \
 	F(u64, draft)         \
 	F(u64, mark)          \
 	F(u64, offset)        \
 	F(u32, len)
-#define DRAFT_READ_REPLY(F) F(u64, length)
+#define DRAFT_READ_REPLY(F) F(u64, length) F(u64, hole)
 
 /* Some of the edits behind number `after`, in order, with `len` in place of
  * their bytes; none at the end. */

@@ -246,8 +246,11 @@ static void on_reported(struct cluster_call *call, int code, const void *reply)
 
 static void bind_cluster(struct worker *w, const uint8_t *cluster)
 {
+	const bool same = memcmp(store_cluster(w->store), cluster, 16) == 0;
 	const bool was_anothers = store_bind(w->store, cluster);
 
+	if (!same)
+		drafting_bound(w);
 	/* Clients of the other one would get other files by their ids. */
 	rpc_server_joined(w->server, cluster);
 	if (!was_anothers)

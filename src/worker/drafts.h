@@ -22,6 +22,9 @@ struct staged_read {
 	 */
 	void (*done)(struct staged_read *read, int code);
 	struct err err;
+	/* Answers: how long the content is, and that so many zeros at least
+	 * follow the range. */
+	uint64_t length, hole;
 };
 
 /* Checked bytes from this worker's disk, else from the other workers in turn.

@@ -68,6 +68,8 @@ void fetch_put(struct fetch *fetch)
 		w->budget.held -= buffer_cost(fetch->len);
 	buffer_put(fetch->buf, fetch->len);
 	file_put(fetch->file);
+	free(fetch->tried.path);
+	free(fetch->tried.missed);
 	free(fetch);
 }
 

@@ -19,13 +19,14 @@
 #define PEERS_ASKED 3                   /* at most, for one fetch */
 
 enum fetch_state {
-	FETCH_QUEUED,    /* waits for its turn: see scans.h, shares.h */
-	FETCH_LOCATING,  /* it is being learned who has the range */
-	FETCH_FROM_PEER, /* another worker was asked for it */
-	FETCH_FROM_UFS,  /* under-storage is being read: `mount` is in use */
-	FETCH_ARRIVED,   /* all has come, and goes into the store */
-	FETCH_KEPT,      /* all has come and is not cached: see `outcome` */
-	FETCH_ENDED,     /* those that were waiting for it may still use it */
+	FETCH_QUEUED,     /* waits for its turn: see scans.h, shares.h */
+	FETCH_LOCATING,   /* it is being learned who has the range */
+	FETCH_FROM_PEER,  /* another worker was asked for it */
+	FETCH_FROM_UFS,   /* under-storage is being read: `mount` is in use */
+	FETCH_FROM_DRAFT, /* a draft is being read, or what it has become */
+	FETCH_ARRIVED,    /* all has come, and goes into the store */
+	FETCH_KEPT,       /* all has come and is not cached: see `outcome` */
+	FETCH_ENDED,      /* those that were waiting for it may still use it */
 };
 
 /* A range of a file on its way here, for all who want some of it. */
@@ -72,6 +73,18 @@ struct fetch {
 	uint32_t asking; /* of FETCH_FROM_PEER */
 	enum passing_step passing;
 	uint32_t instead_of;
+
+	/* Where the bytes were looked for last, as the file's info may change
+	 * meanwhile; and why they were not there: see sources.c. */
+	struct {
+		char *path;
+		struct ufs_version version;
+		unsigned moves;  /* the file's, then */
+		unsigned misses; /* so far */
+		bool at_next;    /* `path` is the file's next_path */
+		bool staged, writable;
+		struct err *missed;
+	} tried;
 
 	/* One for each thing that a fetch waits for. */
 	struct share_wait turn;

@@ -4,6 +4,7 @@
  * When all goes well: the first who needs the info of a file has the master
  * asked, for all who need it meanwhile; the answer also tells who has some of
  * the file.  That is asked again when the set of workers or a rule has changed.
+ * So it is when the bytes are not found, which may lie elsewhere by now.
  * The info stays for as long as somebody uses the file, and as one of the last
  * MAX_IDLE.
  *
@@ -67,6 +68,7 @@ static void forget(struct file *f)
 		map_remove(&f->w->files.by_id, f->id);
 	free(f->why);
 	free(f->path);
+	free(f->next_path);
 	free(f);
 }
 
@@ -92,6 +94,48 @@ unsigned file_max_copies(const struct rules *rules)
 	return rules->never ? 1 : rules->max;
 }
 
+static bool is_same(schema_bytes said, const void *bytes, size_t len)
+{
+	return said.len == len && (!len || memcmp(said.ptr, bytes, len) == 0);
+}
+
+static bool lies_as_said(const struct file *f, const struct file_info *info)
+{
+	const schema_u32_array *workers = &info->staged.workers;
+
+	return is_same(info->path, f->path, strlen(f->path)) &&
+	       is_same(info->version, f->version.bytes, f->version.len) &&
+	       info->staged.draft == f->staged.draft &&
+	       info->staged.mark == f->staged.mark &&
+	       is_same((schema_bytes){ workers->at,
+				       workers->n * sizeof(*workers->at) },
+		       f->staged.workers,
+		       f->staged.n_workers * sizeof(*workers->at));
+}
+
+static void learn_place(struct file *f, const struct file_info *info)
+{
+	const schema_u32_array *workers = &info->staged.workers;
+	unsigned n;
+
+	f->moves += f->has_info && !lies_as_said(f, info);
+	free(f->path);
+	f->path = mem_strn(info->path.ptr, info->path.len);
+	f->version.len = (uint8_t)info->version.len;
+	if (info->version.len)
+		memcpy(f->version.bytes, info->version.ptr, info->version.len);
+	f->staged.draft = info->staged.draft;
+	f->staged.mark = info->staged.mark;
+	for (n = 0; n < workers->n && n < FILE_STAGED; n++)
+		f->staged.workers[n] = workers->at[n];
+	f->staged.n_workers = n;
+	f->changing = info->changing;
+	free(f->next_path);
+	f->next_path = info->next_path.len ? mem_strn(info->next_path.ptr,
+						      info->next_path.len)
+					   : NULL;
+}
+
 static int learn(struct file *f, const struct file_info *info, struct err *err)
 {
 	if (info->version.len > sizeof(f->version.bytes))
@@ -99,10 +143,7 @@ static int learn(struct file *f, const struct file_info *info, struct err *err)
 	f->mount = info->mount;
 	f->length = info->length;
 	f->max_copies = file_max_copies(&info->rules);
-	f->path = mem_strn(info->path.ptr, info->path.len);
-	f->version.len = (uint8_t)info->version.len;
-	if (info->version.len)
-		memcpy(f->version.bytes, info->version.ptr, info->version.len);
+	learn_place(f, info);
 	f->rules = file_rules(&info->rules);
 	f->has_info = true;
 	return 0;
@@ -119,15 +160,41 @@ static void learn_holders(struct file *f, const struct file_reply *r)
 		};
 }
 
+/* Who had its draft has it cached now, perhaps before the master knows. */
+static void learn_again(struct file *f, const struct file_reply *r)
+{
+	unsigned i;
+
+	learn_holders(f, r);
+	for (i = 0; !r->file.staged.draft && i < f->staged.n_workers &&
+		    f->n_holders < FILE_HOLDERS;
+	     i++)
+		f->holders[f->n_holders++] =
+			(struct file_holder){ .worker = f->staged.workers[i] };
+	if (r->file.version.len <= sizeof(f->version.bytes))
+		learn_place(f, &r->file);
+}
+
+static void ask_again(struct file *f);
+
+/* Who needs the answer to a later question goes on waiting, for that. */
 static void tell_all(struct file *f, int code, const struct err *err)
 {
+	const unsigned answered = f->asks;
 	struct list waiting, *link;
+	struct file_wait *wait;
 
 	list_take(&waiting, &f->waiting);
-	while ((link = list_pop_front(&waiting)))
-		list_entry(link, struct file_wait, link)
-			->done(list_entry(link, struct file_wait, link), code,
-			       code ? err : NULL);
+	while ((link = list_pop_front(&waiting))) {
+		wait = list_entry(link, struct file_wait, link);
+		if (wait->fresh > answered) {
+			list_push_back(&f->waiting, link);
+			ask_again(f);
+			continue;
+		}
+		wait->fresh = 0;
+		wait->done(wait, code, code ? err : NULL);
+	}
 }
 
 /* A question to the master about a file. */
@@ -174,7 +241,7 @@ static void on_file(struct cluster_call *call, int code, const void *reply)
 	ask_over(ask);
 }
 
-/* As far as the master can say now: what is known of the file suffices. */
+/* Of a file whose info is here. */
 static void on_holders(struct cluster_call *call, int code, const void *reply)
 {
 	struct file_ask *ask = container_of(call, struct file_ask, call);
@@ -188,11 +255,12 @@ static void on_holders(struct cluster_call *call, int code, const void *reply)
 	}
 	f->rule_changes = ask->rule_changes;
 	if (!code)
-		learn_holders(f, r);
+		learn_again(f, r);
 	else
 		f->epoch = f->w->cluster.set.live.epoch;
 	f->asking = false;
-	tell_all(f, 0, NULL);
+	code = control_code(call, code);
+	tell_all(f, code == -ENOENT ? -ESTALE : code, &call->err);
 	ask_over(ask);
 }
 
@@ -205,6 +273,7 @@ static void ask_master(struct file *f, const struct file_request *req,
 	if (f->asking)
 		return;
 	f->asking = true;
+	f->asks++;
 	f->users++;
 	ask = mem_alloc(sizeof(*ask));
 	ask->file = f;
@@ -213,10 +282,23 @@ static void ask_master(struct file *f, const struct file_request *req,
 		    req, done);
 }
 
-bool file_ask_holders(struct file *f, struct file_wait *wait)
+static void ask_again(struct file *f)
 {
 	const struct file_request req = { .id = f->id };
 	const struct cluster_how how = { .once = true };
+
+	ask_master(f, &req, &how, on_holders);
+}
+
+void file_ask_again(struct file *f, struct file_wait *wait)
+{
+	wait->fresh = f->asks + 1;
+	list_push_back(&f->waiting, &wait->link);
+	ask_again(f);
+}
+
+bool file_ask_holders(struct file *f, struct file_wait *wait)
+{
 	const struct cluster *c = &f->w->cluster;
 
 	if (c->stopped ||
@@ -224,7 +306,7 @@ bool file_ask_holders(struct file *f, struct file_wait *wait)
 	     (f->epoch >= c->set.live.epoch || c->set.live.n < 2)))
 		return true;
 	list_push_back(&f->waiting, &wait->link);
-	ask_master(f, &req, &how, on_holders);
+	ask_again(f);
 	return false;
 }
 

@@ -1,6 +1,6 @@
 /*
- * What must be known of a file to fetch it: its info, which the master tells
- * once, and who of the workers has some of it.
+ * What must be known of a file to fetch it: its info, which the master tells,
+ * and who of the workers has some of it.
  *
  * On the worker's loop.
  */
@@ -14,6 +14,7 @@
 struct worker;
 
 #define FILE_HOLDERS 4
+#define FILE_STAGED  (2 * DURABLE_MAX)
 
 struct file {
 	struct worker *w;
@@ -23,13 +24,23 @@ struct file {
 	unsigned ahead; /* calls of fetch_ahead that keep what has come */
 	bool asking;    /* the master, for what follows */
 	bool dropped;   /* what is under way for it is not cached */
-	/* Its info, which does not change: the id is that of one version. */
+	/* Its info.  The id is that of one version, so the bytes stay the same;
+	 * where they lie changes when they are persisted or renamed. */
 	bool has_info;
 	uint32_t mount;
 	uint64_t length;
 	unsigned max_copies; /* as its rules say; 0: any number */
 	char *path;
 	struct ufs_version version;
+	struct {
+		uint64_t draft, mark; /* the draft 0: the storage has them */
+		uint32_t workers[FILE_STAGED];
+		unsigned n_workers;
+	} staged;
+	bool changing;   /* as file_info has it */
+	char *next_path; /* NULL: it stays at `path` */
+	unsigned moves;  /* times that any of these was found to be another */
+	unsigned asks;   /* questions that the master has been put */
 	/* Those that hold now: the master says when they become others. */
 	struct store_rules rules;
 	uint64_t rule_changes; /* that of `files` when they were asked for */
@@ -56,6 +67,7 @@ struct file {
 
 struct file_wait {
 	struct list link; /* list_remove() ends the wait at any time */
+	unsigned fresh;   /* of file_ask_again(): the question that it is for */
 	void (*done)(struct file_wait *wait, int code, const struct err *err);
 };
 
@@ -81,6 +93,9 @@ bool file_ask_info(struct file *f, struct file_wait *wait);
  * changed since it was asked for; else `wait` is told when the master has
  * answered, or does not. */
 bool file_ask_holders(struct file *f, struct file_wait *wait);
+/* Its bytes were not where its info says: `wait` is told when the master has
+ * answered a question that is put from now on, or has not. */
+void file_ask_again(struct file *f, struct file_wait *wait);
 /* How many copies rules let there be; 0: any number. */
 unsigned file_max_copies(const struct rules *rules);
 /* Under-storage could not be read, after all attempts: who asks again at once,

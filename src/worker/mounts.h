@@ -16,7 +16,8 @@ struct mount {
 	unsigned users;
 	uint64_t digest; /* of uri and options */
 	uint64_t checked_ms;
-	bool gone; /* replaced by another of the same id */
+	bool writable; /* Its files may be moved by acached itself. */
+	bool gone;     /* replaced by another of the same id */
 };
 
 struct mount_wait {

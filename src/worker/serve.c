@@ -246,5 +246,10 @@ const rpc_handler worker_handlers[] = {
 	[WORKER_CALL_fetch_ahead] = serve_fetch_ahead,
 	[WORKER_CALL_stale] = serve_stale,
 	[WORKER_CALL_worker_probe] = serve_worker_probe,
+	[WORKER_CALL_draft_write] = serve_draft_write,
+	[WORKER_CALL_draft_read] = serve_draft_read,
+	[WORKER_CALL_draft_edits] = serve_draft_edits,
+	[WORKER_CALL_draft_use] = serve_draft_use,
+	[WORKER_CALL_draft_copy] = serve_draft_copy,
 };
 const unsigned worker_n_handlers = ARRAY_SIZE(worker_handlers);

@@ -19,6 +19,11 @@ void serve_stale(void *role, struct rpc_call *call, const void *request);
 void serve_worker_probe(void *role, struct rpc_call *call, const void *request);
 void serve_heed(void *role, struct rpc_call *call, const void *request);
 void serve_fsck_store(void *role, struct rpc_call *call, const void *request);
+void serve_draft_write(void *role, struct rpc_call *call, const void *request);
+void serve_draft_read(void *role, struct rpc_call *call, const void *request);
+void serve_draft_edits(void *role, struct rpc_call *call, const void *request);
+void serve_draft_use(void *role, struct rpc_call *call, const void *request);
+void serve_draft_copy(void *role, struct rpc_call *call, const void *request);
 
 /* What is fetched in between is worth more than what was not wanted since:
  * w->load.number is that of the load. */

@@ -4,14 +4,18 @@
  * When all goes well: it is learned which workers may have the range; they are
  * asked, one after the other, and then under-storage is read.  Its bytes are
  * told of as they come, a peer's when all are here.  What several hosts read at
- * the same time goes another way first: passing.h.
+ * the same time goes another way first: passing.h.  For what is not persisted
+ * its draft stands in for under-storage, and comes first if it is here.
  *
  * What can fail:
  *	a peer          the next one is asked, then under-storage
  *	the keys        the master is asked for newer ones, and under-storage
  *			again
- *	the content     it is another than that of the version: ESTALE, for all
- *			fetches of the file, and the master looks again
+ *	the place       a draft is gone or away, or under-storage has nothing
+ *			or another content there: the master is asked whether
+ *			the bytes lie elsewhere by now, or are being moved
+ *	the content     else it is another than that of the version: ESTALE, for
+ *			all fetches of the file, and the master looks again
  *	under-storage   its error is that of the fetch
  */
 
@@ -19,13 +23,18 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 
+#include "base/mem.h"
 #include "worker/state.h"
 
 #define LOG_MODULE "worker"
 #include "runtime/log.h"
 
 #define PEER_MS 5000
+
+/* After so many misses of one fetch its readers begin again. */
+#define MISSES_MAX 8
 
 /* The way to the bytes, in this order. */
 static void on_holders(struct file_wait *wait, int code, const struct err *err);
@@ -35,6 +44,8 @@ static void on_mount(struct mount_wait *wait, struct mount *m, int code,
 		     const struct err *err);
 static void on_ufs_progress(struct ufs_req *req, size_t n);
 static void on_ufs(struct ufs_req *req, ssize_t n);
+static void source_read_draft(struct fetch *fetch);
+static void source_missed(struct fetch *fetch, const struct err *err);
 
 void source_ask(struct fetch *fetch)
 {
@@ -104,12 +115,23 @@ static void source_next(struct fetch *fetch)
 		.epoch = w->cluster.set.live.epoch,
 		.peer = true,
 	};
+	const struct file *f = fetch->file;
+	struct store_draft_state st;
+	const bool is_here = f->staged.draft &&
+			     store_draft_state_at(w->store, f->staged.draft,
+						  f->staged.mark, &st) &&
+			     !st.damaged;
 	struct peer *peer;
 
-	if (passing_ask(fetch))
+	if (!is_here && passing_ask(fetch))
 		return;
 	fetch->kept = fetch->got;
-	peer = fetch->cancelled ? NULL : next_peer(w, fetch);
+	peer = fetch->cancelled || is_here ? NULL : next_peer(w, fetch);
+	if (!peer && f->staged.draft) {
+		fetch->source = is_here ? SOURCE_LOCAL : SOURCE_PEER;
+		source_read_draft(fetch);
+		return;
+	}
 	if (!peer) {
 		fetch->source = SOURCE_UFS;
 		fetch->mount_wait.done = on_mount;
@@ -185,12 +207,20 @@ static void on_mount(struct mount_wait *wait, struct mount *m, int code,
 	}
 	fetch->state = FETCH_FROM_UFS;
 	fetch->mount = m;
+	fetch->tried.at_next &= f->next_path != NULL;
+	free(fetch->tried.path);
+	fetch->tried.path =
+		mem_str(fetch->tried.at_next ? f->next_path : f->path);
+	fetch->tried.version = f->version;
+	fetch->tried.moves = f->moves;
+	fetch->tried.staged = false;
+	fetch->tried.writable = m->writable;
 	fetch->ufs = (struct ufs_req){
-		.path = f->path,
+		.path = fetch->tried.path,
 		.offset = fetch->offset + fetch->kept,
 		.buf = fetch->buf + fetch->kept,
 		.len = fetch->len - fetch->kept,
-		.version = &f->version,
+		.version = &fetch->tried.version,
 		.whole = fetch->len - fetch->kept == f->length,
 		.progress = on_ufs_progress,
 	};
@@ -246,12 +276,17 @@ static void source_changed(struct fetch *changed)
 	}
 }
 
+static bool is_miss(int code)
+{
+	return code == ERR_CHANGED || code == -ENOENT || code == -ENOTDIR;
+}
+
 /* Tells the failure, after what it means for the file. */
 static void ufs_failed(struct fetch *fetch, int code, struct err *err)
 {
 	struct file *f = fetch->file;
 
-	if (code == ERR_CHANGED || code == -ENOENT || code == -ENOTDIR) {
+	if (is_miss(code)) {
 		source_changed(fetch);
 		code = -ESTALE;
 	} else if (code == -ECANCELED && !f->w->stopping) {
@@ -297,8 +332,157 @@ static void on_ufs(struct ufs_req *req, ssize_t n)
 	mount_put(mount);
 	if (again)
 		return;
-	if (code)
+	err.code = code;
+	if (is_miss(code))
+		source_missed(fetch, &err);
+	else if (code)
 		ufs_failed(fetch, code, &err);
 	else
 		fetch_arrived(fetch);
+}
+
+/* ---- drafts ---- */
+
+struct draft_source {
+	struct staged_read read;
+	struct fetch *fetch;
+};
+
+static void on_draft(struct staged_read *read, int code)
+{
+	struct draft_source *s = container_of(read, struct draft_source, read);
+
+	s->fetch->state = FETCH_LOCATING;
+	if (code)
+		source_missed(s->fetch, &read->err);
+	else
+		fetch_arrived(s->fetch);
+	free(s);
+}
+
+static void source_read_draft(struct fetch *fetch)
+{
+	struct draft_source *s = mem_alloc(sizeof(*s));
+	const struct file *f = fetch->file;
+
+	s->fetch = fetch;
+	s->read = (struct staged_read){
+		.from = { f->staged.draft,
+			  f->staged.mark,
+			  { f->staged.workers, f->staged.n_workers } },
+		.offset = fetch->offset + fetch->kept,
+		.buf = fetch->buf + fetch->kept,
+		.len = fetch->len - fetch->kept,
+		.done = on_draft,
+	};
+	fetch->state = FETCH_FROM_DRAFT;
+	fetch->tried.moves = f->moves;
+	fetch->tried.staged = true;
+	staged_fetch(f->w, &s->read);
+}
+
+/* ---- bytes that were not where they should be ---- */
+
+/* With this code readers ask again, for as long as they wait for a worker. */
+static void source_defer(struct fetch *fetch, const char *why)
+{
+	struct err err;
+
+	err_set(&err, -ESHUTDOWN, "%s: %s: %s", fetch->file->path, why,
+		fetch->tried.missed->msg);
+	fetch_failed(fetch, err.code, &err);
+}
+
+static void on_own_store(struct store_req *req, ssize_t n)
+{
+	struct fetch *fetch = container_of(req, struct fetch, fill);
+
+	fetch->state = FETCH_LOCATING;
+	if (n == (ssize_t)req->len)
+		fetch_arrived(fetch);
+	else
+		source_next(fetch);
+}
+
+/* A draft that was here may have become the cached file meanwhile. */
+static void source_again(struct fetch *fetch)
+{
+	struct worker *w = fetch->file->w;
+
+	fetch->n_asked = 0;
+	fetch->tried.at_next = false;
+	fetch->fill = (struct store_req){
+		.loop = w->loop,
+		.file = fetch->file->id,
+		.offset = fetch->offset + fetch->kept,
+		.buf = fetch->buf + fetch->kept,
+		.len = fetch->len - fetch->kept,
+	};
+	if (store_present(w->store, fetch->file->id, fetch->fill.offset,
+			  fetch->fill.len) < fetch->fill.len) {
+		source_next(fetch);
+		return;
+	}
+	fetch->state = FETCH_FROM_DRAFT;
+	fetch->source = SOURCE_LOCAL;
+	store_read(w->store, &fetch->fill, on_own_store);
+}
+
+/* The master names the place that was tried. */
+static void source_believe(struct fetch *fetch)
+{
+	struct err *err = fetch->tried.missed;
+
+	if (!fetch->tried.staged) {
+		ufs_failed(fetch, err->code, err);
+	} else if (err->code == -EHOSTUNREACH) {
+		source_defer(fetch, "it is not persisted yet, and no worker "
+				    "that has it answers");
+	} else {
+		err_wrap(err, -EIO, "%s: lost before it was persisted",
+			 fetch->file->path);
+		ufs_failed(fetch, -EIO, err);
+	}
+}
+
+/* Bytes of the attempt that failed may be on their way to readers: then the
+ * buffer is not filled again. */
+static void on_asked_again(struct file_wait *wait, int code,
+			   const struct err *err)
+{
+	struct fetch *fetch = container_of(wait, struct fetch, holders);
+	const bool may_go_on = fetch->got == fetch->kept && !fetch->cancelled &&
+			       fetch->tried.misses < MISSES_MAX;
+	const struct file *f = fetch->file;
+
+	if (code && !fetch->tried.staged &&
+	    (code == -ESTALE || !fetch->tried.writable)) {
+		source_believe(fetch);
+	} else if (code) {
+		fetch_failed(fetch, code, err);
+	} else if (f->moves != fetch->tried.moves) {
+		if (may_go_on)
+			source_again(fetch);
+		else
+			source_defer(fetch, "it has just been moved");
+	} else if (fetch->tried.staged ||
+		   (!f->changing && !fetch->tried.at_next)) {
+		source_believe(fetch);
+	} else if (may_go_on && f->next_path && f->version.len &&
+		   !fetch->tried.at_next) {
+		fetch->tried.at_next = true;
+		mount_get(f->w, &fetch->mount_wait, f->mount);
+	} else {
+		source_defer(fetch,
+			     "it is being moved or changed in its storage");
+	}
+}
+
+static void source_missed(struct fetch *fetch, const struct err *err)
+{
+	free(fetch->tried.missed);
+	fetch->tried.missed = mem_copy(err, sizeof(*err));
+	fetch->tried.misses++;
+	fetch->holders.done = on_asked_again;
+	file_ask_again(fetch->file, &fetch->holders);
 }

@@ -11,6 +11,7 @@
  *	sources.h  where their bytes come from
  *	shares.h   whose turn it is to be fetched
  *	budget.h   who may have how much memory
+ *	drafting.h  what is written, until it is persisted
  *	mounts.h   under-storages, by mount
  *	prefetch.h  what will be read soon
  *	control.h  registration and reports, and the set of workers
@@ -38,6 +39,7 @@
 #include "worker/coalesce.h"
 #include "worker/control.h"
 #include "worker/copies.h"
+#include "worker/drafting.h"
 #include "worker/fetches.h"
 #include "worker/files.h"
 #include "worker/grants.h"
@@ -71,6 +73,7 @@ struct worker {
 	struct budget budget;
 	struct files files;
 	struct fetches fetches;
+	struct drafting drafting;
 	struct read_end read_ends[READ_ENDS]; /* by file and offset */
 	struct streams streams;
 	struct history history;

@@ -123,6 +123,7 @@ int worker_start(struct worker **out, const struct worker_options *o,
 	yield_init(&w->yield, w->loop);
 	budget_open(w);
 	fetches_open(w);
+	drafting_open(w);
 	prefetch_open(w);
 	throttle_open(w);
 	coalesce_open(w);
@@ -228,6 +229,7 @@ void worker_stop(struct worker *w, void (*stopped)(void *owner, bool all),
 	w->stopped = stopped;
 	w->stopped_owner = owner;
 	prefetch_stop(w);
+	drafting_stop(w);
 	streams_stop(w);
 	loop_timer_start(w->loop, &w->patience, PATIENCE_MS, on_impatience);
 	control_leave(w, on_left);
@@ -238,6 +240,7 @@ void worker_free(struct worker *w)
 	char **a;
 
 	fsck_close(w);
+	drafting_close(w);
 	copies_close(w);
 	mounts_close(w);
 	files_close(w);

@@ -134,7 +134,16 @@ void say_file(struct file_info *out, uint64_t id)
 		.length = f.files[id].size,
 		.version = { versions[id], strlen(versions[id]) },
 		.rules = f.files[id].rules,
+		.staged = f.files[id].staged,
+		.changing = f.files[id].changing,
 	};
+	if (f.files[id].path)
+		out->path = (schema_bytes){ f.files[id].path,
+					    strlen(f.files[id].path) };
+	if (f.files[id].next_path)
+		out->next_path =
+			(schema_bytes){ f.files[id].next_path,
+					strlen(f.files[id].next_path) };
 }
 
 static void serve_file(void *role ATTR_UNUSED, struct rpc_call *call,

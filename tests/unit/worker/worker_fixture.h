@@ -72,6 +72,9 @@ struct fixture {
 	struct {
 		uint64_t size, content;
 		struct rules rules;
+		struct staged staged;
+		const char *path, *next_path; /* NULL: by its id; none */
+		bool changing;
 	} files[N_FILES];
 
 	uint64_t let_go[8];

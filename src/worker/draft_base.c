@@ -1,0 +1,165 @@
+/*
+ * Reads what a draft begins as: another draft, or any version of any file.
+ *
+ * When all goes well: a draft is read as such, here or at another worker.  A
+ * version is read as for a client: from the store, else by fetches, of which
+ * the next ones are started ahead.  It counts as open meanwhile.
+ *
+ * What can fail: the draft, which may have been persisted and dropped, and then
+ * the version is read; the master or a fetch, whose error is told.
+ */
+
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+
+#include "worker/state.h"
+
+#define AHEAD (4 * FETCH_UNIT)
+
+static void read_version(struct draft_base *base);
+
+void draft_base_open(struct draft_base *base)
+{
+	base->holds =
+		base->staged.draft && drafts_hold(base->w, base->staged.draft);
+	if (base->version)
+		in_use_open(base->w, base->version);
+}
+
+void draft_base_close(struct draft_base *base)
+{
+	if (base->holds)
+		drafts_let_go(base->w, base->staged.draft);
+	if (base->file)
+		file_put(base->file);
+}
+
+static void on_staged(struct staged_read *read, int code)
+{
+	struct draft_base *base = container_of(read, struct draft_base, read);
+
+	if (code && base->version) {
+		base->staged_failed = true;
+		read_version(base);
+		return;
+	}
+	/* To a writer -ENODATA would mean that his own edits are lost. */
+	if (code == -ENODATA && !base->is_copy)
+		code = read->err.code = -ESTALE;
+	base->hole = read->hole;
+	base->staged_length = read->length;
+	base->done(base, code, &read->err);
+}
+
+void draft_base_read(struct draft_base *base)
+{
+	base->got = 0;
+	base->hole = 0;
+	if (base->version)
+		in_use_open(base->w, base->version);
+	if (!base->staged.draft || base->staged_failed) {
+		read_version(base);
+		return;
+	}
+	base->read = (struct staged_read){
+		.from = base->staged,
+		.offset = base->offset,
+		.buf = base->buf,
+		.len = base->len,
+		.done = on_staged,
+	};
+	staged_fetch(base->w, &base->read);
+}
+
+static void on_read(struct store_req *req, ssize_t n)
+{
+	struct draft_base *base = container_of(req, struct draft_base, store);
+
+	if (n > 0)
+		base->got += (size_t)n;
+	else if (n != -ENOENT)
+		base->skip_store = true;
+	read_version(base);
+}
+
+static void base_go_on(struct draft_base *base, int code, const struct err *err)
+{
+	if (code)
+		base->done(base, code, err);
+	else
+		read_version(base);
+}
+
+static void on_info(struct file_wait *wait, int code, const struct err *err)
+{
+	base_go_on(container_of(wait, struct draft_base, info), code, err);
+}
+
+static void on_fetched(struct fetch_wait *wait, int code, const struct err *err)
+{
+	base_go_on(container_of(wait, struct draft_base, fetched), code, err);
+}
+
+/* Whether there is more to do at once. */
+static bool read_missing(struct draft_base *base)
+{
+	const uint64_t at = base->offset + base->got;
+	uint64_t end = base->offset + base->len;
+	struct fetch *fetch;
+	struct err err;
+
+	if (!base->file && base->version)
+		base->file = file_get(base->w, base->version);
+	base->info.done = on_info;
+	if (base->file && !file_ask_info(base->file, &base->info))
+		return false;
+	if (!base->file || base->file->length < base->length) {
+		err_set(&err, -ESTALE,
+			"version %" PRIu64 " has not the %" PRIu64
+			" bytes that a draft is to begin as",
+			base->version, base->length);
+		base->done(base, err.code, &err);
+		return false;
+	}
+	fetch_missing(base->file, at,
+		      at + AHEAD < base->length ? at + AHEAD : base->length, 0,
+		      base->skip_store);
+	fetch = fetch_find(base->file, at);
+	if (!fetch) /* It has come to the store meanwhile. */
+		return true;
+	end = end < fetch->end ? end : fetch->end;
+	if (fetch->offset + fetch->got < end) {
+		base->fetched.done = on_fetched;
+		fetch_wait(fetch, &base->fetched, end);
+		return false;
+	}
+	memcpy(base->buf + base->got, fetch->buf + (at - fetch->offset),
+	       end - at);
+	fetch->use.bytes += end - at;
+	base->got += end - at;
+	return true;
+}
+
+static void read_version(struct draft_base *base)
+{
+	struct worker *w = base->w;
+
+	while (base->got < base->len) {
+		base->store = (struct store_req){
+			.loop = w->loop,
+			.file = base->version,
+			.offset = base->offset + base->got,
+			.buf = base->buf + base->got,
+			.len = base->len - base->got,
+		};
+		if (!base->skip_store && store_present(w->store, base->version,
+						       base->store.offset, 1)) {
+			store_read(w->store, &base->store, on_read);
+			return;
+		}
+		if (!read_missing(base))
+			return;
+	}
+	base->done(base, 0, NULL);
+}
