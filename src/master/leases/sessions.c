@@ -52,20 +52,41 @@ struct held_answer {
 	struct list link;
 	struct rpc_call *call;
 	uint64_t position; /* of the tree when it was given */
+	/* The sessions that have yet to acknowledge it; NULL: all that are
+	 * behind. */
+	uint64_t *ids;
+	size_t n_ids;
 };
 
 /* ---- answers that are held back ---- */
 
-static void release_answers(struct sessions *t, uint64_t position, int code)
+static bool is_seen(const struct sessions *t, struct held_answer *a,
+		    uint64_t seen_by_all)
 {
+	const struct session *s;
+
+	for (; a->n_ids; a->n_ids--) {
+		s = map_get(&t->by_id, a->ids[a->n_ids - 1]);
+		if (s && s->done < a->position && !list_empty(&s->behind))
+			break;
+	}
+	return a->position <= seen_by_all || (a->ids && !a->n_ids);
+}
+
+static void release_answers(struct sessions *t, uint64_t seen_by_all, int code)
+{
+	struct list all, *link;
 	struct held_answer *a;
 
-	while (!list_empty(&t->answers)) {
-		a = list_entry(t->answers.next, struct held_answer, link);
-		if (a->position > position)
-			return;
-		list_pop_front(&t->answers);
+	list_take(&all, &t->answers);
+	while ((link = list_pop_front(&all))) {
+		a = list_entry(link, struct held_answer, link);
+		if (!is_seen(t, a, seen_by_all)) {
+			list_push_back(&t->answers, link);
+			continue;
+		}
 		rpc_call_release(a->call, code);
+		free(a->ids);
 		free(a);
 	}
 }
@@ -112,6 +133,39 @@ static void on_answer(void *owner, struct rpc_call *call)
 void sessions_hold_answer(struct sessions *t, struct rpc_call *call)
 {
 	rpc_call_hold(call, on_answer, t);
+}
+
+static void on_change_answered(void *owner, struct rpc_call *call)
+{
+	struct held_answer *a = owner;
+
+	a->call = call;
+}
+
+void sessions_hold_change(struct sessions *t, struct rpc_call *call,
+			  uint64_t author, bool just_applied)
+{
+	const uint64_t position = t->o.log->position;
+	struct held_answer *a = NULL;
+	const struct session *s;
+
+	if (t->stopped) {
+		sessions_hold_answer(t, call);
+		return;
+	}
+	for (struct list *l = t->behind.next; l != &t->behind; l = l->next) {
+		s = list_entry(l, struct session, behind);
+		if (s->id == author || (just_applied && s->owed < position))
+			continue;
+		if (!a) {
+			a = mem_alloc(sizeof(*a));
+			a->ids = mem_array(t->by_id.used, sizeof(*a->ids));
+			a->position = position;
+			list_push_back(&t->answers, &a->link);
+			rpc_call_hold(call, on_change_answered, a);
+		}
+		a->ids[a->n_ids++] = s->id;
+	}
 }
 
 /* ---- telling a client ---- */

@@ -55,3 +55,8 @@ void sessions_applied(struct sessions *t, const struct namespace_result *res);
 /* The answer to this call, whenever it is given, is not sent before all changes
  * until then are seen on every mountpoint. */
 void sessions_hold_answer(struct sessions *t, struct rpc_call *call);
+/* The same for a change that is answered at once, but it waits only for those
+ * whom it concerns, and not for the session of its `author`.  `just_applied`:
+ * it is the last command; else it may be any before. */
+void sessions_hold_change(struct sessions *t, struct rpc_call *call,
+			  uint64_t author, bool just_applied);

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/steps.h"
 #include "master/metadata/listing.h"
 
 enum {
@@ -79,7 +80,8 @@ static void list_child(struct loader *l, struct visit *parent,
 {
 	struct visit *d;
 
-	if (dir->complete_ms || map_get(&l->listings, dir->id))
+	if (dir->complete_ms || map_get(&l->listings, dir->id) ||
+	    steps_hide_dir(journal_namespace(l->o.journal), dir->id))
 		return;
 	d = visit_get(l, dir->id, dir->mount);
 	if (d->state != NOT_AHEAD)

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "core/steps.h"
 
 enum {
 	RECORDS = 2,    /* in the journal or on their way */
@@ -103,8 +104,15 @@ static void list_again(struct listing *g)
 
 static void listing_end(struct listing *g)
 {
+	struct inode_view v;
 	size_t i;
 
+	if (g->code && steps_hide_dir(tree(g), g->dir))
+		loader_ask_later(&g->waiters, &g->late);
+	/* It is one that only the journal can hold. */
+	if (g->code == -ENOENT && !namespace_get(tree(g), g->dir, &v) &&
+	    !v.is_mount_point && (v.flags & ATTR_WRITABLE) && v.complete_ms)
+		g->code = g->err.code = 0;
 	map_remove(&g->l->listings, g->dir);
 	storage_req_close(&g->req);
 	map_close(&g->fresh);
@@ -253,6 +261,8 @@ static void on_page(struct storage_req *req)
 	g->asking = false;
 	if (!g->code && loader_remounted(g->l, g->dir, g->mount)) {
 		listing_fail(g, -ESTALE, err_text(-ESTALE));
+	} else if (steps_hide_dir(tree(g), g->dir)) {
+		listing_fail(g, -EAGAIN, "the directory is being moved");
 	} else if (req->code) {
 		listing_fail(g, req->code,
 			     req->err.code ? req->err.msg
@@ -449,7 +459,8 @@ static void listing_start(struct listing *g, unsigned pages)
 
 void listing_begin(struct loader *l, uint64_t dir, unsigned pages)
 {
-	if (!map_get(&l->listings, dir))
+	if (!map_get(&l->listings, dir) &&
+	    !steps_hide_dir(journal_namespace(l->o.journal), dir))
 		listing_start(listing_new(l, dir), pages);
 }
 
@@ -461,6 +472,8 @@ void loader_list(struct loader *l, uint64_t dir, bool fresh,
 	struct listing *g = map_get(&l->listings, dir);
 
 	w->done = done;
+	if (hidden_takes(l, dir, NULL, 0, w))
+		return;
 	if (g && (fresh || g->code)) {
 		list_push_back(&g->late, &w->link);
 		return;

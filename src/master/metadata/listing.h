@@ -57,3 +57,5 @@ void listing_go_on(struct loader *l, uint64_t dir);
 void loader_listed(struct loader *l, uint64_t dir, unsigned pages);
 void loader_tell(struct list *waiters, int code, const struct err *err,
 		 const struct loader_found *found);
+/* The directory was moved meanwhile, so who waits is to ask again. */
+void loader_ask_later(struct list *waiters, struct list *late);

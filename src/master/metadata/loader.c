@@ -6,12 +6,15 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/steps.h"
 
 enum {
 	ASKS = 3,        /* that pages may overtake */
 	BESIDE = 1000,   /* names that are looked at for directories to list */
 	BESIDE_PAGES = 8 /* of each of them at most */
 };
+
+#define ASSUMED_MS 3600000 /* that a name is remembered as not asked for */
 
 /* A request for one name, until all who wait for it have their answer. */
 struct stat_op {
@@ -48,6 +51,9 @@ void loader_init(struct loader *l, const struct loader_options *o)
 	map_init(&l->listings);
 	map_init(&l->stats);
 	negative_init(&l->negative, o->negative_ttl_ms);
+	negative_init(&l->written, o->negative_ttl_ms);
+	negative_init(&l->assumed, ASSUMED_MS);
+	hidden_init(&l->hidden);
 	interest_init(&l->interest);
 	list_ahead_init(&l->ahead);
 	skipped_init(&l->skipped);
@@ -62,7 +68,8 @@ void loader_stop(struct loader *l)
 
 bool loader_idle(const struct loader *l)
 {
-	return l->listings.used == 0 && l->stats.used == 0;
+	return l->listings.used == 0 && l->stats.used == 0 &&
+	       list_empty(&l->hidden.look.link);
 }
 
 uint64_t loader_oldest(const struct loader *l)
@@ -85,6 +92,8 @@ void loader_close(struct loader *l)
 	map_close(&l->listings);
 	map_close(&l->stats);
 	negative_close(&l->negative);
+	negative_close(&l->written);
+	negative_close(&l->assumed);
 	interest_close(&l->interest);
 	list_ahead_close(&l->ahead);
 	skipped_close(&l->skipped);
@@ -107,6 +116,14 @@ void loader_tell(struct list *waiters, int code, const struct err *err,
 		w->found = *found;
 		w->done(w, code, err);
 	}
+}
+
+void loader_ask_later(struct list *waiters, struct list *late)
+{
+	struct list *link;
+
+	while ((link = list_pop_front(waiters)))
+		list_push_back(late, link);
 }
 
 int loader_storage(struct loader *l, uint64_t dir, char *path, uint32_t *mount,
@@ -153,8 +170,29 @@ static void stat_again(struct stat_op *s)
 		w = list_entry(link, struct loader_wait, link);
 		loader_stat(s->l, s->dir, s->name, s->len, false, w, w->done);
 		next = map_get(&s->l->stats, s->hash);
-		next->unknown = false;
+		if (next)
+			next->unknown = false;
 	}
+}
+
+/* What who waits is told.  The tree may have what the storage has not, and
+ * writing goes on where all names were known when the storage went away. */
+static int stat_verdict(struct stat_op *s, int code)
+{
+	struct loader *l = s->l;
+	struct inode_view dir, v;
+
+	if (namespace_get(tree(l), s->dir, &dir) ||
+	    !(dir.flags & ATTR_WRITABLE))
+		return code;
+	if (namespace_child(tree(l), s->dir, s->name, s->len, &v) == 0)
+		return code == -ENOENT ? 0 : code;
+	if (code && !(loader_is_away(code) && dir.complete_ms))
+		return code;
+	negative_add(&l->negative, s->dir, s->name, s->len,
+		     loop_now_ms(l->o.loop));
+	s->err.code = 0;
+	return -ENOENT;
 }
 
 static void stat_end(struct stat_op *s, int code)
@@ -166,6 +204,10 @@ static void stat_end(struct stat_op *s, int code)
 	if (map_get(&l->stats, s->hash) == s)
 		map_remove(&l->stats, s->hash);
 	storage_req_close(&s->req);
+	if (steps_hide_dir(tree(l), dir))
+		loader_ask_later(&s->waiters, &s->late);
+	else if (!s->told)
+		code = stat_verdict(s, code);
 	if (!code && !s->told)
 		freshness_note(l, s->mount, s->hash, s->asked_ms);
 	if (code && !s->err.code)
@@ -303,6 +345,8 @@ static void on_stat(struct storage_req *req)
 		stat_end(s, -ESHUTDOWN);
 	} else if (loader_remounted(s->l, s->dir, s->mount)) {
 		stat_end(s, -ESTALE);
+	} else if (steps_hide_dir(tree(s->l), s->dir)) {
+		stat_end(s, -EAGAIN);
 	} else if (req->code && !absent) {
 		s->err = req->err;
 		stat_end(s, req->code);
@@ -482,6 +526,8 @@ bool loader_stat(struct loader *l, uint64_t dir, const void *name, size_t len,
 	struct inode_view v;
 
 	w->done = done;
+	if (hidden_takes(l, dir, name, len, w))
+		return false;
 	if (s && is_of(s, dir, name, len)) {
 		fresh |= s->told; /* nobody looks at its answer */
 		list_push_back(fresh ? &s->late : &s->waiters, &w->link);
@@ -498,6 +544,26 @@ bool loader_stat(struct loader *l, uint64_t dir, const void *name, size_t len,
 	return false;
 }
 
+void loader_note_written(struct loader *l, uint64_t dir)
+{
+	negative_add(&l->written, dir, "", 0, loop_now_ms(l->o.loop));
+}
+
+/* Whether the name is taken to be one that somebody is about to make. */
+static bool assume_absent(struct loader *l, const struct inode_view *dir,
+			  const void *name, size_t len)
+{
+	const uint64_t now_ms = loop_now_ms(l->o.loop);
+
+	if (!dir->complete_ms ||
+	    !negative_has(&l->written, dir->id, "", 0, now_ms) ||
+	    negative_has(&l->assumed, dir->id, name, len, now_ms))
+		return false;
+	negative_add(&l->assumed, dir->id, name, len, now_ms);
+	negative_add(&l->negative, dir->id, name, len, now_ms);
+	return true;
+}
+
 bool loader_absent(struct loader *l, const struct inode_view *dir,
 		   const void *name, size_t len)
 {
@@ -505,11 +571,16 @@ bool loader_absent(struct loader *l, const struct inode_view *dir,
 
 	if (!dir->mount)
 		return true;
+	if (steps_hide_dir(tree(l), dir->id))
+		return !steps_dir_waits(tree(l), dir->id);
+	if (steps_hide_name(tree(l), dir->id, (schema_bytes){ name, len }))
+		return true;
 	if (freshness_interval(l, dir->mount) < l->o.negative_ttl_ms)
 		return false;
 	if (dir->complete_ms && wall_ms >= dir->complete_ms &&
 	    wall_ms - dir->complete_ms < l->o.negative_ttl_ms)
 		return true;
 	return negative_has(&l->negative, dir->id, name, len,
-			    loop_now_ms(l->o.loop));
+			    loop_now_ms(l->o.loop)) ||
+	       assume_absent(l, dir, name, len);
 }

@@ -11,6 +11,7 @@
 
 #include "master/journal/journal.h"
 #include "master/metadata/freshness.h"
+#include "master/metadata/hidden.h"
 #include "master/metadata/interest.h"
 #include "master/metadata/list_ahead.h"
 #include "master/metadata/mounts.h"
@@ -33,6 +34,10 @@ struct loader {
 	struct map listings; /* by directory */
 	struct map stats;    /* by hash of directory and name */
 	struct negative negative;
+	/* Directories that got a name through us within the negative TTL, and
+	 * names that were taken to be absent from these without asking. */
+	struct negative written, assumed;
+	struct hidden hidden;
 	struct interest interest;
 	struct list_ahead ahead;
 	struct skipped skipped;
@@ -93,6 +98,10 @@ bool loader_is_away(int code);
 
 /* Whether what was found is what is known. */
 bool loader_same(const struct inode_view *v, const struct found *f);
+
+/* Somebody has made a name in it.  While that goes on, a directory that is known
+ * in full is asked only for names that are looked for again and again. */
+void loader_note_written(struct loader *l, uint64_t dir);
 
 /* Whether a name that `dir` is not known to have need not be asked for. */
 bool loader_absent(struct loader *l, const struct inode_view *dir,

@@ -37,33 +37,50 @@ static int read_interval(const schema_str *value, uint64_t *out)
 	return rv;
 }
 
+static int read_option(const struct mount_option *o, struct own_options *out,
+		       struct err *err)
+{
+	const char *wanted = NULL;
+
+	if (is(&o->key, INTERVAL)) {
+		if (read_interval(&o->value, &out->sync_interval_ms))
+			wanted = "never, 0 or a time such as 5m";
+	} else if (is(&o->key, WRITABLE_OPTION)) {
+		out->writable = is(&o->value, "true");
+		if (!out->writable && !is(&o->value, "false"))
+			wanted = "true or false";
+	} else if (is(&o->key, WRITE_TYPE_OPTION)) {
+		out->write_type = write_type_named(o->value.ptr, o->value.len);
+		if (!out->write_type)
+			wanted = "async_through, cache_through, through or "
+				 "must_cache";
+	} else {
+		return err_set(err, -EINVAL,
+			       "there is no option %.*s, only " INTERVAL
+			       ", " WRITABLE_OPTION " and " WRITE_TYPE_OPTION,
+			       (int)o->key.len, o->key.ptr);
+	}
+	if (!wanted)
+		return 0;
+	return err_set(err, -EINVAL, "%.*s=%.*s: want %s", (int)o->key.len,
+		       o->key.ptr, (int)o->value.len, o->value.ptr, wanted);
+}
+
 int own_options_read(const struct mount_option *options, size_t n,
 		     struct own_options *out, struct err *err)
 {
-	const struct mount_option *o;
+	int rv = 0;
 
 	*out = (struct own_options){ .sync_interval_ms = SYNC_NEVER };
-	for (o = options; o < options + n; o++) {
-		if (!own_option(&o->key))
-			continue;
-		if (!is(&o->key, INTERVAL))
-			return err_set(
-				err, -EINVAL,
-				"there is no option %.*s, only " INTERVAL,
-				(int)o->key.len, o->key.ptr);
-		if (read_interval(&o->value, &out->sync_interval_ms))
-			return err_set(err, -EINVAL,
-				       INTERVAL
-				       "=%.*s: want never, 0 or a time "
-				       "such as 5m",
-				       (int)o->value.len, o->value.ptr);
-	}
-	return 0;
+	for (size_t i = 0; i < n && !rv; i++)
+		if (own_option(&options[i].key))
+			rv = read_option(&options[i], out, err);
+	return rv;
 }
 
 struct own_options own_options_of(const struct namespace *ns, uint32_t mount)
 {
-	struct own_options own = { .sync_interval_ms = SYNC_NEVER }, one;
+	struct own_options own = { .sync_interval_ms = SYNC_NEVER }, next;
 	struct mount_option o;
 	struct mount_view v;
 	uint32_t i;
@@ -72,8 +89,9 @@ struct own_options own_options_of(const struct namespace *ns, uint32_t mount)
 		return own;
 	for (i = 0; i < v.n_options; i++) {
 		namespace_mount_option(ns, mount, i, &o);
-		if (own_option(&o.key) && !own_options_read(&o, 1, &one, NULL))
-			own = one;
+		next = own;
+		if (own_option(&o.key) && !read_option(&o, &next, NULL))
+			own = next;
 	}
 	return own;
 }

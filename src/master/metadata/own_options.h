@@ -13,6 +13,8 @@ struct own_options {
 	/* acached.sync.interval: how old what is known may be when it is used;
 	 * 0: under-storage is asked at each use.  SYNC_NEVER if not given. */
 	uint64_t sync_interval_ms;
+	bool writable;              /* WRITABLE_OPTION */
+	enum write_type write_type; /* WRITE_TYPE_OPTION; or inherited */
 };
 
 bool own_option(const schema_str *key);

@@ -200,14 +200,14 @@ static bool open_storage(struct storage_req *r)
 				     .own = s->env.own };
 	int rv;
 
-	if (s->ufs)
-		return true;
-	rv = s->env.open(&s->ufs, &env, s->uri, &r->err);
+	rv = s->ufs ? 0 : s->env.open(&s->ufs, &env, s->uri, &r->err);
 	if (rv) {
 		s->ufs = NULL;
 		answer(r, rv);
+		return false;
 	}
-	return rv == 0;
+	r->writes = s->ufs->ops->write != NULL;
+	return true;
 }
 
 static void go_check(struct task *t)

@@ -50,6 +50,7 @@ struct storage_req {
 	bool more;                /* list: storage_list_more() has more */
 	unsigned skipped;         /* list: names that this page has not */
 	bool distant; /* storage_list_root(): as struct ufs_ops says */
+	bool writes;  /* its kind of storage can be written */
 	void (*done)(struct storage_req *r);
 
 	/* private */

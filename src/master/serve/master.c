@@ -293,6 +293,7 @@ static void on_leads(void *owner, int code, const struct err *err)
 		.changes = &m->changes,
 		.member = m->o.member,
 		.negative_ttl_ms = m->o.negative_ttl_ms,
+		.durable = m->o.durable,
 		.wall_ms = wall_ms,
 		.owner = m,
 	};

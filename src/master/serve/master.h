@@ -43,6 +43,7 @@ struct master_options {
 	const char *const *listen; /* NULL-terminated, sockets first */
 	const char *host;          /* this machine's name */
 	uint64_t negative_ttl_ms;
+	unsigned durable; /* replication.durable; 0: one */
 
 	void *owner; /* of these: */
 	uint64_t (*wall_ms)(void *owner);

@@ -444,6 +444,7 @@ static void start(struct process *p)
 		.listen = p->listen,
 		.host = p->host,
 		.negative_ttl_ms = c->master_negative_ttl,
+		.durable = (unsigned)(c->replication_durable[0] - '0'),
 		.owner = p,
 		.wall_ms = wall_ms,
 		.ready = on_ready,

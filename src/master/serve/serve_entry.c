@@ -1,168 +1,346 @@
 /*
- * Answers the calls that change entries which exist in the cache only.
+ * Answers the calls that change entries (wire/entries.h).
  *
- * Each is one command of the journal, and the answer is what became of it.
+ * Each is one command of the journal.  Before it the storage is asked for what
+ * the tree has to know (groundwork.h); after it the answer waits until the
+ * other mountpoints that it concerns have heard of it.  A command for which it
+ * is too early, as too many renames wait for their storage, is made again.
  */
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #include "base/mem.h"
+#include "master/metadata/groundwork.h"
+#include "master/metadata/write_plan.h"
 #include "master/serve/state.h"
+
+enum { AGAIN_MS = 50, PATIENCE_MS = 30000 };
+
+/* What the reply is made of. */
+struct outcome {
+	uint64_t id;
+	struct attr attr;
+	struct applied applied;
+	struct write_plan plan;
+};
 
 struct entry_op {
 	struct term *term;
 	struct rpc_call *call;
+	uint64_t session, came_ms;
+	struct journal_record record; /* points into the request */
+	struct groundwork groundwork;
 	struct journal_req journal;
-	/* Answers with what has the id. */
-	void (*reply)(struct entry_op *op, uint64_t id);
+	struct timer again;
+	bool repeated; /* it was applied before it came this time */
 };
+
+static void lay_groundwork(struct entry_op *op);
+
+static struct namespace *tree(const struct term *t)
+{
+	return journal_namespace(t->o.journal);
+}
+
+static const char *refusal_text(const struct entry_op *op, int code)
+{
+	switch (code) {
+	case -EROFS:
+		return "its storage is mounted read-only: `acached fs "
+		       "updateMount --writable` changes that";
+	case -EBUSY:
+		return "it is the top, or something is mounted below it";
+	case -EXDEV:
+		return "the two lie in different mounts";
+	case -EDQUOT:
+		return "more than the quota of its directory would wait to be "
+		       "persisted";
+	case -EAGAIN:
+		return "too many changes wait for the storage: `acached fs "
+		       "persist` shows why";
+	case -EOPNOTSUPP:
+		return op->record.type == JOURNAL_set_xattr
+			       ? "it cannot have that attribute, or a master of "
+				 "this cluster is too old for it"
+			       : "a master of this cluster is too old for it: "
+				 "update all of them first";
+	case ERR_CHANGED:
+		return "somebody else has written it meanwhile";
+	default:
+		return err_text(code);
+	}
+}
+
+/* By the time of a retry the entry may have another version, or be gone.  A
+ * writer must not take that version for its own. */
+static void describe(const struct entry_op *op, struct outcome *o,
+		     char version[VERSION_MAX])
+{
+	const enum journal_type type = op->record.type;
+	const bool own = type == JOURNAL_create || type == JOURNAL_commit;
+	struct term *t = op->term;
+	struct inode_view v;
+
+	if (own ? namespace_get(tree(t), o->id, &v)
+		: namespace_get_ino(tree(t), o->id, &v)) {
+		o->attr = (struct attr){ .id = o->id };
+		if (type != JOURNAL_commit)
+			return;
+		o->attr.ino = op->record.commit.ino;
+		o->attr.mode = S_IFREG;
+		o->attr.length = op->record.commit.length;
+		o->attr.persistence = TO_BE_PERSISTED;
+		return;
+	}
+	o->attr = attr_of(t, &v, version);
+	if (type == JOURNAL_create && S_ISDIR(v.mode))
+		lease_on(t, op->session, v.id, true);
+	else if (type == JOURNAL_create)
+		o->plan = write_plan_of(tree(t), &v, t->o.durable);
+	o->applied.position = lease_on(t, op->session, v.parent, false);
+}
+
+static void reply(struct entry_op *op, const struct outcome *o)
+{
+	switch (op->record.type) {
+	case JOURNAL_create:
+		rpc_reply(op->call, &(struct create_reply){ o->attr, o->applied,
+							    o->plan });
+		break;
+	case JOURNAL_rename:
+		rpc_reply(op->call, &(struct rename_reply){ o->id, o->applied });
+		break;
+	case JOURNAL_remove:
+		rpc_reply(op->call, &(struct remove_reply){ o->id, o->applied });
+		break;
+	case JOURNAL_set_attr:
+		rpc_reply(op->call,
+			  &(struct set_attr_reply){ o->attr, o->applied });
+		break;
+	case JOURNAL_set_xattr:
+		rpc_reply(op->call,
+			  &(struct set_xattr_reply){ o->attr, o->applied });
+		break;
+	default:
+		rpc_reply(op->call,
+			  &(struct commit_reply){ o->attr, o->applied });
+	}
+}
+
+static void succeed(struct entry_op *op, const struct namespace_result *res)
+{
+	const size_t n = op->session ? res->n_changes : 0;
+	struct change *changes = mem_array(n + 1, sizeof(*changes));
+	struct outcome o = {
+		.id = res->id,
+		.applied = { .changes = { changes, n },
+			     /* Those of an earlier attempt are not known. */
+			     .all = res->changed_all || op->repeated },
+	};
+	struct term *t = op->term;
+	char version[VERSION_MAX];
+
+	for (size_t i = 0; i < n; i++) {
+		changes[i] = res->changes[i];
+		changes[i].position = t->o.changes->position;
+	}
+	for (size_t i = 0; i < res->n_changes; i++)
+		if (!res->changes[i].id)
+			loader_note_written(&t->loader, res->changes[i].dir);
+	describe(op, &o, version);
+	if (!o.applied.position && op->record.type == JOURNAL_remove)
+		o.applied.position = t->o.changes->position;
+	sessions_hold_change(&t->sessions, op->call, op->session,
+			     res->n_changes || res->changed_all);
+	reply(op, &o);
+	free(changes);
+}
+
+static void on_again(struct timer *timer)
+{
+	lay_groundwork(container_of(timer, struct entry_op, again));
+}
 
 static void on_changed(struct journal_req *journal,
 		       const struct namespace_result *res)
 {
 	struct entry_op *op = container_of(journal, struct entry_op, journal);
+	struct term *t = op->term;
 
-	if (res->code == -EROFS)
-		rpc_fail(op->call, res->code,
-			 "a storage has it, and acached does not write there");
-	else if (res->code == -EBUSY)
-		rpc_fail(op->call, res->code,
-			 "it is the top, or something is mounted below it");
-	else if (res->code == -EOPNOTSUPP)
-		rpc_fail(op->call, res->code,
-			 "a master of this cluster is too old for it: update "
-			 "all of them first");
-	else if (res->code)
-		rpc_fail(op->call, res->code, "%s", err_text(res->code));
-	else
-		op->reply(op, res->id);
+	if (res->code == -EAGAIN && t->state != TERM_SERVES) {
+		rpc_fail_err(op->call, -ESHUTDOWN, NULL);
+	} else if (res->code == -EAGAIN &&
+		   loop_now_ms(t->o.loop) - op->came_ms < PATIENCE_MS) {
+		loop_timer_start(t->o.loop, &op->again, AGAIN_MS, on_again);
+		return;
+	} else if (res->code) {
+		rpc_fail(op->call, res->code, "%s", refusal_text(op, res->code));
+	} else {
+		succeed(op, res);
+	}
 	free(op);
 }
 
-static void change(struct term *t, struct rpc_call *call,
-		   const struct origin *origin, struct journal_record *r,
-		   void (*reply)(struct entry_op *op, uint64_t id))
+static void on_groundwork(struct groundwork *g, int code, const struct err *err)
+{
+	struct entry_op *op = container_of(g, struct entry_op, groundwork);
+	struct journal_record *r = &op->record;
+	struct term *t = op->term;
+	struct inode_view v;
+
+	if (code) {
+		rpc_fail_err(op->call, code, err);
+		free(op);
+		return;
+	}
+	if (r->type == JOURNAL_create &&
+	    groundwork_follow(tree(t), &r->create.at, &v, NULL) == -ENOENT &&
+	    v.mount && (v.flags & ATTR_WRITABLE))
+		r->create.type = write_type_of(tree(t), &v);
+	journal_submit(t->o.journal, r, &op->journal, on_changed);
+}
+
+static void lay_groundwork(struct entry_op *op)
+{
+	const struct journal_stamp *stamp = &op->record.stamp;
+
+	op->repeated = namespace_has_applied(tree(op->term), stamp->client,
+					     stamp->sequence);
+	if (op->repeated)
+		on_groundwork(&op->groundwork, 0, NULL);
+	else
+		groundwork_start(&op->groundwork, &op->term->loader,
+				 &op->record, on_groundwork);
+}
+
+static void change(struct term *t, struct rpc_call *call, struct origin origin,
+		   uint64_t session, const struct journal_record *record)
 {
 	struct entry_op *op = mem_alloc(sizeof(*op));
 
 	op->term = t;
 	op->call = call;
-	op->reply = reply;
-	r->stamp.client = origin->client;
-	r->stamp.sequence = origin->sequence;
-	sessions_hold_answer(&t->sessions, call);
-	journal_submit(t->o.journal, r, &op->journal, on_changed);
-}
-
-/* What is there now: by the time of a retry it may be another's, or gone. */
-static struct attr attr_now(const struct entry_op *op, uint64_t id,
-			    char version[VERSION_MAX])
-{
-	struct inode_view v;
-
-	if (namespace_get(journal_namespace(op->term->o.journal), id, &v))
-		return (struct attr){ .id = id };
-	return attr_of(&v, version);
-}
-
-static void reply_create(struct entry_op *op, uint64_t id)
-{
-	char version[VERSION_MAX];
-	const struct create_reply reply = { .attr = attr_now(op, id, version) };
-
-	rpc_reply(op->call, &reply);
+	op->session = session;
+	op->came_ms = loop_now_ms(t->o.loop);
+	op->record = *record;
+	op->record.stamp.client = origin.client;
+	op->record.stamp.sequence = origin.sequence;
+	list_init(&op->again.link);
+	lay_groundwork(op);
 }
 
 void serve_create(void *role, struct rpc_call *call, const void *request)
 {
 	const struct create_request *req = request;
-	struct journal_record r = {
+	const struct journal_record r = {
 		.type = JOURNAL_create,
 		.create = { req->at, req->mode, req->uid, req->gid,
-			    req->parents },
+			    req->parents, req->target, req->writing,
+			    req->umask, WRITE_INHERITED },
 	};
 
-	change(role, call, &req->origin, &r, reply_create);
-}
-
-static void reply_rename(struct entry_op *op, uint64_t id)
-{
-	const struct rename_reply reply = { .id = id };
-
-	rpc_reply(op->call, &reply);
+	change(role, call, req->origin, req->session, &r);
 }
 
 void serve_rename(void *role, struct rpc_call *call, const void *request)
 {
 	const struct rename_request *req = request;
-	struct journal_record r = {
+	const struct journal_record r = {
 		.type = JOURNAL_rename,
-		.rename = { req->from, req->to, req->into, req->keep },
+		.rename = { req->from, req->to, req->into, req->keep,
+			    req->exchange },
 	};
 
-	change(role, call, &req->origin, &r, reply_rename);
-}
-
-static void reply_remove(struct entry_op *op, uint64_t id)
-{
-	const struct remove_reply reply = { .id = id };
-
-	rpc_reply(op->call, &reply);
+	change(role, call, req->origin, req->session, &r);
 }
 
 void serve_remove(void *role, struct rpc_call *call, const void *request)
 {
 	const struct remove_request *req = request;
-	struct journal_record r = {
+	const struct journal_record r = {
 		.type = JOURNAL_remove,
-		.remove = { req->at, req->what },
+		.remove = { req->at, req->what, req->cache_only },
 	};
 
-	change(role, call, &req->origin, &r, reply_remove);
-}
-
-static void reply_set_attr(struct entry_op *op, uint64_t id)
-{
-	char version[VERSION_MAX];
-	const struct set_attr_reply reply = { .attr = attr_now(op, id,
-							       version) };
-
-	rpc_reply(op->call, &reply);
+	change(role, call, req->origin, req->session, &r);
 }
 
 void serve_set_attr(void *role, struct rpc_call *call, const void *request)
 {
 	const struct set_attr_request *req = request;
-	struct journal_record r = {
+	const struct journal_record r = {
 		.type = JOURNAL_set_attr,
 		.set_attr = { req->at, req->given, req->mode, req->uid,
 			      req->gid, req->mtime_ns },
 	};
 
-	change(role, call, &req->origin, &r, reply_set_attr);
+	change(role, call, req->origin, req->session, &r);
 }
 
-void serve_plan_write(void *role ATTR_UNUSED, struct rpc_call *call,
-		      const void *request ATTR_UNUSED)
+void serve_set_xattr(void *role, struct rpc_call *call, const void *request)
 {
-	rpc_fail(call, -ENOSYS, "this master does not write");
+	const struct set_xattr_request *req = request;
+	const struct journal_record r = {
+		.type = JOURNAL_set_xattr,
+		.set_xattr = { req->at, req->xattr, req->how },
+	};
+
+	change(role, call, req->origin, req->session, &r);
 }
 
-void serve_commit(void *role ATTR_UNUSED, struct rpc_call *call,
-		  const void *request ATTR_UNUSED)
+void serve_commit(void *role, struct rpc_call *call, const void *request)
 {
-	rpc_fail(call, -ENOSYS, "this master does not write");
+	const struct commit_request *req = request;
+	const struct journal_record r = {
+		.type = JOURNAL_commit,
+		.commit = { req->ino, req->base, req->staged, req->length,
+			    req->mtime_ns, req->type },
+	};
+
+	change(role, call, req->origin, req->session, &r);
 }
 
-void serve_set_xattr(void *role ATTR_UNUSED, struct rpc_call *call,
-		     const void *request ATTR_UNUSED)
+/* ---- what a writer asks first ---- */
+
+void serve_plan_write(void *role, struct rpc_call *call, const void *request)
 {
-	rpc_fail(call, -ENOSYS, "this master does not write");
+	const struct plan_write_request *req = request;
+	struct plan_write_reply reply;
+	char version[VERSION_MAX];
+	struct term *t = role;
+	struct inode_view v;
+	int rv = namespace_get_ino(tree(t), req->ino, &v);
+
+	if (rv) {
+		rpc_fail_err(call, rv, NULL);
+		return;
+	}
+	reply.attr = attr_of(t, &v, version);
+	reply.plan = write_plan_of(tree(t), &v, t->o.durable);
+	rpc_reply(call, &reply);
 }
 
-void serve_xattrs(void *role ATTR_UNUSED, struct rpc_call *call,
-		  const void *request ATTR_UNUSED)
+void serve_xattrs(void *role, struct rpc_call *call, const void *request)
 {
-	rpc_fail(call, -ENOSYS, "this master does not write");
+	const struct xattrs_request *req = request;
+	struct xattr *all = NULL, one;
+	struct term *t = role;
+	struct inode_view v;
+	uint32_t place = 0;
+	size_t n = 0;
+	int rv = namespace_get_ino(tree(t), req->ino, &v);
+
+	if (rv) {
+		rpc_fail_err(call, rv, NULL);
+		return;
+	}
+	while (namespace_next_xattr(tree(t), v.id, &place, &one)) {
+		if (n % 64 == 0)
+			all = mem_resize(all, n + 64, sizeof(*all));
+		all[n++] = one;
+	}
+	rpc_reply(call, &(struct xattrs_reply){ { all, n } });
+	free(all);
 }

@@ -9,17 +9,31 @@
 
 #include "base/mem.h"
 #include "core/rules.h"
+#include "core/steps.h"
 #include "master/serve/state.h"
 
 #define PATH_BYTES 16384
-#define NEXT_MAX   32 /* that are told with what was asked for */
 
 #define LIST_MAX      1000 /* entries a reply */
 #define ENTRY_HOLDERS 3    /* named for each of them */
 #define STAT_HOLDERS  1000
-#define FILE_HOLDERS  4 /* told to a worker that wants the file */
 
-struct attr attr_of(const struct inode_view *v, char version[VERSION_MAX])
+/* No worker that has its only copies is there.  Those that have not come back
+ * to a new leader yet are taken to be. */
+static bool is_lost(const struct term *t, const struct staged *staged)
+{
+	const struct known_worker *k;
+
+	for (size_t i = 0; i < staged->workers.n; i++) {
+		k = workers_get(&t->workers, staged->workers.at[i]);
+		if (k ? k->live : t->gathering.waiting)
+			return false;
+	}
+	return staged->draft != 0;
+}
+
+struct attr attr_of(const struct term *t, const struct inode_view *v,
+		    char version[VERSION_MAX])
 {
 	return (struct attr){
 		.id = v->id,
@@ -30,6 +44,10 @@ struct attr attr_of(const struct inode_view *v, char version[VERSION_MAX])
 		.mtime_ns = v->mtime_ns,
 		.version = version_text(v->version, version),
 		.target = v->target,
+		.ino = v->ino == v->id ? 0 : v->ino,
+		.ctime_ns = v->ctime_ns == v->mtime_ns ? 0 : v->ctime_ns,
+		.persistence = is_lost(t, &v->staged) ? LOST : v->persistence,
+		.flags = v->flags,
 	};
 }
 
@@ -38,15 +56,7 @@ static struct namespace *tree(const struct term *t)
 	return journal_namespace(t->o.journal);
 }
 
-static void fail_call(struct rpc_call *call, int code, const struct err *err)
-{
-	if (err && err->msg[0])
-		rpc_fail_err(call, code, err);
-	else
-		rpc_fail(call, code, "%s", err_text(code));
-}
-
-static struct rules rules_of(const struct term *t, const struct inode_view *v)
+struct rules rules_of(const struct term *t, const struct inode_view *v)
 {
 	struct rules rules;
 
@@ -75,9 +85,7 @@ void serve_renew(void *role, struct rpc_call *call, const void *request)
 	sessions_renew(&((struct term *)role)->sessions, call, request);
 }
 
-/* Gives the session a lease on the entries of a directory, and perhaps on its
- * listing; none where each use has to ask under-storage. */
-static uint64_t lease_on(struct term *t, uint64_t session, uint64_t dir,
+uint64_t lease_on(struct term *t, uint64_t session, uint64_t dir,
 			 bool listing)
 {
 	struct inode_view v;
@@ -100,11 +108,6 @@ struct lookup {
 	struct fresh_look look;
 };
 
-static size_t most_next(uint32_t wanted)
-{
-	return wanted < NEXT_MAX ? wanted : NEXT_MAX;
-}
-
 /* For who will look them up soon. */
 static size_t names_behind(struct term *t, const struct inode_view *v,
 			   struct dirent *out, size_t max)
@@ -117,7 +120,7 @@ static size_t names_behind(struct term *t, const struct inode_view *v,
 		if (namespace_next(tree(t), v->parent, at.id, &at))
 			break;
 		out[n] = (struct dirent){ .name = at.name,
-					  .attr = attr_of(&at, version) };
+					  .attr = attr_of(t, &at, version) };
 		out[n].attr.version.len = 0;
 	}
 	return n;
@@ -130,7 +133,7 @@ static void reply_lookup(struct term *t, struct rpc_call *call,
 	struct dirent names[NEXT_MAX];
 	char version[VERSION_MAX];
 	struct lookup_reply reply = {
-		.attr = attr_of(v, version),
+		.attr = attr_of(t, v, version),
 		.change = change_of(t, v->parent),
 		.leased = lease_on(t, req->session, v->parent, false),
 	};
@@ -155,7 +158,7 @@ static void fail_lookup(struct term *t, struct rpc_call *call,
 	if (none.leased)
 		rpc_reply(call, &none);
 	else
-		fail_call(call, code, err);
+		rpc_fail_err(call, code, err);
 }
 
 static void on_looked_up(struct loader_wait *w, int code, const struct err *err)
@@ -246,10 +249,10 @@ void serve_getattr(void *role, struct rpc_call *call, const void *request)
 	int rv = namespace_get(tree(t), req->id, &v);
 
 	if (rv) {
-		fail_call(call, rv, NULL);
+		rpc_fail_err(call, rv, NULL);
 		return;
 	}
-	reply.attr = attr_of(&v, version);
+	reply.attr = attr_of(t, &v, version);
 	reply.leased = sessions_lease(&t->sessions, req->session, v.parent);
 	reply.parent = v.parent;
 	rpc_reply(call, &reply);
@@ -311,7 +314,8 @@ static void reply_stat(struct term *t, struct rpc_call *call,
 {
 	char path[PATH_BYTES], mount_path[PATH_BYTES], uri[2 * PATH_BYTES];
 	char version[VERSION_MAX];
-	struct stat_reply reply = { .attr = attr_of(v, version) };
+	struct stat_reply reply = { .attr = attr_of(t, v, version) };
+	const struct backlog_totals backlog = backlog_below(tree(t), v->ino);
 	struct mount_view mount = { 0 };
 	uint32_t holders[STAT_HOLDERS];
 	struct namespace_totals totals;
@@ -331,10 +335,10 @@ static void reply_stat(struct term *t, struct rpc_call *call,
 	reply.uri.len = uri_of(t, v, &mount, uri);
 	reply.block_size = totals.block_size;
 	reply.holders.at = holders;
-	reply.holders.n = workers_holders(&t->workers, v->id, holders,
-					  ARRAY_SIZE(holders));
-	reply.cached =
-		workers_cached(&t->workers, v->id, holders, reply.holders.n);
+	reply.holders.n = workers_having(&t->workers, v, holders,
+					 ARRAY_SIZE(holders), &reply.cached);
+	reply.unpersisted_files = backlog.files;
+	reply.unpersisted_bytes = backlog.bytes;
 	reply.complete_ms = v->complete_ms;
 	reply.rules = rules_of(t, v);
 	reply.ruled_by = ruled_by(t, v, &by);
@@ -346,7 +350,7 @@ static void on_stat_resolved(struct resolve *r, int code, const struct err *err)
 	struct stat_op *op = container_of(r, struct stat_op, resolve);
 
 	if (code)
-		fail_call(op->call, code, err);
+		rpc_fail_err(op->call, code, err);
 	else
 		reply_stat(op->term, op->call, &r->at);
 	free(op);
@@ -361,7 +365,7 @@ static void on_stat_looked_again(struct fresh_look *w)
 				op->req->path.len, &v, &rest);
 
 	if (rv)
-		fail_call(op->call, rv, NULL);
+		rpc_fail_err(op->call, rv, NULL);
 	else
 		reply_stat(op->term, op->call, &v);
 	free(op);
@@ -383,7 +387,7 @@ void serve_stat(void *role, struct rpc_call *call, const void *request)
 		return;
 	}
 	if (rv && rv != -EAGAIN) {
-		fail_call(call, rv, NULL);
+		rpc_fail_err(call, rv, NULL);
 		return;
 	}
 	op = mem_alloc(sizeof(*op));
@@ -419,18 +423,16 @@ struct entry_space {
 };
 
 /* Fills an entry; the bytes that it takes. */
-static size_t fill_entry(const struct workers *w, const struct inode_view *v,
+static size_t fill_entry(const struct term *t, const struct inode_view *v,
 			 struct dirent *e, struct entry_space *space)
 {
 	e->name = v->name;
-	e->attr = attr_of(v, space->version);
+	e->attr = attr_of(t, v, space->version);
 	e->holders.at = space->holders;
-	e->holders.n = S_ISREG(v->mode)
-			       ? workers_holders(w, v->id, space->holders,
-						 ENTRY_HOLDERS)
-			       : 0;
-	e->cached = workers_cached(w, v->id, space->holders, e->holders.n);
-	return 100 + v->name.len + e->attr.version.len + v->target.len;
+	e->holders.n = workers_having(&t->workers, v, space->holders,
+				      S_ISREG(v->mode) ? ENTRY_HOLDERS : 0,
+				      &e->cached);
+	return 120 + v->name.len + e->attr.version.len + v->target.len;
 }
 
 static void reply_list(struct term *t, struct rpc_call *call,
@@ -463,14 +465,14 @@ static void reply_list(struct term *t, struct rpc_call *call,
 			rv = namespace_next(tree(t), dir->id, after, &v);
 		if (rv || n == max || bytes > REPLY_BYTES)
 			break;
-		bytes += fill_entry(&t->workers, &v, &entries[n], &spaces[n]);
+		bytes += fill_entry(t, &v, &entries[n], &spaces[n]);
 		if (req->with_rules)
 			rules[n] = rules_of(t, &v);
 		n++;
 		after = v.id;
 	}
 	if (rv && rv != -ENOENT && n == 0) {
-		fail_call(call, rv, NULL);
+		rpc_fail_err(call, rv, NULL);
 		return;
 	}
 	reply.entries.at = entries;
@@ -489,7 +491,7 @@ static void on_listed(struct loader_wait *w, int code, const struct err *err)
 	if (!code)
 		code = namespace_get(tree(op->term), op->dir, &dir);
 	if (code)
-		fail_call(op->call, code, err);
+		rpc_fail_err(op->call, code, err);
 	else
 		reply_list(op->term, op->call, op->req, &dir);
 	free(op);
@@ -524,7 +526,7 @@ static void list_dir(struct term *t, struct rpc_call *call,
 	if (S_ISDIR(dir->mode) && !as_known)
 		list_ahead_entered(&t->loader, dir, ENTERED_BY_LISTING);
 	if (!S_ISDIR(dir->mode)) {
-		fail_call(call, -ENOTDIR, NULL);
+		rpc_fail_err(call, -ENOTDIR, NULL);
 	} else if (known && !as_known &&
 		   freshness_is_old_within(&t->loader, dir)) {
 		if (!op)
@@ -551,7 +553,7 @@ static void on_list_resolved(struct resolve *r, int code, const struct err *err)
 	struct list_op *op = container_of(r, struct list_op, resolve);
 
 	if (code) {
-		fail_call(op->call, code, err);
+		rpc_fail_err(op->call, code, err);
 		free(op);
 		return;
 	}
@@ -578,185 +580,10 @@ void serve_list(void *role, struct rpc_call *call, const void *request)
 		return;
 	}
 	if (rv != -EAGAIN) {
-		fail_call(call, rv, NULL);
+		rpc_fail_err(call, rv, NULL);
 		return;
 	}
 	op = list_op(t, call, req);
 	resolve_start(&op->resolve, &t->loader, req->path.ptr, req->path.len,
 		      false, on_list_resolved);
-}
-
-/* file */
-
-/* What a worker is told of files. */
-struct file_infos {
-	struct file_info at[1 + NEXT_MAX];
-	size_t n;
-	char versions[NEXT_MAX + 1][VERSION_MAX];
-	char paths[16384];
-	size_t used; /* of `paths` */
-};
-
-static int add_file(struct term *t, struct file_infos *infos,
-		    const struct inode_view *v)
-{
-	struct file_info *info = &infos->at[infos->n];
-	char *path = infos->paths + infos->used;
-	ssize_t n;
-
-	if (S_ISDIR(v->mode))
-		return -EISDIR;
-	if (!v->mount) { /* in the cache only, and empty */
-		infos->at[infos->n++] = (struct file_info){ .id = v->id };
-		return 0;
-	}
-	n = namespace_ufs_path(tree(t), v->id, path,
-			       sizeof(infos->paths) - infos->used);
-	if (n < 0)
-		return (int)n;
-	*info = (struct file_info){
-		.id = v->id,
-		.mount = v->mount,
-		.path = { path, (size_t)n },
-		.length = v->length,
-		.version = version_text(v->version, infos->versions[infos->n]),
-		.rules = rules_of(t, v),
-	};
-	infos->used += (size_t)n + 1;
-	infos->n++;
-	return 0;
-}
-
-/* Files behind it in its directory, for who will ask for them soon. */
-static void add_next(struct term *t, struct file_infos *infos,
-		     const struct inode_view *file, uint32_t wanted)
-{
-	struct inode_view v = *file;
-	size_t i;
-
-	for (i = most_next(wanted); i; i--)
-		if (namespace_next(tree(t), file->parent, v.id, &v) ||
-		    (!S_ISDIR(v.mode) && add_file(t, infos, &v)))
-			return;
-}
-
-void serve_file(void *role, struct rpc_call *call, const void *request)
-{
-	const struct file_request *req = request;
-	struct file_reply reply = { .live = true };
-	struct term *t = role;
-	uint32_t holders[FILE_HOLDERS];
-	struct file_infos infos;
-	struct inode_view v;
-	int rv = namespace_get(tree(t), req->id, &v);
-
-	infos.n = infos.used = 0;
-	if (!rv)
-		rv = add_file(t, &infos, &v);
-	if (rv) {
-		fail_call(call, rv, NULL);
-		return;
-	}
-	add_next(t, &infos, &v, req->next);
-	reply.file = infos.at[0];
-	reply.next.at = infos.at + 1;
-	reply.next.n = infos.n - 1;
-	reply.holders.at = holders;
-	reply.holders.n =
-		workers_holders(&t->workers, v.id, holders, FILE_HOLDERS);
-	reply.epoch = t->workers.epoch;
-	rpc_reply(call, &reply);
-}
-
-/* paths */
-
-#define PATHS_MAX 1000
-
-void serve_paths(void *role, struct rpc_call *call, const void *request)
-{
-	const struct paths_request *req = request;
-	const size_t n = req->ids.n < PATHS_MAX ? req->ids.n : PATHS_MAX;
-	schema_bytes *paths = mem_array(n + 1, sizeof(*paths));
-	const struct paths_reply reply = { { paths, n } };
-	struct term *t = role;
-	struct inode_view v;
-	char path[8192];
-	ssize_t len;
-	size_t i;
-
-	for (i = 0; i < n; i++) {
-		if (namespace_get(tree(t), req->ids.at[i], &v))
-			continue;
-		len = namespace_path(tree(t), v.id, path, sizeof(path));
-		if (len > 0)
-			paths[i] = (schema_bytes){ mem_copy(path, (size_t)len),
-						   (size_t)len };
-	}
-	rpc_reply(call, &reply);
-	for (i = 0; i < n; i++)
-		free((void *)(uintptr_t)paths[i].ptr);
-	free(paths);
-}
-
-/* suspect */
-
-struct suspect {
-	struct term *term;
-	struct rpc_call *call;
-	uint64_t id;
-	bool older; /* `wait` is for a request that began before */
-	struct loader_wait wait;
-};
-
-static void on_suspect(struct loader_wait *w, int code, const struct err *err);
-
-/* Whether that is a request which began before. */
-static bool ask_for(struct suspect *op, const struct inode_view *v)
-{
-	return loader_stat(&op->term->loader, v->parent, v->name.ptr,
-			   v->name.len, false, &op->wait, on_suspect);
-}
-
-/* Who joined an older request asks again, unless that has found another version
- * already: of a file that many read, a change is asked about once. */
-static void on_suspect(struct loader_wait *w, int code, const struct err *err)
-{
-	struct suspect *op = container_of(w, struct suspect, wait);
-	struct suspect_reply reply;
-	struct inode_view v;
-
-	reply.changed = namespace_get(tree(op->term), op->id, &v) != 0;
-	if (op->older && !reply.changed) {
-		op->older = false;
-		ask_for(op, &v);
-		return;
-	}
-	if (code && code != -ENOENT && !reply.changed)
-		fail_call(op->call, code, err);
-	else
-		rpc_reply(op->call, &reply);
-	free(op);
-}
-
-void serve_suspect(void *role, struct rpc_call *call, const void *request)
-{
-	const struct suspect_request *req = request;
-	const struct suspect_reply changed = { true }, same = { false };
-	struct term *t = role;
-	struct inode_view v;
-	struct suspect *op;
-
-	if (namespace_get(tree(t), req->id, &v)) {
-		rpc_reply(call, &changed);
-		return;
-	}
-	if (!v.mount || v.is_mount_point) {
-		rpc_reply(call, &same);
-		return;
-	}
-	op = mem_alloc(sizeof(*op));
-	op->term = t;
-	op->call = call;
-	op->id = req->id;
-	op->older = ask_for(op, &v);
 }

@@ -26,6 +26,9 @@
 
 #define PATH_BYTES 4096
 
+#define NOT_PERSISTED_TEXT \
+	"its storage lacks changes: `acached fs persist` brings them there"
+
 /* Changes of the mount table go into the journal one after the other: an update
  * is made of what the mount is when its turn comes. */
 struct mount_turn {
@@ -149,6 +152,11 @@ static const char *mount_error_text(int code)
 		return "nothing is mounted there";
 	case -EINVAL:
 		return "not an absolute path";
+	case -EINPROGRESS:
+		return NOT_PERSISTED_TEXT;
+	case -EOPNOTSUPP:
+		return "a master of this cluster is too old for it: update all "
+		       "of them first";
 	default:
 		return err_text(code);
 	}
@@ -369,12 +377,24 @@ static void on_root(struct storage_req *probe)
 		journal_mount(op);
 }
 
+static bool wants_writing(const struct mount_request *req)
+{
+	struct own_options own;
+
+	return !own_options_read(req->options.at, req->options.n, &own, NULL) &&
+	       own.writable;
+}
+
 static void on_probed(struct storage_req *probe)
 {
 	struct mount_op *op = container_of(probe, struct mount_op, probe);
 	const bool empty = op->req->check && !op->update && !probe->page.n &&
 			   !probe->more && !probe->skipped;
 
+	if (!probe->code && !probe->writes && wants_writing(op->req))
+		probe->code = err_set(&probe->err, -EROFS,
+				      "acached cannot write to this kind of "
+				      "storage: leave out --writable");
 	if (probe->distant) {
 		op->root = probe->page;
 		probe->page = (struct storage_page){ 0 };
@@ -539,6 +559,8 @@ static void on_unmounted(struct journal_req *journal,
 			 (int)path->len, path->ptr,
 			 res->code == -EINVAL  ? "nothing is mounted there"
 			 : res->code == -EBUSY ? "there are mounts below it"
+			 : res->code == -EINPROGRESS
+				 ? NOT_PERSISTED_TEXT ", --force gives them up"
 					       : err_text(res->code));
 	else
 		rpc_reply(op->call, &reply);
@@ -553,6 +575,7 @@ static void on_unmount_turn(struct mount_turn *turn)
 	r.stamp.client = op->req->origin.client;
 	r.stamp.sequence = op->req->origin.sequence;
 	r.unmount.path = op->req->path;
+	r.unmount.force = op->req->force;
 	sessions_hold_answer(&op->term->sessions, op->call);
 	journal_submit(op->term->o.journal, &r, &op->journal, on_unmounted);
 }

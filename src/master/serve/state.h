@@ -159,7 +159,21 @@ bool gather_defers(struct term *t, struct rpc_call *call, const void *request,
 		   rpc_handler handler);
 
 /* Good as long as `v` and `version`, in which the text of that may lie. */
-struct attr attr_of(const struct inode_view *v, char version[VERSION_MAX]);
+struct attr attr_of(const struct term *t, const struct inode_view *v,
+		    char version[VERSION_MAX]);
+struct rules rules_of(const struct term *t, const struct inode_view *v);
+
+/* Gives the session a lease on the entries of a directory, and perhaps on its
+ * listing; none where each use has to ask under-storage.  The position for the
+ * reply, or 0. */
+uint64_t lease_on(struct term *t, uint64_t session, uint64_t dir, bool listing);
+
+#define NEXT_MAX 32 /* entries that are told with what was asked for */
+
+static inline size_t most_next(uint32_t wanted)
+{
+	return wanted < NEXT_MAX ? wanted : NEXT_MAX;
+}
 
 /* The workers as they travel; the caller frees both. */
 struct worker_info *describe_workers(const struct workers *w,

@@ -32,6 +32,7 @@ struct term_options {
 	struct change_log *changes;          /* of the tree */
 	uint64_t member;                     /* this master */
 	uint64_t negative_ttl_ms;
+	unsigned durable; /* copies of what is not persisted; 0: one */
 	uint64_t (*wall_ms)(void *owner);
 	void *owner;
 };

@@ -1,0 +1,151 @@
+/* Follows the paths of a record through the tree, and asks for the first name
+ * that is missing; then from the beginning, as anything may have changed. */
+
+#include "master/metadata/groundwork.h"
+
+#include <errno.h>
+#include <sys/stat.h>
+
+#include "base/path.h"
+
+enum question {
+	FIRST_PATH = 1,
+	SECOND_PATH = 2,
+	NAME_INSIDE = 4, /* of the directory that a rename moves `into` */
+	EMPTINESS = 8,
+};
+
+static void groundwork_step(struct groundwork *g);
+
+static struct namespace *tree(const struct groundwork *g)
+{
+	return journal_namespace(g->loader->o.journal);
+}
+
+int groundwork_follow(const struct namespace *ns, const struct path_at *at,
+		      struct inode_view *out, schema_bytes *missing)
+{
+	struct inode_view child;
+	schema_bytes name;
+	int rv = namespace_get_ino(ns, at->dir, out);
+
+	if (rv)
+		return -ESTALE;
+	for (size_t i = 0; (name.ptr = path_component(at->path.ptr,
+						      at->path.len, &i, &name.len));
+	     i += name.len) {
+		if (!path_name_ok(name.ptr, name.len))
+			return -EINVAL;
+		rv = namespace_child(ns, out->id, name.ptr, name.len, &child);
+		if (missing)
+			*missing = name;
+		if (rv)
+			return rv;
+		*out = child;
+	}
+	return 0;
+}
+
+static void on_answered(struct loader_wait *w, int code, const struct err *err)
+{
+	struct groundwork *g = container_of(w, struct groundwork, wait);
+
+	if (code && code != -ENOENT) {
+		g->done(g, code, err);
+		return;
+	}
+	/* A name that is there may lead to another that is not known. */
+	if (code || g->asking == EMPTINESS)
+		g->asked |= g->asking;
+	groundwork_step(g);
+}
+
+static bool takes_writes(const struct inode_view *dir)
+{
+	return dir->mount && (dir->flags & ATTR_WRITABLE);
+}
+
+/* Whether the storage is being asked now.  Else v->id is that of what lies
+ * there, or 0. */
+static bool ask_for_path(struct groundwork *g, enum question question,
+			 const struct path_at *at, struct inode_view *v)
+{
+	schema_bytes name;
+	const int rv = groundwork_follow(tree(g), at, v, &name);
+
+	if (rv != -ENOENT || (g->asked & question) || !takes_writes(v) ||
+	    loader_absent(g->loader, v, name.ptr, name.len)) {
+		v->id = rv ? 0 : v->id;
+		return false;
+	}
+	g->asking = question;
+	loader_stat(g->loader, v->id, name.ptr, name.len, false, &g->wait,
+		    on_answered);
+	return true;
+}
+
+static bool ask_for_emptiness(struct groundwork *g, const struct inode_view *v)
+{
+	if (!v->id || !S_ISDIR(v->mode) || v->complete_ms || !takes_writes(v) ||
+	    (g->asked & EMPTINESS))
+		return false;
+	g->asking = EMPTINESS;
+	loader_list(g->loader, v->id, false, &g->wait, on_answered);
+	return true;
+}
+
+static bool ask_for_rename(struct groundwork *g, const struct rename_record *r)
+{
+	struct inode_view from, to;
+
+	if (ask_for_path(g, FIRST_PATH, &r->from, &from))
+		return true;
+	if (!from.id)
+		return false;
+	if (ask_for_path(g, SECOND_PATH, &r->to, &to))
+		return true;
+	if (r->into && to.id && S_ISDIR(to.mode) &&
+	    ask_for_path(g, NAME_INSIDE, &(struct path_at){ to.id, from.name },
+			 &to))
+		return true;
+	return !r->keep && !r->exchange && S_ISDIR(from.mode) &&
+	       ask_for_emptiness(g, &to);
+}
+
+static bool ask(struct groundwork *g)
+{
+	const struct journal_record *r = g->record;
+	struct inode_view v;
+
+	switch (r->type) {
+	case JOURNAL_create:
+		return ask_for_path(g, FIRST_PATH, &r->create.at, &v);
+	case JOURNAL_rename:
+		return ask_for_rename(g, &r->rename);
+	case JOURNAL_remove:
+		return ask_for_path(g, FIRST_PATH, &r->remove.at, &v) ||
+		       (r->remove.what == REMOVE_DIRECTORY &&
+			ask_for_emptiness(g, &v));
+	case JOURNAL_set_attr:
+		return ask_for_path(g, FIRST_PATH, &r->set_attr.at, &v);
+	case JOURNAL_set_xattr:
+		return ask_for_path(g, FIRST_PATH, &r->set_xattr.at, &v);
+	default:
+		return false;
+	}
+}
+
+static void groundwork_step(struct groundwork *g)
+{
+	if (!ask(g))
+		g->done(g, 0, NULL);
+}
+
+void groundwork_start(struct groundwork *g, struct loader *l,
+		      const struct journal_record *record,
+		      void (*done)(struct groundwork *g, int code,
+				   const struct err *err))
+{
+	*g = (struct groundwork){ .done = done, .loader = l, .record = record };
+	groundwork_step(g);
+}

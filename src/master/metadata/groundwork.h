@@ -1,0 +1,32 @@
+/*
+ * What the tree has to know before a change is applied to it: whether a storage
+ * has the names that it is about, and whether a directory that is to go is
+ * empty there.  Master's loop.
+ */
+#pragma once
+
+#include "master/metadata/loader.h"
+
+/* The caller's memory until `done`. */
+struct groundwork {
+	/* 0: the record can be journalled, which may refuse it. */
+	void (*done)(struct groundwork *g, int code, const struct err *err);
+
+	/* private */
+	struct loader *loader;
+	const struct journal_record *record;
+	struct loader_wait wait;
+	unsigned asked; /* bits: what the storage has answered for */
+	unsigned asking;
+};
+
+/* `record` stays until `done`, which may come before this returns. */
+void groundwork_start(struct groundwork *g, struct loader *l,
+		      const struct journal_record *record,
+		      void (*done)(struct groundwork *g, int code,
+				   const struct err *err));
+
+/* The last entry that the tree has on the way to `at`; 0 if that is it, or
+ * errors as namespace_child().  *missing, unless NULL: the name behind it. */
+int groundwork_follow(const struct namespace *ns, const struct path_at *at,
+		      struct inode_view *out, schema_bytes *missing);

@@ -1,0 +1,106 @@
+#include "master/metadata/hidden.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "core/steps.h"
+#include "master/metadata/loader.h"
+
+enum { LOOK_MS = 20, PATIENCE_MS = 120000 };
+
+struct question {
+	struct list link;
+	struct loader_wait *wait;
+	uint64_t dir, asked_ms;
+	size_t len;
+	char name[];
+};
+
+void hidden_init(struct hidden *h)
+{
+	list_init(&h->questions);
+	list_init(&h->look.link);
+}
+
+static bool is_hidden(const struct namespace *ns, uint64_t dir,
+		      const void *name, size_t len)
+{
+	return steps_hide_dir(ns, dir) ||
+	       (len && steps_hide_name(ns, dir, (schema_bytes){ name, len }));
+}
+
+static void answer(struct question *q, int code, const char *text)
+{
+	struct err err = { 0 };
+
+	if (code)
+		err_set(&err, code, "%s", text ? text : err_text(code));
+	q->wait->found = (struct loader_found){ 0 };
+	q->wait->done(q->wait, code, &err);
+}
+
+/* False: it has to wait. */
+static bool try_answer(struct loader *l, struct question *q)
+{
+	const struct namespace *ns = journal_namespace(l->o.journal);
+	struct inode_view v;
+	const int rv = q->len ? namespace_child(ns, q->dir, q->name, q->len, &v)
+			      : namespace_get(ns, q->dir, &v);
+
+	if (l->stopped)
+		answer(q, -ESHUTDOWN, NULL);
+	else if (!is_hidden(ns, q->dir, q->name, q->len) && q->len)
+		loader_stat(l, q->dir, q->name, q->len, true, q->wait,
+			    q->wait->done);
+	else if (!is_hidden(ns, q->dir, q->name, q->len))
+		loader_list(l, q->dir, true, q->wait, q->wait->done);
+	else if ((q->len && !rv) || !steps_dir_waits(ns, q->dir))
+		answer(q, rv, NULL);
+	else if (loop_now_ms(l->o.loop) - q->asked_ms >= PATIENCE_MS)
+		answer(q, -ETIMEDOUT,
+		       "the directory was renamed, and its storage has not "
+		       "followed yet: `acached fs persist` shows how far it is");
+	else
+		return false;
+	return true;
+}
+
+static void on_look(struct timer *t)
+{
+	struct loader *l = container_of(t, struct loader, hidden.look);
+	struct list due, *link;
+	struct question *q;
+
+	list_take(&due, &l->hidden.questions);
+	while ((link = list_pop_front(&due))) {
+		q = list_entry(link, struct question, link);
+		if (try_answer(l, q))
+			free(q);
+		else
+			list_push_back(&l->hidden.questions, link);
+	}
+	if (!list_empty(&l->hidden.questions) && list_empty(&t->link))
+		loop_timer_start(l->o.loop, t, LOOK_MS, on_look);
+}
+
+bool hidden_takes(struct loader *l, uint64_t dir, const void *name, size_t len,
+		  struct loader_wait *w)
+{
+	struct question *q;
+
+	if (!is_hidden(journal_namespace(l->o.journal), dir, name, len))
+		return false;
+	q = mem_alloc(sizeof(*q) + len);
+	q->wait = w;
+	q->dir = dir;
+	q->asked_ms = loop_now_ms(l->o.loop);
+	q->len = len;
+	if (len)
+		memcpy(q->name, name, len);
+	list_push_back(&l->hidden.questions, &q->link);
+	loop_timer_stop(&l->hidden.look);
+	loop_timer_start(l->o.loop, &l->hidden.look, 0, on_look);
+	return true;
+}

@@ -1,0 +1,51 @@
+#include "master/metadata/write_plan.h"
+
+#include "core/rules.h"
+#include "core/steps.h"
+#include "master/metadata/own_options.h"
+
+static struct rules rules_of(const struct namespace *ns, uint64_t id)
+{
+	struct rules rules;
+
+	return namespace_rules(ns, id, &rules) ? (struct rules){ 0 } : rules;
+}
+
+enum write_type write_type_of(const struct namespace *ns,
+			      const struct inode_view *v)
+{
+	enum write_type type = rules_of(ns, v->id).write_type;
+
+	if (!v->mount)
+		return WRITE_MUST_CACHE;
+	if (!type)
+		type = own_options_of(ns, v->mount).write_type;
+	return type ? type : WRITE_ASYNC_THROUGH;
+}
+
+/* What other files that wait to be persisted leave of the quota.  That is one
+ * byte at least, as 0 says that there is none: the commit refuses it. */
+static uint64_t quota_left(const struct namespace *ns,
+			   const struct inode_view *v)
+{
+	const struct rules rules = rules_of(ns, v->id);
+	uint64_t taken;
+
+	if (!rules.quota)
+		return 0;
+	taken = backlog_below(ns, rules.quota_dir).bytes;
+	if (v->staged.draft && taken >= v->length)
+		taken -= v->length;
+	return taken < rules.quota ? rules.quota - taken : 1;
+}
+
+struct write_plan write_plan_of(const struct namespace *ns,
+				const struct inode_view *v, unsigned durable)
+{
+	return (struct write_plan){
+		.type = write_type_of(ns, v),
+		.durable = durable ? durable : 1,
+		.staged = v->staged,
+		.quota = quota_left(ns, v),
+	};
+}

@@ -1,0 +1,174 @@
+/* Calls about files by their ids: where their bytes are, their paths, and
+ * whether under-storage still has them. */
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "base/mem.h"
+#include "master/serve/state.h"
+
+#define FILE_HOLDERS 4 /* told to a worker that wants the file */
+
+static struct namespace *tree(const struct term *t)
+{
+	return journal_namespace(t->o.journal);
+}
+
+/* file */
+
+/* What a worker is told of files. */
+struct file_infos {
+	struct file_info at[1 + NEXT_MAX];
+	struct file_strings strings[1 + NEXT_MAX];
+	size_t n;
+};
+
+static int add_file(struct term *t, struct file_infos *infos,
+		    const struct inode_view *v)
+{
+	struct file_info *info = &infos->at[infos->n];
+	int rv = S_ISDIR(v->mode) ? -EISDIR
+				  : namespace_locate(tree(t), v, info,
+						     &infos->strings[infos->n]);
+
+	if (rv)
+		return rv;
+	info->rules = rules_of(t, v);
+	infos->n++;
+	return 0;
+}
+
+/* Files behind it in its directory, for who will ask for them soon. */
+static void add_next(struct term *t, struct file_infos *infos,
+		     const struct inode_view *file, uint32_t wanted)
+{
+	struct inode_view v = *file;
+	size_t i;
+
+	for (i = most_next(wanted); i; i--)
+		if (namespace_next(tree(t), file->parent, v.id, &v) ||
+		    (!S_ISDIR(v.mode) && add_file(t, infos, &v)))
+			return;
+}
+
+void serve_file(void *role, struct rpc_call *call, const void *request)
+{
+	const struct file_request *req = request;
+	struct file_reply reply = { .live = true };
+	struct term *t = role;
+	uint32_t holders[FILE_HOLDERS];
+	struct file_infos infos;
+	struct inode_view v;
+	int rv = namespace_get(tree(t), req->id, &v);
+
+	infos.n = 0;
+	if (!rv)
+		rv = add_file(t, &infos, &v);
+	if (rv) {
+		rpc_fail_err(call, rv, NULL);
+		return;
+	}
+	add_next(t, &infos, &v, req->next);
+	reply.file = infos.at[0];
+	reply.next.at = infos.at + 1;
+	reply.next.n = infos.n - 1;
+	reply.holders.at = holders;
+	reply.holders.n =
+		workers_holders(&t->workers, v.id, holders, FILE_HOLDERS);
+	reply.epoch = t->workers.epoch;
+	rpc_reply(call, &reply);
+}
+
+/* paths */
+
+#define PATHS_MAX 1000
+
+void serve_paths(void *role, struct rpc_call *call, const void *request)
+{
+	const struct paths_request *req = request;
+	const size_t n = req->ids.n < PATHS_MAX ? req->ids.n : PATHS_MAX;
+	schema_bytes *paths = mem_array(n + 1, sizeof(*paths));
+	const struct paths_reply reply = { { paths, n } };
+	struct term *t = role;
+	struct inode_view v;
+	char path[8192];
+	ssize_t len;
+	size_t i;
+
+	for (i = 0; i < n; i++) {
+		if (namespace_get(tree(t), req->ids.at[i], &v))
+			continue;
+		len = namespace_path(tree(t), v.id, path, sizeof(path));
+		if (len > 0)
+			paths[i] = (schema_bytes){ mem_copy(path, (size_t)len),
+						   (size_t)len };
+	}
+	rpc_reply(call, &reply);
+	for (i = 0; i < n; i++)
+		free((void *)(uintptr_t)paths[i].ptr);
+	free(paths);
+}
+
+/* suspect */
+
+struct suspect {
+	struct term *term;
+	struct rpc_call *call;
+	uint64_t id;
+	bool older; /* `wait` is for a request that began before */
+	struct loader_wait wait;
+};
+
+static void on_suspect(struct loader_wait *w, int code, const struct err *err);
+
+/* Whether that is a request which began before. */
+static bool ask_for(struct suspect *op, const struct inode_view *v)
+{
+	return loader_stat(&op->term->loader, v->parent, v->name.ptr,
+			   v->name.len, false, &op->wait, on_suspect);
+}
+
+/* Who joined an older request asks again, unless that has found another version
+ * already: of a file that many read, a change is asked about once. */
+static void on_suspect(struct loader_wait *w, int code, const struct err *err)
+{
+	struct suspect *op = container_of(w, struct suspect, wait);
+	struct suspect_reply reply;
+	struct inode_view v;
+
+	reply.changed = namespace_get(tree(op->term), op->id, &v) != 0;
+	if (op->older && !reply.changed) {
+		op->older = false;
+		ask_for(op, &v);
+		return;
+	}
+	if (code && code != -ENOENT && !reply.changed)
+		rpc_fail_err(op->call, code, err);
+	else
+		rpc_reply(op->call, &reply);
+	free(op);
+}
+
+void serve_suspect(void *role, struct rpc_call *call, const void *request)
+{
+	const struct suspect_request *req = request;
+	const struct suspect_reply changed = { true }, same = { false };
+	struct term *t = role;
+	struct inode_view v;
+	struct suspect *op;
+
+	if (namespace_get(tree(t), req->id, &v)) {
+		rpc_reply(call, &changed);
+		return;
+	}
+	if (!v.mount || v.is_mount_point) {
+		rpc_reply(call, &same);
+		return;
+	}
+	op = mem_alloc(sizeof(*op));
+	op->term = t;
+	op->call = call;
+	op->id = req->id;
+	op->older = ask_for(op, &v);
+}
