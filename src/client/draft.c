@@ -237,7 +237,7 @@ static void on_set(struct peer_set_wait *wait, int code ATTR_UNUSED,
 {
 	struct draft *d = container_of(wait, struct draft, set_wait);
 
-	if (next_worker(d))
+	if (next_worker(d) || d->client->cluster.stopped)
 		go_on(d);
 }
 

@@ -15,3 +15,6 @@ check_PROGRAMS += %D%/test_leases
 %C%_test_leases_LDADD = libtest.a libclient.a $(MASTER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_locks
 %C%_test_locks_LDADD = libtest.a libclient.a $(MASTER_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_writer
+%C%_test_writer_SOURCES = %D%/test_writer.c %D%/fake_drafts.c %D%/fake_drafts.h
+%C%_test_writer_LDADD = libtest.a $(CLIENT_LIBS) $(CMOCKA_LIBS)

@@ -1,0 +1,543 @@
+/* Writers, against stand-ins for a master and workers. */
+
+#include "lib/test.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "client/writer_memory.h"
+#include "fake_drafts.h"
+#include "lib/sim.h"
+
+#define MIB (UINT64_C(1) << 20)
+
+/* A process that writes, and what the file should be by its own edits. */
+struct host {
+	struct loop *loop;
+	struct client *client;
+	struct writer *writer;
+	void *memory;
+	struct content model;
+	struct writer_op op;
+	ssize_t result;
+	bool done, committed, merged;
+};
+
+static struct fake_cluster f;
+static struct host a, b;
+static uint8_t noise[2 * MIB];
+static uint64_t seed;
+
+static uint64_t below(uint64_t n)
+{
+	seed = seed * UINT64_C(6364136223846793005) + 1442695040888963407;
+	return (seed >> 33) % n;
+}
+
+static void boot(struct host *h)
+{
+	static const char *const masters[] = { "unix:/0", NULL };
+	const struct client_options o = { .masters = masters,
+					  .identity = { .role = RPC_FUSE },
+					  .host = "here" };
+
+	h->loop = sim_new_beside(f.loop);
+	sim_net_join(f.net, h->loop);
+	h->client = client_new(h->loop, &o);
+}
+
+static void halt(struct host *h)
+{
+	client_close(h->client);
+	sim_run(f.loop, 100);
+	if (h->writer)
+		writer_close(h->writer);
+	h->writer = NULL;
+	sim_run(f.loop, 100);
+	sim_net_leave(f.net, h->loop);
+	sim_free(h->loop);
+}
+
+static void open_file(struct host *h, bool anew)
+{
+	const struct attr attr = fake_attr(&f);
+
+	h->writer = writer_new(h->client,
+			       &(struct writer_options){ .memory = h->memory,
+							 .attr = &attr,
+							 .plan = &f.plan,
+							 .anew = anew });
+	h->model.len = 0;
+	if (!anew)
+		content_edit(&h->model,
+			     &(struct edit){ .bytes = { f.content.bytes,
+							f.content.len } });
+}
+
+static void close_file(struct host *h)
+{
+	writer_close(h->writer);
+	h->writer = NULL;
+}
+
+/* What the dying process does to be freed is not in the successor's memory. */
+static void kill_and_resume(struct host *h)
+{
+	void *left = mem_copy(h->memory, WRITER_MEMORY);
+
+	sim_net_crash(f.net, h->loop);
+	halt(h);
+	free(h->memory);
+	h->memory = left;
+	boot(h);
+	h->writer = writer_resume(h->client, h->memory);
+	assert_non_null(h->writer);
+}
+
+static void on_done(struct writer_op *op, ssize_t result)
+{
+	struct host *h = container_of(op, struct host, op);
+
+	h->done = true;
+	h->result = result;
+	h->committed = op->committed != NULL;
+	h->merged = op->merged;
+}
+
+static void start(struct host *h, enum writer_verb verb, uint64_t offset,
+		  uint64_t len, void *buf)
+{
+	h->op = (struct writer_op){ verb, offset, len, buf, .done = on_done };
+	h->done = false;
+	writer_run(h->writer, &h->op);
+}
+
+static ssize_t finish(struct host *h)
+{
+	for (int ms = 0; !h->done; ms++) {
+		assert_true(ms < 200000);
+		sim_run(f.loop, 1);
+	}
+	return h->result;
+}
+
+static ssize_t run(struct host *h, enum writer_verb verb, uint64_t offset,
+		   uint64_t len, void *buf)
+{
+	start(h, verb, offset, len, buf);
+	return finish(h);
+}
+
+static ssize_t commit(struct host *h)
+{
+	return run(h, WRITER_COMMIT, 0, 0, NULL);
+}
+
+static void edit(struct host *h, enum writer_verb verb, uint64_t offset,
+		 uint64_t len)
+{
+	const bool writes = verb == WRITER_WRITE || verb == WRITER_APPEND;
+	uint8_t *bytes = noise + below(MIB);
+	const struct edit e = { writes                  ? EDIT_WRITE
+				: verb == WRITER_RESIZE ? EDIT_RESIZE
+							: EDIT_ZERO,
+				offset,
+				len,
+				{ bytes, writes ? len : 0 } };
+
+	assert_int_equal(run(h, verb, offset, len, bytes), writes ? len : 0);
+	content_edit(&h->model, &e);
+}
+
+static void append(struct host *h, uint64_t len)
+{
+	uint64_t n;
+
+	for (; len; len -= n) {
+		n = len < MIB ? len : MIB;
+		edit(h, WRITER_APPEND, h->model.len, n);
+	}
+}
+
+static void put(struct host *h, enum writer_verb verb, uint64_t offset,
+		const char *text)
+{
+	assert_int_equal(
+		run(h, verb, offset, strlen(text), (void *)(uintptr_t)text),
+		strlen(text));
+}
+
+static void assert_file_is(const void *bytes, size_t len)
+{
+	assert_int_equal(f.content.len, len);
+	assert_true(!len || memcmp(f.content.bytes, bytes, len) == 0);
+}
+
+static void commit_model(struct host *h)
+{
+	assert_int_equal(commit(h), 0);
+	assert_false(writer_is_dirty(h->writer));
+	assert_file_is(h->model.bytes, h->model.len);
+}
+
+static int setup(void **state ATTR_UNUSED)
+{
+	fake_cluster_init(&f, ++seed);
+	for (size_t i = 0; !noise[0] && i < sizeof(noise); i++)
+		noise[sizeof(noise) - 1 - i] = (uint8_t)(1 + below(255));
+	a = (struct host){ .memory = mem_alloc(WRITER_MEMORY) };
+	b = (struct host){ .memory = mem_alloc(WRITER_MEMORY) };
+	boot(&a);
+	boot(&b);
+	return 0;
+}
+
+static int teardown(void **state ATTR_UNUSED)
+{
+	halt(&a);
+	halt(&b);
+	free(a.memory);
+	free(b.memory);
+	free(a.model.bytes);
+	free(b.model.bytes);
+	fake_cluster_close(&f);
+	return 0;
+}
+
+static void a_short_file_is_one_call_to_one_worker(void **state ATTR_UNUSED)
+{
+	f.n_workers = 3;
+	open_file(&a, true);
+	for (int i = 0; i < 25; i++)
+		append(&a, 4000);
+	commit_model(&a);
+	assert_true(a.committed);
+	assert_int_equal(f.worker[0].writes, 1);
+	assert_int_equal(f.worker[0].drafts->mark, 1);
+	assert_int_equal(f.persists, 0);
+	assert_int_equal(fake_open_drafts(&f), 1);
+	close_file(&a);
+	sim_run(f.loop, 100);
+	assert_int_equal(fake_open_drafts(&f), 0);
+}
+
+static void an_empty_file_needs_no_worker(void **state ATTR_UNUSED)
+{
+	f.n_workers = 0;
+	open_file(&a, true);
+	commit_model(&a);
+	assert_int_equal(f.n_commits, 1);
+	commit_model(&a);
+	assert_int_equal(f.n_commits, 1);
+}
+
+static void without_a_worker_a_commit_fails_and_can_be_made_later(
+	void **state ATTR_UNUSED)
+{
+	f.n_workers = 0;
+	open_file(&a, true);
+	append(&a, 10);
+	assert_int_equal(commit(&a), -ETIMEDOUT);
+	f.n_workers = 1;
+	commit_model(&a);
+}
+
+static void limits_are_refused_at_once(void **state ATTR_UNUSED)
+{
+	f.plan.quota = 100;
+	open_file(&a, true);
+	assert_int_equal(run(&a, WRITER_WRITE, FILE_BYTES_MAX, 1, noise),
+			 -EFBIG);
+	assert_int_equal(run(&a, WRITER_RESIZE, UINT64_MAX, 0, NULL), -EFBIG);
+	assert_int_equal(run(&a, WRITER_WRITE, 90, 11, noise), -EDQUOT);
+	edit(&a, WRITER_WRITE, 90, 10);
+	commit_model(&a);
+}
+
+static void a_full_worker_costs_nothing_that_was_accepted(
+	void **state ATTR_UNUSED)
+{
+	open_file(&a, true);
+	append(&a, 8 * MIB);
+	f.worker[0].refusal = -ENOSPC;
+	while (run(&a, WRITER_APPEND, a.model.len, MIB, noise) > 0)
+		content_edit(&a.model,
+			     &(struct edit){ .offset = a.model.len,
+					     .bytes = { noise, MIB } });
+	assert_int_equal(a.result, -ENOSPC);
+	assert_int_equal(commit(&a), -ENOSPC);
+	f.worker[0].refusal = 0;
+	commit_model(&a);
+}
+
+static void a_short_file_goes_to_another_worker(void **state ATTR_UNUSED)
+{
+	f.n_workers = 2;
+	fake_process_stop(&f.worker[0]);
+	open_file(&a, true);
+	append(&a, 2 * MIB);
+	commit_model(&a);
+	assert_non_null(f.worker[1].drafts);
+}
+
+static void a_worker_that_is_lost_on_the_way_is_made_up_for(
+	void **state ATTR_UNUSED)
+{
+	f.n_workers = 3;
+	f.plan.durable = 2;
+	open_file(&a, true);
+	append(&a, 6 * MIB);
+	fake_process_stop(&f.worker[0]);
+	append(&a, 6 * MIB);
+	commit_model(&a);
+	assert_int_equal(f.sealed_on, 2);
+	assert_int_equal(f.worker[1].copies + f.worker[2].copies, 1);
+	assert_int_equal(f.persists, 0);
+}
+
+static void with_too_few_workers_the_storage_is_waited_for(
+	void **state ATTR_UNUSED)
+{
+	f.plan.durable = 2;
+	open_file(&a, true);
+	append(&a, 100);
+	commit_model(&a);
+	assert_int_equal(f.sealed_on, 1);
+	assert_int_equal(f.persists, 1);
+}
+
+static void a_storage_that_fails_is_told_and_waited_for_again(
+	void **state ATTR_UNUSED)
+{
+	f.plan.type = WRITE_CACHE_THROUGH;
+	f.storage_fails = EACCES;
+	open_file(&a, true);
+	append(&a, 100);
+	assert_int_equal(commit(&a), -EACCES);
+	assert_true(a.committed);
+	assert_non_null(strstr(a.op.err.msg, "no keys"));
+	assert_true(writer_is_dirty(a.writer));
+	f.storage_fails = 0;
+	commit_model(&a);
+	assert_int_equal(f.n_commits, 1);
+}
+
+static void bytes_that_are_lost_are_never_committed(void **state ATTR_UNUSED)
+{
+	open_file(&a, true);
+	append(&a, 8 * MIB);
+	sim_run(f.loop, 100);
+	fake_process_forget(&f.worker[0]);
+	assert_int_equal(commit(&a), -EIO);
+	assert_int_equal(run(&a, WRITER_WRITE, 0, 1, noise), -EIO);
+	assert_int_equal(commit(&a), -EIO);
+	assert_int_equal(f.n_commits, 0);
+}
+
+static void what_memory_still_has_is_sent_again(void **state ATTR_UNUSED)
+{
+	open_file(&a, true);
+	append(&a, MIB);
+	sim_run(f.loop, 100);
+	fake_process_forget(&f.worker[0]);
+	commit_model(&a);
+}
+
+static void a_commit_long_after_its_seal_seals_again(void **state ATTR_UNUSED)
+{
+	open_file(&a, true);
+	append(&a, 100);
+	commit_model(&a);
+	append(&a, 100);
+	fake_process_stop(&f.master);
+	assert_int_equal(commit(&a), -ETIMEDOUT);
+	sim_run(f.loop, DRAFT_SILENT_MS);
+	fake_process_forget(&f.worker[0]);
+	fake_process_start(&f.master);
+	assert_int_equal(commit(&a), -EIO);
+	assert_int_equal(f.n_commits, 1);
+}
+
+static void appends_of_two_hosts_follow_each_other(void **state ATTR_UNUSED)
+{
+	open_file(&a, true);
+	put(&a, WRITER_APPEND, 0, "0");
+	assert_int_equal(commit(&a), 0);
+	open_file(&b, false);
+	put(&a, WRITER_APPEND, 1, "aa");
+	put(&b, WRITER_APPEND, 1, "bbb");
+	sim_run(f.loop, 100);
+	assert_int_equal(commit(&a), 0);
+	assert_int_equal(commit(&b), 0);
+	assert_true(b.merged);
+	assert_int_equal(writer_length(b.writer), 6);
+	put(&a, WRITER_APPEND, 3, "A");
+	assert_int_equal(commit(&a), 0);
+	assert_file_is("0aabbbA", 7);
+}
+
+/* The second begins on a version that is no more. */
+static void two_hosts_write_different_ranges(void **state ATTR_UNUSED)
+{
+	char byte;
+
+	open_file(&a, true);
+	put(&a, WRITER_WRITE, 0, "..........");
+	assert_int_equal(commit(&a), 0);
+	open_file(&b, false);
+	put(&a, WRITER_WRITE, 1, "aa");
+	assert_int_equal(commit(&a), 0);
+	put(&b, WRITER_WRITE, 8, "bbbb");
+	put(&b, WRITER_WRITE, 4, "BB");
+	assert_int_equal(run(&b, WRITER_ZERO, 5, 1, NULL), 0);
+	assert_int_equal(run(&b, WRITER_RESIZE, 9, 0, NULL), 0);
+	assert_int_equal(run(&b, WRITER_READ, 0, 1, &byte), -ESTALE);
+	assert_int_equal(commit(&b), 0);
+	assert_file_is(".aa.B\0..b", 9);
+	assert_int_equal(run(&b, WRITER_READ, 1, 1, &byte), 1);
+	assert_int_equal(byte, 'a');
+}
+
+static void a_removed_file_is_written_and_read_on(void **state ATTR_UNUSED)
+{
+	char text[4] = "";
+
+	open_file(&a, true);
+	f.removed = true;
+	put(&a, WRITER_WRITE, 0, "abc");
+	assert_int_equal(commit(&a), 0);
+	assert_false(a.committed);
+	assert_int_equal(run(&a, WRITER_READ, 0, 100, text), 3);
+	assert_string_equal(text, "abc");
+}
+
+static void count_done(struct writer_op *op, ssize_t result)
+{
+	assert_int_equal(result, op->len);
+	a.result++;
+}
+
+static void writes_that_wait_keep_their_bytes_and_order(
+	void **state ATTR_UNUSED)
+{
+	static struct writer_op ops[12];
+	static uint8_t buf[MIB];
+
+	open_file(&a, true);
+	for (size_t i = 0; i < ARRAY_SIZE(ops); i++) {
+		memcpy(buf, noise + i, MIB);
+		ops[i] = (struct writer_op){ WRITER_WRITE, i * 1000, MIB, buf,
+					     .done = count_done };
+		writer_run(a.writer, &ops[i]);
+		content_edit(&a.model, &(struct edit){ .offset = i * 1000,
+						       .bytes = { buf, MIB } });
+	}
+	assert_true(a.result < 4);
+	commit_model(&a);
+}
+
+static void compare_some(struct host *h)
+{
+	static uint8_t buf[MIB];
+	const uint64_t at = below(h->model.len + 1), len = below(MIB) + 1;
+	const uint64_t n = len < h->model.len - at ? len : h->model.len - at;
+
+	assert_int_equal(run(h, WRITER_READ, at, len, buf), n);
+	assert_true(!n || memcmp(buf, h->model.bytes + at, n) == 0);
+}
+
+static void do_something(struct host *h)
+{
+	const uint64_t len = 1 + below(below(4) ? 5000 : MIB);
+	const uint64_t at = below(3 * MIB);
+
+	switch (below(16)) {
+	case 0:
+		edit(h, WRITER_RESIZE, below(4) ? at : 0, 0);
+		break;
+	case 1:
+		edit(h, WRITER_ZERO, at, len);
+		break;
+	case 2:
+		commit_model(h);
+		break;
+	case 3:
+		compare_some(h);
+		break;
+	case 4:
+		kill_and_resume(h);
+		break;
+	case 5: /* somewhere in a commit */
+		start(h, WRITER_COMMIT, 0, 0, NULL);
+		sim_run(f.loop, below(12));
+		kill_and_resume(h);
+		commit_model(h);
+		break;
+	case 6:
+	case 7:
+		append(h, len);
+		break;
+	default:
+		edit(h, WRITER_WRITE, at, len);
+	}
+	assert_int_equal(writer_length(h->writer), h->model.len);
+}
+
+static void any_edits_survive_kills_and_cuts(void **state ATTR_UNUSED)
+{
+	sim_net_set(f.net, &(struct sim_net_faults){ 1, 3, 20000 });
+	f.n_workers = 3;
+	for (unsigned round = 0; round < 12; round++) {
+		f.plan.durable = 1 + round % 2;
+		open_file(&a, !below(3));
+		for (int i = 0; i < 60; i++)
+			do_something(&a);
+		commit_model(&a);
+		close_file(&a);
+	}
+}
+
+static void appends_of_hosts_that_are_killed_come_once_each(
+	void **state ATTR_UNUSED)
+{
+	struct host *const hosts[] = { &a, &b }, *h;
+	unsigned seen[2] = { 0, 0 };
+	uint8_t line[2];
+
+	open_file(&a, false);
+	open_file(&b, false);
+	for (unsigned i = 0; i < 200; i++) {
+		h = hosts[line[0] = (uint8_t)below(2)];
+		line[1] = (uint8_t)seen[line[0]]++;
+		assert_int_equal(run(h, WRITER_APPEND, writer_length(h->writer),
+				     2, line),
+				 2);
+		start(h, WRITER_COMMIT, 0, 0, NULL);
+		sim_run(f.loop, below(25));
+		kill_and_resume(h);
+		assert_int_equal(commit(h), 0);
+		assert_int_equal(f.content.len, 2 * i + 2);
+		assert_memory_equal(f.content.bytes + 2 * (size_t)i, line, 2);
+	}
+}
+
+TEST_MAIN(TEST_WITH(a_short_file_is_one_call_to_one_worker),
+	  TEST_WITH(an_empty_file_needs_no_worker),
+	  TEST_WITH(without_a_worker_a_commit_fails_and_can_be_made_later),
+	  TEST_WITH(limits_are_refused_at_once),
+	  TEST_WITH(a_full_worker_costs_nothing_that_was_accepted),
+	  TEST_WITH(a_short_file_goes_to_another_worker),
+	  TEST_WITH(a_worker_that_is_lost_on_the_way_is_made_up_for),
+	  TEST_WITH(with_too_few_workers_the_storage_is_waited_for),
+	  TEST_WITH(a_storage_that_fails_is_told_and_waited_for_again),
+	  TEST_WITH(bytes_that_are_lost_are_never_committed),
+	  TEST_WITH(what_memory_still_has_is_sent_again),
+	  TEST_WITH(a_commit_long_after_its_seal_seals_again),
+	  TEST_WITH(appends_of_two_hosts_follow_each_other),
+	  TEST_WITH(two_hosts_write_different_ranges),
+	  TEST_WITH(a_removed_file_is_written_and_read_on),
+	  TEST_WITH(writes_that_wait_keep_their_bytes_and_order),
+	  TEST_WITH(any_edits_survive_kills_and_cuts),
+	  TEST_WITH(appends_of_hosts_that_are_killed_come_once_each))
