@@ -183,6 +183,19 @@ def test_each_storage_is_compared_with_its_raw_client(tmp_path):
         assert ours["requests a file"] >= 1
 
 
+def test_writing_is_measured_beside_native(program, tmp_path):
+    if rgw.missing_programs():
+        pytest.skip("no S3 server")
+    subprocess.run(
+        [sys.executable, RUN, "--program", program, "--size", "tiny",
+         "--rounds", "1", "--systems", "native,acached", "--out", str(tmp_path),
+         "--scratch", str(tmp_path), "writing"], timeout=240, check=True)
+    result = json.loads((tmp_path / "writing.json").read_text())
+    for system in ("native", "acached"):
+        rows = rows_of(result, system=system)
+        assert len(rows) == 5 and all(r["per s"] > 0 for r in rows)
+
+
 def test_the_readme_has_the_tables_between_its_markers(results):
     _, readme, _ = results
     assert readme.startswith("before\n<!-- bench") and \

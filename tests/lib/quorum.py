@@ -49,12 +49,12 @@ class Masters:
         return node.start("master", "--set", "master.listen=" + node.address,
                           "--set", "master.http=127.0.0.1:0", *more, **kw)
 
-    def start_all(self):
+    def start_all(self, *more):
         """The first one founds the cluster, the others join it."""
         names = list(self.nodes)
-        self.start(names[0])
+        self.start(names[0], *more)
         for name in names[1:]:
-            self.start(name, "--join", self.nodes[names[0]].address)
+            self.start(name, "--join", self.nodes[names[0]].address, *more)
         self.wait_voters(len(names))
         return self
 

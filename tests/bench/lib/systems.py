@@ -54,6 +54,7 @@ class System:
     program = None  # what must be found
     cold = True     # whether it starts with nothing cached
     rival = True    # whether the others go on without it
+    write_delay_s = 1  # after which it has begun to write to S3, or goes on
 
     def __init__(self, world):
         self.world = world
@@ -63,6 +64,7 @@ class System:
         self.top = self.mountpoint
         self.mark = uuid.uuid4().hex
         self.bucket = None
+        self.read_only = ["--read-only"]  # for those who have that option
         self.processes = []
 
     @classmethod
@@ -92,6 +94,14 @@ class System:
         self.bucket = data.bucket
         self.prepare(data)
         self.serve()
+
+    def start_writable(self):
+        """Serves an empty bucket, and takes writes."""
+        self.read_only = []
+        self.start(self.world.data("written", [], lambda d: d.empty()))
+
+    def write_back(self):
+        """Returns when all is in S3, if it can be told to."""
 
     def prepare(self, data):
         """Before it is started for the first time."""
@@ -214,7 +224,11 @@ class Acached(System):
 
     def start(self, data):
         self.start_with("--ufs", "s3://" + data.bucket, *acached.s3_options(
-            self.world.relay.endpoint))
+            self.world.relay.endpoint),
+            *([] if self.read_only else ["-o", "writable"]))
+
+    def write_back(self):
+        self.cluster.fs("persist", "/", seconds=900)
 
     def new_cluster(self):
         """It has no state, and nothing of it runs yet."""
@@ -279,11 +293,12 @@ class S3fs(System):
 class Rclone(System):
     name = "rclone"
     program = "rclone"
+    write_delay_s = 7
 
     def serve(self):
         self.spawn("rclone", "mount", "bench:" + self.bucket, self.mountpoint,
                    "--config", "/dev/null", "--cache-dir", self.cache,
-                   "--vfs-cache-mode", "full", "--read-only",
+                   "--vfs-cache-mode", "full", *self.read_only,
                    **self.remote(self.world.relay.endpoint))
         self.wait_mounted()
 
@@ -303,7 +318,7 @@ class MountS3(System):
 
     def serve(self):
         self.spawn("mount-s3", self.bucket, self.mountpoint, "--foreground",
-                   "--read-only", "--cache", self.cache, "--force-path-style",
+                   *self.read_only, "--cache", self.cache, "--force-path-style",
                    "--maximum-throughput-gbps", "10",  # else it asks EC2
                    "--endpoint-url", self.world.relay.endpoint,
                    AWS_ACCESS_KEY_ID=rgw.ACCESS_KEY,

@@ -31,6 +31,7 @@ SIZES = {name: {n: of[i] for n, of in {
     # small files, random order
     "files": (5000, 1500, 40), "dirs": (50, 50, 4),
     "file_bytes": (100000, 100000, 100000),
+    "written_files": (10000, 2000, 40),
     # with latency
     "latency_files": (2000, 1000, 40),
     # one big file
@@ -125,6 +126,11 @@ class DataSet:
         self.bytes = size * len(self.names)
         self.world.read("make", self.top, self.list, size, json_out=False)
         return self.upload()
+
+    def empty(self):
+        os.makedirs(self.top, exist_ok=True)
+        self.world.server.client().create_bucket(Bucket=self.bucket)
+        return self
 
     def copy(self, source):
         for n in self.names:

@@ -1,0 +1,200 @@
+"""Writing: what the program waits for, and how long S3 is written after that.
+
+Each system runs as it does by default, and they promise different things when
+close returns: native and geesefs that the bytes are in memory, rclone that they
+are in its cache directory, acached that they are synced to a worker's disk, the
+others that they are in S3.
+"""
+
+import os
+import statistics
+import subprocess
+import time
+
+from measure import in_turns, measured, medians
+from report import show
+from systems import find
+from world import FAILURES, MIB, TOP, Problem
+
+TITLE = "Writing"
+KEYS = ("case", "system")
+CLOSE = "close of 100 KB"
+NOISE = os.urandom(2 * MIB)
+
+
+def piece(number, size):
+    """Bytes that differ from those of the neighbouring numbers."""
+    at = number * 4099 % MIB
+    return memoryview(NOISE)[at:at + size]
+
+
+def write(path, pieces, sync=False):
+    """The seconds that close took."""
+    fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)
+    try:
+        for bytes_ in pieces:
+            if os.write(fd, bytes_) != len(bytes_):
+                raise Problem("a short write to " + path)
+        if sync:
+            os.fsync(fd)
+    finally:
+        begin = time.monotonic()
+        os.close(fd)
+    return time.monotonic() - begin
+
+
+def compare(path, pieces):
+    with open(path, "rb") as f:
+        if any(f.read(len(p)) != p for p in pieces) or f.read(1):
+            raise Problem(path + " is not what was written")
+
+
+def mebibytes(n):
+    return [piece(i, MIB) for i in range(n)]
+
+
+class Turn:
+    """One system in one round."""
+
+    def __init__(self, world, system, archive):
+        self.world = world
+        self.sizes = world.sizes
+        self.system = system
+        self.archive = archive
+        self.closes = []
+
+    def at(self, *parts):
+        return os.path.join(self.system.top, *parts)
+
+    # Each case gives its operations, its bytes, and what checks it afterwards.
+
+    def in_order(self):
+        pieces = mebibytes(self.sizes.big_mb)
+        write(self.at("big.bin"), pieces)
+        return len(pieces), len(pieces) * MIB, \
+            lambda: compare(self.at("big.bin"), pieces)
+
+    def small_files(self):
+        n, size = self.sizes.written_files, self.sizes.file_bytes
+        paths = [self.at("d%02d" % (i * self.sizes.dirs // n), "f%05d" % i)
+                 for i in range(n)]
+        for d in sorted({os.path.dirname(p) for p in paths}):
+            os.mkdir(d)
+        self.closes = [write(p, [piece(i, size)]) for i, p in enumerate(paths)]
+        return n, 0, lambda: [compare(paths[i], [piece(i, size)])
+                              for i in range(0, n, 20)]
+
+    def tar(self, how):
+        p = subprocess.run(["tar", how, "-f", self.archive[0], "-C", self.at()],
+                           capture_output=True, text=True, timeout=900)
+        if p.returncode:
+            raise Problem((p.stderr + p.stdout).partition("\n")[0])
+
+    def source_tree(self):
+        self.tar("-x")
+        return self.archive[1], 0, lambda: subprocess.run(
+            ["diff", "-rq", os.path.join(TOP, "src"), self.at("src")],
+            check=True, capture_output=True, timeout=900)
+
+    def checkpoint(self):
+        pieces = mebibytes(self.sizes.big_mb // 4)
+        paths = [self.at("shard%d.pt" % i) for i in range(4)]
+        for path in paths:
+            write(path, pieces, sync=True)
+        return 4 * len(pieces), 4 * len(pieces) * MIB, \
+            lambda: compare(paths[-1], pieces)
+
+    def wait_for_s3(self):
+        """The seconds until the last request that wrote there."""
+        begin = last = time.monotonic()
+        puts = self.world.relay.counts()["put"][0]
+        self.system.write_back()
+        while time.monotonic() - last < self.system.write_delay_s or \
+                puts != self.world.relay.counts()["put"][0]:
+            now = self.world.relay.counts()["put"][0]
+            if now != puts:
+                puts, last = now, time.monotonic()
+            time.sleep(0.02)
+        return last - begin
+
+    def row(self, case, action):
+        checks = []
+
+        def timed():
+            begin, cpu = time.monotonic(), sum(os.times()[:4])
+            n, bytes_, check = action()
+            checks.append(check)
+            return {"operations": n, "seconds": time.monotonic() - begin,
+                    "cpu": sum(os.times()[:4]) - cpu,
+                    **({"bytes": bytes_} if bytes_ else {})}
+
+        os.sync()
+        row = measured(self.world, self.system, case, timed)
+        row.pop("S3 bytes / data", None)
+        if self.system.cold:
+            row["s more to S3"] = self.wait_for_s3()
+        checks[0]()
+        return row
+
+    def rows(self):
+        sizes = self.sizes
+        self.system.start_writable()
+        for case, action in (
+                ("%d MiB in order" % sizes.big_mb, self.in_order),
+                ("%d files of 100 KB" % sizes.written_files, self.small_files),
+                ("tar x of a source tree", self.source_tree),
+                ("checkpoint of 4 × %d MiB with fsync" % (sizes.big_mb // 4),
+                 self.checkpoint)):
+            try:
+                yield {"case": case, **self.row(case, action)}
+            except FAILURES as e:
+                if not self.system.rival:
+                    raise
+                self.world.skipped["%s, %s" % (self.system.name, case)] = \
+                    "failed: " + str(e).partition("\n")[0]
+        if self.closes:
+            p50 = statistics.median(self.closes)
+            yield {"case": CLOSE, "per s": 1 / p50, "p50 us": p50 * 1e6,
+                   "p99 us": sorted(self.closes)[len(self.closes) * 99 // 100]
+                   * 1e6}
+
+
+def shown(r):
+    """A table's cell."""
+    if r["case"] == CLOSE:
+        return "p50 %s µs, p99 %s µs" % (show(r["p50 us"]), show(r["p99 us"]))
+    rate = "%s MB/s" % show(r["MB/s"]) if "MB/s" in r else \
+        "%s files/s" % show(r["per s"])
+    more = r.get("s more to S3", 0)
+    return rate + (", in S3 %s s later" % show(round(more, 1))
+                   if more >= 0.1 else "")
+
+
+def make_archive(world):
+    """Of our own sources: its path, and how many entries it has."""
+    path = world.path("source.tar")
+    names = subprocess.run(["tar", "-cvf", path, "-C", TOP, "src"], check=True,
+                           capture_output=True).stdout
+    return path, names.count(b"\n")
+
+
+def bench(world):
+    rows = []
+    archive = make_archive(world)
+
+    def run(turn, system):
+        # S3 keeps all in memory, so each turn has a server of its own.
+        with world.annex() as annex:
+            own = type(system)(annex)
+            try:
+                for r in Turn(annex, own, archive).rows():
+                    world.say("%s, %s: %s" % (own.name, r["case"], shown(r)))
+                    rows.append({**r, "system": own.name, "round": turn})
+            finally:
+                own.destroy()
+
+    in_turns(world, find(world), run)
+    rows = medians(rows, KEYS)
+    for r in rows:
+        r["shown"] = shown(r)
+    return rows, []
