@@ -31,8 +31,8 @@ int groundwork_follow(const struct namespace *ns, const struct path_at *at,
 
 	if (rv)
 		return -ESTALE;
-	for (size_t i = 0; (name.ptr = path_component(at->path.ptr,
-						      at->path.len, &i, &name.len));
+	for (size_t i = 0; (name.ptr = path_component(
+				    at->path.ptr, at->path.len, &i, &name.len));
 	     i += name.len) {
 		if (!path_name_ok(name.ptr, name.len))
 			return -EINVAL;

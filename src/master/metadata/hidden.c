@@ -61,7 +61,8 @@ static bool try_answer(struct loader *l, struct question *q)
 	else if (loop_now_ms(l->o.loop) - q->asked_ms >= PATIENCE_MS)
 		answer(q, -ETIMEDOUT,
 		       "the directory was renamed, and its storage has not "
-		       "followed yet: `acached fs persist` shows how far it is");
+		       "followed yet: `acached fs persist` shows how far it "
+		       "is");
 	else
 		return false;
 	return true;

@@ -196,8 +196,8 @@ static bool is_no_news(struct listing *g, const struct found *f)
 	listing_see(g, hash);
 	is_new = namespace_child(tree(g), g->dir, f->name.ptr, f->name.len,
 				 &v) != 0;
-	same = !is_new && loader_same(&v, f);
-	g->found.new += is_new;
+	same = !namespace_is_news(tree(g), g->dir, f);
+	g->found.new += is_new && !same;
 	g->found.changed += !is_new && !same;
 	return same && !map_get(&g->doubtful, hash);
 }

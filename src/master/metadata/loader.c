@@ -233,19 +233,6 @@ static void on_stat_forgotten(struct journal_req *req,
 		 res->code ? res->code : -ENOENT);
 }
 
-bool loader_same(const struct inode_view *v, const struct found *f)
-{
-	/* Object storage does not know how old a directory is: we do. */
-	const bool ours = S_ISDIR(f->mode) && !f->mtime_ns;
-
-	return v->mode == f->mode && v->length == f->length &&
-	       v->uid == f->uid && v->gid == f->gid &&
-	       (ours || v->mtime_ns == f->mtime_ns) &&
-	       version_is(v->version, f->version) &&
-	       v->target.len == f->target.len &&
-	       memcmp(v->target.ptr, f->target.ptr, f->target.len) == 0;
-}
-
 static void learn_found(struct stat_op *s)
 {
 	struct journal_record r = { .type = JOURNAL_learn };
@@ -285,19 +272,20 @@ static void forget_name(struct stat_op *s,
 static void stat_found(struct stat_op *s)
 {
 	struct found *f = &s->req.page.at[0];
-	bool wanted, known;
+	bool wanted, known, news;
 	struct inode_view v;
 
 	f->name.ptr = s->name;
 	f->name.len = s->len;
 	wanted = listing_note(s->l, s->dir, s->hash, s->asked, true);
 	known = namespace_child(tree(s->l), s->dir, s->name, s->len, &v) == 0;
-	if (!wanted && known && loader_same(&v, f)) {
+	news = namespace_is_news(tree(s->l), s->dir, f);
+	if (!wanted && !news) {
 		stat_end(s, 0);
 		return;
 	}
 	s->found.new = !known;
-	s->found.changed = known && !loader_same(&v, f);
+	s->found.changed = known && news;
 	s->journalled = true;
 	if (known && S_ISDIR(v.mode) && !S_ISDIR(f->mode))
 		forget_name(s, on_directory_forgotten);

@@ -96,11 +96,8 @@ bool loader_stat(struct loader *l, uint64_t dir, const void *name, size_t len,
  * directory may also be gone, or none that we may read. */
 bool loader_is_away(int code);
 
-/* Whether what was found is what is known. */
-bool loader_same(const struct inode_view *v, const struct found *f);
-
-/* Somebody has made a name in it.  While that goes on, a directory that is known
- * in full is asked only for names that are looked for again and again. */
+/* Somebody has made a name in it.  While that goes on, a directory that is
+ * known in full is asked only for names that are looked for again and again. */
 void loader_note_written(struct loader *l, uint64_t dir);
 
 /* Whether a name that `dir` is not known to have need not be asked for. */

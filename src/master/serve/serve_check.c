@@ -13,6 +13,7 @@
 
 #include "base/map.h"
 #include "base/mem.h"
+#include "core/steps.h"
 #include "master/serve/state.h"
 
 #define TURN       1000
@@ -84,21 +85,33 @@ static void check_differs(struct check_op *op, const schema_bytes *name,
 	d->kind = kind;
 }
 
-static bool is_same(const struct inode_view *v, const struct found *f)
+static bool is_same(struct check_op *op, const struct inode_view *v,
+		    const struct found *f)
 {
+	struct found named = *f;
+
+	named.name = v->name;
 	/* A directory's time follows what is in it, which is compared. */
-	if (S_ISDIR(v->mode) && S_ISDIR(f->mode))
-		return v->mode == f->mode && v->uid == f->uid &&
-		       v->gid == f->gid;
-	return loader_same(v, f);
+	if (S_ISDIR(f->mode))
+		named.mtime_ns = 0;
+	return !namespace_is_news(tree(op), v->parent, &named);
+}
+
+/* Whether the storage is known to have it otherwise, or not at all. */
+static bool is_ahead(struct check_op *op, const struct inode_view *v)
+{
+	return v->persistence != PERSISTED ||
+	       steps_hide_dir(tree(op), v->parent) ||
+	       steps_hide_name(tree(op), v->parent, v->name);
 }
 
 /* Names. */
 
-static enum found_state state_of(const struct inode_view *v,
+static enum found_state state_of(struct check_op *op,
+				 const struct inode_view *v,
 				 const struct found *f)
 {
-	if (is_same(v, f))
+	if (is_same(op, v, f))
 		return SAME;
 	return S_ISDIR(v->mode) && !S_ISDIR(f->mode) ? HIDDEN : OTHER;
 }
@@ -111,11 +124,11 @@ static void check_note(struct check_op *op, const struct found *f)
 	struct inode_view v;
 
 	if (namespace_child(tree(op), op->dir, f->name.ptr, f->name.len, &v)) {
-		if (op->known)
+		if (op->known && namespace_is_news(tree(op), op->dir, f))
 			check_differs(op, &f->name, DIFFERENCE_NEW);
 		return;
 	}
-	now = state_of(&v, f);
+	now = state_of(op, &v, f);
 	if (!before || before == HIDDEN)
 		map_put(&op->found, hash, (void *)(uintptr_t)now);
 	else if (now == OTHER)
@@ -144,7 +157,7 @@ static void check_child(struct check_op *op, const struct inode_view *v)
 	const uintptr_t state = (uintptr_t)map_get(
 		&op->found, negative_hash(op->dir, v->name.ptr, v->name.len));
 
-	if (v->mount != op->mount || v->is_mount_point)
+	if (v->mount != op->mount || v->is_mount_point || is_ahead(op, v))
 		return;
 	op->reply.compared++;
 	if (state == SAME || (S_ISDIR(v->mode) && leads_to_mount(op, v->id)))
@@ -214,10 +227,10 @@ static void on_file(struct storage_req *req)
 		return;
 	}
 	op->reply.compared = 1;
-	if (namespace_get(tree(op), op->dir, &v) == 0) {
+	if (namespace_get(tree(op), op->dir, &v) == 0 && !is_ahead(op, &v)) {
 		if (req->code)
 			check_differs(op, &v.name, DIFFERENCE_GONE);
-		else if (!is_same(&v, &req->page.at[0]))
+		else if (!is_same(op, &v, &req->page.at[0]))
 			check_differs(op, &v.name, DIFFERENCE_CHANGED);
 	}
 	check_end(op);

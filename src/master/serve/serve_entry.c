@@ -62,7 +62,8 @@ static const char *refusal_text(const struct entry_op *op, int code)
 		       "persist` shows why";
 	case -EOPNOTSUPP:
 		return op->record.type == JOURNAL_set_xattr
-			       ? "it cannot have that attribute, or a master of "
+			       ? "it cannot have that attribute, or a master "
+				 "of "
 				 "this cluster is too old for it"
 			       : "a master of this cluster is too old for it: "
 				 "update all of them first";
@@ -110,10 +111,12 @@ static void reply(struct entry_op *op, const struct outcome *o)
 							    o->plan });
 		break;
 	case JOURNAL_rename:
-		rpc_reply(op->call, &(struct rename_reply){ o->id, o->applied });
+		rpc_reply(op->call,
+			  &(struct rename_reply){ o->id, o->applied });
 		break;
 	case JOURNAL_remove:
-		rpc_reply(op->call, &(struct remove_reply){ o->id, o->applied });
+		rpc_reply(op->call,
+			  &(struct remove_reply){ o->id, o->applied });
 		break;
 	case JOURNAL_set_attr:
 		rpc_reply(op->call,
@@ -176,7 +179,8 @@ static void on_changed(struct journal_req *journal,
 		loop_timer_start(t->o.loop, &op->again, AGAIN_MS, on_again);
 		return;
 	} else if (res->code) {
-		rpc_fail(op->call, res->code, "%s", refusal_text(op, res->code));
+		rpc_fail(op->call, res->code, "%s",
+			 refusal_text(op, res->code));
 	} else {
 		succeed(op, res);
 	}
@@ -237,8 +241,8 @@ void serve_create(void *role, struct rpc_call *call, const void *request)
 	const struct journal_record r = {
 		.type = JOURNAL_create,
 		.create = { req->at, req->mode, req->uid, req->gid,
-			    req->parents, req->target, req->writing,
-			    req->umask, WRITE_INHERITED },
+			    req->parents, req->target, req->writing, req->umask,
+			    WRITE_INHERITED },
 	};
 
 	change(role, call, req->origin, req->session, &r);

@@ -85,8 +85,7 @@ void serve_renew(void *role, struct rpc_call *call, const void *request)
 	sessions_renew(&((struct term *)role)->sessions, call, request);
 }
 
-uint64_t lease_on(struct term *t, uint64_t session, uint64_t dir,
-			 bool listing)
+uint64_t lease_on(struct term *t, uint64_t session, uint64_t dir, bool listing)
 {
 	struct inode_view v;
 

@@ -559,9 +559,9 @@ static void on_unmounted(struct journal_req *journal,
 			 (int)path->len, path->ptr,
 			 res->code == -EINVAL  ? "nothing is mounted there"
 			 : res->code == -EBUSY ? "there are mounts below it"
-			 : res->code == -EINPROGRESS
-				 ? NOT_PERSISTED_TEXT ", --force gives them up"
-					       : err_text(res->code));
+			 : res->code == -EINPROGRESS ? NOT_PERSISTED_TEXT
+				 ", --force gives them up"
+						     : err_text(res->code));
 	else
 		rpc_reply(op->call, &reply);
 	free(op);

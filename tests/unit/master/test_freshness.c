@@ -126,7 +126,8 @@ static void a_wrong_value_is_one_clear_sentence(void **state ATTR_UNUSED)
 	assert_int_equal(mount_synced("99999999999999999999d"), -EINVAL);
 	assert_int_equal(mount_with("/data", URI, &other, 1), -EINVAL);
 	assert_string_equal(f.text, "there is no option acached.sync.intervall,"
-				    " only acached.sync.interval, acached.writable and acached.write-type");
+				    " only acached.sync.interval, "
+				    "acached.writable and acached.write-type");
 	assert_int_equal(stat_path("/data", false), -ENOENT);
 }
 
