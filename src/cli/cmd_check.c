@@ -108,15 +108,24 @@ static int check_one(struct check *c, const char *path)
 	return rv == -ENOENT && c->found ? 0 : rv;
 }
 
-static int on_root(void *arg, const struct dirent *e)
+static int on_root(void *arg, const void *reply)
 {
-	((struct check *)arg)->is_file = !S_ISDIR(e->attr.mode);
+	const struct stat_reply *r = reply;
+	struct check *c = arg;
+	char files[64];
+
+	c->is_file = !S_ISDIR(r->attr.mode);
+	text_files(files, sizeof(files), r->unpersisted_files,
+		   r->unpersisted_bytes);
+	if (r->unpersisted_files)
+		cli_warn(c->cli, "%s %s not persisted, and not compared", files,
+			 r->unpersisted_files > 1 ? "are" : "is");
 	return 0;
 }
 
 static int check_tree(struct check *c, const char *path)
 {
-	int rv = list_self(c->cli, path, false, on_root, c), code;
+	int rv = cli_call(c->cli, client_stat(path, false), on_root, c), code;
 	char *dir;
 
 	if (!rv)

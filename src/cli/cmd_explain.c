@@ -18,6 +18,7 @@
 struct place {
 	struct cli *cli;
 	uint64_t id, length;
+	enum persistence persistence;
 	uint32_t *holders;
 	size_t n_holders;
 	char *path, *uri;
@@ -35,6 +36,7 @@ static int on_place(void *arg, const void *reply)
 			       (int)r->path.len, (const char *)r->path.ptr);
 	p->id = r->attr.id;
 	p->length = r->attr.length;
+	p->persistence = r->attr.persistence;
 	p->path = mem_strn(r->path.ptr, r->path.len);
 	p->uri = mem_strn(r->uri.ptr, r->uri.len);
 	p->n_holders = r->holders.n;
@@ -206,6 +208,27 @@ static int explain_workers(struct cli *cli, struct place *p)
 	return failed ? CLI_PARTLY : CLI_DONE;
 }
 
+static void explain_persistence(const struct place *p)
+{
+	const char *name = persistence_name(p->persistence);
+	FILE *out = p->cli->out;
+	size_t i;
+
+	if (p->persistence == LOST)
+		fprintf(out,
+			"%s: the storage lacks it, and no worker that has it "
+			"is alive; it is back when one of them is\n",
+			name);
+	else if (p->persistence == TO_BE_PERSISTED)
+		fprintf(out, "%s: the storage is about to get it\n", name);
+	else if (p->persistence == NOT_PERSISTED)
+		fprintf(out, "%s: %s\n", name,
+			*p->uri ? "the storage gets it by `acached fs persist`"
+				: "it lies in no mount");
+	for (i = 0; p->persistence != PERSISTED && i < p->n_holders; i++)
+		fprintf(out, "  worker %u has it\n", p->holders[i]);
+}
+
 int cmd_explain(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 {
 	struct place p = { .cli = cli };
@@ -224,15 +247,18 @@ int cmd_explain(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 		fprintf(cli->out, "%s\nstorage: %s\nid %llu, %llu bytes\n",
 			TEXT_PATH(p.path), TEXT_PATH(p.uri),
 			(unsigned long long)p.id, (unsigned long long)p.length);
+	if (!p.json)
+		explain_persistence(&p);
 	rv = explain_workers(cli, &p);
 	if (p.json)
-		cli_print_json(cli,
-			       json_pack("{s:o, s:o, s:I, s:I, s:o}", "path",
-					 text_json(p.path, strlen(p.path)),
-					 "uri", text_json(p.uri, strlen(p.uri)),
-					 "id", (json_int_t)p.id, "length",
-					 (json_int_t)p.length, "workers",
-					 p.json));
+		cli_print_json(
+			cli, json_pack("{s:o, s:o, s:I, s:I, s:s, s:o}", "path",
+				       text_json(p.path, strlen(p.path)), "uri",
+				       text_json(p.uri, strlen(p.uri)), "id",
+				       (json_int_t)p.id, "length",
+				       (json_int_t)p.length, "persistence",
+				       persistence_name(p.persistence),
+				       "workers", p.json));
 	place_close(&p);
 	return rv;
 }

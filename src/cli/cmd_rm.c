@@ -4,7 +4,6 @@
  */
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -59,7 +58,7 @@ static int on_found(void *arg, const void *reply)
 static int may_remove(struct removing *r)
 {
 	struct found f = { 0 };
-	char bytes[32], lost[128] = "";
+	char files[64], lost[128] = "";
 	int rv = cli_call(r->cli, client_stat(r->path, false), on_found, &f);
 
 	if (rv)
@@ -69,11 +68,9 @@ static int may_remove(struct removing *r)
 	if (f.is_directory && !r->recursive)
 		return -EISDIR;
 	r->is_top = f.is_mount_point || strcmp(r->path, "/") == 0;
-	text_size(bytes, sizeof(bytes), f.bytes);
+	text_files(files, sizeof(files), f.files, f.bytes);
 	if (f.files)
-		snprintf(lost, sizeof(lost),
-			 "%" PRIu64 " file%s of %s that %s not persisted",
-			 f.files, f.files > 1 ? "s" : "", bytes,
+		snprintf(lost, sizeof(lost), "%s that %s not persisted", files,
 			 f.files > 1 ? "are" : "is");
 	if (r->is_top)
 		return cli_confirm(

@@ -47,7 +47,7 @@ static void print_field(struct cli *cli, const char *name,
 static void print_attr(struct cli *cli, const struct stat_reply *r)
 {
 	const struct attr *a = &r->attr;
-	char mode[11], when[40];
+	char mode[11], when[40], files[64];
 
 	text_mode(mode, a->mode);
 	text_time(when, sizeof(when), a->mtime_ns);
@@ -72,6 +72,13 @@ static void print_attr(struct cli *cli, const struct stat_reply *r)
 		print_field(cli, "mounted at:",
 			    &(schema_bytes){ r->mount_path.ptr,
 					     r->mount_path.len });
+	fprintf(cli->out, "%-12s%s\n",
+		"state:", persistence_name(a->persistence));
+	text_files(files, sizeof(files), r->unpersisted_files,
+		   r->unpersisted_bytes);
+	if (S_ISDIR(a->mode) && r->unpersisted_files)
+		fprintf(cli->out, "%-12s%s not persisted\n",
+			"below it:", files);
 }
 
 /* For scripts: what Alluxio printed, of which what is not kept here is
@@ -98,7 +105,7 @@ static void print_old(struct cli *cli, const struct stat_reply *r)
 {
 	const struct attr *a = &r->attr;
 	const char *is_dir = S_ISDIR(a->mode) ? "true" : "false";
-	const bool is_stored = r->uri.len > 0;
+	const bool is_stored = a->persistence == PERSISTED;
 	const schema_bytes name = name_of(&r->path);
 	FILE *out = cli->out;
 
@@ -124,7 +131,7 @@ static void print_old(struct cli *cli, const struct stat_reply *r)
 		text_user(a->uid));
 	fprintf(out, ", group=%s, mode=%u, persistenceState=%s, mountPoint=%s",
 		text_group(a->gid), a->mode & 0777,
-		is_stored ? "PERSISTED" : "NOT_PERSISTED",
+		persistence_name(a->persistence),
 		is_mount_point(r) ? "true" : "false");
 	if (!S_ISDIR(a->mode) && r->cached != CACHED_PART)
 		fprintf(out, ", inAlluxioPercentage=%d",
@@ -231,6 +238,10 @@ static int on_stat(void *arg, const void *reply)
 	json_object_set_new(o, "mount", TEXT_JSON(r->mount_path));
 	json_object_set_new(o, "block_size", text_json_number(r->block_size));
 	json_object_set_new(o, "holders", json_numbers(&r->holders));
+	json_object_set_new(o, "unpersisted_files",
+			    text_json_number(r->unpersisted_files));
+	json_object_set_new(o, "unpersisted_bytes",
+			    text_json_number(r->unpersisted_bytes));
 	if (is_dir)
 		json_object_set_new(o, "complete_ms",
 				    text_json_number(r->complete_ms));

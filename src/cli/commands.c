@@ -587,7 +587,8 @@ const struct cli_command cli_commands[] = {
 	  "directory of --state or state.dir, the default one, or the only one "
 	  "in which something of yours runs. A mountpoint whose command runs "
 	  "the master or a worker too ends with its whole state directory. "
-	  "That nothing runs is no failure.",
+	  "It says how much of the cluster is not persisted yet. That nothing "
+	  "runs is no failure.",
 	  none, 0, 1, cmd_stop },
 	{ "admin", "top", "",
 	  "what is read right now, from where, and which files",

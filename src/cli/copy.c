@@ -244,9 +244,13 @@ static void handle_signals(void (*handler)(int))
 static void on_tick(struct timer *t)
 {
 	struct copy *c = container_of(t, struct copy, tick);
+	unsigned i;
 
-	if (caught)
+	if (caught && !c->stopping) {
 		c->stopping = true;
+		for (i = 0; c->files && i < c->parallel; i++)
+			copy_file_stop(&c->files[i]);
+	}
 	progress_count(&c->progress, &c->count, "");
 	loop_timer_start(c->cli->loop, t, TICK_MS, on_tick);
 }
@@ -342,8 +346,6 @@ static void on_writers_finished(void *owner)
 
 static void copy_files(struct copy *c)
 {
-	const unsigned n = c->parallel ? c->parallel : COPY_PARALLEL;
-	struct copy_file *files;
 	unsigned i;
 	int rv = workpool_new(&c->disk, "copy", DISK_THREADS);
 
@@ -351,18 +353,21 @@ static void copy_files(struct copy *c)
 		cli_fail(c->cli, "cannot start threads: %s", err_text(rv));
 		return;
 	}
-	files = mem_array(n, sizeof(*files));
-	for (i = 0; i < n; i++)
-		begin_next_file(c, &files[i]);
+	if (!c->parallel)
+		c->parallel = COPY_PARALLEL;
+	c->files = mem_array(c->parallel, sizeof(*c->files));
+	for (i = 0; i < c->parallel; i++)
+		begin_next_file(c, &c->files[i]);
 	while (c->at_work)
 		loop_uv_run(c->cli->loop);
 	c->at_work++;
 	writers_finish(c->cli->client, on_writers_finished, c);
 	while (c->at_work)
 		loop_uv_run(c->cli->loop);
-	for (i = 0; i < n; i++)
-		copy_file_close(&files[i]);
-	free(files);
+	for (i = 0; i < c->parallel; i++)
+		copy_file_close(&c->files[i]);
+	free(c->files);
+	c->files = NULL;
 	workpool_close(c->disk);
 }
 

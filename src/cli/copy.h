@@ -65,6 +65,8 @@ struct copy {
 	struct progress progress;
 	struct progress_count count;
 	struct timer tick;
+	struct copy_file
+		*files; /* `parallel` of them, while files are copied */
 	unsigned at_work;
 	bool stopping; /* no file is begun, and those under way are given up */
 };

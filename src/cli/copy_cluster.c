@@ -213,6 +213,11 @@ static void cluster_read(struct copy_chunk *chunk)
 	client_read(f->copy->cli->client, &chunk->read, on_read);
 }
 
+static void cluster_cancel_read(struct copy_chunk *chunk)
+{
+	client_read_cancel(&chunk->read);
+}
+
 /* Writing. */
 
 static struct copy_file *file_of(struct cluster_call *call)
@@ -366,6 +371,7 @@ const struct copy_side copy_cluster = {
 	.finish = cluster_finish,
 	.open = cluster_open,
 	.read = cluster_read,
+	.cancel_read = cluster_cancel_read,
 	.create = cluster_create,
 	.write = cluster_write,
 	.keep = cluster_keep,

@@ -184,6 +184,16 @@ void copy_file_start(struct copy_file *f, struct copy *c,
 	item->root->from.side->open(f);
 }
 
+void copy_file_stop(struct copy_file *f)
+{
+	struct copy_chunk *chunk;
+
+	for (chunk = f->chunks; chunk < f->chunks + COPY_CHUNKS; chunk++)
+		if (chunk->state == CHUNK_READING &&
+		    f->item->root->from.side->cancel_read)
+			f->item->root->from.side->cancel_read(chunk);
+}
+
 void copy_file_close(struct copy_file *f)
 {
 	size_t i;

@@ -75,6 +75,8 @@ struct copy_side {
 
 	void (*open)(struct copy_file *f); /* the source; may renew the item */
 	void (*read)(struct copy_chunk *chunk);
+	void (*cancel_read)(
+		struct copy_chunk *chunk);   /* NULL: it ends soon anyway */
 	void (*create)(struct copy_file *f); /* the temporary file */
 	void (*write)(struct copy_chunk *chunk);
 	/* Gives it the item's length, since zeros are not written, and its
@@ -100,6 +102,8 @@ void copy_chunk_done(struct copy_chunk *chunk, ssize_t n, const char *why);
 /* copy_file_ended() comes on a later turn, with f->err. */
 void copy_file_start(struct copy_file *f, struct copy *c,
 		     struct copy_item *item);
+/* The copy is stopping: reads that wait for a worker are given up. */
+void copy_file_stop(struct copy_file *f);
 void copy_file_ended(struct copy_file *f);
 void copy_file_close(struct copy_file *f);
 /* Sets `err` to what is said of a failure at `path`. */

@@ -11,9 +11,9 @@
 #include "cli/jobs.h"
 #include "cli/text.h"
 
-#define READ_ONLY                                                         \
-	"a storage has it, and takes no writes: `acached fs updateMount " \
-	"--writable` lets it"
+#define READ_ONLY                                                    \
+	"its storage is mounted read-only: `acached fs updateMount " \
+	"--writable` changes that"
 
 static int on_from(void *arg, const void *reply)
 {

@@ -68,6 +68,15 @@ int text_parse_time(const char *s, uint64_t *ms)
 	return 0;
 }
 
+void text_files(char *out, size_t size, uint64_t files, uint64_t bytes)
+{
+	char text[32];
+
+	text_size(text, sizeof(text), bytes);
+	snprintf(out, size, "%llu file%s of %s", (unsigned long long)files,
+		 files == 1 ? "" : "s", text);
+}
+
 void text_time(char *out, size_t size, uint64_t time_ns)
 {
 	time_t seconds = (time_t)time_ns_in(time_ns, TIME_NS_S);
@@ -236,6 +245,8 @@ json_t *text_json_attr(const struct attr *a)
 	json_object_set_new(o, "mtime_ms",
 			    json_integer(time_ns_in(a->mtime_ns, TIME_NS_MS)));
 	json_object_set_new(o, "version", TEXT_JSON(a->version));
+	json_object_set_new(o, "persistence",
+			    json_string(persistence_name(a->persistence)));
 	if (a->target.len)
 		json_object_set_new(o, "target", TEXT_JSON(a->target));
 	return o;

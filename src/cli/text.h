@@ -14,6 +14,8 @@ int text_parse_size(const char *s, uint64_t *out);
 /* "5000" and "5000ms", "90s", "30m", "12h", "7d": 0, -EINVAL, or -ERANGE beyond
  * 100 years. */
 int text_parse_time(const char *s, uint64_t *ms);
+/* "1 file of 7B", "3 files of 1.50GB". */
+void text_files(char *out, size_t size, uint64_t files, uint64_t bytes);
 /* "11-23-2026 03:00:17:069", local time. */
 void text_time(char *out, size_t size, uint64_t time_ns);
 /* "drwxr-xr-x". */

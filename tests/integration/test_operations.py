@@ -264,6 +264,36 @@ def a_full_disk(site):
     site.read()
 
 
+def write_result(site, *how):
+    site.cluster.fs("updateMount", "--writable", "--no-check", "/pictures",
+                    env=site.env())
+    site.cluster.fs("copyFromLocal", *how, os.path.join(site.top, site.names[0]),
+                    "/pictures/result", env=site.env())
+
+
+def a_bucket_that_takes_nothing(site):
+    site.start()
+    site.bucket.proxy.inject({"fault": "status", "kind": "put", "status": 403})
+    write_result(site)
+
+
+def a_file_that_must_be_cached(site):
+    site.start()
+    write_result(site, "--write-type", "must_cache")
+
+
+def a_lost_file(site):
+    a_file_that_must_be_cached(site)
+    site.cluster.run("stop", env=site.env())
+    subprocess.run(
+        [site.cluster.program, "--role=master,fuse", "--background", "--config",
+         site.localize("/etc/acached/acached.conf"), site.cluster.mountpoint],
+        env=site.env(), check=True, timeout=60, stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL)
+    acached.wait_for("the loss", lambda: " LOST " in
+                     site.cluster.fs("ls", "/pictures").stdout, 60, 0.2)
+
+
 GIVEN = {
     "Start a node": nothing,
     "Start it with the machine": a_key,
@@ -290,6 +320,10 @@ GIVEN = {
     "Make room": a_served_bucket,
     "Keep, forget, limit": a_served_bucket,
     "Keys were changed": changed_keys,
+    "Copy data in": a_served_bucket,
+    "The storage is away while files are written": a_bucket_that_takes_nothing,
+    "Files are LOST": a_lost_file,
+    "The cache is full of what is not persisted": a_file_that_must_be_cached,
     "Everything was killed": a_crash,
     "A mountpoint says \"Transport endpoint is not connected\"":
         a_dead_mountpoint,

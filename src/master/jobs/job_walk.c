@@ -51,8 +51,9 @@ void job_walk_open(struct job_walk *w, struct job *job,
 		.path = mem_copy(info->path.ptr, info->path.len),
 		.path_len = info->path.len,
 	};
-	w->n_roots = namespace_job_paths(tree(w), job->id);
-	if (w->n_roots == 0)
+	w->n_roots = o->only_path ? 0 : namespace_job_paths(tree(w), job->id);
+	w->has_list = w->n_roots > 0;
+	if (!w->has_list)
 		w->n_roots = 1;
 	w->roots = mem_array(w->n_roots, sizeof(*w->roots));
 }
@@ -90,8 +91,9 @@ static void resolve_next(struct job_walk *w)
 
 	op->walk = w;
 	op->root = &w->roots[w->next_path++];
-	if (namespace_job_path(tree(w), w->job->id, &w->path_place, &path))
-		assert(w->n_roots == 1); /* it has no list */
+	if (w->has_list &&
+	    namespace_job_path(tree(w), w->job->id, &w->path_place, &path))
+		assert(w->n_roots == 1);
 	op->path = mem_strn(path.ptr, path.len);
 	w->resolving++;
 	resolve_start(&op->resolve, w->job->jobs->o.loader, path.ptr, path.len,

@@ -26,6 +26,7 @@ struct job_walk {
 
 	char *path; /* if the job has no list of paths */
 	size_t path_len;
+	bool has_list;
 	uint32_t next_path;  /* to be looked for, */
 	uint32_t path_place; /* and its place in the journal */
 	unsigned resolving;  /* paths that are looked for */
@@ -35,6 +36,7 @@ struct job_walk {
 struct job_walk_options {
 	bool refresh;   /* asks under-storage for what is known too */
 	bool recursive; /* goes into directories below those that are named */
+	bool only_path; /* the job's `paths` are no paths to walk */
 };
 
 void job_walk_open(struct job_walk *w, struct job *job,

@@ -24,6 +24,8 @@
 #define TURN 256 /* calls of next() before others have a turn */
 
 static const struct job_kind *const kinds[] = {
+	&job_copy,
+	&job_move,
 	&job_load,
 	&job_load_metadata,
 };
@@ -269,7 +271,7 @@ bool jobs_idle(const struct jobs *j)
 	return list_empty(&j->running);
 }
 
-static void start_job(struct jobs *j, const struct job_info *info)
+static void start_job(struct jobs *j, const struct job_info *info, bool resumed)
 {
 	const struct job_kind *kind = find_kind(&info->kind);
 	struct job *job;
@@ -286,6 +288,7 @@ static void start_job(struct jobs *j, const struct job_info *info)
 	job->jobs = j;
 	job->kind = kind;
 	job->id = info->id;
+	job->resumed = resumed;
 	list_init(&job->at_work);
 	list_push_back(&j->running, &job->link);
 	j->n_running++;
@@ -302,7 +305,7 @@ void jobs_start(struct jobs *j, uint64_t id)
 	if (namespace_next_job(journal_namespace(j->o.journal), id - 1,
 			       &info) == 0 &&
 	    info.id == id)
-		start_job(j, &info);
+		start_job(j, &info, false);
 }
 
 void jobs_resume(struct jobs *j)
@@ -311,7 +314,7 @@ void jobs_resume(struct jobs *j)
 
 	while (namespace_next_job(journal_namespace(j->o.journal), info.id,
 				  &info) == 0)
-		start_job(j, &info);
+		start_job(j, &info, true);
 }
 
 void jobs_cancel(struct jobs *j, uint64_t id, const struct origin *origin,

@@ -19,6 +19,7 @@ struct jobs_options {
 	struct journal *journal;
 	struct loader *loader;
 	struct workers *workers;
+	unsigned durable; /* replication.durable */
 };
 
 /* What a job has found that asked under-storage again. */

@@ -50,6 +50,7 @@ struct job_kind {
 };
 
 /* Each is in the file of its name, and has a row in jobs.c. */
+extern const struct job_kind job_copy, job_move; /* both in copy.c */
 extern const struct job_kind job_load;
 extern const struct job_kind job_load_metadata;
 
@@ -57,6 +58,7 @@ struct job {
 	struct jobs *jobs;
 	const struct job_kind *kind;
 	uint64_t id;
+	bool resumed; /* it was begun in an earlier term */
 
 	/* Progress, which the kind counts: who asks for the job is told of it,
 	 * and the journal in the end.  One that has failed or left out anything

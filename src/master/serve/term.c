@@ -156,6 +156,7 @@ static void init_parts(struct term *t)
 		.journal = t->o.journal,
 		.loader = &t->loader,
 		.workers = &t->workers,
+		.durable = t->o.durable,
 	};
 	const struct sessions_options sessions = {
 		.loop = t->o.loop,

@@ -97,7 +97,40 @@ static void serve_explain(void *role, struct rpc_call *call,
 	rpc_reply(call, &reply);
 }
 
+static void serve_draft_write(void *role, struct rpc_call *call,
+			      const void *request)
+{
+	const struct draft_write_request *req = request;
+	const struct draft_write_reply reply = { 1, req->base_length };
+	struct fake_worker *w = role;
+
+	assert_true(req->base && req->seal);
+	if (w->failing > 0) {
+		w->failing--;
+		rpc_fail(call, w->failure ? w->failure : -EIO, "as told");
+	} else if (w->hold) {
+		w->held[w->n_held++] = call;
+	} else {
+		w->drafts++;
+		rpc_reply(call, &reply);
+	}
+}
+
+static void serve_draft_use(void *role, struct rpc_call *call,
+			    const void *request)
+{
+	const struct draft_use_request *req = request;
+	const struct draft_use_reply reply = { true };
+	struct fake_worker *w = role;
+
+	w->kept_open += req->open.n;
+	w->closed += req->closed.n;
+	rpc_reply(call, &reply);
+}
+
 static const rpc_handler handlers[] = {
+	[WORKER_CALL_draft_write] = serve_draft_write,
+	[WORKER_CALL_draft_use] = serve_draft_use,
 	[WORKER_CALL_load] = serve_load,
 	[WORKER_CALL_drop] = serve_drop,
 	[WORKER_CALL_explain] = serve_explain,

@@ -47,6 +47,9 @@ struct fake_worker {
 	struct rpc_call *held[2 * JOBS_PARALLEL];
 	unsigned n_held;
 	unsigned most_held;
+	/* Drafts fail and are held as loads are.  So many were sealed, and
+	 * were said to be open or closed. */
+	unsigned drafts, kept_open, closed;
 };
 
 struct fixture {

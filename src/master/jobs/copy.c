@@ -1,0 +1,378 @@
+/*
+ * Jobs "distributedCp" and "distributedMv" (wire/copy_job.h).
+ *
+ * When all goes well, files are counted first, for which directories that are
+ * not known are listed.  Then each entry is copied (copy_entry.c), a directory
+ * before what is in it.  Then the job waits for the storage where it has to; a
+ * move removes each source as its copy is safe, if it is still the version that
+ * was copied.  At last directories get their times, the deepest first, and
+ * those of a move go if they are empty.
+ *
+ * What fails is counted, and the rest goes on.  A storage that is away is
+ * waited for, until the job is cancelled.
+ */
+#include "master/jobs/copy.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/mem.h"
+#include "base/path.h"
+#include "base/time_ns.h"
+#include "wire/copy_job.h"
+
+#define LOOK_MS 50 /* whether the storage has a copy by now */
+#define ROOM_SHARE                                                \
+	8 /* files under way take this part of the caches at most \
+	   */
+#define PATH_BYTES 4097
+
+static struct copy_job *copy_of(struct job *job)
+{
+	return container_of(job, struct copy_job, job);
+}
+
+static struct namespace *tree(const struct copy_job *c)
+{
+	return journal_namespace(c->job.jobs->o.journal);
+}
+
+/* The beginning. */
+
+/* Paths are compared by their bytes, so there is one way to write each. */
+static bool is_plain(schema_bytes path)
+{
+	return path_ok(path.ptr, path.len) &&
+	       !memmem(path.ptr, path.len, "//", 2) &&
+	       (path.len == 1 || path_trimmed(path.ptr, path.len) == path.len);
+}
+
+static int copy_check(const struct jobs *jobs ATTR_UNUSED,
+		      const struct submit_job_request *req, struct err *err)
+{
+	const schema_bytes *from = &req->path, *to = req->paths.at;
+
+	if (req->paths.n != COPY_JOB_WORDS || !is_plain(*from) ||
+	    !is_plain(to[COPY_JOB_TO]))
+		return err_set(
+			err, -EINVAL,
+			"a copy wants two absolute paths, and how it goes");
+	if (from->len == 1 || (to->len >= from->len &&
+			       memcmp(to->ptr, from->ptr, from->len) == 0 &&
+			       (to->len == from->len ||
+				((const char *)to->ptr)[from->len] == '/')))
+		return err_set(err, -EINVAL, "%.*s cannot go into itself",
+			       (int)from->len, (const char *)from->ptr);
+	return 0;
+}
+
+static void copy_begin(struct job *job, const struct job_info *info)
+{
+	struct copy_job *c = copy_of(job);
+	const struct job_walk_options o = { .recursive = true,
+					    .only_path = true };
+	char *words[COPY_JOB_WORDS];
+	schema_bytes word;
+	uint32_t place = 0;
+	size_t i;
+
+	for (i = 0; i < COPY_JOB_WORDS; i++) {
+		if (namespace_job_path(tree(c), job->id, &place, &word))
+			word = info->path; /* copy_check() lets no such job
+					      begin */
+		words[i] = mem_strn(word.ptr, word.len);
+	}
+	c->from = mem_strn(info->path.ptr, info->path.len);
+	c->to = words[COPY_JOB_TO];
+	c->type = write_type_named(words[COPY_JOB_TYPE],
+				   strlen(words[COPY_JOB_TYPE]));
+	c->replace = strcmp(words[COPY_JOB_IF_THERE], COPY_JOB_REPLACE) == 0;
+	c->move = job->kind == &job_move;
+	c->started_ns = info->started_ms * TIME_NS_MS;
+	free(words[COPY_JOB_TYPE]);
+	free(words[COPY_JOB_IF_THERE]);
+	list_init(&c->look_again.link);
+	job_walk_open(&c->walk, job, info, &o);
+}
+
+static int count_next(struct copy_job *c)
+{
+	struct inode_view v;
+	const int rv = job_walk_next(&c->walk, &v);
+
+	if (rv == 1 && S_ISREG(v.mode)) {
+		c->job.files++;
+		c->job.bytes += v.length;
+	}
+	return rv;
+}
+
+/* Entries. */
+
+void copy_job_note(struct copy_job *c, const struct copied *copied)
+{
+	if (c->n_copied == c->room) {
+		c->room = c->room ? 2 * c->room : 64;
+		c->copied = mem_resize(c->copied, c->room, sizeof(*c->copied));
+	}
+	c->copied[c->n_copied++] = *copied;
+}
+
+/* For its directory, or for room: half-written files cannot be persisted, so
+ * too many of them would wait for each other. */
+static bool must_wait(const struct copy_job *c, const struct inode_view *v)
+{
+	const struct worker_set set = workers_set(c->job.jobs->o.workers);
+	uint64_t bytes = 0, room = 0;
+	const struct job_file *f;
+	const struct list *l;
+	unsigned i;
+
+	for (l = c->job.at_work.next; l != &c->job.at_work; l = l->next) {
+		f = list_entry(l, struct job_file, link);
+		if (f->id == v->parent)
+			return true;
+		bytes += f->length;
+	}
+	for (i = 0; i < set.n; i++)
+		room += set.workers[i].weight;
+	return bytes && bytes + v->length > room / ROOM_SHARE;
+}
+
+static int entries_next(struct copy_job *c)
+{
+	struct inode_view v;
+	int rv = 1;
+
+	if (!c->held || namespace_get_ino(tree(c), c->held, &v))
+		rv = job_walk_next(&c->walk, &v);
+	c->held = 0;
+	if (rv != 1)
+		return rv;
+	if (must_wait(c, &v)) {
+		c->held = v.ino;
+		return -EAGAIN;
+	}
+	copy_entry_start(c, &v);
+	return 1;
+}
+
+/* What is left to do when all is copied. */
+
+struct last_change {
+	struct journal_req journal;
+	struct copy_job *job;
+	uint64_t source; /* that is being removed; or 0 */
+};
+
+static void source_stays(struct copy_job *c, uint64_t source, int code,
+			 const char *why)
+{
+	char path[PATH_BYTES];
+	struct inode_view v;
+	struct err err;
+
+	if (namespace_get_ino(tree(c), source, &v) ||
+	    namespace_path(tree(c), v.id, path, sizeof(path)) < 0)
+		return; /* it is gone all the same */
+	err_set(&err, code, "%s stays: %s", path, why);
+	job_keep_error(&c->job, code, err.msg);
+	c->job.files_failed++;
+}
+
+/* A directory that stays for a file that has failed is no failure more. */
+static void on_changed(struct journal_req *req,
+		       const struct namespace_result *res)
+{
+	struct last_change *l = container_of(req, struct last_change, journal);
+	struct copy_job *c = l->job;
+
+	if (res->code && l->source &&
+	    !(res->code == -ENOTEMPTY && c->job.err.code))
+		source_stays(c, l->source, res->code, err_text(res->code));
+	free(l);
+	job_work_end(&c->job);
+}
+
+static void change(struct copy_job *c, struct journal_record *r,
+		   uint64_t source)
+{
+	struct last_change *l = mem_alloc(sizeof(*l));
+
+	l->job = c;
+	l->source = source;
+	job_work_begin(&c->job);
+	journal_submit(c->job.jobs->o.journal, r, &l->journal, on_changed);
+}
+
+static void remove_source(struct copy_job *c, const struct copied *k)
+{
+	struct journal_record r = { .type = JOURNAL_remove };
+
+	r.remove.at.dir = k->source;
+	r.remove.what = k->is_directory ? REMOVE_DIRECTORY : REMOVE_FILE;
+	change(c, &r, k->source);
+}
+
+static void on_look_again(struct timer *t)
+{
+	job_go_on(&container_of(t, struct copy_job, look_again)->job);
+}
+
+static int settle_next(struct copy_job *c)
+{
+	const struct copied *k;
+	struct inode_view copy, source;
+	bool is_safe;
+
+	if (c->at == c->n_copied)
+		return 0;
+	k = &c->copied[c->at];
+	is_safe = namespace_get_ino(tree(c), k->ino, &copy) == 0;
+	if (is_safe && k->awaited && copy.mount &&
+	    copy.persistence != PERSISTED) {
+		if (copy.persistence == TO_BE_PERSISTED) {
+			loop_timer_stop(&c->look_again);
+			loop_timer_start(c->job.jobs->o.loop, &c->look_again,
+					 LOOK_MS, on_look_again);
+			return -EAGAIN;
+		}
+		is_safe = false;
+	}
+	c->at++;
+	if (!c->move || k->is_directory)
+		return 1;
+	if (!is_safe)
+		source_stays(c, k->source, -ESTALE,
+			     "its copy has changed meanwhile");
+	else if (namespace_get(tree(c), k->source, &source))
+		source_stays(c, k->source, -ESTALE, "it has changed meanwhile");
+	else
+		remove_source(c, k);
+	return 1;
+}
+
+/* Records are applied in their order, so a directory need not wait for those in
+ * it. */
+static int directories_next(struct copy_job *c)
+{
+	struct journal_record r = { .type = JOURNAL_set_attr };
+	const struct copied *k;
+
+	if (!c->at)
+		return 0;
+	k = &c->copied[--c->at];
+	if (!k->is_directory)
+		return 1;
+	r.set_attr.at.dir = k->ino;
+	r.set_attr.given = GIVEN_TIME;
+	r.set_attr.mtime_ns = k->mtime_ns;
+	if (k->mtime_ns)
+		change(c, &r, 0);
+	if (c->move)
+		remove_source(c, k);
+	return 1;
+}
+
+/* The phases. */
+
+static int copy_next(struct job *job)
+{
+	struct copy_job *c = copy_of(job);
+
+	switch (c->phase) {
+	case COPY_COUNT:
+		return count_next(c);
+	case COPY_ENTRIES:
+		return entries_next(c);
+	case COPY_SETTLE:
+		return settle_next(c);
+	default:
+		return directories_next(c);
+	}
+}
+
+/* The walk has all that is below a directory, but not that itself.  False:
+ * there is no source, which a move may have seen to under the last leader. */
+static bool begin_entries(struct copy_job *c)
+{
+	struct inode_view v;
+	size_t rest;
+
+	if (namespace_find(tree(c), c->from, strlen(c->from), &v, &rest)) {
+		if (c->move && c->job.resumed && c->job.err.code == -ENOENT &&
+		    !namespace_find(tree(c), c->to, strlen(c->to), &v, &rest)) {
+			c->job.left_out = 0;
+			c->job.err = (struct err){ 0 };
+		}
+		return false;
+	}
+	if (S_ISDIR(v.mode))
+		c->held = v.ino;
+	job_walk_restart(&c->walk);
+	return true;
+}
+
+static bool copy_next_phase(struct job *job)
+{
+	struct copy_job *c = copy_of(job);
+
+	if (c->phase == COPY_DIRECTORIES ||
+	    (c->phase == COPY_COUNT && !begin_entries(c)))
+		return false;
+	if (c->phase == COPY_ENTRIES && !job->err.code &&
+	    job->files_done < job->files) {
+		job->left_out += job->files - job->files_done;
+		job_keep_error(job, -ENOENT,
+			       "files were removed or renamed before they were "
+			       "copied");
+	}
+	c->phase++;
+	job->verifying = c->phase == COPY_SETTLE;
+	return true;
+}
+
+static void copy_cancel(struct job *job)
+{
+	struct list *l;
+
+	for (l = job->at_work.next; l != &job->at_work; l = l->next)
+		copy_entry_cancel(list_entry(l, struct job_file, link));
+}
+
+static bool copy_close(struct job *job)
+{
+	struct copy_job *c = copy_of(job);
+
+	if (!job_walk_close(&c->walk))
+		return false;
+	loop_timer_stop(&c->look_again);
+	free(c->copied);
+	free(c->from);
+	free(c->to);
+	return true;
+}
+
+const struct job_kind job_copy = {
+	.name = COPY_JOB,
+	.size = sizeof(struct copy_job),
+	.check = copy_check,
+	.begin = copy_begin,
+	.next = copy_next,
+	.next_phase = copy_next_phase,
+	.cancel = copy_cancel,
+	.close = copy_close,
+};
+
+const struct job_kind job_move = {
+	.name = MOVE_JOB,
+	.size = sizeof(struct copy_job),
+	.check = copy_check,
+	.begin = copy_begin,
+	.next = copy_next,
+	.next_phase = copy_next_phase,
+	.cancel = copy_cancel,
+	.close = copy_close,
+};

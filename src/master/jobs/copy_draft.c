@@ -1,0 +1,197 @@
+/*
+ * Workers that have bytes of the source are chosen first, then others by the
+ * order of the new file.  While one of them still fetches, all are told now and
+ * then that the draft is open, or those that have sealed it would drop it.
+ */
+#include "master/jobs/copy_draft.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "runtime/secret.h"
+
+#define CANDIDATES 16
+#define USE_MS     2000 /* for an answer that nothing depends on */
+
+/* Outlives the draft, as a piece of the job's work. */
+struct use_call {
+	struct job *job;
+	struct rpc_pending pending;
+};
+
+static void on_told(struct rpc_pending *pending, int code ATTR_UNUSED,
+		    const void *reply ATTR_UNUSED)
+{
+	struct use_call *u = container_of(pending, struct use_call, pending);
+
+	job_work_end(u->job);
+	free(u);
+}
+
+static void tell_use(struct copy_draft *d, bool open)
+{
+	const struct jobs *j = d->job->jobs;
+	const struct draft_use_request req = {
+		.open = { &d->staged.draft, open },
+		.closed = { &d->staged.draft, !open },
+	};
+	struct known_worker *k;
+	struct use_call *u;
+	size_t i;
+
+	for (i = 0; i < d->staged.workers.n && !j->stopping; i++) {
+		k = workers_get(j->o.workers, d->workers[i]);
+		if (!k->live)
+			continue;
+		u = mem_alloc(sizeof(*u));
+		u->job = d->job;
+		u->pending.fd = -1;
+		u->pending.deadline_ms = loop_now_ms(j->o.loop) + USE_MS;
+		job_work_begin(d->job);
+		rpc_call(peer_rpc(&k->peer), RPC_WORKER_METHOD(draft_use),
+			 &u->pending, &req, on_told);
+	}
+}
+
+static void note_silence(struct copy_draft *d)
+{
+	const uint64_t now_ms = loop_now_ms(d->job->jobs->o.loop);
+
+	if (now_ms - d->told_ms > DRAFT_SILENT_MS / 4 && !d->err.code)
+		err_set(&d->err, -ETIMEDOUT, "the master stood still");
+	d->told_ms = now_ms;
+}
+
+static void on_open_due(struct timer *t)
+{
+	struct copy_draft *d = container_of(t, struct copy_draft, tell_open);
+	const struct jobs *j = d->job->jobs;
+	size_t i;
+
+	note_silence(d);
+	tell_use(d, true);
+	for (i = 0; i < d->staged.workers.n; i++)
+		if (d->calls[i].asked &&
+		    !workers_get(j->o.workers, d->workers[i])->live)
+			rpc_cancel(&d->calls[i].pending);
+	loop_timer_start(j->o.loop, t, DRAFT_OPEN_MS, on_open_due);
+}
+
+static void on_sealed(struct rpc_pending *pending, int code,
+		      const void *reply ATTR_UNUSED)
+{
+	struct copy_draft_call *c =
+		container_of(pending, struct copy_draft_call, pending);
+	struct copy_draft *d = c->of;
+	const uint32_t worker = d->workers[c - d->calls];
+
+	c->asked = false;
+	if (!pending->answered)
+		peer_unreached(
+			&workers_get(d->job->jobs->o.workers, worker)->peer,
+			pending, code);
+	if (code && !d->err.code) {
+		err_set(&d->err, code, "%s",
+			pending->err.msg[0] ? pending->err.msg
+					    : err_text(code));
+		d->shunned = worker;
+		copy_draft_cancel(d);
+	}
+	if (--d->unanswered)
+		return;
+	loop_timer_stop(&d->tell_open);
+	note_silence(d);
+	d->done(d, d->err.code);
+}
+
+/* Takes those of `ids` that can have it, until there are `durable`. */
+static void choose(struct copy_draft *d, const uint32_t *ids, size_t n,
+		   unsigned durable, uint32_t but)
+{
+	size_t *chosen = &d->staged.workers.n, i;
+	const struct known_worker *k;
+
+	for (; n && *chosen < durable; ids++, n--) {
+		k = workers_get(d->job->jobs->o.workers, *ids);
+		for (i = 0; i < *chosen && d->workers[i] != *ids;)
+			i++;
+		if (i == *chosen && *ids != but && k && k->live &&
+		    workers_weight(k))
+			d->workers[(*chosen)++] = *ids;
+	}
+}
+
+static void choose_workers(struct copy_draft *d,
+			   const struct inode_view *source, uint64_t ino,
+			   unsigned durable)
+{
+	const struct workers *w = d->job->jobs->o.workers;
+	const struct worker_set set = workers_set(w);
+	uint32_t ids[CANDIDATES];
+	unsigned n;
+
+	d->staged = (struct staged){ .mark = 1, .workers.at = d->workers };
+	choose(d, source->staged.workers.at, source->staged.workers.n, durable,
+	       d->shunned);
+	n = workers_holders(w, source->id, ids, CANDIDATES);
+	choose(d, ids, n, durable, d->shunned);
+	n = placement_order(&set, (struct block_id){ ino, 0 }, ids, CANDIDATES);
+	choose(d, ids, n, durable, d->shunned);
+	choose(d, ids, n, durable, 0);
+}
+
+int copy_draft_start(struct copy_draft *d, const struct inode_view *source,
+		     uint64_t ino, unsigned durable)
+{
+	const struct jobs *j = d->job->jobs;
+	const struct edit resize = { .kind = EDIT_RESIZE,
+				     .offset = source->length };
+	struct draft_write_request req = {
+		.ino = ino,
+		.base = source->id,
+		.base_length = source->length,
+		.base_staged = source->staged,
+		.first = 1,
+		.edits = { &resize, 1 },
+		.seal = true,
+	};
+	struct copy_draft_call *c;
+	size_t i;
+
+	d->err.code = 0;
+	choose_workers(d, source, ino, durable);
+	if (!d->staged.workers.n)
+		return err_set(&d->err, ERR_NO_WORKER, "no worker is there");
+	while (!req.draft)
+		secret_random(&req.draft, sizeof(req.draft));
+	d->staged.draft = req.draft;
+	d->unanswered = (unsigned)d->staged.workers.n;
+	d->told_ms = loop_now_ms(j->o.loop);
+	loop_timer_start(j->o.loop, &d->tell_open, DRAFT_OPEN_MS, on_open_due);
+	for (i = 0; i < d->staged.workers.n; i++) {
+		c = &d->calls[i];
+		*c = (struct copy_draft_call){ .of = d,
+					       .pending.fd = -1,
+					       .asked = true };
+		rpc_call(peer_rpc(&workers_get(j->o.workers, d->workers[i])
+					   ->peer),
+			 RPC_WORKER_METHOD(draft_write), &c->pending, &req,
+			 on_sealed);
+	}
+	return 0;
+}
+
+void copy_draft_cancel(struct copy_draft *d)
+{
+	size_t i;
+
+	for (i = 0; i < DURABLE_MAX; i++)
+		if (d->calls[i].asked)
+			rpc_cancel(&d->calls[i].pending);
+}
+
+void copy_draft_close(struct copy_draft *d)
+{
+	tell_use(d, false);
+}

@@ -1,0 +1,423 @@
+/*
+ * Copies one entry of a job, by the records that a client's calls would make.
+ *
+ * When all goes well: the destination is looked for, in its storage too.  A
+ * directory is made there.  Anything else is made under a temporary name, gets
+ * its extended attributes, gets its bytes (copy_draft.h) or only its time, and
+ * is renamed.  The temporary name is the same for the next leader, who goes on
+ * with that entry; a copy that is whole already it passes.
+ *
+ * After a failure the temporary entry is removed.  Then it is tried again from
+ * the beginning (job_file.h), unless that is of no use.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/mem.h"
+#include "master/jobs/copy.h"
+#include "master/jobs/copy_draft.h"
+#include "master/metadata/resolve.h"
+#include "master/metadata/write_plan.h"
+
+#define PATH_BYTES 4097
+#define ROOT_ID    1
+
+struct copy_entry {
+	struct job_file file;
+	char *to, *temporary; /* NULL: it is a directory, made under its own
+				 name */
+	uint32_t mode;
+	uint64_t mtime_ns;
+	bool from_stored;
+
+	uint64_t ino; /* of what was made; 0: nothing yet */
+	struct write_plan plan;
+	bool awaited;
+	uint32_t next_xattr;
+	struct err err;
+
+	struct resolve resolve;
+	struct journal_req journal;
+	struct copy_draft draft;
+};
+
+static struct copy_job *job_of(const struct copy_entry *e)
+{
+	return container_of(e->file.job, struct copy_job, job);
+}
+
+static struct namespace *tree(const struct copy_entry *e)
+{
+	return journal_namespace(e->file.job->jobs->o.journal);
+}
+
+static struct copy_entry *entry_of(struct journal_req *req)
+{
+	return container_of(req, struct copy_entry, journal);
+}
+
+static void submit(struct copy_entry *e, struct journal_record *r,
+		   void (*done)(struct journal_req *req,
+				const struct namespace_result *res))
+{
+	journal_submit(e->file.job->jobs->o.journal, r, &e->journal, done);
+}
+
+static struct path_at at_path(const char *path)
+{
+	return (struct path_at){ ROOT_ID, { path, strlen(path) } };
+}
+
+/* The end of a try. */
+
+static void forget_paths(struct copy_entry *e)
+{
+	free(e->to);
+	free(e->temporary);
+	e->to = e->temporary = NULL;
+}
+
+static void entry_done(struct copy_entry *e)
+{
+	struct copy_job *c = job_of(e);
+	const struct copied copied = {
+		.source = e->file.id,
+		.ino = e->ino,
+		.mtime_ns = e->mtime_ns,
+		.is_directory = S_ISDIR(e->mode),
+		.awaited = e->awaited,
+	};
+
+	if (S_ISREG(e->mode)) {
+		c->job.files_done++;
+		c->job.bytes_done += e->file.length;
+	}
+	if (c->move || copied.is_directory || copied.awaited)
+		copy_job_note(c, &copied);
+	forget_paths(e);
+	job_file_end(&e->file, 0, NULL);
+}
+
+static bool is_final(int code)
+{
+	return code == -EEXIST || code == -EROFS || code == -ENOTDIR ||
+	       code == -EISDIR || code == -ENOENT || code == -ENAMETOOLONG ||
+	       code == -EDQUOT || code == -EFBIG || code == -ENOSPC ||
+	       code == -EOPNOTSUPP;
+}
+
+static void entry_failed(struct copy_entry *e)
+{
+	const struct err err = e->err;
+
+	forget_paths(e);
+	if (is_final(err.code))
+		job_file_end(&e->file, err.code, err.msg);
+	else
+		job_file_try_later(&e->file, err.code, err.msg);
+}
+
+static void on_discarded(struct journal_req *req,
+			 const struct namespace_result *res ATTR_UNUSED)
+{
+	entry_failed(entry_of(req));
+}
+
+/* `why`: NULL if the code says all. */
+static void give_up(struct copy_entry *e, int code, const char *why)
+{
+	struct journal_record r = { .type = JOURNAL_remove };
+
+	if (code == -EEXIST)
+		err_set(&e->err, code, "%s is there already", e->to);
+	else
+		err_set(&e->err, code, "%s: %s", e->to,
+			why ? why : err_text(code));
+	if (!e->ino || !e->temporary || e->file.job->jobs->stopping) {
+		entry_failed(e);
+		return;
+	}
+	r.remove.at = at_path(e->temporary);
+	r.remove.what = REMOVE_FILE;
+	submit(e, &r, on_discarded);
+}
+
+/* Whether the try goes on after a step that has ended with `code`: *source is
+ * still the version that it began with. */
+static bool goes_on(struct copy_entry *e, int code, struct inode_view *source)
+{
+	if (!code && (e->file.job->cancelled || e->file.job->jobs->stopping))
+		code = -ECANCELED;
+	if (code) {
+		give_up(e, code, NULL);
+		return false;
+	}
+	if (namespace_get(tree(e), e->file.id, source)) {
+		give_up(e, -ESTALE,
+			"its source has changed while it was copied");
+		return false;
+	}
+	return true;
+}
+
+/* The steps, the last one first. */
+
+static void on_renamed(struct journal_req *req,
+		       const struct namespace_result *res)
+{
+	if (res->code)
+		give_up(entry_of(req), res->code, NULL);
+	else
+		entry_done(entry_of(req));
+}
+
+static void on_whole(struct journal_req *req,
+		     const struct namespace_result *res)
+{
+	struct copy_entry *e = entry_of(req);
+	struct journal_record r = { .type = JOURNAL_rename };
+
+	if (res->code) {
+		give_up(e, res->code, NULL);
+		return;
+	}
+	r.rename.from = at_path(e->temporary);
+	r.rename.to = at_path(e->to);
+	r.rename.keep = !job_of(e)->replace;
+	submit(e, &r, on_renamed);
+}
+
+/* What this master has not seen applied the next leader may apply yet. */
+static void on_committed(struct journal_req *req,
+			 const struct namespace_result *res)
+{
+	if (res->code != -ESHUTDOWN && res->code != ERR_NOT_LEADER)
+		copy_draft_close(&entry_of(req)->draft);
+	on_whole(req, res);
+}
+
+static void on_drafted(struct copy_draft *d, int code)
+{
+	struct copy_entry *e = container_of(d, struct copy_entry, draft);
+	struct journal_record r = { .type = JOURNAL_commit };
+
+	if (code) {
+		copy_draft_close(d);
+		give_up(e, code == -ENOENT ? -ESTALE : code, d->err.msg);
+		return;
+	}
+	if (d->staged.workers.n < e->plan.durable &&
+	    e->plan.type != WRITE_MUST_CACHE)
+		e->awaited = true;
+	r.commit.ino = e->ino;
+	r.commit.staged = d->staged;
+	r.commit.length = e->file.length;
+	r.commit.mtime_ns = e->mtime_ns;
+	r.commit.type = e->plan.type;
+	submit(e, &r, on_committed);
+}
+
+static void fill(struct copy_entry *e, const struct inode_view *source)
+{
+	struct journal_record r = { .type = JOURNAL_set_attr };
+	int rv;
+
+	if (S_ISREG(e->mode) && e->file.length) {
+		e->draft.job = e->file.job;
+		e->draft.done = on_drafted;
+		rv = copy_draft_start(&e->draft, source, e->ino,
+				      e->plan.durable);
+		if (rv)
+			give_up(e, rv, e->draft.err.msg);
+		return;
+	}
+	if (S_ISREG(e->mode)) {
+		r = (struct journal_record){
+			.type = JOURNAL_commit,
+			.commit = { .ino = e->ino,
+				    .mtime_ns = e->mtime_ns,
+				    .type = e->plan.type },
+		};
+	} else {
+		r.set_attr.at.dir = e->ino;
+		r.set_attr.given = GIVEN_TIME;
+		r.set_attr.mtime_ns = e->mtime_ns;
+	}
+	submit(e, &r, on_whole);
+}
+
+/* After the entry was made, and after each of its extended attributes. */
+static void on_dressed(struct journal_req *req,
+		       const struct namespace_result *res)
+{
+	struct copy_entry *e = entry_of(req);
+	struct journal_record r = { .type = JOURNAL_set_xattr };
+	struct inode_view source;
+
+	if (!goes_on(e, res->code, &source))
+		return;
+	r.set_xattr.at.dir = e->ino;
+	if (namespace_next_xattr(tree(e), source.id, &e->next_xattr,
+				 &r.set_xattr.xattr))
+		submit(e, &r, on_dressed);
+	else if (S_ISDIR(e->mode))
+		entry_done(e);
+	else
+		fill(e, &source);
+}
+
+static void on_created(struct journal_req *req,
+		       const struct namespace_result *res)
+{
+	struct copy_entry *e = entry_of(req);
+	const char *path = e->temporary ? e->temporary : e->to;
+	struct namespace_result made = { .code = res->code };
+	struct inode_view v;
+	size_t rest;
+
+	if (!made.code || made.code == -EEXIST)
+		made.code =
+			namespace_find(tree(e), path, strlen(path), &v, &rest);
+	if (!made.code && (v.mode & S_IFMT) != (e->mode & S_IFMT))
+		made.code = -EEXIST;
+	if (!made.code)
+		e->ino = v.ino;
+	on_dressed(req, &made);
+}
+
+/* What leaves a storage is to be in the other one, whatever its write type. */
+static void plan_copy(struct copy_entry *e, const struct inode_view *beside)
+{
+	const struct copy_job *c = job_of(e);
+	const bool wants_storage = c->move && e->from_stored && beside->mount;
+
+	e->plan = write_plan_of(tree(e), beside, c->job.jobs->o.durable);
+	if (c->type && beside->mount)
+		e->plan.type = c->type;
+	if (wants_storage && e->plan.type == WRITE_MUST_CACHE)
+		e->plan.type = WRITE_ASYNC_THROUGH;
+	e->awaited = S_ISREG(e->mode) &&
+		     (wants_storage || e->plan.type == WRITE_CACHE_THROUGH ||
+		      e->plan.type == WRITE_THROUGH);
+}
+
+/* Whether a leader before this one has made `there` of the source. */
+static bool is_copy(const struct copy_entry *e, const struct inode_view *source,
+		    const struct inode_view *there)
+{
+	const uint64_t started_ns = job_of(e)->started_ns;
+
+	return e->file.job->resumed && there->mode == source->mode &&
+	       there->length == source->length &&
+	       there->mtime_ns == source->mtime_ns &&
+	       (int64_t)there->ctime_ns >= (int64_t)started_ns &&
+	       (int64_t)source->ctime_ns < (int64_t)there->ctime_ns;
+}
+
+static void create(struct copy_entry *e, const struct inode_view *source)
+{
+	struct journal_record r = {
+		.type = JOURNAL_create,
+		.create = {
+			.at = at_path(e->temporary ? e->temporary : e->to),
+			.mode = source->mode,
+			.uid = source->uid,
+			.gid = source->gid,
+			.target = source->target,
+			.writing = S_ISREG(source->mode),
+			.type = e->plan.type,
+		},
+	};
+
+	submit(e, &r, on_created);
+}
+
+static void on_looked(struct resolve *r, int code, const struct err *err)
+{
+	struct copy_entry *e = container_of(r, struct copy_entry, resolve);
+	struct inode_view source, there;
+	size_t rest;
+
+	if (code && code != -ENOENT) {
+		give_up(e, code, err->msg);
+		return;
+	}
+	if (!goes_on(e, 0, &source))
+		return;
+	code = namespace_find(tree(e), e->to, strlen(e->to), &there, &rest);
+	plan_copy(e, &there); /* or the directory above it */
+	if (!code && (S_ISDIR(e->mode) ? S_ISDIR(there.mode)
+				       : is_copy(e, &source, &there))) {
+		e->ino = there.ino;
+		if (!e->file.job->resumed)
+			e->mtime_ns = 0;
+		entry_done(e);
+	} else if (!code && (S_ISDIR(e->mode) || S_ISDIR(there.mode) ||
+			     !job_of(e)->replace)) {
+		give_up(e, -EEXIST, NULL);
+	} else {
+		create(e, &source);
+	}
+}
+
+/* Where the copy of `source` is to be; -ENOENT: that has left what is copied.
+ */
+static int find_paths(struct copy_entry *e, const struct inode_view *source)
+{
+	const struct copy_job *c = job_of(e);
+	const size_t len = strlen(c->from);
+	char path[PATH_BYTES];
+	const ssize_t n =
+		namespace_path(tree(e), source->id, path, sizeof(path));
+
+	if (n < 0)
+		return (int)n;
+	if (strncmp(path, c->from, len) != 0 || (path[len] && path[len] != '/'))
+		return -ENOENT;
+	e->to = mem_printf("%s%s", path[len] && !c->to[1] ? "" : c->to,
+			   path + len);
+	if (!S_ISDIR(source->mode))
+		e->temporary = mem_printf("%.*s/.copying-%" PRIx64 "-%" PRIx64,
+					  (int)(strrchr(e->to, '/') - e->to),
+					  e->to, c->job.id, source->ino);
+	return 0;
+}
+
+static void copy_entry_try(struct job_file *f)
+{
+	struct copy_entry *e = container_of(f, struct copy_entry, file);
+	struct inode_view source;
+	struct err err;
+	int rv = namespace_get(tree(e), f->id, &source);
+
+	if (!rv)
+		rv = find_paths(e, &source);
+	if (rv) {
+		err_set(&err, rv, "an entry of %s: %s", job_of(e)->from,
+			rv == -ENOENT ? "it was moved while it was copied"
+				      : err_text(rv));
+		job_file_end(f, rv, err.msg);
+		return;
+	}
+	e->mode = source.mode;
+	e->mtime_ns = source.mtime_ns;
+	e->from_stored = source.mount;
+	e->ino = 0;
+	e->next_xattr = 0;
+	resolve_start(&e->resolve, f->job->jobs->o.loader, e->to, strlen(e->to),
+		      false, on_looked);
+}
+
+void copy_entry_start(struct copy_job *c, const struct inode_view *source)
+{
+	job_file_start(&c->job, source, sizeof(struct copy_entry),
+		       copy_entry_try);
+}
+
+void copy_entry_cancel(struct job_file *f)
+{
+	copy_draft_cancel(&container_of(f, struct copy_entry, file)->draft);
+}

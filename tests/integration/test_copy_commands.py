@@ -1,0 +1,433 @@
+"""The commands that write: mounting for it, copying, moving, removing and
+persisting."""
+
+import hashlib
+import json
+import os
+import pty
+import shutil
+import signal
+import subprocess
+
+import pytest
+
+import acached
+
+MIB = 1 << 20
+ODD = [b"a b", b"-dash", b"100%s", b"new\nline", b"\xff\xfe", b"n" * 255]
+
+
+class Site:
+    """A cluster with writable storages at /a and /b, and a directory of this
+    machine."""
+
+    def __init__(self, cluster, workdir):
+        self.c = cluster
+        self.fs = cluster.fs
+        self.a, self.b, self.here = (os.path.join(workdir, n)
+                                     for n in ("a", "b", "here"))
+        for path in (self.a, self.b, self.here):
+            os.mkdir(path)
+
+    def mount(self):
+        self.fs("mount", "--writable", "/a", "file://" + self.a)
+        self.fs("mount", "--writable", "/b", "file://" + self.b)
+        return self
+
+    def file(self, name, content=b"content"):
+        return put(os.path.join(self.here, name), content)
+
+    def refused(self, sentence, *words, status=1):
+        p = self.fs(*words, check=False)
+        assert p.returncode == status, p
+        assert sentence in p.stderr, p.stderr
+        assert p.stderr.count("\n") == 1, p.stderr
+
+    def names(self, path):
+        return sorted(e["path"] for e in self.c.fs_json("ls", "-R", path))
+
+    def state(self, path):
+        return self.c.fs_json("stat", path)["persistence"]
+
+    def cat(self, path):
+        return self.fs("cat", path, text=False).stdout
+
+    def spawn(self, command, *words, **kw):
+        return subprocess.Popen(
+            [self.c.program, "fs", command, "--state", self.c.state, *words],
+            env=self.c.env(), **kw)
+
+    def answered(self, answer, *words):
+        """The status of a command at a terminal, and what it showed."""
+        near, far = pty.openpty()
+        p = self.spawn(*words, stdin=far, stdout=far, stderr=far)
+        os.close(far)
+        os.write(near, answer)
+        shown = b""
+        try:
+            while chunk := os.read(near, 4096):
+                shown += chunk
+        except OSError:  # EIO: the other end is closed
+            pass
+        os.close(near)
+        return p.wait(30), shown.decode()
+
+
+@pytest.fixture
+def site(cluster, workdir):
+    cluster.start(mountpoint=False)
+    return Site(cluster, workdir).mount()
+
+
+@pytest.fixture
+def apart(cluster, workdir):
+    """The master and the worker are processes that nobody restarts."""
+    s = Site(cluster, workdir)
+    s.master = cluster.master_node()
+    s.worker = cluster.worker_node("w1")
+    cluster.wait_workers(1)
+    return s.mount()
+
+
+def put(path, content):
+    os.makedirs(os.path.dirname(path), exist_ok=True)
+    with open(path, "wb") as f:
+        f.write(content)
+    return path
+
+
+def make_tree(top):
+    """Files of all kinds of length and name, a hole, links, an empty
+    directory."""
+    top = os.fsencode(top)
+    for i, size in enumerate((0, 1, MIB - 1, MIB, 9 * MIB + 7)):
+        put(top + b"/d/e/%d" % i, os.urandom(size))
+    for name in ODD:
+        put(top + b"/odd/" + name, name)
+    put(top + b"/holes", bytes(2 * MIB) + b"x" + bytes(3 * MIB))
+    os.chmod(put(top + b"/run", b"#!/bin/sh\n"), 0o750)
+    os.utime(top + b"/run", ns=(0, 1234567890123456789))
+    os.mkdir(top + b"/empty")
+    os.symlink(b"d/e", top + b"/link")
+    os.symlink(b"/nowhere", top + b"/dangling")
+    return os.fsdecode(top)
+
+
+def content(top):
+    found = {}
+    for where, dirs, files in os.walk(top):
+        for path in (os.path.join(where, n) for n in dirs + files):
+            name = os.path.relpath(path, top)
+            if os.path.islink(path):
+                found[name] = "-> " + os.readlink(path)
+            elif os.path.isdir(path):
+                found[name] = "directory"
+            else:
+                with open(path, "rb") as f:
+                    found[name] = hashlib.md5(f.read()).hexdigest()
+    return found
+
+
+def mode_and_time(path):
+    st = os.stat(path)
+    return st.st_mode & 0o7777, st.st_mtime_ns
+
+
+def test_only_an_update_changes_whether_a_mount_is_writable(site):
+    def writable():
+        return {m["path"]: m["writable"] for m in site.c.fs_json("mount")}
+
+    uri = "file://" + site.here
+    site.fs("mount", "/r", uri)
+    lines = site.fs("mount").stdout.splitlines()
+    assert [", not read-only," in w for w in lines] == [True, True, False]
+    assert ", read-only, not shared, properties={})" in lines[2]
+    p = site.fs("mount", "--writable", "/r", uri)
+    assert "warning: " in p.stderr and "stays read-only" in p.stderr
+    site.fs("mount", "--option", "acached.writable=true", "/r", uri)
+    site.fs("mount", "/a", "file://" + site.a)
+    site.fs("updateMount", "--replace", "/b")
+    assert writable() == {"/a": True, "/b": True, "/r": False}
+    site.refused("updateMount --writable", "cp", "file://" + __file__, "/r")
+    site.fs("updateMount", "--writable", "--write-type", "THROUGH", "/r")
+    site.fs("updateMount", "--readonly", "/a")
+    site.fs("mount", "/r", uri)
+    assert writable() == {"/a": False, "/b": True, "/r": True}
+    assert "acached.write-type=through" in site.fs("mount").stdout
+    site.refused("no write type", "updateMount", "--write-type", "x", "/r",
+                 status=2)
+    site.refused("either", "updateMount", "--writable", "-r", "/r", status=2)
+
+
+def test_a_tree_goes_in_across_and_out_again(site):
+    tree = make_tree(site.here + "/t")
+    want = content(tree)
+    assert site.fs("copyFromLocal", "-p", tree, "/a").stdout == (
+        "Copied %s to /a/t\n" % tree)
+    told = site.c.fs_json("cp", "-R", "-p", "/a/t", "/b/u")
+    assert told == [{"from": "/a/t", "to": "/b/u", "files": 13,
+                     "bytes": told[0]["bytes"], "complete": True}]
+    site.fs("copyToLocal", "-p", "--thread", "2", "/b/u", site.here + "/out")
+    site.fs("cp", "-R", "/a/t/.", "file://" + site.here + "/plain")
+    assert site.fs("persist", "/a", "/b").stdout == (
+        "/a is persisted\n/b is persisted\n")
+    for copy in (site.a + "/t", site.b + "/u", site.here + "/out"):
+        assert content(copy) == want
+        assert mode_and_time(copy + "/run") == mode_and_time(tree + "/run")
+    assert mode_and_time(site.here + "/out/d") == mode_and_time(tree + "/d")
+    assert content(site.here + "/plain") == want
+    assert os.stat(site.here + "/plain/holes").st_blocks * 512 < 2 * MIB
+
+
+def test_what_cannot_be_copied_is_told_in_one_sentence(site):
+    f, g = site.file("d/f", b"old"), site.file("g", b"new")
+    site.fs("copyFromLocal", site.here + "/d", "/a/d")
+    for sentence, *words in (
+            ("/a/d/f is there already; --force", "copyFromLocal", g, "/a/d/f"),
+            (f + " is there already", "copyToLocal", "/a/d/f", f),
+            ("/a/d is a directory; -R", "cp", "/a/d", "/b"),
+            ("/a/d cannot go into itself", "cp", "-R", "/a/d", "/a/d/e"),
+            ("/a/d cannot go into itself", "mv", "/a/d", "/a/d/e"),
+            ("/a cannot go into itself", "distributedCp", "/a", "/a/d"),
+            ("/a/d/f is its own destination", "cp", "-f", "/a/d/f", "/a/d"),
+            ("/a/x/f: there is no directory above", "cp", "/a/d/f", "/a/x/f"),
+            ("/a/d/f is no directory", "copyFromLocal", f, g, "/a/d/f"),
+            ("is no directory", "cp", "-R", "-f", "/a/d", "file://" + g),
+            ("/a/none: No such file", "cp", "/a/none", "/b"),
+            ("/none: No such file", "copyFromLocal", site.here + "/none", "/b"),
+            ("name too long", "cp", "/a/d/f", "/b/" + "n" * 256)):
+        site.refused(sentence, *words)
+    site.refused("both on this machine", "copyToLocal", "file://" + f, g,
+                 status=2)
+    assert site.names("/a") == ["/a/d", "/a/d/f"] and site.names("/b") == []
+    site.fs("copyFromLocal", "--force", g, "/a/d/f")
+    site.fs("copyToLocal", "--force", "/a/d/f", f)
+    assert open(f, "rb").read() == b"new"
+    os.mkfifo(site.here + "/d/pipe")
+    site.refused("pipe: it is no file", "copyFromLocal", site.here + "/d",
+                 "/b", status=3)
+    assert site.names("/b") == ["/b/d", "/b/d/f"]
+    assert "only the cache has it" in site.fs("copyFromLocal", g, "/g").stderr
+    site.refused("/g lies in no mount", "persist", "/g")
+    assert "1 file of 3B that only the cache" in site.fs("persist", "/").stderr
+
+
+def test_write_types_say_when_the_storage_has_a_file(site):
+    f = site.file("f")
+    site.fs("mkdir", "/a/scratch")
+    site.fs("setWriteType", "/a/scratch", "must_cache")
+    site.fs("copyFromLocal", f, "/a/scratch")
+    assert "write type: must_cache (from /a/scratch)" in site.fs(
+        "stat", "/a/scratch/f").stdout
+    assert "persistenceState=NOT_PERSISTED" in site.fs(
+        "stat", "/a/scratch/f").stdout
+    assert site.fs("ls", "/a/scratch").stdout.split()[4] == "NOT_PERSISTED"
+    assert site.c.fs_json("ls", "/a/scratch")[0]["persistence"] == (
+        "NOT_PERSISTED")
+    assert site.c.fs_json("stat", "/a")["unpersisted_bytes"] == 7
+    assert "NOT_PERSISTED" in site.fs("explain", "/a/scratch/f").stdout
+    assert hashlib.md5(b"content").hexdigest() in site.fs(
+        "checksum", "/a/scratch/f").stdout
+    assert "1 file of 7B is not persisted" in site.fs(
+        "checkConsistency", "/a").stderr
+    for kind in ("cache_through", "through"):
+        site.fs("copyFromLocal", "--write-type", kind, f, "/a/scratch/" + kind)
+        assert open(site.a + "/scratch/" + kind).read() == "content"
+    assert sorted(os.listdir(site.a + "/scratch")) == ["cache_through",
+                                                       "through"]
+    site.fs("persist", "/a/scratch/f")
+    assert site.state("/a/scratch/f") == "PERSISTED"
+    site.fs("unsetWriteType", "/a/scratch")
+    assert site.c.fs_json("stat", "/a/scratch")["rules"] == {}
+
+
+def test_entries_of_a_writable_mount_are_changed_in_its_storage(site):
+    site.fs("mkdir", "-p", "/a/d/e")
+    site.fs("touch", "/a/d/e/f", "/a/gone")
+    site.fs("persist", "/a")
+    site.fs("chmod", "-R", "750", "/a/d")
+    site.fs("mv", "/a/d/e/f", "/a/d/g")
+    site.fs("rm", "/a/gone")
+    site.fs("persist", "/a")
+    assert sorted(content(site.a)) == ["d", "d/e", "d/g"]
+    assert mode_and_time(site.a + "/d/g")[0] == 0o750
+    site.fs("rm", "-R", "--cache-only", "/a/d")
+    site.fs("persist", "/a")
+    assert site.names("/a") == ["/a/d", "/a/d/e", "/a/d/g"]
+
+
+def test_what_would_lose_data_asks_or_needs_force(site):
+    f = site.file("f")
+    put(site.b + "/stored", b"1")
+    site.fs("mkdir", "/a/d")
+    for name in ("/a/d/f", "/a/g", "/a/h"):
+        site.fs("copyFromLocal", "--write-type", "must_cache", f, name)
+    for sentence, *words in (
+            ("1 file of 7B that is not persisted", "rm", "-R", "/a/d"),
+            ("not persisted would be lost; --force", "rm", "/a/g"),
+            ("not persisted", "rm", "--cache-only", "/a/g"),
+            ("/b is a mount point", "rm", "-R", "/b"),
+            ("/ is the root", "rm", "-R", "/"),
+            ("not in its storage yet", "unmount", "/a"),
+            ("only the cache would have", "mv", "/b/stored", "/stored")):
+        site.refused(sentence, *words)
+    status, shown = site.answered(b"\n", "rm", "/a/g")
+    assert status == 1 and "Go on? [y/N]" in shown
+    assert site.names("/a") == ["/a/d", "/a/d/f", "/a/g", "/a/h"]
+    assert site.answered(b"y\n", "rm", "/a/g")[0] == 0
+    site.fs("rm", "-R", "--force", "/a/d", "/a/none")
+    assert site.names("/a") == ["/a/h"]
+    assert site.fs("rm", "-Rf", "/", check=False).returncode == 3
+    assert site.names("/b") == ["/b/stored"]
+    assert site.fs("rm", "-Rf", "/b").stdout == "/b has been emptied\n"
+    site.fs("persist", "/b")
+    assert os.listdir(site.b) == []
+    site.fs("copyFromLocal", "--write-type", "must_cache", f, "/b")
+    site.fs("unmount", "--force", "/a")
+    p = site.c.run("stop", site.c.state)
+    assert "1 file of 7B is not persisted" in p.stderr
+    assert p.stdout.startswith("Stopped ")
+
+
+@pytest.mark.parametrize("command", ["mv", "distributedMv"])
+def test_a_tree_moves_to_another_mount(site, command):
+    want = content(make_tree(site.a + "/t"))
+    run = mode_and_time(site.a + "/t/run")
+    site.fs("setWriteType", "/b", "must_cache")
+    site.fs(command, "/a/t", "/b")
+    assert {n: v for n, v in content(site.b + "/t").items() if len(v) == 32} \
+        == {n: v for n, v in want.items() if len(v) == 32}
+    assert site.names("/a") == []
+    site.fs("persist", "/a", "/b")
+    assert (content(site.a), content(site.b + "/t")) == ({}, want)
+    assert mode_and_time(site.b + "/t/run") == run
+    site.fs("mkdir", "/a/t")
+    site.refused("/b/t is there already", command, "/a/t", "/b")
+    site.fs("updateMount", "--readonly", "/b")
+    site.refused("--writable", command, "/b/t/run", "/a")
+    assert site.names("/a") == ["/a/t"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("command", ["mv", "distributedMv"])
+def test_a_source_stays_until_the_storage_has_its_copy(site, command):
+    put(site.a + "/t/same", b"same")
+    put(site.a + "/t/changed", b"old")
+    site.fs("mkdir", "/b/d")
+    site.fs("persist", "/b")
+    os.rmdir(site.b + "/d")
+    put(site.b + "/d", b"in the way")
+    p = site.spawn(command, "/a/t", "/b/d", stderr=subprocess.PIPE, text=True)
+    acached.wait_for("the copies", lambda: site.names("/b/d") == [
+        "/b/d/t", "/b/d/t/changed", "/b/d/t/same"], 30)
+    waited = site.fs("persist", "--timeout", "2s", "/b", check=False)
+    assert waited.returncode == 1 and "the time is up" in waited.stderr
+    assert p.poll() is None and site.cat("/a/t/same") == b"same"
+    site.fs("copyFromLocal", "-f", site.file("changed", b"new"), "/a/t")
+    os.unlink(site.b + "/d")
+    site.fs("persist", "/b")
+    assert "/a/t/changed stays" in p.communicate(timeout=60)[1]
+    assert p.returncode == 3
+    assert site.names("/a") == ["/a/t", "/a/t/changed"]
+    assert site.cat("/a/t/changed") == b"new"
+    assert open(site.b + "/d/t/same").read() == "same"
+
+
+def test_workers_copy_a_tree(site):
+    want = content(make_tree(site.a + "/t"))
+    site.fs("copyFromLocal", "--write-type", "must_cache", site.file("staged"),
+            "/a/t")
+    want.update(content(site.here))
+    told = site.c.fs_json("distributedCp", "--write-type", "cache_through",
+                          "/a/t", "/b")
+    assert (told["state"], told["files_done"]) == ("done", 14)
+    assert site.state("/b/t/d/e/4") == "PERSISTED"
+    site.fs("persist", "/b")
+    assert content(site.b + "/t") == want
+    assert "done: 14 of 14 files" in site.fs("getCmdStatus", told["id"]).stdout
+    site.refused("/b/t/run is there already", "distributedCp", "/a/t/staged",
+                 "/b/t/run")
+    site.fs("distributedCp", "--force", "/a/t/staged", "/b/t/run")
+    assert site.cat("/b/t/run") == b"content"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("command", ["distributedCp", "distributedMv"])
+def test_a_job_goes_on_after_the_master_was_killed(apart, command):
+    s = apart
+    want = content(make_tree(s.a + "/t"))
+    s.worker.signal(signal.SIGSTOP)
+    job = json.loads(s.fs(command, "--async", "--json", "/a/t", "/b").stdout)
+
+    def half_done():
+        p = s.fs("ls", "-R", "/b", check=False)
+        return ".copying-" in p.stdout and "/b/t/dangling" in p.stdout
+
+    acached.wait_for("some are copied, and some begun", half_done)
+    s.master.kill()
+    s.worker.signal(signal.SIGCONT)
+    s.master.start("master", "--set", "master.listen=" + s.c.master)
+    acached.wait_for("the end", lambda: s.c.fs_json(
+        "getCmdStatus", job["id"])["state"] != "running", 60, 0.1)
+    told = s.c.fs_json("getCmdStatus", job["id"])
+    assert (told["state"], told["error"]) == ("done", "")
+    s.fs("persist", "/a", "/b")
+    assert content(s.b + "/t") == want
+    assert (os.listdir(s.a) == []) == (command == "distributedMv")
+
+
+def test_a_job_that_is_stopped_leaves_no_half_file(apart):
+    s = apart
+    put(s.a + "/f", b"content")
+    s.worker.signal(signal.SIGSTOP)
+    job = s.c.fs_json("distributedMv", "--async", "/a/f", "/b")["id"]
+    acached.wait_for("it is begun", lambda: s.names("/b"))
+    assert "cancelled" in s.fs("getCmdStatus", "--stop", job).stdout
+    acached.wait_for("nothing is left", lambda: not s.names("/b"))
+    s.worker.signal(signal.SIGCONT)
+    assert s.cat("/a/f") == b"content"
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
+def test_an_interrupted_copy_leaves_no_half_file(apart, number):
+    s = apart
+    big = s.file("big", os.urandom(MIB) * 24)
+    shutil.copy(big, s.a)
+    out = s.here + "/out"
+    os.mkdir(out)
+    s.worker.signal(signal.SIGSTOP)
+    copies = [s.spawn("copyFromLocal", big, "/b"),
+              s.spawn("copyToLocal", "/a/big", out)]
+    acached.wait_for("both are begun",
+                     lambda: s.names("/b") and os.listdir(out))
+    for p in copies:
+        p.send_signal(number)
+    assert copies[1].wait(20) == -number
+    s.worker.signal(signal.SIGCONT)
+    assert copies[0].wait(20) == -number
+    left = s.names("/b") + os.listdir(out)
+    assert len(left) == (2 if number == signal.SIGKILL else 0)
+    assert all(".copying-" in name for name in left)
+    s.fs("persist", "/b")
+    assert "big" not in os.listdir(s.b)
+
+
+def test_a_source_that_changes_leaves_no_file(site):
+    put(site.a + "/f", os.urandom(3 * MIB))
+    site.fs("ls", "/a")
+    put(site.a + "/f", b"another")
+    site.refused("/a/f: it has changed", "copyToLocal", "/a/f", site.here)
+    assert os.listdir(site.here) == []
+
+
+def test_a_file_is_lost_while_its_worker_is_away(apart):
+    s = apart
+    s.fs("copyFromLocal", "--write-type", "must_cache", s.file("f"), "/a")
+    p = s.c.run("stop", "--master", s.c.master, s.worker.state)
+    assert "not persisted" in p.stderr
+    s.c.wait_workers(0)
+    assert s.fs("ls", "/a").stdout.split()[4] == "LOST"
+    assert "LOST" in s.fs("explain", "/a/f").stdout
+    s.worker.restart()
+    acached.wait_for("it is back", lambda: s.state("/a/f") == "NOT_PERSISTED")
+    assert s.cat("/a/f") == b"content"

@@ -1,0 +1,193 @@
+/* The jobs that copy and move, to a directory in no mount: no storage is waited
+ * for. */
+
+#include "jobs_fixture.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "wire/copy_job.h"
+
+static int try_copy(const char *kind, const char *from, const char *to,
+		    const char *if_there)
+{
+	const schema_bytes words[] = { bytes(to), bytes("inherited"),
+				       bytes(if_there) };
+	const struct submit_job_request req = {
+		.origin = { 9, ++f.sequence },
+		.kind = str(kind),
+		.path = bytes(from),
+		.paths = { words, ARRAY_SIZE(words) },
+	};
+
+	begin(&f.pending);
+	rpc_call(f.client, RPC_MASTER_METHOD(submit_job), &f.pending, &req,
+		 on_submit);
+	return await();
+}
+
+static uint64_t copy(const char *kind, const char *from, const char *to)
+{
+	assert_int_equal(try_copy(kind, from, to, "keep"), 0);
+	return f.id;
+}
+
+static void on_stat(struct rpc_pending *p, int code, const void *reply)
+{
+	f.files = code ? 0
+		       : ((const struct stat_reply *)reply)->unpersisted_files;
+	on_any(p, code, reply);
+}
+
+/* Files with bytes at and below a path; or a code. */
+static int written(const char *path)
+{
+	const struct stat_request req = { bytes(path), false };
+
+	begin(&f.pending);
+	rpc_call(f.client, RPC_MASTER_METHOD(stat), &f.pending, &req, on_stat);
+	return await() ? f.code : (int)f.files;
+}
+
+static void on_list(struct rpc_pending *p, int code, const void *reply)
+{
+	f.files = code ? 0 : ((const struct list_reply *)reply)->entries.n;
+	on_any(p, code, reply);
+}
+
+static size_t entries(const char *path)
+{
+	const struct list_request req = { .path = bytes(path) };
+
+	begin(&f.pending);
+	rpc_call(f.client, RPC_MASTER_METHOD(list), &f.pending, &req, on_list);
+	assert_int_equal(await(), 0);
+	return f.files;
+}
+
+static void release(struct fake_worker *w)
+{
+	w->hold = false;
+	while (w->n_held)
+		rpc_fail(w->held[--w->n_held], -ECANCELED, "too late");
+}
+
+static void workers_copy_each_file_by_one_call(void **state ATTR_UNUSED)
+{
+	worker_register(0);
+	worker_register(1);
+	wait_for(copy(COPY_JOB, "/data", "/copy"));
+	assert_string_equal(f.state, "done");
+	assert_int_equal(f.done, FILES);
+	assert_int_equal(f.bytes, 10 * FILES);
+	assert_int_equal(written("/copy"), FILES);
+	assert_int_equal(written("/copy/1/1/f"), 1);
+	assert_int_equal(f.workers[0].drafts + f.workers[1].drafts, FILES);
+	assert_in_range(f.workers[0].drafts, FILES / 4, 3 * FILES / 4);
+	assert_int_equal(f.workers[0].closed + f.workers[1].closed, FILES);
+	assert_int_equal(fake_ufs_numbers(f.bucket)->reads, 0);
+}
+
+static void a_copy_into_itself_does_not_begin(void **state ATTR_UNUSED)
+{
+	assert_int_equal(try_copy(COPY_JOB, "/data", "/data/x", "keep"),
+			 -EINVAL);
+	assert_int_equal(try_copy(MOVE_JOB, "/data", "/data", "keep"), -EINVAL);
+	assert_int_equal(try_copy(COPY_JOB, "/", "/x", "keep"), -EINVAL);
+	assert_int_equal(try_copy(COPY_JOB, "/data/", "/data/x", "keep"),
+			 -EINVAL);
+	assert_int_equal(try_copy(COPY_JOB, "/data", "x", "keep"), -EINVAL);
+}
+
+static void a_file_that_is_there_is_replaced_only_if_told(
+	void **state ATTR_UNUSED)
+{
+	uint64_t first;
+
+	worker_register(0);
+	wait_for(copy(COPY_JOB, "/data/1/1/f", "/f"));
+	first = stat_path("/f", false);
+	wait_for(copy(COPY_JOB, "/data/1/4/f", "/f"));
+	assert_string_equal(f.error, "/f is there already");
+	assert_int_equal(stat_path("/f", false), first);
+	assert_int_equal(
+		try_copy(COPY_JOB, "/data/1/4/f", "/f", COPY_JOB_REPLACE), 0);
+	wait_for(f.id);
+	assert_string_equal(f.state, "done");
+	assert_int_not_equal(stat_path("/f", false), first);
+	assert_int_equal(entries("/"), 2);
+}
+
+static void another_worker_is_asked_after_one_has_failed(
+	void **state ATTR_UNUSED)
+{
+	worker_register(0);
+	worker_register(1);
+	f.workers[0].failing = FILES;
+	wait_for(copy(COPY_JOB, "/data/1", "/copy"));
+	assert_string_equal(f.state, "done");
+	assert_int_equal(written("/copy"), FILES / 3);
+}
+
+static void a_source_whose_copy_fails_stays(void **state ATTR_UNUSED)
+{
+	worker_register(0);
+	wait_for(copy(COPY_JOB, "/data/1", "/from"));
+	f.workers[0].failing = 1;
+	f.workers[0].failure = -ENOSPC;
+	wait_for(copy(MOVE_JOB, "/from", "/to"));
+	assert_string_equal(f.state, "failed");
+	assert_int_equal(f.failed, 1);
+	assert_int_equal(written("/from"), 1);
+	assert_int_equal(entries("/from"), 1);
+	assert_int_equal(written("/to"), FILES / 3 - 1);
+}
+
+static void a_draft_that_takes_long_is_kept_open(void **state ATTR_UNUSED)
+{
+	int i;
+
+	worker_register(0);
+	f.workers[0].hold = true;
+	copy(COPY_JOB, "/data/1/1/f", "/f");
+	for (i = 0; i < 2 * DRAFT_OPEN_MS + SECOND_MS; i += SECOND_MS) {
+		heartbeat(0, NULL, 0);
+		sim_run(f.loop, SECOND_MS);
+	}
+	assert_int_equal(f.workers[0].kept_open, 2);
+	assert_int_equal(written("/f"), -ENOENT);
+	release(&f.workers[0]);
+}
+
+/* Wherever the master crashes, all is moved once, and nothing else is left. */
+static void a_move_goes_on_after_any_crash(void **state ATTR_UNUSED)
+{
+	const char *const places[] = { "/one", "/other" };
+	unsigned round, ms = 0;
+	uint64_t job;
+
+	worker_register(0);
+	wait_for(copy(COPY_JOB, "/data/1", places[0]));
+	for (round = 0; round < 16; round++, ms += 1 + ms / 3) {
+		job = copy(MOVE_JOB, places[round % 2], places[!(round % 2)]);
+		sim_run(f.loop, ms);
+		sim_master_crash(&f.master);
+		sim_master_start(&f.master);
+		sim_run(f.loop, 2000);
+		worker_register(0);
+		wait_for(job);
+		assert_string_equal(f.error, "");
+		assert_int_equal(written(places[round % 2]), -ENOENT);
+		assert_int_equal(written(places[!(round % 2)]), FILES / 3);
+		assert_int_equal(entries("/"), 2);
+	}
+}
+
+TEST_MAIN(TEST_WITH(workers_copy_each_file_by_one_call),
+	  TEST_WITH(a_copy_into_itself_does_not_begin),
+	  TEST_WITH(a_file_that_is_there_is_replaced_only_if_told),
+	  TEST_WITH(another_worker_is_asked_after_one_has_failed),
+	  TEST_WITH(a_source_whose_copy_fails_stays),
+	  TEST_WITH(a_draft_that_takes_long_is_kept_open),
+	  TEST_WITH(a_move_goes_on_after_any_crash))
