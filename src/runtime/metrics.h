@@ -158,6 +158,18 @@
 	M(GAUGE, workers_live, "acached_workers", "", "workers that are live") \
 	M(GAUGE, held_files, "acached_held_files", "",                         \
 	  "files of which this master has heard that a worker has them")       \
+	M(GAUGE, unpersisted_files, "acached_unpersisted_files", "",           \
+	  "files whose bytes only workers have")                               \
+	M(GAUGE, unpersisted_bytes, "acached_unpersisted_bytes", "",           \
+	  "bytes of these files")                                              \
+	M(GAUGE, persist_steps, "acached_persist_steps", "",                   \
+	  "puts, moves and deletes that are on their way to under-storage")    \
+	M(GAUGE, persist_failing, "acached_persist_steps_failing", "",         \
+	  "those of them whose last attempt has failed")                       \
+	M(COUNTER, persist_failures, "acached_persist_failures_total", "",     \
+	  "attempts at them that have failed")                                 \
+	M(COUNTER, persisted_bytes, "acached_persisted_bytes_total", "",       \
+	  "bytes of files that were put into under-storage")                   \
 	M(COUNTER, journal_records, "acached_journal_records_total", "",       \
 	  "commands applied to the namespace")                                 \
 	M(COUNTER, journal_entries, "acached_journal_entries_total", "",       \

@@ -8,6 +8,7 @@
  *
  *	sources, which may hang     a half, and one mount half of that: shares.h
  *	clients that take no bytes  a quarter; then answers are copied
+ *	puts into under-storage     a half, and one mount half of that
  *	calls of fetch_ahead        a fifth
  *	disks                       no fetch begins while three eighths wait for
  *				    them; if they hang, no more is cached

@@ -244,6 +244,7 @@ const rpc_handler worker_handlers[] = {
 	[WORKER_CALL_copy] = serve_copy,
 	[WORKER_CALL_busy] = serve_busy,
 	[WORKER_CALL_fetch_ahead] = serve_fetch_ahead,
+	[WORKER_CALL_carry_out] = serve_carry_out,
 	[WORKER_CALL_stale] = serve_stale,
 	[WORKER_CALL_worker_probe] = serve_worker_probe,
 	[WORKER_CALL_draft_write] = serve_draft_write,

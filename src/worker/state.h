@@ -29,6 +29,7 @@
  *	copies.h   copies of blocks on workers that are not their home
  *	passing.h  long files that several hosts read at the same time
  *	yield.h    readers pause for a copy when the link is full
+ *	persist.h  what is brought to under-storage
  *	tiers.h    what the tiers hold and move
  */
 #pragma once
@@ -48,6 +49,7 @@
 #include "worker/mounts.h"
 #include "worker/pace.h"
 #include "worker/passing.h"
+#include "worker/persist.h"
 #include "worker/pins.h"
 #include "worker/prefetch.h"
 #include "worker/scans.h"
@@ -103,6 +105,7 @@ struct worker {
 	struct busiest busiest;
 	struct copies copies;
 	struct passing passing;
+	struct persisting persisting;
 	struct yield yield;
 
 	/* Posted or in flight, with a callback to come. */

@@ -122,6 +122,7 @@ int worker_start(struct worker **out, const struct worker_options *o,
 	copies_start(w);
 	yield_init(&w->yield, w->loop);
 	budget_open(w);
+	persisting_open(w);
 	fetches_open(w);
 	drafting_open(w);
 	prefetch_open(w);
@@ -230,6 +231,7 @@ void worker_stop(struct worker *w, void (*stopped)(void *owner, bool all),
 	w->stopped_owner = owner;
 	prefetch_stop(w);
 	drafting_stop(w);
+	persisting_stop(w);
 	streams_stop(w);
 	loop_timer_start(w->loop, &w->patience, PATIENCE_MS, on_impatience);
 	control_leave(w, on_left);
@@ -246,6 +248,7 @@ void worker_free(struct worker *w)
 	files_close(w);
 	in_use_forget(w);
 	shares_close(&w->fetches.shares);
+	persisting_close(w);
 	budget_close(w);
 	history_close(&w->history);
 	busiest_close(&w->busiest);

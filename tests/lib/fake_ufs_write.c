@@ -312,6 +312,9 @@ static void finish(struct write *x)
 	if (!rv && x->run != run_discard && w->may_publish &&
 	    !w->may_publish(w))
 		rv = -ECANCELED;
+	if (!rv && w->to && f->faults.impossible &&
+	    strcmp(w->to, f->faults.impossible) == 0)
+		rv = -EILSEQ;
 	if (!rv)
 		rv = x->run(f, x);
 	if (!rv && loses_answer(f)) {

@@ -44,7 +44,7 @@ SANITIZERS = ("asan", "tsan")
 # others, and apart from them.
 WAITING = ("test_commands", "test_crash", "test_credentials", "test_diagnosis",
            "test_faults", "test_operations", "test_process", "test_reader",
-           "test_s3", "test_start", "test_terminal")
+           "test_persist", "test_s3", "test_start", "test_terminal")
 
 
 class Results:

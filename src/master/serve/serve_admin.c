@@ -61,6 +61,7 @@ static unsigned term_part(const struct term *t, uint64_t skipped,
 			  struct named_number *out)
 {
 	const struct sync_numbers sync = syncer_numbers(&t->syncer);
+	const struct persist_numbers persist = persister_numbers(&t->persister);
 	unsigned n = 0;
 
 	NUMBER("ufs_listings", t->loader.n_lists);
@@ -77,6 +78,10 @@ static unsigned term_part(const struct term *t, uint64_t skipped,
 	NUMBER("sync_changed", sync.found.changed);
 	NUMBER("sync_gone", sync.found.gone);
 	NUMBER("files_with_too_few_copies", t->replicator.state.rule_files);
+	NUMBER("unpersisted_files", persist.files);
+	NUMBER("unpersisted_bytes", persist.bytes);
+	NUMBER("persist_steps", persist.steps);
+	NUMBER("persist_steps_failing", persist.failing);
 	return n;
 }
 
@@ -84,9 +89,10 @@ static unsigned term_part(const struct term *t, uint64_t skipped,
 
 struct report {
 	struct report_reply reply;
-	struct named_number numbers[32];
-	schema_str addresses[LISTEN_MAX], warnings[5 + MASTERS_SAID], *strings;
+	struct named_number numbers[48];
+	schema_str addresses[LISTEN_MAX], warnings[6 + MASTERS_SAID], *strings;
 	char masters[MASTERS_SAID][QUORUM_WARNING];
+	char *persisting; /* a warning, or NULL */
 	struct worker_info *workers;
 };
 
@@ -114,6 +120,9 @@ static void report_term(struct report *r, struct term *t)
 			"a mount takes longer to be compared than its "
 			"acached.sync.interval: what is older is looked at "
 			"when it is used");
+	r->persisting = persister_warning(&t->persister);
+	if (r->persisting)
+		r->warnings[r->reply.warnings.n++] = str_of(r->persisting);
 	if (t->workers.n_live == 0)
 		r->warnings[r->reply.warnings.n++] =
 			str_of("no worker is live");
@@ -149,6 +158,7 @@ void serve_report(void *role, struct rpc_call *call,
 	report_term(&r, term);
 	rpc_reply(call, &r.reply);
 	free(r.strings);
+	free(r.persisting);
 	free(r.workers);
 }
 

@@ -1,23 +1,170 @@
-/* Answers the call `persist`. */
+/*
+ * Answers who waits for persisting, and the workers that carry it out
+ * (wire/persist.h, master/persist/persister.h).
+ */
 
 #include <errno.h>
+#include <stdlib.h>
+#include <string.h>
 
+#include "base/mem.h"
 #include "master/serve/state.h"
 
-void serve_persist(void *role ATTR_UNUSED, struct rpc_call *call,
-		   const void *request ATTR_UNUSED)
+#define PATH_BYTES 8192
+
+/* ---- persist ---- */
+
+struct persist_op {
+	struct term *term;
+	struct rpc_call *call;
+	struct resolve resolve;
+	struct persist_wait wait;
+};
+
+static void on_waited(struct persist_wait *wait,
+		      const struct persist_reply *reply)
 {
-	rpc_fail(call, -ENOSYS, "this master does not write");
+	struct persist_op *op = container_of(wait, struct persist_op, wait);
+
+	if (reply)
+		rpc_reply(op->call, reply);
+	else
+		rpc_fail(op->call, ERR_NOT_LEADER, "%s",
+			 err_text(ERR_NOT_LEADER));
+	free(op);
 }
 
-void serve_permit(void *role ATTR_UNUSED, struct rpc_call *call,
-		  const void *request ATTR_UNUSED)
+/* `v` is the entry, unless `code` says why there is none. */
+static void wait_at(struct persist_op *op, int code, const struct inode_view *v)
 {
-	rpc_fail(call, -ENOSYS, "this master does not write");
+	if (code) {
+		rpc_fail(op->call, code, "%s", err_text(code));
+		free(op);
+		return;
+	}
+	op->wait.ino = v->ino;
+	persister_wait(&op->term->persister, &op->wait);
 }
 
-void serve_moved(void *role ATTR_UNUSED, struct rpc_call *call,
-		 const void *request ATTR_UNUSED)
+static void on_resolved(struct resolve *r, int code, const struct err *err)
 {
-	rpc_fail(call, -ENOSYS, "this master does not write");
+	struct persist_op *op = container_of(r, struct persist_op, resolve);
+
+	if (!code) {
+		wait_at(op, 0, &r->at);
+		return;
+	}
+	rpc_fail_err(op->call, code, err);
+	free(op);
+}
+
+static void wait_below(struct persist_op *op, uint64_t dir, schema_bytes rest)
+{
+	struct term *t = op->term;
+	char path[2 * PATH_BYTES];
+	struct inode_view v;
+	ssize_t len = namespace_path(journal_namespace(t->o.journal), dir, path,
+				     PATH_BYTES);
+	int rv;
+
+	if (len < 0 || rest.len >= PATH_BYTES) {
+		wait_at(op, -ENAMETOOLONG, NULL);
+		return;
+	}
+	path[len++] = '/';
+	memcpy(path + len, rest.ptr, rest.len);
+	len += (ssize_t)rest.len;
+	rv = resolve_known(&t->loader, path, (size_t)len, &v);
+	if (rv == -EAGAIN)
+		resolve_start(&op->resolve, &t->loader, path, (size_t)len,
+			      false, on_resolved);
+	else
+		wait_at(op, rv, &v);
+}
+
+void serve_persist(void *role, struct rpc_call *call, const void *request)
+{
+	const struct persist_request *req = request;
+	struct persist_op *op = mem_alloc(sizeof(*op));
+	struct term *t = role;
+	struct inode_view v;
+	const int rv = namespace_get_ino(journal_namespace(t->o.journal),
+					 req->at.dir, &v);
+
+	op->term = t;
+	op->call = call;
+	op->wait.all = req->all;
+	op->wait.since = req->since;
+	op->wait.done = on_waited;
+	if (!rv && req->at.path.len)
+		wait_below(op, v.id, req->at.path);
+	else
+		wait_at(op, rv, &v);
+}
+
+/* ---- workers ---- */
+
+static bool is_worker(struct rpc_call *call)
+{
+	const struct rpc_peer *peer = rpc_call_peer(call);
+
+	if (peer->has_key && peer->role == RPC_WORKER)
+		return true;
+	rpc_fail(call, -EACCES,
+		 "only workers that hold the cluster key write to storages");
+	return false;
+}
+
+void serve_permit(void *role, struct rpc_call *call, const void *request)
+{
+	const struct permit_request *req = request;
+	struct permit_reply reply;
+	struct term *t = role;
+	uint64_t *unwanted;
+
+	if (!is_worker(call))
+		return;
+	unwanted = persister_permit(&t->persister, req->worker, &reply);
+	rpc_reply(call, &reply);
+	free(unwanted);
+}
+
+struct moved_op {
+	struct rpc_call *call;
+	struct journal_req journal;
+};
+
+static void on_moved(struct journal_req *journal,
+		     const struct namespace_result *res)
+{
+	struct moved_op *op = container_of(journal, struct moved_op, journal);
+	const struct moved_reply reply = { .taken = true };
+
+	if (res->code)
+		rpc_fail(op->call, res->code, "the copies were not noted: %s",
+			 err_text(res->code));
+	else
+		rpc_reply(op->call, &reply);
+	free(op);
+}
+
+void serve_moved(void *role, struct rpc_call *call, const void *request)
+{
+	const struct moved_request *req = request;
+	struct journal_record r = {
+		.type = JOURNAL_moved,
+		.moved = { req->step, req->paths, req->were, req->versions },
+	};
+	struct term *t = role;
+	struct moved_op *op;
+
+	if (!is_worker(call))
+		return;
+	if (!persister_moved(&t->persister, req)) {
+		rpc_fail(call, -ESTALE, "the step is another's by now");
+		return;
+	}
+	op = mem_alloc(sizeof(*op));
+	op->call = call;
+	journal_submit(t->o.journal, &r, &op->journal, on_moved);
 }

@@ -44,6 +44,7 @@ static void on_workers(void *owner)
 {
 	struct term *t = owner;
 
+	persister_workers_changed(&t->persister);
 	if (!t->gathering.waiting)
 		replicator_look(&t->replicator, BACK_MS);
 }
@@ -59,6 +60,7 @@ void term_applied(struct term *t, const struct journal_record *record,
 		return;
 	sessions_applied(&t->sessions, res);
 	reclaimer_look(&t->reclaimer);
+	persister_applied(&t->persister, record);
 	namespace_totals(tree(t), &totals);
 	metric_set(METRIC_inodes, totals.inodes);
 	if (record->type == JOURNAL_decommission)
@@ -186,6 +188,19 @@ static void init_parts(struct term *t)
 	reclaimer_init(&t->reclaimer, t->o.loop, t->o.journal);
 }
 
+static void begin_persisting(struct term *t)
+{
+	const struct persister_options o = {
+		.loop = t->o.loop,
+		.journal = t->o.journal,
+		.loader = &t->loader,
+		.workers = &t->workers,
+		.owner = t,
+	};
+
+	persister_init(&t->persister, &o);
+}
+
 static void cut_off(struct term *t)
 {
 	t->state = TERM_ENDED;
@@ -201,6 +216,7 @@ struct term *term_begin(const struct term_options *o)
 
 	t->o = *o;
 	init_parts(t);
+	begin_persisting(t);
 	gather_begin(t);
 	reach_all(t);
 	syncer_look(&t->syncer);
@@ -235,9 +251,9 @@ static bool is_quiet(const struct term *t)
 {
 	return !t->calls && !t->reclaimer.waiting && jobs_idle(&t->jobs) &&
 	       lock_keeper_idle(&t->locks) && heeder_idle(&t->heeder) &&
-	       expiry_idle(&t->expiry) && loader_idle(&t->loader) &&
-	       syncer_idle(&t->syncer) && replicator_idle(&t->replicator) &&
-	       sessions_idle(&t->sessions);
+	       expiry_idle(&t->expiry) && persister_idle(&t->persister) &&
+	       loader_idle(&t->loader) && syncer_idle(&t->syncer) &&
+	       replicator_idle(&t->replicator) && sessions_idle(&t->sessions);
 }
 
 static void on_look(struct timer *timer)
@@ -262,6 +278,7 @@ void term_end(struct term *t, uint64_t drain_ms, void (*ended)(void *owner),
 	t->ended_owner = owner;
 	t->drain_until_ms = loop_now_ms(t->o.loop) + drain_ms;
 	jobs_stop(&t->jobs);
+	persister_stop(&t->persister);
 	heeder_stop(&t->heeder);
 	syncer_stop(&t->syncer);
 	sessions_stop(&t->sessions);
@@ -289,6 +306,7 @@ void term_free(struct term *t)
 	sessions_close(&t->sessions);
 	lock_keeper_close(&t->locks);
 	heeder_close(&t->heeder);
+	persister_close(&t->persister);
 	workers_close(&t->workers);
 	replicator_close(&t->replicator);
 	loader_close(&t->loader);

@@ -15,6 +15,7 @@
 #include "master/metadata/loader.h"
 #include "master/metadata/mounts.h"
 #include "master/metadata/sync.h"
+#include "master/persist/persister.h"
 #include "master/serve/expiry.h"
 #include "master/serve/reclaim.h"
 #include "master/workers/heed.h"
@@ -61,6 +62,7 @@ struct term {
 	struct jobs jobs;
 	struct reclaimer reclaimer;
 	struct replicator replicator;
+	struct persister persister;
 	unsigned calls; /* that are not answered yet */
 
 	/* Until the workers that the journal knows have come back, who asks for

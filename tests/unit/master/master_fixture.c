@@ -196,7 +196,8 @@ static void on_unmount(struct rpc_pending *p, int code,
 
 int unmount(const char *path)
 {
-	const struct unmount_request req = { { 9, ++f.sequence }, str(path) };
+	const struct unmount_request req = { .origin = { 9, ++f.sequence },
+					     .path = str(path) };
 
 	begin();
 	rpc_call(f.client, RPC_MASTER_METHOD(unmount), &f.pending, &req,

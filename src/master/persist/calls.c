@@ -1,0 +1,276 @@
+/*
+ * Calls `carry_out` to workers, and the permits that fence them.
+ *
+ * When all goes well: the worker answers with the step's end, or with its
+ * trouble, and then does nothing more for it.
+ *
+ * A call that ends otherwise (the connection broke, the worker was lost) may be
+ * under way there yet, or not have arrived.  The worker's permit then gets the
+ * next number, so that of the call is never renewed, and its steps pause until
+ * the last renewal has run out and what was sent under it has landed
+ * (wire/persist.h).  A number that the worker never got costs no pause.
+ */
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
+#include "base/mem.h"
+#include "master/persist/state.h"
+#include "runtime/metrics.h"
+
+enum {
+	PERMIT_SHIFT = 24, /* The term stands above a count. */
+	AVOID_MS = 10000,  /* a worker that has failed, if another will do */
+};
+
+/* A worker, as one that carries steps out. */
+struct carrier {
+	uint32_t id;
+	uint64_t permit;
+	/* Nothing that was done under `permit` lands later; 0: the worker has
+	 * not got it. */
+	uint64_t clear_ms;
+	uint64_t avoid_until_ms;
+	struct list calls;
+	unsigned n_calls;
+};
+
+struct persist_call {
+	struct persister *p;
+	struct carrier *carrier;
+	struct persist_storage *storage;
+	struct list link;
+	struct list steps;
+	struct rpc_pending pending;
+	uint64_t permit, clear_ms; /* as the carrier had them last */
+	uint64_t bytes;            /* that it puts */
+	bool gives_up;
+};
+
+/* Times of permits are by the clock as it is: the process may have stood still
+ * in this turn. */
+static uint64_t clock_ms(const struct persister *p)
+{
+	return loop_clock_us(p->o.loop) / 1000;
+}
+
+static struct carrier *carrier_of(struct persister *p, uint32_t worker)
+{
+	struct carrier *c = map_get(&p->carriers, worker);
+	struct journal_numbers numbers;
+
+	if (c)
+		return c;
+	journal_numbers(p->o.journal, &numbers);
+	c = mem_alloc(sizeof(*c));
+	c->id = worker;
+	c->permit = (numbers.begun << PERMIT_SHIFT) + 1;
+	list_init(&c->calls);
+	map_put(&p->carriers, worker, c);
+	return c;
+}
+
+struct known_worker *calls_choose(struct persister *p,
+				  const struct staged *staged)
+{
+	const struct workers *all = p->o.workers;
+	const size_t n = staged->draft ? staged->workers.n : all->n;
+	struct known_worker *k, *best = NULL;
+	uint64_t cost, least = UINT64_MAX;
+	const struct carrier *c;
+	size_t i;
+
+	for (i = 0; i < n; i++) {
+		k = staged->draft ? workers_get(all, staged->workers.at[i])
+				  : all->at[i];
+		if (!k || !k->live)
+			continue;
+		c = carrier_of(p, k->id);
+		cost = c->n_calls;
+		/* Of those that have failed, the one that did so first. */
+		if (persister_now_ms(p) < c->avoid_until_ms)
+			cost = (UINT64_C(1) << 32) + c->avoid_until_ms;
+		if (cost < least) {
+			least = cost;
+			best = k;
+		}
+	}
+	return best;
+}
+
+/* ---- calls ---- */
+
+static void call_unanswered(struct persist_call *call, int code,
+			    struct err *err)
+{
+	struct carrier *c = call->carrier;
+	struct known_worker *k = workers_get(call->p->o.workers, c->id);
+
+	if (call->permit == c->permit) {
+		c->permit++;
+		c->clear_ms = 0;
+	}
+	if (!call->pending.answered && code != -ECANCELED && !call->p->stopped)
+		peer_unreached(&k->peer, &call->pending, code);
+	err_set(err, -EHOSTUNREACH, "worker %" PRIu32 " gave no answer: %s",
+		c->id,
+		call->pending.err.code ? call->pending.err.msg
+				       : err_text(code));
+}
+
+static void on_carried_out(struct rpc_pending *pending, int code,
+			   const void *reply)
+{
+	struct persist_call *call =
+		container_of(pending, struct persist_call, pending);
+	const struct carry_out_reply *r = reply;
+	struct persister *p = call->p;
+	uint64_t clear_ms = call->clear_ms;
+	struct err err = { 0 };
+	struct persist_step *s;
+	struct list *link;
+
+	if (code)
+		call_unanswered(call, code, &err);
+	else
+		clear_ms = r->unsure ? clock_ms(p) + LANDING_MS : 0;
+	if (!code && r->trouble)
+		err_set(&err, r->trouble < 4096 ? -(int)r->trouble : -EIO,
+			"%.*s", (int)r->why.len, r->why.len ? r->why.ptr : "");
+	if (err.code)
+		call->carrier->avoid_until_ms = persister_now_ms(p) + AVOID_MS;
+	else
+		metric_add(METRIC_persisted_bytes, call->bytes);
+	while ((link = list_pop_front(&call->steps))) {
+		s = list_entry(link, struct persist_step, link);
+		s->call = NULL;
+		if (err.code)
+			step_failed(s, (uint32_t)-err.code, err.msg, clear_ms);
+		else
+			step_ended(s, &r->end, clear_ms);
+	}
+	list_remove(&call->link);
+	call->carrier->n_calls--;
+	call->storage->calls--;
+	p->calls--;
+	free(call);
+	persister_look(p);
+}
+
+void calls_begin(struct persister *p, struct known_worker *k,
+		 struct list *steps, struct carry_out_request *req)
+{
+	struct persist_call *call = mem_alloc(sizeof(*call));
+	struct carrier *c = carrier_of(p, k->id);
+	struct namespace_totals totals;
+	struct persist_step *s;
+	struct list *l;
+
+	*call = (struct persist_call){
+		.p = p,
+		.carrier = c,
+		.storage = list_entry(steps->next, struct persist_step, link)
+				   ->storage,
+		.pending.fd = -1,
+		.permit = c->permit,
+		.clear_ms = c->clear_ms,
+		.bytes = req->staged.draft ? req->length : 0,
+		.gives_up = req->give_up,
+	};
+	list_take(&call->steps, steps);
+	for (l = call->steps.next; l != &call->steps; l = l->next) {
+		s = list_entry(l, struct persist_step, link);
+		s->state = PERSIST_RUNNING;
+		s->call = call;
+		s->tried = true;
+	}
+	list_push_back(&c->calls, &call->link);
+	c->n_calls++;
+	call->storage->calls++;
+	p->calls++;
+
+	namespace_totals(persister_tree(p), &totals);
+	req->permit = c->permit;
+	req->tag = XXH3_64bits_withSeed(totals.uuid, sizeof(totals.uuid),
+					req->step);
+	rpc_call(peer_rpc(&k->peer), RPC_WORKER_METHOD(carry_out),
+		 &call->pending, req, on_carried_out);
+}
+
+void calls_cancel_all(struct persister *p)
+{
+	struct map_slot *slot;
+	struct carrier *c;
+	struct list *l;
+	size_t at = 0;
+
+	while ((slot = map_next(&p->carriers, &at))) {
+		c = slot->value;
+		for (l = c->calls.next; l != &c->calls; l = l->next)
+			rpc_cancel(&list_entry(l, struct persist_call, link)
+					    ->pending);
+	}
+}
+
+void calls_close(struct persister *p)
+{
+	struct map_slot *slot;
+	size_t at = 0;
+
+	while ((slot = map_next(&p->carriers, &at)))
+		free(slot->value);
+	map_close(&p->carriers);
+}
+
+/* ---- what workers ask ---- */
+
+/* Its storage was unmounted, or it puts a file that was removed. */
+static bool is_unwanted(const struct persist_call *call,
+			const struct persist_step *s)
+{
+	const struct namespace *ns = persister_tree(call->p);
+	struct inode_view entry;
+	struct step_view v;
+
+	return !steps_get(ns, s->number, &v) ||
+	       (s->kind == STEP_PUT && !call->gives_up &&
+		namespace_get_ino(ns, s->ino, &entry));
+}
+
+uint64_t *persister_permit(struct persister *p, uint32_t worker,
+			   struct permit_reply *reply)
+{
+	struct carrier *c = carrier_of(p, worker);
+	uint64_t *unwanted = mem_array(c->n_calls + 1, sizeof(*unwanted));
+	const struct persist_step *s;
+	struct persist_call *call;
+	struct list *l;
+	size_t n = 0;
+
+	c->clear_ms = clock_ms(p) + PERMIT_MS + LANDING_MS;
+	for (l = c->calls.next; l != &c->calls; l = l->next) {
+		call = list_entry(l, struct persist_call, link);
+		s = list_entry(call->steps.next, struct persist_step, link);
+		if (call->permit == c->permit)
+			call->clear_ms = c->clear_ms;
+		if (is_unwanted(call, s))
+			unwanted[n++] = s->number;
+	}
+	*reply = (struct permit_reply){ c->permit, { unwanted, n } };
+	return unwanted;
+}
+
+bool persister_moved(struct persister *p, const struct moved_request *req)
+{
+	struct persist_step *s = map_get(&p->steps, req->step);
+
+	if (!s || !s->call || s->call->carrier->id != req->worker ||
+	    s->call->permit != req->permit)
+		return false;
+	s->moved += req->paths.n;
+	return true;
+}

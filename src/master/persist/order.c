@@ -1,0 +1,201 @@
+#include "master/persist/order.h"
+
+#include <stdlib.h>
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
+#include "base/mem.h"
+#include "base/path.h"
+
+struct order_queue {
+	uint64_t hash;
+	struct list all;   /* places at or below the path, earliest first */
+	struct list exact; /* those of them that are at the path itself */
+};
+
+/* Where an entry stands in one queue. */
+struct order_place {
+	struct order_entry *entry;
+	struct order_queue *queue;
+	struct list link, exact_link;
+	bool exact;
+	bool blocked;
+};
+
+/* A walk from the root of a mount down to a path. */
+struct descent {
+	schema_bytes path;
+	size_t at;
+	uint64_t hash; /* of where it is */
+};
+
+static struct descent descent_begin(uint32_t mount, schema_bytes path)
+{
+	return (struct descent){ path, 0, XXH3_64bits(&mount, sizeof(mount)) };
+}
+
+/* False: it is at the path itself, and stays. */
+static bool descend(struct descent *d)
+{
+	size_t len;
+	const char *name =
+		path_component(d->path.ptr, d->path.len, &d->at, &len);
+
+	if (!name)
+		return false;
+	d->hash = XXH3_64bits_withSeed(name, len, d->hash);
+	d->at += len;
+	return true;
+}
+
+static struct order_place *place_of(struct list *link)
+{
+	return list_entry(link, struct order_place, link);
+}
+
+void order_close(struct order *o)
+{
+	map_close(&o->queues);
+}
+
+/* ---- entries come ---- */
+
+/* An entry has one place in a queue, also where both of its paths pass. */
+static struct order_place *take_place(struct order *o, struct order_entry *e,
+				      uint64_t hash)
+{
+	struct order_queue *q = map_get(&o->queues, hash);
+	struct order_place *place;
+
+	if (!q) {
+		q = mem_alloc(sizeof(*q));
+		q->hash = hash;
+		list_init(&q->all);
+		list_init(&q->exact);
+		map_put(&o->queues, hash, q);
+	} else if (place_of(q->all.prev)->entry == e) {
+		return place_of(q->all.prev);
+	}
+	place = &e->places[e->n_places++];
+	place->entry = e;
+	place->queue = q;
+	list_push_back(&q->all, &place->link);
+	list_init(&place->exact_link);
+	return place;
+}
+
+void order_add(struct order *o, struct order_entry *e, uint32_t mount,
+	       const schema_bytes *paths, unsigned n_paths)
+{
+	struct order_place *place;
+	struct descent d;
+	unsigned i, room = n_paths;
+
+	for (i = 0; i < n_paths; i++)
+		for (d = descent_begin(mount, paths[i]); descend(&d);)
+			room++;
+	*e = (struct order_entry){ .places = mem_array(room, sizeof(*place)) };
+	for (i = 0; i < n_paths; i++) {
+		d = descent_begin(mount, paths[i]);
+		do
+			place = take_place(o, e, d.hash);
+		while (descend(&d));
+		place->exact = true;
+	}
+	for (i = 0; i < e->n_places; i++) {
+		place = &e->places[i];
+		place->blocked =
+			place->exact ? place->queue->all.next != &place->link
+				     : !list_empty(&place->queue->exact);
+		e->blocked += place->blocked;
+		if (place->exact)
+			list_push_back(&place->queue->exact,
+				       &place->exact_link);
+	}
+}
+
+/* ---- and go ---- */
+
+static void unblock(struct order_place *place, order_fn freed, void *owner)
+{
+	if (!place->blocked)
+		return;
+	place->blocked = false;
+	if (--place->entry->blocked == 0 && freed)
+		freed(owner, place->entry);
+}
+
+static void leave_place(struct order *o, struct order_place *place,
+			order_fn freed, void *owner)
+{
+	struct order_queue *q = place->queue;
+	const bool first_exact = q->exact.next == &place->exact_link;
+	struct list *l = place->link.next;
+
+	list_remove(&place->link);
+	list_remove(&place->exact_link);
+	if (list_empty(&q->all)) {
+		map_remove(&o->queues, q->hash);
+		free(q);
+		return;
+	}
+	for (; first_exact && l != &q->all && !place_of(l)->exact; l = l->next)
+		unblock(place_of(l), freed, owner);
+	unblock(place_of(q->all.next), freed, owner);
+}
+
+void order_remove(struct order *o, struct order_entry *e, order_fn freed,
+		  void *owner)
+{
+	unsigned i;
+
+	for (i = 0; i < e->n_places; i++)
+		leave_place(o, &e->places[i], freed, owner);
+	free(e->places);
+	*e = (struct order_entry){ 0 };
+}
+
+/* ---- questions ---- */
+
+bool order_holds_up(const struct order_entry *e)
+{
+	const struct order_place *place;
+	unsigned i;
+
+	for (i = 0; i < e->n_places; i++) {
+		place = &e->places[i];
+		if (place->exact ? place->link.next != &place->queue->all
+				 : !list_empty(&place->queue->exact))
+			return true;
+	}
+	return false;
+}
+
+bool order_has_below(const struct order *o, uint32_t mount, schema_bytes path)
+{
+	struct descent d = descent_begin(mount, path);
+
+	while (descend(&d))
+		continue;
+	return map_get(&o->queues, d.hash) != NULL;
+}
+
+void order_each(const struct order *o, uint32_t mount, schema_bytes path,
+		order_fn each, void *owner)
+{
+	struct descent d = descent_begin(mount, path);
+	struct order_place *place;
+	struct order_queue *q;
+	struct list *l;
+
+	while ((q = map_get(&o->queues, d.hash)) && descend(&d)) {
+		for (l = q->exact.next; l != &q->exact; l = l->next) {
+			place = list_entry(l, struct order_place, exact_link);
+			each(owner, place->entry);
+		}
+	}
+	if (!q)
+		return;
+	for (l = q->all.next; l != &q->all; l = l->next)
+		each(owner, place_of(l)->entry);
+}

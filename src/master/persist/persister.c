@@ -1,0 +1,333 @@
+/*
+ * The persister's life, and what it journals.
+ *
+ * Whatever happens only has on_work() posted.  That answers who waits, begins
+ * the steps that may begin, and journals a round: the ends that have come, and
+ * what is to be claimed.  One round is on its way at a time, so rounds are as
+ * large as the journal is slow.  A round that is refused is made again.
+ *
+ * Steps that have ended are settled when the loader has nothing under way that
+ * it had asked for by then.
+ */
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "master/persist/state.h"
+#include "runtime/metrics.h"
+
+enum {
+	REFUSED_MS = 500, /* after a round that was of no use */
+	SETTLE_MS = 100,  /* between two looks whether steps can be settled */
+	COUNT_MS = 1000,
+};
+
+static void on_work(struct task *t);
+
+struct namespace *persister_tree(const struct persister *p)
+{
+	return journal_namespace(p->o.journal);
+}
+
+uint64_t persister_now_ms(const struct persister *p)
+{
+	return loop_now_ms(p->o.loop);
+}
+
+void persister_look(struct persister *p)
+{
+	if (p->stopped || p->work_posted)
+		return;
+	p->work_posted = true;
+	loop_post(p->o.loop, &p->work, on_work);
+}
+
+static void on_alarm(struct timer *t)
+{
+	persister_look(container_of(t, struct persister, alarm));
+}
+
+void persister_look_at(struct persister *p, uint64_t at_ms)
+{
+	const uint64_t now_ms = persister_now_ms(p);
+
+	if (p->stopped ||
+	    (!list_empty(&p->alarm.link) && p->alarm.at_ms <= at_ms))
+		return;
+	loop_timer_stop(&p->alarm);
+	loop_timer_start(p->o.loop, &p->alarm,
+			 at_ms > now_ms ? at_ms - now_ms : 0, on_alarm);
+}
+
+/* ---- rounds ---- */
+
+/* Whether the tree has made nothing of any claim, as one that is full does. */
+static bool claimed_in_vain(const struct persist_round *r)
+{
+	struct backlog_view b;
+	size_t i;
+
+	for (i = 0; i < r->n_claimed; i++)
+		if (!backlog_get(persister_tree(r->p), r->claimed[i], &b) ||
+		    b.backlog != BACKLOG_DUE)
+			return false;
+	return r->n_claimed > 0;
+}
+
+static void on_round(struct journal_req *req,
+		     const struct namespace_result *res)
+{
+	struct persist_round *r = container_of(req, struct persist_round, req);
+	struct persister *p = r->p;
+	bool refused = p->stopped || res->code || claimed_in_vain(r);
+	struct persist_step *s;
+	struct step_view v;
+	struct list *link;
+
+	while ((link = list_pop_front(&r->ended))) {
+		s = list_entry(link, struct persist_step, link);
+		if (!p->stopped &&
+		    !steps_get(persister_tree(p), s->number, &v)) {
+			step_forget(s);
+			continue;
+		}
+		list_push_back(&p->ended, link);
+		refused = true;
+	}
+	if (refused)
+		p->next_round_ms = persister_now_ms(p) + REFUSED_MS;
+	p->round = NULL;
+	free(r);
+	persister_look(p);
+}
+
+static void journal_round(struct persister *p)
+{
+	struct journal_record record = { .type = JOURNAL_persist };
+	struct step_end ends[PERSIST_BATCH];
+	struct persist_round *r;
+	struct list *link;
+	size_t n = 0;
+
+	if (p->round)
+		return;
+	if (persister_now_ms(p) < p->next_round_ms) {
+		persister_look_at(p, p->next_round_ms);
+		return;
+	}
+	r = mem_resize(NULL, 1, sizeof(*r));
+	r->p = p;
+	r->n_wanted = r->n_claimed = 0;
+	list_init(&r->ended);
+	waits_gather(p, r);
+	r->awaited = r->n_claimed > 0;
+	claims_gather(p, r);
+	while (n < PERSIST_BATCH && (link = list_pop_front(&p->ended))) {
+		list_push_back(&r->ended, link);
+		ends[n++] = list_entry(link, struct persist_step, link)->end;
+	}
+	if (!n && !r->n_wanted && !r->n_claimed) {
+		free(r);
+		return;
+	}
+	record.persist = (struct persist_record){
+		.ends = { ends, n },
+		.wanted = { r->wanted, r->n_wanted },
+		.claimed = { r->claimed, r->n_claimed },
+	};
+	p->round = r;
+	journal_submit(p->o.journal, &record, &r->req, on_round);
+}
+
+/* ---- settling ---- */
+
+static void on_settled(struct journal_req *req,
+		       const struct namespace_result *res)
+{
+	struct persister *p = container_of(req, struct persister, settle.req);
+
+	p->settle.journalling = false;
+	if (res->code)
+		p->settle.next_ms = persister_now_ms(p) + REFUSED_MS;
+	persister_look(p);
+}
+
+static void settle_steps(struct persister *p)
+{
+	const struct steps_totals totals = steps_totals(persister_tree(p));
+	struct journal_record record = { .type = JOURNAL_settle };
+
+	if (p->settle.journalling || totals.settled >= totals.ended)
+		return;
+	if (persister_now_ms(p) < p->settle.next_ms) {
+		persister_look_at(p, p->settle.next_ms);
+		return;
+	}
+	p->settle.next_ms = persister_now_ms(p) + SETTLE_MS;
+	if (p->settle.ended <= totals.settled) {
+		p->settle.ended = totals.ended;
+		p->settle.asked = p->o.loader->n_asked;
+	}
+	if (loader_oldest(p->o.loader) <= p->settle.asked) {
+		persister_look_at(p, p->settle.next_ms);
+		return;
+	}
+	record.settle.ended = p->settle.ended;
+	p->settle.journalling = true;
+	journal_submit(p->o.journal, &record, &p->settle.req, on_settled);
+}
+
+/* ---- what people see ---- */
+
+struct persist_numbers persister_numbers(const struct persister *p)
+{
+	const struct backlog_totals all =
+		backlog_below(persister_tree(p), NAMESPACE_ROOT);
+	struct persist_numbers n = {
+		.steps = p->steps.used,
+		.files = all.files,
+		.bytes = all.bytes,
+	};
+	struct list *l;
+
+	for (l = p->storages.next; l != &p->storages; l = l->next)
+		n.failing +=
+			list_entry(l, struct persist_storage, link)->failing;
+	return n;
+}
+
+static void set_metrics(struct persist_numbers n)
+{
+	metric_set(METRIC_persist_steps, n.steps);
+	metric_set(METRIC_persist_failing, n.failing);
+	metric_set(METRIC_unpersisted_files, n.files);
+	metric_set(METRIC_unpersisted_bytes, n.bytes);
+}
+
+static void count_backlog(struct persister *p)
+{
+	if (persister_now_ms(p) < p->counted_ms + COUNT_MS) {
+		persister_look_at(p, p->counted_ms + COUNT_MS);
+		return;
+	}
+	p->counted_ms = persister_now_ms(p);
+	set_metrics(persister_numbers(p));
+}
+
+char *persister_warning(const struct persister *p)
+{
+	const struct persist_storage *st;
+	char path[PERSIST_PATH];
+	struct mount_view m;
+	struct list *l;
+
+	for (l = p->storages.next; l != &p->storages; l = l->next) {
+		st = list_entry(l, struct persist_storage, link);
+		if (!st->failing ||
+		    namespace_mount(persister_tree(p), st->mount, &m) ||
+		    namespace_path(persister_tree(p), m.root, path,
+				   sizeof(path)) < 0)
+			continue;
+		return mem_printf("%" PRIu64 " changes below %s are not "
+				  "persisted, and are tried again: %s",
+				  st->failing, path, st->why);
+	}
+	if (p->claims.were_lost)
+		return mem_printf("%" PRIu64 " files are not persisted until a "
+				  "worker that has them is back",
+				  p->claims.were_lost);
+	return NULL;
+}
+
+/* ---- life ---- */
+
+static void on_work(struct task *t)
+{
+	struct persister *p = container_of(t, struct persister, work);
+
+	p->work_posted = false;
+	if (p->stopped)
+		return;
+	waits_look(p);
+	queues_run(p);
+	journal_round(p);
+	settle_steps(p);
+	count_backlog(p);
+}
+
+void persister_init(struct persister *p, const struct persister_options *o)
+{
+	*p = (struct persister){ .o = *o };
+	list_init(&p->storages);
+	list_init(&p->waits);
+	list_init(&p->ended);
+	list_init(&p->alarm.link);
+	queues_take(p, true);
+	persister_look(p);
+}
+
+/* Those that run, or are in a round, are forgotten when that is over. */
+static void forget_unmounted(struct persister *p)
+{
+	struct persist_step **gone =
+		mem_array(p->steps.used + 1, sizeof(struct persist_step *));
+	struct persist_step *s;
+	struct map_slot *slot;
+	struct step_view v;
+	size_t at = 0, n = 0;
+
+	while ((slot = map_next(&p->steps, &at))) {
+		s = slot->value;
+		if (s->state != PERSIST_RUNNING && s->state != PERSIST_ENDED &&
+		    !steps_get(persister_tree(p), s->number, &v))
+			gone[n++] = s;
+	}
+	while (n)
+		step_forget(gone[--n]);
+	free(gone);
+}
+
+void persister_applied(struct persister *p, const struct journal_record *r)
+{
+	if (p->stopped)
+		return;
+	if (r->type == JOURNAL_unmount)
+		forget_unmounted(p);
+	queues_take(p, false);
+	persister_look(p);
+}
+
+void persister_workers_changed(struct persister *p)
+{
+	p->claims.next_ms = 0;
+	persister_look(p);
+}
+
+void persister_stop(struct persister *p)
+{
+	struct map_slot *slot;
+	size_t at = 0;
+
+	if (p->stopped)
+		return;
+	p->stopped = true;
+	loop_timer_stop(&p->alarm);
+	while ((slot = map_next(&p->steps, &at)))
+		loop_timer_stop(&((struct persist_step *)slot->value)->pause);
+	waits_stop(p);
+	calls_cancel_all(p);
+	set_metrics((struct persist_numbers){ 0 });
+}
+
+bool persister_idle(const struct persister *p)
+{
+	return !p->work_posted && !p->round && !p->settle.journalling &&
+	       !p->calls;
+}
+
+void persister_close(struct persister *p)
+{
+	queues_close(p);
+	calls_close(p);
+}

@@ -1,0 +1,499 @@
+/*
+ * The way of a step through the leader.
+ *
+ * When all goes well: it is blocked until the earlier ones that it overlaps
+ * have ended, stands in a queue of its storage until a call is free, runs, and
+ * has its end journalled.  Each storage has calls of its own, so one that hangs
+ * holds up no other.
+ *
+ * A step that fails pauses, longer each time.  While retries fail too, a
+ * storage gets few of them, and what is new goes on beside them.  No step goes
+ * on, or ends, while an earlier attempt at it may still land (calls.c).
+ *
+ * A put, or new attributes, can be given up, since the entry is then due again:
+ * when the entry is removed, when no live worker has its bytes, and when it has
+ * failed and is outdated or in the way.  So none of these holds up other steps.
+ */
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "base/mem.h"
+#include "master/persist/state.h"
+#include "runtime/metrics.h"
+#include "wire/trouble.h"
+
+#define LOG_MODULE "persist"
+#include "runtime/log.h"
+
+enum {
+	CALLS_A_WORKER = 64, /* of one storage at a time */
+	CALLS_MAX = 1024,
+	A_TURN = 500, /* steps that are begun in one turn of the loop */
+
+	/* Entries are claimed until so many steps wait.  Those of a storage
+	 * that has ended none for STALLED_MS do not count. */
+	BACKLOG_MAX = 2 * PERSIST_BATCH,
+	STALLED_MS = 5000,
+
+	PAUSE_MS = 100, /* after a first failure, and between failing retries */
+	AWAITED_PAUSE_MS = 1000,
+	LONGEST_PAUSE_MS = 10000,
+	PATIENT_FAILURES = 5, /* after which a put makes way for others */
+
+	HELD_MS = 250, /* Then a step that is held is asked about again. */
+	AWAITED_HELD_MS = 5,
+
+	DELETES_MS = 50, /* in which deletes gather for one call */
+	DELETES_BYTES = 256 << 10,
+};
+
+static bool is_claimed(const struct persist_step *s)
+{
+	return s->kind == STEP_PUT || s->kind == STEP_ATTRS;
+}
+
+/* ---- storages ---- */
+
+static struct persist_storage *storage_of(struct persister *p, uint32_t mount)
+{
+	struct persist_storage *st;
+	struct list *l;
+	unsigned i;
+
+	for (l = p->storages.next; l != &p->storages; l = l->next) {
+		st = list_entry(l, struct persist_storage, link);
+		if (st->mount == mount)
+			return st;
+	}
+	st = mem_alloc(sizeof(*st));
+	st->mount = mount;
+	st->progress_ms = persister_now_ms(p);
+	for (i = 0; i < QUEUES; i++)
+		list_init(&st->queues[i]);
+	list_push_back(&p->storages, &st->link);
+	return st;
+}
+
+static void storage_free(struct persist_storage *st)
+{
+	list_remove(&st->link);
+	free(st->why);
+	free(st);
+}
+
+size_t queues_room(const struct persister *p)
+{
+	const struct persist_storage *st;
+	uint64_t waiting = 0;
+	struct list *l;
+
+	for (l = p->storages.next; l != &p->storages; l = l->next) {
+		st = list_entry(l, struct persist_storage, link);
+		if (persister_now_ms(p) < st->progress_ms + STALLED_MS)
+			waiting += st->backlog;
+	}
+	return waiting < BACKLOG_MAX ? BACKLOG_MAX - waiting : 0;
+}
+
+/* ---- from state to state ---- */
+
+/* Of deletes that have failed together, one may be to blame, unless it is the
+ * storage as a whole. */
+static bool goes_with_others(const struct persist_step *s)
+{
+	return s->kind == STEP_DELETE && !S_ISDIR(s->mode) &&
+	       (!s->failures || trouble_passes(s->trouble));
+}
+
+static enum persist_queue queue_for(const struct persist_step *s)
+{
+	if (goes_with_others(s))
+		return QUEUE_DELETES;
+	if (s->urgent)
+		return QUEUE_URGENT;
+	if (s->failures)
+		return QUEUE_RETRIES;
+	return s->kind == STEP_PUT && S_ISREG(s->mode) ? QUEUE_FILES
+						       : QUEUE_NAMES;
+}
+
+static void on_paused(struct timer *t);
+
+/* It is neither blocked nor running, and in no list. */
+static void step_go_on(struct persist_step *s, uint64_t pause_ms)
+{
+	struct persister *p = s->p;
+	const uint64_t now_ms = persister_now_ms(p);
+
+	if (s->clear_ms > now_ms + pause_ms)
+		pause_ms = s->clear_ms - now_ms;
+	if (pause_ms) {
+		s->state = PERSIST_PAUSED;
+		if (!p->stopped)
+			loop_timer_start(p->o.loop, &s->pause, pause_ms,
+					 on_paused);
+		return;
+	}
+	s->state = s->has_end ? PERSIST_ENDED : PERSIST_QUEUED;
+	list_push_back(s->has_end ? &p->ended
+				  : &s->storage->queues[queue_for(s)],
+		       &s->link);
+	persister_look(p);
+}
+
+static void on_paused(struct timer *t)
+{
+	step_go_on(container_of(t, struct persist_step, pause), 0);
+}
+
+static void on_unblocked(void *owner ATTR_UNUSED, struct order_entry *e)
+{
+	struct persist_step *s = container_of(e, struct persist_step, order);
+
+	s->in_backlog = true;
+	s->storage->backlog++;
+	step_go_on(s, 0);
+}
+
+void queues_take(struct persister *p, bool inherited)
+{
+	struct namespace_totals totals;
+	struct persist_step *s;
+	struct step_view v;
+
+	while (steps_next(persister_tree(p), p->last_step, &v)) {
+		const schema_bytes paths[] = { v.path, v.to };
+
+		namespace_totals(persister_tree(p), &totals);
+		s = mem_alloc(sizeof(*s));
+		*s = (struct persist_step){
+			.p = p,
+			.storage = storage_of(p, v.mount),
+			.number = v.number,
+			.ino = v.ino,
+			.kind = v.kind,
+			.mode = v.mode,
+			.since = inherited ? 0 : totals.applied,
+			.awaited = p->round && p->round->awaited,
+		};
+		list_init(&s->link);
+		list_init(&s->pause.link);
+		s->storage->steps++;
+		p->last_step = v.number;
+		map_put(&p->steps, v.number, s);
+		if (is_claimed(s))
+			map_put(&p->by_ino, v.ino, s);
+		order_add(&p->order, &s->order, v.mount, paths,
+			  v.kind == STEP_MOVE ? 2 : 1);
+		if (s->order.blocked)
+			continue;
+		/* The last leader may have begun it, and has given no permit
+		 * since this one leads. */
+		s->tried = inherited;
+		if (inherited)
+			s->clear_ms = loop_clock_us(p->o.loop) / 1000 +
+				      PERMIT_MS + LANDING_MS;
+		on_unblocked(NULL, &s->order);
+	}
+}
+
+void step_await(struct persist_step *s, bool urgent)
+{
+	if (s->urgent || (s->awaited && !urgent))
+		return;
+	s->awaited = true;
+	s->urgent = urgent;
+	if (s->state != PERSIST_PAUSED &&
+	    !(s->state == PERSIST_QUEUED && urgent))
+		return;
+	loop_timer_stop(&s->pause);
+	list_remove(&s->link);
+	step_go_on(s, 0);
+}
+
+static void leave_backlog(struct persist_step *s)
+{
+	s->storage->backlog -= s->in_backlog;
+	s->in_backlog = false;
+}
+
+static void forget_trouble(struct persist_step *s)
+{
+	s->storage->failing -= s->trouble != 0;
+	s->trouble = 0;
+	free(s->why);
+	s->why = NULL;
+}
+
+static schema_bytes bytes_copy(schema_bytes b)
+{
+	return (schema_bytes){ b.len ? mem_copy(b.ptr, b.len) : NULL, b.len };
+}
+
+void step_ended(struct persist_step *s, const struct step_end *end,
+		uint64_t clear_ms)
+{
+	if (s->failures)
+		s->storage->next_retry_ms = 0;
+	s->storage->progress_ms = persister_now_ms(s->p);
+	leave_backlog(s);
+	forget_trouble(s);
+	s->has_end = true;
+	s->end = *end;
+	s->end.step = s->number;
+	s->end.version = bytes_copy(end->version);
+	s->end.was = bytes_copy(end->was);
+	s->clear_ms = clear_ms;
+	step_go_on(s, 0);
+}
+
+void step_failed(struct persist_step *s, uint32_t trouble, const char *why,
+		 uint64_t clear_ms)
+{
+	const uint64_t now_ms = persister_now_ms(s->p);
+	const uint64_t longest =
+		s->awaited ? AWAITED_PAUSE_MS : LONGEST_PAUSE_MS;
+	const uint64_t pause = (uint64_t)PAUSE_MS
+			       << (s->failures < 16 ? s->failures : 16);
+	struct persist_storage *st = s->storage;
+
+	if (!st->failing && !s->p->stopped)
+		log_warn("change not persisted",
+			 "mount=%" PRIu32 " step=%" PRIu64 " error=\"%s\" "
+			 "effect=\"it is tried again\"",
+			 st->mount, s->number, why);
+	metric_add(METRIC_persist_failures, 1);
+	if (s->failures++)
+		st->next_retry_ms = now_ms + PAUSE_MS;
+	leave_backlog(s);
+	forget_trouble(s);
+	s->trouble = trouble;
+	s->why = mem_str(why);
+	st->failing++;
+	free(st->why);
+	st->why = mem_str(why);
+	s->clear_ms = clear_ms;
+	step_go_on(s, pause < longest ? pause : longest);
+}
+
+static void step_free(struct persist_step *s, order_fn freed)
+{
+	order_remove(&s->p->order, &s->order, freed, NULL);
+	list_remove(&s->link);
+	loop_timer_stop(&s->pause);
+	leave_backlog(s);
+	forget_trouble(s);
+	s->storage->steps--;
+	free((void *)(uintptr_t)s->end.version.ptr);
+	free((void *)(uintptr_t)s->end.was.ptr);
+	free(s);
+}
+
+void step_forget(struct persist_step *s)
+{
+	struct persister *p = s->p;
+
+	map_remove(&p->steps, s->number);
+	if (map_get(&p->by_ino, s->ino) == s)
+		map_remove(&p->by_ino, s->ino);
+	step_free(s, on_unblocked);
+}
+
+void queues_close(struct persister *p)
+{
+	struct map_slot *slot;
+	struct list *link;
+	size_t at = 0;
+
+	while ((slot = map_next(&p->steps, &at)))
+		step_free(slot->value, NULL);
+	while ((link = list_pop_front(&p->storages)))
+		storage_free(list_entry(link, struct persist_storage, link));
+	map_close(&p->steps);
+	map_close(&p->by_ino);
+	order_close(&p->order);
+}
+
+/* ---- beginning ---- */
+
+static bool has_path(const struct persist_step *s, const struct step_view *v,
+		     uint64_t id)
+{
+	char path[PERSIST_PATH];
+	const ssize_t len = namespace_ufs_path(persister_tree(s->p), id, path,
+					       sizeof(path));
+	const schema_str now = { path, (size_t)len };
+	const schema_str then = { v->path.ptr, v->path.len };
+
+	return len >= 0 && schema_str_same(&now, &then);
+}
+
+/* A move to a name that the storage cannot hold would hold up its paths for
+ * ever; the worker then puts the source aside. */
+static bool is_to_set_aside(const struct persist_step *s)
+{
+	return s->kind == STEP_MOVE && s->failures >= PATIENT_FAILURES &&
+	       (s->trouble == EILSEQ || s->trouble == ENAMETOOLONG ||
+		s->trouble == EINVAL) &&
+	       order_holds_up(&s->order);
+}
+
+/* Also sets in `v` which workers have the bytes by now. */
+static bool is_to_give_up(const struct persist_step *s, struct step_view *v)
+{
+	struct inode_view now;
+
+	if (!is_claimed(s))
+		return is_to_set_aside(s);
+	if (namespace_get_ino(persister_tree(s->p), v->ino, &now))
+		return true;
+	if (now.id == v->id && now.staged.draft)
+		v->staged = now.staged;
+	if (s->kind == STEP_PUT && claims_is_lost(s->p, &v->staged))
+		return true;
+	if (!s->failures)
+		return false;
+	return now.id != v->id || !has_path(s, v, now.id) ||
+	       (s->failures >= PATIENT_FAILURES && order_holds_up(&s->order));
+}
+
+/* It pauses if so. */
+static bool is_held(struct persist_step *s, const struct step_view *v)
+{
+	const struct persister_options *o = &s->p->o;
+
+	if (!o->holds || !o->holds(o->owner, v, s->awaited))
+		return false;
+	step_go_on(s, s->awaited ? AWAITED_HELD_MS : HELD_MS);
+	return true;
+}
+
+/* Takes further deletes from their queue into `steps`. */
+static size_t gather_deletes(struct persister *p, struct persist_storage *st,
+			     struct list *steps, schema_bytes *others)
+{
+	size_t n = 0, bytes = 0;
+	struct persist_step *s;
+	struct step_view v;
+	struct list *link;
+
+	while (n + 1 < PERSIST_BATCH && bytes < DELETES_BYTES &&
+	       (link = list_pop_front(&st->queues[QUEUE_DELETES]))) {
+		s = list_entry(link, struct persist_step, link);
+		if (!steps_get(persister_tree(p), s->number, &v)) {
+			step_forget(s);
+			continue;
+		}
+		if (is_held(s, &v))
+			continue;
+		list_push_back(steps, link);
+		others[n++] = v.path;
+		bytes += v.path.len;
+	}
+	if (list_empty(&st->queues[QUEUE_DELETES]))
+		st->next_deletes_ms = persister_now_ms(p) + DELETES_MS;
+	return n;
+}
+
+static struct carry_out_request request_for(const struct persist_step *s,
+					    const struct step_view *v)
+{
+	return (struct carry_out_request){
+		.step = v->number,
+		.kind = v->kind,
+		.mount = v->mount,
+		.path = v->path,
+		.to = v->to,
+		.mode = v->mode,
+		.uid = v->uid,
+		.gid = v->gid,
+		.length = v->length,
+		.mtime_ns = v->mtime_ns,
+		.target = v->target,
+		.again = s->tried,
+		.urgent = s->urgent,
+	};
+}
+
+/* Some worker is live, and `s` is in no list. */
+static void step_begin(struct persist_step *s)
+{
+	const struct step_end given_up = { .result = STEP_GIVEN_UP };
+	schema_bytes others[PERSIST_BATCH];
+	struct persister *p = s->p;
+	struct carry_out_request req;
+	struct step_view v;
+	struct list steps;
+
+	if (!steps_get(persister_tree(p), s->number, &v)) {
+		step_forget(s);
+		return;
+	}
+	req = request_for(s, &v);
+	req.give_up = is_to_give_up(s, &v);
+	if (req.give_up && !s->tried) {
+		step_ended(s, &given_up, 0);
+		return;
+	}
+	if (!req.give_up && is_held(s, &v))
+		return;
+	if (s->kind == STEP_PUT && !req.give_up)
+		req.staged = v.staged;
+	list_init(&steps);
+	list_push_back(&steps, &s->link);
+	if (goes_with_others(s))
+		req.others = (schema_bytes_array){
+			others, gather_deletes(p, s->storage, &steps, others)
+		};
+	calls_begin(p, calls_choose(p, &req.staged), &steps, &req);
+}
+
+/* The next step of a storage that is to begin now, or NULL. */
+static struct persist_step *queues_next(struct persister *p,
+					struct persist_storage *st)
+{
+	const unsigned calls = CALLS_A_WORKER * p->o.workers->n_live;
+	const bool full = st->calls >= calls || st->calls >= CALLS_MAX;
+	const bool awaited = !list_empty(&p->waits);
+	const uint64_t from_ms[QUEUES] = {
+		[QUEUE_RETRIES] = st->next_retry_ms,
+		[QUEUE_DELETES] = awaited ? 0 : st->next_deletes_ms,
+	};
+	unsigned q;
+
+	for (q = 0; q < QUEUES && (q == QUEUE_URGENT || !full); q++) {
+		if (list_empty(&st->queues[q]))
+			continue;
+		if (persister_now_ms(p) < from_ms[q]) {
+			persister_look_at(p, from_ms[q]);
+			continue;
+		}
+		return list_entry(list_pop_front(&st->queues[q]),
+				  struct persist_step, link);
+	}
+	return NULL;
+}
+
+void queues_run(struct persister *p)
+{
+	struct persist_storage *st;
+	struct persist_step *s;
+	struct list *l, *next;
+	unsigned n;
+
+	for (l = p->storages.next; l != &p->storages; l = next) {
+		next = l->next;
+		st = list_entry(l, struct persist_storage, link);
+		for (n = 0; p->o.workers->n_live && n < A_TURN &&
+			    (s = queues_next(p, st));
+		     n++)
+			step_begin(s);
+		if (n == A_TURN)
+			persister_look(p);
+		if (!st->steps && !st->calls)
+			storage_free(st);
+	}
+}

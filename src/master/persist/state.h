@@ -1,0 +1,132 @@
+/* What the files of the persister share.  Private to master/persist/. */
+#pragma once
+
+#include "master/persist/persister.h"
+
+#define PERSIST_PATH 8192
+
+enum persist_state {
+	PERSIST_BLOCKED, /* by an earlier step */
+	PERSIST_PAUSED,  /* while the timer `pause` runs */
+	PERSIST_QUEUED,  /* in a queue of its storage */
+	PERSIST_RUNNING, /* in a call to a worker */
+	PERSIST_ENDED,   /* its end is to be journalled, or on its way */
+};
+
+/* The queues of a storage, in the order in which they are served. */
+enum persist_queue {
+	QUEUE_URGENT,  /* somebody waits for them */
+	QUEUE_RETRIES, /* they have failed before */
+	QUEUE_DELETES, /* of files, many in one call */
+	QUEUE_NAMES,   /* they bring no bytes, and others may wait for them */
+	QUEUE_FILES,
+	QUEUES
+};
+
+/* A mount that has steps. */
+struct persist_storage {
+	struct list link;
+	uint32_t mount;
+	struct list queues[QUEUES];
+	uint64_t steps;   /* of any state */
+	uint64_t backlog; /* those that may begin, or run, for the first time */
+	uint64_t failing;
+	unsigned calls;
+	uint64_t progress_ms; /* when a step was done last, or it was made */
+	uint64_t next_retry_ms, next_deletes_ms;
+	char *why; /* of the last failure */
+};
+
+/* A step of the tree that has not ended there. */
+struct persist_step {
+	struct persister *p;
+	struct persist_storage *storage;
+	uint64_t number, ino;
+	enum step_kind kind;
+	uint32_t mode;
+	uint64_t since; /* namespace_totals.applied when it was made */
+	struct order_entry order;
+
+	enum persist_state state;
+	struct list link; /* in a queue, a call, `ended` or a round */
+	struct timer pause;
+	uint64_t clear_ms; /* Nothing of an attempt at it lands later. */
+	struct persist_call *call; /* while it runs */
+	bool awaited;              /* by a call `persist`, now or before */
+	bool urgent;               /* by one that waits for little else */
+	bool tried; /* An attempt may have left something in the storage. */
+	bool in_backlog;
+	uint64_t moved; /* files of its directory that were copied */
+
+	unsigned failures;
+	uint32_t trouble; /* the errno of the last of them, and its sentence */
+	char *why;
+
+	bool has_end;
+	struct step_end end; /* its versions are ours */
+};
+
+/* One persist record. */
+struct persist_round {
+	struct persister *p;
+	struct journal_req req;
+	struct list ended;
+	uint64_t wanted[PERSIST_BATCH], claimed[PERSIST_BATCH];
+	size_t n_wanted, n_claimed;
+	bool awaited; /* Somebody waits for some of what it claims. */
+};
+
+/* persister.c */
+
+struct namespace *persister_tree(const struct persister *p);
+uint64_t persister_now_ms(const struct persister *p);
+/* There may be something to do: soon, or at that time. */
+void persister_look(struct persister *p);
+void persister_look_at(struct persister *p, uint64_t at_ms);
+
+/* queues.c */
+
+/* Takes the steps that the tree has made since the last time.  `inherited`:
+ * they are from before this term. */
+void queues_take(struct persister *p, bool inherited);
+/* Begins all that can be. */
+void queues_run(struct persister *p);
+/* So many more entries may be claimed. */
+size_t queues_room(const struct persister *p);
+void queues_close(struct persister *p);
+/* Its pauses are short from now on; if `urgent`, it goes before others. */
+void step_await(struct persist_step *s, bool urgent);
+/* Its attempt is over, and nothing of that can land after `clear_ms`. */
+void step_ended(struct persist_step *s, const struct step_end *end,
+		uint64_t clear_ms);
+void step_failed(struct persist_step *s, uint32_t trouble, const char *why,
+		 uint64_t clear_ms);
+/* The tree has it no more. */
+void step_forget(struct persist_step *s);
+
+/* calls.c */
+
+/* Of the live workers that have the draft, or of all if there is none, the one
+ * that has least to do; NULL: none is live. */
+struct known_worker *calls_choose(struct persister *p,
+				  const struct staged *staged);
+/* Takes `steps`, of which `req` tells; sets its permit and tag. */
+void calls_begin(struct persister *p, struct known_worker *k,
+		 struct list *steps, struct carry_out_request *req);
+void calls_cancel_all(struct persister *p);
+void calls_close(struct persister *p);
+
+/* claims.c */
+
+/* Adds what is to be claimed, or wanted, by now. */
+void claims_gather(struct persister *p, struct persist_round *r);
+/* Whether no live worker has the bytes that a put needs. */
+bool claims_is_lost(const struct persister *p, const struct staged *staged);
+
+/* waits.c */
+
+/* Answers those for which all is done, and hurries the steps of the others. */
+void waits_look(struct persister *p);
+/* As claims_gather(), of what somebody waits for. */
+void waits_gather(struct persister *p, struct persist_round *r);
+void waits_stop(struct persister *p);

@@ -1,0 +1,360 @@
+/*
+ * Calls `persist` that wait.
+ *
+ * A wait begins with a list of what is left at and below its entry.  After each
+ * change it drops from the end of that list what is done, so it costs little
+ * however long the list is, and is answered in the turn after the last end.
+ * What it lists is claimed before all else; if that is little, its steps also
+ * go before all others.  After a second it is answered with what is left.
+ */
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/mem.h"
+#include "core/subtree.h"
+#include "master/persist/state.h"
+
+enum {
+	WAIT_MS = 1000,
+	FEW = 16, /* A wait for no more than so many is urgent. */
+	/* So many entries are listed at most; the next call finds the rest. */
+	LISTED = 20000,
+};
+
+static void number_add(struct number_list *l, uint64_t number)
+{
+	if (l->n == l->room) {
+		l->room = l->room ? 2 * l->room : 4;
+		l->at = mem_resize(l->at, l->room, sizeof(*l->at));
+	}
+	l->at[l->n++] = number;
+}
+
+/* Whether an entry that rests is to be persisted.  A file that waits for its
+ * first commit would be put empty, so only if it is named itself. */
+static bool is_woken(const struct persist_wait *w, const struct inode_view *v)
+{
+	return w->all && v->mount &&
+	       (v->persistence == NOT_PERSISTED || v->ino == w->ino);
+}
+
+/* Whether the wait is for this entry yet; then `b` and `v` tell of it. */
+static bool is_left(const struct persist_wait *w, uint64_t ino,
+		    struct backlog_view *b, struct inode_view *v)
+{
+	const struct namespace *ns = persister_tree(w->p);
+
+	return backlog_get(ns, ino, b) && b->since <= w->since &&
+	       namespace_get_ino(ns, ino, v) == 0 &&
+	       (b->backlog != BACKLOG_RESTING || is_woken(w, v));
+}
+
+/* ---- what is left at first ---- */
+
+static bool lies_in(const struct namespace *ns, uint64_t id, uint64_t dir)
+{
+	struct inode_view v = { .parent = id };
+
+	while (v.parent != dir)
+		if (v.parent == NAMESPACE_ROOT ||
+		    namespace_get(ns, v.parent, &v))
+			return false;
+	return true;
+}
+
+/* By a walk into the directories that have any.  False: these have too many
+ * names for that, and nothing was listed. */
+static bool list_subtree(struct persist_wait *w, uint64_t dir)
+{
+	const struct namespace *ns = persister_tree(w->p);
+	struct subtree walk = { 0 };
+	struct backlog_view b;
+	struct inode_view v;
+	unsigned n;
+
+	subtree_start(&walk, dir);
+	for (n = 0; n < LISTED && subtree_next(&walk, ns, &v); n++) {
+		if (!backlog_below(ns, v.ino).entries) {
+			if (S_ISDIR(v.mode))
+				subtree_skip(&walk);
+		} else if (is_left(w, v.ino, &b, &v)) {
+			number_add(&w->entries, b.ino);
+		}
+	}
+	subtree_end(&walk);
+	if (n == LISTED)
+		w->entries.n = 0;
+	return n < LISTED;
+}
+
+static void list_backlog(struct persist_wait *w, enum backlog backlog,
+			 uint64_t dir)
+{
+	const struct namespace *ns = persister_tree(w->p);
+	struct backlog_view b = { 0 }, same;
+	uint64_t last_parent = 0;
+	struct inode_view v;
+	bool inside = false;
+
+	while (!w->has_more && backlog_next(ns, backlog, b.ino, &b)) {
+		if (!is_left(w, b.ino, &same, &v))
+			continue;
+		if (v.parent != last_parent)
+			inside = lies_in(ns, v.parent, dir);
+		last_parent = v.parent;
+		if (inside || v.id == dir)
+			number_add(&w->entries, b.ino);
+		w->has_more = w->entries.n >= LISTED;
+	}
+}
+
+/* Calls for each step that overlaps the entry, or lies in a mount below it. */
+static void each_step(const struct persister *p, const struct inode_view *v,
+		      order_fn each, void *owner)
+{
+	const struct namespace *ns = persister_tree(p);
+	const struct persist_storage *st;
+	char path[PERSIST_PATH];
+	struct mount_view m;
+	struct list *l;
+	ssize_t len;
+
+	for (l = p->storages.next; l != &p->storages; l = l->next) {
+		st = list_entry(l, struct persist_storage, link);
+		if (st->mount == v->mount)
+			len = namespace_ufs_path(ns, v->id, path, sizeof(path));
+		else if (namespace_mount(ns, st->mount, &m) == 0 &&
+			 lies_in(ns, m.root, v->id))
+			len = 0;
+		else
+			continue;
+		if (len >= 0)
+			order_each(&p->order, st->mount,
+				   (schema_bytes){ path, (size_t)len }, each,
+				   owner);
+	}
+}
+
+/* Steps that entries were claimed for are waited for by their entries. */
+static void list_step(void *owner, struct order_entry *e)
+{
+	struct persist_step *s = container_of(e, struct persist_step, order);
+	struct persist_wait *w = owner;
+
+	step_await(s, false);
+	if (s->kind != STEP_PUT && s->kind != STEP_ATTRS &&
+	    s->since <= w->since)
+		number_add(&w->steps, s->number);
+}
+
+static void hurry_step(void *owner ATTR_UNUSED, struct order_entry *e)
+{
+	step_await(container_of(e, struct persist_step, order), true);
+}
+
+static void list_left(struct persist_wait *w, const struct inode_view *v)
+{
+	each_step(w->p, v, list_step, w);
+	if (!S_ISDIR(v->mode)) {
+		number_add(&w->entries, v->ino);
+		each_step(w->p, v, hurry_step, NULL);
+	} else if (!list_subtree(w, v->id)) {
+		list_backlog(w, BACKLOG_CLAIMED, v->id);
+		list_backlog(w, BACKLOG_DUE, v->id);
+		if (w->all)
+			list_backlog(w, BACKLOG_RESTING, v->id);
+	}
+}
+
+/* ---- answers ---- */
+
+static void wait_end(struct persist_wait *w, const struct persist_reply *reply)
+{
+	list_remove(&w->link);
+	loop_timer_stop(&w->limit);
+	free(w->entries.at);
+	free(w->steps.at);
+	w->done(w, reply);
+}
+
+static void tell_trouble(struct persist_reply *reply, uint32_t trouble,
+			 const char *why)
+{
+	if (reply->trouble || !trouble)
+		return;
+	reply->trouble = trouble;
+	reply->why = (schema_str){ why, strlen(why) };
+}
+
+static void tell_step(void *owner, struct order_entry *e)
+{
+	struct persist_step *s = container_of(e, struct persist_step, order);
+
+	tell_trouble(owner, s->trouble, s->why);
+}
+
+static void tell_left(struct persist_wait *w)
+{
+	struct persist_reply reply = { .since = w->since };
+	const struct persister *p = w->p;
+	const struct backlog_totals all =
+		backlog_below(persister_tree(p), w->ino);
+	const struct persist_step *s;
+	struct backlog_view b;
+	struct inode_view v;
+	size_t i;
+
+	for (i = 0; i < w->entries.n; i++) {
+		if (!is_left(w, w->entries.at[i], &b, &v))
+			continue;
+		reply.entries++;
+		reply.bytes += v.staged.draft ? v.length : 0;
+		if (claims_is_lost(p, &v.staged))
+			tell_trouble(
+				&reply, ENODATA,
+				"a file is LOST until a worker that has it "
+				"is back");
+	}
+	if (w->has_more) {
+		reply.entries = all.entries;
+		reply.bytes = all.bytes;
+	}
+	for (i = 0; i < w->steps.n; i++) {
+		s = map_get(&p->steps, w->steps.at[i]);
+		reply.entries += s != NULL;
+		reply.moved += s ? s->moved : 0;
+	}
+	reply.done = !reply.entries;
+	if (!reply.done &&
+	    namespace_get_ino(persister_tree(p), w->ino, &v) == 0)
+		each_step(p, &v, tell_step, &reply);
+	if (!reply.done && !p->o.workers->n_live)
+		tell_trouble(&reply, EHOSTUNREACH, "no worker is live");
+	wait_end(w, &reply);
+}
+
+static void on_limit(struct timer *t)
+{
+	tell_left(container_of(t, struct persist_wait, limit));
+}
+
+static bool is_urgent(const struct persist_wait *w)
+{
+	return w->entries.n + w->steps.n <= FEW;
+}
+
+static void hurry_all(struct persist_wait *w)
+{
+	struct persist_step *s;
+	size_t i;
+
+	for (i = 0; i < w->entries.n; i++)
+		if ((s = map_get(&w->p->by_ino, w->entries.at[i])))
+			step_await(s, true);
+	for (i = 0; i < w->steps.n; i++)
+		if ((s = map_get(&w->p->steps, w->steps.at[i])))
+			step_await(s, true);
+}
+
+static void wait_look(struct persist_wait *w)
+{
+	struct number_list *entries = &w->entries, *steps = &w->steps;
+	struct backlog_view b;
+	struct inode_view v;
+
+	while (entries->n && !is_left(w, entries->at[entries->n - 1], &b, &v))
+		entries->n--;
+	while (steps->n && !map_get(&w->p->steps, steps->at[steps->n - 1]))
+		steps->n--;
+	if (!entries->n && !steps->n)
+		tell_left(w);
+	else if (is_urgent(w))
+		hurry_all(w);
+}
+
+void waits_look(struct persister *p)
+{
+	struct list *l, *next;
+
+	for (l = p->waits.next; l != &p->waits; l = next) {
+		next = l->next;
+		wait_look(list_entry(l, struct persist_wait, link));
+	}
+}
+
+void waits_stop(struct persister *p)
+{
+	struct list *link;
+
+	while ((link = list_pop_front(&p->waits)))
+		wait_end(list_entry(link, struct persist_wait, link), NULL);
+}
+
+void persister_wait(struct persister *p, struct persist_wait *w)
+{
+	struct namespace_totals totals;
+	struct inode_view v;
+
+	if (p->stopped) {
+		w->done(w, NULL);
+		return;
+	}
+	namespace_totals(persister_tree(p), &totals);
+	w->p = p;
+	if (!w->since)
+		w->since = totals.applied;
+	if (namespace_get_ino(persister_tree(p), w->ino, &v) == 0)
+		list_left(w, &v);
+	list_push_back(&p->waits, &w->link);
+	loop_timer_start(p->o.loop, &w->limit, WAIT_MS, on_limit);
+	persister_look(p);
+	wait_look(w);
+}
+
+/* ---- claims ---- */
+
+/* An urgent wait looks at all of its entries each time: one that was claimed
+ * before its last change is due again.  Others find that with their next call.
+ */
+static void wait_gather(struct persist_wait *w, struct persist_round *r,
+			size_t room)
+{
+	struct backlog_view b;
+	struct inode_view v;
+	uint64_t ino;
+
+	if (is_urgent(w))
+		w->claimed = 0;
+	while (w->claimed < w->entries.n && r->n_claimed < room) {
+		ino = w->entries.at[w->claimed++];
+		if (!is_left(w, ino, &b, &v) || b.backlog == BACKLOG_CLAIMED)
+			continue;
+		if (b.backlog == BACKLOG_RESTING && r->n_wanted < PERSIST_BATCH)
+			r->wanted[r->n_wanted++] = ino;
+		if (!claims_is_lost(w->p, &v.staged))
+			r->claimed[r->n_claimed++] = ino;
+	}
+}
+
+void waits_gather(struct persister *p, struct persist_round *r)
+{
+	const size_t room = queues_room(p);
+	struct persist_wait *w;
+	struct list *l;
+
+	for (l = p->waits.next; l != &p->waits; l = l->next) {
+		w = list_entry(l, struct persist_wait, link);
+		if (is_urgent(w))
+			wait_gather(w, r, PERSIST_BATCH);
+	}
+	for (l = p->waits.next; l != &p->waits; l = l->next) {
+		w = list_entry(l, struct persist_wait, link);
+		if (!is_urgent(w))
+			wait_gather(w, r,
+				    room < PERSIST_BATCH ? room
+							 : PERSIST_BATCH);
+	}
+}

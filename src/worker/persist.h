@@ -1,0 +1,107 @@
+/*
+ * Carrying out the steps that the leader hands over (wire/persist.h).
+ *
+ *	persist.c       the call, its permit and its memory
+ *	persist_step.c  what each kind of step asks of a storage
+ *	persist_tree.c  moving and removing a directory file by file
+ *
+ * On the worker's loop.
+ */
+#pragma once
+
+#include <stdatomic.h>
+
+#include "rpc/server.h"
+#include "ufs/ufs_write.h"
+#include "worker/mounts.h"
+#include "worker/shares.h"
+
+struct persisting {
+	struct list carries;
+	struct shares memory;
+
+	uint64_t permit, until_us; /* by loop_clock_us() */
+	struct timer renewal, expiry;
+	struct cluster_call ask;
+	bool asking;
+	uint64_t asks;     /* for a permit, that were sent */
+	uint64_t asked_us; /* when the last one was */
+};
+
+void persisting_open(struct worker *w);
+/* What is under way ends soon, and nothing more is begun. */
+void persisting_stop(struct worker *w);
+void persisting_close(struct worker *w);
+
+void serve_carry_out(void *role, struct rpc_call *call, const void *request);
+
+/* From here on: for the files above. */
+
+enum carry_state {
+	CARRY_MOUNTING,
+	CARRY_ASKING,  /* for its permit */
+	CARRY_WAITING, /* for memory */
+	CARRY_RUNNING,
+};
+
+/* One call `carry_out`. */
+struct carry {
+	struct worker *w;
+	const struct carry_out_request *req;
+	char *path, *to;
+	struct ufs *ufs;
+	/* The storage's threads read it too; 0: it was cancelled. */
+	_Atomic uint64_t permitted_until_us;
+	struct err cancelled; /* why, if its code is not 0 */
+	struct list ops;      /* requests to the storage that are under way */
+	struct cluster_call *telling; /* the call `moved` under way, or NULL */
+
+	/* What the answer tells. */
+	enum step_result result;
+	struct ufs_version version, was;
+	bool has_attrs, unsure;
+
+	/* persist.c's */
+	struct rpc_call *call;
+	struct list link;
+	enum carry_state state;
+	struct mount_wait mount_wait;
+	struct mount *mount;
+	uint64_t asks; /* as struct persisting had it when the wait began */
+	struct share_wait turn;
+	bool holds_draft;
+	struct task task;
+};
+
+/* One request to the storage at a time. */
+struct carry_op {
+	struct carry *carry;
+	struct ufs_write write;
+	struct ufs_req look;   /* stat and list */
+	const struct err *err; /* of the last one, if that has failed */
+
+	/* private */
+	struct list link;
+	bool writes;
+	void (*done)(struct carry_op *op, int code);
+	struct task task;
+};
+
+typedef void (*carry_op_fn)(struct carry_op *op, int code);
+
+/* Has `fn` do what op->write, or op->look, says.  If the step is cancelled,
+ * before or meanwhile, `done` comes with -ECANCELED. */
+void carry_write(struct carry_op *op, ufs_write_fn fn, carry_op_fn done);
+void carry_look(struct carry_op *op,
+		void (*fn)(struct ufs *u, struct ufs_req *req,
+			   ufs_done_fn done),
+		carry_op_fn done);
+
+/* Whether a code says that there is nothing at the path. */
+bool carry_is_missing(int code);
+
+/* Each ends with carry_end(), in a later turn. */
+void carry_step(struct carry *c);
+void carry_tree(struct carry *c);
+/* No request of it is under way.  `err` has the sentence unless `code` is 0. */
+void carry_end(struct carry *c, int code, const struct err *err);

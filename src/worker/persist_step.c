@@ -1,0 +1,347 @@
+/*
+ * What each kind of step asks of a storage.
+ *
+ * Any step may be done twice, and others may have changed the storage.  So what
+ * is to be moved, removed or given attributes and is missing, or is of another
+ * type by now, is left alone, and the step is done.  Nothing that a step does
+ * not name is ever removed to make way for it.
+ *
+ * Where there is no rename a file is copied, in the version that a stat has
+ * just told, and then removed.  That version is the step's `was`: by it the
+ * leader knows whether the copy has our bytes or somebody else's.
+ *
+ * A move that the leader gives up, since the storage cannot hold its new name,
+ * goes to a name in the root that is made of that one.  So nothing that follows
+ * at the old name destroys it, and a further move fetches it from there.
+ */
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
+#include "base/mem.h"
+#include "core/steps.h"
+#include "wire/trouble.h"
+#include "worker/drafts.h"
+#include "worker/state.h"
+
+#define LOG_MODULE "persist"
+#include "runtime/log.h"
+
+struct step {
+	struct carry_op op;
+	char *target;
+	char **paths; /* that are being removed */
+	size_t n_paths;
+	bool looks_aside;  /* for the source of a move */
+	struct err unread; /* why the draft could not be read */
+};
+
+static struct step *step_of(struct carry_op *op)
+{
+	return container_of(op, struct step, op);
+}
+
+static const struct ufs_write_ops *writing(const struct carry_op *op)
+{
+	return op->carry->ufs->ops->write;
+}
+
+static void step_free(struct step *s)
+{
+	while (s->n_paths)
+		free(s->paths[--s->n_paths]);
+	free(s->paths);
+	free(s->target);
+	ufs_req_close(&s->op.look);
+	free(s);
+}
+
+static void step_end(struct carry_op *op, int code)
+{
+	struct step *s = step_of(op);
+
+	carry_end(op->carry, code, s->unread.code ? &s->unread : op->err);
+	step_free(s);
+}
+
+/* The step's own paths and attributes, for the next request. */
+static void step_prepare(struct carry_op *op)
+{
+	const struct carry *c = op->carry;
+	const struct carry_out_request *req = c->req;
+
+	op->write = (struct ufs_write){
+		.path = c->path,
+		.to = c->to,
+		.tag = req->tag,
+		.stat = { .size = req->length,
+			  .mtime_ns = req->mtime_ns,
+			  .mode = req->mode,
+			  .uid = req->uid,
+			  .gid = req->gid,
+			  .target = step_of(op)->target },
+	};
+}
+
+static void take_answer(struct carry_op *op)
+{
+	op->carry->version = op->write.version;
+	op->carry->was = op->write.was;
+	op->carry->has_attrs = op->write.has_attrs;
+}
+
+/* ---- removing ---- */
+
+/* Of several, the leader tries each by itself. */
+static void on_removed(struct carry_op *op, int code)
+{
+	const bool absent = carry_is_missing(code) || code == -EISDIR;
+
+	step_end(op, absent && op->write.n_paths == 1 ? 0 : code);
+}
+
+static void remove_paths(struct carry_op *op, uint32_t type)
+{
+	const schema_bytes_array *others = &op->carry->req->others;
+	struct step *s = step_of(op);
+	size_t i;
+
+	s->paths = mem_array(others->n + 1, sizeof(*s->paths));
+	s->paths[s->n_paths++] = mem_str(op->carry->path);
+	for (i = 0; i < others->n; i++)
+		s->paths[s->n_paths++] =
+			mem_strn(others->at[i].ptr, others->at[i].len);
+	step_prepare(op);
+	op->write.paths = (const char *const *)s->paths;
+	op->write.n_paths = s->n_paths;
+	op->write.stat.mode = type;
+	carry_write(op, writing(op)->remove, on_removed);
+}
+
+/* ---- putting ---- */
+
+struct pulling {
+	struct staged_read read;
+	struct ufs_pull *pull;
+	struct step *step;
+};
+
+static void on_pulled(struct staged_read *read, int code)
+{
+	struct pulling *p = container_of(read, struct pulling, read);
+	struct ufs_pull *pull = p->pull;
+
+	if (code)
+		err_set(&p->step->unread, code, "%s is not read: %s",
+			p->step->op.carry->path,
+			read->err.code ? read->err.msg : err_text(code));
+	free(p);
+	pull->done(pull, code);
+}
+
+static void pull_bytes(struct ufs_write *write, struct ufs_pull *pull)
+{
+	struct carry_op *op = container_of(write, struct carry_op, write);
+	struct pulling *p = mem_alloc(sizeof(*p));
+
+	p->pull = pull;
+	p->step = step_of(op);
+	p->read = (struct staged_read){
+		.from = op->carry->req->staged,
+		.offset = pull->offset,
+		.buf = pull->buf,
+		.len = pull->len,
+		.done = on_pulled,
+	};
+	staged_read(op->carry->w, &p->read);
+}
+
+static void on_put(struct carry_op *op, int code)
+{
+	if (!code)
+		take_answer(op);
+	step_end(op, code);
+}
+
+/* What is no directory may have taken the place of a file. */
+static void on_made(struct carry_op *op, int code)
+{
+	if (code != -EOPNOTSUPP) {
+		on_put(op, code);
+		return;
+	}
+	op->carry->result = STEP_NOT_STORABLE;
+	if (S_ISDIR(op->carry->req->mode))
+		step_end(op, 0);
+	else
+		remove_paths(op, S_IFREG);
+}
+
+static void put_entry(struct carry_op *op)
+{
+	const uint32_t mode = op->carry->req->mode;
+
+	step_prepare(op);
+	op->write.pull = pull_bytes;
+	if (S_ISREG(mode))
+		carry_write(op, writing(op)->put, on_put);
+	else if (S_ISDIR(mode) || S_ISLNK(mode))
+		carry_write(op, writing(op)->make, on_made);
+	else
+		on_made(op, -EOPNOTSUPP);
+}
+
+/* What the storage does not take stays in the journal. */
+static void on_attrs_set(struct carry_op *op, int code)
+{
+	if (carry_is_missing(code) || code == -EOPNOTSUPP || code == -EPERM)
+		step_end(op, 0);
+	else
+		on_put(op, code);
+}
+
+/* ---- moving ---- */
+
+/* Replaces a path by the one under which it is set aside. */
+static void name_aside(char **path)
+{
+	const uint64_t hash = XXH3_64bits(*path, strlen(*path));
+
+	free(*path);
+	*path = mem_printf("acached-unplaced-%016" PRIx64, hash);
+}
+
+static void go_by_tree(struct carry_op *op)
+{
+	carry_tree(op->carry);
+	step_free(step_of(op));
+}
+
+static void on_copied(struct carry_op *op, int code)
+{
+	if (code) {
+		step_end(op, code);
+		return;
+	}
+	take_answer(op);
+	op->carry->was = op->look.stat.version;
+	remove_paths(op, S_IFREG);
+}
+
+/* A directory that others have put something into is merged. */
+static void on_renamed(struct carry_op *op, int code)
+{
+	if (S_ISDIR(op->carry->req->mode) &&
+	    (code == -ENOTEMPTY || code == -EEXIST))
+		go_by_tree(op);
+	else
+		on_put(op, code);
+}
+
+static void look_for_source(struct carry_op *op);
+
+static void on_source(struct carry_op *op, int code)
+{
+	const struct ufs_stat *found = &op->look.stat;
+	const bool is_dir = S_ISDIR(op->carry->req->mode);
+
+	if (carry_is_missing(code) && !step_of(op)->looks_aside) {
+		step_of(op)->looks_aside = true;
+		name_aside(&op->carry->path);
+		look_for_source(op);
+		return;
+	}
+	if (code || S_ISDIR(found->mode) != is_dir) {
+		step_end(op, carry_is_missing(code) ? 0 : code);
+		return;
+	}
+	step_prepare(op);
+	if (writing(op)->rename) {
+		carry_write(op, writing(op)->rename, on_renamed);
+	} else if (is_dir) {
+		go_by_tree(op);
+	} else {
+		op->write.stat.size = found->size;
+		op->write.stat.version = found->version;
+		carry_write(op, writing(op)->copy, on_copied);
+	}
+}
+
+static void look_for_source(struct carry_op *op)
+{
+	ufs_req_close(&op->look);
+	op->look = (struct ufs_req){ .path = op->carry->path };
+	carry_look(op, op->carry->ufs->ops->stat, on_source);
+}
+
+/* ---- the beginning ---- */
+
+static void step_begin(struct carry_op *op)
+{
+	const struct carry_out_request *req = op->carry->req;
+
+	switch ((enum step_kind)req->kind) {
+	case STEP_PUT:
+		put_entry(op);
+		break;
+	case STEP_ATTRS:
+		step_prepare(op);
+		carry_write(op, writing(op)->set_attrs, on_attrs_set);
+		break;
+	case STEP_MOVE:
+		look_for_source(op);
+		break;
+	case STEP_DELETE:
+		remove_paths(op, S_ISDIR(req->mode) ? S_IFDIR : S_IFREG);
+		break;
+	case STEP_DELETE_TREE:
+		go_by_tree(op);
+		break;
+	}
+}
+
+/* A storage that will never let us tidy up keeps no step from going on. */
+static void on_discarded(struct carry_op *op, int code)
+{
+	if (code && trouble_passes((uint32_t)err_errno(code))) {
+		step_end(op, code);
+	} else if (op->carry->req->give_up &&
+		   op->carry->req->kind != STEP_MOVE) {
+		op->carry->result = STEP_GIVEN_UP;
+		step_end(op, 0);
+	} else {
+		step_begin(op);
+	}
+}
+
+void carry_step(struct carry *c)
+{
+	const struct carry_out_request *req = c->req;
+	const bool copies = req->kind == STEP_MOVE && !S_ISDIR(req->mode) &&
+			    !c->ufs->ops->write->rename;
+	const bool writes = req->kind == STEP_PUT || req->kind == STEP_ATTRS;
+	struct step *s = mem_alloc(sizeof(*s));
+
+	s->op.carry = c;
+	if (req->target.len)
+		s->target = mem_strn(req->target.ptr, req->target.len);
+	if (req->give_up && req->kind == STEP_MOVE) {
+		name_aside(&c->to);
+		log_warn("new name cannot be stored", "from=%s kept_as=%s",
+			 c->path, c->to);
+	}
+	if (!(req->give_up && writes) &&
+	    !(req->again && !S_ISDIR(req->mode) && (copies || writes))) {
+		step_begin(&s->op);
+		return;
+	}
+	step_prepare(&s->op);
+	if (copies)
+		s->op.write.path = c->to;
+	carry_write(&s->op, writing(&s->op)->discard, on_discarded);
+}

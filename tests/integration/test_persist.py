@@ -1,0 +1,187 @@
+"""What was written reaches a real storage, whoever is killed on the way, and
+leaves nothing else there: no temporary name, no part of an upload."""
+
+import json
+import os
+import random
+import signal
+
+import pytest
+
+from acached import s3_options, wait_for
+from quorum import Masters
+
+MIB = 1 << 20
+
+
+class Writing:
+    """A cluster without a mountpoint, and a writable storage at /m."""
+
+    def __init__(self, cluster, masters=1, workers=1):
+        self.cluster = cluster
+        self.masters = Masters(cluster, masters)
+        durable = ("--set", "replication.durable=%d" % workers)
+        first, *others = self.masters.nodes
+        self.masters.start(first, *durable)
+        for name in others:
+            self.masters.start(name, "--join", self.masters[first].address,
+                               *durable)
+        self.masters.wait_voters(masters)
+        self.workers = [cluster.worker_node("w%d" % i) for i in range(workers)]
+
+    def fs(self, *argv, **kw):
+        return self.masters.run("fs", *argv, **kw)
+
+    def mount(self, bucket):
+        self.fs("mount", "--writable", "/m", bucket.uri,
+                *s3_options(bucket.proxy.endpoint))
+        return self
+
+    def write(self, name, size):
+        body = random.Random(name + str(size)).randbytes(size)
+        source = os.path.join(self.cluster.dir, "source")
+        with open(source, "wb") as f:
+            f.write(body)
+        self.fs("copyFromLocal", source, "/m/" + name)
+        return body
+
+    def persist(self):
+        self.fs("persist", "--timeout", "50s", "/m", seconds=60)
+
+    def warnings(self):
+        p = self.masters.run("admin", "report", "--json", check=False)
+        return " ".join(json.loads(p.stdout)["warnings"])
+
+
+def objects(bucket):
+    pages = bucket.s3.get_paginator("list_objects_v2").paginate(
+        Bucket=bucket.name)
+    return {o["Key"]: o["ETag"] for p in pages for o in p.get("Contents", [])}
+
+
+def body_of(bucket, key):
+    return bucket.s3.get_object(Bucket=bucket.name, Key=key)["Body"].read()
+
+
+def uploads(bucket):
+    return bucket.s3.list_multipart_uploads(Bucket=bucket.name).get(
+        "Uploads", [])
+
+
+def hold_an_upload(w, bucket):
+    """Some parts of /m/large are in S3, and the next is held up."""
+    bucket.proxy.inject({"fault": "stall", "kind": "put", "after": 1})
+    body = w.write("large", 40 * MIB)
+    wait_for("a part is held", bucket.proxy.held, 30)
+    assert uploads(bucket) and not objects(bucket)
+    return body
+
+
+def test_files_directories_and_renames_reach_a_directory(clusters, workdir):
+    top = os.path.join(workdir, "storage")
+    os.mkdir(top)
+    w = Writing(clusters())
+    w.fs("mount", "--writable", "/m", "file://" + top)
+    w.fs("mkdir", "/m/d/empty")
+    body = w.write("d/a", 3 * MIB + 1)
+    w.write("d/b", 10)
+    w.persist()
+    w.fs("mv", "/m/d", "/m/e")
+    w.fs("mv", "/m/e/a", "/m/e/c")
+    w.fs("rm", "/m/e/b")
+    w.persist()
+    assert os.listdir(top) == ["e"]
+    assert sorted(os.listdir(top + "/e")) == ["c", "empty"]
+    with open(top + "/e/c", "rb") as f:
+        assert f.read() == body
+    w.fs("rm", "-R", "/m/e")
+    w.persist()
+    assert not os.listdir(top)
+
+
+@pytest.mark.slow
+def test_another_worker_ends_the_put_of_one_that_is_killed(clusters, bucket):
+    w = Writing(clusters(), workers=2).mount(bucket)
+    body = hold_an_upload(w, bucket)
+    w.workers[0].kill()  # Of two that are idle the first is asked.
+    bucket.proxy.clear()
+    w.persist()
+    assert list(objects(bucket)) == ["large"]
+    assert body_of(bucket, "large") == body
+    assert not uploads(bucket)
+
+
+@pytest.mark.slow
+def test_the_next_leader_ends_a_put_and_a_rename_behind_it(clusters, bucket):
+    w = Writing(clusters(), masters=3).mount(bucket)
+    body = hold_an_upload(w, bucket)
+    w.fs("mv", "/m/large", "/m/renamed")
+    w.masters[w.masters.leader()].kill()
+    w.workers[0].kill()
+    bucket.proxy.clear()
+    w.workers[0].restart()
+    w.persist()
+    assert list(objects(bucket)) == ["renamed"]
+    assert body_of(bucket, "renamed") == body
+    assert not uploads(bucket)
+
+
+@pytest.mark.slow
+def test_a_worker_that_stood_still_brings_nothing_back(clusters, bucket):
+    w = Writing(clusters(), workers=2).mount(bucket)
+    hold_an_upload(w, bucket)
+    frozen = w.workers[0]
+    frozen.signal(signal.SIGSTOP)
+    bucket.proxy.clear()
+    w.fs("rm", "--force", "/m/large")
+    body = w.write("large", 10)
+    w.persist()
+    frozen.signal(signal.SIGCONT)
+    frozen.signal(signal.SIGTERM)  # It ends when all its requests have.
+    frozen.started.process.wait(30)
+    assert body_of(bucket, "large") == body
+    assert not uploads(bucket)
+
+
+@pytest.mark.slow
+def test_a_storage_that_refuses_is_told_of_and_waited_for(clusters, bucket):
+    w = Writing(clusters()).mount(bucket)
+    bucket.proxy.inject({"fault": "status", "kind": "put", "status": 403})
+    body = w.write("a", 1000)
+    p = w.fs("persist", "--timeout", "1500", "/m/a", check=False)
+    assert p.returncode and "AccessDenied" in p.stderr
+    assert "AccessDenied" in w.warnings()
+    assert w.fs("cat", "/m/a", text=False).stdout == body
+    bucket.proxy.clear()
+    w.persist()
+    assert body_of(bucket, "a") == body
+    assert "persisted" not in w.warnings()
+
+
+@pytest.mark.slow
+def test_a_directory_on_s3_is_renamed_at_once_and_copied_behind(clusters,
+                                                                bucket):
+    names = ["%d/%s/%d" % (i % 3, "x" * (i % 2 + 1), i) for i in range(60)]
+    for name in names:
+        bucket.put("d/" + name, name.encode())
+    bucket.put("dd", b"stays")
+    before = objects(bucket)
+    w = Writing(clusters()).mount(bucket)
+    w.fs("ls", "-R", "/m")
+    bucket.proxy.inject({"fault": "stall", "kind": "put", "after": 10})
+    w.fs("mv", "/m/d", "/m/e")
+    wait_for("a copy is held", bucket.proxy.held)
+    assert w.fs("ls", "/m/d", check=False).returncode
+    assert w.fs("cat", "/m/e/" + names[7]).stdout == names[7]
+    assert all(key in objects(bucket) for key in before)
+
+    bucket.proxy.clear()
+    w.persist()
+    assert objects(bucket) == {key.replace("d/", "e/", 1): etag
+                               for key, etag in before.items()}
+    assert w.fs("cat", "/m/e/" + names[8]).stdout == names[8]
+    assert bucket.proxy.counts()["requests"]["post"] == 1  # all deletes
+
+    w.fs("rm", "-R", "/m/e")
+    w.persist()
+    assert list(objects(bucket)) == ["dd"]

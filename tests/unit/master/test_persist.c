@@ -1,0 +1,481 @@
+/* What is written, renamed and removed reaches the bucket: when, and how. */
+
+#include "persist_fixture.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "core/steps.h"
+#include "master/serve/state.h"
+#include "runtime/metrics.h"
+
+static struct steps_totals steps(void)
+{
+	return steps_totals(journal_namespace(f.master.master->journal));
+}
+
+static void slow_bucket(unsigned ms)
+{
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .min_ms = ms, .max_ms = ms });
+}
+
+/* ---- when ---- */
+
+static void a_file_is_put_a_short_while_after_its_commit(
+	void **state ATTR_UNUSED)
+{
+	const uint64_t before = metric_value(METRIC_persisted_bytes);
+
+	write_file("a", 1, 300000, FIRST);
+	run(1500);
+	assert_int_equal(persistence("a"), TO_BE_PERSISTED);
+	assert_int_equal(metric_value(METRIC_unpersisted_bytes), 300000);
+	assert_int_equal(bucket()->puts, 0);
+	run(SOON_MS);
+	assert_stored("a", 1, 300000);
+	assert_int_equal(persistence("a"), PERSISTED);
+	assert_int_equal(metric_value(METRIC_unpersisted_bytes), 0);
+	assert_int_equal(metric_value(METRIC_persisted_bytes) - before, 300000);
+	assert_int_equal(steps().settled, steps().made);
+}
+
+static void temporary_files_cost_the_storage_nothing(void **state ATTR_UNUSED)
+{
+	write_file("lock", 1, 10, FIRST);
+	write_file("tmp", 2, 10, FIRST);
+	run(500);
+	take_away("lock", REMOVE_FILE);
+	move("tmp", "a");
+	run(2 * SOON_MS);
+	assert_string_equal(bucket_paths(), "a ");
+	assert_int_equal(bucket()->puts, 1);
+	assert_int_equal(bucket()->copies + bucket()->removes, 0);
+}
+
+static void a_file_that_never_rests_is_put_seldom_but_is(
+	void **state ATTR_UNUSED)
+{
+	uint64_t i;
+
+	for (i = 1; i <= 140; i++) {
+		write_file("db", i, 100, FIRST);
+		run(500);
+	}
+	assert_int_equal(bucket()->puts, 2);
+	run(SOON_MS);
+	assert_stored("db", 140, 100);
+}
+
+static void a_crowded_worker_has_all_claimed_at_once(void **state ATTR_UNUSED)
+{
+	write_file("a", 1, 100, FIRST);
+	persister_hurry(&f.master.master->term->persister);
+	run(100);
+	assert_stored("a", 1, 100);
+}
+
+static void a_file_whose_writer_died_is_put_in_the_end(void **state ATTR_UNUSED)
+{
+	create("empty", S_IFREG | 0644, true);
+	commit(create("kept", S_IFREG | 0644, true), 1, 10, FIRST,
+	       WRITE_MUST_CACHE);
+	run(DRAFT_SILENT_MS);
+	assert_string_equal(bucket_paths(), "");
+	run(UINT64_C(6) * DRAFT_SILENT_MS);
+	assert_string_equal(bucket_paths(), "empty ");
+	assert_int_equal(persistence("kept"), NOT_PERSISTED);
+}
+
+static void many_files_are_put_side_by_side(void **state ATTR_UNUSED)
+{
+	char path[32];
+	unsigned i;
+
+	create("d", S_IFDIR | 0755, false);
+	for (i = 0; i < 200; i++) {
+		snprintf(path, sizeof(path), "d/%u", i);
+		write_file(path, i, 100, i % 2 ? FIRST : SECOND);
+	}
+	slow_bucket(500);
+	assert_in_range(persist("d"), 0, 4000);
+	assert_int_equal(bucket()->puts, 200);
+	assert_in_range(bucket()->most_writing, 32, 200);
+	assert_stored("d/199", 199, 100);
+}
+
+/* ---- who waits ---- */
+
+static void who_waits_is_answered_with_the_end(void **state ATTR_UNUSED)
+{
+	write_file("a", 1, 100, FIRST);
+	write_file("other", 2, 100, FIRST);
+	assert_in_range(persist("a"), 0, 50);
+	assert_string_equal(bucket_paths(), "a ");
+	assert_int_equal(persistence("a"), PERSISTED);
+	assert_in_range(persist("a"), 0, 3);
+}
+
+static void who_waits_gets_the_commit_that_came_during_a_put(
+	void **state ATTR_UNUSED)
+{
+	write_file("a", 1, 100, FIRST);
+	slow_bucket(1500);
+	assert_false(persist_once("a", false, 0).done);
+	write_file("a", 2, 200, FIRST);
+	persist("a");
+	assert_stored("a", 2, 200);
+}
+
+static void later_changes_are_not_waited_for(void **state ATTR_UNUSED)
+{
+	struct persist_reply r;
+
+	write_file("a", 1, 100, FIRST);
+	slow_bucket(1500);
+	r = persist_once("", false, 0);
+	assert_int_equal(r.entries, 1);
+	assert_int_equal(r.bytes, 100);
+	assert_int_equal(r.trouble, 0);
+	write_file("a", 2, 100, FIRST);
+	assert_true(persist_once("", false, r.since).done);
+	assert_stored("a", 1, 100);
+}
+
+static void what_must_be_cached_is_put_only_if_all_is_asked_for(
+	void **state ATTR_UNUSED)
+{
+	create("d", S_IFDIR | 0755, false);
+	commit(create("d/a", S_IFREG | 0644, true), 1, 10, FIRST,
+	       WRITE_MUST_CACHE);
+	persist("d");
+	assert_false(bucket_has("d/a"));
+	assert_true(persist_once("d", true, 0).done);
+	assert_stored("d/a", 1, 10);
+}
+
+static void a_path_that_is_not_there_is_refused(void **state ATTR_UNUSED)
+{
+	const struct persist_request req = { .at = { NAMESPACE_ROOT,
+						     bytes("m/nothing") } };
+
+	begin();
+	rpc_call(f.client, RPC_MASTER_METHOD(persist), &f.pending, &req,
+		 on_mount);
+	assert_int_equal(await(), -ENOENT);
+}
+
+/* ---- renames and removals ---- */
+
+/* `n` files in the directories d, d/0 and d/1, known to the master. */
+static void fill_tree(unsigned n)
+{
+	char path[32];
+	unsigned i;
+
+	for (i = 0; i < n; i++) {
+		snprintf(path, sizeof(path), "d/%s%04u",
+			 (const char *[]){ "f", "0/", "1/" }[i % 3], i);
+		fake_ufs_put(f.bucket, path, 10);
+	}
+	assert_int_equal(list_after("/m", 0, 0, true), 0);
+	assert_int_equal(list("/m/d"), 0);
+	assert_int_equal(list("/m/d/0"), 0);
+}
+
+static unsigned count_below(const char *dir)
+{
+	const char *path;
+	unsigned n = 0;
+	size_t i;
+
+	for (i = 0; (path = fake_ufs_path(f.bucket, i)); i++)
+		n += !strncmp(path, dir, strlen(dir));
+	return n;
+}
+
+static void a_renamed_file_is_moved_and_keeps_its_version(
+	void **state ATTR_UNUSED)
+{
+	uint64_t id;
+
+	write_file("a", 1, 100, FIRST);
+	write_file("b", 2, 100, FIRST);
+	persist("");
+	id = id_of("a");
+	move("a", "b");
+	persist("b");
+	assert_string_equal(bucket_paths(), "b ");
+	assert_stored("b", 1, 100);
+	assert_int_equal(bucket()->puts, 2);
+	run(SOON_MS);
+	assert_int_equal(stat_path("/m/b", true), 0);
+	assert_int_equal(f.id, id);
+}
+
+static void a_directory_of_keys_is_moved_in_pages(void **state ATTR_UNUSED)
+{
+	struct persist_reply r = { 0 };
+	uint64_t id, moved = 0;
+
+	fill_tree(2500);
+	id = id_of("d/0/0001");
+	slow_bucket(50);
+	move("d", "e");
+	assert_int_equal(id_of("e/0/0001"), id);
+	while (!(r = persist_once("e", false, r.since)).done)
+		moved = r.moved;
+	assert_in_range(moved, 1000, 2500);
+	assert_int_equal(count_below("d/"), 0);
+	assert_int_equal(count_below("e/"), 2500);
+	assert_int_equal(bucket()->copies, 2500);
+	assert_in_range(bucket()->removes, 3, 8);
+	assert_in_range(bucket()->most_writing, 16, 64);
+	run(SOON_MS);
+	assert_int_equal(stat_path("/m/e/0/0001", true), 0);
+	assert_int_equal(f.id, id);
+}
+
+static void a_move_loses_no_file_whatever_fails(void **state ATTR_UNUSED)
+{
+	fill_tree(60);
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .max_ms = 20,
+						.page = 7,
+						.fail_per_million = 15000,
+						.lose_per_million = 5000 });
+	fake_ufs_fail(f.bucket, 30, 1, -EIO);
+	move("d", "e");
+	persist("e");
+	assert_true(bucket()->failed);
+	assert_int_equal(count_below("d/"), 0);
+	assert_int_equal(count_below("e/"), 60);
+}
+
+static void a_move_goes_on_under_the_next_leader(void **state ATTR_UNUSED)
+{
+	fill_tree(2500);
+	slow_bucket(50);
+	move("d", "e");
+	while (count_below("d/") == 2500)
+		run(100);
+	run(300);
+	master_again();
+	persist("e");
+	assert_int_equal(count_below("d/"), 0);
+	assert_int_equal(count_below("e/"), 2500);
+	assert_in_range(bucket()->copies, 2500, 3500);
+}
+
+static void a_directory_is_renamed_at_once_where_that_can_be(
+	void **state ATTR_UNUSED)
+{
+	fill_tree(30);
+	move("d", "e");
+	write_file("e/new", 1, 10, FIRST);
+	persist("e");
+	assert_int_equal(bucket()->renames, 1);
+	assert_int_equal(count_below("d/"), 0);
+	assert_stored("e/new", 1, 10);
+}
+
+static void a_directory_is_merged_with_one_that_others_made(
+	void **state ATTR_UNUSED)
+{
+	fill_tree(3);
+	fake_ufs_hold(f.bucket, true);
+	move("d", "e");
+	fake_ufs_put(f.bucket, "e/theirs", 10);
+	fake_ufs_hold(f.bucket, false);
+	persist("e");
+	assert_false(bucket_has("d"));
+	assert_true(bucket_has("e/theirs") && bucket_has("e/f0000") &&
+		    bucket_has("e/1/0002"));
+}
+
+static void deletes_go_many_in_a_request(void **state ATTR_UNUSED)
+{
+	char path[32];
+	unsigned i;
+
+	fill_tree(900);
+	for (i = 0; i < 900; i += 3) {
+		snprintf(path, sizeof(path), "d/f%04u", i);
+		take_away(path, REMOVE_FILE);
+	}
+	persist("d");
+	assert_int_equal(count_below("d/f"), 0);
+	assert_int_equal(count_below("d/"), 600);
+	assert_in_range(bucket()->removes, 1, 60);
+}
+
+static void a_tree_goes_with_what_was_never_listed(void **state ATTR_UNUSED)
+{
+	fill_tree(2500);
+	fake_ufs_put(f.bucket, "dd", 10);
+	take_away("d", REMOVE_ALL);
+	create("d", S_IFDIR | 0755, false);
+	write_file("d/new", 1, 10, FIRST);
+	persist("");
+	assert_true(bucket_has("dd"));
+	assert_stored("d/new", 1, 10);
+	assert_false(bucket_has("d/0") || bucket_has("d/1"));
+	assert_int_equal(count_below("d/f"), 0);
+}
+
+static void a_link_that_keys_cannot_hold_takes_the_file_away(
+	void **state ATTR_UNUSED)
+{
+	write_file("a", 1, 10, FIRST);
+	persist("a");
+	create("link", S_IFLNK | 0777, false);
+	move("link", "a");
+	persist("");
+	assert_string_equal(bucket_paths(), "");
+	assert_int_equal(stat_path("/m/a", true), 0);
+	assert_true(S_ISLNK(f.mode));
+}
+
+static void directories_links_and_modes_reach_a_file_system(
+	void **state ATTR_UNUSED)
+{
+	struct ufs_stat st;
+
+	create("d", S_IFDIR | 0700, false);
+	create("d/link", S_IFLNK | 0777, false);
+	write_file("a", 1, 10, FIRST);
+	persist("");
+	set_mode("a", 0600);
+	persist("a");
+	assert_string_equal(bucket_paths(), "a d/ d/link ");
+	assert_int_equal(fake_ufs_stat(f.bucket, "a", &st), 0);
+	assert_int_equal(st.mode, S_IFREG | 0600);
+	assert_int_equal(bucket()->puts, 1);
+}
+
+static void a_name_that_cannot_be_stored_loses_nothing(void **state ATTR_UNUSED)
+{
+	write_file("a", 1, 10, FIRST);
+	persist("");
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .impossible = "bad" });
+	move("a", "bad");
+	run(60000);
+	assert_int_equal(persist_once("bad", false, 0).trouble, EILSEQ);
+	assert_string_equal(bucket_paths(), "a ");
+
+	write_file("a", 2, 10, FIRST);
+	persist("a");
+	assert_stored("a", 2, 10);
+	assert_stored(fake_ufs_path(f.bucket, 1), 1, 10);
+	move("bad", "good");
+	persist("");
+	assert_string_equal(bucket_paths(), "a good ");
+	assert_stored("good", 1, 10);
+}
+
+/* ---- foreigners ---- */
+
+static void what_a_foreigner_has_deleted_wedges_nothing(
+	void **state ATTR_UNUSED)
+{
+	write_file("a", 1, 10, FIRST);
+	write_file("b", 2, 10, FIRST);
+	write_file("c", 3, 10, FIRST);
+	persist("");
+	fake_ufs_remove(f.bucket, "a");
+	fake_ufs_remove(f.bucket, "b");
+	fake_ufs_remove(f.bucket, "c");
+	move("a", "x");
+	take_away("b", REMOVE_FILE);
+	set_mode("c", 0600);
+	write_file("a", 4, 10, FIRST);
+	persist("");
+	assert_string_equal(bucket_paths(), "a ");
+}
+
+static void foreign_bytes_that_were_moved_are_another_version(
+	void **state ATTR_UNUSED)
+{
+	uint64_t id;
+
+	write_file("a", 1, 10, FIRST);
+	persist("a");
+	id = id_of("a");
+	fake_ufs_put(f.bucket, "a", 10);
+	move("a", "b");
+	persist("");
+	assert_string_equal(bucket_paths(), "b ");
+	run(SOON_MS);
+	assert_int_equal(stat_path("/m/b", true), 0);
+	assert_int_not_equal(f.id, id);
+}
+
+static void a_file_with_a_foreign_directory_in_its_way_can_be_renamed(
+	void **state ATTR_UNUSED)
+{
+	write_file("a", 1, 10, FIRST);
+	fake_ufs_put(f.bucket, "a/theirs", 10);
+	assert_int_equal(persist_once("a", false, 0).trouble, EISDIR);
+	move("a", "b");
+	persist("b");
+	assert_stored("b", 1, 10);
+	assert_true(bucket_has("a/theirs"));
+}
+
+static void a_listing_from_before_a_put_does_not_forget_the_file(
+	void **state ATTR_UNUSED)
+{
+	const struct list_request req = { .path = bytes("/m"),
+					  .refresh = true };
+	struct rpc_pending listing = { .fd = -1 };
+	uint64_t id;
+
+	write_file("a", 1, 10, FIRST);
+	id = id_of("a");
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .list_back_ms = 2000 });
+	rpc_call(f.client, RPC_MASTER_METHOD(list), &listing, &req, on_list);
+	run(10);
+	persist("a");
+	run(1000);
+	assert_int_equal(steps().settled, 0);
+	run(SOON_MS);
+	assert_int_equal(steps().settled, 1);
+	assert_int_equal(list_after("/m", 0, 0, false), 0);
+	assert_int_equal(f.n, 1);
+	assert_int_equal(f.id, id);
+}
+
+TEST_MAIN(FLAT(a_file_is_put_a_short_while_after_its_commit),
+	  FLAT(temporary_files_cost_the_storage_nothing),
+	  FLAT(a_file_that_never_rests_is_put_seldom_but_is),
+	  FLAT(a_crowded_worker_has_all_claimed_at_once),
+	  FLAT(a_file_whose_writer_died_is_put_in_the_end),
+	  FLAT(many_files_are_put_side_by_side),
+	  FLAT(who_waits_is_answered_with_the_end),
+	  FLAT(who_waits_gets_the_commit_that_came_during_a_put),
+	  FLAT(later_changes_are_not_waited_for),
+	  FLAT(what_must_be_cached_is_put_only_if_all_is_asked_for),
+	  FLAT(a_path_that_is_not_there_is_refused),
+	  FLAT(a_renamed_file_is_moved_and_keeps_its_version),
+	  DIRS(a_renamed_file_is_moved_and_keeps_its_version),
+	  FLAT(a_directory_of_keys_is_moved_in_pages),
+	  FLAT(a_move_loses_no_file_whatever_fails),
+	  FLAT(a_move_goes_on_under_the_next_leader),
+	  DIRS(a_directory_is_renamed_at_once_where_that_can_be),
+	  DIRS(a_directory_is_merged_with_one_that_others_made),
+	  FLAT(deletes_go_many_in_a_request),
+	  FLAT(a_tree_goes_with_what_was_never_listed),
+	  DIRS(a_tree_goes_with_what_was_never_listed),
+	  FLAT(a_link_that_keys_cannot_hold_takes_the_file_away),
+	  DIRS(directories_links_and_modes_reach_a_file_system),
+	  FLAT(a_name_that_cannot_be_stored_loses_nothing),
+	  FLAT(what_a_foreigner_has_deleted_wedges_nothing),
+	  DIRS(what_a_foreigner_has_deleted_wedges_nothing),
+	  FLAT(foreign_bytes_that_were_moved_are_another_version),
+	  DIRS(foreign_bytes_that_were_moved_are_another_version),
+	  DIRS(a_file_with_a_foreign_directory_in_its_way_can_be_renamed),
+	  FLAT(a_listing_from_before_a_put_does_not_forget_the_file))

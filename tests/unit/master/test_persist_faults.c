@@ -1,0 +1,264 @@
+/* Persisting while storages are away, and workers and leaders die or stand
+ * still. */
+
+#include "persist_fixture.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "core/steps.h"
+#include "master/workers/workers.h"
+
+static void set_bucket(unsigned ms, int code)
+{
+	const struct fake_ufs_faults faults = {
+		.min_ms = ms,
+		.max_ms = ms,
+		.fail_per_million = code ? 1000000 : 0,
+		.code = code,
+	};
+
+	fake_ufs_set(f.bucket, &faults);
+}
+
+/* A put of "a" by the first worker is under way, and publishes after `ms`. */
+static void begin_slow_put(unsigned workers, unsigned ms)
+{
+	write_file("a", 1, 100, workers);
+	set_bucket(ms, 0);
+	while (!bucket()->writing)
+		run(10);
+	run(50);
+	set_bucket(0, 0);
+}
+
+static void a_storage_that_is_away_is_told_of_and_tried_for_ever(
+	void **state ATTR_UNUSED)
+{
+	struct persist_reply r;
+
+	write_file("a", 1, 100, FIRST);
+	set_bucket(0, -ECONNREFUSED);
+	run(600000);
+	assert_in_range(bucket()->failed, 50, 80);
+	r = persist_once("a", false, 0);
+	assert_false(r.done);
+	assert_int_equal(r.trouble, ECONNREFUSED);
+	assert_non_null(strstr(f.text, "worker 1: "));
+	assert_non_null(strstr(warnings(), "below /m"));
+	set_bucket(0, 0);
+	assert_in_range(persist("a"), 0, 1500);
+	assert_stored("a", 1, 100);
+	assert_string_equal(warnings(), "");
+}
+
+static void many_failing_steps_do_not_flood_a_storage(void **state ATTR_UNUSED)
+{
+	char path[32];
+	unsigned i;
+
+	for (i = 0; i < 200; i++) {
+		snprintf(path, sizeof(path), "%u", i);
+		write_file(path, i, 10, FIRST);
+	}
+	set_bucket(0, -EIO);
+	run(60000);
+	assert_in_range(bucket()->failed, 200, 2500);
+	set_bucket(0, 0);
+	persist("");
+	assert_stored("199", 199, 10);
+}
+
+static void another_holder_takes_over_and_tidies_up(void **state ATTR_UNUSED)
+{
+	begin_slow_put(BOTH, 3000);
+	worker_crash(0);
+	assert_false(bucket_has("a"));
+	persist("a");
+	assert_stored("a", 1, 100);
+	assert_int_equal(bucket()->discards, 1);
+}
+
+static void a_lost_file_waits_and_holds_up_nothing(void **state ATTR_UNUSED)
+{
+	create("d", S_IFDIR | 0755, false);
+	write_file("d/old", 3, 100, SECOND);
+	persist("d");
+	write_file("d/a", 1, 100, FIRST);
+	set_bucket(3000, 0);
+	assert_false(persist_once("d/a", false, 0).done);
+	set_bucket(0, 0);
+	worker_crash(0);
+	move("d", "e");
+	write_file("e/b", 2, 100, SECOND);
+	persist("e/b");
+	assert_string_equal(bucket_paths(), "e/b e/old ");
+	run(WORKERS_DEAD_MS + FENCED_MS);
+	assert_int_equal(persist_once("e", false, 0).trouble, ENODATA);
+	assert_non_null(strstr(warnings(), "until a worker"));
+
+	worker_up(0);
+	run(SOON_MS);
+	assert_stored("e/a", 1, 100);
+	assert_string_equal(warnings(), "");
+}
+
+static void a_lost_file_can_be_removed(void **state ATTR_UNUSED)
+{
+	write_file("a", 7, 100, SECOND);
+	persist("a");
+	begin_slow_put(FIRST, 3000);
+	worker_crash(0);
+	take_away("a", REMOVE_FILE);
+	persist("");
+	assert_string_equal(bucket_paths(), "");
+}
+
+static void the_put_of_a_file_that_is_removed_is_cancelled(
+	void **state ATTR_UNUSED)
+{
+	begin_slow_put(FIRST, 600000);
+	take_away("a", REMOVE_FILE);
+	assert_in_range(persist(""), 0, 2000);
+	assert_int_equal(bucket()->writing, 0);
+	assert_string_equal(bucket_paths(), "");
+}
+
+static void a_put_may_take_longer_than_a_permit(void **state ATTR_UNUSED)
+{
+	begin_slow_put(FIRST, 10 * PERMIT_MS);
+	persist("a");
+	assert_stored("a", 1, 100);
+	assert_int_equal(bucket()->discards, 0);
+}
+
+static void a_worker_that_is_cut_off_puts_no_old_bytes_over_new(
+	void **state ATTR_UNUSED)
+{
+	begin_slow_put(FIRST, 30000);
+	sim_net_part(f.net, worker_loop(0), f.master.loop, true);
+	write_file("a", 2, 200, SECOND);
+	assert_in_range(persist("a"), 0, 25000);
+	run(30000);
+	assert_stored("a", 2, 200);
+	sim_net_part(f.net, worker_loop(0), f.master.loop, false);
+	run(30000);
+	assert_stored("a", 2, 200);
+}
+
+static void a_worker_that_stood_still_brings_no_deleted_file_back(
+	void **state ATTR_UNUSED)
+{
+	begin_slow_put(FIRST, 200);
+	sim_stop(worker_loop(0));
+	take_away("a", REMOVE_FILE);
+	persist("");
+	sim_continue(worker_loop(0));
+	run(30000);
+	assert_string_equal(bucket_paths(), "");
+}
+
+/* Its connection breaks, but the worker does not notice. */
+static void nothing_follows_a_put_while_its_permit_may_hold(
+	void **state ATTR_UNUSED)
+{
+	begin_slow_put(FIRST, PERMIT_MS - 1000);
+	sim_net_part(f.net, worker_loop(0), f.master.loop, true);
+	take_away("a", REMOVE_FILE);
+	sim_master_stop(&f.master);
+	sim_master_start(&f.master);
+	run(100);
+	assert_in_range(persist(""), PERMIT_MS, FENCED_MS + 2000);
+	run(30000);
+	assert_string_equal(bucket_paths(), "");
+}
+
+static void a_new_leader_finishes_what_the_last_began(void **state ATTR_UNUSED)
+{
+	begin_slow_put(FIRST, 3000);
+	write_file("b", 2, 100, FIRST);
+	master_again();
+	assert_in_range(persist("b"), 0, 3000);
+	assert_false(bucket_has("a"));
+	persist("a");
+	assert_stored("a", 1, 100);
+	assert_int_equal(bucket()->discards, 1);
+}
+
+static void a_request_without_an_answer_is_given_time_to_land(
+	void **state ATTR_UNUSED)
+{
+	write_file("a", 1, 100, FIRST);
+	fake_ufs_lose(f.bucket, 1);
+	assert_int_equal(persist_once("a", false, 0).trouble, ETIMEDOUT);
+	take_away("a", REMOVE_FILE);
+	assert_in_range(persist(""), LANDING_MS - 1100, LANDING_MS);
+	assert_string_equal(bucket_paths(), "");
+}
+
+static void on_refused(struct rpc_pending *p, int code,
+		       const void *reply ATTR_UNUSED)
+{
+	end(p, code);
+}
+
+static int carry_out_as(enum rpc_role role, const char *path, uint64_t permit)
+{
+	const struct rpc_identity me = { .role = role, .key = key };
+	const struct carry_out_request req = { .permit = permit,
+					       .kind = STEP_DELETE_TREE,
+					       .mount = 1,
+					       .path = bytes(path),
+					       .mode = S_IFDIR };
+	struct rpc_client *c = rpc_client_new(f.loop, "worker0:1", &me);
+
+	begin();
+	rpc_call(c, RPC_WORKER_METHOD(carry_out), &f.pending, &req, on_refused);
+	await();
+	rpc_client_close(c);
+	return f.code;
+}
+
+static void only_a_step_with_the_leaders_permit_is_carried_out(
+	void **state ATTR_UNUSED)
+{
+	fake_ufs_put(f.bucket, "d/a", 10);
+	assert_int_equal(carry_out_as(RPC_CLIENT, "d", 1), -EACCES);
+	assert_int_equal(carry_out_as(RPC_MASTER, "", 1), -EINVAL);
+	assert_int_equal(carry_out_as(RPC_MASTER, "d/..", 1), -EINVAL);
+	assert_int_equal(carry_out_as(RPC_MASTER, "d", 1), 0);
+	assert_string_equal(bucket_paths(), "d/a ");
+}
+
+static void the_steps_of_a_storage_go_when_it_is_unmounted(
+	void **state ATTR_UNUSED)
+{
+	const struct unmount_request req = { { 8, 1 }, str("/m"), true };
+
+	begin_slow_put(FIRST, 5000);
+	move("a", "b");
+	begin();
+	rpc_call(f.client, RPC_MASTER_METHOD(unmount), &f.pending, &req,
+		 on_refused);
+	assert_int_equal(await(), 0);
+	run(10000);
+	assert_string_equal(bucket_paths(), "");
+	assert_string_equal(warnings(), "");
+}
+
+TEST_MAIN(FLAT(a_storage_that_is_away_is_told_of_and_tried_for_ever),
+	  FLAT(many_failing_steps_do_not_flood_a_storage),
+	  FLAT(another_holder_takes_over_and_tidies_up),
+	  FLAT(a_lost_file_waits_and_holds_up_nothing),
+	  FLAT(a_lost_file_can_be_removed),
+	  FLAT(the_put_of_a_file_that_is_removed_is_cancelled),
+	  FLAT(a_put_may_take_longer_than_a_permit),
+	  FLAT(a_worker_that_is_cut_off_puts_no_old_bytes_over_new),
+	  FLAT(a_worker_that_stood_still_brings_no_deleted_file_back),
+	  FLAT(nothing_follows_a_put_while_its_permit_may_hold),
+	  FLAT(a_new_leader_finishes_what_the_last_began),
+	  FLAT(a_request_without_an_answer_is_given_time_to_land),
+	  FLAT(only_a_step_with_the_leaders_permit_is_carried_out),
+	  FLAT(the_steps_of_a_storage_go_when_it_is_unmounted))
