@@ -48,7 +48,8 @@ static const char *refusal_text(const struct entry_op *op, int code)
 {
 	switch (code) {
 	case -EROFS:
-		return "its storage is mounted read-only: `acached fs "
+		return "a storage has it that is mounted read-only: `acached "
+		       "fs "
 		       "updateMount --writable` changes that";
 	case -EBUSY:
 		return "it is the top, or something is mounted below it";

@@ -223,8 +223,8 @@ static void serve_draft_read(void *role, struct rpc_call *call,
 	len = req->offset < d->now.len ? d->now.len - req->offset : 0;
 	len = len < req->len ? len : req->len;
 	copy = len ? mem_copy(d->now.bytes + req->offset, len) : NULL;
-	rpc_reply_data(call, &(struct draft_read_reply){ d->now.len }, copy,
-		       len, free, copy);
+	rpc_reply_data(call, &(struct draft_read_reply){ .length = d->now.len },
+		       copy, len, free, copy);
 }
 
 /* Three at a time. */

@@ -115,3 +115,6 @@ check_PROGRAMS += %D%/test_interest
 check_PROGRAMS += %D%/test_serve_entry
 %C%_test_serve_entry_SOURCES = %D%/test_serve_entry.c $(MASTER_FIXTURE)
 %C%_test_serve_entry_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_serve_write
+%C%_test_serve_write_SOURCES = %D%/test_serve_write.c $(MASTER_FIXTURE)
+%C%_test_serve_write_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)

@@ -21,7 +21,11 @@ static void on_create(struct rpc_pending *p, int code, const void *reply)
 static int create(const char *path, uint32_t mode)
 {
 	const struct create_request req = {
-		{ 9, ++f.sequence }, at(path), mode, 5, 6, false,
+		.origin = { 9, ++f.sequence },
+		.at = at(path),
+		.mode = mode,
+		.uid = 5,
+		.gid = 6,
 	};
 
 	begin();
@@ -40,7 +44,9 @@ static void on_rename(struct rpc_pending *p, int code, const void *reply)
 static int move(const char *from, const char *to)
 {
 	const struct rename_request req = {
-		{ 9, ++f.sequence }, at(from), at(to), false, false,
+		.origin = { 9, ++f.sequence },
+		.from = at(from),
+		.to = at(to),
 	};
 
 	begin();
@@ -58,9 +64,9 @@ static void on_remove(struct rpc_pending *p, int code,
 static int take(const char *path, enum remove_what what)
 {
 	const struct remove_request req = {
-		{ 9, ++f.sequence },
-		at(path),
-		what,
+		.origin = { 9, ++f.sequence },
+		.at = at(path),
+		.what = what,
 	};
 
 	begin();
@@ -150,7 +156,7 @@ static uint64_t n_inodes(void)
 
 static void what_is_large_is_freed_after_the_answer(void **state ATTR_UNUSED)
 {
-	const struct unmount_request req = { { 9, 1000000 }, str("/m") };
+	const struct unmount_request req = { { 9, 1000000 }, str("/m"), false };
 
 	put_many(9000);
 	assert_int_equal(mount("/m"), 0);

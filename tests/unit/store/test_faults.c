@@ -342,7 +342,7 @@ static void any_failure_anywhere(void **state)
 	teardown(state);
 	for (call = 0; call < N_CALLS; call++)
 		for (after = 0; after < 12; after += 1 + after / 4)
-			for (e = 0; e < 2 + (call == WRITE || call == PWRITE);
+			for (e = 0; e < 2U + (call == WRITE || call == PWRITE);
 			     e++) {
 				fault.on = false;
 				setup(state);

@@ -1,0 +1,294 @@
+/* Changes in a mount that takes writes: what its storage is asked, and when
+ * they are answered.  There is no worker, so nothing is persisted. */
+
+#include "master_fixture.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+static struct attr attr;
+static struct write_plan plan;
+static struct applied applied;
+
+static struct path_at at(const char *path)
+{
+	return (struct path_at){ 1, bytes(path) };
+}
+
+static int mount_writable(const char *write_type)
+{
+	const struct mount_option options[] = {
+		{ .key = str(WRITABLE_OPTION), .value = str("true") },
+		{ .key = str(WRITE_TYPE_OPTION),
+		  .value = str(write_type ? write_type : "") },
+	};
+
+	return mount_with("/m", URI, options, write_type ? 2 : 1);
+}
+
+static void on_answer(struct rpc_pending *p, int code, const void *reply)
+{
+	end(p, code);
+	if (code)
+		return;
+	if (p->method == RPC_MASTER_METHOD(create)) {
+		attr = ((const struct create_reply *)reply)->attr;
+		plan = ((const struct create_reply *)reply)->plan;
+		applied = ((const struct create_reply *)reply)->applied;
+	} else if (p->method == RPC_MASTER_METHOD(commit)) {
+		attr = ((const struct commit_reply *)reply)->attr;
+		applied = ((const struct commit_reply *)reply)->applied;
+	} else if (p->method == RPC_MASTER_METHOD(getattr)) {
+		attr = ((const struct getattr_reply *)reply)->attr;
+	}
+}
+
+static void ask(const struct rpc_method *method, const void *request)
+{
+	begin();
+	rpc_call(f.client, method, &f.pending, request, on_answer);
+}
+
+static void begin_create(const char *path, uint32_t type, uint64_t session)
+{
+	ask(RPC_MASTER_METHOD(create),
+	    &(struct create_request){ .origin = { 9, ++f.sequence },
+				      .at = at(path),
+				      .mode = type | 0755,
+				      .session = session });
+}
+
+static int create(const char *path, uint32_t type)
+{
+	begin_create(path, type, 0);
+	return await();
+}
+
+static int move(const char *from, const char *to)
+{
+	ask(RPC_MASTER_METHOD(rename),
+	    &(struct rename_request){ .origin = { 9, ++f.sequence },
+				      .from = at(from),
+				      .to = at(to) });
+	return await();
+}
+
+static int take(const char *path, enum remove_what what)
+{
+	ask(RPC_MASTER_METHOD(remove),
+	    &(struct remove_request){ .origin = { 9, ++f.sequence },
+				      .at = at(path),
+				      .what = what });
+	return await();
+}
+
+static int commit(uint64_t sequence, uint64_t ino, uint64_t length)
+{
+	static const uint32_t worker = 5;
+
+	ask(RPC_MASTER_METHOD(commit),
+	    &(struct commit_request){ .origin = { 8, sequence },
+				      .ino = ino,
+				      .staged = { sequence, 1, { &worker, 1 } },
+				      .length = length,
+				      .type = WRITE_ASYNC_THROUGH });
+	return await();
+}
+
+static void what_only_the_storage_knew_is_not_made_again(
+	void **state ATTR_UNUSED)
+{
+	assert_int_equal(mount_writable(NULL), 0);
+	fake_ufs_put(f.bucket, "a/b/x", 1);
+	fake_ufs_put(f.bucket, "full/y", 1);
+	fake_ufs_put(f.bucket, "fuller/y", 1);
+	assert_int_equal(create("/m/a/b/x", S_IFREG), -EEXIST);
+	assert_int_equal(create("/m/a/none/x", S_IFREG), -ENOENT);
+	assert_int_equal(take("/m/full", REMOVE_DIRECTORY), -ENOTEMPTY);
+	assert_int_equal(create("/m/d", S_IFDIR), 0);
+	assert_int_equal(move("/m/d", "/m/fuller"), -ENOTEMPTY);
+}
+
+static void what_is_new_costs_the_storage_no_question(void **state ATTR_UNUSED)
+{
+	uint64_t asked;
+
+	assert_int_equal(mount_writable(NULL), 0);
+	assert_int_equal(create("/m/d", S_IFDIR), 0);
+	asked = n_stats() + n_lists();
+	sim_run(f.loop, 60000);
+	assert_int_equal(stat_path("/m/d/f", true), -ENOENT);
+	assert_int_equal(create("/m/d/f", S_IFREG), 0);
+	assert_int_equal(stat_path("/m/d/f", true), 0);
+	assert_int_equal(list_after("/m/d", 0, 0, true), 0);
+	assert_int_equal(f.n, 1);
+	assert_int_equal(n_stats() + n_lists(), asked);
+}
+
+static void what_was_removed_is_not_found_again(void **state ATTR_UNUSED)
+{
+	fake_ufs_put(f.bucket, "x", 1);
+	assert_int_equal(mount_writable(NULL), 0);
+	assert_int_equal(take("/m/x", REMOVE_FILE), 0);
+	sim_run(f.loop, 60000);
+	assert_int_equal(stat_path("/m/x", true), -ENOENT);
+	assert_int_equal(list_after("/m", 0, 0, true), 0);
+	assert_int_equal(f.n, 0);
+}
+
+static void a_moved_directory_is_not_shown_in_part(void **state ATTR_UNUSED)
+{
+	fake_ufs_put(f.bucket, "a/known", 1);
+	fake_ufs_put(f.bucket, "a/unknown", 1);
+	assert_int_equal(mount_writable(NULL), 0);
+	assert_int_equal(stat_path("/m/a/known", false), 0);
+	assert_int_equal(move("/m/a", "/m/b"), 0);
+	assert_int_equal(stat_path("/m/b/known", false), 0);
+	assert_int_equal(stat_path("/m/a/unknown", false), -ENOENT);
+	begin();
+	rpc_call(f.client, RPC_MASTER_METHOD(list), &f.pending,
+		 &(struct list_request){ .path = bytes("/m/b") }, on_list);
+	sim_run(f.loop, 100000);
+	assert_int_equal(f.calls, 0);
+	sim_run(f.loop, 30000);
+	assert_int_equal(f.code, -ETIMEDOUT);
+	assert_non_null(strstr(f.text, "has not followed"));
+}
+
+static void a_directory_that_is_written_is_asked_only_for_what_is_missed(
+	void **state ATTR_UNUSED)
+{
+	char path[16];
+	uint64_t asked;
+
+	fake_ufs_put(f.bucket, "x", 1);
+	assert_int_equal(mount_writable(NULL), 0);
+	assert_int_equal(list("/m"), 0);
+	asked = n_stats();
+	for (int i = 0; i < 20; i++) {
+		snprintf(path, sizeof(path), "/m/f%d", i);
+		assert_int_equal(create(path, S_IFREG), 0);
+		sim_run(f.loop, 1000);
+		if (i == 10) {
+			fake_ufs_put(f.bucket, "foreign", 1);
+			assert_int_equal(stat_path("/m/foreign", false),
+					 -ENOENT);
+		}
+	}
+	assert_int_equal(n_stats(), asked);
+	assert_int_equal(stat_path("/m/foreign", false), 0);
+}
+
+static void writing_goes_on_while_the_storage_is_away(void **state ATTR_UNUSED)
+{
+	fake_ufs_put(f.bucket, "listed/x", 1);
+	fake_ufs_put(f.bucket, "unlisted/x", 1);
+	assert_int_equal(mount_writable(NULL), 0);
+	assert_int_equal(list("/m/listed"), 0);
+	assert_int_equal(stat_path("/m/unlisted", false), 0);
+	sim_run(f.loop, 60000);
+	fake_ufs_fail(f.bucket, 0, 1000, -EIO);
+	assert_int_equal(create("/m/listed/f", S_IFREG), 0);
+	assert_int_equal(create("/m/unlisted/x", S_IFREG), -EIO);
+}
+
+static void the_nearest_write_type_holds(void **state ATTR_UNUSED)
+{
+	assert_int_equal(mount_writable("sometimes"), -EINVAL);
+	assert_int_equal(mount_writable(NULL), 0);
+	assert_int_equal(create("/m/a", S_IFREG), 0);
+	assert_int_equal(plan.type, WRITE_ASYNC_THROUGH);
+	assert_int_equal(plan.durable, 1);
+	assert_int_equal(mount_writable("CACHE_THROUGH"), 0);
+	assert_int_equal(create("/m/d", S_IFDIR), 0);
+	assert_int_equal(create("/m/d/b", S_IFREG), 0);
+	assert_int_equal(plan.type, WRITE_CACHE_THROUGH);
+	ask(RPC_MASTER_METHOD(set_rule),
+	    &(struct set_rule_request){ .origin = { 9, ++f.sequence },
+					.path = bytes("/m/d"),
+					.given = GIVEN_WRITE_TYPE,
+					.rules.write_type = WRITE_MUST_CACHE });
+	assert_int_equal(await(), 0);
+	assert_int_equal(create("/m/d/c", S_IFREG), 0);
+	assert_int_equal(plan.type, WRITE_MUST_CACHE);
+	assert_int_equal(attr.persistence, NOT_PERSISTED);
+}
+
+static void a_storage_that_cannot_write_is_not_mounted_writable(
+	void **state ATTR_UNUSED)
+{
+	fake_ufs_set_read_only(f.bucket);
+	assert_int_equal(mount_writable(NULL), -EROFS);
+	assert_non_null(strstr(f.text, "leave out --writable"));
+}
+
+static void a_repeated_commit_is_not_told_a_later_version(
+	void **state ATTR_UNUSED)
+{
+	uint64_t ino, first;
+
+	assert_int_equal(mount_writable(NULL), 0);
+	assert_int_equal(create("/m/f", S_IFREG), 0);
+	ino = attr.id;
+	assert_int_equal(commit(1, ino, 10), 0);
+	assert_int_equal(attr.ino, ino);
+	assert_false(applied.all);
+	first = attr.id;
+	assert_int_equal(commit(2, ino, 20), 0);
+	assert_int_not_equal(attr.id, first);
+	assert_int_equal(attr.persistence, LOST); /* there is no such worker */
+	assert_int_equal(commit(1, ino, 10), 0);
+	assert_int_equal(attr.id, first);
+	assert_int_equal(attr.length, 10);
+	assert_true(applied.all);
+}
+
+/* It takes a lease on the listing of a directory, and acknowledges nothing. */
+static void begin_silent_session(uint64_t session, const char *dir)
+{
+	ask(RPC_MASTER_METHOD(renew),
+	    &(struct renew_request){ .session = session });
+	assert_int_equal(await(), 0);
+	ask(RPC_MASTER_METHOD(list),
+	    &(struct list_request){ .path = bytes(dir), .session = session });
+	assert_int_equal(await(), 0);
+}
+
+static bool is_answered_at_once(const char *path, uint64_t session)
+{
+	begin_create(path, S_IFREG, session);
+	sim_run(f.loop, 100);
+	if (f.calls)
+		return f.code == 0;
+	sim_run(f.loop, LEASE_MS);
+	assert_int_equal(f.calls, 1);
+	return false;
+}
+
+static void a_change_waits_only_for_others_whom_it_concerns(
+	void **state ATTR_UNUSED)
+{
+	assert_int_equal(mount_writable(NULL), 0);
+	assert_int_equal(create("/m/a", S_IFDIR), 0);
+	assert_int_equal(create("/m/b", S_IFDIR), 0);
+	begin_silent_session(1, "/m/a");
+	begin_silent_session(2, "/m/b");
+	assert_true(is_answered_at_once("/m/a/x", 1));
+	assert_true(applied.position && applied.changes.n);
+	assert_true(is_answered_at_once("/m/b/x", 2));
+	assert_false(is_answered_at_once("/m/a/y", 2));
+}
+
+TEST_MAIN(
+	TEST_WITH(what_only_the_storage_knew_is_not_made_again),
+	TEST_WITH(what_is_new_costs_the_storage_no_question),
+	TEST_WITH(what_was_removed_is_not_found_again),
+	TEST_WITH(a_moved_directory_is_not_shown_in_part),
+	TEST_WITH(a_directory_that_is_written_is_asked_only_for_what_is_missed),
+	TEST_WITH(writing_goes_on_while_the_storage_is_away),
+	TEST_WITH(the_nearest_write_type_holds),
+	TEST_WITH(a_storage_that_cannot_write_is_not_mounted_writable),
+	TEST_WITH(a_repeated_commit_is_not_told_a_later_version),
+	TEST_WITH(a_change_waits_only_for_others_whom_it_concerns))
