@@ -133,10 +133,29 @@ static void reply(struct entry_op *op, const struct outcome *o)
 	}
 }
 
+/* Of the entries that have changed and are still there, without versions. */
+static size_t attrs_of_changes(const struct term *t,
+			       const struct change *changes, size_t n,
+			       struct attr *out)
+{
+	char version[VERSION_MAX];
+	struct inode_view v;
+	size_t found = 0;
+
+	for (size_t i = 0; i < n; i++) {
+		if (!changes[i].id || namespace_get(tree(t), changes[i].id, &v))
+			continue;
+		out[found] = attr_of(t, &v, version);
+		out[found++].version = (schema_bytes){ 0 };
+	}
+	return found;
+}
+
 static void succeed(struct entry_op *op, const struct namespace_result *res)
 {
 	const size_t n = op->session ? res->n_changes : 0;
 	struct change *changes = mem_array(n + 1, sizeof(*changes));
+	struct attr *attrs = mem_array(n + 1, sizeof(*attrs));
 	struct outcome o = {
 		.id = res->id,
 		.applied = { .changes = { changes, n },
@@ -153,6 +172,8 @@ static void succeed(struct entry_op *op, const struct namespace_result *res)
 	for (size_t i = 0; i < res->n_changes; i++)
 		if (!res->changes[i].id)
 			loader_note_written(&t->loader, res->changes[i].dir);
+	o.applied.attrs.at = attrs;
+	o.applied.attrs.n = attrs_of_changes(t, changes, n, attrs);
 	describe(op, &o, version);
 	if (!o.applied.position && op->record.type == JOURNAL_remove)
 		o.applied.position = t->o.changes->position;
@@ -160,6 +181,7 @@ static void succeed(struct entry_op *op, const struct namespace_result *res)
 			     res->n_changes || res->changed_all);
 	reply(op, &o);
 	free(changes);
+	free(attrs);
 }
 
 static void on_again(struct timer *timer)
