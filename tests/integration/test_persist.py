@@ -82,7 +82,7 @@ def test_files_directories_and_renames_reach_a_directory(clusters, workdir):
     os.mkdir(top)
     w = Writing(clusters())
     w.fs("mount", "--writable", "/m", "file://" + top)
-    w.fs("mkdir", "/m/d/empty")
+    w.fs("mkdir", "-p", "/m/d/empty")
     body = w.write("d/a", 3 * MIB + 1)
     w.write("d/b", 10)
     w.persist()

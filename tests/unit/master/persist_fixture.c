@@ -284,6 +284,16 @@ void move(const char *from, const char *to)
 	ask(f.client, RPC_MASTER_METHOD(rename), &req, on_any);
 }
 
+void exchange(const char *one, const char *other)
+{
+	const struct rename_request req = { .origin = origin(),
+					    .from = at(one),
+					    .to = at(other),
+					    .exchange = true };
+
+	ask(f.client, RPC_MASTER_METHOD(rename), &req, on_any);
+}
+
 void take_away(const char *path, enum remove_what what)
 {
 	const struct remove_request req = { .origin = origin(),

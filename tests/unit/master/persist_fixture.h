@@ -37,6 +37,7 @@ void commit(uint64_t ino, uint64_t content, size_t length, unsigned workers,
 uint64_t write_file(const char *path, uint64_t content, size_t length,
 		    unsigned workers);
 void move(const char *from, const char *to);
+void exchange(const char *one, const char *other);
 void take_away(const char *path, enum remove_what what);
 void set_mode(const char *path, uint32_t mode);
 

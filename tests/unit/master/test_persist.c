@@ -156,6 +156,40 @@ static void what_must_be_cached_is_put_only_if_all_is_asked_for(
 	assert_stored("d/a", 1, 10);
 }
 
+static void a_file_that_is_being_written_is_not_put_empty(
+	void **state ATTR_UNUSED)
+{
+	create("a", S_IFREG | 0644, true);
+	assert_true(persist_once("", true, 0).done);
+	assert_string_equal(bucket_paths(), "");
+}
+
+static void who_waits_for_one_file_passes_a_long_backlog(
+	void **state ATTR_UNUSED)
+{
+	enum { FILES = 22000 };
+	struct persist_reply r;
+	char path[32];
+	unsigned i;
+
+	create("d", S_IFDIR | 0755, false);
+	persist("d");
+	slow_bucket(4000);
+	for (i = 0; i < FILES; i++) {
+		snprintf(path, sizeof(path), "d/%u", i);
+		create(path, S_IFREG | 0644, false);
+	}
+	assert_in_range(steps().made - steps().ended, 1000, 3000);
+	write_file("a", 1, 10, FIRST);
+	assert_in_range(persist("a"), 4000, 4100);
+	r = persist_once("d", false, 0);
+	assert_in_range(r.entries, FILES - 3000, FILES);
+	slow_bucket(0);
+	persist("d");
+	assert_int_equal(bucket()->puts, FILES + 1);
+	assert_int_equal(steps().made, steps().ended);
+}
+
 static void a_path_that_is_not_there_is_refused(void **state ATTR_UNUSED)
 {
 	const struct persist_request req = { .at = { NAMESPACE_ROOT,
@@ -459,6 +493,8 @@ TEST_MAIN(FLAT(a_file_is_put_a_short_while_after_its_commit),
 	  FLAT(who_waits_gets_the_commit_that_came_during_a_put),
 	  FLAT(later_changes_are_not_waited_for),
 	  FLAT(what_must_be_cached_is_put_only_if_all_is_asked_for),
+	  FLAT(a_file_that_is_being_written_is_not_put_empty),
+	  FLAT(who_waits_for_one_file_passes_a_long_backlog),
 	  FLAT(a_path_that_is_not_there_is_refused),
 	  FLAT(a_renamed_file_is_moved_and_keeps_its_version),
 	  DIRS(a_renamed_file_is_moved_and_keeps_its_version),
