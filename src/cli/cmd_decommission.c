@@ -10,7 +10,7 @@
 #include "cli/text.h"
 
 #define LOOK_MS  500
-#define GIVEN_UP 3 /* times in a row that nothing more could be copied */
+#define STUCK_MS 15000 /* three times in a row nothing more was copied */
 
 struct look {
 	struct cli *cli;
@@ -78,16 +78,64 @@ static int look_once(struct look *l, uint64_t rate)
 	return rate ? cli_call(l->cli, client_rebalance(rate), NULL, NULL) : 0;
 }
 
+/* What would be lost if the worker were stopped now comes before all else. */
+static int await_unpersisted(struct look *l)
+{
+	const struct replication_reply *r = &l->last;
+	uint64_t said = 0, stuck_ms = 0, open = 0;
+	bool stuck;
+
+	for (;; pause_ms(LOOK_MS)) {
+		if (look_once(l, 0))
+			return cli_failed(l->cli);
+		if (!r->unpersisted_files && !r->open_drafts)
+			return CLI_DONE;
+		if (r->unpersisted_files)
+			print_left(l->cli, "are only there, and not persisted",
+				   r->unpersisted_files, r->unpersisted_bytes,
+				   &said);
+		else if (r->open_drafts != open && !l->cli->json)
+			fprintf(l->cli->errors,
+				"%llu files are being written there\n",
+				(unsigned long long)r->open_drafts);
+		stuck = r->unpersisted_failed == r->unpersisted_files &&
+			r->open_drafts >= open;
+		open = r->open_drafts;
+		stuck_ms = stuck ? stuck_ms + LOOK_MS : 0;
+		if (stuck_ms > STUCK_MS)
+			break;
+	}
+	if (r->unpersisted_files)
+		cli_fail(l->cli,
+			 "worker %u must not be stopped: %llu files are not "
+			 "persisted, and no other worker takes them; make room "
+			 "there, or use `acached fs persist`",
+			 l->worker, (unsigned long long)r->unpersisted_files);
+	else
+		cli_fail(l->cli,
+			 "worker %u must not be stopped: %llu files are being "
+			 "written there; ask again when they are closed",
+			 l->worker, (unsigned long long)r->open_drafts);
+	return CLI_PARTLY;
+}
+
 /* Until all is copied from `worker`, or moved at `rate`, or no more can be. */
 static int await_copies(struct cli *cli, uint32_t worker, uint64_t rate)
 {
 	struct look l = { .cli = cli, .worker = worker };
 	const bool moves = rate > 0;
 	uint64_t said = 0, files, bytes, stuck = 0;
+	int rv;
 
 	for (;;) {
 		if (look_once(&l, rate))
 			return cli_failed(cli);
+		if (!moves &&
+		    (l.last.unpersisted_files || l.last.open_drafts)) {
+			rv = await_unpersisted(&l);
+			if (rv)
+				return rv;
+		}
 		files = moves ? l.last.move_files : l.last.retire_files;
 		bytes = moves ? l.last.move_bytes : l.last.retire_bytes;
 		if (l.last.settled && !moves && !l.live) {
@@ -105,7 +153,7 @@ static int await_copies(struct cli *cli, uint32_t worker, uint64_t rate)
 				   moves ? "are not at home" : "are only there",
 				   files, bytes, &said);
 		stuck = l.last.failed && l.last.failed >= files ? stuck + 1 : 0;
-		if (stuck * LOOK_MS > GIVEN_UP * 5000) {
+		if (stuck * LOOK_MS > STUCK_MS) {
 			fprintf(cli->errors,
 				"%llu files cannot be copied: is there room on "
 				"the other workers?\n",

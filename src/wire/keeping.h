@@ -12,33 +12,34 @@
 #define KEEP_DRAFTS_MAX 1000 /* of one call */
 
 /* A draft of the file `ino`.  `id`, unless it is 0: the version that is its
- * content after edit number `mark`. */
-#define DRAFT_INFO(F) \
-	F(u64, draft) \
-	F(u64, ino)   \
-	F(u64, id)    \
-	F(u64, mark)  \
-	F(bool, damaged)
+ * content after edit number `mark`.  `open`: a writer may yet commit it. */
+#define DRAFT_INFO(F)    \
+	F(u64, draft)    \
+	F(u64, ino)      \
+	F(u64, id)       \
+	F(u64, mark)     \
+	F(bool, damaged) \
+	F(bool, open)
 
 /*
  * Which of a worker's drafts are `unneeded`: no file, step or reader has its
- * bytes there.  `cached`: those of their `id`s that are to stay as cached
- * files, in the same order, without path and version.  `crowded`: writers wait
- * for room.  -EPROTO: the master is not of `cluster`.
+ * bytes there.  Those with an `id` stay as cached files, which `cached` has in
+ * the same order, without path and version.  `crowded`: writers wait for
+ * room.  -EPROTO: the master is not of `cluster`.
  */
 #define KEEP_REQUEST(F)             \
 	F(bytes, cluster)           \
 	F(u32, worker)              \
 	F(draft_info_array, drafts) \
 	F(bool, crowded)
-#define KEEP_REPLY(F) F(u64_array, unneeded) F(file_info_array, cached)
+#define KEEP_REPLY(F) F(draft_info_array, unneeded) F(file_info_array, cached)
 
 /* Numbers 58 to 60. */
 #define KEEPING_LEADER_CALLS(C) C(58, keep, KEEP_REQUEST, KEEP_REPLY)
 
 /* These drafts may be unneeded by now, or any may with `all`: the worker asks.
- * An `id` is that of a version that was persisted. */
-#define DRAFTS_SPARE_REQUEST(F) F(draft_info_array, drafts) F(bool, all)
+ */
+#define DRAFTS_SPARE_REQUEST(F) F(u64_array, drafts) F(bool, all)
 #define DRAFTS_SPARE_REPLY(F)   F(bool, taken)
 
 /* `lacking`: those of `drafts` that the worker does not have sealed up to their

@@ -237,6 +237,7 @@ static void on_reported(struct cluster_call *call, int code, const void *reply)
 		c->id = 0;
 	else
 		listeners_tell(w);
+	keeping_beat(w);
 	control_beat_after(w, news_count(news) || !taken ? 0
 			      : c->news_waits            ? NEWS_MS
 							 : c->heartbeat_ms);
@@ -292,6 +293,7 @@ static void on_registered(struct cluster_call *call, int code,
 		w->o.registered(w->o.owner);
 	c->id = w->cluster.self = r->id;
 	listeners_lead(w, r->master, r->heard);
+	keeping_registered(w);
 	c->block_size = r->block_size;
 	c->heartbeat_ms = r->heartbeat_ms ? r->heartbeat_ms : HEARTBEAT_MS;
 	/* However it is numbered: a master without its state has begun anew. */

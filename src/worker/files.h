@@ -38,6 +38,7 @@ struct file {
 		unsigned n_workers;
 	} staged;
 	bool changing;   /* as file_info has it */
+	bool replaced;   /* The master does not follow it to other places. */
 	char *next_path; /* NULL: it stays at `path` */
 	unsigned moves;  /* times that any of these was found to be another */
 	unsigned asks;   /* questions that the master has been put */

@@ -62,6 +62,7 @@ void history_note_open(struct worker *w, uint64_t file, bool complete,
 	struct history_entry *r = history_entry(&w->history, file);
 
 	r->open_ms = worker_wall_ms(w);
+	r->open_loop_ms = loop_now_ms(w->loop);
 	r->hit = complete;
 	r->outcome_at_open = partly ? OUTCOME_CACHED : r->outcome;
 	r->error_at_open = r->error;

@@ -37,7 +37,8 @@ enum outcome {
 
 struct history_entry {
 	uint64_t file;
-	uint64_t open_ms; /* 0: not opened */
+	uint64_t open_ms;      /* 0: not opened */
+	uint64_t open_loop_ms; /* the same moment by the loop's clock */
 	bool hit;
 	enum outcome outcome, outcome_at_open;
 	int error, error_at_open; /* of OUTCOME_FAILED */

@@ -21,6 +21,9 @@
 /* Ten times as long as clients take to say it again (CLIENT_IN_USE_MS). */
 #define KEEP_MS 30000
 
+/* From an open until its client has named it, also on a busy host. */
+#define UNNAMED_MS 6000
+
 /* Versions that end in one turn of the loop. */
 #define ENDS_A_TURN 1000
 
@@ -154,6 +157,40 @@ void serve_stale(void *role, struct rpc_call *call, const void *request)
 	reply.next = at;
 	reply.more = i == STALE_PAGE;
 	rpc_reply(call, &reply);
+}
+
+/* Whether a client may not have had its turn yet to name it. */
+static bool was_just_opened(const struct worker *w, uint64_t file)
+{
+	const struct history_entry *h = history_get(&w->history, file);
+
+	return h && h->open_ms &&
+	       h->open_loop_ms + UNNAMED_MS > loop_now_ms(w->loop);
+}
+
+void serve_readers(void *role, struct rpc_call *call, const void *request)
+{
+	const struct readers_request *req = request;
+	uint64_t *ids = mem_array(req->ids.n + 1, sizeof(*ids)), ago_ms;
+	uint32_t *named_ms = mem_array(req->ids.n + 1, sizeof(*named_ms));
+	const struct worker *w = role;
+	const struct version *v;
+	size_t i, n = 0;
+
+	for (i = 0; i < req->ids.n; i++) {
+		ids[n] = req->ids.at[i];
+		v = map_get(&w->in_use.by_file, ids[n]);
+		ago_ms = v && v->open
+				 ? loop_now_ms(w->loop) + KEEP_MS - v->until_ms
+				 : UINT64_MAX;
+		if (ago_ms < READERS_MS)
+			named_ms[n++] = (uint32_t)ago_ms;
+		else if (was_just_opened(w, ids[n]))
+			named_ms[n++] = UINT32_MAX;
+	}
+	rpc_reply(call, &(struct readers_reply){ { ids, n }, { named_ms, n } });
+	free(ids);
+	free(named_ms);
 }
 
 struct suspicion {

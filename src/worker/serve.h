@@ -16,6 +16,7 @@ void serve_fetch_ahead(void *role, struct rpc_call *call, const void *request);
 void serve_busiest(void *role, struct rpc_call *call, const void *request);
 void serve_known_set(void *role, struct rpc_call *call, const void *request);
 void serve_stale(void *role, struct rpc_call *call, const void *request);
+void serve_readers(void *role, struct rpc_call *call, const void *request);
 void serve_worker_probe(void *role, struct rpc_call *call, const void *request);
 void serve_heed(void *role, struct rpc_call *call, const void *request);
 void serve_fsck_store(void *role, struct rpc_call *call, const void *request);

@@ -472,6 +472,8 @@ static void on_asked_again(struct file_wait *wait, int code,
 		   !fetch->tried.at_next) {
 		fetch->tried.at_next = true;
 		mount_get(f->w, &fetch->mount_wait, f->mount);
+	} else if (f->replaced && may_go_on) {
+		source_believe(fetch);
 	} else {
 		source_defer(fetch,
 			     "it is being moved or changed in its storage");

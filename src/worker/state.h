@@ -20,6 +20,7 @@
  *	history.h  why opens were hits or misses
  *	grants.h   who holds which descriptor
  *	in_use.h   versions that somebody has open
+ *	keeping.h  which drafts are needed no more
  *	busiest.h  what is opened most
  *	heat.h     how much each block is used
  *	pace.h     how fast a load may fetch
@@ -46,6 +47,7 @@
 #include "worker/grants.h"
 #include "worker/history.h"
 #include "worker/in_use.h"
+#include "worker/keeping.h"
 #include "worker/mounts.h"
 #include "worker/pace.h"
 #include "worker/passing.h"
@@ -81,6 +83,7 @@ struct worker {
 	struct history history;
 	struct grants grants;
 	struct in_use in_use;
+	struct keeping keeping;
 	struct pins pins;
 	struct store_tier counted[N_TIERS]; /* by tiers_count() */
 

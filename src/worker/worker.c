@@ -119,6 +119,7 @@ int worker_start(struct worker **out, const struct worker_options *o,
 	list_init(&w->patience.link);
 	listeners_init(&w->control.listeners);
 	in_use_start(w);
+	keeping_start(w);
 	copies_start(w);
 	yield_init(&w->yield, w->loop);
 	budget_open(w);
@@ -227,6 +228,7 @@ void worker_stop(struct worker *w, void (*stopped)(void *owner, bool all),
 		 void *owner)
 {
 	w->stopping = true;
+	keeping_stop(w);
 	w->stopped = stopped;
 	w->stopped_owner = owner;
 	prefetch_stop(w);
@@ -253,6 +255,7 @@ void worker_free(struct worker *w)
 	history_close(&w->history);
 	busiest_close(&w->busiest);
 	pins_close(w);
+	keeping_close(w);
 	passing_close(w);
 	control_close(w);
 	cluster_close(&w->cluster);

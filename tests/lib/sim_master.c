@@ -97,6 +97,7 @@ void sim_master_start(struct sim_master *s)
 	o.checkpoint_bytes = s->checkpoint_bytes;
 	o.block_size = s->block_size ? s->block_size : (uint64_t)256 << 20;
 	o.key = s->key;
+	o.durable = s->durable;
 	if (s->member) {
 		snprintf(s->address, sizeof(s->address), "%s",
 			 sim_address(s->member));

@@ -23,6 +23,7 @@ struct sim_master {
 	struct loop *near;  /* a loop on the clock to be used */
 	const uint8_t *key; /* 32 bytes, or NULL */
 	uint64_t block_size;
+	unsigned durable;          /* replication.durable; 0: one */
 	uint64_t checkpoint_bytes; /* 0: the default */
 	uint64_t clock_back_ms;    /* its wall clock is so much behind */
 	unsigned member; /* of several: 1, 2, ...; its address is sim_address()

@@ -78,8 +78,9 @@ void serve_replication(void *role, struct rpc_call *call, const void *request)
 		return;
 	if (req->rebalance)
 		replicator_rebalance(&t->replicator, req->rate);
+	const struct durable_state staged = durable_state(&t->keeper.durable);
 	const struct replication_reply reply = {
-		.settled = s->settled,
+		.settled = s->settled && staged.settled,
 		.looked = !t->replicator.looking,
 		.rule_files = s->rule_files,
 		.retire_files = s->retire_files,
@@ -87,6 +88,10 @@ void serve_replication(void *role, struct rpc_call *call, const void *request)
 		.move_files = s->move_files,
 		.move_bytes = s->move_bytes,
 		.failed = s->failed,
+		.unpersisted_files = staged.only.files,
+		.unpersisted_bytes = staged.only.bytes,
+		.unpersisted_failed = staged.only.failed,
+		.open_drafts = staged.open_drafts,
 	};
 	rpc_reply(call, &reply);
 }

@@ -55,8 +55,10 @@ static void add_next(struct term *t, struct file_infos *infos,
 void serve_file(void *role, struct rpc_call *call, const void *request)
 {
 	const struct file_request *req = request;
-	struct file_reply reply = { .live = true };
 	struct term *t = role;
+	const struct file_info *replaced =
+		replaced_get(&t->keeper.replaced, req->id);
+	struct file_reply reply = { .live = !replaced };
 	uint32_t holders[FILE_HOLDERS];
 	struct file_infos infos;
 	struct inode_view v;
@@ -65,17 +67,20 @@ void serve_file(void *role, struct rpc_call *call, const void *request)
 	infos.n = 0;
 	if (!rv)
 		rv = add_file(t, &infos, &v);
-	if (rv) {
+	if (!rv) {
+		add_next(t, &infos, &v, req->next);
+	} else if (replaced) {
+		infos.at[infos.n++] = *replaced;
+	} else {
 		rpc_fail_err(call, rv, NULL);
 		return;
 	}
-	add_next(t, &infos, &v, req->next);
 	reply.file = infos.at[0];
 	reply.next.at = infos.at + 1;
 	reply.next.n = infos.n - 1;
 	reply.holders.at = holders;
 	reply.holders.n =
-		workers_holders(&t->workers, v.id, holders, FILE_HOLDERS);
+		workers_holders(&t->workers, req->id, holders, FILE_HOLDERS);
 	reply.epoch = t->workers.epoch;
 	rpc_reply(call, &reply);
 }

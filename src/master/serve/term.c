@@ -45,8 +45,10 @@ static void on_workers(void *owner)
 	struct term *t = owner;
 
 	persister_workers_changed(&t->persister);
-	if (!t->gathering.waiting)
-		replicator_look(&t->replicator, BACK_MS);
+	if (t->gathering.waiting)
+		return;
+	replicator_look(&t->replicator, BACK_MS);
+	durable_look(&t->keeper.durable, BACK_MS);
 }
 
 /* Effects of what was applied. */
@@ -59,6 +61,7 @@ void term_applied(struct term *t, const struct journal_record *record,
 	if (res->code)
 		return;
 	sessions_applied(&t->sessions, res);
+	keeper_applied(&t->keeper, record, res);
 	reclaimer_look(&t->reclaimer);
 	persister_applied(&t->persister, record);
 	namespace_totals(tree(t), &totals);
@@ -66,6 +69,8 @@ void term_applied(struct term *t, const struct journal_record *record,
 	if (record->type == JOURNAL_decommission)
 		workers_retire(&t->workers, record->decommission.worker,
 			       !record->decommission.back);
+	if (record->type == JOURNAL_decommission)
+		durable_look(&t->keeper.durable, 0);
 	if (record->type == JOURNAL_decommission ||
 	    record->type == JOURNAL_rule)
 		replicator_look(&t->replicator, 0);
@@ -182,10 +187,18 @@ static void init_parts(struct term *t)
 	workers_init(&t->workers, &workers);
 	journal_numbers(t->o.journal, &numbers);
 	workers_lead(&t->workers, numbers.begun);
+	keeper_init(&t->keeper, t->o.journal, &t->workers, t->o.durable);
 	heeder_init(&t->heeder, t->o.loop, &t->workers);
 	expiry_init(&t->expiry, t->o.loop, t->o.journal, &t->workers);
 	jobs_init(&t->jobs, &jobs);
 	reclaimer_init(&t->reclaimer, t->o.loop, t->o.journal);
+}
+
+static bool holds_step(void *owner, const struct step_view *step, bool awaited)
+{
+	const struct term *t = owner;
+
+	return replaced_holds(&t->keeper.replaced, step, awaited);
 }
 
 static void begin_persisting(struct term *t)
@@ -195,6 +208,7 @@ static void begin_persisting(struct term *t)
 		.journal = t->o.journal,
 		.loader = &t->loader,
 		.workers = &t->workers,
+		.holds = holds_step,
 		.owner = t,
 	};
 
@@ -252,8 +266,9 @@ static bool is_quiet(const struct term *t)
 	return !t->calls && !t->reclaimer.waiting && jobs_idle(&t->jobs) &&
 	       lock_keeper_idle(&t->locks) && heeder_idle(&t->heeder) &&
 	       expiry_idle(&t->expiry) && persister_idle(&t->persister) &&
-	       loader_idle(&t->loader) && syncer_idle(&t->syncer) &&
-	       replicator_idle(&t->replicator) && sessions_idle(&t->sessions);
+	       keeper_idle(&t->keeper) && loader_idle(&t->loader) &&
+	       syncer_idle(&t->syncer) && replicator_idle(&t->replicator) &&
+	       sessions_idle(&t->sessions);
 }
 
 static void on_look(struct timer *timer)
@@ -280,6 +295,7 @@ void term_end(struct term *t, uint64_t drain_ms, void (*ended)(void *owner),
 	jobs_stop(&t->jobs);
 	persister_stop(&t->persister);
 	heeder_stop(&t->heeder);
+	keeper_stop(&t->keeper);
 	syncer_stop(&t->syncer);
 	sessions_stop(&t->sessions);
 	lock_keeper_stop(&t->locks);
@@ -307,6 +323,7 @@ void term_free(struct term *t)
 	lock_keeper_close(&t->locks);
 	heeder_close(&t->heeder);
 	persister_close(&t->persister);
+	keeper_close(&t->keeper);
 	workers_close(&t->workers);
 	replicator_close(&t->replicator);
 	loader_close(&t->loader);

@@ -10,6 +10,7 @@
 #pragma once
 
 #include "master/jobs/jobs.h"
+#include "master/keeping/keeper.h"
 #include "master/leases/locks.h"
 #include "master/leases/sessions.h"
 #include "master/metadata/loader.h"
@@ -63,6 +64,7 @@ struct term {
 	struct reclaimer reclaimer;
 	struct replicator replicator;
 	struct persister persister;
+	struct keeper keeper;
 	unsigned calls; /* that are not answered yet */
 
 	/* Until the workers that the journal knows have come back, who asks for

@@ -59,3 +59,6 @@ check_PROGRAMS += %D%/test_yield
 check_PROGRAMS += %D%/test_scans
 %C%_test_scans_SOURCES = %D%/test_scans.c $(WORKER_FIXTURE)
 %C%_test_scans_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_keeping
+%C%_test_keeping_SOURCES = %D%/test_keeping.c $(WORKER_FIXTURE)
+%C%_test_keeping_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)

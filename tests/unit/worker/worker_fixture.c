@@ -200,7 +200,16 @@ static void serve_quorum(void *role ATTR_UNUSED, struct rpc_call *call,
 	rpc_reply(call, &reply);
 }
 
+static void serve_keep(void *role, struct rpc_call *call, const void *request)
+{
+	if (f.keep)
+		f.keep(role, call, request);
+	else
+		rpc_reply(call, &(struct keep_reply){ 0 });
+}
+
 static const rpc_handler handlers[] = {
+	[MASTER_CALL_keep] = serve_keep,
 	[MASTER_CALL_register_worker] = serve_register,
 	[MASTER_CALL_heartbeat] = serve_heartbeat,
 	[MASTER_CALL_workers] = serve_workers,

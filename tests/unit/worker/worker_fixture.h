@@ -67,6 +67,7 @@ struct fixture {
 	const char *mount_option; /* the value of one */
 	uint64_t mount_changes;   /* as told with a heartbeat */
 	int file_code;            /* what call file answers, if not 0 */
+	rpc_handler keep;         /* answers that call; NULL: all is needed */
 	bool tells_next;          /* of the files behind it too */
 
 	struct {

@@ -1,0 +1,49 @@
+/*
+ * The keeper: how long workers keep what was written (wire/keeping.h).
+ *
+ * A draft is needed while the present version of its file is staged in it,
+ * while a step that has not ended is, and while somebody may read a replaced
+ * version from it (replaced.h).  Until then it has its copies (durable.h).
+ *
+ * Soft: the next master that leads finds all in the tree, but for the versions
+ * that were replaced.  Master's loop.
+ */
+#pragma once
+
+#include "core/steps.h"
+#include "master/keeping/durable.h"
+#include "master/keeping/replaced.h"
+#include "master/keeping/spare.h"
+
+struct keeper {
+	struct durable durable;
+	struct replaced replaced;
+
+	/* private */
+	struct journal *journal;
+	struct workers *workers;
+	struct spare spare;
+	struct map steps;         /* that name a draft, by number */
+	struct steps_totals seen; /* as of the last record */
+	struct map drafts;        /* that these name, or have named */
+	struct list persisted;    /* The latter; the oldest is the first. */
+};
+
+/* When the term begins, before any further record is applied.  `durable`: so
+ * many workers are to have what is staged. */
+void keeper_init(struct keeper *k, struct journal *journal,
+		 struct workers *workers, unsigned durable);
+/* Begins nothing more; what is under way ends when the workers are stopped. */
+void keeper_stop(struct keeper *k);
+bool keeper_idle(const struct keeper *k);
+void keeper_close(struct keeper *k);
+
+/* For each record that has changed the tree. */
+void keeper_applied(struct keeper *k, const struct journal_record *record,
+		    const struct namespace_result *res);
+
+/* Whether a worker may drop this draft, which is right only while no other
+ * master can lead.  If so `d->id` and `d->mark` say as which version it stays
+ * cached, and `as` what that is; or `d->id` is 0. */
+bool keeper_lets_go(struct keeper *k, uint32_t worker, struct draft_info *d,
+		    struct file_info *as);

@@ -1,0 +1,452 @@
+/*
+ * Keeps replaced versions readable.
+ *
+ * When all goes well: the workers are asked in rounds, all at once, whether
+ * anybody has these versions open.  Most are not, and are forgotten when their
+ * time is over.  Of one that is, the homes of its blocks are asked to `load`
+ * it, and it is asked about each second until it is closed.
+ *
+ * What can fail: a worker does not answer, and nothing is forgotten until it
+ * does or is lost; a load fails, and is tried a few times more while the
+ * storage keeps the version.  A reader of what is gone gets ESTALE.
+ */
+#include "master/keeping/replaced.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "base/mem.h"
+
+#define VERSIONS_MAX (1 << 18) /* More are not remembered. */
+#define ROUND_MAX    10000     /* versions */
+#define ANSWER_MS    1000
+#define READ_MS      1000 /* from one question to the next, while it is open */
+#define LOADS_MAX    3    /* of one version */
+
+/* What is not longer is loaded if it may be open; else only when a client has
+ * named it after its end. */
+#define SMALL_BYTES (UINT64_C(256) << 20)
+
+enum readers { READERS_NONE, READERS_PERHAPS, READERS_CERTAIN };
+
+struct old_version {
+	struct list link;
+	struct file_info info; /* what it points to is ours */
+	uint64_t ended_ms;
+	uint64_t due_ms;      /* of the next question */
+	uint64_t until_ms;    /* It is not forgotten before. */
+	enum readers readers; /* as this round has it */
+	bool holds[HOLDS];
+
+	unsigned tries;   /* to load it */
+	unsigned loading; /* calls of the last try that are not answered */
+	bool loaded;      /* None of them has failed. */
+};
+
+/* A call to one worker; `version` is NULL for the question of a round. */
+struct replaced_call {
+	struct rpc_pending pending;
+	struct replaced *r;
+	struct known_worker *worker;
+	struct old_version *version;
+};
+
+static uint64_t now_ms(const struct replaced *r)
+{
+	return loop_now_ms(r->workers->o.loop);
+}
+
+/* ---- what a version holds ---- */
+
+static void count(struct map *counts, uint64_t key, int by)
+{
+	unsigned *n = map_get(counts, key);
+
+	if (!n) {
+		n = mem_alloc(sizeof(*n));
+		map_put(counts, key, n);
+	}
+	*n += (unsigned)by;
+	if (!*n)
+		free(map_remove(counts, key));
+}
+
+/* FNV-1a.  Two paths with one key only make a step wait in vain. */
+static uint64_t key_with(uint64_t key, uint8_t byte)
+{
+	return (key ^ byte) * UINT64_C(0x100000001b3);
+}
+
+static uint64_t key_of(uint32_t mount, schema_bytes path, size_t len)
+{
+	uint64_t key = UINT64_C(0xcbf29ce484222325) + ((uint64_t)mount << 32);
+	size_t i;
+
+	for (i = 0; i < len; i++)
+		key = key_with(key, ((const uint8_t *)path.ptr)[i]);
+	return key;
+}
+
+/* A directory's move that is due already does not wait: with each further
+ * version below it, it would wait longer. */
+static void set_hold(struct replaced *r, struct old_version *v,
+		     enum replaced_hold hold, bool holds)
+{
+	const schema_bytes path =
+		v->info.next_path.len ? v->info.next_path : v->info.path;
+	size_t len;
+
+	if (v->holds[hold] == holds)
+		return;
+	v->holds[hold] = holds;
+	for (len = 1; len <= path.len; len++)
+		if (len == path.len || ((const char *)path.ptr)[len] == '/')
+			count(&r->paths[hold], key_of(v->info.mount, path, len),
+			      holds ? 1 : -1);
+}
+
+bool replaced_holds(const struct replaced *r, const struct step_view *step,
+		    bool hurried)
+{
+	const struct map *paths =
+		&r->paths[hurried ? HOLD_HURRIED : HOLD_PATIENT];
+	const bool is_dir = S_ISDIR(step->mode);
+
+	if (!paths->used || (is_dir && step->kind != STEP_MOVE &&
+			     step->kind != STEP_DELETE_TREE))
+		return false;
+	return map_get(paths,
+		       key_of(step->mount, step->path, step->path.len)) ||
+	       (!is_dir && step->kind == STEP_MOVE &&
+		map_get(paths, key_of(step->mount, step->to, step->to.len)));
+}
+
+bool replaced_is_in(const struct replaced *r, uint64_t draft)
+{
+	return map_get(&r->drafts, draft) != NULL;
+}
+
+const struct file_info *replaced_get(const struct replaced *r, uint64_t id)
+{
+	const struct old_version *v = map_get(&r->by_id, id);
+
+	return v ? &v->info : NULL;
+}
+
+static void version_forget(struct replaced *r, struct old_version *v)
+{
+	const struct staged *staged = &v->info.staged;
+
+	set_hold(r, v, HOLD_HURRIED, false);
+	set_hold(r, v, HOLD_PATIENT, false);
+	if (staged->draft) {
+		count(&r->drafts, staged->draft, -1);
+		if (!r->stopped && !replaced_is_in(r, staged->draft))
+			spare_tell(r->spare, staged);
+	}
+	list_remove(&v->link);
+	map_remove(&r->by_id, v->info.id);
+	free((void *)(uintptr_t)v->info.path.ptr);
+	free((void *)(uintptr_t)v->info.next_path.ptr);
+	free((void *)(uintptr_t)v->info.version.ptr);
+	free((void *)(uintptr_t)staged->workers.at);
+	free(v);
+}
+
+/* ---- loading ---- */
+
+static struct replaced_call *call_new(struct replaced *r, uint32_t worker,
+				      struct old_version *v)
+{
+	struct replaced_call *c = mem_alloc(sizeof(*c));
+
+	c->pending.fd = -1;
+	c->r = r;
+	c->worker = workers_get(r->workers, worker);
+	c->version = v;
+	return c;
+}
+
+static void on_loaded(struct rpc_pending *p, int code, const void *reply)
+{
+	struct replaced_call *c =
+		container_of(p, struct replaced_call, pending);
+	const struct load_reply *loaded = reply;
+	struct old_version *v = c->version;
+	struct replaced *r = c->r;
+
+	if (!p->answered)
+		peer_unreached(&c->worker->peer, p, code);
+	free(c);
+	r->loads--;
+	v->loaded &= !code && loaded->complete;
+	if (--v->loading)
+		return;
+	set_hold(r, v, HOLD_HURRIED, false);
+	if (v->loaded)
+		set_hold(r, v, HOLD_PATIENT, false);
+}
+
+static void version_load(struct replaced *r, struct old_version *v)
+{
+	const struct workers_options *o = &r->workers->o;
+	const struct worker_set set = workers_set(r->workers);
+	const struct load_request req = { .id = v->info.id };
+	uint32_t *homes = mem_array(set.n + 1, sizeof(*homes));
+	struct block_id block = { .file = v->info.id };
+	struct namespace_totals totals;
+	struct replaced_call *c;
+	unsigned i;
+
+	namespace_totals(o->tree(o->owner), &totals);
+	v->tries++;
+	do {
+		homes[v->loading] = placement_home(&set, block);
+		for (i = 0; homes[i] != homes[v->loading]; i++)
+			;
+		if (i < v->loading || !homes[i])
+			continue;
+		v->loading++;
+		r->loads++;
+		c = call_new(r, homes[i], v);
+		c->pending.deadline_ms = now_ms(r) + REPLACED_PATIENT_MS;
+		rpc_call(peer_rpc(&c->worker->peer), RPC_WORKER_METHOD(load),
+			 &c->pending, &req, on_loaded);
+	} while (totals.block_size && v->loading < set.n &&
+		 ++block.index * totals.block_size < v->info.length);
+	v->loaded = v->loading > 0;
+	free(homes);
+}
+
+static bool wants_load(const struct old_version *v)
+{
+	if (v->loading || v->loaded || v->tries == LOADS_MAX)
+		return false;
+	return v->readers == READERS_CERTAIN ||
+	       (v->readers == READERS_PERHAPS && v->holds[HOLD_HURRIED] &&
+		v->info.length <= SMALL_BYTES);
+}
+
+/* ---- rounds ---- */
+
+static void on_round(struct timer *t);
+
+static void plan_round(struct replaced *r)
+{
+	const struct old_version *first;
+	uint64_t at_ms = UINT64_MAX;
+	unsigned q;
+
+	for (q = 0; q < QUEUES; q++) {
+		if (list_empty(&r->queues[q]))
+			continue;
+		first = list_entry(r->queues[q].next, struct old_version, link);
+		if (first->due_ms < at_ms)
+			at_ms = first->due_ms;
+	}
+	if (r->stopped || r->unanswered || at_ms == UINT64_MAX ||
+	    (!list_empty(&r->round.link) && r->round.at_ms <= at_ms))
+		return;
+	loop_timer_stop(&r->round);
+	loop_timer_start(r->workers->o.loop, &r->round,
+			 at_ms > now_ms(r) ? at_ms - now_ms(r) : 0, on_round);
+}
+
+static void version_queue(struct replaced *r, struct old_version *v,
+			  enum replaced_queue queue)
+{
+	static const uint64_t waits_ms[QUEUES] = {
+		[QUEUE_UNREAD] = REPLACED_MS,
+		[QUEUE_READ] = READ_MS,
+	};
+
+	v->due_ms = now_ms(r) + waits_ms[queue];
+	v->readers = READERS_NONE;
+	list_push_back(&r->queues[queue], &v->link);
+}
+
+/* All workers have said what they know of its readers. */
+static void version_answered(struct replaced *r, struct old_version *v)
+{
+	const uint64_t age_ms = now_ms(r) - v->ended_ms;
+
+	if (wants_load(v))
+		version_load(r, v);
+	if (!v->loading || age_ms >= REPLACED_HURRIED_MS)
+		set_hold(r, v, HOLD_HURRIED, false);
+	if (age_ms >= REPLACED_PATIENT_MS ||
+	    (v->tries == LOADS_MAX && !v->loading &&
+	     now_ms(r) < r->crowded_until_ms))
+		set_hold(r, v, HOLD_PATIENT, false);
+	/* A worker that restarts has to hear of its readers again. */
+	if (v->readers == READERS_CERTAIN || r->round_failed)
+		v->until_ms = now_ms(r) + REPLACED_MS;
+
+	if (v->readers || v->loading || r->round_failed)
+		version_queue(r, v, QUEUE_READ);
+	else if (now_ms(r) >= v->until_ms)
+		version_forget(r, v);
+	else
+		version_queue(r, v,
+			      age_ms < READ_MS ? QUEUE_UNREAD : QUEUE_READ);
+}
+
+static void round_end(struct replaced *r)
+{
+	struct list *link;
+
+	while (!r->stopped && (link = list_pop_front(&r->asked)))
+		version_answered(r, list_entry(link, struct old_version, link));
+	plan_round(r);
+}
+
+static void on_readers(struct rpc_pending *p, int code, const void *reply)
+{
+	struct replaced_call *c =
+		container_of(p, struct replaced_call, pending);
+	const struct readers_reply *open = reply;
+	struct replaced *r = c->r;
+	struct old_version *v;
+	size_t i;
+
+	if (!p->answered) {
+		r->round_failed = true;
+		if (code != -ETIMEDOUT)
+			peer_unreached(&c->worker->peer, p, code);
+	}
+	free(c);
+	for (i = 0; !code && i < open->ids.n && i < open->named_ms.n; i++) {
+		v = map_get(&r->by_id, open->ids.at[i]);
+		if (v && open->named_ms.at[i] < now_ms(r) - v->ended_ms)
+			v->readers = READERS_CERTAIN;
+		else if (v && !v->readers)
+			v->readers = READERS_PERHAPS;
+	}
+	if (--r->unanswered == 0)
+		round_end(r);
+}
+
+static void on_round(struct timer *t)
+{
+	struct replaced *r = container_of(t, struct replaced, round);
+	const struct worker_set set = workers_set(r->workers);
+	uint64_t *ids = mem_resize(NULL, ROUND_MAX, sizeof(*ids));
+	struct readers_request req = { .ids.at = ids };
+	struct replaced_call *c;
+	struct old_version *v;
+	unsigned i;
+
+	for (i = 0; i < QUEUES; i++)
+		while (req.ids.n < ROUND_MAX && !list_empty(&r->queues[i])) {
+			v = list_entry(r->queues[i].next, struct old_version,
+				       link);
+			if (v->due_ms > now_ms(r))
+				break;
+			list_remove(&v->link);
+			list_push_back(&r->asked, &v->link);
+			ids[req.ids.n++] = v->info.id;
+		}
+	r->round_failed = false;
+	for (i = 0; req.ids.n && i < set.n; i++) {
+		r->unanswered++;
+		c = call_new(r, set.workers[i].id, NULL);
+		c->pending.deadline_ms = now_ms(r) + ANSWER_MS;
+		rpc_call(peer_rpc(&c->worker->peer), RPC_WORKER_METHOD(readers),
+			 &c->pending, &req, on_readers);
+	}
+	free(ids);
+	if (!r->unanswered)
+		round_end(r);
+}
+
+/* ---- the ends ---- */
+
+static schema_bytes copy_of(schema_bytes b)
+{
+	return (schema_bytes){ b.len ? mem_copy(b.ptr, b.len) : NULL, b.len };
+}
+
+void replaced_add(struct replaced *r, const struct file_info *ended)
+{
+	const schema_u32_array *workers = &ended->staged.workers;
+	struct old_version *v;
+
+	if (r->stopped || map_get(&r->by_id, ended->id))
+		return;
+	if (!ended->length || r->by_id.used == VERSIONS_MAX) {
+		spare_tell(r->spare, &ended->staged);
+		return;
+	}
+	v = mem_alloc(sizeof(*v));
+	v->info = *ended;
+	v->info.rules = (struct rules){ 0 }; /* no quota keeps it out */
+	v->info.path = copy_of(ended->path);
+	v->info.next_path = copy_of(ended->next_path);
+	v->info.version = copy_of(ended->version);
+	v->info.staged.workers.at =
+		workers->n
+			? mem_copy(workers->at, workers->n * sizeof(uint32_t))
+			: NULL;
+	v->ended_ms = now_ms(r);
+	v->until_ms = v->ended_ms + REPLACED_MS;
+	map_put(&r->by_id, ended->id, v);
+	if (ended->staged.draft) {
+		count(&r->drafts, ended->staged.draft, 1);
+		version_queue(r, v, QUEUE_UNREAD);
+	} else {
+		set_hold(r, v, HOLD_HURRIED, true);
+		set_hold(r, v, HOLD_PATIENT, true);
+		version_queue(r, v, QUEUE_NEW);
+	}
+	plan_round(r);
+}
+
+void replaced_crowded(struct replaced *r)
+{
+	r->crowded_until_ms = now_ms(r) + 2 * (uint64_t)READ_MS;
+}
+
+void replaced_init(struct replaced *r, struct workers *workers,
+		   struct spare *spare)
+{
+	unsigned i;
+
+	*r = (struct replaced){ .workers = workers, .spare = spare };
+	for (i = 0; i < QUEUES; i++)
+		list_init(&r->queues[i]);
+	list_init(&r->asked);
+	list_init(&r->round.link);
+}
+
+void replaced_stop(struct replaced *r)
+{
+	r->stopped = true;
+	loop_timer_stop(&r->round);
+}
+
+bool replaced_idle(const struct replaced *r)
+{
+	return !r->unanswered && !r->loads;
+}
+
+static void forget_all(struct replaced *r, struct list *versions)
+{
+	struct list *link;
+
+	while ((link = list_pop_front(versions)))
+		version_forget(r, list_entry(link, struct old_version, link));
+}
+
+void replaced_close(struct replaced *r)
+{
+	unsigned i;
+
+	forget_all(r, &r->asked);
+	for (i = 0; i < QUEUES; i++)
+		forget_all(r, &r->queues[i]);
+	for (i = 0; i < HOLDS; i++)
+		map_close(&r->paths[i]);
+	map_close(&r->drafts);
+	map_close(&r->by_id);
+}

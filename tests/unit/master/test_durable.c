@@ -1,0 +1,243 @@
+/* Copies of what is not persisted, with a real master and real workers. */
+
+#include "keeping_fixture.h"
+
+#include <fcntl.h>
+#include <ftw.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "master/workers/workers.h"
+
+#define SIZE    (600 * KIB)
+#define LOST_MS (WORKERS_DEAD_MS + 5000) /* and its files are copied */
+#define ALL     (ON(1) | ON(2) | ON(3))
+
+static enum persistence state_of(const struct written *w)
+{
+	return stat_of(w->path).attr.persistence;
+}
+
+static void a_lost_worker_is_replaced(void **state ATTR_UNUSED)
+{
+	cluster_begin(2, 32 * MIB);
+	const struct written w =
+		write_file("/data/a", SIZE, ON(1) | ON(2), WRITE_MUST_CACHE);
+
+	sim_worker_crash(&f.workers[1]);
+	assert_within(LOST_MS, staged_on(&w) & ON(3));
+	sim_worker_crash(&f.workers[2]);
+	run(LOST_MS);
+	assert_int_equal(state_of(&w), NOT_PERSISTED);
+	assert_int_equal(read_by(3, &w), 0);
+	persist(w.path);
+	assert_true(bucket_has("a", &w));
+	assert_within(PROMPTLY, !drafted_on(&w));
+	sim_worker_start(&f.workers[1]);
+	assert_within(PROMPTLY, !drafted_on(&w));
+}
+
+static void for_a_restart_nothing_is_copied(void **state ATTR_UNUSED)
+{
+	cluster_begin(2, 32 * MIB);
+	const struct written w =
+		write_file("/data/a", SIZE, ON(1) | ON(2), WRITE_MUST_CACHE);
+
+	sim_worker_stop(&f.workers[1]);
+	run(1000);
+	sim_worker_start(&f.workers[1]);
+	run(LOST_MS);
+	restart_master();
+	run(LOST_MS);
+	assert_int_equal(drafted_on(&w), w.on);
+	assert_int_equal(staged_on(&w), w.on);
+}
+
+static void the_next_leader_makes_the_copies(void **state ATTR_UNUSED)
+{
+	struct written all[2500]; /* more than a slice */
+	char name[32];
+
+	cluster_begin(2, 256 * MIB);
+	for (size_t i = 0; i < ARRAY_SIZE(all); i++) {
+		snprintf(name, sizeof(name), "/data/d/%zu", i);
+		all[i] = write_file(name, 10, ON(1) | ON(2), WRITE_MUST_CACHE);
+	}
+	sim_worker_stop(&f.workers[1]);
+	restart_master();
+	run(LOST_MS);
+	for (size_t i = 0; i < ARRAY_SIZE(all); i++) {
+		assert_int_equal(drafted_on(&all[i]), ON(2) | ON(3));
+		assert_int_equal(staged_on(&all[i]), ALL);
+	}
+	remove_path("/data/d", REMOVE_ALL);
+	run(6000);
+	for (size_t i = 0; i < ARRAY_SIZE(all); i++)
+		assert_int_equal(drafted_on(&all[i]), 0);
+}
+
+static void lost_ends_when_the_draft_is_back(void **state ATTR_UNUSED)
+{
+	cluster_begin(1, 32 * MIB);
+	const struct written w =
+		write_file("/data/a", SIZE, ON(1), WRITE_MUST_CACHE);
+	struct sim_worker *worker = &f.workers[1];
+	char *disk = worker->dir;
+
+	sim_worker_stop(worker);
+	assert_int_equal(state_of(&w), LOST);
+	assert_int_equal(stat_of(w.path).cached, CACHED_NOTHING);
+
+	sim_worker_init(worker); /* with another disk */
+	sim_worker_start(worker);
+	assert_within(PROMPTLY, !staged_on(&w));
+	assert_int_equal(state_of(&w), LOST);
+	assert_int_not_equal(read_by(2, &w), 0);
+
+	sim_worker_stop(worker);
+	sim_worker_close(worker);
+	worker->dir = disk;
+	sim_worker_start(worker);
+	assert_within(PROMPTLY, staged_on(&w) == ON(1));
+	assert_int_equal(state_of(&w), NOT_PERSISTED);
+	assert_int_equal(read_by(2, &w), 0);
+	persist(w.path);
+	assert_true(bucket_has("a", &w));
+}
+
+static void a_worker_with_an_empty_disk_counts_no_more(void **state ATTR_UNUSED)
+{
+	cluster_begin(3, 32 * MIB);
+	const struct written w =
+		write_file("/data/a", SIZE, ALL, WRITE_MUST_CACHE);
+
+	wipe_worker(1);
+	assert_within(2000, drafted_on(&w) == ALL);
+	run(1000);
+	wipe_worker(2);
+	wipe_worker(3);
+	assert_within(10000, drafted_on(&w) == ALL);
+	run(1000);
+	assert_int_equal(staged_on(&w), ALL);
+	assert_int_equal(read_by(2, &w), 0);
+}
+
+static int flip(const char *path, const struct stat *st, int type,
+		struct FTW *ftw ATTR_UNUSED)
+{
+	int fd;
+
+	if (type != FTW_F || st->st_size < (off_t)SIZE)
+		return 0;
+	fd = open(path, O_WRONLY | O_CLOEXEC);
+	assert_int_equal(pwrite(fd, "damage", 6, SIZE / 2), 6);
+	close(fd);
+	return 0;
+}
+
+static void a_damaged_copy_is_made_again(void **state ATTR_UNUSED)
+{
+	cluster_begin(3, 32 * MIB);
+	const struct written w =
+		write_file("/data/a", SIZE, ALL, WRITE_MUST_CACHE);
+
+	nftw(f.workers[1].dir, flip, 8, FTW_PHYS);
+	assert_int_equal(read_by(1, &w), 0);
+	ask(1, RPC_WORKER_METHOD(draft_read),
+	    &(struct draft_read_request){ w.draft, w.mark, 0, SIZE }, NULL, 0);
+	run(5000);
+	sim_worker_stop(&f.workers[2]);
+	sim_worker_stop(&f.workers[3]);
+	persist(w.path);
+	assert_true(bucket_has("a", &w));
+}
+
+static void decommission(uint32_t worker)
+{
+	const struct decommission_request req = { next_origin(), worker,
+						  false };
+
+	assert_int_equal(ask(0, RPC_MASTER_METHOD(decommission), &req, NULL, 0),
+			 0);
+}
+
+static struct replication_reply drain(void)
+{
+	struct replication_reply reply;
+
+	assert_int_equal(ask(0, RPC_MASTER_METHOD(replication),
+			     &(struct replication_request){ 0 }, &reply,
+			     sizeof(reply)),
+			 0);
+	return reply;
+}
+
+static bool is_drained(void)
+{
+	const struct replication_reply r = drain();
+
+	return r.settled && !r.unpersisted_files && !r.open_drafts;
+}
+
+static void a_drain_takes_the_drafts_along(void **state ATTR_UNUSED)
+{
+	cluster_begin(1, 32 * MIB);
+	const struct written w =
+		write_file("/data/a", SIZE, ON(1), WRITE_MUST_CACHE);
+
+	decommission(1);
+	assert_within(5000, is_drained());
+	sim_worker_stop(&f.workers[1]);
+	assert_int_equal(state_of(&w), NOT_PERSISTED);
+	assert_int_equal(read_by(2, &w), 0);
+}
+
+static void a_drain_waits_for_who_writes_there(void **state ATTR_UNUSED)
+{
+	cluster_begin(1, 32 * MIB);
+	struct written w = draft_file("/data/a", SIZE, ON(1));
+
+	commit(&w, WRITE_MUST_CACHE);
+	decommission(1);
+	assert_within(5000, drain().settled);
+	assert_int_equal(drain().open_drafts, 1);
+	run(1000);
+	draft_again(&w);
+	commit(&w, WRITE_MUST_CACHE);
+	close_draft(&w);
+	assert_within(5000, is_drained());
+	sim_worker_stop(&f.workers[1]);
+	assert_int_equal(read_by(2, &w), 0);
+}
+
+static void a_drain_says_what_nobody_takes(void **state ATTR_UNUSED)
+{
+	cluster_begin(1, 32 * MIB);
+	const struct written w =
+		write_file("/data/a", SIZE, ON(1), WRITE_MUST_CACHE);
+
+	sim_worker_stop(&f.workers[3]);
+	sim_net_part(f.net, f.workers[1].loop, f.workers[2].loop, true);
+	decommission(1);
+	assert_within(120000, drain().unpersisted_failed == 1);
+	assert_int_equal(drain().unpersisted_files, 1);
+	assert_int_equal(drain().unpersisted_bytes, SIZE);
+	assert_int_equal(staged_on(&w), ON(1));
+	sim_worker_start(&f.workers[3]);
+	assert_within(120000, is_drained());
+	assert_int_equal(staged_on(&w), ON(1) | ON(3));
+}
+
+#define TEST_ENDING(fn) cmocka_unit_test_teardown(fn, teardown)
+
+TEST_MAIN(TEST_ENDING(a_lost_worker_is_replaced),
+	  TEST_ENDING(for_a_restart_nothing_is_copied),
+	  TEST_ENDING(the_next_leader_makes_the_copies),
+	  TEST_ENDING(lost_ends_when_the_draft_is_back),
+	  TEST_ENDING(a_worker_with_an_empty_disk_counts_no_more),
+	  TEST_ENDING(a_damaged_copy_is_made_again),
+	  TEST_ENDING(a_drain_takes_the_drafts_along),
+	  TEST_ENDING(a_drain_waits_for_who_writes_there),
+	  TEST_ENDING(a_drain_says_what_nobody_takes))

@@ -1,0 +1,193 @@
+/* Open readers of replaced files, with a real master and real workers. */
+
+#include "keeping_fixture.h"
+
+#include <errno.h>
+
+#include "master/keeping/replaced.h"
+
+#define SIZE    (5 * MIB) /* three blocks */
+#define NAME_MS 3000      /* as CLIENT_IN_USE_MS */
+
+static int setup(void **state ATTR_UNUSED)
+{
+	cluster_begin(1, 32 * MIB);
+	return 0;
+}
+
+/* A client that has it open names it, first when most time has passed. */
+static void keep_open(const struct written *w, uint64_t ms)
+{
+	const struct release_request req = { .in_use = { &w->id, 1 } };
+
+	for (uint64_t t = 0; t < ms; t += NAME_MS) {
+		run(NAME_MS);
+		for (unsigned i = 1; i <= N_WORKERS; i++)
+			ask(i, RPC_WORKER_METHOD(release), &req, NULL, 0);
+	}
+}
+
+static void open_file(const struct written *w)
+{
+	const struct open_request req = { .id = w->id };
+
+	assert_int_equal(ask(1, RPC_WORKER_METHOD(open), &req, NULL, 0), 0);
+}
+
+static void assert_readable(const struct written *w)
+{
+	for (unsigned i = 1; i <= N_WORKERS; i++)
+		assert_int_equal(read_by(i, w), 0);
+}
+
+static bool is_in_bucket(const char *name)
+{
+	struct ufs_stat st;
+
+	return fake_ufs_stat(f.bucket, name, &st) == 0;
+}
+
+static void a_draft_stays_for_its_reader(void **state ATTR_UNUSED)
+{
+	const struct written old =
+		write_file("/data/a", SIZE, ON(2), WRITE_MUST_CACHE);
+
+	write_file("/data/a", SIZE, ON(3), WRITE_MUST_CACHE);
+	keep_open(&old, 120000);
+	assert_int_equal(drafted_on(&old), ON(2));
+	assert_readable(&old);
+	assert_within(READERS_MS + REPLACED_MS + 2000, !drafted_on(&old));
+	run(60000);
+	assert_int_equal(read_by(1, &old), -ESTALE);
+}
+
+static void an_earlier_mark_of_a_draft_is_read(void **state ATTR_UNUSED)
+{
+	struct written w = draft_file("/data/a", SIZE, ON(2)), old;
+
+	commit(&w, WRITE_MUST_CACHE);
+	old = w;
+	draft_again(&w);
+	commit(&w, WRITE_ASYNC_THROUGH);
+	close_draft(&w);
+	persist(w.path);
+	keep_open(&old, 30000);
+	assert_readable(&old);
+	assert_readable(&w);
+}
+
+static void what_is_open_is_fetched_before_it_goes(void **state ATTR_UNUSED)
+{
+	const struct written old = put_object("d/a", SIZE);
+
+	remove_path(old.path, REMOVE_FILE);
+	keep_open(&old, 15000);
+	assert_false(is_in_bucket("d/a"));
+	keep_open(&old, 120000);
+	assert_readable(&old);
+	assert_int_equal(fake_ufs_numbers(f.bucket)->bytes, SIZE);
+}
+
+static void so_it_is_before_an_overwrite_that_waits(void **state ATTR_UNUSED)
+{
+	const struct written old = put_object("a", SIZE);
+	struct written w;
+
+	open_file(&old);
+	w = write_file(old.path, MIB, ON(1), WRITE_CACHE_THROUGH);
+	persist(w.path);
+	assert_true(bucket_has("a", &w));
+	keep_open(&old, 60000);
+	assert_readable(&old);
+}
+
+static void and_before_a_rename_over_it(void **state ATTR_UNUSED)
+{
+	const struct written old = put_object("d/a", SIZE);
+	const struct written other = put_object("d/b", MIB);
+
+	rename_path("/data/d/b", "/data/d/a");
+	keep_open(&old, 30000);
+	assert_true(bucket_has("d/a", &other));
+	assert_readable(&old);
+}
+
+static void and_before_its_directory_moves(void **state ATTR_UNUSED)
+{
+	const struct written old = put_object("d/a", SIZE);
+	const struct written w =
+		write_file(old.path, MIB, ON(1), WRITE_MUST_CACHE);
+
+	rename_path("/data/d", "/data/e");
+	keep_open(&old, 30000);
+	assert_false(is_in_bucket("d/a"));
+	assert_readable(&old);
+	assert_readable(&w);
+}
+
+static void what_is_not_open_is_not_fetched(void **state ATTR_UNUSED)
+{
+	const struct written old = put_object("a", SIZE);
+
+	remove_path(old.path, REMOVE_FILE);
+	assert_within(REPLACED_MS + 2000, !is_in_bucket("a"));
+	assert_int_equal(fake_ufs_numbers(f.bucket)->reads, 0);
+	assert_int_equal(read_by(1, &old), -ESTALE);
+}
+
+static void and_keeps_nobody_waiting(void **state ATTR_UNUSED)
+{
+	const struct written old = put_object("a", SIZE);
+	const struct written w =
+		write_file(old.path, MIB, ON(1), WRITE_CACHE_THROUGH);
+	const uint64_t began_ms = loop_now_ms(f.loop);
+
+	persist(w.path);
+	assert_in_range(loop_now_ms(f.loop) - began_ms, 0, 100);
+	assert_int_equal(read_by(1, &old), -ESTALE);
+}
+
+static void what_finds_no_room_delays_for_a_while(void **state ATTR_UNUSED)
+{
+	const struct written old = put_object("a", 128 * MIB);
+
+	remove_path(old.path, REMOVE_FILE);
+	keep_open(&old, REPLACED_PATIENT_MS - 10000);
+	assert_true(is_in_bucket("a"));
+	keep_open(&old, 20000);
+	assert_false(is_in_bucket("a"));
+	assert_int_equal(read_by(1, &old), -ESTALE);
+}
+
+static unsigned home_of(const struct written *w)
+{
+	for (unsigned i = 1; i <= N_WORKERS; i++)
+		if (store_present(f.workers[i].store, w->id, 0, 1))
+			return i;
+	return 0;
+}
+
+static void an_open_version_outlasts_the_leader(void **state ATTR_UNUSED)
+{
+	const struct written old =
+		write_file("/data/a", MIB, ON(2), WRITE_MUST_CACHE);
+
+	remove_path(old.path, REMOVE_FILE);
+	keep_open(&old, 6000);
+	restart_master();
+	keep_open(&old, 60000);
+	assert_int_equal(drafted_on(&old), 0);
+	assert_int_not_equal(home_of(&old), 0);
+	assert_int_equal(read_by(home_of(&old), &old), 0);
+}
+
+TEST_MAIN(TEST_WITH(a_draft_stays_for_its_reader),
+	  TEST_WITH(an_earlier_mark_of_a_draft_is_read),
+	  TEST_WITH(what_is_open_is_fetched_before_it_goes),
+	  TEST_WITH(so_it_is_before_an_overwrite_that_waits),
+	  TEST_WITH(and_before_a_rename_over_it),
+	  TEST_WITH(and_before_its_directory_moves),
+	  TEST_WITH(what_is_not_open_is_not_fetched),
+	  TEST_WITH(and_keeps_nobody_waiting),
+	  TEST_WITH(what_finds_no_room_delays_for_a_while),
+	  TEST_WITH(an_open_version_outlasts_the_leader))
