@@ -132,29 +132,43 @@ static void on_counted(struct rpc_pending *p, int code, const void *reply)
 	free(c);
 }
 
-struct durable_state durable_state(struct durable *d)
+static bool is_draining(const struct audit *a)
+{
+	return a->worker->live && a->worker->retired;
+}
+
+static void count_open_drafts(struct durable *d)
 {
 	const struct drafts_lacking_request req = { .count = true };
-	struct durable_state state = { .only = d->repairs.state };
 	struct audit *a;
 	size_t i;
 
-	state.settled = d->begun && !d->stage && !d->auditing &&
-			list_empty(&d->turn.link);
 	for (i = 0; i < d->n_audits && !d->stopped; i++) {
 		a = d->audits[i];
-		if (!a->worker->live || !a->worker->retired) {
-			a->counted = false;
-			continue;
-		}
-		state.settled &= a->counted;
-		state.open_drafts += a->counted ? a->open_drafts : 0;
-		if (a->counting)
+		a->counted &= is_draining(a);
+		if (!is_draining(a) || a->counting)
 			continue;
 		a->counting = true;
 		d->counting++;
 		audit_ask(d, a, &req, on_counted);
 	}
+}
+
+struct durable_state durable_state(struct durable *d)
+{
+	struct durable_state state = {
+		.settled = d->begun && !d->stage && !d->auditing &&
+			   list_empty(&d->turn.link),
+		.only = d->repairs.state,
+	};
+	size_t i;
+
+	for (i = 0; i < d->n_audits; i++)
+		if (is_draining(d->audits[i])) {
+			state.settled &= d->audits[i]->counted;
+			state.open_drafts += d->audits[i]->open_drafts;
+		}
+	count_open_drafts(d);
 	return state;
 }
 
@@ -214,6 +228,7 @@ static void on_turn(struct timer *t)
 	d->stage = 0;
 	for (i = 0; i < d->n_audits; i++)
 		audit_send(d, d->audits[i]);
+	count_open_drafts(d);
 	if (d->again)
 		durable_look(d, AGAIN_MS);
 	d->again = false;

@@ -102,7 +102,7 @@ static void lost_ends_when_the_draft_is_back(void **state ATTR_UNUSED)
 	sim_worker_start(worker);
 	assert_within(PROMPTLY, staged_on(&w) == ON(1));
 	assert_int_equal(state_of(&w), NOT_PERSISTED);
-	assert_int_equal(read_by(2, &w), 0);
+	assert_within(PROMPTLY, read_by(2, &w) == 0);
 	persist(w.path);
 	assert_true(bucket_has("a", &w));
 }
