@@ -240,6 +240,7 @@ static int write_record(struct append *a, const struct draft_record *r,
 	struct output data = { .fd = a->data, .at = a->files->end.data };
 	const struct piece *piece;
 	uint32_t i;
+	int rv;
 
 	for (i = 0; i < r->head.n_pieces; i++) {
 		piece = &r->pieces[i];
@@ -248,7 +249,8 @@ static int write_record(struct append *a, const struct draft_record *r,
 		else if (bytes[i] && piece->at < a->record_at)
 			output_add(&log, bytes[i], piece->len);
 	}
-	log.code = output_end(&data);
+	rv = output_end(&data);
+	log.code = log.code ? log.code : rv;
 	output_add(&log, &r->head, sizeof(r->head));
 	output_add(&log, r->runs, r->head.n_runs * sizeof(*r->runs));
 	output_add(&log, r->pieces, r->head.n_pieces * sizeof(*r->pieces));

@@ -91,3 +91,20 @@ check_PROGRAMS += %D%/test_tiers_faults
 %C%_test_tiers_faults_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=openat,--wrap=mkdirat,--wrap=unlinkat,--wrap=write \
 	-Wl,--wrap=pwrite,--wrap=pread
+DRAFT_FIXTURE = $(STORE_WORKLOAD) %D%/draft_fixture.c %D%/draft_fixture.h
+check_PROGRAMS += %D%/test_drafts
+%C%_test_drafts_SOURCES = %D%/test_drafts.c $(DRAFT_FIXTURE)
+%C%_test_drafts_LDADD = libtest.a $(STORE_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_drafts_faults
+%C%_test_drafts_faults_SOURCES = %D%/test_drafts_faults.c $(DRAFT_FIXTURE)
+%C%_test_drafts_faults_LDADD = libtest.a $(STORE_LIBS) $(CMOCKA_LIBS)
+%C%_test_drafts_faults_LDFLAGS = $(AM_LDFLAGS) \
+	-Wl,--wrap=openat,--wrap=renameat,--wrap=unlinkat,--wrap=ftruncate \
+	-Wl,--wrap=pwrite,--wrap=fsync,--wrap=fdatasync,--wrap=syncfs \
+	-Wl,--wrap=fstatfs
+check_PROGRAMS += %D%/test_drafts_power
+%C%_test_drafts_power_SOURCES = %D%/test_drafts_power.c $(DRAFT_FIXTURE)
+%C%_test_drafts_power_SOURCES += %D%/powercut.c %D%/powercut.h
+%C%_test_drafts_power_LDADD = libtest.a $(STORE_LIBS) $(CMOCKA_LIBS)
+%C%_test_drafts_power_LDFLAGS = $(AM_LDFLAGS) $(POWERCUT_WRAPS) \
+	-Wl,--wrap=fstatfs

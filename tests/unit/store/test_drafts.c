@@ -1,0 +1,397 @@
+/* Drafts: their content, their room, what they cost, and what they become. */
+
+#include "draft_fixture.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "lib/sim.h"
+#include "runtime/log.h"
+
+static struct store_draft_state state_of(uint64_t draft)
+{
+	struct store_draft_state st;
+
+	assert_true(store_draft_state(f.store, draft, &st));
+	return st;
+}
+
+static uint64_t draft_bytes(void)
+{
+	struct store_draft_totals t;
+
+	store_draft_totals(f.store, &t);
+	return t.bytes;
+}
+
+static void drop(uint64_t draft, uint64_t mark, uint64_t file)
+{
+	struct store_draft_req req = {
+		.draft = draft, .mark = mark, .file = file, .rules = f.rules
+	};
+
+	assert_int_equal(draft_do(store_draft_drop, &req), 0);
+}
+
+/* In order, in edits that are no whole pages; its last mark. */
+static uint64_t put_all(uint64_t draft, uint64_t file, uint64_t size)
+{
+	uint64_t mark = 0, at, len;
+
+	for (at = 0; at < size; at += len) {
+		len = size - at < 300001 ? size - at : 300001;
+		assert_int_equal(draft_put(draft, ++mark, file, at, len,
+					   at + len == size),
+				 0);
+	}
+	return mark;
+}
+
+static void restart(void)
+{
+	store_stop();
+	store_start();
+}
+
+static void edits_do_what_they_do_to_a_buffer(void **state ATTR_UNUSED)
+{
+	enum { STEPS = 120 };
+	uint64_t seed;
+	unsigned i;
+
+	f.capacity = 1024 * MIB;
+	for (seed = 0; seed < workload_share(12); seed++) {
+		restart();
+		script_make(seed, STEPS, (seed % 6 ? 2 : 11) * MIB + 77);
+		for (i = 0; i < STEPS; i++) {
+			assert_int_equal(script_step(i), 0);
+			if (i % 50 == 49)
+				restart();
+			if (i % 30 == 29)
+				script_check(i + 1, SCRIPT_ANSWERED);
+		}
+		script_drop_all();
+		for (i = 1; i < 64; i++)
+			store_drop(f.store, i);
+		script_free();
+	}
+}
+
+static void holes_cost_nothing(void **state ATTR_UNUSED)
+{
+	const uint64_t tib = UINT64_C(1) << 40;
+	const struct store_edit edit = { STORE_RESIZE, tib, 0, NULL };
+	char byte = 1;
+	struct store_draft_req req = { 1, &edit, 1, 2, .seal = true };
+
+	assert_int_equal(draft_put(1, 1, 1, 0, 10, false), 0);
+	assert_int_equal(draft_do(store_draft_write, &req), 0);
+	assert_int_equal(draft_put(1, 3, 1, tib / 2, 10, true), 0);
+	restart();
+	assert_true(disk_usage() < 100 * KIB);
+	assert_int_equal(draft_compare(1, 3, 1, tib / 2, 10), 10);
+	req = (struct store_draft_req){
+		.draft = 1, .mark = 3, .offset = 10, .buf = &byte, .len = 1
+	};
+	assert_int_equal(draft_do(store_draft_read, &req), 0);
+	assert_int_equal(byte, 0);
+	assert_int_equal(req.length, tib);
+	assert_int_equal(req.hole, tib / 2 - 11);
+}
+
+static void many_edits_and_seals_leave_each_mark(void **state ATTR_UNUSED)
+{
+	enum { CALLS = 2000, EACH = 100, LEN = 64, SIZE = 4 << 20 };
+	char *bytes = mem_alloc(SIZE);
+	struct store_edit edits[EACH];
+	struct store_draft_req req = { 1, edits, EACH, .seal = true };
+	uint64_t random = 1, at;
+	unsigned i, k;
+
+	pattern(1, 0, bytes, SIZE);
+	req.mark = put_all(1, 1, SIZE);
+	for (i = 0; i < CALLS; i++) {
+		for (k = 0; k < EACH; k++) {
+			at = next_random(&random) % (SIZE - LEN);
+			edits[k] = (struct store_edit){ STORE_WRITE, at, LEN,
+							bytes + at };
+		}
+		req.first = req.mark + 1;
+		assert_int_equal(draft_do(store_draft_write, &req), 0);
+	}
+	restart();
+	assert_int_equal(state_of(1).sealed, req.mark);
+	assert_int_equal(draft_compare(1, req.mark, 1, 0, SIZE), SIZE);
+	assert_int_equal(draft_compare(1, req.mark / 2, 1, MIB, MIB), MIB);
+	free(bytes);
+}
+
+/* How many of the openings had to be given their base. */
+static unsigned reopen(unsigned times, uint64_t length, size_t len,
+		       bool appends)
+{
+	struct store_draft_start start = { .draft = 1, .base_mark = 1 };
+	char *bytes = mem_alloc(length + (times + 1) * len);
+	struct store_edit edit = { STORE_WRITE, 0, length, bytes };
+	struct store_draft_req req = { 1, &edit, 1, 1, .seal = true };
+	unsigned copies = 0;
+
+	pattern(1, 0, bytes, length + (times + 1) * len);
+	assert_int_equal(draft_put(1, 1, 1, 0, length, true), 0);
+	while (times--) {
+		start.base = start.draft++;
+		start.length = length;
+		req.draft = start.draft;
+		edit = (struct store_edit){ STORE_WRITE, 0, length, bytes };
+		if (store_draft_begin(f.store, &start, NULL)) {
+			assert_int_equal(draft_do(store_draft_fill, &req), 0);
+			copies++;
+		}
+		edit.offset = appends ? length : 0;
+		edit.len = len;
+		edit.bytes = bytes + edit.offset;
+		assert_int_equal(draft_do(store_draft_write, &req), 0);
+		length = req.length;
+		drop(start.base, 1, 0);
+		assert_true(draft_bytes() < 2 * length + 2 * MIB);
+	}
+	restart();
+	assert_int_equal(draft_compare(req.draft, 1, 1, 0, length), length);
+	drop(req.draft, 1, 0);
+	assert_int_equal(draft_bytes(), 0);
+	free(bytes);
+	return copies;
+}
+
+static void a_base_that_is_here_is_not_copied(void **state ATTR_UNUSED)
+{
+	assert_int_equal(reopen(1000, 100, 2000, true), 0);
+}
+
+static void what_is_overwritten_does_not_pile_up(void **state ATTR_UNUSED)
+{
+	assert_in_range(reopen(200, MIB, 100 * KIB, false), 5, 12);
+}
+
+/* ---- what they become ---- */
+
+static void a_file_written_in_order_is_renamed(void **state ATTR_UNUSED)
+{
+	static const uint64_t sizes[] = { 1, 100000, 3 * MIB + 1 };
+	struct stat before, after;
+	uint64_t file, mark, size;
+	int fd;
+
+	for (file = 1; file <= 3; file++) {
+		size = sizes[file - 1];
+		mark = put_all(9, file, size);
+		assert_int_equal(draft_put(9, mark + 1, 8, size, 50, true), 0);
+		assert_int_equal(stat(draft_path(9, file == 3), &before), 0);
+		assert_true(store_draft_is_plain(f.store, 9, mark));
+		if (file == 3)
+			assert_true(fill_range(3, size, MIB, STORE_PAGE) > 0);
+		drop(9, mark, file);
+		fd = store_grant(f.store, file);
+		assert_int_equal(fstat(fd, &after), 0);
+		assert_int_equal(after.st_ino, before.st_ino);
+		assert_int_equal(after.st_size, size);
+		close(fd);
+		store_release(f.store, file);
+	}
+	assert_int_equal(draft_bytes(), 0);
+	store_crash();
+	store_start();
+	for (file = 1; file <= 3; file++)
+		assert_int_equal(read_all(file, sizes[file - 1]),
+				 sizes[file - 1]);
+	assert_null(draft_path(9, false));
+}
+
+static void what_stays_keeps_to_its_quota(void **state ATTR_UNUSED)
+{
+	f.rules = (struct store_rules){ .group = 1, .quota = 3 * MIB };
+	drop(1, put_all(1, 1, 2 * MIB), 1);
+	drop(2, put_all(2, 2, 2 * MIB), 2);
+	drop(3, put_all(3, 3, 4 * MIB), 3);
+	assert_true(!is_complete(1) && is_complete(2) && !is_complete(3));
+	assert_true(disk_usage() < 3 * MIB);
+}
+
+/* ---- room ---- */
+
+static void drafts_evict_and_are_not_evicted(void **state ATTR_UNUSED)
+{
+	uint64_t file, mark;
+
+	f.capacity = 8 * MIB;
+	restart();
+	for (file = 10; file < 17; file++)
+		assert_int_equal(fill(file, MIB), MIB);
+	mark = put_all(1, 1, 6 * MIB);
+	assert_true(disk_usage() <= f.capacity);
+	for (file = 20; file < 40; file++)
+		assert_int_equal(fill(file, MIB), MIB);
+	assert_true(disk_usage() <= f.capacity);
+	f.capacity = 2 * MIB;
+	f.block_size = MIB;
+	restart();
+	store_scrub(f.store, 0);
+	sim_run(f.loop, 10000);
+	assert_int_equal(draft_compare(1, mark, 1, 0, 6 * MIB), 6 * MIB);
+}
+
+static bool is_hopeless(uint64_t draft, size_t n, size_t len)
+{
+	struct store_edit *edits = mem_array(n, sizeof(*edits));
+	struct store_draft_req req = { draft, edits, n, .first = 2 };
+	char *bytes = mem_alloc(len);
+
+	while (n--)
+		edits[n] = (struct store_edit){ STORE_WRITE, 0, len, bytes };
+	assert_int_equal(draft_do(store_draft_write, &req), -ENOSPC);
+	assert_int_equal(state_of(draft).mark, 1);
+	free(bytes);
+	free(edits);
+	return req.hopeless;
+}
+
+static void a_refusal_says_whether_waiting_can_help(void **state ATTR_UNUSED)
+{
+	f.capacity = 8 * MIB;
+	restart();
+	put_all(1, 1, 5 * MIB);
+	put_all(2, 2, 10);
+	assert_false(is_hopeless(2, 1, 4 * MIB));
+	assert_true(is_hopeless(2, 1, 8 * MIB));
+	drop(1, 0, 0);
+	f.rules.pinned = true;
+	assert_int_equal(fill(3, 5 * MIB), 5 * MIB);
+	assert_true(is_hopeless(2, 1, 4 * MIB));
+}
+
+static void start_with(const struct store_dir *dirs, unsigned n,
+		       uint64_t memory)
+{
+	const struct store_options o = { .dirs = dirs,
+					 .n_dirs = n,
+					 .evictor = "lru",
+					 .loop = f.loop,
+					 .draft_memory = memory };
+
+	store_stop();
+	assert_int_equal(store_open(&f.store, &o, NULL), 0);
+}
+
+static void the_tables_keep_to_their_memory(void **state ATTR_UNUSED)
+{
+	const struct store_dir dir = { .path = f.dir, .capacity = f.capacity };
+	uint64_t i;
+
+	start_with(&dir, 1, 100 * KIB);
+	for (i = 1; i < 800; i++)
+		assert_int_equal(draft_put(1, i, 1, i, 1, false), 0);
+	put_all(2, 2, 10);
+	assert_false(is_hopeless(2, 500, 1));
+	assert_true(is_hopeless(2, 1100, 1));
+}
+
+static void a_memory_tier_takes_no_draft_beside_a_disk(void **s ATTR_UNUSED)
+{
+	char *fast = mem_printf("%s/fast", f.parent);
+	const struct store_dir dirs[] = {
+		{ .path = fast, .capacity = 64 * MIB, .tier = TIER_MEMORY },
+		{ .path = f.dir, .capacity = MIB, .tier = TIER_HDD },
+	};
+
+	start_with(dirs, 2, 0);
+	put_all(1, 1, 10);
+	assert_non_null(draft_path(1, false));
+	assert_int_equal(draft_put(2, 1, 2, 0, 2 * MIB, true), -ENOSPC);
+	start_with(dirs, 1, 0);
+	assert_int_equal(draft_put(2, 1, 2, 0, 2 * MIB, true), 0);
+	free(fast);
+}
+
+static void another_cluster_does_not_see_them(void **state ATTR_UNUSED)
+{
+	static const uint8_t other[16] = "another cluster";
+	const uint8_t *ours = f.cluster;
+
+	put_all(1, 1, 10);
+	assert_true(store_bind(f.store, other));
+	assert_int_equal(draft_compare(1, 1, 1, 0, 10), -ENODATA);
+	put_all(1, 2, 20);
+	f.cluster = NULL;
+	restart();
+	assert_int_equal(draft_compare(1, 1, 2, 0, 99), 20);
+	assert_true(store_bind(f.store, ours));
+	assert_int_equal(draft_compare(1, 1, 1, 0, 99), 10);
+}
+
+/* ---- damage ---- */
+
+static void wrong_bytes_are_not_served_nor_kept(void **state ATTR_UNUSED)
+{
+	const uint64_t mark = put_all(1, 1, MIB);
+
+	flip_bit(draft_path(1, true), 200000);
+	restart();
+	assert_int_equal(draft_compare(1, mark, 1, 0, 100), 100);
+	assert_false(state_of(1).damaged);
+	assert_int_equal(draft_compare(1, mark, 1, 140000, 1), -EIO);
+	assert_true(state_of(1).damaged);
+	assert_int_equal(draft_compare(1, mark, 1, MIB / 2, 100), 100);
+	assert_int_equal(draft_put(1, mark + 1, 1, MIB, 1, true), -EIO);
+	drop(1, mark, 1);
+	assert_false(is_complete(1));
+}
+
+static void no_bit_of_a_log_goes_wrong_unnoticed(void **state ATTR_UNUSED)
+{
+	struct store_draft_state known;
+	unsigned refused = 0;
+	char *path;
+	struct stat st;
+	ssize_t n;
+	off_t at;
+
+	for (at = 1; at <= 3; at++)
+		assert_int_equal(draft_put(1, (uint64_t)at, 1,
+					   (uint64_t)at * 10 - 10, 10, true),
+				 0);
+	path = mem_str(draft_path(1, false));
+	assert_int_equal(stat(path, &st), 0);
+	log_set_level(LOG_LEVEL_ERROR);
+	for (at = 0; at < st.st_size; at += 13) {
+		flip_bit(path, (uint64_t)at);
+		restart();
+		n = draft_compare(1, 3, 1, 0, 99);
+		refused += n < 0;
+		assert_true(n == 30 || !store_draft_state(f.store, 1, &known) ||
+			    known.damaged);
+		flip_bit(path, (uint64_t)at);
+	}
+	restart();
+	assert_int_equal(draft_compare(1, 3, 1, 0, 99), 30);
+	assert_true(refused > 30);
+	free(path);
+}
+
+TEST_MAIN(TEST_WITH(edits_do_what_they_do_to_a_buffer),
+	  TEST_WITH(holes_cost_nothing),
+	  TEST_WITH(many_edits_and_seals_leave_each_mark),
+	  TEST_WITH(a_base_that_is_here_is_not_copied),
+	  TEST_WITH(what_is_overwritten_does_not_pile_up),
+	  TEST_WITH(a_file_written_in_order_is_renamed),
+	  TEST_WITH(what_stays_keeps_to_its_quota),
+	  TEST_WITH(drafts_evict_and_are_not_evicted),
+	  TEST_WITH(a_refusal_says_whether_waiting_can_help),
+	  TEST_WITH(the_tables_keep_to_their_memory),
+	  TEST_WITH(a_memory_tier_takes_no_draft_beside_a_disk),
+	  TEST_WITH(another_cluster_does_not_see_them),
+	  TEST_WITH(wrong_bytes_are_not_served_nor_kept),
+	  TEST_WITH(no_bit_of_a_log_goes_wrong_unnoticed))

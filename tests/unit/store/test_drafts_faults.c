@@ -1,0 +1,301 @@
+/*
+ * At any system call of a script the process is killed, or the call fails; and
+ * how many syncs there are.  With real disk threads.
+ */
+
+#include "draft_fixture.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/statfs.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "lib/tempdir.h"
+#include "runtime/log.h"
+#include "runtime/loop_uv.h"
+
+enum { STEPS = 30, SEEDS = 3, POINTS = 40, KILL = -1 };
+
+static atomic_uint calls, file_syncs, folder_syncs;
+static atomic_uint fault_at; /* 0: never */
+static atomic_int fault;     /* an errno, or KILL */
+static atomic_bool stays;    /* All later calls fail too. */
+static atomic_bool fails_syncs, sync_failed, holds_folder;
+
+static bool fails(void)
+{
+	const unsigned n = ++calls;
+
+	if (!fault_at || n < fault_at || (n > fault_at && !stays))
+		return false;
+	if (fault == KILL)
+		raise(SIGKILL);
+	errno = fault;
+	return true;
+}
+
+#define WRAP(type, name, ...)            \
+	type __real_##name(__VA_ARGS__); \
+	type __wrap_##name(__VA_ARGS__); \
+	type __wrap_##name(__VA_ARGS__)
+
+WRAP(int, openat, int dir, const char *path, int flags, unsigned mode)
+{
+	return fails() ? -1 : __real_openat(dir, path, flags, mode);
+}
+
+WRAP(int, renameat, int from_dir, const char *from, int to_dir, const char *to)
+{
+	return fails() ? -1 : __real_renameat(from_dir, from, to_dir, to);
+}
+
+WRAP(int, ftruncate, int fd, off_t len)
+{
+	return fails() ? -1 : __real_ftruncate(fd, len);
+}
+
+/* The write before the one that fails is short. */
+WRAP(ssize_t, pwrite, int fd, const void *buf, size_t len, off_t at)
+{
+	if (fails())
+		return -1;
+	return __real_pwrite(fd, buf, calls + 1 == fault_at ? len / 2 + 1 : len,
+			     at);
+}
+
+WRAP(int, unlinkat, int dir, const char *path, int flags)
+{
+	return fault == KILL && fails() ? -1
+					: __real_unlinkat(dir, path, flags);
+}
+
+WRAP(int, fdatasync, int fd ATTR_UNUSED)
+{
+	file_syncs++;
+	errno = EIO;
+	if (!fails() && !fails_syncs)
+		return 0;
+	sync_failed = true;
+	return -1;
+}
+
+WRAP(int, fsync, int fd ATTR_UNUSED)
+{
+	folder_syncs++;
+	while (holds_folder)
+		usleep(1000);
+	return fails() ? -1 : 0;
+}
+
+WRAP(int, syncfs, int fd ATTR_UNUSED)
+{
+	return 0;
+}
+
+WRAP(int, fstatfs, int fd ATTR_UNUSED, struct statfs *st)
+{
+	*st = (struct statfs){ 0 };
+	return 0;
+}
+
+static void prepare(void)
+{
+	static const uint8_t cluster[16] = "cluster of tests";
+
+	workload_use_memory();
+	log_set_level(LOG_LEVEL_ERROR);
+	f = (struct fixture){ .capacity = 256 * MIB,
+			      .evictor = "lru",
+			      .cluster = cluster,
+			      .threads = 1 };
+	f.parent = tempdir_make();
+	f.dir = mem_printf("%s/cache", f.parent);
+}
+
+static void start(void)
+{
+	f.loop = loop_uv_new();
+	store_start();
+	calls = file_syncs = folder_syncs = 0;
+	sync_failed = false;
+}
+
+static void end(void)
+{
+	store_stop();
+	loop_uv_free(f.loop);
+	free(f.dir);
+	tempdir_remove(f.parent);
+}
+
+static unsigned count_calls(void)
+{
+	unsigned i;
+
+	prepare();
+	start();
+	for (i = 0; i < STEPS; i++)
+		assert_int_equal(script_step(i), 0);
+	i = calls;
+	end();
+	return i;
+}
+
+static void at_many_points(void (*play)(unsigned call, unsigned point))
+{
+	const unsigned points = workload_share(POINTS);
+	unsigned seed, n, i;
+
+	for (seed = 0; seed < SEEDS; seed++) {
+		script_make(seed + 100, STEPS, 700 * KIB);
+		n = count_calls();
+		assert_true(n > POINTS);
+		for (i = 0; i < points; i++)
+			play(n * i / points + 1, i);
+		script_free();
+	}
+}
+
+static void finish_script(unsigned from)
+{
+	for (; from < STEPS; from++)
+		assert_int_equal(script_step(from), 0);
+	store_stop();
+	store_start();
+	script_check(STEPS, SCRIPT_ANSWERED);
+	script_drop_all();
+	end();
+}
+
+static void kill_at(unsigned call, unsigned point ATTR_UNUSED)
+{
+	unsigned *steps = mmap(NULL, sizeof(*steps), PROT_READ | PROT_WRITE,
+			       MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	int status;
+	pid_t pid;
+
+	prepare();
+	pid = fork();
+	if (pid == 0) {
+		start();
+		fault = KILL;
+		fault_at = call;
+		while (*steps < STEPS && script_step(*steps) == 0)
+			++*steps;
+		_exit(1);
+	}
+	assert_int_equal(waitpid(pid, &status, 0), pid);
+	assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL);
+	start();
+	script_check(*steps, SCRIPT_ANSWERED);
+	finish_script(*steps);
+	munmap(steps, sizeof(*steps));
+}
+
+static void what_was_answered_outlives_the_process(void **state ATTR_UNUSED)
+{
+	at_many_points(kill_at);
+}
+
+/* After a failed sync only a start has the draft take edits again. */
+static void fail_at(unsigned call, unsigned point)
+{
+	unsigned steps = 0;
+	int rv = 0;
+
+	prepare();
+	start();
+	fault = point % 2 ? EIO : ENOSPC;
+	stays = point % 4 < 2;
+	fault_at = call;
+	while (steps < STEPS && !(rv = script_step(steps)))
+		steps++;
+	fault_at = 0;
+	assert_true(!rv || rv == -fault);
+	if (!sync_failed) {
+		script_check(steps, SCRIPT_ANSWERED);
+		finish_script(steps);
+		return;
+	}
+	assert_true(script_step(steps) <= 0);
+	script_check(steps, SCRIPT_SEALED);
+	store_stop();
+	store_start();
+	script_check(steps, SCRIPT_SEALED);
+	finish_script(0);
+}
+
+static void a_disk_that_fails_leaves_what_was_sealed(void **state ATTR_UNUSED)
+{
+	at_many_points(fail_at);
+}
+
+static void a_failed_sync_is_not_made_good_by_the_next(void **state ATTR_UNUSED)
+{
+	prepare();
+	start();
+	assert_int_equal(draft_put(1, 1, 1, 0, 10, true), 0);
+	assert_int_equal(draft_put(1, 2, 1, 10, 10, false), 0);
+	fails_syncs = true;
+	assert_int_equal(draft_put(1, 2, 1, 10, 10, true), -EIO);
+	fails_syncs = false;
+	assert_int_equal(draft_put(1, 2, 1, 10, 10, true), -EIO);
+	store_stop();
+	store_start();
+	assert_int_equal(draft_compare(1, 1, 1, 0, 99), 10);
+	assert_int_equal(draft_compare(1, 2, 1, 0, 99), -ENODATA);
+	end();
+}
+
+static unsigned n_sealed;
+
+static void on_sealed(struct store_draft_req *req ATTR_UNUSED, int code)
+{
+	assert_int_equal(code, 0);
+	n_sealed++;
+}
+
+static void short_files_take_one_sync_each_and_share_more(void **s ATTR_UNUSED)
+{
+	enum { FILES = 12 };
+	static char bytes[100000];
+	const struct store_edit edit = { STORE_WRITE, 0, sizeof(bytes), bytes };
+	struct store_draft_req reqs[FILES];
+	struct store_draft_start begin = { 0 };
+	unsigned i;
+
+	prepare();
+	start();
+	assert_int_equal(draft_put(99, 1, 1, 0, 10, true), 0);
+	file_syncs = folder_syncs = 0;
+	holds_folder = true;
+	for (i = 0; i < FILES; i++) {
+		begin.draft = i + 1;
+		reqs[i] = (struct store_draft_req){ i + 1, &edit, 1, 1,
+						    .seal = true };
+		assert_int_equal(store_draft_begin(f.store, &begin, NULL), 0);
+		store_draft_write(f.store, &reqs[i], on_sealed);
+	}
+	for (i = 0; i < 30000 && file_syncs < FILES; i++)
+		usleep(1000);
+	holds_folder = false;
+	while (n_sealed < FILES)
+		loop_uv_run_once(f.loop);
+	assert_int_equal(file_syncs, FILES);
+	assert_in_range(folder_syncs, 1, FILES / 2);
+	folder_syncs = 0;
+	assert_int_equal(draft_put(1, 2, 1, 5, 10, true), 0);
+	assert_int_equal(draft_put(1, 2, 1, 5, 10, true), 0);
+	assert_int_equal(file_syncs + folder_syncs, FILES + 1);
+	end();
+}
+
+TEST_MAIN(TEST(what_was_answered_outlives_the_process),
+	  TEST(a_disk_that_fails_leaves_what_was_sealed),
+	  TEST(a_failed_sync_is_not_made_good_by_the_next),
+	  TEST(short_files_take_one_sync_each_and_share_more))
