@@ -16,7 +16,7 @@ MIB = 1 << 20
 class Site:
     """A master, workers by their ids, and a directory at /data."""
 
-    def __init__(self, cluster, workdir, workers, *settings, durable=1,
+    def __init__(self, cluster, workdir, workers, capacity="256M", durable=1,
                  write_type="must_cache"):
         self.cluster = cluster
         self.local = os.path.join(workdir, "local")
@@ -29,8 +29,8 @@ class Site:
         self.workers = {}
         for i in range(1, workers + 1):
             self.workers[i] = cluster.worker_node(
-                "worker%d" % i, "--set", "worker.dirs=" + self.disk(i),
-                *settings)
+                "worker%d" % i, "--set",
+                "worker.dirs=%s=%s" % (self.disk(i), capacity))
             cluster.wait_workers(i)
         cluster.fs("mount", "--writable", "--write-type", write_type, "/data",
                    "file://" + self.storage)
@@ -75,8 +75,7 @@ class Site:
 
 
 def test_room_comes_back_when_files_are_persisted(cluster, workdir):
-    s = Site(cluster, workdir, 1, "--set", "worker.capacity=32M",
-             write_type="async_through")
+    s = Site(cluster, workdir, 1, "32M", write_type="async_through")
     files = {str(i): s.write(str(i), 8 * MIB) for i in range(12)}
     cluster.fs("persist", "/data")
     for name, content in files.items():
@@ -91,7 +90,7 @@ def test_room_comes_back_when_files_are_persisted(cluster, workdir):
 def test_free_and_its_kin_take_nothing_that_is_not_persisted(cluster, workdir):
     s = Site(cluster, workdir, 2)
     content = s.write("a", 5 * MIB)
-    assert cluster.fs_json("free", "/data")["bytes"] == 0
+    assert cluster.fs_json("free", "/data")[0]["bytes"] == 0
     assert s.read("a") == content
     cluster.fs("setReplication", "--max", "0", "/data")
     cluster.fs("free", "--force", "/data")
