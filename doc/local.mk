@@ -17,3 +17,4 @@ dist_doc_DATA += %D%/protocol.md
 dist_doc_DATA += %D%/python.md
 dist_doc_DATA += %D%/training.md
 dist_doc_DATA += %D%/under-storage.md
+dist_doc_DATA += %D%/writing.md
