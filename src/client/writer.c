@@ -237,7 +237,7 @@ static void take_commit(struct writer *w, const struct commit_reply *r)
 	keep_reply(w, r);
 	first_op(w)->merged |= i.merged;
 	s->intent = (struct commit_intent){ 0 };
-	s->anew = false;
+	s->anew = s->created = false;
 	s->owes_storage = waits && r->attr.persistence != NOT_PERSISTED &&
 			  r->attr.persistence != PERSISTED;
 	s->version = r->attr.id;
@@ -263,6 +263,7 @@ static void on_committed(struct cluster_call *call, int code, const void *reply)
 		take_commit(w, reply);
 	} else if (call->heard && code != -EAGAIN) {
 		w->draft.s.intent = (struct commit_intent){ 0 };
+		w->draft.s.created &= code != ERR_CHANGED;
 		save(w);
 	}
 	free_merge(w);
@@ -316,7 +317,10 @@ static void intend(struct writer *w, const struct draft *d)
 
 	s->intent = (struct commit_intent){
 		.origin = { c->id, ++c->sequence },
-		.base = !merged && (s->anew || !s->length) ? 0 : d->s.version,
+		.base = !merged && (s->anew ||
+				    (!s->length && s->last > s->committed))
+				? 0
+				: d->s.version,
 		.length = d->s.length,
 		.mtime_ns = first_op(w)->mtime_ns,
 		.edit = s->last,
@@ -384,7 +388,8 @@ static int run_commit(struct writer *w, struct writer_op *op)
 		return -EINPROGRESS;
 	if (w->ended || w->removed)
 		return w->ended;
-	if (!s->intent.origin.client && (s->anew || s->last > s->committed)) {
+	if (!s->intent.origin.client &&
+	    (s->anew || s->created || s->last > s->committed)) {
 		if (s->length || s->lost)
 			rv = of_draft(w, op, draft_reach_sealed(&w->draft));
 		if (rv)
@@ -507,6 +512,7 @@ struct writer *writer_new(struct client *c, const struct writer_options *o)
 
 	s.session = o->session;
 	s.anew = o->anew;
+	s.created = o->created;
 	if (o->anew)
 		s.length = s.committed_length = 0;
 	w = writer_of(c, writer_memory_init(own ? own : o->memory), &s);
@@ -545,5 +551,6 @@ bool writer_is_dirty(const struct writer *w)
 {
 	const struct writer_state *s = &w->draft.s;
 
-	return s->anew || s->last > s->committed || s->owes_storage;
+	return s->anew || s->created || s->last > s->committed ||
+	       s->owes_storage;
 }

@@ -27,6 +27,9 @@ struct writer_options {
 	/* It begins empty, and the first commit, which is made even if nothing
 	 * was written, replaces whatever version there is. */
 	bool anew;
+	/* The file is new and waits for a first commit, which is made even if
+	 * nothing was written, unless another host has made one. */
+	bool created;
 };
 
 struct writer *writer_new(struct client *c, const struct writer_options *o);

@@ -44,6 +44,7 @@ struct writer_state {
 	/* The last edit of the last commit, and the length after it. */
 	uint64_t committed, committed_length;
 	bool anew;         /* as in struct writer_options, until the commit */
+	bool created;      /* the same */
 	bool diverged;     /* `version` is not what these edits have made */
 	bool only_appends; /* were made since */
 	bool owes_storage; /* the last commit has yet to see it persisted */
