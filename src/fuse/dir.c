@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "fuse/known.h"
 #include "fuse/request.h"
 #include "runtime/buffer.h"
 
@@ -156,6 +157,7 @@ static bool is_fresh(const struct fs *fs, const struct dir *d, uint64_t from)
 /* One answer under construction. */
 struct out {
 	struct request *r;
+	uint64_t dir;
 	struct lease_stamp stamp; /* of what it says */
 	char *buf;
 	size_t len, room;
@@ -168,10 +170,12 @@ static bool put(struct out *o, const char *name, const struct attr *a,
 	struct fuse_entry_param e = { 0 };
 	size_t n;
 
-	if (with_attr) {
-		fs_entry(o->r->fs, a, o->stamp, &e);
+	/* A name of an old page may have been renamed or removed here since. */
+	if (with_attr && (!o->r->fs->o.writable ||
+			  leases_hold(o->r->fs->leases, a->id, o->stamp))) {
+		fs_entry(o->r->fs, o->dir, a, o->stamp, &e);
 	} else {
-		e.attr.st_ino = a->id;
+		e.attr.st_ino = attr_ino(a);
 		e.attr.st_mode = a->mode;
 	}
 	if (o->r->plus)
@@ -214,7 +218,9 @@ static void note_page(struct fs *fs, const struct dir *d)
 /* Fills the answer from the page, from entry `at` on, and sends it. */
 static void answer_from(struct request *r, struct dir *d, size_t at)
 {
-	struct out o = { .r = r, .stamp = d->stamp, .room = r->size };
+	struct out o = {
+		.r = r, .dir = d->id, .stamp = d->stamp, .room = r->size
+	};
 	bool dots = r->offset == 0 || r->offset == AFTER_DOT;
 
 	note_page(r->fs, d);
@@ -258,6 +264,8 @@ static void load(struct fs *fs, struct dir *d, const struct list_reply *p,
 		name += e->name.len;
 		*name++ = '\0';
 	}
+	if (fs->o.writable && !after && !p->more)
+		known_listed(fs, p->id, d->stamp);
 	d->n = p->entries.n;
 	d->next = 0;
 	d->id = p->id;

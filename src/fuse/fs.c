@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/statvfs.h>
+#include <time.h>
 
 #include "base/mem.h"
 #include "base/time_ns.h"
@@ -46,10 +47,27 @@ bool fs_known(const struct fs *fs, uint64_t id, struct attr *out)
 	return a != NULL;
 }
 
-void fs_stat(struct fs *fs, const struct attr *a, struct stat *st)
+bool fs_known_node(const struct fs *fs, fuse_ino_t node, struct attr *out)
+{
+	const struct node *n = nodes_get(&fs->nodes, node);
+
+	if (!n)
+		return fs_known(fs, node, out);
+	*out = node_attr(n);
+	out->length = n->s.version_length;
+	return true;
+}
+
+static struct timespec timespec_of(uint64_t ns)
+{
+	return (struct timespec){ (time_t)time_ns_in(ns, TIME_NS_S),
+				  (long)time_ns_rest(ns, TIME_NS_S) };
+}
+
+static void fill_stat(const struct attr *a, struct stat *st)
 {
 	*st = (struct stat){
-		.st_ino = a->id,
+		.st_ino = attr_ino(a),
 		.st_mode = a->mode,
 		.st_nlink = 1, /* of a directory: not counted */
 		.st_uid = a->uid,
@@ -58,15 +76,20 @@ void fs_stat(struct fs *fs, const struct attr *a, struct stat *st)
 		.st_blksize = READ_SIZE,
 		.st_blocks = (blkcnt_t)((a->length + 511) / 512),
 	};
-	st->st_mtim.tv_sec = (time_t)time_ns_in(a->mtime_ns, TIME_NS_S);
-	st->st_mtim.tv_nsec = (long)time_ns_rest(a->mtime_ns, TIME_NS_S);
-	st->st_atim = st->st_mtim;
+	st->st_atim = st->st_mtim = timespec_of(a->mtime_ns);
 	/* A directory gets another time when it is listed first, and tar takes
 	 * one whose ctime changes for one that was changed while it read. */
-	if (!S_ISDIR(a->mode))
+	if (a->ctime_ns)
+		st->st_ctim = timespec_of(a->ctime_ns);
+	else if (!S_ISDIR(a->mode))
 		st->st_ctim = st->st_mtim;
 	if (S_ISLNK(a->mode))
 		st->st_size = (off_t)a->target.len;
+}
+
+void fs_stat(struct fs *fs, const struct attr *a, struct stat *st)
+{
+	fill_stat(a, st);
 	if (S_ISREG(a->mode) && !fs->o.snapshot &&
 	    !names_get_id(&fs->names, a->id))
 		names_put(&fs->names, a->id, "", 0, a,
@@ -75,6 +98,10 @@ void fs_stat(struct fs *fs, const struct attr *a, struct stat *st)
 
 uint64_t fs_id(const struct fs *fs, fuse_ino_t node)
 {
+	const struct node *n = nodes_get(&fs->nodes, node);
+
+	if (n)
+		return n->s.version;
 	return node == FUSE_ROOT_ID ? fs->root : node;
 }
 
@@ -83,7 +110,7 @@ uint64_t fs_ino(const struct fs *fs, fuse_ino_t node)
 	const uint64_t id = fs_id(fs, node);
 	struct attr a;
 
-	return fs_known(fs, id, &a) && a.ino ? a.ino : id;
+	return fs_known_node(fs, node, &a) && a.ino ? a.ino : id;
 }
 
 fuse_ino_t fs_node(const struct fs *fs, uint64_t id)
@@ -91,18 +118,71 @@ fuse_ino_t fs_node(const struct fs *fs, uint64_t id)
 	return id == fs->root ? FUSE_ROOT_ID : id;
 }
 
-void fs_entry(struct fs *fs, const struct attr *a, struct lease_stamp stamp,
-	      struct fuse_entry_param *e)
+static bool is_writable_file(const struct attr *a)
 {
-	const double left_s =
-		(double)leases_lend(fs->leases, a->id, stamp) / 1000;
+	return S_ISREG(a->mode) && (a->flags & ATTR_WRITABLE);
+}
 
+static void stat_node(const struct node *n, struct stat *st)
+{
+	const struct attr a = node_attr(n);
+
+	fill_stat(&a, st);
+	st->st_nlink = !n->s.removed;
+}
+
+/* Each commit of another host waits until the kernel has forgotten the file's
+ * name.  So where others write, the kernel asks us at each use. */
+void fs_entry(struct fs *fs, uint64_t dir, const struct attr *a,
+	      struct lease_stamp stamp, struct fuse_entry_param *e)
+{
+	const struct node *n =
+		S_ISREG(a->mode) ? nodes_meet(&fs->nodes, a) : NULL;
+	const bool lent =
+		!is_writable_file(a) || !leases_are_in_the_way(fs->leases, dir);
+	uint64_t ms = 0;
+
+	if (!n || n->s.version == a->id)
+		ms = lent ? leases_lend(fs->leases, a->id, stamp)
+			  : leases_lend_attrs(fs->leases, a->id, stamp);
 	*e = (struct fuse_entry_param){
-		.ino = a->id,
-		.attr_timeout = left_s,
-		.entry_timeout = left_s,
+		.ino = n ? n->s.id : a->id,
+		.attr_timeout = (double)ms / 1000,
+		.entry_timeout = lent ? (double)ms / 1000 : 0,
 	};
-	fs_stat(fs, a, &e->attr);
+	if (n)
+		stat_node(n, &e->attr);
+	else
+		fs_stat(fs, a, &e->attr);
+}
+
+void fs_reply_attr(fuse_req_t req, fuse_ino_t node, const struct attr *a,
+		   struct lease_stamp stamp)
+{
+	struct fs *fs = fs_of(req);
+	struct node *n = nodes_get(&fs->nodes, node);
+	uint64_t ms = 0;
+	struct stat st;
+
+	if (n) {
+		nodes_learn(&fs->nodes, n, a);
+		stat_node(n, &st);
+	} else {
+		fs_stat(fs, a, &st);
+	}
+	if (a->id == fs_id(fs, node))
+		ms = is_writable_file(a)
+			     ? leases_lend_attrs(fs->leases, a->id, stamp)
+			     : leases_lend(fs->leases, a->id, stamp);
+	fuse_reply_attr(req, &st, (double)ms / 1000);
+}
+
+uint64_t fs_time_ns(void)
+{
+	struct timespec t;
+
+	clock_gettime(CLOCK_REALTIME, &t);
+	return (uint64_t)t.tv_sec * TIME_NS_S + (uint64_t)t.tv_nsec;
 }
 
 /* An under-storage that is down fails thousands of reads a second. */
@@ -134,7 +214,7 @@ void fs_reply_error(fuse_req_t req, uint64_t node, const char *what, int code,
 		log_eio(fs_of(req), node, what, code, err);
 	/* The kernel looks its name up again. */
 	if (number == ESTALE && fs_of(req)->leases)
-		leases_doubt(fs_of(req)->leases, node);
+		leases_doubt(fs_of(req)->leases, fs_id(fs_of(req), node));
 	fuse_reply_err(req, number);
 }
 
@@ -236,8 +316,13 @@ static void open_control(struct fs *fs)
 static bool on_changed(void *owner, uint64_t id)
 {
 	const struct fs *fs = owner;
+	const struct node *n = nodes_of_version(&fs->nodes, id);
+	const bool expired =
+		session_expire_attrs(fs->o.device, fs_node(fs, id));
 
-	return session_expire_attrs(fs->o.device, fs_node(fs, id));
+	if (n && n->s.id != id)
+		return session_expire_attrs(fs->o.device, n->s.id);
+	return expired;
 }
 
 static void open_leases(struct fs *fs)

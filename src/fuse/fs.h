@@ -8,7 +8,8 @@
  * without having handed it out; the kernel's page cache stays right because a
  * new version is another node.  Reads need no more than that; what is open is
  * remembered for its attributes (open_files.h).  Node 1 is the directory `path`
- * of the namespace.
+ * of the namespace.  Files that are written here are the exception (nodes.h),
+ * and have handlers of their own (writable.h).
  *
  * All on the loop's thread, but for reads of granted files, which a pool
  * answers itself, and those that further loops do (loops.h).
@@ -23,6 +24,7 @@
 #include "fuse/control.h"
 #include "fuse/loops.h"
 #include "fuse/names.h"
+#include "fuse/nodes.h"
 #include "fuse/nowait.h"
 #include "fuse/open_files.h"
 #include "fuse/passthrough.h"
@@ -76,6 +78,11 @@ struct fs {
 	struct control *control;
 	struct prefetch *prefetch;
 
+	/* Of a writable mountpoint. */
+	struct nodes nodes;
+	struct pens *pens;
+	struct workpool *droppers; /* of pages */
+
 	struct names names;
 	struct leases *leases; /* NULL where there is a snapshot */
 	struct unopened unopened;
@@ -99,17 +106,28 @@ void fs_init(struct fs *fs, struct loop *loop, const struct fs_options *o);
 void fs_leave(struct fs *fs, bool unmounted, void (*left)(void *fs));
 
 /* For the handlers. */
+
+/* The end of something that they wait for: a negative code, else it is done. */
+typedef void (*fs_done_fn)(void *arg, int result);
+
 struct fs *fs_of(fuse_req_t req);
 /* Whether the attributes of the file are known; those that never change are
  * right, though it may be no more. */
 bool fs_known(const struct fs *fs, uint64_t id, struct attr *out);
+/* The same of the version that a node stands for. */
+bool fs_known_node(const struct fs *fs, fuse_ino_t node, struct attr *out);
 /* UINT64_MAX: not known. */
 uint64_t fs_length(const struct fs *fs, uint64_t id);
 /* The kernel's attributes, which are remembered. */
 void fs_stat(struct fs *fs, const struct attr *a, struct stat *st);
-/* The entry for the kernel, with as long a TTL as its lease allows. */
-void fs_entry(struct fs *fs, const struct attr *a, struct lease_stamp stamp,
-	      struct fuse_entry_param *e);
+/* The entry of `dir` for the kernel, with as long a TTL as its lease allows. */
+void fs_entry(struct fs *fs, uint64_t dir, const struct attr *a,
+	      struct lease_stamp stamp, struct fuse_entry_param *e);
+/* Answers with the node's attributes, of which the master has told `a`. */
+void fs_reply_attr(fuse_req_t req, fuse_ino_t node, const struct attr *a,
+		   struct lease_stamp stamp);
+/* The time of day. */
+uint64_t fs_time_ns(void);
 /* The master's id of a node; 0: node 1 is not known yet. */
 uint64_t fs_id(const struct fs *fs, fuse_ino_t node);
 /* What the node's file is called in all its versions: attr.ino.  Only the id of
@@ -142,6 +160,9 @@ void fs_dirs_note_lookup(fuse_req_t req);
 /* As leases_options.relisted. */
 void fs_dirs_changed(void *fs, uint64_t dir);
 void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
+/* Answers an OPEN for reading; `unique` is that of session_unique(). */
+void fs_reply_open(fuse_req_t req, fuse_ino_t node,
+		   const struct fuse_file_info *fi, uint64_t unique);
 void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	     struct fuse_file_info *fi);
 void fs_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);

@@ -24,7 +24,9 @@
 #include "client/operations.h"
 #include "fuse/dataset.h"
 #include "fuse/fs.h"
+#include "fuse/pen.h"
 #include "fuse/readahead.h"
+#include "fuse/writable.h"
 #include "http/admin.h"
 #include "launch/role.h"
 #include "rpc/server.h"
@@ -85,6 +87,20 @@ static void on_left(void *fs ATTR_UNUSED)
 	_exit(server.unmounted ? ROLE_EXIT_UNMOUNTED : EXIT_SUCCESS);
 }
 
+static void on_committed(void *fs)
+{
+	fs_leave(fs, server.unmounted, on_left);
+}
+
+/* The supervisor ends a process that takes too long for this. */
+static void leave(struct server *s)
+{
+	if (s->fs_options.writable)
+		pens_finish(&s->fs, s->unmounted, on_committed);
+	else
+		on_committed(&s->fs);
+}
+
 /* What hangs for longer comes again to the next process, or was asked for by
  * programs on a mountpoint that goes away. */
 static void on_drain(struct timer *t)
@@ -93,7 +109,7 @@ static void on_drain(struct timer *t)
 
 	if (session_in_flight(s->session) == 0 ||
 	    loop_now_ms(s->loop) >= s->drain_until_ms)
-		fs_leave(&s->fs, false, on_left);
+		leave(s);
 	else
 		loop_timer_start(s->loop, t, DRAIN_LOOK_MS, on_drain);
 }
@@ -140,7 +156,7 @@ static void on_ended(void *owner ATTR_UNUSED)
 {
 	server.unmounted = true;
 	watch_set(server.signals, 0);
-	fs_leave(&server.fs, true, on_left);
+	leave(&server);
 }
 
 /* Half of the descriptors for grants; the rest for connections and the like. */
@@ -242,6 +258,7 @@ static void start_session(struct server *s)
 		.device = s->env->fuse_fd,
 		.memory = s->env->memory_fd,
 		.starts = s->env->starts,
+		.no_resend = getenv("ACACHED_TEST_NO_RESEND") != NULL,
 		.writable = s->fs_options.writable,
 		.ops = &ops,
 		.owner = &s->fs,
@@ -256,6 +273,8 @@ static void start_session(struct server *s)
 		dataset_ops(&ops);
 		dataset_keep_versions(&s->fs);
 	}
+	if (s->fs_options.writable && writable_start(&s->fs, &ops, &err))
+		fail("cannot serve the mountpoint", &err);
 	if (session_new(&s->session, s->loop, &o, &err))
 		fail("cannot serve the mountpoint", &err);
 	if (s->env->starts > 0)

@@ -84,8 +84,8 @@ static void ask_next_worker(struct request *r)
 		return;
 	}
 	r->ops = &next;
-	request_call(r,
-		     client_explain((uint32_t)a->at[a->next++], r->node, true));
+	request_call(r, client_explain((uint32_t)a->at[a->next++],
+				       request_id(r), true));
 }
 
 static void workers_ask(struct request *r)

@@ -15,14 +15,42 @@ static struct journal_slot *slot(struct journal *j, uint64_t unique, unsigned i)
 	return &j->slots[(unique / 2 + i) % JOURNAL_SLOTS];
 }
 
-void journal_keep(struct journal *j, const void *request, size_t len)
+/* The long slot that has this unique; JOURNAL_LONG_SLOTS: none has. */
+static unsigned long_slot(const struct journal_long *more, uint64_t unique)
+{
+	unsigned i;
+
+	for (i = 0; more && i < JOURNAL_LONG_SLOTS; i++)
+		if (atomic_load(&more->uniques[i]) == unique)
+			return i;
+	return JOURNAL_LONG_SLOTS;
+}
+
+/* It may be here already, if the process before got no further than that. */
+static void keep_long(struct journal_long *more, const void *request,
+		      size_t len)
+{
+	const struct fuse_in_header *head = request;
+	const unsigned i = long_slot(more, 0);
+
+	if (i == JOURNAL_LONG_SLOTS || len > JOURNAL_LONG_REQUEST ||
+	    long_slot(more, head->unique) < JOURNAL_LONG_SLOTS)
+		return;
+	memcpy(more->requests[i], request, len);
+	atomic_store(&more->uniques[i], head->unique);
+}
+
+void journal_keep(struct journal *j, struct journal_long *more,
+		  const void *request, size_t len)
 {
 	const struct fuse_in_header *head = request;
 	struct journal_slot *s;
 	unsigned i;
 
-	if (len > JOURNAL_REQUEST)
-		return;
+	if (len > JOURNAL_REQUEST) {
+		keep_long(more, request, len);
+		len = sizeof(*head);
+	}
 	for (i = 0; i < JOURNAL_SLOTS; i++) {
 		s = slot(j, head->unique, i);
 		if (atomic_load(&s->unique))
@@ -35,19 +63,23 @@ void journal_keep(struct journal *j, const void *request, size_t len)
 	log_warn("too many requests to keep", "slots=%d", JOURNAL_SLOTS);
 }
 
-void journal_keep_if_new(struct journal *j, const void *request, size_t len)
+void journal_keep_if_new(struct journal *j, struct journal_long *more,
+			 const void *request, size_t len)
 {
 	const struct fuse_in_header *head = request;
 
 	if (head->unique > j->last)
-		journal_keep(j, request, len);
+		journal_keep(j, more, request, len);
 }
 
-void journal_forget(struct journal *j, uint64_t unique)
+void journal_forget(struct journal *j, struct journal_long *more,
+		    uint64_t unique)
 {
+	unsigned i = long_slot(more, unique);
 	uint64_t was;
-	unsigned i;
 
+	if (i < JOURNAL_LONG_SLOTS)
+		atomic_store(&more->uniques[i], 0);
 	for (i = 0; i < JOURNAL_SLOTS; i++) {
 		was = unique;
 		if (atomic_compare_exchange_strong(&slot(j, unique, i)->unique,
@@ -56,16 +88,23 @@ void journal_forget(struct journal *j, uint64_t unique)
 	}
 }
 
-void journal_replay(struct journal *j,
+void journal_replay(struct journal *j, struct journal_long *more,
 		    void (*fn)(void *owner, void *request, size_t len),
 		    void *owner)
 {
 	struct fuse_in_header *head;
-	unsigned i;
+	unsigned i, at;
 
 	for (i = 0; i < JOURNAL_SLOTS; i++) {
 		head = (void *)j->slots[i].request;
-		if (atomic_load(&j->slots[i].unique))
-			fn(owner, head, head->len);
+		if (!atomic_load(&j->slots[i].unique))
+			continue;
+		at = long_slot(more, head->unique);
+		if (at < JOURNAL_LONG_SLOTS)
+			fn(owner, more->requests[at], head->len);
+		else
+			fn(owner, head,
+			   head->len > JOURNAL_REQUEST ? sizeof(*head)
+						       : head->len);
 	}
 }

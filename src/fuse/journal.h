@@ -5,8 +5,9 @@
  * It lies in memory that outlives the process, which may be killed between any
  * two instructions: a request is kept before it is worked on and forgotten
  * after its answer, so at worst it is done and answered twice; the kernel drops
- * a second answer.  Requests longer than a slot are not kept (none is, on a
- * read-only mountpoint).
+ * a second answer.  A request that is longer than a slot, as only a writable
+ * mountpoint gets them, lies in one of a few long ones.  If these are all in
+ * use, its head alone is kept, so that the next process can fail it.
  *
  * journal_forget() on any thread, the rest on the loop's.
  */
@@ -16,6 +17,7 @@
 #include <stdint.h>
 
 enum { JOURNAL_SLOTS = 4096, JOURNAL_REQUEST = 504 };
+enum { JOURNAL_LONG_SLOTS = 128, JOURNAL_LONG_REQUEST = (1 << 20) + 4096 };
 
 struct journal {
 	uint64_t last; /* the highest unique that was ever kept */
@@ -25,12 +27,23 @@ struct journal {
 	} slots[JOURNAL_SLOTS];
 };
 
-void journal_keep(struct journal *j, const void *request, size_t len);
-/* What was read last, unless it got that far before. */
-void journal_keep_if_new(struct journal *j, const void *request, size_t len);
-void journal_forget(struct journal *j, uint64_t unique);
+/* Of a long request.  The slot in the journal has its head. */
+struct journal_long {
+	_Atomic uint64_t uniques[JOURNAL_LONG_SLOTS]; /* 0: free */
+	_Alignas(4096) char requests[JOURNAL_LONG_SLOTS][JOURNAL_LONG_REQUEST];
+};
 
-/* `fn` may answer at once. */
-void journal_replay(struct journal *j,
+/* `more` may be NULL in each: then there are no long slots. */
+void journal_keep(struct journal *j, struct journal_long *more,
+		  const void *request, size_t len);
+/* What was read last, unless it got that far before. */
+void journal_keep_if_new(struct journal *j, struct journal_long *more,
+			 const void *request, size_t len);
+void journal_forget(struct journal *j, struct journal_long *more,
+		    uint64_t unique);
+
+/* `fn` may answer at once.  `len` is less than the head says if the rest is
+ * lost. */
+void journal_replay(struct journal *j, struct journal_long *more,
 		    void (*fn)(void *owner, void *request, size_t len),
 		    void *owner);

@@ -47,6 +47,14 @@ const struct known_name *known_attrs(const struct fs *fs, uint64_t id)
 	return k && k->stamp.position && entry_holds(fs, 0, k) ? k : NULL;
 }
 
+void known_listed(struct fs *fs, uint64_t dir, struct lease_stamp stamp)
+{
+	stamp.lasting = false;
+	if (!is_complete(fs, dir) &&
+	    leases_hold(fs->leases, lease_listing(dir), stamp))
+		names_set_complete(&fs->names, dir, stamp);
+}
+
 /* ---- own changes ---- */
 
 /* What a change has done to one entry. */
@@ -156,6 +164,12 @@ void known_name_changed(struct fs *fs, uint64_t dir, const char *name,
 	else
 		names_put(&fs->names, dir, name, strlen(name),
 			  &(struct attr){ 0 }, (struct lease_stamp){ 0 });
+}
+
+void known_name_unknown(struct fs *fs, uint64_t dir, const char *name)
+{
+	known_name_changed(fs, dir, name, NULL, (struct lease_stamp){ 0 });
+	names_set_complete(&fs->names, dir, (struct lease_stamp){ 0 });
 }
 
 void known_empty(struct fs *fs, uint64_t dir, const struct applied *a)

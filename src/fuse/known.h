@@ -16,6 +16,9 @@ const struct known_name *known_name(const struct fs *fs, uint64_t dir,
 /* The same for the attributes of a version. */
 const struct known_name *known_attrs(const struct fs *fs, uint64_t id);
 
+/* A listing has just put all names of the directory into names.h. */
+void known_listed(struct fs *fs, uint64_t dir, struct lease_stamp stamp);
+
 /* Takes what one of our changes has done to entries that were there before it.
  * Returns the stamp of attributes that have come with it. */
 struct lease_stamp known_take(struct fs *fs, const struct applied *a);
@@ -25,5 +28,7 @@ void known_take_commit(struct fs *fs, uint64_t from,
 /* That change has made the name, or taken it away if `a` is NULL. */
 void known_name_changed(struct fs *fs, uint64_t dir, const char *name,
 			const struct attr *a, struct lease_stamp stamp);
+/* It has given the name to an entry that is not known. */
+void known_name_unknown(struct fs *fs, uint64_t dir, const char *name);
 /* It has made this directory. */
 void known_empty(struct fs *fs, uint64_t dir, const struct applied *a);

@@ -27,7 +27,8 @@ static void reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name,
 	if (k->attr.id) {
 		if (!S_ISDIR(k->attr.mode))
 			fs_dirs_note_lookup(req);
-		fs_entry(fs_of(req), &k->attr, k->stamp, &e);
+		fs_entry(fs_of(req), fs_id(fs_of(req), parent), &k->attr,
+			 k->stamp, &e);
 		fuse_reply_entry(req, &e);
 	} else if (!control_lookup_missing(fs_of(req)->control, req, parent,
 					   name)) {
@@ -96,14 +97,6 @@ void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 		request_start(request_new(req, &ops, parent, name));
 }
 
-static void reply_getattr(fuse_req_t req, const struct known_name *k)
-{
-	struct fuse_entry_param e;
-
-	fs_entry(fs_of(req), &k->attr, k->stamp, &e);
-	fuse_reply_attr(req, &e.attr, e.attr_timeout);
-}
-
 static void getattr_ask(struct request *r)
 {
 	request_call(r, client_getattr(request_id(r), r->fs->o.lease_session));
@@ -120,16 +113,29 @@ static void getattr_answer(struct request *r, const void *reply)
 
 	if (p->leased)
 		names_put(&r->fs->names, p->attr.id, "", 0, &k.attr, k.stamp);
-	reply_getattr(r->req, &k);
+	fs_reply_attr(r->req, r->node, &k.attr, k.stamp);
 }
 
 /* Who has a file open sees the attributes of the version that he reads, though
- * the master may know another by now. */
+ * the master may know another by now.  So does who was led to it by a name that
+ * the kernel did not keep: he would get to the next, which may be no more
+ * either, and the kernel tries only once again. */
 static void getattr_fail(struct request *r, int code)
 {
 	const struct attr *a = open_files_get(&r->fs->open, r->node);
+	const struct node *n = nodes_get(&r->fs->nodes, r->node);
+	const uint64_t id = request_id(r);
+	struct attr last;
 	struct stat st;
 
+	if (fs_known_node(r->fs, r->node, &last) && S_ISREG(last.mode) &&
+	    (last.flags & ATTR_WRITABLE) &&
+	    (a || (n && n->pen) ||
+	     (code == -ESTALE && !leases_is_lent(r->fs->leases, id)))) {
+		fs_reply_attr(r->req, r->node, &last,
+			      (struct lease_stamp){ 0 });
+		return;
+	}
 	if (!a) {
 		fs_reply_error(r->req, r->node, "getattr", code, &r->call.err);
 		return;
@@ -152,7 +158,7 @@ void fs_getattr(fuse_req_t req, fuse_ino_t ino,
 	const struct known_name *k = known_attrs(fs, fs_id(fs, ino));
 
 	if (k)
-		reply_getattr(req, k);
+		fs_reply_attr(req, ino, &k->attr, k->stamp);
 	else if (!control_getattr(req, ino))
 		request_start(request_new(req, &ops, ino, NULL));
 }

@@ -5,10 +5,15 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "base/time_ns.h"
 #include "client/operations.h"
 #include "fuse/fs.h"
 #include "fuse/wait.h"
 #include "runtime/metrics.h"
+
+/* A descriptor with passthrough can never see what is written later.  A file
+ * that was written so lately may well be written again. */
+#define YOUNG_NS (10 * TIME_NS_S)
 
 /* An OPEN that waits: for the master, if the attributes of the file are not
  * known, then for the worker. */
@@ -23,15 +28,34 @@ struct opening {
 	struct client_open open;
 };
 
-/* The handle is for the end: a node id is all that a read needs. */
-static void reply_open(struct fs *fs, fuse_req_t req, fuse_ino_t node,
-		       struct fuse_file_info *fi, uint64_t unique)
+static bool is_young(const struct fs *fs, const struct attr *a)
 {
-	struct attr a;
+	return fs->o.writable && (a->flags & ATTR_WRITABLE) &&
+	       (a->mode & 0222) &&
+	       fs_time_ns() + YOUNG_NS - a->mtime_ns < 2 * YOUNG_NS;
+}
 
-	if (!fs_known(fs, node, &a))
-		a = (struct attr){ .id = node };
-	passthrough_reply_open(&fs->passthrough, req, &a, fi->flags, unique);
+/* The handle is for the end: a node id is all that a read needs. */
+void fs_reply_open(fuse_req_t req, fuse_ino_t node,
+		   const struct fuse_file_info *fi, uint64_t unique)
+{
+	struct fs *fs = fs_of(req);
+	const struct node *n = nodes_get(&fs->nodes, node);
+	/* A disk refuses O_DIRECT reads that are not aligned, and we do not. */
+	struct passthrough_open o = { .node = node,
+				      .unique = unique,
+				      .never = fi->flags & O_DIRECT };
+
+	if (!fs_known_node(fs, node, &o.attr))
+		o.attr = (struct attr){ .id = node };
+	o.not_first = is_young(fs, &o.attr);
+	if (n) {
+		o.never |= n->pen != NULL;
+		o.not_first |= loop_now_ms(fs->loop) < n->wanted_ms;
+		o.direct = open_files_count(&fs->open, node).direct_writers;
+		o.pages_old = n->s.pages_old;
+	}
+	passthrough_reply_open(&fs->passthrough, req, &o);
 }
 
 static void on_open(struct client_open *open, int code)
@@ -43,16 +67,19 @@ static void on_open(struct client_open *open, int code)
 	if (req && code) {
 		fs_reply_error(req, o->node, "open", code, &open->err);
 	} else if (req) {
-		unopened_count(o->fs, o->node, open->complete);
-		reply_open(o->fs, req, o->node, &o->fi, o->unique);
+		unopened_count(o->fs, open->id, open->complete);
+		fs_reply_open(req, o->node, &o->fi, o->unique);
 	}
 	free(o);
 }
 
 static void open_at_worker(struct opening *o)
 {
-	o->open.id = o->node;
-	o->open.length = fs_length(o->fs, o->node);
+	struct attr a;
+
+	o->open.id = fs_id(o->fs, o->node);
+	o->open.length =
+		fs_known_node(o->fs, o->node, &a) ? a.length : UINT64_MAX;
 	client_open(o->fs->o.client, &o->open, on_open);
 }
 
@@ -91,8 +118,10 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	struct fs *fs = fs_of(req);
 	bool resent;
 	const uint64_t unique = session_unique(req, &resent);
+	const uint64_t id = fs_id(fs, ino);
 	struct opening *o;
 	struct attr a;
+	const bool known = fs_known_node(fs, ino, &a);
 
 	/* The kernel has not heard of the handle that it got then. */
 	if (resent)
@@ -102,14 +131,14 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 		fuse_reply_err(req, EROFS);
 		return;
 	}
-	prefetch_opened(fs->prefetch, ino);
-	if (fs_known(fs, ino, &a) && client_grant_open(fs->o.client, ino)) {
+	prefetch_opened(fs->prefetch, id);
+	if (known && client_grant_open(fs->o.client, id)) {
 		metric_add(METRIC_opens_local, 1);
-		reply_open(fs, req, ino, fi, unique);
+		fs_reply_open(req, ino, fi, unique);
 		return;
 	}
-	if (unopened_defer(fs, ino)) {
-		reply_open(fs, req, ino, fi, unique);
+	if (unopened_defer(fs, id)) {
+		fs_reply_open(req, ino, fi, unique);
 		return;
 	}
 	o = mem_alloc(sizeof(*o));
@@ -122,9 +151,9 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 		return;
 	}
 	wait_begun(&o->wait);
-	o->asking = !fs_known(fs, ino, &a);
+	o->asking = !known;
 	if (o->asking)
-		client_run(fs->o.client, &o->getattr, client_getattr(ino, 0),
+		client_run(fs->o.client, &o->getattr, client_getattr(id, 0),
 			   on_attr);
 	else
 		open_at_worker(o);
@@ -132,8 +161,10 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 
 void fs_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
-	unopened_release(fs_of(req), ino);
-	prefetch_released(fs_of(req)->prefetch, ino);
+	const uint64_t id = fs_id(fs_of(req), ino);
+
+	unopened_release(fs_of(req), id);
+	prefetch_released(fs_of(req)->prefetch, id);
 	passthrough_release(&fs_of(req)->passthrough, ino, fi->fh);
 	fuse_reply_err(req, 0);
 }

@@ -4,10 +4,9 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/mman.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "base/mem.h"
+#include "fuse/memory_file.h"
 
 #define LOG_MODULE "fuse"
 #include "runtime/log.h"
@@ -29,17 +28,23 @@ struct open_table {
 	struct open_entry {
 		_Atomic uint64_t handle; /* 0: unused; written last */
 		uint64_t id, length, mtime_ns;
-		uint32_t mode, uid, gid, reserved;
+		uint32_t mode, uid, gid, how;
 	} at[OPEN_FILES_MAX];
 	struct backing backings[OPEN_FILES_MAX]; /* one for each entry */
 	uint64_t uniques[OPEN_FILES_MAX];        /* of the OPEN that made it */
+	struct {
+		uint64_t ino, ctime_ns;
+	} more[OPEN_FILES_MAX];
 };
+
+_Static_assert(sizeof(struct open_table) <= MEMORY_LONG_REQUESTS / 2,
+	       "it does not fit");
 
 /* A version that is open, once or several times. */
 struct open_file {
 	struct attr attr;
 	struct backing backing;
-	size_t opens;
+	struct open_counts opens;
 };
 
 static void tell_later(struct open_files *o, uint64_t delay_ms);
@@ -58,9 +63,12 @@ static void on_tell(struct timer *t)
 	files = mem_array(o->by_id.used, sizeof(*files));
 	while ((slot = map_next(&o->by_id, &at))) {
 		f = slot->value;
-		if (f->attr.mode)
-			files[n++] = (struct client_file){ f->attr.id,
-							   f->attr.length };
+		if (!f->attr.mode)
+			continue;
+		files[n] = (struct client_file){ f->attr.id, f->attr.length };
+		if (o->reads)
+			o->reads(o, &files[n]);
+		n += files[n].id != 0;
 	}
 	client_in_use(o->client, files, n);
 	free(files);
@@ -89,7 +97,21 @@ static void note_open(struct open_files *o, const struct attr *a,
 	f->backing = backing;
 	f->attr.version = (schema_bytes){ 0 };
 	f->attr.target = (schema_bytes){ 0 };
-	f->opens++;
+	f->opens.all++;
+}
+
+/* `step` is 1 or -1. */
+static void count_how(struct open_files *o, const struct open_entry *e,
+		      int step)
+{
+	struct open_file *f = map_get(&o->by_id, e->id);
+
+	if (e->how & OPEN_WRITES)
+		f->opens.writers += (size_t)step;
+	if (e->how & OPEN_DIRECT)
+		f->opens.direct += (size_t)step;
+	if (e->how == (OPEN_WRITES | OPEN_DIRECT))
+		f->opens.direct_writers += (size_t)step;
 }
 
 static void note_unused(struct open_files *o, uint32_t index)
@@ -124,8 +146,11 @@ static void take_over(struct open_files *o)
 				  .uid = e->uid,
 				  .gid = e->gid,
 				  .mtime_ns = e->mtime_ns,
+				  .ino = o->table->more[i].ino,
+				  .ctime_ns = o->table->more[i].ctime_ns,
 			  },
 			  o->table->backings[i]);
+		count_how(o, e, 1);
 	}
 	if (o->by_id.used)
 		tell_later(o, 0);
@@ -133,15 +158,9 @@ static void take_over(struct open_files *o)
 
 static struct open_table *map_table(int memory, off_t offset)
 {
-	const off_t end = offset + (off_t)sizeof(struct open_table);
-	struct open_table *t = MAP_FAILED;
-	struct stat st;
+	struct open_table *t = memory_file_map(memory, offset, sizeof(*t));
 
-	if (!fstat(memory, &st) &&
-	    (st.st_size >= end || !ftruncate(memory, end)))
-		t = mmap(NULL, sizeof(*t), PROT_READ | PROT_WRITE, MAP_SHARED,
-			 memory, offset);
-	if (t != MAP_FAILED)
+	if (t)
 		return t;
 	log_warn("the next process will not know what is open", "errno=%d",
 		 errno);
@@ -208,6 +227,9 @@ uint64_t open_files_add(struct open_files *o, const struct attr *a,
 	e->mode = a->mode;
 	e->uid = a->uid;
 	e->gid = a->gid;
+	e->how = 0;
+	t->more[i].ino = a->ino;
+	t->more[i].ctime_ns = a->ctime_ns;
 	t->backings[i] = backing;
 	t->uniques[i] = unique;
 	handle = ++t->last << INDEX_BITS | i;
@@ -215,6 +237,31 @@ uint64_t open_files_add(struct open_files *o, const struct attr *a,
 	note_open(o, a, backing);
 	tell_later(o, CLIENT_IN_USE_MS);
 	return handle;
+}
+
+static struct open_entry *entry_of(const struct open_files *o, uint64_t handle)
+{
+	struct open_entry *e = &o->table->at[INDEX(handle)];
+
+	return handle && atomic_load(&e->handle) == handle ? e : NULL;
+}
+
+void open_files_mark(struct open_files *o, uint64_t handle, unsigned how)
+{
+	struct open_entry *e = entry_of(o, handle);
+
+	if (!e)
+		return;
+	count_how(o, e, -1);
+	e->how = how;
+	count_how(o, e, 1);
+}
+
+unsigned open_files_how(const struct open_files *o, uint64_t handle)
+{
+	const struct open_entry *e = entry_of(o, handle);
+
+	return e ? e->how : 0;
 }
 
 uint64_t open_files_inherited(const struct open_files *o, uint64_t unique)
@@ -226,14 +273,15 @@ uint64_t open_files_inherited(const struct open_files *o, uint64_t unique)
 
 int32_t open_files_remove(struct open_files *o, uint64_t handle)
 {
-	struct open_entry *e = &o->table->at[INDEX(handle)];
+	struct open_entry *e = entry_of(o, handle);
 	struct open_file *f;
 	int32_t unneeded = 0;
 
-	if (!handle || atomic_load(&e->handle) != handle)
+	if (!e)
 		return 0;
+	count_how(o, e, -1);
 	f = map_get(&o->by_id, e->id);
-	if (--f->opens == 0) {
+	if (--f->opens.all == 0) {
 		unneeded = f->backing.id;
 		map_remove(&o->by_id, e->id);
 		free(f);
@@ -250,6 +298,22 @@ const struct attr *open_files_get(const struct open_files *o, uint64_t id)
 	const struct open_file *f = map_get(&o->by_id, id);
 
 	return f && f->attr.mode ? &f->attr : NULL;
+}
+
+struct open_counts open_files_count(const struct open_files *o, uint64_t id)
+{
+	const struct open_file *f = map_get(&o->by_id, id);
+
+	return f ? f->opens : (struct open_counts){ 0 };
+}
+
+uint64_t open_files_version(struct open_files *o, uint64_t id)
+{
+	struct client_file file = { .id = id };
+
+	if (o->reads)
+		o->reads(o, &file);
+	return file.id;
 }
 
 const struct backing *open_files_backing(const struct open_files *o,

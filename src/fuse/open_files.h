@@ -29,6 +29,13 @@ struct backing {
 	uint64_t device, inode;
 };
 
+/* How a file is open. */
+enum { OPEN_WRITES = 1, OPEN_DIRECT = 2 /* past the kernel's page cache */ };
+
+struct open_counts {
+	size_t all, writers, direct, direct_writers;
+};
+
 struct open_files {
 	struct loop *loop;
 	struct client *client;
@@ -39,6 +46,9 @@ struct open_files {
 	size_t n_unused, room;
 	struct timer timer;
 	bool telling; /* `timer` runs */
+	/* Where an id may be that of a node which stands for another version:
+	 * makes `file` that, or gives it the id 0 if none is read.  Or NULL. */
+	void (*reads)(struct open_files *o, struct client_file *file);
 };
 
 /* The table lies from `offset` on in the file `memory`, which grows; what a
@@ -53,6 +63,9 @@ void open_files_close(struct open_files *o);
  * number of the request. */
 uint64_t open_files_add(struct open_files *o, const struct attr *a,
 			struct backing backing, uint64_t unique);
+/* It is open as `how` says, by OPEN_WRITES and OPEN_DIRECT; else by neither. */
+void open_files_mark(struct open_files *o, uint64_t handle, unsigned how);
+unsigned open_files_how(const struct open_files *o, uint64_t handle);
 /* The handle that a process before has taken for this request, or 0. */
 uint64_t open_files_inherited(const struct open_files *o, uint64_t unique);
 /* One that is not there is no matter: a request may come twice.  Returns the id
@@ -61,6 +74,9 @@ int32_t open_files_remove(struct open_files *o, uint64_t handle);
 
 /* NULL: nobody has it open, or its attributes are not known. */
 const struct attr *open_files_get(const struct open_files *o, uint64_t id);
+struct open_counts open_files_count(const struct open_files *o, uint64_t id);
+/* The version that is read by who has `id` open. */
+uint64_t open_files_version(struct open_files *o, uint64_t id);
 /* NULL: nobody has it open. */
 const struct backing *open_files_backing(const struct open_files *o,
 					 uint64_t id);

@@ -1,7 +1,6 @@
 #include "fuse/passthrough.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <linux/fuse.h>
 #include <stdlib.h>
 #include <sys/ioctl.h>
@@ -42,7 +41,10 @@ static bool is_backing(const struct backing *b, const struct stat *st)
 static void hold_again(struct passthrough *p, uint64_t id)
 {
 	const struct backing *b = open_files_backing(p->open, id);
-	struct client_grant *g = b ? client_grant_share(p->client, id) : NULL;
+	struct client_grant *g =
+		b ? client_grant_share(p->client,
+				       open_files_version(p->open, id))
+		  : NULL;
 	struct stat st;
 
 	if (g && g != map_get(&p->held, id) &&
@@ -59,14 +61,15 @@ static void round_go_on(struct passthrough *p)
 	const struct backing *b;
 
 	while (p->n_round) {
-		p->ask.id = p->round[--p->n_round];
-		b = open_files_backing(p->open, p->ask.id);
+		p->asked = p->round[--p->n_round];
+		b = open_files_backing(p->open, p->asked);
 		if (!b)
 			continue;
+		p->ask.id = open_files_version(p->open, p->asked);
 		p->ask.worker = b->worker;
 		if (client_grant_ask(p->client, &p->ask))
 			return;
-		hold_again(p, p->ask.id);
+		hold_again(p, p->asked);
 	}
 	free(p->round);
 	p->round = NULL;
@@ -77,7 +80,7 @@ static void on_asked(struct client_grant_ask *ask)
 {
 	struct passthrough *p = container_of(ask, struct passthrough, ask);
 
-	hold_again(p, ask->id);
+	hold_again(p, p->asked);
 	round_go_on(p);
 }
 
@@ -115,9 +118,10 @@ void passthrough_init(struct passthrough *p)
 		backing_close(p, last + 1); /* The kernel counts upwards. */
 }
 
-/* Makes the granted file the backing of `a`, or sees that it is that already.
- * Returns what is to be counted. */
-static enum metric back_by(const struct passthrough *p, const struct attr *a,
+/* Makes the granted file the backing of the node, or sees that it is that
+ * already. Returns what is to be counted. */
+static enum metric back_by(const struct passthrough *p,
+			   const struct passthrough_open *o,
 			   const struct client_grant *g, struct backing *b)
 {
 	const int fd = client_grant_fd(g);
@@ -126,11 +130,11 @@ static enum metric back_by(const struct passthrough *p, const struct attr *a,
 	int id;
 
 	/* The kernel would end a read where the backing file ends. */
-	if (fstat(fd, &st) || (uint64_t)st.st_size != a->length)
+	if (fstat(fd, &st) || (uint64_t)st.st_size != o->attr.length)
 		return METRIC_passthrough_not_local;
 	if (is_backing(b, &st))
 		return METRIC_passthrough_used;
-	if (open_files_backing(p->open, a->id) ||
+	if (open_files_backing(p->open, o->node) || o->not_first ||
 	    !open_files_knows_all(p->open))
 		return METRIC_passthrough_busy;
 	id = ioctl(p->device, BACKING_OPEN, &map);
@@ -146,9 +150,10 @@ static enum metric back_by(const struct passthrough *p, const struct attr *a,
 
 /* Whether this open is read from *b, which is that of the other opens or none
  * at first. */
-static bool passes(struct passthrough *p, fuse_req_t req, const struct attr *a,
-		   struct backing *b)
+static bool passes(struct passthrough *p, fuse_req_t req,
+		   const struct passthrough_open *o, struct backing *b)
 {
+	const struct attr *a = &o->attr;
 	struct client_grant *g;
 	enum metric outcome;
 
@@ -161,35 +166,41 @@ static bool passes(struct passthrough *p, fuse_req_t req, const struct attr *a,
 	else if (!g)
 		outcome = METRIC_passthrough_not_local;
 	else
-		outcome = back_by(p, a, g, b);
+		outcome = back_by(p, o, g, b);
 	metric_add(outcome, 1);
 	if (outcome == METRIC_passthrough_used)
-		g = map_put(&p->held, a->id, g);
+		g = map_put(&p->held, o->node, g);
 	if (g)
 		client_grant_put(g);
 	return outcome == METRIC_passthrough_used;
 }
 
 void passthrough_reply_open(struct passthrough *p, fuse_req_t req,
-			    const struct attr *a, int flags, uint64_t unique)
+			    const struct passthrough_open *o)
 {
-	const struct backing *others = open_files_backing(p->open, a->id);
+	const struct backing *others = open_files_backing(p->open, o->node);
 	struct backing b = others ? *others : (struct backing){ 0 };
 	struct open_out out = { .flags = FOPEN_NOFLUSH };
+	struct attr a = o->attr;
 
-	/* A disk refuses O_DIRECT reads that are not aligned, and we do not. */
-	if (!(flags & O_DIRECT) && passes(p, req, a, &b))
+	if (!o->never && passes(p, req, o, &b))
 		out.flags |= OPEN_PASSTHROUGH;
 	else if (b.id) /* It has to be named, but the reads come to us. */
 		out.flags |= OPEN_PASSTHROUGH | FOPEN_DIRECT_IO;
-	else
+	else if (o->direct)
+		out.flags |= FOPEN_DIRECT_IO;
+	else if (!o->pages_old)
 		out.flags |= FOPEN_KEEP_CACHE;
 	out.backing = b.id;
-	out.handle = open_files_add(p->open, a, b, unique);
+	a.id = o->node;
+	out.handle = open_files_add(p->open, &a, b, o->unique);
+	if (o->direct)
+		open_files_mark(p->open, out.handle, OPEN_DIRECT);
 	if (b.id)
 		round_later(p);
 	if (fuse_reply_buf(req, (const char *)&out, sizeof(out)) == -ENOENT)
-		passthrough_release(p, a->id, out.handle); /* was interrupted */
+		passthrough_release(p, o->node,
+				    out.handle); /* was interrupted */
 }
 
 void passthrough_release(struct passthrough *p, uint64_t id, uint64_t handle)

@@ -28,6 +28,7 @@ struct passthrough {
 	struct timer next_round;
 	uint64_t *round; /* The ids that are left; NULL between rounds. */
 	size_t n_round;
+	uint64_t asked; /* `ask` is for this one */
 	struct client_grant_ask ask;
 };
 
@@ -35,8 +36,19 @@ struct passthrough {
  * had no time to note, or to close. */
 void passthrough_init(struct passthrough *p);
 
-/* Answers an OPEN with these `flags` of open(2), one way or the other. `unique`
- * is that of session_unique(). */
+/* An OPEN that is to be answered. */
+struct passthrough_open {
+	fuse_ino_t node;
+	struct attr attr; /* of the version that the node stands for */
+	uint64_t unique;  /* of session_unique() */
+	/* It gets no backing file that other opens do not have; and with
+	 * `never` it does not read from theirs. */
+	bool not_first, never;
+	bool direct;    /* without a backing file it passes the page cache */
+	bool pages_old; /* or else it drops the pages that are there */
+};
+
+/* Answers it, one way or the other. */
 void passthrough_reply_open(struct passthrough *p, fuse_req_t req,
-			    const struct attr *a, int flags, uint64_t unique);
+			    const struct passthrough_open *o);
 void passthrough_release(struct passthrough *p, uint64_t id, uint64_t handle);

@@ -27,7 +27,8 @@ struct reading {
 	struct fs *fs;
 	fuse_req_t req;
 	fuse_ino_t node;
-	int flags;  /* of open(2) */
+	uint64_t id, length; /* of the version that it stands for */
+	int flags;           /* of open(2) */
 	bool exact; /* `len` ends within the file: that many must come */
 	void *buf;
 	size_t len;
@@ -74,7 +75,7 @@ static void on_read(struct loops_read *r, ssize_t n)
 	fuse_req_t req = rd->wait.req;
 
 	wait_over(&rd->wait);
-	unopened_read_done(rd->fs, rd->node, rd->offset + rd->len);
+	unopened_read_done(rd->fs, rd->id, rd->offset + rd->len);
 	if (req)
 		fs_reply_error(req, rd->node, "read", (int)n, &r->read.err);
 	metric_observe_us(METRIC_fuse_read_us, now_us() - rd->began_us);
@@ -89,8 +90,8 @@ static void on_read_cancel(struct wait *w)
 static void read_through_client(struct reading *rd)
 {
 	rd->buf = buffer_get(rd->len);
-	rd->remote.read.id = rd->node;
-	rd->remote.read.length = fs_length(rd->fs, rd->node);
+	rd->remote.read.id = rd->id;
+	rd->remote.read.length = rd->length;
 	rd->remote.read.offset = rd->offset;
 	rd->remote.read.buf = rd->buf;
 	rd->remote.read.len = rd->len;
@@ -159,7 +160,10 @@ void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	     struct fuse_file_info *fi)
 {
 	struct fs *fs = fs_of(req);
-	uint64_t offset = (uint64_t)off, length = fs_length(fs, ino);
+	const uint64_t offset = (uint64_t)off, id = fs_id(fs, ino);
+	struct attr a;
+	const uint64_t length =
+		fs_known_node(fs, ino, &a) ? a.length : UINT64_MAX;
 	struct client_grant *g;
 	struct reading *rd;
 
@@ -169,7 +173,7 @@ void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	}
 	if (size > length - offset)
 		size = (size_t)(length - offset);
-	g = client_grant_get(fs->o.client, ino);
+	g = client_grant_get(fs->o.client, id);
 	if (g && read_hot(fs, req, g, size, offset)) {
 		client_grant_put(g);
 		return;
@@ -178,6 +182,8 @@ void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	rd->fs = fs;
 	rd->req = req;
 	rd->node = ino;
+	rd->id = id;
+	rd->length = length;
 	rd->flags = fi->flags;
 	rd->offset = offset;
 	rd->len = size;

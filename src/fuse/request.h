@@ -52,7 +52,8 @@ struct request {
 	bool plus;
 	unsigned kind, asked;
 	uint32_t mount;
-	void *more;   /* is freed with the request */
+	const struct pen_work *work; /* until request_start() returns */
+	void *more;                  /* is freed with the request */
 	void *buffer; /* from buffer_get(`size`), and put with the request */
 };
 

@@ -12,6 +12,7 @@
 
 #include "base/mem.h"
 #include "fuse/journal.h"
+#include "fuse/memory_file.h"
 #include "runtime/metrics.h"
 #include "runtime/secret.h"
 #include "runtime/watch.h"
@@ -53,6 +54,9 @@ struct memory {
 };
 
 _Static_assert(sizeof(struct memory) <= SESSION_MEMORY, "it does not fit");
+_Static_assert(sizeof(struct journal_long) <=
+		       MEMORY_NODES - MEMORY_LONG_REQUESTS,
+	       "nor do they");
 
 struct session {
 	struct loop *loop;
@@ -60,6 +64,7 @@ struct session {
 	struct fuse_session *fuse;
 	struct watch *watch;
 	struct memory *memory;
+	struct journal_long *long_requests; /* NULL unless they are kept */
 	struct session_options o;
 	bool replaying; /* INIT's answer is not the kernel's business */
 	bool refused;   /* it differs from what the kernel was told */
@@ -274,7 +279,8 @@ static ssize_t io_writev(int fd, struct iovec *iov, int n, void *userdata)
 	if (!head->unique || (head->unique & UNIQUE_INTERRUPT))
 		return rv; /* a notification; or "ask again" to INTERRUPT */
 	if (s->journaled)
-		journal_forget(&s->memory->journal, head->unique);
+		journal_forget(&s->memory->journal, s->long_requests,
+			       head->unique);
 	if (head->error && head->error != -ENOENT && head->error != -ENOSYS)
 		metric_add(METRIC_upcall_errors, 1);
 	atomic_fetch_sub(&s->in_flight, 1);
@@ -364,11 +370,12 @@ static bool is_write(const struct fuse_in_header *head)
 	}
 }
 
-static void refuse_write(struct session *s, const struct fuse_in_header *head)
+static void refuse(struct session *s, const struct fuse_in_header *head,
+		   int code)
 {
 	struct fuse_out_header out = {
 		.len = sizeof(out),
-		.error = -EROFS,
+		.error = code,
 		.unique = head->unique,
 	};
 	struct iovec iov = { &out, sizeof(out) };
@@ -389,7 +396,9 @@ static void process(struct session *s, void *request, size_t len)
 	else if (is_answered(head))
 		atomic_fetch_add(&s->in_flight, 1);
 	if (!s->o.writable && is_write(head))
-		refuse_write(s, head);
+		refuse(s, head, -EROFS);
+	else if (len < head->len) /* the journal had no room for it */
+		refuse(s, head, -EIO);
 	else
 		fuse_session_process_buf(s->fuse, &buf);
 }
@@ -416,7 +425,8 @@ static void on_readable(void *owner, int fd, unsigned events ATTR_UNUSED)
 			break;
 		}
 		if (s->journaled && is_answered(head_of(m->rx)))
-			journal_keep(&m->journal, m->rx, (size_t)n);
+			journal_keep(&m->journal, s->long_requests, m->rx,
+				     (size_t)n);
 		process(s, m->rx, (size_t)n);
 	}
 	metric_set(METRIC_upcalls_in_flight, atomic_load(&s->in_flight));
@@ -458,8 +468,9 @@ static void take_over(struct session *s)
 		process(s, m->rx, rx->len); /* was read, and no more */
 	if (s->journaled) {
 		if (rx->len && is_answered(rx) && rx->opcode != FUSE_INIT)
-			journal_keep_if_new(&m->journal, m->rx, rx->len);
-		journal_replay(&m->journal, replay_one, s);
+			journal_keep_if_new(&m->journal, s->long_requests,
+					    m->rx, rx->len);
+		journal_replay(&m->journal, s->long_requests, replay_one, s);
 	} else if (write(s->device, &ask, sizeof(ask)) < 0) {
 		log_warn("cannot have requests sent again", "errno=%d", errno);
 	}
@@ -484,6 +495,10 @@ static int map_memory(struct session *s, struct err *err)
 			       "this program: unmount it and mount it again");
 	m->magic = MEMORY_MAGIC;
 	s->memory = m;
+	if (s->o.writable)
+		s->long_requests =
+			memory_file_map(s->o.memory, MEMORY_LONG_REQUESTS,
+					sizeof(*s->long_requests));
 	while (!m->client)
 		secret_random(&m->client, sizeof(m->client));
 	for (i = 0; i < CHANGES; i++)
@@ -565,4 +580,9 @@ bool session_expire_attrs(int device, fuse_ino_t node)
 void session_drop_listing(int device, fuse_ino_t dir)
 {
 	invalidate(device, dir, true);
+}
+
+void session_drop_pages(int device, fuse_ino_t node)
+{
+	invalidate(device, node, true);
 }

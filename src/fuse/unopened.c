@@ -13,6 +13,7 @@ enum { OPEN_MS = 10000, TELL_MS = 250, DEFER_MAX = 1 << 20 };
 struct first_read {
 	struct wait wait;
 	struct client_open open;
+	fuse_ino_t node;
 	size_t size;
 	off_t off;
 	struct fuse_file_info fi;
@@ -117,7 +118,7 @@ static void on_open(struct client_open *open, int code)
 		if (!code)
 			unopened_count(fs_of(req), open->id, open->complete);
 		fuse_req_interrupt_func(req, NULL, NULL);
-		fs_read(req, open->id, f->size, f->off, &f->fi);
+		fs_read(req, f->node, f->size, f->off, &f->fi);
 	}
 	free(f);
 }
@@ -131,12 +132,13 @@ void unopened_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
 		   struct fuse_file_info *fi)
 {
 	struct fs *fs = fs_of(req);
-	const bool opens = counts_as_open(fs, node, off);
+	const uint64_t id = fs_id(fs, node);
+	const bool opens = counts_as_open(fs, id, off);
 	struct first_read *f;
 
-	if (!opens || client_grant_open(fs->o.client, node)) {
+	if (!opens || client_grant_open(fs->o.client, id)) {
 		if (opens)
-			unopened_count(fs, node, true);
+			unopened_count(fs, id, true);
 		fs_read(req, node, size, off, fi);
 		return;
 	}
@@ -144,8 +146,9 @@ void unopened_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
 	f->size = size;
 	f->off = off;
 	f->fi = *fi;
-	f->open.id = node;
-	f->open.length = fs_length(fs, node);
+	f->node = node;
+	f->open.id = id;
+	f->open.length = fs_length(fs, id);
 	if (!wait_init(&f->wait, fs->loop, req, on_cancel)) {
 		free(f);
 		return;

@@ -1,0 +1,206 @@
+/*
+ * When all goes well the lease says that the node's version is the latest, and
+ * nobody is asked.  Else the master tells that version, with the plan for a
+ * writer of it.  If the node's pen has edits by then, or has committed
+ * meanwhile, all begins again after its commit.
+ */
+#include "fuse/follow.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "client/operations.h"
+#include "fuse/known.h"
+#include "fuse/pages.h"
+#include "fuse/pen.h"
+
+enum {
+	ASKS = 2, /* by then a commit has brought what there was at the start */
+	WANTED_MS = 5000,
+};
+
+struct following {
+	struct fs *fs;
+	fuse_ino_t node;
+	bool writes, anew;
+	fs_done_fn done;
+	void *arg;
+	struct cluster_call call;
+	uint64_t version; /* of the node when the master was asked */
+	unsigned asked;
+};
+
+static void follow(struct following *f);
+
+static struct node *node_of(const struct following *f)
+{
+	return nodes_get(&f->fs->nodes, f->node);
+}
+
+static void end_following(struct following *f, int code)
+{
+	const struct pen_work empty = { .verb = WRITER_RESIZE };
+	struct node *n = node_of(f);
+
+	if (!code && f->anew)
+		pen_run(f->fs, f->node, &empty, f->done, f->arg);
+	else if (!code && !f->writes && n && n->dropping)
+		pages_drop(f->fs, n, f->done, f->arg);
+	else
+		f->done(f->arg, code);
+	n = node_of(f);
+	if (n)
+		pen_settle(n);
+	free(f);
+}
+
+static void on_committed(void *arg, int result)
+{
+	if (result < 0)
+		end_following(arg, result);
+	else
+		follow(arg);
+}
+
+static bool has_backing(const struct following *f)
+{
+	const struct backing *b = open_files_backing(&f->fs->open, f->node);
+
+	return b && b->id;
+}
+
+/* The node that the kernel gets when it looks the name up again. */
+static int split_off(const struct following *f, const struct attr *a)
+{
+	struct fs *fs = f->fs;
+	struct node *n = node_of(f);
+
+	if (n)
+		nodes_bind(&fs->nodes, n, false);
+	n = nodes_add(&fs->nodes, 0, a);
+	if (!n)
+		return -ENFILE;
+	n->wanted_ms = loop_now_ms(fs->loop) + WANTED_MS;
+	nodes_bind(&fs->nodes, n, true);
+	return -ESTALE;
+}
+
+/* The entry of the node, which is made if it has none; or NULL. */
+static struct node *entry_for(const struct following *f, const struct attr *a)
+{
+	struct node *n = node_of(f);
+	struct attr its = *a, known;
+
+	if (n)
+		return n;
+	its.id = f->node;
+	if (fs_known(f->fs, f->node, &known))
+		its.length = known.length;
+	return nodes_add(&f->fs->nodes, f->node, &its);
+}
+
+static int begin_to_write(struct following *f, const struct plan_write_reply *p)
+{
+	struct fs *fs = f->fs;
+	const struct node *bound =
+		nodes_of_file(&fs->nodes, attr_ino(&p->attr));
+	const enum pen_start start = f->anew ? PEN_ANEW : PEN_GOES_ON;
+	struct node *n;
+
+	if (bound && bound->s.id != f->node)
+		return -ESTALE;
+	if (has_backing(f) || (p->attr.id != f->version &&
+			       open_files_count(&fs->open, f->node).all))
+		return split_off(f, &p->attr);
+	n = entry_for(f, &p->attr);
+	if (!n)
+		return -ENFILE;
+	nodes_bind(&fs->nodes, n, true);
+	f->anew = false;
+	return pen_open(fs, n, &p->attr, &p->plan, start);
+}
+
+static int move_readers(struct following *f, const struct attr *a)
+{
+	struct node *n;
+
+	if (a->id == f->version || has_backing(f))
+		return 0;
+	n = entry_for(f, a);
+	if (!n)
+		return -ENFILE;
+	nodes_adopt(&f->fs->nodes, n, a);
+	nodes_bind(&f->fs->nodes, n,
+		   n->s.bound || !nodes_of_file(&f->fs->nodes, n->s.ino));
+	pages_drop(f->fs, n, NULL, NULL);
+	return 0;
+}
+
+static void on_plan(struct cluster_call *call, int code, const void *reply)
+{
+	struct following *f = container_of(call, struct following, call);
+	const struct plan_write_reply *p = reply;
+	struct node *n = node_of(f);
+	struct pen *pen = n ? n->pen : NULL;
+
+	if (code == -ENOENT)
+		code = -ESTALE;
+	if (code) { /* what has no later version stays as it is */
+		if ((code == -ESTALE && pen) ||
+		    (!f->writes && (code == -ESTALE || code == -EROFS)))
+			code = 0;
+		end_following(f, code);
+	} else if (f->version != fs_id(f->fs, f->node)) {
+		follow(f);
+	} else if (!pen) {
+		end_following(f, f->writes ? begin_to_write(f, p)
+					   : move_readers(f, &p->attr));
+	} else if (p->attr.id == f->version || n->s.anew) {
+		end_following(f, 0);
+	} else if (pen_is_dirty(pen)) {
+		pen_commit_briefly(f->fs, f->node, on_committed, f);
+	} else {
+		end_following(
+			f, pen_open(f->fs, n, &p->attr, &p->plan, PEN_GOES_ON));
+	}
+}
+
+static void follow(struct following *f)
+{
+	const struct node *n = node_of(f);
+	const bool has_pen = n && n->pen;
+
+	f->version = fs_id(f->fs, f->node);
+	if ((has_pen && (f->anew || n->s.anew || n->s.removed)) ||
+	    ((has_pen || !f->writes) &&
+	     (f->asked >= ASKS || known_attrs(f->fs, f->version)))) {
+		end_following(f, 0);
+		return;
+	}
+	f->asked++;
+	client_run(f->fs->o.client, &f->call,
+		   client_plan_write(fs_ino(f->fs, f->node)), on_plan);
+}
+
+void follow_to_write(struct fs *fs, fuse_ino_t node, bool anew, fs_done_fn done,
+		     void *arg)
+{
+	const struct following f = { .fs = fs,
+				     .node = node,
+				     .writes = true,
+				     .anew = anew,
+				     .done = done,
+				     .arg = arg };
+
+	follow(mem_copy(&f, sizeof(f)));
+}
+
+void fs_refresh(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg)
+{
+	const struct following f = {
+		.fs = fs, .node = node, .done = done, .arg = arg
+	};
+
+	follow(mem_copy(&f, sizeof(f)));
+}

@@ -1,0 +1,18 @@
+/*
+ * Takes the pages of an open node from the kernel, when the node has got the
+ * bytes of another host (nodes.h).
+ *
+ * The kernel waits there for pages that are being read, which is for us, and no
+ * signal ends that wait.  So a process of its own does it: a thread of ours
+ * could not be killed, and no successor would come to answer the read.
+ */
+#pragma once
+
+#include "fuse/fs.h"
+
+/* n->s.pages_old is set.  The attributes go at once, and the pages of a node
+ * that nobody has open with its next open.  `done` may be NULL, and may come at
+ * once.  A truncation must not wait for it: it holds back dirty pages. */
+void pages_drop(struct fs *fs, struct node *n, fs_done_fn done, void *arg);
+/* A descriptor of the node was closed. */
+void pages_released(struct fs *fs, struct node *n);

@@ -1,0 +1,40 @@
+#include "fuse/writable.h"
+
+#include <errno.h>
+
+#include "fuse/pen.h"
+
+enum { DROPPERS = 2 };
+
+static void reads_of(struct open_files *o, struct client_file *file)
+{
+	const struct fs *fs = container_of(o, struct fs, open);
+	const struct node *n = nodes_get(&fs->nodes, file->id);
+
+	if (n)
+		*file = (struct client_file){ n->s.anew ? 0 : n->s.version,
+					      n->s.version_length };
+}
+
+int writable_start(struct fs *fs, struct fuse_lowlevel_ops *ops,
+		   struct err *err)
+{
+	int rv = nodes_init(&fs->nodes, &fs->open, fs->o.memory);
+
+	if (rv == -EPROTO)
+		return err_set(err, rv,
+			       "the mountpoint was made by another version of "
+			       "this program: unmount it and mount it again");
+	if (workpool_new(&fs->droppers, "pages", DROPPERS))
+		return err_set(err, -EAGAIN, "cannot start threads");
+	if (!rv)
+		rv = pens_init(fs);
+	if (rv)
+		return err_set(err, rv, "memory of the mountpoint: %s",
+			       err_text(rv));
+	fs->open.reads = reads_of;
+	entries_ops(ops);
+	write_ops(ops);
+	ops->setattr = fs_setattr;
+	return 0;
+}

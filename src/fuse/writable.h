@@ -1,0 +1,28 @@
+/*
+ * The handlers of a mountpoint with -o writable, in the place of some of fs.h.
+ * What concerns no file that is being written here they pass on to those.
+ */
+#pragma once
+
+#include "fuse/change.h"
+
+/* After fs_init() and fs_ops().  Goes on with what a process before was
+ * writing. */
+int writable_start(struct fs *fs, struct fuse_lowlevel_ops *ops,
+		   struct err *err) MUST_CHECK;
+
+/* For the handlers, by file. */
+
+void entries_ops(struct fuse_lowlevel_ops *ops);
+
+void write_ops(struct fuse_lowlevel_ops *ops);
+/* Answers an OPEN, or a CREATE with its `entry`, of a node that has a pen. */
+void write_reply_open(struct request *r, fuse_ino_t node,
+		      const struct fuse_entry_param *entry);
+
+void fs_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_set,
+		struct fuse_file_info *fi);
+/* The request has changed the content of its file.  True: the master is told
+ * first that this is set-user-ID and set-group-ID no more, and then r->ops gets
+ * its answer again. */
+bool setattr_drops_privileges(struct request *r);
