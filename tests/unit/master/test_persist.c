@@ -288,6 +288,22 @@ static void a_move_loses_no_file_whatever_fails(void **state ATTR_UNUSED)
 	assert_int_equal(count_below("e/"), 60);
 }
 
+static void a_file_that_changes_before_its_copy_is_moved_as_it_is_then(
+	void **state ATTR_UNUSED)
+{
+	uint64_t content;
+
+	fill_tree(3);
+	slow_bucket(100);
+	move("d", "e");
+	while (!bucket()->copies)
+		run(1);
+	content = fake_ufs_put(f.bucket, "d/f0000", 20);
+	persist("e");
+	assert_stored("e/f0000", content, 20);
+	assert_int_equal(count_below("d/"), 0);
+}
+
 static void a_move_goes_on_under_the_next_leader(void **state ATTR_UNUSED)
 {
 	fill_tree(2500);
@@ -500,6 +516,7 @@ TEST_MAIN(FLAT(a_file_is_put_a_short_while_after_its_commit),
 	  DIRS(a_renamed_file_is_moved_and_keeps_its_version),
 	  FLAT(a_directory_of_keys_is_moved_in_pages),
 	  FLAT(a_move_loses_no_file_whatever_fails),
+	  FLAT(a_file_that_changes_before_its_copy_is_moved_as_it_is_then),
 	  FLAT(a_move_goes_on_under_the_next_leader),
 	  DIRS(a_directory_is_renamed_at_once_where_that_can_be),
 	  DIRS(a_directory_is_merged_with_one_that_others_made),

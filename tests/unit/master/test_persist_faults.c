@@ -5,11 +5,12 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
 #include "core/steps.h"
-#include "master/workers/workers.h"
+#include "master/serve/state.h"
 
 static void set_bucket(unsigned ms, int code)
 {
@@ -76,7 +77,7 @@ static void another_holder_takes_over_and_tidies_up(void **state ATTR_UNUSED)
 	begin_slow_put(BOTH, 3000);
 	worker_crash(0);
 	assert_false(bucket_has("a"));
-	persist("a");
+	assert_in_range(persist("a"), FENCED_MS - 1000, FENCED_MS + 100);
 	assert_stored("a", 1, 100);
 	assert_int_equal(bucket()->discards, 1);
 }
@@ -132,6 +133,41 @@ static void a_put_may_take_longer_than_a_permit(void **state ATTR_UNUSED)
 	persist("a");
 	assert_stored("a", 1, 100);
 	assert_int_equal(bucket()->discards, 0);
+}
+
+static void a_put_ends_with_its_permit(void **state ATTR_UNUSED)
+{
+	begin_slow_put(FIRST, PERMIT_MS + 500);
+	sim_net_part(f.net, worker_loop(0), f.master.loop, true);
+	run(PERMIT_MS);
+	assert_int_equal(bucket()->writing, 0);
+	run(1000);
+	assert_false(bucket_has("a"));
+	sim_net_part(f.net, worker_loop(0), f.master.loop, false);
+	persist("a");
+	assert_stored("a", 1, 100);
+}
+
+static uint64_t first_permit(void)
+{
+	struct permit_reply reply;
+
+	free(persister_permit(&f.master.master->term->persister, 1, &reply));
+	return reply.permit;
+}
+
+static void the_permit_of_an_unanswered_call_is_never_renewed(
+	void **state ATTR_UNUSED)
+{
+	uint64_t permit;
+
+	begin_slow_put(FIRST, 3000);
+	permit = first_permit();
+	sim_net_cut(f.net, worker_loop(0), f.master.loop);
+	run(100);
+	assert_true(first_permit() > permit);
+	persist("a");
+	assert_stored("a", 1, 100);
 }
 
 static void a_worker_that_is_cut_off_puts_no_old_bytes_over_new(
@@ -255,6 +291,8 @@ TEST_MAIN(FLAT(a_storage_that_is_away_is_told_of_and_tried_for_ever),
 	  FLAT(a_lost_file_can_be_removed),
 	  FLAT(the_put_of_a_file_that_is_removed_is_cancelled),
 	  FLAT(a_put_may_take_longer_than_a_permit),
+	  FLAT(a_put_ends_with_its_permit),
+	  FLAT(the_permit_of_an_unanswered_call_is_never_renewed),
 	  FLAT(a_worker_that_is_cut_off_puts_no_old_bytes_over_new),
 	  FLAT(a_worker_that_stood_still_brings_no_deleted_file_back),
 	  FLAT(nothing_follows_a_put_while_its_permit_may_hold),
