@@ -538,6 +538,7 @@ void namespace_totals(const struct namespace *ns, struct namespace_totals *out)
 	out->workers = im->last_worker;
 	out->to_reclaim = im->cut != 0 || !im->sliced;
 	out->format = im->version;
+	out->written = im->writing != 0;
 }
 
 uint64_t namespace_digest(const struct namespace *ns)

@@ -229,6 +229,7 @@ struct namespace_totals {
 	 * above until it is freed; or there was none ever. */
 	bool to_reclaim;
 	uint32_t format; /* of the image */
+	bool written;    /* it has had a record that came with writing */
 };
 
 void namespace_totals(const struct namespace *ns, struct namespace_totals *out);

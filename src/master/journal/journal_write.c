@@ -199,13 +199,49 @@ static void refuse(struct journal *j, struct journal_req *req, int code)
 	loop_post(j->o.loop, &r->task, on_refusal);
 }
 
+static void add_record(struct journal *j, struct journal_record *record,
+		       struct journal_req *req)
+{
+	struct batch *b = batch_to_fill(j);
+	const size_t before = b->entry.payload.size;
+
+	record->stamp.time_ms = j->o.wall_ms(j->o.owner);
+	entry_add(&b->entry, record);
+	j->n.waiting += b->entry.payload.size - before;
+	list_push_back(&b->reqs, &req->link);
+	if (!j->full_ms && gather_enough(&j->gather, commands_of(b)))
+		loop_timer_stop(&j->retry); /* it waits for no more */
+}
+
+static void on_barrier(struct journal_req *req,
+		       const struct namespace_result *res ATTR_UNUSED)
+{
+	free(req);
+}
+
+/* An old master that is away now would take the first record that uses a field
+ * of writing for another one.  It stops at this, whose type it does not know.
+ */
+static void add_barrier(struct journal *j)
+{
+	struct journal_record record = { .type = JOURNAL_settle };
+	struct namespace_totals totals;
+	struct journal_req *req;
+
+	namespace_totals(j->ns, &totals);
+	if (totals.written)
+		return;
+	req = mem_alloc(sizeof(*req));
+	req->done = on_barrier;
+	add_record(j, &record, req);
+}
+
 void journal_submit(struct journal *j, struct journal_record *record,
 		    struct journal_req *req,
 		    void (*done)(struct journal_req *req,
 				 const struct namespace_result *res))
 {
-	struct batch *b;
-	size_t before;
+	const enum journal_type needs = journal_record_needs(record);
 
 	req->done = done;
 	list_init(&req->link);
@@ -217,18 +253,12 @@ void journal_submit(struct journal *j, struct journal_record *record,
 		refuse(j, req, -EAGAIN);
 		return;
 	}
-	if (j->o.all_know &&
-	    !j->o.all_know(j->o.owner, journal_record_needs(record))) {
+	if (j->o.all_know && !j->o.all_know(j->o.owner, needs)) {
 		refuse(j, req, -EOPNOTSUPP);
 		return;
 	}
-	record->stamp.time_ms = j->o.wall_ms(j->o.owner);
-	b = batch_to_fill(j);
-	before = b->entry.payload.size;
-	entry_add(&b->entry, record);
-	j->n.waiting += b->entry.payload.size - before;
-	list_push_back(&b->reqs, &req->link);
-	if (!j->full_ms && gather_enough(&j->gather, commands_of(b)))
-		loop_timer_stop(&j->retry); /* it waits for no more */
+	if (needs != record->type)
+		add_barrier(j);
+	add_record(j, record, req);
 	journal_post_flush(j);
 }

@@ -374,7 +374,18 @@ static void a_command_that_a_master_does_not_know_is_refused(
 		.at = { 1, { "/d", 2 } },
 		.mode = S_IFDIR | 0755,
 	};
+	const struct mount_option writable = {
+		.key = { WRITABLE_OPTION, strlen(WRITABLE_OPTION) },
+		.value = { "true", 4 },
+	};
+	struct journal_record writes = {
+		.type = JOURNAL_mount,
+		.mount = { .path = { "/w", 2 },
+			   .uri = { "s3://w", 6 },
+			   .options = { &writable, 1 } },
+	};
 	struct journal_record r = { .type = JOURNAL_worker };
+	struct journal_numbers before, after;
 	struct rpc_pending pending = { .fd = -1 };
 	struct command c = { 0 };
 
@@ -390,11 +401,22 @@ static void a_command_that_a_master_does_not_know_is_refused(
 	sim_run(f.loop, 100);
 	assert_non_null(strstr(pending.err.msg, "too old"));
 	assert_int_equal(mount_at("/a"), 0);
+	journal_submit(master(0)->journal, &writes, &c.req, on_done);
+	sim_run(f.loop, 100);
+	assert_int_equal(c.code, -EOPNOTSUPP);
 	start(2);
 	sim_run(f.loop, 1000);
 	journal_submit(master(0)->journal, &r, &c.req, on_done);
 	sim_run(f.loop, 100);
 	assert_int_equal(c.code, 0);
+
+	/* A record at which an old master stops comes first. */
+	journal_numbers(master(0)->journal, &before);
+	journal_submit(master(0)->journal, &writes, &c.req, on_done);
+	sim_run(f.loop, 100);
+	assert_int_equal(c.code, 0);
+	journal_numbers(master(0)->journal, &after);
+	assert_int_equal(after.records, before.records + 2);
 	rpc_client_close(old);
 }
 
