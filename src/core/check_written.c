@@ -84,9 +84,7 @@ static void check_own(struct findings *f, uint32_t slot)
 	want(f, inode_find_ino(ns, o->ino, &by_ino) == 0 && by_ino == slot, id,
 	     "a file is not found by its ino");
 	want(f, own_of(ns, up), id, "a directory does not know of a change");
-	want(f,
-	     !is_placed(ns, slot) || tree_is_mount_point(ns, slot) ||
-		     is_placed(ns, up),
+	want(f, !is_placed(ns, slot) || is_dir(ns, slot) || is_placed(ns, up),
 	     id, "a file is in the storage, and its directory is not");
 	want(f, !(o->flags & OWN_UNPLACED) || sums_of_one(ns, slot).kept, id,
 	     "a file is neither in the storage nor on its way");

@@ -91,10 +91,7 @@ int may_go_empty(const struct namespace *ns, uint32_t slot)
 
 	if (d->n_children)
 		return -ENOTEMPTY;
-	return mount_of(ns, slot) && !d->complete_ms &&
-			       !own_has(ns, slot, OWN_NEW)
-		       ? -EAGAIN
-		       : 0;
+	return is_placed(ns, slot) && !d->complete_ms ? -EAGAIN : 0;
 }
 
 int may_change(const struct namespace *ns, uint32_t slot)

@@ -43,3 +43,14 @@ check_PROGRAMS += %D%/test_rules
 check_PROGRAMS += %D%/test_latency
 %C%_test_latency_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_latency_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+check_PROGRAMS += %D%/test_writing_model
+%C%_test_writing_model_SOURCES = %D%/test_writing_model.c \
+	%D%/storage_model.c %D%/storage_model.h
+%C%_test_writing_model_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
+%C%_test_writing_model_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+check_PROGRAMS += %D%/test_writing
+%C%_test_writing_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
+%C%_test_writing_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+check_PROGRAMS += %D%/test_any_record
+%C%_test_any_record_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
+%C%_test_any_record_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
