@@ -61,6 +61,7 @@ libmaster_a_SOURCES += %D%/metadata/negative.c %D%/metadata/negative.h
 libmaster_a_SOURCES += %D%/metadata/own_options.c
 libmaster_a_SOURCES += %D%/metadata/own_options.h
 libmaster_a_SOURCES += %D%/keeping/durable.c %D%/keeping/durable.h
+libmaster_a_SOURCES += %D%/keeping/ended_log.c %D%/keeping/ended_log.h
 libmaster_a_SOURCES += %D%/keeping/keeper.c %D%/keeping/keeper.h
 libmaster_a_SOURCES += %D%/keeping/repairs.c %D%/keeping/repairs.h
 libmaster_a_SOURCES += %D%/keeping/replaced.c %D%/keeping/replaced.h

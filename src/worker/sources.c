@@ -438,6 +438,8 @@ static void source_believe(struct fetch *fetch)
 	} else if (err->code == -EHOSTUNREACH) {
 		source_defer(fetch, "it is not persisted yet, and no worker "
 				    "that has it answers");
+	} else if (fetch->file->replaced) {
+		ufs_failed(fetch, -ESTALE, err);
 	} else {
 		err_wrap(err, -EIO, "%s: lost before it was persisted",
 			 fetch->file->path);

@@ -15,6 +15,7 @@
 #define SLICE     1000 /* files looked at in a turn */
 #define JOINED_MS 100  /* until a worker has heard that it is registered */
 #define AGAIN_MS  2000
+#define LATE_MS   60000 /* from the seal of a draft to its commit */
 #define ASK_MS    30000
 
 /* Where the look goes: files move on in this direction, or are checked as they
@@ -31,6 +32,7 @@ struct audit {
 	struct known_worker *worker;
 	bool due;    /* the next look asks for its drafts */
 	bool active; /* this one does */
+	bool late;   /* and so does the one after durable.late */
 	struct draft_info batch[SLICE];
 	size_t n;
 
@@ -256,6 +258,18 @@ void durable_look(struct durable *d, uint64_t delay_ms)
 	loop_timer_start(loop_of(d), &d->turn, delay_ms, on_turn);
 }
 
+static void on_late(struct timer *t)
+{
+	struct durable *d = container_of(t, struct durable, late);
+	size_t i;
+
+	for (i = 0; i < d->n_audits; i++) {
+		d->audits[i]->due |= d->audits[i]->late;
+		d->audits[i]->late = false;
+	}
+	durable_look(d, 0);
+}
+
 void durable_registered(struct durable *d, uint32_t worker)
 {
 	struct audit *a = audit_of(d, worker);
@@ -267,8 +281,11 @@ void durable_registered(struct durable *d, uint32_t worker)
 				       sizeof(struct audit *));
 		d->audits[d->n_audits++] = a;
 	}
-	a->due = true;
+	a->due = a->late = true;
 	a->counted = false;
+	loop_timer_stop(&d->late);
+	if (!d->stopped)
+		loop_timer_start(loop_of(d), &d->late, LATE_MS, on_late);
 	if (d->begun)
 		durable_look(d, 0);
 }
@@ -281,12 +298,14 @@ void durable_init(struct durable *d, struct journal *journal,
 	*d = (struct durable){ 0 };
 	repairs_init(&d->repairs, journal, workers, copies);
 	list_init(&d->turn.link);
+	list_init(&d->late.link);
 }
 
 void durable_stop(struct durable *d)
 {
 	d->stopped = true;
 	loop_timer_stop(&d->turn);
+	loop_timer_stop(&d->late);
 	repairs_stop(&d->repairs);
 }
 

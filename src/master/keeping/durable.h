@@ -24,6 +24,7 @@ struct durable {
 
 	struct audit **audits; /* of each worker that has registered */
 	size_t n_audits;
+	struct timer late; /* for commits that were on their way then */
 	unsigned auditing, counting; /* calls under way */
 };
 

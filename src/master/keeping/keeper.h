@@ -5,8 +5,8 @@
  * while a step that has not ended is, and while somebody may read a replaced
  * version from it (replaced.h).  Until then it has its copies (durable.h).
  *
- * Soft: the next master that leads finds all in the tree, but for the versions
- * that were replaced.  Master's loop.
+ * Soft: the next master that leads finds all in the tree, and what was replaced
+ * lately in ended_log.h.  Master's loop.
  */
 #pragma once
 

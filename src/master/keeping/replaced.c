@@ -6,8 +6,8 @@
  * time is over.  Of one that is, the homes of its blocks are asked to `load`
  * it, and it is asked about each second until it is closed.
  *
- * What can fail: a worker does not answer, and nothing is forgotten until it
- * does or is lost; a load fails, and is tried a few times more while the
+ * What can fail: a worker does not answer, and then nothing is forgotten for a
+ * while; a load fails, and is tried a few times more while the
  * storage keeps the version.  A reader of what is gone gets ESTALE.
  */
 #include "master/keeping/replaced.h"
@@ -17,12 +17,14 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/subtree.h"
 
 #define VERSIONS_MAX (1 << 18) /* More are not remembered. */
 #define ROUND_MAX    10000     /* versions */
 #define ANSWER_MS    1000
-#define READ_MS      1000 /* from one question to the next, while it is open */
-#define LOADS_MAX    3    /* of one version */
+#define READ_MS      1000  /* from one question to the next, while it is open */
+#define UNKNOWN_MS   30000 /* that a silent worker may know of a reader */
+#define LOADS_MAX    3     /* of one version */
 
 /* What is not longer is loaded if it may be open; else only when a client has
  * named it after its end. */
@@ -32,10 +34,11 @@ enum readers { READERS_NONE, READERS_PERHAPS, READERS_CERTAIN };
 
 struct old_version {
 	struct list link;
-	struct file_info info; /* what it points to is ours */
+	struct file_info *info;
 	uint64_t ended_ms;
-	uint64_t due_ms;      /* of the next question */
-	uint64_t until_ms;    /* It is not forgotten before. */
+	uint64_t named_ms; /* when it was last known to be open, or its end */
+	uint64_t due_ms;   /* of the next question */
+	uint64_t until_ms; /* It is not forgotten before. */
 	enum readers readers; /* as this round has it */
 	bool holds[HOLDS];
 
@@ -55,6 +58,11 @@ struct replaced_call {
 static uint64_t now_ms(const struct replaced *r)
 {
 	return loop_now_ms(r->workers->o.loop);
+}
+
+static const struct namespace *tree(const struct replaced *r)
+{
+	return r->workers->o.tree(r->workers->o.owner);
 }
 
 /* ---- what a version holds ---- */
@@ -94,7 +102,7 @@ static void set_hold(struct replaced *r, struct old_version *v,
 		     enum replaced_hold hold, bool holds)
 {
 	const schema_bytes path =
-		v->info.next_path.len ? v->info.next_path : v->info.path;
+		v->info->next_path.len ? v->info->next_path : v->info->path;
 	size_t len;
 
 	if (v->holds[hold] == holds)
@@ -102,7 +110,8 @@ static void set_hold(struct replaced *r, struct old_version *v,
 	v->holds[hold] = holds;
 	for (len = 1; len <= path.len; len++)
 		if (len == path.len || ((const char *)path.ptr)[len] == '/')
-			count(&r->paths[hold], key_of(v->info.mount, path, len),
+			count(&r->paths[hold],
+			      key_of(v->info->mount, path, len),
 			      holds ? 1 : -1);
 }
 
@@ -131,12 +140,12 @@ const struct file_info *replaced_get(const struct replaced *r, uint64_t id)
 {
 	const struct old_version *v = map_get(&r->by_id, id);
 
-	return v ? &v->info : NULL;
+	return v ? v->info : NULL;
 }
 
 static void version_forget(struct replaced *r, struct old_version *v)
 {
-	const struct staged *staged = &v->info.staged;
+	const struct staged *staged = &v->info->staged;
 
 	set_hold(r, v, HOLD_HURRIED, false);
 	set_hold(r, v, HOLD_PATIENT, false);
@@ -146,11 +155,8 @@ static void version_forget(struct replaced *r, struct old_version *v)
 			spare_tell(r->spare, staged);
 	}
 	list_remove(&v->link);
-	map_remove(&r->by_id, v->info.id);
-	free((void *)(uintptr_t)v->info.path.ptr);
-	free((void *)(uintptr_t)v->info.next_path.ptr);
-	free((void *)(uintptr_t)v->info.version.ptr);
-	free((void *)(uintptr_t)staged->workers.at);
+	map_remove(&r->by_id, v->info->id);
+	free(v->info);
 	free(v);
 }
 
@@ -190,16 +196,15 @@ static void on_loaded(struct rpc_pending *p, int code, const void *reply)
 
 static void version_load(struct replaced *r, struct old_version *v)
 {
-	const struct workers_options *o = &r->workers->o;
 	const struct worker_set set = workers_set(r->workers);
-	const struct load_request req = { .id = v->info.id };
+	const struct load_request req = { .id = v->info->id };
 	uint32_t *homes = mem_array(set.n + 1, sizeof(*homes));
-	struct block_id block = { .file = v->info.id };
+	struct block_id block = { .file = v->info->id };
 	struct namespace_totals totals;
 	struct replaced_call *c;
 	unsigned i;
 
-	namespace_totals(o->tree(o->owner), &totals);
+	namespace_totals(tree(r), &totals);
 	v->tries++;
 	do {
 		homes[v->loading] = placement_home(&set, block);
@@ -214,7 +219,7 @@ static void version_load(struct replaced *r, struct old_version *v)
 		rpc_call(peer_rpc(&c->worker->peer), RPC_WORKER_METHOD(load),
 			 &c->pending, &req, on_loaded);
 	} while (totals.block_size && v->loading < set.n &&
-		 ++block.index * totals.block_size < v->info.length);
+		 ++block.index * totals.block_size < v->info->length);
 	v->loaded = v->loading > 0;
 	free(homes);
 }
@@ -225,7 +230,7 @@ static bool wants_load(const struct old_version *v)
 		return false;
 	return v->readers == READERS_CERTAIN ||
 	       (v->readers == READERS_PERHAPS && v->holds[HOLD_HURRIED] &&
-		v->info.length <= SMALL_BYTES);
+		v->info->length <= SMALL_BYTES);
 }
 
 /* ---- rounds ---- */
@@ -270,7 +275,16 @@ static void version_queue(struct replaced *r, struct old_version *v,
 static void version_answered(struct replaced *r, struct old_version *v)
 {
 	const uint64_t age_ms = now_ms(r) - v->ended_ms;
+	const bool unknown =
+		r->round_failed && now_ms(r) < v->named_ms + UNKNOWN_MS;
+	struct inode_view there;
 
+	/* It lay in a tree that was not removed after all. */
+	if (age_ms >= REPLACED_MS && !v->loading &&
+	    !namespace_get(tree(r), v->info->id, &there)) {
+		version_forget(r, v);
+		return;
+	}
 	if (wants_load(v))
 		version_load(r, v);
 	if (!v->loading || age_ms >= REPLACED_HURRIED_MS)
@@ -279,11 +293,13 @@ static void version_answered(struct replaced *r, struct old_version *v)
 	    (v->tries == LOADS_MAX && !v->loading &&
 	     now_ms(r) < r->crowded_until_ms))
 		set_hold(r, v, HOLD_PATIENT, false);
+	if (v->readers == READERS_CERTAIN)
+		v->named_ms = now_ms(r);
 	/* A worker that restarts has to hear of its readers again. */
-	if (v->readers == READERS_CERTAIN || r->round_failed)
+	if (v->readers == READERS_CERTAIN || unknown)
 		v->until_ms = now_ms(r) + REPLACED_MS;
 
-	if (v->readers || v->loading || r->round_failed)
+	if (v->readers || v->loading || unknown)
 		version_queue(r, v, QUEUE_READ);
 	else if (now_ms(r) >= v->until_ms)
 		version_forget(r, v);
@@ -345,9 +361,9 @@ static void on_round(struct timer *t)
 				break;
 			list_remove(&v->link);
 			list_push_back(&r->asked, &v->link);
-			ids[req.ids.n++] = v->info.id;
+			ids[req.ids.n++] = v->info->id;
 		}
-	r->round_failed = false;
+	r->round_failed = set.n == 0;
 	for (i = 0; req.ids.n && i < set.n; i++) {
 		r->unanswered++;
 		c = call_new(r, set.workers[i].id, NULL);
@@ -362,14 +378,8 @@ static void on_round(struct timer *t)
 
 /* ---- the ends ---- */
 
-static schema_bytes copy_of(schema_bytes b)
-{
-	return (schema_bytes){ b.len ? mem_copy(b.ptr, b.len) : NULL, b.len };
-}
-
 void replaced_add(struct replaced *r, const struct file_info *ended)
 {
-	const schema_u32_array *workers = &ended->staged.workers;
 	struct old_version *v;
 
 	if (r->stopped || map_get(&r->by_id, ended->id))
@@ -379,16 +389,9 @@ void replaced_add(struct replaced *r, const struct file_info *ended)
 		return;
 	}
 	v = mem_alloc(sizeof(*v));
-	v->info = *ended;
-	v->info.rules = (struct rules){ 0 }; /* no quota keeps it out */
-	v->info.path = copy_of(ended->path);
-	v->info.next_path = copy_of(ended->next_path);
-	v->info.version = copy_of(ended->version);
-	v->info.staged.workers.at =
-		workers->n
-			? mem_copy(workers->at, workers->n * sizeof(uint32_t))
-			: NULL;
-	v->ended_ms = now_ms(r);
+	v->info = file_info_copy(ended);
+	v->info->rules = (struct rules){ 0 }; /* no quota keeps it out */
+	v->ended_ms = v->named_ms = now_ms(r);
 	v->until_ms = v->ended_ms + REPLACED_MS;
 	map_put(&r->by_id, ended->id, v);
 	if (ended->staged.draft) {
@@ -400,6 +403,36 @@ void replaced_add(struct replaced *r, const struct file_info *ended)
 		version_queue(r, v, QUEUE_NEW);
 	}
 	plan_round(r);
+}
+
+void replaced_resume(struct replaced *r, const struct ended_log *log)
+{
+	const struct workers_options *o = &r->workers->o;
+	const struct ended_note *note;
+	const struct list *l;
+
+	for (l = log->all.next; l != &log->all; l = l->next) {
+		note = list_entry(l, struct ended_note, link);
+		if (note->time_ms + ENDED_LOG_MS > o->wall_ms(o->owner))
+			replaced_add(r, note->info);
+	}
+}
+
+void replaced_add_tree(struct replaced *r, uint64_t root)
+{
+	const struct namespace *ns = tree(r);
+	struct file_strings strings;
+	struct subtree walk = { 0 };
+	struct file_info info;
+	struct inode_view v;
+	unsigned i;
+
+	subtree_start(&walk, root);
+	for (i = 0; i < REPLACED_TREE_MAX && subtree_next(&walk, ns, &v); i++)
+		if (S_ISREG(v.mode) && v.length &&
+		    !namespace_locate(ns, &v, &info, &strings))
+			replaced_add(r, &info);
+	subtree_end(&walk);
 }
 
 void replaced_crowded(struct replaced *r)

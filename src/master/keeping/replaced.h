@@ -13,12 +13,15 @@
 
 #include "base/map.h"
 #include "core/steps.h"
+#include "master/keeping/ended_log.h"
 #include "master/keeping/spare.h"
 
 #define REPLACED_MS 4000
 /* Steps wait so long at most, if somebody waits for them and if nobody does. */
 #define REPLACED_HURRIED_MS 2000
 #define REPLACED_PATIENT_MS 300000
+
+#define REPLACED_TREE_MAX 10000 /* entries that are looked at, in 10 ms */
 
 enum replaced_hold { HOLD_HURRIED, HOLD_PATIENT, HOLDS };
 
@@ -55,6 +58,10 @@ void replaced_close(struct replaced *r);
 
 /* This version has just ended. */
 void replaced_add(struct replaced *r, const struct file_info *ended);
+/* These have ended before this master began to lead. */
+void replaced_resume(struct replaced *r, const struct ended_log *log);
+/* A tree is about to be removed, by a record that names none of its files. */
+void replaced_add_tree(struct replaced *r, uint64_t root);
 /* Writers are short of room: no step waits for what could not be loaded. */
 void replaced_crowded(struct replaced *r);
 /* Where its bytes are, valid during the turn; NULL: it is not remembered. */

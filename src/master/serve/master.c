@@ -178,6 +178,8 @@ static void on_applied(void *owner, const struct journal_record *record,
 			      res->stale, res->n_stale);
 	if (record->type == JOURNAL_expire && !res->code && res->id)
 		reports_ttl_ended(&m->reports, res->id, loop_now_ms(m->o.loop));
+	ended_log_add(&m->ended, record->stamp.time_ms,
+		      res->code ? NULL : res->ended);
 	if (m->term)
 		term_applied(m->term, record, res);
 }
@@ -304,6 +306,7 @@ static void on_leads(void *owner, int code, const struct err *err)
 		learn_cluster(m);
 		set_leader(m, NULL);
 		m->term = term_begin(&o);
+		replaced_resume(&m->term->keeper.replaced, &m->ended);
 		compare_lead(&m->compare);
 		metric_set(METRIC_leads, 1);
 		metric_add(METRIC_terms, 1);
@@ -519,6 +522,7 @@ struct master *master_start(const struct master_options *o)
 	compare_init(&m->compare, m);
 	reports_init(&m->reports);
 	change_log_init(&m->changes);
+	ended_log_init(&m->ended);
 	list_init(&m->past);
 	list_init(&m->leader_waits);
 	list_init(&m->look.link);
@@ -554,6 +558,7 @@ static void on_journal_closed(void *owner)
 	free(m->block_size_warning);
 	reports_close(&m->reports);
 	change_log_close(&m->changes);
+	ended_log_close(&m->ended);
 	free(m);
 	stopped(stopped_owner, true);
 }

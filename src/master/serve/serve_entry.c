@@ -226,6 +226,11 @@ static void on_groundwork(struct groundwork *g, int code, const struct err *err)
 	    groundwork_follow(tree(t), &r->create.at, &v, NULL) == -ENOENT &&
 	    v.mount && (v.flags & ATTR_WRITABLE))
 		r->create.type = write_type_of(tree(t), &v);
+	if (r->type == JOURNAL_remove && r->remove.what == REMOVE_ALL &&
+	    !op->repeated &&
+	    !groundwork_follow(tree(t), &r->remove.at, &v, NULL) &&
+	    S_ISDIR(v.mode))
+		replaced_add_tree(&t->keeper.replaced, v.id);
 	journal_submit(t->o.journal, r, &op->journal, on_changed);
 }
 

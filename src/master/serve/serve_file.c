@@ -58,7 +58,7 @@ void serve_file(void *role, struct rpc_call *call, const void *request)
 	struct term *t = role;
 	const struct file_info *replaced =
 		replaced_get(&t->keeper.replaced, req->id);
-	struct file_reply reply = { .live = !replaced };
+	struct file_reply reply = { 0 };
 	uint32_t holders[FILE_HOLDERS];
 	struct file_infos infos;
 	struct inode_view v;
@@ -75,6 +75,7 @@ void serve_file(void *role, struct rpc_call *call, const void *request)
 		rpc_fail_err(call, rv, NULL);
 		return;
 	}
+	reply.live = !rv;
 	reply.file = infos.at[0];
 	reply.next.at = infos.at + 1;
 	reply.next.n = infos.n - 1;

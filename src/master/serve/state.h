@@ -28,6 +28,7 @@ struct master {
 	struct lease lease;
 	struct reports reports; /* of the workers */
 	struct change_log changes;
+	struct ended_log ended;
 	struct term *term; /* NULL: another master leads, or nobody */
 	char *leader;      /* where that other is reached; NULL: not known */
 	uint64_t started_ms;

@@ -124,6 +124,18 @@ static void a_worker_with_an_empty_disk_counts_no_more(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(2, &w), 0);
 }
 
+static void nor_does_it_for_a_commit_that_comes_late(void **state ATTR_UNUSED)
+{
+	cluster_begin(1, 32 * MIB);
+	struct written w = draft_file("/data/a", SIZE, ON(1));
+
+	wipe_worker(1);
+	run(5000);
+	commit(&w, WRITE_MUST_CACHE);
+	assert_within(60000, !staged_on(&w));
+	assert_int_equal(state_of(&w), LOST);
+}
+
 static int flip(const char *path, const struct stat *st, int type,
 		struct FTW *ftw ATTR_UNUSED)
 {
@@ -237,6 +249,7 @@ TEST_MAIN(TEST_ENDING(a_lost_worker_is_replaced),
 	  TEST_ENDING(the_next_leader_makes_the_copies),
 	  TEST_ENDING(lost_ends_when_the_draft_is_back),
 	  TEST_ENDING(a_worker_with_an_empty_disk_counts_no_more),
+	  TEST_ENDING(nor_does_it_for_a_commit_that_comes_late),
 	  TEST_ENDING(a_damaged_copy_is_made_again),
 	  TEST_ENDING(a_drain_takes_the_drafts_along),
 	  TEST_ENDING(a_drain_waits_for_who_writes_there),

@@ -15,16 +15,23 @@ static int setup(void **state ATTR_UNUSED)
 	return 0;
 }
 
-/* A client that has it open names it, first when most time has passed. */
-static void keep_open(const struct written *w, uint64_t ms)
+/* A client that has them open names them, first when most time has passed. */
+static void keep_both_open(const struct written *a, const struct written *b,
+			   uint64_t ms)
 {
-	const struct release_request req = { .in_use = { &w->id, 1 } };
+	const uint64_t ids[] = { a->id, b->id };
+	const struct release_request req = { .in_use = { ids, 2 } };
 
 	for (uint64_t t = 0; t < ms; t += NAME_MS) {
 		run(NAME_MS);
 		for (unsigned i = 1; i <= N_WORKERS; i++)
 			ask(i, RPC_WORKER_METHOD(release), &req, NULL, 0);
 	}
+}
+
+static void keep_open(const struct written *w, uint64_t ms)
+{
+	keep_both_open(w, w, ms);
 }
 
 static void open_file(const struct written *w)
@@ -173,12 +180,41 @@ static void an_open_version_outlasts_the_leader(void **state ATTR_UNUSED)
 		write_file("/data/a", MIB, ON(2), WRITE_MUST_CACHE);
 
 	remove_path(old.path, REMOVE_FILE);
-	keep_open(&old, 6000);
+	keep_open(&old, ENDED_LOG_MS + 6000);
 	restart_master();
 	keep_open(&old, 60000);
 	assert_int_equal(drafted_on(&old), 0);
 	assert_int_not_equal(home_of(&old), 0);
 	assert_int_equal(read_by(home_of(&old), &old), 0);
+}
+
+static void the_next_leader_cares_for_readers(void **state ATTR_UNUSED)
+{
+	const struct written stored = put_object("a", SIZE);
+	const struct written staged =
+		write_file("/data/b", SIZE, ON(2), WRITE_MUST_CACHE);
+
+	remove_path(stored.path, REMOVE_FILE);
+	remove_path(staged.path, REMOVE_FILE);
+	sim_master_crash(&f.master);
+	sim_master_start(&f.master);
+	keep_both_open(&stored, &staged, 30000);
+	assert_false(is_in_bucket("a"));
+	assert_readable(&stored);
+	assert_readable(&staged);
+}
+
+static void files_of_a_removed_tree_are_read_too(void **state ATTR_UNUSED)
+{
+	const struct written stored = put_object("d/e/a", SIZE);
+	const struct written staged =
+		write_file("/data/d/b", SIZE, ON(2), WRITE_MUST_CACHE);
+
+	remove_path("/data/d", REMOVE_ALL);
+	keep_both_open(&stored, &staged, 30000);
+	assert_false(is_in_bucket("d/e/a"));
+	assert_readable(&stored);
+	assert_readable(&staged);
 }
 
 TEST_MAIN(TEST_WITH(a_draft_stays_for_its_reader),
@@ -190,4 +226,6 @@ TEST_MAIN(TEST_WITH(a_draft_stays_for_its_reader),
 	  TEST_WITH(what_is_not_open_is_not_fetched),
 	  TEST_WITH(and_keeps_nobody_waiting),
 	  TEST_WITH(what_finds_no_room_delays_for_a_while),
-	  TEST_WITH(an_open_version_outlasts_the_leader))
+	  TEST_WITH(an_open_version_outlasts_the_leader),
+	  TEST_WITH(the_next_leader_cares_for_readers),
+	  TEST_WITH(files_of_a_removed_tree_are_read_too))
