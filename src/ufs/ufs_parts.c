@@ -16,7 +16,7 @@ uint64_t ufs_part_size(uint64_t size, uint64_t usual, unsigned max_parts)
 
 uint64_t ufs_parts_count(const struct ufs_parts *p)
 {
-	return p->w->stat.size ? (p->w->stat.size - 1) / p->part_size + 1 : 1;
+	return p->size ? (p->size - 1) / p->part_size + 1 : 1;
 }
 
 static void on_filled(struct task *t)
@@ -48,7 +48,7 @@ static void fill_with_next(struct ufs_part *part)
 {
 	struct ufs_parts *p = part->parts;
 	struct ufs_pull *pull = &part->bytes;
-	const uint64_t left = p->w->stat.size - p->next * p->part_size;
+	const uint64_t left = p->size - p->next * p->part_size;
 
 	part->index = p->next++;
 	pull->offset = part->index * p->part_size;

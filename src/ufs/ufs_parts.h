@@ -9,7 +9,7 @@
 
 #include "ufs/ufs_write.h"
 
-enum { UFS_PARTS_WIDTH = 8 };
+enum { UFS_PARTS_WIDTH = 16 };
 
 struct ufs_parts;
 
@@ -29,9 +29,9 @@ struct ufs_parts {
 	/* the caller's */
 	struct ufs_write *w;
 	struct loop *loop;
-	uint64_t part_size;
+	uint64_t size, part_size;
 	unsigned width; /* parts at a time, at most; 0: UFS_PARTS_WIDTH */
-	bool copy;      /* The storage has the bytes: nothing is pulled. */
+	bool copy;      /* Nothing is pulled: the parts are only numbers. */
 	/* The driver ends each with ufs_part_done(), after this has returned.
 	 * Parts come in any order unless `width` is 1.  An empty file has one.
 	 */

@@ -75,7 +75,8 @@ struct ufs_write_ops {
 	/* A file, over any other, or a directory, at once; -ENOENT.  NULL where
 	 * there are only keys: such a storage has copy. */
 	ufs_write_fn rename;
-	/* A file of any size, inside the storage; ERR_CHANGED, -ENOENT. */
+	/* A file of any size, inside the storage; -ENOENT.  After ERR_CHANGED
+	 * `to` may be a copy of what `path` is by now. */
 	ufs_write_fn copy;
 	/* Files and links, or by stat.mode directories (their markers).  What
 	 * is missing is no error, nor is a directory that stays as it is not

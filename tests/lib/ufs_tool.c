@@ -7,11 +7,20 @@
  * up to ACACHED_PARALLEL (64), and answered in the order in which they end.
  * Paths and names are percent-encoded.
  *
- *	stat PATH		number, result, type, size, mtime_ns, version
- *	list PATH LIMIT		the whole directory: "entry", number, type,
- *size, mtime_ns, version, name; then number, result, pages, skipped read PATH
- *VERSION OFFSET LENGTH [FILE] number, result; the bytes go to FILE cancel
- *all that is in flight
+ *	stat PATH
+ *		number, result, type, size, mtime_ns, version
+ *	list PATH LIMIT
+ *		the whole directory: "entry", number, type, size, mtime_ns,
+ *		version, name; then number, result, pages, skipped
+ *	read PATH VERSION OFFSET LENGTH [FILE]
+ *		number, result; the bytes go to FILE
+ *	put|discard|make|set_attrs|rename|copy|remove PATH [KEY=VALUE...]
+ *		number, result, version, was, has_attrs, unsure; the keys are
+ *		those of ufs_tool_write.c
+ *	cancel
+ *		all that is in flight
+ *
+ * With ACACHED_ATTRS a type is followed by ":MODE:UID:GID".
  *
  * An error's sentence is the last field.  "number" counts lines from 0.  At the
  * end: "usage", processor time in microseconds, most memory in KiB, requests
@@ -30,6 +39,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "lib/ufs_tool_write.h"
 #include "runtime/environment.h"
 #include "runtime/loop_uv.h"
 #include "runtime/metrics.h"
@@ -37,7 +47,7 @@
 #include "ufs/s3/s3_sign.h"
 #include "ufs/ufs.h"
 
-enum { MAX_FIELDS = 64 };
+enum { MAX_FIELDS = 1024 };
 
 static struct loop *loop;
 static struct ufs *ufs;
@@ -48,6 +58,7 @@ static bool ended, pausing;
 struct command {
 	struct list link; /* in `running` */
 	struct ufs_req req;
+	struct tool_write write;
 	struct ufs_version version;
 	unsigned long number;
 	char *path, *file;
@@ -64,6 +75,7 @@ static void print_encoded(const char *s, size_t len)
 {
 	struct text t = { 0 };
 
+	text_add(&t, "");
 	text_encode(&t, s, len, true);
 	fputs(t.at, stdout);
 	text_close(&t);
@@ -71,11 +83,11 @@ static void print_encoded(const char *s, size_t len)
 
 static void print_stat(const struct ufs_stat *st)
 {
-	printf("\t%c\t%" PRIu64 "\t%" PRIu64 "\t",
-	       S_ISDIR(st->mode)   ? 'd'
-	       : S_ISLNK(st->mode) ? 'l'
-				   : 'f',
-	       st->size, st->mtime_ns);
+	printf("\t%c", S_ISDIR(st->mode) ? 'd' : S_ISLNK(st->mode) ? 'l' : 'f');
+	if (getenv("ACACHED_ATTRS"))
+		printf(":%o:%d:%d", st->mode & 07777, (int)st->uid,
+		       (int)st->gid);
+	printf("\t%" PRIu64 "\t%" PRIu64 "\t", st->size, st->mtime_ns);
 	print_encoded(st->version.bytes, st->version.len);
 }
 
@@ -86,6 +98,7 @@ static void finish(struct command *c, ssize_t rv)
 	printf("\n");
 	list_remove(&c->link);
 	ufs_req_close(&c->req);
+	tool_write_close(&c->write);
 	free(c->req.buf);
 	free(c->path);
 	free(c->file);
@@ -169,13 +182,31 @@ static void start_read(struct command *c, char *field[], int n)
 	ufs->ops->read(ufs, &c->req, on_read);
 }
 
+static void on_written(struct ufs_write *w, int code)
+{
+	struct command *c = container_of(w, struct command, write.w);
+
+	printf("%lu\t%d\t", c->number, code);
+	print_encoded(w->version.bytes, w->version.len);
+	printf("\t");
+	print_encoded(w->was.bytes, w->was.len);
+	printf("\t%d\t%d", w->has_attrs, w->unsure);
+	c->req.err = w->err;
+	finish(c, code);
+}
+
 static void cancel_all(void)
 {
+	struct command *c;
 	struct list *link;
 
-	for (link = running.next; link != &running; link = link->next)
-		ufs->ops->cancel(ufs,
-				 &list_entry(link, struct command, link)->req);
+	for (link = running.next; link != &running; link = link->next) {
+		c = list_entry(link, struct command, link);
+		if (c->write.ufs)
+			ufs->ops->write->cancel(ufs, &c->write.w);
+		else
+			ufs->ops->cancel(ufs, &c->req);
+	}
 }
 
 static int split(char *line, char *field[])
@@ -221,7 +252,7 @@ static void start(char *line)
 	} else if (strcmp(field[0], "read") == 0 && n >= 5) {
 		start_read(c, field, n);
 	} else {
-		abort();
+		tool_write_start(&c->write, ufs, field, n, on_written);
 	}
 }
 

@@ -114,6 +114,7 @@ static void http_call_make(struct http_call *c)
 	c->req.method = c->head ? "HEAD" : "GET";
 	c->req.body = NULL;
 	c->req.body_len = 0;
+	c->req.upload = NULL;
 	c->ops->make(c);
 }
 
@@ -213,7 +214,7 @@ void http_call_send(struct http_call *c)
 	if (c->redirects)
 		c->req.url = c->location.at;
 	c->req.headers = c->headers;
-	c->req.untimed = c->listing;
+	c->req.untimed = c->listing || c->req.upload;
 	c->req.on_body = on_body;
 	c->req.done = on_done;
 	c->sent = true;
@@ -420,7 +421,9 @@ static void on_done(struct http_req *r, int rv)
 	c->sent = false;
 	count_status(c->refused || !rv ? r->answer.status : 0);
 	metric_add(METRIC_ufs_bytes, c->received);
-	if (c->cancelled)
+	if (r->uploaded) /* However long that took, it was no silence. */
+		c->since_ms = loop_now_ms(c->storage->loop);
+	if (c->cancelled || rv == -ECANCELED)
 		c->done(c, err_set(&c->err, -ECANCELED, "cancelled"));
 	else if (c->refused && is_miscounted(&r->answer))
 		http_call_retry(c);

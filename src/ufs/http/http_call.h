@@ -80,7 +80,7 @@ struct http_call_ops {
 	int (*explain)(struct http_call *c, int rv);
 };
 
-enum { HTTP_CALL_MAX_FIELDS = 16 };
+enum { HTTP_CALL_MAX_FIELDS = 60 };
 
 struct http_call {
 	/* the caller's, for each start */

@@ -117,6 +117,8 @@ static void release_slot(struct http_client *c, const struct http_req *r,
 
 	if (rv ? r->retry : status == 429 || status >= 500)
 		o.what = HTTP_REFUSED;
+	else if (!rv && r->upload)
+		o.what = HTTP_WRITTEN;
 	else if (!rv && !r->untimed)
 		o.what = HTTP_ANSWERED;
 	if (o.what == HTTP_ANSWERED)
@@ -149,6 +151,13 @@ static int to_result(const struct http_client *c, struct http_req *r,
 	return http_handle_code(h, code, &r->retry);
 }
 
+/* Whether a request that got this answer may have been carried out, or may be
+ * yet. */
+static bool leaves_open(int status)
+{
+	return status >= 500 && status != 501 && status != 503;
+}
+
 /* Ends a request that curl has or that waits. */
 static void http_finish(struct http_req *r, CURLcode code)
 {
@@ -164,6 +173,8 @@ static void http_finish(struct http_req *r, CURLcode code)
 		rv = -ECANCELED;
 		r->retry = false;
 	}
+	if (r->delivered && (rv || leaves_open(r->answer.status)))
+		r->upload->unsure = true;
 	list_remove(&r->link);
 	if (h) {
 		release_slot(c, r, rv);
@@ -320,7 +331,8 @@ void http_submit(struct http_client *c, struct http_req *r)
 	       list_entry(before, struct http_req, link)->urgent)
 		before = before->next;
 	r->client = c;
-	r->paused = false;
+	r->paused = r->delivered = false;
+	r->uploaded = 0;
 	r->handle = NULL;
 	r->cancelled = r->head_ended = r->stalled = r->connecting = false;
 	http_answer_clear(&r->answer);

@@ -41,6 +41,21 @@ struct http_config {
 	unsigned stall_s;
 };
 
+/* What a request that writes sends, in all its attempts. */
+struct http_upload {
+	uint64_t len;
+	const void *body;
+	/* NULL, or in place of `body`: copies up to `len` bytes and returns how
+	 * many.  After 0 it is not asked again until http_resume(). */
+	size_t (*fill)(struct http_upload *u, uint64_t offset, void *buf,
+		       size_t len);
+	/* Is set if the request changes what others see, and asked before its
+	 * first and before its last bytes go; false ends it with -ECANCELED. */
+	bool (*may_publish)(struct http_upload *u);
+	/* Such a request has gone whole, and no answer says what came of it. */
+	bool unsure;
+};
+
 /* A method, URL and the rest as they go on the wire. */
 struct http_req {
 	/* the caller's */
@@ -49,6 +64,7 @@ struct http_req {
 	const char *const *headers; /* "Name: value", NULL-terminated */
 	const void *body;           /* or NULL; GET and HEAD send none */
 	size_t body_len;
+	struct http_upload *upload; /* or NULL; it goes before `body` */
 	/* How long it takes says nothing of how busy the server is. */
 	bool untimed;
 	/* It waits in line before all that are not urgent. */
@@ -81,9 +97,11 @@ struct http_req {
 	bool paused;     /* by its owner */
 	bool head_ended; /* all header fields of the answer have come */
 	bool stalled; /* it is ended because it was silent for too long ... */
-	bool connecting; /* ... and had no connection yet */
+	bool connecting;   /* ... and had no connection yet */
+	bool delivered;    /* All of an upload that publishes is curl's. */
+	uint64_t uploaded; /* bytes */
 	uint64_t sent_ms;
-	uint64_t moved_ms; /* when a byte of it came last */
+	uint64_t moved_ms; /* when a byte of it came or went last */
 };
 
 struct http_client *http_client_new(const struct http_config *c);

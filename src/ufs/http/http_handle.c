@@ -9,6 +9,7 @@
 enum {
 	MAX_IDLE_S = 20, /* the server may close it later (S3: some 20 s) */
 	RECEIVE_BUFFER = 128 << 10,
+	SEND_BUFFER = 256 << 10,
 	MAX_LINE = 64 << 10, /* of the head of an answer */
 	HAPPY_EYEBALLS_MS = 25,
 };
@@ -66,6 +67,56 @@ static size_t on_body(char *data, size_t size, size_t n, void *owner)
 	return r->cancelled ? 0 : size * n;
 }
 
+/* It comes again if curl finds that a kept connection has been closed. */
+static int on_connected(void *owner, char *to ATTR_UNUSED,
+			char *from ATTR_UNUSED, int to_port ATTR_UNUSED,
+			int from_port ATTR_UNUSED)
+{
+	struct http_req *r = ((struct http_handle *)owner)->req;
+	struct http_upload *u = r->upload;
+
+	if (!u || !u->may_publish)
+		return CURL_PREREQFUNC_OK;
+	u->unsure |= r->delivered;
+	if (!u->may_publish(u))
+		return CURL_PREREQFUNC_ABORT;
+	r->delivered = !u->len;
+	return CURL_PREREQFUNC_OK;
+}
+
+static size_t on_send(char *buf, size_t size, size_t n, void *owner)
+{
+	struct http_req *r = ((struct http_handle *)owner)->req;
+	struct http_upload *u = r->upload;
+	const uint64_t left = u ? u->len - r->uploaded : 0;
+	size_t len = left < size * n ? (size_t)left : size * n;
+
+	if (!len)
+		return 0;
+	r->moved_ms = loop_now_ms(r->handle->loop);
+	if (u->fill)
+		len = u->fill(u, r->uploaded, buf, len);
+	else
+		memcpy(buf, (const char *)u->body + r->uploaded, len);
+	if (!len) {
+		r->paused = true;
+		return CURL_READFUNC_PAUSE;
+	}
+	if (len == left && u->may_publish) {
+		if (!u->may_publish(u))
+			return CURL_READFUNC_ABORT;
+		r->delivered = true;
+	}
+	r->uploaded += len;
+	return len;
+}
+
+static int on_rewind(void *owner, curl_off_t offset, int origin ATTR_UNUSED)
+{
+	((struct http_handle *)owner)->req->uploaded = (uint64_t)offset;
+	return CURL_SEEKFUNC_OK;
+}
+
 struct http_handle *http_handle_new(struct loop *loop, struct http_sockets *s,
 				    const char *ca_file)
 {
@@ -85,6 +136,10 @@ struct http_handle *http_handle_new(struct loop *loop, struct http_sockets *s,
 	set_long(e, CURLOPT_HTTP_VERSION, CURL_HTTP_VERSION_1_1);
 	set_long(e, CURLOPT_PATH_AS_IS, 1);
 	set_long(e, CURLOPT_BUFFERSIZE, RECEIVE_BUFFER);
+	set_long(e, CURLOPT_UPLOAD_BUFFERSIZE, SEND_BUFFER);
+	set_ptr(e, CURLOPT_PREREQDATA, h);
+	set_ptr(e, CURLOPT_READDATA, h);
+	set_ptr(e, CURLOPT_SEEKDATA, h);
 	set_long(e, CURLOPT_TCP_KEEPALIVE, 1);
 	set_long(e, CURLOPT_MAXAGE_CONN, MAX_IDLE_S);
 	set_long(e, CURLOPT_HAPPY_EYEBALLS_TIMEOUT_MS, HAPPY_EYEBALLS_MS);
@@ -95,7 +150,10 @@ struct http_handle *http_handle_new(struct loop *loop, struct http_sockets *s,
 	}
 	http_sockets_serve(s, e);
 	if (curl_easy_setopt(e, CURLOPT_HEADERFUNCTION, on_header) ||
-	    curl_easy_setopt(e, CURLOPT_WRITEFUNCTION, on_body))
+	    curl_easy_setopt(e, CURLOPT_WRITEFUNCTION, on_body) ||
+	    curl_easy_setopt(e, CURLOPT_PREREQFUNCTION, on_connected) ||
+	    curl_easy_setopt(e, CURLOPT_READFUNCTION, on_send) ||
+	    curl_easy_setopt(e, CURLOPT_SEEKFUNCTION, on_rewind))
 		abort();
 	return h;
 }
@@ -119,7 +177,13 @@ static void set_method(struct http_handle *h, const struct http_req *r)
 			custom ? r->method : NULL);
 	h->custom = custom;
 	set_long(h->easy, head ? CURLOPT_NOBODY : CURLOPT_HTTPGET, 1);
-	if (post || (custom && r->body)) {
+	if (r->upload && r->upload->len) {
+		set_ptr(h->easy, CURLOPT_POSTFIELDS, NULL);
+		set_long(h->easy, CURLOPT_POST, 1);
+		if (curl_easy_setopt(h->easy, CURLOPT_POSTFIELDSIZE_LARGE,
+				     (curl_off_t)r->upload->len))
+			abort();
+	} else if (post || (custom && r->body)) {
 		set_long(h->easy, CURLOPT_POST, 1);
 		set_long(h->easy, CURLOPT_POSTFIELDSIZE, (long)r->body_len);
 		set_ptr(h->easy, CURLOPT_POSTFIELDS, r->body ? r->body : "");
@@ -140,6 +204,7 @@ void http_handle_set(struct http_handle *h, struct http_req *r,
 		h->fields = l;
 	}
 	h->error[0] = '\0';
+	h->req = r;
 	set_ptr(h->easy, CURLOPT_URL, r->url);
 	set_ptr(h->easy, CURLOPT_HTTPHEADER, h->fields);
 	set_method(h, r);
@@ -185,6 +250,9 @@ int http_handle_code(const struct http_handle *h, CURLcode code, bool *retry)
 	case CURLE_WEIRD_SERVER_REPLY:
 	case CURLE_UNSUPPORTED_PROTOCOL:
 		return -ECONNRESET;
+	case CURLE_ABORTED_BY_CALLBACK: /* It may not publish. */
+		*retry = false;
+		return -ECANCELED;
 	default: /* verification, a bad URL, what on_body() refused */
 		*retry = false;
 		return -EPROTO;

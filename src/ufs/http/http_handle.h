@@ -19,6 +19,7 @@ struct http_handle {
 
 	/* private */
 	struct loop *loop;
+	struct http_req *req; /* that it serves */
 	struct curl_slist *fields;
 	struct text line; /* of the head of the answer, as it is taken apart */
 	bool custom;      /* curl was told the last request's method by name */

@@ -264,7 +264,7 @@ void http_op_set_token(struct http_op *op, const char *token)
 	op->req->more = copy != NULL;
 }
 
-static void http_op_free(struct http_op *op)
+void http_op_free(struct http_op *op)
 {
 	size_t i;
 

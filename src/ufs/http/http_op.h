@@ -99,5 +99,8 @@ void http_op_set_token(struct http_op *op, const char *token);
  * of `call.err`, behind the URI of the file. */
 void http_op_answer(struct http_op *op, ssize_t rv);
 
+/* For an op whose call was used for something else than its request. */
+void http_op_free(struct http_op *op);
+
 /* The `cancel` of ufs_ops. */
 void http_op_cancel(struct ufs *u, struct ufs_req *req);

@@ -78,6 +78,8 @@ void http_slots_release(struct http_slots *s, uint64_t now_ms,
 		return;
 	if (o->what == HTTP_REFUSED)
 		change = limit_refused(&s->limit, now_ms, o->sent_ms);
+	else if (o->what == HTTP_WRITTEN)
+		change = limit_written(&s->limit, o->held);
 	else
 		change = limit_answered(&s->limit, now_ms, o->sent_ms,
 					o->wait_us, o->held);

@@ -32,7 +32,12 @@ bool http_slots_take(struct http_slots *s, bool by_name);
 
 /* What became of a request that was sent.  Times are the loop's. */
 struct http_outcome {
-	enum { HTTP_ANSWERED, HTTP_REFUSED, HTTP_SAYS_NOTHING } what;
+	enum {
+		HTTP_ANSWERED,
+		HTTP_WRITTEN,
+		HTTP_REFUSED,
+		HTTP_SAYS_NOTHING
+	} what;
 	bool answered; /* something came */
 	uint64_t sent_ms;
 	uint32_t wait_us; /* until the first byte of its answer */

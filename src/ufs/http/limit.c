@@ -91,6 +91,11 @@ enum limit_change limit_answered(struct limit *l, uint64_t now_ms,
 		     LIMIT_SLOW);
 }
 
+enum limit_change limit_written(struct limit *l, bool held)
+{
+	return held ? raise(l) : LIMIT_SAME;
+}
+
 enum limit_change limit_refused(struct limit *l, uint64_t now_ms,
 				uint64_t sent_ms)
 {

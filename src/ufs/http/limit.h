@@ -43,3 +43,6 @@ enum limit_change limit_answered(struct limit *l, uint64_t now_ms,
 /* It was refused, or no answer came. */
 enum limit_change limit_refused(struct limit *l, uint64_t now_ms,
 				uint64_t sent_ms);
+
+/* A write was answered.  How long it took cannot be compared with reads. */
+enum limit_change limit_written(struct limit *l, bool held);

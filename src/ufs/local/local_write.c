@@ -163,6 +163,7 @@ static void write_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	x->parts = (struct ufs_parts){
 		.w = w,
 		.loop = u->env.loop,
+		.size = w->stat.size,
 		.part_size = PART_BYTES,
 		.width = PARTS_AT_ONCE,
 		.send = send_part,

@@ -1,6 +1,7 @@
 #include "ufs/s3/s3_call.h"
 
 #include <errno.h>
+#include <string.h>
 
 #include "ufs/s3/s3_adapt.h"
 #include "ufs/s3/s3_request.h"
@@ -19,6 +20,8 @@ static void on_field(struct http_req *r, const char *name, const char *value)
 	struct s3_call *call = container_of(r, struct s3_call, http.req);
 
 	s3_answer_take(&call->answer, name, value);
+	if (call->on_field)
+		call->on_field(call, name, value);
 }
 
 static void on_keys(struct s3_keys_wait *w, int code, const struct err *err);
@@ -29,6 +32,7 @@ static void s3_call_make(struct http_call *http)
 	struct s3_credentials *c = call->s3->credentials;
 
 	call->answer = (struct s3_answer){ 0 };
+	call->refused[0] = '\0';
 	s3_request_url(call);
 	http->req.url = call->url.at;
 	http->req.on_field = on_field;
@@ -112,6 +116,7 @@ static void s3_call_refused(struct s3_call *call, const struct s3_error *e)
 	struct s3 *s3 = call->s3;
 	bool of_keys, passes;
 
+	memcpy(call->refused, e->code, sizeof(call->refused));
 	s3->config.no_keys = s3_credentials_missing(s3->credentials);
 	s3_error_answer(&call->http.err, &s3->config, status, &call->answer, e);
 	of_keys = s3_error_is_of_keys(status, &call->answer, e,

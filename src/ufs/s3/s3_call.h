@@ -9,6 +9,7 @@
 #pragma once
 
 #include "ufs/http/http_call.h"
+#include "ufs/http/http_write.h"
 #include "ufs/http/text.h"
 #include "ufs/s3/s3_answer.h"
 #include "ufs/s3/s3_config.h"
@@ -37,6 +38,7 @@ struct s3 {
 	/* It tells the length of ranges only, so whole objects are asked for by
 	 * a range too. */
 	bool in_ranges;
+	bool no_batches; /* It does not know DeleteObjects. */
 };
 
 struct s3_call {
@@ -47,6 +49,13 @@ struct s3_call {
 	const char *key;   /* with the mount's prefix; NULL: of the bucket */
 	const char *query; /* encoded, "" for none */
 	bool whole; /* the range is all of the object, as far as is known */
+	/* NULL, or of a write: its method, fields and body, and what the
+	 * signature says of that body. */
+	struct http_step *step;
+	const char *payload;
+	/* NULL, or gets the fields of the answer too. */
+	void (*on_field)(struct s3_call *call, const char *name,
+			 const char *value);
 	/* Bytes of a good answer, as in http_call. */
 	bool (*on_data)(struct s3_call *call, const void *data, size_t len);
 	/* NULL: nothing to do.  All of it has come, from the first byte that
@@ -60,6 +69,8 @@ struct s3_call {
 	/* What an S3 server tells beside the fields of HTTP, which are in
 	 * `http.req.answer`. */
 	struct s3_answer answer;
+	char refused[64]; /* the code of the last answer, if that was an error
+			   */
 	/* Of the bytes from 0 to the end of the object, if they are what was
 	 * wanted and the storage told of them, before they come. */
 	struct s3_digest digest;

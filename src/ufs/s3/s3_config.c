@@ -18,6 +18,8 @@ enum {
 	MAX_CA_FILE = 16 << 20,
 	MIN_BUCKET = 3,
 	MAX_BUCKET = 63,
+	MIN_PART_MIB = 5,
+	MAX_COPY_MIB = 5 << 10,
 };
 
 static int set_verify(struct s3_config *c, const struct ufs_options *o,
@@ -59,6 +61,62 @@ static int set_requests(struct s3_config *c, const struct ufs_options *o,
 	    http_config_read(&c->http, &c->attempts, o, "s3", err))
 		return -EINVAL;
 	return set_verify(c, o, err);
+}
+
+static int set_encryption(struct s3_config *c, const struct ufs_options *o,
+			  struct err *err)
+{
+	const char *how = ufs_option_text(o, "s3.encryption", NULL);
+	const char *key = ufs_option_text(o, "s3.kms-key", NULL);
+	const char *alluxio = ufs_option_text(o, S3_OPTION_ENCRYPT, NULL);
+
+	if (!how && key)
+		how = "aws:kms";
+	else if (!how && alluxio && strcasecmp(alluxio, "true") == 0)
+		how = "AES256";
+	if (!how)
+		return 0;
+	if (strcmp(how, "aws:kms") == 0 || strcmp(how, "SSE-KMS") == 0)
+		c->encryption = "aws:kms";
+	else if (strcmp(how, "AES256") == 0 && !key)
+		c->encryption = "AES256";
+	else
+		return err_set(err, -EINVAL,
+			       "s3.encryption=%s: %saws:kms is wanted", how,
+			       key ? "with s3.kms-key " : "AES256 or ");
+	if (key && strpbrk(key, " \r\n"))
+		return err_set(
+			err, -EINVAL,
+			"s3.kms-key: an id, an alias or an ARN is wanted");
+	c->kms_key = key ? mem_str(key) : NULL;
+	return 0;
+}
+
+static int set_writing(struct s3_config *c, const struct ufs_options *o,
+		       struct err *err)
+{
+	const char *whose = ufs_option_text(o, "s3.metadata", NULL);
+	unsigned mib = MAX_COPY_MIB;
+
+	if (whose && strcmp(whose, "s3fs") == 0)
+		c->metadata = S3_METADATA_S3FS;
+	else if (whose && strcmp(whose, "rclone") == 0)
+		c->metadata = S3_METADATA_RCLONE;
+	else if (whose && strcmp(whose, "none") != 0)
+		return err_set(err, -EINVAL,
+			       "s3.metadata=%s: none, s3fs or rclone is wanted",
+			       whose);
+	if (read_bool(o, "s3.directory-markers", &c->directory_markers, err) ||
+	    ufs_option_number(ufs_option_find(o, "s3.copy-cutoff"),
+			      MAX_COPY_MIB, "M", &mib, err))
+		return -EINVAL;
+	if (mib < MIN_PART_MIB)
+		return err_set(err, -EINVAL,
+			       "s3.copy-cutoff=%u: a part has 5M at least",
+			       mib);
+	c->copy_cutoff =
+		c->dialect->copies_whole ? UINT64_MAX : (uint64_t)mib << 20;
+	return set_encryption(c, o, err);
 }
 
 static int set_dialect(struct s3_config *c, const struct ufs_options *o,
@@ -414,6 +472,8 @@ int s3_config_load(struct s3_config *c, const char *scheme, const char *root,
 		rv = set_ca_file(c, o, &p, err);
 	if (!rv)
 		rv = set_requests(c, o, err);
+	if (!rv)
+		rv = set_writing(c, o, err);
 	s3_profile_close(&p);
 	if (rv)
 		s3_config_close(c);
@@ -429,5 +489,6 @@ void s3_config_close(struct s3_config *c)
 	free(c->origin);
 	free(c->region);
 	free(c->ca_file);
+	free(c->kms_key);
 	*c = (struct s3_config){ 0 };
 }

@@ -15,6 +15,9 @@
 #include "ufs/s3/s3_options.h"
 #include "ufs/s3/s3_verify.h"
 
+/* Whose way of keeping owner, mode and time in an object's metadata is used. */
+enum s3_metadata { S3_METADATA_NONE, S3_METADATA_S3FS, S3_METADATA_RCLONE };
+
 struct s3_config {
 	const char *scheme;
 	const struct s3_dialect *dialect;
@@ -39,6 +42,14 @@ struct s3_config {
 	unsigned attempts;
 	enum s3_verify verify;
 	char *ca_file; /* NULL: the system's */
+
+	/* of writing */
+	enum s3_metadata metadata;
+	bool directory_markers;
+	const char
+		*encryption;  /* "AES256", "aws:kms"; NULL: the bucket's own */
+	char *kms_key;        /* or NULL */
+	uint64_t copy_cutoff; /* Longer objects are copied in parts. */
 };
 
 /* `root` is "BUCKET/PREFIX", as behind `scheme`://, which stays the caller's.

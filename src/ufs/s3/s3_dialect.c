@@ -56,6 +56,7 @@ static const struct s3_dialect dialects[] = {
 		.region = "auto",
 		.no_checksum_mode = true,
 		.decompresses = true,
+		.copies_whole = true,
 	},
 	{ .name = "minio", .example = "s3.endpoint=http://HOST:9000" },
 	{ .name = "rgw", .example = "s3.endpoint=http://HOST:7480" },

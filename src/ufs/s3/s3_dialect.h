@@ -33,6 +33,7 @@ struct s3_dialect {
 	/* It decompresses what it stores with Content-Encoding: gzip, unless a
 	 * request accepts that. */
 	bool decompresses;
+	bool copies_whole; /* It copies no parts, but objects of any size. */
 };
 
 /* Amazon's, which is also that of all servers that are not known. */

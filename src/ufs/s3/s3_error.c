@@ -79,6 +79,11 @@ static const struct meaning {
 	{ "InternalError", NULL, -EIO, PASSES, NULL },
 	{ "ServiceUnavailable", NULL, -EIO, PASSES, NULL },
 	{ "RequestTimeout", NULL, -EIO, PASSES, NULL },
+	/* A body was damaged on its way, or met another write. */
+	{ "BadDigest", NULL, -EIO, PASSES, NULL },
+	{ "XAmzContentSHA256Mismatch", NULL, -EIO, PASSES, NULL },
+	{ "IncompleteBody", NULL, -EIO, PASSES, NULL },
+	{ "OperationAborted", NULL, -EIO, PASSES, NULL },
 };
 
 /* NULL: what the status says is all that is known. */

@@ -10,6 +10,7 @@
 #include "ufs/ufs_option.h"
 
 /* These have values that no option of ours has, so they keep their names. */
+#define S3_OPTION_ENCRYPT  "alluxio.underfs.s3.server.side.encryption.enabled"
 #define S3_OPTION_PROVIDER "fs.s3a.aws.credentials.provider"
 #define S3_OPTION_LIST_V1  "alluxio.underfs.s3.list.objects.v1"
 #define S3_OPTION_APP_ID   "fs.cos.app.id"

@@ -47,10 +47,12 @@ static void add_signature(struct s3_call *call, const struct s3_keys *keys)
 {
 	struct s3 *s3 = call->s3;
 	const struct s3_config *c = &s3->config;
+	const char *payload = call->step ? call->payload : S3_EMPTY_SHA256;
+	const struct http_step *step = call->step;
 	char date[S3_DATE_LEN + 1];
 	struct s3_header headers[HTTP_CALL_MAX_FIELDS] = {
 		{ "host", c->host },
-		{ "x-amz-content-sha256", S3_EMPTY_SHA256 },
+		{ "x-amz-content-sha256", payload },
 		{ "x-amz-date", date },
 	};
 	size_t n_headers = 3, i;
@@ -64,7 +66,7 @@ static void add_signature(struct s3_call *call, const struct s3_keys *keys)
 		.path = call->path.at,
 		.query = call->query,
 		.headers = headers,
-		.payload = S3_EMPTY_SHA256,
+		.payload = payload,
 		.date = date,
 	};
 
@@ -80,6 +82,10 @@ static void add_signature(struct s3_call *call, const struct s3_keys *keys)
 		http_call_add(&call->http, headers[i].name, headers[i].value);
 	if (s3_request_wants_checksum(call)) /* which is sent already */
 		headers[n_headers++] = checksum_mode;
+	for (i = 0; step && i < step->n_fields; i++) /* and so are these */
+		headers[n_headers++] =
+			(struct s3_header){ step->fields[i].name,
+					    step->fields[i].value };
 	r.n_headers = n_headers;
 	text_clear(&call->signature);
 	s3_sign(s3->signer, &scope, &r, &call->signature);
@@ -92,6 +98,8 @@ void s3_request_fields(struct s3_call *call)
 	const struct s3_keys *keys = s3_credentials_keys(c);
 	struct http_call *http = &call->http;
 
+	if (call->step)
+		http_step_make(call->step, http);
 	http->unranged = wants_whole(call);
 	call->sent_packed = call->key && call->s3->packed;
 	http_call_add_conditions(http);

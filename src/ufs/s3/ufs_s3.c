@@ -23,7 +23,8 @@
 #include "base/mem.h"
 #include "runtime/metrics.h"
 #include "ufs/http/keys.h"
-#include "ufs/s3/s3_call.h"
+#include "ufs/s3/s3_attrs.h"
+#include "ufs/s3/s3_write.h"
 
 #define LOG_MODULE "s3"
 #include "runtime/log.h"
@@ -111,6 +112,8 @@ static int s3_open(struct ufs **out, const struct ufs_env *env,
 		return rv;
 	}
 	s3->ufs = (struct ufs){ .ops = &ufs_s3, .env = *env };
+	if (s3->config.metadata)
+		s3->ufs.ops = &s3_with_attrs;
 	s3->config.http.loop = env->loop;
 	s3->config.http.ca_file = s3->config.ca_file;
 	s3->config.http.name = s3->config.bucket;
@@ -588,4 +591,5 @@ const struct ufs_ops ufs_s3 = {
 	.list = s3_list,
 	.read = s3_read,
 	.cancel = s3_cancel,
+	.write = &s3_writes,
 };

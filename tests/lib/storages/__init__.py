@@ -149,6 +149,10 @@ class Storage:
         """The Mount of `directory`, with the server reached at `port`."""
         raise NotImplementedError
 
+    # Where the storage takes writes, this is a method as mount() is, whose
+    # Mount may write.
+    writable = None
+
     def aliases(self, directory):
         """Mounts that work, in the words of Hadoop and of Alluxio."""
         return []

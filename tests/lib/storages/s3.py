@@ -53,6 +53,8 @@ class S3(Storage):
             "aws.accessKeyId": rgw.ACCESS_KEY,
             "aws.secretKey": rgw.SECRET_KEY})
 
+    writable = mount
+
     def as_hadoop(self, directory, port):
         return Mount("s3a://%s/%s" % (BUCKET, directory), {
             "fs.s3a.endpoint": "http://127.0.0.1:%d" % port,

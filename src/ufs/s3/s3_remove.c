@@ -1,0 +1,116 @@
+/*
+ * Removes objects: many by one DeleteObjects, whose answer names those that
+ * stay.  They go one by one if a key is nothing that XML can hold, or if the
+ * server does not know that operation.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/mem.h"
+#include "ufs/s3/s3_step.h"
+
+static void on_removed(struct http_step *s, int code)
+{
+	http_step_end_part(s, code == -ENOENT ? 0 : code);
+}
+
+static void remove_one(struct ufs_part *part)
+{
+	struct s3_write *x = s3_write_of(http_write_of(part->parts));
+	const char *path = x->http.w->paths[part->index];
+	struct s3_step *s;
+
+	if (s3_check_path(x, path, NULL)) {
+		http_write_pass_over(part);
+		return;
+	}
+	s = http_step_for(part, "DELETE", path);
+	s->directory = S_ISDIR(x->http.w->stat.mode);
+	http_step_publishes(&s->http);
+	http_step_start(&s->http, on_removed);
+}
+
+/* An object that is missing is no error, but some servers name it. */
+static void count_error(void *owner, const struct xml_element *e)
+{
+	if (strcmp(e->path, "DeleteResult/Error/Code") == 0 &&
+	    strcmp(e->text, "NoSuchKey") != 0)
+		++*(unsigned *)owner;
+}
+
+/* What stays is asked for one by one, which tries again what may pass and gives
+ * the rest its sentence. */
+static void on_batch_removed(struct http_step *s, int code)
+{
+	struct s3_write *x = s3_write_of(s->write);
+	const int status = s3_step_of(s)->call.http.req.answer.status;
+	const bool unknown = code != -ECANCELED &&
+			     (status == 400 || status == 405 || status == 501);
+	unsigned errors = 0;
+
+	if (!code && s3_step_read(s, count_error, &errors))
+		errors++;
+	x->s3->no_batches |= unknown && (status != 400 ||
+					 s3_step_refused(s, "NotImplemented"));
+	if (unknown || errors)
+		http_write_each_path(&x->http, remove_one);
+	else
+		http_write_end(&x->http, code == -ENOENT ? -EIO : code);
+}
+
+/* False: XML cannot hold it, or parsers would change it. */
+static bool add_escaped(struct text *t, const char *key)
+{
+	if (strstr(key, "\xef\xbf\xbe") || strstr(key, "\xef\xbf\xbf"))
+		return false;
+	for (; *key; key++) {
+		if ((unsigned char)*key < ' ')
+			return false;
+		if (strchr("<>&\"'", *key))
+			text_addf(t, "&#%d;", *key);
+		else
+			text_addn(t, key, 1);
+	}
+	return true;
+}
+
+static bool write_batch(const struct s3_write *x, struct text *t)
+{
+	const struct ufs_write *w = x->http.w;
+	size_t i;
+
+	text_add(t, "<Delete><Quiet>true</Quiet>");
+	for (i = 0; i < w->n_paths; i++) {
+		text_add(t, "<Object><Key>");
+		if (s3_check_path(x, w->paths[i], NULL) ||
+		    !add_escaped(t, x->s3->config.prefix) ||
+		    !add_escaped(t, w->paths[i]))
+			return false;
+		text_add(t, S_ISDIR(w->stat.mode) ? "/" : "");
+		text_add(t, "</Key></Object>");
+	}
+	text_add(t, "</Delete>");
+	return true;
+}
+
+void s3_remove(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	struct s3_write *x = s3_write_new(u, w, done);
+	struct text batch = { 0 };
+	struct s3_step *s;
+
+	if (w->n_paths < 2 || x->s3->no_batches || !write_batch(x, &batch)) {
+		text_close(&batch);
+		http_write_each_path(&x->http, remove_one);
+		return;
+	}
+	s = http_step_new(&x->http, "POST", NULL);
+	s->root = "DeleteResult";
+	s->http.body = batch;
+	text_add(&s->http.query, "delete=");
+	http_step_add(&s->http, "Content-Type", "application/xml");
+	http_step_publishes(&s->http);
+	http_step_start(&s->http, on_batch_removed);
+}

@@ -1,0 +1,244 @@
+#include "ufs/s3/s3_step.h"
+
+#include <errno.h>
+#include <openssl/evp.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+
+enum { MAX_KEY = 1024 };
+
+/* Refusals that only writes meet, and that have an errno of their own. */
+static const struct {
+	const char *code;
+	int rv;
+} write_refusals[] = {
+	{ "QuotaExceeded", -EDQUOT },
+	{ "XMinioAdminBucketQuotaExceeded", -EDQUOT },
+	{ "XMinioStorageFull", -ENOSPC },
+	{ "InsufficientCapacity", -ENOSPC },
+	{ "EntityTooLarge", -EFBIG },
+	{ "KeyTooLongError", -ENAMETOOLONG },
+	{ "InvalidObjectName", -EILSEQ },
+	{ "XMinioInvalidObjectName", -EILSEQ },
+	{ "NoSuchUpload", -EIO },
+};
+
+/* ---- answers ---- */
+
+struct search {
+	const char *name;
+	char *text;
+};
+
+static void find_child(void *owner, const struct xml_element *e)
+{
+	const char *slash = strchr(e->path, '/');
+	struct search *search = owner;
+
+	if (!search->text && slash && strcmp(slash + 1, search->name) == 0)
+		search->text = mem_str(e->text);
+}
+
+/* While it works, S3 sends spaces, which no document may begin with. */
+int s3_step_read(const struct http_step *s, xml_element_fn fn, void *arg)
+{
+	const size_t skip = strspn(s->answer.at, " \t\r\n");
+
+	return xml_read(s->answer.at + skip, s->answer.len - skip, fn, arg,
+			NULL);
+}
+
+char *s3_step_text(const struct http_step *s, const char *name)
+{
+	struct search search = { name, NULL };
+
+	if (s3_step_read(s, find_child, &search)) {
+		free(search.text);
+		return NULL;
+	}
+	return search.text;
+}
+
+bool s3_step_refused(struct http_step *s, const char *code)
+{
+	return strcmp(s3_step_of(s)->call.refused, code) == 0;
+}
+
+static void take_error(void *owner, const struct xml_element *e)
+{
+	struct s3_step *s = owner;
+
+	if (strcmp(e->path, "Error/Code") == 0)
+		snprintf(s->told.code, sizeof(s->told.code), "%s", e->text);
+	else if (strcmp(e->path, "Error/Message") == 0)
+		snprintf(s->told.message, sizeof(s->told.message), "%s",
+			 e->text);
+	else if (s->root && strcmp(e->path, s->root) == 0)
+		s->has_root = true;
+}
+
+/* What takes long is answered with 200 at once, and fails in the body. */
+static bool on_whole(struct s3_call *call)
+{
+	struct s3_step *s = container_of(call, struct s3_step, call);
+	int rv;
+
+	s->told = (struct s3_error){ 0 };
+	s->has_root = false;
+	rv = s3_step_read(&s->http, take_error, s);
+	if (!s->told.code[0] && (!s->root || (!rv && s->has_root)))
+		return true;
+	if (!s->told.code[0])
+		s->told =
+			(struct s3_error){ .code = "InternalError",
+					   .message = "its answer is damaged" };
+	if (s->http.upload.may_publish &&
+	    !strcmp(s->told.code, "InternalError"))
+		s->http.upload.unsure = true;
+	call->told = &s->told;
+	return false;
+}
+
+static bool on_data(struct s3_call *call, const void *data, size_t len)
+{
+	return http_step_take(&container_of(call, struct s3_step, call)->http,
+			      &call->http, data, len);
+}
+
+static void on_done(struct s3_call *call, int rv)
+{
+	struct s3_step *s = container_of(call, struct s3_step, call);
+	struct err *err = &call->http.err;
+	size_t i;
+
+	for (i = 0; rv && rv != -ECANCELED && i < ARRAY_SIZE(write_refusals);
+	     i++)
+		if (strcmp(call->refused, write_refusals[i].code) == 0)
+			rv = write_refusals[i].rv;
+	if (rv == -EACCES && s3_step_refused(&s->http, "AccessDenied"))
+		err_set(err, rv,
+			"%s, and write to it: s3:PutObject, s3:DeleteObject, "
+			"s3:AbortMultipartUpload",
+			err->msg);
+	http_step_end(&s->http, rv, err);
+}
+
+/* ---- requests ---- */
+
+/*
+ * Every server checks Content-MD5, some operations demand it, and it is signed.
+ * So the bytes of a file are not hashed a second time for the signature.
+ */
+static void step_digest(struct http_step *http)
+{
+	struct s3_step *s = s3_step_of(http);
+	unsigned char hash[EVP_MAX_MD_SIZE];
+	size_t i;
+
+	if (http_step_add_md5(http) && http->part)
+		return;
+	if (!EVP_Digest(http->upload.body, (size_t)http->upload.len, hash, NULL,
+			EVP_sha256(), NULL))
+		abort();
+	for (i = 0; i < S3_SHA256_HEX / 2; i++)
+		snprintf(s->sha256 + 2 * i, 3, "%02x", hash[i]);
+}
+
+void s3_step_add_encryption(struct http_step *s)
+{
+	const struct s3_config *c = &s3_write_of(s->write)->s3->config;
+
+	if (c->encryption)
+		http_step_add(s, "x-amz-server-side-encryption", "%s",
+			      c->encryption);
+	if (c->kms_key)
+		http_step_add(s, "x-amz-server-side-encryption-aws-kms-key-id",
+			      "%s", c->kms_key);
+}
+
+static void step_start(struct http_step *http)
+{
+	struct s3 *s3 = s3_write_of(http->write)->s3;
+	struct s3_step *s = s3_step_of(http);
+	struct s3_call *call = &s->call;
+
+	if (http->path)
+		s->key = mem_printf("%s%s%s", s3->config.prefix, http->path,
+				    s->directory ? "/" : "");
+	s3_call_init(call, s3);
+	call->http.head = strcmp(http->method, "HEAD") == 0;
+	call->http.unsized = true;
+	call->key = s->key;
+	call->query = http->query.at;
+	call->step = http;
+	call->payload = s->sha256[0]       ? s->sha256
+			: http->upload.len ? S3_UNSIGNED_PAYLOAD
+					   : S3_EMPTY_SHA256;
+	call->on_field = s->on_field;
+	call->on_data = on_data;
+	call->on_whole = on_whole;
+	call->done = on_done;
+	s3_call_start(call);
+}
+
+static void step_cancel(struct http_step *http)
+{
+	s3_call_cancel(&s3_step_of(http)->call);
+}
+
+static void step_close(struct http_step *http)
+{
+	s3_call_close(&s3_step_of(http)->call);
+	free(s3_step_of(http)->key);
+}
+
+static void write_close(struct http_write *http)
+{
+	struct s3_write *x = s3_write_of(http);
+
+	while (x->n_etags--)
+		free(x->etags[x->n_etags]);
+	while (x->n_kept--) {
+		free(x->kept[x->n_kept].name);
+		free(x->kept[x->n_kept].value);
+	}
+	free(x->etags);
+	free(x->kept);
+	free(x->upload_id);
+}
+
+struct s3_write *s3_write_new(struct ufs *u, struct ufs_write *w,
+			      ufs_written_fn done)
+{
+	static const struct http_write_ops ops = {
+		.write_size = sizeof(struct s3_write),
+		.step_size = sizeof(struct s3_step),
+		.digest = step_digest,
+		.start = step_start,
+		.cancel = step_cancel,
+		.close_step = step_close,
+		.close = write_close,
+	};
+	struct s3 *s3 = container_of(u, struct s3, ufs);
+	const struct s3_config *c = &s3->config;
+	char *uri = mem_printf("%s://%s/%s", c->scheme, c->bucket, c->prefix);
+	struct s3_write *x = http_write_new(&ops, u, w, done, uri);
+
+	free(uri);
+	x->s3 = s3;
+	x->target = w->path;
+	return x;
+}
+
+int s3_check_path(const struct s3_write *x, const char *path, struct err *err)
+{
+	const size_t used = strlen(x->s3->config.prefix);
+
+	/* A request without a key would be about the bucket itself. */
+	if (!path[0])
+		return err_set(err, -EISDIR, "the root is no object");
+	return http_check_key(path, used < MAX_KEY ? MAX_KEY - used : 0, err);
+}

@@ -1,0 +1,284 @@
+/*
+ * Aborts uploads in parts that will not be completed.
+ *
+ * One whose id is known is aborted by that.  Those of a process that died, or
+ * whose beginning got no answer, are found in the list of the uploads of their
+ * key.  That list tells only who began each.  So if it has any, one more is
+ * begun, and those are aborted that have the same initiator as that one.
+ *
+ * What can fail: keys may lack the permissions, and servers the operations.
+ * That is logged, and holds nothing up.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "ufs/s3/s3_step.h"
+
+#define LOG_MODULE "s3"
+#include "runtime/log.h"
+
+#define UPLOAD "ListMultipartUploadsResult/Upload"
+
+struct upload {
+	char *id, *initiator;
+};
+
+struct s3_sweep {
+	char *key;
+	struct upload *found; /* of that key; the next one is being read */
+	size_t n;
+	bool is_of_key;  /* the one that is being read */
+	bool encoded;    /* XML cannot hold the key as it is. */
+	char *probe;     /* the id of the upload that shows who we are */
+	char *initiator; /* of that one */
+};
+
+static void forget_found(struct s3_sweep *sweep)
+{
+	size_t i;
+
+	for (i = 0; sweep->found && i <= sweep->n; i++) {
+		free(sweep->found[i].id);
+		free(sweep->found[i].initiator);
+	}
+	free(sweep->found);
+	sweep->found = NULL;
+	sweep->n = 0;
+}
+
+/* A discard fails where another attempt may do better. */
+static void finish(struct s3_write *x, struct http_step *failed, int code)
+{
+	const struct http_call *c =
+		failed ? &s3_step_of(failed)->call.http : NULL;
+	const int status = c ? c->req.answer.status : 0;
+
+	if (c && code != -ECANCELED)
+		log_warn("upload may be left in the bucket",
+			 "bucket=%s key=%s%s error=\"%s\"",
+			 x->s3->config.bucket, x->s3->config.prefix, x->target,
+			 c->err.msg);
+	if (x->sweep) {
+		forget_found(x->sweep);
+		free(x->sweep->key);
+		free(x->sweep->probe);
+		free(x->sweep->initiator);
+		free(x->sweep);
+	}
+	if (x->http.tidying)
+		code = x->http.result;
+	else if (status && !http_status_passes(status) && code != -ECANCELED)
+		code = 0;
+	http_write_end(&x->http, code);
+}
+
+static bool is_gone(struct http_step *s, int code)
+{
+	return !code || code == -ENOENT || s3_step_refused(s, "NoSuchUpload");
+}
+
+/* ---- by their list ---- */
+
+static void abort_next(struct s3_write *x);
+
+static void on_found_aborted(struct http_step *s, int code)
+{
+	if (is_gone(s, code))
+		abort_next(s3_write_of(s->write));
+	else
+		finish(s3_write_of(s->write), s, code);
+}
+
+static void abort_by_id(struct s3_write *x, const char *id)
+{
+	struct http_step *s = http_step_new(&x->http, "DELETE", x->target);
+
+	text_add(&s->query, "uploadId=");
+	text_encode(&s->query, id, strlen(id), false);
+	http_step_start(s, on_found_aborted);
+}
+
+/* The probe goes last, whether the list had it or not. */
+static void abort_next(struct s3_write *x)
+{
+	struct s3_sweep *sweep = x->sweep;
+	struct upload *u;
+
+	for (u = sweep->found; u && u < sweep->found + sweep->n; u++) {
+		if (!u->id || strcmp(u->id, sweep->probe) == 0 ||
+		    (sweep->initiator && u->initiator &&
+		     strcmp(u->initiator, sweep->initiator) != 0))
+			continue;
+		abort_by_id(x, u->id);
+		free(u->id);
+		u->id = NULL;
+		return;
+	}
+	if (!sweep->probe) {
+		finish(x, NULL, 0);
+		return;
+	}
+	abort_by_id(x, sweep->probe);
+	forget_found(sweep);
+	free(sweep->probe);
+	sweep->probe = NULL;
+}
+
+/* Each process that takes a role has a session of its own name. */
+static char *without_session(const char *initiator)
+{
+	if (strstr(initiator, ":assumed-role/"))
+		return mem_strn(initiator,
+				(size_t)(strrchr(initiator, '/') - initiator));
+	return mem_strn(
+		initiator,
+		strcspn(initiator, strncmp(initiator, "AROA", 4) ? "" : ":"));
+}
+
+static bool is_key(const struct s3_sweep *sweep, const char *told)
+{
+	char *key = mem_str(told);
+	bool same;
+
+	if (sweep->encoded)
+		key[text_decode(key, strlen(key), true)] = '\0';
+	same = strcmp(key, sweep->key) == 0;
+	free(key);
+	return same;
+}
+
+static void take_element(void *owner, const struct xml_element *e)
+{
+	struct s3_sweep *sweep = owner;
+	struct upload *u = &sweep->found[sweep->n];
+
+	if (strcmp(e->path, UPLOAD "/Key") == 0) {
+		sweep->is_of_key = is_key(sweep, e->text);
+	} else if (strcmp(e->path, UPLOAD "/UploadId") == 0 && !u->id) {
+		u->id = mem_str(e->text);
+	} else if (strcmp(e->path, UPLOAD "/Initiator/ID") == 0 &&
+		   !u->initiator) {
+		u->initiator = without_session(e->text);
+	} else if (strcmp(e->path, UPLOAD) == 0) {
+		if (sweep->is_of_key && u->id) {
+			sweep->found = mem_resize(sweep->found, ++sweep->n + 1,
+						  sizeof(*u));
+		} else {
+			free(u->id);
+			free(u->initiator);
+		}
+		sweep->found[sweep->n] = (struct upload){ 0 };
+		sweep->is_of_key = false;
+	}
+}
+
+static void list_uploads(struct s3_write *x);
+
+static void on_probe_begun(struct http_step *s, int code)
+{
+	struct s3_write *x = s3_write_of(s->write);
+
+	x->sweep->probe = code ? NULL : s3_step_text(s, "UploadId");
+	if (x->sweep->probe)
+		list_uploads(x);
+	else
+		finish(x, s, code);
+}
+
+static void on_listed(struct http_step *s, int code)
+{
+	struct s3_write *x = s3_write_of(s->write);
+	struct s3_sweep *sweep = x->sweep;
+	struct s3_step *probe;
+	size_t i;
+
+	forget_found(sweep);
+	sweep->found = mem_alloc(sizeof(*sweep->found));
+	if (!code && s3_step_read(s, take_element, sweep))
+		code = -EIO;
+	if (code || (!sweep->n && !sweep->probe)) {
+		finish(x, code ? s : NULL, code);
+	} else if (!sweep->probe) {
+		probe = http_step_new(&x->http, "POST", x->target);
+		probe->root = "InitiateMultipartUploadResult";
+		text_add(&probe->http.query, "uploads=");
+		s3_step_add_encryption(&probe->http);
+		http_step_start(&probe->http, on_probe_begun);
+	} else {
+		for (i = 0; i < sweep->n && !sweep->initiator; i++)
+			if (strcmp(sweep->found[i].id, sweep->probe) == 0 &&
+			    sweep->found[i].initiator)
+				sweep->initiator =
+					mem_str(sweep->found[i].initiator);
+		abort_next(x);
+	}
+}
+
+static bool has_control(const char *key)
+{
+	while ((unsigned char)*key >= ' ')
+		key++;
+	return *key;
+}
+
+/* The uploads of a key come before those of longer ones: a page is enough. */
+static void list_uploads(struct s3_write *x)
+{
+	struct s3_step *s = http_step_new(&x->http, "GET", NULL);
+
+	if (!x->sweep) {
+		x->sweep = mem_alloc(sizeof(*x->sweep));
+		x->sweep->key =
+			mem_printf("%s%s", x->s3->config.prefix, x->target);
+		x->sweep->encoded = has_control(x->sweep->key);
+	}
+	s->root = "ListMultipartUploadsResult";
+	text_add(&s->http.query,
+		 x->sweep->encoded ? "encoding-type=url&prefix=" : "prefix=");
+	text_encode(&s->http.query, x->sweep->key, strlen(x->sweep->key),
+		    false);
+	text_add(&s->http.query, "&uploads=");
+	http_step_start(&s->http, on_listed);
+}
+
+void s3_discard(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	struct s3_write *x = s3_write_new(u, w, done);
+
+	if (s3_check_path(x, w->path, NULL))
+		http_write_end_soon(&x->http, 0);
+	else
+		list_uploads(x);
+}
+
+/* ---- by its id ---- */
+
+static void on_own_aborted(struct http_step *s, int code)
+{
+	struct s3_write *x = s3_write_of(s->write);
+
+	if (!is_gone(s, code))
+		finish(x, s, code);
+	else if (x->stray)
+		list_uploads(x);
+	else
+		finish(x, NULL, 0);
+}
+
+void s3_tidy_and_end(struct s3_write *x, int code)
+{
+	struct http_step *s;
+
+	http_write_tidy(&x->http, code);
+	if (x->upload_id) {
+		s = http_step_new(&x->http, "DELETE", x->target);
+		text_addf(&s->query, "uploadId=%s", x->upload_id);
+		http_step_start(s, on_own_aborted);
+	} else if (x->stray) {
+		list_uploads(x);
+	} else {
+		finish(x, NULL, 0);
+	}
+}

@@ -1,0 +1,413 @@
+"""What holds for writing to every storage, each on its real server
+(tests/lib/storages), by the drivers alone (tests/lib/ufs_tool).
+
+One of them alone: -k NAME.
+"""
+
+import collections
+import contextlib
+import errno
+import os
+import random
+import shutil
+import subprocess
+import urllib.parse
+
+import pytest
+
+import rgw
+import storages
+from storages.s3 import BUCKET
+from test_s3_sign import ufs_tool
+
+pytestmark = pytest.mark.slow
+MIB = 1 << 20
+CHANGED = -5006
+MTIME_NS = 1500000000123000000
+ATTRS = {"mode": "100640", "uid": os.getuid(), "gid": os.getgid(),
+         "mtime_ns": MTIME_NS}
+ODD = "a b+c%20d&e=f?g#h<i>'\"ü;,@"
+Written = collections.namedtuple(
+    "Written", "code version was has_attrs unsure why", defaults=[""])
+Stat = collections.namedtuple("Stat", "kind size mtime_ns version")
+
+
+class Local(storages.Storage):
+    name = "file"
+
+    def start(self):
+        pass
+
+    def writable(self, directory, port):
+        os.makedirs(os.path.join(self.dir, directory), exist_ok=True)
+        return storages.Mount("file://%s/%s" % (self.dir, directory), {})
+
+
+ALL = {"file": Local, **{name: cls for name, cls in
+                         storages.find_all().items() if cls.writable}}
+RENAMING = ("file", "hdfs")
+
+
+def quote(value):
+    return urllib.parse.quote(value if isinstance(value, bytes) else str(value))
+
+
+class Driver:
+    """Each method is one run of ufs_tool."""
+
+    def __init__(self, mount, workdir):
+        self.mount, self.dir = mount, workdir
+        self.source = os.path.join(workdir, "source")
+
+    def but(self, options):
+        return Driver(self.mount.but(options), self.dir)
+
+    def run(self, *lines, status=0):
+        done = subprocess.run(
+            [ufs_tool(), self.mount.uri,
+             *("%s=%s" % option for option in self.mount.options.items())],
+            input="".join("\t".join(line) + "\n" for line in lines), text=True,
+            capture_output=True, errors="replace", timeout=200,
+            env={**rgw.clean_env(), "ACACHED_ATTRS": "1"})
+        assert done.returncode == status, done.stdout + done.stderr
+        rows = [line.split("\t") for line in done.stdout.splitlines()]
+        self.peak_kib = int(rows[-1][2]) if rows else 0
+        return rows[:-1]
+
+    @staticmethod
+    def line(verb, path, more=(), **keys):
+        return [verb, quote(path), *("and=" + quote(p) for p in more),
+                *(k + "=" + quote(v) for k, v in {"tag": 7, **keys}.items())]
+
+    def do(self, verb, path, *more, **keys):
+        row = self.run(self.line(verb, path, more, **keys))[0]
+        return Written(int(row[1]), *map(urllib.parse.unquote, row[2:4]),
+                       row[4] == "1", row[5] == "1", *row[6:])
+
+    def must(self, verb, path, *more, **keys):
+        written = self.do(verb, path, *more, **keys)
+        assert written.code == 0, written
+        return written
+
+    def file_of(self, body):
+        with open(self.source, "wb") as f:
+            f.write(body)
+        return self.source
+
+    def put(self, path, body, **keys):
+        return self.must("put", path, file=self.file_of(body), **keys)
+
+    @staticmethod
+    def to_stat(row):
+        return Stat(row[2], int(row[3]), int(row[4]),
+                    urllib.parse.unquote(row[5]))
+
+    def stat(self, path):
+        row = self.run(["stat", quote(path)])[0]
+        return int(row[1]) or self.to_stat(row)
+
+    def list(self, path=""):
+        rows = self.run(["list", quote(path)])
+        assert int(rows[-1][1]) in (0, -errno.ENOENT), rows[-1]
+        return {urllib.parse.unquote(row[6]): self.to_stat(row)
+                for row in rows[:-1]}
+
+    def assert_is(self, path, body, version):
+        """Stat, list and read agree with what a write has said."""
+        directory, _, name = path.rpartition("/")
+        for seen in self.stat(path), self.list(directory)[name]:
+            assert (seen.version, seen.size) == (version, len(body))
+        got = os.path.join(self.dir, "got")
+        row = self.run(["read", quote(path), quote(version), "0",
+                        str(len(body)), got])[0]
+        assert int(row[1]) == len(body), row
+        with open(got, "rb") as f:
+            same = f.read() == body
+        assert same
+
+
+@pytest.fixture(scope="module", params=ALL)
+def storage(request):
+    cls = ALL[request.param]
+    if cls.missing():
+        pytest.skip("%s missing (contrib/install-deps --test)" %
+                    ", ".join(cls.missing()))
+    with storages.running(cls) as server:
+        yield server
+
+
+def only(*names):
+    return pytest.mark.parametrize("storage", names, indirect=True)
+
+
+@pytest.fixture
+def top(request):
+    return request.node.originalname[5:45]
+
+
+@pytest.fixture
+def driver(storage, top, workdir):
+    return Driver(storage.writable(top, storage.port), workdir)
+
+
+@pytest.fixture
+def proxy(storage):
+    if storage.name == "file":
+        pytest.skip("a directory has no network before it")
+    with contextlib.closing(storage.proxy()) as made:
+        yield made
+
+
+def noise(size, seed=1):
+    return random.Random(seed).randbytes(size)
+
+
+def leftovers(storage, top):
+    """What a put has left that listings do not show."""
+    if storage.name == "file":
+        return [name for _, _, names in os.walk(os.path.join(storage.dir, top))
+                for name in names if name.startswith(".acached-")]
+    if storage.name == "hdfs":
+        listing = storage.server.call("GET", top, "LISTSTATUS")
+        return [s["pathSuffix"] for s in listing["FileStatuses"]["FileStatus"]
+                if s["pathSuffix"].startswith(".acached-")]
+    if storage.name == "s3":
+        return [u["Key"] for u in storage.client.list_multipart_uploads(
+            Bucket=BUCKET, Prefix=top).get("Uploads", [])]
+    return []
+
+
+# ---- every storage ----
+
+def test_a_put_has_the_version_that_is_listed(driver):
+    for size in 20 * MIB + 3, 0, 1, 100000, 8 * MIB:
+        body = noise(size, size)
+        written = driver.put("d/e/f", body, **ATTRS)
+        assert not written.unsure
+        driver.assert_is("d/e/f", body, written.version)
+    assert list(driver.list("d/e")) == ["f"]
+    name = ODD + "/" + ODD
+    driver.assert_is(name, b"odd", driver.put(name, b"odd").version)
+
+
+def test_a_put_that_fails_leaves_the_old_file(storage, top, driver):
+    version = driver.put("f", b"old").version
+    for size in 5, 20 * MIB:
+        file = driver.file_of(noise(size))
+        for keys, code in [({"fail_at": size - 1}, errno.EHOSTDOWN),
+                           ({"cancel_at": size - 1}, errno.ECANCELED),
+                           ({"forbidden": 1}, errno.ECANCELED)]:
+            written = driver.do("put", "f", file=file, **keys)
+            assert (written.code, written.unsure) == (-code, False), written
+            assert top + "/f: " in written.why
+            assert leftovers(storage, top) == []
+    driver.assert_is("f", b"old", version)
+
+
+def test_what_a_dead_put_left_is_hidden_and_discarded(storage, top, driver):
+    version = driver.put("f", b"old").version
+    driver.run(driver.line("put", "f", file=driver.file_of(bytes(80 * MIB)),
+                           die_at=79 * MIB), status=9)
+    assert leftovers(storage, top) or storage.name in ("azure", "gcs")
+    assert list(driver.list()) == ["f"]
+    for _ in range(2):
+        driver.must("discard", "f")
+        assert leftovers(storage, top) == []
+    driver.assert_is("f", b"old", version)
+    driver.assert_is("f", b"new", driver.put("f", b"new").version)
+
+
+def test_a_file_is_moved_inside_the_storage(storage, driver):
+    verb = "rename" if storage.name in RENAMING else "copy"
+    for source, to, size in [("a", "d/e/b", 9 * MIB), (ODD, "d/" + ODD, 0),
+                             ("c", "d/e/b", 7)]:
+        body = noise(size)
+        keys = {"version": driver.put(source, body).version, "size": size}
+        before = driver.list("d")
+        assert driver.do(verb, source, to=to, forbidden=1,
+                         **keys).code == -errno.ECANCELED
+        assert list(driver.list("d")) == list(before)
+        moved = driver.must(verb, source, to=to, **keys)
+        driver.assert_is(to, body, moved.version)
+        if verb == "rename":
+            assert moved.was == keys["version"]
+            assert driver.stat(source) == -errno.ENOENT
+    assert driver.do(verb, "none", to="x", **keys).code == -errno.ENOENT
+    assert driver.stat("x") == -errno.ENOENT
+    # Google's emulator ignores the condition.
+    if verb == "copy" and storage.name != "gcs":
+        driver.put("c", b"another")
+        assert driver.do(verb, "c", to="x", **keys).code == CHANGED
+
+
+def test_files_are_removed_many_at_a_time(driver):
+    names = ["d/%d" % i for i in range(20)] + [ODD, "stays", "x/stays"]
+    file = driver.file_of(b"x")
+    rows = driver.run(*(driver.line("put", name, file=file, tag=i)
+                        for i, name in enumerate(names)))
+    assert {row[1] for row in rows} == {"0"}
+    assert driver.do("remove", "stays", forbidden=1).code == -errno.ECANCELED
+    for _ in range(2):
+        driver.must("remove", "none/at/all", *names[:-2])
+        driver.must("remove", "d", "x", "none", "stays", mode="40000")
+    driver.must("remove", b"\xff", "none")
+    assert sorted(driver.list()) == ["stays", "x"]
+    assert list(driver.list("x")) == ["stays"]
+
+
+def test_directories_are_made_where_they_are_wanted(storage, driver):
+    if storage.name not in RENAMING:
+        for verb, mode in ("make", "40755"), ("set_attrs", "100644"):
+            assert driver.do(verb, "d", mode=mode).code == -errno.EOPNOTSUPP
+        assert driver.list() == {}
+        driver = driver.but({storage.prefix + ".directory-markers": "true"})
+    for _ in range(2):
+        driver.must("make", "d/e", **{**ATTRS, "mode": "40750"})
+    assert driver.stat("d/e").kind[0] == driver.list("d")["e"].kind[0] == "d"
+    assert driver.list("d/e") == {}
+    assert driver.do("make", "p", mode="10644").code == -errno.EOPNOTSUPP
+    assert driver.do("make", "l", mode="120777", target="t").code == (
+        0 if storage.name == "file" else -errno.EOPNOTSUPP)
+    driver.must("remove", "d/e", mode="40000")
+    assert driver.stat("d/e") == -errno.ENOENT
+
+
+def test_a_name_that_cannot_be_stored_is_refused(storage, driver):
+    written = driver.do("put", b"caf\xe9", file=driver.file_of(b"x"))
+    if storage.name == "file":
+        assert written.code == 0
+        return
+    assert written.code == -errno.EILSEQ and "UTF-8" in written.why
+    version = driver.put("a", b"x").version
+    assert driver.do("rename" if storage.name in RENAMING else "copy", "a",
+                     to=b"caf\xe9", version=version).code == -errno.EILSEQ
+    assert list(driver.list()) == ["a"]
+
+
+def test_refusals_that_pass_are_outlasted(storage, top, proxy, workdir):
+    driver = Driver(storage.writable(top, proxy.port), workdir)
+    status, headers, text = storage.refusal(500, "InternalError")
+    for size in 1000, 17 * MIB:
+        proxy.clear()
+        proxy.inject({"fault": "status", "status": status, "headers": headers,
+                      "body": text, "kind": "any", "count": 1},
+                     {"fault": "reset", "kind": "any", "after": 1, "count": 1})
+        body = noise(size)
+        version = driver.put("f", body).version
+        assert proxy.counts()["status"]["500"]
+        driver.assert_is("f", body, version)
+        assert leftovers(storage, top) == []
+
+
+# ---- those with directories ----
+
+@only(*(name for name in RENAMING if name in ALL))
+def test_directories_are_renamed_and_attributes_set(driver):
+    version = driver.put("d/f", b"bytes", **ATTRS).version
+    assert driver.stat("d/f").mtime_ns == MTIME_NS
+    driver.put("full/g", b"")
+    assert driver.do("rename", "d", to="full").code == -errno.ENOTEMPTY
+    assert driver.do("put", "full", file=driver.source).code == -errno.EISDIR
+    assert driver.do("put", "d/f/x", file=driver.source).code == -errno.ENOTDIR
+    driver.must("rename", "d", to="x/y")
+    driver.assert_is("x/y/f", b"bytes", version)
+    changed = driver.must("set_attrs", "x/y/f",
+                          **{**ATTRS, "mtime_ns": 10**18})
+    assert changed.was == version
+    driver.assert_is("x/y/f", b"bytes", changed.version)
+    assert driver.stat("x/y/f").mtime_ns == 10**18
+    assert driver.do("set_attrs", "none", **ATTRS).code == -errno.ENOENT
+
+
+# ---- S3 ----
+
+@only("s3")
+def test_a_long_put_takes_little_memory(driver):
+    with open(driver.source, "wb") as f:
+        f.truncate(160 * MIB)
+    version = driver.must("put", "f", file=driver.source).version
+    assert driver.peak_kib < 110 << 10 or "ASAN_OPTIONS" in os.environ
+    assert version.endswith("-20")
+    driver.must("remove", "f")
+
+
+@only("s3")
+def test_uploads_of_other_keys_are_not_discarded(storage, top, driver):
+    for key in "f", "f2", "f/g", ODD:
+        storage.client.create_multipart_upload(Bucket=BUCKET,
+                                               Key=top + "/" + key)
+    driver.must("discard", "f")
+    driver.must("discard", ODD)
+    assert sorted(leftovers(storage, top)) == [top + "/f/g", top + "/f2"]
+
+
+@only("s3")
+def test_a_completion_whose_answer_is_lost(storage, top, proxy, workdir):
+    driver = Driver(storage.writable(top, proxy.port), workdir)
+    proxy.inject({"fault": "reset-body", "kind": "post", "after": 1,
+                  "count": 1})
+    body = noise(9 * MIB)
+    written = driver.put("f", body)
+    assert written.unsure and len(proxy.log("post")) == 3
+    driver.assert_is("f", body, written.version)
+
+
+@only("s3")
+def test_a_copy_in_parts_keeps_metadata(storage, top, driver):
+    body = noise(11 * MIB)
+    etag = storage.client.put_object(
+        Bucket=BUCKET, Key=top + "/a", Body=body, ContentType="image/png",
+        Metadata={"color": "red"})["ETag"].strip('"')
+    driver = driver.but({"s3.copy-cutoff": "5M"})
+    assert driver.do("copy", "a", to="b", version="0" * 32,
+                     size=len(body)).code == CHANGED
+    version = driver.must("copy", "a", to="b", version=etag,
+                          size=len(body)).version
+    assert version.endswith("-3")
+    driver.assert_is("b", body, version)
+    head = storage.client.head_object(Bucket=BUCKET, Key=top + "/b")
+    assert (head["ContentType"], head["Metadata"]) == (
+        "image/png", {"color": "red"})
+
+
+@only("s3")
+def test_attributes_go_into_metadata(storage, top, driver):
+    owner = {**ATTRS, "uid": 1234, "gid": 56}
+    for whose, mode, mtime, size in [
+            ("s3fs", "33184", "1500000000.123000000", 9 * MIB),
+            ("rclone", "100640", "1500000000.123", 5)]:
+        plain, driver = driver, driver.but({"s3.metadata": whose})
+        body, key = noise(size), top + "/" + whose
+        written = driver.put(whose, body, **owner)
+        assert written.has_attrs
+        assert storage.client.head_object(Bucket=BUCKET, Key=key)[
+            "Metadata"] == {"uid": "1234", "gid": "56", "mode": mode,
+                            "mtime": mtime}
+        assert driver.stat(whose) == driver.list()[whose] == Stat(
+            "f:640:1234:56", size, MTIME_NS, written.version)
+        changed = driver.must("set_attrs", whose, **{**owner, "mode": "100755"})
+        assert changed.has_attrs and changed.was == written.version
+        driver.assert_is(whose, body, changed.version)
+        assert driver.list()[whose].kind == "f:755:1234:56"
+        driver = plain
+        assert driver.stat(whose).kind == "f:0:-1:-1"
+
+
+@only("s3")
+@pytest.mark.skipif(not shutil.which("rclone"), reason="rclone is missing")
+def test_metadata_is_that_of_rclone(storage, top, driver):
+    os.utime(driver.file_of(b"x"), ns=(MTIME_NS, MTIME_NS))
+    os.chmod(driver.source, 0o640)
+    subprocess.run(
+        ["rclone", "copyto", "-M", "--config=/dev/null", "--s3-provider=Ceph",
+         "--s3-endpoint", storage.server.endpoint, "--s3-access-key-id",
+         rgw.ACCESS_KEY, "--s3-secret-access-key", rgw.SECRET_KEY,
+         driver.source, ":s3:%s/%s/theirs" % (BUCKET, top)],
+        check=True, env=rgw.clean_env(), timeout=60)
+    driver = driver.but({"s3.metadata": "rclone"})
+    driver.put("ours", b"x", **ATTRS)
+    ours, theirs = (storage.client.head_object(
+        Bucket=BUCKET, Key=top + "/" + name)["Metadata"]
+        for name in ("ours", "theirs"))
+    assert len(ours) == 4 and ours.items() <= theirs.items()
+    assert driver.stat("ours") == driver.stat("theirs")

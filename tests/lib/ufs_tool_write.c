@@ -1,0 +1,162 @@
+/*
+ * Keys, whose values are percent-encoded:
+ *
+ *	to, version, size, mode (octal), uid, gid, mtime_ns, target, tag
+ *			as in struct ufs_write
+ *	and		one more path to remove
+ *	file		has the bytes of a put, and gives its size
+ *	fail_at, cancel_at, die_at
+ *			the pull of this offset fails, cancels the put, or
+ *			ends the process
+ *	forbidden	may_publish() says no
+ */
+
+#include "lib/ufs_tool_write.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "runtime/io.h"
+#include "ufs/http/text.h"
+
+static bool has(const struct ufs_pull *p, uint64_t offset)
+{
+	return offset >= p->offset && offset - p->offset < p->len;
+}
+
+static void pull(struct ufs_write *w, struct ufs_pull *p)
+{
+	struct tool_write *t = container_of(w, struct tool_write, w);
+
+	if (has(p, t->die_at))
+		_exit(9);
+	if (has(p, t->cancel_at))
+		t->ufs->ops->write->cancel(t->ufs, w);
+	if (io_read_at(t->fd, p->buf, p->len, (off_t)p->offset) !=
+	    (ssize_t)p->len)
+		abort();
+	p->done(p, has(p, t->fail_at) ? -EHOSTDOWN : 0);
+}
+
+static bool may_publish(struct ufs_write *w)
+{
+	return !container_of(w, struct tool_write, w)->forbidden;
+}
+
+static void take_number(struct tool_write *t, const char *key, const char *text)
+{
+	const uint64_t n = strtoull(text, NULL, strcmp(key, "mode") ? 10 : 8);
+	struct ufs_stat *st = &t->w.stat;
+
+	if (!strcmp(key, "size"))
+		st->size = n;
+	else if (!strcmp(key, "mode"))
+		st->mode = (uint32_t)n;
+	else if (!strcmp(key, "uid"))
+		st->uid = (uint32_t)n;
+	else if (!strcmp(key, "gid"))
+		st->gid = (uint32_t)n;
+	else if (!strcmp(key, "mtime_ns"))
+		st->mtime_ns = n;
+	else if (!strcmp(key, "tag"))
+		t->w.tag = n;
+	else if (!strcmp(key, "fail_at"))
+		t->fail_at = n;
+	else if (!strcmp(key, "cancel_at"))
+		t->cancel_at = n;
+	else if (!strcmp(key, "die_at"))
+		t->die_at = n;
+	else if (!strcmp(key, "forbidden"))
+		t->forbidden = n;
+	else
+		abort();
+}
+
+static void take(struct tool_write *t, char *value)
+{
+	const char *key = strsep(&value, "=");
+	struct ufs_stat *st = &t->w.stat;
+
+	if (!value) {
+		abort();
+	} else if (!strcmp(key, "to")) {
+		t->w.to = value;
+	} else if (!strcmp(key, "and")) {
+		t->paths[t->w.n_paths++] = value;
+	} else if (!strcmp(key, "target")) {
+		st->target = value;
+	} else if (!strcmp(key, "version")) {
+		st->version.len = (uint8_t)strlen(value);
+		memcpy(st->version.bytes, value, st->version.len);
+	} else if (!strcmp(key, "file")) {
+		t->fd = open(value, O_RDONLY | O_CLOEXEC);
+		if (t->fd < 0)
+			abort();
+		st->size = (uint64_t)lseek(t->fd, 0, SEEK_END);
+	} else {
+		take_number(t, key, value);
+	}
+}
+
+static ufs_write_fn operation(const struct ufs_write_ops *ops, const char *name)
+{
+	return !strcmp(name, "put")         ? ops->put
+	       : !strcmp(name, "discard")   ? ops->discard
+	       : !strcmp(name, "make")      ? ops->make
+	       : !strcmp(name, "set_attrs") ? ops->set_attrs
+	       : !strcmp(name, "rename")    ? ops->rename
+	       : !strcmp(name, "copy")      ? ops->copy
+	       : !strcmp(name, "remove")    ? ops->remove
+					    : NULL;
+}
+
+void tool_write_start(struct tool_write *t, struct ufs *u, char *field[], int n,
+		      ufs_written_fn done)
+{
+	const ufs_write_fn op =
+		u->ops->write ? operation(u->ops->write, field[0]) : NULL;
+	int i;
+
+	if (!op)
+		abort();
+	*t = (struct tool_write){
+		.w = { .stat = { .mode = S_IFREG | 0644,
+				 .uid = UINT32_MAX,
+				 .gid = UINT32_MAX },
+		       .pull = pull,
+		       .may_publish = may_publish },
+		.ufs = u,
+		.fields = mem_array((size_t)n + 1, sizeof(char *)),
+		.paths = mem_array((size_t)n, sizeof(char *)),
+		.fd = -1,
+	};
+	t->fail_at = t->cancel_at = t->die_at = UINT64_MAX;
+	for (i = 0; i < n; i++)
+		t->fields[i] = mem_strn(
+			field[i],
+			text_decode(field[i], strlen(field[i]), false));
+	t->w.paths = t->paths;
+	t->w.path = t->paths[t->w.n_paths++] = t->fields[1];
+	for (i = 2; i < n; i++)
+		take(t, t->fields[i]);
+	op(u, &t->w, done);
+}
+
+void tool_write_close(struct tool_write *t)
+{
+	char **field;
+
+	if (!t->ufs)
+		return;
+	for (field = t->fields; *field; field++)
+		free(*field);
+	free(t->fields);
+	free(t->paths);
+	if (t->fd >= 0)
+		close(t->fd);
+}
