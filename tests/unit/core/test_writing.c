@@ -388,6 +388,44 @@ static void a_moved_directory_waits_for_its_step(void **state ATTR_UNUSED)
 	assert_int_equal(get("/m/y").id, id);
 }
 
+static void a_copied_file_keeps_its_id_and_time(void **state ATTR_UNUSED)
+{
+	const schema_bytes b[] = { bytes("x"), bytes("1"), bytes("2") };
+	struct found f = { b[0], S_IFREG | 0644, .mtime_ns = 5,
+			   .version = b[1] };
+	const uint64_t dir = get("/m/d").id;
+	uint64_t id;
+
+	APPLY(0, learn, dir, { &f, 1 });
+	id = get("/m/d/x").id;
+	move("/m/d", "/m/e", 0);
+	APPLY(0, moved, 1, { b, 1 }, { b + 1, 1 }, { b + 2, 1 });
+	persist_all();
+	f.version = b[2];
+	f.mtime_ns = 6;
+	assert_false(namespace_is_news(t.ns, dir, &f));
+	APPLY(0, learn, dir, { &f, 1 });
+	assert_int_equal(get("/m/e/x").id, id);
+	assert_int_equal(get("/m/e/x").mtime_ns, 5);
+}
+
+static void an_owner_that_the_storage_shows_is_learned(void **state ATTR_UNUSED)
+{
+	const struct step_end end = { 1, STEP_DONE, .has_attrs = true };
+	const struct found f = { bytes("d"), S_IFDIR | 0711, .uid = 4 };
+
+	APPLY(0, set_attr, at("/m/d"), GIVEN_MODE, 0700);
+	APPLY(0, learn, get("/m").id, { &f, 1 });
+	assert_int_equal(get("/m/d").mode, S_IFDIR | 0700);
+	claim_all();
+	assert_string_equal(steps(), "attrs d; ");
+	APPLY(0, persist, .ends = { &end, 1 });
+	settle();
+	APPLY(0, learn, get("/m").id, { &f, 1 });
+	assert_int_equal(get("/m/d").mode, S_IFDIR | 0711);
+	assert_int_equal(get("/m/d").uid, 4);
+}
+
 static void a_version_in_doubt_is_another_id_of_the_same_entry(
 	void **state ATTR_UNUSED)
 {
@@ -798,6 +836,8 @@ TEST_MAIN(TEST_WITH(a_temporary_file_over_another_costs_one_put),
 	  TEST_WITH(must_cache_rests_until_it_is_wanted),
 	  TEST_WITH(a_file_that_the_storage_refuses_keeps_its_bytes),
 	  TEST_WITH(a_moved_directory_waits_for_its_step),
+	  TEST_WITH(a_copied_file_keeps_its_id_and_time),
+	  TEST_WITH(an_owner_that_the_storage_shows_is_learned),
 	  TEST_WITH(a_version_in_doubt_is_another_id_of_the_same_entry),
 	  TEST_WITH(what_only_the_journal_has_outlasts_listings),
 	  TEST_WITH(a_directory_stays_when_its_last_key_goes),
