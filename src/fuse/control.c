@@ -266,6 +266,12 @@ static bool is_ours(fuse_ino_t ino)
 	return ino >= DIR_NODE && ino <= DIR_NODE + PIPES;
 }
 
+bool control_is_for_all(fuse_ino_t node, const char *name)
+{
+	return is_ours(node) ||
+	       (node == FUSE_ROOT_ID && name && strcmp(name, DIR_NAME) == 0);
+}
+
 bool control_getattr(fuse_req_t req, fuse_ino_t ino)
 {
 	struct stat st;

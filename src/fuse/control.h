@@ -36,6 +36,10 @@ void control_closed(struct control *c, unsigned pipe);
  * here. */
 void control_take_over(struct control *c);
 
+/* Whether the node, or the name in it unless that is NULL, leads to the control
+ * file or is it: the master knows nothing of these. */
+bool control_is_for_all(fuse_ino_t node, const char *name);
+
 /* Each answers requests that are about the control file, else it is false.
  * EAGAIN: all pipes are in use, or just being taken over. */
 bool control_lookup(struct control *c, fuse_req_t req, fuse_ino_t parent,

@@ -138,8 +138,9 @@ void fs_entry(struct fs *fs, uint64_t dir, const struct attr *a,
 {
 	const struct node *n =
 		S_ISREG(a->mode) ? nodes_meet(&fs->nodes, a) : NULL;
-	const bool lent =
-		!is_writable_file(a) || !leases_are_in_the_way(fs->leases, dir);
+	const bool lent = !fs->o.root_squash && /* squash.h */
+			  (!is_writable_file(a) ||
+			   !leases_are_in_the_way(fs->leases, dir));
 	uint64_t ms = 0;
 
 	if (!n || n->s.version == a->id)
@@ -219,8 +220,10 @@ void fs_reply_error(fuse_req_t req, uint64_t node, const char *what, int code,
 }
 
 /* What this file system is, for the kernel: once a mountpoint. */
-void fs_negotiate(void *owner ATTR_UNUSED, struct fuse_conn_info *conn)
+void fs_negotiate(void *session, struct fuse_conn_info *conn)
 {
+	const struct fs *fs = session_owner_of(session);
+
 	/* The page cache of a node never changes, so it need not be checked
 	 * against attributes; listings are dropped by opendir. */
 	conn->want &=
@@ -231,6 +234,10 @@ void fs_negotiate(void *owner ATTR_UNUSED, struct fuse_conn_info *conn)
 		      (FUSE_CAP_ASYNC_READ | FUSE_CAP_PARALLEL_DIROPS |
 		       FUSE_CAP_READDIRPLUS | FUSE_CAP_READDIRPLUS_AUTO |
 		       FUSE_CAP_EXPLICIT_INVAL_DATA | FUSE_CAP_CACHE_SYMLINKS);
+	/* The umask does not count where an ACL is inherited. */
+	if (fs->o.acl)
+		conn->want |= conn->capable &
+			      (FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK);
 	conn->max_write = 1 << 20; /* which libfuse makes max_pages of */
 	/* Read-ahead of an under-storage that is stuck counts against it. */
 	conn->max_background = 1024;
@@ -267,6 +274,8 @@ static const struct fuse_lowlevel_ops handlers = {
 	.ioctl = fs_ioctl,
 	.getxattr = fs_getxattr,
 	.listxattr = fs_listxattr,
+	.setxattr = fs_setxattr,
+	.removexattr = fs_removexattr,
 };
 
 void fs_ops(struct fuse_lowlevel_ops *ops, bool xattr)
@@ -276,6 +285,8 @@ void fs_ops(struct fuse_lowlevel_ops *ops, bool xattr)
 		return;
 	ops->getxattr = NULL;  /* libfuse answers ENOSYS, and is not asked */
 	ops->listxattr = NULL; /* again */
+	ops->setxattr = NULL;
+	ops->removexattr = NULL;
 }
 
 static void on_control(void *owner, unsigned pipe, int fd, bool new)

@@ -97,7 +97,7 @@ struct fs {
 	struct statvfs *statfs;
 };
 
-/* The handlers; `xattr`: there are attributes user.acached.*. */
+/* The handlers; `xattr`: there are extended attributes. */
 void fs_ops(struct fuse_lowlevel_ops *ops, bool xattr);
 
 void fs_init(struct fs *fs, struct loop *loop, const struct fs_options *o);
@@ -138,13 +138,16 @@ void fs_reply_error(fuse_req_t req, uint64_t node, const char *what, int code,
 		    const struct err *err);
 
 /* Handlers, by file. */
-void fs_negotiate(void *owner, struct fuse_conn_info *conn);
+void fs_negotiate(void *session, struct fuse_conn_info *conn);
 void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
 void fs_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
 void fs_readlink(fuse_req_t req, fuse_ino_t ino);
 void fs_statfs(fuse_req_t req, fuse_ino_t ino);
 void fs_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size);
 void fs_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size);
+void fs_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
+		 const char *value, size_t size, int flags);
+void fs_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name);
 void fs_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd, void *arg,
 	      struct fuse_file_info *fi, unsigned flags, const void *in,
 	      size_t in_size, size_t out_size);

@@ -26,6 +26,7 @@
 #include "fuse/fs.h"
 #include "fuse/pen.h"
 #include "fuse/readahead.h"
+#include "fuse/squash.h"
 #include "fuse/writable.h"
 #include "http/admin.h"
 #include "launch/role.h"
@@ -233,6 +234,13 @@ static bool has_option(const struct role_env *env, const char *word)
 	return false;
 }
 
+static bool has_xattrs(const struct role_env *env)
+{
+	return (env->writable || has_option(env, "xattr") ||
+		has_option(env, "acl")) &&
+	       !has_option(env, "noxattr");
+}
+
 /* The memory file is empty until a process has served the mountpoint: till then
  * a snapshot is that of an earlier one. */
 static void open_snapshot(struct server *s)
@@ -262,12 +270,13 @@ static void start_session(struct server *s)
 		.writable = s->fs_options.writable,
 		.ops = &ops,
 		.owner = &s->fs,
+		.screen = s->fs_options.root_squash ? squash_screen : NULL,
 		.mounted = on_mounted,
 		.ended = on_ended,
 	};
 	struct err err = { 0 };
 
-	fs_ops(&ops, has_option(s->env, "xattr"));
+	fs_ops(&ops, has_xattrs(s->env));
 	fs_init(&s->fs, s->loop, &s->fs_options);
 	if (s->fs_options.snapshot) {
 		dataset_ops(&ops);

@@ -81,6 +81,11 @@ void *session_owner(fuse_req_t req)
 	return s->o.owner;
 }
 
+void *session_owner_of(const struct session *s)
+{
+	return s->o.owner;
+}
+
 uint64_t session_unique(fuse_req_t req, bool *resent)
 {
 	const struct session *s = fuse_req_userdata(req);
@@ -370,37 +375,42 @@ static bool is_write(const struct fuse_in_header *head)
 	}
 }
 
-static void refuse(struct session *s, const struct fuse_in_header *head,
-		   int code)
+void session_refuse(struct session *s, const void *request, int refusal)
 {
 	struct fuse_out_header out = {
 		.len = sizeof(out),
-		.error = code,
-		.unique = head->unique,
+		.error = -refusal,
+		.unique = head_of(request)->unique,
 	};
 	struct iovec iov = { &out, sizeof(out) };
 
 	io_writev(s->device, &iov, 1, s);
 }
 
+void session_handle(struct session *s, void *request, size_t len)
+{
+	const struct fuse_buf buf = { .mem = request, .size = len };
+
+	s->request = head_of(request);
+	fuse_session_process_buf(s->fuse, &buf);
+}
+
 /* A request, just read or found in the journal. */
 static void process(struct session *s, void *request, size_t len)
 {
-	const struct fuse_buf buf = { .mem = request, .size = len };
 	const struct fuse_in_header *head = head_of(request);
 
-	s->request = head;
 	count(head);
 	if (head->opcode == FUSE_INIT)
 		keep_init(s, request, len);
 	else if (is_answered(head))
 		atomic_fetch_add(&s->in_flight, 1);
 	if (!s->o.writable && is_write(head))
-		refuse(s, head, -EROFS);
+		session_refuse(s, request, EROFS);
 	else if (len < head->len) /* the journal had no room for it */
-		refuse(s, head, -EIO);
-	else
-		fuse_session_process_buf(s->fuse, &buf);
+		session_refuse(s, request, EIO);
+	else if (!s->o.screen || !s->o.screen(s->o.owner, s, request, len))
+		session_handle(s, request, len);
 }
 
 static void on_readable(void *owner, int fd, unsigned events ATTR_UNUSED)

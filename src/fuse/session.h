@@ -40,6 +40,10 @@ struct session_options {
 	const struct fuse_lowlevel_ops *ops;
 	void *owner; /* session_owner() */
 
+	/* May be NULL.  Sees each request before its handler; true: it is given
+	 * to session_handle() or session_refuse(), now or as a copy later. */
+	bool (*screen)(void *owner, struct session *s, void *request,
+		       size_t len);
 	void (*mounted)(void *owner); /* INIT was answered; may be NULL */
 	void (*ended)(void *owner);   /* the mountpoint is no more */
 };
@@ -52,10 +56,16 @@ int session_new(struct session **out, struct loop *loop,
 /* Reads no more: what is unread waits for the next process. */
 void session_stop(struct session *s);
 
+/* For session_options.screen; `refusal` is an errno. */
+void session_handle(struct session *s, void *request, size_t len);
+void session_refuse(struct session *s, const void *request, int refusal);
+
 /* Requests that were read and not answered.  Any thread. */
 unsigned session_in_flight(const struct session *s);
 
 void *session_owner(fuse_req_t req);
+/* The same for the handler `init`, which is given the session. */
+void *session_owner_of(const struct session *s);
 /* Only while its handler runs: the kernel's number of the request.  *resent: a
  * process before has read it, and has certainly not answered. */
 uint64_t session_unique(fuse_req_t req, bool *resent);

@@ -1,207 +1,259 @@
 /*
- * Extended attributes of files, for who mounts with -o xattr:
- * user.acached.version, .ufs (where it lies in under-storage) and .cached.
+ * The extended attributes that the master keeps.  It is asked for them only if
+ * the attributes of the entry, which are mostly leased, say that there are any.
  *
- * Without that option the kernel is told once that there are none: once
- * answered, ls -l asks for two of every file.
- *
- * The master is asked three times, since under-storage is known by path, and a
- * node's path by its mount; then the worker that has the file.
+ * A writable mountpoint answers EOPNOTSUPP for other names than user.* and
+ * ACLs, after which ls -l asks for them of no other file.
  */
+#include "fuse/xattr.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/xattr.h>
 
 #include "base/mem.h"
-#include "fuse/request.h"
+#include "fuse/change.h"
+#include "fuse/known.h"
+#include "fuse/nobody.h"
 
-#define PREFIX "user.acached."
+/* A writable mountpoint lists none of its own: cp -a would try to set them. */
+static const char own_listed[] =
+	XATTR_OWN "version\0" XATTR_OWN "ufs\0" XATTR_OWN "cached";
 
-static const char *const names[] = {
-	PREFIX "version",
-	PREFIX "ufs",
-	PREFIX "cached",
-};
-
-enum { XATTR_VERSION, XATTR_UFS, XATTR_CACHED, XATTRS };
-
-static void reply_bytes(struct request *r, const void *at, size_t len)
+static bool begins_with(const char *name, const char *prefix)
 {
-	if (r->size == 0)
-		fuse_reply_xattr(r->req, len);
-	else if (r->size < len)
-		fuse_reply_err(r->req, ERANGE);
-	else
-		fuse_reply_buf(r->req, at, len);
+	return strncmp(name, prefix, strlen(prefix)) == 0;
 }
 
-static void stat_ask(struct request *r)
+static bool is_kept(const struct fs *fs, const char *name)
 {
-	request_call(r, client_stat(r->text, false));
+	return begins_with(name, "user.") ||
+	       (fs->o.acl &&
+		(!strcmp(name, ACL_ACCESS) || !strcmp(name, ACL_DEFAULT)));
 }
 
-static void reply_cached(struct request *r, const char *word)
+const struct xattr *xattr_find(const struct xattrs_reply *all, const char *name)
 {
-	reply_bytes(r, word, strlen(word));
-}
-
-static void explain_answer(struct request *r, const void *reply)
-{
-	const struct explain_reply *p = reply;
-
-	reply_cached(r, p->complete ? "all" : p->present ? "part" : "none");
-}
-
-/* It knows better than the master, who hears of it now and then. */
-static void ask_holder(struct request *r, uint32_t worker)
-{
-	static const struct request_ops next = {
-		"getxattr",
-		NULL,
-		explain_answer,
-		NULL,
-	};
-
-	r->ops = &next;
-	request_call(r, client_explain(worker, r->node, false));
-}
-
-/* By path; the node may be an older version of what is there now. */
-static void stat_answer(struct request *r, const void *reply)
-{
-	const struct stat_reply *p = reply;
-
-	if (p->attr.id != r->node)
-		fs_reply_error(r->req, r->node, "getxattr", -ESTALE, NULL);
-	else if (r->kind == XATTR_VERSION)
-		reply_bytes(r, p->attr.version.ptr, p->attr.version.len);
-	else if (r->kind == XATTR_UFS)
-		reply_bytes(r, p->uri.ptr, p->uri.len);
-	else if (p->holders.n)
-		ask_holder(r, p->holders.at[0]);
-	else
-		reply_cached(r, "none");
-}
-
-static void mounts_ask(struct request *r)
-{
-	request_call(r, client_mounts());
-}
-
-static void mounts_answer(struct request *r, const void *reply)
-{
-	static const struct request_ops next = {
-		"getxattr",
-		stat_ask,
-		stat_answer,
-		NULL,
-	};
-	const struct mounts_reply *p = reply;
-	const struct mount_info *m;
-	char *path;
+	const struct xattr *x = all->xattrs.at;
 	size_t i;
 
-	for (i = 0; i < p->mounts.n; i++) {
-		m = &p->mounts.at[i];
-		if (m->id != r->mount)
-			continue;
-		path = mem_printf("%.*s/%s", (int)m->path.len, m->path.ptr,
-				  r->text);
-		free(r->text);
-		r->text = path;
-		r->ops = &next;
-		stat_ask(r);
-		return;
+	for (i = 0; i < all->xattrs.n; i++)
+		if (x[i].name.len == strlen(name) &&
+		    memcmp(x[i].name.ptr, name, x[i].name.len) == 0)
+			return &x[i];
+	return NULL;
+}
+
+void xattr_reply(fuse_req_t req, size_t size, const void *at, size_t len)
+{
+	if (size == 0)
+		fuse_reply_xattr(req, len);
+	else if (size < len)
+		fuse_reply_err(req, ERANGE);
+	else
+		fuse_reply_buf(req, at, len);
+}
+
+/* ---- reading: r->text is the name, or NULL for a list ---- */
+
+static void reply_list(struct request *r, const struct xattrs_reply *all)
+{
+	const struct xattr *x = all->xattrs.at;
+	size_t i, len = S_ISREG(r->kind) && !r->fs->o.writable
+				? sizeof(own_listed)
+				: 0;
+	char *list = mem_copy(own_listed, sizeof(own_listed));
+
+	for (i = 0; i < all->xattrs.n; i++) {
+		list = mem_resize(list, len + x[i].name.len + 1, 1);
+		memcpy(list + len, x[i].name.ptr, x[i].name.len);
+		list[len + x[i].name.len] = '\0';
+		if (is_kept(r->fs, list + len))
+			len += x[i].name.len + 1;
 	}
-	fs_reply_error(r->req, r->node, "getxattr", -ESTALE, NULL);
+	xattr_reply(r->req, r->size, list, len);
+	free(list);
 }
 
-static void file_ask(struct request *r)
+static void xattrs_answer(struct request *r, const void *reply)
 {
-	request_call(r, client_locate(request_id(r)));
+	const struct xattr *x = r->text ? xattr_find(reply, r->text) : NULL;
+
+	if (x)
+		xattr_reply(r->req, r->size, x->value.ptr, x->value.len);
+	else if (r->text)
+		fuse_reply_err(r->req, ENODATA);
+	else
+		reply_list(r, reply);
 }
 
-/* Directories, and what lies in no mount, have none. */
-static void file_fail(struct request *r, int code)
+static void xattrs_ask(struct request *r)
 {
-	if (code == -EISDIR || code == -ENODEV)
-		code = -ENODATA;
-	fs_reply_error(r->req, r->node, "getxattr", code, &r->call.err);
+	request_call(r, client_xattrs(request_id(r)));
 }
 
-static void file_answer(struct request *r, const void *reply)
-{
-	static const struct request_ops next = {
-		"getxattr",
-		mounts_ask,
-		mounts_answer,
-		NULL,
-	};
-	const struct file_reply *p = reply;
+static const struct request_ops with_xattrs = {
+	"getxattr",
+	xattrs_ask,
+	xattrs_answer,
+	NULL,
+};
 
-	if (!p->file.mount) {
-		file_fail(r, -ENODEV);
-		return;
-	}
-	r->text = mem_strn(p->file.path.ptr, p->file.path.len);
-	r->mount = p->file.mount;
-	r->ops = &next;
-	mounts_ask(r);
-}
-
-void fs_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
-{
-	static const struct request_ops ops = {
-		"getxattr",
-		file_ask,
-		file_answer,
-		file_fail,
-	};
-	struct request *r;
-	unsigned kind = 0;
-
-	while (kind < XATTRS && strcmp(names[kind], name) != 0)
-		kind++;
-	if (kind == XATTRS) {
-		fuse_reply_err(req, ENODATA);
-		return;
-	}
-	r = request_new(req, &ops, ino, NULL);
-	r->kind = kind;
-	r->size = size;
-	request_start(r);
-}
-
-static void list_ask(struct request *r)
+static void attr_ask(struct request *r)
 {
 	request_call(r, client_getattr(request_id(r), 0));
 }
 
-static void list_answer(struct request *r, const void *reply)
+/* A snapshot has none but its own. */
+static void attr_answer(struct request *r, const void *reply)
 {
 	const struct getattr_reply *p = reply;
-	char all[128];
-	size_t len = 0;
-	unsigned i;
 
-	for (i = 0; S_ISREG(p->attr.mode) && i < XATTRS; i++) {
-		memcpy(all + len, names[i], strlen(names[i]) + 1);
-		len += strlen(names[i]) + 1;
+	r->kind = p->attr.mode;
+	r->ops = &with_xattrs;
+	if ((p->attr.flags & ATTR_HAS_XATTRS) && !r->fs->o.snapshot)
+		xattrs_ask(r);
+	else
+		xattrs_answer(r, &(struct xattrs_reply){ 0 });
+}
+
+/* A version that is no more may still be open, and its file may go on. */
+static void gone_fail(struct request *r, int code)
+{
+	if (code == -ESTALE)
+		xattrs_answer(r, &(struct xattrs_reply){ 0 });
+	else
+		fs_reply_error(r->req, r->node, "getxattr", code, &r->call.err);
+}
+
+static void attr_fail(struct request *r, int code)
+{
+	static const struct request_ops ops = {
+		"getxattr",
+		xattrs_ask,
+		xattrs_answer,
+		gone_fail,
+	};
+
+	if (code == -ESTALE && r->fs->o.writable &&
+	    open_files_get(&r->fs->open, r->node)) {
+		r->ops = &ops;
+		xattrs_ask(r);
+	} else {
+		fs_reply_error(r->req, r->node, "getxattr", code, &r->call.err);
 	}
-	reply_bytes(r, all, len);
+}
+
+static void read_kept(fuse_req_t req, fuse_ino_t node, const char *name,
+		      size_t size)
+{
+	static const struct request_ops ops = {
+		"getxattr",
+		attr_ask,
+		attr_answer,
+		attr_fail,
+	};
+	const struct fs *fs = fs_of(req);
+	const struct known_name *k =
+		fs->leases ? known_attrs(fs, fs_id(fs, node)) : NULL;
+	struct request *r =
+		request_new(req, k ? &with_xattrs : &ops, node, name);
+
+	r->size = size;
+	r->kind = k ? k->attr.mode : 0;
+	if (control_is_for_all(node, NULL) ||
+	    (k && !(k->attr.flags & ATTR_HAS_XATTRS))) {
+		xattrs_answer(r, &(struct xattrs_reply){ 0 });
+		request_free(r);
+	} else {
+		request_start(r);
+	}
+}
+
+void fs_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
+{
+	const struct fs *fs = fs_of(req);
+
+	if (begins_with(name, XATTR_OWN))
+		xattr_own_get(req, ino, name, size);
+	else if (is_kept(fs, name) && !fs->o.snapshot)
+		read_kept(req, ino, name, size);
+	else
+		fuse_reply_err(req, fs->o.writable ? EOPNOTSUPP : ENODATA);
 }
 
 void fs_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size)
 {
-	static const struct request_ops ops = {
-		"listxattr",
-		list_ask,
-		list_answer,
-		NULL,
-	};
-	struct request *r = request_new(req, &ops, ino, NULL);
+	read_kept(req, ino, NULL, size);
+}
 
-	r->size = size;
+/* ---- changing: r->size bytes of a value follow the name in r->text ---- */
+
+static void set_ask(struct request *r)
+{
+	const size_t len = strlen(r->text);
+	const struct xattr x = { { r->text, len },
+				 { r->text + len + 1, r->size } };
+
+	change_call(r, client_set_xattr(change_at(r), x, r->kind));
+}
+
+static void set_answer(struct request *r, const void *reply ATTR_UNUSED)
+{
+	fuse_reply_err(r->req, 0);
+}
+
+/* Other file systems let an ACL be removed that is not there. */
+static void set_fail(struct request *r, int code)
+{
+	if (code == -ENODATA && !begins_with(r->text, "user."))
+		fuse_reply_err(r->req, 0);
+	else
+		fs_reply_error(r->req, r->node, "setxattr", code, &r->call.err);
+}
+
+static void change_kept(fuse_req_t req, fuse_ino_t node, const char *name,
+			schema_bytes value, enum xattr_how how)
+{
+	static const struct request_ops ops = {
+		"setxattr",
+		set_ask,
+		set_answer,
+		set_fail,
+	};
+	const size_t at = strlen(name) + 1;
+	struct request *r;
+
+	if (!is_kept(fs_of(req), name)) {
+		fuse_reply_err(req, EOPNOTSUPP);
+		return;
+	}
+	r = change_new(req, &ops, node, name);
+	r->text = mem_resize(r->text, at + value.len, 1);
+	memcpy(r->text + at, value.ptr, value.len);
+	r->size = value.len;
+	r->kind = how;
 	request_start(r);
+}
+
+void fs_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
+		 const char *value, size_t size, int flags)
+{
+	if (flags == (XATTR_CREATE | XATTR_REPLACE))
+		fuse_reply_err(req, EINVAL);
+	else if (begins_with(name, XATTR_OWN))
+		xattr_own_set(req, ino, name, value, size);
+	else
+		change_kept(req, ino, name, (schema_bytes){ value, size },
+			    (enum xattr_how)flags);
+}
+
+void fs_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name)
+{
+	if (begins_with(name, XATTR_OWN))
+		xattr_own_set(req, ino, name, NULL, 0);
+	else
+		change_kept(req, ino, name, (schema_bytes){ "", 0 },
+			    XATTR_TAKE_AWAY);
 }

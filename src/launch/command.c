@@ -78,7 +78,7 @@ void command_help(FILE *out)
 	fprintf(out, "  %-26s %s\n", "-o WORD[,WORD...]",
 		"mount options: dataset, xattr, nonempty, noexec, noatime,");
 	fprintf(out, "  %-26s %s\n", "",
-		"writable, write_type=TYPE, root_squash, acl");
+		"writable, write_type=TYPE, root_squash, acl, noxattr");
 }
 
 /* Prints `before``name``after` if it begins with `word`. */

@@ -35,6 +35,7 @@ static const struct word {
 } words[] = {
 	{ .name = "nonempty", .nonempty = true },
 	{ .name = "xattr", .role = true },
+	{ .name = "noxattr", .role = true },
 	{ .name = "dataset", .role = true },
 	{ .name = "general", .role = true },
 	{ .name = "writable", .role = true },
@@ -99,8 +100,8 @@ static int take_word(struct fuse_mount *m, const char *word, struct err *err)
 		return err_set(err, -EINVAL,
 			       "-o %s: not known; give nonempty, xattr, "
 			       "dataset, general, writable, write_type=TYPE, "
-			       "root_squash, acl, noexec, noatime, or what "
-			       "mount(8) takes",
+			       "root_squash, acl, noxattr, noexec, noatime, or "
+			       "what mount(8) takes",
 			       word);
 	m->flags |= w->flag;
 	m->nonempty |= w->nonempty;
@@ -125,6 +126,9 @@ static int check_words(const struct fuse_mount *m, struct err *err)
 				       "-o dataset, -o %s: give only one of "
 				       "them",
 				       not_with_dataset[i]);
+	if (strstr(m->words, "acl") && strstr(m->words, "noxattr"))
+		return err_set(err, -EINVAL,
+			       "-o acl, -o noxattr: give only one of them");
 	if (m->write_type != WRITE_INHERITED && !strstr(m->words, "writable"))
 		return err_set(err, -EINVAL,
 			       "-o write_type: the mountpoint is read-only; "

@@ -145,7 +145,7 @@ static void answer_set(struct lock_keeper *k, struct rpc_call *call,
 		drop_locks(k, s->id, req->ino);
 		add_locks(k, s->id, req->locks);
 	}
-	if (namespace_get(journal_namespace(k->journal), req->ino, &v) == 0)
+	if (namespace_get_ino(journal_namespace(k->journal), req->ino, &v) == 0)
 		reply.version = v.id;
 	rpc_reply(call, &reply);
 }

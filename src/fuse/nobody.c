@@ -1,0 +1,232 @@
+#include "fuse/nobody.h"
+
+#include <endian.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/posix_acl.h>
+#include <linux/posix_acl_xattr.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define OPEN_TO_EXECUTE 040 /* the kernel's __FMODE_EXEC */
+
+/* What an ACL says of who is not the owner; -1: the bits for others hold. */
+static int granted_by_acl(const struct attr *a, schema_bytes acl)
+{
+	struct posix_acl_xattr_entry e;
+	int user = -1, groups = -1, bits;
+	size_t at;
+
+	for (at = sizeof(struct posix_acl_xattr_header);
+	     at + sizeof(e) <= acl.len; at += sizeof(e)) {
+		memcpy(&e, (const char *)acl.ptr + at, sizeof(e));
+		bits = le16toh(e.e_perm) & (int)(a->mode >> 3) & 7;
+		if (le16toh(e.e_tag) == ACL_USER && le32toh(e.e_id) == NOBODY)
+			user = bits;
+		if ((le16toh(e.e_tag) == ACL_GROUP_OBJ && a->gid == NOBODY) ||
+		    (le16toh(e.e_tag) == ACL_GROUP &&
+		     le32toh(e.e_id) == NOBODY))
+			groups = groups < 0 ? bits : groups | bits;
+	}
+	return user >= 0 ? user : groups;
+}
+
+struct rights nobody_rights(const struct attr *a, schema_bytes acl)
+{
+	struct rights r = { a->mode, a->uid, a->gid, a->mode & 7 };
+	const int by_acl = granted_by_acl(a, acl);
+
+	if (a->uid == NOBODY)
+		r.granted = a->mode >> 6 & 7;
+	else if (by_acl >= 0)
+		r.granted = (unsigned)by_acl;
+	else if (a->gid == NOBODY)
+		r.granted = a->mode >> 3 & 7;
+	return r;
+}
+
+static unsigned rename_subjects(const struct fuse_in_header *request,
+				struct subject *out)
+{
+	const struct fuse_rename_in *in = (const void *)(request + 1);
+	const char *from =
+		(const char *)in + (request->opcode == FUSE_RENAME
+					    ? sizeof(struct fuse_rename_in)
+					    : sizeof(struct fuse_rename2_in));
+
+	out[1] = (struct subject){ request->nodeid, from };
+	out[2] = (struct subject){ in->newdir, NULL };
+	out[3] = (struct subject){ in->newdir, from + strlen(from) + 1 };
+	return 4;
+}
+
+/* Who has a file open for writing may change its length and time. */
+static bool only_resizes_open_file(const struct fuse_setattr_in *in)
+{
+	return (in->valid & FATTR_FH) && (in->valid & FATTR_SIZE) &&
+	       !(in->valid & (FATTR_MODE | FATTR_UID | FATTR_GID));
+}
+
+static const char *xattr_name(const struct fuse_in_header *request)
+{
+	const char *body = (const char *)(request + 1);
+
+	if (request->opcode == FUSE_SETXATTR)
+		return body + FUSE_COMPAT_SETXATTR_IN_SIZE;
+	if (request->opcode == FUSE_GETXATTR)
+		return body + sizeof(struct fuse_getxattr_in);
+	return body;
+}
+
+static bool is_users_xattr(const struct fuse_in_header *request)
+{
+	return strncmp(xattr_name(request), "user.", 5) == 0;
+}
+
+unsigned nobody_subjects(const struct fuse_in_header *request,
+			 struct subject out[SUBJECTS_MAX])
+{
+	const void *body = request + 1;
+
+	out[0] = (struct subject){ request->nodeid, NULL };
+	switch (request->opcode) {
+	case FUSE_UNLINK:
+	case FUSE_RMDIR:
+		out[1] = (struct subject){ request->nodeid, body };
+		return 2;
+	case FUSE_RENAME:
+	case FUSE_RENAME2:
+		return rename_subjects(request, out);
+	case FUSE_SETATTR:
+		return !only_resizes_open_file(body);
+	case FUSE_GETXATTR:
+		return is_users_xattr(request);
+	case FUSE_LOOKUP:
+	case FUSE_OPEN:
+	case FUSE_OPENDIR:
+	case FUSE_CREATE:
+	case FUSE_TMPFILE:
+	case FUSE_MKNOD:
+	case FUSE_MKDIR:
+	case FUSE_SYMLINK:
+	case FUSE_LINK:
+	case FUSE_SETXATTR:
+	case FUSE_REMOVEXATTR:
+		return 1;
+	default:
+		return 0;
+	}
+}
+
+static int needs(const struct rights *r, unsigned wanted)
+{
+	return (r->granted & wanted) == wanted ? 0 : EACCES;
+}
+
+static int needs_owner(const struct rights *r)
+{
+	return r->uid == NOBODY ? 0 : EPERM;
+}
+
+static int judge_open(const struct fuse_open_in *in, const struct rights *file)
+{
+	const unsigned mode = in->flags & O_ACCMODE;
+	unsigned wanted = mode == O_WRONLY ? 0 : R_OK;
+
+	if (in->flags & OPEN_TO_EXECUTE)
+		wanted = X_OK;
+	if (mode != O_RDONLY || (in->flags & O_TRUNC))
+		wanted |= W_OK;
+	return needs(file, wanted);
+}
+
+/* The entry, if it is there, leaves the directory, for another if it `moves`.
+ */
+static int judge_removal(const struct rights *dir, const struct rights *entry,
+			 bool moves)
+{
+	if (needs(dir, W_OK | X_OK))
+		return EACCES;
+	if (entry->mode && (dir->mode & S_ISVTX) && needs_owner(dir) &&
+	    needs_owner(entry))
+		return EPERM;
+	return moves && S_ISDIR(entry->mode) ? needs(entry, W_OK) : 0;
+}
+
+static int judge_rename(const struct fuse_in_header *request,
+			const struct rights *of)
+{
+	const struct fuse_rename2_in *in = (const void *)(request + 1);
+	const bool moves = in->newdir != request->nodeid;
+	const bool both = request->opcode == FUSE_RENAME2 &&
+			  (in->flags & RENAME_EXCHANGE);
+	const int refusal = judge_removal(&of[0], &of[1], moves);
+
+	return refusal ? refusal : judge_removal(&of[2], &of[3], moves && both);
+}
+
+static int judge_setattr(struct fuse_setattr_in *in, const struct rights *r)
+{
+	const bool sets_time =
+		((in->valid & FATTR_ATIME) && !(in->valid & FATTR_ATIME_NOW)) ||
+		((in->valid & FATTR_MTIME) && !(in->valid & FATTR_MTIME_NOW));
+	const uint32_t gid = in->valid & FATTR_GID ? in->gid : r->gid;
+
+	if (only_resizes_open_file(in))
+		return 0;
+	if (in->valid & FATTR_SIZE)
+		return needs(r, W_OK);
+	if (!needs_owner(r)) {
+		if (gid != NOBODY)
+			in->mode &= ~(uint32_t)S_ISGID;
+		return ((in->valid & FATTR_UID) && in->uid != NOBODY) ||
+				       (gid != r->gid && gid != NOBODY)
+			       ? EPERM
+			       : 0;
+	}
+	if (sets_time || (in->valid & (FATTR_MODE | FATTR_UID | FATTR_GID)))
+		return EPERM;
+	return in->valid & (FATTR_ATIME | FATTR_MTIME) ? needs(r, W_OK) : 0;
+}
+
+static int judge(struct fuse_in_header *request, const struct rights *of)
+{
+	void *body = request + 1;
+
+	switch (request->opcode) {
+	case FUSE_LOOKUP:
+		return needs(of, X_OK);
+	case FUSE_OPENDIR:
+	case FUSE_GETXATTR:
+		return needs(of, R_OK);
+	case FUSE_OPEN:
+		return judge_open(body, of);
+	case FUSE_UNLINK:
+	case FUSE_RMDIR:
+		return judge_removal(&of[0], &of[1], false);
+	case FUSE_RENAME:
+	case FUSE_RENAME2:
+		return judge_rename(request, of);
+	case FUSE_SETATTR:
+		return judge_setattr(body, of);
+	case FUSE_SETXATTR:
+	case FUSE_REMOVEXATTR:
+		if (!is_users_xattr(request) ||
+		    (S_ISDIR(of->mode) && (of->mode & S_ISVTX)))
+			return needs_owner(of);
+		return needs(of, W_OK);
+	default: /* it makes an entry */
+		return needs(of, W_OK | X_OK);
+	}
+}
+
+int nobody_judge(struct fuse_in_header *request, const struct rights *of)
+{
+	const int refusal = judge(request, of);
+
+	if (!refusal)
+		request->uid = request->gid = NOBODY;
+	return refusal;
+}
