@@ -90,6 +90,12 @@
 	  "bytes on disk of cached blocks")                                    \
 	M(GAUGE, cache_pinned, "acached_cache_pinned_bytes", "",               \
 	  "of these, of files that are pinned")                                \
+	M(GAUGE, drafts, "acached_drafts", "",                                 \
+	  "files that are being written or wait to be persisted, here")        \
+	M(GAUGE, draft_bytes, "acached_draft_bytes", "",                       \
+	  "what they take of the used bytes")                                  \
+	M(GAUGE, writes_roomless, "acached_writes_waiting", "",                \
+	  "writes that wait until persisting makes room")                      \
 	METRIC_TIERS(M, GAUGE, tier_capacity, "acached_tier_capacity_bytes",   \
 		     "room for cached blocks by tier")                         \
 	METRIC_TIERS(M, GAUGE, tier_used, "acached_tier_used_bytes",           \

@@ -31,6 +31,9 @@
 /* Shorter writes are gathered, since a copy costs less than a system call. */
 #define GATHERED ((size_t)32 << 10)
 
+/* Of cached files that go when the disk itself is full. */
+#define WAY_BYTES (UINT64_C(32) << 20)
+
 /* One append. */
 struct append {
 	struct log_files *files;
@@ -130,6 +133,32 @@ static int make_room(struct log_files *f, struct log_ends end, bool *hopeless)
 	dir_remove_all(&gone);
 	room_ask(d->store, &ask);
 	return rv ? -ENOSPC : 0;
+}
+
+/* The disk is full before the directory is: cached files go all the same, for
+ * the next attempt. */
+static void make_way(struct dir *d)
+{
+	uint64_t freed = 0;
+	struct evict_node *n, *next;
+	struct list gone;
+	struct entry *e;
+
+	list_init(&gone);
+	mutex_lock(&d->store->mutex);
+	for (n = room_victim_locked(d, NULL, NULL); n && freed < WAY_BYTES;
+	     n = next) {
+		next = room_victim_locked(d, NULL, n);
+		e = entry_of(n);
+		if (entry_stays(e))
+			continue;
+		freed += e->used;
+		d->store->totals.evictions++;
+		d->store->totals.evicted_bytes += e->used;
+		dir_doom_locked(e, &gone);
+	}
+	mutex_unlock(&d->store->mutex);
+	dir_remove_all(&gone);
 }
 
 /* ---- where the bytes go ---- */
@@ -400,6 +429,9 @@ static int sync_files(struct append *a)
 	const bool has_data = f->end.data > f->synced.data;
 	int rv = 0;
 
+	/* So one commit of the file system's journal can be for both. */
+	if (syncs(f) && has_data)
+		(void)sync_file_range(a->log, 0, 0, SYNC_FILE_RANGE_WRITE);
 	if (syncs(f) &&
 	    ((has_data && fdatasync(a->data) < 0) || fdatasync(a->log) < 0)) {
 		a->files->failed = true;
@@ -479,5 +511,7 @@ int draft_log_append(struct log_files *f, struct draft_record *r,
 	}
 	if (f->charged != disk_bytes(f->end))
 		draft_log_charge(f);
+	if ((rv == -ENOSPC || rv == -EDQUOT) && r->head.n_pieces)
+		make_way(f->shelf->dir);
 	return rv;
 }

@@ -243,19 +243,32 @@ bool store_draft_is_plain(struct store *s, uint64_t draft, uint64_t mark)
 	return pieces_are_plain(&b->log->pieces, &view, &apart, NULL);
 }
 
+/* The branch that has the edit behind that mark; NULL: none. */
+static const struct branch *branch_after(const struct stored_draft *d,
+					 uint64_t mark)
+{
+	const struct branch *b;
+	const struct list *l;
+
+	for (l = d->branches.next; l != &d->branches; l = l->next) {
+		b = list_entry(l, struct branch, link);
+		if (mark >= b->first && mark < branch_mark(b))
+			return b;
+	}
+	return NULL;
+}
+
 ssize_t store_draft_edits(struct store *s, uint64_t draft, uint64_t after,
 			  struct store_edit *out, size_t most)
 {
-	const struct branch *top =
-		stored_top(map_get(&s->drafts->by_id, draft));
-	const struct branch *b = stored_branch_at(s, draft, after + 1);
+	const struct stored_draft *d = map_get(&s->drafts->by_id, draft);
+	const struct branch *top = stored_top(d);
+	const struct branch *b = top ? branch_after(d, after) : NULL;
 	const struct piece *first, *last;
 	size_t n;
 
-	if (top && after == branch_mark(top))
-		return 0;
-	if (!b || after < b->first || after > branch_mark(b))
-		return -ENODATA;
+	if (!b)
+		return top && after == branch_mark(top) ? 0 : -ENODATA;
 	for (n = 0; n < most && after + n < branch_mark(b); n++) {
 		last = b->log->pieces.at + b->ends.at[after + n + 1 - b->first];
 		for (first = --last; !(first->flags & PIECE_FIRST);)

@@ -2,7 +2,8 @@
  * The drafts of a store in memory, on its loop.  Only store/ includes this.
  *
  * A draft has a branch for each time that it began here: one, unless its
- * content at some mark was copied from another worker.  A branch has its pieces
+ * content at some mark was copied, from another worker or to a larger
+ * directory.  A branch has its pieces
  * in a log.  One that begins on a draft of this store goes on in the log of
  * that, and sees the runs of pieces that were its base: nothing is copied, and
  * a read costs the same however many came before.

@@ -71,23 +71,43 @@ static bool is_better_locked(const struct dir *d, const struct dir *than,
 	       than->capacity + d->draft_bytes;
 }
 
-static struct shelf *choose_shelf(struct store *s, uint64_t length)
+static int choose_shelf(struct store *s, const struct store_draft_start *start,
+			struct shelf **out, struct err *err)
 {
+	const struct branch *own =
+		stored_branch_at(s, start->draft, start->mark);
+	uint64_t least = start->dense ? start->length : 0;
 	struct dir *d, *best = NULL;
+	bool any = false;
 
+	if (start->outgrown && own)
+		least = own->log->named.shelf->dir->capacity + 1;
 	mutex_lock(&s->mutex);
-	for (d = s->dirs; d < s->dirs + s->n_dirs; d++)
-		if (d->service != OUT_OF_SERVICE && dir_takes_drafts(d) &&
-		    (!best || is_better_locked(d, best, length)))
+	for (d = s->dirs; d < s->dirs + s->n_dirs; d++) {
+		if (d->service == OUT_OF_SERVICE || !dir_takes_drafts(d))
+			continue;
+		any = true;
+		if (d->capacity >= least &&
+		    (!best || is_better_locked(d, best, start->length)))
 			best = d;
+	}
 	mutex_unlock(&s->mutex);
-	if (best && best->in_memory && !s->drafts->told_of_memory) {
+	if (!any)
+		return err_set(err, -EIO,
+			       "no disk of the worker is in service: see its "
+			       "log");
+	if (!best)
+		return err_set(err, -ENOSPC,
+			       "the file is larger than each directory of the "
+			       "worker: see worker.dirs");
+	if (best->in_memory && !s->drafts->told_of_memory) {
 		s->drafts->told_of_memory = true;
 		log_warn("no disk: what is written is lost with the power "
 			 "until it is persisted",
 			 "dir=%s", best->path);
 	}
-	return best ? best->shelf : NULL;
+	*out = best->shelf;
+	return 0;
 }
 
 /* A branch in the log of the base; NULL: that is not here, or too much of the
@@ -123,14 +143,13 @@ int store_draft_begin(struct store *s, const struct store_draft_start *start,
 {
 	struct branch *b = start->length ? share_base(s, start) : NULL;
 	const bool needs_bytes = start->length && !b;
-	struct shelf *shelf;
+	struct shelf *shelf = NULL;
+	int rv;
 
 	if (!b) {
-		shelf = choose_shelf(s, start->length);
-		if (!shelf)
-			return err_set(err, -EIO,
-				       "no disk of the worker is in service: "
-				       "see its log");
+		rv = choose_shelf(s, start, &shelf, err);
+		if (rv)
+			return rv;
 		b = branch_new(draft_log_new(shelf, start->draft,
 					     s->drafts->next_seq++),
 			       start->draft, NULL, 0);

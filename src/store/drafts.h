@@ -3,7 +3,7 @@
  * until a storage has it.  wire/drafts.h tells what a draft and a mark are.
  *
  * They count against the capacity and have cached files evicted, but nothing
- * removes one but store_draft_drop().  One draft lies in one directory, which
+ * removes one but store_draft_drop().  A content lies in one directory, which
  * is not in memory if the store has any other.  Those of another cluster stay
  * on the disk, and are there again when the store is bound to it.
  *
@@ -61,13 +61,17 @@ struct store_draft_req {
 struct store_draft_start {
 	uint64_t draft, ino, mark, length;
 	uint64_t base, base_mark;
+	bool dense; /* No holes are expected in them. */
+	/* They are its own, and it goes on in a directory with more room. */
+	bool outgrown;
 };
 
 /*
  * Prepares a draft, or another beginning of one that lacks that mark.  It is
  * there after the next store_draft_write() that succeeds; who gives up before
  * calls store_draft_abandon().  0: the store has the bytes.  1: it needs them,
- * by store_draft_fill().  -EIO: no directory takes drafts.
+ * by store_draft_fill().  -EIO: no directory takes drafts.  -ENOSPC: none is
+ * large enough.
  */
 int store_draft_begin(struct store *s, const struct store_draft_start *start,
 		      struct err *err) MUST_CHECK;

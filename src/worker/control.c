@@ -121,6 +121,7 @@ static void count_store(struct worker *w, const struct store_totals *t)
 		   t->scrubbed_bytes - c->scrubbed_bytes);
 	metric_set(METRIC_unverified_files, t->unverified);
 	tiers_count(w, t);
+	drafting_count(w);
 	c->evictions = t->evictions;
 	c->evicted_bytes = t->evicted_bytes;
 	c->not_admitted = t->not_admitted;

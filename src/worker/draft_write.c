@@ -8,7 +8,8 @@
  *
  * What can fail:
  *	the base    its error is told, and nothing of the draft stays
- *	room        the call waits for as long as persisting gets on
+ *	room        the call waits for as long as persisting gets on.  A draft
+ *		    that outgrows its directory is copied to a larger one
  *	the disk    its error is told; what was answered before stays
  *	the caller  may cancel at any time.  A base is read to its end all the
  *		    same, for his next attempt, unless he closes the draft
@@ -45,6 +46,7 @@ struct draft_change {
 	bool preparing; /* The store has a beginning, to be abandoned. */
 	bool filling;   /* `req` has bytes of the base. */
 
+	struct store_draft_start start;
 	struct store_draft_req req;
 	struct store_edit *edits;
 	struct draft_base *base; /* while it is read */
@@ -58,7 +60,8 @@ struct draft_change {
 };
 
 /* The way of a call, in this order. */
-static void change_prepare(struct draft_change *c, uint64_t length);
+static void change_prepare(struct draft_change *c);
+static void change_take_base(struct draft_change *c);
 static void change_read_base(struct draft_change *c);
 static void on_base(struct draft_base *base, int code, const struct err *err);
 static void change_write(struct draft_change *c);
@@ -161,23 +164,61 @@ static void change_open_base(struct draft_change *c)
 
 	base->w = c->draft->w;
 	base->owner = c;
-	base->staged = c->copy ? c->copy->from : c->write->base_staged;
-	base->version = c->copy ? 0 : c->write->base;
-	base->is_copy = c->copy;
 	base->done = on_base;
+	if (c->start.outgrown) {
+		base->staged.draft = c->start.draft;
+		base->staged.mark = c->start.mark;
+	} else if (c->copy) {
+		base->staged = c->copy->from;
+	} else {
+		base->staged = c->write->base_staged;
+		base->version = c->write->base;
+	}
+	base->is_copy = base->staged.draft == c->draft->id;
 	c->base = base;
 	draft_base_open(base);
 }
 
 static void begin_write(struct draft_change *c)
 {
+	const struct draft_write_request *req = c->write;
 	struct store_draft_state st;
 
-	if (c->write->first == 1 &&
-	    !store_draft_state(c->draft->w->store, c->draft->id, &st))
-		change_prepare(c, c->write->base_length);
-	else
+	if (req->first > 1 ||
+	    store_draft_state(c->draft->w->store, req->draft, &st)) {
 		change_write(c);
+		return;
+	}
+	c->start = (struct store_draft_start){
+		.draft = req->draft,
+		.ino = req->ino,
+		.length = req->base_length,
+		.base = req->base_staged.draft,
+		.base_mark = req->base_staged.mark,
+		.dense = !req->base_staged.draft,
+	};
+	change_prepare(c);
+}
+
+/* It can never fit where it lies: whether it begins again elsewhere. */
+static bool begin_outgrown(struct draft_change *c)
+{
+	struct store_draft_state st;
+
+	if (c->preparing ||
+	    !store_draft_state(c->draft->w->store, c->draft->id, &st))
+		return false;
+	c->start = (struct store_draft_start){
+		.draft = c->draft->id,
+		.ino = st.ino,
+		.mark = st.mark,
+		.length = st.length,
+		.outgrown = true,
+	};
+	if (store_draft_begin(c->draft->w->store, &c->start, NULL) < 0)
+		return false;
+	change_take_base(c);
+	return true;
 }
 
 /* The first read of a copy is of no bytes, and tells the length. */
@@ -196,6 +237,9 @@ static void begin_copy(struct draft_change *c)
 		c->req.length = st.length;
 		change_end(c, 0, NULL);
 	} else {
+		c->start = (struct store_draft_start){ .draft = from->draft,
+						       .ino = c->copy->ino,
+						       .mark = from->mark };
 		change_open_base(c);
 		draft_base_read(c->base);
 	}
@@ -221,29 +265,27 @@ void draft_change_begin(struct list *link)
 	loop_post(c->draft->w->loop, &c->turn, on_turn);
 }
 
-static void change_prepare(struct draft_change *c, uint64_t length)
+static void change_prepare(struct draft_change *c)
 {
-	const struct store_draft_start start = {
-		.draft = c->draft->id,
-		.ino = c->copy ? c->copy->ino : c->write->ino,
-		.mark = c->copy ? c->copy->from.mark : 0,
-		.length = length,
-		.base = c->copy ? 0 : c->write->base_staged.draft,
-		.base_mark = c->copy ? 0 : c->write->base_staged.mark,
-	};
-	const int rv = store_draft_begin(c->draft->w->store, &start, &c->err);
+	const int rv =
+		store_draft_begin(c->draft->w->store, &c->start, &c->err);
 
 	c->preparing = rv >= 0;
-	if (rv < 0) {
+	if (rv < 0)
 		change_end(c, rv, NULL);
-	} else if (rv == 0) {
+	else if (rv == 0)
 		change_write(c);
-	} else {
-		if (!c->base)
-			change_open_base(c);
-		c->base->length = length;
-		change_read_base(c);
-	}
+	else
+		change_take_base(c);
+}
+
+static void change_take_base(struct draft_change *c)
+{
+	c->preparing = true;
+	if (!c->base)
+		change_open_base(c);
+	c->base->length = c->start.length;
+	change_read_base(c);
 }
 
 /* ---- the base ---- */
@@ -312,7 +354,8 @@ static void on_base(struct draft_base *base, int code, const struct err *err)
 		return;
 	}
 	if (!c->preparing) {
-		change_prepare(c, base->staged_length);
+		c->start.length = base->staged_length;
+		change_prepare(c);
 		return;
 	}
 	c->req.edits = c->fills;
@@ -346,7 +389,7 @@ static void change_write(struct draft_change *c)
 	const struct edit *e;
 	size_t i;
 
-	c->edits = mem_array(n + 1, sizeof(*c->edits));
+	c->edits = mem_resize(c->edits, n + 1, sizeof(*c->edits));
 	for (i = 0; i < n; i++) {
 		e = &c->write->edits.at[i];
 		c->edits[i] = (struct store_edit){
@@ -441,6 +484,8 @@ static void on_stored(struct store_draft_req *req, int code)
 		return;
 	}
 	change_stop_waiting(c);
+	if (code == -ENOSPC && begin_outgrown(c))
+		return;
 	if (!code && c->filling) {
 		change_filled(c);
 		return;

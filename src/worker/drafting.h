@@ -68,6 +68,8 @@ struct drafting {
 void drafting_open(struct worker *w);
 /* The store has another cluster, and so other drafts. */
 void drafting_bound(struct worker *w);
+/* Sets the metrics. */
+void drafting_count(const struct worker *w);
 /* What waits for room fails, and nothing is begun by itself. */
 void drafting_stop(struct worker *w);
 void drafting_close(struct worker *w);

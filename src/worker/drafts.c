@@ -15,6 +15,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "runtime/metrics.h"
 #include "worker/keeping.h"
 #include "worker/state.h"
 
@@ -223,6 +224,8 @@ static void on_ended(struct store_draft_req *req, int code)
 	struct worker *w = container_of(req, struct draft_chore, req)->draft->w;
 
 	w->drafting.ending--;
+	if (req->file && req->rules.pinned)
+		pins_look_at(w, req->file);
 	draft_changes_progress(w, true);
 	control_news(w);
 	end_next(w);
@@ -422,6 +425,16 @@ bool drafts_are_crowded(const struct worker *w)
 }
 
 /* ---- all of a worker's ---- */
+
+void drafting_count(const struct worker *w)
+{
+	struct store_draft_totals t;
+
+	store_draft_totals(w->store, &t);
+	metric_set(METRIC_drafts, t.drafts);
+	metric_set(METRIC_draft_bytes, t.bytes);
+	metric_set(METRIC_writes_roomless, w->drafting.n_roomless);
+}
 
 void drafting_bound(struct worker *w)
 {

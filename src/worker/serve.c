@@ -165,9 +165,11 @@ static void serve_worker_report(void *role, struct rpc_call *call,
 {
 	struct worker *w = role;
 	struct tier_numbers tiers;
+	struct store_draft_totals drafts;
 	struct store_totals t;
 	char *texts;
 
+	store_draft_totals(w->store, &drafts);
 	store_totals(w->store, &t);
 	tiers_numbers(&t, &tiers);
 	const struct named_number own[] = {
@@ -187,6 +189,8 @@ static void serve_worker_report(void *role, struct rpc_call *call,
 		{ str_of("bytes of them"), w->copies.made_bytes },
 		{ str_of("copies that have cooled"), w->copies.cooled },
 		{ str_of("copies kept for others"), w->copies.kept.used },
+		{ str_of("drafts"), drafts.drafts },
+		{ str_of("bytes of drafts"), drafts.bytes },
 	};
 	struct named_number numbers[ARRAY_SIZE(own) + ARRAY_SIZE(tiers.at)];
 	const schema_str warning =

@@ -252,6 +252,23 @@ static void a_failed_sync_is_not_made_good_by_the_next(void **state ATTR_UNUSED)
 	end();
 }
 
+static void cached_files_make_way_on_a_full_disk(void **state ATTR_UNUSED)
+{
+	prepare();
+	start();
+	assert_int_equal(fill(1, MIB), MIB);
+	f.rules.pinned = true;
+	assert_int_equal(fill(2, MIB), MIB);
+	fault = ENOSPC;
+	stays = false;
+	fault_at = calls + 1;
+	assert_int_equal(draft_put(1, 1, 1, 0, 10, true), -ENOSPC);
+	fault_at = 0;
+	assert_true(!is_complete(1) && is_complete(2));
+	assert_int_equal(draft_put(1, 1, 1, 0, 10, true), 0);
+	end();
+}
+
 static unsigned n_sealed;
 
 static void on_sealed(struct store_draft_req *req ATTR_UNUSED, int code)
@@ -298,4 +315,5 @@ static void short_files_take_one_sync_each_and_share_more(void **s ATTR_UNUSED)
 TEST_MAIN(TEST(what_was_answered_outlives_the_process),
 	  TEST(a_disk_that_fails_leaves_what_was_sealed),
 	  TEST(a_failed_sync_is_not_made_good_by_the_next),
+	  TEST(cached_files_make_way_on_a_full_disk),
 	  TEST(short_files_take_one_sync_each_and_share_more))

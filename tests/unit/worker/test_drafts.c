@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "runtime/metrics.h"
 #include "worker/drafts.h"
 
 #define CALL (512 * KIB) /* bytes of one draft_write */
@@ -523,6 +524,51 @@ static void what_can_never_fit_is_refused_at_once(void **state ATTR_UNUSED)
 	assert_int_equal(read_file(1), 6 * MIB);
 }
 
+static void a_base_that_cannot_fit_is_not_read(void **state ATTR_UNUSED)
+{
+	const struct draft_write_request req = {
+		.draft = 9, .base = 1, .base_length = 65 * MIB, .first = 1
+	};
+
+	put_file(1, 65 * MIB);
+	assert_int_equal(write_part(0, req, 1, 0, 1), -ENOSPC);
+	assert_int_equal(numbers()->reads, 0);
+}
+
+static void on_first_edits(struct rpc_pending *p, int code, const void *reply)
+{
+	on_answer(p, code, reply);
+	assert_int_equal(code, 0);
+	assert_true(((const struct draft_edits_reply *)reply)->edits.n > 0);
+}
+
+static void a_draft_goes_on_in_a_larger_directory(void **state ATTR_UNUSED)
+{
+	struct draft_edits_request req = { .draft = 1 };
+	struct asking a = { 0 };
+
+	f.capacity = 3 * MIB;
+	f.hdd_capacity = 64 * MIB;
+	restart(0);
+	stage(0, 1, 10 * MIB, false);
+	restart(0);
+	assert_int_equal(read_draft(0, 1, 2, 1, 0, 4 * MIB), MIB);
+	for (; req.after < 20; req.after++) {
+		rpc_call(f.nodes[0].client, RPC_WORKER_METHOD(draft_edits),
+			 &a.pending, &req, on_first_edits);
+		run(100);
+	}
+	assert_int_equal(a.calls, 20);
+	run(1000);
+	assert_int_equal(metric_value(METRIC_drafts), 1);
+	assert_in_range(metric_value(METRIC_draft_bytes), 12 * MIB, 13 * MIB);
+	persist(0, 1);
+	assert_int_equal(read_file(1), 10 * MIB);
+	assert_int_equal(numbers()->reads, 0);
+	run(1000);
+	assert_int_equal(metric_value(METRIC_draft_bytes), 0);
+}
+
 /* ---- reading ---- */
 
 static void a_staged_file_is_read_at_every_worker(void **state ATTR_UNUSED)
@@ -628,6 +674,8 @@ TEST_MAIN(TEST_WITH(each_mark_is_read_as_it_was),
 	  TEST_WITH(a_writer_waits_until_persisting_makes_room),
 	  TEST_WITH(a_writer_is_refused_when_persisting_stands),
 	  TEST_WITH(what_can_never_fit_is_refused_at_once),
+	  TEST_WITH(a_base_that_cannot_fit_is_not_read),
+	  TEST_WITH(a_draft_goes_on_in_a_larger_directory),
 	  TEST_WITH(a_staged_file_is_read_at_every_worker),
 	  TEST_WITH(a_draft_that_is_gone_has_the_master_asked),
 	  TEST_WITH(readers_are_to_wait_for_who_has_the_draft),

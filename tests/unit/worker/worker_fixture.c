@@ -259,16 +259,23 @@ static void on_notice(void *owner ATTR_UNUSED, unsigned number,
 
 static void open_store(struct node *n)
 {
-	const struct store_dir dir = { .path = n->dir, .capacity = f.capacity };
+	char *hdd = mem_printf("%s-hdd", n->dir);
+	const struct store_dir dirs[] = {
+		{ .path = n->dir,
+		  .capacity = f.capacity,
+		  .tier = f.hdd_capacity ? TIER_SSD : TIER_AUTO },
+		{ .path = hdd, .capacity = f.hdd_capacity, .tier = TIER_HDD },
+	};
 	const struct store_options o = {
-		.dirs = &dir,
-		.n_dirs = 1,
+		.dirs = dirs,
+		.n_dirs = f.hdd_capacity ? 2 : 1,
 		.evictor = f.evictor,
 		.loop = n->loop,
 	};
 	struct err err;
 
 	assert_int_equal(store_open(&n->store, &o, &err), 0);
+	free(hdd);
 }
 
 static bool cpu_times(struct cpu_times *t)

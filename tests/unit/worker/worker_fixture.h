@@ -39,7 +39,8 @@ struct fixture {
 	char *parent;
 	uint64_t memory;
 	uint64_t capacity, max_fetching, max_filling, max_ahead, scan_rate;
-	uint64_t block_size; /* told to who registers from now on */
+	uint64_t hdd_capacity; /* of a second, slower directory; 0: none */
+	uint64_t block_size;   /* told to who registers from now on */
 	const char *evictor;
 	char ending[16];       /* of the names of all files */
 	unsigned busy_percent; /* The host's one processor is so busy. */
