@@ -177,15 +177,16 @@ void queues_take(struct persister *p, bool inherited)
 			.kind = v.kind,
 			.mode = v.mode,
 			.since = inherited ? 0 : totals.applied,
-			.awaited = p->round && p->round->awaited,
 		};
 		list_init(&s->link);
 		list_init(&s->pause.link);
 		s->storage->steps++;
 		p->last_step = v.number;
 		map_put(&p->steps, v.number, s);
-		if (is_claimed(s))
+		if (is_claimed(s)) {
 			map_put(&p->by_ino, v.ino, s);
+			s->awaited = p->round && p->round->awaited;
+		}
 		order_add(&p->order, &s->order, v.mount, paths,
 			  v.kind == STEP_MOVE ? 2 : 1);
 		if (s->order.blocked)
@@ -422,9 +423,11 @@ static struct carry_out_request request_for(const struct persist_step *s,
 static void step_begin(struct persist_step *s)
 {
 	const struct step_end given_up = { .result = STEP_GIVEN_UP };
+	const struct staged any = { 0 };
 	schema_bytes others[PERSIST_BATCH];
 	struct persister *p = s->p;
 	struct carry_out_request req;
+	struct known_worker *k;
 	struct step_view v;
 	struct list steps;
 
@@ -448,7 +451,10 @@ static void step_begin(struct persist_step *s)
 		req.others = (schema_bytes_array){
 			others, gather_deletes(p, s->storage, &steps, others)
 		};
-	calls_begin(p, calls_choose(p, &req.staged), &steps, &req);
+	/* Those that have the draft may not reach the storage. */
+	k = calls_choose(p,
+			 s->failures < PATIENT_FAILURES ? &req.staged : &any);
+	calls_begin(p, k, &steps, &req);
 }
 
 /* The next step of a storage that is to begin now, or NULL. */

@@ -1,5 +1,6 @@
 #include "persist_fixture.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,7 +18,7 @@ static struct node {
 	struct store *store;
 	struct worker *worker;
 	struct rpc_client *client;
-	bool stopped;
+	bool stopped, blind;
 } nodes[N_WORKERS];
 
 static uint64_t last_draft;
@@ -41,6 +42,22 @@ static uint64_t wall_ms(void)
 	return UINT64_C(1700000000000);
 }
 
+void worker_blind(unsigned i)
+{
+	nodes[i].blind = true;
+}
+
+static int open_bucket(struct ufs **out, const struct ufs_env *env,
+		       const char *uri, struct err *err)
+{
+	unsigned i;
+
+	for (i = 0; i < N_WORKERS; i++)
+		if (nodes[i].blind && nodes[i].loop == env->loop)
+			return err_set(err, -ENODEV, "it is not on this host");
+	return fake_ufs_open(out, env, uri, err);
+}
+
 void worker_up(unsigned i)
 {
 	static const char *const masters[] = { SIM_MASTER_TCP, NULL };
@@ -58,7 +75,7 @@ void worker_up(unsigned i)
 		.listen = listen,
 		.uuid = n->uuid,
 		.host = "host",
-		.open_ufs = fake_ufs_open,
+		.open_ufs = open_bucket,
 		.wall_ms = wall_ms,
 	};
 	struct err err;

@@ -27,6 +27,8 @@ void run(uint64_t ms);
 struct loop *worker_loop(unsigned i);
 void worker_up(unsigned i);
 void worker_crash(unsigned i);
+/* It cannot open the bucket, if it has not done so yet. */
+void worker_blind(unsigned i);
 void master_again(void); /* crashes, and leads again */
 
 /* Each succeeds.  The first gives the ino. */

@@ -47,7 +47,7 @@ static void a_storage_that_is_away_is_told_of_and_tried_for_ever(
 	r = persist_once("a", false, 0);
 	assert_false(r.done);
 	assert_int_equal(r.trouble, ECONNREFUSED);
-	assert_non_null(strstr(f.text, "worker 1: "));
+	assert_non_null(strstr(f.text, ": a: "));
 	assert_non_null(strstr(warnings(), "below /m"));
 	set_bucket(0, 0);
 	assert_in_range(persist("a"), 0, 1500);
@@ -80,6 +80,16 @@ static void another_holder_takes_over_and_tidies_up(void **state ATTR_UNUSED)
 	assert_in_range(persist("a"), FENCED_MS - 1000, FENCED_MS + 100);
 	assert_stored("a", 1, 100);
 	assert_int_equal(bucket()->discards, 1);
+}
+
+static void a_holder_that_lacks_the_storage_is_read_from_by_another(
+	void **state ATTR_UNUSED)
+{
+	worker_blind(0);
+	write_file("a", 1, 100, FIRST);
+	assert_int_equal(persist_once("a", false, 0).trouble, ENODEV);
+	persist("a");
+	assert_stored("a", 1, 100);
 }
 
 static void a_lost_file_waits_and_holds_up_nothing(void **state ATTR_UNUSED)
@@ -287,6 +297,7 @@ static void the_steps_of_a_storage_go_when_it_is_unmounted(
 TEST_MAIN(FLAT(a_storage_that_is_away_is_told_of_and_tried_for_ever),
 	  FLAT(many_failing_steps_do_not_flood_a_storage),
 	  FLAT(another_holder_takes_over_and_tidies_up),
+	  FLAT(a_holder_that_lacks_the_storage_is_read_from_by_another),
 	  FLAT(a_lost_file_waits_and_holds_up_nothing),
 	  FLAT(a_lost_file_can_be_removed),
 	  FLAT(the_put_of_a_file_that_is_removed_is_cancelled),
