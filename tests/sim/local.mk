@@ -28,6 +28,14 @@ check_PROGRAMS += %D%/test_planted
 	-Wl,--wrap=fetch_find -Wl,--wrap=dedup_find
 %C%_test_planted_LDADD = $(SIM_LIBS)
 
+# The same with clients that write.
+check_PROGRAMS += %D%/test_writing
+%C%_test_writing_SOURCES = %D%/test_writing.c %D%/author.c %D%/writing.h \
+	%D%/worker.c $(seeds_sources)
+%C%_test_writing_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+%C%_test_writing_LDFLAGS = $(AM_LDFLAGS) $(SIM_WRAP)
+%C%_test_writing_LDADD = $(SIM_LIBS)
+
 # Several masters.
 masters_sources = $(seeds_sources)
 masters_sources += %D%/changer.c
