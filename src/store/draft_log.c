@@ -226,11 +226,15 @@ struct output {
 	struct buffer gathered;
 };
 
-static void output_write(struct output *o, const void *bytes, size_t len)
+static void output_write(struct output *o, const char *bytes, size_t len)
 {
-	if (!o->code)
-		o->code = file_write_at(o->fd, bytes, len, o->at);
-	o->at += len;
+	size_t n;
+
+	for (; len && !o->code; bytes += n, len -= n, o->at += n) {
+		n = WRITE_MOST - o->at % WRITE_MOST;
+		n = n < len ? n : len;
+		o->code = file_write_at(o->fd, bytes, n, o->at);
+	}
 }
 
 static void output_settle(struct output *o, bool all)

@@ -17,11 +17,6 @@
 #define LOG_MODULE "store"
 #include "runtime/log.h"
 
-/* A long write takes whole free blocks of 2 MiB for the page cache.  A virtual
- * machine has given just those back to its host, and their first touch costs
- * several times the copy.  Short writes use up the smaller blocks first. */
-#define WRITE_MOST ((size_t)256 << 10)
-
 /* One fill, on a disk thread. */
 struct fill {
 	const struct store_req *req;

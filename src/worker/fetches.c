@@ -27,6 +27,8 @@
 #include "worker/state.h"
 
 #define KEEP_MS 10000
+/* A draft that is not persisted so long after its last edit may stay long. */
+#define PERSISTED_MS 30000
 /* A pinned file has a right to room that others hold, who let it go soon. */
 #define FILL_MS   250
 #define FILLS_MAX 20
@@ -388,6 +390,19 @@ void fetch_failed(struct fetch *fetch, int code, const struct err *err)
 	fetch_end(fetch, code, err);
 }
 
+/* Whether it has come from a draft of ours that will soon be the cached file:
+ * until then a copy would only take the disk's time and room. */
+static bool is_cached_soon(const struct fetch *fetch)
+{
+	const struct file *f = fetch->file;
+	struct draft_state st;
+
+	return f->staged.draft && !f->must_cache && !fetch->load &&
+	       fetch->source == SOURCE_LOCAL &&
+	       drafts_get(f->w, f->staged.draft, &st) &&
+	       loop_now_ms(f->w->loop) < st.touched_ms + PERSISTED_MS;
+}
+
 /* OUTCOME_CACHED: the range goes into the store; else why it does not. */
 static enum outcome fetch_outcome(const struct fetch *fetch)
 {
@@ -401,6 +416,8 @@ static enum outcome fetch_outcome(const struct fetch *fetch)
 		return OUTCOME_NOT_HOME;
 	if (fetch->file->rules.never)
 		return OUTCOME_NEVER;
+	if (is_cached_soon(fetch))
+		return OUTCOME_STAGED;
 	if (w->stopping)
 		return OUTCOME_NEW;
 	/* What waits for a disk is in memory, and readers do not wait for it:

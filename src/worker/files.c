@@ -143,6 +143,7 @@ static int learn(struct file *f, const struct file_info *info, struct err *err)
 	f->mount = info->mount;
 	f->length = info->length;
 	f->max_copies = file_max_copies(&info->rules);
+	f->must_cache = info->rules.write_type == WRITE_MUST_CACHE;
 	learn_place(f, info);
 	f->rules = file_rules(&info->rules);
 	f->has_info = true;

@@ -30,6 +30,7 @@ struct file {
 	uint32_t mount;
 	uint64_t length;
 	unsigned max_copies; /* as its rules say; 0: any number */
+	bool must_cache;     /* They say that it is not persisted. */
 	char *path;
 	struct ufs_version version;
 	struct {

@@ -98,6 +98,7 @@ static const char *const outcome_texts[] = {
 	[OUTCOME_BEHIND] = "the disk was too slow for what was fetched",
 	[OUTCOME_UNSETTLED] = "changed too lately to be cached",
 	[OUTCOME_NOT_HOME] = "another worker is its home",
+	[OUTCOME_STAGED] = "just written here, and cached once it is persisted",
 	[OUTCOME_NEVER] = "never cached, as fs setReplication --max 0 says",
 	[OUTCOME_EVICTED] = "evicted to make room",
 	[OUTCOME_DAMAGED] = "its cached bytes were damaged",

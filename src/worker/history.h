@@ -27,7 +27,8 @@ enum outcome {
 	OUTCOME_BEHIND,    /* the disk took less than came */
 	OUTCOME_UNSETTLED, /* changed too lately to be cached */
 	OUTCOME_NOT_HOME,
-	OUTCOME_NEVER, /* people have said so */
+	OUTCOME_STAGED, /* its draft is here, and is about to become it */
+	OUTCOME_NEVER,  /* people have said so */
 	OUTCOME_EVICTED,
 	OUTCOME_DAMAGED,
 	OUTCOME_FREED,

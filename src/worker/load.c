@@ -227,6 +227,7 @@ static void load_ahead(struct loader *l)
 		fetch = fetch_find(l->file, at);
 		if (fetch && fetch->state == FETCH_KEPT &&
 		    (fetch->unsettled || fetch->outcome == OUTCOME_BEHIND ||
+		     fetch->outcome == OUTCOME_STAGED ||
 		     fetch->outcome == OUTCOME_NOT_HOME)) {
 			fetch_forget(fetch); /* it may be otherwise by now */
 			fetch = NULL;

@@ -412,7 +412,9 @@ static void what_is_written_through_does_not(void **state ATTR_UNUSED)
 {
 	stage(0, 1, MIB, false);
 	stage(0, 2, MIB, false);
+	run(30000);
 	assert_int_equal(read_file(1), MIB);
+	assert_int_equal(in_store(1), MIB);
 	f.files[1].rules.write_type = WRITE_THROUGH;
 	f.files[2].rules.never = true;
 	persist(0, 1);
@@ -578,6 +580,7 @@ static void a_staged_file_is_read_at_every_worker(void **state ATTR_UNUSED)
 
 	stage(0, 2, 5 * MIB, true);
 	assert_int_equal(open_file(2).length, 5 * MIB);
+	assert_int_equal(read_some(2, 0, 10), 10);
 	assert_int_equal(call_worker(0, RPC_WORKER_METHOD(load), &load, &loaded,
 				     sizeof(loaded)),
 			 0);
@@ -588,6 +591,19 @@ static void a_staged_file_is_read_at_every_worker(void **state ATTR_UNUSED)
 	for (unsigned node = 0; node < 3; node++)
 		assert_int_equal(read_at(node, 1, NULL), 9 * MIB);
 	assert_int_equal(numbers()->reads, 0);
+}
+
+static void a_draft_is_copied_for_readers_only_if_it_stays(void **s ATTR_UNUSED)
+{
+	stage(0, 1, MIB, false);
+	stage(0, 2, MIB, false);
+	f.files[2].rules.write_type = WRITE_MUST_CACHE;
+	assert_int_equal(read_file(1) + read_file(2), 2 * MIB);
+	assert_int_equal(in_store(1), 0);
+	assert_int_equal(in_store(2), MIB);
+	run(30000);
+	assert_int_equal(read_file(1), MIB);
+	assert_int_equal(in_store(1), MIB);
 }
 
 static void a_draft_that_is_gone_has_the_master_asked(void **state ATTR_UNUSED)
@@ -677,6 +693,7 @@ TEST_MAIN(TEST_WITH(each_mark_is_read_as_it_was),
 	  TEST_WITH(a_base_that_cannot_fit_is_not_read),
 	  TEST_WITH(a_draft_goes_on_in_a_larger_directory),
 	  TEST_WITH(a_staged_file_is_read_at_every_worker),
+	  TEST_WITH(a_draft_is_copied_for_readers_only_if_it_stays),
 	  TEST_WITH(a_draft_that_is_gone_has_the_master_asked),
 	  TEST_WITH(readers_are_to_wait_for_who_has_the_draft),
 	  TEST_WITH(a_renamed_file_is_found_at_its_new_path),
