@@ -238,6 +238,7 @@ static void take_commit(struct writer *w, const struct commit_reply *r)
 	first_op(w)->merged |= i.merged;
 	s->intent = (struct commit_intent){ 0 };
 	s->anew = s->created = false;
+	s->lock_session = 0;
 	s->owes_storage = waits && r->attr.persistence != NOT_PERSISTED &&
 			  r->attr.persistence != PERSISTED;
 	s->version = r->attr.id;
@@ -261,6 +262,9 @@ static void on_committed(struct cluster_call *call, int code, const void *reply)
 
 	if (!code) {
 		take_commit(w, reply);
+	} else if (code == -ENOLCK) {
+		code = w->draft.s.lost = -EIO;
+		save(w);
 	} else if (call->heard && code != -EAGAIN) {
 		w->draft.s.intent = (struct commit_intent){ 0 };
 		w->draft.s.created &= code != ERR_CHANGED;
@@ -301,6 +305,7 @@ static void send_intent(struct writer *w)
 		.length = s->intent.length,
 		.mtime_ns = s->intent.mtime_ns,
 		.type = s->type,
+		.lock_session = s->lock_session,
 	};
 
 	w->asking = true;
@@ -381,7 +386,7 @@ static void on_persisted(struct cluster_call *call, int code, const void *reply)
 
 static int run_commit(struct writer *w, struct writer_op *op)
 {
-	const struct writer_state *s = &w->draft.s;
+	struct writer_state *s = &w->draft.s;
 	int rv = 0;
 
 	if (w->asking)
@@ -390,6 +395,8 @@ static int run_commit(struct writer *w, struct writer_op *op)
 		return w->ended;
 	if (!s->intent.origin.client &&
 	    (s->anew || s->created || s->last > s->committed)) {
+		if (!s->lock_session)
+			s->lock_session = op->lock_session;
 		if (s->length || s->lost)
 			rv = of_draft(w, op, draft_reach_sealed(&w->draft));
 		if (rv)

@@ -71,6 +71,9 @@ struct writer_op {
 	uint64_t offset, len;
 	void *buf; /* what is written is copied before writer_run() returns */
 	uint64_t mtime_ns; /* of a commit; 0: now */
+	/* Of a commit, from locks_session(): if these locks are lost, so is all
+	 * that is not committed. */
+	uint64_t lock_session;
 	/* `result`: bytes, 0, or -ENOSPC, -EDQUOT, -EFBIG, -ETIMEDOUT, -EIO.
 	 * May come before writer_run() returns, and may close the writer. */
 	void (*done)(struct writer_op *op, ssize_t result);

@@ -48,6 +48,7 @@ struct writer_state {
 	bool diverged;     /* `version` is not what these edits have made */
 	bool only_appends; /* were made since */
 	bool owes_storage; /* the last commit has yet to see it persisted */
+	uint64_t lock_session; /* under which these edits were made; or 0 */
 	struct commit_intent intent;
 
 	/* The edits behind number `released` are here, up to number `last`. */

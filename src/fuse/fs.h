@@ -86,6 +86,7 @@ struct fs {
 	struct names names;
 	struct leases *leases; /* NULL where there is a snapshot */
 	struct unopened unopened;
+	struct locks *locks; /* of a writable mountpoint (lock.h) */
 
 	void *hot; /* for reads answered on the loop */
 	struct nowait nowait;

@@ -13,6 +13,7 @@ libfuse_a_SOURCES += %D%/fuse_main.c
 libfuse_a_SOURCES += %D%/ioctl.c
 libfuse_a_SOURCES += %D%/journal.c %D%/journal.h
 libfuse_a_SOURCES += %D%/known.c %D%/known.h
+libfuse_a_SOURCES += %D%/lock.c %D%/lock.h
 libfuse_a_SOURCES += %D%/loops.c %D%/loops.h
 libfuse_a_SOURCES += %D%/memory_file.c %D%/memory_file.h
 libfuse_a_SOURCES += %D%/meta.c

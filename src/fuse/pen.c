@@ -16,6 +16,7 @@
 
 #include "base/mem.h"
 #include "fuse/known.h"
+#include "fuse/lock.h"
 #include "fuse/pages.h"
 #include "fuse/pen_memory.h"
 
@@ -247,6 +248,7 @@ static void commit(struct pen *p, bool briefly, fs_done_fn done, void *arg)
 	o = op_new(p, done, arg);
 	o->op.verb = WRITER_COMMIT;
 	o->op.mtime_ns = p->node->s.mtime_ns;
+	o->op.lock_session = lock_session(p->fs, p->node->s.ino);
 	o->op.done = on_committed;
 	o->edits = p->committing = p->edits;
 	o->briefly = briefly;

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 
+#include "fuse/lock.h"
 #include "fuse/pen.h"
 
 enum { DROPPERS = 2 };
@@ -28,6 +29,8 @@ int writable_start(struct fs *fs, struct fuse_lowlevel_ops *ops,
 	if (workpool_new(&fs->droppers, "pages", DROPPERS))
 		return err_set(err, -EAGAIN, "cannot start threads");
 	if (!rv)
+		rv = lock_start(fs);
+	if (!rv)
 		rv = pens_init(fs);
 	if (rv)
 		return err_set(err, rv, "memory of the mountpoint: %s",
@@ -35,6 +38,7 @@ int writable_start(struct fs *fs, struct fuse_lowlevel_ops *ops,
 	fs->open.reads = reads_of;
 	entries_ops(ops);
 	write_ops(ops);
+	lock_ops(ops);
 	ops->setattr = fs_setattr;
 	return 0;
 }

@@ -176,6 +176,8 @@ enum attr_given {
  * one; 0: it replaces any.  `type`: an enum write_type, not inherited.
  * `mtime_ns`: 0 is now.  -ESTALE: the file was removed, or replaced in its
  * storage.  -EDQUOT: more than a quota would wait to be persisted.
+ * `lock_session`: it was written under its locks (wire/locks.h), -ENOLCK if
+ * that has ended; or 0.
  */
 #define COMMIT_REQUEST(F) \
 	F(origin, origin) \
@@ -185,7 +187,8 @@ enum attr_given {
 	F(staged, staged) \
 	F(u64, length)    \
 	F(u64, mtime_ns)  \
-	F(u32, type)
+	F(u32, type)      \
+	F(u64, lock_session)
 #define COMMIT_REPLY(F) F(attr, attr) F(applied, applied)
 
 /* set_xattr_request.how; the first three are the flags of setxattr(2). */

@@ -330,8 +330,13 @@ void serve_commit(void *role, struct rpc_call *call, const void *request)
 		.commit = { req->ino, req->base, req->staged, req->length,
 			    req->mtime_ns, req->type },
 	};
+	const struct term *t = role;
 
-	change(role, call, req->origin, req->session, &r);
+	if (req->lock_session && !lock_keeper_has(&t->locks, req->lock_session))
+		rpc_fail(call, -ENOLCK,
+			 "it was written under a lock that is lost");
+	else
+		change(role, call, req->origin, req->session, &r);
 }
 
 /* ---- what a writer asks first ---- */

@@ -1,0 +1,248 @@
+"""flock(2) and the locks of fcntl(2) hold between writable mountpoints."""
+
+import errno
+import fcntl
+import os
+import select
+import signal
+import sqlite3
+import struct
+import subprocess
+import sys
+
+import acached
+import pytest
+from quorum import Masters
+
+# Runs each line that it reads, and prints its value or the name of its errno.
+PROGRAM = """
+import errno, os, signal, struct, sys
+from fcntl import *
+class Rung(Exception): pass
+def ring(*_): raise Rung
+signal.signal(signal.SIGALRM, ring)
+def ofd(fd, kind):
+    fcntl(fd, F_OFD_SETLK, struct.pack("hhqqi4x", kind, 0, 0, 0, 0))
+path = sys.argv[1]
+fd = os.open(path, os.O_RDWR)
+for line in sys.stdin:
+    try:
+        print(eval(line), flush=True)
+    except OSError as e:
+        print(errno.errorcode[e.errno], flush=True)
+    except Rung:
+        print("rung", flush=True)
+"""
+
+LOCKS = {"flock": "flock(fd, LOCK_EX | LOCK_NB)",
+         "posix": "lockf(fd, LOCK_EX | LOCK_NB)",
+         "ofd": "ofd(fd, F_WRLCK)"}
+DONE = "None"
+
+
+class Program:
+    """A process that has the file open as `fd`."""
+
+    def __init__(self, path):
+        self.process = subprocess.Popen(
+            [sys.executable, "-c", PROGRAM, path], stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE, bufsize=0)
+        assert self("None") == DONE
+
+    def begin(self, line):
+        self.process.stdin.write(line.encode() + b"\n")
+
+    def answer(self):
+        assert select.select([self.process.stdout], [], [], 40)[0]
+        return self.process.stdout.readline().decode().strip()
+
+    def __call__(self, line):
+        self.begin(line)
+        return self.answer()
+
+    def wait_blocked(self):
+        def blocked():
+            with open("/proc/%d/wchan" % self.process.pid) as f:
+                return "request" in f.read()
+        acached.wait_for("it waits for the mountpoint", blocked)
+
+    def kill(self):
+        self.process.kill()
+        self.process.communicate(timeout=40)
+
+
+@pytest.fixture
+def programs():
+    started = []
+
+    def start(node):
+        started.append(Program(node.at("f")))
+        return started[-1]
+
+    yield start
+    for p in started:
+        if p.process.returncode is None:
+            p.kill()
+
+
+def mount_twice(cluster, workdir):
+    storage = os.path.join(workdir, "storage")
+    os.mkdir(storage)
+    with open(os.path.join(storage, "f"), "w") as f:
+        f.write("old")
+    cluster.worker_node("w")
+    cluster.run("fs", "mount", "--master", cluster.master, "--writable", "/",
+                "file://" + storage)
+    return [cluster.fuse_node(name, "-o", "writable") for name in "ab"]
+
+
+@pytest.fixture
+def nodes(cluster, workdir):
+    cluster.master_node()
+    return mount_twice(cluster, workdir)
+
+
+def test_each_kind_holds_until_it_is_closed_or_killed(nodes, programs):
+    a, b = nodes
+    for lock in LOCKS.values():
+        holder, near, far = programs(a), programs(a), programs(b)
+        assert holder(lock) == DONE
+        assert near(lock) == far(lock) == "EAGAIN"
+        assert holder("os.close(fd)") == DONE
+        acached.wait_for(lock, lambda p=far, x=lock: p(x) == DONE)
+        assert near(lock) == "EAGAIN"
+        far.kill()
+        acached.wait_for(lock, lambda p=near, x=lock: p(x) == DONE)
+        near.kill()
+
+
+def test_another_close_ends_posix_locks_and_no_others(nodes, programs):
+    holder, other = (programs(n) for n in nodes)
+    assert holder(LOCKS["posix"]) == holder(LOCKS["flock"]) == DONE
+    assert holder("os.close(os.open(path, os.O_WRONLY))") == DONE
+    assert other(LOCKS["posix"]) == DONE
+    assert other(LOCKS["flock"]) == "EAGAIN"
+    assert other("lockf(fd, LOCK_UN)") == DONE
+    assert holder("lockf(r := os.open(path, os.O_RDONLY), LOCK_SH)") == DONE
+    assert other(LOCKS["posix"]) == "EAGAIN"
+    assert holder("os.close(r)") == other("lockf(fd, LOCK_EX)") == DONE
+
+
+def test_ranges_and_who_is_in_the_way(nodes, programs):
+    holder = programs(nodes[0])
+    assert holder("lockf(fd, LOCK_EX, 100, 0)") == DONE
+    assert holder("lockf(fd, LOCK_SH, 20, 40)") == DONE
+    for node, pid in zip(nodes, (holder.process.pid, 0), strict=True):
+        with open(node.at("f"), "r+b") as f:
+            fcntl.lockf(f, fcntl.LOCK_SH | fcntl.LOCK_NB, 20, 40)
+            fcntl.lockf(f, fcntl.LOCK_EX | fcntl.LOCK_NB, 0, 100)
+            told = fcntl.fcntl(f, fcntl.F_GETLK, struct.pack(
+                "hhqqi4x", fcntl.F_RDLCK, 0, 50, 20, 0))
+            assert struct.unpack("hhqqi4x", told) == (
+                fcntl.F_WRLCK, 0, 60, 40, pid)
+
+
+def test_a_wait_ends_by_a_signal_or_with_the_lock(nodes, programs):
+    holder = programs(nodes[0])
+    for node in nodes:
+        waiter = programs(node)
+        assert holder("flock(fd, LOCK_EX)") == DONE
+        waiter.begin("flock(fd, LOCK_SH)")
+        waiter.wait_blocked()
+        waiter.process.send_signal(signal.SIGALRM)
+        assert waiter.answer() == "rung"
+        waiter.begin("flock(fd, LOCK_SH)")
+        waiter.wait_blocked()
+        assert holder("flock(fd, LOCK_SH)") == waiter.answer() == DONE
+        # Two that want more do not wait for each other.
+        waiter.begin("flock(fd, LOCK_EX), flock(fd, LOCK_UN)")
+        assert holder("flock(fd, LOCK_EX), flock(fd, LOCK_UN)") == \
+            waiter.answer() == "(None, None)"
+
+
+def test_who_locks_sees_what_the_last_holder_wrote(nodes, programs):
+    """Neither of them closes or syncs the file."""
+    both = [programs(n) for n in nodes]
+    content = b"old"
+    for turn in range(8):
+        p = both[turn % 2]
+        assert p("lockf(fd, LOCK_EX)") == DONE
+        assert p("os.pread(fd, 100, 0), os.fstat(fd).st_size") == str(
+            (content, len(content)))
+        content = b"%d" % turn * (3 + turn // 4)
+        assert p("os.pwrite(fd, %r, 0)" % content) == str(len(content))
+        assert p("lockf(fd, LOCK_UN)") == DONE
+
+
+COUNT = """
+import sqlite3, sys
+db = sqlite3.connect(sys.argv[1], timeout=100, isolation_level=None)
+for _ in range(15):
+    db.execute("begin immediate")
+    (n,) = db.execute("select max(n) from t").fetchone()
+    db.execute("insert into t values (?, randomblob(2000))", (n + 1,))
+    db.execute("commit")
+"""
+
+
+@pytest.mark.slow
+def test_sqlite_counts_right_from_two_mountpoints(nodes):
+    db = sqlite3.connect(nodes[0].at("db"), isolation_level=None)
+    db.execute("create table t as select 0 as n, '' as filling")
+    counters = [subprocess.Popen([sys.executable, "-c", COUNT, n.at("db")])
+                for n in nodes * 2]
+    assert [c.wait(120) for c in counters] == [0] * 4
+    assert [n for (n,) in db.execute("select n from t")] == list(range(61))
+    assert db.execute("pragma integrity_check").fetchone() == ("ok",)
+    db.close()
+
+
+@pytest.mark.slow
+def test_locks_outlive_the_fuse_child_and_the_leader(cluster, workdir,
+                                                     programs):
+    masters = Masters(cluster).start_all()
+    nodes = mount_twice(cluster, workdir)
+    holder, waiter = (programs(n) for n in nodes)
+    others = [programs(n) for n in nodes]
+    assert holder(LOCKS["posix"]) == DONE
+    waiter.begin("lockf(fd, LOCK_EX)")
+    waiter.wait_blocked()
+    for node in nodes:
+        for pid in node.pids()[1:]:
+            if acached.parent_of(pid) == node.pid:
+                os.kill(pid, signal.SIGKILL)
+    assert [p(LOCKS["posix"]) for p in others] == ["EAGAIN"] * 2
+    masters[masters.leader()].kill()
+    assert [p(LOCKS["posix"]) for p in others] == ["EAGAIN"] * 2
+    assert holder("lockf(fd, LOCK_UN)") == waiter.answer() == DONE
+
+
+@pytest.mark.slow
+def test_a_holder_that_was_away_gets_eio_and_writes_nothing(nodes, programs):
+    holder, waiter = (programs(n) for n in nodes)
+    assert holder("flock(fd, LOCK_EX), os.write(fd, b'late')") == "(None, 4)"
+    nodes[0].signal(signal.SIGSTOP)
+    try:
+        assert waiter("flock(fd, LOCK_EX), os.write(fd, b'new')") == "(None, 3)"
+        assert waiter("os.close(fd)") == DONE
+    finally:
+        nodes[0].signal(signal.SIGCONT)
+    assert holder("os.fsync(fd)") == "EIO"
+    assert holder("os.write(fd, b'later')") == "EIO"
+    assert holder("flock(fd, LOCK_UN)") == "EIO"
+    holder.kill()
+    for node in nodes:
+        with open(node.at("f")) as f:
+            assert f.read() == "new"
+    assert programs(nodes[0])("flock(fd, LOCK_EX)") == DONE
+
+
+def test_a_read_only_mountpoint_keeps_its_locks_to_itself(cluster, nodes):
+    reader = cluster.fuse_node("r")
+    with open(reader.at("f")) as one, open(reader.at("f")) as same, \
+            open(nodes[0].at("f")) as other:
+        fcntl.flock(one, fcntl.LOCK_EX)
+        fcntl.flock(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        with pytest.raises(OSError) as e:
+            fcntl.flock(same, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        assert e.value.errno == errno.EAGAIN
