@@ -7,6 +7,7 @@ One of them alone: -k NAME.
 import collections
 import contextlib
 import errno
+import functools
 import os
 import random
 import shutil
@@ -15,6 +16,7 @@ import urllib.parse
 
 import pytest
 
+import acached
 import rgw
 import storages
 from storages.s3 import BUCKET
@@ -126,14 +128,21 @@ class Driver:
         assert same
 
 
-@pytest.fixture(scope="module", params=ALL)
-def storage(request):
+@pytest.fixture(scope="module")
+def server_of():
+    """Each server is started once, whichever tests want it in which order."""
+    with contextlib.ExitStack() as stack:
+        yield functools.cache(
+            lambda cls: stack.enter_context(storages.running(cls)))
+
+
+@pytest.fixture(params=ALL)
+def storage(request, server_of):
     cls = ALL[request.param]
     if cls.missing():
         pytest.skip("%s missing (contrib/install-deps --test)" %
                     ", ".join(cls.missing()))
-    with storages.running(cls) as server:
-        yield server
+    return server_of(cls)
 
 
 def only(*names):
@@ -152,8 +161,6 @@ def driver(storage, top, workdir):
 
 @pytest.fixture
 def proxy(storage):
-    if storage.name == "file":
-        pytest.skip("a directory has no network before it")
     with contextlib.closing(storage.proxy()) as made:
         yield made
 
@@ -179,8 +186,9 @@ def leftovers(storage, top):
 
 # ---- every storage ----
 
-def test_a_put_has_the_version_that_is_listed(driver):
-    for size in 20 * MIB + 3, 0, 1, 100000, 8 * MIB:
+def test_a_put_has_the_version_that_is_listed(storage, driver):
+    parts = (33 if storage.name == "gcs" else 17) * MIB + 3
+    for size in parts, 0, 1, 100000, 8 * MIB:
         body = noise(size, size)
         written = driver.put("d/e/f", body, **ATTRS)
         assert not written.unsure
@@ -192,7 +200,7 @@ def test_a_put_has_the_version_that_is_listed(driver):
 
 def test_a_put_that_fails_leaves_the_old_file(storage, top, driver):
     version = driver.put("f", b"old").version
-    for size in 5, 20 * MIB:
+    for size in 5, 13 * MIB:
         file = driver.file_of(noise(size))
         for keys, code in [({"fail_at": size - 1}, errno.EHOSTDOWN),
                            ({"cancel_at": size - 1}, errno.ECANCELED),
@@ -206,9 +214,12 @@ def test_a_put_that_fails_leaves_the_old_file(storage, top, driver):
 
 def test_what_a_dead_put_left_is_hidden_and_discarded(storage, top, driver):
     version = driver.put("f", b"old").version
-    driver.run(driver.line("put", "f", file=driver.file_of(bytes(80 * MIB)),
-                           die_at=79 * MIB), status=9)
-    assert leftovers(storage, top) or storage.name in ("azure", "gcs")
+    # By then something has been sent, since no more fits into its memory.
+    size = {"s3": 65, "azure": 65, "gcs": 33}.get(storage.name, 40) * MIB
+    driver.run(driver.line("put", "f", file=driver.file_of(bytes(size)),
+                           die_at=size - 1), status=9)
+    if storage.name not in ("azure", "gcs"):
+        acached.wait_for("its file", lambda: leftovers(storage, top), 60)
     assert list(driver.list()) == ["f"]
     for _ in range(2):
         driver.must("discard", "f")
@@ -284,6 +295,7 @@ def test_a_name_that_cannot_be_stored_is_refused(storage, driver):
     assert list(driver.list()) == ["a"]
 
 
+@only(*(name for name in ALL if name != "file"))
 def test_refusals_that_pass_are_outlasted(storage, top, proxy, workdir):
     driver = Driver(storage.writable(top, proxy.port), workdir)
     status, headers, text = storage.refusal(500, "InternalError")
@@ -301,7 +313,7 @@ def test_refusals_that_pass_are_outlasted(storage, top, proxy, workdir):
 
 # ---- those with directories ----
 
-@only(*(name for name in RENAMING if name in ALL))
+@only(*RENAMING)
 def test_directories_are_renamed_and_attributes_set(driver):
     version = driver.put("d/f", b"bytes", **ATTRS).version
     assert driver.stat("d/f").mtime_ns == MTIME_NS

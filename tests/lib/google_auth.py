@@ -20,6 +20,7 @@ import urllib.parse
 EMAIL = "reader@example.invalid"
 URN = "urn:ietf:params:oauth:"
 READ = "https://www.googleapis.com/auth/devstorage.read_only"
+WRITE = "https://www.googleapis.com/auth/devstorage.read_write"
 PLATFORM = "https://www.googleapis.com/auth/cloud-platform"
 METADATA = "/computeMetadata/v1/instance/service-accounts/default/token"
 USER = {"client_id": "our-client", "client_secret": "hush+client&secret",
@@ -151,7 +152,8 @@ class GoogleAuth(http.server.ThreadingHTTPServer):
             b"\0\1" + digest.rjust(254, b"\xff")
         head, claims = (json.loads(unpack(p)) for p in signed.split("."))
         assert head == {"alg": "RS256", "typ": "JWT", "kid": self.key_id}
-        assert claims["iss"] == EMAIL and claims["scope"] in (READ, PLATFORM)
+        assert claims["iss"] == EMAIL
+        assert claims["scope"] in (READ, WRITE, PLATFORM)
         assert claims["aud"] == "https://oauth2.googleapis.com/token"
         assert claims["iat"] - 5 <= time.time() < claims["exp"] <= \
             claims["iat"] + 3600

@@ -18,6 +18,7 @@ struct conn {
 	int fd;
 	char head[8192];
 	size_t len;
+	size_t dropped; /* bytes of a body that does not fit */
 };
 
 struct answer {
@@ -84,13 +85,22 @@ static void match(struct http_fake *f)
 }
 
 /* Whether the head is there and as much of a body as it announces. */
-static bool is_whole(const char *request)
+static bool is_whole(struct conn *c)
 {
-	const char *end = strstr(request, "\r\n\r\n");
-	const char *field = strstr(request, "\r\nContent-Length: ");
+	char *end = strstr(c->head, "\r\n\r\n");
+	const char *field = strstr(c->head, "\r\nContent-Length: ");
+	size_t head_len, announced;
 
-	return end && (!field || field > end ||
-		       strlen(end + 4) >= (size_t)atoi(field + 18));
+	if (!end || !field || field > end)
+		return end;
+	head_len = (size_t)(end + 4 - c->head);
+	announced = (size_t)atoi(field + 18);
+	if (head_len + announced >= sizeof(c->head)) {
+		c->dropped += c->len - head_len;
+		c->len = head_len;
+		c->head[c->len] = '\0';
+	}
+	return c->dropped + c->len - head_len >= announced;
 }
 
 static void on_data(void *owner, int fd, unsigned events)
@@ -108,12 +118,12 @@ static void on_data(void *owner, int fd, unsigned events)
 	}
 	c->len += (size_t)n;
 	c->head[c->len] = '\0';
-	if (!is_whole(c->head))
+	if (!is_whole(c))
 		return;
 	memcpy(f->head, c->head, c->len + 1);
 	f->all = mem_resize(f->all, strlen(f->all) + c->len + 1, 1);
 	strcat(f->all, c->head);
-	c->len = 0;
+	c->len = c->dropped = 0;
 	f->requests++;
 	f->n_waiting++;
 	list_push_back(&f->waiting, &c->waits);

@@ -28,6 +28,9 @@ static void on_field(struct http_req *r, const char *name, const char *value)
 	if (strcasecmp(name, "x-ms-error-code") == 0)
 		snprintf(op->reason, sizeof(op->reason), "%.*s",
 			 (int)strspn(value, LETTERS "0123456789"), value);
+	else if (op->step && strcasecmp(name, "x-ms-copy-status") == 0)
+		snprintf(op->copy_status, sizeof(op->copy_status), "%.*s",
+			 (int)strspn(value, LETTERS), value);
 	else if (strcasecmp(name, "x-ms-resource-type") == 0)
 		op->directory = strcmp(value, "directory") == 0;
 	else if (strncasecmp(name, METADATA, strlen(METADATA)) == 0)
@@ -48,6 +51,7 @@ static void make_url(struct azure_op *op)
 {
 	const struct azure_config *config = &op->azure->config;
 	const bool listing = op->http.call.listing;
+	const bool asks = op->step && op->step->query.len;
 	struct text *url = &op->http.url;
 
 	text_clear(url);
@@ -58,8 +62,11 @@ static void make_url(struct azure_op *op)
 		text_add(url, "/");
 		text_encode(url, op->key.at, op->key.len, true);
 	}
+	if (asks)
+		text_addf(url, "?%s", op->step->query.at);
 	if (config->auth == AZURE_SAS)
-		text_addf(url, "%c%s", listing ? '&' : '?', config->secret);
+		text_addf(url, "%c%s", listing || asks ? '&' : '?',
+			  config->secret);
 	op->http.call.req.url = url->at;
 }
 
@@ -70,10 +77,12 @@ static void azure_make(struct http_call *c)
 	const struct azure *a = op->azure;
 	const time_t now = time(NULL) + a->skew_s;
 	char date[40];
-	struct azure_signed request = { .method = c->req.method, .date = date };
+	struct azure_signed request = { .date = date, .step = op->step };
 	struct tm tm;
 
-	op->reason[0] = '\0';
+	if (op->step)
+		http_step_make(op->step, c);
+	op->reason[0] = op->copy_status[0] = '\0';
 	op->directory = op->marked = false;
 	op->signed_s = now;
 	c->req.on_field = on_field;
@@ -94,7 +103,9 @@ static void azure_make(struct http_call *c)
 		http_call_add(c, "x-ms-range-get-content-md5", "true");
 	}
 	if (a->signer) {
+		request.method = c->req.method;
 		request.url = c->req.url;
+		request.type = http_call_field(c, "Content-Type");
 		request.if_match = http_call_field(c, "If-Match");
 		request.range = http_call_field(c, "Range");
 		http_call_add(c, "Authorization",
@@ -133,7 +144,8 @@ static void azure_judge(struct http_call *c)
 		bearer_refused(a->bearer, &op->token, c);
 	else if (status == 403 && adopt_clock(op))
 		http_call_again(c);
-	else if (http_status_passes(status) || of_a_proxy)
+	else if (http_status_passes(status) || of_a_proxy ||
+		 strcmp(op->reason, "Md5Mismatch") == 0)
 		http_call_retry(c);
 	else
 		http_call_end(c, rv);
@@ -237,4 +249,10 @@ void azure_op_list(struct azure_op *op, const char *place, unsigned limit,
 	}
 	text_add(q, "&restype=container");
 	http_op_document(&op->http, then);
+}
+
+bool azure_is_rewritten(const char *path)
+{
+	return strchr(path, '\\') || strstr(path, "./") ||
+	       path[strlen(path) - 1] == '.';
 }

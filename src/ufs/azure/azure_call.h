@@ -1,13 +1,15 @@
 /*
- * The three calls to the Blob service that a mount makes, each authorised in
+ * The calls to the Blob service that a mount makes, each authorised in
  * the mount's way and tried again as http_call.h does: Get Blob by
- * http_op_read(), Get Blob Properties by http_op_head(), and List Blobs.
+ * http_op_read(), Get Blob Properties by http_op_head(), and List Blobs.  With
+ * a `step` it is one of those that write.
  */
 #pragma once
 
 #include "ufs/azure/azure_config.h"
 #include "ufs/http/bearer.h"
 #include "ufs/http/http_op.h"
+#include "ufs/http/http_write.h"
 #include "ufs/http/keys.h"
 
 struct azure {
@@ -25,9 +27,11 @@ struct azure_op {
 	/* The name of the blob that is asked for: at first the request's path
 	 * behind the mount's prefix.  It has no slash at its end. */
 	struct text key;
+	struct http_step *step; /* NULL, or what is sent to that blob */
 
 	/* the last answer */
-	char reason[64]; /* x-ms-error-code, or "" */
+	char reason[64];      /* x-ms-error-code, or "" */
+	char copy_status[16]; /* x-ms-copy-status, or "" */
 	struct keys_listing listing;
 
 	/* These are the driver's, and are freed with the op. */
@@ -62,3 +66,7 @@ void azure_op_list(struct azure_op *op, const char *place, unsigned limit,
 
 /* Whether the blob that a HEAD has found stands for a directory. */
 bool azure_op_found_directory(const struct azure_op *op);
+
+/* In the path of a URL Azure takes a backslash for a slash, and drops dots at
+ * the end of a component: a request would find the blob of another name. */
+bool azure_is_rewritten(const char *path);

@@ -17,6 +17,7 @@ const char *const azure_option_names[] = {
 	"azure.endpoint",
 	"azure.tls",
 	"azure.verify",
+	"azure.directory-markers",
 	"azure.auth",
 	"azure.key",
 	"azure.sas",
@@ -186,15 +187,16 @@ static int read_endpoint(struct azure_config *c, const struct ufs_options *o,
 	return 0;
 }
 
-static int read_verify(struct azure_config *c, const struct ufs_options *o,
-		       struct err *err)
+static int read_switches(struct azure_config *c, const struct ufs_options *o,
+			 struct err *err)
 {
 	const char *word = ufs_option_text(o, "azure.verify", NULL);
 
 	c->verify = word && strcmp(word, "md5") == 0;
 	if (word && !c->verify && strcmp(word, "none") != 0)
 		return err_set(err, -EINVAL, "azure.verify wants md5 or none");
-	return 0;
+	return ufs_option_bool(ufs_option_find(o, "azure.directory-markers"),
+			       &c->directory_markers, err);
 }
 
 /* A SAS for this very container takes the place of every other. */
@@ -245,7 +247,7 @@ int azure_config_load(struct azure_config *c, const struct ufs_env *env,
 	if (!rv)
 		rv = read_endpoint(c, &o, env->scheme, host, err);
 	if (!rv)
-		rv = read_verify(c, &o, err);
+		rv = read_switches(c, &o, err);
 	if (!rv)
 		rv = read_identity(c, &o, err);
 	free(host);

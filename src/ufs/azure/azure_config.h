@@ -26,7 +26,8 @@ struct azure_config {
 	/* This issues the tokens of the cloud that `url` is in.  It is NULL for
 	 * a server that is not Microsoft's. */
 	const char *authority;
-	bool verify; /* ranges are compared with their MD5 */
+	bool verify;            /* ranges are compared with their MD5 */
+	bool directory_markers; /* A directory that is made gets a blob. */
 
 	/* azure_identity.h fills the rest. */
 	enum azure_auth auth;

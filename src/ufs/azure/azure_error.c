@@ -88,3 +88,33 @@ int azure_error(enum azure_auth auth, int status, const char *reason,
 				  "master and worker"
 				: "");
 }
+
+int azure_write_error(enum azure_auth auth, const char *reason, int code,
+		      struct err *err)
+{
+	static const struct known_reason of_writes[] = {
+		{ "DirectoryIsNotEmpty", -ENOTEMPTY, "it is not empty" },
+		{ "PathConflict", -ENOTDIR,
+		  "a file and a directory have one name" },
+		{ "SnapshotsPresent", -EBUSY, "delete its snapshots first" },
+		{ "LeaseIdMissing", -EBUSY, "another program has leased it" },
+		{ "PendingCopyOperation", -EBUSY, "a copy to it is under way" },
+		{ "InvalidBlobType", -EIO, "only block blobs are replaced" },
+		{ "InvalidBlobOrBlock", -EIO,
+		  "another program has left blocks under this name: delete the "
+		  "blob" },
+		{ "BlobImmutableDueToPolicy", -EPERM, "a policy protects it" },
+	};
+	size_t i;
+
+	for (i = 0; i < ARRAY_SIZE(of_writes); i++)
+		if (strcmp(reason, of_writes[i].reason) == 0)
+			return err_set(err, of_writes[i].code, "%s; %s", reason,
+				       of_writes[i].mend);
+	if (code != -EACCES || auth == AZURE_KEY || auth == AZURE_ANONYMOUS)
+		return code;
+	return err_set(err, code, "%s; writing needs %s", err->msg,
+		       auth == AZURE_SAS
+			       ? "sp=rcwdl"
+			       : "the role Storage Blob Data Contributor");
+}

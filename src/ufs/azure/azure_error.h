@@ -12,3 +12,7 @@
  */
 int azure_error(enum azure_auth auth, int status, const char *reason,
 		struct err *err);
+
+/* What that becomes if it was a write; `code` is what the call ended with. */
+int azure_write_error(enum azure_auth auth, const char *reason, int code,
+		      struct err *err);

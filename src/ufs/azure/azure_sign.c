@@ -1,5 +1,6 @@
 #include "ufs/azure/azure_sign.h"
 
+#include <inttypes.h>
 #include <openssl/core_names.h>
 #include <openssl/evp.h>
 #include <stdlib.h>
@@ -7,7 +8,7 @@
 
 #include "base/mem.h"
 #include "runtime/secret.h"
-#include "ufs/http/text.h"
+#include "ufs/http/http_write.h"
 #include "ufs/http/url.h"
 
 enum { MAX_KEY = 256 }; /* in base64; Azure's have 88 characters */
@@ -89,6 +90,26 @@ static void add_resource(struct text *t, const char *account, const char *url)
 	}
 }
 
+static const char *field_of(const struct http_step *step, const char *name)
+{
+	const char *value = step ? http_step_field(step, name) : NULL;
+
+	return value ? value : "";
+}
+
+/* Adds the fields of a write whose names lie between these two. */
+static void add_between(struct text *t, const struct http_step *step,
+			const char *from, const char *to)
+{
+	size_t i;
+
+	for (i = 0; step && i < step->n_fields; i++)
+		if (strcmp(step->fields[i].name, from) > 0 &&
+		    strcmp(step->fields[i].name, to) < 0)
+			text_addf(t, "%s:%s\n", step->fields[i].name,
+				  step->fields[i].value);
+}
+
 const char *azure_sign(struct azure_signer *s, const struct azure_signed *r)
 {
 	unsigned char mac[EVP_MAX_MD_SIZE], base64[2 * EVP_MAX_MD_SIZE];
@@ -97,12 +118,18 @@ const char *azure_sign(struct azure_signer *s, const struct azure_signed *r)
 
 	/* The empty lines are those of standard fields that we never send. */
 	text_clear(t);
-	text_addf(t,
-		  "%s\n\n\n\n\n\n\n\n%s\n\n\n%s\n"
-		  "x-ms-date:%s\n%sx-ms-version:" AZURE_API_VERSION "\n",
-		  r->method, r->if_match ? r->if_match : "",
-		  r->range ? r->range : "", r->date,
+	text_addf(t, "%s\n\n\n", r->method);
+	if (r->step && r->step->upload.len)
+		text_addf(t, "%" PRIu64, r->step->upload.len);
+	text_addf(t, "\n%s\n%s\n\n\n%s\n%s\n\n%s\n",
+		  field_of(r->step, "Content-MD5"), r->type ? r->type : "",
+		  r->if_match ? r->if_match : "",
+		  field_of(r->step, "If-None-Match"), r->range ? r->range : "");
+	add_between(t, r->step, "x-ms-", "x-ms-date");
+	text_addf(t, "x-ms-date:%s\n%s", r->date,
 		  r->range_md5 ? "x-ms-range-get-content-md5:true\n" : "");
+	add_between(t, r->step, "x-ms-date", "x-ms-version");
+	text_add(t, "x-ms-version:" AZURE_API_VERSION "\n");
 	add_resource(t, s->account, r->url);
 	if (!EVP_MAC_init(s->mac, NULL, 0, NULL) ||
 	    !EVP_MAC_update(s->mac, (const unsigned char *)t->at, t->len) ||

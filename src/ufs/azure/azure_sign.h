@@ -1,11 +1,13 @@
 /*
- * Signs requests without a body by the key of their account ("Shared Key"), and
+ * Signs requests by the key of their account ("Shared Key"), and
  * compares bytes with the MD5 that came with them.
  */
 #pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
+
+struct http_step;
 
 #define AZURE_API_VERSION "2021-08-06"
 
@@ -15,6 +17,10 @@ struct azure_signed {
 	const char *url; /* its parameters are in the order of their names */
 	const char *date, *if_match, *range;
 	bool range_md5; /* it has x-ms-range-get-content-md5: true */
+	/* NULL, or of a write: its length and further fields, of which those of
+	 * x-ms- are in the order of their names. */
+	const struct http_step *step;
+	const char *type; /* Content-Type */
 };
 
 struct azure_signer;

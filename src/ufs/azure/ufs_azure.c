@@ -23,6 +23,7 @@
 #include "ufs/azure/azure_call.h"
 #include "ufs/azure/azure_identity.h"
 #include "ufs/azure/azure_sign.h"
+#include "ufs/azure/azure_write.h"
 
 enum {
 	MAX_PAGE = 5000,
@@ -298,21 +299,13 @@ static void on_searched_itself(struct http_op *http, int rv)
 	}
 }
 
-/* In the path of a URL Azure takes a backslash for a slash, and drops dots at
- * the end of a component: a HEAD would find the blob of another name. */
-static bool is_rewritten(const char *path)
-{
-	return strchr(path, '\\') || strstr(path, "./") ||
-	       path[strlen(path) - 1] == '.';
-}
-
 static void azure_stat(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 {
 	struct azure_op *op = azure_op_new(u, req, done);
 
 	if (!req->path[0])
 		search_start(op, "/", on_searched_below);
-	else if (is_rewritten(req->path))
+	else if (azure_is_rewritten(req->path))
 		search_start(op, "", on_searched_itself);
 	else
 		http_op_head(&op->http, on_head);
@@ -337,4 +330,5 @@ const struct ufs_ops ufs_azure = {
 	.list = azure_list,
 	.read = azure_read,
 	.cancel = http_op_cancel,
+	.write = &azure_writes,
 };

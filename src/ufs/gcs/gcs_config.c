@@ -13,6 +13,7 @@ const char *const gcs_option_names[] = {
 	"gs.endpoint",
 	"gs.user-project",
 	"gs.verify",
+	"gs.directory-markers",
 	"gs.auth",
 	"gs.anonymous",
 	"gs.credentials",
@@ -183,7 +184,9 @@ int gcs_config_load(struct gcs_config *c, const char *root,
 	if (verify && !c->verify && strcmp(verify, "none") != 0)
 		return err_set(err, -EINVAL,
 			       "gs.verify=%s: give crc32c or none", verify);
-	if (ufs_options_check(o, err) || load_root(c, root, err))
+	if (ufs_options_check(o, err) || load_root(c, root, err) ||
+	    ufs_option_bool(ufs_option_find(o, "gs.directory-markers"),
+			    &c->directory_markers, err))
 		return -EINVAL;
 	return load_endpoint(c, o, err);
 }

@@ -21,6 +21,7 @@ struct gcs_config {
 	bool google;
 	char *user_project; /* pays for the requests; NULL: the bucket's does */
 	bool verify;        /* whole objects are compared with their CRC32C */
+	bool directory_markers; /* A directory that is made gets an object. */
 };
 
 /* `root` is BUCKET[/PREFIX].  -EINVAL.  To be closed after a failure too. */

@@ -10,6 +10,7 @@
 
 #define OAUTH_URL      "https://oauth2.googleapis.com/token"
 #define READ_SCOPE     "https://www.googleapis.com/auth/devstorage.read_only"
+#define WRITE_SCOPE    "https://www.googleapis.com/auth/devstorage.read_write"
 #define PLATFORM_SCOPE "https://www.googleapis.com/auth/cloud-platform"
 #define OAUTH_URN      "urn:ietf:params:oauth:"
 #define IMPERSONATION  "service_account_impersonation_url"
@@ -222,7 +223,7 @@ int gcs_grant_check(const json_t *credentials, struct err *err)
 	return type->check ? type->check(json, err) : 0;
 }
 
-static void ask_to_impersonate(const json_t *credentials,
+static void ask_to_impersonate(const json_t *credentials, const char *scope,
 			       struct bearer_question *q)
 {
 	char *delegates = json_dumps(json_object_get(credentials, "delegates"),
@@ -235,7 +236,7 @@ static void ask_to_impersonate(const json_t *credentials,
 	bearer_add_field(q, "Content-Type", "application/json");
 	text_addf(&q->body,
 		  "{\"scope\":[\"%s\"],\"lifetime\":\"%ds\",\"delegates\":%s}",
-		  READ_SCOPE, LIFE_S, delegates ? delegates : "[]");
+		  scope, LIFE_S, delegates ? delegates : "[]");
 	q->member = "accessToken";
 	q->life_s = LIFE_S;
 	q->mend = "grant iam.serviceAccounts.getAccessToken on that account";
@@ -243,19 +244,20 @@ static void ask_to_impersonate(const json_t *credentials,
 	free(delegates);
 }
 
-int gcs_grant_ask(const json_t *credentials, const char *endpoint,
+int gcs_grant_ask(const json_t *credentials, const char *endpoint, bool writes,
 		  struct bearer_question *q, struct err *err)
 {
 	const bool impersonates = gcs_json_text(credentials, IMPERSONATION);
+	const char *scope = writes ? WRITE_SCOPE : READ_SCOPE;
 	struct grant g = { source_of(credentials), endpoint,
-			   impersonates ? PLATFORM_SCOPE : READ_SCOPE };
+			   impersonates ? PLATFORM_SCOPE : scope };
 	const struct grant_type *type = type_of(g.json, err);
 	const unsigned steps = fetches_subject(g.json) ? 2 : 1;
 
 	if (!type)
 		return -EINVAL;
 	if (q->step == steps) {
-		ask_to_impersonate(credentials, q);
+		ask_to_impersonate(credentials, scope, q);
 		return 0;
 	}
 	if (!g.url)

@@ -214,16 +214,17 @@ void gcs_identity_close(struct gcs_identity *id)
 	free(id->metadata_url);
 }
 
-int gcs_identity_ask(void *identity, struct bearer_question *q, struct err *err)
+static int ask(struct gcs_identity *id, bool writes, struct bearer_question *q,
+	       struct err *err)
 {
-	struct gcs_identity *id = identity;
 	struct err unread = { 0 };
 
 	if (id->file && !q->step && read_credentials(id, &unread))
 		log_warn("credentials not read again, the old ones are kept",
 			 "error=\"%s\"", unread.msg);
 	if (id->credentials)
-		return gcs_grant_ask(id->credentials, id->oauth_url, q, err);
+		return gcs_grant_ask(id->credentials, id->oauth_url, writes, q,
+				     err);
 	text_addf(
 		&q->url,
 		"%s/computeMetadata/v1/instance/service-accounts/default/token",
@@ -233,4 +234,15 @@ int gcs_identity_ask(void *identity, struct bearer_question *q, struct err *err)
 		"give this machine or pod a service account, or give "
 		"gs.credentials-file, or gs.anonymous=true for a public bucket";
 	return 0;
+}
+
+int gcs_identity_ask(void *identity, struct bearer_question *q, struct err *err)
+{
+	return ask(identity, false, q, err);
+}
+
+int gcs_identity_ask_to_write(void *identity, struct bearer_question *q,
+			      struct err *err)
+{
+	return ask(identity, true, q, err);
 }

@@ -31,3 +31,6 @@ void gcs_identity_close(struct gcs_identity *id);
 /* The make() of bearer.h, for a `struct gcs_identity` that is somebody. */
 int gcs_identity_ask(void *identity, struct bearer_question *q,
 		     struct err *err);
+/* The same, of a token that may write too. */
+int gcs_identity_ask_to_write(void *identity, struct bearer_question *q,
+			      struct err *err);

@@ -10,6 +10,7 @@ void gcs_op_init(struct gcs_op *op, struct ufs *u,
 		 ufs_done_fn done)
 {
 	*op = (struct gcs_op){ .gcs = container_of(u, struct gcs, ufs) };
+	op->bearer = op->gcs->bearer;
 	http_op_init(&op->http, &op->gcs->http, ops, req, done);
 	text_add(&op->key, op->gcs->config.prefix);
 	text_add(&op->key, req->path);
@@ -58,8 +59,8 @@ void gcs_op_send(struct http_call *c)
 	struct gcs_op *op = container_of(c, struct gcs_op, http.call);
 
 	c->req.url = op->http.url.at;
-	if (op->gcs->bearer)
-		bearer_send(op->gcs->bearer, &op->token, c);
+	if (op->bearer)
+		bearer_send(op->bearer, &op->token, c);
 	else
 		http_call_send(c);
 }
@@ -73,14 +74,14 @@ void gcs_op_judge(struct http_call *c)
 {
 	struct gcs_op *op = container_of(c, struct gcs_op, http.call);
 	const struct gcs_asked asked = { op->listing ? NULL : op->key.at,
-					 !op->gcs->bearer };
+					 !op->bearer };
 	const int status = c->req.answer.status;
 
 	if (gcs_json_refusal(status, c->refusal.len ? c->refusal.at : "",
 			     &asked, &c->err))
 		http_call_retry(c);
-	else if (status == 401 && op->gcs->bearer)
-		bearer_refused(op->gcs->bearer, &op->token, c);
+	else if (status == 401 && op->bearer)
+		bearer_refused(op->bearer, &op->token, c);
 	else
 		http_call_end(c, c->err.code);
 }

@@ -7,12 +7,14 @@
 #include "ufs/gcs/gcs_config.h"
 #include "ufs/gcs/gcs_identity.h"
 #include "ufs/http/http_op.h"
+#include "ufs/ufs_write.h"
 
 struct gcs {
 	struct ufs ufs;
 	struct gcs_config config;
 	struct gcs_identity identity;
-	struct bearer *bearer; /* NULL: requests are anonymous */
+	struct bearer *bearer;       /* NULL: requests are anonymous */
+	struct bearer *write_bearer; /* Only its tokens are good for writing. */
 	struct http_storage http;
 };
 
@@ -21,6 +23,7 @@ struct gcs_op {
 	struct gcs *gcs;
 	struct text key; /* the mount's prefix and the request's path */
 	bool listing;    /* the URL is that of a listing, not of the object */
+	struct bearer *bearer; /* one of the mount's two */
 	struct bearer_use token;
 };
 
@@ -50,3 +53,4 @@ void gcs_op_end_document(struct http_call *c, bool understood);
 void gcs_stat(struct ufs *u, struct ufs_req *req, ufs_done_fn done);
 void gcs_list(struct ufs *u, struct ufs_req *req, ufs_done_fn done);
 void gcs_read(struct ufs *u, struct ufs_req *req, ufs_done_fn done);
+extern const struct ufs_write_ops gcs_writes; /* gcs_write.c */

@@ -21,6 +21,7 @@ static int open_by_s3(struct ufs **out, const struct ufs_env *env,
 		{ "gs.secret-key", "aws.secretKey" },
 		{ "gs.anonymous", "s3.anonymous" },
 		{ "gs.verify", "s3.verify" },
+		{ "gs.directory-markers", "s3.directory-markers" },
 		{ "gs.timeout", "s3.timeout" },
 		{ "gs.attempts", "s3.attempts" },
 		{ "gs.min-requests", "s3.min-requests" },
@@ -59,6 +60,12 @@ static int open_by_s3(struct ufs **out, const struct ufs_env *env,
 static int open_by_json(struct gcs *g, const struct ufs_env *env,
 			const struct ufs_options *o, struct err *err)
 {
+	struct bearer_config config = {
+		.loop = env->loop,
+		.ca_file = ufs_option_text(o, "gs.ca-file", NULL),
+		.make = gcs_identity_ask,
+		.owner = &g->identity,
+	};
 	bool tokens;
 
 	if (gcs_identity_find(&g->identity, o, g->config.google, err))
@@ -73,13 +80,11 @@ static int open_by_json(struct gcs *g, const struct ufs_env *env,
 				   err))
 		return -EINVAL;
 	g->ufs = (struct ufs){ .ops = &ufs_gcs, .env = *env };
-	if (tokens)
-		g->bearer = bearer_new(&(struct bearer_config){
-			.loop = env->loop,
-			.ca_file = ufs_option_text(o, "gs.ca-file", NULL),
-			.make = gcs_identity_ask,
-			.owner = &g->identity,
-		});
+	if (!tokens)
+		return 0;
+	g->bearer = bearer_new(&config);
+	config.make = gcs_identity_ask_to_write;
+	g->write_bearer = bearer_new(&config);
 	return 0;
 }
 
@@ -115,6 +120,7 @@ static void gcs_close(struct ufs *u)
 	struct gcs *g = container_of(u, struct gcs, ufs);
 
 	bearer_free(g->bearer);
+	bearer_free(g->write_bearer);
 	http_storage_close(&g->http);
 	gcs_free(g);
 }
@@ -130,4 +136,5 @@ const struct ufs_ops ufs_gcs = {
 	.list = gcs_list,
 	.read = gcs_read,
 	.cancel = http_op_cancel,
+	.write = &gcs_writes,
 };

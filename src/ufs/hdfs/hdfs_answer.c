@@ -249,3 +249,40 @@ enum hdfs_refusal hdfs_refusal_parse(int status, const char *body,
 	json_decref(answer);
 	return refusal;
 }
+
+bool hdfs_refusal_of_write(struct err *err)
+{
+	static const struct {
+		const char *exception, *words;
+		int code;
+	} refusals[] = {
+		{ "ParentNotDirectoryException", "", -ENOTDIR },
+		{ "AccessControlException", "is not a directory", -ENOTDIR },
+		{ "FileAlreadyExistsException", "is not a directory",
+		  -ENOTDIR },
+		{ "PathIsNotEmptyDirectoryException", "", -ENOTEMPTY },
+		{ "IOException", "destination directory is not empty",
+		  -ENOTEMPTY },
+		{ "IOException", "must both be directories", -EISDIR },
+		{ "DSQuotaExceededException", "", -EDQUOT },
+		{ "NSQuotaExceededException", "", -EDQUOT },
+		{ "QuotaByStorageTypeExceededException", "", -EDQUOT },
+		{ "MaxDirectoryItemsExceededException", "", -ENOSPC },
+		{ "PathComponentTooLongException", "", -ENAMETOOLONG },
+		{ "InvalidPathException", "", -EILSEQ },
+		{ "HadoopIllegalArgumentException", "reserved name", -EINVAL },
+		{ "SnapshotAccessControlException", "", -EROFS },
+		{ "IOException", "encryption zone", -EXDEV },
+	};
+	size_t i;
+
+	for (i = 0; i < ARRAY_SIZE(refusals); i++) {
+		if (strncmp(err->msg, refusals[i].exception,
+			    strlen(refusals[i].exception)) == 0 &&
+		    strstr(err->msg, refusals[i].words)) {
+			err->code = refusals[i].code;
+			return true;
+		}
+	}
+	return false;
+}

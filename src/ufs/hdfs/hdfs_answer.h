@@ -48,3 +48,6 @@ enum hdfs_refusal {
 /* Also puts the code and the sentence into `err`. */
 enum hdfs_refusal hdfs_refusal_parse(int status, const char *body,
 				     struct err *err);
+/* Whether that sentence tells of a refusal which only writes meet, and which
+ * will not pass.  Then `err` gets its errno. */
+bool hdfs_refusal_of_write(struct err *err);

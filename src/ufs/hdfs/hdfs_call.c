@@ -53,7 +53,8 @@ static bool call_is_at_name_node(const struct hdfs_call *c)
 static bool call_is_for_data_node(const struct hdfs_call *c)
 {
 	return c->question.verb == HDFS_OPEN ||
-	       c->question.verb == HDFS_CHECKSUM;
+	       c->question.verb == HDFS_CHECKSUM ||
+	       c->question.verb == HDFS_CREATE;
 }
 
 /* Only the wait for an active name node may go on for minutes. */
@@ -121,6 +122,12 @@ static void call_write_url(struct hdfs_call *c, const char *server)
 		[HDFS_LIST] = "LISTSTATUS",
 		[HDFS_CHECKSUM] = "GETFILECHECKSUM",
 		[HDFS_OPEN] = "OPEN",
+		[HDFS_CREATE] = "CREATE",
+		[HDFS_MKDIRS] = "MKDIRS",
+		[HDFS_RENAME] = "RENAME",
+		[HDFS_DELETE] = "DELETE",
+		[HDFS_SETTIMES] = "SETTIMES",
+		[HDFS_SETPERMISSION] = "SETPERMISSION",
 	};
 	const struct hdfs_question *q = &c->question;
 
@@ -132,6 +139,8 @@ static void call_write_url(struct hdfs_call *c, const char *server)
 	if (q->verb == HDFS_OPEN)
 		text_addf(&c->url, "&offset=%" PRIu64 "&length=%zu", q->offset,
 			  q->len);
+	if (q->step)
+		text_add(&c->url, q->step->query.at);
 	if (c->batch && q->after) {
 		/* A query with a capital in any key is decoded twice. */
 		text_add(&c->url, "&startafter=");
@@ -184,6 +193,11 @@ static void call_make(struct http_call *http)
 	c->knew_kerberos = c->session->kerberos;
 	c->may_shortcut = c->challenged = c->sent_ticket = false;
 	text_clear(&c->body);
+	if (c->question.step && c->route != HDFS_PROBE)
+		http_step_make(c->question.step, http);
+	/* The bytes are for the data node that the name node redirects to. */
+	if (c->question.verb == HDFS_CREATE && c->route != HDFS_REDIRECTED)
+		http->req.upload = NULL;
 	if (needs_proof && (c->needs_ticket || !cookie->len)) {
 		c->ticket.url = call_name_node(c);
 		hdfs_spnego_ask(c->session->spnego, &c->ticket);
@@ -254,6 +268,10 @@ static bool call_parse(struct hdfs_call *c)
 {
 	json_decref(c->document);
 	c->document = json_loadb(c->body.at, c->body.len, 0, NULL);
+	if (c->question.verb == HDFS_CREATE)
+		return c->route == HDFS_REDIRECTED;
+	if (c->question.step)
+		return !c->body.len || json_object_get(c->document, "boolean");
 	if (c->question.verb == HDFS_STATUS)
 		return hdfs_status_parse(
 			json_object_get(c->document, "FileStatus"), &c->stat);
@@ -326,7 +344,7 @@ static bool call_follow(struct hdfs_call *c)
 		return true;
 	}
 	if (query && url_is_https(to) == url_is_https(c->url.at))
-		hdfs_session_redirected(c->session, to);
+		hdfs_session_redirected(c->session, to, !c->question.step);
 	if (query) {
 		/* A name node normalises the Unicode in its redirect, which may
 		 * then name another file. */
@@ -454,7 +472,10 @@ static void call_judge(struct http_call *http)
 		return;
 	c->refusal = hdfs_refusal_parse(
 		status, http->refusal.len ? http->refusal.at : "", &http->err);
-	if (call_adapts(c)) {
+	if (c->question.step && hdfs_refusal_of_write(&http->err)) {
+		c->refusal = HDFS_FINAL;
+		http_call_end(http, http->err.code);
+	} else if (call_adapts(c)) {
 		http_call_again(http);
 	} else if (c->route == HDFS_PROBE && c->refusal != HDFS_STANDBY) {
 		call_probed(c);

@@ -8,8 +8,20 @@
 
 #include "ufs/hdfs/hdfs_answer.h"
 #include "ufs/hdfs/hdfs_session.h"
+#include "ufs/http/http_write.h"
 
-enum hdfs_verb { HDFS_STATUS, HDFS_LIST, HDFS_CHECKSUM, HDFS_OPEN };
+enum hdfs_verb {
+	HDFS_STATUS,
+	HDFS_LIST,
+	HDFS_CHECKSUM,
+	HDFS_OPEN,
+	HDFS_CREATE,
+	HDFS_MKDIRS,
+	HDFS_RENAME,
+	HDFS_DELETE,
+	HDFS_SETTIMES,
+	HDFS_SETPERMISSION,
+};
 
 /* What it points to lives until the call ends, but for `path`. */
 struct hdfs_question {
@@ -21,6 +33,8 @@ struct hdfs_question {
 	uint64_t offset;
 	size_t len;
 	void *buf;
+	/* CREATE and the rest: their method, parameters and bytes */
+	struct http_step *step;
 };
 
 struct hdfs_call;

@@ -132,7 +132,8 @@ const char *hdfs_data_node_query(const char *location)
 	return strstr(query, "&namenoderpcaddress=") ? query : NULL;
 }
 
-void hdfs_session_redirected(struct hdfs_session *s, const char *location)
+void hdfs_session_redirected(struct hdfs_session *s, const char *location,
+			     bool reads)
 {
 	const char *path = url_path(location), *at = path + strcspn(path, "?");
 	const char *token = strstr(path, TOKEN_KEY);
@@ -145,6 +146,8 @@ void hdfs_session_redirected(struct hdfs_session *s, const char *location)
 		text_addn(&s->token, token, strcspn(token, "&"));
 		s->token_until_ms = now + ISSUED_TOKEN_MS;
 	}
+	if (!reads)
+		return;
 	d = data_node_place(s, location);
 	d->until_ms = now + DATA_NODE_MS;
 	text_clear(&d->origin);

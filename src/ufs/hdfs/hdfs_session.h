@@ -61,8 +61,10 @@ bool hdfs_session_replace_token(struct hdfs_session *s, const char *url);
 /* Returns the query of a redirect to a data node, or NULL for that of a
  * gateway, which may be good for its one request only. */
 const char *hdfs_data_node_query(const char *location);
-/* Learns from a redirect to a data node. */
-void hdfs_session_redirected(struct hdfs_session *s, const char *location);
+/* Learns from a redirect to a data node: its token, and from that of a read
+ * where the node is. */
+void hdfs_session_redirected(struct hdfs_session *s, const char *location,
+			     bool reads);
 /* Returns a data node that a small read can go to at once, or NULL. */
 const struct hdfs_data_node *hdfs_session_shortcut(struct hdfs_session *s);
 void hdfs_session_forget_data_node(struct hdfs_session *s, const char *url);

@@ -1,6 +1,6 @@
 /*
  * HDFS by WebHDFS: hdfs://, webhdfs:// and swebhdfs://.  Names and attributes
- * are here, bytes in hdfs_read.c.
+ * are here, bytes in hdfs_read.c, changes in hdfs_write.c.
  *
  * A stat or a page of a listing is one call.  With hdfs.checksum the checksum
  * of each file in the answer is asked for then, some at a time.
@@ -13,6 +13,8 @@
 #include "base/mem.h"
 #include "ufs/hdfs/hdfs_op.h"
 #include "ufs/hdfs/hdfs_read.h"
+#include "ufs/hdfs/hdfs_write.h"
+#include "ufs/ufs_temporary.h"
 
 enum { CHECKSUMS_AT_ONCE = 32 };
 
@@ -100,7 +102,7 @@ static void stat_answer(struct hdfs_op *op)
 	http_op_answer(&op->http, 0);
 }
 
-static void hdfs_stat(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
+void hdfs_stat_any(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 {
 	struct hdfs_op *op = hdfs_op_new(sizeof(struct lookup), u, req, done);
 
@@ -108,6 +110,22 @@ static void hdfs_stat(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 	op->next = stat_answer;
 	hdfs_op_ask(op, (struct hdfs_question){ .verb = HDFS_STATUS },
 		    stat_take, NULL);
+}
+
+static int stat_hide(struct hdfs_op *op ATTR_UNUSED, struct hdfs_call *c,
+		     int rv, void *arg ATTR_UNUSED)
+{
+	return rv ? rv : err_set(&c->http.err, -ENOENT, "it is being written");
+}
+
+static void hdfs_stat(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
+{
+	if (ufs_is_temporary(req->path))
+		hdfs_op_ask(hdfs_op_new(sizeof(struct hdfs_op), u, req, done),
+			    (struct hdfs_question){ .verb = HDFS_STATUS },
+			    stat_hide, NULL);
+	else
+		hdfs_stat_any(u, req, done);
 }
 
 /* ---- list ---- */
@@ -156,8 +174,9 @@ static void page_answer(struct hdfs_op *op)
 	const struct ufs_entry *e;
 
 	for (e = l->entries; e < l->entries + l->n_entries; e++)
-		http_op_add_entry(&op->http, e->name, strlen(e->name),
-				  &e->stat);
+		if (!ufs_is_temporary(e->name))
+			http_op_add_entry(&op->http, e->name, strlen(e->name),
+					  &e->stat);
 	http_op_set_token(&op->http, l->more ? e[-1].name : NULL);
 	http_op_answer(&op->http, 0);
 }
@@ -186,4 +205,5 @@ const struct ufs_ops ufs_hdfs = {
 	.list = hdfs_list,
 	.read = hdfs_read,
 	.cancel = hdfs_op_cancel,
+	.write = &hdfs_writes,
 };

@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "base/utf8.h"
 #include "ufs/ufs_driver.h"
+#include "ufs/ufs_temporary.h"
 
 enum {
 	DIGEST_ON_LOOP = 32 << 10, /* bytes; more go to the pool */
@@ -322,7 +323,7 @@ void http_step_end(struct http_step *s, int code, const struct err *err)
 		x->w->unsure |= s->upload.unsure;
 	if (code && err && !x->tidying && !ufs_parts_failed(&x->parts)) {
 		x->w->err = *err;
-		if (s->path)
+		if (s->path && !ufs_is_temporary(s->path))
 			x->failed_path = s->path;
 	}
 	s->then(s, code);

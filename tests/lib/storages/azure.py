@@ -113,6 +113,8 @@ class Azure(Storage):
                     "https" if self.tls else "http", port, ACCOUNT),
                 "azure.key": KEY})
 
+    writable = mount
+
     def uri(self, scheme, directory, container=CONTAINER):
         """The account is in the host's name, as at Azure.  All names below
         localhost are this machine to curl."""

@@ -6,6 +6,37 @@
 const { EmulatorRegistry } = require("firebase-tools/lib/emulator/registry");
 const { StorageEmulator } = require("firebase-tools/lib/emulator/storage");
 
+// It takes the first chunk of a resumable upload for the last, and has the
+// rewrite of objects only without the prefix of the API.  Both are mended here.
+const { Server } = require("http");
+const emit = Server.prototype.emit;
+const taken = new Map();
+
+async function takeChunk(request, response, first, last) {
+  const id = new URL(request.url, "http://any").searchParams.get("upload_id");
+  const pieces = [];
+  for await (const piece of request) pieces.push(piece);
+  const fresh = Buffer.concat(pieces).subarray((taken.get(id) || 0) - first);
+  emulator.uploadService.continueResumableUpload(id, fresh);
+  taken.set(id, last + 1);
+  response.writeHead(308, { Range: "bytes=0-" + last }).end();
+}
+
+Server.prototype.emit = function (event, request, response, ...rest) {
+  if (event === "request") {
+    const [first, last, size] = (
+      (request.headers["content-range"] || "").match(/\d+/g) || []).map(Number);
+    if (last + 1 < size) {
+      takeChunk(request, response, first, last).catch(() => response.destroy());
+      return true;
+    }
+    if (request.url.includes("/rewriteTo/")) {
+      request.url = request.url.replace("/storage/v1", "");
+    }
+  }
+  return emit.call(this, event, request, response, ...rest);
+};
+
 const emulator = new StorageEmulator({
   host: "127.0.0.1",
   port: Number(process.argv[2]),

@@ -124,6 +124,8 @@ class Gcs(Storage):
                 **{"fs.gs.auth." + name.replace("_", "."): value
                    for name, value in google_auth.USER.items()}}
 
+    writable = mount
+
     def aliases(self, directory):
         return [self.guarded(directory, options) for options in (
             {"gs.endpoint": None, "fs.gs.storage.root.url": self.auth.url + "/",

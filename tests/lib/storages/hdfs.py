@@ -71,6 +71,11 @@ class Hdfs(Storage):
         return Mount("webhdfs://127.0.0.1:%d/%s" % (port, directory),
                      {"hdfs.user": "reader"})
 
+    def writable(self, directory, port):
+        self.server.call("PUT", directory, "MKDIRS")
+        self.server.call("PUT", directory, "SETOWNER", owner="writer")
+        return self.mount(directory, port).but({"hdfs.user": "writer"})
+
     def rpc_uri(self, directory):
         return "hdfs://127.0.0.1:%d/%s" % (self.server.rpc_port, directory)
 

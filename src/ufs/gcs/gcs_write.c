@@ -1,0 +1,503 @@
+/*
+ * Writes to a bucket by the JSON API.
+ *
+ * When all goes well: a small file is one request.  Another goes through a
+ * resumable session, chunk after chunk, and the last makes the object.  That
+ * request has the CRC32C of all bytes, which the storage checks first.  A copy
+ * is a rewrite, sent until the storage says that it is done.
+ *
+ * What can fail: a chunk is sent again, and the storage passes over what it
+ * has.  After a failure the session is cancelled.  That of a process that died
+ * cannot be found; nobody sees it, and it goes after a week.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <openssl/evp.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/stat.h>
+
+#include "base/crc32c.h"
+#include "base/mem.h"
+#include "ufs/gcs/gcs_json.h"
+#include "ufs/gcs/gcs_op.h"
+#include "ufs/http/http_write.h"
+#include "ufs/http/url.h"
+
+enum {
+	WHOLE_BYTES = 8 << 20,
+	CHUNK_BYTES = 32 << 20,
+	MAX_KEY = 1024,
+	CHUNK_TAKEN = 308,
+};
+
+struct write {
+	struct http_write http;
+	struct gcs *gcs;
+	char *key;     /* of the object that is made */
+	char *session; /* its path and query */
+	uint32_t crc;  /* of the chunks so far */
+};
+
+/* Its `query` is all of the URL behind the endpoint. */
+struct step {
+	struct http_step http;
+	struct gcs_op op;
+	struct ufs_req req; /* It only gives the op its path. */
+	char *location;
+	uint64_t taken; /* bytes that the session has */
+};
+
+static struct write *write_of(const struct http_step *s)
+{
+	return container_of(s->write, struct write, http);
+}
+
+static struct step *step_of(struct http_call *c)
+{
+	return container_of(c, struct step, op.http.call);
+}
+
+static bool is_last(const struct ufs_part *part)
+{
+	return part->bytes.offset + part->bytes.len == part->parts->size;
+}
+
+/* ---- steps ---- */
+
+/* Chunks come one after the other. */
+static void step_digest(struct http_step *s)
+{
+	struct write *x = write_of(s);
+	unsigned char text[16];
+	uint32_t big_endian;
+
+	x->crc = crc32c(x->crc, s->upload.body, (size_t)s->upload.len);
+	big_endian = htobe32(x->crc);
+	EVP_EncodeBlock(text, (const unsigned char *)&big_endian, 4);
+	if (is_last(s->part))
+		http_step_add(s, "X-Goog-Hash", "crc32c=%s", text);
+}
+
+static void on_field(struct http_req *r, const char *name, const char *value)
+{
+	struct step *s = step_of(container_of(r, struct http_call, req));
+
+	if (strcasecmp(name, "Location") == 0) {
+		free(s->location);
+		s->location = mem_str(value);
+	} else if (strcasecmp(name, "Range") == 0 && strchr(value, '-')) {
+		s->taken = strtoull(strchr(value, '-') + 1, NULL, 10) + 1;
+	}
+}
+
+static void step_make(struct http_call *c)
+{
+	step_of(c)->taken = 0;
+	c->req.on_field = on_field;
+	http_step_make(&step_of(c)->http, c);
+	gcs_op_send(c);
+}
+
+static void step_judge(struct http_call *c)
+{
+	const struct step *s = step_of(c);
+	const struct ufs_part *part = s->http.part;
+
+	if (c->req.answer.status != CHUNK_TAKEN ||
+	    !write_of(&s->http)->session || !part) {
+		gcs_op_judge(c);
+	} else if (!is_last(part) &&
+		   s->taken == part->bytes.offset + part->bytes.len) {
+		http_call_end(c, 0);
+	} else {
+		err_set(&c->err, -EIO,
+			"the storage has taken only %" PRIu64 " bytes",
+			s->taken);
+		http_call_retry(c);
+	}
+}
+
+static bool on_data(struct http_call *c, const void *data, size_t len)
+{
+	return http_step_take(&step_of(c)->http, c, data, len);
+}
+
+static void on_done(struct http_call *c, int rv)
+{
+	if (rv == -EACCES && c->req.answer.status == 403)
+		err_set(&c->err, rv,
+			"%s; writing needs roles/storage.objectUser, and "
+			"the access scope devstorage.read_write",
+			c->err.msg);
+	http_step_end(&step_of(c)->http, rv, &c->err);
+}
+
+static void op_free(struct http_op *http)
+{
+	struct step *s = step_of(&http->call);
+
+	gcs_op_close(&s->op);
+	free(s->location);
+}
+
+static void step_start(struct http_step *http)
+{
+	static const struct http_op_ops ops = {
+		.call = { .make = step_make,
+			  .judge = step_judge,
+			  .explain = gcs_op_explain },
+		.free = op_free,
+		.give_up = gcs_op_give_up,
+	};
+	struct step *s = container_of(http, struct step, http);
+	const struct gcs *g = write_of(http)->gcs;
+	struct http_call *c = &s->op.http.call;
+
+	s->req.path = http->path;
+	gcs_op_init(&s->op, http->write->ufs, &ops, &s->req, NULL);
+	s->op.bearer = g->write_bearer;
+	text_addf(&s->op.http.url, "%s%s", g->config.endpoint, http->query.at);
+	if (g->config.user_project && !strstr(http->query.at, "&userProject="))
+		gcs_op_add_param(&s->op, "userProject", g->config.user_project,
+				 strlen(g->config.user_project));
+	c->unsized = true;
+	/* A session that is gone looks like a proxy that has lost its way. */
+	c->max_attempts = http->write->tidying ? 2 : 0;
+	c->on_data = on_data;
+	c->done = on_done;
+	http_call_start(c);
+}
+
+static void step_cancel(struct http_step *s)
+{
+	http_op_cancel(s->write->ufs, &container_of(s, struct step, http)->req);
+}
+
+static void step_close(struct http_step *s)
+{
+	http_op_free(&container_of(s, struct step, http)->op.http);
+}
+
+static void write_close(struct http_write *http)
+{
+	struct write *x = container_of(http, struct write, http);
+
+	free(x->key);
+	free(x->session);
+}
+
+static struct write *write_new(struct ufs *u, struct ufs_write *w,
+			       ufs_written_fn done)
+{
+	static const struct http_write_ops ops = {
+		.write_size = sizeof(struct write),
+		.step_size = sizeof(struct step),
+		.digest = step_digest,
+		.start = step_start,
+		.cancel = step_cancel,
+		.close_step = step_close,
+		.close = write_close,
+	};
+	struct gcs *g = container_of(u, struct gcs, ufs);
+	struct write *x = http_write_new(&ops, u, w, done, g->config.uri);
+
+	x->gcs = g;
+	return x;
+}
+
+static int check_path(const struct write *x, const char *path, struct err *err)
+{
+	const size_t used = strlen(x->gcs->config.prefix);
+
+	if (!path[0])
+		return err_set(err, -EISDIR, "the root is no object");
+	if (strpbrk(path, "\r\n"))
+		return err_set(err, -EILSEQ,
+			       "the storage takes no name with a line break; "
+			       "rename it");
+	return http_check_key(path, used < MAX_KEY ? MAX_KEY - used : 0, err);
+}
+
+/* Sets `key`, or ends the write and returns false. */
+static bool set_key(struct write *x, const char *path, const char *end)
+{
+	const int rv = check_path(x, path, &x->http.w->err);
+
+	if (rv)
+		http_write_end_soon(&x->http, rv);
+	else
+		x->key = mem_printf("%s%s%s", x->gcs->config.prefix, path, end);
+	return !rv;
+}
+
+static void add_object(struct http_step *s, const char *path)
+{
+	const struct gcs_config *c = &write_of(s)->gcs->config;
+
+	text_addf(&s->query, "/b/%s/o/", c->bucket);
+	text_encode(&s->query, c->prefix, strlen(c->prefix), false);
+	text_encode(&s->query, path, strlen(path), false);
+}
+
+static void address_upload(struct http_step *s, const char *type)
+{
+	const struct write *x = write_of(s);
+
+	text_addf(&s->query, "/upload/storage/v1/b/%s/o?uploadType=%s&name=",
+		  x->gcs->config.bucket, type);
+	text_encode(&s->query, x->key, strlen(x->key), false);
+}
+
+/* `size` is what the object must have. */
+static int take_version(struct write *x, const char *object, uint64_t size)
+{
+	struct ufs_write *w = x->http.w;
+	struct ufs_stat st;
+
+	if (!gcs_json_object(object, x->key, &st) || st.size != size)
+		return err_set(&w->err, -EIO,
+			       "its answer does not describe what was written");
+	w->version = st.version;
+	return 0;
+}
+
+/* ---- put ---- */
+
+/* Only the source of a copy can be missing, or have changed. */
+static int code_of_put(int code)
+{
+	return code == -ENOENT || code == ERR_CHANGED ? -EIO : code;
+}
+
+static void on_chunk_sent(struct http_step *s, int code)
+{
+	const struct http_call *c =
+		&container_of(s, struct step, http)->op.http.call;
+
+	if (!code && is_last(s->part))
+		code = take_version(write_of(s), s->answer.at,
+				    s->part->parts->size);
+	else if (!code && c->req.answer.status != CHUNK_TAKEN)
+		code = err_set(&s->write->w->err, -EIO,
+			       "the server has made the object of its first "
+			       "chunk alone");
+	http_step_end_part(s, code_of_put(code));
+}
+
+static void send_chunk(struct ufs_part *part)
+{
+	const struct write *x =
+		container_of(part->parts, struct write, http.parts);
+	const struct ufs_pull *bytes = &part->bytes;
+	struct http_step *s = http_step_for(part, x->session ? "PUT" : "POST",
+					    x->http.w->path);
+
+	if (x->session) {
+		text_add(&s->query, x->session);
+		http_step_add(s, "Content-Range",
+			      "bytes %" PRIu64 "-%" PRIu64 "/%" PRIu64,
+			      bytes->offset, bytes->offset + bytes->len - 1,
+			      part->parts->size);
+	} else {
+		address_upload(s, "media");
+	}
+	if (is_last(part))
+		http_step_publishes(s);
+	http_step_start(s, on_chunk_sent);
+}
+
+static void on_session_cancelled(struct http_step *s, int code ATTR_UNUSED)
+{
+	http_write_end(s->write, s->write->result);
+}
+
+static void on_chunks_ended(struct ufs_parts *parts, int code)
+{
+	struct write *x = container_of(parts, struct write, http.parts);
+	struct http_step *s;
+
+	if (!code || !x->session) {
+		http_write_end(&x->http, code);
+		return;
+	}
+	http_write_tidy(&x->http, code);
+	s = http_step_new(&x->http, "DELETE", x->http.w->path);
+	text_add(&s->query, x->session);
+	http_step_add(s, "Content-Length", "0");
+	http_step_start(s, on_session_cancelled);
+}
+
+static void send_chunks(struct write *x, uint64_t size)
+{
+	struct ufs_parts *parts = &x->http.parts;
+
+	parts->size = size;
+	parts->part_size = CHUNK_BYTES;
+	parts->width = 1;
+	parts->send = send_chunk;
+	parts->ended = on_chunks_ended;
+	ufs_parts_start(parts);
+}
+
+/* Whatever host it names, tokens and bytes go to the mount's endpoint. */
+static void on_session_begun(struct http_step *s, int code)
+{
+	const char *location = container_of(s, struct step, http)->location;
+	const char *path = code || !location
+				   ? NULL
+				   : strstr(url_path(location), "/upload/");
+	struct write *x = write_of(s);
+
+	if (!code && (!path || !strchr(path, '?')))
+		code = err_set(&x->http.w->err, -EIO,
+			       "its answer names no session");
+	if (code || !path) {
+		http_write_end(&x->http, code_of_put(code));
+		return;
+	}
+	x->session = mem_str(path);
+	send_chunks(x, x->http.w->stat.size);
+}
+
+static void gcs_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	struct write *x = write_new(u, w, done);
+	struct http_step *s;
+
+	if (!set_key(x, w->path, ""))
+		return;
+	if (w->stat.size <= WHOLE_BYTES) {
+		send_chunks(x, w->stat.size);
+		return;
+	}
+	s = http_step_new(&x->http, "POST", w->path);
+	address_upload(s, "resumable");
+	http_step_add(s, "Content-Type", "application/json");
+	http_step_add(s, "X-Upload-Content-Type", "application/octet-stream");
+	http_step_add(s, "X-Upload-Content-Length", "%" PRIu64, w->stat.size);
+	http_step_start(s, on_session_begun);
+}
+
+static void gcs_discard(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	http_write_end_soon(&write_new(u, w, done)->http, 0);
+}
+
+static void gcs_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	struct write *x = write_new(u, w, done);
+
+	if (!S_ISDIR(w->stat.mode) || !x->gcs->config.directory_markers ||
+	    !w->path[0])
+		http_write_end_soon(&x->http,
+				    err_set(&w->err, -EOPNOTSUPP,
+					    "the storage holds only files"));
+	else if (set_key(x, w->path, "/"))
+		send_chunks(x, 0);
+}
+
+static void gcs_set_attrs(struct ufs *u, struct ufs_write *w,
+			  ufs_written_fn done)
+{
+	struct write *x = write_new(u, w, done);
+
+	http_write_end_soon(
+		&x->http, err_set(&w->err, -EOPNOTSUPP,
+				  "the storage holds no owner, mode or time"));
+}
+
+/* ---- copy ---- */
+
+static void send_rewrite(struct write *x, const char *token);
+
+static void on_rewritten(struct http_step *s, int code)
+{
+	json_t *answer = code ? NULL : json_loads(s->answer.at, 0, NULL);
+	const char *token = gcs_json_text(answer, "rewriteToken");
+	char *object = json_dumps(json_object_get(answer, "resource"), 0);
+	struct write *x = write_of(s);
+
+	if (token && !json_is_true(json_object_get(answer, "done")))
+		send_rewrite(x, token);
+	else
+		http_write_end(&x->http,
+			       code ? code
+				    : take_version(x, object ? object : "",
+						   x->http.w->stat.size));
+	free(object);
+	json_decref(answer);
+}
+
+static void send_rewrite(struct write *x, const char *token)
+{
+	const struct ufs_write *w = x->http.w;
+	struct http_step *s = http_step_new(&x->http, "POST", w->path);
+
+	text_add(&s->query, "/storage/v1");
+	add_object(s, w->path);
+	text_add(&s->query, "/rewriteTo");
+	add_object(s, w->to);
+	text_add(&s->query, "?ifSourceGenerationMatch=");
+	text_encode(&s->query, w->stat.version.bytes, w->stat.version.len,
+		    false);
+	if (token) {
+		text_add(&s->query, "&rewriteToken=");
+		text_encode(&s->query, token, strlen(token), false);
+	}
+	http_step_add(s, "Content-Type", "application/json");
+	http_step_publishes(s);
+	http_step_start(s, on_rewritten);
+}
+
+static void gcs_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	struct write *x = write_new(u, w, done);
+
+	if (check_path(x, w->path, &w->err))
+		http_write_end_soon(&x->http, -ENOENT);
+	else if (set_key(x, w->to, ""))
+		send_rewrite(x, NULL);
+}
+
+/* ---- remove ---- */
+
+static void on_removed(struct http_step *s, int code)
+{
+	http_step_end_part(s, code == -ENOENT ? 0 : code);
+}
+
+static void remove_one(struct ufs_part *part)
+{
+	struct write *x = container_of(part->parts, struct write, http.parts);
+	const char *path = x->http.w->paths[part->index];
+	struct http_step *s;
+
+	if (check_path(x, path, NULL)) {
+		http_write_pass_over(part);
+		return;
+	}
+	s = http_step_for(part, "DELETE", path);
+	text_add(&s->query, "/storage/v1");
+	add_object(s, path);
+	text_add(&s->query,
+		 S_ISDIR(x->http.w->stat.mode) ? "%2F?alt=json" : "?alt=json");
+	http_step_publishes(s);
+	http_step_start(s, on_removed);
+}
+
+static void gcs_remove(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	http_write_each_path(&write_new(u, w, done)->http, remove_one);
+}
+
+const struct ufs_write_ops gcs_writes = {
+	.put = gcs_put,
+	.discard = gcs_discard,
+	.make = gcs_make,
+	.set_attrs = gcs_set_attrs,
+	.copy = gcs_copy,
+	.remove = gcs_remove,
+	.cancel = http_write_cancel,
+};

@@ -1,0 +1,601 @@
+/*
+ * Writes to HDFS.
+ *
+ * When all goes well: a put streams its file to a data node under a temporary
+ * name, sets its time, asks for its version, and renames it, which changes
+ * neither inode nor time.  Files belong to the mount's user, so they keep that
+ * user's permissions whatever their mode is to be.
+ *
+ * What can fail: any step of a put; then the temporary file is deleted.  A
+ * rename that is sent again may find its source gone: then the target's version
+ * tells whether the first one has done it.
+ */
+#include "ufs/hdfs/hdfs_write.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/mem.h"
+#include "base/time_ns.h"
+#include "ufs/hdfs/hdfs_op.h"
+#include "ufs/http/http_feed.h"
+#include "ufs/ufs_temporary.h"
+
+enum { MAX_PATH = 8000, TIDY_MS = 50, MAX_TIDYINGS = 6 /* 3 s in all */ };
+
+struct write {
+	struct http_write http;
+	struct hdfs_session *session;
+	const char *from, *to; /* of the rename */
+	char *own_path;        /* the temporary file, or the parent of `to` */
+	struct ufs_stat found; /* what `from` is */
+
+	/* of a put */
+	bool puts;
+	struct http_feed feed;
+	struct step *creating; /* while that step is under way */
+	int code;              /* of that step */
+	bool hung_up;          /* A data node had it, and has not answered. */
+	struct timer tidy;
+	unsigned tidyings;
+};
+
+struct step {
+	struct http_step http;
+	enum hdfs_verb verb;
+	struct hdfs_call call;
+	struct ufs_req stat; /* in place of the call, for HDFS_STATUS */
+};
+
+static struct write *write_of(const struct http_step *s)
+{
+	return container_of(s->write, struct write, http);
+}
+
+static struct step *step_of(struct http_step *s)
+{
+	return container_of(s, struct step, http);
+}
+
+/* ---- steps ---- */
+
+static char *whole_path(const struct write *x, const char *path)
+{
+	const char *root = x->session->config.root;
+
+	return root[0] && !path[0] ? mem_str(root)
+				   : mem_printf("%s/%s", root, path);
+}
+
+static void on_call(struct hdfs_call *c, int rv)
+{
+	http_step_end(&container_of(c, struct step, call)->http, rv,
+		      &c->http.err);
+}
+
+static void on_stat(struct ufs_req *req, ssize_t rv)
+{
+	http_step_end(&container_of(req, struct step, stat)->http, (int)rv,
+		      &req->err);
+}
+
+static void step_start(struct http_step *http)
+{
+	struct write *x = write_of(http);
+	struct step *s = step_of(http);
+	char *path = whole_path(x, http->path);
+	const struct hdfs_question q = { s->verb, path, .step = http };
+
+	s->stat.path = http->path;
+	if (s->verb == HDFS_STATUS)
+		hdfs_stat_any(x->http.ufs, &s->stat, on_stat);
+	else
+		hdfs_call_start(&s->call, x->session, &q, on_call);
+	free(path);
+}
+
+static void step_cancel(struct http_step *http)
+{
+	struct step *s = step_of(http);
+
+	if (s->verb == HDFS_STATUS)
+		hdfs_op_cancel(http->write->ufs, &s->stat);
+	else
+		hdfs_call_cancel(&s->call);
+}
+
+static void step_close(struct http_step *http)
+{
+	if (step_of(http)->verb != HDFS_STATUS)
+		hdfs_call_close(&step_of(http)->call);
+}
+
+static void write_close(struct http_write *http)
+{
+	struct write *x = container_of(http, struct write, http);
+
+	http_feed_close(&x->feed);
+	free(x->own_path);
+}
+
+static struct write *write_new(struct ufs *u, struct ufs_write *w,
+			       ufs_written_fn done)
+{
+	static const struct http_write_ops ops = {
+		.write_size = sizeof(struct write),
+		.step_size = sizeof(struct step),
+		.start = step_start,
+		.cancel = step_cancel,
+		.close_step = step_close,
+		.close = write_close,
+	};
+	struct hdfs_session *s = container_of(u, struct hdfs_session, ufs);
+	struct write *x = http_write_new(&ops, u, w, done, s->storage.uri);
+
+	x->session = s;
+	return x;
+}
+
+/* What is done to a temporary file changes nothing that others see. */
+static struct http_step *step_new(struct write *x, enum hdfs_verb verb,
+				  const char *path)
+{
+	struct step *s = http_step_new(
+		&x->http, verb == HDFS_DELETE ? "DELETE" : "PUT", path);
+
+	s->verb = verb;
+	if (verb == HDFS_RENAME || !ufs_is_temporary(path))
+		http_step_publishes(&s->http);
+	return &s->http;
+}
+
+static void ask(struct write *x, enum hdfs_verb verb, const char *path,
+		http_step_fn then)
+{
+	http_step_start(step_new(x, verb, path), then);
+}
+
+static int check_path(const char *path, struct err *err)
+{
+	if (strchr(path, ':'))
+		return err_set(err, -EILSEQ,
+			       "HDFS takes no colon in a name; rename it");
+	return http_check_key(path, MAX_PATH, err);
+}
+
+static int check_new_path(const char *path, struct err *err)
+{
+	return ufs_refuse_temporary(path, err) ? -EINVAL
+					       : check_path(path, err);
+}
+
+static void add_permission(struct http_step *s)
+{
+	const struct ufs_stat *st = &s->write->w->stat;
+	const uint32_t ours = S_ISDIR(st->mode) ? S_IRWXU : S_IRUSR | S_IWUSR;
+
+	if (st->uid != UINT32_MAX)
+		text_addf(&s->query, "&permission=%" PRIo32,
+			  (st->mode & 01777) | ours);
+}
+
+static void set_time(struct write *x, const char *path, http_step_fn then)
+{
+	struct http_step *s = step_new(x, HDFS_SETTIMES, path);
+	const uint64_t ms = x->http.w->stat.mtime_ns / TIME_NS_MS;
+
+	/* Without a time it changes none. */
+	if (ms)
+		text_addf(&s->query, "&modificationtime=%" PRIu64, ms);
+	http_step_start(s, then);
+}
+
+static bool said_no(struct http_step *s)
+{
+	return json_is_false(
+		json_object_get(step_of(s)->call.document, "boolean"));
+}
+
+static void on_tidied(struct http_step *s, int code);
+
+static void on_tidy_due(struct timer *t)
+{
+	struct write *x = container_of(t, struct write, tidy);
+
+	ask(x, HDFS_DELETE, x->own_path, on_tidied);
+}
+
+/* A data node that we have hung up on may make the file only now. */
+static void on_tidied(struct http_step *s, int code)
+{
+	struct write *x = write_of(s);
+
+	if (!code && x->hung_up && x->tidyings < MAX_TIDYINGS && said_no(s))
+		loop_timer_start(x->http.ufs->env.loop, &x->tidy,
+				 TIDY_MS << x->tidyings++, on_tidy_due);
+	else
+		http_write_end(&x->http, x->http.result);
+}
+
+static void finish(struct write *x, int code)
+{
+	if (!code || !x->puts) {
+		http_write_end(&x->http, code);
+		return;
+	}
+	/* Only the source of a rename can be missing. */
+	http_write_tidy(&x->http, code == -ENOENT ? -EIO : code);
+	ask(x, HDFS_DELETE, x->own_path, on_tidied);
+}
+
+/* ---- rename ---- */
+
+static void renamed(struct write *x)
+{
+	x->http.w->version = x->found.version;
+	if (!x->puts)
+		x->http.w->was = x->found.version;
+	finish(x, 0);
+}
+
+static void on_target_seen(struct http_step *s, int code)
+{
+	const struct ufs_stat *st = &step_of(s)->stat.stat;
+	struct write *x = write_of(s);
+
+	if (!code && st->mode == x->found.mode &&
+	    ufs_version_equal(&st->version, &x->found.version))
+		renamed(x);
+	else if (code && code != -ENOENT)
+		finish(x, code);
+	else
+		finish(x, err_set(&x->http.w->err, -EIO,
+				  "it was moved or removed by somebody else"));
+}
+
+static void on_renamed(struct http_step *s, int code)
+{
+	struct write *x = write_of(s);
+
+	/* A gateway ignores renameoptions, and answers by a boolean. */
+	if (!code && said_no(s))
+		code = err_set(
+			&x->http.w->err, -EIO,
+			"the server does not rename it: a gateway (HttpFS) "
+			"cannot replace files; mount the name node");
+	if (code == -ENOENT && s->upload.unsure)
+		ask(x, HDFS_STATUS, x->to, on_target_seen);
+	else if (code == -EISDIR && S_ISDIR(x->found.mode))
+		finish(x, -ENOTDIR);
+	else if (code) /* What is missing may be the directory of the target. */
+		finish(x, code == -ENOENT ? -EIO : code);
+	else
+		renamed(x);
+}
+
+static void send_rename(struct write *x)
+{
+	struct http_step *s = step_new(x, HDFS_RENAME, x->from);
+	char *to = whole_path(x, x->to);
+
+	text_add(&s->query, "&renameoptions=OVERWRITE&destination=");
+	text_encode(&s->query, to, strlen(to), false);
+	free(to);
+	http_step_start(s, on_renamed);
+}
+
+static void on_parent_made(struct http_step *s, int code)
+{
+	if (code)
+		finish(write_of(s), code);
+	else
+		send_rename(write_of(s));
+}
+
+static void on_source_seen(struct http_step *s, int code)
+{
+	struct write *x = write_of(s);
+	const char *slash = strrchr(x->to, '/');
+	const size_t parent = slash ? (size_t)(slash - x->to) : 0;
+
+	x->found = step_of(s)->stat.stat;
+	if (!code && x->puts && x->found.size != x->http.w->stat.size)
+		code = err_set(&x->http.w->err, -EIO,
+			       "%" PRIu64 " of its %" PRIu64
+			       " bytes have arrived",
+			       x->found.size, x->http.w->stat.size);
+	if (code) {
+		finish(x, code);
+	} else if (!slash || strncmp(x->from, x->to, parent + 1) == 0) {
+		send_rename(x);
+	} else {
+		x->own_path = mem_strn(x->to, parent);
+		ask(x, HDFS_MKDIRS, x->own_path, on_parent_made);
+	}
+}
+
+static void hdfs_rename(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	struct write *x = write_new(u, w, done);
+	int rv = check_new_path(w->to, &w->err);
+
+	x->from = w->path;
+	x->to = w->to;
+	if (!rv && check_path(w->path, &w->err))
+		rv = -ENOENT;
+	if (rv)
+		http_write_end_soon(&x->http, rv);
+	else
+		ask(x, HDFS_STATUS, x->from, on_source_seen);
+}
+
+/* ---- put ---- */
+
+static void on_dated(struct http_step *s, int code)
+{
+	if (code)
+		finish(write_of(s), code);
+	else
+		ask(write_of(s), HDFS_STATUS, s->path, on_source_seen);
+}
+
+/* The request has ended, and so has the last pull. */
+static void after_sending(struct write *x)
+{
+	if (x->feed.code)
+		finish(x, err_set(&x->http.w->err, x->feed.code,
+				  "get its bytes to write them: %s",
+				  err_text(x->feed.code)));
+	else if (x->code)
+		finish(x, x->code);
+	else
+		set_time(x, x->own_path, on_dated);
+}
+
+static void on_created(struct http_step *s, int code)
+{
+	const struct hdfs_call *call = &step_of(s)->call;
+	struct write *x = write_of(s);
+
+	x->creating = NULL;
+	x->code = code;
+	x->hung_up = code && call->http.redirects &&
+		     call->http.req.answer.status < 200;
+	if (http_feed_is_idle(&x->feed))
+		after_sending(x);
+}
+
+static void on_fed(struct http_feed *f)
+{
+	struct write *x = container_of(f, struct write, feed);
+
+	if (!x->creating && http_feed_is_idle(f))
+		after_sending(x);
+	else if (x->creating && f->code)
+		hdfs_call_cancel(&x->creating->call);
+	else if (x->creating)
+		http_resume(&x->creating->call.http.req);
+}
+
+static size_t fill(struct http_upload *u, uint64_t offset, void *buf,
+		   size_t len)
+{
+	struct write *x = write_of(container_of(u, struct http_step, upload));
+
+	return http_feed_fill(&x->feed, offset, buf, len);
+}
+
+static void hdfs_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	struct write *x = write_new(u, w, done);
+	const int rv = check_new_path(w->path, &w->err);
+	struct http_step *s;
+
+	if (rv) {
+		http_write_end_soon(&x->http, rv);
+		return;
+	}
+	x->puts = true;
+	x->from = x->own_path = ufs_temporary_path(w->path, w->tag);
+	x->to = w->path;
+	x->feed = (struct http_feed){ w, u->env.loop, .changed = on_fed };
+	s = step_new(x, HDFS_CREATE, x->own_path);
+	text_add(&s->query, "&overwrite=true");
+	add_permission(s);
+	s->upload.len = w->stat.size;
+	s->upload.fill = fill;
+	x->creating = step_of(s);
+	http_step_start(s, on_created);
+}
+
+/* ---- directories and attributes ---- */
+
+static void on_attrs_seen(struct http_step *s, int code)
+{
+	const struct ufs_stat *st = &step_of(s)->stat.stat;
+	struct ufs_write *w = s->write->w;
+	struct hdfs_version was, is;
+
+	/* If it was replaced meanwhile, it is to look replaced. */
+	w->version = w->was;
+	if (!code && hdfs_version_parse(&w->was, &was) &&
+	    hdfs_version_parse(&st->version, &is) && was.inode == is.inode &&
+	    was.length == is.length)
+		w->version = st->version;
+	http_write_end(s->write, code);
+}
+
+/* What belongs to another user keeps the attributes that it has. */
+static bool went_well(struct http_step *s, int code)
+{
+	if (!code || step_of(s)->call.refusal == HDFS_DENIED)
+		return true;
+	http_write_end(s->write, code);
+	return false;
+}
+
+static void on_time_set(struct http_step *s, int code)
+{
+	if (!went_well(s, code))
+		return;
+	if (S_ISDIR(s->write->w->stat.mode))
+		http_write_end(s->write, 0);
+	else
+		ask(write_of(s), HDFS_STATUS, s->path, on_attrs_seen);
+}
+
+static void on_permission_set(struct http_step *s, int code)
+{
+	if (went_well(s, code))
+		set_time(write_of(s), s->path, on_time_set);
+}
+
+static void give_attrs(struct write *x)
+{
+	struct http_step *s;
+
+	if (x->http.w->stat.uid == UINT32_MAX) {
+		set_time(x, x->http.w->path, on_time_set);
+		return;
+	}
+	s = step_new(x, HDFS_SETPERMISSION, x->http.w->path);
+	add_permission(s);
+	http_step_start(s, on_permission_set);
+}
+
+static void on_seen_before(struct http_step *s, int code)
+{
+	const struct ufs_stat *st = &step_of(s)->stat.stat;
+	struct ufs_write *w = s->write->w;
+
+	if (!code && (st->mode ^ w->stat.mode) & S_IFMT)
+		code = err_set(&w->err, -ENOENT,
+			       "something of another kind has its name");
+	w->was = st->version;
+	if (code)
+		http_write_end(s->write, code);
+	else
+		give_attrs(write_of(s));
+}
+
+static void hdfs_set_attrs(struct ufs *u, struct ufs_write *w,
+			   ufs_written_fn done)
+{
+	struct write *x = write_new(u, w, done);
+
+	if (S_ISLNK(w->stat.mode))
+		http_write_end_soon(&x->http,
+				    err_set(&w->err, -EOPNOTSUPP,
+					    "a link has no attributes"));
+	else if (check_path(w->path, &w->err))
+		http_write_end_soon(&x->http, -ENOENT);
+	else
+		ask(x, HDFS_STATUS, w->path, on_seen_before);
+}
+
+static void on_made(struct http_step *s, int code)
+{
+	if (code || s->write->w->stat.uid == UINT32_MAX)
+		http_write_end(s->write, code);
+	else
+		give_attrs(write_of(s));
+}
+
+static void hdfs_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	struct write *x = write_new(u, w, done);
+	const int rv =
+		S_ISDIR(w->stat.mode)
+			? check_new_path(w->path, &w->err)
+			: err_set(&w->err, -EOPNOTSUPP,
+				  "HDFS holds only files and directories");
+	struct http_step *s;
+
+	if (rv) {
+		http_write_end_soon(&x->http, rv);
+		return;
+	}
+	s = step_new(x, HDFS_MKDIRS, w->path);
+	add_permission(s);
+	http_step_start(s, on_made);
+}
+
+/* ---- remove ---- */
+
+static int code_of_removal(int code)
+{
+	return code == -ENOENT || code == -ENOTDIR || code == -ENOTEMPTY ? 0
+									 : code;
+}
+
+static void on_removed(struct http_step *s, int code)
+{
+	http_step_end_part(s, code_of_removal(code));
+}
+
+static void ask_for_part(struct ufs_part *part, enum hdfs_verb verb,
+			 http_step_fn then)
+{
+	struct write *x = container_of(part->parts, struct write, http.parts);
+	struct http_step *s = step_new(x, verb, x->http.w->paths[part->index]);
+
+	s->part = part;
+	http_step_start(s, then);
+}
+
+/* DELETE would take a file of that name as well. */
+static void on_directory_seen(struct http_step *s, int code)
+{
+	if (!code && S_ISDIR(step_of(s)->stat.stat.mode))
+		ask_for_part(s->part, HDFS_DELETE, on_removed);
+	else
+		on_removed(s, code);
+}
+
+static void remove_one(struct ufs_part *part)
+{
+	const struct ufs_write *w = part->parts->w;
+	const char *path = w->paths[part->index];
+
+	if (!path[0] || check_path(path, NULL))
+		http_write_pass_over(part);
+	else if (S_ISDIR(w->stat.mode))
+		ask_for_part(part, HDFS_STATUS, on_directory_seen);
+	else
+		ask_for_part(part, HDFS_DELETE, on_removed);
+}
+
+static void hdfs_remove(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	http_write_each_path(&write_new(u, w, done)->http, remove_one);
+}
+
+static void on_discarded(struct http_step *s, int code)
+{
+	http_write_end(s->write, code_of_removal(code));
+}
+
+static void hdfs_discard(struct ufs *u, struct ufs_write *w,
+			 ufs_written_fn done)
+{
+	struct write *x = write_new(u, w, done);
+
+	x->own_path = ufs_temporary_path(w->path, w->tag);
+	if (check_path(x->own_path, NULL))
+		http_write_end_soon(&x->http, 0);
+	else
+		ask(x, HDFS_DELETE, x->own_path, on_discarded);
+}
+
+const struct ufs_write_ops hdfs_writes = {
+	.put = hdfs_put,
+	.discard = hdfs_discard,
+	.make = hdfs_make,
+	.set_attrs = hdfs_set_attrs,
+	.rename = hdfs_rename,
+	.remove = hdfs_remove,
+	.cancel = http_write_cancel,
+};

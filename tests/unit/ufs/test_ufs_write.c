@@ -1,0 +1,488 @@
+/* What servers say to writes that ours (test_storages_write.py) do not. */
+
+#include "lib/test.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/mem.h"
+#include "lib/http_fake.h"
+#include "runtime/loop_uv.h"
+#include "ufs/ufs_parts.h"
+
+#define MIB (UINT64_C(1) << 20)
+
+#define BEGUN                                                       \
+	"<InitiateMultipartUploadResult><UploadId>u+1</UploadId></" \
+	"InitiateMultipartUploadResult>"
+#define COMPLETED                                               \
+	"<CompleteMultipartUploadResult><ETag>\"e-2\"</ETag></" \
+	"CompleteMultipartUploadResult>"
+#define ERROR(code) "<Error><Code>" code "</Code></Error>"
+#define UPLOADS(them) \
+	"<ListMultipartUploadsResult>" them "</ListMultipartUploadsResult>"
+#define UPLOAD(id, who)                                                      \
+	"<Upload><Key>k</Key><UploadId>" id "</UploadId><Initiator><ID>" who \
+	"</ID></Initiator></Upload>"
+#define OBJECT(name, size) \
+	"{\"name\":\"" name "\",\"size\":\"" size "\",\"generation\":\"77\"}"
+#define STATUS(id)                                         \
+	"{\"FileStatus\":{\"type\":\"FILE\",\"length\":5," \
+	"\"modificationTime\":9,\"fileId\":" id "}}"
+#define EXCEPTION(name)                                                        \
+	"{\"RemoteException\":{\"exception\":\"" name "\",\"message\":\"it\"}" \
+	"}"
+
+static struct fixture {
+	struct ufs_env env;
+	struct http_fake *server;
+	char endpoint[64];
+	struct ufs *ufs;
+	const struct ufs_write_ops *ops;
+	struct ufs_write w;
+	int code;
+	unsigned may; /* so many times it may publish */
+} f;
+
+static void pull(struct ufs_write *w ATTR_UNUSED, struct ufs_pull *p)
+{
+	memset(p->buf, 'x', p->len);
+	p->done(p, 0);
+}
+
+static bool may_publish(struct ufs_write *w ATTR_UNUSED)
+{
+	return f.may && f.may--;
+}
+
+static int setup(void **state ATTR_UNUSED)
+{
+	static const char *const paths[] = { "a&b", "c" };
+
+	signal(SIGPIPE, SIG_IGN);
+	f = (struct fixture){ .may = 1000 };
+	f.env.loop = loop_uv_new();
+	f.server = http_fake_new(f.env.loop);
+	snprintf(f.endpoint, sizeof(f.endpoint), "http://127.0.0.1:%d",
+		 http_fake_port(f.server));
+	f.w = (struct ufs_write){
+		.path = "k",
+		.to = "t",
+		.paths = paths,
+		.n_paths = 2,
+		.stat = { .size = 5,
+			  .mode = S_IFREG,
+			  .uid = UINT32_MAX,
+			  .version = { 1, "7" } },
+		.pull = pull,
+		.may_publish = may_publish,
+	};
+	return 0;
+}
+
+static int teardown(void **state ATTR_UNUSED)
+{
+	if (f.ufs)
+		f.ufs->ops->close(f.ufs);
+	http_fake_free(f.server);
+	loop_uv_free(f.env.loop);
+	return 0;
+}
+
+static void open_with(const char *uri, const struct ufs_option *options)
+{
+	f.env.options = options;
+	for (f.env.n_options = 0; options[f.env.n_options].key;)
+		f.env.n_options++;
+	assert_int_equal(ufs_open(&f.ufs, &f.env, uri, NULL), 0);
+	f.ops = f.ufs->ops->write;
+}
+
+static void open_s3(const char *key, const char *value)
+{
+	open_with("s3://bucket",
+		  (struct ufs_option[]){ { "s3.endpoint", f.endpoint },
+					 { "aws.accessKeyId", "id" },
+					 { "aws.secretKey", "secret" },
+					 { "s3.attempts", "2" },
+					 { "s3.requester-pays", "true" },
+					 { key, value },
+					 { 0 } });
+}
+
+static void open_gcs(void)
+{
+	open_with("gs://bucket",
+		  (struct ufs_option[]){ { "gs.endpoint", f.endpoint },
+					 { "gs.anonymous", "true" },
+					 { 0 } });
+}
+
+static void open_azure(void)
+{
+	open_with("abfs://box@lake.dfs.localhost",
+		  (struct ufs_option[]){ { "azure.endpoint", f.endpoint },
+					 { "azure.sas", "sv=1&sig=s" },
+					 { 0 } });
+}
+
+static void open_hdfs(void)
+{
+	char *uri = mem_printf("webhdfs%s/d", f.endpoint + strlen("http"));
+
+	open_with(uri, (struct ufs_option[]){ { "hdfs.user", "u" }, { 0 } });
+	free(uri);
+}
+
+static void answer(int status, const char *fields, const char *body)
+{
+	char *raw =
+		mem_printf("HTTP/1.1 %d X\r\nContent-Length: %zu\r\n%s\r\n%s",
+			   status, strlen(body), fields, body);
+
+	http_fake_answer(f.server, raw, false);
+	free(raw);
+}
+
+/* The request arrives, and its answer breaks off. */
+static void lose_answer(void)
+{
+	http_fake_answer(f.server,
+			 "HTTP/1.1 200 X\r\nContent-Length: 9\r\n\r\n", true);
+}
+
+static void on_written(struct ufs_write *w ATTR_UNUSED, int code)
+{
+	f.code = code;
+	loop_uv_stop(f.env.loop);
+}
+
+static int run(ufs_write_fn op)
+{
+	f.code = 1;
+	op(f.ufs, &f.w, on_written);
+	assert_int_equal(f.code, 1);
+	loop_uv_run(f.env.loop);
+	return f.code;
+}
+
+static bool was_sent(const char *text)
+{
+	return strstr(http_fake_all(f.server), text);
+}
+
+static void assert_version(const char *version)
+{
+	assert_int_equal(f.w.version.len, strlen(version));
+	assert_memory_equal(f.w.version.bytes, version, strlen(version));
+}
+
+static void parts_reach_the_longest_file(void **state ATTR_UNUSED)
+{
+	const uint64_t size = UINT64_C(1) << 42;
+
+	assert_int_equal(ufs_part_size(80000 * MIB, 8 * MIB, 10000), 8 * MIB);
+	assert_int_equal(ufs_part_size(80000 * MIB + 1, 8 * MIB, 10000),
+			 9 * MIB);
+	assert_int_equal(ufs_part_size(size, 8 * MIB, 10000), 420 * MIB);
+	assert_int_equal(ufs_part_size(size, 8 * MIB, 50000), 84 * MIB);
+}
+
+/* ---- S3 ---- */
+
+static void a_put_has_a_checksum_and_its_options(void **state ATTR_UNUSED)
+{
+	open_s3("s3.kms-key", "alias/k");
+	answer(400, "", ERROR("BadDigest"));
+	answer(200, "ETag: \"e\"\r\n", "");
+	assert_int_equal(run(f.ops->put), 0);
+	assert_version("e");
+	assert_false(f.w.unsure);
+	assert_true(was_sent("Content-MD5: +w4ix5rHVnnpiB5roYOzVA==\r\n"));
+	assert_true(was_sent("x-amz-server-side-encryption: aws:kms\r\n"));
+	assert_true(was_sent("-aws-kms-key-id: alias/k\r\n"));
+	assert_true(
+		was_sent("SignedHeaders=content-md5;host;x-amz-content-sha256;"
+			 "x-amz-date;x-amz-request-payer;x-amz-server-side"));
+	assert_true(was_sent("\r\n\r\nxxxxx"));
+}
+
+static void refusals_keep_their_errno(void **state ATTR_UNUSED)
+{
+	open_s3(NULL, NULL);
+	answer(403, "", ERROR("QuotaExceeded"));
+	assert_int_equal(run(f.ops->put), -EDQUOT);
+	answer(404, "", ERROR("NoSuchBucket"));
+	assert_int_equal(run(f.ops->copy), -EIO);
+	answer(403, "", ERROR("AccessDenied"));
+	assert_int_equal(run(f.ops->put), -EACCES);
+	assert_non_null(strstr(f.w.err.msg, "s3://bucket/k: 403 AccessDenied"));
+	assert_non_null(strstr(f.w.err.msg, "s3:PutObject"));
+	assert_false(f.w.unsure);
+}
+
+static void the_last_bytes_wait_for_permission(void **state ATTR_UNUSED)
+{
+	open_s3(NULL, NULL);
+	f.w.stat.size = MIB;
+	f.may = 1;
+	assert_int_equal(run(f.ops->put), -ECANCELED);
+	assert_int_equal(http_fake_requests(f.server), 0);
+	assert_false(f.w.unsure);
+}
+
+static void a_lost_answer_leaves_it_unsure(void **state ATTR_UNUSED)
+{
+	open_s3(NULL, NULL);
+	lose_answer();
+	f.may = 2;
+	assert_int_equal(run(f.ops->put), -ECANCELED);
+	assert_int_equal(http_fake_requests(f.server), 1);
+	assert_true(f.w.unsure);
+}
+
+static void answer_two_parts(void)
+{
+	f.w.stat.size = 9 * MIB;
+	answer(200, "", BEGUN);
+	answer(200, "ETag: \"00112233445566778899aabbccddeeff\"\r\n", "");
+	answer(200, "ETag: \"00112233445566778899aabbccddeeff\"\r\n", "");
+}
+
+static void a_completion_may_fail_inside_a_200(void **state ATTR_UNUSED)
+{
+	open_s3(NULL, NULL);
+	answer_two_parts();
+	answer(200, "", "  \n" ERROR("InternalError"));
+	answer(200, "", " \n<?xml version=\"1.0\"?>" COMPLETED);
+	assert_int_equal(run(f.ops->put), 0);
+	assert_version("e-2");
+	assert_false(was_sent("DELETE"));
+
+	answer_two_parts();
+	answer(200, "", ERROR("InvalidPart"));
+	answer(204, "", "");
+	assert_int_equal(run(f.ops->put), -EIO);
+	assert_non_null(strstr(f.w.err.msg, "InvalidPart"));
+	assert_true(was_sent("DELETE /bucket/k?uploadId=u%2B1 "));
+}
+
+static void lose_completion(const char *etag)
+{
+	char *head = mem_printf("HTTP/1.1 200 X\r\nContent-Length: "
+				"9437184\r\nETag: \"%s\"\r\n\r\n",
+				etag);
+
+	answer_two_parts();
+	lose_answer();
+	answer(404, "", ERROR("NoSuchUpload"));
+	http_fake_answer(f.server, head, false);
+	free(head);
+}
+
+static void only_our_etag_proves_a_completion(void **state ATTR_UNUSED)
+{
+	open_s3(NULL, NULL);
+	lose_completion("99556f33a844eb186c38a2f61f5350d3-2");
+	assert_int_equal(run(f.ops->put), 0);
+	assert_version("99556f33a844eb186c38a2f61f5350d3-2");
+
+	lose_completion("00000000000000000000000000000000-2");
+	answer(404, "", ERROR("NoSuchUpload"));
+	assert_int_equal(run(f.ops->put), -EIO);
+	assert_true(f.w.unsure);
+}
+
+static void uploads_of_strangers_stay(void **state ATTR_UNUSED)
+{
+	open_s3(NULL, NULL);
+	answer(200, "", UPLOADS(UPLOAD("theirs", "other")));
+	answer(200, "", BEGUN);
+	answer(200, "",
+	       UPLOADS(UPLOAD("theirs", "arn:aws:sts::1:assumed-role/etl/a")
+			       UPLOAD("dead",
+				      "arn:aws:sts::1:assumed-role/cache/a")
+				       UPLOAD("u+1", "arn:aws:sts::1:assumed-"
+						     "role/cache/b")));
+	answer(204, "", "");
+	answer(204, "", "");
+	assert_int_equal(run(f.ops->discard), 0);
+	assert_true(was_sent("DELETE /bucket/k?uploadId=dead "));
+	assert_true(was_sent("DELETE /bucket/k?uploadId=u%2B1 "));
+	assert_false(was_sent("uploadId=theirs"));
+
+	answer(403, "", ERROR("AccessDenied"));
+	assert_int_equal(run(f.ops->discard), 0);
+}
+
+static void a_key_that_stays_fails_its_batch(void **state ATTR_UNUSED)
+{
+	open_s3("s3.max-requests", "1");
+	answer(200, "",
+	       "<DeleteResult><Error><Key>c</Key><Code>AccessDenied</Code></"
+	       "Error></DeleteResult>");
+	answer(204, "", "");
+	answer(403, "", ERROR("AccessDenied"));
+	assert_int_equal(run(f.ops->remove), -EACCES);
+	assert_true(was_sent("<Key>a&#38;b</Key>"));
+	assert_non_null(strstr(f.w.err.msg, "s3://bucket/c: 403"));
+}
+
+static void a_server_without_batches_is_asked_once(void **state ATTR_UNUSED)
+{
+	int i;
+
+	open_s3(NULL, NULL);
+	answer(501, "", ERROR("NotImplemented"));
+	for (i = 0; i < 4; i++)
+		answer(204, "", "");
+	assert_int_equal(run(f.ops->remove), 0);
+	assert_int_equal(run(f.ops->remove), 0);
+	assert_int_equal(http_fake_requests(f.server), 5);
+}
+
+static void a_copy_over_5_gib_goes_in_parts(void **state ATTR_UNUSED)
+{
+	int i;
+
+	open_s3(NULL, NULL);
+	f.w.stat.size = 5120 * MIB + 1;
+	http_fake_answer(f.server,
+			 "HTTP/1.1 200 X\r\nContent-Length: "
+			 "5368709121\r\nETag: \"7\"\r\n\r\n",
+			 false);
+	answer(200, "", BEGUN);
+	for (i = 0; i < 21; i++)
+		answer(200, "",
+		       "<CopyPartResult><ETag>p</ETag></CopyPartResult>");
+	answer(200, "", COMPLETED);
+	assert_int_equal(run(f.ops->copy), 0);
+	assert_true(was_sent("source-range: bytes=5368709120-5368709120\r\n"));
+	assert_true(was_sent("<PartNumber>21</PartNumber>"));
+}
+
+/* ---- the others ---- */
+
+static void a_chunk_that_was_cut_is_sent_again(void **state ATTR_UNUSED)
+{
+	open_gcs();
+	f.w.stat.size = 32 * MIB + 1;
+	answer(200, "Location: http://127.0.0.1:1/upload/it?upload_id=1\r\n",
+	       "");
+	answer(308, "Range: bytes=0-262143\r\n", "");
+	answer(308, "Range: bytes=0-33554431\r\n", "");
+	answer(200, "", OBJECT("k", "33554433"));
+	assert_int_equal(run(f.ops->put), 0);
+	assert_version("77");
+	assert_true(was_sent("PUT /upload/it?upload_id=1 "));
+	assert_non_null(
+		strstr(http_fake_head(f.server),
+		       "Content-Range: bytes 33554432-33554432/33554433\r\n"));
+}
+
+static void google_gets_the_checksum(void **state ATTR_UNUSED)
+{
+	open_gcs();
+	answer(200, "", OBJECT("k", "5"));
+	assert_int_equal(run(f.ops->put), 0);
+	assert_true(was_sent("X-Goog-Hash: crc32c=97N5Rg==\r\n"));
+}
+
+static void a_rewrite_goes_on_until_it_is_done(void **state ATTR_UNUSED)
+{
+	open_gcs();
+	answer(200, "", "{\"done\":false,\"rewriteToken\":\"a+\"}");
+	answer(200, "", "{\"done\":true,\"resource\":" OBJECT("t", "5") "}");
+	assert_int_equal(run(f.ops->copy), 0);
+	assert_version("77");
+	assert_true(was_sent("/o/k/rewriteTo/b/bucket/o/"
+			     "t?ifSourceGenerationMatch=7&rewriteToken=a%2B "));
+	answer(412, "", "");
+	assert_int_equal(run(f.ops->copy), ERR_CHANGED);
+}
+
+static void a_pending_copy_is_waited_for(void **state ATTR_UNUSED)
+{
+	open_azure();
+	answer(202, "ETag: \"1\"\r\nx-ms-copy-status: pending\r\n", "");
+	answer(200, "ETag: \"2\"\r\nx-ms-copy-status: success\r\n", "");
+	assert_int_equal(run(f.ops->copy), 0);
+	assert_version("2");
+	assert_true(was_sent("/box/k?sv=1&sig=s\r\n"));
+	answer(202, "ETag: \"1\"\r\nx-ms-copy-status: pending\r\n", "");
+	answer(200, "ETag: \"2\"\r\nx-ms-copy-status: failed\r\n", "");
+	assert_int_equal(run(f.ops->copy), -EIO);
+}
+
+static void a_hierarchical_directory_may_stay(void **state ATTR_UNUSED)
+{
+	open_azure();
+	f.w.n_paths = 1;
+	f.w.stat.mode = S_IFDIR;
+	answer(200, "x-ms-resource-type: directory\r\n", "");
+	answer(409, "x-ms-error-code: DirectoryIsNotEmpty\r\n", "");
+	assert_int_equal(run(f.ops->remove), 0);
+	f.w.path = "a./b";
+	assert_int_equal(run(f.ops->put), -EILSEQ);
+	assert_int_equal(http_fake_requests(f.server), 2);
+}
+
+static int rename_twice(const char *target)
+{
+	answer(200, "", STATUS("3"));
+	lose_answer();
+	answer(404, "", EXCEPTION("FileNotFoundException"));
+	answer(200, "", target);
+	return run(f.ops->rename);
+}
+
+static void the_target_tells_of_a_lost_rename(void **state ATTR_UNUSED)
+{
+	open_hdfs();
+	assert_int_equal(rename_twice(STATUS("3")), 0);
+	assert_version("3:9:5");
+	assert_int_equal(rename_twice(STATUS("4")), -EIO);
+}
+
+static void a_rename_that_says_false_has_failed(void **state ATTR_UNUSED)
+{
+	open_hdfs();
+	answer(200, "", STATUS("3"));
+	answer(200, "", "{\"boolean\":false}");
+	assert_int_equal(run(f.ops->rename), -EIO);
+	answer(200, "", STATUS("3"));
+	answer(403, "", EXCEPTION("NSQuotaExceededException"));
+	assert_int_equal(run(f.ops->rename), -EDQUOT);
+}
+
+#define WITH_SERVER(t) cmocka_unit_test_setup_teardown(t, setup, teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		WITH_SERVER(parts_reach_the_longest_file),
+		WITH_SERVER(a_put_has_a_checksum_and_its_options),
+		WITH_SERVER(refusals_keep_their_errno),
+		WITH_SERVER(the_last_bytes_wait_for_permission),
+		WITH_SERVER(a_lost_answer_leaves_it_unsure),
+		WITH_SERVER(a_completion_may_fail_inside_a_200),
+		WITH_SERVER(only_our_etag_proves_a_completion),
+		WITH_SERVER(uploads_of_strangers_stay),
+		WITH_SERVER(a_key_that_stays_fails_its_batch),
+		WITH_SERVER(a_server_without_batches_is_asked_once),
+		WITH_SERVER(a_copy_over_5_gib_goes_in_parts),
+		WITH_SERVER(a_chunk_that_was_cut_is_sent_again),
+		WITH_SERVER(google_gets_the_checksum),
+		WITH_SERVER(a_rewrite_goes_on_until_it_is_done),
+		WITH_SERVER(a_pending_copy_is_waited_for),
+		WITH_SERVER(a_hierarchical_directory_may_stay),
+		WITH_SERVER(the_target_tells_of_a_lost_rename),
+		WITH_SERVER(a_rename_that_says_false_has_failed),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
