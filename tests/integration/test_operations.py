@@ -267,8 +267,9 @@ def a_full_disk(site):
 def write_result(site, *how):
     site.cluster.fs("updateMount", "--writable", "--no-check", "/pictures",
                     env=site.env())
-    site.cluster.fs("copyFromLocal", *how, os.path.join(site.top, site.names[0]),
-                    "/pictures/result", env=site.env())
+    site.cluster.fs("copyFromLocal", *how,
+                    os.path.join(site.top, site.names[0]), "/pictures/result",
+                    env=site.env())
 
 
 def a_bucket_that_takes_nothing(site):

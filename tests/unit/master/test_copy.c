@@ -160,28 +160,48 @@ static void a_draft_that_takes_long_is_kept_open(void **state ATTR_UNUSED)
 	release(&f.workers[0]);
 }
 
-/* Wherever the master crashes, all is moved once, and nothing else is left. */
-static void a_move_goes_on_after_any_crash(void **state ATTR_UNUSED)
+/* The master ends after one more write of its journal in each round, until the
+ * job is over by then.  All is moved, and nothing else is left. */
+static void move_with_ends(void (*end)(struct sim_master *s))
 {
 	const char *const places[] = { "/one", "/other" };
-	unsigned round, ms = 0;
+	const unsigned write_ms = 10;
+	unsigned round, again;
+	bool over = false;
 	uint64_t job;
 
 	worker_register(0);
 	wait_for(copy(COPY_JOB, "/data/1", places[0]));
-	for (round = 0; round < 16; round++, ms += 1 + ms / 3) {
+	sim_disk_delay(f.master.disk, write_ms);
+	for (round = 0; !over; round++) {
 		job = copy(MOVE_JOB, places[round % 2], places[!(round % 2)]);
-		sim_run(f.loop, ms);
-		sim_master_crash(&f.master);
+		sim_run(f.loop, round * write_ms);
+		look_at(job);
+		over = strcmp(f.state, "running") != 0;
+		again = FILES / 3 - (unsigned)f.done;
+		end(&f.master);
+		f.workers[0].drafts = 0;
 		sim_master_start(&f.master);
 		sim_run(f.loop, 2000);
 		worker_register(0);
 		wait_for(job);
 		assert_string_equal(f.error, "");
+		assert_in_range(f.workers[0].drafts, 0, again);
 		assert_int_equal(written(places[round % 2]), -ENOENT);
 		assert_int_equal(written(places[!(round % 2)]), FILES / 3);
 		assert_int_equal(entries("/"), 2);
 	}
+	assert_true(round > 6);
+}
+
+static void a_move_goes_on_after_any_crash(void **state ATTR_UNUSED)
+{
+	move_with_ends(sim_master_crash);
+}
+
+static void a_move_goes_on_after_any_stop(void **state ATTR_UNUSED)
+{
+	move_with_ends(sim_master_stop);
 }
 
 TEST_MAIN(TEST_WITH(workers_copy_each_file_by_one_call),
@@ -190,4 +210,5 @@ TEST_MAIN(TEST_WITH(workers_copy_each_file_by_one_call),
 	  TEST_WITH(another_worker_is_asked_after_one_has_failed),
 	  TEST_WITH(a_source_whose_copy_fails_stays),
 	  TEST_WITH(a_draft_that_takes_long_is_kept_open),
-	  TEST_WITH(a_move_goes_on_after_any_crash))
+	  TEST_WITH(a_move_goes_on_after_any_crash),
+	  TEST_WITH(a_move_goes_on_after_any_stop))
