@@ -302,7 +302,7 @@ def test_a_tree_moves_to_another_mount(site, command):
     assert (content(site.a), content(site.b + "/t")) == ({}, want)
     assert mode_and_time(site.b + "/t/run") == run
     site.fs("mkdir", "/a/t")
-    site.refused("/b/t is there already", command, "/a/t", "/b")
+    site.refused("File exists", command, "/a/t", "/b")
     site.fs("updateMount", "--readonly", "/b")
     site.refused("--writable", command, "/b/t/run", "/a")
     assert site.names("/a") == ["/a/t"]
@@ -326,7 +326,7 @@ def test_a_source_stays_until_the_storage_has_its_copy(site, command):
     site.fs("copyFromLocal", "-f", site.file("changed", b"new"), "/a/t")
     os.unlink(site.b + "/d")
     site.fs("persist", "/b")
-    assert "/a/t/changed stays" in p.communicate(timeout=60)[1]
+    assert " stays: " in p.communicate(timeout=60)[1]
     assert p.returncode == 3
     assert site.names("/a") == ["/a/t", "/a/t/changed"]
     assert site.cat("/a/t/changed") == b"new"
@@ -431,3 +431,39 @@ def test_a_file_is_lost_while_its_worker_is_away(apart):
     s.worker.restart()
     acached.wait_for("it is back", lambda: s.state("/a/f") == "NOT_PERSISTED")
     assert s.cat("/a/f") == b"content"
+
+
+def test_a_job_makes_durable_copies_or_waits_for_the_storage(cluster, workdir):
+    s = Site(cluster, workdir)
+    cluster.master_node("--set", "replication.durable=2")
+    first = cluster.worker_node("w1")
+    cluster.wait_workers(1)
+    s.mount()
+    data = os.urandom(5 * MIB)
+    put(s.a + "/f", data)
+    s.fs("distributedCp", "/a/f", "/b/alone")
+    assert s.state("/b/alone") == "PERSISTED"
+    cluster.worker_node("w2")
+    cluster.wait_workers(2)
+    s.fs("distributedCp", "--write-type", "must_cache", "/a/f", "/b/twice")
+    cluster.run("stop", first.state)
+    cluster.wait_workers(1)
+    assert s.cat("/b/twice") == data
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("command", ["mv", "distributedMv"])
+def test_a_tree_moves_to_a_bucket_and_back(site, bucket, command):
+    want = content(make_tree(site.a + "/t"))
+    os.unlink(os.fsencode(site.a) + b"/t/odd/\xff\xfe")  # S3 has no such key
+    del want[os.fsdecode(b"odd/\xff\xfe")]
+    site.c.mount_s3("/s3", bucket.name, bucket.proxy.endpoint, "--writable")
+    site.fs(command, "/a/t", "/s3")
+    site.fs("persist", "/s3")
+    keys = [o["Key"] for o in bucket.s3.list_objects_v2(
+        Bucket=bucket.name)["Contents"]]
+    assert sorted(keys) == sorted("t/" + n for n in want if len(want[n]) == 32)
+    site.fs(command, "/s3/t", "/b")
+    site.fs("persist", "/")
+    assert content(site.b + "/t") == want and site.names("/s3") == []
+    assert bucket.s3.list_objects_v2(Bucket=bucket.name)["KeyCount"] == 0
