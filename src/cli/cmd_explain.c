@@ -127,6 +127,13 @@ static void explain_json(struct place *p, const struct explain_reply *r)
 			  "blocks", blocks, "copies", TEXT_JSON(r->copies)));
 }
 
+/* What is not persisted lies beside the cache of who holds it. */
+static bool keeps_written(const struct place *p, const struct explain_reply *r)
+{
+	return p->persistence != PERSISTED && holds(p, p->worker) &&
+	       !r->present;
+}
+
 static int on_explain(void *arg, const void *reply)
 {
 	const struct explain_reply *r = reply;
@@ -137,6 +144,14 @@ static int on_explain(void *arg, const void *reply)
 
 	if (p->json) {
 		explain_json(p, r);
+		return 0;
+	}
+	if (keeps_written(p, r)) {
+		fprintf(out,
+			"worker %u%s: has all %llu bytes as they were written, "
+			"and does not evict them\n",
+			p->worker, r->home ? ", its home" : "",
+			(unsigned long long)p->length);
 		return 0;
 	}
 	fprintf(out, "worker %u%s: %llu of %llu bytes cached%s%s%s", p->worker,
@@ -212,7 +227,6 @@ static void explain_persistence(const struct place *p)
 {
 	const char *name = persistence_name(p->persistence);
 	FILE *out = p->cli->out;
-	size_t i;
 
 	if (p->persistence == LOST)
 		fprintf(out,
@@ -225,8 +239,6 @@ static void explain_persistence(const struct place *p)
 		fprintf(out, "%s: %s\n", name,
 			*p->uri ? "the storage gets it by `acached fs persist`"
 				: "it lies in no mount");
-	for (i = 0; p->persistence != PERSISTED && i < p->n_holders; i++)
-		fprintf(out, "  worker %u has it\n", p->holders[i]);
 }
 
 int cmd_explain(struct cli *cli, int argc ATTR_UNUSED, char **argv)

@@ -225,7 +225,8 @@ def test_write_types_say_when_the_storage_has_a_file(site):
     assert site.c.fs_json("ls", "/a/scratch")[0]["persistence"] == (
         "NOT_PERSISTED")
     assert site.c.fs_json("stat", "/a")["unpersisted_bytes"] == 7
-    assert "NOT_PERSISTED" in site.fs("explain", "/a/scratch/f").stdout
+    told = site.fs("explain", "/a/scratch/f").stdout
+    assert "NOT_PERSISTED: " in told and "never cached" not in told
     assert hashlib.md5(b"content").hexdigest() in site.fs(
         "checksum", "/a/scratch/f").stdout
     assert "1 file of 7B is not persisted" in site.fs(
