@@ -74,9 +74,10 @@ static bool remove_batch(struct cli *cli, struct leaving *batch, size_t n)
 				.arg = &batch[i],
 			};
 		else
-			cli_fail(cli, "%s stays: %s has changed meanwhile",
-				 batch[i].from,
-				 batch[i].is_same ? batch[i].to : "it");
+			cli_fail(cli, "%s stays: %s", batch[i].from,
+				 batch[i].is_same
+					 ? "its copy is gone, or not persisted"
+					 : "it has changed meanwhile");
 	}
 	cli_call_parallel(cli, calls, going, on_removed);
 	for (i = 0; i < going; i++) {

@@ -78,12 +78,13 @@ static const struct cli_flag persist_flags[] = {
 	{ 0 },
 };
 
-/* Each of the three commands takes these from some row on. */
+/* copyToLocal takes all but the first. */
 static const struct cli_flag copy_flags[] = {
-	{ 'R', "recursive", NULL, "also directories, with all that is below" },
-	{ 'r', NULL, NULL, "the same" },
 	{ OPT_WRITE_TYPE, "write-type", WRITE_TYPES,
 	  "how the copies are written, instead of as their path says" },
+	{ 'R', "recursive", NULL,
+	  "also directories; only cp needs to be told" },
+	{ 'r', NULL, NULL, "the same" },
 	{ 'f', "force", NULL, "replace files that are there" },
 	{ 'p', "preserve", NULL, "keep owner, group, mode and time" },
 	{ 't', "thread", "N", "so many files at a time instead of 16" },
@@ -338,10 +339,10 @@ const struct cli_command cli_commands[] = {
 	  "Names of this machine, or numbers. " WHERE, recursive_flags, 2,
 	  INT_MAX, cmd_chown },
 	{ "fs", "copyFromLocal", "FROM... TO",
-	  "copy files and directories of this machine", COPYING, copy_flags + 2,
-	  2, INT_MAX, cmd_copy_from_local },
+	  "copy files and directories of this machine", COPYING, copy_flags, 2,
+	  INT_MAX, cmd_copy_from_local },
 	{ "fs", "copyToLocal", "FROM... TO",
-	  "copy files and directories to this machine", COPYING, copy_flags + 3,
+	  "copy files and directories to this machine", COPYING, copy_flags + 1,
 	  2, INT_MAX, cmd_copy_to_local },
 	{ "fs", "count", "PATH...", "how many files, directories and bytes",
 	  "Of all that is below; the directory itself is not counted.",

@@ -23,7 +23,7 @@ static int on_persist(void *arg, const void *reply)
 	const struct persist_reply *r = reply;
 	struct waiting *w = arg;
 	const int code = -(int)r->trouble;
-	char bytes[32];
+	char bytes[32], moved[64] = "";
 
 	w->done = r->done;
 	w->since = r->since;
@@ -39,7 +39,10 @@ static int on_persist(void *arg, const void *reply)
 	text_size(bytes, sizeof(bytes), r->bytes);
 	snprintf(w->left, sizeof(w->left), "%" PRIu64 " %s and %s", r->entries,
 		 r->entries == 1 ? "entry" : "entries", bytes);
-	progress_say(&w->progress, "%s to be persisted in %s", w->left,
+	if (r->moved)
+		snprintf(moved, sizeof(moved),
+			 ", %" PRIu64 " files moved so far", r->moved);
+	progress_say(&w->progress, "%s to be persisted%s: %s", w->left, moved,
 		     TEXT_PATH(w->path));
 	return 0;
 }

@@ -162,7 +162,7 @@ def test_only_an_update_changes_whether_a_mount_is_writable(site):
 def test_a_tree_goes_in_across_and_out_again(site):
     tree = make_tree(site.here + "/t")
     want = content(tree)
-    assert site.fs("copyFromLocal", "-p", tree, "/a").stdout == (
+    assert site.fs("copyFromLocal", "-Rp", tree, "/a").stdout == (
         "Copied %s to /a/t\n" % tree)
     told = site.c.fs_json("cp", "-R", "-p", "/a/t", "/b/u")
     assert told == [{"from": "/a/t", "to": "/b/u", "files": 13,

@@ -246,7 +246,7 @@ static int settle_next(struct copy_job *c)
 		return 1;
 	if (!is_safe)
 		source_stays(c, k->source, -ESTALE,
-			     "its copy has changed meanwhile");
+			     "its copy is gone, or not persisted");
 	else if (namespace_get(tree(c), k->source, &source))
 		source_stays(c, k->source, -ESTALE, "it has changed meanwhile");
 	else
