@@ -230,3 +230,22 @@ int nobody_judge(struct fuse_in_header *request, const struct rights *of)
 		request->uid = request->gid = NOBODY;
 	return refusal;
 }
+
+void nobody_drops_privileges(struct fuse_in_header *request)
+{
+	union {
+		struct fuse_write_in write;
+		struct fuse_setattr_in setattr;
+		struct fuse_open_in open;
+	} *in = (void *)(request + 1);
+
+	if (request->opcode == FUSE_WRITE &&
+	    !(in->write.write_flags & FUSE_WRITE_CACHE))
+		in->write.write_flags |= FUSE_WRITE_KILL_SUIDGID;
+	if (request->opcode == FUSE_SETATTR && (in->setattr.valid & FATTR_SIZE))
+		in->setattr.valid |= FATTR_KILL_SUIDGID;
+	if (request->opcode == FUSE_OPEN && (in->open.flags & O_TRUNC))
+		in->open.open_flags |= FUSE_OPEN_KILL_SUIDGID;
+	if (request->opcode == FUSE_FALLOCATE)
+		request->uid = NOBODY;
+}

@@ -38,3 +38,7 @@ unsigned nobody_subjects(const struct fuse_in_header *request,
 /* 0, EACCES or EPERM, by the rights to those entries, in their order.  What is
  * allowed is changed as if nobody had asked for it. */
 int nobody_judge(struct fuse_in_header *request, const struct rights *of);
+
+/* If the request changes a file's bytes, it now says that the file is to lose
+ * set-user-ID and set-group-ID, which the kernel spares root. */
+void nobody_drops_privileges(struct fuse_in_header *request);

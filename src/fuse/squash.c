@@ -138,7 +138,10 @@ bool squash_screen(void *fs, struct session *s, void *request, size_t len)
 	struct subject subjects[SUBJECTS_MAX];
 	struct check *c;
 
-	if (head->uid != 0 || !nobody_subjects(head, subjects) ||
+	if (head->uid != 0)
+		return false;
+	nobody_drops_privileges(request);
+	if (!nobody_subjects(head, subjects) ||
 	    control_is_for_all(head->nodeid, head->opcode == FUSE_LOOKUP
 						     ? (const char *)(head + 1)
 						     : NULL))

@@ -143,7 +143,7 @@ def test_the_write_type_of_a_mountpoint_or_a_path(mountpoints, storage):
     assert os.getxattr("d/stored", "user.acached.persistence") == b"PERSISTED"
     os.removexattr("d", "user.acached.write_type")
     assert os.getxattr("d", "user.acached.write_type") == b"async_through"
-    assert outcome(os.setxattr, "d", "user.acached.write_type", b"x") == "EINVAL"
+    assert outcome(os.setxattr, "d", "user.acached.write_type", b"") == "EINVAL"
     assert outcome(os.setxattr, "d", "user.acached.version", b"x") == "EPERM"
 
 
@@ -242,8 +242,8 @@ CALLS = [
     (os.mkdir, "d"), (os.symlink, "x", "link"), (os.unlink, "public"),
     (os.chmod, "open", 0o600), (os.chown, "open", NOBODY, -1),
     (os.utime, "open", (1, 1)), (os.utime, "open"), (os.utime, "public"),
-    (os.setxattr, "public", "user.a", b""), (os.setxattr, "open", "user.a", b""),
-    (os.getxattr, "secret", "user.a"),
+    (os.setxattr, "public", "user.a", b""),
+    (os.setxattr, "open", "user.a", b""), (os.getxattr, "secret", "user.a"),
     (os.setxattr, "open", ACCESS, acl(NOBODY, 7)),
     (append, "tmp/mine"), (os.chmod, "tmp/mine", 0o600),
     (os.chown, "tmp/mine", 0, 0), (os.chown, "tmp/mine", -1, ANN),
@@ -261,7 +261,7 @@ def test_squashed_root_can_do_what_nobody_can(mountpoints, monkeypatch):
     for top, run in ("a", outcome), ("b", lambda *c: as_user(NOBODY, *c)):
         make(plain.at(top + "/"), 0o755)
         for name, mode in (("secret", 0o600), ("public", 0o644),
-                           ("granted", 0o600), ("open", 0o666),
+                           ("granted", 0o600), ("open", 0o6777),
                            ("closed/", 0o700), ("closed/f", 0o644),
                            ("tmp/", 0o1777), ("tmp/hers", 0o666),
                            ("all/", 0o777), ("all/d/", 0o755)):
@@ -271,6 +271,7 @@ def test_squashed_root_can_do_what_nobody_can(mountpoints, monkeypatch):
         assert as_user(ANN, read, "closed/f") == "ok"  # the kernel knows it now
         outcomes.append([(call, run(*call)) for call in CALLS])
         assert owner_and_mode("all/mine") == (NOBODY, NOBODY, 0o600)
+        assert owner_and_mode("open") == (ANN, ANN, 0o777)
     assert outcomes[0] == outcomes[1]
     assert {o for _, o in outcomes[0]} == {"ok", "EACCES", "EPERM"}
 

@@ -96,6 +96,12 @@ def mount_twice(cluster, workdir):
     return [cluster.fuse_node(name, "-o", "writable") for name in "ab"]
 
 
+def kill_child(node):
+    for pid in node.pids()[1:]:
+        if acached.parent_of(pid) == node.pid:
+            os.kill(pid, signal.SIGKILL)
+
+
 @pytest.fixture
 def nodes(cluster, workdir):
     cluster.master_node()
@@ -208,13 +214,26 @@ def test_locks_outlive_the_fuse_child_and_the_leader(cluster, workdir,
     waiter.begin("lockf(fd, LOCK_EX)")
     waiter.wait_blocked()
     for node in nodes:
-        for pid in node.pids()[1:]:
-            if acached.parent_of(pid) == node.pid:
-                os.kill(pid, signal.SIGKILL)
+        kill_child(node)
     assert [p(LOCKS["posix"]) for p in others] == ["EAGAIN"] * 2
     masters[masters.leader()].kill()
     assert [p(LOCKS["posix"]) for p in others] == ["EAGAIN"] * 2
     assert holder("lockf(fd, LOCK_UN)") == waiter.answer() == DONE
+
+
+@pytest.mark.slow
+def test_no_count_is_lost_while_children_are_killed(nodes, programs):
+    counters = [programs(n) for n in nodes * 2]
+    assert counters[0]("os.pwrite(fd, b'000', 0), os.fsync(fd)") == "(3, None)"
+    for node in nodes * 2:
+        for p in counters:
+            p.begin("len([(flock(fd, LOCK_EX), os.pwrite(fd, b'%03d' % (int("
+                    "os.pread(fd, 3, 0)) + 1), 0), flock(fd, LOCK_UN)) "
+                    "for _ in range(10)])")
+        kill_child(node)
+        assert [p.answer() for p in counters] == ["10"] * 4
+    with open(nodes[0].at("f")) as f:
+        assert f.read() == "160"
 
 
 @pytest.mark.slow

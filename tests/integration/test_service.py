@@ -182,6 +182,10 @@ def test_only_the_same_profile_is_taken_over(cluster, tree, manager):
     dataset = memory_after_serving("dataset")
     assert memory_after_serving("dataset") == dataset != general
     assert memory_after_serving("general") not in (general, dataset)
+    writable = memory_after_serving("writable")
+    assert writable[0].startswith("acached-writable-")
+    assert memory_after_serving("writable") == writable
+    assert memory_after_serving("rw")[0].startswith("acached-memory-")
     manager.start(cluster, "--role=fuse", "--state", cluster.state,
                   cluster.mountpoint)
     cluster.stop()

@@ -84,6 +84,7 @@ static void only_writable_makes_it_writable(void **state ATTR_UNUSED)
 
 	assert_int_equal(parse("writable,dataset"), -EINVAL);
 	says("-o dataset, -o writable: give only one");
+	assert_int_equal(parse("acl,noxattr"), -EINVAL);
 	assert_int_equal(parse("write_type=through"), -EINVAL);
 	says("give -o writable too");
 	assert_int_equal(parse("writable,write_type=fast"), -EINVAL);
