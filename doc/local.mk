@@ -13,6 +13,7 @@ dist_doc_DATA += %D%/limits.md
 dist_doc_DATA += %D%/metrics.md
 dist_doc_DATA += %D%/operations.md
 dist_doc_DATA += %D%/performance.md
+dist_doc_DATA += %D%/posix.md
 dist_doc_DATA += %D%/protocol.md
 dist_doc_DATA += %D%/python.md
 dist_doc_DATA += %D%/training.md
