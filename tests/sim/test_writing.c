@@ -385,5 +385,5 @@ static void writing_run(uint64_t seed)
 
 int main(int argc, char **argv)
 {
-	return seeds_main(argc, argv, writing_run, 4);
+	return seeds_main(argc, argv, writing_run, 10);
 }
