@@ -225,7 +225,19 @@ static void nothing_that_frees_the_cache_takes_a_draft(void **state ATTR_UNUSED)
 	assert_within(PROMPTLY, !drafted_on(&w));
 }
 
-/* Without being hurried, each turn of the cache would take a while. */
+static void a_crowded_worker_hurries_persisting(void **state ATTR_UNUSED)
+{
+	struct written w =
+		write_file("/data/a", SIZE, ON(1), WRITE_ASYNC_THROUGH);
+
+	run(1500);
+	assert_false(bucket_has("a", &w));
+	write_file("/data/large", 20 * MIB, ON(1), WRITE_MUST_CACHE);
+	run(5000);
+	w = write_file("/data/b", SIZE, ON(1), WRITE_ASYNC_THROUGH);
+	assert_within(1500, bucket_has("b", &w));
+}
+
 static void more_is_written_than_a_worker_has_room_for(void **state ATTR_UNUSED)
 {
 	struct written all[24];
@@ -255,4 +267,5 @@ TEST_MAIN(TEST_WITH(a_persisted_draft_becomes_a_cached_file),
 	  TEST_WITH(a_worker_that_was_away_catches_up),
 	  TEST_WITH(no_master_of_another_cluster_drops_any),
 	  TEST_WITH(nothing_that_frees_the_cache_takes_a_draft),
+	  TEST_WITH(a_crowded_worker_hurries_persisting),
 	  TEST_WITH(more_is_written_than_a_worker_has_room_for))
