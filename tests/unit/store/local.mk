@@ -108,3 +108,6 @@ check_PROGRAMS += %D%/test_drafts_power
 %C%_test_drafts_power_LDADD = libtest.a $(STORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_drafts_power_LDFLAGS = $(AM_LDFLAGS) $(POWERCUT_WRAPS) \
 	-Wl,--wrap=fstatfs
+check_PROGRAMS += %D%/test_drafts_threads
+%C%_test_drafts_threads_SOURCES = %D%/test_drafts_threads.c $(DRAFT_FIXTURE)
+%C%_test_drafts_threads_LDADD = libtest.a $(STORE_LIBS) $(CMOCKA_LIBS)

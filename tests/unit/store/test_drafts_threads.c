@@ -1,0 +1,131 @@
+/* Drafts that share a log are written, read and dropped at the same time, on
+ * real threads, while they evict what others have become. */
+
+#include "draft_fixture.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "lib/tempdir.h"
+#include "runtime/loop_uv.h"
+
+enum { WRITERS = 6, DRAFTS = 120, EDITS = 3, LEN = 20000, LONGEST = 20 * LEN };
+
+/* All contents are beginnings of these bytes. */
+static char bytes[LONGEST + EDITS * LEN];
+
+static struct writer {
+	struct store_draft_req req, read;
+	struct store_edit edit;
+	char got[sizeof(bytes)];
+	bool reading;
+} writers[WRITERS];
+
+static unsigned n_drafts, n_busy, n_shared, n_read;
+
+static void write_next(struct writer *w, uint64_t offset);
+
+static void on_read(struct store_draft_req *req, int code)
+{
+	assert_true(code == -ENODATA ||
+		    (!code && memcmp(req->buf, bytes, req->len) == 0));
+	container_of(req, struct writer, read)->reading = false;
+	n_read += !code;
+	n_busy--;
+}
+
+/* On the draft of the next writer, if the store can share it. */
+static void begin_draft(struct writer *w)
+{
+	const uint64_t base = writers[(w - writers + 1) % WRITERS].req.draft;
+	struct store_draft_start start = { .draft = ++n_drafts };
+	struct store_draft_state st;
+
+	if (n_drafts % 3 && store_draft_state(f.store, base, &st) &&
+	    st.mark < EDITS && st.length <= LONGEST && st.bytes < MIB) {
+		start.base = base;
+		start.base_mark = st.mark;
+		start.length = st.length;
+		n_shared++;
+	}
+	assert_int_equal(store_draft_begin(f.store, &start, NULL), 0);
+	w->req = (struct store_draft_req){ start.draft, &w->edit, .n_edits = 1 };
+	write_next(w, start.length);
+}
+
+static void on_dropped(struct store_draft_req *req, int code)
+{
+	assert_int_equal(code, 0);
+	if (n_drafts < DRAFTS)
+		begin_draft(container_of(req, struct writer, req));
+	else
+		n_busy--;
+}
+
+static void on_written(struct store_draft_req *req, int code)
+{
+	struct writer *w = container_of(req, struct writer, req);
+
+	assert_int_equal(code, 0);
+	if (!w->reading) {
+		w->read = (struct store_draft_req){ .draft = req->draft,
+						    .mark = req->mark,
+						    .buf = w->got,
+						    .len = sizeof(w->got) };
+		w->reading = true;
+		n_busy++;
+		store_draft_read(f.store, &w->read, on_read);
+	}
+	req->file = req->draft;
+	if (req->mark < EDITS)
+		write_next(w, req->length);
+	else
+		store_draft_drop(f.store, req, on_dropped);
+}
+
+static void write_next(struct writer *w, uint64_t offset)
+{
+	w->edit = (struct store_edit){ STORE_WRITE, offset, LEN, bytes + offset };
+	w->req.seal = ++w->req.first == EDITS;
+	store_draft_write(f.store, &w->req, on_written);
+}
+
+static void drafts_of_one_log_do_not_meet(void **state ATTR_UNUSED)
+{
+	unsigned i, n_kept = 0;
+	ssize_t n;
+
+	workload_use_memory();
+	f = (struct fixture){ .capacity = 8 * MIB,
+			      .evictor = "lru",
+			      .threads = 2,
+			      .loop = loop_uv_new(),
+			      .parent = tempdir_make() };
+	f.dir = mem_printf("%s/cache", f.parent);
+	store_start();
+	for (i = 0; i < 8; i++)
+		assert_int_equal(fill(1000 + i, MIB), MIB);
+	pattern(1, 0, bytes, sizeof(bytes));
+	for (n_busy = 0; n_busy < WRITERS; n_busy++)
+		begin_draft(&writers[n_busy]);
+	while (n_busy)
+		loop_uv_run_once(f.loop);
+	for (i = 1; i <= DRAFTS; i++) {
+		n = read_into(writers->got, i, 0, sizeof(bytes));
+		assert_true(n == -ENOENT ||
+			    (n > 0 && !memcmp(writers->got, bytes, (size_t)n)));
+		n_kept += n > 0;
+	}
+	print_message("%u drafts shared a log, %u were kept, %u reads\n",
+		      n_shared, n_kept, n_read);
+	assert_true(n_read > 0);
+	script_drop_all();
+	store_stop();
+	loop_uv_free(f.loop);
+	free(f.dir);
+	tempdir_remove(f.parent);
+}
+
+TEST_MAIN(TEST(drafts_of_one_log_do_not_meet))
