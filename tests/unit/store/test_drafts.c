@@ -381,6 +381,24 @@ static void no_bit_of_a_log_goes_wrong_unnoticed(void **state ATTR_UNUSED)
 	free(path);
 }
 
+static void what_was_behind_a_torn_edit_does_not_come_back(void **s ATTR_UNUSED)
+{
+	struct stat st;
+
+	assert_int_equal(draft_put(1, 1, 1, 0, 10, true), 0);
+	assert_int_equal(draft_put(1, 2, 2, 0, 10, false), 0);
+	assert_int_equal(stat(draft_path(1, false), &st), 0);
+	assert_int_equal(draft_put(1, 3, 2, 0, 10, false), 0);
+	flip_bit(draft_path(1, false), (uint64_t)st.st_size - 1);
+	restart();
+	assert_int_equal(state_of(1).mark, 1);
+	assert_false(state_of(1).damaged);
+	assert_int_equal(draft_put(1, 2, 1, 10, 10, false), 0);
+	restart();
+	assert_int_equal(state_of(1).mark, 2);
+	assert_int_equal(draft_compare(1, 2, 1, 0, 99), 20);
+}
+
 TEST_MAIN(TEST_WITH(edits_do_what_they_do_to_a_buffer),
 	  TEST_WITH(holes_cost_nothing),
 	  TEST_WITH(many_edits_and_seals_leave_each_mark),
@@ -394,4 +412,5 @@ TEST_MAIN(TEST_WITH(edits_do_what_they_do_to_a_buffer),
 	  TEST_WITH(a_memory_tier_takes_no_draft_beside_a_disk),
 	  TEST_WITH(another_cluster_does_not_see_them),
 	  TEST_WITH(wrong_bytes_are_not_served_nor_kept),
+	  TEST_WITH(what_was_behind_a_torn_edit_does_not_come_back),
 	  TEST_WITH(no_bit_of_a_log_goes_wrong_unnoticed))

@@ -51,7 +51,8 @@ static void begin_draft(struct writer *w)
 		n_shared++;
 	}
 	assert_int_equal(store_draft_begin(f.store, &start, NULL), 0);
-	w->req = (struct store_draft_req){ start.draft, &w->edit, .n_edits = 1 };
+	w->req =
+		(struct store_draft_req){ start.draft, &w->edit, .n_edits = 1 };
 	write_next(w, start.length);
 }
 
@@ -87,7 +88,8 @@ static void on_written(struct store_draft_req *req, int code)
 
 static void write_next(struct writer *w, uint64_t offset)
 {
-	w->edit = (struct store_edit){ STORE_WRITE, offset, LEN, bytes + offset };
+	w->edit =
+		(struct store_edit){ STORE_WRITE, offset, LEN, bytes + offset };
 	w->req.seal = ++w->req.first == EDITS;
 	store_draft_write(f.store, &w->req, on_written);
 }
