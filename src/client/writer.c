@@ -220,6 +220,7 @@ static void keep_reply(struct writer *w, const struct commit_reply *r)
 	free_reply(w->reply);
 	w->reply = mem_copy(r, sizeof(*r));
 	w->reply->attr.version = w->reply->attr.target = (schema_bytes){ 0 };
+	w->reply->applied.attrs = (schema_attr_array){ 0 };
 	w->reply->applied.changes.at =
 		changes->n ? mem_copy(changes->at,
 				      changes->n * sizeof(*changes->at))

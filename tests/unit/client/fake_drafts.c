@@ -132,7 +132,9 @@ static void serve_commit(void *role, struct rpc_call *call, const void *request)
 		}
 		take_version(f, req);
 	}
-	rpc_reply(call, &(struct commit_reply){ .attr = f->commits[i].attr });
+	rpc_reply(call, &(struct commit_reply){
+				.attr = f->commits[i].attr,
+				.applied.attrs = { &f->commits[i].attr, 1 } });
 }
 
 static void serve_persist(void *role, struct rpc_call *call,

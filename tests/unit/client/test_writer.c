@@ -104,6 +104,8 @@ static void on_done(struct writer_op *op, ssize_t result)
 	h->result = result;
 	h->committed = op->committed != NULL;
 	h->merged = op->merged;
+	if (op->committed) /* they would point into an answer that is gone */
+		assert_int_equal(op->committed->applied.attrs.n, 0);
 }
 
 static void start(struct host *h, enum writer_verb verb, uint64_t offset,
