@@ -13,7 +13,8 @@
 struct merge;
 
 /* 0: `onto` is sealed, and its `s.version` is what to commit it on.  -ESTALE:
- * the file was removed.  Else a failure, with `err`. */
+ * the file was removed.  ERR_CHANGED: its storage has replaced it.  Else a
+ * failure, with `err`. */
 typedef void (*merge_done_fn)(void *owner, int code, const struct draft *onto,
 			      const struct err *err);
 

@@ -257,9 +257,18 @@ static void take_commit(struct writer *w, const struct commit_reply *r)
 	draft_committed(&w->draft);
 }
 
+/* What was written cannot be laid over a file that is another one. */
+static int refuse_replaced(struct err *err)
+{
+	return err_set(err, -ESTALE,
+		       "the file was changed in its storage while it was being "
+		       "written: open it anew");
+}
+
 static void on_committed(struct cluster_call *call, int code, const void *reply)
 {
 	struct writer *w = container_of(call, struct writer, call);
+	const bool replaces_any = !w->draft.s.intent.base;
 
 	if (!code) {
 		take_commit(w, reply);
@@ -274,7 +283,11 @@ static void on_committed(struct cluster_call *call, int code, const void *reply)
 	free_merge(w);
 	w->conflict = code == ERR_CHANGED;
 	w->removed = code == -ESTALE || code == -ENOENT;
-	end_asking(w, w->conflict || w->removed ? 0 : code, &call->err);
+	if (w->conflict && replaces_any)
+		code = refuse_replaced(&call->err);
+	else if (w->conflict || w->removed)
+		code = 0;
+	end_asking(w, code, &call->err);
 }
 
 /* A commit that is sent late must not name a draft that was dropped meanwhile.
@@ -346,6 +359,8 @@ static void on_merged(void *owner, int code, const struct draft *onto,
 	struct err why = *err;
 
 	w->removed = code == -ESTALE;
+	if (code == ERR_CHANGED)
+		code = refuse_replaced(&why);
 	if (!code && !onto->s.hollow) {
 		intend(w, onto);
 	} else {

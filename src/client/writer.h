@@ -61,7 +61,7 @@ enum writer_verb {
 	/* Ends when all before it is as safe as the write type says.  If
 	 * another host has committed meanwhile, the edits are laid over its
 	 * version.  Of a file that was removed nothing is committed, and that
-	 * is no error. */
+	 * is no error; -ESTALE if it was changed in its storage. */
 	WRITER_COMMIT,
 };
 

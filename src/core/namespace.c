@@ -318,6 +318,16 @@ int namespace_get_ino(const struct namespace *ns, uint64_t ino,
 	return rv;
 }
 
+/* A slot that is used again has another incarnation. */
+bool namespace_was_replaced(const struct namespace *ns, uint64_t ino)
+{
+	uint32_t slot;
+
+	return inode_lookup_ino(ns, ino, &slot) == -ESTALE &&
+	       inode_id(ns, slot) >> 48 == ino >> 48 &&
+	       inode_lookup(ns, inode_id(ns, slot), &slot) == 0;
+}
+
 int namespace_child(const struct namespace *ns, uint64_t parent,
 		    const void *name, size_t len, struct inode_view *out)
 {

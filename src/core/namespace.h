@@ -121,6 +121,9 @@ int namespace_get(const struct namespace *ns, uint64_t id,
  * since it has that `ino`. */
 int namespace_get_ino(const struct namespace *ns, uint64_t ino,
 		      struct inode_view *out) MUST_CHECK;
+/* Whether `ino` is stale only because the storage has another version of the
+ * file: nobody has removed it. */
+bool namespace_was_replaced(const struct namespace *ns, uint64_t ino);
 /* -ENOENT, -ENOTDIR, -ESTALE. */
 int namespace_child(const struct namespace *ns, uint64_t parent,
 		    const void *name, size_t len,

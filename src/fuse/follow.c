@@ -144,7 +144,7 @@ static void on_plan(struct cluster_call *call, int code, const void *reply)
 	struct node *n = node_of(f);
 	struct pen *pen = n ? n->pen : NULL;
 
-	if (code == -ENOENT)
+	if (code == -ENOENT || code == ERR_CHANGED)
 		code = -ESTALE;
 	if (code) { /* what has no later version stays as it is */
 		if ((code == -ESTALE && pen) ||

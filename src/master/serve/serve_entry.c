@@ -75,6 +75,18 @@ static const char *refusal_text(const struct entry_op *op, int code)
 	}
 }
 
+/* Who hears that its file was removed drops what it has written, without an
+ * error.  So a file that its storage has replaced gets another code. */
+static void fail_stale(const struct term *t, struct rpc_call *call,
+		       uint64_t ino)
+{
+	if (namespace_was_replaced(tree(t), ino))
+		rpc_fail(call, ERR_CHANGED,
+			 "it was changed in its storage meanwhile");
+	else
+		rpc_fail_err(call, -ESTALE, NULL);
+}
+
 /* By the time of a retry the entry may have another version, or be gone.  A
  * writer must not take that version for its own. */
 static void describe(const struct entry_op *op, struct outcome *o,
@@ -201,6 +213,11 @@ static void on_changed(struct journal_req *journal,
 		   loop_now_ms(t->o.loop) - op->came_ms < PATIENCE_MS) {
 		loop_timer_start(t->o.loop, &op->again, AGAIN_MS, on_again);
 		return;
+	} else if (res->code == -ESTALE && op->record.type == JOURNAL_commit) {
+		fail_stale(t, op->call, op->record.commit.ino);
+	} else if (res->code == -ESTALE &&
+		   op->record.type == JOURNAL_set_attr) {
+		fail_stale(t, op->call, op->record.set_attr.at.dir);
 	} else if (res->code) {
 		rpc_fail(op->call, res->code, "%s",
 			 refusal_text(op, res->code));
@@ -350,6 +367,10 @@ void serve_plan_write(void *role, struct rpc_call *call, const void *request)
 	struct inode_view v;
 	int rv = namespace_get_ino(tree(t), req->ino, &v);
 
+	if (rv == -ESTALE) {
+		fail_stale(t, call, req->ino);
+		return;
+	}
 	if (rv) {
 		rpc_fail_err(call, rv, NULL);
 		return;

@@ -84,8 +84,8 @@ static void serve_plan_write(void *role, struct rpc_call *call,
 {
 	const struct fake_cluster *f = ((struct fake_process *)role)->cluster;
 
-	if (f->removed)
-		rpc_fail_err(call, -ESTALE, NULL);
+	if (f->removed || f->replaced)
+		rpc_fail_err(call, f->removed ? -ESTALE : ERR_CHANGED, NULL);
 	else
 		rpc_reply(call,
 			  &(struct plan_write_reply){ fake_attr(f), f->plan });
@@ -125,7 +125,8 @@ static void serve_commit(void *role, struct rpc_call *call, const void *request)
 					  sizeof(req->origin)) != 0)
 		i++;
 	if (i == f->n_commits) {
-		if (f->removed || (req->base && req->base != f->version)) {
+		if (f->removed || f->replaced ||
+		    (req->base && req->base != f->version)) {
 			rpc_fail_err(call, f->removed ? -ESTALE : ERR_CHANGED,
 				     NULL);
 			return;

@@ -46,8 +46,8 @@ struct fake_cluster {
 	/* The file.  Its versions before this one cannot be read. */
 	uint64_t version;
 	struct content content;
-	unsigned sealed_on; /* so many workers, when it was committed */
-	bool removed;
+	unsigned sealed_on;     /* so many workers, when it was committed */
+	bool removed, replaced; /* the latter in its storage */
 	struct {
 		struct origin origin;
 		struct attr attr;

@@ -415,6 +415,20 @@ static void a_removed_file_is_written_and_read_on(void **state ATTR_UNUSED)
 	assert_string_equal(text, "abc");
 }
 
+static void a_file_that_its_storage_has_replaced_is_not_committed(
+	void **state ATTR_UNUSED)
+{
+	open_file(&a, false);
+	open_file(&b, true);
+	f.replaced = true;
+	put(&a, WRITER_APPEND, 0, "abc");
+	assert_int_equal(commit(&a), -ESTALE);
+	assert_non_null(strstr(a.op.err.msg, "in its storage"));
+	assert_int_equal(commit(&b), -ESTALE);
+	put(&b, WRITER_WRITE, 0, "abc");
+	assert_int_equal(commit(&b), -ESTALE);
+}
+
 static void count_done(struct writer_op *op, ssize_t result)
 {
 	assert_int_equal(result, op->len);
@@ -540,6 +554,7 @@ TEST_MAIN(TEST_WITH(a_short_file_is_one_call_to_one_worker),
 	  TEST_WITH(appends_of_two_hosts_follow_each_other),
 	  TEST_WITH(two_hosts_write_different_ranges),
 	  TEST_WITH(a_removed_file_is_written_and_read_on),
+	  TEST_WITH(a_file_that_its_storage_has_replaced_is_not_committed),
 	  TEST_WITH(writes_that_wait_keep_their_bytes_and_order),
 	  TEST_WITH(any_edits_survive_kills_and_cuts),
 	  TEST_WITH(appends_of_hosts_that_are_killed_come_once_each))

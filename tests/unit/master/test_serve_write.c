@@ -138,6 +138,30 @@ static void what_was_removed_is_not_found_again(void **state ATTR_UNUSED)
 	assert_int_equal(f.n, 0);
 }
 
+static int plan_write(uint64_t ino)
+{
+	ask(RPC_MASTER_METHOD(plan_write), &(struct plan_write_request){ ino });
+	return await();
+}
+
+static void what_its_storage_has_replaced_does_not_count_as_removed(
+	void **state ATTR_UNUSED)
+{
+	uint64_t ino;
+
+	fake_ufs_put(f.bucket, "x", 1);
+	assert_int_equal(mount_writable(NULL), 0);
+	assert_int_equal(stat_path("/m/x", false), 0);
+	ino = f.id;
+	fake_ufs_put(f.bucket, "x", 2);
+	assert_int_equal(stat_path("/m/x", true), 0);
+	assert_int_equal(commit(1, ino, 10), ERR_CHANGED);
+	assert_int_equal(plan_write(ino), ERR_CHANGED);
+	assert_int_equal(take("/m/x", REMOVE_FILE), 0);
+	assert_int_equal(commit(2, ino, 10), -ESTALE);
+	assert_int_equal(plan_write(ino), -ESTALE);
+}
+
 static void a_moved_directory_is_not_shown_in_part(void **state ATTR_UNUSED)
 {
 	fake_ufs_put(f.bucket, "a/known", 1);
@@ -285,6 +309,7 @@ TEST_MAIN(
 	TEST_WITH(what_only_the_storage_knew_is_not_made_again),
 	TEST_WITH(what_is_new_costs_the_storage_no_question),
 	TEST_WITH(what_was_removed_is_not_found_again),
+	TEST_WITH(what_its_storage_has_replaced_does_not_count_as_removed),
 	TEST_WITH(a_moved_directory_is_not_shown_in_part),
 	TEST_WITH(a_directory_that_is_written_is_asked_only_for_what_is_missed),
 	TEST_WITH(writing_goes_on_while_the_storage_is_away),
