@@ -126,6 +126,10 @@ static void merge_go_on(struct merge *m)
 			break;
 		}
 	}
+	if (rv == -ESTALE) { /* of the base, and not of the file */
+		m->onto.s.hollow = true;
+		rv = 0;
+	}
 	if (m->done && !m->asking && rv != -EINPROGRESS)
 		merge_end(m, rv, &m->onto.err);
 }

@@ -12,9 +12,10 @@
 
 struct merge;
 
-/* 0: `onto` is sealed, and its `s.version` is what to commit it on.  -ESTALE:
- * the file was removed.  ERR_CHANGED: its storage has replaced it.  Else a
- * failure, with `err`. */
+/* 0: `onto` is sealed, and its `s.version` is what to commit it on; unless it
+ * is `hollow`, as that version could not be read.  -ESTALE: the file was
+ * removed.  ERR_CHANGED: its storage has replaced it.  Else a failure, with
+ * `err`. */
 typedef void (*merge_done_fn)(void *owner, int code, const struct draft *onto,
 			      const struct err *err);
 

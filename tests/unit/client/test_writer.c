@@ -402,6 +402,24 @@ static void two_hosts_write_different_ranges(void **state ATTR_UNUSED)
 	assert_int_equal(byte, 'a');
 }
 
+static void a_merge_that_loses_its_base_is_no_removal(void **state ATTR_UNUSED)
+{
+	open_file(&a, false);
+	open_file(&b, false);
+	put(&a, WRITER_APPEND, 0, "a");
+	put(&b, WRITER_APPEND, 0, "b");
+	assert_int_equal(commit(&a), 0);
+	sim_net_set(f.net, &(struct sim_net_faults){ 3, 3, 0 });
+	start(&b, WRITER_COMMIT, 0, 0, NULL);
+	while (!f.worker[0].drafts->next)
+		sim_run(f.loop, 1);
+	f.worker[0].refusal = -ESTALE;
+	assert_int_equal(finish(&b), -EIO);
+	f.worker[0].refusal = 0;
+	assert_int_equal(commit(&b), 0);
+	assert_file_is("ab", 2);
+}
+
 static void a_removed_file_is_written_and_read_on(void **state ATTR_UNUSED)
 {
 	char text[4] = "";
@@ -553,6 +571,7 @@ TEST_MAIN(TEST_WITH(a_short_file_is_one_call_to_one_worker),
 	  TEST_WITH(a_commit_long_after_its_seal_seals_again),
 	  TEST_WITH(appends_of_two_hosts_follow_each_other),
 	  TEST_WITH(two_hosts_write_different_ranges),
+	  TEST_WITH(a_merge_that_loses_its_base_is_no_removal),
 	  TEST_WITH(a_removed_file_is_written_and_read_on),
 	  TEST_WITH(a_file_that_its_storage_has_replaced_is_not_committed),
 	  TEST_WITH(writes_that_wait_keep_their_bytes_and_order),
