@@ -254,11 +254,23 @@ static void forget_dir(struct listing *g)
 		listing_forget(g, v.parent, &v.name, 1);
 }
 
+/* Whether the directory stays though its storage has none: it is empty there.
+ */
+static bool is_kept(struct listing *g)
+{
+	struct inode_view v;
+
+	return !namespace_get(tree(g), g->dir, &v) && !v.is_mount_point &&
+	       steps_hide_name(tree(g), v.parent, v.name);
+}
+
 static void on_page(struct storage_req *req)
 {
 	struct listing *g = container_of(req, struct listing, req);
 
 	g->asking = false;
+	if (req->code == -ENOENT && is_kept(g))
+		req->code = 0;
 	if (!g->code && loader_remounted(g->l, g->dir, g->mount)) {
 		listing_fail(g, -ESTALE, err_text(-ESTALE));
 	} else if (steps_hide_dir(tree(g), g->dir)) {

@@ -127,6 +127,21 @@ static void what_is_new_costs_the_storage_no_question(void **state ATTR_UNUSED)
 	assert_int_equal(n_stats() + n_lists(), asked);
 }
 
+static void a_directory_that_only_the_journal_has_is_listed_and_removed(
+	void **state ATTR_UNUSED)
+{
+	fake_ufs_put(f.bucket, "d/x", 1);
+	fake_ufs_put(f.bucket, "e/x", 1);
+	assert_int_equal(mount_writable(NULL), 0);
+	assert_int_equal(take("/m/d/x", REMOVE_FILE), 0);
+	assert_int_equal(take("/m/e/x", REMOVE_FILE), 0);
+	fake_ufs_remove(f.bucket, "d/x"); /* as a worker does */
+	fake_ufs_remove(f.bucket, "e/x");
+	assert_int_equal(list("/m/d"), 0);
+	assert_int_equal(f.n, 0);
+	assert_int_equal(take("/m/e", REMOVE_DIRECTORY), 0);
+}
+
 static void what_was_removed_is_not_found_again(void **state ATTR_UNUSED)
 {
 	fake_ufs_put(f.bucket, "x", 1);
@@ -308,6 +323,7 @@ static void a_change_waits_only_for_others_whom_it_concerns(
 TEST_MAIN(
 	TEST_WITH(what_only_the_storage_knew_is_not_made_again),
 	TEST_WITH(what_is_new_costs_the_storage_no_question),
+	TEST_WITH(a_directory_that_only_the_journal_has_is_listed_and_removed),
 	TEST_WITH(what_was_removed_is_not_found_again),
 	TEST_WITH(what_its_storage_has_replaced_does_not_count_as_removed),
 	TEST_WITH(a_moved_directory_is_not_shown_in_part),
