@@ -235,6 +235,7 @@ void namespace_apply(struct namespace *ns, const struct journal_record *record,
 		res->code = known->code;
 		res->id = known->id;
 		res->updated = known->updated;
+		res->repeated = true;
 		return;
 	}
 	res->code = apply(ns, record, res);

@@ -65,7 +65,8 @@ void namespace_set_cluster(struct namespace *ns, const uint8_t uuid[16]);
 struct namespace_result {
 	int code;
 	uint64_t id;
-	bool updated; /* mount: only the options */
+	bool updated;  /* mount: only the options */
+	bool repeated; /* it was applied before */
 	const uint64_t *stale;
 	size_t n_stale;
 	const struct change *changes; /* without their position */

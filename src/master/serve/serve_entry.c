@@ -34,7 +34,6 @@ struct entry_op {
 	struct groundwork groundwork;
 	struct journal_req journal;
 	struct timer again;
-	bool repeated; /* it was applied before it came this time */
 };
 
 static void lay_groundwork(struct entry_op *op);
@@ -172,7 +171,7 @@ static void succeed(struct entry_op *op, const struct namespace_result *res)
 		.id = res->id,
 		.applied = { .changes = { changes, n },
 			     /* Those of an earlier attempt are not known. */
-			     .all = res->changed_all || op->repeated },
+			     .all = res->changed_all || res->repeated },
 	};
 	struct term *t = op->term;
 	char version[VERSION_MAX];
@@ -244,7 +243,6 @@ static void on_groundwork(struct groundwork *g, int code, const struct err *err)
 	    v.mount && (v.flags & ATTR_WRITABLE))
 		r->create.type = write_type_of(tree(t), &v);
 	if (r->type == JOURNAL_remove && r->remove.what == REMOVE_ALL &&
-	    !op->repeated &&
 	    !groundwork_follow(tree(t), &r->remove.at, &v, NULL) &&
 	    S_ISDIR(v.mode))
 		replaced_add_tree(&t->keeper.replaced, v.id);
@@ -255,10 +253,10 @@ static void lay_groundwork(struct entry_op *op)
 {
 	const struct journal_stamp *stamp = &op->record.stamp;
 
-	op->repeated = namespace_has_applied(tree(op->term), stamp->client,
-					     stamp->sequence);
-	if (op->repeated)
-		on_groundwork(&op->groundwork, 0, NULL);
+	if (namespace_has_applied(tree(op->term), stamp->client,
+				  stamp->sequence))
+		journal_submit(op->term->o.journal, &op->record, &op->journal,
+			       on_changed);
 	else
 		groundwork_start(&op->groundwork, &op->term->loader,
 				 &op->record, on_groundwork);

@@ -284,6 +284,26 @@ static void a_repeated_commit_is_not_told_a_later_version(
 	assert_true(applied.all);
 }
 
+static void on_ignored(struct rpc_pending *p ATTR_UNUSED, int code ATTR_UNUSED,
+		       const void *reply ATTR_UNUSED)
+{
+}
+
+static void a_retry_right_behind_its_first_attempt_is_told_so(
+	void **state ATTR_UNUSED)
+{
+	const struct create_request req = { .origin = { 7, 1 },
+					    .at = at("/m/f"),
+					    .mode = S_IFREG };
+	struct rpc_pending first = { .fd = -1 };
+
+	assert_int_equal(mount_writable(NULL), 0);
+	rpc_call(f.client, RPC_MASTER_METHOD(create), &first, &req, on_ignored);
+	ask(RPC_MASTER_METHOD(create), &req);
+	assert_int_equal(await(), 0);
+	assert_true(applied.all);
+}
+
 /* It takes a lease on the listing of a directory, and acknowledges nothing. */
 static void begin_silent_session(uint64_t session, const char *dir)
 {
@@ -332,4 +352,5 @@ TEST_MAIN(
 	TEST_WITH(the_nearest_write_type_holds),
 	TEST_WITH(a_storage_that_cannot_write_is_not_mounted_writable),
 	TEST_WITH(a_repeated_commit_is_not_told_a_later_version),
+	TEST_WITH(a_retry_right_behind_its_first_attempt_is_told_so),
 	TEST_WITH(a_change_waits_only_for_others_whom_it_concerns))
