@@ -270,8 +270,18 @@ static void on_committed(struct cluster_call *call, int code, const void *reply)
 	struct writer *w = container_of(call, struct writer, call);
 	const bool replaces_any = !w->draft.s.intent.base;
 
+	/* The master can tell that it has not come if the version is still
+	 * ours. */
+	if (code == -ETIME && replaces_any) {
+		w->draft.s.intent.base = w->draft.s.version;
+		end_asking(w, 0, NULL);
+		return;
+	}
 	if (!code) {
 		take_commit(w, reply);
+	} else if (code == -ETIME) {
+		code = w->draft.s.lost = -EIO;
+		save(w);
 	} else if (code == -ENOLCK) {
 		code = w->draft.s.lost = -EIO;
 		save(w);
@@ -417,7 +427,7 @@ static int run_commit(struct writer *w, struct writer_op *op)
 			rv = of_draft(w, op, draft_reach_sealed(&w->draft));
 		if (rv)
 			return rv;
-		if (s->length && (w->conflict || s->diverged)) {
+		if (s->length && !s->anew && (w->conflict || s->diverged)) {
 			w->asking = true;
 			w->merge = merge_start(&w->draft, on_merged, w);
 			return -EINPROGRESS;

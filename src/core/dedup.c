@@ -2,10 +2,13 @@
  * Results of the last commands of the last clients, for their retries.
  *
  * A client has a ring of the last few.  In a tree that is written, one that has
- * sent more gets a table for those that leave the ring.
+ * sent more gets a table for those that leave the ring.  Of those that leave
+ * the table a bit remains, so that a late retry is not applied again.
  */
 
 #include "core/tree.h"
+
+#define WINDOWS 32 /* the bits of a struct dedup_result */
 
 static struct dedup_result *earlier_at(const struct namespace *ns,
 				       const struct dedup_client *c,
@@ -53,6 +56,23 @@ const struct dedup_result *dedup_find(const struct namespace *ns,
 	    earlier_at(ns, c, sequence)->sequence == sequence)
 		return earlier_at(ns, c, sequence);
 	return NULL;
+}
+
+bool namespace_may_have_applied(const struct namespace *ns, uint64_t client,
+				uint64_t sequence)
+{
+	const uint32_t ref = find_client(ns, client);
+	const struct dedup_client *c = ref ? at_ref(ns, ref) : NULL;
+	const struct dedup_result *later;
+	uint64_t windows;
+
+	if (!c || !c->earlier || dedup_find(ns, client, sequence))
+		return false;
+	later = earlier_at(ns, c, sequence);
+	if (later->sequence <= sequence)
+		return false;
+	windows = (later->sequence - sequence) / DEDUP_WINDOW;
+	return windows >= WINDOWS || (later->bits >> windows & 1);
 }
 
 /* Takes a client out of the order of use. */
@@ -116,6 +136,20 @@ static uint32_t new_client(struct namespace *ns, uint64_t client)
 	return ref;
 }
 
+/* What stays of two results that have the same place in the table. */
+static struct dedup_result later_of(struct dedup_result a,
+				    struct dedup_result b)
+{
+	struct dedup_result later = a.sequence < b.sequence ? b : a;
+	const struct dedup_result *other = a.sequence < b.sequence ? &a : &b;
+	const uint64_t windows =
+		(later.sequence - other->sequence) / DEDUP_WINDOW;
+
+	if (other->sequence && windows && windows < WINDOWS)
+		later.bits |= (other->bits | 1) << windows;
+	return later;
+}
+
 /* The oldest result of a full ring is about to leave it. */
 static void keep_earlier(struct namespace *ns, struct dedup_client *c)
 {
@@ -123,9 +157,9 @@ static void keep_earlier(struct namespace *ns, struct dedup_client *c)
 
 	if (!c->earlier && tree_has_room(ns, DEDUP_EARLIER_BYTES, 0))
 		c->earlier = arena_alloc(&ns->arena, DEDUP_EARLIER_BYTES);
-	if (c->earlier &&
-	    earlier_at(ns, c, old->sequence)->sequence < old->sequence)
-		*earlier_at(ns, c, old->sequence) = *old;
+	if (c->earlier)
+		*earlier_at(ns, c, old->sequence) =
+			later_of(*earlier_at(ns, c, old->sequence), *old);
 }
 
 void dedup_remember(struct namespace *ns, uint64_t client, uint64_t sequence,
@@ -145,7 +179,7 @@ void dedup_remember(struct namespace *ns, uint64_t client, uint64_t sequence,
 		.sequence = sequence,
 		.id = res->id,
 		.code = res->code,
-		.updated = res->updated,
+		.bits = res->updated,
 	};
 	if (++c->n == 2 * DEDUP_RESULTS) /* stays full, never wraps */
 		c->n = DEDUP_RESULTS;

@@ -234,7 +234,7 @@ void namespace_apply(struct namespace *ns, const struct journal_record *record,
 	if (known) {
 		res->code = known->code;
 		res->id = known->id;
-		res->updated = known->updated;
+		res->updated = known->bits & 1;
 		res->repeated = true;
 		return;
 	}

@@ -30,9 +30,8 @@ struct namespace;
 
 #define NAMESPACE_ROOT UINT64_C(1)
 
-/* A client that has the answers to all its commands up to sequence n may send
- * those up to n + DEDUP_WINDOW: each is applied once, however often it comes.
- */
+/* The results of a client's commands are remembered until it has sent one with
+ * a sequence that is so much higher.  See namespace_may_have_applied(). */
 #define DEDUP_WINDOW 1024
 
 /*
@@ -97,6 +96,11 @@ void namespace_apply(struct namespace *ns, const struct journal_record *record,
 /* Whether its result is remembered: it would get that again. */
 bool namespace_has_applied(const struct namespace *ns, uint64_t client,
 			   uint64_t sequence);
+
+/* Whether its result is forgotten, and it was or may have been applied: it must
+ * not be submitted.  That it was not is known for 32 windows. */
+bool namespace_may_have_applied(const struct namespace *ns, uint64_t client,
+				uint64_t sequence);
 
 /* A view of one inode.  Pointers are into the arena, valid until the next
  * apply. */

@@ -161,7 +161,9 @@ struct lease_session {
 struct dedup_result {
 	uint64_t sequence, id;
 	int32_t code;
-	uint32_t updated;
+	/* Bit 0 is namespace_result.updated.  Among `earlier`, bit n says that
+	 * the sequence n windows before this one was applied. */
+	uint32_t bits;
 };
 
 struct dedup_client {

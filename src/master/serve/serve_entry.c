@@ -262,11 +262,31 @@ static void lay_groundwork(struct entry_op *op)
 				 &op->record, on_groundwork);
 }
 
+/* Whether it may have been applied, too long ago for its result to be known.  A
+ * commit whose base is still there was not. */
+static bool is_too_late(const struct term *t, struct origin origin,
+			const struct journal_record *r)
+{
+	struct inode_view v;
+
+	return namespace_may_have_applied(tree(t), origin.client,
+					  origin.sequence) &&
+	       (r->type != JOURNAL_commit ||
+		namespace_get(tree(t), r->commit.base, &v));
+}
+
 static void change(struct term *t, struct rpc_call *call, struct origin origin,
 		   uint64_t session, const struct journal_record *record)
 {
-	struct entry_op *op = mem_alloc(sizeof(*op));
+	struct entry_op *op;
 
+	if (is_too_late(t, origin, record)) {
+		rpc_fail(call, -ETIME,
+			 "it was sent again so late that the master does not "
+			 "know what became of it: look whether it was done");
+		return;
+	}
+	op = mem_alloc(sizeof(*op));
 	op->term = t;
 	op->call = call;
 	op->session = session;

@@ -121,6 +121,10 @@ static void serve_commit(void *role, struct rpc_call *call, const void *request)
 	const struct commit_request *req = request;
 	unsigned i = 0;
 
+	if (f->forgetful && req->base != f->version) {
+		rpc_fail_err(call, -ETIME, NULL);
+		return;
+	}
 	while (i < f->n_commits && memcmp(&f->commits[i].origin, &req->origin,
 					  sizeof(req->origin)) != 0)
 		i++;

@@ -53,6 +53,7 @@ struct fake_cluster {
 		struct attr attr;
 	} commits[FAKE_COMMITS];
 	unsigned n_commits;
+	bool forgetful; /* it cannot tell whether a commit has come before */
 
 	unsigned persists;      /* calls */
 	uint32_t storage_fails; /* with this errno; or 0 */

@@ -362,6 +362,25 @@ static void a_commit_long_after_its_seal_seals_again(void **state ATTR_UNUSED)
 	assert_int_equal(f.n_commits, 1);
 }
 
+static void a_commit_that_the_master_has_forgotten_is_not_made_twice(
+	void **state ATTR_UNUSED)
+{
+	open_file(&a, true);
+	append(&a, 10);
+	f.forgetful = true;
+	commit_model(&a); /* the version shows that it had not come */
+	append(&a, 10);
+	sim_net_set(f.net, &(struct sim_net_faults){ 3, 3, 0 });
+	start(&a, WRITER_COMMIT, 0, 0, NULL);
+	while (f.n_commits < 2)
+		sim_run(f.loop, 1);
+	kill_and_resume(&a);
+	assert_int_equal(commit(&a), -EIO);
+	f.forgetful = false;
+	assert_int_equal(commit(&a), -EIO);
+	assert_file_is(a.model.bytes, a.model.len);
+}
+
 static void appends_of_two_hosts_follow_each_other(void **state ATTR_UNUSED)
 {
 	open_file(&a, true);
@@ -569,6 +588,7 @@ TEST_MAIN(TEST_WITH(a_short_file_is_one_call_to_one_worker),
 	  TEST_WITH(bytes_that_are_lost_are_never_committed),
 	  TEST_WITH(what_memory_still_has_is_sent_again),
 	  TEST_WITH(a_commit_long_after_its_seal_seals_again),
+	  TEST_WITH(a_commit_that_the_master_has_forgotten_is_not_made_twice),
 	  TEST_WITH(appends_of_two_hosts_follow_each_other),
 	  TEST_WITH(two_hosts_write_different_ranges),
 	  TEST_WITH(a_merge_that_loses_its_base_is_no_removal),

@@ -255,6 +255,23 @@ static void the_nearest_write_type_holds(void **state ATTR_UNUSED)
 	assert_int_equal(attr.persistence, NOT_PERSISTED);
 }
 
+static void a_late_retry_is_not_applied_again(void **state ATTR_UNUSED)
+{
+	struct commit_request late = { .origin = { 8, 1 } };
+
+	assert_int_equal(mount_writable(NULL), 0);
+	assert_int_equal(create("/m/f", S_IFREG), 0);
+	late.ino = attr.id;
+	assert_int_equal(commit(1, late.ino, 10), 0);
+	for (uint64_t i = 3; i < 1200; i++)
+		assert_int_equal(commit(i, late.ino, 20), 0);
+	assert_int_equal(commit(1, late.ino, 10), -ETIME);
+	assert_int_equal(commit(2, late.ino, 30), 0); /* its first arrival */
+	late.base = attr.id; /* which a commit would have ended */
+	ask(RPC_MASTER_METHOD(commit), &late);
+	assert_int_equal(await(), 0);
+}
+
 static void a_storage_that_cannot_write_is_not_mounted_writable(
 	void **state ATTR_UNUSED)
 {
@@ -350,6 +367,7 @@ TEST_MAIN(
 	TEST_WITH(a_directory_that_is_written_is_asked_only_for_what_is_missed),
 	TEST_WITH(writing_goes_on_while_the_storage_is_away),
 	TEST_WITH(the_nearest_write_type_holds),
+	TEST_WITH(a_late_retry_is_not_applied_again),
 	TEST_WITH(a_storage_that_cannot_write_is_not_mounted_writable),
 	TEST_WITH(a_repeated_commit_is_not_told_a_later_version),
 	TEST_WITH(a_retry_right_behind_its_first_attempt_is_told_so),
