@@ -119,12 +119,22 @@ static void forget_oldest(struct namespace *ns)
 	ns->image->n_clients--;
 }
 
+/* Beyond DEDUP_CLIENTS they take nothing of the room that is held back. */
+static bool has_room_for_client(const struct namespace *ns)
+{
+	const struct image *im = ns->image;
+
+	return im->n_clients < DEDUP_CLIENTS ||
+	       (im->writing && im->n_clients < DEDUP_WRITERS &&
+		tree_has_room(ns, CHANGE_ROOM, 0));
+}
+
 static uint32_t new_client(struct namespace *ns, uint64_t client)
 {
 	struct dedup_client *c;
 	uint32_t ref, *bucket = bucket_of(ns, client);
 
-	if (ns->image->n_clients == DEDUP_CLIENTS)
+	if (!has_room_for_client(ns))
 		forget_oldest(ns);
 	ref = arena_alloc(&ns->arena, sizeof(*c));
 	c = at_ref(ns, ref);

@@ -83,7 +83,7 @@ static bool totals_ok(const struct image *im, size_t len)
 	return (uint64_t)im->n_inodes + im->n_free + im->n_retired + 1 ==
 		       im->n_slots &&
 	       im->n_directories <= im->n_inodes && im->n_tombs <= im->n_free &&
-	       im->n_clients <= DEDUP_CLIENTS &&
+	       im->n_clients <= (im->writing ? DEDUP_WRITERS : DEDUP_CLIENTS) &&
 	       (im->version > TREE_UNWRITTEN) == (im->writing != 0) &&
 	       (!im->writing ||
 		(uint64_t)im->writing * 8 + sizeof(struct writing) <= len);

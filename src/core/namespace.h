@@ -85,7 +85,8 @@ struct namespace_result {
  * -EINVAL (no mount point) or -EBUSY (mounts below); all with -ENOSPC when the
  * arena is full. A (client, sequence) that was applied before changes nothing
  * and gets the same code, id and updated, and nothing else; the results of the
- * last 1,024 clients are remembered, in the image too, but for -EAGAIN.
+ * last 1,024 clients (8,192 in a tree that is written) are remembered, in the
+ * image too, but for -EAGAIN.
  *
  * -EAGAIN: a directory that is to go is not known in full; a listing is of a
  * directory that steps hide (core/steps.h); too many moves wait.

@@ -34,6 +34,7 @@
 #define TOMBS          16384 /* removed inodes whose slot and name are kept */
 #define BUCKETS        1024
 #define DEDUP_CLIENTS  1024
+#define DEDUP_WRITERS  8192 /* clients, in a tree that is written */
 #define DEDUP_RESULTS  64
 #define ROOT_SLOT      1
 #define INDEX_DEPTH    16

@@ -730,6 +730,18 @@ static void a_whole_window_of_retries_changes_nothing(void **state ATTR_UNUSED)
 	assert_int_equal(get("/m/f").id >> 32, 3000);
 }
 
+static void the_retries_of_thousands_of_clients_change_nothing(
+	void **state ATTR_UNUSED)
+{
+	t.sequence = 1;
+	for (unsigned round = 0; round < 2; round++) {
+		for (t.client = 1; t.client <= 4000; t.client++)
+			commit_as("/m/f", 1, WRITE_THROUGH, 0);
+		tree_reopen(&t, TREE_ARENA);
+	}
+	assert_int_equal(get("/m/f").id >> 32, 4000);
+}
+
 static void a_full_arena_refuses_changes_and_still_persists(
 	void **state ATTR_UNUSED)
 {
@@ -853,6 +865,7 @@ TEST_MAIN(TEST_WITH(a_temporary_file_over_another_costs_one_put),
 	  TEST_WITH(an_acl_and_the_mode_follow_each_other),
 	  TEST_WITH(a_default_acl_is_inherited),
 	  TEST_WITH(a_whole_window_of_retries_changes_nothing),
+	  TEST_WITH(the_retries_of_thousands_of_clients_change_nothing),
 	  TEST_WITH(a_full_arena_refuses_changes_and_still_persists),
 	  TEST_WITH(fsck_finds_what_is_counted_wrong),
 	  TEST_WITH(a_large_backlog_slows_nothing_down))
