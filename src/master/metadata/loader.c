@@ -14,6 +14,8 @@ enum {
 	BESIDE_PAGES = 8 /* of each of them at most */
 };
 
+#define TRUSTED_MS 60000 /* that a listing tells writers which names are free \
+			  */
 #define ASSUMED_MS 3600000 /* that a name is remembered as not asked for */
 
 /* A request for one name, until all who wait for it have their answer. */
@@ -53,6 +55,7 @@ void loader_init(struct loader *l, const struct loader_options *o)
 	negative_init(&l->negative, o->negative_ttl_ms);
 	negative_init(&l->written, o->negative_ttl_ms);
 	negative_init(&l->assumed, ASSUMED_MS);
+	negative_init(&l->unreached, TRUSTED_MS);
 	hidden_init(&l->hidden);
 	interest_init(&l->interest);
 	list_ahead_init(&l->ahead);
@@ -94,6 +97,7 @@ void loader_close(struct loader *l)
 	negative_close(&l->negative);
 	negative_close(&l->written);
 	negative_close(&l->assumed);
+	negative_close(&l->unreached);
 	interest_close(&l->interest);
 	list_ahead_close(&l->ahead);
 	skipped_close(&l->skipped);
@@ -189,6 +193,9 @@ static int stat_verdict(struct stat_op *s, int code)
 		return code == -ENOENT ? 0 : code;
 	if (code && !(loader_is_away(code) && dir.complete_ms))
 		return code;
+	if (code)
+		negative_add(&l->unreached, s->dir, "", 0,
+			     loop_now_ms(l->o.loop));
 	negative_add(&l->negative, s->dir, s->name, s->len,
 		     loop_now_ms(l->o.loop));
 	s->err.code = 0;
@@ -449,6 +456,17 @@ static struct stat_op *stat_op_new(struct loader *l, uint64_t hash,
 	return s;
 }
 
+/* Whether it is known in full, and recently enough for those who write there: a
+ * name that they take for free is overwritten in the storage. */
+static bool is_trusted(const struct loader *l, const struct inode_view *dir)
+{
+	return dir->complete_ms &&
+	       (!(dir->flags & ATTR_WRITABLE) ||
+		l->o.wall_ms(l->o.owner) < dir->complete_ms + TRUSTED_MS ||
+		negative_has(&l->unreached, dir->id, "", 0,
+			     loop_now_ms(l->o.loop)));
+}
+
 /* A directory in which one name after the other is asked for is listed; not for
  * one that is looked at again. */
 static void note_interest(struct loader *l, uint64_t dir, const void *name,
@@ -457,7 +475,7 @@ static void note_interest(struct loader *l, uint64_t dir, const void *name,
 	struct inode_view v, child;
 	unsigned pages;
 
-	if (namespace_get(tree(l), dir, &v) || !v.mount || v.complete_ms ||
+	if (namespace_get(tree(l), dir, &v) || !v.mount || is_trusted(l, &v) ||
 	    !namespace_child(tree(l), dir, name, len, &child))
 		return;
 	pages = interest_note(&l->interest, dir, loop_now_ms(l->o.loop));
@@ -543,7 +561,7 @@ static bool assume_absent(struct loader *l, const struct inode_view *dir,
 {
 	const uint64_t now_ms = loop_now_ms(l->o.loop);
 
-	if (!dir->complete_ms ||
+	if (!is_trusted(l, dir) ||
 	    !negative_has(&l->written, dir->id, "", 0, now_ms) ||
 	    negative_has(&l->assumed, dir->id, name, len, now_ms))
 		return false;

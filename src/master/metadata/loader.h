@@ -37,6 +37,8 @@ struct loader {
 	/* Directories that got a name through us within the negative TTL, and
 	 * names that were taken to be absent from these without asking. */
 	struct negative written, assumed;
+	/* Directories that are known in full, and could not be asked lately. */
+	struct negative unreached;
 	struct hidden hidden;
 	struct interest interest;
 	struct list_ahead ahead;
@@ -96,8 +98,9 @@ bool loader_stat(struct loader *l, uint64_t dir, const void *name, size_t len,
  * directory may also be gone, or none that we may read. */
 bool loader_is_away(int code);
 
-/* Somebody has made a name in it.  While that goes on, a directory that is
- * known in full is asked only for names that are looked for again and again. */
+/* Somebody has made a name in it.  While that goes on, a directory that was
+ * listed within a minute is asked only for names that are looked for again and
+ * again. */
 void loader_note_written(struct loader *l, uint64_t dir);
 
 /* Whether a name that `dir` is not known to have need not be asked for. */

@@ -220,8 +220,31 @@ static void a_directory_that_is_written_is_asked_only_for_what_is_missed(
 	assert_int_equal(stat_path("/m/foreign", false), 0);
 }
 
+static void an_old_listing_does_not_let_a_foreign_file_be_overwritten(
+	void **state ATTR_UNUSED)
+{
+	char path[16];
+	uint64_t asked;
+
+	assert_int_equal(mount_writable(NULL), 0);
+	assert_int_equal(list("/m"), 0);
+	fake_ufs_put(f.bucket, "foreign", 1);
+	sim_run(f.loop, 3600000);
+	asked = n_stats();
+	assert_int_equal(create("/m/a", S_IFREG), 0);
+	assert_int_equal(create("/m/foreign", S_IFREG), -EEXIST);
+	for (int i = 0; i < 200; i++) {
+		snprintf(path, sizeof(path), "/m/f%d", i);
+		assert_int_equal(create(path, S_IFREG), 0);
+		sim_run(f.loop, 1000);
+	}
+	assert_true(n_stats() - asked < 20);
+}
+
 static void writing_goes_on_while_the_storage_is_away(void **state ATTR_UNUSED)
 {
+	uint64_t asked;
+
 	fake_ufs_put(f.bucket, "listed/x", 1);
 	fake_ufs_put(f.bucket, "unlisted/x", 1);
 	assert_int_equal(mount_writable(NULL), 0);
@@ -230,6 +253,9 @@ static void writing_goes_on_while_the_storage_is_away(void **state ATTR_UNUSED)
 	sim_run(f.loop, 60000);
 	fake_ufs_fail(f.bucket, 0, 1000, -EIO);
 	assert_int_equal(create("/m/listed/f", S_IFREG), 0);
+	asked = n_stats();
+	assert_int_equal(create("/m/listed/g", S_IFREG), 0);
+	assert_int_equal(n_stats(), asked);
 	assert_int_equal(create("/m/unlisted/x", S_IFREG), -EIO);
 }
 
@@ -365,6 +391,7 @@ TEST_MAIN(
 	TEST_WITH(what_its_storage_has_replaced_does_not_count_as_removed),
 	TEST_WITH(a_moved_directory_is_not_shown_in_part),
 	TEST_WITH(a_directory_that_is_written_is_asked_only_for_what_is_missed),
+	TEST_WITH(an_old_listing_does_not_let_a_foreign_file_be_overwritten),
 	TEST_WITH(writing_goes_on_while_the_storage_is_away),
 	TEST_WITH(the_nearest_write_type_holds),
 	TEST_WITH(a_late_retry_is_not_applied_again),
