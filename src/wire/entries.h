@@ -8,8 +8,8 @@
  *
  * Wherever they take the id of a file, its `ino` will do, and so will the id of
  * an earlier version that was written through acached.  `session`: the
- * caller's own leases (wire/leases.h) are not waited for; it ends them itself,
- * by what the reply has as `applied`.
+ * caller's own leases (wire/leases.h) are neither waited for nor told; it ends
+ * them itself, by what the reply has as `applied`.
  */
 
 #pragma once

@@ -8,12 +8,14 @@ void change_log_init(struct change_log *log)
 {
 	*log = (struct change_log){
 		.ring = mem_array(CHANGE_LOG_SIZE, sizeof(*log->ring)),
+		.authors = mem_array(CHANGE_LOG_SIZE, sizeof(*log->authors)),
 	};
 }
 
 void change_log_close(struct change_log *log)
 {
 	free(log->ring);
+	free(log->authors);
 }
 
 /* `commands`: of how many since the last call the changes are known. */
@@ -39,11 +41,24 @@ void change_log_add(struct change_log *log, const struct namespace *ns,
 	if (res->changed_all)
 		log->from = log->position;
 	for (i = 0; i < res->n_changes; i++) {
+		log->authors[log->n % CHANGE_LOG_SIZE] = 0;
 		at = &log->ring[log->n++ % CHANGE_LOG_SIZE];
 		if (at->position > log->from)
 			log->from = at->position;
 		*at = res->changes[i];
 		at->position = log->position;
+	}
+}
+
+void change_log_sign(struct change_log *log, uint64_t author)
+{
+	size_t back, i;
+
+	for (back = 1; back <= CHANGE_LOG_SIZE && back <= log->n; back++) {
+		i = (log->n - back) % CHANGE_LOG_SIZE;
+		if (log->ring[i].position != log->position)
+			break;
+		log->authors[i] = author;
 	}
 }
 
@@ -59,8 +74,8 @@ bool change_concerns(const struct change *c, const struct lease_set *held)
 }
 
 size_t change_log_since(const struct change_log *log, uint64_t heard,
-			const struct lease_set *held, struct change *out,
-			size_t max, bool *all)
+			uint64_t session, const struct lease_set *held,
+			struct change *out, size_t max, bool *all)
 {
 	const struct change *at;
 	size_t back, n = 0;
@@ -70,7 +85,8 @@ size_t change_log_since(const struct change_log *log, uint64_t heard,
 		at = &log->ring[(log->n - back) % CHANGE_LOG_SIZE];
 		if (at->position <= heard)
 			break;
-		if (!change_concerns(at, held))
+		if (!change_concerns(at, held) ||
+		    log->authors[at - log->ring] == session)
 			continue;
 		if (n == max) {
 			*all = true;

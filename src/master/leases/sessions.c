@@ -40,6 +40,8 @@ struct session {
 	uint64_t begun, owed, heard, done;
 	struct rpc_call *renew; /* which waits for `reply`; or NULL */
 	struct timer reply;
+	uint64_t reply_by_ms; /* though there is no news */
+	uint64_t owed_before; /* `owed` until the last such change */
 
 	/* Leases of an earlier leader are missing in `held`.  What the client
 	 * says of them counts once it was asked: else it was meant for that
@@ -142,6 +144,8 @@ static void on_change_answered(void *owner, struct rpc_call *call)
 	a->call = call;
 }
 
+static void pardon(struct sessions *t, uint64_t author);
+
 void sessions_hold_change(struct sessions *t, struct rpc_call *call,
 			  uint64_t author, bool just_applied)
 {
@@ -153,6 +157,8 @@ void sessions_hold_change(struct sessions *t, struct rpc_call *call,
 		sessions_hold_answer(t, call);
 		return;
 	}
+	if (just_applied && author)
+		pardon(t, author);
 	for (struct list *l = t->behind.next; l != &t->behind; l = l->next) {
 		s = list_entry(l, struct session, behind);
 		if (s->id == author || (just_applied && s->owed < position))
@@ -199,7 +205,7 @@ static void on_reply_due(struct timer *timer)
 
 	if (!reply.all && s->owed > s->heard)
 		reply.changes.n =
-			change_log_since(o->log, s->heard, leases_of(s),
+			change_log_since(o->log, s->heard, s->id, leases_of(s),
 					 changes, REPLY_CHANGES, &reply.all);
 	s->asked_for_held = true;
 	s->renew = NULL;
@@ -209,11 +215,15 @@ static void on_reply_due(struct timer *timer)
 static void plan_reply(struct session *s)
 {
 	const bool news = begins_anew(s) || s->inherited || s->owed > s->heard;
+	const uint64_t now_ms = loop_now_ms(s->t->o.loop);
 
 	loop_timer_stop(&s->reply);
 	if (s->renew && !s->beginning)
 		loop_timer_start(s->t->o.loop, &s->reply,
-				 news ? 0 : RENEW_WAIT_MS, on_reply_due);
+				 news || now_ms > s->reply_by_ms
+					 ? 0
+					 : s->reply_by_ms - now_ms,
+				 on_reply_due);
 }
 
 static void fail_renew(struct session *s, int code)
@@ -228,9 +238,24 @@ static void fail_renew(struct session *s, int code)
 
 static void fall_behind(struct session *s)
 {
+	s->owed_before = s->owed;
 	s->owed = s->t->o.log->position;
 	if (list_empty(&s->behind))
 		list_push_back(&s->t->behind, &s->behind);
+	plan_reply(s);
+}
+
+/* The answer to a command tells its author, who has nothing to acknowledge. */
+static void pardon(struct sessions *t, uint64_t author)
+{
+	struct session *s = map_get(&t->by_id, author);
+
+	change_log_sign(t->o.log, author);
+	if (!s || s->owed != t->o.log->position)
+		return;
+	s->owed = s->owed_before;
+	if (s->done >= s->owed)
+		list_remove(&s->behind);
 	plan_reply(s);
 }
 
@@ -404,6 +429,7 @@ void sessions_renew(struct sessions *t, struct rpc_call *call,
 		s = session_begin(t, req->session);
 	fail_renew(s, -EAGAIN);
 	s->renew = call;
+	s->reply_by_ms = loop_now_ms(t->o.loop) + RENEW_WAIT_MS;
 	s->connection = connection;
 	take_renewal(s, req);
 	expire_in(s, LEASE_MS);

@@ -57,6 +57,7 @@ void sessions_applied(struct sessions *t, const struct namespace_result *res);
 void sessions_hold_answer(struct sessions *t, struct rpc_call *call);
 /* The same for a change that is answered at once, but it waits only for those
  * whom it concerns, and not for the session of its `author`.  `just_applied`:
- * it is the last command; else it may be any before. */
+ * it is the last command, of which `renew` will not tell the author; else it
+ * may be any before. */
 void sessions_hold_change(struct sessions *t, struct rpc_call *call,
 			  uint64_t author, bool just_applied);

@@ -175,10 +175,13 @@ static void succeed(struct entry_op *op, const struct namespace_result *res)
 	};
 	struct term *t = op->term;
 	char version[VERSION_MAX];
+	uint64_t leased = 0;
 
 	for (size_t i = 0; i < n; i++) {
 		changes[i] = res->changes[i];
 		changes[i].position = t->o.changes->position;
+		leased = sessions_lease(&t->sessions, op->session,
+					changes[i].dir);
 	}
 	for (size_t i = 0; i < res->n_changes; i++)
 		if (!res->changes[i].id)
@@ -187,7 +190,7 @@ static void succeed(struct entry_op *op, const struct namespace_result *res)
 	o.applied.attrs.n = attrs_of_changes(t, changes, n, attrs);
 	describe(op, &o, version);
 	if (!o.applied.position && op->record.type == JOURNAL_remove)
-		o.applied.position = t->o.changes->position;
+		o.applied.position = leased;
 	sessions_hold_change(&t->sessions, op->call, op->session,
 			     res->n_changes || res->changed_all);
 	reply(op, &o);
