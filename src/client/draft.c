@@ -613,6 +613,15 @@ int draft_reach_taken(struct draft *d)
 	return reach(d, false);
 }
 
+int draft_reach_shed(struct draft *d)
+{
+	const int rv = reach(d, false);
+
+	if (!rv)
+		writer_memory_release(d->memory, &d->s, d->s.last);
+	return rv;
+}
+
 int draft_reach_sealed(struct draft *d)
 {
 	const uint64_t now_ms = loop_now_ms(d->client->loop);

@@ -63,6 +63,8 @@ void draft_add(struct draft *d, const struct edit *operation);
 
 /* Each of its workers has all edits. */
 int draft_reach_taken(struct draft *d) MUST_CHECK;
+/* The same, and the memory has none of them any more. */
+int draft_reach_shed(struct draft *d) MUST_CHECK;
 /* They have them on disk, and are as many as `durable` if there are so many. */
 int draft_reach_sealed(struct draft *d) MUST_CHECK;
 /* Where the content after the last edit is, once that is so. */

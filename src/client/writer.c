@@ -483,6 +483,8 @@ static void advance(struct writer *w)
 			break;
 		else if (op->verb == WRITER_COMMIT)
 			rv = run_commit(w, op);
+		else if (op->verb == WRITER_SHED)
+			rv = of_draft(w, op, draft_reach_shed(&w->draft));
 		else
 			rv = run_edit(w, op);
 		if (rv == -EINPROGRESS)

@@ -15,6 +15,7 @@
 
 /* Pages of it that a short file does not need stay untouched. */
 #define WRITER_MEMORY (4 << 20)
+#define WRITER_HEAD   4096
 
 struct writer;
 
@@ -63,6 +64,9 @@ enum writer_verb {
 	 * version.  Of a file that was removed nothing is committed, and that
 	 * is no error; -ESTALE if it was changed in its storage. */
 	WRITER_COMMIT,
+	/* Ends when workers have all before it.  During its `done` only the
+	 * first WRITER_HEAD bytes of the memory matter. */
+	WRITER_SHED,
 };
 
 /* The caller's memory until `done`. */

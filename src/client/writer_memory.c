@@ -27,6 +27,8 @@ struct writer_memory {
 };
 
 _Static_assert(sizeof(struct writer_memory) <= WRITER_MEMORY, "it fits");
+_Static_assert(offsetof(struct writer_memory, edits) <= WRITER_HEAD,
+	       "so does its state");
 
 struct writer_memory *writer_memory_init(void *bytes)
 {
