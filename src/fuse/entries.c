@@ -122,10 +122,13 @@ static void entries_link(fuse_req_t req, fuse_ino_t ino ATTR_UNUSED,
 	fuse_reply_err(req, EPERM);
 }
 
-/* The node is there already if the request has come again. */
+/* The node is there already if the request has come again.  The handle is
+ * first: the next process would commit a pen that has none. */
 static void create_answer(struct request *r, const void *reply)
 {
 	const struct create_reply *p = reply;
+	const enum pen_start start =
+		r->fi.flags & O_TRUNC ? PEN_ANEW : PEN_CREATED;
 	struct nodes *nodes = &r->fs->nodes;
 	struct fuse_entry_param e;
 	struct node *n;
@@ -135,15 +138,15 @@ static void create_answer(struct request *r, const void *reply)
 	n = nodes_meet(nodes, &p->attr);
 	if (!n)
 		n = nodes_add(nodes, p->attr.id, &p->attr);
-	if (!n || (!n->pen &&
-		   pen_open(r->fs, n, &p->attr, &p->plan,
-			    r->fi.flags & O_TRUNC ? PEN_ANEW : PEN_CREATED))) {
+	if (!n || !write_take_handle(r, n) ||
+	    (!n->pen && pen_open(r->fs, n, &p->attr, &p->plan, start))) {
+		open_files_remove(&r->fs->open, r->fi.fh);
 		fuse_reply_err(r->req, ENFILE);
 		return;
 	}
 	nodes_bind(nodes, n, true);
 	fs_entry(r->fs, request_id(r), &p->attr, r->stamp, &e);
-	write_reply_open(r, n->s.id, &e);
+	write_reply_open(r, n, &e);
 	pen_settle(n);
 }
 

@@ -146,6 +146,8 @@ static void on_plan(struct cluster_call *call, int code, const void *reply)
 
 	if (code == -ENOENT || code == ERR_CHANGED)
 		code = -ESTALE;
+	if (!code && f->writes && !(p->attr.flags & ATTR_WRITABLE))
+		code = -EROFS;
 	if (code) { /* what has no later version stays as it is */
 		if ((code == -ESTALE && pen) ||
 		    (!f->writes && (code == -ESTALE || code == -EROFS)))

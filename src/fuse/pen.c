@@ -23,9 +23,14 @@
 #define LOG_MODULE "fuse"
 #include "runtime/log.h"
 
+/* Beyond this the pen that was written to longest ago sheds its memory. */
+#define WEIGHT_MAX (UINT64_C(128) << 20)
+
 struct pens {
 	struct pen_memory memory;
 	size_t n;
+	struct list heavy; /* pens with a weight; who wrote last is last */
+	uint64_t weight;   /* of them all */
 
 	/* Of pens_finish(). */
 	struct fs *fs;
@@ -40,6 +45,8 @@ struct pen {
 	struct node *node; /* NULL: that has another, and this one ends */
 	struct writer *writer;
 	uint32_t memory;
+	uint64_t weight; /* bytes of it that may be touched */
+	struct list heavy;
 	unsigned ops, commits; /* that are under way, and of them commits */
 	/* Edits that were begun, and how many of them before the last commit.
 	 */
@@ -60,6 +67,7 @@ struct pen_op {
 	struct list link; /* in `appends` */
 	void *copy;       /* of its bytes while it is there */
 	uint64_t edits;   /* before a commit */
+	int result;       /* of the edit that waits for a shed */
 	bool briefly;     /* a commit that does not wait for pages */
 };
 
@@ -102,6 +110,52 @@ static void on_read(struct writer_op *op, ssize_t result)
 	op_end(container_of(op, struct pen_op, op), result);
 }
 
+static void set_weight(struct pen *p, uint64_t weight)
+{
+	struct pens *pens = p->fs->pens;
+
+	pens->weight -= p->weight;
+	p->weight = weight < WRITER_MEMORY ? weight : WRITER_MEMORY;
+	pens->weight += p->weight;
+	list_remove(&p->heavy);
+	if (weight)
+		list_push_back(&pens->heavy, &p->heavy);
+}
+
+static void on_shed(struct writer_op *op, ssize_t result)
+{
+	struct pen_op *o = container_of(op, struct pen_op, op);
+
+	if (result == 0) {
+		pen_memory_trim(&o->pen->fs->pens->memory, o->pen->memory);
+		set_weight(o->pen, 0);
+	}
+	op_end(o, o->result);
+}
+
+/* The edit is answered when another pen has made up for its memory. */
+static void make_room(struct pen_op *edit, int result)
+{
+	struct pens *pens = edit->pen->fs->pens;
+	struct pen_op *o;
+	struct list *l;
+	struct pen *p;
+
+	for (l = pens->heavy.next; l != &pens->heavy; l = l->next) {
+		p = list_entry(l, struct pen, heavy);
+		if (p->ops)
+			continue;
+		set_weight(p, p->weight); /* the next, if this one fails */
+		o = op_new(p, edit->done, edit->arg);
+		edit->done = NULL;
+		o->result = result;
+		o->op.verb = WRITER_SHED;
+		o->op.done = on_shed;
+		writer_run(p->writer, &o->op);
+		return;
+	}
+}
+
 static void on_edited(struct writer_op *op, ssize_t result)
 {
 	struct pen_op *o = container_of(op, struct pen_op, op);
@@ -112,6 +166,10 @@ static void on_edited(struct writer_op *op, ssize_t result)
 		n->s.appended = 0;
 		nodes_save(&o->pen->fs->nodes, n);
 	}
+	if (result > 0)
+		set_weight(o->pen, o->pen->weight + (uint64_t)result);
+	if (result > 0 && o->pen->fs->pens->weight > WEIGHT_MAX)
+		make_room(o, (int)result);
 	op_end(o, result);
 }
 
@@ -291,6 +349,7 @@ static struct pen *pen_new(struct fs *fs, struct node *n, struct writer *w,
 	p->writer = w;
 	p->memory = memory;
 	list_init(&p->appends);
+	list_init(&p->heavy);
 	fs->pens->n++;
 	n->pen = p;
 	return p;
@@ -315,6 +374,7 @@ static void pen_close(struct pen *p)
 		leave_node(p->fs, p->node,
 			   p->node->s.edited && writer_is_dirty(p->writer));
 	writer_close(p->writer);
+	set_weight(p, 0);
 	pen_memory_give(&p->fs->pens->memory, p->memory);
 	p->fs->pens->n--;
 	free(p);
@@ -421,7 +481,7 @@ static void resume(struct fs *fs, struct node *n)
 		return;
 	}
 	pen_memory_claim(&fs->pens->memory, memory);
-	pen_new(fs, n, w, memory);
+	set_weight(pen_new(fs, n, w, memory), writer_length(w));
 	n->s.size = writer_length(w);
 	n->s.edited = writer_is_dirty(w);
 	if (n->s.size < n->s.appended_end)
@@ -455,6 +515,7 @@ int pens_init(struct fs *fs)
 	int rv;
 
 	fs->pens = mem_alloc(sizeof(*fs->pens));
+	list_init(&fs->pens->heavy);
 	rv = pen_memory_init(&fs->pens->memory, fs->o.memory);
 	if (rv)
 		return rv;

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <sys/mman.h>
+#include <unistd.h>
 
 #include "client/writer.h"
 #include "fuse/memory_file.h"
@@ -27,6 +28,15 @@ static void give_back(struct pen_memory *m, uint32_t first, uint32_t n)
 {
 	(void)madvise(pen_memory_at(m, first), (size_t)n * WRITER_MEMORY,
 		      MADV_REMOVE);
+}
+
+void pen_memory_trim(struct pen_memory *m, uint32_t number)
+{
+	const size_t page = (size_t)getpagesize();
+	const size_t head = (WRITER_HEAD + page - 1) / page * page;
+
+	(void)madvise((char *)pen_memory_at(m, number) + head,
+		      WRITER_MEMORY - head, MADV_REMOVE);
 }
 
 void pen_memory_sweep(struct pen_memory *m)

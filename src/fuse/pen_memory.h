@@ -28,4 +28,6 @@ void pen_memory_sweep(struct pen_memory *m);
 /* False: all are used. */
 bool pen_memory_take(struct pen_memory *m, uint32_t *number) MUST_CHECK;
 void pen_memory_give(struct pen_memory *m, uint32_t number);
+/* Gives all behind the first WRITER_HEAD bytes back to the system. */
+void pen_memory_trim(struct pen_memory *m, uint32_t number);
 void *pen_memory_at(const struct pen_memory *m, uint32_t number);

@@ -16,8 +16,11 @@ int writable_start(struct fs *fs, struct fuse_lowlevel_ops *ops,
 void entries_ops(struct fuse_lowlevel_ops *ops);
 
 void write_ops(struct fuse_lowlevel_ops *ops);
-/* Answers an OPEN, or a CREATE with its `entry`, of a node that has a pen. */
-void write_reply_open(struct request *r, fuse_ino_t node,
+/* Gives r->fi a handle for writing, or the one that a process before has taken
+ * for the request; false: too many are open. */
+bool write_take_handle(struct request *r, const struct node *n) MUST_CHECK;
+/* Answers an OPEN with it, or a CREATE with its `entry`. */
+void write_reply_open(struct request *r, const struct node *n,
 		      const struct fuse_entry_param *entry);
 
 void fs_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_set,

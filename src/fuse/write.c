@@ -43,35 +43,40 @@ static bool goes_direct(const struct request *r, fuse_ino_t node)
 		open_files_knows_all(&r->fs->open));
 }
 
-/* Without resending by the kernel, a process before may have answered. */
-void write_reply_open(struct request *r, fuse_ino_t node,
+bool write_take_handle(struct request *r, const struct node *n)
+{
+	struct open_files *open = &r->fs->open;
+	struct attr a = node_attr(n);
+	const unsigned how =
+		OPEN_WRITES | (goes_direct(r, n->s.id) ? OPEN_DIRECT : 0);
+
+	a.id = n->s.id;
+	r->fi.fh = open_files_inherited(open, r->unique);
+	if (!r->fi.fh)
+		r->fi.fh = open_files_add(open, &a, (struct backing){ 0 },
+					  r->unique);
+	if (!open_files_how(open, r->fi.fh))
+		open_files_mark(open, r->fi.fh, how);
+	return r->fi.fh != 0;
+}
+
+void write_reply_open(struct request *r, const struct node *n,
 		      const struct fuse_entry_param *entry)
 {
 	struct open_files *open = &r->fs->open;
-	const struct node *n = nodes_get(&r->fs->nodes, node);
-	const uint64_t inherited = open_files_inherited(open, r->unique);
-	struct fuse_file_info fi = { .fh = inherited };
-	struct attr a = node_attr(n);
-	int rv;
+	const struct fuse_file_info fi = {
+		.fh = r->fi.fh,
+		.direct_io =
+			(open_files_how(open, r->fi.fh) & OPEN_DIRECT) != 0,
+		.keep_cache = !n->s.pages_old,
+	};
+	const int rv = entry ? fuse_reply_create(r->req, entry, &fi)
+			     : fuse_reply_open(r->req, &fi);
 
-	fi.direct_io =
-		inherited
-			? open_files_how(open, inherited) & OPEN_DIRECT ? 1 : 0
-			: goes_direct(r, node);
-	fi.keep_cache = !n->s.pages_old;
-	a.id = node;
-	if (!inherited)
-		fi.fh = open_files_add(open, &a, (struct backing){ 0 },
-				       r->unique);
-	if (!fi.fh) {
-		fuse_reply_err(r->req, ENFILE);
-		return;
-	}
-	open_files_mark(open, fi.fh,
-			OPEN_WRITES | (fi.direct_io ? OPEN_DIRECT : 0));
-	rv = entry ? fuse_reply_create(r->req, entry, &fi)
-		   : fuse_reply_open(r->req, &fi);
-	if (rv == -ENOENT && (!inherited || r->resent)) /* was interrupted */
+	/* It was interrupted, unless a process before has answered: only the
+	 * kernel knows that, and then does not send it again. */
+	if (rv == -ENOENT &&
+	    (r->resent || !open_files_inherited(open, r->unique)))
 		open_files_remove(open, fi.fh);
 }
 
@@ -83,7 +88,12 @@ static void open_ask(struct request *r)
 
 static void open_answer(struct request *r, const void *reply ATTR_UNUSED)
 {
-	write_reply_open(r, r->node, NULL);
+	const struct node *n = nodes_get(&r->fs->nodes, r->node);
+
+	if (write_take_handle(r, n))
+		write_reply_open(r, n, NULL);
+	else
+		fuse_reply_err(r->req, ENFILE);
 }
 
 /* The bits go first: a pen without a handle would not wait for the master. */
