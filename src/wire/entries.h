@@ -91,7 +91,8 @@ enum attr_given {
 
 /* What a command has changed, as RENEW_REPLY will tell too.  The attributes
  * that come with it were true at `position`, and are leased if that is not 0.
- * `attrs`: of the entries that `changes` names, as far as they still exist. */
+ * `attrs`: of the entries that `changes` names, as far as they still exist and
+ * the session has a lease on their directories. */
 #define APPLIED(F)               \
 	F(u64, position)         \
 	F(change_array, changes) \

@@ -289,6 +289,14 @@ uint64_t sessions_lease(struct sessions *t, uint64_t session, uint64_t key)
 	return t->o.log->position;
 }
 
+bool sessions_has_lease(const struct sessions *t, uint64_t session,
+			uint64_t key)
+{
+	const struct session *s = map_get(&t->by_id, session);
+
+	return s && lease_set_has(&s->held, key);
+}
+
 /* ---- the life of a session ---- */
 
 static struct session *session_new(struct sessions *t, uint64_t id)

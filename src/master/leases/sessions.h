@@ -48,6 +48,8 @@ void sessions_renew(struct sessions *t, struct rpc_call *call,
 /* Gives a session the lease on `key`.  Returns the position for the reply, or 0
  * if there is no such session. */
 uint64_t sessions_lease(struct sessions *t, uint64_t session, uint64_t key);
+bool sessions_has_lease(const struct sessions *t, uint64_t session,
+			uint64_t key);
 
 /* For each command, when the log has it. */
 void sessions_applied(struct sessions *t, const struct namespace_result *res);

@@ -144,17 +144,21 @@ static void reply(struct entry_op *op, const struct outcome *o)
 	}
 }
 
-/* Of the entries that have changed and are still there, without versions. */
-static size_t attrs_of_changes(const struct term *t,
+/* Of the entries that have changed and are still there, as far as the session
+ * will hear of their next change; without versions. */
+static size_t attrs_of_changes(const struct entry_op *op,
 			       const struct change *changes, size_t n,
 			       struct attr *out)
 {
 	char version[VERSION_MAX];
 	struct inode_view v;
+	const struct term *t = op->term;
 	size_t found = 0;
 
 	for (size_t i = 0; i < n; i++) {
-		if (!changes[i].id || namespace_get(tree(t), changes[i].id, &v))
+		if (!changes[i].id ||
+		    namespace_get(tree(t), changes[i].id, &v) ||
+		    !sessions_has_lease(&t->sessions, op->session, v.parent))
 			continue;
 		out[found] = attr_of(t, &v, version);
 		out[found++].version = (schema_bytes){ 0 };
@@ -175,22 +179,19 @@ static void succeed(struct entry_op *op, const struct namespace_result *res)
 	};
 	struct term *t = op->term;
 	char version[VERSION_MAX];
-	uint64_t leased = 0;
 
 	for (size_t i = 0; i < n; i++) {
 		changes[i] = res->changes[i];
 		changes[i].position = t->o.changes->position;
-		leased = sessions_lease(&t->sessions, op->session,
-					changes[i].dir);
 	}
 	for (size_t i = 0; i < res->n_changes; i++)
 		if (!res->changes[i].id)
 			loader_note_written(&t->loader, res->changes[i].dir);
-	o.applied.attrs.at = attrs;
-	o.applied.attrs.n = attrs_of_changes(t, changes, n, attrs);
 	describe(op, &o, version);
+	o.applied.attrs.at = attrs;
+	o.applied.attrs.n = attrs_of_changes(op, changes, n, attrs);
 	if (!o.applied.position && op->record.type == JOURNAL_remove)
-		o.applied.position = leased;
+		o.applied.position = t->o.changes->position;
 	sessions_hold_change(&t->sessions, op->call, op->session,
 			     res->n_changes || res->changed_all);
 	reply(op, &o);

@@ -282,6 +282,63 @@ static void a_change_waits_for_what_was_lent(void **state ATTR_UNUSED)
 	assert_in_range(await(), LOAN_MS - AT_ONCE_MS, LOAN_MS + 200);
 }
 
+static void attributes_that_are_lent_hold_nobody_up(void **state ATTR_UNUSED)
+{
+	const struct kept a = look_up(f.data, "a");
+
+	assert_int_equal(leases_lend_attrs(f.leases, a.key, a.stamp), LOAN_MS);
+	assert_false(leases_is_lent(f.leases, a.key));
+	assert_false(leases_are_in_the_way(f.leases, f.data));
+	assert_true(replace("a") < AT_ONCE_MS);
+	assert_true(leases_are_in_the_way(f.leases, f.data));
+	sim_run(f.loop, 11000);
+	assert_false(leases_are_in_the_way(f.leases, f.data));
+}
+
+static void on_own_create(struct cluster_call *call, int code,
+			  const void *reply)
+{
+	on_done(call, code, reply);
+	assert_int_equal(code, 0);
+	leases_take_own(f.leases,
+			&((const struct create_reply *)reply)->applied);
+}
+
+static struct client_operation make_directory(const char *name)
+{
+	return client_create(&(struct client_create){ .at = { 1, name },
+						      .mode = S_IFDIR | 0755 });
+}
+
+/* Nor do they put off the renewal, however many they are. */
+static void own_changes_are_not_told_again(void **state ATTR_UNUSED)
+{
+	const struct kept missing = look_up(1, "never"),
+			  a = look_up(f.data, "a");
+	struct lease_stamp lasting = missing.stamp;
+	char name[16];
+	int i;
+
+	lasting.lasting = true;
+	f.relisted = 0;
+	for (i = 0; i < 4 * LEASE_MS / 500; i++) {
+		snprintf(name, sizeof(name), "own%d", i);
+		client_run(f.holder, &f.call,
+			   client_change_as(make_directory(name), 7,
+					    (struct origin){ 0 }),
+			   on_own_create);
+		assert_true(await() < AT_ONCE_MS);
+		sim_run(f.loop, 500);
+		assert_true(holds(a));
+	}
+	replace("b");
+	assert_int_equal(f.relisted, f.data);
+	assert_false(leases_hold(f.leases, missing.key, lasting));
+	assert_true(leases_hold_but_own(f.leases, missing.key, lasting));
+	command(make_directory("theirs"));
+	assert_false(leases_hold_but_own(f.leases, missing.key, lasting));
+}
+
 static void who_is_cut_off_is_waited_for_once(void **state ATTR_UNUSED)
 {
 	const struct kept a = look_up(f.data, "a"), b = look_up(f.data, "b");
@@ -429,6 +486,8 @@ TEST_MAIN(TEST_WITH(an_answer_holds_until_its_entry_changes),
 	  TEST_WITH(a_missing_name_is_missing_until_it_comes),
 	  TEST_WITH(a_change_before_an_answer_leaves_it_true),
 	  TEST_WITH(a_change_waits_for_what_was_lent),
+	  TEST_WITH(attributes_that_are_lent_hold_nobody_up),
+	  TEST_WITH(own_changes_are_not_told_again),
 	  TEST_WITH(who_is_cut_off_is_waited_for_once),
 	  TEST_WITH(leases_outlive_their_leader),
 	  TEST_WITH(a_new_leader_waits_for_who_is_cut_off),

@@ -399,6 +399,24 @@ static void appends_of_two_hosts_follow_each_other(void **state ATTR_UNUSED)
 	assert_file_is("0aabbbA", 7);
 }
 
+static void a_new_file_that_another_host_has_written_stays_so(
+	void **state ATTR_UNUSED)
+{
+	const struct attr attr = fake_attr(&f);
+
+	a.writer = writer_new(a.client,
+			      &(struct writer_options){ .attr = &attr,
+							.plan = &f.plan,
+							.created = true });
+	assert_true(writer_is_dirty(a.writer));
+	open_file(&b, false);
+	put(&b, WRITER_APPEND, 0, "b");
+	assert_int_equal(commit(&b), 0);
+	assert_int_equal(commit(&a), 0);
+	assert_false(writer_is_dirty(a.writer));
+	assert_file_is("b", 1);
+}
+
 /* The second begins on a version that is no more. */
 static void two_hosts_write_different_ranges(void **state ATTR_UNUSED)
 {
@@ -528,6 +546,11 @@ static void do_something(struct host *h)
 		kill_and_resume(h);
 		commit_model(h);
 		break;
+	case 8:
+		assert_int_equal(run(h, WRITER_SHED, 0, 0, NULL), 0);
+		memset((char *)h->memory + WRITER_HEAD, 0,
+		       WRITER_MEMORY - WRITER_HEAD);
+		break;
 	case 6:
 	case 7:
 		append(h, len);
@@ -590,6 +613,7 @@ TEST_MAIN(TEST_WITH(a_short_file_is_one_call_to_one_worker),
 	  TEST_WITH(a_commit_long_after_its_seal_seals_again),
 	  TEST_WITH(a_commit_that_the_master_has_forgotten_is_not_made_twice),
 	  TEST_WITH(appends_of_two_hosts_follow_each_other),
+	  TEST_WITH(a_new_file_that_another_host_has_written_stays_so),
 	  TEST_WITH(two_hosts_write_different_ranges),
 	  TEST_WITH(a_merge_that_loses_its_base_is_no_removal),
 	  TEST_WITH(a_removed_file_is_written_and_read_on),

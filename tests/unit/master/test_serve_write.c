@@ -378,9 +378,13 @@ static void a_change_waits_only_for_others_whom_it_concerns(
 	begin_silent_session(1, "/m/a");
 	begin_silent_session(2, "/m/b");
 	assert_true(is_answered_at_once("/m/a/x", 1));
-	assert_true(applied.position && applied.changes.n && applied.attrs.n);
+	assert_true(applied.position && applied.changes.n);
+	assert_int_equal(applied.attrs.n, 0); /* it has no lease on /m */
 	assert_true(is_answered_at_once("/m/b/x", 2));
-	assert_false(is_answered_at_once("/m/a/y", 2));
+	begin_silent_session(3, "/m");
+	assert_true(is_answered_at_once("/m/c", 3));
+	assert_false(is_answered_at_once("/m/a/y", 3));
+	assert_int_equal(applied.attrs.n, 1);
 }
 
 TEST_MAIN(
