@@ -117,6 +117,7 @@ static int begin_to_write(struct following *f, const struct plan_write_reply *p)
 	if (!n)
 		return -ENFILE;
 	nodes_bind(&fs->nodes, n, true);
+	n->s.unopened = f->anew;
 	f->anew = false;
 	return pen_open(fs, n, &p->attr, &p->plan, start);
 }

@@ -81,7 +81,7 @@ struct fs {
 	/* Of a writable mountpoint. */
 	struct nodes nodes;
 	struct pens *pens;
-	struct workpool *droppers; /* of pages */
+	struct workpool *slow; /* for what may wait for our own answers */
 
 	struct names names;
 	struct leases *leases; /* NULL where there is a snapshot */

@@ -20,7 +20,7 @@
 #include "base/list.h"
 #include "fuse/open_files.h"
 
-enum { NODES_MAX = 1 << 16 };
+enum { NODES_MAX = 1 << 16, NODE_AUTHORS = 4 };
 
 /* What nodes_save() keeps for the next process, all or nothing. */
 struct node_state {
@@ -40,6 +40,7 @@ struct node_state {
 	bool removed;   /* it has no name, and nothing is committed */
 	bool edited;    /* size and time are ahead of the master's */
 	bool anew;      /* no byte of `version` can be read through it */
+	bool unopened;  /* the open that has emptied it has no handle yet */
 	bool pages_old; /* the kernel may have pages of other content */
 };
 
@@ -48,6 +49,10 @@ struct node {
 	struct pen *pen;    /* its writer (pen.h); or NULL */
 	unsigned dropping;  /* so often its pages are being dropped (pages.h) */
 	uint64_t wanted_ms; /* until then a writer is about to come; or 0 */
+	/* The threads that have made what is not committed (closing.h).  With
+	 * more than NODE_AUTHORS it may be any. */
+	pid_t authors[NODE_AUTHORS];
+	unsigned n_authors;
 
 	/* private */
 	uint32_t place;

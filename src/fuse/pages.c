@@ -77,8 +77,7 @@ void pages_drop(struct fs *fs, struct node *n, fs_done_fn done, void *arg)
 	d->done = done;
 	d->arg = arg;
 	n->dropping++;
-	workpool_submit(fs->droppers, fs->loop, &d->task, drop_on_pool,
-			on_dropped);
+	workpool_submit(fs->slow, fs->loop, &d->task, drop_on_pool, on_dropped);
 }
 
 /* Unless they are being dropped, it was opened when they were old already. */

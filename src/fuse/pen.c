@@ -361,7 +361,8 @@ static void leave_node(struct fs *fs, struct node *n, bool dirty)
 	n->pen = NULL;
 	n->s.memory = 0;
 	n->s.size = n->s.version_length;
-	n->s.edited = n->s.anew = false;
+	n->n_authors = 0;
+	n->s.edited = n->s.anew = n->s.unopened = false;
 	n->s.pages_old |= dirty;
 	nodes_save(&fs->nodes, n);
 	if (dirty)
@@ -397,8 +398,8 @@ static void settle(struct pen *p)
 		opens = open_files_count(&p->fs->open, p->node->s.id);
 	if (opens.writers || (opens.all && p->node->s.removed))
 		p->given_up = false;
-	else if (p->node && !p->node->s.removed && !p->given_up &&
-		 writer_is_dirty(p->writer))
+	else if (p->node && !p->node->s.removed && !p->node->s.unopened &&
+		 !p->given_up && writer_is_dirty(p->writer))
 		commit(p, true, on_last_commit, p);
 	else
 		pen_close(p);
@@ -484,6 +485,7 @@ static void resume(struct fs *fs, struct node *n)
 	set_weight(pen_new(fs, n, w, memory), writer_length(w));
 	n->s.size = writer_length(w);
 	n->s.edited = writer_is_dirty(w);
+	n->n_authors = NODE_AUTHORS + 1;
 	if (n->s.size < n->s.appended_end)
 		n->s.appended = 0;
 	if (writer_version(w) != n->s.version) { /* perhaps a merged one */

@@ -11,6 +11,7 @@
 
 #include "base/mem.h"
 #include "base/time_ns.h"
+#include "fuse/closing.h"
 #include "fuse/follow.h"
 #include "fuse/known.h"
 #include "fuse/pen.h"
@@ -139,6 +140,8 @@ static bool needs_commit(struct request *r, struct setting *s)
 {
 	struct node *n = nodes_get(&r->fs->nodes, r->node);
 
+	if (s->set.given & GIVEN_TIME)
+		closing_note_author(r->fs, r->node, fuse_req_ctx(r->req)->pid);
 	if ((s->set.given & GIVEN_TIME) && n &&
 	    pen_set_time(r->fs, n, s->set.mtime_ns))
 		s->set.given &= ~(unsigned)GIVEN_TIME;
@@ -157,6 +160,7 @@ static void setattr_answer(struct request *r, const void *reply)
 				request_hold(r));
 		break;
 	case CUT:
+		closing_note_author(r->fs, r->node, fuse_req_ctx(r->req)->pid);
 		pen_run(r->fs, r->node, &cut, request_go_on, request_hold(r));
 		break;
 	case COMMIT:

@@ -5,7 +5,7 @@
 #include "fuse/lock.h"
 #include "fuse/pen.h"
 
-enum { DROPPERS = 2 };
+enum { SLOW_THREADS = 3 };
 
 static void reads_of(struct open_files *o, struct client_file *file)
 {
@@ -26,7 +26,7 @@ int writable_start(struct fs *fs, struct fuse_lowlevel_ops *ops,
 		return err_set(err, rv,
 			       "the mountpoint was made by another version of "
 			       "this program: unmount it and mount it again");
-	if (workpool_new(&fs->droppers, "pages", DROPPERS))
+	if (workpool_new(&fs->slow, "slow", SLOW_THREADS))
 		return err_set(err, -EAGAIN, "cannot start threads");
 	if (!rv)
 		rv = lock_start(fs);

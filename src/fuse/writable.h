@@ -18,7 +18,7 @@ void entries_ops(struct fuse_lowlevel_ops *ops);
 void write_ops(struct fuse_lowlevel_ops *ops);
 /* Gives r->fi a handle for writing, or the one that a process before has taken
  * for the request; false: too many are open. */
-bool write_take_handle(struct request *r, const struct node *n) MUST_CHECK;
+bool write_take_handle(struct request *r, struct node *n) MUST_CHECK;
 /* Answers an OPEN with it, or a CREATE with its `entry`. */
 void write_reply_open(struct request *r, const struct node *n,
 		      const struct fuse_entry_param *entry);

@@ -11,6 +11,7 @@
 #include <fcntl.h>
 #include <linux/falloc.h>
 
+#include "fuse/closing.h"
 #include "fuse/follow.h"
 #include "fuse/known.h"
 #include "fuse/pages.h"
@@ -43,7 +44,7 @@ static bool goes_direct(const struct request *r, fuse_ino_t node)
 		open_files_knows_all(&r->fs->open));
 }
 
-bool write_take_handle(struct request *r, const struct node *n)
+bool write_take_handle(struct request *r, struct node *n)
 {
 	struct open_files *open = &r->fs->open;
 	struct attr a = node_attr(n);
@@ -57,7 +58,13 @@ bool write_take_handle(struct request *r, const struct node *n)
 					  r->unique);
 	if (!open_files_how(open, r->fi.fh))
 		open_files_mark(open, r->fi.fh, how);
-	return r->fi.fh != 0;
+	if (!r->fi.fh)
+		return false;
+	if (r->fi.flags & (O_TRUNC | O_CREAT))
+		closing_note_author(r->fs, n->s.id, fuse_req_ctx(r->req)->pid);
+	n->s.unopened = false;
+	nodes_save(&r->fs->nodes, n);
+	return true;
 }
 
 void write_reply_open(struct request *r, const struct node *n,
@@ -88,7 +95,7 @@ static void open_ask(struct request *r)
 
 static void open_answer(struct request *r, const void *reply ATTR_UNUSED)
 {
-	const struct node *n = nodes_get(&r->fs->nodes, r->node);
+	struct node *n = nodes_get(&r->fs->nodes, r->node);
 
 	if (write_take_handle(r, n))
 		write_reply_open(r, n, NULL);
@@ -240,6 +247,8 @@ static void write_write(fuse_req_t req, fuse_ino_t ino, const char *buf,
 		.mapped = fi->writepage,
 	};
 
+	closing_note_author(r->fs, ino,
+			    fi->writepage ? 0 : fuse_req_ctx(req)->pid);
 	r->size = size;
 	r->work = &work;
 	request_start(r);
@@ -288,6 +297,7 @@ static void write_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t off,
 	if ((mode & ZEROES) && work.offset < size)
 		work.len = (end < size ? end : size) - work.offset;
 	r = change_new(req, work.len ? &zero : &extend, ino, NULL);
+	closing_note_author(r->fs, ino, fuse_req_ctx(req)->pid);
 	r->kind = (unsigned)mode;
 	r->offset = end;
 	r->work = &work;
@@ -301,11 +311,17 @@ static void commit_ask(struct request *r)
 	fs_commit(r->fs, r->node, request_go_on, request_hold(r));
 }
 
+static void flush_ask(struct request *r)
+{
+	closing_commit(r->fs, r->node, fuse_req_ctx(r->req)->pid, request_go_on,
+		       request_hold(r));
+}
+
 static void write_flush(fuse_req_t req, fuse_ino_t ino,
 			struct fuse_file_info *fi)
 {
-	static const struct request_ops ops = { "flush", commit_ask,
-						answer_done, NULL };
+	static const struct request_ops ops = { "flush", flush_ask, answer_done,
+						NULL };
 
 	if (open_files_how(&fs_of(req)->open, fi->fh) & OPEN_WRITES)
 		request_start(change_new(req, &ops, ino, NULL));

@@ -1,6 +1,7 @@
 """Writing through real mountpoints: each call, each errno, two hosts, and a
 fuse child that is killed meanwhile.  The storage is a directory."""
 
+import concurrent.futures
 import ctypes
 import errno
 import itertools
@@ -369,8 +370,41 @@ def test_other_hosts_keep_the_old_content_until_the_close(two):
     with open(two.a("f"), "wb", buffering=0) as f:
         f.write(b"new")
         assert get(two.a("f")) == b"new"
+        subprocess.run(["true"], check=True)  # closes what it has inherited
         assert get(two.b("f")) == b"old content"
     assert get(two.b("f")) == b"new"
+
+
+@pytest.mark.parametrize("shell", ["sh", "bash"])
+def test_so_they_do_while_a_shell_redirects_into_the_file(two, shell):
+    put(two.a("f"), b"old\n")
+    subprocess.run([shell, "-c", 'cat "$1" > "$0"; cat "$1" "$1" > "$0"',
+                    two.a("f"), two.b("f")], check=True, timeout=30)
+    assert get(two.b("f")) == b"old\nold\n"
+    subprocess.run([shell, "-c", ': > "$0"; test ! -s "$1"', two.a("f"),
+                    two.b("f")], check=True, timeout=30)
+
+
+def test_a_close_commits_what_another_thread_has_written(two, opened):
+    fd = opened(two.a("f"), os.O_WRONLY | os.O_CREAT)
+    os.fsync(fd)
+    with concurrent.futures.ThreadPoolExecutor(1) as other:
+        other.submit(os.write, fd, b"one").result()
+        os.close(os.dup(fd))
+        assert get(two.b("f")) == b"one"
+        os.write(fd, b"two")
+        other.submit(os.close, os.dup(fd)).result()
+        assert get(two.b("f")) == b"onetwo"
+
+
+def test_a_write_past_the_page_cache_leaves_no_old_page(two):
+    put(two.a("f"), b"." * 10000)
+    assert get(two.a("f")) == b"." * 10000
+    fd = os.open(two.a("f"), os.O_WRONLY)
+    os.pwrite(fd, b"new", 5000)
+    os.pwrite(fd, b"end", 10000)
+    os.close(fd)
+    assert get(two.a("f")) == b"." * 5000 + b"new" + b"." * 4997 + b"end"
 
 
 @pytest.mark.parametrize("how", ["rewritten", "renamed over"])
@@ -619,7 +653,6 @@ def test_a_change_is_one_call_and_asks_nothing_first(clusters):
             steps(node.at("d/%d" % i))
         more = {k: v - before[k] for k, v in counts().items()}
         beats = 20 + 30 * (time.monotonic() - began)  # of the worker
-        print(beats, {k: v for k, v in more.items() if v and ("upcalls" in k or k == "calls")})
         return (more["calls"] - beats) / 100, more
 
     def untar(path):

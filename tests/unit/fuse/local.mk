@@ -19,6 +19,10 @@ check_PROGRAMS += %D%/test_errors
 check_PROGRAMS += %D%/test_journal
 %C%_test_journal_LDADD = $(TESTFUSE_LIBS)
 
+check_PROGRAMS += %D%/test_nodes
+%C%_test_nodes_LDADD = $(TESTFUSE_LIBS)
+%C%_test_nodes_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+
 check_PROGRAMS += %D%/test_nowait
 %C%_test_nowait_LDADD = $(TESTFUSE_LIBS)
 %C%_test_nowait_LDFLAGS = -Wl,--wrap=preadv2

@@ -81,6 +81,38 @@ static void a_name_that_lost_its_place_is_asked_for(void **state ATTR_UNUSED)
 	}
 }
 
-TEST_MAIN(TEST_WITH(a_name_is_what_was_put_last),
+static void a_directory_is_complete_until_a_name_makes_room(
+	void **state ATTR_UNUSED)
+{
+	char name[16];
+	unsigned i;
+
+	put(1, "a", 10, 5);
+	names_set_complete(&n, 1, (struct lease_stamp){ .position = 5 });
+	for (i = 2; i < NAMES_SLOTS; i++) {
+		snprintf(name, sizeof(name), "%u", i);
+		put(2, name, 100 + i, 5);
+	}
+	assert_int_equal(names_complete(&n, 1).position, 5);
+	assert_int_equal(names_complete(&n, 2).position, 0);
+	put(2, "last", 11, 5);
+	assert_int_equal(get(1, "a"), 0);
+	assert_int_equal(names_complete(&n, 1).position, 0);
+}
+
+static void names_go_on_with_the_next_version(void **state ATTR_UNUSED)
+{
+	put(1, "a", 10, 5);
+	put(10, "", 10, 6);
+	names_renew(&n, 10, &(struct attr){ .id = 20, .length = 7 });
+	assert_int_equal(get(1, "a"), 20);
+	assert_int_equal(names_get(&n, 1, "a", 1)->stamp.position, 5);
+	assert_null(names_get_id(&n, 10));
+	assert_int_equal(names_get_id(&n, 20)->attr.length, 7);
+}
+
+TEST_MAIN(TEST_WITH(a_directory_is_complete_until_a_name_makes_room),
+	  TEST_WITH(names_go_on_with_the_next_version),
+	  TEST_WITH(a_name_is_what_was_put_last),
 	  TEST_WITH(directories_do_not_share_names),
 	  TEST_WITH(a_name_that_lost_its_place_is_asked_for))
