@@ -22,6 +22,8 @@ uint64_t ufs_parts_count(const struct ufs_parts *p)
 static void on_filled(struct task *t)
 {
 	struct ufs_part *part = container_of(t, struct ufs_part, task);
+	const uint64_t behind_hole =
+		part->bytes.offset + part->bytes.len + part->bytes.hole;
 	struct ufs_parts *p = part->parts;
 
 	if (part->code && !p->code)
@@ -29,6 +31,9 @@ static void on_filled(struct task *t)
 			"get the %zu bytes at %" PRIu64 " to write them: %s",
 			part->bytes.len, part->bytes.offset,
 			err_text(part->code));
+	/* All parts that are still to come lie behind this one. */
+	if (p->sparse && !part->code && p->next < behind_hole / p->part_size)
+		p->next = behind_hole / p->part_size;
 	if (part->code || p->code)
 		ufs_part_done(part, part->code);
 	else
@@ -53,6 +58,7 @@ static void fill_with_next(struct ufs_part *part)
 	part->index = p->next++;
 	pull->offset = part->index * p->part_size;
 	pull->len = (size_t)(left < p->part_size ? left : p->part_size);
+	pull->hole = 0;
 	pull->done = on_pulled;
 	if (p->copy || p->code || !pull->len) {
 		on_pulled(pull, 0);

@@ -32,6 +32,7 @@ struct ufs_parts {
 	uint64_t size, part_size;
 	unsigned width; /* parts at a time, at most; 0: UFS_PARTS_WIDTH */
 	bool copy;      /* Nothing is pulled: the parts are only numbers. */
+	bool sparse;    /* Parts that are known to be zeros are left out. */
 	/* The driver ends each with ufs_part_done(), after this has returned.
 	 * Parts come in any order unless `width` is 1.  An empty file has one.
 	 */

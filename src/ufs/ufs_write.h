@@ -16,6 +16,8 @@ struct ufs_pull {
 	uint64_t offset;
 	void *buf;
 	size_t len;
+	/* Who fills it may set this: so many zeros follow these bytes. */
+	uint64_t hole;
 	/* All `len` bytes are there, or the put fails with `code`. */
 	void (*done)(struct ufs_pull *pull, int code);
 };

@@ -140,6 +140,7 @@ static void on_pulled(struct staged_read *read, int code)
 		err_set(&p->step->unread, code, "%s is not read: %s",
 			p->step->op.carry->path,
 			read->err.code ? read->err.msg : err_text(code));
+	pull->hole = read->hole;
 	free(p);
 	pull->done(pull, code);
 }

@@ -22,6 +22,7 @@ import pytest
 
 import hadoop
 import test_s3
+import test_storages_write
 from acached import wait_for
 from storages import Mount
 from storages.hdfs import Hdfs
@@ -492,6 +493,23 @@ def test_an_observer_is_not_believed(lake, driver):
         assert list(d.run(*["stat\tf"] * 8).results.values()) == [0] * 8
     finally:
         lake.run(*lake.java("tools.DFSHAAdmin", "-transitionToStandby", "nn1"))
+
+
+def test_writes_find_the_active_name_node_with_kerberos(lake, workdir):
+    lake.call("PUT", "written", "MKDIRS")
+    lake.call("PUT", "written", "SETOWNER", owner="alice")
+    alice = test_storages_write.Driver(Mount("swebhdfs://lake/written", {
+        "hdfs.conf-dir": lake.conf, "hdfs.ca-file": lake.ca_file,
+        "hdfs.keytab-file": lake.keytab("alice"),
+        "hdfs.checksum": "true"}), workdir)
+    body = random.Random(1).randbytes(5 << 20)
+    version = alice.put("f", body, **test_storages_write.ATTRS).version
+    assert alice.must("rename", "f", to="d/g").version == version
+    alice.assert_is("d/g", body, version)
+    status = lake.status("written/d/g")
+    assert (status["owner"], status["permission"]) == ("alice", "640")
+    lake.call("PUT", "written/d", "SETOWNER", owner="another")
+    assert alice.do("put", "d/g", file=alice.source).code == -errno.EACCES
 
 
 # This comes last, since it leaves one name node.

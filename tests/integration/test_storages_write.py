@@ -1,5 +1,6 @@
 """What holds for writing to every storage, each on its real server
-(tests/lib/storages), by the drivers alone (tests/lib/ufs_tool).
+(tests/lib/storages), by the drivers alone (tests/lib/ufs_tool) and through a
+mountpoint.
 
 One of them alone: -k NAME.
 """
@@ -8,7 +9,9 @@ import collections
 import contextlib
 import errno
 import functools
+import json
 import os
+import pathlib
 import random
 import shutil
 import subprocess
@@ -17,8 +20,10 @@ import urllib.parse
 import pytest
 
 import acached
+import google_auth
 import rgw
 import storages
+from storages.azure import sas
 from storages.s3 import BUCKET
 from test_s3_sign import ufs_tool
 
@@ -309,6 +314,74 @@ def test_refusals_that_pass_are_outlasted(storage, top, proxy, workdir):
         assert proxy.counts()["status"]["500"]
         driver.assert_is("f", body, version)
         assert leftovers(storage, top) == []
+
+
+def test_what_a_mountpoint_writes_is_persisted(storage, top, driver, cluster):
+    driver.put("old/kept", b"kept")
+    driver.put("old/gone", b"gone")
+    driver.put("tree/a/b", b"b")
+    cluster.start("-o", "writable")
+    cluster.fs("mount", "--writable", "/m", *driver.mount.words())
+    at = pathlib.Path(cluster.at("m"))
+    files = {"large": noise(9 * MIB), "empty": b"", "sub/" + ODD: b"odd"}
+    (at / "old/sub").mkdir()
+    for name, body in files.items():
+        (at / "old" / name).write_bytes(body)
+    cluster.fs("persist", "/m")
+    (at / "old/gone").unlink()
+    shutil.rmtree(at / "tree")
+    (at / "old").rename(at / "new")
+    (at / "new/large").chmod(0o600)
+    (at / "new/empty").rename(at / "new/renamed")
+    files["renamed"], files["kept"] = files.pop("empty"), b"kept"
+    cluster.fs("persist", "/m")
+
+    assert list(driver.list()) == ["new"]
+    assert sorted(driver.list("new")) == ["kept", "large", "renamed", "sub"]
+    for name, body in files.items():
+        path = "new/" + name
+        driver.assert_is(path, body, driver.stat(path).version)
+    assert leftovers(storage, top) == []
+
+    def looks():
+        return {name: (s.st_ino, s.st_mode, s.st_size, s.st_mtime_ns,
+                       json.loads(cluster.fs("stat", "--json", "/m/new/" +
+                                             name).stdout)["id"])
+                for name in files for s in [(at / "new" / name).stat()]}
+    before = looks()
+    for name in "new/theirs", "new/sub/theirs":
+        driver.put(name, b"")
+
+        def is_learned(name=name):
+            cluster.fs("loadMetadata", "-R", "/m")
+            return "theirs" in os.listdir((at / name).parent)
+        acached.wait_for("a refresh that is believed", is_learned, 60, 0.2)
+    assert looks() == before
+    assert os.listdir(at) == ["new"]
+    assert all((at / "new" / name).read_bytes() == body
+               for name, body in files.items())
+
+
+@only("azure")
+def test_a_sas_writes_what_it_permits(driver):
+    driver = driver.but({"azure.key": None, "azure.sas": sas("rl")})
+    refused = driver.do("put", "f", file=driver.file_of(b"x"))
+    assert refused.code == -errno.EACCES and "sp=rcwdl" in refused.why
+    driver = driver.but({"azure.sas": sas("rcwdl")})
+    body = noise(9 * MIB)
+    copied = driver.must("copy", "f", to="g", size=len(body),
+                         version=driver.put("f", body).version)
+    driver.must("remove", "f")
+    driver.assert_is("g", body, copied.version)
+
+
+@only("gcs")
+def test_only_writes_get_a_token_that_may_write(storage, driver):
+    storage.auth.tokens.clear()
+    driver.list()
+    assert [t[1] for t in storage.auth.tokens.values()] == [google_auth.READ]
+    driver.put("f", b"x")
+    assert google_auth.WRITE in [t[1] for t in storage.auth.tokens.values()]
 
 
 # ---- those with directories ----

@@ -166,6 +166,7 @@ static void write_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 		.size = w->stat.size,
 		.part_size = PART_BYTES,
 		.width = PARTS_AT_ONCE,
+		.sparse = true,
 		.send = send_part,
 		.ended = on_parts_ended,
 	};

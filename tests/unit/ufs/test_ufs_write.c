@@ -459,30 +459,21 @@ static void a_rename_that_says_false_has_failed(void **state ATTR_UNUSED)
 	assert_int_equal(run(f.ops->rename), -EDQUOT);
 }
 
-#define WITH_SERVER(t) cmocka_unit_test_setup_teardown(t, setup, teardown)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-		WITH_SERVER(parts_reach_the_longest_file),
-		WITH_SERVER(a_put_has_a_checksum_and_its_options),
-		WITH_SERVER(refusals_keep_their_errno),
-		WITH_SERVER(the_last_bytes_wait_for_permission),
-		WITH_SERVER(a_lost_answer_leaves_it_unsure),
-		WITH_SERVER(a_completion_may_fail_inside_a_200),
-		WITH_SERVER(only_our_etag_proves_a_completion),
-		WITH_SERVER(uploads_of_strangers_stay),
-		WITH_SERVER(a_key_that_stays_fails_its_batch),
-		WITH_SERVER(a_server_without_batches_is_asked_once),
-		WITH_SERVER(a_copy_over_5_gib_goes_in_parts),
-		WITH_SERVER(a_chunk_that_was_cut_is_sent_again),
-		WITH_SERVER(google_gets_the_checksum),
-		WITH_SERVER(a_rewrite_goes_on_until_it_is_done),
-		WITH_SERVER(a_pending_copy_is_waited_for),
-		WITH_SERVER(a_hierarchical_directory_may_stay),
-		WITH_SERVER(the_target_tells_of_a_lost_rename),
-		WITH_SERVER(a_rename_that_says_false_has_failed),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
-}
+TEST_MAIN(TEST_WITH(parts_reach_the_longest_file),
+	  TEST_WITH(a_put_has_a_checksum_and_its_options),
+	  TEST_WITH(refusals_keep_their_errno),
+	  TEST_WITH(the_last_bytes_wait_for_permission),
+	  TEST_WITH(a_lost_answer_leaves_it_unsure),
+	  TEST_WITH(a_completion_may_fail_inside_a_200),
+	  TEST_WITH(only_our_etag_proves_a_completion),
+	  TEST_WITH(uploads_of_strangers_stay),
+	  TEST_WITH(a_key_that_stays_fails_its_batch),
+	  TEST_WITH(a_server_without_batches_is_asked_once),
+	  TEST_WITH(a_copy_over_5_gib_goes_in_parts),
+	  TEST_WITH(a_chunk_that_was_cut_is_sent_again),
+	  TEST_WITH(google_gets_the_checksum),
+	  TEST_WITH(a_rewrite_goes_on_until_it_is_done),
+	  TEST_WITH(a_pending_copy_is_waited_for),
+	  TEST_WITH(a_hierarchical_directory_may_stay),
+	  TEST_WITH(the_target_tells_of_a_lost_rename),
+	  TEST_WITH(a_rename_that_says_false_has_failed))

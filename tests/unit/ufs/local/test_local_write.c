@@ -33,6 +33,8 @@ static struct fixture {
 	uint64_t fail_at;      /* The pull that has this offset fails. */
 	struct ufs_pull *held; /* With `hold`, the pull that waits. */
 	bool hold;
+	uint64_t data_at; /* A hole is told of that ends here. */
+	unsigned pulls;
 } f;
 
 static void on_written(struct ufs_write *w ATTR_UNUSED, int code)
@@ -51,6 +53,9 @@ static void pull(struct ufs_write *w ATTR_UNUSED, struct ufs_pull *p)
 	fake_ufs_bytes(1, p->offset, p->buf, p->len);
 	if (f.zeros)
 		memset((char *)p->buf + 1, 0, p->len - 1);
+	if (p->offset + p->len < f.data_at)
+		p->hole = f.data_at - p->offset - p->len;
+	f.pulls++;
 	if (f.hold)
 		f.held = p;
 	else
@@ -304,6 +309,20 @@ static void zeros_become_holes(void **state ATTR_UNUSED)
 	assert_true(sb.st_blocks * 512 < MIB);
 }
 
+static void a_hole_that_is_known_is_not_pulled(void **state ATTR_UNUSED)
+{
+	char byte;
+	int fd;
+
+	f.data_at = (UINT64_C(1) << 33) + 5;
+	assert_int_equal(put("a", f.data_at + 1), 0);
+	assert_int_equal(f.pulls, 5);
+	fd = open(on_disk("a"), O_RDONLY);
+	assert_int_equal(pread(fd, &byte, 1, (off_t)f.data_at), 1);
+	assert_int_equal(fake_ufs_compare(1, f.data_at, &byte, 1), 1);
+	close(fd);
+}
+
 static void a_temporary_file_is_hidden_and_discarded(void **state ATTR_UNUSED)
 {
 	tempdir_file(f.dir, TEMPORARY, "half");
@@ -388,6 +407,7 @@ int main(void)
 		BOTH(directories_and_links_are_made_twice),
 		BOTH(what_is_missing_or_not_empty_is_no_error),
 		REAL(zeros_become_holes),
+		REAL(a_hole_that_is_known_is_not_pulled),
 		REAL(a_temporary_file_is_hidden_and_discarded),
 		REAL(a_put_never_publishes_another_attempt),
 		REAL(no_link_is_followed),
