@@ -16,6 +16,8 @@
 /* What one connection may have in flight; then it is read no further. */
 #define MAX_CALLS 4096
 #define MAX_BYTES (2u << 20) /* of requests; decoded some 50 times that */
+#define MAX_BULK  (64u << 20)
+#define ALIVE_MS  200
 #define ZONE_SIZE 1024
 #define MAX_FREE  256 /* calls kept for reuse */
 
@@ -83,6 +85,7 @@ static void end_session(struct rpc_session *s)
 		return;
 	if (s->was_ready && server->service.lost && !server->closed)
 		server->service.lost(server->service.role, s);
+	loop_timer_stop(&s->alive);
 	list_remove(&s->link);
 	free(s);
 	check_end(server);
@@ -122,6 +125,7 @@ static void keep_body(struct rpc_call *call, const struct envelope *e)
 		call->body = mem_resize(NULL, e->body_len, 1);
 	memcpy(call->body, e->body, e->body_len);
 	call->body_len = e->body_len;
+	call->bulk = 0;
 	call->session->bytes += e->body_len;
 }
 
@@ -130,6 +134,32 @@ static bool is_hungry(void *owner)
 	struct rpc_session *s = owner;
 
 	return s->n_calls < MAX_CALLS && s->bytes < MAX_BYTES;
+}
+
+/* Its pings are not read, so it is told unasked that we are there. */
+static void on_alive(struct timer *t)
+{
+	struct rpc_session *s = container_of(t, struct rpc_session, alive);
+
+	if (s->gone || !s->n_calls)
+		return;
+	loop_timer_start(s->server->loop, t, ALIVE_MS, on_alive);
+	if (!is_hungry(s))
+		conn_send_bare(&s->conn, FRAME_PONG, 0);
+}
+
+void rpc_call_is_bulk(struct rpc_call *call, size_t bytes)
+{
+	struct rpc_session *s = call->session;
+
+	if (s->server->bulk + bytes <= MAX_BULK) {
+		call->bulk = bytes;
+		s->server->bulk += bytes;
+		s->bytes -= bytes;
+	} else if (list_empty(&s->alive.link)) {
+		loop_timer_start(s->server->loop, &s->alive, ALIVE_MS,
+				 on_alive);
+	}
 }
 
 /* It has been answered. */
@@ -146,7 +176,8 @@ void call_done(struct rpc_call *call)
 	if (call->body != call->small)
 		free(call->body);
 	msgpack_zone_clear(&call->zone);
-	s->bytes -= call->body_len;
+	s->bytes -= call->body_len - call->bulk;
+	server->bulk -= call->bulk;
 	s->n_calls--;
 	server->in_flight--;
 	if (server->n_free < MAX_FREE) {
@@ -367,6 +398,7 @@ static void on_accepted(void *owner, struct connection *c,
 
 	s->server = server;
 	list_init(&s->calls);
+	list_init(&s->alive.link);
 	s->number = ++server->n_sessions;
 	list_push_back(&server->sessions, &s->link);
 	conn_init(&s->conn, server->loop, c, peer, peer->address,

@@ -93,6 +93,11 @@ struct rpc_offer {
 bool rpc_offer_file(struct rpc_call *call, const void *reply,
 		    struct rpc_offer *offer) MUST_CHECK;
 
+/* For a handler, before it returns: so many bytes of the request are plain
+ * bytes, and may wait long.  They do not keep further calls of the connection
+ * from being read, as long as the server holds less than 64 MiB of such. */
+void rpc_call_is_bulk(struct rpc_call *call, size_t bytes);
+
 /* Tells clients apart; all connections of one have the same number. */
 uint64_t rpc_call_caller(const struct rpc_call *call);
 const struct rpc_peer *rpc_call_peer(const struct rpc_call *call);

@@ -13,6 +13,7 @@
 #define MAX_LISTENERS 8
 
 struct rpc_server {
+	size_t bulk; /* of all calls */
 	struct loop *loop;
 	struct rpc_service service;
 	struct rpc_identity identity;
@@ -49,6 +50,7 @@ struct rpc_session {
 	struct list calls;
 	unsigned n_calls;
 	size_t bytes;
+	struct timer alive; /* runs once the server has been full of bulk */
 	bool gone, was_ready;
 };
 
@@ -60,6 +62,7 @@ struct rpc_call {
 	msgpack_zone zone;
 	uint8_t *body;
 	size_t body_len;
+	size_t bulk; /* of these, what counts for the server, not the session */
 	uint64_t deadline_ms; /* 0: none */
 	struct timer timer;
 	bool cancelled;

@@ -125,6 +125,7 @@ void serve_draft_write(void *role, struct rpc_call *call, const void *request)
 {
 	const struct draft_write_request *req = request;
 	struct draft_change *c;
+	size_t bytes = 0, i;
 	struct err err;
 
 	if (check_write(req, &err)) {
@@ -133,6 +134,9 @@ void serve_draft_write(void *role, struct rpc_call *call, const void *request)
 	}
 	if (!drafting_is_bound(role, call))
 		return;
+	for (i = 0; i < req->edits.n; i++)
+		bytes += req->edits.at[i].bytes.len;
+	rpc_call_is_bulk(call, bytes);
 	c = change_new(call);
 	c->write = req;
 	c->by_writer = true;

@@ -478,6 +478,33 @@ static void a_writer_waits_until_persisting_makes_room(void **s ATTR_UNUSED)
 	assert_int_equal(in_store(1), 0);
 }
 
+static void on_away(void *owner, bool away)
+{
+	*(bool *)owner |= away;
+}
+
+static void writes_that_wait_hold_up_no_other_call(void **state ATTR_UNUSED)
+{
+	enum { FEW = 12, MANY = 140 };
+	struct draft_write_request req = { .draft = 4 };
+	struct asking *a = mem_array(MANY, sizeof(*a));
+	static bool away;
+
+	fill_with_drafts();
+	rpc_client_watch(f.nodes[0].client, 1000, on_away, &away);
+	for (req.first = 1; req.first <= FEW; req.first++)
+		write_part_begin(&a[req.first - 1], 0, req, 4, 0, CALL);
+	assert_int_equal(read_file(2), 2 * MIB);
+	/* More than the worker takes in: it is still seen to be there. */
+	for (; req.first <= MANY; req.first++)
+		write_part_begin(&a[req.first - 1], 0, req, 4, 0, CALL);
+	run(25000);
+	assert_false(away);
+	assert_int_equal(a[0].code, -ENOSPC);
+	assert_int_equal(a[MANY - 1].code, -ENODATA);
+	free(a);
+}
+
 static void on_uploaded(struct staged_read *read ATTR_UNUSED, int code)
 {
 	assert_int_equal(code, 0);
@@ -688,6 +715,7 @@ TEST_MAIN(TEST_WITH(each_mark_is_read_as_it_was),
 	  TEST_WITH(a_draft_that_is_held_stays),
 	  TEST_WITH(another_clusters_drafts_are_set_aside),
 	  TEST_WITH(a_writer_waits_until_persisting_makes_room),
+	  TEST_WITH(writes_that_wait_hold_up_no_other_call),
 	  TEST_WITH(a_writer_is_refused_when_persisting_stands),
 	  TEST_WITH(what_can_never_fit_is_refused_at_once),
 	  TEST_WITH(a_base_that_cannot_fit_is_not_read),
