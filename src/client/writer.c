@@ -279,10 +279,7 @@ static void on_committed(struct cluster_call *call, int code, const void *reply)
 	}
 	if (!code) {
 		take_commit(w, reply);
-	} else if (code == -ETIME) {
-		code = w->draft.s.lost = -EIO;
-		save(w);
-	} else if (code == -ENOLCK) {
+	} else if (code == -ETIME || code == -ENOLCK) {
 		code = w->draft.s.lost = -EIO;
 		save(w);
 	} else if (call->heard && code != -EAGAIN) {

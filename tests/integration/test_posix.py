@@ -779,6 +779,18 @@ def test_a_child_that_is_killed_loses_nothing_and_does_nothing_twice(
         assert get(b.at(name)) == get(a.at(name)) == data, name
 
 
+def test_an_append_to_what_has_changed_in_the_storage_is_not_dropped(clusters):
+    c = clusters()
+    a, = c.start_writable_nodes(1, 1)[1]
+    put(os.path.join(c.storage, "f"), b"old")
+    assert os.stat(a.at("f")).st_size == 3
+    put(os.path.join(c.storage, "f"), b"newer")
+    assert errno_of(put, a.at("f"), b"+", "ab") == "ESTALE"
+    wait_for("the new version", lambda: os.stat(a.at("f")).st_size == 5)
+    put(a.at("f"), b"+", "ab")
+    assert get(a.at("f")) == b"newer+"
+
+
 def test_a_stop_commits_what_is_dirty(clusters):
     c = clusters()
     a, b = c.start_writable_nodes()[1]
