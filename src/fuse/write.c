@@ -231,12 +231,25 @@ static void write_answer(struct request *r, const void *reply ATTR_UNUSED)
 		fuse_reply_write(r->req, r->size);
 }
 
+/* Past the page cache no FSYNC follows a write with O_SYNC or O_DSYNC. */
+static void commit_write(struct request *r, const void *reply ATTR_UNUSED)
+{
+	static const struct request_ops next = { "write", NULL, write_answer,
+						 NULL };
+
+	r->ops = &next;
+	fs_commit(r->fs, r->node, request_go_on, request_hold(r));
+}
+
 static void write_write(fuse_req_t req, fuse_ino_t ino, const char *buf,
 			size_t size, off_t off, struct fuse_file_info *fi)
 {
 	static const struct request_ops ops = { "write", work_ask, write_answer,
 						NULL };
-	struct request *r = change_new(req, &ops, ino, NULL);
+	static const struct request_ops synced = { "write", work_ask,
+						   commit_write, NULL };
+	const bool syncs = (fi->flags & O_DSYNC) && !fi->writepage;
+	struct request *r = change_new(req, syncs ? &synced : &ops, ino, NULL);
 	const bool appends = (fi->flags & O_APPEND) && !fi->writepage;
 	const struct pen_work work = {
 		.verb = appends ? WRITER_APPEND : WRITER_WRITE,

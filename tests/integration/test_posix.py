@@ -365,6 +365,13 @@ def test_a_descriptor_opened_before_reads_what_is_written(two, opened):
     assert os.fstat(tail).st_ino == os.stat(two.b("log")).st_ino == ino
 
 
+def test_a_synchronous_write_is_committed_when_it_returns(two, opened):
+    for name, flag in ("sync", os.O_SYNC), ("dsync", os.O_DSYNC):
+        fd = opened(two.a(name), os.O_WRONLY | os.O_CREAT | flag)
+        os.write(fd, b"abc")
+        assert get(two.b(name)) == b"abc"
+
+
 def test_other_hosts_keep_the_old_content_until_the_close(two):
     put(two.a("f"), b"old content")
     with open(two.a("f"), "wb", buffering=0) as f:
