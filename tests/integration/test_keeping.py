@@ -74,6 +74,7 @@ class Site:
         self.cluster.started.remove(node.started)
 
 
+@pytest.mark.slow
 def test_room_comes_back_when_files_are_persisted(cluster, workdir):
     s = Site(cluster, workdir, 1, "32M", write_type="async_through")
     files = {str(i): s.write(str(i), 8 * MIB) for i in range(12)}

@@ -1,9 +1,10 @@
-/* History needs of a worker nothing but its clock. */
+/* History needs of a worker nothing but its clocks. */
 
 #include "lib/test.h"
 
 #include <errno.h>
 
+#include "lib/sim.h"
 #include "worker/state.h"
 
 static uint64_t now;
@@ -17,7 +18,7 @@ static struct worker w;
 
 static int setup(void **state ATTR_UNUSED)
 {
-	w = (struct worker){ .o = { .wall_ms = wall_ms } };
+	w = (struct worker){ .o = { .wall_ms = wall_ms }, .loop = sim_new() };
 	now = 1000;
 	return 0;
 }
@@ -25,6 +26,7 @@ static int setup(void **state ATTR_UNUSED)
 static int teardown(void **state ATTR_UNUSED)
 {
 	history_close(&w.history);
+	sim_free(w.loop);
 	return 0;
 }
 
