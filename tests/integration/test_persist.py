@@ -73,7 +73,7 @@ def hold_an_upload(w, bucket):
     bucket.proxy.inject({"fault": "stall", "kind": "put", "after": 1})
     body = w.write("large", 40 * MIB)
     wait_for("a part is held", bucket.proxy.held, 30)
-    assert uploads(bucket) and not objects(bucket)
+    assert uploads(bucket) and "large" not in objects(bucket)
     return body
 
 
@@ -127,14 +127,16 @@ def test_the_next_leader_ends_a_put_and_a_rename_behind_it(clusters, bucket):
 
 
 @pytest.mark.slow
-def test_a_worker_that_stood_still_brings_nothing_back(clusters, bucket):
+def test_a_worker_that_stood_still_puts_no_old_bytes_over_new(clusters, bucket):
     w = Writing(clusters(), workers=2).mount(bucket)
+    body = w.write("small", 10)
+    w.persist()
     hold_an_upload(w, bucket)
     frozen = w.workers[0]
     frozen.signal(signal.SIGSTOP)
     bucket.proxy.clear()
     w.fs("rm", "--force", "/m/large")
-    body = w.write("large", 10)
+    w.fs("mv", "/m/small", "/m/large")
     w.persist()
     frozen.signal(signal.SIGCONT)
     frozen.signal(signal.SIGTERM)  # It ends when all its requests have.
