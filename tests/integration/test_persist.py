@@ -69,12 +69,18 @@ def uploads(bucket):
 
 
 def hold_an_upload(w, bucket):
-    """Some parts of /m/large are in S3, and the next is held up."""
+    """Some parts of /m/large are in S3, and the next is held up; its bytes,
+    and the worker that puts them."""
+    def requests(node):
+        return node.metrics()['acached_ufs_requests_total{status="2xx"}']
+
+    before = {node: requests(node) for node in w.workers}
     bucket.proxy.inject({"fault": "stall", "kind": "put", "after": 1})
     body = w.write("large", 40 * MIB)
     wait_for("a part is held", bucket.proxy.held, 30)
     assert uploads(bucket) and "large" not in objects(bucket)
-    return body
+    (putting,) = [node for node in w.workers if requests(node) > before[node]]
+    return body, putting
 
 
 def test_files_directories_and_renames_reach_a_directory(clusters, workdir):
@@ -102,8 +108,8 @@ def test_files_directories_and_renames_reach_a_directory(clusters, workdir):
 @pytest.mark.slow
 def test_another_worker_ends_the_put_of_one_that_is_killed(clusters, bucket):
     w = Writing(clusters(), workers=2).mount(bucket)
-    body = hold_an_upload(w, bucket)
-    w.workers[0].kill()  # Of two that are idle the first is asked.
+    body, putting = hold_an_upload(w, bucket)
+    putting.kill()
     bucket.proxy.clear()
     w.persist()
     assert list(objects(bucket)) == ["large"]
@@ -114,12 +120,12 @@ def test_another_worker_ends_the_put_of_one_that_is_killed(clusters, bucket):
 @pytest.mark.slow
 def test_the_next_leader_ends_a_put_and_a_rename_behind_it(clusters, bucket):
     w = Writing(clusters(), masters=3).mount(bucket)
-    body = hold_an_upload(w, bucket)
+    body, putting = hold_an_upload(w, bucket)
     w.fs("mv", "/m/large", "/m/renamed")
     w.masters[w.masters.leader()].kill()
-    w.workers[0].kill()
+    putting.kill()
     bucket.proxy.clear()
-    w.workers[0].restart()
+    putting.restart()
     w.persist()
     assert list(objects(bucket)) == ["renamed"]
     assert body_of(bucket, "renamed") == body
@@ -131,8 +137,7 @@ def test_a_worker_that_stood_still_puts_no_old_bytes_over_new(clusters, bucket):
     w = Writing(clusters(), workers=2).mount(bucket)
     body = w.write("small", 10)
     w.persist()
-    hold_an_upload(w, bucket)
-    frozen = w.workers[0]
+    _, frozen = hold_an_upload(w, bucket)
     frozen.signal(signal.SIGSTOP)
     bucket.proxy.clear()
     w.fs("rm", "--force", "/m/large")
