@@ -423,7 +423,7 @@ class Client(asyncio.Protocol):
             self.server.transport.resume_reading()
 
     def data_received(self, data):
-        if self.body_left:
+        if self.body_left and not self.kept:
             n = min(self.body_left, len(data))
             self.body_left -= n
             self.forward(data[:n])
@@ -476,8 +476,9 @@ class Client(asyncio.Protocol):
         return True
 
     def release(self):
+        head, self.kept = self.kept, None
         if not self.transport.is_closing():
-            self.start(self.kept)
+            self.start(head)
 
     def pretend(self, rule, head):
         """To be in another region, or to have another clock."""
