@@ -527,7 +527,9 @@ void draft_init(struct draft *d, struct client *c, struct writer_memory *m,
 		.set_wait.done = on_set,
 	};
 	for (unsigned i = 0; i < s->place.n_workers; i++)
-		d->feeds[i].sent = d->feeds[i].taken = s->released;
+		d->feeds[i].sent = d->feeds[i].taken =
+			s->released > s->before_draft ? s->released
+						      : s->before_draft;
 	list_init(&d->calls);
 	list_init(&d->set_wait.link);
 	list_init(&d->watch.link);

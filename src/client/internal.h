@@ -28,7 +28,7 @@ struct open_drafts {
 	struct list open; /* struct draft */
 	struct draft_uses closed;
 	struct timer tell_open, tell_closed;
-	unsigned calls;
+	unsigned calls;                /* that are made once, and under way */
 	void (*finished)(void *owner); /* of writers_finish(); or NULL */
 	void *finished_owner;
 };

@@ -16,6 +16,7 @@ enum {
 struct use_call {
 	struct cluster_call call;
 	struct client *client;
+	bool awaited; /* by writers_finish() */
 };
 
 static void tell_finished(struct open_drafts *o)
@@ -35,8 +36,8 @@ static void on_told(struct cluster_call *call, int code ATTR_UNUSED,
 	struct use_call *u = container_of(call, struct use_call, call);
 	struct open_drafts *o = &u->client->drafts;
 
+	o->calls -= u->awaited;
 	free(u);
-	o->calls--;
 	tell_finished(o);
 }
 
@@ -78,7 +79,8 @@ static void tell(struct client *c, struct draft_uses *uses, bool open)
 		how.once = open || c->drafts.finished;
 		u = mem_alloc(sizeof(*u));
 		u->client = c;
-		c->drafts.calls++;
+		u->awaited = how.once;
+		c->drafts.calls += u->awaited;
 		cluster_ask(&c->cluster, &u->call, &how,
 			    RPC_WORKER_METHOD(draft_use), &req, on_told);
 		told->n = 0;

@@ -248,6 +248,7 @@ static void take_commit(struct writer *w, const struct commit_reply *r)
 	s->committed_length = i.own_length;
 	s->diverged = i.merged;
 	if (i.edit < s->last) { /* it was sent again after further edits */
+		s->hollow &= i.length != 0; /* it needs no base any more */
 		save(w);
 		return;
 	}

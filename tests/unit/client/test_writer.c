@@ -299,6 +299,31 @@ static void a_worker_that_is_lost_on_the_way_is_made_up_for(
 	assert_int_equal(f.persists, 0);
 }
 
+static void on_finished(void *owner)
+{
+	((struct host *)owner)->done = true;
+}
+
+static void who_ends_does_not_wait_for_a_worker_that_hangs(
+	void **state ATTR_UNUSED)
+{
+	const uint64_t begin_ms = loop_now_ms(f.loop);
+
+	f.n_workers = f.plan.durable = 2;
+	sim_stop(f.worker[1].loop);
+	open_file(&a, true);
+	append(&a, 10);
+	commit_model(&a);
+	sim_run(f.loop, 100);
+	close_file(&a);
+	a.done = false;
+	writers_finish(a.client, on_finished, &a);
+	finish(&a);
+	assert_in_range(loop_now_ms(f.loop) - begin_ms, 1000, 6000);
+	assert_int_equal(fake_open_drafts(&f), 0);
+	sim_continue(f.worker[1].loop);
+}
+
 static void with_too_few_workers_the_storage_is_waited_for(
 	void **state ATTR_UNUSED)
 {
@@ -606,6 +631,7 @@ TEST_MAIN(TEST_WITH(a_short_file_is_one_call_to_one_worker),
 	  TEST_WITH(a_full_worker_costs_nothing_that_was_accepted),
 	  TEST_WITH(a_short_file_goes_to_another_worker),
 	  TEST_WITH(a_worker_that_is_lost_on_the_way_is_made_up_for),
+	  TEST_WITH(who_ends_does_not_wait_for_a_worker_that_hangs),
 	  TEST_WITH(with_too_few_workers_the_storage_is_waited_for),
 	  TEST_WITH(a_storage_that_fails_is_told_and_waited_for_again),
 	  TEST_WITH(bytes_that_are_lost_are_never_committed),
