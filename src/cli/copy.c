@@ -21,6 +21,7 @@
 
 #define TICK_MS      100
 #define DISK_THREADS 8
+#define ROOM_SHARE   4 /* files under way take this part of a worker at most */
 
 /* Paths. */
 
@@ -303,17 +304,40 @@ static void finish_item(struct copy *c, struct copy_item *item)
 
 /* Files. */
 
-static void begin_next_file(struct copy *c, struct copy_file *f)
+/* Half-written files cannot be persisted, so too many of them would fill a
+ * worker and wait for each other. */
+static int on_workers(void *arg, const void *reply)
 {
+	const schema_worker_info_array *all =
+		&((const struct workers_reply *)reply)->workers;
+	const struct worker_info *w;
+	struct copy *c = arg;
+
+	for (w = all->at; w < all->at + all->n; w++)
+		if (w->live && w->capacity &&
+		    w->capacity / ROOM_SHARE < c->most_bytes)
+			c->most_bytes = w->capacity / ROOM_SHARE;
+	return 0;
+}
+
+static void begin_files(struct copy *c)
+{
+	struct copy_file *f = c->files;
 	struct copy_item *item;
 
-	while (c->next < c->n_items && !c->stopping) {
-		item = &c->items[c->next++];
+	for (; c->next < c->n_items && !c->stopping; c->next++) {
+		item = &c->items[c->next];
 		if (item->state != COPY_WAITS)
 			continue;
+		if (c->at_work == c->parallel ||
+		    (c->at_work &&
+		     c->bytes_at_work + item->length > c->most_bytes))
+			return;
+		while (f->item)
+			f++;
 		c->at_work++;
+		c->bytes_at_work += f->counted = item->length;
 		copy_file_start(f, c, item);
-		return;
 	}
 }
 
@@ -331,7 +355,9 @@ void copy_file_ended(struct copy_file *f)
 		f->item->root->bytes += f->item->length;
 	}
 	c->at_work--;
-	begin_next_file(c, f);
+	c->bytes_at_work -= f->counted;
+	f->item = NULL;
+	begin_files(c);
 	if (!c->at_work)
 		loop_uv_stop(c->cli->loop);
 }
@@ -356,8 +382,10 @@ static void copy_files(struct copy *c)
 	if (!c->parallel)
 		c->parallel = COPY_PARALLEL;
 	c->files = mem_array(c->parallel, sizeof(*c->files));
-	for (i = 0; i < c->parallel; i++)
-		begin_next_file(c, &c->files[i]);
+	c->most_bytes = UINT64_MAX;
+	if (c->count.files > 1 && c->roots[0]->to.side == &copy_cluster)
+		cli_call(c->cli, client_workers(), on_workers, c);
+	begin_files(c);
 	while (c->at_work)
 		loop_uv_run(c->cli->loop);
 	c->at_work++;

@@ -68,6 +68,7 @@ struct copy {
 	struct copy_file
 		*files; /* `parallel` of them, while files are copied */
 	unsigned at_work;
+	uint64_t bytes_at_work, most_bytes;
 	bool stopping; /* no file is begun, and those under way are given up */
 };
 

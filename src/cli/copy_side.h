@@ -25,7 +25,8 @@ struct copy_chunk {
 /* A place for one file after the other; its memory stays between them. */
 struct copy_file {
 	struct copy *copy;
-	struct copy_item *item;
+	struct copy_item *item; /* NULL: the place is free */
+	uint64_t counted;       /* in the copy's `bytes_at_work` */
 	char *from, *to, *temporary;
 	/* The temporary file is there, or may be. */
 	bool has_temporary;

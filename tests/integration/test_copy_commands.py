@@ -468,3 +468,17 @@ def test_a_tree_moves_to_a_bucket_and_back(site, bucket, command):
     site.fs("persist", "/")
     assert content(site.b + "/t") == want and site.names("/s3") == []
     assert bucket.s3.list_objects_v2(Bucket=bucket.name)["KeyCount"] == 0
+
+
+def test_more_than_the_cache_holds_is_copied(cluster, workdir):
+    s = Site(cluster, workdir)
+    os.mkdir(workdir + "/disk")
+    cluster.start("--set", "worker.dirs=%s/disk=40M" % workdir,
+                  mountpoint=False)
+    s.mount()
+    for i in range(16):
+        s.file("t/%d" % i, os.urandom(5 * MIB))
+    s.fs("copyFromLocal", s.here + "/t", "/a")
+    s.fs("distributedCp", "/a/t", "/b")
+    s.fs("persist", "/")
+    assert content(s.a) == content(s.b) == content(s.here)

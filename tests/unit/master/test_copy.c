@@ -165,20 +165,24 @@ static void a_draft_that_takes_long_is_kept_open(void **state ATTR_UNUSED)
 static void move_with_ends(void (*end)(struct sim_master *s))
 {
 	const char *const places[] = { "/one", "/other" };
+	const char *const files[] = { "t/a/1", "t/a/2", "t/b/c/3", "t/b/4",
+				      "t/5" };
 	const unsigned write_ms = 10;
 	unsigned round, again;
 	bool over = false;
 	uint64_t job;
 
+	for (round = 0; round < ARRAY_SIZE(files); round++)
+		fake_ufs_put(f.bucket, files[round], 10);
 	worker_register(0);
-	wait_for(copy(COPY_JOB, "/data/1", places[0]));
+	wait_for(copy(COPY_JOB, "/data/t", places[0]));
 	sim_disk_delay(f.master.disk, write_ms);
 	for (round = 0; !over; round++) {
 		job = copy(MOVE_JOB, places[round % 2], places[!(round % 2)]);
 		sim_run(f.loop, round * write_ms);
 		look_at(job);
 		over = strcmp(f.state, "running") != 0;
-		again = FILES / 3 - (unsigned)f.done;
+		again = ARRAY_SIZE(files) - (unsigned)f.done;
 		end(&f.master);
 		f.workers[0].drafts = 0;
 		sim_master_start(&f.master);
@@ -188,7 +192,8 @@ static void move_with_ends(void (*end)(struct sim_master *s))
 		assert_string_equal(f.error, "");
 		assert_in_range(f.workers[0].drafts, 0, again);
 		assert_int_equal(written(places[round % 2]), -ENOENT);
-		assert_int_equal(written(places[!(round % 2)]), FILES / 3);
+		assert_int_equal(written(places[!(round % 2)]),
+				 ARRAY_SIZE(files));
 		assert_int_equal(entries("/"), 2);
 	}
 	assert_true(round > 6);
