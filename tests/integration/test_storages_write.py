@@ -14,7 +14,9 @@ import os
 import pathlib
 import random
 import shutil
+import socketserver
 import subprocess
+import threading
 import urllib.parse
 
 import pytest
@@ -405,6 +407,30 @@ def test_directories_are_renamed_and_attributes_set(driver):
 
 
 # ---- S3 ----
+
+def test_a_refusal_before_the_end_of_the_body_is_heard(workdir):
+    """The server closes with bytes unread, which resets the connection."""
+    text = b"<Error><Code>QuotaExceeded</Code></Error>"
+
+    class Hasty(socketserver.BaseRequestHandler):
+        def handle(self):
+            self.request.recv(100000)
+            self.request.sendall(b"HTTP/1.1 403 No\r\nContent-Length: %d\r\n"
+                                 b"\r\n%s" % (len(text), text))
+            self.request.close()
+
+    with socketserver.TCPServer(("127.0.0.1", 0), Hasty) as server:
+        threading.Thread(target=server.serve_forever, args=[0.05]).start()
+        try:
+            driver = Driver(storages.Mount("s3://bucket", {
+                "s3.endpoint": "http://127.0.0.1:%d" % server.server_address[1],
+                "s3.anonymous": "true", "s3.attempts": 4}), workdir)
+            file = driver.file_of(bytes(8 * MIB))
+            rows = driver.run(*[driver.line("put", "f", file=file)] * 10)
+        finally:
+            server.shutdown()
+    assert [int(row[1]) for row in rows] == [-errno.EDQUOT] * 10, rows
+
 
 @only("s3")
 def test_a_long_put_takes_little_memory(driver):

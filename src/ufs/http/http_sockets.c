@@ -1,6 +1,7 @@
 #include "ufs/http/http_sockets.h"
 
 #include <stdlib.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -19,7 +20,8 @@ struct http_socket {
 	struct watch *watch; /* NULL: none */
 	bool made;           /* by open_socket() */
 	bool connected;
-	bool wanted; /* by curl */
+	bool wanted;  /* by curl */
+	bool sending; /* It wants to both write and read. */
 };
 
 void http_must(CURLMcode code)
@@ -73,6 +75,13 @@ static int close_socket(void *owner, curl_socket_t fd)
 	return close(fd);
 }
 
+static bool has_unread(int fd)
+{
+	int n = 0;
+
+	return ioctl(fd, FIONREAD, &n) == 0 && n > 0;
+}
+
 static void on_ready(void *owner, int fd, unsigned events)
 {
 	struct http_socket *s = owner;
@@ -88,6 +97,12 @@ static void on_ready(void *owner, int fd, unsigned events)
 		what |= CURL_CSELECT_OUT;
 	if (events & WATCH_ERROR)
 		what |= CURL_CSELECT_ERR;
+	/* A server may refuse a body before its end, and reset the connection.
+	 * What it has said is to be read before curl finds that out. */
+	if (s->sending && has_unread(fd)) {
+		what = CURL_CSELECT_IN;
+		watch_set(s->watch, WATCH_READ | WATCH_WRITE);
+	}
 	s->connected = s->connected || events == WATCH_READ;
 	s->all->wake(s->all, fd, what);
 }
@@ -132,6 +147,7 @@ static int set_socket(CURL *easy ATTR_UNUSED, curl_socket_t fd, int what,
 	if (!s->watch)
 		s->watch = watch_new(all->loop, fd, on_ready, s);
 	s->wanted = true;
+	s->sending = what == CURL_POLL_INOUT;
 	watch_set(s->watch, (what & CURL_POLL_IN ? WATCH_READ : 0) |
 				    (what & CURL_POLL_OUT ? WATCH_WRITE : 0));
 	return 0;
