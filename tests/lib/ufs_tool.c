@@ -279,6 +279,21 @@ static void read_on(struct task *t)
 		loop_uv_stop(loop);
 }
 
+/* getrusage() would tell that of the process which has started us. */
+static long peak_kib(void)
+{
+	FILE *status = fopen("/proc/self/status", "re");
+	char line[256];
+	long kib = -1;
+
+	while (status && fgets(line, sizeof(line), status))
+		if (strncmp(line, "VmHWM:", 6) == 0)
+			kib = atol(line + 6);
+	if (!status || fclose(status) || kib < 0)
+		abort();
+	return kib;
+}
+
 static void print_usage(void)
 {
 	struct rusage u;
@@ -287,7 +302,7 @@ static void print_usage(void)
 	printf("usage\t%ld\t%ld\t%" PRIu64 "\t%" PRIu64 "\n",
 	       (u.ru_utime.tv_sec + u.ru_stime.tv_sec) * 1000000L +
 		       u.ru_utime.tv_usec + u.ru_stime.tv_usec,
-	       u.ru_maxrss,
+	       peak_kib(),
 	       metric_value(METRIC_ufs_ok) + metric_value(METRIC_ufs_4xx) +
 		       metric_value(METRIC_ufs_5xx) +
 		       metric_value(METRIC_ufs_error),
