@@ -798,6 +798,70 @@ def test_an_append_to_what_has_changed_in_the_storage_is_not_dropped(clusters):
     assert get(a.at("f")) == b"newer+"
 
 
+def edit_at_random(rng, path, model, held):
+    """Opens the file in some way, changes it and `model` alike, and compares."""
+    flags = rng.choice([os.O_RDWR, os.O_RDWR | os.O_TRUNC, os.O_WRONLY,
+                        os.O_WRONLY | os.O_APPEND, os.O_RDWR | os.O_APPEND])
+    fd = os.open(path, flags)
+    try:
+        if flags & os.O_TRUNC:
+            model.clear()
+        for _ in range(rng.randrange(6)):
+            at, data = rng.randrange(100000), rng.randbytes(rng.randrange(9000))
+            what = rng.randrange(6)
+            if what == 0:
+                os.ftruncate(fd, at)
+                model[:] = model[:at].ljust(at, b"\0")
+            elif what == 1 and flags & os.O_RDWR and at < len(model):
+                data = data[:len(model) - at]
+                with mmap.mmap(fd, 0) as m:
+                    m[at:at + len(data)] = model[at:at + len(data)] = data
+            elif what == 2:
+                os.fsync(fd)
+            elif flags & os.O_APPEND:
+                os.write(fd, data)
+                model += data
+            elif data:
+                os.pwrite(fd, data, at)
+                model[:] = model.ljust(at, b"\0")
+                model[at:at + len(data)] = data
+            assert os.fstat(fd).st_size == len(model)
+            if rng.randrange(3) == 0:
+                assert get(path) == model
+            if held is not None:
+                assert os.pread(held, MIB, 0) == model
+    finally:
+        os.close(fd)
+
+
+@pytest.mark.slow
+def test_hosts_take_turns_at_a_file_while_their_children_are_killed(clusters):
+    nodes = clusters().start_writable_nodes()[1]
+    rng, model = random.Random(int(os.environ.get("POSIX_SEED", 1))), bytearray()
+    held = [None, None]  # a descriptor for writing that stays open
+    put(nodes[0].at("f"), b"")
+    killer = None
+    for i in range(int(os.environ.get("POSIX_TURNS", 100))):
+        k = rng.randrange(2)
+        path = nodes[k].at("f")
+        if i % 25 == 10:
+            killer = threading.Timer(rng.random() / 100, os.kill,
+                                     (child_of(nodes[k]), signal.SIGKILL))
+            killer.start()
+        if rng.randrange(8) == 0:
+            held[k] = (os.open(path, os.O_RDWR) if held[k] is None else
+                       os.close(held[k]))
+        edit_at_random(rng, path, model, held[k])
+        if rng.randrange(2):
+            there = nodes[rng.randrange(2)].at("f")
+            assert os.stat(there).st_size == len(model), i
+            assert get(there) == model, i
+    killer.join()
+    for fd in held:
+        if fd is not None:
+            os.close(fd)
+
+
 def test_a_stop_commits_what_is_dirty(clusters):
     c = clusters()
     a, b = c.start_writable_nodes()[1]
