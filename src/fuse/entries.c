@@ -183,6 +183,7 @@ static void note_removed(struct fs *fs, uint64_t id)
 	const struct attr *a = open_files_get(&fs->open, id);
 	struct node *n = nodes_of_version(&fs->nodes, id);
 
+	known_removed(fs, id);
 	if (!n && a && !nodes_get(&fs->nodes, id))
 		n = nodes_add(&fs->nodes, id, a);
 	if (!n)
@@ -200,8 +201,8 @@ static void remove_answer(struct request *r, const void *reply)
 {
 	const struct remove_reply *p = reply;
 
-	known_name_changed(r->fs, request_id(r), r->text, NULL, r->stamp);
 	note_removed(r->fs, p->id);
+	known_name_changed(r->fs, request_id(r), r->text, NULL, r->stamp);
 	fuse_reply_err(r->req, 0);
 }
 
@@ -259,17 +260,17 @@ static void rename_answer(struct request *r, const void *reply)
 	const struct change *c;
 	size_t i;
 
-	if (m->how == CLIENT_RENAME_EXCHANGE)
-		known_name_unknown(r->fs, from, r->text);
-	else
-		known_name_changed(r->fs, from, r->text, NULL, r->stamp);
-	note_renamed(r, fs_id(r->fs, m->to), m->name, p->id);
 	for (i = 0; i < p->applied.changes.n && m->how == CLIENT_RENAME_OVER;
 	     i++) {
 		c = &p->applied.changes.at[i];
 		if (c->gone && c->id != p->id)
 			note_removed(r->fs, c->id);
 	}
+	if (m->how == CLIENT_RENAME_EXCHANGE)
+		known_name_unknown(r->fs, from, r->text);
+	else
+		known_name_changed(r->fs, from, r->text, NULL, r->stamp);
+	note_renamed(r, fs_id(r->fs, m->to), m->name, p->id);
 	fuse_reply_err(r->req, 0);
 }
 

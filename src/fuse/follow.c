@@ -173,11 +173,13 @@ static void follow(struct following *f)
 {
 	const struct node *n = node_of(f);
 	const bool has_pen = n && n->pen;
+	const bool unsure = has_pen && pen_is_committing(n->pen);
 
 	f->version = fs_id(f->fs, f->node);
 	if ((has_pen && (f->anew || n->s.anew || n->s.removed)) ||
 	    ((has_pen || !f->writes) &&
-	     (f->asked >= ASKS || known_attrs(f->fs, f->version)))) {
+	     (f->asked >= ASKS ||
+	      (!unsure && known_attrs(f->fs, f->version))))) {
 		end_following(f, 0);
 		return;
 	}

@@ -172,6 +172,24 @@ void known_name_unknown(struct fs *fs, uint64_t dir, const char *name)
 	names_set_complete(&fs->names, dir, (struct lease_stamp){ 0 });
 }
 
+static void mark_removed(void *arg ATTR_UNUSED, uint64_t dir ATTR_UNUSED,
+			 struct known_name *k)
+{
+	k->removed = true;
+}
+
+void known_removed(struct fs *fs, uint64_t id)
+{
+	const struct known_name *k = names_get_id(&fs->names, id);
+	struct attr a;
+
+	if (!k || S_ISREG(k->attr.mode))
+		return;
+	a = k->attr;
+	names_put(&fs->names, id, "", 0, &a, (struct lease_stamp){ 0 });
+	names_each_of(&fs->names, id, mark_removed, NULL);
+}
+
 void known_empty(struct fs *fs, uint64_t dir, const struct applied *a)
 {
 	if (!a->all)

@@ -30,5 +30,8 @@ void known_name_changed(struct fs *fs, uint64_t dir, const char *name,
 			const struct attr *a, struct lease_stamp stamp);
 /* It has given the name to an entry that is not known. */
 void known_name_unknown(struct fs *fs, uint64_t dir, const char *name);
+/* It has removed an entry that is no file, before known_name_changed(): pipes
+ * and directories may be open, and the kernel tells of neither. */
+void known_removed(struct fs *fs, uint64_t id);
 /* It has made this directory. */
 void known_empty(struct fs *fs, uint64_t dir, const struct applied *a);

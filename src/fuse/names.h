@@ -24,7 +24,8 @@ struct known_name {
 	/* After own changes of the entry `stamp` is that of `attr` alone, and
 	 * the name was told at this position; else 0. */
 	uint64_t named;
-	bool warm; /* its next open need not ask a worker (unopened.h) */
+	bool removed; /* by us: `attr` is for who still has it open */
+	bool warm;    /* its next open need not ask a worker (unopened.h) */
 };
 
 void names_init(struct names *n);

@@ -237,6 +237,11 @@ bool pen_is_dirty(const struct pen *p)
 	       writer_is_dirty(p->writer);
 }
 
+bool pen_is_committing(const struct pen *p)
+{
+	return p->commits != 0;
+}
+
 bool pen_set_time(struct fs *fs, struct node *n, uint64_t mtime_ns)
 {
 	const struct pen *p = n->pen;

@@ -36,6 +36,9 @@ void pen_settle(struct node *n);
 
 /* Whether it has, or is about to have, what the master does not know. */
 bool pen_is_dirty(const struct pen *p);
+/* The master may have a later version than the node, and no lease tells of it.
+ */
+bool pen_is_committing(const struct pen *p);
 
 struct pen_work {
 	/* Not WRITER_COMMIT.  An append goes to the end, whatever `offset` the

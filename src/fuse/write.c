@@ -172,15 +172,28 @@ static void getattr_fail(struct request *r, int code ATTR_UNUSED)
 		fuse_reply_err(r->req, ESTALE);
 }
 
+static void reply_removed(fuse_req_t req, const struct attr *a)
+{
+	struct stat st;
+
+	fs_stat(fs_of(req), a, &st);
+	st.st_nlink = 0;
+	fuse_reply_attr(req, &st, 0);
+}
+
 static void write_getattr(fuse_req_t req, fuse_ino_t ino,
 			  struct fuse_file_info *fi)
 {
 	static const struct request_ops ops = { "getattr", refresh_ask,
 						getattr_answer, getattr_fail };
 	const struct node *n = nodes_get(&fs_of(req)->nodes, ino);
+	const struct known_name *k = names_get_id(&fs_of(req)->names, ino);
 	const struct attr nothing = { 0 };
 
-	if (n && n->s.removed && open_files_count(&fs_of(req)->open, ino).all)
+	if (k && k->removed)
+		reply_removed(req, &k->attr);
+	else if (n && n->s.removed &&
+		 open_files_count(&fs_of(req)->open, ino).all)
 		fs_reply_attr(req, ino, &nothing, (struct lease_stamp){ 0 });
 	else if (n && n->pen && !pen_is_dirty(n->pen) &&
 		 !known_attrs(fs_of(req), n->s.version))

@@ -39,6 +39,7 @@ enum {
 
 #define UFS_DRAIN_MS  1000
 #define FUSE_DRAIN_MS 5000
+#define COMMIT_MS     15000 /* in its place, for what is dirty on a mountpoint */
 
 /* What all processes of a command have. */
 struct start {
@@ -311,6 +312,8 @@ static unsigned plan(struct start *s, struct supervised *children)
 			child->n_fds = 3;
 			child->ready_ms = 0;
 			child->drain_ms = FUSE_DRAIN_MS;
+			if (fuse_mount_is_writable(&s->mount))
+				child->drain_ms = child->over_ms = COMMIT_MS;
 			child->can_be_over = true;
 			child->starts = s->taken_over;
 			/* A snapshot would keep the root empty for good. */

@@ -460,7 +460,9 @@ static void on_mounts(struct supervisor *s)
 
 	for (c = s->children; c < end_of(s); c++)
 		if (is_over(s, c) && !c->kill_ms && c->pid > 0)
-			c->kill_ms = now_ms() + UNMOUNT_MS;
+			c->kill_ms =
+				now_ms() + (c->spec->over_ms ? c->spec->over_ms
+							     : UNMOUNT_MS);
 		else if (is_over(s, c) && c->state == WAITING)
 			on_over(s, c);
 }

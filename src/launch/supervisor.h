@@ -30,6 +30,7 @@ struct supervised {
 	unsigned n_fds;
 	unsigned ready_ms; /* it must be ready after so long; 0: one minute */
 	unsigned drain_ms; /* and gone so long after SIGTERM, else SIGKILL */
+	unsigned over_ms;  /* the same after the end of its mountpoint */
 
 	/* Its first start waits until this one is ready, or has ended if it is
 	 * a command; NULL: for nobody. */

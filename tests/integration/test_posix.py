@@ -276,6 +276,18 @@ def test_an_unlinked_file_goes_on_being_read_and_written(two, opened):
     assert os.listdir(two.b()) == []
 
 
+def test_a_removed_pipe_or_directory_that_is_open_keeps_its_attributes(
+        two, opened):
+    os.mkfifo(two.a("p"))
+    os.mkdir(two.a("d"))
+    pipe, folder = opened(two.a("p"), os.O_RDWR), opened(two.a("d"), 0)
+    os.unlink(two.a("p"))
+    os.rmdir(two.a("d"))
+    os.write(pipe, b"x")
+    assert os.read(pipe, 1) == b"x" and stat.S_ISFIFO(os.fstat(pipe).st_mode)
+    assert os.fstat(folder).st_nlink == 0
+
+
 def test_owner_mode_and_time_are_set(two):
     put(two.a("f"), b"x")
     os.symlink("f", two.a("l"))
@@ -799,7 +811,7 @@ def test_an_append_to_what_has_changed_in_the_storage_is_not_dropped(clusters):
 
 
 def edit_at_random(rng, path, model, held):
-    """Opens the file in some way, changes it and `model` alike, and compares."""
+    """Opens the file somehow, changes it and `model` alike, and compares."""
     flags = rng.choice([os.O_RDWR, os.O_RDWR | os.O_TRUNC, os.O_WRONLY,
                         os.O_WRONLY | os.O_APPEND, os.O_RDWR | os.O_APPEND])
     fd = os.open(path, flags)
@@ -837,7 +849,8 @@ def edit_at_random(rng, path, model, held):
 @pytest.mark.slow
 def test_hosts_take_turns_at_a_file_while_their_children_are_killed(clusters):
     nodes = clusters().start_writable_nodes()[1]
-    rng, model = random.Random(int(os.environ.get("POSIX_SEED", 1))), bytearray()
+    rng = random.Random(int(os.environ.get("POSIX_SEED", 1)))
+    model = bytearray()
     held = [None, None]  # a descriptor for writing that stays open
     put(nodes[0].at("f"), b"")
     killer = None
@@ -860,6 +873,25 @@ def test_hosts_take_turns_at_a_file_while_their_children_are_killed(clusters):
     for fd in held:
         if fd is not None:
             os.close(fd)
+
+
+def test_an_unmount_waits_for_the_commit_of_a_mapping(clusters):
+    c = clusters()
+    (worker,), (a, b) = c.start_writable_nodes()
+    put(a.at("f"), b"old")
+    fd = os.open(a.at("f"), os.O_RDWR)
+    libc.mmap.restype = ctypes.c_void_p
+    at = libc.mmap(None, 3, mmap.PROT_READ | mmap.PROT_WRITE, mmap.MAP_SHARED,
+                   fd, ctypes.c_int64(0))
+    os.close(fd)
+    ctypes.memmove(at, b"new", 3)
+    worker.signal(signal.SIGSTOP)
+    checked(libc.munmap(ctypes.c_void_p(at), 3))
+    checked(libc.umount(a.mountpoint.encode()))
+    assert a.started.process.poll() is None
+    worker.signal(signal.SIGCONT)
+    assert a.started.process.wait(20) == 0
+    assert get(b.at("f")) == b"new"
 
 
 def test_a_stop_commits_what_is_dirty(clusters):
