@@ -144,6 +144,15 @@ static void on_missing(struct task *t)
 	req->done(req, missing(req));
 }
 
+/* A sync that has failed takes with it what was not sealed, and no more. */
+static bool is_cut_off(const struct draft_read *r)
+{
+	const struct branch *b = stored_branch_at(
+		r->log->named.shelf->dir->store, r->req->draft, r->req->mark);
+
+	return r->log->failed && b && r->req->mark > b->sealed;
+}
+
 static int read_failed(struct draft_read *r, int code)
 {
 	const char *dir = r->log->named.shelf->dir->path;
@@ -158,6 +167,8 @@ static int read_failed(struct draft_read *r, int code)
 		"%s/%s: what was written near byte %" PRIu64
 		" of the file is damaged on this disk",
 		dir, r->reader.paths[0], req->offset);
+	if (is_cut_off(r))
+		return -EIO;
 	if (!r->log->damaged)
 		log_error("draft damaged", "error=\"%s\"", req->err.msg);
 	r->log->damaged = true;

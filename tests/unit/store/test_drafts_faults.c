@@ -252,6 +252,25 @@ static void a_failed_sync_is_not_made_good_by_the_next(void **state ATTR_UNUSED)
 	end();
 }
 
+/* The leader takes a damaged draft for lost, with what was sealed of it. */
+static void what_a_failed_sync_has_cut_off_is_no_damage(void **s ATTR_UNUSED)
+{
+	struct store_draft_state st;
+
+	prepare();
+	start();
+	assert_int_equal(draft_put(1, 1, 1, 0, 10, true), 0);
+	assert_int_equal(draft_put(1, 2, 1, 10, 10, false), 0);
+	fails_syncs = true;
+	assert_int_equal(draft_put(1, 2, 1, 10, 10, true), -EIO);
+	fails_syncs = false;
+	assert_int_equal(draft_compare(1, 2, 1, 0, 99), -EIO);
+	assert_true(store_draft_state(f.store, 1, &st));
+	assert_false(st.damaged);
+	assert_int_equal(draft_compare(1, 1, 1, 0, 99), 10);
+	end();
+}
+
 static void cached_files_make_way_on_a_full_disk(void **state ATTR_UNUSED)
 {
 	prepare();
@@ -315,5 +334,6 @@ static void short_files_take_one_sync_each_and_share_more(void **s ATTR_UNUSED)
 TEST_MAIN(TEST(what_was_answered_outlives_the_process),
 	  TEST(a_disk_that_fails_leaves_what_was_sealed),
 	  TEST(a_failed_sync_is_not_made_good_by_the_next),
+	  TEST(what_a_failed_sync_has_cut_off_is_no_damage),
 	  TEST(cached_files_make_way_on_a_full_disk),
 	  TEST(short_files_take_one_sync_each_and_share_more))
