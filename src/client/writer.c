@@ -381,6 +381,25 @@ static void on_merged(void *owner, int code, const struct draft *onto,
 	end_asking(w, w->removed ? 0 : code, &why);
 }
 
+/* Other errnos would mislead who closes a file, as ENODATA or ESTALE. */
+static int code_of_trouble(uint32_t trouble)
+{
+	switch (trouble) {
+	case EACCES:
+	case EDQUOT:
+	case EFBIG:
+	case EILSEQ:
+	case ENAMETOOLONG:
+	case ENOSPC:
+	case EPERM:
+	case EROFS:
+	case ETIMEDOUT:
+		return -(int)trouble;
+	default:
+		return -EIO;
+	}
+}
+
 /* The storage is given up on when it has failed for as long as a missing role
  * is waited for.  The persisting goes on. */
 static void on_persisted(struct cluster_call *call, int code, const void *reply)
@@ -400,7 +419,7 @@ static void on_persisted(struct cluster_call *call, int code, const void *reply)
 			w->troubled_ms = r->trouble ? now_ms : 0;
 		if (r->trouble &&
 		    now_ms - w->troubled_ms >= c->cluster.o.wait_ms)
-			code = err_set(&call->err, -(int)r->trouble,
+			code = err_set(&call->err, code_of_trouble(r->trouble),
 				       "it is cached, but not in its storage "
 				       "yet: %.*s",
 				       (int)r->why.len, r->why.ptr);
@@ -461,7 +480,7 @@ static void end_first(struct writer *w, ssize_t result)
 	w->added = w->conflict = w->removed = false;
 	w->ended = 0;
 	w->persist_since = w->troubled_ms = w->in_vain = 0;
-	op->done(op, result);
+	op->done(op, result == -ENODATA ? -EIO : result);
 	free_reply(reply);
 }
 

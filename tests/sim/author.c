@@ -63,8 +63,7 @@ static void change_end(struct author *a, ssize_t code, const struct err *err)
 	unsigned i;
 
 	trace((uint64_t)code);
-	if (code && (a->sim->calm ||
-		     (code != -ETIMEDOUT && code != -EIO && code != -ENODATA)))
+	if (code && (a->sim->calm || (code != -ETIMEDOUT && code != -EIO)))
 		fail("author %u: %s: code %zd: %s", a->number, a->name->path,
 		     code, err->msg);
 	a->sim->failures += code != 0;

@@ -351,6 +351,23 @@ static void a_storage_that_fails_is_told_and_waited_for_again(
 	assert_int_equal(f.n_commits, 1);
 }
 
+static void a_commit_tells_only_troubles_that_a_write_can_have(
+	void **state ATTR_UNUSED)
+{
+	static const int told[][2] = {
+		{ ENODATA, EIO }, { ECANCELED, EIO }, { ESTALE, EIO },
+		{ ENOENT, EIO },  { ENOSPC, ENOSPC },
+	};
+
+	f.plan.type = WRITE_CACHE_THROUGH;
+	open_file(&a, true);
+	append(&a, 100);
+	for (size_t i = 0; i < ARRAY_SIZE(told); i++) {
+		f.storage_fails = told[i][0];
+		assert_int_equal(commit(&a), -told[i][1]);
+	}
+}
+
 static void bytes_that_are_lost_are_never_committed(void **state ATTR_UNUSED)
 {
 	open_file(&a, true);
@@ -634,6 +651,7 @@ TEST_MAIN(TEST_WITH(a_short_file_is_one_call_to_one_worker),
 	  TEST_WITH(who_ends_does_not_wait_for_a_worker_that_hangs),
 	  TEST_WITH(with_too_few_workers_the_storage_is_waited_for),
 	  TEST_WITH(a_storage_that_fails_is_told_and_waited_for_again),
+	  TEST_WITH(a_commit_tells_only_troubles_that_a_write_can_have),
 	  TEST_WITH(bytes_that_are_lost_are_never_committed),
 	  TEST_WITH(what_memory_still_has_is_sent_again),
 	  TEST_WITH(a_commit_long_after_its_seal_seals_again),
