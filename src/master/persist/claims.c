@@ -8,7 +8,9 @@
  *
  * A pass goes over what is due, oldest first and a slice a turn, until it meets
  * what has only just become so.  What it passes over is looked at in the next.
- * Another, now and then, finds files whose writer never committed them.
+ *
+ * A file that waits for its first commit is not due, however long that takes:
+ * its writer may be alive, and others would take the empty file for its work.
  */
 
 #include <sys/stat.h>
@@ -24,11 +26,7 @@ enum {
 	PASS_MS = 200,    /* between two passes, at least */
 	PASSED_A_MS = 20, /* So many that were passed over make it 1 ms more. */
 	ROOM_LEAST = 100, /* for which a round is worth it */
-	RESTING_MS = 60000 /* between two passes over what rests */
 };
-
-/* Its writer may still be at it, so this is long. */
-#define ABANDONED_MS (UINT64_C(6) * DRAFT_SILENT_MS)
 
 /* What lies ahead counts too, so a clock that was set back delays nothing. */
 static uint64_t age_ms(const struct persister *p, uint64_t wall_ms)
@@ -128,7 +126,7 @@ static void pass_on(struct persister *p, struct persist_round *r, size_t room)
 	persister_look(p);
 }
 
-static void gather_due(struct persister *p, struct persist_round *r)
+void claims_gather(struct persister *p, struct persist_round *r)
 {
 	const size_t room = queues_room(p);
 	struct claims *c = &p->claims;
@@ -152,47 +150,4 @@ static void gather_due(struct persister *p, struct persist_round *r)
 		c->after = c->passed_over = c->lost = 0;
 	}
 	pass_on(p, r, room < PERSIST_BATCH ? room : PERSIST_BATCH);
-}
-
-static bool is_uncommitted(const struct persister *p, uint64_t ino)
-{
-	struct inode_view v;
-
-	return namespace_get_ino(persister_tree(p), ino, &v) == 0 && v.mount &&
-	       v.persistence == TO_BE_PERSISTED;
-}
-
-static void gather_abandoned(struct persister *p, struct persist_round *r)
-{
-	const struct namespace *ns = persister_tree(p);
-	struct claims *c = &p->claims;
-	struct backlog_view b;
-	unsigned i;
-
-	if (!backlog_next(ns, BACKLOG_RESTING, 0, &b))
-		return;
-	if (persister_now_ms(p) < c->resting_next_ms) {
-		persister_look_at(p, c->resting_next_ms);
-		return;
-	}
-	b.ino = c->resting_after;
-	for (i = 0; i < SLICE && r->n_wanted < PERSIST_BATCH; i++) {
-		if (!backlog_next(ns, BACKLOG_RESTING, b.ino, &b) ||
-		    age_ms(p, b.since_ms) < ABANDONED_MS) {
-			c->resting_after = 0;
-			c->resting_next_ms = persister_now_ms(p) + RESTING_MS;
-			break;
-		}
-		if (is_uncommitted(p, b.ino))
-			r->wanted[r->n_wanted++] = b.ino;
-		else
-			c->resting_after = b.ino;
-	}
-	persister_look(p);
-}
-
-void claims_gather(struct persister *p, struct persist_round *r)
-{
-	gather_due(p, r);
-	gather_abandoned(p, r);
 }

@@ -54,8 +54,6 @@ struct persister {
 		uint64_t passed_over, lost; /* entries, in this pass */
 		uint64_t were_lost;         /* in the last one */
 		uint64_t hurried_until_ms;
-		/* The same for a pass over what rests. */
-		uint64_t resting_after, resting_next_ms;
 	} claims;
 
 	/* Steps whose ends are to be journalled, and the one record that is on

@@ -118,7 +118,7 @@ void calls_close(struct persister *p);
 
 /* claims.c */
 
-/* Adds what is to be claimed, or wanted, by now. */
+/* Adds what is to be claimed by now. */
 void claims_gather(struct persister *p, struct persist_round *r);
 /* Whether no live worker has the bytes that a put needs. */
 bool claims_is_lost(const struct persister *p, const struct staged *staged);

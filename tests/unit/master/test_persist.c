@@ -77,16 +77,20 @@ static void a_crowded_worker_has_all_claimed_at_once(void **state ATTR_UNUSED)
 	assert_stored("a", 1, 100);
 }
 
-static void a_file_whose_writer_died_is_put_in_the_end(void **state ATTR_UNUSED)
+/* No master can tell whether its writer is alive. */
+static void a_file_without_a_commit_is_put_only_if_it_is_named(
+	void **state ATTR_UNUSED)
 {
+	const uint64_t slow = create("slow", S_IFREG | 0644, true);
+
 	create("empty", S_IFREG | 0644, true);
-	commit(create("kept", S_IFREG | 0644, true), 1, 10, FIRST,
-	       WRITE_MUST_CACHE);
-	run(DRAFT_SILENT_MS);
+	run(UINT64_C(7) * DRAFT_SILENT_MS);
 	assert_string_equal(bucket_paths(), "");
-	run(UINT64_C(6) * DRAFT_SILENT_MS);
-	assert_string_equal(bucket_paths(), "empty ");
-	assert_int_equal(persistence("kept"), NOT_PERSISTED);
+	commit(slow, 1, 10, FIRST, WRITE_ASYNC_THROUGH);
+	run(SOON_MS);
+	assert_stored("slow", 1, 10);
+	assert_true(persist_once("empty", true, 0).done);
+	assert_string_equal(bucket_paths(), "empty slow ");
 }
 
 static void many_files_are_put_side_by_side(void **state ATTR_UNUSED)
@@ -503,7 +507,7 @@ TEST_MAIN(FLAT(a_file_is_put_a_short_while_after_its_commit),
 	  FLAT(temporary_files_cost_the_storage_nothing),
 	  FLAT(a_file_that_never_rests_is_put_seldom_but_is),
 	  FLAT(a_crowded_worker_has_all_claimed_at_once),
-	  FLAT(a_file_whose_writer_died_is_put_in_the_end),
+	  FLAT(a_file_without_a_commit_is_put_only_if_it_is_named),
 	  FLAT(many_files_are_put_side_by_side),
 	  FLAT(who_waits_is_answered_with_the_end),
 	  FLAT(who_waits_gets_the_commit_that_came_during_a_put),
