@@ -106,11 +106,10 @@ static void step_may_have_ended(struct keeper *k, uint64_t number)
 {
 	struct staged_step *step = map_get(&k->steps, number);
 	struct named_draft *d;
-	struct step_view next;
+	struct step_view there;
 	struct inode_view v;
 
-	if (!step ||
-	    (steps_next(tree(k), number - 1, &next) && next.number == number))
+	if (!step || steps_get(tree(k), number, &there))
 		return;
 	d = map_get(&k->drafts, step->draft);
 	if (!namespace_get(tree(k), step->id, &v) && !v.staged.draft) {
