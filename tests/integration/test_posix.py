@@ -125,6 +125,8 @@ def opened():
 
 
 def as_nobody(code, *args):
+    if os.geteuid():
+        pytest.skip("only root becomes another user")
     return subprocess.run([sys.executable, "-c", code, *args], user=65534,
                           group=65534, extra_groups=[], text=True,
                           capture_output=True, timeout=30)
@@ -524,6 +526,8 @@ def test_a_backing_file_is_never_written(two, opened):
     def passes():
         before = two.count(used)
         assert get(two.a("f")) == data
+        if two.count('"no_kernel"') or two.count('"no_privilege"'):
+            pytest.skip("no passthrough on this machine")
         return two.count(used) > before
 
     wait_for("passthrough", passes)
@@ -695,6 +699,14 @@ def test_a_change_is_one_call_and_asks_nothing_first(clusters):
     assert more['acached_fuse_upcalls_total{kind="getxattr"}'] <= 200
     assert costs(move)[0] < 1.5
     assert costs(lambda path: os.unlink(path + "x"))[0] < 1.5
+
+
+def test_a_write_of_1_mib_is_one_up_call(two):
+    before = two.count("upcalls_total")
+    with open(two.a("f"), "wb", buffering=0) as f, mmap.mmap(-1, MIB) as pages:
+        for _ in range(32):
+            f.write(pages)
+    assert two.count("upcalls_total") - before <= 32 + 12
 
 
 @pytest.mark.slow
