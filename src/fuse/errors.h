@@ -29,6 +29,7 @@
 	E(-EBUSY, EBUSY, "it is a mount point, or leads to one")               \
 	E(-EDQUOT, EDQUOT, "more than a quota would wait to be persisted")     \
 	E(-EFBIG, EFBIG, "a file of more than 4 TiB")                          \
+	E(-EILSEQ, EILSEQ, "the storage cannot hold that name")                \
 	E(-ESTALE, ESTALE, "that version of the file is no more")              \
 	E(ERR_CHANGED, ESTALE, "under-storage has another version by now")     \
 	E(ERR_STALE_LEASE, ESTALE, "the lease has expired")                    \

@@ -64,6 +64,9 @@ typedef void (*ufs_write_fn)(struct ufs *u, struct ufs_write *w,
 			     ufs_written_fn done);
 
 struct ufs_write_ops {
+	/* 0, or why the storage can have nothing at this path.  It is not
+	 * asked. */
+	int (*check_path)(struct ufs *u, const char *path, struct err *err);
 	/* A file, in place of any other: others see the old one or the new one,
 	 * whole.  Parts go side by side, in 64 MiB of memory where the
 	 * storage's limits allow.  One that fails or is cancelled tidies up. */

@@ -79,7 +79,7 @@ enum step_result {
  * when the worker does nothing more for it.  `others`: further files that a
  * STEP_DELETE removes.  `tag`: see struct ufs_write.  `again`: an earlier
  * attempt may have left something, which is discarded first; `give_up`: no more
- * is done, but a move sets its source aside.  `urgent`: somebody waits for it.
+ * is done for a put or attributes.  `urgent`: somebody waits for it.
  *
  * `trouble`, an errno, and `why`: it has failed, and `end` says nothing.
  * `unsure`: a request got no answer, and may take effect within LANDING_MS.

@@ -9,19 +9,12 @@
  * Where there is no rename a file is copied, in the version that a stat has
  * just told, and then removed.  That version is the step's `was`: by it the
  * leader knows whether the copy has our bytes or somebody else's.
- *
- * A move that the leader gives up, since the storage cannot hold its new name,
- * goes to a name in the root that is made of that one.  So nothing that follows
- * at the old name destroys it, and a further move fetches it from there.
  */
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#define XXH_INLINE_ALL
-#include <xxhash.h>
 
 #include "base/mem.h"
 #include "core/steps.h"
@@ -29,15 +22,11 @@
 #include "worker/drafts.h"
 #include "worker/state.h"
 
-#define LOG_MODULE "persist"
-#include "runtime/log.h"
-
 struct step {
 	struct carry_op op;
 	char *target;
 	char **paths; /* that are being removed */
 	size_t n_paths;
-	bool looks_aside;  /* for the source of a move */
 	struct err unread; /* why the draft could not be read */
 };
 
@@ -208,15 +197,6 @@ static void on_attrs_set(struct carry_op *op, int code)
 
 /* ---- moving ---- */
 
-/* Replaces a path by the one under which it is set aside. */
-static void name_aside(char **path)
-{
-	const uint64_t hash = XXH3_64bits(*path, strlen(*path));
-
-	free(*path);
-	*path = mem_printf("acached-unplaced-%016" PRIx64, hash);
-}
-
 static void go_by_tree(struct carry_op *op)
 {
 	carry_tree(op->carry);
@@ -244,19 +224,11 @@ static void on_renamed(struct carry_op *op, int code)
 		on_put(op, code);
 }
 
-static void look_for_source(struct carry_op *op);
-
 static void on_source(struct carry_op *op, int code)
 {
 	const struct ufs_stat *found = &op->look.stat;
 	const bool is_dir = S_ISDIR(op->carry->req->mode);
 
-	if (carry_is_missing(code) && !step_of(op)->looks_aside) {
-		step_of(op)->looks_aside = true;
-		name_aside(&op->carry->path);
-		look_for_source(op);
-		return;
-	}
 	if (code || S_ISDIR(found->mode) != is_dir) {
 		step_end(op, carry_is_missing(code) ? 0 : code);
 		return;
@@ -271,13 +243,6 @@ static void on_source(struct carry_op *op, int code)
 		op->write.stat.version = found->version;
 		carry_write(op, writing(op)->copy, on_copied);
 	}
-}
-
-static void look_for_source(struct carry_op *op)
-{
-	ufs_req_close(&op->look);
-	op->look = (struct ufs_req){ .path = op->carry->path };
-	carry_look(op, op->carry->ufs->ops->stat, on_source);
 }
 
 /* ---- the beginning ---- */
@@ -295,7 +260,8 @@ static void step_begin(struct carry_op *op)
 		carry_write(op, writing(op)->set_attrs, on_attrs_set);
 		break;
 	case STEP_MOVE:
-		look_for_source(op);
+		op->look.path = op->carry->path;
+		carry_look(op, op->carry->ufs->ops->stat, on_source);
 		break;
 	case STEP_DELETE:
 		remove_paths(op, S_ISDIR(req->mode) ? S_IFDIR : S_IFREG);
@@ -311,8 +277,7 @@ static void on_discarded(struct carry_op *op, int code)
 {
 	if (code && trouble_passes((uint32_t)err_errno(code))) {
 		step_end(op, code);
-	} else if (op->carry->req->give_up &&
-		   op->carry->req->kind != STEP_MOVE) {
+	} else if (op->carry->req->give_up) {
 		op->carry->result = STEP_GIVEN_UP;
 		step_end(op, 0);
 	} else {
@@ -331,11 +296,6 @@ void carry_step(struct carry *c)
 	s->op.carry = c;
 	if (req->target.len)
 		s->target = mem_strn(req->target.ptr, req->target.len);
-	if (req->give_up && req->kind == STEP_MOVE) {
-		name_aside(&c->to);
-		log_warn("new name cannot be stored", "from=%s kept_as=%s",
-			 c->path, c->to);
-	}
 	if (!(req->give_up && writes) &&
 	    !(req->again && !S_ISDIR(req->mode) && (copies || writes))) {
 		step_begin(&s->op);

@@ -28,7 +28,7 @@ struct fake_ufs_faults {
 	unsigned stat_back_ms;     /* so is what one path is */
 	/* Writes that take effect, and then fail as `unsure`. */
 	unsigned lose_per_million;
-	/* A copy or a rename to this path fails with -EILSEQ; may be NULL. */
+	/* No path can begin with this, -EILSEQ; may be NULL. */
 	const char *impossible;
 };
 

@@ -303,6 +303,16 @@ static bool loses_answer(struct fake_ufs *f)
 	return true;
 }
 
+static int fake_check_path(struct ufs *u, const char *path, struct err *err)
+{
+	const char *bad =
+		container_of(u, struct fake_handle, ufs)->f->faults.impossible;
+
+	if (bad && strncmp(path, bad, strlen(bad)) == 0)
+		return err_set(err, -EILSEQ, "no such name can be stored");
+	return 0;
+}
+
 static void finish(struct write *x)
 {
 	struct fake_ufs *f = x->h->f;
@@ -312,9 +322,10 @@ static void finish(struct write *x)
 	if (!rv && x->run != run_discard && w->may_publish &&
 	    !w->may_publish(w))
 		rv = -ECANCELED;
-	if (!rv && w->to && f->faults.impossible &&
-	    strcmp(w->to, f->faults.impossible) == 0)
-		rv = -EILSEQ;
+	if (!rv && x->run == run_put)
+		rv = fake_check_path(&x->h->ufs, w->path, NULL);
+	if (!rv && w->to)
+		rv = fake_check_path(&x->h->ufs, w->to, NULL);
 	if (!rv)
 		rv = x->run(f, x);
 	if (!rv && loses_answer(f)) {
@@ -465,6 +476,7 @@ static void fake_cancel(struct ufs *u ATTR_UNUSED, struct ufs_write *w)
 }
 
 const struct ufs_write_ops fake_flat_writes = {
+	.check_path = fake_check_path,
 	.put = fake_put,
 	.discard = fake_discard,
 	.make = fake_make,
@@ -475,6 +487,7 @@ const struct ufs_write_ops fake_flat_writes = {
 };
 
 static const struct ufs_write_ops tree_writes = {
+	.check_path = fake_check_path,
 	.put = fake_put,
 	.discard = fake_discard,
 	.make = fake_make,

@@ -19,6 +19,7 @@
 #include "base/mem.h"
 #include "master/jobs/copy.h"
 #include "master/jobs/copy_draft.h"
+#include "master/metadata/groundwork.h"
 #include "master/metadata/resolve.h"
 #include "master/metadata/write_plan.h"
 
@@ -40,6 +41,8 @@ struct copy_entry {
 	struct err err;
 
 	struct resolve resolve;
+	struct journal_record rename;
+	struct groundwork groundwork;
 	struct journal_req journal;
 	struct copy_draft draft;
 };
@@ -106,7 +109,7 @@ static bool is_final(int code)
 	return code == -EEXIST || code == -EROFS || code == -ENOTDIR ||
 	       code == -EISDIR || code == -ENOENT || code == -ENAMETOOLONG ||
 	       code == -EDQUOT || code == -EFBIG || code == -ENOSPC ||
-	       code == -EOPNOTSUPP;
+	       code == -EOPNOTSUPP || code == -EILSEQ;
 }
 
 static void entry_failed(struct copy_entry *e)
@@ -174,20 +177,33 @@ static void on_renamed(struct journal_req *req,
 		entry_done(entry_of(req));
 }
 
+static void on_groundwork(struct groundwork *g, int code, const struct err *err)
+{
+	struct copy_entry *e = container_of(g, struct copy_entry, groundwork);
+
+	if (code)
+		give_up(e, code, err->msg);
+	else
+		submit(e, &e->rename, on_renamed);
+}
+
 static void on_whole(struct journal_req *req,
 		     const struct namespace_result *res)
 {
 	struct copy_entry *e = entry_of(req);
-	struct journal_record r = { .type = JOURNAL_rename };
 
 	if (res->code) {
 		give_up(e, res->code, NULL);
 		return;
 	}
-	r.rename.from = at_path(e->temporary);
-	r.rename.to = at_path(e->to);
-	r.rename.keep = !job_of(e)->replace;
-	submit(e, &r, on_renamed);
+	e->rename = (struct journal_record){
+		.type = JOURNAL_rename,
+		.rename = { .from = at_path(e->temporary),
+			    .to = at_path(e->to),
+			    .keep = !job_of(e)->replace },
+	};
+	groundwork_start(&e->groundwork, e->file.job->jobs->o.loader,
+			 &e->rename, on_groundwork);
 }
 
 /* What this master has not seen applied the next leader may apply yet. */

@@ -4,9 +4,13 @@
 #include "master/metadata/groundwork.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 
+#include "base/mem.h"
 #include "base/path.h"
+
+#define PATH_BYTES 8192
 
 enum question {
 	FIRST_PATH = 1,
@@ -135,9 +139,67 @@ static bool ask(struct groundwork *g)
 	}
 }
 
+/* A storage that could not be opened has refused nothing. */
+static void on_move_checked(struct storage_req *r)
+{
+	struct groundwork *g = container_of(r, struct groundwork, check);
+	const struct err err = r->err;
+
+	storage_req_close(r);
+	g->done(g, r->writes ? r->code : 0, &err);
+}
+
+/* The path in its storage of `name` in the entry, or of that itself if the name
+ * is empty; for the caller to free.  NULL: it has none. */
+static char *path_in_storage(const struct groundwork *g, uint64_t id,
+			     schema_bytes name)
+{
+	char path[PATH_BYTES];
+	const ssize_t len = namespace_ufs_path(tree(g), id, path, sizeof(path));
+
+	if (len < 0 || (!len && !name.len))
+		return NULL;
+	return mem_printf("%s%s%.*s", path, len && name.len ? "/" : "",
+			  (int)name.len, (const char *)name.ptr);
+}
+
+/* Whether the check is under way. */
+static bool check_move(struct groundwork *g, const struct rename_record *r)
+{
+	const schema_bytes itself = { "", 0 };
+	struct inode_view from, to;
+	struct storage *storage;
+	schema_bytes name;
+	struct err err;
+	const int rv = groundwork_follow(tree(g), &r->to, &to, &name);
+	char *was, *is;
+	bool checks;
+
+	if ((rv && rv != -ENOENT) ||
+	    groundwork_follow(tree(g), &r->from, &from, NULL) ||
+	    !takes_writes(&to) || from.mount != to.mount ||
+	    mounts_storage(g->loader->o.mounts, tree(g), to.mount, &storage,
+			   &err))
+		return false;
+	if (!rv)
+		name = r->into && S_ISDIR(to.mode) ? from.name : itself;
+	was = path_in_storage(g, from.id, itself);
+	is = path_in_storage(g, to.id, name);
+	checks = was && is;
+	if (checks)
+		storage_check_move(storage, &g->check, was, is, r->exchange,
+				   on_move_checked);
+	free(was);
+	free(is);
+	return checks;
+}
+
 static void groundwork_step(struct groundwork *g)
 {
-	if (!ask(g))
+	const struct journal_record *r = g->record;
+
+	if (!ask(g) &&
+	    !(r->type == JOURNAL_rename && check_move(g, &r->rename)))
 		g->done(g, 0, NULL);
 }
 

@@ -1,7 +1,8 @@
 /*
  * What the tree has to know before a change is applied to it: whether a storage
  * has the names that it is about, and whether a directory that is to go is
- * empty there.  Master's loop.
+ * empty there.  A rename that the storage could never follow is refused here,
+ * since its step would hold up all later ones at both paths.  Master's loop.
  */
 #pragma once
 
@@ -16,6 +17,7 @@ struct groundwork {
 	struct loader *loader;
 	const struct journal_record *record;
 	struct loader_wait wait;
+	struct storage_req check;
 	unsigned asked; /* bits: what the storage has answered for */
 	unsigned asking;
 };

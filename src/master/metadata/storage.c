@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "ufs/ufs_write.h"
 
 /* A second or so, where a storage's driver would go on for longer. */
 enum { CHECK_ATTEMPTS = 4 };
@@ -218,6 +219,29 @@ static void go_check(struct task *t)
 		answer(r, 0);
 }
 
+static int check_move(struct ufs *u, const char *from, const char *to,
+		      struct err *err)
+{
+	const struct ufs_write_ops *ops = u->ops->write;
+
+	return !ops || ops->check_path(u, from, NULL)
+		       ? 0
+		       : ops->check_path(u, to, err);
+}
+
+static void go_check_move(struct task *t)
+{
+	struct storage_req *r = container_of(t, struct storage_req, task);
+	int rv;
+
+	if (!open_storage(r))
+		return;
+	rv = check_move(r->storage->ufs, r->path, r->to, &r->err);
+	if (!rv && r->both_ways)
+		rv = check_move(r->storage->ufs, r->to, r->path, &r->err);
+	answer(r, rv);
+}
+
 static void go_stat(struct task *t)
 {
 	struct storage_req *r = container_of(t, struct storage_req, task);
@@ -271,6 +295,16 @@ void storage_check(struct storage *s, struct storage_req *r,
 	loop_post(s->env.ufs_loop, &r->task, go_check);
 }
 
+void storage_check_move(struct storage *s, struct storage_req *r,
+			const char *from, const char *to, bool both_ways,
+			void (*done)(struct storage_req *r))
+{
+	begin(s, r, from, done);
+	r->to = mem_str(to);
+	r->both_ways = both_ways;
+	loop_post(s->env.ufs_loop, &r->task, go_check_move);
+}
+
 void storage_stat(struct storage *s, struct storage_req *r, const char *path,
 		  void (*done)(struct storage_req *r))
 {
@@ -308,5 +342,6 @@ void storage_req_close(struct storage_req *r)
 	storage_page_free(&r->page);
 	ufs_req_close(&r->ufs);
 	free(r->path);
-	r->path = NULL;
+	free(r->to);
+	r->path = r->to = NULL;
 }

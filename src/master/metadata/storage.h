@@ -55,7 +55,8 @@ struct storage_req {
 
 	/* private */
 	struct storage *storage;
-	char *path;
+	char *path, *to;
+	bool both_ways;
 	struct ufs_req ufs;
 	struct task task;
 };
@@ -63,6 +64,11 @@ struct storage_req {
 /* Only opens it: whether the driver takes the URI and the options. */
 void storage_check(struct storage *s, struct storage_req *r,
 		   void (*done)(struct storage_req *r));
+/* Fails if the storage can have something at `from` but not at `to`; with
+ * `both_ways` the other way round too.  The storage is not asked. */
+void storage_check_move(struct storage *s, struct storage_req *r,
+			const char *from, const char *to, bool both_ways,
+			void (*done)(struct storage_req *r));
 /* Calls back once, with a page of one entry, whose name is not set. */
 void storage_stat(struct storage *s, struct storage_req *r, const char *path,
 		  void (*done)(struct storage_req *r));

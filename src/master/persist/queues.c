@@ -332,23 +332,13 @@ static bool has_path(const struct persist_step *s, const struct step_view *v,
 	return len >= 0 && schema_str_same(&now, &then);
 }
 
-/* A move to a name that the storage cannot hold would hold up its paths for
- * ever; the worker then puts the source aside. */
-static bool is_to_set_aside(const struct persist_step *s)
-{
-	return s->kind == STEP_MOVE && s->failures >= PATIENT_FAILURES &&
-	       (s->trouble == EILSEQ || s->trouble == ENAMETOOLONG ||
-		s->trouble == EINVAL) &&
-	       order_holds_up(&s->order);
-}
-
 /* Also sets in `v` which workers have the bytes by now. */
 static bool is_to_give_up(const struct persist_step *s, struct step_view *v)
 {
 	struct inode_view now;
 
 	if (!is_claimed(s))
-		return is_to_set_aside(s);
+		return false;
 	if (namespace_get_ino(persister_tree(s->p), v->ino, &now))
 		return true;
 	if (now.id == v->id && now.staged.draft)

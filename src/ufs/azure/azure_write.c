@@ -122,9 +122,10 @@ static struct write *write_new(struct ufs *u, struct ufs_write *w,
 	return x;
 }
 
-static int check_path(const struct write *x, const char *path, struct err *err)
+static int check_path(struct ufs *u, const char *path, struct err *err)
 {
-	const size_t used = strlen(x->azure->config.prefix);
+	const size_t used =
+		strlen(container_of(u, struct azure, ufs)->config.prefix);
 	size_t units = used;
 	const char *at;
 
@@ -236,7 +237,7 @@ static void azure_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	struct write *x = write_new(u, w, done);
 	struct ufs_parts *parts = &x->http.parts;
 	const bool whole = w->stat.size <= BLOCK_BYTES;
-	const int rv = check_path(x, w->path, &w->err);
+	const int rv = check_path(&x->azure->ufs, w->path, &w->err);
 
 	if (rv) {
 		http_write_end_soon(&x->http, rv);
@@ -307,10 +308,10 @@ static void azure_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	const struct azure_config *c = &x->azure->config;
 	struct text source = { 0 };
 	struct http_step *s;
-	int rv = check_path(x, w->to, &w->err);
+	int rv = check_path(&x->azure->ufs, w->to, &w->err);
 
 	if (!rv)
-		rv = check_path(x, w->path, &w->err);
+		rv = check_path(&x->azure->ufs, w->path, &w->err);
 	if (rv) {
 		http_write_end_soon(&x->http, rv);
 		return;
@@ -364,7 +365,7 @@ static void azure_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 		rv = err_set(&w->err, -EOPNOTSUPP,
 			     "the storage holds only files");
 	if (!rv)
-		rv = check_path(x, w->path, &w->err);
+		rv = check_path(&x->azure->ufs, w->path, &w->err);
 	if (rv) {
 		http_write_end_soon(&x->http, rv);
 		return;
@@ -417,7 +418,7 @@ static void remove_one(struct ufs_part *part)
 	struct write *x = container_of(part->parts, struct write, http.parts);
 	const char *path = x->http.w->paths[part->index];
 
-	if (check_path(x, path, NULL))
+	if (check_path(&x->azure->ufs, path, NULL))
 		http_write_pass_over(part);
 	else if (S_ISDIR(x->http.w->stat.mode))
 		http_step_start(http_step_for(part, "HEAD", path),
@@ -433,6 +434,7 @@ static void azure_remove(struct ufs *u, struct ufs_write *w,
 }
 
 const struct ufs_write_ops azure_writes = {
+	.check_path = check_path,
 	.put = azure_put,
 	.discard = azure_discard,
 	.make = azure_make,

@@ -207,9 +207,10 @@ static struct write *write_new(struct ufs *u, struct ufs_write *w,
 	return x;
 }
 
-static int check_path(const struct write *x, const char *path, struct err *err)
+static int check_path(struct ufs *u, const char *path, struct err *err)
 {
-	const size_t used = strlen(x->gcs->config.prefix);
+	const size_t used =
+		strlen(container_of(u, struct gcs, ufs)->config.prefix);
 
 	if (!path[0])
 		return err_set(err, -EISDIR, "the root is no object");
@@ -223,7 +224,7 @@ static int check_path(const struct write *x, const char *path, struct err *err)
 /* Sets `key`, or ends the write and returns false. */
 static bool set_key(struct write *x, const char *path, const char *end)
 {
-	const int rv = check_path(x, path, &x->http.w->err);
+	const int rv = check_path(&x->gcs->ufs, path, &x->http.w->err);
 
 	if (rv)
 		http_write_end_soon(&x->http, rv);
@@ -455,7 +456,7 @@ static void gcs_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
 	struct write *x = write_new(u, w, done);
 
-	if (check_path(x, w->path, &w->err))
+	if (check_path(&x->gcs->ufs, w->path, &w->err))
 		http_write_end_soon(&x->http, -ENOENT);
 	else if (set_key(x, w->to, ""))
 		send_rewrite(x, NULL);
@@ -474,7 +475,7 @@ static void remove_one(struct ufs_part *part)
 	const char *path = x->http.w->paths[part->index];
 	struct http_step *s;
 
-	if (check_path(x, path, NULL)) {
+	if (check_path(&x->gcs->ufs, path, NULL)) {
 		http_write_pass_over(part);
 		return;
 	}
@@ -493,6 +494,7 @@ static void gcs_remove(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 }
 
 const struct ufs_write_ops gcs_writes = {
+	.check_path = check_path,
 	.put = gcs_put,
 	.discard = gcs_discard,
 	.make = gcs_make,

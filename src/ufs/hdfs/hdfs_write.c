@@ -590,7 +590,14 @@ static void hdfs_discard(struct ufs *u, struct ufs_write *w,
 		ask(x, HDFS_DELETE, x->own_path, on_discarded);
 }
 
+static int hdfs_check_path(struct ufs *u ATTR_UNUSED, const char *path,
+			   struct err *err)
+{
+	return check_new_path(path, err);
+}
+
 const struct ufs_write_ops hdfs_writes = {
+	.check_path = hdfs_check_path,
 	.put = hdfs_put,
 	.discard = hdfs_discard,
 	.make = hdfs_make,

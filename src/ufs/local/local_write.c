@@ -14,6 +14,7 @@
 #include "ufs/local/local_change.h"
 #include "ufs/ufs_driver.h"
 #include "ufs/ufs_parts.h"
+#include "ufs/ufs_temporary.h"
 
 enum { PART_BYTES = 4 << 20, PARTS_AT_ONCE = 4 };
 
@@ -238,7 +239,14 @@ static void write_cancel(struct ufs *u ATTR_UNUSED, struct ufs_write *w)
 	ufs_parts_cancel(&x->parts);
 }
 
+static int check_path(struct ufs *u ATTR_UNUSED, const char *path,
+		      struct err *err)
+{
+	return ufs_refuse_temporary(path, err);
+}
+
 const struct ufs_write_ops local_writes = {
+	.check_path = check_path,
 	.put = write_put,
 	.discard = write_discard,
 	.make = write_make,

@@ -22,7 +22,7 @@ static void remove_one(struct ufs_part *part)
 	const char *path = x->http.w->paths[part->index];
 	struct s3_step *s;
 
-	if (s3_check_path(x, path, NULL)) {
+	if (s3_check_path(&x->s3->ufs, path, NULL)) {
 		http_write_pass_over(part);
 		return;
 	}
@@ -84,7 +84,7 @@ static bool write_batch(const struct s3_write *x, struct text *t)
 	text_add(t, "<Delete><Quiet>true</Quiet>");
 	for (i = 0; i < w->n_paths; i++) {
 		text_add(t, "<Object><Key>");
-		if (s3_check_path(x, w->paths[i], NULL) ||
+		if (s3_check_path(&x->s3->ufs, w->paths[i], NULL) ||
 		    !add_escaped(t, x->s3->config.prefix) ||
 		    !add_escaped(t, w->paths[i]))
 			return false;

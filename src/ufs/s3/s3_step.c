@@ -233,9 +233,10 @@ struct s3_write *s3_write_new(struct ufs *u, struct ufs_write *w,
 	return x;
 }
 
-int s3_check_path(const struct s3_write *x, const char *path, struct err *err)
+int s3_check_path(struct ufs *u, const char *path, struct err *err)
 {
-	const size_t used = strlen(x->s3->config.prefix);
+	const size_t used =
+		strlen(container_of(u, struct s3, ufs)->config.prefix);
 
 	/* A request without a key would be about the bucket itself. */
 	if (!path[0])

@@ -59,8 +59,7 @@ struct s3_write *s3_write_new(struct ufs *u, struct ufs_write *w,
 			      ufs_written_fn done);
 
 /* 0, or why no object can have this path. */
-int s3_check_path(const struct s3_write *x, const char *path,
-		  struct err *err) MUST_CHECK;
+int s3_check_path(struct ufs *u, const char *path, struct err *err) MUST_CHECK;
 
 /* Adds the fields that s3.encryption asks of a new object. */
 void s3_step_add_encryption(struct http_step *s);

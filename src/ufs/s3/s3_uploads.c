@@ -247,7 +247,7 @@ void s3_discard(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
 	struct s3_write *x = s3_write_new(u, w, done);
 
-	if (s3_check_path(x, w->path, NULL))
+	if (s3_check_path(&x->s3->ufs, w->path, NULL))
 		http_write_end_soon(&x->http, 0);
 	else
 		list_uploads(x);

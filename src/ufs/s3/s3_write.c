@@ -289,7 +289,7 @@ static void s3_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
 	struct s3_write *x = s3_write_new(u, w, done);
 	struct ufs_parts *parts = &x->http.parts;
-	int rv = s3_check_path(x, w->path, &w->err);
+	int rv = s3_check_path(&x->s3->ufs, w->path, &w->err);
 
 	x->new_attrs = true;
 	if (!rv && w->stat.size > MAX_OBJECT)
@@ -323,7 +323,7 @@ static void s3_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 		rv = err_set(&w->err, -EOPNOTSUPP,
 			     "the storage holds only files");
 	if (!rv)
-		rv = s3_check_path(x, w->path, &w->err);
+		rv = s3_check_path(&x->s3->ufs, w->path, &w->err);
 	if (rv) {
 		http_write_end_soon(&x->http, rv);
 		return;
@@ -457,11 +457,11 @@ static void look_at_source(struct s3_write *x)
 static void s3_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
 	struct s3_write *x = s3_write_new(u, w, done);
-	int rv = s3_check_path(x, w->to, &w->err);
+	int rv = s3_check_path(&x->s3->ufs, w->to, &w->err);
 
 	x->target = w->to;
 	x->source = w->stat.version;
-	if (!rv && s3_check_path(x, w->path, &w->err))
+	if (!rv && s3_check_path(&x->s3->ufs, w->path, &w->err))
 		rv = -ENOENT;
 	if (!rv && !x->source.len)
 		rv = err_set(&w->err, ERR_CHANGED, "its version is not known");
@@ -484,13 +484,14 @@ static void s3_set_attrs(struct ufs *u, struct ufs_write *w,
 			&x->http,
 			err_set(&w->err, -EOPNOTSUPP,
 				"the storage holds no owner, mode or time"));
-	else if (s3_check_path(x, w->path, &w->err))
+	else if (s3_check_path(&x->s3->ufs, w->path, &w->err))
 		http_write_end_soon(&x->http, -ENOENT);
 	else
 		look_at_source(x);
 }
 
 const struct ufs_write_ops s3_writes = {
+	.check_path = s3_check_path,
 	.put = s3_put,
 	.discard = s3_discard,
 	.make = s3_make,

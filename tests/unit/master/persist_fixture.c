@@ -292,23 +292,26 @@ uint64_t write_file(const char *path, uint64_t content, size_t length,
 	return ino;
 }
 
-void move(const char *from, const char *to)
+int try_move(const char *from, const char *to, bool exchanges)
 {
 	const struct rename_request req = { .origin = origin(),
 					    .from = at(from),
-					    .to = at(to) };
+					    .to = at(to),
+					    .exchange = exchanges };
 
-	ask(f.client, RPC_MASTER_METHOD(rename), &req, on_any);
+	begin();
+	rpc_call(f.client, RPC_MASTER_METHOD(rename), &f.pending, &req, on_any);
+	return await();
+}
+
+void move(const char *from, const char *to)
+{
+	assert_int_equal(try_move(from, to, false), 0);
 }
 
 void exchange(const char *one, const char *other)
 {
-	const struct rename_request req = { .origin = origin(),
-					    .from = at(one),
-					    .to = at(other),
-					    .exchange = true };
-
-	ask(f.client, RPC_MASTER_METHOD(rename), &req, on_any);
+	assert_int_equal(try_move(one, other, true), 0);
 }
 
 void take_away(const char *path, enum remove_what what)

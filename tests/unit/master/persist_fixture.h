@@ -43,6 +43,9 @@ void exchange(const char *one, const char *other);
 void take_away(const char *path, enum remove_what what);
 void set_mode(const char *path, uint32_t mode);
 
+/* The code of a rename. */
+int try_move(const char *from, const char *to, bool exchanges);
+
 /* One call `persist`; its sentence is in f.text. */
 struct persist_reply persist_once(const char *path, bool all, uint64_t since);
 /* As many as it takes, for a minute at most; how long that was. */

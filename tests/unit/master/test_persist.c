@@ -409,25 +409,28 @@ static void directories_links_and_modes_reach_a_file_system(
 	assert_int_equal(bucket()->puts, 1);
 }
 
-static void a_name_that_cannot_be_stored_loses_nothing(void **state ATTR_UNUSED)
+static void nothing_is_renamed_to_where_the_storage_cannot_follow(
+	void **state ATTR_UNUSED)
 {
-	write_file("a", 1, 10, FIRST);
-	persist("");
 	fake_ufs_set(f.bucket,
 		     &(struct fake_ufs_faults){ .impossible = "bad" });
-	move("a", "bad");
-	run(60000);
-	assert_int_equal(persist_once("bad", false, 0).trouble, EILSEQ);
-	assert_string_equal(bucket_paths(), "a ");
-
-	write_file("a", 2, 10, FIRST);
+	write_file("a", 1, 10, FIRST);
 	persist("a");
-	assert_stored("a", 2, 10);
-	assert_stored(fake_ufs_path(f.bucket, 1), 1, 10);
+	assert_int_equal(try_move("a", "bad", false), -EILSEQ);
+	create("bad-dir", S_IFDIR | 0755, false);
+	assert_int_equal(try_move("a", "bad-dir/a", false), -EILSEQ);
+	write_file("bad.tmp", 2, 10, FIRST);
+	assert_int_equal(try_move("a", "bad.tmp", true), -EILSEQ);
+	assert_int_equal(try_move("bad.tmp", "a", true), -EILSEQ);
+
+	move("bad.tmp", "bad");
+	assert_int_equal(persist_once("bad", false, 0).trouble, EILSEQ);
 	move("bad", "good");
+	take_away("bad-dir", REMOVE_DIRECTORY);
 	persist("");
 	assert_string_equal(bucket_paths(), "a good ");
-	assert_stored("good", 1, 10);
+	assert_stored("a", 1, 10);
+	assert_stored("good", 2, 10);
 }
 
 /* ---- foreigners ---- */
@@ -529,7 +532,7 @@ TEST_MAIN(FLAT(a_file_is_put_a_short_while_after_its_commit),
 	  DIRS(a_tree_goes_with_what_was_never_listed),
 	  FLAT(a_link_that_keys_cannot_hold_takes_the_file_away),
 	  DIRS(directories_links_and_modes_reach_a_file_system),
-	  FLAT(a_name_that_cannot_be_stored_loses_nothing),
+	  FLAT(nothing_is_renamed_to_where_the_storage_cannot_follow),
 	  FLAT(what_a_foreigner_has_deleted_wedges_nothing),
 	  DIRS(what_a_foreigner_has_deleted_wedges_nothing),
 	  FLAT(foreign_bytes_that_were_moved_are_another_version),
