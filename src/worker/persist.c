@@ -93,13 +93,29 @@ static void on_looked(struct ufs_req *look, ssize_t result)
 	       result < 0 ? (int)result : 0, &look->err);
 }
 
+static void on_impossible(struct task *t)
+{
+	struct carry_op *op = container_of(t, struct carry_op, task);
+
+	op_end(op, -ENOENT, &op->look.err);
+}
+
+/* Asked for a path that it cannot have, a storage may fail for ever. */
 void carry_look(struct carry_op *op,
 		void (*fn)(struct ufs *u, struct ufs_req *req,
 			   ufs_done_fn done),
 		carry_op_fn done)
 {
-	if (op_begin(op, false, done))
-		fn(op->carry->ufs, &op->look, on_looked);
+	struct ufs *ufs = op->carry->ufs;
+
+	if (!op_begin(op, false, done))
+		return;
+	if (ufs->ops->write->check_path(ufs, op->look.path, NULL)) {
+		list_remove(&op->link);
+		loop_post(op->carry->w->loop, &op->task, on_impossible);
+		return;
+	}
+	fn(ufs, &op->look, on_looked);
 }
 
 bool carry_is_missing(int code)

@@ -38,7 +38,7 @@ class Writing:
         return self
 
     def write(self, name, size):
-        body = random.Random(name + str(size)).randbytes(size)
+        body = random.Random(os.fsencode(name + str(size))).randbytes(size)
         source = os.path.join(self.cluster.dir, "source")
         with open(source, "wb") as f:
             f.write(body)
@@ -192,3 +192,31 @@ def test_a_directory_on_s3_is_renamed_at_once_and_copied_behind(clusters,
     w.fs("rm", "-R", "/m/e")
     w.persist()
     assert list(objects(bucket)) == ["dd"]
+
+
+def test_nothing_is_renamed_to_a_key_that_s3_cannot_hold(clusters, bucket):
+    bad = os.fsdecode(b"caf\xe9")
+    bucket.put("a", b"stays")
+    w = Writing(clusters()).mount(bucket)
+    refused = w.fs("mv", "/m/a", "/m/" + bad, check=False)
+    assert refused.returncode and "UTF-8" in refused.stderr
+    assert w.fs("cat", "/m/a").stdout == "stays"
+    w.persist()
+    assert list(objects(bucket)) == ["a"]
+
+
+@pytest.mark.slow
+def test_a_key_that_s3_cannot_hold_holds_nothing_up(clusters, bucket):
+    bad = "d/" + os.fsdecode(b"caf\xe9")
+    bucket.put("a", b"stays")
+    w = Writing(clusters()).mount(bucket)
+    w.fs("mkdir", "/m/d")
+    w.fs("mkdir", "/m/" + bad)
+    w.write(bad + "/moved", 10)
+    w.write(bad + "/removed", 10)
+    stuck = w.fs("persist", "--timeout", "1s", "/m", check=False)
+    assert "UTF-8" in stuck.stderr
+    w.fs("mv", "/m/" + bad + "/moved", "/m/good")
+    w.fs("rm", "-R", "--force", "/m/" + bad)
+    w.fs("persist", "--timeout", "20s", "/m")
+    assert list(objects(bucket)) == ["a", "good"]

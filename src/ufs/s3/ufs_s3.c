@@ -24,6 +24,7 @@
 #include "runtime/metrics.h"
 #include "ufs/http/keys.h"
 #include "ufs/s3/s3_attrs.h"
+#include "ufs/s3/s3_step.h"
 #include "ufs/s3/s3_write.h"
 
 #define LOG_MODULE "s3"
@@ -446,6 +447,9 @@ static void on_peeked(struct s3_call *call, int rv)
 {
 	struct op *op = container_of(call, struct op, call);
 
+	if (rv && call->http.req.answer.status == 400 &&
+	    s3_check_path(&call->s3->ufs, op->req->path, NULL))
+		rv = (int)no_such_path(call);
 	answer(op, rv ? rv : http_call_stat(&op->call.http, &op->req->stat));
 }
 
