@@ -26,16 +26,9 @@
 struct leaving {
 	const struct copy_item *item;
 	char *from, *to;
-	bool is_same, is_safe;
+	bool is_safe;
 	bool wants_storage;
 };
-
-static void on_source(void *arg, const void *reply)
-{
-	struct leaving *l = arg;
-
-	l->is_same = ((const struct stat_reply *)reply)->attr.id == l->item->id;
-}
 
 static void on_copy(void *arg, const void *reply)
 {
@@ -63,21 +56,18 @@ static bool remove_batch(struct cli *cli, struct leaving *batch, size_t n)
 							  batch[i].to, false),
 						  .arg = &batch[i] };
 	cli_call_parallel(cli, calls, n, on_copy);
-	for (i = 0; i < n; i++)
-		calls[i].operation = client_stat(batch[i].from, false);
-	cli_call_parallel(cli, calls, n, on_source);
 	for (i = 0; i < n; i++) {
-		if (batch[i].is_same && batch[i].is_safe)
+		if (batch[i].is_safe)
 			calls[going++] = (struct cli_parallel){
-				.operation = client_remove(
-					cli_at(batch[i].from), REMOVE_FILE),
+				.operation = client_remove_version(
+					cli_at(batch[i].from),
+					batch[i].item->id),
 				.arg = &batch[i],
 			};
 		else
-			cli_fail(cli, "%s stays: %s", batch[i].from,
-				 batch[i].is_same
-					 ? "its copy is gone, or not persisted"
-					 : "it has changed meanwhile");
+			cli_fail(cli,
+				 "%s stays: its copy is gone, or not persisted",
+				 batch[i].from);
 	}
 	cli_call_parallel(cli, calls, going, on_removed);
 	for (i = 0; i < going; i++) {

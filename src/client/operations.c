@@ -161,6 +161,14 @@ struct client_operation client_remove_cached(struct client_at at)
 	return op;
 }
 
+struct client_operation client_remove_version(struct client_at at, uint64_t id)
+{
+	struct client_operation op = client_remove(at, REMOVE_FILE);
+
+	op.request.remove.only = id;
+	return op;
+}
+
 struct client_operation client_set_xattr(struct client_at at,
 					 struct xattr xattr, enum xattr_how how)
 {

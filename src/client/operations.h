@@ -157,6 +157,10 @@ struct client_operation client_set_attr(const struct client_set_attr *s);
  * as it is: struct remove_reply. */
 struct client_operation client_remove_cached(struct client_at at);
 
+/* Removes a file or a link if it is still the version `id`, else ERR_CHANGED:
+ * struct remove_reply. */
+struct client_operation client_remove_version(struct client_at at, uint64_t id);
+
 /* Sets or removes an extended attribute: struct set_xattr_reply. */
 struct client_operation client_set_xattr(struct client_at at,
 					 struct xattr xattr,

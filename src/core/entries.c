@@ -176,6 +176,8 @@ static int may_remove(const struct namespace *ns, const struct remove_record *r,
 
 	if (rv)
 		return rv;
+	if (r->only && r->only != inode_id(ns, slot))
+		return ERR_CHANGED;
 	if (r->what == REMOVE_FILE && is_dir(ns, slot))
 		return -EISDIR;
 	if (r->what == REMOVE_DIRECTORY)

@@ -141,13 +141,15 @@ enum attr_given {
 	F(applied, applied)
 
 /* `what`: an enum remove_what.  `cache_only`: the storage keeps what it has
- * there, which is found again. */
+ * there, which is found again.  `only`: the id of the version that is meant,
+ * ERR_CHANGED if another is there; 0: any. */
 #define REMOVE_REQUEST(F)   \
 	F(origin, origin)   \
 	F(path_at, at)      \
 	F(u32, what)        \
 	F(bool, cache_only) \
-	F(u64, session)
+	F(u64, session)     \
+	F(u64, only)
 #define REMOVE_REPLY(F) \
 	F(u64, id)      \
 	F(applied, applied)

@@ -73,7 +73,8 @@ static bool uses_writing(const struct journal_record *r)
 	if (r->type == JOURNAL_create)
 		return r->create.type || r->create.umask || r->create.writing ||
 		       r->create.target.len;
-	return (r->type == JOURNAL_rename && r->rename.exchange) ||
+	return (r->type == JOURNAL_remove && r->remove.only) ||
+	       (r->type == JOURNAL_rename && r->rename.exchange) ||
 	       (r->type == JOURNAL_rule && (r->rule.given & GIVEN_WRITE_TYPE));
 }
 

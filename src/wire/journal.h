@@ -123,10 +123,11 @@ SCHEMA_ARRAY(found)
 	F(bool, keep)    \
 	F(bool, exchange)
 
-#define REMOVE_RECORD(F) \
-	F(path_at, at)   \
-	F(u32, what)     \
-	F(bool, cache_only)
+#define REMOVE_RECORD(F)    \
+	F(path_at, at)      \
+	F(u32, what)        \
+	F(bool, cache_only) \
+	F(u64, only)
 
 #define SET_ATTR_RECORD(F) \
 	F(path_at, at)     \

@@ -24,10 +24,9 @@
 #include "wire/copy_job.h"
 
 #define LOOK_MS 50 /* whether the storage has a copy by now */
-#define ROOM_SHARE                                                \
-	8 /* files under way take this part of the caches at most \
-	   */
-#define PATH_BYTES 4097
+
+/* Files under way take this part of the caches at most. */
+#define ROOM_SHARE 8
 
 static struct copy_job *copy_of(struct job *job)
 {
@@ -120,6 +119,19 @@ void copy_job_note(struct copy_job *c, const struct copied *copied)
 	c->copied[c->n_copied++] = *copied;
 }
 
+int copy_job_source_path(const struct copy_job *c, uint64_t id,
+			 char path[PATH_BYTES])
+{
+	const size_t len = strlen(c->from);
+	const ssize_t n = namespace_path(tree(c), id, path, PATH_BYTES);
+
+	if (n < 0)
+		return (int)n;
+	if (strncmp(path, c->from, len) != 0 || (path[len] && path[len] != '/'))
+		return -ENOENT;
+	return 0;
+}
+
 /* For its directory, or for room: half-written files cannot be persisted, so
  * too many of them would wait for each other. */
 static bool must_wait(const struct copy_job *c, const struct inode_view *v)
@@ -207,11 +219,21 @@ static void change(struct copy_job *c, struct journal_record *r,
 	journal_submit(c->job.jobs->o.journal, r, &l->journal, on_changed);
 }
 
+/* The record names the path and the version, so that it spares what a record
+ * before it renames or writes. */
 static void remove_source(struct copy_job *c, const struct copied *k)
 {
 	struct journal_record r = { .type = JOURNAL_remove };
+	char path[PATH_BYTES];
 
-	r.remove.at.dir = k->source;
+	if (copy_job_source_path(c, k->source, path)) {
+		source_stays(c, k->source, -ESTALE,
+			     "it was changed or moved meanwhile");
+		return;
+	}
+	r.remove.at =
+		(struct path_at){ NAMESPACE_ROOT, { path, strlen(path) } };
+	r.remove.only = k->source;
 	r.remove.what = k->is_directory ? REMOVE_DIRECTORY : REMOVE_FILE;
 	change(c, &r, k->source);
 }
@@ -224,7 +246,7 @@ static void on_look_again(struct timer *t)
 static int settle_next(struct copy_job *c)
 {
 	const struct copied *k;
-	struct inode_view copy, source;
+	struct inode_view copy;
 	bool is_safe;
 
 	if (c->at == c->n_copied)
@@ -244,13 +266,11 @@ static int settle_next(struct copy_job *c)
 	c->at++;
 	if (!c->move || k->is_directory)
 		return 1;
-	if (!is_safe)
+	if (is_safe)
+		remove_source(c, k);
+	else
 		source_stays(c, k->source, -ESTALE,
 			     "its copy is gone, or not persisted");
-	else if (namespace_get(tree(c), k->source, &source))
-		source_stays(c, k->source, -ESTALE, "it has changed meanwhile");
-	else
-		remove_source(c, k);
 	return 1;
 }
 

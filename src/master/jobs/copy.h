@@ -5,6 +5,8 @@
 #include "master/jobs/job_file.h"
 #include "master/jobs/job_walk.h"
 
+#define PATH_BYTES 4097
+
 /* An entry whose copy is made, and of which something is left to do. */
 struct copied {
 	uint64_t source;   /* the id of the version that was copied */
@@ -31,6 +33,9 @@ struct copy_job {
 };
 
 void copy_job_note(struct copy_job *c, const struct copied *copied);
+/* Where the version `id` is now; -ENOENT: not at or below `from` any more. */
+int copy_job_source_path(const struct copy_job *c, uint64_t id,
+			 char path[PATH_BYTES]);
 
 /* Begins a piece of work, which is a struct job_file. */
 void copy_entry_start(struct copy_job *c, const struct inode_view *source);

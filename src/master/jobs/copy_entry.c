@@ -23,9 +23,6 @@
 #include "master/metadata/resolve.h"
 #include "master/metadata/write_plan.h"
 
-#define PATH_BYTES 4097
-#define ROOT_ID    1
-
 struct copy_entry {
 	struct job_file file;
 	char *to, *temporary; /* NULL: it is a directory, made under its own
@@ -71,7 +68,7 @@ static void submit(struct copy_entry *e, struct journal_record *r,
 
 static struct path_at at_path(const char *path)
 {
-	return (struct path_at){ ROOT_ID, { path, strlen(path) } };
+	return (struct path_at){ NAMESPACE_ROOT, { path, strlen(path) } };
 }
 
 /* The end of a try. */
@@ -386,13 +383,10 @@ static int find_paths(struct copy_entry *e, const struct inode_view *source)
 	const struct copy_job *c = job_of(e);
 	const size_t len = strlen(c->from);
 	char path[PATH_BYTES];
-	const ssize_t n =
-		namespace_path(tree(e), source->id, path, sizeof(path));
+	const int rv = copy_job_source_path(c, source->id, path);
 
-	if (n < 0)
-		return (int)n;
-	if (strncmp(path, c->from, len) != 0 || (path[len] && path[len] != '/'))
-		return -ENOENT;
+	if (rv)
+		return rv;
 	e->to = mem_printf("%s%s", path[len] && !c->to[1] ? "" : c->to,
 			   path + len);
 	if (!S_ISDIR(source->mode))

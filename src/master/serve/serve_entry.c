@@ -332,7 +332,7 @@ void serve_remove(void *role, struct rpc_call *call, const void *request)
 	const struct remove_request *req = request;
 	const struct journal_record r = {
 		.type = JOURNAL_remove,
-		.remove = { req->at, req->what, req->cache_only },
+		.remove = { req->at, req->what, req->cache_only, req->only },
 	};
 
 	change(role, call, req->origin, req->session, &r);

@@ -4,6 +4,7 @@
 #include "jobs_fixture.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -144,6 +145,46 @@ static void a_source_whose_copy_fails_stays(void **state ATTR_UNUSED)
 	assert_int_equal(written("/to"), FILES / 3 - 1);
 }
 
+static int rename_to(const char *from, const char *to)
+{
+	const struct rename_request req = { .origin = { 9, ++f.sequence },
+					    .from = { 1, bytes(from) },
+					    .to = { 1, bytes(to) } };
+
+	begin(&f.pending);
+	rpc_call(f.client, RPC_MASTER_METHOD(rename), &f.pending, &req, on_any);
+	return await();
+}
+
+/* In each round it is renamed one write of the journal later. */
+static void a_file_that_is_taken_out_of_a_move_is_not_removed(
+	void **state ATTR_UNUSED)
+{
+	const unsigned write_ms = 10;
+	char from[16], to[16], file[24], kept[16];
+	unsigned round;
+	uint64_t job;
+	int rv = 0;
+
+	fake_ufs_put(f.bucket, "t/f", 10);
+	worker_register(0);
+	sim_disk_delay(f.master.disk, write_ms);
+	for (round = 0; !rv; round++) {
+		snprintf(from, sizeof(from), "/from%u", round);
+		snprintf(to, sizeof(to), "/to%u", round);
+		snprintf(file, sizeof(file), "%s/f", from);
+		snprintf(kept, sizeof(kept), "/kept%u", round);
+		heartbeat(0, NULL, 0);
+		wait_for(copy(COPY_JOB, "/data/t", from));
+		job = copy(MOVE_JOB, from, to);
+		sim_run(f.loop, round * write_ms);
+		rv = rename_to(file, kept);
+		wait_for(job);
+		assert_int_equal(written(rv ? to : kept), 1);
+	}
+	assert_true(round > 3);
+}
+
 static void a_draft_that_takes_long_is_kept_open(void **state ATTR_UNUSED)
 {
 	int i;
@@ -214,6 +255,7 @@ TEST_MAIN(TEST_WITH(workers_copy_each_file_by_one_call),
 	  TEST_WITH(a_file_that_is_there_is_replaced_only_if_told),
 	  TEST_WITH(another_worker_is_asked_after_one_has_failed),
 	  TEST_WITH(a_source_whose_copy_fails_stays),
+	  TEST_WITH(a_file_that_is_taken_out_of_a_move_is_not_removed),
 	  TEST_WITH(a_draft_that_takes_long_is_kept_open),
 	  TEST_WITH(a_move_goes_on_after_any_crash),
 	  TEST_WITH(a_move_goes_on_after_any_stop))

@@ -97,6 +97,32 @@ static int commit(uint64_t sequence, uint64_t ino, uint64_t length)
 	return await();
 }
 
+static int take_version(const char *path, uint64_t id)
+{
+	ask(RPC_MASTER_METHOD(remove),
+	    &(struct remove_request){ .origin = { 9, ++f.sequence },
+				      .at = at(path),
+				      .only = id });
+	return await();
+}
+
+static void the_removal_of_one_version_spares_a_later_one(
+	void **state ATTR_UNUSED)
+{
+	uint64_t first, second;
+
+	assert_int_equal(mount_writable(NULL), 0);
+	assert_int_equal(create("/m/f", S_IFREG), 0);
+	assert_int_equal(commit(1, attr.id, 10), 0);
+	first = attr.id;
+	assert_int_equal(commit(2, attr.ino, 20), 0);
+	second = attr.id;
+	assert_int_equal(take_version("/m/f", first), ERR_CHANGED);
+	assert_int_equal(stat_path("/m/f", false), 0);
+	assert_int_equal(take_version("/m/f", second), 0);
+	assert_int_equal(stat_path("/m/f", false), -ENOENT);
+}
+
 static void what_only_the_storage_knew_is_not_made_again(
 	void **state ATTR_UNUSED)
 {
@@ -388,6 +414,7 @@ static void a_change_waits_only_for_others_whom_it_concerns(
 }
 
 TEST_MAIN(
+	TEST_WITH(the_removal_of_one_version_spares_a_later_one),
 	TEST_WITH(what_only_the_storage_knew_is_not_made_again),
 	TEST_WITH(what_is_new_costs_the_storage_no_question),
 	TEST_WITH(a_directory_that_only_the_journal_has_is_listed_and_removed),
