@@ -12,7 +12,8 @@
 
 /* n->s.pages_old is set.  The attributes go at once, and the pages of a node
  * that nobody has open with its next open.  `done` may be NULL, and may come at
- * once.  A truncation must not wait for it: it holds back dirty pages. */
+ * once.  Neither a truncation nor a write may wait for it: the one holds back
+ * dirty pages, the other keeps a page locked. */
 void pages_drop(struct fs *fs, struct node *n, fs_done_fn done, void *arg);
 /* A descriptor of the node was closed. */
 void pages_released(struct fs *fs, struct node *n);

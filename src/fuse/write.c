@@ -244,14 +244,17 @@ static void write_answer(struct request *r, const void *reply ATTR_UNUSED)
 		fuse_reply_write(r->req, r->size);
 }
 
-/* Past the page cache no FSYNC follows a write with O_SYNC or O_DSYNC. */
+/* Past the page cache no FSYNC follows a write with O_SYNC or O_DSYNC.  Through
+ * it, the kernel may keep a page locked until the answer. */
 static void commit_write(struct request *r, const void *reply ATTR_UNUSED)
 {
 	static const struct request_ops next = { "write", NULL, write_answer,
 						 NULL };
 
+	if (setattr_drops_privileges(r))
+		return;
 	r->ops = &next;
-	fs_commit(r->fs, r->node, request_go_on, request_hold(r));
+	pen_commit_briefly(r->fs, r->node, request_go_on, request_hold(r));
 }
 
 static void write_write(fuse_req_t req, fuse_ino_t ino, const char *buf,

@@ -4,6 +4,7 @@ fuse child that is killed meanwhile.  The storage is a directory."""
 import concurrent.futures
 import ctypes
 import errno
+import fcntl
 import itertools
 import mmap
 import os
@@ -384,6 +385,19 @@ def test_a_synchronous_write_is_committed_when_it_returns(two, opened):
         fd = opened(two.a(name), os.O_WRONLY | os.O_CREAT | flag)
         os.write(fd, b"abc")
         assert get(two.b(name)) == b"abc"
+
+
+def test_a_synchronous_write_does_not_wait_for_its_own_page(two):
+    """The kernel keeps a page locked that is written in part, and a commit over
+    the version of another host drops all pages."""
+    put(two.a("f"), b"." * 10000)
+    subprocess.run([sys.executable, "-c", """if True:
+        import os, sys
+        ours = os.open(sys.argv[1], os.O_RDWR | os.O_SYNC)
+        os.write(os.open(sys.argv[2], os.O_WRONLY | os.O_SYNC), b"b")
+        os.pwrite(ours, b"a", 5000)
+        """, two.a("f"), two.b("f")], check=True, timeout=20)
+    assert get(two.b("f")) == b"b" + b"." * 4999 + b"a" + b"." * 4999
 
 
 def test_other_hosts_keep_the_old_content_until_the_close(two):
