@@ -214,6 +214,8 @@ static int move_words(struct cli *cli, char **argv, bool by_job)
 	int rv = cli_write_type(cli, &type);
 
 	if (!rv)
+		rv = cli_check_named(cli, argv[0]);
+	if (!rv)
 		rv = cli_path(cli, argv[0], &from);
 	if (!rv)
 		rv = cli_path(cli, argv[1], &to);

@@ -161,7 +161,11 @@ int cmd_rm(struct cli *cli, int argc, char **argv)
 		.cache_only = cli_flag(cli, OPT_CACHE_ONLY) ||
 			      cli_flag(cli, OPT_ALLUXIO_ONLY),
 	};
+	int i;
 
+	for (i = 0; i < argc; i++)
+		if (cli_check_named(cli, argv[i]))
+			return CLI_USAGE;
 	return cli_end_paths(cli,
 			     cli_each_path(cli, argc, argv, remove_one, &r));
 }

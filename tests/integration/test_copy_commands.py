@@ -257,6 +257,20 @@ def test_entries_of_a_writable_mount_are_changed_in_its_storage(site):
     assert site.names("/a") == ["/a/d", "/a/d/e", "/a/d/g"]
 
 
+def test_no_directory_goes_by_a_dot_or_an_empty_word(cluster):
+    cluster.start_writable()
+    here = cluster.at("d", "e")
+    put(here + "/f", b"kept")
+    for word in "", ".", "./", "..", "/d/e/..", "/d/.":
+        for words in (("rm", "-R", "--force", word), ("mv", word, "/moved"),
+                      ("distributedMv", word, "/moved")):
+            p = cluster.fs(*words, cwd=here, check=False)
+            assert p.returncode == 2 and "by its name" in p.stderr, p
+    cluster.fs("mv", "f", "..", cwd=here)
+    cluster.fs("rm", "--force", "../f", cwd=here)
+    assert os.listdir(cluster.at("d")) == ["e"]
+
+
 def test_what_would_lose_data_asks_or_needs_force(site):
     f = site.file("f")
     put(site.b + "/stored", b"1")
