@@ -14,8 +14,9 @@ enum {
 	BESIDE_PAGES = 8 /* of each of them at most */
 };
 
-#define TRUSTED_MS 60000 /* that a listing tells writers which names are free \
-			  */
+#define TRUSTED_MS                                                 \
+	60000 /* that a listing tells writers which names are free \
+	       */
 #define ASSUMED_MS 3600000 /* that a name is remembered as not asked for */
 
 /* A request for one name, until all who wait for it have their answer. */
@@ -553,6 +554,12 @@ bool loader_stat(struct loader *l, uint64_t dir, const void *name, size_t len,
 void loader_note_written(struct loader *l, uint64_t dir)
 {
 	negative_add(&l->written, dir, "", 0, loop_now_ms(l->o.loop));
+}
+
+void loader_forget_absent(struct loader *l)
+{
+	negative_close(&l->negative);
+	negative_init(&l->negative, l->o.negative_ttl_ms);
 }
 
 /* Whether the name is taken to be one that somebody is about to make. */

@@ -103,6 +103,10 @@ bool loader_is_away(int code);
  * again. */
 void loader_note_written(struct loader *l, uint64_t dir);
 
+/* Names have left the namespace that their storage has: it may have lacked them
+ * when it was last asked, which was before they were written. */
+void loader_forget_absent(struct loader *l);
+
 /* Whether a name that `dir` is not known to have need not be asked for. */
 bool loader_absent(struct loader *l, const struct inode_view *dir,
 		   const void *name, size_t len);

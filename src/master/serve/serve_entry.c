@@ -187,6 +187,8 @@ static void succeed(struct entry_op *op, const struct namespace_result *res)
 	for (size_t i = 0; i < res->n_changes; i++)
 		if (!res->changes[i].id)
 			loader_note_written(&t->loader, res->changes[i].dir);
+	if (op->record.type == JOURNAL_remove && op->record.remove.cache_only)
+		loader_forget_absent(&t->loader);
 	describe(op, &o, version);
 	o.applied.attrs.at = attrs;
 	o.applied.attrs.n = attrs_of_changes(op, changes, n, attrs);
