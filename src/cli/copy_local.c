@@ -202,6 +202,7 @@ static ssize_t open_work(struct task *t)
 {
 	struct copy_file *f = file_of(t);
 	struct stat st;
+	char byte;
 
 	f->from_fd = open(f->from, O_RDONLY | O_NONBLOCK | O_CLOEXEC |
 					   (*f->item->below ? O_NOFOLLOW : 0));
@@ -210,12 +211,24 @@ static ssize_t open_work(struct task *t)
 	if (!S_ISREG(st.st_mode))
 		return -ESTALE;
 	describe(&st, f->item);
-	return 0;
+	return !st.st_size && pread(f->from_fd, &byte, 1, 0) > 0 ? -EOVERFLOW
+								 : 0;
+}
+
+static void on_opened(struct task *t)
+{
+	copy_file_staged(
+		file_of(t), (int)t->status,
+		t->status == -EOVERFLOW
+			? "it is longer than it says, as files of /proc "
+			  "are; copy it with cp(1) first"
+			: NULL);
 }
 
 static void local_open(struct copy_file *f)
 {
-	stage(f, open_work);
+	workpool_submit(f->copy->disk, f->copy->cli->loop, &f->task, open_work,
+			on_opened);
 }
 
 static ssize_t create_work(struct task *t)

@@ -281,6 +281,12 @@ def test_what_left_the_cache_only_is_not_overwritten(site):
     site.refused("is there already", "copyFromLocal", site.file("new"), "/a/f")
 
 
+def test_a_file_that_hides_its_length_is_not_copied_as_empty(site):
+    site.refused("/proc/version: it is longer than it says", "copyFromLocal",
+                 "/proc/version", "/a")
+    assert site.names("/a") == []
+
+
 def test_what_would_lose_data_asks_or_needs_force(site):
     f = site.file("f")
     put(site.b + "/stored", b"1")
