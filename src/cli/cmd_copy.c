@@ -220,6 +220,8 @@ int cmd_distributed_cp(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 
 	if (!rv)
 		rv = cli_path(cli, argv[1], &to);
+	if (!rv && moving_check_slash(cli, from, to, argv[1]))
+		rv = cli_failed(cli);
 	if (!rv)
 		rv = copy_by_job(cli, from, to, means_content(argv[0]));
 	free(from);

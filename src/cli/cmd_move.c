@@ -219,6 +219,8 @@ static int move_words(struct cli *cli, char **argv, bool by_job)
 		rv = cli_path(cli, argv[0], &from);
 	if (!rv)
 		rv = cli_path(cli, argv[1], &to);
+	if (!rv && moving_check_slash(cli, from, to, argv[1]))
+		rv = cli_failed(cli);
 	if (!rv)
 		rv = move(cli, from, to, by_job);
 	free(from);

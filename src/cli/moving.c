@@ -61,6 +61,30 @@ static int look_at_destination(struct moving *m)
 	return rv;
 }
 
+static int is_directory(struct cli *cli, const char *path)
+{
+	return copy_is_directory(
+		cli,
+		&(struct copy_place){ &copy_cluster, (char *)(uintptr_t)path });
+}
+
+int moving_check_slash(struct cli *cli, const char *from, const char *to,
+		       const char *word)
+{
+	int rv;
+
+	if (!*word || word[strlen(word) - 1] != '/')
+		return 0;
+	rv = is_directory(cli, from);
+	if (rv)
+		return rv < 0 ? rv : 0;
+	rv = is_directory(cli, to);
+	if (rv == 0 || rv == -ENOENT)
+		return err_set(&cli->err, -ENOTDIR,
+			       "%s is no directory to go into", to);
+	return rv < 0 ? rv : 0;
+}
+
 int moving_open(struct moving *m, struct cli *cli, const char *from,
 		const char *to, bool content)
 {

@@ -17,6 +17,10 @@ struct moving {
 	bool from_directory;
 };
 
+/* A `word` for `to` that ends with a slash wants a directory there, unless
+ * `from` is one.  On failure cli->err has the sentence. */
+int moving_check_slash(struct cli *cli, const char *from, const char *to,
+		       const char *word);
 /* `to` may be a directory to go into, unless only the `content` of `from` is
  * meant.  On failure cli->err has the sentence; moving_close() follows either
  * way. */

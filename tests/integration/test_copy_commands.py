@@ -287,6 +287,17 @@ def test_a_file_that_hides_its_length_is_not_copied_as_empty(site):
     assert site.names("/a") == []
 
 
+@pytest.mark.parametrize("command", ["mv", "distributedMv", "distributedCp"])
+def test_a_slash_at_the_end_wants_a_directory(site, command):
+    site.fs("touch", "/a/f")
+    site.fs("mkdir", "/a/d")
+    for to in "/a/none", "/b/none":
+        site.refused(to + " is no directory", command, "/a/f", to + "/")
+    site.fs(command, "/a/f", "/a/d/")
+    site.fs(command, "/a/d", "/b/new/")
+    assert site.names("/b") == ["/b/new", "/b/new/f"]
+
+
 def test_what_would_lose_data_asks_or_needs_force(site):
     f = site.file("f")
     put(site.b + "/stored", b"1")
