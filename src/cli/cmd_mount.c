@@ -131,7 +131,8 @@ static int on_mounted(void *arg, const void *reply)
 		fprintf(m->cli->out, "%s %s at %s\n",
 			r->updated ? "Updated the options of" : "Mounted",
 			TEXT_PATH(m->uri), TEXT_PATH(m->path));
-	if (r->empty)
+	if (r->empty && !mount_options_writable((schema_mount_option_array){
+				m->options->at, m->options->n }))
 		cli_warn(m->cli,
 			 "there is nothing in %s: is the prefix right? "
 			 "--replace mounts another one",

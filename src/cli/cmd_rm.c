@@ -63,7 +63,7 @@ static int may_remove(struct removing *r)
 
 	if (rv)
 		return rv;
-	if (!f.is_writable && !r->cache_only)
+	if (!f.is_writable)
 		return 0; /* the master says why not */
 	if (f.is_directory && !r->recursive)
 		return -EISDIR;

@@ -298,6 +298,13 @@ def test_a_slash_at_the_end_wants_a_directory(site, command):
     assert site.names("/b") == ["/b/new", "/b/new/f"]
 
 
+def test_an_empty_storage_is_no_surprise_to_who_will_write_it(site):
+    uri = "file://" + site.here
+    assert site.fs("mount", "--writable", "/c", uri).stderr == ""
+    assert "there is nothing in" in site.fs("mount", "/d", uri).stderr
+    site.refused("mounted read-only", "rm", "-R", "--cache-only", "/d")
+
+
 def test_what_would_lose_data_asks_or_needs_force(site):
     f = site.file("f")
     put(site.b + "/stored", b"1")
