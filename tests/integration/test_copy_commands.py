@@ -271,16 +271,6 @@ def test_no_directory_goes_by_a_dot_or_an_empty_word(cluster):
     assert os.listdir(cluster.at("d")) == ["e"]
 
 
-def test_what_left_the_cache_only_is_not_overwritten(site):
-    site.refused("No such file", "ls", "-f", "/a/f")
-    site.fs("copyFromLocal", site.file("old", b"old"), "/a/f")
-    site.fs("persist", "/a")
-    site.fs("rm", "--cache-only", "/a/f")
-    acached.wait_for("the file of the storage", lambda: not site.fs(
-        "stat", "/a/f", check=False).returncode, 10)
-    site.refused("is there already", "copyFromLocal", site.file("new"), "/a/f")
-
-
 def test_a_file_that_hides_its_length_is_not_copied_as_empty(site):
     site.refused("/proc/version: it is longer than it says", "copyFromLocal",
                  "/proc/version", "/a")

@@ -168,6 +168,21 @@ static void a_directory_that_only_the_journal_has_is_listed_and_removed(
 	assert_int_equal(take("/m/e", REMOVE_DIRECTORY), 0);
 }
 
+static void what_left_the_cache_only_does_not_count_as_missing(
+	void **state ATTR_UNUSED)
+{
+	assert_int_equal(mount_writable(NULL), 0);
+	assert_int_equal(stat_path("/m/x", true), -ENOENT);
+	fake_ufs_put(f.bucket, "x", 1);
+	assert_int_equal(stat_path("/m/x", true), 0);
+	ask(RPC_MASTER_METHOD(remove),
+	    &(struct remove_request){ .origin = { 9, ++f.sequence },
+				      .at = at("/m/x"),
+				      .cache_only = true });
+	assert_int_equal(await(), 0);
+	assert_int_equal(create("/m/x", S_IFREG), -EEXIST);
+}
+
 static void what_was_removed_is_not_found_again(void **state ATTR_UNUSED)
 {
 	fake_ufs_put(f.bucket, "x", 1);
@@ -418,6 +433,7 @@ TEST_MAIN(
 	TEST_WITH(what_only_the_storage_knew_is_not_made_again),
 	TEST_WITH(what_is_new_costs_the_storage_no_question),
 	TEST_WITH(a_directory_that_only_the_journal_has_is_listed_and_removed),
+	TEST_WITH(what_left_the_cache_only_does_not_count_as_missing),
 	TEST_WITH(what_was_removed_is_not_found_again),
 	TEST_WITH(what_its_storage_has_replaced_does_not_count_as_removed),
 	TEST_WITH(a_moved_directory_is_not_shown_in_part),
