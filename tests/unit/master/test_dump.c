@@ -33,7 +33,7 @@ static void a_record_is_a_line_of_json(void **state ATTR_UNUSED)
 	line = dump_record(7, &r);
 	assert_string_equal(line, "{\"index\":7,\"time_ms\":12,"
 				  "\"record\":\"unmount\","
-				  "\"path\":\"/a\\\"b\"}");
+				  "\"path\":\"/a\\\"b\",\"force\":false}");
 }
 
 static void large_numbers_are_text(void **state ATTR_UNUSED)

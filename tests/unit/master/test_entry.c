@@ -84,16 +84,33 @@ static void records_come_back_in_order(void **state ATTR_UNUSED)
 static void the_bytes_on_disk_are_these(void **state ATTR_UNUSED)
 {
 	static const char golden[] =
+		"ACJ1\2\0\0\0\1\0\0\0\x0e\0\0\0"
+		"0123456789abcdef"
+		"\x34\x12\0\0\0\0\0\0"
+		"\x0a\0\0\0\x93\x03\x93\0\0\0\x92\xa1/\xc2\0\0"
+		"\x44\x35\x31\xa3\x41\x63\x6a\x45";
+
+	add_unmount("/");
+	write_entry();
+	assert_int_equal(f.len, sizeof(golden) - 1);
+	assert_memory_equal(f.bytes, golden, f.len);
+}
+
+/* Its record has no `force` yet. */
+static void the_bytes_of_the_release_are_read(void **state ATTR_UNUSED)
+{
+	static const char released[] =
 		"ACJ1\2\0\0\0\1\0\0\0\x0d\0\0\0"
 		"0123456789abcdef"
 		"\x34\x12\0\0\0\0\0\0"
 		"\x09\0\0\0\x93\x03\x93\0\0\0\x91\xa1/\0\0\0"
 		"\xbb\x57\xab\x27\x41\x63\x6a\x45";
 
-	add_unmount("/");
-	write_entry();
-	assert_int_equal(f.len, sizeof(golden) - 1);
-	assert_memory_equal(f.bytes, golden, f.len);
+	f.len = sizeof(released) - 1;
+	f.bytes = mem_copy(released, f.len);
+	assert_int_equal(open_entry(), 0);
+	the_next_is_unmount("/");
+	assert_false(f.record.unmount.force);
 }
 
 static void a_newer_version_is_refused(void **state ATTR_UNUSED)
@@ -151,6 +168,7 @@ static void a_record_longer_than_its_entry_is_refused(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(records_come_back_in_order),
 	  TEST_WITH(the_bytes_on_disk_are_these),
+	  TEST_WITH(the_bytes_of_the_release_are_read),
 	  TEST_WITH(a_newer_version_is_refused),
 	  TEST_WITH(an_entry_cut_off_is_refused),
 	  TEST_WITH(every_flipped_bit_is_seen),
