@@ -1,7 +1,8 @@
 /*
  * When all goes well: a request that may give something up has the file
  * committed; then the lock is tried, and waited for if the program wants that;
- * and if it is got the node is brought to the latest version.
+ * and if it is got the node is brought to the latest version, after that by
+ * which the file is being written if that is another.
  *
  * Only the wait for another holder ends by any signal; all else goes on until
  * the program has ended.  A commit that fails is the answer, but keeps nobody
@@ -108,18 +109,36 @@ static void on_refreshed(void *arg, int result)
 }
 
 /* The leases may not have told yet what a holder that is gone has committed. */
+static void refresh(struct locking *k, fuse_ino_t node, fs_done_fn done)
+{
+	const uint64_t version = fs_id(k->fs, node);
+
+	if (k->op.version && k->op.version != version)
+		leases_doubt(k->fs->leases, version);
+	fs_refresh(k->fs, node, done, k);
+}
+
+static void on_pen_refreshed(void *arg, int result)
+{
+	struct locking *k = arg;
+
+	if (result < 0)
+		on_refreshed(k, result);
+	else
+		refresh(k, k->node, on_refreshed);
+}
+
 static void on_locked(struct lock_op *op, int code)
 {
 	struct locking *k = locking_of(op);
-	const uint64_t version = fs_id(k->fs, k->node);
+	const fuse_ino_t written = pen_node(k->fs, k->node);
 
-	if (code) {
+	if (code)
 		locking_end(k, code);
-		return;
-	}
-	if (op->version && op->version != version)
-		leases_doubt(k->fs->leases, version);
-	fs_refresh(k->fs, k->node, on_refreshed, k);
+	else if (written != k->node)
+		refresh(k, written, on_pen_refreshed);
+	else
+		refresh(k, k->node, on_refreshed);
 }
 
 static void on_signal(fuse_req_t req ATTR_UNUSED, void *arg)

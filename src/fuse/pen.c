@@ -320,6 +320,13 @@ static void commit(struct pen *p, bool briefly, fs_done_fn done, void *arg)
 	writer_run(p->writer, &o->op);
 }
 
+fuse_ino_t pen_node(const struct fs *fs, fuse_ino_t node)
+{
+	const struct node *n = nodes_of_file(&fs->nodes, fs_ino(fs, node));
+
+	return n && n->pen ? n->s.id : node;
+}
+
 static void commit_node(struct fs *fs, fuse_ino_t node, bool briefly,
 			fs_done_fn done, void *arg)
 {
@@ -333,7 +340,7 @@ static void commit_node(struct fs *fs, fuse_ino_t node, bool briefly,
 
 void fs_commit(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg)
 {
-	commit_node(fs, node, false, done, arg);
+	commit_node(fs, pen_node(fs, node), false, done, arg);
 }
 
 void pen_commit_briefly(struct fs *fs, fuse_ino_t node, fs_done_fn done,

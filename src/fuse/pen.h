@@ -54,7 +54,11 @@ struct pen_work {
 void pen_run(struct fs *fs, fuse_ino_t node, const struct pen_work *work,
 	     fs_done_fn done, void *arg);
 
-/* Commits what the node's pen has, if it has one. */
+/* The node by which the file of `node` is being written: another one if readers
+ * have kept `node` as it was.  `node` itself if there is none. */
+fuse_ino_t pen_node(const struct fs *fs, fuse_ino_t node);
+
+/* Commits what the pen of the node's file has, if it has one. */
 void fs_commit(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg);
 /* The same for who must not wait for pages_drop(). */
 void pen_commit_briefly(struct fs *fs, fuse_ino_t node, fs_done_fn done,

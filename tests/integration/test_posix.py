@@ -400,6 +400,31 @@ def test_a_synchronous_write_does_not_wait_for_its_own_page(two):
     assert get(two.b("f")) == b"b" + b"." * 4999 + b"a" + b"." * 4999
 
 
+@pytest.mark.parametrize("call", ["fsync", "unlock"])
+def test_a_descriptor_of_an_earlier_version_commits_the_file(two, opened, call):
+    put(two.a("f"), b"one")
+    early = opened(two.a("f"), os.O_RDONLY)
+    fcntl.flock(early, fcntl.LOCK_EX)
+    put(two.b("f"), b"two")
+    os.write(opened(two.a("f"), os.O_WRONLY), b"three")
+    if call == "fsync":
+        os.fsync(early)
+    else:
+        fcntl.flock(early, fcntl.LOCK_UN)
+    assert get(two.b("f")) == b"three"
+
+
+def test_a_lock_by_such_a_descriptor_shows_writers_the_latest(two, opened):
+    put(two.a("f"), b"one")
+    early = opened(two.a("f"), os.O_RDONLY)
+    put(two.b("f"), b"two")
+    late = opened(two.a("f"), os.O_RDWR)
+    assert os.pread(late, 3, 0) == b"two"
+    put(two.b("f"), b"six")
+    fcntl.flock(early, fcntl.LOCK_EX)
+    assert os.pread(late, 3, 0) == os.pread(early, 3, 0) == b"six"
+
+
 def test_other_hosts_keep_the_old_content_until_the_close(two):
     put(two.a("f"), b"old content")
     with open(two.a("f"), "wb", buffering=0) as f:
