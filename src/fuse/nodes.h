@@ -46,9 +46,10 @@ struct node_state {
 
 struct node {
 	struct node_state s;
-	struct pen *pen;    /* its writer (pen.h); or NULL */
-	unsigned dropping;  /* so often its pages are being dropped (pages.h) */
-	uint64_t wanted_ms; /* until then a writer is about to come; or 0 */
+	struct pen *pen;   /* its writer (pen.h); or NULL */
+	unsigned dropping; /* so often its pages are being dropped (pages.h) */
+	struct drop *last_drop; /* while they are */
+	uint64_t wanted_ms;     /* until then a writer is about to come; or 0 */
 	/* The threads that have made what is not committed (closing.h).  With
 	 * more than NODE_AUTHORS it may be any. */
 	pid_t authors[NODE_AUTHORS];

@@ -13,6 +13,7 @@ struct drop {
 	struct node *node;
 	uint64_t id, version;
 	struct task task;
+	struct drop *next; /* of the node, which begins when this one ends */
 	fs_done_fn done;
 	void *arg;
 	_Alignas(16) char stack[32 << 10]; /* of its process */
@@ -44,6 +45,14 @@ static ssize_t drop_on_pool(struct task *t)
 	return 0;
 }
 
+static void on_dropped(struct task *t);
+
+static void begin_drop(struct drop *d)
+{
+	workpool_submit(d->fs->slow, d->fs->loop, &d->task, drop_on_pool,
+			on_dropped);
+}
+
 static void on_dropped(struct task *t)
 {
 	struct drop *d = container_of(t, struct drop, task);
@@ -54,6 +63,8 @@ static void on_dropped(struct task *t)
 		n->s.pages_old = false;
 		nodes_save(&d->fs->nodes, n);
 	}
+	if (d->next)
+		begin_drop(d->next);
 	if (d->done)
 		d->done(d->arg, 0);
 	free(d);
@@ -76,8 +87,11 @@ void pages_drop(struct fs *fs, struct node *n, fs_done_fn done, void *arg)
 	d->version = n->s.version;
 	d->done = done;
 	d->arg = arg;
-	n->dropping++;
-	workpool_submit(fs->slow, fs->loop, &d->task, drop_on_pool, on_dropped);
+	if (n->dropping++)
+		n->last_drop->next = d;
+	else
+		begin_drop(d);
+	n->last_drop = d;
 }
 
 /* Unless they are being dropped, it was opened when they were old already. */

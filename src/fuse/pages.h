@@ -5,6 +5,10 @@
  * The kernel waits there for pages that are being read, which is for us, and no
  * signal ends that wait.  So a process of its own does it: a thread of ours
  * could not be killed, and no successor would come to answer the read.
+ *
+ * The kernel ignores the answer to a GETATTR during which pages were dropped,
+ * and goes on with the length that it had.  So the drops of a node run one
+ * after the other: when `done` comes, no earlier one is left.
  */
 #pragma once
 

@@ -103,11 +103,37 @@ static void open_answer(struct request *r, const void *reply ATTR_UNUSED)
 		fuse_reply_err(r->req, ENFILE);
 }
 
+static void open_privileged(struct request *r, const void *reply);
+
+/* The pen may have ended meanwhile. */
+static void open_dropped(struct request *r, const void *reply)
+{
+	if (written_node(r->req, r->node))
+		open_answer(r, reply);
+	else
+		open_privileged(r, reply);
+}
+
+/* The program must find the length of the version that it has opened. */
+static void open_followed(struct request *r, const void *reply)
+{
+	static const struct request_ops next = { "open", NULL, open_dropped,
+						 NULL };
+	struct node *n = nodes_get(&r->fs->nodes, r->node);
+
+	if (n->dropping && !(r->fi.flags & O_TRUNC)) {
+		r->ops = &next;
+		pages_drop(r->fs, n, request_go_on, request_hold(r));
+	} else {
+		open_answer(r, reply);
+	}
+}
+
 /* The bits go first: a pen without a handle would not wait for the master. */
 static void open_privileged(struct request *r, const void *reply ATTR_UNUSED)
 {
-	static const struct request_ops next = { "open", open_ask, open_answer,
-						 NULL };
+	static const struct request_ops next = { "open", open_ask,
+						 open_followed, NULL };
 
 	r->ops = &next;
 	open_ask(r);

@@ -493,6 +493,21 @@ def test_hosts_that_write_in_turns_never_see_old_pages(two, opened):
         assert get(there("f")) == get(here("f")) == bytes([i]) * (8192 + i // 3)
 
 
+@pytest.mark.parametrize("call", ["open", "lock"])
+def test_a_file_has_the_length_of_the_version_it_moves_to(two, opened, call):
+    put(two.a("f"), b"0")
+    fd = opened(two.a("f"), os.O_RDWR)
+    for size in range(2, 40):
+        data = noise(size, size)
+        put(two.b("f"), data)
+        if call == "open":
+            fd = opened(two.a("f"), os.O_RDWR)
+        else:
+            fcntl.lockf(fd, fcntl.LOCK_EX)
+        assert os.lseek(fd, 0, os.SEEK_END) == size
+        assert os.pread(fd, 100, 0) == data
+
+
 def test_edits_of_two_hosts_are_both_kept(two, opened):
     put(two.a("f"), b"." * 10)
     fds = [opened(at("f"), os.O_RDWR) for at in (two.a, two.b)]
