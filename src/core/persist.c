@@ -148,9 +148,11 @@ static void end_one(struct namespace *ns, struct step *s,
 {
 	uint32_t slot;
 	const bool there = inode_lookup_ino(ns, s->ino, &slot) == 0;
+	const struct lag *l;
 
 	if (s->kind == STEP_PUT || s->kind == STEP_ATTRS) {
-		if (there)
+		l = there ? lag_of(ns, slot) : NULL;
+		if (l && l->step == s->number)
 			claim_ended(ns, slot, end);
 	} else if (end->result == STEP_GIVEN_UP) {
 		storage_wins(ns, s->mount, step_path(s));

@@ -3,8 +3,10 @@
  *
  * What the storage may have is moved there by a step.  What it has not yet
  * costs nothing: it is put under the name that it has when it is claimed, and a
- * file that it replaces stays in the storage until then.  Two entries that the
- * storage has change places by three moves, through a name of the step's own.
+ * file that it replaces stays in the storage until then.  An older version is
+ * never moved, since others would take it for the file: the present one is put
+ * at once, and the older one deleted after that.  Two entries that the storage
+ * has change places through a name of the step's own.
  */
 
 #include <errno.h>
@@ -119,6 +121,37 @@ static void take_path(const struct namespace *ns, uint32_t slot,
 	assert(fits);
 }
 
+/* Whether a move could bring other bytes than the file's to its new name, where
+ * a put is to bring these. */
+static bool is_stored_older(const struct namespace *ns, uint32_t slot)
+{
+	const struct lag *l = lag_of(ns, slot);
+
+	return !is_dir(ns, slot) && is_unput(ns, slot) &&
+	       l->type != WRITE_MUST_CACHE &&
+	       ((l->needs & NEEDS_PUT) || !l->first);
+}
+
+/* The storage follows an entry that was placed at `from`. */
+static void follow(struct namespace *ns, uint32_t slot,
+		   const struct storage_path *from,
+		   const struct storage_path *to)
+{
+	struct lag *l = lag_of(ns, slot);
+
+	if (l && l->writing) {
+		/* It has no version yet: what lies there, it has replaced. */
+		step_leave(ns, slot, path_bytes(from), path_bytes(to));
+		own_of(ns, slot)->flags |= OWN_UNPLACED;
+	} else if (is_stored_older(ns, slot)) {
+		step_put_anew(ns, slot, path_bytes(from), path_bytes(to));
+	} else {
+		step_move(ns, slot, path_bytes(from), path_bytes(to));
+	}
+	if (l)
+		l->first = false;
+}
+
 /* Removes what `slot` replaces; whether the storage keeps a file there until a
  * move or a put comes over it. */
 static bool remove_replaced(struct namespace *ns, uint32_t slot, uint32_t old)
@@ -163,10 +196,10 @@ static int rename_over(struct namespace *ns, const struct target *from,
 	arrived(ns, slot);
 	if (placed) {
 		take_path(ns, slot, &is);
-		step_move(ns, slot, path_bytes(&was), path_bytes(&is));
-	} else if (taken) {
-		own_of(ns, slot)->flags &= ~(uint32_t)OWN_UNPLACED;
+		follow(ns, slot, &was, &is);
 	}
+	if (taken)
+		own_of(ns, slot)->flags &= ~(uint32_t)OWN_UNPLACED;
 	return 0;
 }
 
@@ -231,9 +264,9 @@ static int exchange(struct namespace *ns, const struct target *a,
 		step_move(ns, a->slot, path_bytes(&at_a), path_bytes(&swap));
 	}
 	if (is_placed(ns, b->slot))
-		step_move(ns, b->slot, path_bytes(&at_b), path_bytes(&at_a));
+		follow(ns, b->slot, &at_b, &at_a);
 	if (is_placed(ns, a->slot))
-		step_move(ns, a->slot, path_bytes(&swap), path_bytes(&at_b));
+		follow(ns, a->slot, &swap, &at_b);
 	return 0;
 }
 

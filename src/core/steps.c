@@ -114,16 +114,16 @@ static struct step *step_make(struct namespace *ns, uint32_t slot,
 
 /* Commands refuse what would have a path that is too long for a step. */
 static struct step *step_in_place(struct namespace *ns, uint32_t slot,
-				  enum step_kind kind)
+				  enum step_kind kind, schema_bytes to)
 {
 	struct storage_path path;
 	const bool fits = storage_path_of(ns, slot, &path);
 
 	assert(fits);
-	return step_make(ns, slot, kind, path_bytes(&path), no_path);
+	return step_make(ns, slot, kind, path_bytes(&path), to);
 }
 
-static void claim_one(struct namespace *ns, uint32_t slot)
+static void claim_one(struct namespace *ns, uint32_t slot, schema_bytes to)
 {
 	struct lag *l = lag_of(ns, slot);
 
@@ -131,12 +131,14 @@ static void claim_one(struct namespace *ns, uint32_t slot)
 		l->type = WRITE_ASYNC_THROUGH;
 		note_attrs(ns, slot);
 	}
-	l->step = step_in_place(ns, slot,
-				l->needs & NEEDS_PUT ? STEP_PUT : STEP_ATTRS)
-			  ->number;
+	l->step =
+		step_in_place(ns, slot,
+			      l->needs & NEEDS_PUT ? STEP_PUT : STEP_ATTRS, to)
+			->number;
 	l->claimed = l->needs;
 	l->needs = 0;
 	l->renamed = false;
+	l->first = !is_placed(ns, slot);
 	own_of(ns, slot)->flags &= ~(uint32_t)OWN_UNPLACED;
 	backlog_sort(ns, slot);
 }
@@ -157,13 +159,13 @@ static void claim_above(struct namespace *ns, uint32_t slot)
 			dirs[n++] = slot;
 	}
 	while (n > 0)
-		claim_one(ns, dirs[--n]);
+		claim_one(ns, dirs[--n], no_path);
 }
 
 void step_claim(struct namespace *ns, uint32_t slot)
 {
 	claim_above(ns, slot);
-	claim_one(ns, slot);
+	claim_one(ns, slot, no_path);
 }
 
 void step_move(struct namespace *ns, uint32_t slot, schema_bytes from,
@@ -173,9 +175,27 @@ void step_move(struct namespace *ns, uint32_t slot, schema_bytes from,
 	step_make(ns, slot, STEP_MOVE, from, to);
 }
 
+/* A step that had claimed the entry goes on, and its end says nothing of it. */
+void step_put_anew(struct namespace *ns, uint32_t slot, schema_bytes from,
+		   schema_bytes to)
+{
+	struct lag *l = lag_of(ns, slot);
+
+	l->needs |= l->claimed;
+	claim_above(ns, slot);
+	claim_one(ns, slot, from);
+	step_leave(ns, slot, from, to);
+}
+
+void step_leave(struct namespace *ns, uint32_t slot, schema_bytes from,
+		schema_bytes to)
+{
+	step_make(ns, slot, STEP_DELETE, from, to);
+}
+
 void step_delete(struct namespace *ns, uint32_t slot, enum step_kind kind)
 {
-	step_in_place(ns, slot, kind);
+	step_in_place(ns, slot, kind, no_path);
 }
 
 void step_end(struct namespace *ns, struct step *s)

@@ -6,6 +6,11 @@
  * only due; it becomes a step when the leader claims it, with the path that it
  * has then.  So a temporary file costs the storage nothing.
  *
+ * A file is not moved if the storage may have an older version of it: its
+ * rename becomes a put at the new path and a delete at the old one.  Each has
+ * the other path as its `to`, which only orders it.  Such a put guards what may
+ * be the only stored copy, and is given up only when its version has ended.
+ *
  * Whoever carries steps out keeps one rule: a step begins when the journal has
  * the end of each earlier one of its mount that it overlaps, which is when a
  * path of the one is, or lies below, a path of the other.  Then any step can be

@@ -90,6 +90,7 @@ struct lag {
 	bool writing;    /* its first commit is still to come */
 	bool refused;    /* the storage takes no file of this name */
 	bool renamed;    /* since it was claimed */
+	bool first;      /* that step finds nothing where the entry is stored */
 };
 
 /* As struct step_view; its path, `to` and target follow. */
@@ -337,6 +338,13 @@ void step_claim(struct namespace *ns, uint32_t slot);
 /* The entry, which has its new place, is moved in the storage. */
 void step_move(struct namespace *ns, uint32_t slot, schema_bytes from,
 	       schema_bytes to);
+/* The same for one that is to be put, and has no use for what lies at `from`.
+ */
+void step_put_anew(struct namespace *ns, uint32_t slot, schema_bytes from,
+		   schema_bytes to);
+/* What lies at `from` is deleted, and the entry does not follow it to `to`. */
+void step_leave(struct namespace *ns, uint32_t slot, schema_bytes from,
+		schema_bytes to);
 /* The entry, which still has its place, is deleted there. */
 void step_delete(struct namespace *ns, uint32_t slot, enum step_kind kind);
 void step_end(struct namespace *ns, struct step *s);

@@ -13,6 +13,8 @@
  * A put, or new attributes, can be given up, since the entry is then due again:
  * when the entry is removed, when no live worker has its bytes, and when it has
  * failed and is outdated or in the way.  So none of these holds up other steps.
+ * But the put of a rename waits as a move would, for its workers too: the older
+ * version in the storage is deleted behind it.
  */
 
 #include <errno.h>
@@ -188,7 +190,7 @@ void queues_take(struct persister *p, bool inherited)
 			s->awaited = p->round && p->round->awaited;
 		}
 		order_add(&p->order, &s->order, v.mount, paths,
-			  v.kind == STEP_MOVE ? 2 : 1);
+			  v.to.len ? 2 : 1);
 		if (s->order.blocked)
 			continue;
 		/* The last leader may have begun it, and has given no permit
@@ -332,6 +334,13 @@ static bool has_path(const struct persist_step *s, const struct step_view *v,
 	return len >= 0 && schema_str_same(&now, &then);
 }
 
+/* The storage refuses it, or its draft is missing or may be damaged. */
+static bool is_hopeless(const struct persist_step *s)
+{
+	return !trouble_passes(s->trouble) || s->trouble == ENODATA ||
+	       (s->trouble == EIO && s->failures >= PATIENT_FAILURES);
+}
+
 /* Also sets in `v` which workers have the bytes by now. */
 static bool is_to_give_up(const struct persist_step *s, struct step_view *v)
 {
@@ -343,10 +352,14 @@ static bool is_to_give_up(const struct persist_step *s, struct step_view *v)
 		return true;
 	if (now.id == v->id && now.staged.draft)
 		v->staged = now.staged;
+	if (v->to.len && now.id == v->id)
+		return false;
 	if (s->kind == STEP_PUT && claims_is_lost(s->p, &v->staged))
 		return true;
 	if (!s->failures)
 		return false;
+	if (v->to.len)
+		return is_hopeless(s);
 	return now.id != v->id || !has_path(s, v, now.id) ||
 	       (s->failures >= PATIENT_FAILURES && order_holds_up(&s->order));
 }
@@ -397,7 +410,7 @@ static struct carry_out_request request_for(const struct persist_step *s,
 		.kind = v->kind,
 		.mount = v->mount,
 		.path = v->path,
-		.to = v->to,
+		.to = { v->to.ptr, v->kind == STEP_MOVE ? v->to.len : 0 },
 		.mode = v->mode,
 		.uid = v->uid,
 		.gid = v->gid,
@@ -429,6 +442,13 @@ static void step_begin(struct persist_step *s)
 	req.give_up = is_to_give_up(s, &v);
 	if (req.give_up && !s->tried) {
 		step_ended(s, &given_up, 0);
+		return;
+	}
+	if (!req.give_up && claims_is_lost(p, &v.staged)) {
+		step_failed(s, ENODATA,
+			    "a renamed file is LOST until a worker that has it "
+			    "is back, or it is removed",
+			    0);
 		return;
 	}
 	if (!req.give_up && is_held(s, &v))

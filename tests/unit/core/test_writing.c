@@ -235,6 +235,44 @@ static void a_temporary_file_over_another_costs_one_put(
 	assert_int_equal(get("/m/f").persistence, PERSISTED);
 }
 
+static void a_rename_brings_no_older_version_to_the_new_name(
+	void **state ATTR_UNUSED)
+{
+	write_file("/m/tmp", 1);
+	claim_all();
+	commit_as("/m/tmp", 5, WRITE_ASYNC_THROUGH, 0);
+	move("/m/tmp", "/m/f", 0);
+	assert_string_equal(steps(), "put tmp; put f tmp; delete tmp f; ");
+	end_first(STEP_DONE, "2", "");
+	assert_int_equal(backlog_of("/m/f"), BACKLOG_CLAIMED);
+	end_first(STEP_DONE, "3", "");
+	assert_int_equal(get("/m/f").persistence, PERSISTED);
+	persist_all();
+	commit_as("/m/f", 6, WRITE_MUST_CACHE, 0);
+	move("/m/f", "/m/g", 0);
+	assert_string_equal(steps(), "move f g; ");
+}
+
+static void the_first_put_of_a_file_is_not_made_twice_for_a_rename(
+	void **state ATTR_UNUSED)
+{
+	write_file("/m/tmp", 1);
+	claim_all();
+	move("/m/tmp", "/m/f", 0);
+	assert_string_equal(steps(), "put tmp; move tmp f; ");
+}
+
+static void a_replaced_file_does_not_follow_one_that_is_being_written(
+	void **state ATTR_UNUSED)
+{
+	APPLY(0, create, .at = at("/m/tmp"), .mode = S_IFREG | 0600,
+	      .writing = true, .type = WRITE_ASYNC_THROUGH);
+	move("/m/tmp", "/m/f", 0);
+	move("/m/f", "/m/g", 0);
+	take("/m/g", REMOVE_FILE, 0);
+	assert_string_equal(steps(), "delete f g; ");
+}
+
 static void a_commit_is_a_new_id_of_the_same_ino(void **state ATTR_UNUSED)
 {
 	const uint64_t first = get("/m/f").id;
@@ -841,6 +879,9 @@ static void a_large_backlog_slows_nothing_down(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(a_temporary_file_over_another_costs_one_put),
+	  TEST_WITH(a_rename_brings_no_older_version_to_the_new_name),
+	  TEST_WITH(the_first_put_of_a_file_is_not_made_twice_for_a_rename),
+	  TEST_WITH(a_replaced_file_does_not_follow_one_that_is_being_written),
 	  TEST_WITH(a_commit_is_a_new_id_of_the_same_ino),
 	  TEST_WITH(a_file_outlives_the_generations_of_its_slot),
 	  TEST_WITH(what_changes_while_it_is_claimed_is_due_again),

@@ -37,6 +37,13 @@ struct listing {
 	struct object copy;
 };
 
+/* A file as it was when it got a new name. */
+struct arrival {
+	uint64_t id; /* 0: the step was made for no such file */
+	uint64_t content;
+	char path[MODEL_PATH];
+};
+
 static struct tree t;
 static struct {
 	uint64_t random, drafts;
@@ -45,6 +52,7 @@ static struct {
 	struct objects wanted, storage;
 	struct listing listings[LISTINGS];
 	struct outcome outcomes[STEPS];
+	struct arrival arrivals[STEPS];
 	bool done[STEPS];
 } m;
 
@@ -249,6 +257,42 @@ static void end_step(uint64_t number, const struct outcome *o)
 	assert_int_equal(t.res.n_stale, 0);
 }
 
+static bool is_present(uint64_t id)
+{
+	struct inode_view v;
+
+	return namespace_get(t.ns, id, &v) == 0;
+}
+
+/* A rename brings no older version to the new name, and the old name goes only
+ * when the new one has the file. */
+static void check_arrival(const struct step_view *s)
+{
+	const struct arrival *a = &m.arrivals[s->number];
+	const struct object *stored = objects_find(&m.storage, a->path);
+
+	if (!a->id || (s->kind == STEP_DELETE && !is_present(a->id)) ||
+	    (s->kind == STEP_MOVE && !paths_overlap(s->to, bytes(a->path))))
+		return;
+	assert_non_null(stored);
+	assert_int_equal(stored->content, a->content);
+}
+
+/* A move finds nothing if the first put of its file was given up. */
+static void carry_out(const struct step_view *s)
+{
+	char path[MODEL_PATH];
+	bool idle;
+
+	snprintf(path, sizeof(path), "%.*s", (int)s->path.len,
+		 (const char *)s->path.ptr);
+	idle = s->kind == STEP_MOVE && !objects_find(&m.storage, path);
+	m.done[s->number] =
+		storage_step(&m.storage, s, &m.outcomes[s->number], on_moved);
+	if (!idle)
+		check_arrival(s);
+}
+
 /* Takes one of the steps that may go on a little further; false: none waits. */
 static bool work(bool flawless)
 {
@@ -264,12 +308,12 @@ static bool work(bool flawless)
 	i = chosen.number;
 	assert_true(i < STEPS);
 	if (!flawless && rnd(12) == 0 &&
-	    (chosen.kind == STEP_PUT ||
+	    ((chosen.kind == STEP_PUT &&
+	      !(chosen.to.len && is_present(chosen.id))) ||
 	     (chosen.kind == STEP_ATTRS && (m.twice || !m.done[i]))))
 		end_step(i, &(struct outcome){ .result = STEP_GIVEN_UP });
 	else if (!m.done[i] || (m.twice && !flawless && rnd(3) == 0))
-		m.done[i] = storage_step(&m.storage, &chosen, &m.outcomes[i],
-					 on_moved);
+		carry_out(&chosen);
 	else
 		end_step(i, &m.outcomes[i]);
 	return true;
@@ -474,10 +518,32 @@ static int rename_code(const char *from, const char *to, bool exchange)
 	return b && objects_below(&m.wanted, to) ? -ENOTEMPTY : 0;
 }
 
+/* Of the steps behind `made`.  Nothing is put of a file that rests. */
+static void expect_arrival(const char *path, uint64_t made)
+{
+	const struct object *o = objects_find(&m.wanted, path);
+	struct step_view s = { .number = made };
+	struct backlog_view b;
+	struct inode_view v;
+
+	if (!get(path, &v) || !S_ISREG(v.mode) ||
+	    v.persistence == NOT_PERSISTED ||
+	    (backlog_get(t.ns, v.ino, &b) && b.backlog == BACKLOG_RESTING))
+		return;
+	while (steps_next(t.ns, s.number, &s)) {
+		assert_true(s.number < STEPS);
+		if (s.ino != v.ino)
+			continue;
+		m.arrivals[s.number] = (struct arrival){ v.id, o->content, "" };
+		path_join(m.arrivals[s.number].path, path, "");
+	}
+}
+
 static void do_rename(void)
 {
 	struct journal_record r = { .type = JOURNAL_rename };
 	char from[MODEL_PATH], to[MODEL_PATH];
+	const uint64_t made = steps_totals(t.ns).made;
 	const bool exchange = rnd(4) == 0;
 
 	any_entry(from);
@@ -497,6 +563,8 @@ static void do_rename(void)
 		objects_move(&m.wanted, "aside", from);
 	else
 		objects_remove(&m.wanted, "aside");
+	expect_arrival(to, made);
+	expect_arrival(from, made);
 }
 
 /* ---- what has to hold ---- */

@@ -116,6 +116,60 @@ static void a_lost_file_waits_and_holds_up_nothing(void **state ATTR_UNUSED)
 	assert_string_equal(warnings(), "");
 }
 
+/* The storage has "log" and "old", and lacks the last version of the first. */
+static void write_log_again(void)
+{
+	write_file("log", 1, 100, SECOND);
+	write_file("old", 2, 100, SECOND);
+	persist("");
+	write_file("log", 3, 200, FIRST);
+}
+
+static void a_rotated_log_keeps_its_stored_copy_while_it_is_lost(
+	void **state ATTR_UNUSED)
+{
+	write_log_again();
+	worker_crash(0);
+	move("log", "old");
+	write_file("log", 4, 50, SECOND);
+	run(WORKERS_DEAD_MS + 60000);
+	assert_stored("log", 1, 100);
+	assert_stored("old", 2, 100);
+	assert_int_equal(persist_once("log", false, 0).trouble, ENODATA);
+	worker_up(0);
+	persist("");
+	assert_stored("log", 4, 50);
+	assert_stored("old", 3, 200);
+	assert_string_equal(warnings(), "");
+}
+
+static void a_lost_file_that_was_renamed_can_be_removed(
+	void **state ATTR_UNUSED)
+{
+	write_log_again();
+	worker_crash(0);
+	move("log", "old");
+	run(WORKERS_DEAD_MS + 60000);
+	take_away("old", REMOVE_FILE);
+	persist("");
+	assert_string_equal(bucket_paths(), "");
+}
+
+static void the_put_of_a_rename_outlasts_a_storage_that_is_away(
+	void **state ATTR_UNUSED)
+{
+	write_log_again();
+	set_bucket(0, -ECONNREFUSED);
+	move("log", "old");
+	move("old", "older");
+	run(60000);
+	set_bucket(100, 0);
+	for (unsigned i = 0; i < 6000 && bucket_has("old"); i++)
+		run(10);
+	assert_string_equal(bucket_paths(), "older ");
+	assert_stored("older", 3, 200);
+}
+
 static void a_lost_file_can_be_removed(void **state ATTR_UNUSED)
 {
 	write_file("a", 7, 100, SECOND);
@@ -299,6 +353,9 @@ TEST_MAIN(FLAT(a_storage_that_is_away_is_told_of_and_tried_for_ever),
 	  FLAT(another_holder_takes_over_and_tidies_up),
 	  FLAT(a_holder_that_lacks_the_storage_is_read_from_by_another),
 	  FLAT(a_lost_file_waits_and_holds_up_nothing),
+	  FLAT(a_rotated_log_keeps_its_stored_copy_while_it_is_lost),
+	  FLAT(a_lost_file_that_was_renamed_can_be_removed),
+	  FLAT(the_put_of_a_rename_outlasts_a_storage_that_is_away),
 	  FLAT(a_lost_file_can_be_removed),
 	  FLAT(the_put_of_a_file_that_is_removed_is_cancelled),
 	  FLAT(a_put_may_take_longer_than_a_permit),
