@@ -392,6 +392,10 @@ static void send_edits(struct draft *d, uint32_t worker, struct feed *f)
 		.first = f->sent + 1 - s->before_draft,
 		.edits.at = edits,
 	};
+	/* The last edit stays if others leave without it, and it may grow. */
+	const uint64_t until =
+		s->last - (!d->want && s->last - f->sent > 1 &&
+			   writer_memory_last_may_grow(d->memory, s));
 	struct draft_call *c;
 	size_t bytes = 0;
 
@@ -400,7 +404,7 @@ static void send_edits(struct draft *d, uint32_t worker, struct feed *f)
 		req.base_length = s->committed_length;
 		req.base_staged = place_as_staged(&s->version_place);
 	}
-	for (; f->sent < s->last && req.edits.n < CALL_EDITS; f->sent++) {
+	for (; f->sent < until && req.edits.n < CALL_EDITS; f->sent++) {
 		edits[req.edits.n] = writer_memory_edit(d->memory, f->sent + 1);
 		bytes += edits[req.edits.n].bytes.len;
 		if (bytes > DRAFT_CALL_BYTES)

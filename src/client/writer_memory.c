@@ -1,5 +1,6 @@
 /* Two copies of the state, of which one counts; a ring of edits; and a ring of
- * their bytes, around whose end no edit goes. */
+ * their bytes.  That has sections of EDIT_BYTES_MAX, and no edit goes on in the
+ * next one: so a file that is written in order leaves in whole pages. */
 
 #include "client/writer_memory.h"
 
@@ -10,7 +11,8 @@
 #define LAYOUT     (UINT64_C(0x6163777201) << 24 | sizeof(struct writer_state))
 #define RING_BYTES (7 * EDIT_BYTES_MAX)
 #define RING_EDITS 1024
-/* That one operation may become: two whole ones, and one at the ring's end. */
+#define FILE_PAGE  4096
+/* That one operation may become. */
 #define OPERATION_EDITS (WRITE_BYTES_MAX / EDIT_BYTES_MAX + 1)
 
 struct kept_edit {
@@ -100,18 +102,15 @@ static void add_write(struct writer_memory *m, struct writer_state *s,
 	uint64_t at, n;
 
 	if (s->last <= sent || s->last == s->released ||
-	    e->kind != EDIT_WRITE || e->offset + e->len != offset ||
-	    bytes.len >= EDIT_BYTES_MAX)
+	    e->kind != EDIT_WRITE || e->offset + e->len != offset)
 		e = NULL;
 	for (; offset < stop; offset += n, from += n) {
 		at = s->end % RING_BYTES;
-		if (!e || !at || e->len == EDIT_BYTES_MAX)
+		if (!e || at % EDIT_BYTES_MAX == 0)
 			e = new_edit(m, s, EDIT_WRITE, offset);
 		n = stop - offset;
-		if (n > EDIT_BYTES_MAX - e->len)
-			n = EDIT_BYTES_MAX - e->len;
-		if (n > RING_BYTES - at)
-			n = RING_BYTES - at;
+		if (n > EDIT_BYTES_MAX - at % EDIT_BYTES_MAX)
+			n = EDIT_BYTES_MAX - at % EDIT_BYTES_MAX;
 		memcpy(m->ring + at, from, n);
 		e->len += n;
 		s->end += n;
@@ -143,8 +142,15 @@ void writer_memory_release(struct writer_memory *m, struct writer_state *s,
 		s->released = edit;
 	/* Who writes little at a time keeps to the first pages. */
 	if (s->released == s->last)
-		s->end = 0;
+		s->end = s->length % FILE_PAGE;
 	writer_memory_save(m, s);
+}
+
+bool writer_memory_last_may_grow(const struct writer_memory *m,
+				 const struct writer_state *s)
+{
+	return m->edits[s->last % RING_EDITS].kind == EDIT_WRITE &&
+	       s->end % EDIT_BYTES_MAX;
 }
 
 struct edit writer_memory_edit(const struct writer_memory *m, uint64_t edit)

@@ -83,6 +83,9 @@ void writer_memory_add(struct writer_memory *m, struct writer_state *s,
 void writer_memory_release(struct writer_memory *m, struct writer_state *s,
 			   uint64_t edit);
 
+/* Whether the next write could become part of the last edit, which is here. */
+bool writer_memory_last_may_grow(const struct writer_memory *m,
+				 const struct writer_state *s);
 /* One that is here; its bytes point into the memory. */
 struct edit writer_memory_edit(const struct writer_memory *m, uint64_t edit);
 /* The bytes of all edits behind that number. */

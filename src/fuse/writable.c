@@ -1,9 +1,14 @@
 #include "fuse/writable.h"
 
 #include <errno.h>
+#include <malloc.h>
 
 #include "fuse/lock.h"
 #include "fuse/pen.h"
+
+/* The calls that carry written bytes are on the heap, which keeps so much for
+ * the next ones: the first touch of a page costs more than the copy. */
+#define HEAP_KEEPS (16 << 20)
 
 enum { SLOW_THREADS = 3 };
 
@@ -22,6 +27,8 @@ int writable_start(struct fs *fs, struct fuse_lowlevel_ops *ops,
 {
 	int rv = nodes_init(&fs->nodes, &fs->open, fs->o.memory);
 
+	mallopt(M_MMAP_THRESHOLD, HEAP_KEEPS / 4);
+	mallopt(M_TRIM_THRESHOLD, HEAP_KEEPS);
 	if (rv == -EPROTO)
 		return err_set(err, rv,
 			       "the mountpoint was made by another version of "

@@ -26,6 +26,9 @@
 #include "store/file_io.h"
 
 #define FLUSH_BYTES (UINT64_C(4) << 20)
+/* Of a file that is written in order so much goes through the page cache.  The
+ * rest would push out what jobs read, and has to reach the disk anyway. */
+#define CACHED_BYTES (UINT64_C(8) << 20)
 /* So much at most is not synced, and has to be compared at the next start. */
 #define SYNC_BYTES (UINT64_C(256) << 20)
 /* Shorter writes are gathered, since a copy costs less than a system call. */
@@ -220,6 +223,7 @@ static void place(struct append *a, struct draft_record *r,
 /* Bytes on their way to one file: `len` of the caller's, or `gathered`. */
 struct output {
 	int fd, code;
+	bool in_order; /* It is the data file. */
 	uint64_t at;
 	const char *bytes;
 	size_t len;
@@ -230,6 +234,11 @@ static void output_write(struct output *o, const char *bytes, size_t len)
 {
 	size_t n;
 
+	if (o->in_order && o->at >= CACHED_BYTES && len && !o->code) {
+		o->code = file_write_through(o->fd, bytes, len, o->at);
+		o->at += len;
+		return;
+	}
 	for (; len && !o->code; bytes += n, len -= n, o->at += n) {
 		n = WRITE_MOST - o->at % WRITE_MOST;
 		n = n < len ? n : len;
@@ -270,7 +279,9 @@ static int write_record(struct append *a, const struct draft_record *r,
 			const void *const *bytes)
 {
 	struct output log = { .fd = a->log, .at = a->files->end.log };
-	struct output data = { .fd = a->data, .at = a->files->end.data };
+	struct output data = { .fd = a->data,
+			       .in_order = true,
+			       .at = a->files->end.data };
 	const struct piece *piece;
 	uint32_t i;
 	int rv;

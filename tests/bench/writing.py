@@ -3,9 +3,10 @@
 Each system runs as it does by default, and they promise different things when
 close returns: native and geesefs that the bytes are in memory, rclone that they
 are in its cache directory, acached that they are synced to a worker's disk, the
-others that they are in S3.
+others that they are in S3.  After fsync all but rclone have them on a disk.
 """
 
+import concurrent.futures
 import os
 import statistics
 import subprocess
@@ -19,6 +20,8 @@ from world import FAILURES, MIB, TOP, Problem
 TITLE = "Writing"
 KEYS = ("case", "system")
 CLOSE = "close of 100 KB"
+SYNCED = "fsync and close of 100 KB"
+WRITERS = 8
 NOISE = os.urandom(2 * MIB)
 
 
@@ -29,16 +32,16 @@ def piece(number, size):
 
 
 def write(path, pieces, sync=False):
-    """The seconds that close took."""
+    """The seconds that close took, and fsync before it."""
     fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)
     try:
         for bytes_ in pieces:
             if os.write(fd, bytes_) != len(bytes_):
                 raise Problem("a short write to " + path)
+        begin = time.monotonic()
         if sync:
             os.fsync(fd)
     finally:
-        begin = time.monotonic()
         os.close(fd)
     return time.monotonic() - begin
 
@@ -61,7 +64,7 @@ class Turn:
         self.sizes = world.sizes
         self.system = system
         self.archive = archive
-        self.closes = []
+        self.closes = {}  # case: seconds of each
 
     def at(self, *parts):
         return os.path.join(self.system.top, *parts)
@@ -74,24 +77,29 @@ class Turn:
         return len(pieces), len(pieces) * MIB, \
             lambda: compare(self.at("big.bin"), pieces)
 
-    def small_files(self):
-        n, size = self.sizes.written_files, self.sizes.file_bytes
-        paths = [self.at("d%02d" % (i * self.sizes.dirs // n), "f%05d" % i)
+    def small_files(self, top, n, writers=1, sync=False, closes=None):
+        size = self.sizes.file_bytes
+        paths = [self.at("%s%02d" % (top, i * self.sizes.dirs // n), "f%d" % i)
                  for i in range(n)]
         for d in sorted({os.path.dirname(p) for p in paths}):
             os.mkdir(d)
-        self.closes = [write(p, [piece(i, size)]) for i, p in enumerate(paths)]
+
+        def write_share(k):
+            return [write(paths[i], [piece(i, size)], sync)
+                    for i in range(k * n // writers, (k + 1) * n // writers)]
+
+        with concurrent.futures.ThreadPoolExecutor(writers) as pool:
+            took = sum(pool.map(write_share, range(writers)), [])
+        if closes:
+            self.closes[closes] = sorted(took)
         return n, 0, lambda: [compare(paths[i], [piece(i, size)])
                               for i in range(0, n, 20)]
 
-    def tar(self, how):
-        p = subprocess.run(["tar", how, "-f", self.archive[0], "-C", self.at()],
+    def source_tree(self):
+        p = subprocess.run(["tar", "-xf", self.archive[0], "-C", self.at()],
                            capture_output=True, text=True, timeout=900)
         if p.returncode:
             raise Problem((p.stderr + p.stdout).partition("\n")[0])
-
-    def source_tree(self):
-        self.tar("-x")
         return self.archive[1], 0, lambda: subprocess.run(
             ["diff", "-rq", os.path.join(TOP, "src"), self.at("src")],
             check=True, capture_output=True, timeout=900)
@@ -137,11 +145,16 @@ class Turn:
         return row
 
     def rows(self):
-        sizes = self.sizes
+        sizes, n = self.sizes, self.sizes.written_files
         self.system.start_writable()
         for case, action in (
                 ("%d MiB in order" % sizes.big_mb, self.in_order),
-                ("%d files of 100 KB" % sizes.written_files, self.small_files),
+                ("%d files of 100 KB" % n,
+                 lambda: self.small_files("a", n, closes=CLOSE)),
+                ("%d files of 100 KB, %d writers" % (n, WRITERS),
+                 lambda: self.small_files("b", n, WRITERS)),
+                ("%d files of 100 KB with fsync" % (n // 10),
+                 lambda: self.small_files("c", n // 10, 1, True, SYNCED)),
                 ("tar x of a source tree", self.source_tree),
                 ("checkpoint of 4 × %d MiB with fsync" % (sizes.big_mb // 4),
                  self.checkpoint)):
@@ -152,16 +165,15 @@ class Turn:
                     raise
                 self.world.skipped["%s, %s" % (self.system.name, case)] = \
                     "failed: " + str(e).partition("\n")[0]
-        if self.closes:
-            p50 = statistics.median(self.closes)
-            yield {"case": CLOSE, "per s": 1 / p50, "p50 us": p50 * 1e6,
-                   "p99 us": sorted(self.closes)[len(self.closes) * 99 // 100]
-                   * 1e6}
+        for case, took in self.closes.items():
+            p50 = statistics.median(took)
+            yield {"case": case, "per s": 1 / p50, "p50 us": p50 * 1e6,
+                   "p99 us": took[len(took) * 99 // 100] * 1e6}
 
 
 def shown(r):
     """A table's cell."""
-    if r["case"] == CLOSE:
+    if r["case"] in (CLOSE, SYNCED):
         return "p50 %s µs, p99 %s µs" % (show(r["p50 us"]), show(r["p99 us"]))
     rate = "%s MB/s" % show(r["MB/s"]) if "MB/s" in r else \
         "%s files/s" % show(r["per s"])

@@ -193,7 +193,7 @@ def test_writing_is_measured_beside_native(program, tmp_path):
     result = json.loads((tmp_path / "writing.json").read_text())
     for system in ("native", "acached"):
         rows = rows_of(result, system=system)
-        assert len(rows) == 5 and all(r["per s"] > 0 for r in rows)
+        assert len(rows) == 8 and all(r["per s"] > 0 for r in rows)
 
 
 def test_the_readme_has_the_tables_between_its_markers(results):

@@ -225,6 +225,25 @@ static void a_short_file_is_one_call_to_one_worker(void **state ATTR_UNUSED)
 	assert_int_equal(fake_open_drafts(&f), 0);
 }
 
+static void what_is_written_in_order_leaves_in_whole_pages(
+	void **state ATTR_UNUSED)
+{
+	const struct fake_draft *d;
+	uint64_t before;
+
+	open_file(&a, true);
+	append(&a, 1234);
+	commit_model(&a);
+	d = f.worker[0].drafts;
+	before = d->mark;
+	for (int i = 0; i < 9; i++)
+		append(&a, 1000003);
+	commit_model(&a);
+	assert_in_range(d->mark - before, 17, 20);
+	for (uint64_t i = before + 1; i < d->mark; i++)
+		assert_int_equal(d->edits[i].offset % 4096, 0);
+}
+
 static void an_empty_file_needs_no_worker(void **state ATTR_UNUSED)
 {
 	f.n_workers = 0;
@@ -642,6 +661,7 @@ static void appends_of_hosts_that_are_killed_come_once_each(
 }
 
 TEST_MAIN(TEST_WITH(a_short_file_is_one_call_to_one_worker),
+	  TEST_WITH(what_is_written_in_order_leaves_in_whole_pages),
 	  TEST_WITH(an_empty_file_needs_no_worker),
 	  TEST_WITH(without_a_worker_a_commit_fails_and_can_be_made_later),
 	  TEST_WITH(limits_are_refused_at_once),

@@ -111,3 +111,5 @@ check_PROGRAMS += %D%/test_drafts_power
 check_PROGRAMS += %D%/test_drafts_threads
 %C%_test_drafts_threads_SOURCES = %D%/test_drafts_threads.c $(DRAFT_FIXTURE)
 %C%_test_drafts_threads_LDADD = libtest.a $(STORE_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_file_io
+%C%_test_file_io_LDADD = libtest.a $(STORE_LIBS) $(CMOCKA_LIBS)
