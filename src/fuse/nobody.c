@@ -191,6 +191,15 @@ static int judge_setattr(struct fuse_setattr_in *in, const struct rights *r)
 	return in->valid & (FATTR_ATIME | FATTR_MTIME) ? needs(r, W_OK) : 0;
 }
 
+/* A file gets the group of a directory with set-group-ID, and must not give
+ * nobody the rights of that group. */
+static int judge_new_file(uint32_t *mode, const struct rights *dir)
+{
+	if ((dir->mode & S_ISGID) && dir->gid != NOBODY && (*mode & S_IXGRP))
+		*mode &= ~(uint32_t)S_ISGID;
+	return needs(dir, W_OK | X_OK);
+}
+
 static int judge(struct fuse_in_header *request, const struct rights *of)
 {
 	void *body = request + 1;
@@ -217,7 +226,13 @@ static int judge(struct fuse_in_header *request, const struct rights *of)
 		    (S_ISDIR(of->mode) && (of->mode & S_ISVTX)))
 			return needs_owner(of);
 		return needs(of, W_OK);
-	default: /* it makes an entry */
+	case FUSE_CREATE:
+		return judge_new_file(&((struct fuse_create_in *)body)->mode,
+				      of);
+	case FUSE_MKNOD:
+		return judge_new_file(&((struct fuse_mknod_in *)body)->mode,
+				      of);
+	default: /* it makes another entry */
 		return needs(of, W_OK | X_OK);
 	}
 }

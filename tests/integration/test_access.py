@@ -276,6 +276,15 @@ def test_squashed_root_can_do_what_nobody_can(mountpoints, monkeypatch):
     assert {o for _, o in outcomes[0]} == {"ok", "EACCES", "EPERM"}
 
 
+def test_squashed_root_makes_no_program_of_another_group(mountpoints):
+    _, plain = mountpoints("writable,root_squash", "writable")
+    make(plain.at("d/"), 0o2777, ANN, ANN)
+    os.close(os.open("d/created", os.O_WRONLY | os.O_CREAT, 0o2750))
+    os.mknod("d/made", stat.S_IFREG | 0o2750)
+    for name in "d/created", "d/made":
+        assert owner_and_mode(name) == (NOBODY, ANN, 0o750)
+
+
 def test_root_is_squashed_on_a_read_only_mountpoint(cluster, storage):
     os.chmod(storage, 0o755)
     make(storage + "/secret", 0o600)
