@@ -349,7 +349,8 @@ static ssize_t job_work(struct task *t)
 			       dir);
 	if (rv == -ENOSPC || rv == -EDQUOT)
 		return err_set(&req->err, -ENOSPC, "%s: is full", dir);
-	return rv ? err_set(&req->err, rv, "%s: write: %s", dir, err_text(rv))
+	/* To a writer EROFS, ESTALE and ENODATA would mean other things. */
+	return rv ? err_set(&req->err, -EIO, "%s: write: %s", dir, err_text(rv))
 		  : 0;
 }
 
