@@ -118,7 +118,7 @@ static void on_looked(struct task *t)
 void closing_commit(struct fs *fs, fuse_ino_t node, pid_t pid, fs_done_fn done,
 		    void *arg)
 {
-	const struct node *n = nodes_get(&fs->nodes, node);
+	struct node *n = nodes_get(&fs->nodes, node);
 	const bool dirty = n && n->pen && pen_is_dirty(n->pen);
 	struct look *l;
 
@@ -126,13 +126,20 @@ void closing_commit(struct fs *fs, fuse_ino_t node, pid_t pid, fs_done_fn done,
 		done(arg, 0);
 		return;
 	}
-	if (!dirty || !n->s.anew || n->s.size || pid <= 0 || !fs->o.mountpoint) {
+	if (!dirty || !n->s.anew || n->s.size || pid <= 0 ||
+	    !fs->o.mountpoint) {
+		if (dirty) /* its author may close no more, and this may fail */
+			n->n_authors = NODE_AUTHORS + 1;
 		fs_commit(fs, node, done, arg);
 		return;
 	}
 	l = mem_alloc(sizeof(*l));
-	*l = (struct look){ .fs = fs, .node = node, .ino = n->s.ino, .pid = pid,
-			    .done = done, .arg = arg };
+	*l = (struct look){ .fs = fs,
+			    .node = node,
+			    .ino = n->s.ino,
+			    .pid = pid,
+			    .done = done,
+			    .arg = arg };
 	list_init(&l->limit.link);
 	loop_timer_start(fs->loop, &l->limit, LOOK_MS, on_look_too_long);
 	workpool_submit(fs->slow, fs->loop, &l->task, look_on_pool, on_looked);

@@ -8,7 +8,8 @@
  * - that of a shell which has emptied the file for `command > file`, and keeps
  *   it open under another number.
  *
- * Where the process cannot be looked at, the close commits.
+ * Where the process cannot be looked at, the close commits.  So does each one
+ * after a close whose commit has not succeeded yet.
  */
 #pragma once
 
