@@ -84,6 +84,8 @@ static void stat_answer(struct request *r, const void *reply)
 			    p->attr.version.len);
 	else if (r->kind == XATTR_UFS)
 		xattr_reply(r->req, r->size, p->uri.ptr, p->uri.len);
+	else if (p->unpersisted_bytes && p->attr.persistence != LOST)
+		reply_word(r, "all"); /* as a draft, which has no holders */
 	else if (p->holders.n)
 		ask_holder(r, p->holders.at[0]);
 	else
