@@ -43,7 +43,7 @@ SANITIZERS = ("asan", "tsan")
 # Integration tests that mostly wait for what is away.  They run beside the
 # others, and apart from them.
 WAITING = ("test_commands", "test_crash", "test_credentials", "test_diagnosis",
-           "test_drafts", "test_keeping",
+           "test_drafts", "test_keeping", "test_refusals",
            "test_faults", "test_operations", "test_process", "test_reader",
            "test_persist", "test_s3", "test_start", "test_terminal")
 
