@@ -27,7 +27,7 @@
 #include "runtime/metrics.h"
 #include "wire/trouble.h"
 
-#define LOG_MODULE "persist"
+#define LOG_MODULE "master"
 #include "runtime/log.h"
 
 enum {

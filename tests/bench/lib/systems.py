@@ -319,7 +319,6 @@ class MountS3(System):
     def serve(self):
         self.spawn("mount-s3", self.bucket, self.mountpoint, "--foreground",
                    *self.read_only, "--cache", self.cache, "--force-path-style",
-                   "--upload-checksums", "off",  # Ceph takes no trailers
                    "--maximum-throughput-gbps", "10",  # else it asks EC2
                    "--endpoint-url", self.world.relay.endpoint,
                    AWS_ACCESS_KEY_ID=rgw.ACCESS_KEY,
