@@ -39,12 +39,13 @@ static const struct applied *applied_of(const struct request *r,
 }
 
 /* The leases do not tell of own changes.  So nothing is known any more after
- * one whose end is unknown, or whose names no handler takes note of. */
+ * one whose end is unknown. */
 static void on_changed(struct request *r, int code, const void *reply)
 {
+	r->wait.binding = false;
 	if (!code)
 		r->stamp = known_take(r->fs, applied_of(r, reply));
-	if (code ? !r->call.heard : !r->wait.req)
+	else if (!r->call.heard)
 		leases_doubt_all(r->fs->leases);
 }
 
@@ -55,6 +56,7 @@ void change_call(struct request *r, struct client_operation change)
 	session_origin(r->req, r->unique, &origin);
 	r->change = change.method->number;
 	r->changed = on_changed;
+	r->wait.binding = true;
 	request_call(r,
 		     client_change_as(change, r->fs->o.lease_session, origin));
 }

@@ -7,8 +7,10 @@
  * (known.h) before `answer` comes, with the stamp of its attributes in
  * r->stamp.
  *
- * Only the end of the program interrupts such a request, and the change goes on
- * then: neither `answer` nor `fail` comes.
+ * Only the end of the program interrupts such a request: neither `answer` nor
+ * `fail` comes then.  Not even that does while the master has the change.  The
+ * kernel would keep names that it has made wrong, and let the next program in
+ * before it has happened.
  */
 #pragma once
 

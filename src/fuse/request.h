@@ -36,8 +36,7 @@ struct request {
 	bool retried;   /* with node 1 found again */
 	unsigned depth; /* so many of its own functions are running */
 
-	/* Of change.h.  `changed` gets the end of the call that runs, also if
-	 * the request was interrupted. */
+	/* Of change.h.  `changed` gets the end of the call that runs. */
 	uint64_t unique;
 	bool resent, drops_privileges;
 	unsigned change; /* the number of the call */

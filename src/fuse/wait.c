@@ -60,6 +60,8 @@ static bool should_end(const struct wait *w)
 	FILE *status;
 	bool ended;
 
+	if (w->binding)
+		return false;
 	snprintf(path, sizeof(path), "/proc/%d/status", w->pid);
 	status = w->pid > 0 ? fopen(path, "re") : NULL;
 	if (!status)

@@ -20,6 +20,7 @@ struct wait {
 	_Atomic fuse_req_t req; /* to be answered; NULL: it was */
 	/* Set before wait_init(): only the end of the program ends the wait. */
 	bool steadfast;
+	bool binding; /* While this is set, not even that does. */
 
 	/* private */
 	struct loop *loop;

@@ -160,7 +160,7 @@ for n in range(int(sys.argv[1]), 1 << 30):
 def number_of(path):
     """Of the checkpoint there, which is whole."""
     data = read(path)
-    assert data is not None and data == data[:8] * 200000
+    assert data and data == data[:8] * 200000
     return int.from_bytes(data[:8], "big")
 
 
@@ -193,6 +193,36 @@ def kill_while_saving(cluster, rounds):
     cluster.fs("persist", "/")
     assert number_of(os.path.join(cluster.storage, "model")) == have
     assert set(os.listdir(cluster.storage)) <= {"model", "model.tmp"}
+
+
+def test_a_rename_whose_program_is_killed_leaves_no_second_name(cluster):
+    """The kernel would go on taking `model.tmp` for a name of the file."""
+    def renames():
+        return node.metrics("fuse")['acached_fuse_upcalls_total{kind="other"}']
+
+    _, (node,) = cluster.start_writable_nodes(1, 1)
+    acached.wait_for("a lease", lambda: cluster.report()["numbers"][
+        "lease_sessions"])
+    old, new = node.at("model"), node.at("model.tmp")
+    for path in (old, new):
+        with open(path, "w") as f:
+            f.write(path)
+    assert [read(old), read(new)] == [old.encode(), new.encode()]
+    before, master = renames(), cluster.child("master")
+    os.kill(master, signal.SIGSTOP)
+    try:
+        saver = subprocess.Popen([sys.executable, "-Sc", "import os, sys; "
+                                  "os.replace(*sys.argv[1:])", new, old])
+        acached.wait_for("the rename has come", lambda: renames() > before)
+        saver.kill()
+        with pytest.raises(subprocess.TimeoutExpired):
+            saver.wait(0.2)
+    finally:
+        os.kill(master, signal.SIGCONT)
+    saver.wait(10)
+    with open(new, "w") as f:
+        f.write("next")
+    assert read(old) == new.encode()
 
 
 @pytest.mark.slow
