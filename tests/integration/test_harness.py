@@ -227,6 +227,8 @@ def test_a_fork_of_a_role_is_not_taken_for_it(clusters, monkeypatch):
     master.kill()
     master.wait()
     master.stdout.close()
+    with pytest.raises(acached.Failed):  # though its fork lives on
+        cluster.child("master")
 
 
 def test_a_cluster_leaves_nothing_behind(clusters):

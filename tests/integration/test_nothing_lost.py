@@ -45,9 +45,8 @@ class Faults:
 
     def kill_the_fuse_child(self):
         for _ in range(3):
-            child, = acached.wait_for("a fuse child", lambda: [
-                p for p in self.writing.pids()[1:] if acached.alive(p) and
-                "--child=fuse" in acached.argv_of(p)])
+            child = acached.wait_for("a fuse child",
+                                     lambda: self.writing.child("fuse"))
             os.kill(child, signal.SIGKILL)
             time.sleep(self.random.uniform(0.3, 1.2))
 

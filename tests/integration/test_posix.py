@@ -783,9 +783,7 @@ def test_many_open_files_take_little_memory(two, opened):
 # the process of the mountpoint
 
 def child_of(node):
-    return next(p for p in node.pids()
-                if acached.parent_of(p) == node.pid and acached.alive(p) and
-                "--child=fuse" in acached.argv_of(p))
+    return acached.wait_for("a fuse child", lambda: node.child("fuse"))
 
 
 @pytest.mark.slow

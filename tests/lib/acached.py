@@ -26,6 +26,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 TOP = os.path.dirname(os.path.dirname(HERE))
 READY_S = 30
 MARK = "ACACHED_TEST_MARK"
+PF_FORKNOEXEC = 0x40  # of the flags in /proc/PID/stat
 
 
 def binary():
@@ -56,6 +57,16 @@ def parent_of(pid):
             return int(f.read().rpartition(")")[2].split()[1])
     except OSError:
         return 0
+
+
+def is_fork(pid):
+    """Whether it has run no program since it was forked, or is gone."""
+    try:
+        with open("/proc/%d/stat" % pid) as f:
+            flags = int(f.read().rpartition(")")[2].split()[6])
+    except OSError:
+        return True
+    return bool(flags & PF_FORKNOEXEC)
 
 
 def all_pids():
@@ -268,6 +279,14 @@ class Node:
         self.started.process.wait(10)
         self.cluster.started.remove(self.started)
 
+    def child(self, role):
+        """The pid of its supervisor's child for `role`, or None."""
+        for pid in descendants(self.pid):
+            if (parent_of(pid) == self.pid and alive(pid) and
+                    Cluster.role_of(pid, argv_of(pid)) == role):
+                return pid
+        return None
+
     def metrics(self, role="worker"):
         """What the process counts, by name with labels."""
         url = "http://%s/metrics" % self.ready[role + ".http"]
@@ -416,7 +435,7 @@ class Cluster:
 
     def child(self, role):
         """The pid of the process that is `role`: neither its supervisor, nor a
-        fork of it that writes a checkpoint."""
+        fork of it, which may have outlived a predecessor."""
         found = []
         for pid in self.pids():
             argv = argv_of(pid)
@@ -435,9 +454,12 @@ class Cluster:
         for a in argv:
             m = re.match(r"--child=(\w+)$", a)
             if m:
-                return m.group(1)
-        with open("/proc/%d/comm" % pid) as f:
-            m = re.match(r"acached[-:](\w+)", f.read())
+                return None if is_fork(pid) else m.group(1)
+        try:
+            with open("/proc/%d/comm" % pid) as f:
+                m = re.match(r"acached[-:](\w+)", f.read())
+        except OSError:
+            return None
         return m.group(1) if m else None
 
     def kill(self, role):
