@@ -39,12 +39,12 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "codec/s3_sign.h"
+#include "codec/text.h"
 #include "lib/ufs_tool_write.h"
 #include "runtime/environment.h"
 #include "runtime/loop_uv.h"
 #include "runtime/metrics.h"
-#include "ufs/http/text.h"
-#include "ufs/s3/s3_sign.h"
 #include "ufs/ufs.h"
 
 enum { MAX_FIELDS = 1024 };

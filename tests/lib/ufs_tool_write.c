@@ -21,8 +21,8 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "codec/text.h"
 #include "runtime/io.h"
-#include "ufs/http/text.h"
 
 static bool has(const struct ufs_pull *p, uint64_t offset)
 {

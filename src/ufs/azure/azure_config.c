@@ -5,10 +5,10 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "codec/url.h"
 #include "runtime/secret.h"
 #include "ufs/azure/azure_identity.h"
 #include "ufs/http/http_op.h"
-#include "ufs/http/url.h"
 
 #define NAME_LETTERS "abcdefghijklmnopqrstuvwxyz0123456789-"
 

@@ -6,9 +6,9 @@
 #include <strings.h>
 
 #include "base/mem.h"
+#include "codec/url.h"
 #include "runtime/secret.h"
 #include "runtime/textfile.h"
-#include "ufs/http/url.h"
 
 #define RESOURCE      "https://storage.azure.com/"
 #define METADATA_HOST "http://169.254.169.254"

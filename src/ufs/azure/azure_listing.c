@@ -7,7 +7,7 @@
 #include <strings.h>
 
 #include "base/mem.h"
-#include "ufs/http/xml.h"
+#include "codec/xml.h"
 
 enum { MAX_SIZE_DIGITS = 18 };
 

@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "codec/url.h"
 #include "runtime/secret.h"
 #include "ufs/http/http_write.h"
-#include "ufs/http/url.h"
 
 enum { MAX_KEY = 256 }; /* in base64; Azure's have 88 characters */
 

@@ -6,8 +6,8 @@
 #include <strings.h>
 
 #include "base/mem.h"
+#include "codec/url.h"
 #include "ufs/http/http_op.h"
-#include "ufs/http/url.h"
 
 const char *const gcs_option_names[] = {
 	"gs.endpoint",

@@ -7,10 +7,10 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "codec/url.h"
 #include "runtime/textfile.h"
 #include "ufs/gcs/gcs_config.h"
 #include "ufs/gcs/gcs_grant.h"
-#include "ufs/http/url.h"
 
 #define LOG_MODULE "gs"
 #include "runtime/log.h"

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "ufs/http/text.h"
+#include "codec/text.h"
 
 enum { MAX_SIGNATURE = 1024 }; /* bytes, as many as the key has */
 

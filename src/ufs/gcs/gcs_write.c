@@ -20,10 +20,10 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "codec/url.h"
 #include "ufs/gcs/gcs_json.h"
 #include "ufs/gcs/gcs_op.h"
 #include "ufs/http/http_write.h"
-#include "ufs/http/url.h"
 
 enum {
 	WHOLE_BYTES = 8 << 20,

@@ -9,8 +9,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "codec/url.h"
 #include "ufs/gcs/gcs_op.h"
-#include "ufs/http/url.h"
 
 static int open_by_s3(struct ufs **out, const struct ufs_env *env,
 		      const char *root, const struct gcs_config *c,

@@ -21,8 +21,8 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "codec/url.h"
 #include "ufs/http/http_op.h"
-#include "ufs/http/url.h"
 
 #define COOKIE "hadoop.auth="
 

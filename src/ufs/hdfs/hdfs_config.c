@@ -8,10 +8,10 @@
 
 #include "base/mem.h"
 #include "base/path.h"
+#include "codec/url.h"
 #include "runtime/secret.h"
 #include "ufs/hdfs/hdfs_site.h"
 #include "ufs/http/http_op.h"
-#include "ufs/http/url.h"
 
 #define SEPARATORS ", \t\r\n"
 #define HOST_CHARACTERS \

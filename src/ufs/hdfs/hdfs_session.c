@@ -6,10 +6,10 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "codec/url.h"
 #include "runtime/secret.h"
 #include "ufs/hdfs/hdfs_token.h"
 #include "ufs/http/http_op.h"
-#include "ufs/http/url.h"
 
 #define TOKEN_KEY "&delegation="
 

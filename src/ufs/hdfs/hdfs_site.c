@@ -10,8 +10,8 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "codec/xml.h"
 #include "runtime/textfile.h"
-#include "ufs/http/xml.h"
 
 enum {
 	MAX_FILE = 4 << 20,

@@ -22,11 +22,11 @@
 #include <string.h>
 #include <strings.h>
 
+#include "codec/url.h"
 #include "runtime/log.h"
 #include "runtime/metrics.h"
 #include "runtime/secret.h"
 #include "ufs/http/http_backoff.h"
-#include "ufs/http/url.h"
 
 enum {
 	MAX_REFUSAL = 64 << 10,

@@ -20,8 +20,8 @@
 #pragma once
 
 #include "base/err.h"
+#include "codec/text.h"
 #include "ufs/http/http_client.h"
-#include "ufs/http/text.h"
 #include "ufs/ufs.h"
 
 /* What calls to one storage share. */

@@ -8,9 +8,9 @@
 #include <curl/curl.h>
 
 #include "base/list.h"
+#include "codec/text.h"
 #include "ufs/http/http_client.h"
 #include "ufs/http/http_sockets.h"
-#include "ufs/http/text.h"
 
 struct http_handle {
 	struct list link; /* the owner's */

@@ -14,7 +14,7 @@
 #pragma once
 
 #include "base/err.h"
-#include "ufs/http/text.h"
+#include "codec/text.h"
 #include "ufs/ufs.h"
 
 struct keys_object {

@@ -8,14 +8,14 @@
  */
 #pragma once
 
+#include "codec/s3_sign.h"
+#include "codec/text.h"
 #include "ufs/http/http_call.h"
 #include "ufs/http/http_write.h"
-#include "ufs/http/text.h"
 #include "ufs/s3/s3_answer.h"
 #include "ufs/s3/s3_config.h"
 #include "ufs/s3/s3_credentials.h"
 #include "ufs/s3/s3_error.h"
-#include "ufs/s3/s3_sign.h"
 #include "ufs/s3/s3_xml.h"
 #include "ufs/ufs.h"
 

@@ -7,9 +7,9 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "codec/text.h"
 #include "runtime/textfile.h"
 #include "ufs/http/http_op.h"
-#include "ufs/http/text.h"
 #include "ufs/s3/s3_profile.h"
 
 #define DEFAULT_REGION "us-east-1"

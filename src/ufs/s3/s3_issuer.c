@@ -6,11 +6,11 @@
 #include <time.h>
 
 #include "base/mem.h"
+#include "codec/s3_sign.h"
+#include "codec/text.h"
 #include "runtime/loop.h"
 #include "runtime/textfile.h"
 #include "ufs/http/http_client.h"
-#include "ufs/http/text.h"
-#include "ufs/s3/s3_sign.h"
 
 enum {
 	CONNECT_TIMEOUT_MS = 2000,

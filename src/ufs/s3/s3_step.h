@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "ufs/http/xml.h"
+#include "codec/xml.h"
 #include "ufs/s3/s3_call.h"
 
 struct s3_write {

@@ -8,7 +8,7 @@
 #include <time.h>
 
 #include "base/mem.h"
-#include "ufs/http/text.h"
+#include "codec/text.h"
 #include "ufs/s3/xml_mend.h"
 
 /* A key has at most 1,024 bytes, thrice that encoded, in &amp;s five times. */

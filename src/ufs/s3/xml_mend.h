@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include "ufs/http/text.h"
+#include "codec/text.h"
 
 #define XML_MEND_TARGET "c"
 

@@ -7,8 +7,8 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "codec/url.h"
 #include "runtime/secret.h"
-#include "ufs/http/url.h"
 #include "ufs/web/web.h"
 
 static const char *const option_names[] = {

@@ -9,7 +9,7 @@
 
 #include "base/path.h"
 #include "base/utf8.h"
-#include "ufs/http/xml.h"
+#include "codec/xml.h"
 #include "ufs/web/web_names.h"
 
 #define RESPONSE "multistatus/response"

@@ -13,7 +13,7 @@
 #include <strings.h>
 
 #include "base/path.h"
-#include "ufs/http/url.h"
+#include "codec/url.h"
 #include "ufs/web/web_names.h"
 
 #define BLANKS " \t\r\n"

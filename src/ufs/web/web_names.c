@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "ufs/http/url.h"
+#include "codec/url.h"
 
 void web_names_close(struct web_names *names)
 {

@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "ufs/http/text.h"
+#include "codec/text.h"
 #include "ufs/web/web_version.h"
 
 enum web_kind {

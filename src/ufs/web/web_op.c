@@ -18,7 +18,7 @@
 #include <time.h>
 
 #include "base/mem.h"
-#include "ufs/http/url.h"
+#include "codec/url.h"
 #include "ufs/web/web.h"
 
 /* A document that cannot be read is seldom better the next time. */

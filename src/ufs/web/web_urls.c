@@ -7,7 +7,7 @@
 
 #include "base/mem.h"
 #include "base/path.h"
-#include "ufs/http/url.h"
+#include "codec/url.h"
 #include "ufs/web/web_names.h"
 
 struct url_reader {

@@ -11,9 +11,6 @@ check_PROGRAMS += \
 	%D%/http/test_http_client \
 	%D%/http/test_keys \
 	%D%/http/test_limit \
-	%D%/http/test_text \
-	%D%/http/test_url \
-	%D%/http/test_xml \
 	%D%/hdfs/test_hdfs_answer \
 	%D%/hdfs/test_hdfs_config \
 	%D%/hdfs/test_hdfs_token \
@@ -31,7 +28,6 @@ check_PROGRAMS += \
 	%D%/s3/test_s3_options \
 	%D%/s3/test_s3_profile \
 	%D%/s3/test_s3_services \
-	%D%/s3/test_s3_sign \
 	%D%/s3/test_s3_verify \
 	%D%/s3/test_s3_xml \
 	%D%/s3/test_ufs_s3 \
@@ -53,9 +49,6 @@ check_PROGRAMS += \
 %C%_http_test_http_client_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_keys_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_limit_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
-%C%_http_test_text_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
-%C%_http_test_url_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
-%C%_http_test_xml_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_hdfs_test_hdfs_answer_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_hdfs_test_hdfs_config_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_hdfs_test_hdfs_token_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
@@ -73,7 +66,6 @@ check_PROGRAMS += \
 %C%_s3_test_s3_options_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_s3_test_s3_profile_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_s3_test_s3_services_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
-%C%_s3_test_s3_sign_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_s3_test_s3_verify_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_s3_test_s3_xml_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_s3_test_ufs_s3_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)

@@ -3,9 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "codec/text.h"
 #include "lib/tempdir.h"
 #include "ufs/hdfs/hdfs_config.h"
-#include "ufs/http/text.h"
 
 #define SITE(all)                                                        \
 	"<configuration xmlns:xi='http://www.w3.org/2001/XInclude'>" all \

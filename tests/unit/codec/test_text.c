@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "ufs/http/text.h"
+#include "codec/text.h"
 
 static void pieces_are_put_behind_each_other(void **state ATTR_UNUSED)
 {

@@ -1,4 +1,4 @@
-#include "ufs/s3/s3_sign.h"
+#include "codec/s3_sign.h"
 
 #include <openssl/core_names.h>
 #include <openssl/crypto.h>
@@ -9,7 +9,7 @@
 #include <strings.h>
 
 #include "base/mem.h"
-#include "ufs/http/text.h"
+#include "codec/text.h"
 
 enum { HASH_LEN = 32, DAY_LEN = 8, MAX_HEADERS = 64, MAX_PARAMS = 256 };
 

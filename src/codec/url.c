@@ -1,4 +1,4 @@
-#include "ufs/http/url.h"
+#include "codec/url.h"
 
 #include <arpa/inet.h>
 #include <stdlib.h>

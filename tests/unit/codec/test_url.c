@@ -1,6 +1,6 @@
 #include "lib/test.h"
 
-#include "ufs/http/url.h"
+#include "codec/url.h"
 
 static void the_path_is_behind_the_port(void **state ATTR_UNUSED)
 {

@@ -3,8 +3,8 @@
 #include <errno.h>
 #include <string.h>
 
-#include "ufs/http/text.h"
-#include "ufs/http/xml.h"
+#include "codec/text.h"
+#include "codec/xml.h"
 
 static void note(void *owner, const struct xml_element *e)
 {

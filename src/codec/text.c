@@ -1,4 +1,4 @@
-#include "ufs/http/text.h"
+#include "codec/text.h"
 
 #include <stdarg.h>
 #include <stdio.h>

@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "ufs/http/text.h"
-#include "ufs/s3/s3_sign.h"
+#include "codec/s3_sign.h"
+#include "codec/text.h"
 
 /* Amazon's own examples; test_s3_sign.py compares with botocore. */
 #define DATE "20130524T000000Z"

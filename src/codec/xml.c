@@ -1,4 +1,4 @@
-#include "ufs/http/xml.h"
+#include "codec/xml.h"
 
 #include <errno.h>
 #include <expat.h>
@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "ufs/http/text.h"
+#include "codec/text.h"
 
 enum { MAX_DEPTH = 32 };
 
