@@ -422,6 +422,11 @@ const char *http_argument(const struct http_exchange *ex, const char *name)
 	return value ? value : "";
 }
 
+void http_head_copy(struct http_head *h, const struct http_exchange *ex)
+{
+	http_head_fill(h, ex->conn, &ex->request);
+}
+
 void http_stream(struct http_exchange *ex, const struct http_stream *stream,
 		 void *owner)
 {

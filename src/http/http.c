@@ -24,6 +24,7 @@ enum {
 struct client {
 	struct list link;
 	int fd;
+	char host[INET6_ADDRSTRLEN]; /* "" until somebody asks */
 };
 
 static struct client *client_of(struct MHD_Connection *conn)
@@ -35,6 +36,19 @@ static struct client *client_of(struct MHD_Connection *conn)
 int http_socket(struct MHD_Connection *conn)
 {
 	return client_of(conn)->fd;
+}
+
+const char *http_peer(struct MHD_Connection *conn)
+{
+	struct client *c = client_of(conn);
+
+	if (c->host[0] == '\0')
+		getnameinfo(MHD_get_connection_info(
+				    conn, MHD_CONNECTION_INFO_CLIENT_ADDRESS)
+				    ->client_addr,
+			    sizeof(struct sockaddr_in6), c->host,
+			    sizeof(c->host), NULL, 0, NI_NUMERICHOST);
+	return c->host;
 }
 
 /* Whoever connects and says nothing must not keep a monitor out. */

@@ -82,6 +82,22 @@ const struct http_request *http_request(const struct http_exchange *ex);
 const char *http_header(const struct http_exchange *ex, const char *name);
 const char *http_argument(const struct http_exchange *ex, const char *name);
 
+struct http_pair {
+	const char *name, *value;
+};
+
+/* A copy of the head of a request, which may outlive its exchange. */
+struct http_head {
+	const char *method, *path, *raw_path, *query; /* as above */
+	/* In the order in which they came, up to a name of NULL. */
+	const struct http_pair *fields, *arguments;
+	const char *peer; /* the client's numeric host */
+};
+
+/* In the handler, before it returns. */
+void http_head_copy(struct http_head *h, const struct http_exchange *ex);
+void http_head_close(struct http_head *h);
+
 /* ---- The answer. ---- */
 
 /* A header field of the answer that is to come.  Unless the handler says

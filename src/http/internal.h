@@ -34,6 +34,10 @@ void http_connection_is_served(struct http *h, struct MHD_Connection *conn);
 void http_connection_idles(struct http *h, struct MHD_Connection *conn);
 
 int http_socket(struct MHD_Connection *conn);
+const char *http_peer(struct MHD_Connection *conn);
+
+void http_head_fill(struct http_head *h, struct MHD_Connection *conn,
+		    const struct http_request *r);
 
 /* Callbacks of libmicrohttpd, in the order in which they come: the first line
  * of a request, its head, body and end (several times), and that it is over. */

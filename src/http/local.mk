@@ -2,6 +2,7 @@ noinst_LIBRARIES += libhttp.a
 libhttp_a_SOURCES = \
 	%D%/admin.c %D%/admin.h \
 	%D%/exchange.c \
+	%D%/head.c \
 	%D%/http.c %D%/http.h \
 	%D%/internal.h \
 	%D%/strict.c %D%/strict.h

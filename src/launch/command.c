@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "launch/role.h"
 #include "base/option.h"
 #include "runtime/config.h"
 #include "runtime/once.h"
@@ -247,7 +248,11 @@ static int take(struct command *c, const struct command_roles *roles, int id,
 		return 0;
 	case OPT_CHILD:
 		c->child = value;
-		return take_roles(c, roles, value, err);
+		if (strcmp(value, ROLE_API) != 0)
+			return take_roles(c, roles, value, err);
+		c->roles[0] = ROLE_API;
+		c->n_roles = 1;
+		return 0;
 	case OPT_STARTS:
 		c->starts = (unsigned)strtoul(value, NULL, 10);
 		return 0;

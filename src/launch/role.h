@@ -57,3 +57,8 @@ bool role_is_refused(const struct role_env *env, int code, struct err *err);
 int master_main(const struct role_env *env);
 int worker_main(const struct role_env *env);
 int fuse_main(const struct role_env *env);
+
+/* No role of the command line: the child that a master or a worker gets beside
+ * it if a face over HTTP is configured. */
+#define ROLE_API "api"
+int api_main(const struct role_env *env);

@@ -38,6 +38,7 @@ enum {
 #define LOADING_MS 3600000
 
 #define UFS_DRAIN_MS  1000
+#define API_DRAIN_MS  900
 #define FUSE_DRAIN_MS 5000
 #define COMMIT_MS     15000 /* in its place, for what is dirty on a mountpoint */
 
@@ -48,6 +49,7 @@ struct start {
 	char *state_dir, *key_file;
 	config_list masters;
 	int locks[COMMAND_MAX_ROLES];
+	int api_lock; /* -1: this command serves no face over HTTP */
 	struct fuse_mount mount;
 	bool taken_over; /* the mountpoint is that of a supervisor before */
 	int memory_fd, options_fd;
@@ -59,7 +61,7 @@ static int load(struct start *s, const struct command *c, struct err *err)
 	int rv;
 
 	*s = (struct start){
-		.c = c, .mount = { .fd = -1 }, .memory_fd = -1, .options_fd = -1
+		.c = c, .mount = { .fd = -1 }, .api_lock = -1, .memory_fd = -1, .options_fd = -1,
 	};
 	for (i = 0; i < COMMAND_MAX_ROLES; i++)
 		s->locks[i] = -1;
@@ -81,6 +83,8 @@ static void unload(struct start *s)
 	for (i = 0; i < COMMAND_MAX_ROLES; i++)
 		if (s->locks[i] >= 0)
 			close(s->locks[i]);
+	if (s->api_lock >= 0)
+		close(s->api_lock);
 	fuse_mount_close(&s->mount);
 	if (s->memory_fd >= 0)
 		close(s->memory_fd);
@@ -135,6 +139,28 @@ static int check_key(const struct start *s, struct err *err)
 	return rv;
 }
 
+static bool wants_api(const struct start *s)
+{
+	const struct config *c = &s->config;
+
+	return (c->api_s3[0] || c->api_webhdfs[0] || c->api_web[0]) &&
+	       strcmp(s->c->roles[0], "fuse") != 0;
+}
+
+/* Of a master and a worker that share a state directory, and so a configuration
+ * as a rule, the one that comes first serves the faces. */
+static int lock_api(struct start *s, struct err *err)
+{
+	char *dir = role_dir(s, ROLE_API);
+	int rv = process_lock(dir, &s->api_lock, err);
+
+	free(dir);
+	if (rv != -EBUSY)
+		return rv;
+	log_info("another command serves the faces", "why=\"%s\"", err->msg);
+	return 0;
+}
+
 /* The state directory, the locks of its folders and the key. */
 static int take_state(struct start *s, struct err *err)
 {
@@ -148,6 +174,8 @@ static int take_state(struct start *s, struct err *err)
 		rv = node_lock(s->state_dir, dir, &s->locks[i], err);
 		free(dir);
 	}
+	if (rv == 0 && wants_api(s))
+		rv = lock_api(s, err);
 	if (rv == 0)
 		rv = check_key(s, err);
 	/* A mountpoint that is added to a node leaves the node its name. */
@@ -286,26 +314,33 @@ static void on_warning(void *owner ATTR_UNUSED, const char *what)
 
 #define UFS_CHILD "mounting --ufs"
 
+static struct supervised plan_child(const struct start *s, const char *name,
+				    int lock)
+{
+	const struct command *c = s->c;
+	char *log = c->background ? log_file(s, name) : NULL;
+	const struct supervised child = {
+		.name = name,
+		.argv = command_child_argv(c, name, log, s->mount.point),
+		.fds = { lock },
+		.n_fds = 1,
+		.after = name != c->roles[0] ? c->roles[0] : NULL,
+	};
+
+	free(log);
+	return child;
+}
+
 /* The children of a command. */
 static unsigned plan(struct start *s, struct supervised *children)
 {
 	const struct command *c = s->c;
 	struct supervised *child = children;
 	unsigned i;
-	char *log;
 
 	for (i = 0; i < c->n_roles; i++, child++) {
-		log = c->background ? log_file(s, c->roles[i]) : NULL;
-		*child = (struct supervised){
-			.name = c->roles[i],
-			.argv = command_child_argv(c, c->roles[i], log,
-						   s->mount.point),
-			.fds = { s->locks[i] },
-			.n_fds = 1,
-			.ready_ms = LOADING_MS,
-			.after = i > 0 ? c->roles[0] : NULL,
-		};
-		free(log);
+		*child = plan_child(s, c->roles[i], s->locks[i]);
+		child->ready_ms = LOADING_MS;
 		if (strcmp(c->roles[i], "fuse") == 0) {
 			child->fds[1] = s->mount.fd;
 			child->fds[2] = s->memory_fd;
@@ -332,6 +367,10 @@ static unsigned plan(struct start *s, struct supervised *children)
 				.command = true,
 			};
 		}
+	}
+	if (s->api_lock >= 0) {
+		*child = plan_child(s, ROLE_API, s->api_lock);
+		child++->drain_ms = API_DRAIN_MS;
 	}
 	return (unsigned)(child - children);
 }
@@ -444,15 +483,16 @@ static int end_mountpoints(const struct start *s, struct err *err)
 }
 
 /* The role that needs no supervisor, or NULL. */
-static const char *only_role(const struct command *c)
+static const char *only_role(const struct start *s)
 {
-	return c->n_roles == 1 && !c->mountpoint && !c->ufs ? c->roles[0]
-							    : NULL;
+	const struct command *c = s->c;
+
+	return c->n_roles == 1 && !c->mountpoint && !c->ufs && !wants_api(s) ? c->roles[0] : NULL;
 }
 
 static int start(struct start *s, start_role_fn run)
 {
-	const char *alone = only_role(s->c);
+	const char *alone = only_role(s);
 	struct err err = { 0 };
 	int rv = 0, status = 0;
 

@@ -261,6 +261,20 @@ static int parse_endpoint(const char *text, const char *accepts ATTR_UNUSED,
 	return 0;
 }
 
+/* An endpoint whose host is the loopback address unless it is given. */
+static int parse_door(const char *text, const char *accepts, void *field,
+		      const char **why)
+{
+	const char *port = text + (text[0] == ':');
+	char *endpoint = port[0] && !strchr(port, ':')
+				 ? mem_printf("127.0.0.1:%s", port)
+				 : mem_str(text);
+	const int rv = parse_endpoint(endpoint, accepts, field, why);
+
+	free(endpoint);
+	return rv;
+}
+
 /* The words of a list separated by commas, without the blanks around them. */
 static config_list split_list(const char *text)
 {
@@ -443,6 +457,7 @@ const struct config_kind config_kind_path = { parse_path, clear_string };
 const struct config_kind config_kind_choice = { parse_choice, clear_string };
 const struct config_kind config_kind_endpoint = { parse_endpoint,
 						  clear_string };
+const struct config_kind config_kind_door = { parse_door, clear_string };
 const struct config_kind config_kind_endpoints = { parse_endpoints,
 						   clear_list };
 const struct config_kind config_kind_addresses = { parse_addresses,

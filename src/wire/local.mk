@@ -18,5 +18,5 @@ libwire_a_SOURCES += %D%/entries.c %D%/entries.h
 libwire_a_SOURCES += %D%/keeping.h
 libwire_a_SOURCES += %D%/locks.h
 libwire_a_SOURCES += %D%/persist.h
-libwire_a_SOURCES += %D%/trouble.h
+libwire_a_SOURCES += %D%/trouble.h %D%/users.h
 libwire_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(LZ4_CFLAGS)

@@ -413,6 +413,11 @@ class Cluster:
         return Node(self, name, host).start(
             "fuse", "--set", "fuse.http=%s:0" % here, *more, wait=wait)
 
+    def add_user(self, name, *more):
+        """`admin user add`: its JSON, with "access_key" and "secret_key"."""
+        return json.loads(self.admin("user", "add", name, "--json",
+                                     *more).stdout)
+
     def workers(self):
         """What `admin report` says of them, by id."""
         return {w["id"]: w for w in self.report()["workers"]}

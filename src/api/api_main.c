@@ -1,0 +1,239 @@
+/*
+ * The process of the faces over HTTP: a child of the supervisor, beside a master
+ * or a worker.
+ *
+ * At SIGTERM all connections are reset.  Nothing that was acknowledged depends
+ * on this process, so it waits only a moment for unfinished uploads to be
+ * cleared away, and ends by _exit().
+ */
+
+#include <errno.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/resource.h>
+#include <sys/signalfd.h>
+#include <unistd.h>
+
+#include "api/visit/api.h"
+#include "base/mem.h"
+#include "client/writer.h"
+#include "codec/text.h"
+#include "http/admin.h"
+#include "rpc/server.h"
+#include "rpc/transport.h"
+#include "runtime/buffer.h"
+#include "runtime/loop_uv.h"
+#include "runtime/memory.h"
+#include "runtime/secret.h"
+#include "runtime/watch.h"
+
+#define LOG_MODULE "api"
+#include "runtime/log.h"
+
+enum {
+	CONNECTIONS = 8192, /* of a face */
+	MAX_GRANTS = 1 << 17,
+	THREADS = 4,
+	STOP_MS = 500,
+	STOP_LOOK_MS = 2,
+};
+
+struct listener {
+	const struct face *face;
+	const char *address; /* "": it is off */
+	struct http *http;
+	void *state;
+};
+
+static struct process {
+	struct api api;
+	struct rpc_identity identity;
+	uint8_t key[SECRET_KEY_LEN];
+	struct listener listeners[3];
+	struct http_admin admin;
+	struct rpc_server *rpc; /* what every process answers, nothing else */
+	struct watch *signals;
+	struct timer look, limit; /* while it stops */
+} process;
+
+static void fail(const char *what, const struct err *err)
+{
+	log_error(what, "why=\"%s\"", err->msg);
+	_exit(EXIT_FAILURE);
+}
+
+/* ---- the end ---- */
+
+static void on_left(void *api ATTR_UNUSED)
+{
+	_exit(EXIT_SUCCESS);
+}
+
+static void on_limit(struct timer *t ATTR_UNUSED)
+{
+	on_left(&process.api);
+}
+
+static void on_look(struct timer *t)
+{
+	struct api *api = &process.api;
+
+	if (api->visits > 0)
+		loop_timer_start(api->loop, t, STOP_LOOK_MS, on_look);
+	else
+		writers_finish(api->client, on_left, api);
+}
+
+static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
+{
+	struct process *p = owner;
+	struct signalfd_siginfo info;
+	size_t i;
+
+	if (read(fd, &info, sizeof(info)) != sizeof(info))
+		return;
+	log_info("api stops", "requests=%u", p->api.visits);
+	watch_set(p->signals, 0);
+	for (i = 0; i < ARRAY_SIZE(p->listeners); i++)
+		if (p->listeners[i].http)
+			http_stop(p->listeners[i].http);
+	loop_timer_start(p->api.loop, &p->limit, STOP_MS, on_limit);
+	on_look(&p->look);
+}
+
+/* ---- the beginning ---- */
+
+/* Before there are threads: they inherit that it is blocked. */
+static void watch_signals(struct process *p)
+{
+	struct err err = { 0 };
+	sigset_t set;
+	int fd;
+
+	sigemptyset(&set);
+	sigaddset(&set, SIGTERM);
+	sigprocmask(SIG_BLOCK, &set, NULL);
+	fd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
+	if (fd < 0) {
+		err_set(&err, -errno, "signalfd: %m");
+		fail("api not started", &err);
+	}
+	p->signals = watch_new(p->api.loop, fd, on_signal, p);
+	watch_set(p->signals, WATCH_READ);
+}
+
+/* Descriptors: a quarter for grants, an eighth for each face's connections,
+ * and as many again for the files that these are sent. */
+static unsigned share_of_descriptors(unsigned part, unsigned most)
+{
+	struct rlimit files;
+
+	if (getrlimit(RLIMIT_NOFILE, &files) || files.rlim_cur / part > most)
+		return most;
+	return (unsigned)(files.rlim_cur / part);
+}
+
+static void start_client(struct process *p)
+{
+	struct client_options o = {
+		.masters = p->api.env->masters,
+		.max_grants = share_of_descriptors(4, MAX_GRANTS),
+	};
+	struct err err = { 0 };
+
+	if (secret_key_load(p->key, p->api.env->key_file, false, &err))
+		fail("no cluster key", &err);
+	if (workpool_new(&p->api.pool, "disk", THREADS)) {
+		err_set(&err, -EAGAIN, "cannot start threads");
+		fail("api not started", &err);
+	}
+	p->identity =
+		(struct rpc_identity){ .role = RPC_CLIENT, .key = p->key };
+	o.identity = p->identity;
+	o.disk = p->api.pool;
+	p->api.identity = &p->identity;
+	p->api.client = client_new(p->api.loop, &o);
+}
+
+/* For acached admin: the faces do well without it. */
+static void start_rpc(struct process *p)
+{
+	const struct rpc_service service = { .name = "api" };
+	char *address = mem_printf("unix:%s/sock", p->api.env->dir);
+	struct err err = { 0 };
+
+	p->rpc = rpc_server_new(p->api.loop, &service, &p->identity);
+	if (rpc_server_listen(p->rpc, address, NULL, &err))
+		log_warn("cannot listen for commands", "why=\"%s\"", err.msg);
+	free(address);
+}
+
+static void on_request(void *owner, struct http_exchange *ex)
+{
+	const struct listener *l = owner;
+
+	l->face->serve(l->state, ex);
+}
+
+static void start_face(struct process *p, struct listener *l)
+{
+	const struct http_route routes[] = { { l->face->route, on_request, l },
+					     { 0 } };
+	struct err err = { 0 };
+
+	if (!http_start_for(share_of_descriptors(8, CONNECTIONS), &l->http,
+			    p->api.loop, l->address, routes, &err))
+		l->state = l->face->open(&p->api, http_address(l->http), &err);
+	if (!l->state) {
+		err_wrap(&err, err.code, "api.%s", l->face->name);
+		fail("api not started", &err);
+	}
+}
+
+static void start_faces(struct process *p)
+{
+	const struct config *c = p->api.env->config;
+	struct text ready = { 0 };
+	struct err err = { 0 };
+	struct listener *l;
+
+	/* FACES: each helper sets its own line. */
+	p->listeners[0] = (struct listener){ .face = NULL, .address = c->api_s3 };
+
+	p->listeners[1] = (struct listener){ .face = NULL, .address = c->api_web };
+
+	p->listeners[2] = (struct listener){ .face = NULL, .address = c->api_webhdfs };
+
+	text_add(&ready, " ");
+	for (l = p->listeners; l < p->listeners + ARRAY_SIZE(p->listeners);
+	     l++) {
+		if (!l->face || l->address[0] == '\0')
+			continue;
+		start_face(p, l);
+		text_addf(&ready, "%sapi.%s=%s", ready.len > 1 ? " " : "",
+			  l->face->name, http_address(l->http));
+	}
+	if (http_admin_start(&p->admin, p->api.loop, c->api_http, &err))
+		fail("api not started", &err);
+	if (p->admin.http)
+		text_addf(&ready, " api.http=%s", http_address(p->admin.http));
+	role_ready(p->api.env, ready.at + 1);
+	text_close(&ready);
+}
+
+int api_main(const struct role_env *env)
+{
+	struct process *p = &process;
+
+	p->api.env = env;
+	p->api.loop = loop_uv_new();
+	transport_real_init(p->api.loop);
+	buffer_pool_start(p->api.loop,
+			  memory_budget(env->config->memory_limit, "").mountpoint);
+	watch_signals(p);
+	start_client(p);
+	start_rpc(p);
+	start_faces(p);
+	loop_uv_run(p->api.loop);
+	return EXIT_FAILURE;
+}

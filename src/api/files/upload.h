@@ -1,0 +1,61 @@
+/*
+ * Writes a file for the user of a visit: from the body of the request, from
+ * other files, or both.  Nobody sees any of it before the commit, and then all.
+ *
+ * A visit has one upload, and that one step at a time.  A step that fails has
+ * ended it and left nothing behind, and so has the end of the visit before a
+ * commit.  Strings stay as long as the visit; structs are copied.
+ */
+#pragma once
+
+#include "api/files/files.h"
+
+struct upload;
+
+enum upload_how {
+	UPLOAD_REPLACE, /* a file that is there; a directory is -EISDIR */
+	UPLOAD_NEW,     /* -EEXIST: something is there, now or at the commit */
+	UPLOAD_APPEND,  /* -ENOENT: it is not there */
+};
+
+struct upload_options {
+	const char *path; /* the directories that lack above it are made */
+	enum upload_how how;
+	uint32_t mode;        /* the permissions of a new file */
+	enum write_type type; /* 0: as is said of the path */
+	bool own;             /* the path may have the faces' own names */
+};
+
+/* Sets *out before `done` comes. */
+void upload_open(struct visit *v, struct upload **out,
+		 const struct upload_options *o, visit_fn done);
+
+/*
+ * Sees bytes on their way, and picks those of the file from them.  Returns how
+ * many of `len` it has consumed, one at least, and has pointed `bytes` at those
+ * among them that are written, which may be none.  Or a negative code, with
+ * v->err set, by which the step fails.
+ */
+typedef ssize_t (*upload_filter_fn)(struct visit *v, const char *data,
+				    size_t len, schema_bytes *bytes);
+
+/* Adds the body of the request.  `filter` may be NULL. */
+void upload_body(struct upload *u, upload_filter_fn filter, visit_fn done);
+
+/* Adds bytes of a version, of which the caller has checked R_OK.  -ESTALE: it is
+ * no more. */
+void upload_file(struct upload *u, const struct attr *from, uint64_t offset,
+		 uint64_t len, upload_filter_fn filter, visit_fn done);
+
+/*
+ * Ends when the file is as safe as its write type says.  `annotate`, or NULL,
+ * is told the new version before anybody sees it, and returns an extended
+ * attribute that it is to have, or one without a name; not for UPLOAD_APPEND.
+ */
+typedef struct xattr (*upload_annotate_fn)(struct visit *v,
+					   const struct attr *version);
+void upload_commit(struct upload *u, upload_annotate_fn annotate,
+		   visit_fn done);
+
+/* Of the version that was committed. */
+const struct attr *upload_attr(const struct upload *u);

@@ -1,0 +1,11 @@
+noinst_LIBRARIES += libapi.a
+libapi_a_SOURCES =
+libapi_a_SOURCES += %D%/api_main.c
+libapi_a_SOURCES += %D%/files/change.h
+libapi_a_SOURCES += %D%/files/download.h
+libapi_a_SOURCES += %D%/files/files.h
+libapi_a_SOURCES += %D%/files/upload.h
+libapi_a_SOURCES += %D%/visit/api.h
+libapi_a_SOURCES += %D%/visit/users.h
+libapi_a_SOURCES += %D%/visit/visit.c %D%/visit/visit.h
+libapi_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(JANSSON_CFLAGS) $(CRYPTO_CFLAGS) $(GSSAPI_CFLAGS)
