@@ -1,6 +1,6 @@
 /*
- * The process of the faces over HTTP: a child of the supervisor, beside a master
- * or a worker.
+ * The process of the faces over HTTP: a child of the supervisor, beside a
+ * master or a worker.
  *
  * At SIGTERM all connections are reset.  Nothing that was acknowledged depends
  * on this process, so it waits only a moment for unfinished uploads to be
@@ -198,11 +198,14 @@ static void start_faces(struct process *p)
 	struct listener *l;
 
 	/* FACES: each helper sets its own line. */
-	p->listeners[0] = (struct listener){ .face = NULL, .address = c->api_s3 };
+	p->listeners[0] =
+		(struct listener){ .face = NULL, .address = c->api_s3 };
 
-	p->listeners[1] = (struct listener){ .face = NULL, .address = c->api_web };
+	p->listeners[1] =
+		(struct listener){ .face = NULL, .address = c->api_web };
 
-	p->listeners[2] = (struct listener){ .face = NULL, .address = c->api_webhdfs };
+	p->listeners[2] =
+		(struct listener){ .face = NULL, .address = c->api_webhdfs };
 
 	text_add(&ready, " ");
 	for (l = p->listeners; l < p->listeners + ARRAY_SIZE(p->listeners);
@@ -228,8 +231,9 @@ int api_main(const struct role_env *env)
 	p->api.env = env;
 	p->api.loop = loop_uv_new();
 	transport_real_init(p->api.loop);
-	buffer_pool_start(p->api.loop,
-			  memory_budget(env->config->memory_limit, "").mountpoint);
+	buffer_pool_start(
+		p->api.loop,
+		memory_budget(env->config->memory_limit, "").mountpoint);
 	watch_signals(p);
 	start_client(p);
 	start_rpc(p);

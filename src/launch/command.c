@@ -7,8 +7,8 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "launch/role.h"
 #include "base/option.h"
+#include "launch/role.h"
 #include "runtime/config.h"
 #include "runtime/once.h"
 

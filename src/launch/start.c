@@ -61,7 +61,11 @@ static int load(struct start *s, const struct command *c, struct err *err)
 	int rv;
 
 	*s = (struct start){
-		.c = c, .mount = { .fd = -1 }, .api_lock = -1, .memory_fd = -1, .options_fd = -1,
+		.c = c,
+		.mount = { .fd = -1 },
+		.api_lock = -1,
+		.memory_fd = -1,
+		.options_fd = -1,
 	};
 	for (i = 0; i < COMMAND_MAX_ROLES; i++)
 		s->locks[i] = -1;
@@ -487,7 +491,9 @@ static const char *only_role(const struct start *s)
 {
 	const struct command *c = s->c;
 
-	return c->n_roles == 1 && !c->mountpoint && !c->ufs && !wants_api(s) ? c->roles[0] : NULL;
+	return c->n_roles == 1 && !c->mountpoint && !c->ufs && !wants_api(s)
+		       ? c->roles[0]
+		       : NULL;
 }
 
 static int start(struct start *s, start_role_fn run)

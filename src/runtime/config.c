@@ -260,11 +260,13 @@ static int check_reach(const struct config *c, struct err *err)
 /* One address, one use. */
 static int check_twice(const struct config *c, struct err *err)
 {
-	static const int keys[] = { CONFIG_AT_master_listen,
-				    CONFIG_AT_worker_listen,
-				    CONFIG_AT_master_http,
-				    CONFIG_AT_worker_http,
-				    CONFIG_AT_fuse_http, CONFIG_AT_api_s3, CONFIG_AT_api_webhdfs, CONFIG_AT_api_web, CONFIG_AT_api_http };
+	static const int keys[] = {
+		CONFIG_AT_master_listen, CONFIG_AT_worker_listen,
+		CONFIG_AT_master_http,   CONFIG_AT_worker_http,
+		CONFIG_AT_fuse_http,     CONFIG_AT_api_s3,
+		CONFIG_AT_api_webhdfs,   CONFIG_AT_api_web,
+		CONFIG_AT_api_http
+	};
 	const char *text, *port;
 	size_t i, j;
 

@@ -79,10 +79,15 @@
 	K("fuse.passthrough", least, fuse_passthrough, "64K",                  \
 	  "a size in K, M or G, or off",                                       \
 	  "from this size on the kernel reads cached files by itself")         \
-	K("api.s3", door, api_s3, "", "PORT, or HOST:PORT", "where the namespace is served as S3, beside a master or a worker; " "a port alone is one of the loopback address; empty: nowhere") \
-	K("api.webhdfs", door, api_webhdfs, "", "PORT, or HOST:PORT", "the same for WebHDFS and HttpFS") \
-	K("api.web", door, api_web, "", "PORT, or HOST:PORT", "the same for the web UI and its JSON") \
-	K("api.http", door, api_http, "", "PORT, or HOST:PORT", "metrics and health of these three over HTTP; empty: none") \
+	K("api.s3", door, api_s3, "", "PORT, or HOST:PORT",                    \
+	  "where the namespace is served as S3, beside a master or a worker; " \
+	  "a port alone is one of the loopback address; empty: nowhere")       \
+	K("api.webhdfs", door, api_webhdfs, "", "PORT, or HOST:PORT",          \
+	  "the same for WebHDFS and HttpFS")                                   \
+	K("api.web", door, api_web, "", "PORT, or HOST:PORT",                  \
+	  "the same for the web UI and its JSON")                              \
+	K("api.http", door, api_http, "", "PORT, or HOST:PORT",                \
+	  "metrics and health of these three over HTTP; empty: none")          \
 	K("replication.durable", choice, replication_durable, "1",             \
 	  "1, 2, 3, 4, 5",                                                     \
 	  "of masters: on the disks of how many workers a written file lies "  \

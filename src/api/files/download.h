@@ -22,6 +22,7 @@ struct download {
 	visit_fn failed;
 };
 
-/* `d` is copied; `type` stays as long as the visit.  Nothing is read for a HEAD.
+/* `d` is copied; `type` stays as long as the visit.  Nothing is read for a
+ * HEAD.
  */
 void download_start(struct visit *v, const struct download *d);

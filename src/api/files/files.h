@@ -53,11 +53,12 @@ void files_check(struct visit *v, const struct attr *attr, const char *path,
 		 unsigned access, visit_fn done);
 
 /*
- * Up to `limit` entries of a directory, 1,000 at most, in the order of the bytes
- * of their names: those behind the name `after`, which need not be one of them;
- * "": from the first.  The caller has checked R_OK.  A page may be short, but is
- * not empty if there is `more`.  `done` comes later, and `page` is valid during
- * it.  -ECANCELED: the visit is abandoned.
+ * Up to `limit` entries of a directory, 1,000 at most, in the order of the
+ * bytes of their names: those behind the name `after`, which need not be one of
+ * them;
+ * "": from the first.  The caller has checked R_OK.  A page may be short, but
+ * is not empty if there is `more`.  `done` comes later, and `page` is valid
+ * during it.  -ECANCELED: the visit is abandoned.
  */
 typedef void (*files_list_fn)(struct visit *v, int code,
 			      const struct list_reply *page);

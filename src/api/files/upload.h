@@ -42,8 +42,8 @@ typedef ssize_t (*upload_filter_fn)(struct visit *v, const char *data,
 /* Adds the body of the request.  `filter` may be NULL. */
 void upload_body(struct upload *u, upload_filter_fn filter, visit_fn done);
 
-/* Adds bytes of a version, of which the caller has checked R_OK.  -ESTALE: it is
- * no more. */
+/* Adds bytes of a version, of which the caller has checked R_OK.  -ESTALE: it
+ * is no more. */
 void upload_file(struct upload *u, const struct attr *from, uint64_t offset,
 		 uint64_t len, upload_filter_fn filter, visit_fn done);
 

@@ -12,7 +12,7 @@
 
 struct user {
 	const char *name;
-	uint32_t uid, gid; /* uid 0 passes the permissions of all files */
+	uint32_t uid, gid;      /* uid 0 passes the permissions of all files */
 	const uint32_t *groups; /* further ones */
 	size_t n_groups;
 	unsigned rights; /* USER_READ | ... */
