@@ -1,0 +1,98 @@
+"""A client of WebHDFS that hides nothing, and a cluster with that face."""
+
+import collections
+import http.client
+import json
+import urllib.parse
+
+METHODS = {op: method for method, ops in {
+    "PUT": """CREATE MKDIRS CREATESYMLINK RENAME SETREPLICATION SETOWNER
+        SETPERMISSION SETTIMES RENEWDELEGATIONTOKEN CANCELDELEGATIONTOKEN
+        MODIFYACLENTRIES REMOVEACLENTRIES REMOVEDEFAULTACL REMOVEACL SETACL
+        SETXATTR REMOVEXATTR ALLOWSNAPSHOT DISALLOWSNAPSHOT CREATESNAPSHOT
+        RENAMESNAPSHOT SETSTORAGEPOLICY SATISFYSTORAGEPOLICY ENABLEECPOLICY
+        DISABLEECPOLICY SETECPOLICY SETQUOTA SETQUOTABYSTORAGETYPE""",
+    "POST": "APPEND CONCAT TRUNCATE UNSETSTORAGEPOLICY UNSETECPOLICY",
+    "DELETE": "DELETE DELETESNAPSHOT"}.items() for op in ops.split()}
+
+
+class Answer(collections.namedtuple("Answer", "status fields body")):
+    @property
+    def json(self):
+        return json.loads(self.body)
+
+    @property
+    def exception(self):
+        return self.json["RemoteException"]["exception"]
+
+    @property
+    def message(self):
+        return self.json["RemoteException"]["message"]
+
+
+def request(method, url, body=None, fields=None):
+    parts = urllib.parse.urlsplit(url)
+    connection = http.client.HTTPConnection(parts.netloc, timeout=60)
+    try:
+        connection.request(method, parts.path + "?" + parts.query, body,
+                           fields or {})
+        answer = connection.getresponse()
+        return Answer(answer.status, answer.headers, answer.read())
+    finally:
+        connection.close()
+
+
+class WebHdfs:
+    """The server at HOST:PORT as one user sees it; None: no name is given."""
+
+    def __init__(self, address, user="hdfs"):
+        self.address, self.user = address, user
+        self.uri = "webhdfs://" + address
+
+    def as_user(self, user):
+        return WebHdfs(self.address, user)
+
+    def url(self, op, path, **more):
+        """A list gives a parameter several times."""
+        name = {"user.name": self.user} if self.user else {}
+        return "http://%s/webhdfs/v1%s?%s" % (
+            self.address, urllib.parse.quote(path),
+            urllib.parse.urlencode({"op": op, **name, **more}, doseq=True))
+
+    def ask(self, op, path, body=None, follow=True, **more):
+        """The Answer, whatever it is: that of the second step if there is
+        one, which gets the body."""
+        method = METHODS.get(op.upper(), "GET")
+        answer = request(method, self.url(op, path, **more))
+        if follow and answer.status == 307:
+            answer = request(method, answer.fields["Location"], body)
+        return answer
+
+    def call(self, op, path, body=None, **more):
+        """The JSON of a success, or None if it has no body."""
+        answer = self.ask(op, path, body, **more)
+        assert answer.status < 300, answer
+        return answer.json if answer.body else None
+
+    def put(self, path, body, **more):
+        self.call("CREATE", path, body, **more)
+
+    def get(self, path, **more):
+        answer = self.ask("OPEN", path, **more)
+        assert answer.status == 200, answer
+        return answer.body
+
+    def status(self, path):
+        return self.call("GETFILESTATUS", path)["FileStatus"]
+
+    def names(self, path):
+        return [s["pathSuffix"] for s in self.call(
+            "LISTSTATUS", path)["FileStatuses"]["FileStatus"]]
+
+
+def start(cluster, *more, **kw):
+    """Starts a writable cluster over `cluster.storage` with the face; returns
+    that as the user hdfs, who may do everything."""
+    cluster.start_writable("--set", "api.webhdfs=0", *more, **kw)
+    cluster.add_user("hdfs", "--uid", "0", "--rights", "read,write,admin")
+    return WebHdfs(cluster.ready["api.webhdfs"])
