@@ -1,0 +1,63 @@
+/*
+ * The errors of S3: the code that programs go by, and the status that it has.
+ */
+#pragma once
+
+#define S3_ERRORS(E)                              \
+	E(AccessControlListNotSupported, 400)     \
+	E(AccessDenied, 403)                      \
+	E(AuthorizationHeaderMalformed, 400)      \
+	E(AuthorizationQueryParametersError, 400) \
+	E(BadDigest, 400)                         \
+	E(BucketAlreadyExists, 409)               \
+	E(BucketAlreadyOwnedByYou, 409)           \
+	E(BucketNotEmpty, 409)                    \
+	E(ConditionalRequestConflict, 409)        \
+	E(EntityTooLarge, 400)                    \
+	E(EntityTooSmall, 400)                    \
+	E(IncompleteBody, 400)                    \
+	E(InsufficientStorage, 507)               \
+	E(InternalError, 500)                     \
+	E(InvalidAccessKeyId, 403)                \
+	E(InvalidArgument, 400)                   \
+	E(InvalidBucketName, 400)                 \
+	E(InvalidBucketState, 409)                \
+	E(InvalidDigest, 400)                     \
+	E(InvalidPart, 400)                       \
+	E(InvalidPartNumber, 416)                 \
+	E(InvalidPartOrder, 400)                  \
+	E(InvalidRange, 416)                      \
+	E(InvalidRequest, 400)                    \
+	E(InvalidTag, 400)                        \
+	E(KeyTooLongError, 400)                   \
+	E(MalformedXML, 400)                      \
+	E(MaxMessageLengthExceeded, 400)          \
+	E(MetadataTooLarge, 400)                  \
+	E(MethodNotAllowed, 405)                  \
+	E(MissingContentLength, 411)              \
+	E(NoSuchBucket, 404)                      \
+	E(NoSuchKey, 404)                         \
+	E(NoSuchUpload, 404)                      \
+	E(NoSuchVersion, 404)                     \
+	E(NotImplemented, 501)                    \
+	E(PathConflict, 409)                      \
+	E(PreconditionFailed, 412)                \
+	E(RequestTimeTooSkewed, 403)              \
+	E(ServiceUnavailable, 503)                \
+	E(SignatureDoesNotMatch, 403)             \
+	E(XAmzContentSHA256Mismatch, 400)
+
+enum s3_error {
+	S3_NO_ERROR,
+#define S3_ERROR_ENUM(name, status) S3_##name,
+	S3_ERRORS(S3_ERROR_ENUM)
+#undef S3_ERROR_ENUM
+};
+
+const char *s3_error_name(enum s3_error error);
+unsigned s3_error_status(enum s3_error error);
+
+/* What a negative code of the cluster or of api/files is to a client of S3.
+ * PathConflict is ours: a file is where a directory has to be, or the other way
+ * round. */
+enum s3_error s3_error_of(int code);

@@ -1,0 +1,132 @@
+/*
+ * Which operation a request asks for: by its method, by whether it names a
+ * bucket or a key, and by the arguments of its query.
+ *
+ * S3 tells operations apart by arguments, and adds new ones.  A request with
+ * one that its row does not name is therefore never served: PUT ?retention
+ * would replace the object by a piece of XML.
+ */
+#include "api/s3/routes.h"
+
+#include <string.h>
+#include <strings.h>
+
+#define OF_GET                                                            \
+	"partNumber response-cache-control response-content-disposition " \
+	"response-content-encoding response-content-language "            \
+	"response-content-type response-expires"
+#define OF_LIST "prefix delimiter max-keys encoding-type "
+
+#define SETTING(name, argument)                                \
+	{                                                      \
+		name, "GET", S3_BUCKET, s3_get_bucket_setting, \
+			.needs = argument                      \
+	}
+
+/* clang-format off */
+static const struct s3_operation operations[] = {
+	{ "GetObject", "GET", S3_OBJECT, s3_get_object, .takes = OF_GET },
+	{ "HeadObject", "HEAD", S3_OBJECT, s3_get_object, .takes = OF_GET },
+	{ "GetObjectAttributes", "GET", S3_OBJECT, s3_get_object_attributes,
+	  .needs = "attributes" },
+
+	{ "ListObjects", "GET", S3_BUCKET, s3_list_objects,
+	  .takes = OF_LIST "marker" },
+	{ "ListObjectsV2", "GET", S3_BUCKET, s3_list_objects,
+	  .needs = "list-type",
+	  .takes = OF_LIST "continuation-token start-after fetch-owner" },
+	{ "ListObjectVersions", "GET", S3_BUCKET, s3_list_objects,
+	  .needs = "versions",
+	  .takes = OF_LIST "key-marker version-id-marker" },
+
+	{ "ListBuckets", "GET", S3_SERVICE, s3_list_buckets,
+	  .takes = "prefix max-buckets continuation-token bucket-region" },
+	{ "HeadBucket", "HEAD", S3_BUCKET, s3_head_bucket, .needs = NULL },
+	{ "CreateBucket", "PUT", S3_BUCKET, s3_create_bucket, .changes = true,
+	  .makes_bucket = true },
+	{ "DeleteBucket", "DELETE", S3_BUCKET, s3_delete_bucket,
+	  .changes = true },
+	SETTING("GetBucketAccelerateConfiguration", "accelerate"),
+	SETTING("GetBucketCors", "cors"),
+	SETTING("GetBucketEncryption", "encryption"),
+	SETTING("GetBucketLifecycleConfiguration", "lifecycle"),
+	SETTING("GetBucketLocation", "location"),
+	SETTING("GetBucketLogging", "logging"),
+	SETTING("GetBucketNotificationConfiguration", "notification"),
+	SETTING("GetBucketOwnershipControls", "ownershipControls"),
+	SETTING("GetBucketPolicy", "policy"),
+	SETTING("GetBucketPolicyStatus", "policyStatus"),
+	SETTING("GetBucketReplication", "replication"),
+	SETTING("GetBucketRequestPayment", "requestPayment"),
+	SETTING("GetBucketTagging", "tagging"),
+	SETTING("GetBucketVersioning", "versioning"),
+	SETTING("GetBucketWebsite", "website"),
+	SETTING("GetObjectLockConfiguration", "object-lock"),
+	SETTING("GetPublicAccessBlock", "publicAccessBlock"),
+};
+/* clang-format on */
+
+static bool is_among(const char *word, const char *words)
+{
+	const size_t len = strlen(word);
+	size_t n;
+
+	for (; words && *words; words += n + (words[n] == ' ')) {
+		n = strcspn(words, " ");
+		if (n == len && memcmp(words, word, len) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* Those of a presigned URL, the name that some SDKs repeat, and the version,
+ * which face.c looks at. */
+static bool is_for_all(const char *argument)
+{
+	return strncasecmp(argument, "x-amz-", 6) == 0 ||
+	       is_among(argument, "x-id versionId") || !argument[0];
+}
+
+static bool has_all(const struct http_pair *arguments, const char *names)
+{
+	const struct http_pair *p;
+	size_t n;
+
+	for (; names && *names; names += n + (names[n] == ' ')) {
+		n = strcspn(names, " ");
+		for (p = arguments; p->name; p++)
+			if (strncmp(p->name, names, n) == 0 && !p->name[n])
+				break;
+		if (!p->name)
+			return false;
+	}
+	return true;
+}
+
+static bool route_fits(const struct s3_operation *o, const struct s3_visit *s)
+{
+	const struct http_pair *p;
+
+	if (strcmp(o->method, s->v.head.method) != 0 ||
+	    !has_all(s->v.head.arguments, o->needs) ||
+	    (o->field && !s3_header(s, o->field)))
+		return false;
+	for (p = s->v.head.arguments; p->name; p++)
+		if (!is_for_all(p->name) && !is_among(p->name, o->needs) &&
+		    !is_among(p->name, o->takes))
+			return false;
+	return true;
+}
+
+const struct s3_operation *s3_route(const struct s3_visit *s)
+{
+	const enum s3_target target = s->at.key[0]      ? S3_OBJECT
+				      : s->at.bucket[0] ? S3_BUCKET
+							: S3_SERVICE;
+	const struct s3_operation *o;
+
+	for (o = operations; o < operations + ARRAY_SIZE(operations); o++)
+		if (o->target == target && route_fits(o, s))
+			return o;
+	return NULL;
+}

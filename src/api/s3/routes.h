@@ -1,0 +1,23 @@
+/*
+ * The operations of S3, each of which has a row in routes.c.
+ */
+#pragma once
+
+#include "api/s3/s3.h"
+
+/* NULL: there is none for this request. */
+const struct s3_operation *s3_route(const struct s3_visit *s);
+
+/* buckets.c */
+void s3_list_buckets(struct s3_visit *s);
+void s3_head_bucket(struct s3_visit *s);
+void s3_create_bucket(struct s3_visit *s);
+void s3_delete_bucket(struct s3_visit *s);
+void s3_get_bucket_setting(struct s3_visit *s);
+
+/* get.c */
+void s3_get_object(struct s3_visit *s);
+void s3_get_object_attributes(struct s3_visit *s);
+
+/* list.c */
+void s3_list_objects(struct s3_visit *s);
