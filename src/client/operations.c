@@ -632,6 +632,30 @@ struct client_operation client_metrics(void)
 	};
 }
 
+struct client_operation client_log_lines(uint32_t limit)
+{
+	return (struct client_operation){
+		.method = RPC_PROCESS_METHOD(log_lines),
+		.request.log_lines = { .limit = limit },
+	};
+}
+
+struct client_operation client_settings(void)
+{
+	return (struct client_operation){
+		.method = RPC_PROCESS_METHOD(settings),
+		.request.settings = { .all = true },
+	};
+}
+
+struct client_operation client_of_worker(uint32_t worker,
+					 struct client_operation operation)
+{
+	operation.worker = worker;
+	operation.now = true;
+	return operation;
+}
+
 struct client_operation client_log_level(const char *module, const char *level)
 {
 	return (struct client_operation){

@@ -403,6 +403,19 @@ struct client_operation client_metrics(void);
  * NULL, of one module, or of all if that is NULL. */
 struct client_operation client_log_level(const char *module, const char *level);
 
+/* The last `limit` lines of its log, or with 0 all that it has kept: struct
+ * log_lines_reply.  -EACCES without the cluster key. */
+struct client_operation client_log_lines(uint32_t limit);
+
+/* Its configuration: struct settings_reply.  -EACCES without the cluster key.
+ */
+struct client_operation client_settings(void);
+
+/* One of these four, asked of a worker.  It fails after two seconds without an
+ * answer, and at once if the worker is known to be away. */
+struct client_operation client_of_worker(uint32_t worker,
+					 struct client_operation operation);
+
 /*
  * Private from here on.
  */
@@ -441,6 +454,7 @@ struct client_operation {
 		struct leader_request leader;
 		struct list_request list;
 		struct log_level_request log_level;
+		struct log_lines_request log_lines;
 		struct lookup_request lookup;
 		struct metrics_request metrics;
 		struct mount_request mount;
@@ -462,6 +476,7 @@ struct client_operation {
 		struct set_locks_request set_locks;
 		struct set_rule_request set_rule;
 		struct set_xattr_request set_xattr;
+		struct settings_request settings;
 		struct stale_request stale;
 		struct stat_request stat;
 		struct submit_job_request submit_job;

@@ -442,6 +442,7 @@ static int run_role(struct start *s, const char *role, start_role_fn run,
 	int status;
 
 	process_init(role);
+	config_set_in_use(&s->config);
 	status = run(role, &env);
 	free(dir);
 	return status;

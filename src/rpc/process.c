@@ -5,7 +5,9 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/option.h"
 #include "rpc/serving.h"
+#include "runtime/config.h"
 #include "runtime/metrics.h"
 
 #define LOG_MODULE "rpc"
@@ -64,7 +66,61 @@ static void serve_log_level(void *role ATTR_UNUSED, struct rpc_call *call,
 	rpc_reply(call, &reply);
 }
 
+/* Logs name files, and the configuration says where keys lie. */
+static bool may_look(struct rpc_call *call)
+{
+	if (rpc_call_peer(call)->has_key)
+		return true;
+	rpc_fail(call, -EACCES, "the cluster key is needed for that");
+	return false;
+}
+
+static void serve_log_lines(void *role ATTR_UNUSED, struct rpc_call *call,
+			    const void *request)
+{
+	const struct log_lines_request *req = request;
+	struct log_lines_reply reply = { { NULL, 0 } };
+	char *text, *line, *save;
+	schema_str *lines;
+	size_t n = 0;
+
+	if (!may_look(call))
+		return;
+	text = log_last_lines(req->limit);
+	for (line = text; *line; line++)
+		n += *line == '\n';
+	reply.lines.at = lines = mem_array(n + 1, sizeof(*lines));
+	for (line = strtok_r(text, "\n", &save); line;
+	     line = strtok_r(NULL, "\n", &save))
+		lines[reply.lines.n++] = str_of(line);
+	rpc_reply(call, &reply);
+	free(lines);
+	free(text);
+}
+
+static void serve_settings(void *role ATTR_UNUSED, struct rpc_call *call,
+			   const void *request ATTR_UNUSED)
+{
+	const struct config *c = config_in_use();
+	struct key_setting all[CONFIG_N_KEYS];
+	const struct settings_reply reply = { { all, c ? CONFIG_N_KEYS : 0 } };
+	size_t i;
+
+	if (!may_look(call))
+		return;
+	for (i = 0; i < reply.settings.n; i++) {
+		all[i] = (struct key_setting){ str_of(config_docs[i].name),
+					       str_of(c->sources[i].text),
+					       str_of(c->sources[i].where) };
+		if (option_uri_has_secret(all[i].value.ptr, all[i].value.len))
+			all[i].value = str_of("(secret)");
+	}
+	rpc_reply(call, &reply);
+}
+
 const rpc_handler process_handlers[] = {
 	[PROCESS_CALL_metrics - PROCESS_CALLS_FROM] = serve_metrics,
 	[PROCESS_CALL_log_level - PROCESS_CALLS_FROM] = serve_log_level,
+	[PROCESS_CALL_log_lines - PROCESS_CALLS_FROM] = serve_log_lines,
+	[PROCESS_CALL_settings - PROCESS_CALLS_FROM] = serve_settings,
 };

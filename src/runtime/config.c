@@ -338,3 +338,15 @@ void config_close(struct config *c)
 	}
 	*c = (struct config){ 0 };
 }
+
+static const struct config *in_use;
+
+const struct config *config_in_use(void)
+{
+	return in_use;
+}
+
+void config_set_in_use(const struct config *c)
+{
+	in_use = c;
+}

@@ -84,6 +84,11 @@ int config_load(struct config *c, const char *file, const char *const *sets,
 		struct err *err) MUST_CHECK;
 void config_close(struct config *c);
 
+/* The configuration with which this process runs, for who asks it over the
+ * wire; NULL if it has none.  It is set once, before there are threads. */
+const struct config *config_in_use(void);
+void config_set_in_use(const struct config *c);
+
 /* Frees a list and its strings. */
 void config_list_free(config_list list);
 

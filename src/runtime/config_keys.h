@@ -1,6 +1,7 @@
 /*
  * name, kind, field of struct config, default, what is accepted, help.
- * Everything that tells of keys is made from this table.
+ * Everything that tells of keys is made from this table.  Values are shown to
+ * people, so none is a secret: a key names the file that has it.
  */
 #pragma once
 
@@ -88,6 +89,20 @@
 	  "the same for the web UI and its JSON")                              \
 	K("api.http", door, api_http, "", "PORT, or HOST:PORT",                \
 	  "metrics and health of these three over HTTP; empty: none")          \
+	K("audit.level", choice, audit_level, "changes", "none, changes, all", \
+	  "what goes into the audit logs; changes: what is changed or "        \
+	  "refused "                                                           \
+	  "over HTTP, and what administers the cluster; all: also what is "    \
+	  "read "                                                              \
+	  "over HTTP, and each change of the namespace")                       \
+	K("audit.dir", path, audit_dir, "", "a path that starts with /",       \
+	  "where the audit logs of this command lie; empty: audit in the "     \
+	  "state directory")                                                   \
+	K("audit.file-size", block, audit_file_size, "64M",                    \
+	  "1M to 4G, a power of two",                                          \
+	  "an audit log is begun anew before it is larger")                    \
+	K("audit.files", count, audit_files, "8", "auto, or 1 to 1024",        \
+	  "how many full files of each audit log are kept; auto: 8")           \
 	K("replication.durable", choice, replication_durable, "1",             \
 	  "1, 2, 3, 4, 5",                                                     \
 	  "of masters: on the disks of how many workers a written file lies "  \

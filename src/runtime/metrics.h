@@ -15,6 +15,34 @@
 	M(kind, field##_ssd, name, "tier=\"ssd\"", "")         \
 	M(kind, field##_hdd, name, "tier=\"hdd\"", "")
 
+/* Rows for each face over HTTP; `ROWS` makes those of one. */
+#define METRIC_FACES(M, ROWS, help) \
+	ROWS(M, s3, help)           \
+	ROWS(M, web, "")            \
+	ROWS(M, webhdfs, "")
+#define METRIC_OF_FACE(M, kind, field, name, face, labels, help) \
+	M(kind, field##_##face, name, "face=\"" #face "\"" labels, help)
+#define METRIC_ANSWER(M, face, status, help)                                   \
+	METRIC_OF_FACE(M, COUNTER, api_##status, "acached_api_requests_total", \
+		       face, ",status=\"" #status "\"", help)
+#define METRIC_ANSWERS(M, face, help)     \
+	METRIC_ANSWER(M, face, 2xx, help) \
+	METRIC_ANSWER(M, face, 3xx, "")   \
+	METRIC_ANSWER(M, face, 4xx, "")   \
+	METRIC_ANSWER(M, face, 5xx, "")   \
+	METRIC_ANSWER(M, face, none, "")
+#define METRIC_REFUSALS(M, face, help)                                         \
+	METRIC_OF_FACE(M, COUNTER, api_refusals, "acached_api_refusals_total", \
+		       face, "", help)
+#define METRIC_BODIES(M, face, help)                                         \
+	METRIC_OF_FACE(M, COUNTER, api_in, "acached_api_bytes_total", face,  \
+		       ",direction=\"in\"", help)                            \
+	METRIC_OF_FACE(M, COUNTER, api_out, "acached_api_bytes_total", face, \
+		       ",direction=\"out\"", "")
+#define METRIC_DURATIONS(M, face, help)                                     \
+	METRIC_OF_FACE(M, HISTOGRAM, api_us, "acached_api_request_seconds", \
+		       face, "", help)
+
 /* kind, field, name, labels (or ""), help.  Rows of one name stand together. */
 #define METRICS(M)                                                             \
 	M(COUNTER, opens_local, "acached_opens_total", "mode=\"local\"",       \
@@ -39,6 +67,17 @@
 	  "")                                                                  \
 	M(COUNTER, ufs_error, "acached_ufs_requests_total",                    \
 	  "status=\"error\"", "")                                              \
+	M(COUNTER, ufs_get, "acached_ufs_calls_total", "kind=\"get\"",         \
+	  "the same by the kinds that storages price; a copy is a put or a "   \
+	  "post")                                                              \
+	M(COUNTER, ufs_head, "acached_ufs_calls_total", "kind=\"head\"", "")   \
+	M(COUNTER, ufs_list, "acached_ufs_calls_total", "kind=\"list\"", "")   \
+	M(COUNTER, ufs_put, "acached_ufs_calls_total", "kind=\"put\"", "")     \
+	M(COUNTER, ufs_post, "acached_ufs_calls_total", "kind=\"post\"", "")   \
+	M(COUNTER, ufs_delete, "acached_ufs_calls_total", "kind=\"delete\"",   \
+	  "")                                                                  \
+	M(COUNTER, ufs_written, "acached_ufs_written_bytes_total", "",         \
+	  "bytes sent to under-storage")                                       \
 	M(COUNTER, ufs_bytes, "acached_ufs_read_bytes_total", "",              \
 	  "bytes received from under-storage")                                 \
 	M(COUNTER, ufs_retries, "acached_ufs_retries_total", "",               \
@@ -198,6 +237,21 @@
 	  "result=\"failed\"", "")                                             \
 	M(HISTOGRAM, fill_us, "acached_fill_seconds", "",                      \
 	  "from a miss to its bytes")                                          \
+	METRIC_FACES(M, METRIC_ANSWERS,                                        \
+		     "requests to the faces over HTTP by status; none: the "   \
+		     "client left before the whole answer")                    \
+	METRIC_FACES(M, METRIC_REFUSALS,                                       \
+		     "those that were refused with 401 or 403")                \
+	METRIC_FACES(M, METRIC_BODIES,                                         \
+		     "bytes of the bodies of requests and of answers")         \
+	METRIC_FACES(M, METRIC_DURATIONS,                                      \
+		     "from the head of a request to the end of its answer")    \
+	M(COUNTER, audit_written, "acached_audit_lines_total",                 \
+	  "result=\"written\"",                                                \
+	  "lines for the audit log; lost: its disk was full, broken or too "   \
+	  "slow")                                                              \
+	M(COUNTER, audit_lost, "acached_audit_lines_total", "result=\"lost\"", \
+	  "")                                                                  \
 	M(COUNTER, upcalls_lookup, "acached_fuse_upcalls_total",               \
 	  "kind=\"lookup\"", "requests of the kernel by kind")                 \
 	M(COUNTER, upcalls_getattr, "acached_fuse_upcalls_total",              \

@@ -34,6 +34,7 @@ void gcs_op_address(struct gcs_op *op, bool listing, const char *query)
 	struct text *url = &op->http.url;
 
 	op->listing = listing;
+	op->http.call.describes = !listing;
 	text_clear(url);
 	text_addf(url, "%s/storage/v1/b/%s/o", c->endpoint, c->bucket);
 	if (!listing) {

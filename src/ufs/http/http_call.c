@@ -202,6 +202,22 @@ void http_call_add_conditions(struct http_call *c)
 }
 
 static bool on_body(struct http_req *r, const void *data, size_t len);
+static enum metric priced_kind(const struct http_call *c)
+{
+	const char *method = c->req.method;
+
+	if (strcmp(method, "HEAD") == 0)
+		return METRIC_ufs_head;
+	if (strcmp(method, "GET") == 0)
+		return c->listing && !c->describes ? METRIC_ufs_list
+						   : METRIC_ufs_get;
+	if (strcmp(method, "PROPFIND") == 0)
+		return METRIC_ufs_list;
+	if (strcmp(method, "DELETE") == 0)
+		return METRIC_ufs_delete;
+	return strcmp(method, "POST") == 0 ? METRIC_ufs_post : METRIC_ufs_put;
+}
+
 static void on_done(struct http_req *r, int rv);
 
 void http_call_send(struct http_call *c)
@@ -420,6 +436,8 @@ static void on_done(struct http_req *r, int rv)
 
 	c->sent = false;
 	count_status(c->refused || !rv ? r->answer.status : 0);
+	metric_add(priced_kind(c), 1);
+	metric_add(METRIC_ufs_written, r->uploaded);
 	metric_add(METRIC_ufs_bytes, c->received);
 	if (r->uploaded) /* However long that took, it was no silence. */
 		c->since_ms = loop_now_ms(c->storage->loop);

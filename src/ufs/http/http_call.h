@@ -96,7 +96,9 @@ struct http_call {
 	 * length, and how long it takes says nothing of how busy the storage
 	 * is. */
 	bool listing;
-	bool unsized; /* It may come without a length, but is no listing. */
+	bool describes; /* That listing is of one object, and priced as a GET.
+			 */
+	bool unsized;   /* It may come without a length, but is no listing. */
 	unsigned max_attempts; /* 0: as the storage says, and never more */
 	/* Bytes of a good answer, the first of which is that at `from` +
 	 * `received`, what this attempt had before.  After a break those of a
