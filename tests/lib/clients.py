@@ -1,0 +1,130 @@
+"""Real clients of the faces that Debian lacks, each in a Python of its own.
+
+    with Client("boto3", env={"AWS_ACCESS_KEY_ID": key, ...}) as c:
+        names = c.run('''
+            import boto3
+            s3 = boto3.client("s3", endpoint_url=url)
+            result = [b["Name"] for b in s3.list_buckets()["Buckets"]]
+        ''', url=url)
+
+A script gets its arguments as variables and sets `result`; both travel as JSON.
+Variables stay for the next script, so a client starts once.  The clients are
+boto3, duckdb, hadoop_tools, pyarrow, pyspark and s3torch, which
+contrib/install-deps --test fetches; a test is skipped without its client.
+"""
+
+import glob
+import json
+import os
+import select
+import signal
+import subprocess
+import sys
+import tempfile
+import textwrap
+
+import pytest
+from rgw import clean_env
+from s3proxy import die_with_parent
+from storages import SERVERS
+
+# What scripts print goes to the log, with what their libraries print.
+SERVE = """
+import json, os, sys, traceback
+answers = os.fdopen(os.dup(1), "w")
+os.dup2(2, 1)
+names = sys.modules["__main__"].__dict__
+for line in sys.stdin:
+    script, variables = json.loads(line)
+    names.update(variables, result=None)
+    try:
+        exec(script, names)
+        answer = json.dumps([None, names["result"]], default=str)
+    except Exception:
+        answer = json.dumps([traceback.format_exc(), None])
+    print(answer, file=answers, flush=True)
+"""
+
+# The scripts of "duckdb" find a connection `db` with httpfs loaded.
+DUCKDB = """
+import duckdb
+db = duckdb.connect(config={"autoinstall_known_extensions": False,
+                            "allow_unsigned_extensions": True})
+db.load_extension(httpfs)
+"""
+
+
+class ScriptFailed(AssertionError):
+    """Its text is the script's traceback."""
+
+
+def home(name):
+    return os.path.join(SERVERS, name)
+
+
+def skip_without(*names):
+    for name in names:
+        if not os.path.exists(os.path.join(home(name), "versions")):
+            pytest.skip("no %s (contrib/install-deps --test)" % name)
+
+
+class Client:
+    """`names` may be several, but for duckdb.  `host`: one of hosts.py."""
+
+    def __init__(self, *names, env=None, host=None):
+        skip_without(*names)
+        duckdb = names == ("duckdb",)
+        argv = [home("duckdb/env/bin/python") if duckdb else sys.executable,
+                "-c", SERVE]
+        self.dir = tempfile.TemporaryDirectory(prefix="acached-client-")
+        self.log = os.path.join(self.dir.name, "log")
+        plain = {k: v for k, v in clean_env().items()
+                 if not k.lower().endswith("_proxy")}
+        with open(self.log, "wb") as log:
+            self.process = subprocess.Popen(
+                host.argv(argv) if host else argv, cwd=self.dir.name,
+                stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log,
+                env={**plain, "HOME": self.dir.name, "TMPDIR": self.dir.name,
+                     "PYTHONPATH": ":".join(map(home, names)),
+                     "AWS_EC2_METADATA_DISABLED": "true",
+                     "AWS_DEFAULT_REGION": "us-east-1", **(env or {})},
+                text=True, preexec_fn=die_with_parent, start_new_session=True)
+        if duckdb:
+            self.run(DUCKDB, httpfs=glob.glob(home(
+                "duckdb/env/duckdb/extensions/*/*/httpfs.duckdb_extension"))[0])
+
+    def run(self, script, seconds=120, **variables):
+        print(json.dumps([textwrap.dedent(script), variables], default=str),
+              file=self.process.stdin, flush=True)
+        answered = select.select([self.process.stdout], [], [], seconds)[0]
+        line = answered and self.process.stdout.readline()
+        if not line:
+            self.kill()
+            raise AssertionError("no answer within %g s:\n%s" % (
+                seconds, self.tail()))
+        failure, result = json.loads(line)
+        if failure:
+            raise ScriptFailed(failure)
+        return result
+
+    def tail(self):
+        with open(self.log, errors="replace") as f:
+            return f.read()[-4000:]
+
+    def kill(self):
+        """With all that it has started."""
+        if self.process.returncode is None:
+            os.killpg(self.process.pid, signal.SIGKILL)
+            self.process.wait()
+
+    def close(self):
+        self.kill()
+        self.process.stdin.close()
+        self.process.stdout.close()
+        self.dir.cleanup()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.close()
