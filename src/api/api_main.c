@@ -78,7 +78,7 @@ static void on_look(struct timer *t)
 {
 	struct api *api = &process.api;
 
-	if (api->visits > 0)
+	if (api->visits > 0 || api->uploads > 0)
 		loop_timer_start(api->loop, t, STOP_LOOK_MS, on_look);
 	else
 		writers_finish(api->client, on_left, api);

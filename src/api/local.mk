@@ -1,10 +1,13 @@
 noinst_LIBRARIES += libapi.a
 libapi_a_SOURCES =
 libapi_a_SOURCES += %D%/api_main.c
-libapi_a_SOURCES += %D%/files/change.h
+libapi_a_SOURCES += %D%/files/change.c %D%/files/change.h
 libapi_a_SOURCES += %D%/files/download.h
 libapi_a_SOURCES += %D%/files/files.h
-libapi_a_SOURCES += %D%/files/upload.h
+libapi_a_SOURCES += %D%/files/owner.c %D%/files/owner.h
+libapi_a_SOURCES += %D%/files/subtree.c %D%/files/subtree.h
+libapi_a_SOURCES += %D%/files/upload.c %D%/files/upload.h
+libapi_a_SOURCES += %D%/files/upload_feed.c %D%/files/uploading.h
 libapi_a_SOURCES += %D%/s3/conditions.h
 libapi_a_SOURCES += %D%/s3/errors.h
 libapi_a_SOURCES += %D%/s3/meta.h

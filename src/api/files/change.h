@@ -3,7 +3,7 @@
  * errors of the file system's calls of the same names.  -EROFS: the storage
  * takes no writes.  -EACCES and -EPERM come with v->denial.
  *
- * Where the write type waits for the storage, so do these.  One at a time for a
+ * The namespace changes at once, and the storage follows.  One at a time for a
  * visit.  Strings stay as long as the visit; structs are copied.
  */
 #pragma once

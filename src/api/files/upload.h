@@ -12,6 +12,9 @@
 
 struct upload;
 
+/* Of one process, each with up to 5 MiB of memory; one more is -EAGAIN. */
+#define UPLOADS_MAX 512
+
 enum upload_how {
 	UPLOAD_REPLACE, /* a file that is there; a directory is -EISDIR */
 	UPLOAD_NEW,     /* -EEXIST: something is there, now or at the commit */
@@ -19,7 +22,7 @@ enum upload_how {
 };
 
 struct upload_options {
-	const char *path; /* the directories that lack above it are made */
+	const char *path; /* the commit makes the directories that lack */
 	enum upload_how how;
 	uint32_t mode;        /* the permissions of a new file */
 	enum write_type type; /* 0: as is said of the path */
@@ -46,6 +49,9 @@ void upload_body(struct upload *u, upload_filter_fn filter, visit_fn done);
  * is no more. */
 void upload_file(struct upload *u, const struct attr *from, uint64_t offset,
 		 uint64_t len, upload_filter_fn filter, visit_fn done);
+
+/* Cuts the file, or lengthens it by zeros; before any bytes are added. */
+void upload_resize(struct upload *u, uint64_t length, visit_fn done);
 
 /*
  * Ends when the file is as safe as its write type says.  `annotate`, or NULL,

@@ -21,6 +21,7 @@ struct api {
 	struct workpool *pool; /* for what blocks: disks, the system's names */
 	struct users *users;   /* api/visit/users.h */
 	struct files *files;   /* api/files/files.h */
+	unsigned uploads;      /* that are not cleared away */
 	unsigned visits;       /* that have not ended */
 };
 

@@ -17,6 +17,7 @@
 
 struct owned {
 	struct owned *next;
+	void (*drop)(void *memory);
 	void *memory;
 };
 
@@ -30,7 +31,7 @@ static void visit_free(struct visit *v)
 		v->kind->close(v);
 	while ((o = v->owned)) {
 		v->owned = o->next;
-		free(o->memory);
+		o->drop(o->memory);
 		free(o);
 	}
 	http_head_close(&v->head);
@@ -55,12 +56,17 @@ void visit_release(struct visit *v)
 		loop_post(v->api->loop, &v->end, on_end);
 }
 
-void *visit_own(struct visit *v, void *memory)
+void visit_defer(struct visit *v, void (*drop)(void *memory), void *memory)
 {
 	struct owned *o = mem_alloc(sizeof(*o));
 
-	*o = (struct owned){ v->owned, memory };
+	*o = (struct owned){ v->owned, drop, memory };
 	v->owned = o;
+}
+
+void *visit_own(struct visit *v, void *memory)
+{
+	visit_defer(v, free, memory);
 	return memory;
 }
 

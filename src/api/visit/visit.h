@@ -69,6 +69,11 @@ struct visit {
 	struct err err;       /* of what has failed last */
 	struct denial denial; /* with -EACCES and -EPERM of api/files */
 
+	/* What api/files is doing for it; or NULL. */
+	struct changing *change;
+	struct subtree *subtree;
+	struct upload *upload;
+
 	/* private */
 	const struct visit_kind *kind;
 	struct http_exchange *ex;
@@ -94,6 +99,8 @@ void visit_release(struct visit *v);
 
 /* `memory` is freed with the visit.  Returns it. */
 void *visit_own(struct visit *v, void *memory);
+/* The same by another function than free(). */
+void visit_defer(struct visit *v, void (*drop)(void *memory), void *memory);
 #define visit_printf(v, ...) ((char *)visit_own(v, mem_printf(__VA_ARGS__)))
 
 /* The first header field of that name, in any case; the first argument of the

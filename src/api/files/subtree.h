@@ -1,0 +1,12 @@
+/*
+ * Whether a user may remove all that lies below a directory, as rm -r could:
+ * asked before, so that either all of it goes or nothing.
+ */
+#pragma once
+
+#include "api/files/files.h"
+
+/* Lists the whole subtree, unless the user has uid 0.  One at a time for a
+ * visit. */
+void subtree_check_removal(struct visit *v, const struct found *top,
+			   visit_fn done);

@@ -1,0 +1,269 @@
+/*
+ * The bytes of an upload pass its filter and are gathered, so that the writer
+ * gets few and large edits.  While the writer has no room and the buffer is
+ * full nothing is taken, and the client or the reading waits.
+ *
+ * Whatever ends a step, it does so in feed_go_on(), and only when the writer
+ * has answered.
+ */
+#include "api/files/uploading.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+	GATHERED = 256 << 10,
+	READ = 1 << 20, /* of a file at a time */
+};
+
+enum feed_step {
+	FEED_IDLE,
+	FEED_BODY,
+	FEED_FILE,
+	FEED_LAST, /* nothing more comes in this step */
+};
+
+struct feed {
+	struct upload *upload;
+	enum feed_step step;
+	int failure;
+	upload_filter_fn filter;
+	void (*flushed)(struct upload *u); /* ends the step instead; or NULL */
+
+	char *gathered;
+	size_t n_gathered;
+	bool writing; /* upload->op is under way */
+	bool inside;  /* writer_run() */
+
+	struct visit_sink sink;
+
+	/* read.buf has `n_read` bytes, of which `n_fed` are fed. */
+	struct client_read read;
+	size_t n_read, n_fed;
+	uint64_t left; /* to be read */
+	bool reading;
+};
+
+static void feed_go_on(struct feed *f);
+
+static void on_written(struct writer_op *op, ssize_t result)
+{
+	struct upload *u = container_of(op, struct upload, op);
+	struct feed *f = u->feed;
+
+	f->writing = false;
+	if (result < 0 && !f->failure) {
+		f->failure = (int)result;
+		u->visit->err = op->err;
+	}
+	if (!f->inside)
+		feed_go_on(f);
+}
+
+static void feed_write(struct feed *f, struct writer_op op)
+{
+	struct upload *u = f->upload;
+
+	u->op = op;
+	u->op.done = on_written;
+	f->writing = f->inside = true;
+	writer_run(u->writer, &u->op);
+	f->inside = false;
+}
+
+static void write_gathered(struct feed *f)
+{
+	const struct upload *u = f->upload;
+	const struct writer_op op = {
+		.verb = u->o.how == UPLOAD_APPEND ? WRITER_APPEND
+						  : WRITER_WRITE,
+		.offset = writer_length(u->writer),
+		.len = f->n_gathered,
+		.buf = f->gathered,
+	};
+
+	f->n_gathered = 0;
+	feed_write(f, op);
+}
+
+/* Returns how many it has taken: fewer if it has failed, or has to wait. */
+static size_t feed_take(struct feed *f, const char *data, size_t len)
+{
+	size_t taken = 0, room;
+	schema_bytes bytes;
+	ssize_t n;
+
+	while (taken < len && !f->failure) {
+		room = GATHERED - f->n_gathered;
+		if (room == 0 && f->writing)
+			break;
+		if (room == 0) {
+			write_gathered(f);
+			continue;
+		}
+		bytes = (schema_bytes){ data + taken, len - taken < room
+							      ? len - taken
+							      : room };
+		n = (ssize_t)bytes.len;
+		if (f->filter) {
+			bytes.len = 0;
+			n = f->filter(f->upload->visit, data + taken, (size_t)n,
+				      &bytes);
+		}
+		if (n < 0) {
+			f->failure = (int)n;
+			break;
+		}
+		if (bytes.len)
+			memcpy(f->gathered + f->n_gathered, bytes.ptr,
+			       bytes.len);
+		f->n_gathered += bytes.len;
+		taken += (size_t)n;
+	}
+	return taken;
+}
+
+static void on_read(struct client_read *read, ssize_t n)
+{
+	struct feed *f = container_of(read, struct feed, read);
+	struct visit *v = f->upload->visit;
+
+	f->reading = false;
+	if (n < 0 && !f->failure) {
+		v->err = read->err;
+		f->failure = n == ERR_CHANGED ? -ESTALE : (int)n;
+	} else if ((size_t)n != read->len && !f->failure) {
+		f->failure = err_set(&v->err, -EIO,
+				     "the source ends before its length");
+	} else if (n > 0) {
+		f->n_read = (size_t)n;
+		f->n_fed = 0;
+		f->left -= (size_t)n;
+		read->offset += (size_t)n;
+	}
+	feed_go_on(f);
+}
+
+static void feed_from_file(struct feed *f)
+{
+	struct visit *v = f->upload->visit;
+
+	f->n_fed += feed_take(f, (char *)f->read.buf + f->n_fed,
+			      f->n_read - f->n_fed);
+	if (f->failure || f->n_fed < f->n_read)
+		return;
+	if (f->left == 0) {
+		f->step = FEED_LAST;
+	} else if (visit_is_abandoned(v)) {
+		f->failure =
+			err_set(&v->err, -ECANCELED, "the client has gone");
+	} else {
+		f->reading = true;
+		f->read.len = f->left < READ ? (size_t)f->left : READ;
+		client_read(v->api->client, &f->read, on_read);
+	}
+}
+
+static void feed_go_on(struct feed *f)
+{
+	void (*const flushed)(struct upload * u) = f->flushed;
+
+	if (f->step == FEED_BODY && !f->failure)
+		visit_more(f->upload->visit);
+	if (f->step == FEED_FILE && !f->failure && !f->reading)
+		feed_from_file(f);
+	if (flushed && !f->failure && !f->writing && f->n_gathered)
+		write_gathered(f);
+	if (f->step == FEED_IDLE || f->writing || f->reading ||
+	    (f->step != FEED_LAST && !f->failure))
+		return;
+	f->step = FEED_IDLE;
+	f->flushed = NULL;
+	if (flushed && !f->failure)
+		flushed(f->upload);
+	else
+		upload_step_end(f->upload, f->failure);
+}
+
+static struct feed *feed_begin(struct upload *u, enum feed_step step,
+			       upload_filter_fn filter)
+{
+	struct visit *v = u->visit;
+
+	if (!u->feed) {
+		u->feed = visit_own(v, mem_alloc(sizeof(*u->feed)));
+		u->feed->upload = u;
+		u->feed->gathered = visit_own(v, mem_resize(NULL, GATHERED, 1));
+	}
+	u->feed->step = step;
+	u->feed->filter = filter;
+	return u->feed;
+}
+
+static size_t body_take(struct visit_sink *sink, const char *data, size_t len)
+{
+	struct feed *f = container_of(sink, struct feed, sink);
+	const size_t taken = feed_take(f, data, len);
+
+	if (f->failure)
+		feed_go_on(f);
+	return taken;
+}
+
+static void body_ended(struct visit_sink *sink, int code)
+{
+	struct feed *f = container_of(sink, struct feed, sink);
+
+	if (f->failure)
+		return;
+	f->failure = code;
+	f->step = FEED_LAST;
+	feed_go_on(f);
+}
+
+void upload_body(struct upload *u, upload_filter_fn filter, visit_fn done)
+{
+	struct feed *f = feed_begin(u, FEED_BODY, filter);
+
+	upload_step_begin(u, done);
+	f->sink = (struct visit_sink){ body_take, body_ended };
+	visit_receive(u->visit, &f->sink);
+}
+
+void upload_file(struct upload *u, const struct attr *from, uint64_t offset,
+		 uint64_t len, upload_filter_fn filter, visit_fn done)
+{
+	struct feed *f = feed_begin(u, FEED_FILE, filter);
+	void *buf = f->read.buf;
+
+	upload_step_begin(u, done);
+	f->read = (struct client_read){
+		.id = from->id,
+		.length = from->length,
+		.offset = offset,
+		.buf = buf ? buf
+			   : visit_own(u->visit, mem_resize(NULL, READ, 1)),
+	};
+	f->n_read = f->n_fed = 0;
+	f->left = len;
+	feed_go_on(f);
+}
+
+void upload_resize(struct upload *u, uint64_t length, visit_fn done)
+{
+	struct feed *f = feed_begin(u, FEED_LAST, NULL);
+
+	upload_step_begin(u, done);
+	feed_write(f, (struct writer_op){ .verb = WRITER_RESIZE,
+					  .offset = length });
+	feed_go_on(f);
+}
+
+void upload_flush(struct upload *u, void (*next)(struct upload *u))
+{
+	struct feed *f = feed_begin(u, FEED_LAST, NULL);
+
+	f->flushed = next;
+	feed_go_on(f);
+}
