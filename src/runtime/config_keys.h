@@ -83,6 +83,10 @@
 	K("api.s3", door, api_s3, "", "PORT, or HOST:PORT",                    \
 	  "where the namespace is served as S3, beside a master or a worker; " \
 	  "a port alone is one of the loopback address; empty: nowhere")       \
+	K("api.upload-expiry", duration, api_upload_expiry, "24h",             \
+	  "a time such as 500ms, 5s, 2m, 1h or 7d",                            \
+	  "a multipart upload of S3 that has got no part for so long is "      \
+	  "aborted; 0: never")                                                 \
 	K("api.webhdfs", door, api_webhdfs, "", "PORT, or HOST:PORT",          \
 	  "the same for WebHDFS and HttpFS")                                   \
 	K("api.web", door, api_web, "", "PORT, or HOST:PORT",                  \
