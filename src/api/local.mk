@@ -17,4 +17,5 @@ libapi_a_SOURCES += %D%/visit/api.h
 libapi_a_SOURCES += %D%/visit/users.h
 libapi_a_SOURCES += %D%/visit/visit.c %D%/visit/visit.h
 libapi_a_SOURCES += %D%/webhdfs/webhdfs.h
+libapi_a_SOURCES += %D%/webhdfs/auth.h
 libapi_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(JANSSON_CFLAGS) $(CRYPTO_CFLAGS) $(GSSAPI_CFLAGS)

@@ -1,0 +1,50 @@
+/*
+ * Who asks by WebHDFS: a name that is believed, a name with its secret,
+ * Kerberos, or a delegation token.  api.webhdfs-auth says which of these count.
+ *
+ * Besides the codes of the cluster, such as -ETIMEDOUT, these come:
+ *
+ *   -ENOKEY, -EKEYREJECTED  it is not said who asks, or not believed: 401,
+ *                           SecurityException.  WWW-Authenticate has been added
+ *                           to the answer.
+ *   -EKEYEXPIRED            a token is wrong, cancelled or too old: 403,
+ *                           InvalidToken, of org.apache.hadoop.security.token.
+ *                           SecretManager$InvalidToken
+ *   -EACCES                 the user may not act for another, or not do that
+ *                           to a token: 403, AccessControlException; v->denial
+ *                           is not set
+ *   -EINVAL                 an argument is missing or malformed: 400,
+ *                           IllegalArgumentException
+ */
+#pragma once
+
+#include "api/visit/visit.h"
+
+struct webhdfs_auth;
+
+/* For a face that listens at `address`, HOST:PORT; it lasts as long as the
+ * process.  NULL: `err` says what is wrong. */
+struct webhdfs_auth *webhdfs_auth_new(struct api *api, const char *address,
+				      struct err *err);
+
+/* Sets v->claimed and v->user, which with `doas` is the user that is acted for.
+ * It may add fields to the answer. */
+void webhdfs_admit(struct webhdfs_auth *auth, struct visit *v, visit_fn done);
+
+/*
+ * For the Location of a redirect: "delegation=...", encoded, with which every
+ * api process of the cluster admits any number of requests as v->user, for
+ * hours.  It stands in place of user.name, doas and delegation, costs no call,
+ * and stays for as long as the visit lives.
+ */
+const char *webhdfs_pass(struct webhdfs_auth *auth, struct visit *v);
+
+/* GETDELEGATIONTOKEN, RENEWDELEGATIONTOKEN and CANCELDELEGATIONTOKEN of a visit
+ * that was admitted.  Each reads its arguments and answers, or calls `failed`,
+ * which is to answer. */
+void webhdfs_get_token(struct webhdfs_auth *auth, struct visit *v,
+		       visit_fn failed);
+void webhdfs_renew_token(struct webhdfs_auth *auth, struct visit *v,
+			 visit_fn failed);
+void webhdfs_cancel_token(struct webhdfs_auth *auth, struct visit *v,
+			  visit_fn failed);
