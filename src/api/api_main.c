@@ -14,6 +14,7 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
+#include "api/files/files.h"
 #include "api/visit/api.h"
 #include "base/mem.h"
 #include "client/writer.h"
@@ -54,6 +55,7 @@ static struct process {
 	struct rpc_server *rpc; /* what every process answers, nothing else */
 	struct watch *signals;
 	struct timer look, limit; /* while it stops */
+	unsigned leaving;         /* parts that have not stopped yet */
 } process;
 
 static void fail(const char *what, const struct err *err)
@@ -64,14 +66,16 @@ static void fail(const char *what, const struct err *err)
 
 /* ---- the end ---- */
 
+/* The leases end, and beside that the requests and then the writers. */
 static void on_left(void *api ATTR_UNUSED)
 {
-	_exit(EXIT_SUCCESS);
+	if (--process.leaving == 0)
+		_exit(EXIT_SUCCESS);
 }
 
 static void on_limit(struct timer *t ATTR_UNUSED)
 {
-	on_left(&process.api);
+	_exit(EXIT_SUCCESS);
 }
 
 static void on_look(struct timer *t)
@@ -98,6 +102,8 @@ static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 		if (p->listeners[i].http)
 			http_stop(p->listeners[i].http);
 	loop_timer_start(p->api.loop, &p->limit, STOP_MS, on_limit);
+	p->leaving = 2;
+	files_stop(p->api.files, on_left);
 	on_look(&p->look);
 }
 
@@ -236,6 +242,7 @@ int api_main(const struct role_env *env)
 		memory_budget(env->config->memory_limit, "").mountpoint);
 	watch_signals(p);
 	start_client(p);
+	p->api.files = files_new(&p->api);
 	start_rpc(p);
 	start_faces(p);
 	loop_uv_run(p->api.loop);

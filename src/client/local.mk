@@ -1,5 +1,6 @@
 noinst_LIBRARIES += libclient.a
 libclient_a_SOURCES = \
+	%D%/access.c %D%/access.h \
 	%D%/ahead.c \
 	%D%/client.c %D%/client.h \
 	%D%/draft.c %D%/draft.h \
@@ -8,6 +9,7 @@ libclient_a_SOURCES = \
 	%D%/internal.h \
 	%D%/leases.c %D%/leases.h \
 	%D%/merge.c %D%/merge.h \
+	%D%/names.c %D%/names.h \
 	%D%/open_drafts.c \
 	%D%/locks.c %D%/locks.h \
 	%D%/operations.c %D%/operations.h \

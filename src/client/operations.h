@@ -74,7 +74,8 @@ struct client_list {
 	const char *path;
 	uint64_t after; /* the id of the entry before; 0: from the first */
 	/* The name that it had, by which the place is found even if it was
-	 * renamed; NULL: not known. */
+	 * renamed; NULL: not known.  With an `after` of 0 a listing begins
+	 * behind this name, which need not be there. */
 	const char *after_name;
 	uint32_t limit; /* entries of a page; 0: 1,000, which is the most */
 	enum client_entries entries;

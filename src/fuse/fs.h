@@ -21,9 +21,9 @@
 
 #include "base/map.h"
 #include "client/client.h"
+#include "client/names.h"
 #include "fuse/control.h"
 #include "fuse/loops.h"
-#include "fuse/names.h"
 #include "fuse/nodes.h"
 #include "fuse/nowait.h"
 #include "fuse/open_files.h"

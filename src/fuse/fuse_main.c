@@ -17,9 +17,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define XXH_INLINE_ALL
-#include <xxhash.h>
-
 #include "base/mem.h"
 #include "client/operations.h"
 #include "fuse/dataset.h"
@@ -358,34 +355,6 @@ static void on_no_master(struct timer *t)
 	start_session(s);
 }
 
-/* The role's directory is locked, so no other process under this kernel gets
- * the same number.  The next one of this mountpoint does, and no change waits
- * for the lease of a process that was killed. */
-static uint64_t lease_session(const struct role_env *env)
-{
-	struct {
-		char boot[40];
-		char host[256]; /* machines cloned while they ran share a boot
-				 */
-		uint64_t device, inode;
-	} of = { 0 };
-	const int fd =
-		open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC);
-	struct stat st;
-
-	if (fd >= 0 && read(fd, of.boot, sizeof(of.boot)) > 0 &&
-	    gethostname(of.host, sizeof(of.host)) == 0 &&
-	    stat(env->dir, &st) == 0) {
-		of.device = st.st_dev;
-		of.inode = st.st_ino;
-	} else {
-		secret_random(&of, sizeof(of));
-	}
-	if (fd >= 0)
-		close(fd);
-	return XXH3_64bits(&of, sizeof(of)) | 1;
-}
-
 int fuse_main(const struct role_env *env)
 {
 	const unsigned loops = env->config->fuse_loops;
@@ -411,7 +380,7 @@ int fuse_main(const struct role_env *env)
 			   .always = loops > 0 },
 		.memory = env->memory_fd,
 		.device = env->fuse_fd,
-		.lease_session = lease_session(env),
+		.lease_session = role_lease_session(env),
 		.successor = env->starts > 0,
 		.mountpoint = env->mountpoint,
 		.writable = env->writable,

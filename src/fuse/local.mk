@@ -18,7 +18,6 @@ libfuse_a_SOURCES += %D%/lock.c %D%/lock.h
 libfuse_a_SOURCES += %D%/loops.c %D%/loops.h
 libfuse_a_SOURCES += %D%/memory_file.c %D%/memory_file.h
 libfuse_a_SOURCES += %D%/meta.c
-libfuse_a_SOURCES += %D%/names.c %D%/names.h
 libfuse_a_SOURCES += %D%/nodes.c %D%/nodes.h
 libfuse_a_SOURCES += %D%/nobody.c %D%/nobody.h
 libfuse_a_SOURCES += %D%/nowait.c %D%/nowait.h

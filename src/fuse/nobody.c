@@ -1,49 +1,25 @@
 #include "fuse/nobody.h"
 
-#include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/posix_acl.h>
-#include <linux/posix_acl_xattr.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "client/access.h"
+
 #define OPEN_TO_EXECUTE 040 /* the kernel's __FMODE_EXEC */
-
-/* What an ACL says of who is not the owner; -1: the bits for others hold. */
-static int granted_by_acl(const struct attr *a, schema_bytes acl)
-{
-	struct posix_acl_xattr_entry e;
-	int user = -1, groups = -1, bits;
-	size_t at;
-
-	for (at = sizeof(struct posix_acl_xattr_header);
-	     at + sizeof(e) <= acl.len; at += sizeof(e)) {
-		memcpy(&e, (const char *)acl.ptr + at, sizeof(e));
-		bits = le16toh(e.e_perm) & (int)(a->mode >> 3) & 7;
-		if (le16toh(e.e_tag) == ACL_USER && le32toh(e.e_id) == NOBODY)
-			user = bits;
-		if ((le16toh(e.e_tag) == ACL_GROUP_OBJ && a->gid == NOBODY) ||
-		    (le16toh(e.e_tag) == ACL_GROUP &&
-		     le32toh(e.e_id) == NOBODY))
-			groups = groups < 0 ? bits : groups | bits;
-	}
-	return user >= 0 ? user : groups;
-}
 
 struct rights nobody_rights(const struct attr *a, schema_bytes acl)
 {
-	struct rights r = { a->mode, a->uid, a->gid, a->mode & 7 };
-	const int by_acl = granted_by_acl(a, acl);
+	static const struct access_who nobody = { NOBODY, NOBODY, NULL, 0 };
+	struct rights r = { a->mode, a->uid, a->gid, 0 };
 
-	if (a->uid == NOBODY)
-		r.granted = a->mode >> 6 & 7;
-	else if (by_acl >= 0)
-		r.granted = (unsigned)by_acl;
-	else if (a->gid == NOBODY)
-		r.granted = a->mode >> 3 & 7;
+	/* It has one group, so what is granted singly is granted together. */
+	for (unsigned bit = X_OK; bit <= R_OK; bit <<= 1)
+		if (access_is_granted(&nobody, a, acl, bit))
+			r.granted |= bit;
 	return r;
 }
 

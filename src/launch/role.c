@@ -1,13 +1,20 @@
 #include "launch/role.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define XXH_INLINE_ALL
+#include <xxhash.h>
 
 #include "base/mem.h"
 #include "launch/process.h"
+#include "runtime/secret.h"
 
 #define LOG_MODULE "role"
 #include "runtime/log.h"
@@ -75,4 +82,29 @@ void role_ready(const struct role_env *env, const char *addresses)
 	if (send(env->ctl_fd, packet, strlen(packet), MSG_NOSIGNAL) < 0)
 		log_warn("supervisor not told", "why=%s", err_text(-errno));
 	free(packet);
+}
+
+uint64_t role_lease_session(const struct role_env *env)
+{
+	struct {
+		char boot[40];
+		char host[256]; /* machines cloned while they ran share a boot
+				 */
+		uint64_t device, inode;
+	} of = { 0 };
+	const int fd =
+		open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC);
+	struct stat st;
+
+	if (fd >= 0 && read(fd, of.boot, sizeof(of.boot)) > 0 &&
+	    gethostname(of.host, sizeof(of.host)) == 0 &&
+	    stat(env->dir, &st) == 0) {
+		of.device = st.st_dev;
+		of.inode = st.st_ino;
+	} else {
+		secret_random(&of, sizeof(of));
+	}
+	if (fd >= 0)
+		close(fd);
+	return XXH3_64bits(&of, sizeof(of)) | 1;
 }

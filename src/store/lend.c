@@ -8,8 +8,8 @@
 #include <unistd.h>
 
 #include "runtime/io.h"
+#include "runtime/page_cache.h"
 #include "store/disk.h"
-#include "store/page_cache.h"
 
 /* ---- the descriptor ---- */
 

@@ -18,7 +18,6 @@ libstore_a_SOURCES += %D%/lend.c
 libstore_a_SOURCES += %D%/medium.c %D%/medium.h
 libstore_a_SOURCES += %D%/move.c %D%/move.h
 libstore_a_SOURCES += %D%/mover.c
-libstore_a_SOURCES += %D%/page_cache.c %D%/page_cache.h
 libstore_a_SOURCES += %D%/pieces.c %D%/pieces.h
 libstore_a_SOURCES += %D%/read.c
 libstore_a_SOURCES += %D%/room.c

@@ -22,7 +22,5 @@ struct download {
 	visit_fn failed;
 };
 
-/* `d` is copied; `type` stays as long as the visit.  Nothing is read for a
- * HEAD.
- */
+/* `d` is copied; `type` stays as long as the visit.  A HEAD reads nothing. */
 void download_start(struct visit *v, const struct download *d);

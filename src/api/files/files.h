@@ -3,7 +3,9 @@
  *
  * Paths are absolute, and "." and ".." in them are -EINVAL.  Permissions are
  * those of POSIX, with ACLs; whatever is read also needs the right USER_READ,
- * and W_OK the right USER_WRITE.  A refusal is -EACCES, with v->denial.
+ * and W_OK the right USER_WRITE.  (A search without R_OK reads nothing if it
+ * has W_OK, or if the visit `changes`.)  A refusal is -EACCES, with v->denial;
+ * that of W_OK is -EROFS where the storage takes no writes.
  *
  * What the master has said is kept while its lease holds, so a warm path costs
  * no call, and a change that was acknowledged anywhere is seen.
@@ -17,10 +19,16 @@
 /* Names that begin so are the faces' own: unfinished uploads.  Listings leave
  * them out, and only a search with `own` passes or finds them. */
 #define FILES_OWN_PREFIX ".acached-"
+/* A file of such a name that a listing meets is removed when it is a day old.
+ */
+#define FILES_UPLOAD_PREFIX FILES_OWN_PREFIX "upload-"
 
 struct files *files_new(struct api *api);
-/* Ends its leases, so that no change waits for them. */
-void files_close(struct files *files, void (*closed)(void *api));
+/* Ends its leases, so that no change waits for them.  Searches go on, and ask
+ * the master each time. */
+void files_stop(struct files *files, void (*closed)(void *api));
+/* After `closed`, when no visit is left. */
+void files_free(struct files *files);
 
 struct search {
 	const char *path;
@@ -43,7 +51,8 @@ struct found {
 };
 
 /* With -ENOENT `found` is valid too.  So it is with -ENOTDIR, where `parent` is
- * the file that is in the way.  Links that leave the namespace are -ENOENT. */
+ * the file that is in the way.  Links that leave the namespace are -ENOENT,
+ * and -EXDEV with a `parent_access`. */
 typedef void (*files_found_fn)(struct visit *v, int code,
 			       const struct found *found);
 void files_find(struct visit *v, const struct search *s, files_found_fn done);
@@ -55,10 +64,10 @@ void files_check(struct visit *v, const struct attr *attr, const char *path,
 /*
  * Up to `limit` entries of a directory, 1,000 at most, in the order of the
  * bytes of their names: those behind the name `after`, which need not be one of
- * them;
- * "": from the first.  The caller has checked R_OK.  A page may be short, but
- * is not empty if there is `more`.  `done` comes later, and `page` is valid
- * during it.  -ECANCELED: the visit is abandoned.
+ * them; "": from the first.  The caller has checked R_OK.  A page may be short,
+ * but is not empty if there is `more`.  `done` comes later, and `page` is valid
+ * during it.  -ECANCELED: the visit is abandoned.  -ENOENT: the directory has
+ * gone.
  */
 typedef void (*files_list_fn)(struct visit *v, int code,
 			      const struct list_reply *page);

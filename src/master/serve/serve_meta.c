@@ -456,7 +456,7 @@ static void reply_list(struct term *t, struct rpc_call *call,
 	int rv;
 
 	for (;;) {
-		if (n == 0 && req->after && req->after_name.len)
+		if (n == 0 && req->after_name.len)
 			rv = namespace_next_name(tree(t), dir->id,
 						 req->after_name.ptr,
 						 req->after_name.len, &v);

@@ -18,3 +18,6 @@ check_PROGRAMS += %D%/test_locks
 check_PROGRAMS += %D%/test_writer
 %C%_test_writer_SOURCES = %D%/test_writer.c %D%/fake_drafts.c %D%/fake_drafts.h
 %C%_test_writer_LDADD = libtest.a $(CLIENT_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_names
+%C%_test_names_LDADD = libtest.a $(CLIENT_LIBS) $(CMOCKA_LIBS)
+%C%_test_names_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "fuse/names.h"
+#include "client/names.h"
 
 static struct names n;
 

@@ -1,4 +1,4 @@
-#include "fuse/names.h"
+#include "client/names.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -112,6 +112,22 @@ static uint32_t take_slot(struct names *n, uint64_t parent, const void *name,
 	return n->newest;
 }
 
+/* They lie behind the name. */
+static void keep_bytes(struct name *s, const struct attr *a)
+{
+	char *at;
+
+	s->text = mem_resize(s->text,
+			     s->len + a->version.len + a->target.len + 1, 1);
+	at = s->text + s->len;
+	s->known.attr.version.ptr = at;
+	s->known.attr.target.ptr = at + a->version.len;
+	if (a->version.len)
+		memcpy(at, a->version.ptr, a->version.len);
+	if (a->target.len)
+		memcpy(at + a->version.len, a->target.ptr, a->target.len);
+}
+
 void names_put(struct names *n, uint64_t parent, const void *name, size_t len,
 	       const struct attr *a, struct lease_stamp stamp)
 {
@@ -128,6 +144,8 @@ void names_put(struct names *n, uint64_t parent, const void *name, size_t len,
 		.warm = s->known.warm && s->known.attr.id == a->id,
 	};
 	link_id(n, slot);
+	if (n->with_bytes)
+		keep_bytes(s, a);
 }
 
 const struct known_name *names_get(const struct names *n, uint64_t parent,

@@ -1,4 +1,4 @@
-#include "store/page_cache.h"
+#include "runtime/page_cache.h"
 
 #include <sys/syscall.h>
 #include <unistd.h>

@@ -1,6 +1,7 @@
 /*
  * Names that the master has told of, so that it need not be asked again while
- * their lease holds: the kernel asks for each name once a TTL.
+ * their lease holds: the kernel asks for each name once a TTL, and a face over
+ * HTTP for each name of each path.
  *
  * Pure but for memory.
  */
@@ -15,17 +16,20 @@ struct names {
 	struct name *slots; /* are used in turn, from 1 on */
 	uint32_t newest;
 	uint32_t *by_name, *by_id; /* the first slot of each chain, or 0 */
+	/* The bytes of version and target are kept too, until the name is put
+	 * again or makes room.  Not for who renews or mends names. */
+	bool with_bytes;
 };
 
 /* What the master has said of a name; an id of 0: it is not there. */
 struct known_name {
-	struct attr attr; /* without the bytes of version and target */
+	struct attr attr; /* version and target: see `with_bytes` */
 	struct lease_stamp stamp;
 	/* After own changes of the entry `stamp` is that of `attr` alone, and
 	 * the name was told at this position; else 0. */
 	uint64_t named;
 	bool removed; /* by us: `attr` is for who still has it open */
-	bool warm;    /* its next open need not ask a worker (unopened.h) */
+	bool warm; /* its next open need not ask a worker (fuse/unopened.h) */
 };
 
 void names_init(struct names *n);

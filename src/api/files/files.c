@@ -1,0 +1,235 @@
+/*
+ * What the master has said of names and extended attributes, for as long as
+ * leases hold.
+ *
+ * Nothing is lent, so a change is acknowledged as soon as it is heard of, and
+ * an answer that the master does not promise to tell changes of is used only
+ * once: that a name is missing, and what a mount wants its storage asked for in
+ * time.
+ */
+#include "api/files/files_state.h"
+
+#include <stdlib.h>
+
+enum { XATTRS_BYTES = 64 << 20 }; /* then the oldest make room */
+
+/* Their names and values follow in the same memory. */
+struct kept_xattrs {
+	struct list link;
+	uint64_t id;
+	struct lease_stamp stamp;
+	size_t bytes;
+	schema_xattr_array all;
+	struct xattr at[];
+};
+
+/* ---- names ---- */
+
+const struct attr *files_known(const struct files *f, uint64_t dir,
+			       const char *name, size_t len)
+{
+	const struct known_name *k = names_get(&f->names, dir, name, len);
+
+	return k && f->leases && leases_hold(f->leases, k->attr.id, k->stamp)
+		       ? &k->attr
+		       : NULL;
+}
+
+void files_keep(struct files *f, uint64_t dir, schema_bytes name,
+		const struct attr *a, uint64_t leased, bool lasting)
+{
+	if (f->leases && leased && lasting)
+		names_put(&f->names, dir, name.ptr, name.len, a,
+			  leases_stamp(f->leases, dir, false, leased, true));
+}
+
+void files_doubt(struct files *f, uint64_t id)
+{
+	if (f->leases)
+		leases_doubt(f->leases, id);
+}
+
+/* ---- extended attributes ---- */
+
+struct xattrs_call {
+	struct cluster_call call;
+	struct visit *visit;
+	uint64_t id;
+	/* That of the entry's attributes when the call began.  The answer is no
+	 * older, and whatever changes it changes them too. */
+	struct lease_stamp stamp;
+	files_xattrs_fn done;
+	void *arg;
+};
+
+static void xattrs_drop(struct files *f, struct kept_xattrs *k)
+{
+	map_remove(&f->xattrs, k->id);
+	list_remove(&k->link);
+	f->xattrs_bytes -= k->bytes;
+	free(k);
+}
+
+static void xattrs_trim(struct files *f, size_t bytes)
+{
+	while (f->xattrs_bytes > bytes)
+		xattrs_drop(f, list_entry(list_pop_front(&f->xattrs_by_age),
+					  struct kept_xattrs, link));
+}
+
+static const void *bytes_append(char **to, const void *from, size_t len)
+{
+	const char *at = *to;
+
+	if (len)
+		*to = mempcpy(*to, from, len);
+	return at;
+}
+
+static void xattrs_keep(struct files *f, const struct xattrs_call *c,
+			const schema_xattr_array *all)
+{
+	struct kept_xattrs *k = map_get(&f->xattrs, c->id);
+	size_t i, bytes = sizeof(*k);
+	struct xattr *x;
+	char *to;
+
+	if (k)
+		xattrs_drop(f, k);
+	for (i = 0; i < all->n; i++)
+		bytes +=
+			sizeof(*x) + all->at[i].name.len + all->at[i].value.len;
+	k = mem_alloc(bytes);
+	k->id = c->id;
+	k->stamp = c->stamp;
+	k->bytes = bytes;
+	k->all = (schema_xattr_array){ k->at, all->n };
+	to = (char *)(k->at + all->n);
+	for (i = 0; i < all->n; i++) {
+		x = &k->at[i];
+		*x = all->at[i];
+		x->name.ptr = bytes_append(&to, x->name.ptr, x->name.len);
+		x->value.ptr = bytes_append(&to, x->value.ptr, x->value.len);
+	}
+	map_put(&f->xattrs, k->id, k);
+	list_push_back(&f->xattrs_by_age, &k->link);
+	f->xattrs_bytes += bytes;
+	xattrs_trim(f, XATTRS_BYTES);
+}
+
+const schema_xattr_array *files_known_xattrs(const struct files *f,
+					     const struct attr *a)
+{
+	static const schema_xattr_array none;
+	const struct kept_xattrs *k;
+
+	if (!(a->flags & ATTR_HAS_XATTRS))
+		return &none;
+	k = map_get(&f->xattrs, a->id);
+	return k && f->leases && leases_hold(f->leases, a->id, k->stamp)
+		       ? &k->all
+		       : NULL;
+}
+
+static void on_xattrs(struct cluster_call *call, int code, const void *reply)
+{
+	struct xattrs_call *c = container_of(call, struct xattrs_call, call);
+	const struct xattrs_reply *r = reply;
+	struct visit *v = c->visit;
+
+	if (code)
+		v->err = call->err;
+	else if (c->stamp.position)
+		xattrs_keep(v->api->files, c, &r->xattrs);
+	c->done(v, code, code ? NULL : &r->xattrs, c->arg);
+	visit_release(v);
+	free(c);
+}
+
+void files_xattrs(struct visit *v, const struct attr *attr,
+		  files_xattrs_fn done, void *arg)
+{
+	const struct files *f = v->api->files;
+	const schema_xattr_array *known = files_known_xattrs(f, attr);
+	const struct known_name *name;
+	struct xattrs_call *c;
+
+	if (known) {
+		done(v, 0, known, arg);
+		return;
+	}
+	c = mem_alloc(sizeof(*c));
+	c->visit = v;
+	c->id = attr->id;
+	c->done = done;
+	c->arg = arg;
+	name = names_get_id(&f->names, attr->id);
+	if (name)
+		c->stamp = name->stamp;
+	visit_hold(v);
+	client_run(v->api->client, &c->call, client_xattrs(attr->id),
+		   on_xattrs);
+}
+
+const struct xattr *files_xattr(const schema_xattr_array *xattrs,
+				const char *name)
+{
+	const size_t len = strlen(name);
+
+	for (size_t i = 0; i < xattrs->n; i++)
+		if (xattrs->at[i].name.len == len &&
+		    memcmp(xattrs->at[i].name.ptr, name, len) == 0)
+			return &xattrs->at[i];
+	return NULL;
+}
+
+/* ---- its life ---- */
+
+static bool on_changed(void *api ATTR_UNUSED, uint64_t id ATTR_UNUSED)
+{
+	return true;
+}
+
+static void on_relisted(void *api ATTR_UNUSED, uint64_t dir ATTR_UNUSED)
+{
+}
+
+struct files *files_new(struct api *api)
+{
+	const struct leases_options o = {
+		.client = api->client,
+		.session = role_lease_session(api->env),
+		.changed = on_changed,
+		.relisted = on_relisted,
+		.owner = api,
+	};
+	struct files *f = mem_alloc(sizeof(*f));
+
+	f->api = api;
+	f->session = o.session;
+	f->leases = leases_new(api->loop, &o);
+	names_init(&f->names);
+	f->names.with_bytes = true;
+	map_init(&f->xattrs);
+	list_init(&f->xattrs_by_age);
+	list_init(&f->downloads);
+	list_init(&f->in_use.link);
+	return f;
+}
+
+void files_stop(struct files *files, void (*closed)(void *api))
+{
+	struct leases *leases = files->leases;
+
+	files->leases = NULL;
+	files->session = 0;
+	leases_close(leases, true, closed);
+}
+
+void files_free(struct files *files)
+{
+	xattrs_trim(files, 0);
+	map_close(&files->xattrs);
+	names_close(&files->names);
+	free(files);
+}

@@ -1,0 +1,442 @@
+/*
+ * Goes along a path, and judges permissions.
+ *
+ * When all goes well every name and ACL on the way is known, and the search
+ * ends before it returns.  Else it waits for the master, one name after the
+ * other as the kernel would, and goes on where it stood.
+ *
+ * What can fail: a directory goes while it is asked (the search begins again),
+ * the master or the storage (their error is the answer), and the permissions.
+ */
+#include "api/files/files_state.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "api/visit/users.h"
+#include "base/path.h"
+#include "client/access.h"
+#include "core/acl.h"
+
+enum {
+	LINKS_MAX = 40,
+	BEGINNINGS_MAX = 16,
+	WAITS = 1, /* in place of a code: the master is asked */
+};
+
+/* ---- permissions ---- */
+
+static int judge_rights(struct visit *v, bool reads, bool writes)
+{
+	const unsigned lacking =
+		((reads ? USER_READ : 0U) | (writes ? USER_WRITE : 0U)) &
+		~v->user->rights;
+
+	if (!lacking)
+		return 0;
+	v->denial = (struct denial){ 0 };
+	return err_set(&v->err, -EACCES, "the user %s lacks the right to %s",
+		       v->user->name, lacking & USER_WRITE ? "write" : "read");
+}
+
+/* The extended attributes that judge() needs; NULL: they are to be asked for.
+ */
+static const schema_xattr_array *xattrs_to_judge(const struct visit *v,
+						 const struct attr *a,
+						 unsigned access)
+{
+	static const schema_xattr_array none;
+
+	if (!access || v->user->uid == 0 || v->user->uid == a->uid)
+		return &none;
+	return files_known_xattrs(v->api->files, a);
+}
+
+/* `path`: the entry's, of which a length of 0 is the root. */
+static int judge(struct visit *v, const struct attr *a,
+		 const schema_xattr_array *xattrs, schema_str path,
+		 unsigned access)
+{
+	const struct user *u = v->user;
+	const struct access_who who = { u->uid, u->gid, u->groups,
+					u->n_groups };
+	const struct xattr *acl = files_xattr(xattrs, ACL_ACCESS_NAME);
+	const char *where;
+
+	if (u->uid == 0 ||
+	    access_is_granted(&who, a, acl ? acl->value : (schema_bytes){ 0 },
+			      access))
+		return 0;
+	where = path.len ? visit_own(v, mem_strn(path.ptr, path.len)) : "/";
+	if ((access & W_OK) && !(a->flags & ATTR_WRITABLE))
+		return err_set(&v->err, -EROFS,
+			       "%s: its storage is mounted read-only", where);
+	v->denial = (struct denial){ where, a->mode, a->uid, a->gid, access };
+	return err_set(&v->err, -EACCES,
+		       "%s: its permissions do not let the user %s %s it",
+		       where, u->name,
+		       access & W_OK      ? "change"
+		       : access & R_OK    ? "read"
+		       : S_ISDIR(a->mode) ? "enter"
+					  : "execute");
+}
+
+struct check {
+	struct attr attr;
+	schema_str path;
+	unsigned access;
+	visit_fn done;
+};
+
+static void on_check_xattrs(struct visit *v, int code,
+			    const schema_xattr_array *xattrs, void *arg)
+{
+	const struct check *c = arg;
+
+	c->done(v,
+		code ? code : judge(v, &c->attr, xattrs, c->path, c->access));
+}
+
+void files_check(struct visit *v, const struct attr *attr, const char *path,
+		 unsigned access, visit_fn done)
+{
+	const schema_xattr_array *xattrs = xattrs_to_judge(v, attr, access);
+	struct check c = { *attr, { path, strlen(path) }, access, done };
+	const int code = judge_rights(v, access & R_OK, access & W_OK);
+
+	if (code || xattrs) {
+		on_check_xattrs(v, code, xattrs, &c);
+		return;
+	}
+	c.path.ptr = visit_own(v, mem_str(path));
+	files_xattrs(v, attr, on_check_xattrs,
+		     visit_own(v, mem_copy(&c, sizeof(c))));
+}
+
+/* ---- a search ---- */
+
+/* What it does next. */
+enum stage {
+	FIND_ROOT,
+	JUDGE_ENTRANCE, /* of found.parent */
+	FIND_NAME,      /* in it */
+	JUDGE_PARENT,   /* by parent_access */
+	JUDGE_ENTRY,    /* found.attr, by access */
+	ENDED,
+};
+
+struct walk {
+	struct visit *visit;
+	struct search s;
+	files_found_fn done;
+	struct found found;
+	enum stage stage;
+
+	/* Each name has one slash before it, so the root is "". */
+	char *path;
+	size_t at; /* where the path of found.parent ends in it */
+	unsigned links, beginnings;
+};
+
+struct walk_call {
+	struct cluster_call call;
+	struct walk *walk;
+};
+
+/* Appends the names of `from` but for ".", and returns the new end; a code if
+ * one of them is refused. */
+static ssize_t path_append(struct walk *w, char *to, size_t end,
+			   schema_bytes from, bool of_link)
+{
+	struct err *err = &w->visit->err;
+	size_t at = 0, len;
+	const char *name;
+
+	for (; (name = path_component(from.ptr, from.len, &at, &len));
+	     at += len) {
+		if (len > FILES_NAME_MAX)
+			return err_set(err, -ENAMETOOLONG,
+				       "%s: a name has %d bytes at most",
+				       w->s.path, FILES_NAME_MAX);
+		if (!of_link && !path_name_ok(name, len))
+			return err_set(err, -EINVAL,
+				       "%s: \".\" and \"..\" are no names",
+				       w->s.path);
+		if (!w->s.own && files_name_begins(name, len, FILES_OWN_PREFIX))
+			return err_set(
+				err, -EINVAL,
+				"%s: names that begin with \"%s\" are reserved",
+				w->s.path, FILES_OWN_PREFIX);
+		if (len == 1 && name[0] == '.')
+			continue;
+		to[end++] = '/';
+		memcpy(to + end, name, len);
+		end += len;
+	}
+	return (ssize_t)end;
+}
+
+/* The name that follows found.parent. */
+static schema_bytes walk_name(const struct walk *w)
+{
+	const char *name = w->path + w->at + 1;
+
+	return (schema_bytes){ name, strcspn(name, "/") };
+}
+
+static void attr_copy(struct visit *v, struct attr *to, const struct attr *from)
+{
+	const size_t version = from->version.len, target = from->target.len;
+	char *bytes;
+
+	*to = *from;
+	to->version.ptr = to->target.ptr = "";
+	if (!version && !target)
+		return;
+	bytes = visit_own(v, mem_alloc(version + target + 2));
+	if (version)
+		to->version.ptr = memcpy(bytes, from->version.ptr, version);
+	if (target)
+		to->target.ptr =
+			memcpy(bytes + version + 1, from->target.ptr, target);
+}
+
+static int walk_take_root(struct walk *w, const struct attr *root)
+{
+	w->at = 0;
+	attr_copy(w->visit, &w->found.parent, root);
+	if (!w->path[0])
+		w->found.attr = w->found.parent;
+	w->stage = w->path[0] ? JUDGE_ENTRANCE : JUDGE_PARENT;
+	return 0;
+}
+
+/* A link leads out of the namespace, where nothing is and nothing can be made. */
+static int walk_leave(struct walk *w)
+{
+	return err_set(&w->visit->err, w->s.parent_access ? -EXDEV : -ENOENT,
+		       "%s: a symbolic link leads out of the namespace", w->s.path);
+}
+
+/* Puts its target in the place of the link, behind which `rest` follows. */
+static int walk_follow(struct walk *w, schema_bytes target, const char *rest)
+{
+	char *path;
+	ssize_t end;
+
+	if (++w->links > LINKS_MAX ||
+	    w->at + target.len + strlen(rest) >= PATH_MAX)
+		return err_set(&w->visit->err, -ELOOP,
+			       "%s: too many levels of symbolic links",
+			       w->s.path);
+	if (!target.len || *(const char *)target.ptr == '/')
+		return walk_leave(w);
+	path = visit_own(w->visit,
+			 mem_alloc(w->at + target.len + strlen(rest) + 2));
+	memcpy(path, w->path, w->at);
+	end = path_append(w, path, w->at, target, true);
+	if (end < 0)
+		return (int)end;
+	strcpy(path + end, rest);
+	w->path = path;
+	if (!path[w->at]) /* it leads to its own directory */
+		w->stage = FIND_ROOT;
+	return 0;
+}
+
+/* `a` is what the name is, with an id of 0 if it is not there. */
+static int walk_take_entry(struct walk *w, const struct attr *a)
+{
+	const size_t end = w->at + 1 + walk_name(w).len;
+	const bool last = !w->path[end];
+
+	if (a->id && S_ISLNK(a->mode) && !(last && w->s.link))
+		return walk_follow(w, a->target, w->path + end);
+	if (!a->id || last) {
+		attr_copy(w->visit, &w->found.attr, a);
+		w->stage = JUDGE_PARENT;
+		return 0;
+	}
+	attr_copy(w->visit, &w->found.parent, a);
+	w->at = end;
+	w->stage = JUDGE_ENTRANCE;
+	if (S_ISDIR(a->mode))
+		return 0;
+	return err_set(&w->visit->err, -ENOTDIR, "%.*s: not a directory",
+		       (int)end, w->path);
+}
+
+/* The name is the ".." of a link: it goes, and so does the one before it. */
+static int walk_up(struct walk *w)
+{
+	const char *rest = w->path + w->at + strlen("/..");
+
+	if (!w->at)
+		return walk_leave(w);
+	memmove(memrchr(w->path, '/', w->at), rest, strlen(rest) + 1);
+	w->stage = FIND_ROOT;
+	return 0;
+}
+
+static void walk_on(struct walk *w, int code);
+
+/* The entry that the stage judges. */
+static const struct attr *walk_subject(const struct walk *w)
+{
+	return w->stage == JUDGE_ENTRY ? &w->found.attr : &w->found.parent;
+}
+
+/* An entry on the way has gone since the master told of it. */
+static int walk_again(struct walk *w)
+{
+	files_doubt(w->visit->api->files, walk_subject(w)->id);
+	w->found = (struct found){ 0 };
+	w->stage = FIND_ROOT;
+	return ++w->beginnings < BEGINNINGS_MAX ? 0 : -ESTALE;
+}
+
+static void on_answer(struct cluster_call *call, int code, const void *reply)
+{
+	struct walk_call *c = container_of(call, struct walk_call, call);
+	const struct getattr_reply *root = reply;
+	const struct lookup_reply *entry = reply;
+	struct walk *w = c->walk;
+	struct visit *v = w->visit;
+	struct files *f = v->api->files;
+
+	if (code)
+		v->err = call->err;
+	if (code == -ESTALE) {
+		code = walk_again(w);
+	} else if (code == -ENOENT && w->stage == FIND_NAME) {
+		code = walk_take_entry(w, &(struct attr){ 0 });
+	} else if (code) {
+		err_wrap(&v->err, code, "%s", w->s.path);
+	} else if (w->stage == FIND_ROOT) {
+		files_keep(f, FILES_ROOT, (schema_bytes){ "", 0 }, &root->attr,
+			   root->leased, true);
+		code = walk_take_root(w, &root->attr);
+	} else {
+		files_keep(f, w->found.parent.id, walk_name(w), &entry->attr,
+			   entry->leased, entry->attr.id && entry->change);
+		code = walk_take_entry(w, &entry->attr);
+	}
+	walk_on(w, code);
+	visit_release(v);
+	free(c);
+}
+
+static int walk_ask(struct walk *w, struct client_operation operation)
+{
+	struct walk_call *c = mem_alloc(sizeof(*c));
+
+	c->walk = w;
+	visit_hold(w->visit);
+	client_run(w->visit->api->client, &c->call, operation, on_answer);
+	return WAITS;
+}
+
+static unsigned walk_access(const struct walk *w)
+{
+	if (w->stage == JUDGE_ENTRANCE)
+		return X_OK;
+	if (w->stage == JUDGE_ENTRY)
+		return w->s.access;
+	return w->s.parent_access ? w->s.parent_access | X_OK : 0;
+}
+
+static int walk_judge(struct walk *w, const schema_xattr_array *xattrs)
+{
+	const schema_str path = { w->path, w->stage == JUDGE_ENTRY
+						   ? strlen(w->path)
+						   : w->at };
+	const int code =
+		judge(w->visit, walk_subject(w), xattrs, path, walk_access(w));
+
+	if (!code && w->stage == JUDGE_PARENT && !w->found.attr.id)
+		return err_set(&w->visit->err, -ENOENT,
+			       "%s: no such file or directory", w->s.path);
+	w->stage++;
+	return code;
+}
+
+static void on_walk_xattrs(struct visit *v ATTR_UNUSED, int code,
+			   const schema_xattr_array *xattrs, void *arg)
+{
+	struct walk *w = arg;
+
+	if (code == -ESTALE || code == -ENOENT)
+		walk_on(w, walk_again(w));
+	else
+		walk_on(w, code ? code : walk_judge(w, xattrs));
+}
+
+static int walk_step(struct walk *w)
+{
+	const struct files *f = w->visit->api->files;
+	const schema_xattr_array *xattrs;
+	const struct attr *a;
+	schema_bytes name;
+
+	switch (w->stage) {
+	case FIND_ROOT:
+		a = files_known(f, FILES_ROOT, "", 0);
+		return a ? walk_take_root(w, a)
+			 : walk_ask(w, client_getattr(FILES_ROOT, f->session));
+	case FIND_NAME:
+		name = walk_name(w);
+		if (name.len == 2 && memcmp(name.ptr, "..", 2) == 0)
+			return walk_up(w);
+		a = files_known(f, w->found.parent.id, name.ptr, name.len);
+		return a ? walk_take_entry(w, a)
+			 : walk_ask(w,
+				    client_lookup(w->found.parent.id, name.ptr,
+						  name.len, 0, f->session));
+	default:
+		xattrs = xattrs_to_judge(w->visit, walk_subject(w),
+					 walk_access(w));
+		if (xattrs)
+			return walk_judge(w, xattrs);
+		files_xattrs(w->visit, walk_subject(w), on_walk_xattrs, w);
+		return WAITS;
+	}
+}
+
+static void walk_on(struct walk *w, int code)
+{
+	while (!code && w->stage != ENDED)
+		code = walk_step(w);
+	if (code == WAITS)
+		return;
+	w->found.path = w->path[0] ? w->path : "/";
+	w->found.rest = w->path + w->at + (w->path[w->at] == '/');
+	w->done(w->visit, code, &w->found);
+}
+
+void files_find(struct visit *v, const struct search *s, files_found_fn done)
+{
+	const bool writes = (s->access | s->parent_access) & W_OK;
+	const bool reads = (s->access & R_OK) || !(writes || v->changes);
+	const size_t len = strlen(s->path);
+	/* The path as it was given follows, and then the one that is walked. */
+	struct walk *w = visit_own(v, mem_alloc(sizeof(*w) + 2 * (len + 1)));
+	ssize_t code = judge_rights(v, reads, writes);
+
+	w->visit = v;
+	w->s = *s;
+	w->s.path = memcpy(w + 1, s->path, len);
+	w->path = (char *)(w + 1) + len + 1;
+	w->done = done;
+	if (!code && s->path[0] != '/')
+		code = err_set(&v->err, -EINVAL,
+			       "\"%s\": a path begins with a slash", s->path);
+	if (!code && len >= PATH_MAX)
+		code = err_set(&v->err, -ENAMETOOLONG,
+			       "a path has %d bytes at most", PATH_MAX - 1);
+	if (!code)
+		code = path_append(w, w->path, 0,
+				   (schema_bytes){ s->path, len }, false);
+	walk_on(w, code < 0 ? (int)code : 0);
+}

@@ -1,0 +1,190 @@
+/*
+ * Pages of directories, without the faces' own names.
+ *
+ * The master is asked for each page, and its entries are kept for the searches
+ * that usually follow.  A mount with a freshness limit has its storage asked
+ * when a listing begins, wherever that is, but not again for each page.
+ *
+ * Uploads that were left behind long ago are removed by the way; nobody waits
+ * for that, and the next listing tries again if it fails.
+ */
+#include "api/files/files_state.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <time.h>
+
+#include "base/time_ns.h"
+
+enum {
+	NEXT_PAGE_MS = 10000, /* after that a page begins another listing */
+	LEFTOVER_S = 24 * 3600,
+	REMOVALS_MAX = 64,
+};
+
+struct page_call {
+	struct cluster_call call;
+	struct visit *visit;
+	uint64_t dir;
+	uint32_t limit;
+	files_list_fn done;
+	char after[FILES_NAME_MAX + 2]; /* a longer one has the same place */
+};
+
+struct removal {
+	struct cluster_call call;
+	struct files *files;
+};
+
+static void name_copy(char to[FILES_NAME_MAX + 1], schema_bytes name)
+{
+	snprintf(to, FILES_NAME_MAX + 1, "%.*s", (int)name.len,
+		 (const char *)name.ptr);
+}
+
+/* ---- leftovers ---- */
+
+static void on_removed(struct cluster_call *call, int code ATTR_UNUSED,
+		       const void *reply ATTR_UNUSED)
+{
+	struct removal *r = container_of(call, struct removal, call);
+
+	r->files->removals--;
+	free(r);
+}
+
+static void remove_if_leftover(struct files *f, uint64_t dir,
+			       const struct dirent *e)
+{
+	char name[FILES_NAME_MAX + 1];
+	struct removal *r;
+
+	if (!files_name_begins(e->name.ptr, e->name.len, FILES_UPLOAD_PREFIX) ||
+	    !S_ISREG(e->attr.mode) || !(e->attr.flags & ATTR_WRITABLE) ||
+	    time_ns_in(e->attr.mtime_ns, TIME_NS_S) + LEFTOVER_S > time(NULL) ||
+	    f->removals == REMOVALS_MAX)
+		return;
+	name_copy(name, e->name);
+	r = mem_alloc(sizeof(*r));
+	r->files = f;
+	f->removals++;
+	client_run(f->api->client, &r->call,
+		   client_remove_version((struct client_at){ dir, name },
+					 e->attr.id),
+		   on_removed);
+}
+
+/* ---- pages ---- */
+
+/* Whether the page goes on with the one before, from some entry of that. */
+static bool is_next_page(const struct files *f, const struct page_call *c)
+{
+	const struct listing *l = &f->listings[c->dir % FILES_LISTINGS];
+
+	return l->dir == c->dir &&
+	       loop_now_ms(f->api->loop) < l->at_ms + NEXT_PAGE_MS &&
+	       strcmp(c->after, l->after) > 0 &&
+	       (l->more ? strcmp(c->after, l->last) <= 0
+			: strcmp(c->after, l->last) < 0);
+}
+
+static void note_page(struct files *f, const struct page_call *c,
+		      const struct list_reply *page)
+{
+	struct listing *l = &f->listings[c->dir % FILES_LISTINGS];
+
+	l->dir = c->dir;
+	l->at_ms = loop_now_ms(f->api->loop);
+	l->more = page->more;
+	name_copy(l->after, (schema_bytes){ c->after, strlen(c->after) });
+	name_copy(l->last, page->entries.at[page->entries.n - 1].name);
+}
+
+static void on_page(struct cluster_call *call, int code, const void *reply);
+
+/* With an id, whichever it is, the master goes on by the name and takes the
+ * directory as it knows it. */
+static void page_ask(struct page_call *c, const char *after, bool goes_on)
+{
+	const struct api *api = c->visit->api;
+	const struct client_list l = {
+		.id = c->dir,
+		.after = goes_on ? FILES_ROOT : 0,
+		.after_name = after,
+		.limit = c->limit,
+		.session = api->files->session,
+	};
+
+	client_run(api->client, &c->call, client_list(&l), on_page);
+}
+
+/* False: nothing of it is left, and the next one is asked for.  An older master
+ * begins each listing with the first entry. */
+static bool page_take(struct page_call *c, const struct list_reply *reply)
+{
+	struct files *f = c->visit->api->files;
+	struct dirent *shown = mem_array(reply->entries.n + 1, sizeof(*shown));
+	struct list_reply page = *reply;
+	char name[FILES_NAME_MAX + 1] = "";
+	const struct dirent *e;
+
+	page.entries = (schema_dirent_array){ shown, 0 };
+	for (size_t i = 0; i < reply->entries.n; i++) {
+		e = &reply->entries.at[i];
+		name_copy(name, e->name);
+		files_keep(f, c->dir, e->name, &e->attr, reply->leased,
+			   reply->change);
+		if (files_name_begins(e->name.ptr, e->name.len,
+				      FILES_OWN_PREFIX))
+			remove_if_leftover(f, c->dir, e);
+		else if (strcmp(name, c->after) > 0)
+			shown[page.entries.n++] = *e;
+	}
+	if (!page.entries.n && page.more) {
+		page_ask(c, strcmp(name, c->after) > 0 ? name : c->after, true);
+		free(shown);
+		return false;
+	}
+	if (page.entries.n)
+		note_page(f, c, &page);
+	c->done(c->visit, 0, &page);
+	free(shown);
+	return true;
+}
+
+static void on_page(struct cluster_call *call, int code, const void *reply)
+{
+	struct page_call *c = container_of(call, struct page_call, call);
+	struct visit *v = c->visit;
+
+	if (code)
+		v->err = call->err;
+	else if (visit_is_abandoned(v))
+		code = err_set(&v->err, -ECANCELED, "the client has gone");
+	if (code == -ESTALE) {
+		files_doubt(v->api->files, c->dir);
+		code = err_set(&v->err, -ENOENT, "the directory was removed");
+	}
+	if (code)
+		c->done(v, code, NULL);
+	else if (!page_take(c, reply))
+		return;
+	visit_release(v);
+	free(c);
+}
+
+void files_list(struct visit *v, const struct attr *dir, const char *after,
+		uint32_t limit, files_list_fn done)
+{
+	struct page_call *c = mem_alloc(sizeof(*c));
+
+	c->visit = v;
+	c->dir = dir->id;
+	c->limit = limit;
+	c->done = done;
+	memcpy(c->after, after, strnlen(after, sizeof(c->after) - 1));
+	visit_hold(v);
+	page_ask(c, c->after, is_next_page(v->api->files, c));
+}

@@ -1,0 +1,50 @@
+#include "client/access.h"
+
+#include <endian.h>
+#include <linux/posix_acl.h>
+#include <linux/posix_acl_xattr.h>
+#include <string.h>
+
+static bool is_member(const struct access_who *who, uint32_t gid)
+{
+	for (size_t i = 0; i < who->n_groups; i++)
+		if (who->groups[i] == gid)
+			return true;
+	return who->gid == gid;
+}
+
+static bool has_all(unsigned bits, unsigned wanted)
+{
+	return (bits & wanted) == wanted;
+}
+
+/* The bits of the group in a mode are the mask of its list, in which users come
+ * before groups. */
+bool access_is_granted(const struct access_who *who, const struct attr *a,
+		       schema_bytes acl, unsigned wanted)
+{
+	struct posix_acl_xattr_entry e;
+	bool in_group = false, granted;
+	unsigned tag;
+
+	if (who->uid == a->uid)
+		return has_all(a->mode >> 6, wanted);
+	if (!acl.len)
+		return has_all(is_member(who, a->gid) ? a->mode >> 3 : a->mode,
+			       wanted);
+	for (size_t at = sizeof(struct posix_acl_xattr_header);
+	     at + sizeof(e) <= acl.len; at += sizeof(e)) {
+		memcpy(&e, (const char *)acl.ptr + at, sizeof(e));
+		tag = le16toh(e.e_tag);
+		granted = has_all(le16toh(e.e_perm) & a->mode >> 3, wanted);
+		if (tag == ACL_USER && le32toh(e.e_id) == who->uid)
+			return granted;
+		if ((tag == ACL_GROUP_OBJ && is_member(who, a->gid)) ||
+		    (tag == ACL_GROUP && is_member(who, le32toh(e.e_id)))) {
+			if (granted)
+				return true;
+			in_group = true;
+		}
+	}
+	return !in_group && has_all(a->mode, wanted);
+}
