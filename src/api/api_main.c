@@ -16,6 +16,7 @@
 
 #include "api/files/files.h"
 #include "api/visit/api.h"
+#include "api/visit/users.h"
 #include "base/mem.h"
 #include "client/writer.h"
 #include "codec/text.h"
@@ -159,6 +160,7 @@ static void start_client(struct process *p)
 	o.disk = p->api.pool;
 	p->api.identity = &p->identity;
 	p->api.client = client_new(p->api.loop, &o);
+	p->api.users = users_new(&p->api);
 }
 
 /* For acached admin: the faces do well without it. */

@@ -318,6 +318,16 @@ static const struct cli_flag top_flags[] = {
 
 static const struct cli_flag none[] = { { 0 } };
 
+static const struct cli_flag user_flags[] = {
+	{ 'u', "uid", "NUMBER", "who owns what it makes; 0 may use all files" },
+	{ 'g', "gid", "GROUP", "its group, by number or by name on this host" },
+	{ 'G', "groups", "GROUP,...", "further groups" },
+	{ 'r', "rights", "RIGHT,...", "of read, write and admin; or none" },
+	{ 'k', "keys", "FILE",
+	  "access_key=... and secret_key=..., a line each; - is stdin" },
+	{ 0 },
+};
+
 const struct cli_command cli_commands[] = {
 	/* group, name, synopsis, summary, details, options, arguments,
 	 * function */
@@ -604,6 +614,15 @@ const struct cli_command cli_commands[] = {
 	  "the "
 	  "interval. What the kernel has in memory is nobody's to count.",
 	  top_flags, 0, 0, cmd_top },
+	{ "admin", "user", "[list|add|set|rotate|remove] [NAME]",
+	  "who may use S3, WebHDFS and the web UI",
+	  "add prints an access key and its secret, once. The new user may "
+	  "read and write, and has the uid and gid of the account of that "
+	  "name on this host, else a number of its own. set changes what is "
+	  "given. rotate makes new keys, and ends the old ones and all "
+	  "delegation tokens. Secrets are stored and sent encrypted. All of "
+	  "this needs the cluster key.",
+	  user_flags, 0, 2, cmd_user },
 	{ 0 },
 };
 

@@ -36,6 +36,7 @@ libcli_a_SOURCES += %D%/cmd_sync.c
 libcli_a_SOURCES += %D%/cmd_test.c
 libcli_a_SOURCES += %D%/content.c %D%/content.h
 libcli_a_SOURCES += %D%/cmd_top.c
+libcli_a_SOURCES += %D%/cmd_user.c
 libcli_a_SOURCES += %D%/commands.c %D%/commands.h
 libcli_a_SOURCES += %D%/copy.c %D%/copy.h
 libcli_a_SOURCES += %D%/copy_cluster.c

@@ -529,6 +529,51 @@ struct client_operation client_compare_holdings(uint32_t worker,
 	};
 }
 
+/* Users. */
+
+struct client_operation client_users(uint64_t known)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(users),
+		.request.users = { .known = known },
+	};
+}
+
+struct client_operation client_set_user(enum user_deed deed, uint32_t given,
+					const struct user_info *user)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(set_user),
+		.changes = true,
+		.request.set_user = { .deed = deed,
+				      .given = given,
+				      .user = *user },
+	};
+}
+
+struct client_operation client_set_token(enum token_deed deed, const char *user,
+					 uint64_t number, uint64_t life_ms)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(set_token),
+		.changes = true,
+		.request.set_token = {
+			.deed = deed,
+			.user = str_of(user),
+			.number = number,
+			.life_ms = life_ms,
+		},
+	};
+}
+
+struct client_operation client_token(const char *user, uint64_t number)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(token),
+		.request.token = { .user = str_of(user), .number = number },
+	};
+}
+
 /* The master itself. */
 
 struct client_operation client_leader(void)

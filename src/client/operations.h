@@ -349,6 +349,24 @@ struct client_operation client_compare_holdings(uint32_t worker,
 						const uint64_t *ids, size_t n);
 
 /*
+ * Users of the faces and their tokens, as wire/users.h tells it.
+ */
+
+/* All of them, unless their change is `known`: struct users_reply. */
+struct client_operation client_users(uint64_t known);
+
+/* Adds, changes or removes one: struct set_user_reply. */
+struct client_operation client_set_user(enum user_deed deed, uint32_t given,
+					const struct user_info *user);
+
+/* Issues, renews or cancels a token: struct set_token_reply. */
+struct client_operation client_set_token(enum token_deed deed, const char *user,
+					 uint64_t number, uint64_t life_ms);
+
+/* How long it still lasts: struct token_reply. */
+struct client_operation client_token(const char *user, uint64_t number);
+
+/*
  * The master itself.
  */
 
@@ -476,6 +494,8 @@ struct client_operation {
 		struct set_attr_request set_attr;
 		struct set_locks_request set_locks;
 		struct set_rule_request set_rule;
+		struct set_token_request set_token;
+		struct set_user_request set_user;
 		struct set_xattr_request set_xattr;
 		struct settings_request settings;
 		struct stale_request stale;
@@ -483,7 +503,9 @@ struct client_operation {
 		struct submit_job_request submit_job;
 		struct unmount_request unmount;
 		struct test_lock_request test_lock;
+		struct token_request token;
 		struct update_mount_request update_mount;
+		struct users_request users;
 		struct worker_report_request worker_report;
 		struct workers_request workers;
 		struct xattrs_request xattrs;

@@ -16,6 +16,8 @@
 
 ORIGIN_IS_FIRST(cancel_job);
 ORIGIN_IS_FIRST(mount);
+ORIGIN_IS_FIRST(set_token);
+ORIGIN_IS_FIRST(set_user);
 ORIGIN_IS_FIRST(submit_job);
 ORIGIN_IS_FIRST(unmount);
 ORIGIN_IS_FIRST(update_mount);

@@ -228,6 +228,7 @@ uint64_t namespace_fsck(const struct namespace *ns,
 	check_rest(ns, &s);
 	check_rules(ns, &s);
 	s.bytes += check_written(ns, on_found, &s);
+	s.bytes += check_users(ns, on_found, &s);
 	want(&s, s.inodes == im->n_inodes, 0, "files are counted wrong");
 	want(&s, s.directories == im->n_directories, 0,
 	     "directories are counted wrong");

@@ -44,5 +44,6 @@ libcore_a_SOURCES += %D%/sessions.c
 libcore_a_SOURCES += %D%/subtree.c %D%/subtree.h
 libcore_a_SOURCES += %D%/tiers.c %D%/tiers.h
 libcore_a_SOURCES += %D%/tree.h
+libcore_a_SOURCES += %D%/users.c %D%/users.h
 libcore_a_SOURCES += %D%/version.c %D%/version.h
 libcore_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(XXHASH_CFLAGS)

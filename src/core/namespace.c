@@ -85,6 +85,8 @@ static bool totals_ok(const struct image *im, size_t len)
 	       im->n_directories <= im->n_inodes && im->n_tombs <= im->n_free &&
 	       im->n_clients <= (im->writing ? DEDUP_WRITERS : DEDUP_CLIENTS) &&
 	       (im->version > TREE_UNWRITTEN) == (im->writing != 0) &&
+	       (im->version > TREE_NO_USERS) == (im->users != 0) &&
+	       (uint64_t)im->users * 8 < len &&
 	       (!im->writing ||
 		(uint64_t)im->writing * 8 + sizeof(struct writing) <= len);
 }
@@ -148,7 +150,7 @@ static void begin_writing(struct namespace *ns)
 	struct image *im = ns->image;
 
 	im->writing = arena_alloc(&ns->arena, sizeof(struct writing));
-	im->version = TREE_VERSION;
+	im->version = TREE_NO_USERS;
 	im->sliced = 1;
 }
 
@@ -193,6 +195,10 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 		return moved_apply(ns, &r->moved);
 	case JOURNAL_settle:
 		return settle_apply(ns, &r->settle);
+	case JOURNAL_user:
+		return user_apply(ns, &r->user);
+	case JOURNAL_token:
+		return token_apply(ns, &r->token, res);
 	case JOURNAL_compare:
 		break;
 	case JOURNAL_create:

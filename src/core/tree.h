@@ -25,7 +25,8 @@
 #define MODE_SOCKET 0140000U
 #define MODE_BITS   07777U
 
-#define TREE_VERSION   4
+#define TREE_VERSION   5
+#define TREE_NO_USERS  4 /* which has nothing of users.h */
 #define TREE_UNWRITTEN 3 /* which has nothing of written.h */
 #define TREE_OLDEST    2 /* which has every version as it is: version.h */
 #define SEGMENT_BITS   13
@@ -242,6 +243,7 @@ struct image {
 	uint64_t ruled_ms;             /* when something was said last */
 	uint32_t sessions, n_sessions; /* struct lease_session */
 	uint32_t writing;              /* struct writing; 0: not yet */
+	uint32_t users;                /* users.c; 0: there never was one */
 };
 
 /* A place in an index, before an entry or at the end; lost by any change. */
@@ -467,6 +469,15 @@ int session_apply(struct namespace *ns, const struct session_record *r);
 void note_gone(struct namespace *ns, uint32_t slot);
 void note_attrs(struct namespace *ns, uint32_t slot);
 void note_new_name(struct namespace *ns, uint32_t dir);
+
+/* users.c */
+int user_apply(struct namespace *ns, const struct user_record *r);
+int token_apply(struct namespace *ns, const struct token_record *r,
+		struct namespace_result *res);
+/* namespace_fsck() of them; the bytes that they take. */
+uint64_t check_users(const struct namespace *ns,
+		     void (*found)(void *owner, const char *what, uint64_t id),
+		     void *owner);
 
 /* dedup.c */
 const struct dedup_result *dedup_find(const struct namespace *ns,

@@ -53,6 +53,19 @@ static int parse_key(uint8_t key[SECRET_KEY_LEN], char *text, struct err *err)
 	return 0;
 }
 
+bool secret_key_is(const uint8_t key[SECRET_KEY_LEN], const char *text)
+{
+	uint8_t given[SECRET_KEY_LEN];
+	char *copy = mem_str(text);
+	const bool same = parse_key(given, copy, NULL) == 0 &&
+			  secret_equal(given, key, sizeof(given));
+
+	secret_wipe(given, sizeof(given));
+	secret_wipe(copy, strlen(text));
+	free(copy);
+	return same;
+}
+
 static int read_key(uint8_t key[SECRET_KEY_LEN], int fd, struct err *err)
 {
 	struct textfile f;

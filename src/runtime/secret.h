@@ -22,6 +22,9 @@
 int secret_key_load(uint8_t key[SECRET_KEY_LEN], const char *file, bool create,
 		    struct err *err) MUST_CHECK;
 
+/* Whether `text` is that key, as its file has it; in constant time. */
+bool secret_key_is(const uint8_t key[SECRET_KEY_LEN], const char *text);
+
 /* 32 bytes for one purpose: "options", "handshake". */
 void secret_derive(const uint8_t key[SECRET_KEY_LEN], const char *purpose,
 		   uint8_t out[SECRET_KEY_LEN]);

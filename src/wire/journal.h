@@ -210,6 +210,14 @@ SCHEMA_ARRAY(found)
 	F(u64, id)        \
 	F(bool, over)
 
+/* As the calls set_user and set_token ask for them (wire/users.h). */
+#define USER_RECORD(F) F(u32, deed) F(u32, given) F(user_info, user)
+#define TOKEN_RECORD(F) \
+	F(u32, deed)    \
+	F(str, user)    \
+	F(u64, number)  \
+	F(u64, life_ms)
+
 /* number, name, fields */
 #define JOURNAL_RECORDS(R)                       \
 	R(1, cluster, CLUSTER_RECORD)            \
@@ -235,7 +243,9 @@ SCHEMA_ARRAY(found)
 	R(22, restage, RESTAGE_RECORD)           \
 	R(23, persist, PERSIST_RECORD)           \
 	R(24, moved, MOVED_RECORD)               \
-	R(25, settle, SETTLE_RECORD)
+	R(25, settle, SETTLE_RECORD)             \
+	R(26, user, USER_RECORD)                 \
+	R(27, token, TOKEN_RECORD)
 
 #define RECORD_DECLARE(number, name, FIELDS) \
 	SCHEMA_STRUCT(name##_record, FIELDS)

@@ -28,20 +28,29 @@ enum users_by { USERS_BY_NAME, USERS_BY_KEY };
 typedef void (*users_fn)(struct visit *v, int code, const struct user *user);
 void users_find(struct visit *v, enum users_by by, const char *word,
 		users_fn done);
+/* The same after the master was asked: for who has reason to think that the
+ * user has changed within the last second. */
+void users_find_anew(struct visit *v, enum users_by by, const char *word,
+		     users_fn done);
 
 /*
- * Sets v->user by the field Authorization: "Basic" with a name or an access key
- * and its secret, or "Bearer" with the cluster's key as its file has it, which
- * may do everything.  -ENOKEY: there is neither.  -EKEYREJECTED: it is wrong.
+ * Sets v->claimed and v->user by the field Authorization: "Basic" with a name
+ * or an access key and its secret, or "Bearer" with the cluster's key as its
+ * file has it, which may do everything.  -ENOKEY: there is neither.
+ * -EKEYREJECTED: it is wrong.
  */
 void users_admit(struct visit *v, visit_fn done);
+
+/* What follows `scheme` in the field Authorization; NULL: it has another. */
+const char *users_credentials(const struct visit *v, const char *scheme);
 
 bool user_is_in_group(const struct user *u, uint32_t gid);
 
 /*
  * The name of an owner or a group: that of one of our users, else of an account
- * of this host, else the number in digits.  It stays until the loop's next
- * task.  None of these blocks.
+ * of this host, else the number in digits.  A user lends its name to a group if
+ * its uid and gid are the same.  The name stays until the loop's next task.
+ * None of these blocks.
  */
 const char *users_owner_name(struct users *users, uint32_t uid);
 const char *users_group_name(struct users *users, uint32_t gid);

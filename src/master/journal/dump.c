@@ -162,6 +162,22 @@ static void dump_mount_option_array(json_t *o, const char *name,
 	json_object_set_new(o, name, options);
 }
 
+/* Without its keys. */
+static void dump_user_info(json_t *o, const char *name,
+			   const schema_user_info *v)
+{
+	json_t *user = json_object();
+
+	dump_str(user, "name", &v->name);
+	dump_u32(user, "uid", &v->uid);
+	dump_u32(user, "gid", &v->gid);
+	dump_u32_array(user, "groups", &v->groups);
+	dump_u32(user, "rights", &v->rights);
+	if (v->sealed.len)
+		json_object_set_new(user, "keys", json_string("(sealed)"));
+	json_object_set_new(o, name, user);
+}
+
 static void dump_fields(json_t *o, const struct journal_record *r)
 {
 	switch (r->type) {

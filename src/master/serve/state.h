@@ -89,6 +89,11 @@ void serve_test_lock(void *role, struct rpc_call *call, const void *req);
 
 void serve_set_rule(void *role, struct rpc_call *call, const void *req);
 
+void serve_users(void *role, struct rpc_call *call, const void *request);
+void serve_set_user(void *role, struct rpc_call *call, const void *request);
+void serve_set_token(void *role, struct rpc_call *call, const void *request);
+void serve_token(void *role, struct rpc_call *call, const void *request);
+
 void serve_register_worker(void *role, struct rpc_call *call, const void *req);
 void serve_heartbeat(void *role, struct rpc_call *call, const void *req);
 void serve_workers(void *role, struct rpc_call *call, const void *req);

@@ -1,0 +1,128 @@
+/* A thread of the pool makes new tables, and the loop puts them in the place of
+ * the old ones. */
+
+#include "api/visit/host_names.h"
+
+#include <grp.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/map.h"
+#include "base/mem.h"
+
+enum { REFRESH_MS = 60000, NAMES_MAX = 200000 };
+
+struct host_names {
+	struct loop *loop;
+	struct workpool *pool;
+	struct map names[HOST_KINDS]; /* by number */
+	struct map fresh[HOST_KINDS]; /* the pool's while `listing` is there */
+	struct task listing;
+	struct timer refresh;
+};
+
+/* Of two names of a number the first counts, as for ls. */
+static void note(struct map *names, uint32_t id, const char *name)
+{
+	if (names->used < NAMES_MAX && !map_get(names, id))
+		map_put(names, id, mem_str(name));
+}
+
+static void read_files(struct map names[HOST_KINDS])
+{
+	FILE *f = fopen("/etc/passwd", "re");
+	const struct passwd *p;
+	const struct group *g;
+
+	while (f && (p = fgetpwent(f)))
+		note(&names[HOST_ACCOUNT], p->pw_uid, p->pw_name);
+	if (f)
+		fclose(f);
+	f = fopen("/etc/group", "re");
+	while (f && (g = fgetgrent(f)))
+		note(&names[HOST_GROUP], g->gr_gid, g->gr_name);
+	if (f)
+		fclose(f);
+}
+
+/* Nobody else in the process walks through these databases. */
+static ssize_t list_all(struct task *t)
+{
+	struct host_names *h = container_of(t, struct host_names, listing);
+	const struct passwd *p;
+	const struct group *g;
+
+	setpwent();
+	while ((p = getpwent()))
+		note(&h->fresh[HOST_ACCOUNT], p->pw_uid, p->pw_name);
+	endpwent();
+	setgrent();
+	while ((g = getgrent()))
+		note(&h->fresh[HOST_GROUP], g->gr_gid, g->gr_name);
+	endgrent();
+	return 0;
+}
+
+static void on_refresh(struct timer *t);
+
+/* A listing without any name has failed, and changes nothing. */
+static void on_listed(struct task *t)
+{
+	struct host_names *h = container_of(t, struct host_names, listing);
+	const struct map_slot *slot;
+
+	for (int kind = 0; kind < HOST_KINDS; kind++) {
+		if (!h->fresh[kind].used)
+			continue;
+		for (size_t at = 0; (slot = map_next(&h->names[kind], &at));)
+			free(slot->value);
+		map_close(&h->names[kind]);
+		h->names[kind] = h->fresh[kind];
+		map_init(&h->fresh[kind]);
+	}
+	loop_timer_start(h->loop, &h->refresh, REFRESH_MS, on_refresh);
+}
+
+static void on_refresh(struct timer *t)
+{
+	struct host_names *h = container_of(t, struct host_names, refresh);
+
+	workpool_submit(h->pool, h->loop, &h->listing, list_all, on_listed);
+}
+
+struct host_names *host_names_new(struct loop *loop, struct workpool *pool)
+{
+	struct host_names *h = mem_alloc(sizeof(*h));
+
+	h->loop = loop;
+	h->pool = pool;
+	list_init(&h->refresh.link);
+	for (int kind = 0; kind < HOST_KINDS; kind++) {
+		map_init(&h->names[kind]);
+		map_init(&h->fresh[kind]);
+	}
+	read_files(h->names);
+	on_refresh(&h->refresh);
+	return h;
+}
+
+const char *host_name_of(const struct host_names *h, enum host_kind kind,
+			 uint32_t id)
+{
+	return map_get(&h->names[kind], id);
+}
+
+bool host_id_of(const struct host_names *h, enum host_kind kind,
+		const char *name, uint32_t *id)
+{
+	const struct map_slot *slot;
+
+	for (size_t at = 0; (slot = map_next(&h->names[kind], &at));)
+		if (strcmp(slot->value, name) == 0) {
+			*id = (uint32_t)slot->key;
+			return true;
+		}
+	return false;
+}

@@ -1,0 +1,460 @@
+/*
+ * Keeps a copy of the master's users, with their secrets opened.
+ *
+ * One call is under way at most.  Who looks for a user that is not known waits
+ * for a call that begins after that, so a user is found as soon as the command
+ * that made it has ended.  A visit gets a copy of its user, which no later
+ * change touches.
+ */
+
+#include "api/visit/users.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "api/visit/host_names.h"
+#include "base/map.h"
+#include "codec/base64.h"
+#include "runtime/secret.h"
+
+#define LOG_MODULE "api"
+#include "runtime/log.h"
+
+enum { ASK_MS = 1000 };
+
+/* A user with all that it points to. */
+struct account {
+	struct user user;
+	uint32_t groups[USER_GROUPS_MAX];
+	char name[USER_NAME_MAX + 1];
+	char access_key[USER_KEY_MAX + 1], secret[USER_KEY_MAX + 1];
+};
+
+struct waiter {
+	struct list link;
+	struct visit *visit;
+	enum users_by by;
+	const char *word;
+	users_fn done;
+	visit_fn admitted; /* instead of `done`, if it is set */
+	char *secret;      /* that `word` has to have then */
+};
+
+struct users {
+	struct api *api;
+	struct host_names *host;
+
+	uint64_t change; /* of the master's users, as they are here */
+	struct account *accounts;
+	size_t n;
+	struct user **sorted[2]; /* by enum users_by */
+	/* By number the first user that has it as its uid, and the first that
+	 * has it as both uid and gid, and so lends that group its name. */
+	struct map named[HOST_KINDS];
+
+	struct cluster_call call;
+	bool asking;
+	struct list waiting, answered_next; /* for the next call; for this */
+	struct timer next_ask;
+
+	struct map digits; /* names that are numbers, until `forget` runs */
+	struct task forget;
+};
+
+/* ---- the copy ---- */
+
+static const struct user *account_bind(struct account *a)
+{
+	a->user.name = a->name;
+	a->user.groups = a->groups;
+	a->user.access_key = a->access_key;
+	a->user.secret = a->secret;
+	return &a->user;
+}
+
+static bool account_open(struct account *a, const struct user_info *u,
+			 const uint8_t key[SECRET_KEY_LEN])
+{
+	if (user_fault(u, UINT32_MAX) ||
+	    u->sealed.len > USER_KEY_MAX + SECRET_OVERHEAD)
+		return false;
+	*a = (struct account){ .user = { .uid = u->uid,
+					 .gid = u->gid,
+					 .n_groups = u->groups.n,
+					 .rights = u->rights } };
+	for (size_t i = 0; i < u->groups.n; i++)
+		a->groups[i] = u->groups.at[i];
+	memcpy(a->name, u->name.ptr, u->name.len);
+	memcpy(a->access_key, u->access_key.ptr, u->access_key.len);
+	account_bind(a);
+	return !secret_open(key, a->name, u->sealed.ptr, u->sealed.len,
+			    a->secret);
+}
+
+static int compare_names(const void *a, const void *b)
+{
+	return strcmp((*(struct user *const *)a)->name,
+		      (*(struct user *const *)b)->name);
+}
+
+static int compare_keys(const void *a, const void *b)
+{
+	return strcmp((*(struct user *const *)a)->access_key,
+		      (*(struct user *const *)b)->access_key);
+}
+
+static int (*const compare_by[])(const void *, const void *) = {
+	[USERS_BY_NAME] = compare_names,
+	[USERS_BY_KEY] = compare_keys,
+};
+
+static void index_users(struct users *us)
+{
+	for (int kind = 0; kind < HOST_KINDS; kind++) {
+		map_close(&us->named[kind]);
+		map_init(&us->named[kind]);
+	}
+	for (size_t i = us->n; i-- > 0;) {
+		struct user *u = &us->accounts[i].user;
+
+		map_put(&us->named[HOST_ACCOUNT], u->uid, u);
+		if (u->gid == u->uid)
+			map_put(&us->named[HOST_GROUP], u->gid, u);
+	}
+	for (size_t by = 0; by < ARRAY_SIZE(us->sorted); by++) {
+		us->sorted[by] =
+			mem_resize(us->sorted[by], us->n + 1, sizeof(void *));
+		for (size_t i = 0; i < us->n; i++)
+			us->sorted[by][i] = &us->accounts[i].user;
+		qsort(us->sorted[by], us->n, sizeof(void *), compare_by[by]);
+	}
+}
+
+static void take_users(struct users *us, const struct users_reply *r)
+{
+	uint8_t key[SECRET_KEY_LEN];
+
+	if (us->n)
+		secret_wipe(us->accounts, us->n * sizeof(*us->accounts));
+	free(us->accounts);
+	us->accounts = mem_array(r->users.n + 1, sizeof(*us->accounts));
+	us->n = 0;
+	us->change = r->change;
+	secret_derive(us->api->identity->key, USER_SEAL_PURPOSE, key);
+	for (size_t i = 0; i < r->users.n; i++)
+		if (account_open(&us->accounts[us->n], &r->users.at[i], key))
+			us->n++;
+		else
+			log_warn("a user is left out",
+				 "name=%.*s why=\"its secret was sealed with "
+				 "another cluster key: acached admin user "
+				 "rotate\"",
+				 (int)r->users.at[i].name.len,
+				 r->users.at[i].name.ptr);
+	secret_wipe(key, sizeof(key));
+	index_users(us);
+}
+
+static const struct user *known_user(const struct users *us, enum users_by by,
+				     const char *word)
+{
+	const struct user wanted = { .name = word, .access_key = word };
+	const struct user *key = &wanted;
+	struct user **found = us->n ? bsearch(&key, us->sorted[by], us->n,
+					      sizeof(void *), compare_by[by])
+				    : NULL;
+
+	return found ? *found : NULL;
+}
+
+static const struct user *copy_for(struct visit *v, const struct user *u)
+{
+	return account_bind(visit_own(v, mem_copy(u, sizeof(struct account))));
+}
+
+/* ---- who waits ---- */
+
+static bool user_has_secret(const struct user *u, const char *secret)
+{
+	const size_t len = strlen(u->secret);
+
+	return strlen(secret) == len && secret_equal(u->secret, secret, len);
+}
+
+/* The user that it wants, if that is known, and with the right secret. */
+static const struct user *wanted_by(const struct waiter *w)
+{
+	const struct users *us = w->visit->api->users;
+	const struct user *u = known_user(us, w->by, w->word);
+
+	if (!w->admitted)
+		return u;
+	if (!u)
+		u = known_user(us, USERS_BY_KEY, w->word);
+	return u && user_has_secret(u, w->secret) ? u : NULL;
+}
+
+/* `code` and `err` say why the master was asked in vain, if it was. */
+static void tell(const struct waiter *w, int code, const struct err *err)
+{
+	struct visit *v = w->visit;
+	const struct user *u = wanted_by(w);
+
+	if (u) {
+		u = copy_for(v, u);
+		code = 0;
+	} else if (code) {
+		v->err = *err;
+	} else if (w->admitted) {
+		code = err_set(&v->err, -EKEYREJECTED,
+			       "the name or the secret is wrong");
+	} else if (w->by == USERS_BY_KEY) {
+		code = err_set(&v->err, -ENOENT, "no user has that access key");
+	} else {
+		code = err_set(&v->err, -ENOENT,
+			       "there is no user %s: make it by `acached admin "
+			       "user add %s`",
+			       w->word, w->word);
+	}
+	if (!w->admitted) {
+		w->done(v, code, u);
+		return;
+	}
+	v->user = u;
+	w->admitted(v, code);
+}
+
+static void ask_master(struct users *us);
+
+static void on_next_ask(struct timer *t)
+{
+	ask_master(container_of(t, struct users, next_ask));
+}
+
+static void on_users(struct cluster_call *call, int code, const void *reply)
+{
+	struct users *us = container_of(call, struct users, call);
+	const struct users_reply *r = reply;
+	struct list *link;
+
+	if (!code && r->change != us->change)
+		take_users(us, r);
+	/* Nobody waits for an absent master twice. */
+	while (code && (link = list_pop_front(&us->waiting)))
+		list_push_back(&us->answered_next, link);
+	while ((link = list_pop_front(&us->answered_next))) {
+		const struct waiter *w = list_entry(link, struct waiter, link);
+
+		tell(w, code, &call->err);
+		visit_release(w->visit);
+	}
+	us->asking = false;
+	if (!list_empty(&us->waiting))
+		ask_master(us);
+	else if (code != -ECANCELED)
+		loop_timer_start(us->api->loop, &us->next_ask, ASK_MS,
+				 on_next_ask);
+}
+
+static void ask_master(struct users *us)
+{
+	if (us->asking)
+		return;
+	us->asking = true;
+	loop_timer_stop(&us->next_ask);
+	list_take(&us->answered_next, &us->waiting);
+	client_run(us->api->client, &us->call, client_users(us->change),
+		   on_users);
+}
+
+static void seek(const struct waiter *wish, bool anew)
+{
+	struct visit *v = wish->visit;
+	struct waiter *w;
+
+	if (!anew && wanted_by(wish)) {
+		tell(wish, 0, NULL);
+		return;
+	}
+	w = visit_own(v, mem_copy(wish, sizeof(*w)));
+	w->word = visit_own(v, mem_str(wish->word));
+	visit_hold(v);
+	list_push_back(&v->api->users->waiting, &w->link);
+	ask_master(v->api->users);
+}
+
+struct users *users_new(struct api *api)
+{
+	struct users *us = mem_alloc(sizeof(*us));
+
+	us->api = api;
+	us->host = host_names_new(api->loop, api->pool);
+	map_init(&us->digits);
+	for (int kind = 0; kind < HOST_KINDS; kind++)
+		map_init(&us->named[kind]);
+	list_init(&us->next_ask.link);
+	list_init(&us->waiting);
+	list_init(&us->answered_next);
+	ask_master(us);
+	return us;
+}
+
+void users_find(struct visit *v, enum users_by by, const char *word,
+		users_fn done)
+{
+	seek(
+		&(struct waiter){
+			.visit = v, .by = by, .word = word, .done = done },
+		false);
+}
+
+void users_find_anew(struct visit *v, enum users_by by, const char *word,
+		     users_fn done)
+{
+	seek(
+		&(struct waiter){
+			.visit = v, .by = by, .word = word, .done = done },
+		true);
+}
+
+/* ---- the field Authorization ---- */
+
+static void admit_basic(struct visit *v, const char *encoded, visit_fn done)
+{
+	struct text pair = { 0 };
+	const bool decoded = base64_decode(&pair, encoded, strlen(encoded));
+	char *colon = strchr(visit_own(v, pair.at), ':');
+
+	if (!decoded || !colon || strlen(pair.at) != pair.len) {
+		done(v, err_set(&v->err, -EKEYREJECTED,
+				"Basic is followed by NAME:SECRET in base64"));
+		return;
+	}
+	*colon = '\0';
+	v->claimed = pair.at;
+	seek(&(struct waiter){ .visit = v,
+			       .by = USERS_BY_NAME,
+			       .word = pair.at,
+			       .admitted = done,
+			       .secret = colon + 1 },
+	     false);
+}
+
+static int admit_bearer(struct visit *v, const char *word)
+{
+	/* No user can have this name. */
+	static const struct user holder = { .name = "(cluster key)",
+					    .rights = USER_ALL_RIGHTS,
+					    .access_key = "",
+					    .secret = "" };
+
+	v->claimed = holder.name;
+	if (!secret_key_is(v->api->identity->key, word))
+		return err_set(&v->err, -EKEYREJECTED,
+			       "that is not the key of this cluster");
+	v->user = &holder;
+	return 0;
+}
+
+const char *users_credentials(const struct visit *v, const char *scheme)
+{
+	const char *field = visit_header(v, "Authorization");
+	const size_t len = strlen(scheme);
+
+	if (!field || strncasecmp(field, scheme, len) != 0 || field[len] != ' ')
+		return NULL;
+	return field + len + strspn(field + len, " ");
+}
+
+void users_admit(struct visit *v, visit_fn done)
+{
+	const char *basic = users_credentials(v, "Basic");
+	const char *bearer = users_credentials(v, "Bearer");
+
+	if (basic)
+		admit_basic(v, basic, done);
+	else if (bearer)
+		done(v, admit_bearer(v, bearer));
+	else
+		done(v, err_set(&v->err, -ENOKEY,
+				"a user's name and secret are needed: `acached "
+				"admin user add NAME` makes them"));
+}
+
+bool user_is_in_group(const struct user *u, uint32_t gid)
+{
+	for (size_t i = 0; i < u->n_groups; i++)
+		if (u->groups[i] == gid)
+			return true;
+	return u->gid == gid;
+}
+
+/* ---- names and numbers ---- */
+
+static void on_forget(struct task *t)
+{
+	struct users *us = container_of(t, struct users, forget);
+	const struct map_slot *slot;
+
+	for (size_t at = 0; (slot = map_next(&us->digits, &at));)
+		free(slot->value);
+	map_close(&us->digits);
+	map_init(&us->digits);
+}
+
+static const char *name_of(struct users *us, enum host_kind kind, uint32_t id)
+{
+	const struct user *u = map_get(&us->named[kind], id);
+	const char *name = u ? u->name : host_name_of(us->host, kind, id);
+
+	if (name)
+		return name;
+	if (!us->digits.used)
+		loop_post(us->api->loop, &us->forget, on_forget);
+	if (!map_get(&us->digits, id))
+		map_put(&us->digits, id, mem_printf("%u", id));
+	return map_get(&us->digits, id);
+}
+
+static bool id_of(struct users *us, enum host_kind kind, const char *name,
+		  uint32_t *id)
+{
+	const struct user *u = known_user(us, USERS_BY_NAME, name);
+	unsigned long long number;
+	char *end;
+
+	if (u && (kind == HOST_ACCOUNT || u->gid == u->uid)) {
+		*id = u->uid;
+		return true;
+	}
+	if (host_id_of(us->host, kind, name, id))
+		return true;
+	number = strtoull(name, &end, 10);
+	if (name[0] < '0' || name[0] > '9' || *end || number >= UINT32_MAX)
+		return false;
+	*id = (uint32_t)number;
+	return true;
+}
+
+const char *users_owner_name(struct users *users, uint32_t uid)
+{
+	return name_of(users, HOST_ACCOUNT, uid);
+}
+
+const char *users_group_name(struct users *users, uint32_t gid)
+{
+	return name_of(users, HOST_GROUP, gid);
+}
+
+bool users_owner_id(struct users *users, const char *name, uint32_t *uid)
+{
+	return id_of(users, HOST_ACCOUNT, name, uid);
+}
+
+bool users_group_id(struct users *users, const char *name, uint32_t *gid)
+{
+	return id_of(users, HOST_GROUP, name, gid);
+}

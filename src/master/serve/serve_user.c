@@ -1,0 +1,167 @@
+/* Answers the calls about users and their tokens (wire/users.h), for who holds
+ * the cluster key.  The master never opens a secret. */
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "core/users.h"
+#include "master/serve/state.h"
+
+struct user_op {
+	struct journal_req journal;
+	struct term *term;
+	struct rpc_call *call;
+	char *name; /* of the user */
+};
+
+static void submit(struct term *t, struct rpc_call *call,
+		   struct journal_record *r, schema_str name,
+		   void (*done)(struct journal_req *req,
+				const struct namespace_result *res))
+{
+	struct user_op *op = mem_alloc(sizeof(*op));
+
+	op->term = t;
+	op->call = call;
+	op->name = mem_strn(name.ptr, name.len);
+	journal_submit(t->o.journal, r, &op->journal, done);
+}
+
+static void refuse(const struct user_op *op, int code)
+{
+	if (code == -ENOENT)
+		rpc_fail(op->call, code, "there is no user %s", op->name);
+	else if (code == -EEXIST)
+		rpc_fail(op->call, code, "the name %s is taken", op->name);
+	else if (code == -EADDRINUSE)
+		rpc_fail(op->call, code, "another user has that access key");
+	else if (code == -EUSERS)
+		rpc_fail(op->call, code,
+			 "a cluster has %d users at most: remove one",
+			 USERS_MAX);
+	else if (code == -EDQUOT)
+		rpc_fail(op->call, code,
+			 "%s has %d delegation tokens, which is the most: "
+			 "cancel some, or end all by `acached admin user "
+			 "rotate %s`",
+			 op->name, USER_TOKENS_MAX, op->name);
+	else if (code == -EKEYEXPIRED)
+		rpc_fail(op->call, code,
+			 "the token has expired, or was cancelled");
+	else if (code == -EOPNOTSUPP)
+		rpc_fail(op->call, code,
+			 "a master is too old to know users: upgrade all");
+	else
+		rpc_fail(op->call, code, "%s", err_text(code));
+}
+
+void serve_users(void *role, struct rpc_call *call, const void *request)
+{
+	const struct users_request *req = request;
+	const struct term *t = role;
+	const struct namespace *ns = journal_namespace(t->o.journal);
+	struct users_reply reply = { .change = namespace_users_change(ns) };
+	struct user_info *users = NULL;
+	uint32_t place = 0;
+
+	if (!proves_key(call))
+		return;
+	if (req->known != reply.change) {
+		reply.users.at = users = mem_array(USERS_MAX, sizeof(*users));
+		while (reply.users.n < USERS_MAX &&
+		       namespace_next_user(ns, &place, &users[reply.users.n]))
+			reply.users.n++;
+	}
+	rpc_reply(call, &reply);
+	free(users);
+}
+
+static void on_user_set(struct journal_req *journal,
+			const struct namespace_result *res)
+{
+	struct user_op *op = container_of(journal, struct user_op, journal);
+	struct set_user_reply reply = { 0 };
+
+	if (res->code) {
+		refuse(op, res->code);
+	} else {
+		namespace_user(journal_namespace(op->term->o.journal),
+			       str_of(op->name), &reply.user);
+		rpc_reply(op->call, &reply);
+	}
+	free(op->name);
+	free(op);
+}
+
+void serve_set_user(void *role, struct rpc_call *call, const void *request)
+{
+	const struct set_user_request *req = request;
+	const char *fault = user_fault(&req->user, req->given);
+	struct journal_record r = {
+		.type = JOURNAL_user,
+		.stamp = { .client = req->origin.client,
+			   .sequence = req->origin.sequence },
+		.user = { req->deed, req->given, req->user },
+	};
+
+	if (!proves_key(call))
+		return;
+	if (fault)
+		rpc_fail(call, -EINVAL, "%s", fault);
+	else
+		submit(role, call, &r, req->user.name, on_user_set);
+}
+
+static void on_token_set(struct journal_req *journal,
+			 const struct namespace_result *res)
+{
+	struct user_op *op = container_of(journal, struct user_op, journal);
+	struct set_token_reply reply = { .number = res->id };
+
+	if (res->code) {
+		refuse(op, res->code);
+	} else {
+		reply.expires_ms =
+			namespace_token(journal_namespace(op->term->o.journal),
+					str_of(op->name), res->id);
+		rpc_reply(op->call, &reply);
+	}
+	free(op->name);
+	free(op);
+}
+
+void serve_set_token(void *role, struct rpc_call *call, const void *request)
+{
+	const struct set_token_request *req = request;
+	const char *fault =
+		user_fault(&(struct user_info){ .name = req->user }, 0);
+	struct journal_record r = {
+		.type = JOURNAL_token,
+		.stamp = { .client = req->origin.client,
+			   .sequence = req->origin.sequence },
+		.token = { req->deed, req->user, req->number, req->life_ms },
+	};
+
+	if (!proves_key(call))
+		return;
+	if (fault)
+		rpc_fail(call, -EINVAL, "%s", fault);
+	else
+		submit(role, call, &r, req->user, on_token_set);
+}
+
+void serve_token(void *role, struct rpc_call *call, const void *request)
+{
+	const struct token_request *req = request;
+	const struct term *t = role;
+	const uint64_t now_ms = t->o.wall_ms(t->o.owner);
+	const uint64_t expires_ms = namespace_token(
+		journal_namespace(t->o.journal), req->user, req->number);
+	const struct token_reply reply = {
+		.left_ms = expires_ms > now_ms ? expires_ms - now_ms : 0,
+	};
+
+	if (proves_key(call))
+		rpc_reply(call, &reply);
+}
