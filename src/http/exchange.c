@@ -15,7 +15,7 @@
  * first if the client has asked, or has much to send; else the body is read and
  * dropped, since who still writes would not see an answer); the answer's stream
  * (the connection is reset); the client, who may go away at any time, which
- * look() sees where libmicrohttpd does not.
+ * patience.c sees where libmicrohttpd does not.
  */
 #include <assert.h>
 #include <errno.h>
@@ -38,59 +38,6 @@ enum {
 	DROP_UPLOAD = 16 << 20,
 
 	CHUNK = 32 << 10, /* that `fill` is asked for without a length */
-	LOOK_MS = 1000,
-};
-
-enum phase {
-	LINE,  /* the first line has been read */
-	HEAD,  /* the handler was called, and has said nothing yet */
-	BODY,  /* comes piece by piece */
-	WHOLE, /* the request is complete: an answer may be queued */
-};
-
-/* The next bytes of a streamed answer. */
-enum piece {
-	NONE,
-	ASKED, /* `fill` was called */
-	GIVEN,
-};
-
-struct field {
-	char *name, *value;
-};
-
-/* Lives until libmicrohttpd has done with it and nothing is owed: the answer of
- * a page, or a piece. */
-struct http_exchange {
-	struct http *http;
-	struct MHD_Connection *conn; /* NULL: MHD has done with it */
-	struct list link;            /* in http->exchanges until then */
-	struct http_request request;
-	enum phase phase;
-	bool suspended; /* ours: suspending twice corrupts MHD's lists */
-	bool gone;      /* the client, as look() has seen */
-	bool malformed;
-	bool uploads; /* its route has other methods than GET and HEAD */
-	bool ready;   /* for more of the body */
-	uint64_t dropped;
-
-	const struct http_stream *stream;
-	void *owner; /* of `stream` */
-
-	bool answered;
-	struct field *fields;
-	unsigned n_fields;
-	unsigned status;
-	/* Ours until the exchange ends: `fill` may be writing to the buffer of
-	 * one whose connection is closed. */
-	struct MHD_Response *response;
-	bool queued;
-
-	enum piece piece;
-	ssize_t given;
-	/* For an answer without a length: MHD's own room for that goes with the
-	 * connection, perhaps while `fill` writes to it.  CHUNK bytes. */
-	char *chunk;
 };
 
 /* ---- Turns. ---- */
@@ -110,41 +57,11 @@ static void exchange_suspend(struct http_exchange *ex)
 	MHD_suspend_connection(ex->conn);
 }
 
-/*
- * Whether the client has hung up and MHD does not see it: while it is
- * suspended, or when its last bytes and the end came at once, since MHD waits
- * for another event then.  One that has only ended its side is taken for gone
- * as well, as MHD does while it reads.
- */
-static bool exchange_lost_client(const struct http_exchange *ex)
+void http_exchange_cut(struct http_exchange *ex)
 {
-	char c;
-	ssize_t n;
-
-	if (!ex->suspended && ex->phase != BODY)
-		return false;
-	n = recv(http_socket(ex->conn), &c, 1, MSG_PEEK | MSG_DONTWAIT);
-	return n == 0 || (n < 0 && errno != EAGAIN && errno != EINTR);
-}
-
-static void look(struct timer *t)
-{
-	struct http *h = container_of(t, struct http, look);
-	struct list *at;
-
-	for (at = h->exchanges.next; at != &h->exchanges; at = at->next) {
-		struct http_exchange *ex =
-			list_entry(at, struct http_exchange, link);
-
-		if (!exchange_lost_client(ex))
-			continue;
-		ex->gone = true;
-		shutdown(http_socket(ex->conn), SHUT_RDWR); /* MHD notices */
-		exchange_resume(ex);
-	}
-	h->looking = !list_empty(&h->exchanges);
-	if (h->looking)
-		loop_timer_start(h->loop, t, LOOK_MS, look);
+	ex->gone = true;
+	shutdown(http_socket(ex->conn), SHUT_RDWR); /* MHD notices */
+	exchange_resume(ex);
 }
 
 /* Ends the connection so that the client sees an error.  A mere close would be
@@ -194,9 +111,7 @@ void *http_on_line(void *http, const char *target, struct MHD_Connection *conn)
 	ex->request.raw_path = raw;
 	ex->request.query = query ? query : raw + strlen(raw);
 	list_push_back(&h->exchanges, &ex->link);
-	if (!h->looking)
-		loop_timer_start(h->loop, &h->look, LOOK_MS, look);
-	h->looking = true;
+	http_patience_line(h, conn);
 	return ex;
 }
 
@@ -317,20 +232,23 @@ static bool answers_before_body(const struct http_exchange *ex)
 		strtoull(length, NULL, 10) > DROP_UPLOAD);
 }
 
-enum MHD_Result http_on_request(void *http, struct MHD_Connection *conn,
-				const char *path, const char *method,
+enum MHD_Result http_on_request(void *http ATTR_UNUSED,
+				struct MHD_Connection *conn, const char *path,
+				const char *method,
 				const char *version ATTR_UNUSED,
 				const char *data, size_t *len, void **state)
 {
 	struct http_exchange *ex = *state;
 
+	ex->unread_looks = 0;
 	if (ex->gone)
 		return MHD_NO;
 	if (ex->suspended) /* called all the same: take nothing */
 		return MHD_YES;
 	if (ex->phase == LINE) {
 		ex->phase = HEAD;
-		http_connection_is_served(http, conn);
+		ex->moved_ms = loop_now_ms(ex->http->loop);
+		http_patience_served(conn);
 		exchange_serve(ex, path, method);
 	}
 	if (*len)
@@ -361,7 +279,7 @@ void http_on_end(void *http, struct MHD_Connection *conn, void **state,
 
 	*state = NULL;
 	if (ex->phase != LINE)
-		http_connection_idles(http, conn);
+		http_patience_idle(http, conn);
 	if (ex->queued && !complete)
 		reset(conn);
 	if (!complete) {
@@ -394,7 +312,6 @@ void http_exchanges_stop(struct http *h)
 		if (ex->queued)
 			reset(ex->conn); /* before MHD closes it */
 	}
-	loop_timer_stop(&h->look);
 }
 
 /* ---- What handlers call. ---- */

@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <netdb.h>
+#include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,20 +15,14 @@
 #include "runtime/watch.h"
 
 enum {
-	BACKLOG = 512,
+	BACKLOG = 4096,
 	FEW = 128,         /* connections of http_start() */
 	MEMORY = 32 << 10, /* a connection; more costs rate, libraries.md */
-	TIMEOUT_S = 30,    /* without a byte in either direction */
+	KEEPALIVE_S =
+		60, /* then the kernel asks whether a silent host is there */
 };
 
-/* One connection; in `clients` while no request of it is being served. */
-struct client {
-	struct list link;
-	int fd;
-	char host[INET6_ADDRSTRLEN]; /* "" until somebody asks */
-};
-
-static struct client *client_of(struct MHD_Connection *conn)
+struct connection *http_connection(struct MHD_Connection *conn)
 {
 	return MHD_get_connection_info(conn, MHD_CONNECTION_INFO_SOCKET_CONTEXT)
 		->socket_context;
@@ -35,12 +30,12 @@ static struct client *client_of(struct MHD_Connection *conn)
 
 int http_socket(struct MHD_Connection *conn)
 {
-	return client_of(conn)->fd;
+	return http_connection(conn)->fd;
 }
 
 const char *http_peer(struct MHD_Connection *conn)
 {
-	struct client *c = client_of(conn);
+	struct connection *c = http_connection(conn);
 
 	if (c->host[0] == '\0')
 		getnameinfo(MHD_get_connection_info(
@@ -51,32 +46,10 @@ const char *http_peer(struct MHD_Connection *conn)
 	return c->host;
 }
 
-/* Whoever connects and says nothing must not keep a monitor out. */
-void http_connection_idles(struct http *h, struct MHD_Connection *conn)
-{
-	struct client *c = client_of(conn);
-
-	list_push_back(&h->clients, &c->link);
-	if (++h->idle <= h->idle_max)
-		return;
-	h->idle--;
-	c = list_entry(list_pop_front(&h->clients), struct client, link);
-	shutdown(c->fd, SHUT_RDWR); /* MHD notices and closes it */
-}
-
-void http_connection_is_served(struct http *h, struct MHD_Connection *conn)
-{
-	struct client *c = client_of(conn);
-
-	if (!list_empty(&c->link))
-		h->idle--;
-	list_remove(&c->link);
-}
-
 static void on_connection(void *owner, struct MHD_Connection *conn,
 			  void **context, enum MHD_ConnectionNotificationCode e)
 {
-	struct client *c = *context;
+	struct connection *c = *context;
 
 	if (e == MHD_CONNECTION_NOTIFY_STARTED) {
 		*context = c = mem_alloc(sizeof(*c));
@@ -84,9 +57,9 @@ static void on_connection(void *owner, struct MHD_Connection *conn,
 				conn, MHD_CONNECTION_INFO_CONNECTION_FD)
 				->connect_fd;
 		list_init(&c->link);
-		http_connection_idles(owner, conn);
+		http_patience_idle(owner, conn);
 	} else {
-		http_connection_is_served(owner, conn);
+		http_patience_served(conn);
 		free(c);
 	}
 }
@@ -151,7 +124,8 @@ static int listen_on(const char *address, struct err *err)
 	const char *colon = strrchr(address, ':');
 	struct addrinfo *ai;
 	char *host;
-	int fd, rv, one = 1;
+	const int one = 1, keepalive_s = KEEPALIVE_S;
+	int fd, rv;
 
 	if (!colon || colon == address)
 		return err_set(err, -EINVAL, "\"%s\" is not HOST:PORT",
@@ -169,6 +143,9 @@ static int listen_on(const char *address, struct err *err)
 		    0);
 	if (fd < 0 ||
 	    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one)) ||
+	    setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &one, sizeof(one)) ||
+	    setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &keepalive_s,
+		       sizeof(keepalive_s)) ||
 	    bind(fd, ai->ai_addr, ai->ai_addrlen) || listen(fd, BACKLOG)) {
 		rv = err_set(err, -errno, "listen on %s: %m", address);
 		if (fd >= 0)
@@ -217,7 +194,8 @@ int http_start_for(unsigned limit, struct http **out, struct loop *loop,
 	h->loop = loop;
 	h->idle_max = limit / 2;
 	list_init(&h->exchanges);
-	list_init(&h->clients);
+	list_init(&h->silent.all);
+	list_init(&h->kept.all);
 	list_init(&h->timer.link);
 	list_init(&h->look.link);
 	note_address(h, fd);
@@ -228,7 +206,6 @@ int http_start_for(unsigned limit, struct http **out, struct loop *loop,
 		MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1,
 		MHD_OPTION_STRICT_FOR_CLIENT, 1, MHD_OPTION_CONNECTION_LIMIT,
 		limit, MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)MEMORY,
-		MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)TIMEOUT_S,
 		MHD_OPTION_URI_LOG_CALLBACK, http_on_line, h,
 		MHD_OPTION_NOTIFY_COMPLETED, http_on_end, h,
 		MHD_OPTION_NOTIFY_CONNECTION, on_connection, h, MHD_OPTION_END);
@@ -264,6 +241,7 @@ void http_stop(struct http *h)
 	watch_free(h->watch);
 	MHD_stop_daemon(h->daemon); /* closes the socket too */
 	loop_timer_stop(&h->timer);
+	loop_timer_stop(&h->look);
 	free(h->routes);
 	free(h);
 }

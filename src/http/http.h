@@ -4,7 +4,8 @@
  *
  * A table of routes; a handler answers at once or later, on the loop.  What is
  * malformed (RFC 9112: two lengths, a length and a transfer coding, control
- * characters, ...) is refused before a handler sees it.
+ * characters, ...) is refused before a handler sees it, and so is a head that
+ * does not fit into 32 KiB.
  *
  * A page needs http_answer() only, and the body of its request is dropped.  Who
  * takes the bytes of a request, or gives those of an answer piece by piece,
@@ -22,6 +23,21 @@
 #include "runtime/loop.h"
 
 #include "base/err.h"
+
+/*
+ * How long a client is waited for; then its connection is ended.  A handler may
+ * take as long as it likes.
+ */
+enum {
+	/* In all: for the first line of a request, for the rest of its head,
+	 * and for a body that nobody takes. */
+	HTTP_HEAD_MS = 30 * 1000,
+	/* For the next byte: of a body, of one without a length, whose writer
+	 * may be computing it, and to be taken of an answer. */
+	HTTP_BODY_MS = 60 * 1000,
+	HTTP_OPEN_BODY_MS = 3600 * 1000,
+	HTTP_ANSWER_MS = 300 * 1000,
+};
 
 struct http;
 struct http_exchange; /* a request and the answer to it */
@@ -48,7 +64,8 @@ struct http_route {
  *
  * http_start() is for a few pages: 128 connections.  http_start_for() takes as
  * many as it is told.  Half of them may wait for a request; for one more, the
- * one that has waited longest is ended.
+ * one that has waited longest is ended, among those that have never sent one if
+ * these are the most.
  */
 int http_start(struct http **out, struct loop *loop, const char *address,
 	       const struct http_route *routes, struct err *err) MUST_CHECK;

@@ -257,6 +257,13 @@ static int check_reach(const struct config *c, struct err *err)
 	return 0;
 }
 
+static const char *address_of(const struct config *c, int key)
+{
+	return slots[key].kind == &config_kind_door
+		       ? *(char *const *)((const char *)c + slots[key].offset)
+		       : c->sources[key].text;
+}
+
 /* One address, one use. */
 static int check_twice(const struct config *c, struct err *err)
 {
@@ -271,12 +278,12 @@ static int check_twice(const struct config *c, struct err *err)
 	size_t i, j;
 
 	for (i = 1; i < ARRAY_SIZE(keys); i++) {
-		text = c->sources[keys[i]].text;
+		text = address_of(c, keys[i]);
 		port = strrchr(text, ':');
 		if (!port || strcmp(port, ":0") == 0)
 			continue;
 		for (j = 0; j < i; j++)
-			if (strcmp(text, c->sources[keys[j]].text) == 0)
+			if (strcmp(text, address_of(c, keys[j])) == 0)
 				return conflict(c, keys[i], err,
 						"this address has another use "
 						"already");

@@ -413,7 +413,36 @@ static void impossible_combinations_are_refused(void **state ATTR_UNUSED)
 		load("master.http=127.0.0.1:0", "worker.http=127.0.0.1:0"), 0);
 }
 
-TEST_MAIN(TEST_WITH(nothing_given_is_every_default),
+static void a_port_alone_is_one_of_the_loopback_address(
+	void **state ATTR_UNUSED)
+{
+	loads();
+	assert_string_equal(f.c.api_s3, "");
+	assert_int_equal(load("api.s3=9000", "api.web=:9001"), 0);
+	assert_string_equal(f.c.api_s3, "127.0.0.1:9000");
+	assert_string_equal(f.c.api_web, "127.0.0.1:9001");
+	assert_int_equal(load("api.s3=0.0.0.0:9000", "api.webhdfs=[::]:9870"),
+			 0);
+	assert_string_equal(f.c.api_s3, "0.0.0.0:9000");
+	assert_string_equal(f.c.api_webhdfs, "[::]:9870");
+	refuses_set("api.s3=65536", "PORT, or HOST:PORT");
+	refuses_set("api.s3=myhost", "PORT, or HOST:PORT");
+	refuses_set("api.s3=:", "PORT, or HOST:PORT");
+}
+
+static void a_port_has_one_use_however_it_is_written(void **state ATTR_UNUSED)
+{
+	assert_int_equal(load("api.s3=9000", "api.web=9000"), -EINVAL);
+	says("api.web: this address has another use");
+	assert_int_equal(load("master.http=127.0.0.1:9000", "api.s3=:9000"),
+			 -EINVAL);
+	says("api.s3: this address has another use");
+	assert_int_equal(load("api.s3=0", "api.web=0"), 0);
+}
+
+TEST_MAIN(TEST_WITH(a_port_alone_is_one_of_the_loopback_address),
+	  TEST_WITH(a_port_has_one_use_however_it_is_written),
+	  TEST_WITH(nothing_given_is_every_default),
 	  TEST_WITH(keys_may_be_nested_dotted_or_both),
 	  TEST_WITH(an_empty_file_is_a_file), TEST_WITH(the_later_source_wins),
 	  TEST_WITH(sizes_are_binary), TEST_WITH(times_have_a_unit),

@@ -1,0 +1,352 @@
+/*
+ * How long clients are waited for, and how much they may send: real sockets in
+ * one thread, and a clock that moves only when the test says so.
+ */
+#include "lib/test.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "http/internal.h"
+#include "runtime/loop_uv.h"
+
+enum { CONNECTIONS = 16, WAIT_S = 60 };
+
+#define GET(path)      "GET " path " HTTP/1.1\r\nHost: a\r\n\r\n"
+#define PUT(path, how) "PUT " path " HTTP/1.1\r\nHost: a\r\n" how "\r\n\r\n"
+
+static struct fixture {
+	struct loop *loop;
+	struct http *http;
+	uint64_t now_ms;
+	struct timer tick;
+	time_t began;
+	int fds[8 * CONNECTIONS];
+	unsigned n_fds;
+
+	struct http_exchange *held;
+	size_t taken;
+	int served, over;
+} f;
+
+uint64_t __wrap_loop_now_ms(const struct loop *l);
+uint64_t __wrap_loop_now_ms(const struct loop *l ATTR_UNUSED)
+{
+	return f.now_ms;
+}
+
+/* ---- The server. ---- */
+
+static size_t on_take(void *owner ATTR_UNUSED, struct http_exchange *ex,
+		      const char *data ATTR_UNUSED, size_t len)
+{
+	f.taken += len;
+	if (!len)
+		http_answer(ex, 200, NULL, NULL, 0);
+	return len;
+}
+
+static void on_fill(void *owner ATTR_UNUSED, struct http_exchange *ex,
+		    char *room, size_t len)
+{
+	memset(room, 'x', len);
+	http_give(ex, (ssize_t)len);
+}
+
+static void on_over(void *owner ATTR_UNUSED,
+		    struct http_exchange *ex ATTR_UNUSED,
+		    bool complete ATTR_UNUSED)
+{
+	f.over++;
+}
+
+static void serve(void *owner ATTR_UNUSED, struct http_exchange *ex)
+{
+	static const struct http_stream stream = { on_take, on_fill, on_over };
+	const char *path = http_request(ex)->path;
+
+	f.served++;
+	http_stream(ex, &stream, NULL);
+	if (strcmp(path, "/held") == 0)
+		f.held = ex;
+	else if (strcmp(path, "/take") == 0)
+		http_more(ex);
+	else if (strcmp(path, "/long") == 0)
+		http_answer_stream(ex, 200, NULL, UINT64_C(1) << 40);
+	else
+		http_answer(ex, 200, NULL, NULL, 0);
+}
+
+/* ---- Its clients. ---- */
+
+static void on_tick(struct timer *t ATTR_UNUSED)
+{
+}
+
+static void turn(void)
+{
+	assert_true(time(NULL) < f.began + WAIT_S);
+	loop_timer_start(f.loop, &f.tick, 1, on_tick);
+	loop_uv_run_once(f.loop);
+	loop_timer_stop(&f.tick);
+}
+
+#define UNTIL(condition)     \
+	while (!(condition)) \
+	turn()
+
+/* The server looks at its connections, so much later. */
+static void pass(uint64_t ms)
+{
+	f.now_ms += ms;
+	if (f.http->looking) {
+		loop_timer_stop(&f.http->look);
+		f.http->look.fire(&f.http->look);
+	}
+	turn();
+}
+
+static void say(int fd, const char *text)
+{
+	assert_int_equal(write(fd, text, strlen(text)), strlen(text));
+}
+
+static int dial(const char *text)
+{
+	struct sockaddr_in sa = { .sin_family = AF_INET };
+	const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+	sa.sin_port =
+		htons((uint16_t)atoi(strrchr(http_address(f.http), ':') + 1));
+	sa.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+	assert_int_equal(connect(fd, (struct sockaddr *)&sa, sizeof(sa)), 0);
+	say(fd, text);
+	assert_true(f.n_fds < ARRAY_SIZE(f.fds));
+	return f.fds[f.n_fds++] = fd;
+}
+
+static bool has(int fd, short events)
+{
+	struct pollfd p = { .fd = fd, .events = events };
+
+	return poll(&p, 1, 0) > 0;
+}
+
+static bool is_cut(int fd)
+{
+	return has(fd, POLLRDHUP);
+}
+
+/* The status of an answer without a body. */
+static int hear(int fd)
+{
+	char got[1024] = "";
+
+	UNTIL(has(fd, POLLIN));
+	assert_true(read(fd, got, sizeof(got) - 1) > 0);
+	return atoi(got + strlen("HTTP/1.1 "));
+}
+
+static int setup(void **state ATTR_UNUSED)
+{
+	static const struct http_route routes[] = {
+		{ "GET, PUT /", serve, NULL }, { 0 }
+	};
+
+	signal(SIGPIPE, SIG_IGN);
+	f = (struct fixture){ .loop = loop_uv_new(), .began = time(NULL) };
+	return http_start_for(CONNECTIONS, &f.http, f.loop, "127.0.0.1:0",
+			      routes, NULL);
+}
+
+static int teardown(void **state ATTR_UNUSED)
+{
+	while (f.n_fds)
+		close(f.fds[--f.n_fds]);
+	http_stop(f.http);
+	loop_uv_free(f.loop);
+	return f.served - f.over;
+}
+
+static void who_says_nothing_is_ended(void **state ATTR_UNUSED)
+{
+	const int silent = dial(""), kept = dial(GET("/"));
+
+	assert_int_equal(hear(kept), 200);
+	UNTIL(f.http->silent.n == 1 && f.http->kept.n == 1);
+	pass(HTTP_HEAD_MS);
+	assert_false(is_cut(silent) || is_cut(kept));
+	pass(1);
+	UNTIL(is_cut(silent) && is_cut(kept));
+}
+
+static void a_head_that_trickles_is_ended(void **state ATTR_UNUSED)
+{
+	const int fd = dial("GET / HTTP/1.1\r\n");
+
+	UNTIL(!list_empty(&f.http->exchanges));
+	for (int i = 0; i < 10; i++) {
+		say(fd, "A: b\r\n");
+		pass(HTTP_HEAD_MS / 10);
+	}
+	assert_false(is_cut(fd));
+	pass(1);
+	UNTIL(is_cut(fd) && list_empty(&f.http->exchanges));
+	assert_int_equal(f.served, 0);
+}
+
+static void a_refused_body_that_trickles_is_ended(void **state ATTR_UNUSED)
+{
+	const int fd = dial(PUT("/", "Content-Length: 1000"));
+
+	UNTIL(f.served);
+	for (int i = 0; i < 10; i++) {
+		say(fd, "x");
+		pass(HTTP_HEAD_MS / 10);
+	}
+	assert_false(is_cut(fd));
+	pass(1);
+	UNTIL(is_cut(fd) && f.over);
+}
+
+static void body_goes_on_and_stops(int fd, const char *byte, uint64_t limit_ms)
+{
+	for (size_t i = 1; i <= 3; i++) {
+		say(fd, byte);
+		UNTIL(f.taken == i);
+		pass(0);
+		pass(limit_ms);
+		assert_false(is_cut(fd));
+	}
+	pass(1);
+	UNTIL(is_cut(fd) && f.over);
+}
+
+static void a_body_may_be_slow_but_not_stop(void **state ATTR_UNUSED)
+{
+	body_goes_on_and_stops(dial(PUT("/take", "Content-Length: 9")), "x",
+			       HTTP_BODY_MS);
+}
+
+static void a_body_without_a_length_may_pause_long(void **state ATTR_UNUSED)
+{
+	body_goes_on_and_stops(dial(PUT("/take", "Transfer-Encoding: chunked")),
+			       "1\r\nx\r\n", HTTP_OPEN_BODY_MS);
+}
+
+static void who_stops_reading_is_ended(void **state ATTR_UNUSED)
+{
+	static char sink[1 << 20];
+	const int fd = dial(GET("/long"));
+	ssize_t got, n;
+
+	for (int i = 0; i < 3; i++) {
+		/* It is more than the sockets hold. */
+		for (got = 0; got < 32 << 20; got += n) {
+			UNTIL(has(fd, POLLIN));
+			n = read(fd, sink, sizeof(sink));
+			assert_true(n > 0);
+		}
+		pass(HTTP_ANSWER_MS);
+	}
+	assert_int_equal(f.over, 0);
+	while (!f.over)
+		pass(HTTP_ANSWER_MS / 10);
+	while (read(fd, sink, sizeof(sink)) > 0)
+		;
+	assert_int_equal(errno, ECONNRESET);
+}
+
+static void a_handler_may_take_any_time(void **state ATTR_UNUSED)
+{
+	const int fd = dial(GET("/held"));
+
+	UNTIL(f.held);
+	for (int i = 0; i < 3; i++)
+		pass(HTTP_OPEN_BODY_MS);
+	http_answer(f.held, 200, NULL, NULL, 0);
+	assert_int_equal(hear(fd), 200);
+}
+
+static void the_silent_take_no_connection_that_is_used(void **state ATTR_UNUSED)
+{
+	const int kept = dial(GET("/"));
+
+	assert_int_equal(hear(kept), 200);
+	for (int i = 0; i < 5 * CONNECTIONS; i++)
+		dial("");
+	assert_int_equal(hear(dial(GET("/"))), 200);
+	say(kept, GET("/"));
+	assert_int_equal(hear(kept), 200);
+}
+
+/* How many bytes the client got rid of before its connection was ended. */
+static size_t say_endlessly(const char *first, const char *again)
+{
+	const size_t len = strlen(again), many = 4096 / len * len;
+	const int fd = dial(first);
+	char block[4096];
+	size_t said = 0;
+	ssize_t n;
+
+	for (size_t at = 0; at < many; at += len)
+		memcpy(block + at, again, len);
+	while (!is_cut(fd)) {
+		n = send(fd, block + said % len, many - said % len,
+			 MSG_DONTWAIT);
+		said += n > 0 ? (size_t)n : 0;
+		if (n <= 0 || said < 1 << 16)
+			pass(0);
+	}
+	return said;
+}
+
+/* The clock stands still, and the sockets hold some megabytes. */
+static void what_is_endless_is_refused_early(void **state ATTR_UNUSED)
+{
+	static const char *const heads[][2] = {
+		{ "", "G" },
+		{ "GET /", "a" },
+		{ "GET /?", "a=b&" },
+		{ "GET / HTTP/1.1\r\nA: ", "b" },
+		{ "GET / HTTP/1.1\r\n", "A: b\r\n" },
+		{ "GET / HTTP/1.1\r\nA: b\r\n", " c\r\n" },
+		{ "", "\r\n" },
+	};
+	static const char *const bodies[][2] = {
+		{ PUT("/", "Transfer-Encoding: chunked"), "8\r\n12345678\r\n" },
+		{ PUT("/", "Content-Length: 1000000000000"), "x" },
+		{ PUT("/take", "Transfer-Encoding: chunked"), "0" },
+		{ PUT("/take", "Transfer-Encoding: chunked") "1;", "x" },
+		{ PUT("/take", "Transfer-Encoding: chunked") "0\r\n",
+		  "A: b\r\n" },
+	};
+	size_t i;
+
+	for (i = 0; i < ARRAY_SIZE(heads); i++)
+		assert_in_range(say_endlessly(heads[i][0], heads[i][1]), 1,
+				16 << 20);
+	assert_int_equal(f.served, 0);
+	for (i = 0; i < ARRAY_SIZE(bodies); i++)
+		assert_in_range(say_endlessly(bodies[i][0], bodies[i][1]), 1,
+				64 << 20);
+	assert_int_equal(hear(dial(GET("/"))), 200);
+}
+
+TEST_MAIN(TEST_WITH(who_says_nothing_is_ended),
+	  TEST_WITH(a_head_that_trickles_is_ended),
+	  TEST_WITH(a_refused_body_that_trickles_is_ended),
+	  TEST_WITH(a_body_may_be_slow_but_not_stop),
+	  TEST_WITH(a_body_without_a_length_may_pause_long),
+	  TEST_WITH(who_stops_reading_is_ended),
+	  TEST_WITH(a_handler_may_take_any_time),
+	  TEST_WITH(the_silent_take_no_connection_that_is_used),
+	  TEST_WITH(what_is_endless_is_refused_early))
