@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "api/files/files.h"
+#include "api/health.h"
 #include "api/visit/api.h"
 #include "api/visit/users.h"
 #include "base/mem.h"
@@ -23,6 +24,7 @@
 #include "http/admin.h"
 #include "rpc/server.h"
 #include "rpc/transport.h"
+#include "runtime/audit.h"
 #include "runtime/buffer.h"
 #include "runtime/loop_uv.h"
 #include "runtime/memory.h"
@@ -37,6 +39,7 @@ enum {
 	MAX_GRANTS = 1 << 17,
 	THREADS = 4,
 	STOP_MS = 500,
+	AUDIT_MS = 300, /* behind that, for its last lines */
 	STOP_LOOK_MS = 2,
 };
 
@@ -53,6 +56,7 @@ static struct process {
 	uint8_t key[SECRET_KEY_LEN];
 	struct listener listeners[3];
 	struct http_admin admin;
+	struct api_health health;
 	struct rpc_server *rpc; /* what every process answers, nothing else */
 	struct watch *signals;
 	struct timer look, limit; /* while it stops */
@@ -67,16 +71,22 @@ static void fail(const char *what, const struct err *err)
 
 /* ---- the end ---- */
 
+static void leave(void)
+{
+	audit_close(process.api.audit, AUDIT_MS);
+	_exit(EXIT_SUCCESS);
+}
+
 /* The leases end, and beside that the requests and then the writers. */
 static void on_left(void *api ATTR_UNUSED)
 {
 	if (--process.leaving == 0)
-		_exit(EXIT_SUCCESS);
+		leave();
 }
 
 static void on_limit(struct timer *t ATTR_UNUSED)
 {
-	_exit(EXIT_SUCCESS);
+	leave();
 }
 
 static void on_look(struct timer *t)
@@ -224,6 +234,10 @@ static void start_faces(struct process *p)
 		text_addf(&ready, "%sapi.%s=%s", ready.len > 1 ? " " : "",
 			  l->face->name, http_address(l->http));
 	}
+	if (c->api_http[0])
+		api_health_start(&p->health, p->api.loop, p->api.client);
+	p->admin.health = api_health;
+	p->admin.owner = &p->health;
 	if (http_admin_start(&p->admin, p->api.loop, c->api_http, &err))
 		fail("api not started", &err);
 	if (p->admin.http)
@@ -243,6 +257,7 @@ int api_main(const struct role_env *env)
 		p->api.loop,
 		memory_budget(env->config->memory_limit, "").mountpoint);
 	watch_signals(p);
+	p->api.audit = role_open_audit(env, ROLE_API);
 	start_client(p);
 	p->api.files = files_new(&p->api);
 	start_rpc(p);

@@ -1,6 +1,7 @@
 noinst_LIBRARIES += libapi.a
 libapi_a_SOURCES =
 libapi_a_SOURCES += %D%/api_main.c
+libapi_a_SOURCES += %D%/health.c %D%/health.h
 libapi_a_SOURCES += %D%/files/change.c %D%/files/change.h
 libapi_a_SOURCES += %D%/files/download.c %D%/files/download.h
 libapi_a_SOURCES += %D%/files/files.c %D%/files/files.h
@@ -16,6 +17,7 @@ libapi_a_SOURCES += %D%/s3/errors.h
 libapi_a_SOURCES += %D%/s3/meta.h
 libapi_a_SOURCES += %D%/s3/routes.c %D%/s3/routes.h
 libapi_a_SOURCES += %D%/s3/s3.h
+libapi_a_SOURCES += %D%/visit/account.c %D%/visit/account.h
 libapi_a_SOURCES += %D%/visit/api.h
 libapi_a_SOURCES += %D%/visit/host_names.c %D%/visit/host_names.h
 libapi_a_SOURCES += %D%/visit/users.c %D%/visit/users.h

@@ -42,10 +42,14 @@ static json_t *config_json(const struct config *c)
 
 int cmd_config(struct cli *cli, int argc ATTR_UNUSED, char **argv ATTR_UNUSED)
 {
-	const char **sets = sets_of(cli);
 	struct config config;
-	int rv = config_load(&config, cli->config_file, sets, &cli->err);
+	const char **sets;
+	int rv;
 
+	if (cli_flag(cli, 't'))
+		return cmd_config_in_use(cli);
+	sets = sets_of(cli);
+	rv = config_load(&config, cli->config_file, sets, &cli->err);
 	free(sets);
 	if (rv)
 		return cli_failed(cli);

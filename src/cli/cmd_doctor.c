@@ -27,6 +27,7 @@ static const struct check {
 	{ "cluster", doctor_cluster },
 	{ "storage", doctor_storage },
 	{ "passthrough", doctor_passthrough },
+	{ "api", doctor_api },
 };
 
 static const char *const levels[] = { "ok", "warning", "problem" };
@@ -58,6 +59,8 @@ int cmd_doctor(struct cli *cli, int argc ATTR_UNUSED, char **argv ATTR_UNUSED)
 	for (i = 0; i < ARRAY_SIZE(checks); i++) {
 		f = (struct finding){ 0 };
 		checks[i].look(cli, &f);
+		if (f.what[0] == '\0')
+			continue;
 		bad += f.level == BAD;
 		if (all)
 			json_array_append_new(all, to_json(checks[i].name, &f));

@@ -1,5 +1,5 @@
-/* `admin logLevel` and `admin metrics` ask each process of the cluster, one
- * after the other. */
+/* `admin logLevel`, `logs`, `metrics` and `config --target` ask each process of
+ * the cluster, one after the other. */
 
 #include <errno.h>
 #include <stdlib.h>
@@ -10,6 +10,8 @@
 #include "cli/process.h"
 #include "cli/text.h"
 #include "runtime/metrics.h"
+
+#define LINES 20 /* of each log, unless it is said */
 
 /* A command that asks one process after the other. */
 struct round {
@@ -94,6 +96,78 @@ int cmd_log_level(struct cli *cli, int argc ATTR_UNUSED,
 	if (module && !level)
 		return cli_misuse(cli, "--logName is for setting a --level");
 	return ask_all(&r, client_log_level(module, level), on_levels);
+}
+
+static int on_lines(void *arg, const void *reply)
+{
+	const struct log_lines_reply *l = reply;
+	struct round *r = arg;
+	json_t *all = r->json ? json_array() : NULL;
+	size_t i;
+
+	if (!all)
+		fprintf(r->cli->out, "# process %s\n", TEXT_PATH(r->p->name));
+	for (i = 0; i < l->lines.n; i++)
+		if (all)
+			json_array_append_new(all, TEXT_JSON(l->lines.at[i]));
+		else
+			fprintf(r->cli->out, "%.*s\n", (int)l->lines.at[i].len,
+				l->lines.at[i].ptr);
+	if (all)
+		text_json_put(r->json, r->p->name, all);
+	return 0;
+}
+
+int cmd_logs(struct cli *cli, int argc ATTR_UNUSED, char **argv ATTR_UNUSED)
+{
+	const char *given = cli_flag_value(cli, 'n');
+	struct round r = { .cli = cli };
+	char *end = NULL;
+	const unsigned long n = given ? strtoul(given, &end, 10) : LINES;
+
+	if (n == 0 || n > UINT32_MAX || (end && *end))
+		return cli_misuse(cli, "--lines %s: want a number from 1 on",
+				  given);
+	return ask_all(&r, client_log_lines((uint32_t)n), on_lines);
+}
+
+static int on_settings(void *arg, const void *reply)
+{
+	const struct settings_reply *all = reply;
+	struct round *r = arg;
+	json_t *o = r->json ? json_object() : NULL;
+	const struct key_setting *s;
+	char *name;
+	size_t i;
+
+	if (!o)
+		fprintf(r->cli->out, "# process %s\n", TEXT_PATH(r->p->name));
+	for (i = 0; i < all->settings.n; i++) {
+		s = &all->settings.at[i];
+		name = mem_strn(s->name.ptr, s->name.len);
+		if (o)
+			text_json_put(o, name,
+				      json_pack("{s:o, s:o}", "value",
+						TEXT_JSON(s->value), "from",
+						TEXT_JSON(s->from)));
+		else
+			fprintf(r->cli->out, "%s: %s\t# %s\n", TEXT_PATH(name),
+				TEXT_SHOWN(s->value), TEXT_SHOWN(s->from));
+		free(name);
+	}
+	if (o)
+		text_json_put(r->json, r->p->name, o);
+	return 0;
+}
+
+int cmd_config_in_use(struct cli *cli)
+{
+	struct round r = { .cli = cli };
+
+	if (cli_flag(cli, 'e') || cli_flag(cli, 's'))
+		return cli_misuse(
+			cli, "--target goes with neither --explain nor --set");
+	return ask_all(&r, client_settings(), on_settings);
 }
 
 /* Whether a line is a number whose name begins with the one asked for. */

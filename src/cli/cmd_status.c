@@ -16,6 +16,7 @@
 #include "cli/nodes.h"
 #include "cli/sample.h"
 #include "cli/text.h"
+#include "launch/role.h"
 
 struct status {
 	struct cli *cli;
@@ -44,11 +45,50 @@ static double hit_ratio(const struct sample_numbers *n)
 	return 1 - (double)n->at[OPENS_MISS] / (double)opens(n);
 }
 
+/* Where the faces over HTTP listen, by their keys; NULL for other roles. */
+static json_t *addresses_of(const struct node_role *r)
+{
+	char *path, *line = NULL, *value;
+	size_t size = 0;
+	json_t *all;
+	FILE *f;
+
+	if (strcmp(r->name, ROLE_API) != 0)
+		return NULL;
+	all = json_object();
+	path = mem_printf("%s/address", r->folder);
+	f = fopen(path, "re");
+	while (f && getline(&line, &size, f) > 0) {
+		value = strchr(line, '=');
+		if (!value)
+			continue;
+		*value++ = '\0';
+		text_json_put(all, line,
+			      text_json(value, strcspn(value, "\n")));
+	}
+	if (f)
+		fclose(f);
+	free(line);
+	free(path);
+	return all;
+}
+
+static void print_addresses(struct cli *cli, const struct node_role *r)
+{
+	json_t *all = addresses_of(r), *address;
+	const char *key;
+
+	json_object_foreach(all, key, address)
+		fprintf(cli->out, ", %s=%s", key, json_string_value(address));
+	json_decref(all);
+}
+
 static void print_numbers(struct cli *cli, const struct node_role *r,
 			  const struct sample_numbers *n)
 {
 	char used[32], capacity[32];
 
+	print_addresses(cli, r);
 	if (r->mountpoint && opens(n)) {
 		fprintf(cli->out, ", %.1f%% hits of %llu opens",
 			100 * hit_ratio(n), (unsigned long long)opens(n));
@@ -103,6 +143,8 @@ static json_t *json_role(const char *dir, const struct node_role *r,
 	json_object_set_new(o, "since_ms",
 			    json_integer((json_int_t)r->since * 1000));
 	json_object_set_new(o, "answers", json_boolean(n != NULL));
+	if (n && strcmp(r->name, ROLE_API) == 0)
+		json_object_set_new(o, "addresses", addresses_of(r));
 	if (n && r->mountpoint) {
 		json_object_set_new(o, "opens", text_json_number(opens(n)));
 		json_object_set_new(o, "hit_ratio",

@@ -288,6 +288,7 @@ static const struct cli_flag prefetch_flags[] = {
 static const struct cli_flag config_flags[] = {
 	{ 'e', "explain", NULL, "every key with its help" },
 	{ 's', "set", "KEY=VALUE", "as given to a role" },
+	{ 't', "target", "PROCESS", "that of one of " PROCESS_TARGETS },
 	{ 0 },
 };
 
@@ -301,6 +302,12 @@ static const struct cli_flag log_level_flags[] = {
 	  "of this module alone: rpc, s3, store, ..." },
 	{ 't', "target", "PROCESS", "one of " PROCESS_TARGETS },
 	{ 'l', "level", "error|warn|info|debug", "log this and what is above" },
+	{ 0 },
+};
+
+static const struct cli_flag logs_flags[] = {
+	{ 't', "target", "PROCESS", "one of " PROCESS_TARGETS },
+	{ 'n', "lines", "N", "of each, 20 if not given" },
 	{ 0 },
 };
 
@@ -518,8 +525,10 @@ const struct cli_command cli_commands[] = {
 	  "it, and needs the same cluster key.",
 	  backup_flags, 1, 1, cmd_backup },
 	{ "admin", "config", "", "the configuration that holds",
-	  "Each key with its value and where that comes from.", config_flags, 0,
-	  0, cmd_config },
+	  "Each key with its value and where that comes from: as a start would "
+	  "find it now, "
+	  "or with --target as a process that runs has it.",
+	  config_flags, 0, 0, cmd_config },
 	{ "admin", "decommission", "WORKER",
 	  "have others take what a worker has cached",
 	  "WORKER is the id that admin report shows. It gets no new blocks "
@@ -551,6 +560,10 @@ const struct cli_command cli_commands[] = {
 	  "directory is on this machine. A change lasts until the process "
 	  "ends; for good, set log.level.",
 	  log_level_flags, 0, 0, cmd_log_level },
+	{ "admin", "logs", "", "the last lines that each process has logged",
+	  "A process keeps the last 128 KiB of its log in memory, wherever "
+	  "else that goes.",
+	  logs_flags, 0, 0, cmd_logs },
 	{ "admin", "metrics", "[NAME]", "the numbers that each process counts",
 	  "In the text format of Prometheus, with a line \"# process\" before "
 	  "each; of those whose name begins with NAME, if it is given.",

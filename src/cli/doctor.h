@@ -1,6 +1,7 @@
 /*
  * The checks of `acached admin doctor`: what would make acached slow, or keep
- * it from working, and the mend.  A check looks and changes nothing.
+ * it from working, and the mend.  A check looks and changes nothing; one that
+ * has nothing to look at says nothing.
  */
 #pragma once
 
@@ -42,4 +43,5 @@ void doctor_cache(struct cli *cli, struct finding *f);
 
 /* The cluster. */
 void doctor_cluster(struct cli *cli, struct finding *f);
+void doctor_api(struct cli *cli, struct finding *f);
 void doctor_storage(struct cli *cli, struct finding *f);

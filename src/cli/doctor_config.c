@@ -161,6 +161,8 @@ void doctor_ports(struct cli *cli, struct finding *f)
 		(char *[]){ c.master_http, NULL },
 		(char *[]){ c.worker_http, NULL },
 		(char *[]){ c.fuse_http, NULL },
+		(char *[]){ c.api_s3, c.api_webhdfs, c.api_web, c.api_http,
+			    NULL },
 	};
 	FOUND(f, GOOD, NULL,
 	      "none is configured, the kernel chooses free ones");

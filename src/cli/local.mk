@@ -44,6 +44,7 @@ libcli_a_SOURCES += %D%/copy_file.c %D%/copy_side.h
 libcli_a_SOURCES += %D%/copy_local.c
 libcli_a_SOURCES += %D%/help.c
 libcli_a_SOURCES += %D%/doctor.h
+libcli_a_SOURCES += %D%/doctor_api.c
 libcli_a_SOURCES += %D%/doctor_cluster.c
 libcli_a_SOURCES += %D%/doctor_config.c
 libcli_a_SOURCES += %D%/doctor_host.c

@@ -7,6 +7,8 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "launch/node.h"
+#include "launch/role.h"
 
 #define CALL_MS 3000
 
@@ -116,6 +118,30 @@ static void find_mountpoints(const struct search *s)
 	free(dir);
 }
 
+char *process_api_address(struct cli *cli)
+{
+	char *dir = cli_state_dir(cli), *address = NULL;
+	struct node n;
+	size_t i;
+
+	if (node_read(&n, dir, NULL) == 0)
+		for (i = 0; i < n.n && !address; i++)
+			if (strcmp(n.roles[i].name, ROLE_API) == 0)
+				address = mem_printf("unix:%s/sock",
+						     n.roles[i].folder);
+	node_close(&n);
+	free(dir);
+	return address;
+}
+
+static void find_api(const struct search *s)
+{
+	char *address = process_api_address(s->cli);
+
+	if (address)
+		add(s, PROCESS_API, mem_str(ROLE_API), 0, address);
+}
+
 int processes_find(struct cli *cli, const char *target, struct processes *out)
 {
 	const struct search s = { cli, target, out };
@@ -129,8 +155,10 @@ int processes_find(struct cli *cli, const char *target, struct processes *out)
 		return rv;
 	}
 	/* Another machine's cluster is not that of our mountpoints. */
-	if (!cli->master || cli->state_dir)
+	if (!cli->master || cli->state_dir) {
+		find_api(&s);
 		find_mountpoints(&s);
+	}
 	if (out->n == 0)
 		return err_set(
 			&cli->err, -ENOENT,

@@ -112,6 +112,7 @@ int sample_take(struct sample *s)
 {
 	struct process *p;
 	struct sample_numbers now;
+	bool reads;
 	size_t i;
 	int rv;
 
@@ -124,15 +125,16 @@ int sample_take(struct sample *s)
 	for (i = 0; i < s->processes.n; i++) {
 		p = &s->processes.at[i];
 		now = (struct sample_numbers){ { 0 } };
+		reads = p->kind == PROCESS_FUSE || p->kind == PROCESS_API;
 		if (process_call(s->cli, p, client_metrics(), on_metrics,
 				 &now)) {
-			s->silent += p->kind != PROCESS_FUSE;
+			s->silent += !reads;
 			continue;
 		}
 		s->n_workers += p->kind == PROCESS_WORKER;
 		s->n_mountpoints += p->kind == PROCESS_FUSE;
-		add(p->kind == PROCESS_FUSE ? &s->readers : &s->servers,
-		    before_of(s, p->name), &now);
+		add(reads ? &s->readers : &s->servers, before_of(s, p->name),
+		    &now);
 	}
 	return 0;
 }

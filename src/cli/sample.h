@@ -46,7 +46,7 @@ struct sample {
 	struct sample_process *before; /* by name */
 	size_t n_before;
 
-	/* Since the last time: of the mountpoints' processes here, and of
+	/* Since the last time: of the mountpoints and faces here, and of
 	 * masters and workers. */
 	struct sample_numbers readers, servers;
 	unsigned n_workers, n_mountpoints; /* that answered */

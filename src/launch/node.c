@@ -15,13 +15,14 @@
 
 #include "base/mem.h"
 #include "launch/process.h"
+#include "launch/role.h"
 #include "runtime/mountpoint.h"
 
 #define END_MS     60000 /* longer than all roles take to drain */
 #define UNMOUNT_MS 5000  /* longer than a mountpoint takes to notice its end */
 #define STEP_MS    20
 
-static const char *const servers[] = { "master", "worker" };
+static const char *const servers[] = { "master", "worker", ROLE_API };
 
 static void sleep_step(void)
 {

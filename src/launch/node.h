@@ -15,7 +15,7 @@
 #include "base/err.h"
 
 struct node_role {
-	const char *name; /* "master", "worker", "fuse" */
+	const char *name; /* "master", "worker", "api", "fuse" */
 	char *folder;
 	char *mountpoint; /* fuse: as the kernel has it; NULL: not mounted */
 	bool runs;        /* false: a mountpoint that nobody serves any more */
@@ -25,7 +25,7 @@ struct node_role {
 
 struct node {
 	char *dir;
-	struct node_role *roles; /* master, worker, then mountpoints */
+	struct node_role *roles; /* master, worker, api, then mountpoints */
 	size_t n;
 };
 

@@ -14,6 +14,7 @@
 
 #include "base/mem.h"
 #include "launch/process.h"
+#include "runtime/audit.h"
 #include "runtime/secret.h"
 
 #define LOG_MODULE "role"
@@ -50,6 +51,17 @@ void role_warn(const struct role_env *env, const char *what)
 	if (send(env->ctl_fd, packet, strlen(packet), MSG_NOSIGNAL) < 0)
 		log_warn("supervisor not told", "why=%s", err_text(-errno));
 	free(packet);
+}
+
+struct audit *role_open_audit(const struct role_env *env, const char *name)
+{
+	struct err warning = { 0 };
+	struct audit *a =
+		audit_open(env->config, env->state_dir, name, &warning);
+
+	if (warning.code)
+		role_warn(env, warning.msg);
+	return a;
 }
 
 bool role_is_refused(const struct role_env *env, int code, struct err *err)

@@ -50,6 +50,9 @@ void role_ready(const struct role_env *env, const char *addresses);
  * yet come. */
 void role_warn(const struct role_env *env, const char *what);
 
+/* Before role_ready(): audit_open() of runtime/audit.h, with its warning. */
+struct audit *role_open_audit(const struct role_env *env, const char *name);
+
 /* Whether a call that no master answered failed for a reason that stays: our
  * key, cluster or version is not theirs.  Then err says what to do. */
 bool role_is_refused(const struct role_env *env, int code, struct err *err);

@@ -200,6 +200,7 @@ void rpc_fail_err(struct rpc_call *call, int code, const struct err *err)
 	struct out *o;
 
 	assert(code < 0);
+	call->code = code;
 	metric_add(METRIC_rpc_errors, 1);
 	o = begin(call, FRAME_ERROR, (uint32_t)-code, 0, &body);
 	failure_encode(&failure, &body);
@@ -245,6 +246,12 @@ void rpc_call_on_answered(struct rpc_call *call, void (*fn)(void *owner),
 {
 	call->on_answered = fn;
 	call->answered_owner = owner;
+}
+
+void rpc_call_on_outcome(struct rpc_call *call, rpc_outcome_fn fn, void *owner)
+{
+	call->on_outcome = fn;
+	call->outcome_owner = owner;
 }
 
 void rpc_call_on_cancel(struct rpc_call *call, void (*fn)(void *owner),

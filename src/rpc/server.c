@@ -110,6 +110,8 @@ static struct rpc_call *call_new(struct rpc_session *s)
 	call->session = s;
 	call->cancelled = false;
 	call->on_cancel = call->on_answered = NULL;
+	call->on_outcome = NULL;
+	call->code = 0;
 	list_init(&call->timer.link);
 	list_push_back(&s->calls, &call->link);
 	s->n_calls++;
@@ -171,6 +173,8 @@ void call_done(struct rpc_call *call)
 	void *answered_owner = call->answered_owner;
 	bool was_full = !is_hungry(s);
 
+	if (call->on_outcome)
+		call->on_outcome(call->outcome_owner, call, call->code);
 	list_remove(&call->link);
 	loop_timer_stop(&call->timer);
 	if (call->body != call->small)

@@ -114,6 +114,11 @@ void rpc_call_on_cancel(struct rpc_call *call, void (*fn)(void *owner),
 void rpc_call_on_answered(struct rpc_call *call, void (*fn)(void *owner),
 			  void *owner);
 
+/* The same for an onlooker, with the code that it has failed with, or 0. */
+typedef void (*rpc_outcome_fn)(void *owner, const struct rpc_call *call,
+			       int code);
+void rpc_call_on_outcome(struct rpc_call *call, rpc_outcome_fn fn, void *owner);
+
 /* The answer that the handler gives will be held back: `fn` comes in its place,
  * and sees to it that rpc_call_release() is called, at once or later. */
 void rpc_call_hold(struct rpc_call *call,

@@ -70,6 +70,9 @@ struct rpc_call {
 	void *cancel_owner;
 	void (*on_answered)(void *owner);
 	void *answered_owner;
+	rpc_outcome_fn on_outcome;
+	void *outcome_owner;
+	int code; /* of its answer */
 	/* See rpc_call_hold(); `held` is the answer that waits. */
 	void (*on_held)(void *owner, struct rpc_call *call);
 	void *held_owner;

@@ -1,5 +1,6 @@
 noinst_LIBRARIES += libruntime.a
 libruntime_a_SOURCES =
+libruntime_a_SOURCES += %D%/audit.c %D%/audit.h
 libruntime_a_SOURCES += %D%/buffer.c %D%/buffer.h
 libruntime_a_SOURCES += %D%/cache_room.c %D%/cache_room.h
 libruntime_a_SOURCES += %D%/cgroup.c %D%/cgroup.h

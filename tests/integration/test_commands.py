@@ -701,6 +701,7 @@ WORDS = {
         "doctor": [], "fsck": [], "rebalance": ["--no-wait"],
         "recommission": ["1"],
         "help": [], "journal": ["dump"], "logLevel": [], "metrics": [],
+        "logs": [],
         "quorum": [], "report": [], "scrub": [], "status": [],
         "stop": ["/none"], "top": ["-n", "1", "-i", "0.1"],
     },

@@ -19,6 +19,7 @@ struct api {
 	const struct rpc_identity *identity; /* with the cluster's key */
 	struct client *client;
 	struct workpool *pool; /* for what blocks: disks, the system's names */
+	struct audit *audit;   /* runtime/audit.h; or NULL */
 	struct users *users;   /* api/visit/users.h */
 	struct files *files;   /* api/files/files.h */
 	unsigned uploads;      /* that are not cleared away */

@@ -13,6 +13,7 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "api/visit/account.h"
 #include "codec/text.h"
 
 struct owned {
@@ -27,6 +28,7 @@ static void visit_free(struct visit *v)
 {
 	struct owned *o;
 
+	visit_account(v);
 	if (v->kind->close)
 		v->kind->close(v);
 	while ((o = v->owned)) {

@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "master/serve/audited.h"
 #include "master/serve/reach.h"
 #include "master/serve/state.h"
 #include "runtime/metrics.h"
@@ -44,13 +45,16 @@ void master_refuse(const struct master *m, struct rpc_call *call)
 		rpc_fail(call, ERR_NOT_LEADER, "no master leads yet");
 }
 
-#define BY_TERM(number, name, req, rep)                               \
-	static void answer_##name(void *role, struct rpc_call *call,  \
-				  const void *request)                \
-	{                                                             \
-		struct master *m = role;                              \
-                                                                      \
-		lease_answer(&m->lease, call, request, serve_##name); \
+#define BY_TERM(number, name, req, rep)                                       \
+	static void answer_##name(void *role, struct rpc_call *call,          \
+				  const void *request)                        \
+	{                                                                     \
+		struct master *m = role;                                      \
+                                                                              \
+		if (m->o.audit && m->term && !m->stopped)                     \
+			audit_call(m->o.audit, journal_namespace(m->journal), \
+				   number, call, request);                    \
+		lease_answer(&m->lease, call, request, serve_##name);         \
 	}
 LEADER_CALLS(BY_TERM)
 #undef BY_TERM

@@ -43,7 +43,8 @@ struct master_options {
 	const char *const *listen; /* NULL-terminated, sockets first */
 	const char *host;          /* this machine's name */
 	uint64_t negative_ttl_ms;
-	unsigned durable; /* replication.durable; 0: one */
+	unsigned durable;    /* replication.durable; 0: one */
+	struct audit *audit; /* runtime/audit.h; or NULL */
 
 	void *owner; /* of these: */
 	uint64_t (*wall_ms)(void *owner);

@@ -20,6 +20,7 @@
 #include "master/serve/events.h"
 #include "master/serve/master.h"
 #include "rpc/transport.h"
+#include "runtime/audit.h"
 #include "runtime/loop_uv.h"
 #include "runtime/metrics.h"
 #include "runtime/secret.h"
@@ -32,6 +33,7 @@
 #define ARENA_LEAST (UINT64_C(512) << 20)
 #define LISTEN_MAX  16
 #define UFS_THREADS 8
+#define AUDIT_MS    2000 /* for its last lines */
 #define READY_MS    3000 /* with others; then it is ready without a leader */
 
 struct process {
@@ -50,6 +52,7 @@ struct process {
 	const char *listen[LISTEN_MAX + 1];
 	const char *own[2];
 	struct master *master;
+	struct audit *audit;
 	struct http_admin http;
 	struct events events;
 	struct timer patience; /* with masters that do not answer */
@@ -77,6 +80,7 @@ static void on_stopped(void *owner, bool clean)
 	if (!clean) {
 		log_warn("under-storage did not answer", "effect=\"%s\"",
 			 "ended without waiting");
+		audit_close(p->audit, AUDIT_MS);
 		_exit(p->status);
 	}
 	loop_uv_stop(p->loop);
@@ -445,6 +449,7 @@ static void start(struct process *p)
 		.host = p->host,
 		.negative_ttl_ms = c->master_negative_ttl,
 		.durable = (unsigned)(c->replication_durable[0] - '0'),
+		.audit = p->audit,
 		.owner = p,
 		.wall_ms = wall_ms,
 		.ready = on_ready,
@@ -467,6 +472,7 @@ static void close_all(struct process *p)
 {
 	http_admin_stop(&p->http);
 	events_close(&p->events);
+	audit_close(p->audit, AUDIT_MS);
 	loop_post(p->ufs_loop, &p->ufs_stop, on_ufs_stop);
 	workpool_close(p->ufs_thread);
 	workpool_close(p->ufs_pool);
@@ -502,6 +508,7 @@ int master_main(const struct role_env *env)
 		log_error("master not started", "error=\"%s\"", err.msg);
 		return EXIT_FAILURE;
 	}
+	p->audit = role_open_audit(env, "master");
 	start(p);
 	loop_uv_run(p->loop);
 	close_all(p);

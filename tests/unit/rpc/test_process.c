@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "lib/rpc_pair.h"
+#include "runtime/config.h"
 #include "runtime/metrics.h"
 #define LOG_MODULE "rpc"
 #include "runtime/log.h"
@@ -114,6 +115,72 @@ static void what_is_no_level_or_module_is_refused(void **state ATTR_UNUSED)
 	assert_string_equal(levels_after("", ""), "=info ");
 }
 
+static void on_lines(struct rpc_pending *p ATTR_UNUSED, int code,
+		     const void *reply)
+{
+	const struct log_lines_reply *r = reply;
+	size_t i, n = 0;
+
+	f.code = code;
+	for (i = 0; !code && i < r->lines.n; i++)
+		n += (size_t)snprintf(f.text + n, sizeof(f.text) - n, "<%.*s>",
+				      (int)r->lines.at[i].len,
+				      r->lines.at[i].ptr);
+	f.done++;
+}
+
+static void the_last_lines_of_the_log_are_told(void **state ATTR_UNUSED)
+{
+	const struct log_lines_request req = { .limit = 2 };
+	int i;
+
+	for (i = 1; i <= 3; i++)
+		log_info("counted", "n=%d", i);
+	rpc_call(f.pair.client, RPC_PROCESS_METHOD(log_lines), &f.call, &req,
+		 on_lines);
+	rpc_pair_run(&f.pair, &f.done, 1);
+	assert_int_equal(f.code, 0);
+	assert_null(strstr(f.text, " n=1"));
+	assert_non_null(strstr(f.text, " n=2><ts="));
+	assert_string_equal(strstr(f.text, " n=3"), " n=3>");
+}
+
+static void on_settings(struct rpc_pending *p ATTR_UNUSED, int code,
+			const void *reply)
+{
+	const struct settings_reply *r = reply;
+	const struct key_setting *s;
+	size_t i, n = 0;
+
+	f.code = code;
+	for (i = 0; !code && i < r->settings.n; i++) {
+		s = &r->settings.at[i];
+		n += (size_t)snprintf(
+			f.text + n, sizeof(f.text) - n, "<%.*s|%.*s|%.*s>",
+			(int)s->name.len, s->name.ptr, (int)s->value.len,
+			s->value.ptr, (int)s->from.len, s->from.ptr);
+	}
+	f.done++;
+}
+
+static void the_configuration_is_told_with_its_sources(void **state ATTR_UNUSED)
+{
+	const char *sets[] = { "log.format=json", NULL };
+	const struct settings_request req = { .all = true };
+	struct config c;
+
+	assert_int_equal(config_load(&c, "/dev/null", sets, NULL), 0);
+	config_set_in_use(&c);
+	rpc_call(f.pair.client, RPC_PROCESS_METHOD(settings), &f.call, &req,
+		 on_settings);
+	rpc_pair_run(&f.pair, &f.done, 1);
+	config_set_in_use(NULL);
+	config_close(&c);
+	assert_int_equal(f.code, 0);
+	assert_non_null(strstr(f.text, "<log.format|json|--set>"));
+	assert_non_null(strstr(f.text, "<log.level|info|default>"));
+}
+
 static void on_other(struct rpc_pending *p ATTR_UNUSED, int code,
 		     const void *reply ATTR_UNUSED)
 {
@@ -134,4 +201,6 @@ static void other_calls_are_refused(void **state ATTR_UNUSED)
 TEST_MAIN(ON_EACH(metrics_are_what_the_process_counts),
 	  ON_EACH(levels_are_told_and_changed),
 	  ON_EACH(what_is_no_level_or_module_is_refused),
+	  ON_EACH(the_last_lines_of_the_log_are_told),
+	  ON_EACH(the_configuration_is_told_with_its_sources),
 	  ON_EACH(other_calls_are_refused))

@@ -1,3 +1,5 @@
+check_PROGRAMS += %D%/test_audit
+%C%_test_audit_LDADD = libtest.a $(RUNTIME_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_buffer
 %C%_test_buffer_LDADD = libtest.a $(RUNTIME_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_config

@@ -275,7 +275,26 @@ static void what_a_full_disk_did_not_take_is_counted_afterwards(
 	assert_non_null(strstr(f.text, "event=sixth n=6\n"));
 }
 
-TEST_MAIN(TEST_WITH(a_line_is_pairs), TEST_WITH(values_with_blanks_are_quoted),
+static void the_last_lines_are_kept_whole_and_bounded(void **state ATTR_UNUSED)
+{
+	char *text;
+	int i;
+
+	for (i = 0; i < 3000; i++)
+		log_warn("counted", "n=%d", i);
+	text = log_last_lines(2);
+	assert_non_null(strstr(text, " n=2998\nts="));
+	assert_string_equal(strstr(text, " n=2999"), " n=2999\n");
+	assert_null(strstr(text, " n=2997"));
+	free(text);
+	text = log_last_lines(0);
+	assert_in_range(strlen(text), (128 << 10) - 100, 128 << 10);
+	assert_memory_equal(text, "ts=2", 4);
+	free(text);
+}
+
+TEST_MAIN(TEST_WITH(the_last_lines_are_kept_whole_and_bounded),
+	  TEST_WITH(a_line_is_pairs), TEST_WITH(values_with_blanks_are_quoted),
 	  TEST_WITH(quotes_of_the_caller_are_kept),
 	  TEST_WITH(a_value_is_text_whatever_is_in_it),
 	  TEST_WITH(a_value_does_nothing_to_a_terminal),

@@ -18,9 +18,9 @@ static const char head[] =
 	"# Metrics\n"
 	"\n"
 	"What every process counts, for `acached admin metrics` and, where\n"
-	"`master.http`, `worker.http` or `fuse.http` is set, at `/metrics`.  "
-	"All are "
-	"shown by\n"
+	"`master.http`, `worker.http`, `fuse.http` or `api.http` is set, at "
+	"`/metrics`.\n"
+	"All are shown by\n"
 	"all roles; those that are another role's business stay 0.  Counters "
 	"begin at "
 	"0 with\n"
@@ -45,23 +45,46 @@ static const struct row {
 #undef METRIC_ROW
 };
 
+/* Label `n` of a row, from its name on; NULL: it has fewer. */
+static const char *label_of(const struct row *r, unsigned n)
+{
+	const char *at = *r->label ? r->label : NULL;
+
+	for (; at && n > 0; n--)
+		at = strchr(at, ',') ? strchr(at, ',') + 1 : NULL;
+	return at;
+}
+
 /* `name="value"` of all rows of one metric: `name`: value, value. */
+static void print_label(FILE *out, const struct row *first, unsigned n)
+{
+	const struct row *r, *before;
+	const char *label, *value;
+
+	label = label_of(first, n);
+	fprintf(out, "%s`%.*s`: ", n ? "; " : "", (int)strcspn(label, "="),
+		label);
+	for (r = first;
+	     r < rows + ARRAY_SIZE(rows) && strcmp(r->name, first->name) == 0;
+	     r++) {
+		label = label_of(r, n);
+		before = first;
+		while (strncmp(label_of(before, n), label,
+			       strcspn(label, ",")) != 0)
+			before++;
+		value = strchr(label, '"') + 1;
+		if (before == r)
+			fprintf(out, "%s%.*s", r == first ? "" : ", ",
+				(int)strcspn(value, "\""), value);
+	}
+}
+
 static void print_labels(FILE *out, const struct row *r)
 {
-	const char *name = r->name, *value;
-	bool first = true;
+	unsigned n;
 
-	for (; r < rows + ARRAY_SIZE(rows) && strcmp(r->name, name) == 0; r++) {
-		value = strchr(r->label, '"');
-		if (!value)
-			return;
-		if (first)
-			fprintf(out, "`%.*s`: ", (int)(value - r->label - 1),
-				r->label);
-		fprintf(out, "%s%.*s", first ? "" : ", ",
-			(int)strcspn(value + 1, "\""), value + 1);
-		first = false;
-	}
+	for (n = 0; label_of(r, n); n++)
+		print_label(out, r, n);
 }
 
 static void the_document_is_the_table(void **state ATTR_UNUSED)
@@ -101,12 +124,14 @@ static bool is_metric(const char *name, size_t len)
 
 static void no_document_names_another(void **state ATTR_UNUSED)
 {
-	static const char *const docs[] = {
-		"README.md",           "doc/architecture.md",
-		"doc/consistency.md",  "doc/errors.md",
-		"doc/operations.md",   "doc/performance.md",
-		"doc/under-storage.md"
-	};
+	static const char *const docs[] = { "README.md",
+					    "doc/architecture.md",
+					    "doc/consistency.md",
+					    "doc/errors.md",
+					    "doc/operations.md",
+					    "doc/performance.md",
+					    "doc/under-storage.md",
+					    "doc/watching.md" };
 	static const char prefix[] = "acached_";
 	size_t i, len, found = 0;
 	const char *at;
