@@ -103,3 +103,27 @@ char *utf8_for_json(const void *s, size_t len)
 	}
 	return text;
 }
+
+static unsigned digit_value(unsigned char c)
+{
+	return c <= '9' ? c - '0' : c - 'a' + 10;
+}
+
+char *utf8_from_json(const char *s, size_t *len)
+{
+	const unsigned char *c = (const unsigned char *)s, *end = c + strlen(s);
+	char *bytes = mem_alloc((size_t)(end - c) + 1), *to = bytes;
+
+	while (c < end) {
+		if (looks_replaced(c, (size_t)(end - c))) {
+			*to++ = (char)(digit_value(c[3]) << 4 |
+				       digit_value(c[4]));
+			c += 5;
+		} else {
+			*to++ = (char)*c++;
+		}
+	}
+	if (len)
+		*len = (size_t)(to - bytes);
+	return bytes;
+}

@@ -35,3 +35,6 @@ char *utf8_for_people(const void *s, size_t len) MUST_CHECK;
  * does each byte of a real U+FFFD that two such digits follow.)  To be freed.
  */
 char *utf8_for_json(const void *s, size_t len) MUST_CHECK;
+/* The bytes that such a string stands for, with a NUL behind them; `len`, if it
+ * is not NULL, gets their number.  To be freed. */
+char *utf8_from_json(const char *s, size_t *len) MUST_CHECK;

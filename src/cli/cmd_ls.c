@@ -47,24 +47,6 @@ static void print_entry(struct ls *ls, const struct dirent *e, const char *path)
 	fputc('\n', ls->cli->out);
 }
 
-static void print_json(struct ls *ls, const struct dirent *e, const char *path)
-{
-	static const char *const cached[] = {
-		[CACHED_NOTHING] = "none",
-		[CACHED_PART] = "part",
-		[CACHED_ALL] = "all",
-	};
-	const schema_bytes_array nobody = { NULL, 0 };
-	json_t *o = text_json_attr(&e->attr);
-
-	json_object_set_new(o, "rules", rules_json(&ls->walk.rules, &nobody));
-	json_object_set_new(o, "path", text_json(path, strlen(path)));
-	if (!S_ISDIR(e->attr.mode) && e->cached <= CACHED_ALL)
-		json_object_set_new(o, "cached",
-				    json_string(cached[e->cached]));
-	cli_print_item(ls->cli, o);
-}
-
 static int on_ls_entry(void *arg, const struct dirent *e, const char *path)
 {
 	struct ls *ls = arg;
@@ -72,7 +54,7 @@ static int on_ls_entry(void *arg, const struct dirent *e, const char *path)
 	if (cli_flag(ls->cli, 'p') && !ls->walk.rules.pinned)
 		return 0;
 	if (ls->cli->json)
-		print_json(ls, e, path);
+		cli_print_item(ls->cli, dirent_json(e, &ls->walk.rules, path));
 	else
 		print_entry(ls, e, path);
 	return 0;

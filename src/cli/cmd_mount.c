@@ -13,6 +13,7 @@
 #include "cli/commands.h"
 #include "cli/mount_options.h"
 #include "cli/text.h"
+#include "show/cluster.h"
 
 /* How long --keep waits for a storage, of what is mounted and of what is not.
  */
@@ -47,33 +48,6 @@ static void print_mount(struct cli *cli, const struct mount_info *m, int uri,
 	fputs("})\n", cli->out);
 }
 
-static json_t *json_mount(const struct mount_info *m)
-{
-	json_t *options = json_object(), *o = json_object();
-	char *key;
-	size_t i;
-
-	for (i = 0; i < m->options.n; i++) {
-		const struct mount_option *p = &m->options.at[i];
-
-		key = mem_strn(p->key.ptr, p->key.len);
-		json_object_set_new(options, key,
-				    option_is_secret(key, p->key.len)
-					    ? json_string("******")
-					    : TEXT_JSON(p->value));
-		free(key);
-	}
-	json_object_set_new(o, "path", TEXT_JSON(m->path));
-	json_object_set_new(o, "uri", TEXT_JSON(m->uri));
-	json_object_set_new(o, "uid", text_json_number(m->uid));
-	json_object_set_new(o, "gid", text_json_number(m->gid));
-	json_object_set_new(o, "umask", json_sprintf("%03o", m->umask));
-	json_object_set_new(o, "writable",
-			    json_boolean(mount_options_writable(m->options)));
-	json_object_set_new(o, "options", options);
-	return o;
-}
-
 static int widest(int so_far, const char *text)
 {
 	const int width = (int)strlen(text);
@@ -98,7 +72,7 @@ static int on_mounts(void *arg, const void *reply)
 	for (i = 0; i < r->mounts.n; i++) {
 		if (all)
 			json_array_append_new(all,
-					      json_mount(&r->mounts.at[i]));
+					      mount_json(&r->mounts.at[i]));
 		else
 			print_mount(cli, &r->mounts.at[i], uri, path);
 	}

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "cli/cli.h"
 #include "cli/text.h"
+#include "show/cluster.h"
 
 #define ANSWER_MS 2000
 
@@ -22,6 +23,7 @@ struct quorum {
 		char *address;
 	} * members;
 	size_t n;
+	json_t *json; /* of the members */
 };
 
 static void quorum_free(struct quorum *q)
@@ -31,6 +33,7 @@ static void quorum_free(struct quorum *q)
 	for (i = 0; i < q->n; i++)
 		free(q->members[i].address);
 	free(q->members);
+	json_decref(q->json);
 	*q = (struct quorum){ 0 };
 }
 
@@ -44,6 +47,7 @@ static int on_quorum(void *arg, const void *reply)
 	q->self = r->self;
 	q->leader = r->leader;
 	q->term = r->term;
+	q->json = masters_json(r);
 	if (r->cluster.len == sizeof(q->cluster))
 		memcpy(q->cluster, r->cluster.ptr, sizeof(q->cluster));
 	q->n = r->members.n;
@@ -111,38 +115,6 @@ static uint64_t behind(const struct quorum *q, const struct quorum_member *m)
 	return self && self->index > m->index ? self->index - m->index : 0;
 }
 
-static json_t *json_member(const struct quorum *q,
-			   const struct quorum_member *m)
-{
-	json_t *o = json_object();
-	char id[17];
-
-	snprintf(id, sizeof(id), "%016" PRIx64, m->id);
-	json_object_set_new(o, "id", json_string(id));
-	json_object_set_new(o, "address",
-			    text_json(m->address, strlen(m->address)));
-	json_object_set_new(o, "role", json_string(role_of(q, m)));
-	if (!is_known(q, m))
-		return o;
-	json_object_set_new(o, "behind", text_json_number(behind(q, m)));
-	if (m->heard_ms != UINT64_MAX)
-		json_object_set_new(o, "heard_ms",
-				    text_json_number(m->heard_ms));
-	return o;
-}
-
-static int print_json(struct cli *cli, const struct quorum *q)
-{
-	json_t *all = json_array();
-	size_t i;
-
-	for (i = 0; i < q->n; i++)
-		json_array_append_new(all, json_member(q, &q->members[i]));
-	return cli_print_json(cli, json_pack("{s:o, s:o}", "term",
-					     text_json_number(q->term),
-					     "masters", all));
-}
-
 static void print_member(struct cli *cli, const struct quorum *q,
 			 const struct quorum_member *m)
 {
@@ -168,7 +140,9 @@ static int info(struct cli *cli)
 	if (ask(cli, &q))
 		return cli_failed(cli);
 	if (cli->json) {
-		print_json(cli, &q);
+		cli_print_json(cli, json_pack("{s:o, s:O}", "term",
+					      text_json_number(q.term),
+					      "masters", q.json));
 	} else {
 		fprintf(cli->out, "%-16s  %-9s %-8s %-12s %s\n", "MASTER",
 			"ROLE", "BEHIND", "HEARD", "ADDRESS");

@@ -8,80 +8,10 @@
 #include "base/mem.h"
 #include "cli/cli.h"
 #include "cli/text.h"
+#include "show/cluster.h"
 
 /* A worker that does not answer is part of the report. */
 #define WAIT_MS 5000
-
-static json_t *json_strings(const schema_str_array *a)
-{
-	json_t *all = json_array();
-	size_t i;
-
-	for (i = 0; i < a->n; i++)
-		json_array_append_new(all, TEXT_JSON(a->at[i]));
-	return all;
-}
-
-static json_t *json_tiers(const schema_tier_info_array *a)
-{
-	json_t *all = json_array();
-	const struct tier_info *t;
-
-	for (t = a->at; t < a->at + a->n; t++)
-		json_array_append_new(all,
-				      json_pack("{s:o, s:I, s:I, s:I}", "tier",
-						TEXT_JSON(t->name), "capacity",
-						(json_int_t)t->capacity, "used",
-						(json_int_t)t->used, "files",
-						(json_int_t)t->files));
-	return all;
-}
-
-static json_t *json_worker(const struct worker_info *w)
-{
-	return json_pack("{s:i, s:o, s:o, s:I, s:I, s:b, s:I, s:o, s:b}", "id",
-			 (int)w->id, "host", TEXT_JSON(w->host), "addresses",
-			 json_strings(&w->addresses), "capacity",
-			 (json_int_t)w->capacity, "used", (json_int_t)w->used,
-			 "live", w->live, "last_heartbeat_ms",
-			 (json_int_t)w->last_heartbeat_ms, "tiers",
-			 json_tiers(&w->tiers), "decommissioned",
-			 w->decommissioned);
-}
-
-static json_t *json_numbers(const schema_named_number_array *a)
-{
-	json_t *o = json_object();
-	char *name;
-	size_t i;
-
-	for (i = 0; i < a->n; i++) {
-		name = mem_strn(a->at[i].name.ptr, a->at[i].name.len);
-		json_object_set_new(o, name, text_json_number(a->at[i].value));
-		free(name);
-	}
-	return o;
-}
-
-static json_t *report_json(const struct report_reply *r)
-{
-	json_t *o = json_object(), *workers = json_array();
-	size_t i;
-
-	for (i = 0; i < r->workers.n; i++)
-		json_array_append_new(workers, json_worker(&r->workers.at[i]));
-	json_object_set_new(o, "cluster", TEXT_JSON(r->cluster));
-	json_object_set_new(o, "version", TEXT_JSON(r->version));
-	json_object_set_new(o, "uptime_ms", text_json_number(r->uptime_ms));
-	json_object_set_new(o, "role", TEXT_JSON(r->role));
-	json_object_set_new(o, "addresses", json_strings(&r->addresses));
-	json_object_set_new(o, "block_size", text_json_number(r->block_size));
-	json_object_set_new(o, "epoch", text_json_number(r->epoch));
-	json_object_set_new(o, "workers", workers);
-	json_object_set_new(o, "numbers", json_numbers(&r->numbers));
-	json_object_set_new(o, "warnings", json_strings(&r->warnings));
-	return o;
-}
 
 static void print_strings(struct cli *cli, const char *what,
 			  const schema_str_array *a)
@@ -209,12 +139,7 @@ static void on_worker(void *arg, const void *reply)
 	size_t i;
 
 	if (a->report->json) {
-		json_object_set_new(json_of(a), "numbers",
-				    json_numbers(&r->numbers));
-		json_object_set_new(json_of(a), "warnings",
-				    json_strings(&r->warnings));
-		json_object_set_new(json_of(a), "copies",
-				    json_strings(&r->copies));
+		worker_json_add(json_of(a), r);
 		return;
 	}
 	for (i = 0; i < r->copies.n; i++)

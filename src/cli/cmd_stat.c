@@ -15,27 +15,6 @@
 /* A worker that does not answer is part of the explanation. */
 #define EXPLAIN_WAIT_MS 5000
 
-static const char *const cached_words[] = {
-	[CACHED_NOTHING] = "none",
-	[CACHED_PART] = "part",
-	[CACHED_ALL] = "all",
-};
-
-static const char *cached_word(uint32_t cached)
-{
-	return cached < ARRAY_SIZE(cached_words) ? cached_words[cached] : "?";
-}
-
-static json_t *json_numbers(const schema_u32_array *a)
-{
-	json_t *all = json_array();
-	size_t i;
-
-	for (i = 0; i < a->n; i++)
-		json_array_append_new(all, text_json_number(a->at[i]));
-	return all;
-}
-
 static void print_field(struct cli *cli, const char *name,
 			const schema_bytes *value)
 {
@@ -215,7 +194,6 @@ static int on_stat(void *arg, const void *reply)
 	struct cli *cli = arg;
 	const bool is_dir = S_ISDIR(r->attr.mode);
 	const char *format = cli_flag_value(cli, 'f');
-	json_t *o;
 
 	if (format && !cli->json) {
 		print_format(cli, r, format);
@@ -232,24 +210,7 @@ static int on_stat(void *arg, const void *reply)
 		rules_print(cli, &r->rules, &r->ruled_by, &r->path);
 		return 0;
 	}
-	o = text_json_attr(&r->attr);
-	json_object_set_new(o, "path", TEXT_JSON(r->path));
-	json_object_set_new(o, "uri", TEXT_JSON(r->uri));
-	json_object_set_new(o, "mount", TEXT_JSON(r->mount_path));
-	json_object_set_new(o, "block_size", text_json_number(r->block_size));
-	json_object_set_new(o, "holders", json_numbers(&r->holders));
-	json_object_set_new(o, "unpersisted_files",
-			    text_json_number(r->unpersisted_files));
-	json_object_set_new(o, "unpersisted_bytes",
-			    text_json_number(r->unpersisted_bytes));
-	if (is_dir)
-		json_object_set_new(o, "complete_ms",
-				    text_json_number(r->complete_ms));
-	else
-		json_object_set_new(o, "cached",
-				    json_string(cached_word(r->cached)));
-	json_object_set_new(o, "rules", rules_json(&r->rules, &r->ruled_by));
-	cli_print_json(cli, o);
+	cli_print_json(cli, stat_json(r));
 	return 0;
 }
 

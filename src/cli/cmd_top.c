@@ -128,24 +128,9 @@ static const struct sample_numbers *seen(const struct top *t)
 				       : &t->sample.servers;
 }
 
-static uint64_t opens(const struct sample_numbers *n)
-{
-	return n->at[OPENS_LOCAL] + n->at[OPENS_REMOTE] + n->at[OPENS_MISS];
-}
-
 static double hit_ratio(const struct sample_numbers *n)
 {
-	return 1 - (double)n->at[OPENS_MISS] / (double)opens(n);
-}
-
-static uint64_t ufs_errors(const struct sample_numbers *n)
-{
-	return n->at[UFS_4XX] + n->at[UFS_5XX] + n->at[UFS_ERROR];
-}
-
-static uint64_t ufs_requests(const struct sample_numbers *n)
-{
-	return n->at[UFS_OK] + ufs_errors(n);
+	return 1 - (double)n->at[OPENS_MISS] / (double)counts_opens(n);
 }
 
 /* A second; what is little is not rounded to nothing. */
@@ -190,8 +175,8 @@ static void print_hits(const struct top *t, FILE *out)
 {
 	const struct sample_numbers *n = seen(t);
 
-	fprintf(out, "opens            %10.1f/s", rate(t, opens(n)));
-	if (opens(n))
+	fprintf(out, "opens            %10.1f/s", rate(t, counts_opens(n)));
+	if (counts_opens(n))
 		fprintf(out, "   %.1f%% hits", 100 * hit_ratio(n));
 	fputc('\n', out);
 }
@@ -235,8 +220,8 @@ static void print_screen(const struct top *t)
 	print_hits(t, out);
 	fprintf(out,
 		"S3 requests      %10.1f/s %12s   %llu failed, %llu again\n",
-		rate(t, ufs_requests(s)), size_rate(t, s->at[UFS_BYTES]),
-		(unsigned long long)ufs_errors(s),
+		rate(t, counts_ufs_requests(s)), size_rate(t, s->at[UFS_BYTES]),
+		(unsigned long long)counts_ufs_errors(s),
 		(unsigned long long)s->at[UFS_RETRIES]);
 	fprintf(out, "cache            %s of %s, %.1f evictions/s\n", used,
 		capacity, rate(t, s->at[EVICTIONS]));
@@ -259,14 +244,14 @@ static void print_line(const struct top *t)
 		rate(t, n->at[READS_LOCAL]), size_rate(t, n->at[BYTES_LOCAL]),
 		rate(t, n->at[READS_PEER]), size_rate(t, n->at[BYTES_PEER]),
 		rate(t, n->at[READS_UFS]), size_rate(t, n->at[BYTES_UFS]));
-	fprintf(out, " opens=%.1f/s hits=", rate(t, opens(n)));
-	if (opens(n))
+	fprintf(out, " opens=%.1f/s hits=", rate(t, counts_opens(n)));
+	if (counts_opens(n))
 		fprintf(out, "%.1f%%", 100 * hit_ratio(n));
 	else
 		fputc('-', out);
 	fprintf(out, " s3=%.1f/s,%s failed=%llu used=%llu",
-		rate(t, ufs_requests(s)), size_rate(t, s->at[UFS_BYTES]),
-		(unsigned long long)ufs_errors(s),
+		rate(t, counts_ufs_requests(s)), size_rate(t, s->at[UFS_BYTES]),
+		(unsigned long long)counts_ufs_errors(s),
 		(unsigned long long)s->at[CACHE_USED]);
 	for (i = 0; i < t->n_busy; i++)
 		if (t->busy[i].path) {
@@ -280,12 +265,6 @@ static void print_line(const struct top *t)
 }
 
 /* An object. */
-
-static json_t *source_json(const struct sample_numbers *n, int reads, int bytes)
-{
-	return json_pack("{s:I, s:I}", "reads", (json_int_t)n->at[reads],
-			 "bytes", (json_int_t)n->at[bytes]);
-}
 
 static json_t *busiest_json(const struct top *t)
 {
@@ -317,19 +296,23 @@ static void print_object(const struct top *t)
 			    text_json_number(t->sample.n_mountpoints));
 	json_object_set_new(o, "silent", text_json_number(t->sample.silent));
 	json_object_set_new(o, "local",
-			    source_json(n, READS_LOCAL, BYTES_LOCAL));
-	json_object_set_new(o, "peer", source_json(n, READS_PEER, BYTES_PEER));
-	json_object_set_new(o, "ufs", source_json(n, READS_UFS, BYTES_UFS));
-	json_object_set_new(o, "opens", text_json_number(opens(n)));
+			    counts_source_json(n, READS_LOCAL, BYTES_LOCAL));
+	json_object_set_new(o, "peer",
+			    counts_source_json(n, READS_PEER, BYTES_PEER));
+	json_object_set_new(o, "ufs",
+			    counts_source_json(n, READS_UFS, BYTES_UFS));
+	json_object_set_new(o, "opens", text_json_number(counts_opens(n)));
 	json_object_set_new(o, "misses", text_json_number(n->at[OPENS_MISS]));
 	json_object_set_new(o, "hit_ratio",
-			    opens(n) ? json_real(hit_ratio(n)) : json_null());
+			    counts_opens(n) ? json_real(hit_ratio(n))
+					    : json_null());
 	json_object_set_new(o, "s3",
 			    json_pack("{s:I, s:I, s:I, s:I}", "requests",
-				      (json_int_t)ufs_requests(s), "failed",
-				      (json_int_t)ufs_errors(s), "retries",
-				      (json_int_t)s->at[UFS_RETRIES], "bytes",
-				      (json_int_t)s->at[UFS_BYTES]));
+				      (json_int_t)counts_ufs_requests(s),
+				      "failed",
+				      (json_int_t)counts_ufs_errors(s),
+				      "retries", (json_int_t)s->at[UFS_RETRIES],
+				      "bytes", (json_int_t)s->at[UFS_BYTES]));
 	json_object_set_new(o, "cache",
 			    json_pack("{s:I, s:I, s:I}", "capacity",
 				      (json_int_t)s->at[CACHE_CAPACITY], "used",

@@ -175,27 +175,6 @@ void mount_options_set(struct mount_options *to, const char *key,
 	to->n = n;
 }
 
-const struct mount_option *mount_options_find(schema_mount_option_array options,
-					      const char *key)
-{
-	const schema_str name = text_str(key);
-	size_t i;
-
-	for (i = 0; i < options.n; i++)
-		if (schema_str_same(&options.at[i].key, &name))
-			return &options.at[i];
-	return NULL;
-}
-
-bool mount_options_writable(schema_mount_option_array options)
-{
-	const struct mount_option *o =
-		mount_options_find(options, WRITABLE_OPTION);
-	const schema_str yes = text_str("true");
-
-	return o && schema_str_same(&o->value, &yes);
-}
-
 int mount_options_take(struct cli *cli, struct mount_options *to)
 {
 	enum write_type type;

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "cli/cli.h"
+#include "show/cluster.h"
 
 struct mount_options {
 	struct mount_option *at;
@@ -18,8 +19,3 @@ int mount_options_take(struct cli *cli, struct mount_options *to);
 void mount_options_set(struct mount_options *to, const char *key,
 		       const char *value);
 void mount_options_free(struct mount_options *o);
-
-/* NULL: it is not among them. */
-const struct mount_option *mount_options_find(schema_mount_option_array options,
-					      const char *key);
-bool mount_options_writable(schema_mount_option_array options);

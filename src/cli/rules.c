@@ -6,15 +6,6 @@
 #include "base/time_ns.h"
 #include "cli/text.h"
 
-static const struct {
-	const char *name, *old; /* as Alluxio has it */
-	uint32_t bit;
-} tier_names[] = {
-	{ "memory", "MEM", IN_MEMORY },
-	{ "ssd", "SSD", IN_SSD },
-	{ "hdd", "HDD", IN_HDD },
-};
-
 uint32_t rules_tier(const char *name)
 {
 	size_t i;
@@ -39,71 +30,6 @@ static void print_tiers(struct cli *cli, uint32_t tiers)
 	}
 }
 
-static bool has_copies(const struct rules *r)
-{
-	return r->min || r->max || r->never;
-}
-
-static json_t *pin_json(const struct rules *r)
-{
-	json_t *tiers = json_array(), *pin = json_object();
-	size_t i;
-
-	for (i = 0; i < ARRAY_SIZE(tier_names); i++)
-		if (r->tiers & tier_names[i].bit)
-			json_array_append_new(tiers,
-					      json_string(tier_names[i].name));
-	json_object_set_new(pin, "tiers", tiers);
-	return pin;
-}
-
-static json_t *copies_json(const struct rules *r)
-{
-	json_t *copies = json_object();
-
-	json_object_set_new(copies, "min", text_json_number(r->min));
-	if (r->max || r->never)
-		json_object_set_new(copies, "max", text_json_number(r->max));
-	return copies;
-}
-
-json_t *rules_json(const struct rules *r, const schema_bytes_array *ruled_by)
-{
-	static const char *const names[] = {
-		[RULE_PIN] = "pin",
-		[RULE_COPIES] = "copies",
-		[RULE_TTL] = "ttl",
-		[RULE_QUOTA] = "quota",
-		[RULE_WRITE_TYPE] = "write_type",
-	};
-	json_t *kinds[RULE_KINDS] = { 0 }, *all = json_object();
-	size_t i;
-
-	if (r->pinned)
-		kinds[RULE_PIN] = pin_json(r);
-	if (has_copies(r))
-		kinds[RULE_COPIES] = copies_json(r);
-	if (r->ttl_end_ms)
-		kinds[RULE_TTL] = json_pack(
-			"{s:o, s:s}", "end_ms", text_json_number(r->ttl_end_ms),
-			"action", r->ttl_delete ? "delete" : "free");
-	if (r->quota)
-		kinds[RULE_QUOTA] =
-			json_pack("{s:o}", "bytes", text_json_number(r->quota));
-	if (r->write_type)
-		kinds[RULE_WRITE_TYPE] = json_pack(
-			"{s:s}", "type", write_type_name(r->write_type));
-	for (i = 0; i < RULE_KINDS; i++) {
-		if (!kinds[i])
-			continue;
-		if (i < ruled_by->n)
-			json_object_set_new(kinds[i], "by",
-					    TEXT_JSON(ruled_by->at[i]));
-		json_object_set_new(all, names[i], kinds[i]);
-	}
-	return all;
-}
-
 /* The end of a line about a rule. */
 static void end_rule(struct cli *cli, const schema_bytes_array *ruled_by,
 		     enum rule_kind kind, const schema_bytes *path)
@@ -126,7 +52,7 @@ void rules_print(struct cli *cli, const struct rules *r,
 		print_tiers(cli, r->tiers);
 		end_rule(cli, ruled_by, RULE_PIN, path);
 	}
-	if (has_copies(r)) {
+	if (rules_have_copies(r)) {
 		fprintf(cli->out, "%-12s", "copies:");
 		if (r->never)
 			fputs("none, it is never cached", cli->out);

@@ -1,12 +1,9 @@
-/* How the rules of a path look to a person, and to JSON. */
+/* How the rules of a path look to a person. */
 
 #pragma once
 
 #include "cli/cli.h"
-
-/* An object with "pin", "copies", "ttl" and "quota", each if there is such a
- * rule.  `ruled_by` as in struct stat_reply, or empty: each says "by" whom. */
-json_t *rules_json(const struct rules *r, const schema_bytes_array *ruled_by);
+#include "show/entry.h"
 
 /* A line for each rule of `path` in the columns of `fs stat`, with the path
  * that it is of if that is another. */

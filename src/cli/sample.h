@@ -3,35 +3,7 @@
 #pragma once
 
 #include "cli/process.h"
-
-/* Sums over processes; the first ones are counters, the others are as of now.
- */
-enum sample_number {
-	READS_LOCAL,
-	READS_PEER,
-	READS_UFS,
-	BYTES_LOCAL,
-	BYTES_PEER,
-	BYTES_UFS,
-	OPENS_LOCAL,
-	OPENS_REMOTE,
-	OPENS_MISS,
-	UFS_OK,
-	UFS_4XX,
-	UFS_5XX,
-	UFS_ERROR,
-	UFS_BYTES,
-	UFS_RETRIES,
-	EVICTIONS,
-	CACHE_CAPACITY,
-	CACHE_USED,
-	SAMPLE_NUMBERS,
-	SAMPLE_COUNTERS = CACHE_CAPACITY
-};
-
-struct sample_numbers {
-	uint64_t at[SAMPLE_NUMBERS];
-};
+#include "show/counts.h"
 
 /* What one process had counted when it was asked last. */
 struct sample_process {

@@ -89,17 +89,6 @@ void text_time(char *out, size_t size, uint64_t time_ns)
 		 (unsigned)(time_ns_rest(time_ns, TIME_NS_S) / TIME_NS_MS));
 }
 
-void text_mode(char out[11], uint32_t mode)
-{
-	static const char letters[] = "rwxrwxrwx";
-	int i;
-
-	out[0] = S_ISDIR(mode) ? 'd' : S_ISLNK(mode) ? 'l' : '-';
-	for (i = 0; i < 9; i++)
-		out[1 + i] = mode & (0400u >> i) ? letters[i] : '-';
-	out[10] = '\0';
-}
-
 /* The name that `ids` has for `id`, which `find` is asked for once. */
 static const char *name_of(struct map *ids, uint32_t id,
 			   const char *(*find)(uint32_t id))
@@ -172,23 +161,6 @@ schema_str text_str(const char *s)
 	return (schema_str){ s, strlen(s) };
 }
 
-json_t *text_json(const void *s, size_t len)
-{
-	char *text = utf8_for_json(s, len);
-	json_t *value = json_string(text);
-
-	free(text);
-	return value;
-}
-
-void text_json_put(json_t *object, const char *name, json_t *value)
-{
-	char *key = utf8_for_json(name, strlen(name));
-
-	json_object_set_new(object, key, value);
-	free(key);
-}
-
 /* Whether a terminal would do more with it than show it. */
 static bool is_harmful(const char *text)
 {
@@ -221,33 +193,4 @@ void text_print_json(FILE *out, const json_t *value, size_t flags,
 		}
 	}
 	free(text);
-}
-
-json_t *text_json_number(uint64_t n)
-{
-	return n <= INT64_MAX ? json_integer((json_int_t)n)
-			      : json_sprintf("%llu", (unsigned long long)n);
-}
-
-json_t *text_json_attr(const struct attr *a)
-{
-	json_t *o = json_object();
-
-	json_object_set_new(o, "id", text_json_number(a->id));
-	json_object_set_new(o, "type",
-			    json_string(S_ISDIR(a->mode)   ? "directory"
-					: S_ISLNK(a->mode) ? "symlink"
-							   : "file"));
-	json_object_set_new(o, "length", text_json_number(a->length));
-	json_object_set_new(o, "mode", json_sprintf("%04o", a->mode & 07777));
-	json_object_set_new(o, "uid", text_json_number(a->uid));
-	json_object_set_new(o, "gid", text_json_number(a->gid));
-	json_object_set_new(o, "mtime_ms",
-			    json_integer(time_ns_in(a->mtime_ns, TIME_NS_MS)));
-	json_object_set_new(o, "version", TEXT_JSON(a->version));
-	json_object_set_new(o, "persistence",
-			    json_string(persistence_name(a->persistence)));
-	if (a->target.len)
-		json_object_set_new(o, "target", TEXT_JSON(a->target));
-	return o;
 }

@@ -8,6 +8,7 @@
 
 #include "base/size.h"
 #include "client/client.h"
+#include "show/entry.h"
 
 /* "17", "4K", "1KB", "1.5" is none: 0, or -EINVAL. */
 int text_parse_size(const char *s, uint64_t *out);
@@ -18,8 +19,6 @@ int text_parse_time(const char *s, uint64_t *ms);
 void text_files(char *out, size_t size, uint64_t files, uint64_t bytes);
 /* "11-23-2026 03:00:17:069", local time. */
 void text_time(char *out, size_t size, uint64_t time_ns);
-/* "drwxr-xr-x". */
-void text_mode(char out[11], uint32_t mode);
 /* The name of a user or group, or its number; looked up once. */
 const char *text_user(uint32_t uid);
 const char *text_group(uint32_t gid);
@@ -37,13 +36,6 @@ const char *text_shown(const void *name, size_t len);
 schema_bytes text_bytes(const char *s);
 schema_str text_str(const char *s);
 
-/* A name as utf8_for_json() writes it. */
-json_t *text_json(const void *s, size_t len);
-#define TEXT_JSON(s) text_json((s).ptr, (s).len)
-/* Puts a value into an object under such a name; takes the value. */
-void text_json_put(json_t *object, const char *name, json_t *value);
-json_t *text_json_attr(const struct attr *a);
-json_t *text_json_number(uint64_t n);
 /* Prints what is valid JSON and does nothing to a terminal; `flags` are those
  * of json_dumps(), and `margin` begins each line but the first. */
 void text_print_json(FILE *out, const json_t *value, size_t flags,

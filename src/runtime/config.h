@@ -49,6 +49,7 @@ struct config_dirs {
 #define CONFIG_TYPE_least     uint64_t           /* bytes; 0: off */
 #define CONFIG_TYPE_dirs      struct config_dirs
 #define CONFIG_TYPE_choice    char *
+#define CONFIG_TYPE_price     double   /* dollars */
 #define CONFIG_TYPE_count     unsigned /* 0: auto */
 
 enum config_key_index {

@@ -93,6 +93,16 @@
 	  "the same for the web UI and its JSON")                              \
 	K("api.http", door, api_http, "", "PORT, or HOST:PORT",                \
 	  "metrics and health of these three over HTTP; empty: none")          \
+	K("api.price-read", price, api_price_read, "0.0004",                   \
+	  "dollars, such as 0.0004",                                           \
+	  "what the web UI takes 1,000 GETs or HEADs to a storage to cost")    \
+	K("api.price-write", price, api_price_write, "0.005",                  \
+	  "dollars, such as 0.005",                                            \
+	  "the same for PUTs, POSTs, copies and listings; deletes are free")   \
+	K("api.price-transfer", price, api_price_transfer, "0",                \
+	  "dollars, such as 0.09",                                             \
+	  "the same for a GB that is read from a storage; S3 takes nothing "   \
+	  "within its region")                                                 \
 	K("audit.level", choice, audit_level, "changes", "none, changes, all", \
 	  "what goes into the audit logs; changes: what is changed or "        \
 	  "refused "                                                           \

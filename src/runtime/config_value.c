@@ -196,6 +196,20 @@ static int parse_rate(const char *text, const char *accepts ATTR_UNUSED,
 	return bytes_from(text, "unlimited", field, why);
 }
 
+/* Digits, with a point among them or without. */
+static int parse_price(const char *text, const char *accepts ATTR_UNUSED,
+		       void *field, const char **why ATTR_UNUSED)
+{
+	char *end;
+	const double price = strtod(text, &end);
+
+	if (text[strspn(text, "0123456789.")] || end == text || *end ||
+	    price > 1e6)
+		return -EINVAL;
+	*(double *)field = price;
+	return 0;
+}
+
 static int parse_least(const char *text, const char *accepts ATTR_UNUSED,
 		       void *field, const char **why)
 {
@@ -464,6 +478,7 @@ const struct config_kind config_kind_addresses = { parse_addresses,
 						   clear_list };
 const struct config_kind config_kind_duration = { parse_duration, NULL };
 const struct config_kind config_kind_count = { parse_count, NULL };
+const struct config_kind config_kind_price = { parse_price, NULL };
 const struct config_kind config_kind_size = { parse_size, NULL };
 const struct config_kind config_kind_block = { parse_block, NULL };
 const struct config_kind config_kind_rate = { parse_rate, NULL };

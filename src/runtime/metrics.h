@@ -49,6 +49,8 @@
 	  "opens by how they will be read")                                    \
 	M(COUNTER, opens_remote, "acached_opens_total", "mode=\"remote\"", "") \
 	M(COUNTER, opens_miss, "acached_opens_total", "mode=\"miss\"", "")     \
+	M(COUNTER, opens_told, "acached_opens_told_total", "",                 \
+	  "opens of cached files that clients told a worker of afterwards")    \
 	M(COUNTER, reads_local, "acached_reads_total", "source=\"local\"",     \
 	  "reads that reach us by where the bytes were")                       \
 	M(COUNTER, reads_peer, "acached_reads_total", "source=\"peer\"", "")   \

@@ -24,6 +24,7 @@ static void serve_release(void *role, struct rpc_call *call,
 		throttle_note_reader(w, THROTTLE_READ_MS);
 	if (req->in_use.n)
 		throttle_note_reader(w, THROTTLE_IN_USE_MS);
+	metric_add(METRIC_opens_told, req->opened.n);
 	for (i = 0; i < req->opened.n; i++) {
 		store_touch(w->store, req->opened.at[i]);
 		busiest_note(w, req->opened.at[i]);

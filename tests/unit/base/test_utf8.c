@@ -16,8 +16,11 @@ static void for_people(const char *name, const char *want)
 static void for_json(const char *name, const char *want)
 {
 	char *text = utf8_for_json(name, strlen(name));
+	char *back = utf8_from_json(text, NULL);
 
 	assert_string_equal(text, want);
+	assert_string_equal(back, name);
+	free(back);
 	free(text);
 }
 
