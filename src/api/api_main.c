@@ -222,8 +222,8 @@ static void start_faces(struct process *p)
 	p->listeners[1] =
 		(struct listener){ .face = NULL, .address = c->api_web };
 
-	p->listeners[2] =
-		(struct listener){ .face = NULL, .address = c->api_webhdfs };
+	p->listeners[2] = (struct listener){ .face = &face_webhdfs,
+					     .address = c->api_webhdfs };
 
 	text_add(&ready, " ");
 	for (l = p->listeners; l < p->listeners + ARRAY_SIZE(p->listeners);

@@ -85,30 +85,31 @@ json_t *webhdfs_string(const char *text);
 void webhdfs_redirect(struct visit *v, const char *address);
 
 /* name, status, Java's class */
-#define WEBHDFS_EXCEPTIONS(E)                                                 \
-	E(ILLEGAL_ARGUMENT, 400, "java.lang.IllegalArgumentException")        \
-	E(HADOOP_ARGUMENT, 400,                                               \
-	  "org.apache.hadoop.HadoopIllegalArgumentException")                 \
-	E(UNSUPPORTED, 400, "java.lang.UnsupportedOperationException")        \
-	E(INVALID_PATH, 400, "org.apache.hadoop.fs.InvalidPathException")     \
-	E(IO, 403, "java.io.IOException")                                     \
-	E(EOF, 403, "java.io.EOFException")                                   \
-	E(ACCESS, 403, "org.apache.hadoop.security.AccessControlException")   \
-	E(AUTHORIZATION, 403,                                                 \
-	  "org.apache.hadoop.security.authorize.AuthorizationException")      \
-	E(SECURITY, 403, "java.lang.SecurityException")                       \
-	E(INVALID_TOKEN, 403,                                                 \
-	  "org.apache.hadoop.security.token.SecretManager$InvalidToken")      \
-	E(EXISTS, 403, "org.apache.hadoop.fs.FileAlreadyExistsException")     \
-	E(NOT_DIRECTORY, 403,                                                 \
-	  "org.apache.hadoop.fs.ParentNotDirectoryException")                 \
-	E(NOT_EMPTY, 403,                                                     \
-	  "org.apache.hadoop.fs.PathIsNotEmptyDirectoryException")            \
-	E(ACL, 403, "org.apache.hadoop.hdfs.protocol.AclException")           \
-	E(QUOTA, 403,                                                         \
-	  "org.apache.hadoop.hdfs.protocol.DSQuotaExceededException")         \
-	E(SNAPSHOT, 403, "org.apache.hadoop.hdfs.protocol.SnapshotException") \
-	E(RETRIABLE, 403, "org.apache.hadoop.ipc.RetriableException")         \
+#define WEBHDFS_EXCEPTIONS(E)                                               \
+	E(ILLEGAL_ARGUMENT, 400, "java.lang.IllegalArgumentException")      \
+	E(HADOOP_ARGUMENT, 400,                                             \
+	  "org.apache.hadoop.HadoopIllegalArgumentException")               \
+	E(UNSUPPORTED, 400, "java.lang.UnsupportedOperationException")      \
+	E(INVALID_PATH, 400, "org.apache.hadoop.fs.InvalidPathException")   \
+	E(IO, 403, "java.io.IOException")                                   \
+	E(EOF, 403, "java.io.EOFException")                                 \
+	E(ACCESS, 403, "org.apache.hadoop.security.AccessControlException") \
+	E(AUTHORIZATION, 403,                                               \
+	  "org.apache.hadoop.security.authorize.AuthorizationException")    \
+	E(SECURITY, 403, "java.lang.SecurityException")                     \
+	E(INVALID_TOKEN, 403,                                               \
+	  "org.apache.hadoop.security.token.SecretManager$InvalidToken")    \
+	E(EXISTS, 403, "org.apache.hadoop.fs.FileAlreadyExistsException")   \
+	E(NOT_DIRECTORY, 403,                                               \
+	  "org.apache.hadoop.fs.ParentNotDirectoryException")               \
+	E(NOT_EMPTY, 403,                                                   \
+	  "org.apache.hadoop.fs.PathIsNotEmptyDirectoryException")          \
+	E(ACL, 403, "org.apache.hadoop.hdfs.protocol.AclException")         \
+	E(QUOTA, 403,                                                       \
+	  "org.apache.hadoop.hdfs.protocol.DSQuotaExceededException")       \
+	E(NO_XATTR, 403,                                                    \
+	  "org.apache.hadoop.hdfs.protocol.XAttrNotFoundException")         \
+	E(RETRIABLE, 403, "org.apache.hadoop.ipc.RetriableException")       \
 	E(NOT_FOUND, 404, "java.io.FileNotFoundException")
 
 enum webhdfs_exception {

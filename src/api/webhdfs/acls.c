@@ -1,0 +1,191 @@
+/*
+ * The operations on ACLs.  Each reads the two lists of an entry, shows or edits
+ * them (acl_spec.h), and writes back those that have changed, one after the
+ * other, as setfacl(1) does.
+ */
+#include <errno.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "api/files/change.h"
+#include "api/files/owner.h"
+#include "api/visit/users.h"
+#include "api/webhdfs/acl_spec.h"
+#include "api/webhdfs/operations.h"
+
+static const char *const xattr_names[SCOPES] = { ACL_ACCESS_NAME,
+						 ACL_DEFAULT_NAME };
+
+struct acls {
+	void (*read)(struct visit *v, struct acls *a); /* `was` is there */
+	const struct found *found;
+	struct acl_names names;
+	enum acl_edit edit;
+	const char *spec;
+	struct acl_list was[SCOPES], now[SCOPES];
+	enum acl_scope written; /* the lists before this one are */
+};
+
+static struct acls *acls_of(struct visit *v)
+{
+	return webhdfs_state(v, sizeof(struct acls));
+}
+
+static const char *name_of(void *users, bool group, uint32_t id)
+{
+	return group ? users_group_name(users, id)
+		     : users_owner_name(users, id);
+}
+
+static bool id_of(void *users, bool group, const char *name, uint32_t *id)
+{
+	return group ? users_group_id(users, name, id)
+		     : users_owner_id(users, name, id);
+}
+
+static void on_xattrs(struct visit *v, int code,
+		      const schema_xattr_array *xattrs, void *acls)
+{
+	struct acls *a = acls;
+	const struct xattr *x;
+
+	if (code) {
+		webhdfs_fail(v, code);
+		return;
+	}
+	acl_spec_of_mode(&a->was[SCOPE_ACCESS], a->found->attr.mode);
+	for (enum acl_scope s = 0; s < SCOPES; s++) {
+		x = files_xattr(xattrs, xattr_names[s]);
+		if (!x || x->value.len > ACL_BYTES_MAX ||
+		    !acl_is_valid(x->value.ptr, x->value.len))
+			continue;
+		memcpy(a->was[s].bytes, x->value.ptr, x->value.len);
+		a->was[s].len = x->value.len;
+	}
+	a->read(v, a);
+}
+
+static void on_found(struct visit *v, int code, const struct found *found)
+{
+	struct acls *a = acls_of(v);
+
+	if (code == -ENOENT) {
+		webhdfs_throw(v, THROW_NOT_FOUND, "cannot find %s", v->path);
+		return;
+	}
+	if (!webhdfs_is_found(v, code))
+		return;
+	a->found = found;
+	a->names = (struct acl_names){ name_of, id_of, v->api->users };
+	files_xattrs(v, &found->attr, on_xattrs, a);
+}
+
+static void answer_status(struct visit *v, struct acls *a)
+{
+	const struct attr *attr = &a->found->attr;
+	json_t *entries = json_array();
+	struct text shown = { 0 };
+
+	acl_spec_show(a->was, &a->names, &shown);
+	for (size_t at = 0; at < shown.len; at += strlen(shown.at + at) + 1)
+		json_array_append_new(entries, webhdfs_string(shown.at + at));
+	text_close(&shown);
+	webhdfs_json(
+		v, "AclStatus",
+		json_pack(
+			"{so so so ss sb}", "entries", entries, "group",
+			webhdfs_string(name_of(v->api->users, true, attr->gid)),
+			"owner",
+			webhdfs_string(
+				name_of(v->api->users, false, attr->uid)),
+			"permission", visit_printf(v, "%o", attr->mode & 01777),
+			"stickyBit", (attr->mode & S_ISVTX) != 0));
+}
+
+void webhdfs_getaclstatus(struct visit *v)
+{
+	acls_of(v)->read = answer_status;
+	files_find(v, &(struct search){ .path = v->path }, on_found);
+}
+
+static void write_next(struct visit *v, int code)
+{
+	struct acls *a = acls_of(v);
+
+	while (!code && a->written < SCOPES) {
+		const enum acl_scope s = a->written++;
+		const struct acl_list *list = &a->now[s];
+		const struct xattr x = {
+			{ xattr_names[s], strlen(xattr_names[s]) },
+			{ list->bytes, list->len },
+		};
+
+		if (list->len == a->was[s].len &&
+		    memcmp(list->bytes, a->was[s].bytes, list->len) == 0)
+			continue;
+		change_xattr(v, v->path, x,
+			     list->len ? XATTR_ANYHOW : XATTR_TAKE_AWAY,
+			     write_next);
+		return;
+	}
+	webhdfs_done(v, code);
+}
+
+static void edit_lists(struct visit *v, struct acls *a)
+{
+	int code = owner_check(v, &a->found->attr, a->found->path);
+
+	memcpy(a->now, a->was, sizeof(a->now));
+	if (!code)
+		code = acl_spec_edit(a->now, a->edit, a->spec, &a->names,
+				     &v->err);
+	if (code == -EDOM)
+		webhdfs_throw(v, THROW_ACL, "%s Path: %s", v->err.msg, v->path);
+	else if (!code && a->now[SCOPE_DEFAULT].len &&
+		 !S_ISDIR(a->found->attr.mode))
+		webhdfs_throw(v, THROW_ACL,
+			      "Invalid ACL: only directories may have a "
+			      "default ACL. Path: %s",
+			      v->path);
+	else
+		write_next(v, code);
+}
+
+static void edit_start(struct visit *v, enum acl_edit edit)
+{
+	struct acls *a = acls_of(v);
+
+	if (edit != EDIT_REMOVE_DEFAULT && edit != EDIT_REMOVE_ALL) {
+		a->spec = webhdfs_required(v, "aclspec");
+		if (!a->spec)
+			return;
+	}
+	a->read = edit_lists;
+	a->edit = edit;
+	files_find(v, &(struct search){ .path = v->path }, on_found);
+}
+
+void webhdfs_setacl(struct visit *v)
+{
+	edit_start(v, EDIT_SET);
+}
+
+void webhdfs_modifyaclentries(struct visit *v)
+{
+	edit_start(v, EDIT_MODIFY);
+}
+
+void webhdfs_removeaclentries(struct visit *v)
+{
+	edit_start(v, EDIT_REMOVE);
+}
+
+void webhdfs_removedefaultacl(struct visit *v)
+{
+	edit_start(v, EDIT_REMOVE_DEFAULT);
+}
+
+void webhdfs_removeacl(struct visit *v)
+{
+	edit_start(v, EDIT_REMOVE_ALL);
+}

@@ -1,0 +1,250 @@
+/*
+ * Answers: JSON, redirects and exceptions.
+ *
+ * Hadoop's client makes a Java exception of the class that we name.  It tries
+ * again only after a RetriableException, so that is kept for requests that
+ * change nothing and have missed a part of the cluster.
+ */
+#include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/stat.h>
+
+#include "api/visit/users.h"
+#include "api/webhdfs/operations.h"
+#include "base/utf8.h"
+
+/* ---- success ---- */
+
+static void answer_json(struct visit *v, unsigned status, json_t *value)
+{
+	char *body = json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY);
+
+	json_decref(value);
+	if (body)
+		visit_answer(v, status, WEBHDFS_JSON, body, strlen(body));
+	else
+		visit_answer(v, 500, NULL, NULL, 0);
+}
+
+void webhdfs_json(struct visit *v, const char *key, json_t *value)
+{
+	answer_json(v, 200, key ? json_pack("{so}", key, value) : value);
+}
+
+void webhdfs_boolean(struct visit *v, bool value)
+{
+	webhdfs_json(v, "boolean", json_boolean(value));
+}
+
+void webhdfs_done(struct visit *v, int code)
+{
+	if (code)
+		webhdfs_fail(v, code);
+	else
+		visit_answer(v, 200, WEBHDFS_BYTES, NULL, 0);
+}
+
+json_t *webhdfs_string(const char *text)
+{
+	char *valid = utf8_for_json(text, strlen(text));
+	json_t *string = json_string(valid);
+
+	free(valid);
+	return string;
+}
+
+/* ---- redirects ---- */
+
+const char *webhdfs_host(const struct visit *v)
+{
+	const char *host = visit_header(v, "Host");
+
+	if (!host || !host[0] || strpbrk(host, "/\\?#@ \t\""))
+		return webhdfs_of(v)->face->address;
+	return host;
+}
+
+/* fsspec appends by replacing every "CREATE" in the URL that it was sent to, so
+ * the word must not stand in a name. */
+static void add_encoded(struct text *url, const char *s, bool path)
+{
+	const char *word;
+
+	while ((word = strstr(s, "CREATE"))) {
+		text_encode(url, s, (size_t)(word - s), path);
+		text_add(url, "%43");
+		s = word + 1;
+	}
+	text_encode(url, s, strlen(s), path);
+}
+
+static bool is_passed_on(const char *name)
+{
+	static const char *const dropped[] = { "op",         "data",
+					       "noredirect", "user.name",
+					       "doas",       "delegation" };
+
+	for (size_t i = 0; i < ARRAY_SIZE(dropped); i++)
+		if (strcasecmp(name, dropped[i]) == 0)
+			return false;
+	return true;
+}
+
+void webhdfs_redirect(struct visit *v, const char *address)
+{
+	struct text url = { 0 };
+	bool as_json = false;
+
+	if (!webhdfs_flag(v, "noredirect", &as_json))
+		return;
+	text_addf(&url, "http://%s", address ? address : webhdfs_host(v));
+	add_encoded(&url, v->head.path, true);
+	text_addf(&url, "?op=%s&data=true", v->operation);
+	for (const struct http_pair *p = v->head.arguments; p->name; p++) {
+		if (!is_passed_on(p->name))
+			continue;
+		text_add(&url, "&");
+		add_encoded(&url, p->name, false);
+		text_add(&url, "=");
+		add_encoded(&url, p->value, false);
+	}
+	text_add(&url, "&user.name=");
+	add_encoded(&url, v->user->name, false);
+	if (as_json) {
+		webhdfs_json(v, "Location", webhdfs_string(url.at));
+	} else {
+		visit_field(v, "Location", "%s", url.at);
+		visit_answer(v, 307, WEBHDFS_BYTES, NULL, 0);
+	}
+	text_close(&url);
+}
+
+bool webhdfs_is_second_step(const struct visit *v)
+{
+	const char *data = webhdfs_text(v, "data");
+
+	return data && strcasecmp(data, "true") == 0;
+}
+
+/* ---- exceptions ---- */
+
+void webhdfs_throw(struct visit *v, enum webhdfs_exception exception,
+		   const char *fmt, ...)
+{
+#define ROW(name, status, class) { status, class },
+	static const struct {
+		unsigned status;
+		const char *class;
+	} rows[] = { WEBHDFS_EXCEPTIONS(ROW) };
+#undef ROW
+	const char *class = rows[exception].class;
+	const char *inner = strchr(class, '$');
+	char *message;
+	va_list args;
+
+	va_start(args, fmt);
+	if (vasprintf(&message, fmt, args) < 0)
+		message = mem_str(err_text(-ENOMEM));
+	va_end(args);
+	err_set(&v->err, v->err.code ? v->err.code : -EINVAL, "%s", message);
+	answer_json(v, rows[exception].status,
+		    json_pack("{s{ssssso}}", "RemoteException", "exception",
+			      (inner ? inner : strrchr(class, '.')) + 1,
+			      "javaClassName", class, "message",
+			      webhdfs_string(message)));
+	free(message);
+}
+
+static void throw_denial(struct visit *v)
+{
+	static const char *const actions[] = {
+		"NONE", "EXECUTE",      "WRITE",      "WRITE_EXECUTE",
+		"READ", "READ_EXECUTE", "READ_WRITE", "ALL",
+	};
+	const struct denial *d = &v->denial;
+	char bits[] = "drwxrwxrwx";
+
+	if (!d->access) {
+		webhdfs_throw(v, THROW_ACCESS,
+			      "Permission denied. user=%s is not the owner of "
+			      "inode=%s",
+			      v->user->name, d->path);
+		return;
+	}
+	for (unsigned i = 0; i < 9; i++)
+		if (!(d->mode & (0400U >> i)))
+			bits[1 + i] = '-';
+	if (!S_ISDIR(d->mode))
+		bits[0] = '-';
+	if (d->mode & S_ISVTX)
+		bits[9] = d->mode & S_IXOTH ? 't' : 'T';
+	webhdfs_throw(v, THROW_ACCESS,
+		      "Permission denied: user=%s, access=%s, "
+		      "inode=\"%s\":%s:%s:%s",
+		      v->user->name, actions[d->access & 7], d->path,
+		      users_owner_name(v->api->users, d->uid),
+		      users_group_name(v->api->users, d->gid), bits);
+}
+
+static enum webhdfs_exception exception_of(const struct visit *v, int code)
+{
+	switch (err_errno(code)) {
+	case EACCES:
+	case EPERM:
+	case EROFS:
+		return THROW_ACCESS;
+	case EEXIST:
+		return THROW_EXISTS;
+	case ENOTDIR:
+		return THROW_NOT_DIRECTORY;
+	case EDQUOT:
+		return THROW_QUOTA;
+	case EINVAL:
+	case ENAMETOOLONG:
+		return THROW_ILLEGAL_ARGUMENT;
+	case EOPNOTSUPP:
+		return THROW_UNSUPPORTED;
+	case ETIMEDOUT:
+	case EAGAIN:
+		return v->changes ? THROW_IO : THROW_RETRIABLE;
+	default:
+		return THROW_IO;
+	}
+}
+
+void webhdfs_fail(struct visit *v, int code)
+{
+	if ((code == -EACCES || code == -EPERM) && v->denial.path && v->user)
+		throw_denial(v);
+	else if (code == -ENOENT)
+		webhdfs_throw(v, THROW_NOT_FOUND, "File does not exist: %s",
+			      v->path ? v->path : "");
+	else if (code == -ENOTEMPTY)
+		webhdfs_throw(v, THROW_NOT_EMPTY,
+			      "`%s is non empty': Directory is not empty",
+			      v->path);
+	else
+		webhdfs_throw(v, exception_of(v, code), "%s",
+			      v->err.msg[0] ? v->err.msg : err_text(code));
+}
+
+bool webhdfs_is_found(struct visit *v, int code)
+{
+	if (code)
+		webhdfs_fail(v, code == -ENOTDIR ? -ENOENT : code);
+	return !code;
+}
+
+bool webhdfs_is_file(struct visit *v, int code, const struct found *found)
+{
+	if (!webhdfs_is_found(v, code))
+		return false;
+	if (!S_ISREG(found->attr.mode))
+		webhdfs_throw(v, THROW_NOT_FOUND, "Path is not a file: %s",
+			      v->path);
+	return S_ISREG(found->attr.mode);
+}

@@ -1,0 +1,206 @@
+/*
+ * Takes a request to its operation: finds that in the table, has the user
+ * admitted and reads the path.  The first request asks the master for the size
+ * of the cluster's blocks, which never changes.
+ */
+#include <errno.h>
+#include <string.h>
+#include <strings.h>
+
+#include "api/visit/users.h"
+#include "api/webhdfs/operations.h"
+
+/* clang-format off */
+#define OP(method_, name_, serve_) \
+	{ .name = #name_, .method = #method_, .serve = (serve_) }
+
+/* What is asked for most comes first. */
+static const struct webhdfs_op operations[] = {
+	OP(GET, GETFILESTATUS, webhdfs_getfilestatus),
+	OP(GET, OPEN, webhdfs_open),
+	OP(GET, LISTSTATUS, webhdfs_liststatus),
+	OP(PUT, CREATE, webhdfs_create),
+	OP(PUT, RENAME, webhdfs_rename),
+	OP(PUT, MKDIRS, webhdfs_mkdirs),
+	OP(DELETE, DELETE, webhdfs_delete),
+
+	OP(GET, CHECKACCESS, webhdfs_checkaccess),
+	OP(GET, GETACLSTATUS, webhdfs_getaclstatus),
+	OP(GET, GETCONTENTSUMMARY, webhdfs_getcontentsummary),
+	OP(GET, GETECPOLICY, webhdfs_getecpolicy),
+	OP(GET, GETFILECHECKSUM, webhdfs_getfilechecksum),
+	OP(GET, GETFILELINKSTATUS, webhdfs_getfilelinkstatus),
+	OP(GET, GETHOMEDIRECTORY, webhdfs_gethomedirectory),
+	OP(GET, GETLINKTARGET, webhdfs_getlinktarget),
+	OP(GET, GETQUOTAUSAGE, webhdfs_getquotausage),
+	OP(GET, GETSERVERDEFAULTS, webhdfs_getserverdefaults),
+	OP(GET, GETSNAPSHOTTABLEDIRECTORYLIST, webhdfs_getsnapshottabledirectorylist),
+	OP(GET, GETSTATUS, webhdfs_getstatus),
+	OP(GET, GETTRASHROOT, webhdfs_gettrashroot),
+	OP(GET, GETTRASHROOTS, webhdfs_gettrashroots),
+	OP(GET, GETXATTRS, webhdfs_getxattrs),
+	OP(GET, LISTSTATUS_BATCH, webhdfs_liststatus_batch),
+	OP(GET, LISTXATTRS, webhdfs_listxattrs),
+	OP(POST, APPEND, webhdfs_append),
+	OP(POST, CONCAT, webhdfs_concat),
+	OP(POST, TRUNCATE, webhdfs_truncate),
+	OP(PUT, CREATESYMLINK, webhdfs_createsymlink),
+	OP(PUT, MODIFYACLENTRIES, webhdfs_modifyaclentries),
+	OP(PUT, REMOVEACL, webhdfs_removeacl),
+	OP(PUT, REMOVEACLENTRIES, webhdfs_removeaclentries),
+	OP(PUT, REMOVEDEFAULTACL, webhdfs_removedefaultacl),
+	OP(PUT, REMOVEXATTR, webhdfs_removexattr),
+	OP(PUT, SETACL, webhdfs_setacl),
+	OP(PUT, SETOWNER, webhdfs_setowner),
+	OP(PUT, SETPERMISSION, webhdfs_setpermission),
+	OP(PUT, SETREPLICATION, webhdfs_setreplication),
+	OP(PUT, SETTIMES, webhdfs_settimes),
+	OP(PUT, SETXATTR, webhdfs_setxattr),
+
+	OP(DELETE, DELETESNAPSHOT, webhdfs_unsupported),
+	OP(GET, GETALLSTORAGEPOLICY, webhdfs_unsupported),
+	OP(GET, GETECCODECS, webhdfs_unsupported),
+	OP(GET, GETECPOLICIES, webhdfs_unsupported),
+	OP(GET, GETSNAPSHOTDIFF, webhdfs_unsupported),
+	OP(GET, GETSNAPSHOTDIFFLISTING, webhdfs_unsupported),
+	OP(GET, GETSNAPSHOTLIST, webhdfs_unsupported),
+	OP(GET, GETSTORAGEPOLICY, webhdfs_unsupported),
+	OP(POST, UNSETECPOLICY, webhdfs_unsupported),
+	OP(POST, UNSETSTORAGEPOLICY, webhdfs_unsupported),
+	OP(PUT, ALLOWSNAPSHOT, webhdfs_unsupported),
+	OP(PUT, CREATESNAPSHOT, webhdfs_unsupported),
+	OP(PUT, DISABLEECPOLICY, webhdfs_unsupported),
+	OP(PUT, DISALLOWSNAPSHOT, webhdfs_unsupported),
+	OP(PUT, ENABLEECPOLICY, webhdfs_unsupported),
+	OP(PUT, RENAMESNAPSHOT, webhdfs_unsupported),
+	OP(PUT, SATISFYSTORAGEPOLICY, webhdfs_unsupported),
+	OP(PUT, SETECPOLICY, webhdfs_unsupported),
+	OP(PUT, SETQUOTA, webhdfs_unsupported),
+	OP(PUT, SETQUOTABYSTORAGETYPE, webhdfs_unsupported),
+	OP(PUT, SETSTORAGEPOLICY, webhdfs_unsupported),
+};
+/* clang-format on */
+
+void *webhdfs_state(struct visit *v, size_t size)
+{
+	struct webhdfs_visit *w = webhdfs_of(v);
+
+	if (!w->state)
+		w->state = visit_own(v, mem_alloc(size));
+	return w->state;
+}
+
+static void serve_options(struct visit *v)
+{
+	webhdfs_done(v, 0);
+}
+
+/* NULL: the visit has been answered. */
+static const struct webhdfs_op *find_operation(struct visit *v)
+{
+	/* The client of HttpFS logs in by it, whatever it will do then. */
+	static const struct webhdfs_op options =
+		OP(OPTIONS, OPTIONS, serve_options);
+	const char *name = webhdfs_text(v, "op"), *method = v->head.method;
+
+	if (strcmp(method, options.method) == 0)
+		return &options;
+	if (strcmp(method, "HEAD") == 0)
+		method = "GET";
+	for (size_t i = 0; name && i < ARRAY_SIZE(operations); i++)
+		if (strcasecmp(operations[i].name, name) == 0 &&
+		    strcmp(operations[i].method, method) == 0)
+			return &operations[i];
+	webhdfs_throw(v, THROW_ILLEGAL_ARGUMENT,
+		      "Invalid value for webhdfs parameter \"op\": %s is not a "
+		      "valid %s operation.",
+		      name ? name : "NULL", method);
+	return NULL;
+}
+
+static void on_block_size(struct visit *v, int code, const void *reply)
+{
+	struct webhdfs_visit *w = webhdfs_of(v);
+
+	if (code) {
+		webhdfs_fail(v, code);
+		return;
+	}
+	w->face->block_size = ((const struct workers_reply *)reply)->block_size;
+	w->op->serve(v);
+}
+
+static void on_admitted(struct visit *v, int code ATTR_UNUSED)
+{
+	const struct webhdfs_visit *w = webhdfs_of(v);
+	const char *path = v->head.path + strlen(WEBHDFS_PREFIX);
+
+	v->path = webhdfs_path(v, path[0] ? path : "/");
+	if (!v->path)
+		return;
+	if (w->face->block_size)
+		w->op->serve(v);
+	else
+		visit_run(v, client_workers(), on_block_size);
+}
+
+static void on_user(struct visit *v, int code, const struct user *user)
+{
+	if (code) {
+		webhdfs_throw(v, THROW_ACCESS, "there is no user %s",
+			      v->claimed);
+		return;
+	}
+	v->user = user;
+	on_admitted(v, 0);
+}
+
+static void admit(struct visit *v)
+{
+	v->claimed = webhdfs_text(v, "user.name");
+	if (!v->claimed)
+		v->claimed = "";
+	users_find(v, USERS_BY_NAME, v->claimed, on_user);
+}
+
+static void face_serve(void *state, struct http_exchange *ex)
+{
+	static const struct visit_kind kind = {
+		.face = &face_webhdfs,
+		.size = sizeof(struct webhdfs_visit),
+	};
+	const size_t len = strlen(WEBHDFS_PREFIX);
+	struct webhdfs *face = state;
+	struct webhdfs_visit *w = visit_begin(face->api, ex, &kind);
+	struct visit *v = &w->v;
+
+	w->face = face;
+	if (strncmp(v->head.path, WEBHDFS_PREFIX, len) != 0 ||
+	    (v->head.path[len] != '/' && v->head.path[len] != '\0')) {
+		webhdfs_throw(v, THROW_NOT_FOUND,
+			      "This is WebHDFS: its paths begin with %s/",
+			      WEBHDFS_PREFIX);
+		return;
+	}
+	w->op = find_operation(v);
+	if (!w->op)
+		return;
+	v->operation = w->op->name;
+	admit(v);
+}
+
+static void *face_open(struct api *api, const char *address,
+		       struct err *err ATTR_UNUSED)
+{
+	static struct webhdfs face;
+
+	face = (struct webhdfs){ .api = api, .address = address };
+	return &face;
+}
+
+const struct face face_webhdfs = {
+	.name = "webhdfs",
+	.route = "GET, HEAD, PUT, POST, DELETE, OPTIONS /",
+	.open = face_open,
+	.serve = face_serve,
+};

@@ -1,0 +1,22 @@
+/*
+ * Names of files as Hadoop's clients can take them.
+ *
+ * JSON has no bytes that are not UTF-8, and one colon in a name makes Hadoop's
+ * client give up a whole listing.  Each such byte is spelled as U+FFFD and two
+ * hexadecimal digits, as utf8_for_json() does, and is understood so in
+ * requests.  Different names stay different.  Pure.
+ */
+#pragma once
+
+#include "codec/text.h"
+
+/* Adds the spelling of a name or a path as a string of JSON, with its quotes.
+ */
+void hdfs_name_quote(struct text *json, const void *name, size_t len);
+
+/* Turns a spelling back into the name, in place. */
+void hdfs_name_read(char *spelling);
+
+/* The same for a path, which loses its needless slashes.  False: it is not
+ * absolute, or has ".", ".." or too long a name. */
+bool hdfs_path_read(char *spelling);

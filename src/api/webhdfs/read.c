@@ -1,0 +1,188 @@
+/*
+ * OPEN and GETFILECHECKSUM.  Both steps look for the file and check all that
+ * can be wrong; the first ends in a redirect, and the second reads.
+ *
+ * If the file has got another version before the first byte is sent, the second
+ * step begins anew.
+ */
+#include <errno.h>
+#include <inttypes.h>
+
+#include "api/files/download.h"
+#include "api/webhdfs/checksum.h"
+#include "api/webhdfs/operations.h"
+
+enum { TRIES = 3, CHECKSUM_PIECE = 1 << 20 };
+
+struct reading {
+	unsigned tries;
+	int64_t offset, length;
+
+	/* Only of a checksum. */
+	struct visit *visit;
+	struct client_read read;
+	struct hdfs_checksum *checksum;
+};
+
+static struct reading *reading_of(struct visit *v)
+{
+	return webhdfs_state(v, sizeof(struct reading));
+}
+
+static void on_failed(struct visit *v, int code)
+{
+	if (err_errno(code) == ESTALE && ++reading_of(v)->tries < TRIES)
+		webhdfs_of(v)->op->serve(v);
+	else
+		webhdfs_fail(v, code);
+}
+
+/* ---- OPEN ---- */
+
+static void send_file(struct visit *v, const struct attr *attr)
+{
+	const struct reading *r = reading_of(v);
+	struct download d = {
+		.attr = attr,
+		.offset = (uint64_t)r->offset,
+		.len = attr->length - (uint64_t)r->offset,
+		.status = 200,
+		.type = WEBHDFS_BYTES,
+		.failed = on_failed,
+	};
+
+	if ((uint64_t)r->length < d.len)
+		d.len = (uint64_t)r->length;
+	download_start(v, &d);
+}
+
+static void on_open_found(struct visit *v, int code, const struct found *found)
+{
+	const uint64_t offset = (uint64_t)reading_of(v)->offset;
+	const bool second = webhdfs_is_second_step(v);
+
+	if (code == -ENOENT || code == -ENOTDIR) {
+		webhdfs_throw(v, THROW_NOT_FOUND, "File %s not found.",
+			      v->path);
+		return;
+	}
+	if (!webhdfs_is_file(v, code, found))
+		return;
+	if (!second && found->attr.length > 0 && offset >= found->attr.length)
+		webhdfs_throw(v, THROW_IO,
+			      "Offset=%" PRIu64 " out of the range [0, %" PRIu64
+			      "); OPEN, path=%s",
+			      offset, found->attr.length, v->path);
+	else if (offset > found->attr.length)
+		webhdfs_throw(v, THROW_EOF, "Cannot seek after EOF");
+	else if (second)
+		send_file(v, &found->attr);
+	else
+		webhdfs_redirect(v, NULL);
+}
+
+void webhdfs_open(struct visit *v)
+{
+	const struct search s = { .path = v->path, .access = R_OK };
+	struct reading *r = reading_of(v);
+
+	r->length = INT64_MAX;
+	if (webhdfs_number(v, "offset", 0, INT64_MAX, &r->offset) &&
+	    webhdfs_number(v, "length", 0, INT64_MAX, &r->length))
+		files_find(v, &s, on_open_found);
+}
+
+/* ---- GETFILECHECKSUM ---- */
+
+static void on_piece(struct client_read *read, ssize_t n);
+
+static void checksum_on(struct reading *r, int code)
+{
+	const uint64_t left = r->read.length - r->read.offset;
+	struct visit *v = r->visit;
+	struct hdfs_checksum_text t;
+
+	if (!code && visit_is_abandoned(v))
+		code = err_set(&v->err, -ECANCELED, "the client has gone");
+	if (!code && left > 0) {
+		r->read.len = left < CHECKSUM_PIECE ? left : CHECKSUM_PIECE;
+		client_read(v->api->client, &r->read, on_piece);
+		return;
+	}
+	t = hdfs_checksum_end(r->checksum);
+	if (code)
+		on_failed(v, code);
+	else
+		webhdfs_json(v, "FileChecksum",
+			     json_pack("{ss ss si}", "algorithm", t.algorithm,
+				       "bytes", t.bytes, "length", 28));
+}
+
+static void on_piece(struct client_read *read, ssize_t n)
+{
+	struct reading *r = container_of(read, struct reading, read);
+	int code = 0;
+
+	if (n < 0) {
+		r->visit->err = read->err;
+		code = (int)n;
+	} else if ((size_t)n < read->len) {
+		code = err_set(&r->visit->err, -EIO,
+			       "%s ends before its length", r->visit->path);
+	} else {
+		hdfs_checksum_add(r->checksum, read->buf, read->len);
+		read->offset += read->len;
+	}
+	checksum_on(r, code);
+}
+
+static void on_xattrs(struct visit *v, int code,
+		      const schema_xattr_array *xattrs, void *reading)
+{
+	struct reading *r = reading;
+
+	if (code) {
+		on_failed(v, code);
+		return;
+	}
+	r->checksum = hdfs_checksum_new(webhdfs_block_size(v, xattrs));
+	if (r->checksum)
+		checksum_on(r, 0);
+	else
+		webhdfs_throw(v, THROW_UNSUPPORTED,
+			      "this host's OpenSSL allows no MD5");
+}
+
+static void on_checksum_found(struct visit *v, int code,
+			      const struct found *found)
+{
+	struct reading *r = reading_of(v);
+	size_t room;
+
+	if (code == -ENOENT || code == -ENOTDIR) {
+		webhdfs_throw(v, THROW_NOT_FOUND, "File %s not found.",
+			      v->path);
+		return;
+	}
+	if (!webhdfs_is_file(v, code, found))
+		return;
+	if (!webhdfs_is_second_step(v)) {
+		webhdfs_redirect(v, NULL);
+		return;
+	}
+	room = found->attr.length < CHECKSUM_PIECE ? found->attr.length + 1
+						   : CHECKSUM_PIECE;
+	r->visit = v;
+	r->read = (struct client_read){
+		.id = found->attr.id,
+		.length = found->attr.length,
+		.buf = visit_own(v, mem_resize(NULL, room, 1)),
+	};
+	files_xattrs(v, &found->attr, on_xattrs, r);
+}
+
+void webhdfs_getfilechecksum(struct visit *v)
+{
+	files_find(v, &(struct search){ .path = v->path, .access = R_OK },
+		   on_checksum_found);
+}

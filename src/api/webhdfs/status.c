@@ -1,0 +1,432 @@
+/*
+ * The status of one entry, and of those in a directory.
+ *
+ * All go by pages, of which a single entry is the shortest.  A page is copied,
+ * completed and written as JSON.  To complete it, links to files are followed,
+ * for a program that took the length of the link would read too little; and
+ * extended attributes are fetched of the entries that have some, as they tell
+ * of ACLs and the block size.
+ *
+ * A LISTSTATUS of more than a page is a stream that asks for the next page when
+ * the client has taken the last.  If that fails the connection is reset.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "api/visit/users.h"
+#include "api/webhdfs/names.h"
+#include "api/webhdfs/operations.h"
+#include "core/acl.h"
+
+enum { PAGE_ENTRIES = 1000 };
+
+enum shape { SHAPE_STATUS, SHAPE_LINK_STATUS, SHAPE_LIST, SHAPE_BATCH };
+
+struct entry {
+	char *name;
+	char *target; /* of a link that is not followed */
+	struct attr attr;
+	uint64_t block_size;
+	bool has_acl;
+};
+
+struct listing {
+	struct visit *visit;
+	enum shape shape;
+	const struct found *found;
+
+	struct entry *page;
+	size_t n;
+	bool more;   /* pages follow this one */
+	char *after; /* the name at which the next begins */
+
+	size_t following; /* the entry whose link is looked at */
+	bool searching;   /* files_find() has not called back for it */
+	bool in_loop;     /* follow_links() is further up the stack */
+	unsigned pending; /* calls for extended attributes */
+	int code;         /* of the first of them that has failed */
+
+	struct text json;
+	bool streams;
+	struct visit_source source;
+	size_t sent; /* of `json` */
+	char *room;
+	size_t room_len;
+};
+
+static struct listing *listing_of(struct visit *v)
+{
+	return webhdfs_state(v, sizeof(struct listing));
+}
+
+static void page_free(struct listing *l)
+{
+	for (size_t i = 0; i < l->n; i++) {
+		free(l->page[i].name);
+		free(l->page[i].target);
+	}
+	free(l->page);
+	l->page = NULL;
+	l->n = 0;
+}
+
+static void listing_close(struct visit_source *source)
+{
+	struct listing *l = container_of(source, struct listing, source);
+
+	free(l->after);
+	text_close(&l->json);
+}
+
+static void listing_fail(struct listing *l, int code)
+{
+	page_free(l);
+	if (l->streams) {
+		visit_give(l->visit, code);
+		return;
+	}
+	listing_close(&l->source);
+	webhdfs_fail(l->visit, code == -ESTALE ? -ENOENT : code);
+}
+
+/* ---- JSON ---- */
+
+static void add_name(struct text *json, const char *key, const char *name)
+{
+	text_addf(json, ",\"%s\":", key);
+	hdfs_name_quote(json, name, strlen(name));
+}
+
+/* How many entries a directory has is not known without listing it: -1 is
+ * Hadoop's word for that. */
+static void add_status(struct listing *l, const struct entry *e)
+{
+	struct users *users = l->visit->api->users;
+	const struct attr *a = &e->attr;
+	const bool dir = S_ISDIR(a->mode), file = !dir && !e->target;
+	const uint64_t ms = a->mtime_ns / 1000000;
+	struct text *json = &l->json;
+
+	text_addf(json,
+		  "{\"accessTime\":%" PRIu64 ",%s\"blockSize\":%" PRIu64
+		  ",\"childrenNum\":%d,\"fileId\":%" PRIu64,
+		  dir ? 0 : ms, e->has_acl ? "\"aclBit\":true," : "",
+		  file ? e->block_size : 0, dir ? -1 : 0,
+		  (a->ino ? a->ino : a->id) & INT64_MAX);
+	add_name(json, "group", users_group_name(users, a->gid));
+	text_addf(json, ",\"length\":%" PRIu64 ",\"modificationTime\":%" PRIu64,
+		  dir ? 0 : a->length, ms);
+	add_name(json, "owner", users_owner_name(users, a->uid));
+	add_name(json, "pathSuffix", e->name);
+	text_addf(json,
+		  ",\"permission\":\"%o\",\"replication\":%d,"
+		  "\"storagePolicy\":0",
+		  a->mode & 01777, file);
+	if (e->target)
+		add_name(json, "symlink", e->target);
+	text_addf(json, ",\"type\":\"%s\"}",
+		  dir ? "DIRECTORY" : (file ? "FILE" : "SYMLINK"));
+}
+
+static void add_page(struct listing *l)
+{
+	if (l->shape == SHAPE_STATUS || l->shape == SHAPE_LINK_STATUS) {
+		text_add(&l->json, "{\"FileStatus\":");
+		add_status(l, &l->page[0]);
+		text_add(&l->json, "}");
+		return;
+	}
+	if (l->shape == SHAPE_BATCH)
+		text_add(&l->json,
+			 "{\"DirectoryListing\":{\"partialListing\":");
+	if (!l->streams)
+		text_add(&l->json, "{\"FileStatuses\":{\"FileStatus\":[");
+	for (size_t i = 0; i < l->n; i++) {
+		text_add(&l->json, i || l->streams ? ",\n" : "\n");
+		add_status(l, &l->page[i]);
+	}
+	if (l->shape == SHAPE_BATCH)
+		text_addf(&l->json, "\n]}},\"remainingEntries\":%d}}\n",
+			  l->more);
+	else if (!l->more)
+		text_add(&l->json, "\n]}}\n");
+}
+
+/* ---- the answer ---- */
+
+static void ask_for_page(struct listing *l);
+
+static void listing_fill(struct visit_source *source, char *room, size_t len)
+{
+	struct listing *l = container_of(source, struct listing, source);
+	const size_t left = l->json.len - l->sent;
+
+	if (!left && l->more) {
+		l->room = room;
+		l->room_len = len;
+		l->sent = 0;
+		text_clear(&l->json);
+		ask_for_page(l);
+		return;
+	}
+	len = left < len ? left : len;
+	memcpy(room, l->json.at + l->sent, len);
+	l->sent += len;
+	visit_give(l->visit, (ssize_t)len);
+}
+
+static void send_page(struct listing *l)
+{
+	add_page(l);
+	page_free(l);
+	if (l->streams) {
+		listing_fill(&l->source, l->room, l->room_len);
+	} else if (l->more && l->shape == SHAPE_LIST) {
+		l->streams = true;
+		l->source =
+			(struct visit_source){ listing_fill, listing_close };
+		visit_answer_stream(l->visit, 200, WEBHDFS_JSON,
+				    HTTP_LENGTH_UNKNOWN, &l->source);
+	} else {
+		free(l->after);
+		visit_answer(l->visit, 200, WEBHDFS_JSON, l->json.at,
+			     l->json.len);
+	}
+}
+
+/* ---- a page is completed ---- */
+
+uint64_t webhdfs_block_size(const struct visit *v,
+			    const schema_xattr_array *xattrs)
+{
+	const struct xattr *x = files_xattr(xattrs, WEBHDFS_BLOCK_SIZE_NAME);
+	char digits[16] = "";
+	uint64_t size;
+
+	if (x && x->value.len > 0 && x->value.len < sizeof(digits))
+		memcpy(digits, x->value.ptr, x->value.len);
+	size = strtoull(digits, NULL, 10);
+	if (size == 0 || size > INT64_MAX || size % WEBHDFS_CHUNK)
+		return webhdfs_of(v)->face->block_size;
+	return size;
+}
+
+static void one_less_pending(struct listing *l)
+{
+	if (--l->pending > 0)
+		return;
+	if (l->code)
+		listing_fail(l, l->code);
+	else
+		send_page(l);
+}
+
+static void on_xattrs(struct visit *v, int code,
+		      const schema_xattr_array *xattrs, void *entry)
+{
+	struct listing *l = listing_of(v);
+	struct entry *e = entry;
+
+	if (!code) {
+		e->has_acl = files_xattr(xattrs, ACL_ACCESS_NAME) ||
+			     files_xattr(xattrs, ACL_DEFAULT_NAME);
+		e->block_size = webhdfs_block_size(v, xattrs);
+	} else if (code != -ESTALE && code != -ENOENT && !l->code) {
+		l->code = code;
+	}
+	one_less_pending(l);
+}
+
+static void fetch_xattrs(struct listing *l)
+{
+	l->pending = 1;
+	for (struct entry *e = l->page; e < l->page + l->n; e++) {
+		if (!(e->attr.flags & ATTR_HAS_XATTRS))
+			continue;
+		l->pending++;
+		files_xattrs(l->visit, &e->attr, on_xattrs, e);
+	}
+	one_less_pending(l);
+}
+
+static void follow_links(struct listing *l);
+
+static void on_link_followed(struct visit *v, int code,
+			     const struct found *found)
+{
+	struct listing *l = listing_of(v);
+	struct entry *e = &l->page[l->following++];
+
+	if (!code && S_ISREG(found->attr.mode)) {
+		e->attr = found->attr;
+		free(e->target);
+		e->target = NULL;
+	} else if (code && code != -ENOENT && code != -ENOTDIR &&
+		   code != -ELOOP && code != -EACCES && code != -EINVAL &&
+		   code != -ENAMETOOLONG) {
+		l->code = code;
+	}
+	l->searching = false;
+	if (!l->in_loop)
+		follow_links(l);
+}
+
+static void follow_links(struct listing *l)
+{
+	struct search s = { 0 };
+
+	while (l->following < l->n && l->shape != SHAPE_LINK_STATUS &&
+	       !l->code) {
+		const struct entry *e = &l->page[l->following];
+
+		if (!e->target) {
+			l->following++;
+			continue;
+		}
+		s.path = visit_printf(l->visit, "%s/%s", l->found->path,
+				      e->name);
+		l->searching = l->in_loop = true;
+		files_find(l->visit, &s, on_link_followed);
+		l->in_loop = false;
+		if (l->searching)
+			return;
+	}
+	fetch_xattrs(l);
+}
+
+static void take_page(struct listing *l, const struct dirent *entries, size_t n)
+{
+	l->page = mem_array(n + 1, sizeof(*l->page));
+	l->n = n;
+	l->following = 0;
+	for (size_t i = 0; i < n; i++) {
+		const struct dirent *d = &entries[i];
+		struct entry *e = &l->page[i];
+
+		e->name = mem_strn(d->name.ptr, d->name.len);
+		if (S_ISLNK(d->attr.mode))
+			e->target = mem_strn(d->attr.target.ptr,
+					     d->attr.target.len);
+		e->attr = d->attr;
+		e->attr.version = e->attr.target = (schema_bytes){ 0 };
+		e->block_size = webhdfs_of(l->visit)->face->block_size;
+	}
+	if (n > 0) {
+		free(l->after);
+		l->after = mem_str(l->page[n - 1].name);
+	}
+	follow_links(l);
+}
+
+/* ---- the operations ---- */
+
+static void on_page(struct visit *v, int code, const struct list_reply *page)
+{
+	struct listing *l = listing_of(v);
+
+	if (code) {
+		listing_fail(l, code);
+		return;
+	}
+	l->more = page->more;
+	take_page(l, page->entries.at, page->entries.n);
+}
+
+static void ask_for_page(struct listing *l)
+{
+	files_list(l->visit, &l->found->attr, l->after, PAGE_ENTRIES, on_page);
+}
+
+static void on_readable(struct visit *v, int code)
+{
+	const char *after = webhdfs_text(v, "startafter");
+	struct listing *l = listing_of(v);
+
+	if (code) {
+		webhdfs_fail(v, code);
+		return;
+	}
+	l->after = mem_str(after && l->shape == SHAPE_BATCH ? after : "");
+	hdfs_name_read(l->after);
+	ask_for_page(l);
+}
+
+static void on_found(struct visit *v, int code, const struct found *found)
+{
+	struct listing *l = listing_of(v);
+	const bool lists = l->shape == SHAPE_LIST || l->shape == SHAPE_BATCH;
+
+	if (lists && (code == -ENOENT || code == -ENOTDIR)) {
+		webhdfs_throw(v, THROW_NOT_FOUND, "File %s does not exist.",
+			      v->path);
+		return;
+	}
+	if (!webhdfs_is_found(v, code))
+		return;
+	l->found = found;
+	if (lists && S_ISDIR(found->attr.mode))
+		files_check(v, &found->attr, found->path, R_OK | X_OK,
+			    on_readable);
+	else
+		take_page(l,
+			  &(struct dirent){ .name = { "", 0 },
+					    .attr = found->attr },
+			  1);
+}
+
+static void listing_start(struct visit *v, enum shape shape)
+{
+	const struct search s = { .path = v->path,
+				  .link = shape == SHAPE_LINK_STATUS };
+	struct listing *l = listing_of(v);
+
+	l->visit = v;
+	l->shape = shape;
+	files_find(v, &s, on_found);
+}
+
+void webhdfs_getfilestatus(struct visit *v)
+{
+	listing_start(v, SHAPE_STATUS);
+}
+
+void webhdfs_getfilelinkstatus(struct visit *v)
+{
+	listing_start(v, SHAPE_LINK_STATUS);
+}
+
+void webhdfs_liststatus(struct visit *v)
+{
+	listing_start(v, SHAPE_LIST);
+}
+
+void webhdfs_liststatus_batch(struct visit *v)
+{
+	listing_start(v, SHAPE_BATCH);
+}
+
+static void on_link_found(struct visit *v, int code, const struct found *found)
+{
+	struct text json = { 0 };
+
+	if (!webhdfs_is_found(v, code))
+		return;
+	if (!S_ISLNK(found->attr.mode)) {
+		webhdfs_throw(v, THROW_IO, "Path %s is not a symbolic link",
+			      v->path);
+		return;
+	}
+	text_add(&json, "{\"Path\":");
+	hdfs_name_quote(&json, found->attr.target.ptr, found->attr.target.len);
+	text_add(&json, "}");
+	visit_answer(v, 200, WEBHDFS_JSON, json.at, json.len);
+}
+
+void webhdfs_getlinktarget(struct visit *v)
+{
+	files_find(v, &(struct search){ .path = v->path, .link = true },
+		   on_link_found);
+}

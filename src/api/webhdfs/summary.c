@@ -1,0 +1,168 @@
+/*
+ * Counts what lies at and below a path, by a walk that goes depth first: for
+ * each level it keeps the directories of one page.  Links are not followed.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "api/webhdfs/operations.h"
+
+/* A directory that is still to be listed, or the rest of one. */
+struct pending {
+	struct pending *next;
+	struct attr attr;
+	char *path, *after;
+};
+
+struct walk {
+	void (*answer)(struct visit *v, const struct walk *w);
+	struct pending *stack;
+	json_int_t files, directories, bytes;
+};
+
+static struct walk *walk_of(struct visit *v)
+{
+	return webhdfs_state(v, sizeof(struct walk));
+}
+
+static void walk_push(struct walk *w, const struct attr *attr, char *path,
+		      char *after)
+{
+	struct pending *p = mem_alloc(sizeof(*p));
+
+	p->next = w->stack;
+	p->attr = *attr;
+	p->attr.version = p->attr.target = (schema_bytes){ 0 };
+	p->path = path;
+	p->after = after;
+	w->stack = p;
+}
+
+/* Returns the next. */
+static struct pending *pending_free(struct pending *p)
+{
+	struct pending *next = p->next;
+
+	free(p->path);
+	free(p->after);
+	free(p);
+	return next;
+}
+
+static void walk_count(struct walk *w, const struct attr *attr,
+		       const char *directory, schema_bytes name)
+{
+	if (!S_ISDIR(attr->mode)) {
+		w->files++;
+		w->bytes += S_ISREG(attr->mode) ? (json_int_t)attr->length : 0;
+		return;
+	}
+	w->directories++;
+	walk_push(w, attr,
+		  mem_printf("%s%s%.*s", directory,
+			     name.len && directory[1] ? "/" : "", (int)name.len,
+			     (const char *)name.ptr),
+		  mem_str(""));
+}
+
+static void walk_fail(struct visit *v, int code)
+{
+	struct walk *w = walk_of(v);
+
+	webhdfs_fail(v, code);
+	while (w->stack)
+		w->stack = pending_free(w->stack);
+}
+
+static void walk_on(struct visit *v);
+
+static void on_page(struct visit *v, int code, const struct list_reply *page)
+{
+	struct walk *w = walk_of(v);
+	struct pending *dir = w->stack;
+	const struct dirent *e;
+
+	/* A directory that has gone meanwhile has nothing to count. */
+	if (code && code != -ENOENT && code != -ESTALE) {
+		walk_fail(v, code);
+		return;
+	}
+	w->stack = dir->next;
+	if (!code && page->more) {
+		e = &page->entries.at[page->entries.n - 1];
+		walk_push(w, &dir->attr, mem_str(dir->path),
+			  mem_strn(e->name.ptr, e->name.len));
+	}
+	for (size_t i = 0; !code && i < page->entries.n; i++) {
+		e = &page->entries.at[i];
+		walk_count(w, &e->attr, dir->path, e->name);
+	}
+	pending_free(dir);
+	walk_on(v);
+}
+
+static void on_readable(struct visit *v, int code)
+{
+	const struct pending *dir = walk_of(v)->stack;
+
+	if (code)
+		walk_fail(v, code);
+	else
+		files_list(v, &dir->attr, dir->after, 1000, on_page);
+}
+
+static void walk_on(struct visit *v)
+{
+	const struct walk *w = walk_of(v);
+
+	if (w->stack)
+		files_check(v, &w->stack->attr, w->stack->path, R_OK | X_OK,
+			    on_readable);
+	else
+		w->answer(v, w);
+}
+
+static void on_found(struct visit *v, int code, const struct found *found)
+{
+	if (!webhdfs_is_found(v, code))
+		return;
+	walk_count(walk_of(v), &found->attr, found->path,
+		   (schema_bytes){ "", 0 });
+	walk_on(v);
+}
+
+static void answer_summary(struct visit *v, const struct walk *w)
+{
+	webhdfs_json(v, "ContentSummary",
+		     json_pack("{sI ss sI sI si si si si si sI si s{}}",
+			       "directoryCount", w->directories, "ecPolicy",
+			       w->directories ? "" : "Replicated", "fileCount",
+			       w->files, "length", w->bytes, "quota", -1,
+			       "snapshotDirectoryCount", 0, "snapshotFileCount",
+			       0, "snapshotLength", 0, "snapshotSpaceConsumed",
+			       0, "spaceConsumed", w->bytes, "spaceQuota", -1,
+			       "typeQuota"));
+}
+
+static void answer_usage(struct visit *v, const struct walk *w)
+{
+	webhdfs_json(v, "QuotaUsage",
+		     json_pack("{sI si sI si s{}}", "fileAndDirectoryCount",
+			       w->files + w->directories, "quota", -1,
+			       "spaceConsumed", w->bytes, "spaceQuota", -1,
+			       "typeQuota"));
+}
+
+void webhdfs_getcontentsummary(struct visit *v)
+{
+	walk_of(v)->answer = answer_summary;
+	files_find(v, &(struct search){ .path = v->path }, on_found);
+}
+
+void webhdfs_getquotausage(struct visit *v)
+{
+	walk_of(v)->answer = answer_usage;
+	files_find(v, &(struct search){ .path = v->path }, on_found);
+}

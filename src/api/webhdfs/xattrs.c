@@ -1,0 +1,228 @@
+/*
+ * The operations on extended attributes.  As in HDFS there are "user.*", and
+ * for the superuser "trusted.*"; those that acached keeps for itself are
+ * neither shown nor changed, so that distcp copies none of them.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "api/files/change.h"
+#include "api/visit/users.h"
+#include "api/webhdfs/operations.h"
+#include "api/webhdfs/xattr_value.h"
+
+#define NAME_PARAMETER "xattr.name"
+
+struct showing {
+	bool values; /* else only names */
+	enum xattr_encoding encoding;
+};
+
+static bool has_prefix(const char *name, const char *prefix)
+{
+	return strncmp(name, prefix, strlen(prefix)) == 0 &&
+	       name[strlen(prefix)];
+}
+
+static bool is_visible(const struct visit *v, const char *name)
+{
+	return has_prefix(name, "user.") ||
+	       (has_prefix(name, "trusted.") && v->user->uid == 0 &&
+		!has_prefix(name, "trusted.acached."));
+}
+
+/* Whether the user may name it; else the visit has been answered. */
+static bool is_allowed(struct visit *v, const char *name)
+{
+	static const char *const others[] = { "trusted.", "system.",
+					      "security.", "raw." };
+
+	if (is_visible(v, name))
+		return true;
+	for (size_t i = 0; i < ARRAY_SIZE(others); i++) {
+		if (!has_prefix(name, others[i]))
+			continue;
+		webhdfs_throw(v, THROW_ACCESS,
+			      "User doesn't have permission for xattr: %s",
+			      name);
+		return false;
+	}
+	webhdfs_throw(v, THROW_ILLEGAL_ARGUMENT,
+		      "An XAttr name must be prefixed with "
+		      "user/trusted/security/system/raw, followed by a '.'");
+	return false;
+}
+
+/* ---- showing ---- */
+
+static json_t *describe(const struct showing *s, const char *name,
+			const struct xattr *x)
+{
+	struct text value = { 0 };
+	json_t *described;
+
+	if (!s->values)
+		return webhdfs_string(name);
+	xattr_value_write(&value, s->encoding, x->value.ptr, x->value.len);
+	described = json_pack("{so ss%}", "name", webhdfs_string(name), "value",
+			      value.at, value.len);
+	text_close(&value);
+	return described;
+}
+
+/* Adds those that the request names.  False: the visit has been answered. */
+static bool add_named(struct visit *v, const struct showing *s,
+		      const schema_xattr_array *xattrs, json_t *list)
+{
+	const struct xattr *x;
+
+	for (const struct http_pair *p = v->head.arguments; p->name; p++) {
+		if (strcasecmp(p->name, NAME_PARAMETER) != 0 || !p->value[0])
+			continue;
+		if (!is_allowed(v, p->value))
+			return false;
+		x = files_xattr(xattrs, p->value);
+		if (!x) {
+			webhdfs_throw(v, THROW_NO_XATTR,
+				      "At least one of the attributes provided "
+				      "was not found.");
+			return false;
+		}
+		json_array_append_new(list, describe(s, p->value, x));
+	}
+	return true;
+}
+
+static void on_xattrs(struct visit *v, int code,
+		      const schema_xattr_array *xattrs, void *showing)
+{
+	const struct showing *s = showing;
+	json_t *list;
+	bool all;
+	char *text;
+
+	if (code) {
+		webhdfs_fail(v, code);
+		return;
+	}
+	list = json_array();
+	if (s->values && !add_named(v, s, xattrs, list)) {
+		json_decref(list);
+		return;
+	}
+	all = json_array_size(list) == 0;
+	for (size_t i = 0; all && i < xattrs->n; i++) {
+		text = mem_strn(xattrs->at[i].name.ptr, xattrs->at[i].name.len);
+		if (is_visible(v, text))
+			json_array_append_new(
+				list, describe(s, text, &xattrs->at[i]));
+		free(text);
+	}
+	if (s->values) {
+		webhdfs_json(v, "XAttrs", list);
+		return;
+	}
+	text = json_dumps(list, JSON_COMPACT); /* JSON in a string of JSON */
+	webhdfs_json(v, "XAttrNames", json_string(text));
+	json_decref(list);
+	free(text);
+}
+
+static void on_found(struct visit *v, int code, const struct found *found)
+{
+	if (code == -ENOENT)
+		webhdfs_throw(v, THROW_NOT_FOUND, "cannot find %s", v->path);
+	else if (webhdfs_is_found(v, code))
+		files_xattrs(v, &found->attr, on_xattrs,
+			     webhdfs_state(v, sizeof(struct showing)));
+}
+
+void webhdfs_listxattrs(struct visit *v)
+{
+	files_find(v, &(struct search){ .path = v->path, .access = R_OK },
+		   on_found);
+}
+
+/* The client of HttpFS names no encoding, and reads any. */
+void webhdfs_getxattrs(struct visit *v)
+{
+	static const char *const encodings[] = { "TEXT", "HEX", "BASE64",
+						 NULL };
+	struct showing *s = webhdfs_state(v, sizeof(*s));
+	unsigned given = 0;
+
+	if (!webhdfs_words(v, "encoding", encodings, &given))
+		return;
+	s->values = true;
+	s->encoding = given ? __builtin_ctz(given) : ENCODING_BASE64;
+	webhdfs_listxattrs(v);
+}
+
+/* ---- changing ---- */
+
+static void on_set(struct visit *v, int code)
+{
+	const char *name = strchr(webhdfs_text(v, NAME_PARAMETER), '.') + 1;
+
+	if (code == -EEXIST)
+		webhdfs_throw(v, THROW_IO,
+			      "XAttr: %s already exists. The REPLACE flag must "
+			      "be specified.",
+			      name);
+	else if (code == -ENODATA)
+		webhdfs_throw(v, THROW_IO,
+			      "XAttr: %s does not exist. The CREATE flag must "
+			      "be specified.",
+			      name);
+	else
+		webhdfs_done(v, code);
+}
+
+void webhdfs_setxattr(struct visit *v)
+{
+	static const char *const flags[] = { "CREATE", "REPLACE", NULL };
+	static const enum xattr_how hows[] = { XATTR_ANYHOW, XATTR_IF_NEW,
+					       XATTR_IF_THERE, XATTR_ANYHOW };
+	const char *name = webhdfs_required(v, NAME_PARAMETER);
+	const char *text = webhdfs_text(v, "xattr.value");
+	struct text value = { 0 };
+	unsigned given = 0;
+	bool valid;
+
+	if (!name || !is_allowed(v, name) ||
+	    !webhdfs_words(v, "flag", flags, &given))
+		return;
+	text_add(&value, "");
+	valid = xattr_value_read(&value, text ? text : "");
+	visit_own(v, value.at);
+	if (valid)
+		change_xattr(v, v->path,
+			     (struct xattr){ { name, strlen(name) },
+					     { value.at, value.len } },
+			     hows[given], on_set);
+	else
+		webhdfs_throw(v, THROW_ILLEGAL_ARGUMENT,
+			      "xattr.value is not what its 0x or 0s says");
+}
+
+static void on_removed(struct visit *v, int code)
+{
+	if (code == -ENODATA)
+		webhdfs_throw(v, THROW_IO,
+			      "No matching attributes found for remove "
+			      "operation");
+	else
+		webhdfs_done(v, code);
+}
+
+void webhdfs_removexattr(struct visit *v)
+{
+	const char *name = webhdfs_required(v, NAME_PARAMETER);
+
+	if (name && is_allowed(v, name))
+		change_xattr(v, v->path,
+			     (struct xattr){ .name = { name, strlen(name) } },
+			     XATTR_TAKE_AWAY, on_removed);
+}
