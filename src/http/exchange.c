@@ -38,6 +38,11 @@ enum {
 	DROP_UPLOAD = 16 << 20,
 
 	CHUNK = 32 << 10, /* that `fill` is asked for without a length */
+
+	/* Bytes for the header fields of an answer, and for one value, that are
+	 * enough for most. */
+	FIELDS_ROOM = 512,
+	USUAL_VALUE = 128,
 };
 
 /* ---- Turns. ---- */
@@ -77,16 +82,11 @@ static void reset(struct MHD_Connection *conn)
 static void exchange_free_if_over(struct http_exchange *ex)
 {
 	bool owed = ex->phase != LINE && !ex->stream && !ex->answered;
-	unsigned i;
 
 	if (ex->conn || owed || ex->piece == ASKED)
 		return;
 	if (ex->response)
 		MHD_destroy_response(ex->response);
-	for (i = 0; i < ex->n_fields; i++) {
-		free(ex->fields[i].name);
-		free(ex->fields[i].value);
-	}
 	free(ex->fields);
 	free(ex->chunk);
 	free((void *)ex->request.method);
@@ -357,53 +357,72 @@ void http_more(struct http_exchange *ex)
 	exchange_resume(ex);
 }
 
+/* Where `len` more bytes of fields go. */
+static char *fields_end(struct http_exchange *ex, size_t len)
+{
+	if (ex->fields_len + len > ex->fields_room) {
+		ex->fields_room = ex->fields_len + len + FIELDS_ROOM;
+		ex->fields = mem_resize(ex->fields, ex->fields_room, 1);
+	}
+	return ex->fields + ex->fields_len;
+}
+
 bool http_field(struct http_exchange *ex, const char *name, const char *fmt,
 		...)
 {
-	struct field *f;
+	const size_t name_size = strlen(name) + 1;
+	size_t size = USUAL_VALUE, room;
 	char *value;
 	va_list ap;
-	int n;
 
-	va_start(ap, fmt);
-	n = vasprintf(&value, fmt, ap);
-	va_end(ap);
-	if (n < 0)
-		abort(); /* no memory */
-	if (!http_strict_field(name, value)) {
-		free(value);
+	do {
+		room = size;
+		value = mempcpy(fields_end(ex, name_size + room), name,
+				name_size);
+		va_start(ap, fmt);
+		size = (unsigned)vsnprintf(value, room, fmt, ap) + (size_t)1;
+		va_end(ap);
+	} while (size > room);
+	if (!http_strict_field(name, value))
 		return false;
-	}
-	ex->fields = mem_resize(ex->fields, ex->n_fields + 1, sizeof(*f));
-	f = &ex->fields[ex->n_fields++];
-	f->name = mem_str(name);
-	f->value = value;
+	ex->fields_len += name_size + size;
 	return true;
+}
+
+static void add_fields(const struct http_exchange *ex, const char *type)
+{
+	bool sniffing_said = false, caching_said = false;
+	const char *name, *value;
+
+	if (type)
+		MHD_add_response_header(ex->response, "Content-Type", type);
+	for (size_t at = 0; at < ex->fields_len;) {
+		name = ex->fields + at;
+		value = name + strlen(name) + 1;
+		at = (size_t)(value - ex->fields) + strlen(value) + 1;
+		sniffing_said |= !strcasecmp(name, "X-Content-Type-Options");
+		caching_said |= !strcasecmp(name, "Cache-Control");
+		if (value[0])
+			MHD_add_response_header(ex->response, name, value);
+	}
+	if (!sniffing_said)
+		MHD_add_response_header(ex->response, "X-Content-Type-Options",
+					"nosniff");
+	if (!caching_said)
+		MHD_add_response_header(ex->response, "Cache-Control",
+					"no-store");
 }
 
 /* `response`: NULL if MHD could not make it; then the connection is closed. */
 static void answer(struct http_exchange *ex, unsigned status, const char *type,
 		   struct MHD_Response *response)
 {
-	static const char *const usual[][2] = {
-		{ "X-Content-Type-Options", "nosniff" },
-		{ "Cache-Control", "no-store" },
-	};
-	size_t i;
-
 	assert(ex->phase != LINE && !ex->answered);
 	ex->answered = true;
 	ex->status = status;
 	ex->response = response;
-	if (response && type)
-		MHD_add_response_header(response, "Content-Type", type);
-	for (i = 0; response && i < ex->n_fields; i++)
-		MHD_add_response_header(response, ex->fields[i].name,
-					ex->fields[i].value);
-	for (i = 0; response && i < ARRAY_SIZE(usual); i++)
-		if (!MHD_get_response_header(response, usual[i][0]))
-			MHD_add_response_header(response, usual[i][0],
-						usual[i][1]);
+	if (response)
+		add_fields(ex, type);
 	if (ex->conn)
 		exchange_resume(ex);
 	else

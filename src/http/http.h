@@ -118,8 +118,9 @@ void http_head_close(struct http_head *h);
 /* ---- The answer. ---- */
 
 /* A header field of the answer that is to come.  Unless the handler says
- * otherwise, Cache-Control is "no-store".  False: there is a control character
- * in it, and it is left out. */
+ * otherwise, Cache-Control is "no-store"; an empty value says that there is no
+ * such field.  False: there is a control character in it, and it is left out.
+ */
 bool http_field(struct http_exchange *ex, const char *name, const char *fmt,
 		...) ATTR_PRINTF(3, 4);
 

@@ -57,10 +57,6 @@ enum piece {
 	GIVEN,
 };
 
-struct field {
-	char *name, *value;
-};
-
 /* Lives until libmicrohttpd has done with it and nothing is owed: the answer of
  * a page, or a piece. */
 struct http_exchange {
@@ -85,8 +81,8 @@ struct http_exchange {
 	void *owner; /* of `stream` */
 
 	bool answered;
-	struct field *fields;
-	unsigned n_fields;
+	char *fields; /* names and values in turn, each with its NUL */
+	size_t fields_len, fields_room;
 	unsigned status;
 	/* Ours until the exchange ends: `fill` may be writing to the buffer of
 	 * one whose connection is closed. */

@@ -263,6 +263,8 @@ static void serve_sight(void *owner ATTR_UNUSED, struct http_exchange *ex)
 	assert_null(http_header(ex, "X-Other"));
 	assert_false(http_field(ex, "X-Bad", "a\r\nSet-Cookie: b"));
 	http_field(ex, "Cache-Control", "max-age=%d", 5);
+	http_field(ex, "X-Content-Type-Options", "%s", "");
+	http_field(ex, "X-Long", "%0700d", 1);
 	http_answer(ex, 204, NULL, NULL, 0);
 }
 
@@ -725,6 +727,8 @@ static void a_handler_sees_the_request(void **state ATTR_UNUSED)
 	assert_non_null(strstr(reply[0].head, "Cache-Control: max-age=5\r\n"));
 	assert_null(strstr(reply[0].head, "no-store"));
 	assert_null(strstr(reply[0].head, "Set-Cookie"));
+	assert_null(strstr(reply[0].head, "X-Content-Type-Options"));
+	assert_non_null(strstr(reply[0].head, "0001\r\n"));
 	assert_int_equal(reply[1].status, 405);
 	assert_non_null(strstr(reply[1].head, "Allow: DELETE, POST\r\n"));
 	assert_int_equal(reply[2].status, 405);

@@ -1,0 +1,292 @@
+/* Downloads in parts; the test is the workers and the connection. */
+#include "lib/test.h"
+
+#include <errno.h>
+
+#include "api/files/download.h"
+#include "api/files/files_state.h"
+#include "fake_visit.h"
+#include "lib/fake_ufs.h"
+#include "lib/sim.h"
+#include "runtime/buffer.h"
+
+enum { ID = 7, MIB = 1 << 20, LENGTH = 64 * MIB + 5, MANY = 48 };
+
+static struct fixture {
+	struct api api;
+	struct files files;
+	struct fake_visit v;
+	int open_code, failed, begun;
+	size_t in_use;
+
+	struct client_read *reads[1024]; /* that wait for an answer */
+	size_t n_reads;
+	uint64_t asked; /* bytes */
+	char room[HTTP_PIECE];
+} f;
+
+#define WRAP(type, name, ...)            \
+	type __wrap_##name(__VA_ARGS__); \
+	type __wrap_##name(__VA_ARGS__)
+
+WRAP(bool, client_grant_open, struct client *c ATTR_UNUSED,
+     uint64_t id ATTR_UNUSED)
+{
+	return false;
+}
+
+WRAP(void *, client_grant_get, struct client *c ATTR_UNUSED,
+     uint64_t id ATTR_UNUSED)
+{
+	return NULL;
+}
+
+static void on_opened(struct task *t)
+{
+	struct client_open *open = container_of(t, struct client_open, task);
+
+	open->done(open, f.open_code);
+}
+
+WRAP(void, client_open, struct client *c ATTR_UNUSED, struct client_open *open,
+     client_open_fn done)
+{
+	open->done = done;
+	loop_post(f.api.loop, &open->task, on_opened);
+}
+
+WRAP(void, client_read, struct client *c ATTR_UNUSED, struct client_read *read,
+     client_read_fn done)
+{
+	read->done = done;
+	assert_true(f.n_reads < ARRAY_SIZE(f.reads));
+	f.reads[f.n_reads++] = read;
+	f.asked += read->len;
+}
+
+WRAP(void, client_read_cancel, struct client_read *read)
+{
+	read->err.code = -ECANCELED;
+}
+
+WRAP(void, client_in_use, struct client *c ATTR_UNUSED,
+     const struct client_file *files, size_t n)
+{
+	f.in_use += n && files[0].id == ID;
+}
+
+/* Answers the read that was asked last, with its bytes if `code` is 0. */
+static void answer_last(int code)
+{
+	struct client_read *read;
+
+	assert_true(f.n_reads > 0);
+	read = f.reads[--f.n_reads];
+	if (!code)
+		code = read->err.code;
+	if (!code)
+		fake_ufs_bytes(ID, read->offset, read->buf, read->len);
+	read->done(read, code ? code : (ssize_t)read->len);
+}
+
+static void on_begins(struct visit *v ATTR_UNUSED)
+{
+	f.begun++;
+}
+
+static void on_failed(struct visit *v ATTR_UNUSED, int code)
+{
+	assert_int_equal(f.failed, 0);
+	f.failed = code;
+}
+
+static void start(struct visit *v, uint64_t offset, uint64_t len)
+{
+	const struct attr attr = { .id = ID, .length = LENGTH };
+
+	download_start(v, &(struct download){ &attr, offset, len, 200, NULL,
+					      on_begins, on_failed });
+	sim_run(f.api.loop, 1);
+}
+
+static void offer_room(struct visit *v, uint64_t left)
+{
+	v->filling = true;
+	v->source->fill(v->source, f.room,
+			left < sizeof(f.room) ? (size_t)left : sizeof(f.room));
+}
+
+/* Takes `len` bytes, which begin at `offset` of the file. */
+static void take(struct fake_visit *v, uint64_t offset, uint64_t len)
+{
+	while (!v->visit.status)
+		answer_last(0);
+	for (; len; offset += (uint64_t)v->given, len -= (uint64_t)v->given) {
+		offer_room(&v->visit, len);
+		while (v->visit.filling)
+			answer_last(0);
+		assert_true(v->given > 0);
+		assert_int_equal(
+			fake_ufs_compare(ID, offset, f.room, (size_t)v->given),
+			v->given);
+	}
+}
+
+static void hang_up(struct visit *v)
+{
+	v->over = true;
+	if (v->source && !v->filling)
+		v->source->ended(v->source);
+}
+
+static int setup(void **state ATTR_UNUSED)
+{
+	memset(&f, 0, sizeof(f));
+	f.api = (struct api){ .loop = sim_new(), .files = &f.files };
+	f.files.api = &f.api;
+	buffer_pool_start(f.api.loop, 0);
+	list_init(&f.files.downloads);
+	list_init(&f.files.in_use.link);
+	fake_visit_init(&f.v, &f.api, NULL);
+	return 0;
+}
+
+static int teardown(void **state ATTR_UNUSED)
+{
+	while (f.n_reads) {
+		assert_int_equal(f.reads[f.n_reads - 1]->err.code, -ECANCELED);
+		answer_last(0);
+	}
+	assert_int_equal(f.files.download_bytes, 0);
+	assert_true(list_empty(&f.files.downloads));
+	fake_visit_close(&f.v);
+	buffer_pool_stop();
+	sim_free(f.api.loop);
+	return 0;
+}
+
+static void parts_leave_in_order_however_they_come(void **state ATTR_UNUSED)
+{
+	const uint64_t offset = 12345, len = 9 * MIB + 77;
+
+	start(&f.v.visit, offset, len);
+	assert_int_equal(f.begun, 0);
+	take(&f.v, offset, len);
+	assert_int_equal(f.begun, 1);
+	assert_int_equal(f.v.length, len);
+	assert_int_equal(f.asked, len);
+	hang_up(&f.v.visit);
+}
+
+static void a_head_reads_nothing(void **state ATTR_UNUSED)
+{
+	f.v.visit.head.method = "HEAD";
+	start(&f.v.visit, 0, LENGTH);
+	assert_int_equal(f.v.length, LENGTH);
+	assert_int_equal(f.begun, 1);
+	assert_int_equal(f.asked, 0);
+}
+
+static void who_hangs_up_early_has_cost_little(void **state ATTR_UNUSED)
+{
+	start(&f.v.visit, 0, LENGTH);
+	take(&f.v, 0, 4096);
+	hang_up(&f.v.visit);
+	assert_in_range(f.asked, 4096, MIB / 2);
+}
+
+static void a_long_one_reads_ahead_within_a_limit(void **state ATTR_UNUSED)
+{
+	start(&f.v.visit, 0, LENGTH);
+	take(&f.v, 0, 12 * MIB);
+	assert_in_range(f.asked, 15 * MIB, 17 * MIB);
+	hang_up(&f.v.visit);
+}
+
+static void many_share_a_limit_and_all_go_on(void **state ATTR_UNUSED)
+{
+	static struct fake_visit v[MANY];
+	size_t i;
+
+	for (i = 0; i < MANY; i++) {
+		fake_visit_init(&v[i], &f.api, NULL);
+		start(&v[i].visit, 0, LENGTH);
+		take(&v[i], 0, 4 * MIB);
+	}
+	assert_in_range(f.files.download_bytes, 100 * MIB,
+			(129 + MANY / 4) * MIB);
+	for (i = 0; i < MANY; i++)
+		hang_up(&v[i].visit);
+	while (f.n_reads)
+		answer_last(0);
+	for (i = 0; i < MANY; i++)
+		fake_visit_close(&v[i]);
+}
+
+static void a_failed_open_is_the_faces_to_answer(void **state ATTR_UNUSED)
+{
+	f.open_code = -ESTALE;
+	start(&f.v.visit, 0, LENGTH);
+	assert_int_equal(f.failed, -ESTALE);
+	assert_int_equal(f.begun + f.v.visit.status + f.asked, 0);
+}
+
+static void so_is_a_version_that_has_changed(void **state ATTR_UNUSED)
+{
+	start(&f.v.visit, 0, LENGTH);
+	answer_last(ERR_CHANGED);
+	assert_int_equal(f.failed, -ESTALE);
+	assert_int_equal(f.begun + f.v.visit.status, 0);
+}
+
+static void a_later_failure_breaks_the_answer_off(void **state ATTR_UNUSED)
+{
+	start(&f.v.visit, 0, LENGTH);
+	take(&f.v, 0, 5 * MIB);
+	answer_last(-ESTALE);
+	offer_room(&f.v.visit, LENGTH);
+	assert_true(f.v.given < 0);
+	assert_int_equal(f.failed, 0);
+	hang_up(&f.v.visit);
+}
+
+static void a_short_read_is_a_failure(void **state ATTR_UNUSED)
+{
+	start(&f.v.visit, 0, LENGTH);
+	answer_last(100);
+	assert_int_equal(f.failed, -EIO);
+}
+
+static void workers_hear_of_it_while_it_lasts(void **state ATTR_UNUSED)
+{
+	start(&f.v.visit, 0, LENGTH);
+	take(&f.v, 0, 100);
+	sim_run(f.api.loop, 3 * CLIENT_IN_USE_MS);
+	assert_int_equal(f.in_use, 3);
+	hang_up(&f.v.visit);
+	sim_run(f.api.loop, 3 * CLIENT_IN_USE_MS);
+	assert_int_equal(f.in_use, 3);
+}
+
+static void a_read_that_hangs_ends_with_its_client(void **state ATTR_UNUSED)
+{
+	start(&f.v.visit, 0, LENGTH);
+	take(&f.v, 0, HTTP_PIECE);
+	offer_room(&f.v.visit, LENGTH);
+	assert_true(f.v.visit.filling);
+	hang_up(&f.v.visit);
+	sim_run(f.api.loop, CLIENT_IN_USE_MS);
+	assert_false(f.v.visit.filling);
+}
+
+TEST_MAIN(TEST_WITH(parts_leave_in_order_however_they_come),
+	  TEST_WITH(a_head_reads_nothing),
+	  TEST_WITH(who_hangs_up_early_has_cost_little),
+	  TEST_WITH(a_long_one_reads_ahead_within_a_limit),
+	  TEST_WITH(many_share_a_limit_and_all_go_on),
+	  TEST_WITH(a_failed_open_is_the_faces_to_answer),
+	  TEST_WITH(so_is_a_version_that_has_changed),
+	  TEST_WITH(a_later_failure_breaks_the_answer_off),
+	  TEST_WITH(a_short_read_is_a_failure),
+	  TEST_WITH(workers_hear_of_it_while_it_lasts),
+	  TEST_WITH(a_read_that_hangs_ends_with_its_client))
