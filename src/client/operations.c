@@ -574,6 +574,48 @@ struct client_operation client_token(const char *user, uint64_t number)
 	};
 }
 
+/* Locality. */
+
+struct client_operation client_announce_face(const struct client_face *face)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(announce_face),
+		.endless = true,
+		.request.announce_face = {
+			.address = str_of(face->address),
+			.host = str_of(face->host),
+			.socket = str_of(face->socket),
+			.ips = face->ips,
+			.worker = face->worker,
+		},
+	};
+}
+
+struct client_operation client_choose_face(const struct client_face *asked,
+					   const char *from, uint64_t id,
+					   uint64_t offset)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(choose_face),
+		.request.choose_face = {
+			.id = id,
+			.offset = offset,
+			.client = str_of(from),
+			.host = str_of(asked->host),
+			.worker = asked->worker,
+		},
+	};
+}
+
+struct client_operation client_block_hosts(uint64_t id, uint32_t first,
+					   uint32_t n)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(block_hosts),
+		.request.block_hosts = { id, first, n },
+	};
+}
+
 /* The master itself. */
 
 struct client_operation client_leader(void)

@@ -367,6 +367,33 @@ struct client_operation client_set_token(enum token_deed deed, const char *user,
 struct client_operation client_token(const char *user, uint64_t number);
 
 /*
+ * Locality, as wire/faces.h has it.
+ */
+
+struct client_face {
+	const char *address; /* where it serves WebHDFS */
+	const char *host;
+	const char *socket; /* of the worker that may be beside it */
+	schema_str_array ips;
+	uint32_t worker; /* as the last announcement was answered */
+};
+
+/* Keeps a face known for a second: struct announce_face_reply.  It waits for a
+ * master until it is cancelled. */
+struct client_operation client_announce_face(const struct client_face *face);
+
+/* Where a client that has come from the numeric address `from` to a face shall
+ * read a version, or write if `id` is 0: struct choose_face_reply. */
+struct client_operation client_choose_face(const struct client_face *asked,
+					   const char *from, uint64_t id,
+					   uint64_t offset);
+
+/* Who has `n` blocks from `first` on, BLOCK_HOSTS_BLOCKS at most, or will cache
+ * them: struct block_hosts_reply. */
+struct client_operation client_block_hosts(uint64_t id, uint32_t first,
+					   uint32_t n);
+
+/*
  * The master itself.
  */
 
@@ -449,12 +476,15 @@ struct client_operation {
 	size_t data_len;
 	union {
 		struct origin origin;
+		struct announce_face_request announce_face;
 		struct backup_request backup;
+		struct block_hosts_request block_hosts;
 		struct busiest_request busiest;
 		struct worker_probe_request worker_probe;
 		struct cancel_job_request cancel_job;
 		struct check_request check;
 		struct checkpoint_request checkpoint;
+		struct choose_face_request choose_face;
 		struct compare_request compare;
 		struct create_request create;
 		struct decommission_request decommission;

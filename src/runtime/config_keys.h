@@ -89,6 +89,10 @@
 	  "aborted; 0: never")                                                 \
 	K("api.webhdfs", door, api_webhdfs, "", "PORT, or HOST:PORT",          \
 	  "the same for WebHDFS and HttpFS")                                   \
+	K("api.webhdfs-redirect", choice, api_webhdfs_redirect, "on",          \
+	  "on, off",                                                           \
+	  "whether clients of WebHDFS are sent to the hosts of workers for "   \
+	  "their bytes; off: they stay, as they must behind a proxy")          \
 	K("api.web", door, api_web, "", "PORT, or HOST:PORT",                  \
 	  "the same for the web UI and its JSON")                              \
 	K("api.http", door, api_http, "", "PORT, or HOST:PORT",                \

@@ -16,6 +16,7 @@ libwire_a_SOURCES += %D%/copy_job.h
 libwire_a_SOURCES += %D%/drafts.h
 libwire_a_SOURCES += %D%/entries.c %D%/entries.h
 libwire_a_SOURCES += %D%/keeping.h
+libwire_a_SOURCES += %D%/faces.h
 libwire_a_SOURCES += %D%/locks.h
 libwire_a_SOURCES += %D%/persist.h
 libwire_a_SOURCES += %D%/quorum_calls.h

@@ -98,6 +98,10 @@ void serve_register_worker(void *role, struct rpc_call *call, const void *req);
 void serve_heartbeat(void *role, struct rpc_call *call, const void *req);
 void serve_workers(void *role, struct rpc_call *call, const void *req);
 
+void serve_announce_face(void *role, struct rpc_call *call, const void *req);
+void serve_choose_face(void *role, struct rpc_call *call, const void *req);
+void serve_block_hosts(void *role, struct rpc_call *call, const void *req);
+
 void serve_submit_job(void *role, struct rpc_call *call, const void *req);
 void serve_jobs(void *role, struct rpc_call *call, const void *req);
 void serve_cancel_job(void *role, struct rpc_call *call, const void *req);

@@ -185,6 +185,7 @@ static void init_parts(struct term *t)
 	lock_keeper_init(&t->locks, t->o.loop, t->o.journal);
 	replicator_init(&t->replicator, &replicator);
 	workers_init(&t->workers, &workers);
+	faces_init(&t->faces, &t->workers);
 	journal_numbers(t->o.journal, &numbers);
 	workers_lead(&t->workers, numbers.begun);
 	keeper_init(&t->keeper, t->o.journal, &t->workers, t->o.durable);
@@ -299,6 +300,7 @@ void term_end(struct term *t, uint64_t drain_ms, void (*ended)(void *owner),
 	syncer_stop(&t->syncer);
 	sessions_stop(&t->sessions);
 	lock_keeper_stop(&t->locks);
+	faces_stop(&t->faces);
 	expiry_stop(&t->expiry);
 	reclaimer_stop(&t->reclaimer);
 	replicator_stop(&t->replicator);

@@ -19,6 +19,7 @@
 #include "master/persist/persister.h"
 #include "master/serve/expiry.h"
 #include "master/serve/reclaim.h"
+#include "master/workers/faces.h"
 #include "master/workers/heed.h"
 #include "master/workers/replicator.h"
 #include "master/workers/workers.h"
@@ -58,6 +59,7 @@ struct term {
 	struct sessions sessions;
 	struct lock_keeper locks;
 	struct workers workers;
+	struct faces faces;
 	struct heeder heeder;
 	struct expiry expiry;
 	struct jobs jobs;
