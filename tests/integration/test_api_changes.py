@@ -1,0 +1,261 @@
+"""What all faces change by: who may do it, and that an upload is seen whole or
+not at all.  WebHDFS is the way in, as it has an operation for each."""
+
+import concurrent.futures
+import hashlib
+import http.client
+import os
+import random
+import socket
+import threading
+import urllib.parse
+
+import acached
+import pytest
+import webhdfs
+
+UPLOADS_MAX = 512
+
+
+@pytest.fixture
+def cluster(clusters):
+    return clusters()
+
+
+@pytest.fixture
+def root(cluster):
+    return webhdfs.start(cluster)
+
+
+def user(cluster, root, name, uid, *more):
+    cluster.add_user(name, "--uid", str(uid), "--gid", str(uid), *more)
+    return root.as_user(name)
+
+
+def begin_upload(client, op, path, length, **more):
+    """A connection on which the head of the second step was sent."""
+    url = urllib.parse.urlsplit(
+        client.ask(op, path, follow=False, **more).fields["Location"])
+    c = socket.create_connection((url.hostname, url.port), timeout=60)
+    c.sendall(("%s %s?%s HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n" % (
+        webhdfs.METHODS[op], url.path, url.query, length)).encode())
+    return c
+
+
+def status_on(connection):
+    answer = http.client.HTTPResponse(connection)
+    answer.begin()
+    return answer.status
+
+
+def unfinished(cluster):
+    return [name for name in os.listdir(cluster.mountpoint)
+            if name.startswith(".acached-upload-")]
+
+
+def test_an_upload_that_breaks_off_leaves_nothing(cluster, root):
+    root.put("/old", b"old")
+    connections = [begin_upload(root, op, path, 8 << 20, **more)
+                   for op, path, more in (("CREATE", "/new/dir/file", {}),
+                                          ("CREATE", "/old",
+                                           {"overwrite": "true"}),
+                                          ("APPEND", "/old", {}))]
+    for c in connections:
+        c.sendall(bytes(6 << 20))
+    acached.wait_for("both are begun", lambda: len(unfinished(cluster)) == 2)
+    assert root.names("/") == ["old"] and root.get("/old") == b"old"
+    for c in connections:
+        c.close()
+    acached.wait_for("both are removed", lambda: not unfinished(cluster))
+    cluster.fs("persist", "/")
+    assert os.listdir(cluster.storage) == ["old"]
+    assert root.get("/old") == b"old"
+
+
+def test_of_two_who_make_a_file_at_once_one_is_refused(cluster, root):
+    connections = [begin_upload(root, "CREATE", "/a/b", 1) for _ in range(2)]
+    acached.wait_for("both are begun", lambda: len(unfinished(cluster)) == 2)
+    for c, byte in zip(connections, (b"1", b"2")):
+        c.sendall(byte)
+    statuses = [status_on(c) for c in connections]
+    assert sorted(statuses) == [201, 403]
+    assert root.get("/a/b") == (b"1", b"2")[statuses.index(201)]
+    assert not unfinished(cluster)
+
+
+def test_an_upload_whose_directory_is_removed_fails(cluster, root):
+    root.call("MKDIRS", "/d")
+    c = begin_upload(root, "CREATE", "/d/f", 1)
+    acached.wait_for("it is begun",
+                     lambda: os.listdir(os.path.join(cluster.mountpoint, "d")))
+    root.call("DELETE", "/d", recursive="true")
+    c.sendall(b"1")
+    assert status_on(c) == 404
+    assert root.names("/") == []
+
+
+def test_appends_at_once_are_all_kept_whole(root):
+    root.put("/log", b"")
+    pieces = [bytes([65 + i]) * 300_000 for i in range(8)]
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        list(pool.map(lambda p: root.call("APPEND", "/log", p), pieces))
+    got = root.get("/log")
+    assert sorted(got[at:at + 300_000]
+                  for at in range(0, len(got), 300_000)) == pieces
+
+
+@pytest.mark.parametrize("kind", ["cache_through", "through"])
+def test_the_write_type_may_wait_for_the_storage(cluster, root, kind):
+    root.call("MKDIRS", "/d")
+    cluster.fs("setWriteType", "/d", kind)
+    data = os.urandom(3 << 20)
+    root.put("/d/e/f", data)
+    assert os.listdir(os.path.join(cluster.storage, "d", "e")) == ["f"]
+    root.call("APPEND", "/d/e/f", b"more")
+    with open(os.path.join(cluster.storage, "d", "e", "f"), "rb") as f:
+        assert f.read() == data + b"more"
+
+
+@pytest.mark.slow
+def test_one_upload_too_many_is_refused_at_once(cluster, root):
+    held = [begin_upload(root, "CREATE", "/f%d" % i, 1)
+            for i in range(UPLOADS_MAX)]
+    acached.wait_for("all are begun",
+                     lambda: len(unfinished(cluster)) == UPLOADS_MAX, 25)
+    answer = root.ask("CREATE", "/late", b"1")
+    assert "%d uploads" % UPLOADS_MAX in answer.message
+    for c in held:
+        c.close()
+    acached.wait_for("there is room again",
+                     lambda: root.ask("CREATE", "/late", b"1").status == 201,
+                     30)
+
+
+def test_the_sticky_bit_keeps_what_is_anothers(cluster, root):
+    ann, bob = user(cluster, root, "ann", 2001), user(cluster, root, "bob", 2002)
+    root.call("MKDIRS", "/tmp", permission="1777")
+    ann.put("/tmp/ann", b"hers", permission="666")
+    bob.put("/tmp/bob", b"his")
+    for answer in (bob.ask("DELETE", "/tmp/ann"),
+                   bob.ask("CREATE", "/tmp/ann", b"x", overwrite="true"),
+                   bob.ask("RENAME", "/tmp/ann", destination="/tmp/mine"),
+                   bob.ask("RENAME", "/tmp/bob", destination="/tmp/ann",
+                           renameoptions="OVERWRITE")):
+        assert answer.exception == "AccessControlException"
+    assert root.get("/tmp/ann") == b"hers"
+    assert ann.call("DELETE", "/tmp/ann") == {"boolean": True}
+
+
+def test_a_tree_goes_only_if_all_of_it_may(cluster, root):
+    ann = user(cluster, root, "ann", 2001)
+    root.call("MKDIRS", "/home", permission="777")
+    ann.put("/home/top/a/hers", b"1")
+    root.call("MKDIRS", "/home/top/empty", permission="700")
+    root.put("/home/top/z/deep/his", b"2")
+    answer = ann.ask("DELETE", "/home/top", recursive="true")
+    assert "/home/top/z" in answer.message
+    assert root.names("/home/top") == ["a", "empty", "z"]
+    root.call("DELETE", "/home/top/z", recursive="true")
+    assert ann.call("DELETE", "/home/top", recursive="true")["boolean"]
+
+
+def test_only_owners_change_attributes(cluster, root):
+    ann, bob = user(cluster, root, "ann", 2001), user(cluster, root, "bob", 2002)
+    root.call("MKDIRS", "/d", permission="777")
+    ann.put("/d/f", b"1")
+    before = root.status("/d/f")
+    for answer in (bob.ask("SETPERMISSION", "/d/f", permission="777"),
+                   bob.ask("SETTIMES", "/d/f", modificationtime=1),
+                   bob.ask("SETXATTR", "/d/f", flag="CREATE",
+                           **{"xattr.name": "user.a", "xattr.value": "1"}),
+                   bob.ask("SETACL", "/d/f", aclspec="user::rw-,user:bob:rw-,"
+                           "group::r--,other::r--"),
+                   bob.ask("TRUNCATE", "/d/f", newlength=0),
+                   bob.ask("APPEND", "/d/f", b"2"),
+                   ann.ask("SETOWNER", "/d/f", owner="bob"),
+                   ann.ask("SETOWNER", "/d/f", group="2002")):
+        assert answer.exception == "AccessControlException"
+    assert root.status("/d/f") == before
+    ann.call("SETPERMISSION", "/d/f", permission="600")
+    root.call("SETOWNER", "/d/f", owner="bob")
+    assert bob.get("/d/f") == b"1"
+
+
+def test_who_may_only_read_changes_nothing_of_its_own(cluster, root):
+    reader = user(cluster, root, "reader", 2001, "--rights", "read")
+    root.put("/d/f", b"1")
+    for path in ("/d", "/d/f"):
+        root.call("SETOWNER", path, owner="reader")
+    for answer in (reader.ask("SETPERMISSION", "/d/f", permission="777"),
+                   reader.ask("SETTIMES", "/d/f", modificationtime=1),
+                   reader.ask("MKDIRS", "/d/e"),
+                   reader.ask("CREATE", "/d/g", b"1"),
+                   reader.ask("APPEND", "/d/f", b"1"),
+                   reader.ask("RENAME", "/d/f", destination="/d/g"),
+                   reader.ask("DELETE", "/d/f")):
+        assert answer.exception == "AccessControlException"
+    assert reader.names("/d") == ["f"] and reader.get("/d/f") == b"1"
+
+
+def test_an_append_takes_privileges_away(cluster, root):
+    ann = user(cluster, root, "ann", 2001)
+    root.put("/program", b"1")
+    os.chmod(os.path.join(cluster.mountpoint, "program"), 0o4777)
+    ann.call("APPEND", "/program", b"2")
+    acached.wait_for("it has none", lambda: os.stat(os.path.join(
+        cluster.mountpoint, "program")).st_mode & 0o7777 == 0o777)
+
+
+def sealed(generation, length):
+    """Bytes that tell their generation, and whether they are whole."""
+    body = b"%08d" % generation + os.urandom(length)
+    return hashlib.sha256(body).digest() + body
+
+
+def generation_of(data):
+    assert hashlib.sha256(data[32:]).digest() == data[:32]
+    return int(data[32:40])
+
+
+@pytest.mark.slow
+def test_kills_lose_no_upload_and_show_no_part(cluster):
+    # A port that stays over the kills, at an address that no other test has.
+    root = webhdfs.start(cluster, "--set", "api.webhdfs=127.0.16.1:9870")
+    acknowledged = [0] * 4
+    over = threading.Event()
+
+    def work(i):
+        path, tried = "/d%d/f" % i, 0
+        while not over.is_set():
+            tried += 1
+            try:
+                if root.ask("CREATE", path,
+                            sealed(tried, random.choice((9, 2 << 20))),
+                            overwrite="true").status == 201:
+                    acknowledged[i] = tried
+                answer = root.ask("OPEN", path)
+            except (OSError, http.client.HTTPException):
+                over.wait(0.02)
+                continue
+            if acknowledged[i]:
+                assert answer.status != 404
+            if answer.status == 200:
+                assert generation_of(answer.body) >= acknowledged[i]
+
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        workers = [pool.submit(work, i) for i in range(4)]
+        try:
+            for role in ("api", "worker", "master") * 2:
+                before = list(acknowledged)
+                acached.wait_for("each has written", lambda b=before: (
+                    any(w.done() for w in workers) or
+                    all(x > y for x, y in zip(acknowledged, b))), 90)
+                cluster.wait_restarted(role, cluster.kill(role), 20)
+        finally:
+            over.set()
+        for w in workers:
+            w.result()
+    cluster.fs("persist", "/")
+    for i, least in enumerate(acknowledged):
+        with open(os.path.join(cluster.storage, "d%d" % i, "f"), "rb") as f:
+            assert generation_of(f.read()) >= least > 0
