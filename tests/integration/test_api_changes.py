@@ -132,7 +132,8 @@ def test_one_upload_too_many_is_refused_at_once(cluster, root):
 
 
 def test_the_sticky_bit_keeps_what_is_anothers(cluster, root):
-    ann, bob = user(cluster, root, "ann", 2001), user(cluster, root, "bob", 2002)
+    ann = user(cluster, root, "ann", 2001)
+    bob = user(cluster, root, "bob", 2002)
     root.call("MKDIRS", "/tmp", permission="1777")
     ann.put("/tmp/ann", b"hers", permission="666")
     bob.put("/tmp/bob", b"his")
@@ -160,7 +161,8 @@ def test_a_tree_goes_only_if_all_of_it_may(cluster, root):
 
 
 def test_only_owners_change_attributes(cluster, root):
-    ann, bob = user(cluster, root, "ann", 2001), user(cluster, root, "bob", 2002)
+    ann = user(cluster, root, "ann", 2001)
+    bob = user(cluster, root, "bob", 2002)
     root.call("MKDIRS", "/d", permission="777")
     ann.put("/d/f", b"1")
     before = root.status("/d/f")
