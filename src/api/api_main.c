@@ -217,7 +217,7 @@ static void start_faces(struct process *p)
 
 	/* FACES: each helper sets its own line. */
 	p->listeners[0] =
-		(struct listener){ .face = NULL, .address = c->api_s3 };
+		(struct listener){ .face = &face_s3, .address = c->api_s3 };
 
 	p->listeners[1] =
 		(struct listener){ .face = NULL, .address = c->api_web };

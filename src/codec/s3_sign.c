@@ -11,7 +11,7 @@
 #include "base/mem.h"
 #include "codec/text.h"
 
-enum { HASH_LEN = 32, DAY_LEN = 8, MAX_HEADERS = 64, MAX_PARAMS = 256 };
+enum { HASH_LEN = 32, DAY_LEN = 8 };
 
 struct s3_signer {
 	EVP_MD *sha256;
@@ -189,10 +189,11 @@ static char *one_param(const char *s, size_t len)
 
 static void add_query(struct text *t, const char *query)
 {
-	char *params[MAX_PARAMS];
+	char *params[S3_SIGNED_MAX];
 	size_t i, n = 0, len;
 
-	for (; *query && n < MAX_PARAMS; query += len + (query[len] == '&')) {
+	for (; *query && n < S3_SIGNED_MAX;
+	     query += len + (query[len] == '&')) {
 		len = strcspn(query, "&");
 		if (len)
 			params[n++] = one_param(query, len);
@@ -242,9 +243,10 @@ static void add_value(struct text *t, const char *s)
 
 static void add_headers(struct s3_signer *s, const struct s3_signed_request *r)
 {
-	const struct s3_header *sorted[MAX_HEADERS];
+	const struct s3_header *sorted[S3_SIGNED_MAX];
 	struct text *t = &s->canonical;
-	size_t i, n = r->n_headers < MAX_HEADERS ? r->n_headers : MAX_HEADERS;
+	size_t i,
+		n = r->n_headers < S3_SIGNED_MAX ? r->n_headers : S3_SIGNED_MAX;
 
 	for (i = 0; i < n; i++)
 		sorted[i] = &r->headers[i];
@@ -285,17 +287,39 @@ static void add_scope(struct text *t, const char *day,
 	text_addn(t, day, DAY_LEN);
 	text_addn(t, "/", 1);
 	text_add(t, scope->region);
-	text_addf(t, "/%s/aws4_request", service_of(scope));
+	text_addn(t, "/", 1);
+	text_add(t, service_of(scope));
+	text_add(t, "/aws4_request");
 }
 
-static void sign_text(struct s3_signer *s, const struct text *t,
-		      unsigned char out[HASH_LEN])
+/* Begins the string to sign with the three lines that all kinds have. */
+static void begin_to_sign(struct s3_signer *s, const char *algorithm,
+			  const struct s3_scope *scope, const char *date)
 {
+	derive(s, scope, date);
+	text_clear(&s->to_sign);
+	text_add(&s->to_sign, algorithm);
+	text_addn(&s->to_sign, "\n", 1);
+	text_add(&s->to_sign, date);
+	text_addn(&s->to_sign, "\n", 1);
+	add_scope(&s->to_sign, date, scope);
+	text_addn(&s->to_sign, "\n", 1);
+}
+
+/* Ends it with a digest, and signs it. */
+static void end_to_sign(struct s3_signer *s, const unsigned char hash[HASH_LEN],
+			char hex[S3_SHA256_HEX + 1])
+{
+	unsigned char mac[HASH_LEN];
 	size_t n;
 
+	add_hex(&s->to_sign, hash);
 	must(EVP_MAC_init(s->keyed, NULL, 0, NULL)); /* the same key again */
-	must(EVP_MAC_update(s->keyed, (unsigned char *)t->at, t->len));
-	must(EVP_MAC_final(s->keyed, out, &n, HASH_LEN));
+	must(EVP_MAC_update(s->keyed, (unsigned char *)s->to_sign.at,
+			    s->to_sign.len));
+	must(EVP_MAC_final(s->keyed, mac, &n, HASH_LEN));
+	to_hex(hex, mac);
+	hex[S3_SHA256_HEX] = '\0';
 }
 
 static void digest(struct s3_signer *s, const void *data, size_t len,
@@ -316,24 +340,37 @@ void s3_payload(struct s3_signer *s, const void *data, size_t len,
 	hex[S3_SHA256_HEX] = '\0';
 }
 
-void s3_sign(struct s3_signer *s, const struct s3_scope *scope,
-	     const struct s3_signed_request *r, struct text *out)
+void s3_signature(struct s3_signer *s, const struct s3_scope *scope,
+		  const struct s3_signed_request *r,
+		  char hex[S3_SHA256_HEX + 1])
 {
 	unsigned char hash[HASH_LEN];
 
 	make_canonical(s, r);
 	digest(s, s->canonical.at, s->canonical.len, hash);
+	begin_to_sign(s, "AWS4-HMAC-SHA256", scope, r->date);
+	end_to_sign(s, hash, hex);
+}
 
-	text_clear(&s->to_sign);
-	text_add(&s->to_sign, "AWS4-HMAC-SHA256\n");
-	text_add(&s->to_sign, r->date);
-	text_addn(&s->to_sign, "\n", 1);
-	add_scope(&s->to_sign, r->date, scope);
-	text_addn(&s->to_sign, "\n", 1);
-	add_hex(&s->to_sign, hash);
+void s3_chunk_signature(struct s3_signer *s, const struct s3_scope *scope,
+			const struct s3_signed_chunk *c,
+			char hex[S3_SHA256_HEX + 1])
+{
+	begin_to_sign(s,
+		      c->trailer ? "AWS4-HMAC-SHA256-TRAILER"
+				 : "AWS4-HMAC-SHA256-PAYLOAD",
+		      scope, c->date);
+	text_add(&s->to_sign, c->previous);
+	text_add(&s->to_sign, c->trailer ? "\n" : "\n" S3_EMPTY_SHA256 "\n");
+	end_to_sign(s, c->sha256, hex);
+}
 
-	derive(s, scope, r->date);
-	sign_text(s, &s->to_sign, hash);
+void s3_sign(struct s3_signer *s, const struct s3_scope *scope,
+	     const struct s3_signed_request *r, struct text *out)
+{
+	char hex[S3_SHA256_HEX + 1];
+
+	s3_signature(s, scope, r, hex);
 	text_add(out, "AWS4-HMAC-SHA256 Credential=");
 	text_add(out, scope->access_key);
 	text_addn(out, "/", 1);
@@ -341,5 +378,5 @@ void s3_sign(struct s3_signer *s, const struct s3_scope *scope,
 	text_add(out, ", SignedHeaders=");
 	text_addn(out, s->names.at ? s->names.at : "", s->names.len);
 	text_add(out, ", Signature=");
-	add_hex(out, hash);
+	text_add(out, hex);
 }

@@ -12,11 +12,13 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <time.h>
 
 #define S3_SHA256_HEX 64
-#define S3_DATE_LEN   16 /* 20130524T000000Z */
+#define S3_SIGNED_MAX 256 /* header fields, and arguments of the query */
+#define S3_DATE_LEN   16  /* 20130524T000000Z */
 
 /* SHA-256 of nothing: the payload of a GET. */
 #define S3_EMPTY_SHA256 \
@@ -58,3 +60,21 @@ void s3_payload(struct s3_signer *s, const void *data, size_t len,
 /* Adds the value of the Authorization header to `out`. */
 void s3_sign(struct s3_signer *s, const struct s3_scope *scope,
 	     const struct s3_signed_request *r, struct text *out);
+
+/* The signature alone, in hexadecimal digits.  Of a presigned URL, `r->query`
+ * lacks X-Amz-Signature. */
+void s3_signature(struct s3_signer *s, const struct s3_scope *scope,
+		  const struct s3_signed_request *r,
+		  char hex[S3_SHA256_HEX + 1]);
+
+/* A chunk of a body in aws-chunked, or its trailer. */
+struct s3_signed_chunk {
+	const char *date;            /* of the request */
+	const char *previous;        /* the signature before it */
+	const unsigned char *sha256; /* of its data, 32 bytes */
+	bool trailer;
+};
+
+void s3_chunk_signature(struct s3_signer *s, const struct s3_scope *scope,
+			const struct s3_signed_chunk *c,
+			char hex[S3_SHA256_HEX + 1]);

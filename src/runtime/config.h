@@ -39,6 +39,7 @@ struct config_dirs {
 #define CONFIG_TYPE_path      char *
 #define CONFIG_TYPE_endpoint  char *
 #define CONFIG_TYPE_door      char * /* HOST:PORT, or "" */
+#define CONFIG_TYPE_domain    char *
 #define CONFIG_TYPE_endpoints config_list
 #define CONFIG_TYPE_addresses config_list
 #define CONFIG_TYPE_duration  uint64_t /* milliseconds */

@@ -87,6 +87,10 @@
 	  "a time such as 500ms, 5s, 2m, 1h or 7d",                            \
 	  "a multipart upload of S3 that has got no part for so long is "      \
 	  "aborted; 0: never")                                                 \
+	K("api.s3-domain", domain, api_s3_domain, "",                          \
+	  "a name such as s3.example.org",                                     \
+	  "requests to BUCKET.DOMAIN mean that bucket; empty: buckets are "    \
+	  "named in the path only")                                            \
 	K("api.webhdfs", door, api_webhdfs, "", "PORT, or HOST:PORT",          \
 	  "the same for WebHDFS and HttpFS")                                   \
 	K("api.webhdfs-redirect", choice, api_webhdfs_redirect, "on",          \

@@ -33,6 +33,16 @@ static int parse_path(const char *text, const char *accepts ATTR_UNUSED,
 	return 0;
 }
 
+static int parse_domain(const char *text, const char *accepts ATTR_UNUSED,
+			void *field, const char **why ATTR_UNUSED)
+{
+	if (text[0] == '.' ||
+	    text[strspn(text, "abcdefghijklmnopqrstuvwxyz0123456789.-")])
+		return -EINVAL;
+	set_string(field, text);
+	return 0;
+}
+
 /* Whether `word` is one of `list`, which is separated by ", ". */
 static bool is_in(const char *word, const char *list)
 {
@@ -472,6 +482,7 @@ const struct config_kind config_kind_choice = { parse_choice, clear_string };
 const struct config_kind config_kind_endpoint = { parse_endpoint,
 						  clear_string };
 const struct config_kind config_kind_door = { parse_door, clear_string };
+const struct config_kind config_kind_domain = { parse_domain, clear_string };
 const struct config_kind config_kind_endpoints = { parse_endpoints,
 						   clear_list };
 const struct config_kind config_kind_addresses = { parse_addresses,

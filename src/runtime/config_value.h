@@ -16,6 +16,7 @@ struct config_kind {
 };
 
 extern const struct config_kind config_kind_count, config_kind_price;
+extern const struct config_kind config_kind_domain;
 extern const struct config_kind config_kind_path, config_kind_endpoint,
 	config_kind_door, config_kind_endpoints, config_kind_addresses,
 	config_kind_duration, config_kind_size, config_kind_block,

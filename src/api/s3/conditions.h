@@ -6,6 +6,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* Digits and nothing else, that fit. */
+bool s3_number(const char *text, uint64_t *n);
+
 /* The values of If-Match and so on, or of x-amz-copy-source-if-match and so on;
  * NULL: there is none. */
 struct s3_conditions {
@@ -35,6 +38,11 @@ enum s3_range {
  * which it is cut.  Sets the last two for S3_RANGE_PART only. */
 enum s3_range s3_range_read(const char *value, uint64_t length,
 			    uint64_t *offset, uint64_t *len);
+
+/* Finds part `number`, from 1, among lengths as S3_META_PARTS has them. Returns
+ * how many parts there are; if they are fewer, the last two are not set. */
+uint64_t s3_part_find(const char *parts, uint64_t number, uint64_t *offset,
+		      uint64_t *len);
 
 /* "Fri, 24 May 2013 00:00:00 GMT" */
 #define S3_HTTP_DATE_SIZE 30

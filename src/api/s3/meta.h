@@ -36,6 +36,9 @@ const char *s3_meta_get(const struct s3_meta *m, const char *name);
 void s3_meta_set(struct s3_visit *s, struct s3_meta *m, const char *name,
 		 const char *value);
 
+/* Whether it is content-type, of its kin, or x-amz-meta-*. */
+bool s3_meta_is_header(const char *name);
+
 /* Adds content-type and its kin, less the coding aws-chunked, and x-amz-meta-*
  * of the request.  0, or a code of s3_refuse(). */
 int s3_meta_of_request(struct s3_visit *s, struct s3_meta *m);

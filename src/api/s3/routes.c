@@ -130,3 +130,14 @@ const struct s3_operation *s3_route(const struct s3_visit *s)
 			return o;
 	return NULL;
 }
+
+const char *s3_route_arguments(struct s3_visit *s)
+{
+	const struct http_pair *p;
+	struct text t = { 0 };
+
+	for (p = s->v.head.arguments; p->name; p++)
+		if (!is_for_all(p->name))
+			text_addf(&t, "%c%s", t.len ? '&' : '?', p->name);
+	return t.at ? visit_own(&s->v, t.at) : "no arguments";
+}

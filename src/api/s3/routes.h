@@ -8,6 +8,9 @@
 /* NULL: there is none for this request. */
 const struct s3_operation *s3_route(const struct s3_visit *s);
 
+/* For a sentence: the names of its arguments, whose values may be secrets. */
+const char *s3_route_arguments(struct s3_visit *s);
+
 /* buckets.c */
 void s3_list_buckets(struct s3_visit *s);
 void s3_head_bucket(struct s3_visit *s);

@@ -1,18 +1,19 @@
 /*
  * The face of S3: what its operations share.
  *
- * face.c takes a request apart, auth.c has its signature checked, routes.c
+ * face.c takes a request apart and has its signature checked, routes.c
  * finds its operation, and place.c the path of its bucket and key.  Then the
  * operation's `serve` is called, and answers.
  */
 #pragma once
 
 #include "api/files/files.h"
+#include "api/s3/claim.h"
+#include "api/s3/conditions.h"
 #include "api/s3/errors.h"
-#include "codec/s3_sign.h"
 #include "codec/text.h"
 
-#define S3_KEY_MAX 1024
+#define S3_KEY_MAX 1024 /* of new objects; files with longer keys are read */
 
 /* A bucket and a key in the namespace.  The strings live with the visit. */
 struct s3_place {
@@ -20,15 +21,6 @@ struct s3_place {
 	const char *top;          /* the bucket's directory: "/", "/a/b" */
 	const char *path;         /* of the key; no slash at its end */
 	bool directory;           /* the key ends in a slash */
-};
-
-/* What a signature claims; the strings live with the visit. */
-struct s3_claim {
-	const char *access_key, *region, *date;
-	const char *names; /* of the signed fields, with semicolons */
-	/* The request's; then that of the last chunk that was checked. */
-	char signature[S3_SHA256_HEX + 1];
-	bool presigned;
 };
 
 struct s3_visit {
@@ -49,7 +41,13 @@ struct s3_visit {
 	/* private */
 	struct s3_claim claim;
 	enum s3_error refusal; /* of s3_refuse() */
+	const char *details;   /* further elements of its <Error>; or NULL */
 	char request_id[17];
+	/* Of the s3_locate() or s3_find() that is under way. */
+	struct s3_place *locating;
+	visit_fn located;
+	bool wants_directory;
+	files_found_fn found;
 };
 
 static inline struct s3_visit *s3_of(struct visit *v)
@@ -60,11 +58,9 @@ static inline struct s3_visit *s3_of(struct visit *v)
 /* Sets s->state to zeroed memory that is freed with the visit.  Returns it. */
 void *s3_state(struct s3_visit *s, size_t size);
 
-/* A header field.  A presigned URL may have those of x-amz- in its query. */
+/* A header field.  Those of x-amz- may stand in the query, as in presigned
+ * URLs. */
 const char *s3_header(const struct s3_visit *s, const char *name);
-
-/* Digits and nothing else, that fit. */
-bool s3_number(const char *text, uint64_t *n);
 
 /*
  * Operations: rows of the table in routes.c, where their functions are declared
@@ -107,7 +103,7 @@ void s3_find(struct s3_visit *s, const struct s3_place *place, unsigned access,
 	     files_found_fn done);
 
 /*
- * The signatures in a body of aws-chunked (auth.c), each in its turn. `sha256`:
+ * The signatures in a body of aws-chunked (face.c), each in its turn. `sha256`:
  * the 32 bytes of the digest of the chunk's data, or of the trailer's lines
  * "name:value\n".  `signature`: 64 hexadecimal digits, no NUL needed.
  */
@@ -140,14 +136,14 @@ void s3_answer(struct s3_visit *s, unsigned status);
 void s3_xml_begin(struct text *t, const char *root);
 void s3_answer_xml(struct s3_visit *s, struct text *t, const char *root);
 
-/* <name>value</name>, whatever bytes the value has.  Elements that have others
- * inside are written by text_add(). */
+/* <name>value</name>, with bytes that are no UTF-8 as they are.  Elements that
+ * have others inside are written by text_add(). */
 void s3_xml_add(struct text *t, const char *name, const char *value);
 void s3_xml_number(struct text *t, const char *name, uint64_t n);
 /* In whole seconds, as Last-Modified has it. */
-void s3_xml_time(struct text *t, const char *name, uint64_t time_ns);
+void s3_xml_date(struct text *t, const char *name, uint64_t time_ns);
 /* <name> with the ID and DisplayName of an owner of files. */
 void s3_xml_owner(struct s3_visit *s, struct text *t, const char *name,
 		  uint32_t uid);
 /* The whole element <Error>, with the sentence in v.err. */
-void s3_xml_error(struct s3_visit *s, struct text *t, enum s3_error error);
+void s3_xml_failure(struct s3_visit *s, struct text *t, enum s3_error error);

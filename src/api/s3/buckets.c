@@ -1,0 +1,426 @@
+/*
+ * Buckets: which there are (face.h), making and removing them, and the settings
+ * that clients ask for, none of which can be changed.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "api/files/change.h"
+#include "api/s3/face.h"
+#include "api/s3/routes.h"
+#include "api/visit/users.h"
+
+#define SMALL  "abcdefghijklmnopqrstuvwxyz0123456789"
+#define REGION "us-east-1"
+
+enum { BUCKETS_MAX = 10000 /* of a page */ };
+
+/* ---- ListBuckets ---- */
+
+struct bucket {
+	const char *name, *path;
+	uint64_t time_ns;
+};
+
+/* The mounts come first, each of which the user has to reach; then the
+ * directories at the top, until they alone would fill the page. */
+struct census {
+	const char *prefix, *after;
+	uint64_t max;
+	struct bucket *buckets;
+	size_t n, size;
+	size_t n_mounts, next_mount;
+	const struct attr *root;
+};
+
+/* Clients refuse other names before they send them. */
+static bool is_listed(const struct census *c, const char *name)
+{
+	return !name[strspn(name, SMALL "ABCDEFGHIJKLMNOPQRSTUVWXYZ._-")] &&
+	       strncmp(name, c->prefix, strlen(c->prefix)) == 0 &&
+	       strcmp(name, c->after) > 0;
+}
+
+static void census_add(struct s3_visit *s, const char *name, const char *path,
+		       uint64_t time_ns)
+{
+	struct census *c = s->state;
+
+	if (c->n == c->size) {
+		c->size = 2 * c->size + 16;
+		c->buckets =
+			mem_resize(c->buckets, c->size, sizeof(*c->buckets));
+	}
+	c->buckets[c->n++] = (struct bucket){
+		visit_own(&s->v, mem_str(name)),
+		path ? visit_own(&s->v, mem_str(path)) : NULL,
+		time_ns,
+	};
+}
+
+static int compare_buckets(const void *a, const void *b)
+{
+	return strcmp(((const struct bucket *)a)->name,
+		      ((const struct bucket *)b)->name);
+}
+
+static void census_answer(struct s3_visit *s)
+{
+	struct census *c = s->state;
+	const char *last = "";
+	struct text t = { 0 };
+	size_t i, shown = 0;
+
+	if (c->n)
+		qsort(c->buckets, c->n, sizeof(*c->buckets), compare_buckets);
+	s3_xml_begin(&t, "ListAllMyBucketsResult");
+	s3_xml_owner(s, &t, "Owner", s->v.user->uid);
+	text_add(&t, "<Buckets>");
+	for (i = 0; i < c->n; i++) {
+		if (!c->buckets[i].name[0])
+			continue;
+		if (shown++ == c->max)
+			break;
+		last = c->buckets[i].name;
+		text_add(&t, "<Bucket>");
+		s3_xml_add(&t, "Name", last);
+		s3_xml_date(&t, "CreationDate", c->buckets[i].time_ns);
+		text_add(&t, "</Bucket>");
+	}
+	text_add(&t, "</Buckets>");
+	if (i < c->n)
+		s3_xml_add(&t, "ContinuationToken", last);
+	if (c->prefix[0])
+		s3_xml_add(&t, "Prefix", c->prefix);
+	s3_answer_xml(s, &t, "ListAllMyBucketsResult");
+}
+
+static void on_top_page(struct visit *v, int code,
+			const struct list_reply *page)
+{
+	struct s3_visit *s = s3_of(v);
+	struct census *c = s->state;
+	char *name = NULL;
+	size_t i;
+
+	if (code) {
+		s3_fail_code(s, code);
+		return;
+	}
+	for (i = 0; i < page->entries.n; i++) {
+		const struct dirent *e = &page->entries.at[i];
+
+		free(name);
+		name = mem_strn(e->name.ptr, e->name.len);
+		if (S_ISDIR(e->attr.mode) && is_listed(c, name) &&
+		    !s3_mount_of(s->face, name))
+			census_add(s, name, NULL, e->attr.mtime_ns);
+	}
+	if (page->more && c->n - c->n_mounts <= c->max)
+		files_list(v, c->root, name, 1000, on_top_page);
+	else
+		census_answer(s);
+	free(name);
+}
+
+static void on_root(struct visit *v, int code, const struct found *found)
+{
+	struct s3_visit *s = s3_of(v);
+	struct census *c = s->state;
+
+	if (code == -EACCES) {
+		census_answer(s);
+	} else if (code) {
+		s3_fail_code(s, code);
+	} else {
+		c->root = &found->attr;
+		files_list(v, c->root, c->after, 1000, on_top_page);
+	}
+}
+
+static void on_mount(struct visit *v, int code, const struct found *found);
+
+static void census_next_mount(struct s3_visit *s)
+{
+	const struct census *c = s->state;
+
+	if (c->next_mount < c->n_mounts)
+		files_find(&s->v,
+			   &(struct search){
+				   .path = c->buckets[c->next_mount].path },
+			   on_mount);
+	else
+		files_find(&s->v,
+			   &(struct search){ .path = "/", .access = R_OK },
+			   on_root);
+}
+
+static void on_mount(struct visit *v, int code, const struct found *found)
+{
+	struct s3_visit *s = s3_of(v);
+	struct census *c = s->state;
+	struct bucket *b = &c->buckets[c->next_mount++];
+
+	if (code == -EACCES || code == -ENOENT)
+		b->name = "";
+	else if (!code)
+		b->time_ns = found->attr.mtime_ns;
+	census_next_mount(s);
+}
+
+static void on_mounts(struct visit *v, int code, const void *reply)
+{
+	struct s3_visit *s = s3_of(v);
+	const struct s3_face *f = s->face;
+	struct census *c = s->state;
+	const struct s3_mount *m;
+
+	if (code) {
+		s3_fail_code(s, code);
+		return;
+	}
+	s3_mounts_learn(s->face, reply);
+	for (m = f->mounts; m < f->mounts + f->n_mounts; m++)
+		if (is_listed(c, m->bucket) && s3_mount_of(f, m->bucket) == m)
+			census_add(s, m->bucket, m->path, 0);
+	c->n_mounts = c->n;
+	census_next_mount(s);
+}
+
+static void census_close(struct s3_visit *s)
+{
+	free(((struct census *)s->state)->buckets);
+}
+
+void s3_list_buckets(struct s3_visit *s)
+{
+	struct census *c = s3_state(s, sizeof(*c));
+	const char *max = visit_argument(&s->v, "max-buckets");
+	const char *prefix = visit_argument(&s->v, "prefix");
+	const char *token = visit_argument(&s->v, "continuation-token");
+
+	s->close = census_close;
+	c->prefix = prefix ? prefix : "";
+	c->after = token ? token : "";
+	c->max = BUCKETS_MAX;
+	if (max &&
+	    (!s3_number(max, &c->max) || c->max < 1 || c->max > BUCKETS_MAX))
+		s3_fail(s, S3_InvalidArgument,
+			"max-buckets has to be from 1 to %d", BUCKETS_MAX);
+	else
+		visit_run(&s->v, client_mounts(), on_mounts);
+}
+
+/* ---- HeadBucket ---- */
+
+static void on_entered(struct visit *v, int code,
+		       const struct found *found ATTR_UNUSED)
+{
+	struct s3_visit *s = s3_of(v);
+
+	if (code) {
+		s3_fail_code(s, code);
+		return;
+	}
+	/* Each region is right, so nobody is sent to another. */
+	visit_field(v, "x-amz-bucket-region", "%s",
+		    s->claim.region[0] ? s->claim.region : REGION);
+	s3_answer(s, 200);
+}
+
+void s3_head_bucket(struct s3_visit *s)
+{
+	files_find(&s->v, &(struct search){ .path = s->at.top, .access = X_OK },
+		   on_entered);
+}
+
+/* ---- CreateBucket ---- */
+
+static bool is_name_of_s3(const char *name)
+{
+	const size_t len = strlen(name);
+
+	return len >= 3 && len <= 63 && strspn(name, SMALL ".-") == len &&
+	       strchr(SMALL, name[0]) && strchr(SMALL, name[len - 1]) &&
+	       !strstr(name, "..");
+}
+
+/* As S3 has it, a bucket that is there is an error but in its first region. */
+static void answer_created(struct s3_visit *s, bool was_there)
+{
+	if (was_there && strcmp(s->claim.region, REGION) != 0) {
+		s3_fail(s, S3_BucketAlreadyOwnedByYou,
+			"the bucket is there already, as %s: use it",
+			s->at.top);
+		return;
+	}
+	visit_field(&s->v, "Location", "/%s", s->at.bucket);
+	s3_answer(s, 200);
+}
+
+static void on_made(struct visit *v, int code)
+{
+	if (code)
+		s3_fail_code(s3_of(v), code);
+	else
+		answer_created(s3_of(v), false);
+}
+
+static void on_bucket_to_be(struct visit *v, int code,
+			    const struct found *found)
+{
+	struct s3_visit *s = s3_of(v);
+
+	if (!code && S_ISDIR(found->attr.mode))
+		answer_created(s, true);
+	else if (!code)
+		s3_fail(s, S3_BucketAlreadyExists,
+			"%s is a file: choose another name", s->at.top);
+	else if (code != -ENOENT)
+		s3_fail_code(s, code);
+	else if (!is_name_of_s3(s->at.bucket))
+		s3_fail(s, S3_InvalidBucketName,
+			"the name of a new bucket has 3 to 63 small letters, "
+			"digits, dots and dashes, and a letter or digit at "
+			"either end");
+	else
+		change_mkdir(v, s->at.top, 0755, 0, on_made);
+}
+
+void s3_create_bucket(struct s3_visit *s)
+{
+	const char *lock = s3_header(s, "x-amz-bucket-object-lock-enabled");
+
+	if (lock && (lock[0] == 't' || lock[0] == 'T'))
+		s3_fail(s, S3_NotImplemented,
+			"objects cannot be locked: make the bucket without "
+			"that");
+	else
+		files_find(&s->v, &(struct search){ .path = s->at.top },
+			   on_bucket_to_be);
+}
+
+/* ---- DeleteBucket ---- */
+
+/* Unfinished uploads go with the bucket.  They are removed one by one, and then
+ * the directory if it is empty: an object that comes meanwhile stays. */
+
+static void on_upload_removed(struct visit *v, int code)
+{
+	if (code && code != -ENOENT)
+		s3_fail_code(s3_of(v), code);
+	else
+		s3_delete_bucket(s3_of(v));
+}
+
+static void on_leftovers(struct visit *v, int code, const void *reply)
+{
+	const size_t own = strlen(FILES_OWN_PREFIX);
+	const struct list_reply *page = reply;
+	struct s3_visit *s = s3_of(v);
+	const struct dirent *e;
+	size_t i;
+
+	if (code) {
+		s3_fail_code(s, code);
+		return;
+	}
+	e = page->entries.at;
+	for (i = 0; i < page->entries.n; i++)
+		if (e[i].name.len < own ||
+		    memcmp(e[i].name.ptr, FILES_OWN_PREFIX, own) != 0)
+			break;
+	if (i < page->entries.n || page->more || i == 0)
+		s3_fail(s, S3_BucketNotEmpty,
+			"%s is not empty: delete its keys first, those that "
+			"end in a slash too",
+			s->at.top);
+	else
+		change_remove(v,
+			      visit_own(v, s3_path_of(&s->at, e->name.ptr,
+						      e->name.len)),
+			      REMOVE_ALL, CHANGE_OWN, on_upload_removed);
+}
+
+static void on_bucket_removed(struct visit *v, int code)
+{
+	struct s3_visit *s = s3_of(v);
+
+	if (code == -ENOTEMPTY)
+		visit_run(v,
+			  client_list(&(struct client_list){ .path = s->at.top,
+							     .limit = 100 }),
+			  on_leftovers);
+	else if (code == -EBUSY)
+		s3_fail(s, S3_InvalidBucketState,
+			"%s is a mount, or leads to one: `acached fs unmount` "
+			"removes that",
+			s->at.top);
+	else if (code == -EROFS)
+		s3_fail(s, S3_InvalidBucketState,
+			"%s is a read-only mount, or lies in one: `acached fs "
+			"unmount` removes that",
+			s->at.top);
+	else if (code == -ENOENT)
+		s3_fail(s, S3_NoSuchBucket, "%s was removed meanwhile",
+			s->at.top);
+	else if (code)
+		s3_fail_code(s, code);
+	else
+		s3_answer(s, 204);
+}
+
+void s3_delete_bucket(struct s3_visit *s)
+{
+	change_remove(&s->v, s->at.top, REMOVE_DIRECTORY, 0, on_bucket_removed);
+}
+
+/* ---- settings ---- */
+
+/* What S3 says of a bucket that nobody has configured. */
+static const struct setting {
+	const char *argument;
+	const char *root, *inside; /* of a document, if there is no error */
+	enum s3_error error;
+} settings[] = {
+	{ "accelerate", "AccelerateConfiguration", "", 0 },
+	{ "cors", .error = S3_NoSuchCORSConfiguration },
+	{ "encryption",
+	  .error = S3_ServerSideEncryptionConfigurationNotFoundError },
+	{ "lifecycle", .error = S3_NoSuchLifecycleConfiguration },
+	{ "location", "LocationConstraint", "", 0 },
+	{ "logging", "BucketLoggingStatus", "", 0 },
+	{ "notification", "NotificationConfiguration", "", 0 },
+	{ "object-lock", .error = S3_ObjectLockConfigurationNotFoundError },
+	{ "ownershipControls", .error = S3_OwnershipControlsNotFoundError },
+	{ "policy", .error = S3_NoSuchBucketPolicy },
+	{ "policyStatus", "PolicyStatus", "<IsPublic>false</IsPublic>", 0 },
+	{ "publicAccessBlock",
+	  .error = S3_NoSuchPublicAccessBlockConfiguration },
+	{ "replication", .error = S3_ReplicationConfigurationNotFoundError },
+	{ "requestPayment", "RequestPaymentConfiguration",
+	  "<Payer>BucketOwner</Payer>", 0 },
+	{ "tagging", .error = S3_NoSuchTagSet },
+	{ "versioning", "VersioningConfiguration", "", 0 },
+	{ "website", .error = S3_NoSuchWebsiteConfiguration },
+};
+
+void s3_get_bucket_setting(struct s3_visit *s)
+{
+	const struct setting *at = settings;
+	struct text t = { 0 };
+
+	while (strcmp(at->argument, s->operation->needs) != 0)
+		at++;
+	if (at->error) {
+		s3_fail(s, at->error,
+			"buckets of acached have no setting \"%s\"",
+			at->argument);
+		return;
+	}
+	s3_xml_begin(&t, at->root);
+	text_add(&t, at->inside);
+	s3_answer_xml(s, &t, at->root);
+}

@@ -1,0 +1,410 @@
+/*
+ * Reads and verifies signatures.
+ *
+ * The query that is verified is made anew of the decoded arguments, which are
+ * what operations go by: a request that means something else has another
+ * signature, however it is spelled.
+ */
+#include "api/s3/claim.h"
+
+#include <errno.h>
+#include <openssl/crypto.h>
+#include <string.h>
+#include <strings.h>
+
+#include "api/s3/conditions.h"
+#include "codec/text.h"
+
+#define ALGORITHM "AWS4-HMAC-SHA256"
+#define DIGITS    "0123456789"
+
+enum {
+	DAY_LEN = 8,
+	SKEW_S = 15 * 60,
+	EXPIRES_MAX_S = 7 * 24 * 3600,
+};
+
+struct span {
+	const char *at; /* NULL: it is missing */
+	size_t len;
+};
+
+/* The parts of a signature as they came. */
+struct parts {
+	struct span credential, names, signature;
+	const char *date;
+};
+
+#define refused(err, error, ...) (err_set(err, -EACCES, __VA_ARGS__), error)
+
+static const char *value_of(const struct http_pair *p, const char *name)
+{
+	for (; p->name; p++)
+		if (strcasecmp(p->name, name) == 0)
+			return p->value;
+	return NULL;
+}
+
+static struct span span_of(const char *s)
+{
+	return (struct span){ s, s ? strlen(s) : 0 };
+}
+
+/* Takes what stands before the next `end` from `s`, and that too. */
+static struct span span_cut(struct span *s, char end)
+{
+	const char *at = memchr(s->at, end, s->len);
+	const struct span first = { s->at, at ? (size_t)(at - s->at) : s->len };
+
+	s->at += first.len + !!at;
+	s->len -= first.len + !!at;
+	return first;
+}
+
+static bool span_is(struct span s, const char *word)
+{
+	return strncasecmp(s.at, word, s.len) == 0 && strlen(word) == s.len;
+}
+
+static bool span_copy(struct span s, char *to, size_t size)
+{
+	if (s.len >= size)
+		return false;
+	memcpy(to, s.at, s.len);
+	to[s.len] = '\0';
+	return true;
+}
+
+/* ---- reading ---- */
+
+static void split_authorization(const char *s, struct parts *p)
+{
+	struct span value, name;
+
+	for (s += strspn(s, ", "); *s; s += strspn(s, ", ")) {
+		value = (struct span){ s, strcspn(s, ", ") };
+		s += value.len;
+		name = span_cut(&value, '=');
+		if (span_is(name, "Credential"))
+			p->credential = value;
+		else if (span_is(name, "SignedHeaders"))
+			p->names = value;
+		else if (span_is(name, "Signature"))
+			p->signature = value;
+	}
+}
+
+static enum s3_error find_parts(struct s3_claim *c, const struct http_head *h,
+				struct parts *p, struct err *err)
+{
+	const char *field = value_of(h->fields, "Authorization");
+	const char *algorithm = value_of(h->arguments, "X-Amz-Algorithm");
+
+	if (field && algorithm)
+		return refused(err, S3_InvalidArgument,
+			       "the request is signed both in its query and by "
+			       "the field Authorization: leave out one");
+	if (field && strncmp(field, ALGORITHM " ", sizeof(ALGORITHM)) == 0) {
+		split_authorization(field + sizeof(ALGORITHM), p);
+		p->date = value_of(h->fields, "x-amz-date");
+		return S3_NO_ERROR;
+	}
+	if (algorithm && strcmp(algorithm, ALGORITHM) == 0) {
+		c->presigned = true;
+		p->credential =
+			span_of(value_of(h->arguments, "X-Amz-Credential"));
+		p->names =
+			span_of(value_of(h->arguments, "X-Amz-SignedHeaders"));
+		p->signature =
+			span_of(value_of(h->arguments, "X-Amz-Signature"));
+		p->date = value_of(h->arguments, "X-Amz-Date");
+		return S3_NO_ERROR;
+	}
+	/* Some clients change to version 4 when they see S3's own words. */
+	if (field || algorithm || value_of(h->arguments, "AWSAccessKeyId"))
+		return refused(err, S3_InvalidRequest,
+			       "The authorization mechanism you have provided "
+			       "is not supported. Please use " ALGORITHM
+			       ". In boto3 that is "
+			       "Config(signature_version=\"s3v4\").");
+	return refused(err, S3_AccessDenied,
+		       "the request is not signed: give the client the keys "
+		       "that `acached admin user add NAME` prints");
+}
+
+/* KEY/DAY/REGION/s3/aws4_request */
+static bool read_credential(struct s3_claim *c, struct span s, struct span *day)
+{
+	if (!span_copy(span_cut(&s, '/'), c->access_key, sizeof(c->access_key)))
+		return false;
+	*day = span_cut(&s, '/');
+	return day->len == DAY_LEN &&
+	       span_copy(span_cut(&s, '/'), c->region, sizeof(c->region)) &&
+	       span_is(s, "s3/aws4_request");
+}
+
+static int number_at(const char *s, size_t len)
+{
+	int n = 0;
+
+	while (len--)
+		n = 10 * n + (*s++ - '0');
+	return n;
+}
+
+/* From x-amz-date, else from the field Date. */
+static bool read_date(struct s3_claim *c, const struct http_head *h,
+		      const char *date, int64_t *seconds)
+{
+	struct tm tm = { 0 };
+
+	if (!date && !c->presigned) {
+		date = value_of(h->fields, "Date");
+		if (date && s3_http_date_read(date, seconds)) {
+			s3_date(c->date, (time_t)*seconds);
+			return true;
+		}
+	}
+	if (!date || strspn(date, DIGITS) != DAY_LEN || date[8] != 'T' ||
+	    strspn(date + 9, DIGITS) != 6 || strcmp(date + 15, "Z") != 0)
+		return false;
+	memcpy(c->date, date, sizeof(c->date));
+	tm.tm_year = number_at(date, 4) - 1900;
+	tm.tm_mon = number_at(date + 4, 2) - 1;
+	tm.tm_mday = number_at(date + 6, 2);
+	tm.tm_hour = number_at(date + 9, 2);
+	tm.tm_min = number_at(date + 11, 2);
+	tm.tm_sec = number_at(date + 13, 2);
+	*seconds = timegm(&tm);
+	return true;
+}
+
+static enum s3_error check_time(const struct s3_claim *c,
+				const struct http_head *h, int64_t made,
+				int64_t now, struct err *err)
+{
+	const char *expires = value_of(h->arguments, "X-Amz-Expires");
+	char ours[S3_DATE_LEN + 1];
+	uint64_t lasts;
+
+	if (made > now + SKEW_S || (!c->presigned && made < now - SKEW_S)) {
+		s3_date(ours, (time_t)now);
+		return refused(err,
+			       c->presigned ? S3_AccessDenied
+					    : S3_RequestTimeTooSkewed,
+			       "the request was signed at %s, and here it is "
+			       "%s: set the clocks to within 15 minutes",
+			       c->date, ours);
+	}
+	if (!c->presigned)
+		return S3_NO_ERROR;
+	if (!expires || !s3_number(expires, &lasts) || lasts > EXPIRES_MAX_S)
+		return refused(err, S3_AuthorizationQueryParametersError,
+			       "X-Amz-Expires has to be a number of seconds, "
+			       "%d (a week) at most",
+			       EXPIRES_MAX_S);
+	if (now > made + (int64_t)lasts)
+		return refused(err, S3_AccessDenied,
+			       "Request has expired: the URL of %s was good "
+			       "for %s seconds; have a new one made",
+			       c->date, expires);
+	return S3_NO_ERROR;
+}
+
+static bool is_signed(const struct s3_claim *c, const char *name)
+{
+	struct span names = { c->names, c->names_len };
+
+	while (names.len)
+		if (span_is(span_cut(&names, ';'), name))
+			return true;
+	return false;
+}
+
+/* Whatever tells an operation what to do has to be signed. */
+static enum s3_error check_coverage(const struct s3_claim *c,
+				    const struct http_head *h, struct err *err)
+{
+	struct span names = { c->names, c->names_len };
+	const struct http_pair *p;
+	size_t n = 0, arguments = 0;
+
+	for (; names.len; n++)
+		span_cut(&names, ';');
+	for (p = h->arguments; p->name; p++)
+		arguments++;
+	if (n > S3_SIGNED_MAX || arguments > S3_SIGNED_MAX)
+		return refused(err, S3_InvalidRequest,
+			       "a request has %d signed fields and as many "
+			       "arguments at most",
+			       S3_SIGNED_MAX);
+	if (!is_signed(c, "host"))
+		return refused(err, S3_AccessDenied,
+			       "the field Host is not signed: add it to "
+			       "SignedHeaders");
+	for (p = h->fields; p->name; p++)
+		if (strncasecmp(p->name, "x-amz-", 6) == 0 &&
+		    strcasecmp(p->name, "x-amz-content-sha256") != 0 &&
+		    !is_signed(c, p->name))
+			return refused(err, S3_AccessDenied,
+				       "the field %s is not signed: sign it, "
+				       "or leave it out",
+				       p->name);
+	return S3_NO_ERROR;
+}
+
+static enum s3_error read_payload(struct s3_claim *c, const struct http_head *h,
+				  struct err *err)
+{
+	const char *length;
+
+	c->payload = value_of(c->presigned ? h->arguments : h->fields,
+			      "x-amz-content-sha256");
+	if (c->payload)
+		return S3_NO_ERROR;
+	c->payload = c->presigned ? S3_UNSIGNED_PAYLOAD : S3_EMPTY_SHA256;
+	length = value_of(h->fields, "Content-Length");
+	/* curl sends none, and can read all the same. */
+	if (!c->presigned && ((length && strcmp(length, "0") != 0) ||
+			      value_of(h->fields, "Transfer-Encoding")))
+		return refused(err, S3_InvalidRequest,
+			       "a request with a body needs the field "
+			       "x-amz-content-sha256: its SHA-256, "
+			       "or " S3_UNSIGNED_PAYLOAD);
+	return S3_NO_ERROR;
+}
+
+enum s3_error s3_claim_read(struct s3_claim *c, const struct http_head *head,
+			    int64_t now, struct err *err)
+{
+	struct parts p = { 0 };
+	enum s3_error error, malformed;
+	struct span day;
+	int64_t made;
+
+	*c = (struct s3_claim){ 0 };
+	error = find_parts(c, head, &p, err);
+	if (error)
+		return error;
+	malformed = c->presigned ? S3_AuthorizationQueryParametersError
+				 : S3_AuthorizationHeaderMalformed;
+	if (!p.credential.at || !p.names.at || !p.signature.at)
+		return refused(err, malformed,
+			       "a signature needs Credential, SignedHeaders "
+			       "and Signature");
+	if (!read_credential(c, p.credential, &day))
+		return refused(err, malformed,
+			       "the Credential has to be "
+			       "ACCESS-KEY/YYYYMMDD/REGION/s3/aws4_request");
+	if (!read_date(c, head, p.date, &made))
+		return refused(err, c->presigned ? malformed : S3_AccessDenied,
+			       "a signature needs X-Amz-Date, such as "
+			       "20130524T000000Z");
+	if (memcmp(day.at, c->date, DAY_LEN) != 0)
+		return refused(err, malformed,
+			       "the day of the Credential has to be that of %s",
+			       c->date);
+	/* One of another length stays empty, and does not hold. */
+	if (p.signature.len == S3_SHA256_HEX)
+		span_copy(p.signature, c->signature, sizeof(c->signature));
+	c->names = p.names.at;
+	c->names_len = p.names.len;
+	error = check_time(c, head, made, now, err);
+	if (!error)
+		error = check_coverage(c, head, err);
+	return error ? error : read_payload(c, head, err);
+}
+
+/* ---- verifying ---- */
+
+static void add_query(struct text *t, const struct s3_claim *c,
+		      const struct http_pair *p)
+{
+	for (; p->name; p++) {
+		if (c->presigned && strcasecmp(p->name, "X-Amz-Signature") == 0)
+			continue;
+		if (!p->name[0] && !p->value[0])
+			continue;
+		text_encode(t, p->name, strlen(p->name), false);
+		text_add(t, "=");
+		text_encode(t, p->value, strlen(p->value), false);
+		text_add(t, "&");
+	}
+}
+
+/* Adds the name and the values of each signed field, with a NUL behind either.
+ * Returns how many they are, or 0 if one is named twice or out of order. */
+static size_t add_fields(struct text *t, const struct s3_claim *c,
+			 const struct http_pair *fields)
+{
+	struct span names = { c->names, c->names_len }, name;
+	size_t n, values, at, before = 0;
+	const struct http_pair *p;
+
+	for (n = 0; names.len; n++, before = at) {
+		name = span_cut(&names, ';');
+		at = t->len;
+		text_addn(t, name.at, name.len);
+		if (n && strcasecmp(t->at + before, t->at + at) >= 0)
+			return 0;
+		text_addn(t, "", 1);
+		for (p = fields, values = 0; p->name; p++) {
+			if (!span_is(name, p->name))
+				continue;
+			if (values++)
+				text_add(t, ",");
+			text_add(t, p->value);
+		}
+		text_addn(t, "", 1);
+	}
+	return n;
+}
+
+bool s3_claim_holds(const struct s3_claim *c, const struct http_head *head,
+		    struct s3_signer *signer, const char *secret)
+{
+	const struct s3_scope scope = { c->access_key, secret, c->region,
+					NULL };
+	struct s3_header headers[S3_SIGNED_MAX];
+	struct s3_signed_request r = {
+		.method = head->method,
+		.path = head->raw_path,
+		.headers = headers,
+		.payload = c->payload,
+		.date = c->date,
+	};
+	char ours[S3_SHA256_HEX + 1];
+	struct text t = { 0 };
+	const char *at;
+	size_t i;
+
+	add_query(&t, c, head->arguments);
+	text_addn(&t, "", 1);
+	r.n_headers = add_fields(&t, c, head->fields);
+	at = r.query = t.at;
+	for (i = 0; i < r.n_headers; i++) {
+		headers[i].name = at += strlen(at) + 1;
+		headers[i].value = at += strlen(at) + 1;
+	}
+	s3_signature(signer, &scope, &r, ours);
+	text_close(&t);
+	return r.n_headers > 0 &&
+	       CRYPTO_memcmp(ours, c->signature, S3_SHA256_HEX) == 0;
+}
+
+bool s3_claim_goes_on(struct s3_claim *c, struct s3_signer *signer,
+		      const char *secret, bool trailer,
+		      const unsigned char *sha256, const char *signature)
+{
+	const struct s3_scope scope = { c->access_key, secret, c->region,
+					NULL };
+	const struct s3_signed_chunk chunk = { c->date, c->signature, sha256,
+					       trailer };
+	char ours[S3_SHA256_HEX + 1];
+
+	s3_chunk_signature(signer, &scope, &chunk, ours);
+	if (CRYPTO_memcmp(ours, signature, S3_SHA256_HEX) != 0)
+		return false;
+	memcpy(c->signature, ours, sizeof(ours));
+	return true;
+}

@@ -1,0 +1,386 @@
+/*
+ * GetObject, HeadObject and GetObjectAttributes.
+ *
+ * When all goes well: the file is found, the metadata of that version is read,
+ * the conditions hold, and api/files sends the range of that same version.  Its
+ * header fields are set only when the first bytes can be read, so an error has
+ * none of them.
+ *
+ * If the version goes before that, all begins again with the next one.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/stat.h>
+
+#include "api/files/download.h"
+#include "api/s3/meta.h"
+#include "api/s3/routes.h"
+
+#define PLAIN_TYPE "application/octet-stream"
+#define CHECKSUM   "x-amz-checksum-"
+#define OVERRIDE   "response-"
+
+enum { SEARCHES = 16, PART_NUMBER_MAX = 10000 };
+
+struct getting {
+	void (*answer)(struct s3_visit *s); /* when its conditions hold */
+	unsigned searches;
+	const struct attr *attr;
+	struct s3_meta meta;
+	struct s3_etag etag;
+
+	uint64_t offset, len;
+	bool partial;
+	uint64_t parts; /* how many it has, for who has asked for one */
+};
+
+static bool begins_with(const char *s, const char *prefix)
+{
+	return strncmp(s, prefix, strlen(prefix)) == 0;
+}
+
+static uint64_t length_of(const struct getting *g)
+{
+	return S_ISDIR(g->attr->mode) ? 0 : g->attr->length;
+}
+
+/* ---- the version ---- */
+
+static void on_found(struct visit *v, int code, const struct found *found);
+
+static void on_failed(struct visit *v, int code)
+{
+	struct s3_visit *s = s3_of(v);
+	struct getting *g = s->state;
+
+	if ((err_errno(code) == ESTALE || code == -ENOENT) &&
+	    ++g->searches < SEARCHES)
+		s3_find(s, &s->at, R_OK, on_found);
+	else
+		s3_fail_code(s, code);
+}
+
+static void add_validators(struct s3_visit *s)
+{
+	const struct getting *g = s->state;
+	char date[S3_HTTP_DATE_SIZE];
+
+	s3_http_date(date, g->attr->mtime_ns);
+	visit_field(&s->v, "ETag", "%s", g->etag.text);
+	visit_field(&s->v, "Last-Modified", "%s", date);
+}
+
+static void on_meta(struct visit *v, int code)
+{
+	const struct s3_conditions conditions = {
+		.match = visit_header(v, "If-Match"),
+		.none_match = visit_header(v, "If-None-Match"),
+		.modified_since = visit_header(v, "If-Modified-Since"),
+		.unmodified_since = visit_header(v, "If-Unmodified-Since"),
+	};
+	struct s3_visit *s = s3_of(v);
+	struct getting *g = s->state;
+	const char *caching;
+
+	if (code) {
+		on_failed(v, code);
+		return;
+	}
+	g->etag = s3_etag(&g->meta, g->attr);
+	switch (s3_conditions_judge(&conditions, g->etag.text,
+				    g->attr->mtime_ns)) {
+	case S3_MET:
+		g->answer(s);
+		break;
+	case S3_NOT_MODIFIED:
+		add_validators(s);
+		caching = s3_meta_get(&g->meta, "cache-control");
+		visit_field(v, "Cache-Control", "%s", caching ? caching : "");
+		s3_answer(s, 304);
+		break;
+	case S3_FAILED:
+		s->details =
+			conditions.match
+				? "<Condition>If-Match</Condition>"
+				: "<Condition>If-Unmodified-Since</Condition>";
+		s3_fail(s, S3_PreconditionFailed,
+			"%s has changed, and its ETag is %s now: read it from "
+			"the beginning",
+			s->at.path, g->etag.text);
+		break;
+	}
+}
+
+static void on_found(struct visit *v, int code, const struct found *found)
+{
+	struct s3_visit *s = s3_of(v);
+	struct getting *g = s->state;
+
+	if (code) {
+		s3_fail_code(s, code);
+		return;
+	}
+	g->attr = &found->attr;
+	s3_meta_load(s, g->attr, &g->meta, on_meta);
+}
+
+static void getting_start(struct s3_visit *s,
+			  void (*answer)(struct s3_visit *s))
+{
+	struct getting *g = s3_state(s, sizeof(*g));
+
+	g->answer = answer;
+	s3_find(s, &s->at, R_OK, on_found);
+}
+
+/* ---- its bytes ---- */
+
+/* An object that was not made of parts has one. */
+static int choose_part(struct s3_visit *s, const char *argument)
+{
+	struct getting *g = s->state;
+	const char *parts = s3_meta_get(&g->meta, S3_META_PARTS);
+	const uint64_t length = length_of(g);
+	uint64_t number;
+
+	if (!s3_number(argument, &number) || number < 1 ||
+	    number > PART_NUMBER_MAX)
+		return s3_refuse(s, S3_InvalidArgument,
+				 "partNumber has to be from 1 to %d",
+				 PART_NUMBER_MAX);
+	if (visit_header(&s->v, "Range"))
+		return s3_refuse(
+			s, S3_InvalidRequest,
+			"ask for a Range or for a partNumber, not for both");
+	if (parts)
+		g->parts = s3_part_find(parts, number, &g->offset, &g->len);
+	if (number > (parts ? g->parts : 1) || g->offset > length ||
+	    g->len > length - g->offset)
+		return s3_refuse(s, S3_InvalidPartNumber,
+				 "%s has no part %" PRIu64
+				 ": its last is %" PRIu64,
+				 s->at.path, number, parts ? g->parts : 1);
+	g->partial = g->len > 0;
+	return 0;
+}
+
+static int choose_range(struct s3_visit *s)
+{
+	struct getting *g = s->state;
+	const char *part = visit_argument(&s->v, "partNumber");
+	const char *range = visit_header(&s->v, "Range");
+	const char *only_if = range ? visit_header(&s->v, "If-Range") : NULL;
+	const uint64_t length = length_of(g);
+	enum s3_range kind = S3_RANGE_NONE;
+	struct text t = { 0 };
+
+	g->offset = g->parts = 0;
+	g->len = length;
+	if (part)
+		return choose_part(s, part);
+	if (range && (!only_if || s3_if_range_holds(only_if, g->etag.text,
+						    g->attr->mtime_ns)))
+		kind = s3_range_read(range, length, &g->offset, &g->len);
+	g->partial = kind == S3_RANGE_PART;
+	if (kind != S3_RANGE_BEYOND)
+		return 0;
+	/* Amazon's runtime knows an empty object by ActualObjectSize. */
+	s3_xml_add(&t, "RangeRequested", range);
+	s3_xml_number(&t, "ActualObjectSize", length);
+	s->details = visit_own(&s->v, t.at);
+	visit_field(&s->v, "Content-Range", "bytes */%" PRIu64, length);
+	return s3_refuse(s, S3_InvalidRange,
+			 "%s has %" PRIu64 " bytes, and none of them is in %s",
+			 s->at.path, length, range);
+}
+
+static int take_overrides(struct s3_visit *s)
+{
+	struct getting *g = s->state;
+	const struct http_pair *p;
+	const char *c;
+
+	for (p = s->v.head.arguments; p->name; p++) {
+		if (!begins_with(p->name, OVERRIDE))
+			continue;
+		for (c = p->value; *c; c++)
+			if ((unsigned char)*c < ' ' || *c == 0x7f)
+				return s3_refuse(
+					s, S3_InvalidArgument,
+					"%s can be no header field: leave out "
+					"its control characters",
+					p->name);
+		s3_meta_set(s, &g->meta, p->name + strlen(OVERRIDE), p->value);
+	}
+	return 0;
+}
+
+static void add_metadata(struct s3_visit *s)
+{
+	const struct getting *g = s->state;
+	const char *mode, *c;
+	const struct s3_field *f;
+	unsigned tags;
+
+	for (f = g->meta.first; f; f = f->next) {
+		if (begins_with(f->name, CHECKSUM)) {
+			mode = s3_header(s, CHECKSUM "mode");
+			if (mode && strcmp(mode, "ENABLED") == 0 &&
+			    g->len == length_of(g))
+				visit_field(&s->v, f->name, "%s", f->value);
+		} else if (strcmp(f->name, S3_META_TAGS) == 0) {
+			for (tags = 1, c = f->value; *c; c++)
+				tags += *c == '&';
+			if (f->value[0])
+				visit_field(&s->v, "x-amz-tagging-count", "%u",
+					    tags);
+		} else if (strcmp(f->name, "content-type") != 0 &&
+			   s3_meta_is_header(f->name)) {
+			/* An empty one would not be sent. */
+			visit_field(&s->v, f->name, "%s",
+				    f->value[0] ? f->value : " ");
+		}
+	}
+}
+
+static void on_begin(struct visit *v)
+{
+	struct s3_visit *s = s3_of(v);
+	const struct getting *g = s->state;
+
+	add_validators(s);
+	visit_field(v, "Accept-Ranges", "bytes");
+	if (g->partial)
+		visit_field(v, "Content-Range",
+			    "bytes %" PRIu64 "-%" PRIu64 "/%" PRIu64, g->offset,
+			    g->offset + g->len - 1, g->attr->length);
+	if (g->parts)
+		visit_field(v, "x-amz-mp-parts-count", "%" PRIu64, g->parts);
+	add_metadata(s);
+	/* Clients would take the server's own for metadata, and copy it. */
+	if (!s3_meta_get(&g->meta, "cache-control"))
+		visit_field(v, "Cache-Control", "%s", "");
+	/* To a browser the web UI on another port is the same site: a page that
+	 * somebody has stored runs no script and asks for nothing. */
+	if (s3_meta_get(&g->meta, "content-type"))
+		visit_field(v, "Content-Security-Policy",
+			    "sandbox; default-src 'none'; style-src "
+			    "'unsafe-inline'; img-src 'self' data:; media-src "
+			    "'self'");
+}
+
+static void answer_bytes(struct s3_visit *s)
+{
+	const struct getting *g = s->state;
+	const char *type;
+	int code;
+
+	code = take_overrides(s);
+	if (!code)
+		code = choose_range(s);
+	if (code) {
+		s3_fail_code(s, code);
+		return;
+	}
+	type = s3_meta_get(&g->meta, "content-type");
+	if (!type || !type[0])
+		type = s->at.directory ? "application/x-directory" : PLAIN_TYPE;
+	if (s->at.directory) {
+		on_begin(&s->v);
+		visit_answer(&s->v, 200, type, NULL, 0);
+		return;
+	}
+	download_start(&s->v, &(struct download){
+				      .attr = g->attr,
+				      .offset = g->offset,
+				      .len = g->len,
+				      .status = g->partial ? 206 : 200,
+				      .type = type,
+				      .begins = on_begin,
+				      .failed = on_failed,
+			      });
+}
+
+void s3_get_object(struct s3_visit *s)
+{
+	getting_start(s, answer_bytes);
+}
+
+/* ---- its attributes ---- */
+
+/* The field that names them may come several times. */
+static bool is_wanted(const struct s3_visit *s, const char *attribute)
+{
+	const struct http_pair *p;
+
+	for (p = s->v.head.fields; p->name; p++)
+		if (strcasecmp(p->name, "x-amz-object-attributes") == 0 &&
+		    strstr(p->value, attribute))
+			return true;
+	return false;
+}
+
+static void add_checksums(struct text *t, const struct s3_meta *meta)
+{
+	static const char *const names[][2] = {
+		{ CHECKSUM "crc32", "ChecksumCRC32" },
+		{ CHECKSUM "crc32c", "ChecksumCRC32C" },
+		{ CHECKSUM "crc64nvme", "ChecksumCRC64NVME" },
+		{ CHECKSUM "sha1", "ChecksumSHA1" },
+		{ CHECKSUM "sha256", "ChecksumSHA256" },
+		{ CHECKSUM "type", "ChecksumType" },
+	};
+	const size_t before = t->len;
+	bool any = false;
+	const char *value;
+	size_t i;
+
+	text_add(t, "<Checksum>");
+	for (i = 0; i < ARRAY_SIZE(names); i++) {
+		value = s3_meta_get(meta, names[i][0]);
+		if (!value)
+			continue;
+		/* Without the number of parts that a composite one ends in. */
+		text_addf(t, "<%s>%.*s</%s>", names[i][1],
+			  (int)strcspn(value, "-<&"), value, names[i][1]);
+		any = true;
+	}
+	text_add(t, "</Checksum>");
+	if (!any)
+		text_cut(t, before);
+}
+
+static void answer_attributes(struct s3_visit *s)
+{
+	struct getting *g = s->state;
+	const char *parts = s3_meta_get(&g->meta, S3_META_PARTS);
+	struct text t = { 0 };
+
+	add_validators(s);
+	s3_xml_begin(&t, "GetObjectAttributesResponse");
+	if (is_wanted(s, "ETag"))
+		s3_xml_add(&t, "ETag",
+			   visit_printf(&s->v, "%.*s",
+					(int)strlen(g->etag.text) - 2,
+					g->etag.text + 1));
+	if (is_wanted(s, "Checksum"))
+		add_checksums(&t, &g->meta);
+	if (is_wanted(s, "ObjectParts") && parts) {
+		text_add(&t, "<ObjectParts>");
+		s3_xml_number(&t, "PartsCount",
+			      s3_part_find(parts, 0, &g->offset, &g->len));
+		text_add(&t, "</ObjectParts>");
+	}
+	if (is_wanted(s, "StorageClass"))
+		s3_xml_add(&t, "StorageClass", "STANDARD");
+	if (is_wanted(s, "ObjectSize"))
+		s3_xml_number(&t, "ObjectSize", length_of(g));
+	s3_answer_xml(s, &t, "GetObjectAttributesResponse");
+}
+
+void s3_get_object_attributes(struct s3_visit *s)
+{
+	getting_start(s, answer_attributes);
+}

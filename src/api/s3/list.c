@@ -1,0 +1,390 @@
+/*
+ * ListObjects, ListObjectsV2, and ListObjectVersions, where each key has the
+ * one version "null".
+ *
+ * When all goes well: the directory of the prefix is found, the walk (walk.h)
+ * is told what it asks until it has its page, the ETags of those files that
+ * have extended attributes are asked for all at once, and the page is written.
+ *
+ * A directory that the user may not read fails the listing that would have to
+ * look into it: who synchronises would take its files for deleted if they were
+ * left out.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "api/s3/face.h"
+#include "api/s3/meta.h"
+#include "api/s3/routes.h"
+#include "api/s3/walk.h"
+
+enum { XATTRS_AT_ONCE = 64 };
+
+enum listing_form { LIST_V1, LIST_V2, LIST_VERSIONS };
+
+struct listing {
+	enum listing_form form;
+	struct s3_query query;
+	bool encoded; /* keys are written as in URLs */
+	struct s3_walk walk;
+	char *path; /* of what the walk asks about */
+
+	/* Answers may come before their calls return: then the loop that is
+	 * `running` goes on, and the stack does not grow. */
+	bool running, answered;
+
+	struct s3_etag *etags; /* one for each of the page */
+	unsigned next_etag, etags_asked;
+	int code; /* of the first that has failed */
+};
+
+static bool is_gone(int code)
+{
+	return code == -ENOENT || code == -ENOTDIR || code == -ELOOP ||
+	       code == -ENAMETOOLONG || err_errno(code) == ESTALE;
+}
+
+static const char *argument_or_empty(const struct s3_visit *s, const char *name)
+{
+	const char *value = visit_argument(&s->v, name);
+
+	return value ? value : "";
+}
+
+/* ---- the answer ---- */
+
+static void add_key(const struct listing *l, struct text *t, const char *name,
+		    const char *key)
+{
+	if (!l->encoded) {
+		s3_xml_add(t, name, key);
+		return;
+	}
+	text_addf(t, "<%s>", name);
+	text_encode(t, key, strlen(key), true);
+	text_addf(t, "</%s>", name);
+}
+
+/* Where the page begins, and where the next one does. */
+static void add_markers(struct s3_visit *s, struct text *t)
+{
+	const struct listing *l = s->state;
+	const char *last =
+		l->walk.truncated ? l->walk.listed[l->walk.n - 1].key : NULL;
+	const char *token = visit_argument(&s->v, "continuation-token");
+	const char *start = visit_argument(&s->v, "start-after");
+
+	switch (l->form) {
+	case LIST_V1:
+		add_key(l, t, "Marker", l->query.after);
+		if (last)
+			add_key(l, t, "NextMarker", last);
+		break;
+	case LIST_V2:
+		s3_xml_number(t, "KeyCount", l->walk.n);
+		if (start)
+			add_key(l, t, "StartAfter", start);
+		if (token)
+			s3_xml_add(t, "ContinuationToken", token);
+		if (!last)
+			break;
+		text_add(t, "<NextContinuationToken>");
+		for (; *last; last++)
+			text_addf(t, "%02x", (unsigned char)*last);
+		text_add(t, "</NextContinuationToken>");
+		break;
+	case LIST_VERSIONS:
+		add_key(l, t, "KeyMarker", l->query.after);
+		s3_xml_add(t, "VersionIdMarker", "");
+		if (last) {
+			add_key(l, t, "NextKeyMarker", last);
+			s3_xml_add(t, "NextVersionIdMarker", "null");
+		}
+		break;
+	}
+}
+
+static void add_objects(struct s3_visit *s, struct text *t)
+{
+	const struct listing *l = s->state;
+	const bool versions = l->form == LIST_VERSIONS;
+	const bool owners =
+		l->form != LIST_V2 ||
+		strcmp(argument_or_empty(s, "fetch-owner"), "true") == 0;
+	unsigned i;
+
+	for (i = 0; i < l->walk.n; i++) {
+		const struct s3_listed *o = &l->walk.listed[i];
+
+		if (o->common)
+			continue;
+		text_add(t, versions ? "<Version>" : "<Contents>");
+		add_key(l, t, "Key", o->key);
+		if (versions)
+			text_add(t, "<VersionId>null</"
+				    "VersionId><IsLatest>true</IsLatest>");
+		s3_xml_date(t, "LastModified", o->attr.mtime_ns);
+		s3_xml_add(t, "ETag", l->etags[i].text);
+		s3_xml_number(t, "Size",
+			      S_ISDIR(o->attr.mode) ? 0 : o->attr.length);
+		if (owners)
+			s3_xml_owner(s, t, "Owner", o->attr.uid);
+		s3_xml_add(t, "StorageClass", "STANDARD");
+		text_add(t, versions ? "</Version>" : "</Contents>");
+	}
+}
+
+static void listing_answer(struct s3_visit *s)
+{
+	const struct listing *l = s->state;
+	const char *root = l->form == LIST_VERSIONS ? "ListVersionsResult"
+						    : "ListBucketResult";
+	struct text t = { 0 };
+	unsigned i;
+
+	s3_xml_begin(&t, root);
+	s3_xml_add(&t, "Name", s->at.bucket);
+	add_key(l, &t, "Prefix", l->query.prefix);
+	add_markers(s, &t);
+	s3_xml_number(&t, "MaxKeys", l->query.max);
+	if (l->query.delimiter[0])
+		add_key(l, &t, "Delimiter", l->query.delimiter);
+	if (l->encoded)
+		s3_xml_add(&t, "EncodingType", "url");
+	s3_xml_add(&t, "IsTruncated", l->walk.truncated ? "true" : "false");
+	add_objects(s, &t);
+	for (i = 0; i < l->walk.n; i++) {
+		if (!l->walk.listed[i].common)
+			continue;
+		text_add(&t, "<CommonPrefixes>");
+		add_key(l, &t, "Prefix", l->walk.listed[i].key);
+		text_add(&t, "</CommonPrefixes>");
+	}
+	s3_answer_xml(s, &t, root);
+}
+
+/* ---- ETags ---- */
+
+static void etags_go_on(struct s3_visit *s);
+
+static void on_xattrs(struct visit *v, int code,
+		      const schema_xattr_array *xattrs, void *arg)
+{
+	struct listing *l = s3_of(v)->state;
+	const struct s3_listed *o = arg;
+
+	l->etags[o - l->walk.listed] =
+		s3_etag_in(code ? NULL : xattrs, &o->attr);
+	if (code && !is_gone(code))
+		l->code = code;
+	l->etags_asked--;
+	if (!l->running)
+		etags_go_on(s3_of(v));
+}
+
+static void etags_go_on(struct s3_visit *s)
+{
+	struct listing *l = s->state;
+	struct s3_listed *o;
+
+	l->running = true;
+	while (!l->code && l->next_etag < l->walk.n &&
+	       l->etags_asked < XATTRS_AT_ONCE) {
+		o = &l->walk.listed[l->next_etag++];
+		if (o->common)
+			continue;
+		l->etags_asked++;
+		if (o->attr.flags & ATTR_HAS_XATTRS)
+			files_xattrs(&s->v, &o->attr, on_xattrs, o);
+		else
+			on_xattrs(&s->v, 0, NULL, o);
+	}
+	l->running = false;
+	if (l->etags_asked > 0)
+		return;
+	if (l->code)
+		s3_fail_code(s, l->code);
+	else
+		listing_answer(s);
+}
+
+/* ---- the walk ---- */
+
+static void walk_go_on(struct s3_visit *s);
+
+static void on_page(struct visit *v, int code, const struct list_reply *page)
+{
+	struct s3_visit *s = s3_of(v);
+	struct listing *l = s->state;
+
+	if (code && !is_gone(code)) {
+		s3_fail_code(s, code);
+		return;
+	}
+	s3_walk_listed(&l->walk, code ? NULL : page);
+	walk_go_on(s);
+}
+
+static void on_checked(struct visit *v, int code)
+{
+	struct listing *l = s3_of(v)->state;
+
+	if (code == -EACCES && v->denial.path)
+		err_wrap(&v->err, code,
+			 "list with a delimiter, or another prefix, since this "
+			 "listing has to look into %s",
+			 l->path);
+	if (code)
+		on_page(v, code, NULL);
+	else
+		files_list(v, l->walk.directory, l->walk.after.at,
+			   l->walk.limit, on_page);
+}
+
+static void on_followed(struct visit *v, int code, const struct found *found)
+{
+	struct s3_visit *s = s3_of(v);
+	struct listing *l = s->state;
+
+	if (code && !is_gone(code) && code != -EACCES && code != -EINVAL) {
+		s3_fail_code(s, code);
+		return;
+	}
+	s3_walk_followed(&l->walk, code ? NULL : &found->attr);
+	walk_go_on(s);
+}
+
+static void walk_go_on(struct s3_visit *s)
+{
+	struct listing *l = s->state;
+	struct s3_walk *w = &l->walk;
+	enum s3_walk_step step;
+
+	l->answered = true;
+	if (l->running)
+		return;
+	l->running = true;
+	do {
+		l->answered = false;
+		step = s3_walk_next(w);
+		if (step == S3_WALK_DONE)
+			break;
+		free(l->path);
+		l->path = s3_path_of(&s->at, w->key.at, w->key.len);
+		if (step == S3_WALK_FOLLOW)
+			files_find(&s->v, &(struct search){ .path = l->path },
+				   on_followed);
+		else if (w->first)
+			files_check(&s->v, w->directory, l->path, R_OK | X_OK,
+				    on_checked);
+		else
+			on_checked(&s->v, 0);
+	} while (l->answered);
+	l->running = false;
+	if (step != S3_WALK_DONE)
+		return;
+	l->etags = visit_own(&s->v, mem_array(w->n + 1, sizeof(*l->etags)));
+	etags_go_on(s);
+}
+
+static void listing_close(struct s3_visit *s)
+{
+	struct listing *l = s->state;
+
+	s3_walk_close(&l->walk);
+	free(l->path);
+}
+
+static void on_top(struct visit *v, int code, const struct found *found)
+{
+	struct s3_visit *s = s3_of(v);
+	struct listing *l = s->state;
+
+	if (code && !is_gone(code)) {
+		s3_fail_code(s, code);
+		return;
+	}
+	s3_walk_open(&l->walk, &l->query,
+		     !code && S_ISDIR(found->attr.mode) ? &found->attr : NULL);
+	s->close = listing_close;
+	walk_go_on(s);
+}
+
+/* ---- the request ---- */
+
+/* A token is the last key of the page before, in hexadecimal. */
+static int read_token(struct s3_visit *s, const char *token, const char **key)
+{
+	const size_t len = strlen(token) / 2;
+	char *to = visit_own(&s->v, mem_alloc(len + 1));
+	size_t i;
+
+	for (i = 0; i < len; i++)
+		to[i] = (char)strtoul(
+			(char[]){ token[2 * i], token[2 * i + 1], '\0' }, NULL,
+			16);
+	*key = to;
+	if (strspn(token, "0123456789abcdef") != 2 * len || token[2 * len] ||
+	    strlen(to) != len)
+		return s3_refuse(
+			s, S3_InvalidArgument,
+			"the continuation-token is none of ours: give the "
+			"NextContinuationToken of the page before");
+	return 0;
+}
+
+static int read_query(struct s3_visit *s, struct listing *l)
+{
+	static const char *const markers[] = { [LIST_V1] = "marker",
+					       [LIST_V2] = "start-after",
+					       [LIST_VERSIONS] = "key-marker" };
+	const char *type = visit_argument(&s->v, "list-type");
+	const char *max = visit_argument(&s->v, "max-keys");
+	const char *encoding = visit_argument(&s->v, "encoding-type");
+	const char *token = argument_or_empty(s, "continuation-token");
+	uint64_t n = S3_PAGE_MAX;
+
+	if (type && strcmp(type, "2") != 0)
+		return s3_refuse(s, S3_InvalidArgument,
+				 "list-type has to be 2, or left out");
+	if (max && !s3_number(max, &n))
+		return s3_refuse(s, S3_InvalidArgument,
+				 "max-keys has to be a number, 0 or more");
+	if (encoding && strcmp(encoding, "url") != 0)
+		return s3_refuse(s, S3_InvalidArgument,
+				 "encoding-type has to be url, or left out");
+	l->form = type                                ? LIST_V2
+		  : visit_argument(&s->v, "versions") ? LIST_VERSIONS
+						      : LIST_V1;
+	l->encoded = encoding != NULL;
+	l->query = (struct s3_query){
+		.prefix = argument_or_empty(s, "prefix"),
+		.delimiter = argument_or_empty(s, "delimiter"),
+		.after = argument_or_empty(s, markers[l->form]),
+		.max = n < S3_PAGE_MAX ? (unsigned)n : S3_PAGE_MAX,
+	};
+	return token[0] ? read_token(s, token, &l->query.after) : 0;
+}
+
+void s3_list_objects(struct s3_visit *s)
+{
+	struct listing *l = s3_state(s, sizeof(*l));
+	const int code = read_query(s, l);
+	const char *slash;
+	size_t len;
+
+	if (code) {
+		s3_fail_code(s, code);
+		return;
+	}
+	slash = strrchr(l->query.prefix, '/');
+	len = slash ? (size_t)(slash + 1 - l->query.prefix) : 0;
+	if (s3_check_key(s, l->query.prefix, len)) {
+		on_top(&s->v, -ENOENT, NULL); /* no key begins so */
+		return;
+	}
+	s->v.path = visit_own(&s->v, s3_path_of(&s->at, l->query.prefix, len));
+	files_find(&s->v, &(struct search){ .path = s->v.path }, on_top);
+}

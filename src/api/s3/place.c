@@ -1,0 +1,293 @@
+/*
+ * From bucket and key to a path.
+ *
+ * A bucket without a dot in its name, but for `root`, is the directory of that
+ * name at the top, mount or not.  For the others the mounts have to be known:
+ * they are kept for a second, and asked for at once before a bucket is said not
+ * to exist.
+ */
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "api/s3/face.h"
+#include "base/path.h"
+
+#define ROOT_BUCKET "root"
+
+enum { MOUNTS_KEPT_MS = 1000 };
+
+/* ---- mounts ---- */
+
+static int compare_ages(const void *a, const void *b)
+{
+	const struct s3_mount *x = a, *y = b;
+
+	return (x->id > y->id) - (x->id < y->id);
+}
+
+void s3_mounts_learn(struct s3_face *f, const struct mounts_reply *reply)
+{
+	struct s3_mount *m;
+	char *slash;
+	size_t i;
+
+	for (i = 0; i < f->n_mounts; i++) {
+		free(f->mounts[i].bucket);
+		free(f->mounts[i].path);
+	}
+	f->n_mounts = reply->mounts.n;
+	f->mounts = mem_resize(f->mounts, f->n_mounts + 1, sizeof(*m));
+	f->mounts_ms = loop_now_ms(f->api->loop);
+	for (i = 0; i < f->n_mounts; i++) {
+		const struct mount_info *info = &reply->mounts.at[i];
+
+		m = &f->mounts[i];
+		m->id = info->id;
+		m->path = mem_strn(info->path.ptr, info->path.len);
+		m->bucket =
+			mem_str(info->path.len > 1 ? m->path + 1 : ROOT_BUCKET);
+		while ((slash = strchr(m->bucket, '/')))
+			*slash = '.';
+	}
+	qsort(f->mounts, f->n_mounts, sizeof(*m), compare_ages);
+}
+
+const struct s3_mount *s3_mount_of(const struct s3_face *f, const char *bucket)
+{
+	size_t i;
+
+	for (i = 0; i < f->n_mounts; i++)
+		if (strcmp(f->mounts[i].bucket, bucket) == 0)
+			return &f->mounts[i];
+	return NULL;
+}
+
+static bool depends_on_mounts(const char *bucket)
+{
+	return strchr(bucket, '.') || strcmp(bucket, ROOT_BUCKET) == 0;
+}
+
+/* ---- keys ---- */
+
+static bool is_own(const char *name)
+{
+	return strncmp(name, FILES_OWN_PREFIX, strlen(FILES_OWN_PREFIX)) == 0;
+}
+
+int s3_check_key(struct s3_visit *s, const char *key, size_t len)
+{
+	size_t at, n;
+
+	for (at = 0; at < len; at += n + 1) {
+		n = strcspn(key + at, "/");
+		if (n > NAME_MAX)
+			return s3_refuse(s, S3_KeyTooLongError,
+					 "a key has %d bytes at most between "
+					 "two slashes",
+					 NAME_MAX);
+		if (!path_name_ok(key + at, n))
+			return s3_refuse(
+				s, S3_InvalidArgument,
+				"the key \"%s\" can be no path: leave out a "
+				"slash at its beginning, doubled slashes, and "
+				"the names \".\" and \"..\"",
+				key);
+		if (is_own(key + at))
+			return s3_refuse(
+				s, S3_InvalidArgument,
+				"names that begin with " FILES_OWN_PREFIX
+				" are acached's own: choose another key than "
+				"\"%s\"",
+				key);
+	}
+	return 0;
+}
+
+char *s3_path_of(const struct s3_place *place, const char *key, size_t len)
+{
+	struct text t = { 0 };
+
+	len -= len && key[len - 1] == '/';
+	text_add(&t, place->top);
+	if (len && t.len > 1)
+		text_add(&t, "/");
+	text_addn(&t, key, len);
+	return t.at;
+}
+
+/* Bucket, key and top are set. */
+static int place_key(struct s3_visit *s, struct s3_place *p)
+{
+	const size_t len = strlen(p->key);
+	const char *method = s->v.head.method;
+	const int code = s3_check_key(s, p->key, len);
+
+	if (code)
+		return code;
+	if (len > S3_KEY_MAX && p == &s->at &&
+	    (strcmp(method, "PUT") == 0 || strcmp(method, "POST") == 0))
+		return s3_refuse(s, S3_KeyTooLongError,
+				 "a key has %d bytes at most, and this one %zu",
+				 S3_KEY_MAX, len);
+	p->directory = len && p->key[len - 1] == '/';
+	p->path = visit_own(&s->v, s3_path_of(p, p->key, len));
+	return 0;
+}
+
+int s3_locate_key(struct s3_visit *s, const char *key, struct s3_place *place)
+{
+	if (!key[0])
+		return s3_refuse(s, S3_InvalidArgument,
+				 "a key cannot be empty");
+	*place = (struct s3_place){ .bucket = s->at.bucket,
+				    .key = key,
+				    .top = s->at.top };
+	return place_key(s, place);
+}
+
+/* ---- buckets ---- */
+
+static void bucket_find(struct s3_visit *s, files_found_fn done)
+{
+	struct s3_place *p = s->locating;
+	const struct s3_mount *m = depends_on_mounts(p->bucket)
+					   ? s3_mount_of(s->face, p->bucket)
+					   : NULL;
+	const struct s3_place root = { .top = "/" };
+
+	p->top = visit_own(&s->v,
+			   m ? mem_str(m->path)
+			     : s3_path_of(&root, p->bucket, strlen(p->bucket)));
+	files_find(&s->v, &(struct search){ .path = p->top }, done);
+}
+
+static bool is_missing(int code, const struct found *found)
+{
+	return code ? code == -ENOENT || code == -ENOTDIR || code == -ELOOP
+		    : !S_ISDIR(found->attr.mode);
+}
+
+static void on_bucket(struct visit *v, int code, const struct found *found)
+{
+	struct s3_visit *s = s3_of(v);
+
+	if (s->operation->makes_bucket && is_missing(code, found))
+		code = 0;
+	else if (is_missing(code, found))
+		code = s3_refuse(s, S3_NoSuchBucket,
+				 "there is no bucket \"%s\": buckets are the "
+				 "mounts (/a/b is a.b, and / is " ROOT_BUCKET
+				 ") and the directories at the top",
+				 s->locating->bucket);
+	s->located(v, code ? code : place_key(s, s->locating));
+}
+
+static void on_mounts(struct visit *v, int code, const void *reply)
+{
+	struct s3_visit *s = s3_of(v);
+
+	if (code) {
+		s->located(v, code);
+		return;
+	}
+	s3_mounts_learn(s->face, reply);
+	bucket_find(s, on_bucket);
+}
+
+static void on_bucket_as_known(struct visit *v, int code,
+			       const struct found *found)
+{
+	if (is_missing(code, found))
+		visit_run(v, client_mounts(), on_mounts);
+	else
+		on_bucket(v, code, found);
+}
+
+void s3_locate(struct s3_visit *s, const char *bucket, const char *key,
+	       struct s3_place *place, visit_fn done)
+{
+	const struct s3_face *f = s->face;
+
+	*place = (struct s3_place){ .bucket = bucket, .key = key };
+	s->locating = place;
+	s->located = done;
+	if (!path_name_ok(bucket, strlen(bucket)) ||
+	    strlen(bucket) > NAME_MAX || is_own(bucket))
+		done(&s->v, s3_refuse(s, S3_InvalidBucketName,
+				      "\"%s\" can be no bucket: ListBuckets "
+				      "tells those that there are",
+				      bucket));
+	else if (!depends_on_mounts(bucket))
+		bucket_find(s, on_bucket);
+	else if (f->mounts &&
+		 loop_now_ms(f->api->loop) < f->mounts_ms + MOUNTS_KEPT_MS)
+		bucket_find(s, on_bucket_as_known);
+	else
+		visit_run(&s->v, client_mounts(), on_mounts);
+}
+
+void s3_locate_source(struct s3_visit *s, const char *source,
+		      struct s3_place *place, visit_fn done)
+{
+	char *bucket = visit_own(&s->v, mem_str(source));
+	char *version = strstr(bucket, "?versionId="), *key;
+	size_t len;
+	int code = 0;
+
+	if (version && strcmp(strchr(version, '=') + 1, "null") != 0)
+		code = s3_refuse(s, S3_NoSuchVersion,
+				 "buckets keep no versions: leave versionId "
+				 "out of x-amz-copy-source");
+	len = text_decode(bucket,
+			  version ? (size_t)(version - bucket) : strlen(bucket),
+			  false);
+	bucket[len] = '\0';
+	key = strlen(bucket) == len ? strchr(bucket + (bucket[0] == '/'), '/')
+				    : NULL;
+	if (!code && (!key || !key[1]))
+		code = s3_refuse(s, S3_InvalidArgument,
+				 "x-amz-copy-source has to be BUCKET/KEY, "
+				 "encoded as in a URL");
+	if (code || !key) {
+		done(&s->v, code);
+		return;
+	}
+	*key++ = '\0';
+	s3_locate(s, bucket + (bucket[0] == '/'), key, place, done);
+}
+
+/* ---- objects ---- */
+
+static void on_object(struct visit *v, int code, const struct found *found)
+{
+	struct s3_visit *s = s3_of(v);
+
+	if (code == -ENOTDIR || code == -ELOOP)
+		code = v->err.code = -ENOENT;
+	else if (!code && s->wants_directory && !S_ISDIR(found->attr.mode))
+		code = err_set(
+			&v->err, -ENOENT,
+			"%s is no directory: its key has no slash at the end",
+			found->path);
+	else if (!code && !s->wants_directory && !S_ISREG(found->attr.mode))
+		code = err_set(
+			&v->err, -ENOENT,
+			S_ISDIR(found->attr.mode)
+				? "%s is a directory: its key ends in a slash"
+				: "%s is no regular file",
+			found->path);
+	s->found(v, code, found);
+}
+
+void s3_find(struct s3_visit *s, const struct s3_place *place, unsigned access,
+	     files_found_fn done)
+{
+	s->wants_directory = place->directory;
+	s->found = done;
+	files_find(&s->v,
+		   &(struct search){ .path = place->path, .access = access },
+		   on_object);
+}

@@ -1,0 +1,385 @@
+"""The face of S3 as it is read: signatures, buckets, objects and listings."""
+
+import datetime
+import os
+import random
+import re
+from unittest import mock
+
+import botocore.auth
+import pytest
+import s3face
+from botocore.awsrequest import AWSRequest
+from botocore.credentials import Credentials
+from s3face import BUCKET, refusal
+
+BLOB = random.Random(1).randbytes(300_000)
+# In the order of S3, which is not that of their directories.
+ORDER = ["a b", "a+b", "a-b/c", "a-c", "a.txt", "a/b-1", "a/b/c", "a/b/d/",
+         "a/x", "a0", "e/", "odd/\x01\r<&>\"'%41", "odd/\u00e4\U0001f600", "z"]
+
+
+def make(top, key, content=b"x"):
+    path = os.path.join(top, key)
+    os.makedirs(os.path.dirname(path), exist_ok=True)
+    if not key.endswith("/"):
+        with open(path, "wb") as f:
+            f.write(content)
+
+
+@pytest.fixture(scope="module")
+def face(program):
+    for f in s3face.serve(program, "--set", "api.s3-domain=s3.test"):
+        make(f.storage, "get/blob", BLOB)
+        make(f.storage, "get/empty", b"")
+        for key in ORDER:
+            make(f.storage, "order/" + key, key.encode())
+        f.guest = f.cluster.add_user("guest", "--uid", "4711",
+                                     "--rights", "read")
+        yield f
+
+
+def code_of(answer):
+    return answer.status, re.search(rb"<Code>(\w+)", answer.body)[1].decode()
+
+
+def get(face, key, **more):
+    return face.s3.get_object(Bucket=BUCKET, Key=key, **more)
+
+
+def keys_of(s3, operation="list_objects_v2", bucket=BUCKET, **query):
+    """Keys and common prefixes of all pages."""
+    found = []
+    for page in s3.get_paginator(operation).paginate(Bucket=bucket, **query):
+        objects = page.get("Contents", []) + page.get("Versions", [])
+        found += sorted([o["Key"] for o in objects] +
+                        [p["Prefix"] for p in page.get("CommonPrefixes", [])],
+                        key=str.encode)
+    return found
+
+
+def target_of(url):
+    return "/" + url.split("/", 3)[3]
+
+
+def signed_at(minutes):
+    """Has botocore sign as if it were so much later."""
+    class Clock(datetime.datetime):
+        @classmethod
+        def utcnow(cls):
+            return super().utcnow() + datetime.timedelta(minutes=minutes)
+    return mock.patch.object(botocore.auth, "datetime",
+                             mock.Mock(datetime=Clock))
+
+
+# signatures
+
+def test_who_is_not_known_is_told_the_mend(face):
+    answer = face.send("GET", "/data/get/blob")
+    assert code_of(answer) == (403, "AccessDenied")
+    assert b"acached admin user add" in answer.body
+    assert answer.headers["x-amz-request-id"].encode() in answer.body
+    for wrong, code in (({"access_key": "NOBODY"}, "InvalidAccessKeyId"),
+                        ({"secret_key": "other"}, "SignatureDoesNotMatch")):
+        assert refusal(face.client({**face.root, **wrong}).list_buckets)[:2] \
+            == (403, code)
+    old = face.client(signature_version="s3")
+    assert "s3v4" in refusal(old.list_buckets)[2]
+    url = old.generate_presigned_url(
+        "get_object", {"Bucket": BUCKET, "Key": "get/blob"})
+    assert code_of(face.send("GET", target_of(url))) == (400, "InvalidRequest")
+
+
+def test_any_region_will_do(face):
+    s3 = face.client(region="moon-2")
+    assert s3.head_bucket(Bucket=BUCKET)["ResponseMetadata"]["HTTPHeaders"][
+        "x-amz-bucket-region"] == "moon-2"
+
+
+def test_a_signature_is_good_for_its_request_only(face):
+    fields = face.sign("GET", "/data/get/blob", {"Range": "bytes=0-1"})
+    assert face.send("GET", "/data/get/blob", fields).body == BLOB[:2]
+    for method, target, more in (("GET", "/data/get/empty", {}),
+                                 ("DELETE", "/data/get/blob", {}),
+                                 ("GET", "/data/get/blob?partNumber=1", {}),
+                                 ("GET", "/data/get/blob",
+                                  {"Range": "bytes=0-2"})):
+        assert code_of(face.send(method, target, {**fields, **more})) == (
+            403, "SignatureDoesNotMatch")
+    answer = face.send("GET", "/data/get/blob",
+                       {**fields, "x-amz-copy-source": "a/b"})
+    assert code_of(answer) == (403, "AccessDenied")
+    fields = face.sign("GET", "/data?prefix=a%2Bb")
+    assert face.send("GET", "/data?prefix=a+b", fields).status == 403
+
+
+def test_a_signature_is_good_for_its_time_only(face):
+    def presigned(seconds):
+        request = AWSRequest("GET", face.url + "/data/order/a%2Bb")
+        botocore.auth.S3SigV4QueryAuth(
+            Credentials(face.root["access_key"], face.root["secret_key"]),
+            "s3", "us-east-1", seconds).add_auth(request)
+        return face.send("GET", target_of(request.url))
+
+    for minutes in (-20, 20):
+        with signed_at(minutes):
+            assert code_of(face.ask("GET", "/")) == (403,
+                                                     "RequestTimeTooSkewed")
+    with signed_at(-60):
+        assert presigned(7200).body == b"a+b"
+        assert b"Request has expired" in presigned(3000).body
+    assert code_of(presigned(8 * 86400)) == (
+        400, "AuthorizationQueryParametersError")
+
+
+def test_a_host_under_the_domain_names_the_bucket(face):
+    for host, target in (("data.s3.test:9", "/order/z"),
+                         ("s3.test", "/data/order/z"),
+                         ("data.other.test", "/data/order/z")):
+        assert face.ask("GET", target, {"Host": host}).body == b"z"
+
+
+@pytest.mark.parametrize("method, query", [
+    ("GET", "torrent"), ("PUT", "retention"), ("PUT", "legal-hold"),
+    ("DELETE", "annotation"), ("PUT", "renameObject"), ("POST", "select")])
+def test_what_is_unknown_is_not_taken_for_something_else(face, method, query):
+    answer = face.ask(method, "/data/order/z?" + query)
+    assert code_of(answer) == (501, "NotImplemented")
+    assert query.encode() in answer.body
+    assert get(face, "order/z")["Body"].read() == b"z"
+
+
+# buckets
+
+def test_mounts_and_directories_at_the_top_are_buckets(face, tmp_path):
+    make(tmp_path, "f", b"deep")
+    face.cluster.fs("mount", "/sets/v1.2", "file://%s" % tmp_path)
+    for name in ("Odd_Name", "with space"):
+        os.mkdir(face.at(name))
+    assert face.s3.get_object(Bucket="sets.v1.2", Key="f")["Body"].read() == \
+        b"deep"
+    assert keys_of(face.s3, bucket="sets") == ["v1.2/f"]
+    assert [b["Name"] for b in face.s3.list_buckets()["Buckets"]] == [
+        "Odd_Name", "data", "sets", "sets.v1.2"]
+    assert face.ask("HEAD", "/with%20space").status == 200
+    page = face.ask("GET", "/?max-buckets=2&continuation-token=Odd_Name").body
+    assert re.findall(rb"<(?:Name|ContinuationToken)>([^<]*)", page) == [
+        b"data", b"sets", b"sets"]
+    for bucket in ("nothing", "root", "data.get"):
+        assert refusal(face.s3.get_object, Bucket=bucket, Key="f")[:2] == (
+            404, "NoSuchBucket")
+    status, _, why = refusal(face.s3.delete_bucket, Bucket="sets.v1.2")
+    assert status == 409 and "acached fs unmount" in why
+
+
+def test_a_mount_at_the_root_is_a_bucket_too(face, cluster):
+    os.makedirs(cluster.storage)
+    make(cluster.storage, "top")
+    make(cluster.storage, "root/f")
+    other = s3face.Face.__new__(s3face.Face)
+    other.cluster = cluster.start("--ufs", "file://" + cluster.storage,
+                                  "--set", "api.s3=0", mountpoint=False)
+    s3 = other.client(cluster.add_user("u", "--uid", "0"))
+    assert [b["Name"] for b in s3.list_buckets()["Buckets"]] == ["root"]
+    assert keys_of(s3, bucket="root") == ["root/f", "top"]
+    assert s3.get_object(Bucket="root", Key="top")["Body"].read() == b"x"
+
+
+def test_a_bucket_is_made_and_removed(face):
+    s3 = face.s3
+    assert refusal(s3.create_bucket, Bucket="No_Good")[1] == "InvalidBucketName"
+    assert refusal(face.client(face.guest).create_bucket, Bucket="new.one")[
+        :2] == (403, "AccessDenied")
+    s3.create_bucket(Bucket="new.one")
+    s3.create_bucket(Bucket="new.one")
+    assert refusal(face.client(region="eu-west-1").create_bucket,
+                   Bucket="new.one")[1] == "BucketAlreadyOwnedByYou"
+    make(face.at("new.one"), "f")
+    make(face.at("new.one"), ".acached-unfinished/part")
+    assert refusal(s3.delete_bucket, Bucket="new.one")[:2] == (
+        409, "BucketNotEmpty")
+    os.remove(face.at("new.one", "f"))
+    s3.delete_bucket(Bucket="new.one")
+    assert not os.path.exists(face.at("new.one"))
+    assert refusal(s3.head_bucket, Bucket="new.one")[0] == 404
+
+
+def test_each_setting_of_a_bucket_has_an_answer(face):
+    s3 = face.s3
+    assert s3.get_bucket_location(Bucket=BUCKET)["LocationConstraint"] is None
+    assert "Status" not in s3.get_bucket_versioning(Bucket=BUCKET)
+    assert refusal(s3.get_bucket_policy, Bucket=BUCKET)[1] == \
+        "NoSuchBucketPolicy"
+    for setting in ("accelerate cors encryption lifecycle logging notification "
+                    "object-lock ownershipControls policyStatus replication "
+                    "publicAccessBlock requestPayment tagging website").split():
+        assert face.ask("GET", "/data?" + setting).status in (200, 404)
+    assert face.ask("PUT", "/data?versioning").status == 501
+
+
+# objects
+
+def test_ranges_and_parts(face):
+    whole = get(face, "get/blob")
+    assert whole["Body"].read() == BLOB and whole["AcceptRanges"] == "bytes"
+    for asked, part in (("0-0", slice(0, 1)), ("7-", slice(7, len(BLOB))),
+                        ("-5", slice(len(BLOB) - 5, len(BLOB))),
+                        ("299990-400000", slice(299990, len(BLOB)))):
+        answer = get(face, "get/blob", Range="bytes=" + asked)
+        assert answer["Body"].read() == BLOB[part]
+        assert answer["ContentRange"] == "bytes %d-%d/%d" % (
+            part.start, part.stop - 1, len(BLOB))
+    answer = face.ask("GET", "/data/get/empty", {"Range": "bytes=0-9"})
+    assert code_of(answer) == (416, "InvalidRange")
+    assert b"<ActualObjectSize>0<" in answer.body
+    assert get(face, "get/empty")["Body"].read() == b""
+    assert get(face, "get/blob", PartNumber=1)["Body"].read() == BLOB
+    assert refusal(face.s3.get_object, Bucket=BUCKET, Key="get/blob",
+                   PartNumber=2)[:2] == (416, "InvalidPartNumber")
+
+
+def test_conditions(face):
+    head = face.ask("HEAD", "/data/get/blob")
+    etag, date = head.headers["ETag"], head.headers["Last-Modified"]
+    assert head.headers["Content-Length"] == str(len(BLOB))
+    for fields, status in (
+            ({"If-Match": etag}, 200), ({"If-Match": '"x"'}, 412),
+            ({"If-None-Match": etag}, 304), ({"If-Modified-Since": date}, 304),
+            ({"If-Unmodified-Since": "Thu, 01 Jan 1998 00:00:00 GMT"}, 412),
+            ({"Range": "bytes=0-1", "If-Range": etag}, 206),
+            ({"Range": "bytes=0-1", "If-Range": '"x"'}, 200)):
+        for method in ("GET", "HEAD"):
+            assert face.ask(method, "/data/get/blob", fields).status == status
+
+
+def test_a_page_for_a_browser_runs_no_script(face):
+    answer = get(face, "order/z", ResponseContentType="text/html",
+                 ResponseContentDisposition="inline",
+                 ResponseCacheControl="max-age=5")
+    fields = answer["ResponseMetadata"]["HTTPHeaders"]
+    assert (answer["ContentType"], answer["ContentDisposition"],
+            answer["CacheControl"]) == ("text/html", "inline", "max-age=5")
+    assert fields["content-security-policy"].startswith("sandbox;")
+    plain = face.ask("GET", "/data/order/z").headers
+    assert plain["Content-Type"] == "application/octet-stream"
+    assert plain["X-Content-Type-Options"] == "nosniff"
+    assert face.ask("GET", "/data/order/z?response-expires=a%0D%0Ab%3Ac"
+                    ).status == 400
+
+
+def test_a_directory_is_an_object_with_its_slash_only(face):
+    assert get(face, "order/a/")["Body"].read() == b""
+    for key in ("order/a", "order/z/", "order/z/below", "order/none"):
+        assert refusal(face.s3.get_object, Bucket=BUCKET, Key=key)[:2] == (
+            404, "NoSuchKey")
+    assert refusal(face.s3.get_object, Bucket=BUCKET, Key="order/z",
+                   VersionId="3")[1] == "NoSuchVersion"
+
+
+@pytest.mark.parametrize("key", ["order//z", "/order/z", "order/../order/z",
+                                 "order/./z", ".acached-x/y", "n" * 300])
+def test_a_key_that_can_be_no_path_is_refused(face, key):
+    assert refusal(face.s3.get_object, Bucket=BUCKET, Key=key)[0] == 400
+    assert keys_of(face.s3, Prefix=key) == []
+
+
+def test_an_etag_is_that_of_one_version_for_ever(face):
+    def etag():
+        head = face.s3.head_object(Bucket=BUCKET, Key="etag/f")
+        listed, = face.s3.list_objects(Bucket=BUCKET, Prefix="etag/")["Contents"]
+        assert listed["LastModified"] == head["LastModified"]
+        assert listed["ETag"] == head["ETag"] == get(face, "etag/f")["ETag"]
+        assert face.s3.get_object_attributes(
+            Bucket=BUCKET, Key="etag/f", ObjectAttributes=["ETag"])["ETag"] == \
+            head["ETag"].strip('"')
+        return head["ETag"]
+
+    make(face.at(BUCKET), "etag/f", b"one")
+    first = etag()
+    assert re.fullmatch(r'"[0-9a-f]{32}-1"', first)
+    make(face.at(BUCKET), "etag/f", b"two")
+    second = etag()
+    assert second != first and get(face, "etag/f")["Body"].read() == b"two"
+    face.cluster.fs("persist", "/data/etag/f")
+    assert etag() == second
+    face.restart()
+    assert etag() == second
+
+
+# listings
+
+@pytest.mark.parametrize("operation", ["list_objects", "list_objects_v2"])
+@pytest.mark.parametrize("size", [1, 3, 1000])
+def test_keys_come_in_the_order_of_their_bytes(face, operation, size):
+    def listed(prefix, **query):
+        return [k[len("order/"):] for k in keys_of(
+            face.s3, operation, Prefix="order/" + prefix,
+            PaginationConfig={"PageSize": size}, **query)]
+
+    assert listed("") == ORDER
+    assert listed("a/b") == ["a/b-1", "a/b/c", "a/b/d/"]
+    assert listed("e/") == ["e/"]
+    assert listed("a", Delimiter="/") == ["a b", "a+b", "a-b/", "a-c", "a.txt",
+                                          "a/", "a0"]
+    assert listed("a", Delimiter="b") == ["a b", "a+b", "a-b", "a-c", "a.txt",
+                                          "a/b", "a/x", "a0"]
+    after = "Marker" if operation == "list_objects" else "StartAfter"
+    assert listed("", **{after: "order/a-bz"}) == ORDER[3:]
+
+
+def test_each_key_that_is_listed_can_be_read(face):
+    for key in ORDER:
+        assert get(face, "order/" + key)["Body"].read() == (
+            b"" if key.endswith("/") else key.encode())
+
+
+def test_listings_without_encoding_and_of_versions(face):
+    body = face.ask("GET", "/data?prefix=order%2Fodd%2F").body
+    assert b"<Key>order/odd/&#x1;&#xD;&lt;&amp;&gt;&quot;'%41</Key>" in body
+    assert keys_of(face.s3, "list_object_versions", Prefix="order/a/",
+                   PaginationConfig={"PageSize": 1}) == [
+        "order/" + k for k in ORDER if k.startswith("a/")]
+    for query in ("max-keys=-1", "list-type=3", "encoding-type=rot13",
+                  "continuation-token=zz&list-type=2"):
+        assert code_of(face.ask("GET", "/data?" + query)) == (
+            400, "InvalidArgument")
+
+
+def test_links_to_files_are_objects(face):
+    make(face.at(BUCKET), "links/dir/f", b"12345")
+    for name, target in (("file", "dir/f"), ("loop", "."), ("lost", "none")):
+        os.symlink(target, face.at(BUCKET, "links", name))
+    page = face.s3.list_objects_v2(Bucket=BUCKET, Prefix="links/")
+    assert [(o["Key"], o["Size"]) for o in page["Contents"]] == [
+        ("links/dir/f", 5), ("links/file", 5)]
+    assert get(face, "links/file")["ETag"] == page["Contents"][1]["ETag"]
+
+
+def test_permissions_hold_for_objects_and_listings(face):
+    for key in ("own/open", "own/shut", "own/dir/f"):
+        make(face.at(BUCKET), key)
+    os.chmod(face.at(BUCKET, "own/shut"), 0o600)
+    os.chmod(face.at(BUCKET, "own/dir"), 0o700)
+    s3 = face.client(face.guest)
+    assert s3.get_object(Bucket=BUCKET, Key="own/open")["Body"].read() == b"x"
+    for key in ("own/shut", "own/dir/f", "own/dir/none"):
+        assert refusal(s3.get_object, Bucket=BUCKET, Key=key)[:2] == (
+            403, "AccessDenied")
+    assert keys_of(s3, Prefix="own/", Delimiter="/") == [
+        "own/dir/", "own/open", "own/shut"]
+    for prefix in ("own/", "own/dir/"):
+        status, _, why = refusal(s3.list_objects, Bucket=BUCKET, Prefix=prefix)
+        assert status == 403 and "/data/own/dir" in why
+    blind = face.client(face.cluster.add_user("blind", "--rights", "write"))
+    assert refusal(blind.list_buckets)[0] == 403
+
+
+def test_a_large_directory_comes_page_by_page(face, tmp_path):
+    names = sorted("part-%d-x.bin" % i for i in range(2500))
+    for name in names:
+        (tmp_path / name).touch()
+    face.cluster.fs("mount", "/large", "file://%s" % tmp_path)
+    try:
+        assert keys_of(face.s3, bucket="large") == names
+    finally:
+        face.cluster.fs("unmount", "/large")
