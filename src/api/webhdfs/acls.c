@@ -69,10 +69,6 @@ static void on_found(struct visit *v, int code, const struct found *found)
 {
 	struct acls *a = acls_of(v);
 
-	if (code == -ENOENT) {
-		webhdfs_throw(v, THROW_NOT_FOUND, "cannot find %s", v->path);
-		return;
-	}
 	if (!webhdfs_is_found(v, code))
 		return;
 	a->found = found;
@@ -145,8 +141,8 @@ static void edit_lists(struct visit *v, struct acls *a)
 		 !S_ISDIR(a->found->attr.mode))
 		webhdfs_throw(v, THROW_ACL,
 			      "Invalid ACL: only directories may have a "
-			      "default ACL. Path: %s",
-			      v->path);
+			      "default ACL. Path: %s Path: %s",
+			      v->path, v->path);
 	else
 		write_next(v, code);
 }

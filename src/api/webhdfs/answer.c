@@ -166,6 +166,8 @@ static void throw_denial(struct visit *v)
 		"READ", "READ_EXECUTE", "READ_WRITE", "ALL",
 	};
 	const struct denial *d = &v->denial;
+	/* To change a directory wants both, of which Hadoop names one. */
+	const unsigned access = d->access == (W_OK | X_OK) ? W_OK : d->access;
 	char bits[] = "drwxrwxrwx";
 
 	if (!d->access) {
@@ -185,7 +187,7 @@ static void throw_denial(struct visit *v)
 	webhdfs_throw(v, THROW_ACCESS,
 		      "Permission denied: user=%s, access=%s, "
 		      "inode=\"%s\":%s:%s:%s",
-		      v->user->name, actions[d->access & 7], d->path,
+		      v->user->name, actions[access & 7], d->path,
 		      users_owner_name(v->api->users, d->uid),
 		      users_group_name(v->api->users, d->gid), bits);
 }
@@ -216,13 +218,48 @@ static enum webhdfs_exception exception_of(const struct visit *v, int code)
 	}
 }
 
+/* Hadoop has many ways to say it. */
+static void throw_missing(struct visit *v)
+{
+	static const struct {
+		const char *operations, *before, *behind;
+	} ways[] = {
+		{ " OPEN APPEND GETFILECHECKSUM ", "File ", " not found." },
+		{ " LISTSTATUS LISTSTATUS_BATCH ", "File ",
+		  " does not exist." },
+		{ " CHECKACCESS GETECPOLICY ", "Path not found: ", "" },
+		{ " GETACLSTATUS GETXATTRS LISTXATTRS REMOVEXATTR ",
+		  "cannot find ", "" },
+		{ " GETQUOTAUSAGE ", "File/Directory does not exist: ", "" },
+		{ " SETTIMES ", "File/Directory ", " does not exist." },
+		{ " SETPERMISSION SETOWNER SETXATTR SETACL "
+		  "REMOVEACL "
+		  "MODIFYACLENTRIES REMOVEACLENTRIES REMOVEDEFAULTACL ",
+		  "Directory/File does not exist ", "" },
+		{ NULL, "File does not exist: ", "" },
+	};
+	const char *word = visit_printf(v, " %s ", v->operation);
+	size_t i = 0;
+
+	while (ways[i].operations && !strstr(ways[i].operations, word))
+		i++;
+	webhdfs_throw(v, THROW_NOT_FOUND, "%s%s%s", ways[i].before,
+		      v->path ? v->path : "", ways[i].behind);
+}
+
+void webhdfs_not_directory(struct visit *v, enum webhdfs_exception exception,
+			   const struct found *f)
+{
+	webhdfs_throw(v, exception, "%.*s (is not a directory)",
+		      (int)(strlen(f->path) - strlen(f->rest) - 1), f->path);
+}
+
 void webhdfs_fail(struct visit *v, int code)
 {
 	if ((code == -EACCES || code == -EPERM) && v->denial.path && v->user)
 		throw_denial(v);
 	else if (code == -ENOENT)
-		webhdfs_throw(v, THROW_NOT_FOUND, "File does not exist: %s",
-			      v->path ? v->path : "");
+		throw_missing(v);
 	else if (code == -ENOTEMPTY)
 		webhdfs_throw(v, THROW_NOT_EMPTY,
 			      "`%s is non empty': Directory is not empty",

@@ -13,11 +13,8 @@
 static void on_checked(struct visit *v, int code,
 		       const struct found *found ATTR_UNUSED)
 {
-	if (code == -ENOENT || code == -ENOTDIR)
-		webhdfs_throw(v, THROW_NOT_FOUND, "Path not found: %s",
-			      v->path);
-	else
-		webhdfs_done(v, code);
+	if (webhdfs_is_found(v, code))
+		webhdfs_done(v, 0);
 }
 
 void webhdfs_checkaccess(struct visit *v)
@@ -69,12 +66,6 @@ void webhdfs_setowner(struct visit *v)
 		change_attr(v, v->path, &s, webhdfs_done);
 }
 
-static void on_untouched(struct visit *v, int code,
-			 const struct found *found ATTR_UNUSED)
-{
-	webhdfs_done(v, code);
-}
-
 /* The time of the last access is not kept. */
 void webhdfs_settimes(struct visit *v)
 {
@@ -88,7 +79,7 @@ void webhdfs_settimes(struct visit *v)
 	if (modified < 0) {
 		files_find(v,
 			   &(struct search){ .path = v->path, .access = W_OK },
-			   on_untouched);
+			   on_checked);
 		return;
 	}
 	s.mtime_ns = (uint64_t)modified * 1000000;

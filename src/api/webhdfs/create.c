@@ -72,9 +72,7 @@ static bool has_a_place(struct visit *v, int code, const struct found *f)
 
 	m->found = f;
 	if (code == -ENOTDIR)
-		webhdfs_throw(
-			v, THROW_NOT_DIRECTORY, "%.*s (is not a directory)",
-			(int)(strlen(f->path) - strlen(f->rest) - 1), f->path);
+		webhdfs_not_directory(v, THROW_NOT_DIRECTORY, f);
 	else if (code == -ENOENT && !m->parents && strchr(f->rest, '/'))
 		webhdfs_throw(v, THROW_NOT_FOUND,
 			      "Parent directory doesn't exist: %.*s",
@@ -231,12 +229,9 @@ static void on_append_found(struct visit *v, int code, const struct found *f)
 	const struct upload_options o = { .path = v->path,
 					  .how = UPLOAD_APPEND };
 
-	if (code == -ENOENT || code == -ENOTDIR)
-		webhdfs_throw(v, THROW_NOT_FOUND, "File %s not found.",
-			      v->path);
-	else if (code)
-		webhdfs_fail(v, code);
-	else if (S_ISDIR(f->attr.mode))
+	if (!webhdfs_is_found(v, code))
+		return;
+	if (S_ISDIR(f->attr.mode))
 		webhdfs_throw(v, THROW_EXISTS,
 			      "Cannot append to directory %s; already exists "
 			      "as a directory.",

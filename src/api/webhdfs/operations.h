@@ -32,6 +32,9 @@ const char *webhdfs_host(const struct visit *v);
 bool webhdfs_is_second_step(const struct visit *v);
 /* Whether a search has found something; else the visit has been answered. */
 bool webhdfs_is_found(struct visit *v, int code);
+/* Answers after a search that has ended with -ENOTDIR. */
+void webhdfs_not_directory(struct visit *v, enum webhdfs_exception exception,
+			   const struct found *f);
 
 /* status.c */
 void webhdfs_getfilestatus(struct visit *v);

@@ -61,11 +61,6 @@ static void on_open_found(struct visit *v, int code, const struct found *found)
 	const uint64_t offset = (uint64_t)reading_of(v)->offset;
 	const bool second = webhdfs_is_second_step(v);
 
-	if (code == -ENOENT || code == -ENOTDIR) {
-		webhdfs_throw(v, THROW_NOT_FOUND, "File %s not found.",
-			      v->path);
-		return;
-	}
 	if (!webhdfs_is_file(v, code, found))
 		return;
 	if (!second && found->attr.length > 0 && offset >= found->attr.length)
@@ -159,11 +154,6 @@ static void on_checksum_found(struct visit *v, int code,
 	struct reading *r = reading_of(v);
 	size_t room;
 
-	if (code == -ENOENT || code == -ENOTDIR) {
-		webhdfs_throw(v, THROW_NOT_FOUND, "File %s not found.",
-			      v->path);
-		return;
-	}
 	if (!webhdfs_is_file(v, code, found))
 		return;
 	if (!webhdfs_is_second_step(v)) {

@@ -40,12 +40,6 @@ static void on_renamed(struct visit *v, int code)
 	}
 }
 
-/* A directory would get into itself. */
-static void on_same_found(struct visit *v, int code, const struct found *f)
-{
-	on_renamed(v, !code && S_ISDIR(f->attr.mode) ? -EINVAL : code);
-}
-
 static void on_renamed_strictly(struct visit *v, int code)
 {
 	if (code == -ENOENT)
@@ -63,15 +57,25 @@ static void on_renamed_strictly(struct visit *v, int code)
 }
 
 struct renaming {
-	bool overwrite, is_directory;
+	bool strict; /* options were given: it fails instead of saying false */
+	bool overwrite;
+	const struct found *source;
 };
 
-static void on_destination_found(struct visit *v, int code,
-				 const struct found *f)
+static void rename_strictly(struct visit *v, const struct renaming *r,
+			    const struct attr *there)
 {
-	const struct renaming *r = webhdfs_state(v, sizeof(*r));
-
-	if (!code && S_ISDIR(f->attr.mode) != r->is_directory)
+	if (there->id == r->source->attr.id)
+		webhdfs_throw(v, THROW_EXISTS,
+			      "The source %s and destination %s are the same",
+			      v->path, v->to);
+	else if (lies_below(v->to, v->path))
+		webhdfs_throw(v, THROW_IO,
+			      "Rename destination %s is a directory or file "
+			      "under source %s",
+			      v->to, v->path);
+	else if (there->id &&
+		 S_ISDIR(there->mode) != S_ISDIR(r->source->attr.mode))
 		webhdfs_throw(v, THROW_IO,
 			      "Source %s and destination %s must both be "
 			      "directories",
@@ -83,25 +87,41 @@ static void on_destination_found(struct visit *v, int code,
 			      on_renamed_strictly);
 }
 
+static void on_destination_found(struct visit *v, int code,
+				 const struct found *f)
+{
+	const struct renaming *r = webhdfs_state(v, sizeof(*r));
+	const struct found *source = r->source;
+
+	if (code == -ENOTDIR)
+		webhdfs_not_directory(v, THROW_NOT_DIRECTORY, f);
+	else if (code && code != -ENOENT)
+		webhdfs_fail(v, code);
+	else if (r->strict)
+		rename_strictly(v, r, &f->attr);
+	else if (f->attr.id == source->attr.id)
+		webhdfs_boolean(v, !S_ISDIR(f->attr.mode));
+	else if (f->attr.id == source->parent.id) /* It is there already. */
+		webhdfs_boolean(v, true);
+	else
+		change_rename(v, v->path, v->to, CLIENT_RENAME_INTO,
+			      on_renamed);
+}
+
 static void on_source_found(struct visit *v, int code, const struct found *f)
 {
 	struct renaming *r = webhdfs_state(v, sizeof(*r));
 
-	r->is_directory = !code && S_ISDIR(f->attr.mode);
-	if (code == -ENOENT)
+	r->source = f;
+	if (code == -ENOENT && !r->strict)
+		webhdfs_boolean(v, false);
+	else if (code == -ENOENT)
 		webhdfs_throw(v, THROW_NOT_FOUND,
 			      "rename source %s is not found.", v->path);
+	else if (code == -ENOTDIR)
+		webhdfs_not_directory(v, THROW_NOT_DIRECTORY, f);
 	else if (code)
 		webhdfs_fail(v, code);
-	else if (strcmp(v->path, v->to) == 0)
-		webhdfs_throw(v, THROW_EXISTS,
-			      "The source %s and destination %s are the same",
-			      v->path, v->to);
-	else if (lies_below(v->to, v->path))
-		webhdfs_throw(v, THROW_IO,
-			      "Rename destination %s is a directory or file "
-			      "under source %s",
-			      v->to, v->path);
 	else
 		files_find(v, &(struct search){ .path = v->to, .link = true },
 			   on_destination_found);
@@ -111,21 +131,16 @@ void webhdfs_rename(struct visit *v)
 {
 	static const char *const options[] = { "OVERWRITE", "NONE", "TO_TRASH",
 					       NULL };
-	const struct search s = { .path = v->path, .link = true };
 	struct renaming *r = webhdfs_state(v, sizeof(*r));
 	unsigned given = 0;
 
 	v->to = webhdfs_destination(v);
 	if (!v->to || !webhdfs_words(v, "renameoptions", options, &given))
 		return;
+	r->strict = given != 0;
 	r->overwrite = given & 1;
-	if (given)
-		files_find(v, &s, on_source_found);
-	else if (strcmp(v->path, v->to) == 0)
-		files_find(v, &s, on_same_found);
-	else
-		change_rename(v, v->path, v->to, CLIENT_RENAME_INTO,
-			      on_renamed);
+	files_find(v, &(struct search){ .path = v->path, .link = true },
+		   on_source_found);
 }
 
 /* ---- DELETE ---- */
@@ -142,7 +157,9 @@ static void on_delete_found(struct visit *v, int code, const struct found *f)
 {
 	const bool *recursive = webhdfs_state(v, sizeof(bool));
 
-	if (code)
+	if (code == -ENOTDIR)
+		webhdfs_not_directory(v, THROW_ACCESS, f);
+	else if (code && (code != -ENOENT || strchr(f->rest, '/')))
 		on_deleted(v, code);
 	else if (f->attr.id == f->parent.id)
 		webhdfs_boolean(v, false);
@@ -193,13 +210,9 @@ void webhdfs_truncate(struct visit *v)
 	const struct search s = { .path = v->path, .access = W_OK };
 	int64_t *length = webhdfs_state(v, sizeof(*length));
 
-	*length = -1;
-	if (!webhdfs_number(v, "newlength", 0, INT64_MAX, length))
-		return;
-	if (*length < 0)
-		webhdfs_throw(v, THROW_ILLEGAL_ARGUMENT,
-			      "newLength parameter is Missing");
-	else
+	*length = INT64_MAX; /* "null" cuts nothing */
+	if (webhdfs_required(v, "newlength") &&
+	    webhdfs_number(v, "newlength", 0, INT64_MAX, length))
 		files_find(v, &s, on_truncate_found);
 }
 

@@ -359,11 +359,6 @@ static void on_found(struct visit *v, int code, const struct found *found)
 	struct listing *l = listing_of(v);
 	const bool lists = l->shape == SHAPE_LIST || l->shape == SHAPE_BATCH;
 
-	if (lists && (code == -ENOENT || code == -ENOTDIR)) {
-		webhdfs_throw(v, THROW_NOT_FOUND, "File %s does not exist.",
-			      v->path);
-		return;
-	}
 	if (!webhdfs_is_found(v, code))
 		return;
 	l->found = found;

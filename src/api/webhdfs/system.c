@@ -133,7 +133,7 @@ struct roots {
 	struct place *places; /* that are still to be looked at */
 	const struct place *place;
 	const struct found *directory; /* is being listed */
-	json_t *found;
+	json_t *found;                 /* NULL: none so far */
 	struct task next;
 };
 
@@ -208,13 +208,15 @@ static void on_place(struct visit *v, int code, const struct found *f)
 		files_list(v, &f->attr, "", 1000, on_users);
 		return;
 	}
+	if (!r->found)
+		r->found = json_array();
 	json_array_append_new(
 		r->found,
 		json_pack(
 			"{so sb si si si si sI ss so so}", "path",
 			webhdfs_string(r->place->path), "isdir", true, "length",
-			0, "replication", 0, "blockSize", 0, "accessTime", 0,
-			"modificationTime",
+			0, "block_replication", 0, "blocksize", 0,
+			"access_time", 0, "modification_time",
 			(json_int_t)(f->attr.mtime_ns / 1000000), "permission",
 			visit_printf(v, "%o", f->attr.mode & 01777), "owner",
 			webhdfs_string(users_owner_name(users, f->attr.uid)),
@@ -229,7 +231,8 @@ static void look_at_next(struct task *t)
 
 	r->place = r->places;
 	if (!r->place) {
-		webhdfs_json(r->visit, "Paths", r->found);
+		webhdfs_json(r->visit, "Paths",
+			     r->found ? r->found : json_null());
 		return;
 	}
 	r->places = r->place->next;
@@ -252,7 +255,6 @@ static void on_mounts_for_roots(struct visit *v, int code, const void *reply)
 		if (&m->mounts.at[i] != mount_of(m, HOMES))
 			add_users(r, trash_of_mount(v, &m->mounts.at[i]), "");
 	add_users(r, HOMES, "/.Trash");
-	r->found = json_array();
 	roots_on(r, 0);
 }
 
@@ -281,7 +283,7 @@ void webhdfs_getecpolicy(struct visit *v)
 
 void webhdfs_getsnapshottabledirectorylist(struct visit *v)
 {
-	webhdfs_json(v, "SnapshottableDirectoryList", json_array());
+	webhdfs_json(v, "SnapshottableDirectoryList", json_null());
 }
 
 void webhdfs_unsupported(struct visit *v)

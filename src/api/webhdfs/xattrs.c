@@ -49,7 +49,7 @@ static bool is_allowed(struct visit *v, const char *name)
 			      name);
 		return false;
 	}
-	webhdfs_throw(v, THROW_ILLEGAL_ARGUMENT,
+	webhdfs_throw(v, THROW_HADOOP_ARGUMENT,
 		      "An XAttr name must be prefixed with "
 		      "user/trusted/security/system/raw, followed by a '.'");
 	return false;
@@ -132,9 +132,7 @@ static void on_xattrs(struct visit *v, int code,
 
 static void on_found(struct visit *v, int code, const struct found *found)
 {
-	if (code == -ENOENT)
-		webhdfs_throw(v, THROW_NOT_FOUND, "cannot find %s", v->path);
-	else if (webhdfs_is_found(v, code))
+	if (webhdfs_is_found(v, code))
 		files_xattrs(v, &found->attr, on_xattrs,
 			     webhdfs_state(v, sizeof(struct showing)));
 }
