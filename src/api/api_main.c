@@ -220,7 +220,7 @@ static void start_faces(struct process *p)
 		(struct listener){ .face = &face_s3, .address = c->api_s3 };
 
 	p->listeners[1] =
-		(struct listener){ .face = NULL, .address = c->api_web };
+		(struct listener){ .face = &face_web, .address = c->api_web };
 
 	p->listeners[2] = (struct listener){ .face = &face_webhdfs,
 					     .address = c->api_webhdfs };

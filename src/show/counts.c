@@ -25,7 +25,6 @@ static const char *const names[SAMPLE_NUMBERS] = {
 	"acached_ufs_calls_total{kind=\"head\"}",
 	"acached_ufs_calls_total{kind=\"list\"}",
 	"acached_ufs_calls_total{kind=\"put\"}",
-	"acached_ufs_calls_total{kind=\"copy\"}",
 	"acached_ufs_calls_total{kind=\"post\"}",
 	"acached_ufs_calls_total{kind=\"delete\"}",
 	"acached_opens_told_total",

@@ -27,7 +27,6 @@ enum sample_number {
 	UFS_HEAD,
 	UFS_LIST,
 	UFS_PUT,
-	UFS_COPY,
 	UFS_POST,
 	UFS_DELETE,
 	OPENS_TOLD,

@@ -1,0 +1,141 @@
+/*
+ * The documents "cluster" and "jobs".  The first is the survey, which may be a
+ * few seconds old, and the jobs, which are asked for each time so that one that
+ * was begun or cancelled shows at once.
+ *
+ * The loop's thread.
+ */
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "api/web/ask.h"
+#include "api/web/survey.h"
+#include "api/web/veil.h"
+
+#define JOBS_OF_CLUSTER 10
+#define JOBS_MOST       1000
+
+static bool is_admin(const struct request *r)
+{
+	return r->visit.user->rights & USER_ADMIN;
+}
+
+/* Its error may name any file below its path, as logs do. */
+static json_t *job_json(const struct request *r, const struct job_info *j)
+{
+	json_t *o = json_object();
+
+	json_object_set_new(o, "id", text_json_number(j->id));
+	json_object_set_new(o, "kind", TEXT_JSON(j->kind));
+	json_object_set_new(o, "path", TEXT_JSON(j->path));
+	json_object_set_new(o, "state", TEXT_JSON(j->state));
+	json_object_set_new(o, "files_done", text_json_number(j->files_done));
+	json_object_set_new(o, "files", text_json_number(j->files));
+	json_object_set_new(o, "bytes_done", text_json_number(j->bytes_done));
+	json_object_set_new(o, "bytes", text_json_number(j->bytes));
+	json_object_set_new(o, "failed", text_json_number(j->failed));
+	json_object_set_new(o, "verify", json_boolean(j->verify));
+	json_object_set_new(o, "started_ms", text_json_number(j->started_ms));
+	json_object_set_new(o, "ended_ms", text_json_number(j->ended_ms));
+	if (is_admin(r))
+		json_object_set_new(o, "error", TEXT_JSON(j->error));
+	return o;
+}
+
+/* Those that run come first, then the newest. */
+static int compare_jobs(const void *a, const void *b)
+{
+	const schema_str running = { "running", strlen("running") };
+	const struct job_info *x = a, *y = b;
+	const int order = schema_str_same(&y->state, &running) -
+			  schema_str_same(&x->state, &running);
+
+	return order ? order : (x->id < y->id) - (x->id > y->id);
+}
+
+static void put_jobs(struct request *r, const schema_job_info_array *jobs,
+		     size_t most)
+{
+	struct job_info *sorted = mem_array(jobs->n + 1, sizeof(*sorted));
+	json_t *all = json_array();
+	size_t i;
+
+	for (i = 0; i < jobs->n; i++)
+		sorted[i] = jobs->at[i];
+	qsort(sorted, jobs->n, sizeof(*sorted), compare_jobs);
+	for (i = 0; i < jobs->n && i < most; i++)
+		json_array_append_new(all, job_json(r, &sorted[i]));
+	json_object_set_new(r->doc, "jobs", all);
+	json_object_set_new(r->doc, "jobs_left_out",
+			    text_json_number(jobs->n - i));
+	free(sorted);
+}
+
+static void on_jobs(void *arg, int code, const void *reply,
+		    const struct err *err)
+{
+	static const char *const lists[] = { "jobs", NULL };
+	const struct jobs_reply *jobs = reply;
+	struct request *r = arg;
+
+	if (code) {
+		r->visit.err = *err;
+		request_fail(r, code);
+		return;
+	}
+	put_jobs(r, &jobs->jobs, JOBS_MOST);
+	veil_and_answer(r, lists);
+}
+
+void route_jobs(struct request *r)
+{
+	uint64_t id = 0;
+
+	if (request_number(r, "id", INT64_MAX, &id))
+		ask(r->web->api, (struct whom){ 0 }, client_jobs(id), on_jobs,
+		    r);
+}
+
+static void on_cluster_jobs(void *arg, int code, const void *reply,
+			    const struct err *err)
+{
+	static const char *const lists[] = { "mounts", "busiest", "jobs",
+					     NULL };
+	const schema_job_info_array none = { NULL, 0 };
+	const struct jobs_reply *jobs = reply;
+	struct request *r = arg;
+
+	if (code)
+		web_add_missing(json_object_get(r->doc, "missing"), "master",
+				err->msg);
+	put_jobs(r, code ? &none : &jobs->jobs, JOBS_OF_CLUSTER);
+	veil_and_answer(r, lists);
+}
+
+static void on_survey(struct request *r, json_t *result)
+{
+	json_t *warnings = json_object_get(result, "warnings");
+
+	if (!result) {
+		request_refuse(r, 503, "%s; `acached admin doctor` says more",
+			       visit_printf(&r->visit, "%s", r->visit.err.msg));
+		return;
+	}
+	json_object_update(r->doc, result);
+	json_object_set_new(r->doc, "missing",
+			    json_copy(json_object_get(result, "missing")));
+	/* Warnings may name any file. */
+	json_object_set_new(
+		r->doc, "warnings_left_out",
+		text_json_number(is_admin(r) ? 0 : json_array_size(warnings)));
+	if (!is_admin(r))
+		json_object_set_new(r->doc, "warnings", json_array());
+	ask(r->web->api, (struct whom){ 0 }, client_jobs(0), on_cluster_jobs,
+	    r);
+}
+
+void route_cluster(struct request *r)
+{
+	survey_get(r, on_survey);
+}

@@ -1,0 +1,260 @@
+/*
+ * The web face: JSON for scripts and pages for people (doc/web.md).
+ *
+ * A request finds its route, says who asks, and is checked for the route's
+ * right.  A POST is then read, and has to show that it was not sent by a page
+ * of another site, to which a browser would lend the user's credentials: a form
+ * by its token, JSON by its type, which such a page cannot give without a
+ * consent that is never given here.
+ *
+ * The loop's thread.
+ */
+
+#include <errno.h>
+#include <openssl/crypto.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "api/web/page.h"
+#include "api/web/request.h"
+#include "api/web/survey.h"
+
+#define BODY_LIMIT (64 << 10)
+
+const struct route web_routes[] = {
+	{ "cluster", USER_READ, route_cluster, "/", page_cluster, NULL },
+	{ "jobs", USER_READ, route_jobs, NULL, NULL, NULL },
+	{ "files", USER_READ, route_files, "/files", page_files, NULL },
+	{ "download", USER_READ, route_download, "/download", NULL, NULL },
+	{ "processes", USER_ADMIN, route_processes, "/processes",
+	  page_processes, NULL },
+	{ "load", USER_ADMIN, route_load, .done = "The load has begun." },
+	{ "free", USER_ADMIN, route_free,
+	  .done = "Freed. It may show as cached for a few seconds more." },
+	{ "pin", USER_ADMIN, route_pin,
+	  .done = "Pinned: what is cached of it stays." },
+	{ "unpin", USER_ADMIN, route_pin, .done = "Unpinned." },
+	{ "persist", USER_ADMIN, route_persist,
+	  .done = "Persisting has begun, and goes on by itself." },
+	{ "cancel", USER_ADMIN, route_cancel, .done = "The job is cancelled." },
+	{ "log-level", USER_ADMIN, route_log_level,
+	  .done = "The level is set, until the process ends." },
+	{ 0 },
+};
+
+/* What lies behind `prefix` in `s`; NULL: it begins otherwise. */
+static const char *behind(const char *s, const char *prefix)
+{
+	return strncmp(s, prefix, strlen(prefix)) == 0 ? s + strlen(prefix)
+						       : NULL;
+}
+
+static const struct route *find_route(const char *path)
+{
+	const char *json = behind(path, "/api/v1/"),
+		   *form = behind(path, "/do/");
+	const struct route *route;
+
+	for (route = web_routes; route->operation; route++)
+		if ((json && strcmp(json, route->operation) == 0) ||
+		    (form && route->done &&
+		     strcmp(form, route->operation) == 0) ||
+		    (route->page && strcmp(path, route->page) == 0))
+			return route;
+	return NULL;
+}
+
+/* ---- changes ---- */
+
+/* Whether a browser says that another site has made the request.  Behind a
+ * proxy Host need not be what the browser knows us by, so Origin counts only
+ * where nothing better is said. */
+static bool is_from_elsewhere(const struct visit *v)
+{
+	const char *site = visit_header(v, "Sec-Fetch-Site");
+	const char *origin = visit_header(v, "Origin");
+	const char *host = visit_header(v, "Host"), *its;
+
+	if (site)
+		return strcmp(site, "same-origin") != 0;
+	if (!origin)
+		return false;
+	its = strstr(origin, "://");
+	return !its || !host || strcasecmp(its + 3, host) != 0;
+}
+
+static bool is_json(const char *type)
+{
+	static const char json[] = "application/json";
+
+	return type && strncasecmp(type, json, sizeof(json) - 1) == 0 &&
+	       strchr("; ", type[sizeof(json) - 1]);
+}
+
+static json_t *parse_form(const char *body)
+{
+	char *copy = mem_str(body), *rest = copy, *name, *value;
+	json_t *members = json_object();
+
+	while ((value = strsep(&rest, "&"))) {
+		name = strsep(&value, "=");
+		if (value)
+			text_json_put(
+				members, name,
+				text_json(value,
+					  text_decode(value, strlen(value),
+						      true)));
+	}
+	free(copy);
+	return members;
+}
+
+static bool has_token(struct request *r)
+{
+	const char *given = request_word(r, "token"), *ours = request_token(r);
+
+	return given && strlen(given) == strlen(ours) &&
+	       CRYPTO_memcmp(given, ours, strlen(ours)) == 0;
+}
+
+/* A path that ended there would be that of another entry. */
+static bool has_nul(const json_t *body)
+{
+	const char *path = json_string_value(json_object_get(body, "path"));
+
+	return path && strstr(path, "\ufffd00");
+}
+
+static void on_body(struct visit *v, int code, const char *body, size_t len)
+{
+	struct request *r = request_of(v);
+
+	if (code) {
+		request_fail(r, code);
+		return;
+	}
+	r->body = r->for_people
+			  ? parse_form(body)
+			  : json_loadb(body, len, JSON_REJECT_DUPLICATES, NULL);
+	if (!json_is_object(r->body))
+		request_refuse(r, 400, "the body is no JSON object");
+	else if (has_nul(r->body))
+		request_refuse(r, 400, "no name has a NUL in it");
+	else if (r->for_people && !has_token(r))
+		request_refuse(r, 403,
+			       "this form is not from a page of yours: load "
+			       "the page again");
+	else
+		r->route->serve(r);
+}
+
+static void begin_change(struct request *r)
+{
+	struct visit *v = &r->visit;
+
+	if (is_from_elsewhere(v))
+		request_refuse(r, 403,
+			       "a page of another site changes nothing here");
+	else if (!r->for_people && !is_json(visit_header(v, "Content-Type")))
+		request_refuse(r, 415, "want Content-Type: application/json");
+	else
+		visit_read_body(v, BODY_LIMIT, on_body);
+}
+
+/* ---- all requests ---- */
+
+static void on_admitted(struct visit *v, int code)
+{
+	struct request *r = request_of(v);
+
+	if (code == -ENOKEY || code == -EKEYREJECTED) {
+		visit_field(v, "WWW-Authenticate", "Basic realm=\"acached\"");
+		request_refuse(
+			r, 401,
+			"%s; `acached admin user add NAME --rights read,admin` "
+			"makes a user and prints its secret",
+			code == -ENOKEY
+				? "give the name of a user and its secret"
+				: "the name or the secret is wrong");
+	} else if (code) {
+		request_refuse(r, 503,
+			       "users cannot be checked: no master answers");
+	} else if (!(v->user->rights & r->route->right)) {
+		request_refuse(r, 403, "the user %s lacks the right \"%s\"",
+			       v->user->name,
+			       r->route->right == USER_ADMIN ? "admin"
+							     : "read");
+	} else if (r->route->done) {
+		begin_change(r);
+	} else {
+		r->route->serve(r);
+	}
+}
+
+/* The page that asks for credentials needs these too, so anybody gets them. */
+static bool serve_asset(struct request *r)
+{
+	const struct asset *a;
+
+	for (a = page_assets; a->path; a++) {
+		if (strcmp(a->path, r->visit.head.path) != 0)
+			continue;
+		r->visit.operation = "asset";
+		request_guard(r, false);
+		visit_field(&r->visit, "Cache-Control", "max-age=600");
+		visit_answer(&r->visit, 200, a->type, mem_str(a->text),
+			     strlen(a->text));
+		return true;
+	}
+	return false;
+}
+
+static void close_request(struct visit *v)
+{
+	json_decref(request_of(v)->body);
+	json_decref(request_of(v)->doc);
+}
+
+static void web_serve(void *state, struct http_exchange *ex)
+{
+	static const struct visit_kind kind = { &face_web,
+						sizeof(struct request),
+						close_request };
+	struct web *web = state;
+	struct request *r = visit_begin(web->api, ex, &kind);
+	struct visit *v = &r->visit;
+	const bool is_post = strcmp(v->head.method, "POST") == 0;
+
+	r->web = web;
+	r->doc = json_object();
+	r->for_people = !behind(v->head.path, "/api/");
+	if (!is_post && serve_asset(r))
+		return;
+	r->route = find_route(v->head.path);
+	if (!r->route) {
+		request_refuse(r, 404, "there is nothing at %s", v->head.path);
+		return;
+	}
+	v->operation = r->route->operation;
+	if (is_post == (r->route->done != NULL)) {
+		users_admit(v, on_admitted);
+		return;
+	}
+	visit_field(v, "Allow", is_post ? "GET, HEAD" : "POST");
+	request_refuse(r, 405, "%s takes %s only", v->head.path,
+		       is_post ? "GET" : "POST");
+}
+
+static void *web_open(struct api *api, const char *address ATTR_UNUSED,
+		      struct err *err ATTR_UNUSED)
+{
+	struct web *web = mem_alloc(sizeof(*web));
+
+	web->api = api;
+	web->survey = survey_new(api);
+	return web;
+}
+
+const struct face face_web = { "web", "GET, HEAD, POST /", web_open,
+			       web_serve };

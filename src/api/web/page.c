@@ -1,0 +1,152 @@
+/* What all pages have, and the page of an error.  Any thread. */
+#include "api/web/page.h"
+
+#include <string.h>
+
+#include "show/json.h"
+
+#define REFRESH_S     5
+#define MISSING_SHOWN 5 /* with their errors; the others by name only */
+
+void page_add(struct page *p, const char *template)
+{
+	html(&p->html, p->doc, template);
+}
+
+void page_each(struct page *p, const char *array, const char *template)
+{
+	json_t *item;
+	size_t i;
+
+	json_array_foreach (html_get(p->doc, array), i, item)
+		html(&p->html, item, template);
+}
+
+static void add_tab(struct page *p, bool current, const char *url,
+		    const char *label)
+{
+	text_addf(&p->html, "<a href=\"%s\"%s>%s</a>\n", url,
+		  current ? " aria-current=\"page\"" : "", label);
+}
+
+static void add_header(struct page *p, enum page_tab tab)
+{
+	json_t *user = p->user ? text_json(p->user, strlen(p->user)) : NULL;
+
+	page_add(p, "<header><nav><b>acached</b>\n");
+	add_tab(p, tab == TAB_CLUSTER, "/", "Cluster");
+	add_tab(p, tab == TAB_FILES, "/files", "Files");
+	if (p->token)
+		add_tab(p, tab == TAB_PROCESSES, "/processes", "Processes");
+	if (user)
+		html(&p->html, user, "<span class=\"who\">{.:name}</span>");
+	page_add(p, "</nav></header>\n");
+	json_decref(user);
+}
+
+void page_begin(struct page *p, enum page_tab tab, const char *title)
+{
+	page_add(p, "<!DOCTYPE html>\n<html lang=\"en\"><head><meta "
+		    "charset=\"utf-8\">\n"
+		    "<meta name=\"viewport\" content=\"width=device-width, "
+		    "initial-scale=1\">\n"
+		    "<link rel=\"stylesheet\" href=\"/style.css\">\n"
+		    "<link rel=\"icon\" href=\"/icon.svg\">\n");
+	if (p->refreshes)
+		text_addf(&p->html,
+			  "<meta http-equiv=\"refresh\" content=\"%d%s\">\n",
+			  REFRESH_S, p->notice ? "; url=/" : "");
+	page_add(p, "<title>");
+	page_add(p, title);
+	page_add(p, " &middot; acached</title></head><body>\n");
+	add_header(p, tab);
+	page_add(p, "<main>\n");
+	if (p->notice)
+		text_addf(&p->html,
+			  "<p class=\"note good\" role=\"status\">%s</p>\n",
+			  p->notice);
+}
+
+void page_end(struct page *p, const char *json)
+{
+	page_add(p, "</main>");
+	if (json) {
+		page_add(p, "<footer><p>Times are UTC. <a href=\"");
+		page_add(p, json);
+		page_add(p, "\">This page as JSON</a></p></footer>");
+	}
+	page_add(p, "</body></html>\n");
+}
+
+/* Names go into the query of the action, since a browser would change line ends
+ * and what is no UTF-8 in the value of a field. */
+void page_form(struct page *p, const json_t *object, const char *action)
+{
+	page_add(p, "<form method=\"post\" action=\"");
+	html(&p->html, object, action);
+	text_addf(&p->html,
+		  "\"><input type=\"hidden\" name=\"token\" value=\"%s\">",
+		  p->token);
+}
+
+void page_button(struct page *p, const json_t *object, const char *action,
+		 const char *label)
+{
+	page_form(p, object, action);
+	text_addf(&p->html, "<input type=\"submit\" value=\"%s\"></form>\n",
+		  label);
+}
+
+void page_path(struct page *p, const json_t *object)
+{
+	html(&p->html, object,
+	     html_has(object, "path")
+		     ? "<a href=\"/files?path={path:url}\">{path:name}</a>"
+		     : "<i class=\"dim\">hidden from you</i>");
+}
+
+void page_missing(struct page *p)
+{
+	json_t *item;
+	size_t i;
+
+	if (!html_has(p->doc, "missing"))
+		return;
+	page_add(p, "<div class=\"note warn\"><b>This page lacks what these "
+		    "did not tell in time</b><ul>\n");
+	json_array_foreach (html_get(p->doc, "missing"), i, item)
+		html(&p->html, item,
+		     i < MISSING_SHOWN    ? "<li>{process:name}: {error:name}\n"
+		     : i == MISSING_SHOWN ? "<li>{process:name}"
+					  : ", {process:name}");
+	page_add(p, "</ul></div>\n");
+}
+
+void page_error(struct page *p)
+{
+	const json_int_t status = html_count(p->doc, "status");
+	const char *title = status == 401   ? "Sign in"
+			    : status == 403 ? "Not allowed"
+			    : status == 404 ? "Not found"
+			    : status == 503 ? "No answer"
+					    : "That cannot be done";
+
+	page_begin(p, TAB_NONE, title);
+	text_addf(&p->html, "<section class=\"alone\"><h1>%s</h1>\n", title);
+	if (status == 401)
+		page_add(p, "<p>These pages want the name of a user, and its "
+			    "secret as the password.</p>\n"
+			    "<p>To make a user, run this where the cluster's "
+			    "key is. It prints the secret.</p>\n"
+			    "<pre>acached admin user add NAME --rights "
+			    "read,admin</pre>\n"
+			    "<p class=\"dim\">The right <code>read</code> "
+			    "shows the cluster and the files; "
+			    "<code>admin</code> adds logs, configuration and "
+			    "changes.</p>\n"
+			    "<p><a href=\"\">Try again</a></p>\n");
+	else
+		page_add(p, "<p>{error:name}</p>\n");
+	page_add(p, "</section>\n");
+	page_end(p, NULL);
+}

@@ -1,0 +1,339 @@
+/* The page of the cluster: what is wrong first, then the main numbers, then the
+ * tables behind them.  Any thread. */
+
+#include "api/web/page.h"
+
+#define WORKERS_SHOWN  24
+#define WARNINGS_SHOWN 10
+
+static void add_head(struct page *p)
+{
+	json_t *warning;
+	size_t i;
+
+	page_add(p, "<div class=\"head\"><h1>Cluster</h1><p "
+		    "class=\"dim\">Version {version} &middot; up "
+		    "{uptime_ms:span} &middot; {time_ms:time} &middot; ");
+	page_add(p, p->refreshes ? "<a href=\"/?still\">Stop refreshing</a>"
+				 : "<a href=\"/\">Keep refreshing</a>");
+	page_add(p, "</p></div>\n");
+	page_missing(p);
+	if (html_has(p->doc, "warnings_left_out"))
+		page_add(p,
+			 "<p class=\"note warn\">Warnings that only an "
+			 "administrator may read: {warnings_left_out}</p>\n");
+	if (!html_has(p->doc, "warnings"))
+		return;
+	page_add(p, "<div class=\"note warn\"><b>Warnings</b><ul>\n");
+	json_array_foreach (html_get(p->doc, "warnings"), i, warning) {
+		if (i == WARNINGS_SHOWN && !p->all) {
+			page_add(p, "<li><a href=\"/?all\">Show all</a>\n");
+			break;
+		}
+		html(&p->html, warning, "<li>{.:name}\n");
+	}
+	page_add(p, "</ul></div>\n");
+}
+
+static void add_tiles(struct page *p)
+{
+	page_add(p, "<dl class=\"tiles\">\n"
+		    "<div><dt>Hit ratio<dd "
+		    "class=\"big\">{total.hit_ratio:percent}<dd>of "
+		    "{total.opens} opens");
+	if (json_is_real(html_get(p->doc, "recent.hit_ratio")))
+		page_add(p, "<dd>now {recent.hit_ratio:percent} of "
+			    "{recent.opens_per_s} a second");
+	page_add(p,
+		 "</div>\n<div><dt>Cached<dd "
+		 "class=\"big\">{cache.used:size}<dd>of {cache.capacity:size}"
+		 "<dd><meter value=\"{cache.used:plain}\" "
+		 "max=\"{cache.capacity:plain}\"></meter></div>\n"
+		 "<div><dt>Cost of storages<dd "
+		 "class=\"big\">{total.s3.cost:money}<dd>for "
+		 "{total.s3.requests} requests");
+	if (html_has(p->doc, "recent.cost_per_hour"))
+		page_add(p, "<dd>now {recent.cost_per_hour:money} an hour");
+	page_add(p, "</div>\n<div><dt>Not persisted<dd "
+		    "class=\"big\">{numbers.unpersisted_bytes:size}<dd>");
+	page_add(p, html_count(p->doc, "numbers.unpersisted_files") == 1
+			    ? "in 1 file"
+			    : "in {numbers.unpersisted_files} files");
+	if (html_has(p->doc, "numbers.persist_steps"))
+		page_add(p, "<dd>changes under way: {numbers.persist_steps}");
+	if (html_has(p->doc, "numbers.persist_steps_failing"))
+		page_add(p,
+			 ", <b class=\"bad\">{numbers.persist_steps_failing} "
+			 "failing</b>");
+	page_add(p, "</div></dl>\n");
+}
+
+static void add_job(struct page *p, const json_t *job)
+{
+	struct text *out = &p->html;
+	const bool runs = html_is(job, "state", "running");
+
+	html(out, job,
+	     "<tr><td class=\"dim\">{id:plain}<td>{kind}<td class=\"wide\">");
+	page_path(p, job);
+	if (html_has(job, "error"))
+		html(out, job, "<br><small class=\"bad\">{error:name}</small>");
+	html(out, job,
+	     runs                              ? "<td><span class=\"tag busy\">"
+	     : html_is(job, "state", "failed") ? "<td><span class=\"tag bad\">"
+					       : "<td><span class=\"tag\">");
+	html(out, job, "{state}</span><td class=\"bar\">");
+	if (runs && html_has(job, "bytes"))
+		html(out, job,
+		     "<progress value=\"{bytes_done:plain}\" "
+		     "max=\"{bytes:plain}\"></progress>");
+	html(out, job, "<td class=\"n\">{files_done} of {files}");
+	if (html_has(job, "failed"))
+		html(out, job,
+		     "<br><small class=\"bad\">{failed} failed</small>");
+	html(out, job,
+	     "<td class=\"n\">{bytes_done:size} of {bytes:size}<td class=\"dim "
+	     "more\">{started_ms:time}<td class=\"n\">");
+	if (runs && p->token)
+		page_button(p, job, "/do/cancel?id={id:plain}", "Cancel");
+	page_add(p, "\n");
+}
+
+static void add_jobs(struct page *p)
+{
+	json_t *job;
+	size_t i;
+
+	page_add(p, "<section id=\"jobs\"><h2>Jobs</h2>");
+	if (!html_has(p->doc, "jobs")) {
+		page_add(
+			p,
+			"<p class=\"dim\">None yet. A directory is loaded from "
+			"<a href=\"/files\">its page</a>.</p></section>\n");
+		return;
+	}
+	page_add(p,
+		 "<div class=\"scroll\"><table><tr><th>Id<th>Kind<th>Path<th "
+		 "colspan=\"2\">State<th class=\"n\">Files<th "
+		 "class=\"n\">Bytes<th class=\"more\">Began<th>\n");
+	json_array_foreach (html_get(p->doc, "jobs"), i, job)
+		add_job(p, job);
+	page_add(p, "</table></div>");
+	if (html_has(p->doc, "jobs_left_out"))
+		page_add(p, "<p class=\"dim\">And {jobs_left_out} more, <a "
+			    "href=\"/api/v1/jobs\">as JSON</a>.</p>");
+	page_add(p, "</section>\n");
+}
+
+static void add_busiest(struct page *p)
+{
+	const json_t *all = html_get(p->doc, "busiest");
+	json_t *file;
+	size_t i;
+
+	page_add(p, "<section><h2>Hottest files <small>by opens of the last "
+		    "minute</small></h2>");
+	if (!json_array_size(all)) {
+		page_add(
+			p,
+			"<p class=\"dim\">Nothing was opened.</p></section>\n");
+		return;
+	}
+	page_add(p, "<table><tr><th>Path<th><th class=\"n\">Opens\n");
+	json_array_foreach (all, i, file) {
+		page_add(p, "<tr><td class=\"wide\">");
+		page_path(p, file);
+		html(&p->html, file,
+		     "<td class=\"bar\"><meter value=\"{opens:plain}\"");
+		html(&p->html, json_array_get(all, 0),
+		     " max=\"{opens:plain}\"></meter>");
+		html(&p->html, file, "<td class=\"n\">{opens}\n");
+	}
+	page_add(p, "</table></section>\n");
+}
+
+static void add_requests(struct page *p)
+{
+	page_add(p, "<section><h2>Requests to storages <small>since each "
+		    "process began</small></h2>"
+		    "<div class=\"scroll\"><table><tr><th>Kind<th "
+		    "class=\"n\">Amount<th class=\"n\">Price<th "
+		    "class=\"n\">Cost\n");
+	page_each(p, "total.s3.kinds",
+		  "<tr><td>{kind}<td class=\"n\">{requests}<td class=\"n "
+		  "dim\">{price:money} / 1,000<td class=\"n\">{cost:money}\n");
+	page_add(p,
+		 "<tr><td>bytes read<td class=\"n\">{total.s3.bytes:size}<td "
+		 "class=\"n dim\">{prices.transfer:money} / GB<td "
+		 "class=\"n\">{total.s3.transfer_cost:money}\n"
+		 "<tr><td>bytes written<td "
+		 "class=\"n\">{total.s3.written_bytes:size}<td><td>\n"
+		 "</table></div><p class=\"dim\">{total.s3.failed} failed or "
+		 "found nothing, {total.s3.retries} were sent again.");
+	if (html_has(p->doc, "recent.requests_per_s"))
+		page_add(p, " Now {recent.requests_per_s} a second, for "
+			    "{recent.bytes_per_s:size}/s.");
+	page_add(p, "</p></section>\n");
+}
+
+static bool is_well(const json_t *worker)
+{
+	return html_has(worker, "live") && !html_has(worker, "silent") &&
+	       !html_has(worker, "decommissioned");
+}
+
+static void add_worker(struct page *p, const json_t *w)
+{
+	struct text *out = &p->html;
+	json_t *tier;
+	size_t i;
+
+	html(out, w,
+	     p->token && html_has(w, "live") ? "<tr><td><a "
+					       "href=\"/"
+					       "processes?process=worker:{id:"
+					       "plain}\">worker:{id:plain}</a>"
+					     : "<tr><td>worker:{id:plain}");
+	html(out, w, "<td>{host:name}<td><span class=\"tag ");
+	html(out, w,
+	     !html_has(w, "live")            ? "bad\">lost"
+	     : html_has(w, "silent")         ? "warn\">silent"
+	     : html_has(w, "decommissioned") ? "warn\">decommissioned"
+					     : "good\">live");
+	html(out, w, "</span><td class=\"dim more\">");
+	json_array_foreach (html_get(w, "tiers"), i, tier)
+		html(out, tier, i ? ", {tier}" : "{tier}");
+	html(out, w,
+	     "<td class=\"bar wide\"><meter value=\"{used:plain}\" "
+	     "max=\"{capacity:plain}\"></meter>"
+	     "<td class=\"n\">{used:size} of {capacity:size}<td class=\"n dim "
+	     "more\">{heard_ms:span} ago\n");
+}
+
+/* Those that are not well come first, and all of them. */
+static void add_workers(struct page *p)
+{
+	const json_t *all = html_get(p->doc, "workers");
+	size_t i, well = 0;
+	json_t *w;
+
+	page_add(p, "<section><h2>Workers <small>{numbers.workers_live} "
+		    "live</small></h2>");
+	if (!json_array_size(all)) {
+		page_add(p,
+			 "<p class=\"dim\">None has joined.</p></section>\n");
+		return;
+	}
+	page_add(p, "<div "
+		    "class=\"scroll\"><table><tr><th>Worker<th>Host<th>State<"
+		    "th class=\"more\">Tiers<th class=\"bar\"><th "
+		    "class=\"n\">Used<th class=\"n more\">Heard\n");
+	json_array_foreach (all, i, w)
+		if (!is_well(w))
+			add_worker(p, w);
+	json_array_foreach (all, i, w)
+		if (is_well(w) && (++well <= WORKERS_SHOWN || p->all))
+			add_worker(p, w);
+	page_add(p, "</table></div>");
+	if (well > WORKERS_SHOWN && !p->all)
+		page_add(p, "<p><a href=\"/?all\">Show all workers</a></p>");
+	page_add(p, "</section>\n");
+}
+
+static void add_tiers(struct page *p)
+{
+	page_add(p, "<section><h2>Tiers</h2><div "
+		    "class=\"scroll\"><table><tr><th>Tier<th class=\"bar\"><th "
+		    "class=\"n\">Used<th class=\"n\">Files\n");
+	page_each(p, "cache.tiers",
+		  "<tr><td>{tier}<td class=\"bar wide\"><meter "
+		  "value=\"{used:plain}\" max=\"{capacity:plain}\"></meter>"
+		  "<td class=\"n\">{used:size} of {capacity:size}<td "
+		  "class=\"n\">{files}\n");
+	page_add(p, "</table></div><p class=\"dim\">{cache.pinned:size} "
+		    "pinned, {cache.evictions} files evicted.</p></section>\n");
+}
+
+static void add_masters(struct page *p)
+{
+	json_t *m;
+	size_t i;
+
+	page_add(p, "<section><h2>Masters</h2><div "
+		    "class=\"scroll\"><table><tr><th>Address<th>Role<th "
+		    "class=\"n\">Entries behind\n");
+	json_array_foreach (html_get(p->doc, "masters"), i, m) {
+		html(&p->html, m,
+		     html_has(m, "address")
+			     ? "<tr><td>{address:name}"
+			     : "<tr><td class=\"dim\">this host only");
+		html(&p->html, m,
+		     html_has(m, "silent")
+			     ? "<td><span class=\"tag warn\">{role}, silent"
+		     : html_is(m, "role", "leader")
+			     ? "<td><span class=\"tag good\">{role}"
+			     : "<td><span class=\"tag\">{role}");
+		html(&p->html, m, "</span><td class=\"n\">{behind}\n");
+	}
+	page_add(p,
+		 "</table></div><p class=\"dim\">They know {numbers.files} "
+		 "files in {numbers.directories} directories.</p></section>\n");
+}
+
+static void add_mount(struct page *p, const json_t *mount)
+{
+	const char *key;
+	json_t *value, *name;
+
+	page_add(p, "<tr><td>");
+	page_path(p, mount);
+	html(&p->html, mount, "<td class=\"text\">{uri:name}<td>");
+	page_add(p, html_has(mount, "writable") ? "writable" : "read-only");
+	page_add(p, "<td class=\"text dim more\">");
+	json_object_foreach(json_object_get(mount, "options"), key, value)
+	{
+		name = json_string(key);
+		html(&p->html, name, "<code>{.}=");
+		html(&p->html, value, "{.:name}</code> ");
+		json_decref(name);
+	}
+	page_add(p, "\n");
+}
+
+static void add_mounts(struct page *p)
+{
+	json_t *mount;
+	size_t i;
+
+	page_add(p, "<section><h2>Mounts</h2>");
+	if (!html_has(p->doc, "mounts")) {
+		page_add(p, "<p class=\"dim\">None: <code>acached fs mount "
+			    "PATH URI</code> adds a storage.</p></section>\n");
+		return;
+	}
+	page_add(p, "<div "
+		    "class=\"scroll\"><table><tr><th>Path<th>Storage<th>Access<"
+		    "th class=\"more\">Options\n");
+	json_array_foreach (html_get(p->doc, "mounts"), i, mount)
+		add_mount(p, mount);
+	page_add(p, "</table></div></section>\n");
+}
+
+void page_cluster(struct page *p)
+{
+	page_begin(p, TAB_CLUSTER, "Cluster");
+	add_head(p);
+	add_tiles(p);
+	add_jobs(p);
+	page_add(p, "<div class=\"pair\">");
+	add_busiest(p);
+	add_requests(p);
+	page_add(p, "</div>\n");
+	add_workers(p);
+	page_add(p, "<div class=\"pair\">");
+	add_tiers(p);
+	add_masters(p);
+	page_add(p, "</div>\n");
+	add_mounts(p);
+	page_end(p, "/api/v1/cluster");
+}

@@ -1,0 +1,285 @@
+/*
+ * The document "processes", and the change of a log level.
+ *
+ * The processes are the masters and live workers of the survey, and those of
+ * this state directory that only a socket in it reaches: mountpoints, and we
+ * ourselves.  A request chooses among these by name, so nothing is ever sent to
+ * an address that a request gives.  Without a master those of this host are
+ * still shown, since their logs are then wanted most.
+ *
+ * The loop's thread, but for read_node().
+ */
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "api/web/ask.h"
+#include "api/web/survey.h"
+#include "codec/text.h"
+#include "launch/node.h"
+
+#define LINES_USUAL 200
+#define LINES_MOST  10000
+
+/* The search for the process that a request names. */
+struct choice {
+	struct request *request;
+	const char *name;
+	void (*chosen)(struct choice *c);
+	struct task task;
+	struct node node;
+	json_t *names;
+	bool found;
+	struct whom whom;
+	unsigned awaited;
+	bool missing;
+};
+
+/* ---- which there are ---- */
+
+static void offer(struct choice *c, const char *name, struct whom whom)
+{
+	json_array_append_new(c->names, text_json(name, strlen(name)));
+	if (c->found || (c->name && strcmp(name, c->name) != 0))
+		return;
+	c->name = name;
+	c->found = true;
+	c->whom = whom;
+}
+
+static void offer_cluster(struct choice *c, const json_t *survey)
+{
+	const json_t *masters = json_object_get(survey, "masters");
+	struct visit *v = &c->request->visit;
+	struct whom whom;
+	json_t *one;
+	size_t i;
+
+	offer(c, "master", (struct whom){ 0 });
+	json_array_foreach (masters, i, one) {
+		if (json_array_size(masters) == 1)
+			break;
+		whom = (struct whom){ .address = visit_printf(
+					      v, "%s",
+					      json_string_value(json_object_get(
+						      one, "address"))) };
+		offer(c, visit_printf(v, "master:%s", whom.address), whom);
+	}
+	json_array_foreach (json_object_get(survey, "workers"), i, one) {
+		whom = (struct whom){ .worker = (uint32_t)json_integer_value(
+					      json_object_get(one, "id")) };
+		if (json_is_true(json_object_get(one, "live")))
+			offer(c, visit_printf(v, "worker:%u", whom.worker),
+			      whom);
+	}
+}
+
+static void offer_folder(struct choice *c, const char *name, const char *folder)
+{
+	offer(c, name,
+	      (struct whom){ .address = visit_printf(&c->request->visit,
+						     "unix:%s/sock", folder) });
+}
+
+static void on_survey(struct request *r, json_t *result)
+{
+	struct choice *c = r->choice;
+	const struct node_role *role;
+
+	c->names = json_array();
+	if (result)
+		offer_cluster(c, result);
+	offer_folder(c, "api", r->web->api->env->dir);
+	for (role = c->node.roles; role < c->node.roles + c->node.n; role++) {
+		if (role->runs && role->mountpoint)
+			offer_folder(c,
+				     visit_printf(&r->visit, "fuse:%s",
+						  role->mountpoint),
+				     role->folder);
+		else if (role->runs && !result &&
+			 strcmp(role->name, "worker") == 0)
+			offer_folder(c, "worker", role->folder);
+		else if (role->runs && !result &&
+			 strcmp(role->name, "master") == 0)
+			offer_folder(c, "master", role->folder);
+	}
+	node_close(&c->node);
+	if (!r->route->done)
+		json_object_set(r->doc, "processes", c->names);
+	json_decref(c->names);
+	if (!c->found) {
+		request_refuse(r, result ? 404 : 503, "%s: %s", c->name,
+			       result ? "there is no such process"
+				      : "no master says where that is");
+		return;
+	}
+	r->visit.err = (struct err){ 0 };
+	json_object_set_new(r->doc, "process",
+			    text_json(c->name, strlen(c->name)));
+	c->chosen(c);
+}
+
+/* On a thread of the pool.  What cannot be read is not offered. */
+static ssize_t read_node(struct task *t)
+{
+	struct choice *c = container_of(t, struct choice, task);
+	struct err err = { 0 };
+
+	return node_read(&c->node, c->request->web->api->env->state_dir, &err);
+}
+
+static void on_node(struct task *t)
+{
+	survey_get(container_of(t, struct choice, task)->request, on_survey);
+}
+
+static void choose(struct request *r, void (*chosen)(struct choice *c))
+{
+	struct choice *c = visit_own(&r->visit, mem_alloc(sizeof(*c)));
+	struct api *api = r->web->api;
+
+	r->choice = c;
+	c->request = r;
+	c->name = request_word(r, "process");
+	c->chosen = chosen;
+	workpool_submit(api->pool, api->loop, &c->task, read_node, on_node);
+}
+
+/* ---- what one says ---- */
+
+static json_t *levels_json(const struct log_level_reply *r)
+{
+	json_t *o = json_object();
+	const struct named_text *t;
+	char *name;
+
+	for (t = r->levels.at; t < r->levels.at + r->levels.n; t++) {
+		name = mem_strn(t->name.ptr, t->name.len);
+		text_json_put(o, name[0] ? name : "all", TEXT_JSON(t->text));
+		free(name);
+	}
+	return o;
+}
+
+/* A process of another version may have keys of which we know nothing. */
+static json_t *settings_json(const struct settings_reply *r)
+{
+	json_t *all = json_object(), *o;
+	const struct config_doc *d;
+	const struct key_setting *s;
+	char *name;
+
+	for (s = r->settings.at; s < r->settings.at + r->settings.n; s++) {
+		name = mem_strn(s->name.ptr, s->name.len);
+		o = json_pack("{s:o, s:o}", "value", TEXT_JSON(s->value),
+			      "from", TEXT_JSON(s->from));
+		for (d = config_docs; d < config_docs + CONFIG_N_KEYS; d++)
+			if (strcmp(d->name, name) == 0)
+				json_object_update_new(
+					o,
+					json_pack("{s:s, s:s, s:s}", "default",
+						  d->dflt, "accepts",
+						  d->accepts, "help", d->help));
+		text_json_put(all, name, o);
+		free(name);
+	}
+	return all;
+}
+
+/* Takes `value`; without one the process is missing. */
+static void put_part(struct choice *c, const char *key, json_t *value,
+		     const struct err *err)
+{
+	json_t *doc = c->request->doc;
+
+	if (value)
+		json_object_set_new(doc, key, value);
+	else if (!c->missing)
+		web_add_missing(json_object_get(doc, "missing"), c->name,
+				err->msg);
+	c->missing |= !value;
+	if (--c->awaited == 0)
+		request_answer(c->request);
+}
+
+static void on_levels(void *arg, int code, const void *reply,
+		      const struct err *err)
+{
+	put_part(arg, "levels", code ? NULL : levels_json(reply), err);
+}
+
+static void on_lines(void *arg, int code, const void *reply,
+		     const struct err *err)
+{
+	const struct log_lines_reply *r = reply;
+
+	put_part(arg, "log", code ? NULL : text_json_strings(&r->lines), err);
+}
+
+static void on_settings(void *arg, int code, const void *reply,
+			const struct err *err)
+{
+	put_part(arg, "configuration", code ? NULL : settings_json(reply), err);
+}
+
+static void ask_process(struct choice *c)
+{
+	struct request *r = c->request;
+	uint64_t lines = LINES_USUAL;
+
+	if (!request_number(r, "lines", LINES_MOST, &lines))
+		return;
+	json_object_update_new(r->doc,
+			       json_pack("{s:[], s:{}, s:[], s:{}}", "missing",
+					 "levels", "log", "configuration"));
+	c->awaited = 3;
+	ask(r->web->api, c->whom, client_log_level(NULL, NULL), on_levels, c);
+	ask(r->web->api, c->whom, client_log_lines((uint32_t)lines), on_lines,
+	    c);
+	ask(r->web->api, c->whom, client_settings(), on_settings, c);
+}
+
+void route_processes(struct request *r)
+{
+	choose(r, ask_process);
+}
+
+/* ---- its level ---- */
+
+static void on_level_set(void *arg, int code, const void *reply,
+			 const struct err *err)
+{
+	const struct choice *c = arg;
+	struct request *r = c->request;
+
+	if (code) {
+		err_set(&r->visit.err, code, "%s: %s", c->name, err->msg);
+		request_fail(r, code);
+		return;
+	}
+	json_object_set_new(r->doc, "levels", levels_json(reply));
+	request_answer(r);
+}
+
+static void set_level(struct choice *c)
+{
+	struct request *r = c->request;
+	struct text back = { 0 };
+
+	text_add(&back, "/processes?process=");
+	text_encode(&back, c->name, strlen(c->name), true);
+	r->back = visit_own(&r->visit, back.at);
+	ask(r->web->api, c->whom,
+	    client_log_level(request_word(r, "module"),
+			     request_word(r, "level")),
+	    on_level_set, c);
+}
+
+void route_log_level(struct request *r)
+{
+	if (request_word(r, "process") && request_word(r, "level"))
+		choose(r, set_level);
+	else
+		request_refuse(r, 400, "want a process and a level");
+}

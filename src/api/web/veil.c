@@ -1,0 +1,118 @@
+/*
+ * One path after the other is searched, and then each directory above it, with
+ * the permission to read wanted of the directory that it lies in.  Most answers
+ * come from what api/files keeps, but a search may wait for a storage: so the
+ * request is answered when the time is up, and the search ends by itself later.
+ *
+ * The loop's thread.
+ */
+#include "api/web/veil.h"
+
+#include <string.h>
+
+#include "api/files/files.h"
+#include "base/utf8.h"
+
+#define VEIL_MS 2000
+
+struct veil {
+	struct request *request;
+	json_t *items; /* those that the user is not known to see yet */
+	size_t at;
+	char *path; /* what is left to search of that one; NULL: not begun */
+	bool answered;
+	struct timer limit;
+	struct task next;
+};
+
+static void hide(json_t *item)
+{
+	json_object_set_new(item, "path", json_null());
+	json_object_del(item, "uri");
+	json_object_del(item, "options");
+	json_object_del(item, "error");
+}
+
+static void veil_answer(struct veil *veil)
+{
+	struct visit *v = &veil->request->visit;
+
+	loop_timer_stop(&veil->limit);
+	for (; veil->at < json_array_size(veil->items); veil->at++)
+		hide(json_array_get(veil->items, veil->at));
+	json_decref(veil->items);
+	veil->answered = true;
+	v->err = (struct err){ 0 };
+	v->denial = (struct denial){ 0 };
+	request_answer(veil->request);
+}
+
+static void on_limit(struct timer *t)
+{
+	veil_answer(container_of(t, struct veil, limit));
+}
+
+static void on_next(struct task *t);
+
+static void on_found(struct visit *v, int code,
+		     const struct found *found ATTR_UNUSED)
+{
+	struct veil *veil = request_of(v)->veil;
+	char *slash = strrchr(veil->path, '/');
+
+	if (code && !veil->answered)
+		hide(json_array_get(veil->items, veil->at));
+	if (!code && slash && slash != veil->path) {
+		*slash = '\0';
+	} else {
+		veil->path = NULL;
+		veil->at++;
+	}
+	loop_post(v->api->loop, &veil->next, on_next);
+}
+
+static void on_next(struct task *t)
+{
+	struct veil *veil = container_of(t, struct veil, next);
+	struct visit *v = &veil->request->visit;
+	struct search search = { .parent_access = R_OK, .link = true };
+	const json_t *item;
+
+	if (!veil->answered && veil->at == json_array_size(veil->items))
+		veil_answer(veil);
+	if (veil->answered) {
+		visit_release(v);
+		return;
+	}
+	item = json_array_get(veil->items, veil->at);
+	if (!veil->path)
+		veil->path = visit_own(
+			v, utf8_from_json(json_string_value(json_object_get(
+						  item, "path")),
+					  NULL));
+	search.path = visit_own(v, mem_str(veil->path));
+	files_find(v, &search, on_found);
+}
+
+void veil_and_answer(struct request *r, const char *const *lists)
+{
+	struct visit *v = &r->visit;
+	struct veil *veil;
+	json_t *own;
+
+	if (v->user->uid == 0) {
+		request_answer(r);
+		return;
+	}
+	veil = r->veil = visit_own(v, mem_alloc(sizeof(*veil)));
+	veil->request = r;
+	veil->items = json_array();
+	for (; *lists; lists++) {
+		own = json_deep_copy(json_object_get(r->doc, *lists));
+		json_array_extend(veil->items, own);
+		json_object_set_new(r->doc, *lists, own);
+	}
+	visit_hold(v);
+	loop_timer_start(v->api->loop, &veil->limit, VEIL_MS, on_limit);
+	on_next(&veil->next);
+}
