@@ -30,7 +30,14 @@ check_PROGRAMS += %D%/replay_connection
 %C%_replay_s3_xml_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"s3_xml"'
 %C%_replay_s3_xml_LDADD = $(UFS_LIBS)
 
+check_PROGRAMS += %D%/replay_s3_chunks
+%C%_replay_s3_chunks_SOURCES = %D%/fuzz_s3_chunks.c %D%/seeds_s3_chunks.c \
+	$(FUZZ_REPLAY)
+%C%_replay_s3_chunks_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"s3_chunks"'
+%C%_replay_s3_chunks_LDADD = libapi.a $(CODEC_LIBS)
+
 if FUZZERS
+noinst_PROGRAMS += %D%/fuzz_s3_chunks
 noinst_PROGRAMS += %D%/fuzz_frame %D%/fuzz_messages %D%/fuzz_journal
 noinst_PROGRAMS += %D%/fuzz_connection
 noinst_PROGRAMS += %D%/fuzz_s3_xml
@@ -44,6 +51,8 @@ FUZZER_LINK = $(AM_LDFLAGS) -fsanitize=fuzzer
 %C%_fuzz_journal_LDFLAGS = $(FUZZER_LINK)
 %C%_fuzz_connection_LDADD = libtest.a $(RPC_LIBS)
 %C%_fuzz_connection_LDFLAGS = $(FUZZER_LINK)
+%C%_fuzz_s3_chunks_LDADD = libapi.a $(CODEC_LIBS)
+%C%_fuzz_s3_chunks_LDFLAGS = $(FUZZER_LINK)
 %C%_fuzz_s3_xml_LDADD = $(UFS_LIBS)
 %C%_fuzz_s3_xml_LDFLAGS = $(FUZZER_LINK)
 endif

@@ -402,7 +402,6 @@ static const struct setting {
 	{ "replication", .error = S3_ReplicationConfigurationNotFoundError },
 	{ "requestPayment", "RequestPaymentConfiguration",
 	  "<Payer>BucketOwner</Payer>", 0 },
-	{ "tagging", .error = S3_NoSuchTagSet },
 	{ "versioning", "VersioningConfiguration", "", 0 },
 	{ "website", .error = S3_NoSuchWebsiteConfiguration },
 };

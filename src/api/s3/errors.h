@@ -28,8 +28,10 @@
 	E(InvalidPartOrder, 400)                               \
 	E(InvalidRange, 416)                                   \
 	E(InvalidRequest, 400)                                 \
+	E(InvalidStorageClass, 400)                            \
 	E(InvalidTag, 400)                                     \
 	E(KeyTooLongError, 400)                                \
+	E(MalformedTrailerError, 400)                          \
 	E(MalformedXML, 400)                                   \
 	E(MaxMessageLengthExceeded, 400)                       \
 	E(MetadataTooLarge, 400)                               \

@@ -15,6 +15,7 @@
 #include <strings.h>
 #include <sys/random.h>
 
+#include "api/s3/expiry.h"
 #include "api/s3/routes.h"
 #include "api/visit/users.h"
 #include "base/crc32c.h"
@@ -207,6 +208,7 @@ static void *face_open(struct api *api, const char *address ATTR_UNUSED,
 	}
 	face.api = api;
 	face.domain = api->env->config->api_s3_domain;
+	s3_expiry_start(api);
 	return &face;
 }
 

@@ -24,3 +24,26 @@ void s3_get_object_attributes(struct s3_visit *s);
 
 /* list.c */
 void s3_list_objects(struct s3_visit *s);
+
+/* put.c */
+void s3_put_object(struct s3_visit *s);
+void s3_copy_object(struct s3_visit *s);
+
+/* delete.c */
+void s3_delete_object(struct s3_visit *s);
+void s3_delete_objects(struct s3_visit *s);
+
+/* multipart.c, complete.c and list_uploads.c */
+void s3_create_multipart(struct s3_visit *s);
+void s3_upload_part(struct s3_visit *s);
+void s3_abort_multipart(struct s3_visit *s);
+void s3_complete_multipart(struct s3_visit *s);
+void s3_list_parts(struct s3_visit *s);
+void s3_list_uploads(struct s3_visit *s);
+
+/* tags.c and acl.c, of objects and of buckets */
+void s3_get_tagging(struct s3_visit *s);
+void s3_put_tagging(struct s3_visit *s);
+void s3_delete_tagging(struct s3_visit *s);
+void s3_get_acl(struct s3_visit *s);
+void s3_put_acl(struct s3_visit *s);

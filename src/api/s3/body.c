@@ -1,0 +1,219 @@
+/*
+ * The bodies of requests, on their way through payload.c.
+ *
+ * A document is read whole and verified before it is parsed.  The bytes of an
+ * object pass into an upload of api/files, which is committed only if they are
+ * what the request says; else it ends with the visit, and leaves nothing.
+ */
+#include "api/s3/write.h"
+
+#include <errno.h>
+
+static const char *request_field(void *visit, const char *name)
+{
+	return s3_header(visit, name);
+}
+
+/* The fields of a copy say nothing of the bytes. */
+static const char *no_field(void *visit ATTR_UNUSED,
+			    const char *name ATTR_UNUSED)
+{
+	return NULL;
+}
+
+static bool request_has_signed(void *visit, bool trailers,
+			       const unsigned char *sha256,
+			       const char *signature)
+{
+	return trailers ? s3_trailer_is_signed(visit, sha256, signature)
+			: s3_chunk_is_signed(visit, sha256, signature);
+}
+
+static struct s3_payload_terms request_terms(struct s3_visit *s, uint64_t limit)
+{
+	return (struct s3_payload_terms){
+		.sha256 = s->payload,
+		.limit = limit,
+		.field = request_field,
+		.is_signed = request_has_signed,
+		.owner = s,
+	};
+}
+
+static int body_refuse(struct s3_write *w, const struct err *err)
+{
+	return s3_refuse(w->visit, w->payload.error, "%s", err->msg);
+}
+
+static int body_open(struct s3_write *w, const struct s3_payload_terms *terms)
+{
+	struct err err;
+
+	return s3_payload_open(&w->payload, terms, &err) ? body_refuse(w, &err)
+							 : 0;
+}
+
+static ssize_t body_filter(struct visit *v, const char *data, size_t len,
+			   schema_bytes *bytes)
+{
+	struct s3_write *w = s3_write_of(v);
+	bool is_content;
+	struct err err;
+	const ssize_t n =
+		s3_payload_read(&w->payload, data, len, &is_content, &err);
+
+	if (n < 0)
+		return body_refuse(w, &err);
+	*bytes = (schema_bytes){ data, is_content ? (size_t)n : 0 };
+	return n;
+}
+
+static int body_end(struct s3_write *w)
+{
+	struct err err;
+
+	return s3_payload_end(&w->payload, &err) ? body_refuse(w, &err) : 0;
+}
+
+/* ---- documents ---- */
+
+static int document_parse(struct s3_write *w, const char *body, size_t len)
+{
+	struct text content = { 0 };
+	schema_bytes bytes = { 0 };
+	struct err err;
+	ssize_t n = 0;
+	size_t at;
+	int rv;
+
+	for (at = 0; at < len; at += (size_t)n) {
+		n = body_filter(&w->visit->v, body + at, len - at, &bytes);
+		if (n < 0)
+			break;
+		if (bytes.len)
+			text_addn(&content, bytes.ptr, bytes.len);
+	}
+	rv = n < 0 ? (int)n : body_end(w);
+	if (!rv && content.len &&
+	    xml_read(content.at, content.len, w->on_element, w, &err))
+		rv = s3_refuse(w->visit, S3_MalformedXML, "%s", err.msg);
+	text_close(&content);
+	return rv;
+}
+
+static void on_document(struct visit *v, int code, const char *body, size_t len)
+{
+	struct s3_write *w = s3_write_of(v);
+
+	if (code == -EFBIG)
+		code = s3_refuse(w->visit, S3_MaxMessageLengthExceeded,
+				 "the body is too long for this operation");
+	w->done(v, code ? code : document_parse(w, body, len));
+}
+
+void s3_read_xml(struct s3_write *w, size_t limit, bool without_checksum,
+		 xml_element_fn on_element, visit_fn done)
+{
+	enum { FRAMING = 1024 }; /* of an empty body in chunks, and more */
+	struct s3_payload_terms terms = request_terms(w->visit, limit);
+	int rv;
+
+	terms.without_checksum = without_checksum;
+	w->on_element = on_element;
+	w->done = done;
+	rv = body_open(w, &terms);
+	if (rv)
+		done(&w->visit->v, rv);
+	else
+		visit_read_body(&w->visit->v, limit + FRAMING, on_document);
+}
+
+/* ---- objects and parts ---- */
+
+struct xattr s3_annotate_upload(struct visit *v, const struct attr *version)
+{
+	return s3_meta_pack(s3_of(v), &s3_write_of(v)->meta, version);
+}
+
+static void store_end(struct visit *v, int code)
+{
+	struct s3_write *w = s3_write_of(v);
+
+	if (code == -EEXIST && w->how == UPLOAD_NEW)
+		code = s3_refuse(w->visit, S3_PreconditionFailed,
+				 "If-None-Match: the key is there already");
+	w->done(v, code);
+}
+
+static void on_filled(struct visit *v, int code)
+{
+	struct s3_write *w = s3_write_of(v);
+	const struct s3_payload *p = &w->payload;
+	char text[S3_DIGEST_TEXT];
+
+	if (!code)
+		code = body_end(w);
+	if (code) {
+		store_end(v, code);
+		return;
+	}
+	s3_meta_set(w->visit, &w->meta, S3_META_ETAG,
+		    s3_digest_to_hex(&p->md5, text));
+	if (p->algorithm)
+		s3_meta_set(w->visit, &w->meta,
+			    s3_algorithm_field(p->algorithm),
+			    s3_digest_to_base64(&p->checksum, text));
+	if (p->algorithm && !w->store.is_part)
+		s3_meta_set(w->visit, &w->meta, S3_META_CHECKSUM_TYPE,
+			    "FULL_OBJECT");
+	upload_commit(w->upload, s3_annotate_upload, store_end);
+}
+
+static void on_opened(struct visit *v, int code)
+{
+	struct s3_write *w = s3_write_of(v);
+	const struct s3_store *s = &w->store;
+
+	if (code) {
+		store_end(v, code);
+	} else if (s->from) {
+		s3_write_keep_waiting(w);
+		upload_file(w->upload, s->from, s->offset, s->len, body_filter,
+			    on_filled);
+	} else {
+		upload_body(w->upload, body_filter, on_filled);
+	}
+}
+
+void s3_store(struct s3_write *w, const struct s3_store *store, visit_fn done)
+{
+	struct s3_visit *s = w->visit;
+	struct s3_payload_terms terms = request_terms(s, S3_PUT_MAX);
+	const struct upload_options options = {
+		.path = store->path,
+		.how = w->how,
+		.mode = store->is_part ? 0600 : S3_FILE_MODE,
+		.type = store->is_part ? WRITE_MUST_CACHE : WRITE_INHERITED,
+		.own = store->is_part,
+	};
+	int rv;
+
+	w->store = *store;
+	w->done = done;
+	terms.wants_md5 = true;
+	terms.algorithm = store->algorithm;
+	if (store->from) {
+		terms.sha256 = S3_UNSIGNED_PAYLOAD;
+		terms.field = no_field;
+	}
+	if (!store->from && !s3_header(s, "Content-Length") &&
+	    !s3_header(s, "Transfer-Encoding"))
+		rv = s3_refuse(s, S3_MissingContentLength,
+			       "the request has no Content-Length");
+	else
+		rv = body_open(w, &terms);
+	if (rv)
+		done(&s->v, rv);
+	else
+		upload_open(&s->v, &w->upload, &options, on_opened);
+}

@@ -1,0 +1,493 @@
+/*
+ * CompleteMultipartUpload.
+ *
+ * When all goes well: the parts that the document names are compared with those
+ * that there are, and copied into a new file, whose commit makes the object.
+ * Then the upload is removed.  If anything fails before, the upload stays as it
+ * was.
+ *
+ * The object remembers the id.  So a request that is sent again, after the
+ * first or beside it, and finds the upload or its parts gone, is answered as
+ * the first was.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "api/s3/conditions.h"
+#include "api/s3/multipart.h"
+#include "api/s3/routes.h"
+#include "api/visit/users.h"
+
+#define PART "CompleteMultipartUpload/Part"
+
+enum { DOCUMENT_MAX = 4 << 20, PART_MIN = 5 << 20 };
+
+struct named_part {
+	uint64_t number;
+	struct s3_digest md5; /* without a length: its ETag is none of ours */
+	/* The checksum that the document gives, if it has an algorithm. */
+	enum s3_algorithm algorithm;
+	struct s3_digest checksum;
+	size_t found; /* its place in the scan */
+};
+
+struct completing {
+	struct s3_multipart m;
+	struct named_part *parts, part; /* `part` is being read */
+	size_t n_parts, copied;
+	bool malformed;
+	char etag[S3_DIGEST_TEXT + 8];
+
+	/* Of the object: the request's checksum, or NULL, and ours. */
+	const char *said_checksum;
+	bool composite;
+	struct s3_digester checksum;
+
+	struct upload *upload;
+	/* What is answered unless this upload has made the object already. */
+	enum s3_error failure;
+	struct err why;
+};
+
+static struct completing *completing_of(struct visit *v)
+{
+	return s3_of(v)->state;
+}
+
+/* ---- the end ---- */
+
+/* An upload that could not be removed will expire. */
+static void complete_answer(struct visit *v, int code ATTR_UNUSED)
+{
+	struct s3_visit *s = s3_of(v);
+	struct s3_write *w = s3_write_of(v);
+	const char *host = s3_header(s, "Host");
+	struct text t = { 0 };
+
+	v->err.code = 0;
+	s3_xml_begin(&t, "CompleteMultipartUploadResult");
+	s3_xml_add(&t, "Location",
+		   visit_printf(v, "http://%s%s", host ? host : "",
+				v->head.raw_path));
+	s3_xml_add(&t, "Bucket", s->at.bucket);
+	s3_xml_add(&t, "Key", s->at.key);
+	s3_xml_add(&t, "ETag",
+		   visit_printf(v, "\"%s\"", completing_of(v)->etag));
+	s3_checksum_to_xml(&t, &w->meta);
+	s3_write_answer(w, &t, "CompleteMultipartUploadResult");
+}
+
+static void on_object_meta(struct visit *v, int code)
+{
+	struct completing *c = completing_of(v);
+	struct s3_write *w = s3_write_of(v);
+	const char *id = s3_meta_get(&w->meta, S3_META_UPLOAD);
+	const char *etag = s3_meta_get(&w->meta, S3_META_ETAG);
+
+	if (!code && id && etag && strcmp(etag, c->etag) == 0 &&
+	    strcmp(id, visit_argument(v, "uploadId")) == 0)
+		complete_answer(v, 0);
+	else
+		s3_write_fail(
+			w, s3_refuse(w->visit, c->failure, "%s", c->why.msg));
+}
+
+static void on_object(struct visit *v, int code, const struct found *f)
+{
+	struct s3_write *w = s3_write_of(v);
+
+	w->meta = (struct s3_meta){ 0 };
+	if (code)
+		on_object_meta(v, code);
+	else
+		s3_meta_load(w->visit, &f->attr, &w->meta, on_object_meta);
+}
+
+static void complete_fail(struct visit *v, int code)
+{
+	struct s3_visit *s = s3_of(v);
+	struct completing *c = completing_of(v);
+
+	if (code == -EEXIST)
+		code = s3_refuse(s, S3_PreconditionFailed,
+				 "If-None-Match: the key is there already");
+	else if (code == -ESTALE || code == -ENOENT)
+		code = s3_refuse(s, S3_InvalidPart,
+				 "a part was replaced or removed meanwhile");
+	c->failure = s3_error_for(s, code);
+	c->why = v->err;
+	if (c->failure == S3_NoSuchUpload || c->failure == S3_InvalidPart ||
+	    c->failure == S3_PreconditionFailed)
+		s3_find(s, &s->at, 0, on_object);
+	else
+		s3_write_fail(s3_write_of(v), code);
+}
+
+/* ---- copying, from the end ---- */
+
+static void on_committed(struct visit *v, int code)
+{
+	if (code)
+		complete_fail(v, code);
+	else
+		s3_multipart_remove(&completing_of(v)->m, complete_answer);
+}
+
+/* A composite one may be given without its count of parts. */
+static int complete_take_checksum(struct completing *c)
+{
+	struct s3_write *w = &c->m.copy.w;
+	const enum s3_algorithm a = c->checksum.algorithm;
+	const struct s3_digest digest = s3_digester_take(&c->checksum);
+	char base64[S3_DIGEST_TEXT];
+	const char *value = s3_digest_to_base64(&digest, base64);
+
+	if (c->composite)
+		value = visit_printf(&w->visit->v, "%s-%zu", base64,
+				     c->n_parts);
+	if (c->said_checksum && strcmp(c->said_checksum, value) != 0 &&
+	    strcmp(c->said_checksum, base64) != 0)
+		return s3_refuse(w->visit, S3_BadDigest,
+				 "the object has the %s %s, not the one that "
+				 "was given",
+				 s3_algorithm_name(a), value);
+	s3_meta_set(w->visit, &w->meta, s3_algorithm_field(a), value);
+	s3_meta_set(w->visit, &w->meta, S3_META_CHECKSUM_TYPE,
+		    c->composite ? "COMPOSITE" : "FULL_OBJECT");
+	return 0;
+}
+
+static ssize_t complete_filter(struct visit *v, const char *data, size_t len,
+			       schema_bytes *bytes)
+{
+	struct completing *c = completing_of(v);
+
+	if (!c->composite)
+		s3_digester_add(&c->checksum, data, len);
+	*bytes = (schema_bytes){ data, len };
+	return (ssize_t)len;
+}
+
+static void complete_copy_next(struct visit *v, int code);
+
+static void on_step(struct visit *v, int code)
+{
+	if (code)
+		complete_fail(v, code);
+	else
+		s3_write_later(s3_write_of(v), complete_copy_next);
+}
+
+static void complete_copy_next(struct visit *v, int code)
+{
+	struct completing *c = completing_of(v);
+	const struct attr *part;
+
+	if (c->copied < c->n_parts) {
+		part = &c->m.scan.found[c->parts[c->copied++].found].attr;
+		upload_file(c->upload, part, 0, part->length, complete_filter,
+			    on_step);
+		return;
+	}
+	if (c->checksum.algorithm)
+		code = complete_take_checksum(c);
+	if (code)
+		complete_fail(v, code);
+	else
+		upload_commit(c->upload, s3_annotate_upload, on_committed);
+}
+
+/* ---- comparing ---- */
+
+static bool part_has_checksum(const struct s3_meta *meta, enum s3_algorithm a,
+			      struct s3_digest *checksum)
+{
+	const char *value = s3_meta_get(meta, s3_algorithm_field(a));
+
+	return value && s3_digest_from_base64(checksum, a, value);
+}
+
+/* Through a mountpoint the user could put another's file there. */
+static bool part_is_as_named(const struct completing *c,
+			     const struct named_part *p)
+{
+	const struct user *user = c->m.copy.w.visit->v.user;
+	const struct s3_scanned *file = &c->m.scan.found[p->found];
+	const struct s3_meta *meta = &c->m.metas[p->found];
+	struct s3_digest digest;
+	const char *etag;
+
+	if (p->found == c->m.scan.n_found ||
+	    s3_part_number(file) != p->number ||
+	    (user->uid != 0 && file->attr.uid != user->uid))
+		return false;
+	etag = s3_meta_get(meta, S3_META_ETAG);
+	if (!etag || !s3_digest_from_hex(&digest, S3_MD5, etag) ||
+	    !s3_digests_are_equal(&digest, &p->md5))
+		return false;
+	return !p->algorithm ||
+	       (part_has_checksum(meta, p->algorithm, &digest) &&
+		s3_digests_are_equal(&digest, &p->checksum));
+}
+
+static int complete_find_parts(struct completing *c)
+{
+	const struct s3_scan *scan = &c->m.scan;
+	struct s3_digest checksum = { 0 };
+	struct named_part *p;
+	size_t at = 0;
+
+	for (p = c->parts; p < c->parts + c->n_parts; p++) {
+		while (at < scan->n_found &&
+		       s3_part_number(&scan->found[at]) < p->number)
+			at++;
+		p->found = at;
+		if (!part_is_as_named(c, p) ||
+		    (c->composite &&
+		     !part_has_checksum(&c->m.metas[at], c->m.algorithm,
+					&checksum)))
+			return s3_refuse(c->m.copy.w.visit, S3_InvalidPart,
+					 "there is no part %" PRIu64
+					 " with that ETag and checksum",
+					 p->number);
+		if (c->composite)
+			s3_digester_add(&c->checksum, checksum.bytes,
+					checksum.len);
+	}
+	return 0;
+}
+
+static uint64_t part_length(const struct completing *c, size_t i)
+{
+	return c->m.scan.found[c->parts[i].found].attr.length;
+}
+
+static int complete_check_lengths(struct completing *c)
+{
+	struct s3_visit *s = c->m.copy.w.visit;
+	const char *said = s3_header(s, "x-amz-mp-object-size");
+	uint64_t total = 0, n;
+	size_t i;
+
+	for (i = 0; i < c->n_parts; i++) {
+		if (part_length(c, i) < PART_MIN && i + 1 < c->n_parts)
+			return s3_refuse(s, S3_EntityTooSmall,
+					 "part %" PRIu64 " has under 5 MiB, "
+					 "as only the last may",
+					 c->parts[i].number);
+		total += part_length(c, i);
+	}
+	if (total > FILE_BYTES_MAX)
+		return s3_refuse(s, S3_EntityTooLarge,
+				 "an object has 4 TiB at most");
+	if (said && (!s3_number(said, &n) || n != total))
+		return s3_refuse(s, S3_InvalidRequest,
+				 "the parts have %" PRIu64
+				 " bytes, not those of x-amz-mp-object-size",
+				 total);
+	return 0;
+}
+
+/* Lengths that are too many for an extended attribute are not kept; the object
+ * is then not read by the numbers of its parts. */
+static void complete_describe(struct completing *c)
+{
+	struct s3_write *w = &c->m.copy.w;
+	const struct s3_field *f;
+	struct text lengths = { 0 };
+	size_t i, run;
+
+	for (f = c->m.record.first; f; f = f->next)
+		if (strncmp(f->name, S3_RECORD_PREFIX,
+			    strlen(S3_RECORD_PREFIX)) != 0)
+			s3_meta_set(w->visit, &w->meta, f->name, f->value);
+	for (i = 0; i < c->n_parts; i += run) {
+		run = 1;
+		while (i + run < c->n_parts &&
+		       part_length(c, i + run) == part_length(c, i))
+			run++;
+		text_addf(&lengths, "%s%" PRIu64, i ? "," : "",
+			  part_length(c, i));
+		if (run > 1)
+			text_addf(&lengths, "x%zu", run);
+	}
+	if (lengths.len <= XATTR_BYTES_MAX / 4)
+		s3_meta_set(w->visit, &w->meta, S3_META_PARTS, lengths.at);
+	text_close(&lengths);
+	s3_meta_set(w->visit, &w->meta, S3_META_ETAG, c->etag);
+	s3_meta_set(w->visit, &w->meta, S3_META_UPLOAD, c->m.id);
+}
+
+static void on_parts_loaded(struct visit *v, int code)
+{
+	struct completing *c = completing_of(v);
+
+	if (!code)
+		code = complete_find_parts(c);
+	if (!code)
+		code = complete_check_lengths(c);
+	if (code) {
+		complete_fail(v, code);
+		return;
+	}
+	complete_describe(c);
+	upload_open(v, &c->upload,
+		    &(struct upload_options){ .path = s3_of(v)->at.path,
+					      .how = s3_write_of(v)->how,
+					      .mode = S3_FILE_MODE },
+		    on_step);
+}
+
+static void on_parts_scanned(struct visit *v, int code)
+{
+	struct s3_multipart *m = &completing_of(v)->m;
+
+	if (code)
+		complete_fail(v, code);
+	else
+		s3_multipart_load(m, 0, m->scan.n_found, on_parts_loaded);
+}
+
+/* An upload that has named no checksum gets the one that the request gives. */
+static int complete_choose_checksum(struct completing *c)
+{
+	struct s3_visit *s = c->m.copy.w.visit;
+	const char *type = s3_meta_get(&c->m.record, S3_RECORD_TYPE);
+	const char *said_type = s3_header(s, S3_META_CHECKSUM_TYPE);
+	enum s3_algorithm a, chosen = c->m.algorithm;
+
+	for (a = S3_CRC32; a < S3_ALGORITHMS; a++) {
+		if (!s3_header(s, s3_algorithm_field(a)))
+			continue;
+		if (chosen && chosen != a)
+			return s3_refuse(s, S3_InvalidRequest,
+					 "the checksum of the upload is %s",
+					 s3_algorithm_name(chosen));
+		chosen = a;
+		c->said_checksum = s3_header(s, s3_algorithm_field(a));
+	}
+	if (type && said_type && strcmp(type, said_type) != 0)
+		return s3_refuse(s, S3_InvalidRequest,
+				 "the checksum of the upload is %s", type);
+	c->composite = type && strcmp(type, "COMPOSITE") == 0;
+	s3_digester_open(&c->checksum, chosen);
+	return 0;
+}
+
+static void on_upload(struct visit *v, int code)
+{
+	struct completing *c = completing_of(v);
+
+	if (!code)
+		code = complete_choose_checksum(c);
+	if (code) {
+		complete_fail(v, code);
+		return;
+	}
+	s3_write_keep_waiting(s3_write_of(v));
+	s3_multipart_scan(&c->m, on_parts_scanned);
+}
+
+/* ---- the document ---- */
+
+static void part_read_element(struct named_part *p, const char *name,
+			      const char *text)
+{
+	char hex[S3_DIGEST_TEXT];
+
+	if (strcmp(name, "PartNumber") == 0) {
+		if (!s3_number(text, &p->number))
+			p->number = 0;
+	} else if (strcmp(name, "ETag") == 0) {
+		text += text[0] == '"';
+		snprintf(hex, sizeof(hex), "%.*s", (int)strcspn(text, "\""),
+			 text);
+		s3_digest_from_hex(&p->md5, S3_MD5, hex);
+	} else if (s3_checksum_named(name) && text[0]) {
+		p->algorithm = s3_checksum_named(name);
+		s3_digest_from_base64(&p->checksum, p->algorithm, text);
+	}
+}
+
+static void on_part_element(void *owner, const struct xml_element *e)
+{
+	struct completing *c = owner;
+
+	if (strncmp(e->path, PART "/", sizeof(PART)) == 0)
+		part_read_element(&c->part, e->path + sizeof(PART), e->text);
+	if (strcmp(e->path, PART) != 0)
+		return;
+	if (c->n_parts == S3_PARTS_MAX || c->part.number == 0) {
+		c->malformed = true;
+		return;
+	}
+	if ((c->n_parts & (c->n_parts - 1)) == 0)
+		c->parts = mem_resize(c->parts, 2 * c->n_parts + 1,
+				      sizeof(*c->parts));
+	c->parts[c->n_parts++] = c->part;
+	c->part = (struct named_part){ 0 };
+}
+
+/* S3's ETag is the MD5 of those of the parts, and their count. */
+static int complete_check_document(struct completing *c)
+{
+	struct s3_visit *s = c->m.copy.w.visit;
+	char hex[S3_DIGEST_TEXT];
+	struct s3_digester md5;
+	struct s3_digest etag;
+	size_t i;
+
+	if (c->malformed || c->n_parts == 0)
+		return s3_refuse(s, S3_MalformedXML,
+				 "the document has to name 1 to %d parts, each "
+				 "with its number",
+				 S3_PARTS_MAX);
+	for (i = 1; i < c->n_parts; i++)
+		if (c->parts[i].number <= c->parts[i - 1].number)
+			return s3_refuse(s, S3_InvalidPartOrder,
+					 "the numbers of parts have to ascend");
+	s3_digester_open(&md5, S3_MD5);
+	for (i = 0; i < c->n_parts; i++)
+		s3_digester_add(&md5, c->parts[i].md5.bytes,
+				c->parts[i].md5.len);
+	etag = s3_digester_take(&md5);
+	s3_digester_close(&md5);
+	snprintf(c->etag, sizeof(c->etag), "%s-%u",
+		 s3_digest_to_hex(&etag, hex), (unsigned short)c->n_parts);
+	return 0;
+}
+
+static void on_document(struct visit *v, int code)
+{
+	struct completing *c = completing_of(v);
+
+	if (!code)
+		code = complete_check_document(c);
+	if (code)
+		s3_write_fail(s3_write_of(v), code);
+	else
+		s3_multipart_find(&c->m, on_upload);
+}
+
+static void completing_drop(void *completing)
+{
+	struct completing *c = completing;
+
+	s3_digester_close(&c->checksum);
+	free(c->parts);
+}
+
+void s3_complete_multipart(struct s3_visit *s)
+{
+	struct completing *c = s3_multipart_begin(s, sizeof(*c));
+
+	visit_defer(&s->v, completing_drop, c);
+	if (s3_write_check(&c->m.copy.w))
+		s3_fail_code(s, -EBADMSG);
+	else
+		s3_read_xml(&c->m.copy.w, DOCUMENT_MAX, true, on_part_element,
+			    on_document);
+}

@@ -1,0 +1,97 @@
+/*
+ * Each process with the face looks at all uploads, four times within the expiry
+ * and every ten minutes at least.  The time of an upload's directory is that of
+ * its last part.  What cannot be removed is found again the next time.
+ */
+#include "api/s3/expiry.h"
+
+#include <sys/stat.h>
+#include <time.h>
+
+#include "api/s3/scan.h"
+#include "base/time_ns.h"
+
+#define LOG_MODULE "api"
+#include "runtime/log.h"
+
+enum { PAUSE_MIN_MS = 250, PAUSE_MAX_MS = 600000 };
+
+static struct expiry {
+	uint64_t after_ms;
+	struct timer pause;
+	struct s3_scan scan;
+	size_t next; /* of scan.found */
+	struct cluster_call removal;
+} expiry;
+
+static void on_pause_over(struct timer *t)
+{
+	s3_scan_uploads(&container_of(t, struct expiry, pause)->scan);
+}
+
+static void expiry_pause(struct expiry *e)
+{
+	uint64_t ms = e->after_ms / 4;
+
+	if (ms < PAUSE_MIN_MS)
+		ms = PAUSE_MIN_MS;
+	if (ms > PAUSE_MAX_MS)
+		ms = PAUSE_MAX_MS;
+	s3_scan_close(&e->scan);
+	e->next = 0;
+	loop_timer_start(e->scan.api->loop, &e->pause, ms, on_pause_over);
+}
+
+static bool has_expired(const struct expiry *e, const struct attr *upload)
+{
+	const int64_t idle_ms = (int64_t)time(NULL) * 1000 -
+				time_ns_in(upload->mtime_ns, TIME_NS_MS);
+
+	return S_ISDIR(upload->mode) && idle_ms > 0 &&
+	       (uint64_t)idle_ms >= e->after_ms;
+}
+
+static void on_removed(struct cluster_call *call, int code, const void *reply);
+
+static void expiry_go_on(void *owner, int code ATTR_UNUSED)
+{
+	struct expiry *e = owner;
+
+	while (e->next < e->scan.n_found &&
+	       !has_expired(e, &e->scan.found[e->next].attr))
+		e->next++;
+	if (e->next == e->scan.n_found) {
+		expiry_pause(e);
+		return;
+	}
+	e->removal = (struct cluster_call){ 0 };
+	client_run(e->scan.api->client, &e->removal,
+		   client_remove(
+			   (struct client_at){ 1, e->scan.found[e->next].path },
+			   REMOVE_ALL),
+		   on_removed);
+}
+
+static void on_removed(struct cluster_call *call, int code,
+		       const void *reply ATTR_UNUSED)
+{
+	struct expiry *e = container_of(call, struct expiry, removal);
+
+	if (!code)
+		log_info("abandoned upload aborted", "path=\"%s\"",
+			 e->scan.found[e->next].path);
+	e->next++;
+	expiry_go_on(e, 0);
+}
+
+void s3_expiry_start(struct api *api)
+{
+	struct expiry *e = &expiry;
+
+	e->after_ms = api->env->config->api_upload_expiry;
+	e->scan = (struct s3_scan){ .api = api,
+				    .owner = e,
+				    .done = expiry_go_on };
+	if (e->after_ms)
+		expiry_pause(e);
+}

@@ -1,0 +1,9 @@
+/*
+ * Aborts the multipart uploads that have got no part for api.upload-expiry.
+ */
+#pragma once
+
+#include "api/visit/api.h"
+
+/* Once; it goes on for as long as the process. */
+void s3_expiry_start(struct api *api);

@@ -1,0 +1,504 @@
+/*
+ * Multipart uploads: making, finding and removing them, and their parts.
+ *
+ * An id is hexadecimal digits: when the upload began, how many bytes of the
+ * key's path lead to the directory that it lies in, and a random number.
+ *
+ * A user who may write the key need not be allowed to write at the top of its
+ * mount, so that directory is made and removed by the process's own right.  It
+ * is the user's alone, and parts are written into it as any file is.
+ */
+#include "api/s3/multipart.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+
+#include "api/s3/conditions.h"
+#include "api/s3/routes.h"
+#include "api/s3/tags.h"
+#include "api/visit/users.h"
+#include "base/time_ns.h"
+#include "runtime/secret.h"
+
+enum {
+	TIME_DIGITS = 12,
+	HOME_DIGITS = 4,
+	ID_DIGITS = TIME_DIGITS + HOME_DIGITS + 32,
+	PART_DIGITS = 5,
+};
+
+static struct s3_multipart *multipart_of(struct visit *v)
+{
+	return s3_of(v)->state;
+}
+
+static void on_scanned(void *owner, int code)
+{
+	struct s3_multipart *m = owner;
+	struct visit *v = &m->copy.w.visit->v;
+
+	if (code)
+		v->err = m->scan.call.err;
+	m->metas =
+		visit_own(v, mem_array(m->scan.n_found + 1, sizeof(*m->metas)));
+	m->done(v, code);
+}
+
+static void scan_drop(void *scan)
+{
+	s3_scan_close(scan);
+}
+
+void *s3_multipart_begin(struct s3_visit *s, size_t size)
+{
+	struct s3_multipart *m = s3_write_begin(s, size);
+
+	m->scan = (struct s3_scan){ .api = s->v.api,
+				    .owner = m,
+				    .done = on_scanned };
+	visit_defer(&s->v, scan_drop, &m->scan);
+	return m;
+}
+
+/* ---- ids ---- */
+
+static uint64_t id_number(const char *id, size_t at, size_t digits)
+{
+	char text[TIME_DIGITS + 1] = "";
+
+	if (strlen(id) == ID_DIGITS)
+		memcpy(text, id + at, digits);
+	return strtoull(text, NULL, 16);
+}
+
+uint64_t s3_multipart_began(const char *id)
+{
+	return id_number(id, 0, TIME_DIGITS) * TIME_NS_MS;
+}
+
+/* `home`: the length of the path of the mount; 0 for the root. */
+static const char *id_new(struct visit *v, size_t home)
+{
+	struct timespec now;
+	uint64_t random[2];
+
+	clock_gettime(CLOCK_REALTIME, &now);
+	secret_random(random, sizeof(random));
+	return visit_printf(
+		v, "%0*" PRIx64 "%0*zx%016" PRIx64 "%016" PRIx64, TIME_DIGITS,
+		(uint64_t)(now.tv_sec * 1000 + now.tv_nsec / TIME_NS_MS),
+		HOME_DIGITS, home, random[0], random[1]);
+}
+
+/* Sets m->id and m->directory.  False: it is no id for the request's key. */
+static bool multipart_place(struct s3_multipart *m, const char *id)
+{
+	struct s3_visit *s = m->copy.w.visit;
+	const size_t home = id_number(id, TIME_DIGITS, HOME_DIGITS);
+
+	m->id = id;
+	if (strspn(id, "0123456789abcdef") != ID_DIGITS || id[ID_DIGITS] ||
+	    home >= strlen(s->at.path) || s->at.path[home] != '/')
+		return false;
+	m->directory = visit_printf(&s->v, "%.*s/" S3_UPLOAD_PREFIX "%s",
+				    (int)home, s->at.path, id);
+	return true;
+}
+
+/* ---- finding ---- */
+
+static int multipart_refuse(struct s3_visit *s)
+{
+	return s3_refuse(s, S3_NoSuchUpload,
+			 "the user has no such upload of this key: it may have "
+			 "been completed or aborted, or have expired");
+}
+
+const char *s3_multipart_path(struct visit *v, const struct s3_meta *record)
+{
+	const char *encoded = s3_meta_get(record, S3_RECORD_PATH);
+	char *path = visit_own(v, mem_str(encoded ? encoded : ""));
+
+	path[text_decode(path, strlen(path), false)] = '\0';
+	return path;
+}
+
+bool s3_multipart_is_for(const struct visit *v, const struct s3_meta *record)
+{
+	const char *user = s3_meta_get(record, S3_RECORD_USER);
+
+	return v->user->uid == 0 || (user && strcmp(user, v->user->name) == 0);
+}
+
+static void on_record(struct visit *v, int code)
+{
+	struct s3_multipart *m = multipart_of(v);
+	const char *algorithm = s3_meta_get(&m->record, S3_RECORD_ALGORITHM);
+
+	if (code == -ENOENT || code == -ESTALE || code == -ENOTDIR ||
+	    (!code && (strcmp(s3_multipart_path(v, &m->record),
+			      s3_of(v)->at.path) != 0 ||
+		       !s3_multipart_is_for(v, &m->record))))
+		code = multipart_refuse(s3_of(v));
+	if (algorithm)
+		m->algorithm = s3_checksum_named(algorithm);
+	m->done(v, code);
+}
+
+static void on_directory(struct visit *v, int code, const struct found *f)
+{
+	struct s3_multipart *m = multipart_of(v);
+
+	if (code) {
+		on_record(v, code);
+		return;
+	}
+	m->uid = f->attr.uid;
+	s3_meta_load(s3_of(v), &f->attr, &m->record, on_record);
+}
+
+void s3_multipart_find(struct s3_multipart *m, visit_fn done)
+{
+	struct s3_visit *s = m->copy.w.visit;
+
+	m->done = done;
+	if (s->at.directory ||
+	    !multipart_place(m, visit_argument(&s->v, "uploadId")))
+		done(&s->v, multipart_refuse(s));
+	else
+		files_find(&s->v,
+			   &(struct search){ .path = m->directory,
+					     .link = true,
+					     .own = true },
+			   on_directory);
+}
+
+void s3_multipart_scan(struct s3_multipart *m, visit_fn done)
+{
+	m->done = done;
+	if (m->directory)
+		s3_scan_parts(&m->scan, m->directory);
+	else
+		s3_scan_uploads(&m->scan);
+}
+
+static void load_next(struct visit *v, int code);
+
+/* What has gone meanwhile has no metadata. */
+static void on_loaded(struct visit *v, int code)
+{
+	struct s3_multipart *m = multipart_of(v);
+
+	m->loaded++;
+	if (code && code != -ESTALE && code != -ENOENT)
+		m->done(v, code);
+	else
+		s3_write_later(&m->copy.w, load_next);
+}
+
+static void load_next(struct visit *v, int code)
+{
+	struct s3_multipart *m = multipart_of(v);
+
+	if (m->loaded == m->load_end)
+		m->done(v, code);
+	else
+		s3_meta_load(s3_of(v), &m->scan.found[m->loaded].attr,
+			     &m->metas[m->loaded], on_loaded);
+}
+
+void s3_multipart_load(struct s3_multipart *m, size_t first, size_t end,
+		       visit_fn done)
+{
+	m->loaded = first;
+	m->load_end = end;
+	m->done = done;
+	load_next(&m->copy.w.visit->v, 0);
+}
+
+unsigned s3_part_number(const struct s3_scanned *part)
+{
+	uint64_t number;
+
+	return S_ISREG(part->attr.mode) && strlen(part->name) == PART_DIGITS &&
+			       s3_number(part->name, &number)
+		       ? (unsigned)number
+		       : 0;
+}
+
+/* ---- CreateMultipartUpload ---- */
+
+static void on_recorded(struct visit *v, int code)
+{
+	struct s3_visit *s = s3_of(v);
+	struct s3_multipart *m = multipart_of(v);
+	struct text t = { 0 };
+
+	if (code) {
+		s3_fail_code(s, code);
+		return;
+	}
+	if (m->algorithm) {
+		visit_field(v, "x-amz-checksum-algorithm", "%s",
+			    s3_algorithm_name(m->algorithm));
+		visit_field(v, S3_META_CHECKSUM_TYPE, "%s",
+			    s3_meta_get(&m->copy.w.meta, S3_RECORD_TYPE));
+	}
+	s3_xml_begin(&t, "InitiateMultipartUploadResult");
+	s3_xml_add(&t, "Bucket", s->at.bucket);
+	s3_xml_add(&t, "Key", s->at.key);
+	s3_xml_add(&t, "UploadId", m->id);
+	s3_answer_xml(s, &t, "InitiateMultipartUploadResult");
+}
+
+static void on_directory_made(struct visit *v, int code, const void *reply)
+{
+	const struct create_reply *r = reply;
+
+	if (code)
+		on_recorded(v, code);
+	else
+		s3_write_annotate(s3_write_of(v), &r->attr, on_recorded);
+}
+
+static void on_mounts(struct visit *v, int code, const void *reply)
+{
+	const struct mounts_reply *r = reply;
+	struct s3_multipart *m = multipart_of(v);
+	const char *path = s3_of(v)->at.path;
+	size_t i, len, home = 0;
+
+	if (code) {
+		on_recorded(v, code);
+		return;
+	}
+	for (i = 0; i < r->mounts.n; i++) {
+		len = r->mounts.at[i].path.len;
+		if (len > home &&
+		    strncmp(path, r->mounts.at[i].path.ptr, len) == 0 &&
+		    path[len] == '/')
+			home = len;
+	}
+	multipart_place(m, id_new(v, home));
+	v->changes = true;
+	visit_run(v,
+		  client_create(&(struct client_create){
+			  .at = { 1, m->directory },
+			  .mode = S_IFDIR | 0700,
+			  .uid = v->user->uid,
+			  .gid = v->user->gid,
+		  }),
+		  on_directory_made);
+}
+
+/* What would fail in the end fails before any part is sent. */
+static void on_target(struct visit *v, int code, const struct found *f)
+{
+	struct s3_visit *s = s3_of(v);
+
+	if (code == -ENOENT)
+		code = 0;
+	else if (!code && S_ISDIR(f->attr.mode))
+		code = err_set(&v->err, -EISDIR, "%s is a directory", f->path);
+	if (!code && !(f->parent.flags & ATTR_WRITABLE))
+		code = err_set(&v->err, -EROFS,
+			       "%s: its storage is mounted read-only",
+			       s->at.path);
+	if (code)
+		on_recorded(v, code);
+	else
+		visit_run(v, client_mounts(), on_mounts);
+}
+
+/* CRC64NVME is always of the whole object, and the hashes never are. */
+static int create_read_checksum(struct s3_multipart *m)
+{
+	struct s3_write *w = &m->copy.w;
+	struct s3_visit *s = w->visit;
+	const char *type = s3_header(s, S3_META_CHECKSUM_TYPE);
+	enum s3_algorithm a;
+
+	if (s3_write_algorithm(w, &a))
+		return -EBADMSG;
+	if (!a && !type)
+		return 0;
+	if (!type)
+		type = a == S3_CRC64NVME ? "FULL_OBJECT" : "COMPOSITE";
+	if (!a || !(strcmp(type, "COMPOSITE") == 0
+			    ? a != S3_CRC64NVME
+			    : strcmp(type, "FULL_OBJECT") == 0 && a < S3_SHA1))
+		return s3_refuse(s, S3_InvalidRequest,
+				 "x-amz-checksum-algorithm names no checksum "
+				 "that can be %s",
+				 type);
+	m->algorithm = a;
+	s3_meta_set(s, &w->meta, S3_RECORD_ALGORITHM, s3_algorithm_name(a));
+	s3_meta_set(s, &w->meta, S3_RECORD_TYPE, type);
+	return 0;
+}
+
+void s3_create_multipart(struct s3_visit *s)
+{
+	struct s3_multipart *m = s3_multipart_begin(s, sizeof(*m));
+	struct s3_write *w = &m->copy.w;
+	struct text path = { 0 };
+
+	if (s->at.directory) {
+		s3_fail(s, S3_InvalidRequest,
+			"a key that ends in a slash is a directory, and can "
+			"have no parts");
+		return;
+	}
+	if (s3_write_check(w) || s3_meta_of_request(s, &w->meta) ||
+	    s3_tags_of_request(s, &w->meta) || create_read_checksum(m)) {
+		s3_fail_code(s, -EBADMSG);
+		return;
+	}
+	text_encode(&path, s->at.path, strlen(s->at.path), true);
+	s3_meta_set(s, &w->meta, S3_RECORD_PATH, path.at);
+	text_close(&path);
+	s3_meta_set(s, &w->meta, S3_RECORD_USER, s->v.user->name);
+	files_find(&s->v,
+		   &(struct search){ .path = s->at.path,
+				     .parent_access = W_OK,
+				     .link = true },
+		   on_target);
+}
+
+/* ---- UploadPart and UploadPartCopy ---- */
+
+struct part_upload {
+	struct s3_multipart m;
+	uint64_t number;
+};
+
+static void part_end(struct visit *v, int code)
+{
+	struct s3_copy *c = &multipart_of(v)->copy;
+
+	if (code) {
+		s3_write_fail(&c->w, code);
+	} else if (c->source) {
+		s3_copy_answer(c, s3_stored(&c->w), "CopyPartResult");
+	} else {
+		visit_field(v, "ETag", "%s",
+			    s3_etag(&c->w.meta, s3_stored(&c->w)).text);
+		s3_checksum_to_field(s3_of(v), &c->w.meta);
+		s3_answer(s3_of(v), 200);
+	}
+}
+
+static void on_part_stored(struct visit *v, int code)
+{
+	if (code == -ENOENT ||
+	    (code == -ESTALE && !multipart_of(v)->copy.source))
+		code = multipart_refuse(s3_of(v));
+	part_end(v, code);
+}
+
+/* Unlike the range of a GET it has both ends, and is not cut to the object. */
+static int part_read_range(struct s3_visit *s, struct s3_store *store)
+{
+	const char *range = s3_header(s, "x-amz-copy-source-range");
+	const uint64_t length =
+		S_ISDIR(store->from->mode) ? 0 : store->from->length;
+	uint64_t last;
+
+	store->len = length;
+	if (range &&
+	    (s3_range_read(range, length, &store->offset, &store->len) !=
+		     S3_RANGE_PART ||
+	     strstr(range, "=-") || !strchr(range, '-') ||
+	     !s3_number(strchr(range, '-') + 1, &last) || last >= length))
+		return s3_refuse(s, S3_InvalidArgument,
+				 "x-amz-copy-source-range is bytes=FIRST-LAST, "
+				 "within the %" PRIu64 " bytes of the source",
+				 length);
+	if (store->len > S3_PUT_MAX)
+		return s3_refuse(s, S3_InvalidRequest,
+				 "a part has 5 GiB at most");
+	return 0;
+}
+
+static void part_store(struct visit *v, int code)
+{
+	struct part_upload *p = s3_of(v)->state;
+	struct s3_copy *c = &p->m.copy;
+	struct s3_store store = { .is_part = true,
+				  .algorithm = p->m.algorithm };
+
+	if (!code && c->source) {
+		store.from = &c->source->attr;
+		code = part_read_range(s3_of(v), &store);
+	}
+	if (code) {
+		part_end(v, code);
+		return;
+	}
+	store.path = visit_printf(v, "%s/%0*" PRIu64, p->m.directory,
+				  PART_DIGITS, p->number);
+	s3_store(&c->w, &store, on_part_stored);
+}
+
+static void on_upload_of_part(struct visit *v, int code)
+{
+	if (!code && s3_header(s3_of(v), "x-amz-copy-source"))
+		s3_copy_find_source(&multipart_of(v)->copy, part_store);
+	else
+		part_store(v, code);
+}
+
+void s3_upload_part(struct s3_visit *s)
+{
+	struct part_upload *p = s3_multipart_begin(s, sizeof(*p));
+
+	if (!s3_number(visit_argument(&s->v, "partNumber"), &p->number) ||
+	    p->number < 1 || p->number > S3_PARTS_MAX)
+		s3_fail(s, S3_InvalidArgument, "partNumber is 1 to %d",
+			S3_PARTS_MAX);
+	else if (s3_write_check(&p->m.copy.w))
+		s3_fail_code(s, -EBADMSG);
+	else
+		s3_multipart_find(&p->m, on_upload_of_part);
+}
+
+/* ---- AbortMultipartUpload ---- */
+
+static void on_removed(struct visit *v, int code, const void *reply ATTR_UNUSED)
+{
+	multipart_of(v)->done(v, code == -ENOENT ? 0 : code);
+}
+
+void s3_multipart_remove(struct s3_multipart *m, visit_fn done)
+{
+	struct visit *v = &m->copy.w.visit->v;
+
+	m->done = done;
+	v->changes = true;
+	visit_run(v,
+		  client_remove((struct client_at){ 1, m->directory },
+				REMOVE_ALL),
+		  on_removed);
+}
+
+static void on_upload_to_abort(struct visit *v, int code)
+{
+	if (code)
+		s3_fail_code(s3_of(v), code);
+	else
+		s3_multipart_remove(multipart_of(v), s3_write_end_no_content);
+}
+
+void s3_abort_multipart(struct s3_visit *s)
+{
+	struct s3_multipart *m = s3_multipart_begin(s, sizeof(*m));
+
+	if (s3_write_check(&m->copy.w))
+		s3_fail_code(s, -EBADMSG);
+	else
+		s3_multipart_find(m, on_upload_to_abort);
+}

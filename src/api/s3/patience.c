@@ -1,0 +1,152 @@
+/*
+ * Answers that take long, as S3 gives them: "200 OK" and the XML declaration
+ * come early, blanks keep the client from timing out, and then follows the
+ * result or an <Error>.  An answer that is there in time has its own status.
+ */
+#include "api/s3/write.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define DECLARATION "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n"
+
+enum { BLANK_MS = 2000 };
+
+struct s3_patience {
+	struct visit *visit;
+	struct visit_source source;
+	struct timer blank;
+	bool answering; /* the status has been given */
+	bool finished;  /* nothing is added to `body` any more */
+	struct text body;
+	size_t sent;
+	/* Where the next bytes are wanted; NULL: nowhere yet. */
+	char *room;
+	size_t room_len;
+};
+
+static void patience_send(struct s3_patience *p)
+{
+	size_t n = p->body.len - p->sent;
+
+	if (!p->room || (n == 0 && !p->finished))
+		return;
+	if (n > p->room_len)
+		n = p->room_len;
+	memcpy(p->room, p->body.at + p->sent, n);
+	p->sent += n;
+	p->room = NULL;
+	visit_give(p->visit, (ssize_t)n);
+}
+
+static void on_fill(struct visit_source *source, char *room, size_t len)
+{
+	struct s3_patience *p =
+		container_of(source, struct s3_patience, source);
+
+	p->room = room;
+	p->room_len = len;
+	patience_send(p);
+}
+
+static void on_ended(struct visit_source *source ATTR_UNUSED)
+{
+}
+
+static void on_blank(struct timer *t)
+{
+	struct s3_patience *p = container_of(t, struct s3_patience, blank);
+
+	loop_timer_start(p->visit->api->loop, t, BLANK_MS, on_blank);
+	if (p->answering) {
+		text_add(&p->body, " ");
+		patience_send(p);
+		return;
+	}
+	p->answering = true;
+	text_add(&p->body, DECLARATION);
+	visit_hold(p->visit);
+	visit_answer_stream(p->visit, 200, "application/xml",
+			    HTTP_LENGTH_UNKNOWN, &p->source);
+}
+
+static void patience_drop(void *patience)
+{
+	struct s3_patience *p = patience;
+
+	text_close(&p->body);
+	free(p);
+}
+
+void s3_write_keep_waiting(struct s3_write *w)
+{
+	struct visit *v = &w->visit->v;
+	struct s3_patience *p = mem_alloc(sizeof(*p));
+
+	p->visit = v;
+	p->source = (struct visit_source){ on_fill, on_ended };
+	list_init(&p->blank.link);
+	w->patience = p;
+	visit_defer(v, patience_drop, p);
+	loop_timer_start(v->api->loop, &p->blank, BLANK_MS, on_blank);
+}
+
+/* Returns whether the answer has begun. */
+static bool patience_stop(struct s3_patience *p)
+{
+	if (p)
+		loop_timer_stop(&p->blank);
+	return p && p->answering;
+}
+
+/* Takes the document, whose declaration has been sent already. */
+static void patience_finish(struct s3_patience *p, struct text *document)
+{
+	const char *root = document->at;
+
+	if (strncmp(root, "<?", 2) == 0)
+		root = strchr(root + 1, '<');
+	text_add(&p->body, root);
+	text_close(document);
+	p->finished = true;
+	patience_send(p);
+	visit_release(p->visit);
+}
+
+void s3_write_answer(struct s3_write *w, struct text *t, const char *root)
+{
+	if (!patience_stop(w->patience)) {
+		s3_answer_xml(w->visit, t, root);
+		return;
+	}
+	text_addf(t, "</%s>", root);
+	patience_finish(w->patience, t);
+}
+
+void s3_write_fail(struct s3_write *w, int code)
+{
+	struct text t = { 0 };
+
+	if (!patience_stop(w->patience)) {
+		s3_fail_code(w->visit, code);
+		return;
+	}
+	s3_xml_failure(w->visit, &t, s3_error_for(w->visit, code));
+	patience_finish(w->patience, &t);
+}
+
+void s3_write_end_ok(struct visit *v, int code)
+{
+	if (code)
+		s3_fail_code(s3_of(v), code);
+	else
+		s3_answer(s3_of(v), 200);
+}
+
+void s3_write_end_no_content(struct visit *v, int code)
+{
+	if (code)
+		s3_fail_code(s3_of(v), code);
+	else
+		s3_answer(s3_of(v), 204);
+}

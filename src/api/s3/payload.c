@@ -1,0 +1,281 @@
+#include "api/s3/payload.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "codec/s3_sign.h"
+
+#define STREAMING         "STREAMING-"
+#define TRAILER_SIGNATURE "x-amz-trailer-signature"
+
+#define payload_fail(p, name, err, ...) \
+	((p)->error = S3_##name, err_set(err, -EBADMSG, __VA_ARGS__))
+
+static const char *payload_field(const struct s3_payload *p, const char *name)
+{
+	return p->terms.field(p->terms.owner, name);
+}
+
+/* ---- what the request says ---- */
+
+static int payload_read_form(struct s3_payload *p, struct err *err)
+{
+	const char *form = p->terms.sha256;
+
+	p->chunked = strncmp(form, STREAMING, strlen(STREAMING)) == 0;
+	if (!p->chunked) {
+		if (strcmp(form, S3_UNSIGNED_PAYLOAD) != 0 &&
+		    !s3_digest_from_hex(&p->said_sha256, S3_SHA256, form))
+			return payload_fail(
+				p, InvalidArgument, err,
+				"x-amz-content-sha256 is no SHA-256");
+		/* The lines between its chunks would be taken for content. */
+		if (payload_field(p, "x-amz-trailer") ||
+		    payload_field(p, "x-amz-decoded-content-length"))
+			return payload_fail(p, InvalidRequest, err,
+					    "a body in chunks has to say so in "
+					    "x-amz-content-sha256");
+		return 0;
+	}
+	form += strlen(STREAMING);
+	p->trailers_signed =
+		strcmp(form, "AWS4-HMAC-SHA256-PAYLOAD-TRAILER") == 0;
+	p->awaits_signature = p->trailers_signed;
+	p->chunks_signed = p->trailers_signed ||
+			   strcmp(form, "AWS4-HMAC-SHA256-PAYLOAD") == 0;
+	if (!p->chunks_signed && strcmp(form, "UNSIGNED-PAYLOAD-TRAILER") != 0)
+		return payload_fail(p, NotImplemented, err,
+				    "bodies of the form %s are not taken",
+				    p->terms.sha256);
+	return 0;
+}
+
+static int payload_too_large(struct s3_payload *p, struct err *err)
+{
+	return payload_fail(p, EntityTooLarge, err,
+			    "this request takes %" PRIu64 " bytes at most",
+			    p->terms.limit);
+}
+
+static int payload_read_length(struct s3_payload *p, struct err *err)
+{
+	const char *name =
+		p->chunked ? "x-amz-decoded-content-length" : "Content-Length";
+	const char *length = payload_field(p, name);
+
+	if (!length)
+		return 0;
+	if (!length[0] || length[strspn(length, "0123456789")])
+		return payload_fail(p, InvalidArgument, err, "%s is no number",
+				    name);
+	p->has_length = true;
+	p->length = strtoull(length, NULL, 10);
+	return p->length > p->terms.limit ? payload_too_large(p, err) : 0;
+}
+
+/* `value` may be NULL. */
+static int payload_take_checksum(struct s3_payload *p, enum s3_algorithm a,
+				 const char *value, struct err *err)
+{
+	if (p->algorithm && p->algorithm != a)
+		return payload_fail(p, InvalidRequest, err,
+				    "the checksum is %s, and cannot be %s too",
+				    s3_algorithm_name(p->algorithm),
+				    s3_algorithm_name(a));
+	p->algorithm = a;
+	if (value && !s3_digest_from_base64(&p->said_checksum, a, value))
+		return payload_fail(p, InvalidRequest, err,
+				    "%s is no such checksum in base64",
+				    s3_algorithm_field(a));
+	return 0;
+}
+
+/* The field, if it is there, names the algorithm. */
+static int payload_read_algorithm(struct s3_payload *p, const char *field,
+				  struct err *err)
+{
+	const char *name = payload_field(p, field);
+
+	if (name && !s3_checksum_named(name))
+		return payload_fail(p, InvalidRequest, err,
+				    "%s: the checksum %s is not known", field,
+				    name);
+	return name ? payload_take_checksum(p, s3_checksum_named(name), NULL,
+					    err)
+		    : 0;
+}
+
+static int payload_read_checksums(struct s3_payload *p, struct err *err)
+{
+	enum s3_algorithm a;
+	const char *value;
+
+	if (payload_read_algorithm(p, "x-amz-sdk-checksum-algorithm", err) ||
+	    payload_read_algorithm(p, "x-amz-trailer", err))
+		return -EBADMSG;
+	for (a = S3_CRC32; a < S3_ALGORITHMS; a++) {
+		value = payload_field(p, s3_algorithm_field(a));
+		if (value && payload_take_checksum(p, a, value, err))
+			return -EBADMSG;
+	}
+	p->awaits_checksum = payload_field(p, "x-amz-trailer") != NULL;
+	if (p->awaits_checksum && p->said_checksum.len)
+		return payload_fail(
+			p, InvalidRequest, err,
+			"a checksum is a field or a trailer, not both");
+	return 0;
+}
+
+int s3_payload_open(struct s3_payload *p, const struct s3_payload_terms *terms,
+		    struct err *err)
+{
+	const char *md5;
+
+	*p = (struct s3_payload){ .terms = *terms,
+				  .algorithm = terms->algorithm };
+	if (payload_read_form(p, err) || payload_read_length(p, err) ||
+	    (!terms->without_checksum && payload_read_checksums(p, err)))
+		return -EBADMSG;
+	md5 = payload_field(p, "Content-MD5");
+	if (md5 && !s3_digest_from_base64(&p->said_md5, S3_MD5, md5))
+		return payload_fail(p, InvalidDigest, err,
+				    "Content-MD5 is no MD5 in base64");
+	if (md5 || terms->wants_md5)
+		s3_digester_open(&p->of_md5, S3_MD5);
+	if (p->chunks_signed || p->said_sha256.len)
+		s3_digester_open(&p->of_sha256, S3_SHA256);
+	s3_digester_open(&p->of_checksum, p->algorithm);
+	return 0;
+}
+
+/* ---- the body ---- */
+
+static int payload_take_content(struct s3_payload *p, const char *data,
+				size_t len, struct err *err)
+{
+	p->seen += len;
+	if (p->has_length && p->seen > p->length)
+		return payload_fail(p, IncompleteBody, err,
+				    "the body has more than the %" PRIu64
+				    " bytes that were announced",
+				    p->length);
+	if (p->seen > p->terms.limit)
+		return payload_too_large(p, err);
+	s3_digester_add(&p->of_sha256, data, len);
+	s3_digester_add(&p->of_md5, data, len);
+	s3_digester_add(&p->of_checksum, data, len);
+	return 0;
+}
+
+static int payload_check_signature(struct s3_payload *p, bool trailers,
+				   const char *signature, struct err *err)
+{
+	const struct s3_digest sha256 = s3_digester_take(&p->of_sha256);
+
+	if (strlen(signature) == S3_SHA256_HEX &&
+	    p->terms.is_signed(p->terms.owner, trailers, sha256.bytes,
+			       signature))
+		return 0;
+	return payload_fail(p, SignatureDoesNotMatch, err,
+			    "the signature of the %s byte %" PRIu64 " is wrong",
+			    trailers ? "trailers behind" : "chunk that ends at",
+			    p->seen);
+}
+
+static int payload_take_trailer(struct s3_payload *p, const char *name,
+				const char *value, struct err *err)
+{
+	if (p->awaits_checksum &&
+	    strcmp(name, s3_algorithm_field(p->algorithm)) == 0) {
+		p->awaits_checksum = false;
+		s3_digester_add(&p->of_sha256, name, strlen(name));
+		s3_digester_add(&p->of_sha256, ":", 1);
+		s3_digester_add(&p->of_sha256, value, strlen(value));
+		s3_digester_add(&p->of_sha256, "\n", 1);
+		return payload_take_checksum(p, p->algorithm, value, err);
+	}
+	if (!p->awaits_checksum && p->awaits_signature &&
+	    strcmp(name, TRAILER_SIGNATURE) == 0) {
+		p->awaits_signature = false;
+		return payload_check_signature(p, true, value, err);
+	}
+	return payload_fail(p, MalformedTrailerError, err,
+			    "the trailer %s is not the one that was announced",
+			    name);
+}
+
+ssize_t s3_payload_read(struct s3_payload *p, const char *data, size_t len,
+			bool *is_content, struct err *err)
+{
+	struct s3_chunks_event event = { .kind = S3_CHUNKS_BYTES };
+	ssize_t n = (ssize_t)len;
+	int rv = 0;
+
+	if (p->chunked)
+		n = s3_chunks_read(&p->chunks, data, len, &event, err);
+	if (n < 0) {
+		p->error = S3_IncompleteBody;
+		return n;
+	}
+	*is_content = event.kind == S3_CHUNKS_BYTES;
+	if (*is_content)
+		rv = payload_take_content(p, data, (size_t)n, err);
+	else if (event.kind == S3_CHUNKS_CHUNK && p->chunks_signed)
+		rv = payload_check_signature(p, false, event.value, err);
+	else if (event.kind == S3_CHUNKS_TRAILER)
+		rv = payload_take_trailer(p, event.name, event.value, err);
+	return rv ? rv : n;
+}
+
+static bool digest_belies(const struct s3_digest *made,
+			  const struct s3_digest *said)
+{
+	return said->len && !s3_digests_are_equal(made, said);
+}
+
+int s3_payload_end(struct s3_payload *p, struct err *err)
+{
+	const struct s3_digest sha256 = s3_digester_take(&p->of_sha256);
+	char text[S3_DIGEST_TEXT];
+
+	p->md5 = s3_digester_take(&p->of_md5);
+	p->checksum = s3_digester_take(&p->of_checksum);
+	if ((p->chunked && !s3_chunks_are_complete(&p->chunks)) ||
+	    (p->has_length && p->seen != p->length))
+		return payload_fail(p, IncompleteBody, err,
+				    "the body ends early, after %" PRIu64
+				    " bytes",
+				    p->seen);
+	if (p->awaits_checksum || p->awaits_signature)
+		return payload_fail(p, MalformedTrailerError, err,
+				    "the trailer %s is missing",
+				    p->awaits_checksum
+					    ? s3_algorithm_field(p->algorithm)
+					    : TRAILER_SIGNATURE);
+	if (digest_belies(&sha256, &p->said_sha256))
+		return payload_fail(p, XAmzContentSHA256Mismatch, err,
+				    "the body has the SHA-256 %s, not the one "
+				    "that was signed",
+				    s3_digest_to_hex(&sha256, text));
+	if (digest_belies(&p->md5, &p->said_md5))
+		return payload_fail(p, BadDigest, err,
+				    "the body has the MD5 %s, not that of "
+				    "Content-MD5",
+				    s3_digest_to_base64(&p->md5, text));
+	if (digest_belies(&p->checksum, &p->said_checksum))
+		return payload_fail(p, BadDigest, err,
+				    "the body has the %s %s, not the one that "
+				    "was given",
+				    s3_algorithm_name(p->algorithm),
+				    s3_digest_to_base64(&p->checksum, text));
+	return 0;
+}
+
+void s3_payload_close(struct s3_payload *p)
+{
+	s3_digester_close(&p->of_sha256);
+	s3_digester_close(&p->of_md5);
+	s3_digester_close(&p->of_checksum);
+}

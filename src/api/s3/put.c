@@ -1,0 +1,214 @@
+/*
+ * PutObject and CopyObject.
+ *
+ * A key that ends in a slash makes a directory, and gives it metadata; by that
+ * it stays when it has become empty (delete.c).  A copy onto itself changes the
+ * metadata and moves no byte, unless it asks for another checksum.
+ */
+#include <errno.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "api/files/change.h"
+#include "api/s3/routes.h"
+#include "api/s3/source.h"
+#include "api/s3/tags.h"
+
+struct putting {
+	struct s3_copy copy;
+	bool new_meta, new_tags; /* a copy has those of the request */
+	enum s3_algorithm algorithm;
+	const struct attr *marked; /* what has got metadata, and no bytes */
+};
+
+static struct putting *putting_of(struct visit *v)
+{
+	return s3_of(v)->state;
+}
+
+static void put_end(struct visit *v, int code)
+{
+	struct putting *p = putting_of(v);
+	struct s3_write *w = &p->copy.w;
+	const struct attr *made;
+
+	if (code) {
+		s3_write_fail(w, code);
+		return;
+	}
+	made = p->marked ? p->marked : s3_stored(w);
+	if (p->copy.source) {
+		s3_copy_answer(&p->copy, made, "CopyObjectResult");
+		return;
+	}
+	visit_field(v, "ETag", "%s", s3_etag(&w->meta, made).text);
+	s3_checksum_to_field(w->visit, &w->meta);
+	s3_answer(w->visit, 200);
+}
+
+static void on_to_be_marked(struct visit *v, int code, const struct found *f)
+{
+	struct putting *p = putting_of(v);
+
+	if (code == -ENOENT ||
+	    (!code && p->copy.source && !S_ISDIR(f->attr.mode) &&
+	     f->attr.id != p->copy.source->attr.id))
+		code = s3_refuse(s3_of(v), S3_ServiceUnavailable,
+				 "%s was changed meanwhile: try again",
+				 s3_of(v)->at.path);
+	if (code) {
+		put_end(v, code);
+		return;
+	}
+	p->marked = &f->attr;
+	s3_write_annotate(&p->copy.w, p->marked, put_end);
+}
+
+/* ---- directories ---- */
+
+static void on_directory_made(struct visit *v, int code)
+{
+	struct s3_visit *s = s3_of(v);
+	struct s3_write *w = s3_write_of(v);
+
+	if (code == -EEXIST)
+		code = w->how == UPLOAD_NEW
+			       ? s3_refuse(s, S3_PreconditionFailed,
+					   "If-None-Match: the key is there "
+					   "already")
+			       : s3_refuse(s, S3_PathConflict,
+					   "%s is a file, and cannot be a "
+					   "directory too",
+					   s->at.path);
+	if (code)
+		put_end(v, code);
+	else
+		s3_find(s, &s->at, W_OK, on_to_be_marked);
+}
+
+/* `code` tells whether it is to have no bytes. */
+static void put_directory(struct visit *v, int code)
+{
+	struct s3_visit *s = s3_of(v);
+	struct s3_write *w = s3_write_of(v);
+
+	if (code == -EFBIG || w->payload.error == S3_EntityTooLarge)
+		code = s3_refuse(s, S3_InvalidRequest,
+				 "a key that ends in a slash is a directory, "
+				 "and can have no bytes");
+	if (code)
+		put_end(v, code);
+	else
+		change_mkdir(v, s->at.path, S3_DIRECTORY_MODE,
+			     w->how == UPLOAD_NEW ? CHANGE_NEW : 0,
+			     on_directory_made);
+}
+
+/* ---- PutObject ---- */
+
+void s3_put_object(struct s3_visit *s)
+{
+	struct s3_write *w = s3_write_begin(s, sizeof(struct putting));
+
+	if (s3_write_check(w) || s3_meta_of_request(s, &w->meta) ||
+	    s3_tags_of_request(s, &w->meta))
+		s3_write_fail(w, -EBADMSG);
+	else if (s->at.directory)
+		s3_read_xml(w, 0, false, NULL, put_directory);
+	else
+		s3_store(w, &(struct s3_store){ .path = s->at.path }, put_end);
+}
+
+/* ---- CopyObject ---- */
+
+/* `in_place`: the bytes stay, and so does what is known of them. */
+static void copy_inherit(struct putting *p, bool in_place)
+{
+	const struct s3_field *f;
+	bool kept;
+
+	for (f = p->copy.source_meta.first; f; f = f->next) {
+		if (strcmp(f->name, S3_META_TAGS) == 0)
+			kept = !p->new_tags;
+		else if (s3_checksum_named(f->name) ||
+			 strcmp(f->name, S3_META_CHECKSUM_TYPE) == 0 ||
+			 strcmp(f->name, S3_META_ETAG) == 0 ||
+			 strcmp(f->name, S3_META_PARTS) == 0 ||
+			 strcmp(f->name, S3_META_UPLOAD) == 0)
+			kept = in_place;
+		else
+			kept = !p->new_meta;
+		if (kept)
+			s3_meta_set(p->copy.w.visit, &p->copy.w.meta, f->name,
+				    f->value);
+	}
+}
+
+static void copy_from_source(struct putting *p)
+{
+	struct s3_write *w = &p->copy.w;
+	struct s3_visit *s = w->visit;
+	const struct attr *from = &p->copy.source->attr;
+	const bool in_place = strcmp(p->copy.source->path, s->at.path) == 0 &&
+			      s->at.directory == S_ISDIR(from->mode) &&
+			      w->how == UPLOAD_REPLACE && !p->algorithm;
+	const struct s3_store store = {
+		.path = s->at.path,
+		.from = from,
+		.len = S_ISDIR(from->mode) ? 0 : from->length,
+		.algorithm = p->algorithm
+				     ? p->algorithm
+				     : s3_meta_algorithm(&p->copy.source_meta),
+	};
+
+	copy_inherit(p, in_place);
+	if (in_place && !p->new_meta && !p->new_tags)
+		put_end(&s->v, s3_refuse(s, S3_InvalidRequest,
+					 "a copy onto itself has to replace "
+					 "metadata, tags or the checksum"));
+	else if (in_place)
+		s3_find(s, &s->at, W_OK, on_to_be_marked);
+	else if (s->at.directory)
+		put_directory(&s->v, store.len ? -EFBIG : 0);
+	else if (store.len > S3_PUT_MAX)
+		put_end(&s->v, s3_refuse(s, S3_InvalidRequest,
+					 "the source has over 5 GiB: copy it "
+					 "in parts"));
+	else
+		s3_store(w, &store, put_end);
+}
+
+static void on_source(struct visit *v, int code)
+{
+	if (code)
+		put_end(v, code);
+	else
+		copy_from_source(putting_of(v));
+}
+
+static int copy_read_directive(struct s3_visit *s, const char *field,
+			       bool *replaces)
+{
+	const char *directive = s3_header(s, field);
+
+	*replaces = directive && strcmp(directive, "REPLACE") == 0;
+	if (directive && !*replaces && strcmp(directive, "COPY") != 0)
+		return s3_refuse(s, S3_InvalidArgument, "%s is COPY or REPLACE",
+				 field);
+	return 0;
+}
+
+void s3_copy_object(struct s3_visit *s)
+{
+	struct putting *p = s3_write_begin(s, sizeof(*p));
+	struct s3_write *w = &p->copy.w;
+
+	if (s3_write_check(w) || s3_write_algorithm(w, &p->algorithm) ||
+	    copy_read_directive(s, "x-amz-metadata-directive", &p->new_meta) ||
+	    copy_read_directive(s, "x-amz-tagging-directive", &p->new_tags) ||
+	    (p->new_meta && s3_meta_of_request(s, &w->meta)) ||
+	    (p->new_tags && s3_tags_of_request(s, &w->meta)))
+		s3_write_fail(w, -EBADMSG);
+	else
+		s3_copy_find_source(&p->copy, on_source);
+}

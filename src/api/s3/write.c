@@ -1,0 +1,182 @@
+#include "api/s3/write.h"
+
+#include <errno.h>
+#include <string.h>
+#include <strings.h>
+
+#include "api/s3/acl.h"
+
+#define CHECKSUM_FIELDS "x-amz-checksum-"
+
+/* Who sends a field that begins so relies on it. */
+static const struct {
+	const char *field, *why;
+} unhonoured[] = {
+	{ "If-Match", "of conditions, writes take only If-None-Match: *" },
+	{ "If-Unmodified-Since",
+	  "of conditions, writes take only If-None-Match: *" },
+	{ "x-amz-if-match-", "a removal takes no condition" },
+	{ "Content-Range", "objects are written whole" },
+	{ "x-amz-write-offset-bytes", "objects are written whole" },
+	{ "x-amz-server-side-encryption",
+	  "encryption is an option of the mount" },
+	{ "x-amz-copy-source-server-side-encryption",
+	  "encryption is an option of the mount" },
+	{ "x-amz-object-lock-", "objects cannot be locked" },
+	{ "x-amz-website-redirect-location", "buckets are no web sites" },
+};
+
+static void write_close(struct s3_visit *s)
+{
+	s3_payload_close(&((struct s3_write *)s->state)->payload);
+}
+
+void *s3_write_begin(struct s3_visit *s, size_t size)
+{
+	struct s3_write *w = s3_state(s, size);
+
+	w->visit = s;
+	s->close = write_close;
+	return w;
+}
+
+static bool begins_with(const char *name, const char *prefix)
+{
+	return strncasecmp(name, prefix, strlen(prefix)) == 0;
+}
+
+static bool is_unknown_checksum(const char *name)
+{
+	const char *rest = name + strlen(CHECKSUM_FIELDS);
+
+	return begins_with(name, CHECKSUM_FIELDS) && !s3_checksum_named(name) &&
+	       strcasecmp(rest, "algorithm") != 0 &&
+	       strcasecmp(rest, "type") != 0 && strcasecmp(rest, "mode") != 0;
+}
+
+static int write_check_fields(struct s3_visit *s, const struct http_pair *p)
+{
+	size_t i;
+
+	for (; p->name; p++) {
+		for (i = 0; i < ARRAY_SIZE(unhonoured); i++)
+			if (begins_with(p->name, unhonoured[i].field))
+				return s3_refuse(s, S3_NotImplemented,
+						 "%s cannot be honoured: %s",
+						 p->name, unhonoured[i].why);
+		if (is_unknown_checksum(p->name))
+			return s3_refuse(s, S3_NotImplemented,
+					 "%s cannot be verified: take CRC32, "
+					 "CRC32C, CRC64NVME, SHA1 or SHA256",
+					 p->name);
+		if (s3_acl_check_field(s, p))
+			return -EBADMSG;
+	}
+	return 0;
+}
+
+int s3_write_check(struct s3_write *w)
+{
+	struct s3_visit *s = w->visit;
+	const char *none_match = s3_header(s, "If-None-Match");
+	const char *class = s3_header(s, "x-amz-storage-class");
+
+	if (none_match && strcmp(none_match, "*") != 0)
+		return s3_refuse(s, S3_NotImplemented,
+				 "If-None-Match of a write can only be *");
+	w->how = none_match ? UPLOAD_NEW : UPLOAD_REPLACE;
+	if (class && class[0] && strcmp(class, "STANDARD") != 0)
+		return s3_refuse(s, S3_InvalidStorageClass,
+				 "the only storage class is STANDARD");
+	if (write_check_fields(s, s->v.head.fields) ||
+	    write_check_fields(s, s->v.head.arguments))
+		return -EBADMSG;
+	return 0;
+}
+
+int s3_write_algorithm(struct s3_write *w, enum s3_algorithm *out)
+{
+	const char *name = s3_header(w->visit, "x-amz-checksum-algorithm");
+
+	*out = name ? s3_checksum_named(name) : S3_NO_DIGEST;
+	if (name && !*out)
+		return s3_refuse(w->visit, S3_InvalidRequest,
+				 "the checksum %s is not known", name);
+	return 0;
+}
+
+static void on_later(struct task *t)
+{
+	struct s3_write *w = container_of(t, struct s3_write, later);
+
+	w->done(&w->visit->v, 0);
+}
+
+void s3_write_later(struct s3_write *w, visit_fn next)
+{
+	w->done = next;
+	loop_post(w->visit->v.api->loop, &w->later, on_later);
+}
+
+void s3_find_target(struct s3_visit *s, unsigned access, files_found_fn done)
+{
+	const struct search bucket = { .path = s->at.top, .access = access };
+
+	if (s->at.key[0])
+		s3_find(s, &s->at, access, done);
+	else
+		files_find(&s->v, &bucket, done);
+}
+
+static void on_annotated(struct visit *v, int code,
+			 const void *reply ATTR_UNUSED)
+{
+	s3_write_of(v)->done(v, code);
+}
+
+/* By its id, so that an object which has taken its place keeps its own. */
+void s3_write_annotate(struct s3_write *w, const struct attr *version,
+		       visit_fn done)
+{
+	w->done = done;
+	w->visit->v.changes = true;
+	visit_run(&w->visit->v,
+		  client_set_xattr((struct client_at){ version->id, "" },
+				   s3_meta_pack(w->visit, &w->meta, version),
+				   XATTR_ANYHOW),
+		  on_annotated);
+}
+
+enum s3_algorithm s3_meta_algorithm(const struct s3_meta *m)
+{
+	enum s3_algorithm a;
+
+	for (a = S3_CRC32; a < S3_ALGORITHMS; a++)
+		if (s3_meta_get(m, s3_algorithm_field(a)))
+			return a;
+	return S3_NO_DIGEST;
+}
+
+void s3_checksum_to_field(struct s3_visit *s, const struct s3_meta *m)
+{
+	const enum s3_algorithm a = s3_meta_algorithm(m);
+	const char *type = s3_meta_get(m, S3_META_CHECKSUM_TYPE);
+
+	if (a)
+		visit_field(&s->v, s3_algorithm_field(a), "%s",
+			    s3_meta_get(m, s3_algorithm_field(a)));
+	if (type)
+		visit_field(&s->v, S3_META_CHECKSUM_TYPE, "%s", type);
+}
+
+void s3_checksum_to_xml(struct text *t, const struct s3_meta *m)
+{
+	const enum s3_algorithm a = s3_meta_algorithm(m);
+	const char *type = s3_meta_get(m, S3_META_CHECKSUM_TYPE);
+
+	if (a)
+		s3_xml_add(t, s3_algorithm_element(a),
+			   s3_meta_get(m, s3_algorithm_field(a)));
+	if (type)
+		s3_xml_add(t, "ChecksumType", type);
+}
