@@ -97,8 +97,19 @@
 	  "on, off",                                                           \
 	  "whether clients of WebHDFS are sent to the hosts of workers for "   \
 	  "their bytes; off: they stay, as they must behind a proxy")          \
+	K("api.webhdfs-auth", choice, api_webhdfs_auth, "simple",              \
+	  "simple, secret, kerberos",                                          \
+	  "who is admitted there; secret: a user's name and secret, or a "     \
+	  "delegation token; kerberos: also SPNEGO; simple: also a bare name") \
+	K("api.webhdfs-keytab", path, api_webhdfs_keytab, "",                  \
+	  "a path that starts with /",                                         \
+	  "for kerberos: the keys of the principal HTTP/HOST")                 \
+	K("api.webhdfs-token-life", duration, api_webhdfs_token_life, "24h",   \
+	  "a time such as 500ms, 5s, 2m, 1h or 7d",                            \
+	  "how long a delegation token lasts unless it is renewed; renewals "  \
+	  "lead to seven times that")                                          \
 	K("api.web", door, api_web, "", "PORT, or HOST:PORT",                  \
-	  "the same for the web UI and its JSON")                              \
+	  "where the web UI and its JSON are served, as api.s3")               \
 	K("api.http", door, api_http, "", "PORT, or HOST:PORT",                \
 	  "metrics and health of these three over HTTP; empty: none")          \
 	K("api.price-read", price, api_price_read, "0.0004",                   \

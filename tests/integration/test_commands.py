@@ -703,7 +703,7 @@ WORDS = {
         "help": [], "journal": ["dump"], "logLevel": [], "metrics": [],
         "logs": [],
         "quorum": [], "report": [], "scrub": [], "status": [],
-        "stop": ["/none"], "top": ["-n", "1", "-i", "0.1"],
+        "stop": ["/none"], "top": ["-n", "1", "-i", "0.1"], "user": [],
     },
 }
 

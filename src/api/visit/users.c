@@ -33,14 +33,16 @@ struct account {
 	char access_key[USER_KEY_MAX + 1], secret[USER_KEY_MAX + 1];
 };
 
+/* A visit that waits for the master's answer. */
 struct waiter {
 	struct list link;
 	struct visit *visit;
+	/* `code` is not 0 if the master was asked in vain; v->err says why. */
+	void (*go_on)(const struct waiter *w, int code);
 	enum users_by by;
-	const char *word;
-	users_fn done;
-	visit_fn admitted; /* instead of `done`, if it is set */
-	char *secret;      /* that `word` has to have then */
+	const char *word, *secret;
+	users_fn found;
+	visit_fn done;
 };
 
 struct users {
@@ -175,57 +177,7 @@ static const struct user *copy_for(struct visit *v, const struct user *u)
 	return account_bind(visit_own(v, mem_copy(u, sizeof(struct account))));
 }
 
-/* ---- who waits ---- */
-
-static bool user_has_secret(const struct user *u, const char *secret)
-{
-	const size_t len = strlen(u->secret);
-
-	return strlen(secret) == len && secret_equal(u->secret, secret, len);
-}
-
-/* The user that it wants, if that is known, and with the right secret. */
-static const struct user *wanted_by(const struct waiter *w)
-{
-	const struct users *us = w->visit->api->users;
-	const struct user *u = known_user(us, w->by, w->word);
-
-	if (!w->admitted)
-		return u;
-	if (!u)
-		u = known_user(us, USERS_BY_KEY, w->word);
-	return u && user_has_secret(u, w->secret) ? u : NULL;
-}
-
-/* `code` and `err` say why the master was asked in vain, if it was. */
-static void tell(const struct waiter *w, int code, const struct err *err)
-{
-	struct visit *v = w->visit;
-	const struct user *u = wanted_by(w);
-
-	if (u) {
-		u = copy_for(v, u);
-		code = 0;
-	} else if (code) {
-		v->err = *err;
-	} else if (w->admitted) {
-		code = err_set(&v->err, -EKEYREJECTED,
-			       "the name or the secret is wrong");
-	} else if (w->by == USERS_BY_KEY) {
-		code = err_set(&v->err, -ENOENT, "no user has that access key");
-	} else {
-		code = err_set(&v->err, -ENOENT,
-			       "there is no user %s: make it by `acached admin "
-			       "user add %s`",
-			       w->word, w->word);
-	}
-	if (!w->admitted) {
-		w->done(v, code, u);
-		return;
-	}
-	v->user = u;
-	w->admitted(v, code);
-}
+/* ---- the master ---- */
 
 static void ask_master(struct users *us);
 
@@ -248,7 +200,9 @@ static void on_users(struct cluster_call *call, int code, const void *reply)
 	while ((link = list_pop_front(&us->answered_next))) {
 		const struct waiter *w = list_entry(link, struct waiter, link);
 
-		tell(w, code, &call->err);
+		if (code)
+			w->visit->err = call->err;
+		w->go_on(w, code);
 		visit_release(w->visit);
 	}
 	us->asking = false;
@@ -270,17 +224,12 @@ static void ask_master(struct users *us)
 		   on_users);
 }
 
-static void seek(const struct waiter *wish, bool anew)
+/* The strings of `wish` stay for as long as its visit. */
+static void wait_for_master(const struct waiter *wish)
 {
 	struct visit *v = wish->visit;
-	struct waiter *w;
+	struct waiter *w = visit_own(v, mem_copy(wish, sizeof(*w)));
 
-	if (!anew && wanted_by(wish)) {
-		tell(wish, 0, NULL);
-		return;
-	}
-	w = visit_own(v, mem_copy(wish, sizeof(*w)));
-	w->word = visit_own(v, mem_str(wish->word));
 	visit_hold(v);
 	list_push_back(&v->api->users->waiting, &w->link);
 	ask_master(v->api->users);
@@ -302,28 +251,81 @@ struct users *users_new(struct api *api)
 	return us;
 }
 
+static void tell_refreshed(const struct waiter *w, int code)
+{
+	w->done(w->visit, code);
+}
+
+void users_refresh(struct visit *v, visit_fn done)
+{
+	wait_for_master(&(struct waiter){
+		.visit = v, .go_on = tell_refreshed, .done = done });
+}
+
+static void tell_found(const struct waiter *w, int code)
+{
+	struct visit *v = w->visit;
+	const struct user *u = known_user(v->api->users, w->by, w->word);
+
+	if (!u && !code && w->by == USERS_BY_KEY)
+		code = err_set(&v->err, -ENOENT, "no user has that access key");
+	else if (!u && !code)
+		code = err_set(&v->err, -ENOENT,
+			       "there is no user %s: make it by `acached admin "
+			       "user add %s`",
+			       w->word, w->word);
+	w->found(v, code, code ? NULL : copy_for(v, u));
+}
+
 void users_find(struct visit *v, enum users_by by, const char *word,
 		users_fn done)
 {
-	seek(
-		&(struct waiter){
-			.visit = v, .by = by, .word = word, .done = done },
-		false);
-}
+	const struct user *u = known_user(v->api->users, by, word);
 
-void users_find_anew(struct visit *v, enum users_by by, const char *word,
-		     users_fn done)
-{
-	seek(
-		&(struct waiter){
-			.visit = v, .by = by, .word = word, .done = done },
-		true);
+	if (u)
+		done(v, 0, copy_for(v, u));
+	else
+		wait_for_master(&(struct waiter){
+			.visit = v,
+			.go_on = tell_found,
+			.by = by,
+			.word = visit_own(v, mem_str(word)),
+			.found = done,
+		});
 }
 
 /* ---- the field Authorization ---- */
 
+/* The user of that name or access key, if it has that secret. */
+static const struct user *proved_user(const struct waiter *w)
+{
+	const struct users *us = w->visit->api->users;
+	const struct user *u = known_user(us, USERS_BY_NAME, w->word);
+
+	if (!u)
+		u = known_user(us, USERS_BY_KEY, w->word);
+	if (u && strlen(w->secret) == strlen(u->secret) &&
+	    secret_equal(u->secret, w->secret, strlen(u->secret)))
+		return u;
+	return NULL;
+}
+
+static void tell_admitted(const struct waiter *w, int code)
+{
+	struct visit *v = w->visit;
+	const struct user *u = proved_user(w);
+
+	if (!code && u)
+		v->user = copy_for(v, u);
+	else if (!code)
+		code = err_set(&v->err, -EKEYREJECTED,
+			       "the name or the secret is wrong");
+	w->done(v, code);
+}
+
 static void admit_basic(struct visit *v, const char *encoded, visit_fn done)
 {
+	struct waiter w = { .visit = v, .go_on = tell_admitted, .done = done };
 	struct text pair = { 0 };
 	const bool decoded = base64_decode(&pair, encoded, strlen(encoded));
 	char *colon = strchr(visit_own(v, pair.at), ':');
@@ -334,13 +336,12 @@ static void admit_basic(struct visit *v, const char *encoded, visit_fn done)
 		return;
 	}
 	*colon = '\0';
-	v->claimed = pair.at;
-	seek(&(struct waiter){ .visit = v,
-			       .by = USERS_BY_NAME,
-			       .word = pair.at,
-			       .admitted = done,
-			       .secret = colon + 1 },
-	     false);
+	v->claimed = w.word = pair.at;
+	w.secret = colon + 1;
+	if (proved_user(&w))
+		tell_admitted(&w, 0);
+	else /* its keys may be newer than we know */
+		wait_for_master(&w);
 }
 
 static int admit_bearer(struct visit *v, const char *word)

@@ -28,10 +28,10 @@ enum users_by { USERS_BY_NAME, USERS_BY_KEY };
 typedef void (*users_fn)(struct visit *v, int code, const struct user *user);
 void users_find(struct visit *v, enum users_by by, const char *word,
 		users_fn done);
-/* The same after the master was asked: for who has reason to think that the
- * user has changed within the last second. */
-void users_find_anew(struct visit *v, enum users_by by, const char *word,
-		     users_fn done);
+
+/* `done` comes when the users are as the master has them now: for who has
+ * reason to think that one has changed within the last second. */
+void users_refresh(struct visit *v, visit_fn done);
 
 /*
  * Sets v->claimed and v->user by the field Authorization: "Basic" with a name

@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 
 #include "api/visit/users.h"
+#include "api/webhdfs/auth.h"
 #include "api/webhdfs/operations.h"
 #include "base/utf8.h"
 
@@ -112,8 +113,7 @@ void webhdfs_redirect(struct visit *v, const char *address)
 		text_add(&url, "=");
 		add_encoded(&url, p->value, false);
 	}
-	text_add(&url, "&user.name=");
-	add_encoded(&url, v->user->name, false);
+	text_addf(&url, "&%s", webhdfs_pass(webhdfs_of(v)->face->auth, v));
 	if (as_json) {
 		webhdfs_json(v, "Location", webhdfs_string(url.at));
 	} else {
@@ -199,6 +199,11 @@ static enum webhdfs_exception exception_of(const struct visit *v, int code)
 	case EPERM:
 	case EROFS:
 		return THROW_ACCESS;
+	case ENOKEY:
+	case EKEYREJECTED:
+		return THROW_UNAUTHORIZED;
+	case EKEYEXPIRED:
+		return THROW_INVALID_TOKEN;
 	case EEXIST:
 		return THROW_EXISTS;
 	case ENOTDIR:

@@ -2,19 +2,13 @@
  * Who asks by WebHDFS: a name that is believed, a name with its secret,
  * Kerberos, or a delegation token.  api.webhdfs-auth says which of these count.
  *
- * Besides the codes of the cluster, such as -ETIMEDOUT, these come:
+ * Besides the codes of the cluster, an admission ends with these:
  *
- *   -ENOKEY, -EKEYREJECTED  it is not said who asks, or not believed: 401,
- *                           SecurityException.  WWW-Authenticate has been added
- *                           to the answer.
- *   -EKEYEXPIRED            a token is wrong, cancelled or too old: 403,
- *                           InvalidToken, of org.apache.hadoop.security.token.
- *                           SecretManager$InvalidToken
- *   -EACCES                 the user may not act for another, or not do that
- *                           to a token: 403, AccessControlException; v->denial
- *                           is not set
- *   -EINVAL                 an argument is missing or malformed: 400,
- *                           IllegalArgumentException
+ *   -ENOKEY        it is not said who asks
+ *   -EKEYREJECTED  that is not believed; with both, WWW-Authenticate has been
+ *                  added to the answer
+ *   -EKEYEXPIRED   a token is wrong, cancelled or too old
+ *   -EACCES        there is no such user, or it may not act for another
  */
 #pragma once
 
@@ -39,12 +33,8 @@ void webhdfs_admit(struct webhdfs_auth *auth, struct visit *v, visit_fn done);
  */
 const char *webhdfs_pass(struct webhdfs_auth *auth, struct visit *v);
 
-/* GETDELEGATIONTOKEN, RENEWDELEGATIONTOKEN and CANCELDELEGATIONTOKEN of a visit
- * that was admitted.  Each reads its arguments and answers, or calls `failed`,
- * which is to answer. */
-void webhdfs_get_token(struct webhdfs_auth *auth, struct visit *v,
-		       visit_fn failed);
-void webhdfs_renew_token(struct webhdfs_auth *auth, struct visit *v,
-			 visit_fn failed);
-void webhdfs_cancel_token(struct webhdfs_auth *auth, struct visit *v,
-			  visit_fn failed);
+/* The operations GETDELEGATIONTOKEN, RENEWDELEGATIONTOKEN and
+ * CANCELDELEGATIONTOKEN. */
+void webhdfs_get_token(struct visit *v);
+void webhdfs_renew_token(struct visit *v);
+void webhdfs_cancel_token(struct visit *v);

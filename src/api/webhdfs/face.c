@@ -7,12 +7,14 @@
 #include <string.h>
 #include <strings.h>
 
-#include "api/visit/users.h"
+#include "api/webhdfs/auth.h"
 #include "api/webhdfs/operations.h"
 
 /* clang-format off */
 #define OP(method_, name_, serve_) \
 	{ .name = #name_, .method = #method_, .serve = (serve_) }
+#define TOKEN_OP(method_, name_, serve_) \
+	{ .name = #name_, .method = #method_, .serve = (serve_), .of_tokens = true }
 
 /* What is asked for most comes first. */
 static const struct webhdfs_op operations[] = {
@@ -56,6 +58,10 @@ static const struct webhdfs_op operations[] = {
 	OP(PUT, SETREPLICATION, webhdfs_setreplication),
 	OP(PUT, SETTIMES, webhdfs_settimes),
 	OP(PUT, SETXATTR, webhdfs_setxattr),
+
+	TOKEN_OP(GET, GETDELEGATIONTOKEN, webhdfs_get_token),
+	TOKEN_OP(PUT, RENEWDELEGATIONTOKEN, webhdfs_renew_token),
+	TOKEN_OP(PUT, CANCELDELEGATIONTOKEN, webhdfs_cancel_token),
 
 	OP(DELETE, DELETESNAPSHOT, webhdfs_unsupported),
 	OP(GET, GETALLSTORAGEPOLICY, webhdfs_unsupported),
@@ -130,11 +136,15 @@ static void on_block_size(struct visit *v, int code, const void *reply)
 	w->op->serve(v);
 }
 
-static void on_admitted(struct visit *v, int code ATTR_UNUSED)
+static void on_admitted(struct visit *v, int code)
 {
 	const struct webhdfs_visit *w = webhdfs_of(v);
 	const char *path = v->head.path + strlen(WEBHDFS_PREFIX);
 
+	if (code) {
+		webhdfs_fail(v, code);
+		return;
+	}
 	v->path = webhdfs_path(v, path[0] ? path : "/");
 	if (!v->path)
 		return;
@@ -142,25 +152,6 @@ static void on_admitted(struct visit *v, int code ATTR_UNUSED)
 		w->op->serve(v);
 	else
 		visit_run(v, client_workers(), on_block_size);
-}
-
-static void on_user(struct visit *v, int code, const struct user *user)
-{
-	if (code) {
-		webhdfs_throw(v, THROW_ACCESS, "there is no user %s",
-			      v->claimed);
-		return;
-	}
-	v->user = user;
-	on_admitted(v, 0);
-}
-
-static void admit(struct visit *v)
-{
-	v->claimed = webhdfs_text(v, "user.name");
-	if (!v->claimed)
-		v->claimed = "";
-	users_find(v, USERS_BY_NAME, v->claimed, on_user);
 }
 
 static void face_serve(void *state, struct http_exchange *ex)
@@ -186,16 +177,16 @@ static void face_serve(void *state, struct http_exchange *ex)
 	if (!w->op)
 		return;
 	v->operation = w->op->name;
-	admit(v);
+	webhdfs_admit(face->auth, v, on_admitted);
 }
 
-static void *face_open(struct api *api, const char *address,
-		       struct err *err ATTR_UNUSED)
+static void *face_open(struct api *api, const char *address, struct err *err)
 {
 	static struct webhdfs face;
 
 	face = (struct webhdfs){ .api = api, .address = address };
-	return &face;
+	face.auth = webhdfs_auth_new(api, address, err);
+	return face.auth ? &face : NULL;
 }
 
 const struct face face_webhdfs = {

@@ -20,7 +20,7 @@ struct webhdfs {
 	struct api *api;
 	const char *address; /* where it listens */
 	uint64_t block_size; /* the cluster's; known before any `serve` */
-	struct auth *auth;
+	struct webhdfs_auth *auth;
 	struct places *places; /* the faces of other hosts */
 };
 
@@ -91,6 +91,7 @@ void webhdfs_redirect(struct visit *v, const char *address);
 	  "org.apache.hadoop.HadoopIllegalArgumentException")               \
 	E(UNSUPPORTED, 400, "java.lang.UnsupportedOperationException")      \
 	E(INVALID_PATH, 400, "org.apache.hadoop.fs.InvalidPathException")   \
+	E(UNAUTHORIZED, 401, "java.lang.SecurityException")                 \
 	E(IO, 403, "java.io.IOException")                                   \
 	E(EOF, 403, "java.io.EOFException")                                 \
 	E(ACCESS, 403, "org.apache.hadoop.security.AccessControlException") \

@@ -1,0 +1,296 @@
+/*
+ * Delegation tokens: admits by them, and gets, renews and cancels them.
+ *
+ * The signature says whose a token is, and the master whether it is still
+ * alive; that answer is believed for two seconds.  A pass is a token that the
+ * master knows nothing of: it ends at its last date, and cannot be cancelled.
+ */
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "api/visit/users.h"
+#include "api/webhdfs/auth_state.h"
+
+enum {
+	ROUND_MS = 2000,
+	LIVES = 7, /* times api.webhdfs-token-life that renewals lead to */
+};
+
+static int invalid(struct visit *v, const char *why)
+{
+	return err_set(&v->err, -EKEYEXPIRED, "the delegation token %s", why);
+}
+
+static int read_token(struct visit *v, struct token *t, const char *url_string)
+{
+	if (!token_parse(t, url_string))
+		return invalid(v, "is malformed, or not one of acached");
+	return t->last_ms <= auth_now_ms() ? invalid(v, "has expired") : 0;
+}
+
+/* `code` and `owner` are what the search for its owner has given. */
+static int check_signature(struct visit *v, const struct token *t, int code,
+			   const struct user *owner)
+{
+	if (code == -ENOENT ||
+	    (!code &&
+	     !token_is_signed(t, admission_of(v)->auth->key, owner->secret)))
+		return invalid(v, "is not of this cluster, or its owner was "
+				  "removed or has new keys");
+	return code;
+}
+
+/* ---- admitting ---- */
+
+static void begin_round(struct webhdfs_auth *auth)
+{
+	map_close(&auth->alive);
+	map_init(&auth->alive);
+	auth->round++;
+	auth->round_began_ms = loop_now_ms(auth->api->loop);
+}
+
+static void on_time_left(struct visit *v, int code, const void *reply)
+{
+	const struct token_reply *r = reply;
+	struct admission *a = admission_of(v);
+
+	if (!code && r->left_ms == 0)
+		code = invalid(v, "has expired, or was cancelled");
+	if (!code && r->left_ms >= ROUND_MS && a->round == a->auth->round)
+		map_put(&a->auth->alive, a->token.number, a->auth);
+	auth_proved(v, code, a->proved);
+}
+
+static void on_owner(struct visit *v, int code, const struct user *owner)
+{
+	struct admission *a = admission_of(v);
+	struct webhdfs_auth *auth = a->auth;
+	const bool is_signed =
+		!code && token_is_signed(&a->token, auth->key, owner->secret);
+	int rv = 0;
+
+	if (!code && !is_signed && auth_tries_again(v))
+		return;
+	if (!is_signed)
+		rv = check_signature(v, &a->token, code, owner);
+	if (loop_now_ms(v->api->loop) - auth->round_began_ms >= ROUND_MS)
+		begin_round(auth);
+	if (rv || !a->token.number || map_get(&auth->alive, a->token.number)) {
+		auth_proved(v, rv, owner);
+		return;
+	}
+	a->proved = owner;
+	a->round = auth->round;
+	visit_run(v, client_token(owner->name, a->token.number), on_time_left);
+}
+
+void auth_by_token(struct visit *v, const char *url_string)
+{
+	struct admission *a = admission_of(v);
+	const int rv = read_token(v, &a->token, url_string);
+
+	a->by_token = true;
+	if (rv) {
+		auth_proved(v, rv, NULL);
+		return;
+	}
+	v->claimed =
+		a->token.real_user[0] ? a->token.real_user : a->token.owner;
+	users_find(v, USERS_BY_NAME, a->token.owner, on_owner);
+}
+
+/* A token of the visit's user, from now on. */
+static struct token token_of_visit(const struct visit *v, uint64_t life_ms)
+{
+	const struct user *real = admission_of(v)->proved;
+	struct token t = { .issued_ms = auth_now_ms() };
+
+	t.last_ms = t.issued_ms + life_ms;
+	snprintf(t.owner, sizeof(t.owner), "%s", v->user->name);
+	if (real != v->user)
+		snprintf(t.real_user, sizeof(t.real_user), "%s", real->name);
+	return t;
+}
+
+/* Who has come by a token goes on with that, and so ends with it. */
+const char *webhdfs_pass(struct webhdfs_auth *auth, struct visit *v)
+{
+	const struct admission *a = admission_of(v);
+	struct token t = a->by_token ? a->token : token_of_visit(v, LOGIN_MS);
+	struct text query = { 0 };
+
+	if (!a->by_token)
+		token_sign(&t, auth->key, v->user->secret);
+	text_add(&query, "delegation=");
+	token_add(&query, &t, TOKEN_KIND, "");
+	return visit_own(v, query.at);
+}
+
+/* ---- getting ---- */
+
+/* What is not there is the owner, and no file. */
+static void token_call_failed(struct visit *v, int code)
+{
+	webhdfs_fail(v, code == -ENOENT ? -EKEYEXPIRED : code);
+}
+
+/* Else a token would be good for another, and so for ever. */
+static int check_not_by_token(struct visit *v, const char *done_to_it)
+{
+	if (!admission_of(v)->by_token)
+		return 0;
+	return err_set(&v->err, -EACCES,
+		       "Delegation Token can be %s only with kerberos or web "
+		       "authentication",
+		       done_to_it);
+}
+
+static void on_issued(struct visit *v, int code, const void *reply)
+{
+	struct admission *a = admission_of(v);
+	const char *kind = webhdfs_text(v, "kind");
+	const char *service = webhdfs_text(v, "service");
+	struct text text = { 0 };
+
+	if (code) {
+		token_call_failed(v, code);
+		return;
+	}
+	if (!service)
+		service = visit_header(v, "Host");
+	a->named.number = ((const struct set_token_reply *)reply)->number;
+	token_sign(&a->named, a->auth->key, v->user->secret);
+	token_add(&text, &a->named, kind ? kind : TOKEN_KIND,
+		  service ? service : "");
+	webhdfs_json(v, "Token", json_pack("{ss}", "urlString", text.at));
+	text_close(&text);
+}
+
+/* A renewer is often named by its principal. */
+void webhdfs_get_token(struct visit *v)
+{
+	struct admission *a = admission_of(v);
+	const struct webhdfs_auth *auth = a->auth;
+	const char *given = webhdfs_text(v, "renewer");
+	const char *renewer = given ? given : v->user->name;
+	const size_t len = strcspn(renewer, "/@");
+	int rv = check_not_by_token(v, "issued");
+
+	if (!rv && len > USER_NAME_MAX)
+		rv = err_set(&v->err, -EINVAL,
+			     "the name of a renewer has %d bytes at most",
+			     USER_NAME_MAX);
+	if (rv) {
+		webhdfs_fail(v, rv);
+		return;
+	}
+	a->named = token_of_visit(v, LIVES * auth->token_life_ms);
+	memcpy(a->named.renewer, renewer, len);
+	v->changes = true;
+	visit_run(v,
+		  client_set_token(TOKEN_ISSUE, v->user->name, 0,
+				   auth->token_life_ms),
+		  on_issued);
+}
+
+/* ---- renewing and cancelling ---- */
+
+/* Reads the token that the operation names, and looks for its owner. */
+static void find_named(struct visit *v, users_fn found)
+{
+	struct admission *a = admission_of(v);
+	const char *text = webhdfs_text(v, "token");
+	const int rv = text ? read_token(v, &a->named, text)
+			    : err_set(&v->err, -EINVAL,
+				      "the parameter \"token\" is missing");
+
+	v->changes = true;
+	if (rv)
+		webhdfs_fail(v, rv);
+	else
+		users_find(v, USERS_BY_NAME, a->named.owner, found);
+}
+
+static void on_renewed(struct visit *v, int code, const void *reply)
+{
+	const struct admission *a = admission_of(v);
+	const struct set_token_reply *r = reply;
+
+	if (code)
+		token_call_failed(v, code);
+	else
+		webhdfs_json(
+			v, "long",
+			json_integer(
+				(json_int_t)(r->expires_ms < a->named.last_ms
+						     ? r->expires_ms
+						     : a->named.last_ms)));
+}
+
+static void renew_named(struct visit *v, int code, const struct user *owner)
+{
+	const struct admission *a = admission_of(v);
+	const struct token *t = &a->named;
+
+	code = check_signature(v, t, code, owner);
+	if (!code)
+		code = check_not_by_token(v, "renewed");
+	if (!code && strcmp(t->renewer, v->user->name) != 0)
+		code = err_set(&v->err, -EACCES,
+			       "%s tries to renew a token with non-matching "
+			       "renewer %s",
+			       v->user->name, t->renewer);
+	if (code)
+		webhdfs_fail(v, code);
+	else
+		visit_run(v,
+			  client_set_token(TOKEN_RENEW, t->owner, t->number,
+					   a->auth->token_life_ms),
+			  on_renewed);
+}
+
+void webhdfs_renew_token(struct visit *v)
+{
+	find_named(v, renew_named);
+}
+
+static void on_cancelled(struct visit *v, int code,
+			 const void *reply ATTR_UNUSED)
+{
+	const struct admission *a = admission_of(v);
+
+	if (code) {
+		token_call_failed(v, code);
+		return;
+	}
+	begin_round(a->auth);
+	webhdfs_done(v, 0);
+}
+
+static void cancel_named(struct visit *v, int code, const struct user *owner)
+{
+	const struct admission *a = admission_of(v);
+	const struct token *t = &a->named;
+	const char *name = v->user->name;
+
+	code = check_signature(v, t, code, owner);
+	if (!code && strcmp(t->owner, name) != 0 &&
+	    strcmp(t->renewer, name) != 0 && !(v->user->rights & USER_ADMIN))
+		code = err_set(&v->err, -EACCES,
+			       "%s is not authorized to cancel the token",
+			       name);
+	if (code)
+		webhdfs_fail(v, code);
+	else
+		visit_run(
+			v,
+			client_set_token(TOKEN_CANCEL, t->owner, t->number, 0),
+			on_cancelled);
+}
+
+void webhdfs_cancel_token(struct visit *v)
+{
+	find_named(v, cancel_named);
+}

@@ -1,0 +1,416 @@
+"""Who asks by WebHDFS: names, secrets, tokens and Kerberos, with a real KDC and
+Hadoop's own client."""
+
+import base64
+import json
+import os
+import shutil
+import tempfile
+import types
+
+import pytest
+
+import acached
+import hadoop
+import quorum
+import webhdfs
+from acached import wait_for
+from storages import HADOOP_JARS
+from webhdfs import WebHdfs, request
+
+
+def basic(name, secret):
+    return {"Authorization": "Basic " + base64.b64encode(
+        ("%s:%s" % (name, secret)).encode()).decode()}
+
+
+def ask(address, op, fields=None, path="/", **more):
+    return request(webhdfs.METHODS.get(op, "GET"),
+                   WebHdfs(address, None).url(op, path, **more), None, fields)
+
+
+def who(address, fields=None, **more):
+    """The name that the face takes the request for, or (status, exception)."""
+    answer = ask(address, "GETHOMEDIRECTORY", fields, **more)
+    if answer.status != 200:
+        return answer.status, answer.exception
+    return answer.json["Path"].removeprefix("/user/")
+
+
+def token_of(address, fields=None, **more):
+    return ask(address, "GETDELEGATIONTOKEN", fields,
+               **more).json["Token"]["urlString"]
+
+
+def cookie_of(answer):
+    return {"Cookie": answer.fields["Set-Cookie"].split(";")[0]}
+
+
+def named(name):
+    return {"user.name": name}
+
+
+UNKNOWN = (401, "SecurityException")
+DENIED = (403, "AccessControlException")
+INVALID = (403, "InvalidToken")
+
+
+@pytest.fixture(scope="module")
+def two(program):
+    """Two api processes of a cluster: `simple` believes names, `secret` does
+    not.  `keys` are the header fields of users."""
+    c = acached.Cluster(tempfile.mkdtemp(prefix="ac-"), program)
+    try:
+        os.makedirs(c.storage)
+        os.chmod(c.storage, 0o777)
+        master = c.master_node("--set", "api.webhdfs=0")
+        worker = c.worker_node("w", "--set", "api.webhdfs=0",
+                               "--set", "api.webhdfs-auth=secret")
+        c.wait_workers(1)
+        c.fs("mount", "--writable", "/", "file://" + c.storage)
+        keys = {name: basic(name, c.add_user(name, *more)["secret_key"])
+                for name, *more in (
+                    ["alice"], ["bob"], ["yarn"],
+                    ["hue", "--uid", "0", "--rights", "read,write,admin"])}
+        simple = master.ready["api.webhdfs"]
+        WebHdfs(simple, "hue").call("MKDIRS", "/all", permission="777")
+        yield types.SimpleNamespace(cluster=c, keys=keys, simple=simple,
+                                    secret=worker.ready["api.webhdfs"])
+    finally:
+        c.remove()
+
+
+def test_a_bare_name_counts_in_simple_mode_only(two):
+    assert who(two.simple, **named("alice")) == "alice"
+    assert who(two.secret, **named("alice")) == UNKNOWN
+    for address in (two.simple, two.secret):
+        answer = ask(address, "LISTSTATUS")
+        assert answer.status == 401
+        assert answer.fields["WWW-Authenticate"].startswith("Basic ")
+
+
+def test_an_unknown_name_is_told_the_mend_and_is_known_at_once_after_it(two):
+    answer = ask(two.simple, "LISTSTATUS", **named("carol"))
+    assert (answer.status, answer.exception) == DENIED
+    assert "acached admin user add carol" in answer.message
+    two.cluster.add_user("carol")
+    assert who(two.simple, **named("carol")) == "carol"
+
+
+def test_a_secret_goes_with_the_name_or_the_access_key(two):
+    dave = two.cluster.add_user("dave")
+    for word in ("dave", dave["access_key"]):
+        assert who(two.secret, basic(word, dave["secret_key"])) == "dave"
+    for fields in (basic("dave", dave["secret_key"][:-1]), basic("dave", ""),
+                   basic("alice", dave["secret_key"]), basic("", ""),
+                   {"Authorization": "Basic !"}):
+        # A name that would be believed is no way around a wrong secret.
+        assert who(two.simple, fields, **named("dave")) == UNKNOWN
+
+
+def test_only_an_admin_acts_for_others(two):
+    assert who(two.secret, two.keys["hue"], doas="bob") == "bob"
+    assert who(two.simple, doAs="bob", **named("hue")) == "bob"
+    assert who(two.secret, two.keys["hue"], doas="nobody-at-all") == DENIED
+    assert who(two.secret, two.keys["alice"], doas="alice") == "alice"
+    answer = ask(two.secret, "LISTSTATUS", two.keys["alice"], doas="hue")
+    assert (answer.status, answer.exception) == DENIED
+    assert answer.message.startswith(
+        "User: alice is not allowed to impersonate hue")
+    token = token_of(two.secret, two.keys["hue"])
+    assert who(two.secret, delegation=token, doas="bob") == DENIED
+    token = token_of(two.secret, two.keys["hue"], doas="bob")
+    assert who(two.secret, delegation=token) == "bob"
+
+
+def test_the_cookie_stands_for_the_login_that_earned_it(two):
+    by_name = cookie_of(request("OPTIONS", WebHdfs(two.simple, "bob").url(
+        "GETFILESTATUS", "/")))
+    assert who(two.simple, by_name) == "bob"
+    assert who(two.secret, by_name) == UNKNOWN
+    by_secret = cookie_of(ask(two.secret, "LISTSTATUS", two.keys["bob"]))
+    assert who(two.simple, by_secret) == who(two.secret, by_secret) == "bob"
+    assert who(two.secret, {"Cookie": "a=b; " + by_secret["Cookie"]}) == "bob"
+    for old, new in (("bob", "hue"), ("&e=", "&e=9"), ("&s=", "&s=A"),
+                     ("&s=", "&"), ("u=bob", "u=")):
+        assert who(two.secret, {"Cookie": by_secret["Cookie"].replace(
+            old, new)}) == UNKNOWN
+
+
+def test_a_redirect_is_good_everywhere_and_costs_no_record(two):
+    WebHdfs(two.simple, "alice").put("/all/f", b"hers", permission="600")
+
+    def tokens():
+        return two.cluster.admin("journal", "dump").stdout.count('"token"')
+    before = tokens()
+    url = ask(two.secret, "OPEN", two.keys["alice"], "/all/f").fields[
+        "Location"]
+    query = url.partition("/webhdfs/")[2]
+    for address in (two.simple, two.secret, two.secret):
+        assert request("GET", "http://%s/webhdfs/%s" % (
+            address, query)).body == b"hers"
+    assert tokens() == before
+    assert who(two.secret, delegation=url.partition("delegation=")[2]) == \
+        "alice"
+    assert ask(two.secret, "GETDELEGATIONTOKEN",
+               delegation=url.partition("delegation=")[2]).status == 403
+
+
+def test_a_token_is_renewed_by_its_renewer_and_ends_everywhere(two):
+    token = token_of(two.secret, two.keys["alice"], renewer="yarn/rm@REALM")
+    other = token_of(two.secret, two.keys["alice"])
+    assert who(two.simple, delegation=token) == "alice"
+    assert who(two.secret, {"X-Hadoop-Delegation-Token": token}) == "alice"
+    url = ask(two.secret, "CREATE", path="/all/t", delegation=token).fields[
+        "Location"]
+
+    def change(op, name):
+        return ask(two.secret, op + "DELEGATIONTOKEN", two.keys[name],
+                   token=token)
+    assert change("RENEW", "alice").exception == DENIED[1]
+    assert change("RENEW", "yarn").json["long"] > 0
+    assert change("CANCEL", "bob").exception == DENIED[1]
+    assert change("CANCEL", "alice").status == 200
+    assert who(two.secret, delegation=token) == INVALID
+    wait_for("the other process refuses it",
+             lambda: who(two.simple, delegation=token) == INVALID)
+    assert request("PUT", url, b"late").exception == INVALID[1]
+    assert change("RENEW", "yarn").exception == INVALID[1]
+    assert who(two.simple, delegation=other) == "alice"
+
+
+def test_a_token_that_was_changed_or_cut_is_refused(two):
+    token = token_of(two.secret, two.keys["bob"])
+    raw = base64.urlsafe_b64decode(token + "==")
+    for wrong in (raw.replace(b"bob", b"hue"), raw[:20], b"\xff", b"\0\0\0\0"):
+        assert who(two.simple, delegation=base64.urlsafe_b64encode(wrong),
+                   **named("bob")) == INVALID
+    assert ask(two.secret, "GETDELEGATIONTOKEN", delegation=token).status == 403
+    assert ask(two.secret, "RENEWDELEGATIONTOKEN", delegation=token,
+               token=token).status == 403
+    assert ask(two.secret, "RENEWDELEGATIONTOKEN", two.keys["bob"]).status == 400
+    assert ask(two.secret, "GETDELEGATIONTOKEN", two.keys["bob"],
+               renewer="x" * 65).status == 400
+
+
+@pytest.mark.parametrize("verb", ["rotate", "remove"])
+def test_new_keys_or_removal_end_all_that_a_user_was_given(two, verb):
+    keys = basic(verb, two.cluster.add_user(verb)["secret_key"])
+    token = token_of(two.secret, keys)
+    answer = ask(two.secret, "CREATE", keys, "/all/" + verb)
+    cookie = cookie_of(answer)
+    passed = answer.fields["Location"].partition("delegation=")[2]
+
+    def seen():
+        return [who(two.secret, keys), who(two.secret, cookie),
+                who(two.simple, delegation=token),
+                who(two.simple, delegation=passed)]
+    assert seen() == [verb] * 4
+    two.cluster.admin("user", verb, verb)
+    if verb == "remove":
+        two.cluster.add_user(verb)
+    # One that is got at once is of the new keys.
+    fresh = token_of(two.simple, **named(verb))
+    assert who(two.secret, delegation=fresh) == verb
+    wait_for("all are refused",
+             lambda: seen() == [UNKNOWN, UNKNOWN, INVALID, INVALID])
+
+
+def test_changed_rights_and_groups_come_to_hold(two):
+    two.cluster.add_user("erin")
+    erin, hue = WebHdfs(two.simple, "erin"), WebHdfs(two.simple, "hue")
+    hue.put("/all/team", b"ours", permission="640")
+    hue.call("SETOWNER", "/all/team", owner="bob", group="4242")
+    status = erin.status("/all/team")
+    assert (status["owner"], status["group"]) == ("bob", "4242")
+    assert erin.ask("OPEN", "/all/team").status == 403
+    two.cluster.admin("user", "set", "erin", "--groups", "4242",
+                      "--rights", "read")
+    wait_for("she reads", lambda: erin.ask("OPEN", "/all/team").body == b"ours")
+    assert erin.ask("MKDIRS", "/all/hers").status == 403
+    hue.call("SETOWNER", "/all/team", owner="daemon", group="daemon")
+    status = erin.status("/all/team")
+    assert (status["owner"], status["group"]) == ("daemon", "daemon")
+
+
+@pytest.mark.slow
+def test_tokens_outlive_the_leader_and_expire_by_its_clock(clusters):
+    c = clusters()
+    masters = quorum.Masters(c).start_all()
+    masters.run("admin", "user", "add", "alice")
+    masters.run("admin", "fsck")
+    lasting, brief = (c.worker_node(
+        "w" + life, "--set", "api.webhdfs=0", "--set",
+        "api.webhdfs-token-life=" + life).ready["api.webhdfs"]
+        for life in ("1h", "1s"))
+    kept, cancelled = (token_of(lasting, **named("alice")) for _ in range(2))
+    short = token_of(brief, **named("alice"))
+    assert ask(brief, "CANCELDELEGATIONTOKEN", token=cancelled,
+               **named("alice")).status == 200
+    masters[masters.leader()].kill()
+    assert who(brief, delegation=kept) == "alice"
+    assert who(lasting, delegation=cancelled) == INVALID
+    wait_for("it expires", lambda: who(lasting, delegation=short) == INVALID)
+    assert token_of(lasting, **named("alice")) != kept
+
+
+@pytest.mark.parametrize("settings, told", [
+    (["api.webhdfs-auth=kerberos"], "needs api.webhdfs-keytab"),
+    (["api.webhdfs-keytab=/dev/null"], "api.webhdfs-auth=kerberos"),
+    (["api.webhdfs-token-life=0"], "api.webhdfs-token-life")])
+def test_settings_that_cannot_work_end_the_start(clusters, settings, told):
+    c = clusters()
+    p = c.run("--role=master", "--state", c.state, "--set", "api.webhdfs=0",
+              *(w for s in settings for w in ("--set", s)), check=False)
+    assert p.returncode != 0
+    assert told in p.stderr.splitlines()[-1]
+
+
+@pytest.mark.parametrize("address, mode, warns", [
+    ("0", "simple", False), ("0.0.0.0:0", "simple", True),
+    ("0.0.0.0:0", "secret", False)])
+def test_believing_names_beyond_loopback_is_warned_of(clusters, address, mode,
+                                                      warns):
+    c = clusters()
+    c.master_node("--set", "api.webhdfs=" + address,
+                  "--set", "api.webhdfs-auth=" + mode)
+    c.stop()
+    assert ("believes any user name" in c.log_text()) == warns
+
+
+# Kerberos, and Hadoop's client
+
+class Realm(hadoop.SecureHadoop):
+    """Its KDC alone, and Hadoop's programs as clients."""
+
+    def configure(self, authentication):
+        os.makedirs(self.conf)
+        (self.conf / "log4j.properties").write_text(hadoop.LOG4J)
+        hadoop.write_site(self.conf / "core-site.xml", {
+            "hadoop.security.authentication": authentication})
+
+    def start(self):
+        self.configure("kerberos")
+        self.start_kdc()
+
+    def log_in(self, name):
+        self.run("kinit", "-kt", self.keytab(name.split("/")[0]), name)
+
+    def client(self, main, *args):
+        argv = self.java("", *args)
+        argv[argv.index(hadoop.PACKAGE)] = "org.apache.hadoop." + main
+        return self.run(*argv)
+
+    def curl(self, url, *more):
+        """The status, the fields of the last answer, its body."""
+        out = self.run("curl", "-sS", "--noproxy", "*", "--negotiate", "-u",
+                       ":", "-D", "fields", "-w", "%{http_code}", *more, url)
+        return (int(out[-3:]),
+                (self.dir / "fields").read_text().split("\n\n")[-2], out[:-3])
+
+
+@pytest.fixture(scope="module")
+def realm(program):
+    for need in ("krb5kdc", "kadmin.local", "kinit", "curl"):
+        if not shutil.which(need):
+            pytest.skip("no %s (contrib/install-deps --test)" % need)
+    c = acached.Cluster(tempfile.mkdtemp(prefix="ac-"), program)
+    r = Realm(os.path.join(c.dir, "realm"))
+    try:
+        r.start()
+        plain_env = c.env
+        c.env = lambda **more: plain_env(
+            KRB5_CONFIG=r.krb5_conf, KRB5RCACHEDIR=str(r.dir), **more)
+        fs = webhdfs.start(c, "--set", "api.webhdfs-auth=kerberos", "--set",
+                           "api.webhdfs-keytab=%s" % r.keytab("HTTP"))
+        r.cluster = c
+        r.face = fs.address.replace("127.0.0.1", "localhost")
+        r.alice = basic("alice", c.add_user("alice")["secret_key"])
+        r.log_in("hdfs/localhost")
+        assert r.curl(WebHdfs(r.face, None).url(
+            "MKDIRS", "/all", permission="777"), "-X", "PUT")[0] == 200
+        yield r
+    finally:
+        r.stop()
+        c.remove()
+
+
+@pytest.fixture
+def java():
+    if not shutil.which("java") or not os.path.exists(HADOOP_JARS):
+        pytest.skip("no Hadoop (contrib/install-deps --test)")
+
+
+def test_a_principal_is_the_user_of_its_first_name(realm):
+    url = WebHdfs(realm.face, "hdfs").url("GETHOMEDIRECTORY", "/")
+    answer = request("GET", url)
+    assert answer.status == 401
+    assert answer.fields["WWW-Authenticate"] == "Negotiate"
+    realm.log_in("alice")
+    status, fields, body = realm.curl(url)
+    assert (status, json.loads(body)) == (200, {"Path": "/user/alice"})
+    assert "WWW-Authenticate: Negotiate " in fields
+    cookie = fields.partition("Set-Cookie: ")[2].partition(";")[0]
+    assert "t=kerberos" in cookie
+    assert who(realm.face, {"Cookie": cookie}) == "alice"
+    assert who(realm.face, realm.alice) == "alice"
+    realm.log_in("bob")
+    status, _, body = realm.curl(url)
+    assert status == 403 and "acached admin user add bob" in body
+
+
+def test_what_is_no_fresh_ticket_is_refused(realm):
+    for wrong in ("!", "AAAA", "YIIC" * 500):
+        assert who(realm.face, {"Authorization": "Negotiate " + wrong}) == \
+            UNKNOWN
+    realm.log_in("alice")
+    realm.curl(WebHdfs(realm.face, None).url("GETHOMEDIRECTORY", "/"),
+               "-v", "--stderr", "told")
+    used = (realm.dir / "told").read_text().partition(
+        "> Authorization: ")[2].splitlines()[0]
+    assert who(realm.face, {"Authorization": used}) == UNKNOWN
+
+
+def test_a_keytab_without_the_service_ends_the_start(realm, clusters):
+    c = clusters()
+    p = c.run("--role=master", "--state", c.state, "--set", "api.webhdfs=0",
+              "--set", "api.webhdfs-auth=kerberos", "--set",
+              "api.webhdfs-keytab=%s" % realm.keytab("alice"), check=False,
+              env=c.env(KRB5_CONFIG=realm.krb5_conf))
+    assert "has to have the keys of HTTP/HOST" in p.stderr.splitlines()[-1]
+
+
+@pytest.mark.slow
+def test_hadoop_logs_in_by_kerberos_and_works_by_tokens(realm, java):
+    uri = "webhdfs://" + realm.face
+    (realm.dir / "f").write_text("by a ticket")
+    realm.log_in("alice")
+    realm.client("fs.FsShell", "-put", "f", uri + "/all/f")
+    assert ask(realm.face, "GETFILESTATUS", realm.alice, "/all/f").json[
+        "FileStatus"]["owner"] == "alice"
+
+    fetch = "hdfs.tools.DelegationTokenFetcher"
+    realm.client(fetch, "--webservice", "http://" + realm.face, "--renewer",
+                 "alice", "token")
+    realm.run("kdestroy")
+    realm.env["HADOOP_TOKEN_FILE_LOCATION"] = str(realm.dir / "token")
+    try:
+        assert realm.client("fs.FsShell", "-cat", uri + "/all/f").endswith(
+            "by a ticket")
+    finally:
+        del realm.env["HADOOP_TOKEN_FILE_LOCATION"]
+    realm.log_in("alice")
+    realm.client(fetch, "--renew", "token")
+    realm.client(fetch, "--cancel", "token")
+    with pytest.raises(hadoop.Refused, match="InvalidToken"):
+        realm.client(fetch, "--renew", "token")
+
+
+@pytest.mark.slow
+def test_hadoop_without_kerberos_comes_by_a_token(two, tmp_path, java):
+    WebHdfs(two.simple, "bob").put("/all/his", b"by a token", permission="600")
+    client = Realm(tmp_path)
+    client.configure("simple")
+    client.env["HADOOP_TOKEN"] = token_of(two.secret, two.keys["bob"])
+    assert client.client("fs.FsShell", "-cat", "webhdfs://%s/all/his" %
+                         two.secret).endswith("by a token")
