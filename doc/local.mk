@@ -16,6 +16,7 @@ dist_doc_DATA += %D%/performance.md
 dist_doc_DATA += %D%/posix.md
 dist_doc_DATA += %D%/protocol.md
 dist_doc_DATA += %D%/python.md
+dist_doc_DATA += %D%/s3.md
 dist_doc_DATA += %D%/training.md
 dist_doc_DATA += %D%/under-storage.md
 dist_doc_DATA += %D%/writing.md

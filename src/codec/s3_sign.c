@@ -241,7 +241,7 @@ static void add_value(struct text *t, const char *s)
 	}
 }
 
-static void add_headers(struct s3_signer *s, const struct s3_signed_request *r)
+static void add_headers(struct s3_signer *s, const struct s3_signed_head *r)
 {
 	const struct s3_header *sorted[S3_SIGNED_MAX];
 	struct text *t = &s->canonical;
@@ -262,8 +262,7 @@ static void add_headers(struct s3_signer *s, const struct s3_signed_request *r)
 	}
 }
 
-static void make_canonical(struct s3_signer *s,
-			   const struct s3_signed_request *r)
+static void make_canonical(struct s3_signer *s, const struct s3_signed_head *r)
 {
 	struct text *t = &s->canonical;
 
@@ -341,8 +340,7 @@ void s3_payload(struct s3_signer *s, const void *data, size_t len,
 }
 
 void s3_signature(struct s3_signer *s, const struct s3_scope *scope,
-		  const struct s3_signed_request *r,
-		  char hex[S3_SHA256_HEX + 1])
+		  const struct s3_signed_head *r, char hex[S3_SHA256_HEX + 1])
 {
 	unsigned char hash[HASH_LEN];
 
@@ -366,7 +364,7 @@ void s3_chunk_signature(struct s3_signer *s, const struct s3_scope *scope,
 }
 
 void s3_sign(struct s3_signer *s, const struct s3_scope *scope,
-	     const struct s3_signed_request *r, struct text *out)
+	     const struct s3_signed_head *r, struct text *out)
 {
 	char hex[S3_SHA256_HEX + 1];
 

@@ -32,7 +32,7 @@ struct s3_header {
 	const char *name, *value;
 };
 
-struct s3_signed_request {
+struct s3_signed_head {
 	const char *method;
 	const char *path;  /* as sent, from the first slash */
 	const char *query; /* as sent, behind the question mark, or "" */
@@ -59,13 +59,12 @@ void s3_payload(struct s3_signer *s, const void *data, size_t len,
 
 /* Adds the value of the Authorization header to `out`. */
 void s3_sign(struct s3_signer *s, const struct s3_scope *scope,
-	     const struct s3_signed_request *r, struct text *out);
+	     const struct s3_signed_head *r, struct text *out);
 
 /* The signature alone, in hexadecimal digits.  Of a presigned URL, `r->query`
  * lacks X-Amz-Signature. */
 void s3_signature(struct s3_signer *s, const struct s3_scope *scope,
-		  const struct s3_signed_request *r,
-		  char hex[S3_SHA256_HEX + 1]);
+		  const struct s3_signed_head *r, char hex[S3_SHA256_HEX + 1]);
 
 /* A chunk of a body in aws-chunked, or its trailer. */
 struct s3_signed_chunk {

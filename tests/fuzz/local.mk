@@ -36,8 +36,14 @@ check_PROGRAMS += %D%/replay_s3_chunks
 %C%_replay_s3_chunks_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"s3_chunks"'
 %C%_replay_s3_chunks_LDADD = libapi.a $(CODEC_LIBS)
 
+check_PROGRAMS += %D%/replay_s3_request
+%C%_replay_s3_request_SOURCES = %D%/fuzz_s3_request.c %D%/seeds_s3_request.c \
+	$(FUZZ_REPLAY)
+%C%_replay_s3_request_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"s3_request"'
+%C%_replay_s3_request_LDADD = libapi.a $(CODEC_LIBS)
+
 if FUZZERS
-noinst_PROGRAMS += %D%/fuzz_s3_chunks
+noinst_PROGRAMS += %D%/fuzz_s3_chunks %D%/fuzz_s3_request
 noinst_PROGRAMS += %D%/fuzz_frame %D%/fuzz_messages %D%/fuzz_journal
 noinst_PROGRAMS += %D%/fuzz_connection
 noinst_PROGRAMS += %D%/fuzz_s3_xml
@@ -55,6 +61,8 @@ FUZZER_LINK = $(AM_LDFLAGS) -fsanitize=fuzzer
 %C%_fuzz_s3_chunks_LDFLAGS = $(FUZZER_LINK)
 %C%_fuzz_s3_xml_LDADD = $(UFS_LIBS)
 %C%_fuzz_s3_xml_LDFLAGS = $(FUZZER_LINK)
+%C%_fuzz_s3_request_LDADD = libapi.a $(CODEC_LIBS)
+%C%_fuzz_s3_request_LDFLAGS = $(FUZZER_LINK)
 endif
 
 EXTRA_DIST += %D%/corpus/connection

@@ -262,6 +262,7 @@ def test_a_page_for_a_browser_runs_no_script(face):
     assert fields["content-security-policy"].startswith("sandbox;")
     plain = face.ask("GET", "/data/order/z").headers
     assert plain["Content-Type"] == "application/octet-stream"
+    assert "Cache-Control" not in plain
     assert plain["X-Content-Type-Options"] == "nosniff"
     assert face.ask("GET", "/data/order/z?response-expires=a%0D%0Ab%3Ac"
                     ).status == 400
@@ -286,7 +287,8 @@ def test_a_key_that_can_be_no_path_is_refused(face, key):
 def test_an_etag_is_that_of_one_version_for_ever(face):
     def etag():
         head = face.s3.head_object(Bucket=BUCKET, Key="etag/f")
-        listed, = face.s3.list_objects(Bucket=BUCKET, Prefix="etag/")["Contents"]
+        page = face.s3.list_objects(Bucket=BUCKET, Prefix="etag/")
+        listed, = page["Contents"]
         assert listed["LastModified"] == head["LastModified"]
         assert listed["ETag"] == head["ETag"] == get(face, "etag/f")["ETag"]
         assert face.s3.get_object_attributes(

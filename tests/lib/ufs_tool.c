@@ -327,13 +327,13 @@ static void sign_one(struct s3_signer *s, char *field[], int n)
 		&(struct s3_scope){ .access_key = field[0],
 				    .secret_key = field[1],
 				    .region = field[2] },
-		&(struct s3_signed_request){ .date = field[3],
-					     .method = field[4],
-					     .path = field[5],
-					     .query = field[6],
-					     .payload = field[7],
-					     .headers = headers,
-					     .n_headers = (size_t)k },
+		&(struct s3_signed_head){ .date = field[3],
+					  .method = field[4],
+					  .path = field[5],
+					  .query = field[6],
+					  .payload = field[7],
+					  .headers = headers,
+					  .n_headers = (size_t)k },
 		&out);
 	puts(out.at);
 	text_close(&out);

@@ -366,7 +366,7 @@ bool s3_claim_holds(const struct s3_claim *c, const struct http_head *head,
 	const struct s3_scope scope = { c->access_key, secret, c->region,
 					NULL };
 	struct s3_header headers[S3_SIGNED_MAX];
-	struct s3_signed_request r = {
+	struct s3_signed_head r = {
 		.method = head->method,
 		.path = head->raw_path,
 		.headers = headers,

@@ -302,7 +302,7 @@ static void sign_role(struct s3_issuer *i, const struct s3_keys *keys)
 	s3_date(date, time(NULL));
 	s3_payload(i->signer, i->body.at, i->body.len, payload);
 	s3_sign(i->signer, &scope,
-		&(struct s3_signed_request){
+		&(struct s3_signed_head){
 			.method = "POST",
 			.path = full,
 			.query = "",

@@ -61,7 +61,7 @@ static void add_signature(struct s3_call *call, const struct s3_keys *keys)
 		.secret_key = keys->secret_key,
 		.region = c->region,
 	};
-	struct s3_signed_request r = {
+	struct s3_signed_head r = {
 		.method = call->http.req.method,
 		.path = call->path.at,
 		.query = call->query,

@@ -40,7 +40,7 @@ static const char *sign(const struct s3_scope *sc, const char *date,
 		{ "Host", HOST },
 		{ "x-amz-content-sha256", S3_EMPTY_SHA256 },
 	};
-	const struct s3_signed_request r = {
+	const struct s3_signed_head r = {
 		.method = "GET",
 		.path = "/",
 		.query = query,
