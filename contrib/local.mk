@@ -24,6 +24,11 @@ tmpfilesdir = $(prefix)/lib/tmpfiles.d
 dist_tmpfiles_DATA = %D%/systemd/acached-tmpfiles.conf
 completiondir = $(datarootdir)/bash-completion/completions
 dist_completion_DATA = %D%/bash-completion/acached
+prometheusdir = $(pkgdatadir)/prometheus
+dist_prometheus_DATA = %D%/prometheus/acached-alerts.yml
+dist_prometheus_DATA += %D%/prometheus/prometheus.yml
+grafanadir = $(pkgdatadir)/grafana
+dist_grafana_DATA = %D%/grafana/acached.json
 
 WITH_DIRS = $(MKDIR_P) $(@D) && sed 's|@bindir[@]|$(bindir)|g' $< >$@.new && mv $@.new $@
 %D%/mount.fuse.acached: %D%/mount.fuse.acached.in Makefile

@@ -19,4 +19,5 @@ dist_doc_DATA += %D%/python.md
 dist_doc_DATA += %D%/s3.md
 dist_doc_DATA += %D%/training.md
 dist_doc_DATA += %D%/under-storage.md
+dist_doc_DATA += %D%/watching.md
 dist_doc_DATA += %D%/writing.md

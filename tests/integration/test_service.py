@@ -197,6 +197,7 @@ def test_units_outlive_what_the_kernel_kills(unit):
     with open(os.path.join(UNITS, unit)) as f:
         lines = f.read().split("\n")
     assert "OOMPolicy=continue" in lines
+    assert "KillMode=mixed" in lines  # The supervisor ends its children.
     if "--role=fuse" in "".join(lines):
         kept = [re.match(r"FileDescriptorStoreMax=(\d+)$", x) for x in lines]
         assert max(int(m.group(1)) for m in kept if m) >= 2
