@@ -32,7 +32,7 @@ enum {
 	MAX_STRING = 4096,
 	/* Eight strings of which each byte takes six, and the rest. */
 	MAX_LINE = 8 * 6 * MAX_STRING + 1024,
-	/* No secret of ours is so short, and no access key is longer. */
+	/* The access keys that we make are no longer, and our secrets are. */
 	MAX_CLAIMED = 20,
 	DEFAULT_FILES = 8,
 };
@@ -111,7 +111,7 @@ static void put_string(struct lines *l, const char *key, const char *s)
 {
 	size_t i, n;
 
-	if (!s)
+	if (!s || !*s)
 		return;
 	n = strnlen(s, MAX_STRING);
 	put_key(l, key);

@@ -33,7 +33,7 @@ bool audit_takes_all(const struct audit *a);
 
 enum audit_result { AUDIT_OK, AUDIT_REFUSED, AUDIT_FAILED };
 
-/* Strings are any bytes, and cut behind 4,096.  NULL and 0 are left out. */
+/* Strings are any bytes, and cut behind 4,096.  Empty fields are left out. */
 struct audit_event {
 	const char *via;     /* the face, or the role of a master's peer */
 	const char *user;    /* who it is known to be */

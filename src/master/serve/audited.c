@@ -359,7 +359,7 @@ static void on_outcome(void *owner, const struct rpc_call *call, int code)
 		.operation = d->operation,
 		.path = d->path,
 		.to = d->to,
-		.detail = d->detail[0] ? d->detail : NULL,
+		.detail = d->detail,
 		.result = code == -EACCES || code == -EPERM ? AUDIT_REFUSED
 			  : code                            ? AUDIT_FAILED
 							    : AUDIT_OK,

@@ -20,7 +20,7 @@ static const char head[] =
 	"What every process counts, for `acached admin metrics` and, where\n"
 	"`master.http`, `worker.http`, `fuse.http` or `api.http` is set, at "
 	"`/metrics`.\n"
-	"All are shown by\n"
+	"All are shown by "
 	"all roles; those that are another role's business stay 0.  Counters "
 	"begin at "
 	"0 with\n"
