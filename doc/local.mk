@@ -20,4 +20,5 @@ dist_doc_DATA += %D%/s3.md
 dist_doc_DATA += %D%/training.md
 dist_doc_DATA += %D%/under-storage.md
 dist_doc_DATA += %D%/watching.md
+dist_doc_DATA += %D%/webhdfs.md
 dist_doc_DATA += %D%/writing.md

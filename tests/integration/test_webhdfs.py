@@ -1,29 +1,315 @@
-"""The face of WebHDFS, by requests of our own and by fsspec."""
+"""The face of WebHDFS where it has no like in HDFS (test_webhdfs_same.py has
+the rest): names, links, mounts, the mountpoint beside it; and fsspec."""
 
+import concurrent.futures
 import os
+import random
+import socket
+import struct
 import tempfile
+import urllib.parse
 
 import acached
 import pytest
 import webhdfs
+from acached import wait_for
+
+BYTES = random.Random(2).randbytes((3 << 20) + 17)
+TRUE, FALSE = {"boolean": True}, {"boolean": False}
 
 
 @pytest.fixture(scope="module")
-def served(program):
+def started(program):
     cluster = acached.Cluster(tempfile.mkdtemp(prefix="ac-"), program)
     try:
-        yield cluster, webhdfs.start(cluster)
+        face = webhdfs.start(cluster, "--set", "block.size=1M", "-o", "acl")
+        cluster.add_user("bob", "--uid", "5001", "--rights", "read,write")
+        cluster.add_user("guest", "--rights", "read")
+        yield cluster, face
     finally:
-        cluster.destroy()
         cluster.remove()
 
 
-def test_smoke(served):
-    cluster, fs = served
-    b = os.urandom(3 << 20)
-    fs.put("/a/b/c", b)
-    assert fs.get("/a/b/c") == b
-    assert fs.call("RENAME", "/a/b/c", destination="/a") == {"boolean": True}
-    assert fs.names("/a") == ["b", "c"]
-    assert fs.call("MKDIRS", "/a/d") == {"boolean": True}
-    assert fs.call("DELETE", "/a", recursive="true") == {"boolean": True}
+@pytest.fixture
+def cluster(started):
+    return started[0]
+
+
+@pytest.fixture
+def fs(started):
+    return started[1]
+
+
+def mounted(cluster, workdir, path, *more):
+    """A new directory, which is mounted at `path`."""
+    top = os.path.join(workdir, path.strip("/"))
+    os.mkdir(top)
+    return top, lambda: cluster.fs("mount", *more, path, "file://" + top)
+
+
+def contents(path):
+    with open(path, "rb") as f:
+        return f.read()
+
+
+def test_what_is_written_is_read_everywhere_and_persisted(cluster, fs):
+    fs.put("/w/file", iter((BYTES[:1000], BYTES[1000:])))  # in chunks
+    fs.call("APPEND", "/w/file", b"more")
+    assert contents(cluster.at("w/file")) == BYTES + b"more"
+    for offset, length in ((0, 1), (1048570, 10), (2 << 20, 1 << 30)):
+        assert fs.get("/w/file", offset=offset, length=length) == (
+            BYTES + b"more")[offset:offset + length]
+    assert fs.call("TRUNCATE", "/w/file", newlength=1500000) == TRUE
+    fs.call("SETTIMES", "/w/file", modificationtime=1234567)
+    assert os.stat(cluster.at("w/file")).st_mtime_ns == 1234567000000
+    cluster.fs("persist", "/w/file")
+    assert contents(cluster.storage + "/w/file") == BYTES[:1500000]
+
+
+def test_the_second_step_is_found_by_redirect_by_json_or_by_data(fs):
+    first = fs.ask("CREATE", "/steps", follow=False, noredirect="true")
+    assert first.status == 200
+    assert fs.ask("GETFILESTATUS", "/steps").status == 404
+    second = webhdfs.request("PUT", first.json["Location"], b"one")
+    assert (second.status, second.fields["Location"]) == (
+        201, fs.uri + "/steps")
+    assert webhdfs.request("POST", fs.url("APPEND", "/steps", data="true"),
+                           b"two").status == 200
+    location = fs.ask("OPEN", "/steps", follow=False).fields["Location"]
+    for offset in (3, 0, 6):  # as Hadoop's client seeks
+        assert webhdfs.request("GET", location + "&offset=%d" % offset
+                               ).body == b"onetwo"[offset:]
+
+
+def test_create_is_refused_before_the_bytes_are_sent(fs):
+    fs.put("/taken", b"first")
+    assert fs.ask("CREATE", "/taken", follow=False).exception == (
+        "FileAlreadyExistsException")
+
+
+def test_an_upload_that_breaks_off_changes_nothing(cluster, fs):
+    fs.put("/broken/file", b"whole")
+    host, port = fs.address.rsplit(":", 1)
+    for method, op in (("PUT", "CREATE"), ("POST", "APPEND")):
+        url = fs.url(op, "/broken/file", data="true", overwrite="true")
+        with socket.create_connection((host, int(port)), 30) as s:
+            s.sendall(("%s %s HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked"
+                       "\r\n\r\n%x\r\n" % (method, url.split(port, 1)[1],
+                                           len(BYTES))).encode() +
+                      BYTES + b"\r\n")
+            s.shutdown(socket.SHUT_WR)
+            try:
+                s.recv(1)
+            except ConnectionResetError:
+                pass
+    wait_for("nothing is left", lambda: os.listdir(cluster.at("broken")) == [
+        "file"], 30)
+    assert fs.get("/broken/file") == b"whole"
+
+
+def test_no_acknowledged_append_is_lost_and_one_creator_wins(fs):
+    fs.put("/log", b"")
+    lines = [b"%d\n" % i for i in range(24)]
+    with concurrent.futures.ThreadPoolExecutor(6) as pool:
+        appends = list(pool.map(lambda b: fs.ask("APPEND", "/log", b), lines))
+        creates = list(pool.map(lambda b: fs.ask("CREATE", "/lock", b), lines))
+    assert {a.status for a in appends} == {200}
+    assert sorted(fs.get("/log").splitlines(True)) == sorted(lines)
+    assert [b for b, a in zip(lines, creates) if a.status == 201] == [
+        fs.get("/lock")]
+
+
+def test_odd_names_are_listed_and_lead_to_their_own_files(cluster, fs):
+    names = [b"a b", b"a+b", b"a%2Bb", b"a%", b"a;b=c", b"a:b", b"a?b#c&d",
+             b'a"\\\n\x01', b"\xff", b"\xfe", b"\xc3", "\ufffdff".encode(),
+             "\ufffd3a".encode(), "\ufffd2f".encode(), "\ufffd".encode(),
+             "e\u0301".encode(), "\u00e9".encode(), b"CREATE"]
+    top = cluster.at("odd").encode()
+    os.mkdir(top)
+    for name in names:
+        with open(top + b"/" + name, "wb") as f:
+            f.write(name)
+    listed = fs.names("/odd")
+    assert ":" not in "".join(listed)
+    assert [fs.get("/odd/" + name) for name in listed] == sorted(names)
+    assert [fs.get(b"/odd/" + name) for name in (b"a:b", b"\xff")] == [
+        b"a:b", b"\xff"]
+    for i, name in enumerate(listed):
+        batch = fs.call("LISTSTATUS_BATCH", "/odd", startAfter=name)
+        assert len(batch["DirectoryListing"]["partialListing"]["FileStatuses"][
+            "FileStatus"]) == len(names) - i - 1
+    fs.call("MKDIRS", "/odd2")
+    for name in listed:
+        assert fs.call("RENAME", "/odd/" + name,
+                       destination="/odd2/" + name) == TRUE
+    assert sorted(os.listdir(top + b"2")) == sorted(names)
+
+
+@pytest.mark.parametrize("path", ["/a/../b", "/a/.", "/a/%2e%2e/b", "/a%00b",
+                                  "/" + "x" * 2000, "/.acached-upload-1"])
+def test_what_is_no_path_is_refused(fs, path):
+    url = fs.url("MKDIRS", "/PATH").replace("/PATH", path)
+    assert webhdfs.request("PUT", url).status == 400
+    url = fs.url("RENAME", "/none") + "&destination=" + path
+    answer = webhdfs.request("PUT", url)
+    assert answer.status == 400 or answer.json == FALSE
+
+
+def test_a_long_listing_is_streamed_or_comes_in_batches(cluster, fs, workdir):
+    top, mount = mounted(cluster, workdir, "/long")
+    names = ["%04d" % i for i in range(2500)]
+    for name in names:
+        if name.endswith("00"):
+            os.mkdir(os.path.join(top, name))
+            name += "/below"
+        with open(os.path.join(top, name), "w") as f:
+            f.write("abc")
+    mount()
+    answer = fs.ask("LISTSTATUS", "/long")
+    assert answer.fields["Transfer-Encoding"] == "chunked"
+    assert fs.names("/long") == names
+    got, remaining = [""], 1
+    while remaining:
+        batch = fs.call("LISTSTATUS_BATCH", "/long",
+                        startAfter=got[-1])["DirectoryListing"]
+        page = batch["partialListing"]["FileStatuses"]["FileStatus"]
+        assert len(page) <= 1000
+        got += [s["pathSuffix"] for s in page]
+        remaining = batch["remainingEntries"]
+    assert got[1:] == names
+    summary = fs.call("GETCONTENTSUMMARY", "/long")["ContentSummary"]
+    assert [summary[k] for k in ("directoryCount", "fileCount", "length")] == [
+        26, 2500, 7500]
+    cluster.fs("unmount", "/long")
+
+
+def test_a_link_to_a_file_is_listed_with_the_length_of_the_file(cluster, fs):
+    fs.put("/links/file", BYTES)
+    os.symlink("file", cluster.at("links/good"))
+    os.symlink("loop", cluster.at("links/loop"))
+    fs.call("CREATESYMLINK", "/links/lost", destination="/links/none")
+    fs.call("CREATESYMLINK", "/links/up", destination="/links")
+    listed = fs.call("LISTSTATUS", "/links")["FileStatuses"]["FileStatus"]
+    assert [(s["type"], s.get("symlink") or s["length"]) for s in listed] == [
+        ("FILE", len(BYTES)), ("FILE", len(BYTES)), ("SYMLINK", "loop"),
+        ("SYMLINK", "none"), ("SYMLINK", "../links")]
+    assert fs.get("/links/up/good") == BYTES
+    assert fs.call("GETLINKTARGET", "/links/good") == {"Path": "file"}
+    assert fs.call("GETFILELINKSTATUS", "/links/good")["FileStatus"][
+        "type"] == "SYMLINK"
+    assert fs.call("DELETE", "/links/up", recursive="true") == TRUE
+    assert fs.names("/links") == ["file", "good", "loop", "lost"]
+
+
+def test_mounts_refuse_in_words_and_have_trash_of_their_own(cluster, fs,
+                                                            workdir):
+    for path, more in (("/ro", ()), ("/rw", ("--writable",))):
+        top, mount = mounted(cluster, workdir, path, *more)
+        with open(top + "/f", "w"):
+            mount()
+    for op, path in (("CREATE", "/ro/new"), ("DELETE", "/ro/f"),
+                     ("MKDIRS", "/ro/d"), ("APPEND", "/ro/f")):
+        assert fs.ask(op, path, b"x").exception == "AccessControlException"
+    assert fs.ask("RENAME", "/rw/f", destination="/f").exception == (
+        "IOException")
+    assert fs.call("GETTRASHROOT", "/rwx") == {"Path": "/user/hdfs/.Trash"}
+    trash = fs.call("GETTRASHROOT", "/rw/f")["Path"]
+    assert trash == "/rw/.Trash/hdfs"
+    fs.call("MKDIRS", trash)
+    assert fs.call("RENAME", "/rw/f", destination=trash) == TRUE
+    for everybody in ("false", "true"):
+        assert [r["path"] for r in fs.call(
+            "GETTRASHROOTS", "/", allusers=everybody)["Paths"]] == [trash]
+    assert fs.call("DELETE", "/", recursive="true") == FALSE
+    for path in ("/ro", "/rw"):
+        cluster.fs("unmount", "--force", path)
+
+
+def test_acls_and_xattrs_are_those_of_the_mountpoint(cluster, fs):
+    bob = fs.as_user("bob")
+    fs.put("/acl", b"secret", permission="600")
+    assert bob.ask("OPEN", "/acl").status == 403
+    fs.call("MODIFYACLENTRIES", "/acl", aclspec="user:bob:r--")
+    assert bob.get("/acl") == b"secret"
+    assert struct.pack("<HHI", 2, 4, 5001) in os.getxattr(
+        cluster.at("acl"), "system.posix_acl_access")
+    os.chmod(cluster.at("acl"), 0o600)
+    assert bob.ask("OPEN", "/acl").status == 403
+    os.setxattr(cluster.at("acl"), "user.k", b"\0\xff")
+    assert fs.call("GETXATTRS", "/acl") == {
+        "XAttrs": [{"name": "user.k", "value": "0sAP8="}]}
+
+
+def test_what_acached_keeps_for_itself_is_out_of_reach(fs):
+    fs.put("/sized", BYTES, blocksize=2 << 20)
+    assert fs.status("/sized")["blockSize"] == 2 << 20
+    assert fs.call("LISTXATTRS", "/sized") == {"XAttrNames": "[]"}
+    for name in ("trusted.acached.blocksize", "system.posix_acl_access"):
+        answer = fs.ask("SETXATTR", "/sized", **{"xattr.name": name})
+        assert answer.exception == "AccessControlException"
+
+
+def test_who_may_only_read_changes_nothing(fs):
+    fs.call("MKDIRS", "/open", permission="777")
+    for name in "ab":
+        fs.put("/open/" + name, b"x", permission="666")
+    guest = fs.as_user("guest")
+    before = fs.call("LISTSTATUS", "/open")
+    for op, path in (*((op, "/open/a") for op in (
+            "APPEND", "DELETE", "RENAME", "TRUNCATE", "CONCAT", "SETPERMISSION",
+            "SETTIMES", "SETXATTR", "MODIFYACLENTRIES")),
+            *((op, "/open/c") for op in ("CREATE", "MKDIRS", "CREATESYMLINK"))):
+        assert guest.ask(
+            op, path, data="true", destination="/open/d", newlength=0,
+            sources="/open/b", modificationtime=1, aclspec="user:1:rwx",
+            **{"xattr.name": "user.a"}).exception == "AccessControlException"
+    assert guest.call("LISTSTATUS", "/open") == before
+
+
+def test_concat_takes_no_file_that_its_user_may_not_read_or_remove(fs):
+    bob = fs.as_user("bob")
+    fs.call("MKDIRS", "/tmp", permission="1777")
+    fs.put("/tmp/closed", b"c", permission="600")
+    fs.put("/tmp/readable", b"r")
+    bob.put("/tmp/mine", b"m")
+    bob.put("/tmp/part", BYTES)
+    for source in ("/tmp/closed", "/tmp/readable"):
+        assert bob.ask("CONCAT", "/tmp/mine", sources="/tmp/part," + source
+                       ).exception == "AccessControlException"
+    bob.call("CONCAT", "/tmp/mine", sources="/tmp/part")
+    assert bob.get("/tmp/mine") == b"m" + BYTES
+    assert fs.names("/tmp") == ["closed", "mine", "readable"]
+
+
+def test_the_room_of_the_workers_and_what_acached_has_not(cluster, fs):
+    assert fs.call("GETSTATUS", "/")["FsStatus"]["capacity"] == sum(
+        w["capacity"] for w in cluster.workers().values())
+    for op in ("CREATESNAPSHOT", "SETECPOLICY", "GETSTORAGEPOLICY", "SETQUOTA"):
+        answer = fs.ask(op, "/")
+        assert (answer.status, answer.exception) == (
+            400, "UnsupportedOperationException")
+    assert webhdfs.request("GET", "http://%s/" % fs.address).status == 404
+
+
+def test_fsspec_writes_reads_and_arranges(fs):
+    pytest.importorskip("requests")
+    module = pytest.importorskip("fsspec.implementations.webhdfs")
+    address = urllib.parse.urlsplit(fs.uri)
+    client = module.WebHDFS(address.hostname, address.port, user="hdfs")
+    client.session.trust_env = False
+    fs.put("/spec/APPEND/f", b"other")
+    with client.open("/spec/CREATE/f", "wb", block_size=1 << 20) as f:
+        for at in range(0, len(BYTES), 1 << 20):
+            f.write(BYTES[at:at + (1 << 20)])
+    assert fs.get("/spec/APPEND/f") == b"other"
+    with client.open("/spec/CREATE/f", block_size=100000) as f:
+        f.seek(2000000)
+        assert f.read(10) == BYTES[2000000:2000010]
+    client.mv("/spec/CREATE/f", "/spec/g")
+    assert client.cat("/spec/g") == BYTES
+    assert client.find("/spec") == ["/spec/APPEND/f", "/spec/g"]
+    assert client.ukey("/spec/g")["algorithm"] == "MD5-of-2048MD5-of-512CRC32C"
+    with pytest.raises(FileNotFoundError):
+        client.info("/spec/none")
+    client.rm("/spec", recursive=True)
+    assert not client.exists("/spec")

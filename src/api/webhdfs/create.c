@@ -11,6 +11,7 @@
 
 #include "api/files/change.h"
 #include "api/files/upload.h"
+#include "api/webhdfs/names.h"
 #include "api/webhdfs/operations.h"
 #include "core/acl.h"
 
@@ -285,11 +286,14 @@ void webhdfs_mkdirs(struct visit *v)
 
 /* ---- CREATESYMLINK ---- */
 
+/* An absolute target would lead out of the namespace, at a mountpoint and so
+ * here too. */
 static void on_link_found(struct visit *v, int code, const struct found *f)
 {
 	if (has_a_place(v, code, f))
-		change_symlink(v, v->path, v->to, making_of(v)->parents,
-			       webhdfs_done);
+		change_symlink(v, v->path,
+			       visit_own(v, hdfs_path_relative(f->path, v->to)),
+			       making_of(v)->parents, webhdfs_done);
 }
 
 void webhdfs_createsymlink(struct visit *v)

@@ -68,3 +68,17 @@ bool hdfs_path_read(char *spelling)
 	to[to == spelling] = '\0';
 	return true;
 }
+
+char *hdfs_path_relative(const char *link, const char *path)
+{
+	struct text target = { 0 };
+	size_t common = 1;
+
+	for (size_t i = 0; link[i] && link[i] == path[i]; i++)
+		if (link[i] == '/')
+			common = i + 1;
+	for (const char *c = link + common; (c = strchr(c, '/')); c++)
+		text_add(&target, "../");
+	text_add(&target, path[common] ? path + common : ".");
+	return target.at;
+}

@@ -20,3 +20,7 @@ void hdfs_name_read(char *spelling);
 /* The same for a path, which loses its needless slashes.  False: it is not
  * absolute, or has ".", ".." or too long a name. */
 bool hdfs_path_read(char *spelling);
+
+/* The target by which a link at `link` leads to `path`; both are as
+ * hdfs_path_read() leaves them.  To be freed. */
+char *hdfs_path_relative(const char *link, const char *path);

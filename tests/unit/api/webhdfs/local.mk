@@ -1,0 +1,10 @@
+check_PROGRAMS += %D%/test_acl_spec
+%C%_test_acl_spec_LDADD = libtest.a $(API_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_checksum
+%C%_test_checksum_LDADD = libtest.a $(API_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_names
+%C%_test_names_LDADD = libtest.a $(API_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_parameters
+%C%_test_parameters_LDADD = libtest.a $(API_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_xattr_value
+%C%_test_xattr_value_LDADD = libtest.a $(API_LIBS) $(CMOCKA_LIBS)
