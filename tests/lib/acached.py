@@ -270,8 +270,13 @@ class Node:
         return [self.pid] + descendants(self.pid)
 
     def signal(self, number):
-        for pid in self.pids():
-            os.kill(pid, number)
+        first, *children = self.pids()
+        os.kill(first, number)
+        for pid in children:
+            try:
+                os.kill(pid, number)
+            except ProcessLookupError:  # It has died with its supervisor.
+                pass
 
     def kill(self):
         """kill -9 of all of it, at once."""

@@ -13,6 +13,7 @@ boto3, duckdb, hadoop_tools, pyarrow, pyspark and s3torch, which
 contrib/install-deps --test fetches; a test is skipped without its client.
 """
 
+import contextlib
 import glob
 import json
 import os
@@ -119,7 +120,8 @@ class Client:
 
     def close(self):
         self.kill()
-        self.process.stdin.close()
+        with contextlib.suppress(BrokenPipeError):
+            self.process.stdin.close()
         self.process.stdout.close()
         self.dir.cleanup()
 

@@ -13,6 +13,7 @@
 #include "api/files/upload.h"
 #include "api/webhdfs/names.h"
 #include "api/webhdfs/operations.h"
+#include "api/webhdfs/places.h"
 #include "core/acl.h"
 
 struct making {
@@ -182,7 +183,7 @@ static void on_create_found(struct visit *v, int code, const struct found *f)
 	else if (webhdfs_is_second_step(v))
 		choose_mode(v, on_file_placed);
 	else
-		webhdfs_redirect(v, NULL);
+		places_redirect(v, NULL, 0);
 }
 
 void webhdfs_create(struct visit *v)
@@ -240,7 +241,7 @@ static void on_append_found(struct visit *v, int code, const struct found *f)
 	else if (webhdfs_is_second_step(v))
 		upload_open(v, &making_of(v)->upload, &o, on_opened);
 	else
-		webhdfs_redirect(v, NULL);
+		places_redirect(v, NULL, 0);
 }
 
 void webhdfs_append(struct visit *v)

@@ -9,6 +9,7 @@
 
 #include "api/webhdfs/auth.h"
 #include "api/webhdfs/operations.h"
+#include "api/webhdfs/places.h"
 
 /* clang-format off */
 #define OP(method_, name_, serve_) \
@@ -20,6 +21,8 @@
 static const struct webhdfs_op operations[] = {
 	OP(GET, GETFILESTATUS, webhdfs_getfilestatus),
 	OP(GET, OPEN, webhdfs_open),
+	OP(GET, GET_BLOCK_LOCATIONS, webhdfs_get_block_locations),
+	OP(GET, GETFILEBLOCKLOCATIONS, webhdfs_getfileblocklocations),
 	OP(GET, LISTSTATUS, webhdfs_liststatus),
 	OP(PUT, CREATE, webhdfs_create),
 	OP(PUT, RENAME, webhdfs_rename),
@@ -185,6 +188,7 @@ static void *face_open(struct api *api, const char *address, struct err *err)
 	static struct webhdfs face;
 
 	face = (struct webhdfs){ .api = api, .address = address };
+	face.places = places_new(&face);
 	face.auth = webhdfs_auth_new(api, address, err);
 	return face.auth ? &face : NULL;
 }

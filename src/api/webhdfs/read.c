@@ -11,6 +11,7 @@
 #include "api/files/download.h"
 #include "api/webhdfs/checksum.h"
 #include "api/webhdfs/operations.h"
+#include "api/webhdfs/places.h"
 
 enum { TRIES = 3, CHECKSUM_PIECE = 1 << 20 };
 
@@ -73,7 +74,7 @@ static void on_open_found(struct visit *v, int code, const struct found *found)
 	else if (second)
 		send_file(v, &found->attr);
 	else
-		webhdfs_redirect(v, NULL);
+		places_redirect(v, &found->attr, offset);
 }
 
 void webhdfs_open(struct visit *v)
@@ -157,7 +158,7 @@ static void on_checksum_found(struct visit *v, int code,
 	if (!webhdfs_is_file(v, code, found))
 		return;
 	if (!webhdfs_is_second_step(v)) {
-		webhdfs_redirect(v, NULL);
+		places_redirect(v, &found->attr, 0);
 		return;
 	}
 	room = found->attr.length < CHECKSUM_PIECE ? found->attr.length + 1

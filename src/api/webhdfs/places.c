@@ -1,0 +1,117 @@
+/*
+ * Announces this face to the master, one call after the other, and asks the
+ * master where to send clients.
+ *
+ * The master holds an announcement for a second, so the next one follows at
+ * once.  One that failed, or has found no worker beside us, is repeated after a
+ * pause: the worker may not have registered yet.
+ */
+#include "api/webhdfs/places.h"
+
+#include <ifaddrs.h>
+#include <limits.h>
+#include <net/if.h>
+#include <netdb.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define PAUSE_MS 1000
+
+struct places {
+	struct api *api;
+	struct client_face self;
+	char host[HOST_NAME_MAX + 1];
+	schema_str ips[FACE_IPS_MAX];
+	struct cluster_call call;
+	struct timer pause;
+};
+
+/* Addresses that hold on one link only are of no use in a URL. */
+static void add_ips(struct places *p, const struct ifaddrs *i, int family)
+{
+	const socklen_t len = family == AF_INET ? sizeof(struct sockaddr_in)
+						: sizeof(struct sockaddr_in6);
+	char ip[NI_MAXHOST];
+
+	for (; i && p->self.ips.n < FACE_IPS_MAX; i = i->ifa_next)
+		if (i->ifa_addr && i->ifa_addr->sa_family == family &&
+		    (i->ifa_flags & (IFF_UP | IFF_LOOPBACK)) == IFF_UP &&
+		    getnameinfo(i->ifa_addr, len, ip, sizeof(ip), NULL, 0,
+				NI_NUMERICHOST) == 0 &&
+		    !strchr(ip, '%'))
+			p->ips[p->self.ips.n++] =
+				(schema_str){ mem_str(ip), strlen(ip) };
+}
+
+static void announce(struct timer *pause);
+
+static void on_announced(struct cluster_call *call, int code, const void *reply)
+{
+	struct places *p = container_of(call, struct places, call);
+
+	if (!code)
+		p->self.worker =
+			((const struct announce_face_reply *)reply)->worker;
+	if (!code && p->self.worker)
+		announce(&p->pause);
+	else
+		loop_timer_start(p->api->loop, &p->pause, PAUSE_MS, announce);
+}
+
+static void announce(struct timer *pause)
+{
+	struct places *p = container_of(pause, struct places, pause);
+
+	client_run(p->api->client, &p->call, client_announce_face(&p->self),
+		   on_announced);
+}
+
+struct places *places_new(const struct webhdfs *face)
+{
+	struct places *p = mem_alloc(sizeof(*p));
+	struct ifaddrs *interfaces;
+
+	p->api = face->api;
+	gethostname(p->host, sizeof(p->host) - 1);
+	p->self = (struct client_face){
+		.address = face->address,
+		.host = p->host,
+		.socket = mem_printf("unix:%s/worker/sock",
+				     p->api->env->state_dir),
+		.ips.at = p->ips,
+	};
+	if (getifaddrs(&interfaces) == 0) {
+		add_ips(p, interfaces, AF_INET);
+		add_ips(p, interfaces, AF_INET6);
+		freeifaddrs(interfaces);
+	}
+	announce(&p->pause);
+	return p;
+}
+
+static void on_chosen(struct visit *v, int code, const void *reply)
+{
+	const struct choose_face_reply *r = reply;
+
+	if (code || r->address.len == 0)
+		webhdfs_redirect(v, NULL);
+	else
+		webhdfs_redirect(v, visit_own(v, mem_strn(r->address.ptr,
+							  r->address.len)));
+}
+
+void places_redirect(struct visit *v, const struct attr *file, uint64_t offset)
+{
+	const struct places *p = webhdfs_of(v)->face->places;
+
+	/* Hadoop's client excludes a face at which it has failed, and has just
+	 * shown that it reaches this one. */
+	if (strcmp(v->api->env->config->api_webhdfs_redirect, "off") == 0 ||
+	    webhdfs_text(v, "excludedatanodes"))
+		webhdfs_redirect(v, NULL);
+	else
+		visit_run(v,
+			  client_choose_face(&p->self, v->head.peer,
+					     file ? file->id : 0, offset),
+			  on_chosen);
+}

@@ -1,0 +1,83 @@
+"""A cluster whose workers have hosts of their own, and WebHDFS beside each."""
+
+import contextlib
+import os
+import tempfile
+import urllib.parse
+
+import hosts as net
+import pytest
+from acached import Cluster, wait_for
+from webhdfs import WebHdfs
+
+BLOCK = 4 << 20
+
+
+def sent_to(answer):
+    """HOST:PORT of a redirect."""
+    assert answer.status == 307, answer
+    return urllib.parse.urlsplit(answer.fields["Location"]).netloc
+
+
+class Spread:
+    """The master is on this host with a face of its own, `fs`, and has
+    `cluster.storage` mounted at /.  The last worker's face listens on all
+    addresses of its host."""
+
+    def __init__(self, cluster, hosts, *more):
+        self.cluster, self.hosts = cluster, hosts
+        os.makedirs(cluster.storage)
+        self.master = cluster.master_node(
+            "--set", "api.webhdfs=%s:0" % hosts.gateway,
+            "--set", "block.size=%d" % BLOCK, *more,
+            listen=hosts.gateway + ":0")
+        self.workers = [cluster.worker_node(
+            h.name, "--set", "worker.capacity=1G", "--set", "api.webhdfs=%s:0" %
+            ("0.0.0.0" if h is hosts[-1] else h.address), host=h)
+            for h in hosts.all]
+        cluster.wait_workers(len(self.workers))
+        cluster.fs("mount", "--writable", "/", "file://" + cluster.storage)
+        self.user = cluster.add_user("hdfs", "--uid", "0", "--rights",
+                                     "read,write,admin")
+        self.fs = WebHdfs(self.master.ready["api.webhdfs"])
+        self.wait_faces(self.workers)
+
+    @staticmethod
+    def face_of(worker):
+        return "%s:%s" % (worker.host.address,
+                          worker.ready["api.webhdfs"].rpartition(":")[2])
+
+    def writers_go_to(self):
+        """They take turns."""
+        return {sent_to(self.fs.ask("CREATE", "/never", follow=False))
+                for _ in self.workers}
+
+    def wait_faces(self, workers):
+        wait_for("the faces are known", lambda: self.writers_go_to() == set(
+            map(self.face_of, workers)), 30, 0.1)
+
+    def store(self, name, body):
+        """A file that only the storage has, in / or in a new directory."""
+        path = os.path.join(self.cluster.storage, name)
+        os.makedirs(os.path.dirname(path), exist_ok=True)
+        with open(path, "wb") as f:
+            f.write(body)
+        self.cluster.fs("ls", "-f", "/")
+
+    def blocks(self, path, **more):
+        return self.fs.call("GETFILEBLOCKLOCATIONS", path,
+                            **more)["BlockLocations"]["BlockLocation"]
+
+
+@contextlib.contextmanager
+def spread(program, n, *more):
+    """`more` is for the master."""
+    if net.missing():
+        pytest.skip(net.missing())
+    hosts = net.Hosts(n)
+    cluster = Cluster(tempfile.mkdtemp(prefix="ac-"), program)
+    try:
+        yield Spread(cluster, hosts, *more)
+    finally:
+        cluster.remove()
+        hosts.close()
