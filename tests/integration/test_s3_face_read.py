@@ -1,6 +1,8 @@
 """The face of S3 as it is read: signatures, buckets, objects and listings."""
 
+import concurrent.futures
 import datetime
+import hashlib
 import os
 import random
 import re
@@ -306,6 +308,65 @@ def test_an_etag_is_that_of_one_version_for_ever(face):
     assert etag() == second
     face.restart()
     assert etag() == second
+
+
+def test_metadata_is_that_of_the_version_that_was_put(face):
+    def seen():
+        head = face.s3.head_object(Bucket=BUCKET, Key="meta/f")
+        page = face.s3.list_objects_v2(Bucket=BUCKET, Prefix="meta/f")
+        assert page["Contents"][0]["ETag"] == head["ETag"]
+        return head["ETag"], head["ContentType"], head["Metadata"]
+
+    given = {"a": "b: c", "none": ""}
+    face.s3.put_object(Bucket=BUCKET, Key="meta/f", Body=b"one", Metadata=given,
+                       ContentType="text/x", ChecksumAlgorithm="CRC32")
+    put = '"%s"' % hashlib.md5(b"one").hexdigest(), "text/x", given
+    assert seen() == put
+    assert "ChecksumCRC32" in get(face, "meta/f", ChecksumMode="ENABLED")
+    assert "ChecksumCRC32" not in get(face, "meta/f", ChecksumMode="ENABLED",
+                                      Range="bytes=0-0")
+    face.cluster.fs("persist", "/data/meta/f")
+    face.restart()
+    assert seen() == put
+    with open(face.at(BUCKET, "meta/f"), "r+b") as f:
+        f.write(b"two")
+    etag, *rest = seen()
+    assert etag.endswith('-1"') and rest == ["application/octet-stream", {}]
+
+
+def test_an_object_of_parts_is_read_by_them(face):
+    parts = [b"a" * (5 << 20), b"tail"]
+    at = {"Bucket": BUCKET, "Key": "meta/parts"}
+    upload = face.s3.create_multipart_upload(**at)["UploadId"]
+    face.s3.complete_multipart_upload(**at, UploadId=upload, MultipartUpload={
+        "Parts": [{"PartNumber": n, "ETag": face.s3.upload_part(
+            **at, UploadId=upload, PartNumber=n, Body=body)["ETag"]}
+            for n, body in enumerate(parts, 1)]})
+    for n, body in enumerate(parts, 1):
+        answer = face.s3.get_object(**at, PartNumber=n)
+        assert (answer["Body"].read(), answer["PartsCount"]) == (body, 2)
+    assert refusal(face.s3.get_object, **at, PartNumber=3)[0] == 416
+    told = face.s3.get_object_attributes(
+        **at, ObjectAttributes=["ObjectParts", "ObjectSize"])
+    assert (told["ObjectParts"]["TotalPartsCount"], told["ObjectSize"]) == (
+        2, sum(map(len, parts)))
+
+
+def test_bytes_and_etag_agree_while_an_object_is_replaced(face):
+    def put(times):
+        for i in range(times):
+            assert face.ask("PUT", "/data/meta/busy", body=b"%d" % i
+                            ).status == 200
+
+    put(1)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        writer = pool.submit(put, 60)
+        while not writer.done():
+            answer = face.ask("GET", "/data/meta/busy")
+            assert answer.status == 200, answer.body
+            assert answer.headers["ETag"] == '"%s"' % hashlib.md5(
+                answer.body).hexdigest()
+        writer.result()
 
 
 # listings
