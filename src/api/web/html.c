@@ -121,6 +121,12 @@ static void show_plain(struct text *out, const json_t *value)
 		show_any(out, value);
 }
 
+static void show_files(struct text *out, const json_t *value)
+{
+	show_any(out, value);
+	text_add(out, json_integer_value(value) == 1 ? " file" : " files");
+}
+
 static void show_size(struct text *out, const json_t *value)
 {
 	char size[32];
@@ -185,7 +191,7 @@ static const struct form {
 	{ ":url}", show_url },     { ":plain}", show_plain },
 	{ ":size}", show_size },   { ":percent}", show_percent },
 	{ ":money}", show_money }, { ":time}", show_time },
-	{ ":span}", show_span },
+	{ ":span}", show_span },   { ":files}", show_files },
 };
 
 static const struct form *form_at(const char *at)

@@ -12,6 +12,7 @@
  *   name     a string that is kept apart from the text around it
  *   url      a string as a value in a query
  *   plain    an integer without commas
+ *   files    "1 file", "1,200 files"
  *   size     bytes: "1.50 GB"
  *   percent  a ratio
  *   money    dollars

@@ -5,6 +5,7 @@
 
 #define WORKERS_SHOWN  24
 #define WARNINGS_SHOWN 10
+#define RECENT_MS      30000
 
 static void add_head(struct page *p)
 {
@@ -35,37 +36,47 @@ static void add_head(struct page *p)
 	page_add(p, "</ul></div>\n");
 }
 
+/* Whether the document has that rate, and of the last few seconds. */
+static bool has_recent(const struct page *p, const char *rate)
+{
+	return html_has(p->doc, rate) &&
+	       html_count(p->doc, "recent.interval_ms") <= RECENT_MS;
+}
+
+/* In a terminal each is a line. */
 static void add_tiles(struct page *p)
 {
-	page_add(p, "<dl class=\"tiles\">\n"
-		    "<div><dt>Hit ratio<dd "
-		    "class=\"big\">{total.hit_ratio:percent}<dd>of "
-		    "{total.opens} opens");
-	if (json_is_real(html_get(p->doc, "recent.hit_ratio")))
-		page_add(p, "<dd>now {recent.hit_ratio:percent} of "
-			    "{recent.opens_per_s} a second");
 	page_add(p,
-		 "</div>\n<div><dt>Cached<dd "
-		 "class=\"big\">{cache.used:size}<dd>of {cache.capacity:size}"
-		 "<dd><meter value=\"{cache.used:plain}\" "
-		 "max=\"{cache.capacity:plain}\"></meter></div>\n"
-		 "<div><dt>Cost of storages<dd "
-		 "class=\"big\">{total.s3.cost:money}<dd>for "
-		 "{total.s3.requests} requests");
-	if (html_has(p->doc, "recent.cost_per_hour"))
-		page_add(p, "<dd>now {recent.cost_per_hour:money} an hour");
-	page_add(p, "</div>\n<div><dt>Not persisted<dd "
-		    "class=\"big\">{numbers.unpersisted_bytes:size}<dd>");
-	page_add(p, html_count(p->doc, "numbers.unpersisted_files") == 1
-			    ? "in 1 file"
-			    : "in {numbers.unpersisted_files} files");
+		 "<div class=\"tiles\">\n"
+		 "<div><span>Hit ratio</span> <b>{total.hit_ratio:percent}</b> "
+		 "<small>of {total.opens} opens</small>");
+	if (has_recent(p, "recent.opens_per_s"))
+		page_add(p, " <small>now {recent.hit_ratio:percent} of "
+			    "{recent.opens_per_s}/s</small>");
+	page_add(p, "</div>\n"
+		    "<div><span>Cached</span> <b>{cache.used:size}</b> "
+		    "<small>of {cache.capacity:size}</small>\n"
+		    "<progress value=\"{cache.used:plain}\" "
+		    "max=\"{cache.capacity:plain}\"></progress></div>\n"
+		    "<div><span>Cost of storages</span> "
+		    "<b>{total.s3.cost:money}</b> <small>for "
+		    "{total.s3.requests} requests</small>");
+	if (has_recent(p, "recent.cost_per_hour"))
+		page_add(p, " <small>now {recent.cost_per_hour:money} an "
+			    "hour</small>");
+	page_add(p, "</div>\n"
+		    "<div><span>Not persisted</span> "
+		    "<b>{numbers.unpersisted_bytes:size}</b> <small>in "
+		    "{numbers.unpersisted_files:files}</small>");
 	if (html_has(p->doc, "numbers.persist_steps"))
-		page_add(p, "<dd>changes under way: {numbers.persist_steps}");
+		page_add(p, " <small>changes under way: "
+			    "{numbers.persist_steps}</small>");
 	if (html_has(p->doc, "numbers.persist_steps_failing"))
-		page_add(p,
-			 ", <b class=\"bad\">{numbers.persist_steps_failing} "
-			 "failing</b>");
-	page_add(p, "</div></dl>\n");
+		page_add(
+			p,
+			" <small class=\"bad\">{numbers.persist_steps_failing} "
+			"failing</small>");
+	page_add(p, "</div></div>\n");
 }
 
 static void add_job(struct page *p, const json_t *job)
@@ -74,7 +85,8 @@ static void add_job(struct page *p, const json_t *job)
 	const bool runs = html_is(job, "state", "running");
 
 	html(out, job,
-	     "<tr><td class=\"dim\">{id:plain}<td>{kind}<td class=\"wide\">");
+	     "<tr><td class=\"dim more\">{id:plain}<td>{kind}<td "
+	     "class=\"wide\">");
 	page_path(p, job);
 	if (html_has(job, "error"))
 		html(out, job, "<br><small class=\"bad\">{error:name}</small>");
@@ -87,13 +99,13 @@ static void add_job(struct page *p, const json_t *job)
 		html(out, job,
 		     "<progress value=\"{bytes_done:plain}\" "
 		     "max=\"{bytes:plain}\"></progress>");
-	html(out, job, "<td class=\"n\">{files_done} of {files}");
+	html(out, job, "<td class=\"n more\">{files_done} of {files}");
 	if (html_has(job, "failed"))
 		html(out, job,
 		     "<br><small class=\"bad\">{failed} failed</small>");
 	html(out, job,
-	     "<td class=\"n\">{bytes_done:size} of {bytes:size}<td class=\"dim "
-	     "more\">{started_ms:time}<td class=\"n\">");
+	     "<td class=\"n more\">{bytes_done:size} of {bytes:size}<td "
+	     "class=\"dim more\">{started_ms:time}<td class=\"n\">");
 	if (runs && p->token)
 		page_button(p, job, "/do/cancel?id={id:plain}", "Cancel");
 	page_add(p, "\n");
@@ -112,10 +124,10 @@ static void add_jobs(struct page *p)
 			"<a href=\"/files\">its page</a>.</p></section>\n");
 		return;
 	}
-	page_add(p,
-		 "<div class=\"scroll\"><table><tr><th>Id<th>Kind<th>Path<th "
-		 "colspan=\"2\">State<th class=\"n\">Files<th "
-		 "class=\"n\">Bytes<th class=\"more\">Began<th>\n");
+	page_add(p, "<div class=\"scroll\"><table><tr><th "
+		    "class=\"more\">Id<th>Kind<th>Path<th "
+		    "colspan=\"2\">State<th class=\"n more\">Files<th "
+		    "class=\"n more\">Bytes<th class=\"more\">Began<th>\n");
 	json_array_foreach (html_get(p->doc, "jobs"), i, job)
 		add_job(p, job);
 	page_add(p, "</table></div>");
@@ -144,9 +156,9 @@ static void add_busiest(struct page *p)
 		page_add(p, "<tr><td class=\"wide\">");
 		page_path(p, file);
 		html(&p->html, file,
-		     "<td class=\"bar\"><meter value=\"{opens:plain}\"");
+		     "<td class=\"bar\"><progress value=\"{opens:plain}\"");
 		html(&p->html, json_array_get(all, 0),
-		     " max=\"{opens:plain}\"></meter>");
+		     " max=\"{opens:plain}\"></progress>");
 		html(&p->html, file, "<td class=\"n\">{opens}\n");
 	}
 	page_add(p, "</table></section>\n");
@@ -154,23 +166,25 @@ static void add_busiest(struct page *p)
 
 static void add_requests(struct page *p)
 {
-	page_add(p, "<section><h2>Requests to storages <small>since each "
-		    "process began</small></h2>"
-		    "<div class=\"scroll\"><table><tr><th>Kind<th "
-		    "class=\"n\">Amount<th class=\"n\">Price<th "
-		    "class=\"n\">Cost\n");
+	page_add(
+		p,
+		"<section><h2>Requests to storages <small>since each process "
+		"began</small></h2><div "
+		"class=\"scroll\"><table><tr><th>Kind<th class=\"n\">Amount<th "
+		"class=\"n more\">Price<th class=\"n\">Cost\n");
 	page_each(p, "total.s3.kinds",
-		  "<tr><td>{kind}<td class=\"n\">{requests}<td class=\"n "
-		  "dim\">{price:money} / 1,000<td class=\"n\">{cost:money}\n");
+		  "<tr><td>{kind}<td class=\"n\">{requests}<td class=\"n dim "
+		  "more\">{price:money} / 1,000<td class=\"n\">{cost:money}\n");
 	page_add(p,
 		 "<tr><td>bytes read<td class=\"n\">{total.s3.bytes:size}<td "
-		 "class=\"n dim\">{prices.transfer:money} / GB<td "
+		 "class=\"n dim more\">{prices.transfer:money} / GB<td "
 		 "class=\"n\">{total.s3.transfer_cost:money}\n"
 		 "<tr><td>bytes written<td "
-		 "class=\"n\">{total.s3.written_bytes:size}<td><td>\n"
+		 "class=\"n\">{total.s3.written_bytes:size}<td "
+		 "class=\"more\"><td>\n"
 		 "</table></div><p class=\"dim\">{total.s3.failed} failed or "
 		 "found nothing, {total.s3.retries} were sent again.");
-	if (html_has(p->doc, "recent.requests_per_s"))
+	if (has_recent(p, "recent.requests_per_s"))
 		page_add(p, " Now {recent.requests_per_s} a second, for "
 			    "{recent.bytes_per_s:size}/s.");
 	page_add(p, "</p></section>\n");
@@ -204,10 +218,10 @@ static void add_worker(struct page *p, const json_t *w)
 	json_array_foreach (html_get(w, "tiers"), i, tier)
 		html(out, tier, i ? ", {tier}" : "{tier}");
 	html(out, w,
-	     "<td class=\"bar wide\"><meter value=\"{used:plain}\" "
-	     "max=\"{capacity:plain}\"></meter>"
-	     "<td class=\"n\">{used:size} of {capacity:size}<td class=\"n dim "
-	     "more\">{heard_ms:span} ago\n");
+	     "<td class=\"bar wide\"><progress value=\"{used:plain}\" "
+	     "max=\"{capacity:plain}\"></progress><td class=\"n\">{used:size} "
+	     "of {capacity:size}<td class=\"n dim more\">{heard_ms:span} "
+	     "ago\n");
 }
 
 /* Those that are not well come first, and all of them. */
@@ -246,12 +260,13 @@ static void add_tiers(struct page *p)
 		    "class=\"scroll\"><table><tr><th>Tier<th class=\"bar\"><th "
 		    "class=\"n\">Used<th class=\"n\">Files\n");
 	page_each(p, "cache.tiers",
-		  "<tr><td>{tier}<td class=\"bar wide\"><meter "
-		  "value=\"{used:plain}\" max=\"{capacity:plain}\"></meter>"
-		  "<td class=\"n\">{used:size} of {capacity:size}<td "
+		  "<tr><td>{tier}<td class=\"bar wide\"><progress "
+		  "value=\"{used:plain}\" "
+		  "max=\"{capacity:plain}\"></progress><td "
+		  "class=\"n\">{used:size} of {capacity:size}<td "
 		  "class=\"n\">{files}\n");
 	page_add(p, "</table></div><p class=\"dim\">{cache.pinned:size} "
-		    "pinned, {cache.evictions} files evicted.</p></section>\n");
+		    "pinned, {cache.evictions:files} evicted.</p></section>\n");
 }
 
 static void add_masters(struct page *p)
@@ -275,9 +290,8 @@ static void add_masters(struct page *p)
 			     : "<td><span class=\"tag\">{role}");
 		html(&p->html, m, "</span><td class=\"n\">{behind}\n");
 	}
-	page_add(p,
-		 "</table></div><p class=\"dim\">They know {numbers.files} "
-		 "files in {numbers.directories} directories.</p></section>\n");
+	page_add(p, "</table></div><p class=\"dim\">The namespace has "
+		    "{numbers.files:files} so far.</p></section>\n");
 }
 
 static void add_mount(struct page *p, const json_t *mount)

@@ -26,6 +26,20 @@ static void add_heading(struct page *p)
 			    : "</h1>\n");
 }
 
+/* To free a tree may cost hours of loading, so it takes a second click. */
+static void add_free(struct page *p, const json_t *e)
+{
+	if (!html_is(e, "type", "directory")) {
+		page_button(p, e, "/do/free?path={path:url}", "Free");
+		return;
+	}
+	page_add(p,
+		 "<details><summary class=\"button\">Free&hellip;</summary>");
+	page_button(p, e, "/do/free?path={path:url}",
+		    "Drop all that is cached below");
+	page_add(p, "</details>\n");
+}
+
 static void add_actions(struct page *p, const json_t *e)
 {
 	const bool is_file = html_is(e, "type", "file");
@@ -38,8 +52,8 @@ static void add_actions(struct page *p, const json_t *e)
 	if (p->token) {
 		page_button(p, e, "/do/load?path={path:url}", "Load");
 		if (!html_has(e, "rules.pin")) {
-			page_button(p, e, "/do/free?path={path:url}", "Free");
 			page_button(p, e, "/do/pin?path={path:url}", "Pin");
+			add_free(p, e);
 		} else if (html_is(e, "rules.pin.by", html_word(e, "path"))) {
 			page_button(p, e, "/do/unpin?path={path:url}", "Unpin");
 		}
@@ -163,8 +177,8 @@ static void add_directory(struct page *p, const json_t *e)
 		page_add(p, "<section><table class=\"facts\">");
 		add_fact(p, e, "uri", "Storage<td>{uri:name}");
 		add_fact(p, e, "unpersisted_files",
-			 "Not persisted<td>{unpersisted_bytes:size}; files: "
-			 "{unpersisted_files}");
+			 "Not persisted<td>{unpersisted_bytes:size} in "
+			 "{unpersisted_files:files}");
 		add_rules(p, e);
 		page_add(p, "</table></section>\n");
 	}

@@ -241,6 +241,12 @@ static void on_worker(void *arg, int code, const void *reply,
 	member_answered(m, code, err);
 }
 
+/* Equals keep their order from one survey to the next. */
+static bool is_busier(struct heat a, struct heat b)
+{
+	return a.opens != b.opens ? a.opens > b.opens : a.id < b.id;
+}
+
 /* A large file has a home for each of its blocks: its opens are told by the
  * worker that heard of most. */
 static void add_busy(struct survey *s, struct heat h)
@@ -253,9 +259,9 @@ static void add_busy(struct survey *s, struct heat h)
 		i--;
 	if (i == s->n_busiest)
 		s->n_busiest++;
-	else if (h.opens <= s->busiest[i].opens)
+	else if (!is_busier(h, s->busiest[i]))
 		return;
-	for (; i > 0 && s->busiest[i - 1].opens < h.opens; i--)
+	for (; i > 0 && is_busier(h, s->busiest[i - 1]); i--)
 		s->busiest[i] = s->busiest[i - 1];
 	s->busiest[i] = h;
 }

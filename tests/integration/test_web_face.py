@@ -1,0 +1,670 @@
+"""The web face: its JSON against what a cluster is known to have and against
+doc/web.md, who may do what, and its pages in w3m and in Chromium."""
+
+import base64
+import concurrent.futures
+import fnmatch
+import html
+import http.client
+import http.server
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import tempfile
+import threading
+import urllib.parse
+
+import pytest
+
+import acached
+import browser
+import data
+from acached import wait_for
+from rgw import SECRET_KEY
+
+# Names, and how a page shows them.
+HOSTILE = {
+    b"<img src=x onerror=\"document.title='ran'\">": None,
+    b"\"'><script>document.title='ran'<": None,
+    b"a  b+c&amp;d=%41#?{path}": None,
+    b"line\nbreak\x1b[31m": "line\\012break\\033[31m",
+    "evil\u202egnp.exe".encode(): "evil\\342\\200\\256gnp.exe",
+    b"latin\xe4\xff": "latin\\344\\377",
+    "\ufffdff looks replaced".encode(): None,
+    "gr\u00fc\u00df".encode(): None,
+}
+SHOWN = {name: shown or name.decode() for name, shown in HOSTILE.items()}
+PAGE = b"<!DOCTYPE html><script>document.title='ran'</script>"
+
+
+class Web:
+    """A client of the face; `c` is the cluster."""
+
+    def __init__(self, c, address, authorization=None):
+        self.c = c
+        self.address = address
+        self.authorization = authorization
+
+    def of(self, name, secret=None):
+        pair = "%s:%s" % (name, secret or self.c.secrets[name])
+        return Web(self.c, self.address,
+                   "Basic " + base64.b64encode(pair.encode()).decode())
+
+    def send(self, *request, **query):
+        """On a loaded machine a process may miss its 2 s: then once more."""
+        def answered():
+            answer = self.send_once(*request, **query)
+            return answer if answer.status != 503 else None
+        return wait_for("the master answers", answered, 40, every=0.1)
+
+    def send_once(self, method, url, body=None, headers=(), **query):
+        headers = dict(headers)
+        if self.authorization:
+            headers["Authorization"] = self.authorization
+        if query:
+            url += "?" + urllib.parse.urlencode(query)
+        c = http.client.HTTPConnection(self.address, timeout=60)
+        try:
+            c.request(method, url, body, headers)
+            answer = c.getresponse()
+            answer.body = answer.read()
+            return answer
+        finally:
+            c.close()
+
+    def page(self, url, status=200, **query):
+        answer = self.send("GET", url, **query)
+        assert answer.status == status, answer.body
+        return answer.body.decode()
+
+    def checked(self, section, answer, status):
+        """Every answer of every test is held against the manual."""
+        assert answer.status == status, answer.body
+        assert answer.headers["Content-Type"] == "application/json"
+        doc = json.loads(answer.body)
+        assert not undocumented(section if status == 200 else "error", doc)
+        return doc
+
+    def get(self, name, status=200, **query):
+        return self.checked(name, self.send("GET", "/api/v1/" + name, **query),
+                            status)
+
+    def post(self, name, status=200, headers=(), **members):
+        return self.checked("changes", self.send(
+            "POST", "/api/v1/" + name, json.dumps(members),
+            {"Content-Type": "application/json", **dict(headers)}), status)
+
+    def entry(self, path):
+        return self.get("files", path=path)["entry"]
+
+    def when(self, name, what, condition, **query):
+        def look():
+            doc = self.get(name, **query)
+            return doc if condition(doc) else None
+        return wait_for(what, look, 40, every=0.1)
+
+    def cluster_when(self, what, condition):
+        return self.when("cluster", what, condition)
+
+    def process(self, name, **query):
+        return self.when("processes", name + " answers",
+                         lambda d: not d["missing"], process=name, **query)
+
+
+def documented(section):
+    """The fields in the tables below a heading of doc/web.md."""
+    with open(os.path.join(acached.TOP, "doc", "web.md")) as f:
+        text = f.read().split("\n### %s\n" % section)[1].split("\n#")[0]
+    cells = [line.split("|")[-2 if section == "changes" else 1]
+             for line in text.splitlines() if line.startswith("|")]
+    names = set(re.findall(r"`([^`]+)`", " ".join(cells)))
+    if section == "cluster":
+        names |= documented("jobs")
+    if section == "files":
+        names |= {"%s.%s" % (to, n) for to in ("entry", "entries")
+                  for n in documented("entry")}
+    if section == "changes":
+        names |= {n for n in documented("entry") if n.startswith("rules.")}
+    return names
+
+
+def fields(value, at=""):
+    """The names of all that has no members."""
+    if isinstance(value, dict) and value:
+        return {f for k, v in value.items()
+                for f in fields(v, at + "." + k if at else k)}
+    if isinstance(value, list) and value:
+        return {f for v in value for f in fields(v, at)}
+    return {at}
+
+
+def undocumented(section, doc):
+    names = documented(section)
+    return sorted(f for f in fields(doc) if not any(
+        fnmatch.fnmatchcase(f, n) or n.startswith(f + ".") for n in names))
+
+
+def fill_storage(top):
+    for name, size in (("data/a.bin", 300000), ("data/b.bin", 9000001),
+                       ("pins/p", 5000), ("form/f", 10), ("slow/s", 64 << 20),
+                       ("hot/h", 1000), ("odd/page.html", 0)):
+        os.makedirs(os.path.dirname(os.path.join(top, name)), exist_ok=True)
+        data.fill(os.path.join(top, name), size, 3)
+    with open(os.path.join(top, "odd/page.html"), "wb") as f:
+        f.write(PAGE)
+    os.mkdir(os.path.join(top, "many"))
+    for i in range(25):
+        open(os.path.join(top, "many", "%02d" % i), "w").close()
+    for name in HOSTILE:
+        with open(os.path.join(top.encode(), b"odd", name), "wb") as f:
+            f.write(name)
+
+
+@pytest.fixture(scope="module")
+def web(program):
+    """By the cluster's key: a master, a worker and a mountpoint in one command,
+    a second worker, and a directory at /s."""
+    top = tempfile.mkdtemp(prefix="ac-")
+    c = acached.Cluster(os.path.join(top, "c"), program)
+    try:
+        fill_storage(c.storage)
+        c.key = os.path.join(c.dir, "key")
+        acached.write_key(c.key)
+        c.start("-o", "writable", "--set", "api.web=0",
+                "--set", "master.listen=127.0.0.1:0",
+                "--set", "worker.listen=127.0.0.1:0",
+                "--set", "worker.capacity=256M",
+                "--set", "api.price-transfer=0.09")
+        c.master = c.ready["master"]
+        c.second = c.worker_node("w2", "--set", "worker.capacity=512M")
+        c.wait_workers(2)
+        c.fs("mount", "--writable", "/s", "file://" + c.storage)
+        c.secrets = {
+            name: c.add_user(name, "--uid", uid, "--rights", rights)["secret_key"]
+            for name, uid, rights in (("ada", 0, "read,admin"),
+                                      ("rita", 4001, "read,write"),
+                                      ("otto", 4002, "read,admin"),
+                                      ("will", 4003, "write"))}
+        with open(c.key) as f:
+            yield Web(c, c.ready["api.web"], "Bearer " + f.read())
+    finally:
+        c.destroy()
+        shutil.rmtree(top, ignore_errors=True)
+
+
+def read(path):
+    with open(path, "rb") as f:
+        return f.read()
+
+
+def write(path, content):
+    with open(path, "wb") as f:
+        f.write(content)
+
+
+def links(page):
+    return [html.unescape(u) for u in re.findall(r'href="([^"]*)"', page)]
+
+
+def token_of(web):
+    return re.search(r'name="token" value="(\w+)"', web.page("/files"))[1]
+
+
+def slow_job(c):
+    return c.fs_json("load", "--submit", "--bandwidth", "64K", "/s/slow")["id"]
+
+
+# ---- the JSON ----
+
+def test_the_cluster_is_what_the_commands_say(web):
+    doc = web.cluster_when("both workers have told their tiers",
+                           lambda d: d["cache"]["capacity"] == 768 << 20 and
+                           not d["missing"])
+    report = web.c.report()
+    for name in ("cluster", "version", "block_size", "addresses"):
+        assert doc[name] == report[name]
+    for name in ("id", "host", "addresses", "capacity", "live"):
+        assert ([w[name] for w in doc["workers"]] ==
+                [w[name] for w in report["workers"]])
+    assert set(doc["numbers"]) == set(report["numbers"])
+    assert sum(t["capacity"] for t in doc["cache"]["tiers"]) == 768 << 20
+    [master] = web.c.admin_json("quorum info")["masters"]
+    assert [(m["id"], m["role"]) for m in doc["masters"]] == [
+        (master["id"], "leader")]
+    assert doc["mounts"] == web.c.fs_json("mount")
+
+
+def test_entries_are_what_the_commands_say(web):
+    doc = web.get("files", path="/s/many")
+    more = {"name", "owner", "group", "permissions"}
+    assert ([{k: v for k, v in e.items() if k not in more}
+             for e in doc["entries"]] == web.c.fs_json("ls", "/s/many"))
+    entry = web.entry("/s/many/03")
+    assert ({k: v for k, v in entry.items() if k not in more} ==
+            web.c.fs_json("stat", "/s/many/03"))
+    assert entry["name"] == "03" and entry["permissions"].startswith("-rw")
+
+
+def test_pages_of_a_directory_have_each_name_once(web):
+    pages, after = [], ""
+    while after is not None:
+        doc = web.get("files", path="/s/many", limit=10, after=after)
+        pages.append([e["name"] for e in doc["entries"]])
+        after = doc["next"]
+    assert [len(p) for p in pages] == [10, 10, 5]
+    assert sum(pages, []) == ["%02d" % i for i in range(25)]
+    [following] = [u for u in links(web.page("/files", path="/s/many", limit=10))
+                   if "after=" in u]
+    assert re.findall(r"<bdi>(\d\d)</bdi>", web.page(following)) == pages[1]
+
+
+def test_opens_show_as_hits_and_as_hot(web):
+    def enough(doc):
+        assert len(read(web.c.at("s/hot/h"))) == 1000
+        hits = doc["total"]["opens"] - doc["total"]["misses"]
+        return (hits >= 3 and doc["recent"] and not doc["missing"] and
+                "/s/hot/h" in [b["path"] for b in doc["busiest"]])
+    read(web.c.at("s/hot/h"))
+    web.c.fs("load", "/s/hot")  # a read does not cache what is so new
+    total = web.cluster_when("the file is hot", enough)["total"]
+    assert total["misses"] >= 1
+    assert total["hit_ratio"] == pytest.approx(
+        1 - total["misses"] / total["opens"])
+
+
+def test_requests_to_s3_are_those_that_it_got_and_have_their_price(web, bucket):
+    for i in range(5):
+        bucket.put("o%d" % i, bytes([i]) * 100000)
+    web.c.mount_s3("/bucket", bucket.name, bucket.proxy.endpoint)
+    try:
+        for i in range(5):
+            assert web.send("GET", "/api/v1/download", path="/bucket/o%d" % i
+                            ).body == bytes([i]) * 100000
+
+        def kinds(doc):
+            return {k["kind"]: k["requests"] for k in doc["total"]["s3"]["kinds"]}
+        doc = web.cluster_when("all are counted", lambda d: all(
+            kinds(d)[k] == len(bucket.proxy.log(k))
+            for k in ("get", "head", "list")) and len(d["mounts"]) == 2)
+        s3, n = doc["total"]["s3"], kinds(doc)
+        assert n["get"] >= 5 and n["list"] >= 1 and s3["bytes"] >= 500000
+        assert s3["cost"] == pytest.approx(
+            (n["get"] + n["head"]) * 0.0004 / 1000 + n["list"] * 0.005 / 1000 +
+            s3["bytes"] * 0.09 / 2**30)
+        assert SECRET_KEY not in json.dumps(doc) + web.page("/")
+    finally:
+        web.c.fs("unmount", "/bucket")
+
+
+def test_a_tree_is_loaded_and_freed(web):
+    def cached():
+        return {e["cached"] for e in web.get("files", path="/s/data")["entries"]}
+    job = web.post("load", path="/s/data")["id"]
+    wait_for("the job is done", lambda: web.get("jobs", id=job)["jobs"][0][
+        "state"] == "done", 40)
+    [told] = web.get("jobs", id=job)["jobs"]
+    assert (told["path"], told["files_done"], told["bytes_done"]) == (
+        "/s/data", 2, 9300001)
+    wait_for("all is cached", lambda: cached() == {"all"}, 30)
+    assert web.post("free", path="/s/data")["files"] == 2
+    wait_for("nothing is cached", lambda: cached() == {"none"}, 30)
+
+
+def test_what_is_pinned_is_freed_only_by_force(web):
+    web.c.fs("load", "/s/pins")
+    assert "pin" in web.post("pin", path="/s/pins")["rules"]
+    assert web.entry("/s/pins/p")["rules"]["pin"]["by"] == "/s/pins"
+    assert "pin" in web.get("files", path="/s/pins")["entries"][0]["rules"]
+    assert "pinned" in web.post("free", 409, path="/s/pins")["error"]
+    web.post("free", path="/s/pins", force=True)
+    assert web.post("unpin", path="/s/pins")["rules"] == {}
+    assert web.c.fs_json("stat", "/s/pins")["rules"] == {}
+
+
+def test_what_only_the_cache_has_is_persisted(web):
+    os.mkdir(web.c.at("s/kept"))
+    web.c.fs("setWriteType", "/s/kept", "MUST_CACHE")
+    write(web.c.at("s/kept/k"), b"k" * 777)
+    assert web.entry("/s/kept/k")["persistence"] == "NOT_PERSISTED"
+    assert web.entry("/s/kept")["unpersisted_bytes"] == 777
+    wait_for("it is done", lambda: web.post("persist", path="/s/kept")["done"], 40)
+    assert read(os.path.join(web.c.storage, "kept/k")) == b"k" * 777
+    assert web.entry("/s/kept/k")["persistence"] == "PERSISTED"
+    write(web.c.at("nowhere"), b"n")
+    assert "no mount" in web.post("persist", 409, path="/nowhere")["error"]
+
+
+def test_a_job_is_cancelled(web):
+    job = slow_job(web.c)
+    first = web.cluster_when("jobs are told", lambda d: d["jobs"])["jobs"][0]
+    assert (first["id"], first["state"]) == (job, "running")
+    web.post("cancel", id=job)
+    assert web.get("jobs", id=job)["jobs"][0]["state"] == "cancelled"
+    web.post("cancel", 404, id=job + 1000)
+
+
+def test_each_process_tells_its_log_and_configuration(web):
+    names = ["master", "worker:1", "worker:2", "api", "fuse:" + web.c.mountpoint]
+    web.when("processes", "all are named", lambda d: d["processes"] == names)
+    for name in names:
+        doc = web.process(name)
+        capacity = doc["configuration"]["worker.capacity"]
+        assert (capacity["value"], capacity["from"]) == (
+            "512M" if name == "worker:2" else "256M", "--set")
+        assert doc["log"] and doc["log"][-1] in web.c.log_text()
+    assert len(web.process("master", lines=1)["log"]) == 1
+    web.get("processes", 404, process="master:127.0.0.1:1")
+
+
+def test_a_log_level_is_set(web):
+    def levels():
+        return web.c.admin_json("logLevel", "--target", "worker:2")["worker:2"]
+    told = web.post("log-level", process="worker:2", module="store", level="warn")
+    assert told["levels"] == levels() == {"all": "info", "store": "warn"}
+    web.post("log-level", 400, process="worker:2", level="loud")
+    web.post("log-level", process="worker:2", level="info")
+    assert levels() == {"all": "info"}
+
+
+def test_bad_requests_are_told_what_is_wrong(web):
+    for query in ({"path": "s"}, {"path": "/s/../s"}, {"limit": 1001},
+                  {"limit": "-1"}):
+        web.get("files", 400, **query)
+    web.get("files", 404, path="/s/none")
+    web.get("download", 400, path="/s")
+    web.get("load", 405, path="/s")
+    web.get("nothing", 404)
+    web.post("cluster", 405)
+    web.post("pin", 400)
+    web.post("cancel", 400, id="x")
+    web.post("pin", 400, path="/s/data\ufffd00x")
+    web.post("pin", 413, path="x" * 70000)
+    assert web.send("POST", "/api/v1/pin", "[", {
+        "Content-Type": "application/json"}).status == 400
+
+
+@pytest.mark.slow
+def test_a_worker_that_hangs_is_named_and_reloads_do_not_reach_the_others(web):
+    def calls():
+        return web.c.second.metrics()["acached_rpcs_total"]
+    before = calls()
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        surveys = {doc["time_ms"] for doc in pool.map(
+            lambda _: web.get("cluster"), range(100))}
+    assert len(surveys) < 30 and calls() - before < 100
+
+    web.c.second.signal(signal.SIGSTOP)
+    try:
+        # On a slow machine the master may have given it up first.
+        doc = web.cluster_when("it is missed", lambda d: d["workers"][1][
+            "silent"] or not d["workers"][1]["live"])
+        assert doc["workers"][0]["live"]
+        if doc["workers"][1]["silent"]:
+            assert "worker:2" in [m["process"] for m in doc["missing"]]
+        assert re.search(r'tag \w+">(silent|lost)<', web.page("/"))
+    finally:
+        web.c.second.signal(signal.SIGCONT)
+    web.cluster_when("it is back", lambda d: not d["missing"] and
+                     d["workers"][1]["live"])
+
+
+@pytest.mark.slow
+def test_without_a_master_the_logs_of_this_host_are_shown(web):
+    master = web.c.child("master")
+    os.kill(master, signal.SIGSTOP)
+    try:
+        def refusal():
+            answer = web.send_once("GET", "/")
+            return answer.status == 503 and answer.body.decode()
+        assert 'http-equiv="refresh"' in wait_for("it is missed", refusal, 40, 0.1)
+        assert web.process("worker")["configuration"]
+    finally:
+        os.kill(master, signal.SIGCONT)
+    web.cluster_when("all are back", lambda d: not d["missing"] and
+                     all(w["live"] for w in d["workers"]))
+
+
+# ---- rights ----
+
+def test_strangers_are_told_how_to_make_a_user(web):
+    for who in (Web(web.c, web.address), web.of("ada", "wrong"),
+                web.of("nobody", "x"), Web(web.c, web.address, "Bearer " + "0" * 64)):
+        for name in ("cluster", "jobs", "files", "download", "processes"):
+            who.get(name, 401, path="/s/hot/h")
+        who.post("pin", 401, path="/s")
+        answer = who.send("GET", "/")
+        assert answer.headers["WWW-Authenticate"].startswith("Basic ")
+        assert b"acached admin user add NAME" in answer.body
+
+
+def test_each_right_allows_its_own(web):
+    for name in ("cluster", "jobs", "files", "download"):
+        web.of("will").get(name, 403, path="/s/hot/h")
+    rita = web.of("rita")
+    rita.get("processes", 403)
+    for name in ("load", "free", "pin", "unpin", "persist", "cancel", "log-level"):
+        rita.post(name, 403, path="/s/hot", id=1, process="master", level="info")
+    assert "<form" not in rita.page("/files", path="/s/hot") + rita.page("/")
+    web.of("otto").get("processes")
+    web.of("otto").post("unpin", path="/s/hot")
+
+
+def test_names_that_a_user_cannot_list_are_shown_nowhere(web):
+    """One directory is closed; the other can be passed, but not listed."""
+    paths = []
+    for name, mode in (("closed", 0o700), ("unlisted", 0o711)):
+        os.makedirs(web.c.at(name, "secret"))
+        write(web.c.at(name, "secret/plan"), b"plan")
+        os.chmod(web.c.at(name), mode)
+        web.post("load", path="/%s/secret" % name)
+        paths.append("/%s/secret/plan" % name)
+    web.c.fs("mount", "/closed/secret-mount", "file://" + web.c.storage + "/hot")
+    web.post("load", path="/s/many")
+
+    def are_hot(doc):
+        for path in paths:
+            assert read(web.c.mountpoint + path) == b"plan"
+        return (set(paths) <= {b["path"] for b in doc["busiest"]} and
+                "secret-mount" in json.dumps(doc["mounts"]))
+    web.cluster_when("both are hot", are_hot)
+    for who in (web.of("rita"), web.of("otto")):
+        doc = who.cluster_when("some are hidden", lambda d: None in [
+            b["path"] for b in d["busiest"]])
+        assert "secret" not in json.dumps([doc, who.get("jobs")]) + who.page("/")
+        wait_for("its own are shown", lambda who=who: "/s/many" in [
+            j["path"] for j in who.get("jobs")["jobs"]], 30)
+        who.get("files", 403, path="/closed")
+        who.get("files", 403, path="/unlisted")
+        who.get("download", 403, path=paths[0])
+        assert who.send("GET", "/download", path=paths[1]).body == b"plan"
+    web.of("otto").post("pin", 403, path=paths[0])
+    web.c.fs("unmount", "/closed/secret-mount")
+
+
+def test_another_site_changes_nothing(web):
+    ada = web.of("ada")
+
+    def form(token, **headers):
+        return ada.send("POST", "/do/pin", "token=" + token, headers,
+                        path="/s/hot").status
+    ours = token_of(ada)
+    assert form("") == form(token_of(web.of("otto"))) == 403
+    assert form(ours, Origin="http://elsewhere.invalid") == 403
+    assert form(ours, Origin="null") == 403
+    for site in ("cross-site", "same-site"):
+        assert form(ours, **{"Sec-Fetch-Site": site}) == 403
+    for kind in ("text/plain", "text/plain; application/json",
+                 "application/x-www-form-urlencoded"):
+        ada.post("pin", 415, {"Content-Type": kind}, path="/s/hot")
+    assert ada.send("GET", "/do/pin", path="/s/hot", token=ours).status == 405
+    assert web.entry("/s/hot")["rules"] == {}
+    assert form(ours, Origin="http://" + web.address) == 303
+    assert web.post("unpin", path="/s/hot")["rules"] == {}
+    for url in ("/", "/none", "/api/v1/jobs", "/download?path=/s/hot/h"):
+        policy = ada.send("GET", url).headers["Content-Security-Policy"]
+        assert "default-src 'none'" in policy and "frame-ancestors 'none'" in policy
+
+
+# ---- pages ----
+
+def test_the_link_of_any_name_leads_to_its_bytes(web):
+    got = []
+    for url in links(web.page("/files", path="/s/odd")):
+        if url.startswith("/files?path=/s/odd/"):
+            [download] = [u for u in links(web.page(url)) if "/download" in u]
+            answer = web.send("GET", download)
+            assert answer.headers["Content-Type"] == "application/octet-stream"
+            assert answer.headers["Content-Disposition"].startswith("attachment;")
+            assert "sandbox" in answer.headers["Content-Security-Policy"]
+            got.append(answer.body)
+    assert sorted(got) == sorted([*HOSTILE, PAGE])
+    for entry in web.get("files", path="/s/odd")["entries"]:
+        assert web.post("unpin", path=entry["path"])["path"] == entry["path"]
+
+
+@pytest.mark.skipif(not shutil.which("w3m"), reason="no w3m")
+def test_w3m_shows_all_pages(web, workdir):
+    def dump(url):
+        return subprocess.run(
+            ["w3m", "-dump", "-no-proxy", "-cols", "200", "-O", "UTF-8",
+             "http://ada:%s@%s%s" % (urllib.parse.quote(
+                 web.c.secrets["ada"], safe=""), web.address, url)],
+            env={"HOME": workdir, "PATH": os.environ["PATH"]}, check=True,
+            stdin=subprocess.DEVNULL, capture_output=True, timeout=60,
+        ).stdout.decode().replace("\u00a0", " ")
+    wait_for("the cluster", lambda: re.search(
+        r"\nHit ratio .*\nCached .* of 768\.00 MB(?s:.*)\nworker:2 .* of 512\.00 MB",
+        dump("/")), 40)
+    listing = dump("/files?path=/s/odd")
+    assert "\x1b" not in listing and "\u202e" not in listing
+    for shown in SHOWN.values():
+        assert " ".join(shown.split()) in listing
+    wait_for("the worker", lambda: re.search(
+        r"worker\.capacity +512M +--set", dump("/processes?process=worker:2")), 40)
+
+
+@pytest.fixture(scope="module")
+def started_browser(web):
+    if browser.missing():
+        pytest.skip("no " + browser.missing())
+    b = browser.Browser(os.path.join(web.c.dir, "browser"))
+    try:
+        b.home = "http://" + web.address
+        b.open("http://ada:%s@%s/files" % (
+            urllib.parse.quote(web.c.secrets["ada"], safe=""), web.address))
+        b.open(b.home + "/files")
+        b.requests()
+        b.complaints()
+        yield b
+    finally:
+        b.close()
+
+
+@pytest.fixture
+def chromium(started_browser):
+    """Signed in as ada; no page may complain, or ask anybody but us."""
+    b = started_browser
+    yield b
+    b.open("about:blank")
+    assert [c for c in b.complaints() if "status of 503" not in c] == []
+    asked = {urllib.parse.urlsplit(u) for u in b.requests()}
+    assert {"http://" + u.netloc for u in asked
+            if u.scheme not in ("data", "chrome", "about")} == {b.home}
+
+
+def visit(b, url, selector):
+    """Until the page has that: it may lack what was not told in time."""
+    wait_for(selector, lambda: b.open(b.home + url) or b.texts(selector), 60)
+
+
+@pytest.mark.slow
+def test_chromium_shows_all_pages_on_any_screen(chromium):
+    colours = set()
+    for url, heading in (("/?still", "Cluster"), ("/processes", "master"),
+                         ("/files?path=/s/odd", "Files / s / odd")):
+        visit(chromium, url, "table")
+        assert chromium.texts("h1") == [heading]
+        for width, dark in ((360, True), (1280, False)):
+            chromium.screen(width, dark)
+            assert chromium.value("document.documentElement.scrollWidth") <= width
+            colours.add(chromium.value(
+                "getComputedStyle(document.body).backgroundColor"))
+    assert len(colours) == 2
+
+
+@pytest.mark.slow
+def test_a_hostile_name_is_text_and_a_download_is_not_run(web, chromium):
+    chromium.open(chromium.home + "/files?path=/s/odd")
+    assert sorted(chromium.texts("td a")) == sorted([*SHOWN.values(), "page.html"])
+    assert chromium.texts("script, img") == []
+    chromium.click("td a[href*=script]")
+    wait_for("its page", lambda: "<script>" in chromium.value("document.title"), 30)
+    assert chromium.texts("script, img") == []
+
+    chromium.open(chromium.home + "/files?path=/s/odd/page.html")
+    chromium.click("a[href^='/download']")
+    saved = os.path.join(chromium.downloads, "page.html")
+    wait_for("it is saved", lambda: os.path.exists(saved) and read(saved) == PAGE, 30)
+    assert chromium.value("document.title").startswith("/s/odd/page.html")
+
+
+@pytest.mark.slow
+def test_forms_work_in_chromium(web, chromium):
+    def press(label, notice):
+        chromium.click("input[value='%s']" % label)
+        wait_for(notice, lambda: notice in "".join(chromium.texts(".note")), 30)
+    path = b"/s/odd/latin\xe4\xff"
+    chromium.open(chromium.home + "/files?path=" + urllib.parse.quote(path))
+    press("Pin", "Pinned")
+    assert "pin" in web.entry(path)["rules"]
+    press("Unpin", "Unpinned")
+    assert web.entry(path)["rules"] == {}
+
+    visit(chromium, "/files?path=/s/form", "summary")
+    chromium.click("summary")
+    press("Drop all that is cached below", "Freed")
+
+    job = slow_job(web.c)
+    visit(chromium, "/?still", "#jobs form")
+    chromium.click("form[action$='id=%d'] [type=submit]" % job)
+    wait_for("it is cancelled", lambda: web.get("jobs", id=job)["jobs"][0][
+        "state"] == "cancelled", 30)
+
+    visit(chromium, "/processes?process=api", "select")
+    chromium.value("document.querySelector('select').value = 'warn'")
+    press("Set level", "The level is set")
+    assert web.process("api")["levels"] == {"all": "warn"}
+
+
+@pytest.mark.slow
+def test_a_page_of_another_site_can_neither_frame_nor_post(web, started_browser):
+    b = started_browser
+    page = ("<iframe src='%s/files'></iframe><form method=post action='%s/do/pin?"
+            "path=/s/form'><input type=submit></form>" % (b.home, b.home)).encode()
+
+    class Elsewhere(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.send_response(200)
+            self.send_header("Content-Type", "text/html")
+            self.end_headers()
+            self.wfile.write(page)
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Elsewhere) as server:
+        threading.Thread(target=server.serve_forever, args=(0.05,),
+                         daemon=True).start()
+        try:
+            b.open("http://127.0.0.1:%d/" % server.server_port)
+            wait_for("the frame is refused", lambda: "frame-ancestors" in "".join(
+                b.complaints()), 30)
+            b.click("input")
+            wait_for("the form is refused",
+                     lambda: b.texts("h1") == ["Not allowed"], 30)
+        finally:
+            server.shutdown()
+            b.open("about:blank")
+            b.requests()
+            b.complaints()
+    assert web.entry("/s/form")["rules"] == {}

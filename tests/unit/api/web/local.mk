@@ -1,0 +1,3 @@
+check_PROGRAMS += %D%/test_pages
+%C%_test_pages_CPPFLAGS = $(AM_CPPFLAGS) $(MSGPACK_CFLAGS) $(JANSSON_CFLAGS)
+%C%_test_pages_LDADD = libtest.a $(API_LIBS) $(CMOCKA_LIBS)

@@ -1,0 +1,148 @@
+/* Templates, and pages of documents that no cluster of a test gives. */
+
+#include "lib/test.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "api/web/page.h"
+#include "api/web/totals.h"
+
+static void fills(const char *json, const char *template, const char *want)
+{
+	json_t *doc = json_loads(json, JSON_DECODE_ANY, NULL);
+	struct text out = { 0 };
+
+	assert_non_null(doc);
+	html(&out, doc, template);
+	assert_string_equal(out.at, want);
+	text_close(&out);
+	json_decref(doc);
+}
+
+static void no_form_lets_markup_through(void **state ATTR_UNUSED)
+{
+	static const char *const forms[] = {
+		"{.}",      "{.:plain}", "{.:url}",     "{.:size}", "{.:time}",
+		"{.:span}", "{.:files}", "{.:percent}", "{.:money}"
+	};
+	json_t *name = json_string("<a href='x' b=\"y\">");
+	struct text out = { 0 };
+	size_t i;
+
+	for (i = 0; i < ARRAY_SIZE(forms); i++)
+		html(&out, name, forms[i]);
+	assert_null(strpbrk(out.at, "<>'\""));
+	text_close(&out);
+	json_decref(name);
+	fills("\"&{a}\"", "{.:name}", "<bdi>&#38;{a}</bdi>");
+}
+
+static void names_are_shown_harmless_and_linked_exactly(
+	void **state ATTR_UNUSED)
+{
+	const char *name = "\"/a\\n\\u202e\\ufffdff +\"";
+
+	fills(name, "{.}", "/a\\012\\342\\200\\256\\377 +");
+	fills(name, "{.:url}", "/a%0A%E2%80%AE%FF%20%2B");
+}
+
+static void numbers_are_for_people(void **state ATTR_UNUSED)
+{
+	fills("{\"a\": {\"b\": 1234567}}",
+	      "{a.b} {a.b:plain} {a.b:size} {a.c} {c.d}",
+	      "1,234,567 1234567 1.18&nbsp;MB &ndash; &ndash;");
+	fills("1", "{.:files}", "1 file");
+	fills("0.9876", "{.:percent} {.:money}", "98.8% $0.9876");
+	fills("0.00001", "{.:money}", "&lt;$0.0001");
+	fills("93784000", "{.:span}, {.:time}",
+	      "1&nbsp;d 2&nbsp;h, 1970-01-02&nbsp;02:03:04");
+}
+
+static void each_kind_of_request_has_its_price(void **state ATTR_UNUSED)
+{
+	const struct config config = { .api_price_read = 1,
+				       .api_price_write = 10,
+				       .api_price_transfer = 100 };
+	const struct sample_numbers n = { { [UFS_GET] = 1000,
+					    [UFS_HEAD] = 2000,
+					    [UFS_LIST] = 1000,
+					    [UFS_PUT] = 2000,
+					    [UFS_POST] = 4000,
+					    [UFS_DELETE] = 9000,
+					    [UFS_BYTES] = 1 << 30,
+					    [OPENS_MISS] = 1,
+					    [OPENS_LOCAL] = 1,
+					    [OPENS_TOLD] = 2 } };
+	json_t *doc =
+		json_pack("{s:o, s:o}", "total", totals_counts(&n, &config),
+			  "recent", totals_rates(&n, 1800000, &config));
+	struct text out = { 0 };
+
+	html(&out, doc,
+	     "{total.s3.cost:money} {recent.cost_per_hour:money} "
+	     "{total.hit_ratio:percent}");
+	assert_string_equal(out.at, "$173.00 $346.00 75.0%");
+	text_close(&out);
+	json_decref(doc);
+}
+
+static size_t count_in(const char *text, const char *word)
+{
+	size_t n = 0;
+
+	for (; (text = strstr(text, word)); text++)
+		n++;
+	return n;
+}
+
+/* The last of them is lost. */
+static json_t *a_thousand_workers(void)
+{
+	json_t *all = json_array();
+	int id;
+
+	for (id = 1; id <= 1000; id++)
+		json_array_append_new(
+			all,
+			json_pack("{s:i, s:b, s:[{s:s, s:i, s:i, s:i}]}", "id",
+				  id, "live", id < 1000, "tiers", "tier", "ssd",
+				  "capacity", 10, "used", 2, "files", 1));
+	return all;
+}
+
+static void of_a_thousand_workers_those_in_trouble_come_first(
+	void **state ATTR_UNUSED)
+{
+	json_t *doc = json_pack("{s:o}", "workers", a_thousand_workers());
+	struct page some = { .doc = doc }, all = { .doc = doc, .all = true };
+
+	page_cluster(&some);
+	page_cluster(&all);
+	assert_int_equal(count_in(some.html.at, "<td>worker:"), 25);
+	assert_ptr_equal(strstr(some.html.at, "<td>worker:"),
+			 strstr(some.html.at, "<td>worker:1000"));
+	assert_int_equal(count_in(all.html.at, "<td>worker:"), 1000);
+	text_close(&some.html);
+	text_close(&all.html);
+	json_decref(doc);
+}
+
+static void lost_workers_add_no_capacity(void **state ATTR_UNUSED)
+{
+	const struct sample_numbers none = { { 0 } };
+	json_t *workers = a_thousand_workers(),
+	       *cache = totals_cache(workers, &none);
+
+	assert_int_equal(html_count(cache, "capacity"), 9990);
+	assert_int_equal(json_array_size(html_get(cache, "tiers")), 1);
+	json_decref(cache);
+	json_decref(workers);
+}
+
+TEST_MAIN(TEST(no_form_lets_markup_through),
+	  TEST(names_are_shown_harmless_and_linked_exactly),
+	  TEST(numbers_are_for_people),
+	  TEST(each_kind_of_request_has_its_price),
+	  TEST(of_a_thousand_workers_those_in_trouble_come_first),
+	  TEST(lost_workers_add_no_capacity))
