@@ -120,7 +120,7 @@ def test_a_current_boto3_sends_checksums_in_fields_and_trailers(face, source,
                 s3.meta.events.register(
                     "before-send.s3.UploadPart", lambda request, **_: forms.add(
                         request.headers.get("X-Amz-Trailer", b"").decode()))
-                for n in names:
+                for n in files:
                     s3.upload_file(source + "/" + n, "data", top + "/" + n)
                 data = open(source + "/large", "rb").read()
                 crc = base64.b64encode(zlib.crc32(data).to_bytes(4, "big"))
@@ -134,7 +134,7 @@ def test_a_current_boto3_sends_checksums_in_fields_and_trailers(face, source,
                 s3.delete_objects(Bucket="data", Delete={
                     "Objects": [{"Key": top + "/whole"}]})
                 result = list(forms), checksums
-            """, url=url, cert=cert, source=source, names=list(SIZES), top=name)
+            """, url=url, cert=cert, source=source, files=list(SIZES), top=name)
             assert forms == ["x-amz-checksum-crc32" if cert else ""]
             assert checksums == ["FULL_OBJECT", "COMPOSITE", "FULL_OBJECT"]
             assert_copied(source, face.at(BUCKET, name))
@@ -170,3 +170,25 @@ def test_duckdb_copies_a_table_to_parquet(face):
                       .fetchone()[0] for top in ("s3://data/table", path)]
         """, user=face.root, address=face.address,
             path=face.at(BUCKET, "table")) == [sum(range(100000))] * 2
+
+
+def test_a_bucket_behind_the_face_gets_objects_and_no_parts(face, bucket, source):
+    def stored():
+        return [o["Key"] for o in bucket.s3.list_objects_v2(
+            Bucket=bucket.name).get("Contents", [])]
+
+    bucket.put("there/before", b"x")
+    face.cluster.mount_s3("/far/away", bucket.name, bucket.proxy.endpoint,
+                          "--writable", "--write-type", "cache_through")
+    large = os.path.join(source, "large")
+    face.s3.upload_file(large, "far.away", "new/large")
+    assert stored() == ["new/large", "there/before"]
+    with open(large, "rb") as f:
+        assert f.read() == bucket.s3.get_object(
+            Bucket=bucket.name, Key="new/large")["Body"].read()
+    face.s3.delete_objects(Bucket="far.away", Delete={
+        "Objects": [{"Key": k} for k in stored()]})
+    assert os.listdir(face.at("far", "away")) == []
+    face.cluster.fs("persist", "/far/away")
+    assert stored() == []
+    face.cluster.fs("unmount", "/far/away")
