@@ -33,6 +33,7 @@ libapi_a_SOURCES += %D%/s3/multipart.c %D%/s3/multipart.h
 libapi_a_SOURCES += %D%/s3/patience.c
 libapi_a_SOURCES += %D%/s3/payload.c %D%/s3/payload.h
 libapi_a_SOURCES += %D%/s3/place.c
+libapi_a_SOURCES += %D%/s3/prune.c %D%/s3/prune.h
 libapi_a_SOURCES += %D%/s3/put.c
 libapi_a_SOURCES += %D%/s3/routes.c %D%/s3/routes.h
 libapi_a_SOURCES += %D%/s3/s3.h

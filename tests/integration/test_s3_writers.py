@@ -97,8 +97,8 @@ def behind_tls(face, workdir):
     subprocess.run(
         ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt",
          "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=localhost",
-         "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", cert],
-        check=True, capture_output=True)
+         "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key,
+         "-out", cert], check=True, capture_output=True)
     port = rgw.free_ports(1)[0]
     with subprocess.Popen(["/usr/bin/python3", "-c", TLS_FORWARDER, cert, key,
                            str(port), face.address.rsplit(":", 1)[1]],
@@ -160,7 +160,8 @@ def test_pytorch_writes_a_checkpoint(face):
 def test_duckdb_copies_a_table_to_parquet(face):
     with Client("duckdb", env=face.env()) as client:
         assert client.run("""
-            db.execute(f'''CREATE SECRET (TYPE s3, KEY_ID '{user["access_key"]}',
+            db.execute(f'''CREATE SECRET (TYPE s3,
+                KEY_ID '{user["access_key"]}',
                 SECRET '{user["secret_key"]}', ENDPOINT '{address}',
                 URL_STYLE 'path', USE_SSL false, REGION 'us-east-1')''')
             db.execute('''COPY (SELECT range AS n, range % 3 AS p
@@ -172,7 +173,7 @@ def test_duckdb_copies_a_table_to_parquet(face):
             path=face.at(BUCKET, "table")) == [sum(range(100000))] * 2
 
 
-def test_a_bucket_behind_the_face_gets_objects_and_no_parts(face, bucket, source):
+def test_a_bucket_behind_the_face_gets_no_parts(face, bucket, source):
     def stored():
         return [o["Key"] for o in bucket.s3.list_objects_v2(
             Bucket=bucket.name).get("Contents", [])]

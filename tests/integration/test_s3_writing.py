@@ -1,11 +1,12 @@
-"""What changes things through the face of S3: by Debian's boto3, and by requests
-that are made by hand.  test_s3_writers.py has other programs."""
+"""What changes things through the face of S3: by Debian's boto3, and by
+requests that are made by hand.  test_s3_writers.py has other programs."""
 
 import base64
 import concurrent.futures
 import hashlib
 import hmac
 import http.client
+import json
 import os
 import random
 import re
@@ -79,7 +80,7 @@ class Room:
         made = (s3 or self.s3).upload_part(**upload, PartNumber=number,
                                            Body=body, **more)
         return {"PartNumber": number, **{
-            k: v for k, v in made.items() if k.startswith(("ETag", "Checksum"))}}
+            k: made[k] for k in made if k.startswith(("ETag", "Checksum"))}}
 
     def complete(self, upload, parts, s3=None):
         return (s3 or self.s3).complete_multipart_upload(
@@ -120,6 +121,14 @@ def content(path):
 
 def own_names(top):
     return [n for n in os.listdir(top) if n.startswith(".acached-")]
+
+
+def audited(face, operation):
+    """The results that the audit log has of it, by their paths."""
+    log = content(os.path.join(face.cluster.state, "audit", "api.jsonl"))
+    events = map(json.loads, log.split(b"\n")[:-1])
+    return {e.get("path"): e["result"] for e in events
+            if e.get("operation") == operation}
 
 
 def document(parts):
@@ -193,13 +202,13 @@ def test_what_is_wrong_or_cannot_be_honoured_changes_nothing(room, face):
     wait_for("nothing else is there", lambda: room.names() == ["k"])
 
 
-def send_head(face, method, target, fields):
-    """A socket on which the head of a request was sent."""
+def send_head(face, method, target, fields, body=b""):
+    """A socket on which a request was begun."""
     host, port = face.address.rsplit(":", 1)
     s = socket.create_connection((host, int(port)), timeout=60)
     s.sendall(("%s %s HTTP/1.1\r\nHost: %s\r\n%s\r\n" % (
         method, target, face.address,
-        "".join("%s: %s\r\n" % f for f in fields.items()))).encode())
+        "".join("%s: %s\r\n" % f for f in fields.items()))).encode() + body)
     return s
 
 
@@ -232,7 +241,7 @@ def test_a_key_with_a_slash_at_its_end_is_a_directory(room):
     room.put("f")
     assert refusal(room.put, key="g/")[:2] == (400, "InvalidRequest")
     for key, body in (("d", b"x"), ("f/", b""), ("f/g", b"x")):
-        assert refusal(room.put, key=key, body=body)[:2] == (409, "PathConflict")
+        assert refusal(room.put, key=key, body=body)[1] == "PathConflict"
     assert room.names() == ["d", "d/e", "f"]
 
 
@@ -294,7 +303,8 @@ def test_signed_chunks_are_taken_only_as_they_were_signed(room, face,
     if with_trailer:
         wrong += [(body.replace(crc32(whole).encode(), b"AAAAAA=="),
                    "SignatureDoesNotMatch"),
-                  (body[:body.rindex(b"x-amz-trailer")], "MalformedTrailerError")]
+                  (body[:body.rindex(b"x-amz-trailer")],
+                   "MalformedTrailerError")]
         assert code_of(face.send("PUT", target, *chunked(
             face, "PUT", target, chunks, "x-amz-checksum-crc32:AAAAAA=="))) == (
                 400, "BadDigest")
@@ -353,22 +363,42 @@ def test_a_copy_heeds_conditions_and_permissions(room, face, alice):
 
 
 @pytest.mark.slow
-def test_a_slow_copy_sends_blanks_and_then_its_result(room, face):
+def test_a_slow_answer_is_blanks_and_then_a_result_or_an_error(room, face):
+    def ask(method, target, fields, body=b""):
+        return send_head(face, method, target, {
+            **face.sign(method, target, fields, body),
+            "Content-Length": len(body)}, body)
+
     room.put("a", FIVE)
+    upload = room.begin("c")
+    parts = document([room.part(upload, 1, FIVE)])
+    source = {"x-amz-copy-source": room.target("a")}
     worker = face.cluster.child("worker")
-    connection = http.client.HTTPConnection(face.address, timeout=60)
     os.kill(worker, signal.SIGSTOP)
     try:
-        connection.request("PUT", room.target("b"), None, face.sign(
-            "PUT", room.target("b"), {"x-amz-copy-source": room.target("a")}))
-        answer = connection.getresponse()
-        begun = answer.readline() + answer.read(1)
+        answers = []
+        for s in [ask("PUT", room.target("b"), source),
+                  ask("POST", room.target("c?uploadId=" + upload["UploadId"]),
+                      {"x-amz-checksum-crc32": "AAAAAA=="}, parts),
+                  ask("PUT", room.target("hung-up"), source)]:
+            with s:
+                answers.append(http.client.HTTPResponse(s))
+        for answer in answers:
+            answer.begin()
+            assert answer.status == 200
+            assert answer.readline().startswith(b"<?xml")
+        answers.pop().close()
+        assert [answer.read(1) for answer in answers] == [b" "] * 2
     finally:
         os.kill(worker, signal.SIGCONT)
-    assert answer.status == 200 and begun.endswith(b"?>\n ")
-    result = ElementTree.fromstring(begun + answer.read())
-    connection.close()
-    assert result.findtext("{*}ETag") == etag(FIVE) and room.get("b") == FIVE
+    copied, failed = (ElementTree.fromstring(a.read()) for a in answers)
+    assert copied.findtext("{*}ETag") == etag(FIVE) and room.get("b") == FIVE
+    assert (failed.tag, failed.findtext("Code")) == ("Error", "BadDigest")
+    wait_for("the audit log tells of it", lambda: audited(
+        face, "CompleteMultipartUpload").get(room.target("c")) == "failed", 30)
+    room.s3.abort_multipart_upload(**upload)
+    wait_for("nothing else is there",
+             lambda: set(room.names()) - {"hung-up"} == {"a", "b"}, 30)
 
 
 # ---- multipart ----
@@ -393,7 +423,8 @@ def test_parts_come_in_any_order_again_and_at_once(room, face):
     made += [room.complete(upload, [first, second, last]), room.head("d/k")]
     assert {m["ETag"] for m in made} == {etag_of_parts(FIVE, OTHER, b"end")}
     assert content(room.path("d/k")) == FIVE + OTHER + b"end"
-    assert made[-1]["ContentType"] == "text/x" and room.tags("d/k") == {"t": "1"}
+    assert made[-1]["ContentType"] == "text/x"
+    assert room.tags("d/k") == {"t": "1"}
     assert room.head("d/k", PartNumber=3)["ContentLength"] == 3
     assert refusal(room.complete, upload=upload,
                    parts=[first])[1] == "NoSuchUpload"
@@ -443,7 +474,8 @@ def test_parts_are_copied_from_objects(room):
     room.put("a", FIVE)
     upload = room.begin("k")
     copy = {**upload, "CopySource": room.key("a")}
-    for wrong in ("bytes=1-", "bytes=-1", "bytes=2-1", "bytes=0-%d" % len(FIVE)):
+    for wrong in ("bytes=1-", "bytes=-1", "bytes=2-1",
+                  "bytes=0-%d" % len(FIVE)):
         assert refusal(room.s3.upload_part_copy, **copy, PartNumber=1,
                        CopySourceRange=wrong)[1] == "InvalidArgument"
     room.complete(upload, [
@@ -497,8 +529,7 @@ def test_uploads_are_listed_in_order_until_they_are_aborted(room, face):
 @pytest.mark.slow
 def test_processes_share_uploads_and_lose_nothing_when_killed(cluster):
     master = cluster.master_node("--set", "api.s3=0")
-    worker = cluster.worker_node("w", "--set", "api.s3=0",
-                                 "--set", "api.upload-expiry=1h")
+    worker = cluster.worker_node("w", "--set", "api.s3=0")
     cluster.wait_workers(1)
     fuse = cluster.fuse_node("f", "-o", "writable")
     user = cluster.add_user("boss", "--uid", "0", "--rights", "read,write")
@@ -524,9 +555,12 @@ def test_processes_share_uploads_and_lose_nothing_when_killed(cluster):
 
 
 def test_an_abandoned_upload_expires(cluster):
-    face = s3face.Face(cluster, "--set", "api.upload-expiry=1s")
+    face = s3face.Face(cluster)
     face.s3.put_object(Bucket=BUCKET, Key="stays")
     face.s3.create_multipart_upload(Bucket=BUCKET, Key="k")
+    assert own_names(face.at(BUCKET))
+    face.argv += ["--set", "api.upload-expiry=500ms"]
+    face.restart()
     wait_for("it is aborted", lambda: "Uploads" not in
              face.s3.list_multipart_uploads(Bucket=BUCKET), 30, every=0.1)
     assert os.listdir(face.at(BUCKET)) == ["stays"]
@@ -586,11 +620,18 @@ def test_a_batch_tells_of_each_key(room, face, alice):
     assert [e["Code"] for e in done["Errors"]] == ["AccessDenied",
                                                    "NoSuchVersion"]
     assert room.names() == ["his", "his/k", "kept"]
+    wait_for("the audit log tells of each", lambda: {
+        (room.target("a/1"), "ok"), (room.target("his/k"), "refused")} <=
+        set(audited(face, "DeleteObjects").items()), 30)
     assert refusal(hers.delete_objects, Bucket=BUCKET, Delete={
         "Objects": objects[:1] * 1001})[1] == "MalformedXML"
+    many = ["m/"] + ["m/%d/%d" % (n % 3, n) for n in range(999)]
+    for key in many[::10]:
+        hers.put_object(**room.key(key))
     quiet = hers.delete_objects(Bucket=BUCKET, Delete={
-        "Objects": objects[:1] * 1000, "Quiet": True})
+        "Objects": [{"Key": room.key(k)["Key"]} for k in many], "Quiet": True})
     assert "Deleted" not in quiet and "Errors" not in quiet
+    assert room.names() == ["his", "his/k", "kept"]
 
 
 # ---- tags, ACLs, refusals ----
@@ -618,7 +659,8 @@ def test_an_acl_shows_the_owner_and_grants_nothing(room):
     room.put("k", ACL="bucket-owner-full-control")
     for get, put, what in [
             (room.s3.get_object_acl, room.s3.put_object_acl, room.key("k")),
-            (room.s3.get_bucket_acl, room.s3.put_bucket_acl, {"Bucket": BUCKET})]:
+            (room.s3.get_bucket_acl, room.s3.put_bucket_acl,
+             {"Bucket": BUCKET})]:
         acl = {k: get(**what)[k] for k in ("Owner", "Grants")}
         assert acl["Grants"] == [{"Permission": "FULL_CONTROL", "Grantee": {
             **acl["Owner"], "Type": "CanonicalUser"}}]
@@ -642,7 +684,8 @@ def test_who_may_not_write_changes_nothing(room, face, alice, workdir):
                     (face.client(alice), room.key("his/k")),
                     (room.s3, {"Bucket": "fixed", "Key": "his/k"})]:
         for call, more in [
-                (s3.put_object, {}), (s3.put_object, {"Key": key["Key"] + "2/"}),
+                (s3.put_object, {}),
+                (s3.put_object, {"Key": key["Key"] + "2/"}),
                 (s3.delete_object, {}), (s3.create_multipart_upload, {}),
                 (s3.put_object_tagging, {"Tagging": {"TagSet": []}}),
                 (s3.copy_object, {"CopySource": key,

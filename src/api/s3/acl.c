@@ -12,7 +12,7 @@
 
 enum { DOCUMENT_MAX = 64 << 10 };
 
-struct acl_request {
+struct acl_policy {
 	struct s3_write w;
 	const char *grantee; /* the ID in the first grant */
 	unsigned grants;
@@ -69,7 +69,7 @@ void s3_get_acl(struct s3_visit *s)
 }
 
 /* Whether the policy is the one that is shown. */
-static bool acl_is_of_owner(const struct acl_request *a, uint32_t uid)
+static bool acl_is_of_owner(const struct acl_policy *a, uint32_t uid)
 {
 	struct text owner = { 0 }, id = { 0 };
 	bool same;
@@ -86,7 +86,7 @@ static bool acl_is_of_owner(const struct acl_request *a, uint32_t uid)
 
 static void on_to_be_set(struct visit *v, int code, const struct found *f)
 {
-	const struct acl_request *a = s3_of(v)->state;
+	const struct acl_policy *a = s3_of(v)->state;
 
 	if (!code && a->has_policy && !acl_is_of_owner(a, f->attr.uid))
 		code = acl_refuse(s3_of(v));
@@ -95,7 +95,7 @@ static void on_to_be_set(struct visit *v, int code, const struct found *f)
 
 static void on_acl_element(void *owner, const struct xml_element *e)
 {
-	struct acl_request *a = owner;
+	struct acl_policy *a = owner;
 
 	a->has_policy = true;
 	if (strcmp(e->path, GRANT) == 0)
@@ -116,7 +116,7 @@ static void on_acl_read(struct visit *v, int code)
 
 void s3_put_acl(struct s3_visit *s)
 {
-	struct s3_write *w = s3_write_begin(s, sizeof(struct acl_request));
+	struct s3_write *w = s3_write_begin(s, sizeof(struct acl_policy));
 
 	if (s3_write_check(w))
 		s3_fail_code(s, -EBADMSG);

@@ -67,7 +67,6 @@ static void complete_answer(struct visit *v, int code ATTR_UNUSED)
 	const char *host = s3_header(s, "Host");
 	struct text t = { 0 };
 
-	v->err.code = 0;
 	s3_xml_begin(&t, "CompleteMultipartUploadResult");
 	s3_xml_add(&t, "Location",
 		   visit_printf(v, "http://%s%s", host ? host : "",

@@ -1,44 +1,50 @@
 /*
- * DeleteObject and DeleteObjects, one key after the other.
+ * DeleteObject and DeleteObjects.
+ *
+ * First the files go: each is found with the user's permissions, and its
+ * removal is asked for without waiting for those before, so that they share the
+ * journal's syncs.  When all are answered, the keys are gone through again, one
+ * after the other, for directories: those that keys name, and those that have
+ * become empty (prune.h).
  *
  * A key that is not there is success.  "a" never removes a directory, and "a/"
  * nothing else; a directory that is not empty only loses its metadata.
- *
- * In S3 a prefix ends with its last key.  So the directories above a key are
- * removed as far as they have become empty, unless somebody has said something
- * of them that another key would not bring back: see directory_is_implied().
- * Whatever fails in that is no matter to the client.
  */
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
 #include "api/files/change.h"
 #include "api/files/owner.h"
+#include "api/s3/prune.h"
 #include "api/s3/routes.h"
-#include "api/s3/write.h"
-#include "api/visit/users.h"
+#include "api/visit/account.h"
 
-enum { KEYS_MAX = 1000, DOCUMENT_MAX = 4 << 20 };
+enum { KEYS_MAX = 1000, DOCUMENT_MAX = 4 << 20, REMOVALS_MAX = 32 };
 
 struct doomed_key {
 	const char *key;
-	enum s3_error refusal; /* known from the document */
+	struct s3_place place; /* without a path if the key can be none */
+	bool is_removed;       /* by this request */
+	enum s3_error error;
+	const char *why; /* with an error */
 };
 
 struct deleting {
-	struct s3_write w;
-	struct s3_place place; /* of the key whose turn it is */
-	visit_fn removed, pruned;
-	/* The directory that may be removed next; NULL: none. */
-	char *above;
-	const struct found *found; /* of `above` */
-
-	/* Of DeleteObjects. */
+	struct s3_prune prune;
 	struct doomed_key *keys;
 	size_t n_keys, at;
+	unsigned removals;   /* that the master has not answered */
+	bool awaits_removal; /* the next of those answers goes on */
 	bool quiet;
-	struct text result;
+	void (*answer)(struct deleting *d);
+};
+
+struct removal {
+	struct cluster_call call;
+	struct deleting *deleting;
+	struct doomed_key *key;
 };
 
 static struct deleting *deleting_of(struct visit *v)
@@ -46,119 +52,85 @@ static struct deleting *deleting_of(struct visit *v)
 	return s3_of(v)->state;
 }
 
-/* ---- directories that have become empty ---- */
-
-static void prune_next(struct visit *v, int code);
-
-static void prune_end(struct visit *v)
+static void key_refuse(struct doomed_key *k, enum s3_error error,
+		       const char *why)
 {
-	struct deleting *d = deleting_of(v);
-
-	d->above = NULL;
-	v->err.code = 0;
-	d->pruned(v, 0);
+	k->error = error;
+	k->why = why;
 }
 
-/* Whether it is as a key or its storage would make it again. */
-static bool directory_is_implied(const struct visit *v, const struct found *f)
+/* Notes how it has ended, with the sentence in v->err. */
+static void key_end(struct visit *v, struct doomed_key *k, int code)
 {
-	const struct attr *dir = &f->attr;
-
-	return S_ISDIR(dir->mode) && !(dir->flags & ATTR_HAS_XATTRS) &&
-	       (dir->uid == v->user->uid || dir->uid == f->parent.uid) &&
-	       (dir->gid == v->user->gid || dir->gid == f->parent.gid) &&
-	       (dir->mode == (S_IFDIR | S3_DIRECTORY_MODE) ||
-		dir->mode == f->parent.mode);
+	k->is_removed = !code;
+	if (code && code != -ENOENT && code != -ESTALE && code != -ENOTDIR &&
+	    code != -EISDIR && code != -ENOTEMPTY)
+		key_refuse(k, s3_error_for(s3_of(v), code),
+			   visit_own(v, mem_str(v->err.msg)));
 }
 
-/* A pin, a quota or a write type would end with the directory. */
-static void on_above_rules(struct visit *v, int code, const void *reply)
+static void key_find(struct visit *v, const struct doomed_key *k,
+		     files_found_fn done)
 {
-	const struct stat_reply *r = reply;
-	bool stays = code != 0;
-	size_t i;
-
-	for (i = 0; !stays && i < r->ruled_by.n; i++)
-		stays = r->ruled_by.at[i].len == r->path.len;
-	if (stays)
-		prune_end(v);
-	else
-		change_remove(v, deleting_of(v)->above, REMOVE_DIRECTORY, 0,
-			      prune_next);
+	files_find(v,
+		   &(struct search){ .path = k->place.path,
+				     .parent_access = W_OK,
+				     .link = true },
+		   done);
 }
 
-/* Most directories are known not to be empty, which costs no journal record. */
-static void on_above_listed(struct visit *v, int code, const void *reply)
-{
-	const struct list_reply *r = reply;
+/* ---- directories, from the end ---- */
 
-	if (code || r->entries.n > 0)
-		prune_end(v);
-	else
-		visit_run(v, client_stat(deleting_of(v)->found->path, false),
-			  on_above_rules);
+static void directories_next(struct visit *v, int code);
+
+static void on_pruned(struct visit *v, int code ATTR_UNUSED)
+{
+	deleting_of(v)->at++;
+	s3_write_later(s3_write_of(v), directories_next);
 }
 
-static void on_above_found(struct visit *v, int code, const struct found *f)
+/* Whether both have gone from one directory. */
+static bool keys_are_siblings(const struct doomed_key *a,
+			      const struct doomed_key *b)
 {
-	if (code || !directory_is_implied(v, f)) {
-		prune_end(v);
-		return;
-	}
-	deleting_of(v)->found = f;
-	visit_run(v,
-		  client_list(&(struct client_list){
-			  .id = f->attr.id,
-			  .limit = 1,
-			  .entries = CLIENT_ENTRIES_KNOWN,
-		  }),
-		  on_above_listed);
-}
-
-/* `above` has gone, unless `code` says otherwise: its directory is next. */
-static void prune_next(struct visit *v, int code)
-{
-	struct deleting *d = deleting_of(v);
 	const size_t len =
-		d->above ? (size_t)(strrchr(d->above, '/') - d->above) : 0;
+		(size_t)(strrchr(a->place.path, '/') - a->place.path) + 1;
 
-	if (code || len <= strlen(s3_of(v)->at.top)) {
-		prune_end(v);
-		return;
-	}
-	d->above = visit_own(v, mem_strn(d->above, len));
-	files_find(v, &(struct search){ .path = d->above, .link = true },
-		   on_above_found);
+	return b->is_removed &&
+	       strncmp(a->place.path, b->place.path, len) == 0 &&
+	       !strchr(b->place.path + len, '/');
 }
 
-static void prune(struct deleting *d, visit_fn done)
+static void prune_above(struct visit *v)
 {
-	d->pruned = done;
-	prune_next(&d->w.visit->v, 0);
+	struct deleting *d = deleting_of(v);
+	const struct doomed_key *k = &d->keys[d->at];
+
+	if (!k->is_removed ||
+	    (d->at + 1 < d->n_keys && keys_are_siblings(k, k + 1)))
+		on_pruned(v, 0);
+	else
+		s3_prune(&d->prune, k->place.path, on_pruned);
 }
 
-/* ---- one key ---- */
-
-static void on_key_removed(struct visit *v, int code)
+static void on_directory_removed(struct visit *v, int code)
 {
 	struct deleting *d = deleting_of(v);
 
-	if (!code)
-		d->above = visit_own(v, mem_str(d->place.path));
-	if (code == -ENOENT || code == -ESTALE || code == -ENOTDIR ||
-	    code == -EISDIR || code == -ENOTEMPTY)
-		code = 0;
-	d->removed(v, code);
+	key_end(v, &d->keys[d->at], code);
+	prune_above(v);
 }
 
 static void on_unmarked(struct visit *v, int code,
 			const void *reply ATTR_UNUSED)
 {
+	struct deleting *d = deleting_of(v);
+
 	if (code && code != -ENODATA)
-		on_key_removed(v, code);
+		on_directory_removed(v, code);
 	else
-		change_remove(v, deleting_of(v)->place.path, REMOVE_DIRECTORY,
-			      0, on_key_removed);
+		change_remove(v, d->keys[d->at].place.path, REMOVE_DIRECTORY, 0,
+			      on_directory_removed);
 }
 
 /* The metadata goes first, so that who removes the last key below it meanwhile
@@ -182,101 +154,135 @@ static void on_directory_found(struct visit *v, int code, const struct found *f)
 			  on_unmarked);
 }
 
-/* Removes what is at d->place, and then sets d->above to it. */
-static void remove_key(struct deleting *d, visit_fn done)
+static void directories_next(struct visit *v, int code ATTR_UNUSED)
 {
-	struct visit *v = &d->w.visit->v;
-	const struct search directory = { .path = d->place.path,
-					  .parent_access = W_OK,
-					  .link = true };
+	struct deleting *d = deleting_of(v);
+	const struct doomed_key *k = &d->keys[d->at];
 
-	d->removed = done;
-	v->changes = true;
-	if (d->place.directory)
-		files_find(v, &directory, on_directory_found);
+	if (d->at == d->n_keys)
+		d->answer(d);
+	else if (!k->error && k->place.directory)
+		key_find(v, k, on_directory_found);
 	else
-		change_remove(v, d->place.path, REMOVE_FILE, 0, on_key_removed);
+		prune_above(v);
 }
 
-static void on_object_removed(struct visit *v, int code)
+/* ---- files ---- */
+
+static void files_next(struct visit *v, int code);
+
+static void on_file_removed(struct cluster_call *call, int code,
+			    const void *reply ATTR_UNUSED)
 {
+	struct removal *r = container_of(call, struct removal, call);
+	struct deleting *d = r->deleting;
+	struct visit *v = &d->prune.w.visit->v;
+
 	if (code)
-		s3_write_end_no_content(v, code);
+		v->err = call->err;
+	key_end(v, r->key, code);
+	free(r);
+	d->removals--;
+	if (d->awaits_removal)
+		files_next(v, 0);
+}
+
+static void on_file_found(struct visit *v, int code, const struct found *f)
+{
+	struct deleting *d = deleting_of(v);
+	struct doomed_key *k = &d->keys[d->at++];
+	struct removal *r;
+
+	if (!code)
+		code = owner_check_sticky(v, &f->parent, &f->attr, f->path);
+	if (code) {
+		key_end(v, k, code);
+	} else {
+		r = mem_alloc(sizeof(*r));
+		r->deleting = d;
+		r->key = k;
+		d->removals++;
+		client_run(v->api->client, &r->call,
+			   client_remove(
+				   (struct client_at){ f->parent.id, f->rest },
+				   REMOVE_FILE),
+			   on_file_removed);
+	}
+	s3_write_later(&d->prune.w, files_next);
+}
+
+static void files_next(struct visit *v, int code ATTR_UNUSED)
+{
+	struct deleting *d = deleting_of(v);
+	struct doomed_key *k;
+
+	for (; d->at < d->n_keys; d->at++) {
+		k = &d->keys[d->at];
+		if (!k->error && !k->place.path &&
+		    s3_locate_key(s3_of(v), k->key, &k->place))
+			key_end(v, k, -EBADMSG);
+		if (!k->error && !k->place.directory)
+			break;
+	}
+	d->awaits_removal = d->at < d->n_keys ? d->removals == REMOVALS_MAX
+					      : d->removals > 0;
+	if (d->awaits_removal)
+		return;
+	if (d->at < d->n_keys) {
+		key_find(v, &d->keys[d->at], on_file_found);
+		return;
+	}
+	d->at = 0;
+	directories_next(v, 0);
+}
+
+/* ---- DeleteObject ---- */
+
+static void single_answer(struct deleting *d)
+{
+	if (d->keys->error)
+		s3_fail(d->prune.w.visit, d->keys->error, "%s", d->keys->why);
 	else
-		prune(deleting_of(v), s3_write_end_no_content);
+		s3_answer(d->prune.w.visit, 204);
 }
 
 void s3_delete_object(struct s3_visit *s)
 {
 	struct deleting *d = s3_write_begin(s, sizeof(*d));
 
-	d->place = s->at;
-	if (s3_write_check(&d->w))
+	d->answer = single_answer;
+	d->keys = visit_own(&s->v, mem_alloc(sizeof(*d->keys)));
+	d->keys[d->n_keys++].place = s->at;
+	if (s3_write_check(&d->prune.w))
 		s3_fail_code(s, -EBADMSG);
 	else
-		remove_key(d, on_object_removed);
+		files_next(&s->v, 0);
 }
 
-/* ---- many ---- */
+/* ---- DeleteObjects ---- */
 
-static void batch_next(struct visit *v, int code);
-
-static void on_batch_pruned(struct visit *v, int code ATTR_UNUSED)
+static void batch_answer(struct deleting *d)
 {
-	s3_write_later(s3_write_of(v), batch_next);
-}
+	const struct doomed_key *k;
+	struct text t = { 0 };
 
-static bool keys_share_directory(const char *a, const char *b)
-{
-	const char *slash = strrchr(a, '/');
-	const size_t len = slash ? (size_t)(slash - a) + 1 : 0;
-
-	return strncmp(a, b, len) == 0 && a[len] && b[len] &&
-	       !strchr(b + len, '/');
-}
-
-static void on_batch_key_removed(struct visit *v, int code)
-{
-	struct deleting *d = deleting_of(v);
-	const char *key = d->keys[d->at++].key;
-	struct text *t = &d->result;
-
-	if (code || !d->quiet) {
-		text_add(t, code ? "<Error>" : "<Deleted>");
-		s3_xml_add(t, "Key", key);
-		if (code) {
-			s3_xml_add(t, "Code",
-				   s3_error_name(s3_error_for(s3_of(v), code)));
-			s3_xml_add(t, "Message", v->err.msg);
+	s3_xml_begin(&t, "DeleteResult");
+	for (k = d->keys; k < d->keys + d->n_keys; k++) {
+		if (k->place.path)
+			visit_account_item(&d->prune.w.visit->v, k->place.path,
+					   k->error ? s3_error_status(k->error)
+						    : 204);
+		if (!k->error && d->quiet)
+			continue;
+		text_add(&t, k->error ? "<Error>" : "<Deleted>");
+		s3_xml_add(&t, "Key", k->key);
+		if (k->error) {
+			s3_xml_add(&t, "Code", s3_error_name(k->error));
+			s3_xml_add(&t, "Message", k->why);
 		}
-		text_add(t, code ? "</Error>" : "</Deleted>");
+		text_add(&t, k->error ? "</Error>" : "</Deleted>");
 	}
-	if (d->at < d->n_keys && keys_share_directory(key, d->keys[d->at].key))
-		on_batch_pruned(v, 0);
-	else
-		prune(d, on_batch_pruned);
-}
-
-static void batch_next(struct visit *v, int code)
-{
-	struct s3_visit *s = s3_of(v);
-	struct deleting *d = deleting_of(v);
-	const struct doomed_key *k = &d->keys[d->at];
-
-	if (d->at == d->n_keys || visit_is_abandoned(v)) {
-		s3_write_answer(&d->w, &d->result, "DeleteResult");
-		return;
-	}
-	if (k->refusal == S3_NoSuchVersion)
-		code = s3_refuse(s, k->refusal, "the only version is null");
-	else if (k->refusal)
-		code = s3_refuse(s, k->refusal, "a removal takes no condition");
-	else
-		code = s3_locate_key(s, k->key, &d->place);
-	if (code)
-		on_batch_key_removed(v, code);
-	else
-		remove_key(d, on_batch_key_removed);
+	s3_write_answer(&d->prune.w, &t, "DeleteResult");
 }
 
 /* All keys beyond KEYS_MAX share one more place, and are only counted. */
@@ -296,11 +302,12 @@ static void on_delete_element(void *owner, const struct xml_element *e)
 		return;
 	name = e->path + strlen(inside);
 	if (strcmp(name, "Key") == 0)
-		k->key = visit_own(&d->w.visit->v, mem_str(e->text));
+		k->key = visit_own(&d->prune.w.visit->v, mem_str(e->text));
 	else if (strcmp(name, "VersionId") != 0)
-		k->refusal = S3_NotImplemented;
+		key_refuse(k, S3_NotImplemented,
+			   "a removal takes no condition");
 	else if (e->len && strcmp(e->text, "null") != 0)
-		k->refusal = S3_NoSuchVersion;
+		key_refuse(k, S3_NoSuchVersion, "buckets keep no versions");
 }
 
 static void on_keys_read(struct visit *v, int code)
@@ -317,19 +324,19 @@ static void on_keys_read(struct visit *v, int code)
 			"<Delete> has 1 to %d objects, each with a key",
 			KEYS_MAX);
 	if (code) {
-		s3_write_fail(&d->w, code);
+		s3_write_fail(&d->prune.w, code);
 		return;
 	}
-	s3_xml_begin(&d->result, "DeleteResult");
-	s3_write_keep_waiting(&d->w);
-	batch_next(v, 0);
+	s3_write_keep_waiting(&d->prune.w);
+	files_next(v, 0);
 }
 
 void s3_delete_objects(struct s3_visit *s)
 {
 	struct deleting *d = s3_write_begin(s, sizeof(*d));
 
+	d->answer = batch_answer;
 	d->keys = visit_own(&s->v, mem_array(KEYS_MAX + 1, sizeof(*d->keys)));
-	s3_read_xml(&d->w, DOCUMENT_MAX, false, on_delete_element,
+	s3_read_xml(&d->prune.w, DOCUMENT_MAX, false, on_delete_element,
 		    on_keys_read);
 }

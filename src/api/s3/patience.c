@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/visit/account.h"
+
 #define DECLARATION "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n"
 
 enum { BLANK_MS = 2000 };
@@ -125,13 +127,15 @@ void s3_write_answer(struct s3_write *w, struct text *t, const char *root)
 
 void s3_write_fail(struct s3_write *w, int code)
 {
+	const enum s3_error error = s3_error_for(w->visit, code);
 	struct text t = { 0 };
 
 	if (!patience_stop(w->patience)) {
 		s3_fail_code(w->visit, code);
 		return;
 	}
-	s3_xml_failure(w->visit, &t, s3_error_for(w->visit, code));
+	visit_account_as(&w->visit->v, s3_error_status(error));
+	s3_xml_failure(w->visit, &t, error);
 	patience_finish(w->patience, &t);
 }
 

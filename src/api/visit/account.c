@@ -97,3 +97,26 @@ void visit_account(const struct visit *v)
 	if (audit && (audit_takes_all(audit) || is_refused(v) || is_change(v)))
 		write_line(v, us);
 }
+
+void visit_account_item(const struct visit *v, const char *path,
+			unsigned status)
+{
+	const struct visit item = {
+		.api = v->api,
+		.head = v->head,
+		.user = v->user,
+		.operation = v->operation,
+		.path = path,
+		.kind = v->kind,
+		.status = status,
+		.complete = true,
+	};
+
+	if (v->api->audit)
+		write_line(&item, 0);
+}
+
+void visit_account_as(struct visit *v, unsigned status)
+{
+	v->status = status;
+}
