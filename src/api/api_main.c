@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/resource.h>
 #include <sys/signalfd.h>
 #include <unistd.h>
@@ -29,6 +30,7 @@
 #include "runtime/loop_uv.h"
 #include "runtime/memory.h"
 #include "runtime/secret.h"
+#include "runtime/textfile.h"
 #include "runtime/watch.h"
 
 #define LOG_MODULE "api"
@@ -193,14 +195,46 @@ static void on_request(void *owner, struct http_exchange *ex)
 	l->face->serve(l->state, ex);
 }
 
+/* Where the process before this one served the face, if the kernel chose its
+ * port: clients know no other.  To be freed; or NULL. */
+static char *address_before(const struct role_env *env,
+			    const struct listener *l)
+{
+	char *path, *key, *line, *address = NULL;
+	struct textfile file = { 0 };
+
+	if (!env->starts || strcmp(strrchr(l->address, ':'), ":0") != 0)
+		return NULL;
+	path = mem_printf("%s/address", env->dir);
+	key = mem_printf("api.%s=", l->face->name);
+	if (textfile_open(&file, path, 4096, NULL) == 0)
+		while (!address && (line = textfile_line(&file)))
+			if (strncmp(line, key, strlen(key)) == 0 &&
+			    strncmp(line + strlen(key), l->address,
+				    strlen(l->address) - 1) == 0)
+				address = mem_str(line + strlen(key));
+	textfile_close(&file);
+	free(key);
+	free(path);
+	return address;
+}
+
 static void start_face(struct process *p, struct listener *l)
 {
 	const struct http_route routes[] = { { l->face->route, on_request, l },
 					     { 0 } };
+	const unsigned most = share_of_descriptors(8, CONNECTIONS);
+	char *before = address_before(p->api.env, l);
 	struct err err = { 0 };
+	int rv = before ? http_start_for(most, &l->http, p->api.loop, before,
+					 routes, NULL)
+			: -ENOENT;
 
-	if (!http_start_for(share_of_descriptors(8, CONNECTIONS), &l->http,
-			    p->api.loop, l->address, routes, &err))
+	free(before);
+	if (rv)
+		rv = http_start_for(most, &l->http, p->api.loop, l->address,
+				    routes, &err);
+	if (!rv)
 		l->state = l->face->open(&p->api, http_address(l->http), &err);
 	if (!l->state) {
 		err_wrap(&err, err.code, "api.%s", l->face->name);

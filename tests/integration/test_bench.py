@@ -216,3 +216,11 @@ def test_nothing_is_left_of_a_bench(results):
     top = str(results[2])
     assert not acached.mounts_below(top)
     assert sorted(os.listdir(top)) == ["README.md", "bin", "out"]
+
+
+@pytest.mark.skipif(not shutil.which("wrk"), reason="no wrk")
+def test_gets_of_s3_are_compared_with_nginx(tmp_path):
+    result = run_tiny("faces", tmp_path)
+    assert len(rows_of(result, system="acached")) == 3
+    assert all(r["system CPU us"] > 0 for r in result["rows"])
+    assert len(result["targets"]) == (0 if "nginx" in result["skipped"] else 2)

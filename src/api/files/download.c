@@ -289,7 +289,8 @@ static ssize_t look_in_memory(struct task *t)
 {
 	const struct sending *s = container_of(t, struct sending, look);
 
-	return page_cache_has(client_grant_fd(s->grant), s->d.offset, s->d.len);
+	return page_cache_seems_to_have(client_grant_fd(s->grant), s->d.offset,
+					s->d.len);
 }
 
 static void on_looked(struct task *t)

@@ -33,3 +33,6 @@ check_PROGRAMS += %D%/test_watch
 %C%_test_watch_LDADD = libtest.a $(RUNTIME_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_workpool
 %C%_test_workpool_LDADD = libtest.a $(RUNTIME_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_page_cache
+%C%_test_page_cache_LDADD = libtest.a $(RUNTIME_LIBS) $(CMOCKA_LIBS)
+%C%_test_page_cache_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=syscall

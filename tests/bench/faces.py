@@ -1,0 +1,202 @@
+"""Warm GETs of S3, beside nginx with the same files and the same requests.
+
+wrk asks for the files in turn over 16 connections, each request with its own
+signature, which nginx ignores.  nginx has one worker, sendfile, no log, and no
+limit of requests a connection.  The CPU is that of all processes of the server;
+the two take short turns, so that what else the machine does hits both."""
+
+import json
+import os
+import random
+import shutil
+import socket
+import statistics
+import subprocess
+import time
+import types
+
+import acached
+import rgw
+import s3face
+from measure import medians, ratio, target, words_of
+from profile_of import profiled
+from report import show
+from s3proxy import die_with_parent
+from sigv4 import Presigner
+from systems import cpu_of
+from world import MIB, DataSet, Problem, remove
+
+TITLE = "GET by S3, warm: requests/s, CPU of the server"
+KEYS = ("case", "system")
+SIGNED, PRESIGNED, LARGE = "100 KB", "100 KB, presigned", "a large file"
+CONNECTIONS = {SIGNED: 16, PRESIGNED: 16, LARGE: 1}
+NGINX = shutil.which("nginx") or shutil.which("nginx", path="/usr/sbin")
+YOUNG_S = 2.1  # A local file that is younger is not cached.
+
+CONF = """daemon off; master_process off; pid nginx.pid; error_log stderr;
+events { worker_connections 64; }
+http {
+    access_log off; sendfile on; tcp_nopush on; keepalive_requests 1000000000;
+    client_body_temp_path .; proxy_temp_path .; fastcgi_temp_path .;
+    uwsgi_temp_path .; scgi_temp_path .;
+    server { listen %s; location /data/ { alias %s/; } }
+}
+"""
+
+SCRIPT = """
+local all, at = {}, 0
+function init(args)
+    for r in io.open(args[1]):read("*a"):gmatch(".-\\r\\n\\r\\n") do
+        all[#all + 1] = r
+    end
+end
+function request()
+    at = at % #all + 1
+    return all[at]
+end
+function done(s)
+    local e = s.errors
+    print(string.format(
+        '{"operations": %d, "bytes": %d, "seconds": %f, "failed": %d}',
+        s.requests, s.bytes, s.duration / 1e6,
+        e.connect + e.read + e.write + e.status))
+end
+"""
+
+
+class Faces:
+    def __init__(self, world):
+        self.world = world
+        self.cluster = acached.Cluster(world.path("faces"), world.program)
+        self.names = ["d%02d/f%05d.bin" % (i % world.sizes.dirs, i)
+                      for i in range(world.sizes.files)]
+        random.Random(1).shuffle(self.names)
+        self.face = self.nginx = None
+        self.servers = {}  # name: (address, pids)
+        self.rows = []
+
+    def start(self):
+        world, sizes = self.world, self.world.sizes
+        face = self.face = s3face.Face(self.cluster)
+        for names, size in ((self.names, sizes.file_bytes),
+                            (["big/big.bin"], sizes.big_mb * MIB)):
+            for name in {os.path.dirname(n) for n in names}:
+                os.makedirs(os.path.join(face.storage, name))
+            DataSet.write(world.path("faces.list"), names)
+            world.read("make", face.storage, world.path("faces.list"), size,
+                       json_out=False)
+        time.sleep(YOUNG_S)
+        self.cluster.fs("loadMetadata", "-R", "/data")
+        self.cluster.fs("load", "/data")
+        self.servers["acached"] = (face.address, self.cluster.pids())
+        if NGINX:
+            self.start_nginx()
+        else:
+            world.skipped["nginx"] = "no nginx on this machine"
+        with open(world.path("faces.lua"), "w") as f:
+            f.write(SCRIPT)
+
+    def start_nginx(self):
+        port = rgw.free_ports(1)[0]
+        conf = self.world.path("nginx", "nginx.conf")
+        with open(conf, "w") as f:
+            f.write(CONF % ("127.0.0.1:%d" % port, self.face.storage))
+        self.nginx = subprocess.Popen(
+            [NGINX, "-p", os.path.dirname(conf), "-c", conf, "-e", "stderr"],
+            preexec_fn=die_with_parent)
+
+        def listens():
+            with socket.socket() as s:
+                return s.connect_ex(("127.0.0.1", port)) == 0
+        acached.wait_for("nginx listens", listens)
+        self.servers["nginx"] = ("127.0.0.1:%d" % port, [self.nginx.pid])
+
+    def requests(self, case):
+        """[(name, target, header fields)]; they hold for 15 minutes."""
+        face = self.face
+        sign = Presigner(face.address, face.root["access_key"],
+                         face.root["secret_key"])
+        if case == PRESIGNED:
+            return [(n, sign.target("GET", "data", n), {}) for n in self.names]
+        return [(n, "/data/" + n, face.sign("GET", "/data/" + n))
+                for n in (self.names if case == SIGNED else ["big/big.bin"])]
+
+    def prepare(self, case):
+        """Warms both, compares every byte, and gives the file for wrk."""
+        path = self.world.path("faces.requests")
+        with open(path, "w", newline="") as out:
+            for name, where, fields in self.requests(case):
+                with open(os.path.join(self.face.storage, name), "rb") as f:
+                    if self.face.send("GET", where, fields).body != f.read():
+                        raise Problem("GET %s: other bytes" % name)
+                out.write("GET %s HTTP/1.1\r\nHost: %s\r\n%s\r\n" % (
+                    where, self.face.address,
+                    "".join("%s: %s\r\n" % i for i in fields.items())))
+        return path
+
+    def turn(self, case, system, requests):
+        world = self.world
+        address, pids = self.servers[system]
+        seen = types.SimpleNamespace(name=system, pids=lambda: pids)
+        with profiled(world, seen, "faces " + case):
+            before = sum(map(cpu_of, pids))
+            out = subprocess.run(
+                ["wrk", "-t1", "-c%d" % CONNECTIONS[case], "--timeout", "60s",
+                 "-d%ds" % max(1, world.sizes.phase_ms // 1000), "-s",
+                 world.path("faces.lua"), "http://" + address, "--", requests],
+                capture_output=True, text=True, check=True, timeout=60).stdout
+            cpu = sum(map(cpu_of, pids)) - before
+        got = json.loads(out.splitlines()[-1])
+        if got["failed"] or not got["bytes"]:
+            raise Problem("wrk at %s: %s" % (system, got))
+        if case == LARGE:
+            got["operations"] = got["bytes"] / MIB
+        row = words_of({**got, "cpu": 0}, cpu)
+        del row["reader CPU us"], row["CPU us"]
+        row.update(case=case, system=system)
+        self.rows.append(row)
+        world.say("%s, %s: %s" % (system, case, shown(row)))
+
+    def cpu_ratio(self, case):
+        """The median over the turns, or None without nginx."""
+        ours, theirs = ([r for r in self.rows if r["case"] == case and
+                         r["system"] == system]
+                        for system in ("acached", "nginx"))
+        return statistics.median(
+            ratio(a, b, "system CPU us") for a, b in zip(ours, theirs)) \
+            if theirs else None
+
+    def close(self):
+        if self.nginx:
+            self.nginx.terminate()
+            self.nginx.wait(10)
+        self.cluster.remove()
+        remove(self.world.path("nginx"))
+
+
+def shown(r):
+    if r["case"] == LARGE:
+        return "%s MB/s, %s µs a MiB" % (show(r["MB/s"]),
+                                         show(r["system CPU us"]))
+    return "%s, %s µs" % (show(r["per s"]), show(r["system CPU us"]))
+
+
+def bench(world):
+    if not shutil.which("wrk"):
+        world.skipped["acached"] = "no wrk on this machine"
+        return [], []
+    faces = Faces(world)
+    try:
+        faces.start()
+        for case in CONNECTIONS:
+            requests = faces.prepare(case)
+            for _ in range(world.rounds * world.sizes.turns):
+                for system in faces.servers:
+                    faces.turn(case, system, requests)
+    finally:
+        faces.close()
+    rows = medians(faces.rows, KEYS)
+    for r in rows:
+        r["shown"] = shown(r)
+    return rows, [target("× CPU of nginx", faces.cpu_ratio(case), 1.3, True,
+                         case=case) for case in (SIGNED, PRESIGNED)]
