@@ -168,7 +168,7 @@ def test_a_warm_get_needs_neither_master_nor_worker(face):
     others = [face.cluster.child(role) for role in ("master", "worker")]
 
     def answers_alone():
-        """The lease lasts for seconds; a machine that stalls gets more tries."""
+        """The lease lasts for seconds, so a machine that stalls tries anew."""
         assert get(face, "warm/f") == b"warm" * 25000
         with dial(face) as s:
             fields = face.sign("GET", "/data/warm/f")
@@ -216,6 +216,8 @@ def test_a_cold_get_costs_the_storage_what_a_read_does(face, bucket, large):
     face.cluster.fs("loadMetadata", "/ours/late")
     assert face.ask("HEAD", "/ours/late").status == 200
     bucket.put("late", b"another")
+    bucket.proxy.inject({"fault": "latency", "kind": "head", "ms": 500},
+                        {"fault": "latency", "kind": "list", "ms": 500})
     assert face.ask("GET", "/ours/late").body == b"another"
 
 
@@ -386,7 +388,6 @@ def test_it_stops_within_a_second(cluster, large, away):
                 os.kill(other, signal.SIGCONT)
         got, whole = rest_of(download)
         assert not whole and got == large[:len(got)]
-    print(took)
     assert min(took) < 1
     assert cluster.fs("stat", "/data/new", check=False).returncode
 

@@ -31,6 +31,7 @@ enum {
 	ALL_AHEAD_MAX = 128 << 20,
 	/* The page cache is asked on a disk thread about more bytes. */
 	QUICK_LOOK = 16 << 20,
+	STALE_PAUSE_MAX_MS = 1024, /* they double, so 2 s in all */
 };
 
 struct part {
@@ -59,24 +60,70 @@ struct sending {
 	size_t room_len;
 };
 
-static void sending_fail(struct sending *s, int code, const struct err *err)
-{
-	struct visit *v = s->visit;
-
-	v->err = *err;
-	if (err_errno(code) == ESTALE) {
-		files_doubt(v->api->files, s->file.id);
-		code = -ESTALE;
-	}
-	if (!s->answered)
-		s->d.failed(v, code);
-}
-
 static void sending_begin(struct sending *s)
 {
 	s->answered = true;
 	if (s->d.begins)
 		s->d.begins(s->visit);
+}
+
+/* ---- a failure before the answer ---- */
+
+/* A worker has found that the version is no more, and has told the master,
+ * which asks the storage.  Until it knows, a search would find the same. */
+struct staleness {
+	struct sending *sending;
+	struct cluster_call call;
+	struct timer pause;
+	uint64_t pause_ms;
+};
+
+static void on_version(struct cluster_call *call, int code, const void *reply);
+
+static void version_ask(struct timer *t)
+{
+	struct staleness *w = container_of(t, struct staleness, pause);
+	const struct sending *s = w->sending;
+
+	client_run(s->visit->api->client, &w->call,
+		   client_getattr(s->file.id, 0), on_version);
+}
+
+static void on_version(struct cluster_call *call, int code,
+		       const void *reply ATTR_UNUSED)
+{
+	struct staleness *w = container_of(call, struct staleness, call);
+	struct sending *s = w->sending;
+	struct visit *v = s->visit;
+
+	w->pause_ms = 2 * w->pause_ms + 1;
+	if (!code && w->pause_ms < STALE_PAUSE_MAX_MS &&
+	    !visit_is_abandoned(v)) {
+		loop_timer_start(v->api->loop, &w->pause, w->pause_ms,
+				 version_ask);
+		return;
+	}
+	files_doubt(v->api->files, s->file.id);
+	s->d.failed(v, -ESTALE);
+	visit_release(v);
+	free(w);
+}
+
+static void sending_fail(struct sending *s, int code, const struct err *err)
+{
+	struct staleness *w;
+
+	s->visit->err = *err;
+	if (s->answered)
+		return;
+	if (err_errno(code) != ESTALE) {
+		s->d.failed(s->visit, code);
+		return;
+	}
+	w = mem_alloc(sizeof(*w));
+	w->sending = s;
+	visit_hold(s->visit);
+	version_ask(&w->pause);
 }
 
 /* ---- in parts ---- */

@@ -18,6 +18,10 @@ static struct fixture {
 	struct fake_visit v;
 	int open_code, failed, begun;
 	size_t in_use;
+	bool master_knows; /* that the version is no more */
+	struct task master;
+	struct cluster_call *call;
+	cluster_done_fn call_done;
 
 	struct client_read *reads[1024]; /* that wait for an answer */
 	size_t n_reads;
@@ -73,6 +77,19 @@ WRAP(void, client_in_use, struct client *c ATTR_UNUSED,
      const struct client_file *files, size_t n)
 {
 	f.in_use += n && files[0].id == ID;
+}
+
+static void on_master(struct task *t ATTR_UNUSED)
+{
+	f.call_done(f.call, f.master_knows ? -ESTALE : 0, NULL);
+}
+
+WRAP(void, client_run, struct client *c ATTR_UNUSED, struct cluster_call *call,
+     struct client_operation operation ATTR_UNUSED, cluster_done_fn done)
+{
+	f.call = call;
+	f.call_done = done;
+	loop_post(f.api.loop, &f.master, on_master);
 }
 
 /* Answers the read that was asked last, with its bytes if `code` is 0. */
@@ -226,17 +243,30 @@ static void many_share_a_limit_and_all_go_on(void **state ATTR_UNUSED)
 static void a_failed_open_is_the_faces_to_answer(void **state ATTR_UNUSED)
 {
 	f.open_code = -ESTALE;
+	f.master_knows = true;
 	start(&f.v.visit, 0, LENGTH);
 	assert_int_equal(f.failed, -ESTALE);
 	assert_int_equal(f.begun + f.v.visit.status + f.asked, 0);
 }
 
-static void so_is_a_version_that_has_changed(void **state ATTR_UNUSED)
+static void so_is_a_change_when_the_master_knows_it(void **state ATTR_UNUSED)
 {
 	start(&f.v.visit, 0, LENGTH);
 	answer_last(ERR_CHANGED);
+	sim_run(f.api.loop, 300);
+	assert_int_equal(f.failed, 0);
+	f.master_knows = true;
+	sim_run(f.api.loop, 300);
 	assert_int_equal(f.failed, -ESTALE);
 	assert_int_equal(f.begun + f.v.visit.status, 0);
+}
+
+static void or_when_it_takes_too_long_to_learn_it(void **state ATTR_UNUSED)
+{
+	start(&f.v.visit, 0, LENGTH);
+	answer_last(ERR_CHANGED);
+	sim_run(f.api.loop, 2100);
+	assert_int_equal(f.failed, -ESTALE);
 }
 
 static void a_later_failure_breaks_the_answer_off(void **state ATTR_UNUSED)
@@ -285,7 +315,8 @@ TEST_MAIN(TEST_WITH(parts_leave_in_order_however_they_come),
 	  TEST_WITH(a_long_one_reads_ahead_within_a_limit),
 	  TEST_WITH(many_share_a_limit_and_all_go_on),
 	  TEST_WITH(a_failed_open_is_the_faces_to_answer),
-	  TEST_WITH(so_is_a_version_that_has_changed),
+	  TEST_WITH(so_is_a_change_when_the_master_knows_it),
+	  TEST_WITH(or_when_it_takes_too_long_to_learn_it),
 	  TEST_WITH(a_later_failure_breaks_the_answer_off),
 	  TEST_WITH(a_short_read_is_a_failure),
 	  TEST_WITH(workers_hear_of_it_while_it_lasts),
