@@ -22,4 +22,5 @@ dist_doc_DATA += %D%/under-storage.md
 dist_doc_DATA += %D%/watching.md
 dist_doc_DATA += %D%/webhdfs.md
 dist_doc_DATA += %D%/web.md
+dist_doc_DATA += %D%/users.md
 dist_doc_DATA += %D%/writing.md

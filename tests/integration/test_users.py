@@ -9,8 +9,8 @@ import tempfile
 import pytest
 
 import acached
-from webhdfs import WebHdfs
 from test_users_webhdfs import basic, who
+from webhdfs import WebHdfs
 
 
 @pytest.fixture(scope="module")
@@ -94,6 +94,15 @@ def test_what_cannot_be_done_is_told(one, words, status, told):
     p = one.admin("user", *words.split(), "--json", check=False)
     assert p.returncode == status
     assert told in p.stderr and told in json.loads(p.stdout)["error"]
+
+
+def test_the_key_of_another_cluster_makes_no_user(one, tmp_path):
+    acached.write_key(tmp_path / "cluster.key")
+    p = one.run("admin", "user", "add", "foreign", "--master",
+                "unix:%s/master/sock" % one.state, "--state", tmp_path,
+                check=False)
+    assert p.returncode == 1 and "key of another cluster" in p.stderr
+    assert "foreign" not in users(one)
 
 
 def test_users_outlive_a_crash_and_a_backup_and_no_file_has_a_secret(clusters):

@@ -11,10 +11,12 @@ import types
 import pytest
 
 import acached
+import clients
 import hadoop
 import quorum
 import webhdfs
 from acached import wait_for
+from rgw import free_ports
 from storages import HADOOP_JARS
 from webhdfs import WebHdfs, request
 
@@ -188,7 +190,8 @@ def test_a_token_that_was_changed_or_cut_is_refused(two):
     assert ask(two.secret, "GETDELEGATIONTOKEN", delegation=token).status == 403
     assert ask(two.secret, "RENEWDELEGATIONTOKEN", delegation=token,
                token=token).status == 403
-    assert ask(two.secret, "RENEWDELEGATIONTOKEN", two.keys["bob"]).status == 400
+    assert ask(two.secret, "RENEWDELEGATIONTOKEN",
+               two.keys["bob"]).status == 400
     assert ask(two.secret, "GETDELEGATIONTOKEN", two.keys["bob"],
                renewer="x" * 65).status == 400
 
@@ -252,6 +255,10 @@ def test_tokens_outlive_the_leader_and_expire_by_its_clock(clusters):
     assert who(lasting, delegation=cancelled) == INVALID
     wait_for("it expires", lambda: who(lasting, delegation=short) == INVALID)
     assert token_of(lasting, **named("alice")) != kept
+    for node in masters.nodes.values():
+        if node.started in c.started:
+            node.kill()
+    assert who(lasting, **named("alice")) == "alice"
 
 
 @pytest.mark.parametrize("settings, told", [
@@ -299,6 +306,7 @@ class Realm(hadoop.SecureHadoop):
     def client(self, main, *args):
         argv = self.java("", *args)
         argv[argv.index(hadoop.PACKAGE)] = "org.apache.hadoop." + main
+        argv[argv.index("-cp") + 1] += ":%s/*" % clients.home("hadoop_tools")
         return self.run(*argv)
 
     def curl(self, url, *more):
@@ -371,6 +379,26 @@ def test_what_is_no_fresh_ticket_is_refused(realm):
     assert who(realm.face, {"Authorization": used}) == UNKNOWN
 
 
+def test_a_namesake_of_a_trusted_realm_is_refused(realm):
+    conf, (port,) = realm.dir / "krb5.conf", free_ports(1)
+    os.mkdir(realm.dir / "other")
+    conf.write_text(conf.read_text() + "[realms]" + hadoop.KRB5.format(
+        realm="OTHER", port=port, dir=realm.dir / "other").partition(
+            "[realms]")[2] + "[domain_realm]\nlocalhost = %s\n" % hadoop.REALM)
+    password = os.urandom(8).hex()
+    trust = "addprinc -pw %s krbtgt/%s@OTHER\n" % (password, hadoop.REALM)
+    realm.run("kdb5_util", "-r", "OTHER", "create", "-s", "-P", password)
+    realm.run("kadmin.local", text=trust)
+    realm.run("kadmin.local", "-r", "OTHER", text=trust + (
+        "addprinc -randkey alice@OTHER\nktadd -k other.keytab alice@OTHER\n"))
+    realm.spawn("other", ["krb5kdc", "-n", "-r", "OTHER"])
+    realm.insist("the other KDC", lambda: realm.run(
+        "kinit", "-kt", "other.keytab", "alice@OTHER"))
+    status, _, body = realm.curl(
+        WebHdfs(realm.face, None).url("GETHOMEDIRECTORY", "/"))
+    assert status == 401 and "alice@OTHER is not of the realm" in body
+
+
 def test_a_keytab_without_the_service_ends_the_start(realm, clusters):
     c = clusters()
     p = c.run("--role=master", "--state", c.state, "--set", "api.webhdfs=0",
@@ -404,6 +432,18 @@ def test_hadoop_logs_in_by_kerberos_and_works_by_tokens(realm, java):
     realm.client(fetch, "--cancel", "token")
     with pytest.raises(hadoop.Refused, match="InvalidToken"):
         realm.client(fetch, "--renew", "token")
+
+
+@pytest.mark.slow
+def test_the_client_of_httpfs_logs_in_by_kerberos(realm, java):
+    clients.skip_without("hadoop_tools")
+    (realm.dir / "g").write_text("by a cookie")
+    realm.log_in("alice")
+    realm.client("fs.FsShell", "-Dfs.webhdfs.impl=org.apache.hadoop.fs.http."
+                 "client.HttpFSFileSystem", "-put", "-d", "g",
+                 "webhdfs://%s/all/g" % realm.face)
+    assert ask(realm.face, "GETFILESTATUS", realm.alice, "/all/g").json[
+        "FileStatus"]["owner"] == "alice"
 
 
 @pytest.mark.slow

@@ -1,5 +1,5 @@
 /* Answers the calls about users and their tokens (wire/users.h), for who holds
- * the cluster key.  The master never opens a secret. */
+ * the cluster key.  A secret is opened here only to see that others can. */
 
 #include <errno.h>
 #include <stdlib.h>
@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "core/users.h"
 #include "master/serve/state.h"
+#include "runtime/secret.h"
 
 struct user_op {
 	struct journal_req journal;
@@ -94,6 +95,23 @@ static void on_user_set(struct journal_req *journal,
 	free(op);
 }
 
+/* A command on this host is trusted without proving its key, which may be that
+ * of another cluster. */
+static bool secret_opens(const struct term *t, const struct user_info *u)
+{
+	uint8_t key[SECRET_KEY_LEN], secret[USER_KEY_MAX];
+	char *name = mem_strn(u->name.ptr, u->name.len);
+	bool opens;
+
+	secret_derive(t->o.identity->key, USER_SEAL_PURPOSE, key);
+	opens = u->sealed.len <= sizeof(secret) + SECRET_OVERHEAD &&
+		!secret_open(key, name, u->sealed.ptr, u->sealed.len, secret);
+	secret_wipe(key, sizeof(key));
+	secret_wipe(secret, sizeof(secret));
+	free(name);
+	return opens;
+}
+
 void serve_set_user(void *role, struct rpc_call *call, const void *request)
 {
 	const struct set_user_request *req = request;
@@ -109,6 +127,11 @@ void serve_set_user(void *role, struct rpc_call *call, const void *request)
 		return;
 	if (fault)
 		rpc_fail(call, -EINVAL, "%s", fault);
+	else if ((req->given & USER_GIVEN_KEYS) &&
+		 !secret_opens(role, &req->user))
+		rpc_fail(call, -EACCES,
+			 "the secret was sealed with the key of another "
+			 "cluster: check cluster.key-file");
 	else
 		submit(role, call, &r, req->user.name, on_user_set);
 }

@@ -1,3 +1,5 @@
+check_PROGRAMS += %D%/test_base64
+%C%_test_base64_LDADD = libtest.a $(CODEC_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_s3_sign
 %C%_test_s3_sign_LDADD = libtest.a $(CODEC_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_text

@@ -54,3 +54,6 @@ check_PROGRAMS += %D%/test_writing
 check_PROGRAMS += %D%/test_any_record
 %C%_test_any_record_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_any_record_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+check_PROGRAMS += %D%/test_users
+%C%_test_users_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
+%C%_test_users_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)

@@ -8,3 +8,5 @@ check_PROGRAMS += %D%/test_parameters
 %C%_test_parameters_LDADD = libtest.a $(API_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_xattr_value
 %C%_test_xattr_value_LDADD = libtest.a $(API_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_auth
+%C%_test_auth_LDADD = libtest.a $(API_LIBS) $(CMOCKA_LIBS)
