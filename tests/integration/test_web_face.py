@@ -22,6 +22,7 @@ import pytest
 import acached
 import browser
 import data
+import quorum
 from acached import wait_for
 from rgw import SECRET_KEY
 
@@ -183,7 +184,8 @@ def web(program):
         c.wait_workers(2)
         c.fs("mount", "--writable", "/s", "file://" + c.storage)
         c.secrets = {
-            name: c.add_user(name, "--uid", uid, "--rights", rights)["secret_key"]
+            name: c.add_user(name, "--uid", uid, "--rights",
+                             rights)["secret_key"]
             for name, uid, rights in (("ada", 0, "read,admin"),
                                       ("rita", 4001, "read,write"),
                                       ("otto", 4002, "read,admin"),
@@ -256,7 +258,8 @@ def test_pages_of_a_directory_have_each_name_once(web):
         after = doc["next"]
     assert [len(p) for p in pages] == [10, 10, 5]
     assert sum(pages, []) == ["%02d" % i for i in range(25)]
-    [following] = [u for u in links(web.page("/files", path="/s/many", limit=10))
+    [following] = [u for u in links(web.page("/files", path="/s/many",
+                                             limit=10))
                    if "after=" in u]
     assert re.findall(r"<bdi>(\d\d)</bdi>", web.page(following)) == pages[1]
 
@@ -285,7 +288,8 @@ def test_requests_to_s3_are_those_that_it_got_and_have_their_price(web, bucket):
                             ).body == bytes([i]) * 100000
 
         def kinds(doc):
-            return {k["kind"]: k["requests"] for k in doc["total"]["s3"]["kinds"]}
+            return {
+                k["kind"]: k["requests"] for k in doc["total"]["s3"]["kinds"]}
         doc = web.cluster_when("all are counted", lambda d: all(
             kinds(d)[k] == len(bucket.proxy.log(k))
             for k in ("get", "head", "list")) and len(d["mounts"]) == 2)
@@ -301,7 +305,8 @@ def test_requests_to_s3_are_those_that_it_got_and_have_their_price(web, bucket):
 
 def test_a_tree_is_loaded_and_freed(web):
     def cached():
-        return {e["cached"] for e in web.get("files", path="/s/data")["entries"]}
+        return {e["cached"] for e in web.get("files",
+                                             path="/s/data")["entries"]}
     job = web.post("load", path="/s/data")["id"]
     wait_for("the job is done", lambda: web.get("jobs", id=job)["jobs"][0][
         "state"] == "done", 40)
@@ -330,7 +335,8 @@ def test_what_only_the_cache_has_is_persisted(web):
     write(web.c.at("s/kept/k"), b"k" * 777)
     assert web.entry("/s/kept/k")["persistence"] == "NOT_PERSISTED"
     assert web.entry("/s/kept")["unpersisted_bytes"] == 777
-    wait_for("it is done", lambda: web.post("persist", path="/s/kept")["done"], 40)
+    wait_for("it is done", lambda: web.post("persist", path="/s/kept")["done"],
+             40)
     assert read(os.path.join(web.c.storage, "kept/k")) == b"k" * 777
     assert web.entry("/s/kept/k")["persistence"] == "PERSISTED"
     write(web.c.at("nowhere"), b"n")
@@ -347,7 +353,8 @@ def test_a_job_is_cancelled(web):
 
 
 def test_each_process_tells_its_log_and_configuration(web):
-    names = ["master", "worker:1", "worker:2", "api", "fuse:" + web.c.mountpoint]
+    names = ["master", "worker:1", "worker:2", "api",
+             "fuse:" + web.c.mountpoint]
     web.when("processes", "all are named", lambda d: d["processes"] == names)
     for name in names:
         doc = web.process(name)
@@ -362,7 +369,8 @@ def test_each_process_tells_its_log_and_configuration(web):
 def test_a_log_level_is_set(web):
     def levels():
         return web.c.admin_json("logLevel", "--target", "worker:2")["worker:2"]
-    told = web.post("log-level", process="worker:2", module="store", level="warn")
+    told = web.post("log-level", process="worker:2", module="store",
+                    level="warn")
     assert told["levels"] == levels() == {"all": "info", "store": "warn"}
     web.post("log-level", 400, process="worker:2", level="loud")
     web.post("log-level", process="worker:2", level="info")
@@ -419,7 +427,8 @@ def test_without_a_master_the_logs_of_this_host_are_shown(web):
         def refusal():
             answer = web.send_once("GET", "/")
             return answer.status == 503 and answer.body.decode()
-        assert 'http-equiv="refresh"' in wait_for("it is missed", refusal, 40, 0.1)
+        assert 'http-equiv="refresh"' in wait_for("it is missed", refusal, 40,
+                                                  0.1)
         assert web.process("worker")["configuration"]
     finally:
         os.kill(master, signal.SIGCONT)
@@ -427,11 +436,29 @@ def test_without_a_master_the_logs_of_this_host_are_shown(web):
                      all(w["live"] for w in d["workers"]))
 
 
+@pytest.mark.slow
+def test_each_of_three_masters_is_shown_and_one_that_is_gone_is_named(clusters):
+    c = clusters()
+    masters = quorum.Masters(c).start_all()
+    node = c.worker_node("w", "--set", "api.web=0")
+    web = Web(c, node.ready["api.web"], "Bearer " + read(c.key).decode())
+    web.cluster_when("all answer", lambda d: not d["missing"] and sorted(
+        m["role"] for m in d["masters"]) == ["follower", "follower", "leader"])
+    for node in masters.nodes.values():
+        keys = web.process("master:" + node.address)["configuration"]
+        assert keys["master.listen"]["value"] == node.address
+    gone = masters[wait_for("one leads", masters.leader, 30)]
+    gone.kill()
+    web.cluster_when("it is named", lambda d: [
+        m["process"] for m in d["missing"]] == ["master:" + gone.address])
+
+
 # ---- rights ----
 
 def test_strangers_are_told_how_to_make_a_user(web):
     for who in (Web(web.c, web.address), web.of("ada", "wrong"),
-                web.of("nobody", "x"), Web(web.c, web.address, "Bearer " + "0" * 64)):
+                web.of("nobody", "x"), Web(web.c, web.address,
+                                           "Bearer " + "0" * 64)):
         for name in ("cluster", "jobs", "files", "download", "processes"):
             who.get(name, 401, path="/s/hot/h")
         who.post("pin", 401, path="/s")
@@ -445,8 +472,10 @@ def test_each_right_allows_its_own(web):
         web.of("will").get(name, 403, path="/s/hot/h")
     rita = web.of("rita")
     rita.get("processes", 403)
-    for name in ("load", "free", "pin", "unpin", "persist", "cancel", "log-level"):
-        rita.post(name, 403, path="/s/hot", id=1, process="master", level="info")
+    for name in ("load", "free", "pin", "unpin", "persist", "cancel",
+                 "log-level"):
+        rita.post(name, 403, path="/s/hot", id=1, process="master",
+                  level="info")
     assert "<form" not in rita.page("/files", path="/s/hot") + rita.page("/")
     web.of("otto").get("processes")
     web.of("otto").post("unpin", path="/s/hot")
@@ -461,7 +490,8 @@ def test_names_that_a_user_cannot_list_are_shown_nowhere(web):
         os.chmod(web.c.at(name), mode)
         web.post("load", path="/%s/secret" % name)
         paths.append("/%s/secret/plan" % name)
-    web.c.fs("mount", "/closed/secret-mount", "file://" + web.c.storage + "/hot")
+    web.c.fs("mount", "/closed/secret-mount",
+             "file://" + web.c.storage + "/hot")
     web.post("load", path="/s/many")
 
     def are_hot(doc):
@@ -473,7 +503,8 @@ def test_names_that_a_user_cannot_list_are_shown_nowhere(web):
     for who in (web.of("rita"), web.of("otto")):
         doc = who.cluster_when("some are hidden", lambda d: None in [
             b["path"] for b in d["busiest"]])
-        assert "secret" not in json.dumps([doc, who.get("jobs")]) + who.page("/")
+        assert "secret" not in json.dumps([doc, who.get("jobs")])
+        assert "secret" not in who.page("/")
         wait_for("its own are shown", lambda who=who: "/s/many" in [
             j["path"] for j in who.get("jobs")["jobs"]], 30)
         who.get("files", 403, path="/closed")
@@ -505,7 +536,8 @@ def test_another_site_changes_nothing(web):
     assert web.post("unpin", path="/s/hot")["rules"] == {}
     for url in ("/", "/none", "/api/v1/jobs", "/download?path=/s/hot/h"):
         policy = ada.send("GET", url).headers["Content-Security-Policy"]
-        assert "default-src 'none'" in policy and "frame-ancestors 'none'" in policy
+        assert "default-src 'none'" in policy
+        assert "frame-ancestors 'none'" in policy
 
 
 # ---- pages ----
@@ -517,7 +549,7 @@ def test_the_link_of_any_name_leads_to_its_bytes(web):
             [download] = [u for u in links(web.page(url)) if "/download" in u]
             answer = web.send("GET", download)
             assert answer.headers["Content-Type"] == "application/octet-stream"
-            assert answer.headers["Content-Disposition"].startswith("attachment;")
+            assert "attachment;" in answer.headers["Content-Disposition"]
             assert "sandbox" in answer.headers["Content-Security-Policy"]
             got.append(answer.body)
     assert sorted(got) == sorted([*HOSTILE, PAGE])
@@ -536,14 +568,15 @@ def test_w3m_shows_all_pages(web, workdir):
             stdin=subprocess.DEVNULL, capture_output=True, timeout=60,
         ).stdout.decode().replace("\u00a0", " ")
     wait_for("the cluster", lambda: re.search(
-        r"\nHit ratio .*\nCached .* of 768\.00 MB(?s:.*)\nworker:2 .* of 512\.00 MB",
-        dump("/")), 40)
+        r"\nHit ratio .*\nCached .* of 768\.00 MB(?s:.*)"
+        r"\nworker:2 .* of 512\.00 MB", dump("/")), 40)
     listing = dump("/files?path=/s/odd")
     assert "\x1b" not in listing and "\u202e" not in listing
     for shown in SHOWN.values():
         assert " ".join(shown.split()) in listing
     wait_for("the worker", lambda: re.search(
-        r"worker\.capacity +512M +--set", dump("/processes?process=worker:2")), 40)
+        r"worker\.capacity +512M +--set", dump(
+            "/processes?process=worker:2")), 40)
 
 
 @pytest.fixture(scope="module")
@@ -589,7 +622,8 @@ def test_chromium_shows_all_pages_on_any_screen(chromium):
         assert chromium.texts("h1") == [heading]
         for width, dark in ((360, True), (1280, False)):
             chromium.screen(width, dark)
-            assert chromium.value("document.documentElement.scrollWidth") <= width
+            assert chromium.value(
+                "document.documentElement.scrollWidth") <= width
             colours.add(chromium.value(
                 "getComputedStyle(document.body).backgroundColor"))
     assert len(colours) == 2
@@ -598,16 +632,19 @@ def test_chromium_shows_all_pages_on_any_screen(chromium):
 @pytest.mark.slow
 def test_a_hostile_name_is_text_and_a_download_is_not_run(web, chromium):
     chromium.open(chromium.home + "/files?path=/s/odd")
-    assert sorted(chromium.texts("td a")) == sorted([*SHOWN.values(), "page.html"])
+    assert sorted(chromium.texts("td a")) == sorted([*SHOWN.values(),
+                                                     "page.html"])
     assert chromium.texts("script, img") == []
     chromium.click("td a[href*=script]")
-    wait_for("its page", lambda: "<script>" in chromium.value("document.title"), 30)
+    wait_for("its page", lambda: "<script>" in chromium.value("document.title"),
+             30)
     assert chromium.texts("script, img") == []
 
     chromium.open(chromium.home + "/files?path=/s/odd/page.html")
     chromium.click("a[href^='/download']")
     saved = os.path.join(chromium.downloads, "page.html")
-    wait_for("it is saved", lambda: os.path.exists(saved) and read(saved) == PAGE, 30)
+    wait_for("it is saved",
+             lambda: os.path.exists(saved) and read(saved) == PAGE, 30)
     assert chromium.value("document.title").startswith("/s/odd/page.html")
 
 
@@ -640,10 +677,12 @@ def test_forms_work_in_chromium(web, chromium):
 
 
 @pytest.mark.slow
-def test_a_page_of_another_site_can_neither_frame_nor_post(web, started_browser):
+def test_a_page_of_another_site_can_neither_frame_nor_post(web,
+                                                           started_browser):
     b = started_browser
-    page = ("<iframe src='%s/files'></iframe><form method=post action='%s/do/pin?"
-            "path=/s/form'><input type=submit></form>" % (b.home, b.home)).encode()
+    page = ("<iframe src='HOME/files'></iframe>"
+            "<form method=post action='HOME/do/pin?path=/s/form'>"
+            "<input type=submit></form>").replace("HOME", b.home).encode()
 
     class Elsewhere(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
@@ -657,7 +696,8 @@ def test_a_page_of_another_site_can_neither_frame_nor_post(web, started_browser)
                          daemon=True).start()
         try:
             b.open("http://127.0.0.1:%d/" % server.server_port)
-            wait_for("the frame is refused", lambda: "frame-ancestors" in "".join(
+            wait_for("the frame is refused",
+                     lambda: "frame-ancestors" in "".join(
                 b.complaints()), 30)
             b.click("input")
             wait_for("the form is refused",

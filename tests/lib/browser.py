@@ -128,7 +128,8 @@ class Browser:
     def screenshot(self, path):
         """Of the whole page, as PNG."""
         size = self.devtools("Page.getLayoutMetrics")["cssContentSize"]
-        shot = self.devtools("Page.captureScreenshot", clip={**size, "scale": 1},
+        shot = self.devtools("Page.captureScreenshot",
+                             clip={**size, "scale": 1},
                              captureBeyondViewport=True)
         with open(path, "wb") as f:
             f.write(base64.b64decode(shot["data"]))

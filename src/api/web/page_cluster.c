@@ -124,7 +124,7 @@ static void add_jobs(struct page *p)
 			"<a href=\"/files\">its page</a>.</p></section>\n");
 		return;
 	}
-	page_add(p, "<div class=\"scroll\"><table><tr><th "
+	page_add(p, "<div class=\"scroll\"><table class=\"stack\"><tr><th "
 		    "class=\"more\">Id<th>Kind<th>Path<th "
 		    "colspan=\"2\">State<th class=\"n more\">Files<th "
 		    "class=\"n more\">Bytes<th class=\"more\">Began<th>\n");
@@ -290,8 +290,8 @@ static void add_masters(struct page *p)
 			     : "<td><span class=\"tag\">{role}");
 		html(&p->html, m, "</span><td class=\"n\">{behind}\n");
 	}
-	page_add(p, "</table></div><p class=\"dim\">The namespace has "
-		    "{numbers.files:files} so far.</p></section>\n");
+	page_add(p, "</table></div><p class=\"dim\">Known so far: "
+		    "{numbers.files:files}.</p></section>\n");
 }
 
 static void add_mount(struct page *p, const json_t *mount)

@@ -186,7 +186,8 @@ static void add_directory(struct page *p, const json_t *e)
 	if (html_has(p->doc, "entries")) {
 		page_add(
 			p,
-			"<div class=\"scroll\"><table><tr><th>Name<th "
+			"<div class=\"scroll\"><table "
+			"class=\"stack\"><tr><th>Name<th "
 			"class=\"n\">Size<th>Cached<th>Persisted<th "
 			"class=\"more\">Owner<th class=\"more\">Permissions<th "
 			"class=\"more\">Modified\n");

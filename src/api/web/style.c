@@ -109,7 +109,13 @@ static const char style[] =
 	"@media(max-width:560px){nav,main,footer{padding:0 12px}nav{gap:14px}"
 	"section,.tiles>div{padding:12px}.tiles{gap:8px}.tiles b{font-size:20px}"
 	"th,td{padding:7px 4px}td.bar{min-width:40px}.n{white-space:normal}"
-	"td.wide:not(.bar){min-width:6em}td.wide.bar{width:20%}}";
+	"td.wide.bar{width:20%}h2 small{display:block;margin:0}"
+	"details form{position:static;margin-top:8px}"
+	".stack tr{display:flex;flex-wrap:wrap;align-items:center;gap:2px 10px;"
+	"padding:8px 0}.stack tr+tr+tr{border-top:1px solid var(--line)}"
+	".stack tr>td{border:0;padding:0}.stack .wide{order:-1}"
+	".stack .bar{flex:1}"
+	".stack tr:first-child,.stack td>.dim:only-child{display:none}}";
 
 static const char icon[] =
 	"<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 16 16'>"
