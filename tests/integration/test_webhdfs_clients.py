@@ -20,13 +20,14 @@ BYTES = random.Random(3).randbytes((2 << 20) + 5)
 # Spark's bridge to Java, for there may be no compiler.  `said` gives the name
 # of the exception in place of a result.
 JVM = """
+import sys
 from py4j import java_gateway as j
 from py4j.protocol import Py4JJavaError
 gateway = j.JavaGateway(gateway_parameters=j.GatewayParameters(
     port=j.launch_gateway(jarpath=bridge, classpath=classpath, die_on_exit=True,
                           javaopts=["-XX:TieredStopAtLevel=1", "-Xmx512m",
                                     "-XX:+UseSerialGC", "-XX:-UsePerfData"],
-                          redirect_stderr=__import__("sys").stderr)))
+                          redirect_stderr=sys.stderr)))
 java, hadoop = gateway.jvm.java, gateway.jvm.org.apache.hadoop
 Path = hadoop.fs.Path
 
