@@ -7,6 +7,7 @@ dist_doc_DATA += %D%/HACKING.md
 dist_doc_DATA += %D%/architecture.md
 dist_doc_DATA += %D%/consistency.md
 dist_doc_DATA += %D%/errors.md
+dist_doc_DATA += %D%/faces.md
 dist_doc_DATA += %D%/journal-format.md
 dist_doc_DATA += %D%/library.md
 dist_doc_DATA += %D%/limits.md
