@@ -112,6 +112,16 @@ def test_writers_are_sent_to_their_own_host(three):
                     } == {three.face_of(w)}
 
 
+def test_a_file_of_several_blocks_is_opened_on_the_readers_host(three):
+    last = three.blocks("/big")[-1]
+    for w in three.workers:
+        assert sent_from(w.host, "GET", three.fs.url(
+            "OPEN", "/big")) == three.face_of(w)
+        assert sent_from(w.host, "GET", three.fs.url(
+            "OPEN", "/big", offset=last["offset"])) == three.face_of(
+                home_of(three, last))
+
+
 def test_a_reader_takes_the_copy_on_its_own_host(three):
     three.fs.put("/copied", b"c" * 1000)
     three.cluster.fs("persist", "/copied")

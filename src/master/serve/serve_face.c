@@ -88,17 +88,22 @@ void serve_announce_face(void *role, struct rpc_call *call, const void *req)
 void serve_choose_face(void *role, struct rpc_call *call, const void *request)
 {
 	const struct choose_face_request *req = request;
-	uint32_t wanted[BLOCK_HOSTS_EACH];
 	struct choose_face_reply reply;
+	struct face_wish wish = { 0 };
 	struct term *t = role;
 	struct spread s;
-	unsigned n = 0;
 	char *address;
 
-	if (req->id && spread_find(&s, t, req->id) == 0)
-		n = spread_workers(&s, (uint32_t)(req->offset / s.block_size),
-				   wanted);
-	address = faces_choose(&t->faces, req, wanted, n);
+	if (req->id && spread_find(&s, t, req->id) == 0) {
+		wish.n = spread_workers(&s,
+					(uint32_t)(req->offset / s.block_size),
+					wish.workers);
+		/* Hadoop's client opens a file at its beginning, and keeps that
+		 * face wherever it seeks.  A task that was placed beside a
+		 * later block would get it by way of the first one's host. */
+		wish.own_host = req->offset == 0 && s.blocks > 1;
+	}
+	address = faces_choose(&t->faces, req, &wish);
 	reply.address = str_of(address ? address : "");
 	rpc_reply(call, &reply);
 	free(address);

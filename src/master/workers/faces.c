@@ -285,7 +285,7 @@ static void consider(struct choice *c, const struct asker *a,
 }
 
 /* Those that are equally near take turns. */
-static struct known_face *choose_any(struct faces *f, const struct asker *a)
+static struct choice choose_any(struct faces *f, const struct asker *a)
 {
 	struct choice best = { 0 };
 	struct known_face *face;
@@ -300,15 +300,15 @@ static struct known_face *choose_any(struct faces *f, const struct asker *a)
 		list_remove(&best.face->link);
 		list_push_back(&f->all, &best.face->link);
 	}
-	return best.face;
+	return best;
 }
 
 char *faces_choose(struct faces *f, const struct choose_face_request *req,
-		   const uint32_t *wanted, unsigned n)
+		   const struct face_wish *wish)
 {
 	static const char mapped[] = "::ffff:";
 	struct asker a = { .req = req, .client = req->client };
-	struct choice best = { 0 };
+	struct choice best = { 0 }, any;
 	schema_str host;
 	unsigned i;
 
@@ -317,10 +317,13 @@ char *faces_choose(struct faces *f, const struct choose_face_request *req,
 		a.client.len -= strlen(mapped);
 	}
 	a.by_loopback = is_loopback(a.client);
-	for (i = 0; i < n; i++)
-		consider(&best, &a, map_get(&f->by_worker, wanted[i]));
-	if (!best.face)
-		best.face = choose_any(f, &a);
+	for (i = 0; i < wish->n; i++)
+		consider(&best, &a, map_get(&f->by_worker, wish->workers[i]));
+	if (!best.face || (wish->own_host && best.nearness == ELSEWHERE)) {
+		any = choose_any(f, &a);
+		if (any.nearness > best.nearness)
+			best = any;
+	}
 	if (!best.face || best.face->worker->id == req->worker)
 		return NULL;
 	host = face_host(best.face);

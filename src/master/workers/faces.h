@@ -28,13 +28,19 @@ void faces_stop(struct faces *f);
 void faces_announce(struct faces *f, struct rpc_call *call,
 		    const struct announce_face_request *req);
 
+struct face_wish {
+	uint32_t workers[BLOCK_HOSTS_EACH];
+	unsigned n;
+	bool own_host; /* Any face on the client's host is better than these. */
+};
+
 /*
- * The face for a client: that of one of the `n` workers `wanted`, else any.  In
+ * The face for a client: that of a worker that is wished for, else any.  In
  * either case one on the client's host comes first.  Returns HOST:PORT, which
  * the caller frees; NULL: the client stays where it has asked.
  */
 char *faces_choose(struct faces *f, const struct choose_face_request *req,
-		   const uint32_t *wanted, unsigned n);
+		   const struct face_wish *wish);
 
 /* All but `block` of a live worker; good until the loop's next task. */
 struct block_host faces_host_of(const struct faces *f, uint32_t worker);

@@ -243,15 +243,31 @@ static void who_has_the_whole_file_is_named_too(void **state ATTR_UNUSED)
 	holds(other, id, false);
 	hosts_of(id, 0, 1);
 	assert_int_equal(n_rows, 1);
-	assert_string_equal(choose(0, nodes[other].ip, id, 0),
+	assert_string_equal(choose(0, nodes[other].ip, id, 1),
 			    nodes[home].address);
 	holds(other, id, true);
 	hosts_of(id, 0, 1);
 	assert_int_equal(n_rows, 2);
 	assert_int_equal(rows[1].worker, nodes[other].worker);
-	assert_string_equal(choose(0, nodes[other].ip, id, 0),
+	assert_string_equal(choose(0, nodes[other].ip, id, 1),
 			    nodes[other].address);
 	assert_string_equal(choose(0, FAR, id, 0), nodes[home].address);
+}
+
+static void a_client_that_may_seek_to_any_block_stays_on_its_host(
+	void **state ATTR_UNUSED)
+{
+	uint64_t id = file_of(BLOCK + 1);
+	int other;
+
+	three_nodes();
+	other = home_of(id, 0) % 3 + 1;
+	assert_string_equal(choose(0, nodes[other].ip, id, 0),
+			    nodes[other].address);
+	id = file_of(BLOCK);
+	other = home_of(id, 0) % 3 + 1;
+	assert_string_equal(choose(0, nodes[other].ip, id, 0),
+			    nodes[home_of(id, 0)].address);
 }
 
 static void a_reply_has_a_page_of_blocks(void **state ATTR_UNUSED)
@@ -368,6 +384,7 @@ static void a_master_that_stops_holds_no_announcement(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_NODES(readers_go_to_the_home_of_the_block),
 	  TEST_NODES(who_has_the_whole_file_is_named_too),
+	  TEST_NODES(a_client_that_may_seek_to_any_block_stays_on_its_host),
 	  TEST_NODES(a_reply_has_a_page_of_blocks),
 	  TEST_NODES(writers_stay_on_their_host_or_take_turns),
 	  TEST_NODES(a_wildcard_becomes_the_workers_address),
