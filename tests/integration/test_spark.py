@@ -48,7 +48,7 @@ def two(program):
     clients.skip_without("pyspark")
     if not shutil.which("java"):
         pytest.skip("no java (contrib/install-deps --test)")
-    with spread(program, 2) as s:
+    with spread(program, 2, faces=("webhdfs", "s3")) as s:
         yield s
 
 
@@ -144,6 +144,27 @@ def test_tasks_prefer_the_hosts_of_their_blocks(two, spark):
         assert list(map(set, preferred)) == list(map(set, homes))
     # An executor here would register by that name.
     assert all((own in hosts) == ("host1" in hosts) for hosts in by_sql)
+
+
+def test_s3a_writes_what_webhdfs_reads(two, spark, workdir):
+    clients.skip_without("hadoop_tools")
+    two.cluster.fs("mount", "--writable", "/lake", "file://" + workdir)
+    assert spark.run("""
+        for key, value in s3a.items():
+            sc._jsc.hadoopConfiguration().set("fs.s3a." + key, value)
+        rows(0, 100).write.partitionBy("part").parquet("s3a://lake/table")
+        result = ids("s3a://lake/table"), ids(top + "/lake/table")
+    """, s3a={
+        "endpoint": "http://" + two.master.ready["api.s3"],
+        "endpoint.region": "us-east-1", "path.style.access": "true",
+        "aws.credentials.provider":
+            "org.apache.hadoop.fs.s3a.SimpleAWSCredentialsProvider",
+        "access.key": two.user["access_key"],
+        "secret.key": two.user["secret_key"]}) == [list(range(100))] * 2
+    assert two.fs.names("/lake/table") == [
+        "_SUCCESS", "part=0", "part=1", "part=2"]
+    two.cluster.fs("persist", "/lake")
+    two.cluster.fs("unmount", "/lake")
 
 
 @pytest.fixture

@@ -24,12 +24,12 @@ class Spread:
     `cluster.storage` mounted at /.  The last worker's face listens on all
     addresses of its host."""
 
-    def __init__(self, cluster, hosts, *more):
+    def __init__(self, cluster, hosts, faces):
         self.cluster, self.hosts = cluster, hosts
         os.makedirs(cluster.storage)
         self.master = cluster.master_node(
-            "--set", "api.webhdfs=%s:0" % hosts.gateway,
-            "--set", "block.size=%d" % BLOCK, *more,
+            *("--set=api.%s=%s:0" % (face, hosts.gateway) for face in faces),
+            "--set", "block.size=%d" % BLOCK,
             listen=hosts.gateway + ":0")
         self.workers = [cluster.worker_node(
             h.name, "--set", "worker.capacity=1G", "--set", "api.webhdfs=%s:0" %
@@ -70,14 +70,14 @@ class Spread:
 
 
 @contextlib.contextmanager
-def spread(program, n, *more):
-    """`more` is for the master."""
+def spread(program, n, faces=("webhdfs",)):
+    """`faces` are the master's."""
     if net.missing():
         pytest.skip(net.missing())
     hosts = net.Hosts(n)
     cluster = Cluster(tempfile.mkdtemp(prefix="ac-"), program)
     try:
-        yield Spread(cluster, hosts, *more)
+        yield Spread(cluster, hosts, faces)
     finally:
         cluster.remove()
         hosts.close()
