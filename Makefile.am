@@ -69,4 +69,6 @@ doc: tests/unit/wire/test_doc$(EXEEXT) \
 EXTRA_DIST += .ci/run \
 	examples/acached_sampler.py \
 	examples/local-cluster examples/mainjob.py examples/quickstart \
+	examples/pipeline.py examples/pipeline_spark.py \
+	examples/pipeline_train.py examples/prepare examples/spark \
 	examples/read_files.c examples/train.py

@@ -28,6 +28,7 @@ import rgw  # noqa: E402
 import s3proxy  # noqa: E402
 from readtree import compare_all, files_of  # noqa: E402
 
+NAME = "quickstart"  # Another example that stands on this one says its own.
 PICTURES = "/usr/share/openclipart/png"  # of the package openclipart-png
 BUCKET = "pictures"
 SPACE = 1 << 30
@@ -42,13 +43,13 @@ class Problem(Exception):
 
 
 def say(text: str) -> None:
-    print("quickstart: " + text, flush=True)
+    print(NAME + ": " + text, flush=True)
 
 
 def default_dir() -> str:
     state = os.environ.get("XDG_STATE_HOME") or os.path.join(
         os.path.expanduser("~"), ".local", "state")
-    return os.path.join(state, "acached-quickstart")
+    return os.path.join(state, "acached-" + NAME)
 
 
 def progress(what: str, total: int) -> Callable[[int, int], None]:
@@ -94,7 +95,7 @@ class MainJob:
         self.mountpoint = os.path.join(self.dir, "mnt")
         self.data = os.path.join(self.mountpoint, "s3")
         self.copy = os.path.join(self.dir, "copy")
-        self.mark = "quickstart:" + self.dir
+        self.mark = NAME + ":" + self.dir
         self.names: list[str] = []
         self.proxy: Any = None  # an S3Proxy, once started
         self.lock: TextIO | None = None
@@ -360,29 +361,25 @@ def interrupted(*_: object) -> NoReturn:
     raise KeyboardInterrupt
 
 
-def main() -> int:
-    p = argparse.ArgumentParser(prog="examples/quickstart")
-    p.add_argument("--no-train", action="store_true")
-    p.add_argument("--stop", action="store_true")
-    p.add_argument("--dir")
-    args = p.parse_args()
+def conduct(job: MainJob, work: Callable[[], None] | None) -> int:
+    """Does the work with the job's directory locked, or ends what runs there if
+    there is none; cleans up unless the job is to be kept.  The exit status."""
     signal.signal(signal.SIGTERM, interrupted)
     # A shell that starts it in the background has it ignored.
     signal.signal(signal.SIGINT, signal.default_int_handler)
-    job = MainJob(args.dir or default_dir(), keep=args.no_train)
     leave = False
     status = 0
     try:
-        if args.stop:
+        if not work:
             job.interrupt_other()
         else:
             job.take_lock()
             job.clean()  # what an earlier one left
-            run(job, args)
-            leave = args.no_train
+            work()
+            leave = job.keep
     except (Problem, RuntimeError, AssertionError, OSError,
             subprocess.SubprocessError) as e:
-        print("quickstart: failed: %s" % e, file=sys.stderr)
+        print("%s: failed: %s" % (NAME, e), file=sys.stderr)
         status = 1
     except KeyboardInterrupt:
         say("interrupted")
@@ -392,6 +389,16 @@ def main() -> int:
         job.clean()
         job.close()
     return status
+
+
+def main() -> int:
+    p = argparse.ArgumentParser(prog="examples/quickstart")
+    p.add_argument("--no-train", action="store_true")
+    p.add_argument("--stop", action="store_true")
+    p.add_argument("--dir")
+    args = p.parse_args()
+    job = MainJob(args.dir or default_dir(), keep=args.no_train)
+    return conduct(job, None if args.stop else lambda: run(job, args))
 
 
 if __name__ == "__main__":

@@ -8,6 +8,7 @@ import sys
 import pytest
 
 import acached
+import clients
 import data
 import rgw as ceph
 
@@ -161,3 +162,34 @@ def test_a_word_that_it_does_not_know_is_refused_first(program, workdir):
         capture_output=True, timeout=60)
     assert p.returncode == 2 and "no such option: --bogus" in p.stderr
     assert not os.path.exists(called)
+
+
+PIPELINE = """
+import sys
+sys.path.insert(0, %r)
+import pipeline
+pipeline.mainjob.PICTURES = %r
+sys.exit(pipeline.main())
+"""
+
+
+@pytest.mark.slow
+def test_spark_writes_pytorch_trains_and_persisting_follows(small, workdir):
+    clients.skip_without("pyspark", "pyarrow")
+    image = pytest.importorskip("PIL.Image")
+    top, path = os.path.join(workdir, "pngs"), small[1]
+    for i in range(24):
+        label = ("red", "green", "blue")[i % 3]
+        os.makedirs(os.path.join(top, label), exist_ok=True)
+        image.new("RGB", (40, 40 + i), label).save(
+            os.path.join(top, label, "%d.png" % i))
+    p = subprocess.run(
+        [sys.executable, "-c", PIPELINE % (EXAMPLES, top), "--dir", path],
+        stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+        check=False, preexec_fn=acached.die_with_parent)
+    print(p.stdout)
+    assert p.returncode == 0
+    assert "epoch 3: 24 pictures" in p.stdout
+    assert "persist has returned: S3 has 4 of the table's 4 files" in p.stdout
+    assert not acached.marked("spark:" + path)
+    nothing_is_left(path)
