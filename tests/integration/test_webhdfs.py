@@ -81,6 +81,18 @@ def test_the_second_step_is_found_by_redirect_by_json_or_by_data(fs):
                                ).body == b"onetwo"[offset:]
 
 
+def test_a_seek_does_not_lead_into_another_version(fs):
+    fs.put("/seek", b"old old")
+    location = fs.ask("OPEN", "/seek", follow=False).fields["Location"]
+    fs.call("SETPERMISSION", "/seek", permission="600")
+    assert webhdfs.request("GET", location + "&offset=4").body == b"old"
+    fs.put("/seek", b"new new", overwrite="true")
+    for offset in (0, 4, 100):
+        answer = webhdfs.request("GET", location + "&offset=%d" % offset)
+        assert answer.status == 400 and "has changed" in answer.message
+    assert webhdfs.request("GET", location).body == b"new new"
+
+
 def test_create_is_refused_before_the_bytes_are_sent(fs):
     fs.put("/taken", b"first")
     assert fs.ask("CREATE", "/taken", follow=False).exception == (
@@ -119,6 +131,45 @@ def test_no_acknowledged_append_is_lost_and_one_creator_wins(fs):
         fs.get("/lock")]
 
 
+def at_once(function, items):
+    with concurrent.futures.ThreadPoolExecutor(len(items)) as pool:
+        return list(pool.map(function, items))
+
+
+def test_no_edit_of_an_acl_undoes_another(fs):
+    fs.put("/edited", b"")
+    entries = ["user:%d:r--" % uid for uid in range(7000, 7016)]
+    at_once(lambda e: fs.call("MODIFYACLENTRIES", "/edited", aclspec=e),
+            entries)
+    assert fs.call("GETACLSTATUS", "/edited")["AclStatus"]["entries"] == [
+        *entries, "group::r--"]
+
+
+def test_a_concat_that_is_sent_again_appends_once(fs):
+    fs.put("/again/all", b"head")
+    fs.put("/again/part", BYTES)
+    answers = at_once(lambda _: fs.ask("CONCAT", "/again/all",
+                                       sources="/again/part"), range(4))
+    assert sorted(a.status for a in answers) == [200, 404, 404, 404]
+    assert fs.get("/again/all") == b"head" + BYTES
+
+
+def test_a_concat_loses_nothing_that_is_appended_to_its_source(fs):
+    fs.put("/race/all", b"")
+    fs.put("/race/part", BYTES)
+    _, append = at_once(lambda ask: ask(), [
+        lambda: fs.ask("CONCAT", "/race/all", sources="/race/part"),
+        lambda: fs.ask("APPEND", "/race/part", b"more")])
+    assert append.status != 200 or BYTES + b"more" in [
+        fs.get("/race/" + name) for name in fs.names("/race")]
+
+
+def test_truncates_at_the_same_time_add_no_zeros(fs):
+    fs.put("/cut", b"x" * 100)
+    at_once(lambda n: fs.ask("TRUNCATE", "/cut", newlength=n), range(1, 17))
+    assert fs.get("/cut") == b"x"
+
+
 def test_odd_names_are_listed_and_lead_to_their_own_files(cluster, fs):
     names = [b"a b", b"a+b", b"a%2Bb", b"a%", b"a;b=c", b"a:b", b"a?b#c&d",
              b'a"\\\n\x01', b"\xff", b"\xfe", b"\xc3", "\ufffdff".encode(),
@@ -134,6 +185,7 @@ def test_odd_names_are_listed_and_lead_to_their_own_files(cluster, fs):
     assert [fs.get("/odd/" + name) for name in listed] == sorted(names)
     assert [fs.get(b"/odd/" + name) for name in (b"a:b", b"\xff")] == [
         b"a:b", b"\xff"]
+    assert fs.ask("DELETE", "/odd/\ufffdc3\ufffda9").json == FALSE  # not \u00e9
     for i, name in enumerate(listed):
         batch = fs.call("LISTSTATUS_BATCH", "/odd", startAfter=name)
         assert len(batch["DirectoryListing"]["partialListing"]["FileStatuses"][

@@ -196,6 +196,24 @@ def test_the_file_systems_of_java(fs, jvm, kind):
         "UnsupportedOperationException", True, True]
 
 
+def test_a_stream_of_hadoop_has_bytes_of_one_version(fs, jvm):
+    fs.put("/replaced", b"old old")
+    assert jvm.run("""
+        f = hadoop.fs.FileSystem.get(java.net.URI(uri),
+                                     hadoop.conf.Configuration())
+        stream = f.open(Path("/replaced"))
+        stream.seek(4)
+        result = chr(stream.read())
+    """) == "o"
+    fs.put("/replaced", b"new new", overwrite="true")
+    assert jvm.run("""
+        stream.seek(0)
+        result = [said(stream.read), said(stream.read),
+                  f.open(Path("/replaced")).readAllBytes().decode()]
+        stream.close()
+    """) == 2 * ["UnsupportedOperationException"] + ["new new"]
+
+
 def test_pyarrow_writes_and_reads_a_partitioned_data_set(fs):
     pytest.importorskip("requests")
     pytest.importorskip("fsspec")

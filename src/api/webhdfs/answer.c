@@ -6,6 +6,7 @@
  * change nothing and have missed a part of the cluster.
  */
 #include <errno.h>
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -85,9 +86,10 @@ static void add_encoded(struct text *url, const char *s, bool path)
 
 static bool is_passed_on(const char *name)
 {
-	static const char *const dropped[] = { "op",         "data",
-					       "noredirect", "user.name",
-					       "doas",       "delegation" };
+	static const char *const dropped[] = { "op",           "data",
+					       "noredirect",   "user.name",
+					       "doas",         "delegation",
+					       WEBHDFS_VERSION };
 
 	for (size_t i = 0; i < ARRAY_SIZE(dropped); i++)
 		if (strcasecmp(name, dropped[i]) == 0)
@@ -113,6 +115,9 @@ void webhdfs_redirect(struct visit *v, const char *address)
 		text_add(&url, "=");
 		add_encoded(&url, p->value, false);
 	}
+	if (webhdfs_of(v)->version)
+		text_addf(&url, "&" WEBHDFS_VERSION "=%" PRIx64,
+			  webhdfs_of(v)->version);
 	text_addf(&url, "&%s", webhdfs_pass(webhdfs_of(v)->face->auth, v));
 	if (as_json) {
 		webhdfs_json(v, "Location", webhdfs_string(url.at));

@@ -2,6 +2,9 @@
  * Takes a request to its operation: finds that in the table, has the user
  * admitted and reads the path.  The first request asks the master for the size
  * of the cluster's blocks, which never changes.
+ *
+ * Operations that look at an entry and then change it by what they saw take
+ * turns, so that none works on what another is about to change.
  */
 #include <errno.h>
 #include <string.h>
@@ -14,6 +17,8 @@
 /* clang-format off */
 #define OP(method_, name_, serve_) \
 	{ .name = #name_, .method = #method_, .serve = (serve_) }
+#define TURN_OP(method_, name_, serve_) \
+	{ .name = #name_, .method = #method_, .serve = (serve_), .in_turn = true }
 #define TOKEN_OP(method_, name_, serve_) \
 	{ .name = #name_, .method = #method_, .serve = (serve_), .of_tokens = true }
 
@@ -47,20 +52,21 @@ static const struct webhdfs_op operations[] = {
 	OP(GET, LISTSTATUS_BATCH, webhdfs_liststatus_batch),
 	OP(GET, LISTXATTRS, webhdfs_listxattrs),
 	OP(POST, APPEND, webhdfs_append),
-	OP(POST, CONCAT, webhdfs_concat),
-	OP(POST, TRUNCATE, webhdfs_truncate),
 	OP(PUT, CREATESYMLINK, webhdfs_createsymlink),
-	OP(PUT, MODIFYACLENTRIES, webhdfs_modifyaclentries),
-	OP(PUT, REMOVEACL, webhdfs_removeacl),
-	OP(PUT, REMOVEACLENTRIES, webhdfs_removeaclentries),
-	OP(PUT, REMOVEDEFAULTACL, webhdfs_removedefaultacl),
 	OP(PUT, REMOVEXATTR, webhdfs_removexattr),
-	OP(PUT, SETACL, webhdfs_setacl),
 	OP(PUT, SETOWNER, webhdfs_setowner),
-	OP(PUT, SETPERMISSION, webhdfs_setpermission),
 	OP(PUT, SETREPLICATION, webhdfs_setreplication),
 	OP(PUT, SETTIMES, webhdfs_settimes),
 	OP(PUT, SETXATTR, webhdfs_setxattr),
+
+	TURN_OP(POST, CONCAT, webhdfs_concat),
+	TURN_OP(POST, TRUNCATE, webhdfs_truncate),
+	TURN_OP(PUT, MODIFYACLENTRIES, webhdfs_modifyaclentries),
+	TURN_OP(PUT, REMOVEACL, webhdfs_removeacl),
+	TURN_OP(PUT, REMOVEACLENTRIES, webhdfs_removeaclentries),
+	TURN_OP(PUT, REMOVEDEFAULTACL, webhdfs_removedefaultacl),
+	TURN_OP(PUT, SETACL, webhdfs_setacl),
+	TURN_OP(PUT, SETPERMISSION, webhdfs_setpermission),
 
 	TOKEN_OP(GET, GETDELEGATIONTOKEN, webhdfs_get_token),
 	TOKEN_OP(PUT, RENEWDELEGATIONTOKEN, webhdfs_renew_token),
@@ -127,6 +133,43 @@ static const struct webhdfs_op *find_operation(struct visit *v)
 	return NULL;
 }
 
+/* Whose turn it is at the path; or NULL. */
+static struct webhdfs_visit *first_at(struct webhdfs *face, const char *path)
+{
+	struct webhdfs_visit *w;
+
+	for (struct list *l = face->turns.next; l != &face->turns;
+	     l = l->next) {
+		w = list_entry(l, struct webhdfs_visit, turn);
+		if (strcmp(w->v.path, path) == 0)
+			return w;
+	}
+	return NULL;
+}
+
+/* Only a visit whose turn it was is answered, and so comes here. */
+static void end_turn(void *visit)
+{
+	struct webhdfs_visit *w = visit, *next;
+
+	list_remove(&w->turn);
+	next = first_at(w->face, w->v.path);
+	if (next && visit_is_abandoned(&next->v))
+		webhdfs_throw(&next->v, THROW_IO, "the client has gone");
+	else if (next)
+		next->op->serve(&next->v);
+}
+
+static void serve_operation(struct webhdfs_visit *w)
+{
+	if (w->op->in_turn) {
+		list_push_back(&w->face->turns, &w->turn);
+		visit_defer(&w->v, end_turn, w);
+	}
+	if (!w->op->in_turn || first_at(w->face, w->v.path) == w)
+		w->op->serve(&w->v);
+}
+
 static void on_block_size(struct visit *v, int code, const void *reply)
 {
 	struct webhdfs_visit *w = webhdfs_of(v);
@@ -136,12 +179,12 @@ static void on_block_size(struct visit *v, int code, const void *reply)
 		return;
 	}
 	w->face->block_size = ((const struct workers_reply *)reply)->block_size;
-	w->op->serve(v);
+	serve_operation(w);
 }
 
 static void on_admitted(struct visit *v, int code)
 {
-	const struct webhdfs_visit *w = webhdfs_of(v);
+	struct webhdfs_visit *w = webhdfs_of(v);
 	const char *path = v->head.path + strlen(WEBHDFS_PREFIX);
 
 	if (code) {
@@ -152,7 +195,7 @@ static void on_admitted(struct visit *v, int code)
 	if (!v->path)
 		return;
 	if (w->face->block_size)
-		w->op->serve(v);
+		serve_operation(w);
 	else
 		visit_run(v, client_workers(), on_block_size);
 }
@@ -188,6 +231,7 @@ static void *face_open(struct api *api, const char *address, struct err *err)
 	static struct webhdfs face;
 
 	face = (struct webhdfs){ .api = api, .address = address };
+	list_init(&face.turns);
 	face.places = places_new(&face);
 	face.auth = webhdfs_auth_new(api, address, err);
 	return face.auth ? &face : NULL;

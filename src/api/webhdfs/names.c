@@ -3,23 +3,38 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/mem.h"
 #include "base/path.h"
 #include "base/utf8.h"
 
 #define REPLACEMENT "\xef\xbf\xbd"
 
+/* To be freed. */
+static char *spell(const void *name, size_t len)
+{
+	char *valid = utf8_for_json(name, len), *rest = valid;
+	struct text spelling = { 0 };
+
+	if (!strchr(valid, ':'))
+		return valid;
+	text_add(&spelling, strsep(&rest, ":"));
+	while (rest)
+		text_addf(&spelling, REPLACEMENT "3a%s", strsep(&rest, ":"));
+	free(valid);
+	return spelling.at;
+}
+
 void hdfs_name_quote(struct text *json, const void *name, size_t len)
 {
-	char *valid = utf8_for_json(name, len);
+	char *valid = spell(name, len);
 	const char *plain = valid, *c;
 
 	text_add(json, "\"");
 	for (c = valid; *c; c++) {
-		if ((unsigned char)*c >= ' ' && !strchr("\"\\:", *c))
+		if ((unsigned char)*c >= ' ' && !strchr("\"\\", *c))
 			continue;
 		text_addn(json, plain, (size_t)(c - plain));
-		text_addf(json, *c == ':' ? REPLACEMENT "%02x" : "\\u%04x",
-			  (unsigned)*c);
+		text_addf(json, "\\u%04x", (unsigned)*c);
 		plain = c + 1;
 	}
 	text_add(json, plain);
@@ -42,17 +57,43 @@ static char spelled_at(const char *c)
 	return (char)(byte == ':' || byte >= 0x80 ? byte : 0);
 }
 
+/* The name that a listing spells so, to be freed; NULL: there is none. */
+static char *name_listed_as(const char *spelling, size_t len)
+{
+	char *name = mem_alloc(len + 1), *to = name, *listed, byte;
+	bool same;
+
+	for (size_t at = 0; at < len; at += byte ? 5 : 1) {
+		byte = spelled_at(spelling + at);
+		*to++ = (char)(byte ? byte : spelling[at]);
+	}
+	listed = spell(name, (size_t)(to - name));
+	same = strlen(listed) == len && memcmp(listed, spelling, len) == 0;
+	free(listed);
+	if (same)
+		return name;
+	free(name);
+	return NULL;
+}
+
 void hdfs_name_read(char *spelling)
 {
-	const char *from = spelling;
-	char *to = spelling, byte;
+	char *at = spelling, *name;
+	size_t len;
 
-	while (*from) {
-		byte = spelled_at(from);
-		*to++ = (char)(byte ? byte : *from);
-		from += byte ? 5 : 1;
+	while (strstr(at, REPLACEMENT)) {
+		at += strspn(at, "/");
+		len = strcspn(at, "/");
+		name = name_listed_as(at, len);
+		if (name) {
+			memmove(at + strlen(name), at + len,
+				strlen(at + len) + 1);
+			len = strlen(name);
+			memcpy(at, name, len);
+			free(name);
+		}
+		at += len;
 	}
-	*to = '\0';
 }
 
 bool hdfs_path_read(char *spelling)

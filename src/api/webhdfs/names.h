@@ -14,7 +14,8 @@
  */
 void hdfs_name_quote(struct text *json, const void *name, size_t len);
 
-/* Turns a spelling back into the name, in place. */
+/* Turns spellings, with slashes between them, back into names, in place.  What
+ * no listing would spell so is a name already, and stays. */
 void hdfs_name_read(char *spelling);
 
 /* The same for a path, which loses its needless slashes.  False: it is not

@@ -9,6 +9,9 @@
 #define WEBHDFS_JSON  "application/json"
 #define WEBHDFS_BYTES "application/octet-stream"
 
+/* The parameter by which the redirect of OPEN names the id of a version. */
+#define WEBHDFS_VERSION "version"
+
 /* Bytes that each checksum of HDFS is of; a block is a multiple. */
 #define WEBHDFS_CHUNK 512
 

@@ -3,10 +3,13 @@
  * can be wrong; the first ends in a redirect, and the second reads.
  *
  * If the file has got another version before the first byte is sent, the second
- * step begins anew.
+ * step begins anew.  But Hadoop's client repeats the second step at each seek,
+ * with an offset: so the redirect names the version, and a part of another one
+ * is refused.
  */
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "api/files/download.h"
 #include "api/webhdfs/checksum.h"
@@ -57,6 +60,14 @@ static void send_file(struct visit *v, const struct attr *attr)
 	download_start(v, &d);
 }
 
+static bool seeks_in_another_version(const struct visit *v, uint64_t id)
+{
+	const char *version = webhdfs_text(v, WEBHDFS_VERSION);
+
+	return version && webhdfs_text(v, "offset") &&
+	       strtoull(version, NULL, 16) != id;
+}
+
 static void on_open_found(struct visit *v, int code, const struct found *found)
 {
 	const uint64_t offset = (uint64_t)reading_of(v)->offset;
@@ -64,7 +75,16 @@ static void on_open_found(struct visit *v, int code, const struct found *found)
 
 	if (!webhdfs_is_file(v, code, found))
 		return;
-	if (!second && found->attr.length > 0 && offset >= found->attr.length)
+	webhdfs_of(v)->version = found->attr.id;
+	/* After any other exception Hadoop's client would silently take the
+	 * first step again, and go on in the new version. */
+	if (second && seeks_in_another_version(v, found->attr.id))
+		webhdfs_throw(v, THROW_UNSUPPORTED,
+			      "%s has changed since it was opened: open it "
+			      "again",
+			      v->path);
+	else if (!second && found->attr.length > 0 &&
+		 offset >= found->attr.length)
 		webhdfs_throw(v, THROW_IO,
 			      "Offset=%" PRIu64 " out of the range [0, %" PRIu64
 			      "); OPEN, path=%s",

@@ -218,7 +218,8 @@ void webhdfs_truncate(struct visit *v)
 
 /*
  * CONCAT: all sources are checked, then appended to the target by one commit,
- * then removed.  A source that has been written to meanwhile stays.
+ * then removed.  A source that has been written to or moved meanwhile stays,
+ * and the client is told.
  */
 
 enum { SOURCES_MAX = 1024 };
@@ -241,7 +242,7 @@ static void on_source_removed(struct visit *v, int code,
 	struct concat *c = concat_of(v);
 	const struct found *f;
 
-	if (code && code != -ENOENT) {
+	if (code) {
 		webhdfs_throw(v, THROW_IO,
 			      "concat: all is appended to %s, but %s is not "
 			      "removed: %s",

@@ -22,6 +22,7 @@ struct webhdfs {
 	uint64_t block_size; /* the cluster's; known before any `serve` */
 	struct webhdfs_auth *auth;
 	struct places *places; /* the faces of other hosts */
+	struct list turns; /* visits of operations `in_turn`, oldest first */
 };
 
 struct webhdfs_op {
@@ -29,6 +30,7 @@ struct webhdfs_op {
 	const char *method;
 	void (*serve)(struct visit *v);
 	bool of_tokens; /* it gets, renews or cancels a delegation token */
+	bool in_turn;   /* of all such, one at a time is served for a path */
 };
 
 /* v.path is the path in the namespace, and v.operation the name of `op`. */
@@ -38,6 +40,9 @@ struct webhdfs_visit {
 	const struct webhdfs_op *op;
 	void *state;    /* the operation's, by webhdfs_state() */
 	void *identity; /* the admission's */
+
+	uint64_t version; /* that a redirect is to name; or 0 */
+	struct list turn; /* in face->turns */
 };
 
 static inline struct webhdfs_visit *webhdfs_of(const struct visit *v)

@@ -69,6 +69,13 @@ static void no_spelling_leads_to_another_directory(void **state ATTR_UNUSED)
 	path_is("/a" R "f", "/a" R "f");
 }
 
+static void what_no_listing_would_spell_is_itself(void **state ATTR_UNUSED)
+{
+	path_is("/" R "c3" R "a9", "/" R "c3" R "a9");
+	path_is("/" R "ef" R "bf" R "bd", "/" R "ef" R "bf" R "bd");
+	path_is("/" R "3a/" R "c3" R "a9/" R "c3", "/:/" R "c3" R "a9/\xc3");
+}
+
 static void link_is(const char *link, const char *path, const char *wanted)
 {
 	char *target = hdfs_path_relative(link, path);
@@ -89,4 +96,5 @@ static void a_link_leads_on_from_its_directory(void **state ATTR_UNUSED)
 TEST_MAIN(TEST(every_name_is_json_and_comes_back),
 	  TEST(a_path_loses_needless_slashes),
 	  TEST(no_spelling_leads_to_another_directory),
+	  TEST(what_no_listing_would_spell_is_itself),
 	  TEST(a_link_leads_on_from_its_directory))
