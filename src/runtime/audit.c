@@ -30,8 +30,8 @@ enum {
 	GATHER_MS = 100,
 	BUFFER = 4 << 20,
 	MAX_STRING = 4096,
-	/* Eight strings of which each byte takes six, and the rest. */
-	MAX_LINE = 8 * 6 * MAX_STRING + 1024,
+	/* Nine strings of which each byte takes six, and the rest. */
+	MAX_LINE = 9 * 6 * MAX_STRING + 1024,
 	/* The access keys that we make are no longer, and our secrets are. */
 	MAX_CLAIMED = 20,
 	DEFAULT_FILES = 8,
@@ -162,6 +162,7 @@ static void put_event(struct lines *l, const struct audit_event *e)
 	put_string(l, "via", e->via);
 	put_string(l, "user", e->user);
 	put_claimed(l, e->user ? NULL : e->claimed);
+	put_string(l, "agent", e->agent);
 	put_string(l, "from", e->from);
 	put_string(l, "operation", e->operation);
 	put_string(l, "path", e->path);

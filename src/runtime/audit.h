@@ -38,6 +38,7 @@ struct audit_event {
 	const char *via;     /* the face, or the role of a master's peer */
 	const char *user;    /* who it is known to be */
 	const char *claimed; /* else the name that it gave */
+	const char *agent;   /* the user who acts, or tries to, for that one */
 	const char *from;
 	const char *operation;
 	const char *path, *to;

@@ -77,7 +77,8 @@ def two(program):
         simple = master.ready["api.webhdfs"]
         WebHdfs(simple, "hue").call("MKDIRS", "/all", permission="777")
         yield types.SimpleNamespace(cluster=c, keys=keys, simple=simple,
-                                    secret=worker.ready["api.webhdfs"])
+                                    secret=worker.ready["api.webhdfs"],
+                                    audit=worker.state + "/audit/api.jsonl")
     finally:
         c.remove()
 
@@ -152,10 +153,76 @@ def test_a_redirect_is_good_everywhere_and_costs_no_record(two):
         assert request("GET", "http://%s/webhdfs/%s" % (
             address, query)).body == b"hers"
     assert tokens() == before
-    assert who(two.secret, delegation=url.partition("delegation=")[2]) == \
-        "alice"
-    assert ask(two.secret, "GETDELEGATIONTOKEN",
-               delegation=url.partition("delegation=")[2]).status == 403
+
+
+@pytest.mark.parametrize("by_token", [False, True])
+def test_a_redirect_is_good_for_its_operation_and_its_path_only(two, by_token):
+    keys = two.keys["alice"]
+    if by_token:
+        keys = {"X-Hadoop-Delegation-Token": token_of(two.secret, keys)}
+    for path in ("/all/one", "/all/one2"):
+        WebHdfs(two.simple, "alice").put(path, b"hers", overwrite="true")
+
+    def second(first, op, path="/all/one"):
+        url = ask(two.secret, first, keys, "/all/one",
+                  overwrite="true").fields["Location"]
+        return ask(two.secret, op, path=path, data="true", offset=1,
+                   delegation=url.partition("delegation=")[2])
+    assert second("OPEN", "OPEN").body == b"ers"
+    assert second("CREATE", "APPEND").status == 200
+    for wrong in (("OPEN", "OPEN", "/all/one2"), ("OPEN", "APPEND"),
+                  ("OPEN", "DELETE"), ("CREATE", "OPEN"),
+                  ("CREATE", "CREATE", "/all/three"),
+                  ("OPEN", "GETDELEGATIONTOKEN")):
+        assert second(*wrong).status == 403, wrong
+
+
+def test_a_token_got_by_a_bare_name_counts_only_where_that_does(two):
+    cookie = cookie_of(ask(two.simple, "LISTSTATUS", **named("bob")))
+    for token in (token_of(two.simple, **named("bob")),
+                  token_of(two.simple, cookie),
+                  token_of(two.simple, doas="bob", **named("hue"))):
+        assert who(two.secret, delegation=token) == INVALID
+        assert who(two.simple, delegation=token) == "bob"
+    cookie = cookie_of(ask(two.simple, "LISTSTATUS", two.keys["bob"]))
+    for fields in (two.keys["bob"], cookie):
+        assert who(two.secret, delegation=token_of(two.simple, fields)) == "bob"
+
+
+def test_a_page_of_another_site_needs_a_token(two):
+    token = token_of(two.secret, two.keys["bob"])
+    for page in ({"Origin": "http://elsewhere.invalid"}, {"Origin": "null"},
+                 {"Sec-Fetch-Site": "cross-site"},
+                 {"Sec-Fetch-Site": "same-site"}):
+        assert who(two.simple, page, **named("bob")) == DENIED
+        assert who(two.secret, page | two.keys["bob"]) == DENIED
+        assert who(two.secret, page, delegation=token) == "bob"
+    assert who(two.simple, {"Sec-Fetch-Site": "none"}, **named("bob")) == "bob"
+
+
+def test_on_loopback_no_bare_name_counts_under_a_foreign_domain(two):
+    for host in ("other.invalid:1", "127.0.0.1.invalid", "localhost.invalid"):
+        assert who(two.simple, {"Host": host}, **named("bob")) == DENIED
+        assert who(two.simple, {"Host": host} | two.keys["bob"]) == "bob"
+    for host in ("localhost:1", "a.localhost", "[::1]:1", "127.0.0.2:1",
+                 "node1:1", os.uname().nodename):
+        assert who(two.simple, {"Host": host}, **named("bob")) == "bob"
+
+
+def test_the_audit_log_names_who_acts_for_another(two):
+    url = ask(two.secret, "CREATE", two.keys["hue"], "/all/for",
+              doas="bob").fields["Location"]
+    assert request("PUT", url, b"his").status == 201
+    ask(two.secret, "DELETE", two.keys["alice"], "/all/for", doas="bob")
+
+    def told():
+        with open(two.audit) as f:
+            lines = map(json.loads, f.read().split("\n")[:-1])
+        return {(x.get("user"), x.get("claimed"), x.get("agent"), x["status"])
+                for x in lines}
+    wait_for("three lines", lambda: os.path.exists(two.audit) and told() >= {
+        ("bob", None, "hue", 307), ("bob", None, "hue", 201),
+        (None, "bob", "alice", 403)})
 
 
 def test_a_token_is_renewed_by_its_renewer_and_ends_everywhere(two):
@@ -203,20 +270,22 @@ def test_new_keys_or_removal_end_all_that_a_user_was_given(two, verb):
     answer = ask(two.secret, "CREATE", keys, "/all/" + verb)
     cookie = cookie_of(answer)
     passed = answer.fields["Location"].partition("delegation=")[2]
+    WebHdfs(two.simple, verb).put("/all/" + verb, b"")
 
     def seen():
         return [who(two.secret, keys), who(two.secret, cookie),
                 who(two.simple, delegation=token),
-                who(two.simple, delegation=passed)]
-    assert seen() == [verb] * 4
+                ask(two.simple, "APPEND", path="/all/" + verb,
+                    delegation=passed).status]
+    assert seen() == [verb, verb, verb, 307]
     two.cluster.admin("user", verb, verb)
     if verb == "remove":
-        two.cluster.add_user(verb)
+        two.cluster.add_user(verb, "--uid", "0")
     # One that is got at once is of the new keys.
     fresh = token_of(two.simple, **named(verb))
-    assert who(two.secret, delegation=fresh) == verb
     wait_for("all are refused",
-             lambda: seen() == [UNKNOWN, UNKNOWN, INVALID, INVALID])
+             lambda: seen() == [UNKNOWN, UNKNOWN, INVALID, 403])
+    assert who(two.simple, delegation=fresh) == verb
 
 
 def test_changed_rights_and_groups_come_to_hold(two):

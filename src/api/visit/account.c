@@ -66,6 +66,7 @@ static void write_line(const struct visit *v, uint64_t us)
 		.via = v->kind->face->name,
 		.user = v->user ? v->user->name : NULL,
 		.claimed = v->claimed,
+		.agent = v->agent,
 		.from = v->head.peer,
 		.operation = v->operation ? v->operation : v->head.method,
 		.path = v->path,

@@ -173,6 +173,24 @@ const char *visit_argument(const struct visit *v, const char *name)
 	return NULL;
 }
 
+/* Behind a proxy Host need not be what the browser knows us by, so Origin
+ * counts only where nothing better is said.  "none": a person has typed the
+ * URL. */
+bool visit_is_from_elsewhere(const struct visit *v)
+{
+	const char *site = visit_header(v, "Sec-Fetch-Site");
+	const char *origin = visit_header(v, "Origin");
+	const char *host = visit_header(v, "Host"), *its;
+
+	if (site)
+		return strcmp(site, "same-origin") != 0 &&
+		       strcmp(site, "none") != 0;
+	if (!origin)
+		return false;
+	its = strstr(origin, "://");
+	return !its || !host || strcasecmp(its + 3, host) != 0;
+}
+
 void visit_more(struct visit *v)
 {
 	if (!v->over)

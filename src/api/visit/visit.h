@@ -61,7 +61,8 @@ struct visit {
 	const struct user *user;
 
 	/* The face says these for the audit log, as soon as it knows them. */
-	const char *claimed;   /* the name or key that the request gave */
+	const char *claimed; /* the name or key that the request gave */
+	const char *agent;   /* the user who acts, or tries to, for that one */
 	const char *operation; /* by the protocol's own word */
 	const char *path, *to; /* in the namespace; or NULL */
 	bool changes;          /* it is about to change something */
@@ -107,6 +108,9 @@ void visit_defer(struct visit *v, void (*drop)(void *memory), void *memory);
  * query, decoded, "" if it has no value.  NULL: there is none. */
 const char *visit_header(const struct visit *v, const char *name);
 const char *visit_argument(const struct visit *v, const char *name);
+
+/* Whether a browser says that a page of another site has made the request. */
+bool visit_is_from_elsewhere(const struct visit *v);
 
 /* client_run() for the visit; any number at a time.  `done` comes later, and
  * `reply` is valid during it. */

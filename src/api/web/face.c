@@ -67,23 +67,6 @@ static const struct route *find_route(const char *path)
 
 /* ---- changes ---- */
 
-/* Whether a browser says that another site has made the request.  Behind a
- * proxy Host need not be what the browser knows us by, so Origin counts only
- * where nothing better is said. */
-static bool is_from_elsewhere(const struct visit *v)
-{
-	const char *site = visit_header(v, "Sec-Fetch-Site");
-	const char *origin = visit_header(v, "Origin");
-	const char *host = visit_header(v, "Host"), *its;
-
-	if (site)
-		return strcmp(site, "same-origin") != 0;
-	if (!origin)
-		return false;
-	its = strstr(origin, "://");
-	return !its || !host || strcasecmp(its + 3, host) != 0;
-}
-
 static bool is_json(const char *type)
 {
 	static const char json[] = "application/json";
@@ -153,7 +136,7 @@ static void begin_change(struct request *r)
 {
 	struct visit *v = &r->visit;
 
-	if (is_from_elsewhere(v))
+	if (visit_is_from_elsewhere(v))
 		request_refuse(r, 403,
 			       "a page of another site changes nothing here");
 	else if (!r->for_people && !is_json(visit_header(v, "Content-Type")))

@@ -5,14 +5,22 @@
  * Who has not come by a token or the cookie is given the cookie.  Then `doas`
  * may put another user in its place.
  *
+ * Any web page can have a browser send a bare name, and the browser adds the
+ * secret, the ticket or the cookie that it has.  So of what a page may have
+ * asked only a token counts.
+ *
  * What costs time: Kerberos, which runs on the pool, and a user or a token that
  * the master has to be asked about.
  */
+#include <arpa/inet.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "api/visit/users.h"
 #include "api/webhdfs/auth_state.h"
@@ -61,9 +69,13 @@ void auth_proved(struct visit *v, int code, const struct user *user)
 	const char *other = webhdfs_text(v, "doas");
 
 	a->proved = user;
-	if (code || !other || strcmp(other, user->name) == 0)
+	if (code || !other || strcmp(other, user->name) == 0) {
 		admission_end(v, code, user);
-	else if (!a->by_token && (user->rights & USER_ADMIN))
+		return;
+	}
+	v->agent = user->name;
+	v->claimed = other;
+	if (!a->by_token && (user->rights & USER_ADMIN))
 		users_find(v, USERS_BY_NAME, other, admission_end);
 	else
 		admission_end(
@@ -96,6 +108,7 @@ static char *cookie_for(struct visit *v, const struct user *u,
 static void logged_in(struct visit *v, int code, const struct user *u,
 		      enum auth_mode how)
 {
+	admission_of(v)->by_name = how == AUTH_SIMPLE;
 	if (!code)
 		visit_field(v, "Set-Cookie",
 			    COOKIE "=\"%s\"; Path=/; HttpOnly; SameSite=Strict",
@@ -123,13 +136,14 @@ static char *cookie_of(struct visit *v)
 static bool cookie_is_right(struct visit *v, const struct user *u,
 			    uint64_t expires_ms)
 {
-	const struct admission *a = admission_of(v);
+	struct admission *a = admission_of(v);
 	const char *right;
 
 	for (unsigned how = a->auth->mode == AUTH_SIMPLE ? AUTH_SIMPLE
 							 : AUTH_SECRET;
 	     how < ARRAY_SIZE(modes); how++) {
 		right = cookie_for(v, u, how, expires_ms);
+		a->by_name = how == AUTH_SIMPLE;
 		if (strlen(right) == strlen(a->cookie) &&
 		    secret_equal(right, a->cookie, strlen(right)))
 			return true;
@@ -169,9 +183,40 @@ static void by_cookie(struct visit *v, const char *cookie)
 
 /* ---- a name, a secret, Kerberos ---- */
 
+/* Whether the owner of some domain can have made the name in the field Host
+ * stand for our address.  A browser then takes us for the site of its pages. */
+static bool is_foreign_name(struct visit *v, const char *host)
+{
+	const char *name = visit_own(v, mem_strn(host, strcspn(host, ":")));
+	const char *dot = strrchr(name, '.');
+	char ours[HOST_NAME_MAX + 1] = "";
+
+	if (!dot || strcasecmp(dot, ".localhost") == 0 ||
+	    inet_pton(AF_INET, name, &(struct in_addr){ 0 }) == 1)
+		return false;
+	gethostname(ours, sizeof(ours) - 1);
+	return strcasecmp(name, ours) != 0;
+}
+
 static void on_named(struct visit *v, int code, const struct user *u)
 {
 	logged_in(v, code, u, AUTH_SIMPLE);
+}
+
+static void by_name(struct visit *v)
+{
+	const char *host = visit_header(v, "Host");
+
+	if (admission_of(v)->auth->on_loopback && host &&
+	    is_foreign_name(v, host))
+		auth_proved(v,
+			    err_set(&v->err, -EACCES,
+				    "a bare name is not believed at %s: call "
+				    "this host localhost, or give a secret",
+				    host),
+			    NULL);
+	else
+		users_find(v, USERS_BY_NAME, v->claimed, on_named);
 }
 
 static void on_secret(struct visit *v, int code)
@@ -240,13 +285,19 @@ static void admission_begin(struct visit *v, int code)
 		auth_proved(v, code, NULL);
 	else if (token)
 		auth_by_token(v, token);
+	else if (visit_is_from_elsewhere(v))
+		auth_proved(v,
+			    err_set(&v->err, -EACCES,
+				    "a page of another site needs a delegation "
+				    "token"),
+			    NULL);
 	else if (users_credentials(v, "Basic"))
 		users_admit(v, on_secret);
 	else if (mode == AUTH_KERBEROS && a->negotiate)
 		workpool_submit(v->api->pool, v->api->loop, &a->task, negotiate,
 				on_negotiated);
 	else if (mode == AUTH_SIMPLE && v->claimed)
-		users_find(v, USERS_BY_NAME, v->claimed, on_named);
+		by_name(v);
 	else if ((cookie = cookie_of(v)) && strncmp(cookie, "u=", 2) == 0)
 		by_cookie(v, cookie);
 	else
@@ -260,6 +311,7 @@ bool auth_tries_again(struct visit *v)
 	if (a->refreshed)
 		return false;
 	a->refreshed = true;
+	v->err = (struct err){ 0 };
 	users_refresh(v, admission_begin);
 	return true;
 }
@@ -326,7 +378,8 @@ struct webhdfs_auth *webhdfs_auth_new(struct api *api, const char *address,
 	map_init(&auth->alive);
 	secret_derive(api->identity->key, "webhdfs", auth->key);
 	url = mem_printf("http://%s", address);
-	if (auth->mode == AUTH_SIMPLE && !url_is_private(url))
+	auth->on_loopback = url_is_private(url);
+	if (auth->mode == AUTH_SIMPLE && !auth->on_loopback)
 		log_warn("WebHDFS believes any user name",
 			 "address=%s why=\"whoever reaches it can be any user; "
 			 "set api.webhdfs-auth to kerberos or secret\"",

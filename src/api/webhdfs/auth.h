@@ -8,7 +8,8 @@
  *   -EKEYREJECTED  that is not believed; with both, WWW-Authenticate has been
  *                  added to the answer
  *   -EKEYEXPIRED   a token is wrong, cancelled or too old
- *   -EACCES        there is no such user, or it may not act for another
+ *   -EACCES        there is no such user, it may not act for another, or a web
+ *                  page may have made the request
  */
 #pragma once
 
@@ -27,9 +28,9 @@ void webhdfs_admit(struct webhdfs_auth *auth, struct visit *v, visit_fn done);
 
 /*
  * For the Location of a redirect: "delegation=...", encoded, with which every
- * api process of the cluster admits any number of requests as v->user, for
- * hours.  It stands in place of user.name, doas and delegation, costs no call,
- * and stays for as long as the visit lives.
+ * api process of the cluster admits this operation on this path as v->user, any
+ * number of times and for hours.  It stands in place of user.name, doas and
+ * delegation, costs no call, and stays for as long as the visit lives.
  */
 const char *webhdfs_pass(struct webhdfs_auth *auth, struct visit *v);
 

@@ -2,8 +2,11 @@
  * Delegation tokens: admits by them, and gets, renews and cancels them.
  *
  * The signature says whose a token is, and the master whether it is still
- * alive; that answer is believed for two seconds.  A pass is a token that the
- * master knows nothing of: it ends at its last date, and cannot be cancelled.
+ * alive; that answer is believed for two seconds.
+ *
+ * A pass is a token whose scope is one operation on one path.  Who has come by
+ * a token gets a pass with its number and dates, which ends with it.  Of other
+ * passes the master knows nothing: they end at their last date.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -17,6 +20,10 @@ enum {
 	LIVES = 7, /* times api.webhdfs-token-life that renewals lead to */
 };
 
+/* The scopes of tokens that were got by a proof, and by a bare name. */
+#define SCOPE_PROVED ""
+#define SCOPE_NAMED  "named"
+
 static int invalid(struct visit *v, const char *why)
 {
 	return err_set(&v->err, -EKEYEXPIRED, "the delegation token %s", why);
@@ -29,16 +36,35 @@ static int read_token(struct visit *v, struct token *t, const char *url_string)
 	return t->last_ms <= auth_now_ms() ? invalid(v, "has expired") : 0;
 }
 
+/* fsspec appends at the URL that it was given to create. */
+static const char *scope_of_pass(struct visit *v)
+{
+	const bool creates = strcmp(v->operation, "CREATE") == 0;
+
+	return visit_printf(v, "%s %s", creates ? "APPEND" : v->operation,
+			    v->head.path);
+}
+
 /* `code` and `owner` are what the search for its owner has given. */
 static int check_signature(struct visit *v, const struct token *t, int code,
 			   const struct user *owner)
 {
-	if (code == -ENOENT ||
-	    (!code &&
-	     !token_is_signed(t, admission_of(v)->auth->key, owner->secret)))
-		return invalid(v, "is not of this cluster, or its owner was "
-				  "removed or has new keys");
-	return code;
+	const struct webhdfs_auth *auth = admission_of(v)->auth;
+
+	if (code && code != -ENOENT)
+		return code;
+	if (!code &&
+	    (token_is_signed(t, auth->key, owner->secret, scope_of_pass(v)) ||
+	     token_is_signed(t, auth->key, owner->secret, SCOPE_PROVED)))
+		return 0;
+	if (code || !token_is_signed(t, auth->key, owner->secret, SCOPE_NAMED))
+		return invalid(v, "is of another cluster or of a redirect for "
+				  "another request, or its owner was removed "
+				  "or has new keys");
+	if (auth->mode != AUTH_SIMPLE)
+		return invalid(v, "was got by a bare name, which is not "
+				  "believed here");
+	return 0;
 }
 
 /* ---- admitting ---- */
@@ -67,14 +93,12 @@ static void on_owner(struct visit *v, int code, const struct user *owner)
 {
 	struct admission *a = admission_of(v);
 	struct webhdfs_auth *auth = a->auth;
-	const bool is_signed =
-		!code && token_is_signed(&a->token, auth->key, owner->secret);
-	int rv = 0;
+	const int rv = check_signature(v, &a->token, code, owner);
 
-	if (!code && !is_signed && auth_tries_again(v))
+	if (!code && rv && auth_tries_again(v))
 		return;
-	if (!is_signed)
-		rv = check_signature(v, &a->token, code, owner);
+	if (!rv && a->token.real_user[0])
+		v->agent = a->token.real_user;
 	if (loop_now_ms(v->api->loop) - auth->round_began_ms >= ROUND_MS)
 		begin_round(auth);
 	if (rv || !a->token.number || map_get(&auth->alive, a->token.number)) {
@@ -96,8 +120,7 @@ void auth_by_token(struct visit *v, const char *url_string)
 		auth_proved(v, rv, NULL);
 		return;
 	}
-	v->claimed =
-		a->token.real_user[0] ? a->token.real_user : a->token.owner;
+	v->claimed = a->token.owner;
 	users_find(v, USERS_BY_NAME, a->token.owner, on_owner);
 }
 
@@ -114,15 +137,13 @@ static struct token token_of_visit(const struct visit *v, uint64_t life_ms)
 	return t;
 }
 
-/* Who has come by a token goes on with that, and so ends with it. */
 const char *webhdfs_pass(struct webhdfs_auth *auth, struct visit *v)
 {
 	const struct admission *a = admission_of(v);
 	struct token t = a->by_token ? a->token : token_of_visit(v, LOGIN_MS);
 	struct text query = { 0 };
 
-	if (!a->by_token)
-		token_sign(&t, auth->key, v->user->secret);
+	token_sign(&t, auth->key, v->user->secret, scope_of_pass(v));
 	text_add(&query, "delegation=");
 	token_add(&query, &t, TOKEN_KIND, "");
 	return visit_own(v, query.at);
@@ -161,7 +182,8 @@ static void on_issued(struct visit *v, int code, const void *reply)
 	if (!service)
 		service = visit_header(v, "Host");
 	a->named.number = ((const struct set_token_reply *)reply)->number;
-	token_sign(&a->named, a->auth->key, v->user->secret);
+	token_sign(&a->named, a->auth->key, v->user->secret,
+		   a->by_name ? SCOPE_NAMED : SCOPE_PROVED);
 	token_add(&text, &a->named, kind ? kind : TOKEN_KIND,
 		  service ? service : "");
 	webhdfs_json(v, "Token", json_pack("{ss}", "urlString", text.at));

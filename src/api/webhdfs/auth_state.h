@@ -16,6 +16,7 @@ enum auth_mode { AUTH_SIMPLE, AUTH_SECRET, AUTH_KERBEROS };
 struct webhdfs_auth {
 	struct api *api;
 	enum auth_mode mode;
+	bool on_loopback; /* the face listens there only */
 	const char *keytab;
 	uint64_t token_life_ms;
 	uint8_t key[SECRET_KEY_LEN]; /* of signatures */
@@ -33,6 +34,7 @@ struct admission {
 	visit_fn done;
 	bool refreshed;            /* the users are as new as the request */
 	const struct user *proved; /* who asks, also with doas */
+	bool by_name;              /* or by a cookie that a bare name earned */
 
 	bool by_token;
 	struct token token; /* that has admitted it */

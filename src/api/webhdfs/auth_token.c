@@ -1,7 +1,7 @@
 /*
  * A token is four fields in base64 for URLs, each behind its length:
  * identifier, password, kind and service.  The password is our signature of the
- * identifier.
+ * identifier and a scope.
  *
  * Clients read the identifier too, so it is that of HDFS: a version of 0, the
  * fields owner, renewer and real user, and the numbers date of issue, last
@@ -78,21 +78,22 @@ void auth_sign(const uint8_t key[SECRET_KEY_LEN], const char *secret,
 }
 
 void token_sign(struct token *t, const uint8_t key[SECRET_KEY_LEN],
-		const char *secret)
+		const char *secret, const char *scope)
 {
-	struct text identifier = { 0 };
+	struct text what = { 0 };
 
-	add_identifier(&identifier, t);
-	auth_sign(key, secret, identifier.at, identifier.len, t->signature);
-	text_close(&identifier);
+	add_identifier(&what, t);
+	text_add(&what, scope);
+	auth_sign(key, secret, what.at, what.len, t->signature);
+	text_close(&what);
 }
 
 bool token_is_signed(const struct token *t, const uint8_t key[SECRET_KEY_LEN],
-		     const char *secret)
+		     const char *secret, const char *scope)
 {
 	struct token right = *t;
 
-	token_sign(&right, key, secret);
+	token_sign(&right, key, secret, scope);
 	return secret_equal(right.signature, t->signature, SIGNATURE_LEN);
 }
 

@@ -21,8 +21,8 @@ struct token {
 	char renewer[USER_NAME_MAX + 1];   /* "": nobody may renew it */
 	char real_user[USER_NAME_MAX + 1]; /* who got it for the owner; or "" */
 	uint64_t issued_ms, last_ms; /* since 1970; no renewal goes beyond */
-	/* The master's (wire/users.h).  0: it is a pass for redirects, of which
-	 * the master knows nothing. */
+	/* The master's (wire/users.h).  0: it is a pass for who has come
+	 * without a token, of which the master knows nothing. */
 	uint64_t number;
 	uint8_t signature[SIGNATURE_LEN];
 };
@@ -31,10 +31,11 @@ struct token {
 void auth_sign(const uint8_t key[SECRET_KEY_LEN], const char *secret,
 	       const void *what, size_t len, uint8_t out[SIGNATURE_LEN]);
 
+/* `scope` is signed too and not in the token: who checks it has to know it. */
 void token_sign(struct token *t, const uint8_t key[SECRET_KEY_LEN],
-		const char *secret);
+		const char *secret, const char *scope);
 bool token_is_signed(const struct token *t, const uint8_t key[SECRET_KEY_LEN],
-		     const char *secret);
+		     const char *secret, const char *scope);
 
 /* Adds its "urlString".  `kind` and `service` tell the client what it is for;
  * they are not signed, since clients change them. */

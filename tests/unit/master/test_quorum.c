@@ -420,6 +420,41 @@ static void a_command_that_a_master_does_not_know_is_refused(
 	rpc_client_close(old);
 }
 
+/* Member 2 says that it knows writing, and no users. */
+static void no_user_is_made_while_a_master_knows_none(void **state ATTR_UNUSED)
+{
+	const struct rpc_identity identity = { .role = RPC_MASTER, .key = key };
+	const struct raft_request req = { .from = 3,
+					  .to = 1,
+					  .piece = { "?", 1 },
+					  .records = JOURNAL_settle };
+	struct rpc_client *old =
+		rpc_client_new(f.loop, sim_address(1), &identity);
+	struct journal_record r = {
+		.type = JOURNAL_user,
+		.user = { USER_ADD,
+			  USER_GIVEN_KEYS,
+			  { .name = { "ann", 3 },
+			    .access_key = { "KEY", 3 },
+			    .sealed = { "?", 1 } } },
+	};
+	struct rpc_pending pending = { .fd = -1 };
+	struct command c = { 0 };
+
+	sim_master_crash(&f.q.at[2]);
+	rpc_call(old, RPC_MASTER_METHOD(raft), &pending, &req, on_told);
+	sim_run(f.loop, 100);
+	journal_submit(master(0)->journal, &r, &c.req, on_done);
+	sim_run(f.loop, 100);
+	assert_int_equal(c.code, -EOPNOTSUPP);
+	start(2);
+	sim_run(f.loop, 1000);
+	journal_submit(master(0)->journal, &r, &c.req, on_done);
+	sim_run(f.loop, 100);
+	assert_int_equal(c.code, 0);
+	rpc_client_close(old);
+}
+
 /* Who asks a master for its mounts, again and again. */
 struct reader {
 	struct rpc_pending pending;
@@ -773,6 +808,7 @@ TEST_MAIN(TEST_WITH(equal_trees_raise_no_alarm),
 	  TEST_WITH(who_stops_hands_over_first),
 	  TEST_WITH(a_disk_that_fails_ends_its_master_only),
 	  TEST_WITH(a_command_that_a_master_does_not_know_is_refused),
+	  TEST_WITH(no_user_is_made_while_a_master_knows_none),
 	  TEST_WITH(who_is_behind_and_in_a_later_term_votes),
 	  TEST_WITH(who_was_cut_off_answers_nothing_old),
 	  TEST_WITH(a_leader_that_leads_again_does_not_overrate_who_fetches),

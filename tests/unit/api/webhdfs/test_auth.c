@@ -20,7 +20,7 @@ static struct token example(void)
 			   .last_ms = 0x1234567890,
 			   .number = (UINT64_C(1) << 31) + 128 };
 
-	token_sign(&t, key, "secret");
+	token_sign(&t, key, "secret", "OPEN /a");
 	return t;
 }
 
@@ -42,7 +42,8 @@ static bool is_admitted(const char *raw, size_t len, struct token *t)
 	bool good;
 
 	base64_add(&url, raw, len, true);
-	good = token_parse(t, url.at) && token_is_signed(t, key, "secret");
+	good = token_parse(t, url.at) &&
+	       token_is_signed(t, key, "secret", "OPEN /a");
 	text_close(&url);
 	return good;
 }
@@ -83,13 +84,15 @@ static void no_byte_but_kind_and_service_can_change(void **state ATTR_UNUSED)
 	text_close(&raw);
 }
 
-static void it_is_bound_to_the_cluster_and_the_secret(void **state ATTR_UNUSED)
+static void it_is_bound_to_cluster_secret_and_scope(void **state ATTR_UNUSED)
 {
 	const uint8_t other[SECRET_KEY_LEN] = "of another";
 	const struct token t = example();
 
-	assert_false(token_is_signed(&t, other, "secret"));
-	assert_false(token_is_signed(&t, key, "rotated"));
+	assert_false(token_is_signed(&t, other, "secret", "OPEN /a"));
+	assert_false(token_is_signed(&t, key, "rotated", "OPEN /a"));
+	assert_false(token_is_signed(&t, key, "secret", "OPEN /a/b"));
+	assert_false(token_is_signed(&t, key, "secret", ""));
 }
 
 static void is_named(const char *principal, const char *want)
@@ -114,5 +117,5 @@ static void only_principals_of_our_realm_have_names(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST(a_token_has_the_identifier_of_hdfs),
 	  TEST(no_byte_but_kind_and_service_can_change),
-	  TEST(it_is_bound_to_the_cluster_and_the_secret),
+	  TEST(it_is_bound_to_cluster_secret_and_scope),
 	  TEST(only_principals_of_our_realm_have_names))
