@@ -44,6 +44,10 @@ static void answer_unknown(struct opener *o, int code, const struct err *err)
 		.copies = { copies, passing_copies(w, first, o->call, copies) },
 	};
 
+	/* An empty file lacks nothing, which is how clients count it too. */
+	metric_add(!code && reply.complete ? METRIC_opens_remote
+					   : METRIC_opens_miss,
+		   1);
 	if (code) {
 		rpc_fail_err(o->call, code, err);
 	} else {
@@ -222,7 +226,6 @@ void serve_open(void *role, struct rpc_call *call, const void *request)
 		open_here(w, call, req, &st);
 		return;
 	}
-	metric_add(METRIC_opens_miss, 1);
 	throttle_note_miss(w);
 	open_unknown(w, call, req->id);
 }
