@@ -35,14 +35,9 @@ static bool ask(struct cli *cli, const struct node_role *r,
 	return rv == 0;
 }
 
-static uint64_t opens(const struct sample_numbers *n)
-{
-	return n->at[OPENS_LOCAL] + n->at[OPENS_REMOTE] + n->at[OPENS_MISS];
-}
-
 static double hit_ratio(const struct sample_numbers *n)
 {
-	return 1 - (double)n->at[OPENS_MISS] / (double)opens(n);
+	return 1 - (double)n->at[OPENS_MISS] / (double)counts_opens(n);
 }
 
 /* Where the faces over HTTP listen, by their keys; NULL for other roles. */
@@ -89,9 +84,10 @@ static void print_numbers(struct cli *cli, const struct node_role *r,
 	char used[32], capacity[32];
 
 	print_addresses(cli, r);
-	if (r->mountpoint && opens(n)) {
+	if (r->mountpoint && counts_opens(n)) {
 		fprintf(cli->out, ", %.1f%% hits of %llu opens",
-			100 * hit_ratio(n), (unsigned long long)opens(n));
+			100 * hit_ratio(n),
+			(unsigned long long)counts_opens(n));
 	} else if (r->mountpoint) {
 		fputs(", no file opened yet", cli->out);
 	} else if (n->at[CACHE_CAPACITY]) {
@@ -146,10 +142,11 @@ static json_t *json_role(const char *dir, const struct node_role *r,
 	if (n && strcmp(r->name, ROLE_API) == 0)
 		json_object_set_new(o, "addresses", addresses_of(r));
 	if (n && r->mountpoint) {
-		json_object_set_new(o, "opens", text_json_number(opens(n)));
+		json_object_set_new(o, "opens",
+				    text_json_number(counts_opens(n)));
 		json_object_set_new(o, "hit_ratio",
-				    opens(n) ? json_real(hit_ratio(n))
-					     : json_null());
+				    counts_opens(n) ? json_real(hit_ratio(n))
+						    : json_null());
 	}
 	return o;
 }
