@@ -1,7 +1,8 @@
 """Headless Chromium, driven by chromedriver over the WebDriver protocol.
 
 It can reach nothing but the loopback address: no name resolves, there is no
-proxy, and what it would do in the background is turned off.
+proxy, and what it would do in the background is turned off.  It is driven
+through a pipe, so it ends with its driver, as that does with the tests.
 """
 
 import base64
@@ -22,6 +23,7 @@ FLAGS = ("--headless=new", "--no-sandbox", "--disable-gpu", "--no-first-run",
          "--disable-component-update", "--disable-sync", "--no-pings",
          "--disable-default-apps", "--disable-domain-reliability",
          "--disable-crash-reporter", "--no-proxy-server", "--hide-scrollbars",
+         "--remote-debugging-pipe",
          "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1")
 ELEMENT = "element-6066-11e4-a52e-4f735466cecf"
 
