@@ -264,6 +264,27 @@ def test_pages_of_a_directory_have_each_name_once(web):
     assert re.findall(r"<bdi>(\d\d)</bdi>", web.page(following)) == pages[1]
 
 
+def test_no_page_tells_of_an_unfinished_upload_or_is_empty_for_it(web):
+    for name in ("-a", ".acached-parts-1", ".acached-parts-2", "z"):
+        os.makedirs(web.c.at("uploads", name))
+    for limit in (1, 2):
+        first = web.get("files", path="/uploads", limit=limit)
+        assert first["next"] == "-a"
+        last = web.get("files", path="/uploads", limit=limit, after="-a")
+        assert [e["name"] for e in last["entries"]] == ["z"]
+        assert (last["after"], last["next"]) == ("-a", None)
+
+
+def test_the_open_of_an_empty_file_is_no_miss(web):
+    def misses():
+        return sum(m['acached_opens_total{mode="miss"}']
+                   for m in web.c.admin_json("metrics", "-t",
+                                             "worker").values())
+    before = misses()
+    assert read(web.c.at("s/many/00")) == b""
+    assert misses() == before
+
+
 def test_opens_show_as_hits_and_as_hot(web):
     def enough(doc):
         assert len(read(web.c.at("s/hot/h"))) == 1000
@@ -361,7 +382,8 @@ def test_each_process_tells_its_log_and_configuration(web):
         capacity = doc["configuration"]["worker.capacity"]
         assert (capacity["value"], capacity["from"]) == (
             "512M" if name == "worker:2" else "256M", "--set")
-        assert doc["log"] and doc["log"][-1] in web.c.log_text()
+        wait_for("its last line is in the file",
+                 lambda line=doc["log"][-1]: line in web.c.log_text(), 30)
     assert len(web.process("master", lines=1)["log"]) == 1
     web.get("processes", 404, process="master:127.0.0.1:1")
 
@@ -389,6 +411,8 @@ def test_bad_requests_are_told_what_is_wrong(web):
     web.post("pin", 400)
     web.post("cancel", 400, id="x")
     web.post("pin", 400, path="/s/data\ufffd00x")
+    assert web.send("POST", "/do/unpin", "path=/s/data%00x&token=" +
+                    token_of(web)).status == 400
     web.post("pin", 413, path="x" * 70000)
     assert web.send("POST", "/api/v1/pin", "[", {
         "Content-Type": "application/json"}).status == 400

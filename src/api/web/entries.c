@@ -51,12 +51,28 @@ static bool is_own(const schema_bytes *name)
 	       memcmp(name->ptr, FILES_OWN_PREFIX, len) == 0;
 }
 
+static void on_page(struct visit *v, int code, const void *reply);
+
+/* `after` is NULL for the first. */
+static void ask_page(struct request *r, const char *after)
+{
+	const struct client_list list = { .id = r->directory,
+					  .after_name = after,
+					  .after = after != NULL,
+					  .limit = (uint32_t)r->limit,
+					  .rules = true };
+
+	visit_run(&r->visit, client_list(&list), on_page);
+}
+
+/* The faces' own names are not told as "next" either, so a page that has no
+ * others is passed over. */
 static void on_page(struct visit *v, int code, const void *reply)
 {
 	const struct list_reply *page = reply;
 	const struct rules none = { 0 };
 	struct request *r = request_of(v);
-	const struct dirent *e = NULL;
+	const struct dirent *e = NULL, *told = NULL;
 	json_t *all;
 	char *path;
 	size_t i;
@@ -70,6 +86,7 @@ static void on_page(struct visit *v, int code, const void *reply)
 		e = &page->entries.at[i];
 		if (is_own(&e->name))
 			continue;
+		told = e;
 		path = mem_printf("%s/%.*s", v->path[1] ? v->path : "",
 				  (int)e->name.len, (const char *)e->name.ptr);
 		json_array_append_new(
@@ -83,8 +100,15 @@ static void on_page(struct visit *v, int code, const void *reply)
 		free(path);
 	}
 	json_object_set_new(r->doc, "entries", all);
+	if (e && !told && page->more && !visit_is_abandoned(v)) {
+		path = mem_strn(e->name.ptr, e->name.len);
+		ask_page(r, path);
+		free(path);
+		return;
+	}
 	json_object_set_new(r->doc, "next",
-			    e && page->more ? TEXT_JSON(e->name) : json_null());
+			    told && page->more ? TEXT_JSON(told->name)
+					       : json_null());
 	request_answer(r);
 }
 
@@ -92,24 +116,20 @@ static void list_directory(struct visit *v, int code, const struct found *found)
 {
 	struct request *r = request_of(v);
 	const char *after = request_word(r, "after");
-	struct client_list list = { .after_name = after,
-				    .after = after != NULL,
-				    .rules = true };
-	uint64_t limit = PAGE_USUAL;
 
 	if (code) {
 		request_fail(r, code);
 		return;
 	}
-	if (!request_number(r, "limit", PAGE_MOST, &limit))
+	r->directory = found->attr.id;
+	r->limit = PAGE_USUAL;
+	if (!request_number(r, "limit", PAGE_MOST, &r->limit))
 		return;
-	list.id = found->attr.id;
-	list.limit = (uint32_t)limit;
 	json_object_set_new(r->doc, "after",
 			    after ? text_json(after, strlen(after))
 				  : json_null());
-	json_object_set_new(r->doc, "limit", text_json_number(limit));
-	visit_run(v, client_list(&list), on_page);
+	json_object_set_new(r->doc, "limit", text_json_number(r->limit));
+	ask_page(r, after);
 }
 
 static void on_stat(struct visit *v, int code, const void *reply)

@@ -102,10 +102,12 @@ static bool has_token(struct request *r)
 }
 
 /* A path that ended there would be that of another entry. */
-static bool has_nul(const json_t *body)
+static bool has_nul(const struct request *r, const char *body, size_t len)
 {
-	const char *path = json_string_value(json_object_get(body, "path"));
+	const char *path = json_string_value(json_object_get(r->body, "path"));
 
+	if (r->for_people && (strlen(body) != len || strstr(body, "%00")))
+		return true;
 	return path && strstr(path, "\ufffd00");
 }
 
@@ -122,7 +124,7 @@ static void on_body(struct visit *v, int code, const char *body, size_t len)
 			  : json_loadb(body, len, JSON_REJECT_DUPLICATES, NULL);
 	if (!json_is_object(r->body))
 		request_refuse(r, 400, "the body is no JSON object");
-	else if (has_nul(r->body))
+	else if (has_nul(r, body, len))
 		request_refuse(r, 400, "no name has a NUL in it");
 	else if (r->for_people && !has_token(r))
 		request_refuse(r, 403,

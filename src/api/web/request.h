@@ -41,10 +41,11 @@ struct request {
 	json_t *body;    /* the members of a POST; or NULL */
 	json_t *doc;     /* an object, empty at first */
 
-	unsigned tries;        /* of a download, whose file was replaced */
-	const char *back;      /* the page to which a form leads */
-	struct veil *veil;     /* of veil.c */
-	struct choice *choice; /* of processes.c */
+	uint64_t directory, limit; /* of a listing */
+	unsigned tries;            /* of a download, whose file was replaced */
+	const char *back;          /* the page to which a form leads */
+	struct veil *veil;         /* of veil.c */
+	struct choice *choice;     /* of processes.c */
 };
 
 static inline struct request *request_of(struct visit *v)
