@@ -207,7 +207,7 @@ def test_a_cold_get_costs_the_storage_what_a_read_does(face, bucket, large):
     theirs = cost("theirs", by_mountpoint)
     ours = cost("ours", lambda path: face.ask("GET", "/" + path).body)
     assert ours["bytes"]["get"] == sum(sizes.values())
-    # How a stream is cut into ranges depends on its speed.
+    # They are the same when nothing stalls.
     assert ours["requests"]["get"] <= 2 * theirs["requests"]["get"]
     assert ours["requests"].get("head", 0) <= theirs["requests"].get("head", 0)
 

@@ -87,8 +87,10 @@ static void serve(void *owner ATTR_UNUSED, struct http_exchange *ex)
 
 /* ---- Its clients. ---- */
 
-static void on_tick(struct timer *t ATTR_UNUSED)
+/* It may fire before the loop waits, which then needs another. */
+static void on_tick(struct timer *t)
 {
+	loop_timer_start(f.loop, t, 1, on_tick);
 }
 
 static void turn(void)
