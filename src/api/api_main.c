@@ -249,20 +249,17 @@ static void start_faces(struct process *p)
 	struct err err = { 0 };
 	struct listener *l;
 
-	/* FACES: each helper sets its own line. */
 	p->listeners[0] =
 		(struct listener){ .face = &face_s3, .address = c->api_s3 };
-
 	p->listeners[1] =
 		(struct listener){ .face = &face_web, .address = c->api_web };
-
 	p->listeners[2] = (struct listener){ .face = &face_webhdfs,
 					     .address = c->api_webhdfs };
 
 	text_add(&ready, " ");
 	for (l = p->listeners; l < p->listeners + ARRAY_SIZE(p->listeners);
 	     l++) {
-		if (!l->face || l->address[0] == '\0')
+		if (l->address[0] == '\0')
 			continue;
 		start_face(p, l);
 		text_addf(&ready, "%sapi.%s=%s", ready.len > 1 ? " " : "",

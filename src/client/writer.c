@@ -241,7 +241,8 @@ static void take_commit(struct writer *w, const struct commit_reply *r)
 	s->anew = s->created = false;
 	s->lock_session = 0;
 	s->owes_storage = waits && r->attr.persistence != NOT_PERSISTED &&
-			  r->attr.persistence != PERSISTED;
+			  (r->attr.persistence != PERSISTED ||
+			   first_op(w)->storage_later);
 	s->version = r->attr.id;
 	s->version_place = i.place;
 	s->committed = i.edit;
@@ -456,7 +457,7 @@ static int run_commit(struct writer *w, struct writer_op *op)
 		if (rv)
 			return rv;
 		send_intent(w);
-	} else if (s->owes_storage) {
+	} else if (s->owes_storage && !op->storage_later) {
 		w->asking = true;
 		client_run(w->draft.client, &w->call,
 			   client_persist((struct client_at){ s->ino, "" },

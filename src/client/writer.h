@@ -78,6 +78,9 @@ struct writer_op {
 	/* Of a commit, from locks_session(): if these locks are lost, so is all
 	 * that is not committed. */
 	uint64_t lock_session;
+	/* Of a commit: a wait for the storage is left to the next one, so that
+	 * the file can get its name in between. */
+	bool storage_later;
 	/* `result`: bytes, 0, or -ENOSPC, -EDQUOT, -EFBIG, -ETIMEDOUT, -EIO.
 	 * May come before writer_run() returns, and may close the writer. */
 	void (*done)(struct writer_op *op, ssize_t result);

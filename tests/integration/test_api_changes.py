@@ -94,6 +94,15 @@ def test_an_upload_whose_directory_is_removed_fails(cluster, root):
     assert root.names("/") == []
 
 
+def test_an_upload_over_the_quota_leaves_the_old_file(cluster, root):
+    root.put("/d/f", b"old")
+    cluster.fs("setQuota", "/d", "1M")
+    for answer in (root.ask("CREATE", "/d/f", bytes(3 << 20), overwrite="true"),
+                   root.ask("APPEND", "/d/f", bytes(3 << 20))):
+        assert "quota" in answer.message
+    assert os.listdir(cluster.at("d")) == ["f"] and root.get("/d/f") == b"old"
+
+
 def test_appends_at_once_are_all_kept_whole(root):
     root.put("/log", b"")
     pieces = [bytes([65 + i]) * 300_000 for i in range(8)]
@@ -114,6 +123,25 @@ def test_the_write_type_may_wait_for_the_storage(cluster, root, kind):
     root.call("APPEND", "/d/e/f", b"more")
     with open(os.path.join(cluster.storage, "d", "e", "f"), "rb") as f:
         assert f.read() == data + b"more"
+
+
+@pytest.mark.slow
+def test_a_bucket_gets_an_upload_once_and_by_its_name(cluster, bucket):
+    """With too few workers async_through waits for the storage as well.  A
+    machine that stalls for seconds before the rename gets three tries."""
+    root = webhdfs.start(cluster, "--set", "replication.durable=2")
+    cluster.mount_s3("/b", bucket.name, bucket.proxy.endpoint, "--writable")
+
+    def goes_straight(key):
+        bucket.proxy.reset()
+        root.put("/b/" + key, b"bytes")
+        assert bucket.s3.get_object(
+            Bucket=bucket.name, Key=key)["Body"].read() == b"bytes"
+        return not [e for e in bucket.proxy.log("put") if ".acached-" in e[1]]
+
+    for kind in ("through", "cache_through", "async_through"):
+        cluster.fs("setWriteType", "/b", kind)
+        assert any(goes_straight("%s/%d" % (kind, i)) for i in range(3)), kind
 
 
 @pytest.mark.slow
@@ -158,6 +186,32 @@ def test_a_tree_goes_only_if_all_of_it_may(cluster, root):
     assert root.names("/home/top") == ["a", "empty", "z"]
     root.call("DELETE", "/home/top/z", recursive="true")
     assert ann.call("DELETE", "/home/top", recursive="true")["boolean"]
+
+
+def test_a_directory_with_anothers_upload_is_not_empty(cluster, root):
+    ann = user(cluster, root, "ann", 2001)
+    root.call("MKDIRS", "/home", permission="777")
+    ann.call("MKDIRS", "/home/top")
+    root.call("MKDIRS", "/home/top/his")
+    with begin_upload(root, "CREATE", "/home/top/his/f", 1) as c:
+        acached.wait_for("it is begun",
+                         lambda: os.listdir(cluster.at("home/top/his")))
+        assert ann.ask("DELETE", "/home/top", recursive="true").status == 403
+        c.sendall(b"1")
+        assert status_on(c) == 201
+
+
+def test_a_tree_goes_while_others_remove_parts_of_it(cluster, root):
+    ann = user(cluster, root, "ann", 2001)
+    root.call("MKDIRS", "/home", permission="777")
+    parts = ["/home/top/%03d" % i for i in range(100)]
+    for path in parts:
+        ann.call("MKDIRS", path)
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        removals = pool.map(lambda path: root.call("DELETE", path), parts)
+        next(removals)
+        assert ann.call("DELETE", "/home/top", recursive="true")["boolean"]
+    assert root.names("/home") == []
 
 
 def test_only_owners_change_attributes(cluster, root):

@@ -73,6 +73,9 @@ typedef void (*files_list_fn)(struct visit *v, int code,
 			      const struct list_reply *page);
 void files_list(struct visit *v, const struct attr *dir, const char *after,
 		uint32_t limit, files_list_fn done);
+/* The same with the faces' own names. */
+void files_list_all(struct visit *v, const struct attr *dir, const char *after,
+		    uint32_t limit, files_list_fn done);
 
 /* The extended attributes of an entry, valid during `done`; any number at a
  * time.  No permission is checked. */

@@ -29,6 +29,7 @@ struct page_call {
 	struct visit *visit;
 	uint64_t dir;
 	uint32_t limit;
+	bool all; /* the faces' own names too */
 	files_list_fn done;
 	char after[FILES_NAME_MAX + 2]; /* a longer one has the same place */
 };
@@ -136,8 +137,8 @@ static bool page_take(struct page_call *c, const struct list_reply *reply)
 		name_copy(name, e->name);
 		files_keep(f, c->dir, e->name, &e->attr, reply->leased,
 			   reply->change);
-		if (files_name_begins(e->name.ptr, e->name.len,
-				      FILES_OWN_PREFIX))
+		if (!c->all && files_name_begins(e->name.ptr, e->name.len,
+						 FILES_OWN_PREFIX))
 			remove_if_leftover(f, c->dir, e);
 		else if (strcmp(name, c->after) > 0)
 			shown[page.entries.n++] = *e;
@@ -175,16 +176,30 @@ static void on_page(struct cluster_call *call, int code, const void *reply)
 	free(c);
 }
 
-void files_list(struct visit *v, const struct attr *dir, const char *after,
-		uint32_t limit, files_list_fn done)
+static void page_begin(struct visit *v, const struct attr *dir,
+		       const char *after, uint32_t limit, bool all,
+		       files_list_fn done)
 {
 	struct page_call *c = mem_alloc(sizeof(*c));
 
 	c->visit = v;
 	c->dir = dir->id;
 	c->limit = limit;
+	c->all = all;
 	c->done = done;
 	memcpy(c->after, after, strnlen(after, sizeof(c->after) - 1));
 	visit_hold(v);
 	page_ask(c, c->after, is_next_page(v->api->files, c));
+}
+
+void files_list(struct visit *v, const struct attr *dir, const char *after,
+		uint32_t limit, files_list_fn done)
+{
+	page_begin(v, dir, after, limit, false, done);
+}
+
+void files_list_all(struct visit *v, const struct attr *dir, const char *after,
+		    uint32_t limit, files_list_fn done)
+{
+	page_begin(v, dir, after, limit, true, done);
 }

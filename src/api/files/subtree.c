@@ -1,10 +1,11 @@
 /*
  * Depth first, a page at a time: only the directories that were seen and not
  * yet listed are kept.  A directory's permissions count when its first page
- * shows that it is not empty.
+ * shows that it is not empty.  One that has gone meanwhile is in nobody's way.
  */
 #include "api/files/subtree.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 
@@ -55,6 +56,10 @@ static void on_judged(struct visit *v, int code)
 	struct subtree *s = v->subtree;
 	const struct subtree_dir *d;
 
+	if (code == -ENOENT || code == -ESTALE) {
+		s->current->more = false;
+		code = s->refusal = 0;
+	}
 	if (!code)
 		code = s->refusal;
 	if (code && v->denial.path)
@@ -63,8 +68,8 @@ static void on_judged(struct visit *v, int code)
 		next_dir(s);
 	d = s->current;
 	if (d)
-		files_list(v, &d->attr, d->after ? d->after : "", PAGE,
-			   on_page);
+		files_list_all(v, &d->attr, d->after ? d->after : "", PAGE,
+			       on_page);
 	else
 		s->done(v, code);
 }

@@ -2,15 +2,17 @@
  * When all goes well: a new file is made under a name of the faces' own, in the
  * nearest directory of its path that there is.  It is written and committed,
  * and gets its extended attribute.  Then the path is looked at again, the
- * directories that still lack are made, and one rename shows it.  As
- * cache_through it is committed like async_through, and the storage is waited
- * for after the rename: so that gets it once, under its own name.  What is
- * appended to is written in place, and the commit shows it.
+ * directories that still lack are made, and one rename shows it.  If the
+ * storage is to be waited for, that comes after the rename: so it gets the file
+ * once, under its own name.  What is appended to is written in place, and the
+ * commit shows it.
  *
  * What can fail: a directory on the way is removed meanwhile, as S3's deletes
  * do with empty ones; then the path is looked at again.  Anything else ends the
  * upload, and the new file is removed before that is told.  That of a process
- * that was killed is removed by a listing (files.h).
+ * that was killed, or whose master was away for longer than it is waited for,
+ * is removed by a listing (files.h).  If seconds pass between the commit and
+ * the rename, the storage gets the file under its first name.
  */
 #include "api/files/uploading.h"
 
@@ -25,10 +27,7 @@
 #include "api/visit/users.h"
 #include "runtime/secret.h"
 
-enum {
-	TRIES = 8,
-	TROUBLE_MS = 30000, /* for which a storage that fails is waited for */
-};
+enum { TRIES = 8 };
 
 /* ---- steps, and the end ---- */
 
@@ -155,10 +154,6 @@ static void start_writer(struct upload *u, const struct attr *attr,
 
 	if (u->o.type)
 		plan.type = u->o.type;
-	u->waits = anew && (plan.type == WRITE_CACHE_THROUGH ||
-			    plan.type == WRITE_THROUGH);
-	if (anew && plan.type == WRITE_CACHE_THROUGH)
-		plan.type = WRITE_ASYNC_THROUGH;
 	take_attr(u, attr);
 	u->writer = writer_new(u->api->client, &(struct writer_options){
 						       .attr = attr,
@@ -282,31 +277,23 @@ void upload_open(struct visit *v, struct upload **out,
 
 /* ---- committing, in the order in which it goes, from the end ---- */
 
-static void on_persisted(struct visit *v, int code, const void *reply)
+static void commit(struct upload *u, bool storage_later,
+		   void (*done)(struct writer_op *op, ssize_t result))
 {
-	const struct persist_reply *r = reply;
-	struct upload *u = v->upload;
-	const uint64_t now_ms = loop_now_ms(u->api->loop) + 1;
+	u->op = (struct writer_op){ .verb = WRITER_COMMIT,
+				    .storage_later = storage_later,
+				    .done = done };
+	writer_run(u->writer, &u->op);
+}
 
-	/* A file that was replaced or removed by now is owed to nobody. */
-	if (code || r->done) {
-		upload_step_end(u,
-				code == -ESTALE || code == -ENOENT ? 0 : code);
-		return;
-	}
-	if (!r->trouble || !u->troubled_ms)
-		u->troubled_ms = r->trouble ? now_ms : 0;
-	if (r->trouble && now_ms - u->troubled_ms >= TROUBLE_MS)
-		upload_step_end(u, err_set(&v->err, -EIO,
-					   "%s is cached, but not in its "
-					   "storage yet: %.*s",
-					   u->o.path, (int)r->why.len,
-					   r->why.ptr));
-	else
-		visit_run(v,
-			  client_persist((struct client_at){ u->attr.id, "" },
-					 false, r->since),
-			  on_persisted);
+static void on_stored(struct writer_op *op, ssize_t result)
+{
+	struct upload *u = container_of(op, struct upload, op);
+
+	if (result < 0)
+		u->visit->err = op->err;
+	close_writer(u);
+	upload_step_end(u, (int)result);
 }
 
 static void on_last_place(struct visit *v, int code, const struct found *f);
@@ -319,8 +306,8 @@ static void on_named(struct visit *v, int code, const void *reply ATTR_UNUSED)
 		u->dir = 0;
 	if (may_retry(u, code))
 		find_place(u, on_last_place);
-	else if (!code && u->waits)
-		on_persisted(v, 0, &(struct persist_reply){ 0 });
+	else if (!code)
+		commit(u, false, on_stored);
 	else
 		upload_step_end(u, code);
 }
@@ -406,8 +393,8 @@ static void on_committed(struct writer_op *op, ssize_t result)
 				 u->o.path);
 	else
 		take_attr(u, &op->committed->attr);
-	close_writer(u);
 	if (result < 0 || u->o.how == UPLOAD_APPEND) {
+		close_writer(u);
 		upload_step_end(u, (int)result);
 		return;
 	}
@@ -429,9 +416,7 @@ static void commit_flushed(struct upload *u)
 		upload_step_end(u, 0);
 		return;
 	}
-	u->op = (struct writer_op){ .verb = WRITER_COMMIT,
-				    .done = on_committed };
-	writer_run(u->writer, &u->op);
+	commit(u, u->o.how != UPLOAD_APPEND, on_committed);
 }
 
 void upload_commit(struct upload *u, upload_annotate_fn annotate, visit_fn done)

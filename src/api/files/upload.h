@@ -4,7 +4,9 @@
  *
  * A visit has one upload, and that one step at a time.  A step that fails has
  * ended it and left nothing behind, and so has the end of the visit before a
- * commit.  Strings stay as long as the visit; structs are copied.
+ * commit.  Only a commit that fails by its storage, or by a master that is
+ * away, may have shown the file all the same.  Strings stay as long as the
+ * visit; structs are copied.
  */
 #pragma once
 

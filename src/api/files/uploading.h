@@ -24,8 +24,6 @@ struct upload {
 	unsigned tries; /* that found a directory gone */
 
 	upload_annotate_fn annotate;
-	bool waits;           /* for the storage, once the file has its name */
-	uint64_t troubled_ms; /* since when that fails; 0: it does not */
 
 	struct feed *feed; /* upload_feed.c's; NULL: not needed so far */
 
