@@ -15,8 +15,9 @@
 #include "api/s3/conditions.h"
 #include "codec/text.h"
 
-#define ALGORITHM "AWS4-HMAC-SHA256"
-#define DIGITS    "0123456789"
+#define ALGORITHM      "AWS4-HMAC-SHA256"
+#define CONTENT_SHA256 "x-amz-content-sha256"
+#define DIGITS         "0123456789"
 
 enum {
 	DAY_LEN = 8,
@@ -221,12 +222,38 @@ static bool is_signed(const struct s3_claim *c, const char *name)
 	return false;
 }
 
+/* Two fields of one name have the signature of one with a comma, and operations
+ * read only the first, but for these. */
+static bool may_repeat(const char *name)
+{
+	return strncasecmp(name, "x-amz-meta-", 11) == 0 ||
+	       strcasecmp(name, "x-amz-object-attributes") == 0;
+}
+
+static enum s3_error check_field(const struct s3_claim *c,
+				 const struct http_pair *p, struct err *err)
+{
+	if (strncasecmp(p->name, "x-amz-", 6) != 0)
+		return S3_NO_ERROR;
+	if (strcasecmp(p->name, CONTENT_SHA256) != 0 && !is_signed(c, p->name))
+		return refused(err, S3_AccessDenied,
+			       "the field %s is not signed: sign it, or leave "
+			       "it out",
+			       p->name);
+	if (!may_repeat(p->name) && value_of(p + 1, p->name))
+		return refused(err, S3_InvalidArgument,
+			       "the field %s is given twice: leave out one",
+			       p->name);
+	return S3_NO_ERROR;
+}
+
 /* Whatever tells an operation what to do has to be signed. */
 static enum s3_error check_coverage(const struct s3_claim *c,
 				    const struct http_head *h, struct err *err)
 {
 	struct span names = { c->names, c->names_len };
 	const struct http_pair *p;
+	enum s3_error error = S3_NO_ERROR;
 	size_t n = 0, arguments = 0;
 
 	for (; names.len; n++)
@@ -242,15 +269,9 @@ static enum s3_error check_coverage(const struct s3_claim *c,
 		return refused(err, S3_AccessDenied,
 			       "the field Host is not signed: add it to "
 			       "SignedHeaders");
-	for (p = h->fields; p->name; p++)
-		if (strncasecmp(p->name, "x-amz-", 6) == 0 &&
-		    strcasecmp(p->name, "x-amz-content-sha256") != 0 &&
-		    !is_signed(c, p->name))
-			return refused(err, S3_AccessDenied,
-				       "the field %s is not signed: sign it, "
-				       "or leave it out",
-				       p->name);
-	return S3_NO_ERROR;
+	for (p = h->fields; p->name && !error; p++)
+		error = check_field(c, p, err);
+	return error;
 }
 
 static enum s3_error read_payload(struct s3_claim *c, const struct http_head *h,
@@ -259,7 +280,9 @@ static enum s3_error read_payload(struct s3_claim *c, const struct http_head *h,
 	const char *length;
 
 	c->payload = value_of(c->presigned ? h->arguments : h->fields,
-			      "x-amz-content-sha256");
+			      CONTENT_SHA256);
+	if (!c->payload && is_signed(c, CONTENT_SHA256))
+		c->payload = value_of(h->fields, CONTENT_SHA256);
 	if (c->payload)
 		return S3_NO_ERROR;
 	c->payload = c->presigned ? S3_UNSIGNED_PAYLOAD : S3_EMPTY_SHA256;
