@@ -71,8 +71,7 @@ static void add_key(const struct listing *l, struct text *t, const char *name,
 static void add_markers(struct s3_visit *s, struct text *t)
 {
 	const struct listing *l = s->state;
-	const char *last =
-		l->walk.truncated ? l->walk.listed[l->walk.n - 1].key : NULL;
+	const char *last = l->walk.last;
 	const char *token = visit_argument(&s->v, "continuation-token");
 	const char *start = visit_argument(&s->v, "start-after");
 

@@ -96,6 +96,7 @@ static void page_add(struct s3_walk *w, const struct attr *attr)
 
 	if (w->n == w->query.max) {
 		w->done = w->truncated = true;
+		w->last = w->listed[w->n - 1].key;
 		return;
 	}
 	w->listed[w->n++] = (struct s3_listed){
@@ -263,8 +264,14 @@ static bool walk_visit(struct s3_walk *w, const struct attr *attr)
 
 void s3_walk_followed(struct s3_walk *w, const struct attr *target)
 {
-	if (target && S_ISREG(target->mode))
+	if (target && S_ISREG(target->mode)) {
 		page_add(w, target);
+	} else if (++w->vain_links >= S3_VAIN_LINKS_MAX &&
+		   !common_len(&w->query, w->key.at)) {
+		/* A marker with a common prefix would pass all keys of that. */
+		w->done = w->truncated = true;
+		w->last = w->key.at;
+	}
 }
 
 enum s3_walk_step s3_walk_next(struct s3_walk *w)

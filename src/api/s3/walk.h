@@ -16,6 +16,8 @@
 #include "wire/messages.h"
 
 #define S3_PAGE_MAX 1000
+/* A page ends early behind so many links that lead to no file. */
+#define S3_VAIN_LINKS_MAX 1000
 
 struct s3_query {
 	/* "": there is none.  They stay as long as the walk. */
@@ -40,6 +42,7 @@ struct s3_walk {
 	struct s3_listed *listed;
 	unsigned n;
 	bool truncated;
+	const char *last; /* if so, the next page is behind this key */
 
 	/* What is asked about: the key of a link, or of a directory with its
 	 * slash. */
@@ -55,6 +58,7 @@ struct s3_walk {
 	struct text from; /* keys before this one are passed over */
 	struct level *level;
 	size_t held; /* entries of all levels */
+	unsigned vain_links;
 	bool done;
 };
 

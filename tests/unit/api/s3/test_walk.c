@@ -325,8 +325,36 @@ static void a_directory_that_has_gone_is_no_key(void **state ATTR_UNUSED)
 	s3_walk_close(&w);
 }
 
+static void a_page_ends_among_links_that_lead_nowhere(void **state ATTR_UNUSED)
+{
+	struct dirent link = { .attr.mode = S_IFLNK };
+	enum s3_walk_step step;
+	unsigned links = 0;
+	struct s3_walk w;
+	char name[16];
+
+	s3_walk_open(&w, &(struct s3_query){ "", "/", "", 9 },
+		     &(struct attr){ .mode = S_IFDIR });
+	while ((step = s3_walk_next(&w)) != S3_WALK_DONE) {
+		if (step == S3_WALK_FOLLOW) {
+			s3_walk_followed(&w, NULL);
+			continue;
+		}
+		assert_true(links < S3_VAIN_LINKS_MAX);
+		snprintf(name, sizeof(name), "%07u", links++);
+		link.name = (schema_bytes){ name, strlen(name) };
+		s3_walk_listed(&w,
+			       &(struct list_reply){ .entries = { &link, 1 },
+						     .more = true });
+	}
+	assert_true(w.truncated);
+	assert_string_equal(w.last, name);
+	s3_walk_close(&w);
+}
+
 TEST_MAIN(TEST(pages_are_those_of_the_sorted_keys),
 	  TEST(a_page_costs_about_its_keys_wherever_it_begins),
 	  TEST(the_keys_of_a_common_prefix_are_leapt_over),
 	  TEST(deep_and_wide_trees_take_bounded_memory),
+	  TEST(a_page_ends_among_links_that_lead_nowhere),
 	  TEST(a_directory_that_has_gone_is_no_key))
