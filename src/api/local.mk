@@ -11,6 +11,7 @@ libapi_a_SOURCES += %D%/files/files_state.h
 libapi_a_SOURCES += %D%/files/owner.c %D%/files/owner.h
 libapi_a_SOURCES += %D%/files/subtree.c %D%/files/subtree.h
 libapi_a_SOURCES += %D%/files/upload.c %D%/files/upload.h
+libapi_a_SOURCES += %D%/files/upload_access.c
 libapi_a_SOURCES += %D%/files/upload_feed.c %D%/files/uploading.h
 libapi_a_SOURCES += %D%/s3/acl.c %D%/s3/acl.h
 libapi_a_SOURCES += %D%/s3/answer.c

@@ -12,9 +12,13 @@ import random
 import re
 import signal
 import socket
+import struct
 import zlib
 from xml.etree import ElementTree
 
+import botocore.auth
+import botocore.awsrequest
+import botocore.credentials
 import pytest
 import s3face
 from acached import wait_for
@@ -27,7 +31,7 @@ OTHER = FIVE[::-1]
 
 @pytest.fixture(scope="module")
 def face(program):
-    yield from s3face.serve(program)
+    yield from s3face.serve(program, "-o", "acl")
 
 
 @pytest.fixture(scope="module")
@@ -65,6 +69,10 @@ class Room:
     def tags(self, key):
         return {t["Key"]: t["Value"] for t in
                 self.s3.get_object_tagging(**self.key(key))["TagSet"]}
+
+    def access(self, key):
+        s = os.stat(self.path(key))
+        return s.st_mode & 0o7777, s.st_uid, s.st_gid
 
     def names(self):
         """All that a mountpoint shows, the faces' own names too."""
@@ -319,6 +327,126 @@ def test_a_presigned_url_takes_a_body(room, face):
     url = room.s3.generate_presigned_url("put_object", room.key("k"))
     assert face.send("PUT", url[len(face.url):], {}, b"new").status == 200
     assert room.get("k") == b"new"
+
+
+def presigned(face, target, fields):
+    """The target of a PUT whose URL has signed these fields."""
+    request = botocore.awsrequest.AWSRequest("PUT", face.url + target, fields)
+    botocore.auth.S3SigV4QueryAuth(
+        botocore.credentials.Credentials(face.root["access_key"],
+                                         face.root["secret_key"]),
+        "s3", "us-east-1").add_auth(request)
+    return request.url[len(face.url):]
+
+
+def test_a_presigned_url_allows_only_what_was_signed(room, face):
+    for key in ("k", "a", "a,b"):
+        room.put(key, key.encode())
+    url = presigned(face, room.target("k"), {})
+    for method, target, fields in [
+            ("GET", url, {}), ("DELETE", url, {}),
+            ("PUT", url.replace("/k?", "/a?"), {}),
+            ("PUT", url + "&tagging", {}),
+            ("PUT", url + "&x-amz-copy-source=" + room.target("a"), {}),
+            ("PUT", url, {"x-amz-copy-source": room.target("a")}),
+            ("PUT", url, {"x-amz-meta-a": "1"})]:
+        assert face.send(method, target, fields).status == 403
+
+    # Two fields of one name have the signature of one with a comma.
+    url = presigned(face, room.target("k"),
+                    {"x-amz-copy-source": room.target("a,b")})
+    with send_head(face, "PUT", url, {"x-amz-copy-source": room.target("a"),
+                                      "X-Amz-Copy-Source": "b"}) as s:
+        assert s.makefile("rb").readline().split()[1] == b"400"
+
+    fields = {"x-amz-content-sha256": hashlib.sha256(b"new").hexdigest()}
+    url = presigned(face, room.target("k"), fields)
+    assert code_of(face.send("PUT", url, fields, b"bad")) == (
+        400, "XAmzContentSHA256Mismatch")
+    assert room.get("k") == b"k"
+    assert face.send("PUT", url, fields, b"new").status == 200
+
+
+# ---- who may read what is written ----
+
+def ways_to_write(room, s3, **more):
+    """Functions that each write a key by other operations."""
+    def in_parts(key):
+        upload = room.begin(key, s3, **more)
+        room.complete(upload, [room.part(upload, 1, b"x", s3)], s3)
+
+    room.put("source")
+    return [lambda key: s3.put_object(**room.key(key), **more), in_parts,
+            lambda key: s3.copy_object(**room.key(key), **more,
+                                       CopySource=room.key("source"))]
+
+
+def test_an_object_has_the_permissions_of_the_file_that_it_replaces(room):
+    room.put("k")
+    os.chown(room.path("k"), 4001, 4002)
+    for write, mode in zip(ways_to_write(room, room.s3),
+                           (0o600, 0o4750, 0o664)):
+        os.chmod(room.path("k"), mode)
+        write("k")
+        assert room.access("k") == (mode & 0o777, 4001, 4002)
+
+
+def test_no_other_group_gets_what_a_replaced_file_granted(room, face, alice):
+    room.put("k")
+    os.chown(room.path("k"), 4002, 4002)
+    os.chmod(room.path("k"), 0o660)
+    face.client(alice).put_object(**room.key("k"))
+    assert room.access("k")[:2] == (0o600, 4001)
+
+
+def test_an_object_has_the_acl_of_the_file_that_it_replaces(room, face, alice):
+    def acl(of_alice):
+        return struct.pack("<I" + "HHi" * 5, 2, 1, 6, -1, 2, of_alice, 4001,
+                           4, 4, -1, 16, 4, -1, 32, 0, -1)
+
+    room.put("listed")
+    room.put("plain")
+    os.setxattr(room.path("listed"), "system.posix_acl_access", acl(0))
+    os.chmod(room.path("plain"), 0o640)
+    os.setxattr(room.path(), "system.posix_acl_default", acl(4))
+    for key in ("listed", "plain"):
+        room.put(key)
+        assert refusal(face.client(alice).get_object, **room.key(key))[0] == 403
+    assert os.getxattr(room.path("listed"), "system.posix_acl_access") == acl(0)
+
+
+def test_a_file_that_is_closed_during_a_put_stays_so(room, face):
+    room.put("k")
+    fields = {**face.sign("PUT", room.target("k"), body=b"new"),
+              "Content-Length": 3}
+    with send_head(face, "PUT", room.target("k"), fields, b"ne") as s:
+        wait_for("it is being written", lambda: own_names(room.path()), 30)
+        os.chmod(room.path("k"), 0o600)
+        s.sendall(b"w")
+        assert s.makefile("rb").readline().split()[1] == b"200"
+    assert room.access("k")[0] == 0o600
+
+
+def test_what_is_written_as_private_is_for_its_owner_alone(room):
+    for n, write in enumerate(ways_to_write(room, room.s3, ACL="private")):
+        room.put("old")
+        os.chmod(room.path("old"), 0o644)
+        for key in ("old", "new%d" % n):
+            write(key)
+            assert room.access(key)[0] == 0o600
+    room.s3.copy_object(**room.key("source"), CopySource=room.key("source"),
+                        MetadataDirective="REPLACE", ACL="private")
+    assert room.access("source")[0] == 0o600
+
+
+def test_a_new_copy_of_a_private_file_is_private(room):
+    room.put("a", ACL="private")
+    room.s3.copy_object(**room.key("b"), CopySource=room.key("a"))
+    upload = room.begin("c")
+    part = room.s3.upload_part_copy(**upload, PartNumber=1,
+                                    CopySource=room.key("a"))["CopyPartResult"]
+    room.complete(upload, [{"PartNumber": 1, "ETag": part["ETag"]}])
+    assert [room.access(key)[0] for key in "bc"] == [0o600] * 2
 
 
 # ---- CopyObject ----
@@ -595,6 +723,20 @@ def test_a_directory_that_somebody_cares_for_stays(room, face):
     assert room.names() == kept[1:]
 
 
+def test_a_directory_stays_for_keys_that_only_its_storage_knows(room, face,
+                                                                workdir):
+    stored = os.path.join(workdir, "unlisted")
+    os.mkdir(stored)
+    for name in "ab":
+        open(os.path.join(stored, name), "w").close()
+    face.cluster.fs("mount", "--writable", "/again", "file://" + workdir)
+    room.s3.delete_object(Bucket="again", Key="unlisted/a")
+    face.cluster.fs("persist", "/again")
+    room.s3.head_object(Bucket="again", Key="unlisted/b")
+    assert os.listdir(stored) == ["b"]
+    face.cluster.fs("unmount", "/again")
+
+
 def test_keys_are_put_beside_the_removal_of_their_directory(room):
     def come_and_go(n):
         for _ in range(10):
@@ -655,22 +797,41 @@ def test_tags_are_set_and_taken_away(room):
                    Bucket=BUCKET)[:2] == (404, "NoSuchTagSet")
 
 
-def test_an_acl_shows_the_owner_and_grants_nothing(room):
+def test_an_acl_shows_who_may_read_and_can_only_take_that_away(room, face,
+                                                               alice):
+    s3, bucket = room.s3, {"Bucket": "with-acl"}
     room.put("k", ACL="bucket-owner-full-control")
-    for get, put, what in [
-            (room.s3.get_object_acl, room.s3.put_object_acl, room.key("k")),
-            (room.s3.get_bucket_acl, room.s3.put_bucket_acl,
-             {"Bucket": BUCKET})]:
+    assert refusal(s3.create_bucket, **bucket,
+                   ACL="public-read")[1] == "AccessControlListNotSupported"
+    s3.create_bucket(**bucket)
+    for get, put, what, path in [
+            (s3.get_object_acl, s3.put_object_acl, room.key("k"),
+             room.path("k")),
+            (s3.get_bucket_acl, s3.put_bucket_acl, bucket,
+             face.at("with-acl"))]:
         acl = {k: get(**what)[k] for k in ("Owner", "Grants")}
-        assert acl["Grants"] == [{"Permission": "FULL_CONTROL", "Grantee": {
-            **acl["Owner"], "Type": "CanonicalUser"}}]
-        put(**what, ACL="private")
+        owner, group, others = acl["Grants"]
+        assert owner == {"Permission": "FULL_CONTROL", "Grantee": {
+            **acl["Owner"], "Type": "CanonicalUser"}}
+        assert group["Permission"] == others["Permission"] == "READ"
+        assert others["Grantee"]["URI"].endswith("/AuthenticatedUsers")
         put(**what, AccessControlPolicy=acl)
-        acl["Grants"][0]["Grantee"]["ID"] = "4002"
+        assert get(**what)["Grants"] == acl["Grants"]
+        mode = os.stat(path).st_mode
+        for private in ({"ACL": "private"},
+                        {"AccessControlPolicy": {**acl, "Grants": [owner]}}):
+            os.chmod(path, mode | 0o066)
+            assert refusal(getattr(face.client(alice), put.__name__), **what,
+                           **private)[0] == 403
+            put(**what, **private)
+            assert os.stat(path).st_mode == mode & ~0o077
+            assert get(**what)["Grants"] == [owner]
         for wrong in ({"ACL": "public-read"}, {"GrantRead": "id=4002"},
                       {"AccessControlPolicy": acl}):
             assert refusal(put, **what,
                            **wrong)[1] == "AccessControlListNotSupported"
+    s3.create_bucket(Bucket="closed", ACL="private")
+    assert os.stat(face.at("closed")).st_mode & 0o777 == 0o700
 
 
 def test_who_may_not_write_changes_nothing(room, face, alice, workdir):

@@ -171,6 +171,7 @@ static void on_created(struct visit *v, int code, const void *reply)
 	struct upload *u = v->upload;
 
 	if (!code) {
+		u->has_acl = r->attr.flags & ATTR_HAS_XATTRS;
 		start_writer(u, &r->attr, r->plan);
 		return;
 	}
@@ -182,29 +183,43 @@ static void on_created(struct visit *v, int code, const void *reply)
 					   err_text(code)));
 }
 
-static void on_first_place(struct visit *v, int code, const struct found *f)
+static void on_first_access(struct visit *v, int code)
 {
 	struct upload *u = v->upload;
 	uint64_t number;
 
-	code = check_place(u, code, f);
-	if (code) {
+	/* A file that has gone is looked for again at the commit. */
+	if (code == -ESTALE || code == -ENOENT) {
+		u->access.mode &= u->place->attr.mode;
+	} else if (code) {
 		upload_step_end(u, code);
 		return;
 	}
 	secret_random(&number, sizeof(number));
 	snprintf(u->name, sizeof(u->name),
 		 FILES_OWN_PREFIX "upload-%016" PRIx64, number);
-	u->dir = f->parent.id;
+	u->dir = u->place->parent.id;
 	visit_run(v,
 		  client_create(&(struct client_create){
 			  .at = { u->dir, u->name },
-			  .mode = S_IFREG | (u->o.mode & 01777),
-			  .uid = v->user->uid,
-			  .gid = v->user->gid,
+			  .mode = S_IFREG | upload_access_mode(&u->access),
+			  .uid = u->access.uid,
+			  .gid = u->access.gid,
 			  .writing = true,
 		  }),
 		  on_created);
+}
+
+static void on_first_place(struct visit *v, int code, const struct found *f)
+{
+	struct upload *u = v->upload;
+
+	u->place = f;
+	code = check_place(u, code, f);
+	if (code)
+		upload_step_end(u, code);
+	else
+		upload_access_choose(u, on_first_access);
 }
 
 static void on_planned(struct visit *v, int code, const void *reply)
@@ -259,6 +274,9 @@ void upload_open(struct visit *v, struct upload **out,
 	u->visit = v;
 	u->api = v->api;
 	u->o = *o;
+	u->access = (struct upload_access){ .mode = o->mode & 01777,
+					    .uid = v->user->uid,
+					    .gid = v->user->gid };
 	*out = v->upload = u;
 	v->changes = true;
 	v->denial.path = NULL;
@@ -331,17 +349,16 @@ static void on_parents(struct visit *v, int code, const void *reply ATTR_UNUSED)
 					   u->o.path));
 }
 
-static void on_last_place(struct visit *v, int code, const struct found *f)
+static void on_access_given(struct visit *v, int code)
 {
 	struct upload *u = v->upload;
-	const char *slash;
+	const struct found *f = u->place;
+	const char *slash = strrchr(f->rest, '/');
 
-	code = check_place(u, code, f);
 	if (code) {
 		upload_step_end(u, code);
 		return;
 	}
-	slash = strrchr(f->rest, '/');
 	if (!slash) {
 		visit_run(v,
 			  client_rename(
@@ -365,6 +382,33 @@ static void on_last_place(struct visit *v, int code, const struct found *f)
 			.parents = true,
 		}),
 		on_parents);
+}
+
+/* Of many who write one file, each may find that of another gone.  What was
+ * inherited before then stands, if anything was. */
+static void on_last_access(struct visit *v, int code)
+{
+	struct upload *u = v->upload;
+	const bool gone = code == -ESTALE || code == -ENOENT;
+
+	if (!code || (gone && u->access.is_inherited))
+		upload_access_give(u, on_access_given);
+	else if (may_retry(u, code))
+		find_place(u, on_last_place);
+	else
+		upload_step_end(u, code);
+}
+
+static void on_last_place(struct visit *v, int code, const struct found *f)
+{
+	struct upload *u = v->upload;
+
+	u->place = f;
+	code = check_place(u, code, f);
+	if (code)
+		upload_step_end(u, code);
+	else
+		upload_access_choose(u, on_last_access);
 }
 
 static void on_annotated(struct visit *v, int code, const void *reply)

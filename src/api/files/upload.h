@@ -23,12 +23,20 @@ enum upload_how {
 	UPLOAD_APPEND,  /* -ENOENT: it is not there */
 };
 
+/* What a new file takes from the one that it replaces. */
+enum upload_inherits {
+	UPLOAD_INHERITS_NOTHING,
+	UPLOAD_INHERITS_OWNER, /* and nobody else has a permission */
+	UPLOAD_INHERITS_ALL,   /* owner, group, permissions and ACL */
+};
+
 struct upload_options {
 	const char *path; /* the commit makes the directories that lack */
 	enum upload_how how;
-	uint32_t mode;        /* the permissions of a new file */
-	enum write_type type; /* 0: as is said of the path */
-	bool own;             /* the path may have the faces' own names */
+	uint32_t mode;                 /* the permissions of a new file */
+	enum upload_inherits inherits; /* as far as the user may */
+	enum write_type type;          /* 0: as is said of the path */
+	bool own; /* the path may have the faces' own names */
 };
 
 /* Sets *out before `done` comes. */

@@ -1,11 +1,17 @@
 /*
  * What the files of an upload share: upload.c opens it and gives the file its
- * name, upload_feed.c brings its bytes.
+ * name, upload_feed.c brings its bytes, upload_access.c its permissions.
  */
 #pragma once
 
 #include "api/files/upload.h"
 #include "client/writer.h"
+
+struct upload_access {
+	bool is_inherited; /* else it is what any new file gets */
+	uint32_t mode, uid, gid;
+	schema_bytes acl;
+};
 
 struct upload {
 	struct api *api;
@@ -23,6 +29,11 @@ struct upload {
 	char name[sizeof(FILES_OWN_PREFIX "upload-") + 16];
 	unsigned tries; /* that found a directory gone */
 
+	const struct found *place;   /* as it was looked at last */
+	struct upload_access access; /* that the new file is to have */
+	bool has_acl;                /* the new file, as it is */
+	visit_fn access_done;
+
 	upload_annotate_fn annotate;
 
 	struct feed *feed; /* upload_feed.c's; NULL: not needed so far */
@@ -39,3 +50,10 @@ void upload_step_end(struct upload *u, int code);
 
 /* Gives the writer what the feed still has; `next` comes unless that fails. */
 void upload_flush(struct upload *u, void (*next)(struct upload *u));
+
+/* Lets u->access inherit from what is at u->place.  -ESTALE: that has gone. */
+void upload_access_choose(struct upload *u, visit_fn done);
+/* The mode that grants no more than `a` while the file lacks the ACL. */
+uint32_t upload_access_mode(const struct upload_access *a);
+/* Gives u->access to the new file, where that differs. */
+void upload_access_give(struct upload *u, visit_fn done);

@@ -3,20 +3,35 @@
 #include <errno.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/stat.h>
 
+#include "api/files/change.h"
 #include "api/s3/routes.h"
 #include "api/s3/write.h"
+#include "api/visit/users.h"
 
 #define POLICY "AccessControlPolicy"
 #define GRANT  POLICY "/AccessControlList/Grant"
 
-enum { DOCUMENT_MAX = 64 << 10 };
+#define ALL_USERS "http://acs.amazonaws.com/groups/global/AuthenticatedUsers"
+
+enum { DOCUMENT_MAX = 64 << 10, GRANTS_MAX = 5 };
+
+struct grant {
+	const char *grantee; /* an ID, or ALL_USERS */
+	const char *permission;
+};
+
+struct grants {
+	size_t n; /* may be more than are kept */
+	struct grant at[GRANTS_MAX];
+};
 
 struct acl_policy {
 	struct s3_write w;
-	const char *grantee; /* the ID in the first grant */
-	unsigned grants;
-	bool has_policy, grants_all;
+	struct grants grants;
+	struct grant grant; /* whose element is being read */
+	bool has_policy;
 };
 
 static int acl_refuse(struct s3_visit *s)
@@ -26,7 +41,7 @@ static int acl_refuse(struct s3_visit *s)
 			 "the file, by acached fs chmod");
 }
 
-int s3_acl_check_field(struct s3_visit *s, const struct http_pair *field)
+static int acl_check_field(struct s3_visit *s, const struct http_pair *field)
 {
 	static const char grant[] = "x-amz-grant-";
 
@@ -40,26 +55,106 @@ int s3_acl_check_field(struct s3_visit *s, const struct http_pair *field)
 	return 0;
 }
 
+int s3_acl_check(struct s3_visit *s)
+{
+	const struct http_pair *p;
+
+	for (p = s->v.head.fields; p->name; p++)
+		if (acl_check_field(s, p))
+			return -EBADMSG;
+	for (p = s->v.head.arguments; p->name; p++)
+		if (acl_check_field(s, p))
+			return -EBADMSG;
+	return 0;
+}
+
+bool s3_acl_is_private(const struct s3_visit *s)
+{
+	const char *acl = s3_header(s, "x-amz-acl");
+
+	return acl && strcmp(acl, "private") == 0;
+}
+
+void s3_acl_make_private(struct s3_visit *s, const struct found *f,
+			 visit_fn done)
+{
+	const struct client_set_attr closed = {
+		.given = GIVEN_MODE,
+		.mode = f->attr.mode & 07700,
+	};
+
+	if (f->attr.mode & (S_IRWXG | S_IRWXO))
+		change_attr(&s->v, f->path, &closed, done);
+	else
+		done(&s->v, 0);
+}
+
+static void grants_add(struct grants *g, struct grant grant)
+{
+	if (g->n < GRANTS_MAX)
+		g->at[g->n] = grant;
+	g->n++;
+}
+
+/* The owner's is the first. */
+static struct grants grants_of(struct visit *v, const struct attr *a)
+{
+	const char *group = visit_printf(v, "group-%u", a->gid);
+	struct grants g = { 0 };
+
+	grants_add(&g, (struct grant){ visit_printf(v, "%u", a->uid),
+				       "FULL_CONTROL" });
+	if (a->mode & S_IRGRP)
+		grants_add(&g, (struct grant){ group, "READ" });
+	if (a->mode & S_IWGRP)
+		grants_add(&g, (struct grant){ group, "WRITE" });
+	if (a->mode & S_IROTH)
+		grants_add(&g, (struct grant){ ALL_USERS, "READ" });
+	if (a->mode & S_IWOTH)
+		grants_add(&g, (struct grant){ ALL_USERS, "WRITE" });
+	return g;
+}
+
+/* ---- showing ---- */
+
+/* `name` may be NULL. */
+static void xml_add_grant(struct text *t, const struct grant *g,
+			  const char *name)
+{
+	const bool of_all = strcmp(g->grantee, ALL_USERS) == 0;
+
+	text_addf(t,
+		  "<Grant><Grantee "
+		  "xmlns:xsi=\"http://www.w3.org/2001/XMLSchema-instance\" "
+		  "xsi:type=\"%s\">",
+		  of_all ? "Group" : "CanonicalUser");
+	s3_xml_add(t, of_all ? "URI" : "ID", g->grantee);
+	if (name)
+		s3_xml_add(t, "DisplayName", name);
+	text_add(t, "</Grantee>");
+	s3_xml_add(t, "Permission", g->permission);
+	text_add(t, "</Grant>");
+}
+
 static void on_to_be_shown(struct visit *v, int code, const struct found *f)
 {
 	struct s3_visit *s = s3_of(v);
-	struct text t = { 0 }, owner = { 0 };
+	struct text t = { 0 };
+	struct grants g;
+	size_t i;
 
 	if (code) {
 		s3_fail_code(s, code);
 		return;
 	}
-	s3_xml_owner(s, &owner, "Grantee", f->attr.uid);
+	g = grants_of(v, &f->attr);
 	s3_xml_begin(&t, POLICY);
 	s3_xml_owner(s, &t, "Owner", f->attr.uid);
-	text_addf(&t,
-		  "<AccessControlList><Grant><Grantee "
-		  "xmlns:xsi=\"http://www.w3.org/2001/XMLSchema-instance\" "
-		  "xsi:type=\"CanonicalUser\"%s"
-		  "<Permission>FULL_CONTROL</Permission></Grant>"
-		  "</AccessControlList>",
-		  strchr(owner.at, '>'));
-	text_close(&owner);
+	text_add(&t, "<AccessControlList>");
+	xml_add_grant(&t, g.at, users_owner_name(v->api->users, f->attr.uid));
+	for (i = 1; i < g.n; i++)
+		xml_add_grant(&t, &g.at[i], NULL);
+	text_add(&t, "</AccessControlList>");
 	s3_answer_xml(s, &t, POLICY);
 }
 
@@ -68,42 +163,58 @@ void s3_get_acl(struct s3_visit *s)
 	s3_find_target(s, R_OK, on_to_be_shown);
 }
 
-/* Whether the policy is the one that is shown. */
-static bool acl_is_of_owner(const struct acl_policy *a, uint32_t uid)
-{
-	struct text owner = { 0 }, id = { 0 };
-	bool same;
+/* ---- setting ---- */
 
-	if (a->grants != 1 || !a->grants_all || !a->grantee)
+/* Whether `given` are the first `n` of `shown`. */
+static bool grants_are(const struct grants *given, const struct grants *shown,
+		       size_t n)
+{
+	const struct grant *a = given->at, *b = shown->at;
+
+	if (given->n != n)
 		return false;
-	s3_xml_owner(a->w.visit, &owner, "Owner", uid);
-	s3_xml_add(&id, "ID", a->grantee);
-	same = strstr(owner.at, id.at) != NULL;
-	text_close(&owner);
-	text_close(&id);
-	return same;
+	for (; n--; a++, b++)
+		if (!a->grantee || strcmp(a->grantee, b->grantee) != 0 ||
+		    !a->permission || strcmp(a->permission, b->permission) != 0)
+			return false;
+	return true;
 }
 
 static void on_to_be_set(struct visit *v, int code, const struct found *f)
 {
-	const struct acl_policy *a = s3_of(v)->state;
+	struct s3_visit *s = s3_of(v);
+	const struct acl_policy *a = s->state;
+	struct grants shown;
 
-	if (!code && a->has_policy && !acl_is_of_owner(a, f->attr.uid))
-		code = acl_refuse(s3_of(v));
-	s3_write_end_ok(v, code);
+	if (code) {
+		s3_fail_code(s, code);
+		return;
+	}
+	shown = grants_of(v, &f->attr);
+	if (a->has_policy ? grants_are(&a->grants, &shown, 1)
+			  : s3_acl_is_private(s))
+		s3_acl_make_private(s, f, s3_write_end_ok);
+	else if (a->has_policy && !grants_are(&a->grants, &shown, shown.n))
+		s3_fail_code(s, acl_refuse(s));
+	else
+		s3_answer(s, 200);
 }
 
 static void on_acl_element(void *owner, const struct xml_element *e)
 {
 	struct acl_policy *a = owner;
+	struct visit *v = &a->w.visit->v;
 
 	a->has_policy = true;
-	if (strcmp(e->path, GRANT) == 0)
-		a->grants++;
-	else if (strcmp(e->path, GRANT "/Permission") == 0)
-		a->grants_all = strcmp(e->text, "FULL_CONTROL") == 0;
-	else if (strcmp(e->path, GRANT "/Grantee/ID") == 0 && !a->grantee)
-		a->grantee = visit_own(&a->w.visit->v, mem_str(e->text));
+	if (strcmp(e->path, GRANT) == 0) {
+		grants_add(&a->grants, a->grant);
+		a->grant = (struct grant){ 0 };
+	} else if (strcmp(e->path, GRANT "/Permission") == 0) {
+		a->grant.permission = visit_own(v, mem_str(e->text));
+	} else if (strcmp(e->path, GRANT "/Grantee/ID") == 0 ||
+		   strcmp(e->path, GRANT "/Grantee/URI") == 0) {
+		a->grant.grantee = visit_own(v, mem_str(e->text));
+	}
 }
 
 static void on_acl_read(struct visit *v, int code)

@@ -1,12 +1,18 @@
 /*
- * The ACLs of S3 are switched off, as they are in a new bucket of Amazon's: the
- * permissions of files decide.  Each object and bucket shows its owner with
- * full control, and an ACL that says just that is taken.
+ * The permissions of files decide, and the ACLs of S3 show them.  The one thing
+ * that an ACL can change is to leave a file to its owner alone.
  */
 #pragma once
 
 #include "api/s3/s3.h"
 
-/* Refuses a header field that grants something.  0, or a code of s3_refuse().
+/* Refuses a request whose fields grant something.  0, or a code of s3_refuse().
  */
-int s3_acl_check_field(struct s3_visit *s, const struct http_pair *field);
+int s3_acl_check(struct s3_visit *s);
+
+/* Whether its x-amz-acl is `private`. */
+bool s3_acl_is_private(const struct s3_visit *s);
+
+/* Takes all permissions from group and others, as only the owner may. */
+void s3_acl_make_private(struct s3_visit *s, const struct found *f,
+			 visit_fn done);

@@ -166,6 +166,8 @@ static void on_filled(struct visit *v, int code)
 	if (p->algorithm && !w->store.is_part)
 		s3_meta_set(w->visit, &w->meta, S3_META_CHECKSUM_TYPE,
 			    "FULL_OBJECT");
+	if (w->store.is_part && w->has_private_source)
+		s3_meta_set(w->visit, &w->meta, S3_META_PRIVATE, "");
 	upload_commit(w->upload, s3_annotate_upload, store_end);
 }
 
@@ -189,13 +191,14 @@ void s3_store(struct s3_write *w, const struct s3_store *store, visit_fn done)
 {
 	struct s3_visit *s = w->visit;
 	struct s3_payload_terms terms = request_terms(s, S3_PUT_MAX);
-	const struct upload_options options = {
-		.path = store->path,
-		.how = w->how,
-		.mode = store->is_part ? 0600 : S3_FILE_MODE,
-		.type = store->is_part ? WRITE_MUST_CACHE : WRITE_INHERITED,
-		.own = store->is_part,
-	};
+	const struct upload_options options =
+		store->is_part
+			? (struct upload_options){ .path = store->path,
+						   .how = w->how,
+						   .mode = S3_PRIVATE_MODE,
+						   .type = WRITE_MUST_CACHE,
+						   .own = true }
+			: s3_write_options(w, store->path);
 	int rv;
 
 	w->store = *store;

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "api/files/change.h"
+#include "api/s3/acl.h"
 #include "api/s3/face.h"
 #include "api/s3/routes.h"
 #include "api/visit/users.h"
@@ -286,7 +287,8 @@ static void on_bucket_to_be(struct visit *v, int code,
 			"digits, dots and dashes, and a letter or digit at "
 			"either end");
 	else
-		change_mkdir(v, s->at.top, 0755, 0, on_made);
+		change_mkdir(v, s->at.top, s3_acl_is_private(s) ? 0700 : 0755,
+			     0, on_made);
 }
 
 void s3_create_bucket(struct s3_visit *s)
@@ -297,6 +299,8 @@ void s3_create_bucket(struct s3_visit *s)
 		s3_fail(s, S3_NotImplemented,
 			"objects cannot be locked: make the bucket without "
 			"that");
+	else if (s3_acl_check(s))
+		s3_fail_code(s, -EBADMSG);
 	else
 		files_find(&s->v, &(struct search){ .path = s->at.top },
 			   on_bucket_to_be);

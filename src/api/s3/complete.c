@@ -320,6 +320,22 @@ static void complete_describe(struct completing *c)
 	s3_meta_set(w->visit, &w->meta, S3_META_UPLOAD, c->m.id);
 }
 
+static void complete_open(struct completing *c)
+{
+	struct s3_write *w = &c->m.copy.w;
+	struct upload_options options;
+	size_t i;
+
+	if (s3_meta_get(&c->m.record, S3_RECORD_PRIVATE))
+		w->is_private = true;
+	for (i = 0; i < c->n_parts; i++)
+		if (s3_meta_get(&c->m.metas[c->parts[i].found],
+				S3_META_PRIVATE))
+			w->has_private_source = true;
+	options = s3_write_options(w, w->visit->at.path);
+	upload_open(&w->visit->v, &c->upload, &options, on_step);
+}
+
 static void on_parts_loaded(struct visit *v, int code)
 {
 	struct completing *c = completing_of(v);
@@ -333,11 +349,7 @@ static void on_parts_loaded(struct visit *v, int code)
 		return;
 	}
 	complete_describe(c);
-	upload_open(v, &c->upload,
-		    &(struct upload_options){ .path = s3_of(v)->at.path,
-					      .how = s3_write_of(v)->how,
-					      .mode = S3_FILE_MODE },
-		    on_step);
+	complete_open(c);
 }
 
 static void on_parts_scanned(struct visit *v, int code)

@@ -362,6 +362,7 @@ void s3_create_multipart(struct s3_visit *s)
 	s3_meta_set(s, &w->meta, S3_RECORD_PATH, path.at);
 	text_close(&path);
 	s3_meta_set(s, &w->meta, S3_RECORD_USER, s->v.user->name);
+	s3_meta_set(s, &w->meta, S3_RECORD_PRIVATE, w->is_private ? "" : NULL);
 	files_find(&s->v,
 		   &(struct search){ .path = s->at.path,
 				     .parent_access = W_OK,

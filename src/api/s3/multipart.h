@@ -13,6 +13,7 @@
 #define S3_RECORD_PREFIX    "upload-"
 #define S3_RECORD_PATH      S3_RECORD_PREFIX "path" /* of the object, encoded */
 #define S3_RECORD_USER      S3_RECORD_PREFIX "user" /* by name */
+#define S3_RECORD_PRIVATE   S3_RECORD_PREFIX "private" /* if it is there */
 #define S3_RECORD_ALGORITHM S3_RECORD_PREFIX "algorithm"
 #define S3_RECORD_TYPE      S3_RECORD_PREFIX "type" /* of the checksum */
 

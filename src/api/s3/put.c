@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 
 #include "api/files/change.h"
+#include "api/s3/acl.h"
 #include "api/s3/routes.h"
 #include "api/s3/source.h"
 #include "api/s3/tags.h"
@@ -46,6 +47,17 @@ static void put_end(struct visit *v, int code)
 	s3_answer(w->visit, 200);
 }
 
+static void put_mark(struct visit *v, int code)
+{
+	struct putting *p = putting_of(v);
+
+	if (code)
+		put_end(v, code);
+	else
+		s3_write_annotate(&p->copy.w, p->marked, put_end);
+}
+
+/* The ACL of a directory's key says nothing of the keys below it. */
 static void on_to_be_marked(struct visit *v, int code, const struct found *f)
 {
 	struct putting *p = putting_of(v);
@@ -61,7 +73,10 @@ static void on_to_be_marked(struct visit *v, int code, const struct found *f)
 		return;
 	}
 	p->marked = &f->attr;
-	s3_write_annotate(&p->copy.w, p->marked, put_end);
+	if (p->copy.w.is_private && !S_ISDIR(f->attr.mode))
+		s3_acl_make_private(s3_of(v), f, put_mark);
+	else
+		put_mark(v, 0);
 }
 
 /* ---- directories ---- */

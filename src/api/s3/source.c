@@ -1,5 +1,7 @@
 #include "api/s3/source.h"
 
+#include <sys/stat.h>
+
 #include "api/s3/conditions.h"
 
 static struct s3_copy *copy_of(struct visit *v)
@@ -20,6 +22,7 @@ static void on_source_meta(struct visit *v, int code)
 	};
 	const struct s3_etag etag = s3_etag(&c->source_meta, attr);
 
+	c->w.has_private_source = (~attr->mode & (S_IRGRP | S_IROTH)) != 0;
 	if (!code && s3_conditions_judge(&conditions, etag.text,
 					 attr->mtime_ns) != S3_MET)
 		code = s3_refuse(s, S3_PreconditionFailed,

@@ -69,8 +69,6 @@ static int write_check_fields(struct s3_visit *s, const struct http_pair *p)
 					 "%s cannot be verified: take CRC32, "
 					 "CRC32C, CRC64NVME, SHA1 or SHA256",
 					 p->name);
-		if (s3_acl_check_field(s, p))
-			return -EBADMSG;
 	}
 	return 0;
 }
@@ -91,7 +89,21 @@ int s3_write_check(struct s3_write *w)
 	if (write_check_fields(s, s->v.head.fields) ||
 	    write_check_fields(s, s->v.head.arguments))
 		return -EBADMSG;
-	return 0;
+	w->is_private = s3_acl_is_private(s);
+	return s3_acl_check(s);
+}
+
+struct upload_options s3_write_options(const struct s3_write *w,
+				       const char *path)
+{
+	return (struct upload_options){
+		.path = path,
+		.how = w->how,
+		.mode = w->is_private || w->has_private_source ? S3_PRIVATE_MODE
+							       : S3_FILE_MODE,
+		.inherits = w->is_private ? UPLOAD_INHERITS_OWNER
+					  : UPLOAD_INHERITS_ALL,
+	};
 }
 
 int s3_write_algorithm(struct s3_write *w, enum s3_algorithm *out)

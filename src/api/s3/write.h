@@ -16,8 +16,10 @@
 #define S3_META_CHECKSUM_TYPE "x-amz-checksum-type"
 /* The id of the multipart upload that an object was made by. */
 #define S3_META_UPLOAD "upload"
+/* A part has this field if it has a private source. */
+#define S3_META_PRIVATE "private"
 
-enum { S3_FILE_MODE = 0644, S3_DIRECTORY_MODE = 0755 };
+enum { S3_FILE_MODE = 0644, S3_PRIVATE_MODE = 0600, S3_DIRECTORY_MODE = 0755 };
 
 /* Bytes that are to become a file. */
 struct s3_store {
@@ -32,8 +34,10 @@ struct s3_store {
 /* The state of each of these operations begins with one. */
 struct s3_write {
 	struct s3_visit *visit;
-	struct s3_meta meta; /* of what is made */
-	enum upload_how how; /* by If-None-Match */
+	struct s3_meta meta;     /* of what is made */
+	enum upload_how how;     /* by If-None-Match */
+	bool is_private;         /* by x-amz-acl */
+	bool has_private_source; /* which group or others may not read */
 	struct s3_payload payload;
 
 	/* private */
@@ -54,8 +58,12 @@ static inline struct s3_write *s3_write_of(struct visit *v)
 }
 
 /* Refuses a request that asks for what cannot be honoured, such as encryption
- * or If-Match, and sets w->how. */
+ * or If-Match, and sets w->how and w->is_private. */
 int s3_write_check(struct s3_write *w);
+
+/* Those of the object that is made at `path`. */
+struct upload_options s3_write_options(const struct s3_write *w,
+				       const char *path);
 
 /* The algorithm that x-amz-checksum-algorithm names, if it is there. */
 int s3_write_algorithm(struct s3_write *w, enum s3_algorithm *out);

@@ -1,0 +1,120 @@
+/*
+ * Who may use a new file.  One that `inherits` has the permissions, the ACL and
+ * the group of the file that it replaces, and if uid 0 writes it, the owner
+ * too. Where the user may not give it that group, it grants nobody more for
+ * that.
+ *
+ * This is chosen before the file is made, and again before it gets its name.
+ */
+#include "api/files/uploading.h"
+
+#include <sys/stat.h>
+
+#include "api/visit/users.h"
+#include "core/acl.h"
+
+static void access_inherit(struct upload *u, const struct attr *old,
+			   const struct xattr *acl)
+{
+	const struct user *user = u->visit->user;
+	const bool keeps_group =
+		user->uid == 0 || user_is_in_group(user, old->gid);
+	const uint32_t of_all = acl ? 0 : old->mode & old->mode >> 3 & S_IRWXO;
+	struct upload_access *a = &u->access;
+
+	*a = (struct upload_access){
+		.is_inherited = true,
+		.mode = old->mode & ACCESSPERMS,
+		.uid = user->uid == 0 ? old->uid : user->uid,
+		.gid = keeps_group ? old->gid : user->gid,
+	};
+	if (u->o.inherits == UPLOAD_INHERITS_OWNER)
+		a->mode &= S_IRWXU;
+	else if (!keeps_group)
+		a->mode = (a->mode & S_IRWXU) | of_all << 3 | of_all;
+	else if (acl)
+		a->acl = (schema_bytes){ visit_own(u->visit,
+						   mem_copy(acl->value.ptr,
+							    acl->value.len)),
+					 acl->value.len };
+}
+
+static void on_old_xattrs(struct visit *v, int code,
+			  const schema_xattr_array *xattrs,
+			  void *arg ATTR_UNUSED)
+{
+	struct upload *u = v->upload;
+
+	if (!code)
+		access_inherit(u, &u->place->attr,
+			       files_xattr(xattrs, ACL_ACCESS_NAME));
+	u->access_done(v, code);
+}
+
+void upload_access_choose(struct upload *u, visit_fn done)
+{
+	const struct attr *old = &u->place->attr;
+
+	u->access_done = done;
+	if (u->o.inherits && old->id && S_ISREG(old->mode))
+		files_xattrs(u->visit, old, on_old_xattrs, NULL);
+	else
+		done(u->visit, 0);
+}
+
+static void on_acl_given(struct visit *v, int code,
+			 const void *reply ATTR_UNUSED)
+{
+	v->upload->access_done(v, code);
+}
+
+static void on_mode_given(struct visit *v, int code, const void *reply)
+{
+	const struct set_attr_reply *r = reply;
+	struct upload *u = v->upload;
+	/* Without a value it takes the ACL away. */
+	const struct xattr acl = {
+		{ ACL_ACCESS_NAME, sizeof(ACL_ACCESS_NAME) - 1 }, u->access.acl
+	};
+
+	if (!code && r) {
+		u->attr.mode = r->attr.mode;
+		u->attr.uid = r->attr.uid;
+		u->attr.gid = r->attr.gid;
+	}
+	if (code || (!acl.value.len && !u->has_acl)) {
+		u->access_done(v, code);
+		return;
+	}
+	u->has_acl = acl.value.len > 0;
+	visit_run(v,
+		  client_set_xattr((struct client_at){ u->attr.id, "" }, acl,
+				   XATTR_ANYHOW),
+		  on_acl_given);
+}
+
+uint32_t upload_access_mode(const struct upload_access *a)
+{
+	return a->acl.len ? a->mode & S_IRWXU : a->mode;
+}
+
+void upload_access_give(struct upload *u, visit_fn done)
+{
+	const struct upload_access *a = &u->access;
+	const struct client_set_attr s = {
+		.at = { u->attr.id, "" },
+		.given = GIVEN_MODE | GIVEN_UID | GIVEN_GID,
+		.mode = upload_access_mode(a),
+		.uid = a->uid,
+		.gid = a->gid,
+	};
+
+	u->access_done = done;
+	if (!a->is_inherited)
+		done(u->visit, 0);
+	else if (u->attr.mode == (S_IFREG | s.mode) && u->attr.uid == s.uid &&
+		 u->attr.gid == s.gid)
+		on_mode_given(u->visit, 0, NULL);
+	else
+		visit_run(u->visit, client_set_attr(&s), on_mode_given);
+}
