@@ -263,8 +263,8 @@ static int ask_who(struct visit *v, enum auth_mode mode)
 	static const char *const wanted[] = {
 		"user.name=NAME",
 		"a user's name and secret by HTTP Basic, or a delegation token",
-		"Kerberos, a user's name and secret by HTTP Basic, or a "
-		"delegation token",
+		("Kerberos, a user's name and secret by HTTP Basic, or a "
+		 "delegation token"),
 	};
 
 	return err_set(&v->err, -ENOKEY, "Authentication required: %s",
