@@ -17,7 +17,7 @@
 
 struct changing {
 	visit_fn done;
-	const struct found *from;
+	const struct files_found *from;
 	union {
 		struct client_create create;
 		struct client_set_attr attr;
@@ -61,19 +61,19 @@ static void on_changed(struct visit *v, int code, const void *reply ATTR_UNUSED)
 	change_end(v, code);
 }
 
-static struct client_at name_of(const struct found *f)
+static struct client_at name_of(const struct files_found *f)
 {
 	return (struct client_at){ f->parent.id, f->rest };
 }
 
-static struct client_at entry_of(const struct found *f)
+static struct client_at entry_of(const struct files_found *f)
 {
 	return (struct client_at){ f->attr.id, "" };
 }
 
 /* ---- making ---- */
 
-static void on_place(struct visit *v, int code, const struct found *f)
+static void on_place(struct visit *v, int code, const struct files_found *f)
 {
 	struct changing *c = v->change;
 
@@ -97,7 +97,7 @@ static void on_place(struct visit *v, int code, const struct found *f)
 }
 
 /* A directory that is there wants no permission of the one above it. */
-static void on_looked(struct visit *v, int code, const struct found *f)
+static void on_looked(struct visit *v, int code, const struct files_found *f)
 {
 	const struct search s = { .path = code == -ENOENT ? f->path : NULL,
 				  .parent_access = W_OK,
@@ -150,7 +150,7 @@ static void on_removable(struct visit *v, int code)
 			  on_changed);
 }
 
-static void on_doomed(struct visit *v, int code, const struct found *f)
+static void on_doomed(struct visit *v, int code, const struct files_found *f)
 {
 	struct changing *c = v->change;
 
@@ -182,7 +182,8 @@ void change_remove(struct visit *v, const char *path, enum remove_what what,
 
 /* ---- renaming ---- */
 
-static void on_destination(struct visit *v, int code, const struct found *f)
+static void on_destination(struct visit *v, int code,
+			   const struct files_found *f)
 {
 	const struct changing *c = v->change;
 
@@ -208,7 +209,7 @@ static void find_destination(struct visit *v)
 	files_find(v, &s, on_destination);
 }
 
-static void on_into(struct visit *v, int code, const struct found *f)
+static void on_into(struct visit *v, int code, const struct files_found *f)
 {
 	struct changing *c = v->change;
 
@@ -218,7 +219,7 @@ static void on_into(struct visit *v, int code, const struct found *f)
 	find_destination(v);
 }
 
-static void on_source(struct visit *v, int code, const struct found *f)
+static void on_source(struct visit *v, int code, const struct files_found *f)
 {
 	struct changing *c = v->change;
 
@@ -257,7 +258,8 @@ static void on_attr_allowed(struct visit *v, int code)
 		visit_run(v, client_set_attr(&v->change->attr), on_changed);
 }
 
-static void on_attr_entry(struct visit *v, int code, const struct found *f)
+static void on_attr_entry(struct visit *v, int code,
+			  const struct files_found *f)
 {
 	struct client_set_attr *s = &v->change->attr;
 
@@ -286,7 +288,8 @@ static bool has_prefix(schema_bytes name, const char *prefix)
 	       memcmp(name.ptr, prefix, strlen(prefix)) == 0;
 }
 
-static void on_xattr_entry(struct visit *v, int code, const struct found *f)
+static void on_xattr_entry(struct visit *v, int code,
+			   const struct files_found *f)
 {
 	const struct changing *c = v->change;
 	const schema_bytes name = c->xattr.xattr.name;

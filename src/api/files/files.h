@@ -41,7 +41,7 @@ struct search {
 };
 
 /* All of it stays for as long as the visit lives. */
-struct found {
+struct files_found {
 	const char *path;   /* with links resolved and no slash at its end */
 	struct attr attr;   /* an id of 0: it is not there */
 	struct attr parent; /* the directory that `parent_access` is of */
@@ -54,7 +54,7 @@ struct found {
  * the file that is in the way.  Links that leave the namespace are -ENOENT,
  * and -EXDEV with a `parent_access`. */
 typedef void (*files_found_fn)(struct visit *v, int code,
-			       const struct found *found);
+			       const struct files_found *found);
 void files_find(struct visit *v, const struct search *s, files_found_fn done);
 
 /* Whether an entry of a listing, which is at `path`, grants that. */

@@ -131,7 +131,7 @@ struct walk {
 	struct visit *visit;
 	struct search s;
 	files_found_fn done;
-	struct found found;
+	struct files_found found;
 	enum stage stage;
 
 	/* Each name has one slash before it, so the root is "". */
@@ -213,11 +213,13 @@ static int walk_take_root(struct walk *w, const struct attr *root)
 	return 0;
 }
 
-/* A link leads out of the namespace, where nothing is and nothing can be made. */
+/* A link leads out of the namespace, where nothing is and nothing can be made.
+ */
 static int walk_leave(struct walk *w)
 {
 	return err_set(&w->visit->err, w->s.parent_access ? -EXDEV : -ENOENT,
-		       "%s: a symbolic link leads out of the namespace", w->s.path);
+		       "%s: a symbolic link leads out of the namespace",
+		       w->s.path);
 }
 
 /* Puts its target in the place of the link, behind which `rest` follows. */
@@ -292,7 +294,7 @@ static const struct attr *walk_subject(const struct walk *w)
 static int walk_again(struct walk *w)
 {
 	files_doubt(w->visit->api->files, walk_subject(w)->id);
-	w->found = (struct found){ 0 };
+	w->found = (struct files_found){ 0 };
 	w->stage = FIND_ROOT;
 	return ++w->beginnings < BEGINNINGS_MAX ? 0 : -ESTALE;
 }

@@ -118,7 +118,7 @@ static void on_page(struct visit *v, int code, const struct list_reply *page)
 		on_judged(v, 0);
 }
 
-void subtree_check_removal(struct visit *v, const struct found *top,
+void subtree_check_removal(struct visit *v, const struct files_found *top,
 			   visit_fn done)
 {
 	if (v->user->uid == 0) {

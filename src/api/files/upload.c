@@ -121,7 +121,7 @@ static void take_attr(struct upload *u, const struct attr *a)
 }
 
 /* Whether a new file may go where this was found. */
-static int check_place(struct upload *u, int code, const struct found *f)
+static int check_place(struct upload *u, int code, const struct files_found *f)
 {
 	struct visit *v = u->visit;
 
@@ -133,6 +133,17 @@ static int check_place(struct upload *u, int code, const struct found *f)
 		return err_set(&v->err, -EEXIST, "%s is there already",
 			       f->path);
 	return owner_check_sticky(v, &f->parent, &f->attr, f->path);
+}
+
+static void take_place(struct upload *u, int code, const struct files_found *f,
+		       visit_fn chosen)
+{
+	u->place = f;
+	code = check_place(u, code, f);
+	if (code)
+		upload_step_end(u, code);
+	else
+		upload_access_choose(u, chosen);
 }
 
 static void find_place(struct upload *u, files_found_fn done)
@@ -163,7 +174,8 @@ static void start_writer(struct upload *u, const struct attr *attr,
 	upload_step_end(u, 0);
 }
 
-static void on_first_place(struct visit *v, int code, const struct found *f);
+static void on_first_place(struct visit *v, int code,
+			   const struct files_found *f);
 
 static void on_created(struct visit *v, int code, const void *reply)
 {
@@ -210,16 +222,10 @@ static void on_first_access(struct visit *v, int code)
 		  on_created);
 }
 
-static void on_first_place(struct visit *v, int code, const struct found *f)
+static void on_first_place(struct visit *v, int code,
+			   const struct files_found *f)
 {
-	struct upload *u = v->upload;
-
-	u->place = f;
-	code = check_place(u, code, f);
-	if (code)
-		upload_step_end(u, code);
-	else
-		upload_access_choose(u, on_first_access);
+	take_place(v->upload, code, f, on_first_access);
 }
 
 static void on_planned(struct visit *v, int code, const void *reply)
@@ -242,7 +248,7 @@ static void on_unprivileged(struct visit *v, int code,
 }
 
 /* A file that is changed loses set-user-ID and set-group-ID, as by write(2). */
-static void on_existing(struct visit *v, int code, const struct found *f)
+static void on_existing(struct visit *v, int code, const struct files_found *f)
 {
 	const uint32_t privileges = S_ISUID | S_ISGID;
 
@@ -314,7 +320,8 @@ static void on_stored(struct writer_op *op, ssize_t result)
 	upload_step_end(u, (int)result);
 }
 
-static void on_last_place(struct visit *v, int code, const struct found *f);
+static void on_last_place(struct visit *v, int code,
+			  const struct files_found *f);
 
 static void on_named(struct visit *v, int code, const void *reply ATTR_UNUSED)
 {
@@ -352,7 +359,7 @@ static void on_parents(struct visit *v, int code, const void *reply ATTR_UNUSED)
 static void on_access_given(struct visit *v, int code)
 {
 	struct upload *u = v->upload;
-	const struct found *f = u->place;
+	const struct files_found *f = u->place;
 	const char *slash = strrchr(f->rest, '/');
 
 	if (code) {
@@ -399,16 +406,10 @@ static void on_last_access(struct visit *v, int code)
 		upload_step_end(u, code);
 }
 
-static void on_last_place(struct visit *v, int code, const struct found *f)
+static void on_last_place(struct visit *v, int code,
+			  const struct files_found *f)
 {
-	struct upload *u = v->upload;
-
-	u->place = f;
-	code = check_place(u, code, f);
-	if (code)
-		upload_step_end(u, code);
-	else
-		upload_access_choose(u, on_last_access);
+	take_place(v->upload, code, f, on_last_access);
 }
 
 static void on_annotated(struct visit *v, int code, const void *reply)

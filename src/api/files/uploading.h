@@ -29,9 +29,9 @@ struct upload {
 	char name[sizeof(FILES_OWN_PREFIX "upload-") + 16];
 	unsigned tries; /* that found a directory gone */
 
-	const struct found *place;   /* as it was looked at last */
-	struct upload_access access; /* that the new file is to have */
-	bool has_acl;                /* the new file, as it is */
+	const struct files_found *place; /* as it was looked at last */
+	struct upload_access access;     /* that the new file is to have */
+	bool has_acl;                    /* the new file, as it is */
 	visit_fn access_done;
 
 	upload_annotate_fn annotate;

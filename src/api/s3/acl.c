@@ -75,7 +75,7 @@ bool s3_acl_is_private(const struct s3_visit *s)
 	return acl && strcmp(acl, "private") == 0;
 }
 
-void s3_acl_make_private(struct s3_visit *s, const struct found *f,
+void s3_acl_make_private(struct s3_visit *s, const struct files_found *f,
 			 visit_fn done)
 {
 	const struct client_set_attr closed = {
@@ -136,7 +136,8 @@ static void xml_add_grant(struct text *t, const struct grant *g,
 	text_add(t, "</Grant>");
 }
 
-static void on_to_be_shown(struct visit *v, int code, const struct found *f)
+static void on_to_be_shown(struct visit *v, int code,
+			   const struct files_found *f)
 {
 	struct s3_visit *s = s3_of(v);
 	struct text t = { 0 };
@@ -180,7 +181,7 @@ static bool grants_are(const struct grants *given, const struct grants *shown,
 	return true;
 }
 
-static void on_to_be_set(struct visit *v, int code, const struct found *f)
+static void on_to_be_set(struct visit *v, int code, const struct files_found *f)
 {
 	struct s3_visit *s = s3_of(v);
 	const struct acl_policy *a = s->state;

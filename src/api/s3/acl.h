@@ -14,5 +14,5 @@ int s3_acl_check(struct s3_visit *s);
 bool s3_acl_is_private(const struct s3_visit *s);
 
 /* Takes all permissions from group and others, as only the owner may. */
-void s3_acl_make_private(struct s3_visit *s, const struct found *f,
+void s3_acl_make_private(struct s3_visit *s, const struct files_found *f,
 			 visit_fn done);

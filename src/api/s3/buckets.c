@@ -126,7 +126,7 @@ static void on_top_page(struct visit *v, int code,
 	free(name);
 }
 
-static void on_root(struct visit *v, int code, const struct found *found)
+static void on_root(struct visit *v, int code, const struct files_found *found)
 {
 	struct s3_visit *s = s3_of(v);
 	struct census *c = s->state;
@@ -141,7 +141,8 @@ static void on_root(struct visit *v, int code, const struct found *found)
 	}
 }
 
-static void on_mount(struct visit *v, int code, const struct found *found);
+static void on_mount(struct visit *v, int code,
+		     const struct files_found *found);
 
 static void census_next_mount(struct s3_visit *s)
 {
@@ -158,7 +159,7 @@ static void census_next_mount(struct s3_visit *s)
 			   on_root);
 }
 
-static void on_mount(struct visit *v, int code, const struct found *found)
+static void on_mount(struct visit *v, int code, const struct files_found *found)
 {
 	struct s3_visit *s = s3_of(v);
 	struct census *c = s->state;
@@ -217,7 +218,7 @@ void s3_list_buckets(struct s3_visit *s)
 /* ---- HeadBucket ---- */
 
 static void on_entered(struct visit *v, int code,
-		       const struct found *found ATTR_UNUSED)
+		       const struct files_found *found ATTR_UNUSED)
 {
 	struct s3_visit *s = s3_of(v);
 
@@ -270,7 +271,7 @@ static void on_made(struct visit *v, int code)
 }
 
 static void on_bucket_to_be(struct visit *v, int code,
-			    const struct found *found)
+			    const struct files_found *found)
 {
 	struct s3_visit *s = s3_of(v);
 

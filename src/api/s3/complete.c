@@ -94,7 +94,7 @@ static void on_object_meta(struct visit *v, int code)
 			w, s3_refuse(w->visit, c->failure, "%s", c->why.msg));
 }
 
-static void on_object(struct visit *v, int code, const struct found *f)
+static void on_object(struct visit *v, int code, const struct files_found *f)
 {
 	struct s3_write *w = s3_write_of(v);
 

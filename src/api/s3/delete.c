@@ -135,7 +135,8 @@ static void on_unmarked(struct visit *v, int code,
 
 /* The metadata goes first, so that who removes the last key below it meanwhile
  * removes the directory too. */
-static void on_directory_found(struct visit *v, int code, const struct found *f)
+static void on_directory_found(struct visit *v, int code,
+			       const struct files_found *f)
 {
 	const struct xattr meta = {
 		.name = { S3_META_XATTR, strlen(S3_META_XATTR) },
@@ -187,7 +188,8 @@ static void on_file_removed(struct cluster_call *call, int code,
 		files_next(v, 0);
 }
 
-static void on_file_found(struct visit *v, int code, const struct found *f)
+static void on_file_found(struct visit *v, int code,
+			  const struct files_found *f)
 {
 	struct deleting *d = deleting_of(v);
 	struct doomed_key *k = &d->keys[d->at++];

@@ -48,7 +48,8 @@ static uint64_t length_of(const struct getting *g)
 
 /* ---- the version ---- */
 
-static void on_found(struct visit *v, int code, const struct found *found);
+static void on_found(struct visit *v, int code,
+		     const struct files_found *found);
 
 static void on_failed(struct visit *v, int code)
 {
@@ -113,7 +114,7 @@ static void on_meta(struct visit *v, int code)
 	}
 }
 
-static void on_found(struct visit *v, int code, const struct found *found)
+static void on_found(struct visit *v, int code, const struct files_found *found)
 {
 	struct s3_visit *s = s3_of(v);
 	struct getting *g = s->state;

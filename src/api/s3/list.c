@@ -242,7 +242,8 @@ static void on_checked(struct visit *v, int code)
 			   l->walk.limit, on_page);
 }
 
-static void on_followed(struct visit *v, int code, const struct found *found)
+static void on_followed(struct visit *v, int code,
+			const struct files_found *found)
 {
 	struct s3_visit *s = s3_of(v);
 	struct listing *l = s->state;
@@ -296,7 +297,7 @@ static void listing_close(struct s3_visit *s)
 	free(l->path);
 }
 
-static void on_top(struct visit *v, int code, const struct found *found)
+static void on_top(struct visit *v, int code, const struct files_found *found)
 {
 	struct s3_visit *s = s3_of(v);
 	struct listing *l = s->state;

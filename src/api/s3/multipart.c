@@ -149,7 +149,7 @@ static void on_record(struct visit *v, int code)
 	m->done(v, code);
 }
 
-static void on_directory(struct visit *v, int code, const struct found *f)
+static void on_directory(struct visit *v, int code, const struct files_found *f)
 {
 	struct s3_multipart *m = multipart_of(v);
 
@@ -296,7 +296,7 @@ static void on_mounts(struct visit *v, int code, const void *reply)
 }
 
 /* What would fail in the end fails before any part is sent. */
-static void on_target(struct visit *v, int code, const struct found *f)
+static void on_target(struct visit *v, int code, const struct files_found *f)
 {
 	struct s3_visit *s = s3_of(v);
 

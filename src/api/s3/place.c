@@ -164,13 +164,14 @@ static void bucket_find(struct s3_visit *s, files_found_fn done)
 	files_find(&s->v, &(struct search){ .path = p->top }, done);
 }
 
-static bool is_missing(int code, const struct found *found)
+static bool is_missing(int code, const struct files_found *found)
 {
 	return code ? code == -ENOENT || code == -ENOTDIR || code == -ELOOP
 		    : !S_ISDIR(found->attr.mode);
 }
 
-static void on_bucket(struct visit *v, int code, const struct found *found)
+static void on_bucket(struct visit *v, int code,
+		      const struct files_found *found)
 {
 	struct s3_visit *s = s3_of(v);
 
@@ -198,7 +199,7 @@ static void on_mounts(struct visit *v, int code, const void *reply)
 }
 
 static void on_bucket_as_known(struct visit *v, int code,
-			       const struct found *found)
+			       const struct files_found *found)
 {
 	if (is_missing(code, found))
 		visit_run(v, client_mounts(), on_mounts);
@@ -261,7 +262,8 @@ void s3_locate_source(struct s3_visit *s, const char *source,
 
 /* ---- objects ---- */
 
-static void on_object(struct visit *v, int code, const struct found *found)
+static void on_object(struct visit *v, int code,
+		      const struct files_found *found)
 {
 	struct s3_visit *s = s3_of(v);
 

@@ -14,7 +14,8 @@ static struct s3_prune *prune_of(struct visit *v)
 static void prune_next(struct visit *v, int code);
 
 /* Whether it is as a key or its storage would make it again. */
-static bool directory_is_implied(const struct visit *v, const struct found *f)
+static bool directory_is_implied(const struct visit *v,
+				 const struct files_found *f)
 {
 	const struct attr *dir = &f->attr;
 
@@ -53,7 +54,7 @@ static void on_listed(struct visit *v, int code, const void *reply)
 		visit_run(v, client_stat(p->found->path, false), on_rules);
 }
 
-static void on_found(struct visit *v, int code, const struct found *f)
+static void on_found(struct visit *v, int code, const struct files_found *f)
 {
 	struct s3_prune *p = prune_of(v);
 

@@ -16,7 +16,7 @@ struct s3_prune {
 
 	/* private */
 	const char *path; /* of the directory whose turn it is */
-	const struct found *found;
+	const struct files_found *found;
 	visit_fn done;
 };
 

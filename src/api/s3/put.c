@@ -58,7 +58,8 @@ static void put_mark(struct visit *v, int code)
 }
 
 /* The ACL of a directory's key says nothing of the keys below it. */
-static void on_to_be_marked(struct visit *v, int code, const struct found *f)
+static void on_to_be_marked(struct visit *v, int code,
+			    const struct files_found *f)
 {
 	struct putting *p = putting_of(v);
 

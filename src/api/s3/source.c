@@ -30,7 +30,8 @@ static void on_source_meta(struct visit *v, int code)
 	c->done(v, code);
 }
 
-static void on_source_found(struct visit *v, int code, const struct found *f)
+static void on_source_found(struct visit *v, int code,
+			    const struct files_found *f)
 {
 	struct s3_copy *c = copy_of(v);
 

@@ -8,7 +8,7 @@
 /* The state of these operations begins with one. */
 struct s3_copy {
 	struct s3_write w;
-	const struct found *source;
+	const struct files_found *source;
 	struct s3_meta source_meta;
 
 	/* private */

@@ -158,7 +158,7 @@ static void on_tags_loaded(struct visit *v, int code)
 	s3_answer_xml(s, &t, "Tagging");
 }
 
-static void on_readable(struct visit *v, int code, const struct found *f)
+static void on_readable(struct visit *v, int code, const struct files_found *f)
 {
 	if (code)
 		s3_fail_code(s3_of(v), code);
@@ -193,7 +193,7 @@ static void on_old_meta(struct visit *v, int code)
 	s3_write_annotate(&g->w, g->attr, on_tagged);
 }
 
-static void on_writable(struct visit *v, int code, const struct found *f)
+static void on_writable(struct visit *v, int code, const struct files_found *f)
 {
 	struct tagging *g = tagging_of(v);
 

@@ -15,7 +15,8 @@
 #include "show/entry.h"
 
 /* Unless it has failed, and is answered so, a form leads back to the path. */
-static bool take_path(struct visit *v, int code, const struct found *found)
+static bool take_path(struct visit *v, int code,
+		      const struct files_found *found)
 {
 	struct request *r = request_of(v);
 	struct text back = { 0 };
@@ -69,7 +70,8 @@ static void on_submitted(struct visit *v, int code, const void *reply)
 			: json_pack("{s:o}", "id", text_json_number(job->id)));
 }
 
-static void load_path(struct visit *v, int code, const struct found *found)
+static void load_path(struct visit *v, int code,
+		      const struct files_found *found)
 {
 	if (take_path(v, code, found))
 		visit_run(v,
@@ -95,7 +97,8 @@ static void on_freed(struct visit *v, int code, const void *reply)
 				    text_json_number(freed->bytes)));
 }
 
-static void free_path(struct visit *v, int code, const struct found *found)
+static void free_path(struct visit *v, int code,
+		      const struct files_found *found)
 {
 	const char *force = request_word(request_of(v), "force");
 
@@ -124,7 +127,7 @@ static void on_rule(struct visit *v, int code, const void *reply)
 				    rules_json(&said->rules, &nobody)));
 }
 
-static void pin_path(struct visit *v, int code, const struct found *found)
+static void pin_path(struct visit *v, int code, const struct files_found *found)
 {
 	struct client_rule rule = { .given = GIVEN_PIN,
 				    .rules.pinned =
@@ -173,7 +176,8 @@ static void on_stat(struct visit *v, int code, const void *reply)
 			  on_persisted);
 }
 
-static void persist_path(struct visit *v, int code, const struct found *found)
+static void persist_path(struct visit *v, int code,
+			 const struct files_found *found)
 {
 	if (take_path(v, code, found))
 		visit_run(v, client_stat(v->path, false), on_stat);

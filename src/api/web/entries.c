@@ -112,7 +112,8 @@ static void on_page(struct visit *v, int code, const void *reply)
 	request_answer(r);
 }
 
-static void list_directory(struct visit *v, int code, const struct found *found)
+static void list_directory(struct visit *v, int code,
+			   const struct files_found *found)
 {
 	struct request *r = request_of(v);
 	const char *after = request_word(r, "after");
@@ -152,7 +153,7 @@ static void on_stat(struct visit *v, int code, const void *reply)
 		request_answer(r);
 }
 
-static void on_found(struct visit *v, int code, const struct found *found)
+static void on_found(struct visit *v, int code, const struct files_found *found)
 {
 	if (code) {
 		request_fail(request_of(v), code);
@@ -196,7 +197,7 @@ static void on_failed(struct visit *v, int code)
 		request_fail(r, code);
 }
 
-static void on_file(struct visit *v, int code, const struct found *found)
+static void on_file(struct visit *v, int code, const struct files_found *found)
 {
 	if (!code && !S_ISREG(found->attr.mode))
 		code = err_set(&v->err, -EISDIR, "%s is no file", found->path);

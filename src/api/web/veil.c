@@ -55,7 +55,7 @@ static void on_limit(struct timer *t)
 static void on_next(struct task *t);
 
 static void on_found(struct visit *v, int code,
-		     const struct found *found ATTR_UNUSED)
+		     const struct files_found *found ATTR_UNUSED)
 {
 	struct veil *veil = request_of(v)->veil;
 	char *slash = strrchr(veil->path, '/');

@@ -18,7 +18,7 @@ static const char *const xattr_names[SCOPES] = { ACL_ACCESS_NAME,
 
 struct acls {
 	void (*read)(struct visit *v, struct acls *a); /* `was` is there */
-	const struct found *found;
+	const struct files_found *found;
 	struct acl_names names;
 	enum acl_edit edit;
 	const char *spec;
@@ -65,7 +65,7 @@ static void on_xattrs(struct visit *v, int code,
 	a->read(v, a);
 }
 
-static void on_found(struct visit *v, int code, const struct found *found)
+static void on_found(struct visit *v, int code, const struct files_found *found)
 {
 	struct acls *a = acls_of(v);
 

@@ -258,7 +258,7 @@ static void throw_missing(struct visit *v)
 }
 
 void webhdfs_not_directory(struct visit *v, enum webhdfs_exception exception,
-			   const struct found *f)
+			   const struct files_found *f)
 {
 	webhdfs_throw(v, exception, "%.*s (is not a directory)",
 		      (int)(strlen(f->path) - strlen(f->rest) - 1), f->path);
@@ -286,7 +286,7 @@ bool webhdfs_is_found(struct visit *v, int code)
 	return !code;
 }
 
-bool webhdfs_is_file(struct visit *v, int code, const struct found *found)
+bool webhdfs_is_file(struct visit *v, int code, const struct files_found *found)
 {
 	if (!webhdfs_is_found(v, code))
 		return false;

@@ -11,7 +11,7 @@
 #include "api/webhdfs/operations.h"
 
 static void on_checked(struct visit *v, int code,
-		       const struct found *found ATTR_UNUSED)
+		       const struct files_found *found ATTR_UNUSED)
 {
 	if (webhdfs_is_found(v, code))
 		webhdfs_done(v, 0);
@@ -86,7 +86,8 @@ void webhdfs_settimes(struct visit *v)
 	change_attr(v, v->path, &s, webhdfs_done);
 }
 
-static void on_replicated(struct visit *v, int code, const struct found *found)
+static void on_replicated(struct visit *v, int code,
+			  const struct files_found *found)
 {
 	if (code && code != -ENOENT)
 		webhdfs_fail(v, code);

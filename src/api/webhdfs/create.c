@@ -21,7 +21,7 @@ struct making {
 	uint32_t unmasked; /* the mode before the client's umask */
 	bool parents, overwrite;
 	int64_t block_size;
-	const struct found *found;
+	const struct files_found *found;
 	visit_fn placed; /* follows when the mode is chosen */
 	struct upload *upload;
 };
@@ -68,7 +68,7 @@ static void choose_mode(struct visit *v, visit_fn placed)
 
 /* Whether the path can be made, if nothing is there; else the visit has been
  * answered. */
-static bool has_a_place(struct visit *v, int code, const struct found *f)
+static bool has_a_place(struct visit *v, int code, const struct files_found *f)
 {
 	struct making *m = making_of(v);
 
@@ -172,7 +172,8 @@ static void on_file_placed(struct visit *v, int code)
 		upload_open(v, &m->upload, &o, on_opened);
 }
 
-static void on_create_found(struct visit *v, int code, const struct found *f)
+static void on_create_found(struct visit *v, int code,
+			    const struct files_found *f)
 {
 	if (!has_a_place(v, code, f))
 		return;
@@ -226,7 +227,8 @@ void webhdfs_create(struct visit *v)
 
 /* ---- APPEND ---- */
 
-static void on_append_found(struct visit *v, int code, const struct found *f)
+static void on_append_found(struct visit *v, int code,
+			    const struct files_found *f)
 {
 	const struct upload_options o = { .path = v->path,
 					  .how = UPLOAD_APPEND };
@@ -271,7 +273,8 @@ static void on_directory_placed(struct visit *v, int code)
 		change_mkdir(v, v->path, making_of(v)->mode, 0, on_made);
 }
 
-static void on_mkdirs_found(struct visit *v, int code, const struct found *f)
+static void on_mkdirs_found(struct visit *v, int code,
+			    const struct files_found *f)
 {
 	if (has_a_place(v, code, f))
 		choose_mode(v, on_directory_placed);
@@ -289,7 +292,8 @@ void webhdfs_mkdirs(struct visit *v)
 
 /* An absolute target would lead out of the namespace, at a mountpoint and so
  * here too. */
-static void on_link_found(struct visit *v, int code, const struct found *f)
+static void on_link_found(struct visit *v, int code,
+			  const struct files_found *f)
 {
 	if (has_a_place(v, code, f))
 		change_symlink(v, v->path,

@@ -228,7 +228,7 @@ static void ask_next(struct visit *v)
 }
 
 /* As in HDFS, a length of 0 still means the block at the offset. */
-static void on_found(struct visit *v, int code, const struct found *found)
+static void on_found(struct visit *v, int code, const struct files_found *found)
 {
 	const uint64_t size = webhdfs_of(v)->face->block_size;
 	struct locating *l = locating_of(v);

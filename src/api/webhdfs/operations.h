@@ -37,7 +37,7 @@ bool webhdfs_is_second_step(const struct visit *v);
 bool webhdfs_is_found(struct visit *v, int code);
 /* Answers after a search that has ended with -ENOTDIR. */
 void webhdfs_not_directory(struct visit *v, enum webhdfs_exception exception,
-			   const struct found *f);
+			   const struct files_found *f);
 
 /* status.c */
 void webhdfs_getfilestatus(struct visit *v);

@@ -68,7 +68,8 @@ static bool seeks_in_another_version(const struct visit *v, uint64_t id)
 	       strtoull(version, NULL, 16) != id;
 }
 
-static void on_open_found(struct visit *v, int code, const struct found *found)
+static void on_open_found(struct visit *v, int code,
+			  const struct files_found *found)
 {
 	const uint64_t offset = (uint64_t)reading_of(v)->offset;
 	const bool second = webhdfs_is_second_step(v);
@@ -170,7 +171,7 @@ static void on_xattrs(struct visit *v, int code,
 }
 
 static void on_checksum_found(struct visit *v, int code,
-			      const struct found *found)
+			      const struct files_found *found)
 {
 	struct reading *r = reading_of(v);
 	size_t room;

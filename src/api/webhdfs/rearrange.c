@@ -59,7 +59,7 @@ static void on_renamed_strictly(struct visit *v, int code)
 struct renaming {
 	bool strict; /* options were given: it fails instead of saying false */
 	bool overwrite;
-	const struct found *source;
+	const struct files_found *source;
 };
 
 static void rename_strictly(struct visit *v, const struct renaming *r,
@@ -88,10 +88,10 @@ static void rename_strictly(struct visit *v, const struct renaming *r,
 }
 
 static void on_destination_found(struct visit *v, int code,
-				 const struct found *f)
+				 const struct files_found *f)
 {
 	const struct renaming *r = webhdfs_state(v, sizeof(*r));
-	const struct found *source = r->source;
+	const struct files_found *source = r->source;
 
 	if (code == -ENOTDIR)
 		webhdfs_not_directory(v, THROW_NOT_DIRECTORY, f);
@@ -108,7 +108,8 @@ static void on_destination_found(struct visit *v, int code,
 			      on_renamed);
 }
 
-static void on_source_found(struct visit *v, int code, const struct found *f)
+static void on_source_found(struct visit *v, int code,
+			    const struct files_found *f)
 {
 	struct renaming *r = webhdfs_state(v, sizeof(*r));
 
@@ -153,7 +154,8 @@ static void on_deleted(struct visit *v, int code)
 		webhdfs_fail(v, code);
 }
 
-static void on_delete_found(struct visit *v, int code, const struct found *f)
+static void on_delete_found(struct visit *v, int code,
+			    const struct files_found *f)
 {
 	const bool *recursive = webhdfs_state(v, sizeof(bool));
 
@@ -188,7 +190,8 @@ static void on_truncated(struct visit *v, int code)
 		webhdfs_boolean(v, true);
 }
 
-static void on_truncate_found(struct visit *v, int code, const struct found *f)
+static void on_truncate_found(struct visit *v, int code,
+			      const struct files_found *f)
 {
 	const int64_t *length = webhdfs_state(v, sizeof(*length));
 
@@ -226,7 +229,7 @@ enum { SOURCES_MAX = 1024 };
 
 struct concat {
 	char *paths; /* of the sources that are not found yet */
-	const struct found *target, *sources[SOURCES_MAX];
+	const struct files_found *target, *sources[SOURCES_MAX];
 	size_t n, appended, removed;
 	struct upload *upload;
 };
@@ -240,7 +243,7 @@ static void on_source_removed(struct visit *v, int code,
 			      const void *reply ATTR_UNUSED)
 {
 	struct concat *c = concat_of(v);
-	const struct found *f;
+	const struct files_found *f;
 
 	if (code) {
 		webhdfs_throw(v, THROW_IO,
@@ -286,7 +289,7 @@ static void append_source(struct visit *v, int code)
 }
 
 /* Whether it may be the next source; else the visit has been answered. */
-static bool is_source(struct visit *v, const struct found *f)
+static bool is_source(struct visit *v, const struct files_found *f)
 {
 	const struct concat *c = concat_of(v);
 	bool twice = false;
@@ -325,7 +328,8 @@ static bool is_source(struct visit *v, const struct found *f)
 
 static void find_source(struct visit *v);
 
-static void on_concat_source(struct visit *v, int code, const struct found *f)
+static void on_concat_source(struct visit *v, int code,
+			     const struct files_found *f)
 {
 	struct concat *c = concat_of(v);
 
@@ -360,7 +364,8 @@ static void find_source(struct visit *v)
 		files_find(v, &s, on_concat_source);
 }
 
-static void on_concat_target(struct visit *v, int code, const struct found *f)
+static void on_concat_target(struct visit *v, int code,
+			     const struct files_found *f)
 {
 	if (!webhdfs_is_file(v, code, f))
 		return;

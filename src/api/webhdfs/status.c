@@ -36,7 +36,7 @@ struct entry {
 struct listing {
 	struct visit *visit;
 	enum shape shape;
-	const struct found *found;
+	const struct files_found *found;
 
 	struct entry *page;
 	size_t n;
@@ -255,7 +255,7 @@ static void fetch_xattrs(struct listing *l)
 static void follow_links(struct listing *l);
 
 static void on_link_followed(struct visit *v, int code,
-			     const struct found *found)
+			     const struct files_found *found)
 {
 	struct listing *l = listing_of(v);
 	struct entry *e = &l->page[l->following++];
@@ -354,7 +354,7 @@ static void on_readable(struct visit *v, int code)
 	ask_for_page(l);
 }
 
-static void on_found(struct visit *v, int code, const struct found *found)
+static void on_found(struct visit *v, int code, const struct files_found *found)
 {
 	struct listing *l = listing_of(v);
 	const bool lists = l->shape == SHAPE_LIST || l->shape == SHAPE_BATCH;
@@ -403,7 +403,8 @@ void webhdfs_liststatus_batch(struct visit *v)
 	listing_start(v, SHAPE_BATCH);
 }
 
-static void on_link_found(struct visit *v, int code, const struct found *found)
+static void on_link_found(struct visit *v, int code,
+			  const struct files_found *found)
 {
 	struct text json = { 0 };
 

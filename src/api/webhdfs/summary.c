@@ -124,7 +124,7 @@ static void walk_on(struct visit *v)
 		w->answer(v, w);
 }
 
-static void on_found(struct visit *v, int code, const struct found *found)
+static void on_found(struct visit *v, int code, const struct files_found *found)
 {
 	if (!webhdfs_is_found(v, code))
 		return;

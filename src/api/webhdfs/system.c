@@ -52,7 +52,7 @@ static void on_workers(struct visit *v, int code, const void *reply)
 }
 
 static void on_root_found(struct visit *v, int code,
-			  const struct found *found ATTR_UNUSED)
+			  const struct files_found *found ATTR_UNUSED)
 {
 	if (code)
 		webhdfs_fail(v, code);
@@ -132,8 +132,8 @@ struct roots {
 	bool all_users;
 	struct place *places; /* that are still to be looked at */
 	const struct place *place;
-	const struct found *directory; /* is being listed */
-	json_t *found;                 /* NULL: none so far */
+	const struct files_found *directory; /* is being listed */
+	json_t *found;                       /* NULL: none so far */
 	struct task next;
 };
 
@@ -194,7 +194,7 @@ static void on_users(struct visit *v, int code, const struct list_reply *page)
 		roots_on(r, code);
 }
 
-static void on_place(struct visit *v, int code, const struct found *f)
+static void on_place(struct visit *v, int code, const struct files_found *f)
 {
 	struct roots *r = roots_of(v);
 	struct users *users = v->api->users;
@@ -270,7 +270,7 @@ void webhdfs_gettrashroots(struct visit *v)
 /* ---- what acached has not ---- */
 
 static void on_uncoded(struct visit *v, int code,
-		       const struct found *found ATTR_UNUSED)
+		       const struct files_found *found ATTR_UNUSED)
 {
 	if (webhdfs_is_found(v, code))
 		webhdfs_json(v, NULL, json_null());

@@ -134,4 +134,5 @@ void webhdfs_fail(struct visit *v, int code);
 
 /* Whether a search has found a regular file; else the visit has been answered.
  */
-bool webhdfs_is_file(struct visit *v, int code, const struct found *found);
+bool webhdfs_is_file(struct visit *v, int code,
+		     const struct files_found *found);

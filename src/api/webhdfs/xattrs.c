@@ -130,7 +130,7 @@ static void on_xattrs(struct visit *v, int code,
 	free(text);
 }
 
-static void on_found(struct visit *v, int code, const struct found *found)
+static void on_found(struct visit *v, int code, const struct files_found *found)
 {
 	if (webhdfs_is_found(v, code))
 		files_xattrs(v, &found->attr, on_xattrs,

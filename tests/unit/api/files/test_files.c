@@ -11,9 +11,6 @@
 
 #include "lib/sim_quorum.h"
 
-/* The journal has a struct of that name too. */
-#define found files_found
-
 #include "api/files/files.h"
 #include "base/time_ns.h"
 #include "core/acl.h"
@@ -48,7 +45,7 @@ static struct fixture {
 	struct cluster_call call;
 	bool done, asked;
 	int code;
-	struct found found;
+	struct files_found found;
 	char text[512]; /* names of a page, or the value of an attribute */
 	bool more;
 } f;
@@ -126,7 +123,7 @@ static void mount_bucket(const char *interval)
 }
 
 static void on_found(struct visit *v ATTR_UNUSED, int code,
-		     const struct found *found)
+		     const struct files_found *found)
 {
 	f.found = *found;
 	finish(code);
