@@ -119,7 +119,9 @@ def test_permissions_are_those_of_the_mountpoint(face):
     ann = face.cluster.add_user("ann", "--uid", ANN, "--rights", "read")
     path = face.at("data/private/f")
     write(path, b"secret", 0o600)
-    assert get(face, "private/f", user=ann) == 403
+    refusal = face.ask("GET", "/data/private/f", user=ann)
+    assert refusal.status == 403
+    assert b"mode 0600) does not let the user ann (uid 4001)" in refusal.body
     os.chown(path, ANN, STAFF)
     assert get(face, "private/f", user=ann) == b"secret"
     os.chmod(os.path.dirname(path), 0o700)

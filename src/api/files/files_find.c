@@ -74,13 +74,15 @@ static int judge(struct visit *v, const struct attr *a,
 		return err_set(&v->err, -EROFS,
 			       "%s: its storage is mounted read-only", where);
 	v->denial = (struct denial){ where, a->mode, a->uid, a->gid, access };
-	return err_set(&v->err, -EACCES,
-		       "%s: its permissions do not let the user %s %s it",
-		       where, u->name,
-		       access & W_OK      ? "change"
-		       : access & R_OK    ? "read"
-		       : S_ISDIR(a->mode) ? "enter"
-					  : "execute");
+	return err_set(
+		&v->err, -EACCES,
+		"%s (owner %u:%u, mode %04o) does not let the user %s (uid %u) "
+		"%s it: see `acached fs chmod` and `acached admin user set`",
+		where, a->uid, a->gid, a->mode & 07777, u->name, u->uid,
+		access & W_OK      ? "change"
+		: access & R_OK    ? "read"
+		: S_ISDIR(a->mode) ? "enter"
+				   : "execute");
 }
 
 struct check {
