@@ -257,6 +257,15 @@ def test_entries_of_a_writable_mount_are_changed_in_its_storage(site):
     assert site.names("/a") == ["/a/d", "/a/d/e", "/a/d/g"]
 
 
+def test_what_was_just_persisted_is_found_again_at_once(site):
+    """For a tenth of a second after a step its path is not asked for."""
+    for i in range(8):
+        site.fs("mkdir", "/a/d%d" % i)
+        site.fs("persist", "/a")
+        site.fs("rm", "-R", "--cache-only", "/a/d%d" % i)
+        assert site.names("/a") == ["/a/d%d" % k for k in range(i + 1)]
+
+
 def test_no_directory_goes_by_a_dot_or_an_empty_word(cluster):
     cluster.start_writable()
     here = cluster.at("d", "e")

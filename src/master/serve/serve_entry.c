@@ -12,11 +12,12 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/steps.h"
 #include "master/metadata/groundwork.h"
 #include "master/metadata/write_plan.h"
 #include "master/serve/state.h"
 
-enum { AGAIN_MS = 50, PATIENCE_MS = 30000 };
+enum { AGAIN_MS = 50, PATIENCE_MS = 30000, SETTLING_MS = 5000 };
 
 /* What the reply is made of. */
 struct outcome {
@@ -30,6 +31,7 @@ struct entry_op {
 	struct term *term;
 	struct rpc_call *call;
 	uint64_t session, came_ms;
+	uint64_t steps_ended;         /* when it came */
 	struct journal_record record; /* points into the request */
 	struct groundwork groundwork;
 	struct journal_req journal;
@@ -232,6 +234,22 @@ static void on_changed(struct journal_req *journal,
 	free(op);
 }
 
+/* What leaves the cache only is to be found in its storage again, which is not
+ * asked for a name until the steps there are settled (core/steps.h). */
+static bool awaits_settling(const struct entry_op *op)
+{
+	const struct journal_record *r = &op->record;
+	const struct term *t = op->term;
+	struct inode_view v;
+
+	return r->type == JOURNAL_remove && r->remove.cache_only &&
+	       t->state == TERM_SERVES &&
+	       steps_totals(tree(t)).settled < op->steps_ended &&
+	       loop_now_ms(t->o.loop) - op->came_ms < SETTLING_MS &&
+	       !groundwork_follow(tree(t), &r->remove.at, &v, NULL) &&
+	       steps_hide_name(tree(t), v.parent, v.name);
+}
+
 static void on_groundwork(struct groundwork *g, int code, const struct err *err)
 {
 	struct entry_op *op = container_of(g, struct entry_op, groundwork);
@@ -242,6 +260,10 @@ static void on_groundwork(struct groundwork *g, int code, const struct err *err)
 	if (code) {
 		rpc_fail_err(op->call, code, err);
 		free(op);
+		return;
+	}
+	if (awaits_settling(op)) {
+		loop_timer_start(t->o.loop, &op->again, AGAIN_MS, on_again);
 		return;
 	}
 	if (r->type == JOURNAL_create &&
@@ -297,6 +319,7 @@ static void change(struct term *t, struct rpc_call *call, struct origin origin,
 	op->call = call;
 	op->session = session;
 	op->came_ms = loop_now_ms(t->o.loop);
+	op->steps_ended = steps_totals(tree(t)).ended;
 	op->record = *record;
 	op->record.stamp.client = origin.client;
 	op->record.stamp.sequence = origin.sequence;
