@@ -36,7 +36,7 @@ struct disk_journal {
 };
 
 /* Starts and waits until it is ready or has failed: 0 or its code, the sentence
- * in err.  Stop it in any case. */
+ * in err.  Stop it in any case; until then it must not be moved. */
 int disk_journal_start(struct disk_journal *j);
 void disk_journal_stop(struct disk_journal *j);
 /* Turns the loop until loop_uv_stop(). */

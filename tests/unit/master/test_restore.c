@@ -128,12 +128,10 @@ static int restore_with(const uint8_t *with)
 	return rv;
 }
 
-static struct disk_journal start(void)
+static void start(struct disk_journal *j)
 {
-	struct disk_journal j = { .dir = f.new, .raft_dir = f.raft };
-
-	assert_int_equal(disk_journal_start(&j), 0);
-	return j;
+	*j = (struct disk_journal){ .dir = f.new, .raft_dir = f.raft };
+	assert_int_equal(disk_journal_start(j), 0);
 }
 
 /* All mounts, and `more` of another number. */
@@ -169,11 +167,11 @@ static void a_new_cluster_begins_with_the_tree_of_a_backup(
 	struct disk_journal j;
 
 	assert_int_equal(restore_with(key), 0);
-	j = start();
+	start(&j);
 	check_tree(&j, 0);
 	assert_int_equal(disk_journal_mount_one(&j, 1000, 0), 0);
 	disk_journal_stop(&j);
-	j = start();
+	start(&j);
 	check_tree(&j, 1);
 	disk_journal_stop(&j);
 }
@@ -184,13 +182,13 @@ static void the_same_command_goes_on_with_what_it_began(
 	struct disk_journal j;
 
 	assert_int_equal(restore_with(key), 0);
-	j = start();
+	start(&j);
 	assert_int_equal(disk_journal_mount_one(&j, 1000, 0), 0);
 	disk_journal_stop(&j);
 	assert_int_equal(restore_with(key), 0);
 	unlink(f.file); /* nobody needs it any more */
 	assert_int_equal(restore_with(key), 0);
-	j = start();
+	start(&j);
 	check_tree(&j, 1);
 	disk_journal_stop(&j);
 }
@@ -263,12 +261,12 @@ static void a_master_that_is_there_stays_as_it_is(void **state ATTR_UNUSED)
 	struct disk_journal j;
 
 	assert_int_equal(mkdir(f.raft, 0700), 0);
-	j = start();
+	start(&j);
 	assert_int_equal(disk_journal_mount_one(&j, 7, 0), 0);
 	disk_journal_stop(&j);
 	assert_int_equal(restore_with(key), -EEXIST);
 	assert_non_null(strstr(f.err.msg, "a master already"));
-	j = start();
+	start(&j);
 	assert_true(disk_journal_has(&j, 7));
 	assert_false(disk_journal_has(&j, 8));
 	disk_journal_stop(&j);
@@ -300,7 +298,7 @@ static void a_restore_that_is_killed_begins_again(void **state ATTR_UNUSED)
 			assert_int_equal(restore_check(f.raft, &f.err), -EBUSY);
 		assert_int_equal(restore_with(key), 0);
 		assert_int_equal(restore_check(f.raft, &f.err), 0);
-		j = start();
+		start(&j);
 		check_tree(&j, 0);
 		disk_journal_stop(&j);
 		tempdir_remove(f.new);
