@@ -39,6 +39,12 @@ FOLDERS = (("tests/lint/", "lint"), ("tests/unit/", "unit"),
 STAGES = ["format", "lint", "unit", "simulation", "fuzz", "cli", "integration",
           "asan", "tsan", "distcheck", "fuzzing"]
 SANITIZERS = ("asan", "tsan")
+SANITIZER_ENV = {
+    "ASAN_OPTIONS": "detect_stack_use_after_return=1",
+    "LSAN_OPTIONS": "print_suppressions=0 suppressions=%s/tests/lsan.supp" %
+                    MIRROR,
+    # Tests with threads fork children of their own.
+    "TSAN_OPTIONS": "die_after_fork=0 suppressions=%s/tests/tsan.supp" % MIRROR}
 
 # Integration tests that mostly wait for what is away.  They run beside the
 # others, and apart from them.
@@ -57,11 +63,6 @@ class Results:
 
     def count(self):
         return (self.passed, len(self.failed), len(self.skipped))
-
-    def take(self, others):
-        self.passed += others.passed
-        self.failed += others.failed
-        self.skipped += others.skipped
 
     def add(self, verdict, name, reason=""):
         if verdict == "PASS":
@@ -302,8 +303,7 @@ class Run:
         self.patterns = [n for n in names if n not in STAGES]
         self.results = Results()
         self.ci = None
-        self.ahead = None  # the thread of work_ahead()
-        self.early = None  # what it found
+        self.ahead = None  # the thread of build_ahead()
 
     def wants(self, stage):
         if "asan" in self.stages or "tsan" in self.stages:
@@ -364,38 +364,18 @@ class Run:
                        env=self.seeds(), jobs=str(2 * int(JOBS)))
         return work
 
-    def work_ahead(self):
-        """Builds for the sanitizers, and runs what needs no quiet machine, out
-        of the processor time that nobody wants: the integration tests mostly
-        wait, and look at the time."""
+    def build_ahead(self):
+        """Builds for the sanitizers out of the processor time that nobody
+        wants: the integration tests mostly wait, and look at the time.  No test
+        runs so, since it might stand still for longer than its time-outs."""
         def work():
             os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
             for name in filter(self.wants, SANITIZERS):
-                where = os.path.join(BUILD, name)
-                if configure(name, ["--enable-" + name]) and make_all(
-                        where, os.path.join(BUILD, "log", name + ".make")) \
-                        and name == "asan":
-                    self.early = self.run_sanitized(name, where, False)
+                if configure(name, ["--enable-" + name]):
+                    make_all(os.path.join(BUILD, name),
+                             os.path.join(BUILD, "log", name + ".make"))
         self.ahead = threading.Thread(target=work, daemon=True)
         self.ahead.start()
-
-    def run_sanitized(self, name, where, threaded):
-        """The results of the tests that start threads, or of the others."""
-        with_threads = known_tests(where, "THREADED")
-        tests = [t for t in known_tests(where)
-                 if stage_of(t) in ("unit", "simulation", "fuzz") and
-                 (t in with_threads) == threaded]
-        if self.patterns:
-            tests = [t for t in tests if any(p in t for p in self.patterns)]
-        # tests with threads fork children of their own
-        options = "die_after_fork=0 suppressions=%s/tests/tsan.supp" % MIRROR
-        leaks = "print_suppressions=0 suppressions=%s/tests/lsan.supp" % MIRROR
-        results = Results()
-        run_checks(where, tests, results, name + ": ",
-                   dict({"TEST_TIMEOUT_S": "240" if threaded else "900"},
-                        **self.seeds(10), TSAN_OPTIONS=options,
-                        LSAN_OPTIONS=leaks))
-        return results
 
     def sanitized(self, name):
         def work():
@@ -404,10 +384,15 @@ class Run:
             where = build(name, ["--enable-" + name], self.results)
             if not where:
                 return
-            if name == "asan":
-                self.results.take(self.early or
-                                  self.run_sanitized(name, where, False))
-            self.results.take(self.run_sanitized(name, where, True))
+            tests = [t for t in known_tests(where)
+                     if stage_of(t) in ("unit", "simulation", "fuzz")]
+            if name == "tsan":
+                threaded = known_tests(where, "THREADED")
+                tests = [t for t in tests if t in threaded]
+            if self.patterns:
+                tests = [t for t in tests if any(p in t for p in self.patterns)]
+            run_checks(where, tests, self.results, name + ": ",
+                       {**SANITIZER_ENV, **self.seeds(10)})
         return work
 
     def pytest(self, name, argv, out=None):
@@ -537,7 +522,7 @@ class Run:
             for stage in ("lint", "unit", "simulation", "fuzz", "cli"):
                 self.timed(stage, self.checks(stage))
             if self.wants("integration"):
-                self.work_ahead()
+                self.build_ahead()
             self.timed("integration", self.integration)
         for name in SANITIZERS:
             self.timed(name, self.sanitized(name))
