@@ -10,6 +10,7 @@ import sys
 import pytest
 
 import acached
+import hosts
 import rgw
 import storages
 
@@ -224,3 +225,12 @@ def test_gets_of_s3_are_compared_with_nginx(tmp_path):
     assert len(rows_of(result, system="acached")) == 3
     assert all(r["system CPU us"] > 0 for r in result["rows"])
     assert len(result["targets"]) == (0 if "nginx" in result["skipped"] else 2)
+
+
+def test_all_hosts_at_once_are_compared_with_one(tmp_path):
+    if rgw.missing_programs() or hosts.missing():
+        pytest.skip("no S3 server, or no hosts")
+    result = run_tiny("together", tmp_path)
+    assert [r["hosts"] for r in result["rows"]] == [1, 3]
+    assert all(r["S3 bytes / data"] >= 1 for r in result["rows"])
+    assert [t["target"] for t in result["targets"]] == ["× time of one host"]

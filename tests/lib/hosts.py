@@ -5,6 +5,7 @@ they it, at `gateway`.  What runs there by `host.argv()` has another host name
 and its own loopback.  All goes with close().
 """
 
+import json
 import os
 import subprocess
 
@@ -22,6 +23,7 @@ def ip(*words, check=True):
     p = subprocess.run(["ip", *words], capture_output=True, text=True)
     if check and p.returncode:
         raise RuntimeError("ip %s: %s" % (" ".join(words), p.stderr))
+    return p.stdout
 
 
 class Host:
@@ -51,6 +53,11 @@ class Host:
         subprocess.run(["tc", "-n", self.netns, "qdisc", "replace", "dev",
                         "eth0", "root", "tbf", "rate", rate, "burst", "128kb",
                         "latency", "100ms"], check=True)
+
+    def bytes_sent(self):
+        """Over its link, since it was made, with the headers of packets."""
+        link, = json.loads(ip("-json", "-stats", "link", "show", self.veth))
+        return link["stats64"]["rx"]["bytes"]
 
     def unplug(self):
         ip("link", "set", self.veth, "down")

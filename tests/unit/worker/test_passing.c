@@ -26,7 +26,8 @@ static void on_asked(struct rpc_pending *p, int code, const void *reply)
 	a->ask = r ? r->ask : 0;
 }
 
-static void ask(struct asking *a, unsigned node, uint32_t asker, bool sent)
+static void ask_begin(struct asking *a, unsigned node, uint32_t asker,
+		      bool sent)
 {
 	const struct read_request req = {
 		.id = 1,
@@ -43,6 +44,11 @@ static void ask(struct asking *a, unsigned node, uint32_t asker, bool sent)
 	a->pending.data_len = part;
 	rpc_call(f.nodes[node].client, RPC_WORKER_METHOD(read), &a->pending,
 		 &req, on_asked);
+}
+
+static void ask(struct asking *a, unsigned node, uint32_t asker, bool sent)
+{
+	ask_begin(a, node, asker, sent);
 	run(1000);
 	assert_int_equal(a->calls, 1);
 }
@@ -79,6 +85,32 @@ static void the_home_says_who_was_sent_a_range_last(void **state ATTR_UNUSED)
 	ask(&a, home, 0, true);
 	assert_int_equal(a.pending.data_got, part);
 	assert_int_equal(numbers()->reads, 1);
+}
+
+static void a_part_is_handed_on_while_the_rest_is_coming(
+	void **state ATTR_UNUSED)
+{
+	static struct asking a;
+	struct reading r;
+	unsigned other, ms;
+
+	node_start(1);
+	run(3000);
+	put_file(1, SIZE * MIB);
+	other = 1 - find_home();
+	read_begin(&r, other, 1, 0, 4 * MIB);
+	a.code = -ENOENT; /* until it knows that it will have the range */
+	for (ms = 0; ms < 1000 && !(a.calls && !a.code); ms++) {
+		if (a.code)
+			ask_begin(&a, other, 0, true);
+		run(1);
+	}
+	assert_int_equal(a.pending.data_got, part);
+	run(10); /* A range that was whole would have reached its reader. */
+	assert_int_equal(r.calls, 0);
+	run(1000);
+	read_end(&r);
+	assert_int_equal(r.n, 4 * MIB);
 }
 
 static void what_both_read_is_fetched_once(void **state ATTR_UNUSED)
@@ -129,5 +161,6 @@ static void without_the_home_it_is_read_all_the_same(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(the_home_says_who_was_sent_a_range_last),
+	  TEST_WITH(a_part_is_handed_on_while_the_rest_is_coming),
 	  TEST_WITH(what_both_read_is_fetched_once),
 	  TEST_WITH(without_the_home_it_is_read_all_the_same))
