@@ -30,6 +30,13 @@
 #define LOOKUPS      1000000
 #define BYTES_A_FILE 100
 
+/* What ASan keeps of frames that have returned is not the master's. */
+#ifdef __SANITIZE_ADDRESS__
+#define SANITIZER_BYTES 11e6
+#else
+#define SANITIZER_BYTES 0
+#endif
+
 static struct {
 	struct arena arena;
 	struct namespace *ns;
@@ -326,7 +333,7 @@ static void a_file_takes_a_hundred_bytes(void **state ATTR_UNUSED)
 		      n, (double)len / n, (double)after / n, learned / n * 1e6,
 		      reported / n * 1e6, found / LOOKUPS * 1e6, written,
 		      loaded);
-	assert_true((double)after / n <= BYTES_A_FILE);
+	assert_true(((double)after - SANITIZER_BYTES) / n <= BYTES_A_FILE);
 }
 
 TEST_MAIN(TEST_WITH(a_file_takes_a_hundred_bytes))
