@@ -4,7 +4,7 @@ from measure import (RAW, in_turns, measured, medians, pick, raw, target,
                      value)
 from report import show
 from systems import find
-from world import MIB, drop_page_cache
+from world import MIB
 
 TITLE = "One big file"
 KEYS = ("case", "system")
@@ -56,11 +56,11 @@ class Turn:
                  lambda: self.random(world.sizes.random_reads))
         if system.cold:
             system.restart()
-            drop_page_cache(system.stores())
+            world.drop_page_cache(system.stores())
             self.row("1 MiB in order, restarted", self.stream)
-        drop_page_cache(system.stores())
+        world.drop_page_cache(system.stores())
         self.row("1 MiB in order, page cache dropped", self.stream)
-        drop_page_cache(system.stores())
+        world.drop_page_cache(system.stores())
         self.row("4 KiB random, page cache dropped",
                  lambda: self.random(world.sizes.random_reads // 10))
 

@@ -12,7 +12,7 @@ import time
 import acached
 from measure import medians, target
 from systems import memory_of
-from world import MIB, Problem, drop_page_cache, remove
+from world import MIB, Problem, remove
 
 TITLE = "Tiny files, all cached"
 KEYS = ("case", "files", "system")
@@ -130,7 +130,7 @@ class Many:
 
     def again(self, case, end):
         end()
-        drop_page_cache([self.cluster.state])
+        self.world.drop_page_cache([self.cluster.state])
         seconds = self.start()
         verify(self.cluster.mountpoint, self.n, 1)
         time.sleep(SETTLE_S)

@@ -3,7 +3,6 @@
 from measure import (RAW, in_turns, measured, medians, pick, ratio, raw, target,
                      value)
 from systems import find
-from world import drop_page_cache
 
 TITLE = "Files of 100 KB in random order: files/s, CPU a file"
 KEYS = ("case", "threads", "system")
@@ -56,12 +55,12 @@ class Turn:
     def restarted(self):
         for threads in THREADS:
             self.system.restart()
-            drop_page_cache(self.system.stores())
+            self.world.drop_page_cache(self.system.stores())
             self.row("restarted", threads)
 
     def dropped(self):
         for threads in THREADS:
-            drop_page_cache(self.system.stores())
+            self.world.drop_page_cache(self.system.stores())
             self.row("page cache dropped", threads)
 
 

@@ -167,6 +167,7 @@ class World:
         self.scratch = scratch
         self.program = program
         self.tools = tools
+        self.size = size
         self.sizes = types.SimpleNamespace(**SIZES[size])
         self.rounds = rounds
         self.wanted = wanted  # names of systems
@@ -260,6 +261,18 @@ class World:
     def copied(self, bucket, source, names):
         return self.data(bucket, names, lambda d: d.copy(source))
 
+    def drop_page_cache(self, directories):
+        """All of the machine's; only that of the files below where this is
+        refused, and in a tiny run, which has other tests beside it."""
+        if self.size != "tiny":
+            os.sync()
+            with contextlib.suppress(OSError):
+                with open(DROP, "w") as f:
+                    f.write("1")
+                return
+        for top in directories:
+            drop_pages_below(top)
+
     def ask(self, program, *argv, json_out=True):
         """What a program of tests/bench says of itself."""
         p = subprocess.run([os.path.join(self.tools, program)] +
@@ -286,24 +299,15 @@ class World:
             self._server.stop()
 
 
-def drop_page_cache(directories):
-    """All of the machine's, or where that is refused, of the files below."""
-    os.sync()
-    try:
-        with open(DROP, "w") as f:
-            f.write("1")
-        return
-    except OSError:
-        pass
-    for top in directories:
-        for where, _, names in os.walk(top):
-            for name in names:
-                try:
-                    fd = os.open(os.path.join(where, name), os.O_RDONLY)
-                except OSError:
-                    continue
-                os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
-                os.close(fd)
+def drop_pages_below(top):
+    for where, _, names in os.walk(top):
+        for name in names:
+            try:
+                fd = os.open(os.path.join(where, name), os.O_RDONLY)
+            except OSError:
+                continue
+            os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+            os.close(fd)
 
 
 def remove(path):
