@@ -43,10 +43,11 @@ def wait_for(what, condition, seconds=10, every=0.02):
     """Waits until `condition()` is true and gives its value."""
     end = time.monotonic() + seconds
     while True:
+        last_look = time.monotonic() > end
         value = condition()
         if value:
             return value
-        if time.monotonic() > end:
+        if last_look:
             raise AssertionError("not within %g s: %s" % (seconds, what))
         time.sleep(every)
 

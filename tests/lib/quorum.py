@@ -71,18 +71,18 @@ class Masters:
                 for m in json.loads(p.stdout)["masters"]}
 
     def leader(self):
-        """Its name, or None."""
-        for name, m in self.quorum().items():
-            if m["role"] == "leader":
-                return name
-        return None
+        """Its name; an election is waited for."""
+        def leads():
+            return [name for name, m in self.quorum().items()
+                    if m["role"] == "leader"]
+        return acached.wait_for("a leader", leads, 30)[0]
 
     def wait_voters(self, n):
         def there():
             roles = [m["role"] for m in self.quorum().values()]
             return "leader" in roles and "joins" not in roles and \
                 len(roles) == n
-        acached.wait_for("%d masters vote" % n, there)
+        acached.wait_for("%d masters vote" % n, there, 30)
 
     def write(self, path, source):
         """A mount, which goes into the journal; the seconds that it took."""
