@@ -10,12 +10,12 @@ import contextlib
 import http.client
 import json
 import os
-import re
 import shutil
 import signal
 import subprocess
 
 from acached import wait_for
+from rgw import free_ports
 from s3proxy import die_with_parent
 
 FLAGS = ("--headless=new", "--no-sandbox", "--disable-gpu", "--no-first-run",
@@ -42,18 +42,20 @@ class Browser:
         os.makedirs(self.downloads)
         self.session = ""
         log = os.path.join(home, "driver.out")
+        # One of its own choice is free for IPv6, and may be taken for IPv4.
+        (self.port,) = free_ports(1)
         with open(log, "w") as out:
             self.driver = subprocess.Popen(
-                ["chromedriver", "--port=0"], stdout=out, stderr=out,
-                stdin=subprocess.DEVNULL, start_new_session=True,
+                ["chromedriver", "--port=%d" % self.port], stdout=out,
+                stderr=out, stdin=subprocess.DEVNULL, start_new_session=True,
                 preexec_fn=die_with_parent,
                 env={"PATH": os.environ["PATH"], "HOME": home, "TMPDIR": home})
 
-        def port():
+        def listens():
             with open(log) as f:
-                return re.search(r"successfully on port (\d+)\.", f.read())
+                return "started successfully" in f.read()
         try:
-            self.port = int(wait_for("chromedriver listens", port, 60)[1])
+            wait_for("chromedriver listens", listens, 60)
             self.begin(home)
         except BaseException:
             self.close()
@@ -126,6 +128,8 @@ class Browser:
         self.devtools("Emulation.setEmulatedMedia", features=[{
             "name": "prefers-color-scheme",
             "value": "dark" if dark else "light"}])
+        wait_for("the page has that width",
+                 lambda: self.value("innerWidth") == width, 30)
 
     def screenshot(self, path):
         """Of the whole page, as PNG."""
