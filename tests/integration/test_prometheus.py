@@ -261,6 +261,8 @@ def test_a_real_cluster_fills_the_dashboard_and_a_dead_worker_alerts(
         acached.wait_for("every rule is evaluated, and none fires", lambda: all(
             r["health"] == "ok" and r["state"] == "inactive" for r in
             prometheus.api("rules")["groups"][0]["rules"]), 60, 0.2)
+        # What only that worker has could not be persisted: another alert.
+        cluster.fs("persist", "/data")
         second.kill()
         acached.wait_for("its alert fires", lambda: prometheus.firing() == {
             ("AcachedWorkerDown", second.ready["worker.http"])}, 60, 0.2)
