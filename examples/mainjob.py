@@ -6,6 +6,7 @@ carries a mark in its environment, by which it is found and ended.
 """
 
 import argparse
+import contextlib
 import fcntl
 import json
 import os
@@ -82,6 +83,14 @@ def is_usable(path: str) -> bool:
         int.from_bytes(head[20:24], "big") <= LARGEST
 
 
+def try_lock(file: TextIO) -> bool:
+    try:
+        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return False
+    return True
+
+
 class MainJob:
     """S3, proxy, acached, and the data set in all places it is read from."""
 
@@ -105,14 +114,11 @@ class MainJob:
     def take_lock(self) -> None:
         os.makedirs(self.dir, exist_ok=True)
         lock = open(os.path.join(self.dir, "lock"), "a+")
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
+        if not try_lock(lock):
             lock.seek(0)
             pid = lock.read().strip()
             lock.close()
-            raise Problem("another one runs in %s (pid %s)" %
-                          (self.dir, pid)) from None
+            raise Problem("another one runs in %s (pid %s)" % (self.dir, pid))
         lock.truncate(0)
         lock.write(str(os.getpid()))
         lock.flush()
@@ -123,19 +129,18 @@ class MainJob:
         one: that ends, and cleans up after itself."""
         end = time.monotonic() + 60
         asked = ""
-        while True:
-            try:
-                self.take_lock()
-                return
-            except Problem:
-                if time.monotonic() > end:
-                    raise
-            with open(os.path.join(self.dir, "lock")) as f:
-                pid = f.read().strip()
-            if pid and pid != asked:
-                os.kill(int(pid), signal.SIGINT)
-                asked = pid
-            time.sleep(0.1)
+        # The other one removes the file and the directory before it lets go.
+        with contextlib.suppress(FileNotFoundError), \
+                open(os.path.join(self.dir, "lock")) as lock:
+            while not try_lock(lock) and time.monotonic() < end:
+                lock.seek(0)
+                pid = lock.read().strip()
+                if pid and pid != asked:
+                    with contextlib.suppress(ProcessLookupError):
+                        os.kill(int(pid), signal.SIGINT)
+                    asked = pid
+                time.sleep(0.1)
+        self.take_lock()
 
     # starting
 
@@ -261,11 +266,9 @@ class MainJob:
         empty."""
         assert self.lock
         os.unlink(os.path.join(self.dir, "lock"))
-        self.lock.close()
-        try:
+        with contextlib.suppress(OSError):
             os.rmdir(self.dir)
-        except OSError:
-            pass
+        self.lock.close()
 
     # the job itself
 

@@ -1,5 +1,6 @@
 """The quickstart over a small data set: what it leaves, and when it fails."""
 
+import fcntl
 import os
 import signal
 import subprocess
@@ -54,7 +55,8 @@ def start(top, path, *more):
 
 
 def nothing_is_left(path):
-    assert not acached.marked("quickstart:" + path)
+    acached.wait_for("what was killed is gone",
+                     lambda: not acached.marked("quickstart:" + path))
     assert not acached.mounts_below(path)
     assert not os.path.exists(path)
 
@@ -117,6 +119,31 @@ def test_stop_ends_one_that_runs(small):
     assert start(top, path, "--stop").wait(60) == 0
     assert p.wait(60) == 130
     nothing_is_left(path)
+
+
+@pytest.mark.parametrize("when", ["before", "after"])
+def test_stop_meets_one_that_ends_that_moment(workdir, monkeypatch, when):
+    """Right before its lock is tried, or right after."""
+    path = os.path.join(workdir, "job")
+    running, stopping = mainjob.MainJob(path), mainjob.MainJob(path)
+    running.take_lock()
+    flock = fcntl.flock
+
+    def meet(*args):
+        monkeypatch.setattr(fcntl, "flock", flock)
+        if when == "before":
+            running.close()
+            return flock(*args)
+        try:
+            return flock(*args)
+        finally:
+            running.close()
+
+    monkeypatch.setattr(fcntl, "flock", meet)
+    monkeypatch.setattr(os, "kill", lambda *_: None)  # The pid is ours.
+    stopping.interrupt_other()
+    stopping.close()
+    assert not os.path.exists(path)
 
 
 def test_a_wrong_byte_fails_it_with_one_sentence(small, workdir):
