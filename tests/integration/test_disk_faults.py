@@ -135,6 +135,8 @@ def test_one_of_three_masters_whose_disk_fails_is_no_loss(
     journal_disk.heal()
     first.restart()
     masters.wait_voters(3)
+    acached.wait_for("it has caught up", lambda: masters.quorum()["first"].get(
+        "behind") == 0, 30)
     masters.run("admin", "quorum", "transfer", first.address)
     assert masters.mounts() == {"/before"} | {
         "/late%d" % i for i in range(20)}

@@ -124,10 +124,12 @@ def test_an_unknown_name_is_asked_for_once_a_negative_ttl(cluster, bucket,
     os.listdir(cluster.at("s3/class0"))
     bucket.proxy.reset()
     path = cluster.at("s3/class0/later")
+    started = time.monotonic()
     for _ in range(50):
         assert not os.path.exists(path)
+    ttls = 1 + (time.monotonic() - started) // 2
     asked = bucket.proxy.counts()["requests"]
-    assert asked.get("head", 0) + asked.get("list", 0) <= 2, asked
+    assert asked.get("head", 0) + asked.get("list", 0) <= 2 * ttls, asked
     bucket.put("class0/later", b"now")
     acached.wait_for("the new name", lambda: os.path.exists(path), 10, 0.1)
 

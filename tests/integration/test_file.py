@@ -81,7 +81,7 @@ def test_a_file_rewritten_again_and_again_is_never_read_old(cluster, workdir):
     cluster.start("--ufs", "file://" + root)
     end = time.monotonic() + 6
     i = 0
-    while time.monotonic() < end:
+    while i < 4 or time.monotonic() < end:
         i += 1
         with open(path, "r+b") as f:
             f.write(b"%06d" % i * 1000)
@@ -98,7 +98,6 @@ def test_a_file_rewritten_again_and_again_is_never_read_old(cluster, workdir):
             assert len(set(data[k:k + 6] for k in range(0, 6000, 6))) == 1
             return data == b"%06d" % i * 1000
         acached.wait_for("version %d" % i, new, 5)
-    assert i > 3
 
 
 def test_a_file_just_written_can_be_loaded(cluster, workdir):

@@ -79,12 +79,12 @@ def test_latency_delays_one_kind_only(bucket):
     bucket.put("k", b"x")
     bucket.proxy.inject({"fault": "latency", "ms": 300})
     s3 = via(bucket)
-    t = time.monotonic()
     s3.head_object(Bucket=bucket.name, Key="k")
-    between = time.monotonic()
+    assert bucket.proxy.counts()["injected"] == {}
+    started = time.monotonic()
     s3.get_object(Bucket=bucket.name, Key="k")["Body"].read()
-    assert time.monotonic() - between >= 0.3
-    assert between - t < 0.3
+    assert time.monotonic() - started >= 0.3
+    assert bucket.proxy.counts()["injected"] == {"latency": 1}
 
 
 def test_bodies_are_cut_stalled_and_changed(bucket):

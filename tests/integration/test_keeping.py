@@ -106,7 +106,7 @@ def test_a_file_is_lost_until_its_disk_is_back(cluster, workdir):
     s = Site(cluster, workdir, 1)
     content = s.write("a")
     s.stop(1)
-    assert s.state("a") == "LOST"
+    wait_for("its worker has left", lambda: s.state("a") == "LOST", 30)
     os.rename(s.disk(1), s.disk(1) + ".away")
     s.workers[1].restart()
     cluster.wait_workers(1)

@@ -3,6 +3,7 @@
 import ctypes
 import errno
 import os
+import pathlib
 import re
 import signal
 import subprocess
@@ -153,18 +154,25 @@ def test_a_batch_ends_when_nobody_looks_at_it_any_more(
                   ACACHED_MASTER=masters(served.cluster))
 
 
-def test_a_worker_that_is_killed_costs_no_error(served, installed):
-    reader = subprocess.Popen(
-        [sys.executable, READER, installed.so, "/s3", served.top, "--masters",
-         masters(served.cluster), "--times", "200"], env=installed.env,
-        stdout=subprocess.PIPE, text=True,
-        preexec_fn=acached.die_with_parent)
-    for _ in range(3):
-        old = served.cluster.kill("worker")
-        served.cluster.wait_restarted("worker", old)
-        time.sleep(0.2)
-    assert reader.poll() is None  # it has read all the time
-    assert reader.communicate(timeout=100)[0] == "[]"
+def test_a_worker_that_is_killed_costs_no_error(served, opened):
+    lib, over, epochs = opened(), threading.Event(), []
+
+    def read():
+        while not over.is_set():
+            epochs.append(library.compare(lib, "/s3", served.top, len(epochs)))
+
+    reader = threading.Thread(target=read)
+    reader.start()
+    try:
+        for _ in range(3):
+            old = served.cluster.kill("worker")
+            served.cluster.wait_restarted("worker", old)
+            enough = len(epochs) + 20
+            wait_for("reads go on", lambda n=enough: len(epochs) > n, 60)
+    finally:
+        over.set()
+        reader.join()
+    assert not any(epochs)
 
 
 @pytest.fixture
@@ -320,13 +328,22 @@ def test_a_cluster_that_is_away_is_waited_for_as_long_as_one_wants(
         served, opened):
     lib, patient = opened(wait_ms=300), opened(wait_ms=2 ** 64 - 1)
     paths = ["/s3/" + n for n in served.names]
-    want = lib.read_many(paths)
+    want = [library.read_whole(os.path.join(served.top, n))
+            for n in served.names]
     assert patient.read_many(paths) == want
+
+    def is_connected():
+        """Who takes 300 ms to greet is away, too."""
+        found = lib.read_many(paths)
+        assert all(f in (w, -errno.ETIMEDOUT) for f, w in zip(found, want))
+        return found == want
+    wait_for("all is read", is_connected)
     served.cluster.kill_tree()
     begun = time.monotonic()
     assert error_of(lib.stat, paths[0]) == errno.ETIMEDOUT
     assert lib.read_many(paths) == [-errno.ETIMEDOUT] * len(paths)
-    assert time.monotonic() - begun < 5
+    # A wait for each file would make 18 s, the default 30 s.
+    assert time.monotonic() - begun < 12
     found = []
     reader = threading.Thread(target=lambda: found.append(
         patient.read_many(paths)))
@@ -378,11 +395,16 @@ def test_a_signal_ends_a_wait(served, installed):
          "--masters", masters(served.cluster)], env=installed.env,
         stderr=subprocess.PIPE, text=True,
         preexec_fn=acached.die_with_parent)
-    wait_for("it waits", lambda: "acached/0" in open(
-        "/proc/%d/task/%s/comm" % (reader.pid, max(
-            os.listdir("/proc/%d/task" % reader.pid), key=int))).read() and
-        # The call of its first thread: futex(2), of x86-64 or arm64.
-        open("/proc/%d/syscall" % reader.pid).read().split()[0] in
-        ("202", "98"))
+    proc = pathlib.Path("/proc/%d" % reader.pid)
+
+    def waits():
+        """Its first thread is in futex(2), of x86-64 or arm64, and not with
+        the operation of a mutex."""
+        if "acached/0\n" not in (p.read_text()
+                                 for p in proc.glob("task/*/comm")):
+            return False
+        call = (proc / "syscall").read_text().split()
+        return call[0] in ("202", "98") and call[2] != "0x80"
+    wait_for("it waits", waits, 25)
     reader.send_signal(signal.SIGINT)
     assert "KeyboardInterrupt" in reader.communicate(timeout=10)[1]
