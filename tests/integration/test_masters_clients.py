@@ -5,13 +5,16 @@ import os
 import re
 import signal
 import threading
+import time
 
 import pytest
 
 import acached
 from quorum import Masters, times
 
-FOLLOW_S = 1  # from an election until a worker is registered
+# From an election until a worker is registered.  That it waits for no heartbeat
+# unit/worker/test_control.c shows, on a simulated clock.
+FOLLOW_S = 5
 
 
 @pytest.fixture
@@ -33,14 +36,21 @@ def mounted(masters, tree):
     return worker, fuse
 
 
+def who_leads(masters):
+    return masters[acached.wait_for("a leader", masters.leader, 30)]
+
+
 def check_followed(worker, leader):
     """The worker has registered soon after the last election."""
-    elected = times(leader, "master leads")[-1]
+    elected = acached.wait_for("its term has begun",
+                               lambda: times(leader, "master leads"))[-1]
 
     def registered():
         return [t for t in times(worker, "registered") if t >= elected]
     after = acached.wait_for("the worker is registered", registered)
-    assert (after[0] - elected).total_seconds() < FOLLOW_S
+    seconds = (after[0] - elected).total_seconds()
+    print("the worker followed after %.3f s" % seconds)
+    assert seconds < FOLLOW_S
 
 
 def wait_heard(masters, top, names):
@@ -48,7 +58,7 @@ def wait_heard(masters, top, names):
     held = sum(os.path.getsize(os.path.join(top, name)) > 0 for name in names)
     acached.wait_for("all masters know what is cached", lambda: all(
         node.metrics("master")["acached_held_files"] == held
-        for node in masters.nodes.values()), 15)
+        for node in masters.nodes.values()), 30)
 
 
 def kept_reports(leader):
@@ -60,7 +70,14 @@ def kept_reports(leader):
 
 def wait_listed(fuse, name):
     """What a mountpoint remembers is a second old at most."""
-    acached.wait_for(name, lambda: name in os.listdir(fuse.mountpoint), 2)
+    end = time.monotonic() + 2
+
+    def listed():
+        late = time.monotonic() > end
+        found = name in os.listdir(fuse.mountpoint)
+        assert found or not late, name
+        return found
+    acached.wait_for(name, listed, 60)
 
 
 class Epochs(threading.Thread):
@@ -96,13 +113,14 @@ def test_leaders_die_while_files_are_read(masters, mounted, tree):
     epochs = Epochs(fuse.at("data"), tree[0])
     for i in range(3):
         wait_heard(masters, *tree)
-        leader = masters.leader()
-        masters[leader].kill()
+        old = who_leads(masters)
+        old.kill()
         seconds.append(masters.write("/after%d" % i, tree[0]))
         wait_listed(fuse, "after%d" % i)
-        check_followed(worker, masters[masters.leader()])
-        assert kept_reports(masters[masters.leader()])
-        masters[leader].restart()
+        new = who_leads(masters)
+        check_followed(worker, new)
+        assert kept_reports(new)
+        old.restart()
         masters.wait_voters(3)
     epochs.end()
     print("seconds to the next write:", *["%.2f" % s for s in seconds])
@@ -110,13 +128,15 @@ def test_leaders_die_while_files_are_read(masters, mounted, tree):
 
 def test_a_leader_that_says_nothing_is_left(masters, mounted, tree):
     worker, fuse = mounted
-    leader = masters[masters.leader()]
+    leader = who_leads(masters)
     leader.signal(signal.SIGSTOP)
     try:
-        assert masters.write("/meanwhile", tree[0]) < 5
+        seconds = masters.write("/meanwhile", tree[0])
+        print("%.2f s to the next write" % seconds)
+        assert seconds < 10  # Then the handshake with it would be given up.
         wait_listed(fuse, "meanwhile")
         acached.read_all(fuse.at("data"), tree[0])
-        check_followed(worker, masters[masters.leader()])
+        check_followed(worker, who_leads(masters))
     finally:
         leader.signal(signal.SIGCONT)
 

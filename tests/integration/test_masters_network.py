@@ -37,7 +37,7 @@ def test_what_clients_see_of_a_failing_network_has_an_order(
     try:
         for fault in (cut_off, one_way, flapping):
             for leads in (True, False):
-                leader = acached.wait_for("a leader", masters.leader)
+                leader = acached.wait_for("a leader", masters.leader, 30)
                 name = leader if leads else next(
                     n for n in masters.nodes if n != leader)
                 before = len(clients.history.adds)
@@ -51,6 +51,9 @@ def test_what_clients_see_of_a_failing_network_has_an_order(
     clients.history.read(lambda: masters.mounts())
     assert clients.history.faults() == []
     assert len(clients.history.reads) > 50
+    acached.wait_for("the connections are back", lambda: all(
+        m.get("behind") == 0 and m.get("heard_ms", 1000) < 500
+        for m in masters.quorum().values()), 30)
     for name in masters.nodes:  # and each has all of it
         masters.run("admin", "quorum", "transfer", masters[name].address)
         clients.history.read(lambda: masters.mounts())
