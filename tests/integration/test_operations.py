@@ -127,8 +127,11 @@ class Site:
 
     def read_cached(self):
         self.read()
+        self.wait_cached()
+
+    def wait_cached(self):
         acached.wait_for("the master knows what is cached", lambda: "100%" in
-                         self.cluster.fs("du", "/pictures").stdout)
+                         self.cluster.fs("du", "/pictures").stdout, 30)
 
     def kill(self):
         for pid in self.cluster.pids():
@@ -186,11 +189,15 @@ def a_second_worker(site):
 def three_masters(site):
     site.start()
     site.run("From one master to three")
+    acached.wait_for("all of them vote", lambda: site.cluster.admin(
+        "quorum", env=site.env()).stdout.count("follower") == 2, 30)
 
 
 def kill_master(site, number):
     with open("%s-%d/acached.pid" % (site.cluster.state, number)) as f:
-        os.kill(int(f.read()), signal.SIGKILL)
+        pid = int(f.read())
+    os.kill(pid, signal.SIGKILL)
+    acached.wait_for("its end", lambda: not acached.alive(pid), 30)
 
 
 def a_master_that_died(site):
@@ -210,6 +217,8 @@ def one_master_of_three(site):
 def changed_data(site):
     site.start()
     site.read()
+    # Lookups begin listings by the way; none of them is to find the new file.
+    site.cluster.fs("ls", "-R", "/pictures")
     site.bucket.put("class0/new.txt", b"fresh\n")
 
 
@@ -262,6 +271,9 @@ def a_full_disk(site):
     site.start()
     site.read()
     site.read()
+    # Readers have their bytes before the disk is asked to take them.
+    acached.wait_for("the disk has refused", lambda: "out of service" in
+                     site.cluster.admin("report", check=False).stdout, 30)
 
 
 def write_result(site, *how):
@@ -349,6 +361,8 @@ def test_runbook(site, title):
             site.run(title)
     else:
         site.run(title)
+    if title == "Everything was killed":
+        site.wait_cached()
     if title != "Stop a node" and "not connected" not in title and \
             not title.startswith("Start "):
         site.read()
