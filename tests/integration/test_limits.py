@@ -56,7 +56,11 @@ def test_a_directory_of_100000_files(cluster, workdir):
         stop.set()
         other.join()
     assert sorted(names) == ["%06d.jpg" % n for n in range(100000)]
-    assert slowest[0] < 1, "a stat took %.1f s meanwhile" % slowest[0]
+    (of,) = cluster.admin_json("metrics", "--target", "master").values()
+    turn_us = of['acached_master_longest_turn_microseconds{clock="cpu"}']
+    print("the slowest stat meanwhile took %.2f s, the master's longest turn "
+          "%.1f ms of its CPU" % (slowest[0], turn_us / 1e3))
+    assert turn_us < 50000 and slowest[0] < 10
     peak, now = memory(master, "VmHWM"), memory(master, "VmRSS")
     assert peak <= now + 32 * MIB, (peak // MIB, now // MIB)
     assert cluster.child("master") == master

@@ -73,12 +73,12 @@ def test_what_could_not_be_loaded_is_counted(served, loaded):
     assert served.proxy.gets() <= 4  # only what was missing
 
 
-def start(served, *argv):
+def start(served):
     """A load that watches, while every GET is held up."""
     served.proxy.inject({"fault": "latency", "ms": 1500})
     return subprocess.Popen(
         [served.cluster.program, "fs", "load", "--state",
-         served.cluster.state, *argv, "/s3"], env=served.cluster.env(),
+         served.cluster.state, "/s3"], env=served.cluster.env(),
         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
 
@@ -98,19 +98,20 @@ def test_a_load_survives_a_crash(served, role):
 
 
 def test_a_submitted_load_goes_on_by_itself(served):
-    p = start(served, "--submit")
-    out = p.communicate(timeout=5)[0]
-    assert p.returncode == 0 and re.search(r"JobId: \d+", out)
+    served.proxy.inject({"fault": "stall"})
+    out = served.cluster.fs("load", "--submit", "/s3").stdout
+    assert re.search(r"JobId: \d+", out)
+    acached.wait_for("GETs in flight", served.proxy.held)
+    served.proxy.clear()
     acached.wait_for("the load", lambda: "(100%)" in
                      served.cluster.fs("du", "/s3").stdout, 30)
-    served.proxy.clear()
     served.proxy.reset()
     served.read_all()
     assert served.proxy.gets() == 0
 
 
-def output_at_a_terminal(argv):
-    """What a command shows there, to its end."""
+def output_at_a_terminal(argv, watch):
+    """What a command shows there, to its end; `watch` gets it as it grows."""
     near, far = pty.openpty()
     p = subprocess.Popen(argv, stdout=far, stderr=far)
     os.close(far)
@@ -118,6 +119,7 @@ def output_at_a_terminal(argv):
     try:
         while data := os.read(near, 65536):
             shown += data
+            watch(shown)
     except OSError:  # EIO: the other end is closed
         pass
     os.close(near)
@@ -126,11 +128,13 @@ def output_at_a_terminal(argv):
 
 
 def test_progress_is_shown_at_a_terminal(served):
-    served.proxy.inject({"fault": "latency", "ms": 1000, "kind": "get"})
-    shown = output_at_a_terminal([acached.binary(), "fs", "load", "/s3",
-                                  "--state", served.cluster.state])
-    assert re.search(rb"\d+% \d+/\d+ files, \S+ of \S+, \S+/s, ETA \d+ s",
-                     shown), shown
+    line = re.compile(rb"\d+% \d+/\d+ files, \S+ of \S+, \S+/s, ETA \d+ s")
+    served.proxy.inject({"fault": "stall", "after": 10})
+    shown = output_at_a_terminal(
+        [acached.binary(), "fs", "load", "/s3", "--state",
+         served.cluster.state],
+        lambda so_far: line.search(so_far) and served.proxy.clear())
+    assert line.search(shown), shown
     assert re.search(rb"/s3: (\d+) of \1 files", shown), shown
 
 
@@ -201,7 +205,7 @@ def test_progress_is_printed_as_alluxio_did(six):
 
 
 def test_a_load_is_stopped(served):
-    served.proxy.inject({"fault": "latency", "ms": 3000})
+    served.proxy.inject({"fault": "stall"})
     served.cluster.fs("load", "/s3", "--submit")
     acached.wait_for("GETs in flight", served.proxy.gets)
     assert "RUNNING" in served.cluster.fs("load", "/s3", "--progress").stdout
@@ -333,7 +337,9 @@ def test_a_long_list_costs_no_more_a_line(cluster, workdir, capsys):
         print("\n    the master's CPU: %.2f s for 10,000 lines, %.2f s for "
               "100,000; the longest read of others took %.2f s" %
               (short, long, max(waits)))
-    assert long <= 20 * short
+    # Ten times the lines; by their square it would be a hundred times the
+    # cost.  The clock of CPU time has steps of 10 ms.
+    assert long <= 30 * max(short, 0.05)
     assert "worker lost" not in cluster.log_text()
 
 

@@ -92,7 +92,7 @@ def test_names_alone_then_bytes_at_a_rate(cluster, workdir):
     begin = time.monotonic()
     job = c.fs_json("load", "/", "--bandwidth", "4M", "--partial-listing")
     assert (job["state"], job["files"], job["files_done"]) == ("done", 8, 8)
-    assert 1.9 < time.monotonic() - begin < 6
+    assert 1.9 < time.monotonic() - begin < 15  # 16 s if they were bits
     assert "bandwidth: 4194304\tverify: false" in c.fs(
         "load", "/", "--progress").stdout
 
@@ -103,9 +103,9 @@ def test_a_slow_load_is_stopped_at_once(cluster, workdir):
     begin = time.monotonic()
     c.fs("load", "/", "--stop")
     acached.wait_for("it has ended", lambda: "Job State: STOPPED" in
-                     c.fs("load", "/", "--progress").stdout, 5)
+                     c.fs("load", "/", "--progress").stdout, 30)
     c.fs("load", "/")
-    assert time.monotonic() - begin < 10
+    assert time.monotonic() - begin < 60  # One file would take 1,024 s.
 
 
 @pytest.fixture
@@ -151,7 +151,7 @@ def test_a_new_leader_goes_on_with_a_load(cluster, bucket, tree):
          "--bandwidth", "2M", "/s3"], env=cluster.env(),
         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     acached.wait_for("some files", lambda: proxy.gets() > 5)
-    masters[masters.leader()].kill()
+    masters[acached.wait_for("a leader", masters.leader)].kill()
     out = p.communicate(timeout=60)[0]
     assert p.returncode == 0, out
     assert "%d of %d files" % (len(names), len(names)) in out

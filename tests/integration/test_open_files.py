@@ -27,6 +27,8 @@ class Opened:
         self.fd = os.open(self.path, os.O_RDONLY)
         with open(self.path, "rb") as f:
             assert f.read() == self.bytes
+        acached.wait_for("it is cached", lambda: "(100%)" in
+                         cluster.fs("du", "/s3").stdout, 30)
         self.attributes = self.stat()
 
     def stat(self):

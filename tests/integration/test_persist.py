@@ -48,6 +48,15 @@ class Writing:
     def persist(self):
         self.fs("persist", "--timeout", "50s", "/m", seconds=60)
 
+    def wait_refused(self, path, why):
+        """`fs persist` fails, and names the cause once the storage was
+        tried."""
+        def named():
+            p = self.fs("persist", "--timeout", "500", path, check=False)
+            assert p.returncode
+            return why in p.stderr
+        wait_for("fs persist says " + why, named, 30)
+
     def warnings(self):
         p = self.masters.run("admin", "report", "--json", check=False)
         return " ".join(json.loads(p.stdout)["warnings"])
@@ -122,7 +131,7 @@ def test_the_next_leader_ends_a_put_and_a_rename_behind_it(clusters, bucket):
     w = Writing(clusters(), masters=3).mount(bucket)
     body, putting = hold_an_upload(w, bucket)
     w.fs("mv", "/m/large", "/m/renamed")
-    w.masters[w.masters.leader()].kill()
+    w.masters[wait_for("a leader", w.masters.leader, 30)].kill()
     putting.kill()
     bucket.proxy.clear()
     putting.restart()
@@ -155,8 +164,7 @@ def test_a_storage_that_refuses_is_told_of_and_waited_for(clusters, bucket):
     w = Writing(clusters()).mount(bucket)
     bucket.proxy.inject({"fault": "status", "kind": "put", "status": 403})
     body = w.write("a", 1000)
-    p = w.fs("persist", "--timeout", "1500", "/m/a", check=False)
-    assert p.returncode and "AccessDenied" in p.stderr
+    w.wait_refused("/m/a", "AccessDenied")
     assert "AccessDenied" in w.warnings()
     assert w.fs("cat", "/m/a", text=False).stdout == body
     bucket.proxy.clear()
@@ -177,7 +185,7 @@ def test_a_directory_on_s3_is_renamed_at_once_and_copied_behind(clusters,
     w.fs("ls", "-R", "/m")
     bucket.proxy.inject({"fault": "stall", "kind": "put", "after": 10})
     w.fs("mv", "/m/d", "/m/e")
-    wait_for("a copy is held", bucket.proxy.held)
+    wait_for("a copy is held", bucket.proxy.held, 30)
     assert w.fs("ls", "/m/d", check=False).returncode
     assert w.fs("cat", "/m/e/" + names[7]).stdout == names[7]
     assert all(key in objects(bucket) for key in before)
@@ -214,8 +222,7 @@ def test_a_key_that_s3_cannot_hold_holds_nothing_up(clusters, bucket):
     w.fs("mkdir", "/m/" + bad)
     w.write(bad + "/moved", 10)
     w.write(bad + "/removed", 10)
-    stuck = w.fs("persist", "--timeout", "1s", "/m", check=False)
-    assert "UTF-8" in stuck.stderr
+    w.wait_refused("/m", "UTF-8")
     w.fs("mv", "/m/" + bad + "/moved", "/m/good")
     w.fs("rm", "-R", "--force", "/m/" + bad)
     w.fs("persist", "--timeout", "20s", "/m")
