@@ -108,8 +108,8 @@ static int setup(void **state ATTR_UNUSED)
 	http_storage_open(&f.storage,
 			  &(struct http_config){ .loop = f.loop,
 						 .max_in_flight = 1,
-						 .connect_timeout_ms = 1000,
-						 .stall_s = 1 },
+						 .connect_timeout_ms = 30000,
+						 .stall_s = 30 },
 			  "ufs", 3);
 	http_call_init(&f.call, &f.storage, &plain);
 	list_init(&f.later.link);

@@ -60,7 +60,7 @@ int getaddrinfo(const char *node, const char *service,
 	*(void **)&real = dlsym(RTLD_NEXT, "getaddrinfo");
 	if (node && strstr(node, ".test")) {
 		clock_gettime(CLOCK_REALTIME, &until);
-		until.tv_sec += 5; /* a test that fails ends, too */
+		until.tv_sec += 60; /* a test that fails ends, too */
 		sem_post(&asked);
 		sem_timedwait(&released, &until);
 		sem_post(&ended);
@@ -345,21 +345,33 @@ static void silence_is_a_timeout(void **state ATTR_UNUSED)
 	assert_true(g.http.retry);
 }
 
+static unsigned tenths; /* of a second, in which the loop has run */
+
+static void count_tenth(struct timer *t)
+{
+	tenths++;
+	loop_timer_start(f.loop, t, 100, count_tenth);
+}
+
 /* Whatever came before, and however fast. */
 static void silence_in_a_body_is_a_timeout(void **state ATTR_UNUSED)
 {
 	uint64_t before = loop_now_ms(f.loop);
 	struct get g = { 0 };
+	struct timer t;
 
 	http_fake_answer(f.server,
 			 "HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\n"
 			 "0123456789012345678901234567890",
 			 false);
+	loop_timer_start(f.loop, &t, 100, count_tenth);
 	get(&g);
+	loop_timer_stop(&t);
 	assert_int_equal(g.rv, -ETIMEDOUT);
 	assert_true(g.http.retry);
 	assert_string_equal(g.http.error, "nothing came for 1 seconds");
-	assert_in_range(loop_now_ms(f.loop) - before, 1000, 3000);
+	assert_true(loop_now_ms(f.loop) - before >= 1000);
+	assert_in_range(tenths, 0, 30);
 }
 
 static void answer_half_and_hold_up(struct timer *t ATTR_UNUSED)

@@ -21,6 +21,7 @@ static struct fixture {
 	struct ufs_version version;
 	char buf[10];
 	ssize_t result;
+	time_t began;
 } f;
 
 static void on_done(struct ufs_req *req ATTR_UNUSED, ssize_t result)
@@ -54,7 +55,7 @@ static void start(bool anonymous)
 static int setup(void **state ATTR_UNUSED)
 {
 	signal(SIGPIPE, SIG_IGN);
-	f = (struct fixture){ 0 };
+	f = (struct fixture){ .began = time(NULL) };
 	f.env.loop = loop_uv_new();
 	f.server = http_fake_new(f.env.loop);
 	f.version = (struct ufs_version){ .len = 1, .bytes = "v" };
@@ -126,15 +127,16 @@ static void refuse_clock(int ahead)
 	free(fields);
 }
 
-/* How far ahead the last request was signed, and for which region. */
-static int64_t signed_ahead(void)
+/* The last request was signed so far ahead of a moment of this test. */
+static void was_signed_ahead(int ahead)
 {
+	const time_t now = time(NULL);
 	const char *at = strstr(http_fake_head(f.server), "x-amz-date: ");
 	struct tm tm = { 0 };
 
 	assert_non_null(at);
 	assert_non_null(strptime(at + 12, "%Y%m%dT%H%M%SZ", &tm));
-	return timegm(&tm) - time(NULL);
+	assert_in_range(timegm(&tm) - ahead, f.began, now);
 }
 
 static bool is_signed_for(const char *region)
@@ -152,18 +154,18 @@ static void another_clock_is_followed(void **state ATTR_UNUSED)
 	serve();
 	read_it();
 	assert_int_equal(f.result, 10);
-	assert_in_range(signed_ahead() + 7200, 0, 4);
+	was_signed_ahead(-7200);
 	serve(); /* and remembered */
 	read_it();
 	assert_int_equal(f.result, 10);
 	assert_int_equal(http_fake_requests(f.server), 3);
-	assert_in_range(signed_ahead() + 7200, 0, 4);
+	was_signed_ahead(-7200);
 	/* it was set right */
 	refuse_clock(0);
 	serve();
 	read_it();
 	assert_int_equal(f.result, 10);
-	assert_in_range(signed_ahead() + 2, 0, 4);
+	was_signed_ahead(0);
 }
 
 static void a_head_tells_the_time_too(void **state ATTR_UNUSED)
@@ -176,7 +178,7 @@ static void a_head_tells_the_time_too(void **state ATTR_UNUSED)
 	stat_it();
 	free(fields);
 	assert_int_equal(f.result, 0);
-	assert_in_range(signed_ahead() - 86400 + 2, 0, 4);
+	was_signed_ahead(86400);
 }
 
 static void a_clock_that_is_never_right_is_an_error(void **state ATTR_UNUSED)
