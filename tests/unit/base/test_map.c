@@ -1,7 +1,5 @@
 #include "lib/test.h"
 
-#include <time.h>
-
 #include "base/map.h"
 
 static char things[4096];
@@ -64,12 +62,16 @@ static void a_walk_sees_each_once(void **state ATTR_UNUSED)
 	map_close(&m);
 }
 
-static double cpu_s(void)
+/* The most slots in a row that are used: what a put may have to look at. */
+static size_t longest_row(const struct map *m)
 {
-	struct timespec now;
+	size_t i, row = 0, longest = 0;
 
-	clock_gettime(CLOCK_THREAD_CPUTIME_ID, &now);
-	return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
+	for (i = 0; i < m->size; i++) {
+		row = m->slots[i].value ? row + 1 : 0;
+		longest = row > longest ? row : longest;
+	}
+	return longest;
 }
 
 /* As with what a worker reports, which comes in the order of its own map. */
@@ -78,17 +80,16 @@ static void one_is_filled_in_the_order_of_another(void **state ATTR_UNUSED)
 	const struct map_slot *slot;
 	struct map from, to;
 	size_t i, at = 0;
-	double began;
 
 	map_init(&from);
 	map_init(&to);
 	for (i = 0; i < 1400000; i++)
 		map_put(&from, i, things);
-	began = cpu_s();
-	while ((slot = map_next(&from, &at)))
+	while ((slot = map_next(&from, &at))) {
 		map_put(&to, slot->key, things);
-	print_message("took %.3f s\n", cpu_s() - began);
-	assert_true(cpu_s() - began < 1);
+		if (to.used == to.size - to.size / 4) /* as full as it gets */
+			assert_in_range(longest_row(&to), 1, 1000);
+	}
 	assert_int_equal(to.used, from.used);
 	map_close(&from);
 	map_close(&to);
