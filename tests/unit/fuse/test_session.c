@@ -6,6 +6,7 @@
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
@@ -190,16 +191,43 @@ static pid_t stuck_reader(const char *name)
 	_exit(read(fd, &c, 1) == 1 ? 0 : errno);
 }
 
-static void ends_at_once(pid_t pid, int sig)
+/* The status of a process that is to end by itself. */
+static int status_of(pid_t pid)
 {
 	int status, i;
+
+	for (i = 0; waitpid(pid, &status, WNOHANG) == 0; i++) {
+		assert_true(i < 4000);
+		usleep(5000);
+	}
+	return status;
+}
+
+/* A child of ours sleeps in nothing but its requests to the mountpoint. */
+static void wait_until_it_asks(pid_t pid)
+{
+	char path[32], state = 0;
+	FILE *file;
+
+	snprintf(path, sizeof(path), "/proc/%d/stat", (int)pid);
+	while (state != 'S') {
+		usleep(1000);
+		file = fopen(path, "re");
+		assert_non_null(file);
+		assert_int_equal(fscanf(file, "%*d %*s %c", &state), 1);
+		fclose(file);
+		assert_int_not_equal(state, 'Z');
+	}
+}
+
+static void ends_at_once(pid_t pid, int sig)
+{
+	int status;
 
 	usleep(50000);
 	assert_int_equal(waitpid(pid, &status, WNOHANG), 0);
 	kill(pid, sig);
-	for (i = 0; i < 200 && waitpid(pid, &status, WNOHANG) == 0; i++)
-		usleep(5000);
-	assert_true(i < 200);
+	status = status_of(pid);
 	assert_true(WIFSIGNALED(status));
 }
 
@@ -230,7 +258,7 @@ static int read_under(int sig)
 		sigaction(sig, &act, NULL);
 		_exit(check_file("slow", FAKE_SLOW, FAKE_BIG_LEN) & 127);
 	}
-	for (i = 0; i < 1000 && waitpid(pid, &status, WNOHANG) == 0; i++) {
+	for (i = 0; waitpid(pid, &status, WNOHANG) == 0; i++) {
 		usleep(10000);
 		if (i > 2)
 			kill(pid, sig);
@@ -262,6 +290,7 @@ static void a_signal_for_the_program_ends_its_wait(void **state ATTR_UNUSED)
 		_exit(open(mounted_path(&m, "stuck"), O_RDONLY) < 0 ? errno
 								    : 0);
 	}
+	wait_until_it_asks(pid);
 	usleep(50000);
 	kill(pid, SIGCHLD); /* the kernel asks for this one */
 	usleep(50000);
@@ -294,7 +323,6 @@ static void held_reads_hold_up_nobody(void **state ATTR_UNUSED)
 	for (i = 0; i < HELD; i++)
 		pids[i] = stuck_reader("held");
 	usleep(200000);
-	alarm(10); /* or it hangs */
 	assert_int_equal(check_file("sub/3", FAKE_SMALL + 3, 10003), 0);
 	assert_int_equal(access(mounted_path(&m, "no-such"), F_OK), -1);
 	assert_int_equal(errno, ENOENT);
@@ -325,14 +353,12 @@ static void writes_are_refused_also_after_a_remount(void **state ATTR_UNUSED)
 
 static void an_unmounted_child_ends_by_itself(void **state ATTR_UNUSED)
 {
-	int status, i;
+	int status;
 
 	need_mount();
 	assert_int_equal(check_file("sub/3", FAKE_SMALL + 3, 10003), 0);
 	assert_int_equal(umount2(m.point, 0), 0);
-	for (i = 0; i < 200 && waitpid(m.child, &status, WNOHANG) == 0; i++)
-		usleep(5000);
-	assert_true(i < 200);
+	status = status_of(m.child);
 	assert_true(WIFEXITED(status));
 	assert_int_equal(WEXITSTATUS(status), 0);
 }

@@ -57,8 +57,10 @@ static int act(void)
 		fputs("mounting...\nno such bucket\n", stderr);
 		return 1;
 	}
-	if (strcmp(deed, "load") == 0)
-		usleep(300000);
+	/* Until the notes say that its supervisor has warned of it. */
+	while (strcmp(deed, "load") == 0 &&
+	       lseek(SUPERVISOR_CTL_FD + 1, 0, SEEK_END) == 0)
+		usleep(1000);
 	if (strcmp(deed, "warn") == 0)
 		say("Wnobody is there yet");
 	if (strcmp(deed, "warn-and-do") == 0)

@@ -43,6 +43,7 @@ static void on_warning(void *owner ATTR_UNUSED, const char *what)
 	const size_t len = strlen(f.warnings);
 
 	snprintf(f.warnings + len, sizeof(f.warnings) - len, "%s.", what);
+	dprintf(f.notes, "warned\n");
 }
 
 static bool is_over(void *owner ATTR_UNUSED)

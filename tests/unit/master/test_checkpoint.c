@@ -428,9 +428,13 @@ static void a_killed_master_takes_its_checkpoint_along(void **state ATTR_UNUSED)
 	assert_int_equal(waitpid(master, NULL, 0), master);
 	/* At once, as a restarted master would. */
 	assert_int_equal(checkpoints_open(&again, f.dir, &f.err), 0);
+	/* The one before the last that was begun is whole, and still kept. */
+	assert_int_equal(fcntl(said[0], F_SETFL, O_NONBLOCK), 0);
+	while (read(said[0], &index, sizeof(index)) > 0)
+		;
 	assert_true(index >= 102);
 	assert_int_equal(
-		again->ops->load(again, 101, f.arena.base, LARGE, &f.err),
+		again->ops->load(again, index - 1, f.arena.base, LARGE, &f.err),
 		LARGE);
 	assert_int_equal(((char *)f.arena.base)[LARGE - 1], 'k');
 	checkpoints_close(again);

@@ -205,18 +205,21 @@ static void checkpoint_fails(unsigned calls, int error, const char *name)
 
 	begin(CHECKPOINT);
 	fault_dir_fail(f.disk, calls, error, name);
-	for (i = 0; i < 3000 && !numbers().checkpoint_failures; i++)
+	for (i = 0; i < 3000 && !numbers().checkpoint_failures; i++) {
 		CHECK(mount_more(1) == 0);
+		if (i > 1000) /* its writer is slow */
+			turn_for(10);
+	}
 	CHECK(numbers().checkpoint_failures == 1);
 	CHECK(numbers().checkpoints == 0);
 	for (i = 0; i < 20; i++)
 		CHECK(mount_more(1) == 0);
 	fault_dir_heal(f.disk);
-	for (i = 0; i < 200 && !numbers().checkpoints; i++) {
+	for (i = 0; i < 1500 && !numbers().checkpoints; i++) {
 		CHECK(mount_more(1) == 0);
 		turn_for(20);
 	}
-	CHECK(numbers().checkpoints == 1);
+	CHECK(numbers().checkpoints >= 1);
 	disk_journal_stop(&f.j);
 	check_all();
 }

@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "launch/role.h"
 #include "lib/tempdir.h"
+#include "master/metadata/loader.h"
 #include "rpc/client.h"
 #include "rpc/method.h"
 #include "rpc/transport.h"
@@ -363,7 +364,7 @@ static void kill_9_in_mid_listing_loses_nothing(void **state ATTR_UNUSED)
 	after = known_files();
 	assert_true(after <= FILES);
 	if (before)
-		assert_int_equal(after % 1000, 0); /* whole records */
+		assert_int_equal(after % LOADER_BATCH, 0); /* whole records */
 	assert_int_equal(list_all(), FILES);
 	assert_int_equal(known_files(), FILES);
 }

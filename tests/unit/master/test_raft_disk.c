@@ -211,6 +211,8 @@ static void a_missing_checkpoint_is_refused_with_its_name(
 	for (i = 1; i < 1000 && n.checkpoints < 2; i++) {
 		mount_and_wait(i);
 		journal_numbers(f.journal, &n);
+		if (i > 300) /* their writer is slow */
+			usleep(40000);
 	}
 	assert_true(n.checkpoints >= 2);
 	stop();

@@ -309,6 +309,7 @@ static void a_restart_is_fast(void **state ATTR_UNUSED)
 	assert_int_equal(totals().files, 20000);
 	ms = (uint64_t)((b.tv_sec - a.tv_sec) * 1000 +
 			(b.tv_nsec - a.tv_nsec) / 1000000);
+	print_message("a restart took %u ms\n", (unsigned)ms);
 	assert_true(ms < 100);
 }
 

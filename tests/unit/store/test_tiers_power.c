@@ -8,6 +8,7 @@
 #include "tiers_fixture.h"
 #include "workload.h"
 
+#include <semaphore.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,6 +20,7 @@
 #include "lib/tempdir.h"
 #include "runtime/log.h"
 #include "runtime/loop_uv.h"
+#include "store/disk.h"
 
 enum { FILES = 40, STEPS = 70, SEEDS = 4, POINTS = 52, CLEAN = 4 };
 
@@ -51,6 +53,32 @@ static void let_move(void)
 {
 	loop_timer_start(f.loop, &pause_timer, 2, on_pause_over);
 	loop_uv_run(f.loop);
+}
+
+static sem_t passed;
+
+static ssize_t pass(struct task *t ATTR_UNUSED)
+{
+	return sem_post(&passed);
+}
+
+static void on_passed(struct task *t ATTR_UNUSED)
+{
+}
+
+/* Waits for what the one thread of each directory has to do.  No file moves
+ * then until the loop turns. */
+static void let_rest(void)
+{
+	static struct task tasks[N_TIERS];
+	unsigned i;
+
+	sem_init(&passed, 0, 0);
+	for (i = 0; i < f.store->n_dirs; i++) {
+		workpool_submit(f.store->dirs[i].pool, f.loop, &tasks[i], pass,
+				on_passed);
+		assert_int_equal(sem_wait(&passed), 0);
+	}
 }
 
 static void count_moves(void)
@@ -119,6 +147,7 @@ static void play(uint64_t seed, enum tier *last)
 	count_moves();
 	for (i = 0; i < 20; i++)
 		let_move();
+	let_rest();
 	for (file = 0; file < FILES; file++)
 		last[file] = tier_of(file);
 	store_stop();
