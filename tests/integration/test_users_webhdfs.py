@@ -319,7 +319,7 @@ def test_tokens_outlive_the_leader_and_expire_by_its_clock(clusters):
     short = token_of(brief, **named("alice"))
     assert ask(brief, "CANCELDELEGATIONTOKEN", token=cancelled,
                **named("alice")).status == 200
-    masters[wait_for("one leads", masters.leader, 30)].kill()
+    masters[masters.leader()].kill()
     assert who(brief, delegation=kept) == "alice"
     assert who(lasting, delegation=cancelled) == INVALID
     wait_for("it expires", lambda: who(lasting, delegation=short) == INVALID)

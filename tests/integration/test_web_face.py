@@ -471,7 +471,7 @@ def test_each_of_three_masters_is_shown_and_one_that_is_gone_is_named(clusters):
     for node in masters.nodes.values():
         keys = web.process("master:" + node.address)["configuration"]
         assert keys["master.listen"]["value"] == node.address
-    gone = masters[wait_for("one leads", masters.leader, 30)]
+    gone = masters[masters.leader()]
     gone.kill()
     web.cluster_when("it is named", lambda d: [
         m["process"] for m in d["missing"]] == ["master:" + gone.address])
