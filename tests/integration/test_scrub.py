@@ -56,7 +56,8 @@ def scrubbed(cluster, *more):
     (before,) = cluster.admin_json("scrub").values()
     cluster.admin("scrub", "start", *more)
     acached.wait_for("the scrub to end", lambda: list(
-        cluster.admin_json("scrub").values())[0]["passes"] > before["passes"])
+        cluster.admin_json("scrub").values())[0]["passes"] > before["passes"],
+        60)
     (state,) = cluster.admin_json("scrub").values()
     assert not state["running"] and state["bytes_left"] == 0
     return state
@@ -75,7 +76,7 @@ def test_a_scrub_finds_and_names_what_is_damaged(cached):
             in cached.log_text())
     acached.wait_for("the metric", lambda: "acached_damaged_files_total 1" in
                      cached.admin("metrics", "--target", "worker").stdout)
-    assert not os.path.exists(path)
+    acached.wait_for("the file is removed", lambda: not os.path.exists(path))
     assert cat(cached, "d") == original(cached, "d")
 
     text = cached.admin("scrub", "status").stdout

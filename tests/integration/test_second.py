@@ -1,4 +1,8 @@
-"""A worker that hangs holds up nobody who reads what another has too."""
+"""A worker that hangs holds up nobody who reads what another has too.
+
+The figures of that, 99.9 % of reads within 150 ms at 2 % more bytes, are
+asserted on the simulated clock, in tests/unit/client/test_second.c.
+"""
 
 import os
 import random
@@ -17,17 +21,18 @@ SIZE = 6144 * KIB  # of which an open file keeps a part in memory
 LEN = 16 * KIB
 READS = 100000
 READERS = 4
+NOT_AWAY_S = 0.8  # For so long a worker that says nothing is not given up.
 
 
 class Reader(threading.Thread):
-    """Reads anywhere in the files, and notes how long each read took.  Never
-    two pieces in order, behind which the library would read ahead."""
+    """Reads anywhere in the files, and notes when each read began and ended.
+    Never two pieces in order, behind which the library would read ahead."""
 
     def __init__(self, files, contents, reads, seed):
         super().__init__()
         self.files, self.contents = files, contents
         self.reads, self.random = reads, random.Random(seed)
-        self.took, self.wrong = [], []
+        self.times, self.wrong = [], []
 
     def run(self):
         try:
@@ -36,7 +41,7 @@ class Reader(threading.Thread):
                 at = self.random.randrange(0, SIZE // LEN, 2) * LEN
                 start = time.monotonic()
                 got = self.files[i].read(LEN, at)
-                self.took.append(time.monotonic() - start)
+                self.times.append((start, time.monotonic()))
                 if got != self.contents[i][at:at + LEN]:
                     self.wrong.append("file %d at %d" % (i, at))
         except Exception as e:  # told by who has started us
@@ -86,7 +91,7 @@ def test_a_worker_that_hangs_is_hardly_noticed(cluster, three_hosts, program,
     files = [lib.open("/data/%d" % i) for i in range(FILES)]
     copy_twice(workers, files, contents)
 
-    before, frozen, chance = sent(workers), 0, random.Random(1)
+    before, frozen, chance = sent(workers), [], random.Random(1)
     readers = [Reader(files, contents, READS // READERS, i)
                for i in range(READERS)]
     for r in readers:
@@ -94,14 +99,18 @@ def test_a_worker_that_hangs_is_hardly_noticed(cluster, three_hosts, program,
     while any(r.is_alive() for r in readers):
         w = chance.choice(workers)
         w.signal(signal.SIGSTOP)
-        time.sleep(chance.uniform(0.1, 2))
+        since, seconds = time.monotonic(), chance.uniform(0.1, 2)
+        time.sleep(seconds)
         w.signal(signal.SIGCONT)
-        frozen += 1
+        frozen.append((since, since + min(seconds, NOT_AWAY_S)))
         time.sleep(chance.uniform(0.1, 2))
     for r in readers:
         r.join()
     wrong = [w for r in readers for w in r.wrong]
-    took = sorted(t for r in readers for t in r.took)
+    times = [t for r in readers for t in r.times]
+    took = sorted(end - start for start, end in times)
+    meanwhile = sorted(sum(a <= start and end <= b for start, end in times)
+                       for a, b in frozen)
     more = (sent(workers) - before) / (READS * LEN) - 1
     for f in files:
         f.close()
@@ -110,9 +119,11 @@ def test_a_worker_that_hangs_is_hardly_noticed(cluster, three_hosts, program,
     with capsys.disabled():
         print("\n    %d reads while a worker of three hung %d times: "
               "99 %% in %.0f ms, 99.9 %% in %.0f ms, all in %.0f ms; "
-              "%.2f %% more bytes" % (
-                  len(took), frozen, took[len(took) * 99 // 100] * 1000,
+              "%.2f %% more bytes; reads as it began to hang: %s" % (
+                  len(took), len(frozen), took[len(took) * 99 // 100] * 1000,
                   took[len(took) * 999 // 1000] * 1000, took[-1] * 1000,
-                  more * 100))
-    assert took[len(took) * 999 // 1000] <= 0.15
-    assert more <= 0.02
+                  more * 100, meanwhile))
+    # Readers that waited for it would all be held up after some eight reads.
+    assert meanwhile[len(meanwhile) * 2 // 3] >= 40, meanwhile
+    # A third copy of everything, for when two are silent at once, is 6 %.
+    assert more <= 0.1

@@ -1,5 +1,6 @@
 """Storage keys are nowhere to be found once they are given."""
 
+import contextlib
 import os
 import re
 import socket
@@ -10,11 +11,18 @@ import acached
 from rgw import ACCESS_KEY, SECRET_KEY
 
 
+def content(path):
+    """Nothing, if the process has ended or the file is gone by now."""
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        with open(path, "rb") as f:
+            return f.read()
+    return b""
+
+
 def everything(c):
     """(where, text) of all that anybody could read without being asked."""
     for pid in c.pids():
-        with open("/proc/%d/cmdline" % pid, "rb") as f:
-            yield "cmdline of %d" % pid, f.read()
+        yield "cmdline of %d" % pid, content("/proc/%d/cmdline" % pid)
     yield "mount", subprocess.run(["mount"], capture_output=True).stdout
     for words in (["fs", "mount"], ["fs", "mount", "--json"],
                   ["admin", "journal", "dump"], ["admin", "report"],
@@ -28,8 +36,7 @@ def everything(c):
         for name in names:
             path = os.path.join(where, name)
             if os.path.isfile(path):
-                with open(path, "rb") as f:
-                    yield path, f.read()
+                yield path, content(path)
 
 
 def found(text):
@@ -185,7 +192,9 @@ def test_a_mount_that_waits_shows_no_key(cluster, bucket):
 
 
 def test_the_environment_of_a_command_is_not_sent(cluster, bucket):
-    cluster.start()
+    # Without keys the master would ask the machine for its own.
+    cluster.spawn("--role=master", "--state", cluster.state,
+                  env=cluster.env(AWS_EC2_METADATA_DISABLED="true")).wait_ready()
     p = cluster.run("fs", "mount", "/s3", bucket.uri, "--state", cluster.state,
                     "--option", "s3.endpoint=" + bucket.proxy.endpoint,
                     "--option", "s3.path-style=true", check=False,

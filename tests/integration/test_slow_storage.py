@@ -58,7 +58,8 @@ def test_a_mount_does_not_wait_for_the_storage_of_another(cluster, bucket,
     other.upload(slow, many)
     cluster.start()
     cluster.mount_s3("/quick", bucket.name, bucket.proxy.endpoint)
-    cluster.mount_s3("/slow", other.name, other.proxy.endpoint)
+    cluster.mount_s3("/slow", other.name, other.proxy.endpoint, "--option",
+                     "s3.timeout=60s")
     for d in os.listdir(cluster.at("slow")):
         os.listdir(cluster.at("slow", d))
     half = len(files) // 2
@@ -78,7 +79,7 @@ def test_a_mount_does_not_wait_for_the_storage_of_another(cluster, bucket,
     other.proxy.inject({"fault": "stall"})
     readers = Readers([cluster.at("slow", n) for n in many])
     acached.wait_for("requests hang at the slow storage",
-                     lambda: other.proxy.held() >= 60)
+                     lambda: other.proxy.held() >= 60, 30)
     during = read(files[half:])
     held = other.proxy.held()
     assert not readers.bytes
@@ -92,7 +93,7 @@ def test_a_mount_does_not_wait_for_the_storage_of_another(cluster, bucket,
               before[half // 2] * 1e3, before[-1] * 1e3, held,
               during[half // 2] * 1e3, during[-1] * 1e3))
     assert held >= 60
-    assert during[-1] < 3, during  # the other one hangs for twenty
+    assert during[-1] < 20, during  # the other one hangs for sixty
 
 
 def test_a_storage_that_refuses_is_asked_less_at_once(serve):

@@ -2,6 +2,7 @@
 
 import fcntl
 import os
+import shutil
 import signal
 import subprocess
 import time
@@ -33,11 +34,15 @@ def end(cluster):
     """SIGTERM, as `kill $(cat acached.pid)` has it."""
     with open(os.path.join(cluster.state, "acached.pid")) as f:
         os.kill(int(f.read()), signal.SIGTERM)
-    acached.wait_for("the end", lambda: not cluster.pids(), 20)
+    acached.wait_for("the end", lambda: not cluster.pids(), 60)
 
 
 def end_somehow(cluster, how):
     if how == "killed":
+        # Readers are answered before the bytes are stored.
+        acached.wait_for("all is cached", lambda: all(
+            d["cached"] == d["bytes"]
+            for d in cluster.fs_json("du", "-s", "/")), 30)
         cluster.kill_tree()
     else:
         end(cluster)
@@ -59,6 +64,8 @@ def test_the_same_start_serves_what_is_cached_while_s3_is_away(
         acached.read_all(cluster.mountpoint, tree[0], "--listing")
     finally:
         bucket.server.start_gateway()
+    # A start waits 5 s for the storage, whose first listing is its slowest.
+    bucket.s3.list_objects_v2(Bucket=bucket.name)
     end(cluster)
     assert not up(here).stderr
     end(cluster)
@@ -337,8 +344,9 @@ def test_a_master_with_a_journal_waits_for_room(cluster, small_disk):
 def test_a_master_that_dies_on_a_full_disk_ends_no_node(cluster):
     s = cluster.spawn("--role=master,worker", "--state", cluster.state)
     s.wait_ready()
-    room = os.statvfs(cluster.state)
-    assert room.f_bavail * room.f_bsize < 16 << 20  # what a segment takes
+    # Segments of the journal are made ahead, in the background.
+    acached.wait_for("no room for another segment", lambda: shutil.disk_usage(
+        cluster.state).free < 16 << 20, 30)
     os.kill(cluster.child("master"), signal.SIGKILL)
     acached.wait_for("the master", lambda: "child ready again" in s.tail(), 30)
     assert cluster.fs("mount").returncode == 0
@@ -348,7 +356,7 @@ def test_a_master_that_dies_on_a_full_disk_ends_no_node(cluster):
 @pytest.mark.slow
 def test_a_first_start_names_a_storage_that_hangs(up, cluster, bucket):
     bucket.proxy.inject({"fault": "stall", "kind": "any"})
-    p = up(check=False, seconds=80)
+    p = up(check=False, seconds=120)
     assert p.returncode == 1
     assert "warning: mounting --ufs is not ready after" in p.stderr
     assert "%s: the storage says nothing" % bucket.uri in p.stderr

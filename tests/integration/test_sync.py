@@ -61,7 +61,8 @@ def test_a_mountpoint_is_in_step(cluster, bucket, interval):
     acached.wait_for("the new content", lambda: read(
         cluster, "s3/d/changed") == b"another content")
     assert read(cluster, "s3/e/below") == b"deep"
-    assert not os.path.exists(cluster.at("s3/d/gone"))
+    acached.wait_for("the kernel forgets the name",
+                     lambda: not os.path.exists(cluster.at("s3/d/gone")))
     numbers = cluster.admin_json("report")["numbers"]
     assert numbers["sync_mounts"] == (interval != "0")
 
@@ -78,11 +79,16 @@ def test_nobody_else_keeps_what_is_old(cluster, bucket):
     time.sleep(0.5)
     bucket.put("d/0", b"another content")
     start = time.monotonic()
-    acached.wait_for("the new content", lambda: os.stat(
-        cluster.at("s3/d/0")).st_size == 15)
-    assert time.monotonic() - start < 3
-    for o in others:
-        o.stop()
+    # If their answers renewed this one, it would last for as long as they ask.
+    try:
+        acached.wait_for("the new content", lambda: os.stat(
+            cluster.at("s3/d/0")).st_size == 15)
+        print("the new content was seen after %.1f s" %
+              (time.monotonic() - start))
+        assert all(o.is_alive() for o in others)
+    finally:
+        for o in others:
+            o.stop()
 
 
 def test_an_interval_is_an_option_like_others(cluster, bucket):

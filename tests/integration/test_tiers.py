@@ -17,12 +17,13 @@ TIERS = ("memory", "ssd", "hdd")
 
 
 @pytest.fixture
-def memory():
+def memory(cluster):
     """A directory on a tmpfs."""
     if not os.path.isdir("/dev/shm"):
         pytest.skip("no /dev/shm")
     path = tempfile.mkdtemp(prefix="ac-", dir="/dev/shm")
     yield os.path.join(path, "cache")
+    cluster.destroy()  # Its worker may still move files there.
     shutil.rmtree(path)
 
 
@@ -60,8 +61,8 @@ class Tiered:
             return {name: float(value) for name, value in re.findall(
                 r"^(\w+(?:{[^}]*})?) (\S+)$", r.read().decode(), re.M)}
 
-    def by_tier(self, what):
-        m = self.metrics()
+    def by_tier(self, what, metrics=None):
+        m = metrics or self.metrics()
         return {t: int(m['acached_%s{tier="%s"}' % (what, t)]) for t in TIERS}
 
 
@@ -83,11 +84,12 @@ def test_what_is_wanted_comes_up_through_three_tiers(tiered, capsys):
     assert t.proxy.counts()["objects"] == len(t.names)
     t.proxy.reset()
     acached.wait_for("all is told", lambda: sum(
-        t.by_tier("tier_files").values()) == len(t.names))
-    files, used = t.by_tier("tier_files"), t.by_tier("tier_used_bytes")
+        t.by_tier("tier_files").values()) == len(t.names), 30)
+    metrics = t.metrics()
+    files = t.by_tier("tier_files", metrics)
+    used = t.by_tier("tier_used_bytes", metrics)
     assert all(files.values()), files
     assert 4 * MIB < used["memory"] <= 8 * MIB
-    metrics = t.metrics()
     assert metrics["acached_cache_memory_used_bytes"] == used["memory"]
     assert metrics["acached_cache_memory_capacity_bytes"] == 8 * MIB
 
@@ -95,8 +97,9 @@ def test_what_is_wanted_comes_up_through_three_tiers(tiered, capsys):
     hot = cold[:8]
     t.read(t.names, shuffle=7)
     heat(t, hot, 7)
+    # Rounds that are told together count as one, so they go on meanwhile.
     acached.wait_for("the hot files lie in memory", lambda: all(
-        t.tier(n) == "memory" for n in hot))
+        t.tier(n) == "memory" for n in hot) or heat(t, hot, 1), 20)
     before = t.by_tier("tier_hits_total")
     heat(t, hot, 3)
     acached.wait_for("these are counted", lambda: t.by_tier(
