@@ -43,6 +43,13 @@ class Read:
                 self.names.append(name)
         bucket.upload(self.top, self.names)
 
+    def wait_cached(self, part):
+        """A reader has its bytes before the worker has written them."""
+        def is_cached():
+            du, = self.cluster.fs_json("du", "/s3/" + part)
+            return du["cached"] == du["bytes"] > 0
+        acached.wait_for(part + " is cached", is_cached, 30)
+
     def kill_worker(self):
         """Which forgets what it has fetched a moment ago and did not keep."""
         self.cluster.wait_restarted("worker", self.cluster.kill("worker"))
@@ -70,6 +77,7 @@ def test_what_is_pinned_is_read_from_s3_once(cluster, bucket, workdir, policy,
     cluster.fs("pin", "/s3/kept")
 
     epochs = [read.epoch(1)]
+    read.wait_cached("kept")
     read.kill_worker()
     epochs.append(read.epoch(2))
     cluster.stop()
@@ -122,6 +130,7 @@ def test_a_scan_costs_a_neighbour_with_a_quota_nothing(
     epochs = []
     for seed in range(3):
         epochs.append(read.epoch(seed))
+        read.wait_cached("ours")
         read.kill_worker()
     with capsys.disabled():
         print("\n   %-6s beside a scan of ten times its share: files from S3 "

@@ -63,7 +63,8 @@ def test_who_may_read_files_may_load_and_explain_them(cluster, nobody,
     assert before["files"] == len(names) - 1
     assert before["bytes"] == size - hidden and before["cached"] == 0
     assert names[0] in nobody("fs", "load", where, status=3).stderr
-    assert du()["cached"] == size - hidden
+    acached.wait_for("what was read is written to the cache",
+                     lambda: du()["cached"] == size - hidden, 30)
     # By somebody who may: it was not loaded.
     assert cluster.fs_json("explain", "/" + names[0])["workers"][0][
         "present"] == 0
@@ -82,15 +83,20 @@ def test_a_link_to_what_is_meant_is_followed(cluster, nobody, old_tree,
                                              workdir):
     top, names = old_tree
     cluster.start("--ufs", "file://" + top)
+
+    def all_cached(link):
+        said = json.loads(nobody("fs", "du", "--json", link).stdout)[0]
+        return said["cached"] == said["bytes"] > 0 and said
+
     for name, to in ("data", ""), ("file", names[-1]):
         link = os.path.join(workdir, name)
         os.symlink(os.path.join(cluster.mountpoint, to), link)
         files = len(names) if name == "data" else 1
         assert json.loads(nobody("fs", "load", "--json", link).stdout)[
             "files"] == files
-        said = json.loads(nobody("fs", "du", "--json", link).stdout)[0]
+        said = acached.wait_for("what was read is written to the cache",
+                                lambda link=link: all_cached(link), 30)
         assert said["files"] == files
-        assert said["cached"] == said["bytes"] > 0
 
 
 def test_copies_are_counted_once(cluster, nobody, old_tree):
