@@ -8,7 +8,6 @@ import signal
 import subprocess
 import sys
 import termios
-import time
 
 import pytest
 
@@ -103,15 +102,18 @@ def test_a_list_ends_with_its_program(served):
     program = subprocess.Popen(
         [sys.executable, "-c", "import sys\n"
          "with open(sys.argv[1], 'w') as f:\n"
-         "    while True: f.write('s3/no such file\\n' * 1000)",
-         control(served)], preexec_fn=acached.die_with_parent)
-    time.sleep(0.5)
-    assert program.poll() is None
+         "    while True:\n"
+         "        f.write('s3/no such file\\n' * 6000)\n"  # over a pipe's room
+         "        print(flush=True)",
+         control(served)], stdout=subprocess.PIPE,
+        preexec_fn=acached.die_with_parent)
+    assert program.stdout.readline() and program.poll() is None
     program.kill()
     program.wait()
     acached.wait_for("the list has ended", lambda: "prefetch has ended" in
-                     served.cluster.log_text())
-    subprocess.run(["umount", served.cluster.at()], check=True)
+                     served.cluster.log_text(), 30)
+    acached.wait_for("its pipe is closed", lambda: subprocess.run(
+        ["umount", served.cluster.at()], check=False).returncode == 0)
 
 
 @pytest.mark.parametrize("role", ["fuse", "worker", "master"])

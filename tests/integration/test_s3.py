@@ -494,7 +494,9 @@ def test_a_restarted_server_is_waited_for(own_server, workdir):
     s3 = own_server.client()
     s3.create_bucket(Bucket="bucket")
     ceph.upload(s3, "bucket", body.items())
-    d = Driver(None, workdir, uri="s3://bucket", endpoint=own_server.endpoint)
+    # The usual attempts last for 11 s or more, and Ceph may need that to start.
+    d = Driver(None, workdir, *KEYS, "s3.attempts=30", uri="s3://bucket",
+               endpoint=own_server.endpoint)
     versions = {"d/" + e.name: e.version for e in d.list("d").entries[0]}
     keys = sorted(body)
     p = subprocess.Popen([ufs_tool(), d.uri] + d.options, env=d.env,
@@ -571,7 +573,8 @@ def test_wrong_keys_and_names_get_the_right_sentence(bucket, workdir):
     assert "check the bucket's name" in missing
     anonymous = of("s3.anonymous=true")
     assert "403 AccessDenied" in anonymous
-    assert "no keys were found" in of("s3.region=us-east-1")
+    assert "no keys were found" in of(
+        "s3.region=us-east-1", env={"AWS_EC2_METADATA_DISABLED": "true"})
     dead = of(endpoint="http://127.0.0.1:9")
     assert "could not connect to http://127.0.0.1:9: Connection refused; " \
         "check s3.endpoint" in dead
