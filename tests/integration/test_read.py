@@ -134,7 +134,7 @@ def test_mapped_weights_are_fetched_whole_and_once(cluster, bucket, workdir):
 
         assert read(0) <= 4 * mib
         acached.wait_for("all of it is fetched",
-                         lambda: read(50 * mib, 10 * mib, 30 * mib) >= size)
+                         lambda: read(50 * mib, 10 * mib, 30 * mib) >= size, 60)
         assert f.read() == want
     assert fetched() == size
 

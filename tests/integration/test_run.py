@@ -189,12 +189,15 @@ umount '%s'
 """ % (upper, address, cluster.mountpoint, os.path.join(workdir, "of mount"),
        cluster.mountpoint, cluster.mountpoint)
     key = os.path.join(cluster.state, "cluster.key")
+    others = set(cluster.pids())
     p = subprocess.run(["unshare", "-m", "sh", "-c", script], text=True,
                        env=cluster.env(ACACHED_CLUSTER_KEY_FILE=key),
                        capture_output=True, timeout=60)
     assert p.returncode == 0, p.stderr
     assert sorted(p.stdout.split("\n")[:-1]) == sorted(os.listdir(
         os.path.join(top, "class1")))
+    acached.wait_for("the processes of the mountpoint have ended",
+                     lambda: set(cluster.pids()) <= others, 20)
     cluster.stop()
 
 
