@@ -30,7 +30,7 @@ void client_fetch_ahead(struct client *c, struct client_ahead *ahead,
 	const struct cluster_how how = {
 		.target = CLUSTER_HOME,
 		.file = ahead->id,
-		.once = true,
+		.endless = true,
 		.prepare = prepare,
 	};
 

@@ -140,7 +140,8 @@ void client_grant_late(struct client *c, const struct client_read *read);
  * The beginning of a file will be read soon: its worker fetches it, and keeps
  * it until the call is cancelled, whether it can be cached or not.  `done`
  * comes when there is nothing left to keep: all is cached, or it failed, of
- * which the read will tell.
+ * which the read will tell.  A worker that is missing is waited for until the
+ * call is cancelled: giving up would make reads less patient.
  */
 struct client_ahead;
 typedef void (*client_ahead_fn)(struct client_ahead *ahead);

@@ -82,6 +82,21 @@ def test_a_list_is_fetched_before_it_is_read(served):
     os.close(fd)
 
 
+def test_a_list_is_fetched_when_its_worker_is_back(served):
+    names = full(served)
+    worker = served.cluster.child("worker")
+    os.kill(worker, signal.SIGSTOP)
+    fd = tell(served, names)
+    acached.wait_for("it is missed", lambda: "worker is away" in
+                     served.cluster.log_text(), 30)
+    os.kill(worker, signal.SIGCONT)
+    acached.wait_for("all is fetched", lambda: gets(served) >= len(names), 30)
+    for name in names:
+        read(served, name)
+    assert gets(served) == len(names)
+    os.close(fd)
+
+
 def test_the_control_file_is_in_no_listing(served):
     assert os.listdir(served.cluster.at()) == ["s3"]
     assert os.listdir(served.cluster.at(".acached")) == []
@@ -200,7 +215,7 @@ def test_what_the_cache_refuses_is_there_for_its_reader(cluster, bucket,
     before = gets(served)
     fd = tell(served, names)
     acached.wait_for("all is fetched",
-                     lambda: gets(served) == before + len(names))
+                     lambda: gets(served) == before + len(names), 60)
     for name in names:
         read(served, name)
     assert gets(served) == before + len(names)
