@@ -67,10 +67,8 @@ class Driver:
         self.options = list(options or KEYS)
         self.options.append("s3.endpoint=" +
                             (endpoint or bucket.proxy.endpoint))
-        self.env = {k: v for k, v in os.environ.items()
-                    if not k.startswith("AWS_") and k != "HOME"}
-        self.env.update({"HOME": top, "ACACHED_PARALLEL": "200"})
-        self.env.update(env or {})
+        self.env = {**ceph.clean_env(), "HOME": top, "ACACHED_PARALLEL": "200",
+                    **(env or {})}
         self.command_line = []  # what runs it
 
     def run(self, *commands, timeout=60):
@@ -573,8 +571,7 @@ def test_wrong_keys_and_names_get_the_right_sentence(bucket, workdir):
     assert "check the bucket's name" in missing
     anonymous = of("s3.anonymous=true")
     assert "403 AccessDenied" in anonymous
-    assert "no keys were found" in of(
-        "s3.region=us-east-1", env={"AWS_EC2_METADATA_DISABLED": "true"})
+    assert "no keys were found" in of("s3.region=us-east-1")
     dead = of(endpoint="http://127.0.0.1:9")
     assert "could not connect to http://127.0.0.1:9: Connection refused; " \
         "check s3.endpoint" in dead

@@ -192,9 +192,7 @@ def test_a_mount_that_waits_shows_no_key(cluster, bucket):
 
 
 def test_the_environment_of_a_command_is_not_sent(cluster, bucket):
-    # Without keys the master would ask the machine for its own.
-    cluster.spawn("--role=master", "--state", cluster.state,
-                  env=cluster.env(AWS_EC2_METADATA_DISABLED="true")).wait_ready()
+    cluster.spawn("--role=master", "--state", cluster.state).wait_ready()
     p = cluster.run("fs", "mount", "/s3", bucket.uri, "--state", cluster.state,
                     "--option", "s3.endpoint=" + bucket.proxy.endpoint,
                     "--option", "s3.path-style=true", check=False,

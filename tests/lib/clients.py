@@ -87,7 +87,6 @@ class Client:
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log,
                 env={**plain, "HOME": self.dir.name, "TMPDIR": self.dir.name,
                      "PYTHONPATH": ":".join(map(home, names)),
-                     "AWS_EC2_METADATA_DISABLED": "true",
                      "AWS_DEFAULT_REGION": "us-east-1", **(env or {})},
                 text=True, preexec_fn=die_with_parent, start_new_session=True)
         if duckdb:

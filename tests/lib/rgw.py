@@ -107,8 +107,10 @@ def free_ports(n):
 
 
 def clean_env():
-    """The environment without what would change S3 clients."""
-    return {k: v for k, v in os.environ.items() if not k.startswith("AWS_")}
+    """The environment without what would change S3 clients; who has no keys
+    does not ask the machine for its own."""
+    return {**{k: v for k, v in os.environ.items() if not k.startswith("AWS_")},
+            "AWS_EC2_METADATA_DISABLED": "true"}
 
 
 def daemon_env():

@@ -71,7 +71,7 @@ class Face:
         user = user or self.root
         return dict(
             clean_env(), HOME=self.cluster.dir, AWS_ENDPOINT_URL=self.url,
-            AWS_EC2_METADATA_DISABLED="true", AWS_REGION="us-east-1",
+            AWS_REGION="us-east-1",
             AWS_DEFAULT_REGION="us-east-1",
             AWS_ACCESS_KEY_ID=user["access_key"],
             AWS_SECRET_ACCESS_KEY=user["secret_key"],
