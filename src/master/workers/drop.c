@@ -1,5 +1,6 @@
 #include "master/workers/drop.h"
 
+#include <errno.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -8,6 +9,8 @@
 #define IDS_A_CALL  1000
 #define A_TURN      2000 /* inodes looked at */
 #define DROP_MS     60000
+#define AGAIN_MS    100
+#define TRIES       (WORKERS_DEAD_MS / AGAIN_MS)
 
 /* Files that a worker shall drop, in one call. */
 struct drop_batch {
@@ -15,6 +18,9 @@ struct drop_batch {
 	struct drop_batch *next;
 	uint32_t worker;
 	struct rpc_pending pending;
+	struct timer again;
+	unsigned tries;
+	int code; /* of the last one */
 	size_t n;
 	uint64_t ids[IDS_A_CALL];
 };
@@ -27,30 +33,69 @@ static void end_if_done(struct drop_below *d)
 	d->done(d);
 }
 
+static void end_batch(struct drop_batch *b, int code)
+{
+	struct drop_below *d = b->d;
+
+	d->unanswered--;
+	if (code) {
+		d->code = code;
+		d->err = b->pending.err;
+	}
+	free(b);
+	end_if_done(d);
+}
+
+static void on_again(struct timer *t);
+
 static void on_dropped(struct rpc_pending *p, int code, const void *reply)
 {
 	struct drop_batch *b = container_of(p, struct drop_batch, pending);
 	const struct drop_reply *r = reply;
 	struct drop_below *d = b->d;
 
-	d->unanswered--;
-	if (!p->answered)
+	if (!p->answered) {
 		peer_unreached(&workers_get(d->workers, b->worker)->peer, p,
 			       code);
-	if (code) {
-		d->code = code;
-		d->err = p->err;
-	} else {
+		if (d->patient && code != -ETIMEDOUT && ++b->tries < TRIES) {
+			b->code = code;
+			loop_timer_start(d->loop, &b->again, AGAIN_MS,
+					 on_again);
+			return;
+		}
+	}
+	if (!code) {
 		d->files += r->files;
 		d->bytes += r->bytes;
 	}
-	free(b);
-	end_if_done(d);
+	end_batch(b, code);
+}
+
+static void ask(struct drop_batch *b, struct known_worker *k)
+{
+	const struct drop_request req = { .ids = { b->ids, b->n } };
+
+	b->pending = (struct rpc_pending){
+		.deadline_ms = loop_now_ms(b->d->loop) + DROP_MS,
+		.fd = -1,
+	};
+	rpc_call(peer_rpc(&k->peer), RPC_WORKER_METHOD(drop), &b->pending, &req,
+		 on_dropped);
+}
+
+static void on_again(struct timer *t)
+{
+	struct drop_batch *b = container_of(t, struct drop_batch, again);
+	struct known_worker *k = workers_get(b->d->workers, b->worker);
+
+	if (k->live)
+		ask(b, k);
+	else
+		end_batch(b, b->code);
 }
 
 static void send_batch(struct drop_batch *b)
 {
-	const struct drop_request req = { .ids = { b->ids, b->n } };
 	struct drop_below *d = b->d;
 	struct known_worker *k = workers_get(d->workers, b->worker);
 
@@ -59,12 +104,8 @@ static void send_batch(struct drop_batch *b)
 		return;
 	}
 	d->unanswered++;
-	b->pending = (struct rpc_pending){
-		.deadline_ms = loop_now_ms(d->loop) + DROP_MS,
-		.fd = -1,
-	};
-	rpc_call(peer_rpc(&k->peer), RPC_WORKER_METHOD(drop), &b->pending, &req,
-		 on_dropped);
+	list_init(&b->again.link);
+	ask(b, k);
 }
 
 static void drop_at(struct drop_below *d, uint32_t worker, uint64_t id)

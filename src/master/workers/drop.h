@@ -11,6 +11,9 @@ struct drop_below {
 	struct loop *loop;
 	struct workers *workers;
 	uint32_t only; /* the one worker that is to drop; 0: all are */
+	/* A worker that is not reached is asked again until it is lost: it may
+	 * be restarting. */
+	bool patient;
 	/* Whether a file is to go; NULL: each is. */
 	bool (*goes)(struct drop_below *d, const struct inode_view *v);
 	/* Comes once, never before drop_below_start() returns. */
