@@ -10,6 +10,7 @@ from pathlib import Path
 import acached
 import fstab
 import pytest
+from test_leases import wait_sessions
 
 ANN, BOB, TEAM, NOBODY = 4001, 4002, 4100, 65534
 ACCESS, DEFAULT = "system.posix_acl_access", "system.posix_acl_default"
@@ -90,6 +91,7 @@ def mountpoints(cluster, storage, monkeypatch):
         cluster.fs("mount", "--writable", "/", "file://" + storage)
         nodes = [cluster.fuse_node("m%d" % i, "-o", o)
                  for i, o in enumerate(options)]
+        wait_sessions(cluster, len(nodes), 30)
         monkeypatch.chdir(nodes[0].mountpoint)
         os.chmod(nodes[-1].mountpoint, 0o755)
         return nodes

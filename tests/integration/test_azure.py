@@ -179,11 +179,13 @@ def test_a_cluster_renews_tokens_and_shows_none(azurite, driver, issuer,
         cluster.fs("mount", "/" + way, d.uri,
                    *(word for o in d.options for word in ("--option", o)))
         assert cluster.fs("cat", "/%s/first" % way).stdout == "1"
+    issuer.earlier = issuer.assertion  # a question may be on its way
     issuer.assertion = "the.next.token"
-    pathlib.Path(workdir, "assertion").write_text(issuer.assertion)
-    before = len(issuer.issued)
-    acached.wait_for("new tokens", lambda: cluster.fs(
-        "ls", "-f", "/workload") and len(issuer.issued) > before + 1, 60, 0.2)
+    pathlib.Path(workdir, "next").write_text(issuer.assertion)
+    os.rename(workdir + "/next", workdir + "/assertion")
+    acached.wait_for("new tokens", lambda: cluster.fs("ls", "-f", "/workload")
+                     and issuer.shown.count(issuer.assertion) > 1, 60, 0.2)
+    issuer.earlier = None
     assert cluster.fs("cat", "/workload/later").stdout == "2"
     secrets = [SECRET[:6], issuer.assertion, *issuer.issued]
     assert not [where for where, said in everything(cluster)

@@ -54,8 +54,9 @@ def test_any_number_of_masters_begins_with_the_backup_of_any(clusters, tree,
     new["first"].restart()  # with --restore, as before
     new.wait_voters(3)
     new.write("/more", tree[0])
-    assert "3 masters: all have the same tree" in \
-        new.run("admin", "fsck", check=False).stdout
+    acached.wait_for("the one that came back is compared too", lambda:
+                     "3 masters: all have the same tree" in
+                     new.run("admin", "fsck", check=False).stdout, 60, 0.2)
     assert new.mounts() == {"/data", "/more"}
     assert old.mounts() == {"/data", "/later"}
 
@@ -144,7 +145,16 @@ def test_a_backup_replaces_no_file_unasked(cluster, saved, workdir):
     name, = os.listdir(folder)
     assert re.fullmatch(r"acached-%s-\d{8}T\d{6}Z\.backup" %
                         cluster.report()["cluster"][:8], name)
-    piped = cluster.admin("backup", "-", text=False).stdout
-    with open(os.path.join(folder, name), "rb") as f:
-        # All but when they were made, and its checksums.
-        assert f.read()[:-80] == piped[:-80]
+
+    def both_are_the_same():
+        """All but when they were made, and its checksums."""
+        piped = cluster.admin("backup", "-", text=False).stdout
+        file = os.path.join(folder, name)
+        with open(file, "rb") as f:
+            if f.read()[:-80] == piped[:-80]:
+                return True
+        cluster.admin("backup", "--force", file)
+        return False
+
+    # Directories that are listed ahead change the tree between the two.
+    acached.wait_for("the same of a tree at rest", both_are_the_same, 30)

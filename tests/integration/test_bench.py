@@ -15,7 +15,8 @@ import rgw
 import storages
 
 RUN = os.path.join(acached.TOP, "tests", "bench", "run")
-pytestmark = pytest.mark.slow
+HANG_S = 900  # The longest run takes a minute or two.
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(2 * HANG_S)]
 BENCHES = {"serving": 5,
            "small": 4, "latency": 3, "big": 4, "listing": 3, "many": 3,
            "neighbours": 5, "loading": 5, "masters": 6, "failover": 2,
@@ -39,12 +40,14 @@ def results(tmp_path_factory):
     rival.write_text("#!/bin/sh\necho it is broken\nexit 1\n")
     rival.chmod(0o755)
     path = "%s:%s" % (rival.parent, os.environ["PATH"])
+    # After a second without its disk etcd would elect, and fail what is asked.
+    env = {**os.environ, "PATH": path, "ETCD_ELECTION_TIMEOUT": "5000"}
     p = subprocess.run(
         [sys.executable, RUN, "--program", program, "--size", "tiny",
          "--rounds", "1", "--systems", "native,acached,geesefs,etcd", "--out",
          str(top / "out"), "--scratch", str(top), "--readme", str(readme),
-         *BENCHES], env={**os.environ, "PATH": path}, capture_output=True,
-        text=True, timeout=240, check=False)
+         *BENCHES], env=env, capture_output=True, text=True, timeout=HANG_S,
+        check=False)
     assert p.returncode == 0, p.stdout[-2000:] + p.stderr
     return {n: json.loads((top / "out" / (n + ".json")).read_text())
             for n in BENCHES}, readme.read_text(), top
@@ -116,7 +119,7 @@ def test_a_load_is_compared_with_rclone_where_that_is(results, tmp_path):
     subprocess.run(
         [sys.executable, RUN, "--program", acached.binary(), "--size", "tiny",
          "--rounds", "1", "--out", str(tmp_path), "loading"],
-        timeout=240, check=True)
+        timeout=HANG_S, check=True)
     result = json.loads((tmp_path / "loading.json").read_text())
     compared = "× rclone copy" in [t["target"] for t in result["targets"]]
     assert compared == bool(shutil.which("rclone")), result["skipped"]
@@ -130,7 +133,7 @@ def run_tiny(name, out):
     subprocess.run(
         [sys.executable, RUN, "--program", acached.binary(), "--size", "tiny",
          "--rounds", "1", "--systems", "native,acached", "--out", str(out),
-         name], timeout=240, check=True)
+         name], timeout=HANG_S, check=True)
     return json.loads((out / (name + ".json")).read_text())
 
 
@@ -190,7 +193,7 @@ def test_writing_is_measured_beside_native(program, tmp_path):
     subprocess.run(
         [sys.executable, RUN, "--program", program, "--size", "tiny",
          "--rounds", "1", "--systems", "native,acached", "--out", str(tmp_path),
-         "--scratch", str(tmp_path), "writing"], timeout=240, check=True)
+         "--scratch", str(tmp_path), "writing"], timeout=HANG_S, check=True)
     result = json.loads((tmp_path / "writing.json").read_text())
     for system in ("native", "acached"):
         rows = rows_of(result, system=system)

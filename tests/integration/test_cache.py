@@ -1,9 +1,7 @@
 """Capacity and eviction, on disk and by the proxy's counts."""
 
 import os
-import random
 import threading
-import time
 
 import pytest
 
@@ -13,16 +11,23 @@ import data
 MIB = 1 << 20
 
 
-def used(path):
+def sizes(path):
     """What `du` would say: blocks, not lengths; a file may go meanwhile."""
-    total = 0
+    found = {}
     for where, dirs, names in os.walk(path):
-        for name in dirs + names:
+        for one in (os.path.join(where, name) for name in dirs + names):
             try:
-                total += os.lstat(os.path.join(where, name)).st_blocks * 512
+                found[one] = os.lstat(one).st_blocks * 512
             except FileNotFoundError:
                 pass
-    return total
+    return found
+
+
+def used(path):
+    """What was there at one moment.  A single walk may count a file, and also
+    the one that has come in its place."""
+    first, second = sizes(path), sizes(path)
+    return sum(min(n, second.get(one, 0)) for one, n in first.items())
 
 
 class Sampler(threading.Thread):

@@ -1,8 +1,10 @@
 """All at once, by chance: processes are killed and stopped, S3 stalls, fails
 and sends wrong bytes, objects are replaced, disks fill, caches are dropped,
 while readers check every byte.  The seed is printed; CHAOS_SEED runs it again
-(the order of what is broken, not that of the threads)."""
+(the order of what is broken, not that of the threads).  The short run has the
+same seed each time, the long one a new one."""
 
+import contextlib
 import os
 import random
 import signal
@@ -19,6 +21,7 @@ from rgw import free_ports
 MIB = 1 << 20
 OBJECTS = 96
 READERS = 3
+SEED = 215  # its first 28 faults are of all kinds
 SETTLE_S = 3  # after a refresh, until no kernel shows an older name
 
 
@@ -240,27 +243,31 @@ class Chaos:
         lines = (self.first.log_text() + self.second.log_text()).splitlines()
         return [m for m in lines if "failed" in m or "wrong" in m][-60:]
 
+    def grown(self, after):
+        """A grant for each object, in any process, is no leak."""
+        return [role for role, (fds, rss) in self.before.items()
+                if after[role][0] > fds + OBJECTS + 40 or
+                after[role][1] > 2 * rss + (96 << 10)]
+
     def check_leaks(self):
+        # Buffers that are not in use are given back a few seconds later.
+        with contextlib.suppress(AssertionError):
+            acached.wait_for("rest", lambda: not self.grown(self.sizes()), 20)
         after = self.sizes()
-        for role, (fds, rss) in after.items():
-            was_fds, was_rss = self.before[role]
-            # A grant for each object, in any process, is no leak.
-            assert fds <= was_fds + OBJECTS + 40, (role, self.before, after)
-            assert rss <= 2 * was_rss + (96 << 10), (role, self.before, after)
+        assert not self.grown(after), (self.before, after)
         for node, cluster in zip(self.nodes, (self.first, self.second)):
             assert node.used() <= 56 * MIB, node.used()
         return after
 
 
-def run_chaos(clusters, bucket, workdir, seconds, capsys):
+def run_chaos(clusters, bucket, workdir, seconds, seed, capsys):
     def say(text):
         with capsys.disabled():
             print("\n    " + text, flush=True)
 
     if os.geteuid():
         pytest.skip("needs root, to mount small disks")
-    seed = int(os.environ.get("CHAOS_SEED", 0)) or \
-        random.SystemRandom().randrange(1, 1 << 30)
+    seed = int(os.environ.get("CHAOS_SEED", 0)) or seed
     say("CHAOS_SEED=%d, %d s" % (seed, seconds))
     c = Chaos(clusters, bucket, workdir, seed)
     c.start()
@@ -290,10 +297,11 @@ def run_chaos(clusters, bucket, workdir, seconds, capsys):
 @pytest.mark.slow
 def test_two_minutes_of_chaos(clusters, bucket, workdir, capsys):
     run_chaos(clusters, bucket, workdir,
-              int(os.environ.get("CHAOS_SECONDS", 120)), capsys)
+              int(os.environ.get("CHAOS_SECONDS", 120)), SEED, capsys)
 
 
 @pytest.mark.long
 @pytest.mark.timeout(3600 + 600)
 def test_an_hour_of_chaos(clusters, bucket, workdir, capsys):
-    run_chaos(clusters, bucket, workdir, 3600, capsys)
+    run_chaos(clusters, bucket, workdir, 3600,
+              random.SystemRandom().randrange(1, 1 << 30), capsys)

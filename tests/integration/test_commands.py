@@ -383,7 +383,7 @@ def test_a_mountpoints_process_answers_too(cluster, tree):
     assert levels == {name: {"all": "warn"}}
     cluster.kill("fuse")
     acached.wait_for("the next process answers", lambda: cluster.admin_json(
-        "logLevel").get(name) == {"all": "info"}, 20, 0.2)
+        "logLevel", check=False).get(name) == {"all": "info"}, 20, 0.2)
 
 
 # As real Alluxio 2.9.6 printed it (up to "cacheable"), and the names that its
@@ -583,12 +583,13 @@ def test_top_tells_where_reads_come_from_and_what_is_busy(served):
         def over(n=len(names)):
             ticks.append(json.loads(top.next()))
             return sum(t["opens"] for t in ticks) >= n
-        acached.wait_for("all are opened", over, 20, 0)
+        # A tick may have an open, and the next one its GET.
+        objects = served.proxy.counts()["objects"]
+        acached.wait_for("all are opened and fetched", lambda: over() and sum(
+            t["s3"]["requests"] for t in ticks) >= objects, 20, 0)
         cold = ticks[:]
         assert sum(t["ufs"]["reads"] for t in cold) >= 1
         assert sum(t["misses"] for t in cold) > len(names) // 2
-        assert sum(t["s3"]["requests"] for t in cold) >= \
-            served.proxy.counts()["objects"]
         assert sum(t["s3"]["bytes"] for t in cold) > 0
         assert cold[-1]["workers"] == cold[-1]["mountpoints"] == 1
         c.fs("load", "/s3")
@@ -606,7 +607,8 @@ def test_top_tells_where_reads_come_from_and_what_is_busy(served):
         assert sum(t["misses"] for t in ticks) <= 1
         assert served.proxy.gets() == 0
         assert sum(t["ufs"]["reads"] for t in ticks) == 0
-        assert min(t["hit_ratio"] for t in ticks if t["opens"] >= 10) > 0.9
+        assert all(abs(1 - t["misses"] / t["opens"] - t["hit_ratio"]) < 1e-5
+                   for t in ticks if t["opens"])
         # What is granted is opened without the worker, who hears of it later.
         acached.wait_for("it is busiest", lambda: json.loads(top.next())[
             "busiest"][0]["path"] == "/s3/" + hot, 20, 0)
@@ -618,11 +620,13 @@ def test_a_worker_that_hangs_is_told_and_not_waited_for(cluster, tree):
     worker = cluster.child("worker")
     os.kill(worker, signal.SIGSTOP)
     try:
-        p = cluster.admin("metrics", "acached_inodes", check=False)
+        # Side by side: after 9 s it is lost, and nobody asks it any more.
+        with Top(cluster, "--json", "-n", "1", "-i", "0.1") as top:
+            p = cluster.admin("metrics", "acached_inodes", check=False)
+            tick = json.loads(top.next())
+            assert top.process.wait(30) == 0
         assert p.returncode == 3 and "worker:1" in p.stderr
         assert p.stdout.startswith("# process master\n")
-        p = cluster.admin("top", "--json", "-n", "1", "-i", "0.1")
-        tick = json.loads(p.stdout)
         assert (tick["silent"], tick["workers"]) == (1, 0)
     finally:
         os.kill(worker, signal.SIGCONT)

@@ -3,6 +3,7 @@ that change while a mount is in use."""
 
 import json
 import os
+import re
 
 import pytest
 
@@ -230,16 +231,23 @@ def test_keys_that_expire_are_renewed_in_use(cluster, bucket, tree, key,
                "--option", "aws.stsEndpoint=" + issuer.url)
     first, second = halves(files)
     read_some(cluster, top, first)
+    before = issuer.asked
+    issuer.earlier[issuer.token] = issuer.keys  # a question may be on its way
     issuer.keys = (b.id, b.secret, 3600)
     issuer.token = "renewed.token"
     write(token, issuer.token)
-    before = issuer.asked
+
+    def renewed(role):
+        return re.search(r'role=%s .*"storage keys renewed" valid_s=3\d{3}' %
+                         role, cluster.log_text())
 
     def one_more():
         read_some(cluster, top, [second.pop()])
-        return issuer.asked > before
+        return renewed("worker")
 
-    acached.wait_for("the worker has other keys", one_more, every=0.1)
+    acached.wait_for("the worker has other keys", one_more, 30, 0.25)
+    acached.wait_for("the master has", lambda: cluster.fs(
+        "ls", "-f", "/s3/class0") and renewed("master"), 30, 0.1)
     a.remove()
     read_some(cluster, top, second)
     bucket.put("class0/later", b"seen by the master, too")

@@ -454,7 +454,7 @@ def words_after_two_epochs(serve, tree, policy):
     # Evictions are told of with the next heartbeat.
     acached.wait_for("why they are not cached", lambda: all(
         p.home()["why"] not in ("", "not complete") or p.home()["complete"]
-        for p in some))
+        for p in some), 60)
     return {p.next_open() for p in some}
 
 
@@ -493,8 +493,10 @@ def test_explain_names_a_disk_that_failed(cluster, bucket, workdir):
     cluster.start("--set", "worker.dirs=%s=1G" % disk)
     cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
     acached.read_all(cluster.at("s3"), top)
-    why = {Patient(cluster, "/s3", top, n).home()["why"] for n in names}
-    assert why == {"", "the cache directory failed, see the log"}
+    # Readers have their bytes before the disk has refused them.
+    acached.wait_for("each is cached, or its disk failed", lambda: {
+        Patient(cluster, "/s3", top, n).home()["why"] for n in names
+    } == {"", "the cache directory failed, see the log"}, 30)
     cluster.stop()
 
 

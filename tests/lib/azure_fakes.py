@@ -92,6 +92,8 @@ class Issuer(Fake):
     def __init__(self):
         super().__init__()
         self.assertion = "the.pods.token"
+        self.earlier = None  # An assertion that is still taken.
+        self.shown = []  # The assertions that were sent.
         self.issued = []
         self.stale = 0  # So many of the next tokens have expired already.
         self.life_s = 3600  # Answers say this, whatever their token says.
@@ -111,8 +113,11 @@ class Issuer(Fake):
                   "/%s/oauth2/v2.0/token" % TENANT:
                       {"scope": RESOURCE + ".default"}}.get(path, {})
         wanted.update(grant_type="client_credentials", client_id=CLIENT)
+        shown = given.get("client_assertion")
+        self.shown.append(shown)
         return given in ({**wanted, "client_secret": SECRET}, {
-            **wanted, "client_assertion": self.assertion,
+            **wanted, "client_assertion":
+                shown if shown and shown == self.earlier else self.assertion,
             "client_assertion_type":
                 "urn:ietf:params:oauth:client-assertion-type:jwt-bearer"})
 

@@ -4,7 +4,7 @@ of a machine (IMDSv2) and of a container.  On loopback, in a thread.
 `keys` is what it gives, as (access key, secret key, seconds they are valid);
 `token` what must be shown for it.  `asked` counts questions that were answered
 with keys, `refused` those that were not.  `user` may take roles: (access key,
-secret key)."""
+secret key).  `earlier` has tokens that still get keys of their own."""
 
 import hashlib
 import http.server
@@ -40,14 +40,14 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.server.iam.refused += 1
         self.answer(403, "<E><Code>%s</Code></E>" % code)
 
-    def give(self, form):
+    def give(self, form, keys=None):
         iam = self.server.iam
         if iam.down:
             iam.refused += 1
             self.answer(500, "")
             return
         iam.asked += 1
-        key, secret, seconds = iam.keys
+        key, secret, seconds = keys or iam.keys
         self.answer(200, form.format(key=key, secret=secret,
                                      when=when(seconds)))
 
@@ -70,6 +70,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers["Content-Length"])).decode()
         form = {k: v[0] for k, v in urllib.parse.parse_qs(body).items()}
         by_user = form.get("Action") == "AssumeRole"
+        token, iam = form.get("WebIdentityToken"), self.server.iam
         if form.get("Action") not in ("AssumeRole",
                                       "AssumeRoleWithWebIdentity") or \
                 form.get("Version") != "2011-06-15" or \
@@ -77,15 +78,15 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.refuse("ValidationError")
         elif by_user and not self.is_signed(body):
             self.refuse("SignatureDoesNotMatch")
-        elif not by_user and \
-                form.get("WebIdentityToken") != self.server.iam.token:
+        elif not by_user and token != iam.token and token not in iam.earlier:
             self.refuse("InvalidIdentityToken")
         else:
             self.give("<AssumeRoleWithWebIdentityResponse><Credentials>"
                       "<AccessKeyId>{key}</AccessKeyId><SecretAccessKey>"
                       "{secret}</SecretAccessKey><Expiration>{when}"
                       "</Expiration></Credentials>"
-                      "</AssumeRoleWithWebIdentityResponse>")
+                      "</AssumeRoleWithWebIdentityResponse>",
+                      iam.earlier.get(token))
 
     def do_PUT(self):
         if self.path == "/latest/api/token" and \
@@ -117,6 +118,7 @@ class Iam:
     def __init__(self, key, secret, seconds=3600, token="a.token"):
         self.keys = (key, secret, seconds)
         self.token = token
+        self.earlier = {}
         self.user = ("AUSER", "secret-of-a-user")
         self.asked = self.refused = 0
         self.down = False
