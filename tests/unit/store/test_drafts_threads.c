@@ -10,8 +10,12 @@
 #include "base/mem.h"
 #include "lib/tempdir.h"
 #include "runtime/loop_uv.h"
+#include "store/draft_log.h"
 
-enum { WRITERS = 6, DRAFTS = 120, EDITS = 3, LEN = 20000, LONGEST = 20 * LEN };
+enum { WRITERS = 6, DRAFTS = 120, EDITS = 3, LEN = 20000 };
+
+/* Of a base that is sure to be shared: each edit may be a run of its own. */
+enum { LONGEST = RUNS_MAX * LEN };
 
 /* All contents are beginnings of these bytes. */
 static char bytes[LONGEST + EDITS * LEN];
