@@ -332,11 +332,22 @@ def test_a_master_with_a_journal_waits_for_room(cluster, small_disk):
     start().wait_ready()
     end(cluster)
     small_disk()
-    s = start()
-    acached.wait_for("the warning",
-                     lambda: "No space left on device" in s.tail(), 20)
+
+    def start_in_vain():
+        s = start()
+        acached.wait_for("the journal has found no room",
+                         lambda: "journal waits for room" in s.tail(), 30)
+        assert "No space left on device" in s.tail()
+        return s
+
+    s = start_in_vain()
+    end(cluster)
+    assert s.process.wait(10) == 0
+    s = start_in_vain()
+    time.sleep(0.2)  # Else its first try for a segment may still succeed.
     small_disk.end()
     s.wait_ready()
+    cluster.fs("mount", "/d", "file://" + cluster.mountpoint)
     end(cluster)
 
 

@@ -202,6 +202,23 @@ static void all_applied(struct journal *j)
 	journal_submit(j, &r, &j->cluster, on_cluster);
 }
 
+/* If libraft could make no segment at its start, it takes no entry, and only an
+ * entry has it try again.  So a master that is alone gives it the barrier all
+ * the same, which is written when there is room. */
+static int ask_barrier(struct journal *j)
+{
+	const unsigned short threshold = j->raft.capacity_threshold;
+	int rv = raft_barrier(&j->raft, &j->lead.barrier, NULL);
+
+	if (rv != RAFT_NOSPACE || j->raft.configuration.n != 1)
+		return rv;
+	log_warn("journal waits for room on disk", "entries=%u", 1u);
+	raft_set_capacity_threshold(&j->raft, 0);
+	rv = raft_barrier(&j->raft, &j->lead.barrier, NULL);
+	raft_set_capacity_threshold(&j->raft, threshold);
+	return rv;
+}
+
 /* First a barrier, behind all that the log has from others; when that is
  * applied, so is the log. */
 static void lead(struct journal *j)
@@ -215,8 +232,7 @@ static void lead(struct journal *j)
 		j->lead.asked = j->lead.serves = j->lead.heir = false;
 	}
 	if (!j->lead.asked) {
-		j->lead.asked =
-			raft_barrier(&j->raft, &j->lead.barrier, NULL) == 0;
+		j->lead.asked = ask_barrier(j) == 0;
 	} else if (!j->lead.serves &&
 		   raft_last_applied(&j->raft) >= j->lead.barrier.index) {
 		j->lead.serves = true;
