@@ -371,26 +371,26 @@ def seconds_to_stop(pid):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("away", [None, "master", "worker"])
-def test_it_stops_without_waiting_for_anybody(cluster, large, away):
-    """It gives them half a second.  Else a worker that is away would be waited
-    for until it is lost, after 9 s, and a master or a client for 30 s."""
+def test_it_stops_within_a_second(cluster, large, away):
+    """A machine that stalls gets three tries."""
     face = Apart(cluster, 1)
     face.store("f", large)
     other = face.workers[0].pid if away == "worker" else \
         face.master.child("master")
-    api = face.master.child("api")
-    download, upload = begin(face, "/data/f"), begin_upload(face, "new")
-    with silent(face, 100), upload:
-        if away:
-            os.kill(other, signal.SIGSTOP)
-        try:
-            took = seconds_to_stop(api)
-        finally:
-            os.kill(other, signal.SIGCONT)
-    print("it stopped in %.2f s" % took)
-    assert took < 5
-    got, whole = rest_of(download)
-    assert not whole and got == large[:len(got)]
+    took = []
+    while len(took) < 3 and min(took, default=1) >= 1:
+        api = acached.wait_for("the api", lambda: listening(face))
+        download, upload = begin(face, "/data/f"), begin_upload(face, "new")
+        with silent(face, 100), upload:
+            if away:
+                os.kill(other, signal.SIGSTOP)
+            try:
+                took.append(seconds_to_stop(api))
+            finally:
+                os.kill(other, signal.SIGCONT)
+        got, whole = rest_of(download)
+        assert not whole and got == large[:len(got)]
+    assert min(took) < 1
     assert cluster.fs("stat", "/data/new", check=False).returncode
 
 
