@@ -189,8 +189,9 @@ def a_second_worker(site):
 def three_masters(site):
     site.start()
     site.run("From one master to three")
-    acached.wait_for("all of them vote", lambda: site.cluster.admin(
-        "quorum", env=site.env()).stdout.count("follower") == 2, 30)
+    acached.wait_for("one leads and two follow", lambda: sorted(
+        m["role"] for m in site.cluster.admin_json("quorum", env=site.env())[
+            "masters"]) == ["follower", "follower", "leader"], 30)
 
 
 def kill_master(site, number):
