@@ -151,7 +151,7 @@ def test_a_new_leader_goes_on_with_a_load(cluster, bucket, tree):
          "--bandwidth", "2M", "/s3"], env=cluster.env(),
         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     acached.wait_for("some files", lambda: proxy.gets() > 5)
-    masters[acached.wait_for("a leader", masters.leader)].kill()
+    masters[masters.leader()].kill()
     out = p.communicate(timeout=60)[0]
     assert p.returncode == 0, out
     assert "%d of %d files" % (len(names), len(names)) in out

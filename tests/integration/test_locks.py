@@ -216,7 +216,7 @@ def test_locks_outlive_the_fuse_child_and_the_leader(cluster, workdir,
     for node in nodes:
         kill_child(node)
     assert [p(LOCKS["posix"]) for p in others] == ["EAGAIN"] * 2
-    masters[acached.wait_for("a leader", masters.leader)].kill()
+    masters[masters.leader()].kill()
     assert [p(LOCKS["posix"]) for p in others] == ["EAGAIN"] * 2
     assert holder("lockf(fd, LOCK_UN)") == waiter.answer() == DONE
 

@@ -18,10 +18,6 @@ def masters(cluster):
     return Masters(cluster)
 
 
-def who_leads(masters):
-    return acached.wait_for("a leader", masters.leader, 30)
-
-
 def refused(cluster, *argv):
     """A master that does not start: its one sentence."""
     p = cluster.run("--role=master", "--background", *argv, check=False)
@@ -56,7 +52,7 @@ def test_a_single_master_grows_into_three(masters, tree):
     masters.wait_voters(3)
     only.kill()
     assert masters.mounts() == {"/data"}
-    assert who_leads(masters) in ("second", "third")
+    assert masters.leader() in ("second", "third")
     report = masters.run("admin", "report", "--json", check=False).stdout
     assert json.loads(report)["cluster"] == \
         json.loads(cluster_id)["cluster"]
@@ -66,7 +62,7 @@ def test_any_master_may_die_and_come_back(masters, tree):
     masters.start_all()
     written = set()
     for i in range(4):
-        leader = who_leads(masters)
+        leader = masters.leader()
         masters[leader].kill()
         path = "/after%d" % i
         masters.write(path, tree[0])
@@ -130,7 +126,7 @@ def test_a_pytorch_job_trains_while_masters_die(masters, cluster, workdir):
          below, "--epochs", "8"], stdout=subprocess.PIPE)
     deaths = 0
     while job.poll() is None:
-        node = masters[who_leads(masters)]
+        node = masters[masters.leader()]
         node.kill()
         node.restart()
         masters.wait_voters(3)
@@ -146,7 +142,7 @@ def test_a_master_that_stops_hands_over(masters, tree):
     masters.start_all()
     handed = []
     for i in range(3):
-        leader = masters[who_leads(masters)]
+        leader = masters[masters.leader()]
         os.kill(leader.pid, signal.SIGTERM)
         print("%.2f s to the next write" % masters.write("/%d" % i, tree[0]))
         assert leader.started.process.wait(30) == 0
@@ -166,7 +162,7 @@ def test_a_master_with_an_empty_disk_takes_its_own_place(masters, tree):
     masters.start("third", "--join", masters["second"].address)
     masters.wait_voters(3)
     masters.run("admin", "quorum", "transfer", third.address)
-    assert who_leads(masters) == "third"
+    assert masters.leader() == "third"
     assert masters.mounts() == {"/meanwhile"}
     # What it has is on its disk now.
     third.kill()
@@ -177,7 +173,7 @@ def test_a_master_with_an_empty_disk_takes_its_own_place(masters, tree):
 
 def test_masters_are_removed_but_not_too_many(masters, tree):
     masters.start_all()
-    leader = who_leads(masters)
+    leader = masters.leader()
     dead, alive = (n for n in masters.nodes if n != leader)
     masters[dead].kill()
 

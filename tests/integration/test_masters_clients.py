@@ -36,10 +36,6 @@ def mounted(masters, tree):
     return worker, fuse
 
 
-def who_leads(masters):
-    return masters[acached.wait_for("a leader", masters.leader, 30)]
-
-
 def check_followed(worker, leader):
     """The worker has registered soon after the last election."""
     elected = acached.wait_for("its term has begun",
@@ -113,11 +109,11 @@ def test_leaders_die_while_files_are_read(masters, mounted, tree):
     epochs = Epochs(fuse.at("data"), tree[0])
     for i in range(3):
         wait_heard(masters, *tree)
-        old = who_leads(masters)
+        old = masters[masters.leader()]
         old.kill()
         seconds.append(masters.write("/after%d" % i, tree[0]))
         wait_listed(fuse, "after%d" % i)
-        new = who_leads(masters)
+        new = masters[masters.leader()]
         check_followed(worker, new)
         assert kept_reports(new)
         old.restart()
@@ -128,7 +124,7 @@ def test_leaders_die_while_files_are_read(masters, mounted, tree):
 
 def test_a_leader_that_says_nothing_is_left(masters, mounted, tree):
     worker, fuse = mounted
-    leader = who_leads(masters)
+    leader = masters[masters.leader()]
     leader.signal(signal.SIGSTOP)
     try:
         seconds = masters.write("/meanwhile", tree[0])
@@ -136,7 +132,7 @@ def test_a_leader_that_says_nothing_is_left(masters, mounted, tree):
         assert seconds < 10  # Then the handshake with it would be given up.
         wait_listed(fuse, "meanwhile")
         acached.read_all(fuse.at("data"), tree[0])
-        check_followed(worker, who_leads(masters))
+        check_followed(worker, masters[masters.leader()])
     finally:
         leader.signal(signal.SIGCONT)
 

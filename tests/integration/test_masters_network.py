@@ -37,7 +37,7 @@ def test_what_clients_see_of_a_failing_network_has_an_order(
     try:
         for fault in (cut_off, one_way, flapping):
             for leads in (True, False):
-                leader = acached.wait_for("a leader", masters.leader, 30)
+                leader = masters.leader()
                 name = leader if leads else next(
                     n for n in masters.nodes if n != leader)
                 before = len(clients.history.adds)

@@ -131,7 +131,7 @@ def test_the_next_leader_ends_a_put_and_a_rename_behind_it(clusters, bucket):
     w = Writing(clusters(), masters=3).mount(bucket)
     body, putting = hold_an_upload(w, bucket)
     w.fs("mv", "/m/large", "/m/renamed")
-    w.masters[wait_for("a leader", w.masters.leader, 30)].kill()
+    w.masters[w.masters.leader()].kill()
     putting.kill()
     bucket.proxy.clear()
     putting.restart()
