@@ -234,6 +234,8 @@ static void ends_at_once(pid_t pid, int sig)
 static void a_stuck_reader_can_be_killed(void **state ATTR_UNUSED)
 {
 	need_mount();
+	/* A shell has what it starts in the background ignore it. */
+	signal(SIGINT, SIG_DFL);
 	ends_at_once(stuck_reader("held"), SIGKILL);
 	ends_at_once(stuck_reader("held"), SIGINT);
 	ends_at_once(stuck_reader("stuck"), SIGKILL);
