@@ -81,7 +81,8 @@ struct fs {
 	/* Of a writable mountpoint. */
 	struct nodes nodes;
 	struct pens *pens;
-	struct workpool *slow; /* for what may wait for our own answers */
+	struct workpool *slow;      /* for what may wait for our own answers */
+	struct workpool *misplaced; /* the same, if a write waits for it */
 
 	struct names names;
 	struct leases *leases; /* NULL where there is a snapshot */

@@ -2,33 +2,63 @@
 
 #include <errno.h>
 #include <sched.h>
+#include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/mem.h"
 
+enum { LOOK_MS = 1, MISPLACED_MS = 2000 };
+
 struct drop {
 	struct fs *fs;
-	struct node *node;
-	uint64_t id, version;
+	uint64_t id;
 	struct task task;
-	struct drop *next; /* of the node, which begins when this one ends */
 	fs_done_fn done;
 	void *arg;
+
+	/* Of all pages. */
+	struct node *node;
+	uint64_t version;
+	struct drop *next; /* of the node, which begins when this one ends */
+
+	/* Of a misplaced append: the bytes from `from` on, before the page that
+	 * begins at `last`; then that one. */
+	uint64_t from, last;
+	_Atomic pid_t at_last; /* its process, once that is so far; else 0 */
+	struct timer look;
+	uint64_t until_ms;
+
 	_Alignas(16) char stack[32 << 10]; /* of its process */
 };
+
+static void tell_kernel(struct drop *d)
+{
+	const int device = d->fs->o.device;
+
+	if (d->node) {
+		session_drop_pages(device, d->id, 0, 0);
+		return;
+	}
+	if (d->from < d->last)
+		session_drop_pages(device, d->id, d->from, d->last - d->from);
+	d->at_last = gettid();
+	session_drop_pages(device, d->id, d->last, 1);
+}
 
 /* It shares our memory, and must not keep our other descriptors open. */
 static int drop_in_child(void *arg)
 {
-	const struct drop *d = arg;
+	struct drop *d = arg;
 	const int device = d->fs->o.device;
 
 	if (device > 0)
 		close_range(0, (unsigned)device - 1, 0);
 	close_range((unsigned)device + 1, ~0U, 0);
-	session_drop_pages(device, d->id);
+	tell_kernel(d);
 	return 0;
 }
 
@@ -39,11 +69,25 @@ static ssize_t drop_on_pool(struct task *t)
 				CLONE_VM | CLONE_VFORK, d);
 
 	if (pid < 0) /* rather that risk than old bytes */
-		session_drop_pages(d->fs->o.device, d->id);
+		tell_kernel(d);
 	while (pid > 0 && waitpid(pid, NULL, __WCLONE) < 0 && errno == EINTR)
 		;
 	return 0;
 }
+
+static struct drop *drop_new(struct fs *fs, const struct node *n,
+			     fs_done_fn done, void *arg)
+{
+	struct drop *d = mem_alloc(sizeof(*d));
+
+	d->fs = fs;
+	d->id = n->s.id;
+	d->done = done;
+	d->arg = arg;
+	return d;
+}
+
+/* ---- all pages ---- */
 
 static void on_dropped(struct task *t);
 
@@ -80,13 +124,9 @@ void pages_drop(struct fs *fs, struct node *n, fs_done_fn done, void *arg)
 			done(arg, 0);
 		return;
 	}
-	d = mem_alloc(sizeof(*d));
-	d->fs = fs;
+	d = drop_new(fs, n, done, arg);
 	d->node = n;
-	d->id = n->s.id;
 	d->version = n->s.version;
-	d->done = done;
-	d->arg = arg;
 	if (n->dropping++)
 		n->last_drop->next = d;
 	else
@@ -101,4 +141,77 @@ void pages_released(struct fs *fs, struct node *n)
 		return;
 	n->s.pages_old = false;
 	nodes_save(&fs->nodes, n);
+}
+
+/* ---- those of a misplaced append ---- */
+
+/*
+ * The page in which a write ends is of one of two kinds, and the request does
+ * not tell which.  If it was valid before, it is not locked, and has to go
+ * before the answer.  Else nobody can read it, but it stays locked until the
+ * answer.  So the write goes on when the drop has ended, or sleeps at that
+ * page.
+ */
+static bool sleeps_at_last(const struct drop *d)
+{
+	const pid_t pid = d->at_last;
+	char path[32], line[128];
+	const char *state = NULL;
+	FILE *stat;
+
+	if (!pid)
+		return false;
+	snprintf(path, sizeof(path), "/proc/%d/stat", pid);
+	stat = fopen(path, "re");
+	if (stat && fgets(line, sizeof(line), stat))
+		state = strrchr(line, ')');
+	if (stat)
+		fclose(stat);
+	return !state || strncmp(state, ") D", 3) == 0;
+}
+
+static void on_look(struct timer *t)
+{
+	struct drop *d = container_of(t, struct drop, look);
+
+	if (!sleeps_at_last(d) && loop_now_ms(d->fs->loop) < d->until_ms) {
+		loop_timer_start(d->fs->loop, &d->look, LOOK_MS, on_look);
+		return;
+	}
+	d->done(d->arg, 0);
+	d->done = NULL;
+}
+
+static void on_misplaced_dropped(struct task *t)
+{
+	struct drop *d = container_of(t, struct drop, task);
+
+	loop_timer_stop(&d->look);
+	if (d->done)
+		d->done(d->arg, 0);
+	free(d);
+}
+
+/* Not behind other drops, which may wait for the same lock. */
+void pages_drop_misplaced(struct fs *fs, const struct node *n,
+			  const struct pages_append *append, fs_done_fn done,
+			  void *arg)
+{
+	const uint64_t page = (uint64_t)getpagesize();
+	const struct open_counts opens = open_files_count(&fs->open, n->s.id);
+	struct drop *d;
+
+	session_expire_attrs(fs->o.device, n->s.id);
+	if (opens.all == opens.direct) {
+		done(arg, 0);
+		return;
+	}
+	d = drop_new(fs, n, done, arg);
+	d->from = append->end < append->offset ? append->end : append->offset;
+	d->last = (append->offset + append->len - 1) / page * page;
+	d->until_ms = loop_now_ms(fs->loop) + MISPLACED_MS;
+	list_init(&d->look.link);
+	loop_timer_start(fs->loop, &d->look, LOOK_MS, on_look);
+	workpool_submit(fs->misplaced, fs->loop, &d->task, drop_on_pool,
+			on_misplaced_dropped);
 }

@@ -19,5 +19,19 @@
  * once.  Neither a truncation nor a write may wait for it: the one holds back
  * dirty pages, the other keeps a page locked. */
 void pages_drop(struct fs *fs, struct node *n, fs_done_fn done, void *arg);
+
+/* The kernel does not ask for the length before an append.  It has put the
+ * `len` bytes at `offset`, the end that it knew last, and the file has them at
+ * `end`. */
+struct pages_append {
+	uint64_t offset, end, len;
+};
+
+/* This one the write does wait for; after `done`, which may come at once, none
+ * of its bytes is read in the wrong place. */
+void pages_drop_misplaced(struct fs *fs, const struct node *n,
+			  const struct pages_append *append, fs_done_fn done,
+			  void *arg);
+
 /* A descriptor of the node was closed. */
 void pages_released(struct fs *fs, struct node *n);

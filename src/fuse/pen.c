@@ -178,10 +178,6 @@ static void run_edit(struct pen_op *o)
 	struct pen *p = o->pen;
 	struct node *n = p->node;
 	const uint64_t end = writer_length(p->writer);
-	const bool misplaced =
-		o->op.verb == WRITER_APPEND && o->op.offset != end;
-	const struct open_counts opens =
-		open_files_count(&p->fs->open, n->s.id);
 
 	if (o->op.verb == WRITER_APPEND) {
 		o->op.offset = end;
@@ -191,12 +187,7 @@ static void run_edit(struct pen_op *o)
 	p->edits++;
 	n->s.edited = true;
 	n->s.mtime_ns = n->s.ctime_ns = fs_time_ns();
-	n->s.pages_old |= misplaced && opens.all > opens.direct;
 	nodes_save(&p->fs->nodes, n);
-	if (misplaced && opens.all > opens.direct)
-		pages_drop(p->fs, n, NULL, NULL);
-	else if (misplaced)
-		session_expire_attrs(p->fs->o.device, n->s.id);
 	o->op.done = on_edited;
 	writer_run(p->writer, &o->op);
 }

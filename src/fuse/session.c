@@ -569,14 +569,15 @@ void session_stop(struct session *s)
 	s->watch = NULL;
 }
 
-static bool invalidate(int device, fuse_ino_t node, bool pages)
+/* No pages go if `off` is negative; with `len` 0 all from there on. */
+static bool invalidate(int device, fuse_ino_t node, int64_t off, int64_t len)
 {
 	const struct {
 		struct fuse_out_header head;
 		struct fuse_notify_inval_inode_out inval;
 	} notice = {
 		{ .len = sizeof(notice), .error = FUSE_NOTIFY_INVAL_INODE },
-		{ .ino = node, .off = pages ? 0 : -1 },
+		{ .ino = node, .off = off, .len = len },
 	};
 
 	return write(device, &notice, sizeof(notice)) >= 0;
@@ -584,15 +585,16 @@ static bool invalidate(int device, fuse_ino_t node, bool pages)
 
 bool session_expire_attrs(int device, fuse_ino_t node)
 {
-	return invalidate(device, node, false);
+	return invalidate(device, node, -1, 0);
 }
 
 void session_drop_listing(int device, fuse_ino_t dir)
 {
-	invalidate(device, dir, true);
+	invalidate(device, dir, 0, 0);
 }
 
-void session_drop_pages(int device, fuse_ino_t node)
+void session_drop_pages(int device, fuse_ino_t node, uint64_t offset,
+			uint64_t len)
 {
-	invalidate(device, node, true);
+	invalidate(device, node, (int64_t)offset, (int64_t)len);
 }

@@ -86,5 +86,7 @@ bool session_has_passthrough(fuse_req_t req);
 bool session_expire_attrs(int device, fuse_ino_t node);
 /* The same for a directory, and for the listing that it keeps of it. */
 void session_drop_listing(int device, fuse_ino_t dir);
-/* The same for a file and its pages; it waits for those that are being read. */
-void session_drop_pages(int device, fuse_ino_t node);
+/* The same for a file and the pages of `len` bytes, or with 0 of all, from
+ * `offset` on.  It waits for those that are being read or written. */
+void session_drop_pages(int device, fuse_ino_t node, uint64_t offset,
+			uint64_t len);

@@ -283,15 +283,39 @@ static void commit_write(struct request *r, const void *reply ATTR_UNUSED)
 	pen_commit_briefly(r->fs, r->node, request_go_on, request_hold(r));
 }
 
+static const struct request_ops *written_ops(const struct request *r)
+{
+	static const struct request_ops plain = { "write", work_ask,
+						  write_answer, NULL };
+	static const struct request_ops committing = { "write", work_ask,
+						       commit_write, NULL };
+
+	return (r->fi.flags & O_DSYNC) && !r->fi.writepage ? &committing
+							   : &plain;
+}
+
+/* The kernel lets one append to a file run at a time. */
+static void appended(struct request *r, const void *reply)
+{
+	const struct node *n = nodes_get(&r->fs->nodes, r->node);
+	const struct pages_append append = { .offset = r->offset,
+					     .end = n->s.appended_end - r->size,
+					     .len = r->size };
+
+	r->ops = written_ops(r);
+	if (append.end == append.offset)
+		r->ops->answer(r, reply);
+	else
+		pages_drop_misplaced(r->fs, n, &append, request_go_on,
+				     request_hold(r));
+}
+
 static void write_write(fuse_req_t req, fuse_ino_t ino, const char *buf,
 			size_t size, off_t off, struct fuse_file_info *fi)
 {
-	static const struct request_ops ops = { "write", work_ask, write_answer,
-						NULL };
-	static const struct request_ops synced = { "write", work_ask,
-						   commit_write, NULL };
-	const bool syncs = (fi->flags & O_DSYNC) && !fi->writepage;
-	struct request *r = change_new(req, syncs ? &synced : &ops, ino, NULL);
+	static const struct request_ops append = { "write", work_ask, appended,
+						   NULL };
+	struct request *r = change_new(req, &append, ino, NULL);
 	const bool appends = (fi->flags & O_APPEND) && !fi->writepage;
 	const struct pen_work work = {
 		.verb = appends ? WRITER_APPEND : WRITER_WRITE,
@@ -304,8 +328,12 @@ static void write_write(fuse_req_t req, fuse_ino_t ino, const char *buf,
 
 	closing_note_author(r->fs, ino,
 			    fi->writepage ? 0 : fuse_req_ctx(req)->pid);
+	r->fi = *fi;
+	r->offset = (uint64_t)off;
 	r->size = size;
 	r->work = &work;
+	if (!appends)
+		r->ops = written_ops(r);
 	request_start(r);
 }
 
@@ -384,12 +412,27 @@ static void write_flush(fuse_req_t req, fuse_ino_t ino,
 		fuse_reply_err(req, 0);
 }
 
+/* A write with O_SYNC has committed by itself, and could not wait for the pages
+ * that a merge has made old.  Its FSYNC does. */
+static void synced(struct request *r, const void *reply)
+{
+	static const struct request_ops next = { "fsync", NULL, answer_done,
+						 NULL };
+	struct node *n = nodes_get(&r->fs->nodes, r->node);
+
+	r->ops = &next;
+	if (n && n->dropping)
+		pages_drop(r->fs, n, request_go_on, request_hold(r));
+	else
+		answer_done(r, reply);
+}
+
 static void write_fsync(fuse_req_t req, fuse_ino_t ino,
 			int datasync ATTR_UNUSED,
 			struct fuse_file_info *fi ATTR_UNUSED)
 {
-	static const struct request_ops ops = { "fsync", commit_ask,
-						answer_done, NULL };
+	static const struct request_ops ops = { "fsync", commit_ask, synced,
+						NULL };
 
 	request_start(change_new(req, &ops, ino, NULL));
 }

@@ -551,6 +551,58 @@ def test_appends_of_two_hosts_are_all_kept(two, keep_open):
         assert [i for w, i in lines if w == who] == list(range(25))
 
 
+@pytest.mark.parametrize("grown", [-9000, -260, 260, 9000])
+@pytest.mark.parametrize("size", [10, 20000])
+def test_an_append_behind_another_hosts_end_is_read_at_once(two, grown, size):
+    """The kernel puts it into its pages at the end that it knew last."""
+    put(two.a("f"), noise(50000))
+    with open(two.a("f"), "r+b", buffering=0) as held:
+        for i in range(20):
+            want = noise(50000 + grown * (i % 4), i)
+            put(two.b("f"), want)
+            fd = os.open(two.a("f"), os.O_RDWR | os.O_APPEND)  # without fstat
+            try:
+                if i % 3:  # It reads ahead, to the last page.
+                    assert os.pread(fd, 14000, 0) == want[:14000]
+                want += noise(size, 100 + i)
+                os.write(fd, want[-size:])
+                assert os.pread(held.fileno(), len(want), 0) == want, i
+            finally:
+                os.close(fd)
+
+
+def test_a_shared_log_is_read_at_once_by_who_appends(two):
+    """Each fsync lays its line over that of the other host."""
+    put(two.a("f"), b"")
+    want = b""
+    with open(two.a("f"), "a+b", buffering=0) as f:
+        fd = f.fileno()
+        for i in range(40):
+            os.write(fd, b"a %d\n" % i)
+            put(two.b("f"), b"b %d\n" % i, "ab")
+            os.fsync(fd)
+            assert os.pread(fd, 1, 0) == b"b"
+            os.write(fd, b"c %d\n" % i)
+            want += b"b %d\na %d\nc %d\n" % (i, i, i)
+            assert os.pread(fd, len(want), 0) == want
+            os.fsync(fd)
+
+
+def test_an_append_with_o_sync_is_read_behind_that_of_another_host(two):
+    put(two.a("f"), b"first\n")
+    want = b"first\n"
+    fd = os.open(two.a("f"), os.O_RDWR | os.O_APPEND | os.O_SYNC)
+    try:
+        for i in range(40):
+            put(two.b("f"), b"b %d\n" % i, "ab")
+            assert os.pread(fd, 1, 0) == b"f"
+            os.write(fd, b"a %d\n" % i)
+            want += b"b %d\na %d\n" % (i, i)
+            assert os.pread(fd, len(want), 0) == want
+    finally:
+        os.close(fd)
+
+
 def test_a_file_that_another_host_rewrites_is_always_whole(two):
     put(two.a("f"), b"\0" * 100)
 
