@@ -81,8 +81,7 @@ struct fs {
 	/* Of a writable mountpoint. */
 	struct nodes nodes;
 	struct pens *pens;
-	struct workpool *slow;      /* for what may wait for our own answers */
-	struct workpool *misplaced; /* the same, if a write waits for it */
+	struct workpool *slow; /* for what may wait for our own answers */
 
 	struct names names;
 	struct leases *leases; /* NULL where there is a snapshot */

@@ -29,6 +29,7 @@ struct drop {
 	 * begins at `last`; then that one. */
 	uint64_t from, last;
 	_Atomic pid_t at_last; /* its process, once that is so far; else 0 */
+	struct workpool *thread;
 	struct timer look;
 	uint64_t until_ms;
 
@@ -187,12 +188,15 @@ static void on_misplaced_dropped(struct task *t)
 	struct drop *d = container_of(t, struct drop, task);
 
 	loop_timer_stop(&d->look);
+	if (d->thread)
+		workpool_close(d->thread);
 	if (d->done)
 		d->done(d->arg, 0);
 	free(d);
 }
 
-/* Not behind other drops, which may wait for the same lock. */
+/* Each has a thread of its own.  Any other drop may sleep at a page that this
+ * write has locked, also that of the append before. */
 void pages_drop_misplaced(struct fs *fs, const struct node *n,
 			  const struct pages_append *append, fs_done_fn done,
 			  void *arg)
@@ -212,6 +216,7 @@ void pages_drop_misplaced(struct fs *fs, const struct node *n,
 	d->until_ms = loop_now_ms(fs->loop) + MISPLACED_MS;
 	list_init(&d->look.link);
 	loop_timer_start(fs->loop, &d->look, LOOK_MS, on_look);
-	workpool_submit(fs->misplaced, fs->loop, &d->task, drop_on_pool,
-			on_misplaced_dropped);
+	workpool_submit(workpool_new(&d->thread, "pages", 1) ? fs->slow
+							     : d->thread,
+			fs->loop, &d->task, drop_on_pool, on_misplaced_dropped);
 }

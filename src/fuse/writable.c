@@ -33,8 +33,7 @@ int writable_start(struct fs *fs, struct fuse_lowlevel_ops *ops,
 		return err_set(err, rv,
 			       "the mountpoint was made by another version of "
 			       "this program: unmount it and mount it again");
-	if (workpool_new(&fs->slow, "slow", SLOW_THREADS) ||
-	    workpool_new(&fs->misplaced, "pages", 1))
+	if (workpool_new(&fs->slow, "slow", SLOW_THREADS))
 		return err_set(err, -EAGAIN, "cannot start threads");
 	if (!rv)
 		rv = lock_start(fs);

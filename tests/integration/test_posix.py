@@ -571,6 +571,23 @@ def test_an_append_behind_another_hosts_end_is_read_at_once(two, grown, size):
                 os.close(fd)
 
 
+def test_appends_in_a_row_behind_another_hosts_end_are_read_at_once(two):
+    """The next one locks the page at which the drop of the last one waits."""
+    put(two.a("f"), noise(5000))
+    with open(two.a("f"), "r+b", buffering=0) as held:
+        for i in range(1, 9):
+            want = noise(5000 + 2000 * i, i)
+            put(two.b("f"), want)
+            fd = os.open(two.a("f"), os.O_RDWR | os.O_APPEND)  # without fstat
+            try:
+                for j in range(10):
+                    want += noise(10, j)
+                    os.write(fd, want[-10:])
+                assert os.pread(held.fileno(), len(want), 0) == want, i
+            finally:
+                os.close(fd)
+
+
 def test_a_shared_log_is_read_at_once_by_who_appends(two):
     """Each fsync lays its line over that of the other host."""
     put(two.a("f"), b"")
