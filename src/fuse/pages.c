@@ -25,8 +25,8 @@ struct drop {
 	uint64_t version;
 	struct drop *next; /* of the node, which begins when this one ends */
 
-	/* Of a misplaced append: the bytes from `from` on, before the page that
-	 * begins at `last`; then that one. */
+	/* Of a misplaced append: the bytes from `from` on, but for the page
+	 * that begins at `last`; then that one. */
 	uint64_t from, last;
 	_Atomic pid_t at_last; /* its process, once that is so far; else 0 */
 	struct workpool *thread;
@@ -46,6 +46,9 @@ static void tell_kernel(struct drop *d)
 	}
 	if (d->from < d->last)
 		session_drop_pages(device, d->id, d->from, d->last - d->from);
+	/* Another thread may have learnt the length, and read the file's last
+	 * page, after the kernel had chosen the offset. */
+	session_drop_pages(device, d->id, d->last + (uint64_t)getpagesize(), 0);
 	d->at_last = gettid();
 	session_drop_pages(device, d->id, d->last, 1);
 }
