@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/time_ns.h"
 #include "fuse/errors.h"
+#include "fuse/pages.h"
 #include "runtime/buffer.h"
 #include "runtime/secret.h"
 
@@ -123,12 +124,13 @@ static bool is_writable_file(const struct attr *a)
 	return S_ISREG(a->mode) && (a->flags & ATTR_WRITABLE);
 }
 
-static void stat_node(const struct node *n, struct stat *st)
+static void stat_node(struct fs *fs, const struct node *n, struct stat *st)
 {
 	const struct attr a = node_attr(n);
 
 	fill_stat(&a, st);
 	st->st_nlink = !n->s.removed;
+	pages_hide_length(fs, n);
 }
 
 /* Each commit of another host waits until the kernel has forgotten the file's
@@ -152,7 +154,7 @@ void fs_entry(struct fs *fs, uint64_t dir, const struct attr *a,
 		.entry_timeout = lent ? (double)ms / 1000 : 0,
 	};
 	if (n)
-		stat_node(n, &e->attr);
+		stat_node(fs, n, &e->attr);
 	else
 		fs_stat(fs, a, &e->attr);
 }
@@ -167,7 +169,7 @@ void fs_reply_attr(fuse_req_t req, fuse_ino_t node, const struct attr *a,
 
 	if (n) {
 		nodes_learn(&fs->nodes, n, a);
-		stat_node(n, &st);
+		stat_node(fs, n, &st);
 	} else {
 		fs_stat(fs, a, &st);
 	}

@@ -49,6 +49,7 @@ struct node {
 	struct pen *pen;   /* its writer (pen.h); or NULL */
 	unsigned dropping; /* so often its pages are being dropped (pages.h) */
 	struct drop *last_drop; /* while they are */
+	bool misplaced;         /* an append waits for some to go */
 	uint64_t wanted_ms;     /* until then a writer is about to come; or 0 */
 	/* The threads that have made what is not committed (closing.h).  With
 	 * more than NODE_AUTHORS it may be any. */

@@ -138,6 +138,12 @@ void pages_drop(struct fs *fs, struct node *n, fs_done_fn done, void *arg)
 	n->last_drop = d;
 }
 
+void pages_hide_length(struct fs *fs, const struct node *n)
+{
+	if (n->dropping || n->misplaced)
+		session_expire_attrs(fs->o.device, n->s.id);
+}
+
 /* Unless they are being dropped, it was opened when they were old already. */
 void pages_released(struct fs *fs, struct node *n)
 {
@@ -174,6 +180,17 @@ static bool sleeps_at_last(const struct drop *d)
 	return !state || strncmp(state, ") D", 3) == 0;
 }
 
+static void let_write_go_on(struct drop *d)
+{
+	const fs_done_fn done = d->done;
+
+	if (!done)
+		return;
+	d->done = NULL;
+	nodes_get(&d->fs->nodes, d->id)->misplaced = false;
+	done(d->arg, 0);
+}
+
 static void on_look(struct timer *t)
 {
 	struct drop *d = container_of(t, struct drop, look);
@@ -182,8 +199,7 @@ static void on_look(struct timer *t)
 		loop_timer_start(d->fs->loop, &d->look, LOOK_MS, on_look);
 		return;
 	}
-	d->done(d->arg, 0);
-	d->done = NULL;
+	let_write_go_on(d);
 }
 
 static void on_misplaced_dropped(struct task *t)
@@ -193,14 +209,13 @@ static void on_misplaced_dropped(struct task *t)
 	loop_timer_stop(&d->look);
 	if (d->thread)
 		workpool_close(d->thread);
-	if (d->done)
-		d->done(d->arg, 0);
+	let_write_go_on(d);
 	free(d);
 }
 
 /* Each has a thread of its own.  Any other drop may sleep at a page that this
  * write has locked, also that of the append before. */
-void pages_drop_misplaced(struct fs *fs, const struct node *n,
+void pages_drop_misplaced(struct fs *fs, struct node *n,
 			  const struct pages_append *append, fs_done_fn done,
 			  void *arg)
 {
@@ -214,6 +229,7 @@ void pages_drop_misplaced(struct fs *fs, const struct node *n,
 		return;
 	}
 	d = drop_new(fs, n, done, arg);
+	n->misplaced = true;
 	d->from = append->end < append->offset ? append->end : append->offset;
 	d->last = (append->offset + append->len - 1) / page * page;
 	d->until_ms = loop_now_ms(fs->loop) + MISPLACED_MS;

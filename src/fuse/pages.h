@@ -29,9 +29,14 @@ struct pages_append {
 
 /* This one the write does wait for; after `done`, which may come at once, none
  * of its bytes is read in the wrong place. */
-void pages_drop_misplaced(struct fs *fs, const struct node *n,
+void pages_drop_misplaced(struct fs *fs, struct node *n,
 			  const struct pages_append *append, fs_done_fn done,
 			  void *arg);
+
+/* Before an answer with the node's attributes.  While old pages are left, the
+ * kernel must not take a new length from it: it would show the zeros that
+ * follow the old end. */
+void pages_hide_length(struct fs *fs, const struct node *n);
 
 /* A descriptor of the node was closed. */
 void pages_released(struct fs *fs, struct node *n);

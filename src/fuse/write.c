@@ -297,7 +297,7 @@ static const struct request_ops *written_ops(const struct request *r)
 /* The kernel lets one append to a file run at a time. */
 static void appended(struct request *r, const void *reply)
 {
-	const struct node *n = nodes_get(&r->fs->nodes, r->node);
+	struct node *n = nodes_get(&r->fs->nodes, r->node);
 	const struct pages_append append = { .offset = r->offset,
 					     .end = n->s.appended_end - r->size,
 					     .len = r->size };

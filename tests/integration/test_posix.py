@@ -620,6 +620,29 @@ def test_an_append_with_o_sync_is_read_behind_that_of_another_host(two):
         os.close(fd)
 
 
+APPENDER = """
+import os, random, sys, time
+fd = os.open(sys.argv[1], os.O_RDWR | os.O_APPEND | os.O_SYNC)
+end = time.monotonic() + 4
+while time.monotonic() < end:
+    os.write(fd, b"x" * random.choice((64, 64, 1024, 6400)))
+"""
+
+
+@pytest.mark.slow
+def test_who_follows_a_log_of_two_hosts_reads_no_zeros(two):
+    put(two.a("f"), b"x")
+    with open(two.a("f"), "r+b", buffering=0) as f:
+        writers = [subprocess.Popen([sys.executable, "-c", APPENDER, at("f")])
+                   for at in (two.a, two.b)]
+        wrong = 0
+        while any(w.poll() is None for w in writers):
+            near_end = max(0, os.fstat(f.fileno()).st_size - 9000)
+            wrong += b"\0" in os.pread(f.fileno(), 30000, near_end)
+    assert [w.returncode for w in writers] == [0, 0]
+    assert near_end and not wrong
+
+
 def test_a_file_that_another_host_rewrites_is_always_whole(two):
     put(two.a("f"), b"\0" * 100)
 
