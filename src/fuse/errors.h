@@ -32,6 +32,7 @@
 	E(-EILSEQ, EILSEQ, "the storage cannot hold that name")                \
 	E(-ESTALE, ESTALE, "that version of the file is no more")              \
 	E(ERR_CHANGED, ESTALE, "under-storage has another version by now")     \
+	E(ERR_CONFLICT, ESTALE, "another writer has changed the file")         \
 	E(ERR_STALE_LEASE, ESTALE, "the lease has expired")                    \
 	E(-ETIMEDOUT, ETIMEDOUT, "a role is missing, and was waited for")      \
 	E(ERR_NOT_LEADER, ETIMEDOUT, "no master was the leader all that time") \

@@ -10,7 +10,7 @@ static inline void ufs_write_begin(struct ufs_write *w, ufs_written_fn done,
 	w->done = done;
 	w->state = state;
 	w->version.len = w->was.len = 0;
-	w->has_attrs = w->unsure = false;
+	w->has_attrs = w->unsure = w->target_missing = false;
 	w->err.code = 0;
 	w->err.msg[0] = '\0';
 }
@@ -18,6 +18,25 @@ static inline void ufs_write_begin(struct ufs_write *w, ufs_written_fn done,
 static inline bool ufs_write_may_publish(struct ufs_write *w)
 {
 	return !w->may_publish || w->may_publish(w);
+}
+
+/* Checks w->condition against the version of the target, which is NULL if the
+ * target does not exist.  Returns 0, or ERR_CONFLICT with its message. */
+static inline int ufs_write_check(struct ufs_write *w,
+				  const struct ufs_version *found)
+{
+	const struct ufs_condition *c = &w->condition;
+
+	if (c->kind == UFS_ALWAYS || (c->kind == UFS_IF_ABSENT && !found) ||
+	    (c->kind == UFS_IF_VERSION && found &&
+	     ufs_version_equal(found, &c->version)))
+		return 0;
+	w->target_missing = !found;
+	return err_set(&w->err, ERR_CONFLICT,
+		       "another writer has %s it in the storage",
+		       !found                     ? "removed"
+		       : c->kind == UFS_IF_ABSENT ? "created"
+						  : "changed");
 }
 
 static inline void ufs_write_end(struct ufs_write *w, int code)

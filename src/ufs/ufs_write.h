@@ -22,6 +22,26 @@ struct ufs_pull {
 	void (*done)(struct ufs_pull *pull, int code);
 };
 
+/*
+ * What the target of a put, copy or rename must be for the write to happen.
+ * Otherwise the operation ends with ERR_CONFLICT and leaves the target alone.
+ *
+ * The check is atomic where the storage has conditional writes.  Elsewhere it
+ * is made just before the request that publishes the file.
+ *
+ * If an earlier attempt with the same `tag` has already made the target, in any
+ * process, a put or copy succeeds and returns that version.  So one tag must
+ * stand for one content.  A repeated rename finds no source: -ENOENT.
+ */
+struct ufs_condition {
+	enum ufs_condition_kind {
+		UFS_ALWAYS, /* the last writer wins */
+		UFS_IF_ABSENT,
+		UFS_IF_VERSION, /* a missing target is a conflict too */
+	} kind;
+	struct ufs_version version; /* for UFS_IF_VERSION */
+};
+
 struct ufs_write;
 typedef void (*ufs_written_fn)(struct ufs_write *w, int code);
 
@@ -39,6 +59,8 @@ struct ufs_write {
 	 * the same in each attempt.  Temporary names are made of it, and stat
 	 * and list never show those. */
 	uint64_t tag;
+	/* put: on `path`.  copy, rename of a file: on `to`. */
+	struct ufs_condition condition;
 	void (*pull)(struct ufs_write *w, struct ufs_pull *pull); /* put */
 	/* Is asked before each attempt at a request that changes what others
 	 * see; false ends the operation with -ECANCELED.  On any thread; may be
@@ -52,6 +74,8 @@ struct ufs_write {
 	 * effect yet. */
 	struct ufs_version version, was;
 	bool has_attrs, unsure;
+	/* With ERR_CONFLICT: the target does not exist. */
+	bool target_missing;
 	struct err err;
 
 	/* private */

@@ -15,6 +15,8 @@ struct fake_object {
 	uint64_t pattern;
 	uint32_t permissions, uid, gid;
 	uint64_t mtime_ns;
+	bool tagged; /* A conditional write with `tag` has made it. */
+	uint64_t tag;
 };
 
 struct fake_ufs {

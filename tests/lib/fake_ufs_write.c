@@ -12,6 +12,7 @@
 
 #include "base/mem.h"
 #include "lib/fake_ufs_state.h"
+#include "ufs/ufs_driver.h"
 
 enum { PULLS = 3, PULL_BYTES = 1 << 20 };
 
@@ -122,6 +123,35 @@ static int make_room(struct fake_ufs *f, const char *path)
 	return make_parents(f, path);
 }
 
+static int check_condition(struct fake_ufs *f, struct ufs_write *w,
+			   const char *target)
+{
+	const struct fake_object *o = fake_find(f, target);
+	struct ufs_version version;
+
+	if (o)
+		tell_version(o, &version);
+	return ufs_write_check(w, o ? &version : NULL);
+}
+
+/* Whether an earlier attempt has made the target; then it is the answer. */
+static bool was_done(struct fake_ufs *f, struct ufs_write *w,
+		     const char *target)
+{
+	const struct fake_object *o = fake_find(f, target);
+
+	if (!w->condition.kind || !o || !o->tagged || o->tag != w->tag)
+		return false;
+	tell_version(o, &w->version);
+	return true;
+}
+
+static void set_tag(struct fake_object *o, const struct ufs_write *w)
+{
+	o->tagged = w->condition.kind != UFS_ALWAYS;
+	o->tag = w->tag;
+}
+
 static int run_put(struct fake_ufs *f, struct write *x)
 {
 	struct fake_object *o;
@@ -130,7 +160,13 @@ static int run_put(struct fake_ufs *f, struct write *x)
 	if (rv)
 		return rv;
 	run_discard(f, x);
+	if (was_done(f, x->w, x->w->path))
+		return 0;
+	rv = check_condition(f, x->w, x->w->path);
+	if (rv)
+		return rv;
 	o = add(f, x->w->path, x->size);
+	set_tag(o, x->w);
 	o->bytes = x->bytes;
 	x->bytes = NULL;
 	give_attrs(f, o, x->w);
@@ -235,7 +271,9 @@ static int run_rename(struct fake_ufs *f, struct write *x)
 		return rename_directory(f, w);
 	if (!fake_find(f, w->path))
 		return -ENOENT;
-	rv = make_room(f, w->to);
+	rv = check_condition(f, w, w->to);
+	if (!rv)
+		rv = make_room(f, w->to);
 	if (rv)
 		return rv;
 	make_parents(f, w->path);
@@ -259,7 +297,12 @@ static int run_copy(struct fake_ufs *f, struct write *x)
 	if (!ufs_version_equal(&version, &w->stat.version))
 		return ERR_CHANGED;
 	run_discard(f, x);
+	if (was_done(f, w, w->to))
+		return 0;
+	if (check_condition(f, w, w->to))
+		return ERR_CONFLICT;
 	o = duplicate(f, w->path, w->to);
+	set_tag(o, w);
 	o->content = ++f->last_content;
 	tell_version(o, &w->version);
 	return 0;
@@ -414,7 +457,7 @@ static struct write *submit(struct ufs *u, struct ufs_write *w,
 	w->done = done;
 	w->state = x;
 	w->version.len = w->was.len = 0;
-	w->has_attrs = w->unsure = false;
+	w->has_attrs = w->unsure = w->target_missing = false;
 	x->h->n_calls++;
 	n = &x->h->f->numbers;
 	if (++n->writing > n->most_writing)

@@ -3,6 +3,7 @@
  *
  *	to, version, size, mode (octal), uid, gid, mtime_ns, target, tag
  *			as in struct ufs_write
+ *	if		the version that the target must have, or "absent"
  *	and		one more path to remove
  *	file		has the bytes of a put, and gives its size
  *	fail_at, cancel_at, die_at
@@ -80,6 +81,7 @@ static void take_number(struct tool_write *t, const char *key, const char *text)
 static void take(struct tool_write *t, char *value)
 {
 	const char *key = strsep(&value, "=");
+	struct ufs_condition *c = &t->w.condition;
 	struct ufs_stat *st = &t->w.stat;
 
 	if (!value) {
@@ -93,6 +95,11 @@ static void take(struct tool_write *t, char *value)
 	} else if (!strcmp(key, "version")) {
 		st->version.len = (uint8_t)strlen(value);
 		memcpy(st->version.bytes, value, st->version.len);
+	} else if (!strcmp(key, "if")) {
+		c->kind = strcmp(value, "absent") ? UFS_IF_VERSION
+						  : UFS_IF_ABSENT;
+		c->version.len = (uint8_t)strlen(value);
+		memcpy(c->version.bytes, value, c->version.len);
 	} else if (!strcmp(key, "file")) {
 		t->fd = open(value, O_RDONLY | O_CLOEXEC);
 		if (t->fd < 0)
