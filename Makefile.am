@@ -21,6 +21,10 @@ include contrib/local.mk
 include doc/local.mk
 include tests/local.mk
 
+# The programs that tests and benchmarks run.  Plain `make` builds none of them.
+check_DATA = $(EXTRA_PROGRAMS)
+CLEANFILES += $(EXTRA_PROGRAMS)
+
 LOG_COMPILER = $(SHELL) $(top_srcdir)/tests/lib/tap
 LOG_DRIVER = env AM_TAP_AWK='$(AWK)' $(SHELL) $(top_srcdir)/contrib/build-aux/tap-driver.sh
 TESTS = $(check_PROGRAMS) $(dist_check_SCRIPTS)

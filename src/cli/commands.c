@@ -627,6 +627,14 @@ const struct cli_command cli_commands[] = {
 	  "the "
 	  "interval. What the kernel has in memory is nobody's to count.",
 	  top_flags, 0, 0, cmd_top },
+	{ "admin", "upgrade", "[status|finalize]",
+	  "show or finalize the upgrade of the masters' format",
+	  "Upgraded masters keep writing the format of the previous release, "
+	  "so that you can roll back. status, the default, shows whether that "
+	  "is still possible. finalize switches to the new format, which "
+	  "enables conflict detection and cannot be undone; it fails unless "
+	  "all masters run this release.",
+	  none, 0, 1, cmd_upgrade },
 	{ "admin", "user", "[list|add|set|rotate|remove] [NAME]",
 	  "who may use S3, WebHDFS and the web UI",
 	  "add prints an access key and its secret, once. The new user may "

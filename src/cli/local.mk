@@ -25,6 +25,7 @@ libcli_a_SOURCES += %D%/cmd_persist.c
 libcli_a_SOURCES += %D%/cmd_prefetch.c
 libcli_a_SOURCES += %D%/cmd_processes.c
 libcli_a_SOURCES += %D%/cmd_quorum.c
+libcli_a_SOURCES += %D%/cmd_upgrade.c
 libcli_a_SOURCES += %D%/cmd_report.c
 libcli_a_SOURCES += %D%/cmd_rm.c
 libcli_a_SOURCES += %D%/cmd_rule.c

@@ -658,6 +658,14 @@ struct client_operation client_hand_over(const char *master)
 	};
 }
 
+struct client_operation client_upgrade(bool finalize)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(upgrade),
+		.request.upgrade = { finalize },
+	};
+}
+
 struct client_operation client_backup(void)
 {
 	return (struct client_operation){

@@ -415,6 +415,10 @@ struct client_operation client_remove_master(const char *master);
  * hand_over_reply.  -ENOENT: there is none that votes. */
 struct client_operation client_hand_over(const char *master);
 
+/* Reports the masters' format, after finalizing the upgrade if that is asked
+ * for and all masters are ready: struct upgrade_reply. */
+struct client_operation client_upgrade(bool finalize);
+
 /* Takes a checkpoint, of which a backup is made: struct backup_reply.  -EACCES
  * without the cluster key. */
 struct client_operation client_backup(void);
@@ -495,6 +499,7 @@ struct client_operation {
 		struct fsck_tree_request fsck_tree;
 		struct getattr_request getattr;
 		struct hand_over_request hand_over;
+		struct upgrade_request upgrade;
 		struct holdings_request holdings;
 		struct job_found_request job_found;
 		struct jobs_request jobs;

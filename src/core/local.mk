@@ -3,6 +3,7 @@ libcore_a_SOURCES =
 libcore_a_SOURCES += %D%/evictor.c %D%/evictor.h
 libcore_a_SOURCES += %D%/evictor_lru.c
 libcore_a_SOURCES += %D%/evictor_retain.c
+libcore_a_SOURCES += %D%/format.c %D%/format.h
 libcore_a_SOURCES += %D%/ghosts.c %D%/ghosts.h
 libcore_a_SOURCES += %D%/namespace.h
 libcore_a_SOURCES += %D%/acl.c %D%/acl.h

@@ -85,7 +85,8 @@ static bool totals_ok(const struct image *im, size_t len)
 	       im->n_directories <= im->n_inodes && im->n_tombs <= im->n_free &&
 	       im->n_clients <= (im->writing ? DEDUP_WRITERS : DEDUP_CLIENTS) &&
 	       (im->version > TREE_UNWRITTEN) == (im->writing != 0) &&
-	       (im->version > TREE_NO_USERS) == (im->users != 0) &&
+	       (im->version >= TREE_UPGRADED ||
+		(im->version == TREE_USERS) == (im->users != 0)) &&
 	       (uint64_t)im->users * 8 < len &&
 	       (!im->writing ||
 		(uint64_t)im->writing * 8 + sizeof(struct writing) <= len);
@@ -162,6 +163,8 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 	ns->now_ms = time_ms;
 	if (!ns->image->writing && journal_record_needs(r) >= JOURNAL_commit)
 		begin_writing(ns);
+	if (journal_record_needs(r) >= JOURNAL_upgrade)
+		ns->image->version = TREE_UPGRADED;
 	switch (r->type) {
 	case JOURNAL_cluster:
 		return cluster_apply(ns, &r->cluster, time_ms);
@@ -199,6 +202,8 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 		return user_apply(ns, &r->user);
 	case JOURNAL_token:
 		return token_apply(ns, &r->token, res);
+	case JOURNAL_upgrade:
+		return 0;
 	case JOURNAL_compare:
 		break;
 	case JOURNAL_create:

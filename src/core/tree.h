@@ -25,7 +25,9 @@
 #define MODE_SOCKET 0140000U
 #define MODE_BITS   07777U
 
-#define TREE_VERSION   5
+#define TREE_VERSION   TREE_UPGRADED
+#define TREE_UPGRADED  6 /* which release 0.2.0 cannot read: format.h */
+#define TREE_USERS     5
 #define TREE_NO_USERS  4 /* which has nothing of users.h */
 #define TREE_UNWRITTEN 3 /* which has nothing of written.h */
 #define TREE_OLDEST    2 /* which has every version as it is: version.h */

@@ -340,7 +340,8 @@ int user_apply(struct namespace *ns, const struct user_record *r)
 		return rv;
 	if (!im->users) {
 		im->users = arena_alloc(&ns->arena, sizeof(struct user_table));
-		im->version = TREE_VERSION;
+		if (im->version < TREE_USERS)
+			im->version = TREE_USERS;
 		table_of(ns)->last_uid = USER_FIRST_UID - 1;
 	}
 	link = account_link(ns, r->user.name);

@@ -125,6 +125,12 @@ struct path_node {
 #define STEP_BUCKETS 16384
 #define NODE_BUCKETS 65536
 
+/* The roots of what only an upgraded tree has (format.h).  In older trees they
+ * are the zeros with which the arena has rounded up struct writing. */
+struct upgraded {
+	uint32_t unused;
+};
+
 struct writing {
 	uint64_t made, ended, settled; /* as in struct steps_totals */
 	struct chain waiting, moves;   /* steps, by their numbers */
@@ -133,7 +139,11 @@ struct writing {
 	uint32_t n_moves;
 	uint32_t step_bucket[STEP_BUCKETS];
 	uint32_t node_bucket[NODE_BUCKETS];
+	struct upgraded upgraded;
 };
+
+_Static_assert(sizeof(struct writing) <= 384 << 10,
+	       "struct writing must keep the size class that it has in 0.2.0");
 
 static inline struct writing *writing_of(const struct namespace *ns)
 {

@@ -109,6 +109,7 @@ libmaster_a_SOURCES += %D%/serve/serve_mount.c
 libmaster_a_SOURCES += %D%/serve/serve_persist.c
 libmaster_a_SOURCES += %D%/serve/serve_quorum.c
 libmaster_a_SOURCES += %D%/serve/serve_rule.c
+libmaster_a_SOURCES += %D%/serve/serve_upgrade.c
 libmaster_a_SOURCES += %D%/serve/serve_user.c
 libmaster_a_SOURCES += %D%/serve/serve_worker.c
 libmaster_a_SOURCES += %D%/serve/master_main.c

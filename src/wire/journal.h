@@ -218,6 +218,10 @@ SCHEMA_ARRAY(found)
 	F(u64, number)  \
 	F(u64, life_ms)
 
+/* Gives the tree the newest format (core/format.h), as every later type of
+ * record does too.  `reserved` is 0. */
+#define UPGRADE_RECORD(F) F(u32, reserved)
+
 /* number, name, fields */
 #define JOURNAL_RECORDS(R)                       \
 	R(1, cluster, CLUSTER_RECORD)            \
@@ -245,7 +249,8 @@ SCHEMA_ARRAY(found)
 	R(24, moved, MOVED_RECORD)               \
 	R(25, settle, SETTLE_RECORD)             \
 	R(26, user, USER_RECORD)                 \
-	R(27, token, TOKEN_RECORD)
+	R(27, token, TOKEN_RECORD)               \
+	R(28, upgrade, UPGRADE_RECORD)
 
 #define RECORD_DECLARE(number, name, FIELDS) \
 	SCHEMA_STRUCT(name##_record, FIELDS)
@@ -281,7 +286,7 @@ SCHEMA_KIND(journal_record)
 SCHEMA_MESSAGE(journal_record)
 
 /* The type that a master has to know to apply the record as it is meant.  That
- * is a later one than its own if it uses a field that came with writing. */
+ * is a later one than its own if it uses a field that came later. */
 enum journal_type journal_record_needs(const struct journal_record *r);
 
 /* Whether they have WRITABLE_OPTION. */

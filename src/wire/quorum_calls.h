@@ -68,6 +68,16 @@
 #define HAND_OVER_REQUEST(F) F(str, member)
 #define HAND_OVER_REPLY(F)   F(str, leader)
 
+/* Reports the format of the tree.  With `finalize` the tree first gets the
+ * newest format, unless some masters run an `older` release or have been
+ * `silent` since the leader started; the reply has their addresses. */
+#define UPGRADE_REQUEST(F) F(bool, finalize)
+#define UPGRADE_REPLY(F)    \
+	F(u32, format)      \
+	F(bool, finalized)  \
+	F(str_array, older) \
+	F(str_array, silent)
+
 /* Takes a checkpoint, for who holds the cluster key: `index` is what call
  * checkpoint knows it by.  Its bytes and then `end` are a backup of the cluster
  * (doc/journal-format.md). */

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "core/format.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"
@@ -219,21 +220,37 @@ static void on_barrier(struct journal_req *req,
 	free(req);
 }
 
-/* An old master that is away now would take the first record that uses a field
- * of writing for another one.  It stops at this, whose type it does not know.
- */
-static void add_barrier(struct journal *j)
+static void add_barrier(struct journal *j, enum journal_type type)
 {
-	struct journal_record record = { .type = JOURNAL_settle };
-	struct namespace_totals totals;
-	struct journal_req *req;
+	struct journal_record record = { .type = type };
+	struct journal_req *req = mem_alloc(sizeof(*req));
 
-	namespace_totals(j->ns, &totals);
-	if (totals.written)
-		return;
-	req = mem_alloc(sizeof(*req));
 	req->done = on_barrier;
 	add_record(j, &record, req);
+}
+
+static bool all_know(const struct journal *j, enum journal_type type)
+{
+	return !j->o.all_know || j->o.all_know(j->o.owner, type);
+}
+
+/* An old master that is down now would ignore the new fields of a record of an
+ * old type.  So a record of a type that it does not know, at which it stops,
+ * comes before the first of those. */
+static void add_barrier_for(struct journal *j, const struct journal_record *r)
+{
+	const enum journal_type needs = journal_record_needs(r);
+	struct namespace_totals totals;
+
+	if (needs == r->type || namespace_is_upgraded(j->ns))
+		return;
+	namespace_totals(j->ns, &totals);
+	if (needs >= JOURNAL_upgrade ||
+	    (namespace_would_begin_writes(j->ns, r) &&
+	     all_know(j, JOURNAL_upgrade)))
+		add_barrier(j, JOURNAL_upgrade);
+	else if (!totals.written)
+		add_barrier(j, JOURNAL_settle);
 }
 
 void journal_submit(struct journal *j, struct journal_record *record,
@@ -241,8 +258,6 @@ void journal_submit(struct journal *j, struct journal_record *record,
 		    void (*done)(struct journal_req *req,
 				 const struct namespace_result *res))
 {
-	const enum journal_type needs = journal_record_needs(record);
-
 	req->done = done;
 	list_init(&req->link);
 	if (j->broken || j->stopped) {
@@ -253,12 +268,11 @@ void journal_submit(struct journal *j, struct journal_record *record,
 		refuse(j, req, -EAGAIN);
 		return;
 	}
-	if (j->o.all_know && !j->o.all_know(j->o.owner, needs)) {
+	if (!all_know(j, journal_record_needs(record))) {
 		refuse(j, req, -EOPNOTSUPP);
 		return;
 	}
-	if (needs != record->type)
-		add_barrier(j);
+	add_barrier_for(j, record);
 	add_record(j, record, req);
 	journal_post_flush(j);
 }

@@ -189,6 +189,14 @@ static void describe_hand_over(struct deed *d, const void *request)
 		add_detail(d, "master=%.*s", SHOWN(r->member));
 }
 
+static void describe_upgrade(struct deed *d, const void *request)
+{
+	const struct upgrade_request *r = request;
+
+	if (!r->finalize)
+		d->operation = NULL;
+}
+
 static void describe_backup(struct deed *d ATTR_UNUSED,
 			    const void *request ATTR_UNUSED)
 {
@@ -327,6 +335,7 @@ static const struct audited {
 	ADMINISTERS(join),
 	ADMINISTERS(remove_member),
 	ADMINISTERS(hand_over),
+	ADMINISTERS(upgrade),
 	ADMINISTERS(backup),
 	ADMINISTERS(set_user),
 	ADMINISTERS(set_token),

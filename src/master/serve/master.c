@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "core/format.h"
 #include "master/serve/audited.h"
 #include "master/serve/reach.h"
 #include "master/serve/state.h"
@@ -235,7 +236,14 @@ static bool all_know(void *owner, enum journal_type type)
 	/* The journal's first record comes before it has returned. */
 	for (i = 0; m->journal && journal_member(m->journal, i, &member); i++) {
 		records = peers_records(m->peers, member.id);
-		if (records && records < (uint32_t)type) {
+		/* A member that has not reported its release counts as new,
+		 * except for a record that would rule out a rollback. */
+		if (member.self ||
+		    (!records &&
+		     (type < JOURNAL_upgrade ||
+		      namespace_is_upgraded(journal_namespace(m->journal)))))
+			continue;
+		if (records < (uint32_t)type) {
 			log_warn("a master is too old for a command",
 				 "member=%016llx command=%s", member.id,
 				 journal_type_name(type));

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "core/format.h"
 #include "lib/fake_ufs.h"
 #include "lib/sim.h"
 #include "lib/sim_quorum.h"
@@ -417,6 +418,64 @@ static void a_command_that_a_master_does_not_know_is_refused(
 	assert_int_equal(c.code, 0);
 	journal_numbers(master(0)->journal, &after);
 	assert_int_equal(after.records, before.records + 2);
+	assert_true(
+		namespace_is_upgraded(journal_namespace(master(0)->journal)));
+	rpc_client_close(old);
+}
+
+/* Member 2 says that it is of release 0.2.0. */
+static void the_format_stays_while_a_master_is_older(void **state ATTR_UNUSED)
+{
+	const struct rpc_identity identity = { .role = RPC_MASTER, .key = key };
+	const struct raft_request req = { .from = 3,
+					  .to = 1,
+					  .piece = { "?", 1 },
+					  .records = JOURNAL_token };
+	struct rpc_client *old =
+		rpc_client_new(f.loop, sim_address(1), &identity);
+	const struct mount_option writable = {
+		.key = { WRITABLE_OPTION, strlen(WRITABLE_OPTION) },
+		.value = { "true", 4 },
+	};
+	struct journal_record mount = {
+		.type = JOURNAL_mount,
+		.mount = { .path = { "/w", 2 },
+			   .uri = { "s3://w", 6 },
+			   .options = { &writable, 1 } },
+	};
+	struct journal_record upgrade = { .type = JOURNAL_upgrade };
+	struct journal *leader = master(0)->journal;
+	struct rpc_pending pending = { .fd = -1 };
+	struct command c = { 0 };
+
+	sim_master_crash(&f.q.at[2]);
+	rpc_call(old, RPC_MASTER_METHOD(raft), &pending, &req, on_told);
+	sim_run(f.loop, 100);
+	journal_submit(leader, &upgrade, &c.req, on_done);
+	sim_run(f.loop, 100);
+	assert_int_equal(c.code, -EOPNOTSUPP);
+	journal_submit(leader, &mount, &c.req, on_done);
+	sim_run(f.loop, 100);
+	assert_int_equal(c.code, 0);
+	assert_false(namespace_is_upgraded(journal_namespace(leader)));
+
+	/* New masters alone do not change the format, nor does another mount.
+	 */
+	start(2);
+	sim_run(f.loop, 1000);
+	mount.mount.path = (schema_str){ "/x", 2 };
+	mount.mount.uri = (schema_str){ "s3://x", 6 };
+	journal_submit(leader, &mount, &c.req, on_done);
+	sim_run(f.loop, 100);
+	assert_int_equal(c.code, 0);
+	assert_false(namespace_is_upgraded(journal_namespace(leader)));
+
+	journal_submit(leader, &upgrade, &c.req, on_done);
+	sim_run(f.loop, 1000);
+	assert_int_equal(c.code, 0);
+	for (unsigned i = 0; i < 3; i++)
+		assert_true(namespace_is_upgraded(
+			journal_namespace(master(i)->journal)));
 	rpc_client_close(old);
 }
 
@@ -809,6 +868,7 @@ TEST_MAIN(TEST_WITH(equal_trees_raise_no_alarm),
 	  TEST_WITH(a_disk_that_fails_ends_its_master_only),
 	  TEST_WITH(a_command_that_a_master_does_not_know_is_refused),
 	  TEST_WITH(no_user_is_made_while_a_master_knows_none),
+	  TEST_WITH(the_format_stays_while_a_master_is_older),
 	  TEST_WITH(who_is_behind_and_in_a_later_term_votes),
 	  TEST_WITH(who_was_cut_off_answers_nothing_old),
 	  TEST_WITH(a_leader_that_leads_again_does_not_overrate_who_fetches),

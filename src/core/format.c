@@ -1,0 +1,23 @@
+#include "core/format.h"
+
+#include "core/tree.h"
+
+bool namespace_is_upgraded(const struct namespace *ns)
+{
+	return ns->image->version >= TREE_UPGRADED;
+}
+
+bool namespace_would_begin_writes(const struct namespace *ns,
+				  const struct journal_record *r)
+{
+	const struct mount *m;
+
+	if (r->type != JOURNAL_mount || !options_take_writes(&r->mount.options))
+		return false;
+	for (uint32_t ref = ns->image->mounts; ref; ref = m->next) {
+		m = at_ref(ns, ref);
+		if (m->writable)
+			return false;
+	}
+	return true;
+}

@@ -1,0 +1,83 @@
+/* Serves the `upgrade` call: reports whether the cluster can still be rolled
+ * back, and finalizes an upgrade (core/format.h). */
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "core/format.h"
+#include "master/serve/state.h"
+
+#define LOG_MODULE "master"
+#include "runtime/log.h"
+
+#define MEMBERS_MAX 64
+
+struct upgrade_op {
+	struct journal_req journal;
+	struct term *term;
+	struct rpc_call *call;
+};
+
+static void upgrade_reply_state(struct term *t, struct rpc_call *call)
+{
+	const struct master *m = t->o.owner;
+	const struct namespace *ns = journal_namespace(t->o.journal);
+	schema_str older[MEMBERS_MAX], silent[MEMBERS_MAX];
+	struct upgrade_reply reply = { .finalized = namespace_is_upgraded(ns),
+				       .older.at = older,
+				       .silent.at = silent };
+	struct namespace_totals totals;
+	struct journal_member member;
+
+	namespace_totals(ns, &totals);
+	reply.format = totals.format;
+	for (unsigned i = 0;
+	     i < MEMBERS_MAX && journal_member(t->o.journal, i, &member); i++) {
+		const uint32_t records = peers_records(m->peers, member.id);
+
+		if (member.self || records >= JOURNAL_upgrade)
+			continue;
+		if (records)
+			older[reply.older.n++] =
+				str_of(member_address(m, &member));
+		else
+			silent[reply.silent.n++] =
+				str_of(member_address(m, &member));
+	}
+	rpc_reply(call, &reply);
+}
+
+static void upgrade_on_applied(struct journal_req *journal,
+			       const struct namespace_result *res)
+{
+	struct upgrade_op *op =
+		container_of(journal, struct upgrade_op, journal);
+
+	/* For -EOPNOTSUPP the reply names the masters that are not ready. */
+	if (res->code && res->code != -EOPNOTSUPP)
+		rpc_fail(op->call, res->code, "%s", err_text(res->code));
+	else
+		upgrade_reply_state(op->term, op->call);
+	if (!res->code)
+		log_info("upgrade finalized", "rollback=%s", "impossible");
+	free(op);
+}
+
+void serve_upgrade(void *role, struct rpc_call *call, const void *request)
+{
+	const struct upgrade_request *req = request;
+	struct journal_record record = { .type = JOURNAL_upgrade };
+	struct term *t = role;
+	struct upgrade_op *op;
+
+	if (!req->finalize ||
+	    namespace_is_upgraded(journal_namespace(t->o.journal))) {
+		upgrade_reply_state(t, call);
+		return;
+	}
+	op = mem_alloc(sizeof(*op));
+	op->term = t;
+	op->call = call;
+	journal_submit(t->o.journal, &record, &op->journal, upgrade_on_applied);
+}
