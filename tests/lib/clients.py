@@ -9,8 +9,8 @@
 
 A script gets its arguments as variables and sets `result`; both travel as JSON.
 Variables stay for the next script, so a client starts once.  The clients are
-boto3, duckdb, hadoop_tools, pyarrow, pyspark and s3torch, which
-contrib/install-deps --test fetches; a test is skipped without its client.
+boto3, deltalake, duckdb, hadoop_tools, lance, pyarrow, pyspark and s3torch,
+which contrib/install-deps --test fetches; a test is skipped without its client.
 """
 
 import contextlib
