@@ -5,7 +5,9 @@ mountpoint.
 One of them alone: -k NAME.
 """
 
+import base64
 import collections
+import concurrent.futures
 import contextlib
 import errno
 import functools
@@ -25,13 +27,14 @@ import acached
 import google_auth
 import rgw
 import storages
-from storages.azure import sas
+from storages.azure import CONTAINER, sas
 from storages.s3 import BUCKET
 from test_s3_sign import ufs_tool
 
 pytestmark = pytest.mark.slow
 MIB = 1 << 20
 CHANGED = -5006
+CONFLICT = -5008
 MTIME_NS = 1500000000123000000
 ATTRS = {"mode": "100640", "uid": os.getuid(), "gid": os.getgid(),
          "mtime_ns": MTIME_NS}
@@ -258,6 +261,64 @@ def test_a_file_is_moved_inside_the_storage(storage, driver):
         assert driver.do(verb, "c", to="x", **keys).code == CHANGED
 
 
+def when(condition, tag):
+    return {**ATTRS, "if": condition, "tag": tag}
+
+
+@pytest.mark.parametrize("size", [0, 5, 8 * MIB + 1])
+def test_a_put_keeps_to_its_condition(storage, top, driver, size):
+    name, body = "f%d" % size, noise(size)
+    file = driver.file_of(body)
+    assert driver.do("put", name, file=file, **when("1", 1)).code == CONFLICT
+    assert driver.stat(name) == -errno.ENOENT
+    first = driver.put(name, body, **when("absent", 2)).version
+    # Another attempt at the same write is no conflict.
+    assert driver.put(name, body, **when("absent", 2)).version == first
+    # Another write is, even with the same bytes.
+    refused = driver.do("put", name, file=file,
+                        **{**when("absent", 3), "mtime_ns": 10**18})
+    assert refused.code == CONFLICT and "another writer" in refused.why
+    body += b"more"
+    second = driver.put(name, body, **when(first, 4)).version
+    assert driver.put(name, body, **when(first, 4)).version == second
+    # These bytes have the same length and time as those in the storage.
+    assert driver.do("put", name, file=driver.file_of(body[:-1] + b"!"),
+                     **when(first, 5)).code == CONFLICT
+    driver.assert_is(name, body, second)
+    assert leftovers(storage, top) == []
+
+
+def test_a_move_keeps_to_its_condition(storage, driver):
+    verb = "rename" if storage.name in RENAMING else "copy"
+    old = driver.put("to", b"older").version
+    theirs = driver.put("to", b"theirs").version
+    for tag, to, condition in (1, "to", theirs), (2, "d/new", "absent"):
+        body = b"ours %d" % tag
+        keys = {"version": driver.put("f", body).version, "size": len(body)}
+        for wrong in "absent", old:
+            assert driver.do(verb, "f", to="to", **keys,
+                             **when(wrong, 9)).code == CONFLICT
+        moved = driver.must(verb, "f", to=to, **keys, **when(condition, tag))
+        again = driver.do(verb, "f", to=to, **keys, **when(condition, tag))
+        assert (again.code, again.version) == (
+            (0, moved.version) if verb == "copy" else (-errno.ENOENT, ""))
+        driver.assert_is(to, body, moved.version)
+
+
+@only("file", "s3", "azure", "hdfs")
+def test_one_of_many_exclusive_puts_wins(driver):
+    def create(i):
+        file = "%s%d" % (driver.source, i)
+        pathlib.Path(file).write_bytes(b"%d" % i)
+        return driver.do("put", "f", file=file, **when("absent", i))
+    with concurrent.futures.ThreadPoolExecutor(6) as pool:
+        results = list(pool.map(create, range(6)))
+    codes = [written.code for written in results]
+    assert sorted(codes) == [CONFLICT] * 5 + [0], results
+    winner = codes.index(0)
+    driver.assert_is("f", b"%d" % winner, results[winner].version)
+
+
 def test_files_are_removed_many_at_a_time(driver):
     names = ["d/%d" % i for i in range(20)] + [ODD, "stays", "x/stays"]
     file = driver.file_of(b"x")
@@ -377,6 +438,36 @@ def test_a_sas_writes_what_it_permits(driver):
     driver.assert_is("g", body, copied.version)
 
 
+@only("azure")
+def test_blocks_of_another_program_stop_no_upload(storage, top, driver):
+    body = noise(17 * MIB)
+    for theirs in b"1", b"000001", b"x" * 36:
+        name = "f%d" % len(theirs)
+        storage.call("PUT", "%s/%s/%s" % (CONTAINER, top, name),
+                     urllib.parse.urlencode({
+                         "blockid": base64.b64encode(theirs), "comp": "block"}),
+                     b"theirs")
+        driver.assert_is(name, body, driver.put(name, body).version)
+
+
+@only("azure")
+def test_a_marker_with_a_slash_goes_with_its_directory(storage, top, driver):
+    storage.put(top + "/d/", b"")
+    assert list(driver.list()) == ["d"]
+    driver.must("remove", "d", mode="40000")
+    assert driver.list() == {}
+
+
+@only("azure")
+def test_a_conditional_copy_keeps_blob_metadata(storage, top, driver):
+    metadata = {"meta-zed": "1", "meta-a_b": "2", "meta-ab": "3"}
+    storage.put(top + "/a", b"x", metadata)
+    driver.must("copy", "a", to="b", version=driver.stat("a").version, size=1,
+                **when("absent", 1))
+    copy = storage.call("HEAD", "%s/%s/b" % (CONTAINER, top))
+    assert {name: copy["x-ms-" + name] for name in metadata} == metadata
+
+
 @only("gcs")
 def test_only_writes_get_a_token_that_may_write(storage, driver):
     storage.auth.tokens.clear()
@@ -461,6 +552,27 @@ def test_a_completion_whose_answer_is_lost(storage, top, proxy, workdir):
     written = driver.put("f", body)
     assert written.unsure and len(proxy.log("post")) == 3
     driver.assert_is("f", body, written.version)
+
+
+@only("s3")
+def test_a_conditional_copy_keeps_metadata(storage, top, driver):
+    driver = driver.but({"s3.copy-cutoff": "5M"})
+    for size in 5, 6 * MIB:
+        body, to = noise(size), "b%d" % size
+        etag = storage.client.put_object(
+            Bucket=BUCKET, Key=top + "/a", Body=body, ContentType="image/png",
+            Metadata={"color": "red"})["ETag"].strip('"')
+        keys = {"to": to, "version": etag, "size": size}
+        version = driver.must("copy", "a", **keys, **when("absent", 1)).version
+        assert driver.must("copy", "a", **keys,
+                           **when("absent", 1)).version == version
+        assert driver.do("copy", "a", **keys,
+                         **when("absent", 2)).code == CONFLICT
+        driver.assert_is(to, body, version)
+        head = storage.client.head_object(Bucket=BUCKET, Key=top + "/" + to)
+        assert (head["ContentType"], head["Metadata"]["color"]) == (
+            "image/png", "red")
+    assert leftovers(storage, top) == []
 
 
 @only("s3")

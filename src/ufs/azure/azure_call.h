@@ -28,6 +28,9 @@ struct azure_op {
 	 * behind the mount's prefix.  It has no slash at its end. */
 	struct text key;
 	struct http_step *step; /* NULL, or what is sent to that blob */
+	/* NULL, or gets the metadata in a success: header name and value. */
+	void (*on_metadata)(struct azure_op *op, const char *name,
+			    const char *value);
 
 	/* the last answer */
 	char reason[64];      /* x-ms-error-code, or "" */

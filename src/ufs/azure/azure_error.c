@@ -101,8 +101,9 @@ int azure_write_error(enum azure_auth auth, const char *reason, int code,
 		{ "PendingCopyOperation", -EBUSY, "a copy to it is under way" },
 		{ "InvalidBlobType", -EIO, "only block blobs are replaced" },
 		{ "InvalidBlobOrBlock", -EIO,
-		  "another program has left blocks under this name: delete the "
-		  "blob" },
+		  "another program is uploading to this name; let it finish, "
+		  "or "
+		  "delete the blob" },
 		{ "BlobImmutableDueToPolicy", -EPERM, "a policy protects it" },
 	};
 	size_t i;

@@ -1,5 +1,6 @@
 #include "ufs/azure/azure_sign.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <openssl/core_names.h>
 #include <openssl/evp.h>
@@ -97,17 +98,41 @@ static const char *field_of(const struct http_step *step, const char *name)
 	return value ? value : "";
 }
 
-/* Adds the fields of a write whose names lie between these two. */
+/* Azure sorts without regard to case, and puts an underscore first. */
+static int rank_of(char c)
+{
+	return c == '_' ? 1 : tolower((unsigned char)c);
+}
+
+static int compare_names(const char *a, const char *b)
+{
+	while (*a && rank_of(*a) == rank_of(*b)) {
+		a++;
+		b++;
+	}
+	return rank_of(*a) - rank_of(*b);
+}
+
+/* Adds the fields of a write whose names lie between these two, in order. */
 static void add_between(struct text *t, const struct http_step *step,
 			const char *from, const char *to)
 {
-	size_t i;
+	const struct http_field *f, *next;
+	size_t at;
 
-	for (i = 0; step && i < step->n_fields; i++)
-		if (strcmp(step->fields[i].name, from) > 0 &&
-		    strcmp(step->fields[i].name, to) < 0)
-			text_addf(t, "%s:%s\n", step->fields[i].name,
-				  step->fields[i].value);
+	for (; step; from = next->name) {
+		next = NULL;
+		for (f = step->fields; f < step->fields + step->n_fields; f++)
+			if (compare_names(f->name, from) > 0 &&
+			    compare_names(f->name, next ? next->name : to) < 0)
+				next = f;
+		if (!next)
+			return;
+		at = t->len;
+		text_addf(t, "%s:%s\n", next->name, next->value);
+		for (; t->at[at] != ':'; at++)
+			t->at[at] = (char)tolower((unsigned char)t->at[at]);
+	}
 }
 
 const char *azure_sign(struct azure_signer *s, const struct azure_signed *r)

@@ -7,37 +7,55 @@
  * after until it is.
  *
  * Blocks that no list has named cannot be deleted.  Nobody sees them, and they
- * go with the next write of that name, or after a week.
+ * go with the next write of that name, or after a week.  Until then Azure takes
+ * only blocks whose ids are as long as theirs, so an upload adopts that length.
  */
 #include "ufs/azure/azure_write.h"
 
 #include <errno.h>
 #include <inttypes.h>
+#include <openssl/evp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/stat.h>
 
+#include "base/mem.h"
 #include "ufs/azure/azure_call.h"
 #include "ufs/azure/azure_error.h"
+
+#define TAG_FIELD "x-ms-meta-acached_tag"
 
 enum {
 	BLOCK_BYTES = 8 << 20,
 	MAX_BLOCKS = 50000,
 	MAX_NAME = 1024,
 	POLL_MS = 250,
+	MAX_ID_BYTES = 64,
+	MAX_KEPT = HTTP_STEP_MAX_FIELDS - 5, /* The other fields are ours. */
 };
 
 struct write {
 	struct http_write http;
 	struct azure *azure;
 	struct timer poll;
+	const char *target;
+	size_t id_bytes; /* of another program's block ids; 0: there are none */
+	/* The source's metadata, which a copy that adds any has to repeat. */
+	struct http_field kept[MAX_KEPT];
+	size_t n_kept;
+	bool kept_too_few;
 };
 
 struct step {
 	struct http_step http;
 	struct ufs_req req; /* It only gives the op its path. */
 	struct azure_op *op;
+	bool slash;      /* It is about the blob "PATH/". */
+	bool keeps;      /* The metadata in its answer goes to `kept`. */
+	size_t id_bytes; /* the write's, when the block was sent */
+	char tag[HTTP_TAG_TEXT];
 };
 
 static struct write *write_of(const struct http_step *s)
@@ -45,9 +63,20 @@ static struct write *write_of(const struct http_step *s)
 	return container_of(s->write, struct write, http);
 }
 
+static struct step *step_of(struct http_step *s)
+{
+	return container_of(s, struct step, http);
+}
+
 static struct azure_op *op_of(struct http_step *s)
 {
-	return container_of(s, struct step, http)->op;
+	return step_of(s)->op;
+}
+
+/* 0 if no answer came. */
+static int status_of(struct http_step *s, int code)
+{
+	return code == -ECANCELED ? 0 : op_of(s)->http.call.req.answer.status;
 }
 
 static bool was_refused(struct http_step *s, int code, const char *reason)
@@ -78,6 +107,29 @@ static void on_done(struct http_call *c, int rv)
 	http_step_end(op->step, rv, &c->err);
 }
 
+static void on_metadata(struct azure_op *op, const char *name,
+			const char *value)
+{
+	struct step *s = step_of(op->step);
+	struct write *x = write_of(op->step);
+	size_t i;
+
+	if (strcasecmp(name, TAG_FIELD) == 0) {
+		snprintf(s->tag, sizeof(s->tag), "%s", value);
+		return;
+	}
+	if (!s->keeps || !value[0])
+		return;
+	for (i = 0; i < x->n_kept; i++)
+		if (strcasecmp(x->kept[i].name, name) == 0)
+			return; /* from an answer that broke off */
+	if (x->n_kept == MAX_KEPT)
+		x->kept_too_few = true;
+	else
+		x->kept[x->n_kept++] =
+			(struct http_field){ mem_str(name), mem_str(value) };
+}
+
 static void step_start(struct http_step *http)
 {
 	struct step *s = container_of(http, struct step, http);
@@ -86,6 +138,9 @@ static void step_start(struct http_step *http)
 	s->req.path = http->path;
 	s->op = azure_op_new(http->write->ufs, &s->req, NULL);
 	s->op->step = http;
+	s->op->on_metadata = on_metadata;
+	if (s->slash)
+		text_add(&s->op->key, "/");
 	c = &s->op->http.call;
 	c->head = strcmp(http->method, "HEAD") == 0;
 	c->unsized = true;
@@ -104,6 +159,16 @@ static void step_close(struct http_step *s)
 	http_op_free(&op_of(s)->http);
 }
 
+static void write_close(struct http_write *http)
+{
+	struct write *x = container_of(http, struct write, http);
+
+	while (x->n_kept--) {
+		free(x->kept[x->n_kept].name);
+		free(x->kept[x->n_kept].value);
+	}
+}
+
 static struct write *write_new(struct ufs *u, struct ufs_write *w,
 			       ufs_written_fn done)
 {
@@ -114,11 +179,13 @@ static struct write *write_new(struct ufs *u, struct ufs_write *w,
 		.start = step_start,
 		.cancel = step_cancel,
 		.close_step = step_close,
+		.close = write_close,
 	};
 	struct azure *a = container_of(u, struct azure, ufs);
 	struct write *x = http_write_new(&ops, u, w, done, a->config.uri);
 
 	x->azure = a;
+	x->target = w->path;
 	return x;
 }
 
@@ -164,72 +231,209 @@ static int code_of_put(int code)
 	return code == -ENOENT || code == ERR_CHANGED ? -EIO : code;
 }
 
-/* ---- put ---- */
+/* ---- conditions ---- */
 
-/* Hexadecimal digits are base64 too.  By the tag, blocks that another writer
- * has sent to this name are never taken for ours. */
-static void add_block_id(struct text *t, const struct ufs_write *w,
-			 uint64_t index)
+static void on_copy_state(struct http_step *s, int code);
+
+static void on_target_seen(struct http_step *s, int code)
 {
-	text_addf(t, "%016" PRIx64 "%08" PRIx64, w->tag, index);
+	struct ufs_write *w = s->write->w;
+	struct ufs_stat st = { 0 };
+	char ours[HTTP_TAG_TEXT];
+
+	http_publish_tag(w, ours);
+	if (!code && write_of(s)->target == w->to && op_of(s)->copy_status[0] &&
+	    strcmp(step_of(s)->tag, ours) == 0) {
+		on_copy_state(s, 0); /* Our earlier copy may be pending. */
+		return;
+	}
+	if (!code && http_call_stat(&op_of(s)->http.call, &st))
+		code = err_set(&w->err, -EIO, "%s",
+			       op_of(s)->http.call.err.msg);
+	http_publish_seen(s->write, code, &st, step_of(s)->tag);
 }
 
-static void on_committed(struct http_step *s, int code)
+static void inspect_target(struct http_write *http)
 {
-	http_write_end(s->write, code_of_put(take_version(s, code)));
+	const struct write *x = container_of(http, struct write, http);
+
+	http_step_start(http_step_new(http, "HEAD", x->target), on_target_seen);
+}
+
+static void publish_by(struct http_write *x, void (*send)(struct http_write *x))
+{
+	x->publish.send = send;
+	x->publish.inspect = inspect_target;
+	x->publish.enforced = true;
+	http_publish_start(x);
+}
+
+static void step_publishes(struct http_step *s)
+{
+	const struct write *x = write_of(s);
+	const struct ufs_condition *c = &x->http.w->condition;
+	char tag[HTTP_TAG_TEXT];
+	size_t i;
+
+	http_step_publishes(s);
+	if (c->kind == UFS_IF_ABSENT)
+		http_step_add(s, "If-None-Match", "*");
+	else if (c->kind == UFS_IF_VERSION)
+		http_step_add(s, "If-Match", "\"%.*s\"", (int)c->version.len,
+			      c->version.bytes);
+	/* The tag is left out rather than any of the user's metadata. */
+	if (c->kind == UFS_ALWAYS || x->kept_too_few)
+		return;
+	http_publish_tag(x->http.w, tag);
+	http_step_add(s, TAG_FIELD, "%s", tag);
+	for (i = 0; i < x->n_kept; i++)
+		http_step_add(s, x->kept[i].name, "%s", x->kept[i].value);
+}
+
+/* A repeated list of blocks may find them gone, which is a 400. */
+static void publish_sent(struct http_step *s, int code)
+{
+	const int status = status_of(s, code);
+
+	http_publish_sent(s->write, code,
+			  status == 404 || status == 409 || status == 412 ||
+				  was_refused(s, code, "InvalidBlockList"));
+}
+
+/* ---- put ---- */
+
+/* By the tag, blocks that another writer has sent to this name are never taken
+ * for ours.  Hexadecimal digits are base64 too. */
+static void add_block_id(struct text *t, const struct write *x, uint64_t index)
+{
+	unsigned char id[MAX_ID_BYTES], base64[2 * MAX_ID_BYTES];
+	const uint64_t tag = x->http.w->tag;
+	size_t i;
+
+	if (!x->id_bytes) {
+		text_addf(t, "%016" PRIx64 "%08" PRIx64, tag, index);
+		return;
+	}
+	for (i = 0; i < x->id_bytes; i++)
+		id[x->id_bytes - 1 - i] =
+			(unsigned char)((i < 8 ? tag + index : tag) >>
+					i % 8 * 8);
+	id[0] |= 0x80; /* Other programs use text, or count from 0. */
+	EVP_EncodeBlock(base64, id, (int)x->id_bytes);
+	text_add(t, (const char *)base64);
+}
+
+static void on_put(struct http_step *s, int code)
+{
+	publish_sent(s, code_of_put(take_version(s, code)));
+}
+
+static void send_block_list(struct http_write *x)
+{
+	struct http_step *s = http_step_new(x, "PUT", x->w->path);
+	uint64_t i;
+
+	text_add(&s->query, "comp=blocklist");
+	text_add(&s->body,
+		 "<?xml version=\"1.0\" encoding=\"utf-8\"?><BlockList>");
+	for (i = 0; i < ufs_parts_count(&x->parts); i++) {
+		text_add(&s->body, "<Latest>");
+		add_block_id(&s->body, write_of(s), i);
+		text_add(&s->body, "</Latest>");
+	}
+	text_add(&s->body, "</BlockList>");
+	step_publishes(s);
+	http_step_start(s, on_put);
 }
 
 static void on_blocks_ended(struct ufs_parts *parts, int code)
 {
-	struct http_write *x = http_write_of(parts);
-	struct http_step *s;
-	uint64_t i;
+	if (code)
+		http_write_end(http_write_of(parts), code);
+	else
+		publish_by(http_write_of(parts), send_block_list);
+}
 
-	if (code) {
-		http_write_end(x, code);
-		return;
-	}
-	s = http_step_new(x, "PUT", x->w->path);
-	text_add(&s->query, "comp=blocklist");
-	text_add(&s->body,
-		 "<?xml version=\"1.0\" encoding=\"utf-8\"?><BlockList>");
-	for (i = 0; i < ufs_parts_count(parts); i++) {
-		text_add(&s->body, "<Latest>");
-		add_block_id(&s->body, x->w, i);
-		text_add(&s->body, "</Latest>");
-	}
-	text_add(&s->body, "</BlockList>");
-	http_step_publishes(s);
-	http_step_start(s, on_committed);
+/* The length of the ids in a list of blocks; 0 if it has none, or if they are
+ * too short to number `count` blocks. */
+static size_t id_bytes_of(const char *list, uint64_t count)
+{
+	const char *uncommitted = strstr(list, "<UncommittedBlocks>");
+	const char *id = uncommitted ? strstr(uncommitted, "<Name>") : NULL;
+	size_t bytes;
+
+	if (!id)
+		id = strstr(list, "<Name>");
+	bytes = id ? strcspn(id + strlen("<Name>"), "=<") * 3 / 4 : 0;
+	if (!bytes || bytes > MAX_ID_BYTES ||
+	    (bytes < 3 && count > UINT64_C(1) << (8 * bytes - 1)))
+		return 0;
+	return bytes;
+}
+
+static void send_block(struct ufs_part *part);
+
+static void on_blocks_listed(struct http_step *s, int code)
+{
+	struct write *x = write_of(s);
+
+	if (!code && !x->id_bytes)
+		x->id_bytes = id_bytes_of(s->answer.at,
+					  ufs_parts_count(&x->http.parts));
+	if (!code && !x->id_bytes)
+		code = azure_write_error(x->azure->config.auth,
+					 "InvalidBlobOrBlock", -EIO,
+					 &x->http.w->err);
+	if (code)
+		http_step_end_part(s, code_of_put(code));
+	else
+		send_block(s->part);
 }
 
 static void on_block_sent(struct http_step *s, int code)
 {
-	http_step_end_part(s, code_of_put(code));
+	struct http_step *list;
+
+	if (step_of(s)->id_bytes ||
+	    !was_refused(s, code, "InvalidBlobOrBlock")) {
+		http_step_end_part(s, code_of_put(code));
+		return;
+	}
+	list = http_step_new(s->write, "GET", s->path);
+	list->part = s->part;
+	text_add(&list->query, "blocklisttype=all&comp=blocklist");
+	http_step_start(list, on_blocks_listed);
 }
 
 static void send_block(struct ufs_part *part)
 {
 	struct http_step *s = http_step_for(part, "PUT", part->parts->w->path);
+	struct text id = { 0 };
 
+	step_of(s)->id_bytes = write_of(s)->id_bytes;
+	add_block_id(&id, write_of(s), part->index);
 	text_add(&s->query, "blockid=");
-	add_block_id(&s->query, part->parts->w, part->index);
+	text_encode(&s->query, id.at, id.len, false);
 	text_add(&s->query, "&comp=block");
+	text_close(&id);
 	http_step_start(s, on_block_sent);
 }
 
-static void on_put(struct http_step *s, int code)
+static void send_blob(struct http_write *x)
 {
-	http_step_end_part(s, code_of_put(take_version(s, code)));
+	struct http_step *s = http_step_for(x->publish.part, "PUT", x->w->path);
+
+	http_step_add(s, "x-ms-blob-type", "BlockBlob");
+	step_publishes(s);
+	http_step_start(s, on_put);
 }
 
 static void send_whole(struct ufs_part *part)
 {
-	struct http_step *s = http_step_for(part, "PUT", part->parts->w->path);
+	struct http_write *x = http_write_of(part->parts);
 
-	http_step_add(s, "x-ms-blob-type", "BlockBlob");
-	http_step_publishes(s);
-	http_step_start(s, on_put);
+	x->publish.part = part;
+	publish_by(x, send_blob);
 }
 
 static void azure_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
@@ -257,8 +461,6 @@ static void azure_discard(struct ufs *u, struct ufs_write *w,
 }
 
 /* ---- copy ---- */
-
-static void on_copy_state(struct http_step *s, int code);
 
 static void on_poll_due(struct timer *t)
 {
@@ -299,35 +501,58 @@ static void on_copy_begun(struct http_step *s, int code)
 	/* Other conditions, as a lease, are the target's. */
 	if (code == ERR_CHANGED && strncmp(op_of(s)->reason, "Lease", 5) == 0)
 		code = -EIO;
-	on_copy_state(s, code);
+	if (code)
+		publish_sent(s, code);
+	else
+		on_copy_state(s, 0);
 }
 
-static void azure_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+static void send_copy(struct http_write *http)
 {
-	struct write *x = write_new(u, w, done);
-	const struct azure_config *c = &x->azure->config;
+	const struct ufs_write *w = http->w;
+	struct http_step *s = http_step_new(http, "PUT", w->to);
+	const struct azure_config *c = &write_of(s)->azure->config;
 	struct text source = { 0 };
-	struct http_step *s;
-	int rv = check_path(&x->azure->ufs, w->to, &w->err);
 
-	if (!rv)
-		rv = check_path(&x->azure->ufs, w->path, &w->err);
-	if (rv) {
-		http_write_end_soon(&x->http, rv);
-		return;
-	}
 	text_addf(&source, "%s/", c->url);
 	text_encode(&source, c->prefix, strlen(c->prefix), true);
 	text_encode(&source, w->path, strlen(w->path), true);
 	if (c->auth == AZURE_SAS)
 		text_addf(&source, "?%s", c->secret);
-	s = http_step_new(&x->http, "PUT", w->to);
 	http_step_add(s, "x-ms-copy-source", "%s", source.at);
 	http_step_add(s, "x-ms-source-if-match", "\"%.*s\"",
 		      (int)w->stat.version.len, w->stat.version.bytes);
 	text_close(&source);
-	http_step_publishes(s);
+	step_publishes(s);
 	http_step_start(s, on_copy_begun);
+}
+
+static void on_source_seen(struct http_step *s, int code)
+{
+	if (code)
+		http_write_end(s->write, code);
+	else
+		publish_by(s->write, send_copy);
+}
+
+static void azure_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	struct write *x = write_new(u, w, done);
+	struct step *s;
+	int rv = check_path(&x->azure->ufs, w->to, &w->err);
+
+	x->target = w->to;
+	if (!rv)
+		rv = check_path(&x->azure->ufs, w->path, &w->err);
+	if (rv) {
+		http_write_end_soon(&x->http, rv);
+	} else if (w->condition.kind == UFS_ALWAYS) {
+		publish_by(&x->http, send_copy);
+	} else {
+		s = http_step_new(&x->http, "HEAD", w->path);
+		s->keeps = true;
+		http_step_start(&s->http, on_source_seen);
+	}
 }
 
 /* ---- directories ---- */
@@ -397,20 +622,41 @@ static void on_removed(struct http_step *s, int code)
 				      : code_of_put(code));
 }
 
-static void send_delete(struct ufs_part *part, const char *path)
+static void send_delete(struct ufs_part *part, const char *path, bool slash,
+			http_step_fn then)
 {
-	struct http_step *s = http_step_for(part, "DELETE", path);
+	struct step *s = http_step_for(part, "DELETE", path);
 
-	http_step_publishes(s);
-	http_step_start(s, on_removed);
+	s->slash = slash;
+	http_step_publishes(&s->http);
+	http_step_start(&s->http, then);
+}
+
+/* A hierarchical account refuses such a name. */
+static void on_slash_removed(struct http_step *s, int code)
+{
+	on_removed(s, status_of(s, code) == 400 ? 0 : code);
+}
+
+/* Other programs mark a directory of a flat account by the blob "PATH/". */
+static void on_marker_removed(struct http_step *s, int code)
+{
+	if (code && code != -ENOENT)
+		on_removed(s, code);
+	else
+		send_delete(s->part, s->path, true, on_slash_removed);
 }
 
 static void on_marker_seen(struct http_step *s, int code)
 {
-	if (!code && azure_op_found_directory(op_of(s)))
-		send_delete(s->part, s->path);
+	if (code)
+		on_marker_removed(s, code);
+	else if (azure_op_found_directory(op_of(s)))
+		send_delete(s->part, s->path, false,
+			    op_of(s)->directory ? on_removed
+						: on_marker_removed);
 	else
-		on_removed(s, code);
+		on_removed(s, 0);
 }
 
 static void remove_one(struct ufs_part *part)
@@ -424,7 +670,7 @@ static void remove_one(struct ufs_part *part)
 		http_step_start(http_step_for(part, "HEAD", path),
 				on_marker_seen);
 	else
-		send_delete(part, path);
+		send_delete(part, path, false, on_removed);
 }
 
 static void azure_remove(struct ufs *u, struct ufs_write *w,

@@ -4,7 +4,8 @@
  * When all goes well: a small file is one request.  Another goes through a
  * resumable session, chunk after chunk, and the last makes the object.  That
  * request has the CRC32C of all bytes, which the storage checks first.  A copy
- * is a rewrite, sent until the storage says that it is done.
+ * is a rewrite, sent until the storage says that it is done.  A conditional put
+ * always has a session, since only that can give the object metadata: its tag.
  *
  * What can fail: a chunk is sent again, and the storage passes over what it
  * has.  After a failure the session is cancelled.  That of a process that died
@@ -25,9 +26,16 @@
 #include "ufs/gcs/gcs_op.h"
 #include "ufs/http/http_write.h"
 
+#define TAG_KEY "acached-tag"
+/* A rewrite that sets any of these members has to repeat all of them. */
+#define KEPT_MEMBERS                                                       \
+	"cacheControl,contentDisposition,contentEncoding,contentLanguage," \
+	"contentType,customTime,metadata,storageClass"
+
 enum {
 	WHOLE_BYTES = 8 << 20,
 	CHUNK_BYTES = 32 << 20,
+	REWRITE_BYTES = 256 << 20, /* for each call */
 	MAX_KEY = 1024,
 	CHUNK_TAKEN = 308,
 };
@@ -35,9 +43,11 @@ enum {
 struct write {
 	struct http_write http;
 	struct gcs *gcs;
-	char *key;     /* of the object that is made */
-	char *session; /* its path and query */
-	uint32_t crc;  /* of the chunks so far */
+	char *key;          /* of the object that is made */
+	char *session;      /* its path and query */
+	uint32_t crc;       /* of the chunks so far */
+	const char *target; /* its path */
+	char *resource;     /* NULL, or its metadata with the tag, in JSON */
 };
 
 /* Its `query` is all of the URL behind the endpoint. */
@@ -73,6 +83,8 @@ static void step_digest(struct http_step *s)
 	unsigned char text[16];
 	uint32_t big_endian;
 
+	if (!s->part)
+		return;
 	x->crc = crc32c(x->crc, s->upload.body, (size_t)s->upload.len);
 	big_endian = htobe32(x->crc);
 	EVP_EncodeBlock(text, (const unsigned char *)&big_endian, 4);
@@ -186,6 +198,7 @@ static void write_close(struct http_write *http)
 
 	free(x->key);
 	free(x->session);
+	free(x->resource);
 }
 
 static struct write *write_new(struct ufs *u, struct ufs_write *w,
@@ -226,6 +239,7 @@ static bool set_key(struct write *x, const char *path, const char *end)
 {
 	const int rv = check_path(&x->gcs->ufs, path, &x->http.w->err);
 
+	x->target = path;
 	if (rv)
 		http_write_end_soon(&x->http, rv);
 	else
@@ -264,6 +278,78 @@ static int take_version(struct write *x, const char *object, uint64_t size)
 	return 0;
 }
 
+/* ---- conditions ---- */
+
+static void describe(struct write *x, const char *path, const char *members,
+		     http_step_fn then)
+{
+	struct http_step *s = http_step_new(&x->http, "GET", path);
+
+	text_add(&s->query, "/storage/v1");
+	add_object(s, path);
+	text_addf(&s->query, "?fields=%s", members);
+	http_step_start(s, then);
+}
+
+static void on_target_seen(struct http_step *s, int code)
+{
+	json_t *object = code ? NULL : json_loads(s->answer.at, 0, NULL);
+	const json_t *metadata = json_object_get(object, "metadata");
+	struct ufs_stat st = { 0 };
+
+	if (!code && !gcs_json_object(s->answer.at, write_of(s)->key, &st))
+		code = err_set(&s->write->w->err, -EIO,
+			       "its answer does not describe the object");
+	http_publish_seen(s->write, code, &st,
+			  gcs_json_text(metadata, TAG_KEY));
+	json_decref(object);
+}
+
+static void inspect_target(struct http_write *http)
+{
+	struct write *x = container_of(http, struct write, http);
+
+	describe(x, x->target, GCS_OBJECT_FIELDS ",metadata", on_target_seen);
+}
+
+/* Emulators ignore conditions. */
+static void publish_by(struct write *x, void (*send)(struct http_write *x))
+{
+	x->http.publish.send = send;
+	x->http.publish.inspect = inspect_target;
+	x->http.publish.enforced = x->gcs->config.google;
+	http_publish_start(&x->http);
+}
+
+/* Sets `resource` to this object, which it frees, with the write's tag. */
+static void set_resource(struct write *x, json_t *object)
+{
+	char tag[HTTP_TAG_TEXT];
+
+	http_publish_tag(x->http.w, tag);
+	if (!json_is_object(json_object_get(object, "metadata")))
+		json_object_set_new(object, "metadata", json_object());
+	json_object_set_new(json_object_get(object, "metadata"), TAG_KEY,
+			    json_string(tag));
+	x->resource = json_dumps(object, JSON_COMPACT);
+	json_decref(object);
+}
+
+static void add_condition(struct http_step *s)
+{
+	const struct write *x = write_of(s);
+	const struct ufs_condition *c = &x->http.w->condition;
+
+	if (c->kind == UFS_ALWAYS)
+		return;
+	text_add(&s->query, "&ifGenerationMatch=");
+	if (c->kind == UFS_IF_ABSENT)
+		text_add(&s->query, "0");
+	else
+		text_encode(&s->query, c->version.bytes, c->version.len, false);
+	text_add(&s->body, x->resource);
+}
+
 /* ---- put ---- */
 
 /* Only the source of a copy can be missing, or have changed. */
@@ -284,7 +370,8 @@ static void on_chunk_sent(struct http_step *s, int code)
 		code = err_set(&s->write->w->err, -EIO,
 			       "the server has made the object of its first "
 			       "chunk alone");
-	http_step_end_part(s, code_of_put(code));
+	s->write->publish.part = s->part;
+	http_publish_sent(s->write, code_of_put(code), code == ERR_CHANGED);
 }
 
 static void send_chunk(struct ufs_part *part)
@@ -295,7 +382,10 @@ static void send_chunk(struct ufs_part *part)
 	struct http_step *s = http_step_for(part, x->session ? "PUT" : "POST",
 					    x->http.w->path);
 
-	if (x->session) {
+	if (x->session && !bytes->len) {
+		text_add(&s->query, x->session);
+		http_step_add(s, "Content-Range", "bytes */0");
+	} else if (x->session) {
 		text_add(&s->query, x->session);
 		http_step_add(s, "Content-Range",
 			      "bytes %" PRIu64 "-%" PRIu64 "/%" PRIu64,
@@ -355,30 +445,41 @@ static void on_session_begun(struct http_step *s, int code)
 		code = err_set(&x->http.w->err, -EIO,
 			       "its answer names no session");
 	if (code || !path) {
-		http_write_end(&x->http, code_of_put(code));
+		http_publish_sent(&x->http, code_of_put(code),
+				  code == ERR_CHANGED);
 		return;
 	}
 	x->session = mem_str(path);
 	send_chunks(x, x->http.w->stat.size);
 }
 
+/* The storage checks the condition now, and again with the last chunk. */
+static void begin_session(struct http_write *x)
+{
+	struct http_step *s = http_step_new(x, "POST", x->w->path);
+
+	address_upload(s, "resumable");
+	add_condition(s);
+	http_step_add(s, "Content-Type", "application/json");
+	http_step_add(s, "X-Upload-Content-Type", "application/octet-stream");
+	http_step_add(s, "X-Upload-Content-Length", "%" PRIu64,
+		      x->w->stat.size);
+	http_step_start(s, on_session_begun);
+}
+
 static void gcs_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
 	struct write *x = write_new(u, w, done);
-	struct http_step *s;
 
 	if (!set_key(x, w->path, ""))
 		return;
-	if (w->stat.size <= WHOLE_BYTES) {
+	if (w->condition.kind == UFS_ALWAYS && w->stat.size <= WHOLE_BYTES) {
 		send_chunks(x, w->stat.size);
 		return;
 	}
-	s = http_step_new(&x->http, "POST", w->path);
-	address_upload(s, "resumable");
-	http_step_add(s, "Content-Type", "application/json");
-	http_step_add(s, "X-Upload-Content-Type", "application/octet-stream");
-	http_step_add(s, "X-Upload-Content-Length", "%" PRIu64, w->stat.size);
-	http_step_start(s, on_session_begun);
+	set_resource(x, json_object());
+	x->http.publish.once = true;
+	publish_by(x, begin_session);
 }
 
 static void gcs_discard(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
@@ -423,10 +524,11 @@ static void on_rewritten(struct http_step *s, int code)
 	if (token && !json_is_true(json_object_get(answer, "done")))
 		send_rewrite(x, token);
 	else
-		http_write_end(&x->http,
-			       code ? code
-				    : take_version(x, object ? object : "",
-						   x->http.w->stat.size));
+		http_publish_sent(&x->http,
+				  code ? code
+				       : take_version(x, object ? object : "",
+						      x->http.w->stat.size),
+				  code == ERR_CHANGED);
 	free(object);
 	json_decref(answer);
 }
@@ -443,6 +545,14 @@ static void send_rewrite(struct write *x, const char *token)
 	text_add(&s->query, "?ifSourceGenerationMatch=");
 	text_encode(&s->query, w->stat.version.bytes, w->stat.version.len,
 		    false);
+	add_condition(s);
+	/* Without a limit one call may take longer than we wait for it. */
+	s->upload.copies = w->stat.size;
+	if (w->stat.size > REWRITE_BYTES) {
+		s->upload.copies = REWRITE_BYTES;
+		text_addf(&s->query, "&maxBytesRewrittenPerCall=%d",
+			  REWRITE_BYTES);
+	}
 	if (token) {
 		text_add(&s->query, "&rewriteToken=");
 		text_encode(&s->query, token, strlen(token), false);
@@ -452,14 +562,39 @@ static void send_rewrite(struct write *x, const char *token)
 	http_step_start(s, on_rewritten);
 }
 
+static void begin_rewrite(struct http_write *http)
+{
+	send_rewrite(container_of(http, struct write, http), NULL);
+}
+
+static void on_source_seen(struct http_step *s, int code)
+{
+	json_t *object = code ? NULL : json_loads(s->answer.at, 0, NULL);
+
+	if (!code && !json_is_object(object))
+		code = err_set(&s->write->w->err, -EIO,
+			       "its answer does not describe the object");
+	if (code) {
+		json_decref(object);
+		http_write_end(s->write, code);
+		return;
+	}
+	set_resource(write_of(s), object);
+	publish_by(write_of(s), begin_rewrite);
+}
+
 static void gcs_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
 	struct write *x = write_new(u, w, done);
 
 	if (check_path(&x->gcs->ufs, w->path, &w->err))
 		http_write_end_soon(&x->http, -ENOENT);
-	else if (set_key(x, w->to, ""))
+	else if (!set_key(x, w->to, ""))
+		return;
+	else if (w->condition.kind == UFS_ALWAYS)
 		send_rewrite(x, NULL);
+	else
+		describe(x, w->path, KEPT_MEMBERS, on_source_seen);
 }
 
 /* ---- remove ---- */

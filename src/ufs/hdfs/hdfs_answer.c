@@ -260,6 +260,7 @@ bool hdfs_refusal_of_write(struct err *err)
 		{ "AccessControlException", "is not a directory", -ENOTDIR },
 		{ "FileAlreadyExistsException", "is not a directory",
 		  -ENOTDIR },
+		{ "FileAlreadyExistsException", "rename destination", -EEXIST },
 		{ "PathIsNotEmptyDirectoryException", "", -ENOTEMPTY },
 		{ "IOException", "destination directory is not empty",
 		  -ENOTEMPTY },

@@ -9,6 +9,10 @@
  * What can fail: any step of a put; then the temporary file is deleted.  A
  * rename that is sent again may find its source gone: then the target's version
  * tells whether the first one has done it.
+ *
+ * A condition is checked just before the rename, which itself refuses a target
+ * that must be absent.  A target with the length, time and checksum of our
+ * temporary file is from an earlier attempt at the same put.
  */
 #include "ufs/hdfs/hdfs_write.h"
 
@@ -22,6 +26,7 @@
 #include "base/time_ns.h"
 #include "ufs/hdfs/hdfs_op.h"
 #include "ufs/http/http_feed.h"
+#include "ufs/ufs_driver.h"
 #include "ufs/ufs_temporary.h"
 
 enum { MAX_PATH = 8000, TIDY_MS = 50, MAX_TIDYINGS = 6 /* 3 s in all */ };
@@ -41,6 +46,8 @@ struct write {
 	bool hung_up;          /* A data node had it, and has not answered. */
 	struct timer tidy;
 	unsigned tidyings;
+	struct ufs_stat rival; /* the target that fails the condition */
+	char *checksum;        /* of the temporary file */
 };
 
 struct step {
@@ -87,7 +94,9 @@ static void step_start(struct http_step *http)
 	struct write *x = write_of(http);
 	struct step *s = step_of(http);
 	char *path = whole_path(x, http->path);
-	const struct hdfs_question q = { s->verb, path, .step = http };
+	const struct hdfs_question q = {
+		s->verb, path, .step = s->verb == HDFS_CHECKSUM ? NULL : http
+	};
 
 	s->stat.path = http->path;
 	if (s->verb == HDFS_STATUS)
@@ -119,6 +128,7 @@ static void write_close(struct http_write *http)
 
 	http_feed_close(&x->feed);
 	free(x->own_path);
+	free(x->checksum);
 }
 
 static struct write *write_new(struct ufs *u, struct ufs_write *w,
@@ -268,6 +278,8 @@ static void on_renamed(struct http_step *s, int code)
 			"cannot replace files; mount the name node");
 	if (code == -ENOENT && s->upload.unsure)
 		ask(x, HDFS_STATUS, x->to, on_target_seen);
+	else if (code == -EEXIST && x->http.w->condition.kind == UFS_IF_ABSENT)
+		finish(x, ufs_write_check(x->http.w, &x->rival.version));
 	else if (code == -EISDIR && S_ISDIR(x->found.mode))
 		finish(x, -ENOTDIR);
 	else if (code) /* What is missing may be the directory of the target. */
@@ -281,10 +293,65 @@ static void send_rename(struct write *x)
 	struct http_step *s = step_new(x, HDFS_RENAME, x->from);
 	char *to = whole_path(x, x->to);
 
-	text_add(&s->query, "&renameoptions=OVERWRITE&destination=");
+	text_addf(&s->query, "&renameoptions=%s&destination=",
+		  x->http.w->condition.kind == UFS_IF_ABSENT ? "NONE"
+							     : "OVERWRITE");
 	text_encode(&s->query, to, strlen(to), false);
 	free(to);
 	http_step_start(s, on_renamed);
+}
+
+static void on_rival_summed(struct http_step *s, int code)
+{
+	struct write *x = write_of(s);
+	struct ufs_write *w = x->http.w;
+
+	if (code) {
+		finish(x, code);
+	} else if (strcmp(step_of(s)->call.checksum, x->checksum) != 0) {
+		finish(x, ufs_write_check(w, &x->rival.version));
+	} else {
+		w->version = x->rival.version;
+		http_write_tidy(&x->http, 0);
+		ask(x, HDFS_DELETE, x->own_path, on_tidied);
+	}
+}
+
+static void on_own_summed(struct http_step *s, int code)
+{
+	struct write *x = write_of(s);
+
+	if (code) {
+		finish(x, code);
+		return;
+	}
+	x->checksum = mem_str(step_of(s)->call.checksum);
+	ask(x, HDFS_CHECKSUM, x->to, on_rival_summed);
+}
+
+static void on_target_checked(struct http_step *s, int code)
+{
+	struct write *x = write_of(s);
+	const struct ufs_stat *st = &x->rival;
+
+	x->rival = step_of(s)->stat.stat;
+	if (code && code != -ENOENT)
+		finish(x, code);
+	else if (!ufs_write_check(x->http.w, code ? NULL : &st->version))
+		send_rename(x);
+	else if (!code && x->puts && S_ISREG(st->mode) &&
+		 st->size == x->found.size && st->mtime_ns == x->found.mtime_ns)
+		ask(x, HDFS_CHECKSUM, x->own_path, on_own_summed);
+	else
+		finish(x, ERR_CONFLICT);
+}
+
+static void check_and_rename(struct write *x)
+{
+	if (x->http.w->condition.kind == UFS_ALWAYS)
+		send_rename(x);
+	else
+		ask(x, HDFS_STATUS, x->to, on_target_checked);
 }
 
 static void on_parent_made(struct http_step *s, int code)
@@ -292,7 +359,7 @@ static void on_parent_made(struct http_step *s, int code)
 	if (code)
 		finish(write_of(s), code);
 	else
-		send_rename(write_of(s));
+		check_and_rename(write_of(s));
 }
 
 static void on_source_seen(struct http_step *s, int code)
@@ -310,7 +377,7 @@ static void on_source_seen(struct http_step *s, int code)
 	if (code) {
 		finish(x, code);
 	} else if (!slash || strncmp(x->from, x->to, parent + 1) == 0) {
-		send_rename(x);
+		check_and_rename(x);
 	} else {
 		x->own_path = mem_strn(x->to, parent);
 		ask(x, HDFS_MKDIRS, x->own_path, on_parent_made);

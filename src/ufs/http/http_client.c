@@ -126,6 +126,15 @@ static void release_slot(struct http_client *c, const struct http_req *r,
 	http_slots_release(&c->slots, loop_now_ms(c->loop), &o);
 }
 
+/* How long the server may be silent during this request. */
+static uint64_t silence_limit_ms(const struct http_client *c,
+				 const struct http_req *r)
+{
+	const uint64_t copies = r->upload ? r->upload->copies : 0;
+
+	return c->stall_s * UINT64_C(1000) * (1 + (copies >> 25));
+}
+
 /* The result of a request that curl has ended; sets r->retry and r->error. */
 static int to_result(const struct http_client *c, struct http_req *r,
 		     CURLcode code)
@@ -140,7 +149,8 @@ static int to_result(const struct http_client *c, struct http_req *r,
 				 c->connect_timeout_ms);
 		else
 			snprintf(h->error, sizeof(h->error),
-				 "nothing came for %u seconds", c->stall_s);
+				 "nothing came for %u seconds",
+				 (unsigned)(silence_limit_ms(c, r) / 1000));
 	}
 	if (code == CURLE_OK && !r->head_ended)
 		code = CURLE_PARTIAL_FILE; /* curl takes half a head for one */
@@ -242,7 +252,7 @@ static bool is_stalled(struct http_client *c, struct http_req *r, uint64_t now)
 	const uint64_t silent = now - r->moved_ms;
 
 	if (r->answer.status)
-		return !r->paused && silent >= c->stall_s * UINT64_C(1000);
+		return !r->paused && silent >= silence_limit_ms(c, r);
 	if (!http_handle_has_passed(r->handle, CURLINFO_NAMELOOKUP_TIME_T)) {
 		r->moved_ms = now; /* curl ends it in time */
 		return false;
@@ -252,7 +262,7 @@ static bool is_stalled(struct http_client *c, struct http_req *r, uint64_t now)
 			silent >= c->connect_timeout_ms;
 	if (r->connecting)
 		c->dead_address_ms = now + DEAD_ADDRESS_MS;
-	return r->connecting || silent >= c->stall_s * UINT64_C(1000);
+	return r->connecting || silent >= silence_limit_ms(c, r);
 }
 
 /* Ends what has been silent for too long.  That it was not looked at, because

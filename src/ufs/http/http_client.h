@@ -54,6 +54,9 @@ struct http_upload {
 	bool (*may_publish)(struct http_upload *u);
 	/* Such a request has gone whole, and no answer says what came of it. */
 	bool unsure;
+	/* The server copies so many bytes before it answers, and may be silent
+	 * meanwhile: `stall_s` once more for each 32 MiB. */
+	uint64_t copies;
 };
 
 /* A method, URL and the rest as they go on the wire. */

@@ -99,6 +99,13 @@ void http_write_cancel(struct ufs *u ATTR_UNUSED, struct ufs_write *w)
 	cancel_steps(x);
 }
 
+void http_write_end_part(struct ufs_part *part, int code)
+{
+	if (code)
+		cancel_steps(http_write_of(part->parts));
+	ufs_part_done(part, code);
+}
+
 void http_write_on_parts_ended(struct ufs_parts *parts, int code)
 {
 	http_write_end(http_write_of(parts), code);
@@ -255,12 +262,20 @@ static ssize_t digest_work(struct task *t)
 	return 0;
 }
 
+static bool has_body(const struct http_step *s)
+{
+	return strcmp(s->method, "PUT") == 0 || strcmp(s->method, "POST") == 0;
+}
+
 void http_step_start(struct http_step *s, http_step_fn then)
 {
 	const struct ufs_env *env = &s->write->ufs->env;
 	bool digests;
 
 	s->then = then;
+	/* As one of the step's fields it is signed, which Ceph demands. */
+	if (has_body(s) && !http_step_field(s, "Content-Type"))
+		http_step_add(s, "Content-Type", "application/octet-stream");
 	if (s->body.len) {
 		s->upload.body = s->body.at;
 		s->upload.len = s->body.len;
@@ -278,9 +293,7 @@ void http_step_start(struct http_step *s, http_step_fn then)
 
 void http_step_end_part(struct http_step *s, int code)
 {
-	if (code)
-		cancel_steps(s->write);
-	ufs_part_done(s->part, code);
+	http_write_end_part(s->part, code);
 }
 
 void http_step_make(struct http_step *s, struct http_call *c)
@@ -292,11 +305,9 @@ void http_step_make(struct http_step *s, struct http_call *c)
 	text_clear(&s->answer);
 	for (i = 0; i < s->n_fields; i++)
 		http_call_add(c, s->fields[i].name, s->fields[i].value);
-	if (s->method[0] != 'P') /* no PUT or POST */
+	if (!has_body(s))
 		return;
 	c->req.body = "";
-	if (!http_step_field(s, "Content-Type"))
-		http_call_add(c, "Content-Type", "application/octet-stream");
 	/* Else curl waits a round trip, or a second, before a long body. */
 	http_call_add(c, "Expect", "");
 }

@@ -11,6 +11,7 @@
 #pragma once
 
 #include "ufs/http/http_call.h"
+#include "ufs/http/http_publish.h"
 #include "ufs/ufs_parts.h"
 
 enum {
@@ -45,6 +46,7 @@ struct http_write {
 	/* The driver sets size, part_size, send and ended, and width and copy
 	 * if it likes, before ufs_parts_start(). */
 	struct ufs_parts parts;
+	struct http_publish publish;
 	/* From http_write_tidy() on: what the write is to end with. */
 	bool tidying;
 	int result;
@@ -107,6 +109,8 @@ void http_write_each_path(struct http_write *x,
 			  void (*send)(struct ufs_part *part));
 /* For such a `send`: there is nothing to do for this path. */
 void http_write_pass_over(struct ufs_part *part);
+/* Ends a part.  A failure cancels the others. */
+void http_write_end_part(struct ufs_part *part, int code);
 /* An `ended` of ufs_parts that ends the write. */
 void http_write_on_parts_ended(struct ufs_parts *parts, int code);
 

@@ -8,10 +8,11 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "runtime/io.h"
 #include "ufs/ufs_driver.h"
 #include "ufs/ufs_temporary.h"
 
-enum { HOLE = 4096, WRITE_BEHIND = 1 << 20 };
+enum { HOLE = 4096, WRITE_BEHIND = 1 << 20, COMPARE_BYTES = 256 << 10 };
 
 /* Says that `call` has failed with errno. */
 static int failed(struct ufs_write *w, const char *call)
@@ -182,6 +183,70 @@ static void answer_with(struct ufs_write *w, const struct ufs_stat *st)
 			(st->mode & 07777) == (w->stat.mode & 07777));
 }
 
+/* Checks the write's condition against what has the name `to` now. */
+static int check_target(struct ufs_write *w, const struct local_place *to)
+{
+	struct ufs_stat st;
+	int fd, rv;
+
+	if (w->condition.kind == UFS_ALWAYS)
+		return 0;
+	fd = open_name(to->dir, to->name, O_PATH);
+	if (fd < 0)
+		return errno == ENOENT ? ufs_write_check(w, NULL)
+				       : failed(w, "open");
+	rv = look(w, fd, &st);
+	close(fd);
+	return rv ? rv : ufs_write_check(w, &st.version);
+}
+
+/* As renameat(), but fails with EEXIST rather than replace a file.  NFS has no
+ * RENAME_NOREPLACE, but an exclusive link(). */
+static int rename_exclusive(const struct local_place *from,
+			    const struct local_place *to)
+{
+	if (renameat2(from->dir, from->name, to->dir, to->name,
+		      RENAME_NOREPLACE) == 0)
+		return 0;
+	if (errno != EINVAL && errno != ENOSYS && errno != EOPNOTSUPP)
+		return -1;
+	if (linkat(from->dir, from->name, to->dir, to->name, 0) == 0)
+		return unlinkat(from->dir, from->name, 0);
+	return errno == EEXIST
+		       ? -1
+		       : renameat(from->dir, from->name, to->dir, to->name);
+}
+
+static bool has_name(int fd, const struct local_place *at)
+{
+	struct stat named, own;
+
+	return fstat(fd, &own) == 0 &&
+	       fstatat(at->dir, at->name, &named, AT_SYMLINK_NOFOLLOW) == 0 &&
+	       named.st_ino == own.st_ino && named.st_dev == own.st_dev;
+}
+
+static int rename_checked(struct ufs_write *w, int fd,
+			  const struct local_place *from,
+			  const struct local_place *to)
+{
+	static const struct ufs_version any;
+	/* An earlier attempt may have ended between link() and unlink(). */
+	const bool linked =
+		w->condition.kind == UFS_IF_ABSENT && has_name(fd, to);
+	int rv = linked ? 0 : check_target(w, to);
+
+	if (!rv)
+		rv = check_may_publish(w);
+	if (rv)
+		return rv;
+	if (linked || w->condition.kind != UFS_IF_ABSENT)
+		rv = renameat(from->dir, from->name, to->dir, to->name);
+	else if ((rv = rename_exclusive(from, to)) < 0 && errno == EEXIST)
+		return ufs_write_check(w, &any);
+	return rv < 0 ? failed(w, "rename") : 0;
+}
+
 /* Renames what `fd` is open to, and makes that durable. */
 static int move(struct ufs_write *w, int fd, const struct local_place *from,
 		const struct local_place *to)
@@ -190,12 +255,9 @@ static int move(struct ufs_write *w, int fd, const struct local_place *from,
 	int rv = look(w, fd, &before);
 
 	if (!rv)
-		rv = check_may_publish(w);
-	if (rv)
-		return rv;
-	if (renameat(from->dir, from->name, to->dir, to->name) < 0)
-		return failed(w, "rename");
-	rv = look(w, fd, &after);
+		rv = rename_checked(w, fd, from, to);
+	if (!rv)
+		rv = look(w, fd, &after);
 	if (rv)
 		return rv;
 	/* If somebody has written to it meanwhile, it is to look replaced. */
@@ -233,7 +295,7 @@ int local_file_create(const struct local *l, struct ufs_write *w,
 	if (rv)
 		return rv;
 	f->fd = openat(f->place.dir, f->temporary,
-		       O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC,
+		       O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC,
 		       w->stat.uid == UINT32_MAX ? 0666 : 0600);
 	return f->fd < 0 ? failed(w, "create") : 0;
 }
@@ -291,12 +353,46 @@ int local_file_seal(struct ufs_write *w, const struct local_file *f)
 /* Another attempt with the same tag may have taken the name. */
 static bool has_its_name(const struct local_file *f)
 {
-	struct stat named, own;
+	const struct local_place at = { f->place.dir, f->temporary };
 
-	return f->fd >= 0 && fstat(f->fd, &own) == 0 &&
-	       fstatat(f->place.dir, f->temporary, &named,
-		       AT_SYMLINK_NOFOLLOW) == 0 &&
-	       named.st_ino == own.st_ino;
+	return f->fd >= 0 && has_name(f->fd, &at);
+}
+
+static bool have_same_bytes(int a, int b, uint64_t size)
+{
+	char *buf = mem_array(2, COMPARE_BYTES), *other = buf + COMPARE_BYTES;
+	uint64_t at;
+	ssize_t n;
+
+	for (at = 0; at < size; at += (uint64_t)n) {
+		n = io_read_at(a, buf, COMPARE_BYTES, (off_t)at);
+		if (n <= 0 || io_read_at(b, other, (size_t)n, (off_t)at) != n ||
+		    memcmp(buf, other, (size_t)n) != 0)
+			break;
+	}
+	free(buf);
+	return at >= size;
+}
+
+/* A target with the length, time and bytes of the temporary file is from an
+ * earlier attempt at the same put.  Then it is the answer. */
+static bool adopt_own_attempt(struct ufs_write *w, const struct local_file *f)
+{
+	const int fd = open_name(f->place.dir, f->place.name,
+				 O_RDONLY | O_NONBLOCK | O_NOCTTY);
+	struct ufs_stat ours, target;
+	bool same;
+
+	if (fd < 0)
+		return false;
+	same = w->stat.mtime_ns && !look(w, f->fd, &ours) &&
+	       !look(w, fd, &target) && S_ISREG(target.mode) &&
+	       target.size == ours.size && target.mtime_ns == ours.mtime_ns &&
+	       have_same_bytes(f->fd, fd, ours.size) && fsync(fd) == 0;
+	close(fd);
+	if (same)
+		answer_with(w, &target);
+	return same;
 }
 
 int local_file_publish(struct ufs_write *w, struct local_file *f)
@@ -309,6 +405,8 @@ int local_file_publish(struct ufs_write *w, struct local_file *f)
 			       "%s was removed while it was written",
 			       f->temporary);
 	rv = move(w, f->fd, &from, &f->place);
+	if (rv == ERR_CONFLICT && adopt_own_attempt(w, f))
+		rv = sync_directory(w, f->place.dir);
 	w->was.len = 0;
 	return rv;
 }

@@ -19,6 +19,9 @@
 #include "ufs/s3/s3_xml.h"
 #include "ufs/ufs.h"
 
+/* The requests that make an object visible. */
+enum s3_publisher { S3_BY_PUT, S3_BY_COPY, S3_BY_COMPLETION, S3_PUBLISHERS };
+
 /* What calls to one bucket share. */
 struct s3 {
 	struct ufs ufs;
@@ -38,7 +41,9 @@ struct s3 {
 	/* It tells the length of ranges only, so whole objects are asked for by
 	 * a range too. */
 	bool in_ranges;
-	bool no_batches; /* It does not know DeleteObjects. */
+	bool no_batches;                   /* It does not know DeleteObjects. */
+	bool no_conditions[S3_PUBLISHERS]; /* It refuses them as unknown. */
+	bool bare_etags; /* If-Match of a write must have no quotes. */
 };
 
 struct s3_call {

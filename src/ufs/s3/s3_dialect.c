@@ -48,6 +48,7 @@ static const struct s3_dialect dialects[] = {
 		.example =
 			"s3.endpoint=https://ACCOUNT.r2.cloudflarestorage.com",
 		.decompresses = true,
+		.no_part_conditions = true,
 	},
 	{
 		.name = "gcs",

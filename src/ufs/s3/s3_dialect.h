@@ -34,6 +34,7 @@ struct s3_dialect {
 	 * request accepts that. */
 	bool decompresses;
 	bool copies_whole; /* It copies no parts, but objects of any size. */
+	bool no_part_conditions; /* UploadPartCopy takes no source condition. */
 };
 
 /* Amazon's, which is also that of all servers that are not known. */

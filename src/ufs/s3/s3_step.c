@@ -24,6 +24,7 @@ static const struct {
 	{ "InvalidObjectName", -EILSEQ },
 	{ "XMinioInvalidObjectName", -EILSEQ },
 	{ "NoSuchUpload", -EIO },
+	{ "PreconditionFailed", ERR_CHANGED }, /* inside a 200 too */
 };
 
 /* ---- answers ---- */
@@ -121,8 +122,12 @@ static void on_done(struct s3_call *call, int rv)
 	if (rv == -EACCES && s3_step_refused(&s->http, "AccessDenied"))
 		err_set(err, rv,
 			"%s, and write to it: s3:PutObject, s3:DeleteObject, "
-			"s3:AbortMultipartUpload",
-			err->msg);
+			"s3:AbortMultipartUpload%s",
+			err->msg,
+			http_step_field(&s->http, "x-amz-copy-source")
+				? ", and to rename: s3:GetObjectTagging, "
+				  "s3:PutObjectTagging"
+				: "");
 	http_step_end(&s->http, rv, err);
 }
 

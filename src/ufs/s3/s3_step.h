@@ -7,10 +7,13 @@
 #include "codec/xml.h"
 #include "ufs/s3/s3_call.h"
 
+#define S3_TAG_FIELD "x-amz-meta-acached-tag"
+
 struct s3_write {
 	struct http_write http;
 	struct s3 *s3;
 	const char *target; /* the path of the object that is made */
+	enum s3_publisher publisher;
 
 	/* of an upload in parts */
 	char *upload_id; /* encoded */
@@ -24,6 +27,8 @@ struct s3_write {
 	bool new_attrs;
 	struct http_field *kept; /* the source's metadata */
 	size_t n_kept;
+	bool kept_too_few; /* Some of it is not known, or does not fit. */
+	uint64_t source_size;
 
 	struct s3_sweep *sweep; /* s3_uploads.c's */
 };
@@ -36,6 +41,7 @@ struct s3_step {
 	const char *root;
 	void (*on_field)(struct s3_call *call, const char *name,
 			 const char *value);
+	char tag[HTTP_TAG_TEXT]; /* from the metadata in the answer */
 
 	/* private */
 	char *key;
@@ -72,6 +78,18 @@ int s3_step_read(const struct http_step *s, xml_element_fn fn,
 char *s3_step_text(const struct http_step *s, const char *name) MUST_CHECK;
 /* Whether the storage has refused it with this code. */
 bool s3_step_refused(struct http_step *s, const char *code);
+
+/* s3_publish.c */
+
+/* http_publish_start() for S3.  `send` makes its step with s3_step_publishes()
+ * and reports the result to s3_publish_sent(). */
+void s3_publish_start(struct s3_write *x, enum s3_publisher by,
+		      void (*send)(struct http_write *x));
+/* http_step_publishes(), and the header of the write's condition. */
+void s3_step_publishes(struct http_step *s);
+void s3_publish_sent(struct http_step *s, int code);
+/* Adds the tag of a conditional write to the new object's metadata. */
+void s3_step_add_tag(struct http_step *s);
 
 /* s3_uploads.c */
 

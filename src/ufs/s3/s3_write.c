@@ -3,7 +3,8 @@
  *
  * When all goes well: what fits into one part is one PUT.  Else an upload is
  * begun, its parts go side by side, and it is completed.  New attributes are a
- * copy of an object onto itself.
+ * copy of an object onto itself.  A copy asks for its source's metadata first,
+ * since S3 would give it the default storage class and encryption.
  *
  * What can fail: any request, after its attempts; then the upload is aborted
  * (s3_uploads.c).  A completion that is sent again may find its upload gone:
@@ -24,7 +25,9 @@
 #include "ufs/s3/s3_attrs.h"
 #include "ufs/s3/s3_step.h"
 
-#define MAX_OBJECT (UINT64_C(5) << 40)
+#define MAX_OBJECT    (UINT64_C(5) << 40)
+#define STORAGE_CLASS "x-amz-storage-class"
+#define ENCRYPTION    "x-amz-server-side-encryption"
 
 enum {
 	PART_BYTES = 8 << 20,
@@ -32,7 +35,9 @@ enum {
 	MAX_PARTS = 10000,
 	MD5_LEN = 16,
 	/* The rest of a step's fields are ours. */
-	MAX_KEPT = HTTP_STEP_MAX_FIELDS - 10,
+	MAX_KEPT = HTTP_STEP_MAX_FIELDS - 12,
+	/* Joining parts takes a server far less time than copying them. */
+	JOIN_SPEEDUP = 16,
 };
 
 static int take_version(struct s3_write *x, const char *etag)
@@ -56,20 +61,59 @@ static int code_of(const struct s3_write *x, int code)
 
 /* ---- what a new object is given ---- */
 
+static const char *kept_value(const struct s3_write *x, const char *name)
+{
+	size_t i;
+
+	for (i = 0; i < x->n_kept; i++)
+		if (strcasecmp(x->kept[i].name, name) == 0)
+			return x->kept[i].value;
+	return NULL;
+}
+
+static void add_kept(const struct s3_write *x, struct http_step *s,
+		     const char *name)
+{
+	const char *value = kept_value(x, name);
+
+	if (value && !http_step_field(s, name))
+		http_step_add(s, name, "%s", value);
+}
+
+/* A copy keeps its source's KMS key, unless the mount names one. */
+static void add_class_and_key(const struct s3_write *x, struct http_step *s)
+{
+	const char *kind = kept_value(x, ENCRYPTION);
+
+	add_kept(x, s, STORAGE_CLASS);
+	if (!kind || strncmp(kind, "aws:kms", 7) || x->s3->config.kms_key) {
+		s3_step_add_encryption(s);
+		return;
+	}
+	add_kept(x, s, ENCRYPTION);
+	add_kept(x, s, ENCRYPTION "-aws-kms-key-id");
+	add_kept(x, s, ENCRYPTION "-bucket-key-enabled");
+}
+
+static bool is_about_encryption(const char *name)
+{
+	return strncasecmp(name, ENCRYPTION, strlen(ENCRYPTION)) == 0;
+}
+
 static void add_metadata(struct s3_write *x, struct http_step *s)
 {
 	struct ufs_write *w = x->http.w;
 	size_t i;
 
-	s3_step_add_encryption(s);
+	add_class_and_key(x, s);
+	s3_step_add_tag(s);
 	if (x->new_attrs)
 		w->has_attrs =
 			s3_attrs_add(s, x->s3->config.metadata, &w->stat) &&
 			S_ISREG(w->stat.mode);
 	for (i = 0; i < x->n_kept; i++)
-		if (!http_step_field(s, x->kept[i].name))
-			http_step_add(s, x->kept[i].name, "%s",
-				      x->kept[i].value);
+		if (!is_about_encryption(x->kept[i].name))
+			add_kept(x, s, x->kept[i].name);
 }
 
 static void add_source(const struct s3_write *x, struct http_step *s)
@@ -82,9 +126,25 @@ static void add_source(const struct s3_write *x, struct http_step *s)
 	text_encode(&source, c->prefix, strlen(c->prefix), true);
 	text_encode(&source, path, strlen(path), true);
 	http_step_add(s, "x-amz-copy-source", "%s", source.at);
-	http_step_add(s, "x-amz-copy-source-if-match", "\"%.*s\"",
-		      (int)x->source.len, x->source.bytes);
+	if (!s->part || !c->dialect->no_part_conditions)
+		http_step_add(s, "x-amz-copy-source-if-match", "\"%.*s\"",
+			      (int)x->source.len, x->source.bytes);
+	s->upload.copies = s->part ? s->part->bytes.len : x->source_size;
 	text_close(&source);
+}
+
+/* The result of a HEAD of the source: ERR_CHANGED if it is another version. */
+static int check_source(struct http_step *s, int code)
+{
+	struct s3_write *x = s3_write_of(s->write);
+	struct ufs_version now;
+
+	if (!code &&
+	    (http_version(&now, s3_step_of(s)->call.http.req.answer.etag) ||
+	     !ufs_version_equal(&now, &x->source)))
+		return err_set(&x->http.w->err, ERR_CHANGED, "%s",
+			       err_text(ERR_CHANGED));
+	return code;
 }
 
 /* ---- uploads in parts ---- */
@@ -145,34 +205,30 @@ static bool may_be_complete(struct http_step *s, int code)
 static void on_completed(struct http_step *s, int code)
 {
 	struct s3_write *x = s3_write_of(s->write);
+	const bool conditional = x->http.w->condition.kind != UFS_ALWAYS;
 	char *etag = code ? NULL : s3_step_text(s, "ETag");
 
-	if (code ? may_be_complete(s, code) : !etag || !etag[0]) {
-		free(etag);
+	if (code && conditional && may_be_complete(s, code)) {
+		http_publish_sent(&x->http, -EIO, true); /* The tag tells. */
+	} else if (code ? may_be_complete(s, code) : !etag || !etag[0]) {
 		http_step_start(http_step_new(&x->http, "HEAD", x->target),
 				on_completion_checked);
-		return;
-	}
-	if (!code) {
+	} else if (code) {
+		s3_publish_sent(s, code == ERR_CHANGED ? -EIO : code);
+	} else {
 		free(x->upload_id);
 		x->upload_id = NULL;
-		code = take_version(x, etag);
+		s3_publish_sent(s, take_version(x, etag));
 	}
 	free(etag);
-	s3_tidy_and_end(x, code);
 }
 
-static void on_parts_ended(struct ufs_parts *parts, int code)
+static void send_completion(struct http_write *http)
 {
-	struct s3_write *x = s3_write_of(http_write_of(parts));
-	struct s3_step *s;
+	struct s3_write *x = s3_write_of(http);
+	struct s3_step *s = http_step_new(http, "POST", x->target);
 	size_t i;
 
-	if (code) {
-		s3_tidy_and_end(x, code);
-		return;
-	}
-	s = http_step_new(&x->http, "POST", x->target);
 	s->root = "CompleteMultipartUploadResult";
 	text_addf(&s->http.query, "uploadId=%s", x->upload_id);
 	http_step_add(&s->http, "Content-Type", "application/xml");
@@ -183,8 +239,50 @@ static void on_parts_ended(struct ufs_parts *parts, int code)
 			  "ETag></Part>",
 			  i + 1, x->etags[i]);
 	text_add(&s->http.body, "</CompleteMultipartUpload>");
-	http_step_publishes(&s->http);
+	s->http.upload.copies = http->parts.size / JOIN_SPEEDUP;
+	s3_step_publishes(&s->http);
 	http_step_start(&s->http, on_completed);
+}
+
+/* If a completion without an answer has made the object, the server may still
+ * be at it, and an abort could remove the parts. */
+static void on_upload_ended(struct http_write *http, int code)
+{
+	struct s3_write *x = s3_write_of(http);
+
+	if (!code && http->w->unsure) {
+		free(x->upload_id);
+		x->upload_id = NULL;
+	}
+	s3_tidy_and_end(x, code);
+}
+
+static void complete_upload(struct s3_write *x, int code)
+{
+	x->http.publish.ended = on_upload_ended;
+	if (code)
+		s3_tidy_and_end(x, code);
+	else
+		s3_publish_start(x, S3_BY_COMPLETION, send_completion);
+}
+
+static void on_part_source_checked(struct http_step *s, int code)
+{
+	complete_upload(s3_write_of(s->write), check_source(s, code));
+}
+
+/* R2 has no condition on the copy of a part, and Ceph 16 ignores it.  The parts
+ * could then be of different versions. */
+static void on_parts_ended(struct ufs_parts *parts, int code)
+{
+	struct s3_write *x = s3_write_of(http_write_of(parts));
+
+	if (code || !x->source.len || s3_config_is_amazon(&x->s3->config))
+		complete_upload(x, code);
+	else
+		http_step_start(
+			http_step_new(&x->http, "HEAD", x->http.w->path),
+			on_part_source_checked);
 }
 
 static void on_part_sent(struct http_step *s, int code)
@@ -272,17 +370,34 @@ static void on_put(struct http_step *s, int code)
 	if (!code)
 		code = take_version(x,
 				    s3_step_of(s)->call.http.req.answer.etag);
-	http_step_end_part(s, code_of(x, code));
+	s3_publish_sent(s, code_of(x, code));
+}
+
+/* An empty body gets its Content-MD5 too: Object Lock requires it. */
+static void give_body(struct http_step *s)
+{
+	if (!s->upload.body)
+		s->upload.body = "";
+}
+
+static void send_put(struct http_write *http)
+{
+	struct s3_write *x = s3_write_of(http);
+	struct http_step *s =
+		http_step_for(http->publish.part, "PUT", x->target);
+
+	give_body(s);
+	add_metadata(x, s);
+	s3_step_publishes(s);
+	http_step_start(s, on_put);
 }
 
 static void send_whole(struct ufs_part *part)
 {
 	struct s3_write *x = s3_write_of(http_write_of(part->parts));
-	struct http_step *s = http_step_for(part, "PUT", x->target);
 
-	add_metadata(x, s);
-	http_step_publishes(s);
-	http_step_start(s, on_put);
+	x->http.publish.part = part;
+	s3_publish_start(x, S3_BY_PUT, send_put);
 }
 
 static void s3_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
@@ -331,6 +446,7 @@ static void s3_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	s = http_step_new(&x->http, "PUT", w->path);
 	s->directory = x->new_attrs = true;
 	http_step_add(&s->http, "Content-Type", "application/x-directory");
+	give_body(&s->http);
 	add_metadata(x, &s->http);
 	http_step_publishes(&s->http);
 	http_step_start(&s->http, on_marked);
@@ -340,66 +456,74 @@ static void s3_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 
 static void on_source_checked(struct http_step *s, int code)
 {
-	struct s3_write *x = s3_write_of(s->write);
-	struct ufs_version now;
-
-	if (!code &&
-	    (http_version(&now, s3_step_of(s)->call.http.req.answer.etag) ||
-	     !ufs_version_equal(&now, &x->source)))
-		code = err_set(&x->http.w->err, ERR_CHANGED, "%s",
-			       err_text(ERR_CHANGED));
-	http_write_end(&x->http, code);
+	http_write_end(s->write, check_source(s, code));
 }
 
 /* Some servers, as Ceph 16, ignore the condition of a copy.  If the ETag does
  * not show that the right version was copied, the source has to. */
+static void on_copy_ended(struct http_write *http, int code)
+{
+	struct s3_write *x = s3_write_of(http);
+
+	if (code || x->new_attrs || s3_config_is_amazon(&x->s3->config) ||
+	    ufs_version_equal(&http->w->version, &x->source))
+		http_write_end(http, code);
+	else
+		http_step_start(http_step_new(http, "HEAD", http->w->path),
+				on_source_checked);
+}
+
 static void on_copied(struct http_step *s, int code)
 {
-	struct s3_write *x = s3_write_of(s->write);
 	char *etag = code ? NULL : s3_step_text(s, "ETag");
 
 	if (!code)
-		code = take_version(x, etag);
+		code = take_version(s3_write_of(s->write), etag);
 	free(etag);
-	if (code || x->new_attrs || s3_config_is_amazon(&x->s3->config) ||
-	    ufs_version_equal(&x->http.w->version, &x->source))
-		http_write_end(&x->http, code);
-	else
-		http_step_start(
-			http_step_new(&x->http, "HEAD", x->http.w->path),
-			on_source_checked);
+	s3_publish_sent(s, code);
+}
+
+static void send_copy(struct http_write *http)
+{
+	struct s3_write *x = s3_write_of(http);
+	struct s3_step *s = http_step_new(http, "PUT", x->target);
+	/* The tag is left out rather than any of the user's metadata. */
+	const bool tagged =
+		http->w->condition.kind != UFS_ALWAYS && !x->kept_too_few;
+
+	s->root = "CopyObjectResult";
+	add_source(x, &s->http);
+	if (x->new_attrs || tagged) {
+		http_step_add(&s->http, "x-amz-metadata-directive", "REPLACE");
+		add_metadata(x, &s->http);
+	} else {
+		add_class_and_key(x, &s->http);
+	}
+	s3_step_publishes(&s->http);
+	http_step_start(&s->http, on_copied);
 }
 
 static void copy_whole(struct s3_write *x)
 {
-	struct s3_step *s = http_step_new(&x->http, "PUT", x->target);
-
-	s->root = "CopyObjectResult";
-	add_source(x, &s->http);
-	if (x->new_attrs) {
-		http_step_add(&s->http, "x-amz-metadata-directive", "REPLACE");
-		add_metadata(x, &s->http);
-	} else {
-		s3_step_add_encryption(&s->http);
-	}
-	http_step_publishes(&s->http);
-	http_step_start(&s->http, on_copied);
+	x->http.publish.ended = on_copy_ended;
+	s3_publish_start(x, S3_BY_COPY, send_copy);
 }
 
 static bool is_metadata(const char *name)
 {
 	static const char *const names[] = {
-		"Cache-Control",       "Content-Disposition",
-		"Content-Encoding",    "Content-Language",
-		"Content-Type",        "Expires",
-		"x-amz-storage-class",
+		"Cache-Control",    "Content-Disposition", "Content-Encoding",
+		"Content-Language", "Content-Type",        "Expires",
+		STORAGE_CLASS,
 	};
 	size_t i;
 
 	for (i = 0; i < ARRAY_SIZE(names); i++)
 		if (strcasecmp(name, names[i]) == 0)
 			return true;
-	return strncasecmp(name, S3_METADATA, strlen(S3_METADATA)) == 0;
+	return is_about_encryption(name) ||
+	       (strncasecmp(name, S3_METADATA, strlen(S3_METADATA)) == 0 &&
+		strcasecmp(name, S3_TAG_FIELD) != 0);
 }
 
 static void keep_field(struct s3_call *call, const char *name,
@@ -409,10 +533,13 @@ static void keep_field(struct s3_call *call, const char *name,
 	struct s3_write *x = s3_write_of(s->http.write);
 
 	if (call->http.req.answer.status != 200 || !value[0] ||
-	    !is_metadata(name) || x->n_kept == MAX_KEPT)
+	    !is_metadata(name) || kept_value(x, name))
 		return;
-	x->kept[x->n_kept++] =
-		(struct http_field){ mem_str(name), mem_str(value) };
+	if (x->n_kept == MAX_KEPT)
+		x->kept_too_few = true;
+	else
+		x->kept[x->n_kept++] =
+			(struct http_field){ mem_str(name), mem_str(value) };
 }
 
 static void on_source_seen(struct http_step *s, int code)
@@ -423,6 +550,13 @@ static void on_source_seen(struct http_step *s, int code)
 	struct ufs_write *w = x->http.w;
 	struct ufs_stat st = { 0 };
 
+	/* A HEAD does not tell a missing key from a missing bucket; a copy
+	 * does. */
+	if (code == -ENOENT && !x->new_attrs) {
+		x->kept_too_few = true;
+		copy_whole(x);
+		return;
+	}
 	if (!code && http_call_stat(head, &st))
 		code = err_set(&w->err, -EIO, "%s", head->err.msg);
 	if (!code && !x->new_attrs &&
@@ -434,6 +568,7 @@ static void on_source_seen(struct http_step *s, int code)
 		return;
 	}
 	x->source = st.version;
+	x->source_size = st.size;
 	if (x->new_attrs)
 		w->was = st.version;
 	if (st.size > cutoff)
@@ -444,7 +579,6 @@ static void on_source_seen(struct http_step *s, int code)
 		copy_whole(x);
 }
 
-/* Only a copy in one request that changes nothing keeps metadata by itself. */
 static void look_at_source(struct s3_write *x)
 {
 	struct s3_step *s = http_step_new(&x->http, "HEAD", x->http.w->path);
@@ -467,10 +601,8 @@ static void s3_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 		rv = err_set(&w->err, ERR_CHANGED, "its version is not known");
 	if (rv)
 		http_write_end_soon(&x->http, rv);
-	else if (w->stat.size > x->s3->config.copy_cutoff)
-		look_at_source(x);
 	else
-		copy_whole(x);
+		look_at_source(x);
 }
 
 static void s3_set_attrs(struct ufs *u, struct ufs_write *w,

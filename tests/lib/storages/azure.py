@@ -69,7 +69,8 @@ class Azure(Storage):
         self.call("PUT", CONTAINER, "restype=container")
 
     def call(self, method, path, param="", body=b"", fields=None):
-        """Sends a request of at most one parameter, with these x-ms- fields."""
+        """Sends a request with these x-ms- fields and sorted parameters, and
+        returns the headers of the answer."""
         path = urllib.parse.quote("/%s/%s" % (ACCOUNT, path))
         fields = {"x-ms-" + name: value for name, value in {
             "date": email.utils.formatdate(usegmt=True), "version": VERSION,
@@ -77,7 +78,8 @@ class Azure(Storage):
         fields["Authorization"] = "SharedKey %s:%s" % (ACCOUNT, signature(
             [method, "", "", str(len(body) or ""), *[""] * 8,
              *("%s:%s" % field for field in sorted(fields.items())),
-             "/" + ACCOUNT + path, *param.replace("=", ":").split()]))
+             "/" + ACCOUNT + path,
+             *map(":".join, urllib.parse.parse_qsl(param))]))
         if self.tls:
             connection = http.client.HTTPSConnection(
                 "127.0.0.1", self.port, timeout=120,
@@ -88,6 +90,7 @@ class Azure(Storage):
             connection.request(method, path + "?" + param, body, fields)
             answer = connection.getresponse()
             assert answer.status < 300, (path, answer.status, answer.read())
+            return answer.headers
         finally:
             connection.close()
 

@@ -3,6 +3,7 @@
 #include "lib/test.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,6 +23,8 @@
 #define COMPLETED                                               \
 	"<CompleteMultipartUploadResult><ETag>\"e-2\"</ETag></" \
 	"CompleteMultipartUploadResult>"
+#define COPIED      "<CopyObjectResult><ETag>\"7\"</ETag></CopyObjectResult>"
+#define OUR_TAG     "x-amz-meta-acached-tag: 00000000000000ab\r\n"
 #define ERROR(code) "<Error><Code>" code "</Code></Error>"
 #define UPLOADS(them) \
 	"<ListMultipartUploadsResult>" them "</ListMultipartUploadsResult>"
@@ -78,6 +81,7 @@ static int setup(void **state ATTR_UNUSED)
 			  .mode = S_IFREG,
 			  .uid = UINT32_MAX,
 			  .version = { 1, "7" } },
+		.tag = 0xab,
 		.pull = pull,
 		.may_publish = may_publish,
 	};
@@ -148,6 +152,17 @@ static void answer(int status, const char *fields, const char *body)
 	free(raw);
 }
 
+/* The answer to a HEAD. */
+static void describe(uint64_t size, const char *etag, const char *fields)
+{
+	char *raw = mem_printf("HTTP/1.1 200 X\r\nContent-Length: %" PRIu64
+			       "\r\nETag: \"%s\"\r\n%s\r\n",
+			       size, etag, fields);
+
+	http_fake_answer(f.server, raw, false);
+	free(raw);
+}
+
 /* The request arrives, and its answer breaks off. */
 static void lose_answer(void)
 {
@@ -206,7 +221,8 @@ static void a_put_has_a_checksum_and_its_options(void **state ATTR_UNUSED)
 	assert_true(was_sent("x-amz-server-side-encryption: aws:kms\r\n"));
 	assert_true(was_sent("-aws-kms-key-id: alias/k\r\n"));
 	assert_true(
-		was_sent("SignedHeaders=content-md5;host;x-amz-content-sha256;"
+		was_sent("SignedHeaders=content-md5;content-type;host;"
+			 "x-amz-content-sha256;"
 			 "x-amz-date;x-amz-request-payer;x-amz-server-side"));
 	assert_true(was_sent("\r\n\r\nxxxxx"));
 }
@@ -216,6 +232,7 @@ static void refusals_keep_their_errno(void **state ATTR_UNUSED)
 	open_s3(NULL, NULL);
 	answer(403, "", ERROR("QuotaExceeded"));
 	assert_int_equal(run(f.ops->put), -EDQUOT);
+	answer(404, "", "");
 	answer(404, "", ERROR("NoSuchBucket"));
 	assert_int_equal(run(f.ops->copy), -EIO);
 	answer(403, "", ERROR("AccessDenied"));
@@ -359,13 +376,193 @@ static void a_copy_over_5_gib_goes_in_parts(void **state ATTR_UNUSED)
 	for (i = 0; i < 21; i++)
 		answer(200, "",
 		       "<CopyPartResult><ETag>p</ETag></CopyPartResult>");
+	describe(f.w.stat.size, "7", "");
 	answer(200, "", COMPLETED);
 	assert_int_equal(run(f.ops->copy), 0);
 	assert_true(was_sent("source-range: bytes=5368709120-5368709120\r\n"));
 	assert_true(was_sent("<PartNumber>21</PartNumber>"));
 }
 
+static void an_empty_object_has_a_checksum(void **state ATTR_UNUSED)
+{
+	static const char md5[] = "Content-MD5: 1B2M2Y8AsgTpgAmY7PhCfg==\r\n";
+
+	open_s3("s3.directory-markers", "true");
+	f.w.stat.size = 0;
+	answer(200, "ETag: \"e\"\r\n", "");
+	assert_int_equal(run(f.ops->put), 0);
+	assert_non_null(strstr(http_fake_head(f.server), md5));
+	f.w.stat.mode = S_IFDIR;
+	answer(200, "ETag: \"e\"\r\n", "");
+	assert_int_equal(run(f.ops->make), 0);
+	assert_non_null(strstr(http_fake_head(f.server), md5));
+}
+
+#define CLASS_AND_KEY                               \
+	"x-amz-storage-class: STANDARD_IA\r\n"      \
+	"x-amz-server-side-encryption: aws:kms\r\n" \
+	"x-amz-server-side-encryption-aws-kms-key-id: arn:k1\r\n"
+
+static void a_copy_keeps_class_and_key(void **state ATTR_UNUSED)
+{
+	open_s3("s3.copy-cutoff", "5M");
+	describe(5, "7", CLASS_AND_KEY);
+	answer(200, "", COPIED);
+	assert_int_equal(run(f.ops->copy), 0);
+	assert_non_null(strstr(http_fake_head(f.server), CLASS_AND_KEY));
+	assert_false(was_sent("REPLACE"));
+
+	describe(6 * MIB, "7", CLASS_AND_KEY);
+	answer(403, "", ERROR("QuotaExceeded"));
+	assert_int_equal(run(f.ops->copy), -EDQUOT);
+	assert_non_null(strstr(http_fake_head(f.server), "?uploads="));
+	assert_non_null(strstr(http_fake_head(f.server), CLASS_AND_KEY));
+
+	describe(5, "7", "");
+	answer(403, "", ERROR("AccessDenied"));
+	assert_int_equal(run(f.ops->copy), -EACCES);
+	assert_non_null(strstr(f.w.err.msg, "s3:PutObjectTagging"));
+}
+
+static void the_key_of_the_mount_goes_first(void **state ATTR_UNUSED)
+{
+	open_s3("s3.kms-key", "alias/k2");
+	describe(5, "7", CLASS_AND_KEY);
+	answer(200, "", COPIED);
+	assert_int_equal(run(f.ops->copy), 0);
+	assert_true(was_sent("-aws-kms-key-id: alias/k2\r\n"));
+	assert_false(was_sent("arn:k1"));
+}
+
+static void answer_copy(struct timer *t ATTR_UNUSED)
+{
+	answer(200, "", COPIED);
+}
+
+static void a_long_copy_may_be_silent(void **state ATTR_UNUSED)
+{
+	struct timer late;
+
+	open_s3("s3.timeout", "1");
+	f.w.stat.size = 4096 * MIB;
+	describe(f.w.stat.size, "7", "");
+	list_init(&late.link);
+	loop_timer_start(f.env.loop, &late, 2500, answer_copy);
+	assert_int_equal(run(f.ops->copy), 0);
+	assert_int_equal(http_fake_requests(f.server), 2);
+	assert_false(f.w.unsure);
+}
+
+static void parts_of_a_changed_source_are_dropped(void **state ATTR_UNUSED)
+{
+	int i;
+
+	open_s3("s3.dialect", "r2");
+	describe(5120 * MIB + 1, "7", "");
+	answer(200, "", BEGUN);
+	for (i = 0; i < 21; i++)
+		answer(200, "",
+		       "<CopyPartResult><ETag>p</ETag></CopyPartResult>");
+	describe(5120 * MIB + 1, "8", "");
+	answer(204, "", "");
+	assert_int_equal(run(f.ops->copy), ERR_CHANGED);
+	assert_false(was_sent("<CompleteMultipartUpload>"));
+	assert_false(was_sent("copy-source-if-match"));
+	assert_true(was_sent("DELETE /bucket/t?uploadId="));
+}
+
+static void a_lost_answer_is_no_conflict(void **state ATTR_UNUSED)
+{
+	open_s3(NULL, NULL);
+	f.w.condition.kind = UFS_IF_ABSENT;
+	answer(404, "", "");
+	lose_answer();
+	answer(412, "", ERROR("PreconditionFailed"));
+	describe(5, "e", OUR_TAG);
+	assert_int_equal(run(f.ops->put), 0);
+	assert_version("e");
+	assert_true(was_sent("If-None-Match: *\r\n") && was_sent(OUR_TAG));
+
+	/* Somebody has appended to our object, and kept its metadata. */
+	describe(6, "e2", OUR_TAG);
+	assert_int_equal(run(f.ops->put), ERR_CONFLICT);
+}
+
+static void a_completion_may_meet_another_writer(void **state ATTR_UNUSED)
+{
+	open_s3(NULL, NULL);
+	f.w.condition = (struct ufs_condition){ UFS_IF_VERSION, { 1, "1" } };
+	answer_two_parts();
+	describe(3, "1", "");
+	answer(200, "", ERROR("PreconditionFailed"));
+	answer(404, "", "");
+	answer(204, "", "");
+	assert_int_equal(run(f.ops->put), ERR_CONFLICT);
+	assert_true(f.w.target_missing);
+	assert_true(was_sent("If-Match: \"1\"\r\n"));
+	assert_true(was_sent("DELETE /bucket/k?uploadId="));
+}
+
+static void a_server_without_conditions_is_asked_first(void **state ATTR_UNUSED)
+{
+	open_s3(NULL, NULL);
+	f.w.condition.kind = UFS_IF_ABSENT;
+	answer(404, "", "");
+	answer(501, "", ERROR("NotImplemented"));
+	answer(404, "", "");
+	answer(200, "ETag: \"e\"\r\n", "");
+	assert_int_equal(run(f.ops->put), 0);
+	answer(404, "", "");
+	answer(200, "ETag: \"e\"\r\n", "");
+	assert_int_equal(run(f.ops->put), 0);
+	assert_null(strstr(http_fake_head(f.server), "If-None-Match"));
+	describe(5, "theirs", "");
+	assert_int_equal(run(f.ops->put), ERR_CONFLICT);
+	assert_int_equal(http_fake_requests(f.server), 7);
+}
+
 /* ---- the others ---- */
+
+static void google_refuses_the_last_chunk(void **state ATTR_UNUSED)
+{
+	open_gcs();
+	f.w.condition = (struct ufs_condition){ UFS_IF_VERSION, { 2, "77" } };
+	answer(200, "", OBJECT("k", "1"));
+	answer(200, "Location: http://127.0.0.1:1/upload/it?upload_id=1\r\n",
+	       "");
+	answer(412, "", "");
+	answer(200, "",
+	       "{\"name\":\"k\",\"size\":\"5\",\"generation\":\"78\"}");
+	answer(499, "", "");
+	assert_int_equal(run(f.ops->put), ERR_CONFLICT);
+	assert_false(f.w.target_missing);
+	assert_true(was_sent("&name=k&ifGenerationMatch=77 "));
+	assert_true(was_sent("\"acached-tag\":\"00000000000000ab\""));
+}
+
+static void a_long_rewrite_goes_in_short_calls(void **state ATTR_UNUSED)
+{
+	open_gcs();
+	f.w.stat.size = 1024 * MIB;
+	answer(200, "",
+	       "{\"done\":true,\"resource\":" OBJECT("t", "1073741824") "}");
+	assert_int_equal(run(f.ops->copy), 0);
+	assert_true(was_sent("&maxBytesRewrittenPerCall=268435456 "));
+}
+
+static void hdfs_refuses_a_target_that_has_appeared(void **state ATTR_UNUSED)
+{
+	open_hdfs();
+	f.w.condition.kind = UFS_IF_ABSENT;
+	answer(200, "", STATUS("3"));
+	answer(404, "", EXCEPTION("FileNotFoundException"));
+	answer(403, "",
+	       "{\"RemoteException\":{\"exception\":"
+	       "\"FileAlreadyExistsException\",\"message\":"
+	       "\"rename destination /d/t already exists\"}}");
+	assert_int_equal(run(f.ops->rename), ERR_CONFLICT);
+	assert_true(was_sent("&renameoptions=NONE&"));
+}
 
 static void a_chunk_that_was_cut_is_sent_again(void **state ATTR_UNUSED)
 {
@@ -470,6 +667,17 @@ TEST_MAIN(TEST_WITH(parts_reach_the_longest_file),
 	  TEST_WITH(a_key_that_stays_fails_its_batch),
 	  TEST_WITH(a_server_without_batches_is_asked_once),
 	  TEST_WITH(a_copy_over_5_gib_goes_in_parts),
+	  TEST_WITH(an_empty_object_has_a_checksum),
+	  TEST_WITH(a_copy_keeps_class_and_key),
+	  TEST_WITH(the_key_of_the_mount_goes_first),
+	  TEST_WITH(a_long_copy_may_be_silent),
+	  TEST_WITH(parts_of_a_changed_source_are_dropped),
+	  TEST_WITH(a_lost_answer_is_no_conflict),
+	  TEST_WITH(a_completion_may_meet_another_writer),
+	  TEST_WITH(a_server_without_conditions_is_asked_first),
+	  TEST_WITH(google_refuses_the_last_chunk),
+	  TEST_WITH(a_long_rewrite_goes_in_short_calls),
+	  TEST_WITH(hdfs_refuses_a_target_that_has_appeared),
 	  TEST_WITH(a_chunk_that_was_cut_is_sent_again),
 	  TEST_WITH(google_gets_the_checksum),
 	  TEST_WITH(a_rewrite_goes_on_until_it_is_done),

@@ -1,0 +1,76 @@
+#include "ufs/http/http_publish.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "ufs/http/http_write.h"
+#include "ufs/ufs_driver.h"
+
+void http_publish_tag(const struct ufs_write *w, char text[HTTP_TAG_TEXT])
+{
+	snprintf(text, HTTP_TAG_TEXT, "%016" PRIx64, w->tag);
+}
+
+static void publish_end(struct http_write *x, int code)
+{
+	if (x->publish.ended)
+		x->publish.ended(x, code);
+	else if (x->publish.part)
+		http_write_end_part(x->publish.part, code);
+	else
+		http_write_end(x, code);
+}
+
+void http_publish_start(struct http_write *x)
+{
+	if (x->w->condition.kind == UFS_ALWAYS || x->publish.enforced)
+		x->publish.send(x);
+	else
+		x->publish.inspect(x);
+}
+
+void http_publish_sent(struct http_write *x, int code, bool refused)
+{
+	if (!code || code == -ECANCELED || !refused ||
+	    x->w->condition.kind == UFS_ALWAYS) {
+		publish_end(x, code);
+		return;
+	}
+	x->publish.refusal = x->w->err;
+	x->publish.refusal.code = code;
+	x->publish.attempt++;
+	x->publish.inspect(x);
+}
+
+/* Tools such as s3fs keep the metadata of an object that they append to. */
+static bool is_own_attempt(const struct ufs_write *w, const struct ufs_stat *st,
+			   const char *tag)
+{
+	char ours[HTTP_TAG_TEXT];
+
+	http_publish_tag(w, ours);
+	return tag && strcmp(tag, ours) == 0 && st->size == w->stat.size;
+}
+
+void http_publish_seen(struct http_write *x, int code,
+		       const struct ufs_stat *st, const char *tag)
+{
+	struct http_publish *p = &x->publish;
+	struct ufs_write *w = x->w;
+
+	if (code && code != -ENOENT) {
+		publish_end(x, code);
+	} else if (!code && is_own_attempt(w, st, tag)) {
+		w->version = st->version;
+		publish_end(x, 0);
+	} else if (ufs_write_check(w, code ? NULL : &st->version)) {
+		publish_end(x, ERR_CONFLICT);
+	} else if (p->attempt < (p->once ? 1 : HTTP_PUBLISH_ATTEMPTS)) {
+		p->send(x);
+	} else {
+		w->err = p->refusal;
+		publish_end(x, p->refusal.code);
+	}
+}

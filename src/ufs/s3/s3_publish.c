@@ -1,0 +1,104 @@
+/*
+ * Conditional writes to S3: If-None-Match and If-Match on PutObject, CopyObject
+ * and CompleteMultipartUpload (ufs/http/http_publish.h).
+ *
+ * Only Amazon is trusted to honour them.  Other servers differ by release:
+ * Ceph 16 ignores them on copies and completions, and matches only an ETag
+ * without quotes on a PUT; Swift and Aliyun answer NotImplemented.
+ */
+#include <errno.h>
+#include <stdio.h>
+#include <strings.h>
+
+#include "ufs/s3/s3_step.h"
+
+static void take_tag(struct s3_call *call, const char *name, const char *value)
+{
+	struct s3_step *s = container_of(call, struct s3_step, call);
+
+	if (strcasecmp(name, S3_TAG_FIELD) == 0)
+		snprintf(s->tag, sizeof(s->tag), "%s", value);
+}
+
+static void on_target_seen(struct http_step *http, int code)
+{
+	struct s3_step *s = s3_step_of(http);
+	struct ufs_stat st = { 0 };
+
+	if (!code && http_call_stat(&s->call.http, &st))
+		code = err_set(&http->write->w->err, -EIO, "%s",
+			       s->call.http.err.msg);
+	http_publish_seen(http->write, code, &st, s->tag);
+}
+
+static void inspect_target(struct http_write *x)
+{
+	struct s3_step *s = http_step_new(x, "HEAD", s3_write_of(x)->target);
+
+	s->on_field = take_tag;
+	http_step_start(&s->http, on_target_seen);
+}
+
+void s3_publish_start(struct s3_write *x, enum s3_publisher by,
+		      void (*send)(struct http_write *x))
+{
+	x->publisher = by;
+	x->http.publish.send = send;
+	x->http.publish.inspect = inspect_target;
+	x->http.publish.enforced = s3_config_is_amazon(&x->s3->config) &&
+				   !x->s3->no_conditions[by];
+	http_publish_start(&x->http);
+}
+
+void s3_step_add_tag(struct http_step *s)
+{
+	char tag[HTTP_TAG_TEXT];
+
+	if (s->write->w->condition.kind == UFS_ALWAYS)
+		return;
+	http_publish_tag(s->write->w, tag);
+	http_step_add(s, S3_TAG_FIELD, "%s", tag);
+}
+
+/* The second attempt tries the other way to write an ETag. */
+static bool sends_bare_etag(const struct s3_write *x)
+{
+	return x->s3->bare_etags != (x->http.publish.attempt == 1);
+}
+
+void s3_step_publishes(struct http_step *s)
+{
+	const struct s3_write *x = s3_write_of(s->write);
+	const struct ufs_condition *c = &x->http.w->condition;
+	const char *quote = sends_bare_etag(x) ? "" : "\"";
+
+	http_step_publishes(s);
+	if (x->s3->no_conditions[x->publisher])
+		return;
+	if (c->kind == UFS_IF_ABSENT)
+		http_step_add(s, "If-None-Match", "*");
+	else if (c->kind == UFS_IF_VERSION)
+		http_step_add(s, "If-Match", "%s%.*s%s", quote,
+			      (int)c->version.len, c->version.bytes, quote);
+}
+
+void s3_publish_sent(struct http_step *s, int code)
+{
+	struct s3_write *x = s3_write_of(s->write);
+	const int status = s3_step_of(s)->call.http.req.answer.status;
+	const char *if_match = http_step_field(s, "If-Match");
+	const bool unknown =
+		code && (if_match || http_step_field(s, "If-None-Match")) &&
+		(status == 501 || s3_step_refused(s, "NotImplemented"));
+
+	if (!code && if_match)
+		x->s3->bare_etags = if_match[0] != '"';
+	x->s3->no_conditions[x->publisher] |= unknown;
+	/* A slow request is answered with 200, and refused in the body. */
+	http_publish_sent(
+		&x->http, code,
+		unknown || status == 404 || status == 409 || status == 412 ||
+			s3_step_refused(s, "PreconditionFailed") ||
+			s3_step_refused(s, "ConditionalRequestConflict") ||
+			s3_step_refused(s, "NoSuchKey"));
+}
