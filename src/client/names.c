@@ -128,8 +128,8 @@ static void keep_bytes(struct name *s, const struct attr *a)
 		memcpy(at + a->version.len, a->target.ptr, a->target.len);
 }
 
-void names_put(struct names *n, uint64_t parent, const void *name, size_t len,
-	       const struct attr *a, struct lease_stamp stamp)
+static void put_name(struct names *n, uint64_t parent, const void *name,
+		     size_t len, const struct attr *a, struct lease_stamp stamp)
 {
 	uint32_t slot = *name_link(n, parent, name, len);
 	struct name *s;
@@ -146,6 +146,18 @@ void names_put(struct names *n, uint64_t parent, const void *name, size_t len,
 	link_id(n, slot);
 	if (n->with_bytes)
 		keep_bytes(s, a);
+}
+
+void names_put(struct names *n, uint64_t parent, const void *name, size_t len,
+	       const struct attr *a, struct lease_stamp stamp)
+{
+	const struct known_name *k =
+		n->keeps_replaced ? names_get(n, parent, name, len) : NULL;
+	const struct attr old = k ? k->attr : (struct attr){ 0 };
+
+	put_name(n, parent, name, len, a, stamp);
+	if (old.id && !names_get_id(n, old.id))
+		put_name(n, old.id, "", 0, &old, (struct lease_stamp){ 0 });
 }
 
 const struct known_name *names_get(const struct names *n, uint64_t parent,

@@ -19,6 +19,9 @@ struct names {
 	/* The bytes of version and target are kept too, until the name is put
 	 * again or makes room.  Not for who renews or mends names. */
 	bool with_bytes;
+	/* When a name gets another entry, names_get_id() still finds the
+	 * attributes of the old one, with a stamp that does not hold. */
+	bool keeps_replaced;
 };
 
 /* What the master has said of a name; an id of 0: it is not there. */

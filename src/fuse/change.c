@@ -49,14 +49,25 @@ static void on_changed(struct request *r, int code, const void *reply)
 		leases_doubt_all(r->fs->leases);
 }
 
-void change_call(struct request *r, struct client_operation change)
+static void change_send(struct request *r, struct client_operation change,
+			struct origin origin)
 {
-	struct origin origin;
-
-	session_origin(r->req, r->unique, &origin);
 	r->change = change.method->number;
 	r->changed = on_changed;
 	r->wait.binding = true;
 	request_call(r,
 		     client_change_as(change, r->fs->o.lease_session, origin));
+}
+
+void change_call(struct request *r, struct client_operation change)
+{
+	struct origin origin;
+
+	session_origin(r->req, r->unique, &origin);
+	change_send(r, change, origin);
+}
+
+void change_call_again(struct request *r, struct client_operation change)
+{
+	change_send(r, change, (struct origin){ 0 });
 }

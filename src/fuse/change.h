@@ -24,5 +24,9 @@ struct request *change_new(fuse_req_t req, const struct request_ops *ops,
  * set_attr or set_xattr of client/operations.h. */
 void change_call(struct request *r, struct client_operation change);
 
+/* A further change after the first was refused.  The next process may make it
+ * once more, so it must be idempotent. */
+void change_call_again(struct request *r, struct client_operation change);
+
 /* The entry of the request's node, whichever version it has by now. */
 struct client_at change_at(const struct request *r);

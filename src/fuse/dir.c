@@ -17,8 +17,8 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "fuse/gone.h"
 #include "fuse/known.h"
-#include "fuse/request.h"
 #include "runtime/buffer.h"
 
 enum {
@@ -109,6 +109,17 @@ void fs_dirs_changed(void *owner, uint64_t dir)
 		if (l->handles &&
 		    !leases_hold(fs->leases, lease_listing(l->id), l->stamp))
 			session_drop_listing(fs->o.device, fs_node(fs, l->id));
+}
+
+bool fs_dirs_is_open(const struct fs *fs, fuse_ino_t node)
+{
+	const struct map_slot *slot;
+	size_t at = 0;
+
+	while ((slot = map_next(&fs->dirs, &at)))
+		if (((const struct dir *)slot->value)->id == fs_id(fs, node))
+			return true;
+	return false;
 }
 
 void fs_releasedir(fuse_req_t req, fuse_ino_t ino ATTR_UNUSED,
@@ -283,13 +294,17 @@ static uint64_t after_of(const struct request *r)
 								   : r->offset;
 }
 
-/* The name there, if the page that ends with it is at hand. */
+/* The name there, if its page is at hand.  The id marks another place, or none,
+ * once the entry is renamed. */
 static const char *name_before(const struct request *r)
 {
 	const struct dir *d = map_get(&r->fs->dirs, r->fi.fh);
-	const struct entry *last = d && d->n ? &d->at[d->n - 1] : NULL;
+	size_t i = d ? d->n : 0;
 
-	return last && last->id == after_of(r) ? last->name : NULL;
+	while (i--)
+		if (d->at[i].id == after_of(r))
+			return d->at[i].name;
+	return NULL;
 }
 
 static void readdir_ask(struct request *r)
@@ -313,6 +328,15 @@ static void readdir_answer(struct request *r, const void *reply)
 	answer_from(r, d, 0);
 }
 
+/* ENOENT is what a removed directory gives on a local disk.  Without a name to
+ * go on from, ESTALE may also mean that the place in the listing is lost. */
+static void readdir_fail(struct request *r, int code)
+{
+	if (gone_is_reported(r, code) && (!after_of(r) || name_before(r)))
+		code = -ENOENT;
+	fs_reply_error(r->req, r->node, "readdir", code, &r->call.err);
+}
+
 static void serve(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 		  struct fuse_file_info *fi, bool plus)
 {
@@ -320,7 +344,7 @@ static void serve(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 		"readdir",
 		readdir_ask,
 		readdir_answer,
-		NULL,
+		readdir_fail,
 	};
 	struct dir *d = map_get(&fs_of(req)->dirs, fi->fh);
 	uint64_t from = (uint64_t)off;
@@ -398,6 +422,7 @@ static void reply_opendir(fuse_req_t req, uint64_t id,
 	struct listed *l = listed_slot(fs, id);
 	struct dir *d = dir_new(fs, ++fs->last_handle);
 
+	d->id = id;
 	fi->keep_cache = may_keep(req, id);
 	fi->cache_readdir = fi->keep_cache || !l->handles;
 	if (fi->cache_readdir) {
@@ -434,7 +459,8 @@ static void opendir_answer(struct request *r, const void *reply)
 /* A directory that may not be listed can be opened all the same. */
 static void opendir_fail(struct request *r, int code)
 {
-	if (code == -EACCES || code == -EPERM)
+	if (code == -EACCES || code == -EPERM ||
+	    (gone_is_reported(r, code) && gone_must_serve(r->req, r->node)))
 		reply_opendir(r->req, request_id(r), &r->fi, NULL);
 	else
 		fs_reply_error(r->req, r->node, "opendir", code, &r->call.err);

@@ -9,6 +9,8 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "fuse/create_race.h"
+#include "fuse/gone.h"
 #include "fuse/known.h"
 #include "fuse/pen.h"
 #include "fuse/writable.h"
@@ -35,26 +37,31 @@ static void entry_fail(struct request *r, int code)
 {
 	if (code == -EEXIST || code == -ENOENT)
 		doubt_name(r, request_id(r), r->text);
-	fs_reply_error(r->req, r->node, r->ops->name, code, &r->call.err);
+	gone_fail_in(r, r->node, code);
 }
 
 /* ---- making ---- */
 
 /* r->kind is the mode, r->more the target of a link, r->plus that it is opened.
  */
-static void make_ask(struct request *r)
+static struct client_operation make_operation(const struct request *r)
 {
 	const struct fuse_ctx *who = fuse_req_ctx(r->req);
 
-	change_call(r, client_create(&(struct client_create){
-			       .at = name_of(r),
-			       .mode = r->kind,
-			       .uid = who->uid,
-			       .gid = who->gid,
-			       .umask = who->umask,
-			       .target = r->more,
-			       .writing = r->plus,
-		       }));
+	return client_create(&(struct client_create){
+		.at = name_of(r),
+		.mode = r->kind,
+		.uid = who->uid,
+		.gid = who->gid,
+		.umask = who->umask,
+		.target = r->more,
+		.writing = r->plus,
+	});
+}
+
+static void make_ask(struct request *r)
+{
+	change_call(r, make_operation(r));
 }
 
 /* False, and answered: the request has come again, and what it made is gone. */
@@ -145,18 +152,29 @@ static void create_answer(struct request *r, const void *reply)
 		return;
 	}
 	nodes_bind(nodes, n, true);
+	retry_end(&r->fs->retries, fuse_req_ctx(r->req)->pid);
 	fs_entry(r->fs, request_id(r), &p->attr, r->stamp, &e);
 	write_reply_open(r, n, &e);
 	pen_settle(n);
 }
 
-/* Another host was quicker: the kernel looks the name up again, and opens that
- * file if the program may. */
+static void create_fail(struct request *r, int code);
+
+static const struct request_ops create_ops = { "create", make_ask,
+					       create_answer, create_fail };
+
+static void create_again(struct request *r)
+{
+	r->ops = &create_ops;
+	change_call_again(r, make_operation(r));
+}
+
+/* Another host may have been quicker. */
 static void create_fail(struct request *r, int code)
 {
 	if (code == -EEXIST && !(r->fi.flags & O_EXCL)) {
 		doubt_name(r, request_id(r), r->text);
-		fuse_reply_err(r->req, ESTALE);
+		create_race_open(r, create_again);
 	} else {
 		entry_fail(r, code);
 	}
@@ -165,9 +183,7 @@ static void create_fail(struct request *r, int code)
 static void entries_create(fuse_req_t req, fuse_ino_t parent, const char *name,
 			   mode_t mode, struct fuse_file_info *fi)
 {
-	static const struct request_ops ops = { "create", make_ask,
-						create_answer, create_fail };
-	struct request *r = change_new(req, &ops, parent, name);
+	struct request *r = change_new(req, &create_ops, parent, name);
 
 	r->kind = mode | S_IFREG;
 	r->plus = true;
@@ -282,7 +298,7 @@ static void rename_fail(struct request *r, int code)
 		doubt_name(r, fs_id(r->fs, m->from), r->text);
 		doubt_name(r, fs_id(r->fs, m->to), m->name);
 	}
-	fs_reply_error(r->req, r->node, "rename", code, &r->call.err);
+	gone_fail_in(r, m->to, code);
 }
 
 static void rename_ask(struct request *r)

@@ -11,6 +11,7 @@
 
 #include "base/mem.h"
 #include "client/operations.h"
+#include "fuse/gone.h"
 #include "fuse/known.h"
 #include "fuse/pages.h"
 #include "fuse/pen.h"
@@ -24,6 +25,7 @@ struct following {
 	struct fs *fs;
 	fuse_ino_t node;
 	bool writes, anew;
+	pid_t thread; /* that opens it for writing */
 	fs_done_fn done;
 	void *arg;
 	struct cluster_call call;
@@ -43,6 +45,8 @@ static void end_following(struct following *f, int code)
 	const struct pen_work empty = { .verb = WRITER_RESIZE };
 	struct node *n = node_of(f);
 
+	if (!code && f->writes)
+		retry_end(&f->fs->retries, f->thread);
 	if (!code && f->anew)
 		pen_run(f->fs, f->node, &empty, f->done, f->arg);
 	else if (!code && !f->writes && n && n->dropping)
@@ -65,9 +69,20 @@ static void on_committed(void *arg, int result)
 
 static bool has_backing(const struct following *f)
 {
-	const struct backing *b = open_files_backing(&f->fs->open, f->node);
+	return fs_has_backing(f->fs, f->node);
+}
 
-	return b && b->id;
+static bool may_refuse(const struct following *f)
+{
+	return retry_refuse(&f->fs->retries, f->thread, f->node);
+}
+
+/* The retry must find the node that is bound to the file now. */
+static int send_to_bound(const struct following *f, const struct attr *a)
+{
+	(void)may_refuse(f);
+	retry_expect_writer(&f->fs->retries, f->thread, attr_ino(a));
+	return -ESTALE;
 }
 
 /* The node that the kernel gets when it looks the name up again. */
@@ -83,7 +98,7 @@ static int split_off(const struct following *f, const struct attr *a)
 		return -ENFILE;
 	n->wanted_ms = loop_now_ms(fs->loop) + WANTED_MS;
 	nodes_bind(&fs->nodes, n, true);
-	return -ESTALE;
+	return send_to_bound(f, a);
 }
 
 /* The entry of the node, which is made if it has none; or NULL. */
@@ -109,9 +124,10 @@ static int begin_to_write(struct following *f, const struct plan_write_reply *p)
 	struct node *n;
 
 	if (bound && bound->s.id != f->node)
-		return -ESTALE;
-	if (has_backing(f) || (p->attr.id != f->version &&
-			       open_files_count(&fs->open, f->node).all))
+		return send_to_bound(f, &p->attr);
+	if (has_backing(f) ||
+	    (p->attr.id != f->version &&
+	     open_files_count(&fs->open, f->node).all && may_refuse(f)))
 		return split_off(f, &p->attr);
 	n = entry_for(f, &p->attr);
 	if (!n)
@@ -120,6 +136,26 @@ static int begin_to_write(struct following *f, const struct plan_write_reply *p)
 	n->s.unopened = f->anew;
 	f->anew = false;
 	return pen_open(fs, n, &p->attr, &p->plan, start);
+}
+
+/* The file was removed after the lookup.  Nothing of it is ever committed. */
+static int write_unlinked(struct following *f)
+{
+	static const struct write_plan plan = { .type = WRITE_MUST_CACHE };
+	const enum pen_start start = f->anew ? PEN_ANEW : PEN_GOES_ON;
+	struct node *n;
+	struct attr a;
+
+	if (may_refuse(f) || has_backing(f))
+		return -ESTALE;
+	n = gone_unlinked_node(f->fs, f->node);
+	if (!n)
+		return -ESTALE;
+	if (n->pen)
+		return 0;
+	a = node_attr(n);
+	f->anew = false;
+	return pen_open(f->fs, n, &a, &plan, start);
 }
 
 static int move_readers(struct following *f, const struct attr *a)
@@ -145,6 +181,10 @@ static void on_plan(struct cluster_call *call, int code, const void *reply)
 	struct node *n = node_of(f);
 	struct pen *pen = n ? n->pen : NULL;
 
+	if (code == -ESTALE && call->heard && f->writes) {
+		end_following(f, write_unlinked(f));
+		return;
+	}
 	if (code == -ENOENT || code == ERR_CHANGED)
 		code = -ESTALE;
 	if (!code && f->writes && !(p->attr.flags & ATTR_WRITABLE))
@@ -176,6 +216,10 @@ static void follow(struct following *f)
 	const bool unsure = has_pen && pen_is_committing(n->pen);
 
 	f->version = fs_id(f->fs, f->node);
+	if (f->writes && n && n->s.removed) {
+		end_following(f, write_unlinked(f));
+		return;
+	}
 	if ((has_pen && (f->anew || n->s.anew || n->s.removed)) ||
 	    ((has_pen || !f->writes) &&
 	     (f->asked >= ASKS ||
@@ -188,12 +232,13 @@ static void follow(struct following *f)
 		   client_plan_write(fs_ino(f->fs, f->node)), on_plan);
 }
 
-void follow_to_write(struct fs *fs, fuse_ino_t node, bool anew, fs_done_fn done,
-		     void *arg)
+void follow_to_write(struct fs *fs, fuse_ino_t node, pid_t thread, bool anew,
+		     fs_done_fn done, void *arg)
 {
 	const struct following f = { .fs = fs,
 				     .node = node,
 				     .writes = true,
+				     .thread = thread,
 				     .anew = anew,
 				     .done = done,
 				     .arg = arg };

@@ -14,10 +14,11 @@
 
 /* For an open for writing: when `done` comes with 0 the node has a pen, which
  * stays if that takes a handle or begins an operation.  `anew`: the file is
- * empty then.  -ESTALE: readers keep this node as it is, and the file's name
- * leads to another one from now on. */
-void follow_to_write(struct fs *fs, fuse_ino_t node, bool anew, fs_done_fn done,
-		     void *arg);
+ * empty then.  -ESTALE: the kernel is to look the name up again, as the file
+ * was removed, or readers keep this node as it is.  On the last attempt of
+ * `thread` (retry.h) the removed file is opened, or the readers move along. */
+void follow_to_write(struct fs *fs, fuse_ino_t node, pid_t thread, bool anew,
+		     fs_done_fn done, void *arg);
 
 /* Afterwards the descriptors that are open see the latest version. */
 void fs_refresh(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg);

@@ -119,6 +119,13 @@ fuse_ino_t fs_node(const struct fs *fs, uint64_t id)
 	return id == fs->root ? FUSE_ROOT_ID : id;
 }
 
+bool fs_has_backing(const struct fs *fs, fuse_ino_t node)
+{
+	const struct backing *b = open_files_backing(&fs->open, node);
+
+	return b && b->id;
+}
+
 static bool is_writable_file(const struct attr *a)
 {
 	return S_ISREG(a->mode) && (a->flags & ATTR_WRITABLE);
@@ -133,13 +140,42 @@ static void stat_node(struct fs *fs, const struct node *n, struct stat *st)
 	pages_hide_length(fs, n);
 }
 
+void fs_stat_node(struct fs *fs, fuse_ino_t node, const struct attr *a,
+		  struct stat *st)
+{
+	struct node *n = nodes_get(&fs->nodes, node);
+
+	if (n) {
+		nodes_learn(&fs->nodes, n, a);
+		stat_node(fs, n, st);
+	} else {
+		fs_stat(fs, a, st);
+	}
+}
+
+/* As nodes_meet().  A writer that was sent to look the name up again must find
+ * the node that was bound for it, so that one takes the new version even if
+ * readers have it open. */
+static struct node *meet_node(struct fs *fs, const struct attr *a)
+{
+	struct node *n = nodes_of_file(&fs->nodes, attr_ino(a));
+
+	if (n && a->id > n->s.version && !n->pen &&
+	    retry_expects_writer(&fs->retries, n->s.ino) &&
+	    !fs_has_backing(fs, n->s.id)) {
+		nodes_adopt(&fs->nodes, n, a);
+		nodes_save(&fs->nodes, n);
+		pages_drop(fs, n, NULL, NULL);
+	}
+	return nodes_meet(&fs->nodes, a);
+}
+
 /* Each commit of another host waits until the kernel has forgotten the file's
  * name.  So where others write, the kernel asks us at each use. */
 void fs_entry(struct fs *fs, uint64_t dir, const struct attr *a,
 	      struct lease_stamp stamp, struct fuse_entry_param *e)
 {
-	const struct node *n =
-		S_ISREG(a->mode) ? nodes_meet(&fs->nodes, a) : NULL;
+	const struct node *n = S_ISREG(a->mode) ? meet_node(fs, a) : NULL;
 	const bool lent = !fs->o.root_squash && /* squash.h */
 			  (!is_writable_file(a) ||
 			   !leases_are_in_the_way(fs->leases, dir));
@@ -163,16 +199,10 @@ void fs_reply_attr(fuse_req_t req, fuse_ino_t node, const struct attr *a,
 		   struct lease_stamp stamp)
 {
 	struct fs *fs = fs_of(req);
-	struct node *n = nodes_get(&fs->nodes, node);
 	uint64_t ms = 0;
 	struct stat st;
 
-	if (n) {
-		nodes_learn(&fs->nodes, n, a);
-		stat_node(fs, n, &st);
-	} else {
-		fs_stat(fs, a, &st);
-	}
+	fs_stat_node(fs, node, a, &st);
 	if (a->id == fs_id(fs, node))
 		ms = is_writable_file(a)
 			     ? leases_lend_attrs(fs->leases, a->id, stamp)
@@ -372,6 +402,8 @@ void fs_init(struct fs *fs, struct loop *loop, const struct fs_options *o)
 	fs->loops = loops_new(loop, &fs->o.loops);
 	open_control(fs);
 	names_init(&fs->names);
+	fs->names.keeps_replaced = true;
+	retries_init(&fs->retries, loop);
 	if (!o->snapshot)
 		open_leases(fs);
 	fs->statfs = mem_alloc(sizeof(*fs->statfs));

@@ -29,6 +29,7 @@
 #include "fuse/open_files.h"
 #include "fuse/passthrough.h"
 #include "fuse/prefetch.h"
+#include "fuse/retry.h"
 #include "fuse/session.h"
 #include "fuse/snapshot.h"
 #include "fuse/unopened.h"
@@ -81,10 +82,13 @@ struct fs {
 	/* Of a writable mountpoint. */
 	struct nodes nodes;
 	struct pens *pens;
+	struct pages *pages;
+	struct tails *tails;
 	struct workpool *slow; /* for what may wait for our own answers */
 
 	struct names names;
 	struct leases *leases; /* NULL where there is a snapshot */
+	struct retries retries;
 	struct unopened unopened;
 	struct locks *locks; /* of a writable mountpoint (lock.h) */
 
@@ -121,6 +125,9 @@ bool fs_known_node(const struct fs *fs, fuse_ino_t node, struct attr *out);
 uint64_t fs_length(const struct fs *fs, uint64_t id);
 /* The kernel's attributes, which are remembered. */
 void fs_stat(struct fs *fs, const struct attr *a, struct stat *st);
+/* The same for a node, which has its own if it is written here. */
+void fs_stat_node(struct fs *fs, fuse_ino_t node, const struct attr *a,
+		  struct stat *st);
 /* The entry of `dir` for the kernel, with as long a TTL as its lease allows. */
 void fs_entry(struct fs *fs, uint64_t dir, const struct attr *a,
 	      struct lease_stamp stamp, struct fuse_entry_param *e);
@@ -135,6 +142,8 @@ uint64_t fs_id(const struct fs *fs, fuse_ino_t node);
  * a version, which the master takes too, if it is neither open nor known. */
 uint64_t fs_ino(const struct fs *fs, fuse_ino_t node);
 fuse_ino_t fs_node(const struct fs *fs, uint64_t id);
+/* Whether the kernel reads the node from a backing file (passthrough.h). */
+bool fs_has_backing(const struct fs *fs, fuse_ino_t node);
 void fs_reply_error(fuse_req_t req, uint64_t node, const char *what, int code,
 		    const struct err *err);
 
@@ -159,6 +168,7 @@ void fs_readdirplus(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 		    struct fuse_file_info *fi);
 void fs_releasedir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
 void fs_dirs_init(struct fs *fs);
+bool fs_dirs_is_open(const struct fs *fs, fuse_ino_t node);
 /* The request looks up something that is no directory. */
 void fs_dirs_note_lookup(fuse_req_t req);
 /* As leases_options.relisted. */

@@ -108,13 +108,16 @@ static void on_refreshed(void *arg, int result)
 		locking_end(k, 0);
 }
 
-/* The leases may not have told yet what a holder that is gone has committed. */
+/* The leases may not have told yet that an earlier holder has committed, or has
+ * removed the file: then the lock comes with no version. */
 static void refresh(struct locking *k, fuse_ino_t node, fs_done_fn done)
 {
 	const uint64_t version = fs_id(k->fs, node);
 
-	if (k->op.version && k->op.version != version)
+	if (k->op.version != version) {
 		leases_doubt(k->fs->leases, version);
+		session_expire_attrs(k->fs->o.device, node);
+	}
 	fs_refresh(k->fs, node, done, k);
 }
 

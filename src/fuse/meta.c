@@ -4,8 +4,8 @@
 #include <string.h>
 #include <sys/statvfs.h>
 
+#include "fuse/gone.h"
 #include "fuse/known.h"
-#include "fuse/request.h"
 
 enum {
 	STATFS_TTL_MS = 1000,
@@ -22,18 +22,22 @@ enum {
 static void reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name,
 			 const struct known_name *k)
 {
-	struct fuse_entry_param e;
+	/* `k` may be overwritten when other attributes are remembered. */
+	const struct known_name found = *k;
+	struct fuse_entry_param e = { 0 };
+	struct fs *fs = fs_of(req);
 
-	if (k->attr.id) {
-		if (!S_ISDIR(k->attr.mode))
+	if (found.attr.id) {
+		if (!S_ISDIR(found.attr.mode))
 			fs_dirs_note_lookup(req);
-		fs_entry(fs_of(req), fs_id(fs_of(req), parent), &k->attr,
-			 k->stamp, &e);
-		fuse_reply_entry(req, &e);
-	} else if (!control_lookup_missing(fs_of(req)->control, req, parent,
-					   name)) {
-		fuse_reply_err(req, ENOENT);
+		fs_entry(fs, fs_id(fs, parent), &found.attr, found.stamp, &e);
 	}
+	retry_note_lookup(&fs->retries, fuse_req_ctx(req)->pid, parent, e.ino,
+			  found.attr.target);
+	if (found.attr.id)
+		fuse_reply_entry(req, &e);
+	else if (!control_lookup_missing(fs->control, req, parent, name))
+		fuse_reply_err(req, ENOENT);
 }
 
 static void lookup_ask(struct request *r)
@@ -73,7 +77,15 @@ static void lookup_fail(struct request *r, int code)
 	if (code == -ENOENT)
 		lookup_answer(r, &(struct lookup_reply){ 0 });
 	else
-		fs_reply_error(r->req, r->node, "lookup", code, &r->call.err);
+		gone_fail_in(r, r->node, code);
+}
+
+/* The name cache has no targets, and a retry needs the target in case the link
+ * is replaced once more. */
+static bool needs_target(fuse_req_t req, const struct known_name *k)
+{
+	return S_ISLNK(k->attr.mode) &&
+	       retry_is_running(&fs_of(req)->retries, fuse_req_ctx(req)->pid);
 }
 
 void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
@@ -91,7 +103,7 @@ void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 		return;
 	if (strlen(name) > NAME_LEN)
 		fuse_reply_err(req, ENAMETOOLONG);
-	else if (k)
+	else if (k && !needs_target(req, k))
 		reply_lookup(req, parent, name, k);
 	else
 		request_start(request_new(req, &ops, parent, name));
@@ -116,22 +128,19 @@ static void getattr_answer(struct request *r, const void *reply)
 	fs_reply_attr(r->req, r->node, &k.attr, k.stamp);
 }
 
-/* Who has a file open sees the attributes of the version that he reads, though
- * the master may know another by now.  So does who was led to it by a name that
- * the kernel did not keep: he would get to the next, which may be no more
- * either, and the kernel tries only once again. */
+/* An open file shows the attributes of the version that is being read, also
+ * when the master has another one or cannot be reached. */
 static void getattr_fail(struct request *r, int code)
 {
 	const struct attr *a = open_files_get(&r->fs->open, r->node);
 	const struct node *n = nodes_get(&r->fs->nodes, r->node);
-	const uint64_t id = request_id(r);
 	struct attr last;
 	struct stat st;
 
+	if (gone_is_reported(r, code) && gone_getattr(r))
+		return;
 	if (fs_known_node(r->fs, r->node, &last) && S_ISREG(last.mode) &&
-	    (last.flags & ATTR_WRITABLE) &&
-	    (a || (n && n->pen) ||
-	     (code == -ESTALE && !leases_is_lent(r->fs->leases, id)))) {
+	    (last.flags & ATTR_WRITABLE) && (a || (n && n->pen))) {
 		fs_reply_attr(r->req, r->node, &last,
 			      (struct lease_stamp){ 0 });
 		return;
@@ -173,13 +182,25 @@ static void readlink_answer(struct request *r, const void *reply)
 		fuse_reply_err(r->req, EINVAL);
 }
 
+/* The link was replaced or removed after its lookup. */
+static void readlink_fail(struct request *r, int code)
+{
+	const char *target = retry_link_target(
+		&r->fs->retries, fuse_req_ctx(r->req)->pid, r->node);
+
+	if (target && gone_is_reported(r, code))
+		fuse_reply_readlink(r->req, target);
+	else
+		gone_fail_in(r, r->node, code);
+}
+
 void fs_readlink(fuse_req_t req, fuse_ino_t ino)
 {
 	static const struct request_ops ops = {
 		"readlink",
 		getattr_ask,
 		readlink_answer,
-		NULL,
+		readlink_fail,
 	};
 
 	request_start(request_new(req, &ops, ino, NULL));

@@ -48,7 +48,9 @@ void fs_reply_open(fuse_req_t req, fuse_ino_t node,
 
 	if (!fs_known_node(fs, node, &o.attr))
 		o.attr = (struct attr){ .id = node };
-	o.not_first = is_young(fs, &o.attr);
+	retry_end(&fs->retries, fuse_req_ctx(req)->pid);
+	o.not_first = is_young(fs, &o.attr) ||
+		      retry_expects_writer(&fs->retries, attr_ino(&o.attr));
 	if (n) {
 		o.never |= n->pen != NULL;
 		o.not_first |= loop_now_ms(fs->loop) < n->wanted_ms;
@@ -58,13 +60,27 @@ void fs_reply_open(fuse_req_t req, fuse_ino_t node,
 	passthrough_reply_open(&fs->passthrough, req, &o);
 }
 
+/* On the kernel's last attempt a version that has ended since the lookup is
+ * opened all the same: the master keeps it for its readers. */
+static bool opens_ended(const struct opening *o, fuse_req_t req)
+{
+	struct fs *fs = o->fs;
+	struct attr a;
+
+	return fs_known_node(fs, o->node, &a) && (a.flags & ATTR_WRITABLE) &&
+	       !retry_refuse(&fs->retries, fuse_req_ctx(req)->pid, o->node);
+}
+
 static void on_open(struct client_open *open, int code)
 {
 	struct opening *o = container_of(open, struct opening, open);
 	fuse_req_t req = o->wait.req;
 
 	wait_over(&o->wait);
-	if (req && code) {
+	if (req && code == -ESTALE && opens_ended(o, req)) {
+		leases_doubt(o->fs->leases, open->id);
+		fs_reply_open(req, o->node, &o->fi, o->unique);
+	} else if (req && code) {
 		fs_reply_error(req, o->node, "open", code, &open->err);
 	} else if (req) {
 		unopened_count(o->fs, open->id, open->complete);

@@ -13,6 +13,7 @@
 #include "base/time_ns.h"
 #include "fuse/closing.h"
 #include "fuse/follow.h"
+#include "fuse/gone.h"
 #include "fuse/known.h"
 #include "fuse/pen.h"
 #include "fuse/writable.h"
@@ -156,8 +157,8 @@ static void setattr_answer(struct request *r, const void *reply)
 
 	switch (s->step++) {
 	case TAKE_PEN:
-		follow_to_write(r->fs, r->node, false, request_go_on,
-				request_hold(r));
+		follow_to_write(r->fs, r->node, fuse_req_ctx(r->req)->pid,
+				false, request_go_on, request_hold(r));
 		break;
 	case CUT:
 		closing_note_author(r->fs, r->node, fuse_req_ctx(r->req)->pid);
@@ -187,14 +188,15 @@ static void setattr_ask(struct request *r)
 	setattr_answer(r, NULL);
 }
 
-/* Another host has removed a file that is open here. */
+/* Another host has removed the entry, which may be open here. */
 static void setattr_fail(struct request *r, int code)
 {
-	struct node *n = nodes_get(&r->fs->nodes, r->node);
+	struct node *n = NULL;
 
-	if (code == -ESTALE && n && n->pen &&
-	    ((struct setting *)r->more)->step == TOLD) {
-		n->s.removed = true;
+	if (((struct setting *)r->more)->step == TOLD &&
+	    gone_is_reported(r, code) && gone_must_serve(r->req, r->node))
+		n = gone_unlinked_node(r->fs, r->node);
+	if (n) {
 		set_removed(r, n);
 	} else {
 		fs_reply_error(r->req, r->node, "setattr", code, &r->call.err);

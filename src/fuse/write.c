@@ -89,8 +89,8 @@ void write_reply_open(struct request *r, const struct node *n,
 
 static void open_ask(struct request *r)
 {
-	follow_to_write(r->fs, r->node, r->fi.flags & O_TRUNC, request_go_on,
-			request_hold(r));
+	follow_to_write(r->fs, r->node, fuse_req_ctx(r->req)->pid,
+			r->fi.flags & O_TRUNC, request_go_on, request_hold(r));
 }
 
 static void open_answer(struct request *r, const void *reply ATTR_UNUSED)

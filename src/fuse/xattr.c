@@ -14,6 +14,7 @@
 
 #include "base/mem.h"
 #include "fuse/change.h"
+#include "fuse/gone.h"
 #include "fuse/known.h"
 #include "fuse/nobody.h"
 
@@ -136,8 +137,7 @@ static void attr_fail(struct request *r, int code)
 		gone_fail,
 	};
 
-	if (code == -ESTALE && r->fs->o.writable &&
-	    open_files_get(&r->fs->open, r->node)) {
+	if (gone_is_reported(r, code) && gone_must_serve(r->req, r->node)) {
 		r->ops = &ops;
 		xattrs_ask(r);
 	} else {
@@ -204,10 +204,12 @@ static void set_answer(struct request *r, const void *reply ATTR_UNUSED)
 	fuse_reply_err(r->req, 0);
 }
 
-/* Other file systems let an ACL be removed that is not there. */
+/* Other file systems let an ACL be removed that is not there.  Attributes of an
+ * unlinked file are accepted and not kept. */
 static void set_fail(struct request *r, int code)
 {
-	if (code == -ENODATA && !begins_with(r->text, "user."))
+	if ((code == -ENODATA && !begins_with(r->text, "user.")) ||
+	    (gone_is_reported(r, code) && gone_must_serve(r->req, r->node)))
 		fuse_reply_err(r->req, 0);
 	else
 		fs_reply_error(r->req, r->node, "setxattr", code, &r->call.err);

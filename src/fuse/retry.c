@@ -1,0 +1,120 @@
+#include "fuse/retry.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+
+struct retry {
+	struct list link;
+	pid_t thread;
+	uint64_t until_ms;
+	uint64_t refused;    /* the node that got ESTALE */
+	uint64_t dir, found; /* nodes of the last lookup since then */
+	char *target;        /* of `found`, if that is a symbolic link */
+	uint64_t writes;     /* the ino that it opens for writing, or 0 */
+};
+
+void retries_init(struct retries *t, struct loop *loop)
+{
+	t->loop = loop;
+	map_init(&t->by_thread);
+	list_init(&t->all);
+}
+
+static void retry_free(struct retries *t, struct retry *r)
+{
+	map_remove(&t->by_thread, (uint64_t)r->thread);
+	list_remove(&r->link);
+	free(r->target);
+	free(r);
+}
+
+static void retries_expire(struct retries *t)
+{
+	struct retry *r;
+
+	while (!list_empty(&t->all)) {
+		r = list_entry(t->all.next, struct retry, link);
+		if (r->until_ms > loop_now_ms(t->loop))
+			break;
+		retry_free(t, r);
+	}
+}
+
+static struct retry *retry_find(struct retries *t, pid_t thread)
+{
+	retries_expire(t);
+	return map_get(&t->by_thread, (uint64_t)thread);
+}
+
+bool retry_refuse(struct retries *t, pid_t thread, uint64_t node)
+{
+	struct retry *r = retry_find(t, thread);
+
+	if (r && (!thread || node == r->refused || node == r->found ||
+		  node == r->dir))
+		return false;
+	if (r)
+		retry_free(t, r);
+	r = mem_alloc(sizeof(*r));
+	r->thread = thread;
+	r->until_ms = loop_now_ms(t->loop) + RETRY_WINDOW_MS;
+	r->refused = node;
+	map_put(&t->by_thread, (uint64_t)thread, r);
+	list_push_back(&t->all, &r->link);
+	return true;
+}
+
+bool retry_is_running(struct retries *t, pid_t thread)
+{
+	return retry_find(t, thread) != NULL;
+}
+
+void retry_note_lookup(struct retries *t, pid_t thread, uint64_t dir,
+		       uint64_t node, schema_bytes target)
+{
+	struct retry *r = retry_find(t, thread);
+
+	if (!r)
+		return;
+	r->dir = dir;
+	r->found = node;
+	free(r->target);
+	r->target = target.ptr && target.len ? mem_strn(target.ptr, target.len)
+					     : NULL;
+}
+
+const char *retry_link_target(struct retries *t, pid_t thread, uint64_t node)
+{
+	const struct retry *r = retry_find(t, thread);
+
+	return r && r->found == node ? r->target : NULL;
+}
+
+/* Other threads may still need the shared record. */
+void retry_end(struct retries *t, pid_t thread)
+{
+	struct retry *r = retry_find(t, thread);
+
+	if (r && thread)
+		retry_free(t, r);
+}
+
+void retry_expect_writer(struct retries *t, pid_t thread, uint64_t ino)
+{
+	struct retry *r = retry_find(t, thread);
+
+	if (r)
+		r->writes = ino;
+}
+
+bool retry_expects_writer(struct retries *t, uint64_t ino)
+{
+	const struct list *l;
+
+	retries_expire(t);
+	for (l = t->all.next; l != &t->all; l = l->next)
+		if (list_entry(l, struct retry, link)->writes == ino)
+			return true;
+	return false;
+}

@@ -1,0 +1,265 @@
+"""Races between mountpoints on one name end as they do on a local disk, and
+never with ESTALE."""
+
+import collections
+import contextlib
+import errno
+import fcntl
+import itertools
+import multiprocessing
+import os
+import tempfile
+
+import acached
+import pytest
+
+numbers = itertools.count()
+fork = multiprocessing.get_context("fork")
+
+
+@pytest.fixture(scope="module")
+def shared(program):
+    cluster = acached.Cluster(tempfile.mkdtemp(prefix="ac-"), program)
+    try:
+        yield cluster, cluster.start_writable_nodes(1, 3)[1]
+        cluster.stop()
+    finally:
+        cluster.remove()
+
+
+@pytest.fixture
+def dirs(shared):
+    """A new directory, as each of three mountpoints shows it."""
+    name = "d%d" % next(numbers)
+    os.mkdir(shared[1][0].at(name))
+    return [node.at(name) for node in shared[1]]
+
+
+def put(path, data, mode="wb"):
+    with open(path, mode) as f:
+        f.write(data)
+
+
+def get(path):
+    with open(path, "rb") as f:
+        return f.read()
+
+
+def repeat(action, directory, rounds, leaders, results):
+    seen = collections.Counter()
+    try:
+        for i in range(rounds) if rounds else itertools.count():
+            if not rounds and i and not leaders.value:
+                break
+            try:
+                seen[action(directory, i) or "ok"] += 1
+            except OSError as e:
+                seen["%s: %s" % (action.__name__,
+                                 errno.errorcode[e.errno])] += 1
+    except Exception as e:
+        seen[repr(e)] += 1
+    with leaders.get_lock():
+        leaders.value -= bool(rounds)
+    results.put(seen)
+
+
+def race(*runners):
+    """Each runner is (action, directory, rounds), in a process of its own.
+    Those with 0 rounds go on until the others have ended.  Returns the set of
+    outcomes: "ok", what an action has returned, or "action: ERRNO"."""
+    leaders = fork.Value("i", sum(bool(r[2]) for r in runners))
+    results = fork.Queue()
+    processes = [fork.Process(target=repeat, args=(*r, leaders, results))
+                 for r in runners]
+    for p in processes:
+        p.start()
+    try:
+        seen = sum((results.get(timeout=240) for _ in processes),
+                   collections.Counter())
+    finally:
+        for p in processes:
+            p.kill()
+            p.join()
+    print(dict(seen))
+    return set(seen)
+
+
+def content(i):
+    """Its length follows from its first byte."""
+    return bytes([i % 251]) * (1000 + i % 251 * 400)
+
+
+def save(directory, i):
+    temporary = "%s/tmp%d" % (directory, os.getpid())
+    put(temporary, content(i))
+    os.replace(temporary, directory + "/f")
+
+
+def overwrite(directory, i):
+    put(directory + "/f", content(i))
+
+
+def load(directory, _):
+    os.stat(directory + "/f")
+    with open(directory + "/f", "rb") as f:
+        data = f.read()
+        if data != content(data[0]) or \
+                os.fstat(f.fileno()).st_size != len(data):
+            return "wrong bytes"
+
+
+@pytest.mark.parametrize("write_type", ["async_through", "through"])
+def test_a_file_that_is_saved_by_rename_is_always_read(shared, dirs,
+                                                       write_type):
+    a, b, c = dirs
+    shared[0].fs("setWriteType", "/" + os.path.basename(a), write_type)
+    save(a, 0)
+    assert race((save, a, 100), (load, a, 0), (load, b, 0),
+                (load, c, 0)) == {"ok"}
+
+
+def test_a_file_that_is_overwritten_is_always_read(dirs):
+    a, b, c = dirs
+    overwrite(a, 0)
+    assert race((overwrite, a, 100), (load, b, 0), (load, c, 0)) == {"ok"}
+
+
+def test_creating_a_name_that_others_create_and_remove_succeeds(dirs):
+    def create(directory, i):
+        mode = [os.O_RDWR, os.O_WRONLY | os.O_TRUNC, os.O_WRONLY | os.O_APPEND]
+        fd = os.open(directory + "/f", os.O_CREAT | mode[i % 3])
+        try:
+            os.write(fd, b"x")
+            os.fstat(fd)
+            os.fchmod(fd, 0o600)
+        finally:
+            os.close(fd)
+        with contextlib.suppress(FileNotFoundError):
+            os.unlink(directory + "/f")
+
+    assert race(*[(create, d, 100) for d in dirs]) == {"ok"}
+
+
+def test_a_name_that_is_renamed_over_can_always_be_changed(dirs):
+    def change(directory, _):
+        path = directory + "/f"
+        os.close(os.open(path, os.O_RDWR))
+        os.chmod(path, 0o640)
+        os.utime(path)
+        os.setxattr(path, "user.a", b"1")
+        os.listxattr(path)
+        os.truncate(path, 10)
+
+    a, b, c = dirs
+    save(a, 0)
+    assert race((save, a, 0), (change, b, 30), (change, c, 30)) == {"ok"}
+
+
+def test_appends_are_kept_while_readers_hold_older_versions(dirs):
+    def append(directory, _):
+        put(directory + "/f", b"12345678", "ab")
+
+    def read(directory, _):
+        if get(directory + "/f").replace(b"12345678", b""):
+            return "wrong bytes"
+
+    a, b, _ = dirs
+    put(a + "/f", b"")
+    assert race((append, a, 60), (append, b, 60), (read, a, 0),
+                (read, b, 0)) == {"ok"}
+    assert get(a + "/f") == b"12345678" * 120
+
+
+def test_a_symbolic_link_that_is_replaced_can_always_be_followed(dirs):
+    def relink(directory, i):
+        temporary = "%s/tmp%d" % (directory, os.getpid())
+        os.symlink("v%d" % (i % 2), temporary)
+        os.replace(temporary, directory + "/f")
+
+    def follow(directory, _):
+        os.readlink(directory + "/f")
+        get(directory + "/f")
+
+    a, b, c = dirs
+    put(a + "/v0", b"0")
+    put(a + "/v1", b"1")
+    relink(a, 0)
+    assert race((relink, a, 2), (relink, a, 2), (relink, b, 2),
+                (follow, c, 0)) == {"ok"}
+
+
+def test_a_removed_directory_is_empty_and_takes_no_names(dirs):
+    a, b, _ = dirs
+    os.mkdir(a + "/d")
+    fd = os.open(b + "/d", os.O_RDONLY)
+    os.rmdir(a + "/d")
+    assert os.fstat(fd).st_nlink == 0
+    assert os.listdir(fd) == []
+    for call in (lambda: os.stat("x", dir_fd=fd),
+                 lambda: os.mkdir("x", dir_fd=fd),
+                 lambda: os.open("x", os.O_CREAT | os.O_RDWR, dir_fd=fd)):
+        with pytest.raises(FileNotFoundError):
+            call()
+    os.close(fd)
+
+
+@pytest.mark.parametrize("flags", [os.O_RDONLY, os.O_RDWR, os.O_PATH],
+                         ids=["reading", "writing", "path"])
+def test_a_file_has_no_links_once_another_host_has_removed_it(dirs, flags):
+    a, b, _ = dirs
+    for name in ("removed", "renamed over", "written"):
+        put(os.path.join(a, name), b"old")
+    fds = {name: os.open(os.path.join(b, name), flags)
+           for name in os.listdir(b)}
+    os.unlink(a + "/removed")
+    put(a + "/new", b"new")
+    os.rename(a + "/new", a + "/renamed over")
+    put(a + "/written", b"new")
+    assert {name: os.fstat(fd).st_nlink for name, fd in fds.items()} == \
+        {"removed": 0, "renamed over": 0, "written": 1}
+    again = "/proc/self/fd/%d" % fds["removed"]
+    assert get(again) == b"old"
+    os.chmod(again, 0o600)
+    with open(again, "r+b") as f:
+        f.write(b"b")
+        f.flush()
+        assert os.pread(f.fileno(), 9, 0) == b"bld"
+        assert os.fstat(f.fileno()).st_mode & 0o777 == 0o600
+    for fd in fds.values():
+        os.close(fd)
+    assert sorted(os.listdir(a)) == ["renamed over", "written"]
+
+
+@contextlib.contextmanager
+def lock_and_remove(path):
+    """A lock file that its holder removes: a waiter has to see by st_nlink
+    that it has locked a file without a name."""
+    while True:
+        fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC)
+        try:
+            fcntl.flock(fd, fcntl.LOCK_EX)
+            if os.fstat(fd).st_nlink:
+                yield
+                os.unlink(path)
+                return
+        finally:
+            os.close(fd)
+
+
+def lock_by_package(path):
+    import filelock
+    return filelock.FileLock(path)
+
+
+@pytest.mark.parametrize("lock", [lock_and_remove, lock_by_package])
+def test_a_lock_file_has_one_holder(dirs, lock):
+    if lock is lock_by_package:
+        pytest.importorskip("filelock", reason="python3-filelock is missing")
+
+    def count(directory, _):
+        with lock(directory + "/lock"):
+            put(directory + "/n", b"%d" % (int(get(directory + "/n")) + 1))
+
+    put(dirs[0] + "/n", b"0")
+    assert race(*[(count, d, 15) for d in dirs + dirs[:1]]) == {"ok"}
+    assert get(dirs[1] + "/n") == b"60"
