@@ -169,6 +169,20 @@ struct client_operation client_remove_version(struct client_at at, uint64_t id)
 	return op;
 }
 
+struct client_operation client_link(struct client_at from, struct client_at to,
+				    enum write_type type)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(link),
+		.changes = true,
+		.request.link = {
+			.from = { from.directory, bytes_of(from.path) },
+			.to = { to.directory, bytes_of(to.path) },
+			.type = type,
+		},
+	};
+}
+
 struct client_operation client_set_xattr(struct client_at at,
 					 struct xattr xattr, enum xattr_how how)
 {
@@ -223,6 +237,9 @@ struct client_operation client_change_as(struct client_operation change,
 		break;
 	case MASTER_CALL_rename:
 		change.request.rename.session = session;
+		break;
+	case MASTER_CALL_link:
+		change.request.link.session = session;
 		break;
 	case MASTER_CALL_remove:
 		change.request.remove.session = session;

@@ -162,6 +162,11 @@ struct client_operation client_remove_cached(struct client_at at);
  * struct remove_reply. */
 struct client_operation client_remove_version(struct client_at at, uint64_t id);
 
+/* Gives a file a further name, as link(2) does: struct link_reply.  `type` is
+ * that of the new name, and may be WRITE_INHERITED. */
+struct client_operation client_link(struct client_at from, struct client_at to,
+				    enum write_type type);
+
 /* Sets or removes an extended attribute: struct set_xattr_reply. */
 struct client_operation client_set_xattr(struct client_at at,
 					 struct xattr xattr,
@@ -531,6 +536,7 @@ struct client_operation {
 		struct set_rule_request set_rule;
 		struct set_token_request set_token;
 		struct set_user_request set_user;
+		struct link_request link;
 		struct set_xattr_request set_xattr;
 		struct settings_request settings;
 		struct stale_request stale;

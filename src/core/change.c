@@ -1,7 +1,7 @@
 /* Adding and removing children: indexes and counts stay right. */
 
 #include "core/index.h"
-#include "core/written.h"
+#include "core/link_ops.h"
 
 /* Directories that one mount may make. */
 #define SLOTS_SPARE 4096
@@ -58,6 +58,7 @@ static void link_child(struct namespace *ns, uint32_t slot)
 	d->n_children++;
 	if (own_of(ns, slot))
 		sums_enter(ns, slot);
+	link_mark_above(ns, slot);
 	note_new_name(ns, inode_at(ns, slot)->parent);
 }
 
@@ -180,18 +181,22 @@ static void clear(struct namespace *ns, uint32_t top)
 
 void tree_clear(struct namespace *ns, uint32_t dir)
 {
+	dir = links_split(ns, dir);
 	ns->changed_all |= dir_of(ns, dir)->n_children > 0;
 	clear(ns, dir);
 	if (ns->image->sliced)
 		reclaim(ns, RECLAIM_AT_ONCE);
 }
 
-void tree_remove(struct namespace *ns, uint32_t slot)
+uint32_t tree_remove(struct namespace *ns, uint32_t slot)
 {
 	if (is_dir(ns, slot))
 		tree_clear(ns, slot);
+	else
+		slot = links_split(ns, slot);
 	if (!tree_leads_to_mount(ns, slot))
 		remove_leaf(ns, slot);
+	return slot;
 }
 
 /* Whether there may be something below it that is not kept. */
@@ -221,7 +226,7 @@ void tree_prune(struct namespace *ns, uint32_t top)
 		} else if (tree_is_mount_point(ns, slot)) {
 			continue;
 		} else if (!sums_of(ns, slot).kept) {
-			tree_remove(ns, slot);
+			after = tree_remove(ns, slot);
 		} else if (has_to_prune(ns, slot)) {
 			dir = slot;
 			after = 0;

@@ -1,6 +1,7 @@
 /* Whether a tree is consistent; every byte of the arena accounted for. */
 
 #include "core/index.h"
+#include "core/link_table.h"
 #include "core/written.h"
 
 struct sums {
@@ -228,6 +229,7 @@ uint64_t namespace_fsck(const struct namespace *ns,
 	check_rest(ns, &s);
 	check_rules(ns, &s);
 	s.bytes += check_written(ns, on_found, &s);
+	s.bytes += link_table_check(ns, on_found, &s);
 	s.bytes += check_users(ns, on_found, &s);
 	want(&s, s.inodes == im->n_inodes, 0, "files are counted wrong");
 	want(&s, s.directories == im->n_directories, 0,

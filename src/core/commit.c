@@ -8,6 +8,7 @@
 
 #include <errno.h>
 
+#include "core/link_ops.h"
 #include "core/target.h"
 
 static int check_commit(const struct commit_record *r)
@@ -50,8 +51,10 @@ int commit_apply(struct namespace *ns, const struct commit_record *r,
 
 	if (!rv && inode_lookup_ino(ns, r->ino, &slot))
 		rv = -ESTALE;
-	if (!rv)
-		rv = may_commit(ns, r, slot);
+	if (rv)
+		return rv;
+	slot = link_primary(ns, slot);
+	rv = may_commit(ns, r, slot);
 	if (rv)
 		return rv;
 	note_ended(ns, slot);
@@ -62,6 +65,7 @@ int commit_apply(struct namespace *ns, const struct commit_record *r,
 	c.version.len = 0;
 	c.length = r->length;
 	c.mtime_ns = r->mtime_ns ? r->mtime_ns : time_after(ns, c.mtime_ns);
+	links_commit(ns, slot, &c, r);
 	sums_leave(ns, slot);
 	inode_renew(ns, slot, &c);
 	o->ctime_ns = time_after(ns, o->ctime_ns);

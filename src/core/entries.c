@@ -12,6 +12,7 @@
 
 #include "base/path.h"
 #include "base/time_ns.h"
+#include "core/link_ops.h"
 #include "core/target.h"
 
 #define MODE_SETGID 02000U
@@ -176,13 +177,15 @@ static int may_remove(const struct namespace *ns, const struct remove_record *r,
 
 	if (rv)
 		return rv;
-	if (r->only && r->only != inode_id(ns, slot))
+	if (r->only && r->only != inode_id(ns, link_primary(ns, slot)))
 		return ERR_CHANGED;
 	if (r->what == REMOVE_FILE && is_dir(ns, slot))
 		return -EISDIR;
 	if (r->what == REMOVE_DIRECTORY)
 		rv = is_dir(ns, slot) ? may_go_empty(ns, slot) : -ENOTDIR;
-	return rv ? rv : may_change(ns, slot);
+	if (!rv)
+		rv = may_change(ns, slot);
+	return rv ? rv : links_may_unlink(ns, slot, r->cache_only);
 }
 
 int remove_apply(struct namespace *ns, const struct remove_record *r,
@@ -196,6 +199,8 @@ int remove_apply(struct namespace *ns, const struct remove_record *r,
 		rv = may_remove(ns, r, t.slot);
 	if (rv)
 		return rv;
+	t.slot = r->cache_only ? links_split(ns, t.slot)
+			       : links_unlink(ns, t.slot);
 	res->id = inode_id(ns, t.slot);
 	note_ended(ns, t.slot);
 	stays = r->cache_only && is_placed(ns, t.slot);
@@ -233,6 +238,7 @@ void entry_set_attrs(struct namespace *ns, uint32_t slot,
 	if (differs && o->attrs.mount && !(o->flags & OWN_JOURNAL_ONLY) &&
 	    !tree_is_mount_point(ns, slot))
 		backlog_add(ns, slot, NEEDS_ATTRS);
+	links_set_attrs(ns, slot, c, flags);
 }
 
 int set_attr_apply(struct namespace *ns, const struct set_attr_record *r,
@@ -250,6 +256,7 @@ int set_attr_apply(struct namespace *ns, const struct set_attr_record *r,
 		return rv;
 	if (!tree_has_room(ns, sizeof(struct attrs), 0))
 		return -ENOSPC;
+	t.slot = link_primary(ns, t.slot);
 	c = inode_content(ns, t.slot, version);
 	c.uid = r->given & GIVEN_UID ? r->uid : c.uid;
 	c.gid = r->given & GIVEN_GID ? r->gid : c.gid;

@@ -144,6 +144,14 @@ void index_step(struct index_place *p)
 	p->at[p->depth - 1]++;
 }
 
+void index_replace(struct namespace *ns, const struct index_place *p,
+		   uint32_t slot, uint32_t with)
+{
+	for (unsigned d = 0; d < p->depth; d++)
+		if (node_at(ns, p->node[d])->slot[p->at[d]] == slot)
+			node_at(ns, p->node[d])->slot[p->at[d]] = with;
+}
+
 static void put_entry(struct node *n, unsigned at, uint32_t slot,
 		      uint32_t child)
 {

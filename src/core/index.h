@@ -24,6 +24,10 @@ void index_insert(struct namespace *ns, struct dir *d, struct index_place *p,
 		  uint32_t slot);
 void index_remove(struct namespace *ns, struct dir *d, struct index_place *p);
 
+/* The entry at `p`, which index_seek() has found, gets another slot. */
+void index_replace(struct namespace *ns, const struct index_place *p,
+		   uint32_t slot, uint32_t with);
+
 /* Takes the last entry off, looking at no name; 0 if there is none. */
 uint32_t index_pop(struct namespace *ns, struct dir *d);
 

@@ -10,7 +10,7 @@
 
 #include "base/path.h"
 #include "core/index.h"
-#include "core/written.h"
+#include "core/link_ops.h"
 
 #define BYTE_ORDER_MARK 0x01020304U
 #define LEAST_ARENA     (16U << 20)
@@ -202,6 +202,8 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 		return user_apply(ns, &r->user);
 	case JOURNAL_token:
 		return token_apply(ns, &r->token, res);
+	case JOURNAL_link:
+		return link_apply(ns, &r->link, res);
 	case JOURNAL_upgrade:
 		return 0;
 	case JOURNAL_compare:
@@ -266,17 +268,32 @@ bool namespace_has_applied(const struct namespace *ns, uint64_t client,
 	return client && dedup_find(ns, client, sequence);
 }
 
+static void view_links(const struct namespace *ns, uint32_t slot,
+		       struct inode_view *out)
+{
+	const uint32_t primary = link_primary(ns, slot);
+	const struct own *o = own_of(ns, primary);
+
+	out->file_id = inode_id(ns, primary);
+	out->file_ino = o->ino;
+	out->other_names = link_count(ns, primary) - 1;
+	out->ctime_ns = o->ctime_ns;
+	out->flags |= o->attrs.xattrs ? ATTR_HAS_XATTRS : 0;
+}
+
 static void view_own(const struct namespace *ns, uint32_t slot,
 		     struct inode_view *out)
 {
 	const struct own *o = own_of(ns, slot);
 
-	out->ino = o->ino;
+	out->ino = out->file_ino = o->ino;
 	out->ctime_ns = o->ctime_ns;
 	out->persistence = persistence_of(ns, slot);
 	out->flags |= o->attrs.xattrs ? ATTR_HAS_XATTRS : 0;
 	if (o->lag)
 		out->staged = staged_view(&lag_of(ns, slot)->staged);
+	if (o->flags & OWN_LINKED)
+		view_links(ns, slot, out);
 }
 
 static void view(const struct namespace *ns, uint32_t slot,
@@ -299,7 +316,8 @@ static void view(const struct namespace *ns, uint32_t slot,
 	out->mount = m ? m->id : 0;
 	out->is_mount_point = m && m->root == slot;
 	out->complete_ms = dir ? dir_of(ns, slot)->complete_ms : 0;
-	out->ino = out->id;
+	out->ino = out->file_id = out->file_ino = out->id;
+	out->other_names = 0;
 	out->ctime_ns = 0;
 	out->persistence = m ? PERSISTED : NOT_PERSISTED;
 	out->flags = !m || m->writable ? ATTR_WRITABLE : 0;

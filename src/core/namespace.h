@@ -118,6 +118,10 @@ struct inode_view {
 	uint64_t ino, ctime_ns;
 	uint32_t persistence, flags;
 	struct staged staged;
+	/* The id and ino by which clients know the file.  They differ from
+	 * those of the entry only if it has other names (core/links.h). */
+	uint64_t file_id, file_ino;
+	uint32_t other_names;
 };
 
 /* -ENOENT: there is none.  -ESTALE: that version, or the inode, is no more. */

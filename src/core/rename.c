@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "base/path.h"
+#include "core/link_ops.h"
 #include "core/target.h"
 
 #define SWAP_NAME_MAX 48
@@ -152,12 +153,24 @@ static void follow(struct namespace *ns, uint32_t slot,
 		l->first = false;
 }
 
+void rename_in_storage(struct namespace *ns, uint32_t slot,
+		       const struct storage_path *was)
+{
+	struct storage_path is;
+
+	arrived(ns, slot);
+	take_path(ns, slot, &is);
+	follow(ns, slot, was, &is);
+}
+
 /* Removes what `slot` replaces; whether the storage keeps a file there until a
  * move or a put comes over it. */
 static bool remove_replaced(struct namespace *ns, uint32_t slot, uint32_t old)
 {
-	bool stays = is_placed(ns, old);
+	bool stays;
 
+	old = links_unlink(ns, old);
+	stays = is_placed(ns, old);
 	note_ended(ns, old);
 	if (stays && (is_dir(ns, old) ||
 		      (!is_placed(ns, slot) && !is_unput(ns, slot)))) {
@@ -185,6 +198,8 @@ static int rename_over(struct namespace *ns, const struct target *from,
 		rv = may_arrive(ns, slot, to->dir, to->name.len);
 	if (!rv && to->slot)
 		rv = may_change(ns, to->slot);
+	if (!rv && to->slot)
+		rv = links_may_unlink(ns, to->slot, false);
 	if (rv)
 		return rv;
 	if (!tree_has_room(ns, CHANGE_ROOM, 1))
@@ -284,11 +299,16 @@ int rename_apply(struct namespace *ns, const struct rename_record *r,
 		rv = follow_to_new_place(ns, r, &from, &to);
 	if (rv)
 		return rv;
-	res->id = inode_id(ns, from.slot);
+	res->id = inode_id(ns, link_primary(ns, from.slot));
 	if (to.slot && r->keep)
 		return -EEXIST;
 	if (to.slot == from.slot)
 		return 0;
+	if (to.slot && link_primary(ns, to.slot) == (uint32_t)res->id) {
+		/* Both names stay, which the caller does not expect. */
+		ns->changed_all = true;
+		return 0;
+	}
 	if (r->exchange)
 		rv = to.slot ? exchange(ns, &from, &to) : -ENOENT;
 	else

@@ -3,7 +3,7 @@
 
 #include <errno.h>
 
-#include "core/tree.h"
+#include "core/link_table.h"
 
 /* The reference to that session, or the 0 at the end of the list. */
 static uint32_t *session_link(const struct namespace *ns, uint64_t id)
@@ -71,13 +71,18 @@ static void note_change(struct namespace *ns, struct change c)
 		ns->changed_all = true;
 }
 
+/* Clients know a file by the id of its primary, in the directory of each name.
+ */
 static void note_entry(struct namespace *ns, uint32_t slot, bool gone)
 {
-	const uint64_t dir = inode_id(ns, inode_at(ns, slot)->parent);
+	const uint32_t primary = link_primary(ns, slot);
+	struct change c = { .id = inode_id(ns, primary), .gone = gone };
+	const bool all_names = slot == primary;
 
-	note_change(ns, (struct change){ .dir = dir,
-					 .id = inode_id(ns, slot),
-					 .gone = gone });
+	do {
+		c.dir = inode_id(ns, inode_at(ns, slot)->parent);
+		note_change(ns, c);
+	} while (all_names && (slot = link_next(ns, slot)));
 }
 
 void note_gone(struct namespace *ns, uint32_t slot)

@@ -8,7 +8,7 @@
 
 #include <string.h>
 
-#include "core/written.h"
+#include "core/link_ops.h"
 
 #define LINKS offsetof(struct step, links)
 #define MOVES offsetof(struct step, moves)
@@ -164,8 +164,11 @@ static void claim_above(struct namespace *ns, uint32_t slot)
 
 void step_claim(struct namespace *ns, uint32_t slot)
 {
+	struct storage_path source;
+
+	links_claim_source(ns, slot, &source);
 	claim_above(ns, slot);
-	claim_one(ns, slot, no_path);
+	claim_one(ns, slot, path_bytes(&source));
 }
 
 void step_move(struct namespace *ns, uint32_t slot, schema_bytes from,

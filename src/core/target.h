@@ -46,6 +46,11 @@ int may_stage(const struct namespace *ns, uint32_t slot, uint32_t from,
  * with the last of them, unless it is put. */
 void dir_left(struct namespace *ns, uint32_t dir);
 
+/* rename.c: the storage follows an entry that it had at `was`, and that has
+ * taken the place of another. */
+void rename_in_storage(struct namespace *ns, uint32_t slot,
+		       const struct storage_path *was);
+
 /* entries.c: somebody gives it the owner, mode and time of `c`; `flags` say
  * which of them were given, as OWN_OWNER and OWN_TIME. */
 void entry_set_attrs(struct namespace *ns, uint32_t slot,

@@ -393,8 +393,9 @@ void tree_move(struct namespace *ns, uint32_t slot, uint32_t dir,
 /* All below a directory; mount points and what leads to them stay.  What is
  * more than a few files is only cut off. */
 void tree_clear(struct namespace *ns, uint32_t dir);
-/* The same and then itself, unless it leads to a mount. */
-void tree_remove(struct namespace *ns, uint32_t slot);
+/* The same and then itself, unless it leads to a mount.  Returns the slot that
+ * had the name last, which is another one if the file lives on (links.h). */
+uint32_t tree_remove(struct namespace *ns, uint32_t slot);
 void tree_drop_rival(struct namespace *ns, struct dir *d);
 
 /* reclaim.c */

@@ -44,6 +44,10 @@ enum own_flags {
 	OWN_UNSURE = 32,
 	/* A listing that is under way may lack a name of this directory. */
 	OWN_DOUBTED = 64,
+	/* It is one of several names of a file (link_table.h). */
+	OWN_LINKED = 1 << 16,
+	/* Such a name is, or once was, below this directory. */
+	OWN_LINKS_BELOW = 1 << 17,
 };
 
 struct own {
@@ -128,7 +132,7 @@ struct path_node {
 /* The roots of what only an upgraded tree has (format.h).  In older trees they
  * are the zeros with which the arena has rounded up struct writing. */
 struct upgraded {
-	uint32_t unused;
+	uint32_t link_table; /* link_table.c; 0: no file has several names */
 };
 
 struct writing {

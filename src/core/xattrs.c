@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "core/acl.h"
+#include "core/link_table.h"
 #include "core/target.h"
 
 #define XATTR_NAME_BYTES 255
@@ -67,7 +68,7 @@ bool namespace_next_xattr(const struct namespace *ns, uint64_t id,
 	uint32_t slot;
 
 	return inode_lookup_ino(ns, id, &slot) == 0 &&
-	       list_next(list_of(ns, slot), place, out);
+	       list_next(list_of(ns, link_primary(ns, slot)), place, out);
 }
 
 static bool same_name(schema_bytes a, schema_bytes b)
@@ -251,6 +252,7 @@ int set_xattr_apply(struct namespace *ns, const struct set_xattr_record *r,
 		rv = may_change(ns, t.slot);
 	if (rv)
 		return rv;
+	t.slot = link_primary(ns, t.slot);
 	res->id = inode_id(ns, t.slot);
 	return same_name(name, access_name) || same_name(name, default_name)
 		       ? set_acl(ns, t.slot, r)

@@ -27,6 +27,7 @@
 #define FILE_BYTES_MAX (UINT64_C(1) << 42)
 
 #define DURABLE_MAX     5     /* copies of what is not persisted */
+#define HARD_LINKS_MAX  1000  /* names of one file */
 #define XATTR_BYTES_MAX 65536 /* of all names and values of one entry */
 
 /* When close(2) and fsync(2) return, and what follows. */
@@ -139,6 +140,22 @@ enum attr_given {
 #define RENAME_REPLY(F) \
 	F(u64, id)      \
 	F(applied, applied)
+
+/* Gives the file at `from` the further name `to`.  `type` is the enum
+ * write_type of that name; the reply has the one that was used.  `entry` stands
+ * for the new name alone, in calls that wait for it to be persisted.  -EXDEV:
+ * another mount. -EPERM: a directory.  -EMLINK: it has HARD_LINKS_MAX names. */
+#define LINK_REQUEST(F)   \
+	F(origin, origin) \
+	F(path_at, from)  \
+	F(path_at, to)    \
+	F(u32, type)      \
+	F(u64, session)
+#define LINK_REPLY(F)       \
+	F(attr, attr)       \
+	F(applied, applied) \
+	F(u64, entry)       \
+	F(u32, type)
 
 /* `what`: an enum remove_what.  `cache_only`: the storage keeps what it has
  * there, which is found again.  `only`: the id of the version that is meant,

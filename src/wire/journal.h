@@ -137,6 +137,11 @@ SCHEMA_ARRAY(found)
 	F(u32, gid)        \
 	F(u64, mtime_ns)
 
+#define LINK_RECORD(F)   \
+	F(path_at, from) \
+	F(path_at, to)   \
+	F(u32, type)
+
 #define COMMIT_RECORD(F)  \
 	F(u64, ino)       \
 	F(u64, base)      \
@@ -250,7 +255,8 @@ SCHEMA_ARRAY(found)
 	R(25, settle, SETTLE_RECORD)             \
 	R(26, user, USER_RECORD)                 \
 	R(27, token, TOKEN_RECORD)               \
-	R(28, upgrade, UPGRADE_RECORD)
+	R(28, upgrade, UPGRADE_RECORD)           \
+	R(29, link, LINK_RECORD)
 
 #define RECORD_DECLARE(number, name, FIELDS) \
 	SCHEMA_STRUCT(name##_record, FIELDS)

@@ -80,6 +80,8 @@ enum step_result {
  * STEP_DELETE removes.  `tag`: see struct ufs_write.  `again`: an earlier
  * attempt may have left something, which is discarded first; `give_up`: no more
  * is done for a put or attributes.  `urgent`: somebody waits for it.
+ * `source`, unless its id is 0: the put is of a hard link, and has no draft but
+ * the bytes of this version (core/links.h).
  *
  * `trouble`, an errno, and `why`: it has failed, and `end` says nothing.
  * `unsure`: a request got no answer, and may take effect within LANDING_MS.
@@ -102,7 +104,8 @@ enum step_result {
 	F(staged, staged)      \
 	F(bool, again)         \
 	F(bool, give_up)       \
-	F(bool, urgent)
+	F(bool, urgent)        \
+	F(file_info, source)
 #define CARRY_OUT_REPLY(F) \
 	F(step_end, end)   \
 	F(u32, trouble)    \

@@ -271,6 +271,14 @@ static void describe_rename(struct deed *d, const void *request)
 		add_detail(d, "exchange");
 }
 
+static void describe_link(struct deed *d, const void *request)
+{
+	const struct link_request *r = request;
+
+	d->path = path_of(d, r->from);
+	d->to = path_of(d, r->to);
+}
+
 static void describe_remove(struct deed *d, const void *request)
 {
 	const struct remove_request *r = request;
@@ -341,6 +349,7 @@ static const struct audited {
 	ADMINISTERS(set_token),
 	CHANGES(create),
 	CHANGES(rename),
+	CHANGES(link),
 	CHANGES(remove),
 	CHANGES(set_attr),
 	CHANGES(set_xattr),

@@ -128,6 +128,11 @@ static void reply(struct entry_op *op, const struct outcome *o)
 		rpc_reply(op->call,
 			  &(struct rename_reply){ o->id, o->applied });
 		break;
+	case JOURNAL_link:
+		rpc_reply(op->call,
+			  &(struct link_reply){ o->attr, o->applied, o->id,
+						op->record.link.type });
+		break;
 	case JOURNAL_remove:
 		rpc_reply(op->call,
 			  &(struct remove_reply){ o->id, o->applied });
@@ -168,6 +173,18 @@ static size_t attrs_of_changes(const struct entry_op *op,
 	return found;
 }
 
+/* A mountpoint takes each other entry that its rename has made `gone` for a
+ * removed file.  One with more names is not. */
+static bool survives_rename(const struct entry_op *op, uint64_t renamed,
+			    uint64_t id)
+{
+	struct inode_view v;
+
+	return op->record.type == JOURNAL_rename &&
+	       !op->record.rename.exchange && id != renamed &&
+	       namespace_get(tree(op->term), id, &v) == 0;
+}
+
 static void succeed(struct entry_op *op, const struct namespace_result *res)
 {
 	const size_t n = op->session ? res->n_changes : 0;
@@ -185,6 +202,8 @@ static void succeed(struct entry_op *op, const struct namespace_result *res)
 	for (size_t i = 0; i < n; i++) {
 		changes[i] = res->changes[i];
 		changes[i].position = t->o.changes->position;
+		if (survives_rename(op, res->id, changes[i].id))
+			changes[i].gone = false;
 	}
 	for (size_t i = 0; i < res->n_changes; i++)
 		if (!res->changes[i].id)
@@ -270,6 +289,9 @@ static void on_groundwork(struct groundwork *g, int code, const struct err *err)
 	    groundwork_follow(tree(t), &r->create.at, &v, NULL) == -ENOENT &&
 	    v.mount && (v.flags & ATTR_WRITABLE))
 		r->create.type = write_type_of(tree(t), &v);
+	if (r->type == JOURNAL_link && !r->link.type &&
+	    groundwork_follow(tree(t), &r->link.to, &v, NULL) == -ENOENT)
+		r->link.type = write_type_of(tree(t), &v);
 	if (r->type == JOURNAL_remove && r->remove.what == REMOVE_ALL &&
 	    !groundwork_follow(tree(t), &r->remove.at, &v, NULL) &&
 	    S_ISDIR(v.mode))
@@ -347,6 +369,17 @@ void serve_rename(void *role, struct rpc_call *call, const void *request)
 		.type = JOURNAL_rename,
 		.rename = { req->from, req->to, req->into, req->keep,
 			    req->exchange },
+	};
+
+	change(role, call, req->origin, req->session, &r);
+}
+
+void serve_link(void *role, struct rpc_call *call, const void *request)
+{
+	const struct link_request *req = request;
+	const struct journal_record r = {
+		.type = JOURNAL_link,
+		.link = { req->from, req->to, req->type },
 	};
 
 	change(role, call, req->origin, req->session, &r);

@@ -76,6 +76,7 @@ void serve_rename(void *role, struct rpc_call *call, const void *req);
 void serve_remove(void *role, struct rpc_call *call, const void *req);
 void serve_plan_write(void *role, struct rpc_call *call, const void *request);
 void serve_commit(void *role, struct rpc_call *call, const void *request);
+void serve_link(void *role, struct rpc_call *call, const void *request);
 void serve_set_xattr(void *role, struct rpc_call *call, const void *request);
 void serve_xattrs(void *role, struct rpc_call *call, const void *request);
 void serve_persist(void *role, struct rpc_call *call, const void *request);
