@@ -64,6 +64,10 @@
 	K("worker.scrub-interval", duration, worker_scrub_interval, "7d",      \
 	  "a time such as 500ms, 5s, 2m, 1h or 7d",                            \
 	  "how often the scrubber begins; 0: only by acached admin scrub")     \
+	K("worker.stop-timeout", duration, worker_stop_timeout, "1m",          \
+	  "a time such as 500ms, 5s, 2m or 1h",                                \
+	  "how long a stopping worker persists the files that no other "       \
+	  "worker has; 0: it stops at once")                                   \
 	K("worker.loops", count, worker_loops, "auto", "auto, or 1 to 1024",   \
 	  "how many loops may check and send cached bytes; auto: one for "     \
 	  "each core that affinity and control group leave to the worker")     \
@@ -74,6 +78,10 @@
 	K("fuse.attr-ttl", duration, fuse_attr_ttl, "1s",                      \
 	  "a time such as 500ms, 5s, 2m or 1h",                                \
 	  "how long the kernel keeps names; over 5s they may be that old")     \
+	K("fuse.commit-interval", duration, fuse_commit_interval, "20s",       \
+	  "a time such as 500ms, 5s, 2m or 1h",                                \
+	  "how soon appends and new files that stay open are committed; "      \
+	  "0: never")                                                          \
 	K("fuse.loops", count, fuse_loops, "auto", "auto, or 1 to 1024",       \
 	  "how many loops bring bytes from workers; auto: as many as the "     \
 	  "load needs, up to one a core")                                      \

@@ -209,6 +209,21 @@
 	  "files whose bytes only workers have")                               \
 	M(GAUGE, unpersisted_bytes, "acached_unpersisted_bytes", "",           \
 	  "bytes of these files")                                              \
+	M(GAUGE, unpersisted_age, "acached_unpersisted_age_seconds", "",       \
+	  "age of the oldest of these bytes, must_cache included")             \
+	M(GAUGE, stalled_error, "acached_persist_stalled",                     \
+	  "cause=\"storage_error\"",                                           \
+	  "1 while persisting makes no progress for this cause")               \
+	M(GAUGE, stalled_silent, "acached_persist_stalled",                    \
+	  "cause=\"no_answer\"", "")                                           \
+	M(GAUGE, stalled_lost, "acached_persist_stalled", "cause=\"lost\"",    \
+	  "")                                                                  \
+	M(GAUGE, stalled_workerless, "acached_persist_stalled",                \
+	  "cause=\"no_worker\"", "")                                           \
+	M(GAUGE, stalled_readers, "acached_persist_stalled",                   \
+	  "cause=\"readers\"", "")                                             \
+	M(GAUGE, stalled_journal, "acached_persist_stalled",                   \
+	  "cause=\"journal\"", "")                                             \
 	M(GAUGE, persist_steps, "acached_persist_steps", "",                   \
 	  "puts, moves and deletes that are on their way to under-storage")    \
 	M(GAUGE, persist_failing, "acached_persist_steps_failing", "",         \
