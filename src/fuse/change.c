@@ -28,6 +28,8 @@ static const struct applied *applied_of(const struct request *r,
 		return &((const struct create_reply *)reply)->applied;
 	case MASTER_CALL_rename:
 		return &((const struct rename_reply *)reply)->applied;
+	case MASTER_CALL_link:
+		return &((const struct link_reply *)reply)->applied;
 	case MASTER_CALL_remove:
 		return &((const struct remove_reply *)reply)->applied;
 	case MASTER_CALL_set_attr:

@@ -34,7 +34,7 @@ enum {
 #define AFTER_DOTDOT ((uint64_t)INT64_MAX)
 
 struct entry {
-	uint64_t id; /* and the offset after it */
+	uint64_t id; /* of this name, and the offset after it */
 	char *name;
 	struct attr attr; /* without the bytes of version and target */
 };
@@ -266,7 +266,8 @@ static void load(struct fs *fs, struct dir *d, const struct list_reply *p,
 	for (i = 0; i < p->entries.n; i++) {
 		const struct dirent *e = &p->entries.at[i];
 
-		d->at[i] = (struct entry){ e->attr.id, name, e->attr };
+		d->at[i] = (struct entry){ e->cursor ? e->cursor : e->attr.id,
+					   name, e->attr };
 		d->at[i].attr.version.ptr = NULL;
 		d->at[i].attr.target.ptr = NULL;
 		names_put(&fs->names, p->id, e->name.ptr, e->name.len, &e->attr,

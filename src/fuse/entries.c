@@ -33,7 +33,7 @@ static void doubt_name(const struct request *r, uint64_t dir, const char *name)
 			     k->attr.id ? k->attr.id : lease_listing(dir));
 }
 
-static void entry_fail(struct request *r, int code)
+void entry_fail(struct request *r, int code)
 {
 	if (code == -EEXIST || code == -ENOENT)
 		doubt_name(r, request_id(r), r->text);
@@ -119,14 +119,6 @@ static void entries_symlink(fuse_req_t req, const char *target,
 			    fuse_ino_t parent, const char *name)
 {
 	make(req, parent, name, S_IFLNK | 0777, target);
-}
-
-/* An entry has one name, as an object of a storage has. */
-static void entries_link(fuse_req_t req, fuse_ino_t ino ATTR_UNUSED,
-			 fuse_ino_t parent ATTR_UNUSED,
-			 const char *name ATTR_UNUSED)
-{
-	fuse_reply_err(req, EPERM);
 }
 
 /* The node is there already if the request has come again.  The handle is
@@ -457,7 +449,6 @@ void entries_ops(struct fuse_lowlevel_ops *ops)
 	ops->mknod = entries_mknod;
 	ops->mkdir = entries_mkdir;
 	ops->symlink = entries_symlink;
-	ops->link = entries_link;
 	ops->create = entries_create;
 	ops->unlink = entries_unlink;
 	ops->rmdir = entries_rmdir;

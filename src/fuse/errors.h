@@ -25,7 +25,8 @@
 	E(-EROFS, EROFS, "a change: mountpoint or mount is read-only")         \
 	E(-EEXIST, EEXIST, "the name is there already")                        \
 	E(-ENOTEMPTY, ENOTEMPTY, "the directory is not empty")                 \
-	E(-EXDEV, EXDEV, "a rename from one mount into another")               \
+	E(-EXDEV, EXDEV, "a rename or link from one mount into another")       \
+	E(-EMLINK, EMLINK, "the file has 1,000 names already")                 \
 	E(-EBUSY, EBUSY, "it is a mount point, or leads to one")               \
 	E(-EDQUOT, EDQUOT, "more than a quota would wait to be persisted")     \
 	E(-EFBIG, EFBIG, "a file of more than 4 TiB")                          \

@@ -70,7 +70,8 @@ static void fill_stat(const struct attr *a, struct stat *st)
 	*st = (struct stat){
 		.st_ino = attr_ino(a),
 		.st_mode = a->mode,
-		.st_nlink = 1, /* of a directory: not counted */
+		.st_nlink =
+			1 + a->other_names, /* subdirectories do not count */
 		.st_uid = a->uid,
 		.st_gid = a->gid,
 		.st_size = (off_t)a->length,
@@ -136,7 +137,8 @@ static void stat_node(struct fs *fs, const struct node *n, struct stat *st)
 	const struct attr a = node_attr(n);
 
 	fill_stat(&a, st);
-	st->st_nlink = !n->s.removed;
+	if (n->s.removed)
+		st->st_nlink = 0;
 	pages_hide_length(fs, n);
 }
 

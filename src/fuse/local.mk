@@ -16,6 +16,7 @@ libfuse_a_SOURCES += %D%/gone.c %D%/gone.h
 libfuse_a_SOURCES += %D%/ioctl.c
 libfuse_a_SOURCES += %D%/journal.c %D%/journal.h
 libfuse_a_SOURCES += %D%/known.c %D%/known.h
+libfuse_a_SOURCES += %D%/link.c
 libfuse_a_SOURCES += %D%/lock.c %D%/lock.h
 libfuse_a_SOURCES += %D%/loops.c %D%/loops.h
 libfuse_a_SOURCES += %D%/memory_file.c %D%/memory_file.h

@@ -148,6 +148,7 @@ static void take_attrs(struct node_state *s, const struct attr *a)
 	s->mode = a->mode;
 	s->uid = a->uid;
 	s->gid = a->gid;
+	s->other_names = a->other_names;
 	if (a->id != s->version)
 		return;
 	if (!s->edited) {
@@ -241,5 +242,6 @@ struct attr node_attr(const struct node *n)
 		.mtime_ns = n->s.mtime_ns,
 		.ctime_ns = n->s.ctime_ns,
 		.flags = ATTR_WRITABLE,
+		.other_names = n->s.other_names,
 	};
 }

@@ -30,7 +30,7 @@ struct node_state {
 	/* What stat(2) shows.  An own commit does not change `ctime_ns`, though
 	 * the master has `told_ctime_ns` from then on. */
 	uint64_t size, mtime_ns, ctime_ns, told_ctime_ns;
-	uint32_t mode, uid, gid;
+	uint32_t mode, uid, gid, other_names;
 
 	uint32_t memory; /* 1 + the number of its writer's memory; 0: none */
 	/* The last append: the unique of its request, and where it ends. */

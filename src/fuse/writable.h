@@ -14,6 +14,11 @@ int writable_start(struct fs *fs, struct fuse_lowlevel_ops *ops,
 /* For the handlers, by file. */
 
 void entries_ops(struct fuse_lowlevel_ops *ops);
+/* Answers a failed change of the name r->text in the request's directory. */
+void entry_fail(struct request *r, int code);
+
+void fs_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent,
+	     const char *name);
 
 void write_ops(struct fuse_lowlevel_ops *ops);
 /* Gives r->fi a handle for writing, or the one that a process before has taken

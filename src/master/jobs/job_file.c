@@ -40,7 +40,7 @@ void job_file_try(struct job_file *f)
 		job_file_end(f, 0, NULL);
 		return;
 	}
-	f->id = v.id;
+	f->id = v.file_id;
 	f->length = v.length;
 	f->try(f);
 }

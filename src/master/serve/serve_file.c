@@ -48,7 +48,8 @@ static void add_next(struct term *t, struct file_infos *infos,
 
 	for (i = most_next(wanted); i; i--)
 		if (namespace_next(tree(t), file->parent, v.id, &v) ||
-		    (!S_ISDIR(v.mode) && add_file(t, infos, &v)))
+		    (!S_ISDIR(v.mode) && v.id == v.file_id &&
+		     add_file(t, infos, &v)))
 			return;
 }
 
@@ -65,6 +66,8 @@ void serve_file(void *role, struct rpc_call *call, const void *request)
 	int rv = namespace_get(tree(t), req->id, &v);
 
 	infos.n = 0;
+	if (!rv && v.id != v.file_id) /* a cursor, and no version */
+		rv = -ESTALE;
 	if (!rv)
 		rv = add_file(t, &infos, &v);
 	if (!rv) {

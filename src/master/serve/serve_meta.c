@@ -32,11 +32,27 @@ static bool is_lost(const struct term *t, const struct staged *staged)
 	return staged->draft != 0;
 }
 
+/* Of a file with several names only the primary has a draft (core/links.h). */
+static const struct inode_view *content_of(const struct term *t,
+					   const struct inode_view *v,
+					   struct inode_view *primary)
+{
+	return v->file_id == v->id ||
+			       namespace_get(journal_namespace(t->o.journal),
+					     v->file_id, primary)
+		       ? v
+		       : primary;
+}
+
 struct attr attr_of(const struct term *t, const struct inode_view *v,
 		    char version[VERSION_MAX])
 {
+	struct inode_view primary;
+	const bool lost = v->persistence != PERSISTED &&
+			  is_lost(t, &content_of(t, v, &primary)->staged);
+
 	return (struct attr){
-		.id = v->id,
+		.id = v->file_id,
 		.length = v->length,
 		.mode = v->mode,
 		.uid = v->uid,
@@ -44,10 +60,11 @@ struct attr attr_of(const struct term *t, const struct inode_view *v,
 		.mtime_ns = v->mtime_ns,
 		.version = version_text(v->version, version),
 		.target = v->target,
-		.ino = v->ino == v->id ? 0 : v->ino,
+		.ino = v->file_ino == v->file_id ? 0 : v->file_ino,
 		.ctime_ns = v->ctime_ns == v->mtime_ns ? 0 : v->ctime_ns,
-		.persistence = is_lost(t, &v->staged) ? LOST : v->persistence,
+		.persistence = lost ? LOST : v->persistence,
 		.flags = v->flags,
+		.other_names = v->other_names,
 	};
 }
 
@@ -318,6 +335,7 @@ static void reply_stat(struct term *t, struct rpc_call *call,
 	struct mount_view mount = { 0 };
 	uint32_t holders[STAT_HOLDERS];
 	struct namespace_totals totals;
+	struct inode_view primary;
 	struct ruled_by by;
 	ssize_t n = namespace_path(tree(t), v->id, path, sizeof(path));
 
@@ -334,8 +352,9 @@ static void reply_stat(struct term *t, struct rpc_call *call,
 	reply.uri.len = uri_of(t, v, &mount, uri);
 	reply.block_size = totals.block_size;
 	reply.holders.at = holders;
-	reply.holders.n = workers_having(&t->workers, v, holders,
-					 ARRAY_SIZE(holders), &reply.cached);
+	reply.holders.n =
+		workers_having(&t->workers, content_of(t, v, &primary), holders,
+			       ARRAY_SIZE(holders), &reply.cached);
 	reply.unpersisted_files = backlog.files;
 	reply.unpersisted_bytes = backlog.bytes;
 	reply.complete_ms = v->complete_ms;
@@ -425,12 +444,15 @@ struct entry_space {
 static size_t fill_entry(const struct term *t, const struct inode_view *v,
 			 struct dirent *e, struct entry_space *space)
 {
+	struct inode_view primary;
+
 	e->name = v->name;
+	e->cursor = v->file_id == v->id ? 0 : v->id;
 	e->attr = attr_of(t, v, space->version);
 	e->holders.at = space->holders;
-	e->holders.n = workers_having(&t->workers, v, space->holders,
-				      S_ISREG(v->mode) ? ENTRY_HOLDERS : 0,
-				      &e->cached);
+	e->holders.n = workers_having(
+		&t->workers, content_of(t, v, &primary), space->holders,
+		S_ISREG(v->mode) ? ENTRY_HOLDERS : 0, &e->cached);
 	return 120 + v->name.len + e->attr.version.len + v->target.len;
 }
 

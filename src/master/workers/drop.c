@@ -139,12 +139,13 @@ static void on_turn(struct task *turn)
 	for (i = 0; i < A_TURN; i++) {
 		if (!subtree_next(&d->walk, o->tree(o->owner), &v))
 			break;
-		n = workers_holders(d->workers, v.id, holders, HOLDERS_MAX);
+		n = workers_holders(d->workers, v.file_id, holders,
+				    HOLDERS_MAX);
 		if (n && d->goes && !d->goes(d, &v))
 			continue;
 		for (k = 0; k < n; k++)
 			if (!d->only || d->only == holders[k])
-				drop_at(d, holders[k], v.id);
+				drop_at(d, holders[k], v.file_id);
 	}
 	if (i == A_TURN) {
 		loop_post(d->loop, &d->turn, on_turn);

@@ -166,7 +166,7 @@ static bool walk_some(struct heeder *h)
 
 	for (i = 0; i < A_TURN; i++) {
 		if (subtree_next(&h->walk, tree(h), &v)) {
-			tell_holders(h, v.id);
+			tell_holders(h, v.file_id);
 			continue;
 		}
 		if (!h->n_changed)

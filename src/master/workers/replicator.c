@@ -131,7 +131,7 @@ static enum lacks what_lacks(const struct replicator *r,
 					     v->id, at[i]);
 		at_home |= at[i] == home;
 	}
-	if (!home || !v->length)
+	if (!home || !v->length || v->id != v->file_id)
 		return LACKS_NOTHING;
 	if (whole < wanted)
 		return LACKS_COPIES;
