@@ -13,7 +13,7 @@
 #include "base/path.h"
 #include "base/time_ns.h"
 #include "core/index.h"
-#include "core/written.h"
+#include "core/link_ops.h"
 
 /* More than an entry can take beside its bytes: the inode's share of a segment,
  * attributes, a directory, nodes of its index. */
@@ -49,10 +49,11 @@ static struct content with_own(const struct namespace *ns, uint32_t slot,
 
 	if (!o)
 		return c;
-	if ((o->flags & OWN_OWNER) ||
+	/* All names of a file have one owner and mode. */
+	if ((o->flags & (OWN_OWNER | OWN_LINKED)) ||
 	    c.mode == (o->attrs.mode & ~mount_of(ns, slot)->umask))
 		c.mode = o->attrs.mode;
-	if (o->flags & OWN_OWNER) {
+	if (o->flags & (OWN_OWNER | OWN_LINKED)) {
 		c.uid = o->attrs.uid;
 		c.gid = o->attrs.gid;
 	}
@@ -194,6 +195,7 @@ static uint32_t file_over_file(struct namespace *ns, uint32_t slot,
 		xattrs_follow_mode(ns, slot);
 		return slot;
 	}
+	slot = links_split(ns, slot);
 	if (own_of(ns, slot))
 		inode_disown(ns, slot);
 	if (inode_renew(ns, slot, c))
@@ -320,7 +322,7 @@ static bool end_sweep(struct namespace *ns, uint32_t dir, uint32_t node)
 		if (has_rival(ns, slot, d->sweep))
 			become_rival(ns, slot);
 		else
-			tree_remove(ns, slot);
+			slot = tree_remove(ns, slot);
 		name = inode_name(ns, slot); /* a removed one has it yet */
 		if (index_seek(ns, d, name.ptr, name.len, &p))
 			index_step(&p);

@@ -126,6 +126,9 @@ static bool ask(struct groundwork *g)
 		return ask_for_path(g, FIRST_PATH, &r->create.at, &v);
 	case JOURNAL_rename:
 		return ask_for_rename(g, &r->rename);
+	case JOURNAL_link:
+		return ask_for_path(g, FIRST_PATH, &r->link.from, &v) ||
+		       ask_for_path(g, SECOND_PATH, &r->link.to, &v);
 	case JOURNAL_remove:
 		return ask_for_path(g, FIRST_PATH, &r->remove.at, &v) ||
 		       (r->remove.what == REMOVE_DIRECTORY &&
@@ -194,12 +197,35 @@ static bool check_move(struct groundwork *g, const struct rename_record *r)
 	return checks;
 }
 
+/* The object may have to move to the new name later, when the other names go.
+ * So the storage must be able to hold that name, as it can the name "a". */
+static bool check_link(struct groundwork *g, const struct link_record *r)
+{
+	struct storage *storage;
+	struct inode_view dir;
+	schema_bytes name;
+	struct err err;
+	char *path;
+
+	if (groundwork_follow(tree(g), &r->to, &dir, &name) != -ENOENT ||
+	    !takes_writes(&dir) ||
+	    mounts_storage(g->loader->o.mounts, tree(g), dir.mount, &storage,
+			   &err) ||
+	    !(path = path_in_storage(g, dir.id, name)))
+		return false;
+	storage_check_move(storage, &g->check, "a", path, false,
+			   on_move_checked);
+	free(path);
+	return true;
+}
+
 static void groundwork_step(struct groundwork *g)
 {
 	const struct journal_record *r = g->record;
 
 	if (!ask(g) &&
-	    !(r->type == JOURNAL_rename && check_move(g, &r->rename)))
+	    !(r->type == JOURNAL_rename && check_move(g, &r->rename)) &&
+	    !(r->type == JOURNAL_link && check_link(g, &r->link)))
 		g->done(g, 0, NULL);
 }
 
