@@ -54,19 +54,6 @@ static int unix_address(const char *path, struct sockaddr_un *out, int *dir)
 	return -ENAMETOOLONG;
 }
 
-/* Loopback has no link to share.  Where BBR is the default, it would pace
- * packets there by timers, which cost more than the packets. */
-static void unpace_loopback(int fd, const void *address)
-{
-	const struct sockaddr_in *v4 = address;
-	const struct sockaddr_in6 *v6 = address;
-	const int family = ((const struct sockaddr *)address)->sa_family;
-
-	if ((family == AF_INET && ntohl(v4->sin_addr.s_addr) >> 24 == 127) ||
-	    (family == AF_INET6 && IN6_IS_ADDR_LOOPBACK(&v6->sin6_addr)))
-		setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, "reno", 4);
-}
-
 static int connect_to(const struct sockaddr *to, socklen_t len, int family,
 		      int *fd)
 {
@@ -75,7 +62,6 @@ static int connect_to(const struct sockaddr *to, socklen_t len, int family,
 	*fd = socket(family, SOCK_STREAM | FLAGS, 0);
 	if (*fd < 0)
 		return -errno;
-	unpace_loopback(*fd, to);
 	do
 		rv = connect(*fd, to, len);
 	while (rv && errno == EINTR);
@@ -289,7 +275,6 @@ static int listen_tcp(const char *address, char *bound, struct err *err)
 		goto out;
 	}
 	setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one));
-	unpace_loopback(fd, to->ai_addr);
 	if (bind(fd, to->ai_addr, to->ai_addrlen) || listen(fd, BACKLOG)) {
 		rv = err_set(err, -errno, "bind: %m");
 		close(fd);

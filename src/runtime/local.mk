@@ -10,7 +10,6 @@ libruntime_a_SOURCES += %D%/config_text.c
 libruntime_a_SOURCES += %D%/config_value.c %D%/config_value.h
 libruntime_a_SOURCES += %D%/config_yaml.c %D%/config_yaml.h
 libruntime_a_SOURCES += %D%/cores.c %D%/cores.h
-libruntime_a_SOURCES += %D%/cpu_times.c %D%/cpu_times.h
 libruntime_a_SOURCES += %D%/environment.c %D%/environment.h
 libruntime_a_SOURCES += %D%/io.c %D%/io.h
 libruntime_a_SOURCES += %D%/lock.h

@@ -257,8 +257,8 @@ static void on_delayed(struct timer *t)
 	fetch_queue(fetch);
 }
 
-struct fetch *fetch_start(struct file *f, uint64_t at, uint64_t end,
-			  uint32_t instead_of)
+static struct fetch *fetch_new(struct file *f, uint64_t at, uint64_t end,
+			       uint32_t instead_of, bool background)
 {
 	struct fetch *fetch = mem_alloc(sizeof(*fetch));
 	struct worker *w = f->w;
@@ -272,6 +272,7 @@ struct fetch *fetch_start(struct file *f, uint64_t at, uint64_t end,
 	fetch->refs = 1;
 	fetch->len = (size_t)(fetch->end - fetch->offset);
 	fetch->instead_of = instead_of;
+	fetch->background = background;
 	fetch->relayed = !control_keeps(w, fetch_block(fetch), instead_of);
 	fetch->cancelled = w->fetches.stopped;
 	list_init(&fetch->waiting);
@@ -288,6 +289,17 @@ struct fetch *fetch_start(struct file *f, uint64_t at, uint64_t end,
 		fetch_queue(fetch);
 	}
 	return fetch;
+}
+
+struct fetch *fetch_start(struct file *f, uint64_t at, uint64_t end,
+			  uint32_t instead_of)
+{
+	return fetch_new(f, at, end, instead_of, false);
+}
+
+struct fetch *fetch_start_background(struct file *f, uint64_t at, uint64_t end)
+{
+	return fetch_new(f, at, end, 0, true);
 }
 
 void fetch_missing(struct file *f, uint64_t at, uint64_t end,

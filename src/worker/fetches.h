@@ -64,7 +64,8 @@ struct fetch {
 		uint64_t due_ms;  /* when it must make way, or 0 */
 	} use;
 
-	bool relayed; /* Another worker was its home when it was started. */
+	bool relayed;    /* Another worker was its home when it was started. */
+	bool background; /* A load job has started it. */
 
 	/* Workers that were asked, and the home that is away and is not to be:
 	 * see read_request. */
@@ -128,6 +129,8 @@ struct fetch *fetch_find(const struct file *f, uint64_t at);
  * back nobody before it returns. */
 struct fetch *fetch_start(struct file *f, uint64_t at, uint64_t end,
 			  uint32_t instead_of);
+/* The same for a load job: the storage is asked for readers' ranges first. */
+struct fetch *fetch_start_background(struct file *f, uint64_t at, uint64_t end);
 /* Starts all that is missing up to `end`, side by side; with `skip_store` also
  * what the store has. */
 void fetch_missing(struct file *f, uint64_t at, uint64_t end,

@@ -66,7 +66,6 @@ void load_end(struct worker *w)
 {
 	w->load.calls--;
 	w->load.ended_ms = loop_now_ms(w->loop);
-	coalesce_loaded(w);
 }
 
 static void loader_end(struct loader *l)
@@ -204,12 +203,11 @@ static struct fetch *load_fetch(struct loader *l, uint64_t at)
 	struct fetch *fetch;
 
 	is_ours(l, id, &l->file->copy_from);
-	fetch = fetch_start(l->file, at, at + FETCH_UNIT, 0);
+	fetch = l->yields ? fetch_start_background(l->file, at, at + FETCH_UNIT)
+			  : fetch_start(l->file, at, at + FETCH_UNIT, 0);
 	l->fetched += fetch->len;
 	if (l->pace)
 		pace_fetched(l->pace, fetch->len);
-	if (l->yields)
-		throttle_fetched(l->w, fetch->len);
 	return fetch;
 }
 
@@ -263,6 +261,9 @@ static void load_step(struct loader *l)
 	if (l->yields && l->at < l->file->length) {
 		throttle_leave(l->w, &l->yielding);
 		l->yielding.mount = l->file->mount;
+		l->yielding.bytes = l->file->length - l->at < FETCH_UNIT
+					    ? l->file->length - l->at
+					    : FETCH_UNIT;
 		if (!throttle_take(l->w, &l->yielding))
 			return;
 	}

@@ -1,7 +1,6 @@
 noinst_LIBRARIES += libworker.a
 libworker_a_SOURCES =
 libworker_a_SOURCES += %D%/ahead.c %D%/ahead.h
-libworker_a_SOURCES += %D%/coalesce.c %D%/coalesce.h
 libworker_a_SOURCES += %D%/control.c %D%/control.h
 libworker_a_SOURCES += %D%/copies.c %D%/copies.h
 libworker_a_SOURCES += %D%/copy.c

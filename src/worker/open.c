@@ -226,6 +226,5 @@ void serve_open(void *role, struct rpc_call *call, const void *request)
 		open_here(w, call, req, &st);
 		return;
 	}
-	throttle_note_miss(w);
 	open_unknown(w, call, req->id);
 }

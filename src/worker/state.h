@@ -26,7 +26,6 @@
  *	pace.h     how fast a load may fetch
  *	throttle.h  how loads yield to readers
  *	scans.h    how a data set over its quota yields to its neighbours
- *	coalesce.h  how loads save wake-ups where nobody reads
  *	copies.h   copies of blocks on workers that are not their home
  *	passing.h  long files that several hosts read at the same time
  *	yield.h    readers pause for a copy when the link is full
@@ -38,7 +37,6 @@
 #include "worker/ahead.h"
 #include "worker/budget.h"
 #include "worker/busiest.h"
-#include "worker/coalesce.h"
 #include "worker/control.h"
 #include "worker/copies.h"
 #include "worker/drafting.h"
@@ -99,7 +97,6 @@ struct worker {
 		struct pace *paces;
 	} load;
 	struct throttle throttle;
-	struct coalesce coalesce;
 	struct scans scans;
 
 	struct prefetch prefetch;

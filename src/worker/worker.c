@@ -128,7 +128,6 @@ int worker_start(struct worker **out, const struct worker_options *o,
 	drafting_open(w);
 	prefetch_open(w);
 	throttle_open(w);
-	coalesce_open(w);
 	start_server(w);
 	rv = listen_all(w, err);
 	if (rv) {

@@ -10,7 +10,6 @@
 
 #include "rpc/auth.h"
 #include "rpc/server.h"
-#include "runtime/cpu_times.h"
 #include "store/store.h"
 #include "ufs/ufs.h"
 
@@ -39,8 +38,6 @@ struct worker_options {
 	uint64_t max_ahead;    /* bytes kept for who reads soon */
 	uint64_t scan_rate;    /* bytes a second, see scans.h; 0: no limit */
 	unsigned lanes;        /* connections that one client may use; 0: one */
-	/* May be NULL: then loads do not heed how busy the host is. */
-	bool (*cpu_times)(struct cpu_times *t);
 	/* May be NULL: the master knows us, from now on or again. */
 	void (*registered)(void *owner);
 	/* May be NULL: each master failed so, with nobody answering; it is

@@ -349,7 +349,6 @@ static int start(struct process *p, struct err *err)
 		.memory = p->memory,
 		.scan_rate = p->env->config->worker_scan_rate,
 		.lanes = p->loops > LANES_LEAST ? p->loops : LANES_LEAST,
-		.cpu_times = cpu_times_read,
 		.registered = on_registered,
 		.unheard = on_unheard,
 		.owner = p,

@@ -36,15 +36,6 @@ static void must(bool ok, const char *what)
 	exit(1);
 }
 
-/* It is not paced, as those of acached on loopback are not. */
-static int new_socket(void)
-{
-	const int fd = socket(AF_INET, SOCK_STREAM, 0);
-
-	setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, "reno", 4);
-	return fd;
-}
-
 static void add_socket(int poller, int fd)
 {
 	struct epoll_event e = { .events = EPOLLIN, .data.fd = fd };
@@ -126,7 +117,7 @@ static void read_until(const struct sockaddr_in *server, uint64_t seed,
 	int fd = -1;
 
 	for (size_t i = 0; i < connections; i++) {
-		fd = new_socket();
+		fd = socket(AF_INET, SOCK_STREAM, 0);
 		must(!connect(fd, (const void *)server, sizeof(*server)),
 		     "connect");
 		add_socket(poller, fd);
@@ -150,7 +141,7 @@ int main(int argc, char **argv)
 		.sin_family = AF_INET,
 		.sin_addr.s_addr = htonl(INADDR_LOOPBACK),
 	};
-	const int listener = new_socket();
+	const int listener = socket(AF_INET, SOCK_STREAM, 0);
 	const uint64_t start_ns = bench_now_ns();
 	socklen_t len = sizeof(at);
 	struct rusage used;

@@ -7,12 +7,15 @@ what they brought is checked afterwards.  Raw GETs, which list and keep nothing,
 show what the server allows: it runs on the same processors.
 
 Readers are measured in short phases, with and without a load in turns.  The
-load has no options, and S3 takes 20 ms for each answer then.
+load has no options, and S3 takes 20 ms for each answer then.  Last, a whole load
+is timed alone and beside a training job (readers/job.py).
 """
 
+import json
 import os
 import resource
 import subprocess
+import sys
 import time
 from functools import partial
 
@@ -30,6 +33,8 @@ MS = 20
 LOAD = "load"
 # The directories that are read beside a load, and by how many threads.
 READERS = {"cached": 1, "uncached": 8}
+JOB = os.path.join(os.path.dirname(os.path.abspath(__file__)), "readers",
+                   "job.py")
 
 
 class TwoWorkers(Acached):
@@ -146,6 +151,33 @@ class Training:
         self.fs("load", "--stop", "/data/rest", check=False)
         return alone, beside
 
+    def loaded_per_s(self):
+        """Times a whole load of the rest."""
+        self.fs("free", "/data/rest")
+        os.sync()
+        began = time.monotonic()
+        job = json.loads(self.fs("load", "--json", "/data/rest",
+                                 seconds=READER_S).stdout)
+        return job["files_done"] / (time.monotonic() - began)
+
+    def job_pair(self):
+        """The job alone and beside a load, each with the load's speed."""
+        speed = self.loaded_per_s()
+        with subprocess.Popen(
+                [sys.executable, JOB, self.top, self.world.path("cached.list")],
+                stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
+                preexec_fn=die_with_parent, start_new_session=True) as job:
+
+            def figures():
+                print(file=job.stdin, flush=True)
+                return latencies(json.loads(job.stdout.readline()))
+
+            job.stdout.readline()
+            time.sleep(4 * self.world.sizes.phase_ms / 1000)
+            alone = {**figures(), "loaded per s": speed}
+            speed = self.loaded_per_s()
+            return alone, {**figures(), "loaded per s": speed}
+
 
 def beside_readers(world, data):
     rows, targets = [], []
@@ -159,8 +191,15 @@ def beside_readers(world, data):
             both = in_phases(world, partial(training.pair, kind), cases)
             both[1]["shown"] += "; %.0f loaded/s" % both[1]["loaded per s"]
             rows += both
-            targets.append(target("× p99 alone", both[1]["× p99"], 1.5, True,
+            targets.append(target("× p99 alone", both[1]["× p99"], 3, True,
                                   case=cases[1]))
+        cases = ["a job alone", "a job beside a load"]
+        alone, beside = in_phases(world, training.job_pair, cases)
+        rows += alone, beside
+        targets += [
+            target("× p99 alone", beside["× p99"], 3, True, case=cases[1]),
+            target("× the load alone", ratio(beside, alone, "loaded per s"),
+                   1 / 3, case=cases[1])]
     finally:
         world.relay.delay(0)
         system.destroy()

@@ -315,6 +315,7 @@ GIVEN = {
     "Mount by /etc/fstab": a_served_bucket,
     "Is it well?": a_served_bucket,
     "Stop a node": a_served_bucket,
+    "Upgrade": a_served_bucket,
     "Add a worker": a_served_bucket,
     "Take a worker out": a_second_worker,
     "A worker is gone": a_second_worker_that_dies,

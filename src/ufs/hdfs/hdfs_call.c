@@ -529,6 +529,7 @@ void hdfs_call_start(struct hdfs_call *c, struct hdfs_session *s,
 	c->http.unsized = true;
 	c->http.listing = q->verb == HDFS_LIST || q->verb == HDFS_CHECKSUM;
 	c->http.max_attempts = q->attempts;
+	c->http.req.background = q->background;
 	c->http.req.on_field = call_on_field;
 	c->http.on_data = call_on_data;
 	c->http.done = call_on_done;

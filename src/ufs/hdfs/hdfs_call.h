@@ -28,6 +28,7 @@ struct hdfs_question {
 	enum hdfs_verb verb;
 	const char *path;  /* from the root of HDFS */
 	unsigned attempts; /* 0: as the mount says */
+	bool background;   /* as in struct ufs_req */
 	const char *after; /* LIST: the last name of the page before, or NULL */
 	/* OPEN: exactly these bytes, at least one */
 	uint64_t offset;

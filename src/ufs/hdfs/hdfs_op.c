@@ -82,6 +82,7 @@ void hdfs_op_ask(struct hdfs_op *op, struct hdfs_question q, hdfs_op_fn take,
 	list_push_back(&op->calls, &c->link);
 	if (!q.path)
 		q.path = op->path;
+	q.background = op->http.req->background;
 	if (!q.attempts)
 		q.attempts = op->http.req->attempts;
 	hdfs_call_start(&c->call, op->session, &q, op_on_call);

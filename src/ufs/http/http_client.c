@@ -333,13 +333,19 @@ static void run_work(struct task *t)
 	http_leave(c);
 }
 
+static unsigned queue_rank(const struct http_req *r)
+{
+	return r->urgent ? 0 : r->background ? 2 : 1;
+}
+
 void http_submit(struct http_client *c, struct http_req *r)
 {
-	struct list *before = r->urgent ? c->queue.next : &c->queue;
+	struct list *before = &c->queue;
 
-	while (before != &c->queue &&
-	       list_entry(before, struct http_req, link)->urgent)
-		before = before->next;
+	while (before->prev != &c->queue &&
+	       queue_rank(list_entry(before->prev, struct http_req, link)) >
+		       queue_rank(r))
+		before = before->prev;
 	r->client = c;
 	r->paused = r->delivered = false;
 	r->uploaded = 0;

@@ -72,6 +72,8 @@ struct http_req {
 	bool untimed;
 	/* It waits in line before all that are not urgent. */
 	bool urgent;
+	/* It waits in line behind all that are not background requests. */
+	bool background;
 	/* Each field of the answer that `answer` has not: what this storage
 	 * alone tells.  One of over 64 KiB is cut.  May be NULL. */
 	void (*on_field)(struct http_req *r, const char *name,

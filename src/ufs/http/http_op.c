@@ -89,6 +89,7 @@ void http_op_init(struct http_op *op, struct http_storage *s,
 	*op = (struct http_op){ .req = req, .ops = ops };
 	http_call_init(&op->call, s, &ops->call);
 	op->call.max_attempts = req->attempts;
+	op->call.req.background = req->background;
 	req->entries = NULL;
 	req->n_entries = 0;
 	req->skipped = 0;

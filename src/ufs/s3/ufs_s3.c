@@ -167,6 +167,7 @@ static struct op *op_get(struct s3 *s3, struct ufs_req *req, ufs_done_fn done)
 	}
 	op->req = req;
 	op->call.http.max_attempts = req->attempts;
+	op->call.http.req.background = req->background;
 	op->call.http.version = NULL;
 	op->call.http.ranged = op->call.http.head = op->call.whole = false;
 	op->call.key = NULL;

@@ -3,7 +3,7 @@
 #include "worker_fixture.h"
 
 #include "runtime/metrics.h"
-#include "worker/throttle.h"
+#include "worker/state.h"
 
 static void a_file_is_loaded_whole(void **state ATTR_UNUSED)
 {
@@ -177,43 +177,6 @@ static void load_beside_reader(uint64_t job, uint64_t bandwidth)
 	load_many(job, bandwidth);
 }
 
-/* Begins a load; whether the worker's loop takes to sleeping before its end. */
-static bool load_coalesces(unsigned busy_percent)
-{
-	const struct fake_ufs_faults spread = { .min_ms = 10, .max_ms = 220 };
-
-	f.busy_percent = busy_percent;
-	fake_ufs_set(f.ufs, &spread);
-	load_many(7, 0);
-	while (n_loaded + n_failed < MANY && !f.nodes[0].loop->coalesce_us)
-		run(1);
-	return f.nodes[0].loop->coalesce_us > 0;
-}
-
-static void a_busy_host_loads_in_batches(void **state ATTR_UNUSED)
-{
-	assert_true(load_coalesces(95));
-	run(300);
-	assert_int_equal(n_loaded, MANY);
-	assert_int_equal(f.nodes[0].loop->coalesce_us, 0);
-}
-
-static void an_idle_host_does_not(void **state ATTR_UNUSED)
-{
-	assert_false(load_coalesces(30));
-	assert_int_equal(n_loaded, MANY);
-}
-
-static void a_reader_ends_the_batches(void **state ATTR_UNUSED)
-{
-	assert_true(load_coalesces(95));
-	throttle_note_reader(f.nodes[0].worker, THROTTLE_READ_MS);
-	while (n_loaded + n_failed < MANY) {
-		assert_int_equal(f.nodes[0].loop->coalesce_us, 0);
-		run(1);
-	}
-}
-
 /* A client tells each second that it has opened a granted file. */
 static void read_granted_for(unsigned seconds)
 {
@@ -227,69 +190,56 @@ static void read_granted_for(unsigned seconds)
 				 0);
 }
 
-static void a_load_is_slow_while_a_busy_host_reads(void **state ATTR_UNUSED)
-{
-	const uint64_t yields = metric_value(METRIC_load_yields);
-
-	f.busy_percent = 90;
-	load_beside_reader(7, 0);
-	read_granted_for(5);
-	assert_in_range(n_loaded, 8, 30);
-	assert_true(metric_value(METRIC_load_yields) > yields);
-	run(THROTTLE_READ_MS);
-	assert_int_equal(n_loaded, MANY);
-}
-
-static void a_load_takes_what_readers_leave_idle(void **state ATTR_UNUSED)
+static void a_load_goes_on_beside_readers(void **state ATTR_UNUSED)
 {
 	load_beside_reader(7, 0);
-	read_granted_for(2);
-	assert_int_equal(n_loaded, MANY);
-}
-
-static void a_load_takes_more_beside_misses(void **state ATTR_UNUSED)
-{
-	f.busy_percent = 60;
-	put_file(READ_FILE + 1, KIB);
-	load_beside_reader(7, 0);
-	read_granted_for(2);
-	assert_in_range(n_loaded, 1, 20);
-	open_file(READ_FILE + 1);
 	read_granted_for(1);
 	assert_int_equal(n_loaded, MANY);
+}
+
+/* The most requests that the storage has at once from a load beside a reader.
+ */
+static unsigned most_requests(uint64_t job, uint64_t bandwidth)
+{
+	const struct fake_ufs_faults slow = { .min_ms = 2000, .max_ms = 2000 };
+
+	load_beside_reader(job, bandwidth);
+	fake_ufs_set(f.ufs, &slow);
+	read_granted_for(20);
+	assert_int_equal(n_loaded, MANY);
+	return numbers()->most_reading;
 }
 
 static void a_load_leaves_connections_to_readers(void **state ATTR_UNUSED)
 {
-	const struct fake_ufs_faults slow = { .min_ms = 2000, .max_ms = 2000 };
+	const uint64_t yields = metric_value(METRIC_load_yields);
 
-	load_beside_reader(7, 0);
-	fake_ufs_set(f.ufs, &slow);
-	read_granted_for(15);
-	assert_int_equal(n_loaded, MANY);
-	assert_int_equal(numbers()->most_reading, THROTTLE_TURNS);
+	assert_int_equal(most_requests(7, 0), THROTTLE_TURNS);
+	assert_true(metric_value(METRIC_load_yields) > yields);
+}
+
+static void a_load_leaves_memory_to_readers(void **state ATTR_UNUSED)
+{
+	f.nodes[0].worker->o.max_fetching = 8 * MIB;
+	assert_int_equal(most_requests(7, 0), 2 * MIB / (256 * KIB));
 }
 
 static void a_load_with_a_bandwidth_does_not_yield(void **state ATTR_UNUSED)
 {
-	f.busy_percent = 90;
-	load_beside_reader(7, 100 * MIB);
-	read_granted_for(1);
-	assert_int_equal(n_loaded, MANY);
+	assert_int_equal(most_requests(7, 100 * MIB), MANY);
 }
 
 static void missing_copies_do_not_yield(void **state ATTR_UNUSED)
 {
-	f.busy_percent = 90;
-	load_beside_reader(0, 0);
-	read_granted_for(1);
-	assert_int_equal(n_loaded, MANY);
+	assert_int_equal(most_requests(0, 0), MANY);
 }
 
 static void a_load_that_yields_can_be_cancelled(void **state ATTR_UNUSED)
 {
-	f.busy_percent = 90;
+	const struct fake_ufs_faults slow = { .min_ms = 500, .max_ms = 500 };
+
 	load_beside_reader(7, 0);
+	fake_ufs_set(f.ufs, &slow);
 	run(100);
 	rpc_cancel(&many[MANY - 1]);
 	run(2 * THROTTLE_READ_MS);
@@ -309,13 +259,9 @@ static void a_reader_may_fetch_what_a_load_waits_for(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(a_file_is_loaded_whole),
 	  TEST_WITH(a_load_with_the_info_asks_no_master),
-	  TEST_WITH(a_busy_host_loads_in_batches),
-	  TEST_WITH(an_idle_host_does_not),
-	  TEST_WITH(a_reader_ends_the_batches),
 	  TEST_WITH(a_load_is_as_fast_as_it_may_be),
-	  TEST_WITH(a_load_is_slow_while_a_busy_host_reads),
-	  TEST_WITH(a_load_takes_what_readers_leave_idle),
-	  TEST_WITH(a_load_takes_more_beside_misses),
+	  TEST_WITH(a_load_goes_on_beside_readers),
+	  TEST_WITH(a_load_leaves_memory_to_readers),
 	  TEST_WITH(a_load_leaves_connections_to_readers),
 	  TEST_WITH(a_load_with_a_bandwidth_does_not_yield),
 	  TEST_WITH(missing_copies_do_not_yield),

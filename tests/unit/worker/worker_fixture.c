@@ -278,15 +278,6 @@ static void open_store(struct node *n)
 	free(hdd);
 }
 
-static bool cpu_times(struct cpu_times *t)
-{
-	f.cpu.busy += f.busy_percent;
-	f.cpu.idle += 100 - f.busy_percent;
-	f.cpu.processors = 1;
-	*t = f.cpu;
-	return true;
-}
-
 void node_start(unsigned i)
 {
 	struct node *n = &f.nodes[i];
@@ -300,7 +291,6 @@ void node_start(unsigned i)
 		.host = "host",
 		.open_ufs = f.open_ufs ? f.open_ufs : fake_ufs_open,
 		.wall_ms = wall_ms,
-		.cpu_times = cpu_times,
 		.memory = f.memory,
 		.max_fetching = f.max_fetching,
 		.max_filling = f.max_filling,

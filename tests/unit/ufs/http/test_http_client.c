@@ -285,6 +285,27 @@ static void no_more_are_in_flight_than_allowed(void **state ATTR_UNUSED)
 		assert_int_equal(g[i].rv, 0);
 }
 
+static void background_requests_wait_behind_others(void **state ATTR_UNUSED)
+{
+	struct get load[MAX_IN_FLIGHT + 2] = { 0 }, reader = { 0 };
+
+	for (size_t i = 0; i < ARRAY_SIZE(load); i++) {
+		load[i].http.background = true;
+		submit(&load[i]);
+	}
+	wait_for_requests(MAX_IN_FLIGHT);
+	submit(&reader);
+	http_fake_answer(f.server, OK, false);
+	for (int i = 0; i < 5000 && !reader.http.handle; i++)
+		pass(1);
+	assert_non_null(reader.http.handle);
+	assert_null(load[MAX_IN_FLIGHT].http.handle);
+	for (size_t i = 0; i < ARRAY_SIZE(load); i++)
+		http_fake_answer(f.server, OK, false);
+	loop_uv_run(f.loop);
+	assert_int_equal(reader.rv, 0);
+}
+
 static void a_name_is_resolved_by_few_requests(void **state ATTR_UNUSED)
 {
 	struct get g[MAX_IN_FLIGHT + 1] = { 0 };
@@ -595,6 +616,7 @@ TEST_MAIN(TEST_WITH(the_answers_fields_are_read),
 	  TEST_WITH(head_after_get_and_get_after_head),
 	  TEST_WITH(many_requests_share_a_few_connections),
 	  TEST_WITH(no_more_are_in_flight_than_allowed),
+	  TEST_WITH(background_requests_wait_behind_others),
 	  TEST_WITH(a_name_is_resolved_by_few_requests),
 	  TEST_WITH(broken_connections_may_be_tried_again),
 	  TEST_WITH(a_refused_connection_may_be_tried_again),
