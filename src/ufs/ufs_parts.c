@@ -11,12 +11,51 @@ uint64_t ufs_part_size(uint64_t size, uint64_t usual, unsigned max_parts)
 {
 	const uint64_t least = (size + max_parts - 1) / max_parts;
 
+	if (size == UFS_SIZE_OPEN)
+		return usual;
 	return least <= usual ? usual : (least + MIB - 1) / MIB * MIB;
+}
+
+/* Growing parts: so many are so many times `part_size`.  From 8 MiB on they
+ * make 4 TiB, and the first 40 GiB take no more than the usual memory. */
+static const struct {
+	unsigned parts, times;
+} growth[] = { { 1000, 1 }, { 1000, 4 }, { 2000, 16 }, { 6000, 82 } };
+
+static bool is_growing(const struct ufs_parts *p)
+{
+	return p->grows && (p->was_open || p->size == UFS_SIZE_OPEN);
+}
+
+static uint64_t part_offset(const struct ufs_parts *p, uint64_t index)
+{
+	uint64_t units = 0, n;
+
+	if (!is_growing(p))
+		return index * p->part_size;
+	for (size_t i = 0; i < ARRAY_SIZE(growth); i++, index -= n) {
+		n = index < growth[i].parts ? index : growth[i].parts;
+		units += n * growth[i].times;
+	}
+	return units * p->part_size;
 }
 
 uint64_t ufs_parts_count(const struct ufs_parts *p)
 {
-	return p->size ? (p->size - 1) / p->part_size + 1 : 1;
+	uint64_t left = p->size, count = 0, len;
+
+	if (!p->size)
+		return 1;
+	if (!is_growing(p))
+		return (p->size - 1) / p->part_size + 1;
+	for (size_t i = 0; i < ARRAY_SIZE(growth); i++) {
+		len = growth[i].times * p->part_size;
+		if (left <= growth[i].parts * len)
+			return count + (left - 1) / len + 1;
+		left -= growth[i].parts * len;
+		count += growth[i].parts;
+	}
+	return count;
 }
 
 static void on_filled(struct task *t)
@@ -26,6 +65,8 @@ static void on_filled(struct task *t)
 		part->bytes.offset + part->bytes.len + part->bytes.hole;
 	struct ufs_parts *p = part->parts;
 
+	if (p->size == UFS_SIZE_OPEN)
+		p->size = p->w->stat.size;
 	if (part->code && !p->code)
 		err_set(&p->w->err, part->code,
 			"get the %zu bytes at %" PRIu64 " to write them: %s",
@@ -34,7 +75,8 @@ static void on_filled(struct task *t)
 	/* All parts that are still to come lie behind this one. */
 	if (p->sparse && !part->code && p->next < behind_hole / p->part_size)
 		p->next = behind_hole / p->part_size;
-	if (part->code || p->code)
+	/* It may have been pulled before the file was known to end sooner. */
+	if (part->code || p->code || part->index >= ufs_parts_count(p))
 		ufs_part_done(part, part->code);
 	else
 		p->send(part);
@@ -53,20 +95,22 @@ static void fill_with_next(struct ufs_part *part)
 {
 	struct ufs_parts *p = part->parts;
 	struct ufs_pull *pull = &part->bytes;
-	const uint64_t left = p->size - p->next * p->part_size;
+	const uint64_t end = part_offset(p, p->next + 1);
 
 	part->index = p->next++;
-	pull->offset = part->index * p->part_size;
-	pull->len = (size_t)(left < p->part_size ? left : p->part_size);
+	pull->offset = part_offset(p, part->index);
+	pull->len = (size_t)((end < p->size ? end : p->size) - pull->offset);
 	pull->hole = 0;
 	pull->done = on_pulled;
 	if (p->copy || p->code || !pull->len) {
 		on_pulled(pull, 0);
 		return;
 	}
-	/* No later part is longer than this one. */
-	if (!pull->buf)
+	if (pull->len > part->room) {
+		free(pull->buf);
 		pull->buf = malloc(pull->len);
+		part->room = pull->buf ? pull->len : 0;
+	}
 	if (pull->buf)
 		p->w->pull(p->w, pull);
 	else
@@ -82,10 +126,20 @@ void ufs_parts_start(struct ufs_parts *p)
 	if (width > ufs_parts_count(p))
 		width = ufs_parts_count(p);
 	p->next = 0;
+	p->was_open = p->size == UFS_SIZE_OPEN;
 	do {
 		p->slots[p->busy] = (struct ufs_part){ .parts = p };
 		fill_with_next(&p->slots[p->busy++]);
 	} while (p->busy < width);
+}
+
+/* As parts grow fewer go side by side; two, so that one fills as one leaves. */
+static bool is_too_wide(const struct ufs_parts *p)
+{
+	const uint64_t len =
+		part_offset(p, p->next + 1) - part_offset(p, p->next);
+
+	return is_growing(p) && p->busy > 2 && p->busy * len > MEMORY;
 }
 
 void ufs_part_done(struct ufs_part *part, int code)
@@ -94,7 +148,7 @@ void ufs_part_done(struct ufs_part *part, int code)
 
 	if (!p->code)
 		p->code = code;
-	if (!p->code && p->next < ufs_parts_count(p)) {
+	if (!p->code && p->next < ufs_parts_count(p) && !is_too_wide(p)) {
 		fill_with_next(part);
 		return;
 	}

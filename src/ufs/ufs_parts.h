@@ -9,7 +9,7 @@
 
 #include "ufs/ufs_write.h"
 
-enum { UFS_PARTS_WIDTH = 16 };
+enum { UFS_PARTS_WIDTH = 16, UFS_OPEN_PARTS = 10000 };
 
 struct ufs_parts;
 
@@ -23,13 +23,19 @@ struct ufs_part {
 
 	/* private */
 	int code;
+	size_t room; /* of its buffer */
 };
 
 struct ufs_parts {
 	/* the caller's */
 	struct ufs_write *w;
 	struct loop *loop;
+	/* A size of UFS_SIZE_OPEN becomes the real one before the last part is
+	 * sent. */
 	uint64_t size, part_size;
+	/* While the size is open, later parts are longer than `part_size`, so
+	 * that the longest file has UFS_OPEN_PARTS at most. */
+	bool grows;
 	unsigned width; /* parts at a time, at most; 0: UFS_PARTS_WIDTH */
 	bool copy;      /* Nothing is pulled: the parts are only numbers. */
 	bool sparse;    /* Parts that are known to be zeros are left out. */
@@ -44,13 +50,15 @@ struct ufs_parts {
 	/* private */
 	struct ufs_part slots[UFS_PARTS_WIDTH];
 	uint64_t next;
+	bool was_open; /* the size, at the start */
 	unsigned busy;
 	int code;
 };
 
 /* The least number of MiB, from `usual` bytes on, in which `size` bytes are
- * `max_parts` parts at most; in bytes. */
+ * `max_parts` parts at most; in bytes.  `usual` for UFS_SIZE_OPEN. */
 uint64_t ufs_part_size(uint64_t size, uint64_t usual, unsigned max_parts);
+/* UFS_OPEN_PARTS while the size of growing parts is open. */
 uint64_t ufs_parts_count(const struct ufs_parts *p);
 
 void ufs_parts_start(struct ufs_parts *p);

@@ -8,6 +8,7 @@
 
 #define PREFIX ".acached-"
 #define SUFFIX ".tmp"
+#define SPILL  ".spill"
 
 static const char *last_name(const char *path)
 {
@@ -22,7 +23,7 @@ char *ufs_temporary_path(const char *path, uint64_t tag)
 			  (int)(last_name(path) - path), path, tag);
 }
 
-bool ufs_is_temporary(const char *path)
+static bool has_tagged_name(const char *path, const char *suffix)
 {
 	const char *name = last_name(path);
 
@@ -30,7 +31,23 @@ bool ufs_is_temporary(const char *path)
 		return false;
 	name += strlen(PREFIX);
 	return strspn(name, "0123456789abcdef") == 16 &&
-	       strcmp(name + 16, SUFFIX) == 0;
+	       strcmp(name + 16, suffix) == 0;
+}
+
+bool ufs_is_temporary(const char *path)
+{
+	return has_tagged_name(path, SUFFIX);
+}
+
+char *ufs_spill_path(const char *dir, uint64_t tag)
+{
+	return mem_printf("%s%s" PREFIX "%016" PRIx64 SPILL, dir,
+			  dir[0] ? "/" : "", tag);
+}
+
+bool ufs_is_spill(const char *path)
+{
+	return has_tagged_name(path, SPILL);
 }
 
 int ufs_refuse_temporary(const char *path, struct err *err)

@@ -11,6 +11,15 @@
 
 #include "ufs/ufs.h"
 
+/*
+ * As stat.size of a put without a condition: the file is still being written.
+ * Each range is then pulled once, in ascending order, and a pull may stay open
+ * for any time.  The caller sets the real size, which is not 0, before it ends
+ * the pull that has the last byte, and cuts `len` of that one and of later ones
+ * to the end of the file.
+ */
+#define UFS_SIZE_OPEN UINT64_MAX
+
 /* Bytes that a put wants.  Several may be asked for at a time, and again. */
 struct ufs_pull {
 	uint64_t offset;

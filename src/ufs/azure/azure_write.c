@@ -449,6 +449,7 @@ static void azure_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	}
 	parts->size = w->stat.size;
 	parts->part_size = ufs_part_size(w->stat.size, BLOCK_BYTES, MAX_BLOCKS);
+	parts->grows = true;
 	parts->send = whole ? send_whole : send_block;
 	parts->ended = whole ? http_write_on_parts_ended : on_blocks_ended;
 	ufs_parts_start(parts);

@@ -385,6 +385,11 @@ static void send_chunk(struct ufs_part *part)
 	if (x->session && !bytes->len) {
 		text_add(&s->query, x->session);
 		http_step_add(s, "Content-Range", "bytes */0");
+	} else if (part->parts->size == UFS_SIZE_OPEN) {
+		text_add(&s->query, x->session);
+		http_step_add(s, "Content-Range",
+			      "bytes %" PRIu64 "-%" PRIu64 "/*", bytes->offset,
+			      bytes->offset + bytes->len - 1);
 	} else if (x->session) {
 		text_add(&s->query, x->session);
 		http_step_add(s, "Content-Range",
@@ -462,8 +467,9 @@ static void begin_session(struct http_write *x)
 	add_condition(s);
 	http_step_add(s, "Content-Type", "application/json");
 	http_step_add(s, "X-Upload-Content-Type", "application/octet-stream");
-	http_step_add(s, "X-Upload-Content-Length", "%" PRIu64,
-		      x->w->stat.size);
+	if (x->w->stat.size != UFS_SIZE_OPEN)
+		http_step_add(s, "X-Upload-Content-Length", "%" PRIu64,
+			      x->w->stat.size);
 	http_step_start(s, on_session_begun);
 }
 

@@ -277,6 +277,8 @@ static void on_parts_ended(struct ufs_parts *parts, int code)
 {
 	struct s3_write *x = s3_write_of(http_write_of(parts));
 
+	/* The size may have been open. */
+	x->n_etags = (size_t)ufs_parts_count(parts);
 	if (code || !x->source.len || s3_config_is_amazon(&x->s3->config))
 		complete_upload(x, code);
 	else
@@ -351,6 +353,7 @@ static void begin_upload(struct s3_write *x, uint64_t size, uint64_t usual)
 
 	parts->size = size;
 	parts->part_size = ufs_part_size(size, usual, MAX_PARTS);
+	parts->grows = true;
 	parts->copy = x->source.len > 0;
 	parts->send = send_part;
 	parts->ended = on_parts_ended;
@@ -407,7 +410,7 @@ static void s3_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	int rv = s3_check_path(&x->s3->ufs, w->path, &w->err);
 
 	x->new_attrs = true;
-	if (!rv && w->stat.size > MAX_OBJECT)
+	if (!rv && w->stat.size > MAX_OBJECT && w->stat.size != UFS_SIZE_OPEN)
 		rv = err_set(&w->err, -EFBIG, "an object has 5 TiB at most");
 	if (rv) {
 		http_write_end_soon(&x->http, rv);
