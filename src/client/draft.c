@@ -10,6 +10,9 @@
  *
  * A base that is no more costs nothing but reading: the draft begins again
  * without one, and the commit lays its edits over what there is (merge.h).
+ *
+ * The first worker may spill a draft that is to wait for its storage anyway.
+ * Then it is the only worker, and the commit is the writer's last.
  */
 #include "client/draft.h"
 
@@ -162,6 +165,13 @@ static void tell_closed(struct draft *d, uint32_t worker)
 		open_drafts_close(d->client, worker, d->s.place.draft);
 }
 
+static void forget_spilled(struct draft *d)
+{
+	free((void *)(uintptr_t)d->spilled.path.ptr);
+	free((void *)(uintptr_t)d->spilled.version.ptr);
+	d->spilled = (struct spilled){ 0 };
+}
+
 /* The edits since the last commit will go to another draft. */
 static void end_draft(struct draft *d)
 {
@@ -172,6 +182,8 @@ static void end_draft(struct draft *d)
 	d->s.before_draft = d->s.committed;
 	d->s.hollow = d->s.diverged;
 	d->s.draft_bytes = 0;
+	d->spill = SPILL_NONE;
+	forget_spilled(d);
 }
 
 static bool can_restart(const struct draft *d)
@@ -351,6 +363,51 @@ static void on_refused(struct draft *d, const struct draft_call *c, int code)
 	}
 }
 
+/* Its edits are to wait for the storage, and no commit of it is undecided. */
+static bool may_spill(const struct draft *d, uint32_t worker)
+{
+	const struct writer_state *s = &d->s;
+
+	return (s->type == WRITE_THROUGH || s->type == WRITE_CACHE_THROUGH) &&
+	       worker == s->place.workers[0] && !s->hollow && !s->diverged &&
+	       !s->intent.origin.client;
+}
+
+static schema_bytes bytes_copy(schema_bytes b)
+{
+	return (schema_bytes){ b.len ? mem_copy(b.ptr, b.len) : NULL, b.len };
+}
+
+static void on_spilling(struct draft *d, uint32_t worker,
+			const struct draft_write_reply *r)
+{
+	struct draft_place *p = &d->s.place;
+
+	if (p->n_workers > 1) {
+		for (unsigned i = 0; i < p->n_workers; i++) {
+			if (p->workers[i] == worker)
+				continue;
+			recall(d, p->workers[i]);
+			tell_closed(d, p->workers[i]);
+		}
+		d->feeds[0] = *feed_of(d, worker);
+		p->workers[0] = worker;
+		p->n_workers = 1;
+		save(d);
+	}
+	if (r->released > d->written_end)
+		d->written_end = r->released;
+	if (d->spill == SPILL_NONE)
+		d->spill = SPILL_OPEN;
+	if (!r->spilled.path.len)
+		return;
+	d->spill = SPILL_COMPLETE;
+	forget_spilled(d);
+	d->spilled =
+		(struct spilled){ bytes_copy(r->spilled.path), r->spilled.dir,
+				  bytes_copy(r->spilled.version) };
+}
+
 static void on_written(struct cluster_call *call, int code, const void *reply)
 {
 	struct draft_call *c = container_of(call, struct draft_call, call);
@@ -377,6 +434,8 @@ static void on_written(struct cluster_call *call, int code, const void *reply)
 			f->sealed = c->last;
 			f->sealed_ms = loop_now_ms(d->client->loop);
 		}
+		if (r->spills)
+			on_spilling(d, c->worker, r);
 	}
 	free(c);
 	go_on(d);
@@ -391,6 +450,7 @@ static void send_edits(struct draft *d, uint32_t worker, struct feed *f)
 		.ino = s->ino,
 		.first = f->sent + 1 - s->before_draft,
 		.edits.at = edits,
+		.may_spill = may_spill(d, worker),
 	};
 	/* The last edit stays if others leave without it, and it may grow. */
 	const uint64_t until =
@@ -489,7 +549,7 @@ static bool recruit(struct draft *d)
 	if (d->recruit)
 		return true;
 	if (place.n_workers >= d->s.durable || d->s.hollow ||
-	    d->n_shunned == DRAFT_SHUNNED)
+	    d->spill != SPILL_NONE || d->n_shunned == DRAFT_SHUNNED)
 		return false;
 	d->recruit = next_worker(d);
 	if (d->recruit)
@@ -570,6 +630,12 @@ static int take_failure(struct draft *d)
 {
 	const int code = d->failed;
 
+	if (d->s.lost == -ESPIPE)
+		return err_set(&d->err, -ESPIPE,
+			       "the file is larger than the cache and was not "
+			       "written in order, so it stays as it was: write "
+			       "it from start to end, or give the worker more "
+			       "room");
 	if (d->s.lost)
 		return err_set(&d->err, d->s.lost,
 			       "what was written since the last fsync or close "
@@ -593,8 +659,28 @@ int draft_reach_room(struct draft *d)
 	return draft_is_congested(d) ? -EINPROGRESS : take_failure(d);
 }
 
+int draft_check_edit(struct draft *d, const struct edit *operation)
+{
+	if (d->spill == SPILL_COMPLETE)
+		return err_set(&d->err, -EFBIG,
+			       "the file is larger than the cache, and fsync "
+			       "or close has completed its upload: it takes no "
+			       "more writes");
+	if (d->spill == SPILL_NONE || operation->offset >= d->written_end)
+		return 0;
+	d->s.lost = -ESPIPE;
+	save(d);
+	return take_failure(d);
+}
+
 void draft_add(struct draft *d, const struct edit *operation)
 {
+	const uint64_t end = operation->offset + operation->bytes.len;
+
+	if (operation->kind == EDIT_RESIZE
+		    ? end < d->written_end
+		    : operation->kind == EDIT_WRITE && end > d->written_end)
+		d->written_end = end;
 	if (d->recruit)
 		leave_recruit(d);
 	d->want = WANT_NOTHING;
@@ -652,6 +738,19 @@ struct draft_place draft_place_now(const struct draft *d)
 	return p;
 }
 
+bool draft_is_spilled(const struct draft *d)
+{
+	return d->spill != SPILL_NONE;
+}
+
+void draft_fill_commit(const struct draft *d, struct commit_request *req)
+{
+	if (!d->spilled.path.len || req->staged.draft != d->s.place.draft)
+		return;
+	req->staged = (struct staged){ 0 };
+	req->spilled = d->spilled;
+}
+
 void draft_read(struct draft *d, struct cluster_call *call, uint64_t offset,
 		void *buf, size_t len, cluster_done_fn done)
 {
@@ -672,8 +771,15 @@ void draft_committed(struct draft *d)
 {
 	struct writer_state *s = &d->s;
 
-	if (s->place.draft != s->version_place.draft || !s->place.draft ||
-	    d->n_shunned || s->draft_bytes > 2 * s->length + GARBAGE_BYTES)
+	if (d->spill == SPILL_COMPLETE) {
+		/* The object has yet to be moved to the name of the file. */
+		s->owes_storage = true;
+		s->version_place = (struct draft_place){ 0 };
+		end_draft(d);
+		d->spill = SPILL_COMPLETE;
+	} else if (s->place.draft != s->version_place.draft ||
+		   !s->place.draft || d->n_shunned ||
+		   s->draft_bytes > 2 * s->length + GARBAGE_BYTES)
 		end_draft(d);
 	d->n_shunned = 0;
 	d->want = WANT_NOTHING;

@@ -43,6 +43,10 @@ struct draft {
 	uint64_t workerless_ms; /* since when there is none to choose; or 0 */
 	struct peer_set_wait set_wait;
 	struct timer watch;
+	/* Not saved: the worker says it again with each answer. */
+	enum { SPILL_NONE, SPILL_OPEN, SPILL_COMPLETE } spill;
+	uint64_t written_end;   /* of the bytes that were written to it */
+	struct spilled spilled; /* its strings are the draft's */
 };
 
 /* The state of a writer that begins with this version. */
@@ -59,6 +63,9 @@ void draft_close(struct draft *d);
 int draft_reach_room(struct draft *d) MUST_CHECK;
 /* Whether that would be -EINPROGRESS; a failure is kept for who asks next. */
 bool draft_is_congested(struct draft *d);
+/* Whether the draft can take that operation at all.  After -ESPIPE, for a
+ * change of bytes that have spilled, nothing of the draft can be committed. */
+int draft_check_edit(struct draft *d, const struct edit *operation) MUST_CHECK;
 void draft_add(struct draft *d, const struct edit *operation);
 
 /* Each of its workers has all edits. */
@@ -69,6 +76,12 @@ int draft_reach_shed(struct draft *d) MUST_CHECK;
 int draft_reach_sealed(struct draft *d) MUST_CHECK;
 /* Where the content after the last edit is, once that is so. */
 struct draft_place draft_place_now(const struct draft *d);
+
+/* Whether it goes to its storage while it is written (wire/drafts.h), as far as
+ * its workers have answered.  Then a seal is its end. */
+bool draft_is_spilled(const struct draft *d);
+/* A commit of the sealed draft names its object, if it has spilled. */
+void draft_fill_commit(const struct draft *d, struct commit_request *req);
 
 /* Reads that content, as the call draft_read does. */
 void draft_read(struct draft *d, struct cluster_call *call, uint64_t offset,

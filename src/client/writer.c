@@ -112,6 +112,9 @@ static ssize_t run_edit(struct writer *w, struct writer_op *op)
 			e.bytes =
 				(schema_bytes){ op->state ? op->state : op->buf,
 						op->len };
+		rv = of_draft(w, op, draft_check_edit(&w->draft, &e));
+		if (rv)
+			return rv;
 		s->only_appends &= op->verb == WRITER_APPEND &&
 				   op->offset >= s->committed_length;
 		draft_add(&w->draft, &e);
@@ -319,7 +322,7 @@ static void send_intent(struct writer *w)
 {
 	const struct writer_state *s = &w->draft.s;
 	const struct cluster_how how = { .target = CLUSTER_MASTER };
-	const struct commit_request req = {
+	struct commit_request req = {
 		.origin = s->intent.origin,
 		.session = s->session,
 		.ino = s->ino,
@@ -331,6 +334,7 @@ static void send_intent(struct writer *w)
 		.lock_session = s->lock_session,
 	};
 
+	draft_fill_commit(&w->draft, &req);
 	w->asking = true;
 	cluster_ask(&w->draft.client->cluster, &w->call, &how,
 		    RPC_MASTER_METHOD(commit), &req, on_committed);

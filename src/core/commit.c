@@ -3,12 +3,14 @@
  *
  * A commit gives the file another id, and no version: the storage has none of
  * these bytes until their put has ended.  A step that has claimed the file goes
- * on with the version that it was made of.
+ * on with the version that it was made of.  A commit of a spill is the
+ * exception (spill.h).
  */
 
 #include <errno.h>
 
 #include "core/link_ops.h"
+#include "core/spill.h"
 #include "core/target.h"
 
 static int check_commit(const struct commit_record *r)
@@ -16,7 +18,8 @@ static int check_commit(const struct commit_record *r)
 	if (r->length > FILE_BYTES_MAX)
 		return -EFBIG;
 	if (r->type > WRITE_MUST_CACHE || r->staged.workers.n > DURABLE_MAX ||
-	    (r->staged.draft ? !r->staged.workers.n : r->length > 0))
+	    (r->staged.draft ? !r->staged.workers.n
+			     : r->length > 0 && !r->spilled.path.len))
 		return -EINVAL;
 	return 0;
 }
@@ -34,6 +37,8 @@ static int may_commit(const struct namespace *ns, const struct commit_record *r,
 	if (r->base && r->base != inode_id(ns, slot))
 		return ERR_CHANGED;
 	rv = may_change(ns, slot);
+	if (!rv && r->spilled.path.len)
+		return spill_may_commit(ns, slot, r);
 	if (!rv && r->length > staged)
 		rv = may_stage(ns, slot, 0, r->length - staged);
 	return rv;
@@ -81,6 +86,8 @@ int commit_apply(struct namespace *ns, const struct commit_record *r,
 	l->writing = l->refused = false;
 	if (!c.mount && !r->staged.draft) /* the journal has all of it */
 		l->needs = 0;
+	if (r->spilled.path.len)
+		spill_commit(ns, slot, &r->spilled);
 	backlog_sort(ns, slot);
 	sums_enter(ns, slot);
 	res->id = inode_id(ns, slot);

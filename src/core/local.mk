@@ -18,6 +18,7 @@ libcore_a_SOURCES += %D%/locate.c
 libcore_a_SOURCES += %D%/path_nodes.c
 libcore_a_SOURCES += %D%/persist.c
 libcore_a_SOURCES += %D%/rename.c
+libcore_a_SOURCES += %D%/spill.c %D%/spill.h
 libcore_a_SOURCES += %D%/steps.c %D%/steps.h
 libcore_a_SOURCES += %D%/target.c %D%/target.h
 libcore_a_SOURCES += %D%/written.h

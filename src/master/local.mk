@@ -101,6 +101,7 @@ libmaster_a_SOURCES += %D%/serve/serve_file.c
 libmaster_a_SOURCES += %D%/serve/serve_fsck.c
 libmaster_a_SOURCES += %D%/serve/serve_job.c
 libmaster_a_SOURCES += %D%/serve/serve_keep.c
+libmaster_a_SOURCES += %D%/serve/serve_spill.c
 libmaster_a_SOURCES += %D%/serve/serve_face.c
 libmaster_a_SOURCES += %D%/serve/serve_look_at.c
 libmaster_a_SOURCES += %D%/serve/serve_lock.c

@@ -7,6 +7,14 @@
  * worker's disk, the base included, and may be committed as a version of the
  * file (wire/entries.h).  Edits and seals may follow.  Each of the draft's
  * workers gets the same edits.
+ *
+ * A draft that is written in order and does not fit into its worker can
+ * *spill*: the worker uploads it to the storage, under a hidden name, while the
+ * edits come.  The bytes are released: they can be neither read nor changed,
+ * -ESPIPE. The first seal completes the upload, and later edits fail with
+ * -EFBIG.  The commit names that object in place of the draft.  A spill does
+ * not outlive the process of its worker, and an object that no commit takes is
+ * removed.
  */
 
 #pragma once
@@ -23,6 +31,14 @@ enum edit_kind {
 	F(u64, len)    \
 	F(bytes, bytes)
 
+/* The object that a spill has made, at `path` below the root of the storage.
+ * `dir`: the ino of its directory, if the storage renames directories with all
+ * that is in them; else 0. */
+#define SPILLED(F)     \
+	F(bytes, path) \
+	F(u64, dir)    \
+	F(bytes, version)
+
 #define DRAFT_CALL_BYTES (768 << 10) /* of all edits of one call */
 
 /*
@@ -36,6 +52,9 @@ enum edit_kind {
  *
  * -ENODATA: edits before `first` are missing.  -ESTALE: the base is no more.
  * -ENOSPC: there is no room, and waiting for persisting has made none.
+ *
+ * `may_spill`: then the draft spills instead.  `spills`: it does, and the bytes
+ * before `released` have left.  `spilled`: the upload is complete.
  */
 #define DRAFT_WRITE_REQUEST(F) \
 	F(u64, draft)          \
@@ -45,8 +64,14 @@ enum edit_kind {
 	F(staged, base_staged) \
 	F(u64, first)          \
 	F(edit_array, edits)   \
-	F(bool, seal)
-#define DRAFT_WRITE_REPLY(F) F(u64, mark) F(u64, length)
+	F(bool, seal)          \
+	F(bool, may_spill)
+#define DRAFT_WRITE_REPLY(F) \
+	F(u64, mark)         \
+	F(u64, length)       \
+	F(bool, spills)      \
+	F(u64, released)     \
+	F(spilled, spilled)
 
 /* The content after edit `mark`, sealed or not, as raw payload of 4 MiB at
  * most, checked, and short only at the end.  `hole`: so many zeros at least
@@ -75,6 +100,27 @@ enum edit_kind {
  * it under the same name and mark.  Edits may follow. */
 #define DRAFT_COPY_REQUEST(F) F(u64, ino) F(staged, from)
 #define DRAFT_COPY_REPLY(F)   F(u64, length)
+
+/* A worker asks where to spill the file `ino`: in the directory `dir`, which is
+ * at `path` below the root of the mount's storage. */
+#define SPILL_PLACE_REQUEST(F) F(u64, ino)
+#define SPILL_PLACE_REPLY(F) \
+	F(u32, mount)        \
+	F(u64, dir)          \
+	F(bytes, path)       \
+	F(u32, mode)         \
+	F(u32, uid)          \
+	F(u32, gid)
+
+/* A worker asks before it removes an object of which no commit can come any
+ * more.  `moving`: a commit has taken it, and it is not at its name yet.
+ * `path`: where it is after the renames of its directory. */
+#define SPILL_STATE_REQUEST(F) F(spilled, object)
+#define SPILL_STATE_REPLY(F)   F(bool, moving) F(bytes, path)
+
+#define SPILL_LEADER_CALLS(C)                                      \
+	C(59, spill_place, SPILL_PLACE_REQUEST, SPILL_PLACE_REPLY) \
+	C(60, spill_state, SPILL_STATE_REQUEST, SPILL_STATE_REPLY)
 
 /* Numbers 19 to 27. */
 #define DRAFT_CALLS(C)                                             \

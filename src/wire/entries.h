@@ -197,18 +197,20 @@ enum attr_given {
  * `mtime_ns`: 0 is now.  -ESTALE: the file was removed, or replaced in its
  * storage.  -EDQUOT: more than a quota would wait to be persisted.
  * `lock_session`: it was written under its locks (wire/locks.h), -ENOLCK if
- * that has ended; or 0.
+ * that has ended; or 0.  `spilled`: the bytes are this object, and nothing is
+ * staged (wire/drafts.h); -ENOLINK if its directory was removed.
  */
-#define COMMIT_REQUEST(F) \
-	F(origin, origin) \
-	F(u64, session)   \
-	F(u64, ino)       \
-	F(u64, base)      \
-	F(staged, staged) \
-	F(u64, length)    \
-	F(u64, mtime_ns)  \
-	F(u32, type)      \
-	F(u64, lock_session)
+#define COMMIT_REQUEST(F)    \
+	F(origin, origin)    \
+	F(u64, session)      \
+	F(u64, ino)          \
+	F(u64, base)         \
+	F(staged, staged)    \
+	F(u64, length)       \
+	F(u64, mtime_ns)     \
+	F(u32, type)         \
+	F(u64, lock_session) \
+	F(spilled, spilled)
 #define COMMIT_REPLY(F) F(attr, attr) F(applied, applied)
 
 /* set_xattr_request.how; the first three are the flags of setxattr(2). */

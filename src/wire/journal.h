@@ -148,7 +148,8 @@ SCHEMA_ARRAY(found)
 	F(staged, staged) \
 	F(u64, length)    \
 	F(u64, mtime_ns)  \
-	F(u32, type)
+	F(u32, type)      \
+	F(spilled, spilled)
 
 #define SET_XATTR_RECORD(F) \
 	F(path_at, at)      \

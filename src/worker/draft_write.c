@@ -502,7 +502,8 @@ static void on_stored(struct store_draft_req *req, int code)
 
 static void change_answer(struct draft_change *c)
 {
-	const struct draft_write_reply written = { c->req.mark, c->req.length };
+	const struct draft_write_reply written = { .mark = c->req.mark,
+						   .length = c->req.length };
 	struct worker_draft *d = c->draft;
 	struct worker *w = d->w;
 

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "ufs/ufs_temporary.h"
 #include "ufs/ufs_write.h"
 
 /* A second or so, where a storage's driver would go on for longer. */
@@ -123,9 +124,11 @@ static void fill_page(struct storage_req *r, const struct ufs_entry *entries,
 		len += length_of(&entries[i]);
 	r->page.at = mem_array(n ? n : 1, sizeof(*r->page.at));
 	r->page.bytes = to = mem_alloc(len ? len : 1);
-	r->page.n = n;
+	r->page.n = 0;
 	for (i = 0; i < n; i++) {
-		f = &r->page.at[i];
+		if (ufs_is_spill(entries[i].name))
+			continue;
+		f = &r->page.at[r->page.n++];
 		st = &entries[i].stat;
 		f->name = keep(&to, entries[i].name, strlen(entries[i].name));
 		f->version = keep(&to, st->version.bytes, st->version.len);

@@ -54,6 +54,9 @@ static const char *refusal_text(const struct entry_op *op, int code)
 		       "updateMount --writable` changes that";
 	case -EBUSY:
 		return "it is the top, or something is mounted below it";
+	case -ENOLINK:
+		return "the directory to which it was being uploaded has been "
+		       "removed: write it again";
 	case -EXDEV:
 		return "the two lie in different mounts";
 	case -EDQUOT:
@@ -425,7 +428,7 @@ void serve_commit(void *role, struct rpc_call *call, const void *request)
 	const struct journal_record r = {
 		.type = JOURNAL_commit,
 		.commit = { req->ino, req->base, req->staged, req->length,
-			    req->mtime_ns, req->type },
+			    req->mtime_ns, req->type, req->spilled },
 	};
 	const struct term *t = role;
 

@@ -111,6 +111,8 @@ void serve_free(void *role, struct rpc_call *call, const void *req);
 
 void serve_decommission(void *role, struct rpc_call *call, const void *req);
 void serve_replication(void *role, struct rpc_call *call, const void *req);
+void serve_spill_place(void *role, struct rpc_call *call, const void *request);
+void serve_spill_state(void *role, struct rpc_call *call, const void *request);
 void serve_keep(void *role, struct rpc_call *call, const void *req);
 
 void serve_holdings(void *role, struct rpc_call *call, const void *req);

@@ -212,7 +212,8 @@ static void serve_draft_write(void *role, struct rpc_call *call,
 			add_edit(d, &req->edits.at[i]);
 	if (req->seal)
 		d->sealed = d->mark;
-	rpc_reply(call, &(struct draft_write_reply){ d->mark, d->now.len });
+	rpc_reply(call, &(struct draft_write_reply){ .mark = d->mark,
+						     .length = d->now.len });
 }
 
 static void serve_draft_read(void *role, struct rpc_call *call,

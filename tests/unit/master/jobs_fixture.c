@@ -101,7 +101,8 @@ static void serve_draft_write(void *role, struct rpc_call *call,
 			      const void *request)
 {
 	const struct draft_write_request *req = request;
-	const struct draft_write_reply reply = { 1, req->base_length };
+	const struct draft_write_reply reply = { .mark = 1,
+						 .length = req->base_length };
 	struct fake_worker *w = role;
 
 	assert_true(req->base && req->seal);

@@ -1,0 +1,57 @@
+/* Answers workers that spill drafts to a storage (wire/drafts.h). */
+
+#include <errno.h>
+
+#include "core/spill.h"
+#include "master/serve/state.h"
+
+void serve_spill_place(void *role, struct rpc_call *call, const void *request)
+{
+	const struct spill_place_request *req = request;
+	const struct term *t = role;
+	const struct namespace *ns = journal_namespace(t->o.journal);
+	char path[SPILL_PATH_BYTES];
+	struct inode_view file, dir;
+	ssize_t rv;
+
+	if (!proves_key(call))
+		return;
+	rv = namespace_get_ino(ns, req->ino, &file);
+	if (!rv)
+		rv = spill_choose_dir(ns, &file, &dir);
+	if (!rv)
+		rv = namespace_ufs_path(ns, dir.id, path, sizeof(path));
+	if (rv < 0) {
+		rpc_fail(call, (int)rv, "%s",
+			 rv == -ESTALE  ? "the file was removed"
+			 : rv == -EROFS ? "the file lies in no writable mount"
+					: err_text((int)rv));
+		return;
+	}
+	rpc_reply(call, &(struct spill_place_reply){
+				.mount = file.mount,
+				.dir = dir.ino,
+				.path = { path, (size_t)rv },
+				.mode = file.mode,
+				.uid = file.uid,
+				.gid = file.gid,
+			});
+}
+
+void serve_spill_state(void *role, struct rpc_call *call, const void *request)
+{
+	const struct spill_state_request *req = request;
+	const struct term *t = role;
+	const struct namespace *ns = journal_namespace(t->o.journal);
+	struct spill_state_reply reply = { .path = req->object.path };
+	char path[SPILL_PATH_BYTES];
+	ssize_t len;
+
+	if (!proves_key(call))
+		return;
+	len = spill_path(ns, &req->object, path);
+	if (len > 0)
+		reply.path = (schema_bytes){ path, (size_t)len };
+	reply.moving = spill_is_moving(ns, &req->object);
+	rpc_reply(call, &reply);
+}
