@@ -223,17 +223,20 @@ static void start_face(struct process *p, struct listener *l)
 {
 	const struct http_route routes[] = { { l->face->route, on_request, l },
 					     { 0 } };
-	const unsigned most = share_of_descriptors(8, CONNECTIONS);
+	const struct http_limits limits = {
+		.connections = share_of_descriptors(8, CONNECTIONS),
+		.head_bytes = l->face->head_bytes,
+	};
 	char *before = address_before(p->api.env, l);
 	struct err err = { 0 };
-	int rv = before ? http_start_for(most, &l->http, p->api.loop, before,
-					 routes, NULL)
+	int rv = before ? http_start_with(&limits, &l->http, p->api.loop,
+					  before, routes, NULL)
 			: -ENOENT;
 
 	free(before);
 	if (rv)
-		rv = http_start_for(most, &l->http, p->api.loop, l->address,
-				    routes, &err);
+		rv = http_start_with(&limits, &l->http, p->api.loop, l->address,
+				     routes, &err);
 	if (!rv)
 		l->state = l->face->open(&p->api, http_address(l->http), &err);
 	if (!l->state) {

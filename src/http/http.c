@@ -180,10 +180,12 @@ static void copy_routes(struct http *h, const struct http_route *routes)
 	h->routes = mem_copy(routes, (n + 1) * sizeof(*routes));
 }
 
-int http_start_for(unsigned limit, struct http **out, struct loop *loop,
-		   const char *address, const struct http_route *routes,
-		   struct err *err)
+int http_start_with(const struct http_limits *limits, struct http **out,
+		    struct loop *loop, const char *address,
+		    const struct http_route *routes, struct err *err)
 {
+	const unsigned limit = limits->connections;
+	const size_t memory = MEMORY + 2 * limits->head_bytes;
 	const union MHD_DaemonInfo *info;
 	struct http *h;
 	int fd = listen_on(address, err);
@@ -205,7 +207,7 @@ int http_start_for(unsigned limit, struct http **out, struct loop *loop,
 		http_on_request, h, MHD_OPTION_LISTEN_SOCKET, fd,
 		MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1,
 		MHD_OPTION_STRICT_FOR_CLIENT, 1, MHD_OPTION_CONNECTION_LIMIT,
-		limit, MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)MEMORY,
+		limit, MHD_OPTION_CONNECTION_MEMORY_LIMIT, memory,
 		MHD_OPTION_URI_LOG_CALLBACK, http_on_line, h,
 		MHD_OPTION_NOTIFY_COMPLETED, http_on_end, h,
 		MHD_OPTION_NOTIFY_CONNECTION, on_connection, h, MHD_OPTION_END);
@@ -221,6 +223,15 @@ int http_start_for(unsigned limit, struct http **out, struct loop *loop,
 	watch_set(h->watch, WATCH_READ);
 	*out = h;
 	return 0;
+}
+
+int http_start_for(unsigned connections, struct http **out, struct loop *loop,
+		   const char *address, const struct http_route *routes,
+		   struct err *err)
+{
+	const struct http_limits limits = { .connections = connections };
+
+	return http_start_with(&limits, out, loop, address, routes, err);
 }
 
 int http_start(struct http **out, struct loop *loop, const char *address,

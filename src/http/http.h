@@ -5,7 +5,7 @@
  * A table of routes; a handler answers at once or later, on the loop.  What is
  * malformed (RFC 9112: two lengths, a length and a transfer coding, control
  * characters, ...) is refused before a handler sees it, and so is a head that
- * does not fit into 32 KiB.
+ * does not fit into 32 KiB, or into the limit of http_start_with().
  *
  * A page needs http_answer() only, and the body of its request is dropped.  Who
  * takes the bytes of a request, or gives those of an answer piece by piece,
@@ -72,6 +72,17 @@ int http_start(struct http **out, struct loop *loop, const char *address,
 int http_start_for(unsigned connections, struct http **out, struct loop *loop,
 		   const char *address, const struct http_route *routes,
 		   struct err *err) MUST_CHECK;
+
+struct http_limits {
+	unsigned connections;
+	/* 0, or a longer head than usual that a request may have.  A connection
+	 * then needs twice that, since a redirect repeats the URL. */
+	size_t head_bytes;
+};
+int http_start_with(const struct http_limits *limits, struct http **out,
+		    struct loop *loop, const char *address,
+		    const struct http_route *routes,
+		    struct err *err) MUST_CHECK;
 
 /* Where it listens, "HOST:PORT". */
 const char *http_address(const struct http *h);

@@ -13,6 +13,7 @@ import re
 import signal
 import socket
 import struct
+import time
 import zlib
 from xml.etree import ElementTree
 
@@ -491,7 +492,7 @@ def test_a_copy_heeds_conditions_and_permissions(room, face, alice):
 
 
 @pytest.mark.slow
-def test_a_slow_answer_is_blanks_and_then_a_result_or_an_error(room, face):
+def test_a_slow_answer_is_blanks_and_then_a_result_or_a_reset(room, face):
     def ask(method, target, fields, body=b""):
         return send_head(face, method, target, {
             **face.sign(method, target, fields, body),
@@ -504,7 +505,7 @@ def test_a_slow_answer_is_blanks_and_then_a_result_or_an_error(room, face):
     worker = face.cluster.child("worker")
     os.kill(worker, signal.SIGSTOP)
     try:
-        answers = []
+        answers, began = [], time.monotonic()
         for s in [ask("PUT", room.target("b"), source),
                   ask("POST", room.target("c?uploadId=" + upload["UploadId"]),
                       {"x-amz-checksum-crc32": "AAAAAA=="}, parts),
@@ -515,13 +516,18 @@ def test_a_slow_answer_is_blanks_and_then_a_result_or_an_error(room, face):
             answer.begin()
             assert answer.status == 200
             assert answer.readline().startswith(b"<?xml")
+        # Until then a failure has its own status.
+        assert time.monotonic() - began > 20
         answers.pop().close()
         assert [answer.read(1) for answer in answers] == [b" "] * 2
     finally:
         os.kill(worker, signal.SIGCONT)
-    copied, failed = (ElementTree.fromstring(a.read()) for a in answers)
+    copied = ElementTree.fromstring(answers[0].read())
     assert copied.findtext("{*}ETag") == etag(FIVE) and room.get("b") == FIVE
-    assert (failed.tag, failed.findtext("Code")) == ("Error", "BadDigest")
+    # Some clients take every complete 200 for a success.
+    with pytest.raises((http.client.IncompleteRead, ConnectionError)) as cut:
+        answers[1].read()
+    assert not getattr(cut.value, "partial", b"").strip()
     wait_for("the audit log tells of it", lambda: audited(
         face, "CompleteMultipartUpload").get(room.target("c")) == "failed", 30)
     room.s3.abort_multipart_upload(**upload)
@@ -529,7 +535,75 @@ def test_a_slow_answer_is_blanks_and_then_a_result_or_an_error(room, face):
              lambda: set(room.names()) - {"hung-up"} == {"a", "b"}, 30)
 
 
+# ---- buckets ----
+
+def test_a_bucket_of_another_user_is_not_created_again(face, alice):
+    face.s3.create_bucket(Bucket="of-root")
+    assert refusal(face.client(alice).create_bucket,
+                   Bucket="of-root")[:2] == (409, "BucketAlreadyExists")
+    os.chown(face.at("of-root"), 4001, -1)
+    face.client(alice).create_bucket(Bucket="of-root")
+    assert refusal(face.s3.create_bucket, Bucket="of-root")[0] == 409
+
+
+def test_a_new_bucket_has_a_name_that_s3_allows(face):
+    for name in ("192.168.5.4", "a-.b", "a.-b", "a..b", "xn--abc", "a-s3alias",
+                 "sthree-a", "a--ol-s3", "a--x-s3", "a.mrap", "ab", "abc-"):
+        assert code_of(face.ask("PUT", "/" + name)) == (
+            400, "InvalidBucketName"), name
+    for name in "1.2.3", "1.2.3.a", "a--b":
+        assert face.ask("PUT", "/" + name).status == 200
+
+
+def test_the_expected_owner_of_a_bucket_is_checked(room):
+    owner = room.s3.get_bucket_acl(Bucket=BUCKET)["Owner"]["ID"]
+    other = "111122223333"
+    room.put("a", ExpectedBucketOwner=owner)
+    room.head("a", ExpectedBucketOwner=owner.zfill(12))
+    copy = {**room.key("b"), "CopySource": room.key("a")}
+    for call, arguments in [(room.s3.get_object, room.key("a")),
+                            (room.s3.put_object, room.key("b")),
+                            (room.s3.delete_object, room.key("a")),
+                            (room.s3.list_objects_v2, {"Bucket": BUCKET}),
+                            (room.s3.copy_object, copy)]:
+        assert refusal(call, **arguments, ExpectedBucketOwner=other)[:2] == (
+            403, "AccessDenied")
+    assert refusal(room.s3.copy_object, **copy,
+                   ExpectedSourceBucketOwner=other)[0] == 403
+    assert room.names() == ["a"]
+    room.s3.copy_object(**copy, ExpectedSourceBucketOwner=owner)
+
+
+def test_a_listing_ignores_the_metadata_argument_of_minio(room, face):
+    room.put("a")
+    for form in "", "list-type=2&", "versions=&":
+        answer = face.ask("GET", "/%s?%smetadata=true&prefix=%s" % (
+            BUCKET, form, room.name))
+        assert answer.status == 200 and b"/a</Key>" in answer.body
+
+
 # ---- multipart ----
+
+def test_the_attributes_of_an_object_list_its_parts(room):
+    def parts_of(key, **more):
+        return room.s3.get_object_attributes(
+            **room.key(key), ObjectAttributes=["ObjectParts"],
+            **more).get("ObjectParts")
+
+    bodies = FIVE, OTHER, b"end"
+    upload = room.begin("k", ChecksumAlgorithm="CRC32")
+    room.complete(upload, [room.part(upload, n, body, ChecksumCRC32=crc32(body))
+                           for n, body in enumerate(bodies, 1)])
+    parts = [{"PartNumber": n, "Size": len(body), "ChecksumCRC32": crc32(body)}
+             for n, body in enumerate(bodies, 1)]
+    assert parts_of("k")["Parts"] == parts and not parts_of("k")["IsTruncated"]
+    assert parts_of("k", MaxParts=1, PartNumberMarker=1) == {
+        "TotalPartsCount": 3, "PartNumberMarker": 1, "NextPartNumberMarker": 2,
+        "MaxParts": 1, "IsTruncated": True, "Parts": parts[1:2]}
+    assert "Parts" not in parts_of("k", PartNumberMarker=3)
+    assert room.head("k", PartNumber=3)["ContentLength"] == 3
+    assert refusal(parts_of, key="k", MaxParts=-1)[1] == "InvalidArgument"
+
 
 def test_parts_come_in_any_order_again_and_at_once(room, face):
     upload = room.begin("d/k", ContentType="text/x", Tagging="t=1")

@@ -8,6 +8,7 @@ import socket
 import struct
 import tempfile
 import urllib.parse
+import urllib.request
 
 import acached
 import pytest
@@ -64,6 +65,18 @@ def test_what_is_written_is_read_everywhere_and_persisted(cluster, fs):
     assert os.stat(cluster.at("w/file")).st_mtime_ns == 1234567000000
     cluster.fs("persist", "/w/file")
     assert contents(cluster.storage + "/w/file") == BYTES[:1500000]
+
+
+def test_a_request_may_have_a_head_of_64_kib(fs):
+    """Kerberos tickets of users with many groups are that long."""
+    padding = "x" * 65000
+    fs.put("/long-head", b"bytes")
+    url = fs.url("OPEN", "/long-head")
+    for target, fields in ((url, {"X-Ticket": padding}),
+                           (url + "&padding=" + padding, {})):
+        with urllib.request.urlopen(urllib.request.Request(
+                target, headers=fields), timeout=60) as answer:
+            assert answer.read() == b"bytes"
 
 
 def test_the_second_step_is_found_by_redirect_by_json_or_by_data(fs):

@@ -240,34 +240,84 @@ void s3_head_bucket(struct s3_visit *s)
 
 /* ---- CreateBucket ---- */
 
+static bool has_reserved_affix(const char *name)
+{
+	static const char *const prefixes[] = { "xn--", "sthree-",
+						"amzn-s3-demo-" };
+	static const char *const suffixes[] = { "-s3alias", "--ol-s3", ".mrap",
+						"--x-s3", "--table-s3" };
+	const size_t len = strlen(name);
+	size_t i;
+
+	for (i = 0; i < ARRAY_SIZE(prefixes); i++)
+		if (strncmp(name, prefixes[i], strlen(prefixes[i])) == 0)
+			return true;
+	for (i = 0; i < ARRAY_SIZE(suffixes); i++)
+		if (len >= strlen(suffixes[i]) &&
+		    strcmp(name + len - strlen(suffixes[i]), suffixes[i]) == 0)
+			return true;
+	return false;
+}
+
+static bool looks_like_address(const char *name)
+{
+	unsigned dots = 0;
+
+	for (; *name == '.' || (*name >= '0' && *name <= '9'); name++)
+		dots += *name == '.';
+	return !*name && dots == 3;
+}
+
 static bool is_name_of_s3(const char *name)
 {
 	const size_t len = strlen(name);
 
 	return len >= 3 && len <= 63 && strspn(name, SMALL ".-") == len &&
 	       strchr(SMALL, name[0]) && strchr(SMALL, name[len - 1]) &&
-	       !strstr(name, "..");
+	       !strstr(name, "..") && !strstr(name, ".-") &&
+	       !strstr(name, "-.") && !looks_like_address(name) &&
+	       !has_reserved_affix(name);
 }
 
-/* As S3 has it, a bucket that is there is an error but in its first region. */
-static void answer_created(struct s3_visit *s, bool was_there)
+static void answer_created(struct s3_visit *s)
 {
-	if (was_there && strcmp(s->claim.region, REGION) != 0) {
-		s3_fail(s, S3_BucketAlreadyOwnedByYou,
-			"the bucket is there already, as %s: use it",
-			s->at.top);
-		return;
-	}
 	visit_field(&s->v, "Location", "/%s", s->at.bucket);
 	s3_answer(s, 200);
 }
 
+/* As in S3, the user's own bucket is an error too, except in the first region.
+ */
+static void on_existing(struct visit *v, int code,
+			const struct files_found *found)
+{
+	struct s3_visit *s = s3_of(v);
+
+	if (code)
+		s3_fail_code(s, code);
+	else if (!S_ISDIR(found->attr.mode))
+		s3_fail(s, S3_BucketAlreadyExists,
+			"%s is a file: choose another name", s->at.top);
+	else if (found->attr.uid != v->user->uid)
+		s3_fail(s, S3_BucketAlreadyExists,
+			"%s belongs to another user: choose another name",
+			s->at.top);
+	else if (strcmp(s->claim.region, REGION) != 0)
+		s3_fail(s, S3_BucketAlreadyOwnedByYou,
+			"the bucket is there already, as %s: use it",
+			s->at.top);
+	else
+		answer_created(s);
+}
+
 static void on_made(struct visit *v, int code)
 {
-	if (code)
+	if (code == -EEXIST) /* Another request was faster. */
+		files_find(v, &(struct search){ .path = s3_of(v)->at.top },
+			   on_existing);
+	else if (code)
 		s3_fail_code(s3_of(v), code);
 	else
-		answer_created(s3_of(v), false);
+		answer_created(s3_of(v));
 }
 
 static void on_bucket_to_be(struct visit *v, int code,
@@ -275,21 +325,17 @@ static void on_bucket_to_be(struct visit *v, int code,
 {
 	struct s3_visit *s = s3_of(v);
 
-	if (!code && S_ISDIR(found->attr.mode))
-		answer_created(s, true);
-	else if (!code)
-		s3_fail(s, S3_BucketAlreadyExists,
-			"%s is a file: choose another name", s->at.top);
-	else if (code != -ENOENT)
-		s3_fail_code(s, code);
+	if (code != -ENOENT)
+		on_existing(v, code, found);
 	else if (!is_name_of_s3(s->at.bucket))
 		s3_fail(s, S3_InvalidBucketName,
 			"the name of a new bucket has 3 to 63 small letters, "
-			"digits, dots and dashes, and a letter or digit at "
-			"either end");
+			"digits, dots and dashes, with a letter or digit at "
+			"either end and beside each dot; it is no IP address, "
+			"and has no prefix or suffix that S3 reserves");
 	else
 		change_mkdir(v, s->at.top, s3_acl_is_private(s) ? 0700 : 0755,
-			     0, on_made);
+			     CHANGE_NEW, on_made);
 }
 
 void s3_create_bucket(struct s3_visit *s)

@@ -290,6 +290,20 @@ static int complete_check_lengths(struct completing *c)
 	return 0;
 }
 
+/* Adds the checksums of the parts to S3_META_PARTS, if they fit. */
+static void add_part_checksums(const struct completing *c, struct text *parts)
+{
+	const size_t before = parts->len;
+	size_t i;
+
+	for (i = 0; c->composite && i < c->n_parts; i++)
+		text_addf(parts, "%c%s", i ? ',' : ';',
+			  s3_meta_get(&c->m.metas[c->parts[i].found],
+				      s3_algorithm_field(c->m.algorithm)));
+	if (parts->len > XATTR_BYTES_MAX / 4)
+		text_cut(parts, before);
+}
+
 /* Lengths that are too many for an extended attribute are not kept; the object
  * is then not read by the numbers of its parts. */
 static void complete_describe(struct completing *c)
@@ -313,6 +327,7 @@ static void complete_describe(struct completing *c)
 		if (run > 1)
 			text_addf(&lengths, "x%zu", run);
 	}
+	add_part_checksums(c, &lengths);
 	if (lengths.len <= XATTR_BYTES_MAX / 4)
 		s3_meta_set(w->visit, &w->meta, S3_META_PARTS, lengths.at);
 	text_close(&lengths);

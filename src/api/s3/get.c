@@ -15,14 +15,14 @@
 #include <sys/stat.h>
 
 #include "api/files/download.h"
-#include "api/s3/meta.h"
 #include "api/s3/routes.h"
+#include "api/s3/write.h"
 
 #define PLAIN_TYPE "application/octet-stream"
 #define CHECKSUM   "x-amz-checksum-"
 #define OVERRIDE   "response-"
 
-enum { SEARCHES = 16, PART_NUMBER_MAX = 10000 };
+enum { SEARCHES = 16, PART_NUMBER_MAX = 10000, PARTS_PAGE = 1000 };
 
 struct getting {
 	void (*answer)(struct s3_visit *s); /* when its conditions hold */
@@ -34,6 +34,7 @@ struct getting {
 	uint64_t offset, len;
 	bool partial;
 	uint64_t parts; /* how many it has, for who has asked for one */
+	uint64_t part_marker, max_parts; /* of GetObjectAttributes */
 };
 
 static bool begins_with(const char *s, const char *prefix)
@@ -353,12 +354,67 @@ static void add_checksums(struct text *t, const struct s3_meta *meta)
 		text_cut(t, before);
 }
 
+/* `parts` is the value of S3_META_PARTS. */
+static void add_parts(struct getting *g, struct text *t, const char *parts)
+{
+	const enum s3_algorithm algorithm = s3_meta_algorithm(&g->meta);
+	const uint64_t count = s3_part_find(parts, 0, &g->offset, &g->len);
+	const char *sum = algorithm ? strchr(parts, ';') : NULL;
+	uint64_t n, last = g->part_marker;
+
+	text_add(t, "<ObjectParts>");
+	for (n = 1; n <= count && last - g->part_marker < g->max_parts;
+	     n++, sum = sum ? strchr(sum + 1, ',') : NULL) {
+		if (n <= g->part_marker)
+			continue;
+		last = n;
+		s3_part_find(parts, n, &g->offset, &g->len);
+		text_add(t, "<Part>");
+		s3_xml_number(t, "PartNumber", n);
+		s3_xml_number(t, "Size", g->len);
+		if (sum)
+			text_addf(t, "<%s>%.*s</%s>",
+				  s3_algorithm_element(algorithm),
+				  (int)strcspn(sum + 1, ",<&"), sum + 1,
+				  s3_algorithm_element(algorithm));
+		text_add(t, "</Part>");
+	}
+	s3_xml_number(t, "PartsCount", count);
+	s3_xml_number(t, "PartNumberMarker", g->part_marker);
+	s3_xml_number(t, "NextPartNumberMarker", last);
+	s3_xml_number(t, "MaxParts", g->max_parts);
+	s3_xml_add(t, "IsTruncated", last < count ? "true" : "false");
+	text_add(t, "</ObjectParts>");
+}
+
+static int read_page_of_parts(struct s3_visit *s)
+{
+	const char *marker = s3_header(s, "x-amz-part-number-marker");
+	const char *max = s3_header(s, "x-amz-max-parts");
+	struct getting *g = s->state;
+
+	g->max_parts = PARTS_PAGE;
+	if ((marker && !s3_number(marker, &g->part_marker)) ||
+	    (max && !s3_number(max, &g->max_parts)))
+		return s3_refuse(s, S3_InvalidArgument,
+				 "x-amz-max-parts and x-amz-part-number-marker "
+				 "have to be numbers, 0 or more");
+	if (g->max_parts > PARTS_PAGE)
+		g->max_parts = PARTS_PAGE;
+	return 0;
+}
+
 static void answer_attributes(struct s3_visit *s)
 {
 	struct getting *g = s->state;
 	const char *parts = s3_meta_get(&g->meta, S3_META_PARTS);
+	const int code = read_page_of_parts(s);
 	struct text t = { 0 };
 
+	if (code) {
+		s3_fail_code(s, code);
+		return;
+	}
 	add_validators(s);
 	s3_xml_begin(&t, "GetObjectAttributesResponse");
 	if (is_wanted(s, "ETag"))
@@ -368,12 +424,8 @@ static void answer_attributes(struct s3_visit *s)
 					g->etag.text + 1));
 	if (is_wanted(s, "Checksum"))
 		add_checksums(&t, &g->meta);
-	if (is_wanted(s, "ObjectParts") && parts) {
-		text_add(&t, "<ObjectParts>");
-		s3_xml_number(&t, "PartsCount",
-			      s3_part_find(parts, 0, &g->offset, &g->len));
-		text_add(&t, "</ObjectParts>");
-	}
+	if (is_wanted(s, "ObjectParts") && parts)
+		add_parts(g, &t, parts);
 	if (is_wanted(s, "StorageClass"))
 		s3_xml_add(&t, "StorageClass", "STANDARD");
 	if (is_wanted(s, "ObjectSize"))

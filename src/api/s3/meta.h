@@ -20,7 +20,8 @@
 #define S3_META_ETAG "etag" /* without its quotes */
 #define S3_META_TAGS "tags" /* as x-amz-tagging has them: "a=1&b=%20" */
 /* The lengths of the parts that it was made of, in order; a run of equal ones
- * as LENGTHxCOUNT: "8388608x12,517". */
+ * as LENGTHxCOUNT: "8388608x12,517".  If the checksum is composite, a semicolon
+ * and the checksums of the parts may follow, with commas between them. */
 #define S3_META_PARTS "parts"
 
 /* All of it lives with the visit.  Zeros are none; a copy shares its fields. */

@@ -1,25 +1,39 @@
 /*
- * Answers that take long, as S3 gives them: "200 OK" and the XML declaration
- * come early, blanks keep the client from timing out, and then follows the
- * result or an <Error>.  An answer that is there in time has its own status.
+ * Keep-alive for answers that take long.  Shortly before clients would time
+ * out, "200 OK" and the XML declaration are sent, then blanks, then the result.
+ *
+ * A failure after that breaks the connection.  S3 would send an <Error> inside
+ * the 200, but Rust's object_store and minio-go take that for a success, and
+ * their rename then deletes the source.
  */
 #include "api/s3/write.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "api/visit/account.h"
 
+#define LOG_MODULE "api"
+#include "runtime/log.h"
+
 #define DECLARATION "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n"
 
-enum { BLANK_MS = 2000 };
+enum {
+	STATUS_MS = 25000, /* The shortest usual timeout of a client is 30 s. */
+	BLANK_MS = 2000,
+};
 
 struct s3_patience {
 	struct visit *visit;
 	struct visit_source source;
 	struct timer blank;
-	bool answering; /* the status has been given */
-	bool finished;  /* nothing is added to `body` any more */
+	enum {
+		PATIENCE_SILENT,
+		PATIENCE_BLANKS,   /* the status has been sent */
+		PATIENCE_FINISHED, /* `body` has the result */
+		PATIENCE_FAILED,
+	} state;
 	struct text body;
 	size_t sent;
 	/* Where the next bytes are wanted; NULL: nowhere yet. */
@@ -31,8 +45,13 @@ static void patience_send(struct s3_patience *p)
 {
 	size_t n = p->body.len - p->sent;
 
-	if (!p->room || (n == 0 && !p->finished))
+	if (!p->room || (n == 0 && p->state == PATIENCE_BLANKS))
 		return;
+	if (p->state == PATIENCE_FAILED) {
+		p->room = NULL;
+		visit_give(p->visit, -EIO);
+		return;
+	}
 	if (n > p->room_len)
 		n = p->room_len;
 	memcpy(p->room, p->body.at + p->sent, n);
@@ -60,12 +79,12 @@ static void on_blank(struct timer *t)
 	struct s3_patience *p = container_of(t, struct s3_patience, blank);
 
 	loop_timer_start(p->visit->api->loop, t, BLANK_MS, on_blank);
-	if (p->answering) {
+	if (p->state == PATIENCE_BLANKS) {
 		text_add(&p->body, " ");
 		patience_send(p);
 		return;
 	}
-	p->answering = true;
+	p->state = PATIENCE_BLANKS;
 	text_add(&p->body, DECLARATION);
 	visit_hold(p->visit);
 	visit_answer_stream(p->visit, 200, "application/xml",
@@ -90,7 +109,7 @@ void s3_write_keep_waiting(struct s3_write *w)
 	list_init(&p->blank.link);
 	w->patience = p;
 	visit_defer(v, patience_drop, p);
-	loop_timer_start(v->api->loop, &p->blank, BLANK_MS, on_blank);
+	loop_timer_start(v->api->loop, &p->blank, STATUS_MS, on_blank);
 }
 
 /* Returns whether the answer has begun. */
@@ -98,7 +117,7 @@ static bool patience_stop(struct s3_patience *p)
 {
 	if (p)
 		loop_timer_stop(&p->blank);
-	return p && p->answering;
+	return p && p->state != PATIENCE_SILENT;
 }
 
 /* Takes the document, whose declaration has been sent already. */
@@ -110,7 +129,7 @@ static void patience_finish(struct s3_patience *p, struct text *document)
 		root = strchr(root + 1, '<');
 	text_add(&p->body, root);
 	text_close(document);
-	p->finished = true;
+	p->state = PATIENCE_FINISHED;
 	patience_send(p);
 	visit_release(p->visit);
 }
@@ -128,15 +147,19 @@ void s3_write_answer(struct s3_write *w, struct text *t, const char *root)
 void s3_write_fail(struct s3_write *w, int code)
 {
 	const enum s3_error error = s3_error_for(w->visit, code);
-	struct text t = { 0 };
+	struct visit *v = &w->visit->v;
 
 	if (!patience_stop(w->patience)) {
 		s3_fail_code(w->visit, code);
 		return;
 	}
-	visit_account_as(&w->visit->v, s3_error_status(error));
-	s3_xml_failure(w->visit, &t, error);
-	patience_finish(w->patience, &t);
+	log_warn("slow request failed after its status was sent",
+		 "operation=%s code=%s error=\"%s\"", v->operation,
+		 s3_error_name(error), v->err.msg);
+	visit_account_as(v, s3_error_status(error));
+	w->patience->state = PATIENCE_FAILED;
+	patience_send(w->patience);
+	visit_release(v);
 }
 
 void s3_write_end_ok(struct visit *v, int code)

@@ -170,6 +170,23 @@ static bool is_missing(int code, const struct files_found *found)
 		    : !S_ISDIR(found->attr.mode);
 }
 
+/* The owner of a bucket is the uid of its directory, as in its ACL. */
+static int check_owner(struct s3_visit *s, const struct attr *top)
+{
+	const char *field = s->locating == &s->at
+				    ? "x-amz-expected-bucket-owner"
+				    : "x-amz-source-expected-bucket-owner";
+	const char *expected = s3_header(s, field);
+	uint64_t uid;
+
+	if (!expected || (s3_number(expected, &uid) && uid == top->uid))
+		return 0;
+	return s3_refuse(s, S3_AccessDenied,
+			 "the owner of the bucket \"%s\" is not the one in %s: "
+			 "give the ID that GetBucketAcl shows",
+			 s->locating->bucket, field);
+}
+
 static void on_bucket(struct visit *v, int code,
 		      const struct files_found *found)
 {
@@ -183,6 +200,8 @@ static void on_bucket(struct visit *v, int code,
 				 "mounts (/a/b is a.b, and / is " ROOT_BUCKET
 				 ") and the directories at the top",
 				 s->locating->bucket);
+	else if (!code)
+		code = check_owner(s, &found->attr);
 	s->located(v, code ? code : place_key(s, s->locating));
 }
 

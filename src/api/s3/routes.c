@@ -15,7 +15,8 @@
 	"partNumber response-cache-control response-content-disposition " \
 	"response-content-encoding response-content-language "            \
 	"response-content-type response-expires"
-#define OF_LIST "prefix delimiter max-keys encoding-type "
+/* `metadata` is an extension of MinIO, which S3 ignores. */
+#define OF_LIST "prefix delimiter max-keys encoding-type metadata "
 
 #define SETTING(name, argument)                                \
 	{                                                      \

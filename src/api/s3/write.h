@@ -111,8 +111,8 @@ struct xattr s3_annotate_upload(struct visit *v, const struct attr *version);
  * Answers (patience.c).
  */
 
-/* The answer may take long.  Every two seconds without one the client gets a
- * blank, after "200 OK"; an error is then told by the body alone. */
+/* The answer may take long.  After 25 s the client gets "200 OK" and blanks; a
+ * failure then breaks the connection. */
 void s3_write_keep_waiting(struct s3_write *w);
 
 /* s3_answer_xml() and s3_fail_code(), whether the client was kept waiting or

@@ -29,6 +29,7 @@ struct api {
 struct face {
 	const char *name;  /* "s3": its key is api.s3 */
 	const char *route; /* of struct http_route */
+	size_t head_bytes; /* of struct http_limits */
 	/* It listens at `address`, HOST:PORT, and no request has come yet.
 	 * Returns its state, which lasts as long as the process; NULL: `err`
 	 * says what is wrong. */

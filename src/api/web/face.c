@@ -241,5 +241,9 @@ static void *web_open(struct api *api, const char *address ATTR_UNUSED,
 	return web;
 }
 
-const struct face face_web = { "web", "GET, HEAD, POST /", web_open,
-			       web_serve };
+const struct face face_web = {
+	.name = "web",
+	.route = "GET, HEAD, POST /",
+	.open = web_open,
+	.serve = web_serve,
+};

@@ -240,6 +240,7 @@ static void *face_open(struct api *api, const char *address, struct err *err)
 const struct face face_webhdfs = {
 	.name = "webhdfs",
 	.route = "GET, HEAD, PUT, POST, DELETE, OPTIONS /",
+	.head_bytes = 64 << 10, /* as in Hadoop: Kerberos tickets are long */
 	.open = face_open,
 	.serve = face_serve,
 };
