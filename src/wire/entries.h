@@ -60,6 +60,9 @@ enum attr_flags {
 	/* It lies in no mount, or in one that takes writes. */
 	ATTR_WRITABLE = 1,
 	ATTR_HAS_XATTRS = 2,
+	/* A directory that got its name while the storage was down, and has not
+	 * been listed since.  The storage may have further entries. */
+	ATTR_UNCHECKED = 128,
 };
 
 /* What may be removed: as unlink(2), rmdir(2), and `rm -r` do. */

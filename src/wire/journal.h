@@ -63,14 +63,16 @@ SCHEMA_ARRAY(found)
  * mount points and what leads to them), and the directory is then known in
  * full, `complete_ms` at the stamp's time.  Neither: entries are just added or
  * brought up to date.  `whole`: what is known then is known in full, since all
- * that differs was journalled.
+ * that differs was journalled.  `moving`: the storage is still moving the
+ * directory, so only names that it lacks are added; `whole` ends a listing.
  */
 #define LEARN_RECORD(F)       \
 	F(u64, dir)           \
 	F(found_array, found) \
 	F(bool, first)        \
 	F(bool, last)         \
-	F(bool, whole)
+	F(bool, whole)        \
+	F(bool, moving)
 
 /* These names are no more in under-storage. */
 #define FORGET_RECORD(F) \
@@ -102,7 +104,8 @@ SCHEMA_ARRAY(found)
 
 /*
  * Changes of entries, as the calls of the same names ask for them
- * (wire/entries.h).  `type` is an enum write_type.
+ * (wire/entries.h).  `type` is an enum write_type.  `unchecked`: the storage
+ * was down, and may have something at the new name.
  */
 
 #define CREATE_RECORD(F) \
@@ -114,14 +117,16 @@ SCHEMA_ARRAY(found)
 	F(bytes, target) \
 	F(bool, writing) \
 	F(u32, umask)    \
-	F(u32, type)
+	F(u32, type)     \
+	F(bool, unchecked)
 
-#define RENAME_RECORD(F) \
-	F(path_at, from) \
-	F(path_at, to)   \
-	F(bool, into)    \
-	F(bool, keep)    \
-	F(bool, exchange)
+#define RENAME_RECORD(F)  \
+	F(path_at, from)  \
+	F(path_at, to)    \
+	F(bool, into)     \
+	F(bool, keep)     \
+	F(bool, exchange) \
+	F(bool, unchecked)
 
 #define REMOVE_RECORD(F)    \
 	F(path_at, at)      \

@@ -125,7 +125,8 @@ void on_stat(struct rpc_pending *p, int code, const void *reply)
 
 int stat_path(const char *path, bool refresh)
 {
-	const struct stat_request req = { bytes(path), refresh };
+	const struct stat_request req = { .path = bytes(path),
+					  .refresh = refresh };
 
 	begin();
 	rpc_call(f.client, RPC_MASTER_METHOD(stat), &f.pending, &req, on_stat);

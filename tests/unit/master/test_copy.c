@@ -44,7 +44,8 @@ static void on_stat(struct rpc_pending *p, int code, const void *reply)
 /* Files with bytes at and below a path; or a code. */
 static int written(const char *path)
 {
-	const struct stat_request req = { bytes(path), false };
+	const struct stat_request req = { .path = bytes(path),
+					  .refresh = false };
 
 	begin(&f.pending);
 	rpc_call(f.client, RPC_MASTER_METHOD(stat), &f.pending, &req, on_stat);

@@ -61,7 +61,8 @@ static void check_older_lookup(bool again)
 {
 	const struct fake_ufs_faults slow = { .stat_back_ms = 100,
 					      .list_back_ms = 70 };
-	const struct stat_request look = { bytes("/data/gone"), true };
+	const struct stat_request look = { .path = bytes("/data/gone"),
+					   .refresh = true };
 	const struct list_request all = { .path = bytes("/data"),
 					  .refresh = true };
 	struct rpc_pending p[2] = { { .fd = -1 }, { .fd = -1 } };
@@ -112,7 +113,8 @@ static void a_refresh_that_has_ended_is_not_undone(void **state ATTR_UNUSED)
 	const struct fake_ufs_faults slow = { .page = 2,
 					      .list_back_ms = 50,
 					      .stat_back_ms = 500 };
-	const struct stat_request look = { bytes("/data/d"), true };
+	const struct stat_request look = { .path = bytes("/data/d"),
+					   .refresh = true };
 	const struct list_request all = { .path = bytes("/data"),
 					  .refresh = true };
 	struct rpc_pending p[2] = { { .fd = -1 }, { .fd = -1 } };
@@ -139,7 +141,8 @@ static void a_later_page_is_not_undone_by_a_lookup_on_its_way(
 	void **state ATTR_UNUSED)
 {
 	const struct fake_ufs_faults slow = { .page = 2, .list_back_ms = 50 };
-	const struct stat_request look = { bytes("/data/d"), true };
+	const struct stat_request look = { .path = bytes("/data/d"),
+					   .refresh = true };
 	const struct list_request all = { .path = bytes("/data"),
 					  .refresh = true };
 	struct rpc_pending p[2] = { { .fd = -1 }, { .fd = -1 } };
@@ -223,7 +226,8 @@ static void a_lookup_waits_for_few_pages_of_a_listing(void **state ATTR_UNUSED)
 	const struct fake_ufs_faults slow = { .page = 2,
 					      .list_back_ms = 10,
 					      .stat_back_ms = 50 };
-	const struct stat_request look = { bytes("/data/a/150"), true };
+	const struct stat_request look = { .path = bytes("/data/a/150"),
+					   .refresh = true };
 	const struct list_request all = { .path = bytes("/data/a"),
 					  .refresh = true };
 	struct rpc_pending p[2] = { { .fd = -1 }, { .fd = -1 } };
@@ -250,7 +254,8 @@ static void look_while_listed(bool refresh)
 {
 	const struct fake_ufs_faults slow = { .list_back_ms = 50,
 					      .stat_back_ms = 500 };
-	const struct stat_request look = { bytes("/data/d"), refresh };
+	const struct stat_request look = { .path = bytes("/data/d"),
+					   .refresh = refresh };
 	const struct list_request all = { .path = bytes("/data"),
 					  .refresh = true };
 	static struct rpc_pending p[2];

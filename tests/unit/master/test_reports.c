@@ -150,7 +150,8 @@ static void on_stat(struct rpc_pending *p, int code, const void *reply)
 /* How many hold the file, f.file. */
 static uint64_t holders(unsigned master, bool refresh)
 {
-	const struct stat_request req = { { "/data/f", 7 }, refresh };
+	const struct stat_request req = { .path = { "/data/f", 7 },
+					  .refresh = refresh };
 
 	call(f.client[master], RPC_MASTER_METHOD(stat), &req, on_stat);
 	return f.holders;

@@ -15,7 +15,8 @@ static void on_lookup(struct rpc_pending *p, int code, const void *reply)
 
 static int lookup(uint64_t parent, const char *name)
 {
-	const struct lookup_request req = { parent, bytes(name), 0, 0 };
+	const struct lookup_request req = { .parent = parent,
+					    .name = bytes(name) };
 
 	begin();
 	rpc_call(f.client, RPC_MASTER_METHOD(lookup), &f.pending, &req,
@@ -48,7 +49,9 @@ static void on_lookup_more(struct rpc_pending *p, int code, const void *reply)
 
 static const char *behind(uint64_t dir, const char *name, uint32_t next)
 {
-	const struct lookup_request req = { dir, bytes(name), next, 0 };
+	const struct lookup_request req = { .parent = dir,
+					    .name = bytes(name),
+					    .next = next };
 
 	begin();
 	rpc_call(f.client, RPC_MASTER_METHOD(lookup), &f.pending, &req,
@@ -264,7 +267,7 @@ static void who_comes_after_a_page_has_answered_asks_anew(
 	void **state ATTR_UNUSED)
 {
 	const struct fake_ufs_faults slow = { .stat_back_ms = 8000 };
-	struct lookup_request req = { 0, bytes("x"), 0, 0 };
+	struct lookup_request req = { .parent = 0, .name = bytes("x") };
 	const struct list_request all = { .path = bytes("/data"),
 					  .refresh = true };
 	struct rpc_pending p[3] = { { .fd = -1 }, { .fd = -1 }, { .fd = -1 } };
@@ -297,7 +300,8 @@ static void a_refresh_of_a_name_sees_what_came_before_it(
 	void **state ATTR_UNUSED)
 {
 	const struct fake_ufs_faults slow = { .stat_back_ms = 100 };
-	const struct stat_request look = { bytes("/data/x"), true };
+	const struct stat_request look = { .path = bytes("/data/x"),
+					   .refresh = true };
 	struct rpc_pending p[3] = { 0 };
 	uint64_t stats;
 	size_t i;

@@ -74,7 +74,8 @@ static void a_job_goes_on_in_the_next_term(void **state ATTR_UNUSED)
 
 static void begin_stat(const char *path)
 {
-	const struct stat_request req = { bytes(path), true };
+	const struct stat_request req = { .path = bytes(path),
+					  .refresh = true };
 
 	begin(&f.pending);
 	rpc_call(f.client, RPC_MASTER_METHOD(stat), &f.pending, &req, on_any);

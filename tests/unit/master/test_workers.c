@@ -175,7 +175,8 @@ static void on_stat(struct rpc_pending *p, int code, const void *reply)
 /* How many live workers hold the file, f.id. */
 static uint64_t holders(bool refresh)
 {
-	const struct stat_request req = { { "/data/f", 7 }, refresh };
+	const struct stat_request req = { .path = { "/data/f", 7 },
+					  .refresh = refresh };
 
 	call(f.client, RPC_MASTER_METHOD(stat), &req, on_stat);
 	return f.holders;
