@@ -304,8 +304,10 @@ static void nor_one_that_waited_for_another(void **state ATTR_UNUSED)
 	const struct fake_ufs_faults late = { .min_ms = 100, .max_ms = 100 };
 	const struct fake_ufs_faults back = { .list_back_ms = 300,
 					      .stat_back_ms = 500 };
-	const struct stat_request look[2] = { { bytes("/data/d"), false },
-					      { bytes("/data/d"), true } };
+	const struct stat_request look[2] = {
+		{ .path = bytes("/data/d"), .refresh = false },
+		{ .path = bytes("/data/d"), .refresh = true }
+	};
 	const struct list_request all = { .path = bytes("/data"),
 					  .refresh = true };
 	struct rpc_pending p[3] = { { .fd = -1 }, { .fd = -1 }, { .fd = -1 } };
@@ -335,8 +337,10 @@ static void a_listing_by_the_way_is_not_undone_either(void **state ATTR_UNUSED)
 {
 	const struct fake_ufs_faults slow = { .list_back_ms = 300,
 					      .stat_back_ms = 100 };
-	const struct stat_request look[2] = { { bytes("/data/a/gone"), false },
-					      { bytes("/data/a/x"), false } };
+	const struct stat_request look[2] = {
+		{ .path = bytes("/data/a/gone"), .refresh = false },
+		{ .path = bytes("/data/a/x"), .refresh = false }
+	};
 	struct rpc_pending p[2] = { { .fd = -1 }, { .fd = -1 } };
 	uint64_t lists;
 
