@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "core/link_table.h"
 #include "core/rule_tree.h"
 #include "core/tiers.h"
 #include "core/written.h"
@@ -72,6 +73,20 @@ static void find_said(const struct namespace *ns, uint32_t slot,
 	}
 }
 
+/* All names of a file share its cached blocks, so a pin of any name counts. */
+static bool has_pinned_name(const struct namespace *ns, uint32_t slot)
+{
+	struct said said = { 0 };
+	uint64_t by[RULE_KINDS];
+
+	if (!ns->image->rules || !is_linked(ns, slot))
+		return false;
+	for (slot = link_primary(ns, slot); slot && !said.pinned;
+	     slot = link_next(ns, slot))
+		find_said(ns, slot, &said, by);
+	return said.pinned;
+}
+
 int namespace_rules(const struct namespace *ns, uint64_t id, struct rules *out)
 {
 	uint64_t by[RULE_KINDS];
@@ -83,7 +98,7 @@ int namespace_rules(const struct namespace *ns, uint64_t id, struct rules *out)
 		return rv;
 	find_said(ns, slot, &said, by);
 	*out = (struct rules){
-		.pinned = said.pinned,
+		.pinned = said.pinned || has_pinned_name(ns, slot),
 		.tiers = said.tiers,
 		.min = said.min,
 		.max = said.max,

@@ -178,6 +178,7 @@ class State:
         self.injected = collections.Counter()
         self.log = collections.deque(maxlen=LOG_LENGTH)
         self.keys = set()  # of objects that a GET asked for
+        self.copies = 0  # puts that are server-side copies
 
     def kind_of(self, method, target, head):
         if not self.storage:
@@ -201,7 +202,8 @@ class State:
     def counts(self):
         return {"requests": self.requests, "bytes": self.bytes,
                 "status": self.status, "injected": self.injected,
-                "objects": len(self.keys), "held": len(self.held)}
+                "objects": len(self.keys), "held": len(self.held),
+                "copies": self.copies}
 
 
 class Server(asyncio.Protocol):
@@ -445,6 +447,8 @@ class Client(asyncio.Protocol):
         self.body_left = int(length or 0)
         self.busy = True
         self.state.requests[self.kind] += 1
+        if self.kind == "put" and header(head, b"x-amz-copy-source"):
+            self.state.copies += 1
         if self.kind == "get":
             self.state.keys.add(path)
         self.entry = [self.kind, target.decode("latin-1"),

@@ -46,6 +46,11 @@ check_PROGRAMS += %D%/test_rules
 check_PROGRAMS += %D%/test_latency
 %C%_test_latency_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_latency_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+check_PROGRAMS += %D%/test_links
+%C%_test_links_SOURCES = %D%/test_links.c \
+	%D%/storage_model.c %D%/storage_model.h
+%C%_test_links_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
+%C%_test_links_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
 check_PROGRAMS += %D%/test_writing_model
 %C%_test_writing_model_SOURCES = %D%/test_writing_model.c \
 	%D%/storage_model.c %D%/storage_model.h
