@@ -1,0 +1,73 @@
+/*
+ * Bugs for tests/integration/test_contract.py, which has to find each of them.
+ *
+ * acached_planted is acached linked with these replacements (--wrap).  The
+ * environment variable PLANTED_BUG names the one that is active.
+ */
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/leases.h"
+#include "client/locks.h"
+#include "client/writer.h"
+#include "fuse/session.h"
+
+#define WRAPS(function) \
+	__typeof__(function) __real_##function, __wrap_##function
+
+WRAPS(fuse_reply_attr);
+WRAPS(leases_hold);
+WRAPS(locks_run);
+WRAPS(writer_new);
+WRAPS(writer_run);
+
+static bool is_planted(const char *bug)
+{
+	const char *planted = getenv("PLANTED_BUG");
+
+	return planted && strcmp(planted, bug) == 0;
+}
+
+int __wrap_fuse_reply_attr(fuse_req_t req, const struct stat *attr,
+			   double timeout)
+{
+	struct stat st = *attr;
+
+	if (is_planted("removed-file-keeps-its-link") && !st.st_nlink)
+		st.st_nlink = 1;
+	return __real_fuse_reply_attr(req, &st, timeout);
+}
+
+bool __wrap_leases_hold(const struct leases *l, uint64_t key,
+			struct lease_stamp stamp)
+{
+	return (is_planted("leases-never-end") && stamp.position) ||
+	       __real_leases_hold(l, key, stamp);
+}
+
+void __wrap_locks_run(struct locks *l, struct lock_op *op)
+{
+	if (is_planted("exclusive-lock-is-shared") &&
+	    op->lock.range.type == LOCK_EXCLUSIVE)
+		op->lock.range.type = LOCK_SHARED;
+	__real_locks_run(l, op);
+}
+
+struct writer *__wrap_writer_new(struct client *c,
+				 const struct writer_options *o)
+{
+	struct writer_options changed = *o;
+
+	if (is_planted("o-trunc-keeps-old-bytes") && o->attr->length)
+		changed.anew = false;
+	return __real_writer_new(c, &changed);
+}
+
+void __wrap_writer_run(struct writer *w, struct writer_op *op)
+{
+	if (is_planted("append-overwrites-other-hosts") &&
+	    op->verb == WRITER_APPEND)
+		op->verb = WRITER_WRITE;
+	__real_writer_run(w, op);
+}
