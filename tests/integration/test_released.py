@@ -34,7 +34,7 @@ def directory_times(cluster):
 
 
 def test_there_is_state_of_a_release():
-    assert "a02107b" in released.names()
+    assert released.names() == ["080668f", "a02107b"]
 
 
 @pytest.mark.parametrize("how", ["stopped", "killed"])

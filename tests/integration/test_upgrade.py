@@ -4,6 +4,7 @@ import pytest
 
 import acached
 import released
+import released_quorum
 from quorum import Clients, Masters
 
 # They build other programs.
@@ -76,3 +77,54 @@ def test_masters_are_replaced_one_by_one_by_the_next_version_and_back(
     clients.history.read(masters.mounts)
     assert clients.history.faults() == []
     assert len(clients.history.adds) > 20
+
+
+def test_an_upgrade_is_rolled_back_until_it_is_finalized(cluster, rgw):
+    release, why = released.program("080668f")
+    if not release:
+        pytest.skip(why)
+    this = cluster.program
+    site = released_quorum.Site(cluster)
+    site.unpack("080668f", "stopped")
+    site.start_again()
+    released_quorum.fill_bucket(rgw)
+    site.run("fs", "updateMount", "/s3", "--option",
+             "s3.endpoint=" + rgw.endpoint)
+    files = released_quorum.files()
+    files["exclusive"] = b"new"
+    with open(site.top / "exclusive", "xb") as f:
+        f.write(files["exclusive"])
+    site.run("fs", "persist", "/s3/exclusive")
+    files["log"] += b" and by the new release"
+    with open(site.top / "log", "ab") as f:
+        f.write(b" and by the new release")
+    cluster.kill_tree()
+    acached.clear_mounts(cluster.dir)
+
+    cluster.program = release
+    site.start_again()
+    for name, content in files.items():
+        assert (site.top / name).read_bytes() == content, name
+
+    def upgrade(name):
+        site.masters[name].kill()
+        site.masters.start(name)
+        site.masters.wait_voters(3)
+
+    cluster.program = this
+    upgrade("first")
+    upgrade("second")
+    site.run("admin", "quorum", "transfer", site.masters["first"].address)
+    p = site.run("admin", "upgrade", "finalize", check=False)
+    assert p.returncode == 1
+    assert site.masters["third"].address in p.stdout
+    site.run("admin", "fsck")
+    upgrade("third")
+    acached.wait_for("the upgrade is finalized", lambda: not site.run(
+        "admin", "upgrade", "finalize", check=False).returncode, 30, 0.2)
+    cluster.stop()
+
+    cluster.program = release
+    first = site.masters.start("first", wait=False).started
+    site.masters.start("second", wait=False)
+    assert first.process.wait(60) == 1

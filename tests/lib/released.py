@@ -53,7 +53,7 @@ def write_key(path):
 
 def names():
     return sorted(n[:-len(".tar.xz")] for n in os.listdir(STATES)
-                  if n.endswith(".tar.xz"))
+                  if n.endswith(".tar.xz") and "-" not in n)
 
 
 def build(top, log, *commands):
@@ -105,21 +105,34 @@ def upload(server):
         [(PARTLY, content(PARTLY, PARTLY_SIZE))])
 
 
-def make_checkpoint(cluster):
-    """One is due after 32 MiB of log, or when fsck finds a damaged one."""
-    where = os.path.join(cluster.state, "master")
-    with open(os.path.join(where, "ckpt-%020d" % 1), "wb") as f:
+def damaged_checkpoint(state):
+    return os.path.join(state, "master", "ckpt-%020d" % 1)
+
+
+def request_checkpoint(state):
+    """A checkpoint is due after 32 MiB of log, or when fsck finds a damaged
+    one.  The first change after that begins it."""
+    with open(damaged_checkpoint(state), "wb") as f:
         f.write(b"damaged")
+
+
+def wait_for_checkpoint(state):
+    where = os.path.join(state, "master")
 
     def is_there():
         return any(n.startswith("ckpt-") and not n.endswith(".part") and
                    os.path.getsize(os.path.join(where, n)) > 100
                    for n in os.listdir(where))
 
-    cluster.admin("fsck", check=False)
-    cluster.fs("unmount", "/gone")  # the next change begins it
     acached.wait_for("a checkpoint", is_there, 60)
-    os.unlink(os.path.join(where, "ckpt-%020d" % 1))
+    os.unlink(damaged_checkpoint(state))
+
+
+def make_checkpoint(cluster):
+    request_checkpoint(cluster.state)
+    cluster.admin("fsck", check=False)
+    cluster.fs("unmount", "/gone")
+    wait_for_checkpoint(cluster.state)
 
 
 def use(cluster, endpoint):

@@ -1,0 +1,85 @@
+"""The state and the backup of a released cluster that has written open whole,
+and keep their format until the upgrade is finalized.
+
+tests/lib/released_quorum.py makes the state.
+"""
+
+import json
+import os
+
+import pytest
+
+import acached
+import released_quorum as kept
+
+RELEASE = "080668f"
+# What `fs stat` says of these changes as workers come and files are read.
+VOLATILE = ("cached", "holders", "persistence")
+
+
+def assert_same(old, new, where=""):
+    """Every field of the release is still there, with its value."""
+    if isinstance(old, dict):
+        for key, value in old.items():
+            if key not in VOLATILE:
+                assert_same(value, new[key], where + "/" + key)
+    elif isinstance(old, list):
+        for one, other in zip(old, new, strict=True):
+            assert_same(one, other, where)
+    else:
+        assert old == new, where
+
+
+def assert_files(site):
+    for name, content in kept.files().items():
+        assert (site.top / name).read_bytes() == content, name
+    assert sorted(os.listdir(site.top)) == [
+        "cached only", "log", "new", "new name", "pinned"]
+    assert os.readlink(site.top / "new/link") == "small"
+    assert os.getxattr(site.top / "new/small", "user.label") == b"cat"
+
+
+@pytest.mark.parametrize("how", ["stopped", "killed"])
+def test_a_released_quorum_opens_whole_and_persists(cluster, rgw, how):
+    site = kept.Site(cluster)
+    archive = site.unpack(RELEASE, how)
+    site.start_again()
+    assert_same(json.loads((archive / "described.json").read_text()),
+                site.described())
+    assert_files(site)
+
+    s3 = kept.fill_bucket(rgw)
+    site.run("fs", "updateMount", "/s3", "--option",
+             "s3.endpoint=" + rgw.endpoint)
+    for path in ("new name", "log", "cached only", *kept.WRITTEN):
+        site.run("fs", "persist", "/s3/" + path)
+
+    def stored():
+        return {o["Key"]: s3.get_object(Bucket=kept.BUCKET,
+                                        Key=o["Key"])["Body"].read()
+                for o in s3.list_objects_v2(Bucket=kept.BUCKET)["Contents"]}
+
+    acached.wait_for("the storage has all changes",
+                     lambda: stored() == kept.files(), 90, 0.5)
+
+    with open(site.top / "exclusive", "xb") as f:
+        f.write(b"ordinary writes keep the format")
+    site.run("fs", "persist", "/s3/exclusive")
+    assert site.json("admin", "upgrade")["format"] == 5
+    assert site.json("admin", "upgrade", "finalize")["format"] == 6
+    (site.top / "exclusive").unlink()
+    site.run("admin", "fsck")
+    cluster.stop()
+    site.start_again()
+    assert site.json("admin", "upgrade")["finalized"]
+    assert_files(site)
+
+
+def test_a_released_backup_is_restored(cluster):
+    site = kept.Site(cluster)
+    archive = site.unpack(RELEASE, "stopped")
+    node = acached.Node(cluster, "restored", None)
+    node.start("master", "--set", "master.listen=" + kept.ADDRESSES[0],
+               "--restore", str(archive / "backup"))
+    assert_same(json.loads((archive / "described.json").read_text()),
+                site.described())
