@@ -42,7 +42,10 @@ ACACHED_NEED([MHD], [libmicrohttpd], [libmicrohttpd-dev])
 ACACHED_NEED([LZ4], [liblz4], [liblz4-dev])
 ACACHED_NEED([ISAL], [libisal], [libisal-dev])
 ACACHED_NEED([XXHASH], [libxxhash], [libxxhash-dev])
-PKG_CHECK_MODULES([CMOCKA], [cmocka >= 1.1.5], [have_cmocka=yes], [have_cmocka=no])
+AC_ARG_WITH([cmocka],
+  [AS_HELP_STRING([--without-cmocka], [build no unit tests, even if cmocka is installed])])
+AS_IF([test "$with_cmocka" != no],
+  [PKG_CHECK_MODULES([CMOCKA], [cmocka >= 1.1.5], [have_cmocka=yes], [have_cmocka=no])])
 AM_CONDITIONAL([HAVE_CMOCKA], [test "$have_cmocka" = yes])
 # Only a test uses libnfs, whose version 6 has other functions.
 PKG_CHECK_MODULES([NFS], [libnfs >= 4 libnfs < 6], [have_nfs=yes], [have_nfs=no])

@@ -7,8 +7,8 @@ what they brought is checked afterwards.  Raw GETs, which list and keep nothing,
 show what the server allows: it runs on the same processors.
 
 Readers are measured in short phases, with and without a load in turns.  The
-load has no options, and S3 takes 20 ms for each answer then.  Last, a whole load
-is timed alone and beside a training job (readers/job.py).
+load has no options, and S3 takes 20 ms for each answer then.  Last, a whole
+load is timed alone and beside a training job (readers/job.py).
 """
 
 import json

@@ -16,6 +16,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(
 import acached  # noqa: E402
 import data  # noqa: E402
 import hosts as net  # noqa: E402
+import lanes  # noqa: E402
 import rgw as ceph  # noqa: E402
 import s3proxy  # noqa: E402
 
@@ -30,6 +31,7 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 def pytest_configure(config):
     config.addinivalue_line("markers", "slow: not in tests/run --quick")
     config.addinivalue_line("markers", "long: only in tests/run --long")
+    config.addinivalue_line("markers", "quiet: needs the machine to itself")
 
 
 # Not in tests/run --quick, which has four minutes: what takes longest, and what
@@ -132,6 +134,16 @@ def pytest_collection_modifyitems(items):
 def pytest_addoption(parser):
     parser.addoption("--keep", action="store_true",
                      help="keep the directories of failed tests")
+    parser.addoption("--lanes", metavar="DIRECTORY",
+                     help="share the modules with other runs: see lanes.py")
+
+
+def pytest_runtestloop(session):
+    directory = session.config.getoption("--lanes")
+    if not directory or session.testsfailed:
+        return None
+    lanes.run_lane(directory, session.items)
+    return True
 
 
 @pytest.hookimpl(tryfirst=True, hookwrapper=True)

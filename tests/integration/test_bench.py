@@ -1,4 +1,7 @@
-"""The benches measure: each gives its rows, and the README gets the tables."""
+"""The benches measure: each gives its rows, and the README gets the tables.
+
+test_bench_runs.py has the one bench that runs without --long.
+"""
 
 import importlib.util
 import json
@@ -16,7 +19,7 @@ import storages
 
 RUN = os.path.join(acached.TOP, "tests", "bench", "run")
 HANG_S = 900  # The longest run takes a minute or two.
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(2 * HANG_S)]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(2 * HANG_S)]
 BENCHES = {"serving": 5,
            "small": 4, "latency": 3, "big": 4, "listing": 3, "many": 3,
            "neighbours": 5, "loading": 5, "masters": 6, "failover": 2,
@@ -109,7 +112,7 @@ def test_names_are_kept_by_one_server_and_by_three(results):
 
 
 def test_readers_are_measured_with_and_without_a_neighbour(results):
-    for name, n in (("loading", 2), ("neighbours", 12)):
+    for name, n in (("loading", 3), ("neighbours", 12)):
         ratios = [t["measured"] for t in results[0][name]["targets"]
                   if t["target"] == "× p99 alone"]
         assert len(ratios) == n and min(ratios) > 0, name

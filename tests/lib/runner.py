@@ -6,6 +6,8 @@ it is touched.
 """
 
 import argparse
+import concurrent.futures
+import contextlib
 import filecmp
 import glob
 import os
@@ -14,9 +16,11 @@ import shutil
 import subprocess
 import sys
 import tarfile
-import threading
 import time
 import xml.etree.ElementTree as ElementTree
+
+import lanes
+from s3proxy import die_with_parent
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(
     os.path.abspath(__file__))))
@@ -46,12 +50,14 @@ SANITIZER_ENV = {
     # Tests with threads fork children of their own.
     "TSAN_OPTIONS": "die_after_fork=0 suppressions=%s/tests/tsan.supp" % MIRROR}
 
-# Integration tests that mostly wait for what is away.  They run beside the
-# others, and apart from them.
-WAITING = ("test_commands", "test_crash", "test_credentials", "test_diagnosis",
-           "test_drafts", "test_keeping", "test_refusals",
-           "test_faults", "test_operations", "test_process", "test_reader",
-           "test_persist", "test_s3", "test_start", "test_terminal")
+# Most integration tests wait, so they run in more lanes than there are cores.
+LANES = min(2 * int(JOBS), 8)
+# The options of each build.  The sanitizers need no -O2, which takes longer.
+OPTIONS = {"ci": [], "fuzzers": ["--enable-fuzzers"],
+           "asan": ["--enable-asan", "CFLAGS=-Og -g1"],
+           "tsan": ["--enable-tsan", "CFLAGS=-Og -g1"]}
+# clang-tidy takes minutes, and waits for nothing.
+CLANG_TIDY = "tests/lint/check-faults"
 
 
 class Results:
@@ -63,6 +69,11 @@ class Results:
 
     def count(self):
         return (self.passed, len(self.failed), len(self.skipped))
+
+    def merge(self, other):
+        self.passed += other.passed
+        self.failed += other.failed
+        self.skipped += other.skipped
 
     def add(self, verdict, name, reason=""):
         if verdict == "PASS":
@@ -166,17 +177,19 @@ def update_mirror():
         f.write("\n".join(names))
 
 
-def compiler(cc):
+def compiler(name):
+    cc = "gcc" if name != "fuzzers" else \
+        "clang-14" if shutil.which("clang-14") else "clang"
     return ("ccache " if shutil.which("ccache") else "") + cc
 
 
-def configure(name, options, cc="gcc"):
+def configure(name):
     """Makes or updates build/NAME; True if it can be built in."""
     where = os.path.join(BUILD, name)
     log = os.path.join(BUILD, "log", name + ".configure")
     os.makedirs(where, exist_ok=True)
-    argv = ["%s/configure" % MIRROR, "--enable-werror", "--quiet"] + options
-    argv.append("CC=" + compiler(cc))
+    argv = ["%s/configure" % MIRROR, "--enable-werror", "--quiet",
+            *OPTIONS[name], "CC=" + compiler(name)]
     wanted = " ".join(argv)
     stamp = os.path.join(where, "configured-as")
     if os.path.exists(os.path.join(where, "Makefile")) and \
@@ -196,11 +209,21 @@ def configure(name, options, cc="gcc"):
     return True
 
 
-def make_all(where, log):
-    """The program and the tests, without running them."""
-    return quietly(["make", "-k", "-j" + JOBS, "all"], log, where) == 0 and \
-        quietly(["make", "-k", "-j" + JOBS, "check", "TESTS="], log,
-                where) == 0
+def sanitized_tests(name):
+    """The tests that the sanitizer `name` runs, which is configured."""
+    where = os.path.join(BUILD, name)
+    return [t for t in known_tests(where,
+                                   "THREADED" if name == "tsan" else "TESTS")
+            if stage_of(t) in ("unit", "simulation", "fuzz")]
+
+
+def make_all(name, log):
+    """Builds what the tests of build/NAME need, without running them."""
+    make = ["make", "-k", "-j" + JOBS]
+    where = os.path.join(BUILD, name)
+    if name in SANITIZERS:
+        return not quietly(make + sanitized_tests(name), log, where)
+    return not quietly(make + ["check", "TESTS="], log, where)
 
 
 def is_stale(log):
@@ -209,18 +232,18 @@ def is_stale(log):
         return "No rule to make target" in f.read()
 
 
-def build(name, options, results, cc="gcc"):
-    """Configures and builds the program and all tests in build/NAME."""
+def build(name, results):
+    """Configures and builds in build/NAME; returns that directory or None."""
     where = os.path.join(BUILD, name)
     log = os.path.join(BUILD, "log", name + ".make")
-    if not configure(name, options, cc):
+    if not configure(name):
         results.add("FAIL", "configure " + name)
         return None
-    good = make_all(where, log)
+    good = make_all(name, log)
     if not good and is_stale(log):
         shutil.rmtree(where)
         os.unlink(os.path.join(MIRROR, "configure"))
-        good = configure(name, options, cc) and make_all(where, log)
+        good = configure(name) and make_all(name, log)
     if not good:
         results.add("FAIL", "build " + name)
         say("make failed in build/%s:" % name)
@@ -277,8 +300,9 @@ def run_checks(where, tests, results, label="", env=None, jobs=JOBS):
         for end in (".log", ".trs"):
             if os.path.exists(os.path.join(where, stem + end)):
                 os.unlink(os.path.join(where, stem + end))
+    log = os.path.join(BUILD, "log", "check.%d" % os.getpid())
     quietly(["make", "-k", "-j" + jobs, "check-TESTS", "TESTS=" +
-             " ".join(tests)], os.path.join(BUILD, "log", "check"), where,
+             " ".join(tests), "TEST_SUITE_LOG=%s.log" % log], log, where,
             dict(os.environ, **(env or {})))
     for test in tests:
         found = read_result(os.path.join(where, stems[test]), test) or \
@@ -292,6 +316,52 @@ def run_checks(where, tests, results, label="", env=None, jobs=JOBS):
                 show_tail(log)
 
 
+# work for the processor time that the tests leave idle
+
+def take_lowest_priority():
+    """Tests never run so: they might stand still for longer than their
+    time-outs.  The kernel may share the processors out by sessions first."""
+    die_with_parent()
+    os.setsid()
+    os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
+    with contextlib.suppress(OSError), open("/proc/self/autogroup", "w") as f:
+        f.write("19")
+
+
+def prepare_sanitizer(name):
+    results = Results()
+    build(name, results)
+    return results
+
+
+def check_faults(where):
+    results = Results()
+    run_checks(where, [CLANG_TIDY], results, env={"TEST_TIMEOUT_S": "7200"})
+    return results
+
+
+def distcheck(where):
+    """Builds and installs the tarball as on a machine without cmocka.  The
+    other stages run the unit tests and the lints."""
+    results = Results()
+    log = os.path.join(BUILD, "log", "distcheck")
+    bad = quietly(["make", "-j" + JOBS, "distcheck",
+                   "DISTCHECK_CONFIGURE_FLAGS=--without-cmocka CFLAGS=-O0",
+                   "TESTS=tests/integration/test_main"], log, where)
+    results.add("FAIL" if bad else "PASS", "make distcheck")
+    if bad:
+        show_tail(log)
+    has = set()
+    for tarball in glob.glob(os.path.join(where, "acached-*.tar.xz")):
+        with tarfile.open(tarball) as t:
+            has.update(n.partition("/")[2] for n in t.getnames())
+    lacks = [n for n in source_files() if n not in has and
+             n not in (".editorconfig", ".gitattributes", ".gitignore")]
+    results.add("FAIL" if lacks else "PASS", "the tarball is whole",
+                "it lacks " + " ".join(lacks) if lacks else "")
+    return results
+
+
 # stages
 
 class Run:
@@ -303,7 +373,7 @@ class Run:
         self.patterns = [n for n in names if n not in STAGES]
         self.results = Results()
         self.ci = None
-        self.ahead = None  # the thread of build_ahead()
+        self.ahead = {}  # by stage, the futures of work_ahead()
 
     def wants(self, stage):
         if "asan" in self.stages or "tsan" in self.stages:
@@ -356,58 +426,53 @@ class Run:
             env["TEST_TIMEOUT_S"] = "7200"  # forty times the seeds
         return env
 
+    def work_ahead(self, pool):
+        """Starts what needs only processor time."""
+        if self.wants("lint") and self.matching("lint", [CLANG_TIDY]):
+            self.ahead["lint"] = pool.submit(check_faults, self.ci)
+        for name in filter(self.wants, SANITIZERS):
+            self.ahead[name] = pool.submit(prepare_sanitizer, name)
+        if self.wants("distcheck"):
+            self.ahead["distcheck"] = pool.submit(distcheck, self.ci)
+
+    def join(self, stage):
+        """Waits for the work ahead of a stage; returns whether it went well."""
+        results = self.ahead[stage].result() if stage in self.ahead else \
+            Results()
+        self.results.merge(results)
+        return not results.failed
+
     def checks(self, stage):
         def work():
-            tests = [t for t in known_tests(self.ci) if stage_of(t) == stage]
+            tests = [t for t in known_tests(self.ci)
+                     if stage_of(t) == stage and t != CLANG_TIDY]
             # Many wait, for time-outs or disks.
             run_checks(self.ci, self.matching(stage, tests), self.results,
                        env=self.seeds(), jobs=str(2 * int(JOBS)))
+            self.join(stage)
         return work
-
-    def build_ahead(self):
-        """Builds for the sanitizers out of the processor time that nobody
-        wants: the integration tests mostly wait, and look at the time.  No test
-        runs so, since it might stand still for longer than its time-outs."""
-        def work():
-            os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
-            for name in filter(self.wants, SANITIZERS):
-                if configure(name, ["--enable-" + name]):
-                    make_all(os.path.join(BUILD, name),
-                             os.path.join(BUILD, "log", name + ".make"))
-        self.ahead = threading.Thread(target=work, daemon=True)
-        self.ahead.start()
 
     def sanitized(self, name):
         def work():
-            if self.ahead:
-                self.ahead.join()
-            where = build(name, ["--enable-" + name], self.results)
-            if not where:
+            if not self.join(name):
                 return
-            tests = [t for t in known_tests(where)
-                     if stage_of(t) in ("unit", "simulation", "fuzz")]
-            if name == "tsan":
-                threaded = known_tests(where, "THREADED")
-                tests = [t for t in tests if t in threaded]
-            if self.patterns:
-                tests = [t for t in tests if any(p in t for p in self.patterns)]
-            run_checks(where, tests, self.results, name + ": ",
-                       {**SANITIZER_ENV, **self.seeds(10)})
+            tests = [t for t in sanitized_tests(name) if not self.patterns or
+                     any(p in t for p in self.patterns)]
+            run_checks(os.path.join(BUILD, name), tests, self.results,
+                       name + ": ", {**SANITIZER_ENV, **self.seeds(10)},
+                       jobs=str(int(JOBS) + 1))
         return work
 
-    def pytest(self, name, argv, out=None):
-        """Starts pytest; its results will be in build/log/NAME.xml.  One with a
-        file for its output runs beside another, and apart from it."""
+    def pytest(self, name, marks=(), more=(), out=None):
+        """Starts pytest in namespaces of its own, for the tests that have
+        `marks`; its results will be in build/log/NAME.xml."""
         report = os.path.join(BUILD, "log", name + ".xml")
-        argv = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-q",
-                "-rfE", "--durations=10", "--timeout=300",
-                "--junitxml=" + report] + argv
-        if out:
-            argv = [sys.executable, "tests/lib/apart.py"] + argv
-        without = {"quick": "not slow and not long", "normal": "not long",
-                   "long": ""}[self.mode]
-        if without:
-            argv += ["-m", without]
+        marks = [*marks, *{"quick": ["not slow", "not long"],
+                           "normal": ["not long"], "long": []}[self.mode]]
+        argv = [sys.executable, "tests/lib/apart.py", sys.executable, "-m",
+                "pytest", "-p", "no:cacheprovider", "-q", "-rfE",
+                "--durations=5", "--timeout=300", "--junitxml=" + report,
+                "-m", " and ".join(marks), *more, "tests/integration"]
         if self.patterns and "integration" not in self.stages:
             argv += ["-k", " or ".join(" and ".join(re.findall(r"\w+", p))
                                        for p in self.patterns)]
@@ -420,9 +485,9 @@ class Run:
 
     def take_report(self, name, status):
         report = os.path.join(BUILD, "log", name + ".xml")
-        if status == 5 and self.patterns:
+        if status == 5 and (self.patterns or name == "quiet"):
             return
-        if not os.path.exists(report):
+        if status not in (0, 1) or not os.path.exists(report):
             self.results.add("FAIL", "integration: pytest ended with %d" %
                              status)
             return
@@ -438,52 +503,40 @@ class Run:
             else:
                 self.results.add("PASS", test)
 
+    def run_lanes(self):
+        """Runs the tests that can share the machine (lanes.py)."""
+        taken = os.path.join(BUILD, "log", "lanes")
+        shutil.rmtree(taken, ignore_errors=True)
+        os.makedirs(taken)
+        running = {}
+        for name in ("lane%d" % i for i in range(LANES)):
+            with open(os.path.join(BUILD, "log", name), "wb") as out:
+                running[name] = self.pytest(name, ["not quiet"],
+                                            ["--lanes=" + taken], out)
+        for name, process in running.items():
+            while process.poll() is None:
+                with contextlib.suppress(subprocess.TimeoutExpired):
+                    process.wait(60)
+                say("   %d of %d modules begun" % (
+                    len(os.listdir(taken)), len(glob.glob(
+                        os.path.join(TOP, "tests/integration/test_*.py")))))
+            self.take_report(name, process.returncode)
+        for name in running:
+            with open(os.path.join(BUILD, "log", name), errors="replace") as f:
+                say("-- %s\n%s" % (name, f.read()))
+        lanes.write_durations(taken, os.path.join(BUILD, "log", "durations"))
+
     def integration(self):
-        if self.patterns:
-            self.take_report("integration", self.pytest(
-                "integration", ["tests/integration"]).wait())
+        if self.patterns and "integration" not in self.stages:
+            self.take_report("integration", self.pytest("integration").wait())
             return
-        waiting = ["tests/integration/%s.py" % name for name in WAITING]
-        log = os.path.join(BUILD, "log", "waiting")
-        with open(log, "wb") as out:
-            beside = self.pytest("waiting", waiting, out)
-            self.take_report("integration", self.pytest(
-                "integration", ["tests/integration"] +
-                ["--ignore=" + name for name in waiting]).wait())
-            self.take_report("waiting", beside.wait())
-        say("-- beside them: " + " ".join(WAITING))
-        with open(log, errors="replace") as f:
-            say(f.read())
-
-    def distcheck(self):
-        log = os.path.join(BUILD, "log", "distcheck")
-        # `make check` of the tarball finds out whether something is missing;
-        # the other stages have run all seeds, and what starts threads.
-        tests = set(known_tests(self.ci)).difference(
-            known_tests(self.ci, "THREADED"))
-        bad = quietly(["make", "-j" + JOBS, "distcheck",
-                       "TESTS=" + " ".join(sorted(tests))], log, self.ci,
-                      dict(os.environ, **self.seeds(10)))
-        self.results.add("FAIL" if bad else "PASS", "make distcheck")
-        if bad:
-            show_tail(log)
-        self.complete()
-
-    def complete(self):
-        """Whether the tarball has all files, but git's own and the editors'."""
-        has = set()
-        for tarball in glob.glob(os.path.join(self.ci, "acached-*.tar.xz")):
-            with tarfile.open(tarball) as t:
-                has.update(n.partition("/")[2] for n in t.getnames())
-        lacks = [n for n in source_files() if n not in has and
-                 n not in (".editorconfig", ".gitattributes", ".gitignore")]
-        self.results.add("FAIL" if lacks else "PASS", "the tarball is whole",
-                         "it lacks " + " ".join(lacks) if lacks else "")
+        self.run_lanes()
+        say("-- tests that need a quiet machine")
+        self.take_report("quiet", self.pytest("quiet", ["quiet"]).wait())
 
     def fuzzing(self):
         """A minute of each fuzzer, from its corpus."""
-        where = build("fuzzers", ["--enable-fuzzers"], self.results,
-                      "clang-14" if shutil.which("clang-14") else "clang")
+        where = build("fuzzers", self.results)
         programs = glob.glob(os.path.join(where or "", "tests/fuzz/fuzz_*"))
         for p in sorted(f for f in programs if os.access(f, os.X_OK) and
                         os.path.isfile(f) and "." not in os.path.basename(f)):
@@ -509,7 +562,7 @@ class Run:
             return True
         started = time.monotonic()
         say("== build")
-        self.ci = build("ci", [], self.results)
+        self.ci = build("ci", self.results)
         self.results.seconds.append(("build", time.monotonic() - started,
                                      "ok" if self.ci else "failed"))
         return self.ci is not None
@@ -518,16 +571,18 @@ class Run:
         os.makedirs(os.path.join(BUILD, "log"), exist_ok=True)
         update_mirror()
         self.timed("format", self.format)
-        if self.build_ci():
-            for stage in ("lint", "unit", "simulation", "fuzz", "cli"):
+        if not self.build_ci():
+            return self.report()
+        with concurrent.futures.ProcessPoolExecutor(
+                1, initializer=take_lowest_priority) as pool:
+            self.work_ahead(pool)
+            for stage in ("unit", "simulation", "fuzz", "cli"):
                 self.timed(stage, self.checks(stage))
-            if self.wants("integration"):
-                self.build_ahead()
             self.timed("integration", self.integration)
-        for name in SANITIZERS:
-            self.timed(name, self.sanitized(name))
-        if self.ci:
-            self.timed("distcheck", self.distcheck)
+            self.timed("lint", self.checks("lint"))
+            for name in SANITIZERS:
+                self.timed(name, self.sanitized(name))
+            self.timed("distcheck", lambda: self.join("distcheck"))
         self.timed("fuzzing", self.fuzzing)
         return self.report()
 
@@ -555,6 +610,7 @@ def main():
     p.add_argument("--no-install", action="store_true")
     p.add_argument("names", nargs="*", metavar="NAME")
     args = p.parse_args()
+    os.environ["CCACHE_DEPEND"] = "1"  # A miss then preprocesses once.
     return Run(args, args.names).all()
 
 
