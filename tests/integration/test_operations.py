@@ -59,7 +59,7 @@ class Site:
         with open(self.secrets, "w") as f:
             f.write("aws.accessKeyId=%s\naws.secretKey=%s\n" %
                     (ACCESS_KEY, SECRET_KEY))
-        ports = free_ports(6)
+        ports = free_ports(7)
         self.places = {
             "/var/lib/acached": cluster.state,
             "/mnt/data": cluster.mountpoint,
@@ -70,6 +70,7 @@ class Site:
             "node1:7000": "127.0.0.1:%d" % ports[0],
             "node1:7001": "127.0.0.1:%d" % ports[1],
             "node2:7000": "127.0.0.1:%d" % ports[2],
+            "node2:7001": "127.0.0.1:%d" % ports[6],
             "node3:7000": "127.0.0.1:%d" % ports[3],
             "node4:7000": "127.0.0.1:%d" % ports[4],
             "node5:7000": "127.0.0.1:%d" % ports[5],
