@@ -3,7 +3,7 @@
  *
  * A file is read in the version that the walk has found.  One that is written
  * is created, gets its bytes by a writer, is committed and then renamed.  As
- * cache_through it is committed like async_through, and the storage is waited
+ * cache_through the commit does not wait for the storage, which is waited
  * for at the end: so that gets it once, under its own name.
  */
 
@@ -254,8 +254,7 @@ static void on_created(struct cluster_call *call, int code, const void *reply)
 		plan.type = f->copy->type;
 	if (plan.type == WRITE_CACHE_THROUGH || plan.type == WRITE_THROUGH)
 		f->item->root->through = true;
-	if (plan.type == WRITE_CACHE_THROUGH)
-		plan.type = WRITE_ASYNC_THROUGH;
+	f->storage_later = plan.type == WRITE_CACHE_THROUGH;
 	if (!f->writer_memory)
 		f->writer_memory = mem_resize(NULL, WRITER_MEMORY, 1);
 	f->writer = writer_new(f->copy->cli->client,
@@ -340,6 +339,7 @@ static void on_resized(struct writer_op *op, ssize_t result)
 	f->commit = (struct writer_op){
 		.verb = WRITER_COMMIT,
 		.mtime_ns = f->copy->preserve ? f->item->mtime_ns : 0,
+		.storage_later = f->storage_later,
 		.done = on_committed,
 	};
 	writer_run(f->writer, &f->commit);

@@ -30,6 +30,7 @@ struct copy_file {
 	char *from, *to, *temporary;
 	/* The temporary file is there, or may be. */
 	bool has_temporary;
+	bool storage_later; /* as in struct writer_op */
 
 	/* copy_local's */
 	int from_fd, to_fd;

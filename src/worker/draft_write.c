@@ -9,7 +9,8 @@
  * What can fail:
  *	the base    its error is told, and nothing of the draft stays
  *	room        the call waits for as long as persisting gets on.  A draft
- *		    that outgrows its directory is copied to a larger one
+ *		    that outgrows its directory is copied to a larger one.
+ *		    If neither helps it may spill to its storage (spill.h)
  *	the disk    its error is told; what was answered before stays
  *	the caller  may cancel at any time.  A base is read to its end all the
  *		    same, for his next attempt, unless he closes the draft
@@ -28,6 +29,9 @@
 /* Without progress of persisting: for the first who waits, and for each. */
 #define ROOM_STUCK_MS 20000
 #define ROOM_LEAST_MS 2000
+/* After so long a draft spills that has this share of the bytes of all. */
+#define SPILL_STUCK_MS 3000
+#define SPILL_SHARE    64
 
 /* So many zeros of a base in one piece stay a hole. */
 #define HOLE_BYTES ((size_t)1 << 20)
@@ -137,6 +141,8 @@ void serve_draft_write(void *role, struct rpc_call *call, const void *request)
 	for (i = 0; i < req->edits.n; i++)
 		bytes += req->edits.at[i].bytes.len;
 	rpc_call_is_bulk(call, bytes);
+	if (spill_write(role, call, req))
+		return;
 	c = change_new(call);
 	c->write = req;
 	c->by_writer = true;
@@ -439,6 +445,56 @@ void draft_changes_progress(struct worker *w, bool freed)
 	on_room(&all->room);
 }
 
+static void change_stop_waiting(struct draft_change *c)
+{
+	c->draft->w->drafting.n_roomless -= c->roomless_ms != 0;
+	c->roomless_ms = 0;
+}
+
+/* Whether the draft spills from now on.  Then this call is gone, and so are the
+ * writer's that wait behind it. */
+static bool change_spill(struct draft_change *c)
+{
+	struct worker_draft *d = c->draft;
+	struct worker *w = d->w;
+	struct list *l, *next;
+
+	if (!c->write || c->preparing || c->cancelled ||
+	    !spill_begin(w, c->write, &c->req.err))
+		return false;
+	for (l = d->calls.next; l != &d->calls; l = next) {
+		next = l->next;
+		c = list_entry(l, struct draft_change, link);
+		if (!c->write)
+			continue;
+		change_stop_waiting(c);
+		rpc_call_on_cancel(c->call, NULL, NULL);
+		spill_write(w, c->call, c->write);
+		list_remove(&c->link);
+		free(c->edits);
+		free(c);
+		worker_end(w);
+	}
+	d->busy = false;
+	drafting_go_on(d);
+	return true;
+}
+
+/* Open drafts that together fill the store would wait for each other. */
+static bool change_is_in_the_way(const struct draft_change *c, uint64_t now_ms)
+{
+	struct worker *w = c->draft->w;
+	struct store_draft_totals totals;
+	struct store_draft_state st;
+
+	if (now_ms < w->drafting.stuck_ms + SPILL_STUCK_MS ||
+	    !spills_have_memory(w) ||
+	    !store_draft_state(w->store, c->draft->id, &st))
+		return false;
+	store_draft_totals(w->store, &totals);
+	return st.bytes >= totals.bytes / SPILL_SHARE;
+}
+
 static void change_await_room(struct draft_change *c)
 {
 	struct worker *w = c->draft->w;
@@ -458,6 +514,8 @@ static void change_await_room(struct draft_change *c)
 			   NULL);
 	} else if (c->cancelled) {
 		change_end(c, -ECANCELED, NULL);
+	} else if (change_is_in_the_way(c, now_ms) && change_spill(c)) {
+		return;
 	} else if (now_ms >= all->stuck_ms + ROOM_STUCK_MS &&
 		   now_ms >= c->roomless_ms + ROOM_LEAST_MS) {
 		err_set(&c->err, -ENOSPC,
@@ -473,12 +531,6 @@ static void change_await_room(struct draft_change *c)
 	}
 }
 
-static void change_stop_waiting(struct draft_change *c)
-{
-	c->draft->w->drafting.n_roomless -= c->roomless_ms != 0;
-	c->roomless_ms = 0;
-}
-
 static void on_stored(struct store_draft_req *req, int code)
 {
 	struct draft_change *c = container_of(req, struct draft_change, req);
@@ -488,7 +540,7 @@ static void on_stored(struct store_draft_req *req, int code)
 		return;
 	}
 	change_stop_waiting(c);
-	if (code == -ENOSPC && begin_outgrown(c))
+	if (code == -ENOSPC && (begin_outgrown(c) || change_spill(c)))
 		return;
 	if (!code && c->filling) {
 		change_filled(c);

@@ -5,6 +5,7 @@
  *	draft_write.c  the calls draft_write and draft_copy
  *	draft_base.c   the bytes that a draft begins as
  *	staged.c       reads, of drafts here and at other workers
+ *	spill.h        drafts that go to their storage while they are written
  *
  * On the worker's loop.
  */
@@ -15,6 +16,7 @@
 #include "worker/budget.h"
 #include "worker/drafts.h"
 #include "worker/fetches.h"
+#include "worker/spill.h"
 
 /* Parties of read_buffer_take() that no reader is. */
 #define PARTY_BASES   UINT64_C(0)
@@ -61,6 +63,7 @@ struct drafting {
 	unsigned n_roomless; /* with those that are trying again */
 	uint64_t stuck_ms;   /* since when persisting has made none; or 0 */
 	uint64_t lacked_ms;  /* when there was none last */
+	struct spills spills;
 	bool stopped;
 };
 
@@ -79,6 +82,8 @@ bool drafting_is_bound(struct worker *w, struct rpc_call *call);
 /* A call for it has come; it is known from now on. */
 struct worker_draft *drafting_called(struct worker *w, uint64_t id,
 				     bool by_writer);
+/* The draft spills, so its writer will not commit what the store has of it. */
+void drafting_release(struct worker *w, uint64_t id);
 /* Begins what is next for it, unless it is busy; it may be gone afterwards. */
 void drafting_go_on(struct worker_draft *d);
 

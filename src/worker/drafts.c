@@ -91,6 +91,17 @@ static void on_silence(struct timer *t)
 	await_silence(w);
 }
 
+void drafting_release(struct worker *w, uint64_t id)
+{
+	struct worker_draft *d = find(w, id);
+
+	if (!d)
+		return;
+	set_closed(d);
+	d->note_due = true;
+	drafting_go_on(d);
+}
+
 void serve_draft_use(void *role, struct rpc_call *call, const void *request)
 {
 	const struct draft_use_request *req = request;
@@ -99,18 +110,14 @@ void serve_draft_use(void *role, struct rpc_call *call, const void *request)
 
 	for (i = 0; i < req->open.n; i++) {
 		d = find(role, req->open.at[i]);
-		if (!d)
+		if (spill_heard(role, req->open.at[i]) || !d)
 			continue;
 		set_open(d);
 		drafting_go_on(d);
 	}
 	for (i = 0; i < req->closed.n; i++) {
-		d = find(role, req->closed.at[i]);
-		if (!d)
-			continue;
-		set_closed(d);
-		d->note_due = true;
-		drafting_go_on(d);
+		spill_closed(role, req->closed.at[i]);
+		drafting_release(role, req->closed.at[i]);
 	}
 	rpc_reply(call, &(struct draft_use_reply){ true });
 }
@@ -471,6 +478,7 @@ void drafting_open(struct worker *w)
 	list_init(&all->roomless);
 	list_init(&all->room.link);
 	drafting_bound(w);
+	spills_open(w);
 }
 
 void drafting_stop(struct worker *w)
@@ -478,6 +486,7 @@ void drafting_stop(struct worker *w)
 	w->drafting.stopped = true;
 	loop_timer_stop(&w->drafting.silence);
 	draft_changes_progress(w, true);
+	spills_stop(w);
 }
 
 void drafting_close(struct worker *w)
@@ -489,4 +498,5 @@ void drafting_close(struct worker *w)
 	while ((slot = map_next(&w->drafting.by_id, &at)))
 		free(slot->value);
 	map_close(&w->drafting.by_id);
+	spills_close(w);
 }

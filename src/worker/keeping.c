@@ -225,7 +225,7 @@ static uint64_t count_open(const struct worker *w)
 {
 	size_t n, i;
 	struct draft_state *all = drafts_list(w, &n);
-	uint64_t open = 0;
+	uint64_t open = spills_count(w);
 
 	for (i = 0; i < n; i++)
 		open += all[i].open;

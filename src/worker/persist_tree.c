@@ -21,6 +21,7 @@
 
 #include "base/mem.h"
 #include "core/steps.h"
+#include "ufs/ufs_temporary.h"
 #include "wire/trouble.h"
 #include "worker/state.h"
 
@@ -183,6 +184,13 @@ static void keep_dir(struct tree *t, struct found_entry *dir)
 	list_push_front(before, &dir->link);
 }
 
+/* In a storage of keys the object of a spill stays where it was uploaded, until
+ * its own step or its worker takes it away. */
+static bool is_spill_of_another(const struct carry_op *op, const char *name)
+{
+	return !op->carry->ufs->ops->write->rename && ufs_is_spill(name);
+}
+
 static void on_listed(struct carry_op *op, int code)
 {
 	struct tree_op *r = container_of(op, struct tree_op, op);
@@ -190,7 +198,8 @@ static void on_listed(struct carry_op *op, int code)
 	size_t i;
 
 	for (i = 0; !code && i < op->look.n_entries; i++)
-		take_entry(r->tree, dir, &op->look.entries[i]);
+		if (!is_spill_of_another(op, op->look.entries[i].name))
+			take_entry(r->tree, dir, &op->look.entries[i]);
 	if (code) {
 		entry_free(dir);
 	} else if (op->look.more) {

@@ -235,7 +235,8 @@ void serve_draft_read(void *role, struct rpc_call *call, const void *request)
 			 req->len, req->offset);
 		return;
 	}
-	if (!drafting_is_bound(w, call))
+	if (!drafting_is_bound(w, call) ||
+	    spill_refuse_read(w, call, req->draft, req->mark))
 		return;
 	r = mem_alloc(sizeof(*r));
 	r->w = w;
@@ -267,7 +268,8 @@ void serve_draft_edits(void *role, struct rpc_call *call, const void *request)
 	struct worker *w = role;
 	ssize_t n, i;
 
-	if (!drafting_is_bound(w, call))
+	if (!drafting_is_bound(w, call) ||
+	    spill_refuse_read(w, call, req->draft, UINT64_MAX))
 		return;
 	n = store_draft_edits(w->store, req->draft, req->after, found,
 			      EDITS_MAX);

@@ -25,6 +25,8 @@ struct worker_options {
 	const char *host;           /* its name, for people */
 	struct workpool *pool;      /* for under-storages that block */
 	const char *const *own;     /* as ufs_env has it */
+	/* A folder for notes of uploads (spill.h); NULL: no draft spills. */
+	const char *spill_dir;
 	/* How under-storage is opened; NULL: ufs_open(). */
 	int (*open_ufs)(struct ufs **out, const struct ufs_env *env,
 			const char *uri, struct err *err);

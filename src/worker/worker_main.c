@@ -51,6 +51,7 @@ struct process {
 	struct loop *loop;
 	unsigned loops; /* that may send */
 	struct workpool *ufs_pool;
+	char *spill_dir;
 	uint64_t memory; /* our part of memory.limit */
 	struct store_dir *dirs;
 	unsigned n_dirs;
@@ -357,6 +358,7 @@ static int start(struct process *p, struct err *err)
 
 	if (rv)
 		return rv;
+	o.spill_dir = p->spill_dir = mem_printf("%s/spills", p->env->dir);
 	p->identity.role = RPC_WORKER;
 	p->identity.key = p->key;
 	p->own[0] = p->env->state_dir;

@@ -50,11 +50,16 @@ static bool call_is_at_name_node(const struct hdfs_call *c)
 	return url_same_origin(c->url.at, call_name_node(c));
 }
 
+static bool call_sends_bytes(const struct hdfs_call *c)
+{
+	return c->question.verb == HDFS_CREATE ||
+	       c->question.verb == HDFS_APPEND;
+}
+
 static bool call_is_for_data_node(const struct hdfs_call *c)
 {
 	return c->question.verb == HDFS_OPEN ||
-	       c->question.verb == HDFS_CHECKSUM ||
-	       c->question.verb == HDFS_CREATE;
+	       c->question.verb == HDFS_CHECKSUM || call_sends_bytes(c);
 }
 
 /* Only the wait for an active name node may go on for minutes. */
@@ -123,6 +128,7 @@ static void call_write_url(struct hdfs_call *c, const char *server)
 		[HDFS_CHECKSUM] = "GETFILECHECKSUM",
 		[HDFS_OPEN] = "OPEN",
 		[HDFS_CREATE] = "CREATE",
+		[HDFS_APPEND] = "APPEND",
 		[HDFS_MKDIRS] = "MKDIRS",
 		[HDFS_RENAME] = "RENAME",
 		[HDFS_DELETE] = "DELETE",
@@ -196,7 +202,7 @@ static void call_make(struct http_call *http)
 	if (c->question.step && c->route != HDFS_PROBE)
 		http_step_make(c->question.step, http);
 	/* The bytes are for the data node that the name node redirects to. */
-	if (c->question.verb == HDFS_CREATE && c->route != HDFS_REDIRECTED)
+	if (call_sends_bytes(c) && c->route != HDFS_REDIRECTED)
 		http->req.upload = NULL;
 	if (needs_proof && (c->needs_ticket || !cookie->len)) {
 		c->ticket.url = call_name_node(c);
@@ -268,7 +274,7 @@ static bool call_parse(struct hdfs_call *c)
 {
 	json_decref(c->document);
 	c->document = json_loadb(c->body.at, c->body.len, 0, NULL);
-	if (c->question.verb == HDFS_CREATE)
+	if (call_sends_bytes(c))
 		return c->route == HDFS_REDIRECTED;
 	if (c->question.step)
 		return !c->body.len || json_object_get(c->document, "boolean");

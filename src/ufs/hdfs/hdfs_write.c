@@ -30,6 +30,7 @@
 #include "ufs/ufs_temporary.h"
 
 enum { MAX_PATH = 8000, TIDY_MS = 50, MAX_TIDYINGS = 6 /* 3 s in all */ };
+enum { APPEND_BYTES = 32 << 20 };
 
 struct write {
 	struct http_write http;
@@ -153,8 +154,10 @@ static struct write *write_new(struct ufs *u, struct ufs_write *w,
 static struct http_step *step_new(struct write *x, enum hdfs_verb verb,
 				  const char *path)
 {
-	struct step *s = http_step_new(
-		&x->http, verb == HDFS_DELETE ? "DELETE" : "PUT", path);
+	const char *method = verb == HDFS_DELETE   ? "DELETE"
+			     : verb == HDFS_APPEND ? "POST"
+						   : "PUT";
+	struct step *s = http_step_new(&x->http, method, path);
 
 	s->verb = verb;
 	if (verb == HDFS_RENAME || !ufs_is_temporary(path))
@@ -455,6 +458,74 @@ static size_t fill(struct http_upload *u, uint64_t offset, void *buf,
 	return http_feed_fill(&x->feed, offset, buf, len);
 }
 
+/* An append that was sent again may have added its bytes twice. */
+static void on_part_seen(struct http_step *s, int code)
+{
+	const uint64_t size = step_of(s)->stat.stat.size;
+	const uint64_t end = s->part->bytes.offset + s->part->bytes.len;
+
+	if (!code && size != end)
+		code = err_set(&s->write->w->err, -EIO,
+			       "it has %" PRIu64 " bytes where %" PRIu64
+			       " were sent",
+			       size, end);
+	http_step_end_part(s, code);
+}
+
+static void on_part_sent(struct http_step *s, int code)
+{
+	const struct hdfs_call *call = &step_of(s)->call;
+	struct write *x = write_of(s);
+	struct http_step *status;
+
+	if (code) {
+		x->hung_up = !s->part->index && call->http.redirects &&
+			     call->http.req.answer.status < 200;
+		http_step_end_part(s, code);
+		return;
+	}
+	status = step_new(x, HDFS_STATUS, x->own_path);
+	status->part = s->part;
+	http_step_start(status, on_part_seen);
+}
+
+static void send_part(struct ufs_part *part)
+{
+	struct write *x = container_of(part->parts, struct write, http.parts);
+	struct http_step *s = step_new(
+		x, part->index ? HDFS_APPEND : HDFS_CREATE, x->own_path);
+
+	if (!part->index) {
+		text_add(&s->query, "&overwrite=true");
+		add_permission(s);
+	}
+	s->part = part;
+	s->upload.body = part->bytes.buf;
+	s->upload.len = part->bytes.len;
+	http_step_start(s, on_part_sent);
+}
+
+static void on_parts_ended(struct ufs_parts *parts, int code)
+{
+	struct write *x = container_of(parts, struct write, http.parts);
+
+	x->code = code;
+	after_sending(x);
+}
+
+/* One request would have to stay open while the writer pauses. */
+static void put_by_appends(struct write *x)
+{
+	struct ufs_parts *parts = &x->http.parts;
+
+	parts->size = UFS_SIZE_OPEN;
+	parts->part_size = APPEND_BYTES;
+	parts->width = 1;
+	parts->send = send_part;
+	parts->ended = on_parts_ended;
+	ufs_parts_start(parts);
+}
+
 static void hdfs_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
 	struct write *x = write_new(u, w, done);
@@ -468,6 +539,10 @@ static void hdfs_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	x->puts = true;
 	x->from = x->own_path = ufs_temporary_path(w->path, w->tag);
 	x->to = w->path;
+	if (w->stat.size == UFS_SIZE_OPEN) {
+		put_by_appends(x);
+		return;
+	}
 	x->feed = (struct http_feed){ w, u->env.loop, .changed = on_fed };
 	s = step_new(x, HDFS_CREATE, x->own_path);
 	text_add(&s->query, "&overwrite=true");

@@ -1,0 +1,204 @@
+"""Files that are larger than the cache, written as `through` or
+`cache_through`.  The storage is a directory; test_storages_write.py has the
+others."""
+
+import concurrent.futures
+import contextlib
+import os
+import pathlib
+import threading
+
+import pytest
+import s3face
+from acached import wait_for
+from test_posix import MIB, errno_of, get, noise, put
+
+CACHE = "worker.capacity=16M"
+BODY = noise(40 * MIB + 12345)
+HEAD = 30 * MIB  # After so many bytes a file has spilled.
+
+
+def hidden(storage):
+    return sorted(str(p) for p in pathlib.Path(storage).rglob(".acached-*"))
+
+
+def write(fd, data):
+    for at in range(0, len(data), MIB):
+        piece = data[at:at + MIB]
+        assert os.write(fd, piece) == len(piece)
+
+
+class Site:
+    def __init__(self, cluster, workers=1, *more):
+        self.cluster = cluster
+        os.makedirs(cluster.storage)
+        self.master = cluster.master_node("--set", "block.size=4M", *more)
+        self.workers = [cluster.worker_node("w%d" % i, "--set", CACHE)
+                        for i in range(workers)]
+        cluster.wait_workers(workers)
+        cluster.fs("mount", "--writable", "--write-type", "through", "/",
+                   "file://" + cluster.storage)
+        self.nodes = [cluster.fuse_node(name, "-o", "writable")
+                      for name in "ab"]
+        self.a, self.b = (node.at for node in self.nodes)
+
+    def stored(self, name):
+        return get(os.path.join(self.cluster.storage, name))
+
+    def spilling(self, name, flags=os.O_RDWR):
+        """A descriptor to which BODY[:HEAD] was written."""
+        fd = os.open(self.a(name), flags | os.O_CREAT | os.O_TRUNC, 0o640)
+        write(fd, BODY[:HEAD])
+        assert hidden(self.cluster.storage)
+        return fd
+
+    def assert_is(self, name, body):
+        same = self.stored(name) == body and get(self.b(name)) == body
+        assert same
+        self.wait_clean()
+
+    def wait_clean(self):
+        wait_for("no debris", lambda: not hidden(self.cluster.storage), 60)
+        for w in self.workers:
+            notes = pathlib.Path(w.state, "worker", "spills")
+            wait_for("no notes", lambda n=notes: not list(n.glob("*")), 60)
+
+
+@pytest.fixture
+def site(cluster):
+    return Site(cluster)
+
+
+def test_a_file_larger_than_the_cache_arrives_whole(cluster, site):
+    os.mkdir(site.a("d"))
+    cluster.fs("setWriteType", "/d", "cache_through")
+    put(site.a("old"), b"old")
+    fd = site.spilling("old")
+    assert site.stored("old") == get(site.b("old")) == b"old"
+    cluster.fs("loadMetadata", "-R", "/")
+    assert sorted(os.listdir(site.b())) == ["d", "old"]
+    wait_for("the cache is free for others", lambda: site.workers[0].metrics()[
+        "acached_draft_bytes"] == 0, 30)
+    write(fd, BODY[HEAD:])
+    os.fchmod(fd, 0o604)
+    os.close(fd)
+    site.assert_is("old", BODY)
+    there = os.stat(os.path.join(cluster.storage, "old"))
+    assert there.st_mode & 0o777 == 0o604
+    assert there.st_mtime_ns == os.stat(site.b("old")).st_mtime_ns
+
+    # A length that is set first, an early fsync, and holes.
+    fd = os.open(site.a("d/sparse"), os.O_WRONLY | os.O_CREAT | os.O_EXCL)
+    os.ftruncate(fd, 50 * MIB)
+    write(fd, BODY[:MIB])
+    os.fsync(fd)
+    write(fd, BODY[MIB:HEAD])
+    os.pwrite(fd, b"tail", 45 * MIB)
+    os.close(fd)
+    site.assert_is("d/sparse", (BODY[:HEAD].ljust(45 * MIB, b"\0") +
+                                b"tail").ljust(50 * MIB, b"\0"))
+
+    source = os.path.join(cluster.dir, "source")
+    put(source, BODY)
+    for target in "copy", "d/copy":
+        cluster.fs("copyFromLocal", source, "/" + target)
+        site.assert_is(target, BODY)
+    cluster.admin("fsck")
+
+
+def test_released_bytes_and_a_completed_upload_refuse_access(site):
+    fd = site.spilling("f", os.O_RDWR | os.O_DIRECT)
+    assert errno_of(os.pread, fd, 4096, 0) == "ESPIPE"
+    write(fd, BODY[HEAD:])
+    os.fsync(fd)
+    assert site.stored("f") == BODY
+    assert errno_of(os.write, fd, b"more") == "EFBIG"
+    assert os.pread(fd, 4096, 0) == BODY[:4096]
+    os.close(fd)
+    site.assert_is("f", BODY)
+
+    fd = site.spilling("f")
+    assert errno_of(os.pwrite, fd, b"header", 0) == "ESPIPE"
+    assert errno_of(os.close, fd) == "ESPIPE"
+    site.assert_is("f", BODY)
+
+
+def test_the_file_and_its_directory_may_be_renamed_meanwhile(cluster, site):
+    os.mkdir(os.path.join(cluster.storage, "d"))
+    put(os.path.join(cluster.storage, "d/other"), b"other")
+    cluster.fs("loadMetadata", "-R", "/")
+    fd = site.spilling("d/f")
+    os.rename(site.b("d/f"), site.b("d/g"))
+    os.rename(site.b("d"), site.b("e"))
+    cluster.fs("persist", "/e/other")
+    write(fd, BODY[HEAD:])
+    os.close(fd)
+    site.assert_is("e/g", BODY)
+    assert os.listdir(cluster.storage) == ["e"]
+
+    fd = site.spilling("removed")
+    os.unlink(site.a("removed"))
+    os.close(fd)
+    site.wait_clean()
+    assert os.listdir(cluster.storage) == ["e"]
+
+
+def test_a_killed_worker_keeps_the_old_version_and_leaves_nothing(site):
+    put(site.a("f"), b"old")
+    fd = site.spilling("f")
+    site.workers[0].kill()
+    site.workers[0].restart()
+    with contextlib.suppress(OSError):
+        write(fd, BODY[HEAD:])
+    assert errno_of(os.close, fd) == "EIO"
+    site.assert_is("f", b"old")
+
+
+def test_the_upload_outlives_the_master_and_the_fuse_child(cluster):
+    site = Site(cluster, 2, "--set", "replication.durable=2")
+    fd = site.spilling("f")
+    site.master.kill()
+    site.master.argv += ["--set", "master.listen=" + cluster.master]
+    site.master.restart()
+    os.kill(site.nodes[0].child("fuse"), 9)
+    write(fd, BODY[HEAD:])
+    os.close(fd)
+    site.assert_is("f", BODY)
+
+
+def test_files_that_fit_only_one_at_a_time_are_written_together(site):
+    body, half = BODY[:14 * MIB], threading.Barrier(3)
+
+    def writer(name):
+        with open(site.a(name), "wb", buffering=0) as f:
+            write(f.fileno(), body[:4 * MIB])
+            half.wait(60)
+            write(f.fileno(), body[4 * MIB:])
+
+    with concurrent.futures.ThreadPoolExecutor(3) as pool:
+        list(pool.map(writer, "xyz"))
+    for name in "xyz":
+        site.assert_is(name, body)
+
+
+def test_other_write_types_and_other_orders_still_have_to_fit(cluster, site):
+    def backwards(path):
+        with open(path, "wb", buffering=0) as f:
+            for at in range(HEAD, 0, -MIB):
+                os.pwrite(f.fileno(), BODY[:MIB], at)
+
+    os.mkdir(site.a("d"))
+    cluster.fs("setWriteType", "/d", "async_through")
+    assert errno_of(put, site.a("d/f"), BODY) == "ENOSPC"
+    assert errno_of(backwards, site.a("g")) == "ENOSPC"
+    assert not hidden(cluster.storage)
+
+
+def test_the_s3_gateway_takes_an_object_larger_than_the_cache(cluster):
+    face = s3face.Face(cluster, "--set", CACHE, "--set", "block.size=4M")
+    cluster.fs("setWriteType", "/" + s3face.BUCKET, "through")
+    face.s3.put_object(Bucket=s3face.BUCKET, Key="d/f", Body=BODY)
+    same = get(os.path.join(cluster.storage, "d/f")) == BODY == \
+        face.s3.get_object(Bucket=s3face.BUCKET, Key="d/f")["Body"].read()
+    assert same
+    assert not hidden(cluster.storage)
