@@ -29,7 +29,8 @@
 	E(-EMLINK, EMLINK, "the file has 1,000 names already")                 \
 	E(-EBUSY, EBUSY, "it is a mount point, or leads to one")               \
 	E(-EDQUOT, EDQUOT, "more than a quota would wait to be persisted")     \
-	E(-EFBIG, EFBIG, "a file of more than 4 TiB")                          \
+	E(-EFBIG, EFBIG, "over 4 TiB, or a large file's upload is complete")   \
+	E(-ESPIPE, ESPIPE, "these bytes of a large file have left the cache")  \
 	E(-EILSEQ, EILSEQ, "the storage cannot hold that name")                \
 	E(-ESTALE, ESTALE, "that version of the file is no more")              \
 	E(ERR_CHANGED, ESTALE, "under-storage has another version by now")     \

@@ -379,6 +379,30 @@ def test_refusals_that_pass_are_outlasted(storage, top, proxy, workdir):
         assert leftovers(storage, top) == []
 
 
+def test_a_file_larger_than_the_cache_arrives(storage, top, driver, cluster):
+    old = driver.put("d/f", b"old")
+    cluster.start("-o", "writable,write_type=through",
+                  "--set", "worker.capacity=16M", "--set", "block.size=4M")
+    cluster.fs("mount", "--writable", "/m", *driver.mount.words())
+    body = noise((64 if storage.name in ("gcs", "hdfs") else 24) * MIB)
+
+    with pytest.raises(OSError) as refused:
+        with open(cluster.at("m/d/f"), "wb", buffering=0) as f:
+            f.write(body)
+            os.pwrite(f.fileno(), b"too late", 0)
+    assert refused.value.errno == errno.ESPIPE
+    driver.assert_is("d/f", b"old", old.version)
+    acached.wait_for("no leftovers",
+                     lambda: not leftovers(storage, top + "/d"), 60, 0.2)
+
+    pathlib.Path(cluster.at("m/d/f")).write_bytes(body)
+    assert list(driver.list("d")) == ["f"]
+    driver.assert_is("d/f", body, driver.stat("d/f").version)
+    assert leftovers(storage, top + "/d") == []
+    same = pathlib.Path(cluster.at("m/d/f")).read_bytes() == body
+    assert same
+
+
 def test_what_a_mountpoint_writes_is_persisted(storage, top, driver, cluster):
     driver.put("old/kept", b"kept")
     driver.put("old/gone", b"gone")
