@@ -18,6 +18,9 @@
 /* A storage that has failed for so long is waited for no more. */
 enum { TROUBLE_MS = 30000 };
 
+/* The kernel may keep a name this much longer than it was told. */
+enum { KERNEL_TICKS_MS = 100 };
+
 static struct client_at name_of(const struct request *r)
 {
 	return (struct client_at){ request_id(r), r->text };
@@ -241,6 +244,8 @@ static void entries_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 struct renaming {
 	fuse_ino_t from, to; /* the directories */
 	enum client_rename how;
+	struct request *held; /* while `loan_end` runs */
+	struct timer loan_end;
 	char name[]; /* the new one */
 };
 
@@ -260,11 +265,48 @@ static void note_renamed(struct request *r, uint64_t dir, const char *name,
 	}
 }
 
+static void rename_reply(struct request *r, const void *reply ATTR_UNUSED)
+{
+	fuse_reply_err(r->req, 0);
+}
+
+static void rename_on_loan_end(struct timer *t)
+{
+	request_go_on(container_of(t, struct renaming, loan_end)->held, 0);
+}
+
+/* Whether the kernel may have cached the old name with another entry than the
+ * one that was renamed, because another host has just changed that name. */
+static bool renamed_another(const struct request *r, uint64_t from, uint64_t id)
+{
+	const struct known_name *k =
+		names_get(&r->fs->names, from, r->text, strlen(r->text));
+
+	return k && k->attr.id && k->attr.id != id &&
+	       r->fs->o.ttl_ms <= LEASE_MS &&
+	       leases_is_lent(r->fs->leases, k->attr.id);
+}
+
+/* The kernel gives the new name to the entry that it has cached.  If that is
+ * the wrong one, the reply waits until it has expired. */
+static void rename_reply_later(struct request *r)
+{
+	static const struct request_ops last = { "rename", NULL, rename_reply,
+						 NULL };
+	struct renaming *m = r->more;
+
+	r->ops = &last;
+	m->held = request_hold(r);
+	loop_timer_start(r->fs->loop, &m->loan_end,
+			 r->fs->o.ttl_ms + KERNEL_TICKS_MS, rename_on_loan_end);
+}
+
 static void rename_answer(struct request *r, const void *reply)
 {
 	const struct rename_reply *p = reply;
 	const struct renaming *m = r->more;
 	const uint64_t from = fs_id(r->fs, m->from);
+	const bool another = renamed_another(r, from, p->id);
 	const struct change *c;
 	size_t i;
 
@@ -279,7 +321,10 @@ static void rename_answer(struct request *r, const void *reply)
 	else
 		known_name_changed(r->fs, from, r->text, NULL, r->stamp);
 	note_renamed(r, fs_id(r->fs, m->to), m->name, p->id);
-	fuse_reply_err(r->req, 0);
+	if (another)
+		rename_reply_later(r);
+	else
+		rename_reply(r, reply);
 }
 
 static void rename_fail(struct request *r, int code)
@@ -369,6 +414,7 @@ static void entries_rename(fuse_req_t req, fuse_ino_t parent, const char *name,
 		return;
 	}
 	m = mem_alloc(sizeof(*m) + len);
+	list_init(&m->loan_end.link);
 	m->from = parent;
 	m->to = new_parent;
 	m->how = flags & RENAME_EXCHANGE    ? CLIENT_RENAME_EXCHANGE

@@ -52,7 +52,7 @@ static void on_xattrs(struct cluster_call *call, int code, const void *reply)
 	struct check *c = container_of(call, struct check, call);
 	const struct xattr *acl = code ? NULL : xattr_find(reply, ACL_ACCESS);
 
-	if (code)
+	if (code && code != -ESTALE)
 		check_end(c, fuse_errno(code));
 	else
 		take_rights(c, acl ? acl->value : (schema_bytes){ 0 });
@@ -77,18 +77,19 @@ static void on_getattr(struct cluster_call *call, int code, const void *reply)
 	if (!code)
 		take_attr(c, &p->attr);
 	else if (code == -ESTALE &&
-		 fs_known(c->fs, c->subjects[c->known].node, &c->attr))
+		 fs_known_node(c->fs, c->subjects[c->known].node, &c->attr))
 		take_rights(c, (schema_bytes){ 0 });
 	else
 		check_end(c, fuse_errno(code));
 }
 
+/* If the directory was removed, the request's handler deals with that. */
 static void on_lookup(struct cluster_call *call, int code, const void *reply)
 {
 	struct check *c = container_of(call, struct check, call);
 	const struct lookup_reply *p = reply;
 
-	if (code && code != -ENOENT)
+	if (code && code != -ENOENT && code != -ESTALE)
 		check_end(c, fuse_errno(code));
 	else
 		take_attr(c, code ? &(struct attr){ 0 } : &p->attr);

@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "fuse/gone.h"
 #include "fuse/xattr.h"
 
 enum {
@@ -40,6 +41,16 @@ static unsigned kind_of(const char *name)
 }
 
 /* ---- reading ---- */
+
+/* Directories, files outside any mount and replaced versions have none. */
+static void file_fail(struct request *r, int code)
+{
+	if (code == -EISDIR || code == -ENODEV ||
+	    ((code == -ESTALE || code == -ENOENT) &&
+	     gone_must_serve(r->req, r->node)))
+		code = -ENODATA;
+	fs_reply_error(r->req, r->node, "getxattr", code, &r->call.err);
+}
 
 static void stat_ask(struct request *r)
 {
@@ -78,7 +89,7 @@ static void stat_answer(struct request *r, const void *reply)
 	const struct stat_reply *p = reply;
 
 	if (p->attr.id != request_id(r))
-		fs_reply_error(r->req, r->node, "getxattr", -ESTALE, NULL);
+		file_fail(r, -ESTALE);
 	else if (r->kind == XATTR_VERSION)
 		xattr_reply(r->req, r->size, p->attr.version.ptr,
 			    p->attr.version.len);
@@ -103,7 +114,7 @@ static void mounts_answer(struct request *r, const void *reply)
 		"getxattr",
 		stat_ask,
 		stat_answer,
-		NULL,
+		file_fail,
 	};
 	const struct mounts_reply *p = reply;
 	const struct mount_info *m;
@@ -128,14 +139,6 @@ static void mounts_answer(struct request *r, const void *reply)
 static void file_ask(struct request *r)
 {
 	request_call(r, client_locate(request_id(r)));
-}
-
-/* Directories, and what lies in no mount, have none. */
-static void file_fail(struct request *r, int code)
-{
-	if (code == -EISDIR || code == -ENODEV)
-		code = -ENODATA;
-	fs_reply_error(r->req, r->node, "getxattr", code, &r->call.err);
 }
 
 static void file_answer(struct request *r, const void *reply)
