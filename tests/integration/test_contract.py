@@ -4,13 +4,13 @@ contract (tests/lib/contract.py).
 CONTRACT_SEEDS=FIRST-LAST selects the seeds of the long test."""
 
 import os
+import signal
 
-import acached
 import contract
 import pytest
 
 STEPS = 250
-LINKS = False
+WRITE_TYPES = ["async_through", "cache_through", "through"]
 # A change waits until other hosts have dropped the name.  The kernel's caches
 # still last for dozens of calls.
 OPTIONS = ("-o", "writable", "--set", "fuse.attr-ttl=150ms")
@@ -21,19 +21,31 @@ def start_nodes(cluster, workers=1):
     return [cluster.fuse_node("f%d" % i, *OPTIONS) for i in range(3)]
 
 
-def run_seed(nodes, seed, steps=STEPS, name=None):
-    name = name or "seed%d" % seed
+def run_seed(nodes, seed, disturbed=False):
+    cluster, name = nodes[0].cluster, "seed%d" % seed
+
+    def disturb(random):
+        if random.random() < 0.5:
+            cluster.fs("persist", "/" + name)
+            return "persist"
+        host = random.randrange(len(nodes))
+        os.stat(nodes[host].at(name))  # waits for a child that is starting
+        os.kill(nodes[host].child("fuse"), signal.SIGKILL)
+        return "kill the fuse child of %d" % host
+
     os.mkdir(nodes[0].at(name))
-    run = contract.Run([node.at(name) for node in nodes], seed, LINKS)
-    run.run(steps)
+    if disturbed:
+        cluster.fs("setWriteType", "/" + name, WRITE_TYPES[seed % 3])
+    run = contract.Run([node.at(name) for node in nodes], seed)
+    run.run(STEPS, disturb if disturbed else None)
     return {os.path.join(name, n): c for n, c in run.contents().items()}
 
 
-def check_seeds(cluster, nodes, seeds):
+def check_seeds(cluster, nodes, seeds, disturbed=False):
     """In the end the storage has the same files as the model."""
     wanted = {}
     for seed in seeds:
-        wanted.update(run_seed(nodes, seed))
+        wanted.update(run_seed(nodes, seed, disturbed))
     cluster.fs("persist", "/")
     stored = [os.path.relpath(os.path.join(top, name), cluster.storage)
               for top, _, names in os.walk(cluster.storage) for name in names]
@@ -49,7 +61,28 @@ def test_three_mountpoints_keep_the_contract(cluster):
 
 @pytest.mark.long
 @pytest.mark.timeout(3600)
-def test_three_mountpoints_keep_the_contract_with_many_seeds(cluster):
-    first, last = os.environ.get("CONTRACT_SEEDS", "4-200").split("-")
+@pytest.mark.parametrize("disturbed,seeds", [(False, "4-150"), (True, "1-30")],
+                         ids=["plain", "persists-and-kills"])
+def test_the_contract_holds_for_many_seeds(cluster, disturbed, seeds):
+    first, last = os.environ.get("CONTRACT_SEEDS", seeds).split("-")
     check_seeds(cluster, start_nodes(cluster, workers=2),
-                range(int(first), int(last) + 1))
+                range(int(first), int(last) + 1), disturbed)
+
+
+@pytest.mark.parametrize("bug", [
+    "removed-file-keeps-its-link", "leases-never-end",
+    "exclusive-lock-is-shared", "o-trunc-keeps-old-bytes",
+    "append-overwrites-other-hosts"])
+def test_the_model_finds_a_planted_bug(cluster, monkeypatch, bug):
+    """The mountpoints run tests/lib/planted_bugs.c."""
+    cluster.program = os.path.join(os.path.dirname(cluster.program), "tests",
+                                   "lib", "acached_planted")
+    assert os.path.exists(cluster.program), "make tests/lib/acached_planted"
+    env = cluster.env
+    monkeypatch.setattr(cluster, "env",
+                        lambda **more: env(PLANTED_BUG=bug, **more))
+    nodes = start_nodes(cluster)
+    with pytest.raises(contract.Violation) as violation:
+        for seed in range(1, 40):
+            run_seed(nodes, seed)
+    print(str(violation.value).splitlines()[0])

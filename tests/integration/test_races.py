@@ -3,12 +3,14 @@ never with ESTALE."""
 
 import collections
 import contextlib
+import ctypes
 import errno
 import fcntl
 import itertools
 import multiprocessing
 import os
 import tempfile
+import threading
 
 import acached
 import pytest
@@ -228,6 +230,39 @@ def test_a_file_has_no_links_once_another_host_has_removed_it(dirs, flags):
     for fd in fds.values():
         os.close(fd)
     assert sorted(os.listdir(a)) == ["renamed over", "written"]
+
+
+def test_a_version_that_was_replaced_after_its_lookup_is_opened(dirs):
+    """O_PATH stops a call between its lookup and its open."""
+    a, b, _ = dirs
+    save(a, 0)
+    found = os.open(b + "/f", os.O_PATH)
+    save(a, 1)
+    assert get(b + "/f") == content(1)
+    again = "/proc/self/fd/%d" % found
+    assert os.stat(again).st_size == len(content(0))
+    assert get(again) == content(0)
+    with pytest.raises(OSError) as e:
+        os.getxattr(again, "user.acached.persistence")
+    assert e.value.errno == errno.ENODATA
+    os.close(found)
+
+
+def test_a_rename_shows_the_file_that_it_has_moved(shared, dirs):
+    """Another host swaps the source while the kernel has its name cached."""
+    a, b, _ = dirs
+    put(a + "/x", b"x")
+    put(a + "/y", b"yy")
+    at_cwd, exchange = -100, 2
+    swap = threading.Thread(target=ctypes.CDLL(None).renameat2, args=(
+        at_cwd, (a + "/x").encode(), at_cwd, (a + "/y").encode(), exchange))
+    assert get(b + "/x") == b"x"
+    swap.start()
+    acached.wait_for("the swap", lambda: shared[0].fs(
+        "cat", "/%s/x" % os.path.basename(a)).stdout == "yy")
+    os.rename(b + "/x", b + "/z")
+    assert get(b + "/z") == b"yy"
+    swap.join()
 
 
 @contextlib.contextmanager

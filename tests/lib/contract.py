@@ -19,6 +19,7 @@ NAMES = ["a", "b", "c", "d/a", "d/b"]
 DESCRIPTORS_MAX = 7
 PASSTHROUGH = 64 << 10  # A reader of a file this long may keep its version.
 READ_ALL = 1 << 20
+DISTURB_EVERY = 60  # calls
 
 # `committed` is what another host opens.  `pending` has, for each host, the
 # edits that it has not committed.
@@ -150,7 +151,7 @@ class File:
 class Run:
     """`roots`: one empty directory, as each host shows it."""
 
-    def __init__(self, roots, seed, links=True):
+    def __init__(self, roots, seed):
         self.roots = roots
         self.seed = seed
         self.random = random.Random(seed)
@@ -162,14 +163,18 @@ class Run:
                    self.do_fstat: 4, self.do_lock: 10, self.do_read: 10,
                    self.do_stat: 5, self.do_list: 2, self.do_truncate: 2,
                    self.do_rename: 3, self.do_unlink: 2,
-                   self.do_link: 3 if links else 0}
+                   self.do_link: 0}
         self.calls, self.weights = zip(*weights.items())
 
-    def run(self, steps):
-        """Raises Violation, with the calls that led to it."""
+    def run(self, steps, disturb=None):
+        """Raises Violation, with the calls that led to it.  `disturb` is
+        called now and then with a random generator, and says what it did; no
+        program may notice that."""
         os.mkdir(os.path.join(self.roots[0], "d"))
         try:
-            for _ in range(steps):
+            for step in range(1, steps + 1):
+                if disturb and step % DISTURB_EVERY == 0:
+                    self.note(disturb(random.Random(self.seed * steps + step)))
                 self.random.choices(self.calls, self.weights)[0]()
                 self.let_time_pass()
             while self.open:
@@ -365,7 +370,7 @@ class Run:
         self.attempt(error, os.link, self.path(host, old),
                      self.path(host, new))
         if old in self.names:
-            self.names[old].commit(host, must=False)
+            self.names[old].commit(host, must=not error)
         if not error:
             self.names[new] = self.names[old]
             self.names[new].nlink += 1
