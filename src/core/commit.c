@@ -9,6 +9,7 @@
 
 #include <errno.h>
 
+#include "core/format.h"
 #include "core/link_ops.h"
 #include "core/spill.h"
 #include "core/target.h"
@@ -44,6 +45,25 @@ static int may_commit(const struct namespace *ns, const struct commit_record *r,
 	return rv;
 }
 
+/* The ATTR_GROWTH of the version that the commit makes. */
+static uint32_t commit_growth(const struct namespace *ns, uint32_t slot,
+			      const struct commit_record *r)
+{
+	const struct inode *i = inode_at(ns, slot);
+	uint32_t appends = own_of(ns, slot)->flags >> ATTR_APPENDS_SHIFT;
+
+	if (!namespace_is_upgraded(ns))
+		return 0;
+	if (!i->length ||
+	    ((r->flags & COMMIT_EXTENDS) && r->base && r->length >= i->length))
+		appends += appends < ATTR_APPENDS_MAX;
+	else
+		appends = 0;
+	return appends << ATTR_APPENDS_SHIFT |
+	       (r->flags & COMMIT_GROWING ? ATTR_GROWING : 0) |
+	       (r->flags & COMMIT_PACED ? ATTR_PACED : 0);
+}
+
 int commit_apply(struct namespace *ns, const struct commit_record *r,
 		 struct namespace_result *res)
 {
@@ -51,7 +71,7 @@ int commit_apply(struct namespace *ns, const struct commit_record *r,
 	struct content c;
 	struct lag *l;
 	struct own *o;
-	uint32_t slot;
+	uint32_t slot, growth;
 	int rv = check_commit(r);
 
 	if (!rv && inode_lookup_ino(ns, r->ino, &slot))
@@ -64,6 +84,7 @@ int commit_apply(struct namespace *ns, const struct commit_record *r,
 		return rv;
 	note_ended(ns, slot);
 	o = inode_own(ns, slot);
+	growth = commit_growth(ns, slot, r);
 	if (inode_at(ns, slot)->generation == UINT32_MAX)
 		slot = tree_succeed(ns, slot);
 	c = inode_content(ns, slot, version);
@@ -74,7 +95,7 @@ int commit_apply(struct namespace *ns, const struct commit_record *r,
 	sums_leave(ns, slot);
 	inode_renew(ns, slot, &c);
 	o->ctime_ns = time_after(ns, o->ctime_ns);
-	o->flags |= OWN_TIME;
+	o->flags |= OWN_TIME | growth;
 	l = backlog_need(ns, slot, NEEDS_PUT);
 	l->staged = (struct draft_place){ 0 };
 	if (r->staged.draft) {
@@ -83,7 +104,8 @@ int commit_apply(struct namespace *ns, const struct commit_record *r,
 		staged_set_workers(&l->staged, &r->staged.workers);
 	}
 	l->type = r->type ? (uint8_t)r->type : WRITE_ASYNC_THROUGH;
-	l->writing = l->refused = false;
+	l->writing = (r->flags & COMMIT_HELD) != 0;
+	l->refused = false;
 	if (!c.mount && !r->staged.draft) /* the journal has all of it */
 		l->needs = 0;
 	if (r->spilled.path.len)

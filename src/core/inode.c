@@ -403,6 +403,8 @@ bool inode_renew(struct namespace *ns, uint32_t slot, const struct content *c)
 	is_stale(ns, slot);
 	note_gone(ns, slot);
 	i->generation++;
+	if (own_of(ns, slot))
+		own_of(ns, slot)->flags &= ~ATTR_GROWTH;
 	repack(ns, slot, c);
 	attrs_set(ns, slot, c);
 	i->length = c->length;

@@ -110,7 +110,8 @@ static uint32_t secondary_commit(struct namespace *ns, uint32_t slot,
 	if (c->mount) {
 		l = backlog_need(ns, slot, NEEDS_PUT);
 		l->type = r->type ? (uint8_t)r->type : WRITE_ASYNC_THROUGH;
-		l->writing = l->refused = false;
+		l->writing = (r->flags & COMMIT_HELD) != 0;
+		l->refused = false;
 		backlog_sort(ns, slot);
 	}
 	sums_enter(ns, slot);

@@ -48,6 +48,7 @@ enum own_flags {
 	OWN_LINKED = 1 << 16,
 	/* Such a name is, or once was, below this directory. */
 	OWN_LINKS_BELOW = 1 << 17,
+	/* All higher bits are ATTR_GROWTH, of its present version. */
 };
 
 struct own {
@@ -91,7 +92,7 @@ struct lag {
 	uint8_t backlog, type;
 	uint8_t claimed; /* what that step does for it */
 	uint8_t needs;   /* what no step does yet */
-	bool writing;    /* its first commit is still to come */
+	bool writing;    /* awaits its first commit, or one not COMMIT_HELD */
 	bool refused;    /* the storage takes no file of this name */
 	bool renamed;    /* since it was claimed */
 	bool first;      /* that step finds nothing where the entry is stored */

@@ -63,6 +63,24 @@ enum attr_flags {
 	/* A directory that got its name while the storage was down, and has not
 	 * been listed since.  The storage may have further entries. */
 	ATTR_UNCHECKED = 128,
+	ATTR_GROWING = 1 << 18, /* Its last commit had COMMIT_GROWING. */
+	ATTR_PACED = 1 << 19,   /* Its last commit had COMMIT_PACED. */
+};
+
+/* The bits from here on count its last commits that have only appended. */
+#define ATTR_APPENDS_SHIFT 20
+#define ATTR_APPENDS_MAX   (UINT32_MAX >> ATTR_APPENDS_SHIFT)
+#define ATTR_GROWTH        (~(uint32_t)(ATTR_GROWING - 1)) /* all of these */
+
+/* Bits of commit_request.flags.  A cluster that is not upgraded ignores them.
+ */
+enum commit_flags {
+	COMMIT_EXTENDS = 1, /* It keeps every byte of its base. */
+	COMMIT_GROWING = 2, /* Readers may want to follow it, as a log. */
+	/* The file is still open.  The storage gets it at a limited rate; or
+	 * not before the next commit. */
+	COMMIT_PACED = 4,
+	COMMIT_HELD = 8,
 };
 
 /* What may be removed: as unlink(2), rmdir(2), and `rm -r` do. */
@@ -86,12 +104,14 @@ enum attr_given {
 
 /* How a file is to be written.  `type`: an enum write_type, not inherited.
  * `durable`: so many workers are to have it.  `staged`: of its present version.
- * `quota`: it cannot get longer than this; 0: there is none. */
+ * `quota`: it cannot get longer than this; 0: there is none.  `upgraded`: the
+ * masters act on enum commit_flags. */
 #define WRITE_PLAN(F)     \
 	F(u32, type)      \
 	F(u32, durable)   \
 	F(staged, staged) \
-	F(u64, quota)
+	F(u64, quota)     \
+	F(bool, upgraded)
 
 /* What a command has changed, as RENEW_REPLY will tell too.  The attributes
  * that come with it were true at `position`, and are leased if that is not 0.
@@ -213,7 +233,8 @@ enum attr_given {
 	F(u64, mtime_ns)     \
 	F(u32, type)         \
 	F(u64, lock_session) \
-	F(spilled, spilled)
+	F(spilled, spilled)  \
+	F(u32, flags)
 #define COMMIT_REPLY(F) F(attr, attr) F(applied, applied)
 
 /* set_xattr_request.how; the first three are the flags of setxattr(2). */

@@ -81,6 +81,8 @@ static bool uses_writing(const struct journal_record *r)
 /* `cache_only` and `force` make no difference until a mount takes writes. */
 enum journal_type journal_record_needs(const struct journal_record *r)
 {
+	if (r->type == JOURNAL_commit && r->commit.flags)
+		return JOURNAL_upgrade;
 	if ((r->type == JOURNAL_create && r->create.unchecked) ||
 	    (r->type == JOURNAL_rename && r->rename.unchecked) ||
 	    (r->type == JOURNAL_learn && r->learn.moving))

@@ -147,14 +147,15 @@ SCHEMA_ARRAY(found)
 	F(path_at, to)   \
 	F(u32, type)
 
-#define COMMIT_RECORD(F)  \
-	F(u64, ino)       \
-	F(u64, base)      \
-	F(staged, staged) \
-	F(u64, length)    \
-	F(u64, mtime_ns)  \
-	F(u32, type)      \
-	F(spilled, spilled)
+#define COMMIT_RECORD(F)    \
+	F(u64, ino)         \
+	F(u64, base)        \
+	F(staged, staged)   \
+	F(u64, length)      \
+	F(u64, mtime_ns)    \
+	F(u32, type)        \
+	F(spilled, spilled) \
+	F(u32, flags)
 
 #define SET_XATTR_RECORD(F) \
 	F(path_at, at)      \

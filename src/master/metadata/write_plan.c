@@ -1,5 +1,6 @@
 #include "master/metadata/write_plan.h"
 
+#include "core/format.h"
 #include "core/rules.h"
 #include "core/steps.h"
 #include "master/metadata/own_options.h"
@@ -47,5 +48,6 @@ struct write_plan write_plan_of(const struct namespace *ns,
 		.durable = durable ? durable : 1,
 		.staged = v->staged,
 		.quota = quota_left(ns, v),
+		.upgraded = namespace_is_upgraded(ns),
 	};
 }

@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/format.h"
 #include "core/steps.h"
 #include "master/metadata/groundwork.h"
 #include "master/metadata/write_plan.h"
@@ -425,13 +426,15 @@ void serve_set_xattr(void *role, struct rpc_call *call, const void *request)
 void serve_commit(void *role, struct rpc_call *call, const void *request)
 {
 	const struct commit_request *req = request;
-	const struct journal_record r = {
+	struct journal_record r = {
 		.type = JOURNAL_commit,
 		.commit = { req->ino, req->base, req->staged, req->length,
 			    req->mtime_ns, req->type, req->spilled },
 	};
 	const struct term *t = role;
 
+	if (namespace_is_upgraded(tree(t)))
+		r.commit.flags = req->flags;
 	if (req->lock_session && !lock_keeper_has(&t->locks, req->lock_session))
 		rpc_fail(call, -ENOLCK,
 			 "it was written under a lock that is lost");
