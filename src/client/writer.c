@@ -39,6 +39,7 @@ struct writer {
 	struct merge *merge; /* until its commit is answered */
 	bool conflict;       /* the master has another version than we had */
 	bool removed;        /* there is no file to commit to */
+	bool sealing; /* in the background, as the draft has not spilled */
 	unsigned in_vain;
 	struct commit_reply *reply; /* of the master; or NULL */
 	uint64_t persist_since, troubled_ms;
@@ -61,6 +62,18 @@ static struct writer_op *first_op(const struct writer *w)
 static void save(struct writer *w)
 {
 	writer_memory_save(w->draft.memory, &w->draft.s);
+}
+
+static bool has_edits(const struct writer_state *s)
+{
+	return s->anew || s->created || s->last > s->committed;
+}
+
+/* Whether the storage is held back by the last commit, made in the background.
+ */
+static bool owes_commit(const struct writer_state *s)
+{
+	return s->last_commit == LAST_PACED || s->last_commit == LAST_HELD;
 }
 
 /* Passes on what a goal of the draft has said. */
@@ -117,6 +130,9 @@ static ssize_t run_edit(struct writer *w, struct writer_op *op)
 			return rv;
 		s->only_appends &= op->verb == WRITER_APPEND &&
 				   op->offset >= s->committed_length;
+		s->extends &= op->offset >= s->committed_length;
+		s->fresh &= op->verb != WRITER_RESIZE ||
+			    op->offset >= s->committed_length;
 		draft_add(&w->draft, &e);
 		w->added = true;
 	}
@@ -242,6 +258,11 @@ static void take_commit(struct writer *w, const struct commit_reply *r)
 	first_op(w)->merged |= i.merged;
 	s->intent = (struct commit_intent){ 0 };
 	s->anew = s->created = false;
+	s->fresh &= i.background;
+	s->last_commit = i.flags & COMMIT_HELD    ? LAST_HELD
+			 : i.flags & COMMIT_PACED ? LAST_PACED
+			 : i.background           ? LAST_BACKGROUND
+						  : LAST_EXPLICIT;
 	s->lock_session = 0;
 	s->owes_storage = waits && r->attr.persistence != NOT_PERSISTED &&
 			  (r->attr.persistence != PERSISTED ||
@@ -253,12 +274,13 @@ static void take_commit(struct writer *w, const struct commit_reply *r)
 	s->diverged = i.merged;
 	if (i.edit < s->last) { /* it was sent again after further edits */
 		s->hollow &= i.length != 0; /* it needs no base any more */
+		s->extends = s->only_appends;
 		save(w);
 		return;
 	}
 	s->length = s->committed_length = i.length;
 	s->diverged = false;
-	s->only_appends = true;
+	s->only_appends = s->extends = true;
 	draft_committed(&w->draft);
 }
 
@@ -290,6 +312,9 @@ static void on_committed(struct cluster_call *call, int code, const void *reply)
 	} else if (call->heard && code != -EAGAIN) {
 		w->draft.s.intent = (struct commit_intent){ 0 };
 		w->draft.s.created &= code != ERR_CHANGED;
+		/* The later commit decides when the storage gets the file. */
+		if (code == ERR_CHANGED && !has_edits(&w->draft.s))
+			w->draft.s.last_commit = LAST_BACKGROUND;
 		save(w);
 	}
 	free_merge(w);
@@ -332,12 +357,37 @@ static void send_intent(struct writer *w)
 		.mtime_ns = s->intent.mtime_ns,
 		.type = s->type,
 		.lock_session = s->lock_session,
+		.flags = s->intent.flags,
 	};
 
 	draft_fill_commit(&w->draft, &req);
 	w->asking = true;
 	cluster_ask(&w->draft.client->cluster, &w->call, &how,
 		    RPC_MASTER_METHOD(commit), &req, on_committed);
+}
+
+static bool is_log(const struct writer_state *s)
+{
+	return s->only_appends && s->last_commit != LAST_HELD;
+}
+
+/* A file that was written from its start and is complete now is no log, though
+ * its last commit adds to those made in the background. */
+static uint8_t flags_of_commit(const struct writer_state *s, bool merged,
+			       bool background)
+{
+	const bool extends = merged ? s->only_appends : s->extends;
+	const bool grows =
+		is_log(s) ? s->length > s->committed_length || owes_commit(s)
+			  : extends && s->committed_length &&
+				    s->last_commit == LAST_EXPLICIT;
+	uint8_t flags = extends ? COMMIT_EXTENDS : 0;
+
+	if (background || grows)
+		flags |= COMMIT_GROWING;
+	if (background && s->length >= WRITER_LARGE)
+		flags |= is_log(s) ? COMMIT_PACED : COMMIT_HELD;
+	return flags;
 }
 
 /* `d` is sealed, or empty: the writer's own draft, or that of a merge. */
@@ -359,6 +409,8 @@ static void intend(struct writer *w, const struct draft *d)
 		.own_length = s->length,
 		.made_ms = loop_now_ms(c->loop),
 		.merged = merged,
+		.background = first_op(w)->background,
+		.flags = flags_of_commit(s, merged, first_op(w)->background),
 	};
 	if (d->s.length)
 		s->intent.place = draft_place_now(d);
@@ -432,17 +484,45 @@ static void on_persisted(struct cluster_call *call, int code, const void *reply)
 	end_asking(w, code, &call->err);
 }
 
+/* 1: a commit is to be made now.  A seal would end the upload of a draft that
+ * has spilled, and the workers' answers tell whether it has. */
+static int wants_commit(struct writer *w, struct writer_op *op)
+{
+	struct writer_state *s = &w->draft.s;
+	int rv;
+
+	if (s->intent.origin.client)
+		return 0;
+	if (op->background) {
+		if (!writer_may_commit_in_background(w, true))
+			return 0;
+		if (w->sealing)
+			return 1;
+		rv = of_draft(w, op, draft_reach_taken(&w->draft));
+		w->sealing = !rv && !draft_is_spilled(&w->draft);
+		return rv ? rv : w->sealing;
+	}
+	/* The same draft is committed again; a new one needs an edit. */
+	if (owes_commit(s) && !has_edits(s) && !s->place.draft)
+		draft_add(&w->draft, &(struct edit){ .kind = EDIT_RESIZE,
+						     .offset = s->length });
+	return has_edits(s) || owes_commit(s);
+}
+
 static int run_commit(struct writer *w, struct writer_op *op)
 {
 	struct writer_state *s = &w->draft.s;
-	int rv = 0;
+	int rv;
 
 	if (w->asking)
 		return -EINPROGRESS;
 	if (w->ended || w->removed)
 		return w->ended;
-	if (!s->intent.origin.client &&
-	    (s->anew || s->created || s->last > s->committed)) {
+	rv = wants_commit(w, op);
+	if (rv < 0)
+		return rv;
+	if (rv) {
+		rv = 0;
 		if (!s->lock_session)
 			s->lock_session = op->lock_session;
 		if (s->length || s->lost)
@@ -482,7 +562,7 @@ static void end_first(struct writer *w, ssize_t result)
 	free(op->state);
 	op->committed = reply;
 	w->reply = NULL;
-	w->added = w->conflict = w->removed = false;
+	w->added = w->conflict = w->removed = w->sealing = false;
 	w->ended = 0;
 	w->persist_since = w->troubled_ms = w->in_vain = 0;
 	op->done(op, result == -ENODATA ? -EIO : result);
@@ -570,6 +650,8 @@ struct writer *writer_new(struct client *c, const struct writer_options *o)
 	s.session = o->session;
 	s.anew = o->anew;
 	s.created = o->created;
+	s.extends = true;
+	s.fresh = !o->attr->length;
 	if (o->anew)
 		s.length = s.committed_length = 0;
 	w = writer_of(c, writer_memory_init(own ? own : o->memory), &s);
@@ -608,6 +690,20 @@ bool writer_is_dirty(const struct writer *w)
 {
 	const struct writer_state *s = &w->draft.s;
 
-	return s->anew || s->created || s->last > s->committed ||
-	       s->owes_storage;
+	return has_edits(s) || owes_commit(s) || s->owes_storage;
+}
+
+/* A commit that is held back would keep a file in the cache that has to be able
+ * to spill to its storage. */
+bool writer_may_commit_in_background(const struct writer *w, bool upgraded)
+{
+	const struct writer_state *s = &w->draft.s;
+	const bool may_spill =
+		s->type == WRITE_THROUGH || s->type == WRITE_CACHE_THROUGH;
+
+	if (s->last == s->committed || s->lost ||
+	    !(s->fresh || (s->extends && !s->anew)))
+		return false;
+	return s->length < WRITER_LARGE ||
+	       (upgraded && (is_log(s) || !may_spill));
 }

@@ -17,6 +17,8 @@
 #define WRITER_MEMORY (4 << 20)
 #define WRITER_HEAD   4096
 
+#define WRITER_LARGE (UINT64_C(16) << 20)
+
 struct writer;
 
 struct writer_options {
@@ -50,6 +52,10 @@ uint64_t writer_length(const struct writer *w);
 uint64_t writer_version(const struct writer *w);
 /* Whether a commit has anything to do. */
 bool writer_is_dirty(const struct writer *w);
+/* Whether it has edits that may be committed though the program has not asked:
+ * appends, and any edits of a new file.  A file that is being replaced or
+ * changed in place keeps its old content.  `upgraded`: of the write plan. */
+bool writer_may_commit_in_background(const struct writer *w, bool upgraded);
 
 enum writer_verb {
 	WRITER_WRITE, /* `len` bytes of `buf` at `offset`, 1 MiB at most */
@@ -81,6 +87,10 @@ struct writer_op {
 	/* Of a commit: a wait for the storage is left to the next one, so that
 	 * the file can get its name in between. */
 	bool storage_later;
+	/* Of a commit that the program has not asked for.  From WRITER_LARGE on
+	 * the storage gets appends at a limited rate, and other files not at
+	 * all, until a commit without this.  It may end without a version. */
+	bool background;
 	/* `result`: bytes, 0, or -ENOSPC, -EDQUOT, -EFBIG, -ETIMEDOUT, -EIO.
 	 * May come before writer_run() returns, and may close the writer. */
 	void (*done)(struct writer_op *op, ssize_t result);

@@ -31,7 +31,12 @@ struct commit_intent {
 	uint64_t edit, own_length;
 	uint64_t made_ms; /* by the loop's clock, which is the host's */
 	bool merged;
+	bool background;
+	uint8_t flags; /* enum commit_flags */
 };
+
+/* After the last two kinds the storage waits for another commit. */
+enum last_commit { LAST_EXPLICIT, LAST_BACKGROUND, LAST_PACED, LAST_HELD };
 
 struct writer_state {
 	uint64_t ino, session, quota;
@@ -48,6 +53,10 @@ struct writer_state {
 	bool diverged;     /* `version` is not what these edits have made */
 	bool only_appends; /* were made since */
 	bool owes_storage; /* the last commit has yet to see it persisted */
+	bool extends;      /* No edit since has touched a committed byte. */
+	/* It has found the file empty, and made only background commits. */
+	bool fresh;
+	uint8_t last_commit;   /* enum last_commit */
 	uint64_t lock_session; /* under which these edits were made; or 0 */
 	struct commit_intent intent;
 
