@@ -50,7 +50,7 @@ static void end_following(struct following *f, int code)
 	if (!code && f->anew)
 		pen_run(f->fs, f->node, &empty, f->done, f->arg);
 	else if (!code && !f->writes && n && n->dropping)
-		pages_drop(f->fs, n, f->done, f->arg);
+		pages_wait(f->fs, n, f->done, f->arg);
 	else
 		f->done(f->arg, code);
 	n = node_of(f);
@@ -102,17 +102,18 @@ static int split_off(const struct following *f, const struct attr *a)
 }
 
 /* The entry of the node, which is made if it has none; or NULL. */
-static struct node *entry_for(const struct following *f, const struct attr *a)
+static struct node *entry_for(struct fs *fs, fuse_ino_t node,
+			      const struct attr *a)
 {
-	struct node *n = node_of(f);
+	struct node *n = nodes_get(&fs->nodes, node);
 	struct attr its = *a, known;
 
 	if (n)
 		return n;
-	its.id = f->node;
-	if (fs_known(f->fs, f->node, &known))
+	its.id = node;
+	if (fs_known(fs, node, &known))
 		its.length = known.length;
-	return nodes_add(&f->fs->nodes, f->node, &its);
+	return nodes_add(&fs->nodes, node, &its);
 }
 
 static int begin_to_write(struct following *f, const struct plan_write_reply *p)
@@ -129,7 +130,7 @@ static int begin_to_write(struct following *f, const struct plan_write_reply *p)
 	    (p->attr.id != f->version &&
 	     open_files_count(&fs->open, f->node).all && may_refuse(f)))
 		return split_off(f, &p->attr);
-	n = entry_for(f, &p->attr);
+	n = entry_for(fs, f->node, &p->attr);
 	if (!n)
 		return -ENFILE;
 	nodes_bind(&fs->nodes, n, true);
@@ -164,13 +165,12 @@ static int move_readers(struct following *f, const struct attr *a)
 
 	if (a->id == f->version || has_backing(f))
 		return 0;
-	n = entry_for(f, a);
+	n = entry_for(f->fs, f->node, a);
 	if (!n)
 		return -ENFILE;
-	nodes_adopt(&f->fs->nodes, n, a);
+	pages_adopt(f->fs, n, a);
 	nodes_bind(&f->fs->nodes, n,
 		   n->s.bound || !nodes_of_file(&f->fs->nodes, n->s.ino));
-	pages_drop(f->fs, n, NULL, NULL);
 	return 0;
 }
 
@@ -253,4 +253,22 @@ void fs_refresh(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg)
 	};
 
 	follow(mem_copy(&f, sizeof(f)));
+}
+
+/* Readers are left with a node of their own.  A new open could find the size
+ * from before this move in the kernel. */
+void follow_appends(struct fs *fs, fuse_ino_t node,
+		    const struct plan_write_reply *latest)
+{
+	struct node *n = entry_for(fs, node, &latest->attr);
+
+	if (!n || fs_has_backing(fs, node))
+		return;
+	if (!n->pen) {
+		nodes_bind(&fs->nodes, n, false);
+		pages_adopt(fs, n, &latest->attr);
+	} else if (!pen_open(fs, n, &latest->attr, &latest->plan,
+			     PEN_GOES_ON)) {
+		pen_settle(n);
+	}
 }

@@ -22,3 +22,8 @@ void follow_to_write(struct fs *fs, fuse_ino_t node, pid_t thread, bool anew,
 
 /* Afterwards the descriptors that are open see the latest version. */
 void fs_refresh(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg);
+
+/* Moves an open node, which has no uncommitted edits, to a version that extends
+ * its own. */
+void follow_appends(struct fs *fs, fuse_ino_t node,
+		    const struct plan_write_reply *latest);

@@ -10,6 +10,7 @@
 #include "base/time_ns.h"
 #include "fuse/errors.h"
 #include "fuse/pages.h"
+#include "fuse/tail.h"
 #include "runtime/buffer.h"
 #include "runtime/secret.h"
 
@@ -272,7 +273,8 @@ void fs_negotiate(void *session, struct fuse_conn_info *conn)
 	if (fs->o.acl)
 		conn->want |= conn->capable &
 			      (FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK);
-	conn->max_write = 1 << 20; /* which libfuse makes max_pages of */
+	conn->max_write =
+		SESSION_MAX_WRITE; /* which libfuse makes max_pages of */
 	/* Read-ahead of an under-storage that is stuck counts against it. */
 	conn->max_background = 1024;
 	conn->congestion_threshold = 768;
@@ -360,11 +362,16 @@ static void open_control(struct fs *fs)
  */
 static bool on_changed(void *owner, uint64_t id)
 {
-	const struct fs *fs = owner;
+	struct fs *fs = owner;
 	const struct node *n = nodes_of_version(&fs->nodes, id);
 	const bool expired =
 		session_expire_attrs(fs->o.device, fs_node(fs, id));
 
+	tail_watch(fs, id);
+	if (n) {
+		tail_watch(fs, n->s.id);
+		pages_note_expiry(fs, n->s.id);
+	}
 	if (n && n->s.id != id)
 		return session_expire_attrs(fs->o.device, n->s.id);
 	return expired;

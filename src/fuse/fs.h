@@ -54,6 +54,7 @@ struct fs_options {
 	bool acl;         /* the kernel checks ACLs */
 	/* Of all that is written here; WRITE_INHERITED: as the master plans. */
 	enum write_type write_type;
+	uint64_t commit_interval_ms; /* of background commits; 0: none */
 
 	struct snapshot *snapshot; /* NULL but for -o dataset */
 };
@@ -79,11 +80,13 @@ struct fs {
 	struct control *control;
 	struct prefetch *prefetch;
 
-	/* Of a writable mountpoint. */
+	/* Not with a snapshot: files that are written or followed. */
 	struct nodes nodes;
-	struct pens *pens;
 	struct pages *pages;
 	struct tails *tails;
+
+	/* Of a writable mountpoint. */
+	struct pens *pens;
 	struct workpool *slow; /* for what may wait for our own answers */
 
 	struct names names;

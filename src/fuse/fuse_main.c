@@ -21,9 +21,11 @@
 #include "client/operations.h"
 #include "fuse/dataset.h"
 #include "fuse/fs.h"
+#include "fuse/pages.h"
 #include "fuse/pen.h"
 #include "fuse/readahead.h"
 #include "fuse/squash.h"
+#include "fuse/tail.h"
 #include "fuse/writable.h"
 #include "http/admin.h"
 #include "launch/role.h"
@@ -93,6 +95,7 @@ static void on_committed(void *fs)
 /* The supervisor ends a process that takes too long for this. */
 static void leave(struct server *s)
 {
+	tails_stop(&s->fs);
 	if (s->fs_options.writable)
 		pens_finish(&s->fs, s->unmounted, on_committed);
 	else
@@ -256,6 +259,18 @@ static void open_snapshot(struct server *s)
 	free(file);
 }
 
+/* Nodes that are written or followed stand for other versions than their ids.
+ */
+static void start_nodes(struct server *s, struct fuse_lowlevel_ops *ops)
+{
+	struct err err = { 0 };
+
+	if (tails_start(&s->fs, &err) ||
+	    (s->fs_options.writable && writable_start(&s->fs, ops, &err)))
+		fail("cannot serve the mountpoint", &err);
+	pages_take_over(&s->fs);
+}
+
 static void start_session(struct server *s)
 {
 	struct fuse_lowlevel_ops ops;
@@ -264,6 +279,7 @@ static void start_session(struct server *s)
 		.memory = s->env->memory_fd,
 		.starts = s->env->starts,
 		.no_resend = getenv("ACACHED_TEST_NO_RESEND") != NULL,
+		.no_direct_mmap = getenv("ACACHED_TEST_NO_DIRECT_MMAP") != NULL,
 		.writable = s->fs_options.writable,
 		.ops = &ops,
 		.owner = &s->fs,
@@ -278,9 +294,9 @@ static void start_session(struct server *s)
 	if (s->fs_options.snapshot) {
 		dataset_ops(&ops);
 		dataset_keep_versions(&s->fs);
+	} else {
+		start_nodes(s, &ops);
 	}
-	if (s->fs_options.writable && writable_start(&s->fs, &ops, &err))
-		fail("cannot serve the mountpoint", &err);
 	if (session_new(&s->session, s->loop, &o, &err))
 		fail("cannot serve the mountpoint", &err);
 	if (s->env->starts > 0)
@@ -387,6 +403,7 @@ int fuse_main(const struct role_env *env)
 		.root_squash = has_option(env, "root_squash"),
 		.acl = has_option(env, "acl"),
 		.write_type = (enum write_type)env->write_type,
+		.commit_interval_ms = env->config->fuse_commit_interval,
 	};
 	open_snapshot(s);
 	start_client(s);

@@ -6,6 +6,7 @@
 
 #include "fuse/gone.h"
 #include "fuse/known.h"
+#include "fuse/tail.h"
 
 enum {
 	STATFS_TTL_MS = 1000,
@@ -137,6 +138,8 @@ static void getattr_fail(struct request *r, int code)
 	struct attr last;
 	struct stat st;
 
+	if (gone_is_reported(r, code))
+		tail_watch(r->fs, r->node);
 	if (gone_is_reported(r, code) && gone_getattr(r))
 		return;
 	if (fs_known_node(r->fs, r->node, &last) && S_ISREG(last.mode) &&

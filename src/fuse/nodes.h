@@ -1,5 +1,6 @@
 /*
- * The kernel's nodes of files that are or were written on this mountpoint.
+ * The kernel's nodes of files that are or were written or followed on this
+ * mountpoint.
  *
  * Any other node is one version for ever, and has its id.  A commit makes a new
  * version, but programs have to go on with one inode, one page cache and the
@@ -9,7 +10,8 @@
  *
  * When another host has committed, the node takes that version if nobody has it
  * open, and its pages go.  If only readers have, it stays theirs, is bound no
- * more, and the new version is a node of its own.  For writers see follow.h.
+ * more, and the new version is a node of its own.  For writers see follow.h,
+ * and for readers of a file that has only grown, tail.h.
  *
  * The table lies in memory that outlives the process.  Entries that nobody uses
  * make room for others; the kernel gets ESTALE for such a node, and looks its
@@ -46,11 +48,9 @@ struct node_state {
 
 struct node {
 	struct node_state s;
-	struct pen *pen;   /* its writer (pen.h); or NULL */
-	unsigned dropping; /* so often its pages are being dropped (pages.h) */
-	struct drop *last_drop; /* while they are */
-	bool misplaced;         /* an append waits for some to go */
-	uint64_t wanted_ms;     /* until then a writer is about to come; or 0 */
+	struct pen *pen;    /* its writer (pen.h); or NULL */
+	bool dropping;      /* It has stale pages, which pages.h invalidates. */
+	uint64_t wanted_ms; /* until then a writer is about to come; or 0 */
 	/* The threads that have made what is not committed (closing.h).  With
 	 * more than NODE_AUTHORS it may be any. */
 	pid_t authors[NODE_AUTHORS];
@@ -100,6 +100,14 @@ void nodes_learn(struct nodes *t, struct node *n, const struct attr *a);
 struct node *nodes_meet(struct nodes *t, const struct attr *a);
 /* What programs see of it, with the id of its version. */
 struct attr node_attr(const struct node *n);
+
+/* Whether `a` is a later version of the file that begins with all the bytes of
+ * `version`.  Each commit adds 1 to the upper half of the id. */
+static inline bool attr_extends(const struct attr *a, uint64_t version)
+{
+	return a->id > version && (uint32_t)a->id == (uint32_t)version &&
+	       (a->id - version) >> 32 <= a->flags >> ATTR_APPENDS_SHIFT;
+}
 
 static inline uint64_t attr_ino(const struct attr *a)
 {

@@ -1,42 +1,78 @@
 /*
- * Takes the pages of an open node from the kernel, when the node has got the
- * bytes of another host (nodes.h).
+ * Keeps the kernel's page cache of a node right when the node's content changes
+ * without it: by a direct write, or by a move to a version of another host.
  *
- * The kernel waits there for pages that are being read, which is for us, and no
- * signal ends that wait.  So a process of its own does it: a thread of ours
- * could not be killed, and no successor would come to answer the read.
+ * Three rules do that:
  *
- * The kernel ignores the answer to a GETATTR during which pages were dropped,
- * and goes on with the length that it had.  So the drops of a node run one
- * after the other: when `done` comes, no earlier one is left.
+ * 1. Stale pages are invalidated before the kernel learns a larger size, which
+ *    would expose the zeros behind the old end.  So a direct write is answered,
+ *    and a size is let through, only after the invalidation.
+ * 2. Appends are direct writes (write.c), because the kernel picks their offset
+ *    from a size that may be stale.  A direct write locks no page, so it can
+ *    wait for an invalidation.
+ * 3. While the kernel's size may be too large, a READ that ends short is
+ *    answered only if the kernel will take the new size from it (oversize.h).
+ *
+ * The invalidations of a node run one at a time.  Each `done` may come at once.
  */
 #pragma once
 
 #include "fuse/fs.h"
+#include "fuse/pen.h"
 
-/* n->s.pages_old is set.  The attributes go at once, and the pages of a node
- * that nobody has open with its next open.  `done` may be NULL, and may come at
- * once.  Neither a truncation nor a write may wait for it: the one holds back
- * dirty pages, the other keeps a page locked. */
+void pages_init(struct fs *fs);
+/* Invalidates what a process before has left stale. */
+void pages_take_over(struct fs *fs);
+
+/* The node had `old_size` bytes and now has other content, of which the first
+ * `kept` bytes are the same.  n->s.pages_old is set, so that the next open
+ * invalidates a node that is not open now. */
+void pages_moved(struct fs *fs, struct node *n, uint64_t old_size,
+		 uint64_t kept);
+/* nodes_adopt() and that, for a node that has no uncommitted edits. */
+void pages_adopt(struct fs *fs, struct node *n, const struct attr *a);
+/* Calls `done` when no stale page is left.  A truncation must not wait for
+ * this, as it blocks writeback, nor a cached write, as it locks a page. */
+void pages_wait(struct fs *fs, struct node *n, fs_done_fn done, void *arg);
+/* Both, when nothing is known of the old content.  `done` may be NULL. */
 void pages_drop(struct fs *fs, struct node *n, fs_done_fn done, void *arg);
 
-/* The kernel does not ask for the length before an append.  It has put the
- * `len` bytes at `offset`, the end that it knew last, and the file has them at
- * `end`. */
-struct pages_append {
-	uint64_t offset, end, len;
-};
-
-/* This one the write does wait for; after `done`, which may come at once, none
- * of its bytes is read in the wrong place. */
-void pages_drop_misplaced(struct fs *fs, struct node *n,
-			  const struct pages_append *append, fs_done_fn done,
-			  void *arg);
-
-/* Before an answer with the node's attributes.  While old pages are left, the
- * kernel must not take a new length from it: it would show the zeros that
- * follow the old end. */
+/* Before a reply with the node's attributes: makes the kernel ignore a size
+ * that rule 1 forbids.  stat(2) still returns it. */
 void pages_hide_length(struct fs *fs, const struct node *n);
+/* For a GETATTR: whether it is the first one since the node has moved. */
+bool pages_take_untold_size(struct fs *fs, fuse_ino_t node);
+/* The kernel was told to expire the node's attributes. */
+void pages_note_expiry(struct fs *fs, fuse_ino_t node);
+/* Whether a move of the node should be put off for rule 3. */
+bool pages_are_settling(const struct fs *fs, fuse_ino_t node);
+/* Whether the node has moved under the descriptors that are open. */
+bool pages_are_shared(const struct fs *fs, fuse_ino_t node);
 
+/* The only open of the node is being answered without FOPEN_KEEP_CACHE. */
+void pages_note_empty(struct fs *fs, fuse_ino_t node);
 /* A descriptor of the node was closed. */
 void pages_released(struct fs *fs, struct node *n);
+/* The node may have neither a pen nor a descriptor any more. */
+void pages_collect(struct fs *fs, fuse_ino_t node);
+
+/* A READ or WRITE as the kernel has sent it; not the writeback of a mapping. */
+struct pages_io {
+	fuse_ino_t node;
+	uint64_t offset, len;
+	pid_t thread;
+	bool cached; /* It goes through the page cache. */
+	bool append;
+};
+
+/* Notes a cached READ up to `end` that is not served by a pen. */
+void pages_note_read(struct fs *fs, fuse_ino_t node, uint64_t end);
+/* pen_run() for a cached READ.  -EIO can mean that the kernel should retry. */
+void pages_read(struct fs *fs, const struct pages_io *io,
+		const struct pen_work *work, fs_done_fn done, void *arg);
+/* pen_run() for a WRITE. */
+void pages_write(struct fs *fs, const struct pages_io *io,
+		 const struct pen_work *work, fs_done_fn done, void *arg);
+/* The last step of that WRITE, which `done` has to answer. */
+void pages_finish_write(struct fs *fs, const struct pages_io *io,
+			fs_done_fn done, void *arg);

@@ -181,20 +181,21 @@ void passthrough_reply_open(struct passthrough *p, fuse_req_t req,
 	const struct backing *others = open_files_backing(p->open, o->node);
 	struct backing b = others ? *others : (struct backing){ 0 };
 	struct open_out out = { .flags = FOPEN_NOFLUSH };
+	const bool direct = o->direct && session_maps_direct(req);
 	struct attr a = o->attr;
 
 	if (!o->never && passes(p, req, o, &b))
 		out.flags |= OPEN_PASSTHROUGH;
 	else if (b.id) /* It has to be named, but the reads come to us. */
 		out.flags |= OPEN_PASSTHROUGH | FOPEN_DIRECT_IO;
-	else if (o->direct)
+	else if (direct)
 		out.flags |= FOPEN_DIRECT_IO;
 	else if (!o->pages_old)
 		out.flags |= FOPEN_KEEP_CACHE;
 	out.backing = b.id;
 	a.id = o->node;
 	out.handle = open_files_add(p->open, &a, b, o->unique);
-	if (o->direct)
+	if (direct)
 		open_files_mark(p->open, out.handle, OPEN_DIRECT);
 	if (b.id)
 		round_later(p);

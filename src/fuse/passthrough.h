@@ -44,7 +44,9 @@ struct passthrough_open {
 	/* It gets no backing file that other opens do not have; and with
 	 * `never` it does not read from theirs. */
 	bool not_first, never;
-	bool direct;    /* without a backing file it passes the page cache */
+	/* Without a backing file it bypasses the page cache, if the kernel can
+	 * map it all the same. */
+	bool direct;
 	bool pages_old; /* or else it drops the pages that are there */
 };
 

@@ -19,6 +19,7 @@
 #include "fuse/lock.h"
 #include "fuse/pages.h"
 #include "fuse/pen_memory.h"
+#include "fuse/writeback.h"
 
 #define LOG_MODULE "fuse"
 #include "runtime/log.h"
@@ -44,6 +45,7 @@ struct pen {
 	struct fs *fs;
 	struct node *node; /* NULL: that has another, and this one ends */
 	struct writer *writer;
+	struct writeback *writeback;
 	uint32_t memory;
 	uint64_t weight; /* bytes of it that may be touched */
 	struct list heavy;
@@ -63,12 +65,13 @@ struct pen_op {
 	struct pen *pen;
 	fs_done_fn done;
 	void *arg;
-	uint64_t unique;  /* of an append */
-	struct list link; /* in `appends` */
-	void *copy;       /* of its bytes while it is there */
-	uint64_t edits;   /* before a commit */
-	int result;       /* of the edit that waits for a shed */
-	bool briefly;     /* a commit that does not wait for pages */
+	uint64_t unique;   /* of an append */
+	struct list link;  /* in `appends` */
+	void *copy;        /* of its bytes while it is there */
+	uint64_t edits;    /* before a commit */
+	int result;        /* of the edit that waits for a shed */
+	bool briefly;      /* a commit that does not wait for pages */
+	bool may_continue; /* of an edit, as in writeback.h */
 };
 
 static void settle(struct pen *p);
@@ -162,6 +165,7 @@ static void on_edited(struct writer_op *op, ssize_t result)
 	struct node *n = o->pen->node;
 
 	n->s.size = writer_length(o->pen->writer);
+	writeback_edit_ends(o->pen->writeback, o->may_continue);
 	if (result < 0 && op->verb == WRITER_APPEND) {
 		n->s.appended = 0;
 		nodes_save(&o->pen->fs->nodes, n);
@@ -189,6 +193,7 @@ static void run_edit(struct pen_op *o)
 	n->s.mtime_ns = n->s.ctime_ns = fs_time_ns();
 	nodes_save(&p->fs->nodes, n);
 	o->op.done = on_edited;
+	writeback_edit_begins(p->writeback);
 	writer_run(p->writer, &o->op);
 }
 
@@ -210,6 +215,7 @@ void pen_run(struct fs *fs, fuse_ino_t node, const struct pen_work *work,
 	o->op.len = work->len;
 	o->op.buf = work->buf;
 	o->unique = work->unique;
+	o->may_continue = work->may_continue;
 	p->mapped |= work->mapped;
 	if (work->verb == WRITER_READ) {
 		o->op.done = on_read;
@@ -267,28 +273,46 @@ static void on_committed(struct writer_op *op, ssize_t result)
 	struct pen_op *o = container_of(op, struct pen_op, op);
 	struct pen *p = o->pen;
 	struct node *n = p->node;
+	const uint64_t old_size = n->s.size;
 	struct list *l;
 
 	if (op->committed)
 		take_version(o);
 	else if (result < 0) /* it may have been made all the same */
 		leases_doubt(p->fs->leases, n->s.version);
-	else if (writer_is_dirty(p->writer))
+	else if (writer_is_dirty(p->writer) && !op->background)
 		n->s.removed = true;
+	if (!op->committed && !n->s.removed && writer_is_dirty(p->writer))
+		writeback_schedule(p->writeback);
 	if (!writer_is_dirty(p->writer) && p->edits == o->edits)
 		n->s.edited = false;
 	n->s.size = writer_length(p->writer);
 	nodes_save(&p->fs->nodes, n);
-	if (op->merged && (o->briefly || result < 0)) {
-		pages_drop(p->fs, n, NULL, NULL);
-	} else if (op->merged) {
-		pages_drop(p->fs, n, o->done, o->arg);
+	if (op->merged)
+		pages_moved(p->fs, n, old_size, 0);
+	if (op->merged && !o->briefly && result >= 0) {
+		pages_wait(p->fs, n, o->done, o->arg);
 		o->done = NULL;
 	}
 	p->commits--;
 	while (!p->commits && (l = list_pop_front(&p->appends)))
 		run_edit(list_entry(l, struct pen_op, link));
 	op_end(o, result);
+}
+
+static void run_commit(struct pen_op *o)
+{
+	struct pen *p = o->pen;
+
+	o->op.verb = WRITER_COMMIT;
+	o->op.mtime_ns = p->node->s.mtime_ns;
+	o->op.lock_session = lock_session(p->fs, p->node->s.ino);
+	o->op.done = on_committed;
+	o->edits = p->committing = p->edits;
+	p->mapped = false;
+	p->commits++;
+	writeback_reset(p->writeback);
+	writer_run(p->writer, &o->op);
 }
 
 static void commit(struct pen *p, bool briefly, fs_done_fn done, void *arg)
@@ -300,15 +324,32 @@ static void commit(struct pen *p, bool briefly, fs_done_fn done, void *arg)
 		return;
 	}
 	o = op_new(p, done, arg);
-	o->op.verb = WRITER_COMMIT;
-	o->op.mtime_ns = p->node->s.mtime_ns;
-	o->op.lock_session = lock_session(p->fs, p->node->s.ino);
-	o->op.done = on_committed;
-	o->edits = p->committing = p->edits;
 	o->briefly = briefly;
-	p->mapped = false;
-	p->commits++;
-	writer_run(p->writer, &o->op);
+	run_commit(o);
+}
+
+/* A program that holds a lock decides itself when its edits are complete. */
+void pen_commit_in_background(struct fs *fs, fuse_ino_t node, bool upgraded)
+{
+	const struct node *n = nodes_get(&fs->nodes, node);
+	struct pen *p = n ? n->pen : NULL;
+	struct pen_op *o;
+
+	if (!p || n->s.removed ||
+	    !writer_may_commit_in_background(p->writer, upgraded))
+		return;
+	if (p->commits || lock_session(fs, n->s.ino)) {
+		writeback_schedule(p->writeback);
+		return;
+	}
+	o = op_new(p, NULL, NULL);
+	o->briefly = o->op.background = o->op.storage_later = true;
+	run_commit(o);
+}
+
+void pen_hurry(struct pen *p)
+{
+	writeback_hurry(p->writeback);
 }
 
 fuse_ino_t pen_node(const struct fs *fs, fuse_ino_t node)
@@ -350,6 +391,7 @@ static struct pen *pen_new(struct fs *fs, struct node *n, struct writer *w,
 	p->fs = fs;
 	p->node = n;
 	p->writer = w;
+	p->writeback = writeback_new(fs, n->s.id);
 	p->memory = memory;
 	list_init(&p->appends);
 	list_init(&p->heavy);
@@ -370,6 +412,7 @@ static void leave_node(struct fs *fs, struct node *n, bool dirty)
 	nodes_save(&fs->nodes, n);
 	if (dirty)
 		pages_drop(fs, n, NULL, NULL);
+	pages_collect(fs, n->s.id);
 }
 
 static void pen_close(struct pen *p)
@@ -377,6 +420,7 @@ static void pen_close(struct pen *p)
 	if (p->node)
 		leave_node(p->fs, p->node,
 			   p->node->s.edited && writer_is_dirty(p->writer));
+	writeback_free(p->writeback);
 	writer_close(p->writer);
 	set_weight(p, 0);
 	pen_memory_give(&p->fs->pens->memory, p->memory);
@@ -435,6 +479,9 @@ int pen_open(struct fs *fs, struct node *n, const struct attr *a,
 		.created = start == PEN_CREATED,
 	};
 	const bool other = a->id != n->s.version;
+	const bool extends =
+		!o.anew && !n->s.edited && attr_extends(a, n->s.version);
+	const uint64_t old_size = n->s.size;
 	struct pen *old = n->pen, *p;
 	uint32_t memory;
 
@@ -455,8 +502,9 @@ int pen_open(struct fs *fs, struct node *n, const struct attr *a,
 		n->s.mtime_ns = n->s.ctime_ns = fs_time_ns();
 	n->wanted_ms = 0;
 	nodes_save(&fs->nodes, n);
-	if (other)
-		pages_drop(fs, n, NULL, NULL);
+	if (other) /* The kernel empties the file itself. */
+		pages_moved(fs, n, o.anew ? 0 : old_size,
+			    extends ? old_size : 0);
 	if (old) {
 		old->node = NULL;
 		settle(old);
@@ -488,6 +536,8 @@ static void resume(struct fs *fs, struct node *n)
 	set_weight(pen_new(fs, n, w, memory), writer_length(w));
 	n->s.size = writer_length(w);
 	n->s.edited = writer_is_dirty(w);
+	if (n->s.edited)
+		writeback_schedule(n->pen->writeback);
 	n->n_authors = NODE_AUTHORS + 1;
 	if (n->s.size < n->s.appended_end)
 		n->s.appended = 0;
@@ -529,8 +579,6 @@ int pens_init(struct fs *fs)
 		n = nodes_get(&fs->nodes, ids[i]);
 		if (n->s.memory)
 			resume(fs, n);
-		if (n->s.pages_old && open_files_count(&fs->open, ids[i]).all)
-			pages_drop(fs, n, NULL, NULL);
 		pen_settle(n);
 	}
 	free(ids);

@@ -46,8 +46,9 @@ struct pen_work {
 	enum writer_verb verb;
 	uint64_t offset, len;
 	void *buf;
-	uint64_t unique; /* of an append's request, which is made once */
-	bool mapped;     /* the bytes were written to a mapping */
+	uint64_t unique;   /* of an append's request, which is made once */
+	bool mapped;       /* the bytes were written to a mapping */
+	bool may_continue; /* as in writeback.h */
 };
 
 /* `done` gets the result of the writer; -EIO if the node has no pen. */
@@ -60,9 +61,14 @@ fuse_ino_t pen_node(const struct fs *fs, fuse_ino_t node);
 
 /* Commits what the pen of the node's file has, if it has one. */
 void fs_commit(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg);
-/* The same for who must not wait for pages_drop(). */
+/* The same for a caller that must not wait in pages_wait(). */
 void pen_commit_briefly(struct fs *fs, fuse_ino_t node, fs_done_fn done,
 			void *arg);
+
+/* For writeback.h.  `upgraded`: as in struct write_plan. */
+void pen_commit_in_background(struct fs *fs, fuse_ino_t node, bool upgraded);
+/* The next background commit is due now. */
+void pen_hurry(struct pen *p);
 
 /* Whether the next commit will carry this time, unless the file is written
  * before; if not, the master has to be told. */

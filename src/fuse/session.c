@@ -199,9 +199,14 @@ static void ask_for_passthrough(const struct session *s, struct iovec *body)
 	       &max_stack_depth, sizeof(max_stack_depth));
 }
 
+static bool maps_direct(const struct session *s)
+{
+	return !s->o.no_direct_mmap && kernel_offers(s, INIT2_DIRECT_MMAP);
+}
+
 bool session_maps_direct(fuse_req_t req)
 {
-	return kernel_offers(fuse_req_userdata(req), INIT2_DIRECT_MMAP);
+	return maps_direct(fuse_req_userdata(req));
 }
 
 /* Nor does it know of these.  Without the first the kernel would ask for the
@@ -216,7 +221,7 @@ static void ask_for_writing(const struct session *s, struct iovec *body)
 		return;
 	out->flags &= ~(uint32_t)FUSE_HANDLE_KILLPRIV;
 	out->flags |= in->flags & FUSE_HANDLE_KILLPRIV_V2;
-	if (kernel_offers(s, INIT2_DIRECT_MMAP)) {
+	if (maps_direct(s)) {
 		out->flags |= FUSE_INIT_EXT;
 		out->flags2 |= INIT2_DIRECT_MMAP;
 	}

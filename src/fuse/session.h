@@ -31,12 +31,15 @@ struct session;
  * behind them. */
 #define SESSION_MEMORY (8 << 20)
 
+#define SESSION_MAX_WRITE (1 << 20) /* bytes in one request */
+
 struct session_options {
-	int device;      /* of /dev/fuse, mounted */
-	int memory;      /* a memory file, of any size */
-	unsigned starts; /* how many served before us */
-	bool no_resend;  /* for tests: as on a kernel without it */
-	bool writable;   /* else each change is answered with EROFS */
+	int device;          /* of /dev/fuse, mounted */
+	int memory;          /* a memory file, of any size */
+	unsigned starts;     /* how many served before us */
+	bool no_resend;      /* for tests: as on a kernel without it */
+	bool no_direct_mmap; /* for tests: as before Linux 6.6 */
+	bool writable;       /* else each change is answered with EROFS */
 	const struct fuse_lowlevel_ops *ops;
 	void *owner; /* session_owner() */
 

@@ -12,37 +12,21 @@
 
 enum { SLOW_THREADS = 3 };
 
-static void reads_of(struct open_files *o, struct client_file *file)
-{
-	const struct fs *fs = container_of(o, struct fs, open);
-	const struct node *n = nodes_get(&fs->nodes, file->id);
-
-	if (n)
-		*file = (struct client_file){ n->s.anew ? 0 : n->s.version,
-					      n->s.version_length };
-}
-
 int writable_start(struct fs *fs, struct fuse_lowlevel_ops *ops,
 		   struct err *err)
 {
-	int rv = nodes_init(&fs->nodes, &fs->open, fs->o.memory);
+	int rv;
 
 	mallopt(M_MMAP_THRESHOLD, HEAP_KEEPS / 4);
 	mallopt(M_TRIM_THRESHOLD, HEAP_KEEPS);
-	if (rv == -EPROTO)
-		return err_set(err, rv,
-			       "the mountpoint was made by another version of "
-			       "this program: unmount it and mount it again");
 	if (workpool_new(&fs->slow, "slow", SLOW_THREADS))
 		return err_set(err, -EAGAIN, "cannot start threads");
-	if (!rv)
-		rv = lock_start(fs);
+	rv = lock_start(fs);
 	if (!rv)
 		rv = pens_init(fs);
 	if (rv)
 		return err_set(err, rv, "memory of the mountpoint: %s",
 			       err_text(rv));
-	fs->open.reads = reads_of;
 	entries_ops(ops);
 	write_ops(ops);
 	lock_ops(ops);

@@ -1,15 +1,18 @@
 /*
  * Files that are being written: opening, writing, reading, syncing, closing.
  *
- * The kernel keeps no written byte back but those of mappings.  Who only writes
- * passes its page cache, which saves a copy and keeps each write(2) in one
- * piece; so does who opens the file meanwhile.  If it is open through the page
- * cache already, all go through that.
+ * The kernel holds back no written byte except those of mappings.  Appends
+ * bypass its page cache (direct I/O), which keeps each write(2) in one piece
+ * and caches nothing at a stale offset.  So does a write-only descriptor of a
+ * file that nobody has open through the cache, which saves a copy, and so does
+ * every later open of either file.  Before Linux 6.6 a direct descriptor allows
+ * no shared mapping, so only write-only appenders are direct there.
  */
 
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/falloc.h>
+#include <unistd.h>
 
 #include "fuse/closing.h"
 #include "fuse/follow.h"
@@ -37,10 +40,12 @@ static void answer_done(struct request *r, const void *reply ATTR_UNUSED)
 static bool goes_direct(const struct request *r, fuse_ino_t node)
 {
 	const struct open_counts opens = open_files_count(&r->fs->open, node);
+	const bool write_only = (r->fi.flags & O_ACCMODE) == O_WRONLY;
 
-	return opens.direct_writers ||
-	       ((r->fi.flags & O_ACCMODE) == O_WRONLY &&
-		opens.all == opens.direct && session_maps_direct(r->req) &&
+	if (!session_maps_direct(r->req))
+		return write_only && (r->fi.flags & O_APPEND);
+	return (r->fi.flags & O_APPEND) || opens.direct_writers ||
+	       (write_only && opens.all == opens.direct &&
 		open_files_knows_all(&r->fs->open));
 }
 
@@ -71,15 +76,21 @@ void write_reply_open(struct request *r, const struct node *n,
 		      const struct fuse_entry_param *entry)
 {
 	struct open_files *open = &r->fs->open;
+	const bool direct = open_files_how(open, r->fi.fh) & OPEN_DIRECT;
+	/* Then the kernel drops the pages now, and the writes need not. */
+	const bool empties = (direct || (r->fi.flags & O_APPEND)) &&
+			     open_files_count(open, n->s.id).all == 1 &&
+			     open_files_knows_all(open);
 	const struct fuse_file_info fi = {
 		.fh = r->fi.fh,
-		.direct_io =
-			(open_files_how(open, r->fi.fh) & OPEN_DIRECT) != 0,
-		.keep_cache = !n->s.pages_old,
+		.direct_io = direct,
+		.keep_cache = !n->s.pages_old && !empties,
 	};
 	const int rv = entry ? fuse_reply_create(r->req, entry, &fi)
 			     : fuse_reply_open(r->req, &fi);
 
+	if (empties && !rv)
+		pages_note_empty(r->fs, n->s.id);
 	/* It was interrupted, unless a process before has answered: only the
 	 * kernel knows that, and then does not send it again. */
 	if (rv == -ENOENT &&
@@ -123,7 +134,7 @@ static void open_followed(struct request *r, const void *reply)
 
 	if (n->dropping && !(r->fi.flags & O_TRUNC)) {
 		r->ops = &next;
-		pages_drop(r->fs, n, request_go_on, request_hold(r));
+		pages_wait(r->fs, n, request_go_on, request_hold(r));
 	} else {
 		open_answer(r, reply);
 	}
@@ -207,6 +218,9 @@ static void reply_removed(fuse_req_t req, const struct attr *a)
 	fuse_reply_attr(req, &st, 0);
 }
 
+/* The kernel ignores the size in a reply during which the node has moved.  So a
+ * read (which names its handle) first gets the size of the last move, or it
+ * would end at one from before that. */
 static void write_getattr(fuse_req_t req, fuse_ino_t ino,
 			  struct fuse_file_info *fi)
 {
@@ -214,6 +228,7 @@ static void write_getattr(fuse_req_t req, fuse_ino_t ino,
 						getattr_answer, getattr_fail };
 	const struct node *n = nodes_get(&fs_of(req)->nodes, ino);
 	const struct known_name *k = names_get_id(&fs_of(req)->names, ino);
+	const bool stays = n && pages_take_untold_size(fs_of(req), ino) && fi;
 	const struct attr nothing = { 0 };
 
 	if (k && k->removed)
@@ -221,7 +236,7 @@ static void write_getattr(fuse_req_t req, fuse_ino_t ino,
 	else if (n && n->s.removed &&
 		 open_files_count(&fs_of(req)->open, ino).all)
 		fs_reply_attr(req, ino, &nothing, (struct lease_stamp){ 0 });
-	else if (n && n->pen && !pen_is_dirty(n->pen) &&
+	else if (n && n->pen && !stays && !pen_is_dirty(n->pen) &&
 		 !known_attrs(fs_of(req), n->s.version))
 		request_start(change_new(req, &ops, ino, NULL));
 	else
@@ -236,6 +251,38 @@ static void work_ask(struct request *r)
 	pen_run(r->fs, r->node, r->work, request_go_on, request_hold(r));
 }
 
+/* Only direct I/O names a lock owner. */
+static bool is_cached(const struct fuse_file_info *fi)
+{
+	return !fi->lock_owner;
+}
+
+static struct pages_io io_of(const struct request *r)
+{
+	return (struct pages_io){
+		.node = r->node,
+		.offset = r->offset,
+		.len = r->size,
+		.thread = fuse_req_ctx(r->req)->pid,
+		.cached = is_cached(&r->fi),
+		.append = r->fi.flags & O_APPEND,
+	};
+}
+
+static void read_ask(struct request *r)
+{
+	const struct pages_io io = io_of(r);
+	const struct pen_work work = { .verb = WRITER_READ,
+				       .offset = r->offset,
+				       .len = r->size,
+				       .buf = r->buffer };
+
+	if (io.cached)
+		pages_read(r->fs, &io, &work, request_go_on, request_hold(r));
+	else
+		pen_run(r->fs, r->node, &work, request_go_on, request_hold(r));
+}
+
 static void read_answer(struct request *r, const void *reply)
 {
 	const int *n = reply;
@@ -243,97 +290,157 @@ static void read_answer(struct request *r, const void *reply)
 	fuse_reply_buf(r->req, r->buffer, (size_t)*n);
 }
 
+static const struct request_ops read_ops = { "read", read_ask, read_answer,
+					     NULL };
+
+static void read_refreshed(struct request *r, const void *reply ATTR_UNUSED)
+{
+	r->ops = &read_ops;
+	if (written_node(r->req, r->node)) {
+		read_ask(r);
+	} else {
+		fuse_req_interrupt_func(r->req, NULL, NULL);
+		unopened_read(r->req, r->node, r->size, (off_t)r->offset,
+			      &r->fi);
+	}
+}
+
+static void read_not_refreshed(struct request *r, int code ATTR_UNUSED)
+{
+	read_refreshed(r, NULL);
+}
+
+/* No GETATTR comes before a direct read beyond the end, so it looks for a later
+ * version itself. */
 static void write_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 		       struct fuse_file_info *fi)
 {
-	static const struct request_ops ops = { "read", work_ask, read_answer,
-						NULL };
-	struct pen_work work = { .verb = WRITER_READ,
-				 .offset = (uint64_t)off,
-				 .len = size };
+	static const struct request_ops refreshing = { "read", refresh_ask,
+						       read_refreshed,
+						       read_not_refreshed };
+	const struct node *n = written_node(req, ino);
 	struct request *r;
 
-	if (!written_node(req, ino)) {
+	if (!n) {
+		if (is_cached(fi))
+			pages_note_read(fs_of(req), ino, (uint64_t)off + size);
 		unopened_read(req, ino, size, off, fi);
 		return;
 	}
-	r = change_new(req, &ops, ino, NULL);
+	r = change_new(req, &read_ops, ino, NULL);
+	if (!is_cached(fi) && (uint64_t)off + size > n->s.size &&
+	    !pen_is_dirty(n->pen) && !known_attrs(r->fs, n->s.version))
+		r->ops = &refreshing;
+	r->fi = *fi;
+	r->offset = (uint64_t)off;
 	r->size = size;
-	r->buffer = work.buf = buffer_get(size);
-	r->work = &work;
+	r->buffer = buffer_get(size);
 	request_start(r);
+}
+
+static void write_ask(struct request *r)
+{
+	const struct pages_io io = io_of(r);
+
+	pages_write(r->fs, &io, r->work, request_go_on, request_hold(r));
 }
 
 static void write_answer(struct request *r, const void *reply ATTR_UNUSED)
 {
-	if (!setattr_drops_privileges(r))
-		fuse_reply_write(r->req, r->size);
+	fuse_reply_write(r->req, r->size);
 }
 
-/* Past the page cache no FSYNC follows a write with O_SYNC or O_DSYNC.  Through
- * it, the kernel may keep a page locked until the answer. */
-static void commit_write(struct request *r, const void *reply ATTR_UNUSED)
+static void write_committed(struct request *r, const void *reply ATTR_UNUSED)
 {
 	static const struct request_ops next = { "write", NULL, write_answer,
+						 NULL };
+	const struct pages_io io = io_of(r);
+
+	r->ops = &next;
+	pages_finish_write(r->fs, &io, request_go_on, request_hold(r));
+}
+
+/* With O_SYNC or O_DSYNC an FSYNC follows the last request of a cached write,
+ * so its pieces are committed together.  None follows a direct write. */
+static void write_applied(struct request *r, const void *reply)
+{
+	static const struct request_ops next = { "write", NULL, write_committed,
 						 NULL };
 
 	if (setattr_drops_privileges(r))
 		return;
 	r->ops = &next;
-	pen_commit_briefly(r->fs, r->node, request_go_on, request_hold(r));
-}
-
-static const struct request_ops *written_ops(const struct request *r)
-{
-	static const struct request_ops plain = { "write", work_ask,
-						  write_answer, NULL };
-	static const struct request_ops committing = { "write", work_ask,
-						       commit_write, NULL };
-
-	return (r->fi.flags & O_DSYNC) && !r->fi.writepage ? &committing
-							   : &plain;
-}
-
-/* The kernel lets one append to a file run at a time. */
-static void appended(struct request *r, const void *reply)
-{
-	struct node *n = nodes_get(&r->fs->nodes, r->node);
-	const struct pages_append append = { .offset = r->offset,
-					     .end = n->s.appended_end - r->size,
-					     .len = r->size };
-
-	r->ops = written_ops(r);
-	if (append.end == append.offset)
-		r->ops->answer(r, reply);
+	if ((r->fi.flags & O_DSYNC) && !is_cached(&r->fi))
+		pen_commit_briefly(r->fs, r->node, request_go_on,
+				   request_hold(r));
 	else
-		pages_drop_misplaced(r->fs, n, &append, request_go_on,
-				     request_hold(r));
+		write_committed(r, reply);
+}
+
+/* The kernel ends a request at 256 pages.  A cached one also ends with a page
+ * that it fills only in part. */
+static bool write_may_continue(const struct request *r)
+{
+	const uint64_t page = (uint64_t)getpagesize();
+
+	return r->size + page > SESSION_MAX_WRITE ||
+	       (is_cached(&r->fi) && r->offset % page &&
+		(r->offset + r->size) % page == 0);
+}
+
+static void mapped_answer(struct request *r, const void *reply)
+{
+	if (!setattr_drops_privileges(r))
+		write_answer(r, reply);
+}
+
+/* A mapping cannot extend a file.  Its pages reach beyond the end if another
+ * host has made the file shorter. */
+static void write_back_mapping(struct request *r, struct pen_work *work)
+{
+	static const struct request_ops ops = { "write", work_ask,
+						mapped_answer, NULL };
+	const struct node *n = written_node(r->req, r->node);
+
+	if (n && work->offset >= n->s.size) {
+		write_answer(r, NULL);
+		request_free(r);
+		return;
+	}
+	if (n && work->len > n->s.size - work->offset)
+		work->len = n->s.size - work->offset;
+	work->mapped = true;
+	r->ops = &ops;
+	closing_note_author(r->fs, r->node, 0);
+	request_start(r);
 }
 
 static void write_write(fuse_req_t req, fuse_ino_t ino, const char *buf,
 			size_t size, off_t off, struct fuse_file_info *fi)
 {
-	static const struct request_ops append = { "write", work_ask, appended,
-						   NULL };
-	struct request *r = change_new(req, &append, ino, NULL);
-	const bool appends = (fi->flags & O_APPEND) && !fi->writepage;
-	const struct pen_work work = {
-		.verb = appends ? WRITER_APPEND : WRITER_WRITE,
+	static const struct request_ops ops = { "write", write_ask,
+						write_applied, NULL };
+	struct request *r = change_new(req, &ops, ino, NULL);
+	struct pen_work work = {
+		.verb = WRITER_WRITE,
 		.offset = (uint64_t)off,
 		.len = size,
 		.buf = (void *)(uintptr_t)buf,
 		.unique = r->unique,
-		.mapped = fi->writepage,
 	};
 
-	closing_note_author(r->fs, ino,
-			    fi->writepage ? 0 : fuse_req_ctx(req)->pid);
 	r->fi = *fi;
 	r->offset = (uint64_t)off;
 	r->size = size;
 	r->work = &work;
-	if (!appends)
-		r->ops = written_ops(r);
+	if (fi->writepage) {
+		write_back_mapping(r, &work);
+		return;
+	}
+	if (fi->flags & O_APPEND)
+		work.verb = WRITER_APPEND;
+	work.may_continue = write_may_continue(r);
+	closing_note_author(r->fs, ino, fuse_req_ctx(req)->pid);
 	request_start(r);
 }
 
@@ -412,8 +519,7 @@ static void write_flush(fuse_req_t req, fuse_ino_t ino,
 		fuse_reply_err(req, 0);
 }
 
-/* A write with O_SYNC has committed by itself, and could not wait for the pages
- * that a merge has made old.  Its FSYNC does. */
+/* An earlier commit may have merged, and not waited for the stale pages. */
 static void synced(struct request *r, const void *reply)
 {
 	static const struct request_ops next = { "fsync", NULL, answer_done,
@@ -422,7 +528,7 @@ static void synced(struct request *r, const void *reply)
 
 	r->ops = &next;
 	if (n && n->dropping)
-		pages_drop(r->fs, n, request_go_on, request_hold(r));
+		pages_wait(r->fs, n, request_go_on, request_hold(r));
 	else
 		answer_done(r, reply);
 }

@@ -1,0 +1,74 @@
+/*
+ * Protects cached reads while the kernel's size of a node may be larger than
+ * the file, because another host has made it shorter.
+ *
+ * FUSE cannot tell the kernel of a smaller size.  The kernel takes it from a
+ * READ that ends short, unless a write has ended or a notification has come
+ * while that READ was under way.  In that case it shows zeros up to its size.
+ *
+ * So a short READ succeeds only if neither can have happened.  Otherwise writes
+ * and invalidations pause, and the READ fails once the node is quiet.  Failed
+ * read-ahead is not seen by the program: the kernel sends a new READ.
+ *
+ * The end of a write is not reported.  It is known if the same thread sends the
+ * READ, and assumed OVERSIZE_QUIET_MS after the reply otherwise.
+ */
+#pragma once
+
+#include "fuse/fs.h"
+
+enum { OVERSIZE_QUIET_MS = 100 };
+
+struct oversize {
+	struct loop *loop;
+	/* The pause may have ended.  It may free `o` if that is idle. */
+	void (*resumed)(struct oversize *o);
+	bool suspected;  /* The kernel's size may be too large. */
+	bool end_cached; /* A short READ has filled the last page with zeros. */
+
+	/* private */
+	uint64_t disturbances;
+	unsigned write_ticks, notice_ticks,
+		guard_ticks;  /* until each is over */
+	pid_t writer, reader; /* of write_ticks and guard_ticks */
+	unsigned guarded;     /* READs under way that must not be disturbed */
+	struct list parked;   /* READs that will fail */
+	struct timer tick;
+};
+
+/* A cached READ; the caller's memory until `done`. */
+struct oversize_read {
+	pid_t thread;
+	void (*done)(struct oversize_read *r, int result);
+
+	/* private */
+	uint64_t disturbances;
+	bool quiet, guarded;
+	unsigned ticks;
+	struct list link;
+};
+
+void oversize_init(struct oversize *o, struct loop *loop,
+		   void (*resumed)(struct oversize *o));
+/* Only while it is idle. */
+void oversize_close(struct oversize *o);
+bool oversize_is_idle(const struct oversize *o);
+
+/* A WRITE of this thread has arrived, or is being answered. */
+void oversize_write_begins(struct oversize *o, pid_t thread);
+void oversize_write_ends(struct oversize *o, pid_t thread);
+/* A notification is being sent.  An invalidation up to the end of the file has
+ * waited for all READs that earlier notifications have disturbed. */
+void oversize_notified(struct oversize *o);
+void oversize_invalidated_all(struct oversize *o);
+
+/* No write may end, and no invalidation begin.  The second is true also while
+ * READs wait for quiet; a write whose invalidation is done goes before them. */
+bool oversize_is_guarding(const struct oversize *o);
+bool oversize_is_paused(const struct oversize *o);
+
+void oversize_read_begins(struct oversize *o, struct oversize_read *r,
+			  bool reaches_end);
+/* r->done gets `result` at once, or -EIO later. */
+void oversize_read_ends(struct oversize *o, struct oversize_read *r, int result,
+			bool is_short);

@@ -1,0 +1,26 @@
+/*
+ * Decides when a pen commits in the background, as a local disk writes back.
+ *
+ * A commit is due fuse.commit-interval after the first uncommitted edit.  The
+ * master is asked first, so that writes never queue behind a commit while it is
+ * unreachable.  The commit then waits for a gap between two write calls: the
+ * kernel splits a long call into several requests, and does not mark the last.
+ * client/writer.h says which edits may be committed this way.
+ */
+#pragma once
+
+#include "fuse/fs.h"
+
+struct writeback;
+
+struct writeback *writeback_new(struct fs *fs, fuse_ino_t node);
+void writeback_free(struct writeback *w);
+
+void writeback_edit_begins(struct writeback *w);
+/* `may_continue`: another request of the same write call may follow. */
+void writeback_edit_ends(struct writeback *w, bool may_continue);
+/* A commit of all edits so far has begun. */
+void writeback_reset(struct writeback *w);
+/* Edits are left uncommitted: a commit is due after the interval, or now. */
+void writeback_schedule(struct writeback *w);
+void writeback_hurry(struct writeback *w);
