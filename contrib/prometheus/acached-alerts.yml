@@ -141,17 +141,19 @@ groups:
 
       - alert: AcachedPersistingFails
         expr: |
-          acached_persist_steps_failing{job="acached"} > 0
+          (acached_persist_stalled{job="acached"} > 0
+            or on (instance)
+          min_over_time(acached_persist_steps_failing{job="acached"}[15m]) > 0
+            and acached_persist_steps_failing{job="acached"} offset 15m > 0)
             and on (instance) acached_master_leads{job="acached"} == 1
-        for: 15m
         labels: {severity: page}
         annotations:
           summary: >-
             What was written to {{ $labels.cluster }} does not reach its
-            storage.
+            storage: {{ or $labels.cause "storage_error" }}.
           description: >-
-            `acached fs persist /` says why. Mend the storage or the keys, and
-            keep the disks of the workers.
+            `acached admin report` names the mount and the cause. Repair it,
+            and keep the disks of the workers.
           runbook: operations.md#the-storage-is-away-while-files-are-written
 
       - alert: AcachedWritersWait

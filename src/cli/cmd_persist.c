@@ -1,8 +1,5 @@
 /* `fs persist` waits until under-storage has what was written. */
 
-#include <errno.h>
-#include <sys/stat.h>
-
 #include "cli/commands.h"
 #include "cli/persisting.h"
 #include "cli/text.h"
@@ -12,33 +9,10 @@ struct persist {
 	uint64_t limit_ms, end_ms; /* for all paths together; 0: none */
 };
 
-/* What lies in no mount has not been waited for. */
-static int on_stat(void *arg, const void *reply)
-{
-	const struct stat_reply *r = reply;
-	struct cli *cli = arg;
-	char files[64];
-
-	if (r->mount_path.len)
-		return 0;
-	if (!S_ISDIR(r->attr.mode))
-		return err_set(&cli->err, -ENODEV,
-			       "%.*s lies in no mount, so no storage can have "
-			       "it: move it into one",
-			       (int)r->path.len, (const char *)r->path.ptr);
-	text_files(files, sizeof(files), r->unpersisted_files,
-		   r->unpersisted_bytes);
-	if (r->unpersisted_files)
-		cli_warn(cli,
-			 "%s has %s that only the cache has: in no mount, or "
-			 "written meanwhile",
-			 TEXT_SHOWN(r->path), files);
-	return 0;
-}
-
 static int persist_one(void *arg, const char *path)
 {
 	struct persist *p = arg;
+	struct unstored unstored;
 	int rv = cli_connect(p->cli);
 
 	if (rv)
@@ -47,9 +21,10 @@ static int persist_one(void *arg, const char *path)
 		p->end_ms = loop_now_ms(p->cli->loop) + p->limit_ms;
 	rv = persisting_wait(p->cli, path, true, p->end_ms);
 	if (!rv)
-		rv = cli_call(p->cli, client_stat(path, false), on_stat,
-			      p->cli);
-	if (!rv)
+		rv = persisting_name_unstored(p->cli, path, &unstored);
+	if (!rv && (unstored.entries || unstored.waiting))
+		cli_tell_done(p->cli, "%s is persisted only in part", path);
+	else if (!rv)
 		cli_tell_done(p->cli, "%s is persisted", path);
 	return rv;
 }

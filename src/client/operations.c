@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "client/internal.h"
+
 static schema_bytes bytes_of(const char *s)
 {
 	return (schema_bytes){ s, s ? strlen(s) : 0 };
@@ -210,6 +212,22 @@ struct client_operation client_plan_write(uint64_t ino)
 	return (struct client_operation){
 		.method = RPC_MASTER_METHOD(plan_write),
 		.request.plan_write = { ino },
+	};
+}
+
+struct client_operation client_unstored(uint64_t ino)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(unstored),
+		.request.unstored = { ino },
+	};
+}
+
+struct client_operation client_space(const struct client *c, uint64_t ino)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(space),
+		.request.space = { ino, str_of(c->cluster.host) },
 	};
 }
 

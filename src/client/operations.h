@@ -181,6 +181,12 @@ struct client_operation client_plan_write(uint64_t ino);
  * persist_reply. */
 struct client_operation client_persist(struct client_at at, bool all,
 				       uint64_t since);
+/* What the storage lacks below an entry and will not get by waiting: struct
+ * unstored_reply. */
+struct client_operation client_unstored(uint64_t ino);
+/* The cache space for a writer of this client below an entry: struct
+ * space_reply. */
+struct client_operation client_space(const struct client *c, uint64_t ino);
 
 /* One of the changes above, by who holds the leases of `session` and ends them
  * by the reply's `applied`.  Runs with the same `origin` are applied once, in
@@ -520,6 +526,8 @@ struct client_operation {
 		struct mounts_request mounts;
 		struct paths_request paths;
 		struct persist_request persist;
+		struct space_request space;
+		struct unstored_request unstored;
 		struct plan_write_request plan_write;
 		struct probe_request probe;
 		struct quorum_request quorum;

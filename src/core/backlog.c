@@ -239,12 +239,22 @@ enum persistence persistence_of(const struct namespace *ns, uint32_t slot)
 
 /* ---- views ---- */
 
+static enum resting resting_of(const struct namespace *ns, const struct lag *l)
+{
+	if (l->writing)
+		return RESTING_UNCOMMITTED;
+	if (!mount_of(ns, l->slot))
+		return RESTING_NO_MOUNT;
+	return l->refused ? RESTING_REFUSED : RESTING_MUST_CACHE;
+}
+
 static void backlog_view(const struct namespace *ns, const struct lag *l,
 			 struct backlog_view *out)
 {
 	*out = (struct backlog_view){
 		.ino = own_of(ns, l->slot)->ino,
 		.backlog = l->backlog,
+		.resting = resting_of(ns, l),
 		.since_ms = l->since_ms,
 		.since = l->since,
 	};
@@ -291,5 +301,5 @@ struct backlog_totals backlog_below(const struct namespace *ns, uint64_t ino)
 
 	if (inode_lookup_ino(ns, ino, &slot) == 0)
 		s = sums_of(ns, slot);
-	return (struct backlog_totals){ s.entries, s.files, s.bytes };
+	return (struct backlog_totals){ s.entries, s.files, s.bytes, s.kept };
 }

@@ -76,9 +76,18 @@ enum backlog {
 	BACKLOGS
 };
 
+/* Why an entry is in BACKLOG_RESTING; the first that applies. */
+enum resting {
+	RESTING_UNCOMMITTED,
+	RESTING_NO_MOUNT,
+	RESTING_REFUSED,
+	RESTING_MUST_CACHE,
+};
+
 struct backlog_view {
 	uint64_t ino; /* in a removed tree namespace_get_ino() fails for it */
 	enum backlog backlog;
+	enum resting resting;
 	uint64_t since_ms; /* when it came there, by the journal's clock */
 	/* namespace_totals.applied at the oldest change that is not persisted.
 	 */
@@ -97,6 +106,7 @@ bool backlog_get(const struct namespace *ns, uint64_t ino,
 struct backlog_totals {
 	uint64_t entries;      /* that are in a backlog */
 	uint64_t files, bytes; /* that are staged */
+	uint64_t unstored; /* `entries`, and those that only the journal has */
 };
 
 struct backlog_totals backlog_below(const struct namespace *ns, uint64_t ino);

@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "launch/process.h"
 #include "launch/role.h"
+#include "launch/stop_files.h"
 #include "runtime/mountpoint.h"
 
 #define END_MS     60000 /* longer than all roles take to drain */
@@ -403,13 +404,17 @@ static int ask_to_end(const struct node_role *r, struct ending *e,
 }
 
 /* Waits for the end of the command, and of the children that hold its locks;
- * *left_ms is for all commands together. */
-static int wait_for_end(const struct ending *e, int *left_ms, struct err *err)
+ * *left_ms is for all commands together.  The time in which the worker of `dir`
+ * persists does not count. */
+static int wait_for_end(const char *dir, const struct ending *e, int *left_ms,
+			struct err *err)
 {
 	struct pollfd p = { .fd = e->pid_fd, .events = POLLIN };
 	struct node_role now;
 
 	for (; *left_ms > 0; *left_ms -= STEP_MS) {
+		if (stop_status_is_fresh(dir))
+			*left_ms = END_MS;
 		if (e->pid_fd >= 0 && poll(&p, 1, STEP_MS) <= 0)
 			continue;
 		now = (struct node_role){ .folder = e->role->folder };
@@ -451,7 +456,7 @@ static int end_commands(const char *dir, enum node_rank rank, pid_t only,
 			rv = ask_to_end(r, &ending[n_ending++], err);
 	for (i = 0; i < n_ending; i++) {
 		if (rv == 0)
-			rv = wait_for_end(&ending[i], &left_ms, err);
+			rv = wait_for_end(dir, &ending[i], &left_ms, err);
 		if (ending[i].pid_fd >= 0)
 			close(ending[i].pid_fd);
 	}

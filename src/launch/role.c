@@ -14,6 +14,7 @@
 
 #include "base/mem.h"
 #include "launch/process.h"
+#include "launch/service.h"
 #include "runtime/audit.h"
 #include "runtime/secret.h"
 
@@ -51,6 +52,14 @@ void role_warn(const struct role_env *env, const char *what)
 	if (send(env->ctl_fd, packet, strlen(packet), MSG_NOSIGNAL) < 0)
 		log_warn("supervisor not told", "why=%s", err_text(-errno));
 	free(packet);
+}
+
+void role_delay_stop(const struct role_env *env)
+{
+	if (env->ctl_fd < 0)
+		service_extend_timeout();
+	else
+		(void)send(env->ctl_fd, "D", 1, MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
 struct audit *role_open_audit(const struct role_env *env, const char *name)

@@ -50,6 +50,10 @@ void role_ready(const struct role_env *env, const char *addresses);
  * yet come. */
 void role_warn(const struct role_env *env, const char *what);
 
+/* After SIGTERM: the role is still persisting.  Whoever would kill it, the
+ * supervisor or systemd, waits anew.  Call it every second or so. */
+void role_delay_stop(const struct role_env *env);
+
 /* Before role_ready(): audit_open() of runtime/audit.h, with its warning. */
 struct audit *role_open_audit(const struct role_env *env, const char *name);
 

@@ -92,6 +92,11 @@ void service_notify(const char *state)
 	tell(state, -1);
 }
 
+void service_extend_timeout(void)
+{
+	tell("EXTEND_TIMEOUT_USEC=60000000", -1);
+}
+
 void service_keep_fd(const char *name, int fd)
 {
 	/* Else the manager polls it, and is woken by each request that comes

@@ -20,6 +20,9 @@ void service_inherit(void);
 /* "READY=1", "STOPPING=1" */
 void service_notify(const char *state);
 
+/* Asks for at least another minute before the manager kills us. */
+void service_extend_timeout(void);
+
 /* Has a copy of `fd` kept under this name (no ":", no blanks). */
 void service_keep_fd(const char *name, int fd);
 

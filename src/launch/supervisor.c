@@ -114,12 +114,25 @@ static void kill_child(struct child *c, int signal)
 		kill(c->pid, signal);
 }
 
-static void ask_to_end(struct child *c)
+static void allow_drain(struct child *c)
 {
 	const unsigned ms = c->spec->drain_ms;
 
-	kill_child(c, is_command(c) ? SIGKILL : SIGTERM);
 	c->kill_ms = now_ms() + (ms ? ms : DRAIN_MS);
+}
+
+static void ask_to_end(struct child *c)
+{
+	kill_child(c, is_command(c) ? SIGKILL : SIGTERM);
+	allow_drain(c);
+}
+
+static void on_delay(struct child *c)
+{
+	if (!c->asked)
+		return;
+	allow_drain(c);
+	service_extend_timeout();
 }
 
 /* argv with --starts=N, to be freed with its last word. */
@@ -276,6 +289,8 @@ static void read_ctl(struct supervisor *s, struct child *c)
 		packet[n] = '\0';
 		if (packet[0] == 'R' && c->state == STARTING)
 			on_ready(c, packet + 1);
+		else if (packet[0] == 'D')
+			on_delay(c);
 		else if (packet[0] == 'E')
 			set_reason(c, packet + 1);
 		else if (packet[0] == 'W' && !s->announced)

@@ -6,7 +6,8 @@
  * packet "R" with its addresses once it serves, "W" with a sentence that the
  * user shall see before that, and "E" with one for each error that it logs
  * (log_copy_errors()).  What else it inherits follows as 4, 5, ...  When
- * SIGTERM comes it drains and ends with 0.
+ * SIGTERM comes it drains and ends with 0; each packet "D" gives it its time
+ * for that anew.
  *
  * A child that dies is started again at once if it had served for a while, else
  * after a pause that doubles up to 0.8 s.  We give up when it fails to become

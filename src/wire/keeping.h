@@ -34,8 +34,42 @@
 	F(bool, crowded)
 #define KEEP_REPLY(F) F(draft_info_array, unneeded) F(file_info_array, cached)
 
-/* Numbers 58 to 60. */
-#define KEEPING_LEADER_CALLS(C) C(58, keep, KEEP_REQUEST, KEEP_REPLY)
+/*
+ * While another mount is writable, the drafts of one mount take at most
+ * MOUNT_SHARE times the space that they leave free on a worker.  So one mount
+ * gets three quarters, and the next one three quarters of the rest.
+ */
+#define MOUNT_SHARE 3
+
+/* `mounts`: the mount of each of `inos`, 0 if it has none or was removed.
+ * `writable`: all writable mounts.  `stalled`: those whose persisting fails or
+ * makes no progress. */
+#define DRAFT_MOUNTS_REQUEST(F) F(u64_array, inos)
+#define DRAFT_MOUNTS_REPLY(F)  \
+	F(u32_array, mounts)   \
+	F(u32_array, writable) \
+	F(u32_array, stalled)
+
+/* For statfs(2).  `capacity`, `used`: of the caches of all live workers.
+ * `available`: the bytes that a writer on `host` can write below `ino` now,
+ * without waiting for anything to be persisted. */
+#define SPACE_REQUEST(F) F(u64, ino) F(str, host)
+#define SPACE_REPLY(F)    \
+	F(u64, capacity)  \
+	F(u64, used)      \
+	F(u64, available) \
+	F(u64, inodes)
+
+/* Names in heartbeat_request.numbers: the bytes of a worker's drafts, and the
+ * bytes that further drafts can get. */
+#define NUMBER_DRAFT_BYTES "draft_bytes"
+#define NUMBER_DRAFT_FREE  "draft_free"
+
+/* Numbers 58, 69 and 75. */
+#define KEEPING_LEADER_CALLS(C)                                       \
+	C(58, keep, KEEP_REQUEST, KEEP_REPLY)                         \
+	C(75, draft_mounts, DRAFT_MOUNTS_REQUEST, DRAFT_MOUNTS_REPLY) \
+	C(69, space, SPACE_REQUEST, SPACE_REPLY)
 
 /* These drafts may be unneeded by now, or any may with `all`: the worker asks.
  */

@@ -34,7 +34,8 @@ enum step_result {
  * persisted too.  `since`: 0 at first, then what the reply had; changes that
  * come later need not be waited for.  `trouble`, an errno, and `why`: the last
  * attempt at some of it has failed, and is made again.  `moved`: files that the
- * renames of directories among it have copied so far.
+ * renames of directories among it have copied so far.  `stalled`: why some of
+ * it has made no progress for a long time although no attempt has failed.
  */
 #define PERSIST_REQUEST(F) \
 	F(path_at, at)     \
@@ -47,7 +48,57 @@ enum step_result {
 	F(u64, bytes)    \
 	F(u32, trouble)  \
 	F(str, why)      \
-	F(u64, moved)
+	F(u64, moved)    \
+	F(str, stalled)
+
+/* Why a storage does not have an entry and will not get it by waiting. */
+enum unstored_reason {
+	UNSTORED_NO_MOUNT,    /* it lies in no mount */
+	UNSTORED_UNCOMMITTED, /* its writer has not closed or synced it */
+	UNSTORED_REFUSED,     /* the storage takes no file of this name */
+	UNSTORED_KIND,        /* the storage holds no entry of this type */
+};
+
+/*
+ * Lists the entries at and below `ino` that the storage lacks for one of these
+ * reasons: up to UNSTORED_MAX `paths`, each with its mode and reason.  `more`:
+ * the number of further ones.  `waiting`: the number of entries that only wait
+ * to be persisted, or are must_cache.
+ */
+#define UNSTORED_MAX        1000
+#define UNSTORED_REQUEST(F) F(u64, ino)
+#define UNSTORED_REPLY(F)     \
+	F(bytes_array, paths) \
+	F(u32_array, modes)   \
+	F(u32_array, reasons) \
+	F(u64, more)          \
+	F(u64, waiting)
+
+/*
+ * A worker is about to stop.  Hurries the files that no other running worker
+ * has, and every other change if no other worker keeps running.  Answers when
+ * they are persisted, or after a second.  `all`: include must_cache files.
+ * `since`: as in the call `persist`.
+ *
+ * `pending`: changes that are still waited for.  `files`, `bytes`: all that
+ * only this worker has, waited for or not.  `idle_ms`: time since the pending
+ * changes last made progress.  `failing`: each of them has failed, or waits for
+ * one that has; `why` has a cause.
+ */
+#define FLUSH_WORKER_REQUEST(F) \
+	F(u32, worker)          \
+	F(bool, all)            \
+	F(u64, since)
+#define FLUSH_WORKER_REPLY(F) \
+	F(u64, since)         \
+	F(u64, pending)       \
+	F(u64, files)         \
+	F(u64, bytes)         \
+	F(u64, cluster_files) \
+	F(u64, cluster_bytes) \
+	F(u64, idle_ms)       \
+	F(bool, failing)      \
+	F(str, why)
 
 /*
  * A worker changes a storage only while it has a permit, which ends PERMIT_MS
@@ -57,11 +108,14 @@ enum step_result {
  *
  * `permit`: the steps that came with this number may go on, and no others.  The
  * numbers of a worker ascend.  `unwanted`: steps that are of no use any more.
+ * `advanced`: steps that have made progress since the previous request; workers
+ * of older releases leave `reports_progress` false.
  */
-#define PERMIT_MS         4000
-#define LANDING_MS        4000
-#define PERMIT_REQUEST(F) F(u32, worker)
-#define PERMIT_REPLY(F)   F(u64, permit) F(u64_array, unwanted)
+#define PERMIT_MS  4000
+#define LANDING_MS 4000
+#define PERMIT_REQUEST(F) \
+	F(u32, worker) F(bool, reports_progress) F(u64_array, advanced)
+#define PERMIT_REPLY(F) F(u64, permit) F(u64_array, unwanted)
 
 /* A worker has copied files of a directory that it moves, as the record has it,
  * and removes them when this is answered.  -ESTALE: the step is not its own. */
@@ -112,11 +166,13 @@ enum step_result {
 	F(str, why)        \
 	F(bool, unsure)
 
-/* Numbers 54 to 57. */
-#define PERSIST_LEADER_CALLS(C)                        \
-	C(54, persist, PERSIST_REQUEST, PERSIST_REPLY) \
-	C(55, permit, PERMIT_REQUEST, PERMIT_REPLY)    \
-	C(56, moved, MOVED_REQUEST, MOVED_REPLY)
+/* Numbers 54 to 57, and 68. */
+#define PERSIST_LEADER_CALLS(C)                                       \
+	C(54, persist, PERSIST_REQUEST, PERSIST_REPLY)                \
+	C(55, permit, PERMIT_REQUEST, PERMIT_REPLY)                   \
+	C(56, moved, MOVED_REQUEST, MOVED_REPLY)                      \
+	C(57, flush_worker, FLUSH_WORKER_REQUEST, FLUSH_WORKER_REPLY) \
+	C(68, unstored, UNSTORED_REQUEST, UNSTORED_REPLY)
 
 /* Numbers 28 to 31. */
 #define PERSIST_WORKER_CALLS(C) \

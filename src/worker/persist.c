@@ -364,7 +364,7 @@ static void on_permit(struct cluster_call *call, int code, const void *reply)
 static void prepare_ask(struct cluster_call *call)
 {
 	struct worker *w = container_of(call, struct worker, persisting.ask);
-	const struct permit_request req = { w->control.id };
+	const struct permit_request req = { .worker = w->control.id };
 
 	w->persisting.asks++;
 	w->persisting.asked_us = loop_clock_us(w->loop);

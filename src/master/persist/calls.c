@@ -241,16 +241,51 @@ static bool is_unwanted(const struct persist_call *call,
 		namespace_get_ino(ns, s->ino, &entry));
 }
 
-uint64_t *persister_permit(struct persister *p, uint32_t worker,
+/* An upload that has failed twice may send its bytes again and again, so that
+ * is no progress towards its end. */
+static void call_advanced(struct persist_call *call)
+{
+	struct persist_step *s;
+	struct list *l;
+
+	for (l = call->steps.next; l != &call->steps; l = l->next) {
+		s = list_entry(l, struct persist_step, link);
+		if (s->failures > 1)
+			continue;
+		call->storage->advanced_ms = persister_now_ms(call->p);
+		health_progress(s);
+	}
+}
+
+static void note_advanced(struct persister *p, const struct carrier *c,
+			  const struct permit_request *req)
+{
+	const struct persist_step *s;
+	struct list *l;
+	size_t i;
+
+	for (l = c->calls.next; !req->reports_progress && l != &c->calls;
+	     l = l->next)
+		call_advanced(list_entry(l, struct persist_call, link));
+	for (i = 0; i < req->advanced.n; i++) {
+		s = map_get(&p->steps, req->advanced.at[i]);
+		if (s && s->call && s->call->carrier == c)
+			call_advanced(s->call);
+	}
+}
+
+uint64_t *persister_permit(struct persister *p,
+			   const struct permit_request *req,
 			   struct permit_reply *reply)
 {
-	struct carrier *c = carrier_of(p, worker);
+	struct carrier *c = carrier_of(p, req->worker);
 	uint64_t *unwanted = mem_array(c->n_calls + 1, sizeof(*unwanted));
 	const struct persist_step *s;
 	struct persist_call *call;
 	struct list *l;
 	size_t n = 0;
 
+	note_advanced(p, c, req);
 	c->clear_ms = clock_ms(p) + PERMIT_MS + LANDING_MS;
 	for (l = c->calls.next; l != &c->calls; l = l->next) {
 		call = list_entry(l, struct persist_call, link);
@@ -272,5 +307,7 @@ bool persister_moved(struct persister *p, const struct moved_request *req)
 	    s->call->permit != req->permit)
 		return false;
 	s->moved += req->paths.n;
+	s->storage->advanced_ms = persister_now_ms(p);
+	health_progress(s);
 	return true;
 }

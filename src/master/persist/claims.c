@@ -3,11 +3,15 @@
  *
  * An entry is claimed when it has not changed for QUIET_MS, so a temporary file
  * never reaches the storage and one that is committed again and again does so
- * seldom; but no later than LATEST_MS after it became due.  Only so many are
- * claimed as keep the workers busy: until then a rename or a removal is free.
+ * seldom; but no later than CLAIM_LATEST_MS after it became due.  Only so many
+ * are claimed as keep the workers busy: until then a rename or a removal is
+ * free.
  *
  * A pass goes over what is due, oldest first and a slice a turn, until it meets
  * what has only just become so.  What it passes over is looked at in the next.
+ * Each mount has its own passes and its own limit, so the backlog of one does
+ * not delay the others.  A pass starts behind the entries of other mounts that
+ * the previous one has skipped.
  *
  * A file that waits for its first commit is not due, however long that takes:
  * its writer may be alive, and others would take the empty file for its work.
@@ -19,20 +23,20 @@
 
 enum {
 	QUIET_MS = 2000,
-	LATEST_MS = 30000,
 	HURRY_MS = 1500, /* longer than from one heartbeat to the next */
 
 	SLICE = 2000,     /* entries that are looked at in one turn */
 	PASS_MS = 200,    /* between two passes, at least */
 	PASSED_A_MS = 20, /* So many that were passed over make it 1 ms more. */
-	ROOM_LEAST = 100, /* for which a round is worth it */
+	FOREIGN_A_MS = 500, /* the same for entries of other mounts */
+	START_MS = 60000,   /* Then a pass begins with the first entry again. */
+	ROOM_LEAST = 100,   /* for which a round is worth it */
 };
 
 /* What lies ahead counts too, so a clock that was set back delays nothing. */
 static uint64_t age_ms(const struct persister *p, uint64_t wall_ms)
 {
-	const struct workers_options *o = &p->o.workers->o;
-	const uint64_t now_ms = o->wall_ms(o->owner);
+	const uint64_t now_ms = persister_wall_ms(p);
 
 	return now_ms > wall_ms ? now_ms - wall_ms : wall_ms - now_ms;
 }
@@ -42,11 +46,20 @@ static bool is_hurried(const struct persister *p)
 	return persister_now_ms(p) < p->claims.hurried_until_ms;
 }
 
+void claims_look_now(struct persister *p)
+{
+	struct list *l;
+
+	p->claims.next_ms = 0;
+	for (l = p->storages.next; l != &p->storages; l = l->next)
+		list_entry(l, struct persist_storage, link)->pass.next_ms = 0;
+	persister_look(p);
+}
+
 void persister_hurry(struct persister *p)
 {
 	p->claims.hurried_until_ms = persister_now_ms(p) + HURRY_MS;
-	p->claims.next_ms = 0;
-	persister_look(p);
+	claims_look_now(p);
 }
 
 bool claims_is_lost(const struct persister *p, const struct staged *staged)
@@ -74,80 +87,143 @@ static bool is_busy_below(const struct persister *p, const struct inode_view *v)
 					   (schema_bytes){ path, (size_t)len });
 }
 
-static bool is_ripe(struct persister *p, const struct backlog_view *b)
+static bool is_ripe(const struct persister *p, const struct backlog_view *b,
+		    const struct inode_view *v)
 {
+	if (age_ms(p, b->since_ms) >= CLAIM_LATEST_MS)
+		return true;
+	if (S_ISDIR(v->mode))
+		return !is_busy_below(p, v);
+	return is_hurried(p) || age_ms(p, v->ctime_ns / 1000000) >= QUIET_MS;
+}
+
+/* The `after` of backlog_next() that continues at a place. */
+static uint64_t place_ino(const struct persister *p, struct due_place place)
+{
+	struct backlog_view b;
+
+	if (!backlog_get(persister_tree(p), place.ino, &b) ||
+	    b.backlog != BACKLOG_DUE || b.since_ms != place.since_ms)
+		return 0;
+	return place.ino;
+}
+
+static void pass_begin(struct persister *p, struct claim_pass *pass)
+{
+	if (persister_now_ms(p) >= pass->start_expires_ms) {
+		pass->start = (struct due_place){ 0 };
+		pass->start_expires_ms = persister_now_ms(p) + START_MS;
+	}
+	pass->running = true;
+	pass->at = pass->start;
+	pass->own = pass->foreign = pass->lost = pass->claimed = 0;
+}
+
+static void pass_end(struct persister *p, struct claim_pass *pass)
+{
+	pass->running = false;
+	pass->were_lost = pass->lost;
+	pass->next_ms = persister_now_ms(p) + PASS_MS +
+			pass->own / PASSED_A_MS + pass->foreign / FOREIGN_A_MS;
+	persister_look_at(p, pass->next_ms);
+}
+
+/* `at` stays at an entry that was skipped, since those that are claimed leave
+ * the backlog.  `start` does not pass a claim, which the tree may refuse. */
+static void pass_visit(struct persister *p, struct persist_storage *st,
+		       const struct backlog_view *b, struct persist_round *r)
+{
+	struct claim_pass *pass = &st->pass;
 	struct inode_view v;
 
-	if (namespace_get_ino(persister_tree(p), b->ino, &v))
-		return false;
-	if (claims_is_lost(p, &v.staged)) {
-		p->claims.lost++;
-		return false;
+	if (namespace_get_ino(persister_tree(p), b->ino, &v) ||
+	    v.mount != st->mount) {
+		pass->foreign++;
+	} else if (claims_is_lost(p, &v.staged)) {
+		pass->lost++;
+		pass->own++;
+	} else if (!is_ripe(p, b, &v)) {
+		pass->own++;
+	} else {
+		r->claimed[r->n_claimed++] = b->ino;
+		pass->claimed++;
+		return;
 	}
-	if (age_ms(p, b->since_ms) >= LATEST_MS)
-		return true;
-	if (S_ISDIR(v.mode))
-		return !is_busy_below(p, &v);
-	return is_hurried(p) || age_ms(p, v.ctime_ns / 1000000) >= QUIET_MS;
+	pass->at = (struct due_place){ b->ino, b->since_ms };
+	if (!pass->own && !pass->claimed)
+		pass->start = pass->at;
 }
 
-static void end_pass(struct persister *p)
+static void pass_on(struct persister *p, struct persist_storage *st,
+		    struct persist_round *r)
 {
-	struct claims *c = &p->claims;
-
-	c->passing = false;
-	c->were_lost = c->lost;
-	c->next_ms =
-		persister_now_ms(p) + PASS_MS + c->passed_over / PASSED_A_MS;
-	persister_look_at(p, c->next_ms);
-}
-
-/* `after` stays at an entry that was passed over, since those that are claimed
- * leave the backlog. */
-static void pass_on(struct persister *p, struct persist_round *r, size_t room)
-{
-	struct claims *c = &p->claims;
-	struct backlog_view b = { .ino = c->after };
+	const size_t room = queues_room(p, st->mount);
+	const size_t limit = r->n_claimed + room < PERSIST_BATCH
+				     ? r->n_claimed + room
+				     : PERSIST_BATCH;
+	struct claim_pass *pass = &st->pass;
+	struct backlog_view b = { 0 };
 	unsigned i;
 
-	for (i = 0; i < SLICE && r->n_claimed < room; i++) {
+	if (!pass->running && persister_now_ms(p) < pass->next_ms) {
+		persister_look_at(p, pass->next_ms);
+		return;
+	}
+	if (room < ROOM_LEAST)
+		return;
+	if (!pass->running)
+		pass_begin(p, pass);
+	b.ino = place_ino(p, pass->at);
+	for (i = 0; i < SLICE && r->n_claimed < limit; i++) {
 		if (!backlog_next(persister_tree(p), BACKLOG_DUE, b.ino, &b) ||
 		    (!is_hurried(p) && age_ms(p, b.since_ms) < QUIET_MS)) {
-			end_pass(p);
+			pass_end(p, pass);
 			return;
 		}
-		if (is_ripe(p, &b)) {
-			r->claimed[r->n_claimed++] = b.ino;
-		} else {
-			c->after = b.ino;
-			c->passed_over++;
-		}
+		pass_visit(p, st, &b, r);
 	}
 	persister_look(p);
 }
 
+bool claims_has_backlog(const struct persister *p, uint32_t mount)
+{
+	struct mount_view m;
+
+	return namespace_mount(persister_tree(p), mount, &m) == 0 &&
+	       backlog_below(persister_tree(p), m.root).entries;
+}
+
+static void find_mounts(struct persister *p)
+{
+	struct mount_view m = { 0 };
+
+	if (persister_now_ms(p) >= p->claims.next_ms) {
+		p->claims.next_ms = persister_now_ms(p) + PASS_MS;
+		while (namespace_next_mount(persister_tree(p), m.id, &m) == 0)
+			if (backlog_below(persister_tree(p), m.root).entries)
+				storage_of(p, m.id);
+	}
+	persister_look_at(p, p->claims.next_ms);
+}
+
 void claims_gather(struct persister *p, struct persist_round *r)
 {
-	const size_t room = queues_room(p);
-	struct claims *c = &p->claims;
 	struct backlog_view first;
+	const bool any =
+		backlog_next(persister_tree(p), BACKLOG_DUE, 0, &first);
+	struct persist_storage *st;
+	struct list *l;
 
-	if (!backlog_next(persister_tree(p), BACKLOG_DUE, 0, &first)) {
-		c->passing = false;
-		c->were_lost = 0;
-		return;
+	if (any)
+		find_mounts(p);
+	for (l = p->storages.next; l != &p->storages; l = l->next) {
+		st = list_entry(l, struct persist_storage, link);
+		if (any)
+			pass_on(p, st, r);
+		else
+			st->pass = (struct claim_pass){ 0 };
 	}
-	if (!c->passing && persister_now_ms(p) < c->next_ms) {
-		persister_look_at(p, c->next_ms);
-		return;
-	}
-	if (room < ROOM_LEAST) {
-		persister_look_at(p, persister_now_ms(p) + PASS_MS);
-		return;
-	}
-	if (!c->passing) {
-		c->passing = true;
-		c->after = c->passed_over = c->lost = 0;
-	}
-	pass_on(p, r, room < PERSIST_BATCH ? room : PERSIST_BATCH);
+	/* The mounts take turns at being the first to fill a round. */
+	if (r->n_claimed == PERSIST_BATCH && (l = list_pop_front(&p->storages)))
+		list_push_back(&p->storages, l);
 }

@@ -10,17 +10,15 @@
  * it had asked for by then.
  */
 
-#include <inttypes.h>
+#include <errno.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "master/persist/state.h"
-#include "runtime/metrics.h"
 
 enum {
 	REFUSED_MS = 500, /* after a round that was of no use */
 	SETTLE_MS = 100,  /* between two looks whether steps can be settled */
-	COUNT_MS = 1000,
 };
 
 static void on_work(struct task *t);
@@ -33,6 +31,30 @@ struct namespace *persister_tree(const struct persister *p)
 uint64_t persister_now_ms(const struct persister *p)
 {
 	return loop_now_ms(p->o.loop);
+}
+
+uint64_t persister_wall_ms(const struct persister *p)
+{
+	const struct workers_options *o = &p->o.workers->o;
+
+	return o->wall_ms(o->owner);
+}
+
+bool persister_has_work(const struct persister *p)
+{
+	struct backlog_view first;
+
+	return p->steps.used ||
+	       backlog_next(persister_tree(p), BACKLOG_DUE, 0, &first);
+}
+
+void number_add(struct number_list *l, uint64_t number)
+{
+	if (l->n == l->room) {
+		l->room = l->room ? 2 * l->room : 4;
+		l->at = mem_resize(l->at, l->room, sizeof(*l->at));
+	}
+	l->at[l->n++] = number;
 }
 
 void persister_look(struct persister *p)
@@ -97,6 +119,7 @@ static void on_round(struct journal_req *req,
 	}
 	if (refused)
 		p->next_round_ms = persister_now_ms(p) + REFUSED_MS;
+	p->health.refusal = !refused ? 0 : res->code ? res->code : -ENOSPC;
 	p->round = NULL;
 	free(r);
 	persister_look(p);
@@ -120,6 +143,7 @@ static void journal_round(struct persister *p)
 	r->p = p;
 	r->n_wanted = r->n_claimed = 0;
 	list_init(&r->ended);
+	flushes_gather(p, r);
 	waits_gather(p, r);
 	r->awaited = r->n_claimed > 0;
 	claims_gather(p, r);
@@ -178,68 +202,6 @@ static void settle_steps(struct persister *p)
 	journal_submit(p->o.journal, &record, &p->settle.req, on_settled);
 }
 
-/* ---- what people see ---- */
-
-struct persist_numbers persister_numbers(const struct persister *p)
-{
-	const struct backlog_totals all =
-		backlog_below(persister_tree(p), NAMESPACE_ROOT);
-	struct persist_numbers n = {
-		.steps = p->steps.used,
-		.files = all.files,
-		.bytes = all.bytes,
-	};
-	struct list *l;
-
-	for (l = p->storages.next; l != &p->storages; l = l->next)
-		n.failing +=
-			list_entry(l, struct persist_storage, link)->failing;
-	return n;
-}
-
-static void set_metrics(struct persist_numbers n)
-{
-	metric_set(METRIC_persist_steps, n.steps);
-	metric_set(METRIC_persist_failing, n.failing);
-	metric_set(METRIC_unpersisted_files, n.files);
-	metric_set(METRIC_unpersisted_bytes, n.bytes);
-}
-
-static void count_backlog(struct persister *p)
-{
-	if (persister_now_ms(p) < p->counted_ms + COUNT_MS) {
-		persister_look_at(p, p->counted_ms + COUNT_MS);
-		return;
-	}
-	p->counted_ms = persister_now_ms(p);
-	set_metrics(persister_numbers(p));
-}
-
-char *persister_warning(const struct persister *p)
-{
-	const struct persist_storage *st;
-	char path[PERSIST_PATH];
-	struct mount_view m;
-	struct list *l;
-
-	for (l = p->storages.next; l != &p->storages; l = l->next) {
-		st = list_entry(l, struct persist_storage, link);
-		if (!st->failing ||
-		    namespace_mount(persister_tree(p), st->mount, &m) ||
-		    namespace_path(persister_tree(p), m.root, path,
-				   sizeof(path)) < 0)
-			continue;
-		return mem_printf("%" PRIu64 " changes below %s are not "
-				  "persisted, and are tried again: %s",
-				  st->failing, path, st->why);
-	}
-	if (p->claims.were_lost)
-		return mem_printf("%" PRIu64 " files are not persisted until a "
-				  "worker that has them is back",
-				  p->claims.were_lost);
-	return NULL;
-}
-
 /* ---- life ---- */
 
 static void on_work(struct task *t)
@@ -250,10 +212,11 @@ static void on_work(struct task *t)
 	if (p->stopped)
 		return;
 	waits_look(p);
+	flushes_look(p);
 	queues_run(p);
 	journal_round(p);
 	settle_steps(p);
-	count_backlog(p);
+	health_look(p);
 }
 
 void persister_init(struct persister *p, const struct persister_options *o)
@@ -261,6 +224,7 @@ void persister_init(struct persister *p, const struct persister_options *o)
 	*p = (struct persister){ .o = *o };
 	list_init(&p->storages);
 	list_init(&p->waits);
+	list_init(&p->searches);
 	list_init(&p->ended);
 	list_init(&p->alarm.link);
 	queues_take(p, true);
@@ -300,8 +264,7 @@ void persister_applied(struct persister *p, const struct journal_record *r)
 
 void persister_workers_changed(struct persister *p)
 {
-	p->claims.next_ms = 0;
-	persister_look(p);
+	claims_look_now(p);
 }
 
 void persister_stop(struct persister *p)
@@ -316,8 +279,10 @@ void persister_stop(struct persister *p)
 	while ((slot = map_next(&p->steps, &at)))
 		loop_timer_stop(&((struct persist_step *)slot->value)->pause);
 	waits_stop(p);
+	flushes_stop(p);
+	unstored_stop(p);
 	calls_cancel_all(p);
-	set_metrics((struct persist_numbers){ 0 });
+	health_stop();
 }
 
 bool persister_idle(const struct persister *p)

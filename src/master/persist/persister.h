@@ -10,6 +10,9 @@
  *	queues.c  which of those is next
  *	calls.c   which worker carries it out, and under which permit
  *	waits.c   who waits for some of it
+ *	flush.c   what a stopping worker waits for
+ *	health.c  what makes no progress, and why
+ *	unstored.c  what a storage will not get by waiting
  *
  * Master's loop.
  */
@@ -19,8 +22,34 @@
 #include "master/metadata/loader.h"
 #include "master/persist/order.h"
 #include "master/workers/workers.h"
+#include "rpc/server.h"
 
-#define PERSIST_BATCH 1000 /* of each kind in one record */
+#define PERSIST_BATCH  1000 /* of each kind in one record */
+#define HEALTH_SAMPLES 1024
+
+/* Why persisting makes no progress. */
+enum stall {
+	STALL_ERROR,      /* attempts fail */
+	STALL_SILENT,     /* an attempt neither ends nor advances */
+	STALL_LOST,       /* no live worker has the bytes */
+	STALL_WORKERLESS, /* no worker is live */
+	STALL_READERS, /* a step would destroy a version that is being read */
+	STALL_JOURNAL, /* the journal does not take the records */
+	STALLS
+};
+
+/* A walk over all backlogs that may continue in later turns (backlog_walk.c).
+ */
+struct backlog_walk {
+	unsigned stage; /* which backlog it is in, from 1; 0: not running */
+	struct backlog_view at;
+	uint64_t visited;
+};
+
+struct number_list {
+	uint64_t *at;
+	size_t n, room;
+};
 
 struct persister_options {
 	struct loop *loop;
@@ -47,12 +76,8 @@ struct persister {
 	struct list waits;    /* struct persist_wait */
 
 	struct claims {
-		/* A pass over what is due is under way, and has come to the
-		 * entry `after`; else the next one begins at `next_ms`. */
-		bool passing;
-		uint64_t after, next_ms;
-		uint64_t passed_over, lost; /* entries, in this pass */
-		uint64_t were_lost;         /* in the last one */
+		uint64_t
+			next_ms; /* when mounts with a backlog are looked for */
 		uint64_t hurried_until_ms;
 	} claims;
 
@@ -70,7 +95,35 @@ struct persister {
 		bool journalling;
 	} settle;
 
-	uint64_t counted_ms; /* when the metrics were set */
+	struct flushes {
+		struct map by_worker; /* struct stopping_worker */
+		struct backlog_walk walk;
+		uint64_t next_walk_ms;
+		struct number_list claims; /* inos for the next round */
+	} flushes;
+
+	struct health {
+		struct backlog_walk walk;
+		uint64_t next_walk_ms, next_metrics_ms;
+		/* Of the last complete walk, and of the running one. */
+		struct health_survey {
+			uint64_t
+				oldest_ms; /* wall time; 0: nothing is staged */
+			uint64_t lost_resting;
+		} survey, partial;
+		/* When namespace_totals.applied had which value; ascending. */
+		struct health_sample {
+			uint64_t applied, wall_ms;
+		} samples[HEALTH_SAMPLES];
+		unsigned n_samples;
+		/* Since when a cause of the whole cluster holds; 0: it does
+		 * not.
+		 */
+		uint64_t since_ms[STALLS];
+		int refusal; /* of the last round, or 0 */
+	} health;
+
+	struct list searches; /* struct unstored_search */
 	struct task work;
 	bool work_posted;
 	struct timer alarm;
@@ -93,27 +146,37 @@ void persister_hurry(struct persister *p);
 
 /* Answers the call `permit`; the caller frees the array that is returned, to
  * which `reply` points. */
-uint64_t *persister_permit(struct persister *p, uint32_t worker,
+uint64_t *persister_permit(struct persister *p,
+			   const struct permit_request *req,
 			   struct permit_reply *reply);
 /* Whether the worker that says so carries that step out; counts the files. */
 bool persister_moved(struct persister *p, const struct moved_request *req);
 
-/* A sentence about what does not go on, for the caller to free; NULL: all does.
- */
-char *persister_warning(const struct persister *p);
+/* Up to `max` messages about what fails or makes no progress, each for the
+ * caller to free; returns their number. */
+unsigned persister_warnings(struct persister *p, char **out, unsigned max);
+/* Whether persisting to this mount fails or makes no progress. */
+bool persister_is_stalled(const struct persister *p, uint32_t mount);
+
+/* Answer the calls `flush_worker` and `unstored`. */
+void persister_flush(struct persister *p, struct rpc_call *call,
+		     const struct flush_worker_request *req);
+void persister_unstored(struct persister *p, struct rpc_call *call,
+			uint64_t ino);
+/* Whether a stopping worker still waits for changes to be persisted. */
+bool persister_is_flushing(const struct persister *p);
+/* Whether any change is due or on its way to a storage. */
+bool persister_has_work(const struct persister *p);
 
 struct persist_numbers {
 	uint64_t steps;        /* that have not ended */
 	uint64_t failing;      /* those whose last attempt has failed */
 	uint64_t files, bytes; /* that only workers have */
+	uint64_t age_s;        /* of the oldest of these bytes */
+	unsigned stalls;       /* a bit for each enum stall that holds */
 };
 
 struct persist_numbers persister_numbers(const struct persister *p);
-
-struct number_list {
-	uint64_t *at;
-	size_t n, room;
-};
 
 /* A call `persist`; the caller's memory, zeroed, until `done`. */
 struct persist_wait {

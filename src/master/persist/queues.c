@@ -35,8 +35,8 @@ enum {
 	CALLS_MAX = 1024,
 	A_TURN = 500, /* steps that are begun in one turn of the loop */
 
-	/* Entries are claimed until so many steps wait.  Those of a storage
-	 * that has ended none for STALLED_MS do not count. */
+	/* Entries of a mount are claimed until so many of its steps wait, and
+	 * beyond that while none has ended for STALLED_MS. */
 	BACKLOG_MAX = 2 * PERSIST_BATCH,
 	STALLED_MS = 5000,
 
@@ -59,20 +59,29 @@ static bool is_claimed(const struct persist_step *s)
 
 /* ---- storages ---- */
 
-static struct persist_storage *storage_of(struct persister *p, uint32_t mount)
+struct persist_storage *storage_find(const struct persister *p, uint32_t mount)
 {
 	struct persist_storage *st;
 	struct list *l;
-	unsigned i;
 
 	for (l = p->storages.next; l != &p->storages; l = l->next) {
 		st = list_entry(l, struct persist_storage, link);
 		if (st->mount == mount)
 			return st;
 	}
+	return NULL;
+}
+
+struct persist_storage *storage_of(struct persister *p, uint32_t mount)
+{
+	struct persist_storage *st = storage_find(p, mount);
+	unsigned i;
+
+	if (st)
+		return st;
 	st = mem_alloc(sizeof(*st));
 	st->mount = mount;
-	st->progress_ms = persister_now_ms(p);
+	list_init(&st->watched);
 	for (i = 0; i < QUEUES; i++)
 		list_init(&st->queues[i]);
 	list_push_back(&p->storages, &st->link);
@@ -86,18 +95,13 @@ static void storage_free(struct persist_storage *st)
 	free(st);
 }
 
-size_t queues_room(const struct persister *p)
+size_t queues_room(const struct persister *p, uint32_t mount)
 {
-	const struct persist_storage *st;
-	uint64_t waiting = 0;
-	struct list *l;
+	const struct persist_storage *st = storage_find(p, mount);
 
-	for (l = p->storages.next; l != &p->storages; l = l->next) {
-		st = list_entry(l, struct persist_storage, link);
-		if (persister_now_ms(p) < st->progress_ms + STALLED_MS)
-			waiting += st->backlog;
-	}
-	return waiting < BACKLOG_MAX ? BACKLOG_MAX - waiting : 0;
+	if (!st || persister_now_ms(p) >= st->progress_ms + STALLED_MS)
+		return BACKLOG_MAX;
+	return st->backlog < BACKLOG_MAX ? BACKLOG_MAX - st->backlog : 0;
 }
 
 /* ---- from state to state ---- */
@@ -182,7 +186,9 @@ void queues_take(struct persister *p, bool inherited)
 		};
 		list_init(&s->link);
 		list_init(&s->pause.link);
-		s->storage->steps++;
+		list_init(&s->watch);
+		if (!s->storage->steps++)
+			s->storage->progress_ms = persister_now_ms(p);
 		p->last_step = v.number;
 		map_put(&p->steps, v.number, s);
 		if (is_claimed(s)) {
@@ -242,6 +248,11 @@ void step_ended(struct persist_step *s, const struct step_end *end,
 	if (s->failures)
 		s->storage->next_retry_ms = 0;
 	s->storage->progress_ms = persister_now_ms(s->p);
+	if (end->result != STEP_GIVEN_UP) {
+		s->storage->advanced_ms = persister_now_ms(s->p);
+		s->storage->troubled_ms = s->storage->failures_in_a_row = 0;
+	}
+	health_progress(s);
 	leave_backlog(s);
 	forget_trouble(s);
 	s->has_end = true;
@@ -269,6 +280,10 @@ void step_failed(struct persist_step *s, uint32_t trouble, const char *why,
 			 "effect=\"it is tried again\"",
 			 st->mount, s->number, why);
 	metric_add(METRIC_persist_failures, 1);
+	if (list_empty(&s->watch))
+		health_progress(s);
+	if (!st->failures_in_a_row++)
+		st->troubled_ms = now_ms + 1;
 	if (s->failures++)
 		st->next_retry_ms = now_ms + PAUSE_MS;
 	leave_backlog(s);
@@ -286,6 +301,7 @@ static void step_free(struct persist_step *s, order_fn freed)
 {
 	order_remove(&s->p->order, &s->order, freed, NULL);
 	list_remove(&s->link);
+	list_remove(&s->watch);
 	loop_timer_stop(&s->pause);
 	leave_backlog(s);
 	forget_trouble(s);
@@ -368,8 +384,12 @@ static bool is_to_give_up(const struct persist_step *s, struct step_view *v)
 static bool is_held(struct persist_step *s, const struct step_view *v)
 {
 	const struct persister_options *o = &s->p->o;
+	const bool was_held = s->held;
 
-	if (!o->holds || !o->holds(o->owner, v, s->awaited))
+	s->held = o->holds && o->holds(o->owner, v, s->awaited);
+	if (list_empty(&s->watch) || (was_held && !s->held))
+		health_progress(s);
+	if (!s->held)
 		return false;
 	step_go_on(s, s->awaited ? AWAITED_HELD_MS : HELD_MS);
 	return true;
@@ -509,7 +529,8 @@ void queues_run(struct persister *p)
 			step_begin(s);
 		if (n == A_TURN)
 			persister_look(p);
-		if (!st->steps && !st->calls)
+		if (!st->steps && !st->calls &&
+		    !claims_has_backlog(p, st->mount))
 			storage_free(st);
 	}
 }

@@ -5,6 +5,9 @@
 
 #define PERSIST_PATH 8192
 
+/* An entry that keeps changing is claimed so long after it became due. */
+#define CLAIM_LATEST_MS 30000
+
 enum persist_state {
 	PERSIST_BLOCKED, /* by an earlier step */
 	PERSIST_PAUSED,  /* while the timer `pause` runs */
@@ -23,7 +26,26 @@ enum persist_queue {
 	QUEUES
 };
 
-/* A mount that has steps. */
+/* A place in BACKLOG_DUE: behind the entry `ino`, if that still has `since_ms`;
+ * else the beginning. */
+struct due_place {
+	uint64_t ino, since_ms;
+};
+
+/* The search for the due entries of one mount (claims.c). */
+struct claim_pass {
+	bool running; /* else the next one begins at `next_ms` */
+	uint64_t next_ms;
+	struct due_place at;
+	/* No entry of the mount lies before this.  Until `start_expires_ms`. */
+	struct due_place start;
+	uint64_t start_expires_ms;
+	uint64_t own, foreign, lost; /* entries that this pass has skipped */
+	uint64_t were_lost;          /* in the last one */
+	uint64_t claimed;            /* by this pass */
+};
+
+/* A mount that has steps or a backlog. */
 struct persist_storage {
 	struct list link;
 	uint32_t mount;
@@ -35,6 +57,15 @@ struct persist_storage {
 	uint64_t progress_ms; /* when a step was done last, or it was made */
 	uint64_t next_retry_ms, next_deletes_ms;
 	char *why; /* of the last failure */
+	struct claim_pass pass;
+
+	/* Steps that were attempted or held, by their `progress_ms`. */
+	struct list watched;
+	uint64_t advanced_ms; /* when any attempt last made progress */
+	/* Attempts have failed and none has succeeded since; else 0.  It
+	 * outlives steps that are given up and claimed again. */
+	uint64_t troubled_ms;
+	uint64_t failures_in_a_row;
 };
 
 /* A step of the tree that has not ended there. */
@@ -56,7 +87,10 @@ struct persist_step {
 	bool urgent;               /* by one that waits for little else */
 	bool tried; /* An attempt may have left something in the storage. */
 	bool in_backlog;
-	uint64_t moved; /* files of its directory that were copied */
+	bool held;            /* for readers, when it was last to begin */
+	struct list watch;    /* in its storage's `watched` */
+	uint64_t progress_ms; /* since when it is watched without progress */
+	uint64_t moved;       /* files of its directory that were copied */
 
 	unsigned failures;
 	uint32_t trouble; /* the errno of the last of them, and its sentence */
@@ -80,6 +114,8 @@ struct persist_round {
 
 struct namespace *persister_tree(const struct persister *p);
 uint64_t persister_now_ms(const struct persister *p);
+uint64_t persister_wall_ms(const struct persister *p);
+void number_add(struct number_list *l, uint64_t number);
 /* There may be something to do: soon, or at that time. */
 void persister_look(struct persister *p);
 void persister_look_at(struct persister *p, uint64_t at_ms);
@@ -91,8 +127,12 @@ void persister_look_at(struct persister *p, uint64_t at_ms);
 void queues_take(struct persister *p, bool inherited);
 /* Begins all that can be. */
 void queues_run(struct persister *p);
-/* So many more entries may be claimed. */
-size_t queues_room(const struct persister *p);
+/* NULL: the mount has neither steps nor a backlog that was noticed. */
+struct persist_storage *storage_find(const struct persister *p, uint32_t mount);
+/* The same, created if need be. */
+struct persist_storage *storage_of(struct persister *p, uint32_t mount);
+/* So many more entries of the mount may be claimed. */
+size_t queues_room(const struct persister *p, uint32_t mount);
 void queues_close(struct persister *p);
 /* Its pauses are short from now on; if `urgent`, it goes before others. */
 void step_await(struct persist_step *s, bool urgent);
@@ -120,8 +160,49 @@ void calls_close(struct persister *p);
 
 /* Adds what is to be claimed by now. */
 void claims_gather(struct persister *p, struct persist_round *r);
+/* Begins the next passes without their pauses. */
+void claims_look_now(struct persister *p);
 /* Whether no live worker has the bytes that a put needs. */
 bool claims_is_lost(const struct persister *p, const struct staged *staged);
+
+/* Whether the mount, or one below it, has entries in a backlog. */
+bool claims_has_backlog(const struct persister *p, uint32_t mount);
+
+/* backlog_walk.c */
+
+#define WALK_SLICE 2000 /* entries that a walk visits in one turn */
+
+/* Visits the next slice; true if that was the last.  Begins a walk if none is
+ * running.  Entries that move meanwhile may be visited twice. */
+bool backlog_walk(struct backlog_walk *w, const struct namespace *ns,
+		  void (*visit)(void *owner, const struct backlog_view *b,
+				const struct inode_view *v),
+		  void *owner);
+
+/* health.c */
+
+/* The step has begun, advanced or ended. */
+void health_progress(struct persist_step *s);
+/* Updates the survey and the metrics when they are due. */
+void health_look(struct persister *p);
+/* Why the step has made no progress for a long time; NULL if it has, or if its
+ * `trouble` says why. */
+const char *health_step_stall(const struct persist_step *s);
+/* The same for all steps and claims at once. */
+const char *health_journal_stall(const struct persister *p);
+void health_stop(void);
+
+/* flush.c */
+
+/* Hurries what stopping workers wait for, and answers them. */
+void flushes_look(struct persister *p);
+/* As claims_gather(), of that. */
+void flushes_gather(struct persister *p, struct persist_round *r);
+void flushes_stop(struct persister *p);
+
+/* unstored.c */
+
+void unstored_stop(struct persister *p);
 
 /* waits.c */
 

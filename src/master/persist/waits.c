@@ -13,7 +13,6 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "base/mem.h"
 #include "core/subtree.h"
 #include "master/persist/state.h"
 
@@ -24,21 +23,13 @@ enum {
 	LISTED = 20000,
 };
 
-static void number_add(struct number_list *l, uint64_t number)
-{
-	if (l->n == l->room) {
-		l->room = l->room ? 2 * l->room : 4;
-		l->at = mem_resize(l->at, l->room, sizeof(*l->at));
-	}
-	l->at[l->n++] = number;
-}
-
 /* Whether an entry that rests is to be persisted.  A file that waits for its
  * first commit would be put empty, so only if it is named itself. */
-static bool is_woken(const struct persist_wait *w, const struct inode_view *v)
+static bool is_woken(const struct persist_wait *w, const struct backlog_view *b,
+		     const struct inode_view *v)
 {
 	return w->all && v->mount &&
-	       (v->persistence == NOT_PERSISTED || v->ino == w->ino);
+	       (b->resting != RESTING_UNCOMMITTED || v->ino == w->ino);
 }
 
 /* Whether the wait is for this entry yet; then `b` and `v` tell of it. */
@@ -49,7 +40,7 @@ static bool is_left(const struct persist_wait *w, uint64_t ino,
 
 	return backlog_get(ns, ino, b) && b->since <= w->since &&
 	       namespace_get_ino(ns, ino, v) == 0 &&
-	       (b->backlog != BACKLOG_RESTING || is_woken(w, v));
+	       (b->backlog != BACKLOG_RESTING || is_woken(w, b, v));
 }
 
 /* ---- what is left at first ---- */
@@ -189,11 +180,30 @@ static void tell_trouble(struct persist_reply *reply, uint32_t trouble,
 	reply->why = (schema_str){ why, strlen(why) };
 }
 
+static void tell_stall(struct persist_reply *reply, const char *why)
+{
+	if (why && !reply->stalled.len)
+		reply->stalled = (schema_str){ why, strlen(why) };
+}
+
 static void tell_step(void *owner, struct order_entry *e)
 {
 	struct persist_step *s = container_of(e, struct persist_step, order);
 
 	tell_trouble(owner, s->trouble, s->why);
+	tell_stall(owner, health_step_stall(s));
+}
+
+/* Steps elsewhere in the mount may occupy all of its calls. */
+static void tell_mount(const struct persister *p, uint32_t mount,
+		       struct persist_reply *reply)
+{
+	const struct persist_storage *st = storage_find(p, mount);
+
+	if (st && !list_empty(&st->watched))
+		tell_stall(reply, health_step_stall(list_entry(
+					  st->watched.next, struct persist_step,
+					  watch)));
 }
 
 static void tell_left(struct persist_wait *w)
@@ -229,8 +239,11 @@ static void tell_left(struct persist_wait *w)
 	}
 	reply.done = !reply.entries;
 	if (!reply.done &&
-	    namespace_get_ino(persister_tree(p), w->ino, &v) == 0)
+	    namespace_get_ino(persister_tree(p), w->ino, &v) == 0) {
 		each_step(p, &v, tell_step, &reply);
+		tell_stall(&reply, health_journal_stall(p));
+		tell_mount(p, v.mount, &reply);
+	}
 	if (!reply.done && !p->o.workers->n_live)
 		tell_trouble(&reply, EHOSTUNREACH, "no worker is live");
 	wait_end(w, &reply);
@@ -319,8 +332,7 @@ void persister_wait(struct persister *p, struct persist_wait *w)
 /* An urgent wait looks at all of its entries each time: one that was claimed
  * before its last change is due again.  Others find that with their next call.
  */
-static void wait_gather(struct persist_wait *w, struct persist_round *r,
-			size_t room)
+static void wait_gather(struct persist_wait *w, struct persist_round *r)
 {
 	struct backlog_view b;
 	struct inode_view v;
@@ -328,10 +340,15 @@ static void wait_gather(struct persist_wait *w, struct persist_round *r,
 
 	if (is_urgent(w))
 		w->claimed = 0;
-	while (w->claimed < w->entries.n && r->n_claimed < room) {
+	while (w->claimed < w->entries.n && r->n_claimed < PERSIST_BATCH) {
 		ino = w->entries.at[w->claimed++];
 		if (!is_left(w, ino, &b, &v) || b.backlog == BACKLOG_CLAIMED)
 			continue;
+		if (!is_urgent(w) &&
+		    r->n_claimed >= queues_room(w->p, v.mount)) {
+			w->claimed--;
+			return;
+		}
 		if (b.backlog == BACKLOG_RESTING && r->n_wanted < PERSIST_BATCH)
 			r->wanted[r->n_wanted++] = ino;
 		if (!claims_is_lost(w->p, &v.staged))
@@ -341,20 +358,17 @@ static void wait_gather(struct persist_wait *w, struct persist_round *r,
 
 void waits_gather(struct persister *p, struct persist_round *r)
 {
-	const size_t room = queues_room(p);
 	struct persist_wait *w;
 	struct list *l;
 
 	for (l = p->waits.next; l != &p->waits; l = l->next) {
 		w = list_entry(l, struct persist_wait, link);
 		if (is_urgent(w))
-			wait_gather(w, r, PERSIST_BATCH);
+			wait_gather(w, r);
 	}
 	for (l = p->waits.next; l != &p->waits; l = l->next) {
 		w = list_entry(l, struct persist_wait, link);
 		if (!is_urgent(w))
-			wait_gather(w, r,
-				    room < PERSIST_BATCH ? room
-							 : PERSIST_BATCH);
+			wait_gather(w, r);
 	}
 }

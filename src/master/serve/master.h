@@ -83,3 +83,12 @@ int master_health(const struct master *m, struct err *err);
 bool master_is_alone(const struct master *m);
 
 struct namespace *master_namespace(struct master *m);
+
+/* Whether the only master of a cluster is needed by workers that stop. */
+enum master_need {
+	MASTER_UNNEEDED,
+	MASTER_MAY_BE_NEEDED, /* Changes wait for a storage. */
+	MASTER_NEEDED,        /* A stopping worker persists them. */
+};
+
+enum master_need master_need(const struct master *m);

@@ -36,6 +36,9 @@
 #define AUDIT_MS    2000 /* for its last lines */
 #define READY_MS    3000 /* with others; then it is ready without a leader */
 
+/* After SIGTERM, for a worker to say that it stops too. */
+#define LINGER_MS 300
+
 struct process {
 	const struct role_env *env;
 	struct loop *loop, *ufs_loop;
@@ -60,6 +63,8 @@ struct process {
 	int signal_fd;
 	struct watch *signals;
 	bool said_ready, stopping;
+	struct timer
+		linger; /* from SIGTERM to the stop, for stopping workers */
 	int status;
 };
 
@@ -92,8 +97,22 @@ static void stop(struct process *p, int status)
 		return;
 	p->stopping = true;
 	p->status = status;
+	loop_timer_stop(&p->linger);
 	events_stop(&p->events);
 	master_end(p->master, on_stopped, p);
+}
+
+/* Workers that got SIGTERM together with the master need it to persist. */
+static void on_linger(struct timer *t)
+{
+	struct process *p = container_of(t, struct process, linger);
+
+	if (master_need(p->master) != MASTER_NEEDED) {
+		stop(p, EXIT_SUCCESS);
+		return;
+	}
+	role_delay_stop(p->env);
+	loop_timer_start(p->loop, &p->linger, LINGER_MS, on_linger);
 }
 
 static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
@@ -101,10 +120,14 @@ static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 	struct signalfd_siginfo info;
 	struct process *p = owner;
 
-	if (read(fd, &info, sizeof(info)) == sizeof(info)) {
-		log_info("master stops", "signal=%" PRIu32, info.ssi_signo);
+	if (read(fd, &info, sizeof(info)) != sizeof(info))
+		return;
+	log_info("master stops", "signal=%" PRIu32, info.ssi_signo);
+	if (!p->stopping && list_empty(&p->linger.link) &&
+	    master_need(p->master) != MASTER_UNNEEDED)
+		loop_timer_start(p->loop, &p->linger, LINGER_MS, on_linger);
+	else
 		stop(p, EXIT_SUCCESS);
-	}
 }
 
 static void on_broken(void *owner ATTR_UNUSED, const struct err *err)
@@ -497,6 +520,7 @@ int master_main(const struct role_env *env)
 	p->env = env;
 	/* libuv's own pool writes raft's log; set before there are threads. */
 	setenv("UV_THREADPOOL_SIZE", "16", 0);
+	list_init(&p->linger.link);
 	rv = open_signals(p, &err);
 	if (!rv)
 		rv = open_loops(p, &err);

@@ -12,6 +12,7 @@
 #include "master/serve/state.h"
 
 #define DUMP_LIMIT   1000 /* lines a reply */
+#define STALLS_SAID  16   /* warnings of a report about persisting */
 #define MASTERS_SAID 8    /* of which a report warns */
 
 static void hex(char out[33], const uint8_t bytes[16])
@@ -82,6 +83,8 @@ static unsigned term_part(const struct term *t, uint64_t skipped,
 	NUMBER("unpersisted_bytes", persist.bytes);
 	NUMBER("persist_steps", persist.steps);
 	NUMBER("persist_steps_failing", persist.failing);
+	NUMBER("unpersisted_age_seconds", persist.age_s);
+	NUMBER("persist_stalled", persist.stalls != 0);
 	return n;
 }
 
@@ -90,9 +93,11 @@ static unsigned term_part(const struct term *t, uint64_t skipped,
 struct report {
 	struct report_reply reply;
 	struct named_number numbers[48];
-	schema_str addresses[LISTEN_MAX], warnings[6 + MASTERS_SAID], *strings;
+	schema_str addresses[LISTEN_MAX],
+		warnings[8 + MASTERS_SAID + STALLS_SAID], *strings;
 	char masters[MASTERS_SAID][QUORUM_WARNING];
-	char *persisting; /* a warning, or NULL */
+	char *persisting[STALLS_SAID];
+	unsigned n_persisting;
 	struct worker_info *workers;
 };
 
@@ -102,6 +107,8 @@ static void report_term(struct report *r, struct term *t)
 					       journal_namespace(t->o.journal));
 	unsigned i, n;
 
+	r->n_persisting =
+		persister_warnings(&t->persister, r->persisting, STALLS_SAID);
 	r->workers = describe_workers(&t->workers, &r->strings);
 	r->reply.epoch = t->workers.epoch;
 	r->reply.workers.at = r->workers;
@@ -120,9 +127,8 @@ static void report_term(struct report *r, struct term *t)
 			"a mount takes longer to be compared than its "
 			"acached.sync.interval: what is older is looked at "
 			"when it is used");
-	r->persisting = persister_warning(&t->persister);
-	if (r->persisting)
-		r->warnings[r->reply.warnings.n++] = str_of(r->persisting);
+	for (i = 0; i < r->n_persisting; i++)
+		r->warnings[r->reply.warnings.n++] = str_of(r->persisting[i]);
 	if (t->workers.n_live == 0)
 		r->warnings[r->reply.warnings.n++] =
 			str_of("no worker is live");
@@ -158,7 +164,8 @@ void serve_report(void *role, struct rpc_call *call,
 	report_term(&r, term);
 	rpc_reply(call, &r.reply);
 	free(r.strings);
-	free(r.persisting);
+	for (i = 0; i < r.n_persisting; i++)
+		free(r.persisting[i]);
 	free(r.workers);
 }
 

@@ -102,6 +102,14 @@ void serve_persist(void *role, struct rpc_call *call, const void *request)
 		wait_at(op, rv, &v);
 }
 
+void serve_unstored(void *role, struct rpc_call *call, const void *request)
+{
+	const struct unstored_request *req = request;
+	struct term *t = role;
+
+	persister_unstored(&t->persister, call, req->ino);
+}
+
 /* ---- workers ---- */
 
 static bool is_worker(struct rpc_call *call)
@@ -124,9 +132,29 @@ void serve_permit(void *role, struct rpc_call *call, const void *request)
 
 	if (!is_worker(call))
 		return;
-	unwanted = persister_permit(&t->persister, req->worker, &reply);
+	unwanted = persister_permit(&t->persister, req, &reply);
 	rpc_reply(call, &reply);
 	free(unwanted);
+}
+
+void serve_flush_worker(void *role, struct rpc_call *call, const void *request)
+{
+	struct term *t = role;
+
+	if (is_worker(call))
+		persister_flush(&t->persister, call, request);
+}
+
+enum master_need master_need(const struct master *m)
+{
+	if (!m->term || m->term->state != TERM_SERVES || !master_is_alone(m))
+		return MASTER_UNNEEDED;
+	if (persister_is_flushing(&m->term->persister))
+		return MASTER_NEEDED;
+	return m->term->workers.n_live &&
+			       persister_has_work(&m->term->persister)
+		       ? MASTER_MAY_BE_NEEDED
+		       : MASTER_UNNEEDED;
 }
 
 struct moved_op {

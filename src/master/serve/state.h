@@ -80,6 +80,8 @@ void serve_link(void *role, struct rpc_call *call, const void *request);
 void serve_set_xattr(void *role, struct rpc_call *call, const void *request);
 void serve_xattrs(void *role, struct rpc_call *call, const void *request);
 void serve_persist(void *role, struct rpc_call *call, const void *request);
+void serve_unstored(void *role, struct rpc_call *call, const void *request);
+void serve_flush_worker(void *role, struct rpc_call *call, const void *request);
 void serve_permit(void *role, struct rpc_call *call, const void *request);
 void serve_moved(void *role, struct rpc_call *call, const void *request);
 void serve_set_attr(void *role, struct rpc_call *call, const void *req);
@@ -114,6 +116,8 @@ void serve_replication(void *role, struct rpc_call *call, const void *req);
 void serve_spill_place(void *role, struct rpc_call *call, const void *request);
 void serve_spill_state(void *role, struct rpc_call *call, const void *request);
 void serve_keep(void *role, struct rpc_call *call, const void *req);
+void serve_draft_mounts(void *role, struct rpc_call *call, const void *request);
+void serve_space(void *role, struct rpc_call *call, const void *request);
 
 void serve_holdings(void *role, struct rpc_call *call, const void *req);
 

@@ -349,6 +349,18 @@ static void take_tiers(struct known_worker *k,
 	}
 }
 
+static uint64_t number_named(const schema_named_number_array *numbers,
+			     const char *name, uint64_t otherwise)
+{
+	const schema_str wanted = { name, strlen(name) };
+	size_t i;
+
+	for (i = 0; i < numbers->n; i++)
+		if (schema_str_same(&numbers->at[i].name, &wanted))
+			return numbers->at[i].value;
+	return otherwise;
+}
+
 void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 		       struct heartbeat_reply *reply)
 {
@@ -362,6 +374,9 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 	seen(k);
 	k->heartbeats++;
 	k->used = req->used;
+	k->draft_bytes = number_named(&req->numbers, NUMBER_DRAFT_BYTES, 0);
+	k->draft_free =
+		number_named(&req->numbers, NUMBER_DRAFT_FREE, req->capacity);
 	take_tiers(k, &req->tiers);
 	if (k->capacity != req->capacity) {
 		k->capacity = req->capacity;

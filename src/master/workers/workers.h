@@ -47,7 +47,8 @@ struct known_worker {
 	size_t n_addresses;
 	char *host;
 	uint64_t capacity, used;
-	struct tier_info tiers[N_TIERS]; /* as it has said */
+	uint64_t draft_bytes, draft_free; /* see NUMBER_DRAFT_BYTES */
+	struct tier_info tiers[N_TIERS];  /* as it has said */
 	unsigned n_tiers;
 	uint64_t seen_ms;      /* loop's time */
 	uint64_t seen_wall_ms; /* for reports */

@@ -216,7 +216,8 @@ static uint64_t first_permit(void)
 {
 	struct permit_reply reply;
 
-	free(persister_permit(&f.master.master->term->persister, 1, &reply));
+	free(persister_permit(&f.master.master->term->persister,
+			      &(struct permit_request){ .worker = 1 }, &reply));
 	return reply.permit;
 }
 

@@ -1,0 +1,374 @@
+/*
+ * Serves the call `flush_worker`: persists what would be unreachable once a
+ * worker has stopped.
+ *
+ * A worker counts as stopping from its call until shortly after the answer.  A
+ * file depends on a stopping worker if that has its draft and no other running
+ * worker does.  Changes without bytes depend on it if no worker keeps running.
+ *
+ * One walk over the backlogs serves all stopping workers.  It counts what
+ * depends on each, claims what is due and hurries the steps.  A call is
+ * answered after a walk that found nothing pending, or after WAIT_MS.
+ */
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "master/persist/state.h"
+
+enum {
+	WAIT_MS = 1000,
+	STOPPING_MS = 3000, /* after an answer, unless another call comes */
+	/* Steps of one worker that overtake the queues, which have no limit on
+	 * the calls for these. */
+	URGENT_MAX = 256,
+	WALKED_A_MS = 200, /* So many entries delay the next walk by 1 ms. */
+	ADVANCING_MS =
+		3000, /* A retry that has advanced so lately may succeed. */
+};
+
+/* What one walk has found for a worker. */
+struct tally {
+	uint64_t pending, hopeful; /* changes; those that have not failed */
+	uint64_t files, bytes;
+	unsigned hurried;
+	uint32_t troubled_mount;
+};
+
+struct stopping_worker {
+	uint32_t id;
+	bool all;
+	uint64_t since;
+	uint64_t progress_ms;
+	struct rpc_call *call; /* NULL: answered */
+	/* When the call is to be answered; without one, when this expires. */
+	uint64_t until_ms;
+	bool counted; /* The running walk began after its call. */
+	bool waits;   /* Its last answer had pending changes, or is to come. */
+	struct tally tally;
+};
+
+static struct stopping_worker *next_worker(const struct persister *p,
+					   size_t *at)
+{
+	const struct map_slot *slot = map_next(&p->flushes.by_worker, at);
+
+	return slot ? slot->value : NULL;
+}
+
+static bool keeps_running(const struct persister *p, uint32_t worker)
+{
+	const struct known_worker *k = workers_get(p->o.workers, worker);
+
+	return k && k->live && !map_get(&p->flushes.by_worker, worker);
+}
+
+static bool any_keeps_running(const struct persister *p)
+{
+	const struct workers *all = p->o.workers;
+	unsigned i;
+
+	for (i = 0; i < all->n_live; i++)
+		if (!map_get(&p->flushes.by_worker, all->live[i].id))
+			return true;
+	return false;
+}
+
+/* ---- the walk ---- */
+
+/* Whether a change may still succeed without the repair of some fault.  `s` is
+ * NULL if it is not claimed yet. */
+static bool is_hopeful(const struct persister *p, const struct persist_step *s)
+{
+	if (!s)
+		return !p->health.refusal;
+	if (s->state == PERSIST_BLOCKED)
+		return !s->storage->failing;
+	if (!s->trouble || s->clear_ms > loop_clock_us(p->o.loop) / 1000)
+		return true;
+	return s->state == PERSIST_RUNNING &&
+	       persister_now_ms(p) < s->progress_ms + ADVANCING_MS;
+}
+
+static void count_pending(const struct persister *p, struct tally *t,
+			  uint64_t *progress_ms, uint32_t mount,
+			  const struct persist_step *s)
+{
+	const struct persist_storage *st =
+		s ? s->storage : storage_find(p, mount);
+
+	t->pending++;
+	t->hopeful += is_hopeful(p, s);
+	if (st && st->advanced_ms > *progress_ms)
+		*progress_ms = st->advanced_ms;
+	if (st && st->failing)
+		t->troubled_mount = mount;
+}
+
+static void hurry_entry(struct persister *p, struct tally *t,
+			const struct backlog_view *b, struct persist_step *s)
+{
+	if (s && s->storage->failing) {
+		step_await(s, false);
+		return;
+	}
+	if (t->hurried++ >= URGENT_MAX)
+		return;
+	if (s)
+		step_await(s, true);
+	else
+		number_add(&p->flushes.claims, b->ino);
+}
+
+static void count_entry(struct persister *p, struct stopping_worker *w,
+			const struct backlog_view *b,
+			const struct inode_view *v)
+{
+	struct persist_step *s = map_get(&p->by_ino, b->ino);
+
+	if (!w || !w->counted)
+		return;
+	w->tally.files += v->staged.draft != 0;
+	w->tally.bytes += v->staged.draft ? v->length : 0;
+	if (b->since > w->since ||
+	    (b->backlog == BACKLOG_RESTING &&
+	     !(w->all && b->resting == RESTING_MUST_CACHE)))
+		return;
+	count_pending(p, &w->tally, &w->progress_ms, v->mount, s);
+	hurry_entry(p, &w->tally, b, s);
+}
+
+/* The context of one slice of the walk. */
+struct slice {
+	struct persister *p;
+	/* If no worker keeps running: the one that waits for all changes
+	 * without bytes.  Else NULL. */
+	struct stopping_worker *last;
+};
+
+static void visit(void *owner, const struct backlog_view *b,
+		  const struct inode_view *v)
+{
+	const struct slice *slice = owner;
+	const schema_u32_array *holders = &v->staged.workers;
+	struct persister *p = slice->p;
+	size_t i;
+
+	if (!v->staged.draft) {
+		count_entry(p, slice->last, b, v);
+		return;
+	}
+	for (i = 0; i < holders->n; i++)
+		if (keeps_running(p, holders->at[i]))
+			return;
+	for (i = 0; i < holders->n; i++)
+		count_entry(p, map_get(&p->flushes.by_worker, holders->at[i]),
+			    b, v);
+}
+
+/* Renames and removals.  A pending file may wait behind any of them. */
+static void visit_steps(struct persister *p, struct stopping_worker *last)
+{
+	struct persist_step *s;
+	struct map_slot *slot;
+	size_t at = 0;
+
+	while ((slot = map_next(&p->steps, &at))) {
+		s = slot->value;
+		if (s->kind == STEP_PUT || s->kind == STEP_ATTRS)
+			continue;
+		if (last || (!s->order.blocked && order_holds_up(&s->order)))
+			step_await(s, false);
+		if (last && s->since <= last->since)
+			count_pending(p, &last->tally, &last->progress_ms,
+				      s->storage->mount, s);
+	}
+}
+
+/* ---- answers ---- */
+
+static const char *cause_of(const struct persister *p,
+			    const struct stopping_worker *w)
+{
+	const struct persist_storage *st =
+		storage_find(p, w->tally.troubled_mount);
+
+	if (!w->tally.pending)
+		return "";
+	if (st && st->why)
+		return st->why;
+	return p->health.refusal ? "the journal does not take the records" : "";
+}
+
+static void answer(struct persister *p, struct stopping_worker *w)
+{
+	const struct backlog_totals all =
+		backlog_below(persister_tree(p), NAMESPACE_ROOT);
+	const char *why = cause_of(p, w);
+	const struct flush_worker_reply reply = {
+		.since = w->since,
+		.pending = w->tally.pending,
+		.files = w->tally.files,
+		.bytes = w->tally.bytes,
+		.cluster_files = all.files,
+		.cluster_bytes = all.bytes,
+		.idle_ms = persister_now_ms(p) - w->progress_ms,
+		.failing = w->tally.pending && !w->tally.hopeful,
+		.why = { why, strlen(why) },
+	};
+
+	rpc_reply(w->call, &reply);
+	w->call = NULL;
+	w->waits = reply.pending;
+	w->until_ms = persister_now_ms(p) + STOPPING_MS;
+}
+
+static void forget_expired(struct persister *p)
+{
+	struct stopping_worker *w;
+	size_t at = 0;
+
+	while ((w = next_worker(p, &at))) {
+		if (w->call || persister_now_ms(p) < w->until_ms)
+			continue;
+		free(map_remove(&p->flushes.by_worker, w->id));
+		at = 0;
+	}
+}
+
+/* False: no call waits. */
+static bool begin_walk(struct persister *p)
+{
+	struct stopping_worker *w;
+	bool any = false;
+	size_t at = 0;
+
+	p->flushes.claims.n = 0;
+	while ((w = next_worker(p, &at))) {
+		w->tally = (struct tally){ 0 };
+		w->counted = w->call != NULL;
+		any |= w->counted;
+	}
+	return any;
+}
+
+static struct stopping_worker *last_worker(const struct persister *p)
+{
+	struct stopping_worker *w, *last = NULL;
+	size_t at = 0;
+
+	if (any_keeps_running(p))
+		return NULL;
+	while ((w = next_worker(p, &at)))
+		if (w->counted && (!last || w->id < last->id))
+			last = w;
+	return last;
+}
+
+void flushes_look(struct persister *p)
+{
+	struct flushes *f = &p->flushes;
+	const uint64_t now_ms = persister_now_ms(p);
+	struct slice slice = { .p = p };
+	struct stopping_worker *w;
+	size_t at = 0;
+
+	forget_expired(p);
+	if (!f->walk.stage && now_ms < f->next_walk_ms) {
+		persister_look_at(p, f->next_walk_ms);
+		return;
+	}
+	if (!f->walk.stage && !begin_walk(p))
+		return;
+	slice.last = last_worker(p);
+	if (!backlog_walk(&f->walk, persister_tree(p), visit, &slice)) {
+		persister_look(p);
+		return;
+	}
+	visit_steps(p, slice.last);
+	f->next_walk_ms =
+		now_ms + (f->walk.visited + p->steps.used) / WALKED_A_MS;
+	while ((w = next_worker(p, &at))) {
+		if (w->counted && (!w->tally.pending || now_ms >= w->until_ms))
+			answer(p, w);
+		else if (w->call)
+			persister_look_at(p, w->counted ? w->until_ms : now_ms);
+	}
+}
+
+void flushes_gather(struct persister *p, struct persist_round *r)
+{
+	struct number_list *claims = &p->flushes.claims;
+	struct backlog_view b;
+
+	for (; claims->n && r->n_claimed < PERSIST_BATCH; claims->n--) {
+		if (!backlog_get(persister_tree(p), claims->at[claims->n - 1],
+				 &b))
+			continue;
+		if (b.backlog == BACKLOG_RESTING &&
+		    b.resting == RESTING_MUST_CACHE)
+			r->wanted[r->n_wanted++] = b.ino;
+		r->claimed[r->n_claimed++] = b.ino;
+	}
+}
+
+void persister_flush(struct persister *p, struct rpc_call *call,
+		     const struct flush_worker_request *req)
+{
+	const struct known_worker *k = workers_get(p->o.workers, req->worker);
+	struct stopping_worker *w = map_get(&p->flushes.by_worker, req->worker);
+	struct namespace_totals totals;
+
+	if (p->stopped || !k || !k->live) {
+		rpc_fail(call, p->stopped ? ERR_NOT_LEADER : -ENXIO,
+			 "the worker is not registered with a leading master");
+		return;
+	}
+	if (!w) {
+		w = mem_alloc(sizeof(*w));
+		w->id = req->worker;
+		map_put(&p->flushes.by_worker, w->id, w);
+	}
+	if (w->call)
+		rpc_fail(w->call, -ECANCELED, "the worker has asked again");
+	if (!req->since || !w->progress_ms)
+		w->progress_ms = persister_now_ms(p);
+	namespace_totals(persister_tree(p), &totals);
+	w->all = req->all;
+	w->since = req->since ? req->since : totals.applied;
+	w->call = call;
+	w->counted = false;
+	w->waits = true;
+	w->until_ms = persister_now_ms(p) + WAIT_MS;
+	persister_look(p);
+}
+
+bool persister_is_flushing(const struct persister *p)
+{
+	const struct stopping_worker *w;
+	size_t at = 0;
+
+	while ((w = next_worker(p, &at)))
+		if (w->call || (w->waits && persister_now_ms(p) < w->until_ms &&
+				workers_get(p->o.workers, w->id)->live))
+			return true;
+	return false;
+}
+
+void flushes_stop(struct persister *p)
+{
+	struct stopping_worker *w;
+	size_t at = 0;
+
+	while ((w = next_worker(p, &at))) {
+		if (w->call)
+			rpc_fail(w->call, ERR_NOT_LEADER, "%s",
+				 err_text(ERR_NOT_LEADER));
+		free(w);
+	}
+	map_close(&p->flushes.by_worker);
+	free(p->flushes.claims.at);
+	p->flushes = (struct flushes){ 0 };
+}

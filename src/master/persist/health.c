@@ -1,0 +1,376 @@
+/*
+ * Reports whether persisting makes progress: warnings, numbers and metrics.
+ *
+ * A step is watched from its first attempt or hold until the tree has its end.
+ * If it makes no progress for STALL_MS, it is stalled, whatever the reason; its
+ * state only names the cause.  Entries that are not steps yet can be held up by
+ * a lost worker, by the lack of any worker, or by the journal.
+ *
+ * A periodic walk over the backlogs finds the oldest unpersisted byte.  The
+ * tree only has the number of the command that wrote it, so the leader samples
+ * the time of command numbers.  For older commands it uses the times in the
+ * entry, which may be later than the write.
+ */
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "master/persist/state.h"
+#include "runtime/metrics.h"
+
+enum {
+	/* With the quiet period before a claim, or the time to notice a lost
+	 * worker, and two Prometheus intervals of 15 s, these make a minute. */
+	STALL_MS = 20000,
+	CLUSTER_STALL_MS = 15000,
+
+	LOOK_MS = 1000,
+	WALKED_A_MS = 100, /* So many entries delay the next walk by 1 ms. */
+};
+
+static const enum metric stall_metrics[STALLS] = {
+	[STALL_ERROR] = METRIC_stalled_error,
+	[STALL_SILENT] = METRIC_stalled_silent,
+	[STALL_LOST] = METRIC_stalled_lost,
+	[STALL_WORKERLESS] = METRIC_stalled_workerless,
+	[STALL_READERS] = METRIC_stalled_readers,
+	[STALL_JOURNAL] = METRIC_stalled_journal,
+};
+
+static const char *const stall_texts[STALLS] = {
+	[STALL_SILENT] = "the storage does not answer, or is very slow; check "
+			 "it and the workers' way to it",
+	[STALL_WORKERLESS] = "no worker is live; start one",
+	[STALL_READERS] = "a program still reads a version that the change "
+			  "replaces; `acached fs persist` ends the wait",
+	[STALL_JOURNAL] = "the journal does not take the records; check the "
+			  "masters' disks, memory and logs",
+};
+
+/* ---- stalls ---- */
+
+void health_progress(struct persist_step *s)
+{
+	s->progress_ms = persister_now_ms(s->p);
+	list_remove(&s->watch);
+	list_push_back(&s->storage->watched, &s->watch);
+}
+
+static bool step_is_stalled(const struct persist_step *s)
+{
+	return !list_empty(&s->watch) &&
+	       persister_now_ms(s->p) >= s->progress_ms + STALL_MS;
+}
+
+static enum stall step_stall(const struct persist_step *s)
+{
+	if (s->has_end)
+		return STALL_JOURNAL;
+	if (!s->p->o.workers->n_live)
+		return STALL_WORKERLESS;
+	if (s->held)
+		return STALL_READERS;
+	if (s->trouble)
+		return s->trouble == ENODATA ? STALL_LOST : STALL_ERROR;
+	return STALL_SILENT;
+}
+
+const char *health_step_stall(const struct persist_step *s)
+{
+	return step_is_stalled(s) ? stall_texts[step_stall(s)] : NULL;
+}
+
+/* The step of the mount that has been stalled for longest, or NULL. */
+static const struct persist_step *stalled_step(const struct persist_storage *st)
+{
+	const struct persist_step *s;
+
+	if (list_empty(&st->watched))
+		return NULL;
+	s = list_entry(st->watched.next, struct persist_step, watch);
+	return step_is_stalled(s) ? s : NULL;
+}
+
+/* Whether attempts have only failed for a long time, though at different steps.
+ */
+static bool keeps_failing(const struct persister *p,
+			  const struct persist_storage *st)
+{
+	return st->troubled_ms &&
+	       persister_now_ms(p) >= st->troubled_ms + STALL_MS &&
+	       st->failures_in_a_row > 1;
+}
+
+static bool cluster_stall(const struct persister *p, enum stall cause)
+{
+	const uint64_t since_ms = p->health.since_ms[cause];
+
+	return since_ms && persister_now_ms(p) >= since_ms + CLUSTER_STALL_MS;
+}
+
+const char *health_journal_stall(const struct persister *p)
+{
+	return cluster_stall(p, STALL_JOURNAL) ? stall_texts[STALL_JOURNAL]
+					       : NULL;
+}
+
+bool persister_is_stalled(const struct persister *p, uint32_t mount)
+{
+	const struct persist_storage *st = storage_find(p, mount);
+
+	return st && (st->failing || st->troubled_ms || stalled_step(st));
+}
+
+static uint64_t count_lost(const struct persister *p)
+{
+	uint64_t lost = 0;
+	struct list *l;
+
+	for (l = p->storages.next; l != &p->storages; l = l->next)
+		lost += list_entry(l, struct persist_storage, link)
+				->pass.were_lost;
+	return lost;
+}
+
+static void note_cause(struct persister *p, enum stall cause, bool holds)
+{
+	uint64_t *since_ms = &p->health.since_ms[cause];
+
+	if (!holds)
+		*since_ms = 0;
+	else if (!*since_ms)
+		*since_ms = persister_now_ms(p) + 1;
+}
+
+static void note_causes(struct persister *p)
+{
+	const bool work = persister_has_work(p);
+
+	if (!work)
+		p->health.refusal = 0;
+	note_cause(p, STALL_LOST, count_lost(p));
+	note_cause(p, STALL_WORKERLESS, work && !p->o.workers->n_live);
+	note_cause(p, STALL_JOURNAL, p->health.refusal);
+}
+
+/* ---- the oldest byte ---- */
+
+static void take_sample(struct persister *p)
+{
+	struct health *h = &p->health;
+	struct namespace_totals totals;
+	unsigned from, to = 1;
+
+	namespace_totals(persister_tree(p), &totals);
+	if (h->n_samples &&
+	    h->samples[h->n_samples - 1].applied == totals.applied)
+		return;
+	if (h->n_samples == HEALTH_SAMPLES) {
+		/* Keep the gaps below 1 % of their age. */
+		for (from = 1; from + 1 < HEALTH_SAMPLES; from++)
+			if (h->samples[from + 1].wall_ms -
+				    h->samples[to - 1].wall_ms >
+			    (persister_wall_ms(p) - h->samples[from].wall_ms) /
+				    100)
+				h->samples[to++] = h->samples[from];
+		h->n_samples =
+			to < HEALTH_SAMPLES - 8 ? to : HEALTH_SAMPLES / 2;
+	}
+	h->samples[h->n_samples++] =
+		(struct health_sample){ totals.applied, persister_wall_ms(p) };
+}
+
+/* A wall time by which command number `applied` had been applied. */
+static uint64_t time_of_command(const struct health *h, uint64_t applied)
+{
+	unsigned low = 0, high = h->n_samples, middle;
+
+	while (low < high) {
+		middle = (low + high) / 2;
+		if (h->samples[middle].applied < applied)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low < h->n_samples ? h->samples[low].wall_ms : UINT64_MAX;
+}
+
+static void survey_entry(void *owner, const struct backlog_view *b,
+			 const struct inode_view *v)
+{
+	struct persister *p = owner;
+	struct health_survey *s = &p->health.partial;
+	const uint64_t times_ms[] = { time_of_command(&p->health, b->since),
+				      b->since_ms, v->ctime_ns / 1000000 };
+	size_t i;
+
+	if (!v->staged.draft)
+		return;
+	for (i = 0; i < ARRAY_SIZE(times_ms); i++)
+		if (!s->oldest_ms || times_ms[i] < s->oldest_ms)
+			s->oldest_ms = times_ms[i];
+	s->lost_resting +=
+		b->backlog == BACKLOG_RESTING && claims_is_lost(p, &v->staged);
+}
+
+static void survey(struct persister *p)
+{
+	struct health *h = &p->health;
+
+	if (!h->walk.stage)
+		h->partial = (struct health_survey){ 0 };
+	if (!backlog_walk(&h->walk, persister_tree(p), survey_entry, p)) {
+		persister_look_at(p, persister_now_ms(p) + 1);
+		return;
+	}
+	h->survey = h->partial;
+	h->next_walk_ms = persister_now_ms(p) + h->walk.visited / WALKED_A_MS;
+}
+
+/* ---- numbers ---- */
+
+struct persist_numbers persister_numbers(const struct persister *p)
+{
+	const struct backlog_totals all =
+		backlog_below(persister_tree(p), NAMESPACE_ROOT);
+	const uint64_t oldest_ms = p->health.survey.oldest_ms;
+	struct persist_numbers n = {
+		.steps = p->steps.used,
+		.files = all.files,
+		.bytes = all.bytes,
+	};
+	const struct persist_storage *st;
+	struct list *l;
+	unsigned cause;
+
+	if (all.files && oldest_ms && oldest_ms < persister_wall_ms(p))
+		n.age_s = (persister_wall_ms(p) - oldest_ms) / 1000;
+	for (l = p->storages.next; l != &p->storages; l = l->next) {
+		st = list_entry(l, struct persist_storage, link);
+		n.failing += st->failing;
+		if (stalled_step(st))
+			n.stalls |= 1u << step_stall(stalled_step(st));
+		else if (keeps_failing(p, st))
+			n.stalls |= 1u << STALL_ERROR;
+	}
+	for (cause = 0; cause < STALLS; cause++)
+		n.stalls |= (unsigned)cluster_stall(p, cause) << cause;
+	return n;
+}
+
+static void set_metrics(struct persist_numbers n)
+{
+	unsigned cause;
+
+	metric_set(METRIC_persist_steps, n.steps);
+	metric_set(METRIC_persist_failing, n.failing);
+	metric_set(METRIC_unpersisted_files, n.files);
+	metric_set(METRIC_unpersisted_bytes, n.bytes);
+	metric_set(METRIC_unpersisted_age, n.age_s);
+	for (cause = 0; cause < STALLS; cause++)
+		metric_set(stall_metrics[cause], n.stalls >> cause & 1);
+}
+
+/* A mount whose failed changes were all removed is in no trouble any more. */
+static void forget_troubles(struct persister *p)
+{
+	struct persist_storage *st;
+	struct list *l;
+
+	for (l = p->storages.next; l != &p->storages; l = l->next) {
+		st = list_entry(l, struct persist_storage, link);
+		if (!st->steps &&
+		    persister_now_ms(p) >=
+			    st->progress_ms + CLAIM_LATEST_MS + 2 * LOOK_MS)
+			st->troubled_ms = st->failures_in_a_row = 0;
+	}
+}
+
+void health_look(struct persister *p)
+{
+	struct health *h = &p->health;
+	const uint64_t now_ms = persister_now_ms(p);
+	const bool due = now_ms >= h->next_metrics_ms;
+
+	if (h->walk.stage || (due && now_ms >= h->next_walk_ms))
+		survey(p);
+	if (due) {
+		h->next_metrics_ms = now_ms + LOOK_MS;
+		take_sample(p);
+		forget_troubles(p);
+		note_causes(p);
+		set_metrics(persister_numbers(p));
+	}
+	if (!due || p->steps.used ||
+	    backlog_below(persister_tree(p), NAMESPACE_ROOT).entries)
+		persister_look_at(p, h->next_metrics_ms);
+}
+
+void health_stop(void)
+{
+	set_metrics((struct persist_numbers){ 0 });
+}
+
+/* ---- warnings ---- */
+
+static char *mount_warning(const struct persister *p,
+			   const struct persist_storage *st)
+{
+	const struct persist_step *s = stalled_step(st);
+	char path[PERSIST_PATH];
+	struct mount_view m;
+
+	if (namespace_mount(persister_tree(p), st->mount, &m) ||
+	    namespace_path(persister_tree(p), m.root, path, sizeof(path)) < 0)
+		return NULL;
+	if (st->failing)
+		return mem_printf("%" PRIu64 " changes below %s are not "
+				  "persisted, and are tried again: %s",
+				  st->failing, path, st->why);
+	if (s)
+		return mem_printf("persisting below %s has made no progress "
+				  "for %" PRIu64 " s: %s",
+				  path,
+				  (persister_now_ms(p) - s->progress_ms) / 1000,
+				  health_step_stall(s));
+	if (keeps_failing(p, st))
+		return mem_printf("changes below %s are not persisted, and "
+				  "are tried again: %s",
+				  path, st->why);
+	return NULL;
+}
+
+unsigned persister_warnings(struct persister *p, char **out, unsigned max)
+{
+	struct health *h = &p->health;
+	struct list *l;
+	unsigned n = 0;
+	uint64_t lost;
+
+	if (!p->stopped && !h->walk.stage &&
+	    backlog_below(persister_tree(p), NAMESPACE_ROOT).entries <
+		    WALK_SLICE / 2)
+		survey(p);
+	lost = count_lost(p) + h->survey.lost_resting;
+	if (lost && n < max)
+		out[n++] = mem_printf("%" PRIu64 " files are not persisted "
+				      "until a worker that has them is back",
+				      lost);
+	if (cluster_stall(p, STALL_JOURNAL) && h->refusal && n < max)
+		out[n++] = mem_printf("nothing is persisted: %s: %s",
+				      err_text(h->refusal),
+				      stall_texts[STALL_JOURNAL]);
+	if (cluster_stall(p, STALL_WORKERLESS) && !p->o.workers->n_live &&
+	    n < max)
+		out[n++] = mem_printf("nothing is persisted: %s",
+				      stall_texts[STALL_WORKERLESS]);
+	for (l = p->storages.next; l != &p->storages && n < max; l = l->next) {
+		out[n] = mount_warning(
+			p, list_entry(l, struct persist_storage, link));
+		n += out[n] != NULL;
+	}
+	return n;
+}
