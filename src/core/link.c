@@ -136,6 +136,16 @@ void links_set_attrs(struct namespace *ns, uint32_t slot,
 
 /* ---- persisting ---- */
 
+bool link_awaits_move(const struct namespace *ns, uint32_t slot)
+{
+	struct storage_path path;
+
+	return mount_of(ns, slot) && writing_of(ns)->n_moves &&
+	       storage_path_of(ns, slot, &path) &&
+	       steps_above_path(ns, mount_of(ns, slot)->id, path_bytes(&path))
+		       .move_in;
+}
+
 void links_claim_source(struct namespace *ns, uint32_t slot,
 			struct storage_path *out)
 {
@@ -143,15 +153,16 @@ void links_claim_source(struct namespace *ns, uint32_t slot,
 	const struct lag *l = lag_of(ns, primary);
 
 	out->len = 0;
-	if (primary == slot || !is_unput(ns, slot) || !l || !l->staged.draft)
+	if (primary == slot || !is_unput(ns, slot))
 		return;
-	if (l->backlog == BACKLOG_DUE &&
+	if (l && l->staged.draft && l->backlog == BACKLOG_DUE &&
 	    tree_has_room(ns,
 			  steps_room(ns, slot) + steps_room(ns, primary) +
 				  CHANGE_ROOM / 2,
 			  0))
 		step_claim(ns, primary);
-	if (l->step && !storage_path_of(ns, primary, out))
+	if (((l && l->step) || link_awaits_move(ns, primary)) &&
+	    !storage_path_of(ns, primary, out))
 		out->len = 0;
 }
 

@@ -17,9 +17,11 @@ void links_commit(struct namespace *ns, uint32_t primary,
 /* If `slot` is a primary, its secondaries get the attributes of `c`. */
 void links_set_attrs(struct namespace *ns, uint32_t slot,
 		     const struct content *c, uint32_t flags);
+/* Whether a move that has not ended leads to the path of the entry. */
+bool link_awaits_move(const struct namespace *ns, uint32_t slot);
 /* The entry is about to be claimed.  If it is to be copied from a primary that
- * is not stored yet, claims that first.  `out` is then the primary's path, by
- * which the two steps are ordered; otherwise it is empty. */
+ * is not stored yet, claims that first.  If the primary has steps, `out` is its
+ * path, which orders the copy behind them; otherwise `out` is empty. */
 void links_claim_source(struct namespace *ns, uint32_t slot,
 			struct storage_path *out);
 

@@ -96,16 +96,6 @@ static void swap_step(const struct namespace *ns, struct step *s, uint32_t a,
 		s->id = 0;
 }
 
-static bool is_being_moved(const struct namespace *ns, uint32_t slot)
-{
-	struct storage_path path;
-
-	return mount_of(ns, slot) && writing_of(ns)->n_moves &&
-	       storage_path_of(ns, slot, &path) &&
-	       steps_above_path(ns, mount_of(ns, slot)->id, path_bytes(&path))
-		       .move_in;
-}
-
 static void swap_steps(struct namespace *ns, uint32_t a, uint32_t b)
 {
 	const struct lag *lags[] = { lag_of(ns, a), lag_of(ns, b) };
@@ -114,7 +104,7 @@ static void swap_steps(struct namespace *ns, uint32_t a, uint32_t b)
 	for (size_t i = 0; i < ARRAY_SIZE(lags); i++)
 		if (lags[i] && (s = step_find(ns, lags[i]->step)))
 			swap_step(ns, s, a, b);
-	if (!is_being_moved(ns, a) && !is_being_moved(ns, b))
+	if (!link_awaits_move(ns, a) && !link_awaits_move(ns, b))
 		return;
 	for (uint32_t ref = writing_of(ns)->moves.first; ref;
 	     ref = s->moves.behind) {
