@@ -26,6 +26,7 @@ libworker_a_SOURCES += %D%/yield.c %D%/yield.h
 libworker_a_SOURCES += %D%/news.c %D%/news.h
 libworker_a_SOURCES += %D%/open.c
 libworker_a_SOURCES += %D%/persist.c %D%/persist.h
+libworker_a_SOURCES += %D%/persist_link.c
 libworker_a_SOURCES += %D%/persist_step.c
 libworker_a_SOURCES += %D%/persist_tree.c
 libworker_a_SOURCES += %D%/pins.c %D%/pins.h

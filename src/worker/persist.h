@@ -3,6 +3,7 @@
  *
  *	persist.c       the call, its permit and its memory
  *	persist_step.c  what each kind of step asks of a storage
+ *	persist_link.c  putting a hard link, by a copy where that is possible
  *	persist_tree.c  moving and removing a directory file by file
  *
  * On the worker's loop.
@@ -99,6 +100,10 @@ void carry_look(struct carry_op *op,
 
 /* Whether a code says that there is nothing at the path. */
 bool carry_is_missing(int code);
+
+/* In the place of carry_write() for the prepared put of a request that has a
+ * `source`. */
+void carry_link(struct carry_op *step, carry_op_fn done);
 
 /* Each ends with carry_end(), in a later turn. */
 void carry_step(struct carry *c);

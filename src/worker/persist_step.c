@@ -178,7 +178,9 @@ static void put_entry(struct carry_op *op)
 
 	step_prepare(op);
 	op->write.pull = pull_bytes;
-	if (S_ISREG(mode))
+	if (op->carry->req->source.id)
+		carry_link(op, on_put);
+	else if (S_ISREG(mode))
 		carry_write(op, writing(op)->put, on_put);
 	else if (S_ISDIR(mode) || S_ISLNK(mode))
 		carry_write(op, writing(op)->make, on_made);
