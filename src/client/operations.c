@@ -105,6 +105,7 @@ struct client_operation client_create(const struct client_create *c)
 			.target = bytes_of(c->target ? c->target : ""),
 			.writing = c->writing,
 			.umask = c->umask,
+			.exclusive = c->exclusive,
 		},
 	};
 }
@@ -124,6 +125,26 @@ struct client_operation client_rename(struct client_at from,
 			.exchange = how == CLIENT_RENAME_EXCHANGE,
 		},
 	};
+}
+
+struct client_operation client_rename_over_version(struct client_at from,
+						   struct client_at to,
+						   uint64_t id)
+{
+	struct client_operation op =
+		client_rename(from, to, CLIENT_RENAME_OVER);
+
+	op.method = RPC_MASTER_METHOD(rename_if);
+	op.request.rename.only = id;
+	return op;
+}
+
+struct client_operation client_rename_confirmed(struct client_operation rename,
+						enum write_type type)
+{
+	rename.request.rename.confirms = true;
+	rename.request.rename.type = type;
+	return rename;
 }
 
 struct client_operation client_remove(struct client_at at,
@@ -254,6 +275,7 @@ struct client_operation client_change_as(struct client_operation change,
 		change.request.create.session = session;
 		break;
 	case MASTER_CALL_rename:
+	case MASTER_CALL_rename_if:
 		change.request.rename.session = session;
 		break;
 	case MASTER_CALL_link:

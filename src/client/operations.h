@@ -123,6 +123,8 @@ struct client_create {
 	const char *target; /* of a link */
 	bool writing;       /* a writer will commit its first version */
 	uint32_t umask;
+	/* A file does not replace one that others have put into the storage. */
+	bool exclusive;
 };
 
 /* Makes a directory or an empty file: struct create_reply. */
@@ -139,6 +141,15 @@ enum client_rename {
 struct client_operation client_rename(struct client_at from,
 				      struct client_at to,
 				      enum client_rename how);
+
+/* The same over the version `id` and no other: ERR_CHANGED. */
+struct client_operation client_rename_over_version(struct client_at from,
+						   struct client_at to,
+						   uint64_t id);
+/* The caller of `rename` waits for the storage if the reply is `unconfirmed`
+ * (client/storage_wait.h).  `type` may be WRITE_INHERITED. */
+struct client_operation client_rename_confirmed(struct client_operation rename,
+						enum write_type type);
 
 /* Removes an entry, with REMOVE_ALL all below it too: struct remove_reply. */
 struct client_operation client_remove(struct client_at at,

@@ -44,6 +44,8 @@ enum own_flags {
 	OWN_UNSURE = 32,
 	/* A listing that is under way may lack a name of this directory. */
 	OWN_DOUBTED = 64,
+	/* Its last change has met a conflict, and a caller waits for it. */
+	OWN_CONFLICT = 128,
 	/* It is one of several names of a file (link_table.h). */
 	OWN_LINKED = 1 << 16,
 	/* Such a name is, or once was, below this directory. */
@@ -96,12 +98,18 @@ struct lag {
 	bool refused;    /* the storage takes no file of this name */
 	bool renamed;    /* since it was claimed */
 	bool first;      /* that step finds nothing where the entry is stored */
+	uint32_t conditions; /* condition.h; in 0.2.0 this is padding */
 };
 
 /* As struct step_view; its path, `to` and target follow. */
 struct step {
 	struct links links; /* among those that wait, or that have ended */
-	struct links moves; /* among the moves that wait */
+	union {
+		struct links moves; /* among the moves that wait */
+		/* Of an exclusive put whose file has left the name: the number
+		 * of the step that deletes what it puts. */
+		uint64_t cleanup;
+	};
 	uint64_t number, id, ino, length, mtime_ns;
 	uint64_t end_order; /* 0: it has not ended */
 	struct draft_place staged;
@@ -133,6 +141,7 @@ struct path_node {
 /* The roots of what only an upgraded tree has (format.h).  In older trees they
  * are the zeros with which the arena has rounded up struct writing. */
 struct upgraded {
+	uint32_t conflicts;  /* conflicts.c; 0: there was none */
 	uint32_t link_table; /* link_table.c; 0: no file has several names */
 };
 
@@ -363,11 +372,16 @@ void step_leave(struct namespace *ns, uint32_t slot, schema_bytes from,
 /* The entry, which still has its place, is deleted there. */
 void step_delete(struct namespace *ns, uint32_t slot, enum step_kind kind);
 void step_end(struct namespace *ns, struct step *s);
+/* A move that has changed nothing yet leads to `to` from now on.  `s` is freed.
+ */
+void step_redirect(struct namespace *ns, struct step *s, schema_bytes to);
 bool steps_of_mount(const struct namespace *ns, uint32_t mount);
 void steps_drop_mount(struct namespace *ns, uint32_t mount);
 int settle_apply(struct namespace *ns, const struct settle_record *r);
 
 /* persist.c */
+/* The storage has the entry, and with it the directories above. */
+void stored_below(struct namespace *ns, uint32_t slot);
 int persist_apply(struct namespace *ns, const struct persist_record *r);
 int moved_apply(struct namespace *ns, const struct moved_record *r);
 

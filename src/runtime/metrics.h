@@ -230,6 +230,8 @@
 	  "those of them whose last attempt has failed")                       \
 	M(COUNTER, persist_failures, "acached_persist_failures_total", "",     \
 	  "attempts at them that have failed")                                 \
+	M(COUNTER, persist_conflicts, "acached_persist_conflicts_total", "",   \
+	  "files renamed to NAME.conflict-ID because of another writer")       \
 	M(COUNTER, persisted_bytes, "acached_persisted_bytes_total", "",       \
 	  "bytes of files that were put into under-storage")                   \
 	M(COUNTER, journal_records, "acached_journal_records_total", "",       \

@@ -14,6 +14,7 @@
 
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -38,6 +39,11 @@ enum write_type {
 	WRITE_THROUGH,       /* in the storage, and it is not cached */
 	WRITE_MUST_CACHE,    /* on workers' disks, until `fs persist` */
 };
+
+static inline bool write_type_waits(uint32_t type)
+{
+	return type == WRITE_CACHE_THROUGH || type == WRITE_THROUGH;
+}
 
 /* "async_through" and so on; "" for WRITE_INHERITED. */
 const char *write_type_name(enum write_type type);
@@ -131,7 +137,8 @@ enum attr_given {
  * socket, by the type bits of `mode`, less `umask` unless an ACL is inherited.
  * `parents`: the directories that lack on the way too; then a directory that is
  * there already is no error.  `writing`: a commit will follow, and nothing is
- * persisted before. */
+ * persisted before.  `exclusive`: a file does not replace one that another
+ * writer has put into the storage (core/condition.h). */
 #define CREATE_REQUEST(F) \
 	F(origin, origin) \
 	F(path_at, at)    \
@@ -142,7 +149,8 @@ enum attr_given {
 	F(bytes, target)  \
 	F(bool, writing)  \
 	F(u32, umask)     \
-	F(u64, session)
+	F(u64, session)   \
+	F(bool, exclusive)
 #define CREATE_REPLY(F)     \
 	F(attr, attr)       \
 	F(applied, applied) \
@@ -151,6 +159,14 @@ enum attr_given {
 /* The entry keeps its id.  `into`: if `to` is a directory, it gets into that,
  * under its own name.  `keep`: what is there already is not replaced, -EEXIST.
  * `exchange`: the two change places.  -EXDEV: they lie in different mounts.
+ *
+ * `only`: the id of the version that is to be replaced, ERR_CHANGED if another
+ * or none is there.  It needs the call rename_if, which a master that would
+ * ignore it does not know.  With `keep` or `only` the rename of a file is
+ * conditional in the storage too.  `confirms`: if `type`, or else the write
+ * type of `to`, waits for the storage, the caller will wait by the call
+ * persist.  It has to if the reply says `unconfirmed`, and a conflict then
+ * undoes the rename.
  */
 #define RENAME_REQUEST(F) \
 	F(origin, origin) \
@@ -159,10 +175,14 @@ enum attr_given {
 	F(bool, into)     \
 	F(bool, keep)     \
 	F(bool, exchange) \
-	F(u64, session)
-#define RENAME_REPLY(F) \
-	F(u64, id)      \
-	F(applied, applied)
+	F(u64, session)   \
+	F(bool, confirms) \
+	F(u32, type)      \
+	F(u64, only)
+#define RENAME_REPLY(F)     \
+	F(u64, id)          \
+	F(applied, applied) \
+	F(bool, unconfirmed)
 
 /* Gives the file at `from` the further name `to`.  `type` is the enum
  * write_type of that name; the reply has the one that was used.  `entry` stands

@@ -78,9 +78,18 @@ static bool uses_writing(const struct journal_record *r)
 	       (r->type == JOURNAL_rule && (r->rule.given & GIVEN_WRITE_TYPE));
 }
 
+static bool uses_conditions(const struct journal_record *r)
+{
+	return (r->type == JOURNAL_create && r->create.exclusive) ||
+	       (r->type == JOURNAL_rename &&
+		(r->rename.only || r->rename.undo));
+}
+
 /* `cache_only` and `force` make no difference until a mount takes writes. */
 enum journal_type journal_record_needs(const struct journal_record *r)
 {
+	if (uses_conditions(r))
+		return JOURNAL_upgrade;
 	if (r->type == JOURNAL_commit && r->commit.flags)
 		return JOURNAL_upgrade;
 	if ((r->type == JOURNAL_create && r->create.unchecked) ||

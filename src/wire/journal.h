@@ -108,25 +108,29 @@ SCHEMA_ARRAY(found)
  * was down, and may have something at the new name.
  */
 
-#define CREATE_RECORD(F) \
-	F(path_at, at)   \
-	F(u32, mode)     \
-	F(u32, uid)      \
-	F(u32, gid)      \
-	F(bool, parents) \
-	F(bytes, target) \
-	F(bool, writing) \
-	F(u32, umask)    \
-	F(u32, type)     \
-	F(bool, unchecked)
+#define CREATE_RECORD(F)   \
+	F(path_at, at)     \
+	F(u32, mode)       \
+	F(u32, uid)        \
+	F(u32, gid)        \
+	F(bool, parents)   \
+	F(bytes, target)   \
+	F(bool, writing)   \
+	F(u32, umask)      \
+	F(u32, type)       \
+	F(bool, unchecked) \
+	F(bool, exclusive)
 
-#define RENAME_RECORD(F)  \
-	F(path_at, from)  \
-	F(path_at, to)    \
-	F(bool, into)     \
-	F(bool, keep)     \
-	F(bool, exchange) \
-	F(bool, unchecked)
+/* `undo`: a conflict in the storage gives the file its old name back. */
+#define RENAME_RECORD(F)   \
+	F(path_at, from)   \
+	F(path_at, to)     \
+	F(bool, into)      \
+	F(bool, keep)      \
+	F(bool, exchange)  \
+	F(bool, unchecked) \
+	F(u64, only)       \
+	F(bool, undo)
 
 #define REMOVE_RECORD(F)    \
 	F(path_at, at)      \

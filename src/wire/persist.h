@@ -14,18 +14,41 @@ enum step_result {
 	 * directory, and has no file of that name now.  The journal keeps it.
 	 */
 	STEP_NOT_STORABLE,
+	/* Its condition has failed, and it has changed nothing. */
+	STEP_CONFLICT,
 };
 
 /* What became of a step (core/steps.h).  `version`: of the file or link in the
  * storage now.  `was`: after a move or new attributes, the version that these
  * same bytes had before; empty if that is not known.  `has_attrs`: the storage
- * itself shows the entry's owner and mode. */
-#define STEP_END(F)       \
-	F(u64, step)      \
-	F(u32, result)    \
+ * itself shows the entry's owner and mode.
+ *
+ * After a conflict, or a conditional put that was given up, `version` and the
+ * fields from `mode` on describe what has the name in the storage, as struct
+ * ufs_stat does.  A `mode` of 0: nothing has it. */
+#define STEP_END(F)        \
+	F(u64, step)       \
+	F(u32, result)     \
+	F(bytes, version)  \
+	F(bytes, was)      \
+	F(bool, has_attrs) \
+	F(u32, mode)       \
+	F(u32, uid)        \
+	F(u32, gid)        \
+	F(u64, length)     \
+	F(u64, mtime_ns)
+
+/* step_condition.kind */
+enum step_requires { REQUIRES_NOTHING, REQUIRES_ABSENT, REQUIRES_VERSION };
+
+/* What the storage must have at the target of a put or move.  `unsure`: one of
+ * our own steps may have given those bytes a version that is not known, so any
+ * file of `length` bytes counts as the one that is meant. */
+#define STEP_CONDITION(F) \
+	F(u32, kind)      \
 	F(bytes, version) \
-	F(bytes, was)     \
-	F(bool, has_attrs)
+	F(bool, unsure)   \
+	F(u64, length)
 
 /*
  * Hurries what is to be persisted at and below an entry, and answers when the
@@ -136,6 +159,8 @@ enum unstored_reason {
  * is done for a put or attributes.  `urgent`: somebody waits for it.
  * `source`, unless its id is 0: the put is of a hard link, and has no draft but
  * the bytes of this version (core/links.h).
+ * A step with a `condition` comes by the call carry_out_if, which a worker that
+ * would ignore the condition does not know.
  *
  * `trouble`, an errno, and `why`: it has failed, and `end` says nothing.
  * `unsure`: a request got no answer, and may take effect within LANDING_MS.
@@ -159,7 +184,8 @@ enum unstored_reason {
 	F(bool, again)         \
 	F(bool, give_up)       \
 	F(bool, urgent)        \
-	F(file_info, source)
+	F(file_info, source)   \
+	F(step_condition, condition)
 #define CARRY_OUT_REPLY(F) \
 	F(step_end, end)   \
 	F(u32, trouble)    \
@@ -175,5 +201,6 @@ enum unstored_reason {
 	C(68, unstored, UNSTORED_REQUEST, UNSTORED_REPLY)
 
 /* Numbers 28 to 31. */
-#define PERSIST_WORKER_CALLS(C) \
-	C(28, carry_out, CARRY_OUT_REQUEST, CARRY_OUT_REPLY)
+#define PERSIST_WORKER_CALLS(C)                              \
+	C(28, carry_out, CARRY_OUT_REQUEST, CARRY_OUT_REPLY) \
+	C(29, carry_out_if, CARRY_OUT_REQUEST, CARRY_OUT_REPLY)

@@ -269,6 +269,7 @@ static void describe_rename(struct deed *d, const void *request)
 	d->to = path_of(d, r->to);
 	if (r->exchange)
 		add_detail(d, "exchange");
+	d->operation = "rename"; /* for rename_if too */
 }
 
 static void describe_link(struct deed *d, const void *request)
@@ -349,6 +350,7 @@ static const struct audited {
 	ADMINISTERS(set_token),
 	CHANGES(create),
 	CHANGES(rename),
+	[MASTER_CALL_rename_if] = { describe_rename, false },
 	CHANGES(link),
 	CHANGES(remove),
 	CHANGES(set_attr),

@@ -129,8 +129,10 @@ static void reply(struct entry_op *op, const struct outcome *o)
 							    o->plan });
 		break;
 	case JOURNAL_rename:
-		rpc_reply(op->call,
-			  &(struct rename_reply){ o->id, o->applied });
+		rpc_reply(op->call, &(struct rename_reply){
+					    o->id, o->applied,
+					    op->record.rename.undo &&
+						    !S_ISDIR(o->attr.mode) });
 		break;
 	case JOURNAL_link:
 		rpc_reply(op->call,
@@ -360,10 +362,28 @@ void serve_create(void *role, struct rpc_call *call, const void *request)
 		.type = JOURNAL_create,
 		.create = { req->at, req->mode, req->uid, req->gid,
 			    req->parents, req->target, req->writing, req->umask,
-			    WRITE_INHERITED },
+			    WRITE_INHERITED,
+			    .exclusive = req->exclusive &&
+					 namespace_is_upgraded(tree(role)) },
 	};
 
 	change(role, call, req->origin, req->session, &r);
+}
+
+/* Whether the caller will wait until the storage has followed the rename. */
+static bool is_awaited(const struct term *t, const struct rename_request *req)
+{
+	struct inode_view v;
+	int rv;
+
+	if (!req->confirms || !(req->keep || req->only) ||
+	    !(req->only || namespace_is_upgraded(tree(t))))
+		return false;
+	rv = groundwork_follow(tree(t), &req->to, &v, NULL);
+	if ((rv && rv != -ENOENT) || !v.mount)
+		return false;
+	return write_type_waits(req->type ? req->type
+					  : write_type_of(tree(t), &v));
 }
 
 void serve_rename(void *role, struct rpc_call *call, const void *request)
@@ -372,10 +392,17 @@ void serve_rename(void *role, struct rpc_call *call, const void *request)
 	const struct journal_record r = {
 		.type = JOURNAL_rename,
 		.rename = { req->from, req->to, req->into, req->keep,
-			    req->exchange },
+			    req->exchange, .only = req->only,
+			    .undo = is_awaited(role, req) },
 	};
 
 	change(role, call, req->origin, req->session, &r);
+}
+
+/* Its request has the same table. */
+void serve_rename_if(void *role, struct rpc_call *call, const void *request)
+{
+	serve_rename(role, call, request);
 }
 
 void serve_link(void *role, struct rpc_call *call, const void *request)

@@ -73,6 +73,7 @@ void serve_mounts(void *role, struct rpc_call *call, const void *req);
 
 void serve_create(void *role, struct rpc_call *call, const void *req);
 void serve_rename(void *role, struct rpc_call *call, const void *req);
+void serve_rename_if(void *role, struct rpc_call *call, const void *req);
 void serve_remove(void *role, struct rpc_call *call, const void *req);
 void serve_plan_write(void *role, struct rpc_call *call, const void *request);
 void serve_commit(void *role, struct rpc_call *call, const void *request);
