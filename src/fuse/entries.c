@@ -495,6 +495,7 @@ void entries_ops(struct fuse_lowlevel_ops *ops)
 	ops->mknod = entries_mknod;
 	ops->mkdir = entries_mkdir;
 	ops->symlink = entries_symlink;
+	ops->link = fs_link;
 	ops->create = entries_create;
 	ops->unlink = entries_unlink;
 	ops->rmdir = entries_rmdir;

@@ -245,7 +245,7 @@ static void carry_permitted(struct carry *c)
 			       (req->length <= SMALL_BYTES);
 
 	atomic_store(&c->permitted_until_us, c->w->persisting.until_us);
-	if (!req->staged.draft || !req->length) {
+	if ((!req->staged.draft && !req->source.id) || !req->length) {
 		carry_run(c);
 		return;
 	}

@@ -222,7 +222,7 @@ def test_entries_of_each_kind_are_made_and_removed(two):
     assert stat.S_IMODE(os.stat(two.b("d")).st_mode) == 0o750
     assert os.readlink(two.b("l")) == os.readlink(two.a("l")) == "d/../target"
     assert errno_of(os.mknod, two.a("c"), stat.S_IFCHR, 259) == "EPERM"
-    assert errno_of(os.link, two.a("r"), two.a("h")) == "EPERM"
+    assert errno_of(os.link, two.a("d"), two.a("h")) == "EPERM"
     assert errno_of(os.mkdir, two.a("d")) == "EEXIST"
     assert errno_of(os.open, two.b("r"), os.O_CREAT | os.O_EXCL) == "EEXIST"
     assert errno_of(os.rmdir, two.a()) == "ENOTEMPTY"

@@ -238,7 +238,7 @@ static bool is_unwanted(const struct persist_call *call,
 
 	return !steps_get(ns, s->number, &v) ||
 	       (s->kind == STEP_PUT && !call->gives_up &&
-		namespace_get_ino(ns, s->ino, &entry));
+		namespace_get_ino(ns, v.ino, &entry));
 }
 
 /* An upload that has failed twice may send its bytes again and again, so that

@@ -87,6 +87,17 @@ static bool is_busy_below(const struct persister *p, const struct inode_view *v)
 					   (schema_bytes){ path, (size_t)len });
 }
 
+/* The bytes of a hard link are in the draft of its primary. */
+static bool entry_is_lost(const struct persister *p, const struct inode_view *v)
+{
+	struct inode_view primary;
+
+	if (v->file_id != v->id &&
+	    namespace_get(persister_tree(p), v->file_id, &primary) == 0)
+		v = &primary;
+	return claims_is_lost(p, &v->staged);
+}
+
 static bool is_ripe(const struct persister *p, const struct backlog_view *b,
 		    const struct inode_view *v)
 {
@@ -139,7 +150,7 @@ static void pass_visit(struct persister *p, struct persist_storage *st,
 	if (namespace_get_ino(persister_tree(p), b->ino, &v) ||
 	    v.mount != st->mount) {
 		pass->foreign++;
-	} else if (claims_is_lost(p, &v.staged)) {
+	} else if (entry_is_lost(p, &v)) {
 		pass->lost++;
 		pass->own++;
 	} else if (!is_ripe(p, b, &v)) {

@@ -23,6 +23,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/links.h"
 #include "master/persist/state.h"
 #include "runtime/metrics.h"
 #include "wire/trouble.h"
@@ -450,6 +451,7 @@ static void step_begin(struct persist_step *s)
 	schema_bytes others[PERSIST_BATCH];
 	struct persister *p = s->p;
 	struct carry_out_request req;
+	struct file_strings source;
 	struct known_worker *k;
 	struct step_view v;
 	struct list steps;
@@ -459,15 +461,20 @@ static void step_begin(struct persist_step *s)
 		return;
 	}
 	req = request_for(s, &v);
-	req.give_up = is_to_give_up(s, &v);
+	req.give_up =
+		is_to_give_up(s, &v) ||
+		(step_needs_source(&v) &&
+		 step_source(persister_tree(p), &v, &req.source, &source));
+	if (req.source.id)
+		v.staged = req.source.staged;
 	if (req.give_up && !s->tried) {
 		step_ended(s, &given_up, 0);
 		return;
 	}
 	if (!req.give_up && claims_is_lost(p, &v.staged)) {
 		step_failed(s, ENODATA,
-			    "a renamed file is LOST until a worker that has it "
-			    "is back, or it is removed",
+			    "a renamed or linked file is LOST until a worker "
+			    "that has it is back, or it is removed",
 			    0);
 		return;
 	}

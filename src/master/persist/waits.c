@@ -13,6 +13,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "core/links.h"
 #include "core/subtree.h"
 #include "master/persist/state.h"
 
@@ -109,6 +110,7 @@ static void each_step(const struct persister *p, const struct inode_view *v,
 	const struct namespace *ns = persister_tree(p);
 	const struct persist_storage *st;
 	char path[PERSIST_PATH];
+	struct inode_view name;
 	struct mount_view m;
 	struct list *l;
 	ssize_t len;
@@ -127,6 +129,10 @@ static void each_step(const struct persister *p, const struct inode_view *v,
 				   (schema_bytes){ path, (size_t)len }, each,
 				   owner);
 	}
+	/* What is written to a file goes to all its names. */
+	for (name = *v; v->id == v->file_id &&
+			namespace_next_link(ns, name.id, &name) == 0;)
+		each_step(p, &name, each, owner);
 }
 
 /* Steps that entries were claimed for are waited for by their entries. */
@@ -146,11 +152,21 @@ static void hurry_step(void *owner ATTR_UNUSED, struct order_entry *e)
 	step_await(container_of(e, struct persist_step, order), true);
 }
 
+/* A wait for the primary is for all names of the file. */
+static void list_names(struct persist_wait *w, struct inode_view v)
+{
+	const bool all = v.id == v.file_id;
+
+	do
+		number_add(&w->entries, v.ino);
+	while (all && namespace_next_link(persister_tree(w->p), v.id, &v) == 0);
+}
+
 static void list_left(struct persist_wait *w, const struct inode_view *v)
 {
 	each_step(w->p, v, list_step, w);
 	if (!S_ISDIR(v->mode)) {
-		number_add(&w->entries, v->ino);
+		list_names(w, *v);
 		each_step(w->p, v, hurry_step, NULL);
 	} else if (!list_subtree(w, v->id)) {
 		list_backlog(w, BACKLOG_CLAIMED, v->id);
