@@ -13,6 +13,7 @@
 #include "store/disk.h"
 #include "store/file_io.h"
 #include "store/index.h"
+#include "store/sparse.h"
 
 #define LOG_MODULE "store"
 #include "runtime/log.h"
@@ -24,17 +25,29 @@ struct fill {
 	struct entry *entry;
 	struct room room; /* kept for it */
 	bool is_new, pinned, never;
+	size_t data_bytes;   /* of the request, without its holes */
 	struct group *group; /* NULL: it has no quota */
 	uint32_t *sums;      /* a page each */
 	uint64_t on_disk;    /* of the whole file, when written */
 };
 
-static struct room room_for_locked(const struct store_req *req,
-				   const struct dir *d, bool is_new)
+/* A hole in memory would be filled, uncounted, when a program maps it. */
+static bool leaves_holes(const struct fill *f, const struct dir *d)
 {
-	uint64_t bytes = (req->len + DISK_UNIT - 1) / DISK_UNIT * DISK_UNIT;
+	return f->data_bytes < f->req->len && !d->in_memory;
+}
 
-	bytes += entry_extents_share(req->file_size);
+static struct room room_for_locked(const struct fill *f, const struct dir *d)
+{
+	const struct store_req *req = f->req;
+	const bool is_new = f->is_new;
+	uint64_t bytes = leaves_holes(f, d) ? f->data_bytes : req->len;
+
+	bytes = (bytes + DISK_UNIT - 1) / DISK_UNIT * DISK_UNIT;
+	if (bytes && leaves_holes(f, d))
+		bytes += DISK_UNIT; /* for the extents between the holes */
+	if (bytes || is_new)
+		bytes += entry_extents_share(req->file_size);
 	if (is_new)
 		bytes += INODE_SHARE;
 	if (is_new && !d->has_subdir[req->file % N_SUBDIRS])
@@ -76,7 +89,7 @@ static int try_dir_locked(struct fill *f, struct dir *d,
 	int rv;
 
 	f->dir = d;
-	f->room = room_for_locked(f->req, d, f->is_new);
+	f->room = room_for_locked(f, d);
 	n = f->pinned ? NULL : n;
 	over = g ? rules_over_locked(d->store, g, f->room.bytes) : 0;
 	if (g)
@@ -244,9 +257,10 @@ static int write_data(struct fill *f, int fd)
 {
 	const struct store_req *req = f->req;
 	const size_t most = in_parts(req) ? WRITE_MOST : req->len;
+	const struct sparse_range range = { req->buf, req->len, req->offset,
+					    req->file_size };
 	struct stat st;
-	size_t at;
-	int rv = 0;
+	int rv;
 
 	if (f->is_new && req->len < req->file_size &&
 	    ftruncate(fd, (off_t)req->file_size) < 0)
@@ -255,10 +269,9 @@ static int write_data(struct fill *f, int fd)
 	 * Here they sleep, until the descriptor is closed. */
 	if (req->len > most)
 		(void)flock(fd, LOCK_EX);
-	for (at = 0; at < req->len && !rv; at += most)
-		rv = file_write_at(fd, (const char *)req->buf + at,
-				   req->len - at < most ? req->len - at : most,
-				   req->offset + at);
+	rv = leaves_holes(f, f->entry->dir)
+		     ? sparse_write(fd, &range, most)
+		     : sparse_write_dense(fd, &range, most);
 	if (!rv && fstat(fd, &st) < 0)
 		rv = -errno;
 	f->on_disk = rv ? 0 : entry_disk_bytes(req->file_size, &st);
@@ -355,7 +368,8 @@ static void end(struct fill *f, int rv)
 static ssize_t fill_work(struct task *t)
 {
 	struct store_req *req = container_of(t, struct store_req, task);
-	struct fill f = { .req = req };
+	struct fill f = { .req = req,
+			  .data_bytes = sparse_data_bytes(req->buf, req->len) };
 	int rv = begin(&f);
 
 	if (rv)

@@ -23,5 +23,6 @@ libstore_a_SOURCES += %D%/read.c
 libstore_a_SOURCES += %D%/room.c
 libstore_a_SOURCES += %D%/rules.c
 libstore_a_SOURCES += %D%/scrub.c
+libstore_a_SOURCES += %D%/sparse.c %D%/sparse.h
 libstore_a_SOURCES += %D%/store.c %D%/store.h
 libstore_a_SOURCES += %D%/tiers.c

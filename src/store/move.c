@@ -8,8 +8,8 @@
 #include <unistd.h>
 
 #include "runtime/io.h"
-#include "store/file_io.h"
 #include "store/index.h"
+#include "store/sparse.h"
 
 /* Of a part: what comes between two pauses. */
 #define PART (UINT64_C(4) << 20)
@@ -127,6 +127,7 @@ static int64_t copy_piece(struct move *m, char *buf)
 	struct entry *e = m->from;
 	uint64_t at = m->page * STORE_PAGE, bad;
 	size_t len = e->size - at < PIECE ? (size_t)(e->size - at) : PIECE;
+	const struct sparse_range piece = { buf, len, at, e->size };
 	ssize_t n = io_read_at(m->from_fd, buf, len, (off_t)at);
 	int rv;
 
@@ -139,7 +140,8 @@ static int64_t copy_piece(struct move *m, char *buf)
 		check_bad(e, bad);
 		return -EBADMSG;
 	}
-	rv = file_write_at(m->to_fd, buf, len, at);
+	rv = m->dir->in_memory ? sparse_write_dense(m->to_fd, &piece, len)
+			       : sparse_write(m->to_fd, &piece, len);
 	if (rv)
 		dir_failed(m->dir, rv, "write");
 	m->page += entry_pages(len);
