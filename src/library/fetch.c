@@ -298,28 +298,43 @@ static void op_found(struct op *op)
 		op_open(op);
 }
 
+/* The path has changed, or cannot: `code` is of links.h, or -ELOOP. */
+static void op_start_over(struct op *op, int code)
+{
+	struct err err;
+
+	op->prefix = 0;
+	if (!code) {
+		op_stat(op, false);
+		return;
+	}
+	if (code == -EXDEV)
+		err_set(&err, code,
+			"a symbolic link leads out of the namespace");
+	op_end(op, code, code == -EXDEV ? &err : NULL);
+}
+
 /* The first `len` bytes of the path are a link to `target`. */
 static void op_follow(struct op *op, size_t len, const schema_bytes *target)
 {
 	struct fetch *item = op->item;
-	struct err err;
 	char *path;
 	int rv = ++op->links > MAX_LINKS
 			 ? -ELOOP
 			 : links_follow(item->path, len, target->ptr,
 					target->len, &path);
 
-	if (rv) {
-		if (rv == -EXDEV)
-			err_set(&err, rv,
-				"a symbolic link leads out of the namespace");
-		op_end(op, rv, rv == -EXDEV ? &err : NULL);
-		return;
+	if (!rv) {
+		free(item->path);
+		item->path = path;
 	}
-	free(item->path);
-	item->path = path;
-	op->prefix = 0;
-	op_stat(op, false);
+	op_start_over(op, rv);
+}
+
+/* How much of the path the master is asked about. */
+static size_t op_asked(const struct op *op)
+{
+	return op->prefix ? op->prefix : links_before_parent(op->item->path);
 }
 
 /* The master follows no links: after -ENOTDIR each directory of the path is
@@ -329,7 +344,7 @@ static void on_stat(struct cluster_call *call, int code, const void *reply)
 	struct op *op = container_of(call, struct op, stat);
 	const struct stat_reply *r = reply;
 	struct fetch *item = op->item;
-	const size_t len = op->prefix ? op->prefix : strlen(item->path);
+	const size_t len = op_asked(op);
 
 	if (!code && S_ISLNK(r->attr.mode)) {
 		op_follow(op, len, &r->attr.target);
@@ -338,6 +353,9 @@ static void on_stat(struct cluster_call *call, int code, const void *reply)
 		item->attr.version = (schema_bytes){ 0 };
 		item->attr.target = (schema_bytes){ 0 };
 		op_found(op);
+	} else if (!code && S_ISDIR(r->attr.mode) &&
+		   len == links_before_parent(item->path)) {
+		op_start_over(op, links_take_parent(item->path));
 	} else if (code ? code == -ENOTDIR && !op->prefix
 			: S_ISDIR(r->attr.mode)) {
 		op->prefix = links_component(item->path, op->prefix);
@@ -350,13 +368,14 @@ static void on_stat(struct cluster_call *call, int code, const void *reply)
 static void op_stat(struct op *op, bool refresh)
 {
 	struct client *c = op->batch->engine->client;
+	const size_t len = op_asked(op);
 	char *dir;
 
 	if (op->batch->stopped) {
 		op_end(op, -ECANCELED, NULL);
 		return;
 	}
-	dir = op->prefix ? mem_strn(op->item->path, op->prefix) : NULL;
+	dir = op->item->path[len] ? mem_strn(op->item->path, len) : NULL;
 	op->at = OP_STAT;
 	client_run(c, &op->stat,
 		   client_stat(dir ? dir : op->item->path, refresh), on_stat);

@@ -40,9 +40,7 @@ static int append(char *to, const char *target)
 		n = strcspn(target, "/");
 		if (n == 0 || same_text(target, n, "."))
 			continue;
-		if (same_text(target, n, "..")) {
-			if (named)
-				return -ELOOP;
+		if (same_text(target, n, "..") && !named) {
 			if (!up(to))
 				return -EXDEV;
 			continue;
@@ -52,6 +50,34 @@ static int append(char *to, const char *target)
 		strncat(to, target, n);
 	}
 	return 0;
+}
+
+size_t links_before_parent(const char *path)
+{
+	size_t at, end;
+
+	for (at = 0; (end = links_component(path, at)); at = end)
+		if (same_text(path + at, end - at, "/.."))
+			return at;
+	return strlen(path);
+}
+
+/* The path has room for a slash. */
+static int finish(char *path)
+{
+	if (!path[0])
+		strcpy(path, "/");
+	return links_before_parent(path) ? 0 : -EXDEV;
+}
+
+int links_take_parent(char *path)
+{
+	char *parent = path + links_before_parent(path);
+	const char *rest = parent + strlen("/..");
+
+	memmove(memrchr(path, '/', (size_t)(parent - path)), rest,
+		strlen(rest) + 1);
+	return finish(path);
 }
 
 int links_follow(const char *path, size_t link, const char *target, size_t len,
@@ -68,13 +94,12 @@ int links_follow(const char *path, size_t link, const char *target, size_t len,
 	up(all);
 	rv = append(all, words);
 	free(words);
+	if (!rv)
+		rv = finish(strcat(all, path + link));
 	if (rv) {
 		free(all);
 		return rv;
 	}
-	strcat(all, path + link);
-	if (!all[0])
-		strcpy(all, "/");
 	*out = all;
 	return 0;
 }

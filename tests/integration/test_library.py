@@ -311,7 +311,9 @@ def test_links_are_followed_inside_of_the_namespace(served, opened):
     data.fill(os.path.join(top, "a", "b", "file"), 1000, 1)
     for link, to in (("file", "a/b/file"), ("dir", "./a/b"), ("self", "self"),
                      ("a/up", "../dir/file"), ("out", "/etc/passwd"),
-                     ("above", "../../../x")):
+                     ("above", "../../../x"), ("back", "a/../a/b/file"),
+                     ("via", "dir/../b/file"), ("not-dir", "file/../file"),
+                     ("missing", "none/../file"), ("away", "a/../../../x")):
         os.symlink(to, os.path.join(top, link))
     served.cluster.fs("mount", "/links", "file://" + top)
     time.sleep(2)  # what is younger is not cached
@@ -321,6 +323,10 @@ def test_links_are_followed_inside_of_the_namespace(served, opened):
         "dir/none")]) == [want] * 3 + [
             -errno.ELOOP, -errno.EXDEV, -errno.EXDEV, -errno.ENOTDIR,
             -errno.ENOENT]
+    # A ".." leads to the parent of what the name before it leads to.
+    assert lib.read_many(["/links/" + n for n in (
+        "back", "via", "not-dir", "missing", "away")]) == [want] * 2 + [
+            -errno.ENOTDIR, -errno.ENOENT, -errno.EXDEV]
     assert list(lib.list("/links/dir")) == ["file"]
 
 

@@ -44,9 +44,20 @@ static void it_may_lead_up_to_the_root(void **state ATTR_UNUSED)
 	assert_int_equal(refusal("/a/l", "/f"), -EXDEV);
 }
 
-static void what_another_link_may_change_is_refused(void **state ATTR_UNUSED)
+static void a_parent_waits_for_the_name_before_it(void **state ATTR_UNUSED)
 {
-	assert_int_equal(refusal("/a/l", "b/../f"), -ELOOP);
+	char path[] = "/a/..b/../../c/../..";
+
+	leads("/a/l/x", "l", "../b/../f", "/b/../f/x");
+	assert_int_equal(links_before_parent(path), strlen("/a/..b"));
+	assert_int_equal(links_take_parent(path), 0);
+	assert_string_equal(path, "/a/../c/../..");
+	assert_int_equal(links_take_parent(path), 0);
+	assert_string_equal(path, "/c/../..");
+	assert_int_equal(links_take_parent(path), -EXDEV);
+	strcpy(path, "/a/..");
+	assert_int_equal(links_take_parent(path), 0);
+	assert_string_equal(path, "/");
 }
 
 static void components_end_one_after_the_other(void **state ATTR_UNUSED)
@@ -61,5 +72,5 @@ static void components_end_one_after_the_other(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST(a_target_takes_the_place_of_the_link),
 	  TEST(it_may_lead_up_to_the_root),
-	  TEST(what_another_link_may_change_is_refused),
+	  TEST(a_parent_waits_for_the_name_before_it),
 	  TEST(components_end_one_after_the_other))
