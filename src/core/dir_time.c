@@ -11,12 +11,20 @@
  *
  * A directory in which somebody has changed a name has the time of that, and
  * not the one at which the storage followed (OWN_TIME).
+ *
+ * The ctime of a directory that nobody has changed is its time, except that the
+ * first listing does not move it: tar would report a change while it read.  The
+ * image has no room for the time before that listing, so a direct-mapped cache
+ * beside it keeps that.  After a restart or a collision the ctime is the time.
  */
 
 #include "base/time_ns.h"
 #include "core/written.h"
 
 #define MS (uint64_t) TIME_NS_MS
+
+/* An entry of `first_times` has a time in ms, above the bits of its tag. */
+enum { TAG_BITS = 20, TAG_MASK = (1 << TAG_BITS) - 1 };
 
 /* Times before 1970 are negative. */
 static bool is_later(uint64_t a, uint64_t b)
@@ -42,11 +50,45 @@ uint64_t dir_time(const struct namespace *ns, uint32_t slot)
 		->mtime_ns;
 }
 
-static void set_time(struct namespace *ns, uint32_t slot, uint64_t time_ns)
+static uint64_t *first_time_of(const struct namespace *ns, uint32_t slot)
+{
+	return &ns->first_times[slot % ns->n_first_times];
+}
+
+static uint64_t tag_of(const struct namespace *ns, uint32_t slot)
+{
+	return (slot / ns->n_first_times) & TAG_MASK;
+}
+
+uint64_t dir_ctime(const struct namespace *ns, uint32_t slot)
+{
+	const uint64_t entry = *first_time_of(ns, slot);
+
+	if (!(dir_of(ns, slot)->flags & DIR_TIME_LISTED) ||
+	    (entry & TAG_MASK) != tag_of(ns, slot))
+		return 0;
+	return (entry >> TAG_BITS) * MS;
+}
+
+static void keep_first_time(struct namespace *ns, uint32_t slot)
+{
+	*first_time_of(ns, slot) =
+		(dir_time(ns, slot) / MS) << TAG_BITS | tag_of(ns, slot);
+}
+
+static void store_time(struct namespace *ns, uint32_t slot, uint64_t time_ns)
 {
 	if (dir_time(ns, slot) != time_ns)
 		note_attrs(ns, slot);
 	inode_at(ns, slot)->mtime_ns = time_ns;
+}
+
+/* The ctime follows. */
+static void set_time(struct namespace *ns, uint32_t slot, uint64_t time_ns)
+{
+	if (dir_ctime(ns, slot))
+		*first_time_of(ns, slot) = 0;
+	store_time(ns, slot, time_ns);
 }
 
 void dir_time_found(struct namespace *ns, uint32_t slot, uint64_t found_ns)
@@ -72,8 +114,10 @@ void dir_time_listed(struct namespace *ns, uint32_t slot, uint64_t file_ns)
 	if (!(d->flags & DIR_TIME_OURS) || d->complete_ms || !file_ns ||
 	    own_has(ns, slot, OWN_TIME))
 		return;
+	if (!(d->flags & DIR_TIME_LISTED))
+		keep_first_time(ns, slot);
 	if (!(d->flags & DIR_TIME_LISTED) || is_later(file_ns, i->mtime_ns))
-		set_time(ns, slot, file_ns);
+		store_time(ns, slot, file_ns);
 	d->flags |= DIR_TIME_LISTED;
 }
 

@@ -15,17 +15,19 @@
 #define BYTE_ORDER_MARK 0x01020304U
 #define LEAST_ARENA     (16U << 20)
 /* What dedup, jobs' ends and the like may take when learning is refused. */
-#define RESERVE (4U << 20)
+#define RESERVE              (4U << 20)
+#define BYTES_PER_FIRST_TIME (256U << 10) /* of the arena */
 
 static const char magic[8] = "acached";
 
 /* The handle, at the end of the arena. */
 static struct namespace *handle(void *arena, size_t size)
 {
+	const size_t n_times = size / BYTES_PER_FIRST_TIME;
 	struct namespace *ns;
 
 	assert(size >= LEAST_ARENA);
-	size -= sizeof(*ns);
+	size -= sizeof(*ns) + n_times * sizeof(uint64_t);
 	size &= ~(size_t)63;
 	if (size > ARENA_MAX)
 		size = ARENA_MAX;
@@ -36,6 +38,8 @@ static struct namespace *handle(void *arena, size_t size)
 	ns->arena.state = &ns->image->arena;
 	ns->room = size - RESERVE;
 	ns->cursor = &ns->cursor_space;
+	ns->first_times = (uint64_t *)(void *)(ns + 1);
+	ns->n_first_times = n_times;
 	return ns;
 }
 
@@ -326,6 +330,8 @@ static void view(const struct namespace *ns, uint32_t slot,
 	out->staged = (struct staged){ 0 };
 	if (!a->refs)
 		view_own(ns, slot, out);
+	if (dir && !out->ctime_ns)
+		out->ctime_ns = dir_ctime(ns, slot);
 }
 
 int namespace_get(const struct namespace *ns, uint64_t id,

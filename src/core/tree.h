@@ -277,7 +277,9 @@ struct namespace
 	bool has_ended;
 	struct file_info ended;
 	struct file_strings ended_strings;
-	uint64_t now_ms; /* its time */
+	uint64_t now_ms;       /* its time */
+	uint64_t *first_times; /* behind the handle: dir_time.c */
+	size_t n_first_times;
 };
 
 static inline void *at_ref(const struct namespace *ns, uint32_t ref)
@@ -419,6 +421,8 @@ bool tree_has_room(const struct namespace *ns, uint64_t bytes, uint64_t ids);
 
 /* Nanoseconds since 1970; 0: not known. */
 uint64_t dir_time(const struct namespace *ns, uint32_t slot);
+/* The ctime of one that nobody has changed; 0: it is dir_time(). */
+uint64_t dir_ctime(const struct namespace *ns, uint32_t slot);
 /* Under-storage has it, and says that it is of `found_ns`; 0: nothing, then it
  * keeps the time it has. */
 void dir_time_found(struct namespace *ns, uint32_t slot, uint64_t found_ns);

@@ -80,12 +80,7 @@ static void fill_stat(const struct attr *a, struct stat *st)
 		.st_blocks = (blkcnt_t)((a->length + 511) / 512),
 	};
 	st->st_atim = st->st_mtim = timespec_of(a->mtime_ns);
-	/* A directory gets another time when it is listed first, and tar takes
-	 * one whose ctime changes for one that was changed while it read. */
-	if (a->ctime_ns)
-		st->st_ctim = timespec_of(a->ctime_ns);
-	else if (!S_ISDIR(a->mode))
-		st->st_ctim = st->st_mtim;
+	st->st_ctim = timespec_of(a->ctime_ns ? a->ctime_ns : a->mtime_ns);
 	if (S_ISLNK(a->mode))
 		st->st_size = (off_t)a->target.len;
 }

@@ -39,6 +39,7 @@ def test_a_directory_of_s3_is_as_old_as_its_newest_change(cluster, bucket):
     start(cluster, bucket)
     assert modified(cluster, "d/e") == first_seen
     changed = os.stat(cluster.at("s3", "d/e")).st_ctime_ns
+    assert changed == first_seen
     assert os.listdir(cluster.at("s3/d/e")) == ["one"]
     file = modified(cluster, "d/e/one")
     acached.wait_for("its newest file's time",
@@ -49,6 +50,7 @@ def test_a_directory_of_s3_is_as_old_as_its_newest_change(cluster, bucket):
     cluster.fs("loadMetadata", "/s3/d/e")
     acached.wait_for("a later time", lambda: modified(cluster, "d/e") > file)
     later = modified(cluster, "d/e")
+    assert os.stat(cluster.at("s3", "d/e")).st_ctime_ns == later
     bucket.s3.delete_object(Bucket=bucket.name, Key="d/e/one")
     cluster.fs("loadMetadata", "/s3/d/e")
     acached.wait_for("a later one", lambda: modified(cluster, "d/e") > later)
@@ -57,6 +59,27 @@ def test_a_directory_of_s3_is_as_old_as_its_newest_change(cluster, bucket):
     acached.clear_mounts(cluster.mountpoint)
     start(cluster, bucket)
     assert modified(cluster, "d/e") == later
+
+
+def test_a_directory_has_a_ctime(cluster, workdir):
+    def ctime(name):
+        return os.stat(cluster.at("m", name)).st_ctime_ns
+
+    top = os.path.join(workdir, "source")
+    before = time.time_ns() - 10**9
+    os.makedirs(top + "/theirs")
+    cluster.start("-o", "writable")
+    cluster.fs("mount", "--writable", "/m", "file://" + top)
+    os.mkdir(cluster.at("m/ours"))
+    for name in "..", ".", "theirs", "ours":
+        assert before <= ctime(name) <= time.time_ns(), name
+    for name in "theirs", "ours":
+        was = ctime(name)
+        os.mkdir(cluster.at("m", name, "sub"))
+        assert ctime(name) > was
+        was = ctime(name)
+        os.utime(cluster.at("m", name), (1, 1))
+        assert ctime(name) > was
 
 
 def test_a_mountpoint_can_be_zipped(cluster, bucket, workdir):
