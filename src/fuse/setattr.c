@@ -8,6 +8,8 @@
  */
 
 #include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
 
 #include "base/mem.h"
 #include "base/time_ns.h"
@@ -15,6 +17,7 @@
 #include "fuse/follow.h"
 #include "fuse/gone.h"
 #include "fuse/known.h"
+#include "fuse/nobody.h"
 #include "fuse/pen.h"
 #include "fuse/writable.h"
 
@@ -28,20 +31,38 @@ struct setting {
 	uint64_t size;
 };
 
-static uint32_t without_privileges(uint32_t mode)
+/* If the caller's groups cannot be found out, it is in none but its own. */
+bool setattr_may_keep_group_id(const struct request *r, uint32_t gid)
 {
-	return mode & ~(uint32_t)(mode & S_IXGRP ? S_ISUID | S_ISGID : S_ISUID);
+	const struct fuse_ctx *who = fuse_req_ctx(r->req);
+	gid_t *groups;
+	bool member = false;
+	int n;
+
+	if (r->fs->o.root_squash && (who->uid == 0 || who->uid == NOBODY))
+		return gid == NOBODY;
+	if (who->uid == 0 || who->gid == gid)
+		return true;
+	groups = mem_array(NGROUPS_MAX, sizeof(*groups));
+	n = fuse_req_getgroups(r->req, NGROUPS_MAX, groups);
+	while (n-- > 0 && !member)
+		member = groups[n] == gid;
+	free(groups);
+	return member;
 }
 
-/* The mode that the file is left with; 0: it stays. */
+/* The mode that the file is left with, as in Linux; 0: it stays. */
 static uint32_t mode_after_change(const struct request *r)
 {
+	uint32_t dropped = S_ISUID;
 	struct attr a;
 
-	if (!r->drops_privileges || !fs_known_node(r->fs, r->node, &a) ||
-	    a.mode == without_privileges(a.mode))
+	if (!r->drops_privileges || !fs_known_node(r->fs, r->node, &a))
 		return 0;
-	return without_privileges(a.mode);
+	if ((a.mode & S_ISGID) &&
+	    ((a.mode & S_IXGRP) || !setattr_may_keep_group_id(r, a.gid)))
+		dropped |= S_ISGID;
+	return a.mode & dropped ? a.mode & ~dropped : 0;
 }
 
 bool setattr_drops_privileges(struct request *r)

@@ -17,6 +17,7 @@
 #include "fuse/gone.h"
 #include "fuse/known.h"
 #include "fuse/nobody.h"
+#include "fuse/writable.h"
 
 /* A writable mountpoint lists none of its own: cp -a would try to set them. */
 static const char own_listed[] =
@@ -199,9 +200,34 @@ static void set_ask(struct request *r)
 	change_call(r, client_set_xattr(change_at(r), x, r->kind));
 }
 
-static void set_answer(struct request *r, const void *reply ATTR_UNUSED)
+static void set_done(struct request *r, const void *reply ATTR_UNUSED)
 {
 	fuse_reply_err(r->req, 0);
+}
+
+static void set_fail(struct request *r, int code);
+
+/* An ACL changes the mode, so as chmod does it clears set-group-ID unless the
+ * caller is in the group.  The kernel leaves that to us. */
+static void set_answer(struct request *r, const void *reply)
+{
+	static const struct request_ops clearing = { "setxattr", NULL, set_done,
+						     set_fail };
+	const struct attr *a = &((const struct set_xattr_reply *)reply)->attr;
+	const struct client_set_attr set = {
+		.at = change_at(r),
+		.given = GIVEN_MODE,
+		.mode = a->mode & ~(uint32_t)S_ISGID,
+	};
+
+	if (!(a->mode & S_ISGID) || r->kind == XATTR_TAKE_AWAY ||
+	    strcmp(r->text, ACL_ACCESS) != 0 ||
+	    setattr_may_keep_group_id(r, a->gid)) {
+		set_done(r, NULL);
+		return;
+	}
+	r->ops = &clearing;
+	change_call_again(r, client_set_attr(&set));
 }
 
 /* Other file systems let an ACL be removed that is not there.  Attributes of an

@@ -28,7 +28,7 @@
 
 static const struct word {
 	const char *name;
-	unsigned long flag;
+	unsigned long flag, clears;
 	bool nonempty;
 	bool read_only;
 	bool role; /* for the fuse role to know */
@@ -43,14 +43,32 @@ static const struct word {
 	{ .name = "acl", .role = true },
 	{ .name = "ro", .read_only = true },
 	{ .name = "noexec", .flag = MS_NOEXEC },
-	{ .name = "noatime", .flag = MS_NOATIME },
+	{ .name = "exec", .clears = MS_NOEXEC },
+	{ .name = "noatime", .flag = MS_NOATIME, .clears = MS_STRICTATIME },
+	{ .name = "atime", .clears = MS_NOATIME },
+	{ .name = "nodiratime", .flag = MS_NODIRATIME },
+	{ .name = "diratime", .clears = MS_NODIRATIME },
+	{ .name = "strictatime", .flag = MS_STRICTATIME, .clears = MS_NOATIME },
+	{ .name = "nostrictatime", .clears = MS_STRICTATIME },
+	{ .name = "lazytime", .flag = MS_LAZYTIME },
+	{ .name = "nolazytime", .clears = MS_LAZYTIME },
+	{ .name = "sync", .flag = MS_SYNCHRONOUS },
+	{ .name = "async", .clears = MS_SYNCHRONOUS },
+	{ .name = "dirsync", .flag = MS_DIRSYNC },
+	{ .name = "nosymfollow", .flag = MS_NOSYMFOLLOW },
+	{ .name = "symfollow", .clears = MS_NOSYMFOLLOW },
 	/* What holds anyway, or is for mount(8) and systemd. */
 	{ .name = "rw" },
 	{ .name = "defaults" },
-	{ .name = "exec" },
 	{ .name = "nosuid" },
 	{ .name = "nodev" },
 	{ .name = "relatime" },
+	{ .name = "norelatime" },
+	{ .name = "iversion" },
+	{ .name = "noiversion" },
+	{ .name = "nomand" },
+	{ .name = "silent" },
+	{ .name = "loud" },
 	{ .name = "allow_other" },
 	{ .name = "default_permissions" },
 	{ .name = "auto" },
@@ -103,7 +121,7 @@ static int take_word(struct fuse_mount *m, const char *word, struct err *err)
 			       "root_squash, acl, noxattr, noexec, noatime, or "
 			       "what mount(8) takes",
 			       word);
-	m->flags |= w->flag;
+	m->flags = (m->flags & ~w->clears) | w->flag;
 	m->nonempty |= w->nonempty;
 	m->read_only |= w->read_only;
 	if (w->role) {
@@ -378,18 +396,22 @@ static int receive_fd(int sock)
 	return fd;
 }
 
-/* The options as fusermount3 takes them. */
+/* The options as fusermount3 takes them.  Older ones refuse the other flags
+ * about times, which change nothing here. */
 static char *user_options(const struct fuse_mount *m)
 {
 	char *source = escaped_source(m), *options;
 
 	options = mem_printf(
 		"%s,nosuid,nodev,default_permissions,max_read=" MAX_READ
-		",subtype=acached,fsname=%s%s%s%s",
+		",subtype=acached,fsname=%s%s%s%s%s%s%s",
 		fuse_mount_is_writable(m) ? "rw" : "ro", source,
 		others_allowed() ? ",allow_other" : "",
 		m->flags & MS_NOEXEC ? ",noexec" : "",
-		m->flags & MS_NOATIME ? ",noatime" : "");
+		m->flags & MS_NOATIME ? ",noatime" : "",
+		m->flags & MS_SYNCHRONOUS ? ",sync" : "",
+		m->flags & MS_DIRSYNC ? ",dirsync" : "",
+		m->flags & MS_NOSYMFOLLOW ? ",nosymfollow" : "");
 	free(source);
 	return options;
 }

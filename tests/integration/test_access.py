@@ -215,6 +215,57 @@ def test_a_change_by_another_user_clears_setuid(mountpoints):
     assert owner_and_mode(other.at("f")) == (BOB, BOB, 0o755)
 
 
+def test_set_group_id_is_cleared_as_on_a_local_disk(mountpoints, workdir,
+                                                    monkeypatch):
+    def allocate(path):
+        os.posix_fallocate(os.open(path, os.O_RDWR), 0, 100)
+
+    def edit(path):
+        os.write(os.open(path, os.O_RDWR), b"y")
+
+    def set_acl(path):
+        os.setxattr(path, ACCESS, acl(BOB, 6))
+
+    def modes_after_changes(seen_at):
+        modes = {}
+        for i, call in enumerate((
+                append, edit, allocate, set_acl, lambda p: os.truncate(p, 0),
+                lambda p: open(p, "w").close(), lambda p: os.chown(p, -1, ANN),
+                lambda p: os.setxattr(p, "user.a", b""))):
+            for uid, groups in (ANN, ()), (ANN, (TEAM,)), (0, ()):
+                name = "f%d-%d-%d" % (i, uid, len(groups))
+                make(name, 0o2666, ANN, TEAM)
+                assert as_user(uid, call, name, groups=groups) == "ok"
+                modes[name] = owner_and_mode(name)
+                assert owner_and_mode(seen_at(name)) == modes[name]
+        make("d/", 0o2777, ANN, TEAM)
+        assert as_user(ANN, set_acl, "d") == "ok"
+        return {**modes, "d": owner_and_mode("d")}
+
+    _, other = mountpoints("writable,acl", "writable,acl")
+    ours = modes_after_changes(other.at)
+    assert ours["f0-%d-0" % ANN][2] == 0o666
+    make(workdir + "/local/", 0o755)
+    monkeypatch.chdir(workdir + "/local")
+    assert ours == modes_after_changes(str)
+
+
+def test_the_flags_of_mount_are_honoured(mountpoints):
+    flags = {"sync", "dirsync", "nodiratime", "lazytime", "nosymfollow"}
+    here, other = mountpoints("writable,strictatime," + ",".join(flags),
+                              "writable")
+    line, = (line for line in read("/proc/self/mounts").splitlines()
+             if line.split()[1] == here.mountpoint)
+    options = set(line.split()[3].split(","))
+    assert flags <= options and "relatime" not in options
+    for mode in "wb", "r+b", "ab":
+        with open("f", mode, buffering=0) as f:
+            f.write(mode.encode())
+            assert read(other.at("f")).endswith(mode)
+    os.symlink("f", "link")
+    assert outcome(read, "link") == "ELOOP"
+
+
 def test_acls_are_checked_and_inherited(mountpoints):
     _, other = mountpoints("writable,acl", "writable,acl")
     make("f", 0o600)

@@ -72,6 +72,16 @@ static int parse(const char *options)
 	return fuse_mount_options(&f.m, options, &f.err);
 }
 
+static void the_later_of_two_flags_counts(void **state ATTR_UNUSED)
+{
+	assert_int_equal(parse("sync,noatime,lazytime,nosymfollow,nodiratime"),
+			 0);
+	assert_int_equal(f.m.flags, MS_SYNCHRONOUS | MS_NOATIME | MS_LAZYTIME |
+					    MS_NOSYMFOLLOW | MS_NODIRATIME);
+	assert_int_equal(parse("sync,noatime,async,strictatime,dirsync"), 0);
+	assert_int_equal(f.m.flags, MS_STRICTATIME | MS_DIRSYNC);
+}
+
 static void only_writable_makes_it_writable(void **state ATTR_UNUSED)
 {
 	assert_int_equal(parse("rw,defaults"), 0);
@@ -150,6 +160,7 @@ static void what_others_mounted_is_refused(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(words_are_flags_or_the_roles),
+	  TEST_WITH(the_later_of_two_flags_counts),
 	  TEST_WITH(only_writable_makes_it_writable),
 	  TEST_WITH(a_mountpoint_is_seen_from_the_root),
 	  TEST_WITH(what_is_not_there_is_refused), TEST_WITH(a_file_is_refused),
