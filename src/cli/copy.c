@@ -74,7 +74,11 @@ int copy_refuse_itself(struct cli *cli, const char *from, const char *to)
 int copy_is_directory(struct cli *cli, const struct copy_place *place)
 {
 	struct copy_item there = { 0 };
-	const int rv = place->side->look(cli, place->path, &there);
+	const struct copy_side *side = place->side;
+	const int rv =
+		side->look_to_write
+			? side->look_to_write(cli, place->path, &there.mode)
+			: side->look(cli, place->path, &there);
 
 	free(there.target);
 	return rv ? rv : S_ISDIR(there.mode);

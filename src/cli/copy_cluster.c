@@ -44,6 +44,23 @@ static int cluster_look(struct cli *cli, const char *path,
 	return rv ? copy_explain(&cli->err, rv, path, why.msg) : 0;
 }
 
+static int take_mode(void *mode, const void *reply)
+{
+	*(uint32_t *)mode = ((const struct stat_reply *)reply)->attr.mode;
+	return 0;
+}
+
+/* A copy into the cluster goes on while the storage is down. */
+static int cluster_look_to_write(struct cli *cli, const char *path,
+				 uint32_t *mode)
+{
+	const int rv =
+		cli_call(cli, client_stat_to_write(path), take_mode, mode);
+	const struct err why = cli->err;
+
+	return rv ? copy_explain(&cli->err, rv, path, why.msg) : 0;
+}
+
 struct walking {
 	struct copy *copy;
 	struct copy_root *root;
@@ -282,7 +299,7 @@ static void on_looked(struct cluster_call *call, int code,
 static void cluster_create(struct copy_file *f)
 {
 	if (f->item->root->merges && !f->copy->replace)
-		ask(f, client_stat(f->to, false), on_looked);
+		ask(f, client_stat_to_write(f->to), on_looked);
 	else
 		ask(f, create_like(f->copy, f->item, f->temporary), on_created);
 }
@@ -366,6 +383,7 @@ static void cluster_discard(struct copy_file *f)
 
 const struct copy_side copy_cluster = {
 	.look = cluster_look,
+	.look_to_write = cluster_look_to_write,
 	.walk = cluster_walk,
 	.make = cluster_make,
 	.finish = cluster_finish,

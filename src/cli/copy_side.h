@@ -64,6 +64,9 @@ struct copy_side {
 
 	/* What is at a path; out->target is the caller's. */
 	int (*look)(struct cli *cli, const char *path, struct copy_item *out);
+	/* The mode of what is at a destination, where that may be asked in
+	 * another way than by `look`; or NULL. */
+	int (*look_to_write)(struct cli *cli, const char *path, uint32_t *mode);
 	/* Calls copy_found() for all below a root's directory. */
 	int (*walk)(struct copy *c, struct copy_root *root);
 	/* Makes a directory or a link; 1: that directory is there already. */

@@ -48,7 +48,7 @@ static int look_at_destination(struct moving *m)
 	int rv;
 
 	m->to_exists = true;
-	rv = cli_call(m->cli, client_stat(to, false), on_to, m);
+	rv = cli_call(m->cli, client_stat_to_write(to), on_to, m);
 	if (rv != -ENOENT)
 		return rv;
 	m->to_exists = false;

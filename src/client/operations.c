@@ -47,6 +47,22 @@ struct client_operation client_lookup(uint64_t directory, const char *name,
 	};
 }
 
+struct client_operation client_lookup_to_write(struct client_operation lookup,
+					       enum write_type type)
+{
+	lookup.request.lookup.writer = true;
+	lookup.request.lookup.write_type = type;
+	return lookup;
+}
+
+struct client_operation client_stat_to_write(const char *path)
+{
+	struct client_operation stat = client_stat(path, false);
+
+	stat.request.stat.writer = true;
+	return stat;
+}
+
 struct client_operation client_list(const struct client_list *l)
 {
 	return (struct client_operation){
@@ -60,6 +76,7 @@ struct client_operation client_list(const struct client_list *l)
 			.known = l->entries == CLIENT_ENTRIES_KNOWN,
 			.after_name = bytes_of(l->after_name),
 			.with_rules = l->rules,
+			.writer = l->writer,
 			.session = l->session,
 		},
 	};

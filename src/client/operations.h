@@ -62,6 +62,14 @@ struct client_operation client_lookup(uint64_t directory, const char *name,
 				      size_t len, uint32_t next,
 				      uint64_t session);
 
+/* A lookup or stat of a name that the caller may be about to make.  While the
+ * storage is down, it does not wait: a lookup is answered as `unchecked`, a
+ * stat with -ENOENT.  `type` is the caller's own write type, or
+ * WRITE_INHERITED. */
+struct client_operation client_lookup_to_write(struct client_operation lookup,
+					       enum write_type type);
+struct client_operation client_stat_to_write(const char *path);
+
 /* Which entries a listing has. */
 enum client_entries {
 	CLIENT_ENTRIES_ALL,       /* under-storage is asked if need be */
@@ -79,7 +87,8 @@ struct client_list {
 	const char *after_name;
 	uint32_t limit; /* entries of a page; 0: 1,000, which is the most */
 	enum client_entries entries;
-	bool rules; /* the reply has them of each entry */
+	bool rules;  /* the reply has them of each entry */
+	bool writer; /* as in LIST_REQUEST */
 	uint64_t session;
 };
 

@@ -315,6 +315,7 @@ static void readdir_ask(struct request *r)
 				.after = after_of(r),
 				.after_name = name_before(r),
 				.session = r->fs->o.lease_session,
+				.writer = r->fs->o.writable,
 			}));
 }
 

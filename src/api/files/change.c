@@ -102,7 +102,8 @@ static void on_looked(struct visit *v, int code, const struct files_found *f)
 	const struct search s = { .path = code == -ENOENT ? f->path : NULL,
 				  .parent_access = W_OK,
 				  .link = true,
-				  .own = true };
+				  .own = true,
+				  .makes = true };
 
 	if (code == -ENOENT)
 		files_find(v, &s, on_place);
@@ -113,7 +114,9 @@ static void on_looked(struct visit *v, int code, const struct files_found *f)
 void change_mkdir(struct visit *v, const char *path, uint32_t mode,
 		  unsigned flags, visit_fn done)
 {
-	const struct search s = { .path = path, .own = flags & CHANGE_OWN };
+	const struct search s = { .path = path,
+				  .own = flags & CHANGE_OWN,
+				  .makes = true };
 	struct changing *c = change_begin(v, done);
 
 	c->create.mode = S_IFDIR | (mode & 01777);
@@ -125,9 +128,9 @@ void change_mkdir(struct visit *v, const char *path, uint32_t mode,
 void change_symlink(struct visit *v, const char *path, const char *target,
 		    bool parents, visit_fn done)
 {
-	const struct search s = { .path = path,
-				  .parent_access = W_OK,
-				  .link = true };
+	const struct search s = {
+		.path = path, .parent_access = W_OK, .link = true, .makes = true
+	};
 
 	change_begin(v, done)->create = (struct client_create){
 		.mode = S_IFLNK | 0755, /* for the parents: a link has none */
@@ -204,7 +207,8 @@ static void find_destination(struct visit *v)
 {
 	const struct search s = { .path = v->change->rename.to,
 				  .parent_access = W_OK,
-				  .link = true };
+				  .link = true,
+				  .makes = true };
 
 	files_find(v, &s, on_destination);
 }

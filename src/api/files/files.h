@@ -38,6 +38,9 @@ struct search {
 	unsigned parent_access;
 	bool link; /* a symbolic link at the end is found itself */
 	bool own;  /* else the faces' own names are -EINVAL */
+	/* The caller makes the path.  A name that cannot be checked because the
+	 * storage is down counts as missing. */
+	bool makes;
 };
 
 /* All of it stays for as long as the visit lives. */

@@ -342,6 +342,17 @@ static int walk_ask(struct walk *w, struct client_operation operation)
 	return WAITS;
 }
 
+static int walk_look_up(struct walk *w, schema_bytes name)
+{
+	const struct client_operation lookup =
+		client_lookup(w->found.parent.id, name.ptr, name.len, 0,
+			      w->visit->api->files->session);
+
+	return walk_ask(
+		w, w->s.makes ? client_lookup_to_write(lookup, WRITE_INHERITED)
+			      : lookup);
+}
+
 static unsigned walk_access(const struct walk *w)
 {
 	if (w->stage == JUDGE_ENTRANCE)
@@ -394,10 +405,7 @@ static int walk_step(struct walk *w)
 		if (name.len == 2 && memcmp(name.ptr, "..", 2) == 0)
 			return walk_up(w);
 		a = files_known(f, w->found.parent.id, name.ptr, name.len);
-		return a ? walk_take_entry(w, a)
-			 : walk_ask(w,
-				    client_lookup(w->found.parent.id, name.ptr,
-						  name.len, 0, f->session));
+		return a ? walk_take_entry(w, a) : walk_look_up(w, name);
 	default:
 		xattrs = xattrs_to_judge(w->visit, walk_subject(w),
 					 walk_access(w));

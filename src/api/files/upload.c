@@ -151,7 +151,8 @@ static void find_place(struct upload *u, files_found_fn done)
 	const struct search s = { .path = u->o.path,
 				  .parent_access = W_OK,
 				  .link = true,
-				  .own = u->o.own };
+				  .own = u->o.own,
+				  .makes = true };
 
 	files_find(u->visit, &s, done);
 }

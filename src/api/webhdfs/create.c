@@ -204,7 +204,8 @@ void webhdfs_create(struct visit *v)
 	};
 	const struct search s = { .path = v->path,
 				  .parent_access = W_OK,
-				  .link = true };
+				  .link = true,
+				  .makes = true };
 	struct making *m = making_of(v);
 	unsigned given = 0;
 
