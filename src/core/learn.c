@@ -385,26 +385,87 @@ static bool found_ok(const struct found *f)
 	       f->target.len <= TARGET_MAX;
 }
 
-int learn_apply(struct namespace *ns, const struct learn_record *r,
-		uint64_t time_ms)
+static int may_learn(const struct namespace *ns, const struct learn_record *r)
 {
 	uint64_t room = SEGMENT_SLOTS * sizeof(struct inode);
-	bool changed = false;
-	struct dir *d;
-	uint32_t slot, node;
-	size_t i;
-	int rv = find_dir(ns, r->dir, &slot, &node);
 
-	if (rv)
-		return rv;
-	for (i = 0; i < r->found.n; i++) {
+	for (size_t i = 0; i < r->found.n; i++) {
 		if (!found_ok(&r->found.at[i]))
 			return -EINVAL;
 		room += ENTRY_ROOM + 2 * (r->found.at[i].name.len +
 					  r->found.at[i].target.len);
 	}
-	if (!tree_has_room(ns, room, r->found.n))
-		return -ENOSPC;
+	return tree_has_room(ns, room, r->found.n) ? 0 : -ENOSPC;
+}
+
+/* A listing has ended, so the directory is known in full. */
+static void dir_listed(struct namespace *ns, uint32_t slot, uint64_t time_ms)
+{
+	struct own *o = own_of(ns, slot);
+
+	if (o && (o->flags & OWN_DOUBTED))
+		return;
+	if (o)
+		o->flags &= ~(uint32_t)(OWN_ASSUMED | OWN_MERGED);
+	dir_of(ns, slot)->complete_ms = time_ms;
+}
+
+/* Whether it may get entries from a directory that the storage had at a new
+ * name, which are neither at the source nor at the target of its move. */
+static bool is_merged(const struct namespace *ns, uint32_t slot)
+{
+	for (; !tree_is_mount_point(ns, slot);
+	     slot = inode_at(ns, slot)->parent)
+		if (own_has(ns, slot, OWN_MERGED))
+			return true;
+	return false;
+}
+
+static int learn_moving(struct namespace *ns, const struct learn_record *r,
+			uint64_t time_ms)
+{
+	const struct found *f;
+	uint32_t dir, slot;
+	int rv = inode_lookup(ns, r->dir, &dir);
+
+	if (!rv && (!is_dir(ns, dir) || !is_placed(ns, dir)))
+		rv = -EINVAL;
+	if (!rv)
+		rv = may_learn(ns, r);
+	if (rv)
+		return rv;
+	if (!inode_at(ns, dir)->mtime_ns)
+		dir_time_found(ns, dir, 0);
+	if (r->first && own_of(ns, dir))
+		own_of(ns, dir)->flags &= ~(uint32_t)OWN_DOUBTED;
+	for (size_t i = 0; i < r->found.n; i++) {
+		f = &r->found.at[i];
+		slot = tree_child(ns, dir, f->name.ptr, f->name.len);
+		if (!slot || (mode_is_dir(f->mode) && !is_dir(ns, slot) &&
+			      !own_of(ns, slot)))
+			learn_one(ns, dir, 0, r, f, time_ms);
+	}
+	if (r->whole && !is_merged(ns, dir))
+		dir_listed(ns, dir, time_ms);
+	return 0;
+}
+
+int learn_apply(struct namespace *ns, const struct learn_record *r,
+		uint64_t time_ms)
+{
+	bool changed = false;
+	struct dir *d;
+	uint32_t slot, node;
+	size_t i;
+	int rv;
+
+	if (r->moving)
+		return learn_moving(ns, r, time_ms);
+	rv = find_dir(ns, r->dir, &slot, &node);
+	if (!rv)
+		rv = may_learn(ns, r);
+	if (rv)
+		return rv;
 	d = dir_of(ns, slot);
 	if (r->last && !r->first && !(d->flags & DIR_SWEEPING))
 		return -EINVAL;
@@ -423,8 +484,8 @@ int learn_apply(struct namespace *ns, const struct learn_record *r,
 		dir_time_changed(ns, slot, time_ms);
 	if (r->whole)
 		d->flags &= (uint8_t)~DIR_SWEEPING;
-	if ((r->last || r->whole) && !own_has(ns, slot, OWN_DOUBTED))
-		d->complete_ms = time_ms;
+	if (r->last || r->whole)
+		dir_listed(ns, slot, time_ms);
 	return 0;
 }
 

@@ -26,8 +26,8 @@ static bool lies_in(const struct storage_path *p, schema_bytes top)
 	       memcmp(p->bytes, top.ptr, top.len) == 0;
 }
 
-/* Puts `with` in place of the first `n` bytes; false: that is too long. */
-static bool replace_top(struct storage_path *p, size_t n, schema_bytes with)
+bool storage_path_replace_top(struct storage_path *p, size_t n,
+			      schema_bytes with)
 {
 	if (p->len - n + with.len > PATH_BYTES_MAX)
 		return false;
@@ -37,10 +37,9 @@ static bool replace_top(struct storage_path *p, size_t n, schema_bytes with)
 	return true;
 }
 
-/* The last move that leads to `p`, of those before `later` if that is given. */
-static const struct step *move_into(const struct namespace *ns, uint32_t mount,
-				    const struct storage_path *p,
-				    const struct step *later)
+const struct step *move_into(const struct namespace *ns, uint32_t mount,
+			     const struct storage_path *p,
+			     const struct step *later)
 {
 	const struct step *s =
 		move_at(ns, steps_above_path(ns, mount, path_bytes(p)).move_in);
@@ -67,7 +66,7 @@ static int lead_back(const struct namespace *ns, uint32_t slot,
 	if (!ns->image->writing || !writing_of(ns)->n_moves)
 		return 0;
 	while ((s = move_into(ns, mount, now, *move))) {
-		if (!replace_top(now, s->to_len, step_path(s)))
+		if (!storage_path_replace_top(now, s->to_len, step_path(s)))
 			return -ENAMETOOLONG;
 		*move = s;
 	}
@@ -119,7 +118,8 @@ static int locate(const struct namespace *ns, uint32_t slot,
 		return rv;
 	out->path = put_path(strings->path, &path);
 	out->changing = move || (l && l->step);
-	if (move && replace_top(&path, move->path_len, step_to(move)))
+	if (move &&
+	    storage_path_replace_top(&path, move->path_len, step_to(move)))
 		out->next_path = put_path(strings->next_path, &path);
 	return 0;
 }
@@ -169,7 +169,7 @@ static bool lead_forth(const struct namespace *ns, const struct step *s,
 		while (s && (s->mount != mount || !lies_in(p, step_path(s))));
 		if (!s)
 			break;
-		if (!replace_top(p, s->path_len, step_to(s)))
+		if (!storage_path_replace_top(p, s->path_len, step_to(s)))
 			return false;
 	}
 	return true;
@@ -182,9 +182,10 @@ uint32_t entry_moved_by(const struct namespace *ns, const struct step *s,
 	const struct step *move;
 	uint32_t slot;
 
-	if (!below.len || !replace_top(&p, 0, below) ||
-	    !replace_top(&p, 0, (schema_bytes){ "/", 1 }) ||
-	    !replace_top(&p, 0, step_to(s)) || !lead_forth(ns, s, &p))
+	if (!below.len || !storage_path_replace_top(&p, 0, below) ||
+	    !storage_path_replace_top(&p, 0, (schema_bytes){ "/", 1 }) ||
+	    !storage_path_replace_top(&p, 0, step_to(s)) ||
+	    !lead_forth(ns, s, &p))
 		return 0;
 	slot = entry_at(ns, s->mount, path_bytes(&p));
 	/* Another entry may have taken its place. */

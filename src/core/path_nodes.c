@@ -124,6 +124,7 @@ struct steps_above steps_above_path(const struct namespace *ns, uint32_t mount,
 	     at += name.len) {
 		n = node_of(ns, a.node);
 		a.covered |= n->covers != 0;
+		a.covers += n->covers;
 		a.moves_out |= n->moves_out != 0;
 		if (number_of(ns, n->move_in) > number_of(ns, a.move_in))
 			a.move_in = n->move_in;
@@ -150,14 +151,19 @@ struct steps_above steps_above_dir(const struct namespace *ns, uint32_t dir)
 	return a;
 }
 
-void dir_doubt(struct namespace *ns, uint32_t dir, schema_bytes name)
+void dir_doubt_later(struct namespace *ns, uint32_t dir, schema_bytes name)
 {
 	const uint32_t up = steps_above_dir(ns, dir).node;
 	const uint32_t node = up ? node_below(ns, up, name) : 0;
 
-	dir_list_anew(ns, dir);
 	if (node)
 		node_of(ns, node)->doubted = inode_id(ns, dir);
+}
+
+void dir_doubt(struct namespace *ns, uint32_t dir, schema_bytes name)
+{
+	dir_list_anew(ns, dir);
+	dir_doubt_later(ns, dir, name);
 }
 
 static uint32_t dir_by_id(const struct namespace *ns, uint64_t id)

@@ -51,6 +51,11 @@ enum own_flags {
 	/* Such a name is, or once was, below this directory. */
 	OWN_LINKS_BELOW = 1 << 17,
 	/* All higher bits are ATTR_GROWTH, of its present version. */
+	/* Of directories, until they are listed (unchecked.c).  ASSUMED: all of
+	 * its entries are known, unless the storage had one of its name.
+	 * MERGED: it was renamed to a name that could not be checked. */
+	OWN_ASSUMED = 1 << 14,
+	OWN_MERGED = 1 << 15,
 };
 
 struct own {
@@ -328,6 +333,7 @@ uint32_t node_below(const struct namespace *ns, uint32_t up, schema_bytes name);
 struct steps_above {
 	uint32_t node;    /* of the path itself; 0: none, and none below */
 	uint32_t move_in; /* the last move that leads there: struct step */
+	uint32_t covers;  /* how many moves and deletes have it */
 	bool moves_out, covered;
 };
 
@@ -338,6 +344,8 @@ struct steps_above steps_above_dir(const struct namespace *ns, uint32_t dir);
 /* The storage may have this name, which the directory lacks: the directory is
  * listed anew, and once more when the steps of that name are settled. */
 void dir_doubt(struct namespace *ns, uint32_t dir, schema_bytes name);
+/* Only the second of these. */
+void dir_doubt_later(struct namespace *ns, uint32_t dir, schema_bytes name);
 
 /* steps.c */
 
@@ -349,6 +357,13 @@ static inline schema_bytes step_path(const struct step *s)
 static inline schema_bytes step_to(const struct step *s)
 {
 	return (schema_bytes){ s->bytes + s->path_len, s->to_len };
+}
+
+/* Whether it moves or deletes what is at its path. */
+static inline bool step_covers(const struct step *s)
+{
+	return s->kind == STEP_MOVE || s->kind == STEP_DELETE ||
+	       s->kind == STEP_DELETE_TREE;
 }
 
 size_t step_size(const struct step *s);
@@ -371,6 +386,9 @@ void step_leave(struct namespace *ns, uint32_t slot, schema_bytes from,
 		schema_bytes to);
 /* The entry, which still has its place, is deleted there. */
 void step_delete(struct namespace *ns, uint32_t slot, enum step_kind kind);
+/* What the storage has in the place of the entry gets another name.  Of a
+ * directory, only what collides with the directory at `source`, if any. */
+void step_set_aside(struct namespace *ns, uint32_t slot, schema_bytes source);
 void step_end(struct namespace *ns, struct step *s);
 /* A move that has changed nothing yet leads to `to` from now on.  `s` is freed.
  */
@@ -385,8 +403,25 @@ void stored_below(struct namespace *ns, uint32_t slot);
 int persist_apply(struct namespace *ns, const struct persist_record *r);
 int moved_apply(struct namespace *ns, const struct moved_record *r);
 
+/* unchecked.c: the storage could not be asked for a new name. */
+
+void unchecked_created(struct namespace *ns, uint32_t slot);
+/* Whether the directory may get such a name; -ENOSPC, or -EIO if too many
+ * entries are known below it. */
+int unchecked_may_merge(const struct namespace *ns, uint32_t slot);
+/* The directory has got it, and is about to be moved from `source`, which is
+ * empty if the storage does not have the directory. */
+void unchecked_merge(struct namespace *ns, uint32_t top, schema_bytes source);
+
 /* locate.c */
 
+/* Puts `with` in place of the first `n` bytes; false: that is too long. */
+bool storage_path_replace_top(struct storage_path *p, size_t n,
+			      schema_bytes with);
+/* The last move that leads to `p`, of those before `later` if that is given. */
+const struct step *move_into(const struct namespace *ns, uint32_t mount,
+			     const struct storage_path *p,
+			     const struct step *later);
 /* The entry that is to be at this path of a mount; 0: none is known. */
 uint32_t entry_at(const struct namespace *ns, uint32_t mount,
 		  schema_bytes path);
