@@ -8,7 +8,7 @@
 
 #include <string.h>
 
-#include "core/written.h"
+#include "core/condition.h"
 
 static struct links *links_at(const struct namespace *ns, uint32_t ref,
 			      size_t at)
@@ -164,11 +164,12 @@ struct lag *backlog_need(struct namespace *ns, uint32_t slot, uint8_t needs)
 
 void backlog_drop(struct namespace *ns, struct own *o)
 {
-	const struct lag *l;
+	struct lag *l;
 
 	if (!o->lag)
 		return;
 	l = at_ref(ns, o->lag);
+	conditions_free(ns, l);
 	if (l->backlog)
 		chain_remove(ns, &writing_of(ns)->backlog[l->backlog], o->lag,
 			     offsetof(struct lag, links));
@@ -181,13 +182,14 @@ void backlog_sort(struct namespace *ns, uint32_t slot)
 	struct chain *backlogs = writing_of(ns)->backlog;
 	struct own *o = own_of(ns, slot);
 	struct lag *l = at_ref(ns, o->lag);
+	const bool claimed = l->step || conditions_await_move(ns, l);
 	uint8_t to = BACKLOG_DUE;
 
-	if (!l->step && !l->needs) {
+	if (!claimed && !l->needs) {
 		backlog_drop(ns, o);
 		return;
 	}
-	if (l->step)
+	if (claimed)
 		to = BACKLOG_CLAIMED;
 	else if (l->type == WRITE_MUST_CACHE || l->writing || l->refused ||
 		 !o->attrs.mount)

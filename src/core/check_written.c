@@ -2,8 +2,8 @@
 
 #include <string.h>
 
+#include "core/condition.h"
 #include "core/index.h"
-#include "core/written.h"
 
 struct findings {
 	const struct namespace *ns;
@@ -50,13 +50,14 @@ static void check_lag(struct findings *f, uint32_t slot)
 	const struct step *s = step_find(f->ns, l->step);
 	const struct mount *m = mount_of(f->ns, slot);
 	const uint64_t id = inode_id(f->ns, slot);
+	const bool moves = conditions_await_move(f->ns, l);
 
-	want(f, l->slot == slot && (l->needs || l->step), id,
+	want(f, l->slot == slot && (l->needs || l->step || moves), id,
 	     "a file is in a backlog for no reason");
 	want(f,
 	     l->step ? s && s->ino == own_of(f->ns, slot)->ino &&
 			       l->backlog == BACKLOG_CLAIMED
-		     : l->backlog != BACKLOG_CLAIMED,
+		     : (l->backlog == BACKLOG_CLAIMED) == moves,
 	     id, "a file is claimed by no step");
 	want(f, !l->staged.draft || is_unput(f->ns, slot), id,
 	     "a file is staged and not to be persisted");
@@ -77,6 +78,7 @@ static void check_own(struct findings *f, uint32_t slot)
 		f->bytes += arena_round(xattrs_size(ns, o));
 	if (o->lag) {
 		f->bytes += arena_round(sizeof(struct lag));
+		f->bytes += conditions_size(ns, lag_of(ns, slot));
 		f->lags++;
 	}
 	if (is_cut_off(ns, slot))
@@ -176,5 +178,6 @@ uint64_t check_written(const struct namespace *ns,
 		     f.moves == w->n_moves,
 	     0, "steps are counted wrong");
 	check_nodes(&f);
+	f.bytes += conflicts_size(ns);
 	return f.bytes + arena_round(sizeof(*w));
 }

@@ -9,6 +9,7 @@
 
 #include <errno.h>
 
+#include "core/condition.h"
 #include "core/format.h"
 #include "core/link_ops.h"
 #include "core/spill.h"
@@ -93,6 +94,7 @@ int commit_apply(struct namespace *ns, const struct commit_record *r,
 	c.mtime_ns = r->mtime_ns ? r->mtime_ns : time_after(ns, c.mtime_ns);
 	links_commit(ns, slot, &c, r);
 	sums_leave(ns, slot);
+	condition_before_commit(ns, slot, r);
 	inode_renew(ns, slot, &c);
 	o->ctime_ns = time_after(ns, o->ctime_ns);
 	o->flags |= OWN_TIME | growth;

@@ -12,6 +12,7 @@
 
 #include "base/path.h"
 #include "base/time_ns.h"
+#include "core/condition.h"
 #include "core/link_ops.h"
 #include "core/target.h"
 
@@ -83,6 +84,10 @@ static void own_new(struct namespace *ns, uint32_t slot,
 		l = backlog_need(ns, slot, NEEDS_PUT);
 		l->type = r->type ? (uint8_t)r->type : WRITE_ASYNC_THROUGH;
 		l->writing = writing;
+		if (r->exclusive)
+			condition_require_absent(ns, slot,
+						 writing ? CONFLICT_DROP
+							 : CONFLICT_SET_ASIDE);
 		backlog_sort(ns, slot);
 	}
 	sums_enter(ns, slot);
@@ -211,6 +216,8 @@ int remove_apply(struct namespace *ns, const struct remove_record *r,
 			    is_dir(ns, t.slot) && r->what != REMOVE_DIRECTORY
 				    ? STEP_DELETE_TREE
 				    : STEP_DELETE);
+	if (!stays)
+		condition_leave_name(ns, condition_exclusive_put(ns, t.slot));
 	tree_remove(ns, t.slot);
 	dir_written(ns, t.dir);
 	if (stays)

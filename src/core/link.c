@@ -8,6 +8,7 @@
 
 #include <errno.h>
 
+#include "core/condition.h"
 #include "core/link_ops.h"
 #include "core/links.h"
 #include "core/target.h"
@@ -59,6 +60,10 @@ static void secondary_init(struct namespace *ns, uint32_t slot,
 		l = backlog_need(ns, slot, NEEDS_PUT);
 		l->type = type ? (uint8_t)type : WRITE_ASYNC_THROUGH;
 		l->writing = source && source->writing;
+		condition_require_absent(ns, slot,
+					 write_type_waits(type) && !l->writing
+						 ? CONFLICT_DROP
+						 : CONFLICT_SET_ASIDE);
 		backlog_sort(ns, slot);
 	}
 	sums_enter(ns, slot);
@@ -106,6 +111,7 @@ static uint32_t secondary_commit(struct namespace *ns, uint32_t slot,
 	if (inode_at(ns, slot)->generation == UINT32_MAX)
 		slot = tree_succeed(ns, slot);
 	sums_leave(ns, slot);
+	condition_before_commit(ns, slot, r);
 	inode_renew(ns, slot, c);
 	if (c->mount) {
 		l = backlog_need(ns, slot, NEEDS_PUT);

@@ -52,3 +52,5 @@ libcore_a_SOURCES += %D%/tree.h
 libcore_a_SOURCES += %D%/users.c %D%/users.h
 libcore_a_SOURCES += %D%/version.c %D%/version.h
 libcore_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(XXHASH_CFLAGS)
+libcore_a_SOURCES += %D%/condition.c %D%/condition.h
+libcore_a_SOURCES += %D%/conflicts.c %D%/conflicts.h

@@ -10,7 +10,8 @@
 
 #include <errno.h>
 
-#include "core/written.h"
+#include "core/condition.h"
+#include "core/format.h"
 
 #define PERSIST_BATCH 1000
 #define END_ROOM      (UINT64_C(16) << 10) /* a name, a version, a target */
@@ -42,8 +43,7 @@ static void set_journal_only(struct namespace *ns, uint32_t slot, bool only)
 	o->flags |= only ? OWN_JOURNAL_ONLY : 0;
 }
 
-/* The storage has the entry, and with it the directories above. */
-static void stored_below(struct namespace *ns, uint32_t slot)
+void stored_below(struct namespace *ns, uint32_t slot)
 {
 	while (!tree_is_mount_point(ns, slot)) {
 		slot = inode_at(ns, slot)->parent;
@@ -113,7 +113,8 @@ static void claim_ended(struct namespace *ns, uint32_t slot,
 		l->since = l->since_claim;
 		if (put)
 			put_done(ns, slot, l, end);
-		else if (done && !(l->needs & NEEDS_PUT))
+		else if (done && !(l->needs & NEEDS_PUT) &&
+			 (end->version.len || !namespace_is_upgraded(ns)))
 			follow_version(ns, slot, end->was, end->version);
 	}
 	o->flags |= OWN_OWNER;
@@ -150,6 +151,15 @@ static void end_one(struct namespace *ns, struct step *s,
 	const bool there = inode_lookup_ino(ns, s->ino, &slot) == 0;
 	const struct lag *l;
 
+	if (condition_end_cleanup(ns, s, end)) {
+		if (end->mode)
+			storage_wins(ns, s->mount, step_path(s));
+	} else if (end->result == STEP_CONFLICT) {
+		conflict_resolve(ns, s, end);
+		return;
+	} else if (there) {
+		condition_step_ended(ns, slot, s, end);
+	}
 	if (s->kind == STEP_PUT || s->kind == STEP_ATTRS) {
 		l = there ? lag_of(ns, slot) : NULL;
 		if (l && l->step == s->number)
@@ -194,7 +204,7 @@ static bool persist_ok(const struct persist_record *r)
 		return false;
 	for (size_t i = 0; i < r->ends.n; i++) {
 		end = &r->ends.at[i];
-		if (end->result > STEP_NOT_STORABLE ||
+		if (end->result > STEP_CONFLICT ||
 		    end->version.len > VERSION_MAX)
 			return false;
 	}
@@ -250,6 +260,9 @@ int moved_apply(struct namespace *ns, const struct moved_record *r)
 		return -ENOENT;
 	for (size_t i = 0; i < r->paths.n; i++) {
 		slot = entry_moved_by(ns, s, r->paths.at[i]);
+		if (slot && tree_has_room(ns, END_ROOM, 0))
+			condition_follow(ns, slot, r->were.at[i],
+					 r->versions.at[i]);
 		/* One that is left out becomes a new version when it is found.
 		 */
 		if (!slot || is_dir(ns, slot) || is_unput(ns, slot) ||

@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "base/path.h"
+#include "core/condition.h"
 #include "core/link_ops.h"
 #include "core/target.h"
 
@@ -138,17 +139,19 @@ static void follow(struct namespace *ns, uint32_t slot,
 		   const struct storage_path *from,
 		   const struct storage_path *to)
 {
+	struct step *exclusive = condition_exclusive_put(ns, slot);
 	struct lag *l = lag_of(ns, slot);
 
 	if (l && l->writing) {
 		/* It has no version yet: what lies there, it has replaced. */
 		step_leave(ns, slot, path_bytes(from), path_bytes(to));
 		own_of(ns, slot)->flags |= OWN_UNPLACED;
-	} else if (is_stored_older(ns, slot)) {
+	} else if (exclusive || is_stored_older(ns, slot)) {
 		step_put_anew(ns, slot, path_bytes(from), path_bytes(to));
 	} else {
 		step_move(ns, slot, path_bytes(from), path_bytes(to));
 	}
+	condition_leave_name(ns, exclusive);
 	if (l)
 		l->first = false;
 }
@@ -182,12 +185,14 @@ static bool remove_replaced(struct namespace *ns, uint32_t slot, uint32_t old)
 	return stays;
 }
 
-static int rename_over(struct namespace *ns, const struct target *from,
-		       const struct target *to)
+static int rename_over(struct namespace *ns, const struct rename_record *r,
+		       const struct target *from, const struct target *to)
 {
 	const uint32_t slot = from->slot;
 	const bool placed = is_placed(ns, slot);
+	struct new_condition condition;
 	struct storage_path was, is;
+	uint64_t made;
 	bool taken;
 	int rv = to->slot ? may_replace(ns, slot, to->slot) : 0;
 
@@ -206,13 +211,16 @@ static int rename_over(struct namespace *ns, const struct target *from,
 		return -ENOSPC;
 	if (placed)
 		take_path(ns, slot, &was);
+	condition_of_rename(ns, r, slot, to->slot, &condition);
 	taken = to->slot && remove_replaced(ns, slot, to->slot);
+	made = steps_totals(ns).made;
 	move_entry(ns, slot, to->dir, to->name);
 	arrived(ns, slot);
 	if (placed) {
 		take_path(ns, slot, &is);
 		follow(ns, slot, &was, &is);
 	}
+	condition_after_rename(ns, slot, &condition, made);
 	if (taken)
 		own_of(ns, slot)->flags &= ~(uint32_t)OWN_UNPLACED;
 	return 0;
@@ -275,6 +283,8 @@ static int exchange(struct namespace *ns, const struct target *a,
 	take_path(ns, a->slot, &at_b);
 	swap = at_a;
 	if (is_placed(ns, a->slot) && is_placed(ns, b->slot)) {
+		/* Its put, if one is under way, is followed by this move. */
+		conditions_drop(ns, a->slot);
 		swap_path(ns, &at_a, of_a.name.len, &swap);
 		step_move(ns, a->slot, path_bytes(&at_a), path_bytes(&swap));
 	}
@@ -282,6 +292,8 @@ static int exchange(struct namespace *ns, const struct target *a,
 		follow(ns, b->slot, &at_b, &at_a);
 	if (is_placed(ns, a->slot))
 		follow(ns, a->slot, &swap, &at_b);
+	conditions_drop(ns, a->slot);
+	conditions_drop(ns, b->slot);
 	return 0;
 }
 
@@ -300,6 +312,9 @@ int rename_apply(struct namespace *ns, const struct rename_record *r,
 	if (rv)
 		return rv;
 	res->id = inode_id(ns, link_primary(ns, from.slot));
+	if (r->only &&
+	    (!to.slot || inode_id(ns, link_primary(ns, to.slot)) != r->only))
+		return ERR_CHANGED;
 	if (to.slot && r->keep)
 		return -EEXIST;
 	if (to.slot == from.slot)
@@ -312,7 +327,7 @@ int rename_apply(struct namespace *ns, const struct rename_record *r,
 	if (r->exchange)
 		rv = to.slot ? exchange(ns, &from, &to) : -ENOENT;
 	else
-		rv = rename_over(ns, &from, &to);
+		rv = rename_over(ns, r, &from, &to);
 	if (rv)
 		return rv;
 	dir_written(ns, from.dir);

@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "core/written.h"
+#include "core/condition.h"
 
 _Static_assert(SPILL_PATH_BYTES == PATH_BYTES_MAX + 1, "it fits into a step");
 
@@ -128,4 +128,5 @@ void spill_commit(struct namespace *ns, uint32_t slot,
 	inode_set_version(ns, slot, object->version);
 	step_move(ns, slot, (schema_bytes){ from, (size_t)len },
 		  path_bytes(&to));
+	condition_bind_move(ns, slot);
 }

@@ -8,6 +8,7 @@
 
 #include <string.h>
 
+#include "core/condition.h"
 #include "core/link_ops.h"
 
 #define LINKS offsetof(struct step, links)
@@ -136,6 +137,8 @@ static void claim_one(struct namespace *ns, uint32_t slot, schema_bytes to)
 			      l->needs & NEEDS_PUT ? STEP_PUT : STEP_ATTRS, to)
 			->number;
 	l->claimed = l->needs;
+	if (l->needs & NEEDS_PUT)
+		condition_claimed(ns, slot, l->step);
 	l->needs = 0;
 	l->renamed = false;
 	l->first = !is_placed(ns, slot);
@@ -221,6 +224,48 @@ void step_end(struct namespace *ns, struct step *s)
 	/* Those that led there before it overlap it, and have ended. */
 	if (node_of(ns, s->to_node)->move_in == ref)
 		node_of(ns, s->to_node)->move_in = 0;
+}
+
+/* Puts `ref`, a copy of a member of the list, in that member's place. */
+static void chain_take_place(struct namespace *ns, struct chain *c,
+			     uint32_t ref, size_t at)
+{
+	const struct links *l = (const void *)((char *)at_ref(ns, ref) + at);
+	struct links *before, *behind;
+
+	before =
+		l->before ? (void *)((char *)at_ref(ns, l->before) + at) : NULL;
+	behind =
+		l->behind ? (void *)((char *)at_ref(ns, l->behind) + at) : NULL;
+	*(before ? &before->behind : &c->first) = ref;
+	*(behind ? &behind->before : &c->last) = ref;
+}
+
+void step_redirect(struct namespace *ns, struct step *s, schema_bytes to)
+{
+	const uint32_t ref =
+		arena_alloc(&ns->arena, sizeof(*s) + s->path_len + to.len);
+	uint32_t *at = step_bucket(ns, s->number), old;
+	struct step *n = step_at(ns, ref);
+
+	assert(s->kind == STEP_MOVE && !s->target_len);
+	memcpy(n, s, offsetof(struct step, bytes) + s->path_len);
+	memcpy(n->bytes + n->path_len, to.ptr, to.len);
+	n->to_len = (uint16_t)to.len;
+	while (step_at(ns, *at) != s)
+		at = &step_at(ns, *at)->next;
+	old = *at;
+	*at = ref;
+	chain_take_place(ns, &writing_of(ns)->waiting, ref, LINKS);
+	chain_take_place(ns, &writing_of(ns)->moves, ref, MOVES);
+	n->to_node = node_get(ns, n->mount, to);
+	node_of(ns, n->to_node)->covers++;
+	node_of(ns, n->to_node)->move_in = ref;
+	node_of(ns, s->to_node)->covers--;
+	if (node_of(ns, s->to_node)->move_in == old)
+		node_of(ns, s->to_node)->move_in = 0;
+	node_put(ns, s->to_node);
+	arena_free(&ns->arena, old, step_size(s));
 }
 
 static void step_forget(struct namespace *ns, uint32_t ref)

@@ -12,6 +12,7 @@
 
 #include <errno.h>
 
+#include "core/condition.h"
 #include "core/index.h"
 #include "core/link_ops.h"
 #include "core/target.h"
@@ -160,12 +161,16 @@ static void hand_over(struct namespace *ns, uint32_t primary, uint32_t heir,
 static void move_to_heir(struct namespace *ns, uint32_t primary, uint32_t heir)
 {
 	const bool taken = is_placed(ns, heir);
+	const uint64_t made = steps_totals(ns).made;
+	struct new_condition condition;
 	struct storage_path was;
 	const bool fits = storage_path_of(ns, primary, &was);
 
 	assert(fits);
+	condition_of_heir(ns, heir, &condition);
 	hand_over(ns, primary, heir, false);
 	rename_in_storage(ns, primary, &was);
+	condition_after_rename(ns, primary, &condition, made);
 	if (taken)
 		own_of(ns, primary)->flags &= ~(uint32_t)OWN_UNPLACED;
 	/* The steps of the rename remove the old object. */

@@ -65,3 +65,6 @@ check_PROGRAMS += %D%/test_any_record
 check_PROGRAMS += %D%/test_users
 %C%_test_users_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_users_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+check_PROGRAMS += %D%/test_conflicts
+%C%_test_conflicts_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
+%C%_test_conflicts_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)

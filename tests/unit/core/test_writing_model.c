@@ -249,7 +249,8 @@ static void on_moved(uint64_t step, const char *below, const char *was,
 static void end_step(uint64_t number, const struct outcome *o)
 {
 	const struct step_end end = { number, o->result, bytes(o->version),
-				      bytes(o->was), o->has_attrs };
+				      bytes(o->was),
+				      .has_attrs = o->has_attrs };
 	struct journal_record r = { .type = JOURNAL_persist,
 				    .persist.ends = { &end, 1 } };
 

@@ -1,0 +1,130 @@
+/*
+ * Conditions: what the storage must have at a file's name for a put or a move
+ * to go there.  For the core's own files; others see core/conflicts.h.
+ *
+ * An exclusive create requires that the name is absent.  An append or an edit
+ * in place requires the version that it was made from.  A plain overwrite or
+ * rename has no condition, and drops those of the file.
+ *
+ * A file's conditions are a short list in its struct lag: one for a step that
+ * is under way, and one for the next put.  The leader reads a condition when it
+ * begins an attempt, so the condition follows the versions that our own earlier
+ * steps give to the stored file.
+ *
+ * A tree that is not upgraded (core/format.h) has no conditions.
+ */
+
+#pragma once
+
+#include "base/path.h"
+#include "core/conflicts.h"
+#include "core/written.h"
+
+/* A condition.kind beside those of enum step_requires: the version that the put
+ * under way will give to the file. */
+enum { REQUIRES_LAST_PUT = REQUIRES_VERSION + 1 };
+
+/* The version and the name of the source follow. */
+struct condition {
+	uint64_t step; /* that it applies to; 0: the next put */
+	/* A put of the version `attempt_id` that was given up, and may have
+	 * reached the storage all the same; or 0. */
+	uint64_t attempt_step, attempt_id;
+	uint64_t length;     /* of the required version */
+	uint64_t source_dir; /* CONFLICT_UNDO: the ino of the old directory */
+	uint32_t next;
+	uint16_t source_len;
+	uint8_t version_len;
+	uint8_t kind, outcome;
+	bool unsure; /* as in struct step_condition */
+	bool of_move;
+	char bytes[];
+};
+
+/* A condition outside the arena, so that a command can make it before it
+ * changes the entries that it is made from. */
+struct new_condition {
+	uint8_t kind; /* REQUIRES_NOTHING: there is none */
+	enum conflict_outcome outcome;
+	bool unsure;
+	uint64_t length, source_dir;
+	size_t version_len, source_len;
+	char version[VERSION_MAX], source[PATH_NAME_MAX];
+};
+
+static inline schema_bytes condition_source(const struct condition *c)
+{
+	return (schema_bytes){ c->bytes + c->version_len, c->source_len };
+}
+
+/* The condition of a file for that step, or with 0 for its next put; or NULL.
+ */
+struct condition *condition_find(const struct namespace *ns, uint32_t slot,
+				 uint64_t step);
+/* Whether a conditional move of the file waits.  The file is not claimed
+ * meanwhile, because a conflict would give it another name. */
+bool conditions_await_move(const struct namespace *ns, const struct lag *l);
+/* What they take of the arena. */
+size_t conditions_size(const struct namespace *ns, const struct lag *l);
+void conditions_free(struct namespace *ns, struct lag *l);
+/* Frees them, and takes the file out of the backlog if it was there for them.
+ */
+void conditions_drop(struct namespace *ns, uint32_t slot);
+
+/* The file has a new name and is to be put: the storage must not have it. */
+void condition_require_absent(struct namespace *ns, uint32_t slot,
+			      enum conflict_outcome outcome);
+
+/* A commit is about to replace the file's version; it has left the sums. */
+void condition_before_commit(struct namespace *ns, uint32_t slot,
+			     const struct commit_record *r);
+
+/* The condition that a rename of `slot` over `old`, which may be 0, calls for.
+ */
+void condition_of_rename(const struct namespace *ns,
+			 const struct rename_record *r, uint32_t slot,
+			 uint32_t old, struct new_condition *out);
+/* The same for a primary that is moved to the name of `heir` (links.h). */
+void condition_of_heir(const struct namespace *ns, uint32_t heir,
+		       struct new_condition *out);
+/* Replaces the file's conditions, after the rename has made its steps.  `made`
+ * is the number of the last step before those. */
+void condition_after_rename(struct namespace *ns, uint32_t slot,
+			    const struct new_condition *c, uint64_t made);
+
+/* The newest step moves the bytes of the file's last commit to its name, in
+ * place of a put: it gets the condition.  The file has left the sums. */
+void condition_bind_move(struct namespace *ns, uint32_t slot);
+
+/*
+ * A file may be removed or renamed while the put of its exclusive create is
+ * under way.  That put stays conditional, and the delete that follows it is
+ * cancelled unless the put has landed: it would delete another writer's file.
+ */
+
+/* The put of the file that requires an absent name, if it is under way. */
+struct step *condition_exclusive_put(const struct namespace *ns, uint32_t slot);
+/* The newest step deletes what `put` puts.  `put` may be NULL. */
+void condition_leave_name(struct namespace *ns, struct step *put);
+/* Whether this is the end of such a put, and has cancelled its delete. */
+bool condition_end_cleanup(struct namespace *ns, const struct step *s,
+			   const struct step_end *end);
+
+/* A put has claimed the file. */
+void condition_claimed(struct namespace *ns, uint32_t slot, uint64_t step);
+/* A step of the file has ended without a conflict. */
+void condition_step_ended(struct namespace *ns, uint32_t slot,
+			  const struct step *s, const struct step_end *end);
+/* A step has given the stored bytes `version` in place of `was`.  If either is
+ * empty, the version that they have now is unknown. */
+void condition_follow(struct namespace *ns, uint32_t slot, schema_bytes was,
+		      schema_bytes version);
+
+/* conflicts.c */
+
+/* Applies an end with STEP_CONFLICT.  The step goes on if its condition was
+ * dropped meanwhile, or if it is a move that now leads to the conflict name. */
+void conflict_resolve(struct namespace *ns, struct step *s,
+		      const struct step_end *end);
+/* What the log of conflicts takes of the arena. */
+size_t conflicts_size(const struct namespace *ns);

@@ -1,0 +1,364 @@
+/*
+ * Random conditional changes, against a model of a storage that another writer
+ * uses too.  The test plays the leader and the workers, and carries steps out
+ * late, twice, or not at all.
+ */
+
+#include "lib/test.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "core/conflicts.h"
+#include "lib/tree.h"
+
+#pragma GCC diagnostic ignored "-Wmissing-field-initializers"
+
+enum { SEEDS = 60, ACTIONS = 300, NAMES = 5, OBJECTS = 400, PATH = 200 };
+
+/* A content is a number, which is also its length. */
+struct object {
+	char path[PATH], version[16];
+	uint64_t content, tag_step;
+	bool theirs;
+};
+
+static struct tree t;
+static struct {
+	uint64_t random, contents;
+	unsigned versions;
+	struct object objects[OBJECTS];
+	bool keeps_theirs; /* no call is made that may replace their files */
+	/* The first step has been carried out, and its end is on its way. */
+	struct step_end end;
+	char version[16], was[16];
+} m;
+
+static unsigned outcomes[CONFLICT_UNDO + 1];
+
+static unsigned rnd(unsigned n)
+{
+	m.random = m.random * 6364136223846793005U + 1442695040888963407U;
+	return (unsigned)(m.random >> 33) % n;
+}
+
+static schema_bytes bytes(const char *s)
+{
+	return (schema_bytes){ s, strlen(s) };
+}
+
+static bool is(const char *text, schema_bytes b)
+{
+	return strlen(text) == b.len && memcmp(text, b.ptr, b.len) == 0;
+}
+
+static int apply(struct journal_record *r)
+{
+	r->stamp.time_ms = ++t.now_ms;
+	namespace_apply(t.ns, r, &t.res);
+	namespace_check(t.ns);
+	return t.res.code;
+}
+
+#define APPLY(name, ...)                                        \
+	apply(&(struct journal_record){ .type = JOURNAL_##name, \
+					.name = { __VA_ARGS__ } })
+
+/* ---- the storage ---- */
+
+/* With an empty path, a free place. */
+static struct object *stored(schema_bytes path)
+{
+	for (struct object *o = m.objects; o < m.objects + OBJECTS; o++)
+		if (is(o->path, path))
+			return o;
+	return NULL;
+}
+
+static void new_version(struct object *o)
+{
+	snprintf(o->version, sizeof(o->version), "v%u", ++m.versions);
+}
+
+static void erase(struct object *o)
+{
+	if (!o)
+		return;
+	assert_false(m.keeps_theirs && o->theirs);
+	*o = (struct object){ 0 };
+}
+
+static struct object *store(schema_bytes path, uint64_t content)
+{
+	struct object *o;
+
+	erase(stored(path));
+	o = stored(bytes(""));
+	assert_true(o && path.len < PATH);
+	memcpy(o->path, path.ptr, path.len);
+	o->content = content;
+	new_version(o);
+	return o;
+}
+
+/* ---- steps ---- */
+
+static bool is_met(const struct step_condition *c, const struct object *o)
+{
+	if (c->kind == REQUIRES_NOTHING ||
+	    (o && c->unsure && o->content == c->length))
+		return true;
+	return c->kind == REQUIRES_ABSENT ? !o
+					  : o && is(o->version, c->version);
+}
+
+static void describe(const struct object *o)
+{
+	m.end.mode = o ? S_IFREG | 0644 : 0;
+	m.end.length = o ? o->content : 0;
+	strcpy(m.version, o ? o->version : "");
+}
+
+static void write_object(const struct step_view *s, struct object *source)
+{
+	const schema_bytes path = source ? s->to : s->path;
+	struct object *o = stored(path);
+	struct step_condition c;
+	uint64_t tag_step;
+
+	steps_condition(t.ns, s, &c, &tag_step);
+	if (!is_met(&c, o) && !(o && o->tag_step == tag_step)) {
+		m.end.result = STEP_CONFLICT;
+		describe(o);
+		return;
+	}
+	/* A file that we have seen and then changed is ours. */
+	if (o && c.kind == REQUIRES_VERSION)
+		o->theirs = false;
+	o = store(path, source ? source->content : s->length);
+	o->tag_step = source ? source->tag_step : tag_step;
+	strcpy(m.version, o->version);
+	if (source) {
+		strcpy(m.was, source->version);
+		source->theirs = false;
+		erase(source);
+	}
+}
+
+static void carry_out(const struct step_view *s, bool flawless)
+{
+	struct object *o = stored(s->path);
+	struct inode_view v;
+	const bool current = namespace_get(t.ns, s->id, &v) == 0;
+
+	m.end = (struct step_end){ .step = s->number };
+	m.version[0] = m.was[0] = '\0';
+	if (s->kind == STEP_PUT && !flawless && !s->to.len && !rnd(6)) {
+		m.end.result = STEP_GIVEN_UP;
+		describe(o);
+		m.end.mode = o && o->content == s->length && current
+				     ? m.end.mode
+				     : 0;
+	} else if (s->kind == STEP_PUT) {
+		write_object(s, NULL);
+	} else if (s->kind == STEP_MOVE && o) {
+		write_object(s, o);
+	} else if (s->kind == STEP_DELETE) {
+		erase(o);
+	} else if (s->kind == STEP_ATTRS && o) {
+		strcpy(m.was, o->version);
+		new_version(o);
+		strcpy(m.version, o->version);
+	}
+}
+
+/* Takes the first step a little further; false: there is none. */
+static bool work(bool flawless)
+{
+	struct step_view s;
+
+	if (!steps_next(t.ns, 0, &s))
+		return false;
+	if (m.end.step != s.number) {
+		carry_out(&s, flawless);
+		return true;
+	}
+	m.end.version = bytes(m.version);
+	m.end.was = bytes(m.was);
+	assert_int_equal(APPLY(persist, .ends = { &m.end, 1 }), 0);
+	assert_int_equal(APPLY(settle, UINT64_MAX), 0);
+	m.end.step = 0;
+	return true;
+}
+
+static bool claim(void)
+{
+	struct backlog_view b;
+
+	return backlog_next(t.ns, BACKLOG_DUE, 0, &b) &&
+	       APPLY(persist, .claimed = { &b.ino, 1 }) == 0;
+}
+
+/* ---- calls ---- */
+
+static struct path_at any_name(void)
+{
+	static const char *const names[NAMES] = { "a", "b", "c", "d", "e" };
+
+	return (struct path_at){ tree_id(&t, "/m"), bytes(names[rnd(NAMES)]) };
+}
+
+static bool find(struct path_at at, struct inode_view *v)
+{
+	return namespace_child(t.ns, at.dir, at.path.ptr, at.path.len, v) == 0;
+}
+
+static void commit(uint64_t ino, uint64_t base)
+{
+	static const uint32_t worker = 1;
+
+	m.contents++;
+	assert_int_equal(
+		APPLY(commit, .ino = ino, .base = base,
+		      .staged = { m.contents, 1, { &worker, 1 } },
+		      .length = m.contents,
+		      .type = rnd(2) ? WRITE_ASYNC_THROUGH : WRITE_THROUGH),
+		0);
+}
+
+static void conditional_call(void)
+{
+	const struct path_at at = any_name();
+	struct inode_view v;
+
+	if (!find(at, &v)) {
+		assert_int_equal(APPLY(create, .at = at, .mode = S_IFREG | 0600,
+				       .writing = true, .exclusive = true),
+				 0);
+		commit(t.res.id, 0);
+	} else if (rnd(3)) {
+		commit(v.ino, v.id);
+	} else if (!m.keeps_theirs) {
+		APPLY(set_attr, .at = at, .given = GIVEN_MODE,
+		      .mode = rnd(0777));
+	}
+}
+
+static void other_call(void)
+{
+	const struct path_at at = any_name(), to = any_name();
+	const unsigned kind = rnd(6);
+	struct inode_view v, old;
+
+	if (!find(at, &v))
+		return;
+	if (kind == 0)
+		commit(v.ino, 0);
+	else if (kind == 1)
+		APPLY(remove, at, REMOVE_FILE);
+	else if (kind == 2)
+		APPLY(rename, at, to, .exchange = !rnd(3));
+	else if (find(to, &old))
+		APPLY(rename, at, to, .only = old.id, .undo = rnd(2));
+	else
+		APPLY(rename, at, to, .keep = true, .undo = rnd(2));
+}
+
+static void other_writer(void)
+{
+	const schema_bytes path = any_name().path;
+
+	if (stored(path))
+		stored(path)->theirs = false;
+	store(path, ++m.contents)->theirs = true;
+}
+
+/* ---- runs ---- */
+
+static void run(unsigned seed, bool others_write, bool keeps_theirs)
+{
+	const struct mount_option writable = {
+		.key = { WRITABLE_OPTION, strlen(WRITABLE_OPTION) },
+		.value = { "true", 4 },
+	};
+
+	memset(&m, 0, sizeof(m));
+	m.random = seed;
+	m.keeps_theirs = keeps_theirs;
+	tree_open(&t, TREE_ARENA);
+	assert_int_equal(APPLY(upgrade, 0), 0);
+	assert_int_equal(APPLY(mount, .path = { "/m", 2 }, .uri = { "x://", 4 },
+			       .options = { &writable, 1 }),
+			 0);
+	for (unsigned i = 0; i < ACTIONS; i++) {
+		const unsigned kind = rnd(16);
+
+		if (kind < 3)
+			conditional_call();
+		else if (kind < 5 && !keeps_theirs)
+			other_call();
+		else if (kind == 5 && others_write)
+			other_writer();
+		else if (kind < 9)
+			claim();
+		else
+			work(false);
+	}
+	while (claim() || work(true))
+		continue;
+	assert_int_equal(backlog_below(t.ns, NAMESPACE_ROOT).entries, 0);
+	for (uint64_t n = 0; n < conflicts_count(t.ns); n++)
+		outcomes[conflicts_get(t.ns, n)->outcome]++;
+}
+
+/* The storage has each file of the tree, and nothing else. */
+static void expect_converged(void)
+{
+	struct inode_view v = { 0 };
+	struct object *o;
+
+	while (namespace_next(t.ns, tree_id(&t, "/m"), v.id, &v) == 0) {
+		o = stored(v.name);
+		assert_non_null(o);
+		assert_int_equal(o->content, v.length);
+		erase(o);
+	}
+	for (o = m.objects; o < m.objects + OBJECTS; o++)
+		assert_string_equal(o->path, "");
+}
+
+static void our_own_steps_never_cause_a_conflict(void **state ATTR_UNUSED)
+{
+	for (unsigned seed = 0; seed < SEEDS; seed++) {
+		run(seed, false, false);
+		assert_int_equal(conflicts_count(t.ns), 0);
+		expect_converged();
+		tree_close(&t);
+	}
+}
+
+static void conditional_writes_never_replace_theirs(void **state ATTR_UNUSED)
+{
+	memset(outcomes, 0, sizeof(outcomes));
+	for (unsigned seed = 0; seed < SEEDS; seed++) {
+		run(seed, true, true);
+		tree_close(&t);
+	}
+	assert_true(outcomes[CONFLICT_SET_ASIDE] && outcomes[CONFLICT_DROP]);
+}
+
+static void every_conflict_leaves_a_sound_tree(void **state ATTR_UNUSED)
+{
+	memset(outcomes, 0, sizeof(outcomes));
+	for (unsigned seed = 0; seed < SEEDS; seed++) {
+		run(seed, true, false);
+		tree_close(&t);
+	}
+	assert_true(outcomes[CONFLICT_UNDO]);
+}
+
+TEST_MAIN(TEST(our_own_steps_never_cause_a_conflict),
+	  TEST(conditional_writes_never_replace_theirs),
+	  TEST(every_conflict_leaves_a_sound_tree))
