@@ -124,3 +124,4 @@ libmaster_a_SOURCES += %D%/serve/term.c %D%/serve/term.h
 libmaster_a_SOURCES += %D%/serve/transfer.c %D%/serve/transfer.h
 libmaster_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(RAFT_CFLAGS)
 libmaster_a_CFLAGS += $(XXHASH_CFLAGS) $(UV_CFLAGS) $(JANSSON_CFLAGS)
+libmaster_a_SOURCES += %D%/persist/conflicts.c

@@ -53,3 +53,4 @@ libworker_a_SOURCES += %D%/weights.c %D%/weights.h
 libworker_a_SOURCES += %D%/worker.c %D%/worker.h
 libworker_a_SOURCES += %D%/worker_main.c
 libworker_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+libworker_a_SOURCES += %D%/persist_conflict.c

@@ -135,6 +135,11 @@ static void reply_end(struct carry *c, int code, const struct err *err)
 			.version = { c->version.bytes, c->version.len },
 			.was = { c->was.bytes, c->was.len },
 			.has_attrs = c->has_attrs,
+			.mode = c->theirs.mode,
+			.uid = c->theirs.uid,
+			.gid = c->theirs.gid,
+			.length = c->theirs.size,
+			.mtime_ns = c->theirs.mtime_ns,
 		},
 		.unsure = c->unsure,
 	};
@@ -468,7 +473,7 @@ void serve_carry_out(void *role, struct rpc_call *call, const void *request)
 		rpc_fail(call, -EACCES, "only masters have storages changed");
 		return;
 	}
-	if (!is_step(req)) {
+	if (!is_step(req) || !carry_condition_ok(&req->condition)) {
 		rpc_fail(call, -EINVAL, "this worker knows no such step");
 		return;
 	}
@@ -478,6 +483,7 @@ void serve_carry_out(void *role, struct rpc_call *call, const void *request)
 	c->req = req;
 	c->path = path_copy(req->path);
 	c->to = path_copy(req->to);
+	carry_take_condition(c);
 	c->holds_draft = req->staged.draft && drafts_hold(w, req->staged.draft);
 	c->mount_wait.done = on_mount;
 	list_init(&c->ops);

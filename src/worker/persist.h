@@ -3,6 +3,7 @@
  *
  *	persist.c       the call, its permit and its memory
  *	persist_step.c  what each kind of step asks of a storage
+ *	persist_conflict.c  its condition, and conflicts
  *	persist_link.c  putting a hard link, by a copy where that is possible
  *	persist_tree.c  moving and removing a directory file by file
  *
@@ -51,6 +52,8 @@ struct carry {
 	const struct carry_out_request *req;
 	char *path, *to;
 	struct ufs *ufs;
+	struct ufs_condition condition;
+	bool condition_unsure; /* as in struct step_condition */
 	/* The storage's threads read it too; 0: it was cancelled. */
 	_Atomic uint64_t permitted_until_us;
 	struct err cancelled; /* why, if its code is not 0 */
@@ -61,6 +64,7 @@ struct carry {
 	enum step_result result;
 	struct ufs_version version, was;
 	bool has_attrs, unsure;
+	struct ufs_stat theirs; /* what has the name: struct step_end */
 
 	/* persist.c's */
 	struct rpc_call *call;
@@ -104,6 +108,24 @@ bool carry_is_missing(int code);
 /* In the place of carry_write() for the prepared put of a request that has a
  * `source`. */
 void carry_link(struct carry_op *step, carry_op_fn done);
+
+bool carry_condition_ok(const struct step_condition *c);
+/* Sets c->condition from the request. */
+void carry_take_condition(struct carry *c);
+/* The path that the condition is about. */
+const char *carry_target(const struct carry *c);
+
+enum conflict_verdict {
+	CONFLICT_REAL, /* the step's result is set */
+	CONFLICT_GONE, /* the condition holds by now */
+	/* It is our own file in an unknown version: c->condition has that. */
+	CONFLICT_OWN_VERSION,
+};
+
+/* The storage has refused the condition.  `found` has the name now; NULL:
+ * nothing has. */
+enum conflict_verdict carry_judge_conflict(struct carry *c,
+					   const struct ufs_stat *found);
 
 /* Each ends with carry_end(), in a later turn. */
 void carry_step(struct carry *c);

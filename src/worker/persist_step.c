@@ -50,10 +50,23 @@ static void step_free(struct step *s)
 	free(s);
 }
 
+static void step_begin(struct carry_op *op);
+static void on_conflicting(struct carry_op *op, int code);
+
+static void look_at_target(struct carry_op *op, carry_op_fn done)
+{
+	op->look.path = carry_target(op->carry);
+	carry_look(op, op->carry->ufs->ops->stat, done);
+}
+
 static void step_end(struct carry_op *op, int code)
 {
 	struct step *s = step_of(op);
 
+	if (code == ERR_CONFLICT && op->carry->condition.kind != UFS_ALWAYS) {
+		look_at_target(op, on_conflicting);
+		return;
+	}
 	carry_end(op->carry, code, s->unread.code ? &s->unread : op->err);
 	step_free(s);
 }
@@ -68,6 +81,7 @@ static void step_prepare(struct carry_op *op)
 		.path = c->path,
 		.to = c->to,
 		.tag = req->tag,
+		.condition = c->condition,
 		.stat = { .size = req->length,
 			  .mtime_ns = req->mtime_ns,
 			  .mode = req->mode,
@@ -247,6 +261,37 @@ static void on_source(struct carry_op *op, int code)
 	}
 }
 
+/* ---- conflicts ---- */
+
+static void on_conflicting(struct carry_op *op, int code)
+{
+	if (code && !carry_is_missing(code)) {
+		step_end(op, code);
+		return;
+	}
+	switch (carry_judge_conflict(op->carry, code ? NULL : &op->look.stat)) {
+	case CONFLICT_REAL:
+		step_end(op, 0);
+		break;
+	case CONFLICT_GONE:
+		op->err = &op->write.err;
+		step_end(op, -EAGAIN);
+		break;
+	case CONFLICT_OWN_VERSION:
+		step_begin(op);
+		break;
+	}
+}
+
+/* The leader has to know whether a conditional put may have landed. */
+static void on_given_up(struct carry_op *op, int code)
+{
+	if (!code)
+		op->carry->theirs = op->look.stat;
+	step_end(op,
+		 code && trouble_passes((uint32_t)err_errno(code)) ? code : 0);
+}
+
 /* ---- the beginning ---- */
 
 static void step_begin(struct carry_op *op)
@@ -281,7 +326,10 @@ static void on_discarded(struct carry_op *op, int code)
 		step_end(op, code);
 	} else if (op->carry->req->give_up) {
 		op->carry->result = STEP_GIVEN_UP;
-		step_end(op, 0);
+		if (op->carry->condition.kind == UFS_ALWAYS)
+			step_end(op, 0);
+		else
+			look_at_target(op, on_given_up);
 	} else {
 		step_begin(op);
 	}

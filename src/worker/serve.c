@@ -250,6 +250,7 @@ const rpc_handler worker_handlers[] = {
 	[WORKER_CALL_busy] = serve_busy,
 	[WORKER_CALL_fetch_ahead] = serve_fetch_ahead,
 	[WORKER_CALL_carry_out] = serve_carry_out,
+	[WORKER_CALL_carry_out_if] = serve_carry_out, /* the same tables */
 	[WORKER_CALL_stale] = serve_stale,
 	[WORKER_CALL_drafts_spare] = serve_drafts_spare,
 	[WORKER_CALL_drafts_lacking] = serve_drafts_lacking,

@@ -196,8 +196,10 @@ void calls_begin(struct persister *p, struct known_worker *k,
 	namespace_totals(persister_tree(p), &totals);
 	req->permit = c->permit;
 	req->tag = XXH3_64bits_withSeed(totals.uuid, sizeof(totals.uuid),
-					req->step);
-	rpc_call(peer_rpc(&k->peer), RPC_WORKER_METHOD(carry_out),
+					req->tag);
+	rpc_call(peer_rpc(&k->peer),
+		 req->condition.kind ? RPC_WORKER_METHOD(carry_out_if)
+				     : RPC_WORKER_METHOD(carry_out),
 		 &call->pending, req, on_carried_out);
 }
 

@@ -372,5 +372,7 @@ unsigned persister_warnings(struct persister *p, char **out, unsigned max)
 			p, list_entry(l, struct persist_storage, link));
 		n += out[n] != NULL;
 	}
+	if (n < max && (out[n] = persister_conflict_warning(p)))
+		n++;
 	return n;
 }

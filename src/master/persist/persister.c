@@ -14,6 +14,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "core/conflicts.h"
 #include "master/persist/state.h"
 
 enum {
@@ -112,6 +113,11 @@ static void on_round(struct journal_req *req,
 		if (!p->stopped &&
 		    !steps_get(persister_tree(p), s->number, &v)) {
 			step_forget(s);
+			continue;
+		}
+		if (!p->stopped && !res->code &&
+		    s->end.result == STEP_CONFLICT) {
+			step_resume(s);
 			continue;
 		}
 		list_push_back(&p->ended, link);
@@ -227,6 +233,7 @@ void persister_init(struct persister *p, const struct persister_options *o)
 	list_init(&p->searches);
 	list_init(&p->ended);
 	list_init(&p->alarm.link);
+	p->conflicts_logged = conflicts_count(persister_tree(p));
 	queues_take(p, true);
 	persister_look(p);
 }
@@ -258,6 +265,7 @@ void persister_applied(struct persister *p, const struct journal_record *r)
 		return;
 	if (r->type == JOURNAL_unmount)
 		forget_unmounted(p);
+	persister_log_conflicts(p);
 	queues_take(p, false);
 	persister_look(p);
 }

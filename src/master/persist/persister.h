@@ -123,7 +123,8 @@ struct persister {
 		int refusal; /* of the last round, or 0 */
 	} health;
 
-	struct list searches; /* struct unstored_search */
+	struct list searches;      /* struct unstored_search */
+	uint64_t conflicts_logged; /* of conflicts_count() */
 	struct task work;
 	bool work_posted;
 	struct timer alarm;
@@ -182,6 +183,7 @@ struct persist_numbers persister_numbers(const struct persister *p);
 struct persist_wait {
 	uint64_t ino, since;
 	bool all;
+	bool by_writer; /* of that file: a conflict ends the wait */
 	/* `reply` is NULL if this master leads no more. */
 	void (*done)(struct persist_wait *w, const struct persist_reply *reply);
 

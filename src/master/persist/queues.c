@@ -23,6 +23,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/conflicts.h"
 #include "core/links.h"
 #include "master/persist/state.h"
 #include "runtime/metrics.h"
@@ -172,7 +173,11 @@ void queues_take(struct persister *p, bool inherited)
 	struct step_view v;
 
 	while (steps_next(persister_tree(p), p->last_step, &v)) {
-		const schema_bytes paths[] = { v.path, v.to };
+		char buf[CONFLICT_PATH];
+		const schema_bytes paths[] = {
+			v.path, v.to,
+			steps_conflict_path(persister_tree(p), &v, buf)
+		};
 
 		namespace_totals(persister_tree(p), &totals);
 		s = mem_alloc(sizeof(*s));
@@ -197,12 +202,14 @@ void queues_take(struct persister *p, bool inherited)
 			s->awaited = p->round && p->round->awaited;
 		}
 		order_add(&p->order, &s->order, v.mount, paths,
-			  v.to.len ? 2 : 1);
+			  paths[2].len ? 3
+			  : v.to.len   ? 2
+				       : 1);
 		if (s->order.blocked)
 			continue;
 		/* The last leader may have begun it, and has given no permit
 		 * since this one leads. */
-		s->tried = inherited;
+		s->tried = s->may_have_landed = inherited;
 		if (inherited)
 			s->clear_ms = loop_clock_us(p->o.loop) / 1000 +
 				      PERMIT_MS + LANDING_MS;
@@ -259,6 +266,8 @@ void step_ended(struct persist_step *s, const struct step_end *end,
 	s->has_end = true;
 	s->end = *end;
 	s->end.step = s->number;
+	if (end->result == STEP_GIVEN_UP && !s->may_have_landed)
+		s->end.mode = 0; /* whatever has the name, it is not ours */
 	s->end.version = bytes_copy(end->version);
 	s->end.was = bytes_copy(end->was);
 	s->clear_ms = clear_ms;
@@ -290,12 +299,34 @@ void step_failed(struct persist_step *s, uint32_t trouble, const char *why,
 	leave_backlog(s);
 	forget_trouble(s);
 	s->trouble = trouble;
+	s->may_have_landed |= clear_ms != 0;
 	s->why = mem_str(why);
 	st->failing++;
 	free(st->why);
 	st->why = mem_str(why);
 	s->clear_ms = clear_ms;
 	step_go_on(s, pause < longest ? pause : longest);
+}
+
+/* Its condition was dropped, or it is a move that has another target now. */
+void step_resume(struct persist_step *s)
+{
+	struct step_condition condition;
+	struct step_view v;
+	uint64_t tag_step;
+
+	free((void *)(uintptr_t)s->end.version.ptr);
+	free((void *)(uintptr_t)s->end.was.ptr);
+	s->end = (struct step_end){ 0 };
+	s->has_end = false;
+	if (steps_get(persister_tree(s->p), s->number, &v) &&
+	    steps_condition(persister_tree(s->p), &v, &condition, &tag_step))
+		step_failed(s, EEXIST,
+			    "another writer has changed a file in the storage, "
+			    "and no conflict name is free for ours: rename it",
+			    0);
+	else
+		step_go_on(s, 0);
 }
 
 static void step_free(struct persist_step *s, order_fn freed)
@@ -359,7 +390,8 @@ static bool is_hopeless(const struct persist_step *s)
 }
 
 /* Also sets in `v` which workers have the bytes by now. */
-static bool is_to_give_up(const struct persist_step *s, struct step_view *v)
+static bool is_to_give_up(const struct persist_step *s, struct step_view *v,
+			  bool conditional)
 {
 	struct inode_view now;
 
@@ -373,7 +405,8 @@ static bool is_to_give_up(const struct persist_step *s, struct step_view *v)
 		return false;
 	if (s->kind == STEP_PUT && claims_is_lost(s->p, &v->staged))
 		return true;
-	if (!s->failures)
+	/* A later put would take what this one has landed for a conflict. */
+	if (!s->failures || (conditional && !is_hopeless(s)))
 		return false;
 	if (v->to.len)
 		return is_hopeless(s);
@@ -461,8 +494,10 @@ static void step_begin(struct persist_step *s)
 		return;
 	}
 	req = request_for(s, &v);
+	steps_condition(persister_tree(p), &v, &req.condition, &req.tag);
+	req.again |= req.tag != v.number;
 	req.give_up =
-		is_to_give_up(s, &v) ||
+		is_to_give_up(s, &v, req.condition.kind) ||
 		(step_needs_source(&v) &&
 		 step_source(persister_tree(p), &v, &req.source, &source));
 	if (req.source.id)

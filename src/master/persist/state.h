@@ -86,6 +86,7 @@ struct persist_step {
 	bool awaited;              /* by a call `persist`, now or before */
 	bool urgent;               /* by one that waits for little else */
 	bool tried; /* An attempt may have left something in the storage. */
+	bool may_have_landed; /* An attempt has not had a definite answer. */
 	bool in_backlog;
 	bool held;            /* for readers, when it was last to begin */
 	struct list watch;    /* in its storage's `watched` */
@@ -141,6 +142,8 @@ void step_ended(struct persist_step *s, const struct step_end *end,
 		uint64_t clear_ms);
 void step_failed(struct persist_step *s, uint32_t trouble, const char *why,
 		 uint64_t clear_ms);
+/* The tree has not taken its conflict as its end, and it goes on. */
+void step_resume(struct persist_step *s);
 /* The tree has it no more. */
 void step_forget(struct persist_step *s);
 
@@ -150,7 +153,8 @@ void step_forget(struct persist_step *s);
  * that has least to do; NULL: none is live. */
 struct known_worker *calls_choose(struct persister *p,
 				  const struct staged *staged);
-/* Takes `steps`, of which `req` tells; sets its permit and tag. */
+/* Takes `steps`, of which `req` tells; sets its permit, and makes a tag of the
+ * step number in req->tag. */
 void calls_begin(struct persister *p, struct known_worker *k,
 		 struct list *steps, struct carry_out_request *req);
 void calls_cancel_all(struct persister *p);
@@ -203,6 +207,13 @@ void flushes_stop(struct persister *p);
 /* unstored.c */
 
 void unstored_stop(struct persister *p);
+
+/* conflicts.c */
+
+/* Logs and counts those that the tree has had since the last call. */
+void persister_log_conflicts(struct persister *p);
+/* A warning about files that have a conflict name, to be freed; or NULL. */
+char *persister_conflict_warning(const struct persister *p);
 
 /* waits.c */
 

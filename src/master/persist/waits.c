@@ -13,6 +13,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "core/conflicts.h"
 #include "core/links.h"
 #include "core/subtree.h"
 #include "master/persist/state.h"
@@ -298,7 +299,8 @@ static void wait_look(struct persist_wait *w)
 		entries->n--;
 	while (steps->n && !map_get(&w->p->steps, steps->at[steps->n - 1]))
 		steps->n--;
-	if (!entries->n && !steps->n)
+	if ((!entries->n && !steps->n) ||
+	    (w->by_writer && conflicts_error(persister_tree(w->p), w->ino)))
 		tell_left(w);
 	else if (is_urgent(w))
 		hurry_all(w);

@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/conflicts.h"
 #include "core/format.h"
 #include "core/steps.h"
 #include "master/metadata/groundwork.h"
@@ -85,7 +86,8 @@ static const char *refusal_text(const struct entry_op *op, int code)
 static void fail_stale(const struct term *t, struct rpc_call *call,
 		       uint64_t ino)
 {
-	if (namespace_was_replaced(tree(t), ino))
+	if (namespace_was_replaced(tree(t), ino) ||
+	    conflicts_error(tree(t), ino))
 		rpc_fail(call, ERR_CHANGED,
 			 "it was changed in its storage meanwhile");
 	else

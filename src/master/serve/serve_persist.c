@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "core/conflicts.h"
 #include "master/serve/state.h"
 
 #define PATH_BYTES 8192
@@ -21,11 +22,32 @@ struct persist_op {
 	struct persist_wait wait;
 };
 
+/* Whether it has told a writer of a conflict, and freed `op`.  The writer's
+ * mountpoint first learns what has become of the names. */
+static bool fail_by_conflict(struct persist_op *op, uint64_t ino)
+{
+	const int code =
+		op->wait.by_writer
+			? conflicts_error(
+				  journal_namespace(op->term->o.journal), ino)
+			: 0;
+
+	if (!code)
+		return false;
+	sessions_hold_answer(&op->term->sessions, op->call);
+	rpc_fail(op->call, code, "another writer has %s it in the storage",
+		 code == -EEXIST ? "created" : "changed");
+	free(op);
+	return true;
+}
+
 static void on_waited(struct persist_wait *wait,
 		      const struct persist_reply *reply)
 {
 	struct persist_op *op = container_of(wait, struct persist_op, wait);
 
+	if (reply && fail_by_conflict(op, wait->ino))
+		return;
 	if (reply)
 		rpc_reply(op->call, reply);
 	else
@@ -96,6 +118,9 @@ void serve_persist(void *role, struct rpc_call *call, const void *request)
 	op->wait.all = req->all;
 	op->wait.since = req->since;
 	op->wait.done = on_waited;
+	op->wait.by_writer = !req->all && !req->at.path.len;
+	if (fail_by_conflict(op, req->at.dir))
+		return;
 	if (!rv && req->at.path.len)
 		wait_below(op, v.id, req->at.path);
 	else

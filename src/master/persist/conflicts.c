@@ -1,0 +1,66 @@
+/* Reports conflicts (core/conflicts.h): in the log, a metric and the report. */
+
+#include "core/conflicts.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "master/persist/state.h"
+#include "runtime/metrics.h"
+
+#define LOG_MODULE "master"
+#include "runtime/log.h"
+
+/* Whether the file still has its conflict name; then `path` is set. */
+static bool is_set_aside(const struct namespace *ns, const struct conflict *c,
+			 char path[PERSIST_PATH])
+{
+	struct inode_view v;
+
+	return c && c->outcome == CONFLICT_SET_ASIDE &&
+	       namespace_get_ino(ns, c->ino, &v) == 0 &&
+	       memmem(v.name.ptr, v.name.len, CONFLICT_INFIX,
+		      strlen(CONFLICT_INFIX)) &&
+	       (!path || namespace_path(ns, v.id, path, PERSIST_PATH) >= 0);
+}
+
+void persister_log_conflicts(struct persister *p)
+{
+	const struct namespace *ns = persister_tree(p);
+	const struct conflict *c;
+	char path[PERSIST_PATH];
+
+	while (p->conflicts_logged < conflicts_count(ns)) {
+		c = conflicts_get(ns, p->conflicts_logged++);
+		if (is_set_aside(ns, c, path)) {
+			metric_add(METRIC_persist_conflicts, 1);
+			log_warn("conflict with another writer of the storage",
+				 "path=\"%s\" effect=\"our version has this "
+				 "name now, and theirs keeps the old one\"",
+				 path);
+		} else if (c) {
+			log_info("conflict with another writer of the storage",
+				 "mount=%" PRIu32 " ino=%" PRIu64
+				 " effect=\"our writer gets an error\"",
+				 c->mount, c->ino);
+		}
+	}
+}
+
+char *persister_conflict_warning(const struct persister *p)
+{
+	const struct namespace *ns = persister_tree(p);
+	uint64_t n = conflicts_count(ns), files = 0;
+	char newest[PERSIST_PATH];
+	const struct conflict *c;
+
+	while (n && (c = conflicts_get(ns, --n)))
+		files += is_set_aside(ns, c, files ? NULL : newest);
+	if (!files)
+		return NULL;
+	return mem_printf("%" PRIu64 " files were in conflict with another "
+			  "writer of the storage and were renamed, most "
+			  "recently %s: merge or remove them",
+			  files, newest);
+}

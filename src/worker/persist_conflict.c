@@ -1,0 +1,64 @@
+/*
+ * The condition of a step, and what follows when the storage refuses it.
+ *
+ * The worker looks at what has the name now, and the step ends with
+ * STEP_CONFLICT and that file's attributes.  The drivers themselves recognise
+ * an earlier attempt at the same step (ufs/ufs_write.h).
+ */
+
+#include <string.h>
+#include <sys/stat.h>
+
+#include "core/steps.h"
+#include "worker/state.h"
+
+bool carry_condition_ok(const struct step_condition *c)
+{
+	return c->kind <= REQUIRES_VERSION &&
+	       c->version.len <= sizeof(((struct ufs_version *)0)->bytes);
+}
+
+void carry_take_condition(struct carry *c)
+{
+	const struct step_condition *wanted = &c->req->condition;
+
+	c->condition.kind = wanted->kind == REQUIRES_ABSENT    ? UFS_IF_ABSENT
+			    : wanted->kind == REQUIRES_VERSION ? UFS_IF_VERSION
+							       : UFS_ALWAYS;
+	c->condition.version.len = (uint8_t)wanted->version.len;
+	if (wanted->version.len)
+		memcpy(c->condition.version.bytes, wanted->version.ptr,
+		       wanted->version.len);
+	c->condition_unsure = wanted->unsure;
+}
+
+const char *carry_target(const struct carry *c)
+{
+	return c->req->kind == STEP_MOVE ? c->to : c->path;
+}
+
+enum conflict_verdict carry_judge_conflict(struct carry *c,
+					   const struct ufs_stat *found)
+{
+	const struct ufs_condition *wanted = &c->condition;
+	const bool is_file = found && S_ISREG(found->mode);
+
+	if (wanted->kind == UFS_IF_ABSENT
+		    ? !found
+		    : is_file && ufs_version_equal(&found->version,
+						   &wanted->version))
+		return CONFLICT_GONE;
+	if (is_file && c->condition_unsure &&
+	    found->size == c->req->condition.length) {
+		c->condition = (struct ufs_condition){ UFS_IF_VERSION,
+						       found->version };
+		c->condition_unsure = false;
+		return CONFLICT_OWN_VERSION;
+	}
+	c->result = STEP_CONFLICT;
+	if (found) {
+		c->theirs = *found;
+		c->version = found->version;
+	}
+	return CONFLICT_REAL;
+}
