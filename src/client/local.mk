@@ -20,3 +20,4 @@ libclient_a_SOURCES = \
 	%D%/writer.c %D%/writer.h \
 	%D%/writer_memory.c %D%/writer_memory.h
 libclient_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+libclient_a_SOURCES += %D%/storage_wait.c %D%/storage_wait.h

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "fuse/confirm.h"
 #include "fuse/create_race.h"
 #include "fuse/gone.h"
 #include "fuse/known.h"
@@ -59,6 +60,8 @@ static struct client_operation make_operation(const struct request *r)
 		.umask = who->umask,
 		.target = r->more,
 		.writing = r->plus,
+		/* Only O_TRUNC says that any file of this name may go. */
+		.exclusive = (r->fi.flags & O_EXCL) || !(r->fi.flags & O_TRUNC),
 	});
 }
 
@@ -244,6 +247,7 @@ static void entries_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 struct renaming {
 	fuse_ino_t from, to; /* the directories */
 	enum client_rename how;
+	bool another;         /* as renamed_another() has found */
 	struct request *held; /* while `loan_end` runs */
 	struct timer loan_end;
 	char name[]; /* the new one */
@@ -301,15 +305,30 @@ static void rename_reply_later(struct request *r)
 			 r->fs->o.ttl_ms + KERNEL_TICKS_MS, rename_on_loan_end);
 }
 
+static void rename_confirmed(struct request *r, int code)
+{
+	const struct renaming *m = r->more;
+
+	if (code) {
+		known_name_unknown(r->fs, fs_id(r->fs, m->from), r->text);
+		known_name_unknown(r->fs, fs_id(r->fs, m->to), m->name);
+		fs_reply_error(r->req, r->node, "rename", code, &r->call.err);
+	} else if (m->another) {
+		rename_reply_later(r);
+	} else {
+		rename_reply(r, NULL);
+	}
+}
+
 static void rename_answer(struct request *r, const void *reply)
 {
 	const struct rename_reply *p = reply;
-	const struct renaming *m = r->more;
+	struct renaming *m = r->more;
 	const uint64_t from = fs_id(r->fs, m->from);
-	const bool another = renamed_another(r, from, p->id);
 	const struct change *c;
 	size_t i;
 
+	m->another = renamed_another(r, from, p->id);
 	for (i = 0; i < p->applied.changes.n && m->how == CLIENT_RENAME_OVER;
 	     i++) {
 		c = &p->applied.changes.at[i];
@@ -321,10 +340,10 @@ static void rename_answer(struct request *r, const void *reply)
 	else
 		known_name_changed(r->fs, from, r->text, NULL, r->stamp);
 	note_renamed(r, fs_id(r->fs, m->to), m->name, p->id);
-	if (another)
-		rename_reply_later(r);
+	if (p->unconfirmed)
+		confirm_start(r, p->id, rename_confirmed);
 	else
-		rename_reply(r, reply);
+		rename_confirmed(r, 0);
 }
 
 static void rename_fail(struct request *r, int code)
@@ -347,7 +366,8 @@ static void rename_ask(struct request *r)
 	const struct client_at to = { fs_id(r->fs, m->to), m->name };
 
 	r->ops = &last;
-	change_call(r, client_rename(from, to, m->how));
+	change_call(r, client_rename_confirmed(client_rename(from, to, m->how),
+					       r->fs->o.write_type));
 }
 
 static void committed_answer(struct request *r, const void *reply ATTR_UNUSED)

@@ -8,14 +8,31 @@
 
 #include <errno.h>
 
+#include "base/mem.h"
+#include "fuse/confirm.h"
 #include "fuse/known.h"
 #include "fuse/pen.h"
 #include "fuse/writable.h"
+
+/* r->more has the attributes of the file. */
+static void link_confirmed(struct request *r, int code)
+{
+	struct fuse_entry_param e;
+
+	if (code) {
+		known_name_unknown(r->fs, request_id(r), r->text);
+		fs_reply_error(r->req, r->node, "link", code, &r->call.err);
+		return;
+	}
+	fs_entry(r->fs, request_id(r), r->more, r->stamp, &e);
+	fuse_reply_entry(r->req, &e);
+}
 
 static void link_answer(struct request *r, const void *reply)
 {
 	const struct link_reply *p = reply;
 	struct fuse_entry_param e;
+	struct attr *kept;
 
 	/* The request was sent again, and the name is gone by now. */
 	if (!p->attr.mode) {
@@ -23,6 +40,12 @@ static void link_answer(struct request *r, const void *reply)
 		return;
 	}
 	known_name_changed(r->fs, request_id(r), r->text, &p->attr, r->stamp);
+	if (write_type_waits(p->type) && S_ISREG(p->attr.mode)) {
+		r->more = kept = mem_copy(&p->attr, sizeof(p->attr));
+		kept->version = kept->target = (schema_bytes){ 0 };
+		confirm_start(r, p->entry, link_confirmed);
+		return;
+	}
 	fs_entry(r->fs, request_id(r), &p->attr, r->stamp, &e);
 	fuse_reply_entry(r->req, &e);
 }

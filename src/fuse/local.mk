@@ -1,6 +1,7 @@
 noinst_LIBRARIES += libfuse.a
 libfuse_a_SOURCES =
 libfuse_a_SOURCES += %D%/change.c %D%/change.h
+libfuse_a_SOURCES += %D%/confirm.c %D%/confirm.h
 libfuse_a_SOURCES += %D%/closing.c %D%/closing.h
 libfuse_a_SOURCES += %D%/control.c %D%/control.h
 libfuse_a_SOURCES += %D%/create_race.c %D%/create_race.h

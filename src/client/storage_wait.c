@@ -1,0 +1,49 @@
+#include "client/storage_wait.h"
+
+#include <errno.h>
+
+#include "client/internal.h"
+
+struct client_operation storage_wait_ask(const struct storage_wait *w,
+					 uint64_t id)
+{
+	return client_persist((struct client_at){ id, "" }, false, w->since);
+}
+
+/* Other errnos would mislead a program that closes a file, as ENODATA does. */
+static int code_of_trouble(uint32_t trouble)
+{
+	switch (trouble) {
+	case EACCES:
+	case EDQUOT:
+	case EFBIG:
+	case EILSEQ:
+	case ENAMETOOLONG:
+	case ENOSPC:
+	case EPERM:
+	case EROFS:
+	case ETIMEDOUT:
+		return -(int)trouble;
+	default:
+		return -EIO;
+	}
+}
+
+int storage_wait_judge(const struct client *c, struct storage_wait *w, int code,
+		       const struct persist_reply *r, struct err *err)
+{
+	const uint64_t now_ms = loop_now_ms(c->loop) + 1;
+
+	if (code == -ESTALE || code == -ENOENT || (!code && r->done))
+		return 0;
+	if (code)
+		return code;
+	w->since = r->since;
+	if (!r->trouble || !w->troubled_ms)
+		w->troubled_ms = r->trouble ? now_ms : 0;
+	if (!r->trouble || now_ms - w->troubled_ms < c->cluster.o.wait_ms)
+		return -EINPROGRESS;
+	return err_set(err, code_of_trouble(r->trouble),
+		       "it is cached, but not in its storage yet: %.*s",
+		       (int)r->why.len, r->why.ptr);
+}
