@@ -16,7 +16,7 @@
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers"
 
 /* The last kinds of apply_any() came with writing. */
-enum { NEW_KINDS = 7 };
+enum { NEW_KINDS = 9 };
 
 static struct tree t;
 static uint64_t dice;
@@ -131,6 +131,8 @@ static void apply_any(bool writes)
 					    { &text, few > 0 },
 					    { &a.path, 1 } } },
 		{ JOURNAL_settle, .settle = { step } },
+		{ JOURNAL_link, .link = { a, b, few } },
+		{ JOURNAL_link, .link = { { id }, b, 0 } },
 	};
 	struct journal_record *r =
 		&all[roll(ARRAY_SIZE(all) - (writes ? 0 : NEW_KINDS))];
