@@ -561,6 +561,21 @@ static bool recruit(struct draft *d)
 
 /* ---- for the owner ---- */
 
+uint64_t writers_least_capacity(struct client *c)
+{
+	const struct worker_set *live = &c->cluster.set.live;
+	uint64_t least = 0, one;
+
+	if (!live->n)
+		cluster_refresh(&c->cluster);
+	for (unsigned i = 0; i < live->n; i++) {
+		one = live->workers[i].weight;
+		if (one && (!least || one < least))
+			least = one;
+	}
+	return least;
+}
+
 struct writer_state draft_first_state(const struct attr *attr,
 				      const struct write_plan *plan)
 {
@@ -588,6 +603,7 @@ void draft_init(struct draft *d, struct client *c, struct writer_memory *m,
 		.s = *s,
 		.moved = moved,
 		.frozen = s->last,
+		.resumed = s->last > 0,
 		.set_wait.done = on_set,
 	};
 	for (unsigned i = 0; i < s->place.n_workers; i++)
@@ -666,7 +682,8 @@ int draft_check_edit(struct draft *d, const struct edit *operation)
 			       "the file is larger than the cache, and fsync "
 			       "or close has completed its upload: it takes no "
 			       "more writes");
-	if (d->spill == SPILL_NONE || operation->offset >= d->written_end)
+	if (d->spill == SPILL_NONE || d->resumed ||
+	    operation->offset >= d->written_end)
 		return 0;
 	d->s.lost = -ESPIPE;
 	save(d);
@@ -681,6 +698,7 @@ void draft_add(struct draft *d, const struct edit *operation)
 		    ? end < d->written_end
 		    : operation->kind == EDIT_WRITE && end > d->written_end)
 		d->written_end = end;
+	d->resumed = false;
 	if (d->recruit)
 		leave_recruit(d);
 	d->want = WANT_NOTHING;

@@ -45,6 +45,7 @@ struct draft {
 	struct timer watch;
 	/* Not saved: the worker says it again with each answer. */
 	enum { SPILL_NONE, SPILL_OPEN, SPILL_COMPLETE } spill;
+	bool resumed;           /* The next write may repeat the last one. */
 	uint64_t written_end;   /* of the bytes that were written to it */
 	struct spilled spilled; /* its strings are the draft's */
 };

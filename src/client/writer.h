@@ -47,6 +47,10 @@ void writer_close(struct writer *w);
  * closed, and need not keep room for them.  `done` comes later. */
 void writers_finish(struct client *c, void (*done)(void *owner), void *owner);
 
+/* The capacity of the smallest worker that takes writes, in bytes.  0: none is
+ * known yet, and the master is asked. */
+uint64_t writers_least_capacity(struct client *c);
+
 uint64_t writer_length(const struct writer *w);
 /* The id of the version that it began with, or has committed last. */
 uint64_t writer_version(const struct writer *w);

@@ -30,6 +30,7 @@
 #include "runtime/log.h"
 
 #define UPLOAD_BYTES (UINT64_C(64) << 20) /* of memory, as a rule */
+#define TAIL_BYTES   (UINT64_C(1) << 20)  /* the longest write of a client */
 #define EDITS_PAGE   1024
 
 enum spill_state {
@@ -65,6 +66,7 @@ struct spill {
 	struct staged_read read;
 	uint64_t given;   /* bytes that are in parts */
 	uint64_t in_edit; /* of them, those of the edit behind `mark` */
+	char *tail; /* the last of them, each at its offset modulo TAIL_BYTES */
 
 	struct cluster_call place;
 	struct mount_wait mount_wait;
@@ -154,6 +156,7 @@ static void spill_settle(struct spill *s)
 	assert(list_empty(&s->calls));
 	list_remove(&s->link);
 	loop_timer_stop(&s->silence);
+	free(s->tail);
 	free(s);
 }
 
@@ -244,6 +247,41 @@ static void spill_fail(struct spill *s, int code, const char *why)
 
 /* ---- from edits to parts ---- */
 
+/* These bytes are in a part now. */
+static void spill_count(struct spill *s, const char *bytes, uint64_t len)
+{
+	const uint64_t end = s->given + len;
+	uint64_t at, n;
+
+	for (at = end - least(len, TAIL_BYTES); at < end; at += n) {
+		n = least(end - at, TAIL_BYTES - at % TAIL_BYTES);
+		memcpy(s->tail + at % TAIL_BYTES, bytes + (at - s->given), n);
+	}
+	s->given = end;
+}
+
+/*
+ * How many bytes at the start of an edit only repeat what was given; 0 if it
+ * would change any.  After a crash of a mountpoint's process the kernel sends
+ * the write again that had no answer.
+ */
+static uint64_t spill_repeated(const struct spill *s, const struct edit *e)
+{
+	const uint64_t end = least(e->offset + e->bytes.len, s->given);
+	const char *bytes = e->bytes.ptr;
+	uint64_t at, n;
+
+	if (e->kind != EDIT_WRITE || s->given - e->offset > TAIL_BYTES)
+		return 0;
+	for (at = e->offset; at < end; at += n) {
+		n = least(end - at, TAIL_BYTES - at % TAIL_BYTES);
+		if (memcmp(s->tail + at % TAIL_BYTES, bytes + (at - e->offset),
+			   n) != 0)
+			return 0;
+	}
+	return end - e->offset;
+}
+
 static void on_store_read(struct staged_read *read, int code)
 {
 	struct spill *s = container_of(read, struct spill, read);
@@ -252,7 +290,7 @@ static void on_store_read(struct staged_read *read, int code)
 	if (code)
 		spill_fail(s, -EIO, read->err.msg);
 	else
-		s->given += read->len;
+		spill_count(s, read->buf, read->len);
 	if (s->given == s->stored)
 		spill_let_go_of_store(s);
 	spill_go_on(s);
@@ -316,7 +354,7 @@ static bool spill_give(struct spill *s, const char *bytes, uint64_t end)
 		} else {
 			memset(to, 0, len);
 		}
-		s->given += len;
+		spill_count(s, to, len);
 	}
 	return true;
 }
@@ -336,7 +374,8 @@ static bool spill_take_edit(struct spill *s, const struct edit *e)
 {
 	const uint64_t end = e->offset + edit_len(e);
 
-	if (!s->in_edit && edit_changes_before(e, s->given)) {
+	if (!s->in_edit && edit_changes_before(e, s->given) &&
+	    !(s->in_edit = spill_repeated(s, e))) {
 		spill_fail(s, -ESPIPE,
 			   "it was not written in order; write it from start "
 			   "to end, or give the worker more room");
@@ -611,6 +650,7 @@ bool spill_begin(struct worker *w, const struct draft_write_request *req,
 	s->w = w;
 	s->draft = req->draft;
 	s->err = *full;
+	s->tail = mem_resize(NULL, TAIL_BYTES, 1);
 	s->mark = s->stored_mark = st.mark;
 	s->length = st.length;
 	s->stored = end;
@@ -729,6 +769,7 @@ void spills_close(struct worker *w)
 		loop_timer_stop(&s->silence);
 		if (s->note)
 			spill_note_free(s->note);
+		free(s->tail);
 		free(s);
 	}
 	spill_notes_close(w);

@@ -196,7 +196,7 @@ void s3_store(struct s3_write *w, const struct s3_store *store, visit_fn done)
 			? (struct upload_options){ .path = store->path,
 						   .how = w->how,
 						   .mode = S3_PRIVATE_MODE,
-						   .type = WRITE_MUST_CACHE,
+						   .type = store->part_type,
 						   .own = true }
 			: s3_write_options(w, store->path);
 	int rv;

@@ -7,6 +7,10 @@
  * A user who may write the key need not be allowed to write at the top of its
  * mount, so that directory is made and removed by the process's own right.  It
  * is the user's alone, and parts are written into it as any file is.
+ *
+ * Parts stay in the cache.  But if the key is to wait for its storage anyway,
+ * those that would fill more than half of a worker go to the storage, so that
+ * an object may be larger than the cache.
  */
 #include "api/s3/multipart.h"
 
@@ -22,6 +26,7 @@
 #include "api/s3/tags.h"
 #include "api/visit/users.h"
 #include "base/time_ns.h"
+#include "client/writer.h"
 #include "runtime/secret.h"
 
 enum {
@@ -358,6 +363,8 @@ void s3_create_multipart(struct s3_visit *s)
 		s3_fail_code(s, -EBADMSG);
 		return;
 	}
+	/* So that the workers are known when the first part comes. */
+	(void)writers_least_capacity(s->v.api->client);
 	text_encode(&path, s->at.path, strlen(s->at.path), true);
 	s3_meta_set(s, &w->meta, S3_RECORD_PATH, path.at);
 	text_close(&path);
@@ -375,6 +382,7 @@ void s3_create_multipart(struct s3_visit *s)
 struct part_upload {
 	struct s3_multipart m;
 	uint64_t number;
+	struct s3_store store;
 };
 
 static void part_end(struct visit *v, int code)
@@ -425,11 +433,48 @@ static int part_read_range(struct s3_visit *s, struct s3_store *store)
 	return 0;
 }
 
+/* Without an answer the part stays in the cache. */
+static void on_key_planned(struct visit *v, int code, const void *reply)
+{
+	const struct plan_write_reply *r = reply;
+	struct part_upload *p = s3_of(v)->state;
+
+	if (!code && (r->plan.type == WRITE_THROUGH ||
+		      r->plan.type == WRITE_CACHE_THROUGH))
+		p->store.part_type = WRITE_THROUGH;
+	s3_store(&p->m.copy.w, &p->store, on_part_stored);
+}
+
+/* The object will be a new file in that directory. */
+static void on_key_found(struct visit *v, int code, const struct files_found *f)
+{
+	if (code && code != -ENOENT)
+		on_key_planned(v, code, NULL);
+	else
+		visit_run(v, client_plan_write(f->parent.id), on_key_planned);
+}
+
+/* Whether this part and those before it, if they are as long, leave room for
+ * the object. */
+static bool part_fits(struct visit *v, const struct part_upload *p)
+{
+	const uint64_t capacity = writers_least_capacity(v->api->client);
+	const char *said = s3_header(s3_of(v), "x-amz-decoded-content-length");
+	uint64_t len = p->store.len;
+
+	if (!said)
+		said = s3_header(s3_of(v), "Content-Length");
+	if (!p->store.from && (!said || !s3_number(said, &len)))
+		return true;
+	return !capacity || len <= capacity / 2 / p->number;
+}
+
 static void part_store(struct visit *v, int code)
 {
 	struct part_upload *p = s3_of(v)->state;
 	struct s3_copy *c = &p->m.copy;
 	struct s3_store store = { .is_part = true,
+				  .part_type = WRITE_MUST_CACHE,
 				  .algorithm = p->m.algorithm };
 
 	if (!code && c->source) {
@@ -442,7 +487,14 @@ static void part_store(struct visit *v, int code)
 	}
 	store.path = visit_printf(v, "%s/%0*" PRIu64, p->m.directory,
 				  PART_DIGITS, p->number);
-	s3_store(&c->w, &store, on_part_stored);
+	p->store = store;
+	if (part_fits(v, p))
+		s3_store(&c->w, &p->store, on_part_stored);
+	else
+		files_find(v,
+			   &(struct search){ .path = s3_of(v)->at.path,
+					     .link = true },
+			   on_key_found);
 }
 
 static void on_upload_of_part(struct visit *v, int code)

@@ -25,6 +25,7 @@ enum { S3_FILE_MODE = 0644, S3_PRIVATE_MODE = 0600, S3_DIRECTORY_MODE = 0755 };
 struct s3_store {
 	const char *path;
 	bool is_part; /* of a multipart upload; else an object */
+	enum write_type part_type;
 	/* They are these of a version; NULL: they are the body. */
 	const struct attr *from;
 	uint64_t offset, len;
