@@ -4,10 +4,12 @@ others."""
 
 import concurrent.futures
 import contextlib
+import io
 import os
 import pathlib
 import threading
 
+import boto3.s3.transfer
 import pytest
 import s3face
 from acached import wait_for
@@ -153,6 +155,14 @@ def test_a_killed_worker_keeps_the_old_version_and_leaves_nothing(site):
     assert errno_of(os.close, fd) == "EIO"
     site.assert_is("f", b"old")
 
+    fd = site.spilling("f")
+    site.workers[0].signal(15)
+    assert site.workers[0].started.process.wait(60) == 0
+    assert not hidden(site.cluster.storage)
+    site.workers[0].restart()
+    assert errno_of(os.close, fd) == "EIO"
+    site.assert_is("f", b"old")
+
 
 def test_the_upload_outlives_the_master_and_the_fuse_child(cluster):
     site = Site(cluster, 2, "--set", "replication.durable=2")
@@ -161,9 +171,42 @@ def test_the_upload_outlives_the_master_and_the_fuse_child(cluster):
     site.master.argv += ["--set", "master.listen=" + cluster.master]
     site.master.restart()
     os.kill(site.nodes[0].child("fuse"), 9)
+    # So the kernel repeats a write that the killed process has not answered.
+    assert os.pwrite(fd, BODY[HEAD - 4096:HEAD], HEAD - 4096) == 4096
     write(fd, BODY[HEAD:])
     os.close(fd)
     site.assert_is("f", BODY)
+
+
+def test_each_name_of_a_linked_file_gets_the_bytes(site):
+    put(site.a("f"), b"old")
+    os.link(site.a("f"), site.a("g"))
+    put(site.a("g"), BODY)
+    site.assert_is("g", BODY)
+    site.cluster.fs("persist", "/")
+    site.assert_is("f", BODY)
+
+
+def test_a_refusal_of_the_bucket_keeps_the_old_version(cluster, bucket):
+    def uploads():
+        return bucket.s3.list_multipart_uploads(
+            Bucket=bucket.name).get("Uploads", [])
+
+    bucket.put("f", b"old")
+    cluster.start("-o", "writable,write_type=through", "--set", CACHE,
+                  "--set", "block.size=4M")
+    cluster.mount_s3("/m", bucket.name, bucket.proxy.endpoint, "--writable")
+    fd = os.open(cluster.at("m/f"), os.O_WRONLY | os.O_TRUNC)
+    write(fd, BODY[:HEAD])
+    assert len(uploads()) == 1
+    bucket.proxy.inject({"fault": "status", "kind": "put", "status": 403,
+                         "code": "AccessDenied"})
+    write(fd, BODY[HEAD:HEAD + MIB])
+    assert errno_of(os.close, fd) == "EACCES"
+    wait_for("the upload is aborted", lambda: not uploads(), 60, 0.1)
+    assert [(o["Key"], o["Size"]) for o in bucket.s3.list_objects_v2(
+        Bucket=bucket.name)["Contents"]] == [("f", 3)]
+    wait_for("the old version", lambda: get(cluster.at("m/f")) == b"old", 30)
 
 
 def test_files_that_fit_only_one_at_a_time_are_written_together(site):
@@ -202,3 +245,10 @@ def test_the_s3_gateway_takes_an_object_larger_than_the_cache(cluster):
         face.s3.get_object(Bucket=s3face.BUCKET, Key="d/f")["Body"].read()
     assert same
     assert not hidden(cluster.storage)
+
+    face.s3.upload_fileobj(io.BytesIO(BODY), s3face.BUCKET, "d/parts",
+                           Config=boto3.s3.transfer.TransferConfig(
+                               multipart_chunksize=5 * MIB, max_concurrency=2))
+    same = get(os.path.join(cluster.storage, "d/parts")) == BODY
+    assert same
+    wait_for("the parts are gone", lambda: not hidden(cluster.storage), 60)

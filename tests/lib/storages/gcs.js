@@ -26,7 +26,8 @@ Server.prototype.emit = function (event, request, response, ...rest) {
   if (event === "request") {
     const [first, last, size] = (
       (request.headers["content-range"] || "").match(/\d+/g) || []).map(Number);
-    if (last + 1 < size) {
+    const sizeIsOpen = last !== undefined && size === undefined; // "0-9/*"
+    if (sizeIsOpen || last + 1 < size) {
       takeChunk(request, response, first, last).catch(() => response.destroy());
       return true;
     }
