@@ -28,6 +28,7 @@ libapi_a_SOURCES += %D%/s3/expiry.c %D%/s3/expiry.h
 libapi_a_SOURCES += %D%/s3/face.c %D%/s3/face.h
 libapi_a_SOURCES += %D%/s3/get.c
 libapi_a_SOURCES += %D%/s3/list.c
+libapi_a_SOURCES += %D%/s3/match.c
 libapi_a_SOURCES += %D%/s3/list_uploads.c
 libapi_a_SOURCES += %D%/s3/meta.c %D%/s3/meta.h
 libapi_a_SOURCES += %D%/s3/multipart.c %D%/s3/multipart.h

@@ -14,6 +14,7 @@
 #include "api/files/subtree.h"
 #include "api/files/upload.h"
 #include "api/visit/users.h"
+#include "client/storage_wait.h"
 
 struct changing {
 	visit_fn done;
@@ -28,6 +29,8 @@ struct changing {
 		struct {
 			const char *to;
 			enum client_rename how;
+			uint64_t id;
+			struct storage_wait wait;
 		} rename;
 		struct {
 			struct xattr xattr;
@@ -185,6 +188,33 @@ void change_remove(struct visit *v, const char *path, enum remove_what what,
 
 /* ---- renaming ---- */
 
+static void on_confirmed(struct visit *v, int code, const void *reply)
+{
+	struct changing *c = v->change;
+
+	code = storage_wait_judge(v->api->client, &c->rename.wait, code, reply,
+				  &v->err);
+	if (code == -EINPROGRESS)
+		visit_run(v, storage_wait_ask(&c->rename.wait, c->rename.id),
+			  on_confirmed);
+	else
+		change_end(v, code);
+}
+
+static void on_renamed(struct visit *v, int code, const void *reply)
+{
+	const struct rename_reply *r = reply;
+	struct changing *c = v->change;
+
+	if (code || !r->unconfirmed) {
+		change_end(v, code);
+		return;
+	}
+	c->rename.id = r->id;
+	c->rename.wait = (struct storage_wait){ 0 };
+	visit_run(v, storage_wait_ask(&c->rename.wait, r->id), on_confirmed);
+}
+
 static void on_destination(struct visit *v, int code,
 			   const struct files_found *f)
 {
@@ -198,9 +228,11 @@ static void on_destination(struct visit *v, int code,
 		change_end(v, code);
 	else
 		visit_run(v,
-			  client_rename(name_of(c->from), name_of(f),
-					c->rename.how),
-			  on_changed);
+			  client_rename_confirmed(
+				  client_rename(name_of(c->from), name_of(f),
+						c->rename.how),
+				  WRITE_INHERITED),
+			  on_renamed);
 }
 
 static void find_destination(struct visit *v)

@@ -125,6 +125,9 @@ static int check_place(struct upload *u, int code, const struct files_found *f)
 {
 	struct visit *v = u->visit;
 
+	if (u->o.only && (code ? code == -ENOENT : f->attr.id != u->o.only))
+		return err_set(&v->err, ERR_CHANGED, "%s has changed meanwhile",
+			       u->o.path);
 	if (code)
 		return code == -ENOENT ? 0 : code;
 	if (S_ISDIR(f->attr.mode))
@@ -166,6 +169,7 @@ static void start_writer(struct upload *u, const struct attr *attr,
 
 	if (u->o.type)
 		plan.type = u->o.type;
+	u->type = plan.type;
 	take_attr(u, attr);
 	u->writer = writer_new(u->api->client, &(struct writer_options){
 						       .attr = attr,
@@ -317,6 +321,8 @@ static void on_stored(struct writer_op *op, ssize_t result)
 
 	if (result < 0)
 		u->visit->err = op->err;
+	if (result == -EEXIST || result == ERR_CHANGED)
+		u->dir = u->undo_dir; /* the file has its first name again */
 	close_writer(u);
 	upload_step_end(u, (int)result);
 }
@@ -324,10 +330,13 @@ static void on_stored(struct writer_op *op, ssize_t result)
 static void on_last_place(struct visit *v, int code,
 			  const struct files_found *f);
 
-static void on_named(struct visit *v, int code, const void *reply ATTR_UNUSED)
+static void on_named(struct visit *v, int code, const void *reply)
 {
+	const struct rename_reply *r = reply;
 	struct upload *u = v->upload;
 
+	if (!code && r->unconfirmed)
+		u->undo_dir = u->dir;
 	if (!code)
 		u->dir = 0;
 	if (may_retry(u, code))
@@ -357,6 +366,20 @@ static void on_parents(struct visit *v, int code, const void *reply ATTR_UNUSED)
 					   u->o.path));
 }
 
+static struct client_operation rename_of(const struct upload *u)
+{
+	const struct client_at from = { u->dir, u->name };
+	const struct client_at to = { u->place->parent.id, u->place->rest };
+	const enum client_rename how = u->o.how == UPLOAD_NEW
+					       ? CLIENT_RENAME_KEEP
+					       : CLIENT_RENAME_OVER;
+
+	return client_rename_confirmed(
+		u->o.only ? client_rename_over_version(from, to, u->o.only)
+			  : client_rename(from, to, how),
+		u->type);
+}
+
 static void on_access_given(struct visit *v, int code)
 {
 	struct upload *u = v->upload;
@@ -368,13 +391,7 @@ static void on_access_given(struct visit *v, int code)
 		return;
 	}
 	if (!slash) {
-		visit_run(v,
-			  client_rename(
-				  (struct client_at){ u->dir, u->name },
-				  (struct client_at){ f->parent.id, f->rest },
-				  u->o.how == UPLOAD_NEW ? CLIENT_RENAME_KEEP
-							 : CLIENT_RENAME_OVER),
-			  on_named);
+		visit_run(v, rename_of(u), on_named);
 		return;
 	}
 	visit_run(

@@ -33,6 +33,9 @@ enum upload_inherits {
 struct upload_options {
 	const char *path; /* the commit makes the directories that lack */
 	enum upload_how how;
+	/* UPLOAD_REPLACE: the id of the version to replace, ERR_CHANGED if
+	 * another is there at the commit; 0: any. */
+	uint64_t only;
 	uint32_t mode;                 /* the permissions of a new file */
 	enum upload_inherits inherits; /* as far as the user may */
 	enum write_type type;          /* 0: as is said of the path */

@@ -28,6 +28,9 @@ struct upload {
 	uint64_t dir;
 	char name[sizeof(FILES_OWN_PREFIX "upload-") + 16];
 	unsigned tries; /* that found a directory gone */
+	enum write_type type;
+	/* `dir` as it was before a rename that a conflict would undo; or 0. */
+	uint64_t undo_dir;
 
 	const struct files_found *place; /* as it was looked at last */
 	struct upload_access access;     /* that the new file is to have */

@@ -139,7 +139,9 @@ static void store_end(struct visit *v, int code)
 {
 	struct s3_write *w = s3_write_of(v);
 
-	if (code == -EEXIST && w->how == UPLOAD_NEW)
+	if (w->if_match && (code == ERR_CHANGED || code == -EEXIST))
+		code = s3_match_failed(w->visit);
+	else if (code == -EEXIST && w->how == UPLOAD_NEW)
 		code = s3_refuse(w->visit, S3_PreconditionFailed,
 				 "If-None-Match: the key is there already");
 	w->done(v, code);

@@ -110,7 +110,10 @@ static void complete_fail(struct visit *v, int code)
 	struct s3_visit *s = s3_of(v);
 	struct completing *c = completing_of(v);
 
-	if (code == -EEXIST)
+	if (s3_write_of(v)->if_match &&
+	    (code == ERR_CHANGED || code == -EEXIST))
+		code = s3_match_failed(s);
+	else if (code == -EEXIST)
 		code = s3_refuse(s, S3_PreconditionFailed,
 				 "If-None-Match: the key is there already");
 	else if (code == -ESTALE || code == -ENOENT)
@@ -197,6 +200,17 @@ static void complete_copy_next(struct visit *v, int code)
 		complete_fail(v, code);
 	else
 		upload_commit(c->upload, s3_annotate_upload, on_committed);
+}
+
+static void on_matched(struct visit *v, int code)
+{
+	const struct upload_options options =
+		s3_write_options(s3_write_of(v), s3_of(v)->at.path);
+
+	if (code)
+		complete_fail(v, code);
+	else
+		upload_open(v, &completing_of(v)->upload, &options, on_step);
 }
 
 /* ---- comparing ---- */
@@ -338,7 +352,6 @@ static void complete_describe(struct completing *c)
 static void complete_open(struct completing *c)
 {
 	struct s3_write *w = &c->m.copy.w;
-	struct upload_options options;
 	size_t i;
 
 	if (s3_meta_get(&c->m.record, S3_RECORD_PRIVATE))
@@ -347,8 +360,7 @@ static void complete_open(struct completing *c)
 		if (s3_meta_get(&c->m.metas[c->parts[i].found],
 				S3_META_PRIVATE))
 			w->has_private_source = true;
-	options = s3_write_options(w, w->visit->at.path);
-	upload_open(&w->visit->v, &c->upload, &options, on_step);
+	s3_match_target(w, on_matched);
 }
 
 static void on_parts_loaded(struct visit *v, int code)
@@ -511,7 +523,7 @@ void s3_complete_multipart(struct s3_visit *s)
 	struct completing *c = s3_multipart_begin(s, sizeof(*c));
 
 	visit_defer(&s->v, completing_drop, c);
-	if (s3_write_check(&c->m.copy.w))
+	if (s3_write_check_matching(&c->m.copy.w))
 		s3_fail_code(s, -EBADMSG);
 	else
 		s3_read_xml(&c->m.copy.w, DOCUMENT_MAX, true, on_part_element,

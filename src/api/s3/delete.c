@@ -7,8 +7,9 @@
  * after the other, for directories: those that keys name, and those that have
  * become empty (prune.h).
  *
- * A key that is not there is success.  "a" never removes a directory, and "a/"
- * nothing else; a directory that is not empty only loses its metadata.
+ * A key that is not there is success, unless it has a condition.  "a" never
+ * removes a directory, and "a/" nothing else; a directory that is not empty
+ * only loses its metadata.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -25,6 +26,7 @@ enum { KEYS_MAX = 1000, DOCUMENT_MAX = 4 << 20, REMOVALS_MAX = 32 };
 
 struct doomed_key {
 	const char *key;
+	const char *etags;     /* of If-Match or <ETag>; NULL: no condition */
 	struct s3_place place; /* without a path if the key can be none */
 	bool is_removed;       /* by this request */
 	enum s3_error error;
@@ -35,8 +37,9 @@ struct deleting {
 	struct s3_prune prune;
 	struct doomed_key *keys;
 	size_t n_keys, at;
-	unsigned removals;   /* that the master has not answered */
-	bool awaits_removal; /* the next of those answers goes on */
+	const struct files_found *found; /* of the key at `at` */
+	unsigned removals;               /* that the master has not answered */
+	bool awaits_removal;             /* the next of those answers goes on */
 	bool quiet;
 	void (*answer)(struct deleting *d);
 };
@@ -63,6 +66,12 @@ static void key_refuse(struct doomed_key *k, enum s3_error error,
 static void key_end(struct visit *v, struct doomed_key *k, int code)
 {
 	k->is_removed = !code;
+	if (k->etags && code == ERR_CHANGED)
+		code = s3_match_failed(s3_of(v));
+	else if (k->etags && (code == -ENOENT || code == -ESTALE ||
+			      code == -ENOTDIR || code == -EISDIR))
+		code = s3_refuse(s3_of(v), S3_NoSuchKey,
+				 "If-Match: there is no such key");
 	if (code && code != -ENOENT && code != -ESTALE && code != -ENOTDIR &&
 	    code != -EISDIR && code != -ENOTEMPTY)
 		key_refuse(k, s3_error_for(s3_of(v), code),
@@ -77,6 +86,22 @@ static void key_find(struct visit *v, const struct doomed_key *k,
 				     .parent_access = W_OK,
 				     .link = true },
 		   done);
+}
+
+/* Whether the user may remove what was found, and it meets the condition. */
+static void key_check(struct visit *v, int code, const struct files_found *f,
+		      visit_fn done)
+{
+	struct deleting *d = deleting_of(v);
+	const char *etags = d->keys[d->at].etags;
+
+	d->found = f;
+	if (!code)
+		code = owner_check_sticky(v, &f->parent, &f->attr, f->path);
+	if (!code && etags)
+		s3_match_version(&d->prune.w, &f->attr, etags, done);
+	else
+		done(v, code);
 }
 
 /* ---- directories, from the end ---- */
@@ -135,17 +160,13 @@ static void on_unmarked(struct visit *v, int code,
 
 /* The metadata goes first, so that who removes the last key below it meanwhile
  * removes the directory too. */
-static void on_directory_found(struct visit *v, int code,
-			       const struct files_found *f)
+static void directory_unmark(struct visit *v, int code)
 {
+	const struct files_found *f = deleting_of(v)->found;
 	const struct xattr meta = {
 		.name = { S3_META_XATTR, strlen(S3_META_XATTR) },
 	};
 
-	if (!code && !S_ISDIR(f->attr.mode))
-		code = -ENOTDIR;
-	if (!code)
-		code = owner_check_sticky(v, &f->parent, &f->attr, f->path);
 	if (code || !(f->attr.flags & ATTR_HAS_XATTRS))
 		on_unmarked(v, code, NULL);
 	else
@@ -153,6 +174,13 @@ static void on_directory_found(struct visit *v, int code,
 			  client_set_xattr((struct client_at){ f->attr.id, "" },
 					   meta, XATTR_TAKE_AWAY),
 			  on_unmarked);
+}
+
+static void on_directory_found(struct visit *v, int code,
+			       const struct files_found *f)
+{
+	key_check(v, !code && !S_ISDIR(f->attr.mode) ? -ENOTDIR : code, f,
+		  directory_unmark);
 }
 
 static void directories_next(struct visit *v, int code ATTR_UNUSED)
@@ -188,15 +216,13 @@ static void on_file_removed(struct cluster_call *call, int code,
 		files_next(v, 0);
 }
 
-static void on_file_found(struct visit *v, int code,
-			  const struct files_found *f)
+static void file_remove(struct visit *v, int code)
 {
 	struct deleting *d = deleting_of(v);
+	const struct files_found *f = d->found;
 	struct doomed_key *k = &d->keys[d->at++];
 	struct removal *r;
 
-	if (!code)
-		code = owner_check_sticky(v, &f->parent, &f->attr, f->path);
 	if (code) {
 		key_end(v, k, code);
 	} else {
@@ -205,12 +231,23 @@ static void on_file_found(struct visit *v, int code,
 		r->key = k;
 		d->removals++;
 		client_run(v->api->client, &r->call,
-			   client_remove(
+			   client_remove_version(
 				   (struct client_at){ f->parent.id, f->rest },
-				   REMOVE_FILE),
+				   k->etags ? f->attr.id : 0),
 			   on_file_removed);
 	}
 	s3_write_later(&d->prune.w, files_next);
+}
+
+static void on_file_found(struct visit *v, int code,
+			  const struct files_found *f)
+{
+	key_check(v,
+		  !code && S_ISDIR(f->attr.mode) &&
+				  deleting_of(v)->keys[deleting_of(v)->at].etags
+			  ? -EISDIR
+			  : code,
+		  f, file_remove);
 }
 
 static void files_next(struct visit *v, int code ATTR_UNUSED)
@@ -255,10 +292,12 @@ void s3_delete_object(struct s3_visit *s)
 	d->answer = single_answer;
 	d->keys = visit_own(&s->v, mem_alloc(sizeof(*d->keys)));
 	d->keys[d->n_keys++].place = s->at;
-	if (s3_write_check(&d->prune.w))
+	if (s3_write_check_matching(&d->prune.w)) {
 		s3_fail_code(s, -EBADMSG);
-	else
-		files_next(&s->v, 0);
+		return;
+	}
+	d->keys->etags = d->prune.w.if_match;
+	files_next(&s->v, 0);
 }
 
 /* ---- DeleteObjects ---- */
@@ -305,9 +344,11 @@ static void on_delete_element(void *owner, const struct xml_element *e)
 	name = e->path + strlen(inside);
 	if (strcmp(name, "Key") == 0)
 		k->key = visit_own(&d->prune.w.visit->v, mem_str(e->text));
+	else if (strcmp(name, "ETag") == 0)
+		k->etags = visit_own(&d->prune.w.visit->v, mem_str(e->text));
 	else if (strcmp(name, "VersionId") != 0)
 		key_refuse(k, S3_NotImplemented,
-			   "a removal takes no condition");
+			   "a delete takes no condition but <ETag>");
 	else if (e->len && strcmp(e->text, "null") != 0)
 		key_refuse(k, S3_NoSuchVersion, "buckets keep no versions");
 }

@@ -69,6 +69,8 @@ static void on_to_be_marked(struct visit *v, int code,
 		code = s3_refuse(s3_of(v), S3_ServiceUnavailable,
 				 "%s was changed meanwhile: try again",
 				 s3_of(v)->at.path);
+	if (!code && p->copy.w.if_match && f->attr.id != p->copy.w.matched.id)
+		code = s3_match_failed(s3_of(v));
 	if (code) {
 		put_end(v, code);
 		return;
@@ -122,17 +124,28 @@ static void put_directory(struct visit *v, int code)
 
 /* ---- PutObject ---- */
 
-void s3_put_object(struct s3_visit *s)
+static void put_matched(struct visit *v, int code)
 {
-	struct s3_write *w = s3_write_begin(s, sizeof(struct putting));
+	struct s3_visit *s = s3_of(v);
+	struct s3_write *w = s3_write_of(v);
 
-	if (s3_write_check(w) || s3_meta_of_request(s, &w->meta) ||
-	    s3_tags_of_request(s, &w->meta))
-		s3_write_fail(w, -EBADMSG);
+	if (code)
+		put_end(v, code);
 	else if (s->at.directory)
 		s3_read_xml(w, 0, false, NULL, put_directory);
 	else
 		s3_store(w, &(struct s3_store){ .path = s->at.path }, put_end);
+}
+
+void s3_put_object(struct s3_visit *s)
+{
+	struct s3_write *w = s3_write_begin(s, sizeof(struct putting));
+
+	if (s3_write_check_matching(w) || s3_meta_of_request(s, &w->meta) ||
+	    s3_tags_of_request(s, &w->meta))
+		s3_write_fail(w, -EBADMSG);
+	else
+		s3_match_target(w, put_matched);
 }
 
 /* ---- CopyObject ---- */
@@ -194,12 +207,20 @@ static void copy_from_source(struct putting *p)
 		s3_store(w, &store, put_end);
 }
 
-static void on_source(struct visit *v, int code)
+static void copy_matched(struct visit *v, int code)
 {
 	if (code)
 		put_end(v, code);
 	else
 		copy_from_source(putting_of(v));
+}
+
+static void on_source(struct visit *v, int code)
+{
+	if (code)
+		put_end(v, code);
+	else
+		s3_match_target(s3_write_of(v), copy_matched);
 }
 
 static int copy_read_directive(struct s3_visit *s, const char *field,
@@ -219,7 +240,8 @@ void s3_copy_object(struct s3_visit *s)
 	struct putting *p = s3_write_begin(s, sizeof(*p));
 	struct s3_write *w = &p->copy.w;
 
-	if (s3_write_check(w) || s3_write_algorithm(w, &p->algorithm) ||
+	if (s3_write_check_matching(w) ||
+	    s3_write_algorithm(w, &p->algorithm) ||
 	    copy_read_directive(s, "x-amz-metadata-directive", &p->new_meta) ||
 	    copy_read_directive(s, "x-amz-tagging-directive", &p->new_tags) ||
 	    (p->new_meta && s3_meta_of_request(s, &w->meta)) ||

@@ -12,10 +12,10 @@
 static const struct {
 	const char *field, *why;
 } unhonoured[] = {
-	{ "If-Match", "of conditions, writes take only If-None-Match: *" },
+	{ "If-Match", "only writes and deletes of whole objects take it" },
 	{ "If-Unmodified-Since",
-	  "of conditions, writes take only If-None-Match: *" },
-	{ "x-amz-if-match-", "a removal takes no condition" },
+	  "writes take only If-Match and If-None-Match: *" },
+	{ "x-amz-if-match-", "a delete takes only If-Match" },
 	{ "Content-Range", "objects are written whole" },
 	{ "x-amz-write-offset-bytes", "objects are written whole" },
 	{ "x-amz-server-side-encryption",
@@ -56,9 +56,13 @@ static bool is_unknown_checksum(const char *name)
 
 static int write_check_fields(struct s3_visit *s, const struct http_pair *p)
 {
+	const char *if_match = s3_write_of(&s->v)->if_match;
 	size_t i;
 
 	for (; p->name; p++) {
+		if (if_match && strcasecmp(p->name, "If-Match") == 0 &&
+		    strcmp(p->value, if_match) == 0)
+			continue;
 		for (i = 0; i < ARRAY_SIZE(unhonoured); i++)
 			if (begins_with(p->name, unhonoured[i].field))
 				return s3_refuse(s, S3_NotImplemented,
@@ -93,12 +97,23 @@ int s3_write_check(struct s3_write *w)
 	return s3_acl_check(s);
 }
 
+int s3_write_check_matching(struct s3_write *w)
+{
+	w->if_match = s3_header(w->visit, "If-Match");
+	if (w->if_match && s3_header(w->visit, "If-None-Match"))
+		return s3_refuse(
+			w->visit, S3_NotImplemented,
+			"a write takes If-Match or If-None-Match, not both");
+	return s3_write_check(w);
+}
+
 struct upload_options s3_write_options(const struct s3_write *w,
 				       const char *path)
 {
 	return (struct upload_options){
 		.path = path,
 		.how = w->how,
+		.only = w->matched.id,
 		.mode = w->is_private || w->has_private_source ? S3_PRIVATE_MODE
 							       : S3_FILE_MODE,
 		.inherits = w->is_private ? UPLOAD_INHERITS_OWNER

@@ -39,10 +39,12 @@ struct s3_write {
 	enum upload_how how;     /* by If-None-Match */
 	bool is_private;         /* by x-amz-acl */
 	bool has_private_source; /* which group or others may not read */
+	const char *if_match;    /* NULL: the request has none */
+	struct attr matched;     /* the version that has met it; else zeros */
 	struct s3_payload payload;
 
 	/* private */
-	visit_fn done;
+	visit_fn done, match_done;
 	struct s3_store store;
 	struct upload *upload;
 	xml_element_fn on_element;
@@ -61,6 +63,8 @@ static inline struct s3_write *s3_write_of(struct visit *v)
 /* Refuses a request that asks for what cannot be honoured, such as encryption
  * or If-Match, and sets w->how and w->is_private. */
 int s3_write_check(struct s3_write *w);
+/* The same for an operation that honours If-Match; sets w->if_match. */
+int s3_write_check_matching(struct s3_write *w);
 
 /* Those of the object that is made at `path`. */
 struct upload_options s3_write_options(const struct s3_write *w,
@@ -85,6 +89,18 @@ void s3_write_annotate(struct s3_write *w, const struct attr *version,
 enum s3_algorithm s3_meta_algorithm(const struct s3_meta *m);
 void s3_checksum_to_field(struct s3_visit *s, const struct s3_meta *m);
 void s3_checksum_to_xml(struct text *t, const struct s3_meta *m);
+
+/*
+ * If-Match (match.c).
+ */
+
+/* Compares the ETag of a version with a list of them, and sets w->matched. */
+void s3_match_version(struct s3_write *w, const struct attr *found,
+		      const char *etags, visit_fn done);
+/* The same for the request's object and w->if_match, if there is one. */
+void s3_match_target(struct s3_write *w, visit_fn done);
+/* The refusal for an object that has changed since. */
+int s3_match_failed(struct s3_visit *s);
 
 /*
  * Bodies (body.c).

@@ -1,0 +1,69 @@
+/*
+ * If-Match on writes and deletes.
+ *
+ * The gateway compares the ETag of the present version and notes that version's
+ * id.  The master then replaces or removes that version and no other, so of
+ * several requests with one ETag only one succeeds, on whichever hosts they
+ * are.
+ */
+#include <errno.h>
+
+#include "api/s3/conditions.h"
+#include "api/s3/write.h"
+
+int s3_match_failed(struct s3_visit *s)
+{
+	return s3_refuse(s, S3_PreconditionFailed,
+			 "If-Match: the object has another ETag by now");
+}
+
+static void on_xattrs(struct visit *v, int code,
+		      const schema_xattr_array *xattrs, void *arg)
+{
+	struct s3_write *w = s3_write_of(v);
+	const struct attr *found = &w->matched;
+	const struct s3_conditions conditions = { .match = arg };
+
+	if (code == -ESTALE || code == -ENOENT ||
+	    (!code &&
+	     s3_conditions_judge(&conditions, s3_etag_in(xattrs, found).text,
+				 found->mtime_ns) != S3_MET))
+		code = s3_match_failed(w->visit);
+	w->match_done(v, code);
+}
+
+void s3_match_version(struct s3_write *w, const struct attr *found,
+		      const char *etags, visit_fn done)
+{
+	struct visit *v = &w->visit->v;
+	void *arg = (void *)(uintptr_t)etags;
+
+	w->matched = *found;
+	w->match_done = done;
+	if (found->flags & ATTR_HAS_XATTRS)
+		files_xattrs(v, &w->matched, on_xattrs, arg);
+	else
+		on_xattrs(v, 0, NULL, arg);
+}
+
+static void on_target(struct visit *v, int code, const struct files_found *f)
+{
+	struct s3_write *w = s3_write_of(v);
+
+	if (code == -ENOENT)
+		code = s3_refuse(w->visit, S3_NoSuchKey,
+				 "If-Match: there is no such key");
+	if (code)
+		w->match_done(v, code);
+	else
+		s3_match_version(w, &f->attr, w->if_match, w->match_done);
+}
+
+void s3_match_target(struct s3_write *w, visit_fn done)
+{
+	w->match_done = done;
+	if (w->if_match)
+		s3_find(w->visit, &w->visit->at, 0, on_target);
+	else
+		done(&w->visit->v, 0);
+}

@@ -1,0 +1,216 @@
+"""Another writer changes the storage while acached writes the same name."""
+
+import ctypes
+import errno
+import os
+import signal
+
+import pytest
+from acached import s3_options, wait_for
+
+NOREPLACE = 1
+libc = ctypes.CDLL(None, use_errno=True)
+
+
+def rename_noreplace(old, new):
+    if libc.renameat2(-100, old.encode(), -100, new.encode(), NOREPLACE):
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+
+
+def put(path, data, mode="wb"):
+    with open(path, mode) as f:
+        f.write(data)
+
+
+def get(path):
+    with open(path, "rb") as f:
+        return f.read()
+
+
+def errno_of(call, *args):
+    with pytest.raises(OSError) as e:
+        call(*args)
+    return errno.errorcode[e.value.errno]
+
+
+def without_ids(files):
+    return {name.split(".conflict-")[0] + ".conflict-ID"
+            if ".conflict-" in name else name: data
+            for name, data in files.items()}
+
+
+def files_in(top):
+    return without_ids({n: get(os.path.join(top, n)) for n in os.listdir(top)})
+
+
+class Shared:
+    """A writable mount /m, whose storage another writer uses too."""
+
+    def __init__(self, cluster, write_type, *storage):
+        self.cluster = cluster
+        cluster.start("-o", "writable")
+        cluster.fs("mount", "--writable", "--write-type", write_type, "/m",
+                   *storage)
+
+    def at(self, *parts):
+        return self.cluster.at("m", *parts)
+
+    def expect(self, files):
+        """The storage and the mountpoint both have exactly these."""
+        self.cluster.fs("persist", "/m")
+        assert self.stored() == files
+        wait_for("the mountpoint shows %s" % files,
+                 lambda: without_ids(dict.fromkeys(os.listdir(self.at())))
+                 .keys() == files.keys())
+        assert files_in(self.at()) == files
+
+
+class Directory(Shared):
+    def __init__(self, cluster, write_type):
+        os.makedirs(cluster.storage)
+        super().__init__(cluster, write_type, "file://" + cluster.storage)
+
+    def theirs(self, name, data):
+        put(os.path.join(self.cluster.dir, "new"), data)
+        os.rename(os.path.join(self.cluster.dir, "new"),
+                  os.path.join(self.cluster.storage, name))
+
+    def stored(self):
+        return files_in(self.cluster.storage)
+
+
+class S3(Shared):
+    def __init__(self, cluster, write_type, bucket):
+        self.bucket = bucket
+        super().__init__(cluster, write_type, bucket.uri,
+                         *s3_options(bucket.proxy.endpoint))
+
+    def stored(self):
+        s3, name = self.bucket.s3, self.bucket.name
+        return without_ids({
+            o["Key"]: s3.get_object(Bucket=name, Key=o["Key"])["Body"].read()
+            for o in s3.list_objects_v2(Bucket=name).get("Contents", [])})
+
+    def race(self, name, call, *args):
+        """The other writer makes `name`, which still counts as free by our
+        last listing.  Returns the errno of the call, or None."""
+        os.listdir(self.at())
+        self.bucket.put(name, b"theirs")
+        try:
+            return call(*args)
+        except OSError as e:
+            return errno.errorcode[e.errno]
+
+
+def write_around_theirs(m, name, flags):
+    fd = os.open(m.at(name), os.O_WRONLY | flags)
+    os.write(fd, b"ours")
+    m.theirs(name, b"theirs")
+    os.close(fd)
+
+
+def test_a_late_conflict_keeps_both_versions_and_is_reported(clusters):
+    m = Directory(clusters(), "async_through")
+    for name in ("appended", "edited", "overwritten"):
+        put(m.at(name), b"first ")
+    m.cluster.fs("persist", "/m")
+    write_around_theirs(m, "appended", os.O_APPEND)
+    write_around_theirs(m, "edited", 0)
+    write_around_theirs(m, "overwritten", os.O_TRUNC)
+    write_around_theirs(m, "exclusive", os.O_CREAT | os.O_EXCL | os.O_TRUNC)
+    write_around_theirs(m, "new-log", os.O_CREAT | os.O_APPEND)
+    m.expect({"appended": b"theirs", "appended.conflict-ID": b"first ours",
+              "edited": b"theirs", "edited.conflict-ID": b"ourst ",
+              "overwritten": b"ours",
+              "exclusive": b"theirs", "exclusive.conflict-ID": b"ours",
+              "new-log": b"theirs", "new-log.conflict-ID": b"ours"})
+
+    def warnings():
+        return " ".join(m.cluster.admin_json("report", check=False)["warnings"])
+
+    assert "4 files were in conflict" in warnings()
+    assert "/m/appended.conflict-" in m.cluster.log_text()
+    for name in os.listdir(m.at()):
+        if ".conflict-" in name:
+            os.unlink(m.at(name))
+    assert "conflict" not in warnings()
+
+
+@pytest.mark.parametrize("write_type", ["cache_through", "through"])
+def test_a_writer_that_waits_gets_the_error(clusters, write_type):
+    m = Directory(clusters(), write_type)
+    put(m.at("log"), b"first ")
+    assert errno_of(write_around_theirs, m, "log", os.O_APPEND) == "ESTALE"
+    assert errno_of(write_around_theirs, m, "lock",
+                    os.O_CREAT | os.O_EXCL) == "EEXIST"
+    assert get(m.at("lock")) == b"theirs"
+    put(m.at("log"), b" again", "ab")
+    m.expect({"log": b"theirs again", "lock": b"theirs"})
+
+
+def test_our_own_changes_are_no_conflict(clusters, bucket):
+    m = S3(clusters(), "async_through", bucket)
+    os.mkdir(m.at("d"))
+    put(m.at("d", "a"), b"1", "xb")
+    m.cluster.fs("persist", "/m")
+    os.chmod(m.at("d", "a"), 0o600)
+    put(m.at("d", "a"), b"2", "ab")
+    m.cluster.fs("persist", "/m")
+    os.rename(m.at("d"), m.at("e"))
+    rename_noreplace(m.at("e", "a"), m.at("b"))
+    put(m.at("b"), b"3", "ab")
+    os.rmdir(m.at("e"))
+    m.expect({"b": b"123"})
+
+
+def test_an_upload_whose_answer_was_lost_is_no_conflict(clusters, bucket):
+    m = S3(clusters(), "async_through", bucket)
+    bucket.proxy.inject({"fault": "stall", "kind": "put", "count": 1})
+    put(m.at("log"), b"1", "xb")
+    wait_for("the upload is held", bucket.proxy.held, 30)
+    worker = m.cluster.child("worker")
+    os.kill(worker, signal.SIGSTOP)
+    bucket.proxy.release()
+    wait_for("it has landed", lambda: m.stored() == {"log": b"1"})
+    os.kill(worker, signal.SIGKILL)
+    put(m.at("log"), b"2", "ab")
+    m.expect({"log": b"12"})
+
+
+def test_a_rename_or_link_that_waits_gets_eexist(clusters, bucket):
+    m = S3(clusters(), "cache_through", bucket)
+    put(m.at("tmp"), b"ours")
+    assert m.race("v1", rename_noreplace, m.at("tmp"), m.at("v1")) == "EEXIST"
+    assert (get(m.at("tmp")), get(m.at("v1"))) == (b"ours", b"theirs")
+    assert m.race("v2", os.link, m.at("tmp"), m.at("v2")) == "EEXIST"
+    assert (os.stat(m.at("tmp")).st_nlink, get(m.at("v2"))) == (1, b"theirs")
+    rename_noreplace(m.at("tmp"), m.at("v3"))
+    assert m.stored() == {"v1": b"theirs", "v2": b"theirs", "v3": b"ours"}
+    assert m.cluster.log_text().count("our writer gets an error") == 2
+
+
+def test_a_rename_or_link_that_does_not_wait_is_set_aside(clusters, bucket):
+    def link_and_unlink(old, new):
+        os.link(old, new)
+        os.unlink(old)
+
+    m = S3(clusters(), "async_through", bucket)
+    for name in ("a", "b", "c"):
+        put(m.at(name), name.encode())
+    m.cluster.fs("persist", "/m")
+    assert not m.race("v1", rename_noreplace, m.at("a"), m.at("v1"))
+    assert not m.race("v2", link_and_unlink, m.at("b"), m.at("v2"))
+    assert not m.race("v3", os.rename, m.at("c"), m.at("v3"))
+    m.expect({"v1": b"theirs", "v1.conflict-ID": b"a",
+              "v2": b"theirs", "v2.conflict-ID": b"b", "v3": b"c"})
+
+
+def test_removing_our_lock_file_leaves_theirs(clusters, bucket):
+    m = S3(clusters(), "async_through", bucket)
+    bucket.proxy.inject({"fault": "stall", "kind": "put", "count": 1})
+    put(m.at("lock"), b"ours", "xb")
+    wait_for("the upload is held", bucket.proxy.held, 30)
+    bucket.put("lock", b"theirs")
+    os.unlink(m.at("lock"))
+    bucket.proxy.release()
+    m.expect({"lock": b"theirs"})
