@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "launch/fuse_abort.h"
 #include "launch/service.h"
 #include "runtime/mountpoint.h"
 
@@ -126,4 +127,14 @@ bool fuse_keep_take(struct fuse_mount *m, int *memory_fd)
 void fuse_keep_end(void)
 {
 	service_drop_fds(PREFIX);
+}
+
+int fuse_keep_abort_file(const struct fuse_mount *m)
+{
+	unsigned minor;
+	char *source;
+	const bool found = find_mount(m->point, &minor, &source);
+
+	free(source);
+	return found ? fuse_abort_open(minor) : -1;
 }

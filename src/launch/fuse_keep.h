@@ -25,3 +25,6 @@ bool fuse_keep_take(struct fuse_mount *m, int *memory_fd);
 
 /* Before the mountpoint ends on purpose. */
 void fuse_keep_end(void);
+
+/* fuse_abort_open() for the mountpoint, which must be attached; or -1. */
+int fuse_keep_abort_file(const struct fuse_mount *m);

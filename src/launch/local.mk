@@ -2,6 +2,7 @@ noinst_LIBRARIES += liblaunch.a
 liblaunch_a_SOURCES =
 liblaunch_a_SOURCES += %D%/command.c %D%/command.h
 liblaunch_a_SOURCES += %D%/find.c %D%/find.h
+liblaunch_a_SOURCES += %D%/fuse_abort.c %D%/fuse_abort.h
 liblaunch_a_SOURCES += %D%/fuse_keep.c %D%/fuse_keep.h
 liblaunch_a_SOURCES += %D%/fuse_mount.c %D%/fuse_mount.h
 liblaunch_a_SOURCES += %D%/node.c %D%/node.h

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "launch/fuse_abort.h"
 #include "launch/fuse_keep.h"
 #include "launch/fuse_mount.h"
 #include "launch/node.h"
@@ -51,6 +52,7 @@ struct start {
 	int locks[COMMAND_MAX_ROLES];
 	int api_lock; /* -1: this command serves no face over HTTP */
 	struct fuse_mount mount;
+	bool detached;   /* No later start can take the mountpoint over. */
 	bool taken_over; /* the mountpoint is that of a supervisor before */
 	int memory_fd, options_fd;
 };
@@ -299,6 +301,7 @@ static void end_mount(void *owner)
 
 	fuse_keep_end();
 	fuse_mount_detach(&s->mount);
+	s->detached = true;
 	/* It may be served again, while our other roles go on. */
 	if (unmounted && *lock >= 0) {
 		close(*lock);
@@ -403,7 +406,7 @@ static int supervise(struct start *s, struct err *err)
 
 static int start_supervised(struct start *s, struct err *err)
 {
-	int rv = 0;
+	int rv = 0, abort_fd = -1;
 
 	/* For children, and for the command that seals options with it. */
 	if (s->config.cluster_key_file[0] != '\0')
@@ -412,7 +415,16 @@ static int start_supervised(struct start *s, struct err *err)
 		rv = write_options(s, err);
 	if (rv == 0 && s->c->mountpoint)
 		rv = take_mountpoint(s, err);
-	return rv ? rv : supervise(s, err);
+	if (rv)
+		return rv;
+	if (s->c->mountpoint)
+		abort_fd = fuse_keep_abort_file(&s->mount);
+	rv = supervise(s, err);
+	if (s->detached)
+		fuse_abort(abort_fd);
+	else if (abort_fd >= 0)
+		close(abort_fd);
+	return rv;
 }
 
 static int run_role(struct start *s, const char *role, start_role_fn run,

@@ -24,6 +24,7 @@
 enum {
 	QUIET_MS = 2000,
 	HURRY_MS = 1500, /* longer than from one heartbeat to the next */
+	PACED_MOST_MS = 600000,
 
 	SLICE = 2000,     /* entries that are looked at in one turn */
 	PASS_MS = 200,    /* between two passes, at least */
@@ -98,9 +99,20 @@ static bool entry_is_lost(const struct persister *p, const struct inode_view *v)
 	return claims_is_lost(p, &v->staged);
 }
 
+/* Each put sends the whole file, so a large log that is still open waits a
+ * second for each MiB. */
+static uint64_t pace_ms(uint64_t length)
+{
+	const uint64_t ms = (length >> 20) * 1000;
+
+	return ms < PACED_MOST_MS ? ms : PACED_MOST_MS;
+}
+
 static bool is_ripe(const struct persister *p, const struct backlog_view *b,
 		    const struct inode_view *v)
 {
+	if ((v->flags & ATTR_PACED) && !is_hurried(p))
+		return age_ms(p, b->since_ms) >= pace_ms(v->length);
 	if (age_ms(p, b->since_ms) >= CLAIM_LATEST_MS)
 		return true;
 	if (S_ISDIR(v->mode))
