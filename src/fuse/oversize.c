@@ -129,8 +129,10 @@ void oversize_read_begins(struct oversize *o, struct oversize_read *r,
 }
 
 void oversize_read_ends(struct oversize *o, struct oversize_read *r, int result,
-			bool is_short)
+			enum oversize_end end)
 {
+	const bool is_short = end != READ_FULL;
+
 	o->guarded -= r->guarded;
 	if (is_short && o->suspected) {
 		if (!r->quiet || r->disturbances != o->disturbances) {
@@ -138,7 +140,10 @@ void oversize_read_ends(struct oversize *o, struct oversize_read *r, int result,
 			oversize_start_ticking(o);
 			return;
 		}
-		o->suspected = false;
+		if (end == READ_TO_END)
+			o->suspected = false;
+		else /* The kernel ignores the size from other READs now. */
+			oversize_notified(o);
 		/* The reader may have yet to wake up and apply the size. */
 		oversize_guard(o, r->thread);
 	}

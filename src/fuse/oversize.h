@@ -36,6 +36,10 @@ struct oversize {
 	struct timer tick;
 };
 
+/* How a READ ends.  The kernel takes the end of a short one for the size, which
+ * is still too large if the READ has begun behind the end of the file. */
+enum oversize_end { READ_FULL, READ_TO_END, READ_BEHIND_END };
+
 /* A cached READ; the caller's memory until `done`. */
 struct oversize_read {
 	pid_t thread;
@@ -71,4 +75,4 @@ void oversize_read_begins(struct oversize *o, struct oversize_read *r,
 			  bool reaches_end);
 /* r->done gets `result` at once, or -EIO later. */
 void oversize_read_ends(struct oversize *o, struct oversize_read *r, int result,
-			bool is_short);
+			enum oversize_end end);

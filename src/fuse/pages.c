@@ -42,6 +42,7 @@ struct cache {
 	uint64_t old_version; /* for which pages_old can be cleared; or 0 */
 	bool moved;           /* to a version of another host, while open */
 	bool size_untold;     /* The kernel has not asked since that move. */
+	bool cached_appends;  /* There have been some. */
 
 	uint64_t stale_from, stale_to; /* of the next invalidation; or empty */
 	bool running;
@@ -400,11 +401,11 @@ void pages_note_expiry(struct fs *fs, fuse_ino_t node)
 		oversize_notified(&c->oversize);
 }
 
-bool pages_are_settling(const struct fs *fs, fuse_ino_t node)
+bool pages_should_stay(const struct fs *fs, fuse_ino_t node)
 {
 	const struct cache *c = cache_find(fs, node);
 
-	return c && oversize_is_paused(&c->oversize);
+	return c && (c->cached_appends || oversize_is_paused(&c->oversize));
 }
 
 bool pages_are_shared(const struct fs *fs, fuse_ino_t node)
@@ -456,9 +457,12 @@ static void pages_on_read_allowed(struct oversize_read *r, int result)
 static void pages_on_read(void *arg, int result)
 {
 	struct waiter *w = arg;
+	enum oversize_end end = READ_FULL;
 
-	oversize_read_ends(&w->cache->oversize, &w->read, result,
-			   result >= 0 && (uint64_t)result < w->io.len);
+	if (result >= 0 && (uint64_t)result < w->io.len)
+		end = w->io.offset > cache_size(w->cache) ? READ_BEHIND_END
+							  : READ_TO_END;
+	oversize_read_ends(&w->cache->oversize, &w->read, result, end);
 }
 
 void pages_read(struct fs *fs, const struct pages_io *io,
@@ -492,10 +496,10 @@ static void pages_on_written(void *arg, int result)
 	const struct pages_io *io = &w->io;
 	const uint64_t at = write_offset(w);
 
-	if (io->cached)
-		cache_note_filled(c, page_floor(io->offset + io->len));
-	else
+	if (!io->cached)
 		c->unmarked--;
+	else if (page_ceil(io->offset) < page_floor(io->offset + io->len))
+		cache_note_filled(c, page_floor(io->offset + io->len));
 	if (result < 0) {
 		oversize_write_ends(&c->oversize, io->thread);
 		waiter_end(w, result);
@@ -522,6 +526,7 @@ void pages_write(struct fs *fs, const struct pages_io *io,
 
 	oversize_write_begins(&c->oversize, io->thread);
 	if (io->cached && io->append) {
+		c->cached_appends = true;
 		/* The kernel takes no size at all until this one has ended. */
 		oversize_write_ends(&c->oversize, io->thread);
 	} else if (!io->cached) {

@@ -44,8 +44,9 @@ void pages_hide_length(struct fs *fs, const struct node *n);
 bool pages_take_untold_size(struct fs *fs, fuse_ino_t node);
 /* The kernel was told to expire the node's attributes. */
 void pages_note_expiry(struct fs *fs, fuse_ino_t node);
-/* Whether a move of the node should be put off for rule 3. */
-bool pages_are_settling(const struct fs *fs, fuse_ino_t node);
+/* Whether a move that no program has asked for should be put off: it would
+ * disturb rule 3, or misplace an append that is not direct. */
+bool pages_should_stay(const struct fs *fs, fuse_ino_t node);
 /* Whether the node has moved under the descriptors that are open. */
 bool pages_are_shared(const struct fs *fs, fuse_ino_t node);
 

@@ -66,7 +66,7 @@ static void tail_on_latest(struct cluster_call *call, int code,
 		/* Its own edits have to be laid over the new version. */
 		pen_hurry(n->pen);
 		t->next_ms = loop_now_ms(t->fs->loop) + HURRY_MS;
-	} else if (!pages_are_settling(t->fs, t->node)) {
+	} else if (!pages_should_stay(t->fs, t->node)) {
 		follow_appends(t->fs, t->node, p);
 	}
 }

@@ -1,0 +1,209 @@
+"""Files that stay open are committed in the background, and descriptors on other
+hosts follow what is appended."""
+
+import fcntl
+import os
+import signal
+import subprocess
+import tempfile
+
+import acached
+import pytest
+import test_posix
+from acached import wait_for
+from test_posix import Two, get, noise, put
+
+MIB = 1 << 20
+opened = test_posix.opened
+NEW = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
+APPEND = os.O_WRONLY | os.O_CREAT | os.O_APPEND
+USED = 'passthrough_total{outcome="used"}'
+
+
+@pytest.fixture(scope="module")
+def shared(program):
+    """Two writable mountpoints, of which the first commits soon, and a read-only
+    one."""
+    c = acached.Cluster(tempfile.mkdtemp(prefix="ac-"), program)
+    try:
+        other, = c.start_writable_nodes(1, 1)[1]
+        yield c, [c.fuse_node("soon", "-o", "writable", "--set",
+                              "fuse.commit-interval=200ms"),
+                  other, c.fuse_node("reads")]
+        c.stop()
+    finally:
+        c.remove()
+
+
+@pytest.fixture
+def two(shared):
+    return Two(*shared)
+
+
+def stored(two, name):
+    return get(two.stored(name)) if os.path.exists(two.stored(name)) else None
+
+
+def wait_content(path, want):
+    wait_for("the content of " + path, lambda: get(path) == want, 60)
+
+
+def let_commits_pass(two):
+    """Returns after two background commits, each begun after the last."""
+    fd = os.open(two.a("clock"), NEW)
+    try:
+        os.fsync(fd)
+        for i in 1, 2:
+            os.write(fd, b".")
+            wait_content(two.b("clock"), b"." * i)
+    finally:
+        os.close(fd)
+
+
+def test_new_and_appended_files_are_committed_while_they_stay_open(two, opened):
+    put(two.a("old"), b"old\n")
+    put(two.a("at end"), b"old\n")
+    fds = {"new": opened(two.a("new"), NEW), "old": opened(two.a("old"), APPEND),
+           "at end": opened(two.a("at end"), os.O_RDWR)}
+    os.lseek(fds["at end"], 0, os.SEEK_END)
+    want = {"new": b"", "old": b"old\n", "at end": b"old\n"}
+    for line in b"one\n", b"two\n":
+        for name, fd in fds.items():
+            os.write(fd, line)
+            want[name] += line
+        for name in fds:
+            wait_content(two.b(name), want[name])
+    wait_for("the storage", lambda: all(stored(two, x) == want[x] for x in fds), 60)
+
+
+def test_replaced_edited_and_locked_files_wait_for_their_program(two, opened):
+    names = "replaced", "cut", "edited", "locked"
+    for name in names:
+        put(two.a(name), b"old")
+    os.write(opened(two.a("replaced"), NEW), b"new content")
+    cut = opened(two.a("cut"), APPEND)
+    os.ftruncate(cut, 0)
+    os.write(cut, b"new content")
+    os.write(opened(two.a("edited"), os.O_WRONLY), b"new content")
+    locked = opened(two.a("locked"), APPEND)
+    fcntl.flock(locked, fcntl.LOCK_EX)
+    os.write(locked, b"er")
+    let_commits_pass(two)
+    assert [get(two.b(x)) for x in names] == [b"old"] * 4
+    fcntl.flock(locked, fcntl.LOCK_UN)
+    assert get(two.b("locked")) == b"older"
+
+
+def test_half_a_checkpoint_does_not_reach_the_storage(two):
+    data = noise(17 * MIB)
+    with open(two.a("ckpt"), "wb", buffering=0) as f:
+        f.write(data)
+        wait_for("a commit", lambda: os.stat(two.b("ckpt")).st_size, 60)
+        assert get(two.b("ckpt")) == data
+        put(two.a("later"), b"later")
+        two.cluster.fs("persist", "--timeout", "2s", two.path(), check=False)
+        wait_for("a later file", lambda: stored(two, "later"), 60)
+        assert stored(two, "ckpt") is None
+    two.persist()
+    assert stored(two, "ckpt") == data
+
+
+def test_a_large_log_reaches_the_storage_at_a_limited_rate(two):
+    """40 MiB are put every 40 s, or when the file is closed."""
+    data = noise(MIB) * 40
+    with open(two.a("log"), "ab", buffering=0) as f:
+        f.write(data)
+        wait_for("a commit", lambda: os.stat(two.b("log")).st_size, 60)
+        put(two.a("later"), b"later")
+        wait_for("a later file", lambda: stored(two, "later"), 60)
+        assert stored(two, "log") is None
+        two.persist()
+        assert stored(two, "log") == data
+        f.write(b"end")
+        wait_for("a commit", lambda: os.stat(two.b("log")).st_size > len(data), 60)
+    wait_for("the closed log", lambda: stored(two, "log") == data + b"end", 30)
+
+
+def test_background_commits_fall_between_write_calls(two):
+    """Each call takes three requests."""
+    record = noise(2 * MIB + 12345)
+    sizes = set()
+    with open(two.a("f"), "ab", buffering=0) as f:
+        def write_and_look():
+            if f.tell() < 40 * MIB:
+                f.write(record)
+            sizes.add(os.stat(two.b("f")).st_size)
+            return max(sizes) > 40 * MIB
+
+        wait_for("all commits", write_and_look, 60, 0.03)
+    assert {size % len(record) for size in sizes} == {0}
+
+
+@pytest.mark.parametrize("host", [1, 2], ids=["writable", "read-only"])
+@pytest.mark.parametrize("size", [0, 10, MIB])
+def test_a_descriptor_on_another_host_follows_appends(two, opened, host, size):
+    first = noise(size)
+    put(two.a("log"), first, "ab")
+    os.utime(two.a("log"), (os.stat(two.a("log")).st_mtime - 60,) * 2)
+    path = two.nodes[host].at(two.name, "log")
+    assert get(path) == get(path) == first  # It is cached now.
+    fd = opened(path, os.O_RDONLY)
+    seen = bytearray(os.read(fd, 2 * MIB))
+    want = first
+    for i in range(3):
+        for j in range(i + 1):
+            want += noise(3000, j)
+            put(two.a("log"), want[-3000:], "ab")
+        wait_for("the appends", lambda n=len(want): seen.extend(
+            os.read(fd, MIB)) or len(seen) >= n, 30)
+        assert seen == want == get(path)
+        assert os.fstat(fd).st_size == len(want)
+    put(two.a("log"), noise(len(want) + 5, 9))
+    put(two.a("log"), b"more", "ab")
+    let_commits_pass(two)
+    assert os.fstat(fd).st_size == len(want) and os.pread(fd, 2 * MIB, 0) == want
+
+
+def test_tail_follows_an_open_log_over_a_crash_of_its_mountpoint(two, opened):
+    node = two.nodes[2]
+    log = opened(two.a("log"), NEW)
+    tail = subprocess.Popen(["tail", "-n", "+1", "-s", "0.1", "-F",
+                             node.at(two.name, "log")], stdout=subprocess.PIPE)
+    try:
+        for i in range(4):
+            os.write(log, b"step %d\n" % i)
+            assert tail.stdout.readline() == b"step %d\n" % i
+            if i == 1:
+                os.kill(node.child("fuse"), signal.SIGKILL)
+    finally:
+        tail.kill()
+        tail.communicate()
+
+
+def test_a_follower_beside_a_writer_sees_the_appends_of_both_hosts(two, opened):
+    """The second host would commit its own line only after 20 s."""
+    put(two.a("log"), b"0\n")
+    os.write(opened(two.b("log"), APPEND), b"b\n")
+    fd = opened(two.b("log"), os.O_RDONLY)
+    put(two.a("log"), b"a\n", "ab")
+    wait_for("both", lambda: os.pread(fd, 100, 0) == b"0\na\nb\n", 15)
+
+
+def test_a_descriptor_with_passthrough_keeps_its_version(two, opened):
+    data = noise(MIB)
+    put(two.b("f"), data)
+    os.utime(two.b("f"), (1, 1))
+
+    def passes():
+        before = two.count(USED)
+        assert get(two.a("f")) == data
+        if two.count('"no_kernel"') or two.count('"no_privilege"'):
+            pytest.skip("no passthrough on this machine")
+        return two.count(USED) > before
+
+    wait_for("passthrough", passes)
+    fd = opened(two.a("f"), os.O_RDONLY)
+    put(two.b("f"), b"more", "ab")
+    let_commits_pass(two)
+    assert os.fstat(fd).st_size == MIB and os.pread(fd, 2 * MIB, 0) == data
+    assert get(two.a("f")) == data + b"more"
