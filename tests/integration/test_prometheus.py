@@ -147,7 +147,13 @@ def test_each_alert_fires_alone_and_not_before_its_time(workdir):
     promtool("check", "rules", RULES)
     assert set(CASES) == set(alerts())
     tests = [rule_test("well", {}, []),
-             rule_test("no master", ALL_MASTERS_DOWN, ["AcachedNoLeader"])]
+             rule_test("no master", ALL_MASTERS_DOWN, ["AcachedNoLeader"]),
+             rule_test("stalled for one sample", {
+                 ("m1", 'acached_persist_stalled cause="no_answer"'): "0x59 1",
+                 ("m1", 'acached_persist_stalled cause="lost"'): "0x60"},
+                 ["AcachedPersistingFails"]),
+             rule_test("failing briefly", {
+                 ("m1", "acached_persist_steps_failing"): "0x55 1x5"}, [])]
     for name, (bad, near) in CASES.items():
         tests += [rule_test(name, bad, [name]),
                   rule_test("nearly " + name, near, [])]
