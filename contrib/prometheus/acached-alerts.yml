@@ -156,6 +156,19 @@ groups:
             and keep the disks of the workers.
           runbook: operations.md#the-storage-is-away-while-files-are-written
 
+      - alert: AcachedWriteConflicts
+        expr: increase(acached_persist_conflicts_total{job="acached"}[10m]) > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: >-
+            Another writer has changed files in the storage that
+            {{ $labels.cluster }} was writing too.
+          description: >-
+            Our versions are named NAME.conflict-ID. `acached fs persist /`
+            lists them; merge or remove them.
+          runbook: operations.md#a-file-has-a-conflict-name
+
       - alert: AcachedWritersWait
         expr: acached_writes_waiting{job="acached"} > 0
         for: 10m

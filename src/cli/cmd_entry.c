@@ -31,6 +31,7 @@ static int create_one(void *arg, const char *path)
 		.uid = geteuid(),
 		.gid = getegid(),
 		.parents = c->parents,
+		.exclusive = S_ISREG(c->mode),
 	};
 	int rv = cli_connect(c->cli); /* -ENOENT: no cluster */
 

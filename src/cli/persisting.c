@@ -141,6 +141,14 @@ static int on_unstored(void *arg, const void *reply)
 	size_t i;
 
 	for (i = 0; i < r->paths.n && i < r->modes.n && i < r->reasons.n; i++) {
+		if (r->reasons.at[i] == UNSTORED_CONFLICT) {
+			cli_warn(n->cli,
+				 "%s has lost its name in a conflict with "
+				 "another writer of the storage: merge or "
+				 "remove it",
+				 TEXT_SHOWN(r->paths.at[i]));
+			continue;
+		}
 		cli_warn(n->cli, "%s is not persisted: %s",
 			 TEXT_SHOWN(r->paths.at[i]),
 			 reason_text(r->reasons.at[i], r->modes.at[i]));

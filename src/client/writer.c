@@ -20,7 +20,7 @@
 #include "base/mem.h"
 #include "client/internal.h"
 #include "client/merge.h"
-#include "client/operations.h"
+#include "client/storage_wait.h"
 
 enum { MERGES_IN_VAIN = 3 }; /* over one version that cannot be read */
 
@@ -42,7 +42,7 @@ struct writer {
 	bool sealing; /* in the background, as the draft has not spilled */
 	unsigned in_vain;
 	struct commit_reply *reply; /* of the master; or NULL */
-	uint64_t persist_since, troubled_ms;
+	struct storage_wait storage;
 };
 
 struct writer_read {
@@ -438,50 +438,17 @@ static void on_merged(void *owner, int code, const struct draft *onto,
 	end_asking(w, w->removed ? 0 : code, &why);
 }
 
-/* Other errnos would mislead who closes a file, as ENODATA or ESTALE. */
-static int code_of_trouble(uint32_t trouble)
-{
-	switch (trouble) {
-	case EACCES:
-	case EDQUOT:
-	case EFBIG:
-	case EILSEQ:
-	case ENAMETOOLONG:
-	case ENOSPC:
-	case EPERM:
-	case EROFS:
-	case ETIMEDOUT:
-		return -(int)trouble;
-	default:
-		return -EIO;
-	}
-}
-
-/* The storage is given up on when it has failed for as long as a missing role
- * is waited for.  The persisting goes on. */
 static void on_persisted(struct cluster_call *call, int code, const void *reply)
 {
 	struct writer *w = container_of(call, struct writer, call);
-	const struct client *c = w->draft.client;
-	const uint64_t now_ms = loop_now_ms(c->loop) + 1;
-	const struct persist_reply *r = reply;
 
-	if (code == -ESTALE || code == -ENOENT || (!code && r->done)) {
-		code = 0;
+	code = storage_wait_judge(w->draft.client, &w->storage, code, reply,
+				  &call->err);
+	if (!code) {
 		w->draft.s.owes_storage = false;
 		save(w);
-	} else if (!code) {
-		w->persist_since = r->since;
-		if (!r->trouble || !w->troubled_ms)
-			w->troubled_ms = r->trouble ? now_ms : 0;
-		if (r->trouble &&
-		    now_ms - w->troubled_ms >= c->cluster.o.wait_ms)
-			code = err_set(&call->err, code_of_trouble(r->trouble),
-				       "it is cached, but not in its storage "
-				       "yet: %.*s",
-				       (int)r->why.len, r->why.ptr);
 	}
-	end_asking(w, code, &call->err);
+	end_asking(w, code == -EINPROGRESS ? 0 : code, &call->err);
 }
 
 /* 1: a commit is to be made now.  A seal would end the upload of a draft that
@@ -544,9 +511,7 @@ static int run_commit(struct writer *w, struct writer_op *op)
 	} else if (s->owes_storage && !op->storage_later) {
 		w->asking = true;
 		client_run(w->draft.client, &w->call,
-			   client_persist((struct client_at){ s->ino, "" },
-					  false, w->persist_since),
-			   on_persisted);
+			   storage_wait_ask(&w->storage, s->ino), on_persisted);
 	}
 	return w->asking ? -EINPROGRESS : 0;
 }
@@ -564,7 +529,8 @@ static void end_first(struct writer *w, ssize_t result)
 	w->reply = NULL;
 	w->added = w->conflict = w->removed = w->sealing = false;
 	w->ended = 0;
-	w->persist_since = w->troubled_ms = w->in_vain = 0;
+	w->storage = (struct storage_wait){ 0 };
+	w->in_vain = 0;
 	op->done(op, result == -ENODATA ? -EIO : result);
 	free_reply(reply);
 }

@@ -80,6 +80,7 @@ enum unstored_reason {
 	UNSTORED_UNCOMMITTED, /* its writer has not closed or synced it */
 	UNSTORED_REFUSED,     /* the storage takes no file of this name */
 	UNSTORED_KIND,        /* the storage holds no entry of this type */
+	UNSTORED_CONFLICT,    /* it is stored, but under a conflict name */
 };
 
 /*

@@ -109,6 +109,9 @@ CASES = {
         {("m1", "acached_persist_steps_failing"): "0x30 2x30"},
         # That is what a master was left with when it ceased to lead.
         {("m2", "acached_persist_steps_failing"): "2x60"}),
+    "AcachedWriteConflicts": (
+        {("m1", "acached_persist_conflicts_total"): "0x55 2x5"},
+        {("m1", "acached_persist_conflicts_total"): "2x60"}),
     "AcachedWritersWait": (
         {("w", "acached_writes_waiting"): "0x30 2x30"},
         {("w", "acached_writes_waiting"): "0x55 2x5"}),

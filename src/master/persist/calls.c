@@ -134,10 +134,17 @@ static void on_carried_out(struct rpc_pending *pending, int code,
 	struct persist_step *s;
 	struct list *link;
 
-	if (code)
+	if (code == -EOPNOTSUPP && pending->answered) {
+		clear_ms = 0;
+		err_set(&err, -EPROTO,
+			"worker %" PRIu32
+			" is too old for conditional writes: upgrade it",
+			call->carrier->id);
+	} else if (code) {
 		call_unanswered(call, code, &err);
-	else
+	} else {
 		clear_ms = r->unsure ? clock_ms(p) + LANDING_MS : 0;
+	}
 	if (!code && r->trouble)
 		err_set(&err, r->trouble < 4096 ? -(int)r->trouble : -EIO,
 			"%.*s", (int)r->why.len, r->why.len ? r->why.ptr : "");

@@ -48,6 +48,39 @@ void persister_log_conflicts(struct persister *p)
 	}
 }
 
+static bool concerns(const struct namespace *ns, const struct inode_view *file,
+		     const struct inode_view *top)
+{
+	const size_t len = top->name.len, infix = strlen(CONFLICT_INFIX);
+	struct inode_view v = *file;
+
+	if (v.parent == top->parent && v.name.len > len + infix &&
+	    memcmp(v.name.ptr, top->name.ptr, len) == 0 &&
+	    memcmp((const char *)v.name.ptr + len, CONFLICT_INFIX, infix) == 0)
+		return true;
+	while (v.parent != top->id)
+		if (v.parent == NAMESPACE_ROOT ||
+		    namespace_get(ns, v.parent, &v))
+			return false;
+	return true;
+}
+
+void persister_each_conflict(
+	const struct persister *p, const struct inode_view *top,
+	void (*each)(void *owner, const struct inode_view *v), void *owner)
+{
+	const struct namespace *ns = persister_tree(p);
+	uint64_t n = conflicts_count(ns);
+	const struct conflict *c;
+	struct inode_view v;
+
+	while (n && (c = conflicts_get(ns, --n)))
+		if (is_set_aside(ns, c, NULL) &&
+		    namespace_get_ino(ns, c->ino, &v) == 0 &&
+		    concerns(ns, &v, top))
+			each(owner, &v);
+}
+
 char *persister_conflict_warning(const struct persister *p)
 {
 	const struct namespace *ns = persister_tree(p);

@@ -214,6 +214,10 @@ void unstored_stop(struct persister *p);
 void persister_log_conflicts(struct persister *p);
 /* A warning about files that have a conflict name, to be freed; or NULL. */
 char *persister_conflict_warning(const struct persister *p);
+/* Calls for each such file below `top`, or whose old name is that of `top`. */
+void persister_each_conflict(
+	const struct persister *p, const struct inode_view *top,
+	void (*each)(void *owner, const struct inode_view *v), void *owner);
 
 /* waits.c */
 

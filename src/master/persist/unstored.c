@@ -57,6 +57,11 @@ static void search_add(struct unstored_search *s, const struct inode_view *v,
 	s->bytes += (size_t)len;
 }
 
+static void search_add_conflict(void *search, const struct inode_view *v)
+{
+	search_add(search, v, UNSTORED_CONFLICT);
+}
+
 static void search_visit(struct unstored_search *s, const struct inode_view *v)
 {
 	const struct namespace *ns = persister_tree(s->p);
@@ -122,6 +127,7 @@ void persister_unstored(struct persister *p, struct rpc_call *call,
 	s->call = call;
 	list_init(&s->turn.link);
 	list_push_back(&p->searches, &s->link);
+	persister_each_conflict(p, &v, search_add_conflict, s);
 	subtree_start(&s->walk, v.id);
 	on_search_turn(&s->turn);
 }
