@@ -129,7 +129,7 @@ static uint64_t check_steps(struct findings *f, const struct chain *c)
 		paths = s->kind == STEP_MOVE ? 2 : 1;
 		f->bytes += arena_round(step_size(s));
 		f->uses += paths;
-		f->covers += s->kind >= STEP_MOVE ? paths : 0;
+		f->covers += step_covers(s) ? paths : 0;
 		f->moves += s->kind == STEP_MOVE && !s->end_order;
 	}
 	return n;

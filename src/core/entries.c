@@ -120,6 +120,8 @@ static uint32_t make_entry(struct namespace *ns, const struct target *t,
 	}
 	slot = tree_add(ns, t->dir, t->name, &c);
 	own_new(ns, slot, r);
+	if (r->unchecked)
+		unchecked_created(ns, slot);
 	if (!mode_is_link(mode))
 		xattrs_inherit(ns, slot, umask);
 	return slot;
@@ -218,6 +220,8 @@ int remove_apply(struct namespace *ns, const struct remove_record *r,
 				    : STEP_DELETE);
 	if (!stays)
 		condition_leave_name(ns, condition_exclusive_put(ns, t.slot));
+	if (own_has(ns, t.slot, OWN_ASSUMED)) /* it may stay in the storage */
+		dir_doubt_later(ns, t.dir, t.name);
 	tree_remove(ns, t.slot);
 	dir_written(ns, t.dir);
 	if (stays)

@@ -189,6 +189,8 @@ static int rename_over(struct namespace *ns, const struct rename_record *r,
 		       const struct target *from, const struct target *to)
 {
 	const uint32_t slot = from->slot;
+	const bool merges =
+		r->unchecked && is_dir(ns, slot) && is_placed(ns, to->dir);
 	const bool placed = is_placed(ns, slot);
 	struct new_condition condition;
 	struct storage_path was, is;
@@ -203,6 +205,8 @@ static int rename_over(struct namespace *ns, const struct rename_record *r,
 		rv = may_arrive(ns, slot, to->dir, to->name.len);
 	if (!rv && to->slot)
 		rv = may_change(ns, to->slot);
+	if (!rv && merges)
+		rv = unchecked_may_merge(ns, slot);
 	if (!rv && to->slot)
 		rv = links_may_unlink(ns, to->slot, false);
 	if (rv)
@@ -216,6 +220,10 @@ static int rename_over(struct namespace *ns, const struct rename_record *r,
 	made = steps_totals(ns).made;
 	move_entry(ns, slot, to->dir, to->name);
 	arrived(ns, slot);
+	if (merges)
+		unchecked_merge(ns, slot,
+				placed ? path_bytes(&was)
+				       : (schema_bytes){ "", 0 });
 	if (placed) {
 		take_path(ns, slot, &is);
 		follow(ns, slot, &was, &is);

@@ -52,11 +52,6 @@ uint64_t steps_room(const struct namespace *ns, uint32_t slot)
 	return depth * (1024 + 2 * len) + 8 * PATH_BYTES_MAX;
 }
 
-static bool covers(const struct step *s)
-{
-	return s->kind != STEP_PUT && s->kind != STEP_ATTRS;
-}
-
 static void step_link(struct namespace *ns, uint32_t ref)
 {
 	struct writing *w = writing_of(ns);
@@ -67,7 +62,7 @@ static void step_link(struct namespace *ns, uint32_t ref)
 	*step_bucket(ns, s->number) = ref;
 	chain_append(ns, &w->waiting, ref, LINKS);
 	s->node = node_get(ns, s->mount, step_path(s));
-	node_of(ns, s->node)->covers += covers(s);
+	node_of(ns, s->node)->covers += step_covers(s);
 	if (s->kind != STEP_MOVE)
 		return;
 	chain_append(ns, &w->moves, ref, MOVES);
@@ -204,6 +199,11 @@ void step_delete(struct namespace *ns, uint32_t slot, enum step_kind kind)
 	step_in_place(ns, slot, kind, no_path);
 }
 
+void step_set_aside(struct namespace *ns, uint32_t slot, schema_bytes source)
+{
+	step_in_place(ns, slot, STEP_SET_ASIDE, source);
+}
+
 void step_end(struct namespace *ns, struct step *s)
 {
 	struct writing *w = writing_of(ns);
@@ -273,7 +273,7 @@ static void step_forget(struct namespace *ns, uint32_t ref)
 	const struct step *s = step_at(ns, ref);
 
 	chain_remove(ns, &writing_of(ns)->unsettled, ref, LINKS);
-	node_of(ns, s->node)->covers -= covers(s);
+	node_of(ns, s->node)->covers -= step_covers(s);
 	if (s->to_node)
 		node_of(ns, s->to_node)->covers--;
 	node_put(ns, s->node);

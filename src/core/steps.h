@@ -40,6 +40,9 @@ enum step_kind {
 	STEP_MOVE,        /* to `to`; a directory with all below it */
 	STEP_DELETE,      /* a file, a link, or a directory if it is empty */
 	STEP_DELETE_TREE, /* a directory with all below it */
+	/* A file gets the name NAME.conflict-ID; below a directory, the files
+	 * whose names the directory `to` has too. */
+	STEP_SET_ASIDE,
 };
 
 /* What a step is to move or delete may be missing, and so may directories above
@@ -125,8 +128,8 @@ struct steps_totals steps_totals(const struct namespace *ns);
  * missing.
  */
 bool steps_hide_dir(const struct namespace *ns, uint64_t dir);
-/* Whether it is hidden and not known in full.  Who needs a name that is not
- * known, or all names, then waits until it is hidden no more.  In a hidden
+/* Whether it is hidden and not known in full.  Other names are then found
+ * by core/route.h, or when it is hidden no more.  In a hidden
  * directory that does not wait, the namespace has all that there is. */
 bool steps_dir_waits(const struct namespace *ns, uint64_t dir);
 /* Whether the directory is hidden, or this name in it, which may be there or

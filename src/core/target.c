@@ -91,6 +91,9 @@ int may_go_empty(const struct namespace *ns, uint32_t slot)
 
 	if (d->n_children)
 		return -ENOTEMPTY;
+	/* The step deletes it only if it is empty in the storage too. */
+	if (own_has(ns, slot, OWN_ASSUMED))
+		return 0;
 	return is_placed(ns, slot) && !d->complete_ms ? -EAGAIN : 0;
 }
 

@@ -29,6 +29,7 @@ libworker_a_SOURCES += %D%/persist.c %D%/persist.h
 libworker_a_SOURCES += %D%/persist_link.c
 libworker_a_SOURCES += %D%/persist_step.c
 libworker_a_SOURCES += %D%/persist_tree.c
+libworker_a_SOURCES += %D%/persist_aside.c
 libworker_a_SOURCES += %D%/pins.c %D%/pins.h
 libworker_a_SOURCES += %D%/prefetch.c %D%/prefetch.h
 libworker_a_SOURCES += %D%/planned.c %D%/planned.h

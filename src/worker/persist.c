@@ -453,12 +453,12 @@ static bool is_step(const struct carry_out_request *req)
 	for (i = 0; i < req->others.n; i++)
 		if (!is_path_below(req->others.at[i]))
 			return false;
-	if (req->kind == STEP_MOVE && !is_path_below(req->to))
+	if ((req->kind == STEP_MOVE || req->to.len) && !is_path_below(req->to))
 		return false;
 	if (!req->path.len)
 		return req->kind == STEP_ATTRS ||
 		       (req->kind == STEP_PUT && S_ISDIR(req->mode));
-	return req->kind <= STEP_DELETE_TREE && req->others.n < 1000 &&
+	return req->kind <= STEP_SET_ASIDE && req->others.n < 1000 &&
 	       is_path_below(req->path);
 }
 

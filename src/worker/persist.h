@@ -6,6 +6,7 @@
  *	persist_conflict.c  its condition, and conflicts
  *	persist_link.c  putting a hard link, by a copy where that is possible
  *	persist_tree.c  moving and removing a directory file by file
+ *	persist_aside.c renaming objects that would be replaced unseen
  *
  * On the worker's loop.
  */
@@ -130,5 +131,6 @@ enum conflict_verdict carry_judge_conflict(struct carry *c,
 /* Each ends with carry_end(), in a later turn. */
 void carry_step(struct carry *c);
 void carry_tree(struct carry *c);
+void carry_aside(struct carry *c);
 /* No request of it is under way.  `err` has the sentence unless `code` is 0. */
 void carry_end(struct carry *c, int code, const struct err *err);

@@ -316,6 +316,10 @@ static void step_begin(struct carry_op *op)
 	case STEP_DELETE_TREE:
 		go_by_tree(op);
 		break;
+	case STEP_SET_ASIDE:
+		carry_aside(op->carry);
+		step_free(step_of(op));
+		break;
 	}
 }
 
