@@ -283,7 +283,6 @@ static void view_links(const struct namespace *ns, uint32_t slot,
 	out->other_names = link_count(ns, primary) - 1;
 	out->ctime_ns = o->ctime_ns;
 	out->flags |= o->attrs.xattrs ? ATTR_HAS_XATTRS : 0;
-	out->flags |= o->flags & OWN_ASSUMED ? ATTR_UNCHECKED : 0;
 	out->flags |= o->flags & ATTR_GROWTH;
 }
 
@@ -296,6 +295,7 @@ static void view_own(const struct namespace *ns, uint32_t slot,
 	out->ctime_ns = o->ctime_ns;
 	out->persistence = persistence_of(ns, slot);
 	out->flags |= o->attrs.xattrs ? ATTR_HAS_XATTRS : 0;
+	out->flags |= o->flags & OWN_ASSUMED ? ATTR_UNCHECKED : 0;
 	out->flags |= o->flags & ATTR_GROWTH;
 	if (o->lag)
 		out->staged = staged_view(&lag_of(ns, slot)->staged);

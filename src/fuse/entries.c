@@ -78,7 +78,7 @@ static bool take_made(struct request *r, const struct create_reply *p)
 		return false;
 	}
 	known_name_changed(r->fs, request_id(r), r->text, &p->attr, r->stamp);
-	if (S_ISDIR(p->attr.mode))
+	if (S_ISDIR(p->attr.mode) && !(p->attr.flags & ATTR_UNCHECKED))
 		known_empty(r->fs, p->attr.id, &p->applied);
 	return true;
 }

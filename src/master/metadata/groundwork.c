@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "base/path.h"
+#include "core/steps.h"
 
 #define PATH_BYTES 8192
 
@@ -54,7 +55,8 @@ static void on_answered(struct loader_wait *w, int code, const struct err *err)
 {
 	struct groundwork *g = container_of(w, struct groundwork, wait);
 
-	if (code && code != -ENOENT) {
+	g->unchecked |= code == OUTAGE_UNCHECKED;
+	if (code < 0 && code != -ENOENT) {
 		g->done(g, code, err);
 		return;
 	}
@@ -69,6 +71,48 @@ static bool takes_writes(const struct inode_view *dir)
 	return dir->mount && (dir->flags & ATTR_WRITABLE);
 }
 
+/* Whether the record makes `name`, the first one that is missing in `at`. */
+static bool makes_name(const struct groundwork *g, enum question question,
+		       const struct path_at *at, schema_bytes name)
+{
+	const struct journal_record *r = g->record;
+	size_t end = (size_t)((const char *)name.ptr -
+			      (const char *)at->path.ptr) +
+		     name.len,
+	       len;
+	const bool last =
+		!path_component(at->path.ptr, at->path.len, &end, &len);
+
+	if (r->type == JOURNAL_create)
+		return last || r->create.parents;
+	return last && question != FIRST_PATH &&
+	       !(r->type == JOURNAL_rename && r->rename.exchange);
+}
+
+/* Whether the record may be journalled without an answer about `dir`.  A
+ * mountpoint may have a write type of its own, which only its lookup tells.  So
+ * once a writer has found the storage down, any write type may go on: those
+ * that wait for the storage fail when they do. */
+static bool may_go_unchecked(const struct groundwork *g,
+			     const struct inode_view *dir)
+{
+	return outage_allows_writing(g->loader, dir,
+				     outage_is_on(g->loader, dir->mount)
+					     ? WRITE_ASYNC_THROUGH
+					     : WRITE_INHERITED);
+}
+
+/* During an outage, what the loader has heard earlier proves nothing.  Only the
+ * pending steps do. */
+static bool is_absent(const struct groundwork *g, const struct inode_view *dir,
+		      schema_bytes name, bool optional)
+{
+	if (optional && outage_is_on(g->loader, dir->mount))
+		return steps_hide_name(tree(g), dir->id, name) &&
+		       !steps_dir_waits(tree(g), dir->id);
+	return loader_absent(g->loader, dir, name.ptr, name.len);
+}
+
 /* Whether the storage is being asked now.  Else v->id is that of what lies
  * there, or 0. */
 static bool ask_for_path(struct groundwork *g, enum question question,
@@ -76,26 +120,50 @@ static bool ask_for_path(struct groundwork *g, enum question question,
 {
 	schema_bytes name;
 	const int rv = groundwork_follow(tree(g), at, v, &name);
+	const bool open =
+		rv == -ENOENT && !(g->asked & question) && takes_writes(v);
+	const bool optional = open && makes_name(g, question, at, name) &&
+			      may_go_unchecked(g, v);
 
-	if (rv != -ENOENT || (g->asked & question) || !takes_writes(v) ||
-	    loader_absent(g->loader, v, name.ptr, name.len)) {
+	if (!open || is_absent(g, v, name, optional)) {
 		v->id = rv ? 0 : v->id;
 		return false;
 	}
 	g->asking = question;
-	loader_stat(g->loader, v->id, name.ptr, name.len, false, &g->wait,
-		    on_answered);
+	if (optional)
+		outage_stat(g->loader, v, name, &g->wait, on_answered);
+	else
+		loader_stat(g->loader, v->id, name.ptr, name.len, false,
+			    &g->wait, on_answered);
 	return true;
 }
 
-static bool ask_for_emptiness(struct groundwork *g, const struct inode_view *v)
+/* A directory that was made unchecked may go on its known entries alone, unless
+ * the record deletes `all` that the storage has below it. */
+static bool ask_for_entries(struct groundwork *g, const struct inode_view *v,
+			    bool all)
 {
 	if (!v->id || !S_ISDIR(v->mode) || v->complete_ms || !takes_writes(v) ||
 	    (g->asked & EMPTINESS))
 		return false;
 	g->asking = EMPTINESS;
-	loader_list(g->loader, v->id, false, &g->wait, on_answered);
+	if (!all && (v->flags & ATTR_UNCHECKED) && may_go_unchecked(g, v))
+		outage_list(g->loader, v, &g->wait, on_answered);
+	else
+		loader_list(g->loader, v->id, false, &g->wait, on_answered);
 	return true;
+}
+
+static bool ask_for_remove(struct groundwork *g, const struct remove_record *r)
+{
+	struct inode_view v;
+
+	if (ask_for_path(g, FIRST_PATH, &r->at, &v))
+		return true;
+	if (r->what == REMOVE_ALL && !r->cache_only && v.id &&
+	    (v.flags & ATTR_UNCHECKED))
+		return ask_for_entries(g, &v, true);
+	return r->what == REMOVE_DIRECTORY && ask_for_entries(g, &v, false);
 }
 
 static bool ask_for_rename(struct groundwork *g, const struct rename_record *r)
@@ -113,7 +181,7 @@ static bool ask_for_rename(struct groundwork *g, const struct rename_record *r)
 			 &to))
 		return true;
 	return !r->keep && !r->exchange && S_ISDIR(from.mode) &&
-	       ask_for_emptiness(g, &to);
+	       ask_for_entries(g, &to, false);
 }
 
 static bool ask(struct groundwork *g)
@@ -130,9 +198,7 @@ static bool ask(struct groundwork *g)
 		return ask_for_path(g, FIRST_PATH, &r->link.from, &v) ||
 		       ask_for_path(g, SECOND_PATH, &r->link.to, &v);
 	case JOURNAL_remove:
-		return ask_for_path(g, FIRST_PATH, &r->remove.at, &v) ||
-		       (r->remove.what == REMOVE_DIRECTORY &&
-			ask_for_emptiness(g, &v));
+		return ask_for_remove(g, &r->remove);
 	case JOURNAL_set_attr:
 		return ask_for_path(g, FIRST_PATH, &r->set_attr.at, &v);
 	case JOURNAL_set_xattr:

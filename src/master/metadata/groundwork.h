@@ -2,7 +2,8 @@
  * What the tree has to know before a change is applied to it: whether a storage
  * has the names that it is about, and whether a directory that is to go is
  * empty there.  A rename that the storage could never follow is refused here,
- * since its step would hold up all later ones at both paths.  Master's loop.
+ * since its step would hold up all later ones at both paths.  While the
+ * storage is down, a new name may go unchecked (outage.h).  Master's loop.
  */
 #pragma once
 
@@ -12,6 +13,8 @@
 struct groundwork {
 	/* 0: the record can be journalled, which may refuse it. */
 	void (*done)(struct groundwork *g, int code, const struct err *err);
+	/* For `done`: the storage may have something at the new name. */
+	bool unchecked;
 
 	/* private */
 	struct loader *loader;

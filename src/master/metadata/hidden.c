@@ -58,6 +58,9 @@ static bool try_answer(struct loader *l, struct question *q)
 		loader_list(l, q->dir, true, q->wait, q->wait->done);
 	else if ((q->len && !rv) || !steps_dir_waits(ns, q->dir))
 		answer(q, rv, NULL);
+	else if (moving_ask(l, q->dir, (schema_bytes){ q->name, q->len },
+			    q->wait))
+		return true;
 	else if (loop_now_ms(l->o.loop) - q->asked_ms >= PATIENCE_MS)
 		answer(q, -ETIMEDOUT,
 		       "the directory was renamed, and its storage has not "

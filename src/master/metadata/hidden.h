@@ -1,8 +1,9 @@
 /*
- * Questions that a storage is not to be asked, as it is behind the namespace
- * there (core/steps.h).  The tree answers them: on the next turn, or, of a
- * directory that is being moved and not known in full, when the storage has
- * followed.  For loader.c and listing.c; master's loop.
+ * Questions about paths at which the storage is behind the namespace
+ * (core/steps.h).  The tree answers them on the next turn.  If the directory is
+ * being moved and is not known in full, moving.h takes the question; where it
+ * cannot, the question waits until the storage has followed.  For loader.c and
+ * listing.c; master's loop.
  */
 #pragma once
 

@@ -58,6 +58,8 @@ void loader_init(struct loader *l, const struct loader_options *o)
 	negative_init(&l->assumed, ASSUMED_MS);
 	negative_init(&l->unreached, TRUSTED_MS);
 	hidden_init(&l->hidden);
+	moving_init(&l->moving);
+	outages_init(&l->outages);
 	interest_init(&l->interest);
 	list_ahead_init(&l->ahead);
 	skipped_init(&l->skipped);
@@ -73,11 +75,12 @@ void loader_stop(struct loader *l)
 bool loader_idle(const struct loader *l)
 {
 	return l->listings.used == 0 && l->stats.used == 0 &&
-	       list_empty(&l->hidden.look.link);
+	       l->moving.ops.used == 0 && list_empty(&l->hidden.look.link);
 }
 
 uint64_t loader_oldest(const struct loader *l)
 {
+	const uint64_t moving = moving_oldest(l);
 	uint64_t oldest = listing_oldest(l);
 	const struct map_slot *slot;
 	const struct stat_op *s;
@@ -88,7 +91,7 @@ uint64_t loader_oldest(const struct loader *l)
 		if (s->asked && s->asked < oldest)
 			oldest = s->asked;
 	}
-	return oldest;
+	return moving < oldest ? moving : oldest;
 }
 
 void loader_close(struct loader *l)
@@ -99,6 +102,8 @@ void loader_close(struct loader *l)
 	negative_close(&l->written);
 	negative_close(&l->assumed);
 	negative_close(&l->unreached);
+	moving_release(&l->moving);
+	outages_close(&l->outages);
 	interest_close(&l->interest);
 	list_ahead_close(&l->ahead);
 	skipped_close(&l->skipped);
@@ -335,6 +340,7 @@ static void on_stat(struct storage_req *req)
 
 	bool absent = req->code == -ENOENT || req->code == -ENOTDIR;
 
+	outage_note(s->l, s->mount, req->code);
 	if (s->told) {
 		stat_end(s, 0);
 	} else if (s->l->stopped) {
@@ -585,7 +591,9 @@ bool loader_absent(struct loader *l, const struct inode_view *dir,
 	if (!dir->mount)
 		return true;
 	if (steps_hide_dir(tree(l), dir->id))
-		return !steps_dir_waits(tree(l), dir->id);
+		return !steps_dir_waits(tree(l), dir->id) ||
+		       negative_has(&l->negative, dir->id, name, len,
+				    loop_now_ms(l->o.loop));
 	if (steps_hide_name(tree(l), dir->id, (schema_bytes){ name, len }))
 		return true;
 	if (freshness_interval(l, dir->mount) < l->o.negative_ttl_ms)

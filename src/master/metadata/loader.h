@@ -15,7 +15,9 @@
 #include "master/metadata/interest.h"
 #include "master/metadata/list_ahead.h"
 #include "master/metadata/mounts.h"
+#include "master/metadata/moving.h"
 #include "master/metadata/negative.h"
+#include "master/metadata/outage.h"
 #include "master/metadata/skipped.h"
 
 #define LOADER_BATCH 500 /* entries a record */
@@ -40,6 +42,8 @@ struct loader {
 	/* Directories that are known in full, and could not be asked lately. */
 	struct negative unreached;
 	struct hidden hidden;
+	struct moving_dirs moving;
+	struct outages outages;
 	struct interest interest;
 	struct list_ahead ahead;
 	struct skipped skipped;

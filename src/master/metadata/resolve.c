@@ -40,23 +40,25 @@ static void resolve_end(struct resolve *r, int code, const struct err *err)
 	r->done(r, code, err);
 }
 
-static void on_name(struct loader_wait *w, int code, const struct err *err)
-{
-	struct resolve *r = container_of(w, struct resolve, wait);
-
-	r->found = w->found;
-	if (code)
-		resolve_end(r, code, err);
-	else
-		resolve_step(r);
-}
-
 static void resolve_fail(struct resolve *r, int code)
 {
 	struct err err;
 
 	err_set(&err, code, "%s", err_text(code));
 	resolve_end(r, code, &err);
+}
+
+static void on_name(struct loader_wait *w, int code, const struct err *err)
+{
+	struct resolve *r = container_of(w, struct resolve, wait);
+
+	r->found = w->found;
+	if (code == OUTAGE_UNCHECKED)
+		resolve_fail(r, -ENOENT);
+	else if (code)
+		resolve_end(r, code, err);
+	else
+		resolve_step(r);
 }
 
 static void resolve_step(struct resolve *r)
@@ -87,6 +89,11 @@ static void resolve_step(struct resolve *r)
 	if (!r->at.mount || n == 0 ||
 	    (!fresh && loader_absent(r->loader, &r->at, r->path + rest, n)))
 		resolve_fail(r, -ENOENT);
+	else if (r->writer &&
+		 outage_allows_writing(r->loader, &r->at, WRITE_INHERITED))
+		outage_stat(r->loader, &r->at,
+			    (schema_bytes){ r->path + rest, n }, &r->wait,
+			    on_name);
 	else
 		loader_stat(r->loader, r->at.id, r->path + rest, n, fresh,
 			    &r->wait, on_name);
@@ -102,6 +109,7 @@ void resolve_start(struct resolve *r, struct loader *l, const void *path,
 {
 	r->loader = l;
 	r->refresh = refresh;
+	r->writer = false;
 	r->done = done;
 	r->path = mem_strn(path, len);
 	r->len = len;

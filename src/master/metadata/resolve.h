@@ -15,6 +15,9 @@ typedef void (*resolve_fn)(struct resolve *r, int code, const struct err *err);
 struct resolve {
 	struct inode_view at;
 	struct loader_found found; /* by the last request for a name */
+	/* May be set right after the start: a name that cannot be checked
+	 * because the storage is down counts as missing (outage.h). */
+	bool writer;
 
 	/* private */
 	struct loader *loader;

@@ -464,7 +464,10 @@ static struct carry_out_request request_for(const struct persist_step *s,
 		.kind = v->kind,
 		.mount = v->mount,
 		.path = v->path,
-		.to = { v->to.ptr, v->kind == STEP_MOVE ? v->to.len : 0 },
+		.to = { v->to.ptr,
+			v->kind == STEP_MOVE || v->kind == STEP_SET_ASIDE
+				? v->to.len
+				: 0 },
 		.mode = v->mode,
 		.uid = v->uid,
 		.gid = v->gid,

@@ -64,6 +64,10 @@ static const char *refusal_text(const struct entry_op *op, int code)
 	case -EDQUOT:
 		return "more than the quota of its directory would wait to be "
 		       "persisted";
+	case -EIO:
+		return "the storage is down, and the directory has too many "
+		       "entries to be renamed without it: try again when it "
+		       "is back";
 	case -EAGAIN:
 		return "too many changes wait for the storage: `acached fs "
 		       "persist` shows why";
@@ -293,6 +297,10 @@ static void on_groundwork(struct groundwork *g, int code, const struct err *err)
 		loop_timer_start(t->o.loop, &op->again, AGAIN_MS, on_again);
 		return;
 	}
+	if (r->type == JOURNAL_create)
+		r->create.unchecked = g->unchecked;
+	if (r->type == JOURNAL_rename)
+		r->rename.unchecked = g->unchecked;
 	if (r->type == JOURNAL_create &&
 	    groundwork_follow(tree(t), &r->create.at, &v, NULL) == -ENOENT &&
 	    v.mount && (v.flags & ATTR_WRITABLE))

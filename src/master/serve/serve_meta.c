@@ -177,16 +177,32 @@ static void fail_lookup(struct term *t, struct rpc_call *call,
 		rpc_fail_err(call, code, err);
 }
 
+/* An earlier listing of the directory counts as a check, however old it is. */
+static void reply_unchecked(const struct lookup *op)
+{
+	const struct lookup_reply unchecked = { .unchecked = true };
+	struct inode_view dir;
+
+	if (!namespace_get(tree(op->term), op->req->parent, &dir) &&
+	    dir.complete_ms)
+		rpc_fail_err(op->call, -ENOENT, NULL);
+	else
+		rpc_reply(op->call, &unchecked);
+}
+
 static void on_looked_up(struct loader_wait *w, int code, const struct err *err)
 {
 	struct lookup *op = container_of(w, struct lookup, wait);
+	const bool unchecked = code == OUTAGE_UNCHECKED;
 	struct inode_view v;
 
-	if (!code)
+	if (!code || unchecked)
 		code = namespace_child(tree(op->term), op->req->parent,
 				       op->req->name.ptr, op->req->name.len,
 				       &v);
-	if (code)
+	if (code == -ENOENT && unchecked)
+		reply_unchecked(op);
+	else if (code)
 		fail_lookup(op->term, op->call, op->req, code, err);
 	else
 		reply_lookup(op->term, op->call, op->req, &v);
@@ -251,8 +267,13 @@ void serve_lookup(void *role, struct rpc_call *call, const void *request)
 		return;
 	}
 	op = lookup_op(t, call, req);
-	loader_stat(&t->loader, req->parent, req->name.ptr, req->name.len,
-		    false, &op->wait, on_looked_up);
+	if (req->writer &&
+	    outage_allows_writing(&t->loader, &dir, req->write_type))
+		outage_stat(&t->loader, &dir, req->name, &op->wait,
+			    on_looked_up);
+	else
+		loader_stat(&t->loader, req->parent, req->name.ptr,
+			    req->name.len, false, &op->wait, on_looked_up);
 }
 
 void serve_getattr(void *role, struct rpc_call *call, const void *request)
@@ -420,6 +441,7 @@ void serve_stat(void *role, struct rpc_call *call, const void *request)
 		sessions_hold_answer(&t->sessions, call);
 	resolve_start(&op->resolve, &t->loader, req->path.ptr, req->path.len,
 		      req->refresh, on_stat_resolved);
+	op->resolve.writer = req->writer && !req->refresh;
 }
 
 /* list */
@@ -466,7 +488,9 @@ static void reply_list(struct term *t, struct rpc_call *call,
 		.id = dir->id,
 		.parent = dir->parent,
 		.mtime_ns = dir->mtime_ns,
-		.change = change_of(t, dir->id),
+		.change = dir->mount && !dir->complete_ms && !req->known
+				  ? 0
+				  : change_of(t, dir->id),
 		.leased = lease_on(t, req->session, dir->id, true),
 	};
 	struct entry_space spaces[LIST_MAX];
@@ -509,7 +533,7 @@ static void on_listed(struct loader_wait *w, int code, const struct err *err)
 	struct list_op *op = container_of(w, struct list_op, wait);
 	struct inode_view dir;
 
-	if (!code)
+	if (!code || code == OUTAGE_UNCHECKED)
 		code = namespace_get(tree(op->term), op->dir, &dir);
 	if (code)
 		rpc_fail_err(op->call, code, err);
@@ -562,8 +586,12 @@ static void list_dir(struct term *t, struct rpc_call *call,
 		if (!op)
 			op = list_op(t, call, req);
 		op->dir = dir->id;
-		loader_list(&t->loader, dir->id, req->refresh, &op->wait,
-			    on_listed);
+		if (req->writer && !req->refresh &&
+		    (dir->flags & ATTR_UNCHECKED))
+			outage_list(&t->loader, dir, &op->wait, on_listed);
+		else
+			loader_list(&t->loader, dir->id, req->refresh,
+				    &op->wait, on_listed);
 		return;
 	}
 	free(op);

@@ -219,5 +219,6 @@ void serve_moved(void *role, struct rpc_call *call, const void *request)
 	}
 	op = mem_alloc(sizeof(*op));
 	op->call = call;
+	moving_note_copies(&t->loader, &r.moved);
 	journal_submit(t->o.journal, &r, &op->journal, on_moved);
 }

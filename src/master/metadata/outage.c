@@ -1,0 +1,220 @@
+#include "master/metadata/outage.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "core/format.h"
+#include "master/metadata/loader.h"
+#include "master/metadata/write_plan.h"
+#include "wire/trouble.h"
+
+#define LOG_MODULE "master"
+#include "runtime/log.h"
+
+enum {
+	PATIENCE_MS = 3000,
+	PROBE_PATIENCE_MS = 300,
+	PROBE_EVERY_MS = 1000,
+	/* An outage that nothing has confirmed for so long may be over. */
+	CONFIRMED_MS = 30000,
+};
+
+struct mount_health {
+	uint64_t answers, failures; /* so far */
+	uint64_t down_until_ms;     /* 0: the last request was answered */
+	uint64_t next_probe_ms;
+};
+
+/* A request of the loader.  It may go on after the writer has stopped waiting.
+ */
+struct outage_question {
+	struct loader_wait wait;
+	struct timer patience;
+	struct loader *l;
+	struct loader_wait *writer; /* NULL: it has been answered */
+	struct mount_health *health;
+	uint32_t mount;
+	uint64_t answers, failures; /* of `health` when the timer was started */
+};
+
+void outages_init(struct outages *o)
+{
+	map_init(&o->mounts);
+}
+
+void outages_close(struct outages *o)
+{
+	struct map_slot *slot;
+	size_t at = 0;
+
+	while ((slot = map_next(&o->mounts, &at)))
+		free(slot->value);
+	map_close(&o->mounts);
+}
+
+static struct mount_health *health_of(struct loader *l, uint32_t mount)
+{
+	struct mount_health *h = map_get(&l->outages.mounts, mount);
+
+	if (!h) {
+		h = mem_alloc(sizeof(*h));
+		map_put(&l->outages.mounts, mount, h);
+	}
+	return h;
+}
+
+/* Whether the code concerns the storage as a whole, and not the one name. */
+static bool is_outage(int code)
+{
+	return loader_is_away(code) && code != -ENOSPC && code != -EOVERFLOW &&
+	       trouble_passes((uint32_t)err_errno(code));
+}
+
+void outage_note(struct loader *l, uint32_t mount, int code)
+{
+	struct mount_health *h = health_of(l, mount);
+
+	if (is_outage(code)) {
+		h->failures++;
+		return;
+	}
+	if (h->down_until_ms)
+		log_info("storage answers again", "mount=%u", mount);
+	h->answers++;
+	h->down_until_ms = 0;
+}
+
+bool outage_is_on(struct loader *l, uint32_t mount)
+{
+	const struct mount_health *h = map_get(&l->outages.mounts, mount);
+
+	return h && loop_now_ms(l->o.loop) < h->down_until_ms;
+}
+
+bool outage_allows_writing(struct loader *l, const struct inode_view *dir,
+			   enum write_type type)
+{
+	const struct namespace *ns = journal_namespace(l->o.journal);
+
+	if (!dir->mount || !(dir->flags & ATTR_WRITABLE) ||
+	    !namespace_is_upgraded(ns))
+		return false;
+	if (type == WRITE_INHERITED)
+		type = write_type_of(ns, dir);
+	return type == WRITE_ASYNC_THROUGH || type == WRITE_MUST_CACHE;
+}
+
+static void outage_confirm(struct outage_question *q, const char *why)
+{
+	const uint64_t now_ms = loop_now_ms(q->l->o.loop);
+
+	if (!q->health->down_until_ms)
+		log_warn("storage is down",
+			 "mount=%u error=\"%s\" effect=\"writers take names "
+			 "that are not cached to be free\"",
+			 q->mount, why);
+	q->health->down_until_ms = now_ms + CONFIRMED_MS;
+	q->health->next_probe_ms = now_ms + PROBE_EVERY_MS;
+}
+
+static void outage_answer(struct outage_question *q, int code,
+			  const struct err *err)
+{
+	struct loader_wait *w = q->writer;
+
+	q->writer = NULL;
+	w->found = q->wait.found;
+	w->done(w, code, err);
+}
+
+static void on_patience_over(struct timer *t)
+{
+	struct outage_question *q =
+		container_of(t, struct outage_question, patience);
+
+	if (q->health->answers != q->answers) { /* slow, but not down */
+		q->answers = q->health->answers;
+		loop_timer_start(q->l->o.loop, t, PATIENCE_MS,
+				 on_patience_over);
+		return;
+	}
+	outage_confirm(q, "no answer in time");
+	outage_answer(q, OUTAGE_UNCHECKED, NULL);
+}
+
+/* In a directory that is known in full, the loader reports a failure as
+ * -ENOENT. */
+static void on_loader_done(struct loader_wait *w, int code,
+			   const struct err *err)
+{
+	struct outage_question *q =
+		container_of(w, struct outage_question, wait);
+	const bool silent = q->health->answers == q->answers;
+	const bool failed =
+		is_outage(code) || (code == -ENOENT && silent &&
+				    q->health->failures != q->failures);
+
+	loop_timer_stop(&q->patience);
+	if (q->writer && failed && silent)
+		outage_confirm(q,
+			       is_outage(code) ? err->msg : "request failed");
+	if (q->writer)
+		outage_answer(q, failed ? OUTAGE_UNCHECKED : code, err);
+	free(q);
+}
+
+/* NULL: the writer has been answered without a request. */
+static struct outage_question *outage_begin(struct loader *l, uint32_t mount,
+					    struct loader_wait *w)
+{
+	struct mount_health *h = health_of(l, mount);
+	const uint64_t now_ms = loop_now_ms(l->o.loop);
+	const bool down = outage_is_on(l, mount);
+	struct outage_question *q;
+
+	if (down && now_ms < h->next_probe_ms) {
+		w->found = (struct loader_found){ 0 };
+		w->done(w, OUTAGE_UNCHECKED, NULL);
+		return NULL;
+	}
+	h->next_probe_ms = now_ms + PROBE_EVERY_MS;
+	q = mem_alloc(sizeof(*q));
+	q->l = l;
+	q->writer = w;
+	q->health = h;
+	q->mount = mount;
+	q->answers = h->answers;
+	q->failures = h->failures;
+	loop_timer_start(l->o.loop, &q->patience,
+			 down ? PROBE_PATIENCE_MS : PATIENCE_MS,
+			 on_patience_over);
+	return q;
+}
+
+void outage_stat(struct loader *l, const struct inode_view *dir,
+		 schema_bytes name, struct loader_wait *w,
+		 void (*done)(struct loader_wait *w, int code,
+			      const struct err *err))
+{
+	struct outage_question *q;
+
+	w->done = done;
+	q = outage_begin(l, dir->mount, w);
+	if (q)
+		loader_stat(l, dir->id, name.ptr, name.len, false, &q->wait,
+			    on_loader_done);
+}
+
+void outage_list(struct loader *l, const struct inode_view *dir,
+		 struct loader_wait *w,
+		 void (*done)(struct loader_wait *w, int code,
+			      const struct err *err))
+{
+	struct outage_question *q;
+
+	w->done = done;
+	q = outage_begin(l, dir->mount, w);
+	if (q)
+		loader_list(l, dir->id, false, &q->wait, on_loader_done);
+}

@@ -1,0 +1,235 @@
+/* Making entries while the storage is down, and what becomes of objects that
+ * nobody saw. */
+
+#include "persist_fixture.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "master/serve/state.h"
+
+enum { PATIENCE_MS = 3000 };
+
+static struct lookup_reply looked_up;
+
+static void set_bucket(unsigned ms, int code)
+{
+	const struct fake_ufs_faults faults = {
+		.min_ms = ms,
+		.max_ms = ms,
+		.fail_per_million = code ? 1000000 : 0,
+		.code = code,
+	};
+
+	fake_ufs_set(f.bucket, &faults);
+}
+
+static void bucket_down(void)
+{
+	set_bucket(0, -EIO);
+}
+
+static void bucket_up(void)
+{
+	set_bucket(0, 0);
+	persist("");
+	run(SOON_MS);
+	namespace_check(journal_namespace(f.master.master->term->o.journal));
+}
+
+static void on_looked_up(struct rpc_pending *p, int code, const void *reply)
+{
+	end(p, code);
+	if (!code)
+		looked_up = *(const struct lookup_reply *)reply;
+}
+
+static int look_up(uint64_t dir, const char *name, bool writer,
+		   enum write_type type)
+{
+	const struct lookup_request req = { .parent = dir,
+					    .name = bytes(name),
+					    .writer = writer,
+					    .write_type = type };
+
+	begin();
+	rpc_call(f.client, RPC_MASTER_METHOD(lookup), &f.pending, &req,
+		 on_looked_up);
+	return await();
+}
+
+static int list_as(const char *path, bool writer)
+{
+	const struct list_request req = { .path = bytes(path),
+					  .writer = writer };
+
+	begin();
+	rpc_call(f.client, RPC_MASTER_METHOD(list), &f.pending, &req, on_list);
+	return await();
+}
+
+static void on_any(struct rpc_pending *p, int code,
+		   const void *reply ATTR_UNUSED)
+{
+	end(p, code);
+}
+
+static int try_remove(const char *path, enum remove_what what)
+{
+	const struct remove_request req = {
+		.origin = { 9, ++f.sequence },
+		.at = { NAMESPACE_ROOT, bytes(path) },
+		.what = what,
+	};
+
+	begin();
+	rpc_call(f.client, RPC_MASTER_METHOD(remove), &f.pending, &req, on_any);
+	return await();
+}
+
+static void save(const char *path, uint64_t content)
+{
+	commit(create(path, S_IFREG | 0644, true), content, 100, BOTH,
+	       WRITE_ASYNC_THROUGH);
+}
+
+/* Exactly one object was set aside from `path`, and has that content. */
+static void assert_set_aside(const char *path, uint64_t content)
+{
+	char prefix[64];
+	const char *at;
+	unsigned n = 0;
+
+	snprintf(prefix, sizeof(prefix), "%s.conflict-", path);
+	for (size_t i = 0; (at = fake_ufs_path(f.bucket, i)); i++) {
+		if (strncmp(at, prefix, strlen(prefix)) != 0)
+			continue;
+		assert_stored(at, content, 10);
+		n++;
+	}
+	assert_int_equal(n, 1);
+}
+
+static void only_the_first_change_waits_for_a_storage_that_hangs(
+	void **state ATTR_UNUSED)
+{
+	uint64_t began_ms;
+
+	fake_ufs_put(f.bucket, "run/config", 10);
+	id_of("run");
+	fake_ufs_hold(f.bucket, true);
+	began_ms = loop_now_ms(f.loop);
+	create("run/a", S_IFDIR | 0755, false);
+	create("run/a/b", S_IFDIR | 0755, false);
+	save("run/a/b/tmp", 1);
+	move("run/a/b/tmp", "run/a/b/model");
+	move("run/a", "run/step-1");
+	move("run", "done");
+	save("done/last", 2);
+	assert_in_range(loop_now_ms(f.loop) - began_ms, PATIENCE_MS,
+			PATIENCE_MS + 1000);
+	fake_ufs_hold(f.bucket, false);
+	bucket_up();
+	assert_stored("done/step-1/b/model", 1, 100);
+	assert_stored("done/last", 2, 100);
+	assert_true(bucket_has("done/config"));
+	assert_false(bucket_has("run"));
+}
+
+static void only_writers_hear_that_a_name_is_unchecked(void **state ATTR_UNUSED)
+{
+	uint64_t dir;
+
+	fake_ufs_put(f.bucket, "run/config", 10);
+	dir = id_of("run");
+	bucket_down();
+	assert_int_equal(look_up(dir, "config", true, WRITE_INHERITED), 0);
+	assert_true(looked_up.unchecked && !looked_up.leased);
+	assert_int_equal(look_up(dir, "config", false, WRITE_INHERITED), -EIO);
+	assert_int_equal(look_up(dir, "config", true, WRITE_THROUGH), -EIO);
+	assert_int_equal(stat_path("/m/run/config", false), -EIO);
+	assert_int_equal(list_as("/m/run", true), -EIO);
+	assert_int_equal(try_remove("/m/run/config", REMOVE_FILE), -EIO);
+	assert_int_equal(try_move("run/config", "x", false), -EIO);
+	set_bucket(0, 0);
+	run(1000);
+	assert_int_equal(look_up(dir, "config", true, WRITE_INHERITED), 0);
+	assert_int_equal(looked_up.attr.length, 10);
+}
+
+static void a_directory_made_unchecked_hides_nothing(void **state ATTR_UNUSED)
+{
+	fake_ufs_put(f.bucket, "run/old", 10);
+	bucket_down();
+	create("run", S_IFDIR | 0755, false);
+	save("run/new", 1);
+	assert_int_equal(list_as("/m/run", true), 0);
+	assert_int_equal(f.n, 1);
+	assert_int_equal(list_as("/m/run", false), -EIO);
+	assert_int_equal(try_remove("/m/run", REMOVE_ALL), -EIO);
+	bucket_up();
+	assert_int_equal(list_as("/m/run", true), 0);
+	assert_int_equal(f.n, 2);
+}
+
+static void removing_it_deletes_nothing_unseen(void **state ATTR_UNUSED)
+{
+	fake_ufs_put(f.bucket, "run/old", 10);
+	bucket_down();
+	create("run", S_IFDIR | 0755, false);
+	take_away("run", REMOVE_DIRECTORY);
+	set_bucket(0, 0);
+	assert_int_equal(list("/m"), 0);
+	bucket_up();
+	assert_int_equal(list("/m"), 0);
+	assert_int_equal(f.n, 1);
+	assert_int_equal(stat_path("/m/run/old", false), 0);
+}
+
+static void a_directory_renamed_unchecked_overwrites_and_hides_nothing(
+	void **state ATTR_UNUSED)
+{
+	const uint64_t model = fake_ufs_put(f.bucket, "final/sub/model", 10);
+	const uint64_t index = fake_ufs_put(f.bucket, "final/index", 10);
+
+	fake_ufs_put(f.bucket, "final/sub/other", 10);
+	create("tmp", S_IFDIR | 0755, false);
+	create("tmp/sub", S_IFDIR | 0755, false);
+	save("tmp/sub/model", 100);
+	persist("");
+	bucket_down();
+	save("tmp/index", 101);
+	run(SOON_MS);
+	move("tmp", "final");
+	bucket_up();
+	assert_stored("final/sub/model", 100, 100);
+	assert_stored("final/index", 101, 100);
+	assert_set_aside("final/sub/model", model);
+	assert_set_aside("final/index", index);
+	assert_int_equal(list("/m/final/sub"), 0);
+	assert_int_equal(f.n, 3);
+}
+
+static void a_link_made_unchecked_deletes_no_object(void **state ATTR_UNUSED)
+{
+	const uint64_t content = fake_ufs_put(f.bucket, "latest", 10);
+
+	bucket_down();
+	create("latest", S_IFLNK | 0777, false);
+	bucket_up();
+	assert_set_aside("latest", content);
+}
+
+TEST_MAIN(FLAT(only_the_first_change_waits_for_a_storage_that_hangs),
+	  DIRS(only_the_first_change_waits_for_a_storage_that_hangs),
+	  FLAT(only_writers_hear_that_a_name_is_unchecked),
+	  FLAT(a_directory_made_unchecked_hides_nothing),
+	  DIRS(a_directory_made_unchecked_hides_nothing),
+	  FLAT(removing_it_deletes_nothing_unseen),
+	  DIRS(removing_it_deletes_nothing_unseen),
+	  FLAT(a_directory_renamed_unchecked_overwrites_and_hides_nothing),
+	  DIRS(a_directory_renamed_unchecked_overwrites_and_hides_nothing),
+	  FLAT(a_link_made_unchecked_deletes_no_object))
