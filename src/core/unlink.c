@@ -120,12 +120,15 @@ static void swap_dirty_state(struct namespace *ns, uint32_t primary,
 			     uint32_t heir)
 {
 	struct own *p = own_of(ns, primary), *h = own_of(ns, heir);
+	/* ATTR_GROWTH describes the content, the other flags the name. */
+	const uint32_t differ = (p->flags ^ h->flags) & ~ATTR_GROWTH;
 	struct lag *left, *taken;
 
 	if (!p->attrs.mount)
 		return; /* the draft is all that there is */
 	swap_steps(ns, primary, heir);
-	SWAP(uint32_t, p->flags, h->flags);
+	p->flags ^= differ;
+	h->flags ^= differ;
 	SWAP(uint32_t, p->lag, h->lag);
 	left = lag_of(ns, heir);
 	taken = lag_of(ns, primary);

@@ -12,6 +12,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "core/conflicts.h"
 #include "core/link_table.h"
 #include "core/links.h"
 #include "lib/tree.h"
@@ -77,7 +78,9 @@ static struct inode_view get(const char *path)
 static void make(const char *path, uint32_t mode)
 {
 	assert_int_equal(APPLY(create, .at = at(path), .mode = mode,
-			       .writing = true, .type = WRITE_ASYNC_THROUGH),
+			       .writing = true,
+			       .exclusive = S_ISREG(mode) && rnd(2),
+			       .type = WRITE_ASYNC_THROUGH),
 			 0);
 }
 
@@ -87,6 +90,7 @@ static void commit(const char *path, uint64_t content)
 	static const uint32_t worker = 1;
 
 	assert_int_equal(APPLY(commit, .ino = get(path).file_ino,
+			       .base = rnd(2) ? get(path).file_id : 0,
 			       .staged = { content, 1, { &worker, 1 } },
 			       .length = length_of(content)),
 			 0);
@@ -180,6 +184,28 @@ static uint64_t content_at(const struct file_info *f,
 	return stored->content;
 }
 
+/* Other writers act only while nothing is to be persisted, so a condition that
+ * fails is a false conflict. */
+static void check_condition(const struct step_view *s)
+{
+	const schema_bytes path = s->kind == STEP_MOVE ? s->to : s->path;
+	const struct object *target =
+		objects_find(&m.storage, strndupa(path.ptr, path.len));
+	struct step_condition c;
+	uint64_t tag;
+
+	if (!steps_condition(t.ns, s, &c, &tag) ||
+	    (c.unsure && target && length_of(target->content) == c.length))
+		return;
+	if (c.kind == REQUIRES_ABSENT) {
+		assert_null(target);
+		return;
+	}
+	assert_non_null(target);
+	assert_string_equal(target->version,
+			    strndupa(c.version.ptr, c.version.len));
+}
+
 /* False: it has to be given up. */
 static bool carry_out(struct step_view s)
 {
@@ -198,6 +224,7 @@ static bool carry_out(struct step_view s)
 	} else {
 		m.uploads += s.kind == STEP_PUT && S_ISREG(s.mode);
 	}
+	check_condition(&s);
 	m.moves += s.kind == STEP_MOVE;
 	m.deletes += s.kind == STEP_DELETE;
 	m.done[s.number] =
