@@ -35,7 +35,25 @@ static struct fixture {
 	bool hold;
 	uint64_t data_at; /* A hole is told of that ends here. */
 	unsigned pulls;
+	bool as_nfs; /* There is no RENAME_NOREPLACE. */
+	bool rival;  /* Another writer makes the target at the last moment. */
 } f;
+
+int __real_renameat2(int from_dir, const char *from, int to_dir, const char *to,
+		     unsigned flags);
+int __wrap_renameat2(int from_dir, const char *from, int to_dir, const char *to,
+		     unsigned flags);
+
+int __wrap_renameat2(int from_dir, const char *from, int to_dir, const char *to,
+		     unsigned flags)
+{
+	if (f.rival)
+		close(openat(to_dir, to, O_WRONLY | O_CREAT, 0600));
+	if (!f.as_nfs)
+		return __real_renameat2(from_dir, from, to_dir, to, flags);
+	errno = EINVAL;
+	return -1;
+}
 
 static void on_written(struct ufs_write *w ATTR_UNUSED, int code)
 {
@@ -380,6 +398,35 @@ static void a_rename_over_a_hard_link_leaves_one(void **state ATTR_UNUSED)
 	free(a);
 }
 
+static int put_if_absent(const char *path)
+{
+	prepare(path, S_IFREG | 0640);
+	f.w.stat.size = 5;
+	f.w.condition.kind = UFS_IF_ABSENT;
+	return run(f.ops->put);
+}
+
+static void an_exclusive_put_is_atomic_on_nfs_too(void **state ATTR_UNUSED)
+{
+	int i;
+
+	for (i = 0; i < 2; i++) {
+		f.as_nfs = i;
+		f.rival = false;
+		assert_int_equal(put_if_absent("f"), 0);
+		assert_int_equal(look("f"), 0);
+		assert_true(
+			ufs_version_equal(&f.req.stat.version, &f.w.version));
+		assert_int_equal(unlink(on_disk("f")), 0);
+		f.rival = true;
+		assert_int_equal(put_if_absent("f"), ERR_CONFLICT);
+		assert_int_equal(look("f"), 0);
+		assert_int_equal(f.req.stat.size, 0);
+		assert_int_equal(access(on_disk(TEMPORARY), F_OK), -1);
+		assert_int_equal(unlink(on_disk("f")), 0);
+	}
+}
+
 static void a_root_that_is_away_is_no_missing_file(void **state ATTR_UNUSED)
 {
 	assert_int_equal(rmdir(f.dir), 0);
@@ -412,6 +459,7 @@ int main(void)
 		REAL(a_put_never_publishes_another_attempt),
 		REAL(no_link_is_followed),
 		REAL(a_rename_over_a_hard_link_leaves_one),
+		REAL(an_exclusive_put_is_atomic_on_nfs_too),
 		REAL(a_root_that_is_away_is_no_missing_file),
 	};
 
