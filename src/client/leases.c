@@ -123,6 +123,12 @@ bool leases_hold(const struct leases *l, uint64_t key, struct lease_stamp stamp)
 	return now_ms(l) < holds_until(l, key, stamp, false);
 }
 
+bool leases_changed_since(const struct leases *l, uint64_t key,
+			  struct lease_stamp stamp)
+{
+	return stamp.position < l->keys[lease_slot(key)].changed;
+}
+
 bool leases_hold_but_own(const struct leases *l, uint64_t key,
 			 struct lease_stamp stamp)
 {

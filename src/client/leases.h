@@ -53,6 +53,10 @@ struct lease_stamp leases_stamp(struct leases *l, uint64_t dir, bool listing,
  * id, or of lease_listing() of a directory. */
 bool leases_hold(const struct leases *l, uint64_t key,
 		 struct lease_stamp stamp);
+/* Whether a change of `key`, or of a key that shares its slot, is known to have
+ * come after the answer. */
+bool leases_changed_since(const struct leases *l, uint64_t key,
+			  struct lease_stamp stamp);
 /* Lends it; for how many milliseconds, which may be none. */
 uint64_t leases_lend(struct leases *l, uint64_t key, struct lease_stamp stamp);
 

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 
+#include "fuse/gone.h"
 #include "fuse/known.h"
 
 struct request *change_new(fuse_req_t req, const struct request_ops *ops,
@@ -51,10 +52,25 @@ static void on_changed(struct request *r, int code, const void *reply)
 		leases_doubt_all(r->fs->leases);
 }
 
+/* The change may end the file with that name.  Leases do not tell of our own
+ * changes, and the reply would come too late for its readers. */
+static void announce_readers(struct fs *fs, const struct path_at *at)
+{
+	const struct known_name *k =
+		names_get(&fs->names, at->dir, at->path.ptr, at->path.len);
+
+	if (k && k->attr.id)
+		gone_announce_readers(fs, k->attr.id);
+}
+
 static void change_send(struct request *r, struct client_operation change,
 			struct origin origin)
 {
 	r->change = change.method->number;
+	if (r->change == MASTER_CALL_remove)
+		announce_readers(r->fs, &change.request.remove.at);
+	else if (r->change == MASTER_CALL_rename)
+		announce_readers(r->fs, &change.request.rename.to);
 	r->changed = on_changed;
 	r->wait.binding = true;
 	request_call(r,

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/time_ns.h"
 #include "fuse/errors.h"
+#include "fuse/gone.h"
 #include "fuse/pages.h"
 #include "fuse/tail.h"
 #include "runtime/buffer.h"
@@ -362,6 +363,7 @@ static bool on_changed(void *owner, uint64_t id)
 	const bool expired =
 		session_expire_attrs(fs->o.device, fs_node(fs, id));
 
+	gone_announce_readers(fs, id);
 	tail_watch(fs, id);
 	if (n) {
 		tail_watch(fs, n->s.id);

@@ -50,6 +50,31 @@ bool gone_must_serve(fuse_req_t req, fuse_ino_t node)
 	       !gone_refuse(req, node);
 }
 
+void gone_announce_readers(struct fs *fs, uint64_t id)
+{
+	const struct node *n = nodes_of_version(&fs->nodes, id);
+	const fuse_ino_t node = n ? n->s.id : id;
+	struct attr a;
+
+	if ((open_files_count(&fs->open, node).all ||
+	     retry_has_found(&fs->retries, node)) &&
+	    !(n && n->s.anew) && gone_is_handled(fs, node, &a) && a.id == id &&
+	    S_ISREG(a.mode) && a.length)
+		client_opened(fs->o.client,
+			      &(struct client_file){ id, a.length }, 1);
+}
+
+bool gone_refuses_open(fuse_req_t req, fuse_ino_t node)
+{
+	struct fs *fs = fs_of(req);
+	const uint64_t id = fs_id(fs, node);
+	const struct known_name *k = names_get_id(&fs->names, id);
+
+	return fs->leases && k && (k->attr.flags & ATTR_WRITABLE) &&
+	       leases_changed_since(fs->leases, id, k->stamp) &&
+	       gone_refuse(req, node);
+}
+
 /* `live`: the file's latest version; NULL if the master cannot tell it. */
 static void gone_reply_attr(struct request *r, const struct attr *live,
 			    bool unlinked)

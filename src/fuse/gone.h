@@ -14,6 +14,15 @@
 
 #include "fuse/request.h"
 
+/* The version `id` has just ended, or is about to.  If it is open here, its
+ * workers are told now: they may not have heard of that open yet, and the
+ * storage keeps the version only for readers that they know. */
+void gone_announce_readers(struct fs *fs, uint64_t id);
+
+/* Whether an OPEN for reading is to be answered with ESTALE, because the
+ * version has ended since the lookup and may not be kept. */
+bool gone_refuses_open(fuse_req_t req, fuse_ino_t node);
+
 /* Whether `code` is the master's answer that a node of the request has ended.
  */
 bool gone_is_reported(const struct request *r, int code);

@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "base/time_ns.h"
 #include "client/operations.h"
-#include "fuse/fs.h"
+#include "fuse/gone.h"
 #include "fuse/pages.h"
 #include "fuse/tail.h"
 #include "fuse/wait.h"
@@ -161,6 +161,10 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	}
 	if (unopened_defer(fs, id)) {
 		fs_reply_open(req, ino, fi, unique);
+		return;
+	}
+	if (gone_refuses_open(req, ino)) {
+		fuse_reply_err(req, ESTALE);
 		return;
 	}
 	o = mem_alloc(sizeof(*o));

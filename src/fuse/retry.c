@@ -91,6 +91,17 @@ const char *retry_link_target(struct retries *t, pid_t thread, uint64_t node)
 	return r && r->found == node ? r->target : NULL;
 }
 
+bool retry_has_found(struct retries *t, uint64_t node)
+{
+	const struct list *l;
+
+	retries_expire(t);
+	for (l = t->all.next; l != &t->all; l = l->next)
+		if (list_entry(l, struct retry, link)->found == node)
+			return true;
+	return false;
+}
+
 /* Other threads may still need the shared record. */
 void retry_end(struct retries *t, pid_t thread)
 {

@@ -50,6 +50,8 @@ void retry_note_lookup(struct retries *t, pid_t thread, uint64_t dir,
 /* The target that the retry has found for the link `node`, or NULL.  Valid
  * until the next call. */
 const char *retry_link_target(struct retries *t, pid_t thread, uint64_t node);
+/* Whether the last attempt of any thread may be about to use the node. */
+bool retry_has_found(struct retries *t, uint64_t node);
 /* The thread's call has succeeded. */
 void retry_end(struct retries *t, pid_t thread);
 

@@ -159,13 +159,26 @@ void serve_stale(void *role, struct rpc_call *call, const void *request)
 	rpc_reply(call, &reply);
 }
 
+static size_t open_slot(uint64_t file)
+{
+	return (file * UINT64_C(0x9e3779b97f4a7c15) >> 40) % IN_USE_OPENS;
+}
+
+void in_use_opened(struct worker *w, uint64_t file)
+{
+	w->in_use.opens[open_slot(file)] =
+		(struct in_use_open){ file, loop_now_ms(w->loop) };
+}
+
 /* Whether a client may not have had its turn yet to name it. */
 static bool was_just_opened(const struct worker *w, uint64_t file)
 {
 	const struct history_entry *h = history_get(&w->history, file);
+	const struct in_use_open *o = &w->in_use.opens[open_slot(file)];
+	const uint64_t now_ms = loop_now_ms(w->loop);
 
-	return h && h->open_ms &&
-	       h->open_loop_ms + UNNAMED_MS > loop_now_ms(w->loop);
+	return (o->file == file && o->at_ms + UNNAMED_MS > now_ms) ||
+	       (h && h->open_ms && h->open_loop_ms + UNNAMED_MS > now_ms);
 }
 
 void serve_readers(void *role, struct rpc_call *call, const void *request)

@@ -15,14 +15,23 @@
 
 struct worker;
 
+enum { IN_USE_OPENS = 1 << 13 };
+
 struct in_use {
 	struct map by_file;
 	struct list all; /* the one that ends first is the first */
 	struct timer timer;
 	bool waiting; /* `timer` runs */
+	/* The latest opens, by a hash of the version.  The history has more,
+	 * but only one version of each file. */
+	struct in_use_open {
+		uint64_t file, at_ms;
+	} opens[IN_USE_OPENS];
 };
 
 void in_use_start(struct worker *w);
+/* A client has opened it, and may not name it for a few seconds yet. */
+void in_use_opened(struct worker *w, uint64_t file);
 /* A client has it open; it says so again every few seconds. */
 void in_use_open(struct worker *w, uint64_t file);
 /* That version is no more, as the master says if it is `sure`: what is here of

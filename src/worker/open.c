@@ -217,6 +217,7 @@ void serve_open(void *role, struct rpc_call *call, const void *request)
 		return;
 	}
 	store_touch(w->store, req->id);
+	in_use_opened(w, req->id);
 	history_note_open(w, req->id, st.complete, st.present > 0);
 	throttle_note_reader(w, THROTTLE_READ_MS);
 	busiest_note(w, req->id);

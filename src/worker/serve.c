@@ -27,6 +27,7 @@ static void serve_release(void *role, struct rpc_call *call,
 	metric_add(METRIC_opens_told, req->opened.n);
 	for (i = 0; i < req->opened.n; i++) {
 		store_touch(w->store, req->opened.at[i]);
+		in_use_opened(w, req->opened.at[i]);
 		busiest_note(w, req->opened.at[i]);
 		scans_note_use(w, req->opened.at[i]);
 		copies_note_open(w, req->opened.at[i]);

@@ -248,6 +248,23 @@ def test_a_version_that_was_replaced_after_its_lookup_is_opened(dirs):
     os.close(found)
 
 
+@pytest.mark.parametrize("changer", [0, 1], ids=["other-host", "same-host"])
+def test_a_new_writer_reads_a_file_that_only_the_storage_had(shared, dirs,
+                                                             changer):
+    """No worker has heard of the open when the file is renamed over."""
+    cluster, name = shared[0], os.path.basename(dirs[0])
+    cluster.fs("setWriteType", "/" + name, "through")
+    put(dirs[0] + "/f", content(1))
+    acached.wait_for("the draft to go", lambda: not cluster.fs(
+        "free", "/" + name, check=False).returncode and
+        os.getxattr(dirs[0] + "/f", "user.acached.cached") == b"none")
+    fd = os.open(dirs[1] + "/f", os.O_RDWR)
+    save(dirs[changer], 2)
+    cluster.fs("persist", "/" + name)
+    assert os.pread(fd, 1 << 20, 0) == content(1)
+    os.close(fd)
+
+
 def test_a_rename_shows_the_file_that_it_has_moved(shared, dirs):
     """Another host swaps the source while the kernel has its name cached."""
     a, b, _ = dirs

@@ -163,7 +163,7 @@ class Run:
                    self.do_fstat: 4, self.do_lock: 10, self.do_read: 10,
                    self.do_stat: 5, self.do_list: 2, self.do_truncate: 2,
                    self.do_rename: 3, self.do_unlink: 2,
-                   self.do_link: 0}
+                   self.do_link: 3}
         self.calls, self.weights = zip(*weights.items())
 
     def run(self, steps, disturb=None):

@@ -255,14 +255,15 @@ bool keeper_lets_go(struct keeper *k, uint32_t worker, struct draft_info *d,
 /* ---- the ends ---- */
 
 void keeper_init(struct keeper *k, struct journal *journal,
-		 struct workers *workers, unsigned durable)
+		 struct workers *workers, const struct sessions *sessions,
+		 unsigned durable)
 {
 	*k = (struct keeper){ .journal = journal, .workers = workers };
 	map_init(&k->steps);
 	map_init(&k->drafts);
 	list_init(&k->persisted);
 	spare_init(&k->spare, workers);
-	replaced_init(&k->replaced, workers, &k->spare);
+	replaced_init(&k->replaced, workers, &k->spare, sessions);
 	durable_init(&k->durable, journal, workers, durable);
 	follow_steps(k);
 	k->seen = steps_totals(tree(k));

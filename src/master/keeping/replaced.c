@@ -4,7 +4,9 @@
  * When all goes well: the workers are asked in rounds, all at once, whether
  * anybody has these versions open.  Most are not, and are forgotten when their
  * time is over.  Of one that is, the homes of its blocks are asked to `load`
- * it, and it is asked about each second until it is closed.
+ * it, and it is asked about each second until it is closed.  A mountpoint that
+ * hears of the end of a version that it has open tells the workers at once, so
+ * the first question waits until the mountpoints have heard.
  *
  * What can fail: a worker does not answer, and then nothing is forgotten for a
  * while; a load fails, and is tried a few times more while the
@@ -18,12 +20,14 @@
 
 #include "base/mem.h"
 #include "core/subtree.h"
+#include "master/leases/sessions.h"
 
 #define VERSIONS_MAX (1 << 18) /* More are not remembered. */
 #define ROUND_MAX    10000     /* versions */
 #define ANSWER_MS    1000
 #define READ_MS      1000  /* from one question to the next, while it is open */
 #define UNKNOWN_MS   30000 /* that a silent worker may know of a reader */
+#define HEARING_MS   500   /* that a silent mountpoint delays a question */
 #define LOADS_MAX    3     /* of one version */
 
 /* What is not longer is loaded if it may be open; else only when a client has
@@ -36,6 +40,7 @@ struct old_version {
 	struct list link;
 	struct file_info *info;
 	uint64_t ended_ms;
+	uint64_t position; /* of its end, as sessions count */
 	uint64_t named_ms; /* when it was last known to be open, or its end */
 	uint64_t due_ms;   /* of the next question */
 	uint64_t until_ms; /* It is not forgotten before. */
@@ -343,6 +348,12 @@ static void on_readers(struct rpc_pending *p, int code, const void *reply)
 		round_end(r);
 }
 
+static bool is_too_early(const struct replaced *r, const struct old_version *v)
+{
+	return now_ms(r) < v->ended_ms + HEARING_MS &&
+	       !sessions_have_heard(r->sessions, v->position);
+}
+
 static void on_round(struct timer *t)
 {
 	struct replaced *r = container_of(t, struct replaced, round);
@@ -357,6 +368,8 @@ static void on_round(struct timer *t)
 		while (req.ids.n < ROUND_MAX && !list_empty(&r->queues[i])) {
 			v = list_entry(r->queues[i].next, struct old_version,
 				       link);
+			if (v->due_ms <= now_ms(r) && is_too_early(r, v))
+				v->due_ms = now_ms(r) + 1;
 			if (v->due_ms > now_ms(r))
 				break;
 			list_remove(&v->link);
@@ -393,6 +406,7 @@ void replaced_add(struct replaced *r, const struct file_info *ended)
 	v->info->rules = (struct rules){ 0 }; /* no quota keeps it out */
 	v->ended_ms = v->named_ms = now_ms(r);
 	v->until_ms = v->ended_ms + REPLACED_MS;
+	v->position = sessions_position(r->sessions);
 	map_put(&r->by_id, ended->id, v);
 	if (ended->staged.draft) {
 		count(&r->drafts, ended->staged.draft, 1);
@@ -441,11 +455,13 @@ void replaced_crowded(struct replaced *r)
 }
 
 void replaced_init(struct replaced *r, struct workers *workers,
-		   struct spare *spare)
+		   struct spare *spare, const struct sessions *sessions)
 {
 	unsigned i;
 
-	*r = (struct replaced){ .workers = workers, .spare = spare };
+	*r = (struct replaced){ .workers = workers,
+				.spare = spare,
+				.sessions = sessions };
 	for (i = 0; i < QUEUES; i++)
 		list_init(&r->queues[i]);
 	list_init(&r->asked);

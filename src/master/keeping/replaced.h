@@ -16,6 +16,8 @@
 #include "master/keeping/ended_log.h"
 #include "master/keeping/spare.h"
 
+struct sessions;
+
 #define REPLACED_MS 4000
 /* Steps wait so long at most, if somebody waits for them and if nobody does. */
 #define REPLACED_HURRIED_MS 2000
@@ -36,6 +38,7 @@ enum replaced_queue {
 struct replaced {
 	struct workers *workers;
 	struct spare *spare;
+	const struct sessions *sessions;
 	struct map by_id;
 	/* How many versions lie in a draft, and at or below a path. */
 	struct map drafts, paths[HOLDS];
@@ -51,7 +54,7 @@ struct replaced {
 };
 
 void replaced_init(struct replaced *r, struct workers *workers,
-		   struct spare *spare);
+		   struct spare *spare, const struct sessions *sessions);
 void replaced_stop(struct replaced *r);
 bool replaced_idle(const struct replaced *r);
 void replaced_close(struct replaced *r);

@@ -297,6 +297,24 @@ bool sessions_has_lease(const struct sessions *t, uint64_t session,
 	return s && lease_set_has(&s->held, key);
 }
 
+uint64_t sessions_position(const struct sessions *t)
+{
+	return t->o.log->position;
+}
+
+bool sessions_have_heard(const struct sessions *t, uint64_t position)
+{
+	const struct session *s;
+	const struct list *l;
+
+	for (l = t->behind.next; l != &t->behind; l = l->next) {
+		s = list_entry(l, struct session, behind);
+		if (s->heard < position && s->heard < s->owed)
+			return false;
+	}
+	return true;
+}
+
 /* ---- the life of a session ---- */
 
 static struct session *session_new(struct sessions *t, uint64_t id)

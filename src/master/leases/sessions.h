@@ -51,6 +51,12 @@ uint64_t sessions_lease(struct sessions *t, uint64_t session, uint64_t key);
 bool sessions_has_lease(const struct sessions *t, uint64_t session,
 			uint64_t key);
 
+/* The position of the last command. */
+uint64_t sessions_position(const struct sessions *t);
+/* Whether every session has received the changes up to `position` that concern
+ * it.  It need not have acknowledged them. */
+bool sessions_have_heard(const struct sessions *t, uint64_t position);
+
 /* For each command, when the log has it. */
 void sessions_applied(struct sessions *t, const struct namespace_result *res);
 

@@ -188,7 +188,8 @@ static void init_parts(struct term *t)
 	faces_init(&t->faces, &t->workers);
 	journal_numbers(t->o.journal, &numbers);
 	workers_lead(&t->workers, numbers.begun);
-	keeper_init(&t->keeper, t->o.journal, &t->workers, t->o.durable);
+	keeper_init(&t->keeper, t->o.journal, &t->workers, &t->sessions,
+		    t->o.durable);
 	heeder_init(&t->heeder, t->o.loop, &t->workers);
 	expiry_init(&t->expiry, t->o.loop, t->o.journal, &t->workers);
 	jobs_init(&t->jobs, &jobs);
