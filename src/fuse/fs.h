@@ -101,7 +101,8 @@ struct fs {
 	uint64_t logged_second; /* in which so many errors were logged */
 	unsigned logged;
 
-	uint64_t statfs_ms; /* when it was answered last */
+	uint64_t statfs_ms;     /* when it was answered last */
+	fuse_ino_t statfs_node; /* for which; 0: for any */
 	struct statvfs *statfs;
 };
 

@@ -228,49 +228,89 @@ static uint64_t number(const struct report_reply *p, const char *name)
 	return 0;
 }
 
+static void statfs_reply(struct request *r, const struct space_reply *s)
+{
+	struct statvfs *out = r->fs->statfs;
+	const uint64_t unused =
+		s->capacity > s->used ? s->capacity - s->used : 0;
+
+	*out = (struct statvfs){
+		.f_bsize = STATFS_BLOCK,
+		.f_frsize = STATFS_BLOCK,
+		.f_blocks = s->capacity / STATFS_BLOCK,
+		.f_bfree = unused / STATFS_BLOCK,
+		.f_bavail = s->available / STATFS_BLOCK,
+		.f_files = MOST_INODES,
+		.f_ffree = MOST_INODES - s->inodes,
+		.f_namemax = NAME_LEN,
+	};
+	r->fs->statfs_ms = loop_now_ms(r->fs->loop);
+	r->fs->statfs_node = r->node;
+	fuse_reply_statfs(r->req, out);
+}
+
 /* The disk that df(1) sees is the cache.  A full one is its normal state, and
  * makes way for what is read next: all of its room is available. */
 static void statfs_answer(struct request *r, const void *reply)
 {
 	const struct report_reply *p = reply;
-	struct statvfs *out = r->fs->statfs;
-	uint64_t capacity = 0, used = 0;
+	struct space_reply s = { .inodes = number(p, "inodes") };
 	size_t i;
 
 	for (i = 0; i < p->workers.n; i++) {
 		if (!p->workers.at[i].live)
 			continue;
-		capacity += p->workers.at[i].capacity;
-		used += p->workers.at[i].used;
+		s.capacity += p->workers.at[i].capacity;
+		s.used += p->workers.at[i].used;
 	}
-	*out = (struct statvfs){
-		.f_bsize = STATFS_BLOCK,
-		.f_frsize = STATFS_BLOCK,
-		.f_blocks = capacity / STATFS_BLOCK,
-		.f_bfree =
-			capacity > used ? (capacity - used) / STATFS_BLOCK : 0,
-		.f_bavail = capacity / STATFS_BLOCK,
-		.f_files = MOST_INODES,
-		.f_ffree = MOST_INODES - number(p, "inodes"),
-		.f_namemax = NAME_LEN,
-	};
-	r->fs->statfs_ms = loop_now_ms(r->fs->loop);
-	fuse_reply_statfs(r->req, out);
+	s.available = s.capacity;
+	statfs_reply(r, &s);
 }
 
-void fs_statfs(fuse_req_t req, fuse_ino_t ino ATTR_UNUSED)
+static const struct request_ops statfs_ops = {
+	"statfs",
+	statfs_ask,
+	statfs_answer,
+	NULL,
+};
+
+/* On a writable mountpoint, the available space is what a writer can get. */
+static void space_ask(struct request *r)
 {
-	static const struct request_ops ops = {
+	request_call(r, client_space(r->fs->o.client, request_id(r)));
+}
+
+static void space_answer(struct request *r, const void *reply)
+{
+	statfs_reply(r, reply);
+}
+
+/* A master of release 0.2.0 lacks the call, and the root may have been removed.
+ */
+static void space_fail(struct request *r, int code)
+{
+	if (code == -EOPNOTSUPP || code == -ENOENT)
+		request_start(request_new(r->req, &statfs_ops, 0, NULL));
+	else
+		fs_reply_error(r->req, 0, "statfs", code, &r->call.err);
+}
+
+void fs_statfs(fuse_req_t req, fuse_ino_t ino)
+{
+	static const struct request_ops space_ops = {
 		"statfs",
-		statfs_ask,
-		statfs_answer,
-		NULL,
+		space_ask,
+		space_answer,
+		space_fail,
 	};
 	struct fs *fs = fs_of(req);
 
 	if (fs->statfs->f_bsize &&
+	    (!fs->statfs_node || fs->statfs_node == ino) &&
 	    loop_now_ms(fs->loop) - fs->statfs_ms < STATFS_TTL_MS)
 		fuse_reply_statfs(req, fs->statfs);
+	else if (fs->o.writable)
+		request_start(request_new(req, &space_ops, ino, NULL));
 	else /* of no node */
-		request_start(request_new(req, &ops, 0, NULL));
+		request_start(request_new(req, &statfs_ops, 0, NULL));
 }
