@@ -200,7 +200,8 @@ sys.exit(pipeline.main())
 """
 
 
-@pytest.mark.slow
+@pytest.mark.long
+@pytest.mark.timeout(900)
 def test_spark_writes_pytorch_trains_and_persisting_follows(small, workdir):
     clients.skip_without("pyspark", "pyarrow")
     image = pytest.importorskip("PIL.Image")

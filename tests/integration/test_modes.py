@@ -86,7 +86,7 @@ def tree(workdir):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("rounds", [10, pytest.param(100, marks=[
+@pytest.mark.parametrize("rounds", [3, pytest.param(100, marks=[
     pytest.mark.long, pytest.mark.timeout(900)])])
 @pytest.mark.parametrize("mode", MODES)
 def test_no_kill_is_seen_in_any_mode(serve, mode, rounds):

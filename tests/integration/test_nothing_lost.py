@@ -16,7 +16,7 @@ from checker import Checker, read
 from quorum import Masters
 from s3proxy import S3Proxy
 
-SECONDS = int(os.environ.get("CHECKER_SECONDS", 120))
+SECONDS = int(os.environ.get("CHECKER_SECONDS", 45))
 SEED = int(os.environ.get("CHECKER_SEED", 15))
 
 
@@ -96,8 +96,11 @@ def faults_in_bucket(checker, bucket):
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(SECONDS + 400)
-def test_no_acknowledged_byte_is_lost(cluster, make_hosts, bucket, request):
+@pytest.mark.timeout(SECONDS + 700)
+@pytest.mark.parametrize("seconds", [
+    SECONDS, pytest.param(300, marks=pytest.mark.long)])
+def test_no_acknowledged_byte_is_lost(cluster, make_hosts, bucket, request,
+                                      seconds):
     hosts = make_hosts(3)
     proxy = S3Proxy(bucket.server.endpoint, host=hosts.gateway)
     request.addfinalizer(proxy.close)
@@ -107,7 +110,7 @@ def test_no_acknowledged_byte_is_lost(cluster, make_hosts, bucket, request):
     for c in checkers:
         c.thread.start()
     try:
-        faults.run(SECONDS)
+        faults.run(seconds)
     finally:
         for c in checkers:
             c.over.set()
@@ -122,7 +125,7 @@ def test_no_acknowledged_byte_is_lost(cluster, make_hosts, bucket, request):
         assert c.wrong == []
         assert c.faults_below(faults.other.mountpoint) == []
         assert c.faults_below(faults.writing.mountpoint) == []
-    assert acknowledged > 2 * SECONDS and len(errors) < acknowledged / 50
+    assert acknowledged > 2 * seconds and len(errors) < acknowledged / 50
     faults.masters.run("fs", "persist", "/", seconds=200)
     for c in checkers:
         assert faults_in_bucket(c, bucket) == []

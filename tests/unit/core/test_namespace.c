@@ -746,7 +746,7 @@ static void damaged_images_are_refused(void **state ATTR_UNUSED)
 			 -EBADMSG);
 	assert_int_equal(namespace_open(&ns, t.arena, 1 << 20, len, &err),
 			 -ENOSPC);
-	((char *)t.arena)[8] += 3; /* a version that is still to come */
+	((char *)t.arena)[8] += 4; /* a version that is still to come */
 	assert_int_equal(namespace_open(&ns, t.arena, t.size, len, &err),
 			 -EPROTONOSUPPORT);
 	((char *)t.arena)[0]++;
