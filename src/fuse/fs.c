@@ -194,6 +194,15 @@ void fs_entry(struct fs *fs, uint64_t dir, const struct attr *a,
 		fs_stat(fs, a, &e->attr);
 }
 
+/* Whether the names of the version lead to this node.  The kernel learns of
+ * changes only for that one, and not for a node that was left to readers. */
+static bool is_named_node(const struct fs *fs, fuse_ino_t node, uint64_t id)
+{
+	const struct node *bound = nodes_of_version(&fs->nodes, id);
+
+	return node == (bound ? bound->s.id : fs_node(fs, id));
+}
+
 void fs_reply_attr(fuse_req_t req, fuse_ino_t node, const struct attr *a,
 		   struct lease_stamp stamp)
 {
@@ -202,7 +211,7 @@ void fs_reply_attr(fuse_req_t req, fuse_ino_t node, const struct attr *a,
 	struct stat st;
 
 	fs_stat_node(fs, node, a, &st);
-	if (a->id == fs_id(fs, node))
+	if (a->id == fs_id(fs, node) && is_named_node(fs, node, a->id))
 		ms = is_writable_file(a)
 			     ? leases_lend_attrs(fs->leases, a->id, stamp)
 			     : leases_lend(fs->leases, a->id, stamp);

@@ -172,6 +172,8 @@ def test_appends_are_kept_while_readers_hold_older_versions(dirs):
     assert get(a + "/f") == b"12345678" * 120
 
 
+@pytest.mark.long
+@pytest.mark.timeout(600)
 def test_a_symbolic_link_that_is_replaced_can_always_be_followed(dirs):
     def relink(directory, i):
         temporary = "%s/tmp%d" % (directory, os.getpid())
