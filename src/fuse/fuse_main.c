@@ -284,6 +284,7 @@ static void start_session(struct server *s)
 		.ops = &ops,
 		.owner = &s->fs,
 		.screen = s->fs_options.root_squash ? squash_screen : NULL,
+		.drained = s->fs_options.writable ? pages_note_drained : NULL,
 		.mounted = on_mounted,
 		.ended = on_ended,
 	};

@@ -3,6 +3,7 @@
 #include "fuse/oversize.h"
 
 #include <errno.h>
+#include <poll.h>
 
 enum {
 	QUIET_TICKS = 5,
@@ -15,7 +16,8 @@ static void oversize_on_tick(struct timer *t);
 static void oversize_start_ticking(struct oversize *o)
 {
 	if (list_empty(&o->tick.link))
-		loop_timer_start(o->loop, &o->tick, TICK_MS, oversize_on_tick);
+		loop_timer_start(o->queue->loop, &o->tick, TICK_MS,
+				 oversize_on_tick);
 }
 
 static void oversize_guard(struct oversize *o, pid_t reader)
@@ -25,9 +27,18 @@ static void oversize_guard(struct oversize *o, pid_t reader)
 	oversize_start_ticking(o);
 }
 
+/* Whether the kernel will take a size from the reply to a request that arrives
+ * now, unless it is disturbed later. */
+static bool oversize_is_quiet(const struct oversize *o)
+{
+	return !o->write_ticks &&
+	       (!o->notice_ticks ||
+		(!o->invalidating && o->queue->drains != o->notice_drains));
+}
+
 static void oversize_fail_parked(struct oversize *o)
 {
-	const bool quiet = !o->write_ticks && !o->notice_ticks;
+	const bool quiet = oversize_is_quiet(o);
 	struct oversize_read *r;
 	struct list *l, *next;
 
@@ -58,10 +69,10 @@ static void oversize_on_tick(struct timer *t)
 	o->resumed(o);
 }
 
-void oversize_init(struct oversize *o, struct loop *loop,
+void oversize_init(struct oversize *o, const struct oversize_queue *queue,
 		   void (*resumed)(struct oversize *o))
 {
-	*o = (struct oversize){ .loop = loop, .resumed = resumed };
+	*o = (struct oversize){ .queue = queue, .resumed = resumed };
 	list_init(&o->parked);
 	list_init(&o->tick.link);
 }
@@ -77,11 +88,12 @@ bool oversize_is_idle(const struct oversize *o)
 	return !o->guarded && list_empty(&o->parked);
 }
 
-/* A thread that writes has finished its read. */
-void oversize_write_begins(struct oversize *o, pid_t thread)
+void oversize_note_thread(struct oversize *o, pid_t thread)
 {
 	if (thread > 0 && thread == o->reader)
 		o->guard_ticks = 0;
+	if (thread > 0 && thread == o->writer)
+		o->write_ticks = 0;
 }
 
 void oversize_write_ends(struct oversize *o, pid_t thread)
@@ -94,14 +106,43 @@ void oversize_write_ends(struct oversize *o, pid_t thread)
 
 void oversize_notified(struct oversize *o)
 {
+	struct pollfd queue = { .fd = o->queue->device, .events = POLLIN };
+
 	o->disturbances++;
+	if (!o->invalidating && poll(&queue, 1, 0) == 0) {
+		o->notice_ticks = 0;
+		return;
+	}
 	o->notice_ticks = QUIET_TICKS;
+	o->notice_drains = o->queue->drains;
 	oversize_start_ticking(o);
 }
 
-void oversize_invalidated_all(struct oversize *o)
+void oversize_invalidation_begins(struct oversize *o)
 {
-	o->notice_ticks = 0;
+	o->invalidating = true;
+	oversize_notified(o);
+	o->invalidation_began = o->disturbances;
+}
+
+/* One that has run for the whole quiet time has sent its notification long ago.
+ * It may have waited for a READ that has failed, whose retry is under way. */
+void oversize_invalidation_ends(struct oversize *o, bool to_the_end)
+{
+	o->invalidating = false;
+	if (to_the_end && o->disturbances == o->invalidation_began)
+		o->notice_ticks = 0; /* It has waited for all earlier READs. */
+	else if (o->notice_ticks)
+		oversize_notified(o);
+}
+
+void oversize_size_told(struct oversize *o, pid_t thread)
+{
+	oversize_note_thread(o, thread);
+	if (!o->suspected || !oversize_is_quiet(o))
+		return;
+	o->suspected = false;
+	oversize_guard(o, thread);
 }
 
 bool oversize_is_guarding(const struct oversize *o)
@@ -117,10 +158,10 @@ bool oversize_is_paused(const struct oversize *o)
 void oversize_read_begins(struct oversize *o, struct oversize_read *r,
 			  bool reaches_end)
 {
+	if (r->thread > 0 && r->thread == o->writer)
+		o->write_ticks = 0;
 	r->disturbances = o->disturbances;
-	r->quiet =
-		!o->notice_ticks &&
-		(!o->write_ticks || (r->thread > 0 && r->thread == o->writer));
+	r->quiet = oversize_is_quiet(o);
 	r->guarded = o->suspected && reaches_end && r->quiet;
 	r->ticks = 0;
 	o->guarded += r->guarded;

@@ -10,8 +10,9 @@
  * and invalidations pause, and the READ fails once the node is quiet.  Failed
  * read-ahead is not seen by the program: the kernel sends a new READ.
  *
- * The end of a write is not reported.  It is known if the same thread sends the
- * READ, and assumed OVERSIZE_QUIET_MS after the reply otherwise.
+ * A notification cannot have disturbed a READ that is queued after it.  The end
+ * of a write is not reported.  It is known when the same thread sends another
+ * request, and assumed OVERSIZE_QUIET_MS after the reply otherwise.
  */
 #pragma once
 
@@ -19,8 +20,15 @@
 
 enum { OVERSIZE_QUIET_MS = 100 };
 
-struct oversize {
+/* The kernel's queue of requests. */
+struct oversize_queue {
 	struct loop *loop;
+	int device;
+	uint64_t drains; /* how often it has been read to its end */
+};
+
+struct oversize {
+	const struct oversize_queue *queue;
 	/* The pause may have ended.  It may free `o` if that is idle. */
 	void (*resumed)(struct oversize *o);
 	bool suspected;  /* The kernel's size may be too large. */
@@ -28,6 +36,9 @@ struct oversize {
 
 	/* private */
 	uint64_t disturbances;
+	bool invalidating;
+	uint64_t invalidation_began; /* `disturbances` then */
+	uint64_t notice_drains; /* queue->drains at the last notification */
 	unsigned write_ticks, notice_ticks,
 		guard_ticks;  /* until each is over */
 	pid_t writer, reader; /* of write_ticks and guard_ticks */
@@ -52,19 +63,22 @@ struct oversize_read {
 	struct list link;
 };
 
-void oversize_init(struct oversize *o, struct loop *loop,
+void oversize_init(struct oversize *o, const struct oversize_queue *queue,
 		   void (*resumed)(struct oversize *o));
 /* Only while it is idle. */
 void oversize_close(struct oversize *o);
 bool oversize_is_idle(const struct oversize *o);
 
-/* A WRITE of this thread has arrived, or is being answered. */
-void oversize_write_begins(struct oversize *o, pid_t thread);
+/* A request of this thread has arrived, so its earlier calls have returned. */
+void oversize_note_thread(struct oversize *o, pid_t thread);
+/* A WRITE is being answered. */
 void oversize_write_ends(struct oversize *o, pid_t thread);
-/* A notification is being sent.  An invalidation up to the end of the file has
- * waited for all READs that earlier notifications have disturbed. */
+/* A notification has been sent. */
 void oversize_notified(struct oversize *o);
-void oversize_invalidated_all(struct oversize *o);
+void oversize_invalidation_begins(struct oversize *o);
+void oversize_invalidation_ends(struct oversize *o, bool to_the_end);
+/* A GETATTR has arrived and is answered at once. */
+void oversize_size_told(struct oversize *o, pid_t thread);
 
 /* No write may end, and no invalidation begin.  The second is true also while
  * READs wait for quiet; a write whose invalidation is done goes before them. */

@@ -30,6 +30,7 @@ enum { THREADS = 8, MISPLACED_MS = 5000 };
 struct pages {
 	struct map caches;     /* struct cache, by node */
 	struct workpool *pool; /* NULL until the first invalidation */
+	struct oversize_queue queue;
 };
 
 struct cache {
@@ -83,6 +84,13 @@ void pages_init(struct fs *fs)
 {
 	fs->pages = mem_alloc(sizeof(*fs->pages));
 	map_init(&fs->pages->caches);
+	fs->pages->queue.loop = fs->loop;
+	fs->pages->queue.device = fs->o.device;
+}
+
+void pages_note_drained(void *fs)
+{
+	((struct fs *)fs)->pages->queue.drains++;
 }
 
 void pages_take_over(struct fs *fs)
@@ -125,7 +133,7 @@ static struct cache *cache_get(struct fs *fs, fuse_ino_t node)
 	list_init(&c->next_waiters);
 	list_init(&c->waiters);
 	list_init(&c->paused);
-	oversize_init(&c->oversize, fs->loop, cache_on_resumed);
+	oversize_init(&c->oversize, &fs->pages->queue, cache_on_resumed);
 	map_put(&fs->pages->caches, node, c);
 	return c;
 }
@@ -231,8 +239,8 @@ static void cache_on_invalidated(struct task *t)
 	struct cache *c = container_of(t, struct cache, invalidation.task);
 
 	c->running = false;
-	if (c->invalidation.to == NO_LIMIT)
-		oversize_invalidated_all(&c->oversize);
+	oversize_invalidation_ends(&c->oversize,
+				   c->invalidation.to == NO_LIMIT);
 	cache_note_clean(c);
 	c->refs++;
 	cache_resume_all(&c->waiters);
@@ -258,7 +266,7 @@ static void cache_invalidate(struct cache *c)
 	c->stale_from = c->stale_to = 0;
 	c->running = true;
 	list_take(&c->waiters, &c->next_waiters);
-	oversize_notified(&c->oversize);
+	oversize_invalidation_begins(&c->oversize);
 	invalidate_start(&c->invalidation, pages_pool(c->fs->pages),
 			 c->fs->loop, cache_on_invalidated);
 }
@@ -393,6 +401,30 @@ bool pages_take_untold_size(struct fs *fs, fuse_ino_t node)
 	return untold;
 }
 
+void pages_note_size_told(struct fs *fs, fuse_ino_t node, pid_t thread)
+{
+	struct cache *c = cache_find(fs, node);
+
+	if (c && !cache_is_stale(c))
+		oversize_size_told(&c->oversize, thread);
+}
+
+void pages_note_truncation(struct fs *fs, fuse_ino_t node)
+{
+	struct cache *c = cache_find(fs, node);
+
+	if (c)
+		c->oversize.suspected = false;
+}
+
+void pages_note_thread(struct fs *fs, fuse_ino_t node, pid_t thread)
+{
+	struct cache *c = cache_find(fs, node);
+
+	if (c)
+		oversize_note_thread(&c->oversize, thread);
+}
+
 void pages_note_expiry(struct fs *fs, fuse_ino_t node)
 {
 	struct cache *c = cache_find(fs, node);
@@ -524,11 +556,11 @@ void pages_write(struct fs *fs, const struct pages_io *io,
 {
 	struct cache *c = cache_get(fs, io->node);
 
-	oversize_write_begins(&c->oversize, io->thread);
+	oversize_note_thread(&c->oversize, io->thread);
 	if (io->cached && io->append) {
 		c->cached_appends = true;
 		/* The kernel takes no size at all until this one has ended. */
-		oversize_write_ends(&c->oversize, io->thread);
+		oversize_write_ends(&c->oversize, 0);
 	} else if (!io->cached) {
 		c->unmarked++;
 		if (c->cached_end)

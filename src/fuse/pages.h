@@ -42,6 +42,15 @@ void pages_drop(struct fs *fs, struct node *n, fs_done_fn done, void *arg);
 void pages_hide_length(struct fs *fs, const struct node *n);
 /* For a GETATTR: whether it is the first one since the node has moved. */
 bool pages_take_untold_size(struct fs *fs, fuse_ino_t node);
+/* A GETATTR is being answered at once. */
+void pages_note_size_told(struct fs *fs, fuse_ino_t node, pid_t thread);
+/* The kernel is about to set the size itself, with no write under way. */
+void pages_note_truncation(struct fs *fs, fuse_ino_t node);
+/* The thread syncs or closes the node, so its reads and writes have returned.
+ */
+void pages_note_thread(struct fs *fs, fuse_ino_t node, pid_t thread);
+/* As session_options.drained. */
+void pages_note_drained(void *fs);
 /* The kernel was told to expire the node's attributes. */
 void pages_note_expiry(struct fs *fs, fuse_ino_t node);
 /* Whether a move that no program has asked for should be put off: it would

@@ -429,8 +429,11 @@ static void on_readable(void *owner, int fd, unsigned events ATTR_UNUSED)
 		n = read(fd, m->rx, sizeof(m->rx));
 		if (n < 0 && (errno == EINTR || errno == ENOENT))
 			continue; /* ENOENT: was taken back meanwhile */
-		if (n < 0 && errno == EAGAIN)
+		if (n < 0 && errno == EAGAIN) {
+			if (s->o.drained)
+				s->o.drained(s->o.owner);
 			break;
+		}
 		if (n < (ssize_t)sizeof(struct fuse_in_header)) {
 			if (n >= 0 || errno != ENODEV)
 				log_error("cannot read requests",

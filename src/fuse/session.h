@@ -47,6 +47,8 @@ struct session_options {
 	 * to session_handle() or session_refuse(), now or as a copy later. */
 	bool (*screen)(void *owner, struct session *s, void *request,
 		       size_t len);
+	/* May be NULL.  All requests that were queued have been read. */
+	void (*drained)(void *owner);
 	void (*mounted)(void *owner); /* INIT was answered; may be NULL */
 	void (*ended)(void *owner);   /* the mountpoint is no more */
 };

@@ -18,6 +18,7 @@
 #include "fuse/gone.h"
 #include "fuse/known.h"
 #include "fuse/nobody.h"
+#include "fuse/pages.h"
 #include "fuse/pen.h"
 #include "fuse/writable.h"
 
@@ -186,6 +187,8 @@ static void setattr_answer(struct request *r, const void *reply)
 		pen_run(r->fs, r->node, &cut, request_go_on, request_hold(r));
 		break;
 	case COMMIT:
+		if (s->cuts)
+			pages_note_truncation(r->fs, r->node);
 		if (needs_commit(r, s))
 			pen_commit_briefly(r->fs, r->node, request_go_on,
 					   request_hold(r));

@@ -91,6 +91,8 @@ void write_reply_open(struct request *r, const struct node *n,
 
 	if (empties && !rv)
 		pages_note_empty(r->fs, n->s.id);
+	if ((r->fi.flags & O_TRUNC) && !rv)
+		pages_note_truncation(r->fs, n->s.id);
 	/* It was interrupted, unless a process before has answered: only the
 	 * kernel knows that, and then does not send it again. */
 	if (rv == -ENOENT &&
@@ -231,6 +233,8 @@ static void write_getattr(fuse_req_t req, fuse_ino_t ino,
 	const bool stays = n && pages_take_untold_size(fs_of(req), ino) && fi;
 	const struct attr nothing = { 0 };
 
+	if (n && n->pen && known_attrs(fs_of(req), n->s.version))
+		pages_note_size_told(fs_of(req), ino, fuse_req_ctx(req)->pid);
 	if (k && k->removed)
 		reply_removed(req, &k->attr);
 	else if (n && n->s.removed &&
@@ -513,6 +517,7 @@ static void write_flush(fuse_req_t req, fuse_ino_t ino,
 	static const struct request_ops ops = { "flush", flush_ask, answer_done,
 						NULL };
 
+	pages_note_thread(fs_of(req), ino, fuse_req_ctx(req)->pid);
 	if (open_files_how(&fs_of(req)->open, fi->fh) & OPEN_WRITES)
 		request_start(change_new(req, &ops, ino, NULL));
 	else
@@ -540,6 +545,7 @@ static void write_fsync(fuse_req_t req, fuse_ino_t ino,
 	static const struct request_ops ops = { "fsync", commit_ask, synced,
 						NULL };
 
+	pages_note_thread(fs_of(req), ino, fuse_req_ctx(req)->pid);
 	request_start(change_new(req, &ops, ino, NULL));
 }
 

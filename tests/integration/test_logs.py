@@ -1,5 +1,5 @@
-"""Files that stay open are committed in the background, and descriptors on other
-hosts follow what is appended."""
+"""Files that stay open are committed in the background, and descriptors on
+other hosts follow what is appended."""
 
 import fcntl
 import os
@@ -22,8 +22,8 @@ USED = 'passthrough_total{outcome="used"}'
 
 @pytest.fixture(scope="module")
 def shared(program):
-    """Two writable mountpoints, of which the first commits soon, and a read-only
-    one."""
+    """Two writable mountpoints, of which the first commits soon, and a
+    read-only one."""
     c = acached.Cluster(tempfile.mkdtemp(prefix="ac-"), program)
     try:
         other, = c.start_writable_nodes(1, 1)[1]
@@ -63,7 +63,8 @@ def let_commits_pass(two):
 def test_new_and_appended_files_are_committed_while_they_stay_open(two, opened):
     put(two.a("old"), b"old\n")
     put(two.a("at end"), b"old\n")
-    fds = {"new": opened(two.a("new"), NEW), "old": opened(two.a("old"), APPEND),
+    fds = {"new": opened(two.a("new"), NEW),
+           "old": opened(two.a("old"), APPEND),
            "at end": opened(two.a("at end"), os.O_RDWR)}
     os.lseek(fds["at end"], 0, os.SEEK_END)
     want = {"new": b"", "old": b"old\n", "at end": b"old\n"}
@@ -73,7 +74,8 @@ def test_new_and_appended_files_are_committed_while_they_stay_open(two, opened):
             want[name] += line
         for name in fds:
             wait_content(two.b(name), want[name])
-    wait_for("the storage", lambda: all(stored(two, x) == want[x] for x in fds), 60)
+    wait_for("the storage",
+             lambda: all(stored(two, x) == want[x] for x in fds), 60)
 
 
 def test_replaced_edited_and_locked_files_wait_for_their_program(two, opened):
@@ -120,7 +122,8 @@ def test_a_large_log_reaches_the_storage_at_a_limited_rate(two):
         two.persist()
         assert stored(two, "log") == data
         f.write(b"end")
-        wait_for("a commit", lambda: os.stat(two.b("log")).st_size > len(data), 60)
+        wait_for("a commit",
+                 lambda: os.stat(two.b("log")).st_size > len(data), 60)
     wait_for("the closed log", lambda: stored(two, "log") == data + b"end", 30)
 
 
@@ -161,7 +164,8 @@ def test_a_descriptor_on_another_host_follows_appends(two, opened, host, size):
     put(two.a("log"), noise(len(want) + 5, 9))
     put(two.a("log"), b"more", "ab")
     let_commits_pass(two)
-    assert os.fstat(fd).st_size == len(want) and os.pread(fd, 2 * MIB, 0) == want
+    assert os.fstat(fd).st_size == len(want)
+    assert os.pread(fd, 2 * MIB, 0) == want
 
 
 def test_tail_follows_an_open_log_over_a_crash_of_its_mountpoint(two, opened):

@@ -1,5 +1,5 @@
 """A file that is open on one host while another one changes it: the page cache
-shows no wrong byte, appended records stay whole, and a stop releases programs."""
+shows no wrong byte, appended records stay whole, and a stop ends all waits."""
 
 import fcntl
 import mmap
@@ -26,7 +26,8 @@ def shared(request, program):
     cluster = acached.Cluster(tempfile.mkdtemp(prefix="ac-"), program)
     if request.param != "this kernel":
         env = cluster.env
-        cluster.env = lambda **more: env(ACACHED_TEST_NO_DIRECT_MMAP="1", **more)
+        cluster.env = lambda **more: env(ACACHED_TEST_NO_DIRECT_MMAP="1",
+                                         **more)
     try:
         yield cluster, cluster.start_writable_nodes()[1]
         cluster.stop()
@@ -116,7 +117,8 @@ def test_a_log_that_another_host_cuts_shows_nothing_beyond_its_end(two, opened):
             put(two.b("f"), b"x" * 300000)
             wait_for("growth", lambda: len(read_all()) > 300000, 60, 0)
             put(two.b("f"), letter * 10)
-            wait_for("the cut", lambda x=letter: read_all().startswith(x), 60, 0)
+            wait_for("the cut",
+                     lambda x=letter: read_all().startswith(x), 60, 0)
             for _ in range(4):
                 read_all()
     finally:
