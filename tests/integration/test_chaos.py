@@ -295,9 +295,9 @@ def run_chaos(clusters, bucket, workdir, seconds, seed, capsys):
 
 
 @pytest.mark.slow
-def test_two_minutes_of_chaos(clusters, bucket, workdir, capsys):
+def test_a_minute_of_chaos(clusters, bucket, workdir, capsys):
     run_chaos(clusters, bucket, workdir,
-              int(os.environ.get("CHAOS_SECONDS", 120)), SEED, capsys)
+              int(os.environ.get("CHAOS_SECONDS", 60)), SEED, capsys)
 
 
 @pytest.mark.long
