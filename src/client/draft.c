@@ -441,6 +441,20 @@ static void on_written(struct cluster_call *call, int code, const void *reply)
 	go_on(d);
 }
 
+/* Not if the first edit empties the file, which may be larger than a worker. */
+static bool needs_base(const struct draft *d)
+{
+	const struct writer_state *s = &d->s;
+	struct edit first;
+
+	if (s->hollow || !s->committed_length)
+		return false;
+	if (s->last == s->before_draft)
+		return true;
+	first = writer_memory_edit(d->memory, s->before_draft + 1);
+	return first.kind != EDIT_RESIZE || first.offset;
+}
+
 static void send_edits(struct draft *d, uint32_t worker, struct feed *f)
 {
 	const struct writer_state *s = &d->s;
@@ -459,7 +473,7 @@ static void send_edits(struct draft *d, uint32_t worker, struct feed *f)
 	struct draft_call *c;
 	size_t bytes = 0;
 
-	if (req.first == 1 && !s->hollow && s->committed_length) {
+	if (req.first == 1 && needs_base(d)) {
 		req.base = s->version;
 		req.base_length = s->committed_length;
 		req.base_staged = place_as_staged(&s->version_place);
@@ -675,6 +689,26 @@ int draft_reach_room(struct draft *d)
 	return draft_is_congested(d) ? -EINPROGRESS : take_failure(d);
 }
 
+/* Whether the operation would begin a draft on a stored version that no worker
+ * has room for.  The worker would say so too, but only to a later call. */
+static bool is_base_too_large(const struct draft *d,
+			      const struct edit *operation)
+{
+	const struct worker_set *live = &d->client->cluster.set.live;
+	const struct writer_state *s = &d->s;
+	bool known = false;
+
+	if (s->last > s->before_draft || s->hollow || s->version_place.draft ||
+	    (operation->kind == EDIT_RESIZE && !operation->offset))
+		return false;
+	for (unsigned i = 0; i < live->n; i++) {
+		if (live->workers[i].weight >= s->committed_length)
+			return false;
+		known |= live->workers[i].weight != 0;
+	}
+	return known;
+}
+
 int draft_check_edit(struct draft *d, const struct edit *operation)
 {
 	if (d->spill == SPILL_COMPLETE)
@@ -682,6 +716,11 @@ int draft_check_edit(struct draft *d, const struct edit *operation)
 			       "the file is larger than the cache, and fsync "
 			       "or close has completed its upload: it takes no "
 			       "more writes");
+	if (is_base_too_large(d, operation))
+		return err_set(
+			&d->err, -ENOSPC,
+			"the file is larger than the cache of each "
+			"worker, so it cannot be changed: write it anew");
 	if (d->spill == SPILL_NONE || d->resumed ||
 	    operation->offset >= d->written_end)
 		return 0;

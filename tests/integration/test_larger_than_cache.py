@@ -124,6 +124,22 @@ def test_released_bytes_and_a_completed_upload_refuse_access(site):
     assert errno_of(os.close, fd) == "ESPIPE"
     site.assert_is("f", BODY)
 
+    # A shell looks only at the result of its write, not of its close.
+    fd = os.open(site.b("f"), os.O_WRONLY | os.O_APPEND)
+    assert errno_of(os.write, fd, b"more") == "ENOSPC"
+    os.ftruncate(fd, 0)
+    write(fd, BODY[MIB:])
+    os.close(fd)
+    site.assert_is("f", BODY[MIB:])
+
+
+def test_an_exclusive_create_stays_exclusive(cluster, site):
+    fd = site.spilling("f", os.O_WRONLY | os.O_EXCL)
+    put(os.path.join(cluster.storage, "f"), b"theirs")
+    assert errno_of(os.close, fd) in ("ESTALE", "EEXIST")
+    site.wait_clean()
+    assert site.stored("f") == b"theirs"
+
 
 def test_the_file_and_its_directory_may_be_renamed_meanwhile(cluster, site):
     os.mkdir(os.path.join(cluster.storage, "d"))
