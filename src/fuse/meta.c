@@ -5,6 +5,7 @@
 #include <sys/statvfs.h>
 
 #include "fuse/gone.h"
+#include "fuse/intent.h"
 #include "fuse/known.h"
 #include "fuse/tail.h"
 
@@ -41,10 +42,17 @@ static void reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name,
 		fuse_reply_err(req, ENOENT);
 }
 
+/* r->plus: the caller only reads, and waits for a storage that is down. */
 static void lookup_ask(struct request *r)
 {
-	request_call(r, client_lookup(request_id(r), r->text, strlen(r->text),
-				      NEXT, r->fs->o.lease_session));
+	const struct client_operation lookup =
+		client_lookup(request_id(r), r->text, strlen(r->text), NEXT,
+			      r->fs->o.lease_session);
+
+	request_call(
+		r, r->fs->o.writable && !r->plus
+			   ? client_lookup_to_write(lookup, r->fs->o.write_type)
+			   : lookup);
 }
 
 static void lookup_answer(struct request *r, const void *reply)
@@ -60,6 +68,11 @@ static void lookup_answer(struct request *r, const void *reply)
 	const struct dirent *d;
 	size_t i;
 
+	if (p->unchecked && intent_is_reading(fuse_req_ctx(r->req)->pid)) {
+		r->plus = true;
+		lookup_ask(r);
+		return;
+	}
 	for (i = 0; p->change && i < p->next.n; i++) {
 		d = &p->next.at[i];
 		names_put(names, parent, d->name.ptr, d->name.len, &d->attr,

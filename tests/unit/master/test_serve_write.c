@@ -227,14 +227,8 @@ static void a_moved_directory_is_not_shown_in_part(void **state ATTR_UNUSED)
 	assert_int_equal(move("/m/a", "/m/b"), 0);
 	assert_int_equal(stat_path("/m/b/known", false), 0);
 	assert_int_equal(stat_path("/m/a/unknown", false), -ENOENT);
-	begin();
-	rpc_call(f.client, RPC_MASTER_METHOD(list), &f.pending,
-		 &(struct list_request){ .path = bytes("/m/b") }, on_list);
-	sim_run(f.loop, 100000);
-	assert_int_equal(f.calls, 0);
-	sim_run(f.loop, 30000);
-	assert_int_equal(f.code, -ETIMEDOUT);
-	assert_non_null(strstr(f.text, "has not followed"));
+	assert_int_equal(list("/m/b"), 0);
+	assert_int_equal(f.n, 2);
 }
 
 static void a_directory_that_is_written_is_asked_only_for_what_is_missed(
@@ -297,7 +291,8 @@ static void writing_goes_on_while_the_storage_is_away(void **state ATTR_UNUSED)
 	asked = n_stats();
 	assert_int_equal(create("/m/listed/g", S_IFREG), 0);
 	assert_int_equal(n_stats(), asked);
-	assert_int_equal(create("/m/unlisted/x", S_IFREG), -EIO);
+	assert_int_equal(stat_path("/m/unlisted/x", false), -EIO);
+	assert_int_equal(create("/m/unlisted/y", S_IFREG), 0);
 }
 
 static void the_nearest_write_type_holds(void **state ATTR_UNUSED)
