@@ -16,10 +16,14 @@
 
 #include "base/path.h"
 #include "core/condition.h"
+#include "core/format.h"
 #include "core/link_ops.h"
 #include "core/target.h"
 
 #define SWAP_NAME_MAX 48
+
+/* So many moves of a mount may wait, however many those of others are. */
+#define MOVES_OF_EACH_MOUNT 256
 
 /* A name that stays as it is while entries move. */
 struct name_copy {
@@ -45,6 +49,23 @@ static int may_replace(const struct namespace *ns, uint32_t slot, uint32_t old)
 	return tree_is_mount_point(ns, old) ? -EBUSY : may_go_empty(ns, old);
 }
 
+static bool has_too_many_moves(const struct namespace *ns, uint32_t slot)
+{
+	const struct writing *all = writing_of(ns);
+	const uint32_t mount = mount_of(ns, slot)->id;
+	const struct step *s;
+	uint32_t own = 0;
+
+	if (all->n_moves < MOVES_MAX || !namespace_is_upgraded(ns))
+		return all->n_moves >= MOVES_MAX;
+	for (uint32_t ref = all->moves.first; ref && own < MOVES_OF_EACH_MOUNT;
+	     ref = s->moves.behind) {
+		s = at_ref(ns, ref);
+		own += s->mount == mount;
+	}
+	return own == MOVES_OF_EACH_MOUNT;
+}
+
 /* Whether the entry, with all below it, may get a name of that length in `dir`.
  */
 static int may_arrive(const struct namespace *ns, uint32_t slot, uint32_t dir,
@@ -61,7 +82,7 @@ static int may_arrive(const struct namespace *ns, uint32_t slot, uint32_t dir,
 		return -EXDEV;
 	if (len > path_length(ns, slot) && len + below > PATH_BYTES_MAX)
 		return -ENAMETOOLONG;
-	if (is_placed(ns, slot) && writing_of(ns)->n_moves >= MOVES_MAX)
+	if (is_placed(ns, slot) && has_too_many_moves(ns, slot))
 		return -EAGAIN;
 	rv = may_stage(ns, dir, slot, sums_of(ns, slot).bytes);
 	if (!rv)

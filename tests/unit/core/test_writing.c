@@ -610,6 +610,20 @@ static void limits_have_their_errors(void **state ATTR_UNUSED)
 	move("/m/f", "/m/g", 0);
 }
 
+static void the_renames_of_one_mount_leave_some_for_another(
+	void **s ATTR_UNUSED)
+{
+	mount_at("/n", true, 0);
+	write_file("/n/f", 1);
+	persist_all();
+	for (unsigned i = 0; i < MOVES_MAX; i++)
+		move(i % 2 ? "/m/g" : "/m/f", i % 2 ? "/m/f" : "/m/g", 0);
+	move("/n/f", "/n/g", -EAGAIN); /* as release 0.2.0 applies it */
+	APPLY(0, upgrade, 0);
+	move("/n/f", "/n/g", 0);
+	move("/m/f", "/m/g", -EAGAIN);
+}
+
 static void a_quota_bounds_what_is_staged(void **state ATTR_UNUSED)
 {
 	APPLY(0, rule, bytes("/m/d"), GIVEN_QUOTA, { .quota = 10 });
@@ -898,6 +912,7 @@ TEST_MAIN(TEST_WITH(a_temporary_file_over_another_costs_one_put),
 	  TEST_WITH(a_delete_that_is_given_up_shows_the_file_again),
 	  TEST_WITH(a_mount_stays_while_its_storage_lags),
 	  TEST_WITH(limits_have_their_errors),
+	  TEST_WITH(the_renames_of_one_mount_leave_some_for_another),
 	  TEST_WITH(a_quota_bounds_what_is_staged),
 	  TEST_WITH(rules_change_places_with_their_entries),
 	  TEST_WITH(bytes_in_no_mount_rest_and_outlast_a_ttl),
