@@ -70,6 +70,14 @@ static const struct cli_flag unmount_flags[] = {
 	{ 0 },
 };
 
+static const struct cli_flag stop_flags[] = {
+	{ 'p', "persist", NULL,
+	  "wait until all is persisted, must_cache files too, or fail" },
+	{ 't', "timeout", "TIME",
+	  "with --persist: fail after 90s, 30m, 12h, or so many milliseconds" },
+	{ 0 },
+};
+
 static const struct cli_flag persist_flags[] = {
 	{ 't', "timeout", "TIME",
 	  "wait no longer than 90s, 30m, 12h, or so many milliseconds" },
@@ -439,7 +447,9 @@ const struct cli_command cli_commands[] = {
 	  "wait until under-storage has what was written",
 	  "Of all that lies below the path, also what was written as "
 	  "must_cache. "
-	  "It shows how much is left, and what holds it up. Persisting goes on "
+	  "It shows how much is left and what holds it up, and names each "
+	  "entry "
+	  "that the storage cannot get. Persisting goes on "
 	  "if this command is interrupted or its time is up.",
 	  persist_flags, 1, INT_MAX, cmd_persist },
 	{ "fs", "pin", "PATH [TIER...]", "keep in the cache what is cached",
@@ -611,9 +621,11 @@ const struct cli_command cli_commands[] = {
 	  "directory of --state or state.dir, the default one, or the only one "
 	  "in which something of yours runs. A mountpoint whose command runs "
 	  "the master or a worker too ends with its whole state directory. "
+	  "A worker first persists the files that no other worker has, for up "
+	  "to worker.stop-timeout. "
 	  "It says how much of the cluster is not persisted yet. That nothing "
 	  "runs is no failure.",
-	  none, 0, 1, cmd_stop },
+	  stop_flags, 0, 1, cmd_stop },
 	{ "admin", "top", "",
 	  "what is read right now, from where, and which files",
 	  "A screen at a terminal, which q ends, else a line each time, with "

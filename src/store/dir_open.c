@@ -270,7 +270,8 @@ int dir_open(struct dir *d, struct store *s, const struct store_dir *o,
 	if (s->loop) {
 		d->reaper = mem_alloc(sizeof(*d->reaper));
 		d->checker = mem_alloc(sizeof(*d->checker));
-		d->reaper->dir = d->checker->dir = d;
+		d->measurer = mem_alloc(sizeof(*d->measurer));
+		d->reaper->dir = d->checker->dir = d->measurer->dir = d;
 		mover_open(d);
 	}
 	return 0;
@@ -299,6 +300,7 @@ void dir_close(struct dir *d)
 	dir_remove_all(&d->doomed);
 	release_chore(d->reaper);
 	release_chore(d->checker);
+	release_chore(d->measurer);
 	scrub_close(d);
 	/* What nobody has checked is not to be trusted by the next either. */
 	index_close(d, d->service != OUT_OF_SERVICE &&

@@ -151,7 +151,7 @@ struct dir {
 	struct shelf *shelf;       /* where that is */
 	struct evictor *evictor;
 	atomic_bool may_not_wait; /* RWF_NOWAIT works here, as far as known */
-	struct chore *reaper, *checker;
+	struct chore *reaper, *checker, *measurer;
 	struct mover *mover; /* of what comes up to it, and goes down from */
 
 	/* Protected by store->mutex. */
@@ -169,6 +169,8 @@ struct dir {
 	uint64_t leaving_bytes;  /* of entry_bytes: doomed, not removed yet */
 	uint64_t promised_bytes; /* of them: charged a second time already, to
 				    who waits for the removal */
+	/* Our files and the free space of the file system, as last measured. */
+	uint64_t disk_bytes;
 	uint64_t n_unverified;
 	bool sound; /* the last stop was clean, or all was compared since */
 	unsigned bad_reads; /* that failed with EIO */

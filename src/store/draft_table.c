@@ -7,6 +7,9 @@
 
 #include "base/mem.h"
 
+/* Records take less than this fraction of a draft that is written in order. */
+#define RECORDS_PART 128
+
 /* Of a draft with one branch and its log, and what the worker has for it. */
 #define DRAFT_MEMORY 1024
 
@@ -296,6 +299,18 @@ size_t store_list_drafts(struct store *s, uint64_t **drafts)
 	return n;
 }
 
+/* With all cached files evicted. */
+static uint64_t free_locked(const struct dir *d)
+{
+	const uint64_t size = d->disk_bytes && d->disk_bytes < d->capacity
+				      ? d->disk_bytes
+				      : d->capacity;
+	const uint64_t taken = dir_used_locked(d) - d->entry_bytes + DIR_SLACK;
+	const uint64_t left = size > taken ? size - taken : 0;
+
+	return left - left / RECORDS_PART;
+}
+
 void store_draft_totals(struct store *s, struct store_draft_totals *out)
 {
 	const struct draft_table *all = s->drafts;
@@ -306,9 +321,13 @@ void store_draft_totals(struct store *s, struct store_draft_totals *out)
 	mutex_lock(&s->mutex);
 	for (d = s->dirs; d < s->dirs + s->n_dirs; d++) {
 		out->bytes += d->draft_bytes;
-		if (dir_takes_drafts(d) && d->service != OUT_OF_SERVICE)
-			room += d->capacity;
+		if (!dir_takes_drafts(d) || d->service == OUT_OF_SERVICE)
+			continue;
+		room += d->capacity;
+		out->free += free_locked(d);
 	}
+	out->free -=
+		out->free < s->totals.pinned ? out->free : s->totals.pinned;
 	room -= room < s->totals.pinned ? room : s->totals.pinned;
 	mutex_unlock(&s->mutex);
 	percent = out->bytes / (room / 100 + 1);

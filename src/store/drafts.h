@@ -124,7 +124,11 @@ size_t store_list_drafts(struct store *s, uint64_t **drafts);
 
 struct store_draft_totals {
 	uint64_t drafts, bytes;
+	uint64_t free;    /* bytes of content that further drafts can get */
 	unsigned percent; /* of the room or of the memory that they may have */
 };
 
 void store_draft_totals(struct store *s, struct store_draft_totals *out);
+/* Has disk threads find out how much space the file systems have left, for
+ * `free` of later totals. */
+void store_measure_disks(struct store *s);

@@ -6,6 +6,7 @@
 #include <sys/statvfs.h>
 
 #include "store/disk.h"
+#include "store/drafts.h"
 
 #define LOG_MODULE "store"
 #include "runtime/log.h"
@@ -74,6 +75,44 @@ void room_look_at_inodes(struct dir *d)
 	mutex_unlock(&d->store->mutex);
 	if (close)
 		(void)room_lacks_inodes(d);
+}
+
+static ssize_t measure_work(struct task *t)
+{
+	struct dir *d = container_of(t, struct chore, task)->dir;
+	struct statvfs st;
+
+	if (fstatvfs(d->fd, &st) < 0 || !st.f_blocks)
+		return 0;
+	mutex_lock(&d->store->mutex);
+	d->disk_bytes =
+		dir_used_locked(d) + (uint64_t)st.f_bavail * st.f_frsize;
+	mutex_unlock(&d->store->mutex);
+	return 0;
+}
+
+static void on_measured(struct task *t)
+{
+	struct chore *c = container_of(t, struct chore, task);
+
+	if (c->dir)
+		c->busy = false;
+	else
+		free(c);
+}
+
+/* Only the loop uses the chore's `busy`. */
+void store_measure_disks(struct store *s)
+{
+	struct dir *d;
+
+	for (d = s->dirs; d < s->dirs + s->n_dirs; d++) {
+		if (!d->measurer || d->measurer->busy)
+			continue;
+		d->measurer->busy = true;
+		workpool_submit(d->pool, s->loop, &d->measurer->task,
+				measure_work, on_measured);
+	}
 }
 
 struct evict_node *room_victim_locked(struct dir *d, const struct evict_node *n,

@@ -146,6 +146,7 @@ void ufs_part_done(struct ufs_part *part, int code)
 {
 	struct ufs_parts *p = part->parts;
 
+	p->w->advanced |= !code;
 	if (!p->code)
 		p->code = code;
 	if (!p->code && p->next < ufs_parts_count(p) && !is_too_wide(p)) {

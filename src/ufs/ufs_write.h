@@ -87,6 +87,10 @@ struct ufs_write {
 	bool target_missing;
 	struct err err;
 
+	/* Set whenever the storage has taken a part; the caller may clear it.
+	 */
+	bool advanced;
+
 	/* private */
 	ufs_written_fn done;
 	struct task task;

@@ -161,6 +161,18 @@ static void control_leave_end(struct worker *w)
 		left(w);
 }
 
+static schema_named_number_array draft_numbers(struct worker *w,
+					       struct named_number out[2])
+{
+	struct store_draft_totals t;
+
+	store_measure_disks(w->store);
+	store_draft_totals(w->store, &t);
+	out[0] = (struct named_number){ str_of(NUMBER_DRAFT_BYTES), t.bytes };
+	out[1] = (struct named_number){ str_of(NUMBER_DRAFT_FREE), t.free };
+	return (schema_named_number_array){ out, 2 };
+}
+
 static void control_report(struct worker *w)
 {
 	struct control *c = &w->control;
@@ -168,6 +180,7 @@ static void control_report(struct worker *w)
 	struct listener *master = c->listeners.leader;
 	struct holds_request news = { 0 };
 	struct tier_info tiers[N_TIERS];
+	struct named_number numbers[2];
 	struct store_totals t;
 	uint64_t *ids;
 
@@ -184,6 +197,7 @@ static void control_report(struct worker *w)
 	req.capacity = t.capacity;
 	req.used = t.used;
 	req.tiers = tiers_infos(&t, tiers);
+	req.numbers = draft_numbers(w, numbers);
 	req.life = c->life;
 	req.leaving = c->leaving;
 	c->leave_reported = c->leaving;
@@ -239,6 +253,7 @@ static void on_reported(struct cluster_call *call, int code, const void *reply)
 	else
 		listeners_tell(w);
 	keeping_beat(w);
+	draft_shares_beat(w);
 	control_beat_after(w, news_count(news) || !taken ? 0
 			      : c->news_waits            ? NEWS_MS
 							 : c->heartbeat_ms);

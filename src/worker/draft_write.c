@@ -57,6 +57,8 @@ struct draft_change {
 	struct read_buffer buf;
 	struct store_edit fills[FETCH_UNIT / HOLE_BYTES];
 
+	uint64_t admitted;       /* bytes of `req`, see draft_shares.h */
+	uint64_t share_stuck_ms; /* after a refusal there */
 	struct list roomless;
 	uint64_t roomless_ms; /* since when; or 0 */
 	int code;
@@ -70,6 +72,7 @@ static void change_read_base(struct draft_change *c);
 static void on_base(struct draft_base *base, int code, const struct err *err);
 static void change_write(struct draft_change *c);
 static void change_store(struct draft_change *c);
+static void on_over_share(struct task *t);
 static void on_stored(struct store_draft_req *req, int code);
 static void change_end(struct draft_change *c, int code, const struct err *err);
 
@@ -416,9 +419,27 @@ static void change_write(struct draft_change *c)
 	change_store(c);
 }
 
+static bool change_admit(struct draft_change *c)
+{
+	uint64_t bytes = 0;
+	size_t i;
+
+	for (i = 0; i < c->req.n_edits; i++)
+		if (c->req.edits[i].kind == STORE_WRITE)
+			bytes += c->req.edits[i].len;
+	if (!draft_shares_admit(c->draft->w, c->draft->id,
+				c->write ? c->write->ino : c->copy->ino, bytes,
+				&c->share_stuck_ms))
+		return false;
+	c->admitted = bytes;
+	return true;
+}
+
 static void change_store(struct draft_change *c)
 {
-	if (c->filling)
+	if (!change_admit(c))
+		loop_post(c->draft->w->loop, &c->turn, on_over_share);
+	else if (c->filling)
 		store_draft_fill(c->draft->w->store, &c->req, on_stored);
 	else
 		store_draft_write(c->draft->w->store, &c->req, on_stored);
@@ -434,15 +455,17 @@ static void on_room(struct timer *t)
 		change_store(list_entry(l, struct draft_change, roomless));
 }
 
+void draft_changes_retry(struct worker *w)
+{
+	loop_timer_stop(&w->drafting.room);
+	on_room(&w->drafting.room);
+}
+
 void draft_changes_progress(struct worker *w, bool freed)
 {
-	struct drafting *all = &w->drafting;
-
-	all->stuck_ms = 0;
-	if (!freed)
-		return;
-	loop_timer_stop(&all->room);
-	on_room(&all->room);
+	w->drafting.stuck_ms = 0;
+	if (freed)
+		draft_changes_retry(w);
 }
 
 static void change_stop_waiting(struct draft_change *c)
@@ -481,30 +504,28 @@ static bool change_spill(struct draft_change *c)
 }
 
 /* Open drafts that together fill the store would wait for each other. */
-static bool change_is_in_the_way(const struct draft_change *c, uint64_t now_ms)
+static bool change_is_in_the_way(const struct draft_change *c,
+				 uint64_t stuck_ms)
 {
 	struct worker *w = c->draft->w;
 	struct store_draft_totals totals;
 	struct store_draft_state st;
 
-	if (now_ms < w->drafting.stuck_ms + SPILL_STUCK_MS ||
-	    !spills_have_memory(w) ||
+	if (stuck_ms < SPILL_STUCK_MS || !spills_have_memory(w) ||
 	    !store_draft_state(w->store, c->draft->id, &st))
 		return false;
 	store_draft_totals(w->store, &totals);
 	return st.bytes >= totals.bytes / SPILL_SHARE;
 }
 
-static void change_await_room(struct draft_change *c)
+/* `stuck_ms`: for how long persisting has made no room for it. */
+static void change_await_room(struct draft_change *c, uint64_t stuck_ms)
 {
 	struct worker *w = c->draft->w;
 	struct drafting *all = &w->drafting;
 	const uint64_t now_ms = loop_now_ms(w->loop) + 1;
 
 	c->err = c->req.err;
-	if (!all->stuck_ms || now_ms > all->lacked_ms + ROOM_STUCK_MS)
-		all->stuck_ms = now_ms;
-	all->lacked_ms = now_ms;
 	if (!c->roomless_ms) {
 		c->roomless_ms = now_ms;
 		all->n_roomless++;
@@ -514,14 +535,14 @@ static void change_await_room(struct draft_change *c)
 			   NULL);
 	} else if (c->cancelled) {
 		change_end(c, -ECANCELED, NULL);
-	} else if (change_is_in_the_way(c, now_ms) && change_spill(c)) {
+	} else if (change_is_in_the_way(c, stuck_ms) && change_spill(c)) {
 		return;
-	} else if (now_ms >= all->stuck_ms + ROOM_STUCK_MS &&
+	} else if (stuck_ms >= ROOM_STUCK_MS &&
 		   now_ms >= c->roomless_ms + ROOM_LEAST_MS) {
 		err_set(&c->err, -ENOSPC,
 			"%s, and persisting has made no room for %" PRIu64
 			" s: see `acached fs persist`",
-			c->req.err.msg, (now_ms - all->stuck_ms) / 1000);
+			c->req.err.msg, stuck_ms / 1000);
 		change_end(c, -ENOSPC, NULL);
 	} else {
 		list_push_back(&all->roomless, &c->roomless);
@@ -531,12 +552,34 @@ static void change_await_room(struct draft_change *c)
 	}
 }
 
+static void on_over_share(struct task *t)
+{
+	struct draft_change *c = container_of(t, struct draft_change, turn);
+
+	err_set(&c->req.err, -ENOSPC,
+		"unpersisted files of this mount fill its share of the cache");
+	change_await_room(c, c->share_stuck_ms);
+}
+
+/* The store is full: returns for how long it has been without progress. */
+static uint64_t note_store_full(struct worker *w)
+{
+	struct drafting *all = &w->drafting;
+	const uint64_t now_ms = loop_now_ms(w->loop) + 1;
+
+	if (!all->stuck_ms || now_ms > all->lacked_ms + ROOM_STUCK_MS)
+		all->stuck_ms = now_ms;
+	all->lacked_ms = now_ms;
+	return now_ms - all->stuck_ms;
+}
+
 static void on_stored(struct store_draft_req *req, int code)
 {
 	struct draft_change *c = container_of(req, struct draft_change, req);
 
+	draft_shares_written(c->draft->w, c->admitted);
 	if (code == -ENOSPC && !req->hopeless) {
-		change_await_room(c);
+		change_await_room(c, note_store_full(c->draft->w));
 		return;
 	}
 	change_stop_waiting(c);

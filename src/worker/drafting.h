@@ -5,6 +5,7 @@
  *	draft_write.c  the calls draft_write and draft_copy
  *	draft_base.c   the bytes that a draft begins as
  *	staged.c       reads, of drafts here and at other workers
+ *	draft_shares.h  how much space the drafts of one mount may take
  *	spill.h        drafts that go to their storage while they are written
  *
  * On the worker's loop.
@@ -14,6 +15,7 @@
 #include "rpc/server.h"
 #include "store/drafts.h"
 #include "worker/budget.h"
+#include "worker/draft_shares.h"
 #include "worker/drafts.h"
 #include "worker/fetches.h"
 #include "worker/spill.h"
@@ -63,6 +65,7 @@ struct drafting {
 	unsigned n_roomless; /* with those that are trying again */
 	uint64_t stuck_ms;   /* since when persisting has made none; or 0 */
 	uint64_t lacked_ms;  /* when there was none last */
+	struct draft_shares shares;
 	struct spills spills;
 	bool stopped;
 };
@@ -89,6 +92,8 @@ void drafting_go_on(struct worker_draft *d);
 
 /* draft_write.c */
 void draft_change_begin(struct list *link);
+/* The calls that wait for space try again. */
+void draft_changes_retry(struct worker *w);
 /* Persisting gets on; with `freed` it has made room. */
 void draft_changes_progress(struct worker *w, bool freed);
 

@@ -204,6 +204,7 @@ void drafting_go_on(struct worker_draft *d)
 
 	if (d->busy)
 		return;
+	draft_shares_update(w, d->id);
 	if (!list_empty(&d->calls)) {
 		d->busy = true;
 		draft_change_begin(d->calls.next);
@@ -231,6 +232,7 @@ static void on_ended(struct store_draft_req *req, int code)
 	struct worker *w = container_of(req, struct draft_chore, req)->draft->w;
 
 	w->drafting.ending--;
+	draft_shares_update(w, req->draft);
 	if (req->file && req->rules.pinned)
 		pins_look_at(w, req->file);
 	draft_changes_progress(w, true);
@@ -462,6 +464,7 @@ void drafting_bound(struct worker *w)
 		if (find(w, ids[--n]))
 			continue;
 		d = draft_new(w, ids[n]);
+		draft_shares_update(w, d->id);
 		if (store_draft_state(w->store, d->id, &st) && !st.closed)
 			set_open(d);
 	}
@@ -477,6 +480,7 @@ void drafting_open(struct worker *w)
 	list_init(&all->leaving);
 	list_init(&all->roomless);
 	list_init(&all->room.link);
+	draft_shares_open(w);
 	drafting_bound(w);
 	spills_open(w);
 }
@@ -498,5 +502,6 @@ void drafting_close(struct worker *w)
 	while ((slot = map_next(&w->drafting.by_id, &at)))
 		free(slot->value);
 	map_close(&w->drafting.by_id);
+	draft_shares_close(w);
 	spills_close(w);
 }

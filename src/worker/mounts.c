@@ -108,12 +108,23 @@ static int clear_options(struct worker *w, const struct mount_info *m,
 	return 0;
 }
 
+static struct workpool *pool_for(struct worker *w, const struct mount_info *m)
+{
+	static const char scheme[] = "file:";
+	struct workpool *pool = NULL;
+
+	if (w->o.mount_pool && m->uri.len >= strlen(scheme) &&
+	    memcmp(m->uri.ptr, scheme, strlen(scheme)) == 0)
+		pool = w->o.mount_pool(w->o.owner, m->id);
+	return pool ? pool : w->o.pool;
+}
+
 static int open_ufs(struct worker *w, const struct mount_info *m,
 		    struct ufs **out, struct err *err)
 {
 	struct ufs_env env = {
 		.loop = w->loop,
-		.pool = w->o.pool,
+		.pool = pool_for(w, m),
 		.own = w->o.own,
 	};
 	struct ufs_option *options = mem_array(m->options.n, sizeof(*options));

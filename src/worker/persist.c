@@ -39,6 +39,7 @@ static void grant_memory(struct worker *w);
 static void op_end(struct carry_op *op, int code, const struct err *err)
 {
 	list_remove(&op->link);
+	op->carry->advanced |= !code;
 	op->err = err;
 	op->done(op, code);
 }
@@ -162,6 +163,7 @@ void carry_end(struct carry *c, int code, const struct err *err)
 	struct persisting *p = &w->persisting;
 
 	list_remove(&c->link);
+	p->advanced |= !code;
 	if (c->state == CARRY_RUNNING && c->turn.len) {
 		w->budget.held -= c->turn.len;
 		shares_done(&p->memory, &c->turn);
@@ -365,15 +367,63 @@ static void on_permit(struct cluster_call *call, int code, const void *reply)
 	permit_watch(w);
 }
 
+static bool take_progress(struct carry *c)
+{
+	bool advanced = c->advanced;
+	struct carry_op *op;
+	struct list *l;
+
+	c->advanced = false;
+	for (l = c->ops.next; l != &c->ops; l = l->next) {
+		op = list_entry(l, struct carry_op, link);
+		advanced |= op->write.advanced;
+		op->write.advanced = false;
+	}
+	return advanced;
+}
+
+/* The steps that have advanced since the last time, for the caller to free.  A
+ * step that waits for memory advances with those that have it. */
+static uint64_t *list_advanced(struct persisting *p, size_t *n)
+{
+	uint64_t *steps;
+	struct carry *c;
+	struct list *l;
+	size_t all = 0;
+
+	for (l = p->carries.next; l != &p->carries; l = l->next)
+		all++;
+	steps = mem_array(all + 1, sizeof(*steps));
+	*n = 0;
+	for (l = p->carries.next; l != &p->carries; l = l->next) {
+		c = list_entry(l, struct carry, link);
+		if (c->state != CARRY_WAITING && take_progress(c))
+			steps[(*n)++] = c->req->step;
+	}
+	p->advanced |= *n > 0;
+	for (l = p->carries.next; p->advanced && l != &p->carries;
+	     l = l->next) {
+		c = list_entry(l, struct carry, link);
+		if (c->state == CARRY_WAITING)
+			steps[(*n)++] = c->req->step;
+	}
+	p->advanced = false;
+	return steps;
+}
+
 /* A permit counts from the attempt that is answered. */
 static void prepare_ask(struct cluster_call *call)
 {
 	struct worker *w = container_of(call, struct worker, persisting.ask);
-	const struct permit_request req = { .worker = w->control.id };
+	struct permit_request req = { .worker = w->control.id,
+				      .reports_progress = true };
+	uint64_t *advanced = list_advanced(&w->persisting, &req.advanced.n);
 
+	req.advanced.at = advanced;
 	w->persisting.asks++;
 	w->persisting.asked_us = loop_clock_us(w->loop);
 	cluster_encode(call, &req);
+	free(advanced);
 }
 
 static void permit_ask(struct worker *w)

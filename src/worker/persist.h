@@ -27,6 +27,7 @@ struct persisting {
 	struct timer renewal, expiry;
 	struct cluster_call ask;
 	bool asking;
+	bool advanced;     /* any step has, or has ended, since the last ask */
 	uint64_t asks;     /* for a permit, that were sent */
 	uint64_t asked_us; /* when the last one was */
 };
@@ -76,6 +77,7 @@ struct carry {
 	uint64_t asks; /* as struct persisting had it when the wait began */
 	struct share_wait turn;
 	bool holds_draft;
+	bool advanced; /* since the leader was told last */
 	struct task task;
 };
 

@@ -176,6 +176,7 @@ void staged_read(struct worker *w, struct staged_read *read)
 	if (d && read->offset + read->len > d->persisted_to) {
 		d->persisted_to = read->offset + read->len;
 		draft_changes_progress(w, false);
+		draft_shares_progress(w, d->id);
 	}
 	staged_fetch(w, read);
 }

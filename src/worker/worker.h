@@ -24,7 +24,11 @@ struct worker_options {
 	const uint8_t *uuid;        /* 16 bytes, always the same */
 	const char *host;           /* its name, for people */
 	struct workpool *pool;      /* for under-storages that block */
-	const char *const *own;     /* as ufs_env has it */
+	/* May be NULL: the pool for a mount whose system calls may hang, so
+	 * that it does not take the threads of other mounts.  NULL means
+	 * `pool`. */
+	struct workpool *(*mount_pool)(void *owner, uint32_t mount);
+	const char *const *own; /* as ufs_env has it */
 	/* A folder for notes of uploads (spill.h); NULL: no draft spills. */
 	const char *spill_dir;
 	/* How under-storage is opened; NULL: ufs_open(). */

@@ -22,6 +22,7 @@
 #include "runtime/memory.h"
 #include "runtime/secret.h"
 #include "runtime/watch.h"
+#include "worker/flush.h"
 #include "worker/worker.h"
 
 #define LOG_MODULE "worker"
@@ -30,6 +31,7 @@
 #define LISTEN_MAX   16
 #define DISK_THREADS 4 /* a directory */
 #define UFS_THREADS  8
+#define MOUNT_POOLS  16 /* Further file:// mounts share the threads of all. */
 
 /* What the heap of each thread may keep of what was freed.  Once this is set,
  * malloc() no longer raises it by itself, to as much as 64 MiB. */
@@ -51,6 +53,11 @@ struct process {
 	struct loop *loop;
 	unsigned loops; /* that may send */
 	struct workpool *ufs_pool;
+	struct {
+		uint32_t mount;
+		struct workpool *pool;
+	} mount_pools[MOUNT_POOLS];
+	unsigned n_mount_pools;
 	char *spill_dir;
 	uint64_t memory; /* our part of memory.limit */
 	struct store_dir *dirs;
@@ -67,6 +74,7 @@ struct process {
 	int signal_fd;
 	struct watch *signals;
 	bool stopping, all_stopped;
+	struct flush *flush;   /* from SIGTERM until the worker stops serving */
 	int status;            /* how the process ends */
 	struct timer patience; /* with masters that do not answer */
 	struct err unheard;    /* what asking them last came to */
@@ -83,16 +91,54 @@ static void on_stopped(void *owner, bool all)
 	loop_uv_stop(p->loop);
 }
 
+static void on_flush_status(void *owner, const struct stop_status *status)
+{
+	const struct process *p = owner;
+
+	stop_status_write(p->env->state_dir, status);
+	role_delay_stop(p->env);
+}
+
+static void on_flushed(void *owner)
+{
+	struct process *p = owner;
+
+	p->flush = NULL;
+	worker_stop(p->worker, on_stopped, p);
+}
+
+static void begin_to_stop(struct process *p)
+{
+	struct flush_options o = {
+		.limit_ms = p->env->config->worker_stop_timeout,
+		.owner = p,
+		.status = on_flush_status,
+		.done = on_flushed,
+	};
+	uint64_t limit_ms;
+
+	o.all = stop_request_take(p->env->state_dir, &limit_ms);
+	if (o.all)
+		o.limit_ms = limit_ms ? limit_ms : UINT64_MAX;
+	p->stopping = true;
+	p->flush = flush_start(p->worker, &o);
+}
+
+/* Under a supervisor a second signal is no sign of impatience: whoever signals
+ * all processes causes two. */
 static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 {
 	struct signalfd_siginfo info;
 	struct process *p = owner;
 
-	if (read(fd, &info, sizeof(info)) != sizeof(info) || p->stopping)
+	if (read(fd, &info, sizeof(info)) != sizeof(info))
 		return;
-	p->stopping = true;
+	if (p->flush && p->env->ctl_fd < 0)
+		flush_cancel(p->flush);
+	if (p->stopping)
+		return;
 	log_info("worker stops", "signal=%" PRIu32, info.ssi_signo);
-	worker_stop(p->worker, on_stopped, p);
+	begin_to_stop(p);
 }
 
 /* ---- the beginning ---- */
@@ -335,6 +381,22 @@ static void on_registered(void *owner)
 	say_ready(p);
 }
 
+/* A pool stays until the end, since closing it waits for its threads. */
+static struct workpool *mount_pool(void *owner, uint32_t mount)
+{
+	struct process *p = owner;
+	unsigned i;
+
+	for (i = 0; i < p->n_mount_pools; i++)
+		if (p->mount_pools[i].mount == mount)
+			return p->mount_pools[i].pool;
+	if (i == MOUNT_POOLS ||
+	    workpool_new(&p->mount_pools[i].pool, "ufs", UFS_THREADS))
+		return NULL;
+	p->mount_pools[p->n_mount_pools++].mount = mount;
+	return p->mount_pools[i].pool;
+}
+
 static int start(struct process *p, struct err *err)
 {
 	struct worker_options o = {
@@ -346,6 +408,7 @@ static int start(struct process *p, struct err *err)
 		.uuid = p->uuid,
 		.host = p->host,
 		.pool = p->ufs_pool,
+		.mount_pool = mount_pool,
 		.own = p->own,
 		.memory = p->memory,
 		.scan_rate = p->env->config->worker_scan_rate,
@@ -375,6 +438,8 @@ static void close_all(struct process *p)
 {
 	loop_timer_stop(&p->patience);
 	http_admin_stop(&p->http);
+	while (p->all_stopped && p->n_mount_pools)
+		workpool_close(p->mount_pools[--p->n_mount_pools].pool);
 	if (p->all_stopped)
 		workpool_close(p->ufs_pool);
 	transport_real_spread(p->loop, 0, 0); /* Senders use the store. */
@@ -395,6 +460,7 @@ int worker_main(const struct role_env *env)
 
 	p->env = env;
 	raise_limits();
+	stop_files_clear(env->state_dir);
 	rv = open_signals(p, &err);
 	if (!rv)
 		rv = open_loop(p, &err);

@@ -25,7 +25,7 @@ enum {
 	/* With the quiet period before a claim, or the time to notice a lost
 	 * worker, and two Prometheus intervals of 15 s, these make a minute. */
 	STALL_MS = 20000,
-	CLUSTER_STALL_MS = 15000,
+	CLUSTER_STALL_MS = 10000,
 
 	LOOK_MS = 1000,
 	WALKED_A_MS = 100, /* So many entries delay the next walk by 1 ms. */

@@ -36,7 +36,8 @@ static void on_answer(struct rpc_pending *p, int code, const void *reply)
 static void write_begin(struct asking *a, unsigned node,
 			const struct draft_write_request *req)
 {
-	*a = (struct asking){ .size = sizeof(struct draft_write_reply) };
+	*a = (struct asking){ .size = offsetof(struct draft_write_reply,
+					       spills) };
 	rpc_call(f.nodes[node].client, RPC_WORKER_METHOD(draft_write),
 		 &a->pending, req, on_answer);
 }

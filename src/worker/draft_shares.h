@@ -1,0 +1,50 @@
+/*
+ * Keeps the unpersisted data of one mount from taking all of a worker's space
+ * (MOUNT_SHARE in wire/keeping.h).
+ *
+ * A draft only names its file, so the leader is asked for its mount, and only
+ * once drafts take half of the space.  Without an answer nothing is limited.
+ * The only draft of a healthy mount is not limited either: one file may be as
+ * large as the cache.
+ *
+ * On the worker's loop.
+ */
+#pragma once
+
+#include "base/map.h"
+#include "cluster/call.h"
+
+struct worker;
+
+struct draft_shares {
+	struct map drafts;   /* struct shared_draft, by draft */
+	struct map mounts;   /* struct mount_share, by mount + 1 */
+	struct list unknown; /* drafts whose mount is not known */
+	uint64_t admitted;   /* bytes on their way into the store */
+
+	struct cluster_call call;
+	uint64_t *asked; /* the drafts of the running call; NULL: none runs */
+	size_t n_asked;
+	bool answered; /* ever */
+	size_t n_writable;
+	uint64_t failed_until_ms; /* no write waits for the leader until then */
+};
+
+void draft_shares_open(struct worker *w);
+void draft_shares_close(struct worker *w);
+/* After each heartbeat. */
+void draft_shares_beat(struct worker *w);
+
+/* The draft may have changed its size in the store, or left it. */
+void draft_shares_update(struct worker *w, uint64_t draft);
+/* Its upload has advanced. */
+void draft_shares_progress(struct worker *w, uint64_t draft);
+
+/*
+ * Whether the draft of the file `ino` may grow by so many bytes; if so, call
+ * draft_shares_written() afterwards.  If not, ask again soon; *stuck_ms says
+ * for how long its mount has been over its share without progress.
+ */
+bool draft_shares_admit(struct worker *w, uint64_t draft, uint64_t ino,
+			uint64_t bytes, uint64_t *stuck_ms);
+void draft_shares_written(struct worker *w, uint64_t bytes);

@@ -1,0 +1,173 @@
+"""An orderly stop persists what no other worker has, and says what is left."""
+
+import json
+import os
+import random
+import re
+import signal
+
+import pytest
+
+from acached import s3_options, wait_for
+
+DATA = random.Random(1).randbytes(1 << 20)
+
+
+def put(path, data=DATA):
+    with open(path, "wb") as f:
+        f.write(data)
+        os.fsync(f.fileno())
+
+
+def stored(cluster, name):
+    try:
+        with open(os.path.join(cluster.storage, name), "rb") as f:
+            return f.read()
+    except FileNotFoundError:
+        return None
+
+
+def copy_in(cluster, name):
+    source = os.path.join(cluster.dir, "source")
+    put(source)
+    cluster.fs("copyFromLocal", source, name)
+
+
+def must_cache(cluster, name):
+    os.mkdir(cluster.at("kept"))
+    cluster.fs("setWriteType", "/kept", "must_cache")
+    put(cluster.at("kept", name))
+
+
+def on_s3(cluster, bucket, *more):
+    cluster.start(*more, mountpoint=False)
+    cluster.fs("mount", "--writable", "/m", bucket.uri,
+               *s3_options(bucket.proxy.endpoint))
+
+
+def test_sigterm_persists_files_renames_and_open_files(cluster):
+    cluster.start_writable()
+    for name in "old", "gone":
+        put(cluster.at(name))
+    cluster.fs("persist", "/")
+    must_cache(cluster, "scratch")
+    os.mkdir(cluster.at("empty"))
+    put(cluster.at("new"))
+    os.rename(cluster.at("old"), cluster.at("renamed"))
+    os.unlink(cluster.at("gone"))
+    fd = os.open(cluster.at("open"), os.O_WRONLY | os.O_CREAT)
+    os.write(fd, b"not closed")
+    cluster.stop()
+    with pytest.raises(OSError):
+        os.close(fd)
+    assert set(os.listdir(cluster.storage)) - {"kept"} == {
+        "empty", "new", "open", "renamed"}
+    assert stored(cluster, "new") == stored(cluster, "renamed") == DATA
+    assert stored(cluster, "open") == b"not closed"
+    assert stored(cluster, "kept/scratch") is None
+    assert re.search(r"stops with unpersisted data.* files=1 bytes=1048576 "
+                     ".*must_cache", cluster.log_text())
+
+
+@pytest.mark.parametrize("separate", [False, True])
+def test_a_signal_to_all_processes_at_once_persists(cluster, separate):
+    if separate:
+        (mountpoint,) = cluster.start_writable_nodes(1, 1)[1]
+    else:
+        mountpoint = cluster.start_writable()
+    put(mountpoint.at("f"))
+    for pid in sorted(cluster.pids()):
+        os.kill(pid, signal.SIGTERM)
+    assert not any(s.process.wait(60) for s in cluster.started)
+    assert stored(cluster, "f") == DATA
+
+
+def test_only_the_last_worker_with_a_replica_waits(cluster, bucket):
+    cluster.master_node("--set", "replication.durable=2")
+    first, second = (cluster.worker_node(name) for name in "ab")
+    cluster.wait_workers(2)
+    cluster.fs("mount", "--writable", "/m", bucket.uri,
+               *s3_options(bucket.proxy.endpoint))
+    cluster.fs("setWriteType", "/m", "must_cache")
+    copy_in(cluster, "/m/f")
+    cluster.run("stop", "--persist", first.state)
+    assert not bucket.s3.list_objects_v2(Bucket=bucket.name)["KeyCount"]
+    cluster.run("stop", "--persist", second.state)
+    assert bucket.s3.get_object(
+        Bucket=bucket.name, Key="f")["Body"].read() == DATA
+
+
+def test_a_stop_with_a_refusing_storage_reports_and_loses_nothing(
+        cluster, bucket):
+    limit = "--set", "worker.stop-timeout=20s"
+    on_s3(cluster, bucket, *limit)
+    bucket.proxy.inject({"fault": "status", "kind": "put", "status": 403})
+    copy_in(cluster, "/m/f")
+    p = cluster.run("stop", "--persist", "--timeout", "1s", cluster.state,
+                    check=False)
+    assert p.returncode == 1 and "not stopped" in p.stderr
+    p = cluster.run("stop", "--json", cluster.state)
+    assert json.loads(p.stdout)["unpersisted_bytes"] == len(DATA)
+    assert re.search(r"stops with unpersisted data.* files=1 .*403",
+                     cluster.log_text())
+    p = cluster.run("stop", "--persist", cluster.state, check=False)
+    assert p.returncode == 1 and "1 file of 1" in p.stderr
+    cluster.stop()
+
+    bucket.proxy.clear()
+    cluster.start(*limit, mountpoint=False)
+    cluster.run("stop", "--persist", cluster.state)
+    assert bucket.s3.get_object(
+        Bucket=bucket.name, Key="f")["Body"].read() == DATA
+
+
+def test_a_stop_ends_at_its_time_limit(cluster, bucket):
+    on_s3(cluster, bucket, "--set", "worker.stop-timeout=1s")
+    bucket.proxy.inject({"fault": "stall", "kind": "put"})
+    copy_in(cluster, "/m/f")
+    cluster.stop(40)
+    assert re.search(r"stops with unpersisted data.* files=1 ",
+                     cluster.log_text())
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+def test_nobody_kills_a_worker_that_persists_for_long(cluster, bucket):
+    """For longer than the supervisor lets a child drain."""
+    on_s3(cluster, bucket, "--set", "worker.stop-timeout=10m")
+    bucket.proxy.inject({"fault": "stall", "kind": "put"})
+    copy_in(cluster, "/m/f")
+    cluster.started[0].process.terminate()
+    status = os.path.join(cluster.state, "worker", "stop-status")
+    wait_for("it persists", lambda: os.path.exists(status), 30)
+    begin = os.stat(status).st_mtime
+    wait_for("it goes on", lambda: os.stat(status).st_mtime > begin + 12, 60)
+    bucket.proxy.clear()
+    assert cluster.started[0].process.wait(60) == 0
+    assert bucket.s3.get_object(
+        Bucket=bucket.name, Key="f")["Body"].read() == DATA
+
+
+def test_stop_persist_takes_must_cache_files(cluster):
+    cluster.start_writable()
+    must_cache(cluster, "f")
+    p = cluster.run("stop", "--persist", cluster.state)
+    assert not p.stderr and stored(cluster, "kept/f") == DATA
+
+
+def test_stop_persist_refuses_to_leave_a_file_in_no_mount(cluster):
+    cluster.start(mountpoint=False)
+    copy_in(cluster, "/nowhere")
+    p = cluster.run("stop", "--persist", cluster.state, check=False)
+    assert p.returncode == 1 and "/nowhere is not persisted" in p.stderr
+    assert cluster.fs("cat", "/nowhere", text=False).stdout == DATA
+
+
+def test_a_timeout_of_zero_stops_at_once(cluster):
+    cluster.start_writable("--set", "worker.stop-timeout=0")
+    must_cache(cluster, "f")
+    cluster.stop()
+    assert "worker.stop-timeout is 0" in cluster.log_text()
+    cluster.start_writable()
+    with open(cluster.at("kept", "f"), "rb") as f:
+        assert f.read() == DATA

@@ -1,0 +1,179 @@
+/* Persisting that makes no progress is reported with its cause, and the backlog
+ * of one mount does not delay another. */
+
+#include "persist_fixture.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "master/workers/workers.h"
+#include "runtime/metrics.h"
+
+/* A minute, less the two intervals of Prometheus. */
+#define SHOWN_MS 30000
+
+static struct fake_ufs *other;
+
+static void set_bucket(unsigned ms, int code)
+{
+	const struct fake_ufs_faults faults = {
+		.min_ms = ms,
+		.max_ms = ms,
+		.fail_per_million = code ? 1000000 : 0,
+		.code = code,
+	};
+
+	fake_ufs_set(f.bucket, &faults);
+}
+
+static uint64_t causes(void)
+{
+	return metric_value(METRIC_stalled_error) +
+	       metric_value(METRIC_stalled_silent) +
+	       metric_value(METRIC_stalled_lost) +
+	       metric_value(METRIC_stalled_workerless) +
+	       metric_value(METRIC_stalled_readers) +
+	       metric_value(METRIC_stalled_journal);
+}
+
+static void assert_recovers(void)
+{
+	persist("");
+	run(2000);
+	assert_int_equal(causes(), 0);
+	assert_int_equal(metric_value(METRIC_unpersisted_age), 0);
+	assert_string_equal(warnings(), "");
+}
+
+static void a_storage_that_hangs_is_reported(void **state ATTR_UNUSED)
+{
+	struct persist_reply r;
+
+	write_file("a", 1, 100, FIRST);
+	fake_ufs_hold(f.bucket, true);
+	run(10000);
+	assert_int_equal(causes(), 0);
+	run(SHOWN_MS - 10000);
+	assert_int_equal(metric_value(METRIC_stalled_silent), 1);
+	assert_int_equal(causes(), 1);
+	assert_non_null(strstr(warnings(), "below /m has made no progress"));
+	assert_non_null(strstr(f.text, "does not answer"));
+	r = persist_once("", false, 0);
+	assert_true(r.stalled.len > 0);
+	assert_int_equal(r.trouble, 0); /* A close that waits does not fail. */
+	fake_ufs_hold(f.bucket, false);
+	assert_recovers();
+}
+
+static void a_slow_storage_is_not_reported(void **state ATTR_UNUSED)
+{
+	char path[32];
+	unsigned i;
+
+	create("d", S_IFDIR | 0755, false);
+	set_bucket(10000, 0);
+	for (i = 0; i < 800; i++) {
+		snprintf(path, sizeof(path), "d/%u", i);
+		create(path, S_IFREG | 0644, false);
+	}
+	for (i = 0; i < 60; i++) {
+		run(1000);
+		assert_int_equal(causes(), 0);
+	}
+	assert_true(metric_value(METRIC_persist_steps) > 0);
+	set_bucket(0, 0);
+}
+
+/* Its puts are given up and claimed again, which the tree takes as new. */
+static void a_log_on_a_failing_storage_stays_reported(void **state ATTR_UNUSED)
+{
+	unsigned s;
+
+	write_file("log", 1, 100, FIRST);
+	set_bucket(0, -EACCES);
+	for (s = 0; s < 200; s += 5) {
+		write_file("log", s, 100, FIRST);
+		run(5000);
+		if (s * 1000 >= SHOWN_MS)
+			assert_int_equal(metric_value(METRIC_stalled_error), 1);
+		assert_in_range(metric_value(METRIC_unpersisted_age), s + 1,
+				s + 7);
+	}
+	set_bucket(0, 0);
+	assert_recovers();
+}
+
+static void lost_files_and_missing_workers_are_reported(void **s ATTR_UNUSED)
+{
+	write_file("a", 1, 100, FIRST);
+	worker_crash(0);
+	run(SHOWN_MS);
+	assert_int_equal(metric_value(METRIC_stalled_lost), 1);
+	create("d", S_IFDIR | 0755, false);
+	worker_crash(1);
+	run(SHOWN_MS);
+	assert_int_equal(metric_value(METRIC_stalled_workerless), 1);
+	assert_non_null(strstr(warnings(), "nothing is persisted: no worker"));
+	worker_up(0);
+	assert_recovers();
+}
+
+static void must_cache_files_age_but_do_not_stall(void **state ATTR_UNUSED)
+{
+	commit(create("a", S_IFREG | 0644, true), 1, 100, FIRST,
+	       WRITE_MUST_CACHE);
+	run(100000);
+	master_again();
+	run(20000);
+	assert_in_range(metric_value(METRIC_unpersisted_age), 118, 125);
+	assert_int_equal(causes(), 0);
+	assert_string_equal(warnings(), "");
+	worker_crash(0);
+	run(WORKERS_DEAD_MS + 1000);
+	assert_non_null(strstr(warnings(), "1 files are not persisted"));
+}
+
+static void a_long_backlog_does_not_delay_another_mount(void **s ATTR_UNUSED)
+{
+	const struct mount_option writable = { .key = str(WRITABLE_OPTION),
+					       .value = str("true") };
+	struct ufs_stat st;
+	char path[32];
+	unsigned i;
+
+	other = fake_ufs_new("fake://other", 1);
+	assert_int_equal(mount_with("/m/other", "fake://other", &writable, 1),
+			 0);
+	create("d", S_IFDIR | 0755, false);
+	set_bucket(3000, 0);
+	for (i = 0; i < 4500; i++) {
+		snprintf(path, sizeof(path), "d/%u", i);
+		create(path, S_IFREG | 0644, false);
+	}
+	write_file("other/a", 1, 100, FIRST);
+	run(SOON_MS);
+	assert_int_equal(fake_ufs_stat(other, "a", &st), 0);
+	assert_in_range(metric_value(METRIC_persist_steps), 1500, 2500);
+	set_bucket(0, 0);
+	run(10000);
+	assert_true(bucket_has("d/4499"));
+}
+
+static int teardown_both(void **state)
+{
+	const int rv = teardown_workers(state);
+
+	fake_ufs_free(other);
+	return rv;
+}
+
+TEST_MAIN(FLAT(a_storage_that_hangs_is_reported),
+	  FLAT(a_slow_storage_is_not_reported),
+	  FLAT(a_log_on_a_failing_storage_stays_reported),
+	  FLAT(lost_files_and_missing_workers_are_reported),
+	  FLAT(must_cache_files_age_but_do_not_stall),
+	  cmocka_unit_test_setup_teardown(
+		  a_long_backlog_does_not_delay_another_mount, setup_flat,
+		  teardown_both))
