@@ -1,0 +1,114 @@
+/* Parts of a file whose size is open when its put begins. */
+
+#include "lib/test.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "lib/sim.h"
+#include "ufs/ufs_parts.h"
+
+static struct fixture {
+	struct ufs_write write;
+	struct ufs_parts parts;
+	uint64_t length;   /* that the file turns out to have */
+	uint64_t pulled;   /* up to here */
+	uint64_t sent, n;  /* bytes, parts */
+	uint64_t last_len; /* of the part before */
+	bool ended;
+} f;
+
+static char byte_at(uint64_t offset)
+{
+	return (char)(offset % 251);
+}
+
+static void pull(struct ufs_write *w, struct ufs_pull *p)
+{
+	assert_int_equal(p->offset, f.pulled);
+	f.pulled += p->len;
+	if (f.pulled >= f.length) {
+		w->stat.size = f.length;
+		p->len = p->offset < f.length ? f.length - p->offset : 0;
+	}
+	for (size_t i = 0; i < p->len; i++)
+		((char *)p->buf)[i] = byte_at(p->offset + i);
+	p->done(p, 0);
+}
+
+static void on_sent(struct task *t)
+{
+	ufs_part_done(container_of(t, struct ufs_part, task), 0);
+}
+
+static void send_part(struct ufs_part *part)
+{
+	const struct ufs_pull *p = &part->bytes;
+
+	assert_int_equal(part->index, f.n++);
+	assert_int_equal(p->offset, f.sent);
+	assert_true(p->len > 0);
+	for (size_t i = 0; i < p->len; i++)
+		assert_int_equal(((char *)p->buf)[i], byte_at(p->offset + i));
+	f.sent += p->len;
+	if (f.sent == f.length)
+		assert_int_equal(f.parts.size, f.length);
+	else
+		assert_true(p->len >= f.last_len);
+	f.last_len = p->len;
+	loop_post(f.parts.loop, &part->task, on_sent);
+}
+
+static void on_ended(struct ufs_parts *parts ATTR_UNUSED, int code)
+{
+	assert_int_equal(code, 0);
+	f.ended = true;
+}
+
+/* Returns the number of parts, of which the first has one byte. */
+static uint64_t put_open(uint64_t length, bool grows)
+{
+	struct loop *loop = sim_new();
+
+	f = (struct fixture){
+		.write = { .stat.size = UFS_SIZE_OPEN, .pull = pull },
+		.parts = { .w = &f.write,
+			   .loop = loop,
+			   .size = UFS_SIZE_OPEN,
+			   .part_size = 1,
+			   .grows = grows,
+			   .send = send_part,
+			   .ended = on_ended },
+		.length = length,
+	};
+	ufs_parts_start(&f.parts);
+	sim_run(loop, 1);
+	sim_free(loop);
+	assert_true(f.ended);
+	assert_int_equal(f.sent, length);
+	assert_int_equal(ufs_parts_count(&f.parts), f.n);
+	return f.n;
+}
+
+static void the_file_may_end_anywhere(void **state ATTR_UNUSED)
+{
+	static const uint64_t lengths[] = { 1,    2,     16,    17,   999,
+					    1000, 1001,  1004,  1005, 5000,
+					    5001, 37000, 37001, 37082 };
+
+	for (size_t i = 0; i < ARRAY_SIZE(lengths); i++) {
+		assert_int_equal(put_open(lengths[i], false), lengths[i]);
+		assert_true(put_open(lengths[i], true) <= lengths[i]);
+	}
+}
+
+static void the_longest_file_has_no_more_parts_than_s3_takes(
+	void **state ATTR_UNUSED)
+{
+	const uint64_t in_parts_of_8_mib = UINT64_C(1) << (42 - 23);
+
+	assert_true(put_open(in_parts_of_8_mib, true) <= UFS_OPEN_PARTS);
+}
+
+TEST_MAIN(TEST(the_file_may_end_anywhere),
+	  TEST(the_longest_file_has_no_more_parts_than_s3_takes))
