@@ -1,5 +1,6 @@
 #include "core/format.h"
 
+#include "core/steps.h"
 #include "core/tree.h"
 
 bool namespace_is_upgraded(const struct namespace *ns)
@@ -12,7 +13,8 @@ bool namespace_would_begin_writes(const struct namespace *ns,
 {
 	const struct mount *m;
 
-	if (r->type != JOURNAL_mount || !options_take_writes(&r->mount.options))
+	if (r->type != JOURNAL_mount ||
+	    !options_take_writes(&r->mount.options) || steps_totals(ns).made)
 		return false;
 	for (uint32_t ref = ns->image->mounts; ref; ref = m->next) {
 		m = at_ref(ns, ref);

@@ -14,7 +14,8 @@
 /* Whether the tree has the newest format, which release 0.2.0 cannot read. */
 bool namespace_is_upgraded(const struct namespace *ns);
 
-/* Whether the record makes the first writable mount of the cluster.  Writing is
- * then a new feature of this cluster, and begins in the newest format. */
+/* Whether the record makes the only writable mount of a cluster that has never
+ * written to a storage.  Writing is then a new feature of this cluster, and
+ * begins in the newest format. */
 bool namespace_would_begin_writes(const struct namespace *ns,
 				  const struct journal_record *r);

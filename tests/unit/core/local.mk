@@ -68,3 +68,6 @@ check_PROGRAMS += %D%/test_users
 check_PROGRAMS += %D%/test_conflicts
 %C%_test_conflicts_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_conflicts_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+check_PROGRAMS += %D%/test_format
+%C%_test_format_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
+%C%_test_format_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)

@@ -1,0 +1,44 @@
+/* Which records end the possibility of a rollback (core/format.h). */
+
+#include "lib/test.h"
+
+#include <string.h>
+
+#include "core/format.h"
+#include "lib/tree.h"
+
+/* An operator mounts a storage again to change its options. */
+static void a_remount_does_not_finalize_an_upgrade(void **state ATTR_UNUSED)
+{
+	const struct mount_option writable = {
+		.key = { WRITABLE_OPTION, strlen(WRITABLE_OPTION) },
+		.value = { "true", 4 },
+	};
+	struct journal_record mount = {
+		.type = JOURNAL_mount,
+		.mount = { .path = { "/w", 2 },
+			   .uri = { "s3://w", 6 },
+			   .options = { &writable, 1 } },
+	};
+	struct journal_record remove = { .type = JOURNAL_remove,
+					 .remove.at.path = { "f", 1 } };
+	struct journal_record unmount = {
+		.type = JOURNAL_unmount,
+		.unmount = { .path = { "/w", 2 }, .force = true },
+	};
+	struct tree t;
+
+	tree_open(&t, TREE_ARENA);
+	assert_true(namespace_would_begin_writes(t.ns, &mount));
+	tree_apply(&t, &mount, 0);
+	assert_false(namespace_would_begin_writes(t.ns, &mount));
+	tree_learn(&t, "/w", true, true, 0, "f=v1");
+	remove.remove.at.dir = tree_id(&t, "/w");
+	tree_apply(&t, &remove, 0);
+	tree_apply(&t, &unmount, 0);
+	assert_false(namespace_would_begin_writes(t.ns, &mount));
+	assert_false(namespace_is_upgraded(t.ns));
+	tree_close(&t);
+}
+
+TEST_MAIN(cmocka_unit_test(a_remount_does_not_finalize_an_upgrade))
