@@ -22,10 +22,12 @@ bool move_may_locked(const struct entry *e)
 	       !e->doomed && !e->moving && !e->fills && index_is_one_record(e);
 }
 
-uint64_t move_room(const struct entry *e)
+uint64_t move_room(const struct entry *e, const struct dir *to)
 {
-	return (e->size + DISK_UNIT - 1) / DISK_UNIT * DISK_UNIT + DISK_UNIT +
-	       INODE_SHARE;
+	const uint64_t dense =
+		(e->size + DISK_UNIT - 1) / DISK_UNIT * DISK_UNIT + INODE_SHARE;
+
+	return (to->in_memory || dense < e->used ? dense : e->used) + DISK_UNIT;
 }
 
 /* Nobody else sees the copy yet. */
@@ -41,7 +43,7 @@ void move_start_locked(struct move *m, struct entry *e, struct dir *to)
 	copy->verified = true;
 	copy->seq = to->next_seq++;
 	copy->node.load = e->node.load;
-	copy->used = move_room(e);
+	copy->used = move_room(e, to);
 	to->entry_bytes += copy->used;
 	e->users++;
 	e->moving = true;

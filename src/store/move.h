@@ -26,8 +26,9 @@ struct move {
 /* Whether `e` can move at all. */
 bool move_may_locked(const struct entry *e);
 
-/* Room for it has been made. */
-uint64_t move_room(const struct entry *e);
+/* The room that `e` needs in `to`.  Only a disk keeps the holes of a file. */
+uint64_t move_room(const struct entry *e, const struct dir *to);
+/* That room has been made. */
 void move_start_locked(struct move *m, struct entry *e, struct dir *to);
 
 /* Copies a part, on a disk thread; the bytes.  It is over when m->from is NULL,

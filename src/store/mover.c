@@ -120,8 +120,8 @@ static struct dir *below_locked(struct entry *e, struct list *gone,
 {
 	struct store *s = e->dir->store;
 	const enum tier last = tiers_last_locked(s);
-	const uint64_t need = move_room(e);
 	struct tier_room room;
+	uint64_t need;
 	enum tier t;
 	struct dir *d;
 
@@ -129,6 +129,7 @@ static struct dir *below_locked(struct entry *e, struct list *gone,
 		d = tiers_home_locked(s, e->node.id, t);
 		if (!d)
 			continue;
+		need = move_room(e, d);
 		room = room_of_locked(d);
 		if (room.used + need <= room.capacity)
 			return d;
@@ -172,7 +173,8 @@ static enum next make_room_locked(struct mover *v, struct entry *e,
 				  struct list *gone, struct buffer *ask)
 {
 	struct tier_room room = room_of_locked(v->dir);
-	uint64_t need = room.used - v->dir->leaving_bytes + move_room(e);
+	uint64_t need =
+		room.used - v->dir->leaving_bytes + move_room(e, v->dir);
 	enum next next = NOTHING;
 
 	if (need > room.capacity)
@@ -192,7 +194,7 @@ static enum next choose_locked(struct mover *v, struct list *gone,
 
 	if (v->dir->service != IN_SERVICE)
 		return NOTHING;
-	if (e && room.used + move_room(e) <= room.capacity) {
+	if (e && room.used + move_room(e, v->dir) <= room.capacity) {
 		take_locked(v, e);
 		move_start_locked(&v->move, e, v->dir);
 		return MOVES;

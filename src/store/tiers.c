@@ -70,6 +70,15 @@ static bool may_come_up(const struct entry *e)
 	return entry_complete(e) && !e->pinned && !e->nominated && !e->moving;
 }
 
+/* The entry as it would be in `d`.  In memory its holes take room too. */
+static struct evict_node node_in(const struct entry *e, const struct dir *d)
+{
+	return (struct evict_node){
+		.id = e->node.id,
+		.size = d->in_memory && e->size > e->used ? e->size : e->used,
+	};
+}
+
 /* With what is on its way. */
 static struct tier_room room_ahead_locked(const struct dir *d)
 {
@@ -89,6 +98,7 @@ static void nominate_locked(struct dir *d, struct entry *e)
 void tiers_touched_locked(struct store *s, uint64_t file, struct entry *e)
 {
 	const enum tier below = e ? e->dir->tier : N_TIERS;
+	struct evict_node there;
 	struct tier_room room;
 	struct dir *d;
 	enum tier t;
@@ -105,7 +115,8 @@ void tiers_touched_locked(struct store *s, uint64_t file, struct entry *e)
 		if (!e || !may_come_up(e))
 			continue;
 		room = room_ahead_locked(d);
-		if (tier_promotes(d->evictor, &room, &e->node))
+		there = node_in(e, d);
+		if (tier_promotes(d->evictor, &room, &there))
 			nominate_locked(d, e);
 	}
 }
@@ -126,7 +137,7 @@ void tiers_completed_locked(struct entry *e)
 		if (!d)
 			continue;
 		room = room_ahead_locked(d);
-		if (tier_has_room(&room, e->used))
+		if (tier_has_room(&room, node_in(e, d).size))
 			nominate_locked(d, e);
 	}
 }

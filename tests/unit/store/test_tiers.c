@@ -448,6 +448,46 @@ static void a_tmpfs_is_memory_by_itself(void **state ATTR_UNUSED)
 	assert_int_equal(totals().memory_capacity, 4 * MIB);
 }
 
+static void on_filled(struct store_req *req, ssize_t result)
+{
+	assert_int_equal(result, req->len);
+}
+
+/* Only its first bytes are data. */
+static void fill_sparse(uint64_t file, uint64_t size)
+{
+	struct store_req req = { .loop = f.loop,
+				 .file = file,
+				 .file_size = size,
+				 .buf = mem_alloc(size),
+				 .len = size };
+
+	pattern(file, 0, req.buf, SMALL);
+	store_fill(f.store, &req, on_filled);
+	sim_run(f.loop, 0);
+	free(req.buf);
+}
+
+/* In memory its holes would take room, and on a disk they take none. */
+static void a_sparse_file_does_not_empty_a_faster_tier(void **state ATTR_UNUSED)
+{
+	struct store_totals t;
+
+	if (access("/dev/shm", W_OK) != 0)
+		skip();
+	fill_small(0, 60);
+	fill_sparse(100, 16 * MIB);
+	assert_int_equal(tier_of(100), TIER_HDD);
+	heat(100);
+	t = totals();
+	assert_int_equal(t.tiers[TIER_MEMORY].demoted, 0);
+	assert_int_equal(t.tiers[TIER_SSD].demoted, 0);
+	assert_int_equal(t.evictions, 0);
+	assert_int_equal(tier_of(100), TIER_SSD);
+	assert_int_equal(read_range(100, 16 * MIB, 0, SMALL), SMALL);
+	tiers_are_within();
+}
+
 static void more_than_there_is_memory_is_refused(void **state ATTR_UNUSED)
 {
 	const struct store_dir dirs[] = {
@@ -493,4 +533,5 @@ TEST_MAIN(TIERS_TEST(new_files_go_where_there_is_room),
 	  TIERS_TEST(an_empty_tier_fills_with_what_is_wanted),
 	  TIERS_TEST(memory_is_accounted_as_such),
 	  TIERS_TEST(a_tmpfs_is_memory_by_itself),
+	  TIERS_TEST(a_sparse_file_does_not_empty_a_faster_tier),
 	  TIERS_TEST(more_than_there_is_memory_is_refused))
