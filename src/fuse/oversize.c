@@ -136,13 +136,15 @@ void oversize_invalidation_ends(struct oversize *o, bool to_the_end)
 		oversize_notified(o);
 }
 
-void oversize_size_told(struct oversize *o, pid_t thread)
+bool oversize_size_told(struct oversize *o, pid_t thread)
 {
 	oversize_note_thread(o, thread);
-	if (!o->suspected || !oversize_is_quiet(o))
-		return;
+	if (!oversize_is_quiet(o))
+		return false;
+	if (o->suspected)
+		oversize_guard(o, thread);
 	o->suspected = false;
-	oversize_guard(o, thread);
+	return true;
 }
 
 bool oversize_is_guarding(const struct oversize *o)

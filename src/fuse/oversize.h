@@ -77,8 +77,9 @@ void oversize_write_ends(struct oversize *o, pid_t thread);
 void oversize_notified(struct oversize *o);
 void oversize_invalidation_begins(struct oversize *o);
 void oversize_invalidation_ends(struct oversize *o, bool to_the_end);
-/* A GETATTR has arrived and is answered at once. */
-void oversize_size_told(struct oversize *o, pid_t thread);
+/* A GETATTR has arrived and is answered at once.  Returns whether the kernel
+ * will take the size. */
+bool oversize_size_told(struct oversize *o, pid_t thread);
 
 /* No write may end, and no invalidation begin.  The second is true also while
  * READs wait for quiet; a write whose invalidation is done goes before them. */

@@ -9,6 +9,10 @@
  * Its last page is locked unless that was read before, and is then left out.
  * If the page was evicted since that read, the invalidation cannot end before
  * the reply.  The write then fails, which makes the kernel discard its pages.
+ *
+ * The same goes for a write behind the end that the kernel knows.  Newer
+ * kernels take the gap for a hole, and clear it in the page that holds that
+ * end.
  */
 #include "fuse/pages.h"
 
@@ -36,14 +40,18 @@ struct pages {
 struct cache {
 	struct fs *fs;
 	fuse_ino_t node;
-	unsigned refs;        /* requests and callbacks that use it */
-	uint64_t cached_end;  /* No page from here on is valid in the kernel. */
-	uint64_t safe_size;   /* for rule 1; NO_LIMIT while nothing is stale */
+	unsigned refs;       /* requests and callbacks that use it */
+	uint64_t cached_end; /* No page from here on is valid in the kernel. */
+	uint64_t safe_size;  /* for rule 1; NO_LIMIT while nothing is stale */
+	/* The kernel's size may be too small, but is at least this; or
+	 * NO_LIMIT. */
+	uint64_t size_floor;
 	unsigned unmarked;    /* direct writes whose range is not stale yet */
 	uint64_t old_version; /* for which pages_old can be cleared; or 0 */
 	bool moved;           /* to a version of another host, while open */
 	bool size_untold;     /* The kernel has not asked since that move. */
 	bool cached_appends;  /* There have been some. */
+	bool spoiled; /* The cached write under way has left wrong bytes. */
 
 	uint64_t stale_from, stale_to; /* of the next invalidation; or empty */
 	bool running;
@@ -129,7 +137,7 @@ static struct cache *cache_get(struct fs *fs, fuse_ino_t node)
 	c = mem_alloc(sizeof(*c));
 	c->fs = fs;
 	c->node = node;
-	c->cached_end = c->safe_size = NO_LIMIT;
+	c->cached_end = c->safe_size = c->size_floor = NO_LIMIT;
 	list_init(&c->next_waiters);
 	list_init(&c->waiters);
 	list_init(&c->paused);
@@ -193,6 +201,27 @@ static void cache_mark_stale(struct cache *c, uint64_t from, uint64_t to,
 	if (to > c->stale_to)
 		c->stale_to = to;
 	n->dropping = true;
+}
+
+/* The kernel is about to extend the file to `offset` or beyond.  It reads no
+ * page behind its end, so the page that it may clear is the last cached one. */
+static bool cache_mark_gap(struct cache *c, uint64_t offset)
+{
+	if (offset <= c->size_floor || c->cached_end <= c->size_floor ||
+	    c->cached_end == NO_LIMIT ||
+	    page_floor(c->cached_end - 1) >= offset)
+		return false;
+	cache_mark_stale(c, c->cached_end - 1, NO_LIMIT, false);
+	return true;
+}
+
+/* The kernel's size will be `size` at least. */
+static void cache_raise_floor(struct cache *c, uint64_t size)
+{
+	if (size >= cache_size(c))
+		c->size_floor = NO_LIMIT;
+	else if (size > c->size_floor)
+		c->size_floor = size;
 }
 
 static void cache_limit_size(struct cache *c, uint64_t size)
@@ -344,6 +373,12 @@ void pages_moved(struct fs *fs, struct node *n, uint64_t old_size,
 	session_expire_attrs(fs->o.device, n->s.id);
 	c->oversize.suspected |= n->s.size < old_size;
 	c->size_untold = true;
+	if (old_size == UINT64_MAX)
+		c->size_floor = 0;
+	else if (old_size < c->size_floor)
+		c->size_floor = old_size;
+	if (n->s.size < c->size_floor)
+		c->size_floor = n->s.size;
 	if (open_files_count(&fs->open, n->s.id).all) {
 		oversize_notified(&c->oversize);
 		cache_limit_size(c, kept);
@@ -405,16 +440,27 @@ void pages_note_size_told(struct fs *fs, fuse_ino_t node, pid_t thread)
 {
 	struct cache *c = cache_find(fs, node);
 
-	if (c && !cache_is_stale(c))
-		oversize_size_told(&c->oversize, thread);
+	if (c && !cache_is_stale(c) && oversize_size_told(&c->oversize, thread))
+		c->size_floor = NO_LIMIT;
 }
 
 void pages_note_truncation(struct fs *fs, fuse_ino_t node)
 {
 	struct cache *c = cache_find(fs, node);
 
-	if (c)
-		c->oversize.suspected = false;
+	if (!c)
+		return;
+	c->oversize.suspected = false;
+	c->size_floor = NO_LIMIT;
+}
+
+void pages_before_extension(struct fs *fs, fuse_ino_t node, uint64_t size,
+			    fs_done_fn done, void *arg)
+{
+	struct cache *c = cache_get(fs, node);
+
+	(void)cache_mark_gap(c, size);
+	waiter_await(waiter_new(c, NULL, done, arg), waiter_succeed);
 }
 
 void pages_note_thread(struct fs *fs, fuse_ino_t node, pid_t thread)
@@ -527,7 +573,9 @@ static void pages_on_written(void *arg, int result)
 	struct cache *c = w->cache;
 	const struct pages_io *io = &w->io;
 	const uint64_t at = write_offset(w);
+	const bool gap = !io->append && cache_mark_gap(c, io->offset);
 
+	c->spoiled = io->cached && (gap || at != io->offset);
 	if (!io->cached)
 		c->unmarked--;
 	else if (page_ceil(io->offset) < page_floor(io->offset + io->len))
@@ -576,16 +624,13 @@ static bool write_overshoots(const struct waiter *w)
 	return w->io.offset + w->io.len > cache_size(w->cache);
 }
 
-static bool write_is_misplaced(const struct waiter *w)
-{
-	return w->io.cached && write_offset(w) != w->io.offset;
-}
-
 static void write_answer(struct waiter *w, int result)
 {
 	struct oversize *o = &w->cache->oversize;
 
 	o->suspected |= write_overshoots(w);
+	if (!result)
+		cache_raise_floor(w->cache, w->io.offset + w->io.len);
 	oversize_write_ends(o, w->io.thread);
 	waiter_end(w, result);
 }
@@ -608,12 +653,12 @@ static void write_finish(struct waiter *w)
 	struct cache *c = w->cache;
 
 	if (oversize_is_paused(&c->oversize) &&
-	    !(w->io.cached && w->io.append)) {
+	    !(w->io.cached && (w->io.append || c->spoiled))) {
 		w->resume = write_finish;
 		list_push_back(&c->paused, &w->link);
 		return;
 	}
-	if (w->io.cached && !write_is_misplaced(w)) {
+	if (w->io.cached && !c->spoiled) {
 		write_answer(w, 0);
 		return;
 	}
@@ -635,7 +680,7 @@ void pages_finish_write(struct fs *fs, const struct pages_io *io,
 {
 	struct waiter *w = waiter_new(cache_get(fs, io->node), io, done, arg);
 
-	if (write_is_misplaced(w))
+	if (io->cached && w->cache->spoiled)
 		loop_timer_start(fs->loop, &w->deadline, MISPLACED_MS,
 				 write_on_deadline);
 	write_finish(w);

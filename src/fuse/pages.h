@@ -46,6 +46,10 @@ bool pages_take_untold_size(struct fs *fs, fuse_ino_t node);
 void pages_note_size_told(struct fs *fs, fuse_ino_t node, pid_t thread);
 /* The kernel is about to set the size itself, with no write under way. */
 void pages_note_truncation(struct fs *fs, fuse_ino_t node);
+/* The last step of a fallocate(2) that may raise the kernel's size to `size`.
+ */
+void pages_before_extension(struct fs *fs, fuse_ino_t node, uint64_t size,
+			    fs_done_fn done, void *arg);
 /* The thread syncs or closes the node, so its reads and writes have returned.
  */
 void pages_note_thread(struct fs *fs, fuse_ino_t node, pid_t thread);

@@ -450,17 +450,27 @@ static void write_write(fuse_req_t req, fuse_ino_t ino, const char *buf,
 
 /* ---- fallocate: files are sparse, and no room is set aside ---- */
 
-static void extend_ask(struct request *r)
+static void extend_answer(struct request *r, const void *reply ATTR_UNUSED)
 {
 	static const struct request_ops last = { "fallocate", NULL, answer_done,
 						 NULL };
+
+	r->ops = &last;
+	pages_before_extension(r->fs, r->node, r->offset, request_go_on,
+			       request_hold(r));
+}
+
+static void extend_ask(struct request *r)
+{
+	static const struct request_ops last = { "fallocate", NULL,
+						 extend_answer, NULL };
 	const struct pen_work work = { .verb = WRITER_RESIZE,
 				       .offset = r->offset };
 	const struct node *n = nodes_get(&r->fs->nodes, r->node);
 
 	r->ops = &last;
 	if ((r->kind & FALLOC_FL_KEEP_SIZE) || (n && r->offset <= n->s.size))
-		answer_done(r, NULL);
+		extend_answer(r, NULL);
 	else
 		pen_run(r->fs, r->node, &work, request_go_on, request_hold(r));
 }

@@ -161,6 +161,25 @@ def test_a_read_after_a_lock_does_not_end_at_an_older_size(two, opened):
     assert os.pread(fd, 5000, 0) in (b"1" * 3000, b"2" * 400)
 
 
+@pytest.mark.parametrize("call", ["pwrite", "fallocate", "ftruncate"])
+def test_extending_from_a_stale_size_clears_no_byte(two, opened, call):
+    """The kernel takes what lies behind its size of 48 for a hole."""
+    put(two.a("f"), b"." * 48)
+    fd = opened(two.a("f"), os.O_RDWR)
+    want = bytearray(noise(3000))
+    put(two.b("f"), want)
+    fcntl.flock(fd, fcntl.LOCK_EX)
+    assert os.pread(fd, 10, 0) == want[:10]
+    if call == "pwrite":
+        os.pwrite(fd, b"new", 800)
+        want[800:803] = b"new"
+    elif call == "fallocate":
+        os.posix_fallocate(fd, 0, 2000)
+    else:
+        os.ftruncate(fd, 2000)
+    assert os.pread(fd, 803, 0) == want[:803]
+
+
 READER = """
 import os, sys
 fd = os.open(sys.argv[1], os.O_RDWR)
