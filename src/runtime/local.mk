@@ -27,5 +27,5 @@ libruntime_a_SOURCES += %D%/task.h
 libruntime_a_SOURCES += %D%/textfile.c %D%/textfile.h
 libruntime_a_SOURCES += %D%/timers.c %D%/timers.h
 libruntime_a_SOURCES += %D%/watch.c %D%/watch.h
-libruntime_a_SOURCES += %D%/workpool.c %D%/workpool.h
+libruntime_a_SOURCES += %D%/workpool.c %D%/workpool.h %D%/background.h
 libruntime_a_CFLAGS = $(AM_CFLAGS) $(UV_CFLAGS) $(CRYPTO_CFLAGS) $(YAML_CFLAGS)

@@ -91,6 +91,19 @@ bool fetch_is_read(const struct fetch *fetch)
 	return false;
 }
 
+bool fetch_is_background(const struct fetch *fetch)
+{
+	const struct fetch_wait *wait;
+	const struct list *l;
+
+	for (l = fetch->waiting.next; l != &fetch->waiting; l = l->next) {
+		wait = list_entry(l, struct fetch_wait, link);
+		if (!wait->ahead && !wait->background)
+			return false;
+	}
+	return fetch->background;
+}
+
 /* Tells those whose bytes have come; with `all`, the others too. */
 static void fetch_wake(struct fetch *fetch, bool all, int code,
 		       const struct err *err)
@@ -240,6 +253,7 @@ static void fetch_queue(struct fetch *fetch)
 	struct worker *w = fetch->file->w;
 
 	fetch->started_ms = loop_now_ms(w->loop);
+	fetch->turn.background = fetch_is_background(fetch);
 	fetch->turn.leaves = fetch->relayed ? FETCH_UNIT : 0;
 	shares_wait(&w->fetches.shares, &fetch->turn,
 		    (uint64_t)fetch->relayed << 32 | fetch->file->mount,

@@ -104,7 +104,8 @@ struct fetch {
 struct fetch_wait {
 	struct list link; /* list_remove() ends the wait at any time */
 	uint64_t until;
-	bool ahead; /* nobody reads these bytes yet */
+	bool ahead;      /* nobody reads these bytes yet */
+	bool background; /* a load job waits */
 	/* The bytes have come, unless there is a `code`.  The fetch may be gone
 	 * afterwards: who goes on using its buffer calls fetch_get(). */
 	void (*done)(struct fetch_wait *wait, int code, const struct err *err);
@@ -147,6 +148,8 @@ void fetch_put(struct fetch *fetch);
 void fetches_trim(struct worker *w);
 /* Whether somebody reads what it brings. */
 bool fetch_is_read(const struct fetch *fetch);
+/* Whether a load job has started it, and no client waits for it. */
+bool fetch_is_background(const struct fetch *fetch);
 /* One of FETCH_KEPT: the range is to be fetched again. */
 void fetch_forget(struct fetch *fetch);
 

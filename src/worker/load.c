@@ -37,6 +37,7 @@ struct loader {
 	struct pace *pace; /* NULL: no limit */
 	struct pace_wait turn;
 	bool yields;
+	bool background; /* It belongs to a load job. */
 	struct throttle_turn yielding;
 	struct file_wait info;
 	struct peer_set_wait set;
@@ -203,8 +204,9 @@ static struct fetch *load_fetch(struct loader *l, uint64_t at)
 	struct fetch *fetch;
 
 	is_ours(l, id, &l->file->copy_from);
-	fetch = l->yields ? fetch_start_background(l->file, at, at + FETCH_UNIT)
-			  : fetch_start(l->file, at, at + FETCH_UNIT, 0);
+	fetch = l->background
+			? fetch_start_background(l->file, at, at + FETCH_UNIT)
+			: fetch_start(l->file, at, at + FETCH_UNIT, 0);
 	l->fetched += fetch->len;
 	if (l->pace)
 		pace_fetched(l->pace, fetch->len);
@@ -375,6 +377,7 @@ void serve_load(void *role, struct rpc_call *call, const void *request)
 	if (req->bandwidth)
 		l->pace = pace_get(&w->load.paces, w->loop, req->job,
 				   req->bandwidth);
+	l->background = l->cached.background = req->job != 0;
 	l->yields = req->job && !req->bandwidth;
 	l->yielding.begin = on_yielded;
 	list_init(&l->yielding.link);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "runtime/background.h"
 
 struct share {
 	struct list link; /* in hungry, while `waiting` is not empty */
@@ -49,16 +50,29 @@ static struct share *share_get(struct shares *s, uint64_t party)
 	return h;
 }
 
+/* Returns whether `w` goes before the queued one, and counts that. */
+static bool share_overtake(const struct share_wait *w, struct list *link)
+{
+	struct share_wait *queued = list_entry(link, struct share_wait, link);
+
+	return !w->background && queued->background &&
+	       queued->overtaken++ < BACKGROUND_OVERTAKEN_MAX;
+}
+
 void shares_wait(struct shares *s, struct share_wait *w, uint64_t party,
 		 size_t len)
 {
 	struct share *h = share_get(s, party);
+	struct list *before = &h->waiting;
 
 	w->party = party;
 	w->len = len;
+	w->overtaken = 0;
 	if (list_empty(&h->waiting))
 		list_push_back(&s->hungry, &h->link);
-	list_push_back(&h->waiting, &w->link);
+	while (before->prev != &h->waiting && share_overtake(w, before->prev))
+		before = before->prev;
+	list_push_back(before, &w->link);
 }
 
 static bool share_fits(const struct shares *s, const struct share *h,

@@ -5,7 +5,7 @@
  * A party may have as many as are free besides, so one alone has at most half,
  * two have a third each, and there is something left for a party that has none
  * under way: if it is quick it does not wait for those that hang.  Parties take
- * turns; within one, who came first is first.
+ * turns.  Each has a FIFO queue, except that background work is overtaken.
  *
  * Decides only; on the worker's loop.
  */
@@ -29,7 +29,9 @@ struct share_wait {
 	struct list link;
 	uint64_t party;
 	size_t len;
-	size_t leaves; /* It begins only if so many bytes stay free. */
+	size_t leaves;      /* It begins only if so many bytes stay free. */
+	bool background;    /* See runtime/background.h. */
+	unsigned overtaken; /* private */
 };
 
 void shares_open(struct shares *s, uint64_t max);

@@ -222,7 +222,7 @@ static void on_mount(struct mount_wait *wait, struct mount *m, int code,
 		.len = fetch->len - fetch->kept,
 		.version = &fetch->tried.version,
 		.whole = fetch->len - fetch->kept == f->length,
-		.background = fetch->background && !fetch_is_read(fetch),
+		.background = fetch_is_background(fetch),
 		.progress = on_ufs_progress,
 	};
 	m->ufs->ops->read(m->ufs, &fetch->ufs, on_ufs);

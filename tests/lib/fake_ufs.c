@@ -373,6 +373,7 @@ static void count_read(struct call *c)
 	struct call *other;
 
 	n->reads++;
+	n->background += c->req->background;
 	if (++n->reading > n->most_reading)
 		n->most_reading = n->reading;
 	for (link = c->h->f->calls.next; link != &c->h->f->calls;

@@ -18,6 +18,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "runtime/background.h"
 #include "ufs/http/http_handle.h"
 #include "ufs/http/http_slots.h"
 #include "ufs/http/http_sockets.h"
@@ -333,9 +334,13 @@ static void run_work(struct task *t)
 	http_leave(c);
 }
 
-static unsigned queue_rank(const struct http_req *r)
+/* Returns whether `r` goes before the queued request, and counts that. */
+static bool queue_overtake(const struct http_req *r, struct http_req *queued)
 {
-	return r->urgent ? 0 : r->background ? 2 : 1;
+	if (r->urgent || queued->urgent)
+		return !queued->urgent;
+	return !r->background && queued->background &&
+	       queued->overtaken++ < BACKGROUND_OVERTAKEN_MAX;
 }
 
 void http_submit(struct http_client *c, struct http_req *r)
@@ -343,10 +348,11 @@ void http_submit(struct http_client *c, struct http_req *r)
 	struct list *before = &c->queue;
 
 	while (before->prev != &c->queue &&
-	       queue_rank(list_entry(before->prev, struct http_req, link)) >
-		       queue_rank(r))
+	       queue_overtake(r,
+			      list_entry(before->prev, struct http_req, link)))
 		before = before->prev;
 	r->client = c;
+	r->overtaken = 0;
 	r->paused = r->delivered = false;
 	r->uploaded = 0;
 	r->handle = NULL;

@@ -72,7 +72,7 @@ struct http_req {
 	bool untimed;
 	/* It waits in line before all that are not urgent. */
 	bool urgent;
-	/* It waits in line behind all that are not background requests. */
+	/* It waits in line behind other requests (runtime/background.h). */
 	bool background;
 	/* Each field of the answer that `answer` has not: what this storage
 	 * alone tells.  One of over 64 KiB is cut.  May be NULL. */
@@ -102,9 +102,10 @@ struct http_req {
 	bool paused;     /* by its owner */
 	bool head_ended; /* all header fields of the answer have come */
 	bool stalled; /* it is ended because it was silent for too long ... */
-	bool connecting;   /* ... and had no connection yet */
-	bool delivered;    /* All of an upload that publishes is curl's. */
-	uint64_t uploaded; /* bytes */
+	bool connecting;    /* ... and had no connection yet */
+	bool delivered;     /* All of an upload that publishes is curl's. */
+	uint64_t uploaded;  /* bytes */
+	unsigned overtaken; /* by so many requests, while it is queued */
 	uint64_t sent_ms;
 	uint64_t moved_ms; /* when a byte of it came or went last */
 };

@@ -229,6 +229,20 @@ static void a_load_with_a_bandwidth_does_not_yield(void **state ATTR_UNUSED)
 	assert_int_equal(most_requests(7, 100 * MIB), MANY);
 }
 
+/* Also those that had to wait for memory or for the mount, and those of a load
+ * with a bandwidth. */
+static void all_reads_of_a_load_are_background(void **state ATTR_UNUSED)
+{
+	f.nodes[0].worker->fetches.shares.max = 2 * MIB;
+	load_many(7, 100 * MIB);
+	run(5000);
+	assert_int_equal(n_loaded, MANY);
+	assert_int_equal(numbers()->background, MANY);
+	put_file(READ_FILE, KIB);
+	assert_int_equal(read_file(READ_FILE), KIB);
+	assert_int_equal(numbers()->background, MANY);
+}
+
 static void missing_copies_do_not_yield(void **state ATTR_UNUSED)
 {
 	assert_int_equal(most_requests(0, 0), MANY);
@@ -264,6 +278,7 @@ TEST_MAIN(TEST_WITH(a_file_is_loaded_whole),
 	  TEST_WITH(a_load_leaves_memory_to_readers),
 	  TEST_WITH(a_load_leaves_connections_to_readers),
 	  TEST_WITH(a_load_with_a_bandwidth_does_not_yield),
+	  TEST_WITH(all_reads_of_a_load_are_background),
 	  TEST_WITH(missing_copies_do_not_yield),
 	  TEST_WITH(a_load_that_yields_can_be_cancelled),
 	  TEST_WITH(a_reader_may_fetch_what_a_load_waits_for),

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "runtime/background.h"
 #include "worker/shares.h"
 
 enum { MAX = 100, MANY = 20, SLOW = 1, QUICK = 2, OTHER = 3 };
@@ -111,6 +112,21 @@ static void what_is_too_large_goes_alone(void **state ATTR_UNUSED)
 	end(SLOW, 0, 1);
 }
 
+static void background_work_is_overtaken_up_to_a_limit(void **state ATTR_UNUSED)
+{
+	struct share_wait load = { .background = true }, *w;
+	struct share_wait readers[2 * BACKGROUND_OVERTAKEN_MAX] = { 0 };
+
+	shares_wait(&s, &load, SLOW, 10);
+	for (size_t i = 0; i < ARRAY_SIZE(readers); i++)
+		shares_wait(&s, &readers[i], SLOW, 10);
+	for (size_t i = 0; (w = shares_next(&s)); i++) {
+		assert_int_equal(w == &load, i == BACKGROUND_OVERTAKEN_MAX);
+		shares_done(&s, w);
+	}
+}
+
 TEST_MAIN(TEST_WITH(one_mount_has_half),
+	  TEST_WITH(background_work_is_overtaken_up_to_a_limit),
 	  TEST_WITH(there_is_always_something_for_another),
 	  TEST_WITH(mounts_take_turns), TEST_WITH(what_is_too_large_goes_alone))

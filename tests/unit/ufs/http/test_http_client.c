@@ -15,6 +15,7 @@
 
 #include "base/mem.h"
 #include "lib/http_fake.h"
+#include "runtime/background.h"
 #include "runtime/loop_uv.h"
 #include "ufs/http/http_client.h"
 
@@ -304,6 +305,35 @@ static void background_requests_wait_behind_others(void **state ATTR_UNUSED)
 		http_fake_answer(f.server, OK, false);
 	loop_uv_run(f.loop);
 	assert_int_equal(reader.rv, 0);
+}
+
+static void on_done_before_others(struct http_req *r, int rv)
+{
+	assert_true(f.pending > BACKGROUND_OVERTAKEN_MAX / 2);
+	on_done(r, rv);
+}
+
+/* A reader may be waiting for the bytes that a load has asked for. */
+static void a_background_request_is_not_starved(void **state ATTR_UNUSED)
+{
+	enum { READERS = MAX_IN_FLIGHT + 2 * BACKGROUND_OVERTAKEN_MAX };
+	static struct get readers[READERS];
+	struct get load = { .http.background = true,
+			    .http.done = on_done_before_others };
+	size_t i;
+
+	for (i = 0; i < READERS; i++) {
+		if (i == MAX_IN_FLIGHT)
+			submit(&load);
+		submit(&readers[i]);
+	}
+	for (i = 0; i <= READERS; i++) {
+		while (!http_fake_waiting(f.server))
+			pass(1);
+		http_fake_answer(f.server, OK, false);
+	}
+	loop_uv_run(f.loop);
+	assert_int_equal(load.rv, 0);
 }
 
 static void a_name_is_resolved_by_few_requests(void **state ATTR_UNUSED)
@@ -617,6 +647,7 @@ TEST_MAIN(TEST_WITH(the_answers_fields_are_read),
 	  TEST_WITH(many_requests_share_a_few_connections),
 	  TEST_WITH(no_more_are_in_flight_than_allowed),
 	  TEST_WITH(background_requests_wait_behind_others),
+	  TEST_WITH(a_background_request_is_not_starved),
 	  TEST_WITH(a_name_is_resolved_by_few_requests),
 	  TEST_WITH(broken_connections_may_be_tried_again),
 	  TEST_WITH(a_refused_connection_may_be_tried_again),
