@@ -255,7 +255,7 @@ bool keeper_lets_go(struct keeper *k, uint32_t worker, struct draft_info *d,
 /* ---- the ends ---- */
 
 void keeper_init(struct keeper *k, struct journal *journal,
-		 struct workers *workers, const struct sessions *sessions,
+		 struct workers *workers, struct audience audience,
 		 unsigned durable)
 {
 	*k = (struct keeper){ .journal = journal, .workers = workers };
@@ -263,7 +263,7 @@ void keeper_init(struct keeper *k, struct journal *journal,
 	map_init(&k->drafts);
 	list_init(&k->persisted);
 	spare_init(&k->spare, workers);
-	replaced_init(&k->replaced, workers, &k->spare, sessions);
+	replaced_init(&k->replaced, workers, &k->spare, audience);
 	durable_init(&k->durable, journal, workers, durable);
 	follow_steps(k);
 	k->seen = steps_totals(tree(k));

@@ -32,7 +32,7 @@ struct keeper {
 /* When the term begins, before any further record is applied.  `durable`: so
  * many workers are to have what is staged. */
 void keeper_init(struct keeper *k, struct journal *journal,
-		 struct workers *workers, const struct sessions *sessions,
+		 struct workers *workers, struct audience audience,
 		 unsigned durable);
 /* Begins nothing more; what is under way ends when the workers are stopped. */
 void keeper_stop(struct keeper *k);

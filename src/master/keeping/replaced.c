@@ -20,7 +20,6 @@
 
 #include "base/mem.h"
 #include "core/subtree.h"
-#include "master/leases/sessions.h"
 
 #define VERSIONS_MAX (1 << 18) /* More are not remembered. */
 #define ROUND_MAX    10000     /* versions */
@@ -40,7 +39,7 @@ struct old_version {
 	struct list link;
 	struct file_info *info;
 	uint64_t ended_ms;
-	uint64_t position; /* of its end, as sessions count */
+	uint64_t position; /* of its end */
 	uint64_t named_ms; /* when it was last known to be open, or its end */
 	uint64_t due_ms;   /* of the next question */
 	uint64_t until_ms; /* It is not forgotten before. */
@@ -351,7 +350,7 @@ static void on_readers(struct rpc_pending *p, int code, const void *reply)
 static bool is_too_early(const struct replaced *r, const struct old_version *v)
 {
 	return now_ms(r) < v->ended_ms + HEARING_MS &&
-	       !sessions_have_heard(r->sessions, v->position);
+	       !r->audience.has_heard(r->audience.owner, v->position);
 }
 
 static void on_round(struct timer *t)
@@ -406,7 +405,7 @@ void replaced_add(struct replaced *r, const struct file_info *ended)
 	v->info->rules = (struct rules){ 0 }; /* no quota keeps it out */
 	v->ended_ms = v->named_ms = now_ms(r);
 	v->until_ms = v->ended_ms + REPLACED_MS;
-	v->position = sessions_position(r->sessions);
+	v->position = r->audience.position(r->audience.owner);
 	map_put(&r->by_id, ended->id, v);
 	if (ended->staged.draft) {
 		count(&r->drafts, ended->staged.draft, 1);
@@ -455,13 +454,13 @@ void replaced_crowded(struct replaced *r)
 }
 
 void replaced_init(struct replaced *r, struct workers *workers,
-		   struct spare *spare, const struct sessions *sessions)
+		   struct spare *spare, struct audience audience)
 {
 	unsigned i;
 
 	*r = (struct replaced){ .workers = workers,
 				.spare = spare,
-				.sessions = sessions };
+				.audience = audience };
 	for (i = 0; i < QUEUES; i++)
 		list_init(&r->queues[i]);
 	list_init(&r->asked);

@@ -16,7 +16,12 @@
 #include "master/keeping/ended_log.h"
 #include "master/keeping/spare.h"
 
-struct sessions;
+/* How far the mountpoints have heard of changes, by the positions of leases. */
+struct audience {
+	uint64_t (*position)(void *owner); /* of the last change */
+	bool (*has_heard)(void *owner, uint64_t position);
+	void *owner;
+};
 
 #define REPLACED_MS 4000
 /* Steps wait so long at most, if somebody waits for them and if nobody does. */
@@ -38,7 +43,7 @@ enum replaced_queue {
 struct replaced {
 	struct workers *workers;
 	struct spare *spare;
-	const struct sessions *sessions;
+	struct audience audience;
 	struct map by_id;
 	/* How many versions lie in a draft, and at or below a path. */
 	struct map drafts, paths[HOLDS];
@@ -54,7 +59,7 @@ struct replaced {
 };
 
 void replaced_init(struct replaced *r, struct workers *workers,
-		   struct spare *spare, const struct sessions *sessions);
+		   struct spare *spare, struct audience audience);
 void replaced_stop(struct replaced *r);
 bool replaced_idle(const struct replaced *r);
 void replaced_close(struct replaced *r);

@@ -130,6 +130,16 @@ static void reach_all(struct term *t)
 	}
 }
 
+static uint64_t audience_position(void *sessions)
+{
+	return sessions_position(sessions);
+}
+
+static bool audience_has_heard(void *sessions, uint64_t position)
+{
+	return sessions_have_heard(sessions, position);
+}
+
 /* The beginning. */
 
 static void init_parts(struct term *t)
@@ -188,7 +198,9 @@ static void init_parts(struct term *t)
 	faces_init(&t->faces, &t->workers);
 	journal_numbers(t->o.journal, &numbers);
 	workers_lead(&t->workers, numbers.begun);
-	keeper_init(&t->keeper, t->o.journal, &t->workers, &t->sessions,
+	keeper_init(&t->keeper, t->o.journal, &t->workers,
+		    (struct audience){ audience_position, audience_has_heard,
+				       &t->sessions },
 		    t->o.durable);
 	heeder_init(&t->heeder, t->o.loop, &t->workers);
 	expiry_init(&t->expiry, t->o.loop, t->o.journal, &t->workers);
