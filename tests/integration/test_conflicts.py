@@ -6,6 +6,7 @@ import os
 import signal
 
 import pytest
+import released
 from acached import s3_options, wait_for
 
 NOREPLACE = 1
@@ -216,3 +217,28 @@ def test_removing_our_lock_file_leaves_theirs(clusters, bucket):
     os.unlink(m.at("lock"))
     bucket.proxy.release()
     m.expect({"lock": b"theirs"})
+
+
+def test_a_worker_that_knows_no_conditions_is_given_none(clusters):
+    release, why = released.program("080668f")
+    if not release:
+        pytest.skip(why)
+    c = clusters()
+    os.makedirs(c.storage)
+    c.master_node()
+    c.fs("mount", "--writable", "/m", "file://" + c.storage)
+    ours, c.program = c.program, release
+    c.worker_node("old")
+    c.program = ours
+    top = c.fuse_node("fuse", "-o", "writable").at("m")
+    put(top + "/plain", b"ours")
+    put(top + "/lock", b"ours", "xb")
+    put(c.storage + "/lock", b"theirs")
+    c.fs("persist", "/m/plain")
+    wait_for("the cause is named", lambda: "too old" in c.fs(
+        "persist", "--timeout", "500", "/m", check=False).stderr, 30)
+    assert files_in(c.storage) == {"plain": b"ours", "lock": b"theirs"}
+    c.worker_node("new")
+    c.fs("persist", "/m")
+    assert files_in(c.storage) == {"plain": b"ours", "lock": b"theirs",
+                                   "lock.conflict-ID": b"ours"}
