@@ -1,5 +1,7 @@
 /* `fs persist` waits until under-storage has what was written. */
 
+#include <string.h>
+
 #include "cli/commands.h"
 #include "cli/persisting.h"
 #include "cli/text.h"
@@ -8,6 +10,20 @@ struct persist {
 	struct cli *cli;
 	uint64_t limit_ms, end_ms; /* for all paths together; 0: none */
 };
+
+static void tell_partly(struct cli *cli, const char *path,
+			const struct unstored *u)
+{
+	if (!cli->json) {
+		cli_tell_done(cli, "%s is persisted only in part", path);
+		return;
+	}
+	cli_print_item(cli,
+		       json_pack("{s:o, s:o}", "path",
+				 text_json(path, strlen(path)),
+				 "unpersisted_entries",
+				 text_json_number(u->entries + u->waiting)));
+}
 
 static int persist_one(void *arg, const char *path)
 {
@@ -23,7 +39,7 @@ static int persist_one(void *arg, const char *path)
 	if (!rv)
 		rv = persisting_name_unstored(p->cli, path, &unstored);
 	if (!rv && (unstored.entries || unstored.waiting))
-		cli_tell_done(p->cli, "%s is persisted only in part", path);
+		tell_partly(p->cli, path, &unstored);
 	else if (!rv)
 		cli_tell_done(p->cli, "%s is persisted", path);
 	return rv;

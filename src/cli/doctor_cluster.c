@@ -50,6 +50,18 @@ static const struct worker_info *find_alone(
 	return other_hosts ? alone : NULL;
 }
 
+static bool is_persisting_stalled(const struct report_reply *r)
+{
+	static const char name[] = "persist_stalled";
+	const schema_str wanted = { name, sizeof(name) - 1 };
+	size_t i;
+
+	for (i = 0; i < r->numbers.n; i++)
+		if (schema_str_same(&r->numbers.at[i].name, &wanted))
+			return r->numbers.at[i].value != 0;
+	return false;
+}
+
 static int on_report(void *arg, const void *reply)
 {
 	const struct report_reply *r = reply;
@@ -73,6 +85,10 @@ static int on_report(void *arg, const void *reply)
 		FOUND(f, WARN, "see `acached admin report` and start it again",
 		      "the master answers, %zu of %zu workers do not",
 		      r->workers.n - live, r->workers.n);
+	else if (is_persisting_stalled(r))
+		FOUND(f, BAD,
+		      "`acached admin report` names the mount and the cause",
+		      "written data does not reach its storage");
 	else
 		FOUND(f, GOOD, NULL,
 		      "the master answers, and so do all %zu workers",

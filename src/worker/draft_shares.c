@@ -186,12 +186,6 @@ void draft_shares_beat(struct worker *w)
 
 /* ---- admission ---- */
 
-static bool has_rival(const struct draft_shares *all,
-		      const struct mount_share *share)
-{
-	return all->n_writable > (share->mount ? 1 : 0);
-}
-
 /* Returns for how long the mount has been stuck. */
 static uint64_t note_refusal(struct mount_share *share, uint64_t now_ms)
 {
@@ -202,39 +196,42 @@ static uint64_t note_refusal(struct mount_share *share, uint64_t now_ms)
 }
 
 static bool may_grow(struct worker *w, uint64_t draft, uint64_t ino,
-		     uint64_t bytes, uint64_t *stuck_ms)
+		     uint64_t bytes, struct share_refusal *why)
 {
 	const uint64_t now_ms = loop_now_ms(w->loop);
 	struct draft_shares *all = shares_of(w);
 	const uint64_t more = all->admitted + bytes;
 	struct store_draft_totals t;
-	struct mount_share *share;
+	struct shared_draft *d;
 	uint64_t limit;
 
 	store_draft_totals(w->store, &t);
 	limit = t.free > more ? MOUNT_SHARE * (t.free - more) : 0;
 	if (!bytes || t.bytes + more <= limit)
 		return true;
-	share = draft_get(all, draft, ino)->share;
-	if (!share && (w->drafting.stopped || now_ms < all->failed_until_ms ||
-		       (all->answered && all->n_writable < 2)))
+	if (all->answered && all->n_writable < 2)
 		return true;
-	if (!share) {
+	d = draft_get(all, draft, ino);
+	if (!d->share && (w->drafting.stopped || now_ms < all->failed_until_ms))
+		return true;
+	if (!d->share) {
 		shares_ask(w);
 		return false;
 	}
-	if (!has_rival(all, share) || share->bytes + bytes <= limit ||
-	    (share->drafts == 1 && !share->stalled))
+	if (d->share->bytes + bytes <= limit)
 		return true;
-	*stuck_ms = note_refusal(share, now_ms + 1);
+	why->stuck_ms = note_refusal(d->share, now_ms + 1);
+	why->stalled = d->share->stalled;
+	why->hopeless = (d->bytes + bytes) * (MOUNT_SHARE + 1) >
+			(t.bytes + t.free) * MOUNT_SHARE;
 	return false;
 }
 
 bool draft_shares_admit(struct worker *w, uint64_t draft, uint64_t ino,
-			uint64_t bytes, uint64_t *stuck_ms)
+			uint64_t bytes, struct share_refusal *why)
 {
-	*stuck_ms = 0;
-	if (!may_grow(w, draft, ino, bytes, stuck_ms))
+	*why = (struct share_refusal){ 0 };
+	if (!may_grow(w, draft, ino, bytes, why))
 		return false;
 	shares_of(w)->admitted += bytes;
 	return true;

@@ -4,8 +4,6 @@
  *
  * A draft only names its file, so the leader is asked for its mount, and only
  * once drafts take half of the space.  Without an answer nothing is limited.
- * The only draft of a healthy mount is not limited either: one file may be as
- * large as the cache.
  *
  * On the worker's loop.
  */
@@ -40,11 +38,15 @@ void draft_shares_update(struct worker *w, uint64_t draft);
 /* Its upload has advanced. */
 void draft_shares_progress(struct worker *w, uint64_t draft);
 
-/*
- * Whether the draft of the file `ino` may grow by so many bytes; if so, call
- * draft_shares_written() afterwards.  If not, ask again soon; *stuck_ms says
- * for how long its mount has been over its share without progress.
- */
+struct share_refusal {
+	uint64_t stuck_ms; /* The mount has been over its share without
+			      progress. */
+	bool stalled;  /* The leader says that its persisting fails or hangs. */
+	bool hopeless; /* The draft alone is larger than any share. */
+};
+
+/* Whether the draft of the file `ino` may grow by so many bytes.  If so, call
+ * draft_shares_written() afterwards; if not, ask again soon. */
 bool draft_shares_admit(struct worker *w, uint64_t draft, uint64_t ino,
-			uint64_t bytes, uint64_t *stuck_ms);
+			uint64_t bytes, struct share_refusal *why);
 void draft_shares_written(struct worker *w, uint64_t bytes);

@@ -29,6 +29,9 @@
 /* Without progress of persisting: for the first who waits, and for each. */
 #define ROOM_STUCK_MS 20000
 #define ROOM_LEAST_MS 2000
+/* With more files waiting, those of a stalled mount fail early: their calls
+ * would fill the connections that the writes to other mounts need. */
+#define STALLED_WAITING 10
 /* After so long a draft spills that has this share of the bytes of all. */
 #define SPILL_STUCK_MS 3000
 #define SPILL_SHARE    64
@@ -57,8 +60,8 @@ struct draft_change {
 	struct read_buffer buf;
 	struct store_edit fills[FETCH_UNIT / HOLE_BYTES];
 
-	uint64_t admitted;       /* bytes of `req`, see draft_shares.h */
-	uint64_t share_stuck_ms; /* after a refusal there */
+	uint64_t admitted; /* bytes of `req`, see draft_shares.h */
+	struct share_refusal refusal;
 	struct list roomless;
 	uint64_t roomless_ms; /* since when; or 0 */
 	int code;
@@ -429,7 +432,7 @@ static bool change_admit(struct draft_change *c)
 			bytes += c->req.edits[i].len;
 	if (!draft_shares_admit(c->draft->w, c->draft->id,
 				c->write ? c->write->ino : c->copy->ino, bytes,
-				&c->share_stuck_ms))
+				&c->refusal))
 		return false;
 	c->admitted = bytes;
 	return true;
@@ -555,10 +558,23 @@ static void change_await_room(struct draft_change *c, uint64_t stuck_ms)
 static void on_over_share(struct task *t)
 {
 	struct draft_change *c = container_of(t, struct draft_change, turn);
+	const struct share_refusal *why = &c->refusal;
+	const bool crowds = why->stalled && why->stuck_ms >= ROOM_LEAST_MS &&
+			    c->draft->w->drafting.n_roomless > STALLED_WAITING;
 
 	err_set(&c->req.err, -ENOSPC,
-		"unpersisted files of this mount fill its share of the cache");
-	change_await_room(c, c->share_stuck_ms);
+		why->hopeless
+			? "the file is larger than one mount's share of the "
+			  "cache: see worker.dirs"
+			: "unpersisted files of this mount fill its share of "
+			  "the cache");
+	if (!why->hopeless && !crowds) {
+		change_await_room(c, why->stuck_ms);
+		return;
+	}
+	change_stop_waiting(c);
+	if (!change_spill(c))
+		change_end(c, -ENOSPC, &c->req.err);
 }
 
 /* The store is full: returns for how long it has been without progress. */

@@ -97,6 +97,7 @@ def test_only_the_last_worker_with_a_replica_waits(cluster, bucket):
         Bucket=bucket.name, Key="f")["Body"].read() == DATA
 
 
+@pytest.mark.slow
 def test_a_stop_with_a_refusing_storage_reports_and_loses_nothing(
         cluster, bucket):
     limit = "--set", "worker.stop-timeout=20s"

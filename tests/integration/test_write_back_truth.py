@@ -4,6 +4,7 @@ write; the backlog of one mount leaves space for the others."""
 import errno
 import os
 import random
+import signal
 import subprocess
 
 import pytest
@@ -58,6 +59,7 @@ def test_fs_persist_names_all_that_the_storage_lacks(cluster, bucket):
     assert "d/closed" in keys and "closed is not" not in p.stderr
     assert ("d/open" in keys) != ("/m/d/open is not persisted" in p.stderr)
     assert p.stdout == "/ is persisted only in part\n"
+    assert cluster.fs_json("persist", "/m")[0]["unpersisted_entries"] == 2
 
 
 def test_df_shows_what_a_writer_gets(cluster):
@@ -129,3 +131,57 @@ def test_a_mount_over_its_share_gets_enospc_while_others_write(cluster):
             other.kill()
     assert e.value.errno == errno.ENOSPC and i >= 20
     put(cluster.at("b/large"), 5)
+
+
+def test_one_large_file_leaves_space_for_other_mounts(cluster):
+    cluster.start("-o", "writable", "--set", "worker.capacity=32M")
+    mount_dir(cluster, "a", "--write-type", "must_cache")
+    through = mount_dir(cluster, "b", "--write-type", "cache_through")
+    with pytest.raises(OSError) as e:
+        put(cluster.at("a/large"), 29)
+    assert e.value.errno == errno.ENOSPC
+    wait_available(cluster.at("a"), 23, 24)
+    put(cluster.at("a/fits"), 22)
+    put(cluster.at("b/larger than the rest"), 20)
+    with open(os.path.join(through, "larger than the rest"), "rb") as f:
+        assert f.read() == 20 * DATA
+
+
+def test_a_file_system_that_hangs_leaves_threads_for_other_mounts(clusters):
+    server, cluster = clusters("server").start_writable(), clusters("client")
+    cluster.start("-o", "writable")
+    cluster.fs("mount", "--writable", "--write-type", "must_cache", "/a",
+               "file://" + server.mountpoint)
+    healthy = mount_dir(cluster, "b")
+    for i in range(20):
+        put(cluster.at("a", str(i)))
+    cluster.fs("persist", "/a/0")
+    frozen = server.child("fuse")
+    os.kill(frozen, signal.SIGSTOP)
+    try:
+        assert cluster.fs("persist", "--timeout", "500", "/a",
+                          check=False).returncode
+        put(cluster.at("b/f"))
+        cluster.fs("persist", "--timeout", "30s", "/b")
+        assert os.path.getsize(os.path.join(healthy, "f")) == MIB
+    finally:
+        os.kill(frozen, signal.SIGCONT)
+    cluster.fs("persist", "/a")
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+def test_a_bucket_that_hangs_shows_everywhere(cluster, bucket):
+    cluster.start("-o", "writable")
+    cluster.mount_s3("/m", bucket.name, bucket.proxy.endpoint, "--writable")
+    bucket.proxy.inject({"fault": "stall", "kind": "put"})
+    put(cluster.at("m/f"))
+    wait_for("a warning", lambda: "below /m" in " ".join(
+        cluster.report()["warnings"]), 60, 0.5)
+    p = cluster.fs("persist", "--timeout", "2s", "/m", check=False)
+    assert p.returncode and "does not answer" in p.stderr
+    numbers = cluster.report()["numbers"]
+    assert numbers["persist_stalled"] == 1
+    assert numbers["unpersisted_age_seconds"] >= 20
+    assert "does not reach its storage" in cluster.admin(
+        "doctor", check=False).stdout

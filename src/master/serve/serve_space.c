@@ -71,7 +71,7 @@ static struct mount_use use_of_mount(const struct namespace *ns, uint32_t mount)
 	struct mount_view m = { .root = NAMESPACE_ROOT };
 	size_t n;
 	uint32_t *writable = writable_mounts(ns, &n);
-	struct mount_use use = { n > 1 || (n && writable[0] != mount), 0 };
+	struct mount_use use = { n > 1, 0 };
 
 	if (!mount || namespace_mount(ns, mount, &m) == 0)
 		use.bytes = backlog_below(ns, m.root).bytes;
