@@ -659,6 +659,11 @@ bool writer_is_dirty(const struct writer *w)
 	return has_edits(s) || owes_commit(s) || s->owes_storage;
 }
 
+bool writer_only_appends(const struct writer *w)
+{
+	return w->draft.s.only_appends;
+}
+
 /* A commit that is held back would keep a file in the cache that has to be able
  * to spill to its storage. */
 bool writer_may_commit_in_background(const struct writer *w, bool upgraded)

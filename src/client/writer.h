@@ -56,6 +56,8 @@ uint64_t writer_length(const struct writer *w);
 uint64_t writer_version(const struct writer *w);
 /* Whether a commit has anything to do. */
 bool writer_is_dirty(const struct writer *w);
+/* Whether all its uncommitted edits are WRITER_APPEND. */
+bool writer_only_appends(const struct writer *w);
 /* Whether it has edits that may be committed though the program has not asked:
  * appends, and any edits of a new file.  A file that is being replaced or
  * changed in place keeps its old content.  `upgraded`: of the write plan. */

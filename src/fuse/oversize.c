@@ -50,7 +50,7 @@ static void oversize_fail_parked(struct oversize *o)
 		list_remove(l);
 		if (o->suspected)
 			oversize_guard(o, r->thread);
-		r->done(r, -EIO);
+		r->done(r, -EAGAIN);
 	}
 }
 

@@ -88,6 +88,6 @@ bool oversize_is_paused(const struct oversize *o);
 
 void oversize_read_begins(struct oversize *o, struct oversize_read *r,
 			  bool reaches_end);
-/* r->done gets `result` at once, or -EIO later. */
+/* r->done gets `result` at once, or -EAGAIN later. */
 void oversize_read_ends(struct oversize *o, struct oversize_read *r, int result,
 			enum oversize_end end);

@@ -27,7 +27,7 @@
 #define LOG_MODULE "fuse"
 #include "runtime/log.h"
 
-enum { THREADS = 8, MISPLACED_MS = 5000 };
+enum { THREADS = 8, LOCKED_PAGE_MS = 5000 };
 
 #define NO_LIMIT UINT64_MAX
 
@@ -454,6 +454,30 @@ void pages_note_truncation(struct fs *fs, fuse_ino_t node)
 	c->size_floor = NO_LIMIT;
 }
 
+/* A dirty page of a mapping is written back, and goes, only after the reply. */
+static void truncation_on_deadline(struct timer *t)
+{
+	waiter_succeed(container_of(t, struct waiter, deadline));
+}
+
+/* The kernel leaves its pages alone if the new size is the one that it has. */
+void pages_truncated(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg)
+{
+	struct cache *c = cache_find(fs, node);
+	const bool stale = c && cache_mark_gap(c, NO_LIMIT);
+	struct waiter *w;
+
+	pages_note_truncation(fs, node);
+	if (!stale) {
+		done(arg, 0);
+		return;
+	}
+	w = waiter_new(c, NULL, done, arg);
+	loop_timer_start(fs->loop, &w->deadline, LOCKED_PAGE_MS,
+			 truncation_on_deadline);
+	waiter_await(w, waiter_succeed);
+}
+
 void pages_before_extension(struct fs *fs, fuse_ino_t node, uint64_t size,
 			    fs_done_fn done, void *arg)
 {
@@ -681,7 +705,7 @@ void pages_finish_write(struct fs *fs, const struct pages_io *io,
 	struct waiter *w = waiter_new(cache_get(fs, io->node), io, done, arg);
 
 	if (io->cached && w->cache->spoiled)
-		loop_timer_start(fs->loop, &w->deadline, MISPLACED_MS,
+		loop_timer_start(fs->loop, &w->deadline, LOCKED_PAGE_MS,
 				 write_on_deadline);
 	write_finish(w);
 }

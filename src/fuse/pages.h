@@ -46,6 +46,9 @@ bool pages_take_untold_size(struct fs *fs, fuse_ino_t node);
 void pages_note_size_told(struct fs *fs, fuse_ino_t node, pid_t thread);
 /* The kernel is about to set the size itself, with no write under way. */
 void pages_note_truncation(struct fs *fs, fuse_ino_t node);
+/* The same for a SETATTR that has cut the file, and goes on with `done`. */
+void pages_truncated(struct fs *fs, fuse_ino_t node, fs_done_fn done,
+		     void *arg);
 /* The last step of a fallocate(2) that may raise the kernel's size to `size`.
  */
 void pages_before_extension(struct fs *fs, fuse_ino_t node, uint64_t size,
@@ -81,7 +84,7 @@ struct pages_io {
 
 /* Notes a cached READ up to `end` that is not served by a pen. */
 void pages_note_read(struct fs *fs, fuse_ino_t node, uint64_t end);
-/* pen_run() for a cached READ.  -EIO can mean that the kernel should retry. */
+/* pen_run() for a cached READ.  -EAGAIN: it has to fail, for rule 3. */
 void pages_read(struct fs *fs, const struct pages_io *io,
 		const struct pen_work *work, fs_done_fn done, void *arg);
 /* pen_run() for a WRITE. */

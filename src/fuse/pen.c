@@ -349,7 +349,8 @@ void pen_commit_in_background(struct fs *fs, fuse_ino_t node, bool upgraded)
 
 void pen_hurry(struct pen *p)
 {
-	writeback_hurry(p->writeback);
+	if (writer_only_appends(p->writer))
+		writeback_hurry(p->writeback);
 }
 
 fuse_ino_t pen_node(const struct fs *fs, fuse_ino_t node)

@@ -67,7 +67,7 @@ void pen_commit_briefly(struct fs *fs, fuse_ino_t node, fs_done_fn done,
 
 /* For writeback.h.  `upgraded`: as in struct write_plan. */
 void pen_commit_in_background(struct fs *fs, fuse_ino_t node, bool upgraded);
-/* The next background commit is due now. */
+/* The next background commit is due now, if it has only appends. */
 void pen_hurry(struct pen *p);
 
 /* Whether the next commit will carry this time, unless the file is written

@@ -22,7 +22,7 @@
 #include "fuse/pen.h"
 #include "fuse/writable.h"
 
-enum setattr_step { TAKE_PEN, CUT, COMMIT, TELL_MASTER, TOLD };
+enum setattr_step { TAKE_PEN, CUT, INVALIDATE, COMMIT, TELL_MASTER, TOLD };
 
 /* The request's `more`. */
 struct setting {
@@ -186,9 +186,10 @@ static void setattr_answer(struct request *r, const void *reply)
 		closing_note_author(r->fs, r->node, fuse_req_ctx(r->req)->pid);
 		pen_run(r->fs, r->node, &cut, request_go_on, request_hold(r));
 		break;
+	case INVALIDATE:
+		pages_truncated(r->fs, r->node, request_go_on, request_hold(r));
+		break;
 	case COMMIT:
-		if (s->cuts)
-			pages_note_truncation(r->fs, r->node);
 		if (needs_commit(r, s))
 			pen_commit_briefly(r->fs, r->node, request_go_on,
 					   request_hold(r));

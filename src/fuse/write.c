@@ -294,8 +294,17 @@ static void read_answer(struct request *r, const void *reply)
 	fuse_reply_buf(r->req, r->buffer, (size_t)*n);
 }
 
+/* The kernel repeats a failed read-ahead, so that is not worth a warning. */
+static void read_fail(struct request *r, int code)
+{
+	if (code == -EAGAIN)
+		fuse_reply_err(r->req, EIO);
+	else
+		fs_reply_error(r->req, r->node, "read", code, &r->call.err);
+}
+
 static const struct request_ops read_ops = { "read", read_ask, read_answer,
-					     NULL };
+					     read_fail };
 
 static void read_refreshed(struct request *r, const void *reply ATTR_UNUSED)
 {

@@ -118,13 +118,32 @@ def test_a_large_log_reaches_the_storage_at_a_limited_rate(two):
         wait_for("a commit", lambda: os.stat(two.b("log")).st_size, 60)
         put(two.a("later"), b"later")
         wait_for("a later file", lambda: stored(two, "later"), 60)
-        assert stored(two, "log") is None
+        assert not os.path.exists(two.stored("log"))
         two.persist()
         assert stored(two, "log") == data
         f.write(b"end")
         wait_for("a commit",
                  lambda: os.stat(two.b("log")).st_size > len(data), 60)
     wait_for("the closed log", lambda: stored(two, "log") == data + b"end", 30)
+
+
+def test_a_file_outgrows_the_cache_after_a_background_commit(cluster):
+    os.makedirs(cluster.storage)
+    cluster.master_node("--set", "block.size=4M")
+    cluster.worker_node("w", "--set", "worker.capacity=16M")
+    cluster.wait_workers(1)
+    cluster.fs("mount", "--writable", "--write-type", "through", "/",
+               "file://" + cluster.storage)
+    a = cluster.fuse_node("a", "-o", "writable", "--set",
+                          "fuse.commit-interval=200ms")
+    data, path = noise(40 * MIB), os.path.join(cluster.storage, "f")
+    with open(a.at("f"), "wb", buffering=0) as f:
+        f.write(data[:MIB])
+        wait_for("a commit", lambda: os.path.exists(path), 60)
+        for at in range(MIB, len(data), MIB):
+            f.write(data[at:at + MIB])
+    same = get(path) == data
+    assert same
 
 
 def test_background_commits_fall_between_write_calls(two):

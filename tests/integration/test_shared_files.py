@@ -161,7 +161,7 @@ def test_a_read_after_a_lock_does_not_end_at_an_older_size(two, opened):
     assert os.pread(fd, 5000, 0) in (b"1" * 3000, b"2" * 400)
 
 
-@pytest.mark.parametrize("call", ["pwrite", "fallocate", "ftruncate"])
+@pytest.mark.parametrize("call", ["pwrite", "fallocate", "ftruncate", "cut"])
 def test_extending_from_a_stale_size_clears_no_byte(two, opened, call):
     """The kernel takes what lies behind its size of 48 for a hole."""
     put(two.a("f"), b"." * 48)
@@ -175,6 +175,10 @@ def test_extending_from_a_stale_size_clears_no_byte(two, opened, call):
         want[800:803] = b"new"
     elif call == "fallocate":
         os.posix_fallocate(fd, 0, 2000)
+    elif call == "cut":
+        os.ftruncate(fd, 48)
+        os.pwrite(fd, b"new", 800)
+        want[48:803] = bytes(752) + b"new"
     else:
         os.ftruncate(fd, 2000)
     assert os.pread(fd, 803, 0) == want[:803]
