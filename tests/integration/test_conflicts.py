@@ -9,6 +9,7 @@ import pytest
 import released
 from acached import s3_options, wait_for
 
+MIB = 1 << 20
 NOREPLACE = 1
 libc = ctypes.CDLL(None, use_errno=True)
 
@@ -49,7 +50,7 @@ class Shared:
 
     def __init__(self, cluster, write_type, *storage):
         self.cluster = cluster
-        cluster.start("-o", "writable")
+        cluster.start("-o", "writable", "--set", "worker.capacity=16M")
         cluster.fs("mount", "--writable", "--write-type", write_type, "/m",
                    *storage)
 
@@ -149,6 +150,35 @@ def test_a_writer_that_waits_gets_the_error(clusters, write_type):
     assert get(m.at("lock")) == b"theirs"
     put(m.at("log"), b" again", "ab")
     m.expect({"log": b"theirs again", "lock": b"theirs"})
+
+
+def test_a_file_larger_than_the_cache_is_conditional_too(clusters):
+    m = Directory(clusters(), "through")
+    fd = os.open(m.at("big"), os.O_WRONLY | os.O_CREAT | os.O_EXCL)
+    for _ in range(24):
+        os.write(fd, b"o" * MIB)
+    m.theirs("big", b"theirs")
+    assert errno_of(os.close, fd) == "EEXIST"
+    m.cluster.fs("persist", "/m")
+    stored = m.stored()
+    assert stored.pop("big") == b"theirs"
+    assert {name: data.count(b"o") for name, data in stored.items()} == {
+        "big.conflict-ID": 24 * MIB}
+
+
+def test_a_conflict_below_a_renamed_directory(clusters, bucket):
+    m = S3(clusters(), "async_through", bucket)
+    os.mkdir(m.at("d"))
+    put(m.at("d", "log"), b"first ")
+    m.cluster.fs("persist", "/m")
+    fd = os.open(m.at("d", "log"), os.O_WRONLY | os.O_APPEND)
+    os.write(fd, b"ours")
+    bucket.put("d/log", b"theirs")
+    os.close(fd)
+    os.rename(m.at("d"), m.at("e"))
+    m.cluster.fs("persist", "/m")
+    assert m.stored() == {"e/log": b"theirs",
+                          "e/log.conflict-ID": b"first ours"}
 
 
 def test_our_own_changes_are_no_conflict(clusters, bucket):
