@@ -10,6 +10,7 @@ import subprocess
 import pytest
 
 from acached import s3_options, wait_for
+from test_disk_faults import FaultFs
 
 MIB = 1 << 20
 DATA = random.Random(1).randbytes(MIB)
@@ -147,16 +148,24 @@ def test_one_large_file_leaves_space_for_other_mounts(cluster):
         assert f.read() == 20 * DATA
 
 
-def test_a_file_system_that_hangs_leaves_threads_for_other_mounts(clusters):
-    server, cluster = clusters("server").start_writable(), clusters("client")
+@pytest.fixture
+def server(workdir):
+    """A file system whose server can be frozen."""
+    fs = FaultFs(workdir, os.path.join(workdir, "remote"))
+    yield fs
+    fs.close()
+
+
+def test_a_file_system_that_hangs_leaves_threads_for_other_mounts(
+        server, cluster):
     cluster.start("-o", "writable")
     cluster.fs("mount", "--writable", "--write-type", "must_cache", "/a",
-               "file://" + server.mountpoint)
+               "file://" + server.where)
     healthy = mount_dir(cluster, "b")
     for i in range(20):
         put(cluster.at("a", str(i)))
     cluster.fs("persist", "/a/0")
-    frozen = server.child("fuse")
+    frozen = server.process.pid
     os.kill(frozen, signal.SIGSTOP)
     try:
         assert cluster.fs("persist", "--timeout", "500", "/a",
