@@ -101,21 +101,6 @@ static int split_off(const struct following *f, const struct attr *a)
 	return send_to_bound(f, a);
 }
 
-/* The entry of the node, which is made if it has none; or NULL. */
-static struct node *entry_for(struct fs *fs, fuse_ino_t node,
-			      const struct attr *a)
-{
-	struct node *n = nodes_get(&fs->nodes, node);
-	struct attr its = *a, known;
-
-	if (n)
-		return n;
-	its.id = node;
-	if (fs_known(fs, node, &known))
-		its.length = known.length;
-	return nodes_add(&fs->nodes, node, &its);
-}
-
 static int begin_to_write(struct following *f, const struct plan_write_reply *p)
 {
 	struct fs *fs = f->fs;
@@ -130,7 +115,7 @@ static int begin_to_write(struct following *f, const struct plan_write_reply *p)
 	    (p->attr.id != f->version &&
 	     open_files_count(&fs->open, f->node).all && may_refuse(f)))
 		return split_off(f, &p->attr);
-	n = entry_for(fs, f->node, &p->attr);
+	n = fs_node_entry(fs, f->node, &p->attr);
 	if (!n)
 		return -ENFILE;
 	nodes_bind(&fs->nodes, n, true);
@@ -165,7 +150,7 @@ static int move_readers(struct following *f, const struct attr *a)
 
 	if (a->id == f->version || has_backing(f))
 		return 0;
-	n = entry_for(f->fs, f->node, a);
+	n = fs_node_entry(f->fs, f->node, a);
 	if (!n)
 		return -ENFILE;
 	pages_adopt(f->fs, n, a);
@@ -255,20 +240,12 @@ void fs_refresh(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg)
 	follow(mem_copy(&f, sizeof(f)));
 }
 
-/* Readers are left with a node of their own.  A new open could find the size
- * from before this move in the kernel. */
-void follow_appends(struct fs *fs, fuse_ino_t node,
-		    const struct plan_write_reply *latest)
+static void follow_appends(struct fs *fs, struct node *n,
+			   const struct plan_write_reply *latest)
 {
-	struct node *n = entry_for(fs, node, &latest->attr);
-
-	if (!n || fs_has_backing(fs, node))
-		return;
-	if (!n->pen) {
-		nodes_bind(&fs->nodes, n, false);
-		pages_adopt(fs, n, &latest->attr);
-	} else if (!pen_open(fs, n, &latest->attr, &latest->plan,
-			     PEN_GOES_ON)) {
+	if (!pen_open(fs, n, &latest->attr, &latest->plan, PEN_GOES_ON))
 		pen_settle(n);
-	}
 }
+
+const struct tail_pens follow_pens = { pen_is_dirty, pen_hurry,
+				       follow_appends };

@@ -10,7 +10,7 @@
  */
 #pragma once
 
-#include "fuse/fs.h"
+#include "fuse/tail.h"
 
 /* For an open for writing: when `done` comes with 0 the node has a pen, which
  * stays if that takes a handle or begins an operation.  `anew`: the file is
@@ -23,7 +23,5 @@ void follow_to_write(struct fs *fs, fuse_ino_t node, pid_t thread, bool anew,
 /* Afterwards the descriptors that are open see the latest version. */
 void fs_refresh(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg);
 
-/* Moves an open node, which has no uncommitted edits, to a version that extends
- * its own. */
-void follow_appends(struct fs *fs, fuse_ino_t node,
-		    const struct plan_write_reply *latest);
+/* For tails_use_pens(). */
+extern const struct tail_pens follow_pens;

@@ -61,6 +61,19 @@ bool fs_known_node(const struct fs *fs, fuse_ino_t node, struct attr *out)
 	return true;
 }
 
+struct node *fs_node_entry(struct fs *fs, fuse_ino_t node, const struct attr *a)
+{
+	struct node *n = nodes_get(&fs->nodes, node);
+	struct attr its = *a, known;
+
+	if (n)
+		return n;
+	its.id = node;
+	if (fs_known(fs, node, &known))
+		its.length = known.length;
+	return nodes_add(&fs->nodes, node, &its);
+}
+
 static struct timespec timespec_of(uint64_t ns)
 {
 	return (struct timespec){ (time_t)time_ns_in(ns, TIME_NS_S),

@@ -125,6 +125,10 @@ struct fs *fs_of(fuse_req_t req);
 bool fs_known(const struct fs *fs, uint64_t id, struct attr *out);
 /* The same of the version that a node stands for. */
 bool fs_known_node(const struct fs *fs, fuse_ino_t node, struct attr *out);
+/* The entry of the node in fs->nodes.  One is made if it has none, from `a`,
+ * which may be of a later version.  NULL: the table is full. */
+struct node *fs_node_entry(struct fs *fs, fuse_ino_t node,
+			   const struct attr *a);
 /* UINT64_MAX: not known. */
 uint64_t fs_length(const struct fs *fs, uint64_t id);
 /* The kernel's attributes, which are remembered. */

@@ -556,9 +556,9 @@ static void pages_on_read_allowed(struct oversize_read *r, int result)
 	waiter_end(container_of(r, struct waiter, read), result);
 }
 
-static void pages_on_read(void *arg, int result)
+void pages_read_ends(void *begun, int result)
 {
-	struct waiter *w = arg;
+	struct waiter *w = begun;
 	enum oversize_end end = READ_FULL;
 
 	if (result >= 0 && (uint64_t)result < w->io.len)
@@ -567,8 +567,8 @@ static void pages_on_read(void *arg, int result)
 	oversize_read_ends(&w->cache->oversize, &w->read, result, end);
 }
 
-void pages_read(struct fs *fs, const struct pages_io *io,
-		const struct pen_work *work, fs_done_fn done, void *arg)
+void *pages_read_begins(struct fs *fs, const struct pages_io *io,
+			fs_done_fn done, void *arg)
 {
 	struct cache *c = cache_get(fs, io->node);
 	struct waiter *w = waiter_new(c, io, done, arg);
@@ -578,7 +578,7 @@ void pages_read(struct fs *fs, const struct pages_io *io,
 	w->read.done = pages_on_read_allowed;
 	oversize_read_begins(&c->oversize, &w->read,
 			     io->offset + io->len > cache_size(c));
-	pen_run(fs, io->node, work, pages_on_read, w);
+	return w;
 }
 
 /* ---- writes ---- */
@@ -591,9 +591,9 @@ static uint64_t write_offset(const struct waiter *w)
 	return w->io.append && n ? n->s.appended_end - w->io.len : w->io.offset;
 }
 
-static void pages_on_written(void *arg, int result)
+void pages_write_ends(void *begun, int result)
 {
-	struct waiter *w = arg;
+	struct waiter *w = begun;
 	struct cache *c = w->cache;
 	const struct pages_io *io = &w->io;
 	const uint64_t at = write_offset(w);
@@ -623,8 +623,8 @@ static void pages_on_written(void *arg, int result)
 	waiter_end(w, result);
 }
 
-void pages_write(struct fs *fs, const struct pages_io *io,
-		 const struct pen_work *work, fs_done_fn done, void *arg)
+void *pages_write_begins(struct fs *fs, const struct pages_io *io,
+			 fs_done_fn done, void *arg)
 {
 	struct cache *c = cache_get(fs, io->node);
 
@@ -638,8 +638,7 @@ void pages_write(struct fs *fs, const struct pages_io *io,
 		if (c->cached_end)
 			cache_limit_size(c, cache_size(c));
 	}
-	pen_run(fs, io->node, work, pages_on_written,
-		waiter_new(c, io, done, arg));
+	return waiter_new(c, io, done, arg);
 }
 
 /* Whether the reply will make the kernel's size larger than the file. */

@@ -18,7 +18,6 @@
 #pragma once
 
 #include "fuse/fs.h"
-#include "fuse/pen.h"
 
 void pages_init(struct fs *fs);
 /* Invalidates what a process before has left stale. */
@@ -84,12 +83,15 @@ struct pages_io {
 
 /* Notes a cached READ up to `end` that is not served by a pen. */
 void pages_note_read(struct fs *fs, fuse_ino_t node, uint64_t end);
-/* pen_run() for a cached READ.  -EAGAIN: it has to fail, for rule 3. */
-void pages_read(struct fs *fs, const struct pages_io *io,
-		const struct pen_work *work, fs_done_fn done, void *arg);
-/* pen_run() for a WRITE. */
-void pages_write(struct fs *fs, const struct pages_io *io,
-		 const struct pen_work *work, fs_done_fn done, void *arg);
+/* Around pen_run() for a cached READ: it gets pages_read_ends(), and as its
+ * argument what this returns.  -EAGAIN: the READ has to fail, for rule 3. */
+void *pages_read_begins(struct fs *fs, const struct pages_io *io,
+			fs_done_fn done, void *arg);
+void pages_read_ends(void *begun, int result);
+/* The same for a WRITE. */
+void *pages_write_begins(struct fs *fs, const struct pages_io *io,
+			 fs_done_fn done, void *arg);
+void pages_write_ends(void *begun, int result);
 /* The last step of that WRITE, which `done` has to answer. */
 void pages_finish_write(struct fs *fs, const struct pages_io *io,
 			fs_done_fn done, void *arg);

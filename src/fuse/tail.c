@@ -6,7 +6,6 @@
 #include "base/mem.h"
 #include "base/time_ns.h"
 #include "client/operations.h"
-#include "fuse/follow.h"
 #include "fuse/known.h"
 #include "fuse/pages.h"
 
@@ -21,6 +20,7 @@ enum {
 
 struct tails {
 	struct fs *fs;
+	const struct tail_pens *pens; /* NULL on a read-only mountpoint */
 	struct map by_node;
 	struct list all;
 	struct timer round;
@@ -48,6 +48,30 @@ bool tail_is_growing(const struct attr *a)
 	       fs_time_ns() + GROWING_NS - a->mtime_ns < 2 * GROWING_NS;
 }
 
+static bool tail_is_dirty(const struct tail *t)
+{
+	const struct node *n = nodes_get(&t->fs->nodes, t->node);
+
+	return n && n->pen && t->fs->tails->pens->is_dirty(n->pen);
+}
+
+/* Readers are left with a node of their own: a new open of this one could find
+ * the size from before the move in the kernel. */
+static void tail_move(struct tail *t, const struct plan_write_reply *latest)
+{
+	struct fs *fs = t->fs;
+	struct node *n = fs_node_entry(fs, t->node, &latest->attr);
+
+	if (!n || fs_has_backing(fs, t->node))
+		return;
+	if (n->pen) {
+		fs->tails->pens->move(fs, n, latest);
+	} else {
+		nodes_bind(&fs->nodes, n, false);
+		pages_adopt(fs, n, &latest->attr);
+	}
+}
+
 static void tail_on_latest(struct cluster_call *call, int code,
 			   const void *reply)
 {
@@ -56,18 +80,18 @@ static void tail_on_latest(struct cluster_call *call, int code,
 	const struct node *n = nodes_get(&t->fs->nodes, t->node);
 
 	t->state = TAIL_WATCHING;
-	if (t->version != fs_id(t->fs, t->node) ||
+	if (!t->fs->tails || t->version != fs_id(t->fs, t->node) ||
 	    !open_files_count(&t->fs->open, t->node).all ||
 	    (code ? !call->heard : p->attr.id == t->version))
 		return;
 	if (code || !attr_extends(&p->attr, t->version)) {
 		t->state = code == -EAGAIN ? TAIL_WATCHING : TAIL_ENDED;
-	} else if (n && n->pen && pen_is_dirty(n->pen)) {
+	} else if (tail_is_dirty(t)) {
 		/* Its own edits have to be laid over the new version. */
-		pen_hurry(n->pen);
+		t->fs->tails->pens->hurry(n->pen);
 		t->next_ms = loop_now_ms(t->fs->loop) + HURRY_MS;
 	} else if (!pages_should_stay(t->fs, t->node)) {
-		follow_appends(t->fs, t->node, p);
+		tail_move(t, p);
 	}
 }
 
@@ -78,6 +102,8 @@ static void tail_on_attr(struct cluster_call *call, int code, const void *reply)
 	const struct getattr_reply *p = reply;
 	struct fs *fs = t->fs;
 
+	if (!fs->tails) /* The leases have been given up. */
+		return;
 	if (code == -ESTALE && call->heard) {
 		client_run(fs->o.client, &t->call,
 			   client_plan_write(fs_ino(fs, t->node)),
@@ -101,7 +127,7 @@ static bool tail_should_ask(const struct tail *t, uint64_t version)
 	    loop_now_ms(t->fs->loop) < t->next_ms || (n && n->s.removed))
 		return false;
 	/* Writers alone wait for their next commit. */
-	if (n && n->pen && pen_is_dirty(n->pen) && opens.all == opens.writers)
+	if (tail_is_dirty(t) && opens.all == opens.writers)
 		return false;
 	return !known_attrs(t->fs, version) && !fs_has_backing(t->fs, t->node);
 }
@@ -192,6 +218,11 @@ int tails_start(struct fs *fs, struct err *err)
 	while ((slot = map_next(&fs->nodes.by_id, &at)))
 		tail_watch(fs, slot->key);
 	return 0;
+}
+
+void tails_use_pens(struct fs *fs, const struct tail_pens *pens)
+{
+	fs->tails->pens = pens;
 }
 
 void tails_stop(struct fs *fs)

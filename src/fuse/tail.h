@@ -18,6 +18,17 @@
 /* After fs_init(), except for -o dataset.  Sets up the table of nodes, and
  * watches those that a process before has left open. */
 int tails_start(struct fs *fs, struct err *err) MUST_CHECK;
+
+/* How a writable mountpoint treats a node that has a pen (pen.h). */
+struct tail_pens {
+	bool (*is_dirty)(const struct pen *p);
+	void (*hurry)(struct pen *p);
+	/* Moves it, as it is not dirty, to a version that extends its own. */
+	void (*move)(struct fs *fs, struct node *n,
+		     const struct plan_write_reply *latest);
+};
+
+void tails_use_pens(struct fs *fs, const struct tail_pens *pens);
 /* Before the process gives up its leases and ends. */
 void tails_stop(struct fs *fs);
 

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <malloc.h>
 
+#include "fuse/follow.h"
 #include "fuse/lock.h"
 #include "fuse/pen.h"
 
@@ -27,6 +28,7 @@ int writable_start(struct fs *fs, struct fuse_lowlevel_ops *ops,
 	if (rv)
 		return err_set(err, rv, "memory of the mountpoint: %s",
 			       err_text(rv));
+	tails_use_pens(fs, &follow_pens);
 	entries_ops(ops);
 	write_ops(ops);
 	lock_ops(ops);

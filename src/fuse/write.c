@@ -282,7 +282,9 @@ static void read_ask(struct request *r)
 				       .buf = r->buffer };
 
 	if (io.cached)
-		pages_read(r->fs, &io, &work, request_go_on, request_hold(r));
+		pen_run(r->fs, r->node, &work, pages_read_ends,
+			pages_read_begins(r->fs, &io, request_go_on,
+					  request_hold(r)));
 	else
 		pen_run(r->fs, r->node, &work, request_go_on, request_hold(r));
 }
@@ -355,7 +357,8 @@ static void write_ask(struct request *r)
 {
 	const struct pages_io io = io_of(r);
 
-	pages_write(r->fs, &io, r->work, request_go_on, request_hold(r));
+	pen_run(r->fs, r->node, r->work, pages_write_ends,
+		pages_write_begins(r->fs, &io, request_go_on, request_hold(r)));
 }
 
 static void write_answer(struct request *r, const void *reply ATTR_UNUSED)
