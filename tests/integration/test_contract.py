@@ -56,7 +56,7 @@ def check_seeds(cluster, nodes, seeds, disturbed=False):
 
 
 def test_three_mountpoints_keep_the_contract(cluster):
-    check_seeds(cluster, start_nodes(cluster), [1, 2, 4])
+    check_seeds(cluster, start_nodes(cluster), range(1, 4))
 
 
 @pytest.mark.long

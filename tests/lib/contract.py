@@ -73,11 +73,12 @@ class Descriptor:
 
 
 class File:
-    def __init__(self, hosts, creator):
+    def __init__(self, hosts):
         self.states = {State(b"", ((),) * hosts)}
         # For each host, the versions that its writers may still build on.
         self.bases = [{b""} for _ in range(hosts)]
-        self.creator = creator  # until it has closed the file
+        # Hosts that are writing it, and have found it empty.
+        self.creators = set()
         self.open = []
         self.nlink = 1
         self.ino = None
@@ -131,10 +132,14 @@ class File:
             self.bases[host] = self.committed()
 
     def may_commit_in_background(self, host):
-        kinds = {e.kind for edits in self.pending(host) for e in edits}
+        """A new or growing file, unless it is locked."""
+        end = min(map(len, self.bases[host]))
+        grows = any(edits and all(e.kind == "append" or
+                                  (e != EMPTIED and e.offset >= end)
+                                  for e in edits)
+                    for edits in self.pending(host))
         return not any(d.lock for d in self.on(host)) and \
-            (self.creator == host or
-             ("append" in kinds and "empty" not in kinds))
+            (grows or host in self.creators)
 
     def let_time_pass(self):
         for host in range(len(self.bases)):
@@ -272,10 +277,12 @@ class Run:
         fd = self.attempt(error, os.open, self.path(host, name), flags, 0o644)
         if error:
             return
-        f = self.names.setdefault(name, File(len(self.roots), host))
+        f = self.names.setdefault(name, File(len(self.roots)))
         d = Descriptor(f, host, fd, flags)
         self.log[-1] += " -> %s" % d
         f.refresh(host)
+        if d.writes and b"" in f.committed():
+            f.creators.add(host)
         d.may_show = f.latest_views(host)
         d.follows |= f.has_writer(host)
         d.pinned = not d.follows
@@ -382,8 +389,7 @@ class Run:
         else, so the two kinds of edits are committed apart."""
         if any(edits and edits[0] != EMPTIED and
                (edits[0].kind == "append") != (edit.kind == "append")
-               for edits in f.pending(host)) or \
-                (f.creator == host and edit.kind == "append"):
+               for edits in f.pending(host)):
             for d in [d for d in f.on(host) if d.writes][:1]:
                 self.fsync(d)
 
@@ -481,7 +487,7 @@ class Run:
         f.commit(d.host, must=True)
         f.let_time_pass()
         if not f.has_writer(d.host):
-            f.creator = None if f.creator == d.host else f.creator
+            f.creators.discard(d.host)
             for other in f.on(d.host):
                 other.follows = False
 
