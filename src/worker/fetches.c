@@ -436,7 +436,8 @@ static enum outcome fetch_outcome(const struct fetch *fetch)
 
 	if (fetch->file->dropped)
 		return OUTCOME_FREED;
-	if (fetch->unsettled)
+	/* The storage is about to lose a replaced version. */
+	if (fetch->unsettled && !fetch->file->replaced)
 		return OUTCOME_UNSETTLED;
 	if (!fetch->is_home)
 		return OUTCOME_NOT_HOME;

@@ -226,8 +226,10 @@ static void on_file(struct cluster_call *call, int code, const void *reply)
 		code = learn(f, &r->file, &call->err);
 	else if (code == -ENOENT)
 		code = -ESTALE; /* it had this id once */
-	if (!code)
+	if (!code) {
 		learn_holders(f, r);
+		f->replaced |= !r->live;
+	}
 	/* Files that will be wanted soon, if none knows better. */
 	for (i = 0; !code && i < r->next.n; i++) {
 		if (map_get(&f->w->files.by_id, r->next.at[i].id))

@@ -181,6 +181,19 @@ static bool was_just_opened(const struct worker *w, uint64_t file)
 	       (h && h->open_ms && h->open_loop_ms + UNNAMED_MS > now_ms);
 }
 
+/* The master asks only about versions that have ended, and loads them next. */
+static void note_replaced(struct worker *w, const uint64_t *ids, size_t n)
+{
+	struct file *f;
+	size_t i;
+
+	for (i = 0; i < n; i++) {
+		f = map_get(&w->files.by_id, ids[i]);
+		if (f)
+			f->replaced = true;
+	}
+}
+
 void serve_readers(void *role, struct rpc_call *call, const void *request)
 {
 	const struct readers_request *req = request;
@@ -201,6 +214,7 @@ void serve_readers(void *role, struct rpc_call *call, const void *request)
 		else if (was_just_opened(w, ids[n]))
 			named_ms[n++] = UINT32_MAX;
 	}
+	note_replaced(role, ids, n);
 	rpc_reply(call, &(struct readers_reply){ { ids, n }, { named_ms, n } });
 	free(ids);
 	free(named_ms);

@@ -253,9 +253,12 @@ def test_a_version_that_was_replaced_after_its_lookup_is_opened(dirs):
 @pytest.mark.parametrize("changer", [0, 1], ids=["other-host", "same-host"])
 def test_a_new_writer_reads_a_file_that_only_the_storage_had(shared, dirs,
                                                              changer):
-    """No worker has heard of the open when the file is renamed over."""
+    """No worker has heard of the open when the file is renamed over.  It is
+    also too young to be cached, as names are not lent where others write."""
     cluster, name = shared[0], os.path.basename(dirs[0])
     cluster.fs("setWriteType", "/" + name, "through")
+    save(dirs[0], 0)
+    os.stat(dirs[1] + "/f")
     put(dirs[0] + "/f", content(1))
     acached.wait_for("the draft to go", lambda: not cluster.fs(
         "free", "/" + name, check=False).returncode and

@@ -185,12 +185,15 @@ static void on_loaded(struct rpc_pending *p, int code, const void *reply)
 	const struct load_reply *loaded = reply;
 	struct old_version *v = c->version;
 	struct replaced *r = c->r;
+	const bool lost = p->answered && code == -ESTALE;
 
 	if (!p->answered)
 		peer_unreached(&c->worker->peer, p, code);
 	free(c);
 	r->loads--;
 	v->loaded &= !code && loaded->complete;
+	if (lost) /* The storage has another version already. */
+		set_hold(r, v, HOLD_PATIENT, false);
 	if (--v->loading)
 		return;
 	set_hold(r, v, HOLD_HURRIED, false);
