@@ -1,9 +1,13 @@
 #include "fuse/change.h"
 
 #include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
 
+#include "base/mem.h"
 #include "fuse/gone.h"
 #include "fuse/known.h"
+#include "fuse/nobody.h"
 
 struct request *change_new(fuse_req_t req, const struct request_ops *ops,
 			   fuse_ino_t node, const char *text)
@@ -88,4 +92,24 @@ void change_call(struct request *r, struct client_operation change)
 void change_call_again(struct request *r, struct client_operation change)
 {
 	change_send(r, change, (struct origin){ 0 });
+}
+
+/* If the caller's groups cannot be found out, it is in none but its own. */
+bool change_may_keep_group_id(const struct request *r, uint32_t gid)
+{
+	const struct fuse_ctx *who = fuse_req_ctx(r->req);
+	gid_t *groups;
+	bool member = false;
+	int n;
+
+	if (r->fs->o.root_squash && (who->uid == 0 || who->uid == NOBODY))
+		return gid == NOBODY;
+	if (who->uid == 0 || who->gid == gid)
+		return true;
+	groups = mem_array(NGROUPS_MAX, sizeof(*groups));
+	n = fuse_req_getgroups(r->req, NGROUPS_MAX, groups);
+	while (n-- > 0 && !member)
+		member = groups[n] == gid;
+	free(groups);
+	return member;
 }

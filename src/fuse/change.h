@@ -30,3 +30,7 @@ void change_call_again(struct request *r, struct client_operation change);
 
 /* The entry of the request's node, whichever version it has by now. */
 struct client_at change_at(const struct request *r);
+
+/* Whether the caller is root or a member of that group, so that its changes
+ * leave a file of the group set-group-ID. */
+bool change_may_keep_group_id(const struct request *r, uint32_t gid);

@@ -17,7 +17,6 @@
 #include "fuse/follow.h"
 #include "fuse/gone.h"
 #include "fuse/known.h"
-#include "fuse/nobody.h"
 #include "fuse/pages.h"
 #include "fuse/pen.h"
 #include "fuse/writable.h"
@@ -32,26 +31,6 @@ struct setting {
 	uint64_t size;
 };
 
-/* If the caller's groups cannot be found out, it is in none but its own. */
-bool setattr_may_keep_group_id(const struct request *r, uint32_t gid)
-{
-	const struct fuse_ctx *who = fuse_req_ctx(r->req);
-	gid_t *groups;
-	bool member = false;
-	int n;
-
-	if (r->fs->o.root_squash && (who->uid == 0 || who->uid == NOBODY))
-		return gid == NOBODY;
-	if (who->uid == 0 || who->gid == gid)
-		return true;
-	groups = mem_array(NGROUPS_MAX, sizeof(*groups));
-	n = fuse_req_getgroups(r->req, NGROUPS_MAX, groups);
-	while (n-- > 0 && !member)
-		member = groups[n] == gid;
-	free(groups);
-	return member;
-}
-
 /* The mode that the file is left with, as in Linux; 0: it stays. */
 static uint32_t mode_after_change(const struct request *r)
 {
@@ -61,7 +40,7 @@ static uint32_t mode_after_change(const struct request *r)
 	if (!r->drops_privileges || !fs_known_node(r->fs, r->node, &a))
 		return 0;
 	if ((a.mode & S_ISGID) &&
-	    ((a.mode & S_IXGRP) || !setattr_may_keep_group_id(r, a.gid)))
+	    ((a.mode & S_IXGRP) || !change_may_keep_group_id(r, a.gid)))
 		dropped |= S_ISGID;
 	return a.mode & dropped ? a.mode & ~dropped : 0;
 }

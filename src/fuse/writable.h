@@ -34,6 +34,3 @@ void fs_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_set,
  * first that this is set-user-ID and set-group-ID no more, and then r->ops gets
  * its answer again. */
 bool setattr_drops_privileges(struct request *r);
-/* Whether the caller is root or a member of that group, so that its changes
- * leave a file of the group set-group-ID. */
-bool setattr_may_keep_group_id(const struct request *r, uint32_t gid);

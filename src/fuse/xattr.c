@@ -222,7 +222,7 @@ static void set_answer(struct request *r, const void *reply)
 
 	if (!(a->mode & S_ISGID) || r->kind == XATTR_TAKE_AWAY ||
 	    strcmp(r->text, ACL_ACCESS) != 0 ||
-	    setattr_may_keep_group_id(r, a->gid)) {
+	    change_may_keep_group_id(r, a->gid)) {
 		set_done(r, NULL);
 		return;
 	}
