@@ -120,13 +120,15 @@ static void list_queued(struct loader *l)
 	}
 }
 
-static void visit_enter(struct visit *d, enum entered_by by)
+/* Renames can make the remembered parents a cycle, so the walk is bounded. */
+static void visit_enter(const struct list_ahead *a, struct visit *d,
+			enum entered_by by)
 {
 	unsigned levels = 0;
 
 	d->entered[by] = true;
 	d->parent->children_entered[by]++;
-	while ((d = d->parent)) {
+	while ((d = d->parent) && levels < a->visits.used) {
 		d->listed_below += by == ENTERED_BY_LISTING;
 		if (++levels > d->levels)
 			d->levels = levels;
@@ -154,7 +156,7 @@ void list_ahead_entered(struct loader *l, const struct inode_view *dir,
 	a->active_ms = now_ms;
 	d = visit_get(l, dir->id, dir->mount);
 	d->parent = visit_get(l, dir->parent, dir->mount);
-	visit_enter(d, by);
+	visit_enter(a, d, by);
 	if (!is_gone_through(d->parent))
 		return;
 	/* What lies beside this one is wanted soonest. */

@@ -18,8 +18,9 @@ enum {
 struct listing {
 	struct loader *l;
 	uint64_t dir;
-	struct list waiters; /* for the end of this listing */
-	struct list late;    /* for that of one which begins after it */
+	struct list waiters;     /* for the end of this listing */
+	struct list late;        /* for that of one which begins after it */
+	struct storage *storage; /* of `req`, kept between its pages */
 	struct storage_req req;
 	struct task task;
 	struct err err;
@@ -114,6 +115,8 @@ static void listing_end(struct listing *g)
 	    !v.is_mount_point && (v.flags & ATTR_WRITABLE) && v.complete_ms)
 		g->code = g->err.code = 0;
 	map_remove(&g->l->listings, g->dir);
+	if (g->storage)
+		storage_put(g->storage);
 	storage_req_close(&g->req);
 	map_close(&g->fresh);
 	map_close(&g->doubtful);
@@ -467,6 +470,8 @@ static void listing_start(struct listing *g, unsigned pages)
 	l->n_lists++;
 	g->asking = true;
 	g->begun = g->asked = ++l->n_asked;
+	storage_get(s);
+	g->storage = s;
 	storage_list(s, &g->req, path, PAGE, on_page);
 }
 

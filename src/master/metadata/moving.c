@@ -35,8 +35,9 @@ struct moving_op {
 	struct list waiters;
 	struct route route;
 	enum moving_side side;
-	uint64_t asked; /* its place among all requests */
-	unsigned pages; /* that a listing may still take */
+	uint64_t asked;          /* its place among all requests */
+	unsigned pages;          /* that a listing may still take */
+	struct storage *storage; /* of `req`, kept between its pages */
 	struct storage_req req;
 	size_t at;  /* entries of the page that are done */
 	bool found; /* the storage has the name */
@@ -129,6 +130,8 @@ static void take_version_of_copy(const struct moving_op *op, struct found *f)
 static void moving_free(struct moving_op *op)
 {
 	storage_req_close(&op->req);
+	if (op->storage)
+		storage_put(op->storage);
 	free(op);
 }
 
@@ -291,6 +294,10 @@ static int moving_read(struct moving_op *op, enum moving_side side,
 
 	if (rv)
 		return rv;
+	storage_get(storage);
+	if (op->storage)
+		storage_put(op->storage);
+	op->storage = storage;
 	op->side = side;
 	storage_req_close(&op->req);
 	if (!op->len) {
