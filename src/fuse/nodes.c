@@ -148,7 +148,7 @@ static void take_attrs(struct node_state *s, const struct attr *a)
 	s->mode = a->mode;
 	s->uid = a->uid;
 	s->gid = a->gid;
-	s->other_names = a->other_names;
+	s->other_names = (uint16_t)a->other_names;
 	if (a->id != s->version)
 		return;
 	if (!s->edited) {

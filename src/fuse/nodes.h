@@ -32,7 +32,7 @@ struct node_state {
 	/* What stat(2) shows.  An own commit does not change `ctime_ns`, though
 	 * the master has `told_ctime_ns` from then on. */
 	uint64_t size, mtime_ns, ctime_ns, told_ctime_ns;
-	uint32_t mode, uid, gid, other_names;
+	uint32_t mode, uid, gid;
 
 	uint32_t memory; /* 1 + the number of its writer's memory; 0: none */
 	/* The last append: the unique of its request, and where it ends. */
@@ -44,7 +44,11 @@ struct node_state {
 	bool anew;      /* no byte of `version` can be read through it */
 	bool unopened;  /* the open that has emptied it has no handle yet */
 	bool pages_old; /* the kernel may have pages of other content */
+	uint16_t other_names; /* in 0.2.0 this is padding */
 };
+
+_Static_assert(sizeof(struct node_state) == 104,
+	       "a new process must take over the nodes of release 0.2.0");
 
 struct node {
 	struct node_state s;
