@@ -224,9 +224,10 @@ static void change(struct copy_job *c, struct journal_record *r,
 static void remove_source(struct copy_job *c, const struct copied *k)
 {
 	struct journal_record r = { .type = JOURNAL_remove };
-	char path[PATH_BYTES];
+	char found[PATH_BYTES];
+	const char *path = k->link_path ? k->link_path : found;
 
-	if (copy_job_source_path(c, k->source, path)) {
+	if (!k->link_path && copy_job_source_path(c, k->source, found)) {
 		source_stays(c, k->source, -ESTALE,
 			     "it was changed or moved meanwhile");
 		return;
@@ -369,6 +370,8 @@ static bool copy_close(struct job *job)
 	if (!job_walk_close(&c->walk))
 		return false;
 	loop_timer_stop(&c->look_again);
+	for (size_t i = 0; i < c->n_copied; i++)
+		free(c->copied[i].link_path);
 	free(c->copied);
 	free(c->from);
 	free(c->to);

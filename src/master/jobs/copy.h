@@ -12,6 +12,9 @@ struct copied {
 	uint64_t source;   /* the id of the version that was copied */
 	uint64_t ino;      /* of the copy */
 	uint64_t mtime_ns; /* that a directory is to get; 0: it keeps its own */
+	/* Owned.  Of a source with several names, the one that was copied: the
+	 * id stands for all.  Else NULL. */
+	char *link_path;
 	bool is_directory;
 	bool awaited; /* the storage is to have it before the job goes on */
 };

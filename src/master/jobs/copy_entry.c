@@ -30,6 +30,7 @@ struct copy_entry {
 	uint32_t mode;
 	uint64_t mtime_ns;
 	bool from_stored;
+	char *link_path; /* as in struct copied */
 
 	uint64_t ino; /* of what was made; 0: nothing yet */
 	struct write_plan plan;
@@ -77,7 +78,8 @@ static void forget_paths(struct copy_entry *e)
 {
 	free(e->to);
 	free(e->temporary);
-	e->to = e->temporary = NULL;
+	free(e->link_path);
+	e->to = e->temporary = e->link_path = NULL;
 }
 
 static void entry_done(struct copy_entry *e)
@@ -87,6 +89,7 @@ static void entry_done(struct copy_entry *e)
 		.source = e->file.id,
 		.ino = e->ino,
 		.mtime_ns = e->mtime_ns,
+		.link_path = e->link_path ? mem_str(e->link_path) : NULL,
 		.is_directory = S_ISDIR(e->mode),
 		.awaited = e->awaited,
 	};
@@ -389,6 +392,8 @@ static int find_paths(struct copy_entry *e, const struct inode_view *source)
 		return rv;
 	e->to = mem_printf("%s%s", path[len] && !c->to[1] ? "" : c->to,
 			   path + len);
+	if (c->move && source->other_names)
+		e->link_path = mem_str(path);
 	if (!S_ISDIR(source->mode))
 		e->temporary = mem_printf("%.*s/.copying-%" PRIx64 "-%" PRIx64,
 					  (int)(strrchr(e->to, '/') - e->to),
@@ -401,7 +406,7 @@ static void copy_entry_try(struct job_file *f)
 	struct copy_entry *e = container_of(f, struct copy_entry, file);
 	struct inode_view source;
 	struct err err;
-	int rv = namespace_get(tree(e), f->id, &source);
+	int rv = namespace_get(tree(e), f->entry, &source);
 
 	if (!rv)
 		rv = find_paths(e, &source);

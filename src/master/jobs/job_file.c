@@ -41,6 +41,7 @@ void job_file_try(struct job_file *f)
 		return;
 	}
 	f->id = v.file_id;
+	f->entry = v.id;
 	f->length = v.length;
 	f->try(f);
 }

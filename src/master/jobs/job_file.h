@@ -14,6 +14,7 @@ struct job_file {
 	struct job *job;
 	struct list link;    /* in job->at_work */
 	uint64_t id, length; /* of the version that this try is about */
+	uint64_t entry;      /* the id of its name; hard links share `id` */
 
 	/* private */
 	void (*try)(struct job_file *f);
