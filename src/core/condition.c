@@ -379,6 +379,58 @@ bool condition_end_cleanup(struct namespace *ns, const struct step *s,
 	return true;
 }
 
+/* ---- puts of hard links whose name the primary has taken ---- */
+
+void condition_adopt_put(struct namespace *ns, uint32_t primary, uint32_t heir)
+{
+	struct step *put = step_find(ns, lag_of(ns, heir)->step);
+	const struct condition *c =
+		put ? condition_find(ns, heir, put->number) : NULL;
+	struct lag *l = lag_of(ns, primary);
+	struct condition *next;
+
+	if (!l || !c || c->unsure || c->attempt_step || put->kind != STEP_PUT ||
+	    put->id != inode_id(ns, heir))
+		return;
+	if (conditions_await_move(ns, l)) {
+		put->ino = own_of(ns, primary)->ino;
+		put->id = inode_id(ns, primary);
+		condition_insert(ns, l, c, c->bytes, condition_source(c).ptr);
+	} else if (l->step > put->number &&
+		   (next = condition_find(ns, primary, l->step))) {
+		next->unsure = false;
+		next->length = c->length;
+		next->attempt_step = put->number;
+		next->attempt_id = inode_id(ns, primary);
+	}
+}
+
+bool condition_end_adopted(struct namespace *ns, uint32_t slot,
+			   const struct step *s, const struct step_end *end)
+{
+	const struct condition *own = condition_find(ns, slot, s->number);
+	struct lag *l = lag_of(ns, slot);
+	struct condition *move;
+
+	if (!own || s->kind != STEP_PUT || l->step == s->number)
+		return false;
+	move = condition_at(ns, l->conditions);
+	while (move && !move->of_move)
+		move = condition_at(ns, move->next);
+	if (!move)
+		return false;
+	condition_remove(ns, l, own);
+	if (end->result == STEP_DONE) {
+		move->unsure = !end->version.len;
+		if (end->version.len)
+			condition_set_version(ns, l, move, end->version);
+	} else {
+		move->unsure =
+			end->result == STEP_GIVEN_UP && may_have_landed(s, end);
+	}
+	return true;
+}
+
 /* ---- steps ---- */
 
 void condition_claimed(struct namespace *ns, uint32_t slot, uint64_t step)

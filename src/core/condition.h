@@ -92,6 +92,18 @@ void condition_of_heir(const struct namespace *ns, uint32_t heir,
 void condition_after_rename(struct namespace *ns, uint32_t slot,
 			    const struct new_condition *c, uint64_t made);
 
+/*
+ * The primary has taken the name of `heir`, whose put is under way and may have
+ * landed.  The step that brings the primary there must tell that object from
+ * another writer's, which its length does not do.  If it is a put, it gets the
+ * tag of the heir's.  If it is a move, the primary adopts the heir's put, whose
+ * end settles the condition of the move.
+ */
+void condition_adopt_put(struct namespace *ns, uint32_t primary, uint32_t heir);
+/* Whether this is the end of an adopted put.  The caller then ends the step. */
+bool condition_end_adopted(struct namespace *ns, uint32_t slot,
+			   const struct step *s, const struct step_end *end);
+
 /* The newest step moves the bytes of the file's last commit to its name, in
  * place of a put: it gets the condition.  The file has left the sums. */
 void condition_bind_move(struct namespace *ns, uint32_t slot);

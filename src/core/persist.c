@@ -154,6 +154,9 @@ static void end_one(struct namespace *ns, struct step *s,
 	if (condition_end_cleanup(ns, s, end)) {
 		if (end->mode)
 			storage_wins(ns, s->mount, step_path(s));
+	} else if (there && condition_end_adopted(ns, slot, s, end)) {
+		step_end(ns, s);
+		return;
 	} else if (end->result == STEP_CONFLICT) {
 		conflict_resolve(ns, s, end);
 		return;

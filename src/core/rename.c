@@ -238,6 +238,12 @@ static int rename_over(struct namespace *ns, const struct rename_record *r,
 		take_path(ns, slot, &was);
 	condition_of_rename(ns, r, slot, to->slot, &condition);
 	taken = to->slot && remove_replaced(ns, slot, to->slot);
+	if (!taken && condition.kind == REQUIRES_VERSION) {
+		/* That version moves to another name of its file first. */
+		condition.kind = REQUIRES_ABSENT;
+		condition.version_len = 0;
+		condition.unsure = false;
+	}
 	made = steps_totals(ns).made;
 	move_entry(ns, slot, to->dir, to->name);
 	arrived(ns, slot);

@@ -164,6 +164,7 @@ static void hand_over(struct namespace *ns, uint32_t primary, uint32_t heir,
 static void move_to_heir(struct namespace *ns, uint32_t primary, uint32_t heir)
 {
 	const bool taken = is_placed(ns, heir);
+	const bool moved_over = link_awaits_move(ns, heir);
 	const uint64_t made = steps_totals(ns).made;
 	struct new_condition condition;
 	struct storage_path was;
@@ -174,6 +175,8 @@ static void move_to_heir(struct namespace *ns, uint32_t primary, uint32_t heir)
 	hand_over(ns, primary, heir, false);
 	rename_in_storage(ns, primary, &was);
 	condition_after_rename(ns, primary, &condition, made);
+	if (!moved_over)
+		condition_adopt_put(ns, primary, heir);
 	if (taken)
 		own_of(ns, primary)->flags &= ~(uint32_t)OWN_UNPLACED;
 	/* The steps of the rename remove the old object. */

@@ -197,6 +197,9 @@ static void check_condition(const struct step_view *s)
 	if (!steps_condition(t.ns, s, &c, &tag) ||
 	    (c.unsure && target && length_of(target->content) == c.length))
 		return;
+	if (tag != s->number && m.done[tag] && target &&
+	    target->content == s->staged.draft)
+		return; /* an earlier attempt has made it */
 	if (c.kind == REQUIRES_ABSENT) {
 		assert_null(target);
 		return;
@@ -392,6 +395,91 @@ static void no_other_object_is_read_for_a_lost_source(void **state ATTR_UNUSED)
 	assert_int_equal(v.persistence, TO_BE_PERSISTED);
 	assert_int_equal(namespace_locate(t.ns, &v, &f, &strings), 0);
 	assert_true(f.version.len > 0);
+}
+
+/* The step that puts or moves something to `path`, behind the step `after`. */
+static struct step_view step_to_path(const char *path, uint64_t after)
+{
+	struct step_view s = { .number = after };
+	schema_bytes to;
+
+	do {
+		assert_true(steps_next(t.ns, s.number, &s));
+		to = s.kind == STEP_MOVE ? s.to : s.path;
+	} while (to.len != strlen(path) || memcmp(to.ptr, path, to.len) != 0);
+	return s;
+}
+
+/* Links "a" to "b", and unlinks "a" while the put of "b" is under way. */
+static struct step_view unlink_during_put(void)
+{
+	struct step_view put;
+
+	assert_int_equal(link_to("a", "b"), 0);
+	while (claim())
+		continue;
+	put = step_to_path("b", 0);
+	assert_int_equal(unlink_all("a"), 0);
+	return put;
+}
+
+static void a_put_of_the_heir_is_known_by_its_tag(void **state ATTR_UNUSED)
+{
+	struct step_view first, next;
+	struct step_condition c;
+	uint64_t tag;
+
+	persist_all();
+	commit("a", ++m.drafts);
+	first = unlink_during_put();
+	next = step_to_path("b", first.number);
+	assert_true(steps_condition(t.ns, &next, &c, &tag));
+	assert_int_equal(c.kind, REQUIRES_ABSENT);
+	assert_false(c.unsure);
+	assert_int_equal(tag, first.number);
+}
+
+static void the_move_learns_how_the_copy_has_ended(void **state ATTR_UNUSED)
+{
+	static const struct outcome ends[] = {
+		{ .result = STEP_CONFLICT },
+		{ .result = STEP_GIVEN_UP },
+		{ .result = STEP_DONE, .version = "ours" },
+	};
+	struct step_view put, move;
+	struct step_condition c;
+	uint64_t tag;
+
+	for (size_t i = 0; i < ARRAY_SIZE(ends); i++) {
+		tree_close(&t);
+		setup(NULL);
+		persist_all();
+		put = unlink_during_put();
+		move = step_to_path("b", put.number);
+		end_step(put.number, &ends[i]);
+		assert_false(steps_get(t.ns, put.number, &put));
+		assert_true(steps_condition(t.ns, &move, &c, &tag));
+		assert_false(c.unsure);
+		assert_int_equal(c.kind, ends[i].result == STEP_DONE
+						 ? REQUIRES_VERSION
+						 : REQUIRES_ABSENT);
+		assert_int_equal(c.version.len, strlen(ends[i].version));
+		namespace_check(t.ns);
+	}
+}
+
+/* The version that If-Match has named moves to the other name first. */
+static void a_conditional_replace_is_no_conflict(void **state ATTR_UNUSED)
+{
+	persist_all();
+	assert_int_equal(link_to("a", "b"), 0);
+	make("c", S_IFREG | 0644);
+	commit("c", ++m.drafts);
+	assert_int_equal(APPLY(rename, at("c"), at("a"), .only = get("a").id),
+			 0);
+	persist_all();
+	assert_int_equal(stored("a"), 2);
+	assert_int_equal(stored("b"), 1);
 }
 
 static void what_link_refuses(void **state ATTR_UNUSED)
@@ -701,6 +789,9 @@ TEST_MAIN(TEST_WITH(three_names_cost_one_upload),
 	  TEST_WITH(the_only_object_moves_before_it_is_deleted),
 	  TEST_WITH(an_outside_change_splits_the_name),
 	  TEST_WITH(no_other_object_is_read_for_a_lost_source),
+	  TEST_WITH(a_put_of_the_heir_is_known_by_its_tag),
+	  TEST_WITH(the_move_learns_how_the_copy_has_ended),
+	  TEST_WITH(a_conditional_replace_is_no_conflict),
 	  TEST_WITH(what_link_refuses),
 	  TEST_WITH(files_with_one_name_are_in_no_table),
 	  TEST_WITH(links_outside_mounts_keep_their_draft),
