@@ -85,6 +85,12 @@ static void link_put_end(struct carry_op *op, int code)
 	step->write = op->write;
 	step->write.path = path;
 	step->err = &step->write.err;
+	if (code == -ESTALE)
+		err_set(&step->write.err, code,
+			"%s is a hard link to a file that another writer has "
+			"replaced or removed in the storage: remove or "
+			"overwrite it",
+			path);
 	free(p->source_path);
 	free(p);
 	done(step, code);

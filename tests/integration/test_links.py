@@ -218,6 +218,53 @@ def test_a_pin_of_any_name_keeps_the_file(d):
     assert not d.fs("ls", "-p").stdout
 
 
+def test_cp_al_and_rsync_keep_links(d):
+    sh("mkdir -p t/sub; seq 1000 > t/a; ln t/a t/sub/b; cp -al t u; "
+       "rsync -aH t/ v", d.a())
+    assert [n for _, n in inodes(d.b("t/a"), d.b("u/sub/b"))] == [4]
+    assert [n for _, n in inodes(d.b("v/a"), d.b("v/sub/b"))] == [2]
+    d.fs("rm", "-R", "--force", name="t")
+    d.fs("persist")
+    sh("seq 1000 | cmp - u/a; diff -r u v", d.stored())
+
+
+@pytest.mark.parametrize("command", ["distributedCp", "distributedMv"])
+def test_a_copy_to_another_mount_has_every_name(d, workdir, command):
+    sh("mkdir -p t/sub; echo one > out; ln out t/in; echo two > t/a; "
+       "ln t/a t/b; ln t/a t/sub/c; echo 3 > t/d; ln t/d kept", d.a())
+    other = os.path.join(workdir, "other")
+    os.mkdir(other)
+    d.cluster.fs("mount", "--writable", "/%s/m" % d.name, "file://" + other)
+    d.fs(command, "/%s/t" % d.name, name="m/t")
+    d.fs("persist")
+    assert sorted(sh("grep -r . t", other).split()) == [
+        "t/a:two", "t/b:two", "t/d:3", "t/in:one", "t/sub/c:two"]
+    assert os.path.exists(d.b("t")) == (command == "distributedCp")
+    assert (get(d.b("out")), get(d.b("kept"))) == (b"one\n", b"3\n")
+    d.fs("unmount", name="m")
+
+
+def test_a_link_whose_source_is_lost_can_be_removed(d):
+    d.fs("persist")
+    put(d.stored("a"), b"old")
+    d.cluster.fs("setWriteType", "/" + d.name, "must_cache")
+    wait_for("the file is seen", lambda: d.fs("ls", "-f") and
+             os.path.exists(d.a("a")), 30)
+    os.link(d.a("a"), d.a("b"))
+    put(d.stored("a"), b"theirs")
+
+    def tells_the_way_out():
+        told = d.cluster.fs("persist", "--timeout", "2s", "/" + d.name,
+                            check=False)
+        assert told.returncode != 0, told.stderr
+        return "remove or overwrite" in told.stderr
+
+    wait_for("fs persist tells the way out", tells_the_way_out, 30)
+    os.unlink(d.a("b"))
+    d.fs("persist")
+    assert os.listdir(d.stored()) == ["a"]
+
+
 def test_git_clone_local_links_its_objects(d):
     git = "git -c user.name=t -c user.email=t@example.org"
     sh("git init -q --template= origin; cd origin; seq 1000 > a; git add a; "
@@ -364,6 +411,22 @@ def test_a_link_is_uploaded_if_its_source_changes_first(clusters, bucket):
     bucket.put("a", b"them")
     s3.persist()
     assert s3.objects() == {"a": b"them", "b": b"ours"}
+
+
+def test_an_unlink_during_the_copy_keeps_another_writers_file(clusters, bucket):
+    bucket.put("tmp", b"ours")
+    s3 = OverS3(clusters(), bucket)
+    s3.cluster.fs("setWriteType", "/", "must_cache")
+    os.link(s3.at("tmp"), s3.at("name"))
+    bucket.proxy.inject({"fault": "stall", "kind": "head", "key": "name"})
+    s3.cluster.fs("persist", "--timeout", "1s", "/", check=False)
+    wait_for("the copy checks the name", bucket.proxy.held, 30)
+    os.unlink(s3.at("tmp"))
+    bucket.put("name", b"them")
+    bucket.proxy.clear()
+    wait_for("both files are stored", lambda: s3.cluster.fs(
+        "persist", "/", check=False).returncode == 0, 60)
+    assert [v for _, v in sorted(s3.objects().items())] == [b"them", b"ours"]
 
 
 def test_cache_through_stores_every_name_before_it_returns(clusters, bucket):

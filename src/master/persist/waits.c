@@ -289,14 +289,32 @@ static void hurry_all(struct persist_wait *w)
 			step_await(s, true);
 }
 
+/* The name of a hard link passes to another entry when the primary loses its
+ * own (core/links.h).  So a directory is searched again before it is done. */
+static void list_again(struct persist_wait *w)
+{
+	struct inode_view v;
+
+	if (w->has_more ||
+	    namespace_get_ino(persister_tree(w->p), w->ino, &v) ||
+	    !S_ISDIR(v.mode))
+		return;
+	w->steps.n = 0;
+	w->claimed = 0;
+	list_left(w, &v);
+}
+
 static void wait_look(struct persist_wait *w)
 {
 	struct number_list *entries = &w->entries, *steps = &w->steps;
+	const bool had_entries = entries->n > 0;
 	struct backlog_view b;
 	struct inode_view v;
 
 	while (entries->n && !is_left(w, entries->at[entries->n - 1], &b, &v))
 		entries->n--;
+	if (had_entries && !entries->n)
+		list_again(w);
 	while (steps->n && !map_get(&w->p->steps, steps->at[steps->n - 1]))
 		steps->n--;
 	if ((!entries->n && !steps->n) ||
