@@ -145,6 +145,9 @@ static void no_document_names_another(void **state ATTR_UNUSED)
 			       isdigit((unsigned char)at[len]) ||
 			       at[len] == '_')
 				len++;
+			/* The end of an HTTP header's name is no metric. */
+			if (at > text && at[-1] == '-')
+				continue;
 			if (!is_metric(at, len))
 				fail_msg("%s: there is no metric %.*s", docs[i],
 					 (int)len, at);
