@@ -79,6 +79,15 @@ bool spill_is_moving(const struct namespace *ns, const struct spilled *object)
 	return false;
 }
 
+bool spill_dir_is_moving(const struct namespace *ns,
+			 const struct spilled *object)
+{
+	uint32_t slot;
+
+	return object->dir && inode_lookup_ino(ns, object->dir, &slot) == 0 &&
+	       is_dir(ns, slot) && steps_above_dir(ns, slot).move_in;
+}
+
 int spill_may_commit(const struct namespace *ns, uint32_t slot,
 		     const struct commit_record *r)
 {

@@ -26,6 +26,9 @@ ssize_t spill_path(const struct namespace *ns, const struct spilled *object,
 
 /* Whether a step has yet to move the object to the path of a file. */
 bool spill_is_moving(const struct namespace *ns, const struct spilled *object);
+/* Whether a step has yet to bring its directory to where spill_path() says. */
+bool spill_dir_is_moving(const struct namespace *ns,
+			 const struct spilled *object);
 
 /* For commit.c, if the record names such an object.  spill_commit() comes when
  * the file has its new id, while it is left out of the sums. */

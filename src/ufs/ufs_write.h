@@ -71,6 +71,9 @@ struct ufs_write {
 	/* put: on `path`.  copy, rename of a file: on `to`. */
 	struct ufs_condition condition;
 	void (*pull)(struct ufs_write *w, struct ufs_pull *pull); /* put */
+	/* For a put of open size; may be NULL.  Its directory may have been
+	 * renamed: the caller sets `path` anew, and calls `then` later. */
+	void (*locate)(struct ufs_write *w, void (*then)(struct ufs_write *w));
 	/* Is asked before each attempt at a request that changes what others
 	 * see; false ends the operation with -ECANCELED.  On any thread; may be
 	 * NULL. */

@@ -74,6 +74,7 @@ struct spill {
 	struct spill_note *note;
 	struct ufs_write put;
 	bool putting;
+	void (*located)(struct ufs_write *put);
 	struct ufs_pull *pulls[UFS_PARTS_WIDTH]; /* open, in their order */
 	unsigned n_pulls;
 };
@@ -240,6 +241,8 @@ static void spill_fail(struct spill *s, int code, const char *why)
 			 s->note->path, s->given, why);
 	}
 	s->state = SPILL_FAILED;
+	if (s->note)
+		s->note->given_up = true;
 	if (s->putting)
 		s->mount->ufs->ops->write->cancel(s->mount->ufs, &s->put);
 	spill_go_on(s);
@@ -465,6 +468,22 @@ static void on_noted_complete(void *owner, int code)
 	spill_done_with_storage(s);
 }
 
+static void on_followed(void *owner, int code)
+{
+	struct spill *s = owner;
+
+	if (code)
+		spill_fail(s, -EIO,
+			   code == -ETIMEDOUT
+				   ? "the storage has not renamed its directory"
+				   : "it is not found in its directory, which "
+				     "may have been moved in the storage");
+	if (s->state == SPILL_ENDING)
+		spill_note_complete(s->note, on_noted_complete, s);
+	else
+		spill_done_with_storage(s);
+}
+
 static void on_put(struct ufs_write *put, int code)
 {
 	struct spill *s = container_of(put, struct spill, put);
@@ -472,10 +491,29 @@ static void on_put(struct ufs_write *put, int code)
 	s->putting = false;
 	if (code)
 		spill_fail(s, code, put->err.msg);
-	if (s->state == SPILL_ENDING)
-		spill_note_complete(s->note, on_noted_complete, s);
+	if (s->state == SPILL_ENDING && s->note->dir)
+		spill_note_follow(s->note, s->mount->ufs, &put->version,
+				  on_followed, s);
 	else
-		spill_done_with_storage(s);
+		on_followed(s, 0);
+}
+
+static void on_located(void *owner, int code)
+{
+	struct spill *s = owner;
+
+	if (!code)
+		s->put.path = s->note->last_path;
+	s->located(&s->put);
+}
+
+static void on_locate(struct ufs_write *put,
+		      void (*then)(struct ufs_write *put))
+{
+	struct spill *s = container_of(put, struct spill, put);
+
+	s->located = then;
+	spill_note_locate(s->note, on_located, s);
 }
 
 static void on_pull(struct ufs_write *put, struct ufs_pull *pull)
@@ -506,6 +544,7 @@ static void on_noted(void *owner, int code)
 	s->put.path = s->note->path;
 	s->put.tag = s->note->tag;
 	s->put.pull = on_pull;
+	s->put.locate = on_locate;
 	s->put.stat.size = UFS_SIZE_OPEN;
 	s->put.stat.mtime_ns = worker_wall_ms(s->w) * TIME_NS_MS;
 	s->putting = true;
@@ -723,6 +762,20 @@ bool spills_have_memory(const struct worker *w)
 {
 	return w->drafting.spills.uploading * UPLOAD_BYTES <=
 	       w->budget.max_held / 2;
+}
+
+bool spills_are_beginning(const struct worker *w)
+{
+	const struct spill *s;
+	const struct list *l;
+
+	for (l = w->drafting.spills.all.next; l != &w->drafting.spills.all;
+	     l = l->next) {
+		s = list_entry(l, struct spill, link);
+		if (s->holds && !s->given && s->state != SPILL_FAILED)
+			return true;
+	}
+	return false;
 }
 
 size_t spills_count(const struct worker *w)

@@ -29,6 +29,8 @@ void spills_close(struct worker *w);
 
 /* Whether the memory of one more upload is within the budget. */
 bool spills_have_memory(const struct worker *w);
+/* Whether an upload is about to make room in the store. */
+bool spills_are_beginning(const struct worker *w);
 /* So many writers have a draft open that spills. */
 size_t spills_count(const struct worker *w);
 

@@ -8,6 +8,10 @@
  * and waits until that has ended.  Then it discards the unfinished upload and
  * removes the object; usually there is neither.
  *
+ * An unfinished upload stays behind when its directory is merged into another,
+ * so the object is looked for both where it was written and where the directory
+ * is now.
+ *
  * Failures: a clean-up begins again after a pause, unless the mount is gone or
  * the storage refuses.  After a restart a commit of a complete upload may still
  * be on its way, so its clean-up waits for as long as a silent draft is kept.
@@ -39,6 +43,8 @@ enum {
 	LONGEST_PAUSE_MS = 30000,
 	NO_MOUNT_TRIES = 20,
 	NOTE_BYTES = 8192,
+	LOCATE_PAUSE_MS = 200,
+	MISSES = 3, /* Each may be due to one more rename. */
 };
 
 static void clean_up_begin(struct spill_note *n);
@@ -58,6 +64,7 @@ void spill_note_free(struct spill_note *n)
 	list_remove(&n->link);
 	loop_timer_stop(&n->pause);
 	free(n->path);
+	free(n->last_path);
 	free(n->present_path);
 	free(n);
 }
@@ -137,6 +144,134 @@ void spill_note_complete(struct spill_note *n, spill_note_fn done, void *owner)
 			on_saved);
 }
 
+/* ---- following the directory ---- */
+
+static const char *written_path(const struct spill_note *n)
+{
+	return n->last_path ? n->last_path : n->path;
+}
+
+static void ask_state(struct spill_note *n, cluster_done_fn done)
+{
+	const struct spill_state_request req = {
+		.object = { .path = { n->path, strlen(n->path) },
+			    .dir = n->dir },
+	};
+
+	cluster_ask(&n->w->cluster, &n->call,
+		    &(struct cluster_how){ .target = CLUSTER_MASTER },
+		    RPC_MASTER_METHOD(spill_state), &req, done);
+}
+
+static void on_locate_due(struct timer *t);
+
+static void on_locate_state(struct cluster_call *call, int code,
+			    const void *reply)
+{
+	struct spill_note *n = container_of(call, struct spill_note, call);
+	const struct spill_state_reply *r = reply;
+
+	if (!code && !r->moving && r->path.len) {
+		free(n->present_path);
+		n->present_path = mem_strn(r->path.ptr, r->path.len);
+		n->located(n, 0);
+	} else if (n->given_up || loop_now_ms(n->w->loop) > n->until_ms) {
+		n->located(n, -ETIMEDOUT);
+	} else {
+		loop_timer_start(n->w->loop, &n->pause, LOCATE_PAUSE_MS,
+				 on_locate_due);
+	}
+}
+
+static void on_locate_due(struct timer *t)
+{
+	ask_state(container_of(t, struct spill_note, pause), on_locate_state);
+}
+
+/* Sets `present_path`, once no step moves the directory. */
+static void locate(struct spill_note *n,
+		   void (*then)(struct spill_note *n, int code))
+{
+	n->located = then;
+	n->until_ms = loop_now_ms(n->w->loop) + DRAFT_SILENT_MS;
+	ask_state(n, on_locate_state);
+}
+
+static void take_present_path(struct spill_note *n)
+{
+	free(n->last_path);
+	n->last_path = mem_str(n->present_path);
+}
+
+static void on_located(struct spill_note *n, int code)
+{
+	if (!code)
+		take_present_path(n);
+	n->saved(n->owner, code);
+}
+
+void spill_note_locate(struct spill_note *n, spill_note_fn done, void *owner)
+{
+	n->saved = done;
+	n->owner = owner;
+	locate(n, on_located);
+}
+
+static void on_follow_located(struct spill_note *n, int code);
+
+static void on_followed(struct ufs_write *write, int code)
+{
+	struct spill_note *n = container_of(write, struct spill_note, write);
+
+	if (!code)
+		take_present_path(n);
+	if (code && !carry_is_missing(code))
+		n->saved(n->owner, code);
+	else
+		locate(n, on_follow_located);
+}
+
+static void on_looked(struct ufs_req *look, ssize_t result)
+{
+	struct spill_note *n = container_of(look, struct spill_note, look);
+	const int code = result < 0 ? (int)result : 0;
+
+	if (!code)
+		*n->version = look->stat.version;
+	ufs_req_close(look);
+	if (!carry_is_missing(code) || n->given_up || n->misses++ == MISSES) {
+		n->saved(n->owner, code);
+	} else if (strcmp(written_path(n), n->present_path) == 0) {
+		locate(n, on_follow_located);
+	} else {
+		n->write = (struct ufs_write){ .path = written_path(n),
+					       .to = n->present_path,
+					       .stat.mode = S_IFREG };
+		n->ufs->ops->write->rename(n->ufs, &n->write, on_followed);
+	}
+}
+
+static void on_follow_located(struct spill_note *n, int code)
+{
+	if (code) {
+		n->saved(n->owner, code);
+		return;
+	}
+	n->look = (struct ufs_req){ .path = n->present_path };
+	n->ufs->ops->stat(n->ufs, &n->look, on_looked);
+}
+
+void spill_note_follow(struct spill_note *n, struct ufs *ufs,
+		       struct ufs_version *version, spill_note_fn done,
+		       void *owner)
+{
+	n->ufs = ufs;
+	n->version = version;
+	n->saved = done;
+	n->owner = owner;
+	locate(n, on_follow_located);
+}
+
 /* ---- the clean-up, from its end ---- */
 
 static void on_pause_over(struct timer *t)
@@ -189,12 +324,21 @@ static bool may_pass(int code)
 	return code && trouble_passes((uint32_t)err_errno(code));
 }
 
+static void discard(struct spill_note *n);
+
 static void on_object_removed(struct ufs_write *write, int code)
 {
+	struct spill_note *n = container_of(write, struct spill_note, write);
+
 	if (carry_is_missing(code))
 		code = 0;
-	clean_up_end(container_of(write, struct spill_note, write),
-		     may_pass(code), code ? &write->err : NULL);
+	if (code || strcmp(n->present_path, written_path(n)) == 0) {
+		clean_up_end(n, may_pass(code), code ? &write->err : NULL);
+		return;
+	}
+	free(n->present_path);
+	n->present_path = mem_str(written_path(n));
+	discard(n);
 }
 
 static void on_discarded(struct ufs_write *write, int code)
@@ -215,6 +359,14 @@ static void on_discarded(struct ufs_write *write, int code)
 	ufs->ops->write->remove(ufs, write, on_object_removed);
 }
 
+static void discard(struct spill_note *n)
+{
+	struct ufs *ufs = n->storage->ufs;
+
+	n->write = (struct ufs_write){ .path = n->present_path, .tag = n->tag };
+	ufs->ops->write->discard(ufs, &n->write, on_discarded);
+}
+
 static void on_clean_up_mount(struct mount_wait *wait, struct mount *m,
 			      int code, const struct err *err)
 {
@@ -228,9 +380,7 @@ static void on_clean_up_mount(struct mount_wait *wait, struct mount *m,
 	} else if (n->w->drafting.spills.stopped || !m->ufs->ops->write) {
 		clean_up_end(n, n->w->drafting.spills.stopped, NULL);
 	} else {
-		n->write = (struct ufs_write){ .path = n->present_path,
-					       .tag = n->tag };
-		m->ufs->ops->write->discard(m->ufs, &n->write, on_discarded);
+		discard(n);
 	}
 }
 
@@ -252,16 +402,9 @@ static void on_spill_state(struct cluster_call *call, int code,
 
 static void clean_up_begin(struct spill_note *n)
 {
-	const struct spill_state_request req = {
-		.object = { .path = { n->path, strlen(n->path) },
-			    .dir = n->dir },
-	};
-
 	n->complete = false;
 	worker_begin(n->w);
-	cluster_ask(&n->w->cluster, &n->call,
-		    &(struct cluster_how){ .target = CLUSTER_MASTER },
-		    RPC_MASTER_METHOD(spill_state), &req, on_spill_state);
+	ask_state(n, on_spill_state);
 }
 
 void spill_note_clean_up(struct spill_note *n)

@@ -403,6 +403,25 @@ def test_a_file_larger_than_the_cache_arrives(storage, top, driver, cluster):
     assert same
 
 
+@only(*RENAMING)
+def test_an_upload_follows_its_directory(storage, top, driver, cluster):
+    driver.put("d/f", b"old")
+    cluster.start("-o", "writable,write_type=through",
+                  "--set", "worker.capacity=16M", "--set", "block.size=4M")
+    cluster.fs("mount", "--writable", "/m", *driver.mount.words())
+    body = noise(66 * MIB)
+
+    with open(cluster.at("m/d/f"), "wb", buffering=0) as f:
+        f.write(body[:24 * MIB])
+        os.rename(cluster.at("m/d"), cluster.at("m/e"))
+        f.write(body[24 * MIB:48 * MIB])
+        os.rename(cluster.at("m/e"), cluster.at("m/g"))
+        f.write(body[48 * MIB:])
+    driver.assert_is("g/f", body, driver.stat("g/f").version)
+    assert list(driver.list("")) == ["g"]
+    assert leftovers(storage, top + "/g") == []
+
+
 def test_what_a_mountpoint_writes_is_persisted(storage, top, driver, cluster):
     driver.put("old/kept", b"kept")
     driver.put("old/gone", b"gone")

@@ -52,6 +52,8 @@ void serve_spill_state(void *role, struct rpc_call *call, const void *request)
 	len = spill_path(ns, &req->object, path);
 	if (len > 0)
 		reply.path = (schema_bytes){ path, (size_t)len };
-	reply.moving = spill_is_moving(ns, &req->object);
+	/* Until its directory has arrived, `path` is not true yet. */
+	reply.moving = spill_is_moving(ns, &req->object) ||
+		       spill_dir_is_moving(ns, &req->object);
 	rpc_reply(call, &reply);
 }

@@ -49,6 +49,7 @@ struct write {
 	unsigned tidyings;
 	struct ufs_stat rival; /* the target that fails the condition */
 	char *checksum;        /* of the temporary file */
+	struct ufs_part *part; /* of a put of open size: the one under way */
 };
 
 struct step {
@@ -458,6 +459,64 @@ static size_t fill(struct http_upload *u, uint64_t offset, void *buf,
 	return http_feed_fill(&x->feed, offset, buf, len);
 }
 
+static void send_part(struct ufs_part *part);
+static void on_part_seen(struct http_step *s, int code);
+
+static struct write *write_of_put(const struct ufs_write *w)
+{
+	return container_of((struct http_write *)w->state, struct write, http);
+}
+
+/* Whether the caller has given the put another path. */
+static bool take_path(struct write *x)
+{
+	char *was = x->own_path;
+	bool moved;
+
+	x->to = x->http.w->path;
+	x->from = x->own_path = ufs_temporary_path(x->to, x->http.w->tag);
+	moved = strcmp(was, x->own_path) != 0;
+	free(was);
+	return moved;
+}
+
+/* The part may have arrived before the directory was renamed. */
+static void on_moved_file_seen(struct http_step *s, int code)
+{
+	if (!code && step_of(s)->stat.stat.size == s->part->bytes.offset)
+		send_part(s->part);
+	else
+		on_part_seen(s, code);
+}
+
+static void look_at_part(struct write *x, http_step_fn then)
+{
+	struct http_step *status = step_new(x, HDFS_STATUS, x->own_path);
+
+	status->part = x->part;
+	http_step_start(status, then);
+}
+
+static void on_located_again(struct ufs_write *w)
+{
+	struct write *x = write_of_put(w);
+
+	if (take_path(x) && !ufs_parts_failed(&x->http.parts))
+		look_at_part(x, on_moved_file_seen);
+	else
+		http_write_end_part(x->part, -ENOENT);
+}
+
+static void end_part(struct http_step *s, int code)
+{
+	struct ufs_write *w = s->write->w;
+
+	if (code == -ENOENT && w->locate && !ufs_parts_failed(&s->write->parts))
+		w->locate(w, on_located_again);
+	else
+		http_step_end_part(s, code);
+}
+
 /* An append that was sent again may have added its bytes twice. */
 static void on_part_seen(struct http_step *s, int code)
 {
@@ -469,24 +528,21 @@ static void on_part_seen(struct http_step *s, int code)
 			       "it has %" PRIu64 " bytes where %" PRIu64
 			       " were sent",
 			       size, end);
-	http_step_end_part(s, code);
+	end_part(s, code);
 }
 
 static void on_part_sent(struct http_step *s, int code)
 {
 	const struct hdfs_call *call = &step_of(s)->call;
 	struct write *x = write_of(s);
-	struct http_step *status;
 
 	if (code) {
 		x->hung_up = !s->part->index && call->http.redirects &&
 			     call->http.req.answer.status < 200;
-		http_step_end_part(s, code);
+		end_part(s, code);
 		return;
 	}
-	status = step_new(x, HDFS_STATUS, x->own_path);
-	status->part = s->part;
-	http_step_start(status, on_part_seen);
+	look_at_part(x, on_part_seen);
 }
 
 static void send_part(struct ufs_part *part)
@@ -505,6 +561,29 @@ static void send_part(struct ufs_part *part)
 	http_step_start(s, on_part_sent);
 }
 
+static void on_located_first(struct ufs_write *w)
+{
+	struct write *x = write_of_put(w);
+
+	(void)take_path(x);
+	if (ufs_parts_failed(&x->http.parts))
+		http_write_end_part(x->part, -ECANCELED);
+	else
+		send_part(x->part);
+}
+
+/* CREATE would make a directory again that has been renamed. */
+static void begin_part(struct ufs_part *part)
+{
+	struct write *x = container_of(part->parts, struct write, http.parts);
+
+	x->part = part;
+	if (!part->index && x->http.w->locate)
+		x->http.w->locate(x->http.w, on_located_first);
+	else
+		send_part(part);
+}
+
 static void on_parts_ended(struct ufs_parts *parts, int code)
 {
 	struct write *x = container_of(parts, struct write, http.parts);
@@ -521,7 +600,7 @@ static void put_by_appends(struct write *x)
 	parts->size = UFS_SIZE_OPEN;
 	parts->part_size = APPEND_BYTES;
 	parts->width = 1;
-	parts->send = send_part;
+	parts->send = begin_part;
 	parts->ended = on_parts_ended;
 	ufs_parts_start(parts);
 }
