@@ -11,8 +11,8 @@
  * A base that is no more costs nothing but reading: the draft begins again
  * without one, and the commit lays its edits over what there is (merge.h).
  *
- * The first worker may spill a draft that is to wait for its storage anyway.
- * Then it is the only worker, and the commit is the writer's last.
+ * The last worker that is left may spill a draft that is to wait for its
+ * storage anyway.  Then the commit is the writer's last.
  */
 #include "client/draft.h"
 
@@ -23,6 +23,7 @@
 
 #include "base/mem.h"
 #include "client/internal.h"
+#include "client/writer.h"
 #include "runtime/secret.h"
 
 enum {
@@ -43,7 +44,7 @@ struct draft_call {
 	struct draft *draft; /* NULL: nobody wants the answer */
 	uint32_t worker;
 	uint64_t last, length; /* its last edit; of the file if it seals */
-	bool seals;
+	bool seals, may_spill;
 	bool alone; /* the worker had answered for all edits before it */
 };
 
@@ -347,6 +348,31 @@ static void on_worker_has_lost(struct draft *d, uint32_t worker)
 	save(d);
 }
 
+/* Whether the draft could go on elsewhere if this worker had no room.  A large
+ * one that began again would soon fill the next worker too. */
+static bool has_other_room(const struct draft *d, uint32_t worker)
+{
+	const struct draft_place *p = &d->s.place;
+
+	for (unsigned i = 0; i < p->n_workers; i++)
+		if (p->workers[i] != worker && is_there(d, p->workers[i]))
+			return true;
+	return can_restart(d) && d->n_shunned < DRAFT_SHUNNED &&
+	       next_worker(d) &&
+	       d->s.length <= writers_least_capacity(d->client) / 2;
+}
+
+/* Its edits are to wait for the storage, and no commit of it is undecided.  A
+ * spill is the last resort, since the program may yet seek back. */
+static bool may_spill(const struct draft *d, uint32_t worker)
+{
+	const struct writer_state *s = &d->s;
+
+	return (s->type == WRITE_THROUGH || s->type == WRITE_CACHE_THROUGH) &&
+	       !s->hollow && !s->diverged && !s->intent.origin.client &&
+	       !has_other_room(d, worker);
+}
+
 static void on_refused(struct draft *d, const struct draft_call *c, int code)
 {
 	d->err = c->call.err;
@@ -354,6 +380,9 @@ static void on_refused(struct draft *d, const struct draft_call *c, int code)
 		recall(d, c->worker); /* a call was tried again out of turn */
 	} else if (code == -ENODATA) {
 		on_worker_has_lost(d, c->worker);
+	} else if (code == -ENOSPC && !c->may_spill &&
+		   may_spill(d, c->worker)) {
+		recall(d, c->worker);
 	} else if (code == -ESTALE && can_restart(d) && !d->s.hollow) {
 		d->s.diverged = true;
 		end_draft(d);
@@ -361,16 +390,6 @@ static void on_refused(struct draft *d, const struct draft_call *c, int code)
 	} else if (code == -ECANCELED || !leave_worker(d, c->worker)) {
 		fail(d, code);
 	}
-}
-
-/* Its edits are to wait for the storage, and no commit of it is undecided. */
-static bool may_spill(const struct draft *d, uint32_t worker)
-{
-	const struct writer_state *s = &d->s;
-
-	return (s->type == WRITE_THROUGH || s->type == WRITE_CACHE_THROUGH) &&
-	       worker == s->place.workers[0] && !s->hollow && !s->diverged &&
-	       !s->intent.origin.client;
 }
 
 static schema_bytes bytes_copy(schema_bytes b)
@@ -494,6 +513,7 @@ static void send_edits(struct draft *d, uint32_t worker, struct feed *f)
 	c->last = f->sent;
 	c->length = s->length;
 	c->seals = req.seal;
+	c->may_spill = req.may_spill;
 	c->alone = !f->calls++;
 }
 

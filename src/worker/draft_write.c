@@ -32,9 +32,9 @@
 /* With more files waiting, those of a stalled mount fail early: their calls
  * would fill the connections that the writes to other mounts need. */
 #define STALLED_WAITING 10
-/* After so long a draft spills that has this share of the bytes of all. */
-#define SPILL_STUCK_MS 3000
-#define SPILL_SHARE    64
+/* A draft with this share of the bytes of all spills in place of failing.  No
+ * sooner: its writer may want to seek back, or go on after an fsync. */
+#define SPILL_SHARE 64
 
 /* So many zeros of a base in one piece stay a hole. */
 #define HOLE_BYTES ((size_t)1 << 20)
@@ -507,14 +507,13 @@ static bool change_spill(struct draft_change *c)
 }
 
 /* Open drafts that together fill the store would wait for each other. */
-static bool change_is_in_the_way(const struct draft_change *c,
-				 uint64_t stuck_ms)
+static bool change_is_in_the_way(const struct draft_change *c)
 {
 	struct worker *w = c->draft->w;
 	struct store_draft_totals totals;
 	struct store_draft_state st;
 
-	if (stuck_ms < SPILL_STUCK_MS || !spills_have_memory(w) ||
+	if (!spills_have_memory(w) ||
 	    !store_draft_state(w->store, c->draft->id, &st))
 		return false;
 	store_draft_totals(w->store, &totals);
@@ -527,6 +526,8 @@ static void change_await_room(struct draft_change *c, uint64_t stuck_ms)
 	struct worker *w = c->draft->w;
 	struct drafting *all = &w->drafting;
 	const uint64_t now_ms = loop_now_ms(w->loop) + 1;
+	const bool in_vain = stuck_ms >= ROOM_STUCK_MS && c->roomless_ms &&
+			     now_ms >= c->roomless_ms + ROOM_LEAST_MS;
 
 	c->err = c->req.err;
 	if (!c->roomless_ms) {
@@ -538,10 +539,9 @@ static void change_await_room(struct draft_change *c, uint64_t stuck_ms)
 			   NULL);
 	} else if (c->cancelled) {
 		change_end(c, -ECANCELED, NULL);
-	} else if (change_is_in_the_way(c, stuck_ms) && change_spill(c)) {
+	} else if (in_vain && change_is_in_the_way(c) && change_spill(c)) {
 		return;
-	} else if (stuck_ms >= ROOM_STUCK_MS &&
-		   now_ms >= c->roomless_ms + ROOM_LEAST_MS) {
+	} else if (in_vain && !spills_are_beginning(w)) {
 		err_set(&c->err, -ENOSPC,
 			"%s, and persisting has made no room for %" PRIu64
 			" s: see `acached fs persist`",

@@ -161,6 +161,61 @@ def test_the_file_and_its_directory_may_be_renamed_meanwhile(cluster, site):
     assert os.listdir(cluster.storage) == ["e"]
 
 
+def spilling_in_stored_directory(site):
+    os.mkdir(os.path.join(site.cluster.storage, "d"))
+    put(os.path.join(site.cluster.storage, "d/other"), b"other")
+    site.cluster.fs("loadMetadata", "-R", "/")
+    return site.spilling("d/f")
+
+
+def test_the_upload_follows_a_directory_that_is_merged(cluster, site):
+    fd = spilling_in_stored_directory(site)
+    os.mkdir(os.path.join(cluster.storage, "e"))
+    put(os.path.join(cluster.storage, "e/theirs"), b"theirs")
+    os.rename(site.b("d"), site.b("e"))
+    cluster.fs("persist", "/e/other")
+    write(fd, BODY[HEAD:])
+    os.close(fd)
+    site.assert_is("e/f", BODY)
+    assert site.stored("e/theirs") == b"theirs"
+
+
+def test_close_fails_if_the_directory_has_left_outside(cluster, site):
+    fd = spilling_in_stored_directory(site)
+    os.rename(os.path.join(cluster.storage, "d"),
+              os.path.join(cluster.storage, "e"))
+    assert errno_of(os.close, fd) == "EIO"
+
+
+def test_a_file_that_another_worker_can_hold_does_not_spill(cluster):
+    site = Site(cluster, 1, "--set", "replication.durable=2")
+    cluster.worker_node("large", "--set", "worker.capacity=128M")
+    cluster.wait_workers(2)
+    at = cluster.fuse_node("c", "-o", "writable").at
+    for name in "fgh":  # The order of the workers depends on the file.
+        with open(at(name), "wb", buffering=0) as f:
+            write(f.fileno(), BODY[:HEAD])
+            os.pwrite(f.fileno(), b"header", 0)
+        site.assert_is(name, b"header" + BODY[6:HEAD])
+
+
+def test_a_file_that_fits_waits_for_room_and_does_not_spill(cluster, site):
+    def archive():
+        with open(site.a("zip"), "wb", buffering=0) as f:
+            write(f.fileno(), BODY[:14 * MIB])
+            os.pwrite(f.fileno(), b"header", 0)
+
+    os.mkdir(site.a("d"))
+    cluster.fs("setWriteType", "/d", "must_cache")
+    put(site.a("d/scratch"), BODY[:10 * MIB])
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        written = pool.submit(archive)
+        assert not concurrent.futures.wait([written], 6).done
+        os.unlink(site.b("d/scratch"))
+        written.result(60)
+    site.assert_is("zip", b"header" + BODY[6:14 * MIB])
+
+
 def test_a_killed_worker_keeps_the_old_version_and_leaves_nothing(site):
     put(site.a("f"), b"old")
     fd = site.spilling("f")
@@ -225,6 +280,8 @@ def test_a_refusal_of_the_bucket_keeps_the_old_version(cluster, bucket):
     wait_for("the old version", lambda: get(cluster.at("m/f")) == b"old", 30)
 
 
+@pytest.mark.long
+@pytest.mark.timeout(300)
 def test_files_that_fit_only_one_at_a_time_are_written_together(site):
     body, half = BODY[:14 * MIB], threading.Barrier(3)
 
