@@ -108,7 +108,7 @@ def show_errors(log):
     with open(log, errors="replace") as f:
         lines = f.read().splitlines()
     bad = [i for i, line in enumerate(lines) if re.search(
-        r"(error|undefined reference|No rule to make target)\b", line)]
+        r"error:|undefined reference|No rule to make target", line)]
     if not bad:
         show_tail(log)
     for line in lines[bad[0]:bad[0] + TAIL] if bad else []:
