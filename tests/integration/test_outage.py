@@ -68,7 +68,8 @@ def test_a_job_goes_on_in_unlisted_directories(cluster, bucket, fault):
         "run/logs/a/b/log": b"3\n", "run/step-5/model": b"1\n"}
 
 
-def test_a_reader_is_not_told_that_an_unchecked_file_is_missing(cluster, bucket):
+def test_a_reader_is_not_told_that_an_unchecked_file_is_missing(
+        cluster, bucket):
     bucket.put("run/config", b"c")
     start(cluster, bucket, "--option", "s3.attempts=1")
     os.stat(cluster.at("run"))
