@@ -23,7 +23,11 @@ fork = multiprocessing.get_context("fork")
 def shared(program):
     cluster = acached.Cluster(tempfile.mkdtemp(prefix="ac-"), program)
     try:
-        yield cluster, cluster.start_writable_nodes(1, 3)[1]
+        cluster.start_writable_nodes(1, 0)
+        # Most tests wait once for the kernel to drop a name.
+        yield cluster, [cluster.fuse_node(name, "-o", "writable", "--set",
+                                          "fuse.attr-ttl=400ms")
+                        for name in "abc"]
         cluster.stop()
     finally:
         cluster.remove()
