@@ -53,6 +53,7 @@ libmaster_a_SOURCES += %D%/jobs/load_metadata.c
 libmaster_a_SOURCES += %D%/jobs/load_where.c %D%/jobs/load_where.h
 libmaster_a_SOURCES += %D%/jobs/unreported.c %D%/jobs/unreported.h
 libmaster_a_SOURCES += %D%/journal/hand_over.c
+libmaster_a_SOURCES += %D%/journal/command_times.c %D%/journal/command_times.h
 libmaster_a_SOURCES += %D%/journal/journal.c %D%/journal/journal.h
 libmaster_a_SOURCES += %D%/journal/journal_image.c
 libmaster_a_SOURCES += %D%/journal/journal_state.h

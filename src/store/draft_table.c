@@ -330,6 +330,9 @@ void store_draft_totals(struct store *s, struct store_draft_totals *out)
 		out->free < s->totals.pinned ? out->free : s->totals.pinned;
 	room -= room < s->totals.pinned ? room : s->totals.pinned;
 	mutex_unlock(&s->mutex);
+	if (all->memory < all->max_memory)
+		out->free_drafts = (all->max_memory - all->memory) /
+				   (DRAFT_MEMORY + PIECE_MEMORY);
 	percent = out->bytes / (room / 100 + 1);
 	if (percent < all->memory * 100 / all->max_memory)
 		percent = all->memory * 100 / all->max_memory;

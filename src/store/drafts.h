@@ -124,7 +124,9 @@ size_t store_list_drafts(struct store *s, uint64_t **drafts);
 
 struct store_draft_totals {
 	uint64_t drafts, bytes;
-	uint64_t free;    /* bytes of content that further drafts can get */
+	uint64_t free; /* bytes of content that further drafts can get */
+	/* The same in small drafts, by the memory for their tables. */
+	uint64_t free_drafts;
 	unsigned percent; /* of the room or of the memory that they may have */
 };
 

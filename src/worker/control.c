@@ -169,7 +169,8 @@ static schema_named_number_array draft_numbers(struct worker *w,
 	store_measure_disks(w->store);
 	store_draft_totals(w->store, &t);
 	out[0] = (struct named_number){ str_of(NUMBER_DRAFT_BYTES), t.bytes };
-	out[1] = (struct named_number){ str_of(NUMBER_DRAFT_FREE), t.free };
+	out[1] = (struct named_number){ str_of(NUMBER_DRAFT_FREE),
+					t.free_drafts ? t.free : 0 };
 	return (schema_named_number_array){ out, 2 };
 }
 

@@ -180,7 +180,9 @@ void draft_shares_beat(struct worker *w)
 	struct store_draft_totals t;
 
 	store_draft_totals(w->store, &t);
-	if (t.bytes && t.bytes * 100 >= (t.bytes + t.free) * ASK_PERCENT)
+	if (t.bytes &&
+	    (t.bytes * 100 >= (t.bytes + t.free) * ASK_PERCENT ||
+	     t.drafts * 100 >= (t.drafts + t.free_drafts) * ASK_PERCENT))
 		shares_ask(w);
 }
 
@@ -203,11 +205,12 @@ static bool may_grow(struct worker *w, uint64_t draft, uint64_t ino,
 	const uint64_t more = all->admitted + bytes;
 	struct store_draft_totals t;
 	struct shared_draft *d;
-	uint64_t limit;
+	uint64_t limit, most_drafts;
 
 	store_draft_totals(w->store, &t);
 	limit = t.free > more ? MOUNT_SHARE * (t.free - more) : 0;
-	if (!bytes || t.bytes + more <= limit)
+	most_drafts = MOUNT_SHARE * t.free_drafts;
+	if (!bytes || (t.bytes + more <= limit && t.drafts <= most_drafts))
 		return true;
 	if (all->answered && all->n_writable < 2)
 		return true;
@@ -218,7 +221,9 @@ static bool may_grow(struct worker *w, uint64_t draft, uint64_t ino,
 		shares_ask(w);
 		return false;
 	}
-	if (d->share->bytes + bytes <= limit)
+	/* A draft that has bytes has its tables already. */
+	if (d->share->bytes + bytes <= limit &&
+	    (d->bytes || d->share->drafts <= most_drafts))
 		return true;
 	why->stuck_ms = note_refusal(d->share, now_ms + 1);
 	why->stalled = d->share->stalled;

@@ -82,6 +82,26 @@ def test_a_signal_to_all_processes_at_once_persists(cluster, separate):
     assert stored(cluster, "f") == DATA
 
 
+def test_a_supervised_master_waits_despite_two_signals(cluster, bucket):
+    """A signal to all processes causes a second one from the supervisor."""
+    cluster.start(mountpoint=False, separate=False)
+    cluster.fs("mount", "--writable", "/m", bucket.uri,
+               *s3_options(bucket.proxy.endpoint))
+    bucket.proxy.inject({"fault": "stall", "kind": "put"})
+    copy_in(cluster, "/m/f")
+    master = cluster.child("master")
+    cluster.started[0].process.terminate()
+    wait_for("the worker persists",
+             lambda: "persisting before" in cluster.log_text(), 30)
+    for n in 1, 2:
+        os.kill(master, signal.SIGTERM)
+        wait_for("the master has the signal",
+                 lambda n=n: cluster.log_text().count("master stops") >= n, 30)
+    bucket.proxy.clear()
+    assert cluster.started[0].process.wait(60) == 0
+    assert "unpersisted data" not in cluster.log_text()
+
+
 def test_only_the_last_worker_with_a_replica_waits(cluster, bucket):
     cluster.master_node("--set", "replication.durable=2")
     first, second = (cluster.worker_node(name) for name in "ab")
@@ -110,7 +130,7 @@ def test_a_stop_with_a_refusing_storage_reports_and_loses_nothing(
     p = cluster.run("stop", "--json", cluster.state)
     assert json.loads(p.stdout)["unpersisted_bytes"] == len(DATA)
     assert re.search(r"stops with unpersisted data.* files=1 .*403",
-                     cluster.log_text())
+                     cluster.log_text()), cluster.log_text()
     p = cluster.run("stop", "--persist", cluster.state, check=False)
     assert p.returncode == 1 and "1 file of 1" in p.stderr
     cluster.stop()

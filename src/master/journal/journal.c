@@ -32,6 +32,16 @@ void journal_finish_all(struct list *reqs, int code)
 
 /* Applying. */
 
+static void note_time(struct journal *j, const struct journal_record *r)
+{
+	struct namespace_totals totals;
+
+	if (!j->o.times || r->type == JOURNAL_compare)
+		return;
+	namespace_totals(j->ns, &totals);
+	command_times_add(j->o.times, totals.applied, r->stamp.time_ms);
+}
+
 static void apply_record(struct journal *j, const struct journal_record *r,
 			 struct list *reqs)
 {
@@ -42,6 +52,7 @@ static void apply_record(struct journal *j, const struct journal_record *r,
 	namespace_apply(j->ns, r, &res);
 	j->n.records++;
 	metric_add(METRIC_journal_records, 1);
+	note_time(j, r);
 	if (j->o.applied)
 		j->o.applied(j->o.owner, r, &res);
 	link = reqs ? list_pop_front(reqs) : NULL;

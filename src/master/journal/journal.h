@@ -18,6 +18,7 @@
 #include "core/namespace.h"
 #include "master/journal/arena.h"
 #include "master/journal/checkpoint.h"
+#include "master/journal/command_times.h"
 #include "runtime/workpool.h"
 
 struct journal;
@@ -63,6 +64,7 @@ struct journal_options {
 	/* After each command, before its own callback; replays too. */
 	void (*applied)(void *owner, const struct journal_record *record,
 			const struct namespace_result *res);
+	struct command_times *times; /* gets each applied record; or NULL */
 	/* Nothing more is applied or taken: the process must end. */
 	void (*broken)(void *owner, const struct err *err);
 };

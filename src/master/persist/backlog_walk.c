@@ -2,35 +2,50 @@
 
 #include "master/persist/state.h"
 
-/* The direction in which entries move, so that none slips past the walk. */
+/* The direction in which entries move, so that none slips past the walk.  One
+ * whose step has ended may be due again: the last stage visits those. */
 static const enum backlog stages[] = {
-	BACKLOG_NONE,
-	BACKLOG_RESTING,
-	BACKLOG_DUE,
-	BACKLOG_CLAIMED,
+	BACKLOG_NONE,    BACKLOG_RESTING, BACKLOG_DUE,
+	BACKLOG_CLAIMED, BACKLOG_DUE,
 };
+
+/* The last entry may have moved to the end since the previous turn. */
+static void check_place(struct backlog_walk *w, const struct namespace *ns)
+{
+	struct backlog_view now;
+
+	if (w->at.ino && (!backlog_get(ns, w->at.ino, &now) ||
+			  now.since_ms != w->at.since_ms))
+		w->at.ino = 0;
+}
+
+static void next_stage(struct backlog_walk *w, const struct namespace *ns)
+{
+	if (stages[w->stage++] == BACKLOG_DUE)
+		w->last_due = w->at;
+	w->at.ino = 0;
+	if (w->stage == ARRAY_SIZE(stages) - 1) {
+		w->at = w->last_due;
+		check_place(w, ns);
+	}
+}
 
 bool backlog_walk(struct backlog_walk *w, const struct namespace *ns,
 		  void (*visit)(void *owner, const struct backlog_view *b,
 				const struct inode_view *v),
 		  void *owner)
 {
-	struct backlog_view now;
 	struct inode_view v;
 	unsigned i = 0;
 
 	if (!w->stage)
 		*w = (struct backlog_walk){ .stage = 1 };
-	/* The last entry may have moved to the end since the previous turn. */
-	if (w->at.ino && (!backlog_get(ns, w->at.ino, &now) ||
-			  now.since_ms != w->at.since_ms))
-		w->at.ino = 0;
+	check_place(w, ns);
 	while (w->stage < ARRAY_SIZE(stages)) {
 		if (i++ == WALK_SLICE)
 			return false;
 		if (!backlog_next(ns, stages[w->stage], w->at.ino, &w->at)) {
-			w->stage++;
-			w->at.ino = 0;
+			next_stage(w, ns);
 			continue;
 		}
 		w->visited++;

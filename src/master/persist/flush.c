@@ -148,15 +148,29 @@ struct slice {
 	struct stopping_worker *last;
 };
 
+/* The draft that has the entry's bytes: for a hard link, that of the primary.
+ */
+static struct staged bytes_of(const struct persister *p,
+			      const struct inode_view *v)
+{
+	struct inode_view primary;
+
+	if (v->id == v->file_id ||
+	    namespace_get(persister_tree(p), v->file_id, &primary))
+		return v->staged;
+	return primary.staged;
+}
+
 static void visit(void *owner, const struct backlog_view *b,
 		  const struct inode_view *v)
 {
 	const struct slice *slice = owner;
-	const schema_u32_array *holders = &v->staged.workers;
 	struct persister *p = slice->p;
+	const struct staged staged = bytes_of(p, v);
+	const schema_u32_array *holders = &staged.workers;
 	size_t i;
 
-	if (!v->staged.draft) {
+	if (!staged.draft) {
 		count_entry(p, slice->last, b, v);
 		return;
 	}
@@ -267,6 +281,14 @@ static struct stopping_worker *last_worker(const struct persister *p)
 	return last;
 }
 
+/* A worker takes a late answer for the lack of a master, and stops waiting. */
+static void walk_in_time(struct persister *p, const struct stopping_worker *w)
+{
+	if (w->until_ms < p->flushes.next_walk_ms)
+		p->flushes.next_walk_ms = w->until_ms;
+	persister_look_at(p, w->counted ? w->until_ms : persister_now_ms(p));
+}
+
 void flushes_look(struct persister *p)
 {
 	struct flushes *f = &p->flushes;
@@ -294,7 +316,7 @@ void flushes_look(struct persister *p)
 		if (w->counted && (!w->tally.pending || now_ms >= w->until_ms))
 			answer(p, w);
 		else if (w->call)
-			persister_look_at(p, w->counted ? w->until_ms : now_ms);
+			walk_in_time(p, w);
 	}
 }
 
@@ -342,6 +364,7 @@ void persister_flush(struct persister *p, struct rpc_call *call,
 	w->counted = false;
 	w->waits = true;
 	w->until_ms = persister_now_ms(p) + WAIT_MS;
+	walk_in_time(p, w);
 	persister_look(p);
 }
 

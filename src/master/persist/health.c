@@ -7,9 +7,9 @@
  * a lost worker, by the lack of any worker, or by the journal.
  *
  * A periodic walk over the backlogs finds the oldest unpersisted byte.  The
- * tree only has the number of the command that wrote it, so the leader samples
- * the time of command numbers.  For older commands it uses the times in the
- * entry, which may be later than the write.
+ * tree only has the number of the command that wrote it (command_times.h).  For
+ * a command from before this master's start, the times in the entry may be the
+ * better estimate; they may be later than the write.
  */
 
 #include <errno.h>
@@ -158,52 +158,12 @@ static void note_causes(struct persister *p)
 
 /* ---- the oldest byte ---- */
 
-static void take_sample(struct persister *p)
-{
-	struct health *h = &p->health;
-	struct namespace_totals totals;
-	unsigned from, to = 1;
-
-	namespace_totals(persister_tree(p), &totals);
-	if (h->n_samples &&
-	    h->samples[h->n_samples - 1].applied == totals.applied)
-		return;
-	if (h->n_samples == HEALTH_SAMPLES) {
-		/* Keep the gaps below 1 % of their age. */
-		for (from = 1; from + 1 < HEALTH_SAMPLES; from++)
-			if (h->samples[from + 1].wall_ms -
-				    h->samples[to - 1].wall_ms >
-			    (persister_wall_ms(p) - h->samples[from].wall_ms) /
-				    100)
-				h->samples[to++] = h->samples[from];
-		h->n_samples =
-			to < HEALTH_SAMPLES - 8 ? to : HEALTH_SAMPLES / 2;
-	}
-	h->samples[h->n_samples++] =
-		(struct health_sample){ totals.applied, persister_wall_ms(p) };
-}
-
-/* A wall time by which command number `applied` had been applied. */
-static uint64_t time_of_command(const struct health *h, uint64_t applied)
-{
-	unsigned low = 0, high = h->n_samples, middle;
-
-	while (low < high) {
-		middle = (low + high) / 2;
-		if (h->samples[middle].applied < applied)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low < h->n_samples ? h->samples[low].wall_ms : UINT64_MAX;
-}
-
 static void survey_entry(void *owner, const struct backlog_view *b,
 			 const struct inode_view *v)
 {
 	struct persister *p = owner;
 	struct health_survey *s = &p->health.partial;
-	const uint64_t times_ms[] = { time_of_command(&p->health, b->since),
+	const uint64_t times_ms[] = { command_time(p->o.times, b->since),
 				      b->since_ms, v->ctime_ns / 1000000 };
 	size_t i;
 
@@ -299,7 +259,6 @@ void health_look(struct persister *p)
 		survey(p);
 	if (due) {
 		h->next_metrics_ms = now_ms + LOOK_MS;
-		take_sample(p);
 		forget_troubles(p);
 		note_causes(p);
 		set_metrics(persister_numbers(p));

@@ -19,13 +19,13 @@
 #pragma once
 
 #include "core/steps.h"
+#include "master/journal/command_times.h"
 #include "master/metadata/loader.h"
 #include "master/persist/order.h"
 #include "master/workers/workers.h"
 #include "rpc/server.h"
 
-#define PERSIST_BATCH  1000 /* of each kind in one record */
-#define HEALTH_SAMPLES 1024
+#define PERSIST_BATCH 1000 /* of each kind in one record */
 
 /* Why persisting makes no progress. */
 enum stall {
@@ -42,7 +42,7 @@ enum stall {
  */
 struct backlog_walk {
 	unsigned stage; /* which backlog it is in, from 1; 0: not running */
-	struct backlog_view at;
+	struct backlog_view at, last_due;
 	uint64_t visited;
 };
 
@@ -56,6 +56,7 @@ struct persister_options {
 	struct journal *journal;
 	struct loader *loader;
 	struct workers *workers;
+	const struct command_times *times;
 	/* Whether a step is to wait, as somebody may still read what it
 	 * destroys; `awaited`: somebody waits for it.  May be NULL. */
 	bool (*holds)(void *owner, const struct step_view *step, bool awaited);
@@ -111,11 +112,6 @@ struct persister {
 				oldest_ms; /* wall time; 0: nothing is staged */
 			uint64_t lost_resting;
 		} survey, partial;
-		/* When namespace_totals.applied had which value; ascending. */
-		struct health_sample {
-			uint64_t applied, wall_ms;
-		} samples[HEALTH_SAMPLES];
-		unsigned n_samples;
 		/* Since when a cause of the whole cluster holds; 0: it does
 		 * not.
 		 */
@@ -193,6 +189,8 @@ struct persist_wait {
 	/* What may be left: inos of entries, and numbers of the steps that move
 	 * or delete. */
 	struct number_list entries, steps;
+	/* Pairs of inos: a listed hard link, and the primary of its group. */
+	struct number_list links;
 	bool has_more;  /* There were too many entries to list them all. */
 	size_t claimed; /* So many of `entries` were offered to a round. */
 	struct timer limit;

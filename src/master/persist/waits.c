@@ -163,6 +163,39 @@ static void list_names(struct persist_wait *w, struct inode_view v)
 	while (all && namespace_next_link(persister_tree(w->p), v.id, &v) == 0);
 }
 
+static void list_links(struct persist_wait *w)
+{
+	const struct namespace *ns = persister_tree(w->p);
+	struct inode_view v;
+	size_t i;
+
+	for (i = 0; i < w->entries.n; i++) {
+		if (namespace_get_ino(ns, w->entries.at[i], &v) ||
+		    v.id == v.file_id || namespace_get(ns, v.file_id, &v))
+			continue;
+		number_add(&w->links, w->entries.at[i]);
+		number_add(&w->links, v.ino);
+	}
+}
+
+/* When the primary loses its name, it takes the place of a link, whose ino
+ * ends.  The wait is for the primary then. */
+static void follow_links(struct persist_wait *w)
+{
+	uint64_t *pair;
+	struct inode_view v;
+	size_t i;
+
+	for (i = 0; i < w->links.n; i += 2) {
+		pair = &w->links.at[i];
+		if (!pair[0] ||
+		    namespace_get_ino(persister_tree(w->p), pair[0], &v) == 0)
+			continue;
+		number_add(&w->entries, pair[1]);
+		pair[0] = 0;
+	}
+}
+
 static void list_left(struct persist_wait *w, const struct inode_view *v)
 {
 	each_step(w->p, v, list_step, w);
@@ -175,6 +208,7 @@ static void list_left(struct persist_wait *w, const struct inode_view *v)
 		if (w->all)
 			list_backlog(w, BACKLOG_RESTING, v->id);
 	}
+	list_links(w);
 }
 
 /* ---- answers ---- */
@@ -185,6 +219,7 @@ static void wait_end(struct persist_wait *w, const struct persist_reply *reply)
 	loop_timer_stop(&w->limit);
 	free(w->entries.at);
 	free(w->steps.at);
+	free(w->links.at);
 	w->done(w, reply);
 }
 
@@ -234,6 +269,7 @@ static void tell_left(struct persist_wait *w)
 	struct inode_view v;
 	size_t i;
 
+	follow_links(w);
 	for (i = 0; i < w->entries.n; i++) {
 		if (!is_left(w, w->entries.at[i], &b, &v))
 			continue;
@@ -317,6 +353,8 @@ static void wait_look(struct persist_wait *w)
 		list_again(w);
 	while (steps->n && !map_get(&w->p->steps, steps->at[steps->n - 1]))
 		steps->n--;
+	if (!entries->n && !steps->n)
+		follow_links(w);
 	if ((!entries->n && !steps->n) ||
 	    (w->by_writer && conflicts_error(persister_tree(w->p), w->ino)))
 		tell_left(w);

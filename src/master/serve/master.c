@@ -305,6 +305,7 @@ static void on_leads(void *owner, int code, const struct err *err)
 		.host = m->o.host,
 		.reports = &m->reports,
 		.changes = &m->changes,
+		.times = &m->times,
 		.member = m->o.member,
 		.negative_ttl_ms = m->o.negative_ttl_ms,
 		.durable = m->o.durable,
@@ -514,6 +515,7 @@ static void open_journal(struct master *m)
 		.send = send_message,
 		.fetch = fetch,
 		.applied = on_applied,
+		.times = &m->times,
 		.broken = on_broken,
 	};
 

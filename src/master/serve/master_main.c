@@ -123,6 +123,10 @@ static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 	if (read(fd, &info, sizeof(info)) != sizeof(info))
 		return;
 	log_info("master stops", "signal=%" PRIu32, info.ssi_signo);
+	/* Whoever signals all processes causes a second signal by the
+	 * supervisor, which is no sign of impatience. */
+	if (!list_empty(&p->linger.link) && p->env->ctl_fd >= 0)
+		return;
 	if (!p->stopping && list_empty(&p->linger.link) &&
 	    master_need(p->master) != MASTER_UNNEEDED)
 		loop_timer_start(p->loop, &p->linger, LINGER_MS, on_linger);

@@ -29,6 +29,7 @@ struct master {
 	struct reports reports; /* of the workers */
 	struct change_log changes;
 	struct ended_log ended;
+	struct command_times times;
 	struct term *term; /* NULL: another master leads, or nobody */
 	char *leader;      /* where that other is reached; NULL: not known */
 	uint64_t started_ms;

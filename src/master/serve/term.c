@@ -222,6 +222,7 @@ static void begin_persisting(struct term *t)
 		.journal = t->o.journal,
 		.loader = &t->loader,
 		.workers = &t->workers,
+		.times = t->o.times,
 		.holds = holds_step,
 		.owner = t,
 	};

@@ -33,7 +33,8 @@ struct term_options {
 	const char *host;                    /* this machine's name */
 	struct reports *reports;             /* of the workers */
 	struct change_log *changes;          /* of the tree */
-	uint64_t member;                     /* this master */
+	const struct command_times *times;
+	uint64_t member; /* this master */
 	uint64_t negative_ttl_ms;
 	unsigned durable; /* copies of what is not persisted; 0: one */
 	uint64_t (*wall_ms)(void *owner);

@@ -18,6 +18,7 @@ static struct node {
 	struct store *store;
 	struct worker *worker;
 	struct rpc_client *client;
+	uint64_t draft_memory;
 	bool stopped, blind;
 } nodes[N_WORKERS];
 
@@ -68,6 +69,7 @@ void worker_up(unsigned i)
 	const struct store_dir dir = { .path = n->dir, .capacity = 256 << 20 };
 	struct store_options so = { .dirs = &dir,
 				    .n_dirs = 1,
+				    .draft_memory = n->draft_memory,
 				    .evictor = "lru" };
 	struct worker_options o = {
 		.identity = &identity,
@@ -116,6 +118,13 @@ void worker_crash(unsigned i)
 {
 	sim_net_crash(f.net, nodes[i].loop);
 	worker_down(&nodes[i]);
+}
+
+void worker_limit_drafts(unsigned i, uint64_t memory)
+{
+	worker_down(&nodes[i]);
+	nodes[i].draft_memory = memory;
+	worker_up(i);
 }
 
 void master_again(void)
@@ -290,6 +299,34 @@ uint64_t write_file(const char *path, uint64_t content, size_t length,
 		ino = attr.ino ? attr.ino : attr.id;
 	commit(ino, content, length, workers, WRITE_ASYNC_THROUGH);
 	return ino;
+}
+
+int try_write(uint64_t ino)
+{
+	const struct edit edit = { .kind = EDIT_WRITE,
+				   .len = 1,
+				   .bytes = { "x", 1 } };
+	const struct draft_write_request req = {
+		.draft = ++last_draft,
+		.ino = ino,
+		.first = 1,
+		.edits = { &edit, 1 },
+		.seal = true,
+	};
+
+	begin();
+	rpc_call(nodes[0].client, RPC_WORKER_METHOD(draft_write), &f.pending,
+		 &req, on_any);
+	return await();
+}
+
+void hard_link(const char *from, const char *to)
+{
+	const struct link_request req = { .origin = origin(),
+					  .from = at(from),
+					  .to = at(to) };
+
+	ask(f.client, RPC_MASTER_METHOD(link), &req, on_any);
 }
 
 int try_move(const char *from, const char *to, bool exchanges)

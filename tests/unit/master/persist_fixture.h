@@ -29,6 +29,8 @@ void worker_up(unsigned i);
 void worker_crash(unsigned i);
 /* It cannot open the bucket, if it has not done so yet. */
 void worker_blind(unsigned i);
+/* Starts it again with so much memory for the tables of its drafts. */
+void worker_limit_drafts(unsigned i, uint64_t memory);
 void master_again(void); /* crashes, and leads again */
 
 /* Each succeeds.  The first gives the ino. */
@@ -38,6 +40,9 @@ void commit(uint64_t ino, uint64_t content, size_t length, unsigned workers,
 /* Both, of a file that may be there. */
 uint64_t write_file(const char *path, uint64_t content, size_t length,
 		    unsigned workers);
+/* Writes a byte into a new draft on the first worker; returns the code. */
+int try_write(uint64_t ino);
+void hard_link(const char *from, const char *to);
 void move(const char *from, const char *to);
 void exchange(const char *one, const char *other);
 void take_away(const char *path, enum remove_what what);

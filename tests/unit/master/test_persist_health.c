@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "master/serve/state.h"
 #include "master/workers/workers.h"
 #include "runtime/metrics.h"
 
@@ -105,6 +106,56 @@ static void a_log_on_a_failing_storage_stays_reported(void **state ATTR_UNUSED)
 	assert_recovers();
 }
 
+static void the_age_of_a_log_outlasts_the_leader(void **state ATTR_UNUSED)
+{
+	unsigned s;
+
+	write_file("log", 1, 100, FIRST);
+	set_bucket(0, -EACCES);
+	for (s = 0; s < 200; s += 5) {
+		write_file("log", s, 100, FIRST);
+		run(5000);
+	}
+	master_again();
+	run(SHOWN_MS);
+	assert_in_range(metric_value(METRIC_unpersisted_age), 229, 240);
+	assert_int_equal(metric_value(METRIC_stalled_error), 1);
+	set_bucket(0, 0);
+	assert_recovers();
+}
+
+/* A command each second, for a year. */
+static void times_of_commands_stay_close(void **state ATTR_UNUSED)
+{
+	static struct command_times times;
+	const uint64_t last = 365 * 86400;
+	uint64_t i, age;
+
+	for (i = 1; i <= last; i++) {
+		command_times_add(&times, i, i * 1000);
+		for (age = 1; i % 1000003 == 0 && age < i; age *= 3)
+			assert_in_range(command_time(&times, i - age) / 1000,
+					i - age, i - age + age / 10);
+	}
+}
+
+static bool always_holds(void *owner ATTR_UNUSED,
+			 const struct step_view *step ATTR_UNUSED, bool awaited)
+{
+	return !awaited;
+}
+
+static void a_wait_for_readers_is_reported(void **state ATTR_UNUSED)
+{
+	f.master.master->term->persister.o.holds = always_holds;
+	write_file("a", 1, 100, FIRST);
+	run(SHOWN_MS);
+	assert_int_equal(metric_value(METRIC_stalled_readers), 1);
+	assert_int_equal(causes(), 1);
+	assert_non_null(strstr(warnings(), "a program still reads"));
+	assert_recovers();
+}
+
 static void lost_files_and_missing_workers_are_reported(void **s ATTR_UNUSED)
 {
 	write_file("a", 1, 100, FIRST);
@@ -161,6 +212,31 @@ static void a_long_backlog_does_not_delay_another_mount(void **s ATTR_UNUSED)
 	assert_true(bucket_has("d/4499"));
 }
 
+static void small_files_leave_memory_for_another_mount(void **s ATTR_UNUSED)
+{
+	const struct mount_option writable = { .key = str(WRITABLE_OPTION),
+					       .value = str("true") };
+	char path[32];
+	unsigned n = 0;
+	int rv;
+
+	other = fake_ufs_new("fake://other", 1);
+	assert_int_equal(mount_with("/m/other", "fake://other", &writable, 1),
+			 0);
+	worker_limit_drafts(0, 64 << 10);
+	do {
+		snprintf(path, sizeof(path), "%u", n++);
+		rv = try_write(create(path, S_IFREG | 0644, true));
+	} while (!rv && n < 100);
+	assert_int_equal(rv, -ENOSPC);
+	assert_in_range(n, 35, 60);
+	for (n = 0; n < 5; n++) {
+		snprintf(path, sizeof(path), "other/%u", n);
+		assert_int_equal(try_write(create(path, S_IFREG | 0644, true)),
+				 0);
+	}
+}
+
 static int teardown_both(void **state)
 {
 	const int rv = teardown_workers(state);
@@ -172,6 +248,12 @@ static int teardown_both(void **state)
 TEST_MAIN(FLAT(a_storage_that_hangs_is_reported),
 	  FLAT(a_slow_storage_is_not_reported),
 	  FLAT(a_log_on_a_failing_storage_stays_reported),
+	  FLAT(the_age_of_a_log_outlasts_the_leader),
+	  TEST(times_of_commands_stay_close),
+	  FLAT(a_wait_for_readers_is_reported),
+	  cmocka_unit_test_setup_teardown(
+		  small_files_leave_memory_for_another_mount, setup_flat,
+		  teardown_both),
 	  FLAT(lost_files_and_missing_workers_are_reported),
 	  FLAT(must_cache_files_age_but_do_not_stall),
 	  cmocka_unit_test_setup_teardown(

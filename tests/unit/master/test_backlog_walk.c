@@ -1,0 +1,41 @@
+/* A walk over the backlogs that takes several turns misses no entry. */
+
+#include "persist_fixture.h"
+
+#include <stdio.h>
+#include <sys/stat.h>
+
+#include "master/persist/state.h"
+
+static void note_visit(void *missed, const struct backlog_view *b,
+		       const struct inode_view *v ATTR_UNUSED)
+{
+	if (*(uint64_t *)missed == b->ino)
+		*(uint64_t *)missed = 0;
+}
+
+/* So does an entry whose put is given up, or that has changed since its claim.
+ */
+static void a_walk_finds_what_becomes_due_meanwhile(void **state ATTR_UNUSED)
+{
+	const struct namespace *ns = master_namespace(f.master.master);
+	struct backlog_walk walk = { 0 };
+	uint64_t missed = 0;
+	char path[32];
+	unsigned i;
+
+	create("d", S_IFDIR | 0755, false);
+	persist("d");
+	for (i = 0; i < WALK_SLICE + 100; i++) {
+		snprintf(path, sizeof(path), "d/%u", i);
+		create(path, S_IFREG | 0644, false);
+		fake_ufs_hold(f.bucket, true);
+	}
+	run(10000);
+	assert_false(backlog_walk(&walk, ns, note_visit, &missed));
+	missed = create("d/late", S_IFREG | 0644, false);
+	assert_true(backlog_walk(&walk, ns, note_visit, &missed));
+	assert_int_equal(missed, 0);
+}
+
+TEST_MAIN(FLAT(a_walk_finds_what_becomes_due_meanwhile))
