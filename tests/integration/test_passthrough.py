@@ -34,7 +34,7 @@ class Host:
         self.more.mkdir()
         for i in range(8):
             with open(self.more / str(i), "wb") as f:
-                f.truncate(2000000)
+                f.write(b"x" * 2000000)  # Zeros would take no room.
         self.files = contextlib.ExitStack()
 
     def start(self, *more, load=True):
