@@ -753,7 +753,7 @@ static void damaged_images_are_refused(void **state ATTR_UNUSED)
 	assert_int_equal(namespace_open(&ns, t.arena, t.size, len, &err),
 			 -EBADMSG);
 	((char *)t.arena)[0]--;
-	((char *)t.arena)[8] -= 3;
+	((char *)t.arena)[8] -= 4;
 	assert_int_equal(namespace_open(&t.ns, t.arena, t.size, len, &err), 0);
 }
 
