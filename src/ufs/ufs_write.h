@@ -114,6 +114,10 @@ struct ufs_write_ops {
 	/* Removes what a put or a copy to `path` has left whose process died.
 	 */
 	ufs_write_fn discard;
+	/* Sets `version` if a conditional put or copy with this tag and size
+	 * has made what is at `path`; changes nothing.  NULL where a file keeps
+	 * the time that its put gave it, which tells the same. */
+	ufs_write_fn recognize;
 	/* A directory, which may be there, or a link, by stat.mode. */
 	ufs_write_fn make;
 	ufs_write_fn set_attrs;

@@ -461,6 +461,12 @@ static void azure_discard(struct ufs *u, struct ufs_write *w,
 	http_write_end_soon(&write_new(u, w, done)->http, 0);
 }
 
+static void azure_recognize(struct ufs *u, struct ufs_write *w,
+			    ufs_written_fn done)
+{
+	http_publish_recognize(&write_new(u, w, done)->http, inspect_target);
+}
+
 /* ---- copy ---- */
 
 static void on_poll_due(struct timer *t)
@@ -684,6 +690,7 @@ const struct ufs_write_ops azure_writes = {
 	.check_path = check_path,
 	.put = azure_put,
 	.discard = azure_discard,
+	.recognize = azure_recognize,
 	.make = azure_make,
 	.set_attrs = azure_set_attrs,
 	.copy = azure_copy,

@@ -493,6 +493,15 @@ static void gcs_discard(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	http_write_end_soon(&write_new(u, w, done)->http, 0);
 }
 
+static void gcs_recognize(struct ufs *u, struct ufs_write *w,
+			  ufs_written_fn done)
+{
+	struct write *x = write_new(u, w, done);
+
+	if (set_key(x, w->path, ""))
+		http_publish_recognize(&x->http, inspect_target);
+}
+
 static void gcs_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
 	struct write *x = write_new(u, w, done);
@@ -638,6 +647,7 @@ const struct ufs_write_ops gcs_writes = {
 	.check_path = check_path,
 	.put = gcs_put,
 	.discard = gcs_discard,
+	.recognize = gcs_recognize,
 	.make = gcs_make,
 	.set_attrs = gcs_set_attrs,
 	.copy = gcs_copy,

@@ -96,8 +96,12 @@ static void step_start(struct http_step *http)
 	struct write *x = write_of(http);
 	struct step *s = step_of(http);
 	char *path = whole_path(x, http->path);
+	/* The check before such a rename would not hold for a later attempt. */
+	const bool once = s->verb == HDFS_RENAME &&
+			  x->http.w->condition.kind == UFS_IF_VERSION;
 	const struct hdfs_question q = {
-		s->verb, path, .step = s->verb == HDFS_CHECKSUM ? NULL : http
+		s->verb, path, .step = s->verb == HDFS_CHECKSUM ? NULL : http,
+		.attempts = once
 	};
 
 	s->stat.path = http->path;

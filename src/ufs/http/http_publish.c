@@ -23,16 +23,24 @@ static void publish_end(struct http_write *x, int code)
 		http_write_end(x, code);
 }
 
+bool http_publish_is_checked_before(const struct http_write *x)
+{
+	return x->publish.inspect && !x->publish.enforced &&
+	       x->w->condition.kind != UFS_ALWAYS;
+}
+
 void http_publish_start(struct http_write *x)
 {
-	if (x->w->condition.kind == UFS_ALWAYS || x->publish.enforced)
-		x->publish.send(x);
-	else
+	if (http_publish_is_checked_before(x))
 		x->publish.inspect(x);
+	else
+		x->publish.send(x);
 }
 
 void http_publish_sent(struct http_write *x, int code, bool refused)
 {
+	refused |= code == -EIO && !x->publish.once &&
+		   http_publish_is_checked_before(x);
 	if (!code || code == -ECANCELED || !refused ||
 	    x->w->condition.kind == UFS_ALWAYS) {
 		publish_end(x, code);
@@ -65,6 +73,8 @@ void http_publish_seen(struct http_write *x, int code,
 	} else if (!code && is_own_attempt(w, st, tag)) {
 		w->version = st->version;
 		publish_end(x, 0);
+	} else if (!p->send) { /* http_publish_recognize() */
+		publish_end(x, 0);
 	} else if (ufs_write_check(w, code ? NULL : &st->version)) {
 		publish_end(x, ERR_CONFLICT);
 	} else if (p->attempt < (p->once ? 1 : HTTP_PUBLISH_ATTEMPTS)) {
@@ -73,4 +83,11 @@ void http_publish_seen(struct http_write *x, int code,
 		w->err = p->refusal;
 		publish_end(x, p->refusal.code);
 	}
+}
+
+void http_publish_recognize(struct http_write *x,
+			    void (*inspect)(struct http_write *x))
+{
+	x->publish = (struct http_publish){ .inspect = inspect };
+	inspect(x);
 }

@@ -302,6 +302,10 @@ void http_step_make(struct http_step *s, struct http_call *c)
 
 	c->req.method = s->method;
 	c->req.upload = &s->upload;
+	/* It is repeated only after another check, by http_publish_sent(). */
+	if (s->upload.may_publish == step_may_publish &&
+	    http_publish_is_checked_before(s->write))
+		c->max_attempts = 1;
 	text_clear(&s->answer);
 	for (i = 0; i < s->n_fields; i++)
 		http_call_add(c, s->fields[i].name, s->fields[i].value);

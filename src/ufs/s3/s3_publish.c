@@ -50,6 +50,11 @@ void s3_publish_start(struct s3_write *x, enum s3_publisher by,
 	http_publish_start(&x->http);
 }
 
+void s3_recognize(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	http_publish_recognize(&s3_write_new(u, w, done)->http, inspect_target);
+}
+
 void s3_step_add_tag(struct http_step *s)
 {
 	char tag[HTTP_TAG_TEXT];

@@ -85,6 +85,7 @@ bool s3_step_refused(struct http_step *s, const char *code);
  * and reports the result to s3_publish_sent(). */
 void s3_publish_start(struct s3_write *x, enum s3_publisher by,
 		      void (*send)(struct http_write *x));
+void s3_recognize(struct ufs *u, struct ufs_write *w, ufs_written_fn done);
 /* http_step_publishes(), and the header of the write's condition. */
 void s3_step_publishes(struct http_step *s);
 void s3_publish_sent(struct http_step *s, int code);

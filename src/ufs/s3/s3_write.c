@@ -629,6 +629,7 @@ const struct ufs_write_ops s3_writes = {
 	.check_path = s3_check_path,
 	.put = s3_put,
 	.discard = s3_discard,
+	.recognize = s3_recognize,
 	.make = s3_make,
 	.set_attrs = s3_set_attrs,
 	.copy = s3_copy,

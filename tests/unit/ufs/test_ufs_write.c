@@ -477,7 +477,6 @@ static void a_lost_answer_is_no_conflict(void **state ATTR_UNUSED)
 	f.w.condition.kind = UFS_IF_ABSENT;
 	answer(404, "", "");
 	lose_answer();
-	answer(412, "", ERROR("PreconditionFailed"));
 	describe(5, "e", OUR_TAG);
 	assert_int_equal(run(f.ops->put), 0);
 	assert_version("e");
@@ -521,7 +520,41 @@ static void a_server_without_conditions_is_asked_first(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_requests(f.server), 7);
 }
 
+static void a_retry_checks_its_condition_again(void **state ATTR_UNUSED)
+{
+	open_s3(NULL, NULL);
+	f.w.condition.kind = UFS_IF_ABSENT;
+	describe(5, "7", "");
+	answer(404, "", "");
+	answer(503, "", ERROR("SlowDown"));
+	describe(5, "theirs", "");
+	assert_int_equal(run(f.ops->copy), ERR_CONFLICT);
+	assert_int_equal(strncmp(http_fake_head(f.server), "HEAD ", 5), 0);
+
+	answer(404, "", "");
+	answer(503, "", ERROR("SlowDown"));
+	answer(404, "", "");
+	answer(200, "ETag: \"e\"\r\n", "");
+	assert_int_equal(run(f.ops->put), 0);
+	assert_int_equal(http_fake_requests(f.server), 8);
+}
+
 /* ---- the others ---- */
+
+static void hdfs_sends_a_checked_rename_once(void **state ATTR_UNUSED)
+{
+	open_hdfs();
+	answer(200, "", STATUS("3"));
+	answer(200, "", "");
+	assert_int_equal(run(f.ops->rename), 0);
+	f.w.condition = (struct ufs_condition){ UFS_IF_VERSION, f.w.version };
+	answer(200, "", STATUS("3"));
+	answer(200, "", STATUS("3"));
+	answer(503, "", "");
+	answer(200, "", "");
+	assert_int_equal(run(f.ops->rename), -EIO);
+	assert_int_equal(http_fake_requests(f.server), 5);
+}
 
 static void google_refuses_the_last_chunk(void **state ATTR_UNUSED)
 {
@@ -675,6 +708,8 @@ TEST_MAIN(TEST_WITH(parts_reach_the_longest_file),
 	  TEST_WITH(a_lost_answer_is_no_conflict),
 	  TEST_WITH(a_completion_may_meet_another_writer),
 	  TEST_WITH(a_server_without_conditions_is_asked_first),
+	  TEST_WITH(a_retry_checks_its_condition_again),
+	  TEST_WITH(hdfs_sends_a_checked_rename_once),
 	  TEST_WITH(google_refuses_the_last_chunk),
 	  TEST_WITH(a_long_rewrite_goes_in_short_calls),
 	  TEST_WITH(hdfs_refuses_a_target_that_has_appeared),
