@@ -68,6 +68,7 @@ static struct condition *condition_insert(struct namespace *ns, struct lag *l,
 	c->step = head->step;
 	c->attempt_step = head->attempt_step;
 	c->attempt_id = head->attempt_id;
+	c->replaced_step = head->replaced_step;
 	c->length = head->length;
 	c->source_dir = head->source_dir;
 	c->source_len = head->source_len;
@@ -87,6 +88,7 @@ static struct condition *condition_add(struct namespace *ns, struct lag *l,
 				       const struct new_condition *n)
 {
 	const struct condition head = {
+		.replaced_step = n->replaced_step,
 		.length = n->length,
 		.source_dir = n->source_dir,
 		.source_len = (uint16_t)n->source_len,
@@ -256,8 +258,11 @@ static void require_replaced(const struct namespace *ns, uint32_t old,
 		memcpy(out->version, c->bytes, c->version_len);
 	}
 	if (s) {
+		/* If it is given up, an earlier put is the last to land. */
+		if (!(s->kind == STEP_PUT && c && c->unsure))
+			out->length = s->length;
 		out->unsure = true;
-		out->length = s->length;
+		out->replaced_step = s->number;
 	}
 	if (storage_path_of(ns, old, &path) &&
 	    steps_above_path(ns, mount_of(ns, old)->id, path_bytes(&path))
@@ -338,7 +343,8 @@ void condition_bind_move(struct namespace *ns, uint32_t slot)
 /* Whether the storage has what may be the work of a put that was given up. */
 static bool may_have_landed(const struct step *s, const struct step_end *end)
 {
-	return mode_is_file(end->mode) && end->length == s->length;
+	return end->version.len ||
+	       (mode_is_file(end->mode) && end->length == s->length);
 }
 
 /* Whether the storage has nothing of ours at the name, so far. */
@@ -461,12 +467,41 @@ void condition_follow(struct namespace *ns, uint32_t slot, schema_bytes was,
 	}
 }
 
+void condition_replaced_put_ended(struct namespace *ns, const struct step *s,
+				  const struct step_end *end)
+{
+	const uint32_t slot = entry_at(ns, s->mount, step_path(s));
+	struct lag *l = slot ? lag_of(ns, slot) : NULL;
+	struct condition *c = l ? condition_at(ns, l->conditions) : NULL;
+
+	while (c && !(c->unsure && c->replaced_step >= s->number))
+		c = condition_at(ns, c->next);
+	if (!c)
+		return;
+	if (end->result == STEP_CONFLICT) {
+		c->unsure = false; /* The name has nothing of ours. */
+	} else if (end->result == STEP_DONE) {
+		c->length = s->length;
+		if (c->replaced_step != s->number || !end->version.len)
+			return;
+		c->unsure = false;
+		condition_set_version(ns, l, c, end->version);
+	}
+}
+
 /* The condition waits for the next put. */
 static void put_given_up(struct namespace *ns, uint32_t slot,
 			 const struct step *s, struct condition *c,
 			 const struct step_end *end)
 {
 	c->step = 0;
+	if (end->version.len) { /* It has landed. */
+		c->attempt_step = c->attempt_id = 0;
+		c->unsure = false;
+		c->length = s->length;
+		condition_set_version(ns, lag_of(ns, slot), c, end->version);
+		return;
+	}
 	if (may_have_landed(s, end) && c->attempt_id != s->id) {
 		c->attempt_step = s->number;
 		c->attempt_id = s->id;

@@ -30,6 +30,9 @@ struct condition {
 	/* A put of the version `attempt_id` that was given up, and may have
 	 * reached the storage all the same; or 0. */
 	uint64_t attempt_step, attempt_id;
+	/* The step of the file that this one has replaced, if one was under
+	 * way; or 0. */
+	uint64_t replaced_step;
 	uint64_t length;     /* of the required version */
 	uint64_t source_dir; /* CONFLICT_UNDO: the ino of the old directory */
 	uint32_t next;
@@ -47,7 +50,7 @@ struct new_condition {
 	uint8_t kind; /* REQUIRES_NOTHING: there is none */
 	enum conflict_outcome outcome;
 	bool unsure;
-	uint64_t length, source_dir;
+	uint64_t replaced_step, length, source_dir;
 	size_t version_len, source_len;
 	char version[VERSION_MAX], source[PATH_NAME_MAX];
 };
@@ -127,6 +130,10 @@ void condition_claimed(struct namespace *ns, uint32_t slot, uint64_t step);
 /* A step of the file has ended without a conflict. */
 void condition_step_ended(struct namespace *ns, uint32_t slot,
 			  const struct step *s, const struct step_end *end);
+/* The put of a file that is gone has ended.  A file that has replaced it under
+ * a condition learns what it will find in the storage. */
+void condition_replaced_put_ended(struct namespace *ns, const struct step *s,
+				  const struct step_end *end);
 /* A step has given the stored bytes `version` in place of `was`.  If either is
  * empty, the version that they have now is unknown. */
 void condition_follow(struct namespace *ns, uint32_t slot, schema_bytes was,

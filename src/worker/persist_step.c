@@ -17,6 +17,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "base/time_ns.h"
 #include "core/steps.h"
 #include "wire/trouble.h"
 #include "worker/drafts.h"
@@ -283,13 +284,47 @@ static void on_conflicting(struct carry_op *op, int code)
 	}
 }
 
-/* The leader has to know whether a conditional put may have landed. */
-static void on_given_up(struct carry_op *op, int code)
+/* `ours`: the version that the put has made, if it has landed; or NULL. */
+static void end_given_up(struct carry_op *op, int code,
+			 const struct ufs_version *ours)
 {
-	if (!code)
+	if (!code && ours && ours->len) {
 		op->carry->theirs = op->look.stat;
+		op->carry->version = *ours;
+	}
 	step_end(op,
 		 code && trouble_passes((uint32_t)err_errno(code)) ? code : 0);
+}
+
+static void on_recognized(struct carry_op *op, int code)
+{
+	end_given_up(op, code, &op->write.version);
+}
+
+/* A storage may keep only milliseconds, or seconds. */
+static bool is_time_of_put(uint64_t found_ns, uint64_t put_ns)
+{
+	return found_ns == put_ns || found_ns == put_ns - put_ns % TIME_NS_MS ||
+	       found_ns == put_ns - put_ns % TIME_NS_S;
+}
+
+/* The leader has to know whether a conditional put has landed. */
+static void on_given_up(struct carry_op *op, int code)
+{
+	const struct carry_out_request *req = op->carry->req;
+	const struct ufs_stat *found = &op->look.stat;
+
+	if (code || !S_ISREG(found->mode) || found->size != req->length) {
+		end_given_up(op, code, NULL);
+	} else if (writing(op)->recognize) {
+		step_prepare(op);
+		carry_write(op, writing(op)->recognize, on_recognized);
+	} else {
+		end_given_up(op, 0,
+			     is_time_of_put(found->mtime_ns, req->mtime_ns)
+				     ? &found->version
+				     : NULL);
+	}
 }
 
 /* ---- the beginning ---- */

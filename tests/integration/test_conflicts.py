@@ -210,6 +210,31 @@ def test_an_upload_whose_answer_was_lost_is_no_conflict(clusters, bucket):
     m.expect({"log": b"12"})
 
 
+def test_an_upload_that_was_given_up_is_told_from_theirs(cluster, bucket):
+    cluster.master_node()
+    first = cluster.worker_node("first")
+    cluster.fs("mount", "--writable", "/m", bucket.uri,
+               *s3_options(bucket.proxy.endpoint))
+    top = cluster.fuse_node("fuse", "-o", "writable").at("m")
+    m = S3.__new__(S3)
+    m.bucket = bucket
+    bucket.proxy.inject({"fault": "stall", "kind": "put", "count": 2})
+    for name in ("landed", "taken"):
+        put(os.path.join(top, name), b"1", "xb")
+    wait_for("both uploads are held", lambda: bucket.proxy.held() == 2, 30)
+    first.signal(signal.SIGSTOP)
+    bucket.proxy.release()
+    wait_for("they have landed", lambda: len(m.stored()) == 2)
+    bucket.put("taken", b"T")  # as long as ours
+    first.kill()
+    cluster.worker_node("second")
+    for name in ("landed", "taken"):
+        put(os.path.join(top, name), b"22")
+    cluster.fs("persist", "/m")
+    assert m.stored() == {"landed": b"22", "taken": b"T",
+                          "taken.conflict-ID": b"22"}
+
+
 def test_a_rename_or_link_that_waits_gets_eexist(clusters, bucket):
     m = S3(clusters(), "cache_through", bucket)
     put(m.at("tmp"), b"ours")

@@ -103,6 +103,37 @@ def test_concurrent_increments_lose_none(face):
     assert not [n for n in os.listdir(face.storage) if "counter." in n]
 
 
+def test_two_gateways_let_one_writer_of_a_version_win(cluster):
+    os.makedirs(cluster.storage)
+    nodes = [cluster.master_node("--set", "api.s3=0"),
+             cluster.worker_node("w", "--set", "api.s3=0")]
+    cluster.wait_workers(1)
+    cluster.fs("mount", "--writable", "/" + BUCKET, "file://" + cluster.storage)
+    user = cluster.add_user("boss", "--uid", "0", "--rights", "read,write")
+    gateways = [s3face.Face.__new__(s3face.Face) for _ in nodes]
+    for gateway, node in zip(gateways, nodes):
+        gateway.cluster, gateway.root = node, user
+
+    def replace(gateway, old, new):
+        return ask(gateway, "PUT", "head", {"If-Match": etag(old)}, new)
+
+    body = b"first"
+    assert ask(gateways[0], "PUT", "head", body=body) == OK
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        for turn in range(10):
+            offers = [b"%d from %d" % (turn, i) for i in range(4)]
+            answers = list(pool.map(replace, gateways * 2, [body] * 4, offers))
+            assert sorted(answers) == [OK] + [FAILED] * 3
+            body = offers[answers.index(OK)]
+            assert [body_of(g, "head") for g in gateways] == [body] * 2
+        answers = pool.map(
+            lambda g: ask(g, "DELETE", "head", {"If-Match": etag(body)}),
+            gateways * 2)
+        assert list(answers).count(GONE) == 1
+    cluster.fs("persist", "/" + BUCKET)
+    assert os.listdir(cluster.storage) == []
+
+
 def test_the_condition_reaches_the_storage(face):
     os.mkdir(face.at(BUCKET, "through"))
     face.cluster.fs("setWriteType", "/%s/through" % BUCKET, "cache_through")

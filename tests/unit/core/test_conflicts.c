@@ -150,17 +150,18 @@ static void write_object(const struct step_view *s, struct object *source)
 static void carry_out(const struct step_view *s, bool flawless)
 {
 	struct object *o = stored(s->path);
-	struct inode_view v;
-	const bool current = namespace_get(t.ns, s->id, &v) == 0;
+	struct step_condition c;
+	uint64_t tag_step;
 
 	m.end = (struct step_end){ .step = s->number };
 	m.version[0] = m.was[0] = '\0';
 	if (s->kind == STEP_PUT && !flawless && !s->to.len && !rnd(6)) {
+		/* An attempt whose answer was lost may have come first. */
+		if (steps_condition(t.ns, s, &c, &tag_step) && rnd(2))
+			write_object(s, NULL);
 		m.end.result = STEP_GIVEN_UP;
-		describe(o);
-		m.end.mode = o && o->content == s->length && current
-				     ? m.end.mode
-				     : 0;
+		o = stored(s->path);
+		describe(o && c.kind && o->tag_step == tag_step ? o : NULL);
 	} else if (s->kind == STEP_PUT) {
 		write_object(s, NULL);
 	} else if (s->kind == STEP_MOVE && o) {
@@ -277,7 +278,7 @@ static void other_writer(void)
 
 /* ---- runs ---- */
 
-static void run(unsigned seed, bool others_write, bool keeps_theirs)
+static void start(unsigned seed, bool keeps_theirs)
 {
 	const struct mount_option writable = {
 		.key = { WRITABLE_OPTION, strlen(WRITABLE_OPTION) },
@@ -292,6 +293,11 @@ static void run(unsigned seed, bool others_write, bool keeps_theirs)
 	assert_int_equal(APPLY(mount, .path = { "/m", 2 }, .uri = { "x://", 4 },
 			       .options = { &writable, 1 }),
 			 0);
+}
+
+static void run(unsigned seed, bool others_write, bool keeps_theirs)
+{
+	start(seed, keeps_theirs);
 	for (unsigned i = 0; i < ACTIONS; i++) {
 		const unsigned kind = rnd(16);
 
@@ -359,6 +365,94 @@ static void every_conflict_leaves_a_sound_tree(void **state ATTR_UNUSED)
 	assert_true(outcomes[CONFLICT_UNDO]);
 }
 
+/* As the gateway does for If-Match.  The new file is claimed at once. */
+static void replace_version(struct path_at at)
+{
+	const struct path_at upload = { at.dir, bytes("upload") };
+	struct inode_view old;
+
+	assert_true(find(at, &old));
+	assert_int_equal(APPLY(create, .at = upload, .mode = S_IFREG | 0600,
+			       .writing = true),
+			 0);
+	commit(t.res.id, 0);
+	assert_int_equal(APPLY(rename, upload, at, .only = old.id), 0);
+	assert_true(claim());
+}
+
+static struct path_at start_with_a_put(void)
+{
+	struct path_at at;
+
+	start(0, false);
+	at = any_name();
+	assert_int_equal(APPLY(create, .at = at, .mode = S_IFREG | 0600,
+			       .writing = true, .exclusive = true),
+			 0);
+	commit(t.res.id, 0);
+	assert_true(claim());
+	return at;
+}
+
+/* The leader gives up the put of a replaced file unless it has begun.  Bit i of
+ * `begun` says that the i-th of three such puts has. */
+static void replace_thrice(unsigned begun)
+{
+	const struct path_at at = start_with_a_put();
+	struct step_view s;
+
+	for (unsigned i = 0; i < 3; i++)
+		replace_version(at);
+	for (unsigned i = 0; i < 3; i++) {
+		assert_true(steps_next(t.ns, 0, &s));
+		if (!(begun >> i & 1))
+			m.end = (struct step_end){ s.number, STEP_GIVEN_UP };
+		else
+			work(true);
+		work(true);
+	}
+	while (claim() || work(true))
+		continue;
+}
+
+static void replacing_faster_than_the_storage(void **state ATTR_UNUSED)
+{
+	for (unsigned begun = 0; begun < 8; begun++) {
+		replace_thrice(begun);
+		assert_int_equal(conflicts_count(t.ns), 0);
+		expect_converged();
+		tree_close(&t);
+	}
+}
+
+/* The other writer comes before the replaced file's put, or after it. */
+static void theirs_of_the_same_length_is_kept(void **state ATTR_UNUSED)
+{
+	for (unsigned before = 0; before < 2; before++) {
+		const struct path_at at = start_with_a_put();
+		const uint64_t length = m.contents;
+		struct step_view s;
+
+		if (!before)
+			work(true);
+		store(at.path, length)->theirs = true;
+		if (before)
+			work(true);
+		replace_version(at);
+		assert_true(steps_next(t.ns, 0, &s));
+		work(true);
+		if (before) /* The step has gone on, and is given up now. */
+			m.end = (struct step_end){ s.number, STEP_GIVEN_UP };
+		while (claim() || work(true))
+			continue;
+		assert_true(stored(at.path)->theirs);
+		assert_int_equal(conflicts_count(t.ns), 1);
+		tree_close(&t);
+	}
+}
+
 TEST_MAIN(TEST(our_own_steps_never_cause_a_conflict),
+	  TEST(theirs_of_the_same_length_is_kept),
+	  TEST(replacing_faster_than_the_storage),
 	  TEST(conditional_writes_never_replace_theirs),
 	  TEST(every_conflict_leaves_a_sound_tree))
