@@ -124,6 +124,9 @@ def test_a_stop_with_a_refusing_storage_reports_and_loses_nothing(
     on_s3(cluster, bucket, *limit)
     bucket.proxy.inject({"fault": "status", "kind": "put", "status": 403})
     copy_in(cluster, "/m/f")
+    # The proxy may reset a connection before its refusal is read.
+    wait_for("the refusal is known",
+             lambda: "403" in " ".join(cluster.report()["warnings"]), 90, 0.2)
     p = cluster.run("stop", "--persist", "--timeout", "1s", cluster.state,
                     check=False)
     assert p.returncode == 1 and "not stopped" in p.stderr
