@@ -253,6 +253,7 @@ static void require_replaced(const struct namespace *ns, uint32_t old,
 	} else if (c && c->kind != REQUIRES_LAST_PUT) {
 		out->kind = c->kind;
 		out->unsure = c->unsure || c->attempt_step;
+		out->replaced_step = c->replaced_step;
 		out->length = c->length;
 		out->version_len = c->version_len;
 		memcpy(out->version, c->bytes, c->version_len);
@@ -467,25 +468,28 @@ void condition_follow(struct namespace *ns, uint32_t slot, schema_bytes was,
 	}
 }
 
-void condition_replaced_put_ended(struct namespace *ns, const struct step *s,
-				  const struct step_end *end)
+void condition_replaced_step_ended(struct namespace *ns, const struct step *s,
+				   const struct step_end *end)
 {
-	const uint32_t slot = entry_at(ns, s->mount, step_path(s));
-	struct lag *l = slot ? lag_of(ns, slot) : NULL;
-	struct condition *c = l ? condition_at(ns, l->conditions) : NULL;
+	const bool put = s->kind == STEP_PUT;
+	struct condition *c;
+	struct lag *l;
+	uint32_t slot;
 
-	while (c && !(c->unsure && c->replaced_step >= s->number))
-		c = condition_at(ns, c->next);
-	if (!c)
+	if (!mode_is_file(s->mode) || !(put || s->kind == STEP_MOVE))
 		return;
-	if (end->result == STEP_CONFLICT) {
+	slot = entry_at(ns, s->mount, put ? step_path(s) : step_to(s));
+	l = slot ? lag_of(ns, slot) : NULL;
+	c = l ? condition_at(ns, l->conditions) : NULL;
+	while (c && !c->replaced_step)
+		c = condition_at(ns, c->next);
+	if (c && end->result == STEP_CONFLICT) {
 		c->unsure = false; /* The name has nothing of ours. */
-	} else if (end->result == STEP_DONE) {
+	} else if (c && end->result == STEP_DONE) {
 		c->length = s->length;
-		if (c->replaced_step != s->number || !end->version.len)
-			return;
-		c->unsure = false;
-		condition_set_version(ns, l, c, end->version);
+		c->unsure = c->replaced_step != s->number || !end->version.len;
+		if (!c->unsure)
+			condition_set_version(ns, l, c, end->version);
 	}
 }
 

@@ -130,10 +130,10 @@ void condition_claimed(struct namespace *ns, uint32_t slot, uint64_t step);
 /* A step of the file has ended without a conflict. */
 void condition_step_ended(struct namespace *ns, uint32_t slot,
 			  const struct step *s, const struct step_end *end);
-/* The put of a file that is gone has ended.  A file that has replaced it under
- * a condition learns what it will find in the storage. */
-void condition_replaced_put_ended(struct namespace *ns, const struct step *s,
-				  const struct step_end *end);
+/* A step of a file that is gone has ended.  A file that has replaced it under a
+ * condition learns what it will find in the storage. */
+void condition_replaced_step_ended(struct namespace *ns, const struct step *s,
+				   const struct step_end *end);
 /* A step has given the stored bytes `version` in place of `was`.  If either is
  * empty, the version that they have now is unknown. */
 void condition_follow(struct namespace *ns, uint32_t slot, schema_bytes was,

@@ -151,8 +151,8 @@ static void end_one(struct namespace *ns, struct step *s,
 	const bool there = inode_lookup_ino(ns, s->ino, &slot) == 0;
 	const struct lag *l;
 
-	if (!there && s->kind == STEP_PUT)
-		condition_replaced_put_ended(ns, s, end);
+	if (!there)
+		condition_replaced_step_ended(ns, s, end);
 	if (condition_end_cleanup(ns, s, end)) {
 		if (end->mode)
 			storage_wins(ns, s->mount, step_path(s));

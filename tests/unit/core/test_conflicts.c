@@ -425,6 +425,33 @@ static void replacing_faster_than_the_storage(void **state ATTR_UNUSED)
 	}
 }
 
+/* The file that is replaced last is moved into place behind another's put. */
+static void replacing_a_file_that_is_being_moved(void **state ATTR_UNUSED)
+{
+	const struct path_at at = start_with_a_put();
+	const struct path_at moved = { at.dir, bytes("moved") };
+
+	while (work(true))
+		continue;
+	assert_int_equal(APPLY(rename, at, moved), 0);
+	while (work(true))
+		continue;
+	assert_int_equal(APPLY(create, .at = at, .mode = S_IFREG | 0600,
+			       .writing = true),
+			 0);
+	commit(t.res.id, 0);
+	assert_true(claim());
+	assert_int_equal(APPLY(set_attr, .at = moved, .given = GIVEN_MODE), 0);
+	assert_true(claim());
+	assert_int_equal(APPLY(rename, moved, at), 0);
+	replace_version(at);
+	while (claim() || work(true))
+		continue;
+	assert_int_equal(conflicts_count(t.ns), 0);
+	expect_converged();
+	tree_close(&t);
+}
+
 /* The other writer comes before the replaced file's put, or after it. */
 static void theirs_of_the_same_length_is_kept(void **state ATTR_UNUSED)
 {
@@ -452,6 +479,7 @@ static void theirs_of_the_same_length_is_kept(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST(our_own_steps_never_cause_a_conflict),
+	  TEST(replacing_a_file_that_is_being_moved),
 	  TEST(theirs_of_the_same_length_is_kept),
 	  TEST(replacing_faster_than_the_storage),
 	  TEST(conditional_writes_never_replace_theirs),
