@@ -297,6 +297,13 @@ def a_file_that_must_be_cached(site):
     write_result(site, "--write-type", "must_cache")
 
 
+def a_conflict(site):
+    a_file_that_must_be_cached(site)
+    site.bucket.put("result", b"theirs")
+    site.cluster.fs("persist", "/pictures", env=site.env())
+    assert ".conflict-" in site.cluster.fs("ls", "/pictures").stdout
+
+
 def a_lost_file(site):
     a_file_that_must_be_cached(site)
     site.cluster.run("stop", env=site.env())
@@ -339,6 +346,7 @@ GIVEN = {
     "Copy data in": a_served_bucket,
     "The storage is away while files are written": a_bucket_that_takes_nothing,
     "Files are LOST": a_lost_file,
+    "A file has a conflict name": a_conflict,
     "The cache is full of what is not persisted": a_file_that_must_be_cached,
     "Everything was killed": a_crash,
     "A mountpoint says \"Transport endpoint is not connected\"":
