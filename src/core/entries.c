@@ -43,9 +43,10 @@ static int check_create(const struct namespace *ns,
 }
 
 /* Whether the names from t->name on may be made. */
-static int may_make(const struct namespace *ns, const schema_bytes *path,
+static int may_make(const struct namespace *ns, const struct create_record *r,
 		    const struct target *t)
 {
+	const schema_bytes *path = &r->at.path;
 	uint64_t room = CHANGE_ROOM;
 	size_t at = t->end, len = path_length(ns, t->dir);
 	schema_bytes name = t->name;
@@ -55,6 +56,7 @@ static int may_make(const struct namespace *ns, const schema_bytes *path,
 	     at += name.ptr ? name.len : 0) {
 		len += 1 + name.len;
 		room += xattrs_inherited_room(ns, t->dir);
+		room += r->unchecked ? 1024 + 2 * len : 0; /* for its step */
 		if (name.len > NEW_NAME_MAX || len > PATH_BYTES_MAX)
 			return -ENAMETOOLONG;
 	}
@@ -164,7 +166,7 @@ int create_apply(struct namespace *ns, const struct create_record *r,
 	}
 	if (t.more && !r->parents)
 		return -ENOENT;
-	rv = may_make(ns, &r->at.path, &t);
+	rv = may_make(ns, r, &t);
 	if (rv)
 		return rv;
 	dir_written(ns, t.dir);

@@ -6,8 +6,8 @@
  *
  * A new directory does not count as known in full, so it is listed when the
  * storage is back.  A renamed directory is merged with the one in the storage
- * and listed again too.  Before one of its files, or a new link, takes the
- * place of an unseen object, a step moves that object to another name.
+ * and listed again too.  Before one of its files, a new link or a new directory
+ * takes the place of an unseen file, a step moves that file to another name.
  *
  * A regular file needs nothing here.  A create without O_TRUNC is conditional,
  * and any other create or rename of a file is meant to replace what is there.
@@ -50,7 +50,7 @@ void unchecked_created(struct namespace *ns, uint32_t slot)
 		return;
 	if (is_dir(ns, slot))
 		assume_dir(ns, slot);
-	else if (mode_is_link(mode_of(ns, slot)))
+	if (is_dir(ns, slot) || mode_is_link(mode_of(ns, slot)))
 		set_aside(ns, slot, no_path);
 }
 
