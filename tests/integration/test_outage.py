@@ -106,6 +106,21 @@ def test_a_renamed_directory_is_used_while_it_is_copied(cluster, bucket):
     assert objects(bucket) == {"ready/" + k: v for k, v in want.items()}
 
 
+def test_a_renamed_directory_is_loaded_while_it_is_copied(cluster, bucket):
+    for i in range(6):
+        bucket.put("raw/%d" % i, b"sample %d" % i)
+    start(cluster, bucket)
+    bucket.proxy.inject({"fault": "stall", "kind": "put", "after": 2})
+    os.rename(cluster.at("raw"), cluster.at("ready"))
+    wait_for("a copy is held", bucket.proxy.held, 30)
+    cluster.fs("load", "/ready")
+    bucket.proxy.inject({"fault": "status", "kind": "get"})
+    for i in range(6):
+        with open(cluster.at("ready", str(i)), "rb") as f:
+            assert f.read() == b"sample %d" % i
+    bucket.proxy.clear()
+
+
 def test_gateway_and_commands_write_while_the_bucket_is_down(cluster, bucket):
     bucket.put("run/config", b"c")
     face = s3face.Face(cluster)

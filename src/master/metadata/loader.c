@@ -75,7 +75,8 @@ void loader_stop(struct loader *l)
 bool loader_idle(const struct loader *l)
 {
 	return l->listings.used == 0 && l->stats.used == 0 &&
-	       l->moving.ops.used == 0 && list_empty(&l->hidden.look.link);
+	       l->moving.ops.used == 0 && l->outages.hedges == 0 &&
+	       list_empty(&l->hidden.look.link);
 }
 
 uint64_t loader_oldest(const struct loader *l)

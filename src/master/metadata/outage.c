@@ -2,10 +2,11 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/mem.h"
 #include "core/format.h"
-#include "master/metadata/loader.h"
+#include "master/metadata/listing.h"
 #include "master/metadata/write_plan.h"
 #include "wire/trouble.h"
 
@@ -14,6 +15,7 @@
 
 enum {
 	PATIENCE_MS = 3000,
+	SLOW_PATIENCE_MS = 10000, /* the most, for a storage that is slow */
 	PROBE_PATIENCE_MS = 300,
 	PROBE_EVERY_MS = 1000,
 	/* An outage that nothing has confirmed for so long may be over. */
@@ -24,6 +26,15 @@ struct mount_health {
 	uint64_t answers, failures; /* so far */
 	uint64_t down_until_ms;     /* 0: the last request was answered */
 	uint64_t next_probe_ms;
+	uint64_t latency_ms; /* of the last answer to a writer's question */
+	bool hedging;
+};
+
+/* A second stat of a name.  Its answer only shows that the storage is up. */
+struct outage_hedge {
+	struct storage_req req;
+	struct loader *l;
+	uint32_t mount;
 };
 
 /* A request of the loader.  It may go on after the writer has stopped waiting.
@@ -36,11 +47,14 @@ struct outage_question {
 	struct mount_health *health;
 	uint32_t mount;
 	uint64_t answers, failures; /* of `health` when the timer was started */
+	uint64_t asked_ms, dir;
+	char name[]; /* empty for a listing */
 };
 
 void outages_init(struct outages *o)
 {
 	map_init(&o->mounts);
+	o->hedges = 0;
 }
 
 void outages_close(struct outages *o)
@@ -128,6 +142,69 @@ static void outage_answer(struct outage_question *q, int code,
 	w->done(w, code, err);
 }
 
+static void on_hedge(struct storage_req *req)
+{
+	struct outage_hedge *h = container_of(req, struct outage_hedge, req);
+
+	if (!is_outage(req->code))
+		outage_note(h->l, h->mount, req->code);
+	health_of(h->l, h->mount)->hedging = false;
+	h->l->outages.hedges--;
+	storage_req_close(req);
+	free(h);
+}
+
+/* One stalled request is no outage.  A mount has one hedge at a time. */
+static void outage_hedge(struct outage_question *q)
+{
+	char dir[LOADER_PATH], *path;
+	struct storage *storage;
+	struct outage_hedge *h;
+	struct err err;
+	uint32_t mount;
+
+	if (!q->name[0] || q->health->hedging ||
+	    loader_storage(q->l, q->dir, dir, &mount, &storage, &err) ||
+	    mount != q->mount)
+		return;
+	h = mem_alloc(sizeof(*h));
+	h->l = q->l;
+	h->mount = mount;
+	q->health->hedging = true;
+	q->l->outages.hedges++;
+	q->l->n_stats++;
+	path = mem_printf("%s%s%s", dir, dir[0] ? "/" : "", q->name);
+	storage_stat(storage, &h->req, path, on_hedge);
+	free(path);
+}
+
+static uint64_t half_patience_ms(const struct mount_health *h)
+{
+	if (h->latency_ms < PATIENCE_MS / 2 || h->latency_ms > SLOW_PATIENCE_MS)
+		return PATIENCE_MS / 2;
+	return h->latency_ms < SLOW_PATIENCE_MS / 2 ? h->latency_ms
+						    : SLOW_PATIENCE_MS / 2;
+}
+
+static void on_patience_over(struct timer *t);
+
+static void on_patience_half_over(struct timer *t)
+{
+	struct outage_question *q =
+		container_of(t, struct outage_question, patience);
+
+	if (q->health->answers == q->answers)
+		outage_hedge(q);
+	loop_timer_start(q->l->o.loop, t, half_patience_ms(q->health),
+			 on_patience_over);
+}
+
+static void patience_start(struct outage_question *q)
+{
+	loop_timer_start(q->l->o.loop, &q->patience,
+			 half_patience_ms(q->health), on_patience_half_over);
+}
+
 static void on_patience_over(struct timer *t)
 {
 	struct outage_question *q =
@@ -135,8 +212,7 @@ static void on_patience_over(struct timer *t)
 
 	if (q->health->answers != q->answers) { /* slow, but not down */
 		q->answers = q->health->answers;
-		loop_timer_start(q->l->o.loop, t, PATIENCE_MS,
-				 on_patience_over);
+		patience_start(q);
 		return;
 	}
 	outage_confirm(q, "no answer in time");
@@ -156,6 +232,8 @@ static void on_loader_done(struct loader_wait *w, int code,
 				    q->health->failures != q->failures);
 
 	loop_timer_stop(&q->patience);
+	if (!failed && !silent)
+		q->health->latency_ms = loop_now_ms(q->l->o.loop) - q->asked_ms;
 	if (q->writer && failed && silent)
 		outage_confirm(q,
 			       is_outage(code) ? err->msg : "request failed");
@@ -165,9 +243,12 @@ static void on_loader_done(struct loader_wait *w, int code,
 }
 
 /* NULL: the writer has been answered without a request. */
-static struct outage_question *outage_begin(struct loader *l, uint32_t mount,
+static struct outage_question *outage_begin(struct loader *l,
+					    const struct inode_view *dir,
+					    schema_bytes name,
 					    struct loader_wait *w)
 {
+	const uint32_t mount = dir->mount;
 	struct mount_health *h = health_of(l, mount);
 	const uint64_t now_ms = loop_now_ms(l->o.loop);
 	const bool down = outage_is_on(l, mount);
@@ -179,16 +260,21 @@ static struct outage_question *outage_begin(struct loader *l, uint32_t mount,
 		return NULL;
 	}
 	h->next_probe_ms = now_ms + PROBE_EVERY_MS;
-	q = mem_alloc(sizeof(*q));
+	q = mem_alloc(sizeof(*q) + name.len + 1);
+	memcpy(q->name, name.ptr, name.len);
+	q->dir = dir->id;
+	q->asked_ms = now_ms;
 	q->l = l;
 	q->writer = w;
 	q->health = h;
 	q->mount = mount;
 	q->answers = h->answers;
 	q->failures = h->failures;
-	loop_timer_start(l->o.loop, &q->patience,
-			 down ? PROBE_PATIENCE_MS : PATIENCE_MS,
-			 on_patience_over);
+	if (down)
+		loop_timer_start(l->o.loop, &q->patience, PROBE_PATIENCE_MS,
+				 on_patience_over);
+	else
+		patience_start(q);
 	return q;
 }
 
@@ -200,7 +286,7 @@ void outage_stat(struct loader *l, const struct inode_view *dir,
 	struct outage_question *q;
 
 	w->done = done;
-	q = outage_begin(l, dir->mount, w);
+	q = outage_begin(l, dir, name, w);
 	if (q)
 		loader_stat(l, dir->id, name.ptr, name.len, false, &q->wait,
 			    on_loader_done);
@@ -214,7 +300,7 @@ void outage_list(struct loader *l, const struct inode_view *dir,
 	struct outage_question *q;
 
 	w->done = done;
-	q = outage_begin(l, dir->mount, w);
+	q = outage_begin(l, dir, (schema_bytes){ "", 0 }, w);
 	if (q)
 		loader_list(l, dir->id, false, &q->wait, on_loader_done);
 }

@@ -3,9 +3,12 @@
  * while the storage is down.
  *
  * A storage is down when it fails a request, or when it has answered none for
- * 3 s while a writer waits.  Then writers do not wait, except that one question
- * a second is sent as a probe and waits briefly.  Any answer ends the outage.
- * Master's loop.
+ * 3 s while a writer waits.  If its last answer was slow, the limit is twice
+ * that latency, up to 10 s.  A lookup is sent again after half of the limit.
+ *
+ * During an outage writers do not wait, except that one question a second is
+ * sent as a probe and waits briefly.  Any answer ends the outage.  Master's
+ * loop.
  */
 #pragma once
 
@@ -20,6 +23,7 @@ struct loader_wait;
 
 struct outages {
 	struct map mounts; /* struct mount_health, by the id of the mount */
+	unsigned hedges;   /* second requests that are under way */
 };
 
 void outages_init(struct outages *o);

@@ -223,7 +223,57 @@ static void a_link_made_unchecked_deletes_no_object(void **state ATTR_UNUSED)
 	assert_set_aside("latest", content);
 }
 
-TEST_MAIN(FLAT(only_the_first_change_waits_for_a_storage_that_hangs),
+static void a_directory_made_unchecked_hides_no_file(void **state ATTR_UNUSED)
+{
+	const uint64_t content = fake_ufs_put(f.bucket, "out", 10);
+
+	bucket_down();
+	create("out", S_IFDIR | 0755, false);
+	save("out/new", 1);
+	bucket_up();
+	assert_set_aside("out", content);
+	assert_stored("out/new", 1, 100);
+	assert_int_equal(list("/m"), 0);
+	assert_int_equal(f.n, 2);
+}
+
+static void one_stalled_request_is_no_outage(void **state ATTR_UNUSED)
+{
+	struct lookup_request req = { .name = bytes("log"), .writer = true };
+
+	fake_ufs_put(f.bucket, "run/log", 10);
+	req.parent = id_of("run");
+	set_bucket(4 * PATIENCE_MS, 0);
+	begin();
+	rpc_call(f.client, RPC_MASTER_METHOD(lookup), &f.pending, &req,
+		 on_looked_up);
+	run(100);
+	set_bucket(0, 0);
+	assert_int_equal(await(), 0);
+	assert_false(looked_up.unchecked);
+	assert_int_equal(looked_up.attr.length, 10);
+}
+
+static void a_storage_that_is_known_to_be_slow_is_not_down(
+	void **state ATTR_UNUSED)
+{
+	uint64_t dir;
+
+	fake_ufs_put(f.bucket, "run/log", 10);
+	dir = id_of("run");
+	set_bucket(PATIENCE_MS + 1000, 0);
+	look_up(dir, "first", true, WRITE_INHERITED);
+	run(20000);
+	assert_int_equal(look_up(dir, "log", true, WRITE_INHERITED), 0);
+	assert_false(looked_up.unchecked);
+	assert_int_equal(looked_up.attr.length, 10);
+}
+
+TEST_MAIN(FLAT(one_stalled_request_is_no_outage),
+	  FLAT(a_storage_that_is_known_to_be_slow_is_not_down),
+	  FLAT(a_directory_made_unchecked_hides_no_file),
+	  DIRS(a_directory_made_unchecked_hides_no_file),
+	  FLAT(only_the_first_change_waits_for_a_storage_that_hangs),
 	  DIRS(only_the_first_change_waits_for_a_storage_that_hangs),
 	  FLAT(only_writers_hear_that_a_name_is_unchecked),
 	  FLAT(a_directory_made_unchecked_hides_nothing),
