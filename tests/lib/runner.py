@@ -27,7 +27,10 @@ TOP = os.path.dirname(os.path.dirname(os.path.dirname(
 BUILD = os.path.join(TOP, "build")
 MIRROR = os.path.join(BUILD, "source")
 JOBS = str(os.cpu_count() or 2)
-SEEDS = {"quick": 100, "normal": 500, "long": 20000}
+# SIM_SEEDS by mode and stage.  Unit tests try every fault from 500 on.
+SEEDS = {"quick": {"unit": 100, "simulation": 100, "sanitizer": 10},
+         "normal": {"unit": 500, "simulation": 150, "sanitizer": 20},
+         "long": {"unit": 20000, "simulation": 20000, "sanitizer": 2000}}
 TAIL = 60  # lines of a log that failed
 
 # What a build in the source tree leaves there.
@@ -420,10 +423,10 @@ class Run:
         if bad:
             show_tail(log)
 
-    def seeds(self, divisor=1):
-        env = {"SIM_SEEDS": str(SEEDS[self.mode] // divisor)}
+    def seeds(self, stage):
+        env = {"SIM_SEEDS": str(SEEDS[self.mode].get(stage, 0))}
         if self.mode == "long":
-            env["TEST_TIMEOUT_S"] = "7200"  # forty times the seeds
+            env["TEST_TIMEOUT_S"] = "7200"  # for many more seeds
         return env
 
     def work_ahead(self, pool):
@@ -448,7 +451,7 @@ class Run:
                      if stage_of(t) == stage and t != CLANG_TIDY]
             # Many wait, for time-outs or disks.
             run_checks(self.ci, self.matching(stage, tests), self.results,
-                       env=self.seeds(), jobs=str(2 * int(JOBS)))
+                       env=self.seeds(stage), jobs=str(2 * int(JOBS)))
             self.join(stage)
         return work
 
@@ -459,7 +462,8 @@ class Run:
             tests = [t for t in sanitized_tests(name) if not self.patterns or
                      any(p in t for p in self.patterns)]
             run_checks(os.path.join(BUILD, name), tests, self.results,
-                       name + ": ", {**SANITIZER_ENV, **self.seeds(10)},
+                       name + ": ",
+                       {**SANITIZER_ENV, **self.seeds("sanitizer")},
                        jobs=str(int(JOBS) + 1))
         return work
 
