@@ -7,10 +7,16 @@
  */
 #pragma once
 
-#include <stdbool.h>
 #include <sys/types.h>
 
-/* Whether the thread is blocked in an execve, or in an open of a file for
- * reading only.  False if /proc does not show that: the thread is in another
- * PID namespace, or this process may not trace it. */
-bool intent_is_reading(pid_t thread);
+enum intent {
+	/* Also if /proc does not show the call: the thread is in another PID
+	 * namespace, this process may not trace it, or Linux is before 5.7. */
+	INTENT_OTHER,
+	/* It is blocked in an execve, or in an open for reading only. */
+	INTENT_READING,
+	/* It has not gone to sleep in its call yet, so ask again. */
+	INTENT_RUNNING,
+};
+
+enum intent intent_of(pid_t thread);

@@ -14,6 +14,7 @@ enum {
 	STATFS_BLOCK = 4096,
 	NAME_LEN = 255,
 	NEXT = 16, /* names behind one that is asked for */
+	INTENT_LOOKS = 1000,
 };
 
 /* Ids tell so many apart. */
@@ -65,11 +66,17 @@ static void lookup_answer(struct request *r, const void *reply)
 		.stamp = leases_stamp(r->fs->leases, parent, !p->attr.id,
 				      p->leased, p->change != 0),
 	};
+	const enum intent intent =
+		p->unchecked ? intent_of(fuse_req_ctx(r->req)->pid)
+			     : INTENT_OTHER;
 	const struct dirent *d;
 	size_t i;
 
-	if (p->unchecked && intent_is_reading(fuse_req_ctx(r->req)->pid)) {
-		r->plus = true;
+	/* A caller that has been preempted gets the time of another call to the
+	 * master to go to sleep.  In the end it counts as a reader. */
+	if (intent != INTENT_OTHER) {
+		r->plus =
+			intent == INTENT_READING || ++r->asked >= INTENT_LOOKS;
 		lookup_ask(r);
 		return;
 	}

@@ -16,6 +16,10 @@ check_PROGRAMS += %D%/test_dir
 check_PROGRAMS += %D%/test_errors
 %C%_test_errors_LDADD = $(TESTFUSE_LIBS)
 
+check_PROGRAMS += %D%/test_intent
+%C%_test_intent_LDADD = $(TESTFUSE_LIBS)
+%C%_test_intent_LDFLAGS = -Wl,--wrap=uname
+
 check_PROGRAMS += %D%/test_journal
 %C%_test_journal_LDADD = $(TESTFUSE_LIBS)
 
