@@ -8,6 +8,7 @@ libmaster_a_SOURCES += %D%/journal/dump.c %D%/journal/dump.h
 libmaster_a_SOURCES += %D%/journal/entry.c %D%/journal/entry.h
 libmaster_a_SOURCES += %D%/journal/gather.c %D%/journal/gather.h
 libmaster_a_SOURCES += %D%/serve/audited.c %D%/serve/audited.h
+libmaster_a_SOURCES += %D%/serve/commit_turns.c %D%/serve/commit_turns.h
 libmaster_a_SOURCES += %D%/serve/compare.c %D%/serve/compare.h
 libmaster_a_SOURCES += %D%/serve/event.c %D%/serve/event.h
 libmaster_a_SOURCES += %D%/serve/events.c %D%/serve/events.h

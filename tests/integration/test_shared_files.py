@@ -100,6 +100,31 @@ while not select.select([0], [], [], 0)[0]:
 """
 
 
+def test_a_host_that_appends_without_pause_starves_no_other(two, opened):
+    """Counts the other host's records during each of ours."""
+    put(two.a("f"), b"")
+    fd = opened(two.b("f"), os.O_WRONLY | os.O_APPEND | os.O_SYNC)
+    appender = python(APPENDER, two.a("f"), stdin=subprocess.PIPE)
+    theirs = opened(two.a("f"), os.O_RDONLY)
+    passed = []
+
+    def records():
+        return os.fstat(theirs).st_size // 700
+
+    try:
+        for _ in range(5):
+            before = records()
+            wait_for("appends", lambda n=before: records() > n + 3, 60)
+            before = records()
+            os.write(fd, b"|")
+            passed.append(records() - before)
+    finally:
+        appender.communicate(b"\n", timeout=60)
+    assert appender.returncode == 0
+    print("records of the other host during each of ours:", passed)
+    assert get(two.a("f")).count(b"|") == 5 and sorted(passed)[3] < 100
+
+
 def test_a_log_that_another_host_cuts_shows_nothing_beyond_its_end(two, opened):
     """Each append tells the kernel a size that is too large again."""
     put(two.a("f"), b"x" * 300000)

@@ -33,6 +33,7 @@ struct entry_op {
 	struct term *term;
 	struct rpc_call *call;
 	uint64_t session, came_ms;
+	bool takes_turns;             /* as commit_turns.h says */
 	uint64_t steps_ended;         /* when it came */
 	struct journal_record record; /* points into the request */
 	struct groundwork groundwork;
@@ -245,6 +246,11 @@ static void on_changed(struct journal_req *journal,
 	struct entry_op *op = container_of(journal, struct entry_op, journal);
 	struct term *t = op->term;
 
+	if (op->takes_turns && res->code != -EAGAIN)
+		commit_turns_note(&t->commit_turns, op->record.commit.ino,
+				  op->record.stamp.client,
+				  res->code == ERR_CHANGED,
+				  loop_now_ms(t->o.loop));
 	if (res->code == -EAGAIN && t->state != TERM_SERVES) {
 		rpc_fail_err(op->call, -ESHUTDOWN, NULL);
 	} else if (res->code == -EAGAIN &&
@@ -281,6 +287,17 @@ static bool awaits_settling(const struct entry_op *op)
 	       steps_hide_name(tree(t), v.parent, v.name);
 }
 
+static bool awaits_turn(const struct entry_op *op)
+{
+	const struct term *t = op->term;
+	const uint64_t now_ms = loop_now_ms(t->o.loop);
+
+	return op->takes_turns && t->state == TERM_SERVES &&
+	       now_ms - op->came_ms < COMMIT_TURN_MAX_MS &&
+	       commit_turns_must_wait(&t->commit_turns, op->record.commit.ino,
+				      op->record.stamp.client, now_ms);
+}
+
 static void on_groundwork(struct groundwork *g, int code, const struct err *err)
 {
 	struct entry_op *op = container_of(g, struct entry_op, groundwork);
@@ -293,7 +310,7 @@ static void on_groundwork(struct groundwork *g, int code, const struct err *err)
 		free(op);
 		return;
 	}
-	if (awaits_settling(op)) {
+	if (awaits_settling(op) || awaits_turn(op)) {
 		loop_timer_start(t->o.loop, &op->again, AGAIN_MS, on_again);
 		return;
 	}
@@ -341,8 +358,9 @@ static bool is_too_late(const struct term *t, struct origin origin,
 		namespace_get(tree(t), r->commit.base, &v));
 }
 
-static void change(struct term *t, struct rpc_call *call, struct origin origin,
-		   uint64_t session, const struct journal_record *record)
+static void start_change(struct term *t, struct rpc_call *call,
+			 struct origin origin, uint64_t session,
+			 const struct journal_record *record, bool takes_turns)
 {
 	struct entry_op *op;
 
@@ -356,6 +374,7 @@ static void change(struct term *t, struct rpc_call *call, struct origin origin,
 	op->term = t;
 	op->call = call;
 	op->session = session;
+	op->takes_turns = takes_turns;
 	op->came_ms = loop_now_ms(t->o.loop);
 	op->steps_ended = steps_totals(tree(t)).ended;
 	op->record = *record;
@@ -363,6 +382,12 @@ static void change(struct term *t, struct rpc_call *call, struct origin origin,
 	op->record.stamp.sequence = origin.sequence;
 	list_init(&op->again.link);
 	lay_groundwork(op);
+}
+
+static void change(struct term *t, struct rpc_call *call, struct origin origin,
+		   uint64_t session, const struct journal_record *record)
+{
+	start_change(t, call, origin, session, record, false);
 }
 
 void serve_create(void *role, struct rpc_call *call, const void *request)
@@ -469,6 +494,8 @@ void serve_commit(void *role, struct rpc_call *call, const void *request)
 			    req->mtime_ns, req->type, req->spilled },
 	};
 	const struct term *t = role;
+	/* A delay is safe only with a base, and with no lock to outlast. */
+	const bool takes_turns = req->base && !req->lock_session;
 
 	if (namespace_is_upgraded(tree(t)))
 		r.commit.flags = req->flags;
@@ -476,7 +503,8 @@ void serve_commit(void *role, struct rpc_call *call, const void *request)
 		rpc_fail(call, -ENOLCK,
 			 "it was written under a lock that is lost");
 	else
-		change(role, call, req->origin, req->session, &r);
+		start_change(role, call, req->origin, req->session, &r,
+			     takes_turns);
 }
 
 /* ---- what a writer asks first ---- */

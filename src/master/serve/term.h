@@ -17,6 +17,7 @@
 #include "master/metadata/mounts.h"
 #include "master/metadata/sync.h"
 #include "master/persist/persister.h"
+#include "master/serve/commit_turns.h"
 #include "master/serve/expiry.h"
 #include "master/serve/reclaim.h"
 #include "master/workers/faces.h"
@@ -68,6 +69,7 @@ struct term {
 	struct replicator replicator;
 	struct persister persister;
 	struct keeper keeper;
+	struct commit_turns commit_turns;
 	unsigned calls; /* that are not answered yet */
 
 	/* Until the workers that the journal knows have come back, who asks for

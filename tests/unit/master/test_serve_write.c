@@ -423,7 +423,57 @@ static void a_change_waits_only_for_others_whom_it_concerns(
 	assert_int_equal(applied.attrs.n, 1);
 }
 
+static int commit_over(uint64_t client, uint64_t base)
+{
+	static const uint32_t worker = 5;
+	const uint64_t sequence = ++f.sequence;
+
+	ask(RPC_MASTER_METHOD(commit),
+	    &(struct commit_request){ .origin = { client, sequence },
+				      .ino = attr.ino,
+				      .base = base,
+				      .staged = { sequence, 1, { &worker, 1 } },
+				      .length = 10 });
+	return await();
+}
+
+/* How long the commit of a client that has the latest version takes. */
+static uint64_t winning_ms(uint64_t client)
+{
+	const uint64_t began_ms = loop_now_ms(f.loop);
+
+	assert_int_equal(commit_over(client, attr.id), 0);
+	return loop_now_ms(f.loop) - began_ms;
+}
+
+static void a_client_that_keeps_losing_gets_a_turn(void **state ATTR_UNUSED)
+{
+	enum { WINNER = 20, LOSER, AT_ONCE_MS = 500 };
+	uint64_t old;
+
+	assert_int_equal(mount_writable(NULL), 0);
+	assert_int_equal(create("/m/f", S_IFREG), 0);
+	old = attr.id;
+	assert_int_equal(commit(1, attr.id, 10), 0);
+	for (int i = 0; i < 3; i++) {
+		assert_true(winning_ms(WINNER) < AT_ONCE_MS);
+		assert_int_equal(commit_over(LOSER, old), ERR_CHANGED);
+	}
+	/* A turn that is not taken ends. */
+	assert_in_range(winning_ms(WINNER), AT_ONCE_MS, 3000);
+	assert_true(winning_ms(WINNER) < AT_ONCE_MS);
+	/* A slow client gets a longer one. */
+	sim_run(f.loop, 2000);
+	assert_int_equal(commit_over(LOSER, old), ERR_CHANGED);
+	assert_in_range(winning_ms(WINNER), 5000, 11000);
+	/* One that is taken ends with the commit. */
+	assert_int_equal(commit_over(LOSER, old), ERR_CHANGED);
+	assert_true(winning_ms(LOSER) < AT_ONCE_MS);
+	assert_true(winning_ms(WINNER) < AT_ONCE_MS);
+}
+
 TEST_MAIN(
+	TEST_WITH(a_client_that_keeps_losing_gets_a_turn),
 	TEST_WITH(the_removal_of_one_version_spares_a_later_one),
 	TEST_WITH(what_only_the_storage_knew_is_not_made_again),
 	TEST_WITH(what_is_new_costs_the_storage_no_question),
