@@ -39,8 +39,9 @@ struct writer {
 	struct merge *merge; /* until its commit is answered */
 	bool conflict;       /* the master has another version than we had */
 	bool removed;        /* there is no file to commit to */
-	bool sealing; /* in the background, as the draft has not spilled */
-	unsigned in_vain;
+	bool sealing;     /* in the background, as the draft has not spilled */
+	unsigned in_vain; /* merges over `unreadable` */
+	uint64_t unreadable;        /* a version */
 	struct commit_reply *reply; /* of the master; or NULL */
 	struct storage_wait storage;
 };
@@ -381,7 +382,7 @@ static uint8_t flags_of_commit(const struct writer_state *s, bool merged,
 		is_log(s) ? s->length > s->committed_length || owes_commit(s)
 			  : extends && s->committed_length &&
 				    s->last_commit == LAST_EXPLICIT;
-	uint8_t flags = extends ? COMMIT_EXTENDS : 0;
+	uint8_t flags = extends && !s->anew ? COMMIT_EXTENDS : 0;
 
 	if (background || grows)
 		flags |= COMMIT_GROWING;
@@ -429,6 +430,10 @@ static void on_merged(void *owner, int code, const struct draft *onto,
 	if (!code && !onto->s.hollow) {
 		intend(w, onto);
 	} else {
+		if (!code && onto->s.version != w->unreadable) {
+			w->unreadable = onto->s.version;
+			w->in_vain = 0;
+		}
 		if (!code && ++w->in_vain == MERGES_IN_VAIN)
 			code = err_set(&why, -EIO,
 				       "the file has changed meanwhile, and "
@@ -616,6 +621,7 @@ struct writer *writer_new(struct client *c, const struct writer_options *o)
 	s.session = o->session;
 	s.anew = o->anew;
 	s.created = o->created;
+	s.owes_storage = o->owes_storage;
 	s.extends = true;
 	s.fresh = !o->attr->length;
 	if (o->anew)
@@ -657,6 +663,16 @@ bool writer_is_dirty(const struct writer *w)
 	const struct writer_state *s = &w->draft.s;
 
 	return has_edits(s) || owes_commit(s) || s->owes_storage;
+}
+
+bool writer_has_edits(const struct writer *w)
+{
+	return has_edits(&w->draft.s) || w->draft.s.intent.origin.client;
+}
+
+bool writer_owes_storage(const struct writer *w)
+{
+	return w->draft.s.owes_storage;
 }
 
 bool writer_only_appends(const struct writer *w)

@@ -33,6 +33,8 @@ struct writer_options {
 	/* The file is new and waits for a first commit, which is made even if
 	 * nothing was written, unless another host has made one. */
 	bool created;
+	/* It replaces a writer of which writer_owes_storage() is true. */
+	bool owes_storage;
 };
 
 struct writer *writer_new(struct client *c, const struct writer_options *o);
@@ -56,6 +58,10 @@ uint64_t writer_length(const struct writer *w);
 uint64_t writer_version(const struct writer *w);
 /* Whether a commit has anything to do. */
 bool writer_is_dirty(const struct writer *w);
+/* Whether it has edits that are not known to be committed. */
+bool writer_has_edits(const struct writer *w);
+/* Whether the next commit will wait for the storage, even without edits. */
+bool writer_owes_storage(const struct writer *w);
 /* Whether all its uncommitted edits are WRITER_APPEND. */
 bool writer_only_appends(const struct writer *w);
 /* Whether it has edits that may be committed though the program has not asked:

@@ -247,5 +247,5 @@ static void follow_appends(struct fs *fs, struct node *n,
 		pen_settle(n);
 }
 
-const struct tail_pens follow_pens = { pen_is_dirty, pen_hurry,
+const struct tail_pens follow_pens = { pen_has_edits, pen_hurry,
 				       follow_appends };

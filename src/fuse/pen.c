@@ -234,6 +234,12 @@ bool pen_is_dirty(const struct pen *p)
 	       writer_is_dirty(p->writer);
 }
 
+bool pen_has_edits(const struct pen *p)
+{
+	return p->commits || p->edits != p->committing ||
+	       writer_has_edits(p->writer);
+}
+
 bool pen_is_committing(const struct pen *p)
 {
 	return p->commits != 0;
@@ -478,6 +484,7 @@ int pen_open(struct fs *fs, struct node *n, const struct attr *a,
 		.session = fs->o.lease_session,
 		.anew = start == PEN_ANEW,
 		.created = start == PEN_CREATED,
+		.owes_storage = n->pen && writer_owes_storage(n->pen->writer),
 	};
 	const bool other = a->id != n->s.version;
 	const bool extends =

@@ -26,8 +26,8 @@ enum pen_start {
 	PEN_ANEW,    /* empty, and replaces whatever there is then */
 };
 
-/* Gives the node a pen for the version `a`, in the place of a clean one that it
- * may have; pen_settle() follows.  -ENFILE: there are too many. */
+/* Gives the node a pen for the version `a`, in place of one without edits that
+ * it may have; pen_settle() follows.  -ENFILE: there are too many. */
 int pen_open(struct fs *fs, struct node *n, const struct attr *a,
 	     const struct write_plan *plan, enum pen_start start) MUST_CHECK;
 /* Descriptors of the node may have been closed, or the one that it was given a
@@ -36,6 +36,8 @@ void pen_settle(struct node *n);
 
 /* Whether it has, or is about to have, what the master does not know. */
 bool pen_is_dirty(const struct pen *p);
+/* The same, but a pen that only has to see to the storage does not count. */
+bool pen_has_edits(const struct pen *p);
 /* The master may have a later version than the node, and no lease tells of it.
  */
 bool pen_is_committing(const struct pen *p);

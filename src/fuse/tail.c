@@ -48,11 +48,11 @@ bool tail_is_growing(const struct attr *a)
 	       fs_time_ns() + GROWING_NS - a->mtime_ns < 2 * GROWING_NS;
 }
 
-static bool tail_is_dirty(const struct tail *t)
+static bool tail_has_edits(const struct tail *t)
 {
 	const struct node *n = nodes_get(&t->fs->nodes, t->node);
 
-	return n && n->pen && t->fs->tails->pens->is_dirty(n->pen);
+	return n && n->pen && t->fs->tails->pens->has_edits(n->pen);
 }
 
 /* Readers are left with a node of their own: a new open of this one could find
@@ -86,7 +86,7 @@ static void tail_on_latest(struct cluster_call *call, int code,
 		return;
 	if (code || !attr_extends(&p->attr, t->version)) {
 		t->state = code == -EAGAIN ? TAIL_WATCHING : TAIL_ENDED;
-	} else if (tail_is_dirty(t)) {
+	} else if (tail_has_edits(t)) {
 		/* Its own edits have to be laid over the new version. */
 		t->fs->tails->pens->hurry(n->pen);
 		t->next_ms = loop_now_ms(t->fs->loop) + HURRY_MS;
@@ -127,7 +127,7 @@ static bool tail_should_ask(const struct tail *t, uint64_t version)
 	    loop_now_ms(t->fs->loop) < t->next_ms || (n && n->s.removed))
 		return false;
 	/* Writers alone wait for their next commit. */
-	if (tail_is_dirty(t) && opens.all == opens.writers)
+	if (tail_has_edits(t) && opens.all == opens.writers)
 		return false;
 	return !known_attrs(t->fs, version) && !fs_has_backing(t->fs, t->node);
 }

@@ -21,9 +21,9 @@ int tails_start(struct fs *fs, struct err *err) MUST_CHECK;
 
 /* How a writable mountpoint treats a node that has a pen (pen.h). */
 struct tail_pens {
-	bool (*is_dirty)(const struct pen *p);
+	bool (*has_edits)(const struct pen *p);
 	void (*hurry)(struct pen *p);
-	/* Moves it, as it is not dirty, to a version that extends its own. */
+	/* Moves it, as it has no edits, to a version that extends its own. */
 	void (*move)(struct fs *fs, struct node *n,
 		     const struct plan_write_reply *latest);
 };

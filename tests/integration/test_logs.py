@@ -6,6 +6,7 @@ import os
 import signal
 import subprocess
 import tempfile
+import time
 
 import acached
 import pytest
@@ -110,6 +111,8 @@ def test_half_a_checkpoint_does_not_reach_the_storage(two):
     assert stored(two, "ckpt") == data
 
 
+@pytest.mark.long
+@pytest.mark.timeout(600)
 def test_a_large_log_reaches_the_storage_at_a_limited_rate(two):
     """40 MiB are put every 40 s, or when the file is closed."""
     data = noise(MIB) * 40
@@ -187,6 +190,24 @@ def test_a_descriptor_on_another_host_follows_appends(two, opened, host, size):
     assert os.pread(fd, 2 * MIB, 0) == want
 
 
+@pytest.mark.parametrize("host", [1, 2], ids=["writable", "read-only"])
+def test_a_follower_sees_an_append_soon_after_its_commit(two, opened, host):
+    """The promise is 2 s.  A busy machine may stall a single round."""
+    log = opened(two.a("log"), APPEND | os.O_SYNC)
+    os.write(log, noise(MIB))
+    fd = opened(two.nodes[host].at(two.name, "log"), os.O_RDONLY)
+    delays = []
+    for at in range(MIB, MIB + 5):
+        os.write(log, b"x")
+        committed = time.monotonic()
+        wait_for("the append", lambda n=at: os.pread(fd, 1, n) == b"x", 30)
+        delays.append(time.monotonic() - committed)
+    delays.sort()
+    print("appends seen after: median %.2f s, longest %.2f s" %
+          (delays[2], delays[-1]))
+    assert delays[2] < 2 and delays[-1] < 10
+
+
 def test_tail_follows_an_open_log_over_a_crash_of_its_mountpoint(two, opened):
     node = two.nodes[2]
     log = opened(two.a("log"), NEW)
@@ -210,6 +231,26 @@ def test_a_follower_beside_a_writer_sees_the_appends_of_both_hosts(two, opened):
     fd = opened(two.b("log"), os.O_RDONLY)
     put(two.a("log"), b"a\n", "ab")
     wait_for("both", lambda: os.pread(fd, 100, 0) == b"0\na\nb\n", 15)
+
+
+@pytest.mark.parametrize("write_type, size", [("cache_through", 10),
+                                              ("async_through", 16 * MIB)])
+def test_a_follower_beside_an_idle_writer_follows(two, opened, write_type, size):
+    """After these background commits the writer's close still has to see to the
+    storage."""
+    put(two.a("log"), b"")
+    os.setxattr(two.a("log"), "user.acached.write_type", write_type.encode())
+    with open(two.a("log"), "ab", buffering=0) as log:
+        log.write(b"a" * size)
+        wait_for("the commit",
+                 lambda: os.stat(two.b("log")).st_size == size, 60)
+        let_commits_pass(two)  # An open during the commit would commit again.
+        fd = opened(two.a("log"), os.O_RDONLY)
+        os.removexattr(two.b("log"), "user.acached.write_type")
+        put(two.b("log"), b"b", "ab")
+        wait_for("the append", lambda: os.pread(fd, 9, size - 1) == b"ab", 15)
+    if write_type == "cache_through":
+        assert stored(two, "log") == b"a" * size + b"b"
 
 
 def test_a_descriptor_with_passthrough_keeps_its_version(two, opened):

@@ -110,6 +110,7 @@ static void take_version(struct fake_cluster *f,
 	}
 	assert_int_equal(f->content.len, req->length);
 	f->version++;
+	f->flags = req->flags;
 	assert_true(f->n_commits < FAKE_COMMITS);
 	f->commits[f->n_commits].origin = req->origin;
 	f->commits[f->n_commits++].attr = fake_attr(f);

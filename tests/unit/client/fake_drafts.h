@@ -47,6 +47,7 @@ struct fake_cluster {
 	uint64_t version;
 	struct content content;
 	unsigned sealed_on;     /* so many workers, when it was committed */
+	uint8_t flags;          /* of that commit */
 	bool removed, replaced; /* the latter in its storage */
 	struct {
 		struct origin origin;

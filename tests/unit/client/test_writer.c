@@ -442,6 +442,20 @@ static void a_commit_that_the_master_has_forgotten_is_not_made_twice(
 	assert_file_is(a.model.bytes, a.model.len);
 }
 
+/* It is sent again with a base, and followers would keep the old pages. */
+static void a_forgotten_replacement_is_no_append(void **state ATTR_UNUSED)
+{
+	open_file(&a, false);
+	append(&a, 10);
+	commit_model(&a);
+	assert_true(f.flags & COMMIT_EXTENDS);
+	open_file(&b, true);
+	append(&b, 20);
+	f.forgetful = true;
+	commit_model(&b);
+	assert_false(f.flags & COMMIT_EXTENDS);
+}
+
 static void appends_of_two_hosts_follow_each_other(void **state ATTR_UNUSED)
 {
 	open_file(&a, true);
@@ -515,6 +529,24 @@ static void a_merge_that_loses_its_base_is_no_removal(void **state ATTR_UNUSED)
 	assert_int_equal(finish(&b), -EIO);
 	f.worker[0].refusal = 0;
 	assert_int_equal(commit(&b), 0);
+	assert_file_is("ab", 2);
+}
+
+static void a_merge_outlasts_versions_that_end_too_soon(
+	void **state ATTR_UNUSED)
+{
+	open_file(&a, false);
+	open_file(&b, false);
+	put(&a, WRITER_APPEND, 0, "a");
+	put(&b, WRITER_APPEND, 0, "b");
+	assert_int_equal(commit(&a), 0);
+	sim_net_set(f.net, &(struct sim_net_faults){ 3, 3, 0 });
+	start(&b, WRITER_COMMIT, 0, 0, NULL);
+	for (int ms = 0; ms < 500; ms++) {
+		f.version++;
+		sim_run(f.loop, 1);
+	}
+	assert_int_equal(finish(&b), 0);
 	assert_file_is("ab", 2);
 }
 
@@ -676,10 +708,12 @@ TEST_MAIN(TEST_WITH(a_short_file_is_one_call_to_one_worker),
 	  TEST_WITH(what_memory_still_has_is_sent_again),
 	  TEST_WITH(a_commit_long_after_its_seal_seals_again),
 	  TEST_WITH(a_commit_that_the_master_has_forgotten_is_not_made_twice),
+	  TEST_WITH(a_forgotten_replacement_is_no_append),
 	  TEST_WITH(appends_of_two_hosts_follow_each_other),
 	  TEST_WITH(a_new_file_that_another_host_has_written_stays_so),
 	  TEST_WITH(two_hosts_write_different_ranges),
 	  TEST_WITH(a_merge_that_loses_its_base_is_no_removal),
+	  TEST_WITH(a_merge_outlasts_versions_that_end_too_soon),
 	  TEST_WITH(a_removed_file_is_written_and_read_on),
 	  TEST_WITH(a_file_that_its_storage_has_replaced_is_not_committed),
 	  TEST_WITH(writes_that_wait_keep_their_bytes_and_order),
