@@ -94,7 +94,8 @@ void order_add(struct order *o, struct order_entry *e, uint32_t mount,
 	for (i = 0; i < n_paths; i++)
 		for (d = descent_begin(mount, paths[i]); descend(&d);)
 			room++;
-	*e = (struct order_entry){ .places = mem_array(room, sizeof(*place)) };
+	*e = (struct order_entry){ .places = mem_array(room, sizeof(*place)),
+				   .number = ++o->added };
 	for (i = 0; i < n_paths; i++) {
 		d = descent_begin(mount, paths[i]);
 		do
@@ -169,6 +170,41 @@ bool order_holds_up(const struct order_entry *e)
 			return true;
 	}
 	return false;
+}
+
+/* An entry at the queue's own path waits for all earlier ones, so the search
+ * ends at the nearest such entry. */
+static void each_blocker_at(const struct order_place *place, order_fn each,
+			    void *owner)
+{
+	const struct order_queue *q = place->queue;
+	struct order_entry *e;
+	struct list *l;
+
+	if (place->exact) {
+		for (l = place->link.prev; l != &q->all; l = l->prev) {
+			each(owner, place_of(l)->entry);
+			if (place_of(l)->exact)
+				return;
+		}
+		return;
+	}
+	for (l = q->exact.prev; l != &q->exact; l = l->prev) {
+		e = list_entry(l, struct order_place, exact_link)->entry;
+		if (e->number < place->entry->number) {
+			each(owner, e);
+			return;
+		}
+	}
+}
+
+void order_each_blocker(const struct order_entry *e, order_fn each, void *owner)
+{
+	unsigned i;
+
+	for (i = 0; i < e->n_places; i++)
+		if (e->places[i].blocked)
+			each_blocker_at(&e->places[i], each, owner);
 }
 
 bool order_has_below(const struct order *o, uint32_t mount, schema_bytes path)

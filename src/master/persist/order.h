@@ -22,10 +22,12 @@ struct order_entry {
 	/* private */
 	struct order_place *places;
 	unsigned n_places;
+	uint64_t number; /* later entries have higher ones */
 };
 
 struct order {
 	struct map queues; /* by hash of mount and path; zeroed at first */
+	uint64_t added;
 };
 
 typedef void (*order_fn)(void *owner, struct order_entry *e);
@@ -44,6 +46,10 @@ void order_remove(struct order *o, struct order_entry *e, order_fn freed,
 
 /* Whether a later one waits for `e`, which may begin. */
 bool order_holds_up(const struct order_entry *e);
+/* Calls for the earlier entries that `e` waits for, perhaps twice for some.  It
+ * may leave out those that one of them waits for in turn. */
+void order_each_blocker(const struct order_entry *e, order_fn each,
+			void *owner);
 /* Whether any entry is at or below the path. */
 bool order_has_below(const struct order *o, uint32_t mount, schema_bytes path);
 /* Calls for each entry that overlaps the path, for one with two paths perhaps

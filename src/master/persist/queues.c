@@ -36,6 +36,9 @@ enum {
 	CALLS_A_WORKER = 64, /* of one storage at a time */
 	CALLS_MAX = 1024,
 	A_TURN = 500, /* steps that are begun in one turn of the loop */
+	/* Urgent steps ignore the limit on calls, so one step makes only this
+	 * many urgent. */
+	URGENT_BLOCKERS = 64,
 
 	/* Entries of a mount are claimed until so many of its steps wait, and
 	 * beyond that while none has ended for STALLED_MS. */
@@ -217,7 +220,7 @@ void queues_take(struct persister *p, bool inherited)
 	}
 }
 
-void step_await(struct persist_step *s, bool urgent)
+static void step_mark_awaited(struct persist_step *s, bool urgent)
 {
 	if (s->urgent || (s->awaited && !urgent))
 		return;
@@ -229,6 +232,38 @@ void step_await(struct persist_step *s, bool urgent)
 	loop_timer_stop(&s->pause);
 	list_remove(&s->link);
 	step_go_on(s, 0);
+}
+
+/* Priority inheritance: a walk from an awaited step to all that block it. */
+struct inheritance {
+	struct number_list blocked; /* steps whose blockers are still to come */
+	unsigned urgent_left;       /* so many more steps may become urgent */
+};
+
+static void step_inherit(void *owner, struct order_entry *e)
+{
+	struct persist_step *s = container_of(e, struct persist_step, order);
+	struct inheritance *h = owner;
+	const bool urgent = h->urgent_left && !s->urgent;
+
+	h->urgent_left -= urgent;
+	if (e->blocked && (urgent || !s->blockers_awaited))
+		number_add(&h->blocked, s->number);
+	s->blockers_awaited = true;
+	step_mark_awaited(s, urgent);
+}
+
+void step_await(struct persist_step *s, bool urgent)
+{
+	struct inheritance h = { .urgent_left = urgent ? URGENT_BLOCKERS : 0 };
+	const struct persist_step *next;
+
+	step_inherit(&h, &s->order);
+	while (h.blocked.n) {
+		next = map_get(&s->p->steps, h.blocked.at[--h.blocked.n]);
+		order_each_blocker(&next->order, step_inherit, &h);
+	}
+	free(h.blocked.at);
 }
 
 static void leave_backlog(struct persist_step *s)

@@ -85,6 +85,7 @@ struct persist_step {
 	struct persist_call *call; /* while it runs */
 	bool awaited;              /* by a call `persist`, now or before */
 	bool urgent;               /* by one that waits for little else */
+	bool blockers_awaited;     /* so are all steps that it waits for */
 	bool tried; /* An attempt may have left something in the storage. */
 	bool may_have_landed; /* An attempt has not had a definite answer. */
 	bool in_backlog;
@@ -135,7 +136,8 @@ struct persist_storage *storage_of(struct persister *p, uint32_t mount);
 /* So many more entries of the mount may be claimed. */
 size_t queues_room(const struct persister *p, uint32_t mount);
 void queues_close(struct persister *p);
-/* Its pauses are short from now on; if `urgent`, it goes before others. */
+/* Its pauses are short from now on; if `urgent`, it goes before others.  The
+ * steps that block it, directly or not, inherit that. */
 void step_await(struct persist_step *s, bool urgent);
 /* Its attempt is over, and nothing of that can land after `clear_ms`. */
 void step_ended(struct persist_step *s, const struct step_end *end,

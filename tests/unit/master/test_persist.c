@@ -42,6 +42,33 @@ static void a_file_is_put_a_short_while_after_its_commit(
 	assert_int_equal(steps().settled, steps().made);
 }
 
+/* The put of e/g waits for the move, and that for the put of d/f. */
+static void a_wait_hurries_steps_that_block_it_indirectly(
+	void **state ATTR_UNUSED)
+{
+	enum { BULK = 1500 };
+	char path[32];
+	unsigned i;
+
+	create("t", S_IFDIR | 0755, false);
+	create("t/d", S_IFDIR | 0755, false);
+	persist("t");
+	slow_bucket(8000);
+	for (i = 0; i < BULK; i++) {
+		snprintf(path, sizeof(path), "t/bulk%u", i);
+		write_file(path, 1, 10, FIRST);
+	}
+	write_file("t/d/f", 2, 10, FIRST);
+	run(SOON_MS);
+	move("t/d", "t/e");
+	write_file("t/e/g", 3, 10, FIRST);
+	assert_in_range(bucket()->puts, 0, BULK / 2);
+	slow_bucket(1000);
+	persist("t/e/g");
+	assert_stored("t/e/f", 2, 10);
+	assert_in_range(bucket()->puts, 2, BULK - 1);
+}
+
 static void temporary_files_cost_the_storage_nothing(void **state ATTR_UNUSED)
 {
 	write_file("lock", 1, 10, FIRST);
@@ -527,6 +554,7 @@ TEST_MAIN(FLAT(a_file_is_put_a_short_while_after_its_commit),
 	  FLAT(a_move_goes_on_under_the_next_leader),
 	  DIRS(a_directory_is_renamed_at_once_where_that_can_be),
 	  DIRS(a_directory_is_merged_with_one_that_others_made),
+	  DIRS(a_wait_hurries_steps_that_block_it_indirectly),
 	  FLAT(deletes_go_many_in_a_request),
 	  FLAT(a_tree_goes_with_what_was_never_listed),
 	  DIRS(a_tree_goes_with_what_was_never_listed),
