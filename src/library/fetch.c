@@ -36,6 +36,9 @@
 enum {
 	MAX_FILES = 256, /* of one caller's, in flight */
 	MAX_VERSIONS = 5,
+	/* On a writable mount, where an attempt fails only if another change
+	 * was made meanwhile. */
+	MAX_CHANGES = 1000,
 	MAX_LINKS = 40,
 };
 #define MAX_BYTES  (64u << 20) /* likewise */
@@ -75,7 +78,8 @@ struct op {
 	struct list link;
 	struct batch *batch;
 	struct fetch *item;
-	unsigned versions, links;
+	unsigned versions, changes, links;
+	uint64_t stale;  /* the id of the last version that was stale */
 	size_t prefix;   /* of the path, that is looked at for a link; 0: all */
 	uint64_t wanted; /* bytes from the file's beginning */
 	bool made;       /* the buffer is ours */
@@ -163,7 +167,13 @@ static void op_read(struct op *op);
 /* There is another version by now. */
 static void op_begin_anew(struct op *op, int code, const struct err *err)
 {
-	if (++op->versions == MAX_VERSIONS) {
+	const struct attr *a = &op->item->attr;
+	const bool changed = (a->flags & ATTR_WRITABLE) && a->id != op->stale &&
+			     code == -ESTALE;
+
+	op->stale = a->id;
+	if (changed ? ++op->changes == MAX_CHANGES
+		    : ++op->versions == MAX_VERSIONS) {
 		op_end(op, code, err);
 		return;
 	}
@@ -406,7 +416,8 @@ static struct op *op_new(struct batch *b, struct fetch *item)
 
 	op->batch = b;
 	op->item = item;
-	op->versions = op->links = 0;
+	op->versions = op->changes = op->links = 0;
+	op->stale = 0;
 	op->prefix = 0;
 	op->made = false;
 	op->at = OP_STAT;
