@@ -94,8 +94,7 @@ void change_call_again(struct request *r, struct client_operation change)
 	change_send(r, change, (struct origin){ 0 });
 }
 
-/* If the caller's groups cannot be found out, it is in none but its own. */
-bool change_may_keep_group_id(const struct request *r, uint32_t gid)
+bool change_is_by_member(const struct request *r, uint32_t gid)
 {
 	const struct fuse_ctx *who = fuse_req_ctx(r->req);
 	gid_t *groups;
@@ -104,7 +103,7 @@ bool change_may_keep_group_id(const struct request *r, uint32_t gid)
 
 	if (r->fs->o.root_squash && (who->uid == 0 || who->uid == NOBODY))
 		return gid == NOBODY;
-	if (who->uid == 0 || who->gid == gid)
+	if (who->gid == gid)
 		return true;
 	groups = mem_array(NGROUPS_MAX, sizeof(*groups));
 	n = fuse_req_getgroups(r->req, NGROUPS_MAX, groups);
@@ -112,4 +111,10 @@ bool change_may_keep_group_id(const struct request *r, uint32_t gid)
 		member = groups[n] == gid;
 	free(groups);
 	return member;
+}
+
+bool change_may_keep_group_id(const struct request *r, uint32_t gid)
+{
+	return (fuse_req_ctx(r->req)->uid == 0 && !r->fs->o.root_squash) ||
+	       change_is_by_member(r, gid);
 }

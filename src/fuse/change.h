@@ -31,6 +31,9 @@ void change_call_again(struct request *r, struct client_operation change);
 /* The entry of the request's node, whichever version it has by now. */
 struct client_at change_at(const struct request *r);
 
+/* Whether the caller is in the group.  If its supplementary groups cannot be
+ * found out, it is in none of them. */
+bool change_is_by_member(const struct request *r, uint32_t gid);
 /* Whether the caller is root or a member of that group, so that its changes
  * leave a file of the group set-group-ID. */
 bool change_may_keep_group_id(const struct request *r, uint32_t gid);

@@ -26,9 +26,10 @@ static pid_t thread_of(const struct request *r)
 	return fuse_req_ctx(r->req)->pid;
 }
 
-/* Supplementary groups and capabilities of the caller are not known.  Others
- * than the owner are subject to further checks, as of fs.protected_regular, so
- * the kernel gets the first attempt. */
+/* The caller's capabilities are not known, and its supplementary groups may not
+ * be.  Others than the owner are subject to further checks, as of
+ * fs.protected_regular, so the kernel gets the first attempt.  It also gets a
+ * truncation that may have to clear set-ID bits. */
 static bool race_is_permitted(const struct request *r, const struct attr *a)
 {
 	const struct fuse_ctx *who = fuse_req_ctx(r->req);
@@ -38,7 +39,8 @@ static bool race_is_permitted(const struct request *r, const struct attr *a)
 		(access != O_RDONLY || (r->fi.flags & O_TRUNC) ? S_IWOTH : 0);
 	unsigned allowed = a->mode >> 3;
 
-	if (!S_ISREG(a->mode) || (a->mode & (S_ISUID | S_ISGID)) ||
+	if (!S_ISREG(a->mode) ||
+	    ((a->mode & (S_ISUID | S_ISGID)) && (r->fi.flags & O_TRUNC)) ||
 	    (r->fs->o.root_squash && who->uid == 0))
 		return false;
 	if (who->uid == a->uid)
@@ -46,7 +48,7 @@ static bool race_is_permitted(const struct request *r, const struct attr *a)
 	else if (!retry_is_running(&r->fs->retries, who->pid) ||
 		 (r->fs->o.acl && (a->flags & ATTR_HAS_XATTRS)))
 		return false;
-	else if (who->gid != a->gid)
+	else if (!change_is_by_member(r, a->gid))
 		allowed &= a->mode;
 	return (allowed & wanted) == wanted;
 }

@@ -35,6 +35,9 @@ static void reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name,
 			fs_dirs_note_lookup(req);
 		fs_entry(fs, fs_id(fs, parent), &found.attr, found.stamp, &e);
 	}
+	if (S_ISREG(found.attr.mode) && (found.attr.flags & ATTR_WRITABLE) &&
+	    retry_is_running(&fs->retries, fuse_req_ctx(req)->pid))
+		e.entry_timeout = 0; /* retry.h */
 	retry_note_lookup(&fs->retries, fuse_req_ctx(req)->pid, parent, e.ino,
 			  found.attr.target);
 	if (found.attr.id)

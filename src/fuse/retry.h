@@ -10,9 +10,11 @@
  *
  * Requests do not say that they are a retry.  One counts as such if its thread
  * was refused a short time ago and has looked the node up since.  Threads of
- * another PID namespace all have the number 0, and share one record.  A wrong
- * guess is safe: the call takes effect just before a change that has not yet
- * returned on the other host.
+ * another PID namespace all have the number 0, and count as one thread.
+ *
+ * A wrong guess would send a write to a file that lost its name long ago.  So
+ * the kernel may not cache the name of a file that such a thread looks up: its
+ * next call then begins with a lookup of its own.
  *
  * On one loop.
  */
@@ -34,6 +36,9 @@ struct retries {
 	struct loop *loop;
 	struct map by_thread;
 	struct list all; /* the first one expires first */
+	/* The nodes that thread 0 has found or was refused for. */
+	struct map by_node;
+	struct list nodes; /* in the same order */
 };
 
 void retries_init(struct retries *t, struct loop *loop);

@@ -68,17 +68,36 @@ static void take_attr(struct check *c, const struct attr *a)
 		take_rights(c, (schema_bytes){ 0 });
 }
 
-/* A file that was replaced or removed may still be open. */
+/* A file that was replaced or removed may still be open.  A master of release
+ * 0.1.0 lacks the call, and commits nothing. */
+static void on_latest(struct cluster_call *call, int code, const void *reply)
+{
+	struct check *c = container_of(call, struct check, call);
+	const struct plan_write_reply *p = reply;
+
+	if (!code)
+		take_attr(c, &p->attr);
+	else if ((code == -ESTALE || code == -ENOENT || code == ERR_CHANGED ||
+		  code == -EOPNOTSUPP) &&
+		 fs_known_node(c->fs, c->subjects[c->known].node, &c->attr))
+		take_rights(c, (schema_bytes){ 0 });
+	else
+		check_end(c, fuse_errno(code));
+}
+
+/* The id of a version ends with a commit too.  The request then acts on the
+ * file's latest version, so that one's mode and ACL count. */
 static void on_getattr(struct cluster_call *call, int code, const void *reply)
 {
 	struct check *c = container_of(call, struct check, call);
 	const struct getattr_reply *p = reply;
+	const fuse_ino_t node = c->subjects[c->known].node;
 
 	if (!code)
 		take_attr(c, &p->attr);
-	else if (code == -ESTALE &&
-		 fs_known_node(c->fs, c->subjects[c->known].node, &c->attr))
-		take_rights(c, (schema_bytes){ 0 });
+	else if (code == -ESTALE)
+		client_run(c->fs->o.client, &c->call,
+			   client_plan_write(fs_ino(c->fs, node)), on_latest);
 	else
 		check_end(c, fuse_errno(code));
 }

@@ -1,0 +1,144 @@
+"""The kernel's retry after ESTALE loses no write and skips no check of
+permissions, also for callers whose process IDs the mountpoint cannot see."""
+
+import contextlib
+import itertools
+import os
+import tempfile
+
+import acached
+import library
+import pytest
+from test_races import content, get, put, race, save
+
+TEAM = 4100
+numbers = itertools.count()
+
+
+class OwnPidNamespace:
+    """A host for fuse_node().  Requests of the tests have the process ID 0."""
+    address = "127.0.0.1"
+
+    @staticmethod
+    def argv(argv):
+        return ["unshare", "--pid", "--fork", "--kill-child", *argv]
+
+
+@pytest.fixture(scope="module")
+def shared(program):
+    cluster = acached.Cluster(tempfile.mkdtemp(prefix="ac-"), program)
+    # No change waits for a mountpoint whose kernel keeps names this long.
+    long_ttl = ("-o", "writable", "--set", "fuse.attr-ttl=600s")
+    try:
+        cluster.start_writable_nodes(1, 0)
+        yield cluster, {
+            "a": cluster.fuse_node("a", "-o", "writable", "--set",
+                                   "fuse.attr-ttl=400ms"),
+            "squash": cluster.fuse_node("squash", "-o", "writable,root_squash"),
+            "visible": cluster.fuse_node("visible", *long_ttl),
+            "hidden": cluster.fuse_node("hidden", *long_ttl,
+                                        host=OwnPidNamespace)}
+    finally:
+        cluster.remove()
+
+
+@pytest.fixture
+def dirs(shared):
+    """A new directory, as each mountpoint shows it."""
+    name = "d%d" % next(numbers)
+    os.mkdir(shared[1]["a"].at(name))
+    return {key: node.at(name) for key, node in shared[1].items()}
+
+
+def replace(path, data):
+    put(path + ".new", data)
+    os.replace(path + ".new", path)
+
+
+@pytest.mark.parametrize("caller", ["visible", "hidden"])
+@pytest.mark.parametrize("looked_up", ["before", "after"])
+def test_an_append_after_a_retry_goes_to_the_file_that_has_the_name(
+        dirs, caller, looked_up):
+    """The log is looked up before or after the retry for another file."""
+    a, b = dirs["a"], dirs[caller]
+    os.mkdir(a + "/logs")
+    put(a + "/logs/f", b"1")
+    put(a + "/other", b"1")
+    os.stat(b + "/other")
+    if looked_up == "before":
+        os.stat(b + "/logs/f")
+    replace(a + "/other", b"22")
+    acached.wait_for("the retry", lambda: os.stat(b + "/other").st_size == 2)
+    os.stat(b + "/logs/f")
+    replace(a + "/logs/f", b"333")
+    put(b + "/logs/f", b"+", "ab")
+    assert get(a + "/logs/f") == b"333+"
+
+
+def test_callers_without_a_process_id_win_or_lose_races_cleanly(dirs):
+    def use(directory, _):
+        os.stat(directory + "/f")
+        os.close(os.open(directory + "/f", os.O_RDWR))
+        data = get(directory + "/f")
+        if data != content(data[0]):
+            return "wrong bytes"
+
+    save(dirs["a"], 0)
+    assert race((save, dirs["a"], 100), (use, dirs["hidden"], 0),
+                (use, dirs["hidden"], 0)) == {"ok"}
+
+
+def test_squashed_root_is_judged_by_the_latest_mode(dirs):
+    """O_PATH stops a call between its lookup and its open."""
+    path = dirs["a"] + "/f"
+    put(path, b"public")
+    os.chmod(path, 0o666)
+    found = os.open(dirs["squash"] + "/f", os.O_PATH)
+    try:
+        put(path, b"secret")
+        os.chmod(path, 0o600)
+        with pytest.raises(PermissionError):
+            put("/proc/self/fd/%d" % found, b"+", "ab")
+    finally:
+        os.close(found)
+    assert get(path) == b"secret"
+
+
+def test_members_of_a_group_create_one_name_at_once(dirs):
+    def create_as(uid):
+        def create(directory, i):
+            if not i:
+                os.chdir(directory)
+                os.umask(0)
+                os.setgroups([TEAM])
+                os.setgid(uid)
+                os.setuid(uid)
+            os.close(os.open("f", os.O_CREAT | os.O_RDWR, 0o660))
+            with contextlib.suppress(FileNotFoundError):
+                os.unlink("f")
+        return create
+
+    os.chown(dirs["a"], 0, TEAM)
+    os.chmod(dirs["a"], 0o2775)
+    assert race(*[(create_as(4001 + i), dirs[name], 150) for i, name in
+                  enumerate(["a", "squash", "visible"])]) == {"ok"}
+
+
+def test_the_library_reads_a_file_that_is_replaced_all_the_time(shared, dirs):
+    cluster, connected = shared[0], []
+    path = "/%s/f" % os.path.basename(dirs["a"])
+
+    def read(_, i):
+        if not i:
+            connected.append(library.Library(
+                library.beside(cluster.program), state_dir=cluster.state))
+        for data in connected[0].read_many([path] * 200):
+            if isinstance(data, int):
+                return os.strerror(-data)
+            if data != content(data[0]):
+                return "wrong bytes"
+
+    save(dirs["a"], 0)
+    assert race((save, dirs["a"], 50), (save, dirs["visible"], 50),
+                (save, dirs["hidden"], 50), (read, None, 0),
+                (read, None, 0)) == {"ok"}
