@@ -67,6 +67,16 @@ static void on_committed(void *arg, int result)
 		follow(arg);
 }
 
+/* The later version may have been the pen's own.  To commit again for that
+ * would send a half-written file to the storage.  This ask does not count. */
+static void on_background_ended(void *arg, int result)
+{
+	struct following *f = arg;
+
+	f->asked--;
+	on_committed(f, result);
+}
+
 static bool has_backing(const struct following *f)
 {
 	return fs_has_backing(f->fs, f->node);
@@ -187,7 +197,8 @@ static void on_plan(struct cluster_call *call, int code, const void *reply)
 	} else if (p->attr.id == f->version || n->s.anew) {
 		end_following(f, 0);
 	} else if (pen_is_dirty(pen)) {
-		pen_commit_briefly(f->fs, f->node, on_committed, f);
+		if (!pen_await_background(pen, on_background_ended, f))
+			pen_commit_briefly(f->fs, f->node, on_committed, f);
 	} else {
 		end_following(
 			f, pen_open(f->fs, n, &p->attr, &p->plan, PEN_GOES_ON));

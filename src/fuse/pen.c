@@ -55,9 +55,10 @@ struct pen {
 	uint64_t edits, committing;
 	/* Appends wait for commits, after which the end may be another. */
 	struct list appends;
-	bool mapped;   /* a mapping was written since the last commit began */
-	bool given_up; /* its last commit has failed */
-	int logged;    /* the failure that the log has last */
+	bool mapped; /* a mapping was written since the last commit began */
+	bool in_background; /* A background commit is under way. */
+	bool given_up;      /* its last commit has failed */
+	int logged;         /* the failure that the log has last */
 };
 
 struct pen_op {
@@ -282,6 +283,8 @@ static void on_committed(struct writer_op *op, ssize_t result)
 	const uint64_t old_size = n->s.size;
 	struct list *l;
 
+	if (op->background)
+		p->in_background = false;
 	if (op->committed)
 		take_version(o);
 	else if (result < 0) /* it may have been made all the same */
@@ -350,7 +353,19 @@ void pen_commit_in_background(struct fs *fs, fuse_ino_t node, bool upgraded)
 	}
 	o = op_new(p, NULL, NULL);
 	o->briefly = o->op.background = o->op.storage_later = true;
+	p->in_background = true;
 	run_commit(o);
+}
+
+/* Operations end in order, so an empty read ends after the commit. */
+bool pen_await_background(struct pen *p, fs_done_fn done, void *arg)
+{
+	const struct pen_work nothing = { .verb = WRITER_READ };
+
+	if (!p->in_background)
+		return false;
+	pen_run(p->fs, p->node->s.id, &nothing, done, arg);
+	return true;
 }
 
 void pen_hurry(struct pen *p)

@@ -69,6 +69,9 @@ void pen_commit_briefly(struct fs *fs, fuse_ino_t node, fs_done_fn done,
 
 /* For writeback.h.  `upgraded`: as in struct write_plan. */
 void pen_commit_in_background(struct fs *fs, fuse_ino_t node, bool upgraded);
+/* If a background commit is under way, returns true and calls `done` after it.
+ */
+bool pen_await_background(struct pen *p, fs_done_fn done, void *arg);
 /* The next background commit is due now, if it has only appends. */
 void pen_hurry(struct pen *p);
 

@@ -111,6 +111,35 @@ def test_half_a_checkpoint_does_not_reach_the_storage(two):
     assert stored(two, "ckpt") == data
 
 
+def test_an_open_during_a_background_commit_publishes_nothing(two):
+    """The commit's reply waits for a stopped mountpoint that has a lease."""
+    data, opens = noise(17 * MIB), 'acached_fuse_upcalls_total{kind="open"}'
+    stopped = two.nodes[2].child("fuse")
+    with open(two.a("ckpt"), "wb", buffering=0) as f:
+        f.write(data)
+        wait_for("a commit", lambda: os.stat(two.b("ckpt")).st_size, 60)
+        let_commits_pass(two)
+        os.listdir(two.nodes[2].at(two.name))
+        os.stat(two.nodes[2].at(two.name, "ckpt"))
+        os.kill(stopped, signal.SIGSTOP)
+        try:
+            f.write(b"more")
+            wait_for("the next commit",
+                     lambda: os.stat(two.b("ckpt")).st_size > len(data), 60)
+            before = two.nodes[0].metrics("fuse").get(opens, 0)
+            reader = subprocess.Popen(["head", "-c1", two.a("ckpt")],
+                                      stdout=subprocess.DEVNULL)
+            wait_for("the open", lambda: before <
+                     two.nodes[0].metrics("fuse").get(opens, 0), 60)
+        finally:
+            os.kill(stopped, signal.SIGCONT)
+        assert reader.wait(60) == 0
+        put(two.a("later"), b"later")
+        two.cluster.fs("persist", "--timeout", "2s", two.path(), check=False)
+        wait_for("a later file", lambda: stored(two, "later"), 60)
+        assert not os.path.exists(two.stored("ckpt"))
+
+
 @pytest.mark.long
 @pytest.mark.timeout(600)
 def test_a_large_log_reaches_the_storage_at_a_limited_rate(two):
@@ -235,7 +264,7 @@ def test_a_follower_beside_a_writer_sees_the_appends_of_both_hosts(two, opened):
 
 @pytest.mark.parametrize("write_type, size", [("cache_through", 10),
                                               ("async_through", 16 * MIB)])
-def test_a_follower_beside_an_idle_writer_follows(two, opened, write_type, size):
+def test_a_reader_beside_an_idle_writer_follows(two, opened, write_type, size):
     """After these background commits the writer's close still has to see to the
     storage."""
     put(two.a("log"), b"")
@@ -244,7 +273,7 @@ def test_a_follower_beside_an_idle_writer_follows(two, opened, write_type, size)
         log.write(b"a" * size)
         wait_for("the commit",
                  lambda: os.stat(two.b("log")).st_size == size, 60)
-        let_commits_pass(two)  # An open during the commit would commit again.
+        let_commits_pass(two)
         fd = opened(two.a("log"), os.O_RDONLY)
         os.removexattr(two.b("log"), "user.acached.write_type")
         put(two.b("log"), b"b", "ab")
