@@ -77,6 +77,7 @@ static struct condition *condition_insert(struct namespace *ns, struct lag *l,
 	c->outcome = head->outcome;
 	c->unsure = head->unsure;
 	c->of_move = head->of_move;
+	c->sure_before = head->sure_before;
 	memcpy(c->bytes, version, c->version_len);
 	memcpy(c->bytes + c->version_len, source, c->source_len);
 	c->next = l->conditions;
@@ -96,8 +97,18 @@ static struct condition *condition_add(struct namespace *ns, struct lag *l,
 		.kind = n->kind,
 		.outcome = (uint8_t)n->outcome,
 		.unsure = n->unsure,
+		.sure_before = n->sure_before,
+	};
+	const struct condition move = {
+		.step = n->move.step,
+		.length = n->move.length,
+		.version_len = n->move.version_len,
+		.kind = n->move.kind,
+		.unsure = n->move.unsure,
 	};
 
+	if (move.step)
+		condition_insert(ns, l, &move, n->move.version, "");
 	return condition_insert(ns, l, &head, n->version, n->source);
 }
 
@@ -186,7 +197,8 @@ static void require_stored(const struct namespace *ns, uint32_t slot,
 {
 	const struct content c = inode_content(ns, slot, out->version);
 
-	out->unsure = own_has(ns, slot, OWN_UNSURE);
+	out->unsure = own_has(ns, slot, OWN_UNSURE) &&
+		      !own_has(ns, slot, OWN_FOREIGN);
 	if (!c.version.len)
 		return;
 	out->kind = REQUIRES_VERSION;
@@ -262,13 +274,49 @@ static void require_replaced(const struct namespace *ns, uint32_t old,
 		/* If it is given up, an earlier put is the last to land. */
 		if (!(s->kind == STEP_PUT && c && c->unsure))
 			out->length = s->length;
+		out->sure_before = !out->unsure;
 		out->unsure = true;
 		out->replaced_step = s->number;
 	}
 	if (storage_path_of(ns, old, &path) &&
 	    steps_above_path(ns, mount_of(ns, old)->id, path_bytes(&path))
-		    .move_in)
+		    .move_in) {
 		out->unsure = true;
+		out->sure_before = false;
+	}
+}
+
+/* Takes over the condition of the first pending move to the name of `old`,
+ * unless that condition still depends on the end of another step. */
+static void keep_move(const struct namespace *ns, uint32_t old,
+		      struct new_condition *out)
+{
+	const struct lag *l = lag_of(ns, old);
+	const struct condition *c, *first = NULL;
+	const struct step *s, *put;
+
+	if (!l || is_linked(ns, old))
+		return;
+	for (c = condition_at(ns, l->conditions); c;
+	     c = condition_at(ns, c->next)) {
+		s = step_find(ns, c->step);
+		if (s && s->kind == STEP_MOVE &&
+		    (!first || c->step < first->step))
+			first = c;
+	}
+	if (!first || step_find(ns, first->replaced_step))
+		return;
+	out->move.step = first->step;
+	out->move.length = first->length;
+	out->move.kind = first->kind;
+	out->move.unsure = first->unsure;
+	out->move.version_len = first->version_len;
+	memcpy(out->move.version, first->bytes, first->version_len);
+	/* The bytes that it moves may still be on their way to its source. */
+	put = step_find(ns, l->step);
+	if (out->kind == REQUIRES_NOTHING && first->kind == REQUIRES_ABSENT &&
+	    put && put->id == step_find(ns, first->step)->id)
+		out->kind = REQUIRES_ABSENT;
 }
 
 void condition_of_heir(const struct namespace *ns, uint32_t heir,
@@ -290,10 +338,12 @@ void condition_of_rename(const struct namespace *ns,
 	*out = (struct new_condition){ .outcome = CONFLICT_SET_ASIDE };
 	if (!takes_conditions(ns, slot))
 		return;
-	if (r->keep)
+	if (r->keep) {
 		out->kind = REQUIRES_ABSENT;
-	else if (r->only && takes_conditions(ns, old))
+	} else if (r->only && takes_conditions(ns, old)) {
 		require_replaced(ns, old, out);
+		keep_move(ns, old, out);
+	}
 	/* The caller waits for the primary, and would miss the conflict. */
 	if (!r->undo || link_primary(ns, slot) != slot)
 		return;
@@ -324,6 +374,16 @@ void condition_after_rename(struct namespace *ns, uint32_t slot,
 	sums_enter(ns, slot);
 }
 
+/* Whether the file keeps `c` for the move of a file that it has replaced. */
+static bool is_kept_move(const struct namespace *ns, uint32_t slot,
+			 const struct condition *c)
+{
+	const struct step *s = step_find(ns, c->step);
+
+	return s && s->kind == STEP_MOVE && s->ino != own_of(ns, slot)->ino &&
+	       !c->of_move;
+}
+
 void condition_bind_move(struct namespace *ns, uint32_t slot)
 {
 	const uint64_t move = writing_of(ns)->made;
@@ -333,8 +393,9 @@ void condition_bind_move(struct namespace *ns, uint32_t slot)
 	condition_claimed(ns, slot, move);
 	for (c = condition_at(ns, l->conditions); c; c = next) {
 		next = condition_at(ns, c->next);
-		c->of_move = true;
-		if (c->step != move) /* the move supersedes that step */
+		if (c->step == move)
+			c->of_move = true;
+		else if (!is_kept_move(ns, slot, c)) /* it is superseded */
 			condition_remove(ns, l, c);
 	}
 }
@@ -461,29 +522,69 @@ void condition_follow(struct namespace *ns, uint32_t slot, schema_bytes was,
 		next = condition_at(ns, c->next);
 		if (c->kind != REQUIRES_VERSION)
 			continue;
-		if (!was.len || !version.len)
+		if (!was.len || !version.len) {
 			c->unsure = true;
-		else if (has_version(c, was))
+			c->sure_before = false;
+		} else if (has_version(c, was)) {
 			condition_set_version(ns, l, c, version);
+		}
 	}
+}
+
+struct condition *condition_of_replaced_move(const struct namespace *ns,
+					     const struct step *s,
+					     uint32_t *slot)
+{
+	if (s->kind != STEP_MOVE || !mode_is_file(s->mode))
+		return NULL;
+	*slot = entry_at(ns, s->mount, step_to(s));
+	return *slot ? condition_find(ns, *slot, s->number) : NULL;
+}
+
+void condition_replaced_move_failed(struct namespace *ns, uint32_t slot,
+				    const struct condition *kept)
+{
+	struct lag *l = lag_of(ns, slot);
+
+	condition_remove(ns, l, kept);
+	for (struct condition *c = condition_at(ns, l->conditions); c;
+	     c = condition_at(ns, c->next))
+		c->unsure = false;
+}
+
+/* `s` alone has made `c` unsure, and is new attributes or was given up. */
+static void make_sure_again(struct namespace *ns, struct lag *l,
+			    struct condition *c, const struct step_end *end)
+{
+	if (condition_was_attempted(end) || (end->version.len && !end->was.len))
+		return;
+	c->unsure = false;
+	if (end->version.len && c->kind == REQUIRES_VERSION &&
+	    has_version(c, end->was))
+		condition_set_version(ns, l, c, end->version);
 }
 
 void condition_replaced_step_ended(struct namespace *ns, const struct step *s,
 				   const struct step_end *end)
 {
-	const bool put = s->kind == STEP_PUT;
+	const bool moves = s->kind == STEP_MOVE, attrs = s->kind == STEP_ATTRS;
 	struct condition *c;
 	struct lag *l;
 	uint32_t slot;
 
-	if (!mode_is_file(s->mode) || !(put || s->kind == STEP_MOVE))
+	if (!mode_is_file(s->mode) || !(s->kind == STEP_PUT || moves || attrs))
 		return;
-	slot = entry_at(ns, s->mount, put ? step_path(s) : step_to(s));
+	slot = entry_at(ns, s->mount, moves ? step_to(s) : step_path(s));
 	l = slot ? lag_of(ns, slot) : NULL;
+	if (l && moves && end->result != STEP_CONFLICT)
+		condition_remove(ns, l, condition_find(ns, slot, s->number));
 	c = l ? condition_at(ns, l->conditions) : NULL;
 	while (c && !c->replaced_step)
 		c = condition_at(ns, c->next);
-	if (c && end->result == STEP_CONFLICT) {
+	if (c && (attrs || end->result == STEP_GIVEN_UP)) {
+		if (c->sure_before && c->replaced_step == s->number)
+			make_sure_again(ns, l, c, end);
+	} else if (c && end->result == STEP_CONFLICT) {
 		c->unsure = false; /* The name has nothing of ours. */
 	} else if (c && end->result == STEP_DONE) {
 		c->length = s->length;
@@ -588,9 +689,10 @@ bool steps_condition(const struct namespace *ns, const struct step_view *step,
 		out->kind = REQUIRES_ABSENT;
 		return true;
 	}
-	if (inode_lookup_ino(ns, step->ino, &slot))
-		return false;
-	c = condition_find(ns, slot, step->number);
+	if (inode_lookup_ino(ns, step->ino, &slot) == 0)
+		c = condition_find(ns, slot, step->number);
+	else
+		c = s ? condition_of_replaced_move(ns, s, &slot) : NULL;
 	if (!c)
 		return false;
 	assert(c->kind == REQUIRES_ABSENT || c->kind == REQUIRES_VERSION);

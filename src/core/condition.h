@@ -41,6 +41,7 @@ struct condition {
 	uint8_t kind, outcome;
 	bool unsure; /* as in struct step_condition */
 	bool of_move;
+	bool sure_before; /* only `replaced_step` makes it unsure */
 	char bytes[];
 };
 
@@ -49,16 +50,41 @@ struct condition {
 struct new_condition {
 	uint8_t kind; /* REQUIRES_NOTHING: there is none */
 	enum conflict_outcome outcome;
-	bool unsure;
+	bool unsure, sure_before;
 	uint64_t replaced_step, length, source_dir;
 	size_t version_len, source_len;
 	char version[VERSION_MAX], source[PATH_NAME_MAX];
+	/* The condition of a pending move of the replaced file, if `step` is
+	 * not 0.  The new file keeps it until that move ends. */
+	struct {
+		uint64_t step, length;
+		uint8_t kind, version_len;
+		bool unsure;
+		char version[VERSION_MAX];
+	} move;
 };
 
 static inline schema_bytes condition_source(const struct condition *c)
 {
 	return (schema_bytes){ c->bytes + c->version_len, c->source_len };
 }
+
+/* For a step without a condition: whether an earlier attempt may have taken
+ * effect.  The leader says so by giving the end the step's own mode and length.
+ */
+static inline bool condition_was_attempted(const struct step_end *end)
+{
+	return end->mode != 0;
+}
+
+/* The condition that a file keeps for `s`, a move of a file that it has
+ * replaced; or NULL.  Sets `slot` to the file that keeps it. */
+struct condition *condition_of_replaced_move(const struct namespace *ns,
+					     const struct step *s,
+					     uint32_t *slot);
+/* That move has met another writer's file, so nothing of ours has the name. */
+void condition_replaced_move_failed(struct namespace *ns, uint32_t slot,
+				    const struct condition *kept);
 
 /* The condition of a file for that step, or with 0 for its next put; or NULL.
  */

@@ -288,6 +288,29 @@ static bool choose_exit(const struct namespace *ns, const struct step *s,
 	return is_free(ns, e->dir, e->name.text);
 }
 
+/* The file of the move has been replaced since.  Its bytes still have to leave
+ * the source, so they go to the conflict name.  The file that has replaced it
+ * meets the same conflict next, and that one is reported. */
+static void redirect_replaced(struct namespace *ns, struct step *s)
+{
+	char buf[CONFLICT_PATH];
+	schema_bytes path;
+	uint32_t slot;
+	size_t dir;
+	const struct condition *kept = condition_of_replaced_move(ns, s, &slot);
+
+	if (!kept || !tree_has_room(ns, CONFLICT_ROOM, 0))
+		return;
+	path = conflict_path(ns, s->number, step_to(s), buf);
+	if (!path.len)
+		return;
+	condition_replaced_move_failed(ns, slot, kept);
+	step_redirect(ns, s, path);
+	dir = dir_length(path);
+	dir_doubt(ns, inode_at(ns, slot)->parent,
+		  (schema_bytes){ buf + dir, path.len - dir });
+}
+
 void conflict_resolve(struct namespace *ns, struct step *s,
 		      const struct step_end *end)
 {
@@ -297,8 +320,11 @@ void conflict_resolve(struct namespace *ns, struct step *s,
 	struct exit e;
 	bool awaited;
 
-	if (inode_lookup_ino(ns, s->ino, &slot) ||
-	    !(c = condition_find(ns, slot, s->number)) ||
+	if (inode_lookup_ino(ns, s->ino, &slot)) {
+		redirect_replaced(ns, s);
+		return;
+	}
+	if (!(c = condition_find(ns, slot, s->number)) ||
 	    (!c->of_move && lag_of(ns, slot)->step != s->number) ||
 	    !tree_has_room(ns, CONFLICT_ROOM, 2) ||
 	    !choose_exit(ns, s, slot, c, &e))

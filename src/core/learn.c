@@ -191,7 +191,8 @@ static uint32_t file_over_file(struct namespace *ns, uint32_t slot,
 	/* The id is new, since the bytes may be others. */
 	if (alike && own_has(ns, slot, OWN_UNSURE) &&
 	    inode_renew(ns, slot, &ours)) {
-		own_of(ns, slot)->flags &= ~(uint32_t)OWN_UNSURE;
+		own_of(ns, slot)->flags &=
+			~(uint32_t)(OWN_UNSURE | OWN_FOREIGN);
 		xattrs_follow_mode(ns, slot);
 		return slot;
 	}

@@ -35,6 +35,19 @@ static void follow_version(struct namespace *ns, uint32_t slot,
 		own_of(ns, slot)->flags |= OWN_UNSURE;
 }
 
+/* The same for a step of the file itself.  If its only attempt has found
+ * another version than the one that was known for sure, that is not ours. */
+static void follow_step(struct namespace *ns, uint32_t slot,
+			const struct step_end *end)
+{
+	const bool was_sure = !own_has(ns, slot, OWN_UNSURE);
+
+	follow_version(ns, slot, end->was, end->version);
+	if (was_sure && own_has(ns, slot, OWN_UNSURE) && end->was.len &&
+	    !condition_was_attempted(end) && namespace_is_upgraded(ns))
+		own_of(ns, slot)->flags |= OWN_FOREIGN;
+}
+
 static void set_journal_only(struct namespace *ns, uint32_t slot, bool only)
 {
 	struct own *o = own_of(ns, slot);
@@ -61,7 +74,7 @@ static void put_done(struct namespace *ns, uint32_t slot, struct lag *l,
 {
 	struct own *o = own_of(ns, slot);
 
-	o->flags &= ~(uint32_t)(OWN_NEW | OWN_UNSURE);
+	o->flags &= ~(uint32_t)(OWN_NEW | OWN_UNSURE | OWN_FOREIGN);
 	set_journal_only(ns, slot, false);
 	if (is_dir(ns, slot)) {
 		dir_of(ns, slot)->flags &= (uint8_t)~DIR_TIME_OURS;
@@ -115,7 +128,7 @@ static void claim_ended(struct namespace *ns, uint32_t slot,
 			put_done(ns, slot, l, end);
 		else if (done && !(l->needs & NEEDS_PUT) &&
 			 (end->version.len || !namespace_is_upgraded(ns)))
-			follow_version(ns, slot, end->was, end->version);
+			follow_step(ns, slot, end);
 	}
 	o->flags |= OWN_OWNER;
 	if (done && end->has_attrs)
@@ -175,7 +188,7 @@ static void end_one(struct namespace *ns, struct step *s,
 			storage_wins(ns, s->mount, step_to(s));
 	} else if (s->kind == STEP_MOVE && there && !is_unput(ns, slot) &&
 		   inode_id(ns, slot) == s->id) {
-		follow_version(ns, slot, end->was, end->version);
+		follow_step(ns, slot, end);
 		if (end->version.len && !is_dir(ns, slot))
 			stored_below(ns, slot);
 	}

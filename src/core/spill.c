@@ -132,7 +132,8 @@ void spill_commit(struct namespace *ns, uint32_t slot,
 	l->step = 0;
 	l->claimed = 0;
 	l->first = false;
-	o->flags &= ~(uint32_t)(OWN_UNPLACED | OWN_UNSURE | OWN_JOURNAL_ONLY);
+	o->flags &= ~(uint32_t)(OWN_UNPLACED | OWN_UNSURE | OWN_FOREIGN |
+				OWN_JOURNAL_ONLY);
 	o->flags |= OWN_OWNER;
 	inode_set_version(ns, slot, object->version);
 	step_move(ns, slot, (schema_bytes){ from, (size_t)len },

@@ -46,6 +46,8 @@ enum own_flags {
 	OWN_DOUBTED = 64,
 	/* Its last change has met a conflict, and a caller waits for it. */
 	OWN_CONFLICT = 128,
+	/* With OWN_UNSURE: the unknown version is another writer's. */
+	OWN_FOREIGN = 256,
 	/* It is one of several names of a file (link_table.h). */
 	OWN_LINKED = 1 << 16,
 	/* Such a name is, or once was, below this directory. */

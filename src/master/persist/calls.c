@@ -19,6 +19,8 @@
 #include <xxhash.h>
 
 #include "base/mem.h"
+#include "core/conflicts.h"
+#include "core/format.h"
 #include "master/persist/state.h"
 #include "runtime/metrics.h"
 
@@ -122,6 +124,28 @@ static void call_unanswered(struct persist_call *call, int code,
 				       : err_text(code));
 }
 
+/* No worker looks for what earlier attempts at a step without a condition have
+ * left.  If they may have changed the stored version, the end says so, and the
+ * conditions of later steps allow for it (core/condition.h). */
+static void end_step(struct persist_step *s, struct step_end end,
+		     uint64_t clear_ms)
+{
+	const struct namespace *ns = persister_tree(s->p);
+	struct step_condition condition;
+	struct step_view v;
+	uint64_t tag_step;
+
+	if ((s->may_have_landed || s->failures) && !end.mode &&
+	    (s->kind == STEP_ATTRS ||
+	     (s->kind == STEP_PUT && end.result == STEP_GIVEN_UP)) &&
+	    namespace_is_upgraded(ns) && steps_get(ns, s->number, &v) &&
+	    !steps_condition(ns, &v, &condition, &tag_step)) {
+		end.mode = v.mode;
+		end.length = v.length;
+	}
+	step_ended(s, &end, clear_ms);
+}
+
 static void on_carried_out(struct rpc_pending *pending, int code,
 			   const void *reply)
 {
@@ -158,7 +182,7 @@ static void on_carried_out(struct rpc_pending *pending, int code,
 		if (err.code)
 			step_failed(s, (uint32_t)-err.code, err.msg, clear_ms);
 		else
-			step_ended(s, &r->end, clear_ms);
+			end_step(s, r->end, clear_ms);
 	}
 	list_remove(&call->link);
 	call->carrier->n_calls--;

@@ -478,7 +478,182 @@ static void theirs_of_the_same_length_is_kept(void **state ATTR_UNUSED)
 	}
 }
 
+static void finish(void)
+{
+	while (claim() || work(true))
+		continue;
+}
+
+static void give_up(uint64_t step)
+{
+	m.end = (struct step_end){ step, STEP_GIVEN_UP };
+	m.version[0] = m.was[0] = '\0';
+}
+
+static void change_mode(struct path_at at)
+{
+	assert_int_equal(APPLY(set_attr, .at = at, .given = GIVEN_MODE), 0);
+	assert_true(claim());
+}
+
+static void append(struct path_at at)
+{
+	struct inode_view v;
+
+	assert_true(find(at, &v));
+	commit(v.ino, v.id);
+}
+
+/* As the leader reports an earlier attempt that may have taken effect. */
+static void report_earlier_attempt(uint64_t length)
+{
+	m.end.mode = S_IFREG | 0600;
+	m.end.length = length;
+}
+
+static void expect_conflict_at(struct path_at at, uint64_t their_content)
+{
+	finish();
+	assert_int_equal(stored(at.path)->content, their_content);
+	assert_int_equal(conflicts_count(t.ns), 1);
+	tree_close(&t);
+}
+
+static void expect_no_conflict(void)
+{
+	finish();
+	assert_int_equal(conflicts_count(t.ns), 0);
+	expect_converged();
+	tree_close(&t);
+}
+
+static void a_chmod_or_move_does_not_adopt_theirs(void **state ATTR_UNUSED)
+{
+	for (unsigned moves = 0; moves < 2; moves++) {
+		const struct path_at at = start_with_a_put();
+		const struct path_at to = { at.dir, bytes("moved") };
+		const uint64_t length = m.contents;
+
+		finish();
+		store(at.path, length);
+		if (moves)
+			assert_int_equal(APPLY(rename, at, to), 0);
+		else
+			change_mode(at);
+		finish();
+		append(moves ? to : at);
+		expect_conflict_at(moves ? to : at, length);
+	}
+}
+
+static void a_repeated_chmod_causes_no_conflict(void **state ATTR_UNUSED)
+{
+	for (unsigned replaced = 0; replaced < 2; replaced++) {
+		const struct path_at at = start_with_a_put();
+		const uint64_t length = m.contents;
+
+		finish();
+		change_mode(at);
+		new_version(stored(at.path));
+		work(true);
+		report_earlier_attempt(length);
+		if (replaced) {
+			replace_version(at);
+		} else {
+			finish();
+			append(at);
+		}
+		expect_no_conflict();
+	}
+}
+
+static void a_replaced_chmod_does_not_adopt_theirs(void **state ATTR_UNUSED)
+{
+	for (unsigned begun = 0; begun < 2; begun++) {
+		const struct path_at at = start_with_a_put();
+		const uint64_t length = m.contents;
+		struct step_view s;
+
+		finish();
+		store(at.path, length);
+		change_mode(at);
+		replace_version(at);
+		assert_true(steps_next(t.ns, 0, &s));
+		if (!begun)
+			give_up(s.number);
+		expect_conflict_at(at, length);
+	}
+}
+
+static void a_put_that_never_began_made_no_file(void **state ATTR_UNUSED)
+{
+	for (unsigned begun = 0; begun < 2; begun++) {
+		const struct path_at at = start_with_a_put();
+		const uint64_t length = m.contents;
+		struct step_view s;
+
+		store(at.path, length);
+		replace_version(at);
+		assert_true(steps_next(t.ns, 0, &s));
+		give_up(s.number);
+		if (begun) {
+			report_earlier_attempt(length);
+			expect_no_conflict();
+		} else {
+			expect_conflict_at(at, length);
+		}
+	}
+}
+
+/* Bit 0: another writer has the name.  Bit 1: the put at the source is still
+ * under way.  Bit 2: the file is replaced twice. */
+static void a_replaced_move_keeps_its_condition(void **state ATTR_UNUSED)
+{
+	for (unsigned how = 0; how < 8; how++) {
+		const struct path_at at = start_with_a_put();
+		const struct path_at from = { at.dir, bytes("from") };
+		const struct path_at to = { at.dir, bytes("to") };
+		struct step_view s;
+		uint64_t length;
+
+		finish();
+		assert_int_equal(APPLY(create, .at = from, .writing = true,
+				       .mode = S_IFREG | 0600),
+				 0);
+		commit(t.res.id, 0);
+		length = m.contents;
+		assert_true(claim());
+		if (!(how & 2))
+			finish();
+		if (how & 1)
+			store(to.path, length)->theirs = true;
+		assert_int_equal(APPLY(rename, from, to, .keep = true), 0);
+		replace_version(to);
+		if (how & 4)
+			replace_version(to);
+		/* The leader gives up the puts of replaced files at `to`. */
+		while (steps_next(t.ns, 0, &s) && s.length != m.contents) {
+			if (s.kind == STEP_PUT && is("to", s.path))
+				give_up(s.number);
+			work(true);
+		}
+		finish();
+		assert_null(stored(from.path));
+		if (how & 1) {
+			assert_true(stored(to.path)->theirs);
+			expect_conflict_at(to, length);
+		} else {
+			expect_no_conflict();
+		}
+	}
+}
+
 TEST_MAIN(TEST(our_own_steps_never_cause_a_conflict),
+	  TEST(a_chmod_or_move_does_not_adopt_theirs),
+	  TEST(a_repeated_chmod_causes_no_conflict),
+	  TEST(a_replaced_chmod_does_not_adopt_theirs),
+	  TEST(a_put_that_never_began_made_no_file),
+	  TEST(a_replaced_move_keeps_its_condition),
 	  TEST(replacing_a_file_that_is_being_moved),
 	  TEST(theirs_of_the_same_length_is_kept),
 	  TEST(replacing_faster_than_the_storage),

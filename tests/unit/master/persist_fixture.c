@@ -341,6 +341,19 @@ int try_move(const char *from, const char *to, bool exchanges)
 	return await();
 }
 
+int try_move_if(const char *from, const char *to, uint64_t only)
+{
+	const struct rename_request req = { .origin = origin(),
+					    .from = at(from),
+					    .to = at(to),
+					    .keep = !only,
+					    .only = only };
+
+	begin();
+	rpc_call(f.client, RPC_MASTER_METHOD(rename), &f.pending, &req, on_any);
+	return await();
+}
+
 void move(const char *from, const char *to)
 {
 	assert_int_equal(try_move(from, to, false), 0);

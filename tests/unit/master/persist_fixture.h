@@ -50,6 +50,8 @@ void set_mode(const char *path, uint32_t mode);
 
 /* The code of a rename. */
 int try_move(const char *from, const char *to, bool exchanges);
+/* The same if `to` is the version `only`, or with 0 if it is absent. */
+int try_move_if(const char *from, const char *to, uint64_t only);
 
 /* One call `persist`; its sentence is in f.text. */
 struct persist_reply persist_once(const char *path, bool all, uint64_t since);

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "core/conflicts.h"
 #include "core/steps.h"
 #include "master/serve/state.h"
 
@@ -349,6 +350,51 @@ static void the_steps_of_a_storage_go_when_it_is_unmounted(
 	assert_string_equal(warnings(), "");
 }
 
+/* Writes a file and renames it to "a", which must be absent or the version
+ * `only`. */
+static void write_conditionally(uint64_t content, uint64_t only)
+{
+	write_file("upload", content, 100, FIRST);
+	assert_int_equal(try_move_if("upload", "a", only), 0);
+}
+
+static void expect_stored_without_conflict(uint64_t content)
+{
+	persist("");
+	assert_int_equal(
+		conflicts_count(journal_namespace(f.master.master->journal)),
+		0);
+	assert_stored("a", content, 100);
+}
+
+static void a_chmod_whose_answer_was_lost_causes_no_conflict(
+	void **state ATTR_UNUSED)
+{
+	uint64_t id;
+
+	write_file("a", 1, 100, FIRST);
+	write_file("upload", 2, 100, FIRST);
+	persist("");
+	id = id_of("a");
+	fake_ufs_lose(f.bucket, 1);
+	set_mode("a", 0600);
+	run(SOON_MS + FENCED_MS);
+	assert_int_equal(bucket()->set_attrs, 2);
+	assert_int_equal(try_move_if("upload", "a", id), 0);
+	expect_stored_without_conflict(2);
+}
+
+static void a_replaced_put_whose_answer_was_lost_causes_no_conflict(
+	void **state ATTR_UNUSED)
+{
+	fake_ufs_lose(f.bucket, 1);
+	write_conditionally(1, 0);
+	while (!bucket_has("a"))
+		run(10);
+	write_conditionally(2, id_of("a"));
+	expect_stored_without_conflict(2);
+}
+
 TEST_MAIN(FLAT(a_storage_that_is_away_is_told_of_and_tried_for_ever),
 	  FLAT(many_failing_steps_do_not_flood_a_storage),
 	  FLAT(another_holder_takes_over_and_tidies_up),
@@ -365,6 +411,8 @@ TEST_MAIN(FLAT(a_storage_that_is_away_is_told_of_and_tried_for_ever),
 	  FLAT(a_worker_that_is_cut_off_puts_no_old_bytes_over_new),
 	  FLAT(a_worker_that_stood_still_brings_no_deleted_file_back),
 	  FLAT(nothing_follows_a_put_while_its_permit_may_hold),
+	  DIRS(a_chmod_whose_answer_was_lost_causes_no_conflict),
+	  FLAT(a_replaced_put_whose_answer_was_lost_causes_no_conflict),
 	  FLAT(a_new_leader_finishes_what_the_last_began),
 	  FLAT(a_request_without_an_answer_is_given_time_to_land),
 	  FLAT(only_a_step_with_the_leaders_permit_is_carried_out),
