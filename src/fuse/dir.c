@@ -28,6 +28,8 @@ enum {
 	WALKERS = 64,
 	LOOKS = 8, /* lookups of files that show a walker to want attributes */
 	PAGE_MS = 200,
+	KEPT_BYTES = 16 << 20, /* of all kept_pages */
+	KEPT_OVERHEAD = 256,   /* counted for each, which bounds a search */
 	/* Offsets of "." and "..": no child has the root's id. */
 	AFTER_DOT = 1,
 };
@@ -44,6 +46,16 @@ struct listed {
 	uint64_t id;
 	struct lease_stamp stamp; /* of its oldest page */
 	unsigned handles;         /* which are open and may add to it */
+};
+
+/* The names of a page that the kernel has cached.  A descriptor that reads from
+ * that cache has no page, and needs a name to continue from if the cache is
+ * dropped and the last entry that it has read was renamed. */
+struct kept_page {
+	struct list link;
+	uint64_t dir;
+	size_t n, bytes;
+	uint64_t ids[]; /* the names follow, each with its NUL */
 };
 
 /* A thread of a program, and how many files it has looked up. */
@@ -70,6 +82,7 @@ struct dir {
 void fs_dirs_init(struct fs *fs)
 {
 	map_init(&fs->dirs);
+	list_init(&fs->kept_pages);
 	fs->listed = mem_array(LISTED, sizeof(*fs->listed));
 	fs->walkers = mem_array(WALKERS, sizeof(*fs->walkers));
 }
@@ -248,11 +261,55 @@ static void answer_from(struct request *r, struct dir *d, size_t at)
 	buffer_put(o.buf, r->size);
 }
 
+/* `names`: the size of all names of the page, which has at least one. */
+static void keep_page(struct fs *fs, const struct dir *d, size_t names)
+{
+	const size_t size = d->n * sizeof(uint64_t) + names;
+	struct kept_page *k = mem_alloc(sizeof(*k) + size);
+	size_t i;
+
+	k->dir = d->id;
+	k->n = d->n;
+	k->bytes = size + KEPT_OVERHEAD;
+	for (i = 0; i < d->n; i++)
+		k->ids[i] = d->at[i].id;
+	memcpy(k->ids + k->n, d->at[0].name, names);
+	list_push_back(&fs->kept_pages, &k->link);
+	fs->kept_bytes += k->bytes;
+	while (fs->kept_bytes > KEPT_BYTES) {
+		k = list_entry(list_pop_front(&fs->kept_pages),
+			       struct kept_page, link);
+		fs->kept_bytes -= k->bytes;
+		free(k);
+	}
+}
+
+/* The name under which the entry was last cached; or NULL. */
+static const char *kept_name(const struct fs *fs, uint64_t dir, uint64_t id)
+{
+	const struct kept_page *k;
+	const char *name;
+	struct list *l;
+	size_t i;
+
+	for (l = fs->kept_pages.prev; l != &fs->kept_pages; l = l->prev) {
+		k = list_entry(l, struct kept_page, link);
+		name = (const char *)(k->ids + k->n);
+		for (i = 0; k->dir == dir && i < k->n; i++) {
+			if (k->ids[i] == id)
+				return name;
+			name += strlen(name) + 1;
+		}
+	}
+	return NULL;
+}
+
 /* Copies the master's page: the kernel takes it in small bites. */
 static void load(struct fs *fs, struct dir *d, const struct list_reply *p,
 		 uint64_t after)
 {
 	size_t i, names = 0;
+	bool renamable = false;
 	char *name;
 
 	d->stamp = leases_stamp(fs->leases, p->id, true, p->leased,
@@ -268,6 +325,7 @@ static void load(struct fs *fs, struct dir *d, const struct list_reply *p,
 
 		d->at[i] = (struct entry){ e->cursor ? e->cursor : e->attr.id,
 					   name, e->attr };
+		renamable |= (e->attr.flags & ATTR_WRITABLE) != 0;
 		d->at[i].attr.version.ptr = NULL;
 		d->at[i].attr.target.ptr = NULL;
 		names_put(&fs->names, p->id, e->name.ptr, e->name.len, &e->attr,
@@ -286,6 +344,8 @@ static void load(struct fs *fs, struct dir *d, const struct list_reply *p,
 	d->more = p->more;
 	d->made_ms = loop_now_ms(fs->loop);
 	d->loaded = true;
+	if (d->listed && renamable)
+		keep_page(fs, d, names);
 }
 
 /* The offset as the master takes it. */
@@ -305,7 +365,9 @@ static const char *name_before(const struct request *r)
 	while (i--)
 		if (d->at[i].id == after_of(r))
 			return d->at[i].name;
-	return NULL;
+	if (!d || !d->listed || !after_of(r))
+		return NULL;
+	return kept_name(r->fs, request_id(r), after_of(r));
 }
 
 static void readdir_ask(struct request *r)

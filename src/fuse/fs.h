@@ -72,6 +72,8 @@ struct fs {
 	struct map dirs;       /* struct dir, by handle */
 	struct listed *listed; /* the listings that the kernel has: dir.c */
 	struct walker *walkers;
+	struct list kept_pages; /* the oldest first */
+	size_t kept_bytes;
 	bool lists_at_open; /* the last page that came had a lasting lease */
 
 	struct open_files open;

@@ -142,3 +142,21 @@ def test_the_library_reads_a_file_that_is_replaced_all_the_time(shared, dirs):
     assert race((save, dirs["a"], 50), (save, dirs["visible"], 50),
                 (save, dirs["hidden"], 50), (read, None, 0),
                 (read, None, 0)) == {"ok"}
+
+
+def test_a_cached_listing_goes_on_behind_moved_entries(dirs):
+    """A queue of files: another host takes each as soon as it is listed.  The
+    long names do not fit into one getdents(2)."""
+    a, b = dirs["a"], dirs["visible"]
+    names = ["%0200d" % i for i in range(400)]
+    os.mkdir(a + "/in")
+    os.mkdir(a + "/out")
+    for name in names:
+        os.mknod(a + "/in/" + name)
+    for _ in range(2):
+        os.listdir(a + "/in")
+    seen = []
+    for entry in os.scandir(a + "/in"):
+        seen.append(entry.name)
+        os.rename(b + "/in/" + entry.name, b + "/out/" + entry.name)
+    assert sorted(seen) == sorted(names)
