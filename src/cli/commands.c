@@ -72,9 +72,10 @@ static const struct cli_flag unmount_flags[] = {
 
 static const struct cli_flag stop_flags[] = {
 	{ 'p', "persist", NULL,
-	  "wait until all is persisted, must_cache files too, or fail" },
+	  "wait until everything is persisted, must_cache files too, or fail; "
+	  "on a master's node, that of the whole cluster" },
 	{ 't', "timeout", "TIME",
-	  "with --persist: fail after 90s, 30m, 12h, or so many milliseconds" },
+	  "with --persist: fail after this time, such as 90s, 30m or 12h" },
 	{ 0 },
 };
 
@@ -447,9 +448,9 @@ const struct cli_command cli_commands[] = {
 	  "wait until under-storage has what was written",
 	  "Of all that lies below the path, also what was written as "
 	  "must_cache. "
-	  "It shows how much is left and what holds it up, and names each "
-	  "entry "
-	  "that the storage cannot get. Persisting goes on "
+	  "It shows how much is left and what holds it up. Entries that the "
+	  "storage cannot hold are named, and the status stays 0. Persisting "
+	  "goes on "
 	  "if this command is interrupted or its time is up.",
 	  persist_flags, 1, INT_MAX, cmd_persist },
 	{ "fs", "pin", "PATH [TIER...]", "keep in the cache what is cached",

@@ -81,7 +81,7 @@
 	K("fuse.commit-interval", duration, fuse_commit_interval, "20s",       \
 	  "a time such as 500ms, 5s, 2m or 1h",                                \
 	  "how soon appends and new files that stay open are committed; "      \
-	  "0: never")                                                          \
+	  "0: only by close and fsync")                                        \
 	K("fuse.loops", count, fuse_loops, "auto", "auto, or 1 to 1024",       \
 	  "how many loops bring bytes from workers; auto: as many as the "     \
 	  "load needs, up to one a core")                                      \
