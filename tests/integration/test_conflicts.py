@@ -274,6 +274,8 @@ def test_removing_our_lock_file_leaves_theirs(clusters, bucket):
     m.expect({"lock": b"theirs"})
 
 
+@pytest.mark.long  # It builds the release.
+@pytest.mark.timeout(900)
 def test_a_worker_that_knows_no_conditions_is_given_none(clusters):
     release, why = released.program("080668f")
     if not release:
