@@ -707,7 +707,8 @@ WORDS = {
         "help": [], "journal": ["dump"], "logLevel": [], "metrics": [],
         "logs": [],
         "quorum": [], "report": [], "scrub": [], "status": [],
-        "stop": ["/none"], "top": ["-n", "1", "-i", "0.1"], "user": [],
+        "stop": ["/none"], "top": ["-n", "1", "-i", "0.1"], "upgrade": [],
+        "user": [],
     },
 }
 

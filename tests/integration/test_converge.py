@@ -21,6 +21,7 @@ from quorum import Masters
 from s3proxy import S3Proxy
 
 MIB = 1 << 20  # also the size of a block
+FILLER = b"x" * MIB  # Zeros would take no room in a cache.
 SIZES = (1000, 100000, 300000, 700000, MIB) * 2 + (5 * MIB + 1, 9 * MIB)
 CAPACITY = 80 * MIB
 WORKS = ("load", "drain", "replication")
@@ -41,11 +42,11 @@ class Site:
                 files["/s3/%s/%d" % (part, i)] = content
                 bucket.put("%s/%d" % (part, i), content)
         # They are made early, since a file that is new is not cached.
-        self.zeros = os.path.join(cluster.dir, "zeros")
-        os.mkdir(self.zeros)
+        self.fillers = os.path.join(cluster.dir, "fillers")
+        os.mkdir(self.fillers)
         for i in range(4 * CAPACITY // MIB):
-            with open(os.path.join(self.zeros, str(i)), "wb") as f:
-                f.truncate(MIB)
+            with open(os.path.join(self.fillers, str(i)), "wb") as f:
+                f.write(FILLER)
         self.masters = m = Masters(cluster, hosts=hosts.all[3:])
         m.start("first", "--set", "block.size=1M")
         for name in ("second", "third"):
@@ -157,13 +158,13 @@ class Site:
 
     def flood(self):
         """More than the caches hold is read through them."""
-        names = os.listdir(self.zeros)
-        self.run("fs", "mount", "/flood", "file://" + self.zeros)
+        names = os.listdir(self.fillers)
+        self.run("fs", "mount", "/flood", "file://" + self.fillers)
         for host in self.hosts.all[:3]:
             host.limit("10gbit")
         for i in range(0, len(names), 16):
             assert set(self.read("/flood/" + n for n in names[i:i + 16])) == \
-                {bytes(MIB)}
+                {FILLER}
 
     def rounds(self, cases):
         self.rng.shuffle(cases)

@@ -176,7 +176,7 @@ class Prometheus:
             group["targets"] = targets[group["labels"]["role"]]
         rules = yaml.safe_load(read(RULES))
         for rule in rules["groups"][0]["rules"]:
-            del rule["for"]
+            rule.pop("for", None)
         write_yaml(os.path.join(top, config["rule_files"][0]), rules)
         self.address = "127.0.0.1:%d" % free_ports(1)[0]
         with open(os.path.join(top, "prometheus.out"), "w") as log:

@@ -1,5 +1,6 @@
 """An orderly stop persists what no other worker has, and says what is left."""
 
+import contextlib
 import json
 import os
 import random
@@ -77,7 +78,9 @@ def test_a_signal_to_all_processes_at_once_persists(cluster, separate):
         mountpoint = cluster.start_writable()
     put(mountpoint.at("f"))
     for pid in sorted(cluster.pids()):
-        os.kill(pid, signal.SIGTERM)
+        # Its supervisor may have ended it already.
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGTERM)
     assert not any(s.process.wait(60) for s in cluster.started)
     assert stored(cluster, "f") == DATA
 

@@ -55,10 +55,12 @@ SANITIZER_ENV = {
 
 # Most integration tests wait, so they run in more lanes than there are cores.
 LANES = min(2 * int(JOBS), 8)
-# The options of each build.  The sanitizers need no -O2, which takes longer.
+# -O2 would take longer.  At -Og gcc has false warnings; build/ci has none.
+SANITIZER_CFLAGS = "CFLAGS=-Og -g1 -Wno-error"
+# The options of each build.
 OPTIONS = {"ci": [], "fuzzers": ["--enable-fuzzers"],
-           "asan": ["--enable-asan", "CFLAGS=-Og -g1"],
-           "tsan": ["--enable-tsan", "CFLAGS=-Og -g1"]}
+           "asan": ["--enable-asan", SANITIZER_CFLAGS],
+           "tsan": ["--enable-tsan", SANITIZER_CFLAGS]}
 # clang-tidy takes minutes, and waits for nothing.
 CLANG_TIDY = "tests/lint/check-faults"
 
