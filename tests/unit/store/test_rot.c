@@ -18,7 +18,7 @@
 #include "lib/sim.h"
 #include "runtime/log.h"
 
-enum { FILES = 20, FLIPS = 8, ROUNDS = 126, INDEX_ROUNDS = 340 };
+enum { FILES = 20, FLIPS = 8, ROUNDS = 126, INDEX_FLIPS = 1000 };
 
 static uint64_t rnd;
 static char log_text[1 << 16];
@@ -288,7 +288,7 @@ static void of_the_index(void **state ATTR_UNUSED)
 	uint64_t flipped, first;
 
 	begin_rot(99);
-	for (round = 0; round < workload_share(INDEX_ROUNDS); round++) {
+	for (round = 0; flips < workload_share(INDEX_FLIPS); round++) {
 		forget_log();
 		if (round % 2)
 			store_stop();
@@ -311,7 +311,6 @@ static void of_the_index(void **state ATTR_UNUSED)
 	end_rot();
 	print_message("%u flips in the index: each found out, none served\n",
 		      flips);
-	assert_true(flips >= workload_share(1000));
 }
 
 TEST_MAIN(TEST(of_backing_files), TEST(of_the_index))
