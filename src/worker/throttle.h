@@ -12,9 +12,10 @@
 
 #include "runtime/loop.h"
 
-/* Turns that a mount has beside readers: three quarters of the connections with
- * which a storage begins.  A storage that hangs holds up no other mount. */
-#define THROTTLE_TURNS 48
+/* Turns that a mount has beside readers.  More would queue up in the storage,
+ * ahead of the readers' requests.  A storage that hangs holds up no other
+ * mount. */
+#define THROTTLE_TURNS 16
 
 /* Readers count as present for so long after a sign of them.  Clients tell of
  * granted files each second, and of files that stay open every 3 s. */
