@@ -104,9 +104,13 @@ class S3(Shared):
             return errno.errorcode[e.errno]
 
 
-def write_around_theirs(m, name, flags):
+def write_around_theirs(m, name, flags, sync=False):
+    """Without `sync`, close fails if the worker has not read the old bytes
+    before the other writer replaces them."""
     fd = os.open(m.at(name), os.O_WRONLY | flags)
     os.write(fd, b"ours")
+    if sync:
+        os.fsync(fd)
     m.theirs(name, b"theirs")
     os.close(fd)
 
@@ -116,8 +120,8 @@ def test_a_late_conflict_keeps_both_versions_and_is_reported(clusters):
     for name in ("appended", "edited", "overwritten"):
         put(m.at(name), b"first ")
     m.cluster.fs("persist", "/m")
-    write_around_theirs(m, "appended", os.O_APPEND)
-    write_around_theirs(m, "edited", 0)
+    write_around_theirs(m, "appended", os.O_APPEND, sync=True)
+    write_around_theirs(m, "edited", 0, sync=True)
     write_around_theirs(m, "overwritten", os.O_TRUNC)
     write_around_theirs(m, "exclusive", os.O_CREAT | os.O_EXCL | os.O_TRUNC)
     write_around_theirs(m, "new-log", os.O_CREAT | os.O_APPEND)

@@ -125,6 +125,8 @@ def test_an_upgrade_is_rolled_back_until_it_is_finalized(cluster, rgw):
     cluster.stop()
 
     cluster.program = release
-    first = site.masters.start("first", wait=False).started
-    site.masters.start("second", wait=False)
-    assert first.process.wait(60) == 1
+    both = [site.masters.start(name, wait=False).started.process
+            for name in ("first", "second")]
+    # The leader stops at the record, and the other may never see it committed.
+    acached.wait_for("a master of 0.2.0 refuses the state",
+                     lambda: any(p.poll() == 1 for p in both), 60)
