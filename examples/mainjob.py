@@ -27,6 +27,7 @@ sys.dont_write_bytecode = True
 import acached  # noqa: E402
 import rgw  # noqa: E402
 import s3proxy  # noqa: E402
+from process import die_with_parent  # noqa: E402
 from readtree import compare_all, files_of  # noqa: E402
 
 NAME = "quickstart"  # Another example that stands on this one says its own.
@@ -279,7 +280,7 @@ class MainJob:
                 "http://127.0.0.1:%d" % self.proxy.control_port]
         results = []
         with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True,
-                              preexec_fn=s3proxy.die_with_parent) as p:
+                              preexec_fn=die_with_parent) as p:
             assert p.stdout
             try:
                 for line in p.stdout:

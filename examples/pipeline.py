@@ -19,8 +19,8 @@ sys.dont_write_bytecode = True
 import acached  # noqa: E402
 import mainjob  # noqa: E402
 import rgw  # noqa: E402
-import s3proxy  # noqa: E402
 from mainjob import Problem, say  # noqa: E402
+from process import die_with_parent  # noqa: E402
 from readtree import files_of  # noqa: E402
 
 mainjob.NAME = "spark"
@@ -82,7 +82,7 @@ class Pipeline(mainjob.MainJob):
                  "PYSPARK_SUBMIT_ARGS": SPARK_OPTIONS,
                  "SPARK_LOCAL_IP": "127.0.0.1", "SPARK_LOCAL_DIRS": scratch},
             cwd=scratch, stdin=subprocess.DEVNULL, stderr=subprocess.PIPE,
-            errors="replace", check=False, preexec_fn=s3proxy.die_with_parent)
+            errors="replace", check=False, preexec_fn=die_with_parent)
         if p.returncode:
             raise Problem("%s ended with %d:\n%s" % (name, p.returncode,
                                                      p.stderr[-3000:]))

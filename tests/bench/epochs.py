@@ -8,8 +8,8 @@ import sys
 from mainjob import PICTURES
 from measure import in_turns, pick, target, value
 from readtree import files_of
-from s3proxy import die_with_parent
-from systems import cpu_of, find
+from process import die_with_parent
+from systems import find
 from world import TOP, Problem
 
 TITLE = "PyTorch epochs over pictures"

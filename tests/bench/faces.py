@@ -21,7 +21,7 @@ import s3face
 from measure import medians, ratio, target, words_of
 from profile_of import profiled
 from report import show
-from s3proxy import die_with_parent
+from process import die_with_parent
 from sigv4 import Presigner
 from systems import cpu_of
 from world import MIB, DataSet, Problem, remove

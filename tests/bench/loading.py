@@ -21,7 +21,7 @@ from functools import partial
 
 from measure import (RAW, in_phases, in_turns, latencies, medians, pick, ratio,
                      target)
-from s3proxy import die_with_parent
+from process import die_with_parent
 from systems import Acached, Rclone, available, cpu_of
 from world import READER_S, remove
 

@@ -22,7 +22,7 @@ from functools import partial
 
 import acached
 from measure import in_phases, latencies, target
-from s3proxy import die_with_parent
+from process import die_with_parent
 from systems import Acached
 from world import Problem, Relay, remove
 

@@ -17,6 +17,7 @@ import acached  # noqa: E402
 import data  # noqa: E402
 import hosts as net  # noqa: E402
 import lanes  # noqa: E402
+import process  # noqa: E402
 import rgw as ceph  # noqa: E402
 import s3proxy  # noqa: E402
 
@@ -26,12 +27,12 @@ for name in [k for k in os.environ if k.startswith("AWS_")]:
 # A shell starts what it puts into the background with SIGINT ignored, and all
 # children would inherit that.
 signal.signal(signal.SIGINT, signal.default_int_handler)
+process.keep_freed_memory()
 
 
 def pytest_configure(config):
     config.addinivalue_line("markers", "slow: not in tests/run --quick")
     config.addinivalue_line("markers", "long: only in tests/run --long")
-    config.addinivalue_line("markers", "quiet: needs the machine to itself")
 
 
 # Not in tests/run --quick, which has four minutes: what takes longest, and what

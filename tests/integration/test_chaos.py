@@ -17,6 +17,7 @@ import pytest
 import acached
 import chaosread
 from rgw import free_ports
+from process import die_with_parent
 
 MIB = 1 << 20
 OBJECTS = 96
@@ -99,7 +100,7 @@ class Chaos:
                 [sys.executable, chaosread.__file__, self.top,
                  os.path.join(self.workdir, "board"), "--seed",
                  str(self.seed + n)], stdout=subprocess.PIPE, text=True,
-                preexec_fn=acached.die_with_parent))
+                preexec_fn=die_with_parent))
 
     @property
     def top(self):

@@ -9,6 +9,7 @@ import time
 import pytest
 
 import acached
+from process import die_with_parent
 
 SLOW = {"fault": "latency", "ms": 40}
 
@@ -165,7 +166,7 @@ for t in ts: t.start()
 for t in ts: t.join()
 """ % held
     stuck = subprocess.Popen([acached.sys.executable, "-c", code],
-                             preexec_fn=acached.die_with_parent)
+                             preexec_fn=die_with_parent)
     try:
         acached.wait_for("reads are held", lambda: served.proxy.held() > 50, 60)
         started = time.monotonic()

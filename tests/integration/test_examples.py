@@ -17,6 +17,7 @@ EXAMPLES = os.path.join(acached.TOP, "examples")
 sys.path.insert(0, EXAMPLES)
 
 import mainjob  # noqa: E402
+from process import die_with_parent  # noqa: E402
 
 RUN = """
 import sys
@@ -51,7 +52,7 @@ def start(top, path, *more):
     return subprocess.Popen(
         [sys.executable, "-c", RUN % (EXAMPLES, top), "--dir", path] +
         list(more), stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-        text=True, preexec_fn=acached.die_with_parent)
+        text=True, preexec_fn=die_with_parent)
 
 
 def nothing_is_left(path):
@@ -214,7 +215,7 @@ def test_spark_writes_pytorch_trains_and_persisting_follows(small, workdir):
     p = subprocess.run(
         [sys.executable, "-c", PIPELINE % (EXAMPLES, top), "--dir", path],
         stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-        check=False, preexec_fn=acached.die_with_parent)
+        check=False, preexec_fn=die_with_parent)
     print(p.stdout)
     assert p.returncode == 0
     assert "epoch 3: 24 pictures" in p.stdout

@@ -17,6 +17,7 @@ import pytest
 
 import acached
 import data
+from process import die_with_parent
 
 
 @pytest.fixture
@@ -348,7 +349,7 @@ def stuck_opener(path, prepare):
 
 def started(code):
     p = subprocess.Popen([sys.executable, "-c", code], stdout=subprocess.PIPE,
-                         preexec_fn=acached.die_with_parent)
+                         preexec_fn=die_with_parent)
     assert p.stdout.readline() == b"open\n"
     return p
 

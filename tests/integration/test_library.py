@@ -17,6 +17,7 @@ import acached
 import data
 import library
 from acached import wait_for
+from process import die_with_parent
 
 READER = os.path.join(acached.TOP, "tests", "lib", "library.py")
 EXAMPLE = os.path.join(acached.TOP, "examples", "read_files.c")
@@ -400,7 +401,7 @@ def test_a_signal_ends_a_wait(served, installed):
         [sys.executable, READER, installed.so, "/s3", served.top,
          "--masters", masters(served.cluster)], env=installed.env,
         stderr=subprocess.PIPE, text=True,
-        preexec_fn=acached.die_with_parent)
+        preexec_fn=die_with_parent)
     proc = pathlib.Path("/proc/%d" % reader.pid)
 
     def waits():

@@ -14,6 +14,7 @@ import pytest
 import acached
 import data
 from conftest import Served
+from process import die_with_parent
 
 EPOCH = os.path.join(acached.TOP, "tests", "lib", "epoch.py")
 PYTHON = "/usr/bin/python3"
@@ -121,7 +122,7 @@ def test_a_list_ends_with_its_program(served):
          "        f.write('s3/no such file\\n' * 6000)\n"  # over a pipe's room
          "        print(flush=True)",
          control(served)], stdout=subprocess.PIPE,
-        preexec_fn=acached.die_with_parent)
+        preexec_fn=die_with_parent)
     assert program.stdout.readline() and program.poll() is None
     program.kill()
     program.wait()
@@ -239,7 +240,7 @@ def test_a_sampler_gives_what_it_wraps(served):
 def test_a_job_that_is_killed_leaves_no_list(served):
     job = subprocess.Popen(
         [PYTHON, EPOCH, served.data, served.top, "--prefetch", "--epochs",
-         "1000"], stdout=subprocess.PIPE, preexec_fn=acached.die_with_parent)
+         "1000"], stdout=subprocess.PIPE, preexec_fn=die_with_parent)
     job.stdout.readline()
     os.kill(job.pid, signal.SIGKILL)
     job.wait()

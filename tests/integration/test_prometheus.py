@@ -17,7 +17,7 @@ import yaml
 import acached
 import s3face
 from rgw import free_ports
-from s3proxy import die_with_parent
+from process import die_with_parent
 
 RULES = os.path.join(acached.TOP, "contrib/prometheus/acached-alerts.yml")
 SAMPLE = os.path.join(acached.TOP, "contrib/prometheus/prometheus.yml")

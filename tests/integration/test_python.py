@@ -24,6 +24,7 @@ import acached
 import library
 from acached import wait_for
 from readtree import read_whole
+from process import die_with_parent
 
 needs_torch = pytest.mark.skipif(not importlib.util.find_spec("torchvision"),
                                  reason="python3-torchvision is not installed")
@@ -82,7 +83,7 @@ def start_script(site, cluster, workdir):
             [sys.executable, path, *argv], stdout=subprocess.PIPE, text=True,
             env=dict(os.environ, PYTHONPATH=str(site), **env,
                      ACACHED_MASTER="unix:%s/master/sock" % cluster.state),
-            preexec_fn=acached.die_with_parent))
+            preexec_fn=die_with_parent))
         return started[-1]
 
     yield start

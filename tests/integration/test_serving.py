@@ -9,7 +9,7 @@ import pytest
 
 import acached
 from acached import wait_for
-from s3proxy import die_with_parent
+from process import die_with_parent
 
 MIB = 1 << 20
 

@@ -7,6 +7,7 @@ import time
 import zipfile
 
 import acached
+from process import die_with_parent
 
 MODULE = """
 import importlib, sys
@@ -100,7 +101,7 @@ def test_a_module_that_is_uploaded_later_can_be_imported(cluster, bucket):
     p = subprocess.Popen(
         [sys.executable, "-c", MODULE % cluster.at("s3/lib")],
         stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
-        preexec_fn=acached.die_with_parent)
+        preexec_fn=die_with_parent)
     assert p.stdout.readline() == "ready\n"
     was = modified(cluster, "lib")
     bucket.put("lib/second.py", b"value = 42")

@@ -19,8 +19,8 @@ import time
 import urllib.request
 import uuid
 
+from process import tied
 from rgw import ACCESS_KEY, SECRET_KEY, clean_env
-from s3proxy import die_with_parent
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 TOP = os.path.dirname(os.path.dirname(HERE))
@@ -197,10 +197,9 @@ class Started:
                     ":".join(name for name, _ in fds)] + argv
         with open(log, "ab") as err:
             self.process = subprocess.Popen(
-                argv, stdout=subprocess.PIPE, stderr=err,
+                tied(argv), stdout=subprocess.PIPE, stderr=err,
                 stdin=subprocess.DEVNULL, env=env,
-                pass_fds=[fd for _, fd in fds],
-                preexec_fn=die_with_parent, start_new_session=True)
+                pass_fds=[fd for _, fd in fds], start_new_session=True)
         self.pid = self.process.pid
         self.line = None
         self.seen = threading.Event()
@@ -614,9 +613,9 @@ class Reader:
 
     def __init__(self, tree, source, *more):
         self.process = subprocess.Popen(
-            [sys.executable, os.path.join(HERE, "readtree.py"), tree, source] +
-            [str(m) for m in more], stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE, text=True, preexec_fn=die_with_parent)
+            tied([sys.executable, os.path.join(HERE, "readtree.py"), tree,
+                  source, *map(str, more)]),
+            stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
 
     def running(self):
         return self.process.poll() is None

@@ -16,7 +16,7 @@ import signal
 import subprocess
 import sys
 
-from s3proxy import die_with_parent
+from process import die_with_parent
 
 UNSHARE = ["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child",
            "--mount-proc"]

@@ -16,7 +16,7 @@ import subprocess
 
 from acached import wait_for
 from rgw import free_ports
-from s3proxy import die_with_parent
+from process import die_with_parent
 
 FLAGS = ("--headless=new", "--no-sandbox", "--disable-gpu", "--no-first-run",
          "--disable-dev-shm-usage", "--disable-background-networking",

@@ -26,7 +26,7 @@ import textwrap
 
 import pytest
 from rgw import clean_env
-from s3proxy import die_with_parent
+from process import die_with_parent
 from storages import SERVERS
 
 # What scripts print goes to the log, with what their libraries print.

@@ -15,7 +15,7 @@ import urllib.parse
 
 from acached import wait_for
 from rgw import clean_env, free_ports
-from s3proxy import die_with_parent
+from process import die_with_parent
 from storages import HADOOP_JARS, START_S
 
 PACKAGE = "org.apache.hadoop.hdfs."
@@ -108,7 +108,9 @@ class Hadoop:
 
     def java(self, main, *args):
         return ["java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:-UsePerfData",
-                "-XX:TieredStopAtLevel=1", "-Djava.net.preferIPv4Stack=true",
+                "-XX:TieredStopAtLevel=1", "-XX:+UnlockDiagnosticVMOptions",
+                "-XX:-BytecodeVerificationRemote",
+                "-Djava.net.preferIPv4Stack=true",
                 "-Djava.io.tmpdir=%s" % self.dir, *self.java_options,
                 *("--add-opens=java.base/java.%s=ALL-UNNAMED" % package
                   for package in ("lang", "net", "nio", "util")),

@@ -4,19 +4,22 @@
     readtree.py TREE SOURCE [--threads N] [--shuffle SEED] [--times N]
                 [--only LIST] [--chunk BYTES] [--progress]
 
-A program of its own, so that who waits for it can give up on it.  Prints one
-JSON value: files, bytes, seconds, wrong (the first few sentences about a file
-that is missing, differs or could not be read) and failed (how many).  Exits with
-1 if there are any.
+It is a separate program, so that a caller can give up on it.  It prints one
+JSON value: files, bytes, seconds, wrong (descriptions of the first few files
+that are missing, different or unreadable) and failed (their number).  It exits
+with 1 if any file failed.
 """
 
 import argparse
 import concurrent.futures
+import contextlib
 import json
 import os
 import random
 import sys
 import time
+
+from process import keep_freed_memory
 
 SAID = 20
 
@@ -55,19 +58,26 @@ def first_difference(a, b):
 
 
 def compare(tree, source, name, chunk=1 << 20):
-    """(bytes read, None or a sentence)"""
-    try:
-        got = read_whole(os.path.join(tree, name), chunk)
-    except OSError as e:
-        return 0, "%s: %s" % (name, os.strerror(e.errno))
-    want = read_whole(os.path.join(source, name))
-    if got == want:
-        return len(got), None
-    if len(got) != len(want):
-        return len(got), "%s: %d bytes instead of %d" % (name, len(got),
-                                                         len(want))
-    return len(got), "%s: differs at byte %d" % (name,
-                                                 first_difference(got, want))
+    """(bytes read, None or a description of the difference)"""
+    size, differs = 0, None
+    with open(os.path.join(source, name), "rb", 0) as original:
+        try:
+            with contextlib.ExitStack() as stack:
+                fd = os.open(os.path.join(tree, name), os.O_RDONLY)
+                stack.callback(os.close, fd)
+                while got := os.read(fd, chunk):
+                    want = original.read(len(got))
+                    if got != want and differs is None:
+                        differs = size + first_difference(got, want)
+                    size += len(got)
+        except OSError as e:
+            return 0, "%s: %s" % (name, os.strerror(e.errno))
+        expected = os.fstat(original.fileno()).st_size
+    if size != expected:
+        return size, "%s: %d bytes instead of %d" % (name, size, expected)
+    if differs is not None:
+        return size, "%s: differs at byte %d" % (name, differs)
+    return size, None
 
 
 def compare_all(tree, source, names, threads=8, chunk=1 << 20, progress=None):
@@ -111,6 +121,7 @@ def main():
     p.add_argument("--listing", action="store_true",
                    help="compare the listings too")
     args = p.parse_args()
+    keep_freed_memory()
 
     if args.only:
         with open(args.only) as f:

@@ -8,16 +8,18 @@ memory.
 
 import concurrent.futures
 import ctypes.util
+import functools
 import http.client
 import os
 import random
 import shutil
 import socket
 import subprocess
+import threading
 import time
 import uuid
 
-from s3proxy import die_with_parent
+from process import die_with_parent
 
 ACCESS_KEY = "TESTKEY0000000000001"
 SECRET_KEY = "TESTSECRET/000000000000000000000000000001"
@@ -61,6 +63,7 @@ mon_data_avail_warn = 2
 osd_enable_op_tracker = false
 throttler_perf_counter = false
 ms_crc_data = false
+ms_async_op_threads = 1
 osd_pg_object_context_cache_count = 8192
 {quiet}
 [mon.a]
@@ -80,6 +83,9 @@ rgw_dns_name = localhost
 rgw_enable_usage_log = false
 rgw_enable_ops_log = false
 rgw_thread_pool_size = 64
+# Each listing asks every shard of a bucket's index.
+rgw_override_bucket_index_max_shards = 1
+rgw_dynamic_resharding = false
 """
 
 
@@ -122,6 +128,14 @@ def daemon_env():
 
 def missing_programs():
     return [p for p in PROGRAMS if not shutil.which(p)]
+
+
+@functools.cache
+def boto_session():
+    """One for all clients, because each session parses the API's model."""
+    import boto3
+
+    return boto3.session.Session()
 
 
 class Rgw:
@@ -237,12 +251,11 @@ class Rgw:
 
     def client(self, endpoint=None, connections=16, attempts=5):
         """A boto3 client, straight to the gateway unless told otherwise."""
-        import boto3
         import botocore.config
 
         for k in [k for k in os.environ if k.startswith("AWS_")]:
             del os.environ[k]
-        return boto3.session.Session().client(
+        return boto_session().client(
             "s3", endpoint_url=endpoint or self.endpoint,
             aws_access_key_id=ACCESS_KEY, aws_secret_access_key=SECRET_KEY,
             region_name="us-east-1", config=botocore.config.Config(
@@ -252,13 +265,35 @@ class Rgw:
 
 
 def upload(s3, bucket, files, threads=8, progress=None):
-    """Puts (key, path or bytes) pairs, in parallel."""
+    """Puts (key, path or bytes) pairs, in parallel.  boto3 only signs: sending
+    through it would cost as much CPU time as the server needs."""
+    local = threading.local()
+    connections = []
+
+    def send(key, body):
+        if not hasattr(local, "connection"):
+            local.connection = http.client.HTTPConnection(
+                s3.meta.endpoint_url.partition("//")[2], timeout=120)
+            connections.append(local.connection)
+        url = s3.generate_presigned_url("put_object",
+                                        {"Bucket": bucket, "Key": key})
+        try:
+            local.connection.request(
+                "PUT", url.removeprefix(s3.meta.endpoint_url), body)
+            with local.connection.getresponse() as answer:
+                answer.read()
+                return answer.status == 200
+        except (OSError, http.client.HTTPException):
+            local.connection.close()
+            return False
+
     def put(item):
         key, source = item
         if not isinstance(source, bytes):
             with open(source, "rb") as f:
                 source = f.read()
-        s3.put_object(Bucket=bucket, Key=key, Body=source)
+        if not send(key, source):  # boto3 retries, or raises the cause.
+            s3.put_object(Bucket=bucket, Key=key, Body=source)
         return len(source)
 
     done = size = 0
@@ -268,4 +303,6 @@ def upload(s3, bucket, files, threads=8, progress=None):
             size += n
             if progress:
                 progress(done, size)
+    for connection in connections:
+        connection.close()
     return done, size

@@ -20,7 +20,7 @@ import time
 import xml.etree.ElementTree as ElementTree
 
 import lanes
-from s3proxy import die_with_parent
+from process import die_with_parent
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(
     os.path.abspath(__file__))))
@@ -58,7 +58,7 @@ LANES = min(2 * int(JOBS), 8)
 # -O2 would take longer.  At -Og gcc has false warnings; build/ci has none.
 SANITIZER_CFLAGS = "CFLAGS=-Og -g1 -Wno-error"
 # The options of each build.
-OPTIONS = {"ci": [], "fuzzers": ["--enable-fuzzers"],
+OPTIONS = {"ci": ["CFLAGS=-O2 -g1"], "fuzzers": ["--enable-fuzzers"],
            "asan": ["--enable-asan", SANITIZER_CFLAGS],
            "tsan": ["--enable-tsan", SANITIZER_CFLAGS]}
 # clang-tidy takes minutes, and waits for nothing.
@@ -352,7 +352,8 @@ def distcheck(where):
     log = os.path.join(BUILD, "log", "distcheck")
     bad = quietly(["make", "-j" + JOBS, "distcheck",
                    "DISTCHECK_CONFIGURE_FLAGS=--without-cmocka CFLAGS=-O0",
-                   "TESTS=tests/integration/test_main"], log, where)
+                   "TESTS=tests/integration/test_main"], log, where,
+                  dict(os.environ, XZ_OPT="-0"))
     results.add("FAIL" if bad else "PASS", "make distcheck")
     if bad:
         show_tail(log)
@@ -469,12 +470,12 @@ class Run:
                        jobs=str(int(JOBS) + 1))
         return work
 
-    def pytest(self, name, marks=(), more=(), out=None):
-        """Starts pytest in namespaces of its own, for the tests that have
-        `marks`; its results will be in build/log/NAME.xml."""
+    def pytest(self, name, more=(), out=None):
+        """Starts pytest in namespaces of its own; its results will be in
+        build/log/NAME.xml."""
         report = os.path.join(BUILD, "log", name + ".xml")
-        marks = [*marks, *{"quick": ["not slow", "not long"],
-                           "normal": ["not long"], "long": []}[self.mode]]
+        marks = {"quick": ["not slow", "not long"], "normal": ["not long"],
+                 "long": []}[self.mode]
         argv = [sys.executable, "tests/lib/apart.py", sys.executable, "-m",
                 "pytest", "-p", "no:cacheprovider", "-q", "-rfE",
                 "--durations=5", "--timeout=300", "--junitxml=" + report,
@@ -491,7 +492,7 @@ class Run:
 
     def take_report(self, name, status):
         report = os.path.join(BUILD, "log", name + ".xml")
-        if status == 5 and (self.patterns or name == "quiet"):
+        if status == 5 and self.patterns:
             return
         if status not in (0, 1) or not os.path.exists(report):
             self.results.add("FAIL", "integration: pytest ended with %d" %
@@ -510,15 +511,14 @@ class Run:
                 self.results.add("PASS", test)
 
     def run_lanes(self):
-        """Runs the tests that can share the machine (lanes.py)."""
+        """Runs the integration tests in parallel (lanes.py)."""
         taken = os.path.join(BUILD, "log", "lanes")
         shutil.rmtree(taken, ignore_errors=True)
         os.makedirs(taken)
         running = {}
         for name in ("lane%d" % i for i in range(LANES)):
             with open(os.path.join(BUILD, "log", name), "wb") as out:
-                running[name] = self.pytest(name, ["not quiet"],
-                                            ["--lanes=" + taken], out)
+                running[name] = self.pytest(name, ["--lanes=" + taken], out)
         for name, process in running.items():
             while process.poll() is None:
                 with contextlib.suppress(subprocess.TimeoutExpired):
@@ -537,8 +537,6 @@ class Run:
             self.take_report("integration", self.pytest("integration").wait())
             return
         self.run_lanes()
-        say("-- tests that need a quiet machine")
-        self.take_report("quiet", self.pytest("quiet", ["quiet"]).wait())
 
     def fuzzing(self):
         """A minute of each fuzzer, from its corpus."""

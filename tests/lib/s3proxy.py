@@ -45,7 +45,6 @@ A fault is a dict; the first that matches a request is used:
 import argparse
 import asyncio
 import collections
-import ctypes
 import datetime
 import http.client
 import json
@@ -57,6 +56,8 @@ import subprocess
 import sys
 
 import sigv4
+
+from process import keep_freed_memory, tied
 
 SUBRESOURCES = (b"acl", b"location", b"uploads", b"uploadId", b"versioning",
                 b"tagging", b"policy", b"cors", b"lifecycle")
@@ -692,15 +693,11 @@ def main():
     p.add_argument("--control", default="127.0.0.1:0")
     p.add_argument("--storage")
     p.add_argument("--data-port", type=int)
+    keep_freed_memory()
     asyncio.run(serve(p.parse_args()))
 
 
 # What follows is for the programs that start the proxy.
-
-def die_with_parent():
-    """In a child before exec: it gets SIGKILL when its parent's thread ends."""
-    ctypes.CDLL(None).prctl(1, signal.SIGKILL, 0, 0, 0)
-
 
 class S3Proxy:
     """A proxy in a process of its own."""
@@ -709,12 +706,11 @@ class S3Proxy:
                  more=()):
         self.upstream = upstream
         err = open(log, "ab") if log else None
+        argv = [sys.executable, os.path.abspath(__file__), "--upstream",
+                upstream.replace("http://", ""), "--listen", host + ":0", *more]
         self.process = subprocess.Popen(
-            [sys.executable, os.path.abspath(__file__), "--upstream",
-             upstream.replace("http://", ""), "--listen", host + ":0", *more],
-            stdout=subprocess.PIPE, stderr=err, stdin=subprocess.DEVNULL,
-            start_new_session=keep,
-            preexec_fn=None if keep else die_with_parent)
+            argv if keep else tied(argv), stdout=subprocess.PIPE, stderr=err,
+            stdin=subprocess.DEVNULL, start_new_session=keep)
         if err:
             err.close()
         words = self.process.stdout.readline().split()

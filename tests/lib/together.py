@@ -7,7 +7,7 @@ import sys
 import time
 
 import library
-from s3proxy import die_with_parent
+from process import die_with_parent
 
 # Reads a file in order, in pieces of 1 MiB, when it is told to.
 READER = """

@@ -8,7 +8,7 @@ import signal
 import subprocess
 import time
 
-from s3proxy import die_with_parent
+from process import die_with_parent
 from world import Problem
 
 LINES = 60

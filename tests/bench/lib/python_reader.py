@@ -12,7 +12,7 @@ import subprocess
 import sys
 
 import library
-from s3proxy import die_with_parent
+from process import die_with_parent
 from world import READER_S, TOP, Problem
 
 

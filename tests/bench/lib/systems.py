@@ -16,7 +16,7 @@ import uuid
 
 import acached
 import rgw
-from s3proxy import die_with_parent
+from process import die_with_parent
 from world import Problem, remove
 
 TICKS = os.sysconf("SC_CLK_TCK")

@@ -14,7 +14,7 @@ import time
 import types
 
 import rgw
-from s3proxy import die_with_parent
+from process import die_with_parent
 from sigv4 import Presigner
 
 KINDS = ("get", "head", "list", "put", "other")

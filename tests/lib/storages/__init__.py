@@ -18,7 +18,8 @@ import tempfile
 import time
 
 from rgw import clean_env
-from s3proxy import S3Proxy, die_with_parent
+from process import die_with_parent
+from s3proxy import S3Proxy
 
 # This is where contrib/install-deps puts what Debian does not have.
 SERVERS = "/opt/acached-servers"
