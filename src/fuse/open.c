@@ -48,19 +48,23 @@ void fs_reply_open(fuse_req_t req, fuse_ino_t node,
 				      .unique = unique,
 				      .never = fi->flags & O_DIRECT };
 	struct attr latest;
+	const bool follows =
+		fs->tails && fs_known(fs, fs_id(fs, node), &latest);
+	const bool grows = follows && tail_is_growing(&latest);
+	const bool empty =
+		follows && !latest.length && (latest.flags & ATTR_WRITABLE);
 
 	if (!fs_known_node(fs, node, &o.attr))
 		o.attr = (struct attr){ .id = node };
 	retry_end(&fs->retries, fuse_req_ctx(req)->pid);
-	o.not_first = is_young(fs, &o.attr) ||
+	o.not_first = grows || is_young(fs, &o.attr) ||
 		      retry_expects_writer(&fs->retries, attr_ino(&o.attr));
-	o.not_first |= fs->tails && fs_known(fs, fs_id(fs, node), &latest) &&
-		       tail_is_growing(&latest);
+	/* A cached read is not safe while the size changes (pages.h). */
+	o.direct = grows || empty || open_files_count(&fs->open, node).writers;
 	if (n) {
 		o.never |= n->pen != NULL;
 		o.not_first |= loop_now_ms(fs->loop) < n->wanted_ms;
-		o.direct = open_files_count(&fs->open, node).direct_writers ||
-			   (n->pen && pages_are_shared(fs, node));
+		o.direct |= n->pen && pages_are_shared(fs, node);
 		o.pages_old = n->s.pages_old;
 	}
 	passthrough_reply_open(&fs->passthrough, req, &o);

@@ -13,6 +13,10 @@
  * A notification cannot have disturbed a READ that is queued after it.  The end
  * of a write is not reported.  It is known when the same thread sends another
  * request, and assumed OVERSIZE_QUIET_MS after the reply otherwise.
+ *
+ * A cached append that waits for the READ's page lock is not reported either,
+ * and also makes the kernel ignore the size.  Failing the READ would not help,
+ * as its retry may take the lock first.
  */
 #pragma once
 

@@ -13,6 +13,11 @@
  * 3. While the kernel's size may be too large, a READ that ends short is
  *    answered only if the kernel will take the new size from it (oversize.h).
  *
+ * Rule 1 does not protect a read(2) that holds the old last page already: the
+ * kernel reads the size afterwards, and an invalidation does not wait for it.
+ * So a reader is direct if the size is likely to change (open.c).  A cached
+ * append would fill that page in place, but it defeats rule 3, and for longer.
+ *
  * The invalidations of a node run one at a time.  Each `done` may come at once.
  */
 #pragma once

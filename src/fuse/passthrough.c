@@ -190,7 +190,7 @@ void passthrough_reply_open(struct passthrough *p, fuse_req_t req,
 		out.flags |= OPEN_PASSTHROUGH | FOPEN_DIRECT_IO;
 	else if (direct)
 		out.flags |= FOPEN_DIRECT_IO;
-	else if (!o->pages_old)
+	if (!b.id && !o->pages_old)
 		out.flags |= FOPEN_KEEP_CACHE;
 	out.backing = b.id;
 	a.id = o->node;

@@ -47,7 +47,7 @@ struct passthrough_open {
 	/* Without a backing file it bypasses the page cache, if the kernel can
 	 * map it all the same. */
 	bool direct;
-	bool pages_old; /* or else it drops the pages that are there */
+	bool pages_old; /* The open drops the pages that are there. */
 };
 
 /* Answers it, one way or the other. */

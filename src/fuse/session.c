@@ -199,8 +199,15 @@ static void ask_for_passthrough(const struct session *s, struct iovec *body)
 	       &max_stack_depth, sizeof(max_stack_depth));
 }
 
+/* A mountpoint that was made without it stays so. */
 static bool maps_direct(const struct session *s)
 {
+	const struct fuse_init_out *out =
+		(const void *)(s->memory->answer +
+			       sizeof(struct fuse_out_header));
+
+	if (s->memory->answer_len)
+		return out->flags2 & INIT2_DIRECT_MMAP;
 	return !s->o.no_direct_mmap && kernel_offers(s, INIT2_DIRECT_MMAP);
 }
 
@@ -209,8 +216,18 @@ bool session_maps_direct(fuse_req_t req)
 	return maps_direct(fuse_req_userdata(req));
 }
 
-/* Nor does it know of these.  Without the first the kernel would ask for the
- * attribute security.capability before each write. */
+static void ask_for_direct_mmap(const struct session *s, struct iovec *body)
+{
+	struct fuse_init_out *out = body->iov_base;
+
+	if (body->iov_len != sizeof(*out) || !maps_direct(s))
+		return;
+	out->flags |= FUSE_INIT_EXT;
+	out->flags2 |= INIT2_DIRECT_MMAP;
+}
+
+/* Without this flag, which libfuse does not know either, the kernel would ask
+ * for the attribute security.capability before each write. */
 static void ask_for_writing(const struct session *s, struct iovec *body)
 {
 	const struct fuse_init_in *in =
@@ -221,10 +238,6 @@ static void ask_for_writing(const struct session *s, struct iovec *body)
 		return;
 	out->flags &= ~(uint32_t)FUSE_HANDLE_KILLPRIV;
 	out->flags |= in->flags & FUSE_HANDLE_KILLPRIV_V2;
-	if (maps_direct(s)) {
-		out->flags |= FUSE_INIT_EXT;
-		out->flags2 |= INIT2_DIRECT_MMAP;
-	}
 }
 
 static size_t flatten(char *to, size_t room, const struct iovec *iov, int n)
@@ -251,6 +264,7 @@ static ssize_t answer_init(struct session *s, int fd, struct iovec *iov, int n)
 	size_t len;
 
 	ask_for_passthrough(s, &iov[n - 1]);
+	ask_for_direct_mmap(s, &iov[n - 1]);
 	ask_for_writing(s, &iov[n - 1]);
 	len = flatten(answer, sizeof(answer), iov, n);
 	if (m->answer_len &&

@@ -36,5 +36,6 @@ void tails_stop(struct fs *fs);
 void tail_watch(struct fs *fs, fuse_ino_t node);
 
 /* Whether the file has lately grown as a log does.  It is opened without
- * passthrough then, with which a descriptor could not follow it. */
+ * passthrough then, with which a descriptor could not follow it, and bypasses
+ * the page cache. */
 bool tail_is_growing(const struct attr *a);
