@@ -1,5 +1,6 @@
 /* Adding and removing children: indexes and counts stay right. */
 
+#include "core/departed.h"
 #include "core/index.h"
 #include "core/link_ops.h"
 
@@ -93,6 +94,8 @@ void tree_move(struct namespace *ns, uint32_t slot, uint32_t dir,
 	       schema_bytes name)
 {
 	assert(!tree_leads_to_mount(ns, slot));
+	if (inode_at(ns, slot)->parent != dir)
+		departed_note_move(ns, slot);
 	unlink_child(ns, slot);
 	inode_rename(ns, slot, dir, name);
 	link_child(ns, slot);
@@ -117,6 +120,7 @@ void tree_drop_rival(struct namespace *ns, struct dir *d)
 /* Removes an inode with nothing below it. */
 static void remove_leaf(struct namespace *ns, uint32_t slot)
 {
+	departed_note_removal(ns, slot);
 	unlink_child(ns, slot);
 	inode_free(ns, slot);
 }

@@ -11,6 +11,7 @@ libcore_a_SOURCES += %D%/arena.c %D%/arena.h
 libcore_a_SOURCES += %D%/backlog.c
 libcore_a_SOURCES += %D%/check_written.c
 libcore_a_SOURCES += %D%/commit.c
+libcore_a_SOURCES += %D%/departed.c %D%/departed.h
 libcore_a_SOURCES += %D%/link.c %D%/links.h %D%/link_ops.h
 libcore_a_SOURCES += %D%/link_table.c %D%/link_table.h
 libcore_a_SOURCES += %D%/unlink.c

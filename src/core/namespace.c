@@ -9,6 +9,7 @@
 #include <xxhash.h>
 
 #include "base/path.h"
+#include "core/departed.h"
 #include "core/index.h"
 #include "core/link_ops.h"
 
@@ -24,10 +25,12 @@ static const char magic[8] = "acached";
 static struct namespace *handle(void *arena, size_t size)
 {
 	const size_t n_times = size / BYTES_PER_FIRST_TIME;
+	const size_t n_departures = departed_capacity(size);
 	struct namespace *ns;
 
 	assert(size >= LEAST_ARENA);
-	size -= sizeof(*ns) + n_times * sizeof(uint64_t);
+	size -= sizeof(*ns) + n_times * sizeof(uint64_t) +
+		n_departures * DEPARTURE_SIZE;
 	size &= ~(size_t)63;
 	if (size > ARENA_MAX)
 		size = ARENA_MAX;
@@ -40,6 +43,9 @@ static struct namespace *handle(void *arena, size_t size)
 	ns->cursor = &ns->cursor_space;
 	ns->first_times = (uint64_t *)(void *)(ns + 1);
 	ns->n_first_times = n_times;
+	ns->departures =
+		(struct departure *)(void *)(ns->first_times + n_times);
+	ns->departures_max = n_departures;
 	return ns;
 }
 
@@ -425,8 +431,11 @@ static int seek_after(const struct namespace *ns, uint32_t slot, uint64_t after,
 		i = inode_at(ns, a);
 		if (i->parent != slot || !i->data ||
 		    i->generation >> 16 != after >> 48)
+			name = departed_name(ns, inode_id(ns, slot), after);
+		else
+			name = inode_name(ns, a);
+		if (!name.len)
 			return -ESTALE;
-		name = inode_name(ns, a);
 	}
 	if (index_seek(ns, dir_of(ns, slot), name.ptr, name.len, p) && after)
 		index_step(p);

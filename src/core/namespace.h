@@ -150,8 +150,8 @@ int namespace_find(const struct namespace *ns, const void *path, size_t len,
 /*
  * The child after the one whose id is `after` (0: the first), in an order that
  * stays the same over restarts; -ENOENT at the end; -ESTALE if the place was
- * lost.  A child removed meanwhile still marks its place for a good while; one
- * that was renamed marks another, or none.
+ * lost.  A child that was removed or moved to another directory still marks its
+ * place for a good while; one that was renamed within `dir` marks its new one.
  */
 int namespace_next(const struct namespace *ns, uint64_t dir, uint64_t after,
 		   struct inode_view *out) MUST_CHECK;
@@ -191,6 +191,11 @@ int namespace_locate(const struct namespace *ns, const struct inode_view *v,
  * the next; false at the end. */
 bool namespace_next_xattr(const struct namespace *ns, uint64_t id,
 			  uint32_t *place, struct xattr *out);
+
+/* The access ACL that a recently removed entry had.  False: it had none, or
+ * that is no longer known. */
+bool namespace_removed_acl(const struct namespace *ns, uint64_t id,
+			   struct xattr *out);
 
 struct mount_view {
 	uint32_t id;

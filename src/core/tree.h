@@ -280,6 +280,9 @@ struct namespace
 	uint64_t now_ms;       /* its time */
 	uint64_t *first_times; /* behind the handle: dir_time.c */
 	size_t n_first_times;
+	struct departure *departures; /* behind those: departed.h */
+	size_t departures_max;
+	uint64_t n_departed;
 };
 
 static inline void *at_ref(const struct namespace *ns, uint32_t ref)

@@ -541,6 +541,10 @@ void serve_xattrs(void *role, struct rpc_call *call, const void *request)
 	size_t n = 0;
 	int rv = namespace_get_ino(tree(t), req->ino, &v);
 
+	if (rv == -ESTALE && namespace_removed_acl(tree(t), req->ino, &one)) {
+		rpc_reply(call, &(struct xattrs_reply){ { &one, 1 } });
+		return;
+	}
 	if (rv) {
 		rpc_fail_err(call, rv, NULL);
 		return;
