@@ -5,7 +5,8 @@
  * ESTALE would make the kernel look the name up and open that file, but the
  * name may be removed and created once more before that retry.  So the existing
  * file is opened here, in the answer to CREATE.  The kernel checks no
- * permissions then: the open is left to it unless the mode certainly allows it.
+ * permissions then, so we do (caller.h).  The open is left to the kernel only
+ * if the file is not regular, or if too little is known of the caller.
  */
 #pragma once
 

@@ -123,7 +123,9 @@ static int begin_to_write(struct following *f, const struct plan_write_reply *p)
 		return send_to_bound(f, &p->attr);
 	if (has_backing(f) ||
 	    (p->attr.id != f->version &&
-	     open_files_count(&fs->open, f->node).all && may_refuse(f)))
+	     open_files_count(&fs->open, f->node).all &&
+	     !(bound && retry_awaits_writer(&fs->retries, bound->s.ino)) &&
+	     may_refuse(f)))
 		return split_off(f, &p->attr);
 	n = fs_node_entry(fs, f->node, &p->attr);
 	if (!n)

@@ -182,6 +182,22 @@ static struct node *meet_node(struct fs *fs, const struct attr *a)
 	return nodes_meet(&fs->nodes, a);
 }
 
+void fs_reserve_node(struct fs *fs, pid_t thread, const struct attr *a)
+{
+	struct node *n = meet_node(fs, a);
+
+	if (fs_has_backing(fs, n ? n->s.id : a->id)) {
+		if (n)
+			nodes_bind(&fs->nodes, n, false);
+		n = nodes_add(&fs->nodes, 0, a);
+	} else if (!n) {
+		n = nodes_add(&fs->nodes, a->id, a);
+	}
+	if (n && !n->s.removed)
+		nodes_bind(&fs->nodes, n, true);
+	retry_expect_writer(&fs->retries, thread, attr_ino(a));
+}
+
 /* Each commit of another host waits until the kernel has forgotten the file's
  * name.  So where others write, the kernel asks us at each use. */
 void fs_entry(struct fs *fs, uint64_t dir, const struct attr *a,

@@ -131,6 +131,9 @@ bool fs_known_node(const struct fs *fs, fuse_ino_t node, struct attr *out);
  * which may be of a later version.  NULL: the table is full. */
 struct node *fs_node_entry(struct fs *fs, fuse_ino_t node,
 			   const struct attr *a);
+/* Before the fs_entry() of a thread's last attempt to open the file for writing
+ * (retry.h).  Binds a node without passthrough to the file, and keeps it so. */
+void fs_reserve_node(struct fs *fs, pid_t thread, const struct attr *a);
 /* UINT64_MAX: not known. */
 uint64_t fs_length(const struct fs *fs, uint64_t id);
 /* The kernel's attributes, which are remembered. */

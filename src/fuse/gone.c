@@ -2,6 +2,8 @@
 
 #include <errno.h>
 
+#include "fuse/intent.h"
+
 /* A cluster that was made anew refuses the connection with ESTALE too. */
 bool gone_is_reported(const struct request *r, int code)
 {
@@ -121,11 +123,19 @@ bool gone_getattr(struct request *r)
 	static const struct request_ops probe = { "getattr", NULL,
 						  gone_probe_answer,
 						  gone_probe_fail };
+	enum intent intent = INTENT_OTHER;
 	struct attr last;
 
 	if (!gone_is_handled(r->fs, r->node, &last))
 		return false;
-	if (!gone_must_serve(r->req, r->node)) {
+	if (!gone_is_open(r->fs, r->node) &&
+	    leases_is_lent(r->fs->leases, request_id(r)))
+		intent = intent_of_getattr(fuse_req_ctx(r->req)->pid,
+					   attr_ino(&last));
+	if (intent == INTENT_RUNNING && ++r->asked < INTENT_LOOKS) {
+		r->ops->ask(r);
+	} else if (intent != INTENT_FSTAT &&
+		   !gone_must_serve(r->req, r->node)) {
 		fuse_reply_err(r->req, ESTALE);
 	} else if (!S_ISREG(last.mode)) {
 		gone_reply_attr(r, NULL, true);

@@ -1,5 +1,6 @@
 noinst_LIBRARIES += libfuse.a
 libfuse_a_SOURCES =
+libfuse_a_SOURCES += %D%/caller.c %D%/caller.h
 libfuse_a_SOURCES += %D%/change.c %D%/change.h
 libfuse_a_SOURCES += %D%/confirm.c %D%/confirm.h
 libfuse_a_SOURCES += %D%/closing.c %D%/closing.h

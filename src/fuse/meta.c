@@ -14,22 +14,36 @@ enum {
 	STATFS_BLOCK = 4096,
 	NAME_LEN = 255,
 	NEXT = 16, /* names behind one that is asked for */
-	INTENT_LOOKS = 1000,
 };
 
 /* Ids tell so many apart. */
 #define MOST_INODES (UINT64_C(1) << 32)
 
+/* The intent of a thread that may be on its last attempt to open `a`. */
+static enum intent retry_intent(fuse_req_t req, const struct attr *a)
+{
+	const pid_t thread = fuse_req_ctx(req)->pid;
+	struct fs *fs = fs_of(req);
+
+	return thread && fs->o.writable && S_ISREG(a->mode) &&
+			       (a->flags & ATTR_WRITABLE) &&
+			       retry_is_running(&fs->retries, thread)
+		       ? intent_of(thread)
+		       : INTENT_OTHER;
+}
+
 /* The kernel may not keep that a name is missing: nothing could tell it when
  * the name comes. */
 static void reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name,
-			 const struct known_name *k)
+			 const struct known_name *k, enum intent intent)
 {
 	/* `k` may be overwritten when other attributes are remembered. */
 	const struct known_name found = *k;
 	struct fuse_entry_param e = { 0 };
 	struct fs *fs = fs_of(req);
 
+	if (found.attr.id && intent == INTENT_WRITING)
+		fs_reserve_node(fs, fuse_req_ctx(req)->pid, &found.attr);
 	if (found.attr.id) {
 		if (!S_ISDIR(found.attr.mode))
 			fs_dirs_note_lookup(req);
@@ -71,15 +85,20 @@ static void lookup_answer(struct request *r, const void *reply)
 	};
 	const enum intent intent =
 		p->unchecked ? intent_of(fuse_req_ctx(r->req)->pid)
-			     : INTENT_OTHER;
+			     : retry_intent(r->req, &p->attr);
 	const struct dirent *d;
 	size_t i;
 
 	/* A caller that has been preempted gets the time of another call to the
 	 * master to go to sleep.  In the end it counts as a reader. */
-	if (intent != INTENT_OTHER) {
+	if (p->unchecked &&
+	    (intent == INTENT_READING || intent == INTENT_RUNNING)) {
 		r->plus =
 			intent == INTENT_READING || ++r->asked >= INTENT_LOOKS;
+		lookup_ask(r);
+		return;
+	}
+	if (intent == INTENT_RUNNING && ++r->asked < INTENT_LOOKS) {
 		lookup_ask(r);
 		return;
 	}
@@ -93,7 +112,7 @@ static void lookup_answer(struct request *r, const void *reply)
 	    leases_hold(r->fs->leases, lease_listing(parent), k.stamp))
 		names_put(names, parent, r->text, strlen(r->text), &k.attr,
 			  k.stamp);
-	reply_lookup(r->req, r->node, r->text, &k);
+	reply_lookup(r->req, r->node, r->text, &k, intent);
 }
 
 static void lookup_fail(struct request *r, int code)
@@ -122,13 +141,15 @@ void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 	};
 	const struct known_name *k =
 		known_name(fs_of(req), fs_id(fs_of(req), parent), name);
+	const enum intent intent =
+		k ? retry_intent(req, &k->attr) : INTENT_OTHER;
 
 	if (control_lookup(fs_of(req)->control, req, parent, name))
 		return;
 	if (strlen(name) > NAME_LEN)
 		fuse_reply_err(req, ENAMETOOLONG);
-	else if (k && !needs_target(req, k))
-		reply_lookup(req, parent, name, k);
+	else if (k && !needs_target(req, k) && intent != INTENT_RUNNING)
+		reply_lookup(req, parent, name, k, intent);
 	else
 		request_start(request_new(req, &ops, parent, name));
 }

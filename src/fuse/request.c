@@ -72,6 +72,9 @@ static void on_reply(struct cluster_call *call, int code, const void *reply)
 	if (r->changed)
 		r->changed(r, code, reply);
 	r->changed = NULL;
+	if (r->may_be_gone && code == -ESTALE && call->heard)
+		code = 0;
+	r->may_be_gone = false;
 	if (!still_wanted(r)) {
 		leave(r);
 		return;

@@ -39,7 +39,8 @@ struct request {
 	/* Of change.h.  `changed` gets the end of the call that runs. */
 	uint64_t unique;
 	bool resent, drops_privileges;
-	unsigned change; /* the number of the call */
+	bool may_be_gone; /* ESTALE of the running call counts as success */
+	unsigned change;  /* the number of the call */
 	void (*changed)(struct request *r, int code, const void *reply);
 	struct lease_stamp stamp;
 

@@ -183,7 +183,7 @@ void retry_expect_writer(struct retries *t, pid_t thread, uint64_t ino)
 	r->writes_until_ms = loop_now_ms(t->loop) + RETRY_WINDOW_MS;
 }
 
-bool retry_expects_writer(struct retries *t, uint64_t ino)
+static bool retry_has_writer(struct retries *t, uint64_t ino, bool shared)
 {
 	const struct retry *r;
 	const struct list *l;
@@ -191,9 +191,19 @@ bool retry_expects_writer(struct retries *t, uint64_t ino)
 	retries_expire(t);
 	for (l = t->all.next; l != &t->all; l = l->next) {
 		r = list_entry(l, struct retry, link);
-		if (r->writes == ino &&
+		if (r->writes == ino && (r->thread || shared) &&
 		    loop_now_ms(t->loop) < r->writes_until_ms)
 			return true;
 	}
 	return false;
+}
+
+bool retry_expects_writer(struct retries *t, uint64_t ino)
+{
+	return retry_has_writer(t, ino, true);
+}
+
+bool retry_awaits_writer(struct retries *t, uint64_t ino)
+{
+	return retry_has_writer(t, ino, false);
 }

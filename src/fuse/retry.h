@@ -64,3 +64,5 @@ void retry_end(struct retries *t, pid_t thread);
  * the file must keep its node, as if it were open for writing already. */
 void retry_expect_writer(struct retries *t, pid_t thread, uint64_t ino);
 bool retry_expects_writer(struct retries *t, uint64_t ino);
+/* The same without thread 0, of which it is not known when it has come back. */
+bool retry_awaits_writer(struct retries *t, uint64_t ino);

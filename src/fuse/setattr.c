@@ -48,11 +48,15 @@ static uint32_t mode_after_change(const struct request *r)
 bool setattr_drops_privileges(struct request *r)
 {
 	const uint32_t mode = mode_after_change(r);
-	struct node *n = nodes_get(&r->fs->nodes, r->node);
+	struct node *n = NULL;
+	struct attr a;
 
 	r->drops_privileges = false;
 	if (!mode)
 		return false;
+	/* The entry keeps the mode if another host has removed the file. */
+	if (fs_known_node(r->fs, r->node, &a))
+		n = fs_node_entry(r->fs, r->node, &a);
 	if (n) {
 		n->s.mode = mode;
 		nodes_save(&r->fs->nodes, n);
@@ -60,6 +64,7 @@ bool setattr_drops_privileges(struct request *r)
 	session_expire_attrs(r->fs->o.device, r->node);
 	if (n && n->s.removed)
 		return false;
+	r->may_be_gone = true;
 	change_call(r, client_set_attr(
 			       &(struct client_set_attr){ .at = change_at(r),
 							  .given = GIVEN_MODE,
@@ -162,6 +167,7 @@ static void setattr_answer(struct request *r, const void *reply)
 				false, request_go_on, request_hold(r));
 		break;
 	case CUT:
+		retry_end(&r->fs->retries, fuse_req_ctx(r->req)->pid);
 		closing_note_author(r->fs, r->node, fuse_req_ctx(r->req)->pid);
 		pen_run(r->fs, r->node, &cut, request_go_on, request_hold(r));
 		break;

@@ -68,6 +68,13 @@ static void take_attr(struct check *c, const struct attr *a)
 		take_rights(c, (schema_bytes){ 0 });
 }
 
+/* The last attributes of a node do not say whether it had an ACL. */
+static void take_removed(struct check *c)
+{
+	c->attr.flags |= ATTR_HAS_XATTRS;
+	take_attr(c, &c->attr);
+}
+
 /* A file that was replaced or removed may still be open.  A master of release
  * 0.1.0 lacks the call, and commits nothing. */
 static void on_latest(struct cluster_call *call, int code, const void *reply)
@@ -80,7 +87,7 @@ static void on_latest(struct cluster_call *call, int code, const void *reply)
 	else if ((code == -ESTALE || code == -ENOENT || code == ERR_CHANGED ||
 		  code == -EOPNOTSUPP) &&
 		 fs_known_node(c->fs, c->subjects[c->known].node, &c->attr))
-		take_rights(c, (schema_bytes){ 0 });
+		take_removed(c);
 	else
 		check_end(c, fuse_errno(code));
 }

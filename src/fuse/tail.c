@@ -56,7 +56,8 @@ static bool tail_has_edits(const struct tail *t)
 }
 
 /* Readers are left with a node of their own: a new open of this one could find
- * the size from before the move in the kernel. */
+ * the size from before the move in the kernel.  A node that a writer is about
+ * to open has to stay bound, so it moves in a later round. */
 static void tail_move(struct tail *t, const struct plan_write_reply *latest)
 {
 	struct fs *fs = t->fs;
@@ -66,7 +67,8 @@ static void tail_move(struct tail *t, const struct plan_write_reply *latest)
 		return;
 	if (n->pen) {
 		fs->tails->pens->move(fs, n, latest);
-	} else {
+	} else if (!n->s.bound ||
+		   !retry_awaits_writer(&fs->retries, n->s.ino)) {
 		nodes_bind(&fs->nodes, n, false);
 		pages_adopt(fs, n, &latest->attr);
 	}

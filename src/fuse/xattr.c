@@ -7,7 +7,10 @@
  */
 #include "fuse/xattr.h"
 
+#include <endian.h>
 #include <errno.h>
+#include <linux/posix_acl.h>
+#include <linux/posix_acl_xattr.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/xattr.h>
@@ -78,11 +81,33 @@ static void reply_list(struct request *r, const struct xattrs_reply *all)
 	free(list);
 }
 
+/* Only this mountpoint knows of a chmod after the file was removed. */
+static void reply_removed_acl(struct request *r, schema_bytes value,
+			      uint32_t mode)
+{
+	struct posix_acl_xattr_header *head = mem_copy(value.ptr, value.len);
+	struct posix_acl_xattr_entry *e = (void *)(head + 1);
+
+	for (; (char *)(e + 1) <= (char *)head + value.len; e++) {
+		if (le16toh(e->e_tag) == ACL_USER_OBJ)
+			e->e_perm = htole16(mode >> 6 & 7);
+		else if (le16toh(e->e_tag) == ACL_MASK)
+			e->e_perm = htole16(mode >> 3 & 7);
+		else if (le16toh(e->e_tag) == ACL_OTHER)
+			e->e_perm = htole16(mode & 7);
+	}
+	xattr_reply(r->req, r->size, head, value.len);
+	free(head);
+}
+
 static void xattrs_answer(struct request *r, const void *reply)
 {
 	const struct xattr *x = r->text ? xattr_find(reply, r->text) : NULL;
+	const struct node *n = nodes_get(&r->fs->nodes, r->node);
 
-	if (x)
+	if (x && n && n->s.removed && !strcmp(r->text, ACL_ACCESS))
+		reply_removed_acl(r, x->value, n->s.mode);
+	else if (x)
 		xattr_reply(r->req, r->size, x->value.ptr, x->value.len);
 	else if (r->text)
 		fuse_reply_err(r->req, ENODATA);
@@ -95,11 +120,28 @@ static void xattrs_ask(struct request *r)
 	request_call(r, client_xattrs(request_id(r)));
 }
 
+/* The entry was removed.  If it had an ACL, the master would have sent that. */
+static void gone_fail(struct request *r, int code)
+{
+	if (code == -ESTALE)
+		xattrs_answer(r, &(struct xattrs_reply){ 0 });
+	else
+		fs_reply_error(r->req, r->node, "getxattr", code, &r->call.err);
+}
+
+static void xattrs_fail(struct request *r, int code)
+{
+	if (gone_is_reported(r, code) && gone_must_serve(r->req, r->node))
+		gone_fail(r, code);
+	else
+		fs_reply_error(r->req, r->node, "getxattr", code, &r->call.err);
+}
+
 static const struct request_ops with_xattrs = {
 	"getxattr",
 	xattrs_ask,
 	xattrs_answer,
-	NULL,
+	xattrs_fail,
 };
 
 static void attr_ask(struct request *r)
@@ -121,14 +163,6 @@ static void attr_answer(struct request *r, const void *reply)
 }
 
 /* A version that is no more may still be open, and its file may go on. */
-static void gone_fail(struct request *r, int code)
-{
-	if (code == -ESTALE)
-		xattrs_answer(r, &(struct xattrs_reply){ 0 });
-	else
-		fs_reply_error(r->req, r->node, "getxattr", code, &r->call.err);
-}
-
 static void attr_fail(struct request *r, int code)
 {
 	static const struct request_ops ops = {

@@ -10,6 +10,10 @@ check_PROGRAMS += %D%/test_session
 %C%_test_session_LDADD = $(TESTFUSE_LIBS)
 
 
+check_PROGRAMS += %D%/test_caller
+%C%_test_caller_LDADD = $(TESTFUSE_LIBS)
+%C%_test_caller_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+
 check_PROGRAMS += %D%/test_dir
 %C%_test_dir_LDADD = $(TESTFUSE_LIBS)
 

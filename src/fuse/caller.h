@@ -1,0 +1,37 @@
+/*
+ * The permission checks of open(2), for a file that is opened in the answer to
+ * CREATE.  The kernel makes none then.
+ */
+#pragma once
+
+#include <sys/types.h>
+
+#include "client/access.h"
+
+/* A request gives the user and the group.  The rest comes from /proc. */
+struct caller {
+	struct access_who who;
+	uint64_t capabilities; /* those that it certainly has */
+	bool groups_known, capabilities_known;
+};
+
+enum verdict { VERDICT_ALLOWED, VERDICT_DENIED, VERDICT_UNKNOWN };
+
+/* `thread` is 0 if it is in another PID namespace.  caller_close() follows. */
+void caller_init(struct caller *c, pid_t thread, uid_t uid, gid_t gid);
+void caller_close(struct caller *c);
+
+/* Whether it may open the regular file with these flags.  `acl` is the value of
+ * system.posix_acl_access, or empty.  Pure. */
+enum verdict caller_may_open(const struct caller *c, const struct attr *file,
+			     schema_bytes acl, int flags);
+
+/* The mode that the file has after the caller has truncated it.  Pure. */
+uint32_t caller_mode_after_truncation(const struct caller *c,
+				      const struct attr *file);
+
+/* The sysctl fs.protected_regular, or -1 if it cannot be read. */
+int caller_protection_level(void);
+/* Whether that level lets it open the file in `dir` with O_CREAT.  Pure. */
+enum verdict caller_may_reuse(const struct caller *c, const struct attr *file,
+			      const struct attr *dir, int level);
