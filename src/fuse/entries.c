@@ -150,7 +150,6 @@ static void create_answer(struct request *r, const void *reply)
 		return;
 	}
 	nodes_bind(nodes, n, true);
-	retry_end(&r->fs->retries, fuse_req_ctx(r->req)->pid);
 	fs_entry(r->fs, request_id(r), &p->attr, r->stamp, &e);
 	write_reply_open(r, n, &e);
 	pen_settle(n);

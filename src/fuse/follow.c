@@ -45,8 +45,6 @@ static void end_following(struct following *f, int code)
 	const struct pen_work empty = { .verb = WRITER_RESIZE };
 	struct node *n = node_of(f);
 
-	if (!code && f->writes)
-		retry_end(&f->fs->retries, f->thread);
 	if (!code && f->anew)
 		pen_run(f->fs, f->node, &empty, f->done, f->arg);
 	else if (!code && !f->writes && n && n->dropping)

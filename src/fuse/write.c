@@ -65,6 +65,7 @@ bool write_take_handle(struct request *r, struct node *n)
 		open_files_mark(open, r->fi.fh, how);
 	if (!r->fi.fh)
 		return false;
+	retry_end(&r->fs->retries, fuse_req_ctx(r->req)->pid);
 	if (r->fi.flags & (O_TRUNC | O_CREAT))
 		closing_note_author(r->fs, n->s.id, fuse_req_ctx(r->req)->pid);
 	n->s.unopened = false;

@@ -101,6 +101,29 @@ def test_truncating_a_file_that_was_just_created_clears_set_user_id(dirs):
                 (creator(BOB, 0o666, os.O_TRUNC, check), b, 200)) == {"ok"}
 
 
+@pytest.mark.parametrize("mode", ["r+b", "ab"])
+def test_many_programs_open_a_file_that_another_host_changes(dirs, mode):
+    def change(directory, i):
+        if i % 4:
+            put(directory + "/f", b"x", mode)
+        else:
+            put(directory + "/new", b"x")
+            os.replace(directory + "/new", directory + "/f")
+
+    def open_to_write(directory, _):
+        os.close(os.open(directory + "/f", os.O_RDWR))
+
+    def hold(directory, i, fds=[]):  # noqa: B006
+        fds.append(os.open(directory + "/f", os.O_RDONLY))
+        if i > 8:
+            os.close(fds.pop(0))
+
+    a, _, c = dirs
+    put(a + "/f", b"x")
+    assert race((change, a, 400), (hold, c, 0),
+                *[(open_to_write, c, 0)] * 4) == {"ok"}
+
+
 def test_fstat_of_a_path_descriptor_while_the_kernel_has_the_name(dirs):
     a, _, c = dirs
     put(a + "/f", b"old")
