@@ -208,6 +208,21 @@ static int check_persisted(struct cli *cli, const char *dir)
 		       st.why[0] ? ": " : "", st.why);
 }
 
+/* Writers on other nodes may have committed since the cluster was persisted. */
+static int check_cluster_persisted(struct cli *cli, struct unpersisted u)
+{
+	char files[64];
+
+	if (!u.files)
+		return 0;
+	text_files(files, sizeof(files), u.files, u.bytes);
+	return err_set(
+		&cli->err, -EIO,
+		"the master has stopped before %s %s persisted; keep its "
+		"directories, start it, stop the writers and try again",
+		files, u.files == 1 ? "was" : "were");
+}
+
 /* ---- the command ---- */
 
 static int stop_node(struct cli *cli, const struct node *n, const char *point,
@@ -247,6 +262,8 @@ static int stop(struct cli *cli, const char *dir, const char *point,
 		clear_dead(&n, point);
 	if (!rv && persist && !unused)
 		rv = check_persisted(cli, dir);
+	if (!rv && persist && runs(&n, "master"))
+		rv = check_cluster_persisted(cli, u);
 	if (rv)
 		rv = cli_failed_at(cli, what);
 	else

@@ -9,6 +9,11 @@
  * One walk over the backlogs serves all stopping workers.  It counts what
  * depends on each, claims what is due and hurries the steps.  A call is
  * answered after a walk that found nothing pending, or after WAIT_MS.
+ *
+ * `stop --persist` promises that nothing is left, but a writer may still commit
+ * a draft that the worker has.  So before that answer the worker is fenced: new
+ * commits that depend on it are refused.  When the earlier ones are applied,
+ * one more walk includes them.
  */
 
 #include <errno.h>
@@ -20,6 +25,7 @@
 
 enum {
 	WAIT_MS = 1000,
+	DRAIN_MS = 10,      /* between two looks whether commits are applied */
 	STOPPING_MS = 3000, /* after an answer, unless another call comes */
 	/* Steps of one worker that overtake the queues, which have no limit on
 	 * the calls for these. */
@@ -47,6 +53,7 @@ struct stopping_worker {
 	uint64_t until_ms;
 	bool counted; /* The running walk began after its call. */
 	bool waits;   /* Its last answer had pending changes, or is to come. */
+	bool drained; /* It is fenced, and `since` includes all its commits. */
 	struct tally tally;
 };
 
@@ -252,6 +259,33 @@ static void forget_expired(struct persister *p)
 	}
 }
 
+static void note_drained(const struct persister *p, struct stopping_worker *w)
+{
+	const struct known_worker *k = workers_get(p->o.workers, w->id);
+	struct namespace_totals totals;
+
+	if (w->drained && k->fenced)
+		return;
+	w->drained = k->fenced && !k->commits;
+	namespace_totals(persister_tree(p), &totals);
+	if (w->drained)
+		w->since = totals.applied;
+}
+
+/* Whether the answer "nothing is left" has to wait for one more walk. */
+static bool fence_before_answer(struct persister *p, struct stopping_worker *w)
+{
+	struct known_worker *k = workers_get(p->o.workers, w->id);
+
+	if (!w->all || w->drained || w->tally.pending || w->tally.files)
+		return false;
+	k->fenced = true;
+	p->flushes.next_walk_ms =
+		persister_now_ms(p) + (k->commits ? DRAIN_MS : 0);
+	persister_look_at(p, p->flushes.next_walk_ms);
+	return true;
+}
+
 /* False: no call waits. */
 static bool begin_walk(struct persister *p)
 {
@@ -264,6 +298,8 @@ static bool begin_walk(struct persister *p)
 		w->tally = (struct tally){ 0 };
 		w->counted = w->call != NULL;
 		any |= w->counted;
+		if (w->counted)
+			note_drained(p, w);
 	}
 	return any;
 }
@@ -313,6 +349,8 @@ void flushes_look(struct persister *p)
 	f->next_walk_ms =
 		now_ms + (f->walk.visited + p->steps.used) / WALKED_A_MS;
 	while ((w = next_worker(p, &at))) {
+		if (w->counted && fence_before_answer(p, w))
+			continue;
 		if (w->counted && (!w->tally.pending || now_ms >= w->until_ms))
 			answer(p, w);
 		else if (w->call)

@@ -39,6 +39,7 @@ struct entry_op {
 	struct groundwork groundwork;
 	struct journal_req journal;
 	struct timer again;
+	unsigned counted; /* bit i: in `commits` of the commit's i-th worker */
 };
 
 static void lay_groundwork(struct entry_op *op);
@@ -298,6 +299,38 @@ static bool awaits_turn(const struct entry_op *op)
 				      op->record.stamp.client, now_ms);
 }
 
+/* False: each worker with the draft is fenced, so none would persist it. */
+static bool commit_begin(struct entry_op *op)
+{
+	const struct staged *staged = &op->record.commit.staged;
+	struct known_worker *k;
+	size_t fenced = 0;
+
+	if (!staged->draft || staged->workers.n > DURABLE_MAX)
+		return true;
+	for (size_t i = 0; i < staged->workers.n; i++) {
+		k = workers_get(&op->term->workers, staged->workers.at[i]);
+		fenced += k && k->fenced;
+		if (!k || k->fenced)
+			continue;
+		k->commits++;
+		op->counted |= 1U << i;
+	}
+	return !fenced || fenced < staged->workers.n;
+}
+
+static void on_committed(struct journal_req *req,
+			 const struct namespace_result *res)
+{
+	struct entry_op *op = container_of(req, struct entry_op, journal);
+	const uint32_t *workers = op->record.commit.staged.workers.at;
+
+	for (size_t i = 0; op->counted >> i; i++)
+		if (op->counted >> i & 1)
+			workers_get(&op->term->workers, workers[i])->commits--;
+	on_changed(req, res);
+}
+
 static void on_groundwork(struct groundwork *g, int code, const struct err *err)
 {
 	struct entry_op *op = container_of(g, struct entry_op, groundwork);
@@ -312,6 +345,14 @@ static void on_groundwork(struct groundwork *g, int code, const struct err *err)
 	}
 	if (awaits_settling(op) || awaits_turn(op)) {
 		loop_timer_start(t->o.loop, &op->again, AGAIN_MS, on_again);
+		return;
+	}
+	if (r->type == JOURNAL_commit && !commit_begin(op)) {
+		rpc_fail(
+			op->call, -EIO,
+			"the worker that has the file's bytes was stopped with "
+			"--persist: write the file again");
+		free(op);
 		return;
 	}
 	if (r->type == JOURNAL_create)
@@ -329,7 +370,8 @@ static void on_groundwork(struct groundwork *g, int code, const struct err *err)
 	    !groundwork_follow(tree(t), &r->remove.at, &v, NULL) &&
 	    S_ISDIR(v.mode))
 		replaced_add_tree(&t->keeper.replaced, v.id);
-	journal_submit(t->o.journal, r, &op->journal, on_changed);
+	journal_submit(t->o.journal, r, &op->journal,
+		       op->counted ? on_committed : on_changed);
 }
 
 static void lay_groundwork(struct entry_op *op)

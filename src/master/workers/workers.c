@@ -210,6 +210,8 @@ uint64_t workers_register(struct workers *w, uint32_t id,
 	k->capacity = req->capacity;
 	k->used = req->used;
 	k->live = k->reporting = true;
+	k->fenced &= k->life == req->life;
+	k->life = req->life;
 	seen(k);
 	heard = reports_heard(w->o.reports, id, req->life);
 	if (changed)

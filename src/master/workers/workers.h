@@ -53,6 +53,13 @@ struct known_worker {
 	uint64_t seen_ms;      /* loop's time */
 	uint64_t seen_wall_ms; /* for reports */
 	uint64_t heartbeats;   /* So many have come from it. */
+	uint64_t life;         /* of the process that has registered last */
+	/* That process ends by `stop --persist`, and would not persist further
+	 * commits (persist/flush.c). */
+	bool fenced;
+	/* Commits of its drafts that were submitted before that, and are not
+	 * applied yet. */
+	unsigned commits;
 	/* To call it, by peer_rpc(): a connection that may be gone on the next
 	 * turn. */
 	struct peer peer;
