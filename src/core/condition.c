@@ -23,6 +23,11 @@ static bool has_version(const struct condition *c, schema_bytes version)
 	       memcmp(c->bytes, version.ptr, version.len) == 0;
 }
 
+static struct fingerprint print_of(const struct step *s)
+{
+	return (struct fingerprint){ s->length, s->mtime_ns };
+}
+
 /* ---- the list ---- */
 
 struct condition *condition_find(const struct namespace *ns, uint32_t slot,
@@ -69,7 +74,7 @@ static struct condition *condition_insert(struct namespace *ns, struct lag *l,
 	c->attempt_step = head->attempt_step;
 	c->attempt_id = head->attempt_id;
 	c->replaced_step = head->replaced_step;
-	c->length = head->length;
+	c->print = head->print;
 	c->source_dir = head->source_dir;
 	c->source_len = head->source_len;
 	c->version_len = head->version_len;
@@ -90,7 +95,7 @@ static struct condition *condition_add(struct namespace *ns, struct lag *l,
 {
 	const struct condition head = {
 		.replaced_step = n->replaced_step,
-		.length = n->length,
+		.print = n->print,
 		.source_dir = n->source_dir,
 		.source_len = (uint16_t)n->source_len,
 		.version_len = (uint8_t)n->version_len,
@@ -101,7 +106,7 @@ static struct condition *condition_add(struct namespace *ns, struct lag *l,
 	};
 	const struct condition move = {
 		.step = n->move.step,
-		.length = n->move.length,
+		.print = n->move.print,
 		.version_len = n->move.version_len,
 		.kind = n->move.kind,
 		.unsure = n->move.unsure,
@@ -202,7 +207,7 @@ static void require_stored(const struct namespace *ns, uint32_t slot,
 	if (!c.version.len)
 		return;
 	out->kind = REQUIRES_VERSION;
-	out->length = c.length;
+	out->print = (struct fingerprint){ c.length, c.mtime_ns };
 	out->version_len = c.version.len;
 	memmove(out->version, c.version.ptr, c.version.len);
 }
@@ -266,14 +271,14 @@ static void require_replaced(const struct namespace *ns, uint32_t old,
 		out->kind = c->kind;
 		out->unsure = c->unsure || c->attempt_step;
 		out->replaced_step = c->replaced_step;
-		out->length = c->length;
+		out->print = c->print;
 		out->version_len = c->version_len;
 		memcpy(out->version, c->bytes, c->version_len);
 	}
 	if (s) {
 		/* If it is given up, an earlier put is the last to land. */
 		if (!(s->kind == STEP_PUT && c && c->unsure))
-			out->length = s->length;
+			out->print = print_of(s);
 		out->sure_before = !out->unsure;
 		out->unsure = true;
 		out->replaced_step = s->number;
@@ -307,7 +312,7 @@ static void keep_move(const struct namespace *ns, uint32_t old,
 	if (!first || step_find(ns, first->replaced_step))
 		return;
 	out->move.step = first->step;
-	out->move.length = first->length;
+	out->move.print = first->print;
 	out->move.kind = first->kind;
 	out->move.unsure = first->unsure;
 	out->move.version_len = first->version_len;
@@ -467,7 +472,7 @@ void condition_adopt_put(struct namespace *ns, uint32_t primary, uint32_t heir)
 	} else if (l->step > put->number &&
 		   (next = condition_find(ns, primary, l->step))) {
 		next->unsure = false;
-		next->length = c->length;
+		next->print = c->print;
 		next->attempt_step = put->number;
 		next->attempt_id = inode_id(ns, primary);
 	}
@@ -564,32 +569,71 @@ static void make_sure_again(struct namespace *ns, struct lag *l,
 		condition_set_version(ns, l, c, end->version);
 }
 
+/* Whether a later step deletes or moves what `s` has written at `path`. */
+static bool is_vacated_later(const struct namespace *ns, const struct step *s,
+			     schema_bytes path)
+{
+	const struct step *later;
+
+	if (!steps_above_path(ns, s->mount, path).covered)
+		return false;
+	for (uint32_t ref = s->links.behind; ref; ref = later->links.behind) {
+		later = at_ref(ns, ref);
+		if (later->mount == s->mount && step_covers(later) &&
+		    is_at_or_below(path, step_path(later)))
+			return true;
+	}
+	return false;
+}
+
+/* The condition of a file that depends on steps of a replaced one, or NULL. */
+static struct condition *condition_of_replacer(const struct namespace *ns,
+					       uint32_t slot)
+{
+	const struct lag *l = slot ? lag_of(ns, slot) : NULL;
+	struct condition *c = l ? condition_at(ns, l->conditions) : NULL;
+
+	while (c && !c->replaced_step)
+		c = condition_at(ns, c->next);
+	return c;
+}
+
 void condition_replaced_step_ended(struct namespace *ns, const struct step *s,
 				   const struct step_end *end)
 {
 	const bool moves = s->kind == STEP_MOVE, attrs = s->kind == STEP_ATTRS;
+	const schema_bytes path = moves ? step_to(s) : step_path(s);
 	struct condition *c;
 	struct lag *l;
 	uint32_t slot;
 
 	if (!mode_is_file(s->mode) || !(s->kind == STEP_PUT || moves || attrs))
 		return;
-	slot = entry_at(ns, s->mount, moves ? step_to(s) : step_path(s));
+	/* The file or its directory may still have to be moved. */
+	slot = entry_after_moves(ns, s, path);
+	if (slot && end->result == STEP_DONE && end->was.len &&
+	    end->version.len)
+		condition_follow(ns, slot, end->was, end->version);
+	c = condition_of_replacer(ns, slot);
+	if (!c || c->replaced_step != s->number)
+		slot = entry_at(ns, s->mount, path);
 	l = slot ? lag_of(ns, slot) : NULL;
 	if (l && moves && end->result != STEP_CONFLICT)
 		condition_remove(ns, l, condition_find(ns, slot, s->number));
-	c = l ? condition_at(ns, l->conditions) : NULL;
-	while (c && !c->replaced_step)
-		c = condition_at(ns, c->next);
-	if (c && (attrs || end->result == STEP_GIVEN_UP)) {
+	c = condition_of_replacer(ns, slot);
+	if (!c)
+		return;
+	if (attrs || (end->result == STEP_GIVEN_UP && !end->version.len)) {
 		if (c->sure_before && c->replaced_step == s->number)
 			make_sure_again(ns, l, c, end);
-	} else if (c && end->result == STEP_CONFLICT) {
+	} else if (end->result == STEP_CONFLICT) {
 		c->unsure = false; /* The name has nothing of ours. */
-	} else if (c && end->result == STEP_DONE) {
-		c->length = s->length;
+	} else if (end->result != STEP_NOT_STORABLE &&
+		   (c->replaced_step == s->number ||
+		    !is_vacated_later(ns, s, path))) {
+		c->print = print_of(s);
 		c->unsure = c->replaced_step != s->number || !end->version.len;
-		if (!c->unsure)
+		if (end->version.len)
 			condition_set_version(ns, l, c, end->version);
 	}
 }
@@ -603,7 +647,7 @@ static void put_given_up(struct namespace *ns, uint32_t slot,
 	if (end->version.len) { /* It has landed. */
 		c->attempt_step = c->attempt_id = 0;
 		c->unsure = false;
-		c->length = s->length;
+		c->print = print_of(s);
 		condition_set_version(ns, lag_of(ns, slot), c, end->version);
 		return;
 	}
@@ -627,7 +671,7 @@ static void put_ended(struct namespace *ns, uint32_t slot, const struct step *s,
 	} else if (end->result == STEP_DONE) {
 		condition_remove(ns, l, own);
 		if (next)
-			next->length = s->length;
+			next->print = print_of(s);
 		if (next && end->version.len)
 			condition_set_version(ns, l, next, end->version);
 		else
@@ -685,6 +729,11 @@ bool steps_condition(const struct namespace *ns, const struct step_view *step,
 
 	*out = (struct step_condition){ 0 };
 	*tag_step = step->number;
+	if (s && s->kind == STEP_DELETE && mode_is_file(s->mode)) {
+		out->kind = s->target_len ? REQUIRES_VERSION : REQUIRES_NOTHING;
+		out->version = step->target;
+		return s->target_len > 0;
+	}
 	if (s && s->kind == STEP_PUT && s->cleanup) {
 		out->kind = REQUIRES_ABSENT;
 		return true;
@@ -700,7 +749,8 @@ bool steps_condition(const struct namespace *ns, const struct step_view *step,
 		.kind = c->kind,
 		.version = { c->bytes, c->version_len },
 		.unsure = c->unsure,
-		.length = c->length,
+		.length = c->print.length,
+		.mtime_ns = c->print.mtime_ns,
 	};
 	if (c->attempt_id == step->id)
 		*tag_step = c->attempt_step;

@@ -16,6 +16,8 @@
 
 #pragma once
 
+#include <string.h>
+
 #include "base/path.h"
 #include "core/conflicts.h"
 #include "core/written.h"
@@ -23,6 +25,11 @@
 /* A condition.kind beside those of enum step_requires: the version that the put
  * under way will give to the file. */
 enum { REQUIRES_LAST_PUT = REQUIRES_VERSION + 1 };
+
+/* How a file of ours is recognized when its version is not known. */
+struct fingerprint {
+	uint64_t length, mtime_ns;
+};
 
 /* The version and the name of the source follow. */
 struct condition {
@@ -33,7 +40,7 @@ struct condition {
 	/* The step of the file that this one has replaced, if one was under
 	 * way; or 0. */
 	uint64_t replaced_step;
-	uint64_t length;     /* of the required version */
+	struct fingerprint print; /* of the required version */
 	uint64_t source_dir; /* CONFLICT_UNDO: the ino of the old directory */
 	uint32_t next;
 	uint16_t source_len;
@@ -51,18 +58,27 @@ struct new_condition {
 	uint8_t kind; /* REQUIRES_NOTHING: there is none */
 	enum conflict_outcome outcome;
 	bool unsure, sure_before;
-	uint64_t replaced_step, length, source_dir;
+	uint64_t replaced_step, source_dir;
+	struct fingerprint print;
 	size_t version_len, source_len;
 	char version[VERSION_MAX], source[PATH_NAME_MAX];
 	/* The condition of a pending move of the replaced file, if `step` is
 	 * not 0.  The new file keeps it until that move ends. */
 	struct {
-		uint64_t step, length;
+		uint64_t step;
+		struct fingerprint print;
 		uint8_t kind, version_len;
 		bool unsure;
 		char version[VERSION_MAX];
 	} move;
 };
+
+static inline bool is_at_or_below(schema_bytes path, schema_bytes top)
+{
+	return path.len >= top.len && memcmp(path.ptr, top.ptr, top.len) == 0 &&
+	       (path.len == top.len ||
+		((const char *)path.ptr)[top.len] == '/');
+}
 
 static inline schema_bytes condition_source(const struct condition *c)
 {
@@ -167,9 +183,16 @@ void condition_follow(struct namespace *ns, uint32_t slot, schema_bytes was,
 
 /* conflicts.c */
 
+/* The log, a step with its nodes, and the other writer's entry. */
+#define CONFLICT_ROOM (UINT64_C(1) << 20)
+
 /* Applies an end with STEP_CONFLICT.  The step goes on if its condition was
  * dropped meanwhile, or if it is a move that now leads to the conflict name. */
 void conflict_resolve(struct namespace *ns, struct step *s,
 		      const struct step_end *end);
+/* The move `s` has not found the upload of the file's spill.  The writer gets
+ * an error, and all names of the file are learned from the storage again. */
+void conflict_lose_spill(struct namespace *ns, const struct step *s,
+			 uint32_t slot);
 /* What the log of conflicts takes of the arena. */
 size_t conflicts_size(const struct namespace *ns);

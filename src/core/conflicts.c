@@ -20,8 +20,6 @@
 #include "core/target.h"
 
 #define SUFFIX_MAX 40
-/* The log, a step with its nodes, and the other writer's entry. */
-#define CONFLICT_ROOM (UINT64_C(1) << 20)
 
 struct conflict_log {
 	uint64_t count;
@@ -163,13 +161,6 @@ static bool is_free(const struct namespace *ns, uint32_t dir, schema_bytes name)
 
 /* ---- undoing a rename ---- */
 
-static bool lies_in(schema_bytes path, schema_bytes top)
-{
-	return path.len >= top.len && memcmp(path.ptr, top.ptr, top.len) == 0 &&
-	       (path.len == top.len ||
-		((const char *)path.ptr)[top.len] == '/');
-}
-
 /* Whether a later step counts on the source of the move being gone. */
 static bool is_source_wanted(const struct namespace *ns,
 			     const struct step *move)
@@ -181,12 +172,12 @@ static bool is_source_wanted(const struct namespace *ns,
 		s = at_ref(ns, ref);
 		if (s->mount != move->mount)
 			continue;
-		if (lies_in(step_path(s), source) ||
-		    lies_in(step_to(s), source))
+		if (is_at_or_below(step_path(s), source) ||
+		    is_at_or_below(step_to(s), source))
 			return true;
 		if (s->kind != STEP_PUT && s->kind != STEP_ATTRS &&
-		    (lies_in(source, step_path(s)) ||
-		     (s->to_len && lies_in(source, step_to(s)))))
+		    (is_at_or_below(source, step_path(s)) ||
+		     (s->to_len && is_at_or_below(source, step_to(s)))))
 			return true;
 	}
 	return false;
@@ -309,6 +300,28 @@ static void redirect_replaced(struct namespace *ns, struct step *s)
 	dir = dir_length(path);
 	dir_doubt(ns, inode_at(ns, slot)->parent,
 		  (schema_bytes){ buf + dir, path.len - dir });
+}
+
+static void forget_name(struct namespace *ns, uint32_t slot)
+{
+	const uint32_t dir = inode_at(ns, slot)->parent;
+	struct name name;
+
+	name_set(&name, inode_name(ns, slot));
+	tree_remove(ns, slot);
+	dir_doubt(ns, dir, name.text);
+	dir_written(ns, dir);
+}
+
+void conflict_lose_spill(struct namespace *ns, const struct step *s,
+			 uint32_t slot)
+{
+	const uint32_t primary = link_primary(ns, slot);
+
+	log_add(ns, s, CONFLICT_DROP, false);
+	while (is_linked(ns, primary))
+		forget_name(ns, link_next(ns, primary));
+	forget_name(ns, primary);
 }
 
 void conflict_resolve(struct namespace *ns, struct step *s,

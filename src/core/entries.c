@@ -197,6 +197,18 @@ static int may_remove(const struct namespace *ns, const struct remove_record *r,
 	return rv ? rv : links_may_unlink(ns, slot, r->cache_only);
 }
 
+/* Whether no step is going to give the stored file another version. */
+static bool has_final_version(const struct namespace *ns, uint32_t slot)
+{
+	const struct lag *l = lag_of(ns, slot);
+	struct storage_path path;
+
+	return mode_is_file(mode_of(ns, slot)) && !is_unput(ns, slot) &&
+	       !(l && l->step) && storage_path_of(ns, slot, &path) &&
+	       !steps_above_path(ns, mount_of(ns, slot)->id, path_bytes(&path))
+			.move_in;
+}
+
 int remove_apply(struct namespace *ns, const struct remove_record *r,
 		 struct namespace_result *res)
 {
@@ -215,7 +227,10 @@ int remove_apply(struct namespace *ns, const struct remove_record *r,
 	stays = r->cache_only && is_placed(ns, t.slot);
 	if (!stays)
 		rules_remove(ns, t.slot);
-	if (!stays && is_placed(ns, t.slot))
+	if (!stays && is_placed(ns, t.slot) && r->only &&
+	    has_final_version(ns, t.slot))
+		step_delete_version(ns, t.slot);
+	else if (!stays && is_placed(ns, t.slot))
 		step_delete(ns, t.slot,
 			    is_dir(ns, t.slot) && r->what != REMOVE_DIRECTORY
 				    ? STEP_DELETE_TREE

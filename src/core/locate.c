@@ -157,22 +157,37 @@ uint32_t entry_at(const struct namespace *ns, uint32_t mount, schema_bytes path)
 	return slot;
 }
 
-/* Where `p`, as it is after the move `s`, is after all others. */
+/* Where `p`, as it is after the step `s`, is after all moves. */
 static bool lead_forth(const struct namespace *ns, const struct step *s,
 		       struct storage_path *p)
 {
 	const uint32_t mount = s->mount;
+	const uint64_t after = s->number;
+	uint32_t next = s->kind == STEP_MOVE ? s->moves.behind
+					     : writing_of(ns)->moves.first;
 
 	while (steps_above_path(ns, mount, path_bytes(p)).moves_out) {
-		do
-			s = move_at(ns, s->moves.behind);
-		while (s && (s->mount != mount || !lies_in(p, step_path(s))));
+		while ((s = move_at(ns, next)) &&
+		       (s->number < after || s->mount != mount ||
+			!lies_in(p, step_path(s))))
+			next = s->moves.behind;
 		if (!s)
 			break;
+		next = s->moves.behind;
 		if (!storage_path_replace_top(p, s->path_len, step_to(s)))
 			return false;
 	}
 	return true;
+}
+
+uint32_t entry_after_moves(const struct namespace *ns, const struct step *s,
+			   schema_bytes path)
+{
+	struct storage_path p = { .len = 0 };
+
+	if (!storage_path_replace_top(&p, 0, path) || !lead_forth(ns, s, &p))
+		return 0;
+	return entry_at(ns, s->mount, path_bytes(&p));
 }
 
 uint32_t entry_moved_by(const struct namespace *ns, const struct step *s,

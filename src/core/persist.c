@@ -157,6 +157,14 @@ static void storage_wins(struct namespace *ns, uint32_t mount,
 		dir_doubt(ns, dir, (schema_bytes){ bytes + at, path.len - at });
 }
 
+/* A worker that has not found the upload reports no version. */
+static bool has_lost_spill(const struct namespace *ns, const struct step *s,
+			   uint32_t slot, const struct step_end *end)
+{
+	return step_moves_spill(s) && end->result != STEP_CONFLICT &&
+	       !end->version.len && inode_id(ns, slot) == s->id;
+}
+
 static void end_one(struct namespace *ns, struct step *s,
 		    const struct step_end *end)
 {
@@ -164,6 +172,14 @@ static void end_one(struct namespace *ns, struct step *s,
 	const bool there = inode_lookup_ino(ns, s->ino, &slot) == 0;
 	const struct lag *l;
 
+	if (there && has_lost_spill(ns, s, slot, end)) {
+		/* Without room the step stays, and the leader ends it again. */
+		if (!tree_has_room(ns, CONFLICT_ROOM, 0))
+			return;
+		conflict_lose_spill(ns, s, slot);
+		step_end(ns, s);
+		return;
+	}
 	if (!there)
 		condition_replaced_step_ended(ns, s, end);
 	if (condition_end_cleanup(ns, s, end)) {
@@ -188,7 +204,10 @@ static void end_one(struct namespace *ns, struct step *s,
 			storage_wins(ns, s->mount, step_to(s));
 	} else if (s->kind == STEP_MOVE && there && !is_unput(ns, slot) &&
 		   inode_id(ns, slot) == s->id) {
-		follow_step(ns, slot, end);
+		if (step_moves_spill(s))
+			inode_set_version(ns, slot, end->version);
+		else
+			follow_step(ns, slot, end);
 		if (end->version.len && !is_dir(ns, slot))
 			stored_below(ns, slot);
 	}

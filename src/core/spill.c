@@ -138,5 +138,6 @@ void spill_commit(struct namespace *ns, uint32_t slot,
 	inode_set_version(ns, slot, object->version);
 	step_move(ns, slot, (schema_bytes){ from, (size_t)len },
 		  path_bytes(&to));
+	step_find(ns, writing_of(ns)->made)->staged.mark = MOVES_SPILL;
 	condition_bind_move(ns, slot);
 }

@@ -73,12 +73,10 @@ static void step_link(struct namespace *ns, uint32_t ref)
 	node_of(ns, s->to_node)->move_in = ref;
 }
 
-static struct step *step_make(struct namespace *ns, uint32_t slot,
-			      enum step_kind kind, schema_bytes path,
-			      schema_bytes to)
+static struct step *step_make_of(struct namespace *ns, uint32_t slot,
+				 enum step_kind kind, schema_bytes path,
+				 schema_bytes to, struct content c)
 {
-	char version[VERSION_MAX];
-	const struct content c = inode_content(ns, slot, version);
 	const struct own *o = own_of(ns, slot);
 	const struct lag *l = lag_of(ns, slot);
 	const uint32_t ref =
@@ -106,6 +104,16 @@ static struct step *step_make(struct namespace *ns, uint32_t slot,
 	memcpy(s->bytes + path.len + to.len, c.target.ptr, c.target.len);
 	step_link(ns, ref);
 	return s;
+}
+
+static struct step *step_make(struct namespace *ns, uint32_t slot,
+			      enum step_kind kind, schema_bytes path,
+			      schema_bytes to)
+{
+	char version[VERSION_MAX];
+
+	return step_make_of(ns, slot, kind, path, to,
+			    inode_content(ns, slot, version));
 }
 
 /* Commands refuse what would have a path that is too long for a step. */
@@ -197,6 +205,18 @@ void step_leave(struct namespace *ns, uint32_t slot, schema_bytes from,
 void step_delete(struct namespace *ns, uint32_t slot, enum step_kind kind)
 {
 	step_in_place(ns, slot, kind, no_path);
+}
+
+void step_delete_version(struct namespace *ns, uint32_t slot)
+{
+	char version[VERSION_MAX];
+	struct content c = inode_content(ns, slot, version);
+	struct storage_path path;
+	const bool fits = storage_path_of(ns, slot, &path);
+
+	assert(fits);
+	c.target = c.version;
+	step_make_of(ns, slot, STEP_DELETE, path_bytes(&path), no_path, c);
 }
 
 void step_set_aside(struct namespace *ns, uint32_t slot, schema_bytes source)

@@ -368,6 +368,15 @@ static inline bool step_covers(const struct step *s)
 	       s->kind == STEP_DELETE_TREE;
 }
 
+/* A move has no draft.  This `staged.mark` says that it moves the upload of a
+ * spill (spill.h), which is the only copy of its file. */
+#define MOVES_SPILL 1
+
+static inline bool step_moves_spill(const struct step *s)
+{
+	return s->kind == STEP_MOVE && s->staged.mark == MOVES_SPILL;
+}
+
 size_t step_size(const struct step *s);
 /* NULL: it has ended, or there is none. */
 struct step *step_find(const struct namespace *ns, uint64_t number);
@@ -388,6 +397,9 @@ void step_leave(struct namespace *ns, uint32_t slot, schema_bytes from,
 		schema_bytes to);
 /* The entry, which still has its place, is deleted there. */
 void step_delete(struct namespace *ns, uint32_t slot, enum step_kind kind);
+/* The same for a file, but only if the storage still has the known version.
+ * The step keeps that version as its target. */
+void step_delete_version(struct namespace *ns, uint32_t slot);
 /* What the storage has in the place of the entry gets another name.  Of a
  * directory, only what collides with the directory at `source`, if any. */
 void step_set_aside(struct namespace *ns, uint32_t slot, schema_bytes source);
@@ -427,6 +439,10 @@ const struct step *move_into(const struct namespace *ns, uint32_t mount,
 /* The entry that is to be at this path of a mount; 0: none is known. */
 uint32_t entry_at(const struct namespace *ns, uint32_t mount,
 		  schema_bytes path);
+/* The entry that is to be at the place to which later moves take `path`, as it
+ * is after the step `s`; 0: none is known. */
+uint32_t entry_after_moves(const struct namespace *ns, const struct step *s,
+			   schema_bytes path);
 /* The entry that a step moves as `below` its directory; 0: none is known. */
 uint32_t entry_moved_by(const struct namespace *ns, const struct step *s,
 			schema_bytes below);

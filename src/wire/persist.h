@@ -41,14 +41,16 @@ enum step_result {
 /* step_condition.kind */
 enum step_requires { REQUIRES_NOTHING, REQUIRES_ABSENT, REQUIRES_VERSION };
 
-/* What the storage must have at the target of a put or move.  `unsure`: one of
- * our own steps may have given those bytes a version that is not known, so any
- * file of `length` bytes counts as the one that is meant. */
+/* What the storage must have at the target of a step.  `unsure`: one of
+ * our own steps may have given those bytes a version that is not known.  If the
+ * storage keeps the times that we give to files, a file with this `length` and
+ * `mtime_ns` then counts as the one that is meant. */
 #define STEP_CONDITION(F) \
 	F(u32, kind)      \
 	F(bytes, version) \
 	F(bool, unsure)   \
-	F(u64, length)
+	F(u64, length)    \
+	F(u64, mtime_ns)
 
 /*
  * Hurries what is to be persisted at and below an entry, and answers when the

@@ -118,6 +118,11 @@ void carry_take_condition(struct carry *c);
 /* The path that the condition is about. */
 const char *carry_target(const struct carry *c);
 
+/* Whether `found` is the file to which a step has given this length and time.
+ * Always false in a storage that does not keep such times. */
+bool carry_is_own_file(const struct carry *c, const struct ufs_stat *found,
+		       uint64_t length, uint64_t mtime_ns);
+
 enum conflict_verdict {
 	CONFLICT_REAL, /* the step's result is set */
 	CONFLICT_GONE, /* the condition holds by now */

@@ -3,12 +3,14 @@
  *
  * The worker looks at what has the name now, and the step ends with
  * STEP_CONFLICT and that file's attributes.  The drivers themselves recognise
- * an earlier attempt at the same step (ufs/ufs_write.h).
+ * an earlier attempt at the same step (ufs/ufs_write.h).  A file that cannot be
+ * shown to be ours is a conflict, because that keeps both versions.
  */
 
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/time_ns.h"
 #include "core/steps.h"
 #include "worker/state.h"
 
@@ -37,6 +39,21 @@ const char *carry_target(const struct carry *c)
 	return c->req->kind == STEP_MOVE ? c->to : c->path;
 }
 
+/* A storage may keep only milliseconds, or seconds. */
+static bool is_time_of_put(uint64_t found_ns, uint64_t put_ns)
+{
+	return found_ns == put_ns || found_ns == put_ns - put_ns % TIME_NS_MS ||
+	       found_ns == put_ns - put_ns % TIME_NS_S;
+}
+
+bool carry_is_own_file(const struct carry *c, const struct ufs_stat *found,
+		       uint64_t length, uint64_t mtime_ns)
+{
+	return !c->ufs->ops->write->recognize && S_ISREG(found->mode) &&
+	       found->size == length &&
+	       is_time_of_put(found->mtime_ns, mtime_ns);
+}
+
 enum conflict_verdict carry_judge_conflict(struct carry *c,
 					   const struct ufs_stat *found)
 {
@@ -49,7 +66,8 @@ enum conflict_verdict carry_judge_conflict(struct carry *c,
 						   &wanted->version))
 		return CONFLICT_GONE;
 	if (is_file && c->condition_unsure &&
-	    found->size == c->req->condition.length) {
+	    carry_is_own_file(c, found, c->req->condition.length,
+			      c->req->condition.mtime_ns)) {
 		c->condition = (struct ufs_condition){ UFS_IF_VERSION,
 						       found->version };
 		c->condition_unsure = false;

@@ -9,6 +9,10 @@
  * Where there is no rename a file is copied, in the version that a stat has
  * just told, and then removed.  That version is the step's `was`: by it the
  * leader knows whether the copy has our bytes or somebody else's.
+ *
+ * The upload of a spill is the only copy of its file, and its writer gets an
+ * error unless the move reports a version.  So that move marks the object, with
+ * the step's time or tag, and a later attempt recognizes it at the target.
  */
 
 #include <errno.h>
@@ -17,8 +21,8 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "base/time_ns.h"
 #include "core/steps.h"
+#include "ufs/ufs_temporary.h"
 #include "wire/trouble.h"
 #include "worker/drafts.h"
 #include "worker/state.h"
@@ -28,7 +32,8 @@ struct step {
 	char *target;
 	char **paths; /* that are being removed */
 	size_t n_paths;
-	struct err unread; /* why the draft could not be read */
+	struct ufs_stat source; /* of a move, as it was found */
+	struct err unread;      /* why the draft could not be read */
 };
 
 static struct step *step_of(struct carry_op *op)
@@ -125,6 +130,20 @@ static void remove_paths(struct carry_op *op, uint32_t type)
 	op->write.n_paths = s->n_paths;
 	op->write.stat.mode = type;
 	carry_write(op, writing(op)->remove, on_removed);
+}
+
+/* A delete that is given up makes the leader list the directory again. */
+static void on_delete_target(struct carry_op *op, int code)
+{
+	if (code) {
+		step_end(op, carry_is_missing(code) ? 0 : code);
+	} else if (ufs_version_equal(&op->look.stat.version,
+				     &op->carry->condition.version)) {
+		remove_paths(op, S_IFREG);
+	} else {
+		op->carry->result = STEP_GIVEN_UP;
+		step_end(op, 0);
+	}
 }
 
 /* ---- putting ---- */
@@ -227,7 +246,7 @@ static void on_copied(struct carry_op *op, int code)
 		return;
 	}
 	take_answer(op);
-	op->carry->was = op->look.stat.version;
+	op->carry->was = step_of(op)->source.version;
 	remove_paths(op, S_IFREG);
 }
 
@@ -239,6 +258,89 @@ static void on_renamed(struct carry_op *op, int code)
 		go_by_tree(op);
 	else
 		on_put(op, code);
+}
+
+static void copy_source(struct carry_op *op)
+{
+	op->write.stat.size = step_of(op)->source.size;
+	op->write.stat.version = step_of(op)->source.version;
+	carry_write(op, writing(op)->copy, on_copied);
+}
+
+static void on_spill_renamed(struct carry_op *op, int code)
+{
+	op->write.was = step_of(op)->source.version;
+	on_put(op, code);
+}
+
+static void on_spill_stamped(struct carry_op *op, int code)
+{
+	if (code && code != -EOPNOTSUPP && code != -EPERM) {
+		step_end(op, code);
+		return;
+	}
+	step_prepare(op);
+	carry_write(op, writing(op)->rename, on_spill_renamed);
+}
+
+/* Only a conditional copy gets the tag, so this one requires what is there.  If
+ * that changes meanwhile, the step fails and is tried again. */
+static void on_spill_target(struct carry_op *op, int code)
+{
+	if (code && !carry_is_missing(code)) {
+		step_end(op, code);
+		return;
+	}
+	if (code || S_ISDIR(op->look.stat.mode))
+		op->write.condition.kind = UFS_IF_ABSENT;
+	else
+		op->write.condition =
+			(struct ufs_condition){ UFS_IF_VERSION,
+						op->look.stat.version };
+	copy_source(op);
+}
+
+static void on_spill_recognized(struct carry_op *op, int code)
+{
+	if (!code)
+		op->carry->version = op->write.version;
+	step_end(op, code);
+}
+
+static void on_spill_sought(struct carry_op *op, int code)
+{
+	const struct carry_out_request *req = op->carry->req;
+
+	if (!code && writing(op)->recognize) {
+		op->write.path = op->carry->to;
+		carry_write(op, writing(op)->recognize, on_spill_recognized);
+		return;
+	}
+	if (!code && carry_is_own_file(op->carry, &op->look.stat, req->length,
+				       req->mtime_ns))
+		op->carry->version = op->look.stat.version;
+	step_end(op, carry_is_missing(code) ? 0 : code);
+}
+
+static void on_spill_source(struct carry_op *op, int code)
+{
+	const struct ufs_stat *found = &op->look.stat;
+
+	if (code && !carry_is_missing(code)) {
+		step_end(op, code);
+		return;
+	}
+	step_of(op)->source = *found;
+	step_prepare(op);
+	if (code || !S_ISREG(found->mode) ||
+	    found->size != op->carry->req->length)
+		look_at_target(op, on_spill_sought);
+	else if (writing(op)->rename)
+		carry_write(op, writing(op)->set_attrs, on_spill_stamped);
+	else if (op->carry->condition.kind == UFS_ALWAYS)
+		look_at_target(op, on_spill_target);
+	else
+		copy_source(op);
 }
 
 static void on_source(struct carry_op *op, int code)
@@ -256,9 +358,8 @@ static void on_source(struct carry_op *op, int code)
 	} else if (is_dir) {
 		go_by_tree(op);
 	} else {
-		op->write.stat.size = found->size;
-		op->write.stat.version = found->version;
-		carry_write(op, writing(op)->copy, on_copied);
+		step_of(op)->source = *found;
+		copy_source(op);
 	}
 }
 
@@ -301,13 +402,6 @@ static void on_recognized(struct carry_op *op, int code)
 	end_given_up(op, code, &op->write.version);
 }
 
-/* A storage may keep only milliseconds, or seconds. */
-static bool is_time_of_put(uint64_t found_ns, uint64_t put_ns)
-{
-	return found_ns == put_ns || found_ns == put_ns - put_ns % TIME_NS_MS ||
-	       found_ns == put_ns - put_ns % TIME_NS_S;
-}
-
 /* The leader has to know whether a conditional put has landed. */
 static void on_given_up(struct carry_op *op, int code)
 {
@@ -321,7 +415,8 @@ static void on_given_up(struct carry_op *op, int code)
 		carry_write(op, writing(op)->recognize, on_recognized);
 	} else {
 		end_given_up(op, 0,
-			     is_time_of_put(found->mtime_ns, req->mtime_ns)
+			     carry_is_own_file(op->carry, found, req->length,
+					       req->mtime_ns)
 				     ? &found->version
 				     : NULL);
 	}
@@ -343,10 +438,17 @@ static void step_begin(struct carry_op *op)
 		break;
 	case STEP_MOVE:
 		op->look.path = op->carry->path;
-		carry_look(op, op->carry->ufs->ops->stat, on_source);
+		carry_look(op, op->carry->ufs->ops->stat,
+			   S_ISREG(req->mode) && ufs_is_spill(op->carry->path)
+				   ? on_spill_source
+				   : on_source);
 		break;
 	case STEP_DELETE:
-		remove_paths(op, S_ISDIR(req->mode) ? S_IFDIR : S_IFREG);
+		if (op->carry->condition.kind == UFS_IF_VERSION)
+			look_at_target(op, on_delete_target);
+		else
+			remove_paths(op,
+				     S_ISDIR(req->mode) ? S_IFDIR : S_IFREG);
 		break;
 	case STEP_DELETE_TREE:
 		go_by_tree(op);

@@ -116,6 +116,7 @@ size_t queues_room(const struct persister *p, uint32_t mount)
 static bool goes_with_others(const struct persist_step *s)
 {
 	return s->kind == STEP_DELETE && !S_ISDIR(s->mode) &&
+	       !s->checks_version &&
 	       (!s->failures || trouble_passes(s->trouble));
 }
 
@@ -191,6 +192,8 @@ void queues_take(struct persister *p, bool inherited)
 			.ino = v.ino,
 			.kind = v.kind,
 			.mode = v.mode,
+			.checks_version = v.kind == STEP_DELETE &&
+					  S_ISREG(v.mode) && v.target.len,
 			.since = inherited ? 0 : totals.applied,
 		};
 		list_init(&s->link);

@@ -83,6 +83,7 @@ struct persist_step {
 	struct timer pause;
 	uint64_t clear_ms; /* Nothing of an attempt at it lands later. */
 	struct persist_call *call; /* while it runs */
+	bool checks_version;       /* a conditional delete */
 	bool awaited;              /* by a call `persist`, now or before */
 	bool urgent;               /* by one that waits for little else */
 	bool blockers_awaited;     /* so are all steps that it waits for */

@@ -21,7 +21,7 @@ enum { SEEDS = 60, ACTIONS = 300, NAMES = 5, OBJECTS = 400, PATH = 200 };
 /* A content is a number, which is also its length. */
 struct object {
 	char path[PATH], version[16];
-	uint64_t content, tag_step;
+	uint64_t content, tag_step, mtime_ns;
 	bool theirs;
 };
 
@@ -31,6 +31,7 @@ static struct {
 	unsigned versions;
 	struct object objects[OBJECTS];
 	bool keeps_theirs; /* no call is made that may replace their files */
+	bool keeps_times;  /* as a directory does, and no object store */
 	/* The first step has been carried out, and its end is on its way. */
 	struct step_end end;
 	char version[16], was[16];
@@ -108,7 +109,8 @@ static struct object *store(schema_bytes path, uint64_t content)
 static bool is_met(const struct step_condition *c, const struct object *o)
 {
 	if (c->kind == REQUIRES_NOTHING ||
-	    (o && c->unsure && o->content == c->length))
+	    (o && c->unsure && m.keeps_times && o->content == c->length &&
+	     o->mtime_ns == c->mtime_ns))
 		return true;
 	return c->kind == REQUIRES_ABSENT ? !o
 					  : o && is(o->version, c->version);
@@ -139,6 +141,7 @@ static void write_object(const struct step_view *s, struct object *source)
 		o->theirs = false;
 	o = store(path, source ? source->content : s->length);
 	o->tag_step = source ? source->tag_step : tag_step;
+	o->mtime_ns = source ? source->mtime_ns : s->mtime_ns;
 	strcpy(m.version, o->version);
 	if (source) {
 		strcpy(m.was, source->version);
@@ -335,14 +338,23 @@ static void expect_converged(void)
 		assert_string_equal(o->path, "");
 }
 
+static void run_alone(unsigned seed)
+{
+	run(seed, false, false);
+	assert_int_equal(conflicts_count(t.ns), 0);
+	expect_converged();
+	tree_close(&t);
+}
+
 static void our_own_steps_never_cause_a_conflict(void **state ATTR_UNUSED)
 {
-	for (unsigned seed = 0; seed < SEEDS; seed++) {
-		run(seed, false, false);
-		assert_int_equal(conflicts_count(t.ns), 0);
-		expect_converged();
-		tree_close(&t);
-	}
+	/* These replace files whose earlier steps are still under way. */
+	static const unsigned rare[] = { 80, 100, 169, 208, 225, 379, 583 };
+
+	for (unsigned seed = 0; seed < SEEDS; seed++)
+		run_alone(seed);
+	for (size_t i = 0; i < ARRAY_SIZE(rare); i++)
+		run_alone(rare[i]);
 }
 
 static void conditional_writes_never_replace_theirs(void **state ATTR_UNUSED)
@@ -394,6 +406,12 @@ static struct path_at start_with_a_put(void)
 	return at;
 }
 
+static void give_up(uint64_t step)
+{
+	m.end = (struct step_end){ step, STEP_GIVEN_UP };
+	m.version[0] = m.was[0] = '\0';
+}
+
 /* The leader gives up the put of a replaced file unless it has begun.  Bit i of
  * `begun` says that the i-th of three such puts has. */
 static void replace_thrice(unsigned begun)
@@ -406,7 +424,7 @@ static void replace_thrice(unsigned begun)
 	for (unsigned i = 0; i < 3; i++) {
 		assert_true(steps_next(t.ns, 0, &s));
 		if (!(begun >> i & 1))
-			m.end = (struct step_end){ s.number, STEP_GIVEN_UP };
+			give_up(s.number);
 		else
 			work(true);
 		work(true);
@@ -469,7 +487,7 @@ static void theirs_of_the_same_length_is_kept(void **state ATTR_UNUSED)
 		assert_true(steps_next(t.ns, 0, &s));
 		work(true);
 		if (before) /* The step has gone on, and is given up now. */
-			m.end = (struct step_end){ s.number, STEP_GIVEN_UP };
+			give_up(s.number);
 		while (claim() || work(true))
 			continue;
 		assert_true(stored(at.path)->theirs);
@@ -482,12 +500,6 @@ static void finish(void)
 {
 	while (claim() || work(true))
 		continue;
-}
-
-static void give_up(uint64_t step)
-{
-	m.end = (struct step_end){ step, STEP_GIVEN_UP };
-	m.version[0] = m.was[0] = '\0';
 }
 
 static void change_mode(struct path_at at)
@@ -552,6 +564,7 @@ static void a_repeated_chmod_causes_no_conflict(void **state ATTR_UNUSED)
 		const struct path_at at = start_with_a_put();
 		const uint64_t length = m.contents;
 
+		m.keeps_times = true;
 		finish();
 		change_mode(at);
 		new_version(stored(at.path));
@@ -585,7 +598,8 @@ static void a_replaced_chmod_does_not_adopt_theirs(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_put_that_never_began_made_no_file(void **state ATTR_UNUSED)
+static void a_put_that_was_given_up_does_not_adopt_theirs(
+	void **state ATTR_UNUSED)
 {
 	for (unsigned begun = 0; begun < 2; begun++) {
 		const struct path_at at = start_with_a_put();
@@ -596,13 +610,26 @@ static void a_put_that_never_began_made_no_file(void **state ATTR_UNUSED)
 		replace_version(at);
 		assert_true(steps_next(t.ns, 0, &s));
 		give_up(s.number);
-		if (begun) {
+		if (begun)
 			report_earlier_attempt(length);
-			expect_no_conflict();
-		} else {
-			expect_conflict_at(at, length);
-		}
+		expect_conflict_at(at, length);
 	}
+}
+
+static void a_put_without_an_answer_is_known_by_its_time(
+	void **state ATTR_UNUSED)
+{
+	const struct path_at at = start_with_a_put();
+	const uint64_t length = m.contents;
+	struct step_view s;
+
+	m.keeps_times = true;
+	replace_version(at);
+	assert_true(steps_next(t.ns, 0, &s));
+	work(true);
+	give_up(s.number);
+	report_earlier_attempt(length);
+	expect_no_conflict();
 }
 
 /* Bit 0: another writer has the name.  Bit 1: the put at the source is still
@@ -652,7 +679,8 @@ TEST_MAIN(TEST(our_own_steps_never_cause_a_conflict),
 	  TEST(a_chmod_or_move_does_not_adopt_theirs),
 	  TEST(a_repeated_chmod_causes_no_conflict),
 	  TEST(a_replaced_chmod_does_not_adopt_theirs),
-	  TEST(a_put_that_never_began_made_no_file),
+	  TEST(a_put_that_was_given_up_does_not_adopt_theirs),
+	  TEST(a_put_without_an_answer_is_known_by_its_time),
 	  TEST(a_replaced_move_keeps_its_condition),
 	  TEST(replacing_a_file_that_is_being_moved),
 	  TEST(theirs_of_the_same_length_is_kept),

@@ -194,8 +194,11 @@ static void check_condition(const struct step_view *s)
 	struct step_condition c;
 	uint64_t tag;
 
-	if (!steps_condition(t.ns, s, &c, &tag) ||
-	    (c.unsure && target && length_of(target->content) == c.length))
+	if (!steps_condition(t.ns, s, &c, &tag))
+		return;
+	if (c.unsure && !m.storage.flat && target &&
+	    length_of(target->content) == c.length &&
+	    target->mtime_ns == c.mtime_ns)
 		return;
 	if (tag != s->number && m.done[tag] && target &&
 	    target->content == s->staged.draft)

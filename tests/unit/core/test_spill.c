@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "core/conflicts.h"
 #include "core/spill.h"
 #include "core/steps.h"
 #include "lib/tree.h"
@@ -128,6 +129,24 @@ static void the_put_of_an_earlier_version_does_not_undo_it(
 	assert_lies_at("/m/d/f", "d/f", "copy");
 }
 
+/* Workers of every release answer so when there is nothing to move. */
+static void the_writer_hears_of_an_object_that_is_gone(void **state ATTR_UNUSED)
+{
+	const uint64_t ino = get("/m/d/f").ino;
+	struct inode_view v;
+
+	commit_spilled("/m/d/f",
+		       (struct spilled){ bytes("d/.s"), 0, bytes("up") }, 0);
+	APPLY(0, link, at("/m/d/f"), at("/m/g"));
+	end_first(STEP_MOVE, "", "");
+	assert_int_equal(conflicts_error(t.ns, ino), ERR_CHANGED);
+	assert_int_not_equal(namespace_get_ino(t.ns, ino, &v), 0);
+	assert_int_equal(backlog_below(t.ns, NAMESPACE_ROOT).entries, 0);
+	APPLY(0, settle, UINT64_MAX);
+	tree_learn(&t, "/m/d", true, true, 0, "f=old");
+	assert_int_not_equal(get("/m/d/f").length, 99);
+}
+
 static void the_object_follows_its_directory(void **state ATTR_UNUSED)
 {
 	const struct spilled object = { bytes("d/.s"), get("/m/d").ino,
@@ -169,6 +188,7 @@ static void no_upload_goes_where_the_storage_is_behind(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(it_is_read_under_its_hidden_name_until_it_is_moved),
 	  TEST_WITH(the_put_of_an_earlier_version_does_not_undo_it),
+	  TEST_WITH(the_writer_hears_of_an_object_that_is_gone),
 	  TEST_WITH(the_object_follows_its_directory),
 	  TEST_WITH(an_object_in_a_removed_directory_is_refused),
 	  TEST_WITH(no_upload_goes_where_the_storage_is_behind))
