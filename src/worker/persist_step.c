@@ -402,7 +402,8 @@ static void on_recognized(struct carry_op *op, int code)
 	end_given_up(op, code, &op->write.version);
 }
 
-/* The leader has to know whether a conditional put has landed. */
+/* The leader has to know whether the put has landed: its own condition depends
+ * on that, or the condition of a file that has replaced this one. */
 static void on_given_up(struct carry_op *op, int code)
 {
 	const struct carry_out_request *req = op->carry->req;
@@ -467,7 +468,8 @@ static void on_discarded(struct carry_op *op, int code)
 		step_end(op, code);
 	} else if (op->carry->req->give_up) {
 		op->carry->result = STEP_GIVEN_UP;
-		if (op->carry->condition.kind == UFS_ALWAYS)
+		if (op->carry->req->kind != STEP_PUT ||
+		    !S_ISREG(op->carry->req->mode))
 			step_end(op, 0);
 		else
 			look_at_target(op, on_given_up);

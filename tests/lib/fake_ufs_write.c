@@ -146,6 +146,15 @@ static bool was_done(struct fake_ufs *f, struct ufs_write *w,
 	return true;
 }
 
+static int run_recognize(struct fake_ufs *f, struct write *x)
+{
+	const struct fake_object *o = fake_find(f, x->w->path);
+
+	if (o && o->tagged && o->tag == x->w->tag)
+		tell_version(o, &x->w->version);
+	return 0;
+}
+
 static void set_tag(struct fake_object *o, const struct ufs_write *w)
 {
 	o->tagged = w->condition.kind != UFS_ALWAYS;
@@ -482,6 +491,12 @@ static void fake_discard(struct ufs *u, struct ufs_write *w,
 	submit(u, w, done, run_discard)->h->f->numbers.discards++;
 }
 
+static void fake_recognize(struct ufs *u, struct ufs_write *w,
+			   ufs_written_fn done)
+{
+	submit(u, w, done, run_recognize);
+}
+
 static void fake_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
 	submit(u, w, done, run_make)->h->f->numbers.makes++;
@@ -522,6 +537,7 @@ const struct ufs_write_ops fake_flat_writes = {
 	.check_path = fake_check_path,
 	.put = fake_put,
 	.discard = fake_discard,
+	.recognize = fake_recognize,
 	.make = fake_make,
 	.set_attrs = fake_set_attrs,
 	.copy = fake_copy,
