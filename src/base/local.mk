@@ -1,5 +1,6 @@
 noinst_LIBRARIES += libbase.a
 libbase_a_SOURCES =
+libbase_a_SOURCES += %D%/backoff.h
 libbase_a_SOURCES += %D%/crc32c.c %D%/crc32c.h
 libbase_a_SOURCES += %D%/crc64nvme.c %D%/crc64nvme.h
 libbase_a_SOURCES += %D%/defs.h
@@ -10,6 +11,7 @@ libbase_a_SOURCES += %D%/map.c %D%/map.h
 libbase_a_SOURCES += %D%/mem.c %D%/mem.h
 libbase_a_SOURCES += %D%/option.c %D%/option.h
 libbase_a_SOURCES += %D%/path.c %D%/path.h
+libbase_a_SOURCES += %D%/rate_limiter.c %D%/rate_limiter.h
 libbase_a_SOURCES += %D%/size.c %D%/size.h
 libbase_a_SOURCES += %D%/utf8.c %D%/utf8.h
 libbase_a_SOURCES += %D%/time_ns.h

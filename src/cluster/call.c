@@ -21,6 +21,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/backoff.h"
 #include "base/mem.h"
 #include "cluster/cluster.h"
 
@@ -204,8 +205,7 @@ static void retry_later(struct cluster_call *call)
 	struct loop *loop = call->cluster->o.loop;
 	uint64_t max = call->how.target == CLUSTER_MASTER ? RETRY_MAX_MS
 							  : RETRY_NEAR_MS;
-	uint64_t delay = RETRY_FIRST_MS;
-	unsigned i;
+	uint64_t delay = backoff_ms(call->retries, RETRY_FIRST_MS, max);
 
 	/* cluster_follow_leader() ends it. */
 	if (call->how.target == CLUSTER_MASTER && call->cluster->masters.tell)
@@ -215,10 +215,6 @@ static void retry_later(struct cluster_call *call)
 		time_out(call);
 		return;
 	}
-	for (i = 0; i < call->retries && delay < max; i++)
-		delay *= 2;
-	if (delay > max)
-		delay = max;
 	call->retries++;
 	call->wait = CLUSTER_WAIT_RETRY;
 	start_limit(call);

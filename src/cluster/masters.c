@@ -19,6 +19,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/backoff.h"
 #include "base/mem.h"
 #include "rpc/method.h"
 #include "runtime/secret.h"
@@ -191,7 +192,7 @@ static void end_search(struct masters *m)
 	unsigned i;
 
 	m->seeking = false;
-	m->pause_ms = 0;
+	m->rounds = 0;
 	m->found_ms = loop_now_ms(m->o.loop);
 	loop_timer_stop(&m->round);
 	/* Else it would be looked for as long as we live. */
@@ -301,10 +302,9 @@ static void on_round(struct timer *t)
 	for (i = 0; i < m->n; i++)
 		if (!m->at[i]->silent)
 			ask(m->at[i], true);
-	m->pause_ms = m->pause_ms ? 2 * m->pause_ms : PAUSE_FIRST_MS;
-	if (m->pause_ms > PAUSE_MAX_MS)
-		m->pause_ms = PAUSE_MAX_MS;
-	loop_timer_start(m->o.loop, &m->round, spread(m, m->pause_ms),
+	loop_timer_start(m->o.loop, &m->round,
+			 spread(m, backoff_ms(m->rounds++, PAUSE_FIRST_MS,
+					      PAUSE_MAX_MS)),
 			 on_round);
 }
 

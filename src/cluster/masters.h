@@ -57,7 +57,7 @@ struct masters {
 	bool seeking;       /* a search is under way */
 	uint64_t wanted_ms; /* when a leader was last missed */
 	uint64_t found_ms;  /* when the last search ended */
-	uint64_t pause_ms;  /* the last one between two rounds of questions */
+	unsigned rounds;    /* of this search, for the backoff */
 	uint64_t random;    /* spreads what many processes do */
 	struct timer round; /* the next one */
 	struct timer news;  /* when the members are asked for again */

@@ -3,9 +3,8 @@
 #include <string.h>
 
 enum {
-	RESERVE_PARTS = 16,  /* of the capacity, one is the reserve */
-	MAX_VICTIMS = 1024,  /* for one file that comes up */
-	MAX_PAUSE_MS = 10000 /* a slow rate is no standstill */
+	RESERVE_PARTS = 16, /* of the capacity, one is the reserve */
+	MAX_VICTIMS = 1024, /* for one file that comes up */
 };
 
 static const char *const names[N_TIERS] = {
@@ -78,14 +77,4 @@ bool tier_promotes(struct evictor *e, const struct tier_room *r,
 	with.used = r->used + n->size;
 	return evictor_promotes(e, &wanted) &&
 	       is_worth_more(e, &wanted, tier_excess(&with));
-}
-
-uint64_t tier_pause_ms(uint64_t bytes, uint64_t rate)
-{
-	uint64_t ms;
-
-	if (!rate)
-		return 0;
-	ms = bytes * 1000 / rate;
-	return ms < MAX_PAUSE_MS ? ms : MAX_PAUSE_MS;
 }

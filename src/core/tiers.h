@@ -52,7 +52,3 @@ uint64_t tier_excess(const struct tier_room *r);
  */
 bool tier_promotes(struct evictor *e, const struct tier_room *r,
 		   const struct evict_node *n);
-
-/* How long to pause after `bytes` were moved; `rate` in bytes a second, 0: as
- * fast as it goes. */
-uint64_t tier_pause_ms(uint64_t bytes, uint64_t rate);

@@ -16,6 +16,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/backoff.h"
 #include "base/mem.h"
 #include "launch/service.h"
 
@@ -52,7 +53,7 @@ struct child {
 	bool slow;        /* its start, and that was told */
 	bool asked;       /* to end */
 	uint64_t down_ms; /* when it ceased to be ready */
-	unsigned starts, failures, deaths, pause_ms;
+	unsigned starts, failures, deaths, retries;
 	uint64_t deaths_since_ms;
 	char *addresses; /* NULL: was never ready */
 	char reason[512];
@@ -336,13 +337,12 @@ static void describe(const struct child *c, int status, char *out, size_t size)
 /* How long to wait before the next start; grows while it does not settle. */
 static unsigned next_pause(struct child *c, bool settled)
 {
-	const unsigned pause = settled ? 0 : c->pause_ms;
-
-	if (settled)
-		c->pause_ms = FIRST_PAUSE_MS;
-	else if (c->pause_ms < LAST_PAUSE_MS)
-		c->pause_ms *= 2;
-	return pause;
+	if (settled) {
+		c->retries = 0;
+		return 0;
+	}
+	return (unsigned)backoff_ms(c->retries++, FIRST_PAUSE_MS,
+				    LAST_PAUSE_MS);
 }
 
 static bool too_many_deaths(struct child *c)
@@ -641,8 +641,7 @@ int supervisor_run(const struct supervisor_options *o, struct err *err)
 	for (i = 0; i < o->n; i++)
 		s.children[i] = (struct child){ .spec = &o->children[i],
 						.ctl = -1,
-						.words = -1,
-						.pause_ms = FIRST_PAUSE_MS };
+						.words = -1 };
 	run(&s);
 	for (i = 0; i < o->n; i++) {
 		free(s.children[i].addresses);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/backoff.h"
 #include "store/disk.h"
 #include "store/index.h"
 
@@ -221,12 +222,9 @@ bool dir_try_again_locked(struct dir *d, uint64_t now_ms)
 {
 	if (d->service != NO_FILLS)
 		return false;
-	if (!d->again_ms) {
-		d->pause_ms = d->pause_ms ? d->pause_ms * 2 : PAUSE_MS;
-		if (d->pause_ms > MAX_PAUSE_MS)
-			d->pause_ms = MAX_PAUSE_MS;
-		d->again_ms = now_ms + d->pause_ms;
-	}
+	if (!d->again_ms)
+		d->again_ms = now_ms +
+			      backoff_ms(d->retries++, PAUSE_MS, MAX_PAUSE_MS);
 	if (now_ms < d->again_ms)
 		return false;
 	d->again_ms = 0;

@@ -19,6 +19,7 @@
 
 #include "base/list.h"
 #include "base/map.h"
+#include "base/rate_limiter.h"
 #include "core/evictor.h"
 #include "core/tiers.h"
 #include "store/store.h"
@@ -110,10 +111,10 @@ struct scrub {
 	struct place at;     /* between what was seen and what was not */
 	uint64_t file, page; /* of what comes next: where to go on */
 	uint32_t seq;
-	struct buffer files; /* ids that grants wait for */
-	uint64_t rate;       /* bytes a second of this scrub; 0: no limit */
-	uint64_t cost;       /* bytes that are not reckoned with yet */
-	uint64_t begun_ms, next_ms;
+	struct buffer files;         /* ids that grants wait for */
+	struct rate_limiter limiter; /* of this scrub, in bytes */
+	uint64_t cost;               /* bytes that are not reckoned with yet */
+	uint64_t begun_ms;
 	struct store_scrub_state state;
 
 	struct timer timer; /* of the store's loop: the next slice, or pass */
@@ -157,7 +158,7 @@ struct dir {
 	/* Protected by store->mutex. */
 	enum service service;
 	uint64_t again_ms;   /* when a full disk is tried again; 0: not known */
-	uint64_t pause_ms;   /* and how long it was left alone */
+	unsigned retries;    /* and how often that has happened */
 	struct list entries; /* of struct place */
 	/* Evict nodes that the policy does not have: STORE_EVICTS_FIRST, and
 	 * files pinned to this tier that lie in others. */

@@ -16,7 +16,8 @@ enum {
 	SKIP_MAX = 4096,   /* files in use that a search steps over */
 	WAIT_MS = 100,     /* for holders of granted files to let go, or until a
 			      failure has passed */
-	WAITS_MAX = 20
+	WAITS_MAX = 20,
+	MAX_PAUSE_MS = 10000 /* so that a low rate does not stop all moves */
 };
 
 #define TURN (UINT64_C(4) << 20) /* bytes between two pauses */
@@ -29,7 +30,8 @@ struct mover {
 	struct timer timer;
 	struct dir *dir; /* NULL: the store has gone */
 	struct move move;
-	bool waits_now; /* its last turn's end */
+	struct rate_limiter limiter; /* in bytes */
+	bool waits_now;              /* its last turn's end */
 
 	/* Protected by store->mutex. */
 	bool busy;   /* a task or the timer is under way */
@@ -47,6 +49,8 @@ void mover_open(struct dir *d)
 {
 	d->mover = mem_alloc(sizeof(*d->mover));
 	d->mover->dir = d;
+	d->mover->limiter.rate = d->store->move_rate;
+	d->mover->limiter.max_delay_ms = MAX_PAUSE_MS;
 	list_init(&d->mover->timer.link);
 }
 
@@ -306,8 +310,11 @@ static void on_turn(struct task *t)
 		return;
 	}
 	if (t->status > 0 || v->waits_now) {
-		ms = tier_pause_ms((uint64_t)t->status,
-				   v->dir->store->move_rate);
+		const uint64_t now_ms = loop_now_ms(v->dir->store->loop);
+
+		rate_limiter_charge(&v->limiter, now_ms,
+				    t->status > 0 ? (uint64_t)t->status : 0);
+		ms = rate_limiter_delay_ms(&v->limiter, now_ms);
 		pause_for(v, v->waits_now && ms < WAIT_MS ? WAIT_MS : ms);
 		return;
 	}

@@ -175,9 +175,9 @@ static void check_wanted_locked(struct dir *d, struct list *gone)
 
 static uint64_t budget_of(const struct scrub *c)
 {
-	uint64_t slice = c->rate / SLICES;
+	uint64_t slice = c->limiter.rate / SLICES;
 
-	if (!c->rate || slice > TURN)
+	if (!c->limiter.rate || slice > TURN)
 		return TURN;
 	return slice < PIECE ? PIECE : slice;
 }
@@ -245,7 +245,8 @@ static void begin_locked(struct dir *d, enum pass pass)
 	list_remove(&c->at.link);
 	list_push_back(d->entries.next, &c->at.link);
 	c->begun_ms = loop_now_ms(d->store->loop);
-	c->next_ms = c->begun_ms;
+	c->limiter.burst_ms = LATE_MS;
+	c->limiter.due_us = c->begun_ms * 1000;
 	if (pass != SCRUB_PASS)
 		return;
 	c->wanted = false;
@@ -263,7 +264,7 @@ static void on_time(struct timer *t)
 
 	mutex_lock(&d->store->mutex);
 	if (c->pass == NO_PASS) {
-		c->rate = d->store->scrub_rate;
+		c->limiter.rate = d->store->scrub_rate;
 		begin_locked(d, SCRUB_PASS);
 	}
 	c->due = true;
@@ -281,12 +282,9 @@ static void schedule(struct dir *d)
 	if (c->pass == NO_PASS && c->wanted)
 		begin_locked(d, SCRUB_PASS);
 	if (c->pass == SCRUB_PASS) {
-		if (c->rate)
-			c->next_ms += c->cost * 1000 / c->rate;
+		rate_limiter_charge(&c->limiter, now, c->cost);
 		c->cost = 0;
-		if (now > c->next_ms + LATE_MS) /* not made up for */
-			c->next_ms = now - LATE_MS;
-		at = c->next_ms;
+		at = now + rate_limiter_delay_ms(&c->limiter, now);
 	} else if (d->store->scrub_interval_ms) {
 		at = c->begun_ms + d->store->scrub_interval_ms;
 	}
@@ -356,7 +354,7 @@ void store_scrub(struct store *s, uint64_t rate)
 		if (!s->dirs[i].checker)
 			continue;
 		mutex_lock(&s->mutex);
-		c->rate = rate ? rate : s->scrub_rate;
+		c->limiter.rate = rate ? rate : s->scrub_rate;
 		if (c->pass == UNCLEAN_PASS)
 			c->wanted = true;
 		if (c->pass == NO_PASS)

@@ -186,8 +186,9 @@ static uint64_t load_next(const struct loader *l, uint64_t at)
 /* Units that may be under way. */
 static unsigned load_units(const struct loader *l)
 {
-	const uint64_t n = l->pace ? l->pace->bandwidth / MOMENTS / FETCH_UNIT
-				   : LOAD_AHEAD;
+	const uint64_t n =
+		l->pace ? l->pace->limiter.rate / MOMENTS / FETCH_UNIT
+			: LOAD_AHEAD;
 
 	if (l->yields && throttle_has_readers(l->w))
 		return 1;

@@ -4,9 +4,9 @@
 
 #include "base/mem.h"
 
-/* The clock has milliseconds, in each of which a fast load fetches several
- * files: so much may be owed. */
-#define OWED_US 10000
+/* The clock counts milliseconds, and a fast load fetches several files in
+ * each. */
+#define BURST_MS 10
 
 struct pace *pace_get(struct pace **all, struct loop *loop, uint64_t job,
 		      uint64_t bandwidth)
@@ -19,12 +19,13 @@ struct pace *pace_get(struct pace **all, struct loop *loop, uint64_t job,
 		p = mem_alloc(sizeof(*p));
 		p->loop = loop;
 		p->job = job;
+		p->limiter.burst_ms = BURST_MS;
 		list_init(&p->waiting);
 		list_init(&p->turn.link);
 		p->next = *all;
 		*all = p;
 	}
-	p->bandwidth = bandwidth;
+	p->limiter.rate = bandwidth;
 	p->users++;
 	return p;
 }
@@ -40,11 +41,9 @@ void pace_put(struct pace **all, struct pace *p)
 	free(p);
 }
 
-static uint64_t owed_us(const struct pace *p)
+static uint64_t delay_ms(const struct pace *p)
 {
-	const uint64_t now_us = loop_now_ms(p->loop) * 1000 + OWED_US;
-
-	return p->paid_us > now_us ? p->paid_us - now_us : 0;
+	return rate_limiter_delay_ms(&p->limiter, loop_now_ms(p->loop));
 }
 
 static void on_turn(struct timer *t);
@@ -52,7 +51,7 @@ static void on_turn(struct timer *t);
 static void start_timer(struct pace *p)
 {
 	loop_timer_stop(&p->turn);
-	loop_timer_start(p->loop, &p->turn, owed_us(p) / 1000 + 1, on_turn);
+	loop_timer_start(p->loop, &p->turn, delay_ms(p), on_turn);
 }
 
 /* One after the other, as long as nothing is owed. */
@@ -63,7 +62,7 @@ static void on_turn(struct timer *t)
 	struct list *l;
 	bool last;
 
-	while (!owed_us(p) && (l = list_pop_front(&p->waiting))) {
+	while (!delay_ms(p) && (l = list_pop_front(&p->waiting))) {
 		wait = container_of(l, struct pace_wait, link);
 		last = list_empty(&p->waiting);
 		wait->done(wait);
@@ -78,7 +77,7 @@ bool pace_ready(struct pace *p, struct pace_wait *wait)
 {
 	const bool first = list_empty(&p->waiting);
 
-	if (first && !owed_us(p))
+	if (first && !delay_ms(p))
 		return true;
 	list_push_back(&p->waiting, &wait->link);
 	if (first)
@@ -88,9 +87,5 @@ bool pace_ready(struct pace *p, struct pace_wait *wait)
 
 void pace_fetched(struct pace *p, uint64_t bytes)
 {
-	const uint64_t now_us = loop_now_ms(p->loop) * 1000;
-
-	if (p->paid_us < now_us)
-		p->paid_us = now_us;
-	p->paid_us += bytes * 1000000 / p->bandwidth;
+	rate_limiter_charge(&p->limiter, loop_now_ms(p->loop), bytes);
 }

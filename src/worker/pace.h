@@ -10,13 +10,14 @@
 #pragma once
 
 #include "base/list.h"
+#include "base/rate_limiter.h"
 #include "runtime/loop.h"
 
 struct pace {
 	struct pace *next;
 	struct loop *loop;
-	uint64_t job, bandwidth; /* bytes a second */
-	uint64_t paid_us;        /* when all that was fetched is */
+	uint64_t job;
+	struct rate_limiter limiter; /* in bytes */
 	unsigned users;
 	struct list waiting;
 	struct timer turn;

@@ -27,11 +27,9 @@ uint64_t scans_delay_ms(struct worker *w, const struct store_rules *rules,
 
 	if (!scans_is_slowed(w, rules))
 		return 0;
-	if (s->paid_us < now_ms * 1000)
-		s->paid_us = now_ms * 1000;
-	delay_ms = s->paid_us / 1000 - now_ms;
-	if (delay_ms >= SCANS_DELAY_MAX_MS)
-		return SCANS_DELAY_MAX_MS;
-	s->paid_us += len * 1000000 / w->o.scan_rate;
+	s->limiter.rate = w->o.scan_rate;
+	s->limiter.max_delay_ms = SCANS_DELAY_MAX_MS;
+	delay_ms = rate_limiter_delay_ms(&s->limiter, now_ms);
+	rate_limiter_charge(&s->limiter, now_ms, len);
 	return delay_ms;
 }

@@ -10,6 +10,7 @@
  */
 #pragma once
 
+#include "base/rate_limiter.h"
 #include "store/store.h"
 
 /* No fetch is delayed for longer, so that no read runs into its deadline. */
@@ -18,9 +19,9 @@
 struct worker;
 
 struct scans {
-	uint64_t neighbour; /* This group was used last, */
-	uint64_t until_ms;  /* and counts as present until then. */
-	uint64_t paid_us;   /* All that was fetched is paid for then. */
+	uint64_t neighbour;          /* This group was used last, */
+	uint64_t until_ms;           /* and counts as present until then. */
+	struct rate_limiter limiter; /* in bytes */
 };
 
 /* Somebody has opened the file, or still has it open. */

@@ -19,6 +19,7 @@
 #include <stdlib.h>
 
 #include "api/files/files_state.h"
+#include "base/backoff.h"
 #include "runtime/buffer.h"
 #include "runtime/metrics.h"
 #include "runtime/page_cache.h"
@@ -75,7 +76,7 @@ struct staleness {
 	struct sending *sending;
 	struct cluster_call call;
 	struct timer pause;
-	uint64_t pause_ms;
+	unsigned retries;
 };
 
 static void on_version(struct cluster_call *call, int code, const void *reply);
@@ -95,11 +96,11 @@ static void on_version(struct cluster_call *call, int code,
 	struct staleness *w = container_of(call, struct staleness, call);
 	struct sending *s = w->sending;
 	struct visit *v = s->visit;
+	const uint64_t pause_ms =
+		backoff_ms(w->retries++, 1, 2 * STALE_PAUSE_MAX_MS);
 
-	w->pause_ms = 2 * w->pause_ms + 1;
-	if (!code && w->pause_ms < STALE_PAUSE_MAX_MS &&
-	    !visit_is_abandoned(v)) {
-		loop_timer_start(v->api->loop, &w->pause, w->pause_ms,
+	if (!code && pause_ms <= STALE_PAUSE_MAX_MS && !visit_is_abandoned(v)) {
+		loop_timer_start(v->api->loop, &w->pause, pause_ms,
 				 version_ask);
 		return;
 	}

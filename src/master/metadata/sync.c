@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "base/backoff.h"
 #include "base/mem.h"
 #include "master/metadata/own_options.h"
 #include "master/metadata/tree_walk.h"
@@ -112,7 +113,8 @@ static uint64_t period_ms(const struct mount_sync *m)
 	const uint64_t in_time =
 		m->interval_ms > took ? m->interval_ms - took : 0;
 	const uint64_t period = in_time < most ? in_time : most;
-	const uint64_t soon = m->took_ms + ((uint64_t)RETRY_MS << m->failed);
+	const uint64_t soon =
+		m->took_ms + backoff_ms(m->failed, RETRY_MS, period);
 
 	return m->failed && soon < period ? soon : period;
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/backoff.h"
 #include "base/mem.h"
 #include "core/rules.h"
 
@@ -36,7 +37,7 @@ struct heeding {
 	 * under way says so. */
 	bool others, others_sent;
 	bool calling;
-	uint64_t again_ms;
+	unsigned retries;
 	struct rpc_pending pending;
 	struct timer again;
 };
@@ -104,13 +105,12 @@ static void on_heeded(struct rpc_pending *p, int code,
 		log_debug("rules not told", "worker=%" PRIu32 " error=\"%s\"",
 			  g->worker, p->err.msg);
 		g->others |= g->others_sent;
-		g->again_ms = g->again_ms ? 2 * g->again_ms : SOON_MS;
-		if (g->again_ms > AGAIN_MS)
-			g->again_ms = AGAIN_MS;
-		loop_timer_start(g->h->loop, &g->again, g->again_ms, on_again);
+		loop_timer_start(g->h->loop, &g->again,
+				 backoff_ms(g->retries++, SOON_MS, AGAIN_MS),
+				 on_again);
 		return;
 	}
-	g->again_ms = 0;
+	g->retries = 0;
 	g->first += sent;
 	send_rules(g);
 }
@@ -276,7 +276,7 @@ void heeder_registered(struct heeder *h, uint32_t worker)
 		return;
 	/* Calls that failed while it was away are no reason to wait now. */
 	loop_timer_stop(&g->again);
-	g->again_ms = 0;
+	g->retries = 0;
 	g->returned = g->others = true;
 	tour_begin(g);
 }

@@ -138,7 +138,7 @@ static enum lacks what_lacks(const struct replicator *r,
 	if (!whole && retired)
 		return LACKS_STAYING;
 	/* Of a file that one worker has a part of, the rest was never read. */
-	if (r->rate && *have &&
+	if (r->rebalancing.rate && *have &&
 	    (!at_home || ((whole || *have > 1) && lacks_a_home(r, v))))
 		return LACKS_HOME;
 	return max && *have > max && v->length <= block_size(r) ? LACKS_LIMIT
@@ -319,21 +319,23 @@ static void drop_surplus(struct replicator *r, const struct lacking *f)
 static bool is_early(struct replicator *r, const struct lacking *f)
 {
 	const uint64_t now_ms = loop_now_ms(r->o.loop);
+	const uint64_t delay_ms =
+		rate_limiter_delay_ms(&r->rebalancing, now_ms);
 
-	if (f->lacks != LACKS_HOME || !r->rate)
+	if (f->lacks != LACKS_HOME || !r->rebalancing.rate)
 		return false;
-	if (now_ms < r->next_ms) {
-		look_later(r, r->next_ms - now_ms);
+	if (delay_ms) {
+		look_later(r, delay_ms);
 		return true;
 	}
-	r->next_ms = now_ms + f->length * 1000 / r->rate;
+	rate_limiter_charge(&r->rebalancing, now_ms, f->length);
 	return false;
 }
 
 static void settle(struct replicator *r)
 {
 	r->state.settled = true;
-	r->rate = 0;
+	r->rebalancing.rate = 0;
 	if (has_rules(r)) /* copies may be evicted */
 		look_later(r, OFTEN_MS);
 }
@@ -482,8 +484,7 @@ void replicator_reported(struct replicator *r, const schema_u64_array *files)
 
 void replicator_rebalance(struct replicator *r, uint64_t rate)
 {
-	r->rate = rate;
-	r->next_ms = 0;
+	r->rebalancing = (struct rate_limiter){ .rate = rate };
 	replicator_look(r, 0);
 }
 

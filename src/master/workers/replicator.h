@@ -14,6 +14,7 @@
  */
 #pragma once
 
+#include "base/rate_limiter.h"
 #include "master/workers/workers.h"
 
 struct replicator_options {
@@ -39,8 +40,8 @@ struct replicator {
 	size_t n, room;
 
 	unsigned under_way; /* files */
-	uint64_t rate; /* bytes a second that rebalancing may move; 0: none */
-	uint64_t next_ms; /* when it may move the next file */
+	/* Bytes that rebalancing moves; a rate of 0 means that it is off. */
+	struct rate_limiter rebalancing;
 
 	/* As of the last look, less what was made since. */
 	struct replicator_state {

@@ -22,6 +22,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/backoff.h"
 #include "base/mem.h"
 #include "base/time_ns.h"
 #include "ufs/hdfs/hdfs_op.h"
@@ -233,7 +234,8 @@ static void on_tidied(struct http_step *s, int code)
 
 	if (!code && x->hung_up && x->tidyings < MAX_TIDYINGS && said_no(s))
 		loop_timer_start(x->http.ufs->env.loop, &x->tidy,
-				 TIDY_MS << x->tidyings++, on_tidy_due);
+				 backoff_ms(x->tidyings++, TIDY_MS, UINT64_MAX),
+				 on_tidy_due);
 	else
 		http_write_end(&x->http, x->http.result);
 }

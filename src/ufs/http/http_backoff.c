@@ -1,9 +1,10 @@
 #include "ufs/http/http_backoff.h"
 
+#include "base/backoff.h"
+
 enum {
 	FIRST_MS = 100,
 	MAX_MS = 5000,
-	MAX_DOUBLINGS = 6,
 	MAX_RETRY_AFTER_S = 30,
 	RETRY_AFTER_SPREAD_MS = 500,
 };
@@ -20,10 +21,9 @@ static uint64_t next(uint64_t *random)
 unsigned http_backoff_ms(uint64_t *random, unsigned attempt,
 			 int64_t retry_after_s)
 {
-	unsigned doublings = attempt - 1, ms = MAX_MS, asked;
+	unsigned ms = (unsigned)backoff_ms(attempt - 1, FIRST_MS, MAX_MS),
+		 asked;
 
-	if (doublings < MAX_DOUBLINGS)
-		ms = FIRST_MS << doublings;
 	ms = ms / 2 + (unsigned)(next(random) % (ms / 2 + 1));
 	if (retry_after_s <= 0)
 		return ms;

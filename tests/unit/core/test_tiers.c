@@ -314,13 +314,6 @@ static void names(void **state ATTR_UNUSED)
 	assert_true(TIER_MEMORY < TIER_SSD && TIER_SSD < TIER_HDD);
 }
 
-static void the_rate_is_kept(void **state ATTR_UNUSED)
-{
-	assert_int_equal(tier_pause_ms(4 << 20, 4 << 20), 1000);
-	assert_int_equal(tier_pause_ms(100, 0), 0);
-	assert_int_equal(tier_pause_ms(1 << 30, 1), 10000);
-}
-
 #define RETAIN(t) cmocka_unit_test_setup_teardown(t, with_retain, teardown)
 #define LRU(t)    cmocka_unit_test_setup_teardown(t, with_lru, teardown)
 
@@ -334,4 +327,4 @@ TEST_MAIN(RETAIN(new_files_fill_the_fast_tier_but_its_reserve),
 	  LRU(room_above_brings_files_up),
 	  LRU(a_large_file_does_not_displace_hot_ones),
 	  RETAIN(what_does_not_fit_is_not_promoted), TEST(room_and_excess),
-	  TEST(names), TEST(the_rate_is_kept))
+	  TEST(names))
