@@ -10,7 +10,7 @@
 #include "base/map.h"
 #include "client/client.h"
 #include "cluster/cluster.h"
-#include "core/latency.h"
+#include "core/policy/latency.h"
 
 #define CLIENT_WAIT_MS  30000
 #define CLIENT_READ_MAX (4u << 20) /* bytes of one read call */

@@ -2,11 +2,12 @@
  * When all goes well: the worker that serves the block is asked, and its answer
  * goes straight to the reader's buffer.
  *
- * If nothing comes for longer than such reads usually take (core/latency.h), a
- * second worker is asked for what it has, with a buffer of its own: a copy, or
- * who would stand in for the home.  Who answers first wins, and the other call
- * is cancelled; only then the second one's bytes are copied.  Where he has
- * nothing the first is waited for, as long as it takes.
+ * If nothing comes for longer than such reads usually take
+ * (core/policy/latency.h), a second worker is asked for what it has, with a
+ * buffer of its own: a copy, or who would stand in for the home.  Who answers
+ * first wins, and the other call is cancelled; only then the second one's bytes
+ * are copied.  Where he has nothing the first is waited for, as long as it
+ * takes.
  *
  * A home that has said nothing since it was asked last is not asked first: see
  * peer_is_mute().

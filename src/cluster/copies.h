@@ -9,7 +9,7 @@
 
 #include <stddef.h>
 
-#include "core/placement.h"
+#include "core/policy/placement.h"
 
 #define COPIES_TOLD 16 /* of one block that are remembered */
 

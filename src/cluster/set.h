@@ -11,7 +11,7 @@
 #include "base/map.h"
 #include "cluster/copies.h"
 #include "cluster/peer.h"
-#include "core/placement.h"
+#include "core/policy/placement.h"
 
 struct peer_set {
 	struct worker_set live;   /* .workers is NULL until they are known */

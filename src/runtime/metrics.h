@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* A row for each tier, in the order of core/tiers.h. */
+/* A row for each tier, in the order of core/policy/tiers.h. */
 #define METRIC_TIERS(M, kind, field, name, help)               \
 	M(kind, field##_memory, name, "tier=\"memory\"", help) \
 	M(kind, field##_ssd, name, "tier=\"ssd\"", "")         \

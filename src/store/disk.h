@@ -20,8 +20,8 @@
 #include "base/list.h"
 #include "base/map.h"
 #include "base/rate_limiter.h"
-#include "core/evictor.h"
-#include "core/tiers.h"
+#include "core/policy/evictor.h"
+#include "core/policy/tiers.h"
 #include "store/store.h"
 
 #define PIECE \

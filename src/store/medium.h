@@ -8,7 +8,7 @@
 
 #include <stdbool.h>
 
-#include "core/tiers.h"
+#include "core/policy/tiers.h"
 
 /* Its files take memory, whatever its tier is called. */
 bool medium_is_memory(int dir_fd);

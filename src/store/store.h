@@ -16,7 +16,7 @@
 #include <stdint.h>
 
 #include "base/err.h"
-#include "core/tiers.h"
+#include "core/policy/tiers.h"
 #include "runtime/workpool.h"
 
 /* Bytes that are there or not, and have one checksum: the unit of filling. */
@@ -40,7 +40,7 @@ struct store_options {
 	/* 16 bytes: another cluster's store is refused.  NULL: not known, see
 	 * store_bind(). */
 	const uint8_t *cluster;
-	const char *evictor; /* "retain", "lru": see core/evictor.h */
+	const char *evictor; /* "retain", "lru": see core/policy/evictor.h */
 	unsigned threads;    /* disk threads a directory; 0: simulated */
 	/* Bytes a second that may move between the tiers of each directory that
 	 * is not of the slowest; 0: any number. */

@@ -1,7 +1,7 @@
 /* Which directory a file lies in, and which it is to come up to.  What to
- * decide is core/tiers.h's. */
+ * decide is core/policy/tiers.h's. */
 
-#include "core/tiers.h"
+#include "core/policy/tiers.h"
 
 #include "store/disk.h"
 

@@ -4,7 +4,8 @@
  * The calls do, and fail, as those of a file system: mkdir(2), open(2) with
  * O_EXCL, rename(2), unlink(2), rmdir(2), chmod(2).  -EROFS: the entry lies in
  * a storage that takes no writes.  -EBUSY: it is the root, or leads to a mount.
- * The namespace changes at once, and the storage follows (core/steps.h).
+ * The namespace changes at once, and the storage follows
+ * (core/namespace/persist_ops.h).
  *
  * Wherever they take the id of a file, its `ino` will do, and so will the id of
  * an earlier version that was written through acached.  `session`: the
@@ -138,7 +139,7 @@ enum attr_given {
  * `parents`: the directories that lack on the way too; then a directory that is
  * there already is no error.  `writing`: a commit will follow, and nothing is
  * persisted before.  `exclusive`: a file does not replace one that another
- * writer has put into the storage (core/condition.h). */
+ * writer has put into the storage (core/namespace/condition.h). */
 #define CREATE_REQUEST(F) \
 	F(origin, origin) \
 	F(path_at, at)    \

@@ -170,9 +170,10 @@ SCHEMA_ARRAY(found)
 #define RESTAGE_RECORD(F) F(u64, id) F(u32_array, workers)
 
 /*
- * Persisting, as core/steps.h tells it, in this order and 1,000 of each at
- * most.  The steps of `ends` have ended.  The entries in `wanted` are due,
- * though they were NOT_PERSISTED.  Each of `claimed` that is due gets a step.
+ * Persisting, as core/namespace/persist_ops.h tells it, in this order and 1,000
+ * of each at most.  The steps of `ends` have ended.  The entries in `wanted`
+ * are due, though they were NOT_PERSISTED.  Each of `claimed` that is due gets
+ * a step.
  */
 #define PERSIST_RECORD(F)       \
 	F(step_end_array, ends) \
@@ -234,8 +235,8 @@ SCHEMA_ARRAY(found)
 	F(u64, number)  \
 	F(u64, life_ms)
 
-/* Gives the tree the newest format (core/format.h), as every later type of
- * record does too.  `reserved` is 0. */
+/* Gives the tree the newest format (core/namespace/format.h), as every later
+ * type of record does too.  `reserved` is 0. */
 #define UPGRADE_RECORD(F) F(u32, reserved)
 
 /* number, name, fields */

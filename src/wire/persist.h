@@ -18,10 +18,10 @@ enum step_result {
 	STEP_CONFLICT,
 };
 
-/* What became of a step (core/steps.h).  `version`: of the file or link in the
- * storage now.  `was`: after a move or new attributes, the version that these
- * same bytes had before; empty if that is not known.  `has_attrs`: the storage
- * itself shows the entry's owner and mode.
+/* What became of a step (core/namespace/persist_ops.h).  `version`: of the file
+ * or link in the storage now.  `was`: after a move or new attributes, the
+ * version that these same bytes had before; empty if that is not known.
+ * `has_attrs`: the storage itself shows the entry's owner and mode.
  *
  * After a conflict, or a conditional put that was given up, `version` and the
  * fields from `mode` on describe what has the name in the storage, as struct
@@ -155,15 +155,15 @@ enum unstored_reason {
 #define MOVED_REPLY(F) F(bool, taken)
 
 /*
- * Carries out a step, as struct step_view has it (core/steps.h), and answers
- * when the worker does nothing more for it.  `others`: further files that a
- * STEP_DELETE removes.  `tag`: see struct ufs_write.  `again`: an earlier
- * attempt may have left something, which is discarded first; `give_up`: no more
- * is done for a put or attributes.  `urgent`: somebody waits for it.
- * `source`, unless its id is 0: the put is of a hard link, and has no draft but
- * the bytes of this version (core/links.h).
- * A step with a `condition` comes by the call carry_out_if, which a worker that
- * would ignore the condition does not know.
+ * Carries out a step, as struct step_view has it
+ * (core/namespace/persist_ops.h), and answers when the worker does nothing more
+ * for it.  `others`: further files that a STEP_DELETE removes.  `tag`: see
+ * struct ufs_write.  `again`: an earlier attempt may have left something, which
+ * is discarded first; `give_up`: no more is done for a put or attributes.
+ * `urgent`: somebody waits for it. `source`, unless its id is 0: the put is of
+ * a hard link, and has no draft but the bytes of this version
+ * (core/namespace/links.h). A step with a `condition` comes by the call
+ * carry_out_if, which a worker that would ignore the condition does not know.
  *
  * `trouble`, an errno, and `why`: it has failed, and `end` says nothing.
  * `unsure`: a request got no answer, and may take effect within LANDING_MS.

@@ -206,8 +206,8 @@
 	F(bool, complete)
 
 /* How busy a worker is, and how much these blocks are used there: `uses` as
- * core/copies.h counts them, one for each of `ids`; LOST_COPY: it has lost the
- * block. */
+ * core/policy/replicas.h counts them, one for each of `ids`; LOST_COPY: it has
+ * lost the block. */
 #define BUSY_REQUEST(F)   \
 	F(u64_array, ids) \
 	F(u32_array, blocks)

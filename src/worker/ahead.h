@@ -10,7 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "core/placement.h"
+#include "core/policy/placement.h"
 
 struct file;
 struct worker;

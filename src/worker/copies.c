@@ -2,11 +2,11 @@
  * The home of blocks plans their copies.
  *
  * Once a second, while anything is warm: blocks of ours that are used a lot
- * become planned ones; for each of those core/copies.h decides, by how much it
- * is used at all that have it, and by how busy these are.  Both are asked of
- * the other workers each time, of some who have no copy too, so that it is
- * known who is least busy.  A worker that shall have a copy fetches it from one
- * that has it; when it is there, readers are told.
+ * become planned ones; for each of those core/policy/replicas.h decides, by how
+ * much it is used at all that have it, and by how busy these are.  Both are
+ * asked of the other workers each time, of some who have no copy too, so that
+ * it is known who is least busy.  A worker that shall have a copy fetches it
+ * from one that has it; when it is there, readers are told.
  *
  * What can fail: a worker makes no copy, or has lost it; then there is one
  * less, and it is decided again.  Nothing of this outlives the process: after a

@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "core/placement.h"
+#include "core/policy/placement.h"
 #include "store/store.h"
 #include "wire/messages.h"
 #include "worker/files.h"

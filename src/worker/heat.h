@@ -1,12 +1,12 @@
 /*
- * How much each block is used here: core/copies.h says what a use is.
+ * How much each block is used here: core/policy/replicas.h says what a use is.
  *
  * Of many blocks the warmest are remembered.  On the worker's loop.
  */
 #pragma once
 
-#include "core/copies.h"
-#include "core/placement.h"
+#include "core/policy/placement.h"
+#include "core/policy/replicas.h"
 
 struct rpc_call;
 

@@ -14,7 +14,7 @@
 
 #include <stdbool.h>
 
-#include "core/placement.h"
+#include "core/policy/placement.h"
 
 struct fetch;
 struct rpc_call;

@@ -19,7 +19,7 @@
 
 #include "base/mem.h"
 #include "base/path.h"
-#include "core/steps.h"
+#include "core/namespace/persist_ops.h"
 #include "worker/drafts.h"
 #include "worker/state.h"
 

@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 
 #include "base/time_ns.h"
-#include "core/steps.h"
+#include "core/namespace/persist_ops.h"
 #include "worker/state.h"
 
 bool carry_condition_ok(const struct step_condition *c)

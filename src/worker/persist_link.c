@@ -1,5 +1,5 @@
 /*
- * Puts a file that is a hard link to another (core/links.h).
+ * Puts a file that is a hard link to another (core/namespace/links.h).
  *
  * If the storage has the source and can copy, the object is copied inside the
  * storage.  Otherwise the source is read as for a client, from its draft, the

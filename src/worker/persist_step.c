@@ -21,7 +21,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/steps.h"
+#include "core/namespace/persist_ops.h"
 #include "ufs/ufs_temporary.h"
 #include "wire/trouble.h"
 #include "worker/drafts.h"

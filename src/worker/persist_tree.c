@@ -20,7 +20,7 @@
 #include <xxhash.h>
 
 #include "base/mem.h"
-#include "core/steps.h"
+#include "core/namespace/persist_ops.h"
 #include "ufs/ufs_temporary.h"
 #include "wire/trouble.h"
 #include "worker/state.h"

@@ -7,7 +7,7 @@
 
 #pragma once
 
-#include "core/namespace.h"
+#include "core/namespace/namespace.h"
 
 #define TREE_ARENA (UINT64_C(256) << 20)
 

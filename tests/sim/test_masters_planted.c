@@ -16,7 +16,7 @@ static enum {
 	APPLIED_TWICE, /* retries are not known again */
 } planted;
 
-struct dedup_result; /* core/tree.h */
+struct dedup_result; /* core/namespace/tree.h */
 struct peers;        /* master/peers/peers.h */
 
 const struct dedup_result *__real_dedup_find(const struct namespace *ns,

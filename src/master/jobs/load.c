@@ -25,7 +25,7 @@
 
 #include "base/mem.h"
 #include "base/size.h"
-#include "core/rules.h"
+#include "core/namespace/rules.h"
 #include "master/jobs/job_file.h"
 #include "master/jobs/job_walk.h"
 #include "master/jobs/load_where.h"

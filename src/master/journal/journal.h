@@ -15,7 +15,7 @@
 #include <raft.h>
 #include <stdint.h>
 
-#include "core/namespace.h"
+#include "core/namespace/namespace.h"
 #include "master/journal/arena.h"
 #include "master/journal/checkpoint.h"
 #include "master/journal/command_times.h"

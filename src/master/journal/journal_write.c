@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "core/format.h"
+#include "core/namespace/format.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"

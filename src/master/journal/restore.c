@@ -18,7 +18,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "core/namespace.h"
+#include "core/namespace/namespace.h"
 #include "master/journal/arena.h"
 #include "master/journal/backup.h"
 #include "master/journal/image_file.h"

@@ -8,7 +8,7 @@
  */
 #pragma once
 
-#include "core/steps.h"
+#include "core/namespace/persist_ops.h"
 #include "master/keeping/repairs.h"
 
 struct durable {

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "core/rules.h"
+#include "core/namespace/rules.h"
 
 /* A draft whose writer has died is closed and asked about within this time. */
 #define PERSISTED_MS (2 * (uint64_t)DRAFT_SILENT_MS)

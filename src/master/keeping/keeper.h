@@ -10,7 +10,7 @@
  */
 #pragma once
 
-#include "core/steps.h"
+#include "core/namespace/persist_ops.h"
 #include "master/keeping/durable.h"
 #include "master/keeping/replaced.h"
 #include "master/keeping/spare.h"

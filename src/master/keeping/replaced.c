@@ -19,7 +19,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/subtree.h"
+#include "core/namespace/subtree.h"
 
 #define VERSIONS_MAX (1 << 18) /* More are not remembered. */
 #define ROUND_MAX    10000     /* versions */

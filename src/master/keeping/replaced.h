@@ -12,7 +12,7 @@
 #pragma once
 
 #include "base/map.h"
-#include "core/steps.h"
+#include "core/namespace/persist_ops.h"
 #include "master/keeping/ended_log.h"
 #include "master/keeping/spare.h"
 

@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "core/namespace.h"
+#include "core/namespace/namespace.h"
 
 enum { CHANGE_LOG_SIZE = 1 << 14 };
 

@@ -11,7 +11,7 @@
 #pragma once
 
 #include "base/map.h"
-#include "core/namespace.h"
+#include "core/namespace/namespace.h"
 #include "runtime/timers.h"
 
 struct loader;

@@ -9,7 +9,7 @@
 
 #include "base/mem.h"
 #include "base/path.h"
-#include "core/steps.h"
+#include "core/namespace/persist_ops.h"
 
 #define PATH_BYTES 8192
 

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "core/steps.h"
+#include "core/namespace/persist_ops.h"
 #include "master/metadata/loader.h"
 
 enum { LOOK_MS = 20, PATIENCE_MS = 120000 };

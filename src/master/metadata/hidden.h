@@ -1,9 +1,9 @@
 /*
  * Questions about paths at which the storage is behind the namespace
- * (core/steps.h).  The tree answers them on the next turn.  If the directory is
- * being moved and is not known in full, moving.h takes the question; where it
- * cannot, the question waits until the storage has followed.  For loader.c and
- * listing.c; master's loop.
+ * (core/namespace/persist_ops.h).  The tree answers them on the next turn.  If
+ * the directory is being moved and is not known in full, moving.h takes the
+ * question; where it cannot, the question waits until the storage has followed.
+ * For loader.c and listing.c; master's loop.
  */
 #pragma once
 

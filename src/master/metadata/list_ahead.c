@@ -4,7 +4,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/steps.h"
+#include "core/namespace/persist_ops.h"
 #include "master/metadata/listing.h"
 
 enum {

@@ -15,7 +15,7 @@
 
 #include "base/list.h"
 #include "base/map.h"
-#include "core/namespace.h"
+#include "core/namespace/namespace.h"
 
 struct loader;
 

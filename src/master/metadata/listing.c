@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "core/steps.h"
+#include "core/namespace/persist_ops.h"
 
 enum {
 	RECORDS = 2,    /* in the journal or on their way */

@@ -7,7 +7,7 @@
 #pragma once
 
 #include "base/map.h"
-#include "core/namespace.h"
+#include "core/namespace/namespace.h"
 #include "master/metadata/storage.h"
 #include "runtime/secret.h"
 

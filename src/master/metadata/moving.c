@@ -17,8 +17,8 @@
 #include <xxhash.h>
 
 #include "base/mem.h"
-#include "core/format.h"
-#include "core/route.h"
+#include "core/namespace/format.h"
+#include "core/namespace/route.h"
 #include "master/metadata/listing.h"
 
 enum {

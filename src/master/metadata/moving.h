@@ -1,9 +1,10 @@
 /*
  * Looks names up in, and lists, a directory that the storage is still moving.
  *
- * The source of the move is read first, then its target (core/route.h).  Only
- * names that the tree lacks are journalled: what it already has is newer than
- * anything that the storage can say.  Master's loop.
+ * The source of the move is read first, then its target
+ * (core/namespace/route.h).  Only names that the tree lacks are journalled:
+ * what it already has is newer than anything that the storage can say. Master's
+ * loop.
  */
 #pragma once
 

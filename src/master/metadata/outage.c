@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "core/format.h"
+#include "core/namespace/format.h"
 #include "master/metadata/listing.h"
 #include "master/metadata/write_plan.h"
 #include "wire/trouble.h"

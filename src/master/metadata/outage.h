@@ -13,7 +13,7 @@
 #pragma once
 
 #include "base/map.h"
-#include "core/namespace.h"
+#include "core/namespace/namespace.h"
 
 struct loader;
 struct loader_wait;

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "base/err.h"
-#include "core/namespace.h"
+#include "core/namespace/namespace.h"
 
 #define SYNC_NEVER UINT64_MAX
 

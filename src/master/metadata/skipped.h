@@ -5,7 +5,7 @@
 #pragma once
 
 #include "base/map.h"
-#include "core/namespace.h"
+#include "core/namespace/namespace.h"
 
 struct skipped {
 	struct map by_dir; /* numbers, as pointers */

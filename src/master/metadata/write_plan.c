@@ -1,8 +1,8 @@
 #include "master/metadata/write_plan.h"
 
-#include "core/format.h"
-#include "core/rules.h"
-#include "core/steps.h"
+#include "core/namespace/format.h"
+#include "core/namespace/persist_ops.h"
+#include "core/namespace/rules.h"
 #include "master/metadata/own_options.h"
 
 static struct rules rules_of(const struct namespace *ns, uint64_t id)

@@ -1,7 +1,7 @@
 /* How what lies at a path is written: by its rules, else by its mount. */
 #pragma once
 
-#include "core/namespace.h"
+#include "core/namespace/namespace.h"
 
 /* Never WRITE_INHERITED; WRITE_MUST_CACHE where no storage is mounted. */
 enum write_type write_type_of(const struct namespace *ns,

@@ -19,8 +19,8 @@
 #include <xxhash.h>
 
 #include "base/mem.h"
-#include "core/conflicts.h"
-#include "core/format.h"
+#include "core/namespace/conflicts.h"
+#include "core/namespace/format.h"
 #include "master/persist/state.h"
 #include "runtime/metrics.h"
 
@@ -126,7 +126,7 @@ static void call_unanswered(struct persist_call *call, int code,
 
 /* No worker looks for what earlier attempts at a step without a condition have
  * left.  If they may have changed the stored version, the end says so, and the
- * conditions of later steps allow for it (core/condition.h). */
+ * conditions of later steps allow for it (core/namespace/condition.h). */
 static void end_step(struct persist_step *s, struct step_end end,
 		     uint64_t clear_ms)
 {

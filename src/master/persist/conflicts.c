@@ -1,6 +1,7 @@
-/* Reports conflicts (core/conflicts.h): in the log, a metric and the report. */
+/* Reports conflicts (core/namespace/conflicts.h): in the log, a metric and the
+ * report. */
 
-#include "core/conflicts.h"
+#include "core/namespace/conflicts.h"
 
 #include <inttypes.h>
 #include <string.h>

@@ -1,5 +1,6 @@
 /*
- * Which steps may begin: those that overlap no earlier one (core/steps.h).
+ * Which steps may begin: those that overlap no earlier one
+ * (core/namespace/persist_ops.h).
  *
  * Each path that a step names, and each directory above it, has a queue of the
  * steps that are at or below it.  A step may begin when it is the first at its

@@ -14,7 +14,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "core/conflicts.h"
+#include "core/namespace/conflicts.h"
 #include "master/persist/state.h"
 
 enum {

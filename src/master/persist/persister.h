@@ -1,5 +1,6 @@
 /*
- * The persister: has storages follow the namespace (core/steps.h).
+ * The persister: has storages follow the namespace
+ *(core/namespace/persist_ops.h).
  *
  * It claims what is due, has workers carry the steps out in their order, and
  * journals their ends.  All that it knows follows from the tree, so the next
@@ -18,7 +19,7 @@
  */
 #pragma once
 
-#include "core/steps.h"
+#include "core/namespace/persist_ops.h"
 #include "master/journal/command_times.h"
 #include "master/metadata/loader.h"
 #include "master/persist/order.h"

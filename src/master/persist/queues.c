@@ -23,8 +23,8 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/conflicts.h"
-#include "core/links.h"
+#include "core/namespace/conflicts.h"
+#include "core/namespace/links.h"
 #include "master/persist/state.h"
 #include "runtime/metrics.h"
 #include "wire/trouble.h"

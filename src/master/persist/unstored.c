@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/subtree.h"
+#include "core/namespace/subtree.h"
 #include "master/persist/state.h"
 
 #define PATHS_BYTES (256 << 10) /* of one reply */

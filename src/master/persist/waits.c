@@ -13,9 +13,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "core/conflicts.h"
-#include "core/links.h"
-#include "core/subtree.h"
+#include "core/namespace/conflicts.h"
+#include "core/namespace/links.h"
+#include "core/namespace/subtree.h"
 #include "master/persist/state.h"
 
 enum {
@@ -326,7 +326,8 @@ static void hurry_all(struct persist_wait *w)
 }
 
 /* The name of a hard link passes to another entry when the primary loses its
- * own (core/links.h).  So a directory is searched again before it is done. */
+ * own (core/namespace/links.h).  So a directory is searched again before it is
+ * done. */
 static void list_again(struct persist_wait *w)
 {
 	struct inode_view v;

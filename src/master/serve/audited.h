@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "core/namespace.h"
+#include "core/namespace/namespace.h"
 #include "rpc/server.h"
 #include "runtime/audit.h"
 

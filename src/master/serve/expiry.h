@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include "core/rules.h"
+#include "core/namespace/rules.h"
 #include "master/journal/journal.h"
 #include "master/workers/drop.h"
 

@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "core/namespace.h"
+#include "core/namespace/namespace.h"
 #include "master/journal/checkpoint.h"
 #include "master/serve/in_copy.h"
 

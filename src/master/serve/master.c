@@ -15,7 +15,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "core/format.h"
+#include "core/namespace/format.h"
 #include "master/serve/audited.h"
 #include "master/serve/reach.h"
 #include "master/serve/state.h"

@@ -9,7 +9,7 @@
 
 #include <raft.h>
 
-#include "core/namespace.h"
+#include "core/namespace/namespace.h"
 #include "master/journal/arena.h"
 #include "master/journal/checkpoint.h"
 #include "master/metadata/storage.h"

@@ -6,8 +6,8 @@
  */
 #pragma once
 
-#include "core/rules.h"
-#include "core/subtree.h"
+#include "core/namespace/rules.h"
+#include "core/namespace/subtree.h"
 #include "master/metadata/tree_walk.h"
 #include "master/workers/workers.h"
 

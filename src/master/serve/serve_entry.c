@@ -12,9 +12,9 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/conflicts.h"
-#include "core/format.h"
-#include "core/steps.h"
+#include "core/namespace/conflicts.h"
+#include "core/namespace/format.h"
+#include "core/namespace/persist_ops.h"
 #include "master/metadata/groundwork.h"
 #include "master/metadata/write_plan.h"
 #include "master/serve/state.h"
@@ -273,7 +273,8 @@ static void on_changed(struct journal_req *journal,
 }
 
 /* What leaves the cache only is to be found in its storage again, which is not
- * asked for a name until the steps there are settled (core/steps.h). */
+ * asked for a name until the steps there are settled
+ * (core/namespace/persist_ops.h). */
 static bool awaits_settling(const struct entry_op *op)
 {
 	const struct journal_record *r = &op->record;

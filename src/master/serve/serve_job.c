@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "core/rules.h"
+#include "core/namespace/rules.h"
 #include "master/serve/state.h"
 #include "master/workers/drop.h"
 

@@ -8,8 +8,8 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/rules.h"
-#include "core/steps.h"
+#include "core/namespace/persist_ops.h"
+#include "core/namespace/rules.h"
 #include "master/serve/state.h"
 
 #define PATH_BYTES 16384
@@ -32,7 +32,8 @@ static bool is_lost(const struct term *t, const struct staged *staged)
 	return staged->draft != 0;
 }
 
-/* Of a file with several names only the primary has a draft (core/links.h). */
+/* Of a file with several names only the primary has a draft
+ * (core/namespace/links.h). */
 static const struct inode_view *content_of(const struct term *t,
 					   const struct inode_view *v,
 					   struct inode_view *primary)

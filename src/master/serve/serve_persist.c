@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "core/conflicts.h"
+#include "core/namespace/conflicts.h"
 #include "master/serve/state.h"
 
 #define PATH_BYTES 8192

@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "base/size.h"
-#include "core/rules.h"
+#include "core/namespace/rules.h"
 #include "master/serve/pin_room.h"
 #include "master/serve/state.h"
 

@@ -2,7 +2,7 @@
 
 #include <errno.h>
 
-#include "core/spill.h"
+#include "core/namespace/spill.h"
 #include "master/serve/state.h"
 
 void serve_spill_place(void *role, struct rpc_call *call, const void *request)

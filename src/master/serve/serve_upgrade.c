@@ -1,11 +1,11 @@
 /* Serves the `upgrade` call: reports whether the cluster can still be rolled
- * back, and finalizes an upgrade (core/format.h). */
+ * back, and finalizes an upgrade (core/namespace/format.h). */
 
 #include <errno.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "core/format.h"
+#include "core/namespace/format.h"
 #include "master/serve/state.h"
 
 #define LOG_MODULE "master"

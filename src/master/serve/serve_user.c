@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "core/users.h"
+#include "core/namespace/users.h"
 #include "master/serve/state.h"
 #include "runtime/secret.h"
 

@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "core/subtree.h"
+#include "core/namespace/subtree.h"
 #include "master/workers/workers.h"
 
 struct drop_below {

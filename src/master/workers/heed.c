@@ -7,7 +7,7 @@
 
 #include "base/backoff.h"
 #include "base/mem.h"
-#include "core/rules.h"
+#include "core/namespace/rules.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"

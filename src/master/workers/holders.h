@@ -3,7 +3,8 @@
  *
  * Soft: rebuilt from their reports, in no checkpoint.  Most files have one
  * holder: it takes 8 bytes, in an array by the slot of the inode (the lower
- * half of an id, see core/namespace.h).  Files with several are in a map.
+ * half of an id, see core/namespace/namespace.h).  Files with several are in a
+ * map.
  *
  * Files name a worker by a tag.  When all that it has is removed, only its tag
  * becomes void; the entries go later, a slice at a time.

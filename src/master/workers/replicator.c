@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/rules.h"
+#include "core/namespace/rules.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"

@@ -10,7 +10,7 @@
  */
 #pragma once
 
-#include "core/namespace.h"
+#include "core/namespace/namespace.h"
 #include "master/workers/holders.h"
 #include "wire/messages.h"
 

@@ -13,9 +13,9 @@
 #pragma once
 
 #include "cluster/peer.h"
-#include "core/namespace.h"
-#include "core/placement.h"
-#include "core/tiers.h"
+#include "core/namespace/namespace.h"
+#include "core/policy/placement.h"
+#include "core/policy/tiers.h"
 #include "master/workers/reports.h"
 #include "rpc/method.h"
 

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "core/latency.h"
+#include "core/policy/latency.h"
 #include "fake.h"
 #include "lib/sim.h"
 

@@ -1,6 +1,6 @@
 check_PROGRAMS += %D%/test_arena
-check_PROGRAMS += %D%/test_copies
-%C%_test_copies_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_replicas
+%C%_test_replicas_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_evictor_lru
 check_PROGRAMS += %D%/test_lock_table
 %C%_test_lock_table_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)

@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "core/namespace.h"
+#include "core/namespace/namespace.h"
 
 #define NODES 4096
 #define STALE 4096

@@ -8,7 +8,7 @@
 
 #pragma once
 
-#include "core/steps.h"
+#include "core/namespace/persist_ops.h"
 
 #define MODEL_PATH    160
 #define MODEL_OBJECTS 600

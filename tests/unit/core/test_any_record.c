@@ -9,7 +9,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "core/steps.h"
+#include "core/namespace/persist_ops.h"
 #include "lib/tree.h"
 
 /* Records are given with the fields that matter. */

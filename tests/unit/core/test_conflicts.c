@@ -11,7 +11,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "core/conflicts.h"
+#include "core/namespace/conflicts.h"
 #include "lib/tree.h"
 
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers"

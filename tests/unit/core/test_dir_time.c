@@ -3,7 +3,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "core/tree.h"
+#include "core/namespace/tree.h"
 #include "lib/tree.h"
 
 #define MS UINT64_C(1000000)

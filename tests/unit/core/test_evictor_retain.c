@@ -5,7 +5,7 @@
 
 #include <stdlib.h>
 
-#include "core/evictor.h"
+#include "core/policy/evictor.h"
 
 enum { FILES = 5000, ROOM = FILES * 6 / 10, IDS = 6 * FILES };
 

@@ -1,10 +1,10 @@
-/* Which records end the possibility of a rollback (core/format.h). */
+/* Which records end the possibility of a rollback (core/namespace/format.h). */
 
 #include "lib/test.h"
 
 #include <string.h>
 
-#include "core/format.h"
+#include "core/namespace/format.h"
 #include "lib/tree.h"
 
 /* An operator mounts a storage again to change its options. */

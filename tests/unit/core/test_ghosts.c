@@ -1,6 +1,6 @@
 #include "lib/test.h"
 
-#include "core/ghosts.h"
+#include "core/policy/ghosts.h"
 
 static struct ghosts g;
 

@@ -1,6 +1,6 @@
 #include "lib/test.h"
 
-#include "core/latency.h"
+#include "core/policy/latency.h"
 
 static void count(struct latency *l, unsigned n, uint64_t ms)
 {

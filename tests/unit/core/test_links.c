@@ -12,9 +12,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "core/conflicts.h"
-#include "core/link_table.h"
-#include "core/links.h"
+#include "core/namespace/conflicts.h"
+#include "core/namespace/link_table.h"
+#include "core/namespace/links.h"
 #include "lib/tree.h"
 #include "storage_model.h"
 

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "core/placement.h"
+#include "core/policy/placement.h"
 
 #define BLOCKS 20000
 

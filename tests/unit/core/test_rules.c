@@ -9,8 +9,8 @@
 #include <sys/stat.h>
 #include <time.h>
 
-#include "core/rules.h"
-#include "core/subtree.h"
+#include "core/namespace/rules.h"
+#include "core/namespace/subtree.h"
 #include "lib/tree.h"
 
 static struct tree t;

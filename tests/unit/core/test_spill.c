@@ -6,9 +6,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "core/conflicts.h"
-#include "core/spill.h"
-#include "core/steps.h"
+#include "core/namespace/conflicts.h"
+#include "core/namespace/persist_ops.h"
+#include "core/namespace/spill.h"
 #include "lib/tree.h"
 
 /* Records are given with the fields that matter. */

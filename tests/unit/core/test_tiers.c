@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-#include "core/tiers.h"
+#include "core/policy/tiers.h"
 
 enum { FAST = 160, SLOW = 480, FILES = 640, IDS = 4 * FILES };
 

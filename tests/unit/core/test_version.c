@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "core/version.h"
+#include "core/namespace/version.h"
 
 #define MD5 "d41d8cd98f00b204e9800998ecf8427e"
 

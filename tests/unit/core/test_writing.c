@@ -9,8 +9,8 @@
 #include <time.h>
 
 #include "core/acl.h"
-#include "core/rules.h"
-#include "core/written.h"
+#include "core/namespace/rules.h"
+#include "core/namespace/written.h"
 #include "lib/tree.h"
 
 /* Records are given with the fields that matter. */

@@ -8,7 +8,7 @@
 #include "lib/test.h"
 #undef fail /* the simulation has one of its own */
 
-#include "core/steps.h"
+#include "core/namespace/persist_ops.h"
 #include "lib/sim.h"
 #include "sim/sim.h"
 #include "worker/drafts.h"

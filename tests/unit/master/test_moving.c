@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "core/steps.h"
+#include "core/namespace/persist_ops.h"
 #include "master/serve/state.h"
 
 static struct namespace *tree(void)

@@ -100,7 +100,7 @@ static void a_move_waits_for_what_is_below_and_holds_up_both_paths(
 	drop_all(s, 4);
 }
 
-/* The rule as core/steps.h words it. */
+/* The rule as core/namespace/persist_ops.h words it. */
 
 static bool is_at_or_below(const char *path, const char *dir)
 {

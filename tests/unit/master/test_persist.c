@@ -7,7 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "core/steps.h"
+#include "core/namespace/persist_ops.h"
 #include "master/serve/state.h"
 #include "runtime/metrics.h"
 

@@ -9,8 +9,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "core/conflicts.h"
-#include "core/steps.h"
+#include "core/namespace/conflicts.h"
+#include "core/namespace/persist_ops.h"
 #include "master/serve/state.h"
 
 static void set_bucket(unsigned ms, int code)

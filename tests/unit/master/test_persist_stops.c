@@ -4,7 +4,7 @@
 
 #include <sys/stat.h>
 
-#include "core/links.h"
+#include "core/namespace/links.h"
 #include "master/serve/state.h"
 
 static struct flush_worker_reply flushed;

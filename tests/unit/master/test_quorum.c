@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "core/format.h"
+#include "core/namespace/format.h"
 #include "lib/fake_ufs.h"
 #include "lib/sim.h"
 #include "lib/sim_quorum.h"

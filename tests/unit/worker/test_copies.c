@@ -2,7 +2,7 @@
 
 #include "worker_fixture.h"
 
-#include "core/placement.h"
+#include "core/policy/placement.h"
 #include "runtime/metrics.h"
 
 #define SIZE (9 * MIB)

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "core/tiers.h"
+#include "core/policy/tiers.h"
 
 static struct store_rules rules_of(uint64_t id)
 {

@@ -1,0 +1,139 @@
+/*
+ * New bytes of a file: COMMIT and RESTAGE.
+ *
+ * A commit gives the file another id, and no version: the storage has none of
+ * these bytes until their put has ended.  A step that has claimed the file goes
+ * on with the version that it was made of.  A commit of a spill is the
+ * exception (spill.h).
+ */
+
+#include <errno.h>
+
+#include "core/namespace/condition.h"
+#include "core/namespace/format.h"
+#include "core/namespace/link_ops.h"
+#include "core/namespace/spill.h"
+#include "core/namespace/target.h"
+
+static int check_commit(const struct commit_record *r)
+{
+	if (r->length > FILE_BYTES_MAX)
+		return -EFBIG;
+	if (r->type > WRITE_MUST_CACHE || r->staged.workers.n > DURABLE_MAX ||
+	    (r->staged.draft ? !r->staged.workers.n
+			     : r->length > 0 && !r->spilled.path.len))
+		return -EINVAL;
+	return 0;
+}
+
+static int may_commit(const struct namespace *ns, const struct commit_record *r,
+		      uint32_t slot)
+{
+	const uint64_t staged = sums_of_one(ns, slot).bytes;
+	int rv;
+
+	if (!mode_is_file(mode_of(ns, slot)))
+		return is_dir(ns, slot) ? -EISDIR : -EINVAL;
+	if (is_read_only(ns, slot))
+		return -EROFS;
+	if (r->base && r->base != inode_id(ns, slot))
+		return ERR_CHANGED;
+	rv = may_change(ns, slot);
+	if (!rv && r->spilled.path.len)
+		return spill_may_commit(ns, slot, r);
+	if (!rv && r->length > staged)
+		rv = may_stage(ns, slot, 0, r->length - staged);
+	return rv;
+}
+
+/* The ATTR_GROWTH of the version that the commit makes. */
+static uint32_t commit_growth(const struct namespace *ns, uint32_t slot,
+			      const struct commit_record *r)
+{
+	const struct inode *i = inode_at(ns, slot);
+	uint32_t appends = own_of(ns, slot)->flags >> ATTR_APPENDS_SHIFT;
+
+	if (!namespace_is_upgraded(ns))
+		return 0;
+	if (!i->length ||
+	    ((r->flags & COMMIT_EXTENDS) && r->base && r->length >= i->length))
+		appends += appends < ATTR_APPENDS_MAX;
+	else
+		appends = 0;
+	return appends << ATTR_APPENDS_SHIFT |
+	       (r->flags & COMMIT_GROWING ? ATTR_GROWING : 0) |
+	       (r->flags & COMMIT_PACED ? ATTR_PACED : 0);
+}
+
+int commit_apply(struct namespace *ns, const struct commit_record *r,
+		 struct namespace_result *res)
+{
+	char version[VERSION_MAX];
+	struct content c;
+	struct lag *l;
+	struct own *o;
+	uint32_t slot, growth;
+	int rv = check_commit(r);
+
+	if (!rv && inode_lookup_ino(ns, r->ino, &slot))
+		rv = -ESTALE;
+	if (rv)
+		return rv;
+	slot = link_primary(ns, slot);
+	rv = may_commit(ns, r, slot);
+	if (rv)
+		return rv;
+	note_ended(ns, slot);
+	o = inode_own(ns, slot);
+	growth = commit_growth(ns, slot, r);
+	if (inode_at(ns, slot)->generation == UINT32_MAX)
+		slot = tree_succeed(ns, slot);
+	c = inode_content(ns, slot, version);
+	c.version.len = 0;
+	c.length = r->length;
+	c.mtime_ns = r->mtime_ns ? r->mtime_ns : time_after(ns, c.mtime_ns);
+	links_commit(ns, slot, &c, r);
+	sums_leave(ns, slot);
+	condition_before_commit(ns, slot, r);
+	inode_renew(ns, slot, &c);
+	o->ctime_ns = time_after(ns, o->ctime_ns);
+	o->flags |= OWN_TIME | growth;
+	l = backlog_need(ns, slot, NEEDS_PUT);
+	l->staged = (struct draft_place){ 0 };
+	if (r->staged.draft) {
+		l->staged.draft = r->staged.draft;
+		l->staged.mark = r->staged.mark;
+		staged_set_workers(&l->staged, &r->staged.workers);
+	}
+	l->type = r->type ? (uint8_t)r->type : WRITE_ASYNC_THROUGH;
+	l->writing = (r->flags & COMMIT_HELD) != 0;
+	l->refused = false;
+	if (!c.mount && !r->staged.draft) /* the journal has all of it */
+		l->needs = 0;
+	if (r->spilled.path.len)
+		spill_commit(ns, slot, &r->spilled);
+	backlog_sort(ns, slot);
+	sums_enter(ns, slot);
+	res->id = inode_id(ns, slot);
+	return 0;
+}
+
+int restage_apply(struct namespace *ns, const struct restage_record *r,
+		  struct namespace_result *res)
+{
+	struct step *s;
+	struct lag *l;
+	uint32_t slot;
+
+	if (r->workers.n > DURABLE_MAX)
+		return -EINVAL;
+	l = inode_lookup(ns, r->id, &slot) ? NULL : lag_of(ns, slot);
+	if (!l || !l->staged.draft)
+		return -ESTALE;
+	staged_set_workers(&l->staged, &r->workers);
+	s = step_find(ns, l->step);
+	if (s && s->id == r->id)
+		staged_set_workers(&s->staged, &r->workers);
+	res->id = r->id;
+	return 0;
+}

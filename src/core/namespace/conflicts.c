@@ -1,0 +1,368 @@
+/*
+ * Resolves conflicts, and keeps the log of them.
+ *
+ * A put that meets a conflict ends.  Our file leaves the name, as the outcome
+ * of its condition says, and is put again under the name that it has then.
+ *
+ * A move that meets a conflict has left our file at its source, where later
+ * steps may want to write.  So it is redirected to the conflict name and goes
+ * on, unless the rename can simply be undone.
+ */
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "core/namespace/condition.h"
+#include "core/namespace/format.h"
+#include "core/namespace/link_table.h"
+#include "core/namespace/target.h"
+
+#define SUFFIX_MAX 40
+
+struct conflict_log {
+	uint64_t count;
+	struct conflict ring[CONFLICTS_KEPT];
+};
+
+struct name {
+	schema_bytes text;
+	char bytes[PATH_NAME_MAX];
+};
+
+/* ---- the log ---- */
+
+static struct conflict_log *log_of(const struct namespace *ns)
+{
+	const uint32_t ref = namespace_is_upgraded(ns)
+				     ? writing_of(ns)->upgraded.conflicts
+				     : 0;
+
+	return ref ? at_ref(ns, ref) : NULL;
+}
+
+size_t conflicts_size(const struct namespace *ns)
+{
+	return log_of(ns) ? arena_round(sizeof(struct conflict_log)) : 0;
+}
+
+static void log_add(struct namespace *ns, const struct step *s,
+		    enum conflict_outcome outcome, bool name_taken)
+{
+	struct conflict *c;
+
+	if (!log_of(ns))
+		writing_of(ns)->upgraded.conflicts =
+			arena_alloc(&ns->arena, sizeof(struct conflict_log));
+	c = &log_of(ns)->ring[log_of(ns)->count++ % CONFLICTS_KEPT];
+	c->ino = s->ino;
+	c->mount = s->mount;
+	c->outcome = (uint8_t)outcome;
+	c->name_taken = name_taken;
+}
+
+uint64_t conflicts_count(const struct namespace *ns)
+{
+	return log_of(ns) ? log_of(ns)->count : 0;
+}
+
+const struct conflict *conflicts_get(const struct namespace *ns, uint64_t n)
+{
+	const uint64_t count = conflicts_count(ns);
+
+	return n < count && count - n <= CONFLICTS_KEPT
+		       ? &log_of(ns)->ring[n % CONFLICTS_KEPT]
+		       : NULL;
+}
+
+int conflicts_error(const struct namespace *ns, uint64_t ino)
+{
+	uint64_t n = conflicts_count(ns);
+	const struct conflict *c = NULL;
+	uint32_t slot;
+	const bool exists = n && inode_lookup_ino(ns, ino, &slot) == 0;
+
+	if (exists && !own_has(ns, slot, OWN_CONFLICT))
+		return 0;
+	if (exists)
+		ino = own_of(ns, slot)->ino;
+	while (n && (c = conflicts_get(ns, --n)) && c->ino != ino)
+		c = NULL;
+	if (!exists && !(c && c->outcome == CONFLICT_DROP))
+		return 0;
+	return c && c->name_taken ? -EEXIST : ERR_CHANGED;
+}
+
+/* ---- the conflict name ---- */
+
+/* The length of the directory part of a path, with its slash. */
+static size_t dir_length(schema_bytes path)
+{
+	size_t len = path.len;
+
+	while (len && ((const char *)path.ptr)[len - 1] != '/')
+		len--;
+	return len;
+}
+
+/* `path` with the suffix of a step, which no other step or cluster has.  A name
+ * that would get too long loses its end.  Empty: there is no room for it. */
+static schema_bytes conflict_path(const struct namespace *ns, uint64_t step,
+				  schema_bytes path, char buf[CONFLICT_PATH])
+{
+	const unsigned char *bytes = path.ptr, *uuid = ns->image->uuid;
+	const size_t dir = dir_length(path);
+	char suffix[SUFFIX_MAX];
+	const size_t n =
+		(size_t)snprintf(suffix, sizeof(suffix),
+				 CONFLICT_INFIX "%02x%02x%02x%02x%" PRIx64,
+				 uuid[0], uuid[1], uuid[2], uuid[3], step);
+	const size_t most = dir + NEW_NAME_MAX < PATH_BYTES_MAX
+				    ? dir + NEW_NAME_MAX
+				    : PATH_BYTES_MAX;
+	size_t len = path.len;
+
+	if (dir + n > most)
+		return (schema_bytes){ buf, 0 };
+	if (len + n > most) /* never inside a character of UTF-8 */
+		for (len = most - n; len > dir && bytes[len] >> 6 == 2; len--)
+			continue;
+	memcpy(buf, bytes, len);
+	memcpy(buf + len, suffix, n);
+	return (schema_bytes){ buf, len + n };
+}
+
+schema_bytes steps_conflict_path(const struct namespace *ns,
+				 const struct step_view *step,
+				 char buf[CONFLICT_PATH])
+{
+	struct step_condition unused;
+	uint64_t tag_step;
+
+	if (step->kind != STEP_MOVE ||
+	    !steps_condition(ns, step, &unused, &tag_step))
+		return (schema_bytes){ buf, 0 };
+	return conflict_path(ns, step->number, step->to, buf);
+}
+
+static void name_set(struct name *to, schema_bytes name)
+{
+	memcpy(to->bytes, name.ptr, name.len);
+	to->text = (schema_bytes){ to->bytes, name.len };
+}
+
+/* Whether the file can get this name in `dir`. */
+static bool is_free(const struct namespace *ns, uint32_t dir, schema_bytes name)
+{
+	return name.len && !tree_child(ns, dir, name.ptr, name.len) &&
+	       path_length(ns, dir) + 1 + name.len <= PATH_BYTES_MAX;
+}
+
+/* ---- undoing a rename ---- */
+
+/* Whether a later step counts on the source of the move being gone. */
+static bool is_source_wanted(const struct namespace *ns,
+			     const struct step *move)
+{
+	const schema_bytes source = step_path(move);
+	const struct step *s;
+
+	for (uint32_t ref = move->links.behind; ref; ref = s->links.behind) {
+		s = at_ref(ns, ref);
+		if (s->mount != move->mount)
+			continue;
+		if (is_at_or_below(step_path(s), source) ||
+		    is_at_or_below(step_to(s), source))
+			return true;
+		if (s->kind != STEP_PUT && s->kind != STEP_ATTRS &&
+		    (is_at_or_below(source, step_path(s)) ||
+		     (s->to_len && is_at_or_below(source, step_to(s)))))
+			return true;
+	}
+	return false;
+}
+
+/* The directory to which the file can return; 0 if it cannot. */
+static uint32_t way_back(const struct namespace *ns, const struct step *s,
+			 const struct condition *c)
+{
+	uint32_t dir;
+
+	if (inode_lookup_ino(ns, c->source_dir, &dir) ||
+	    !is_free(ns, dir, condition_source(c)) ||
+	    (s->kind == STEP_MOVE && is_source_wanted(ns, s)))
+		return 0;
+	return dir;
+}
+
+/* ---- resolving ---- */
+
+/* The put ends, and the storage has nothing of our file. */
+static void release_put(struct namespace *ns, uint32_t slot)
+{
+	struct lag *l = lag_of(ns, slot);
+
+	l->needs |= l->claimed;
+	l->claimed = 0;
+	l->step = 0;
+	own_of(ns, slot)->flags |= OWN_UNPLACED;
+	backlog_sort(ns, slot);
+}
+
+/* Enters the other writer's file at once, so that a caller who was told that
+ * the name is taken finds it.  Anything else is left to a listing. */
+static void enter_theirs(struct namespace *ns, uint32_t dir, schema_bytes name,
+			 const struct step_end *end)
+{
+	const struct mount *m = mount_of(ns, dir);
+	const bool anonymous = end->uid == UINT32_MAX;
+	const uint32_t bits = end->mode & MODE_BITS;
+	const struct content c = {
+		.mode = MODE_FILE |
+			((anonymous && !bits ? 0644 : bits) & ~m->umask),
+		.uid = anonymous ? m->uid : end->uid,
+		.gid = end->gid == UINT32_MAX ? m->gid : end->gid,
+		.mount = attrs_of(ns, inode_at(ns, dir))->mount,
+		.length = end->length,
+		.mtime_ns = end->mtime_ns,
+		.version = end->version,
+	};
+
+	if (mode_is_file(end->mode))
+		stored_below(ns, tree_add(ns, dir, name, &c));
+	else if (end->mode)
+		dir_doubt(ns, dir, name);
+}
+
+/* A move has to take its file somewhere.  Of a file with several names, only a
+ * new name can be dropped without the others. */
+static bool may_drop(const struct namespace *ns, const struct step *s,
+		     uint32_t slot, const struct condition *c)
+{
+	return s->kind == STEP_PUT &&
+	       (!is_linked(ns, slot) ||
+		(link_primary(ns, slot) != slot && c->kind == REQUIRES_ABSENT));
+}
+
+/* Where our file goes. */
+struct exit {
+	enum conflict_outcome outcome;
+	uint32_t dir;
+	struct name name;
+	schema_bytes path; /* CONFLICT_SET_ASIDE: in the storage */
+	char path_bytes[CONFLICT_PATH];
+};
+
+/* False: there is no name for it. */
+static bool choose_exit(const struct namespace *ns, const struct step *s,
+			uint32_t slot, const struct condition *c,
+			struct exit *e)
+{
+	size_t dir;
+
+	e->outcome = c->outcome;
+	if (e->outcome == CONFLICT_DROP && may_drop(ns, s, slot, c))
+		return true;
+	if (e->outcome == CONFLICT_UNDO && (e->dir = way_back(ns, s, c))) {
+		name_set(&e->name, condition_source(c));
+		return true;
+	}
+	e->outcome = CONFLICT_SET_ASIDE;
+	e->dir = inode_at(ns, slot)->parent;
+	e->path = conflict_path(
+		ns, s->number, s->kind == STEP_MOVE ? step_to(s) : step_path(s),
+		e->path_bytes);
+	dir = dir_length(e->path);
+	name_set(&e->name,
+		 (schema_bytes){ e->path_bytes + dir, e->path.len - dir });
+	return is_free(ns, e->dir, e->name.text);
+}
+
+/* The file of the move has been replaced since.  Its bytes still have to leave
+ * the source, so they go to the conflict name.  The file that has replaced it
+ * meets the same conflict next, and that one is reported. */
+static void redirect_replaced(struct namespace *ns, struct step *s)
+{
+	char buf[CONFLICT_PATH];
+	schema_bytes path;
+	uint32_t slot;
+	size_t dir;
+	const struct condition *kept = condition_of_replaced_move(ns, s, &slot);
+
+	if (!kept || !tree_has_room(ns, CONFLICT_ROOM, 0))
+		return;
+	path = conflict_path(ns, s->number, step_to(s), buf);
+	if (!path.len)
+		return;
+	condition_replaced_move_failed(ns, slot, kept);
+	step_redirect(ns, s, path);
+	dir = dir_length(path);
+	dir_doubt(ns, inode_at(ns, slot)->parent,
+		  (schema_bytes){ buf + dir, path.len - dir });
+}
+
+static void forget_name(struct namespace *ns, uint32_t slot)
+{
+	const uint32_t dir = inode_at(ns, slot)->parent;
+	struct name name;
+
+	name_set(&name, inode_name(ns, slot));
+	tree_remove(ns, slot);
+	dir_doubt(ns, dir, name.text);
+	dir_written(ns, dir);
+}
+
+void conflict_lose_spill(struct namespace *ns, const struct step *s,
+			 uint32_t slot)
+{
+	const uint32_t primary = link_primary(ns, slot);
+
+	log_add(ns, s, CONFLICT_DROP, false);
+	while (is_linked(ns, primary))
+		forget_name(ns, link_next(ns, primary));
+	forget_name(ns, primary);
+}
+
+void conflict_resolve(struct namespace *ns, struct step *s,
+		      const struct step_end *end)
+{
+	const struct condition *c;
+	struct name taken;
+	uint32_t slot, dir;
+	struct exit e;
+	bool awaited;
+
+	if (inode_lookup_ino(ns, s->ino, &slot)) {
+		redirect_replaced(ns, s);
+		return;
+	}
+	if (!(c = condition_find(ns, slot, s->number)) ||
+	    (!c->of_move && lag_of(ns, slot)->step != s->number) ||
+	    !tree_has_room(ns, CONFLICT_ROOM, 2) ||
+	    !choose_exit(ns, s, slot, c, &e))
+		return;
+	awaited = c->outcome != CONFLICT_SET_ASIDE ||
+		  write_type_waits(lag_of(ns, slot)->type);
+	dir = inode_at(ns, slot)->parent;
+	name_set(&taken, inode_name(ns, slot));
+	log_add(ns, s, e.outcome, c->kind == REQUIRES_ABSENT);
+	if (s->kind == STEP_PUT)
+		release_put(ns, slot);
+	conditions_drop(ns, slot);
+	if (e.outcome == CONFLICT_DROP) {
+		tree_remove(ns, slot);
+	} else {
+		if (e.outcome == CONFLICT_UNDO)
+			rules_move(ns, slot, e.dir, e.name.text);
+		tree_move(ns, slot, e.dir, e.name.text);
+		entry_changed(ns, slot)->flags |= awaited ? OWN_CONFLICT : 0;
+		dir_written(ns, e.dir);
+	}
+	if (s->kind == STEP_MOVE && e.outcome == CONFLICT_SET_ASIDE)
+		step_redirect(ns, s, e.path);
+	else
+		step_end(ns, s);
+	enter_theirs(ns, dir, taken.text, end);
+	dir_written(ns, dir);
+}

@@ -1,0 +1,25 @@
+#include "core/namespace/format.h"
+
+#include "core/namespace/persist_ops.h"
+#include "core/namespace/tree.h"
+
+bool namespace_is_upgraded(const struct namespace *ns)
+{
+	return ns->image->version >= TREE_UPGRADED;
+}
+
+bool namespace_would_begin_writes(const struct namespace *ns,
+				  const struct journal_record *r)
+{
+	const struct mount *m;
+
+	if (r->type != JOURNAL_mount ||
+	    !options_take_writes(&r->mount.options) || steps_totals(ns).made)
+		return false;
+	for (uint32_t ref = ns->image->mounts; ref; ref = m->next) {
+		m = at_ref(ns, ref);
+		if (m->writable)
+			return false;
+	}
+	return true;
+}

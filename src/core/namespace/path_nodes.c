@@ -1,0 +1,207 @@
+/*
+ * The paths that steps have, as a tree, and what they hide.
+ *
+ * A node is there for each such path and for those above it, from the making of
+ * the step until it is settled.  It is found by the one above it and its name,
+ * in a hash table.  So whether any step overlaps a path takes one look for each
+ * of its names, however many steps there are.
+ */
+
+#include <string.h>
+
+#include "base/path.h"
+#include "core/namespace/written.h"
+
+size_t node_bytes(size_t name_len)
+{
+	return offsetof(struct path_node, name) + name_len;
+}
+
+static uint32_t *node_bucket(const struct namespace *ns, uint32_t up,
+			     schema_bytes name)
+{
+	const unsigned char *at = name.ptr;
+	uint64_t h = up * UINT64_C(0x9e3779b97f4a7c15);
+
+	for (size_t i = 0; i < name.len; i++)
+		h = (h ^ at[i]) * 0x100000001b3;
+	h *= 0x9e3779b97f4a7c15;
+	return &writing_of(ns)->node_bucket[h >> 40 & (NODE_BUCKETS - 1)];
+}
+
+uint32_t node_below(const struct namespace *ns, uint32_t up, schema_bytes name)
+{
+	const struct path_node *n;
+	uint32_t ref;
+
+	for (ref = *node_bucket(ns, up, name); ref; ref = n->next) {
+		n = node_of(ns, ref);
+		if (n->up == up && n->name_len == name.len &&
+		    memcmp(n->name, name.ptr, name.len) == 0)
+			break;
+	}
+	return ref;
+}
+
+static uint32_t node_make(struct namespace *ns, uint32_t up, schema_bytes name)
+{
+	uint32_t ref = node_below(ns, up, name), *bucket;
+	struct path_node *n;
+
+	if (ref)
+		return ref;
+	ref = arena_alloc(&ns->arena, node_bytes(name.len));
+	bucket = node_bucket(ns, up, name);
+	n = node_of(ns, ref);
+	n->up = up;
+	n->name_len = (uint16_t)name.len;
+	memcpy(n->name, name.ptr, name.len);
+	n->next = *bucket;
+	*bucket = ref;
+	if (up)
+		node_of(ns, up)->uses++;
+	return ref;
+}
+
+uint32_t node_get(struct namespace *ns, uint32_t mount, schema_bytes path)
+{
+	schema_bytes name = { &mount, sizeof(mount) };
+	uint32_t ref = node_make(ns, 0, name);
+
+	for (size_t at = 0;
+	     (name.ptr = path_component(path.ptr, path.len, &at, &name.len));
+	     at += name.len)
+		ref = node_make(ns, ref, name);
+	node_of(ns, ref)->uses++;
+	return ref;
+}
+
+/* A new directory has nothing in the storage that could be found again. */
+static void dir_list_anew(struct namespace *ns, uint32_t dir)
+{
+	struct own *o = own_of(ns, dir);
+
+	if (own_has(ns, dir, OWN_UNPLACED))
+		return;
+	if (o)
+		o->flags |= OWN_DOUBTED;
+	dir_of(ns, dir)->complete_ms = 0;
+	note_new_name(ns, dir);
+}
+
+void node_put(struct namespace *ns, uint32_t ref)
+{
+	struct path_node *n;
+	uint32_t *at, dir;
+
+	while (ref && !--(n = node_of(ns, ref))->uses) {
+		at = node_bucket(ns, n->up,
+				 (schema_bytes){ n->name, n->name_len });
+		while (*at != ref)
+			at = &node_of(ns, *at)->next;
+		*at = n->next;
+		if (inode_lookup(ns, n->doubted, &dir) == 0)
+			dir_list_anew(ns, dir);
+		dir = n->up;
+		arena_free(&ns->arena, ref, node_bytes(n->name_len));
+		ref = dir;
+	}
+}
+
+static uint64_t number_of(const struct namespace *ns, uint32_t step)
+{
+	return step ? ((const struct step *)at_ref(ns, step))->number : 0;
+}
+
+struct steps_above steps_above_path(const struct namespace *ns, uint32_t mount,
+				    schema_bytes path)
+{
+	schema_bytes name = { &mount, sizeof(mount) };
+	struct steps_above a = { 0 };
+	const struct path_node *n;
+
+	for (size_t at = 0; (a.node = node_below(ns, a.node, name));
+	     at += name.len) {
+		n = node_of(ns, a.node);
+		a.covered |= n->covers != 0;
+		a.covers += n->covers;
+		a.moves_out |= n->moves_out != 0;
+		if (number_of(ns, n->move_in) > number_of(ns, a.move_in))
+			a.move_in = n->move_in;
+		name.ptr = path_component(path.ptr, path.len, &at, &name.len);
+		if (!name.ptr)
+			break;
+	}
+	return a;
+}
+
+struct steps_above steps_above_dir(const struct namespace *ns, uint32_t dir)
+{
+	const struct mount *m = mount_of(ns, dir);
+	struct steps_above a = { 0 };
+	struct storage_path path;
+
+	if (!m || !ns->image->writing)
+		return a;
+	/* One whose path is too long is in no step, and cannot be listed. */
+	if (writing_of(ns)->made > writing_of(ns)->settled &&
+	    storage_path_of(ns, dir, &path))
+		a = steps_above_path(ns, m->id, path_bytes(&path));
+	a.covered |= own_has(ns, dir, OWN_NEW);
+	return a;
+}
+
+void dir_doubt_later(struct namespace *ns, uint32_t dir, schema_bytes name)
+{
+	const uint32_t up = steps_above_dir(ns, dir).node;
+	const uint32_t node = up ? node_below(ns, up, name) : 0;
+
+	if (node)
+		node_of(ns, node)->doubted = inode_id(ns, dir);
+}
+
+void dir_doubt(struct namespace *ns, uint32_t dir, schema_bytes name)
+{
+	dir_list_anew(ns, dir);
+	dir_doubt_later(ns, dir, name);
+}
+
+static uint32_t dir_by_id(const struct namespace *ns, uint64_t id)
+{
+	uint32_t slot;
+
+	if (!ns->image->writing || inode_lookup(ns, id, &slot))
+		return 0;
+	return is_dir(ns, slot) ? slot : 0;
+}
+
+bool steps_hide_dir(const struct namespace *ns, uint64_t dir)
+{
+	const uint32_t slot = dir_by_id(ns, dir);
+
+	return slot && steps_above_dir(ns, slot).covered;
+}
+
+bool steps_dir_waits(const struct namespace *ns, uint64_t dir)
+{
+	const uint32_t slot = dir_by_id(ns, dir);
+
+	return slot && !dir_of(ns, slot)->complete_ms &&
+	       !own_has(ns, slot, OWN_NEW) && steps_above_dir(ns, slot).covered;
+}
+
+bool steps_hide_name(const struct namespace *ns, uint64_t dir,
+		     schema_bytes name)
+{
+	const uint32_t slot = dir_by_id(ns, dir);
+	struct steps_above a;
+	uint32_t child;
+
+	if (!slot || !name.len)
+		return false;
+	a = steps_above_dir(ns, slot);
+	if (a.covered || (a.node && node_below(ns, a.node, name)))
+		return true;
+	child = tree_child(ns, slot, name.ptr, name.len);
+	return child && sums_of(ns, child).kept;
+}

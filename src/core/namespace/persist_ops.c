@@ -1,0 +1,407 @@
+/*
+ * The life of a step: it is made, it waits, it ends, and it is settled.
+ *
+ * While it waits it is in a list by its number and in a hash table; a move is
+ * in a list of moves too, which locate.c follows.  Its end puts it into a queue
+ * that `settle` empties.  Until then it has the nodes of its paths.
+ */
+
+#include <string.h>
+
+#include "core/namespace/condition.h"
+#include "core/namespace/link_ops.h"
+
+#define LINKS offsetof(struct step, links)
+#define MOVES offsetof(struct step, moves)
+
+static const schema_bytes no_path = { "", 0 };
+
+static struct step *step_at(const struct namespace *ns, uint32_t ref)
+{
+	return ref ? at_ref(ns, ref) : NULL;
+}
+
+static uint32_t *step_bucket(const struct namespace *ns, uint64_t number)
+{
+	return &writing_of(ns)->step_bucket[number & (STEP_BUCKETS - 1)];
+}
+
+size_t step_size(const struct step *s)
+{
+	return sizeof(*s) + s->path_len + s->to_len + s->target_len;
+}
+
+struct step *step_find(const struct namespace *ns, uint64_t number)
+{
+	struct step *s;
+
+	if (!ns->image->writing)
+		return NULL;
+	s = step_at(ns, *step_bucket(ns, number));
+	while (s && s->number != number)
+		s = step_at(ns, s->next);
+	return s;
+}
+
+uint64_t steps_room(const struct namespace *ns, uint32_t slot)
+{
+	uint64_t depth = 1, len = 0;
+
+	for (; slot != ROOT_SLOT; slot = inode_at(ns, slot)->parent, depth++)
+		len += 1 + inode_name(ns, slot).len;
+	return depth * (1024 + 2 * len) + 8 * PATH_BYTES_MAX;
+}
+
+static void step_link(struct namespace *ns, uint32_t ref)
+{
+	struct writing *w = writing_of(ns);
+	struct step *s = step_at(ns, ref);
+
+	s->number = ++w->made;
+	s->next = *step_bucket(ns, s->number);
+	*step_bucket(ns, s->number) = ref;
+	chain_append(ns, &w->waiting, ref, LINKS);
+	s->node = node_get(ns, s->mount, step_path(s));
+	node_of(ns, s->node)->covers += step_covers(s);
+	if (s->kind != STEP_MOVE)
+		return;
+	chain_append(ns, &w->moves, ref, MOVES);
+	w->n_moves++;
+	node_of(ns, s->node)->moves_out++;
+	s->to_node = node_get(ns, s->mount, step_to(s));
+	node_of(ns, s->to_node)->covers++;
+	node_of(ns, s->to_node)->move_in = ref;
+}
+
+static struct step *step_make_of(struct namespace *ns, uint32_t slot,
+				 enum step_kind kind, schema_bytes path,
+				 schema_bytes to, struct content c)
+{
+	const struct own *o = own_of(ns, slot);
+	const struct lag *l = lag_of(ns, slot);
+	const uint32_t ref =
+		arena_alloc(&ns->arena, sizeof(struct step) + path.len +
+						to.len + c.target.len);
+	struct step *s = step_at(ns, ref);
+
+	s->kind = (uint8_t)kind;
+	s->type = l ? l->type : WRITE_ASYNC_THROUGH;
+	s->mount = mount_of(ns, slot)->id;
+	s->id = inode_id(ns, slot);
+	s->ino = o ? o->ino : s->id;
+	s->mode = c.mode;
+	s->uid = c.uid;
+	s->gid = c.gid;
+	s->length = c.length;
+	s->mtime_ns = c.mtime_ns;
+	if (l && kind == STEP_PUT)
+		s->staged = l->staged;
+	s->path_len = (uint16_t)path.len;
+	s->to_len = (uint16_t)to.len;
+	s->target_len = (uint16_t)c.target.len;
+	memcpy(s->bytes, path.ptr, path.len);
+	memcpy(s->bytes + path.len, to.ptr, to.len);
+	memcpy(s->bytes + path.len + to.len, c.target.ptr, c.target.len);
+	step_link(ns, ref);
+	return s;
+}
+
+static struct step *step_make(struct namespace *ns, uint32_t slot,
+			      enum step_kind kind, schema_bytes path,
+			      schema_bytes to)
+{
+	char version[VERSION_MAX];
+
+	return step_make_of(ns, slot, kind, path, to,
+			    inode_content(ns, slot, version));
+}
+
+/* Commands refuse what would have a path that is too long for a step. */
+static struct step *step_in_place(struct namespace *ns, uint32_t slot,
+				  enum step_kind kind, schema_bytes to)
+{
+	struct storage_path path;
+	const bool fits = storage_path_of(ns, slot, &path);
+
+	assert(fits);
+	return step_make(ns, slot, kind, path_bytes(&path), to);
+}
+
+static void claim_one(struct namespace *ns, uint32_t slot, schema_bytes to)
+{
+	struct lag *l = lag_of(ns, slot);
+
+	if (l->type == WRITE_MUST_CACHE) {
+		l->type = WRITE_ASYNC_THROUGH;
+		note_attrs(ns, slot);
+	}
+	l->step =
+		step_in_place(ns, slot,
+			      l->needs & NEEDS_PUT ? STEP_PUT : STEP_ATTRS, to)
+			->number;
+	l->claimed = l->needs;
+	if (l->needs & NEEDS_PUT)
+		condition_claimed(ns, slot, l->step);
+	l->needs = 0;
+	l->renamed = false;
+	l->first = !is_placed(ns, slot);
+	own_of(ns, slot)->flags &= ~(uint32_t)OWN_UNPLACED;
+	backlog_sort(ns, slot);
+}
+
+/* The directories above an entry that are still to be put, the top one first.
+ */
+static void claim_above(struct namespace *ns, uint32_t slot)
+{
+	uint32_t dirs[PATH_BYTES_MAX / 2 + 1];
+	const struct lag *l;
+	size_t n = 0;
+
+	while (!tree_is_mount_point(ns, slot)) {
+		slot = inode_at(ns, slot)->parent;
+		l = lag_of(ns, slot);
+		assert(n < ARRAY_SIZE(dirs));
+		if (l && !l->step && (l->needs & NEEDS_PUT))
+			dirs[n++] = slot;
+	}
+	while (n > 0)
+		claim_one(ns, dirs[--n], no_path);
+}
+
+void step_claim(struct namespace *ns, uint32_t slot)
+{
+	struct storage_path source;
+
+	links_claim_source(ns, slot, &source);
+	claim_above(ns, slot);
+	claim_one(ns, slot, path_bytes(&source));
+}
+
+void step_move(struct namespace *ns, uint32_t slot, schema_bytes from,
+	       schema_bytes to)
+{
+	claim_above(ns, slot);
+	step_make(ns, slot, STEP_MOVE, from, to);
+}
+
+/* A step that had claimed the entry goes on, and its end says nothing of it. */
+void step_put_anew(struct namespace *ns, uint32_t slot, schema_bytes from,
+		   schema_bytes to)
+{
+	struct lag *l = lag_of(ns, slot);
+
+	l->needs |= l->claimed;
+	claim_above(ns, slot);
+	claim_one(ns, slot, from);
+	step_leave(ns, slot, from, to);
+}
+
+void step_leave(struct namespace *ns, uint32_t slot, schema_bytes from,
+		schema_bytes to)
+{
+	step_make(ns, slot, STEP_DELETE, from, to);
+}
+
+void step_delete(struct namespace *ns, uint32_t slot, enum step_kind kind)
+{
+	step_in_place(ns, slot, kind, no_path);
+}
+
+void step_delete_version(struct namespace *ns, uint32_t slot)
+{
+	char version[VERSION_MAX];
+	struct content c = inode_content(ns, slot, version);
+	struct storage_path path;
+	const bool fits = storage_path_of(ns, slot, &path);
+
+	assert(fits);
+	c.target = c.version;
+	step_make_of(ns, slot, STEP_DELETE, path_bytes(&path), no_path, c);
+}
+
+void step_set_aside(struct namespace *ns, uint32_t slot, schema_bytes source)
+{
+	step_in_place(ns, slot, STEP_SET_ASIDE, source);
+}
+
+void step_end(struct namespace *ns, struct step *s)
+{
+	struct writing *w = writing_of(ns);
+	uint32_t *at = step_bucket(ns, s->number), ref;
+
+	while (step_at(ns, *at) != s)
+		at = &step_at(ns, *at)->next;
+	ref = *at;
+	*at = s->next;
+	chain_remove(ns, &w->waiting, ref, LINKS);
+	chain_append(ns, &w->unsettled, ref, LINKS);
+	s->end_order = ++w->ended;
+	if (s->kind != STEP_MOVE)
+		return;
+	chain_remove(ns, &w->moves, ref, MOVES);
+	w->n_moves--;
+	node_of(ns, s->node)->moves_out--;
+	/* Those that led there before it overlap it, and have ended. */
+	if (node_of(ns, s->to_node)->move_in == ref)
+		node_of(ns, s->to_node)->move_in = 0;
+}
+
+/* Puts `ref`, a copy of a member of the list, in that member's place. */
+static void chain_take_place(struct namespace *ns, struct chain *c,
+			     uint32_t ref, size_t at)
+{
+	const struct links *l = (const void *)((char *)at_ref(ns, ref) + at);
+	struct links *before, *behind;
+
+	before =
+		l->before ? (void *)((char *)at_ref(ns, l->before) + at) : NULL;
+	behind =
+		l->behind ? (void *)((char *)at_ref(ns, l->behind) + at) : NULL;
+	*(before ? &before->behind : &c->first) = ref;
+	*(behind ? &behind->before : &c->last) = ref;
+}
+
+void step_redirect(struct namespace *ns, struct step *s, schema_bytes to)
+{
+	const uint32_t ref =
+		arena_alloc(&ns->arena, sizeof(*s) + s->path_len + to.len);
+	uint32_t *at = step_bucket(ns, s->number), old;
+	struct step *n = step_at(ns, ref);
+
+	assert(s->kind == STEP_MOVE && !s->target_len);
+	memcpy(n, s, offsetof(struct step, bytes) + s->path_len);
+	memcpy(n->bytes + n->path_len, to.ptr, to.len);
+	n->to_len = (uint16_t)to.len;
+	while (step_at(ns, *at) != s)
+		at = &step_at(ns, *at)->next;
+	old = *at;
+	*at = ref;
+	chain_take_place(ns, &writing_of(ns)->waiting, ref, LINKS);
+	chain_take_place(ns, &writing_of(ns)->moves, ref, MOVES);
+	n->to_node = node_get(ns, n->mount, to);
+	node_of(ns, n->to_node)->covers++;
+	node_of(ns, n->to_node)->move_in = ref;
+	node_of(ns, s->to_node)->covers--;
+	if (node_of(ns, s->to_node)->move_in == old)
+		node_of(ns, s->to_node)->move_in = 0;
+	node_put(ns, s->to_node);
+	arena_free(&ns->arena, old, step_size(s));
+}
+
+static void step_forget(struct namespace *ns, uint32_t ref)
+{
+	const struct step *s = step_at(ns, ref);
+
+	chain_remove(ns, &writing_of(ns)->unsettled, ref, LINKS);
+	node_of(ns, s->node)->covers -= step_covers(s);
+	if (s->to_node)
+		node_of(ns, s->to_node)->covers--;
+	node_put(ns, s->node);
+	node_put(ns, s->to_node);
+	arena_free(&ns->arena, ref, step_size(s));
+}
+
+int settle_apply(struct namespace *ns, const struct settle_record *r)
+{
+	struct writing *w = writing_of(ns);
+	const uint64_t ended = r->ended < w->ended ? r->ended : w->ended;
+
+	while (w->unsettled.first &&
+	       step_at(ns, w->unsettled.first)->end_order <= ended)
+		step_forget(ns, w->unsettled.first);
+	if (ended > w->settled)
+		w->settled = ended;
+	return 0;
+}
+
+/* The first step of a mount from `s` on, among those that wait. */
+static struct step *next_of_mount(const struct namespace *ns, uint32_t ref,
+				  uint32_t mount)
+{
+	struct step *s = step_at(ns, ref);
+
+	while (s && s->mount != mount)
+		s = step_at(ns, s->links.behind);
+	return s;
+}
+
+bool steps_of_mount(const struct namespace *ns, uint32_t mount)
+{
+	return next_of_mount(ns, writing_of(ns)->waiting.first, mount) != NULL;
+}
+
+/* They count as ended, and are settled with the others. */
+void steps_drop_mount(struct namespace *ns, uint32_t mount)
+{
+	uint32_t ref = writing_of(ns)->waiting.first;
+	struct step *s;
+
+	while ((s = next_of_mount(ns, ref, mount))) {
+		ref = s->links.behind;
+		step_end(ns, s);
+	}
+}
+
+/* ---- views ---- */
+
+static bool step_view(const struct step *s, struct step_view *out)
+{
+	if (!s)
+		return false;
+	*out = (struct step_view){
+		.number = s->number,
+		.kind = s->kind,
+		.mount = s->mount,
+		.path = step_path(s),
+		.to = step_to(s),
+		.id = s->id,
+		.ino = s->ino,
+		.mode = s->mode,
+		.uid = s->uid,
+		.gid = s->gid,
+		.length = s->length,
+		.mtime_ns = s->mtime_ns,
+		.target = { s->bytes + s->path_len + s->to_len, s->target_len },
+		.staged = staged_view(&s->staged),
+		.type = s->type,
+	};
+	return true;
+}
+
+bool steps_get(const struct namespace *ns, uint64_t number,
+	       struct step_view *out)
+{
+	return step_view(step_find(ns, number), out);
+}
+
+bool steps_next(const struct namespace *ns, uint64_t after,
+		struct step_view *out)
+{
+	const struct step *s, *next = NULL;
+
+	if (!ns->image->writing || after >= writing_of(ns)->made)
+		return false;
+	s = step_at(ns, writing_of(ns)->waiting.first);
+	if (!s || s->number > after)
+		return step_view(s, out);
+	s = step_find(ns, after + 1);
+	if (s)
+		return step_view(s, out);
+	s = step_find(ns, after);
+	if (s)
+		return step_view(step_at(ns, s->links.behind), out);
+	for (s = step_at(ns, writing_of(ns)->waiting.last); s->number > after;
+	     s = step_at(ns, s->links.before))
+		next = s;
+	return step_view(next, out);
+}
+
+struct steps_totals steps_totals(const struct namespace *ns)
+{
+	const struct writing *w;
+
+	if (!ns->image->writing)
+		return (struct steps_totals){ 0 };
+	w = writing_of(ns);
+	return (struct steps_totals){ w->made, w->ended, w->settled };
+}

@@ -1,0 +1,65 @@
+#include "core/namespace/subtree.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "core/namespace/tree.h"
+
+void subtree_start(struct subtree *s, uint64_t root)
+{
+	s->n_dirs = 0;
+	s->dir = s->after = 0;
+	s->root = root;
+}
+
+/* What was found is the next; a directory is gone into later. */
+static bool visit(struct subtree *s, const struct inode_view *v)
+{
+	if (mode_is_dir(v->mode)) {
+		if (s->n_dirs == s->room) {
+			s->room = s->room ? 2 * s->room : 64;
+			s->dirs =
+				mem_resize(s->dirs, s->room, sizeof(*s->dirs));
+		}
+		s->dirs[s->n_dirs++] = v->id;
+	}
+	return true;
+}
+
+bool subtree_next(struct subtree *s, const struct namespace *ns,
+		  struct inode_view *out)
+{
+	const uint64_t root = s->root;
+	int rv;
+
+	s->root = 0;
+	if (root && namespace_get(ns, root, out) == 0)
+		return visit(s, out);
+	while (s->dir || s->n_dirs) {
+		if (!s->dir)
+			s->dir = s->dirs[--s->n_dirs];
+		rv = namespace_next(ns, s->dir, s->after, out);
+		if (!rv) {
+			s->after = out->id;
+			return visit(s, out);
+		}
+		if (rv != -ESTALE || !s->after)
+			s->dir = 0;
+		s->after = 0; /* a place that was lost: again */
+	}
+	return false;
+}
+
+void subtree_skip(struct subtree *s)
+{
+	assert(s->n_dirs);
+	s->n_dirs--;
+}
+
+void subtree_end(struct subtree *s)
+{
+	free(s->dirs);
+	memset(s, 0, sizeof(*s));
+}

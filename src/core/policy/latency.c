@@ -1,0 +1,80 @@
+#include "core/policy/latency.h"
+
+#define ENOUGH 100  /* reads, of which one is the longest */
+#define HALVED 4000 /* reads, after which each counts half */
+
+/* What a read costs beside its bytes, in bytes. */
+#define REQUEST (UINT64_C(16) << 10)
+
+/* 0, 1, 2, 3, 4-5, 6-7, 8-11, 12-15, 16-23, ... */
+static unsigned slot_of(uint64_t ms)
+{
+	unsigned slot, bit;
+
+	if (ms < 4)
+		return (unsigned)ms;
+	bit = 63 - (unsigned)__builtin_clzll(ms);
+	slot = 2 * bit + (unsigned)(ms >> (bit - 1) & 1);
+	return slot < LATENCY_SLOTS ? slot : LATENCY_SLOTS - 1;
+}
+
+static uint64_t longest_in(unsigned slot)
+{
+	if (slot < 4)
+		return slot;
+	return ((3 + (slot & 1)) * (UINT64_C(1) << (slot / 2 - 1))) - 1;
+}
+
+void latency_count(struct latency *l, uint64_t ms)
+{
+	unsigned i;
+
+	l->slots[slot_of(ms)]++;
+	if (++l->n < HALVED)
+		return;
+	l->n = 0;
+	for (i = 0; i < LATENCY_SLOTS; i++)
+		l->n += l->slots[i] /= 2;
+}
+
+uint64_t latency_usual_ms(const struct latency *l, uint64_t unknown)
+{
+	unsigned slot = LATENCY_SLOTS;
+	uint32_t longer = 0;
+
+	if (l->n < ENOUGH)
+		return unknown;
+	while (slot > 0) {
+		longer += l->slots[--slot];
+		if (longer > l->n / 100)
+			break;
+	}
+	return longest_in(slot);
+}
+
+void second_budget_init(struct second_budget *b)
+{
+	b->bytes = SECOND_FIRST;
+}
+
+void second_budget_earn(struct second_budget *b, uint64_t bytes)
+{
+	b->bytes += (bytes + REQUEST) / SECOND_PART;
+	if (b->bytes > SECOND_MOST)
+		b->bytes = SECOND_MOST;
+}
+
+bool second_budget_spend(struct second_budget *b, uint64_t bytes)
+{
+	if (b->bytes < bytes + REQUEST)
+		return false;
+	b->bytes -= bytes + REQUEST;
+	return true;
+}
+
+void second_budget_return(struct second_budget *b, uint64_t bytes)
+{
+	b->bytes += bytes;
+	if (b->bytes > SECOND_MOST)
+		b->bytes = SECOND_MOST;
+}

@@ -1,0 +1,148 @@
+#include "core/policy/replicas.h"
+
+#include <stddef.h>
+
+enum {
+	HOT_A_COPY = 48, /* uses of each, for which there are more */
+	WAITS_LONG = 3,  /* reads that a holder is busy with */
+	PLACES_MAX = 64, /* given out at once */
+};
+
+/* ---- heat ---- */
+
+/* What is left of `parts` after a time: 2^-x, for what is below one half-life
+ * by the first terms of its series, in 16 bits. */
+static uint32_t cooled(uint32_t parts, uint64_t ms)
+{
+	const uint64_t halves = ms / COPIES_HALF_MS;
+	const uint64_t x = (ms % COPIES_HALF_MS << 16) / COPIES_HALF_MS;
+	const uint64_t x2 = x * x >> 16, x3 = x2 * x >> 16;
+	const uint64_t left = 65536 - (45426 * x >> 16) + (15743 * x2 >> 16) -
+			      (3082 * x3 >> 16);
+
+	return halves < 32 ? (uint32_t)(parts * left >> 16) >> halves : 0;
+}
+
+static uint32_t parts_now(const struct copies_heat *h, uint64_t now_ms)
+{
+	return now_ms > h->at_ms ? cooled(h->parts, now_ms - h->at_ms)
+				 : h->parts;
+}
+
+void copies_heat_add(struct copies_heat *h, uint64_t now_ms, unsigned uses)
+{
+	const uint64_t sum = parts_now(h, now_ms) + (uint64_t)uses * COPIES_USE;
+
+	h->parts = sum < UINT32_MAX ? (uint32_t)sum : UINT32_MAX;
+	h->at_ms = now_ms;
+}
+
+void copies_heat_read(struct copies_heat *h, uint64_t now_ms, uint64_t reader)
+{
+	const uint64_t bit = UINT64_C(1)
+			     << (reader * UINT64_C(0x9e3779b97f4a7c15) >> 58);
+	const uint32_t second = (uint32_t)(now_ms / 1000);
+
+	if (h->second != second)
+		h->readers = 0;
+	h->second = second;
+	if (h->readers & bit)
+		return;
+	h->readers |= bit;
+	copies_heat_add(h, now_ms, 1);
+}
+
+unsigned copies_heat_now(const struct copies_heat *h, uint64_t now_ms)
+{
+	return parts_now(h, now_ms) / COPIES_USE;
+}
+
+/* ---- how many ---- */
+
+/* As many as have half of the uses each that they had, or half of those for
+ * which there would be more. */
+static unsigned fewer(const struct copies_block *b)
+{
+	const unsigned each = b->each > HOT_A_COPY ? HOT_A_COPY : b->each;
+
+	if (b->heat < COPIES_HOT / 4)
+		return 1;
+	return 4 * b->heat < each * b->copies ? 2 * b->heat / each + 1
+					      : b->copies;
+}
+
+static unsigned follow_heat(const struct copies_block *b, enum copies_why *why)
+{
+	if (fewer(b) < b->copies) {
+		*why = COPIES_COOLED;
+		return fewer(b);
+	}
+	*why = COPIES_ENOUGH;
+	if (b->heat < COPIES_HOT || 32 * b->heat < 31 * b->before)
+		return b->copies;
+	if (b->waits >= WAITS_LONG * b->copies)
+		*why = COPIES_WAITS;
+	else if (b->heat >= HOT_A_COPY * b->copies)
+		*why = COPIES_HEAT;
+	else
+		return b->copies;
+	return 2 * b->copies;
+}
+
+unsigned copies_wanted(struct copies_block *b, enum copies_why *why)
+{
+	const unsigned max = b->max && b->max < b->live ? b->max : b->live;
+	const unsigned min = b->min < max ? b->min : max;
+	unsigned n;
+
+	if (b->heat / b->copies > b->each)
+		b->each = b->heat / b->copies;
+	n = follow_heat(b, why);
+	b->before = b->heat;
+	if (n < min || n > max) {
+		n = n < min ? min : max;
+		*why = COPIES_RULE;
+	}
+	if (n == b->copies)
+		*why = COPIES_ENOUGH;
+	else if (n > b->copies)
+		b->each = b->heat / n;
+	return n;
+}
+
+/* ---- where ---- */
+
+unsigned copies_place(const struct copies_worker *all, unsigned n_all,
+		      uint32_t *out, unsigned n)
+{
+	const struct copies_worker *best[PLACES_MAX];
+	unsigned i, at, k = 0;
+
+	if (n > PLACES_MAX)
+		n = PLACES_MAX;
+	for (i = 0; n && i < n_all; i++) {
+		if (all[i].holds ||
+		    (k == n && all[i].waits >= best[k - 1]->waits))
+			continue;
+		if (k < n)
+			k++;
+		for (at = k - 1; at > 0 && all[i].waits < best[at - 1]->waits;
+		     at--)
+			best[at] = best[at - 1];
+		best[at] = &all[i];
+	}
+	for (i = 0; i < k; i++)
+		out[i] = best[i]->id;
+	return k;
+}
+
+uint32_t copies_spare(const struct copies_worker *all, unsigned n_all)
+{
+	const struct copies_worker *least = NULL;
+	unsigned i;
+
+	for (i = 0; i < n_all; i++)
+		if (all[i].holds && (!least || all[i].heat < least->heat))
+			least = &all[i];
+	return least ? least->id : 0;
+}

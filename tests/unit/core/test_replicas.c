@@ -1,0 +1,350 @@
+#include "lib/test.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "core/policy/replicas.h"
+
+/* ---- heat ---- */
+
+static void heat_halves_and_is_gone(void **state ATTR_UNUSED)
+{
+	struct copies_heat h = { 0 };
+	unsigned last = 1000, now;
+	uint64_t ms;
+
+	copies_heat_add(&h, 5000, 1000);
+	assert_int_equal(copies_heat_now(&h, 5000), 1000);
+	assert_int_equal(copies_heat_now(&h, 5000 + COPIES_HALF_MS), 500);
+	assert_int_equal(copies_heat_now(&h, 5000 + 2 * COPIES_HALF_MS), 250);
+	for (ms = 5000; ms < 5000 + 12 * COPIES_HALF_MS; ms += 100) {
+		now = copies_heat_now(&h, ms);
+		assert_true(now <= last);
+		last = now;
+	}
+	assert_int_equal(last, 0);
+	assert_int_equal(copies_heat_now(&h, UINT64_MAX), 0);
+	assert_int_equal(copies_heat_now(&h, 0), 1000); /* a clock went back */
+}
+
+/* All ranks of a job read the same file once, at the same time. */
+static void a_burst_that_is_over_makes_no_copy(void **state ATTR_UNUSED)
+{
+	struct copies_block b = { .copies = 1, .live = 100, .waits = 50 };
+	struct copies_heat h = { 0 };
+	enum copies_why why;
+	uint64_t ms;
+
+	copies_heat_add(&h, 0, 200);
+	b.before = copies_heat_now(&h, 0);
+	for (ms = 1000; ms < 60000; ms += 1000) {
+		b.heat = copies_heat_now(&h, ms);
+		assert_int_equal(copies_wanted(&b, &why), 1);
+	}
+}
+
+/* However much it is. */
+static void one_reader_is_no_heat_for_a_copy(void **state ATTR_UNUSED)
+{
+	struct copies_block b = { .copies = 1, .live = 100, .waits = 50 };
+	struct copies_heat h = { 0 };
+	enum copies_why why;
+	uint64_t ms;
+
+	copies_heat_add(&h, 0, 1);
+	for (ms = 0; ms < 600000; ms += 5) {
+		copies_heat_read(&h, ms, 0x7fff1234);
+		if (ms % 3000 == 0) /* it says that it has the file open */
+			copies_heat_add(&h, ms, 1);
+		b.heat = copies_heat_now(&h, ms);
+		assert_int_equal(copies_wanted(&b, &why), 1);
+	}
+	assert_int_equal(why, COPIES_ENOUGH);
+	for (; ms < 660000; ms += 5) {
+		copies_heat_read(&h, ms, 0x7fff1234);
+		copies_heat_read(&h, ms, 0x7fff5678);
+	}
+	b.heat = copies_heat_now(&h, ms);
+	assert_int_equal(copies_wanted(&b, &why), 2);
+	assert_int_equal(why, COPIES_WAITS);
+}
+
+static void rules_bound_the_copies(void **state ATTR_UNUSED)
+{
+	struct copies_block b = { .copies = 1, .live = 4, .min = 3 };
+	enum copies_why why;
+
+	assert_int_equal(copies_wanted(&b, &why), 3);
+	assert_int_equal(why, COPIES_RULE);
+	b.min = 9; /* than there are workers */
+	assert_int_equal(copies_wanted(&b, &why), 4);
+	b = (struct copies_block){
+		.copies = 1, .live = 8, .max = 3, .heat = 9000, .waits = 100
+	};
+	assert_int_equal(copies_wanted(&b, &why), 2);
+	b.copies = 2;
+	assert_int_equal(copies_wanted(&b, &why), 3);
+	assert_int_equal(why, COPIES_RULE);
+	b.copies = 3;
+	assert_int_equal(copies_wanted(&b, &why), 3);
+	assert_int_equal(why, COPIES_ENOUGH);
+	b.max = 1;
+	assert_int_equal(copies_wanted(&b, &why), 1);
+	b = (struct copies_block){ .copies = 3, .live = 8, .min = 2 };
+	assert_int_equal(copies_wanted(&b, &why), 2); /* it has cooled */
+}
+
+static void the_least_busy_get_copies(void **state ATTR_UNUSED)
+{
+	static const struct copies_worker all[] = {
+		{ .id = 1, .waits = 5 }, { .id = 2, .holds = true, .heat = 9 },
+		{ .id = 3, .waits = 1 }, { .id = 4, .holds = true, .heat = 3 },
+		{ .id = 5, .waits = 1 }, { .id = 6, .waits = 0 },
+	};
+	uint32_t out[6];
+
+	assert_int_equal(copies_place(all, 6, out, 3), 3);
+	assert_int_equal(out[0], 6);
+	assert_int_equal(out[1], 3);
+	assert_int_equal(out[2], 5);
+	assert_int_equal(copies_place(all, 6, out, 6), 4);
+	assert_int_equal(out[3], 1);
+	assert_int_equal(copies_place(all, 6, out, 0), 0);
+	assert_int_equal(copies_spare(all, 6), 4);
+	assert_int_equal(copies_spare(all, 1), 0);
+}
+
+/*
+ * 100 workers and 10,000 clients that read one block of 256 MiB again and
+ * again, each from the worker on its own host if that has a copy, else from the
+ * less busy of two.  A worker sends 1 GiB/s: 256 reads of 4 MiB, or a copy in a
+ * second if it does nothing else.
+ */
+#define WORKERS  100
+#define CLIENTS  10000
+#define STEP_MS  50
+#define A_SECOND 256 /* reads that a worker answers */
+#define COPY_MS  2000
+#define BLOCK    (UINT64_C(256) << 20)
+
+static struct {
+	struct {
+		struct copies_heat heat;
+		unsigned queue[2 * CLIENTS], head, n; /* clients that wait */
+		uint64_t here_ms; /* its copy is; 0: it has none */
+	} workers[WORKERS];
+	uint64_t thinks_until[CLIENTS]; /* 0: it waits */
+	unsigned random, copies, each, before;
+	uint64_t now_ms, answered;
+
+	uint64_t copied;
+	unsigned changes, turns; /* turns: from more to fewer, or back */
+	int last;
+} sim;
+
+static unsigned draw(unsigned below)
+{
+	sim.random = sim.random * 1664525 + 1013904223;
+	return (sim.random >> 8) % below;
+}
+
+static bool has_copy(unsigned w)
+{
+	return sim.workers[w].here_ms && sim.workers[w].here_ms <= sim.now_ms;
+}
+
+static unsigned any_copy(void)
+{
+	unsigned w = draw(WORKERS);
+
+	while (!has_copy(w))
+		w = (w + 1) % WORKERS;
+	return w;
+}
+
+static void client_reads(unsigned client)
+{
+	unsigned w = client % WORKERS, other;
+
+	if (!has_copy(w)) {
+		w = any_copy();
+		other = any_copy();
+		if (sim.workers[other].n < sim.workers[w].n)
+			w = other;
+	}
+	sim.thinks_until[client] = 0;
+	sim.workers[w].queue[(sim.workers[w].head + sim.workers[w].n++) %
+			     (2 * CLIENTS)] = client;
+	copies_heat_read(&sim.workers[w].heat, sim.now_ms, client);
+}
+
+static void worker_answers(unsigned w, unsigned thinks_ms)
+{
+	unsigned i, client;
+
+	for (i = 0; i < A_SECOND * STEP_MS / 1000 && sim.workers[w].n; i++) {
+		client = sim.workers[w].queue[sim.workers[w].head];
+		sim.workers[w].head = (sim.workers[w].head + 1) % (2 * CLIENTS);
+		sim.workers[w].n--;
+		sim.thinks_until[client] =
+			sim.now_ms + thinks_ms / 2 + draw(thinks_ms) + 1;
+		sim.answered++;
+	}
+}
+
+static void make_copies(unsigned wanted)
+{
+	struct copies_worker all[WORKERS];
+	uint32_t ids[WORKERS];
+	unsigned i, n;
+
+	for (i = 0; i < WORKERS; i++)
+		all[i] = (struct copies_worker){
+			.id = i + 1,
+			.waits = sim.workers[i].n,
+			.heat = copies_heat_now(&sim.workers[i].heat,
+						sim.now_ms),
+			.holds = sim.workers[i].here_ms != 0,
+		};
+	n = wanted > sim.copies
+		    ? copies_place(all, WORKERS, ids, wanted - sim.copies)
+		    : 0;
+	for (i = 0; i < n; i++)
+		sim.workers[ids[i] - 1].here_ms = sim.now_ms + COPY_MS;
+	sim.copies += n;
+	sim.copied += n * BLOCK;
+	all[0].holds = false; /* the home keeps its own */
+	for (; sim.copies > wanted; sim.copies--) {
+		i = copies_spare(all, WORKERS) - 1;
+		all[i].holds = false;
+		sim.workers[i].here_ms = 0;
+	}
+}
+
+static void home_decides(void)
+{
+	struct copies_block b = {
+		.copies = sim.copies,
+		.live = WORKERS,
+		.each = sim.each,
+		.before = sim.before,
+	};
+	enum copies_why why;
+	unsigned i, wanted;
+	int turn;
+
+	for (i = 0; i < WORKERS; i++) {
+		if (!sim.workers[i].here_ms)
+			continue;
+		if (!has_copy(i))
+			return; /* one is on its way */
+		b.heat += copies_heat_now(&sim.workers[i].heat, sim.now_ms);
+		b.waits += sim.workers[i].n;
+	}
+	wanted = copies_wanted(&b, &why);
+	sim.each = b.each;
+	sim.before = b.before;
+	if (wanted == sim.copies)
+		return;
+	turn = wanted > sim.copies ? 1 : -1;
+	sim.turns += sim.last && turn != sim.last;
+	sim.last = turn;
+	sim.changes++;
+	make_copies(wanted);
+}
+
+/* Reads answered a second. */
+static unsigned simulate(unsigned seconds, unsigned clients, unsigned thinks_ms)
+{
+	const uint64_t end_ms = sim.now_ms + seconds * 1000;
+	const uint64_t before = sim.answered;
+	unsigned i;
+
+	for (; sim.now_ms < end_ms; sim.now_ms += STEP_MS) {
+		for (i = 0; i < clients; i++)
+			if (sim.thinks_until[i] &&
+			    sim.thinks_until[i] <= sim.now_ms)
+				client_reads(i);
+		for (i = 0; i < WORKERS; i++)
+			worker_answers(i, thinks_ms);
+		if (sim.now_ms % 1000 == 0)
+			home_decides();
+	}
+	return (unsigned)((sim.answered - before) / seconds);
+}
+
+static void sim_begin(void)
+{
+	unsigned i;
+
+	memset(&sim, 0, sizeof(sim));
+	sim.now_ms = 1000;
+	sim.random = 7;
+	sim.copies = 1;
+	sim.workers[0].here_ms = 1;
+	for (i = 0; i < CLIENTS; i++)
+		sim.thinks_until[i] = sim.now_ms + 1 + draw(1000);
+}
+
+static void a_hot_block_has_enough_copies_soon(void **state ATTR_UNUSED)
+{
+	unsigned one, all, seconds, enough = 0;
+
+	sim_begin();
+	one = all = simulate(1, CLIENTS, 1000);
+	for (seconds = 1; all < 9 * CLIENTS / 10 && seconds < 90; seconds++) {
+		all = simulate(1, CLIENTS, 1000);
+		if (!enough && sim.copies * A_SECOND >= CLIENTS)
+			enough = seconds;
+	}
+	printf("%u clients that read 1 block of 256 MiB once a second, %u "
+	       "workers:\n%u reads/s with 1 copy; enough copies after %u s; "
+	       "%u reads/s after %u s, when the queue of the first copy has "
+	       "gone; %u copies, %.1f GiB copied\n",
+	       CLIENTS, WORKERS, one, enough, all, seconds, sim.copies,
+	       (double)sim.copied / (1 << 30));
+	assert_in_range(one, 1, 300);
+	assert_in_range(enough, 1, 20);
+	assert_in_range(seconds, 1, 60);
+
+	simulate(300, CLIENTS, 1000);
+	printf("300 s later: %u copies, %u changes, %u turns\n", sim.copies,
+	       sim.changes, sim.turns);
+	assert_int_equal(sim.turns, 0);
+	assert_in_range(sim.copied, 1, WORKERS * BLOCK);
+
+	simulate(90, 10, 1000); /* the others have gone */
+	printf("90 s after all but 10 clients have gone: %u copies\n",
+	       sim.copies);
+	assert_in_range(sim.copies, 1, 8);
+	simulate(60, 0, 1000);
+	assert_int_equal(sim.copies, 1);
+	assert_int_equal(sim.turns, 1);
+}
+
+/* For all loads between none and more than fits. */
+static void a_load_that_stays_the_same_moves_nothing(void **state ATTR_UNUSED)
+{
+	unsigned clients, most = 0;
+
+	for (clients = 1; clients <= CLIENTS; clients = clients * 3 / 2 + 1) {
+		sim_begin();
+		simulate(120, clients, 300);
+		sim.changes = 0;
+		simulate(120, clients, 300);
+		if (sim.changes > most)
+			most = sim.changes;
+		assert_int_equal(sim.turns, 0);
+	}
+	printf("1 to %u clients, two minutes after two: %u changes at most, "
+	       "none back\n",
+	       CLIENTS, most);
+	assert_in_range(most, 0, 1);
+}
+
+TEST_MAIN(TEST(heat_halves_and_is_gone),
+	  TEST(a_burst_that_is_over_makes_no_copy),
+	  TEST(one_reader_is_no_heat_for_a_copy), TEST(rules_bound_the_copies),
+	  TEST(the_least_busy_get_copies),
+	  TEST(a_hot_block_has_enough_copies_soon),
+	  TEST(a_load_that_stays_the_same_moves_nothing))
