@@ -14,7 +14,7 @@
 #include "cli/doctor.h"
 #include "launch/process.h"
 #include "rpc/socket.h"
-#include "runtime/cache_room.h"
+#include "runtime/cache_space.h"
 
 /* Below this a journal soon has no room. */
 #define LEAST_FREE_MIB 2048

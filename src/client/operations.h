@@ -398,7 +398,7 @@ struct client_operation client_set_token(enum token_deed deed, const char *user,
 struct client_operation client_token(const char *user, uint64_t number);
 
 /*
- * Locality, as wire/faces.h has it.
+ * Locality, as wire/gateways.h has it.
  */
 
 struct client_face {

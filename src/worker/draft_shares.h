@@ -1,6 +1,6 @@
 /*
  * Keeps the unpersisted data of one mount from taking all of a worker's space
- * (MOUNT_SHARE in wire/keeping.h), or all memory for the tables of drafts.
+ * (MOUNT_SHARE in wire/retention.h), or all memory for the tables of drafts.
  *
  * A draft only names its file, so the leader is asked for its mount, and only
  * once drafts take half of the space.  Without an answer nothing is limited.

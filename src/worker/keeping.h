@@ -1,6 +1,6 @@
 /*
  * Asks the master that leads which drafts are needed no more, and drops these
- * (wire/keeping.h).
+ * (wire/retention.h).
  *
  * On the worker's loop.
  */

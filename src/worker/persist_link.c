@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "wire/trouble.h"
+#include "wire/persist_errors.h"
 #include "worker/state.h"
 
 struct link_put {

@@ -22,7 +22,7 @@
 #include "base/mem.h"
 #include "core/namespace/persist_ops.h"
 #include "ufs/ufs_temporary.h"
-#include "wire/trouble.h"
+#include "wire/persist_errors.h"
 #include "worker/state.h"
 
 enum {

@@ -32,7 +32,7 @@
 #include "runtime/io.h"
 #include "runtime/workpool.h"
 #include "ufs/ufs_temporary.h"
-#include "wire/trouble.h"
+#include "wire/persist_errors.h"
 #include "worker/state.h"
 
 #define LOG_MODULE "worker"

@@ -16,7 +16,7 @@
 #include "launch/role.h"
 #include "rpc/transport.h"
 #include "runtime/buffer.h"
-#include "runtime/cache_room.h"
+#include "runtime/cache_space.h"
 #include "runtime/cores.h"
 #include "runtime/loop_uv.h"
 #include "runtime/memory.h"

@@ -17,7 +17,7 @@ static enum {
 } planted;
 
 struct dedup_result; /* core/namespace/tree.h */
-struct peers;        /* master/peers/peers.h */
+struct peers;        /* master/quorum/peers.h */
 
 const struct dedup_result *__real_dedup_find(const struct namespace *ns,
 					     uint64_t client,

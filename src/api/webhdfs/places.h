@@ -1,7 +1,7 @@
 /*
  * Where bytes are: the hosts of blocks, and the faces that clients are sent to.
  *
- * The master knows both (wire/faces.h), and is kept told of this face for as
+ * The master knows both (wire/gateways.h), and is kept told of this face for as
  * long as the process lives.
  */
 #pragma once

@@ -19,7 +19,7 @@
 #include "base/mem.h"
 #include "master/jobs/copy.h"
 #include "master/jobs/copy_draft.h"
-#include "master/metadata/groundwork.h"
+#include "master/metadata/precheck.h"
 #include "master/metadata/resolve.h"
 #include "master/metadata/write_plan.h"
 

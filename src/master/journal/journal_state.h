@@ -5,7 +5,7 @@
 #pragma once
 
 #include "master/journal/entry.h"
-#include "master/journal/gather.h"
+#include "master/journal/group_commit.h"
 #include "master/journal/journal.h"
 #include "master/journal/recent.h"
 

@@ -8,7 +8,7 @@
 #include "core/namespace/format.h"
 #include "master/metadata/listing.h"
 #include "master/metadata/write_plan.h"
-#include "wire/trouble.h"
+#include "wire/persist_errors.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"

@@ -27,7 +27,7 @@
 #include "core/namespace/links.h"
 #include "master/persist/state.h"
 #include "runtime/metrics.h"
-#include "wire/trouble.h"
+#include "wire/persist_errors.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"

@@ -15,7 +15,7 @@
 #include "core/namespace/conflicts.h"
 #include "core/namespace/format.h"
 #include "core/namespace/persist_ops.h"
-#include "master/metadata/groundwork.h"
+#include "master/metadata/precheck.h"
 #include "master/metadata/write_plan.h"
 #include "master/serve/state.h"
 

@@ -1,5 +1,5 @@
 /*
- * Answers the calls of wire/faces.h, on the master's loop.
+ * Answers the calls of wire/gateways.h, on the master's loop.
  *
  * A block is read through its home, so that is named first, whether it has the
  * block yet or not.  Reports name files, not blocks: another worker is known to

@@ -1,4 +1,5 @@
-/* Serves the calls about the cache space that writers can get (wire/keeping.h).
+/* Serves the calls about the cache space that writers can get
+ * (wire/retention.h).
  */
 
 #include <stdlib.h>

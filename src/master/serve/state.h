@@ -3,9 +3,9 @@
 
 #include "master/journal/journal.h"
 #include "master/metadata/resolve.h"
-#include "master/peers/peers.h"
+#include "master/quorum/join.h"
+#include "master/quorum/peers.h"
 #include "master/serve/compare.h"
-#include "master/serve/join.h"
 #include "master/serve/lease.h"
 #include "master/serve/master.h"
 #include "master/serve/term.h"

@@ -1,6 +1,6 @@
 /* Copies of what is not persisted, with a real master and real workers. */
 
-#include "keeping_fixture.h"
+#include "retention_fixture.h"
 
 #include <fcntl.h>
 #include <ftw.h>

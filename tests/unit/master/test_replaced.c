@@ -1,10 +1,10 @@
 /* Open readers of replaced files, with a real master and real workers. */
 
-#include "keeping_fixture.h"
+#include "retention_fixture.h"
 
 #include <errno.h>
 
-#include "master/keeping/replaced.h"
+#include "master/retention/replaced.h"
 
 #define SIZE    (5 * MIB) /* three blocks */
 #define NAME_MS 3000      /* as CLIENT_IN_USE_MS */

@@ -1,6 +1,6 @@
 #include "lib/test.h"
 
-#include "master/metadata/interest.h"
+#include "master/metadata/listing_prefetch.h"
 
 static struct interest i;
 

@@ -1,4 +1,4 @@
-#include "master/peers/message.h"
+#include "master/quorum/message.h"
 
 #include <stdlib.h>
 #include <string.h>

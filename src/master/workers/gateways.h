@@ -1,6 +1,6 @@
 /*
  * The faces that serve WebHDFS beside workers, and to which of them a client is
- * sent (wire/faces.h).
+ * sent (wire/gateways.h).
  *
  * Soft state of a term.  A face is known while its announcement is held, and
  * for a moment after the answer, in which the next one comes.  Master's loop.

@@ -12,7 +12,7 @@
  * while; a load fails, and is tried a few times more while the
  * storage keeps the version.  A reader of what is gone gets ESTALE.
  */
-#include "master/keeping/replaced.h"
+#include "master/retention/replaced.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -5,7 +5,7 @@
  * keeper follows them as they are made and end.  After the last it remembers
  * which version the draft was, until its workers have asked.
  */
-#include "master/keeping/keeper.h"
+#include "master/retention/retention.h"
 
 #include <stdlib.h>
 #include <string.h>

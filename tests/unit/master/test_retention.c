@@ -1,12 +1,12 @@
 /* When drafts go, with a real master and real workers. */
 
-#include "keeping_fixture.h"
+#include "retention_fixture.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "master/keeping/replaced.h"
+#include "master/retention/replaced.h"
 
 #define SIZE        (300 * KIB)
 #define A_LONG_TIME 60000 /* with several sweeps of the workers */

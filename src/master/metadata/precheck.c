@@ -1,7 +1,7 @@
 /* Follows the paths of a record through the tree, and asks for the first name
  * that is missing; then from the beginning, as anything may have changed. */
 
-#include "master/metadata/groundwork.h"
+#include "master/metadata/precheck.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 #include "lib/test.h"
 
-#include "master/journal/gather.h"
+#include "master/journal/group_commit.h"
 
 #define DISK_MS 8
 

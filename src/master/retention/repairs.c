@@ -7,7 +7,7 @@
  *
  * What can fail: a step, which is tried again later; a copy on the next worker.
  */
-#include "master/keeping/repairs.h"
+#include "master/retention/repairs.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

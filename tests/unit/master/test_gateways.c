@@ -5,7 +5,7 @@
 #include <errno.h>
 #include <stdio.h>
 
-#include "master/workers/faces.h"
+#include "master/workers/gateways.h"
 
 #define SOCKET "unix:/state/worker/sock" /* the same on every host */
 #define FAR    "192.0.2.99"              /* a client on none of the hosts */

@@ -1,4 +1,4 @@
-#include "master/journal/gather.h"
+#include "master/journal/group_commit.h"
 
 #define WAIT_MAX_MS 5
 #define SKIP_MAX    64

@@ -13,8 +13,8 @@
 
 #include "base/map.h"
 #include "core/namespace/persist_ops.h"
-#include "master/keeping/ended_log.h"
-#include "master/keeping/spare.h"
+#include "master/retention/ended_log.h"
+#include "master/retention/reclaimable.h"
 
 /* How far the mountpoints have heard of changes, by the positions of leases. */
 struct audience {

@@ -6,7 +6,7 @@
  *
  * What can fail: a worker's answer; then there is another look.
  */
-#include "master/keeping/durable.h"
+#include "master/retention/durable.h"
 
 #include <stdlib.h>
 

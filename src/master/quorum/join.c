@@ -1,4 +1,4 @@
-#include "master/serve/join.h"
+#include "master/quorum/join.h"
 
 #include <errno.h>
 #include <stdlib.h>

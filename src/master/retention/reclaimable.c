@@ -3,7 +3,7 @@
  * come meanwhile.  After a call that was not answered, or with more than one
  * can take, the next says "all".
  */
-#include "master/keeping/spare.h"
+#include "master/retention/reclaimable.h"
 
 #include <stdlib.h>
 

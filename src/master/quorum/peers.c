@@ -1,4 +1,4 @@
-#include "master/peers/peers.h"
+#include "master/quorum/peers.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "master/peers/message.h"
+#include "master/quorum/message.h"
 #include "wire/journal.h"
 
 #define LOG_MODULE "raft"

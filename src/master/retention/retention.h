@@ -1,5 +1,5 @@
 /*
- * The keeper: how long workers keep what was written (wire/keeping.h).
+ * The keeper: how long workers keep what was written (wire/retention.h).
  *
  * A draft is needed while the present version of its file is staged in it,
  * while a step that has not ended is, and while somebody may read a replaced
@@ -11,9 +11,9 @@
 #pragma once
 
 #include "core/namespace/persist_ops.h"
-#include "master/keeping/durable.h"
-#include "master/keeping/replaced.h"
-#include "master/keeping/spare.h"
+#include "master/retention/durable.h"
+#include "master/retention/reclaimable.h"
+#include "master/retention/replaced.h"
 
 struct keeper {
 	struct durable durable;

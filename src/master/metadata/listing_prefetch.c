@@ -1,4 +1,4 @@
-#include "master/metadata/interest.h"
+#include "master/metadata/listing_prefetch.h"
 
 #include <stdlib.h>
 

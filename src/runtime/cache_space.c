@@ -1,4 +1,4 @@
-#include "runtime/cache_room.h"
+#include "runtime/cache_space.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-#include "master/workers/faces.h"
+#include "master/workers/gateways.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

@@ -9,7 +9,7 @@
 #pragma once
 
 #include "core/namespace/persist_ops.h"
-#include "master/keeping/repairs.h"
+#include "master/retention/repairs.h"
 
 struct durable {
 	struct repairs repairs;

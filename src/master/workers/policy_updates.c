@@ -1,4 +1,4 @@
-#include "master/workers/heed.h"
+#include "master/workers/policy_updates.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -1,5 +1,5 @@
 /* A queue of the versions that have ended, which each record shortens. */
-#include "master/keeping/ended_log.h"
+#include "master/retention/ended_log.h"
 
 #include <stdlib.h>
 #include <string.h>

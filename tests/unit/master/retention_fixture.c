@@ -1,4 +1,4 @@
-#include "keeping_fixture.h"
+#include "retention_fixture.h"
 
 #include <errno.h>
 #include <stdio.h>
