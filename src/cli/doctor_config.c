@@ -256,7 +256,7 @@ static bool check_dirs(const struct config_dirs *dirs, struct finding *f)
 	for (i = 0; i < dirs->n; i++)
 		if (!is_usable(dirs->at[i].path, f))
 			return false;
-	if (!cache_room_check(dirs, &err))
+	if (!cache_space_check(dirs, &err))
 		return true;
 	FOUND(f, BAD,
 	      "configure less room in worker.dirs or worker.capacity, or "

@@ -52,7 +52,7 @@ void rules_print(struct cli *cli, const struct rules *r,
 		print_tiers(cli, r->tiers);
 		end_rule(cli, ruled_by, RULE_PIN, path);
 	}
-	if (rules_have_copies(r)) {
+	if (rules_have_replicas(r)) {
 		fprintf(cli->out, "%-12s", "copies:");
 		if (r->never)
 			fputs("none, it is never cached", cli->out);
@@ -61,7 +61,7 @@ void rules_print(struct cli *cli, const struct rules *r,
 				r->max ? ", " : "");
 		if (r->max)
 			fprintf(cli->out, "at most %u", r->max);
-		end_rule(cli, ruled_by, RULE_COPIES, path);
+		end_rule(cli, ruled_by, RULE_REPLICAS, path);
 	}
 	if (r->ttl_end_ms) {
 		text_time(text, sizeof(text), r->ttl_end_ms * TIME_NS_MS);

@@ -57,7 +57,7 @@ struct client *client_new(struct loop *loop, const struct client_options *o)
 		secret_random(&c->id, sizeof(c->id));
 	c->refs = 1;
 	list_init(&c->reads);
-	second_budget_init(&c->second_budget);
+	hedge_budget_init(&c->hedge_budget);
 	c->disk = o->disk;
 	c->max_grants = o->disk ? o->max_grants : 0;
 	map_init(&c->grants);

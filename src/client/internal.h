@@ -43,7 +43,7 @@ struct client {
 	unsigned refs;             /* our owner, and each call and read */
 	struct list reads;         /* of granted files */
 	struct latency latency[3]; /* of short reads, longer and long ones */
-	struct second_budget second_budget;
+	struct hedge_budget hedge_budget;
 	/* Blocks whose rest was cached when they were last read, by a hash, and
 	 * the bytes asked of them: see piece_lane(). */
 	uint32_t cached_blocks[64];

@@ -650,7 +650,8 @@ struct client_operation client_token(const char *user, uint64_t number)
 
 /* Locality. */
 
-struct client_operation client_announce_face(const struct client_face *face)
+struct client_operation client_announce_gateway(
+	const struct client_gateway *face)
 {
 	return (struct client_operation){
 		.method = RPC_MASTER_METHOD(announce_face),
@@ -665,9 +666,9 @@ struct client_operation client_announce_face(const struct client_face *face)
 	};
 }
 
-struct client_operation client_choose_face(const struct client_face *asked,
-					   const char *from, uint64_t id,
-					   uint64_t offset)
+struct client_operation client_choose_gateway(
+	const struct client_gateway *asked, const char *from, uint64_t id,
+	uint64_t offset)
 {
 	return (struct client_operation){
 		.method = RPC_MASTER_METHOD(choose_face),

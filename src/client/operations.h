@@ -401,7 +401,7 @@ struct client_operation client_token(const char *user, uint64_t number);
  * Locality, as wire/gateways.h has it.
  */
 
-struct client_face {
+struct client_gateway {
 	const char *address; /* where it serves WebHDFS */
 	const char *host;
 	const char *socket; /* of the worker that may be beside it */
@@ -411,13 +411,14 @@ struct client_face {
 
 /* Keeps a face known for a second: struct announce_face_reply.  It waits for a
  * master until it is cancelled. */
-struct client_operation client_announce_face(const struct client_face *face);
+struct client_operation client_announce_gateway(
+	const struct client_gateway *face);
 
 /* Where a client that has come from the numeric address `from` to a face shall
  * read a version, or write if `id` is 0: struct choose_face_reply. */
-struct client_operation client_choose_face(const struct client_face *asked,
-					   const char *from, uint64_t id,
-					   uint64_t offset);
+struct client_operation client_choose_gateway(
+	const struct client_gateway *asked, const char *from, uint64_t id,
+	uint64_t offset);
 
 /* Who has `n` blocks from `first` on, BLOCK_HOSTS_BLOCKS at most, or will cache
  * them: struct block_hosts_reply. */

@@ -138,7 +138,7 @@ static void count_answer(struct piece *p, struct cluster_call *call,
 
 	latency_count(&p->client->latency[piece_kind(p)],
 		      loop_now_ms(p->client->loop) - asked_ms);
-	second_budget_earn(&p->client->second_budget, bytes);
+	hedge_budget_earn(&p->client->hedge_budget, bytes);
 	*cached_slot(p) = reply->rest_cached ? block_hash(p) : 0;
 	if (reply->rest_cached && p->offset >= CLIENT_READ_MAX / 2)
 		p->cached_by = call->worker;
@@ -272,10 +272,10 @@ static bool ask_second(struct piece *p)
 	struct second *s;
 
 	if (p->n_asked < PIECE_ASKED)
-		peer = peer_set_choose_second(&c->cluster.set, piece_block(p),
-					      p->asked, p->n_asked);
+		peer = peer_set_choose_hedge(&c->cluster.set, piece_block(p),
+					     p->asked, p->n_asked);
 	if (!peer || (p->first_asked &&
-		      !second_budget_spend(&c->second_budget, p->wanted)))
+		      !hedge_budget_spend(&c->hedge_budget, p->wanted)))
 		return false;
 	p->asked[p->n_asked++] = peer->id;
 	s = p->second = mem_alloc(sizeof(*s));
@@ -311,7 +311,7 @@ static void on_second(struct cluster_call *call, int code, const void *reply)
 	struct err err;
 
 	if (code && call->heard && s->beside)
-		second_budget_return(&s->client->second_budget, s->len);
+		hedge_budget_return(&s->client->hedge_budget, s->len);
 	if (p && !code) {
 		count_answer(p, call, reply, s->asked_ms);
 		p->second_won = true;
@@ -364,7 +364,7 @@ static void ask_first_beside(struct piece *p)
 	struct client *c = p->client;
 	struct second *s = p->second;
 
-	s->beside = second_budget_spend(&c->second_budget, s->len);
+	s->beside = hedge_budget_spend(&c->hedge_budget, s->len);
 	if (s->beside || loop_now_ms(c->loop) >= s->asked_ms + SECOND_ALONE_MS)
 		ask_first(p);
 	else

@@ -276,9 +276,9 @@ static bool is_one_of(uint32_t id, const uint32_t *ids, unsigned n)
 	return false;
 }
 
-struct peer *peer_set_choose_second(const struct peer_set *s,
-				    struct block_id block,
-				    const uint32_t *asked, unsigned n_asked)
+struct peer *peer_set_choose_hedge(const struct peer_set *s,
+				   struct block_id block, const uint32_t *asked,
+				   unsigned n_asked)
 {
 	struct peer *all[COPIES_TOLD];
 	unsigned i, n = peer_set_who_has(s, block, all, COPIES_TOLD);

@@ -77,9 +77,9 @@ unsigned peer_set_who_has(const struct peer_set *s, struct block_id block,
 			  struct peer **out, unsigned max);
 /* Who is to be asked for a block if the first does not answer in time: the next
  * that has it or should, is none of `asked`, and talks.  NULL: nobody. */
-struct peer *peer_set_choose_second(const struct peer_set *s,
-				    struct block_id block,
-				    const uint32_t *asked, unsigned n_asked);
+struct peer *peer_set_choose_hedge(const struct peer_set *s,
+				   struct block_id block, const uint32_t *asked,
+				   unsigned n_asked);
 /* What a worker has said with the bytes of a block: who else has it, if it is
  * the home, or that it passes it on itself, how many reads it is busy with, and
  * whether it `has` the block. */

@@ -53,7 +53,7 @@ static uint64_t wanted_on(const struct disk *disk, const struct disk *disks,
 	return wanted;
 }
 
-int cache_room_check(const struct config_dirs *dirs, struct err *err)
+int cache_space_check(const struct config_dirs *dirs, struct err *err)
 {
 	struct disk *disks = mem_array(dirs->n, sizeof(*disks));
 	unsigned i, together;

@@ -9,5 +9,5 @@
  * may take more than all of it; another code: one cannot be looked at.  `err`
  * has the sentence.
  */
-int cache_room_check(const struct config_dirs *dirs,
-		     struct err *err) MUST_CHECK;
+int cache_space_check(const struct config_dirs *dirs,
+		      struct err *err) MUST_CHECK;

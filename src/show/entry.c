@@ -33,7 +33,7 @@ const char *cached_word(uint32_t cached)
 	return cached < ARRAY_SIZE(cached_words) ? cached_words[cached] : "?";
 }
 
-bool rules_have_copies(const struct rules *r)
+bool rules_have_replicas(const struct rules *r)
 {
 	return r->min || r->max || r->never;
 }
@@ -65,7 +65,7 @@ json_t *rules_json(const struct rules *r, const schema_bytes_array *ruled_by)
 {
 	static const char *const names[] = {
 		[RULE_PIN] = "pin",
-		[RULE_COPIES] = "copies",
+		[RULE_REPLICAS] = "copies",
 		[RULE_TTL] = "ttl",
 		[RULE_QUOTA] = "quota",
 		[RULE_WRITE_TYPE] = "write_type",
@@ -75,8 +75,8 @@ json_t *rules_json(const struct rules *r, const schema_bytes_array *ruled_by)
 
 	if (r->pinned)
 		kinds[RULE_PIN] = pin_json(r);
-	if (rules_have_copies(r))
-		kinds[RULE_COPIES] = copies_json(r);
+	if (rules_have_replicas(r))
+		kinds[RULE_REPLICAS] = copies_json(r);
 	if (r->ttl_end_ms)
 		kinds[RULE_TTL] = json_pack(
 			"{s:o, s:s}", "end_ms", text_json_number(r->ttl_end_ms),

@@ -15,7 +15,7 @@ void text_mode(char out[11], uint32_t mode);
 /* "none", "part" or "all", for an enum cached_share. */
 const char *cached_word(uint32_t cached);
 
-bool rules_have_copies(const struct rules *r);
+bool rules_have_replicas(const struct rules *r);
 /* An object with "pin", "copies", "ttl" and "quota", each if there is such a
  * rule.  `ruled_by` as in struct stat_reply, or empty: each says "by" whom. */
 json_t *rules_json(const struct rules *r, const schema_bytes_array *ruled_by);

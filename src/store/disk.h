@@ -326,7 +326,7 @@ struct room {
 
 /* What there is room for, the slack left out; without an inode for one file
  * more there is none. */
-struct tier_room room_of_locked(const struct dir *d);
+struct tier_space room_of_locked(const struct dir *d);
 /* Finds room for `need` more for the sake of `n` (NULL: of all): 0,
  * ERR_NOT_ADMITTED, or -ENOSPC if what would go is held by users or grants.
  * Victims are put on `gone`, to be removed before the room is used; ids to be

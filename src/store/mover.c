@@ -124,7 +124,7 @@ static struct dir *below_locked(struct entry *e, struct list *gone,
 {
 	struct store *s = e->dir->store;
 	const enum tier last = tiers_last_locked(s);
-	struct tier_room room;
+	struct tier_space room;
 	uint64_t need;
 	enum tier t;
 	struct dir *d;
@@ -176,7 +176,7 @@ static enum next demote_locked(struct mover *v, struct list *gone,
 static enum next make_room_locked(struct mover *v, struct entry *e,
 				  struct list *gone, struct buffer *ask)
 {
-	struct tier_room room = room_of_locked(v->dir);
+	struct tier_space room = room_of_locked(v->dir);
 	uint64_t need =
 		room.used - v->dir->leaving_bytes + move_room(e, v->dir);
 	enum next next = NOTHING;
@@ -193,7 +193,7 @@ static enum next make_room_locked(struct mover *v, struct entry *e,
 static enum next choose_locked(struct mover *v, struct list *gone,
 			       struct buffer *ask)
 {
-	struct tier_room room = room_of_locked(v->dir);
+	struct tier_space room = room_of_locked(v->dir);
 	struct entry *e = candidate_locked(v);
 
 	if (v->dir->service != IN_SERVICE)
@@ -233,7 +233,7 @@ static enum next choose(struct mover *v)
 /* What came into a tier may have to push others out of it. */
 static void push_on(struct dir *d)
 {
-	struct tier_room room;
+	struct tier_space room;
 
 	mutex_lock(&d->store->mutex);
 	room = room_of_locked(d);

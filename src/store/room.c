@@ -33,12 +33,12 @@ static bool covers(struct room have, struct room need)
 	return have.bytes >= need.bytes && have.files >= need.files;
 }
 
-struct tier_room room_of_locked(const struct dir *d)
+struct tier_space room_of_locked(const struct dir *d)
 {
 	const uint64_t used = dir_used_locked(d) + DIR_SLACK;
 	const bool full = used < d->capacity && d->n_entries >= d->max_entries;
 
-	return (struct tier_room){ d->capacity, full ? d->capacity : used };
+	return (struct tier_space){ d->capacity, full ? d->capacity : used };
 }
 
 bool room_lacks_inodes(struct dir *d)

@@ -47,7 +47,7 @@ struct dir *tiers_place_locked(struct store *s, const struct store_req *fill,
 			       bool in_parts)
 {
 	const enum tier last = tiers_last_locked(s);
-	struct tier_room room;
+	struct tier_space room;
 	struct dir *d;
 	enum tier t;
 
@@ -58,7 +58,7 @@ struct dir *tiers_place_locked(struct store *s, const struct store_req *fill,
 		if (!d)
 			continue;
 		room = room_of_locked(d);
-		if (tier_has_room(&room, fill->file_size))
+		if (tier_has_space(&room, fill->file_size))
 			return d;
 	}
 	return last == TIER_AUTO ? NULL
@@ -80,9 +80,9 @@ static struct evict_node node_in(const struct entry *e, const struct dir *d)
 }
 
 /* With what is on its way. */
-static struct tier_room room_ahead_locked(const struct dir *d)
+static struct tier_space room_ahead_locked(const struct dir *d)
 {
-	struct tier_room room = room_of_locked(d);
+	struct tier_space room = room_of_locked(d);
 
 	room.used += mover_wanted_locked(d);
 	return room;
@@ -99,7 +99,7 @@ void tiers_touched_locked(struct store *s, uint64_t file, struct entry *e)
 {
 	const enum tier below = e ? e->dir->tier : N_TIERS;
 	struct evict_node there;
-	struct tier_room room;
+	struct tier_space room;
 	struct dir *d;
 	enum tier t;
 
@@ -124,7 +124,7 @@ void tiers_touched_locked(struct store *s, uint64_t file, struct entry *e)
 void tiers_completed_locked(struct entry *e)
 {
 	struct store *s = e->dir->store;
-	struct tier_room room;
+	struct tier_space room;
 	struct dir *d;
 	enum tier t;
 
@@ -137,7 +137,7 @@ void tiers_completed_locked(struct entry *e)
 		if (!d)
 			continue;
 		room = room_ahead_locked(d);
-		if (tier_has_room(&room, node_in(e, d).size))
+		if (tier_has_space(&room, node_in(e, d).size))
 			nominate_locked(d, e);
 	}
 }

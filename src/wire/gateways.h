@@ -8,8 +8,9 @@
 
 #pragma once
 
-#define FACE_HOLD_MS 1000 /* The answer to an announcement waits so long. */
-#define FACE_IPS_MAX 8
+#define GATEWAY_HOLD_MS 1000 /* The answer to an announcement waits so long. \
+			      */
+#define GATEWAY_IPS_MAX 8
 
 #define BLOCK_HOSTS_BLOCKS 256 /* of one reply */
 #define BLOCK_HOSTS_EACH   3   /* workers of one block */
@@ -63,7 +64,7 @@
 	F(u32, n)
 #define BLOCK_HOSTS_REPLY(F) F(block_host_array, hosts)
 
-#define FACE_CALLS(C)                                                    \
+#define GATEWAY_CALLS(C)                                                 \
 	C(70, announce_face, ANNOUNCE_FACE_REQUEST, ANNOUNCE_FACE_REPLY) \
 	C(71, choose_face, CHOOSE_FACE_REQUEST, CHOOSE_FACE_REPLY)       \
 	C(72, block_hosts, BLOCK_HOSTS_REQUEST, BLOCK_HOSTS_REPLY)

@@ -175,9 +175,9 @@ SCHEMA_ARRAY(found)
  * are due, though they were NOT_PERSISTED.  Each of `claimed` that is due gets
  * a step.
  */
-#define PERSIST_RECORD(F)       \
-	F(step_end_array, ends) \
-	F(u64_array, wanted)    \
+#define PERSIST_RECORD(F)             \
+	F(persist_op_end_array, ends) \
+	F(u64_array, wanted)          \
 	F(u64_array, claimed)
 
 /* The step that moves a directory has copied the files `paths` below it, which

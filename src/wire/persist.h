@@ -5,17 +5,17 @@
 
 #pragma once
 
-/* step_end.result */
-enum step_result {
-	STEP_DONE,
+/* persist_op_end.result */
+enum persist_op_result {
+	PERSIST_OP_DONE,
 	/* It was not done, and never will be; what it was for is due again. */
-	STEP_GIVEN_UP,
+	PERSIST_OP_GIVEN_UP,
 	/* The storage holds no such thing, as S3 no link and no empty
 	 * directory, and has no file of that name now.  The journal keeps it.
 	 */
-	STEP_NOT_STORABLE,
+	PERSIST_OP_NOT_STORABLE,
 	/* Its condition has failed, and it has changed nothing. */
-	STEP_CONFLICT,
+	PERSIST_OP_CONFLICT,
 };
 
 /* What became of a step (core/namespace/persist_ops.h).  `version`: of the file
@@ -26,7 +26,7 @@ enum step_result {
  * After a conflict, or a conditional put that was given up, `version` and the
  * fields from `mode` on describe what has the name in the storage, as struct
  * ufs_stat does.  A `mode` of 0: nothing has it. */
-#define STEP_END(F)        \
+#define PERSIST_OP_END(F)  \
 	F(u64, step)       \
 	F(u32, result)     \
 	F(bytes, version)  \
@@ -38,18 +38,18 @@ enum step_result {
 	F(u64, length)     \
 	F(u64, mtime_ns)
 
-/* step_condition.kind */
+/* persist_op_condition.kind */
 enum step_requires { REQUIRES_NOTHING, REQUIRES_ABSENT, REQUIRES_VERSION };
 
 /* What the storage must have at the target of a step.  `unsure`: one of
  * our own steps may have given those bytes a version that is not known.  If the
  * storage keeps the times that we give to files, a file with this `length` and
  * `mtime_ns` then counts as the one that is meant. */
-#define STEP_CONDITION(F) \
-	F(u32, kind)      \
-	F(bytes, version) \
-	F(bool, unsure)   \
-	F(u64, length)    \
+#define PERSIST_OP_CONDITION(F) \
+	F(u32, kind)            \
+	F(bytes, version)       \
+	F(bool, unsure)         \
+	F(u64, length)          \
 	F(u64, mtime_ns)
 
 /*
@@ -127,18 +127,19 @@ enum unstored_reason {
 	F(str, why)
 
 /*
- * A worker changes a storage only while it has a permit, which ends PERMIT_MS
- * after it has asked for it, by its own clock.  A request that it has sent by
- * then is taken to have had its effect, or none, LANDING_MS later.  So a leader
- * knows when a step that was never answered can do nothing any more.
+ * A worker changes a storage only while it has a permit, which ends
+ * FENCING_LEASE_MS after it has asked for it, by its own clock.  A request that
+ * it has sent by then is taken to have had its effect, or none, LANDING_MS
+ * later.  So a leader knows when a step that was never answered can do nothing
+ * any more.
  *
  * `permit`: the steps that came with this number may go on, and no others.  The
  * numbers of a worker ascend.  `unwanted`: steps that are of no use any more.
  * `advanced`: steps that have made progress since the previous request; workers
  * of older releases leave `reports_progress` false.
  */
-#define PERMIT_MS  4000
-#define LANDING_MS 4000
+#define FENCING_LEASE_MS 4000
+#define LANDING_MS       4000
 #define PERMIT_REQUEST(F) \
 	F(u32, worker) F(bool, reports_progress) F(u64_array, advanced)
 #define PERMIT_REPLY(F) F(u64, permit) F(u64_array, unwanted)
@@ -155,11 +156,11 @@ enum unstored_reason {
 #define MOVED_REPLY(F) F(bool, taken)
 
 /*
- * Carries out a step, as struct step_view has it
+ * Carries out a step, as struct persist_op_view has it
  * (core/namespace/persist_ops.h), and answers when the worker does nothing more
- * for it.  `others`: further files that a STEP_DELETE removes.  `tag`: see
- * struct ufs_write.  `again`: an earlier attempt may have left something, which
- * is discarded first; `give_up`: no more is done for a put or attributes.
+ * for it.  `others`: further files that a PERSIST_OP_DELETE removes.  `tag`:
+ * see struct ufs_write.  `again`: an earlier attempt may have left something,
+ * which is discarded first; `give_up`: no more is done for a put or attributes.
  * `urgent`: somebody waits for it. `source`, unless its id is 0: the put is of
  * a hard link, and has no draft but the bytes of this version
  * (core/namespace/links.h). A step with a `condition` comes by the call
@@ -188,11 +189,11 @@ enum unstored_reason {
 	F(bool, give_up)       \
 	F(bool, urgent)        \
 	F(file_info, source)   \
-	F(step_condition, condition)
-#define CARRY_OUT_REPLY(F) \
-	F(step_end, end)   \
-	F(u32, trouble)    \
-	F(str, why)        \
+	F(persist_op_condition, condition)
+#define CARRY_OUT_REPLY(F)     \
+	F(persist_op_end, end) \
+	F(u32, trouble)        \
+	F(str, why)            \
 	F(bool, unsure)
 
 /* Numbers 54 to 57, and 68. */

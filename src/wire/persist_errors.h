@@ -7,7 +7,7 @@
 
 /* Whether it tells of the storage as a whole, or of the way there, and may pass
  * by itself; else it is a refusal of this very request. */
-static inline bool trouble_passes(uint32_t trouble)
+static inline bool persist_error_is_transient(uint32_t trouble)
 {
 	switch (trouble) {
 	case EACCES:

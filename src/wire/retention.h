@@ -66,7 +66,7 @@
 #define NUMBER_DRAFT_FREE  "draft_free"
 
 /* Numbers 58, 69 and 75. */
-#define KEEPING_LEADER_CALLS(C)                                       \
+#define RETENTION_LEADER_CALLS(C)                                     \
 	C(58, keep, KEEP_REQUEST, KEEP_REPLY)                         \
 	C(75, draft_mounts, DRAFT_MOUNTS_REQUEST, DRAFT_MOUNTS_REPLY) \
 	C(69, space, SPACE_REQUEST, SPACE_REPLY)
@@ -90,7 +90,7 @@
 #define READERS_REPLY(F)   F(u64_array, ids) F(u32_array, named_ms)
 
 /* Numbers 32 to 35. */
-#define KEEPING_WORKER_CALLS(C)                                             \
+#define RETENTION_WORKER_CALLS(C)                                           \
 	C(32, drafts_spare, DRAFTS_SPARE_REQUEST, DRAFTS_SPARE_REPLY)       \
 	C(33, drafts_lacking, DRAFTS_LACKING_REQUEST, DRAFTS_LACKING_REPLY) \
 	C(34, readers, READERS_REQUEST, READERS_REPLY)

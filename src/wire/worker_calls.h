@@ -261,7 +261,7 @@
 	C(18, worker_probe, WORKER_PROBE_REQUEST, WORKER_PROBE_REPLY)   \
 	DRAFT_CALLS(C)                                                  \
 	PERSIST_WORKER_CALLS(C)                                         \
-	KEEPING_WORKER_CALLS(C)
+	RETENTION_WORKER_CALLS(C)
 
 /* Notices: sent by a server to its client, never answered.  let_go: the worker
  * wants the room of these granted files; release them soon.  `for_room`: it

@@ -55,9 +55,9 @@ static bool plan_hot(struct worker *w, uint64_t now_ms)
 	unsigned uses;
 
 	for (; at < end; at++) {
-		uses = copies_heat_now(&at->heat, now_ms);
+		uses = replicas_heat_now(&at->heat, now_ms);
 		warm |= uses > 0;
-		if (uses < COPIES_HOT / 2 || !is_ours(w, at->block) ||
+		if (uses < REPLICAS_HOT / 2 || !is_ours(w, at->block) ||
 		    planned_find(w, at->block) || !copy_is_here(w, at->block))
 			continue;
 		planned_add(w, at->block, uses);
@@ -142,7 +142,7 @@ static bool has_some(const struct file *f, uint32_t worker)
 /* What is known of the workers that could have a copy; how many.  Each block
  * begins with another one: where none is busy, copies go to all of them. */
 static unsigned list_workers(struct worker *w, struct planned *p,
-			     struct copies_worker *out)
+			     struct replicas_worker *out)
 {
 	const uint64_t now_ms = loop_now_ms(w->loop);
 	const struct worker_set *live = &w->cluster.set.live;
@@ -161,7 +161,7 @@ static unsigned list_workers(struct worker *w, struct planned *p,
 		at = copy_find(p, n->id);
 		if (at || (n->heard_ms && now_ms < n->heard_ms + FRESH_MS &&
 			   now_ms >= n->no_room_ms))
-			out[k++] = (struct copies_worker){
+			out[k++] = (struct replicas_worker){
 				.id = n->id,
 				.waits = !at && has_some(p->file, n->id)
 						 ? 0
@@ -174,7 +174,7 @@ static unsigned list_workers(struct worker *w, struct planned *p,
 }
 
 static void make_copies(struct worker *w, struct planned *p, unsigned more,
-			const struct copies_worker *all, unsigned n_all)
+			const struct replicas_worker *all, unsigned n_all)
 {
 	const unsigned had = p->n;
 	uint32_t ids[COPIES_MAX], from;
@@ -182,7 +182,7 @@ static void make_copies(struct worker *w, struct planned *p, unsigned more,
 
 	if (more > COPIES_MAX - had)
 		more = COPIES_MAX - had;
-	n = copies_place(all, n_all, ids, more);
+	n = replicas_place(all, n_all, ids, more);
 	for (i = 0; i < n; i++) {
 		/* Each that has one sends one. */
 		from = i % (had + 1) ? p->at[i % (had + 1) - 1].worker
@@ -194,12 +194,12 @@ static void make_copies(struct worker *w, struct planned *p, unsigned more,
 }
 
 static void spare_copies(struct worker *w, struct planned *p, unsigned fewer,
-			 struct copies_worker *all, unsigned n_all)
+			 struct replicas_worker *all, unsigned n_all)
 {
 	uint32_t id;
 	unsigned i;
 
-	while (fewer-- && (id = copies_spare(all, n_all))) {
+	while (fewer-- && (id = replicas_reclaimable(all, n_all))) {
 		for (i = 0; i < n_all; i++)
 			all[i].holds &= all[i].id != id;
 		copy_remove(p, copy_find(p, id));
@@ -221,8 +221,8 @@ static void forget_lost(const struct worker *w, struct planned *p)
 
 static void decide_known(struct worker *w, struct planned *p, uint64_t now_ms)
 {
-	struct copies_worker *all;
-	enum copies_why why;
+	struct replicas_worker *all;
+	enum replicas_why why;
 	unsigned i, n, wanted;
 
 	all = mem_array(w->cluster.set.live.n + 1, sizeof(*all));
@@ -235,7 +235,7 @@ static void decide_known(struct worker *w, struct planned *p, uint64_t now_ms)
 		p->state.heat += all[i].heat;
 		p->state.waits += all[i].holds ? all[i].waits : 0;
 	}
-	wanted = copies_wanted(&p->state, &why);
+	wanted = replicas_wanted(&p->state, &why);
 	if (wanted != p->state.copies) {
 		p->why = why;
 		log_info("copies",
@@ -249,7 +249,7 @@ static void decide_known(struct worker *w, struct planned *p, uint64_t now_ms)
 	else
 		spare_copies(w, p, p->state.copies - wanted, all, n);
 	free(all);
-	if (!p->n && p->state.heat < COPIES_HOT / 2)
+	if (!p->n && p->state.heat < REPLICAS_HOT / 2)
 		planned_forget(w, p);
 }
 

@@ -83,7 +83,8 @@ static bool has_used_block(const struct worker *w, struct block_id but)
 		return false;
 	for (; block_range(w, block.index, st.size, &at, &end); block.index++)
 		if (block.index != but.index &&
-		    heat_uses(&w->copies.heat, block, now_ms) >= COPIES_HOT / 4)
+		    heat_uses(&w->copies.heat, block, now_ms) >=
+			    REPLICAS_HOT / 4)
 			return true;
 	return false;
 }

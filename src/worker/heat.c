@@ -43,8 +43,8 @@ static struct warm_block *get(struct heat_table *t, struct block_id block,
 		return w;
 	w = place_of(t, block, 0);
 	other = place_of(t, block, 1);
-	if (copies_heat_now(&other->heat, now_ms) <
-	    copies_heat_now(&w->heat, now_ms))
+	if (replicas_heat_now(&other->heat, now_ms) <
+	    replicas_heat_now(&w->heat, now_ms))
 		w = other;
 	*w = (struct warm_block){ .block = block };
 	return w;
@@ -54,14 +54,14 @@ void heat_opened(struct heat_table *t, uint64_t file, uint64_t now_ms)
 {
 	const struct block_id first = { .file = file };
 
-	copies_heat_add(&get(t, first, now_ms)->heat, now_ms, 1);
+	replicas_heat_add(&get(t, first, now_ms)->heat, now_ms, 1);
 }
 
 void heat_read(struct heat_table *t, struct block_id block,
 	       const struct rpc_call *call, uint64_t now_ms)
 {
-	copies_heat_read(&get(t, block, now_ms)->heat, now_ms,
-			 rpc_call_caller(call));
+	replicas_heat_read(&get(t, block, now_ms)->heat, now_ms,
+			   rpc_call_caller(call));
 }
 
 unsigned heat_uses(const struct heat_table *t, struct block_id block,
@@ -69,7 +69,7 @@ unsigned heat_uses(const struct heat_table *t, struct block_id block,
 {
 	const struct warm_block *w = find(t, block);
 
-	return w ? copies_heat_now(&w->heat, now_ms) : 0;
+	return w ? replicas_heat_now(&w->heat, now_ms) : 0;
 }
 
 void heat_close(struct heat_table *t)

@@ -12,7 +12,7 @@ struct rpc_call;
 
 struct warm_block {
 	struct block_id block;
-	struct copies_heat heat;
+	struct replicas_heat heat;
 };
 
 struct heat_table {

@@ -24,11 +24,11 @@
 #include "worker/state.h"
 
 enum {
-	RENEW_MS = PERMIT_MS / 8,
-	ANSWER_MS = PERMIT_MS / 2, /* then the leader is asked again */
-	PUT_BYTES = 64 << 20,      /* that one put takes, as a rule */
-	PARTS = 9000,              /* that a file may have in each storage */
-	SMALL_BYTES = 1 << 20,     /* Such puts do not wait for larger ones. */
+	RENEW_MS = FENCING_LEASE_MS / 8,
+	ANSWER_MS = FENCING_LEASE_MS / 2, /* then the leader is asked again */
+	PUT_BYTES = 64 << 20,             /* that one put takes, as a rule */
+	PARTS = 9000,          /* that a file may have in each storage */
+	SMALL_BYTES = 1 << 20, /* Such puts do not wait for larger ones. */
 };
 
 static void permit_ask(struct worker *w);
@@ -352,7 +352,7 @@ static void on_permit(struct cluster_call *call, int code, const void *reply)
 	p->asking = false;
 	if (!code) {
 		p->permit = r->permit;
-		p->until_us = p->asked_us + PERMIT_MS * UINT64_C(1000);
+		p->until_us = p->asked_us + FENCING_LEASE_MS * UINT64_C(1000);
 		loop_timer_stop(&p->expiry);
 	}
 	for (l = p->carries.next; l != &p->carries; l = l->next) {
@@ -463,7 +463,7 @@ static void on_mount(struct mount_wait *wait, struct mount *m, int code,
 		return;
 	}
 	if (c->req->permit == w->persisting.permit &&
-	    permit_left_ms(w) > PERMIT_MS / 2) {
+	    permit_left_ms(w) > FENCING_LEASE_MS / 2) {
 		permit_watch(w);
 		carry_permitted(c);
 		return;
@@ -503,12 +503,13 @@ static bool is_step(const struct carry_out_request *req)
 	for (i = 0; i < req->others.n; i++)
 		if (!is_path_below(req->others.at[i]))
 			return false;
-	if ((req->kind == STEP_MOVE || req->to.len) && !is_path_below(req->to))
+	if ((req->kind == PERSIST_OP_MOVE || req->to.len) &&
+	    !is_path_below(req->to))
 		return false;
 	if (!req->path.len)
-		return req->kind == STEP_ATTRS ||
-		       (req->kind == STEP_PUT && S_ISDIR(req->mode));
-	return req->kind <= STEP_SET_ASIDE && req->others.n < 1000 &&
+		return req->kind == PERSIST_OP_ATTRS ||
+		       (req->kind == PERSIST_OP_PUT && S_ISDIR(req->mode));
+	return req->kind <= PERSIST_OP_SET_ASIDE && req->others.n < 1000 &&
 	       is_path_below(req->path);
 }
 

@@ -55,7 +55,7 @@ struct carry {
 	char *path, *to;
 	struct ufs *ufs;
 	struct ufs_condition condition;
-	bool condition_unsure; /* as in struct step_condition */
+	bool condition_unsure; /* as in struct persist_op_condition */
 	/* The storage's threads read it too; 0: it was cancelled. */
 	_Atomic uint64_t permitted_until_us;
 	struct err cancelled; /* why, if its code is not 0 */
@@ -63,10 +63,10 @@ struct carry {
 	struct cluster_call *telling; /* the call `moved` under way, or NULL */
 
 	/* What the answer tells. */
-	enum step_result result;
+	enum persist_op_result result;
 	struct ufs_version version, was;
 	bool has_attrs, unsure;
-	struct ufs_stat theirs; /* what has the name: struct step_end */
+	struct ufs_stat theirs; /* what has the name: struct persist_op_end */
 
 	/* persist.c's */
 	struct rpc_call *call;
@@ -112,7 +112,7 @@ bool carry_is_missing(int code);
  * `source`. */
 void carry_link(struct carry_op *step, carry_op_fn done);
 
-bool carry_condition_ok(const struct step_condition *c);
+bool carry_condition_ok(const struct persist_op_condition *c);
 /* Sets c->condition from the request. */
 void carry_take_condition(struct carry *c);
 /* The path that the condition is about. */

@@ -1,5 +1,5 @@
 /*
- * Carries out STEP_SET_ASIDE: gives objects that are about to be replaced
+ * Carries out PERSIST_OP_SET_ASIDE: gives objects that are about to be replaced
  * unseen the name NAME.conflict-ID.
  *
  * Usually nothing is at the path, and one stat ends the step.  A file there is

@@ -2,9 +2,9 @@
  * The condition of a step, and what follows when the storage refuses it.
  *
  * The worker looks at what has the name now, and the step ends with
- * STEP_CONFLICT and that file's attributes.  The drivers themselves recognise
- * an earlier attempt at the same step (ufs/ufs_write.h).  A file that cannot be
- * shown to be ours is a conflict, because that keeps both versions.
+ * PERSIST_OP_CONFLICT and that file's attributes.  The drivers themselves
+ * recognise an earlier attempt at the same step (ufs/ufs_write.h).  A file that
+ * cannot be shown to be ours is a conflict, because that keeps both versions.
  */
 
 #include <string.h>
@@ -14,7 +14,7 @@
 #include "core/namespace/persist_ops.h"
 #include "worker/state.h"
 
-bool carry_condition_ok(const struct step_condition *c)
+bool carry_condition_ok(const struct persist_op_condition *c)
 {
 	return c->kind <= REQUIRES_VERSION &&
 	       c->version.len <= sizeof(((struct ufs_version *)0)->bytes);
@@ -22,7 +22,7 @@ bool carry_condition_ok(const struct step_condition *c)
 
 void carry_take_condition(struct carry *c)
 {
-	const struct step_condition *wanted = &c->req->condition;
+	const struct persist_op_condition *wanted = &c->req->condition;
 
 	c->condition.kind = wanted->kind == REQUIRES_ABSENT    ? UFS_IF_ABSENT
 			    : wanted->kind == REQUIRES_VERSION ? UFS_IF_VERSION
@@ -36,7 +36,7 @@ void carry_take_condition(struct carry *c)
 
 const char *carry_target(const struct carry *c)
 {
-	return c->req->kind == STEP_MOVE ? c->to : c->path;
+	return c->req->kind == PERSIST_OP_MOVE ? c->to : c->path;
 }
 
 /* A storage may keep only milliseconds, or seconds. */
@@ -73,7 +73,7 @@ enum conflict_verdict carry_judge_conflict(struct carry *c,
 		c->condition_unsure = false;
 		return CONFLICT_OWN_VERSION;
 	}
-	c->result = STEP_CONFLICT;
+	c->result = PERSIST_OP_CONFLICT;
 	if (found) {
 		c->theirs = *found;
 		c->version = found->version;

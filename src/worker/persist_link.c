@@ -112,7 +112,8 @@ static void on_link_copied(struct carry_op *op, int code)
 
 	if (!code || code == ERR_CONFLICT || code == -ECANCELED ||
 	    op->write.unsure ||
-	    (!source_is_gone && trouble_passes((uint32_t)err_errno(code))))
+	    (!source_is_gone &&
+	     persist_error_is_transient((uint32_t)err_errno(code))))
 		link_put_end(op, code);
 	else
 		link_upload(container_of(op, struct link_put, op));

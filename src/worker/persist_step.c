@@ -141,7 +141,7 @@ static void on_delete_target(struct carry_op *op, int code)
 				     &op->carry->condition.version)) {
 		remove_paths(op, S_IFREG);
 	} else {
-		op->carry->result = STEP_GIVEN_UP;
+		op->carry->result = PERSIST_OP_GIVEN_UP;
 		step_end(op, 0);
 	}
 }
@@ -199,7 +199,7 @@ static void on_made(struct carry_op *op, int code)
 		on_put(op, code);
 		return;
 	}
-	op->carry->result = STEP_NOT_STORABLE;
+	op->carry->result = PERSIST_OP_NOT_STORABLE;
 	if (S_ISDIR(op->carry->req->mode))
 		step_end(op, 0);
 	else
@@ -394,7 +394,9 @@ static void end_given_up(struct carry_op *op, int code,
 		op->carry->version = *ours;
 	}
 	step_end(op,
-		 code && trouble_passes((uint32_t)err_errno(code)) ? code : 0);
+		 code && persist_error_is_transient((uint32_t)err_errno(code))
+			 ? code
+			 : 0);
 }
 
 static void on_recognized(struct carry_op *op, int code)
@@ -429,32 +431,32 @@ static void step_begin(struct carry_op *op)
 {
 	const struct carry_out_request *req = op->carry->req;
 
-	switch ((enum step_kind)req->kind) {
-	case STEP_PUT:
+	switch ((enum persist_op_kind)req->kind) {
+	case PERSIST_OP_PUT:
 		put_entry(op);
 		break;
-	case STEP_ATTRS:
+	case PERSIST_OP_ATTRS:
 		step_prepare(op);
 		carry_write(op, writing(op)->set_attrs, on_attrs_set);
 		break;
-	case STEP_MOVE:
+	case PERSIST_OP_MOVE:
 		op->look.path = op->carry->path;
 		carry_look(op, op->carry->ufs->ops->stat,
 			   S_ISREG(req->mode) && ufs_is_spill(op->carry->path)
 				   ? on_spill_source
 				   : on_source);
 		break;
-	case STEP_DELETE:
+	case PERSIST_OP_DELETE:
 		if (op->carry->condition.kind == UFS_IF_VERSION)
 			look_at_target(op, on_delete_target);
 		else
 			remove_paths(op,
 				     S_ISDIR(req->mode) ? S_IFDIR : S_IFREG);
 		break;
-	case STEP_DELETE_TREE:
+	case PERSIST_OP_DELETE_TREE:
 		go_by_tree(op);
 		break;
-	case STEP_SET_ASIDE:
+	case PERSIST_OP_SET_ASIDE:
 		carry_aside(op->carry);
 		step_free(step_of(op));
 		break;
@@ -464,11 +466,11 @@ static void step_begin(struct carry_op *op)
 /* A storage that will never let us tidy up keeps no step from going on. */
 static void on_discarded(struct carry_op *op, int code)
 {
-	if (code && trouble_passes((uint32_t)err_errno(code))) {
+	if (code && persist_error_is_transient((uint32_t)err_errno(code))) {
 		step_end(op, code);
 	} else if (op->carry->req->give_up) {
-		op->carry->result = STEP_GIVEN_UP;
-		if (op->carry->req->kind != STEP_PUT ||
+		op->carry->result = PERSIST_OP_GIVEN_UP;
+		if (op->carry->req->kind != PERSIST_OP_PUT ||
 		    !S_ISREG(op->carry->req->mode))
 			step_end(op, 0);
 		else
@@ -481,9 +483,10 @@ static void on_discarded(struct carry_op *op, int code)
 void carry_step(struct carry *c)
 {
 	const struct carry_out_request *req = c->req;
-	const bool copies = req->kind == STEP_MOVE && !S_ISDIR(req->mode) &&
-			    !c->ufs->ops->write->rename;
-	const bool writes = req->kind == STEP_PUT || req->kind == STEP_ATTRS;
+	const bool copies = req->kind == PERSIST_OP_MOVE &&
+			    !S_ISDIR(req->mode) && !c->ufs->ops->write->rename;
+	const bool writes =
+		req->kind == PERSIST_OP_PUT || req->kind == PERSIST_OP_ATTRS;
 	struct step *s = mem_alloc(sizeof(*s));
 
 	s->op.carry = c;

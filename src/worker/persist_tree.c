@@ -297,7 +297,7 @@ static void copy_file(struct tree_op *r)
 
 static void on_discarded(struct carry_op *op, int code)
 {
-	if (code && trouble_passes((uint32_t)err_errno(code)))
+	if (code && persist_error_is_transient((uint32_t)err_errno(code)))
 		request_end(op, code);
 	else
 		copy_file(container_of(op, struct tree_op, op));
@@ -503,7 +503,7 @@ void carry_tree(struct carry *c)
 	struct tree *t = mem_alloc(sizeof(*t));
 
 	t->carry = c;
-	t->moves = c->req->kind == STEP_MOVE;
+	t->moves = c->req->kind == PERSIST_OP_MOVE;
 	list_init(&t->unlisted);
 	list_init(&t->dirs);
 	list_init(&t->files);

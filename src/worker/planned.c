@@ -108,14 +108,14 @@ unsigned copies_list(struct worker *w, struct block_id block,
 /* ---- in words ---- */
 
 static const char *const reasons[] = {
-	[COPIES_ENOUGH] = "it is used here only",
-	[COPIES_RULE] = "a rule says so",
-	[COPIES_WAITS] = "readers waited for those that there were",
-	[COPIES_HEAT] = "many read it",
-	[COPIES_COOLED] = "fewer read it than before",
+	[REPLICAS_ENOUGH] = "it is used here only",
+	[REPLICAS_RULE] = "a rule says so",
+	[REPLICAS_WAITS] = "readers waited for those that there were",
+	[REPLICAS_HEAT] = "many read it",
+	[REPLICAS_COOLED] = "fewer read it than before",
 };
 
-const char *copies_reason(enum copies_why why)
+const char *copies_reason(enum replicas_why why)
 {
 	return reasons[why];
 }

@@ -21,8 +21,8 @@ struct planned {
 	struct block_id block;
 	struct file *file; /* its info says how many copies there may be */
 	struct file_wait info;
-	struct copies_block state;
-	enum copies_why why; /* it has as many as it has */
+	struct replicas_block state;
+	enum replicas_why why; /* it has as many as it has */
 	struct copy_at at[COPIES_MAX];
 	unsigned n, coming;
 };
@@ -35,7 +35,7 @@ void planned_forget(struct worker *w, struct planned *p);
 struct copy_at *copy_find(struct planned *p, uint32_t worker);
 void copy_remove(struct planned *p, struct copy_at *at);
 /* Why a block has as many copies as it has. */
-const char *copies_reason(enum copies_why why);
+const char *copies_reason(enum replicas_why why);
 
 /* ---- neighbours.c ---- */
 

@@ -321,7 +321,7 @@ static void clean_up_end(struct spill_note *n, bool again,
 
 static bool may_pass(int code)
 {
-	return code && trouble_passes((uint32_t)err_errno(code));
+	return code && persist_error_is_transient((uint32_t)err_errno(code));
 }
 
 static void discard(struct spill_note *n);

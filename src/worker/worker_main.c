@@ -274,8 +274,8 @@ static void check_room(const struct process *p)
 	const struct config_dirs one = { &own, 1 };
 	struct err err = { 0 };
 
-	if (cache_room_check(c->worker_dirs.n ? &c->worker_dirs : &one, &err) ==
-	    -ENOSPC) {
+	if (cache_space_check(c->worker_dirs.n ? &c->worker_dirs : &one,
+			      &err) == -ENOSPC) {
 		log_warn("more cache than disk", "error=\"%s\"", err.msg);
 		role_warn(p->env, err.msg);
 	}

@@ -19,9 +19,9 @@
 
 struct places {
 	struct api *api;
-	struct client_face self;
+	struct client_gateway self;
 	char host[HOST_NAME_MAX + 1];
-	schema_str ips[FACE_IPS_MAX];
+	schema_str ips[GATEWAY_IPS_MAX];
 	struct cluster_call call;
 	struct timer pause;
 };
@@ -33,7 +33,7 @@ static void add_ips(struct places *p, const struct ifaddrs *i, int family)
 						: sizeof(struct sockaddr_in6);
 	char ip[NI_MAXHOST];
 
-	for (; i && p->self.ips.n < FACE_IPS_MAX; i = i->ifa_next)
+	for (; i && p->self.ips.n < GATEWAY_IPS_MAX; i = i->ifa_next)
 		if (i->ifa_addr && i->ifa_addr->sa_family == family &&
 		    (i->ifa_flags & (IFF_UP | IFF_LOOPBACK)) == IFF_UP &&
 		    getnameinfo(i->ifa_addr, len, ip, sizeof(ip), NULL, 0,
@@ -62,7 +62,7 @@ static void announce(struct timer *pause)
 {
 	struct places *p = container_of(pause, struct places, pause);
 
-	client_run(p->api->client, &p->call, client_announce_face(&p->self),
+	client_run(p->api->client, &p->call, client_announce_gateway(&p->self),
 		   on_announced);
 }
 
@@ -73,7 +73,7 @@ struct places *places_new(const struct webhdfs *face)
 
 	p->api = face->api;
 	gethostname(p->host, sizeof(p->host) - 1);
-	p->self = (struct client_face){
+	p->self = (struct client_gateway){
 		.address = face->address,
 		.host = p->host,
 		.socket = mem_printf("unix:%s/worker/sock",
@@ -111,7 +111,7 @@ void places_redirect(struct visit *v, const struct attr *file, uint64_t offset)
 		webhdfs_redirect(v, NULL);
 	else
 		visit_run(v,
-			  client_choose_face(&p->self, v->head.peer,
-					     file ? file->id : 0, offset),
+			  client_choose_gateway(&p->self, v->head.peer,
+						file ? file->id : 0, offset),
 			  on_chosen);
 }

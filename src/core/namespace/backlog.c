@@ -183,7 +183,7 @@ void backlog_sort(struct namespace *ns, uint32_t slot)
 	struct own *o = own_of(ns, slot);
 	struct lag *l = at_ref(ns, o->lag);
 	const bool claimed = l->step || conditions_await_move(ns, l);
-	uint8_t to = BACKLOG_DUE;
+	uint8_t to = BACKLOG_QUEUED;
 
 	if (!claimed && !l->needs) {
 		backlog_drop(ns, o);
@@ -193,7 +193,7 @@ void backlog_sort(struct namespace *ns, uint32_t slot)
 		to = BACKLOG_CLAIMED;
 	else if (l->type == WRITE_MUST_CACHE || l->writing || l->refused ||
 		 !o->attrs.mount)
-		to = BACKLOG_RESTING;
+		to = BACKLOG_HELD;
 	if (to == l->backlog)
 		return;
 	if (l->backlog)
@@ -241,13 +241,14 @@ enum persistence persistence_of(const struct namespace *ns, uint32_t slot)
 
 /* ---- views ---- */
 
-static enum resting resting_of(const struct namespace *ns, const struct lag *l)
+static enum hold_reason resting_of(const struct namespace *ns,
+				   const struct lag *l)
 {
 	if (l->writing)
-		return RESTING_UNCOMMITTED;
+		return HELD_UNCOMMITTED;
 	if (!mount_of(ns, l->slot))
-		return RESTING_NO_MOUNT;
-	return l->refused ? RESTING_REFUSED : RESTING_MUST_CACHE;
+		return HELD_NO_MOUNT;
+	return l->refused ? HELD_REFUSED : HELD_MUST_CACHE;
 }
 
 static void backlog_view(const struct namespace *ns, const struct lag *l,

@@ -126,11 +126,11 @@ static uint64_t check_steps(struct findings *f, const struct chain *c)
 		want(f, (step_find(f->ns, s->number) == s) == !s->end_order,
 		     s->id, "a step is not found by its number");
 		last = order;
-		paths = s->kind == STEP_MOVE ? 2 : 1;
+		paths = s->kind == PERSIST_OP_MOVE ? 2 : 1;
 		f->bytes += arena_round(step_size(s));
 		f->uses += paths;
 		f->covers += step_covers(s) ? paths : 0;
-		f->moves += s->kind == STEP_MOVE && !s->end_order;
+		f->moves += s->kind == PERSIST_OP_MOVE && !s->end_order;
 	}
 	return n;
 }

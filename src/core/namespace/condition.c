@@ -261,8 +261,8 @@ static void require_replaced(const struct namespace *ns, uint32_t old,
 {
 	const struct lag *l = lag_of(ns, old);
 	const struct step *s = l ? step_find(ns, l->step) : NULL;
-	const struct condition *c =
-		condition_find(ns, old, s && s->kind == STEP_PUT ? l->step : 0);
+	const struct condition *c = condition_find(
+		ns, old, s && s->kind == PERSIST_OP_PUT ? l->step : 0);
 	struct storage_path path;
 
 	if (!is_unput(ns, old)) {
@@ -277,14 +277,14 @@ static void require_replaced(const struct namespace *ns, uint32_t old,
 	}
 	if (s) {
 		/* If it is given up, an earlier put is the last to land. */
-		if (!(s->kind == STEP_PUT && c && c->unsure))
+		if (!(s->kind == PERSIST_OP_PUT && c && c->unsure))
 			out->print = print_of(s);
 		out->sure_before = !out->unsure;
 		out->unsure = true;
 		out->replaced_step = s->number;
 	}
 	if (storage_path_of(ns, old, &path) &&
-	    steps_above_path(ns, mount_of(ns, old)->id, path_bytes(&path))
+	    persist_ops_above_path(ns, mount_of(ns, old)->id, path_bytes(&path))
 		    .move_in) {
 		out->unsure = true;
 		out->sure_before = false;
@@ -305,7 +305,7 @@ static void keep_move(const struct namespace *ns, uint32_t old,
 	for (c = condition_at(ns, l->conditions); c;
 	     c = condition_at(ns, c->next)) {
 		s = step_find(ns, c->step);
-		if (s && s->kind == STEP_MOVE &&
+		if (s && s->kind == PERSIST_OP_MOVE &&
 		    (!first || c->step < first->step))
 			first = c;
 	}
@@ -373,7 +373,7 @@ void condition_after_rename(struct namespace *ns, uint32_t slot,
 	last = step_find(ns, writing_of(ns)->made);
 	if (l->step > made)
 		condition_claimed(ns, slot, l->step);
-	else if (last && last->number > made && last->kind == STEP_MOVE)
+	else if (last && last->number > made && last->kind == PERSIST_OP_MOVE)
 		condition_bind_move(ns, slot);
 	backlog_sort(ns, slot);
 	sums_enter(ns, slot);
@@ -385,8 +385,8 @@ static bool is_kept_move(const struct namespace *ns, uint32_t slot,
 {
 	const struct step *s = step_find(ns, c->step);
 
-	return s && s->kind == STEP_MOVE && s->ino != own_of(ns, slot)->ino &&
-	       !c->of_move;
+	return s && s->kind == PERSIST_OP_MOVE &&
+	       s->ino != own_of(ns, slot)->ino && !c->of_move;
 }
 
 void condition_bind_move(struct namespace *ns, uint32_t slot)
@@ -408,7 +408,8 @@ void condition_bind_move(struct namespace *ns, uint32_t slot)
 /* ---- exclusive puts of files that have left their names ---- */
 
 /* Whether the storage has what may be the work of a put that was given up. */
-static bool may_have_landed(const struct step *s, const struct step_end *end)
+static bool may_have_landed(const struct step *s,
+			    const struct persist_op_end *end)
 {
 	return end->version.len ||
 	       (mode_is_file(end->mode) && end->length == s->length);
@@ -434,21 +435,22 @@ void condition_leave_name(struct namespace *ns, struct step *put)
 	const struct step *last =
 		put ? step_find(ns, writing_of(ns)->made) : NULL;
 
-	if (last && last->kind == STEP_DELETE && last->ino == put->ino)
+	if (last && last->kind == PERSIST_OP_DELETE && last->ino == put->ino)
 		put->cleanup = last->number;
 }
 
 bool condition_end_cleanup(struct namespace *ns, const struct step *s,
-			   const struct step_end *end)
+			   const struct persist_op_end *end)
 {
 	struct step *cleanup;
 
-	if (s->kind != STEP_PUT || !s->cleanup || end->result == STEP_DONE ||
-	    (end->result == STEP_GIVEN_UP && may_have_landed(s, end)))
+	if (s->kind != PERSIST_OP_PUT || !s->cleanup ||
+	    end->result == PERSIST_OP_DONE ||
+	    (end->result == PERSIST_OP_GIVEN_UP && may_have_landed(s, end)))
 		return false;
 	cleanup = step_find(ns, s->cleanup);
 	if (cleanup)
-		step_end(ns, cleanup);
+		persist_op_end(ns, cleanup);
 	return true;
 }
 
@@ -462,8 +464,8 @@ void condition_adopt_put(struct namespace *ns, uint32_t primary, uint32_t heir)
 	struct lag *l = lag_of(ns, primary);
 	struct condition *next;
 
-	if (!l || !c || c->unsure || c->attempt_step || put->kind != STEP_PUT ||
-	    put->id != inode_id(ns, heir))
+	if (!l || !c || c->unsure || c->attempt_step ||
+	    put->kind != PERSIST_OP_PUT || put->id != inode_id(ns, heir))
 		return;
 	if (conditions_await_move(ns, l)) {
 		put->ino = own_of(ns, primary)->ino;
@@ -479,13 +481,14 @@ void condition_adopt_put(struct namespace *ns, uint32_t primary, uint32_t heir)
 }
 
 bool condition_end_adopted(struct namespace *ns, uint32_t slot,
-			   const struct step *s, const struct step_end *end)
+			   const struct step *s,
+			   const struct persist_op_end *end)
 {
 	const struct condition *own = condition_find(ns, slot, s->number);
 	struct lag *l = lag_of(ns, slot);
 	struct condition *move;
 
-	if (!own || s->kind != STEP_PUT || l->step == s->number)
+	if (!own || s->kind != PERSIST_OP_PUT || l->step == s->number)
 		return false;
 	move = condition_at(ns, l->conditions);
 	while (move && !move->of_move)
@@ -493,13 +496,13 @@ bool condition_end_adopted(struct namespace *ns, uint32_t slot,
 	if (!move)
 		return false;
 	condition_remove(ns, l, own);
-	if (end->result == STEP_DONE) {
+	if (end->result == PERSIST_OP_DONE) {
 		move->unsure = !end->version.len;
 		if (end->version.len)
 			condition_set_version(ns, l, move, end->version);
 	} else {
-		move->unsure =
-			end->result == STEP_GIVEN_UP && may_have_landed(s, end);
+		move->unsure = end->result == PERSIST_OP_GIVEN_UP &&
+			       may_have_landed(s, end);
 	}
 	return true;
 }
@@ -540,7 +543,7 @@ struct condition *condition_of_replaced_move(const struct namespace *ns,
 					     const struct step *s,
 					     uint32_t *slot)
 {
-	if (s->kind != STEP_MOVE || !mode_is_file(s->mode))
+	if (s->kind != PERSIST_OP_MOVE || !mode_is_file(s->mode))
 		return NULL;
 	*slot = entry_at(ns, s->mount, step_to(s));
 	return *slot ? condition_find(ns, *slot, s->number) : NULL;
@@ -559,7 +562,8 @@ void condition_replaced_move_failed(struct namespace *ns, uint32_t slot,
 
 /* `s` alone has made `c` unsure, and is new attributes or was given up. */
 static void make_sure_again(struct namespace *ns, struct lag *l,
-			    struct condition *c, const struct step_end *end)
+			    struct condition *c,
+			    const struct persist_op_end *end)
 {
 	if (condition_was_attempted(end) || (end->version.len && !end->was.len))
 		return;
@@ -575,7 +579,7 @@ static bool is_vacated_later(const struct namespace *ns, const struct step *s,
 {
 	const struct step *later;
 
-	if (!steps_above_path(ns, s->mount, path).covered)
+	if (!persist_ops_above_path(ns, s->mount, path).covered)
 		return false;
 	for (uint32_t ref = s->links.behind; ref; ref = later->links.behind) {
 		later = at_ref(ns, ref);
@@ -599,36 +603,39 @@ static struct condition *condition_of_replacer(const struct namespace *ns,
 }
 
 void condition_replaced_step_ended(struct namespace *ns, const struct step *s,
-				   const struct step_end *end)
+				   const struct persist_op_end *end)
 {
-	const bool moves = s->kind == STEP_MOVE, attrs = s->kind == STEP_ATTRS;
+	const bool moves = s->kind == PERSIST_OP_MOVE,
+		   attrs = s->kind == PERSIST_OP_ATTRS;
 	const schema_bytes path = moves ? step_to(s) : step_path(s);
 	struct condition *c;
 	struct lag *l;
 	uint32_t slot;
 
-	if (!mode_is_file(s->mode) || !(s->kind == STEP_PUT || moves || attrs))
+	if (!mode_is_file(s->mode) ||
+	    !(s->kind == PERSIST_OP_PUT || moves || attrs))
 		return;
 	/* The file or its directory may still have to be moved. */
 	slot = entry_after_moves(ns, s, path);
-	if (slot && end->result == STEP_DONE && end->was.len &&
+	if (slot && end->result == PERSIST_OP_DONE && end->was.len &&
 	    end->version.len)
 		condition_follow(ns, slot, end->was, end->version);
 	c = condition_of_replacer(ns, slot);
 	if (!c || c->replaced_step != s->number)
 		slot = entry_at(ns, s->mount, path);
 	l = slot ? lag_of(ns, slot) : NULL;
-	if (l && moves && end->result != STEP_CONFLICT)
+	if (l && moves && end->result != PERSIST_OP_CONFLICT)
 		condition_remove(ns, l, condition_find(ns, slot, s->number));
 	c = condition_of_replacer(ns, slot);
 	if (!c)
 		return;
-	if (attrs || (end->result == STEP_GIVEN_UP && !end->version.len)) {
+	if (attrs ||
+	    (end->result == PERSIST_OP_GIVEN_UP && !end->version.len)) {
 		if (c->sure_before && c->replaced_step == s->number)
 			make_sure_again(ns, l, c, end);
-	} else if (end->result == STEP_CONFLICT) {
+	} else if (end->result == PERSIST_OP_CONFLICT) {
 		c->unsure = false; /* The name has nothing of ours. */
-	} else if (end->result != STEP_NOT_STORABLE &&
+	} else if (end->result != PERSIST_OP_NOT_STORABLE &&
 		   (c->replaced_step == s->number ||
 		    !is_vacated_later(ns, s, path))) {
 		c->print = print_of(s);
@@ -641,7 +648,7 @@ void condition_replaced_step_ended(struct namespace *ns, const struct step *s,
 /* The condition waits for the next put. */
 static void put_given_up(struct namespace *ns, uint32_t slot,
 			 const struct step *s, struct condition *c,
-			 const struct step_end *end)
+			 const struct persist_op_end *end)
 {
 	c->step = 0;
 	if (end->version.len) { /* It has landed. */
@@ -661,14 +668,14 @@ static void put_given_up(struct namespace *ns, uint32_t slot,
 
 /* `own` is the condition of the put, or NULL. */
 static void put_ended(struct namespace *ns, uint32_t slot, const struct step *s,
-		      struct condition *own, const struct step_end *end)
+		      struct condition *own, const struct persist_op_end *end)
 {
 	struct condition *next = condition_find(ns, slot, 0);
 	struct lag *l = lag_of(ns, slot);
 
 	if (next && next->kind != REQUIRES_LAST_PUT) {
 		condition_remove(ns, l, own);
-	} else if (end->result == STEP_DONE) {
+	} else if (end->result == PERSIST_OP_DONE) {
 		condition_remove(ns, l, own);
 		if (next)
 			next->print = print_of(s);
@@ -685,7 +692,7 @@ static void put_ended(struct namespace *ns, uint32_t slot, const struct step *s,
 
 /* If there was nothing to move, the name is still to be taken by the put. */
 static void move_ended(struct namespace *ns, uint32_t slot,
-		       struct condition *own, const struct step_end *end)
+		       struct condition *own, const struct persist_op_end *end)
 {
 	struct lag *l = lag_of(ns, slot);
 
@@ -700,41 +707,43 @@ static void move_ended(struct namespace *ns, uint32_t slot,
 }
 
 void condition_step_ended(struct namespace *ns, uint32_t slot,
-			  const struct step *s, const struct step_end *end)
+			  const struct step *s,
+			  const struct persist_op_end *end)
 {
 	struct condition *own = condition_find(ns, slot, s->number);
 	const struct lag *l = lag_of(ns, slot);
 
 	if (!l || !l->conditions)
 		return;
-	if (s->kind == STEP_PUT && l->step == s->number)
+	if (s->kind == PERSIST_OP_PUT && l->step == s->number)
 		put_ended(ns, slot, s, own, end);
 	else if (own && own->of_move)
 		move_ended(ns, slot, own, end);
 	else
 		condition_remove(ns, lag_of(ns, slot), own);
 	/* Attributes that the storage has refused have changed nothing. */
-	if (s->kind == STEP_MOVE ||
-	    (s->kind == STEP_ATTRS &&
-	     (end->version.len || end->result == STEP_GIVEN_UP)))
+	if (s->kind == PERSIST_OP_MOVE ||
+	    (s->kind == PERSIST_OP_ATTRS &&
+	     (end->version.len || end->result == PERSIST_OP_GIVEN_UP)))
 		condition_follow(ns, slot, end->was, end->version);
 }
 
-bool steps_condition(const struct namespace *ns, const struct step_view *step,
-		     struct step_condition *out, uint64_t *tag_step)
+bool persist_ops_condition(const struct namespace *ns,
+			   const struct persist_op_view *step,
+			   struct persist_op_condition *out, uint64_t *tag_step)
 {
 	const struct step *s = step_find(ns, step->number);
 	const struct condition *c;
 	uint32_t slot;
 
-	*out = (struct step_condition){ 0 };
+	*out = (struct persist_op_condition){ 0 };
 	*tag_step = step->number;
-	if (s && s->kind == STEP_DELETE && mode_is_file(s->mode)) {
+	if (s && s->kind == PERSIST_OP_DELETE && mode_is_file(s->mode)) {
 		out->kind = s->target_len ? REQUIRES_VERSION : REQUIRES_NOTHING;
 		out->version = step->target;
 		return s->target_len > 0;
 	}
-	if (s && s->kind == STEP_PUT && s->cleanup) {
+	if (s && s->kind == PERSIST_OP_PUT && s->cleanup) {
 		out->kind = REQUIRES_ABSENT;
 		return true;
 	}
@@ -745,7 +754,7 @@ bool steps_condition(const struct namespace *ns, const struct step_view *step,
 	if (!c)
 		return false;
 	assert(c->kind == REQUIRES_ABSENT || c->kind == REQUIRES_VERSION);
-	*out = (struct step_condition){
+	*out = (struct persist_op_condition){
 		.kind = c->kind,
 		.version = { c->bytes, c->version_len },
 		.unsure = c->unsure,

@@ -47,7 +47,7 @@ struct condition {
 	uint16_t source_len;
 	uint8_t version_len;
 	uint8_t kind, outcome;
-	bool unsure; /* as in struct step_condition */
+	bool unsure; /* as in struct persist_op_condition */
 	bool of_move;
 	bool sure_before; /* only `replaced_step` makes it unsure */
 	char bytes[];
@@ -89,7 +89,7 @@ static inline schema_bytes condition_source(const struct condition *c)
 /* For a step without a condition: whether an earlier attempt may have taken
  * effect.  The leader says so by giving the end the step's own mode and length.
  */
-static inline bool condition_was_attempted(const struct step_end *end)
+static inline bool condition_was_attempted(const struct persist_op_end *end)
 {
 	return end->mode != 0;
 }
@@ -148,7 +148,8 @@ void condition_after_rename(struct namespace *ns, uint32_t slot,
 void condition_adopt_put(struct namespace *ns, uint32_t primary, uint32_t heir);
 /* Whether this is the end of an adopted put.  The caller then ends the step. */
 bool condition_end_adopted(struct namespace *ns, uint32_t slot,
-			   const struct step *s, const struct step_end *end);
+			   const struct step *s,
+			   const struct persist_op_end *end);
 
 /* The newest step moves the bytes of the file's last commit to its name, in
  * place of a put: it gets the condition.  The file has left the sums. */
@@ -166,17 +167,18 @@ struct step *condition_exclusive_put(const struct namespace *ns, uint32_t slot);
 void condition_leave_name(struct namespace *ns, struct step *put);
 /* Whether this is the end of such a put, and has cancelled its delete. */
 bool condition_end_cleanup(struct namespace *ns, const struct step *s,
-			   const struct step_end *end);
+			   const struct persist_op_end *end);
 
 /* A put has claimed the file. */
 void condition_claimed(struct namespace *ns, uint32_t slot, uint64_t step);
 /* A step of the file has ended without a conflict. */
 void condition_step_ended(struct namespace *ns, uint32_t slot,
-			  const struct step *s, const struct step_end *end);
+			  const struct step *s,
+			  const struct persist_op_end *end);
 /* A step of a file that is gone has ended.  A file that has replaced it under a
  * condition learns what it will find in the storage. */
 void condition_replaced_step_ended(struct namespace *ns, const struct step *s,
-				   const struct step_end *end);
+				   const struct persist_op_end *end);
 /* A step has given the stored bytes `version` in place of `was`.  If either is
  * empty, the version that they have now is unknown. */
 void condition_follow(struct namespace *ns, uint32_t slot, schema_bytes was,
@@ -187,10 +189,11 @@ void condition_follow(struct namespace *ns, uint32_t slot, schema_bytes was,
 /* The log, a step with its nodes, and the other writer's entry. */
 #define CONFLICT_ROOM (UINT64_C(1) << 20)
 
-/* Applies an end with STEP_CONFLICT.  The step goes on if its condition was
- * dropped meanwhile, or if it is a move that now leads to the conflict name. */
+/* Applies an end with PERSIST_OP_CONFLICT.  The step goes on if its condition
+ * was dropped meanwhile, or if it is a move that now leads to the conflict
+ * name. */
 void conflict_resolve(struct namespace *ns, struct step *s,
-		      const struct step_end *end);
+		      const struct persist_op_end *end);
 /* The move `s` has not found the upload of the file's spill.  The writer gets
  * an error, and all names of the file are learned from the storage again. */
 void conflict_lose_spill(struct namespace *ns, const struct step *s,

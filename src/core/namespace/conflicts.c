@@ -133,15 +133,15 @@ static schema_bytes conflict_path(const struct namespace *ns, uint64_t step,
 	return (schema_bytes){ buf, len + n };
 }
 
-schema_bytes steps_conflict_path(const struct namespace *ns,
-				 const struct step_view *step,
-				 char buf[CONFLICT_PATH])
+schema_bytes persist_ops_conflict_path(const struct namespace *ns,
+				       const struct persist_op_view *step,
+				       char buf[CONFLICT_PATH])
 {
-	struct step_condition unused;
+	struct persist_op_condition unused;
 	uint64_t tag_step;
 
-	if (step->kind != STEP_MOVE ||
-	    !steps_condition(ns, step, &unused, &tag_step))
+	if (step->kind != PERSIST_OP_MOVE ||
+	    !persist_ops_condition(ns, step, &unused, &tag_step))
 		return (schema_bytes){ buf, 0 };
 	return conflict_path(ns, step->number, step->to, buf);
 }
@@ -175,7 +175,7 @@ static bool is_source_wanted(const struct namespace *ns,
 		if (is_at_or_below(step_path(s), source) ||
 		    is_at_or_below(step_to(s), source))
 			return true;
-		if (s->kind != STEP_PUT && s->kind != STEP_ATTRS &&
+		if (s->kind != PERSIST_OP_PUT && s->kind != PERSIST_OP_ATTRS &&
 		    (is_at_or_below(source, step_path(s)) ||
 		     (s->to_len && is_at_or_below(source, step_to(s)))))
 			return true;
@@ -191,7 +191,7 @@ static uint32_t way_back(const struct namespace *ns, const struct step *s,
 
 	if (inode_lookup_ino(ns, c->source_dir, &dir) ||
 	    !is_free(ns, dir, condition_source(c)) ||
-	    (s->kind == STEP_MOVE && is_source_wanted(ns, s)))
+	    (s->kind == PERSIST_OP_MOVE && is_source_wanted(ns, s)))
 		return 0;
 	return dir;
 }
@@ -213,7 +213,7 @@ static void release_put(struct namespace *ns, uint32_t slot)
 /* Enters the other writer's file at once, so that a caller who was told that
  * the name is taken finds it.  Anything else is left to a listing. */
 static void enter_theirs(struct namespace *ns, uint32_t dir, schema_bytes name,
-			 const struct step_end *end)
+			 const struct persist_op_end *end)
 {
 	const struct mount *m = mount_of(ns, dir);
 	const bool anonymous = end->uid == UINT32_MAX;
@@ -240,7 +240,7 @@ static void enter_theirs(struct namespace *ns, uint32_t dir, schema_bytes name,
 static bool may_drop(const struct namespace *ns, const struct step *s,
 		     uint32_t slot, const struct condition *c)
 {
-	return s->kind == STEP_PUT &&
+	return s->kind == PERSIST_OP_PUT &&
 	       (!is_linked(ns, slot) ||
 		(link_primary(ns, slot) != slot && c->kind == REQUIRES_ABSENT));
 }
@@ -270,9 +270,10 @@ static bool choose_exit(const struct namespace *ns, const struct step *s,
 	}
 	e->outcome = CONFLICT_SET_ASIDE;
 	e->dir = inode_at(ns, slot)->parent;
-	e->path = conflict_path(
-		ns, s->number, s->kind == STEP_MOVE ? step_to(s) : step_path(s),
-		e->path_bytes);
+	e->path = conflict_path(ns, s->number,
+				s->kind == PERSIST_OP_MOVE ? step_to(s)
+							   : step_path(s),
+				e->path_bytes);
 	dir = dir_length(e->path);
 	name_set(&e->name,
 		 (schema_bytes){ e->path_bytes + dir, e->path.len - dir });
@@ -325,7 +326,7 @@ void conflict_lose_spill(struct namespace *ns, const struct step *s,
 }
 
 void conflict_resolve(struct namespace *ns, struct step *s,
-		      const struct step_end *end)
+		      const struct persist_op_end *end)
 {
 	const struct condition *c;
 	struct name taken;
@@ -347,7 +348,7 @@ void conflict_resolve(struct namespace *ns, struct step *s,
 	dir = inode_at(ns, slot)->parent;
 	name_set(&taken, inode_name(ns, slot));
 	log_add(ns, s, e.outcome, c->kind == REQUIRES_ABSENT);
-	if (s->kind == STEP_PUT)
+	if (s->kind == PERSIST_OP_PUT)
 		release_put(ns, slot);
 	conditions_drop(ns, slot);
 	if (e.outcome == CONFLICT_DROP) {
@@ -359,10 +360,10 @@ void conflict_resolve(struct namespace *ns, struct step *s,
 		entry_changed(ns, slot)->flags |= awaited ? OWN_CONFLICT : 0;
 		dir_written(ns, e.dir);
 	}
-	if (s->kind == STEP_MOVE && e.outcome == CONFLICT_SET_ASIDE)
+	if (s->kind == PERSIST_OP_MOVE && e.outcome == CONFLICT_SET_ASIDE)
 		step_redirect(ns, s, e.path);
 	else
-		step_end(ns, s);
+		persist_op_end(ns, s);
 	enter_theirs(ns, dir, taken.text, end);
 	dir_written(ns, dir);
 }

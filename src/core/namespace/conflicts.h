@@ -27,12 +27,14 @@ enum conflict_outcome {
 /* The condition of a step as it is now; false if there is none.  `tag_step` is
  * the step whose tag an attempt uses: an earlier one if that was given up and
  * had the same content. */
-bool steps_condition(const struct namespace *ns, const struct step_view *step,
-		     struct step_condition *out, uint64_t *tag_step);
+bool persist_ops_condition(const struct namespace *ns,
+			   const struct persist_op_view *step,
+			   struct persist_op_condition *out,
+			   uint64_t *tag_step);
 /* Where a conflict would redirect a conditional move; else empty. */
-schema_bytes steps_conflict_path(const struct namespace *ns,
-				 const struct step_view *step,
-				 char buf[CONFLICT_PATH]);
+schema_bytes persist_ops_conflict_path(const struct namespace *ns,
+				       const struct persist_op_view *step,
+				       char buf[CONFLICT_PATH]);
 
 struct conflict {
 	uint64_t ino;

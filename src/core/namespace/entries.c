@@ -205,7 +205,8 @@ static bool has_final_version(const struct namespace *ns, uint32_t slot)
 
 	return mode_is_file(mode_of(ns, slot)) && !is_unput(ns, slot) &&
 	       !(l && l->step) && storage_path_of(ns, slot, &path) &&
-	       !steps_above_path(ns, mount_of(ns, slot)->id, path_bytes(&path))
+	       !persist_ops_above_path(ns, mount_of(ns, slot)->id,
+				       path_bytes(&path))
 			.move_in;
 }
 
@@ -233,8 +234,8 @@ int remove_apply(struct namespace *ns, const struct remove_record *r,
 	else if (!stays && is_placed(ns, t.slot))
 		step_delete(ns, t.slot,
 			    is_dir(ns, t.slot) && r->what != REMOVE_DIRECTORY
-				    ? STEP_DELETE_TREE
-				    : STEP_DELETE);
+				    ? PERSIST_OP_DELETE_TREE
+				    : PERSIST_OP_DELETE);
 	if (!stays)
 		condition_leave_name(ns, condition_exclusive_put(ns, t.slot));
 	if (own_has(ns, t.slot, OWN_ASSUMED)) /* it may stay in the storage */

@@ -14,7 +14,8 @@ bool namespace_would_begin_writes(const struct namespace *ns,
 	const struct mount *m;
 
 	if (r->type != JOURNAL_mount ||
-	    !options_take_writes(&r->mount.options) || steps_totals(ns).made)
+	    !options_take_writes(&r->mount.options) ||
+	    persist_ops_totals(ns).made)
 		return false;
 	for (uint32_t ref = ns->image->mounts; ref; ref = m->next) {
 		m = at_ref(ns, ref);

@@ -337,7 +337,7 @@ static bool end_sweep(struct namespace *ns, uint32_t dir, uint32_t node)
 static int find_dir(const struct namespace *ns, uint64_t id, uint32_t *slot,
 		    uint32_t *node)
 {
-	struct steps_above steps;
+	struct persist_ops_above steps;
 	int rv = inode_lookup(ns, id, slot);
 
 	if (rv)
@@ -346,7 +346,7 @@ static int find_dir(const struct namespace *ns, uint64_t id, uint32_t *slot,
 		return -ENOTDIR;
 	if (!mount_of(ns, *slot))
 		return -EINVAL;
-	steps = steps_above_dir(ns, *slot);
+	steps = persist_ops_above_dir(ns, *slot);
 	*node = steps.node;
 	return steps.covered ? -EAGAIN : 0;
 }

@@ -35,7 +35,7 @@ static int may_link(const struct namespace *ns, uint32_t primary,
 	if (rv)
 		return rv;
 	return tree_has_room(ns,
-			     CHANGE_ROOM + steps_room(ns, to->dir) +
+			     CHANGE_ROOM + persist_ops_room(ns, to->dir) +
 				     link_table_room(ns),
 			     0)
 		       ? 0
@@ -148,7 +148,8 @@ bool link_awaits_move(const struct namespace *ns, uint32_t slot)
 
 	return mount_of(ns, slot) && writing_of(ns)->n_moves &&
 	       storage_path_of(ns, slot, &path) &&
-	       steps_above_path(ns, mount_of(ns, slot)->id, path_bytes(&path))
+	       persist_ops_above_path(ns, mount_of(ns, slot)->id,
+				      path_bytes(&path))
 		       .move_in;
 }
 
@@ -161,9 +162,10 @@ void links_claim_source(struct namespace *ns, uint32_t slot,
 	out->len = 0;
 	if (primary == slot || !is_unput(ns, slot))
 		return;
-	if (l && l->staged.draft && l->backlog == BACKLOG_DUE &&
+	if (l && l->staged.draft && l->backlog == BACKLOG_QUEUED &&
 	    tree_has_room(ns,
-			  steps_room(ns, slot) + steps_room(ns, primary) +
+			  persist_ops_room(ns, slot) +
+				  persist_ops_room(ns, primary) +
 				  CHANGE_ROOM / 2,
 			  0))
 		step_claim(ns, primary);
@@ -172,14 +174,15 @@ void links_claim_source(struct namespace *ns, uint32_t slot,
 		out->len = 0;
 }
 
-bool step_needs_source(const struct step_view *step)
+bool persist_op_needs_source(const struct persist_op_view *step)
 {
-	return step->kind == STEP_PUT && mode_is_file(step->mode) &&
+	return step->kind == PERSIST_OP_PUT && mode_is_file(step->mode) &&
 	       step->length && !step->staged.draft;
 }
 
-int step_source(const struct namespace *ns, const struct step_view *step,
-		struct file_info *out, struct file_strings *strings)
+int persist_op_source(const struct namespace *ns,
+		      const struct persist_op_view *step, struct file_info *out,
+		      struct file_strings *strings)
 {
 	struct inode_view v;
 	int rv = namespace_get(ns, step->id, &v);

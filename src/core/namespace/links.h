@@ -25,9 +25,10 @@ int namespace_next_link(const struct namespace *ns, uint64_t id,
 			struct inode_view *out) MUST_CHECK;
 
 /* Whether the step puts a file whose bytes are in no draft of its own. */
-bool step_needs_source(const struct step_view *step);
+bool persist_op_needs_source(const struct persist_op_view *step);
 
 /* Where the bytes for such a step are.  `path` is empty unless the storage has
  * them there.  -ESTALE: that version of the file has ended. */
-int step_source(const struct namespace *ns, const struct step_view *step,
-		struct file_info *out, struct file_strings *strings) MUST_CHECK;
+int persist_op_source(const struct namespace *ns,
+		      const struct persist_op_view *step, struct file_info *out,
+		      struct file_strings *strings) MUST_CHECK;

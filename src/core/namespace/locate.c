@@ -41,8 +41,8 @@ const struct step *move_into(const struct namespace *ns, uint32_t mount,
 			     const struct storage_path *p,
 			     const struct step *later)
 {
-	const struct step *s =
-		move_at(ns, steps_above_path(ns, mount, path_bytes(p)).move_in);
+	const struct step *s = move_at(
+		ns, persist_ops_above_path(ns, mount, path_bytes(p)).move_in);
 
 	if (!s || !later || s->number < later->number)
 		return s;
@@ -163,10 +163,11 @@ static bool lead_forth(const struct namespace *ns, const struct step *s,
 {
 	const uint32_t mount = s->mount;
 	const uint64_t after = s->number;
-	uint32_t next = s->kind == STEP_MOVE ? s->moves.behind
-					     : writing_of(ns)->moves.first;
+	uint32_t next = s->kind == PERSIST_OP_MOVE
+				? s->moves.behind
+				: writing_of(ns)->moves.first;
 
-	while (steps_above_path(ns, mount, path_bytes(p)).moves_out) {
+	while (persist_ops_above_path(ns, mount, path_bytes(p)).moves_out) {
 		while ((s = move_at(ns, next)) &&
 		       (s->number < after || s->mount != mount ||
 			!lies_in(p, step_path(s))))

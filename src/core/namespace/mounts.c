@@ -187,7 +187,7 @@ static int check_mount(const struct namespace *ns, const struct mount_record *r)
 static bool mount_lags(const struct namespace *ns, const struct mount *m)
 {
 	return m->writable &&
-	       (backlog_of_mount(ns, m) || steps_of_mount(ns, m->id));
+	       (backlog_of_mount(ns, m) || persist_ops_of_mount(ns, m->id));
 }
 
 /* The path exists: the same mount again gets new options, an empty root that is
@@ -313,7 +313,7 @@ int unmount_apply(struct namespace *ns, const struct unmount_record *r,
 	if (mount_lags(ns, at_ref(ns, ref))) {
 		if (!r->force)
 			return -EINPROGRESS;
-		steps_drop_mount(ns, v.mount);
+		persist_ops_drop_mount(ns, v.mount);
 	}
 	res->id = v.mount;
 	rules_remove(ns, slot);

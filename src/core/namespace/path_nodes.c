@@ -113,11 +113,12 @@ static uint64_t number_of(const struct namespace *ns, uint32_t step)
 	return step ? ((const struct step *)at_ref(ns, step))->number : 0;
 }
 
-struct steps_above steps_above_path(const struct namespace *ns, uint32_t mount,
-				    schema_bytes path)
+struct persist_ops_above persist_ops_above_path(const struct namespace *ns,
+						uint32_t mount,
+						schema_bytes path)
 {
 	schema_bytes name = { &mount, sizeof(mount) };
-	struct steps_above a = { 0 };
+	struct persist_ops_above a = { 0 };
 	const struct path_node *n;
 
 	for (size_t at = 0; (a.node = node_below(ns, a.node, name));
@@ -135,10 +136,11 @@ struct steps_above steps_above_path(const struct namespace *ns, uint32_t mount,
 	return a;
 }
 
-struct steps_above steps_above_dir(const struct namespace *ns, uint32_t dir)
+struct persist_ops_above persist_ops_above_dir(const struct namespace *ns,
+					       uint32_t dir)
 {
 	const struct mount *m = mount_of(ns, dir);
-	struct steps_above a = { 0 };
+	struct persist_ops_above a = { 0 };
 	struct storage_path path;
 
 	if (!m || !ns->image->writing)
@@ -146,14 +148,14 @@ struct steps_above steps_above_dir(const struct namespace *ns, uint32_t dir)
 	/* One whose path is too long is in no step, and cannot be listed. */
 	if (writing_of(ns)->made > writing_of(ns)->settled &&
 	    storage_path_of(ns, dir, &path))
-		a = steps_above_path(ns, m->id, path_bytes(&path));
+		a = persist_ops_above_path(ns, m->id, path_bytes(&path));
 	a.covered |= own_has(ns, dir, OWN_NEW);
 	return a;
 }
 
 void dir_doubt_later(struct namespace *ns, uint32_t dir, schema_bytes name)
 {
-	const uint32_t up = steps_above_dir(ns, dir).node;
+	const uint32_t up = persist_ops_above_dir(ns, dir).node;
 	const uint32_t node = up ? node_below(ns, up, name) : 0;
 
 	if (node)
@@ -175,31 +177,32 @@ static uint32_t dir_by_id(const struct namespace *ns, uint64_t id)
 	return is_dir(ns, slot) ? slot : 0;
 }
 
-bool steps_hide_dir(const struct namespace *ns, uint64_t dir)
+bool persist_ops_hide_dir(const struct namespace *ns, uint64_t dir)
 {
 	const uint32_t slot = dir_by_id(ns, dir);
 
-	return slot && steps_above_dir(ns, slot).covered;
+	return slot && persist_ops_above_dir(ns, slot).covered;
 }
 
-bool steps_dir_waits(const struct namespace *ns, uint64_t dir)
+bool persist_ops_dir_waits(const struct namespace *ns, uint64_t dir)
 {
 	const uint32_t slot = dir_by_id(ns, dir);
 
 	return slot && !dir_of(ns, slot)->complete_ms &&
-	       !own_has(ns, slot, OWN_NEW) && steps_above_dir(ns, slot).covered;
+	       !own_has(ns, slot, OWN_NEW) &&
+	       persist_ops_above_dir(ns, slot).covered;
 }
 
-bool steps_hide_name(const struct namespace *ns, uint64_t dir,
-		     schema_bytes name)
+bool persist_ops_hide_name(const struct namespace *ns, uint64_t dir,
+			   schema_bytes name)
 {
 	const uint32_t slot = dir_by_id(ns, dir);
-	struct steps_above a;
+	struct persist_ops_above a;
 	uint32_t child;
 
 	if (!slot || !name.len)
 		return false;
-	a = steps_above_dir(ns, slot);
+	a = persist_ops_above_dir(ns, slot);
 	if (a.covered || (a.node && node_below(ns, a.node, name)))
 		return true;
 	child = tree_child(ns, slot, name.ptr, name.len);

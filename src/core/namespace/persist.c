@@ -38,7 +38,7 @@ static void follow_version(struct namespace *ns, uint32_t slot,
 /* The same for a step of the file itself.  If its only attempt has found
  * another version than the one that was known for sure, that is not ours. */
 static void follow_step(struct namespace *ns, uint32_t slot,
-			const struct step_end *end)
+			const struct persist_op_end *end)
 {
 	const bool was_sure = !own_has(ns, slot, OWN_UNSURE);
 
@@ -70,7 +70,7 @@ void stored_below(struct namespace *ns, uint32_t slot)
 }
 
 static void put_done(struct namespace *ns, uint32_t slot, struct lag *l,
-		     const struct step_end *end)
+		     const struct persist_op_end *end)
 {
 	struct own *o = own_of(ns, slot);
 
@@ -109,15 +109,15 @@ static void put_not_storable(struct namespace *ns, uint32_t slot, struct lag *l)
 
 /* The end of the put, or of the new attributes, that has claimed an entry. */
 static void claim_ended(struct namespace *ns, uint32_t slot,
-			const struct step_end *end)
+			const struct persist_op_end *end)
 {
 	struct own *o = own_of(ns, slot);
 	struct lag *l = lag_of(ns, slot);
 	const bool put = l->claimed & NEEDS_PUT,
-		   done = end->result == STEP_DONE;
+		   done = end->result == PERSIST_OP_DONE;
 
 	sums_leave(ns, slot);
-	if (end->result == STEP_GIVEN_UP) {
+	if (end->result == PERSIST_OP_GIVEN_UP) {
 		l->needs |= l->claimed;
 		o->flags |= put ? 0 : OWN_UNSURE;
 	} else if (put && !done) {
@@ -159,14 +159,14 @@ static void storage_wins(struct namespace *ns, uint32_t mount,
 
 /* A worker that has not found the upload reports no version. */
 static bool has_lost_spill(const struct namespace *ns, const struct step *s,
-			   uint32_t slot, const struct step_end *end)
+			   uint32_t slot, const struct persist_op_end *end)
 {
-	return step_moves_spill(s) && end->result != STEP_CONFLICT &&
+	return step_moves_spill(s) && end->result != PERSIST_OP_CONFLICT &&
 	       !end->version.len && inode_id(ns, slot) == s->id;
 }
 
 static void end_one(struct namespace *ns, struct step *s,
-		    const struct step_end *end)
+		    const struct persist_op_end *end)
 {
 	uint32_t slot;
 	const bool there = inode_lookup_ino(ns, s->ino, &slot) == 0;
@@ -177,7 +177,7 @@ static void end_one(struct namespace *ns, struct step *s,
 		if (!tree_has_room(ns, CONFLICT_ROOM, 0))
 			return;
 		conflict_lose_spill(ns, s, slot);
-		step_end(ns, s);
+		persist_op_end(ns, s);
 		return;
 	}
 	if (!there)
@@ -186,23 +186,23 @@ static void end_one(struct namespace *ns, struct step *s,
 		if (end->mode)
 			storage_wins(ns, s->mount, step_path(s));
 	} else if (there && condition_end_adopted(ns, slot, s, end)) {
-		step_end(ns, s);
+		persist_op_end(ns, s);
 		return;
-	} else if (end->result == STEP_CONFLICT) {
+	} else if (end->result == PERSIST_OP_CONFLICT) {
 		conflict_resolve(ns, s, end);
 		return;
 	} else if (there) {
 		condition_step_ended(ns, slot, s, end);
 	}
-	if (s->kind == STEP_PUT || s->kind == STEP_ATTRS) {
+	if (s->kind == PERSIST_OP_PUT || s->kind == PERSIST_OP_ATTRS) {
 		l = there ? lag_of(ns, slot) : NULL;
 		if (l && l->step == s->number)
 			claim_ended(ns, slot, end);
-	} else if (end->result == STEP_GIVEN_UP) {
+	} else if (end->result == PERSIST_OP_GIVEN_UP) {
 		storage_wins(ns, s->mount, step_path(s));
-		if (s->kind == STEP_MOVE)
+		if (s->kind == PERSIST_OP_MOVE)
 			storage_wins(ns, s->mount, step_to(s));
-	} else if (s->kind == STEP_MOVE && there && !is_unput(ns, slot) &&
+	} else if (s->kind == PERSIST_OP_MOVE && there && !is_unput(ns, slot) &&
 		   inode_id(ns, slot) == s->id) {
 		if (step_moves_spill(s))
 			inode_set_version(ns, slot, end->version);
@@ -211,7 +211,7 @@ static void end_one(struct namespace *ns, struct step *s,
 		if (end->version.len && !is_dir(ns, slot))
 			stored_below(ns, slot);
 	}
-	step_end(ns, s);
+	persist_op_end(ns, s);
 }
 
 static void want(struct namespace *ns, uint64_t ino)
@@ -234,14 +234,14 @@ static void want(struct namespace *ns, uint64_t ino)
 
 static bool persist_ok(const struct persist_record *r)
 {
-	const struct step_end *end;
+	const struct persist_op_end *end;
 
 	if (r->ends.n > PERSIST_BATCH || r->wanted.n > PERSIST_BATCH ||
 	    r->claimed.n > PERSIST_BATCH)
 		return false;
 	for (size_t i = 0; i < r->ends.n; i++) {
 		end = &r->ends.at[i];
-		if (end->result > STEP_CONFLICT ||
+		if (end->result > PERSIST_OP_CONFLICT ||
 		    end->version.len > VERSION_MAX)
 			return false;
 	}
@@ -271,11 +271,11 @@ int persist_apply(struct namespace *ns, const struct persist_record *r)
 		if (inode_lookup_ino(ns, r->claimed.at[i], &slot))
 			continue;
 		l = lag_of(ns, slot);
-		if (!l || l->backlog != BACKLOG_DUE)
+		if (!l || l->backlog != BACKLOG_QUEUED)
 			continue;
 		/* Its end needs room too. */
 		full = !tree_has_room(
-			ns, steps_room(ns, slot) + CHANGE_ROOM / 2, 0);
+			ns, persist_ops_room(ns, slot) + CHANGE_ROOM / 2, 0);
 		if (!full)
 			step_claim(ns, slot);
 		any |= !full;
@@ -293,7 +293,7 @@ int moved_apply(struct namespace *ns, const struct moved_record *r)
 	for (size_t i = 0; i < r->paths.n; i++)
 		if (r->versions.at[i].len > VERSION_MAX)
 			return -EINVAL;
-	if (!s || s->kind != STEP_MOVE)
+	if (!s || s->kind != PERSIST_OP_MOVE)
 		return -ENOENT;
 	for (size_t i = 0; i < r->paths.n; i++) {
 		slot = entry_moved_by(ns, s, r->paths.at[i]);
@@ -303,7 +303,8 @@ int moved_apply(struct namespace *ns, const struct moved_record *r)
 		/* One that is left out becomes a new version when it is found.
 		 */
 		if (!slot || is_dir(ns, slot) || is_unput(ns, slot) ||
-		    !tree_has_room(ns, steps_room(ns, slot) + CHANGE_ROOM, 0))
+		    !tree_has_room(ns, persist_ops_room(ns, slot) + CHANGE_ROOM,
+				   0))
 			continue;
 		/* The copy has the time at which it was made. */
 		inode_own(ns, slot)->flags |= OWN_TIME;

@@ -43,7 +43,7 @@ struct step *step_find(const struct namespace *ns, uint64_t number)
 	return s;
 }
 
-uint64_t steps_room(const struct namespace *ns, uint32_t slot)
+uint64_t persist_ops_room(const struct namespace *ns, uint32_t slot)
 {
 	uint64_t depth = 1, len = 0;
 
@@ -63,7 +63,7 @@ static void step_link(struct namespace *ns, uint32_t ref)
 	chain_append(ns, &w->waiting, ref, LINKS);
 	s->node = node_get(ns, s->mount, step_path(s));
 	node_of(ns, s->node)->covers += step_covers(s);
-	if (s->kind != STEP_MOVE)
+	if (s->kind != PERSIST_OP_MOVE)
 		return;
 	chain_append(ns, &w->moves, ref, MOVES);
 	w->n_moves++;
@@ -74,7 +74,7 @@ static void step_link(struct namespace *ns, uint32_t ref)
 }
 
 static struct step *step_make_of(struct namespace *ns, uint32_t slot,
-				 enum step_kind kind, schema_bytes path,
+				 enum persist_op_kind kind, schema_bytes path,
 				 schema_bytes to, struct content c)
 {
 	const struct own *o = own_of(ns, slot);
@@ -94,7 +94,7 @@ static struct step *step_make_of(struct namespace *ns, uint32_t slot,
 	s->gid = c.gid;
 	s->length = c.length;
 	s->mtime_ns = c.mtime_ns;
-	if (l && kind == STEP_PUT)
+	if (l && kind == PERSIST_OP_PUT)
 		s->staged = l->staged;
 	s->path_len = (uint16_t)path.len;
 	s->to_len = (uint16_t)to.len;
@@ -107,7 +107,7 @@ static struct step *step_make_of(struct namespace *ns, uint32_t slot,
 }
 
 static struct step *step_make(struct namespace *ns, uint32_t slot,
-			      enum step_kind kind, schema_bytes path,
+			      enum persist_op_kind kind, schema_bytes path,
 			      schema_bytes to)
 {
 	char version[VERSION_MAX];
@@ -118,7 +118,7 @@ static struct step *step_make(struct namespace *ns, uint32_t slot,
 
 /* Commands refuse what would have a path that is too long for a step. */
 static struct step *step_in_place(struct namespace *ns, uint32_t slot,
-				  enum step_kind kind, schema_bytes to)
+				  enum persist_op_kind kind, schema_bytes to)
 {
 	struct storage_path path;
 	const bool fits = storage_path_of(ns, slot, &path);
@@ -135,10 +135,11 @@ static void claim_one(struct namespace *ns, uint32_t slot, schema_bytes to)
 		l->type = WRITE_ASYNC_THROUGH;
 		note_attrs(ns, slot);
 	}
-	l->step =
-		step_in_place(ns, slot,
-			      l->needs & NEEDS_PUT ? STEP_PUT : STEP_ATTRS, to)
-			->number;
+	l->step = step_in_place(ns, slot,
+				l->needs & NEEDS_PUT ? PERSIST_OP_PUT
+						     : PERSIST_OP_ATTRS,
+				to)
+			  ->number;
 	l->claimed = l->needs;
 	if (l->needs & NEEDS_PUT)
 		condition_claimed(ns, slot, l->step);
@@ -181,7 +182,7 @@ void step_move(struct namespace *ns, uint32_t slot, schema_bytes from,
 	       schema_bytes to)
 {
 	claim_above(ns, slot);
-	step_make(ns, slot, STEP_MOVE, from, to);
+	step_make(ns, slot, PERSIST_OP_MOVE, from, to);
 }
 
 /* A step that had claimed the entry goes on, and its end says nothing of it. */
@@ -199,10 +200,10 @@ void step_put_anew(struct namespace *ns, uint32_t slot, schema_bytes from,
 void step_leave(struct namespace *ns, uint32_t slot, schema_bytes from,
 		schema_bytes to)
 {
-	step_make(ns, slot, STEP_DELETE, from, to);
+	step_make(ns, slot, PERSIST_OP_DELETE, from, to);
 }
 
-void step_delete(struct namespace *ns, uint32_t slot, enum step_kind kind)
+void step_delete(struct namespace *ns, uint32_t slot, enum persist_op_kind kind)
 {
 	step_in_place(ns, slot, kind, no_path);
 }
@@ -216,15 +217,16 @@ void step_delete_version(struct namespace *ns, uint32_t slot)
 
 	assert(fits);
 	c.target = c.version;
-	step_make_of(ns, slot, STEP_DELETE, path_bytes(&path), no_path, c);
+	step_make_of(ns, slot, PERSIST_OP_DELETE, path_bytes(&path), no_path,
+		     c);
 }
 
 void step_set_aside(struct namespace *ns, uint32_t slot, schema_bytes source)
 {
-	step_in_place(ns, slot, STEP_SET_ASIDE, source);
+	step_in_place(ns, slot, PERSIST_OP_SET_ASIDE, source);
 }
 
-void step_end(struct namespace *ns, struct step *s)
+void persist_op_end(struct namespace *ns, struct step *s)
 {
 	struct writing *w = writing_of(ns);
 	uint32_t *at = step_bucket(ns, s->number), ref;
@@ -236,7 +238,7 @@ void step_end(struct namespace *ns, struct step *s)
 	chain_remove(ns, &w->waiting, ref, LINKS);
 	chain_append(ns, &w->unsettled, ref, LINKS);
 	s->end_order = ++w->ended;
-	if (s->kind != STEP_MOVE)
+	if (s->kind != PERSIST_OP_MOVE)
 		return;
 	chain_remove(ns, &w->moves, ref, MOVES);
 	w->n_moves--;
@@ -268,7 +270,7 @@ void step_redirect(struct namespace *ns, struct step *s, schema_bytes to)
 	uint32_t *at = step_bucket(ns, s->number), old;
 	struct step *n = step_at(ns, ref);
 
-	assert(s->kind == STEP_MOVE && !s->target_len);
+	assert(s->kind == PERSIST_OP_MOVE && !s->target_len);
 	memcpy(n, s, offsetof(struct step, bytes) + s->path_len);
 	memcpy(n->bytes + n->path_len, to.ptr, to.len);
 	n->to_len = (uint16_t)to.len;
@@ -325,30 +327,30 @@ static struct step *next_of_mount(const struct namespace *ns, uint32_t ref,
 	return s;
 }
 
-bool steps_of_mount(const struct namespace *ns, uint32_t mount)
+bool persist_ops_of_mount(const struct namespace *ns, uint32_t mount)
 {
 	return next_of_mount(ns, writing_of(ns)->waiting.first, mount) != NULL;
 }
 
 /* They count as ended, and are settled with the others. */
-void steps_drop_mount(struct namespace *ns, uint32_t mount)
+void persist_ops_drop_mount(struct namespace *ns, uint32_t mount)
 {
 	uint32_t ref = writing_of(ns)->waiting.first;
 	struct step *s;
 
 	while ((s = next_of_mount(ns, ref, mount))) {
 		ref = s->links.behind;
-		step_end(ns, s);
+		persist_op_end(ns, s);
 	}
 }
 
 /* ---- views ---- */
 
-static bool step_view(const struct step *s, struct step_view *out)
+static bool persist_op_view(const struct step *s, struct persist_op_view *out)
 {
 	if (!s)
 		return false;
-	*out = (struct step_view){
+	*out = (struct persist_op_view){
 		.number = s->number,
 		.kind = s->kind,
 		.mount = s->mount,
@@ -368,14 +370,14 @@ static bool step_view(const struct step *s, struct step_view *out)
 	return true;
 }
 
-bool steps_get(const struct namespace *ns, uint64_t number,
-	       struct step_view *out)
+bool persist_ops_get(const struct namespace *ns, uint64_t number,
+		     struct persist_op_view *out)
 {
-	return step_view(step_find(ns, number), out);
+	return persist_op_view(step_find(ns, number), out);
 }
 
-bool steps_next(const struct namespace *ns, uint64_t after,
-		struct step_view *out)
+bool persist_ops_next(const struct namespace *ns, uint64_t after,
+		      struct persist_op_view *out)
 {
 	const struct step *s, *next = NULL;
 
@@ -383,25 +385,25 @@ bool steps_next(const struct namespace *ns, uint64_t after,
 		return false;
 	s = step_at(ns, writing_of(ns)->waiting.first);
 	if (!s || s->number > after)
-		return step_view(s, out);
+		return persist_op_view(s, out);
 	s = step_find(ns, after + 1);
 	if (s)
-		return step_view(s, out);
+		return persist_op_view(s, out);
 	s = step_find(ns, after);
 	if (s)
-		return step_view(step_at(ns, s->links.behind), out);
+		return persist_op_view(step_at(ns, s->links.behind), out);
 	for (s = step_at(ns, writing_of(ns)->waiting.last); s->number > after;
 	     s = step_at(ns, s->links.before))
 		next = s;
-	return step_view(next, out);
+	return persist_op_view(next, out);
 }
 
-struct steps_totals steps_totals(const struct namespace *ns)
+struct persist_ops_totals persist_ops_totals(const struct namespace *ns)
 {
 	const struct writing *w;
 
 	if (!ns->image->writing)
-		return (struct steps_totals){ 0 };
+		return (struct persist_ops_totals){ 0 };
 	w = writing_of(ns);
-	return (struct steps_totals){ w->made, w->ended, w->settled };
+	return (struct persist_ops_totals){ w->made, w->ended, w->settled };
 }

@@ -34,22 +34,22 @@
 /* Renames beyond so many that wait are refused with -EAGAIN. */
 #define MOVES_MAX 16384
 
-enum step_kind {
-	STEP_PUT,         /* a file, a directory or a link, by `mode` */
-	STEP_ATTRS,       /* its owner, mode and time */
-	STEP_MOVE,        /* to `to`; a directory with all below it */
-	STEP_DELETE,      /* a file, a link, or a directory if it is empty */
-	STEP_DELETE_TREE, /* a directory with all below it */
+enum persist_op_kind {
+	PERSIST_OP_PUT,    /* a file, a directory or a link, by `mode` */
+	PERSIST_OP_ATTRS,  /* its owner, mode and time */
+	PERSIST_OP_MOVE,   /* to `to`; a directory with all below it */
+	PERSIST_OP_DELETE, /* a file, a link, or a directory if it is empty */
+	PERSIST_OP_DELETE_TREE, /* a directory with all below it */
 	/* A file gets the name NAME.conflict-ID; below a directory, the files
 	 * whose names the directory `to` has too. */
-	STEP_SET_ASIDE,
+	PERSIST_OP_SET_ASIDE,
 };
 
 /* What a step is to move or delete may be missing, and so may directories above
  * what it makes. */
-struct step_view {
+struct persist_op_view {
 	uint64_t number; /* ascends from 1 */
-	enum step_kind kind;
+	enum persist_op_kind kind;
 	uint32_t mount;
 	schema_bytes path, to; /* below the root of the storage */
 	/* The entry as it was when the step was made. */
@@ -63,34 +63,34 @@ struct step_view {
 
 /* The step with the least number above `after` that has not ended; false if
  * there is none.  Steps of a storage go when it is unmounted. */
-bool steps_next(const struct namespace *ns, uint64_t after,
-		struct step_view *out);
-bool steps_get(const struct namespace *ns, uint64_t number,
-	       struct step_view *out);
+bool persist_ops_next(const struct namespace *ns, uint64_t after,
+		      struct persist_op_view *out);
+bool persist_ops_get(const struct namespace *ns, uint64_t number,
+		     struct persist_op_view *out);
 
 /* Each entry that a storage lacks, or has otherwise, is in one of these. */
 enum backlog {
 	BACKLOG_NONE,
-	BACKLOG_DUE,     /* to be claimed; who became due first is first */
+	BACKLOG_QUEUED,  /* to be claimed; who became due first is first */
 	BACKLOG_CLAIMED, /* a step has it; due again after that if it changes */
 	/* must_cache; not committed yet, which alone is TO_BE_PERSISTED; a file
 	 * that the storage refuses; bytes in no mount. */
-	BACKLOG_RESTING,
+	BACKLOG_HELD,
 	BACKLOGS
 };
 
-/* Why an entry is in BACKLOG_RESTING; the first that applies. */
-enum resting {
-	RESTING_UNCOMMITTED,
-	RESTING_NO_MOUNT,
-	RESTING_REFUSED,
-	RESTING_MUST_CACHE,
+/* Why an entry is in BACKLOG_HELD; the first that applies. */
+enum hold_reason {
+	HELD_UNCOMMITTED,
+	HELD_NO_MOUNT,
+	HELD_REFUSED,
+	HELD_MUST_CACHE,
 };
 
 struct backlog_view {
 	uint64_t ino; /* in a removed tree namespace_get_ino() fails for it */
 	enum backlog backlog;
-	enum resting resting;
+	enum hold_reason resting;
 	uint64_t since_ms; /* when it came there, by the journal's clock */
 	/* namespace_totals.applied at the oldest change that is not persisted.
 	 */
@@ -114,11 +114,11 @@ struct backlog_totals {
 
 struct backlog_totals backlog_below(const struct namespace *ns, uint64_t ino);
 
-struct steps_totals {
+struct persist_ops_totals {
 	uint64_t made, ended, settled; /* ever */
 };
 
-struct steps_totals steps_totals(const struct namespace *ns);
+struct persist_ops_totals persist_ops_totals(const struct namespace *ns);
 
 /*
  * Whether the storage is behind the namespace in this directory as a whole, so
@@ -127,12 +127,12 @@ struct steps_totals steps_totals(const struct namespace *ns);
  * asked for before it came to be hidden says nothing, not even that a name is
  * missing.
  */
-bool steps_hide_dir(const struct namespace *ns, uint64_t dir);
+bool persist_ops_hide_dir(const struct namespace *ns, uint64_t dir);
 /* Whether it is hidden and not known in full.  Other names are then found
  * by core/namespace/route.h, or when it is hidden no more.  In a hidden
  * directory that does not wait, the namespace has all that there is. */
-bool steps_dir_waits(const struct namespace *ns, uint64_t dir);
+bool persist_ops_dir_waits(const struct namespace *ns, uint64_t dir);
 /* Whether the directory is hidden, or this name in it, which may be there or
  * not; so is a name below which there is something that the storage lacks. */
-bool steps_hide_name(const struct namespace *ns, uint64_t dir,
-		     schema_bytes name);
+bool persist_ops_hide_name(const struct namespace *ns, uint64_t dir,
+			   schema_bytes name);

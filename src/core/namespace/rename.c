@@ -198,7 +198,7 @@ static bool remove_replaced(struct namespace *ns, uint32_t slot, uint32_t old)
 	note_ended(ns, old);
 	if (stays && (is_dir(ns, old) ||
 		      (!is_placed(ns, slot) && !is_unput(ns, slot)))) {
-		step_delete(ns, old, STEP_DELETE);
+		step_delete(ns, old, PERSIST_OP_DELETE);
 		stays = false;
 	}
 	rules_remove(ns, old);
@@ -244,7 +244,7 @@ static int rename_over(struct namespace *ns, const struct rename_record *r,
 		condition.version_len = 0;
 		condition.unsure = false;
 	}
-	made = steps_totals(ns).made;
+	made = persist_ops_totals(ns).made;
 	move_entry(ns, slot, to->dir, to->name);
 	arrived(ns, slot);
 	if (merges)

@@ -71,7 +71,7 @@ static bool is_obstructed(const struct namespace *ns, const struct leg *leg)
 	const unsigned own = (leg->in != NULL) + (leg->out != NULL);
 	const struct step *s;
 
-	if (steps_above_path(ns, leg->mount, path).covers <= own)
+	if (persist_ops_above_path(ns, leg->mount, path).covers <= own)
 		return false;
 	for (s = step_or_null(ns, writing_of(ns)->waiting.first); s;
 	     s = step_or_null(ns, s->links.behind))
@@ -143,7 +143,8 @@ bool route_reaches_target(const struct namespace *ns, const struct route *r)
 
 static uint32_t leg_node(const struct namespace *ns, const struct leg *leg)
 {
-	return steps_above_path(ns, leg->mount, path_bytes(&leg->path)).node;
+	return persist_ops_above_path(ns, leg->mount, path_bytes(&leg->path))
+		.node;
 }
 
 bool route_may_have_removed(const struct namespace *ns, uint64_t dir,

@@ -17,7 +17,7 @@ struct route {
 	/* The first pending move.  0: all have ended, and there is no target.
 	 */
 	uint64_t move;
-	uint64_t ended; /* steps_totals.ended when the route was found */
+	uint64_t ended; /* persist_ops_totals.ended when the route was found */
 	/* The directory below the root of the storage, before and after that
 	 * move.  The move itself names the first `moved_len` bytes of `source`.
 	 */

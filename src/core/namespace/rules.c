@@ -31,7 +31,7 @@ static void lay_over(struct said *all, const struct said *nearer)
 		all->pinned = nearer->pinned;
 		all->tiers = nearer->tiers;
 	}
-	if (nearer->kinds & KIND(RULE_COPIES)) {
+	if (nearer->kinds & KIND(RULE_REPLICAS)) {
 		all->min = nearer->min;
 		all->max = nearer->max;
 		all->never = nearer->never;
@@ -172,7 +172,7 @@ static int say_copies(struct said *s, const struct said *above,
 	s->never = r->given & GIVEN_MAX ? r->rules.never : all.never;
 	if (s->never ? s->min || s->max : s->max && s->min > s->max)
 		return -ERANGE;
-	set_kind(s, RULE_COPIES,
+	set_kind(s, RULE_REPLICAS,
 		 s->min || s->max || s->never || above->min || above->max ||
 			 above->never);
 	return 0;

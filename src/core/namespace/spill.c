@@ -18,7 +18,7 @@ int spill_choose_dir(const struct namespace *ns, const struct inode_view *file,
 		return -EINVAL;
 	rv = namespace_get(ns, file->parent, dir);
 	while (!rv && !dir->is_mount_point &&
-	       steps_above_dir(ns, (uint32_t)dir->id).covered)
+	       persist_ops_above_dir(ns, (uint32_t)dir->id).covered)
 		rv = namespace_get(ns, dir->parent, dir);
 	return rv;
 }
@@ -85,7 +85,7 @@ bool spill_dir_is_moving(const struct namespace *ns,
 	uint32_t slot;
 
 	return object->dir && inode_lookup_ino(ns, object->dir, &slot) == 0 &&
-	       is_dir(ns, slot) && steps_above_dir(ns, slot).move_in;
+	       is_dir(ns, slot) && persist_ops_above_dir(ns, slot).move_in;
 }
 
 int spill_may_commit(const struct namespace *ns, uint32_t slot,
@@ -103,7 +103,8 @@ int spill_may_commit(const struct namespace *ns, uint32_t slot,
 	if (writing_of(ns)->n_moves >= MOVES_MAX)
 		return -EAGAIN;
 	/* The hidden path may have as many nodes as that of the file. */
-	return tree_has_room(ns, CHANGE_ROOM + 2 * steps_room(ns, slot), 1)
+	return tree_has_room(ns, CHANGE_ROOM + 2 * persist_ops_room(ns, slot),
+			     1)
 		       ? 0
 		       : -ENOSPC;
 }

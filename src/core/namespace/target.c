@@ -103,7 +103,7 @@ int may_change(const struct namespace *ns, uint32_t slot)
 		return 0;
 	if (mount_of(ns, slot) && path_length(ns, slot) > PATH_BYTES_MAX)
 		return -ENAMETOOLONG;
-	return tree_has_room(ns, CHANGE_ROOM + steps_room(ns, slot), 1)
+	return tree_has_room(ns, CHANGE_ROOM + persist_ops_room(ns, slot), 1)
 		       ? 0
 		       : -ENOSPC;
 }

@@ -165,7 +165,7 @@ static void move_to_heir(struct namespace *ns, uint32_t primary, uint32_t heir)
 {
 	const bool taken = is_placed(ns, heir);
 	const bool moved_over = link_awaits_move(ns, heir);
-	const uint64_t made = steps_totals(ns).made;
+	const uint64_t made = persist_ops_totals(ns).made;
 	struct new_condition condition;
 	struct storage_path was;
 	const bool fits = storage_path_of(ns, primary, &was);
@@ -274,7 +274,7 @@ int links_may_unlink(const struct namespace *ns, uint32_t top, bool cache_only)
 		heir = link_primary(ns, slot) == slot ? find_heir(ns, slot, top)
 						      : 0;
 		if (heir && needs_move(ns, slot, heir))
-			room += steps_room(ns, heir);
+			room += persist_ops_room(ns, heir);
 	}
 	if (!room)
 		return 0;

@@ -108,7 +108,7 @@ struct lag {
 	uint32_t conditions; /* condition.h; in 0.2.0 this is padding */
 };
 
-/* As struct step_view; its path, `to` and target follow. */
+/* As struct persist_op_view; its path, `to` and target follow. */
 struct step {
 	struct links links; /* among those that wait, or that have ended */
 	union {
@@ -153,7 +153,7 @@ struct upgraded {
 };
 
 struct writing {
-	uint64_t made, ended, settled; /* as in struct steps_totals */
+	uint64_t made, ended, settled; /* as in struct persist_ops_totals */
 	struct chain waiting, moves;   /* steps, by their numbers */
 	struct chain unsettled;        /* steps, by their ends */
 	struct chain backlog[BACKLOGS];
@@ -332,17 +332,19 @@ void node_put(struct namespace *ns, uint32_t ref);
 uint32_t node_below(const struct namespace *ns, uint32_t up, schema_bytes name);
 
 /* What steps have at a path and above it. */
-struct steps_above {
+struct persist_ops_above {
 	uint32_t node;    /* of the path itself; 0: none, and none below */
 	uint32_t move_in; /* the last move that leads there: struct step */
 	uint32_t covers;  /* how many moves and deletes have it */
 	bool moves_out, covered;
 };
 
-struct steps_above steps_above_path(const struct namespace *ns, uint32_t mount,
-				    schema_bytes path);
+struct persist_ops_above persist_ops_above_path(const struct namespace *ns,
+						uint32_t mount,
+						schema_bytes path);
 /* The same for a directory, which is `covered` too if it is OWN_NEW. */
-struct steps_above steps_above_dir(const struct namespace *ns, uint32_t dir);
+struct persist_ops_above persist_ops_above_dir(const struct namespace *ns,
+					       uint32_t dir);
 /* The storage may have this name, which the directory lacks: the directory is
  * listed anew, and once more when the steps of that name are settled. */
 void dir_doubt(struct namespace *ns, uint32_t dir, schema_bytes name);
@@ -364,8 +366,8 @@ static inline schema_bytes step_to(const struct step *s)
 /* Whether it moves or deletes what is at its path. */
 static inline bool step_covers(const struct step *s)
 {
-	return s->kind == STEP_MOVE || s->kind == STEP_DELETE ||
-	       s->kind == STEP_DELETE_TREE;
+	return s->kind == PERSIST_OP_MOVE || s->kind == PERSIST_OP_DELETE ||
+	       s->kind == PERSIST_OP_DELETE_TREE;
 }
 
 /* A move has no draft.  This `staged.mark` says that it moves the upload of a
@@ -374,7 +376,7 @@ static inline bool step_covers(const struct step *s)
 
 static inline bool step_moves_spill(const struct step *s)
 {
-	return s->kind == STEP_MOVE && s->staged.mark == MOVES_SPILL;
+	return s->kind == PERSIST_OP_MOVE && s->staged.mark == MOVES_SPILL;
 }
 
 size_t step_size(const struct step *s);
@@ -382,7 +384,7 @@ size_t step_size(const struct step *s);
 struct step *step_find(const struct namespace *ns, uint64_t number);
 /* More than a step for an entry takes, with those for the directories above it
  * and their struct own. */
-uint64_t steps_room(const struct namespace *ns, uint32_t slot);
+uint64_t persist_ops_room(const struct namespace *ns, uint32_t slot);
 /* Makes a step of an entry that is in the backlog and has none. */
 void step_claim(struct namespace *ns, uint32_t slot);
 /* The entry, which has its new place, is moved in the storage. */
@@ -396,19 +398,20 @@ void step_put_anew(struct namespace *ns, uint32_t slot, schema_bytes from,
 void step_leave(struct namespace *ns, uint32_t slot, schema_bytes from,
 		schema_bytes to);
 /* The entry, which still has its place, is deleted there. */
-void step_delete(struct namespace *ns, uint32_t slot, enum step_kind kind);
+void step_delete(struct namespace *ns, uint32_t slot,
+		 enum persist_op_kind kind);
 /* The same for a file, but only if the storage still has the known version.
  * The step keeps that version as its target. */
 void step_delete_version(struct namespace *ns, uint32_t slot);
 /* What the storage has in the place of the entry gets another name.  Of a
  * directory, only what collides with the directory at `source`, if any. */
 void step_set_aside(struct namespace *ns, uint32_t slot, schema_bytes source);
-void step_end(struct namespace *ns, struct step *s);
+void persist_op_end(struct namespace *ns, struct step *s);
 /* A move that has changed nothing yet leads to `to` from now on.  `s` is freed.
  */
 void step_redirect(struct namespace *ns, struct step *s, schema_bytes to);
-bool steps_of_mount(const struct namespace *ns, uint32_t mount);
-void steps_drop_mount(struct namespace *ns, uint32_t mount);
+bool persist_ops_of_mount(const struct namespace *ns, uint32_t mount);
+void persist_ops_drop_mount(struct namespace *ns, uint32_t mount);
 int settle_apply(struct namespace *ns, const struct settle_record *r);
 
 /* persist.c */

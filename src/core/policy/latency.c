@@ -52,19 +52,19 @@ uint64_t latency_usual_ms(const struct latency *l, uint64_t unknown)
 	return longest_in(slot);
 }
 
-void second_budget_init(struct second_budget *b)
+void hedge_budget_init(struct hedge_budget *b)
 {
 	b->bytes = SECOND_FIRST;
 }
 
-void second_budget_earn(struct second_budget *b, uint64_t bytes)
+void hedge_budget_earn(struct hedge_budget *b, uint64_t bytes)
 {
 	b->bytes += (bytes + REQUEST) / SECOND_PART;
 	if (b->bytes > SECOND_MOST)
 		b->bytes = SECOND_MOST;
 }
 
-bool second_budget_spend(struct second_budget *b, uint64_t bytes)
+bool hedge_budget_spend(struct hedge_budget *b, uint64_t bytes)
 {
 	if (b->bytes < bytes + REQUEST)
 		return false;
@@ -72,7 +72,7 @@ bool second_budget_spend(struct second_budget *b, uint64_t bytes)
 	return true;
 }
 
-void second_budget_return(struct second_budget *b, uint64_t bytes)
+void hedge_budget_return(struct hedge_budget *b, uint64_t bytes)
 {
 	b->bytes += bytes;
 	if (b->bytes > SECOND_MOST)

@@ -25,7 +25,7 @@ void latency_count(struct latency *l, uint64_t ms);
 uint64_t latency_usual_ms(const struct latency *l, uint64_t unknown);
 
 /* Bytes that may be asked for a second time. */
-struct second_budget {
+struct hedge_budget {
 	uint64_t bytes;
 };
 
@@ -36,10 +36,10 @@ struct second_budget {
 #define SECOND_MOST  (UINT64_C(16) << 20)
 #define SECOND_FIRST (UINT64_C(2) << 20) /* before anything was read */
 
-void second_budget_init(struct second_budget *b);
+void hedge_budget_init(struct hedge_budget *b);
 /* Bytes were read. */
-void second_budget_earn(struct second_budget *b, uint64_t bytes);
+void hedge_budget_earn(struct hedge_budget *b, uint64_t bytes);
 /* Whether they may be asked for again; then they are spent. */
-bool second_budget_spend(struct second_budget *b, uint64_t bytes);
+bool hedge_budget_spend(struct hedge_budget *b, uint64_t bytes);
 /* They were spent, and nothing came of it. */
-void second_budget_return(struct second_budget *b, uint64_t bytes);
+void hedge_budget_return(struct hedge_budget *b, uint64_t bytes);

@@ -14,8 +14,8 @@ enum {
  * by the first terms of its series, in 16 bits. */
 static uint32_t cooled(uint32_t parts, uint64_t ms)
 {
-	const uint64_t halves = ms / COPIES_HALF_MS;
-	const uint64_t x = (ms % COPIES_HALF_MS << 16) / COPIES_HALF_MS;
+	const uint64_t halves = ms / REPLICAS_HALF_MS;
+	const uint64_t x = (ms % REPLICAS_HALF_MS << 16) / REPLICAS_HALF_MS;
 	const uint64_t x2 = x * x >> 16, x3 = x2 * x >> 16;
 	const uint64_t left = 65536 - (45426 * x >> 16) + (15743 * x2 >> 16) -
 			      (3082 * x3 >> 16);
@@ -23,21 +23,23 @@ static uint32_t cooled(uint32_t parts, uint64_t ms)
 	return halves < 32 ? (uint32_t)(parts * left >> 16) >> halves : 0;
 }
 
-static uint32_t parts_now(const struct copies_heat *h, uint64_t now_ms)
+static uint32_t parts_now(const struct replicas_heat *h, uint64_t now_ms)
 {
 	return now_ms > h->at_ms ? cooled(h->parts, now_ms - h->at_ms)
 				 : h->parts;
 }
 
-void copies_heat_add(struct copies_heat *h, uint64_t now_ms, unsigned uses)
+void replicas_heat_add(struct replicas_heat *h, uint64_t now_ms, unsigned uses)
 {
-	const uint64_t sum = parts_now(h, now_ms) + (uint64_t)uses * COPIES_USE;
+	const uint64_t sum =
+		parts_now(h, now_ms) + (uint64_t)uses * REPLICAS_USE;
 
 	h->parts = sum < UINT32_MAX ? (uint32_t)sum : UINT32_MAX;
 	h->at_ms = now_ms;
 }
 
-void copies_heat_read(struct copies_heat *h, uint64_t now_ms, uint64_t reader)
+void replicas_heat_read(struct replicas_heat *h, uint64_t now_ms,
+			uint64_t reader)
 {
 	const uint64_t bit = UINT64_C(1)
 			     << (reader * UINT64_C(0x9e3779b97f4a7c15) >> 58);
@@ -49,47 +51,48 @@ void copies_heat_read(struct copies_heat *h, uint64_t now_ms, uint64_t reader)
 	if (h->readers & bit)
 		return;
 	h->readers |= bit;
-	copies_heat_add(h, now_ms, 1);
+	replicas_heat_add(h, now_ms, 1);
 }
 
-unsigned copies_heat_now(const struct copies_heat *h, uint64_t now_ms)
+unsigned replicas_heat_now(const struct replicas_heat *h, uint64_t now_ms)
 {
-	return parts_now(h, now_ms) / COPIES_USE;
+	return parts_now(h, now_ms) / REPLICAS_USE;
 }
 
 /* ---- how many ---- */
 
 /* As many as have half of the uses each that they had, or half of those for
  * which there would be more. */
-static unsigned fewer(const struct copies_block *b)
+static unsigned fewer(const struct replicas_block *b)
 {
 	const unsigned each = b->each > HOT_A_COPY ? HOT_A_COPY : b->each;
 
-	if (b->heat < COPIES_HOT / 4)
+	if (b->heat < REPLICAS_HOT / 4)
 		return 1;
 	return 4 * b->heat < each * b->copies ? 2 * b->heat / each + 1
 					      : b->copies;
 }
 
-static unsigned follow_heat(const struct copies_block *b, enum copies_why *why)
+static unsigned follow_heat(const struct replicas_block *b,
+			    enum replicas_why *why)
 {
 	if (fewer(b) < b->copies) {
-		*why = COPIES_COOLED;
+		*why = REPLICAS_COOLED;
 		return fewer(b);
 	}
-	*why = COPIES_ENOUGH;
-	if (b->heat < COPIES_HOT || 32 * b->heat < 31 * b->before)
+	*why = REPLICAS_ENOUGH;
+	if (b->heat < REPLICAS_HOT || 32 * b->heat < 31 * b->before)
 		return b->copies;
 	if (b->waits >= WAITS_LONG * b->copies)
-		*why = COPIES_WAITS;
+		*why = REPLICAS_WAITS;
 	else if (b->heat >= HOT_A_COPY * b->copies)
-		*why = COPIES_HEAT;
+		*why = REPLICAS_HEAT;
 	else
 		return b->copies;
 	return 2 * b->copies;
 }
 
-unsigned copies_wanted(struct copies_block *b, enum copies_why *why)
+unsigned replicas_wanted(struct replicas_block *b, enum replicas_why *why)
 {
 	const unsigned max = b->max && b->max < b->live ? b->max : b->live;
 	const unsigned min = b->min < max ? b->min : max;
@@ -101,10 +104,10 @@ unsigned copies_wanted(struct copies_block *b, enum copies_why *why)
 	b->before = b->heat;
 	if (n < min || n > max) {
 		n = n < min ? min : max;
-		*why = COPIES_RULE;
+		*why = REPLICAS_RULE;
 	}
 	if (n == b->copies)
-		*why = COPIES_ENOUGH;
+		*why = REPLICAS_ENOUGH;
 	else if (n > b->copies)
 		b->each = b->heat / n;
 	return n;
@@ -112,10 +115,10 @@ unsigned copies_wanted(struct copies_block *b, enum copies_why *why)
 
 /* ---- where ---- */
 
-unsigned copies_place(const struct copies_worker *all, unsigned n_all,
-		      uint32_t *out, unsigned n)
+unsigned replicas_place(const struct replicas_worker *all, unsigned n_all,
+			uint32_t *out, unsigned n)
 {
-	const struct copies_worker *best[PLACES_MAX];
+	const struct replicas_worker *best[PLACES_MAX];
 	unsigned i, at, k = 0;
 
 	if (n > PLACES_MAX)
@@ -136,9 +139,9 @@ unsigned copies_place(const struct copies_worker *all, unsigned n_all,
 	return k;
 }
 
-uint32_t copies_spare(const struct copies_worker *all, unsigned n_all)
+uint32_t replicas_reclaimable(const struct replicas_worker *all, unsigned n_all)
 {
-	const struct copies_worker *least = NULL;
+	const struct replicas_worker *least = NULL;
 	unsigned i;
 
 	for (i = 0; i < n_all; i++)

@@ -34,14 +34,14 @@ uint64_t tier_reserve(uint64_t capacity)
 	return capacity / RESERVE_PARTS;
 }
 
-bool tier_has_room(const struct tier_room *r, uint64_t size)
+bool tier_has_space(const struct tier_space *r, uint64_t size)
 {
 	const uint64_t full = r->capacity - tier_reserve(r->capacity);
 
 	return size <= full && r->used <= full - size;
 }
 
-uint64_t tier_excess(const struct tier_room *r)
+uint64_t tier_excess(const struct tier_space *r)
 {
 	const uint64_t full = r->capacity - tier_reserve(r->capacity);
 
@@ -62,17 +62,17 @@ static bool is_worth_more(struct evictor *e, const struct evict_node *n,
 	return have >= need;
 }
 
-bool tier_promotes(struct evictor *e, const struct tier_room *r,
+bool tier_promotes(struct evictor *e, const struct tier_space *r,
 		   const struct evict_node *n)
 {
 	/* A load wants its files cached, not cached here. */
 	const struct evict_node wanted = { .id = n->id, .size = n->size };
-	struct tier_room with = *r;
+	struct tier_space with = *r;
 
-	if (tier_has_room(r, n->size))
+	if (tier_has_space(r, n->size))
 		return true;
 	with.used = 0;
-	if (!tier_has_room(&with, n->size))
+	if (!tier_has_space(&with, n->size))
 		return false;
 	with.used = r->used + n->size;
 	return evictor_promotes(e, &wanted) &&

@@ -32,7 +32,7 @@ const char *tier_name(enum tier t);
 enum tier tier_find(const char *name);
 
 /* The room of one directory. */
-struct tier_room {
+struct tier_space {
 	uint64_t capacity, used;
 };
 
@@ -40,15 +40,15 @@ struct tier_room {
 uint64_t tier_reserve(uint64_t capacity);
 
 /* Whether a new file of `size` goes here, if there are slower tiers. */
-bool tier_has_room(const struct tier_room *r, uint64_t size);
+bool tier_has_space(const struct tier_space *r, uint64_t size);
 
 /* What should go down, so that the reserve is free again. */
-uint64_t tier_excess(const struct tier_room *r);
+uint64_t tier_excess(const struct tier_space *r);
 
 /*
  * Whether `n`, which lies in a slower tier and was wanted just now, is to come
  * up: there is room, or all that would have to go is worth less.  `e` has been
  * told of the want.
  */
-bool tier_promotes(struct evictor *e, const struct tier_room *r,
+bool tier_promotes(struct evictor *e, const struct tier_space *r,
 		   const struct evict_node *n);

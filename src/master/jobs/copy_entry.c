@@ -40,7 +40,7 @@ struct copy_entry {
 
 	struct resolve resolve;
 	struct journal_record rename;
-	struct groundwork groundwork;
+	struct precheck precheck;
 	struct journal_req journal;
 	struct copy_draft draft;
 };
@@ -177,9 +177,9 @@ static void on_renamed(struct journal_req *req,
 		entry_done(entry_of(req));
 }
 
-static void on_groundwork(struct groundwork *g, int code, const struct err *err)
+static void on_groundwork(struct precheck *g, int code, const struct err *err)
 {
-	struct copy_entry *e = container_of(g, struct copy_entry, groundwork);
+	struct copy_entry *e = container_of(g, struct copy_entry, precheck);
 
 	if (code)
 		give_up(e, code, err->msg);
@@ -202,8 +202,8 @@ static void on_whole(struct journal_req *req,
 			    .to = at_path(e->to),
 			    .keep = !job_of(e)->replace },
 	};
-	groundwork_start(&e->groundwork, e->file.job->jobs->o.loader,
-			 &e->rename, on_groundwork);
+	precheck_start(&e->precheck, e->file.job->jobs->o.loader, &e->rename,
+		       on_groundwork);
 }
 
 /* What this master has not seen applied the next leader may apply yet. */

@@ -119,8 +119,8 @@ DUMP_STRUCT(load_options, LOAD_OPTIONS)
 DUMP_STRUCT(spilled, SPILLED)
 DUMP_STRUCT(staged, STAGED)
 DUMP_STRUCT(xattr, XATTR)
-DUMP_STRUCT(step_end, STEP_END)
-DUMP_ARRAY(step_end)
+DUMP_STRUCT(persist_op_end, PERSIST_OP_END)
+DUMP_ARRAY(persist_op_end)
 
 static void dump_found_array(json_t *o, const char *name,
 			     const schema_found_array *v)

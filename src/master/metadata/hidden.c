@@ -27,8 +27,9 @@ void hidden_init(struct hidden *h)
 static bool is_hidden(const struct namespace *ns, uint64_t dir,
 		      const void *name, size_t len)
 {
-	return steps_hide_dir(ns, dir) ||
-	       (len && steps_hide_name(ns, dir, (schema_bytes){ name, len }));
+	return persist_ops_hide_dir(ns, dir) ||
+	       (len &&
+		persist_ops_hide_name(ns, dir, (schema_bytes){ name, len }));
 }
 
 static void answer(struct question *q, int code, const char *text)
@@ -56,7 +57,7 @@ static bool try_answer(struct loader *l, struct question *q)
 			    q->wait->done);
 	else if (!is_hidden(ns, q->dir, q->name, q->len))
 		loader_list(l, q->dir, true, q->wait, q->wait->done);
-	else if ((q->len && !rv) || !steps_dir_waits(ns, q->dir))
+	else if ((q->len && !rv) || !persist_ops_dir_waits(ns, q->dir))
 		answer(q, rv, NULL);
 	else if (moving_ask(l, q->dir, (schema_bytes){ q->name, q->len },
 			    q->wait))

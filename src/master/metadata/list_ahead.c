@@ -81,7 +81,7 @@ static void list_child(struct loader *l, struct visit *parent,
 	struct visit *d;
 
 	if (dir->complete_ms || map_get(&l->listings, dir->id) ||
-	    steps_hide_dir(journal_namespace(l->o.journal), dir->id))
+	    persist_ops_hide_dir(journal_namespace(l->o.journal), dir->id))
 		return;
 	d = visit_get(l, dir->id, dir->mount);
 	if (d->state != NOT_AHEAD)

@@ -108,7 +108,7 @@ static void listing_end(struct listing *g)
 	struct inode_view v;
 	size_t i;
 
-	if (g->code && steps_hide_dir(tree(g), g->dir))
+	if (g->code && persist_ops_hide_dir(tree(g), g->dir))
 		loader_ask_later(&g->waiters, &g->late);
 	/* It is one that only the journal can hold. */
 	if (g->code == -ENOENT && !namespace_get(tree(g), g->dir, &v) &&
@@ -264,7 +264,7 @@ static bool is_kept(struct listing *g)
 	struct inode_view v;
 
 	return !namespace_get(tree(g), g->dir, &v) && !v.is_mount_point &&
-	       steps_hide_name(tree(g), v.parent, v.name);
+	       persist_ops_hide_name(tree(g), v.parent, v.name);
 }
 
 static void on_page(struct storage_req *req)
@@ -277,7 +277,7 @@ static void on_page(struct storage_req *req)
 		req->code = 0;
 	if (!g->code && loader_remounted(g->l, g->dir, g->mount)) {
 		listing_fail(g, -ESTALE, err_text(-ESTALE));
-	} else if (steps_hide_dir(tree(g), g->dir)) {
+	} else if (persist_ops_hide_dir(tree(g), g->dir)) {
 		listing_fail(g, -EAGAIN, "the directory is being moved");
 	} else if (req->code) {
 		listing_fail(g, req->code,
@@ -478,7 +478,7 @@ static void listing_start(struct listing *g, unsigned pages)
 void listing_begin(struct loader *l, uint64_t dir, unsigned pages)
 {
 	if (!map_get(&l->listings, dir) &&
-	    !steps_hide_dir(journal_namespace(l->o.journal), dir))
+	    !persist_ops_hide_dir(journal_namespace(l->o.journal), dir))
 		listing_start(listing_new(l, dir), pages);
 }
 

@@ -22,23 +22,23 @@ struct looked {
 	unsigned next;  /* so many lookups are worth another listing */
 	unsigned worth; /* directories in it that were listed for lookups */
 	bool listed;    /* to its end, after lookups */
-	bool tried;     /* interest_try() has said yes */
+	bool tried;     /* listing_prefetch_try() has said yes */
 };
 
-void interest_init(struct interest *i)
+void listing_prefetch_init(struct listing_prefetch *i)
 {
 	map_init(&i->by_dir);
 	list_init(&i->by_age);
 }
 
-static void looked_forget(struct interest *i, struct looked *d)
+static void looked_forget(struct listing_prefetch *i, struct looked *d)
 {
 	map_remove(&i->by_dir, d->dir);
 	list_remove(&d->link);
 	free(d);
 }
 
-void interest_close(struct interest *i)
+void listing_prefetch_close(struct listing_prefetch *i)
 {
 	while (!list_empty(&i->by_age))
 		looked_forget(i,
@@ -47,7 +47,7 @@ void interest_close(struct interest *i)
 }
 
 /* Begins anew with one that was not looked into for a while. */
-static struct looked *looked_get(struct interest *i, uint64_t dir,
+static struct looked *looked_get(struct listing_prefetch *i, uint64_t dir,
 				 uint64_t now_ms)
 {
 	struct looked *d = map_get(&i->by_dir, dir);
@@ -72,7 +72,8 @@ static struct looked *looked_get(struct interest *i, uint64_t dir,
 	return d;
 }
 
-unsigned interest_note(struct interest *i, uint64_t dir, uint64_t now_ms)
+unsigned listing_prefetch_note(struct listing_prefetch *i, uint64_t dir,
+			       uint64_t now_ms)
 {
 	struct looked *d = looked_get(i, dir, now_ms);
 
@@ -82,8 +83,8 @@ unsigned interest_note(struct interest *i, uint64_t dir, uint64_t now_ms)
 	return d->lookups * PAGES_EACH;
 }
 
-unsigned interest_listed(struct interest *i, uint64_t dir, uint64_t parent,
-			 uint64_t now_ms)
+unsigned listing_prefetch_listed(struct listing_prefetch *i, uint64_t dir,
+				 uint64_t parent, uint64_t now_ms)
 {
 	struct looked *d = map_get(&i->by_dir, dir);
 
@@ -94,7 +95,8 @@ unsigned interest_listed(struct interest *i, uint64_t dir, uint64_t parent,
 	return looked_get(i, parent, now_ms)->worth++ ? BESIDE : 0;
 }
 
-bool interest_try(struct interest *i, uint64_t dir, uint64_t now_ms)
+bool listing_prefetch_try(struct listing_prefetch *i, uint64_t dir,
+			  uint64_t now_ms)
 {
 	struct looked *d = looked_get(i, dir, now_ms);
 	bool first = !d->tried;

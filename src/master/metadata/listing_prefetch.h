@@ -22,22 +22,24 @@
 #include "base/list.h"
 #include "base/map.h"
 
-struct interest {
+struct listing_prefetch {
 	struct map by_dir;
 	struct list by_age;
 };
 
-void interest_init(struct interest *i);
-void interest_close(struct interest *i);
+void listing_prefetch_init(struct listing_prefetch *i);
+void listing_prefetch_close(struct listing_prefetch *i);
 
 /* A name was looked up in `dir`, which is not known in full.  How many pages of
  * a listing that is worth now; 0: none. */
-unsigned interest_note(struct interest *i, uint64_t dir, uint64_t now_ms);
+unsigned listing_prefetch_note(struct listing_prefetch *i, uint64_t dir,
+			       uint64_t now_ms);
 
 /* `dir`, which lies in `parent`, was listed to its end.  How many directories
  * beside it are now worth a listing; 0: none. */
-unsigned interest_listed(struct interest *i, uint64_t dir, uint64_t parent,
-			 uint64_t now_ms);
+unsigned listing_prefetch_listed(struct listing_prefetch *i, uint64_t dir,
+				 uint64_t parent, uint64_t now_ms);
 /* Whether `dir` was not listed for that reason lately: what was too long then,
  * or failed, is left alone. */
-bool interest_try(struct interest *i, uint64_t dir, uint64_t now_ms);
+bool listing_prefetch_try(struct listing_prefetch *i, uint64_t dir,
+			  uint64_t now_ms);

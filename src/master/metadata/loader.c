@@ -60,7 +60,7 @@ void loader_init(struct loader *l, const struct loader_options *o)
 	hidden_init(&l->hidden);
 	moving_init(&l->moving);
 	outages_init(&l->outages);
-	interest_init(&l->interest);
+	listing_prefetch_init(&l->listing_prefetch);
 	list_ahead_init(&l->ahead);
 	skipped_init(&l->skipped);
 	freshness_init(&l->fresh);
@@ -105,7 +105,7 @@ void loader_close(struct loader *l)
 	negative_close(&l->unreached);
 	moving_release(&l->moving);
 	outages_close(&l->outages);
-	interest_close(&l->interest);
+	listing_prefetch_close(&l->listing_prefetch);
 	list_ahead_close(&l->ahead);
 	skipped_close(&l->skipped);
 	freshness_close(&l->fresh);
@@ -218,7 +218,7 @@ static void stat_end(struct stat_op *s, int code)
 	if (map_get(&l->stats, s->hash) == s)
 		map_remove(&l->stats, s->hash);
 	storage_req_close(&s->req);
-	if (steps_hide_dir(tree(l), dir))
+	if (persist_ops_hide_dir(tree(l), dir))
 		loader_ask_later(&s->waiters, &s->late);
 	else if (!s->told)
 		code = stat_verdict(s, code);
@@ -348,7 +348,7 @@ static void on_stat(struct storage_req *req)
 		stat_end(s, -ESHUTDOWN);
 	} else if (loader_remounted(s->l, s->dir, s->mount)) {
 		stat_end(s, -ESTALE);
-	} else if (steps_hide_dir(tree(s->l), s->dir)) {
+	} else if (persist_ops_hide_dir(tree(s->l), s->dir)) {
 		stat_end(s, -EAGAIN);
 	} else if (req->code && !absent) {
 		s->err = req->err;
@@ -486,7 +486,8 @@ static void note_interest(struct loader *l, uint64_t dir, const void *name,
 	if (namespace_get(tree(l), dir, &v) || !v.mount || is_trusted(l, &v) ||
 	    !namespace_child(tree(l), dir, name, len, &child))
 		return;
-	pages = interest_note(&l->interest, dir, loop_now_ms(l->o.loop));
+	pages = listing_prefetch_note(&l->listing_prefetch, dir,
+				      loop_now_ms(l->o.loop));
 	if (pages)
 		listing_begin(l, dir, pages);
 	list_ahead_entered(l, &v, ENTERED_BY_LOOKUP);
@@ -510,7 +511,7 @@ static void list_beside(struct loader *l, const struct inode_view *dir,
 			return;
 		if (rv || !S_ISDIR(v.mode) || v.complete_ms ||
 		    v.mount != dir->mount || map_get(&l->listings, v.id) ||
-		    !interest_try(&l->interest, v.id, now_ms))
+		    !listing_prefetch_try(&l->listing_prefetch, v.id, now_ms))
 			continue;
 		listing_begin(l, v.id, pages);
 		n--;
@@ -524,8 +525,8 @@ void loader_listed(struct loader *l, uint64_t dir, unsigned pages)
 
 	if (namespace_get(tree(l), dir, &v) || v.is_mount_point)
 		return;
-	n = interest_listed(&l->interest, dir, v.parent,
-			    loop_now_ms(l->o.loop));
+	n = listing_prefetch_listed(&l->listing_prefetch, dir, v.parent,
+				    loop_now_ms(l->o.loop));
 	pages *= 2;
 	list_beside(l, &v, n, pages < BESIDE_PAGES ? pages : BESIDE_PAGES);
 }
@@ -591,11 +592,12 @@ bool loader_absent(struct loader *l, const struct inode_view *dir,
 
 	if (!dir->mount)
 		return true;
-	if (steps_hide_dir(tree(l), dir->id))
-		return !steps_dir_waits(tree(l), dir->id) ||
+	if (persist_ops_hide_dir(tree(l), dir->id))
+		return !persist_ops_dir_waits(tree(l), dir->id) ||
 		       negative_has(&l->negative, dir->id, name, len,
 				    loop_now_ms(l->o.loop));
-	if (steps_hide_name(tree(l), dir->id, (schema_bytes){ name, len }))
+	if (persist_ops_hide_name(tree(l), dir->id,
+				  (schema_bytes){ name, len }))
 		return true;
 	if (freshness_interval(l, dir->mount) < l->o.negative_ttl_ms)
 		return false;

@@ -44,7 +44,7 @@ struct loader {
 	struct hidden hidden;
 	struct moving_dirs moving;
 	struct outages outages;
-	struct interest interest;
+	struct listing_prefetch listing_prefetch;
 	struct list_ahead ahead;
 	struct skipped skipped;
 	struct freshness fresh;

@@ -82,7 +82,7 @@ static struct mount_health *health_of(struct loader *l, uint32_t mount)
 static bool is_outage(int code)
 {
 	return loader_is_away(code) && code != -ENOSPC && code != -EOVERFLOW &&
-	       trouble_passes((uint32_t)err_errno(code));
+	       persist_error_is_transient((uint32_t)err_errno(code));
 }
 
 void outage_note(struct loader *l, uint32_t mount, int code)

@@ -20,15 +20,15 @@ enum question {
 	EMPTINESS = 8,
 };
 
-static void groundwork_step(struct groundwork *g);
+static void precheck_step(struct precheck *g);
 
-static struct namespace *tree(const struct groundwork *g)
+static struct namespace *tree(const struct precheck *g)
 {
 	return journal_namespace(g->loader->o.journal);
 }
 
-int groundwork_follow(const struct namespace *ns, const struct path_at *at,
-		      struct inode_view *out, schema_bytes *missing)
+int precheck_follow(const struct namespace *ns, const struct path_at *at,
+		    struct inode_view *out, schema_bytes *missing)
 {
 	struct inode_view child;
 	schema_bytes name;
@@ -53,7 +53,7 @@ int groundwork_follow(const struct namespace *ns, const struct path_at *at,
 
 static void on_answered(struct loader_wait *w, int code, const struct err *err)
 {
-	struct groundwork *g = container_of(w, struct groundwork, wait);
+	struct precheck *g = container_of(w, struct precheck, wait);
 
 	g->unchecked |= code == OUTAGE_UNCHECKED;
 	if (code < 0 && code != -ENOENT) {
@@ -63,7 +63,7 @@ static void on_answered(struct loader_wait *w, int code, const struct err *err)
 	/* A name that is there may lead to another that is not known. */
 	if (code || g->asking == EMPTINESS)
 		g->asked |= g->asking;
-	groundwork_step(g);
+	precheck_step(g);
 }
 
 static bool takes_writes(const struct inode_view *dir)
@@ -72,7 +72,7 @@ static bool takes_writes(const struct inode_view *dir)
 }
 
 /* Whether the record makes `name`, the first one that is missing in `at`. */
-static bool makes_name(const struct groundwork *g, enum question question,
+static bool makes_name(const struct precheck *g, enum question question,
 		       const struct path_at *at, schema_bytes name)
 {
 	const struct journal_record *r = g->record;
@@ -93,7 +93,7 @@ static bool makes_name(const struct groundwork *g, enum question question,
  * mountpoint may have a write type of its own, which only its lookup tells.  So
  * once a writer has found the storage down, any write type may go on: those
  * that wait for the storage fail when they do. */
-static bool may_go_unchecked(const struct groundwork *g,
+static bool may_go_unchecked(const struct precheck *g,
 			     const struct inode_view *dir)
 {
 	return outage_allows_writing(g->loader, dir,
@@ -104,22 +104,22 @@ static bool may_go_unchecked(const struct groundwork *g,
 
 /* During an outage, what the loader has heard earlier proves nothing.  Only the
  * pending steps do. */
-static bool is_absent(const struct groundwork *g, const struct inode_view *dir,
+static bool is_absent(const struct precheck *g, const struct inode_view *dir,
 		      schema_bytes name, bool optional)
 {
 	if (optional && outage_is_on(g->loader, dir->mount))
-		return steps_hide_name(tree(g), dir->id, name) &&
-		       !steps_dir_waits(tree(g), dir->id);
+		return persist_ops_hide_name(tree(g), dir->id, name) &&
+		       !persist_ops_dir_waits(tree(g), dir->id);
 	return loader_absent(g->loader, dir, name.ptr, name.len);
 }
 
 /* Whether the storage is being asked now.  Else v->id is that of what lies
  * there, or 0. */
-static bool ask_for_path(struct groundwork *g, enum question question,
+static bool ask_for_path(struct precheck *g, enum question question,
 			 const struct path_at *at, struct inode_view *v)
 {
 	schema_bytes name;
-	const int rv = groundwork_follow(tree(g), at, v, &name);
+	const int rv = precheck_follow(tree(g), at, v, &name);
 	const bool open =
 		rv == -ENOENT && !(g->asked & question) && takes_writes(v);
 	const bool optional = open && makes_name(g, question, at, name) &&
@@ -140,7 +140,7 @@ static bool ask_for_path(struct groundwork *g, enum question question,
 
 /* A directory that was made unchecked may go on its known entries alone, unless
  * the record deletes `all` that the storage has below it. */
-static bool ask_for_entries(struct groundwork *g, const struct inode_view *v,
+static bool ask_for_entries(struct precheck *g, const struct inode_view *v,
 			    bool all)
 {
 	if (!v->id || !S_ISDIR(v->mode) || v->complete_ms || !takes_writes(v) ||
@@ -154,7 +154,7 @@ static bool ask_for_entries(struct groundwork *g, const struct inode_view *v,
 	return true;
 }
 
-static bool ask_for_remove(struct groundwork *g, const struct remove_record *r)
+static bool ask_for_remove(struct precheck *g, const struct remove_record *r)
 {
 	struct inode_view v;
 
@@ -166,7 +166,7 @@ static bool ask_for_remove(struct groundwork *g, const struct remove_record *r)
 	return r->what == REMOVE_DIRECTORY && ask_for_entries(g, &v, false);
 }
 
-static bool ask_for_rename(struct groundwork *g, const struct rename_record *r)
+static bool ask_for_rename(struct precheck *g, const struct rename_record *r)
 {
 	struct inode_view from, to;
 
@@ -184,7 +184,7 @@ static bool ask_for_rename(struct groundwork *g, const struct rename_record *r)
 	       ask_for_entries(g, &to, false);
 }
 
-static bool ask(struct groundwork *g)
+static bool ask(struct precheck *g)
 {
 	const struct journal_record *r = g->record;
 	struct inode_view v;
@@ -211,7 +211,7 @@ static bool ask(struct groundwork *g)
 /* A storage that could not be opened has refused nothing. */
 static void on_move_checked(struct storage_req *r)
 {
-	struct groundwork *g = container_of(r, struct groundwork, check);
+	struct precheck *g = container_of(r, struct precheck, check);
 	const struct err err = r->err;
 
 	storage_req_close(r);
@@ -220,7 +220,7 @@ static void on_move_checked(struct storage_req *r)
 
 /* The path in its storage of `name` in the entry, or of that itself if the name
  * is empty; for the caller to free.  NULL: it has none. */
-static char *path_in_storage(const struct groundwork *g, uint64_t id,
+static char *path_in_storage(const struct precheck *g, uint64_t id,
 			     schema_bytes name)
 {
 	char path[PATH_BYTES];
@@ -233,19 +233,19 @@ static char *path_in_storage(const struct groundwork *g, uint64_t id,
 }
 
 /* Whether the check is under way. */
-static bool check_move(struct groundwork *g, const struct rename_record *r)
+static bool check_move(struct precheck *g, const struct rename_record *r)
 {
 	const schema_bytes itself = { "", 0 };
 	struct inode_view from, to;
 	struct storage *storage;
 	schema_bytes name;
 	struct err err;
-	const int rv = groundwork_follow(tree(g), &r->to, &to, &name);
+	const int rv = precheck_follow(tree(g), &r->to, &to, &name);
 	char *was, *is;
 	bool checks;
 
 	if ((rv && rv != -ENOENT) ||
-	    groundwork_follow(tree(g), &r->from, &from, NULL) ||
+	    precheck_follow(tree(g), &r->from, &from, NULL) ||
 	    !takes_writes(&to) || from.mount != to.mount ||
 	    mounts_storage(g->loader->o.mounts, tree(g), to.mount, &storage,
 			   &err))
@@ -265,7 +265,7 @@ static bool check_move(struct groundwork *g, const struct rename_record *r)
 
 /* The object may have to move to the new name later, when the other names go.
  * So the storage must be able to hold that name, as it can the name "a". */
-static bool check_link(struct groundwork *g, const struct link_record *r)
+static bool check_link(struct precheck *g, const struct link_record *r)
 {
 	struct storage *storage;
 	struct inode_view dir;
@@ -273,7 +273,7 @@ static bool check_link(struct groundwork *g, const struct link_record *r)
 	struct err err;
 	char *path;
 
-	if (groundwork_follow(tree(g), &r->to, &dir, &name) != -ENOENT ||
+	if (precheck_follow(tree(g), &r->to, &dir, &name) != -ENOENT ||
 	    !takes_writes(&dir) ||
 	    mounts_storage(g->loader->o.mounts, tree(g), dir.mount, &storage,
 			   &err) ||
@@ -285,7 +285,7 @@ static bool check_link(struct groundwork *g, const struct link_record *r)
 	return true;
 }
 
-static void groundwork_step(struct groundwork *g)
+static void precheck_step(struct precheck *g)
 {
 	const struct journal_record *r = g->record;
 
@@ -295,11 +295,11 @@ static void groundwork_step(struct groundwork *g)
 		g->done(g, 0, NULL);
 }
 
-void groundwork_start(struct groundwork *g, struct loader *l,
-		      const struct journal_record *record,
-		      void (*done)(struct groundwork *g, int code,
-				   const struct err *err))
+void precheck_start(struct precheck *g, struct loader *l,
+		    const struct journal_record *record,
+		    void (*done)(struct precheck *g, int code,
+				 const struct err *err))
 {
-	*g = (struct groundwork){ .done = done, .loader = l, .record = record };
-	groundwork_step(g);
+	*g = (struct precheck){ .done = done, .loader = l, .record = record };
+	precheck_step(g);
 }

@@ -10,9 +10,9 @@
 #include "master/metadata/loader.h"
 
 /* The caller's memory until `done`. */
-struct groundwork {
+struct precheck {
 	/* 0: the record can be journalled, which may refuse it. */
-	void (*done)(struct groundwork *g, int code, const struct err *err);
+	void (*done)(struct precheck *g, int code, const struct err *err);
 	/* For `done`: the storage may have something at the new name. */
 	bool unchecked;
 
@@ -26,12 +26,12 @@ struct groundwork {
 };
 
 /* `record` stays until `done`, which may come before this returns. */
-void groundwork_start(struct groundwork *g, struct loader *l,
-		      const struct journal_record *record,
-		      void (*done)(struct groundwork *g, int code,
-				   const struct err *err));
+void precheck_start(struct precheck *g, struct loader *l,
+		    const struct journal_record *record,
+		    void (*done)(struct precheck *g, int code,
+				 const struct err *err));
 
 /* The last entry that the tree has on the way to `at`; 0 if that is it, or
  * errors as namespace_child().  *missing, unless NULL: the name behind it. */
-int groundwork_follow(const struct namespace *ns, const struct path_at *at,
-		      struct inode_view *out, schema_bytes *missing);
+int precheck_follow(const struct namespace *ns, const struct path_at *at,
+		    struct inode_view *out, schema_bytes *missing);

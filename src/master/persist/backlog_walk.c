@@ -5,8 +5,8 @@
 /* The direction in which entries move, so that none slips past the walk.  One
  * whose step has ended may be due again: the last stage visits those. */
 static const enum backlog stages[] = {
-	BACKLOG_NONE,    BACKLOG_RESTING, BACKLOG_DUE,
-	BACKLOG_CLAIMED, BACKLOG_DUE,
+	BACKLOG_NONE,    BACKLOG_HELD,   BACKLOG_QUEUED,
+	BACKLOG_CLAIMED, BACKLOG_QUEUED,
 };
 
 /* The last entry may have moved to the end since the previous turn. */
@@ -21,7 +21,7 @@ static void check_place(struct backlog_walk *w, const struct namespace *ns)
 
 static void next_stage(struct backlog_walk *w, const struct namespace *ns)
 {
-	if (stages[w->stage++] == BACKLOG_DUE)
+	if (stages[w->stage++] == BACKLOG_QUEUED)
 		w->last_due = w->at;
 	w->at.ino = 0;
 	if (w->stage == ARRAY_SIZE(stages) - 1) {

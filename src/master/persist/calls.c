@@ -127,19 +127,20 @@ static void call_unanswered(struct persist_call *call, int code,
 /* No worker looks for what earlier attempts at a step without a condition have
  * left.  If they may have changed the stored version, the end says so, and the
  * conditions of later steps allow for it (core/namespace/condition.h). */
-static void end_step(struct persist_step *s, struct step_end end,
+static void end_step(struct persist_step *s, struct persist_op_end end,
 		     uint64_t clear_ms)
 {
 	const struct namespace *ns = persister_tree(s->p);
-	struct step_condition condition;
-	struct step_view v;
+	struct persist_op_condition condition;
+	struct persist_op_view v;
 	uint64_t tag_step;
 
 	if ((s->may_have_landed || s->failures) && !end.mode &&
-	    (s->kind == STEP_ATTRS ||
-	     (s->kind == STEP_PUT && end.result == STEP_GIVEN_UP)) &&
-	    namespace_is_upgraded(ns) && steps_get(ns, s->number, &v) &&
-	    !steps_condition(ns, &v, &condition, &tag_step)) {
+	    (s->kind == PERSIST_OP_ATTRS ||
+	     (s->kind == PERSIST_OP_PUT &&
+	      end.result == PERSIST_OP_GIVEN_UP)) &&
+	    namespace_is_upgraded(ns) && persist_ops_get(ns, s->number, &v) &&
+	    !persist_ops_condition(ns, &v, &condition, &tag_step)) {
 		end.mode = v.mode;
 		end.length = v.length;
 	}
@@ -267,10 +268,10 @@ static bool is_unwanted(const struct persist_call *call,
 {
 	const struct namespace *ns = persister_tree(call->p);
 	struct inode_view entry;
-	struct step_view v;
+	struct persist_op_view v;
 
-	return !steps_get(ns, s->number, &v) ||
-	       (s->kind == STEP_PUT && !call->gives_up &&
+	return !persist_ops_get(ns, s->number, &v) ||
+	       (s->kind == PERSIST_OP_PUT && !call->gives_up &&
 		namespace_get_ino(ns, v.ino, &entry));
 }
 
@@ -319,7 +320,7 @@ uint64_t *persister_permit(struct persister *p,
 	size_t n = 0;
 
 	note_advanced(p, c, req);
-	c->clear_ms = clock_ms(p) + PERMIT_MS + LANDING_MS;
+	c->clear_ms = clock_ms(p) + FENCING_LEASE_MS + LANDING_MS;
 	for (l = c->calls.next; l != &c->calls; l = l->next) {
 		call = list_entry(l, struct persist_call, link);
 		s = list_entry(call->steps.next, struct persist_step, link);

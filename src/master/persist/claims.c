@@ -126,7 +126,7 @@ static uint64_t place_ino(const struct persister *p, struct due_place place)
 	struct backlog_view b;
 
 	if (!backlog_get(persister_tree(p), place.ino, &b) ||
-	    b.backlog != BACKLOG_DUE || b.since_ms != place.since_ms)
+	    b.backlog != BACKLOG_QUEUED || b.since_ms != place.since_ms)
 		return 0;
 	return place.ino;
 }
@@ -198,7 +198,8 @@ static void pass_on(struct persister *p, struct persist_storage *st,
 		pass_begin(p, pass);
 	b.ino = place_ino(p, pass->at);
 	for (i = 0; i < SLICE && r->n_claimed < limit; i++) {
-		if (!backlog_next(persister_tree(p), BACKLOG_DUE, b.ino, &b) ||
+		if (!backlog_next(persister_tree(p), BACKLOG_QUEUED, b.ino,
+				  &b) ||
 		    (!is_hurried(p) && age_ms(p, b.since_ms) < QUIET_MS)) {
 			pass_end(p, pass);
 			return;
@@ -233,7 +234,7 @@ void claims_gather(struct persister *p, struct persist_round *r)
 {
 	struct backlog_view first;
 	const bool any =
-		backlog_next(persister_tree(p), BACKLOG_DUE, 0, &first);
+		backlog_next(persister_tree(p), BACKLOG_QUEUED, 0, &first);
 	struct persist_storage *st;
 	struct list *l;
 

@@ -139,9 +139,8 @@ static void count_entry(struct persister *p, struct stopping_worker *w,
 		return;
 	w->tally.files += v->staged.draft != 0;
 	w->tally.bytes += v->staged.draft ? v->length : 0;
-	if (b->since > w->since ||
-	    (b->backlog == BACKLOG_RESTING &&
-	     !(w->all && b->resting == RESTING_MUST_CACHE)))
+	if (b->since > w->since || (b->backlog == BACKLOG_HELD &&
+				    !(w->all && b->resting == HELD_MUST_CACHE)))
 		return;
 	count_pending(p, &w->tally, &w->progress_ms, v->mount, s);
 	hurry_entry(p, &w->tally, b, s);
@@ -198,7 +197,7 @@ static void visit_steps(struct persister *p, struct stopping_worker *last)
 
 	while ((slot = map_next(&p->steps, &at))) {
 		s = slot->value;
-		if (s->kind == STEP_PUT || s->kind == STEP_ATTRS)
+		if (s->kind == PERSIST_OP_PUT || s->kind == PERSIST_OP_ATTRS)
 			continue;
 		if (last || (!s->order.blocked && order_holds_up(&s->order)))
 			step_await(s, false);
@@ -367,8 +366,7 @@ void flushes_gather(struct persister *p, struct persist_round *r)
 		if (!backlog_get(persister_tree(p), claims->at[claims->n - 1],
 				 &b))
 			continue;
-		if (b.backlog == BACKLOG_RESTING &&
-		    b.resting == RESTING_MUST_CACHE)
+		if (b.backlog == BACKLOG_HELD && b.resting == HELD_MUST_CACHE)
 			r->wanted[r->n_wanted++] = b.ino;
 		r->claimed[r->n_claimed++] = b.ino;
 	}

@@ -173,7 +173,7 @@ static void survey_entry(void *owner, const struct backlog_view *b,
 		if (!s->oldest_ms || times_ms[i] < s->oldest_ms)
 			s->oldest_ms = times_ms[i];
 	s->lost_resting +=
-		b->backlog == BACKLOG_RESTING && claims_is_lost(p, &v->staged);
+		b->backlog == BACKLOG_HELD && claims_is_lost(p, &v->staged);
 }
 
 static void survey(struct persister *p)

@@ -46,7 +46,7 @@ bool persister_has_work(const struct persister *p)
 	struct backlog_view first;
 
 	return p->steps.used ||
-	       backlog_next(persister_tree(p), BACKLOG_DUE, 0, &first);
+	       backlog_next(persister_tree(p), BACKLOG_QUEUED, 0, &first);
 }
 
 void number_add(struct number_list *l, uint64_t number)
@@ -93,7 +93,7 @@ static bool claimed_in_vain(const struct persist_round *r)
 
 	for (i = 0; i < r->n_claimed; i++)
 		if (!backlog_get(persister_tree(r->p), r->claimed[i], &b) ||
-		    b.backlog != BACKLOG_DUE)
+		    b.backlog != BACKLOG_QUEUED)
 			return false;
 	return r->n_claimed > 0;
 }
@@ -105,18 +105,18 @@ static void on_round(struct journal_req *req,
 	struct persister *p = r->p;
 	bool refused = p->stopped || res->code || claimed_in_vain(r);
 	struct persist_step *s;
-	struct step_view v;
+	struct persist_op_view v;
 	struct list *link;
 
 	while ((link = list_pop_front(&r->ended))) {
 		s = list_entry(link, struct persist_step, link);
 		if (!p->stopped &&
-		    !steps_get(persister_tree(p), s->number, &v)) {
+		    !persist_ops_get(persister_tree(p), s->number, &v)) {
 			step_forget(s);
 			continue;
 		}
 		if (!p->stopped && !res->code &&
-		    s->end.result == STEP_CONFLICT) {
+		    s->end.result == PERSIST_OP_CONFLICT) {
 			step_resume(s);
 			continue;
 		}
@@ -134,7 +134,7 @@ static void on_round(struct journal_req *req,
 static void journal_round(struct persister *p)
 {
 	struct journal_record record = { .type = JOURNAL_persist };
-	struct step_end ends[PERSIST_BATCH];
+	struct persist_op_end ends[PERSIST_BATCH];
 	struct persist_round *r;
 	struct list *link;
 	size_t n = 0;
@@ -185,7 +185,8 @@ static void on_settled(struct journal_req *req,
 
 static void settle_steps(struct persister *p)
 {
-	const struct steps_totals totals = steps_totals(persister_tree(p));
+	const struct persist_ops_totals totals =
+		persist_ops_totals(persister_tree(p));
 	struct journal_record record = { .type = JOURNAL_settle };
 
 	if (p->settle.journalling || totals.settled >= totals.ended)
@@ -245,13 +246,13 @@ static void forget_unmounted(struct persister *p)
 		mem_array(p->steps.used + 1, sizeof(struct persist_step *));
 	struct persist_step *s;
 	struct map_slot *slot;
-	struct step_view v;
+	struct persist_op_view v;
 	size_t at = 0, n = 0;
 
 	while ((slot = map_next(&p->steps, &at))) {
 		s = slot->value;
 		if (s->state != PERSIST_RUNNING && s->state != PERSIST_ENDED &&
-		    !steps_get(persister_tree(p), s->number, &v))
+		    !persist_ops_get(persister_tree(p), s->number, &v))
 			gone[n++] = s;
 	}
 	while (n)

@@ -60,7 +60,8 @@ struct persister_options {
 	const struct command_times *times;
 	/* Whether a step is to wait, as somebody may still read what it
 	 * destroys; `awaited`: somebody waits for it.  May be NULL. */
-	bool (*holds)(void *owner, const struct step_view *step, bool awaited);
+	bool (*holds)(void *owner, const struct persist_op_view *step,
+		      bool awaited);
 	void *owner;
 };
 

@@ -59,7 +59,7 @@ enum {
 
 static bool is_claimed(const struct persist_step *s)
 {
-	return s->kind == STEP_PUT || s->kind == STEP_ATTRS;
+	return s->kind == PERSIST_OP_PUT || s->kind == PERSIST_OP_ATTRS;
 }
 
 /* ---- storages ---- */
@@ -115,9 +115,9 @@ size_t queues_room(const struct persister *p, uint32_t mount)
  * storage as a whole. */
 static bool goes_with_others(const struct persist_step *s)
 {
-	return s->kind == STEP_DELETE && !S_ISDIR(s->mode) &&
+	return s->kind == PERSIST_OP_DELETE && !S_ISDIR(s->mode) &&
 	       !s->checks_version &&
-	       (!s->failures || trouble_passes(s->trouble));
+	       (!s->failures || persist_error_is_transient(s->trouble));
 }
 
 static enum persist_queue queue_for(const struct persist_step *s)
@@ -128,8 +128,8 @@ static enum persist_queue queue_for(const struct persist_step *s)
 		return QUEUE_URGENT;
 	if (s->failures)
 		return QUEUE_RETRIES;
-	return s->kind == STEP_PUT && S_ISREG(s->mode) ? QUEUE_FILES
-						       : QUEUE_NAMES;
+	return s->kind == PERSIST_OP_PUT && S_ISREG(s->mode) ? QUEUE_FILES
+							     : QUEUE_NAMES;
 }
 
 static void on_paused(struct timer *t);
@@ -174,13 +174,13 @@ void queues_take(struct persister *p, bool inherited)
 {
 	struct namespace_totals totals;
 	struct persist_step *s;
-	struct step_view v;
+	struct persist_op_view v;
 
-	while (steps_next(persister_tree(p), p->last_step, &v)) {
+	while (persist_ops_next(persister_tree(p), p->last_step, &v)) {
 		char buf[CONFLICT_PATH];
 		const schema_bytes paths[] = {
 			v.path, v.to,
-			steps_conflict_path(persister_tree(p), &v, buf)
+			persist_ops_conflict_path(persister_tree(p), &v, buf)
 		};
 
 		namespace_totals(persister_tree(p), &totals);
@@ -192,7 +192,7 @@ void queues_take(struct persister *p, bool inherited)
 			.ino = v.ino,
 			.kind = v.kind,
 			.mode = v.mode,
-			.checks_version = v.kind == STEP_DELETE &&
+			.checks_version = v.kind == PERSIST_OP_DELETE &&
 					  S_ISREG(v.mode) && v.target.len,
 			.since = inherited ? 0 : totals.applied,
 		};
@@ -218,7 +218,7 @@ void queues_take(struct persister *p, bool inherited)
 		s->tried = s->may_have_landed = inherited;
 		if (inherited)
 			s->clear_ms = loop_clock_us(p->o.loop) / 1000 +
-				      PERMIT_MS + LANDING_MS;
+				      FENCING_LEASE_MS + LANDING_MS;
 		on_unblocked(NULL, &s->order);
 	}
 }
@@ -288,13 +288,13 @@ static schema_bytes bytes_copy(schema_bytes b)
 	return (schema_bytes){ b.len ? mem_copy(b.ptr, b.len) : NULL, b.len };
 }
 
-void step_ended(struct persist_step *s, const struct step_end *end,
+void step_ended(struct persist_step *s, const struct persist_op_end *end,
 		uint64_t clear_ms)
 {
 	if (s->failures)
 		s->storage->next_retry_ms = 0;
 	s->storage->progress_ms = persister_now_ms(s->p);
-	if (end->result != STEP_GIVEN_UP) {
+	if (end->result != PERSIST_OP_GIVEN_UP) {
 		s->storage->advanced_ms = persister_now_ms(s->p);
 		s->storage->troubled_ms = s->storage->failures_in_a_row = 0;
 	}
@@ -304,7 +304,7 @@ void step_ended(struct persist_step *s, const struct step_end *end,
 	s->has_end = true;
 	s->end = *end;
 	s->end.step = s->number;
-	if (end->result == STEP_GIVEN_UP && !s->may_have_landed)
+	if (end->result == PERSIST_OP_GIVEN_UP && !s->may_have_landed)
 		s->end.mode = 0; /* whatever has the name, it is not ours */
 	s->end.version = bytes_copy(end->version);
 	s->end.was = bytes_copy(end->was);
@@ -349,16 +349,17 @@ void step_failed(struct persist_step *s, uint32_t trouble, const char *why,
 /* Its condition was dropped, or it is a move that has another target now. */
 void step_resume(struct persist_step *s)
 {
-	struct step_condition condition;
-	struct step_view v;
+	struct persist_op_condition condition;
+	struct persist_op_view v;
 	uint64_t tag_step;
 
 	free((void *)(uintptr_t)s->end.version.ptr);
 	free((void *)(uintptr_t)s->end.was.ptr);
-	s->end = (struct step_end){ 0 };
+	s->end = (struct persist_op_end){ 0 };
 	s->has_end = false;
-	if (steps_get(persister_tree(s->p), s->number, &v) &&
-	    steps_condition(persister_tree(s->p), &v, &condition, &tag_step))
+	if (persist_ops_get(persister_tree(s->p), s->number, &v) &&
+	    persist_ops_condition(persister_tree(s->p), &v, &condition,
+				  &tag_step))
 		step_failed(s, EEXIST,
 			    "another writer has changed a file in the storage, "
 			    "and no conflict name is free for ours: rename it",
@@ -408,8 +409,8 @@ void queues_close(struct persister *p)
 
 /* ---- beginning ---- */
 
-static bool has_path(const struct persist_step *s, const struct step_view *v,
-		     uint64_t id)
+static bool has_path(const struct persist_step *s,
+		     const struct persist_op_view *v, uint64_t id)
 {
 	char path[PERSIST_PATH];
 	const ssize_t len = namespace_ufs_path(persister_tree(s->p), id, path,
@@ -423,13 +424,14 @@ static bool has_path(const struct persist_step *s, const struct step_view *v,
 /* The storage refuses it, or its draft is missing or may be damaged. */
 static bool is_hopeless(const struct persist_step *s)
 {
-	return !trouble_passes(s->trouble) || s->trouble == ENODATA ||
+	return !persist_error_is_transient(s->trouble) ||
+	       s->trouble == ENODATA ||
 	       (s->trouble == EIO && s->failures >= PATIENT_FAILURES);
 }
 
 /* Also sets in `v` which workers have the bytes by now. */
-static bool is_to_give_up(const struct persist_step *s, struct step_view *v,
-			  bool conditional)
+static bool is_to_give_up(const struct persist_step *s,
+			  struct persist_op_view *v, bool conditional)
 {
 	struct inode_view now;
 
@@ -441,7 +443,7 @@ static bool is_to_give_up(const struct persist_step *s, struct step_view *v,
 		v->staged = now.staged;
 	if (v->to.len && now.id == v->id)
 		return false;
-	if (s->kind == STEP_PUT && claims_is_lost(s->p, &v->staged))
+	if (s->kind == PERSIST_OP_PUT && claims_is_lost(s->p, &v->staged))
 		return true;
 	/* A later put would take what this one has landed for a conflict. */
 	if (!s->failures || (conditional && !is_hopeless(s)))
@@ -453,7 +455,7 @@ static bool is_to_give_up(const struct persist_step *s, struct step_view *v,
 }
 
 /* It pauses if so. */
-static bool is_held(struct persist_step *s, const struct step_view *v)
+static bool is_held(struct persist_step *s, const struct persist_op_view *v)
 {
 	const struct persister_options *o = &s->p->o;
 	const bool was_held = s->held;
@@ -473,13 +475,13 @@ static size_t gather_deletes(struct persister *p, struct persist_storage *st,
 {
 	size_t n = 0, bytes = 0;
 	struct persist_step *s;
-	struct step_view v;
+	struct persist_op_view v;
 	struct list *link;
 
 	while (n + 1 < PERSIST_BATCH && bytes < DELETES_BYTES &&
 	       (link = list_pop_front(&st->queues[QUEUE_DELETES]))) {
 		s = list_entry(link, struct persist_step, link);
-		if (!steps_get(persister_tree(p), s->number, &v)) {
+		if (!persist_ops_get(persister_tree(p), s->number, &v)) {
 			step_forget(s);
 			continue;
 		}
@@ -495,7 +497,7 @@ static size_t gather_deletes(struct persister *p, struct persist_storage *st,
 }
 
 static struct carry_out_request request_for(const struct persist_step *s,
-					    const struct step_view *v)
+					    const struct persist_op_view *v)
 {
 	return (struct carry_out_request){
 		.step = v->number,
@@ -503,7 +505,8 @@ static struct carry_out_request request_for(const struct persist_step *s,
 		.mount = v->mount,
 		.path = v->path,
 		.to = { v->to.ptr,
-			v->kind == STEP_MOVE || v->kind == STEP_SET_ASIDE
+			v->kind == PERSIST_OP_MOVE ||
+					v->kind == PERSIST_OP_SET_ASIDE
 				? v->to.len
 				: 0 },
 		.mode = v->mode,
@@ -520,27 +523,28 @@ static struct carry_out_request request_for(const struct persist_step *s,
 /* Some worker is live, and `s` is in no list. */
 static void step_begin(struct persist_step *s)
 {
-	const struct step_end given_up = { .result = STEP_GIVEN_UP };
+	const struct persist_op_end given_up = { .result =
+							 PERSIST_OP_GIVEN_UP };
 	const struct staged any = { 0 };
 	schema_bytes others[PERSIST_BATCH];
 	struct persister *p = s->p;
 	struct carry_out_request req;
 	struct file_strings source;
 	struct known_worker *k;
-	struct step_view v;
+	struct persist_op_view v;
 	struct list steps;
 
-	if (!steps_get(persister_tree(p), s->number, &v)) {
+	if (!persist_ops_get(persister_tree(p), s->number, &v)) {
 		step_forget(s);
 		return;
 	}
 	req = request_for(s, &v);
-	steps_condition(persister_tree(p), &v, &req.condition, &req.tag);
+	persist_ops_condition(persister_tree(p), &v, &req.condition, &req.tag);
 	req.again |= req.tag != v.number;
-	req.give_up =
-		is_to_give_up(s, &v, req.condition.kind) ||
-		(step_needs_source(&v) &&
-		 step_source(persister_tree(p), &v, &req.source, &source));
+	req.give_up = is_to_give_up(s, &v, req.condition.kind) ||
+		      (persist_op_needs_source(&v) &&
+		       persist_op_source(persister_tree(p), &v, &req.source,
+					 &source));
 	if (req.source.id)
 		v.staged = req.source.staged;
 	if (req.give_up && !s->tried) {
@@ -556,7 +560,7 @@ static void step_begin(struct persist_step *s)
 	}
 	if (!req.give_up && is_held(s, &v))
 		return;
-	if (s->kind == STEP_PUT && !req.give_up)
+	if (s->kind == PERSIST_OP_PUT && !req.give_up)
 		req.staged = v.staged;
 	list_init(&steps);
 	list_push_back(&steps, &s->link);

@@ -26,8 +26,8 @@ enum persist_queue {
 	QUEUES
 };
 
-/* A place in BACKLOG_DUE: behind the entry `ino`, if that still has `since_ms`;
- * else the beginning. */
+/* A place in BACKLOG_QUEUED: behind the entry `ino`, if that still has
+ * `since_ms`; else the beginning. */
 struct due_place {
 	uint64_t ino, since_ms;
 };
@@ -73,7 +73,7 @@ struct persist_step {
 	struct persister *p;
 	struct persist_storage *storage;
 	uint64_t number, ino;
-	enum step_kind kind;
+	enum persist_op_kind kind;
 	uint32_t mode;
 	uint64_t since; /* namespace_totals.applied when it was made */
 	struct order_entry order;
@@ -100,7 +100,7 @@ struct persist_step {
 	char *why;
 
 	bool has_end;
-	struct step_end end; /* its versions are ours */
+	struct persist_op_end end; /* its versions are ours */
 };
 
 /* One persist record. */
@@ -141,7 +141,7 @@ void queues_close(struct persister *p);
  * steps that block it, directly or not, inherit that. */
 void step_await(struct persist_step *s, bool urgent);
 /* Its attempt is over, and nothing of that can land after `clear_ms`. */
-void step_ended(struct persist_step *s, const struct step_end *end,
+void step_ended(struct persist_step *s, const struct persist_op_end *end,
 		uint64_t clear_ms);
 void step_failed(struct persist_step *s, uint32_t trouble, const char *why,
 		 uint64_t clear_ms);

@@ -31,7 +31,7 @@ static bool is_woken(const struct persist_wait *w, const struct backlog_view *b,
 		     const struct inode_view *v)
 {
 	return w->all && v->mount &&
-	       (b->resting != RESTING_UNCOMMITTED || v->ino == w->ino);
+	       (b->resting != HELD_UNCOMMITTED || v->ino == w->ino);
 }
 
 /* Whether the wait is for this entry yet; then `b` and `v` tell of it. */
@@ -42,7 +42,7 @@ static bool is_left(const struct persist_wait *w, uint64_t ino,
 
 	return backlog_get(ns, ino, b) && b->since <= w->since &&
 	       namespace_get_ino(ns, ino, v) == 0 &&
-	       (b->backlog != BACKLOG_RESTING || is_woken(w, b, v));
+	       (b->backlog != BACKLOG_HELD || is_woken(w, b, v));
 }
 
 /* ---- what is left at first ---- */
@@ -143,7 +143,7 @@ static void list_step(void *owner, struct order_entry *e)
 	struct persist_wait *w = owner;
 
 	step_await(s, false);
-	if (s->kind != STEP_PUT && s->kind != STEP_ATTRS &&
+	if (s->kind != PERSIST_OP_PUT && s->kind != PERSIST_OP_ATTRS &&
 	    s->since <= w->since)
 		number_add(&w->steps, s->number);
 }
@@ -204,9 +204,9 @@ static void list_left(struct persist_wait *w, const struct inode_view *v)
 		each_step(w->p, v, hurry_step, NULL);
 	} else if (!list_subtree(w, v->id)) {
 		list_backlog(w, BACKLOG_CLAIMED, v->id);
-		list_backlog(w, BACKLOG_DUE, v->id);
+		list_backlog(w, BACKLOG_QUEUED, v->id);
 		if (w->all)
-			list_backlog(w, BACKLOG_RESTING, v->id);
+			list_backlog(w, BACKLOG_HELD, v->id);
 	}
 	list_links(w);
 }
@@ -424,7 +424,7 @@ static void wait_gather(struct persist_wait *w, struct persist_round *r)
 			w->claimed--;
 			return;
 		}
-		if (b.backlog == BACKLOG_RESTING && r->n_wanted < PERSIST_BATCH)
+		if (b.backlog == BACKLOG_HELD && r->n_wanted < PERSIST_BATCH)
 			r->wanted[r->n_wanted++] = ino;
 		if (!claims_is_lost(w->p, &v.staged))
 			r->claimed[r->n_claimed++] = ino;

@@ -22,8 +22,8 @@
  * move. */
 static const enum backlog stages[] = {
 	BACKLOG_NONE,
-	BACKLOG_RESTING,
-	BACKLOG_DUE,
+	BACKLOG_HELD,
+	BACKLOG_QUEUED,
 	BACKLOG_CLAIMED,
 };
 

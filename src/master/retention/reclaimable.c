@@ -15,7 +15,7 @@
 
 /* What one worker has not been told yet. */
 struct spare_news {
-	struct spare *spare;
+	struct reclaimable *spare;
 	struct known_worker *worker;
 	uint64_t *drafts;
 	size_t n, room;
@@ -72,7 +72,8 @@ static void on_soon(struct timer *t)
 		 &news->pending, &req, on_told);
 }
 
-static struct spare_news *news_of(struct spare *s, struct known_worker *worker)
+static struct spare_news *news_of(struct reclaimable *s,
+				  struct known_worker *worker)
 {
 	struct spare_news *news;
 	size_t i;
@@ -89,7 +90,7 @@ static struct spare_news *news_of(struct spare *s, struct known_worker *worker)
 	return news;
 }
 
-void spare_tell(struct spare *s, const struct staged *staged)
+void spare_tell(struct reclaimable *s, const struct staged *staged)
 {
 	struct known_worker *worker;
 	struct spare_news *news;
@@ -114,7 +115,7 @@ void spare_tell(struct spare *s, const struct staged *staged)
 	}
 }
 
-void spare_tell_all(struct spare *s)
+void spare_tell_all(struct reclaimable *s)
 {
 	struct spare_news *news;
 	size_t i;
@@ -126,12 +127,12 @@ void spare_tell_all(struct spare *s)
 	}
 }
 
-void spare_init(struct spare *s, struct workers *workers)
+void spare_init(struct reclaimable *s, struct workers *workers)
 {
-	*s = (struct spare){ .workers = workers };
+	*s = (struct reclaimable){ .workers = workers };
 }
 
-void spare_stop(struct spare *s)
+void spare_stop(struct reclaimable *s)
 {
 	size_t i;
 
@@ -140,12 +141,12 @@ void spare_stop(struct spare *s)
 		loop_timer_stop(&s->at[i]->soon);
 }
 
-bool spare_idle(const struct spare *s)
+bool spare_idle(const struct reclaimable *s)
 {
 	return !s->calls;
 }
 
-void spare_close(struct spare *s)
+void spare_close(struct reclaimable *s)
 {
 	size_t i;
 

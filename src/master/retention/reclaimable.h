@@ -8,7 +8,7 @@
 
 #include "master/workers/workers.h"
 
-struct spare {
+struct reclaimable {
 	struct workers *workers;
 	struct spare_news **at; /* of each worker that was ever told */
 	size_t n;
@@ -16,11 +16,11 @@ struct spare {
 	bool stopped;
 };
 
-void spare_init(struct spare *s, struct workers *workers);
+void spare_init(struct reclaimable *s, struct workers *workers);
 /* The workers of that draft are told soon. */
-void spare_tell(struct spare *s, const struct staged *staged);
+void spare_tell(struct reclaimable *s, const struct staged *staged);
 /* Any draft of any worker may be. */
-void spare_tell_all(struct spare *s);
-void spare_stop(struct spare *s);
-bool spare_idle(const struct spare *s);
-void spare_close(struct spare *s);
+void spare_tell_all(struct reclaimable *s);
+void spare_stop(struct reclaimable *s);
+bool spare_idle(const struct reclaimable *s);
+void spare_close(struct reclaimable *s);

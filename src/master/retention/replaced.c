@@ -119,19 +119,19 @@ static void set_hold(struct replaced *r, struct old_version *v,
 			      holds ? 1 : -1);
 }
 
-bool replaced_holds(const struct replaced *r, const struct step_view *step,
-		    bool hurried)
+bool replaced_holds(const struct replaced *r,
+		    const struct persist_op_view *step, bool hurried)
 {
 	const struct map *paths =
 		&r->paths[hurried ? HOLD_HURRIED : HOLD_PATIENT];
 	const bool is_dir = S_ISDIR(step->mode);
 
-	if (!paths->used || (is_dir && step->kind != STEP_MOVE &&
-			     step->kind != STEP_DELETE_TREE))
+	if (!paths->used || (is_dir && step->kind != PERSIST_OP_MOVE &&
+			     step->kind != PERSIST_OP_DELETE_TREE))
 		return false;
 	return map_get(paths,
 		       key_of(step->mount, step->path, step->path.len)) ||
-	       (!is_dir && step->kind == STEP_MOVE &&
+	       (!is_dir && step->kind == PERSIST_OP_MOVE &&
 		map_get(paths, key_of(step->mount, step->to, step->to.len)));
 }
 
@@ -457,7 +457,7 @@ void replaced_crowded(struct replaced *r)
 }
 
 void replaced_init(struct replaced *r, struct workers *workers,
-		   struct spare *spare, struct audience audience)
+		   struct reclaimable *spare, struct audience audience)
 {
 	unsigned i;
 

@@ -42,7 +42,7 @@ enum replaced_queue {
 
 struct replaced {
 	struct workers *workers;
-	struct spare *spare;
+	struct reclaimable *spare;
 	struct audience audience;
 	struct map by_id;
 	/* How many versions lie in a draft, and at or below a path. */
@@ -59,7 +59,7 @@ struct replaced {
 };
 
 void replaced_init(struct replaced *r, struct workers *workers,
-		   struct spare *spare, struct audience audience);
+		   struct reclaimable *spare, struct audience audience);
 void replaced_stop(struct replaced *r);
 bool replaced_idle(const struct replaced *r);
 void replaced_close(struct replaced *r);
@@ -77,5 +77,5 @@ const struct file_info *replaced_get(const struct replaced *r, uint64_t id);
 /* Whether one of them is staged in this draft. */
 bool replaced_is_in(const struct replaced *r, uint64_t draft);
 /* Whether a step should not begin yet.  `hurried`: somebody waits for it. */
-bool replaced_holds(const struct replaced *r, const struct step_view *step,
-		    bool hurried);
+bool replaced_holds(const struct replaced *r,
+		    const struct persist_op_view *step, bool hurried);

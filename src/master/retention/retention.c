@@ -35,12 +35,12 @@ struct named_draft {
 	uint64_t until_ms;
 };
 
-static const struct namespace *tree(const struct keeper *k)
+static const struct namespace *tree(const struct retention *k)
 {
 	return journal_namespace(k->journal);
 }
 
-static void forget_draft(struct keeper *k, struct named_draft *d)
+static void forget_draft(struct retention *k, struct named_draft *d)
 {
 	list_remove(&d->link);
 	map_remove(&k->drafts, d->draft);
@@ -57,7 +57,7 @@ static void take_workers(struct named_draft *d, const schema_u32_array *workers)
 
 /* ---- steps ---- */
 
-static void step_made(struct keeper *k, const struct step_view *v)
+static void step_made(struct retention *k, const struct persist_op_view *v)
 {
 	struct named_draft *d = map_get(&k->drafts, v->staged.draft);
 	const struct staged_step step = {
@@ -81,16 +81,16 @@ static void step_made(struct keeper *k, const struct step_view *v)
 	map_put(&k->steps, v->number, mem_copy(&step, sizeof(step)));
 }
 
-static void follow_steps(struct keeper *k)
+static void follow_steps(struct retention *k)
 {
-	struct step_view v = { .number = k->seen.made };
+	struct persist_op_view v = { .number = k->seen.made };
 
-	while (steps_next(tree(k), v.number, &v))
+	while (persist_ops_next(tree(k), v.number, &v))
 		if (v.staged.draft)
 			step_made(k, &v);
 }
 
-static void forget_old_drafts(struct keeper *k)
+static void forget_old_drafts(struct retention *k)
 {
 	struct named_draft *d;
 
@@ -102,14 +102,14 @@ static void forget_old_drafts(struct keeper *k)
 	}
 }
 
-static void step_may_have_ended(struct keeper *k, uint64_t number)
+static void step_may_have_ended(struct retention *k, uint64_t number)
 {
 	struct staged_step *step = map_get(&k->steps, number);
 	struct named_draft *d;
-	struct step_view there;
+	struct persist_op_view there;
 	struct inode_view v;
 
-	if (!step || steps_get(tree(k), number, &there))
+	if (!step || persist_ops_get(tree(k), number, &there))
 		return;
 	d = map_get(&k->drafts, step->draft);
 	if (!namespace_get(tree(k), step->id, &v) && !v.staged.draft) {
@@ -133,7 +133,7 @@ static void step_may_have_ended(struct keeper *k, uint64_t number)
 	forget_old_drafts(k);
 }
 
-static void any_step_may_have_ended(struct keeper *k)
+static void any_step_may_have_ended(struct retention *k)
 {
 	uint64_t *numbers = mem_array(k->steps.used + 1, sizeof(*numbers));
 	const struct map_slot *slot;
@@ -148,7 +148,7 @@ static void any_step_may_have_ended(struct keeper *k)
 
 /* ---- records ---- */
 
-static void restaged(struct keeper *k, uint64_t id)
+static void restaged(struct retention *k, uint64_t id)
 {
 	struct named_draft *d;
 	struct inode_view v;
@@ -170,10 +170,10 @@ static bool removes_a_tree(const struct journal_record *record,
 		record->remove.what == REMOVE_ALL);
 }
 
-void keeper_applied(struct keeper *k, const struct journal_record *record,
-		    const struct namespace_result *res)
+void retention_applied(struct retention *k, const struct journal_record *record,
+		       const struct namespace_result *res)
 {
-	const struct steps_totals now = steps_totals(tree(k));
+	const struct persist_ops_totals now = persist_ops_totals(tree(k));
 	size_t i;
 
 	if (now.made != k->seen.made)
@@ -201,7 +201,7 @@ void keeper_applied(struct keeper *k, const struct journal_record *record,
 /* ---- what workers ask ---- */
 
 /* A worker that is to leave caches nothing more. */
-static bool stays_cached(const struct keeper *k, uint32_t worker,
+static bool stays_cached(const struct retention *k, uint32_t worker,
 			 const struct named_draft *d, struct file_info *as)
 {
 	const struct known_worker *w = workers_get(k->workers, worker);
@@ -221,8 +221,8 @@ static bool stays_cached(const struct keeper *k, uint32_t worker,
 	return true;
 }
 
-bool keeper_lets_go(struct keeper *k, uint32_t worker, struct draft_info *d,
-		    struct file_info *as)
+bool retention_lets_go(struct retention *k, uint32_t worker,
+		       struct draft_info *d, struct file_info *as)
 {
 	struct named_draft *named = map_get(&k->drafts, d->draft);
 	struct inode_view v;
@@ -254,11 +254,11 @@ bool keeper_lets_go(struct keeper *k, uint32_t worker, struct draft_info *d,
 
 /* ---- the ends ---- */
 
-void keeper_init(struct keeper *k, struct journal *journal,
-		 struct workers *workers, struct audience audience,
-		 unsigned durable)
+void retention_init(struct retention *k, struct journal *journal,
+		    struct workers *workers, struct audience audience,
+		    unsigned durable)
 {
-	*k = (struct keeper){ .journal = journal, .workers = workers };
+	*k = (struct retention){ .journal = journal, .workers = workers };
 	map_init(&k->steps);
 	map_init(&k->drafts);
 	list_init(&k->persisted);
@@ -266,17 +266,17 @@ void keeper_init(struct keeper *k, struct journal *journal,
 	replaced_init(&k->replaced, workers, &k->spare, audience);
 	durable_init(&k->durable, journal, workers, durable);
 	follow_steps(k);
-	k->seen = steps_totals(tree(k));
+	k->seen = persist_ops_totals(tree(k));
 }
 
-void keeper_stop(struct keeper *k)
+void retention_stop(struct retention *k)
 {
 	spare_stop(&k->spare);
 	replaced_stop(&k->replaced);
 	durable_stop(&k->durable);
 }
 
-bool keeper_idle(const struct keeper *k)
+bool retention_idle(const struct retention *k)
 {
 	return spare_idle(&k->spare) && replaced_idle(&k->replaced) &&
 	       durable_idle(&k->durable);
@@ -292,7 +292,7 @@ static void free_values(struct map *m)
 	map_close(m);
 }
 
-void keeper_close(struct keeper *k)
+void retention_close(struct retention *k)
 {
 	durable_close(&k->durable);
 	replaced_close(&k->replaced);

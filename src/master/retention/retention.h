@@ -15,36 +15,36 @@
 #include "master/retention/reclaimable.h"
 #include "master/retention/replaced.h"
 
-struct keeper {
+struct retention {
 	struct durable durable;
 	struct replaced replaced;
 
 	/* private */
 	struct journal *journal;
 	struct workers *workers;
-	struct spare spare;
-	struct map steps;         /* that name a draft, by number */
-	struct steps_totals seen; /* as of the last record */
-	struct map drafts;        /* that these name, or have named */
-	struct list persisted;    /* The latter; the oldest is the first. */
+	struct reclaimable spare;
+	struct map steps;               /* that name a draft, by number */
+	struct persist_ops_totals seen; /* as of the last record */
+	struct map drafts;              /* that these name, or have named */
+	struct list persisted; /* The latter; the oldest is the first. */
 };
 
 /* When the term begins, before any further record is applied.  `durable`: so
  * many workers are to have what is staged. */
-void keeper_init(struct keeper *k, struct journal *journal,
-		 struct workers *workers, struct audience audience,
-		 unsigned durable);
+void retention_init(struct retention *k, struct journal *journal,
+		    struct workers *workers, struct audience audience,
+		    unsigned durable);
 /* Begins nothing more; what is under way ends when the workers are stopped. */
-void keeper_stop(struct keeper *k);
-bool keeper_idle(const struct keeper *k);
-void keeper_close(struct keeper *k);
+void retention_stop(struct retention *k);
+bool retention_idle(const struct retention *k);
+void retention_close(struct retention *k);
 
 /* For each record that has changed the tree. */
-void keeper_applied(struct keeper *k, const struct journal_record *record,
-		    const struct namespace_result *res);
+void retention_applied(struct retention *k, const struct journal_record *record,
+		       const struct namespace_result *res);
 
 /* Whether a worker may drop this draft, which is right only while no other
  * master can lead.  If so `d->id` and `d->mark` say as which version it stays
  * cached, and `as` what that is; or `d->id` is 0. */
-bool keeper_lets_go(struct keeper *k, uint32_t worker, struct draft_info *d,
-		    struct file_info *as);
+bool retention_lets_go(struct retention *k, uint32_t worker,
+		       struct draft_info *d, struct file_info *as);

@@ -319,7 +319,7 @@ static void on_leads(void *owner, int code, const struct err *err)
 		learn_cluster(m);
 		set_leader(m, NULL);
 		m->term = term_begin(&o);
-		replaced_resume(&m->term->keeper.replaced, &m->ended);
+		replaced_resume(&m->term->retention.replaced, &m->ended);
 		compare_lead(&m->compare);
 		metric_set(METRIC_leads, 1);
 		metric_add(METRIC_terms, 1);

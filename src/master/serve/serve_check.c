@@ -101,8 +101,8 @@ static bool is_same(struct check_op *op, const struct inode_view *v,
 static bool is_ahead(struct check_op *op, const struct inode_view *v)
 {
 	return v->persistence != PERSISTED ||
-	       steps_hide_dir(tree(op), v->parent) ||
-	       steps_hide_name(tree(op), v->parent, v->name);
+	       persist_ops_hide_dir(tree(op), v->parent) ||
+	       persist_ops_hide_name(tree(op), v->parent, v->name);
 }
 
 /* Names. */

@@ -78,7 +78,8 @@ void serve_replication(void *role, struct rpc_call *call, const void *request)
 		return;
 	if (req->rebalance)
 		replicator_rebalance(&t->replicator, req->rate);
-	const struct durable_state staged = durable_state(&t->keeper.durable);
+	const struct durable_state staged =
+		durable_state(&t->retention.durable);
 	const struct replication_reply reply = {
 		.settled = s->settled && staged.settled,
 		.looked = !t->replicator.looking,

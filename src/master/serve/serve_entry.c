@@ -34,9 +34,9 @@ struct entry_op {
 	struct rpc_call *call;
 	uint64_t session, came_ms;
 	bool takes_turns;             /* as commit_turns.h says */
-	uint64_t steps_ended;         /* when it came */
+	uint64_t persist_ops_ended;   /* when it came */
 	struct journal_record record; /* points into the request */
-	struct groundwork groundwork;
+	struct precheck precheck;
 	struct journal_req journal;
 	struct timer again;
 	unsigned counted; /* bit i: in `commits` of the commit's i-th worker */
@@ -283,10 +283,10 @@ static bool awaits_settling(const struct entry_op *op)
 
 	return r->type == JOURNAL_remove && r->remove.cache_only &&
 	       t->state == TERM_SERVES &&
-	       steps_totals(tree(t)).settled < op->steps_ended &&
+	       persist_ops_totals(tree(t)).settled < op->persist_ops_ended &&
 	       loop_now_ms(t->o.loop) - op->came_ms < SETTLING_MS &&
-	       !groundwork_follow(tree(t), &r->remove.at, &v, NULL) &&
-	       steps_hide_name(tree(t), v.parent, v.name);
+	       !precheck_follow(tree(t), &r->remove.at, &v, NULL) &&
+	       persist_ops_hide_name(tree(t), v.parent, v.name);
 }
 
 static bool awaits_turn(const struct entry_op *op)
@@ -332,9 +332,9 @@ static void on_committed(struct journal_req *req,
 	on_changed(req, res);
 }
 
-static void on_groundwork(struct groundwork *g, int code, const struct err *err)
+static void on_groundwork(struct precheck *g, int code, const struct err *err)
 {
-	struct entry_op *op = container_of(g, struct entry_op, groundwork);
+	struct entry_op *op = container_of(g, struct entry_op, precheck);
 	struct journal_record *r = &op->record;
 	struct term *t = op->term;
 	struct inode_view v;
@@ -361,16 +361,16 @@ static void on_groundwork(struct groundwork *g, int code, const struct err *err)
 	if (r->type == JOURNAL_rename)
 		r->rename.unchecked = g->unchecked;
 	if (r->type == JOURNAL_create &&
-	    groundwork_follow(tree(t), &r->create.at, &v, NULL) == -ENOENT &&
+	    precheck_follow(tree(t), &r->create.at, &v, NULL) == -ENOENT &&
 	    v.mount && (v.flags & ATTR_WRITABLE))
 		r->create.type = write_type_of(tree(t), &v);
 	if (r->type == JOURNAL_link && !r->link.type &&
-	    groundwork_follow(tree(t), &r->link.to, &v, NULL) == -ENOENT)
+	    precheck_follow(tree(t), &r->link.to, &v, NULL) == -ENOENT)
 		r->link.type = write_type_of(tree(t), &v);
 	if (r->type == JOURNAL_remove && r->remove.what == REMOVE_ALL &&
-	    !groundwork_follow(tree(t), &r->remove.at, &v, NULL) &&
+	    !precheck_follow(tree(t), &r->remove.at, &v, NULL) &&
 	    S_ISDIR(v.mode))
-		replaced_add_tree(&t->keeper.replaced, v.id);
+		replaced_add_tree(&t->retention.replaced, v.id);
 	journal_submit(t->o.journal, r, &op->journal,
 		       op->counted ? on_committed : on_changed);
 }
@@ -384,8 +384,8 @@ static void lay_groundwork(struct entry_op *op)
 		journal_submit(op->term->o.journal, &op->record, &op->journal,
 			       on_changed);
 	else
-		groundwork_start(&op->groundwork, &op->term->loader,
-				 &op->record, on_groundwork);
+		precheck_start(&op->precheck, &op->term->loader, &op->record,
+			       on_groundwork);
 }
 
 /* Whether it may have been applied, too long ago for its result to be known.  A
@@ -419,7 +419,7 @@ static void start_change(struct term *t, struct rpc_call *call,
 	op->session = session;
 	op->takes_turns = takes_turns;
 	op->came_ms = loop_now_ms(t->o.loop);
-	op->steps_ended = steps_totals(tree(t)).ended;
+	op->persist_ops_ended = persist_ops_totals(tree(t)).ended;
 	op->record = *record;
 	op->record.stamp.client = origin.client;
 	op->record.stamp.sequence = origin.sequence;
@@ -457,7 +457,7 @@ static bool is_awaited(const struct term *t, const struct rename_request *req)
 	if (!req->confirms || !(req->keep || req->only) ||
 	    !(req->only || namespace_is_upgraded(tree(t))))
 		return false;
-	rv = groundwork_follow(tree(t), &req->to, &v, NULL);
+	rv = precheck_follow(tree(t), &req->to, &v, NULL);
 	if ((rv && rv != -ENOENT) || !v.mount)
 		return false;
 	return write_type_waits(req->type ? req->type

@@ -82,14 +82,14 @@ void serve_announce_face(void *role, struct rpc_call *call, const void *req)
 {
 	/* Clients are sent there with their credentials. */
 	if (proves_key(call))
-		faces_announce(&((struct term *)role)->faces, call, req);
+		gateways_announce(&((struct term *)role)->faces, call, req);
 }
 
 void serve_choose_face(void *role, struct rpc_call *call, const void *request)
 {
 	const struct choose_face_request *req = request;
 	struct choose_face_reply reply;
-	struct face_wish wish = { 0 };
+	struct gateway_query wish = { 0 };
 	struct term *t = role;
 	struct spread s;
 	char *address;
@@ -103,7 +103,7 @@ void serve_choose_face(void *role, struct rpc_call *call, const void *request)
 		 * later block would get it by way of the first one's host. */
 		wish.own_host = req->offset == 0 && s.blocks > 1;
 	}
-	address = faces_choose(&t->faces, req, &wish);
+	address = gateways_choose(&t->faces, req, &wish);
 	reply.address = str_of(address ? address : "");
 	rpc_reply(call, &reply);
 	free(address);
@@ -136,7 +136,7 @@ void serve_block_hosts(void *role, struct rpc_call *call, const void *request)
 		n = spread_workers(&s, (uint32_t)block, workers);
 		for (i = 0; i < n; i++) {
 			hosts[reply.hosts.n] =
-				faces_host_of(&t->faces, workers[i]);
+				gateways_host_of(&t->faces, workers[i]);
 			hosts[reply.hosts.n++].block = (uint32_t)block;
 		}
 	}

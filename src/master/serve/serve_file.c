@@ -58,7 +58,7 @@ void serve_file(void *role, struct rpc_call *call, const void *request)
 	const struct file_request *req = request;
 	struct term *t = role;
 	const struct file_info *replaced =
-		replaced_get(&t->keeper.replaced, req->id);
+		replaced_get(&t->retention.replaced, req->id);
 	struct file_reply reply = { 0 };
 	uint32_t holders[FILE_HOLDERS];
 	struct file_infos infos;

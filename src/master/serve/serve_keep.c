@@ -35,15 +35,15 @@ void serve_keep(void *role, struct rpc_call *call, const void *request)
 	}
 	if (req->crowded) {
 		persister_hurry(&t->persister);
-		replaced_crowded(&t->keeper.replaced);
+		replaced_crowded(&t->retention.replaced);
 	}
 	reply.unneeded.at = unneeded = mem_array(n + 1, sizeof(*unneeded));
 	reply.cached.at = cached = mem_array(n + 1, sizeof(*cached));
 	for (i = 0; i < n; i++) {
 		d = &unneeded[reply.unneeded.n];
 		*d = req->drafts.at[i];
-		if (!keeper_lets_go(&t->keeper, req->worker, d,
-				    &cached[reply.cached.n]))
+		if (!retention_lets_go(&t->retention, req->worker, d,
+				       &cached[reply.cached.n]))
 			continue;
 		reply.unneeded.n++;
 		reply.cached.n += d->id != 0;

@@ -568,8 +568,9 @@ static void list_dir(struct term *t, struct rpc_call *call,
 {
 	/* A directory that is being merged does not become complete, and is
 	 * listed for its first page only. */
-	const bool known = !dir->mount || dir->complete_ms || req->known ||
-			   (req->after && steps_dir_waits(tree(t), dir->id));
+	const bool known =
+		!dir->mount || dir->complete_ms || req->known ||
+		(req->after && persist_ops_dir_waits(tree(t), dir->id));
 	const bool as_known = req->refresh || req->after || req->known;
 
 	if (S_ISDIR(dir->mode) && !as_known)

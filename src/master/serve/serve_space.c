@@ -127,8 +127,9 @@ void serve_space(void *role, struct rpc_call *call, const void *request)
 	const struct space_request *req = request;
 	const struct term *t = role;
 	const struct namespace *ns = journal_namespace(t->o.journal);
-	struct write_plan plan = { .durable =
-					   t->keeper.durable.repairs.copies };
+	struct write_plan plan = {
+		.durable = t->retention.durable.repairs.copies
+	};
 	struct space_reply reply = { 0 };
 	struct namespace_totals totals;
 	struct inode_view v;

@@ -51,7 +51,7 @@ static void reply_registered(struct term *t, struct rpc_call *call,
 
 	reply.heard = workers_register(&t->workers, id, req);
 	heeder_registered(&t->heeder, id);
-	durable_registered(&t->keeper.durable, id);
+	durable_registered(&t->retention.durable, id);
 	expiry_wait(&t->expiry);
 	if (t->workers.n_live >= t->gathering.known)
 		gather_tell_set(t);
@@ -246,7 +246,7 @@ static void gather_tell_set(struct term *t)
 	struct list *link;
 
 	t->gathering.waiting = false;
-	durable_look(&t->keeper.durable, 0);
+	durable_look(&t->retention.durable, 0);
 	replicator_look(&t->replicator, 0);
 	while ((link = list_pop_front(&t->gathering.calls))) {
 		g = list_entry(link, struct gatherer, link);

@@ -48,7 +48,7 @@ static void on_workers(void *owner)
 	if (t->gathering.waiting)
 		return;
 	replicator_look(&t->replicator, BACK_MS);
-	durable_look(&t->keeper.durable, BACK_MS);
+	durable_look(&t->retention.durable, BACK_MS);
 }
 
 /* Effects of what was applied. */
@@ -61,7 +61,7 @@ void term_applied(struct term *t, const struct journal_record *record,
 	if (res->code)
 		return;
 	sessions_applied(&t->sessions, res);
-	keeper_applied(&t->keeper, record, res);
+	retention_applied(&t->retention, record, res);
 	reclaimer_look(&t->reclaimer);
 	persister_applied(&t->persister, record);
 	namespace_totals(tree(t), &totals);
@@ -70,7 +70,7 @@ void term_applied(struct term *t, const struct journal_record *record,
 		workers_retire(&t->workers, record->decommission.worker,
 			       !record->decommission.back);
 	if (record->type == JOURNAL_decommission)
-		durable_look(&t->keeper.durable, 0);
+		durable_look(&t->retention.durable, 0);
 	if (record->type == JOURNAL_decommission ||
 	    record->type == JOURNAL_rule)
 		replicator_look(&t->replicator, 0);
@@ -195,24 +195,25 @@ static void init_parts(struct term *t)
 	lock_keeper_init(&t->locks, t->o.loop, t->o.journal);
 	replicator_init(&t->replicator, &replicator);
 	workers_init(&t->workers, &workers);
-	faces_init(&t->faces, &t->workers);
+	gateways_init(&t->faces, &t->workers);
 	journal_numbers(t->o.journal, &numbers);
 	workers_lead(&t->workers, numbers.begun);
-	keeper_init(&t->keeper, t->o.journal, &t->workers,
-		    (struct audience){ audience_position, audience_has_heard,
-				       &t->sessions },
-		    t->o.durable);
+	retention_init(&t->retention, t->o.journal, &t->workers,
+		       (struct audience){ audience_position, audience_has_heard,
+					  &t->sessions },
+		       t->o.durable);
 	heeder_init(&t->heeder, t->o.loop, &t->workers);
 	expiry_init(&t->expiry, t->o.loop, t->o.journal, &t->workers);
 	jobs_init(&t->jobs, &jobs);
 	reclaimer_init(&t->reclaimer, t->o.loop, t->o.journal);
 }
 
-static bool holds_step(void *owner, const struct step_view *step, bool awaited)
+static bool holds_step(void *owner, const struct persist_op_view *step,
+		       bool awaited)
 {
 	const struct term *t = owner;
 
-	return replaced_holds(&t->keeper.replaced, step, awaited);
+	return replaced_holds(&t->retention.replaced, step, awaited);
 }
 
 static void begin_persisting(struct term *t)
@@ -281,7 +282,7 @@ static bool is_quiet(const struct term *t)
 	return !t->calls && !t->reclaimer.waiting && jobs_idle(&t->jobs) &&
 	       lock_keeper_idle(&t->locks) && heeder_idle(&t->heeder) &&
 	       expiry_idle(&t->expiry) && persister_idle(&t->persister) &&
-	       keeper_idle(&t->keeper) && loader_idle(&t->loader) &&
+	       retention_idle(&t->retention) && loader_idle(&t->loader) &&
 	       syncer_idle(&t->syncer) && replicator_idle(&t->replicator) &&
 	       sessions_idle(&t->sessions);
 }
@@ -310,11 +311,11 @@ void term_end(struct term *t, uint64_t drain_ms, void (*ended)(void *owner),
 	jobs_stop(&t->jobs);
 	persister_stop(&t->persister);
 	heeder_stop(&t->heeder);
-	keeper_stop(&t->keeper);
+	retention_stop(&t->retention);
 	syncer_stop(&t->syncer);
 	sessions_stop(&t->sessions);
 	lock_keeper_stop(&t->locks);
-	faces_stop(&t->faces);
+	gateways_stop(&t->faces);
 	expiry_stop(&t->expiry);
 	reclaimer_stop(&t->reclaimer);
 	replicator_stop(&t->replicator);
@@ -339,7 +340,7 @@ void term_free(struct term *t)
 	lock_keeper_close(&t->locks);
 	heeder_close(&t->heeder);
 	persister_close(&t->persister);
-	keeper_close(&t->keeper);
+	retention_close(&t->retention);
 	workers_close(&t->workers);
 	replicator_close(&t->replicator);
 	loader_close(&t->loader);

@@ -61,14 +61,14 @@ struct term {
 	struct sessions sessions;
 	struct lock_keeper locks;
 	struct workers workers;
-	struct faces faces;
+	struct gateways faces;
 	struct heeder heeder;
 	struct expiry expiry;
 	struct jobs jobs;
 	struct reclaimer reclaimer;
 	struct replicator replicator;
 	struct persister persister;
-	struct keeper keeper;
+	struct retention retention;
 	struct commit_turns commit_turns;
 	unsigned calls; /* that are not answered yet */
 

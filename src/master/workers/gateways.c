@@ -8,11 +8,11 @@
 #include "base/mem.h"
 
 struct known_face {
-	struct faces *faces;
+	struct gateways *faces;
 	struct list link;
 	const struct known_worker *worker;
 	char *address; /* where it listens */
-	char *ips[FACE_IPS_MAX];
+	char *ips[GATEWAY_IPS_MAX];
 	size_t n_ips;
 	struct rpc_call *held; /* NULL: the next announcement is awaited */
 	struct timer timer;    /* until the answer, or else its end */
@@ -91,9 +91,9 @@ static const char *outer_address(const struct known_worker *k, bool v6_too)
 
 /* ---- announcements ---- */
 
-void faces_init(struct faces *f, struct workers *workers)
+void gateways_init(struct gateways *f, struct workers *workers)
 {
-	*f = (struct faces){ .workers = workers };
+	*f = (struct gateways){ .workers = workers };
 	map_init(&f->by_worker);
 	list_init(&f->all);
 }
@@ -116,7 +116,7 @@ static void face_end(struct known_face *face, int code)
 	free(face);
 }
 
-void faces_stop(struct faces *f)
+void gateways_stop(struct gateways *f)
 {
 	struct list *l;
 
@@ -143,7 +143,7 @@ static void on_timer(struct timer *timer)
 	}
 	rpc_reply(face->held, &reply);
 	face->held = NULL;
-	loop_timer_start(face->faces->workers->o.loop, timer, FACES_GRACE_MS,
+	loop_timer_start(face->faces->workers->o.loop, timer, GATEWAYS_GRACE_MS,
 			 on_timer);
 }
 
@@ -161,7 +161,7 @@ static bool is_beside(const struct known_worker *k,
 
 /* Only a face's first announcement looks through all workers. */
 static const struct known_worker *worker_beside(
-	const struct faces *f, const struct announce_face_request *req)
+	const struct gateways *f, const struct announce_face_request *req)
 {
 	const struct known_face *face = map_get(&f->by_worker, req->worker);
 	size_t i;
@@ -174,8 +174,8 @@ static const struct known_worker *worker_beside(
 	return NULL;
 }
 
-void faces_announce(struct faces *f, struct rpc_call *call,
-		    const struct announce_face_request *req)
+void gateways_announce(struct gateways *f, struct rpc_call *call,
+		       const struct announce_face_request *req)
 {
 	const struct announce_face_reply nobody = { 0 };
 	const struct known_worker *k = worker_beside(f, req);
@@ -203,13 +203,13 @@ void faces_announce(struct faces *f, struct rpc_call *call,
 		rpc_reply(face->held, &nobody);
 	forget_addresses(face);
 	face->address = mem_strn(req->address.ptr, req->address.len);
-	while (face->n_ips < req->ips.n && face->n_ips < FACE_IPS_MAX) {
+	while (face->n_ips < req->ips.n && face->n_ips < GATEWAY_IPS_MAX) {
 		ip = &req->ips.at[face->n_ips];
 		face->ips[face->n_ips++] = mem_strn(ip->ptr, ip->len);
 	}
 	face->held = call;
 	loop_timer_stop(&face->timer);
-	loop_timer_start(f->workers->o.loop, &face->timer, FACE_HOLD_MS,
+	loop_timer_start(f->workers->o.loop, &face->timer, GATEWAY_HOLD_MS,
 			 on_timer);
 	rpc_call_on_cancel(call, on_gone, face);
 }
@@ -285,7 +285,7 @@ static void consider(struct choice *c, const struct asker *a,
 }
 
 /* Those that are equally near take turns. */
-static struct choice choose_any(struct faces *f, const struct asker *a)
+static struct choice choose_any(struct gateways *f, const struct asker *a)
 {
 	struct choice best = { 0 };
 	struct known_face *face;
@@ -303,8 +303,8 @@ static struct choice choose_any(struct faces *f, const struct asker *a)
 	return best;
 }
 
-char *faces_choose(struct faces *f, const struct choose_face_request *req,
-		   const struct face_wish *wish)
+char *gateways_choose(struct gateways *f, const struct choose_face_request *req,
+		      const struct gateway_query *wish)
 {
 	static const char mapped[] = "::ffff:";
 	struct asker a = { .req = req, .client = req->client };
@@ -331,7 +331,7 @@ char *faces_choose(struct faces *f, const struct choose_face_request *req,
 			  host.ptr, port_in(best.face->address));
 }
 
-struct block_host faces_host_of(const struct faces *f, uint32_t worker)
+struct block_host gateways_host_of(const struct gateways *f, uint32_t worker)
 {
 	const struct known_face *face = map_get(&f->by_worker, worker);
 	const struct known_worker *k =

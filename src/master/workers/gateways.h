@@ -11,24 +11,24 @@
 #include "master/workers/workers.h"
 #include "rpc/server.h"
 
-#define FACES_GRACE_MS 2000 /* from an answer to the next announcement */
+#define GATEWAYS_GRACE_MS 2000 /* from an answer to the next announcement */
 
-struct faces {
+struct gateways {
 	struct workers *workers;
 	struct map by_worker;
 	struct list all; /* Who was chosen longest ago is first. */
 	bool stopped;
 };
 
-void faces_init(struct faces *f, struct workers *workers);
+void gateways_init(struct gateways *f, struct workers *workers);
 /* Answers what is held, forgets all, and refuses who comes from now on. */
-void faces_stop(struct faces *f);
+void gateways_stop(struct gateways *f);
 
 /* Answers the call, at once or later. */
-void faces_announce(struct faces *f, struct rpc_call *call,
-		    const struct announce_face_request *req);
+void gateways_announce(struct gateways *f, struct rpc_call *call,
+		       const struct announce_face_request *req);
 
-struct face_wish {
+struct gateway_query {
 	uint32_t workers[BLOCK_HOSTS_EACH];
 	unsigned n;
 	bool own_host; /* Any face on the client's host is better than these. */
@@ -39,8 +39,8 @@ struct face_wish {
  * either case one on the client's host comes first.  Returns HOST:PORT, which
  * the caller frees; NULL: the client stays where it has asked.
  */
-char *faces_choose(struct faces *f, const struct choose_face_request *req,
-		   const struct face_wish *wish);
+char *gateways_choose(struct gateways *f, const struct choose_face_request *req,
+		      const struct gateway_query *wish);
 
 /* All but `block` of a live worker; good until the loop's next task. */
-struct block_host faces_host_of(const struct faces *f, uint32_t worker);
+struct block_host gateways_host_of(const struct gateways *f, uint32_t worker);

@@ -142,7 +142,7 @@ bool storage_stat(struct objects *s, const char *dir, const char *name,
 }
 
 static void set_attrs(struct objects *s, struct object *o,
-		      const struct step_view *step, struct outcome *out)
+		      const struct persist_op_view *step, struct outcome *out)
 {
 	if (!s->flat) {
 		o->mode = step->mode;
@@ -202,7 +202,7 @@ static bool copy_one(struct objects *s, uint64_t step, const char *from,
 	return false;
 }
 
-bool storage_step(struct objects *s, const struct step_view *step,
+bool storage_step(struct objects *s, const struct persist_op_view *step,
 		  struct outcome *out,
 		  void (*moved)(uint64_t step, const char *below,
 				const char *was, const char *version))
@@ -215,25 +215,26 @@ bool storage_step(struct objects *s, const struct step_view *step,
 	snprintf(to, sizeof(to), "%.*s", (int)step->to.len,
 		 (const char *)step->to.ptr);
 	o = objects_find(s, path);
-	*out = (struct outcome){ STEP_DONE };
-	if (s->flat && (step->kind == STEP_ATTRS ||
-			(step->kind == STEP_PUT && !S_ISREG(step->mode)))) {
-		out->result = STEP_NOT_STORABLE;
-		if (step->kind == STEP_PUT && o)
+	*out = (struct outcome){ PERSIST_OP_DONE };
+	if (s->flat &&
+	    (step->kind == PERSIST_OP_ATTRS ||
+	     (step->kind == PERSIST_OP_PUT && !S_ISREG(step->mode)))) {
+		out->result = PERSIST_OP_NOT_STORABLE;
+		if (step->kind == PERSIST_OP_PUT && o)
 			objects_remove(s, path);
-	} else if (step->kind == STEP_PUT) {
+	} else if (step->kind == PERSIST_OP_PUT) {
 		o = storage_put(s, path, step->mode, step->staged.draft);
 		set_attrs(s, o, step, out);
-	} else if (step->kind == STEP_ATTRS) {
+	} else if (step->kind == PERSIST_OP_ATTRS) {
 		assert_non_null(o);
 		touch(s, o, out);
 		set_attrs(s, o, step, out);
-	} else if (step->kind == STEP_MOVE) {
+	} else if (step->kind == PERSIST_OP_MOVE) {
 		if (s->flat && S_ISDIR(step->mode))
 			return copy_one(s, step->number, path, to, moved);
 		move_one(s, path, to, out);
 	} else {
-		assert_true(step->kind == STEP_DELETE_TREE ||
+		assert_true(step->kind == PERSIST_OP_DELETE_TREE ||
 			    !objects_below(s, path));
 		objects_remove(s, path);
 	}

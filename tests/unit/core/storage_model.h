@@ -58,7 +58,7 @@ bool storage_stat(struct objects *s, const char *dir, const char *name,
 
 /* What a step has done, until the journal has it. */
 struct outcome {
-	enum step_result result;
+	enum persist_op_result result;
 	char version[24], was[24];
 	bool has_attrs;
 };
@@ -66,7 +66,7 @@ struct outcome {
 /* Carries a step out, which must be possible.  A flat storage moves only one
  * file of a directory a time: `moved` is told before the source goes, and false
  * says that there is more to do. */
-bool storage_step(struct objects *s, const struct step_view *step,
+bool storage_step(struct objects *s, const struct persist_op_view *step,
 		  struct outcome *out,
 		  void (*moved)(uint64_t step, const char *below,
 				const char *was, const char *version));

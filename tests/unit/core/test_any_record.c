@@ -68,13 +68,15 @@ static void apply_any(bool writes)
 		"\2\0\0\0\1\0\7\0....\2\0\7\0....\4\0\7\0...."
 		"\20\0\7\0....\40\0\7\0....";
 	const uint64_t id = any_id();
-	const uint64_t step = (writes ? steps_totals(t.ns).made : 0) - roll(4);
+	const uint64_t step =
+		(writes ? persist_ops_totals(t.ns).made : 0) - roll(4);
 	const uint32_t mode = modes[roll(6)] | 02750, few = roll(7);
 	const uint32_t bits = roll(256), new = writes ? bits : 0;
 	const schema_bytes text = bytes(any_text());
 	const schema_str path = { text.ptr, text.len };
 	const struct path_at a = any_at(), b = any_at();
-	const struct step_end end = { step, few % 4, text, text, bits & 1 };
+	const struct persist_op_end end = { step, few % 4, text, text,
+					    bits & 1 };
 	const struct found f = { bytes(bits & 1 ? "a" : "f"), mode,
 				 .mtime_ns = bits & 8, .version = text };
 	const struct mount_option writable = { { WRITABLE_OPTION, 16 },

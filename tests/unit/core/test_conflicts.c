@@ -33,7 +33,7 @@ static struct {
 	bool keeps_theirs; /* no call is made that may replace their files */
 	bool keeps_times;  /* as a directory does, and no object store */
 	/* The first step has been carried out, and its end is on its way. */
-	struct step_end end;
+	struct persist_op_end end;
 	char version[16], was[16];
 } m;
 
@@ -106,7 +106,7 @@ static struct object *store(schema_bytes path, uint64_t content)
 
 /* ---- steps ---- */
 
-static bool is_met(const struct step_condition *c, const struct object *o)
+static bool is_met(const struct persist_op_condition *c, const struct object *o)
 {
 	if (c->kind == REQUIRES_NOTHING ||
 	    (o && c->unsure && m.keeps_times && o->content == c->length &&
@@ -123,16 +123,16 @@ static void describe(const struct object *o)
 	strcpy(m.version, o ? o->version : "");
 }
 
-static void write_object(const struct step_view *s, struct object *source)
+static void write_object(const struct persist_op_view *s, struct object *source)
 {
 	const schema_bytes path = source ? s->to : s->path;
 	struct object *o = stored(path);
-	struct step_condition c;
+	struct persist_op_condition c;
 	uint64_t tag_step;
 
-	steps_condition(t.ns, s, &c, &tag_step);
+	persist_ops_condition(t.ns, s, &c, &tag_step);
 	if (!is_met(&c, o) && !(o && o->tag_step == tag_step)) {
-		m.end.result = STEP_CONFLICT;
+		m.end.result = PERSIST_OP_CONFLICT;
 		describe(o);
 		return;
 	}
@@ -150,28 +150,28 @@ static void write_object(const struct step_view *s, struct object *source)
 	}
 }
 
-static void carry_out(const struct step_view *s, bool flawless)
+static void carry_out(const struct persist_op_view *s, bool flawless)
 {
 	struct object *o = stored(s->path);
-	struct step_condition c;
+	struct persist_op_condition c;
 	uint64_t tag_step;
 
-	m.end = (struct step_end){ .step = s->number };
+	m.end = (struct persist_op_end){ .step = s->number };
 	m.version[0] = m.was[0] = '\0';
-	if (s->kind == STEP_PUT && !flawless && !s->to.len && !rnd(6)) {
+	if (s->kind == PERSIST_OP_PUT && !flawless && !s->to.len && !rnd(6)) {
 		/* An attempt whose answer was lost may have come first. */
-		if (steps_condition(t.ns, s, &c, &tag_step) && rnd(2))
+		if (persist_ops_condition(t.ns, s, &c, &tag_step) && rnd(2))
 			write_object(s, NULL);
-		m.end.result = STEP_GIVEN_UP;
+		m.end.result = PERSIST_OP_GIVEN_UP;
 		o = stored(s->path);
 		describe(o && c.kind && o->tag_step == tag_step ? o : NULL);
-	} else if (s->kind == STEP_PUT) {
+	} else if (s->kind == PERSIST_OP_PUT) {
 		write_object(s, NULL);
-	} else if (s->kind == STEP_MOVE && o) {
+	} else if (s->kind == PERSIST_OP_MOVE && o) {
 		write_object(s, o);
-	} else if (s->kind == STEP_DELETE) {
+	} else if (s->kind == PERSIST_OP_DELETE) {
 		erase(o);
-	} else if (s->kind == STEP_ATTRS && o) {
+	} else if (s->kind == PERSIST_OP_ATTRS && o) {
 		strcpy(m.was, o->version);
 		new_version(o);
 		strcpy(m.version, o->version);
@@ -181,9 +181,9 @@ static void carry_out(const struct step_view *s, bool flawless)
 /* Takes the first step a little further; false: there is none. */
 static bool work(bool flawless)
 {
-	struct step_view s;
+	struct persist_op_view s;
 
-	if (!steps_next(t.ns, 0, &s))
+	if (!persist_ops_next(t.ns, 0, &s))
 		return false;
 	if (m.end.step != s.number) {
 		carry_out(&s, flawless);
@@ -201,7 +201,7 @@ static bool claim(void)
 {
 	struct backlog_view b;
 
-	return backlog_next(t.ns, BACKLOG_DUE, 0, &b) &&
+	return backlog_next(t.ns, BACKLOG_QUEUED, 0, &b) &&
 	       APPLY(persist, .claimed = { &b.ino, 1 }) == 0;
 }
 
@@ -408,7 +408,7 @@ static struct path_at start_with_a_put(void)
 
 static void give_up(uint64_t step)
 {
-	m.end = (struct step_end){ step, STEP_GIVEN_UP };
+	m.end = (struct persist_op_end){ step, PERSIST_OP_GIVEN_UP };
 	m.version[0] = m.was[0] = '\0';
 }
 
@@ -417,12 +417,12 @@ static void give_up(uint64_t step)
 static void replace_thrice(unsigned begun)
 {
 	const struct path_at at = start_with_a_put();
-	struct step_view s;
+	struct persist_op_view s;
 
 	for (unsigned i = 0; i < 3; i++)
 		replace_version(at);
 	for (unsigned i = 0; i < 3; i++) {
-		assert_true(steps_next(t.ns, 0, &s));
+		assert_true(persist_ops_next(t.ns, 0, &s));
 		if (!(begun >> i & 1))
 			give_up(s.number);
 		else
@@ -476,7 +476,7 @@ static void theirs_of_the_same_length_is_kept(void **state ATTR_UNUSED)
 	for (unsigned before = 0; before < 2; before++) {
 		const struct path_at at = start_with_a_put();
 		const uint64_t length = m.contents;
-		struct step_view s;
+		struct persist_op_view s;
 
 		if (!before)
 			work(true);
@@ -484,7 +484,7 @@ static void theirs_of_the_same_length_is_kept(void **state ATTR_UNUSED)
 		if (before)
 			work(true);
 		replace_version(at);
-		assert_true(steps_next(t.ns, 0, &s));
+		assert_true(persist_ops_next(t.ns, 0, &s));
 		work(true);
 		if (before) /* The step has gone on, and is given up now. */
 			give_up(s.number);
@@ -585,13 +585,13 @@ static void a_replaced_chmod_does_not_adopt_theirs(void **state ATTR_UNUSED)
 	for (unsigned begun = 0; begun < 2; begun++) {
 		const struct path_at at = start_with_a_put();
 		const uint64_t length = m.contents;
-		struct step_view s;
+		struct persist_op_view s;
 
 		finish();
 		store(at.path, length);
 		change_mode(at);
 		replace_version(at);
-		assert_true(steps_next(t.ns, 0, &s));
+		assert_true(persist_ops_next(t.ns, 0, &s));
 		if (!begun)
 			give_up(s.number);
 		expect_conflict_at(at, length);
@@ -604,11 +604,11 @@ static void a_put_that_was_given_up_does_not_adopt_theirs(
 	for (unsigned begun = 0; begun < 2; begun++) {
 		const struct path_at at = start_with_a_put();
 		const uint64_t length = m.contents;
-		struct step_view s;
+		struct persist_op_view s;
 
 		store(at.path, length);
 		replace_version(at);
-		assert_true(steps_next(t.ns, 0, &s));
+		assert_true(persist_ops_next(t.ns, 0, &s));
 		give_up(s.number);
 		if (begun)
 			report_earlier_attempt(length);
@@ -621,11 +621,11 @@ static void a_put_without_an_answer_is_known_by_its_time(
 {
 	const struct path_at at = start_with_a_put();
 	const uint64_t length = m.contents;
-	struct step_view s;
+	struct persist_op_view s;
 
 	m.keeps_times = true;
 	replace_version(at);
-	assert_true(steps_next(t.ns, 0, &s));
+	assert_true(persist_ops_next(t.ns, 0, &s));
 	work(true);
 	give_up(s.number);
 	report_earlier_attempt(length);
@@ -640,7 +640,7 @@ static void a_replaced_move_keeps_its_condition(void **state ATTR_UNUSED)
 		const struct path_at at = start_with_a_put();
 		const struct path_at from = { at.dir, bytes("from") };
 		const struct path_at to = { at.dir, bytes("to") };
-		struct step_view s;
+		struct persist_op_view s;
 		uint64_t length;
 
 		finish();
@@ -659,8 +659,9 @@ static void a_replaced_move_keeps_its_condition(void **state ATTR_UNUSED)
 		if (how & 4)
 			replace_version(to);
 		/* The leader gives up the puts of replaced files at `to`. */
-		while (steps_next(t.ns, 0, &s) && s.length != m.contents) {
-			if (s.kind == STEP_PUT && is("to", s.path))
+		while (persist_ops_next(t.ns, 0, &s) &&
+		       s.length != m.contents) {
+			if (s.kind == PERSIST_OP_PUT && is("to", s.path))
 				give_up(s.number);
 			work(true);
 		}

@@ -61,13 +61,13 @@ static void it_follows_what_goes_on(void **state ATTR_UNUSED)
 static void a_part_of_what_is_read_is_asked_for_again(void **state ATTR_UNUSED)
 {
 	const uint64_t len = 64 << 10;
-	struct second_budget b;
+	struct hedge_budget b;
 	uint64_t i, again = 0;
 
-	second_budget_init(&b);
+	hedge_budget_init(&b);
 	for (i = 0; i < 100000; i++) {
-		again += second_budget_spend(&b, len);
-		second_budget_earn(&b, len);
+		again += hedge_budget_spend(&b, len);
+		hedge_budget_earn(&b, len);
 	}
 	assert_in_range(again * len, 100000 * len / 100,
 			100000 * len / 100 + SECOND_MOST);
@@ -75,18 +75,18 @@ static void a_part_of_what_is_read_is_asked_for_again(void **state ATTR_UNUSED)
 
 static void what_came_to_nothing_is_given_back(void **state ATTR_UNUSED)
 {
-	struct second_budget b;
+	struct hedge_budget b;
 	unsigned n = 0;
 
-	second_budget_init(&b);
-	assert_false(second_budget_spend(&b, 4 << 20));
-	second_budget_earn(&b, UINT32_MAX);
-	while (second_budget_spend(&b, 4 << 20)) {
-		second_budget_return(&b, 4 << 20);
+	hedge_budget_init(&b);
+	assert_false(hedge_budget_spend(&b, 4 << 20));
+	hedge_budget_earn(&b, UINT32_MAX);
+	while (hedge_budget_spend(&b, 4 << 20)) {
+		hedge_budget_return(&b, 4 << 20);
 		n++;
 	}
 	assert_int_equal(n, (SECOND_MOST - (4 << 20)) / (16 << 10));
-	second_budget_return(&b, UINT32_MAX);
+	hedge_budget_return(&b, UINT32_MAX);
 	assert_int_equal(b.bytes, SECOND_MOST);
 }
 

@@ -135,11 +135,11 @@ static bool paths_overlap(schema_bytes a, schema_bytes b)
 	       (a.len == b.len || longer[n] == '/');
 }
 
-static bool may_begin(const struct step_view *s)
+static bool may_begin(const struct persist_op_view *s)
 {
-	struct step_view e = { 0 };
+	struct persist_op_view e = { 0 };
 
-	while (steps_next(t.ns, e.number, &e) && e.number < s->number)
+	while (persist_ops_next(t.ns, e.number, &e) && e.number < s->number)
 		if (paths_overlap(e.path, s->path) ||
 		    paths_overlap(e.path, s->to) ||
 		    paths_overlap(e.to, s->path) || paths_overlap(e.to, s->to))
@@ -158,11 +158,11 @@ static void on_moved(uint64_t step, const char *below, const char *was,
 
 static void end_step(uint64_t number, const struct outcome *o)
 {
-	const struct step_end end = { .step = number,
-				      .result = o->result,
-				      .version = bytes(o->version),
-				      .was = bytes(o->was),
-				      .has_attrs = o->has_attrs };
+	const struct persist_op_end end = { .step = number,
+					    .result = o->result,
+					    .version = bytes(o->version),
+					    .was = bytes(o->was),
+					    .has_attrs = o->has_attrs };
 
 	assert_int_equal(APPLY(persist, .ends = { &end, 1 }), 0);
 }
@@ -186,15 +186,15 @@ static uint64_t content_at(const struct file_info *f,
 
 /* Other writers act only while nothing is to be persisted, so a condition that
  * fails is a false conflict. */
-static void check_condition(const struct step_view *s)
+static void check_condition(const struct persist_op_view *s)
 {
-	const schema_bytes path = s->kind == STEP_MOVE ? s->to : s->path;
+	const schema_bytes path = s->kind == PERSIST_OP_MOVE ? s->to : s->path;
 	const struct object *target =
 		objects_find(&m.storage, strndupa(path.ptr, path.len));
-	struct step_condition c;
+	struct persist_op_condition c;
 	uint64_t tag;
 
-	if (!steps_condition(t.ns, s, &c, &tag))
+	if (!persist_ops_condition(t.ns, s, &c, &tag))
 		return;
 	if (c.unsure && !m.storage.flat && target &&
 	    length_of(target->content) == c.length &&
@@ -213,26 +213,26 @@ static void check_condition(const struct step_view *s)
 }
 
 /* False: it has to be given up. */
-static bool carry_out(struct step_view s)
+static bool carry_out(struct persist_op_view s)
 {
 	struct file_strings strings;
 	struct file_info source;
 	struct inode_view v;
 
-	if (s.kind == STEP_ATTRS && namespace_get_ino(t.ns, s.ino, &v))
+	if (s.kind == PERSIST_OP_ATTRS && namespace_get_ino(t.ns, s.ino, &v))
 		return false;
-	if (step_needs_source(&s)) {
-		if (step_source(t.ns, &s, &source, &strings))
+	if (persist_op_needs_source(&s)) {
+		if (persist_op_source(t.ns, &s, &source, &strings))
 			return false;
 		s.staged.draft = content_at(&source, &strings);
 		m.copies += source.path.len > 0;
 		m.uploads += source.path.len == 0;
 	} else {
-		m.uploads += s.kind == STEP_PUT && S_ISREG(s.mode);
+		m.uploads += s.kind == PERSIST_OP_PUT && S_ISREG(s.mode);
 	}
 	check_condition(&s);
-	m.moves += s.kind == STEP_MOVE;
-	m.deletes += s.kind == STEP_DELETE;
+	m.moves += s.kind == PERSIST_OP_MOVE;
+	m.deletes += s.kind == PERSIST_OP_DELETE;
 	m.done[s.number] =
 		storage_step(&m.storage, &s, &m.outcomes[s.number], on_moved);
 	return true;
@@ -241,10 +241,10 @@ static bool carry_out(struct step_view s)
 /* Takes one of the steps that may go on a little further; false: none waits. */
 static bool work(bool flawless)
 {
-	struct step_view s = { 0 }, chosen;
+	struct persist_op_view s = { 0 }, chosen;
 	unsigned n = 0;
 
-	while (steps_next(t.ns, s.number, &s))
+	while (persist_ops_next(t.ns, s.number, &s))
 		if (may_begin(&s) && rnd(++n) == 0)
 			chosen = s;
 	if (!n)
@@ -252,11 +252,11 @@ static bool work(bool flawless)
 	assert_true(chosen.number < STEPS);
 	if (m.done[chosen.number])
 		end_step(chosen.number, &m.outcomes[chosen.number]);
-	else if ((!flawless && chosen.kind == STEP_PUT && !chosen.to.len &&
-		  S_ISREG(chosen.mode) && rnd(10) == 0) ||
+	else if ((!flawless && chosen.kind == PERSIST_OP_PUT &&
+		  !chosen.to.len && S_ISREG(chosen.mode) && rnd(10) == 0) ||
 		 !carry_out(chosen))
 		end_step(chosen.number,
-			 &(struct outcome){ .result = STEP_GIVEN_UP });
+			 &(struct outcome){ .result = PERSIST_OP_GIVEN_UP });
 	return true;
 }
 
@@ -267,7 +267,7 @@ static bool claim(void)
 	uint64_t ino = 0;
 	unsigned n = 0;
 
-	while (backlog_next(t.ns, BACKLOG_DUE, b.ino, &b))
+	while (backlog_next(t.ns, BACKLOG_QUEUED, b.ino, &b))
 		if (rnd(++n) == 0)
 			ino = b.ino;
 	assert_int_equal(APPLY(persist, .claimed = { &ino, 1 }), 0);
@@ -278,7 +278,7 @@ static void persist_all(void)
 {
 	while (work(true) || claim())
 		continue;
-	assert_int_equal(APPLY(settle, steps_totals(t.ns).ended), 0);
+	assert_int_equal(APPLY(settle, persist_ops_totals(t.ns).ended), 0);
 	assert_int_equal(backlog_below(t.ns, NAMESPACE_ROOT).entries, 0);
 	namespace_check(t.ns);
 }
@@ -401,22 +401,22 @@ static void no_other_object_is_read_for_a_lost_source(void **state ATTR_UNUSED)
 }
 
 /* The step that puts or moves something to `path`, behind the step `after`. */
-static struct step_view step_to_path(const char *path, uint64_t after)
+static struct persist_op_view step_to_path(const char *path, uint64_t after)
 {
-	struct step_view s = { .number = after };
+	struct persist_op_view s = { .number = after };
 	schema_bytes to;
 
 	do {
-		assert_true(steps_next(t.ns, s.number, &s));
-		to = s.kind == STEP_MOVE ? s.to : s.path;
+		assert_true(persist_ops_next(t.ns, s.number, &s));
+		to = s.kind == PERSIST_OP_MOVE ? s.to : s.path;
 	} while (to.len != strlen(path) || memcmp(to.ptr, path, to.len) != 0);
 	return s;
 }
 
 /* Links "a" to "b", and unlinks "a" while the put of "b" is under way. */
-static struct step_view unlink_during_put(void)
+static struct persist_op_view unlink_during_put(void)
 {
-	struct step_view put;
+	struct persist_op_view put;
 
 	assert_int_equal(link_to("a", "b"), 0);
 	while (claim())
@@ -428,15 +428,15 @@ static struct step_view unlink_during_put(void)
 
 static void a_put_of_the_heir_is_known_by_its_tag(void **state ATTR_UNUSED)
 {
-	struct step_view first, next;
-	struct step_condition c;
+	struct persist_op_view first, next;
+	struct persist_op_condition c;
 	uint64_t tag;
 
 	persist_all();
 	commit("a", ++m.drafts);
 	first = unlink_during_put();
 	next = step_to_path("b", first.number);
-	assert_true(steps_condition(t.ns, &next, &c, &tag));
+	assert_true(persist_ops_condition(t.ns, &next, &c, &tag));
 	assert_int_equal(c.kind, REQUIRES_ABSENT);
 	assert_false(c.unsure);
 	assert_int_equal(tag, first.number);
@@ -445,12 +445,12 @@ static void a_put_of_the_heir_is_known_by_its_tag(void **state ATTR_UNUSED)
 static void the_move_learns_how_the_copy_has_ended(void **state ATTR_UNUSED)
 {
 	static const struct outcome ends[] = {
-		{ .result = STEP_CONFLICT },
-		{ .result = STEP_GIVEN_UP },
-		{ .result = STEP_DONE, .version = "ours" },
+		{ .result = PERSIST_OP_CONFLICT },
+		{ .result = PERSIST_OP_GIVEN_UP },
+		{ .result = PERSIST_OP_DONE, .version = "ours" },
 	};
-	struct step_view put, move;
-	struct step_condition c;
+	struct persist_op_view put, move;
+	struct persist_op_condition c;
 	uint64_t tag;
 
 	for (size_t i = 0; i < ARRAY_SIZE(ends); i++) {
@@ -460,10 +460,10 @@ static void the_move_learns_how_the_copy_has_ended(void **state ATTR_UNUSED)
 		put = unlink_during_put();
 		move = step_to_path("b", put.number);
 		end_step(put.number, &ends[i]);
-		assert_false(steps_get(t.ns, put.number, &put));
-		assert_true(steps_condition(t.ns, &move, &c, &tag));
+		assert_false(persist_ops_get(t.ns, put.number, &put));
+		assert_true(persist_ops_condition(t.ns, &move, &c, &tag));
 		assert_false(c.unsure);
-		assert_int_equal(c.kind, ends[i].result == STEP_DONE
+		assert_int_equal(c.kind, ends[i].result == PERSIST_OP_DONE
 						 ? REQUIRES_VERSION
 						 : REQUIRES_ABSENT);
 		assert_int_equal(c.version.len, strlen(ends[i].version));
@@ -718,7 +718,7 @@ static void check_name(const struct object *o)
 	assert_int_equal(v.uid, o->uid);
 	assert_int_equal(v.length, length_of(o->content));
 	if (v.persistence == PERSISTED &&
-	    !steps_next(t.ns, 0, &(struct step_view){ 0 }))
+	    !persist_ops_next(t.ns, 0, &(struct persist_op_view){ 0 }))
 		assert_int_equal(stored(o->path), o->content);
 	assert_int_equal(namespace_get(t.ns, v.file_id, &v), 0);
 	assert_int_equal(namespace_locate(t.ns, &v, &f, &strings), 0);

@@ -9,109 +9,111 @@
 
 static void heat_halves_and_is_gone(void **state ATTR_UNUSED)
 {
-	struct copies_heat h = { 0 };
+	struct replicas_heat h = { 0 };
 	unsigned last = 1000, now;
 	uint64_t ms;
 
-	copies_heat_add(&h, 5000, 1000);
-	assert_int_equal(copies_heat_now(&h, 5000), 1000);
-	assert_int_equal(copies_heat_now(&h, 5000 + COPIES_HALF_MS), 500);
-	assert_int_equal(copies_heat_now(&h, 5000 + 2 * COPIES_HALF_MS), 250);
-	for (ms = 5000; ms < 5000 + 12 * COPIES_HALF_MS; ms += 100) {
-		now = copies_heat_now(&h, ms);
+	replicas_heat_add(&h, 5000, 1000);
+	assert_int_equal(replicas_heat_now(&h, 5000), 1000);
+	assert_int_equal(replicas_heat_now(&h, 5000 + REPLICAS_HALF_MS), 500);
+	assert_int_equal(replicas_heat_now(&h, 5000 + 2 * REPLICAS_HALF_MS),
+			 250);
+	for (ms = 5000; ms < 5000 + 12 * REPLICAS_HALF_MS; ms += 100) {
+		now = replicas_heat_now(&h, ms);
 		assert_true(now <= last);
 		last = now;
 	}
 	assert_int_equal(last, 0);
-	assert_int_equal(copies_heat_now(&h, UINT64_MAX), 0);
-	assert_int_equal(copies_heat_now(&h, 0), 1000); /* a clock went back */
+	assert_int_equal(replicas_heat_now(&h, UINT64_MAX), 0);
+	assert_int_equal(replicas_heat_now(&h, 0),
+			 1000); /* a clock went back */
 }
 
 /* All ranks of a job read the same file once, at the same time. */
 static void a_burst_that_is_over_makes_no_copy(void **state ATTR_UNUSED)
 {
-	struct copies_block b = { .copies = 1, .live = 100, .waits = 50 };
-	struct copies_heat h = { 0 };
-	enum copies_why why;
+	struct replicas_block b = { .copies = 1, .live = 100, .waits = 50 };
+	struct replicas_heat h = { 0 };
+	enum replicas_why why;
 	uint64_t ms;
 
-	copies_heat_add(&h, 0, 200);
-	b.before = copies_heat_now(&h, 0);
+	replicas_heat_add(&h, 0, 200);
+	b.before = replicas_heat_now(&h, 0);
 	for (ms = 1000; ms < 60000; ms += 1000) {
-		b.heat = copies_heat_now(&h, ms);
-		assert_int_equal(copies_wanted(&b, &why), 1);
+		b.heat = replicas_heat_now(&h, ms);
+		assert_int_equal(replicas_wanted(&b, &why), 1);
 	}
 }
 
 /* However much it is. */
 static void one_reader_is_no_heat_for_a_copy(void **state ATTR_UNUSED)
 {
-	struct copies_block b = { .copies = 1, .live = 100, .waits = 50 };
-	struct copies_heat h = { 0 };
-	enum copies_why why;
+	struct replicas_block b = { .copies = 1, .live = 100, .waits = 50 };
+	struct replicas_heat h = { 0 };
+	enum replicas_why why;
 	uint64_t ms;
 
-	copies_heat_add(&h, 0, 1);
+	replicas_heat_add(&h, 0, 1);
 	for (ms = 0; ms < 600000; ms += 5) {
-		copies_heat_read(&h, ms, 0x7fff1234);
+		replicas_heat_read(&h, ms, 0x7fff1234);
 		if (ms % 3000 == 0) /* it says that it has the file open */
-			copies_heat_add(&h, ms, 1);
-		b.heat = copies_heat_now(&h, ms);
-		assert_int_equal(copies_wanted(&b, &why), 1);
+			replicas_heat_add(&h, ms, 1);
+		b.heat = replicas_heat_now(&h, ms);
+		assert_int_equal(replicas_wanted(&b, &why), 1);
 	}
-	assert_int_equal(why, COPIES_ENOUGH);
+	assert_int_equal(why, REPLICAS_ENOUGH);
 	for (; ms < 660000; ms += 5) {
-		copies_heat_read(&h, ms, 0x7fff1234);
-		copies_heat_read(&h, ms, 0x7fff5678);
+		replicas_heat_read(&h, ms, 0x7fff1234);
+		replicas_heat_read(&h, ms, 0x7fff5678);
 	}
-	b.heat = copies_heat_now(&h, ms);
-	assert_int_equal(copies_wanted(&b, &why), 2);
-	assert_int_equal(why, COPIES_WAITS);
+	b.heat = replicas_heat_now(&h, ms);
+	assert_int_equal(replicas_wanted(&b, &why), 2);
+	assert_int_equal(why, REPLICAS_WAITS);
 }
 
 static void rules_bound_the_copies(void **state ATTR_UNUSED)
 {
-	struct copies_block b = { .copies = 1, .live = 4, .min = 3 };
-	enum copies_why why;
+	struct replicas_block b = { .copies = 1, .live = 4, .min = 3 };
+	enum replicas_why why;
 
-	assert_int_equal(copies_wanted(&b, &why), 3);
-	assert_int_equal(why, COPIES_RULE);
+	assert_int_equal(replicas_wanted(&b, &why), 3);
+	assert_int_equal(why, REPLICAS_RULE);
 	b.min = 9; /* than there are workers */
-	assert_int_equal(copies_wanted(&b, &why), 4);
-	b = (struct copies_block){
+	assert_int_equal(replicas_wanted(&b, &why), 4);
+	b = (struct replicas_block){
 		.copies = 1, .live = 8, .max = 3, .heat = 9000, .waits = 100
 	};
-	assert_int_equal(copies_wanted(&b, &why), 2);
+	assert_int_equal(replicas_wanted(&b, &why), 2);
 	b.copies = 2;
-	assert_int_equal(copies_wanted(&b, &why), 3);
-	assert_int_equal(why, COPIES_RULE);
+	assert_int_equal(replicas_wanted(&b, &why), 3);
+	assert_int_equal(why, REPLICAS_RULE);
 	b.copies = 3;
-	assert_int_equal(copies_wanted(&b, &why), 3);
-	assert_int_equal(why, COPIES_ENOUGH);
+	assert_int_equal(replicas_wanted(&b, &why), 3);
+	assert_int_equal(why, REPLICAS_ENOUGH);
 	b.max = 1;
-	assert_int_equal(copies_wanted(&b, &why), 1);
-	b = (struct copies_block){ .copies = 3, .live = 8, .min = 2 };
-	assert_int_equal(copies_wanted(&b, &why), 2); /* it has cooled */
+	assert_int_equal(replicas_wanted(&b, &why), 1);
+	b = (struct replicas_block){ .copies = 3, .live = 8, .min = 2 };
+	assert_int_equal(replicas_wanted(&b, &why), 2); /* it has cooled */
 }
 
 static void the_least_busy_get_copies(void **state ATTR_UNUSED)
 {
-	static const struct copies_worker all[] = {
+	static const struct replicas_worker all[] = {
 		{ .id = 1, .waits = 5 }, { .id = 2, .holds = true, .heat = 9 },
 		{ .id = 3, .waits = 1 }, { .id = 4, .holds = true, .heat = 3 },
 		{ .id = 5, .waits = 1 }, { .id = 6, .waits = 0 },
 	};
 	uint32_t out[6];
 
-	assert_int_equal(copies_place(all, 6, out, 3), 3);
+	assert_int_equal(replicas_place(all, 6, out, 3), 3);
 	assert_int_equal(out[0], 6);
 	assert_int_equal(out[1], 3);
 	assert_int_equal(out[2], 5);
-	assert_int_equal(copies_place(all, 6, out, 6), 4);
+	assert_int_equal(replicas_place(all, 6, out, 6), 4);
 	assert_int_equal(out[3], 1);
-	assert_int_equal(copies_place(all, 6, out, 0), 0);
-	assert_int_equal(copies_spare(all, 6), 4);
-	assert_int_equal(copies_spare(all, 1), 0);
+	assert_int_equal(replicas_place(all, 6, out, 0), 0);
+	assert_int_equal(replicas_reclaimable(all, 6), 4);
+	assert_int_equal(replicas_reclaimable(all, 1), 0);
 }
 
 /*
@@ -129,7 +131,7 @@ static void the_least_busy_get_copies(void **state ATTR_UNUSED)
 
 static struct {
 	struct {
-		struct copies_heat heat;
+		struct replicas_heat heat;
 		unsigned queue[2 * CLIENTS], head, n; /* clients that wait */
 		uint64_t here_ms; /* its copy is; 0: it has none */
 	} workers[WORKERS];
@@ -175,7 +177,7 @@ static void client_reads(unsigned client)
 	sim.thinks_until[client] = 0;
 	sim.workers[w].queue[(sim.workers[w].head + sim.workers[w].n++) %
 			     (2 * CLIENTS)] = client;
-	copies_heat_read(&sim.workers[w].heat, sim.now_ms, client);
+	replicas_heat_read(&sim.workers[w].heat, sim.now_ms, client);
 }
 
 static void worker_answers(unsigned w, unsigned thinks_ms)
@@ -194,20 +196,20 @@ static void worker_answers(unsigned w, unsigned thinks_ms)
 
 static void make_copies(unsigned wanted)
 {
-	struct copies_worker all[WORKERS];
+	struct replicas_worker all[WORKERS];
 	uint32_t ids[WORKERS];
 	unsigned i, n;
 
 	for (i = 0; i < WORKERS; i++)
-		all[i] = (struct copies_worker){
+		all[i] = (struct replicas_worker){
 			.id = i + 1,
 			.waits = sim.workers[i].n,
-			.heat = copies_heat_now(&sim.workers[i].heat,
-						sim.now_ms),
+			.heat = replicas_heat_now(&sim.workers[i].heat,
+						  sim.now_ms),
 			.holds = sim.workers[i].here_ms != 0,
 		};
 	n = wanted > sim.copies
-		    ? copies_place(all, WORKERS, ids, wanted - sim.copies)
+		    ? replicas_place(all, WORKERS, ids, wanted - sim.copies)
 		    : 0;
 	for (i = 0; i < n; i++)
 		sim.workers[ids[i] - 1].here_ms = sim.now_ms + COPY_MS;
@@ -215,7 +217,7 @@ static void make_copies(unsigned wanted)
 	sim.copied += n * BLOCK;
 	all[0].holds = false; /* the home keeps its own */
 	for (; sim.copies > wanted; sim.copies--) {
-		i = copies_spare(all, WORKERS) - 1;
+		i = replicas_reclaimable(all, WORKERS) - 1;
 		all[i].holds = false;
 		sim.workers[i].here_ms = 0;
 	}
@@ -223,13 +225,13 @@ static void make_copies(unsigned wanted)
 
 static void home_decides(void)
 {
-	struct copies_block b = {
+	struct replicas_block b = {
 		.copies = sim.copies,
 		.live = WORKERS,
 		.each = sim.each,
 		.before = sim.before,
 	};
-	enum copies_why why;
+	enum replicas_why why;
 	unsigned i, wanted;
 	int turn;
 
@@ -238,10 +240,10 @@ static void home_decides(void)
 			continue;
 		if (!has_copy(i))
 			return; /* one is on its way */
-		b.heat += copies_heat_now(&sim.workers[i].heat, sim.now_ms);
+		b.heat += replicas_heat_now(&sim.workers[i].heat, sim.now_ms);
 		b.waits += sim.workers[i].n;
 	}
-	wanted = copies_wanted(&b, &why);
+	wanted = replicas_wanted(&b, &why);
 	sim.each = b.each;
 	sim.before = b.before;
 	if (wanted == sim.copies)

@@ -46,12 +46,14 @@ static void commit_spilled(const char *path, struct spilled object, int want)
 	      .type = WRITE_THROUGH, .spilled = object);
 }
 
-static void end_first(enum step_kind kind, const char *version, const char *was)
+static void end_first(enum persist_op_kind kind, const char *version,
+		      const char *was)
 {
-	struct step_end end = { 0, STEP_DONE, bytes(version), bytes(was) };
-	struct step_view s;
+	struct persist_op_end end = { 0, PERSIST_OP_DONE, bytes(version),
+				      bytes(was) };
+	struct persist_op_view s;
 
-	assert_true(steps_next(t.ns, 0, &s));
+	assert_true(persist_ops_next(t.ns, 0, &s));
 	assert_int_equal(s.kind, kind);
 	end.step = s.number;
 	APPLY(0, persist, .ends = { &end, 1 });
@@ -99,17 +101,17 @@ static void it_is_read_under_its_hidden_name_until_it_is_moved(
 	void **state ATTR_UNUSED)
 {
 	const struct spilled object = { bytes("d/.s"), 0, bytes("up") };
-	struct step_view s;
+	struct persist_op_view s;
 
 	assert_false(spill_is_moving(t.ns, &object));
 	commit_spilled("/m/d/f", object, 0);
 	assert_true(spill_is_moving(t.ns, &object));
 	assert_lies_at("/m/d/f", "d/.s", "up");
-	end_first(STEP_MOVE, "copy", "up");
+	end_first(PERSIST_OP_MOVE, "copy", "up");
 	assert_false(spill_is_moving(t.ns, &object));
 	assert_lies_at("/m/d/f", "d/f", "copy");
 	assert_int_equal(get("/m/d/f").persistence, PERSISTED);
-	assert_false(steps_next(t.ns, 0, &s));
+	assert_false(persist_ops_next(t.ns, 0, &s));
 }
 
 static void the_put_of_an_earlier_version_does_not_undo_it(
@@ -123,9 +125,9 @@ static void the_put_of_an_earlier_version_does_not_undo_it(
 	APPLY(0, persist, .claimed = { &ino, 1 });
 	commit_spilled("/m/d/f",
 		       (struct spilled){ bytes("d/.s"), 0, bytes("up") }, 0);
-	end_first(STEP_PUT, "earlier", "");
+	end_first(PERSIST_OP_PUT, "earlier", "");
 	assert_lies_at("/m/d/f", "d/.s", "up");
-	end_first(STEP_MOVE, "copy", "up");
+	end_first(PERSIST_OP_MOVE, "copy", "up");
 	assert_lies_at("/m/d/f", "d/f", "copy");
 }
 
@@ -138,7 +140,7 @@ static void the_writer_hears_of_an_object_that_is_gone(void **state ATTR_UNUSED)
 	commit_spilled("/m/d/f",
 		       (struct spilled){ bytes("d/.s"), 0, bytes("up") }, 0);
 	APPLY(0, link, at("/m/d/f"), at("/m/g"));
-	end_first(STEP_MOVE, "", "");
+	end_first(PERSIST_OP_MOVE, "", "");
 	assert_int_equal(conflicts_error(t.ns, ino), ERR_CHANGED);
 	assert_int_not_equal(namespace_get_ino(t.ns, ino, &v), 0);
 	assert_int_equal(backlog_below(t.ns, NAMESPACE_ROOT).entries, 0);
@@ -155,7 +157,7 @@ static void the_object_follows_its_directory(void **state ATTR_UNUSED)
 	APPLY(0, rename, at("/m/d"), at("/m/e"));
 	commit_spilled("/m/e/f", object, 0);
 	assert_lies_at("/m/e/f", "d/.s", "up");
-	end_first(STEP_MOVE, "", "");
+	end_first(PERSIST_OP_MOVE, "", "");
 	assert_lies_at("/m/e/f", "e/.s", "up");
 	assert_true(spill_is_moving(t.ns, &object));
 }

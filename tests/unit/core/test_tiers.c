@@ -54,9 +54,9 @@ static unsigned random_below(unsigned n)
 	return (unsigned)(f.seed % n);
 }
 
-static struct tier_room fast_room(void)
+static struct tier_space fast_room(void)
 {
-	return (struct tier_room){ FAST, f.n_fast };
+	return (struct tier_space){ FAST, f.n_fast };
 }
 
 static void leave(struct evict_node *n)
@@ -101,7 +101,7 @@ static bool enter_slow(struct evict_node *n)
 
 static void promote(struct evict_node *n)
 {
-	struct tier_room r;
+	struct tier_space r;
 	struct evict_node *v;
 
 	leave(n);
@@ -120,7 +120,7 @@ static enum place open_file(unsigned id)
 {
 	struct evict_node *n = &f.nodes[id];
 	enum place was = f.places[id];
-	struct tier_room r = fast_room();
+	struct tier_space r = fast_room();
 
 	if (was == IN_FAST) {
 		evictor_touch(f.fast, n);
@@ -135,7 +135,7 @@ static enum place open_file(unsigned id)
 	}
 	evictor_missed(f.slow, id);
 	*n = (struct evict_node){ .id = id, .size = 1 };
-	if (tier_has_room(&r, 1))
+	if (tier_has_space(&r, 1))
 		enter(n, IN_FAST);
 	else
 		enter_slow(n);
@@ -259,7 +259,7 @@ static void room_above_brings_files_up(void **state ATTR_UNUSED)
 static void a_large_file_does_not_displace_hot_ones(void **state ATTR_UNUSED)
 {
 	struct evict_node n = { .id = 1000, .size = 100 };
-	struct tier_room r;
+	struct tier_space r;
 	unsigned i;
 
 	for (i = 0; i < FAST - 10; i++)
@@ -278,7 +278,7 @@ static void a_large_file_does_not_displace_hot_ones(void **state ATTR_UNUSED)
 
 static void what_does_not_fit_is_not_promoted(void **state ATTR_UNUSED)
 {
-	const struct tier_room empty = { 1600, 0 }, full = { 1600, 1500 };
+	const struct tier_space empty = { 1600, 0 }, full = { 1600, 1500 };
 	struct evict_node n = { .id = 1, .size = 1501 };
 
 	assert_false(tier_promotes(f.fast, &empty, &n));
@@ -289,16 +289,16 @@ static void what_does_not_fit_is_not_promoted(void **state ATTR_UNUSED)
 
 static void room_and_excess(void **state ATTR_UNUSED)
 {
-	struct tier_room r = { 1600, 1400 };
+	struct tier_space r = { 1600, 1400 };
 
 	assert_int_equal(tier_reserve(1600), 100);
-	assert_true(tier_has_room(&r, 100));
-	assert_false(tier_has_room(&r, 101));
-	assert_false(tier_has_room(&r, UINT64_MAX));
+	assert_true(tier_has_space(&r, 100));
+	assert_false(tier_has_space(&r, 101));
+	assert_false(tier_has_space(&r, UINT64_MAX));
 	assert_int_equal(tier_excess(&r), 0);
 	r.used = 1501;
 	assert_int_equal(tier_excess(&r), 1);
-	assert_false(tier_has_room(&r, 0));
+	assert_false(tier_has_space(&r, 0));
 	r.used = 1700; /* its capacity was more */
 	assert_int_equal(tier_excess(&r), 200);
 }

@@ -107,17 +107,18 @@ static void claim_all(void)
 {
 	struct backlog_view b;
 
-	while (backlog_next(t.ns, BACKLOG_DUE, 0, &b))
+	while (backlog_next(t.ns, BACKLOG_QUEUED, 0, &b))
 		APPLY(0, persist, .claimed = { &b.ino, 1 });
 }
 
-static void end_first(enum step_result result, const char *version,
+static void end_first(enum persist_op_result result, const char *version,
 		      const char *was)
 {
-	struct step_end end = { 0, result, bytes(version), bytes(was), false };
-	struct step_view s;
+	struct persist_op_end end = { 0, result, bytes(version), bytes(was),
+				      false };
+	struct persist_op_view s;
 
-	assert_true(steps_next(t.ns, 0, &s));
+	assert_true(persist_ops_next(t.ns, 0, &s));
 	end.step = s.number;
 	APPLY(0, persist, .ends = { &end, 1 });
 }
@@ -130,14 +131,15 @@ static void settle(void)
 /* As a storage of keys does, which gives each file the version "p". */
 static void persist_all(void)
 {
-	struct step_view s;
+	struct persist_op_view s;
 
 	claim_all();
-	while (steps_next(t.ns, 0, &s))
-		end_first(s.kind == STEP_ATTRS || (s.kind == STEP_PUT &&
-						   !S_ISREG(s.mode))
-				  ? STEP_NOT_STORABLE
-				  : STEP_DONE,
+	while (persist_ops_next(t.ns, 0, &s))
+		end_first(s.kind == PERSIST_OP_ATTRS ||
+					  (s.kind == PERSIST_OP_PUT &&
+					   !S_ISREG(s.mode))
+				  ? PERSIST_OP_NOT_STORABLE
+				  : PERSIST_OP_DONE,
 			  "p", "p");
 	settle();
 }
@@ -148,11 +150,11 @@ static const char *steps(void)
 	static const char *const kinds[] = { "put", "attrs", "move", "delete",
 					     "delete-tree" };
 	static char text[1024];
-	struct step_view s = { 0 };
+	struct persist_op_view s = { 0 };
 	size_t n = 0;
 
 	text[0] = '\0';
-	while (steps_next(t.ns, s.number, &s))
+	while (persist_ops_next(t.ns, s.number, &s))
 		n += (size_t)snprintf(text + n, sizeof(text) - n,
 				      "%s %.*s%s%.*s; ", kinds[s.kind],
 				      (int)s.path.len, (const char *)s.path.ptr,
@@ -209,12 +211,12 @@ static void a_temporary_file_over_another_costs_one_put(
 	void **state ATTR_UNUSED)
 {
 	const uint64_t old = get("/m/f").id;
-	struct step_view s;
+	struct persist_op_view s;
 	uint64_t id;
 
 	APPLY(0, create, .at = at("/m/tmp"), .mode = S_IFREG | 0600,
 	      .writing = true, .type = WRITE_ASYNC_THROUGH);
-	assert_int_equal(backlog_of("/m/tmp"), BACKLOG_RESTING);
+	assert_int_equal(backlog_of("/m/tmp"), BACKLOG_HELD);
 	assert_int_equal(get("/m/tmp").persistence, TO_BE_PERSISTED);
 	commit_as("/m/tmp", 5, WRITE_ASYNC_THROUGH, 0);
 	id = t.res.id;
@@ -225,10 +227,10 @@ static void a_temporary_file_over_another_costs_one_put(
 	assert_string_equal(steps(), "");
 	claim_all();
 	assert_string_equal(steps(), "put f; ");
-	assert_true(steps_next(t.ns, 0, &s));
+	assert_true(persist_ops_next(t.ns, 0, &s));
 	assert_int_equal(s.staged.draft, 9);
 	assert_int_equal(s.length, 5);
-	end_first(STEP_DONE, "2", "");
+	end_first(PERSIST_OP_DONE, "2", "");
 	assert_true(told(get("/m").id, id, false));
 	assert_int_equal(get("/m/f").id, id);
 	assert_int_equal(get("/m/f").staged.draft, 0);
@@ -243,9 +245,9 @@ static void a_rename_brings_no_older_version_to_the_new_name(
 	commit_as("/m/tmp", 5, WRITE_ASYNC_THROUGH, 0);
 	move("/m/tmp", "/m/f", 0);
 	assert_string_equal(steps(), "put tmp; put f tmp; delete tmp f; ");
-	end_first(STEP_DONE, "2", "");
+	end_first(PERSIST_OP_DONE, "2", "");
 	assert_int_equal(backlog_of("/m/f"), BACKLOG_CLAIMED);
-	end_first(STEP_DONE, "3", "");
+	end_first(PERSIST_OP_DONE, "3", "");
 	assert_int_equal(get("/m/f").persistence, PERSISTED);
 	persist_all();
 	commit_as("/m/f", 6, WRITE_MUST_CACHE, 0);
@@ -332,16 +334,16 @@ static void what_changes_while_it_is_claimed_is_due_again(
 	struct backlog_view first, b;
 
 	commit_as("/m/f", 5, WRITE_ASYNC_THROUGH, 0);
-	assert_true(backlog_next(t.ns, BACKLOG_DUE, 0, &first));
+	assert_true(backlog_next(t.ns, BACKLOG_QUEUED, 0, &first));
 	claim_all();
 	commit_as("/m/f", 6, WRITE_ASYNC_THROUGH, 0);
-	end_first(STEP_GIVEN_UP, "", "");
-	assert_true(backlog_next(t.ns, BACKLOG_DUE, 0, &b));
+	end_first(PERSIST_OP_GIVEN_UP, "", "");
+	assert_true(backlog_next(t.ns, BACKLOG_QUEUED, 0, &b));
 	assert_int_equal(b.since, first.since);
 	claim_all();
 	commit_as("/m/f", 7, WRITE_ASYNC_THROUGH, 0);
-	end_first(STEP_DONE, "2", "");
-	assert_true(backlog_next(t.ns, BACKLOG_DUE, 0, &b));
+	end_first(PERSIST_OP_DONE, "2", "");
+	assert_true(backlog_next(t.ns, BACKLOG_QUEUED, 0, &b));
 	assert_int_equal(b.since, first.since + 5);
 	assert_int_equal(backlog_below(t.ns, NAMESPACE_ROOT).bytes, 7);
 }
@@ -350,14 +352,14 @@ static void other_workers_take_over_what_is_staged(void **state ATTR_UNUSED)
 {
 	const uint64_t old = get("/m/f").id;
 	const uint32_t worker = 5;
-	struct step_view s;
+	struct persist_op_view s;
 
 	APPLY(-ESTALE, restage, old, { &worker, 1 });
 	commit_as("/m/f", 5, WRITE_ASYNC_THROUGH, 0);
 	claim_all();
 	APPLY(-ESTALE, restage, old, { &worker, 1 });
 	APPLY(0, restage, get("/m/f").id, { &worker, 1 });
-	assert_true(steps_next(t.ns, 0, &s));
+	assert_true(persist_ops_next(t.ns, 0, &s));
 	assert_int_equal(s.staged.workers.n, 1);
 	assert_int_equal(s.staged.workers.at[0], 5);
 	APPLY(0, restage, get("/m/f").id);
@@ -374,15 +376,15 @@ static void must_cache_rests_until_it_is_wanted(void **state ATTR_UNUSED)
 	ino = t.res.id;
 	commit_as("/m/a/b/g", 5, WRITE_MUST_CACHE, 0);
 	assert_int_equal(get("/m/a").persistence, NOT_PERSISTED);
-	assert_true(steps_hide_dir(t.ns, get("/m/a").id));
-	assert_false(steps_dir_waits(t.ns, get("/m/a").id));
+	assert_true(persist_ops_hide_dir(t.ns, get("/m/a").id));
+	assert_false(persist_ops_dir_waits(t.ns, get("/m/a").id));
 	APPLY(0, persist, .claimed = { &ino, 1 });
 	assert_string_equal(steps(), "");
 	APPLY(0, persist, .wanted = { &ino, 1 }, .claimed = { &ino, 1 });
 	assert_string_equal(steps(), "put a; put a/b; put a/b/g; ");
 	persist_all();
 	assert_int_equal(get("/m/a").persistence, PERSISTED);
-	assert_false(steps_hide_dir(t.ns, get("/m/a").id));
+	assert_false(persist_ops_hide_dir(t.ns, get("/m/a").id));
 }
 
 static void a_file_that_the_storage_refuses_keeps_its_bytes(
@@ -390,7 +392,7 @@ static void a_file_that_the_storage_refuses_keeps_its_bytes(
 {
 	write_file("/m/\xff", 5);
 	claim_all();
-	end_first(STEP_NOT_STORABLE, "", "");
+	end_first(PERSIST_OP_NOT_STORABLE, "", "");
 	assert_int_equal(get("/m/\xff").persistence, NOT_PERSISTED);
 	assert_int_equal(get("/m/\xff").staged.draft, 9);
 	move("/m/\xff", "/m/g", 0);
@@ -407,21 +409,21 @@ static void a_moved_directory_waits_for_its_step(void **state ATTR_UNUSED)
 	id = get("/m/d/x").id;
 	move("/m/d", "/m/e", 0);
 	move("/m/e/x", "/m/y", 0);
-	assert_true(steps_dir_waits(t.ns, get("/m/e").id));
-	assert_true(steps_hide_name(t.ns, get("/m").id, bytes("d")));
-	assert_false(steps_hide_name(t.ns, get("/m").id, bytes("f")));
+	assert_true(persist_ops_dir_waits(t.ns, get("/m/e").id));
+	assert_true(persist_ops_hide_name(t.ns, get("/m").id, bytes("d")));
+	assert_false(persist_ops_hide_name(t.ns, get("/m").id, bytes("f")));
 	tree_learn(&t, "/m/e", true, true, -EAGAIN, NULL);
 	tree_learn(&t, "/m", true, true, 0, "f=1", "d/");
 	assert_string_equal(tree_names(&t, "/m"), "e/ f y ");
 	assert_lies_at("/m/y", "d/x", "e/x");
 	APPLY(0, moved, 1, { b, 1 }, { b + 1, 1 }, { b + 2, 1 });
-	end_first(STEP_DONE, "", "");
+	end_first(PERSIST_OP_DONE, "", "");
 	assert_lies_at("/m/y", "e/x", "y");
-	end_first(STEP_DONE, "3", "2");
+	end_first(PERSIST_OP_DONE, "3", "2");
 	assert_lies_at("/m/y", "y", "");
-	assert_true(steps_dir_waits(t.ns, get("/m/e").id));
+	assert_true(persist_ops_dir_waits(t.ns, get("/m/e").id));
 	settle();
-	assert_false(steps_hide_dir(t.ns, get("/m/e").id));
+	assert_false(persist_ops_hide_dir(t.ns, get("/m/e").id));
 	tree_learn(&t, "/m", false, false, 0, "y=3");
 	assert_int_equal(get("/m/y").id, id);
 }
@@ -449,7 +451,8 @@ static void a_copied_file_keeps_its_id_and_time(void **state ATTR_UNUSED)
 
 static void an_owner_that_the_storage_shows_is_learned(void **state ATTR_UNUSED)
 {
-	const struct step_end end = { 1, STEP_DONE, .has_attrs = true };
+	const struct persist_op_end end = { 1, PERSIST_OP_DONE,
+					    .has_attrs = true };
 	const struct found f = { bytes("d"), S_IFDIR | 0711, .uid = 4 };
 
 	APPLY(0, set_attr, at("/m/d"), GIVEN_MODE, 0700);
@@ -471,7 +474,7 @@ static void a_version_in_doubt_is_another_id_of_the_same_entry(
 
 	set_xattr("/m/f", "user.a", bytes("1"), XATTR_ANYHOW, 0);
 	move("/m/f", "/m/g", 0);
-	end_first(STEP_DONE, "3", "foreign");
+	end_first(PERSIST_OP_DONE, "3", "foreign");
 	settle();
 	assert_true(version_is(get("/m/g").version, bytes("1")));
 	tree_learn(&t, "/m", false, false, 0, "g=3");
@@ -538,7 +541,7 @@ static void a_delete_that_is_given_up_shows_the_file_again(
 	void **state ATTR_UNUSED)
 {
 	take("/m/f", REMOVE_FILE, 0);
-	end_first(STEP_GIVEN_UP, "", "");
+	end_first(PERSIST_OP_GIVEN_UP, "", "");
 	settle();
 	assert_int_equal(get("/m").complete_ms, 0);
 }
@@ -605,7 +608,7 @@ static void limits_have_their_errors(void **state ATTR_UNUSED)
 	t.client = t.sequence = 1;
 	move("/m/f", "/m/g", -EAGAIN);
 	t.client = 0;
-	end_first(STEP_DONE, "1", "1");
+	end_first(PERSIST_OP_DONE, "1", "1");
 	t.client = 1;
 	move("/m/f", "/m/g", 0);
 }
@@ -667,7 +670,7 @@ static void bytes_in_no_mount_rest_and_outlast_a_ttl(void **state ATTR_UNUSED)
 	write_file("/x/full", 3);
 	ino = get("/x/full").ino;
 	APPLY(0, persist, .wanted = { &ino, 1 });
-	assert_int_equal(backlog_of("/x/full"), BACKLOG_RESTING);
+	assert_int_equal(backlog_of("/x/full"), BACKLOG_HELD);
 	assert_int_equal(get("/x/full").persistence, NOT_PERSISTED);
 	APPLY(0, rule, bytes("/x"), GIVEN_TTL,
 	      { .ttl_end_ms = 5, .ttl_delete = true });
@@ -815,9 +818,10 @@ static void a_full_arena_refuses_changes_and_still_persists(
 	move("/m/f", "/m/g", -ENOSPC);
 	set_xattr("/m/f", "user.a", bytes("1"), XATTR_ANYHOW, -ENOSPC);
 	assert_true(backlog_below(t.ns, NAMESPACE_ROOT).entries > 10000);
-	while (backlog_next(t.ns, BACKLOG_DUE, 0, &b)) {
+	while (backlog_next(t.ns, BACKLOG_QUEUED, 0, &b)) {
 		APPLY(0, persist, .claimed = { &b.ino, 1 });
-		end_first(STEP_DONE, "d41d8cd98f00b204e9800998ecf8427e", "");
+		end_first(PERSIST_OP_DONE, "d41d8cd98f00b204e9800998ecf8427e",
+			  "");
 		settle();
 	}
 }
@@ -868,8 +872,8 @@ static double busy_us(unsigned from, unsigned n)
 		id = t.res.id;
 		APPLY(0, persist, .claimed = { &id, 1 });
 		move(path, to, 0);
-		assert_true(
-			steps_hide_name(t.ns, get("/m/d").id, bytes(path + 5)));
+		assert_true(persist_ops_hide_name(t.ns, get("/m/d").id,
+						  bytes(path + 5)));
 		assert_lies_at("/m/f", "f", "");
 	}
 	return (cpu_us() - began) / n;

@@ -136,10 +136,10 @@ static bool look_up(const char *path)
 	if (!look_up(up))
 		return false;
 	if (get(up, &dir) && S_ISDIR(dir.mode) && !dir.complete_ms) {
-		seen.waits += steps_dir_waits(t.ns, dir.id);
-		if (steps_dir_waits(t.ns, dir.id))
+		seen.waits += persist_ops_dir_waits(t.ns, dir.id);
+		if (persist_ops_dir_waits(t.ns, dir.id))
 			return false;
-		if (!steps_hide_name(t.ns, dir.id, bytes(name)) &&
+		if (!persist_ops_hide_name(t.ns, dir.id, bytes(name)) &&
 		    storage_stat(&m.storage, up, name, &f, &copy))
 			assert_int_equal(learn(dir.id, &f, false, false, false),
 					 0);
@@ -152,13 +152,14 @@ static void listing_begin(struct listing *g, const char *path)
 {
 	struct inode_view v;
 
-	if (!get(path, &v) || !S_ISDIR(v.mode) || steps_hide_dir(t.ns, v.id))
+	if (!get(path, &v) || !S_ISDIR(v.mode) ||
+	    persist_ops_hide_dir(t.ns, v.id))
 		return;
 	for (unsigned i = 0; i < LISTINGS; i++)
 		if (m.listings[i].dir == v.id)
 			return;
 	*g = (struct listing){ .dir = v.id,
-			       .ended = steps_totals(t.ns).ended,
+			       .ended = persist_ops_totals(t.ns).ended,
 			       .known = v.complete_ms && rnd(2) };
 	path_join(g->path, path, "");
 	if (!g->known)
@@ -222,11 +223,11 @@ static bool paths_overlap(schema_bytes a, schema_bytes b)
 	       (a.len == b.len || longer[n] == '/');
 }
 
-static bool may_begin(const struct step_view *s)
+static bool may_begin(const struct persist_op_view *s)
 {
-	struct step_view e = { 0 };
+	struct persist_op_view e = { 0 };
 
-	while (steps_next(t.ns, e.number, &e) && e.number < s->number)
+	while (persist_ops_next(t.ns, e.number, &e) && e.number < s->number)
 		if (paths_overlap(e.path, s->path) ||
 		    paths_overlap(e.path, s->to) ||
 		    paths_overlap(e.to, s->path) || paths_overlap(e.to, s->to))
@@ -248,9 +249,9 @@ static void on_moved(uint64_t step, const char *below, const char *was,
 
 static void end_step(uint64_t number, const struct outcome *o)
 {
-	const struct step_end end = { number, o->result, bytes(o->version),
-				      bytes(o->was),
-				      .has_attrs = o->has_attrs };
+	const struct persist_op_end end = { number, o->result,
+					    bytes(o->version), bytes(o->was),
+					    .has_attrs = o->has_attrs };
 	struct journal_record r = { .type = JOURNAL_persist,
 				    .persist.ends = { &end, 1 } };
 
@@ -267,27 +268,28 @@ static bool is_present(uint64_t id)
 
 /* A rename brings no older version to the new name, and the old name goes only
  * when the new one has the file. */
-static void check_arrival(const struct step_view *s)
+static void check_arrival(const struct persist_op_view *s)
 {
 	const struct arrival *a = &m.arrivals[s->number];
 	const struct object *stored = objects_find(&m.storage, a->path);
 
-	if (!a->id || (s->kind == STEP_DELETE && !is_present(a->id)) ||
-	    (s->kind == STEP_MOVE && !paths_overlap(s->to, bytes(a->path))))
+	if (!a->id || (s->kind == PERSIST_OP_DELETE && !is_present(a->id)) ||
+	    (s->kind == PERSIST_OP_MOVE &&
+	     !paths_overlap(s->to, bytes(a->path))))
 		return;
 	assert_non_null(stored);
 	assert_int_equal(stored->content, a->content);
 }
 
 /* A move finds nothing if the first put of its file was given up. */
-static void carry_out(const struct step_view *s)
+static void carry_out(const struct persist_op_view *s)
 {
 	char path[MODEL_PATH];
 	bool idle;
 
 	snprintf(path, sizeof(path), "%.*s", (int)s->path.len,
 		 (const char *)s->path.ptr);
-	idle = s->kind == STEP_MOVE && !objects_find(&m.storage, path);
+	idle = s->kind == PERSIST_OP_MOVE && !objects_find(&m.storage, path);
 	m.done[s->number] =
 		storage_step(&m.storage, s, &m.outcomes[s->number], on_moved);
 	if (!idle)
@@ -297,11 +299,11 @@ static void carry_out(const struct step_view *s)
 /* Takes one of the steps that may go on a little further; false: none waits. */
 static bool work(bool flawless)
 {
-	struct step_view s = { 0 }, chosen;
+	struct persist_op_view s = { 0 }, chosen;
 	unsigned n = 0;
 	uint64_t i;
 
-	while (steps_next(t.ns, s.number, &s))
+	while (persist_ops_next(t.ns, s.number, &s))
 		if (may_begin(&s) && rnd(++n) == 0)
 			chosen = s;
 	if (!n)
@@ -309,10 +311,10 @@ static bool work(bool flawless)
 	i = chosen.number;
 	assert_true(i < STEPS);
 	if (!flawless && rnd(12) == 0 &&
-	    ((chosen.kind == STEP_PUT &&
+	    ((chosen.kind == PERSIST_OP_PUT &&
 	      !(chosen.to.len && is_present(chosen.id))) ||
-	     (chosen.kind == STEP_ATTRS && (m.twice || !m.done[i]))))
-		end_step(i, &(struct outcome){ .result = STEP_GIVEN_UP });
+	     (chosen.kind == PERSIST_OP_ATTRS && (m.twice || !m.done[i]))))
+		end_step(i, &(struct outcome){ .result = PERSIST_OP_GIVEN_UP });
 	else if (!m.done[i] || (m.twice && !flawless && rnd(3) == 0))
 		carry_out(&chosen);
 	else
@@ -331,7 +333,7 @@ static bool take_from(enum backlog backlog)
 	while (backlog_next(t.ns, backlog, b.ino, &b))
 		if (rnd(++n) == 0)
 			ino = b.ino;
-	if (backlog == BACKLOG_DUE)
+	if (backlog == BACKLOG_QUEUED)
 		r.persist.claimed = (schema_u64_array){ &ino, 1 };
 	else
 		r.persist.wanted = (schema_u64_array){ &ino, 1 };
@@ -342,7 +344,8 @@ static bool take_from(enum backlog backlog)
 static void settle(void)
 {
 	struct journal_record r = { .type = JOURNAL_settle,
-				    .settle = { steps_totals(t.ns).ended } };
+				    .settle = {
+					    persist_ops_totals(t.ns).ended } };
 
 	for (unsigned i = 0; i < LISTINGS; i++)
 		if (m.listings[i].dir && m.listings[i].ended < r.settle.ended)
@@ -523,15 +526,15 @@ static int rename_code(const char *from, const char *to, bool exchange)
 static void expect_arrival(const char *path, uint64_t made)
 {
 	const struct object *o = objects_find(&m.wanted, path);
-	struct step_view s = { .number = made };
+	struct persist_op_view s = { .number = made };
 	struct backlog_view b;
 	struct inode_view v;
 
 	if (!get(path, &v) || !S_ISREG(v.mode) ||
 	    v.persistence == NOT_PERSISTED ||
-	    (backlog_get(t.ns, v.ino, &b) && b.backlog == BACKLOG_RESTING))
+	    (backlog_get(t.ns, v.ino, &b) && b.backlog == BACKLOG_HELD))
 		return;
-	while (steps_next(t.ns, s.number, &s)) {
+	while (persist_ops_next(t.ns, s.number, &s)) {
 		assert_true(s.number < STEPS);
 		if (s.ino != v.ino)
 			continue;
@@ -544,7 +547,7 @@ static void do_rename(void)
 {
 	struct journal_record r = { .type = JOURNAL_rename };
 	char from[MODEL_PATH], to[MODEL_PATH];
-	const uint64_t made = steps_totals(t.ns).made;
+	const uint64_t made = persist_ops_totals(t.ns).made;
 	const bool exchange = rnd(4) == 0;
 
 	any_entry(from);
@@ -650,7 +653,7 @@ static void list_all(const char *path)
 
 	if (!get(path, &v) || !S_ISDIR(v.mode))
 		return;
-	assert_false(steps_hide_dir(t.ns, v.id));
+	assert_false(persist_ops_hide_dir(t.ns, v.id));
 	listing_begin(m.listings, path);
 	listing_finish(m.listings);
 	for (unsigned i = 0; i < NAMES; i++) {
@@ -754,7 +757,7 @@ static void act(unsigned pace)
 		if (rnd(3) == 0 && look_up(path))
 			listing_begin(g, path);
 	} else if (what < 21) {
-		take_from(rnd(5) ? BACKLOG_DUE : BACKLOG_RESTING);
+		take_from(rnd(5) ? BACKLOG_QUEUED : BACKLOG_HELD);
 	} else if (what < 24) {
 		settle();
 	} else {
@@ -772,8 +775,8 @@ static void run(unsigned seed, bool flat)
 			namespace_check(t.ns);
 	}
 	tree_reopen(&t, TREE_ARENA);
-	while (work(true) || take_from(BACKLOG_DUE) ||
-	       take_from(BACKLOG_RESTING))
+	while (work(true) || take_from(BACKLOG_QUEUED) ||
+	       take_from(BACKLOG_HELD))
 		check_tree();
 	for (unsigned i = 0; i < LISTINGS; i++)
 		listing_finish(&m.listings[i]);

@@ -17,7 +17,7 @@ enum { FIRST = 1, SECOND = 2, BOTH = 3 };
 /* Long enough for what is due to be claimed and carried out, and for a step
  * that was never answered to be fenced. */
 #define SOON_MS   3000
-#define FENCED_MS (PERMIT_MS + LANDING_MS)
+#define FENCED_MS (FENCING_LEASE_MS + LANDING_MS)
 
 int setup_flat(void **state); /* The bucket has only keys. */
 int setup_directories(void **state);

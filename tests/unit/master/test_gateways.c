@@ -347,7 +347,7 @@ static void a_silent_face_or_worker_is_forgotten(void **state ATTR_UNUSED)
 
 	three_nodes();
 	nodes[1].renews = false;
-	sim_run(f.loop, FACE_HOLD_MS + FACES_GRACE_MS);
+	sim_run(f.loop, GATEWAY_HOLD_MS + GATEWAYS_GRACE_MS);
 	assert_string_not_equal(choose(0, "192.0.2.1", 0, 0), "192.0.2.1:9");
 	nodes[2].renews = false;
 	for (i = 0; i < 12; i++) {

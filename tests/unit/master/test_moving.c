@@ -177,7 +177,8 @@ static void listings_during_two_moves_have_every_file_in_its_last_version(
 		run(300);
 		sprintf(path, "/m/c/%u", i);
 		assert_int_equal(count_entries(path), FILES);
-		during += bucket()->copies && steps_totals(tree()).ended < 2;
+		during += bucket()->copies &&
+			  persist_ops_totals(tree()).ended < 2;
 	}
 	assert_true(during >= N_DIRS / 2);
 	persist("");

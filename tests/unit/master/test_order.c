@@ -62,7 +62,7 @@ static void drop_all(struct step *steps, size_t n)
 	order = (struct order){ 0 };
 }
 
-static void steps_on_other_paths_or_mounts_go_side_by_side(
+static void persist_ops_on_other_paths_or_mounts_go_side_by_side(
 	void **state ATTR_UNUSED)
 {
 	struct step s[4];
@@ -202,7 +202,7 @@ static void many_steps_behind_a_move_are_freed_once_each(
 	free(s);
 }
 
-TEST_MAIN(TEST(steps_on_other_paths_or_mounts_go_side_by_side),
+TEST_MAIN(TEST(persist_ops_on_other_paths_or_mounts_go_side_by_side),
 	  TEST(a_move_waits_for_what_is_below_and_holds_up_both_paths),
 	  TEST(any_steps_in_any_order_keep_the_rule),
 	  TEST(many_steps_behind_a_move_are_freed_once_each))

@@ -11,9 +11,9 @@
 #include "master/serve/state.h"
 #include "runtime/metrics.h"
 
-static struct steps_totals steps(void)
+static struct persist_ops_totals steps(void)
 {
-	return steps_totals(journal_namespace(f.master.master->journal));
+	return persist_ops_totals(journal_namespace(f.master.master->journal));
 }
 
 static void slow_bucket(unsigned ms)

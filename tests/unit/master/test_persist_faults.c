@@ -194,7 +194,7 @@ static void the_put_of_a_file_that_is_removed_is_cancelled(
 
 static void a_put_may_take_longer_than_a_permit(void **state ATTR_UNUSED)
 {
-	begin_slow_put(FIRST, 10 * PERMIT_MS);
+	begin_slow_put(FIRST, 10 * FENCING_LEASE_MS);
 	persist("a");
 	assert_stored("a", 1, 100);
 	assert_int_equal(bucket()->discards, 0);
@@ -202,9 +202,9 @@ static void a_put_may_take_longer_than_a_permit(void **state ATTR_UNUSED)
 
 static void a_put_ends_with_its_permit(void **state ATTR_UNUSED)
 {
-	begin_slow_put(FIRST, PERMIT_MS + 500);
+	begin_slow_put(FIRST, FENCING_LEASE_MS + 500);
 	sim_net_part(f.net, worker_loop(0), f.master.loop, true);
-	run(PERMIT_MS);
+	run(FENCING_LEASE_MS);
 	assert_int_equal(bucket()->writing, 0);
 	run(1000);
 	assert_false(bucket_has("a"));
@@ -266,13 +266,13 @@ static void a_worker_that_stood_still_brings_no_deleted_file_back(
 static void nothing_follows_a_put_while_its_permit_may_hold(
 	void **state ATTR_UNUSED)
 {
-	begin_slow_put(FIRST, PERMIT_MS - 1000);
+	begin_slow_put(FIRST, FENCING_LEASE_MS - 1000);
 	sim_net_part(f.net, worker_loop(0), f.master.loop, true);
 	take_away("a", REMOVE_FILE);
 	sim_master_stop(&f.master);
 	sim_master_start(&f.master);
 	run(100);
-	assert_in_range(persist(""), PERMIT_MS, FENCED_MS + 2000);
+	assert_in_range(persist(""), FENCING_LEASE_MS, FENCED_MS + 2000);
 	run(30000);
 	assert_string_equal(bucket_paths(), "");
 }
@@ -310,7 +310,7 @@ static int carry_out_as(enum rpc_role role, const char *path, uint64_t permit)
 {
 	const struct rpc_identity me = { .role = role, .key = key };
 	const struct carry_out_request req = { .permit = permit,
-					       .kind = STEP_DELETE_TREE,
+					       .kind = PERSIST_OP_DELETE_TREE,
 					       .mount = 1,
 					       .path = bytes(path),
 					       .mode = S_IFDIR };

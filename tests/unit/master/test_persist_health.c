@@ -140,7 +140,8 @@ static void times_of_commands_stay_close(void **state ATTR_UNUSED)
 }
 
 static bool always_holds(void *owner ATTR_UNUSED,
-			 const struct step_view *step ATTR_UNUSED, bool awaited)
+			 const struct persist_op_view *step ATTR_UNUSED,
+			 bool awaited)
 {
 	return !awaited;
 }

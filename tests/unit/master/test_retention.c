@@ -93,20 +93,23 @@ static void a_draft_stays_while_a_step_names_it(void **state ATTR_UNUSED)
 {
 	const struct written w =
 		write_file("/data/a", SIZE, ON(1), WRITE_ASYNC_THROUGH);
-	struct step_view step;
+	struct persist_op_view step;
 
 	fake_ufs_hold(f.bucket, true);
-	assert_within(A_LONG_TIME,
-		      steps_next(master_namespace(f.master.master), 0, &step));
+	assert_within(
+		A_LONG_TIME,
+		persist_ops_next(master_namespace(f.master.master), 0, &step));
 	write_file("/data/a", SIZE, ON(2), WRITE_MUST_CACHE);
 	run(REPLACED_MS + 12000);
 	assert_int_equal(drafted_on(&w), ON(1));
 	restart_master();
-	assert_true(steps_next(master_namespace(f.master.master), 0, &step));
+	assert_true(
+		persist_ops_next(master_namespace(f.master.master), 0, &step));
 	assert_int_equal(drafted_on(&w), ON(1));
 	fake_ufs_hold(f.bucket, false);
-	assert_within(A_LONG_TIME,
-		      !steps_next(master_namespace(f.master.master), 0, &step));
+	assert_within(
+		A_LONG_TIME,
+		!persist_ops_next(master_namespace(f.master.master), 0, &step));
 	assert_within(PROMPTLY, !drafted_on(&w));
 }
 

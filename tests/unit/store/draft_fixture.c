@@ -13,7 +13,7 @@
 
 enum { DRAFTS = 64, EDITS = 256, AT_ONCE = 4 };
 
-enum step_kind { STEP_WRITE, STEP_SEAL, STEP_CLOSE, STEP_DROP };
+enum persist_op_kind { STEP_WRITE, STEP_SEAL, STEP_CLOSE, STEP_DROP };
 
 static struct {
 	uint64_t random, bytes;
@@ -26,7 +26,7 @@ static struct {
 	} drafts[DRAFTS];
 	unsigned n_drafts, n_steps;
 	struct step {
-		enum step_kind kind;
+		enum persist_op_kind kind;
 		uint64_t draft, mark;
 	} * steps;
 } script;
