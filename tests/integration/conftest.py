@@ -1,6 +1,7 @@
 """Fixtures: one S3 server a run, a bucket and a proxy a test, clusters that
 leave nothing behind."""
 
+import glob
 import os
 import shutil
 import signal
@@ -12,6 +13,9 @@ import pytest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(
     os.path.abspath(__file__))), "lib"))
+# Test modules share helpers across folders.
+sys.path += glob.glob(os.path.join(os.path.dirname(os.path.abspath(__file__)),
+                                   "[a-z]*", ""))
 
 import acached  # noqa: E402
 import data  # noqa: E402

@@ -1,5 +1,6 @@
 /*
- * Bugs for tests/integration/test_contract.py, which has to find each of them.
+ * Bugs for tests/integration/write/test_contract.py, which has to find each of
+ * them.
  *
  * acached_planted is acached linked with these replacements (--wrap).  The
  * environment variable PLANTED_BUG names the one that is active.

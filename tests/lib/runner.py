@@ -525,7 +525,7 @@ class Run:
                     process.wait(60)
                 say("   %d of %d modules begun" % (
                     len(os.listdir(taken)), len(glob.glob(
-                        os.path.join(TOP, "tests/integration/test_*.py")))))
+                        os.path.join(TOP, "tests/integration/*/test_*.py")))))
             self.take_report(name, process.returncode)
         for name in running:
             with open(os.path.join(BUILD, "log", name), errors="replace") as f:

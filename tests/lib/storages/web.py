@@ -124,14 +124,14 @@ NO_CHECKSUMS = "web servers tell no checksums"
 class Web(Storage):
     prefix = "http"
     scheme = "http"
-    page = None  # The driver makes the pages, as test_web.py shows.
+    page = None  # The driver makes the pages, as test_http_storage.py shows.
     diagnoses = {"ExpiredToken": "http.password", "AccessDenied": "may read",
                  "NoSuchBucket": "check its URL"}
     faults_left_out = {
         "wrong bytes, the storage has an MD5": NO_CHECKSUMS,
         "always wrong bytes, an MD5": NO_CHECKSUMS,
         "wrong bytes, a CRC32C": NO_CHECKSUMS,
-        "the bucket is gone": "its root is gone too, as in test_web.py"}
+        "the bucket is gone": "its root is gone too, as in test_http_storage.py"}
 
     program = None  # Its command line, up to the name of the configuration.
     configuration = None

@@ -1,4 +1,4 @@
-/* test_webhdfs_same.py compares with the real HDFS. */
+/* test_webhdfs_matches_hdfs.py compares with the real HDFS. */
 #include "lib/test.h"
 
 #include "api/webhdfs/checksum.h"

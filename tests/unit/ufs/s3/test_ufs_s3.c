@@ -13,7 +13,7 @@
 #include "runtime/loop_uv.h"
 #include "ufs/ufs.h"
 
-/* What servers say that ours (test_s3.py) does not. */
+/* What servers say that ours (test_s3_driver.py) does not. */
 
 static struct fixture {
 	struct ufs_env env;

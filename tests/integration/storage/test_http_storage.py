@@ -15,7 +15,7 @@ from acached import wait_for
 from storages import Mount
 from storages.web import LOGIN, Apache, Lighttpd, Nginx
 from test_odd_keys import walk
-from test_s3 import ECANCELED, EIO, ENOENT, ERR_CHANGED, Driver
+from test_s3_driver import ECANCELED, EIO, ENOENT, ERR_CHANGED, Driver
 from test_storages import mounted, refusal
 
 MIB = 1 << 20

@@ -1,5 +1,5 @@
 """What changes things through the face of S3: by Debian's boto3, and by
-requests that are made by hand.  test_s3_writers.py has other programs."""
+requests that are made by hand.  test_s3_gateway_writers.py has other programs."""
 
 import base64
 import concurrent.futures

@@ -14,8 +14,7 @@ import fstab
 from rgw import ACCESS_KEY, SECRET_KEY, free_ports
 
 UNITS = os.path.join(acached.TOP, "contrib", "systemd")
-DOC = os.path.join(os.path.dirname(os.path.abspath(__file__)),
-                   "..", "..", "doc", "operations.md")
+DOC = os.path.join(acached.TOP, "doc", "operations.md")
 
 
 def runbooks():

@@ -10,7 +10,7 @@ import pytest
 import acached
 import iam
 import rgw as ceph
-from test_s3 import Driver, names, sentence
+from test_s3_driver import Driver, names, sentence
 
 ROLE = "arn:aws:iam::1:role/reader"
 

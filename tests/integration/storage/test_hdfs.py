@@ -21,13 +21,13 @@ import urllib.parse
 import pytest
 
 import hadoop
-import test_s3
+import test_s3_driver
 import test_storages_write
 from acached import wait_for
 from storages import Mount
 from storages.hdfs import Hdfs
 from test_odd_keys import table
-from test_s3 import EACCES, ECANCELED, EIO, ENOENT, ERR_CHANGED, names
+from test_s3_driver import EACCES, ECANCELED, EIO, ENOENT, ERR_CHANGED, names
 from test_secrets import everything
 
 pytestmark = pytest.mark.slow
@@ -35,7 +35,7 @@ WAIT_S = 120
 OLD, NEW = b"old " * 1000, b"new " * 1000
 
 
-class Driver(test_s3.Driver):
+class Driver(test_s3_driver.Driver):
     """Its commands run one after the other, unless `env` says otherwise."""
 
     def __init__(self, top, uri, **options):

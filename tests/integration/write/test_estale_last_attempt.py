@@ -10,7 +10,7 @@ import tempfile
 
 import acached
 import pytest
-from test_access import ACCESS, acl
+from test_permissions import ACCESS, acl
 from test_races import put, race
 
 ANN, BOB = 4001, 4002

@@ -15,7 +15,7 @@ import pytest
 import acached
 import data
 import pages
-from test_fuse import asked, metrics, settle, upcalls
+from test_mountpoint import asked, metrics, settle, upcalls
 from test_leases import wait_sessions
 
 HTTP = ("--set", "fuse.http=127.0.0.1:0", "--set", "worker.http=127.0.0.1:0")

@@ -21,7 +21,7 @@ import acached
 import doctable
 import s3proxy
 import storages
-from test_diagnosis import Doctor
+from test_doctor_and_explain import Doctor
 from test_fault_table import Row
 from test_odd_keys import Wanted, body, table, walk
 from test_secrets import everything

@@ -1,4 +1,4 @@
-"""The face of WebHDFS where it has no like in HDFS (test_webhdfs_same.py has
+"""The face of WebHDFS where it has no like in HDFS (test_webhdfs_matches_hdfs.py has
 the rest): names, links, mounts, the mountpoint beside it; and fsspec."""
 
 import concurrent.futures

@@ -12,7 +12,7 @@ import urllib.parse
 import pytest
 
 import acached
-import test_s3
+import test_s3_driver
 from azure_fakes import CLIENT, SECRET, TENANT, Hierarchy, Issuer
 from storages import Mount
 from storages.azure import ACCOUNT, KEY, Azure, sas
@@ -51,7 +51,7 @@ def issuer():
         yield made
 
 
-class Driver(test_s3.Driver):
+class Driver(test_s3_driver.Driver):
     """Of its settings those in capitals are its whole environment."""
 
     def __init__(self, top, uri, settings):
@@ -66,7 +66,7 @@ class Driver(test_s3.Driver):
                       for e in answers.entries.get(0, []))
 
     def errno(self, path):
-        return -self.run("stat\t" + test_s3.quote(path)).results[0]
+        return -self.run("stat\t" + test_s3_driver.quote(path)).results[0]
 
     def content(self, path):
         entry = self.stat(path)
@@ -225,7 +225,7 @@ def test_blobs_of_all_kinds_are_read_as_stored(azurite, driver):
     assert [d.content(name) for name in d.names()] == [b"", packed, bytes(1024)]
     old = d.stat("log").version
     azurite.call("PUT", "storage/kinds/log", "comp=appendblock", b"more")
-    assert d.read("log", old, 0, 4)[0] == test_s3.ERR_CHANGED
+    assert d.read("log", old, 0, 4)[0] == test_s3_driver.ERR_CHANGED
     new = d.stat("log").version
     assert [d.read("log", new, at, 9)[1] for at in (2, 9)] == [b"re", b""]
     azurite.call("PUT", "storage/kinds/packed", "comp=tier",

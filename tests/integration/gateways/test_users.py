@@ -9,7 +9,7 @@ import tempfile
 import pytest
 
 import acached
-from test_users_webhdfs import basic, who
+from test_webhdfs_authentication import basic, who
 from webhdfs import WebHdfs
 
 
