@@ -37,7 +37,7 @@ AM_TESTS_ENVIRONMENT = CMOCKA_MESSAGE_OUTPUT=TAP CC='$(CC)' NM='$(NM)' \
 	top_srcdir=$(abs_top_srcdir) top_builddir=$(abs_top_builddir); \
 	export CMOCKA_MESSAGE_OUTPUT CC NM C_FLAGS top_srcdir top_builddir;
 
-# Benches, see doc/HACKING.md; nothing is measured by make check.
+# Benches, see doc/development/HACKING.md; nothing is measured by make check.
 #   make bench [BENCH="NAME..."] [ROUNDS=N] [SYSTEMS=NAME,...] [QUICK=1]
 #              [PROFILE=1] [STORAGES=NAME,...]
 # bench-readme also writes the tables into doc/performance.md.
@@ -55,7 +55,7 @@ bench: $(bench_needs)
 bench-readme: $(bench_needs)
 	$(run_bench) --readme $(top_srcdir)/doc/performance.md $(BENCH)
 
-# The tables of doc/protocol.md and doc/journal-format.md, from src/wire; the
+# The tables of doc/development/protocol.md and doc/development/journal-format.md, from src/wire; the
 # keys of acached.conf(5) and of its example, from src/runtime/config_keys.h;
 # doc/metrics.md, from src/runtime/metrics.h; the manual pages of the commands,
 # from src/cli/commands.c.

@@ -1,6 +1,6 @@
 /*
  * An audit log: who did what, from where, and what came of it.  One line of
- * JSON an event; doc/watching.md has the fields.
+ * JSON an event; doc/monitoring.md has the fields.
  *
  * audit_write() only copies a line to memory.  A thread of the log's own writes
  * what has gathered a tenth of a second later, and does not sync.  What the

@@ -5,7 +5,7 @@
  * A record travels as [number, stamp, fields].  Tables grow at the end only and
  * numbers are never reused, as for calls; but a record that is not known cannot
  * be skipped, and stops the master that reads it.
- * doc/journal-format.md explains entries, versions and checkpoints.
+ * doc/development/journal-format.md explains entries, versions and checkpoints.
  */
 
 #pragma once

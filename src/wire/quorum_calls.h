@@ -80,7 +80,7 @@
 
 /* Takes a checkpoint, for who holds the cluster key: `index` is what call
  * checkpoint knows it by.  Its bytes and then `end` are a backup of the cluster
- * (doc/journal-format.md). */
+ * (doc/development/journal-format.md). */
 #define BACKUP_REQUEST(F) F(bool, all)
 #define BACKUP_REPLY(F)   \
 	F(u64, index)     \

@@ -2,8 +2,8 @@
  * Why opens were hits or misses: the last of them.
  *
  * A version of a file takes the place of the one before it, which has the same
- * slot (doc/architecture.md, 4); since a slot may come to another file too, the
- * path is compared before it is called a change.
+ * slot (doc/development/architecture.md, 4); since a slot may come to another
+ * file too, the path is compared before it is called a change.
  */
 
 #include <stdio.h>

@@ -89,7 +89,7 @@ static void request_admitted(struct s3_visit *s)
 	if (!o)
 		s3_fail(s, S3_NotImplemented,
 			"acached has no operation of S3 for %s on %s with %s; "
-			"its doc/s3.md lists those that it has",
+			"its doc/s3-gateway.md lists those that it has",
 			v->head.method,
 			s->at.key[0]      ? "an object"
 			: s->at.bucket[0] ? "a bucket"

@@ -1,5 +1,5 @@
 /*
- * The web face: JSON for scripts and pages for people (doc/web.md).
+ * The web face: JSON for scripts and pages for people (doc/web-ui.md).
  *
  * A request finds its route, says who asks, and is checked for the route's
  * right.  A POST is then read, and has to show that it was not sent by a page

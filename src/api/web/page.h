@@ -1,7 +1,7 @@
 /*
- * Pages.  Each is written from a document of doc/web.md and from nothing else
- * that the cluster knows, so it shows no number that a script cannot get.  They
- * have no scripts, and no style but that of the one sheet.
+ * Pages.  Each is written from a document of doc/web-ui.md and from nothing
+ * else that the cluster knows, so it shows no number that a script cannot get.
+ * They have no scripts, and no style but that of the one sheet.
  */
 #pragma once
 

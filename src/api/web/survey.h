@@ -11,8 +11,9 @@
 
 struct survey *survey_new(struct api *api);
 
-/* `result` is the document "cluster" of doc/web.md without its jobs, and with
- * all names; NULL: no master answers, and the visit has the sentence.  It must
- * not be changed, nor anything in it.  `done` may come before this returns. */
+/* `result` is the document "cluster" of doc/web-ui.md without its jobs, and
+ * with all names; NULL: no master answers, and the visit has the sentence.  It
+ * must not be changed, nor anything in it.  `done` may come before this
+ * returns. */
 typedef void (*survey_fn)(struct request *r, json_t *result);
 void survey_get(struct request *r, survey_fn done);

@@ -1,4 +1,4 @@
-/* Sums over the cluster as doc/web.md has them, and what requests cost. */
+/* Sums over the cluster as doc/web-ui.md has them, and what requests cost. */
 #pragma once
 
 #include "runtime/config.h"

@@ -4,7 +4,7 @@
  *
  * The end has a code made with the cluster key: who restores learns from it,
  * before anything else is read, whether the storage keys in the tree can be
- * opened.  doc/journal-format.md describes the bytes.
+ * opened.  doc/development/journal-format.md describes the bytes.
  */
 #pragma once
 

@@ -5,8 +5,8 @@
  * payload (32 bits each), the cluster's UUID, the entry's own index (64 bits).
  * Then each record with its length (32 bits) before it, zeros up to a multiple
  * of 8, which libraft needs, and 8 bytes that end it: the CRC32C of all before
- * and a magic, so that an entry never ends in zeros.  doc/journal-format.md
- * describes it.
+ * and a magic, so that an entry never ends in zeros.
+ * doc/development/journal-format.md describes it.
  */
 #pragma once
 

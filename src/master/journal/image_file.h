@@ -1,7 +1,8 @@
 /*
  * The file that holds an image of the namespace's arena, in pieces with a
- * checksum each: doc/journal-format.md.  Version 3 is written, whose pieces are
- * LZ4 blocks; version 2, which release 0.1.0 wrote, is read too.
+ * checksum each: doc/development/journal-format.md.  Version 3 is written,
+ * whose pieces are LZ4 blocks; version 2, which release 0.1.0 wrote, is read
+ * too.
  */
 #pragma once
 

@@ -1,5 +1,5 @@
 """The web face: its JSON against what a cluster is known to have and against
-doc/web.md, who may do what, and its pages in w3m and in Chromium."""
+doc/web-ui.md, who may do what, and its pages in w3m and in Chromium."""
 
 import base64
 import concurrent.futures
@@ -116,8 +116,8 @@ class Web:
 
 
 def documented(section):
-    """The fields in the tables below a heading of doc/web.md."""
-    with open(os.path.join(acached.TOP, "doc", "web.md")) as f:
+    """The fields in the tables below a heading of doc/web-ui.md."""
+    with open(os.path.join(acached.TOP, "doc", "web-ui.md")) as f:
         text = f.read().split("\n### %s\n" % section)[1].split("\n#")[0]
     cells = [line.split("|")[-2 if section == "changes" else 1]
              for line in text.splitlines() if line.startswith("|")]

@@ -54,7 +54,7 @@ def test_each_alert_says_what_to_do_and_where_more_is():
     sections = {re.sub(r"[^a-z -]", "", title.lower()).replace(" ", "-")
                 for title in re.findall(r"^### (.*)", read(os.path.join(
                     acached.TOP, "doc/operations.md")), re.M)}
-    told = read(os.path.join(acached.TOP, "doc/watching.md"))
+    told = read(os.path.join(acached.TOP, "doc/monitoring.md"))
     assert set(re.findall(r"`(Acached\w+)`", told)) == set(alerts())
     for name, rule in alerts().items():
         said = rule["annotations"]

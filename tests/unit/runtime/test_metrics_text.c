@@ -125,13 +125,13 @@ static bool is_metric(const char *name, size_t len)
 static void no_document_names_another(void **state ATTR_UNUSED)
 {
 	static const char *const docs[] = { "README.md",
-					    "doc/architecture.md",
+					    "doc/development/architecture.md",
 					    "doc/consistency.md",
 					    "doc/errors.md",
 					    "doc/operations.md",
 					    "doc/performance.md",
 					    "doc/under-storage.md",
-					    "doc/watching.md" };
+					    "doc/monitoring.md" };
 	static const char prefix[] = "acached_";
 	size_t i, len, found = 0;
 	const char *at;

@@ -1,6 +1,7 @@
 /*
- * The tables in doc/protocol.md and doc/journal-format.md are those of the
- * source.  With the argument --write (make doc) it writes them anew.
+ * The tables in doc/development/protocol.md and
+ * doc/development/journal-format.md are those of the source.  With the argument
+ * --write (make doc) it writes them anew.
  */
 
 #include "lib/test.h"
@@ -186,12 +187,12 @@ static void compare(const char *name, void (*put)(void))
 
 static void the_protocols_tables_are_documented(void **state ATTR_UNUSED)
 {
-	compare("protocol.md", put_protocol);
+	compare("development/protocol.md", put_protocol);
 }
 
 static void the_journals_tables_are_documented(void **state ATTR_UNUSED)
 {
-	compare("journal-format.md", put_journal);
+	compare("development/journal-format.md", put_journal);
 }
 
 int main(int argc, char **argv)
@@ -202,7 +203,7 @@ int main(int argc, char **argv)
 	};
 
 	if (argc == 2 && strcmp(argv[1], "--write") == 0)
-		return write_doc("protocol.md", put_protocol) |
-		       write_doc("journal-format.md", put_journal);
+		return write_doc("development/protocol.md", put_protocol) |
+		       write_doc("development/journal-format.md", put_journal);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
