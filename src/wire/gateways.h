@@ -8,8 +8,9 @@
 
 #pragma once
 
-#define GATEWAY_HOLD_MS 1000 /* The answer to an announcement waits so long. \
-			      */
+#define GATEWAY_HOLD_MS                                      \
+	1000 /* The answer to an announcement waits so long. \
+	      */
 #define GATEWAY_IPS_MAX 8
 
 #define BLOCK_HOSTS_BLOCKS 256 /* of one reply */
