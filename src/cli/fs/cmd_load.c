@@ -1,0 +1,445 @@
+/* `fs load` fills the workers' caches with a path, or with all paths in a file;
+ * it also tells how far an earlier load is, and stops it. */
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "base/mem.h"
+#include "cli/commands.h"
+#include "cli/fs/load_options.h"
+#include "cli/fs/via_mountpoint.h"
+#include "cli/jobs.h"
+#include "cli/text.h"
+#include "runtime/textfile.h"
+
+/* Of a list, each job takes as many paths as one call may carry. */
+#define BATCH_BYTES ((size_t)256 << 10)
+#define BATCH_PATHS 5000
+#define MAX_LIST    ((size_t)4 << 30)
+
+/* What is to be loaded: a path, or several, in batches. */
+struct load {
+	struct cli *cli;
+	char *name; /* the path, or the file with the list */
+	bool is_list;
+	schema_bytes *paths; /* those in the list, each to be freed */
+	size_t n_paths;
+	struct load_options how;
+	uint64_t *ids; /* of the jobs, one for each batch */
+	size_t n_ids;
+};
+
+static void load_close(struct load *l)
+{
+	size_t i;
+
+	for (i = 0; i < l->n_paths; i++)
+		free((void *)(uintptr_t)l->paths[i].ptr);
+	free(l->paths);
+	load_options_free(&l->how);
+	free(l->ids);
+	free(l->name);
+}
+
+/* The list. */
+
+/* A path as it is: names may begin and end in blanks.  Windows copies paths in
+ * quotes. */
+static int add_line(struct load *l, char *line)
+{
+	const size_t len = strlen(line);
+	char *path;
+	int rv;
+
+	if (line[strspn(line, " \t")] == '\0' || line[0] == '#')
+		return 0;
+	if (len > 2 && line[0] == '"' && line[1] == '/' &&
+	    line[len - 1] == '"') {
+		line[len - 1] = '\0';
+		line++;
+	}
+	rv = cli_path(l->cli, line, &path);
+	if (rv)
+		return rv;
+	l->paths = mem_resize(l->paths, l->n_paths + 1, sizeof(*l->paths));
+	l->paths[l->n_paths++] = text_bytes(path);
+	return 0;
+}
+
+static int read_list(struct load *l)
+{
+	struct textfile f;
+	struct err err;
+	char *line;
+	int rv = 0;
+
+	if (textfile_open(&f, l->name, MAX_LIST, &err))
+		return cli_fail(l->cli, "%s", err.msg);
+	while (!rv && (line = textfile_line(&f)))
+		rv = add_line(l, line);
+	textfile_close(&f);
+	if (!rv && l->n_paths == 0)
+		rv = cli_fail(l->cli, "%s: there is no path in it", l->name);
+	return rv;
+}
+
+/* How many paths from `first` on one job takes. */
+static size_t batch(const struct load *l, size_t first)
+{
+	size_t bytes = 0, n = 0;
+
+	while (first + n < l->n_paths && n < BATCH_PATHS) {
+		bytes += l->paths[first + n].len + 8;
+		if (n && bytes > BATCH_BYTES)
+			break;
+		n++;
+	}
+	return n;
+}
+
+/* The name of batch `k` of `n`, by which it is found again. */
+static char *batch_name(const struct load *l, size_t k, size_t n)
+{
+	return mem_printf("%s#%zu/%zu", l->name, k, n);
+}
+
+/* Jobs. */
+
+static int submit_one(struct load *l, const char *name,
+		      const schema_bytes *paths, size_t n)
+{
+	const struct client_load load = {
+		.path = name,
+		.paths = { paths, n },
+		.verify = cli_flag(l->cli, 'v'),
+		.how = l->how,
+	};
+	uint64_t id = 0;
+	int rv = jobs_submit(l->cli, client_load(&load), &id);
+
+	if (rv)
+		return rv;
+	l->ids = mem_resize(l->ids, l->n_ids + 1, sizeof(*l->ids));
+	l->ids[l->n_ids++] = id;
+	return 0;
+}
+
+static int submit_list(struct load *l)
+{
+	size_t first, n = 0, k = 0, size;
+	char *name;
+	int rv = 0;
+
+	for (first = 0; first < l->n_paths; first += batch(l, first))
+		n++;
+	for (first = 0; first < l->n_paths && !rv; first += size) {
+		size = batch(l, first);
+		name = batch_name(l, ++k, n);
+		rv = submit_one(l, name, l->paths + first, size);
+		free(name);
+	}
+	return rv;
+}
+
+static bool is_running_load(const struct job_info *j)
+{
+	return j->kind.len == 4 && memcmp(j->kind.ptr, "load", 4) == 0 &&
+	       j->state.len == 7 && memcmp(j->state.ptr, "running", 7) == 0;
+}
+
+static bool is_within(const char *path, const char *top)
+{
+	const size_t len = strcmp(top, "/") == 0 ? 0 : strlen(top);
+
+	return strncmp(path, top, len) == 0 && (!path[len] || path[len] == '/');
+}
+
+/* Names the first load that runs at, above or below the path. */
+static int warn_of_overlap(void *arg, const void *reply)
+{
+	const struct jobs_reply *r = reply;
+	const struct load *l = arg;
+	const struct job_info *j;
+	bool found = false;
+	char *path;
+	size_t i;
+
+	for (i = 0; i < r->jobs.n && !found; i++) {
+		j = &r->jobs.at[i];
+		path = mem_strn(j->path.ptr, j->path.len);
+		found = is_running_load(j) && j->id < l->ids[0] &&
+			(is_within(path, l->name) || is_within(l->name, path));
+		if (found)
+			cli_warn(l->cli,
+				 "job %llu is loading %s already: both go on, "
+				 "each with its own options",
+				 (unsigned long long)j->id, path);
+		free(path);
+	}
+	return 0;
+}
+
+static int submit(struct load *l)
+{
+	struct jobs_seen seen;
+	int rv = load_options_read(l->cli, &l->how);
+
+	if (!rv && l->is_list)
+		rv = read_list(l);
+
+	if (rv)
+		return rv;
+	rv = l->is_list ? submit_list(l) : submit_one(l, l->name, NULL, 0);
+	if (!rv && !l->is_list)
+		rv = cli_call(l->cli, client_jobs(0), warn_of_overlap, l);
+	seen = (struct jobs_seen){ .ids = l->ids, .n = l->n_ids };
+	if (!rv && !cli_flag(l->cli, 's'))
+		rv = jobs_watch(l->cli, &seen);
+	if (rv)
+		return cli_failed_at(l->cli, l->name);
+	if (!cli_flag(l->cli, 's'))
+		return jobs_finish(l->cli, l->name, &seen);
+	if (l->cli->json)
+		return cli_print_json(l->cli, json_pack("{s:I}", "id",
+							(json_int_t)l->ids[0]));
+	fprintf(l->cli->out,
+		"Load '%s' is successfully submitted. JobId: %llu\n",
+		TEXT_PATH(l->name), (unsigned long long)l->ids[0]);
+	return CLI_DONE;
+}
+
+/* The last ones of this name: of each batch the newest. */
+
+static bool is_named(const struct job_info *j, const char *name)
+{
+	return j->kind.len == 4 && memcmp(j->kind.ptr, "load", 4) == 0 &&
+	       j->path.len == strlen(name) &&
+	       memcmp(j->path.ptr, name, j->path.len) == 0;
+}
+
+/* The number of batches of the newest job of this list; 0: there is none. */
+static size_t newest_batches(const struct load *l, const struct jobs_reply *r)
+{
+	const size_t len = strlen(l->name);
+	const schema_bytes *path;
+	size_t i, k, n = 0, found = 0;
+	char *text;
+
+	for (i = 0; i < r->jobs.n; i++) {
+		path = &r->jobs.at[i].path;
+		if (path->len <= len || memcmp(path->ptr, l->name, len) != 0)
+			continue;
+		text = mem_strn((const char *)path->ptr + len, path->len - len);
+		if (sscanf(text, "#%zu/%zu", &k, &n) == 2)
+			found = n;
+		free(text);
+	}
+	return found;
+}
+
+static int on_jobs(void *arg, const void *reply)
+{
+	const struct jobs_reply *r = reply;
+	struct load *l = arg;
+	const size_t n = l->is_list ? newest_batches(l, r) : 1;
+	char *name;
+	size_t i, k;
+
+	l->ids = mem_array(n + 1, sizeof(*l->ids));
+	for (k = 1; k <= n; k++) {
+		name = l->is_list ? batch_name(l, k, n) : mem_str(l->name);
+		for (i = r->jobs.n; i > 0; i--)
+			if (is_named(&r->jobs.at[i - 1], name))
+				break;
+		if (i)
+			l->ids[l->n_ids++] = r->jobs.at[i - 1].id;
+		free(name);
+	}
+	return 0;
+}
+
+static int find_jobs(struct load *l)
+{
+	return cli_call(l->cli, client_jobs(0), on_jobs, l);
+}
+
+/* Progress, in the words of Alluxio. */
+
+static const char *old_state(const struct jobs_seen *s)
+{
+	const char *state = jobs_state(s);
+
+	if (strcmp(state, "running") == 0)
+		return s->verifying ? "VERIFYING" : "RUNNING";
+	return strcmp(state, "done") == 0     ? "SUCCEEDED"
+	       : strcmp(state, "failed") == 0 ? "FAILED"
+					      : "STOPPED";
+}
+
+/* Bytes a second; 0: it took too short to tell. */
+static uint64_t throughput(const struct jobs_seen *s)
+{
+	struct timespec now;
+	uint64_t end = s->ended_ms;
+
+	if (s->running) {
+		clock_gettime(CLOCK_REALTIME, &now);
+		end = (uint64_t)now.tv_sec * 1000;
+	}
+	return end > s->started_ms + 1000
+		       ? s->bytes_done * 1000 / (end - s->started_ms)
+		       : 0;
+}
+
+static double failure_rate(const struct jobs_seen *s)
+{
+	const uint64_t all = s->files_done + s->failed;
+
+	return all ? 100.0 * (double)s->failed / (double)all : 0;
+}
+
+static void print_progress(const struct load *l, const struct jobs_seen *s)
+{
+	const bool failed = strcmp(jobs_state(s), "failed") == 0;
+	char done[32], all[32], rate[32], limit[32];
+	FILE *out = l->cli->out;
+
+	text_size(done, sizeof(done), s->bytes_done);
+	text_size(all, sizeof(all), s->bytes);
+	text_size(rate, sizeof(rate), throughput(s));
+	snprintf(limit, sizeof(limit), "%llu",
+		 (unsigned long long)s->bandwidth);
+	fprintf(out,
+		"Progress for loading path '%s':\n"
+		"\tSettings:\tbandwidth: %s\tverify: %s\n"
+		"\tJob State: %s%s%s%s\n"
+		"\tFiles Processed: %llu\n"
+		"\tBytes Loaded: %s%s%s\n",
+		TEXT_PATH(l->name), s->bandwidth ? limit : "unlimited",
+		s->verify ? "true" : "false", old_state(s), failed ? " (" : "",
+		failed ? TEXT_PATH(s->error) : "", failed ? ")" : "",
+		(unsigned long long)s->files_done, done,
+		s->bytes ? " out of " : "", s->bytes ? all : "");
+	if (throughput(s))
+		fprintf(out, "\tThroughput: %s/s\n", rate);
+	fprintf(out,
+		"\tBlock load failure rate: %.2f%%\n"
+		"\tFiles Failed: %llu\n\n",
+		failure_rate(s), (unsigned long long)s->failed);
+}
+
+/* --format JSON: as Alluxio, whose names they are. */
+static void print_old_json(const struct load *l, const struct jobs_seen *s)
+{
+	json_t *o = json_pack(
+		"{s:b, s:s, s:b, s:I, s:I, s:I, s:f, s:I}", "mVerbose",
+		cli_flag(l->cli, OPT_VERBOSE) > 0, "mJobState", old_state(s),
+		"mVerificationEnabled", s->verify, "mProcessedFileCount",
+		(json_int_t)s->files_done, "mLoadedByteCount",
+		(json_int_t)s->bytes_done, "mTotalByteCount",
+		(json_int_t)s->bytes, "mFailurePercentage", failure_rate(s),
+		"mFailedFileCount", (json_int_t)s->failed);
+
+	fprintf(l->cli->out, "Progress for loading path '%s':\n",
+		TEXT_PATH(l->name));
+	json_dumpf(o, l->cli->out, JSON_COMPACT | JSON_REAL_PRECISION(4));
+	fputc('\n', l->cli->out);
+	json_decref(o);
+}
+
+static int progress(struct load *l)
+{
+	const int format = cli_choice(l->cli, OPT_FORMAT);
+	struct jobs_seen seen;
+	int rv;
+
+	if (format == CLI_NO_SUCH_CHOICE)
+		return CLI_USAGE;
+	rv = find_jobs(l);
+	if (!rv && l->n_ids == 0)
+		return cli_fail(l->cli, "Cannot find load job for path %s",
+				l->name);
+	seen = (struct jobs_seen){ .ids = l->ids, .n = l->n_ids };
+	if (!rv)
+		rv = jobs_look(l->cli, &seen);
+	if (rv)
+		return cli_failed_at(l->cli, l->name);
+	if (l->cli->json)
+		return cli_print_json(l->cli, jobs_json(&seen));
+	if (format == 1)
+		print_old_json(l, &seen);
+	else
+		print_progress(l, &seen);
+	return CLI_DONE;
+}
+
+/* A path may have been submitted more than once. */
+static int on_running_jobs(void *arg, const void *reply)
+{
+	const struct jobs_reply *r = reply;
+	struct load *l = arg;
+	size_t i;
+
+	l->ids = mem_array(r->jobs.n + 1, sizeof(*l->ids));
+	for (i = 0; i < r->jobs.n; i++)
+		if (is_running_load(&r->jobs.at[i]) &&
+		    is_named(&r->jobs.at[i], l->name))
+			l->ids[l->n_ids++] = r->jobs.at[i].id;
+	return 0;
+}
+
+static int stop_jobs(struct load *l)
+{
+	size_t i, stopped = 0;
+	int rv = cli_call(l->cli, client_jobs(0),
+			  l->is_list ? on_jobs : on_running_jobs, l);
+
+	for (i = 0; i < l->n_ids && !rv; i++) {
+		rv = cli_call(l->cli, client_cancel_job(l->ids[i]), NULL, NULL);
+		stopped += rv == 0;
+		rv = rv == -ENOENT ? 0 : rv; /* it has ended */
+	}
+	if (rv)
+		return cli_failed_at(l->cli, l->name);
+	if (!stopped)
+		return cli_fail(l->cli,
+				"Cannot find load job for path %s, it might "
+				"have already been stopped or finished",
+				l->name);
+	if (l->cli->json)
+		return cli_print_json(l->cli, json_pack("{s:I}", "stopped",
+							(json_int_t)stopped));
+	fprintf(l->cli->out, "Load '%s' is successfully stopped.\n",
+		TEXT_PATH(l->name));
+	return CLI_DONE;
+}
+
+int cmd_load(struct cli *cli, int argc, char **argv)
+{
+	const char *index = cli_flag_value(cli, 'i');
+	const bool asks = cli_flag(cli, 'p'), stops = cli_flag(cli, OPT_STOP);
+	struct load l = { .cli = cli, .is_list = index != NULL };
+	int rv = 0;
+
+	if ((argc == 1) == l.is_list)
+		return cli_misuse(cli, "want a PATH, or --index FILE");
+	if (asks + stops + (cli_flag(cli, 's') > 0) > 1)
+		return cli_misuse(cli, "only one of --submit, --progress and "
+				       "--stop");
+	if (!index && !asks && !stops && !cli_flag(cli, 's') &&
+	    !load_options_given(cli) && reader_is_meant(cli, argv[0]))
+		return reader_load(cli, argv[0]);
+	if (index)
+		l.name = strcmp(index, "-") == 0 ? mem_str("-")
+						 : realpath(index, NULL);
+	else
+		rv = cli_path(cli, argv[0], &l.name);
+	if (!rv && !l.name)
+		rv = cli_fail(cli, "%s: %m", index);
+	if (!rv)
+		rv = asks ? progress(&l) : stops ? stop_jobs(&l) : submit(&l);
+	load_close(&l);
+	return rv;
+}

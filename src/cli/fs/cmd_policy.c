@@ -1,0 +1,236 @@
+/* Commands that say something of data, which then holds for all that lies below
+ * the path: pin, unpin, setTtl, unsetTtl, setReplication, setQuota,
+ * setWriteType, unsetWriteType. */
+
+#include <ctype.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cli/commands.h"
+#include "cli/fs/policy_text.h"
+#include "cli/text.h"
+
+#define COPIES_MAX 1000
+
+struct saying {
+	struct cli *cli;
+	const char *path;
+	struct client_rule rule;
+};
+
+/* With --json the path and the rules that hold there now. */
+static int on_said(void *arg, const void *reply)
+{
+	const struct set_rule_reply *r = reply;
+	const schema_bytes_array nobody = { NULL, 0 };
+	const struct saying *s = arg;
+
+	if (!s->cli->json)
+		return 0;
+	return cli_print_json(
+		s->cli, json_pack("{s:o, s:o}", "path",
+				  text_json(s->path, strlen(s->path)), "rules",
+				  rules_json(&r->rules, &nobody)));
+}
+
+/* Says it of `arg`; without --json, `done` prints what became of it. */
+static int say(struct cli *cli, const char *arg, const struct client_rule *rule,
+	       void (*done)(const struct saying *s))
+{
+	struct saying s = { .cli = cli, .rule = *rule };
+	char *path;
+	int rv = cli_path(cli, arg, &path);
+
+	if (rv)
+		return rv;
+	s.path = s.rule.path = path;
+	rv = cli_call(cli, client_set_rule(&s.rule), on_said, &s);
+	if (rv)
+		rv = cli_failed_at(cli, arg);
+	else if (!cli->json)
+		done(&s);
+	free(path);
+	return rv;
+}
+
+static void tell_pinned(const struct saying *s)
+{
+	fprintf(s->cli->out, "File '%s' was successfully %s.\n",
+		TEXT_PATH(s->path),
+		s->rule.rules.pinned ? "pinned" : "unpinned");
+}
+
+int cmd_pin(struct cli *cli, int argc, char **argv)
+{
+	struct client_rule rule = { .given = GIVEN_PIN, .rules.pinned = true };
+	uint32_t tier;
+	int i;
+
+	for (i = 1; i < argc; i++) {
+		tier = rules_tier(argv[i]);
+		if (!tier)
+			return cli_misuse(cli,
+					  "there is no tier %s, but memory, "
+					  "ssd and hdd",
+					  argv[i]);
+		rule.rules.tiers |= tier;
+	}
+	return say(cli, argv[0], &rule, tell_pinned);
+}
+
+int cmd_unpin(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+{
+	const struct client_rule rule = { .given = GIVEN_PIN };
+
+	return say(cli, argv[0], &rule, tell_pinned);
+}
+
+static void tell_ttl(const struct saying *s)
+{
+	fprintf(s->cli->out,
+		"TTL of path '%s' was successfully set to %llu milliseconds, "
+		"with expiry action set to %s\n",
+		TEXT_PATH(s->path), (unsigned long long)s->rule.ttl_ms,
+		s->rule.rules.ttl_delete ? "DELETE" : "FREE");
+}
+
+int cmd_set_ttl(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+{
+	struct client_rule rule = { .given = GIVEN_TTL };
+	const int action = cli_choice(cli, 'a');
+	int rv = text_parse_time(argv[1], &rule.ttl_ms);
+
+	if (action == CLI_NO_SUCH_CHOICE)
+		return CLI_USAGE;
+	if (rv == -ERANGE)
+		return cli_misuse(cli, "%s is more than 100 years", argv[1]);
+	if (rv)
+		return cli_misuse(cli,
+				  "%s is no time such as 90s, 30m, 12h, 7d, or "
+				  "a number of milliseconds",
+				  argv[1]);
+	rule.rules.ttl_delete = action == 1;
+	return say(cli, argv[0], &rule, tell_ttl);
+}
+
+static void tell_no_ttl(const struct saying *s)
+{
+	fprintf(s->cli->out, "TTL of file '%s' was successfully removed.\n",
+		TEXT_PATH(s->path));
+}
+
+int cmd_unset_ttl(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+{
+	const struct client_rule rule = { .given = GIVEN_TTL };
+
+	return say(cli, argv[0], &rule, tell_no_ttl);
+}
+
+/* A number of copies that was given as an option, or CLI_USAGE. */
+static int parse_copies(struct cli *cli, const char *s, uint32_t *out)
+{
+	char *end;
+	unsigned long n;
+
+	errno = 0;
+	n = strtoul(s, &end, 10);
+	if (!isdigit((unsigned char)s[0]) || *end || errno || n > COPIES_MAX)
+		return cli_misuse(cli, "%s is no number of copies from 0 to %d",
+				  s, COPIES_MAX);
+	*out = (uint32_t)n;
+	return 0;
+}
+
+static void tell_copies(const struct saying *s)
+{
+	const struct rules *r = &s->rule.rules;
+
+	fprintf(s->cli->out, "Changed the replication level of %s\n",
+		TEXT_PATH(s->path));
+	if (s->rule.given & GIVEN_MAX)
+		fprintf(s->cli->out, "replicationMax was set to %d\n",
+			r->max || r->never ? (int)r->max : -1);
+	if (s->rule.given & GIVEN_MIN)
+		fprintf(s->cli->out, "replicationMin was set to %u\n", r->min);
+}
+
+int cmd_set_replication(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+{
+	const char *min = cli_flag_value(cli, OPT_MIN);
+	const char *max = cli_flag_value(cli, OPT_MAX);
+	struct client_rule rule = { .given = (min ? GIVEN_MIN : 0) |
+					     (max ? GIVEN_MAX : 0) };
+	int rv = 0;
+
+	if (!rule.given)
+		return cli_misuse(cli, "neither --min nor --max is given");
+	if (min)
+		rv = parse_copies(cli, min, &rule.rules.min);
+	if (!rv && max && strcmp(max, "-1") != 0) {
+		rv = parse_copies(cli, max, &rule.rules.max);
+		rule.rules.never = !rule.rules.max;
+	}
+	if (rv)
+		return rv;
+	if (min && max && strcmp(max, "-1") != 0 &&
+	    rule.rules.min > rule.rules.max)
+		return cli_misuse(cli,
+				  "the minimum, %u, is above the maximum, %u",
+				  rule.rules.min, rule.rules.max);
+	return say(cli, argv[0], &rule, tell_copies);
+}
+
+static void tell_quota(const struct saying *s)
+{
+	char size[32];
+
+	text_size(size, sizeof(size), s->rule.rules.quota);
+	if (s->rule.rules.quota)
+		fprintf(s->cli->out, "%s may use %s of the cache\n",
+			TEXT_PATH(s->path), size);
+	else
+		fprintf(s->cli->out, "%s has no quota\n", TEXT_PATH(s->path));
+}
+
+int cmd_set_quota(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+{
+	struct client_rule rule = { .given = GIVEN_QUOTA };
+
+	if (strcmp(argv[1], "none") != 0 &&
+	    text_parse_size(argv[1], &rule.rules.quota))
+		return cli_misuse(cli,
+				  "%s is no size such as 500G, 2T, or none",
+				  argv[1]);
+	return say(cli, argv[0], &rule, tell_quota);
+}
+
+static void tell_write_type(const struct saying *s)
+{
+	const enum write_type type = s->rule.rules.write_type;
+
+	if (type)
+		fprintf(s->cli->out, "%s is written as %s\n",
+			TEXT_PATH(s->path), write_type_name(type));
+	else
+		fprintf(s->cli->out, "%s has no write type of its own\n",
+			TEXT_PATH(s->path));
+}
+
+int cmd_set_write_type(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+{
+	struct client_rule rule = { .given = GIVEN_WRITE_TYPE };
+	enum write_type type;
+
+	if (cli_write_type_named(cli, argv[1], &type))
+		return CLI_USAGE;
+	rule.rules.write_type = type;
+	return say(cli, argv[0], &rule, tell_write_type);
+}
+
+int cmd_unset_write_type(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+{
+	const struct client_rule rule = { .given = GIVEN_WRITE_TYPE };
+
+	return say(cli, argv[0], &rule, tell_write_type);
+}

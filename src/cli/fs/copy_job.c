@@ -1,0 +1,181 @@
+#include "cli/fs/copy_job.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "cli/jobs.h"
+#include "cli/text.h"
+
+#define READ_ONLY                                                    \
+	"its storage is mounted read-only: `acached fs updateMount " \
+	"--writable` changes that"
+
+static int on_from(void *arg, const void *reply)
+{
+	const struct stat_reply *r = reply;
+	struct moving *m = arg;
+
+	m->from_stored = r->mount_path.len;
+	m->from_writable = r->attr.flags & ATTR_WRITABLE;
+	m->from_directory = S_ISDIR(r->attr.mode);
+	return 0;
+}
+
+/* Of the destination, or of the directory above it. */
+static int on_to(void *arg, const void *reply)
+{
+	const struct stat_reply *r = reply;
+	struct moving *m = arg;
+
+	m->to_stored = r->mount_path.len;
+	m->to_writable = r->attr.flags & ATTR_WRITABLE;
+	if (m->to_exists && S_ISDIR(r->attr.mode) != m->from_directory)
+		return err_set(&m->cli->err, -EEXIST,
+			       "%s is there already, and is %s directory",
+			       m->to.path, m->from_directory ? "no" : "a");
+	return 0;
+}
+
+static int look_at_destination(struct moving *m)
+{
+	const char *to = m->to.path;
+	char *above;
+	int rv;
+
+	m->to_exists = true;
+	rv = cli_call(m->cli, client_stat_to_write(to), on_to, m);
+	if (rv != -ENOENT)
+		return rv;
+	m->to_exists = false;
+	above = mem_strn(to, (size_t)(strrchr(to, '/') - to) + 1);
+	rv = cli_call(m->cli, client_stat(above, false), on_to, m);
+	free(above);
+	if (rv == -ENOENT)
+		err_set(&m->cli->err, rv, "%s: there is no directory above it",
+			to);
+	return rv;
+}
+
+static int is_directory(struct cli *cli, const char *path)
+{
+	return copy_is_directory(
+		cli,
+		&(struct copy_place){ &copy_cluster, (char *)(uintptr_t)path });
+}
+
+int moving_check_slash(struct cli *cli, const char *from, const char *to,
+		       const char *word)
+{
+	int rv;
+
+	if (!*word || word[strlen(word) - 1] != '/')
+		return 0;
+	rv = is_directory(cli, from);
+	if (rv)
+		return rv < 0 ? rv : 0;
+	rv = is_directory(cli, to);
+	if (rv == 0 || rv == -ENOENT)
+		return err_set(&cli->err, -ENOTDIR,
+			       "%s is no directory to go into", to);
+	return rv < 0 ? rv : 0;
+}
+
+int moving_open(struct moving *m, struct cli *cli, const char *from,
+		const char *to, bool content)
+{
+	const struct copy_place into = { &copy_cluster, (char *)(uintptr_t)to };
+	int rv;
+
+	*m = (struct moving){ .cli = cli,
+			      .from = { &copy_cluster, mem_str(from) } };
+	rv = cli_call(cli, client_stat(from, false), on_from, m);
+	if (rv)
+		return strstr(cli->err.msg, from)
+			       ? rv
+			       : err_wrap(&cli->err, rv, "%s", from);
+	rv = copy_destination(cli, from, content, &into, &m->to);
+	if (!rv)
+		rv = copy_refuse_itself(cli, from, m->to.path);
+	if (!rv)
+		rv = look_at_destination(m);
+	if (!rv && !m->to_writable)
+		rv = err_set(&cli->err, -EROFS, "%s: " READ_ONLY, m->to.path);
+	m->wants_storage = m->from_stored && m->to_stored;
+	return rv;
+}
+
+static int on_mounts(void *arg, const void *reply)
+{
+	const schema_mount_info_array *all =
+		&((const struct mounts_reply *)reply)->mounts;
+	const struct moving *m = arg;
+	const size_t len = strlen(m->from.path);
+	const struct mount_info *i;
+
+	for (i = all->at; i < all->at + all->n; i++)
+		if (i->path.len >= len &&
+		    memcmp(i->path.ptr, m->from.path, len) == 0 &&
+		    (i->path.len == len || i->path.ptr[len] == '/'))
+			return err_set(&m->cli->err, -EBUSY,
+				       "%s cannot be moved: a storage is "
+				       "mounted at %.*s",
+				       m->from.path, (int)i->path.len,
+				       i->path.ptr);
+	return 0;
+}
+
+int moving_check(const struct moving *m)
+{
+	int rv;
+
+	if (!m->from_writable)
+		return err_set(&m->cli->err, -EROFS, "%s: " READ_ONLY,
+			       m->from.path);
+	if (m->to_exists)
+		return err_set(&m->cli->err, -EEXIST, "%s is there already",
+			       m->to.path);
+	rv = cli_call(m->cli, client_mounts(), on_mounts, (void *)(uintptr_t)m);
+	if (!rv && m->from_stored && !m->to_stored)
+		rv = cli_confirm(m->cli,
+				 "%s lies in no mount, so only the cache would "
+				 "have what was in %s",
+				 m->to.path, m->from.path);
+	return rv;
+}
+
+int moving_run_job(const struct moving *m, struct client_copy *how)
+{
+	struct cli *cli = m->cli;
+	uint64_t id;
+	struct jobs_seen seen = { .ids = &id, .n = 1 };
+
+	if (cli_write_type(cli, &how->type))
+		return CLI_USAGE;
+	how->from = m->from.path;
+	how->to = m->to.path;
+	if (jobs_submit(cli, client_copy(how), &id))
+		return cli_failed_at(cli, how->from);
+	if (!cli_flag(cli, 's'))
+		return jobs_watch(cli, &seen)
+			       ? cli_failed(cli)
+			       : jobs_finish(cli, how->to, &seen);
+	if (cli->json)
+		return cli_print_json(cli,
+				      json_pack("{s:I}", "id", (json_int_t)id));
+	fprintf(cli->out,
+		"Submitted job %" PRIu64 ": `acached fs getCmdStatus %" PRIu64
+		"` tells how far it is\n",
+		id, id);
+	return CLI_DONE;
+}
+
+void moving_close(struct moving *m)
+{
+	free(m->from.path);
+	free(m->to.path);
+}

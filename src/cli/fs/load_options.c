@@ -1,0 +1,127 @@
+#include "cli/fs/load_options.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "cli/commands.h"
+#include "cli/text.h"
+#include "runtime/textfile.h"
+
+#define MAX_HOSTS ((size_t)1 << 20) /* bytes of a file with hosts */
+
+/* Puts a host behind those that there are, with a comma between. */
+static void add_host(schema_str *hosts, const char *name)
+{
+	char *all = mem_printf("%.*s%s%s", (int)hosts->len,
+			       hosts->ptr ? hosts->ptr : "",
+			       hosts->len ? "," : "", name);
+
+	free((void *)(uintptr_t)hosts->ptr);
+	*hosts = text_str(all);
+}
+
+static int read_hosts(struct cli *cli, const char *path, schema_str *hosts)
+{
+	struct textfile f;
+	struct err err;
+	char *line;
+
+	if (textfile_open(&f, path, MAX_HOSTS, &err))
+		return cli_fail(cli, "%s", err.msg);
+	while ((line = textfile_line(&f))) {
+		line = textfile_trim(line);
+		if (line[0] && line[0] != '#')
+			add_host(hosts, line);
+	}
+	textfile_close(&f);
+	if (!hosts->len)
+		return cli_fail(cli, "%s: there is no host in it", path);
+	return 0;
+}
+
+/* Those of an option, and of the one that names a file. */
+static int take_hosts(struct cli *cli, int option, int file_option,
+		      schema_str *hosts)
+{
+	const char *names = cli_flag_value(cli, option);
+	const char *path = cli_flag_value(cli, file_option);
+	int rv = 0;
+
+	if (path)
+		rv = read_hosts(cli, path, hosts);
+	if (rv || !names)
+		return rv;
+	if (!names[strspn(names, ", ")])
+		return cli_misuse(cli, "want the name of a host, not \"%s\"",
+				  names);
+	add_host(hosts, names);
+	return 0;
+}
+
+static int take_copies(struct cli *cli, uint32_t *copies)
+{
+	const char *s = cli_flag_value(cli, OPT_REPLICATION);
+	unsigned long n;
+	char *end;
+
+	if (!s)
+		return 0;
+	n = strtoul(s, &end, 10);
+	if (s[0] < '0' || s[0] > '9' || *end || n < 1 || n > UINT32_MAX)
+		return cli_misuse(cli,
+				  "--replication %s: want a number of copies, "
+				  "1 or more",
+				  s);
+	*copies = (uint32_t)n;
+	return 0;
+}
+
+static int take_bandwidth(struct cli *cli, uint64_t *bandwidth)
+{
+	const char *s = cli_flag_value(cli, OPT_BANDWIDTH);
+
+	if (s && (text_parse_size(s, bandwidth) || !*bandwidth))
+		return cli_misuse(cli,
+				  "--bandwidth %s: want bytes a second, 1 or "
+				  "more; K, M, G and T are units",
+				  s);
+	return 0;
+}
+
+bool load_options_given(const struct cli *cli)
+{
+	int option;
+
+	for (option = OPT_REPLICATION; option <= OPT_METADATA_ONLY; option++)
+		if (cli_flag(cli, option))
+			return true;
+	return false;
+}
+
+int load_options_read(struct cli *cli, struct load_options *out)
+{
+	int rv;
+
+	out->partial_listing = cli_flag(cli, OPT_PARTIAL_LISTING) > 0;
+	out->metadata_only = cli_flag(cli, OPT_METADATA_ONLY) > 0;
+	if (out->metadata_only && cli_flag(cli, 'v'))
+		return cli_misuse(cli, "--metadata-only caches nothing that "
+				       "--verify could read");
+	rv = take_copies(cli, &out->copies);
+	if (!rv)
+		rv = take_bandwidth(cli, &out->bandwidth);
+	if (!rv)
+		rv = take_hosts(cli, OPT_HOSTS, OPT_HOST_FILE, &out->hosts);
+	if (!rv)
+		rv = take_hosts(cli, OPT_EXCLUDED_HOSTS, OPT_EXCLUDED_HOST_FILE,
+				&out->excluded);
+	return rv;
+}
+
+void load_options_free(struct load_options *o)
+{
+	free((void *)(uintptr_t)o->hosts.ptr);
+	free((void *)(uintptr_t)o->excluded.ptr);
+}

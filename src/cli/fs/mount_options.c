@@ -1,0 +1,209 @@
+#include "cli/fs/mount_options.h"
+
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "base/option.h"
+#include "cli/commands.h"
+#include "cli/text.h"
+#include "runtime/textfile.h"
+
+enum { MAX_OPTION_FILE = 1 << 20 };
+
+static void seal(struct cli *cli, struct mount_option *o, const char *key,
+		 const char *value)
+{
+	const size_t len = strlen(value);
+	uint8_t purpose[SECRET_KEY_LEN];
+	void *sealed = mem_alloc(len + SECRET_OVERHEAD);
+
+	secret_derive(cli->key, "options", purpose);
+	secret_seal(purpose, key, value, len, sealed);
+	secret_wipe(purpose, sizeof(purpose));
+	o->sealed = (schema_bytes){ sealed, len + SECRET_OVERHEAD };
+	o->value = (schema_str){ "", 0 };
+}
+
+static int take_number(struct cli *cli, const char *key, const char *value,
+		       int base, uint32_t *out)
+{
+	char *end;
+	unsigned long n = strtoul(value, &end, base);
+
+	if (!value[0] || *end || n > UINT32_MAX)
+		return cli_misuse(cli, "%s=%s: want a number", key, value);
+	*out = (uint32_t)n;
+	return 0;
+}
+
+/* Masters and workers have other working directories than ours, so a file that
+ * is found from here gets its whole path.  The value is the caller's. */
+static char *value_for_cluster(const char *key, const char *value)
+{
+	char here[PATH_MAX];
+
+	if (option_is_path(key, strlen(key)) && value[0] != '/' &&
+	    access(value, F_OK) == 0 && getcwd(here, sizeof(here)))
+		return mem_printf("%s/%s", here[1] ? here : "", value);
+	return mem_str(value);
+}
+
+/* Takes `key`, and wipes `given` if it is a secret. */
+static int add_option(struct cli *cli, struct mount_options *to, char *key,
+		      char *given)
+{
+	struct mount_option *o;
+	char *value;
+
+	to->at = mem_resize(to->at, to->n + 1, sizeof(*to->at));
+	o = &to->at[to->n++];
+	*o = (struct mount_option){ .key = text_str(key) };
+	if (!option_is_secret(key, strlen(key))) {
+		if (option_uri_has_secret(given, strlen(given)))
+			return cli_misuse(cli, "%s " OPTION_URI_HAS_SECRET,
+					  key);
+		o->value = text_str(value_for_cluster(key, given));
+		return 0;
+	}
+	if (cli_need_key(cli))
+		return cli_failed(cli);
+	value = value_for_cluster(key, given);
+	seal(cli, o, key, value);
+	secret_wipe(value, strlen(value));
+	free(value);
+	memset(given, 'x', strlen(given));
+	return 0;
+}
+
+/* One "key=value", whose memory is wiped if it is a secret. */
+static int take_option(struct cli *cli, struct mount_options *to, char *text)
+{
+	char *equals = strchr(text, '='), *key, *value;
+	int rv;
+
+	if (!equals || equals == text)
+		return cli_misuse(cli, "--option wants KEY=VALUE");
+	key = mem_strn(text, (size_t)(equals - text));
+	value = textfile_trim(equals + 1); /* scripts come with CRLF, too */
+	if (strcmp(key, "uid") == 0 || strcmp(key, "gid") == 0) {
+		rv = take_number(cli, key, value, 10,
+				 key[0] == 'u' ? &to->uid : &to->gid);
+		to->given |= key[0] == 'u' ? CLIENT_UID : CLIENT_GID;
+		free(key);
+		return rv;
+	}
+	if (strcmp(key, "umask") == 0) {
+		rv = take_number(cli, key, value, 8, &to->umask);
+		to->given |= CLIENT_UMASK;
+		free(key);
+		return rv;
+	}
+	return add_option(cli, to, key, value);
+}
+
+/* "key = value" of a file as "key=value"; NULL: the line has no =. */
+static char *join_line(char *line)
+{
+	char *equals = strchr(line, '='), *value;
+
+	if (!equals)
+		return NULL;
+	value = textfile_unquote(equals + 1);
+	*equals = '\0';
+	line = textfile_unquote(line);
+	return *line ? mem_printf("%s=%s", line, value) : NULL;
+}
+
+static int take_file(struct cli *cli, struct mount_options *to,
+		     const char *path)
+{
+	struct textfile f;
+	char *line, *option;
+	struct err err;
+	int rv = 0;
+
+	if (textfile_open(&f, path, MAX_OPTION_FILE, &err))
+		return cli_fail(cli, "%s", err.msg);
+	while (!rv && (line = textfile_line(&f))) {
+		line = textfile_trim(line);
+		if (!line[0] || line[0] == '#')
+			continue;
+		option = join_line(line);
+		if (!option) {
+			rv = cli_misuse(cli, "%s:%u: KEY=VALUE is wanted", path,
+					f.line);
+			break;
+		}
+		rv = take_option(cli, to, option);
+		secret_wipe(option, strlen(option));
+		free(option);
+	}
+	textfile_close(&f);
+	return rv;
+}
+
+static void free_option(const struct mount_option *o)
+{
+	free((char *)(uintptr_t)o->key.ptr);
+	if (o->sealed.len)
+		free((void *)(uintptr_t)o->sealed.ptr);
+	else
+		free((char *)(uintptr_t)o->value.ptr);
+}
+
+void mount_options_set(struct mount_options *to, const char *key,
+		       const char *value)
+{
+	const schema_str name = text_str(key);
+	size_t i, n = 0;
+
+	for (i = 0; i < to->n; i++) {
+		if (schema_str_same(&to->at[i].key, &name))
+			free_option(&to->at[i]);
+		else
+			to->at[n++] = to->at[i];
+	}
+	to->at = mem_resize(to->at, n + 1, sizeof(*to->at));
+	if (value)
+		to->at[n++] = (struct mount_option){
+			.key = text_str(mem_str(key)),
+			.value = text_str(mem_str(value)),
+		};
+	to->n = n;
+}
+
+int mount_options_take(struct cli *cli, struct mount_options *to)
+{
+	enum write_type type;
+	unsigned i;
+	int rv = cli_write_type(cli, &type);
+
+	if (cli_flag(cli, OPT_WRITABLE) && cli_flag(cli, 'r'))
+		return cli_misuse(cli, "either --writable or --readonly");
+
+	for (i = 0; i < cli->n_values && !rv; i++) {
+		const struct cli_value *v = &cli->values[i];
+
+		if (v->flag->letter == 'o')
+			rv = take_option(cli, to, (char *)(uintptr_t)v->value);
+		else if (v->flag->letter == 'f')
+			rv = take_file(cli, to, v->value);
+	}
+	if (cli_flag(cli, OPT_WRITABLE))
+		mount_options_set(to, WRITABLE_OPTION, "true");
+	if (type)
+		mount_options_set(to, WRITE_TYPE_OPTION, write_type_name(type));
+	return rv;
+}
+
+void mount_options_free(struct mount_options *o)
+{
+	size_t i;
+
+	for (i = 0; i < o->n; i++)
+		free_option(&o->at[i]);
+	free(o->at);
+}

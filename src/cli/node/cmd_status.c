@@ -1,0 +1,209 @@
+/*
+ * acached status: which roles and mountpoints run on this machine, since when,
+ * and how well.
+ *
+ * What runs is read from the locks of state directories (launch/node.h), so
+ * the answer comes also when nobody answers; then each role is asked for its
+ * numbers by its socket.
+ */
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "base/mem.h"
+#include "cli/node/nodes.h"
+#include "cli/sample.h"
+#include "cli/text.h"
+#include "launch/role.h"
+
+struct status {
+	struct cli *cli;
+	const char *mountpoint; /* only this; NULL: all */
+	json_t *json;           /* NULL: text */
+	unsigned run, bad;      /* roles; bad: dead, or without an answer */
+};
+
+static bool ask(struct cli *cli, const struct node_role *r,
+		struct sample_numbers *out)
+{
+	char *address = mem_printf("unix:%s/sock", r->folder);
+	const int rv = sample_ask(cli, address, out);
+
+	free(address);
+	return rv == 0;
+}
+
+static double hit_ratio(const struct sample_numbers *n)
+{
+	return 1 - (double)n->at[OPENS_MISS] / (double)counts_opens(n);
+}
+
+/* Where the faces over HTTP listen, by their keys; NULL for other roles. */
+static json_t *addresses_of(const struct node_role *r)
+{
+	char *path, *line = NULL, *value;
+	size_t size = 0;
+	json_t *all;
+	FILE *f;
+
+	if (strcmp(r->name, ROLE_API) != 0)
+		return NULL;
+	all = json_object();
+	path = mem_printf("%s/address", r->folder);
+	f = fopen(path, "re");
+	while (f && getline(&line, &size, f) > 0) {
+		value = strchr(line, '=');
+		if (!value)
+			continue;
+		*value++ = '\0';
+		text_json_put(all, line,
+			      text_json(value, strcspn(value, "\n")));
+	}
+	if (f)
+		fclose(f);
+	free(line);
+	free(path);
+	return all;
+}
+
+static void print_addresses(struct cli *cli, const struct node_role *r)
+{
+	json_t *all = addresses_of(r), *address;
+	const char *key;
+
+	json_object_foreach(all, key, address)
+		fprintf(cli->out, ", %s=%s", key, json_string_value(address));
+	json_decref(all);
+}
+
+static void print_numbers(struct cli *cli, const struct node_role *r,
+			  const struct sample_numbers *n)
+{
+	char used[32], capacity[32];
+
+	print_addresses(cli, r);
+	if (r->mountpoint && counts_opens(n)) {
+		fprintf(cli->out, ", %.1f%% hits of %llu opens",
+			100 * hit_ratio(n),
+			(unsigned long long)counts_opens(n));
+	} else if (r->mountpoint) {
+		fputs(", no file opened yet", cli->out);
+	} else if (n->at[CACHE_CAPACITY]) {
+		text_size(used, sizeof(used), n->at[CACHE_USED]);
+		text_size(capacity, sizeof(capacity), n->at[CACHE_CAPACITY]);
+		fprintf(cli->out, ", %s of %s used", used, capacity);
+	}
+}
+
+static void print_role(struct cli *cli, const struct node_role *r,
+		       const struct sample_numbers *n)
+{
+	const char *name = r->mountpoint ? r->mountpoint : r->name;
+	char since[40];
+	struct tm tm;
+
+	fputs("  ", cli->out);
+	text_name(cli->out, name, strlen(name));
+	if (!r->runs) {
+		fputs(": dead; start acached on it again, or stop it\n",
+		      cli->out);
+		return;
+	}
+	localtime_r(&r->since, &tm);
+	strftime(since, sizeof(since), "%Y-%m-%d %H:%M:%S", &tm);
+	fprintf(cli->out, ": runs since %s, process %d", since, (int)r->pid);
+	if (n)
+		print_numbers(cli, r, n);
+	else
+		fputs(", does not answer", cli->out);
+	fputc('\n', cli->out);
+}
+
+static json_t *json_role(const char *dir, const struct node_role *r,
+			 const struct sample_numbers *n)
+{
+	json_t *o = json_object();
+
+	json_object_set_new(o, "state", text_json(dir, strlen(dir)));
+	json_object_set_new(o, "role", json_string(r->name));
+	if (r->mountpoint)
+		json_object_set_new(
+			o, "mountpoint",
+			text_json(r->mountpoint, strlen(r->mountpoint)));
+	json_object_set_new(o, "runs", json_boolean(r->runs));
+	if (!r->runs)
+		return o;
+	json_object_set_new(o, "pid", json_integer(r->pid));
+	json_object_set_new(o, "since_ms",
+			    json_integer((json_int_t)r->since * 1000));
+	json_object_set_new(o, "answers", json_boolean(n != NULL));
+	if (n && strcmp(r->name, ROLE_API) == 0)
+		json_object_set_new(o, "addresses", addresses_of(r));
+	if (n && r->mountpoint) {
+		json_object_set_new(o, "opens",
+				    text_json_number(counts_opens(n)));
+		json_object_set_new(o, "hit_ratio",
+				    counts_opens(n) ? json_real(hit_ratio(n))
+						    : json_null());
+	}
+	return o;
+}
+
+static void show_role(struct status *s, const char *dir,
+		      const struct node_role *r)
+{
+	struct sample_numbers numbers;
+	const bool answers = r->runs && ask(s->cli, r, &numbers);
+
+	s->run += r->runs;
+	s->bad += !answers;
+	if (s->json)
+		json_array_append_new(
+			s->json, json_role(dir, r, answers ? &numbers : NULL));
+	else
+		print_role(s->cli, r, answers ? &numbers : NULL);
+}
+
+static void show_node(struct status *s, const struct node *n)
+{
+	const struct node_role *r;
+
+	if (n->n && !s->json) {
+		text_name(s->cli->out, n->dir, strlen(n->dir));
+		fputc('\n', s->cli->out);
+	}
+	for (r = n->roles; r < n->roles + n->n; r++)
+		if (!s->mountpoint ||
+		    (r->mountpoint &&
+		     strcmp(r->mountpoint, s->mountpoint) == 0))
+			show_role(s, n->dir, r);
+}
+
+int cmd_status(struct cli *cli, int argc, char **argv)
+{
+	struct status s = { .cli = cli };
+	struct nodes all;
+	struct node n;
+	char **dir;
+	int rv = nodes_find(cli, argc ? argv[0] : NULL, false, &all);
+
+	s.mountpoint = all.mountpoint;
+	s.json = rv == 0 && cli->json ? json_array() : NULL;
+	for (dir = all.dirs; rv == 0 && *dir; dir++) {
+		if (node_read(&n, *dir, &cli->err))
+			rv = cli_failed(cli);
+		else
+			show_node(&s, &n);
+		node_close(&n);
+	}
+	if (s.json)
+		cli_print_json(cli, s.json);
+	if (rv == 0 && !s.run && !s.bad)
+		rv = cli_fail(cli, "nothing runs %s%s",
+			      all.dirs[0] ? "in " : "here",
+			      all.dirs[0] ? all.dirs[0] : "");
+	nodes_free(&all);
+	return rv ? rv : !s.bad ? CLI_DONE : s.run ? CLI_PARTLY : CLI_FAILED;
+}

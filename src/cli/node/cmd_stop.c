@@ -1,0 +1,299 @@
+/* acached stop: ends what runs in a state directory, or one mountpoint. */
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "cli/node/nodes.h"
+#include "cli/persist_wait.h"
+#include "cli/text.h"
+#include "launch/fuse_mount.h"
+#include "launch/stop_files.h"
+
+#define ASK_MS                                                        \
+	1000 /* a master that does not answer does not hold a stop up \
+	      */
+
+/* --persist gives up after persisting has only failed for so long. */
+#define PATIENCE_MS 15000
+
+struct unpersisted {
+	uint64_t files, bytes;
+};
+
+static int on_root(void *arg, const void *reply)
+{
+	const struct stat_reply *r = reply;
+
+	*(struct unpersisted *)arg =
+		(struct unpersisted){ r->unpersisted_files,
+				      r->unpersisted_bytes };
+	return 0;
+}
+
+/* Of the whole cluster; zeros if it is not known.  A node without a master is
+ * of the cluster that is named or configured, not of one that runs beside it.
+ */
+static struct unpersisted ask_unpersisted(const struct cli *cli,
+					  const struct node *n)
+{
+	struct cli asker = { .master = cli->master,
+			     .config_file = cli->config_file,
+			     .wait_ms = ASK_MS };
+	const bool has_master = strcmp(n->roles[0].name, "master") == 0;
+	char *own = mem_printf("unix:%s/sock", n->roles[0].folder);
+	struct unpersisted u = { 0 };
+
+	if (has_master)
+		asker.master = own;
+	if (!cli_connect(&asker) &&
+	    (asker.master || strncmp(asker.cluster, "unix:", 5) != 0))
+		cli_call_within(&asker, ASK_MS, client_stat("/", false),
+				on_root, &u);
+	cli_close(&asker);
+	free(own);
+	return u;
+}
+
+/* Whether the node's master or worker ends with what is stopped. */
+static bool ends_servers(const struct node *n, const char *point)
+{
+	const struct node_role *r =
+		point ? node_mountpoint(n, point) : n->roles;
+
+	return n->n && r && r->runs && node_rank(n, r->pid) != NODE_MOUNTPOINT;
+}
+
+/* Takes away the mountpoints that nobody serves. */
+static void clear_dead(const struct node *n, const char *only)
+{
+	const struct node_role *r;
+	struct fuse_mount m;
+
+	for (r = n->roles; r < n->roles + n->n; r++) {
+		if (r->runs || (only && strcmp(only, r->mountpoint) != 0))
+			continue;
+		m = (struct fuse_mount){ .point = r->mountpoint, .fd = -1 };
+		fuse_mount_detach(&m);
+	}
+}
+
+static void print_stopped(struct cli *cli, const char *what, bool ran,
+			  struct unpersisted u)
+{
+	char files[64];
+	json_t *o;
+
+	text_files(files, sizeof(files), u.files, u.bytes);
+	if (u.files)
+		cli_warn(cli,
+			 "%s %s not persisted yet: keep the state directories "
+			 "and caches of the cluster, from which that goes on",
+			 files, u.files > 1 ? "are" : "is");
+	if (cli->json) {
+		o = json_pack("{s:o, s:b}", "stopped",
+			      text_json(what, strlen(what)), "ran", ran);
+		if (u.files) {
+			json_object_set_new(o, "unpersisted_files",
+					    text_json_number(u.files));
+			json_object_set_new(o, "unpersisted_bytes",
+					    text_json_number(u.bytes));
+		}
+		cli_print_json(cli, o);
+		return;
+	}
+	fputs(ran     ? "Stopped "
+	      : *what ? "Nothing runs in "
+		      : "Nothing runs",
+	      cli->out);
+	text_name(cli->out, what, strlen(what));
+	fputc('\n', cli->out);
+}
+
+/* The mountpoint, and if the command that serves it runs the cluster too, all
+ * that needs that. */
+static int stop_mountpoint(struct cli *cli, const struct node *n,
+			   const char *point)
+{
+	const struct node_role *r = node_mountpoint(n, point);
+
+	if (!r || !r->runs)
+		return 0;
+	if (node_rank(n, r->pid) == NODE_MOUNTPOINT)
+		return node_end_command(n->dir, r->pid, &cli->err);
+	return node_end(n->dir, NODE_MASTER, &cli->err);
+}
+
+/* ---- --persist ---- */
+
+static bool runs(const struct node *n, const char *role)
+{
+	size_t i;
+
+	for (i = 0; i < n->n; i++)
+		if (n->roles[i].runs && strcmp(n->roles[i].name, role) == 0)
+			return true;
+	return false;
+}
+
+/* Nothing is persisted without a master, so this is for the whole cluster. */
+static int persist_cluster(struct cli *cli, const struct node *n,
+			   uint64_t limit_ms)
+{
+	char *own = mem_printf("unix:%s/sock", n->roles[0].folder);
+	const char *named = cli->master;
+	struct unstored unstored = { 0 };
+	struct err cause;
+	int rv;
+
+	cli->master = own;
+	rv = cli_connect(cli);
+	if (!rv)
+		rv = persisting_try(cli, "/",
+				    limit_ms ? loop_now_ms(cli->loop) + limit_ms
+					     : 0,
+				    limit_ms ? 0 : PATIENCE_MS);
+	if (!rv)
+		rv = persisting_name_unstored(cli, "/", &unstored);
+	if (!rv && unstored.stranded)
+		rv = err_set(&cli->err, -ENODEV,
+			     "no storage can take %" PRIu64 " of the files",
+			     unstored.stranded);
+	cli->master = named;
+	free(own);
+	cause = cli->err;
+	return rv ? err_set(&cli->err, rv, "not stopped: %s", cause.msg) : 0;
+}
+
+/* The worker persists what its mountpoints commit while they stop. */
+static int prepare_persist(struct cli *cli, const struct node *n,
+			   const char *point, uint64_t limit_ms)
+{
+	int rv = 0;
+
+	if (n->n && !ends_servers(n, point) && (point || n->roles[0].runs))
+		return err_set(&cli->err, -EINVAL,
+			       "--persist: neither a master nor a worker would "
+			       "stop; use `acached fs persist` instead");
+	if (runs(n, "master"))
+		rv = persist_cluster(cli, n, limit_ms);
+	if (!rv && runs(n, "worker"))
+		rv = stop_request_write(n->dir, limit_ms, &cli->err);
+	return rv;
+}
+
+static int check_persisted(struct cli *cli, const char *dir)
+{
+	struct stop_status st;
+	char files[64];
+
+	if (stop_status_read(dir, &st) == -ENODEV ||
+	    (st.known && !st.files && !st.pending))
+		return 0;
+	if (!st.known)
+		return err_set(&cli->err, -EIO,
+			       "the worker has stopped, and it is not known "
+			       "whether all is persisted%s%s; start it and try "
+			       "again",
+			       st.why[0] ? ": " : "", st.why);
+	text_files(files, sizeof(files), st.files, st.bytes);
+	return err_set(&cli->err, -EIO,
+		       "the worker has stopped before %s persisted%s%s; keep "
+		       "its directories, start it and try again",
+		       !st.files       ? "all changes were"
+		       : st.files == 1 ? strcat(files, " was")
+				       : strcat(files, " were"),
+		       st.why[0] ? ": " : "", st.why);
+}
+
+/* Writers on other nodes may have committed since the cluster was persisted. */
+static int check_cluster_persisted(struct cli *cli, struct unpersisted u)
+{
+	char files[64];
+
+	if (!u.files)
+		return 0;
+	text_files(files, sizeof(files), u.files, u.bytes);
+	return err_set(
+		&cli->err, -EIO,
+		"the master has stopped before %s %s persisted; keep its "
+		"directories, start it, stop the writers and try again",
+		files, u.files == 1 ? "was" : "were");
+}
+
+/* ---- the command ---- */
+
+static int stop_node(struct cli *cli, const struct node *n, const char *point,
+		     struct unpersisted *u)
+{
+	const bool servers = ends_servers(n, point);
+	struct stop_status st;
+	int rv;
+
+	if (servers)
+		*u = ask_unpersisted(cli, n);
+	rv = point ? stop_mountpoint(cli, n, point)
+		   : node_end(n->dir, NODE_MASTER, &cli->err);
+	if (servers && runs(n, "worker") && !stop_status_read(n->dir, &st) &&
+	    st.known)
+		*u = (struct unpersisted){ st.cluster_files, st.cluster_bytes };
+	return rv;
+}
+
+static int stop(struct cli *cli, const char *dir, const char *point,
+		uint64_t limit_ms)
+{
+	const char *what = point ? point : dir;
+	const bool persist = cli_flag(cli, 'p');
+	struct unpersisted u = { 0 };
+	struct node n;
+	int rv = node_read(&n, dir, &cli->err);
+	const bool unused = rv == -ENOENT;
+
+	if (!rv && persist)
+		rv = prepare_persist(cli, &n, point, limit_ms);
+	if (!rv)
+		rv = stop_node(cli, &n, point, &u);
+	if (unused)
+		rv = 0;
+	if (!rv)
+		clear_dead(&n, point);
+	if (!rv && persist && !unused)
+		rv = check_persisted(cli, dir);
+	if (!rv && persist && runs(&n, "master"))
+		rv = check_cluster_persisted(cli, u);
+	if (rv)
+		rv = cli_failed_at(cli, what);
+	else
+		print_stopped(cli, what, n.n > 0, u);
+	node_close(&n);
+	return rv;
+}
+
+int cmd_stop(struct cli *cli, int argc, char **argv)
+{
+	const char *limit = cli_flag_value(cli, 't');
+	uint64_t limit_ms = 0;
+	struct nodes all;
+	int rv;
+
+	if (limit && !cli_flag(cli, 'p'))
+		return cli_misuse(cli, "--timeout needs --persist");
+	if (limit && text_parse_time(limit, &limit_ms))
+		return cli_misuse(cli,
+				  "--timeout %s: want a time such as 90s, 30m, "
+				  "12h, or a number of milliseconds",
+				  limit);
+	rv = nodes_find(cli, argc ? argv[0] : NULL, true, &all);
+	if (!rv && !all.dirs[0])
+		print_stopped(cli, "", false, (struct unpersisted){ 0 });
+	else if (!rv && !all.certain && all.dirs[1])
+		rv = cli_misuse(cli, "several nodes run here, as acached "
+				     "status shows: which one?");
+	else if (!rv)
+		rv = stop(cli, all.dirs[0], all.mountpoint, limit_ms);
+	nodes_free(&all);
+	return rv;
+}
