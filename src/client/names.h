@@ -32,7 +32,8 @@ struct known_name {
 	 * the name was told at this position; else 0. */
 	uint64_t named;
 	bool removed; /* by us: `attr` is for who still has it open */
-	bool warm; /* its next open need not ask a worker (fuse/unopened.h) */
+	bool warm;    /* its next open need not ask a worker
+			 (fuse/read/deferred_open.h) */
 };
 
 void names_init(struct names *n);

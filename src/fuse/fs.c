@@ -8,10 +8,10 @@
 
 #include "base/mem.h"
 #include "base/time_ns.h"
-#include "fuse/errors.h"
-#include "fuse/gone.h"
-#include "fuse/pages.h"
-#include "fuse/tail.h"
+#include "fuse/coherence/page_cache.h"
+#include "fuse/coherence/stale_node.h"
+#include "fuse/coherence/tail.h"
+#include "fuse/session/errors.h"
 #include "runtime/buffer.h"
 #include "runtime/secret.h"
 
@@ -204,7 +204,7 @@ void fs_entry(struct fs *fs, uint64_t dir, const struct attr *a,
 	      struct lease_stamp stamp, struct fuse_entry_param *e)
 {
 	const struct node *n = S_ISREG(a->mode) ? meet_node(fs, a) : NULL;
-	const bool lent = !fs->o.root_squash && /* squash.h */
+	const bool lent = !fs->o.root_squash && /* root_squash.h */
 			  (!is_writable_file(a) ||
 			   !leases_are_in_the_way(fs->leases, dir));
 	uint64_t ms = 0;

@@ -22,17 +22,17 @@
 #include "base/map.h"
 #include "client/client.h"
 #include "client/names.h"
-#include "fuse/control.h"
-#include "fuse/loops.h"
-#include "fuse/nodes.h"
-#include "fuse/nowait.h"
-#include "fuse/open_files.h"
-#include "fuse/passthrough.h"
-#include "fuse/prefetch.h"
-#include "fuse/retry.h"
-#include "fuse/session.h"
-#include "fuse/snapshot.h"
-#include "fuse/unopened.h"
+#include "fuse/coherence/estale_retry.h"
+#include "fuse/dataset/snapshot.h"
+#include "fuse/nodes/nodes.h"
+#include "fuse/nodes/open_files.h"
+#include "fuse/prefetch/control_file.h"
+#include "fuse/prefetch/prefetch.h"
+#include "fuse/read/deferred_open.h"
+#include "fuse/read/loops.h"
+#include "fuse/read/nowait.h"
+#include "fuse/read/passthrough.h"
+#include "fuse/session/session.h"
 
 struct fs_options {
 	struct client *client;
@@ -132,7 +132,8 @@ bool fs_known_node(const struct fs *fs, fuse_ino_t node, struct attr *out);
 struct node *fs_node_entry(struct fs *fs, fuse_ino_t node,
 			   const struct attr *a);
 /* Before the fs_entry() of a thread's last attempt to open the file for writing
- * (retry.h).  Binds a node without passthrough to the file, and keeps it so. */
+ * (estale_retry.h).  Binds a node without passthrough to the file, and keeps it
+ * so. */
 void fs_reserve_node(struct fs *fs, pid_t thread, const struct attr *a);
 /* UINT64_MAX: not known. */
 uint64_t fs_length(const struct fs *fs, uint64_t id);

@@ -9,7 +9,7 @@
 
 #include "client/operations.h"
 #include "fuse/fs.h"
-#include "fuse/wait.h"
+#include "fuse/session/wait.h"
 
 struct request;
 

@@ -2,9 +2,9 @@
  * Aborts a FUSE connection, so that every request on it fails at once.
  *
  * Closing /dev/fuse does that only if no other process has it open.  A helper
- * of the fuse role may (fuse/invalidate.h), while it waits for a page whose
- * request nobody will answer any more.  Without the abort, it and the program
- * that owns the request would wait for ever.
+ * of the fuse role may (fuse/session/invalidate.h), while it waits for a page
+ * whose request nobody will answer any more.  Without the abort, it and the
+ * program that owns the request would wait for ever.
  */
 #pragma once
 

@@ -12,7 +12,7 @@
 #include "client/leases.h"
 #include "client/locks.h"
 #include "client/writer.h"
-#include "fuse/session.h"
+#include "fuse/session/session.h"
 
 #define WRAPS(function) \
 	__typeof__(function) __real_##function, __wrap_##function

@@ -10,9 +10,9 @@ check_PROGRAMS += %D%/test_session
 %C%_test_session_LDADD = $(TESTFUSE_LIBS)
 
 
-check_PROGRAMS += %D%/test_caller
-%C%_test_caller_LDADD = $(TESTFUSE_LIBS)
-%C%_test_caller_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+check_PROGRAMS += %D%/test_open_access
+%C%_test_open_access_LDADD = $(TESTFUSE_LIBS)
+%C%_test_open_access_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
 
 check_PROGRAMS += %D%/test_dir
 %C%_test_dir_LDADD = $(TESTFUSE_LIBS)
@@ -24,8 +24,8 @@ check_PROGRAMS += %D%/test_intent
 %C%_test_intent_LDADD = $(TESTFUSE_LIBS)
 %C%_test_intent_LDFLAGS = -Wl,--wrap=uname
 
-check_PROGRAMS += %D%/test_journal
-%C%_test_journal_LDADD = $(TESTFUSE_LIBS)
+check_PROGRAMS += %D%/test_in_flight
+%C%_test_in_flight_LDADD = $(TESTFUSE_LIBS)
 
 check_PROGRAMS += %D%/test_nodes
 %C%_test_nodes_LDADD = $(TESTFUSE_LIBS)

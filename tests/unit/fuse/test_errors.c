@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fuse/errors.h"
+#include "fuse/session/errors.h"
 
 static const struct row {
 	int code, number;

@@ -12,7 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "fuse/intent.h"
+#include "fuse/coherence/intent.h"
 
 enum { DEADLINE_S = 60 };
 

@@ -4,7 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "fuse/nodes.h"
+#include "fuse/nodes/nodes.h"
 #include "lib/sim.h"
 
 enum { INO = 5 };

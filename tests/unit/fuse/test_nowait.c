@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <sys/uio.h>
 
-#include "fuse/nowait.h"
+#include "fuse/read/nowait.h"
 
 enum { ABLE = 1, UNABLE = 100 };
 

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "fake_client.h"
-#include "fuse/open_files.h"
+#include "fuse/nodes/open_files.h"
 #include "lib/sim.h"
 #include "mounted.h"
 

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "fuse/readahead.h"
+#include "fuse/read/readahead.h"
 #include "lib/tempdir.h"
 
 static struct fixture {

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "fuse/snapshot.h"
+#include "fuse/dataset/snapshot.h"
 #include "lib/tempdir.h"
 
 enum { FIRST_ID = 2 };

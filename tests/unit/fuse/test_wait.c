@@ -2,7 +2,7 @@
 
 #include <stdio.h>
 
-#include "fuse/wait.h"
+#include "fuse/session/wait.h"
 
 static char groups[800000]; /* the line of them, or nothing */
 

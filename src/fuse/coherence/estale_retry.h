@@ -1,0 +1,68 @@
+/*
+ * Tracks the kernel's retries after ESTALE.
+ *
+ * A system call that takes a path gets to its node by a cached name or by a
+ * LOOKUP, and another host may replace that node before the next request.  If
+ * we answer ESTALE, the kernel looks the whole path up again, but only once: a
+ * second ESTALE reaches the program.  So a handler asks here before it answers
+ * ESTALE.  On the last attempt it must do what a local disk does with an inode
+ * that lost its name after the lookup (stale_node.h).
+ *
+ * Requests do not say that they are a retry.  One counts as such if its thread
+ * was refused a short time ago and has looked the node up since.  Threads of
+ * another PID namespace all have the number 0, and count as one thread.
+ *
+ * A wrong guess would send a write to a file that lost its name long ago.  So
+ * the kernel may not cache the name of a file that such a thread looks up: its
+ * next call then begins with a lookup of its own.
+ *
+ * On one loop.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "base/list.h"
+#include "base/map.h"
+#include "runtime/loop.h"
+#include "wire/messages.h"
+
+/* A retry is expected for this long after a refusal. */
+enum { RETRY_WINDOW_MS = 5000 };
+
+struct retries {
+	struct loop *loop;
+	struct map by_thread;
+	struct list all; /* the first one expires first */
+	/* The nodes that thread 0 has found or was refused for. */
+	struct map by_node;
+	struct list nodes; /* in the same order */
+};
+
+void retries_init(struct retries *t, struct loop *loop);
+
+/* Returns true if the thread's request for `node` may be answered with ESTALE,
+ * and records that it is.  False: this is its last attempt. */
+bool retry_refuse(struct retries *t, pid_t thread, uint64_t node);
+/* Whether the thread was refused, and its call may not have ended yet. */
+bool retry_is_running(struct retries *t, pid_t thread);
+/* The thread has looked up a name in `dir`.  `node` is 0 if it is missing, and
+ * `target` is that of a symbolic link. */
+void retry_note_lookup(struct retries *t, pid_t thread, uint64_t dir,
+		       uint64_t node, schema_bytes target);
+/* The target that the retry has found for the link `node`, or NULL.  Valid
+ * until the next call. */
+const char *retry_link_target(struct retries *t, pid_t thread, uint64_t node);
+/* Whether the last attempt of any thread may be about to use the node. */
+bool retry_has_found(struct retries *t, uint64_t node);
+/* The thread's call has succeeded. */
+void retry_end(struct retries *t, pid_t thread);
+
+/* The refused thread comes back to open the file `ino` for writing.  Until then
+ * the file must keep its node, as if it were open for writing already. */
+void retry_expect_writer(struct retries *t, pid_t thread, uint64_t ino);
+bool retry_expects_writer(struct retries *t, uint64_t ino);
+/* The same without thread 0, of which it is not known when it has come back. */
+bool retry_awaits_writer(struct retries *t, uint64_t ino);

@@ -1,0 +1,132 @@
+#include "fuse/coherence/intent.h"
+
+#include <fcntl.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <sys/utsname.h>
+
+/* A system call, as /proc shows it. */
+struct call {
+	long number;
+	unsigned long long args[4];
+};
+
+/* Before Linux 5.7, reading /proc/PID/syscall takes a mutex that execve holds
+ * while it waits for our answer to its lookup. */
+static bool may_deadlock(void)
+{
+	struct utsname u;
+	long major;
+	char *at;
+
+	if (uname(&u))
+		return true;
+	major = strtol(u.release, &at, 10);
+	return major < 5 ||
+	       (major == 5 && (*at != '.' || strtol(at + 1, NULL, 10) < 7));
+}
+
+/* False: the call is not known, and *instead is the answer. */
+static bool read_call(pid_t thread, struct call *call, enum intent *instead)
+{
+	char path[32], line[256], *at;
+	bool has_line;
+	FILE *f;
+
+	*instead = INTENT_OTHER;
+	snprintf(path, sizeof(path), "/proc/%d/syscall", (int)thread);
+	f = may_deadlock() ? NULL : fopen(path, "re");
+	if (!f)
+		return false;
+	has_line = fgets(line, sizeof(line), f) != NULL;
+	fclose(f);
+	if (!has_line)
+		return false;
+	if (strcmp(line, "running\n") == 0)
+		*instead = INTENT_RUNNING;
+	call->number = strtol(line, &at, 10);
+	if (at == line)
+		return false;
+	for (unsigned i = 0; i < 4; i++)
+		call->args[i] = strtoull(at, &at, 16);
+	return true;
+}
+
+/* Programs probe a destination with O_PATH or O_DIRECTORY before they make it.
+ */
+static enum intent intent_of_open(unsigned long long flags)
+{
+	if (flags & (O_PATH | O_DIRECTORY))
+		return INTENT_OTHER;
+	if (flags & O_ACCMODE)
+		return INTENT_WRITING;
+	return flags & O_CREAT ? INTENT_OTHER : INTENT_READING;
+}
+
+enum intent intent_of(pid_t thread)
+{
+	enum intent instead;
+	struct call call;
+
+	if (!read_call(thread, &call, &instead))
+		return instead;
+	switch (call.number) {
+#ifdef SYS_open
+	case SYS_open:
+		return intent_of_open(call.args[1]);
+	case SYS_creat:
+#endif
+	case SYS_truncate:
+		return INTENT_WRITING;
+	case SYS_openat:
+		return intent_of_open(call.args[2]);
+	case SYS_execve:
+		return INTENT_READING;
+	default:
+		return INTENT_OTHER;
+	}
+}
+
+/* Linux shows the inode number since 5.14. */
+static bool is_descriptor_of(pid_t thread, int fd, uint64_t ino)
+{
+	char path[48], line[256];
+	bool same = false;
+	FILE *f;
+
+	snprintf(path, sizeof(path), "/proc/%d/fdinfo/%d", (int)thread, fd);
+	f = fopen(path, "re");
+	if (!f)
+		return false;
+	while (!same && fgets(line, sizeof(line), f))
+		same = !strncmp(line, "ino:", 4) &&
+		       strtoull(line + 4, NULL, 10) == ino;
+	fclose(f);
+	return same;
+}
+
+/* AT_EMPTY_PATH also allows a path, which would lead to another inode. */
+enum intent intent_of_getattr(pid_t thread, uint64_t ino)
+{
+	unsigned long long flags = 0;
+	enum intent instead;
+	struct call call;
+
+	if (!read_call(thread, &call, &instead))
+		return instead;
+	if (call.number == SYS_fstat)
+		return INTENT_FSTAT;
+	if (call.number == SYS_statx)
+		flags = call.args[2];
+#ifdef SYS_newfstatat
+	if (call.number == SYS_newfstatat)
+		flags = call.args[3];
+#endif
+	if ((flags & AT_EMPTY_PATH) &&
+	    is_descriptor_of(thread, (int)call.args[0], ino))
+		return INTENT_FSTAT;
+	return INTENT_OTHER;
+}

@@ -1,0 +1,199 @@
+#include "fuse/coherence/name_cache.h"
+
+#include <string.h>
+
+/* Others may write into the storage unseen.  So a missing name is asked for
+ * again when nothing was made in its directory for so long. */
+enum { COMPLETE_MS = 5000 };
+
+static bool is_complete(const struct fs *fs, uint64_t dir)
+{
+	const struct lease_stamp stamp = names_complete(&fs->names, dir);
+
+	return loop_now_ms(fs->loop) < (uint64_t)stamp.at_ms + COMPLETE_MS &&
+	       leases_hold_but_own(fs->leases, lease_listing(dir), stamp);
+}
+
+/* `dir` is 0 if only the attributes are meant. */
+static bool entry_holds(const struct fs *fs, uint64_t dir,
+			const struct known_name *k)
+{
+	struct lease_stamp named = k->stamp;
+
+	named.position = k->named;
+	return leases_hold(fs->leases, k->attr.id, k->stamp) &&
+	       (!dir || !k->named ||
+		leases_hold_but_own(fs->leases, lease_listing(dir), named));
+}
+
+const struct known_name *known_name(const struct fs *fs, uint64_t dir,
+				    const char *name)
+{
+	static const struct known_name missing;
+	const struct known_name *k =
+		names_get(&fs->names, dir, name, strlen(name));
+
+	if (k && k->attr.id)
+		return entry_holds(fs, dir, k) ? k : NULL;
+	if (k && leases_hold_but_own(fs->leases, lease_listing(dir), k->stamp))
+		return k;
+	return fs->o.writable && is_complete(fs, dir) ? &missing : NULL;
+}
+
+const struct known_name *known_attrs(const struct fs *fs, uint64_t id)
+{
+	const struct known_name *k = names_get_id(&fs->names, id);
+
+	return k && k->stamp.position && entry_holds(fs, 0, k) ? k : NULL;
+}
+
+void known_listed(struct fs *fs, uint64_t dir, struct lease_stamp stamp)
+{
+	stamp.lasting = false;
+	if (!is_complete(fs, dir) &&
+	    leases_hold(fs->leases, lease_listing(dir), stamp))
+		names_set_complete(&fs->names, dir, stamp);
+}
+
+/* ---- own changes ---- */
+
+/* What a change has done to one entry. */
+struct mending {
+	struct fs *fs;
+	const struct attr *attr; /* of it afterwards; NULL: not told */
+	struct lease_stamp stamp;
+	uint64_t left; /* the position at which it has left its name; or 0 */
+};
+
+/* Before the leases know of the change: drops what is not true even so, as it
+ * would look true with a new stamp. */
+static void drop_untrue(void *arg, uint64_t dir, struct known_name *k)
+{
+	const struct mending *m = arg;
+
+	if (!entry_holds(m->fs, dir, k))
+		k->stamp = (struct lease_stamp){ 0 };
+}
+
+/* The answers to two changes may come in either order. */
+static void mend(void *arg, uint64_t dir, struct known_name *k)
+{
+	const struct mending *m = arg;
+	const uint64_t named = k->named ? k->named : k->stamp.position;
+
+	if (dir && named < m->left) {
+		k->stamp = (struct lease_stamp){ 0 };
+	} else if (m->attr && k->stamp.position &&
+		   k->stamp.position < m->stamp.position) {
+		k->named = named;
+		k->stamp.position = m->stamp.position;
+		k->attr = *m->attr;
+		k->attr.version.ptr = k->attr.target.ptr = NULL;
+	}
+}
+
+static void mend_entry(struct mending *m, uint64_t id)
+{
+	const struct known_name *k;
+
+	names_each_of(&m->fs->names, id, mend, m);
+	k = names_get_id(&m->fs->names, id);
+	if (m->attr && (!k || k->stamp.position < m->stamp.position))
+		names_put(&m->fs->names, id, "", 0, m->attr, m->stamp);
+}
+
+static const struct attr *attr_among(const struct applied *a, uint64_t id)
+{
+	size_t i;
+
+	for (i = 0; i < a->attrs.n; i++)
+		if (a->attrs.at[i].id == id)
+			return &a->attrs.at[i];
+	return NULL;
+}
+
+struct lease_stamp known_take(struct fs *fs, const struct applied *a)
+{
+	struct mending m = { .fs = fs };
+	const struct change *c;
+	size_t i;
+
+	for (i = 0; i < a->changes.n; i++)
+		names_each_of(&fs->names, a->changes.at[i].id, drop_untrue, &m);
+	m.stamp = leases_take_own(fs->leases, a);
+	for (i = 0; i < a->changes.n; i++) {
+		c = &a->changes.at[i];
+		m.attr = attr_among(a, c->id);
+		m.left = !c->gone           ? 0
+			 : m.stamp.position ? m.stamp.position
+					    : UINT64_MAX;
+		if (c->id)
+			mend_entry(&m, c->id);
+	}
+	return m.stamp;
+}
+
+void known_take_commit(struct fs *fs, uint64_t from,
+		       const struct commit_reply *p)
+{
+	struct mending m = { .fs = fs, .attr = &p->attr };
+
+	names_each_of(&fs->names, from, drop_untrue, &m);
+	m.stamp = leases_take_own(fs->leases, &p->applied);
+	m.left = m.stamp.position ? 0 : UINT64_MAX;
+	leases_pass_loan(fs->leases, from, p->attr.id);
+	names_renew(&fs->names, from, &p->attr);
+	mend_entry(&m, p->attr.id);
+}
+
+/* Only of a directory that we have made is it known that the master keeps it in
+ * step with its storage. */
+void known_name_changed(struct fs *fs, uint64_t dir, const char *name,
+			const struct attr *a, struct lease_stamp stamp)
+{
+	struct lease_stamp complete = names_complete(&fs->names, dir);
+
+	stamp.lasting =
+		stamp.position && complete.lasting && is_complete(fs, dir);
+	if (stamp.lasting) {
+		complete.at_ms = stamp.at_ms;
+		names_set_complete(&fs->names, dir, complete);
+	}
+	if (a)
+		names_put(&fs->names, dir, name, strlen(name), a, stamp);
+	else
+		names_put(&fs->names, dir, name, strlen(name),
+			  &(struct attr){ 0 }, (struct lease_stamp){ 0 });
+}
+
+void known_name_unknown(struct fs *fs, uint64_t dir, const char *name)
+{
+	known_name_changed(fs, dir, name, NULL, (struct lease_stamp){ 0 });
+	names_set_complete(&fs->names, dir, (struct lease_stamp){ 0 });
+}
+
+static void mark_removed(void *arg ATTR_UNUSED, uint64_t dir ATTR_UNUSED,
+			 struct known_name *k)
+{
+	k->removed = true;
+}
+
+void known_removed(struct fs *fs, uint64_t id)
+{
+	const struct known_name *k = names_get_id(&fs->names, id);
+	struct attr a;
+
+	if (!k || S_ISREG(k->attr.mode))
+		return;
+	a = k->attr;
+	names_put(&fs->names, id, "", 0, &a, (struct lease_stamp){ 0 });
+	names_each_of(&fs->names, id, mark_removed, NULL);
+}
+
+void known_empty(struct fs *fs, uint64_t dir, const struct applied *a)
+{
+	if (!a->all)
+		names_set_complete(
+			&fs->names, dir,
+			leases_stamp(fs->leases, dir, true, a->position, true));
+}

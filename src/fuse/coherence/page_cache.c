@@ -1,0 +1,710 @@
+/*
+ * Each node that is written or has moved gets a record of what the kernel may
+ * have cached, so most direct writes need no invalidation.  Stale ranges are
+ * merged while one runs.  The record goes with the node's last descriptor.
+ *
+ * A cached append still occurs after fcntl(F_SETFL), and before Linux 6.6 on a
+ * descriptor that has to allow shared mappings.  If it lands at another offset
+ * than the kernel has assumed, the pages that it has filled are invalidated.
+ * Its last page is locked unless that was read before, and is then left out.
+ * If the page was evicted since that read, the invalidation cannot end before
+ * the reply.  The write then fails, which makes the kernel discard its pages.
+ *
+ * The same goes for a write behind the end that the kernel knows.  Newer
+ * kernels take the gap for a hole, and clear it in the page that holds that
+ * end.
+ */
+#include "fuse/coherence/page_cache.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "fuse/coherence/oversize.h"
+#include "fuse/session/invalidate.h"
+
+#define LOG_MODULE "fuse"
+#include "runtime/log.h"
+
+enum { THREADS = 8, LOCKED_PAGE_MS = 5000 };
+
+#define NO_LIMIT UINT64_MAX
+
+struct pages {
+	struct map caches;     /* struct cache, by node */
+	struct workpool *pool; /* NULL until the first invalidation */
+	struct oversize_queue queue;
+};
+
+struct cache {
+	struct fs *fs;
+	fuse_ino_t node;
+	unsigned refs;       /* requests and callbacks that use it */
+	uint64_t cached_end; /* No page from here on is valid in the kernel. */
+	uint64_t safe_size;  /* for rule 1; NO_LIMIT while nothing is stale */
+	/* The kernel's size may be too small, but is at least this; or
+	 * NO_LIMIT. */
+	uint64_t size_floor;
+	unsigned unmarked;    /* direct writes whose range is not stale yet */
+	uint64_t old_version; /* for which pages_old can be cleared; or 0 */
+	bool moved;           /* to a version of another host, while open */
+	bool size_untold;     /* The kernel has not asked since that move. */
+	bool cached_appends;  /* There have been some. */
+	bool spoiled; /* The cached write under way has left wrong bytes. */
+
+	uint64_t stale_from, stale_to; /* of the next invalidation; or empty */
+	bool running;
+	struct invalidation invalidation;
+	struct list next_waiters, waiters; /* for the next, and for this one */
+
+	struct oversize oversize;
+	struct list paused; /* writes that wait for the end of its pause */
+};
+
+/* A request on its way through this file. */
+struct waiter {
+	struct cache *cache;
+	struct pages_io io;
+	fs_done_fn done;
+	void *arg;
+	void (*resume)(struct waiter *w); /* when it leaves its list */
+	struct list link;
+	struct timer deadline;
+	struct oversize_read read;
+};
+
+static void cache_advance(struct cache *c);
+
+static uint64_t page_floor(uint64_t offset)
+{
+	return offset - offset % (uint64_t)getpagesize();
+}
+
+static uint64_t page_ceil(uint64_t offset)
+{
+	return page_floor(offset + (uint64_t)getpagesize() - 1);
+}
+
+/* ---- the record of a node ---- */
+
+void pages_init(struct fs *fs)
+{
+	fs->pages = mem_alloc(sizeof(*fs->pages));
+	map_init(&fs->pages->caches);
+	fs->pages->queue.loop = fs->loop;
+	fs->pages->queue.device = fs->o.device;
+}
+
+void pages_note_drained(void *fs)
+{
+	((struct fs *)fs)->pages->queue.drains++;
+}
+
+void pages_take_over(struct fs *fs)
+{
+	struct node **old = mem_array(fs->nodes.by_id.used + 1, sizeof(*old));
+	const struct map_slot *slot;
+	size_t at = 0, count = 0;
+	struct node *n;
+
+	while ((slot = map_next(&fs->nodes.by_id, &at))) {
+		n = slot->value;
+		if (n->s.pages_old && open_files_count(&fs->open, n->s.id).all)
+			old[count++] = n;
+	}
+	while (count)
+		pages_drop(fs, old[--count], NULL, NULL);
+	free(old);
+}
+
+static struct cache *cache_find(const struct fs *fs, fuse_ino_t node)
+{
+	return map_get(&fs->pages->caches, node);
+}
+
+static void cache_on_resumed(struct oversize *o)
+{
+	cache_advance(container_of(o, struct cache, oversize));
+}
+
+static struct cache *cache_get(struct fs *fs, fuse_ino_t node)
+{
+	struct cache *c = cache_find(fs, node);
+
+	if (c)
+		return c;
+	c = mem_alloc(sizeof(*c));
+	c->fs = fs;
+	c->node = node;
+	c->cached_end = c->safe_size = c->size_floor = NO_LIMIT;
+	list_init(&c->next_waiters);
+	list_init(&c->waiters);
+	list_init(&c->paused);
+	oversize_init(&c->oversize, &fs->pages->queue, cache_on_resumed);
+	map_put(&fs->pages->caches, node, c);
+	return c;
+}
+
+static bool cache_is_stale(const struct cache *c)
+{
+	return c->running || c->stale_from < c->stale_to;
+}
+
+static uint64_t cache_size(const struct cache *c)
+{
+	const struct node *n = nodes_get(&c->fs->nodes, c->node);
+
+	return n ? n->s.size : 0;
+}
+
+static void cache_collect(struct cache *c)
+{
+	struct fs *fs = c->fs;
+	const struct node *n = nodes_get(&fs->nodes, c->node);
+
+	if (c->refs || cache_is_stale(c) || (n && n->pen) ||
+	    open_files_count(&fs->open, c->node).all ||
+	    !oversize_is_idle(&c->oversize))
+		return;
+	if (c->oversize.suspected) /* The next open asks for the size. */
+		session_expire_attrs(fs->o.device, c->node);
+	oversize_close(&c->oversize);
+	map_remove(&fs->pages->caches, c->node);
+	free(c);
+}
+
+static void cache_note_filled(struct cache *c, uint64_t end)
+{
+	if (end > c->cached_end)
+		c->cached_end = end;
+}
+
+/* Adds a range to the next invalidation.  With `whole` that includes pages that
+ * are not known to be valid, so it waits for every READ under way. */
+static void cache_mark_stale(struct cache *c, uint64_t from, uint64_t to,
+			     bool whole)
+{
+	struct node *n = nodes_get(&c->fs->nodes, c->node);
+	const uint64_t cached_end = c->cached_end;
+
+	from = page_floor(from);
+	/* Only a writable mountpoint notes the READs that follow. */
+	if (to >= cached_end && from < cached_end && c->fs->o.writable)
+		c->cached_end = from;
+	if (to > cached_end && !whole)
+		to = cached_end;
+	if (from >= to || !n)
+		return;
+	if (c->stale_from >= c->stale_to || from < c->stale_from)
+		c->stale_from = from;
+	if (to > c->stale_to)
+		c->stale_to = to;
+	n->dropping = true;
+}
+
+/* The kernel is about to extend the file to `offset` or beyond.  It reads no
+ * page behind its end, so the page that it may clear is the last cached one. */
+static bool cache_mark_gap(struct cache *c, uint64_t offset)
+{
+	if (offset <= c->size_floor || c->cached_end <= c->size_floor ||
+	    c->cached_end == NO_LIMIT ||
+	    page_floor(c->cached_end - 1) >= offset)
+		return false;
+	cache_mark_stale(c, c->cached_end - 1, NO_LIMIT, false);
+	return true;
+}
+
+/* The kernel's size will be `size` at least. */
+static void cache_raise_floor(struct cache *c, uint64_t size)
+{
+	if (size >= cache_size(c))
+		c->size_floor = NO_LIMIT;
+	else if (size > c->size_floor)
+		c->size_floor = size;
+}
+
+static void cache_limit_size(struct cache *c, uint64_t size)
+{
+	if (size < c->safe_size)
+		c->safe_size = size;
+}
+
+/* ---- invalidations ---- */
+
+static void cache_resume_all(struct list *waiters)
+{
+	struct list taken, *l;
+	struct waiter *w;
+
+	list_take(&taken, waiters);
+	while ((l = list_pop_front(&taken))) {
+		w = list_entry(l, struct waiter, link);
+		w->resume(w);
+	}
+}
+
+/* Lifts the limits of rule 1 if nothing is stale. */
+static void cache_note_clean(struct cache *c)
+{
+	struct node *n = nodes_get(&c->fs->nodes, c->node);
+
+	if (cache_is_stale(c))
+		return;
+	if (!c->unmarked)
+		c->safe_size = NO_LIMIT;
+	if (n)
+		n->dropping = false;
+	/* Without an open it may have taken a later version meanwhile. */
+	if (n && c->old_version == n->s.version) {
+		n->s.pages_old = false;
+		nodes_save(&c->fs->nodes, n);
+	}
+	c->old_version = 0;
+}
+
+static void cache_on_invalidated(struct task *t)
+{
+	struct cache *c = container_of(t, struct cache, invalidation.task);
+
+	c->running = false;
+	oversize_invalidation_ends(&c->oversize,
+				   c->invalidation.to == NO_LIMIT);
+	cache_note_clean(c);
+	c->refs++;
+	cache_resume_all(&c->waiters);
+	c->refs--;
+	cache_advance(c);
+}
+
+static struct workpool *pages_pool(struct pages *pages)
+{
+	if (!pages->pool && workpool_new(&pages->pool, "pages", THREADS)) {
+		log_error("cannot start threads", "pool=%s", "pages");
+		_exit(EXIT_FAILURE); /* The next process invalidates all. */
+	}
+	return pages->pool;
+}
+
+static void cache_invalidate(struct cache *c)
+{
+	c->invalidation = (struct invalidation){ .device = c->fs->o.device,
+						 .node = c->node,
+						 .from = c->stale_from,
+						 .to = c->stale_to };
+	c->stale_from = c->stale_to = 0;
+	c->running = true;
+	list_take(&c->waiters, &c->next_waiters);
+	oversize_invalidation_begins(&c->oversize);
+	invalidate_start(&c->invalidation, pages_pool(c->fs->pages),
+			 c->fs->loop, cache_on_invalidated);
+}
+
+/* Starts what can start.  It may free `c`. */
+static void cache_advance(struct cache *c)
+{
+	c->refs++;
+	if (!oversize_is_paused(&c->oversize))
+		cache_resume_all(&c->paused);
+	if (!c->running && cache_is_stale(c) &&
+	    !oversize_is_paused(&c->oversize))
+		cache_invalidate(c);
+	cache_note_clean(c);
+	c->refs--;
+	cache_collect(c);
+}
+
+static struct waiter *waiter_new(struct cache *c, const struct pages_io *io,
+				 fs_done_fn done, void *arg)
+{
+	struct waiter *w = mem_alloc(sizeof(*w));
+
+	w->cache = c;
+	if (io)
+		w->io = *io;
+	w->done = done;
+	w->arg = arg;
+	list_init(&w->link);
+	list_init(&w->deadline.link);
+	c->refs++;
+	return w;
+}
+
+static void waiter_end(struct waiter *w, int result)
+{
+	struct cache *c = w->cache;
+
+	list_remove(&w->link);
+	loop_timer_stop(&w->deadline);
+	w->done(w->arg, result);
+	free(w);
+	c->refs--;
+	cache_advance(c);
+}
+
+static void waiter_succeed(struct waiter *w)
+{
+	waiter_end(w, 0);
+}
+
+/* Resumes it when all that is stale now has been invalidated. */
+static void waiter_await(struct waiter *w, void (*resume)(struct waiter *w))
+{
+	struct cache *c = w->cache;
+
+	w->resume = resume;
+	if (!cache_is_stale(c)) {
+		resume(w);
+		return;
+	}
+	list_push_back(c->stale_from < c->stale_to ? &c->next_waiters
+						   : &c->waiters,
+		       &w->link);
+	cache_advance(c);
+}
+
+/* ---- moves ---- */
+
+void pages_moved(struct fs *fs, struct node *n, uint64_t old_size,
+		 uint64_t kept)
+{
+	struct cache *c = cache_get(fs, n->s.id);
+
+	session_expire_attrs(fs->o.device, n->s.id);
+	c->oversize.suspected |= n->s.size < old_size;
+	c->size_untold = true;
+	if (old_size == UINT64_MAX)
+		c->size_floor = 0;
+	else if (old_size < c->size_floor)
+		c->size_floor = old_size;
+	if (n->s.size < c->size_floor)
+		c->size_floor = n->s.size;
+	if (open_files_count(&fs->open, n->s.id).all) {
+		oversize_notified(&c->oversize);
+		cache_limit_size(c, kept);
+		cache_mark_stale(c, kept, NO_LIMIT, c->oversize.suspected);
+		c->old_version = n->s.version;
+		c->moved = true;
+	}
+	cache_advance(c);
+}
+
+void pages_adopt(struct fs *fs, struct node *n, const struct attr *a)
+{
+	const uint64_t old_size = n->s.size;
+	const bool extends = !n->s.edited && attr_extends(a, n->s.version);
+
+	nodes_adopt(&fs->nodes, n, a);
+	nodes_save(&fs->nodes, n);
+	pages_moved(fs, n, old_size, extends ? old_size : 0);
+}
+
+void pages_wait(struct fs *fs, struct node *n, fs_done_fn done, void *arg)
+{
+	if (n->dropping)
+		waiter_await(
+			waiter_new(cache_get(fs, n->s.id), NULL, done, arg),
+			waiter_succeed);
+	else
+		done(arg, 0);
+}
+
+void pages_drop(struct fs *fs, struct node *n, fs_done_fn done, void *arg)
+{
+	pages_moved(fs, n, UINT64_MAX, 0);
+	if (done)
+		pages_wait(fs, n, done, arg);
+}
+
+void pages_hide_length(struct fs *fs, const struct node *n)
+{
+	struct cache *c = cache_find(fs, n->s.id);
+
+	if (!c || n->s.size <= c->safe_size)
+		return;
+	session_expire_attrs(fs->o.device, n->s.id);
+	oversize_notified(&c->oversize);
+}
+
+bool pages_take_untold_size(struct fs *fs, fuse_ino_t node)
+{
+	struct cache *c = cache_find(fs, node);
+	const bool untold = c && c->size_untold;
+
+	if (untold && !cache_is_stale(c))
+		c->size_untold = false;
+	return untold;
+}
+
+void pages_note_size_told(struct fs *fs, fuse_ino_t node, pid_t thread)
+{
+	struct cache *c = cache_find(fs, node);
+
+	if (c && !cache_is_stale(c) && oversize_size_told(&c->oversize, thread))
+		c->size_floor = NO_LIMIT;
+}
+
+void pages_note_truncation(struct fs *fs, fuse_ino_t node)
+{
+	struct cache *c = cache_find(fs, node);
+
+	if (!c)
+		return;
+	c->oversize.suspected = false;
+	c->size_floor = NO_LIMIT;
+}
+
+/* A dirty page of a mapping is written back, and goes, only after the reply. */
+static void truncation_on_deadline(struct timer *t)
+{
+	waiter_succeed(container_of(t, struct waiter, deadline));
+}
+
+/* The kernel leaves its pages alone if the new size is the one that it has. */
+void pages_truncated(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg)
+{
+	struct cache *c = cache_find(fs, node);
+	const bool stale = c && cache_mark_gap(c, NO_LIMIT);
+	struct waiter *w;
+
+	pages_note_truncation(fs, node);
+	if (!stale) {
+		done(arg, 0);
+		return;
+	}
+	w = waiter_new(c, NULL, done, arg);
+	loop_timer_start(fs->loop, &w->deadline, LOCKED_PAGE_MS,
+			 truncation_on_deadline);
+	waiter_await(w, waiter_succeed);
+}
+
+void pages_before_extension(struct fs *fs, fuse_ino_t node, uint64_t size,
+			    fs_done_fn done, void *arg)
+{
+	struct cache *c = cache_get(fs, node);
+
+	(void)cache_mark_gap(c, size);
+	waiter_await(waiter_new(c, NULL, done, arg), waiter_succeed);
+}
+
+void pages_note_thread(struct fs *fs, fuse_ino_t node, pid_t thread)
+{
+	struct cache *c = cache_find(fs, node);
+
+	if (c)
+		oversize_note_thread(&c->oversize, thread);
+}
+
+void pages_note_expiry(struct fs *fs, fuse_ino_t node)
+{
+	struct cache *c = cache_find(fs, node);
+
+	if (c)
+		oversize_notified(&c->oversize);
+}
+
+bool pages_should_stay(const struct fs *fs, fuse_ino_t node)
+{
+	const struct cache *c = cache_find(fs, node);
+
+	return c && (c->cached_appends || oversize_is_paused(&c->oversize));
+}
+
+bool pages_are_shared(const struct fs *fs, fuse_ino_t node)
+{
+	const struct cache *c = cache_find(fs, node);
+
+	return c && c->moved;
+}
+
+void pages_note_empty(struct fs *fs, fuse_ino_t node)
+{
+	cache_get(fs, node)->cached_end = 0;
+}
+
+void pages_collect(struct fs *fs, fuse_ino_t node)
+{
+	struct cache *c = cache_find(fs, node);
+
+	if (c)
+		cache_collect(c);
+}
+
+/* Unless an invalidation is due, the descriptor was opened when the pages were
+ * old already, and that open has dropped them. */
+void pages_released(struct fs *fs, struct node *n)
+{
+	if (n->s.pages_old && !n->dropping) {
+		n->s.pages_old = false;
+		nodes_save(&fs->nodes, n);
+	}
+	pages_collect(fs, n->s.id);
+}
+
+/* ---- reads ---- */
+
+void pages_note_read(struct fs *fs, fuse_ino_t node, uint64_t end)
+{
+	struct cache *c = cache_find(fs, node);
+
+	if (c)
+		cache_note_filled(c, page_ceil(end));
+}
+
+static void pages_on_read_allowed(struct oversize_read *r, int result)
+{
+	waiter_end(container_of(r, struct waiter, read), result);
+}
+
+void pages_read_ends(void *begun, int result)
+{
+	struct waiter *w = begun;
+	enum oversize_end end = READ_FULL;
+
+	if (result >= 0 && (uint64_t)result < w->io.len)
+		end = w->io.offset > cache_size(w->cache) ? READ_BEHIND_END
+							  : READ_TO_END;
+	oversize_read_ends(&w->cache->oversize, &w->read, result, end);
+}
+
+void *pages_read_begins(struct fs *fs, const struct pages_io *io,
+			fs_done_fn done, void *arg)
+{
+	struct cache *c = cache_get(fs, io->node);
+	struct waiter *w = waiter_new(c, io, done, arg);
+
+	cache_note_filled(c, page_ceil(io->offset + io->len));
+	w->read.thread = io->thread;
+	w->read.done = pages_on_read_allowed;
+	oversize_read_begins(&c->oversize, &w->read,
+			     io->offset + io->len > cache_size(c));
+	return w;
+}
+
+/* ---- writes ---- */
+
+/* Where the bytes are in the file.  The kernel sends one append at a time. */
+static uint64_t write_offset(const struct waiter *w)
+{
+	const struct node *n = nodes_get(&w->cache->fs->nodes, w->io.node);
+
+	return w->io.append && n ? n->s.appended_end - w->io.len : w->io.offset;
+}
+
+void pages_write_ends(void *begun, int result)
+{
+	struct waiter *w = begun;
+	struct cache *c = w->cache;
+	const struct pages_io *io = &w->io;
+	const uint64_t at = write_offset(w);
+	const bool gap = !io->append && cache_mark_gap(c, io->offset);
+
+	c->spoiled = io->cached && (gap || at != io->offset);
+	if (!io->cached)
+		c->unmarked--;
+	else if (page_ceil(io->offset) < page_floor(io->offset + io->len))
+		cache_note_filled(c, page_floor(io->offset + io->len));
+	if (result < 0) {
+		oversize_write_ends(&c->oversize, io->thread);
+		waiter_end(w, result);
+		return;
+	}
+	if (io->append) /* Its offset is the kernel's size. */
+		c->oversize.suspected = io->offset > at;
+	if (!io->cached)
+		cache_mark_stale(
+			c, at, io->append ? NO_LIMIT : page_ceil(at + io->len),
+			c->oversize.suspected && io->append);
+	else if (at != io->offset)
+		cache_mark_stale(c, at < io->offset ? at : io->offset, NO_LIMIT,
+				 false);
+	if (io->append)
+		c->oversize.end_cached = false;
+	waiter_end(w, result);
+}
+
+void *pages_write_begins(struct fs *fs, const struct pages_io *io,
+			 fs_done_fn done, void *arg)
+{
+	struct cache *c = cache_get(fs, io->node);
+
+	oversize_note_thread(&c->oversize, io->thread);
+	if (io->cached && io->append) {
+		c->cached_appends = true;
+		/* The kernel takes no size at all until this one has ended. */
+		oversize_write_ends(&c->oversize, 0);
+	} else if (!io->cached) {
+		c->unmarked++;
+		if (c->cached_end)
+			cache_limit_size(c, cache_size(c));
+	}
+	return waiter_new(c, io, done, arg);
+}
+
+/* Whether the reply will make the kernel's size larger than the file. */
+static bool write_overshoots(const struct waiter *w)
+{
+	return w->io.offset + w->io.len > cache_size(w->cache);
+}
+
+static void write_answer(struct waiter *w, int result)
+{
+	struct oversize *o = &w->cache->oversize;
+
+	o->suspected |= write_overshoots(w);
+	if (!result)
+		cache_raise_floor(w->cache, w->io.offset + w->io.len);
+	oversize_write_ends(o, w->io.thread);
+	waiter_end(w, result);
+}
+
+static void write_finish(struct waiter *w);
+
+static void write_on_invalidated(struct waiter *w)
+{
+	const struct oversize *o = &w->cache->oversize;
+
+	if (!w->io.cached &&
+	    (oversize_is_guarding(o) || (write_overshoots(w) && o->end_cached)))
+		write_finish(w);
+	else
+		write_answer(w, 0);
+}
+
+static void write_finish(struct waiter *w)
+{
+	struct cache *c = w->cache;
+
+	if (oversize_is_paused(&c->oversize) &&
+	    !(w->io.cached && (w->io.append || c->spoiled))) {
+		w->resume = write_finish;
+		list_push_back(&c->paused, &w->link);
+		return;
+	}
+	if (w->io.cached && !c->spoiled) {
+		write_answer(w, 0);
+		return;
+	}
+	if (write_overshoots(w) && c->oversize.end_cached) {
+		c->oversize.end_cached = false;
+		c->oversize.suspected = true;
+		cache_mark_stale(c, cache_size(c), NO_LIMIT, !w->io.cached);
+	}
+	waiter_await(w, write_on_invalidated);
+}
+
+static void write_on_deadline(struct timer *t)
+{
+	write_answer(container_of(t, struct waiter, deadline), -EIO);
+}
+
+void pages_finish_write(struct fs *fs, const struct pages_io *io,
+			fs_done_fn done, void *arg)
+{
+	struct waiter *w = waiter_new(cache_get(fs, io->node), io, done, arg);
+
+	if (io->cached && w->cache->spoiled)
+		loop_timer_start(fs->loop, &w->deadline, LOCKED_PAGE_MS,
+				 write_on_deadline);
+	write_finish(w);
+}

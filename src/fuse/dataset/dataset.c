@@ -1,0 +1,288 @@
+/*
+ * Every answer comes from the snapshot.  What that lacks is asked of the master
+ * and added first, so of two answers about one name the first holds.
+ *
+ * A directory is taken in whole and sealed before its first entry is shown.  If
+ * that fails or the process is killed, the next readdir begins it again.
+ */
+#include "fuse/dataset/dataset.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "fuse/request.h"
+#include "runtime/buffer.h"
+
+#define TTL_S (365 * 86400.0)
+
+enum { DOTS = 2 }; /* "." and ".." have the first offsets */
+
+_Static_assert(SNAPSHOT_ROOT == FUSE_ROOT_ID, "nodes are the kernel's");
+
+static struct snapshot *snapshot_of(fuse_req_t req)
+{
+	return fs_of(req)->o.snapshot;
+}
+
+static struct fuse_entry_param kernel_entry(fuse_req_t req,
+					    const struct attr *a)
+{
+	struct fuse_entry_param e = {
+		.ino = a->id,
+		.attr_timeout = TTL_S,
+		.entry_timeout = TTL_S,
+	};
+
+	fs_stat(fs_of(req), a, &e.attr);
+	return e;
+}
+
+/* ---- names ---- */
+
+/* Answers, unless the snapshot leaves open whether there is such a name. */
+static bool reply_name(fuse_req_t req, fuse_ino_t dir, const char *name)
+{
+	struct fuse_entry_param e = { .entry_timeout = TTL_S };
+	struct snapshot_entry found;
+
+	if (snapshot_find(snapshot_of(req), dir, name, &found))
+		e = kernel_entry(req, &found.attr);
+	else if (!snapshot_get(snapshot_of(req), dir, &found) || !found.sealed)
+		return false;
+	else if (control_lookup_missing(fs_of(req)->control, req, dir, name))
+		return true;
+	fuse_reply_entry(req, &e);
+	return true;
+}
+
+static void name_ask(struct request *r)
+{
+	request_call(r, client_lookup(request_id(r), r->text, strlen(r->text),
+				      0, 0));
+}
+
+/* A listing may have brought the name, whatever has become of our call. */
+static void name_end(struct request *r, int code)
+{
+	if (reply_name(r->req, r->node, r->text))
+		return;
+	if (code != -ENOENT ||
+	    !control_lookup_missing(r->fs->control, r->req, r->node, r->text))
+		fs_reply_error(r->req, r->node, "lookup", code, &r->call.err);
+}
+
+static void name_answer(struct request *r, const void *reply)
+{
+	const struct lookup_reply *p = reply;
+	const schema_bytes name = { r->text, strlen(r->text) };
+
+	name_end(r, snapshot_add(r->fs->o.snapshot, r->node, name, &p->attr));
+}
+
+static void dataset_lookup(fuse_req_t req, fuse_ino_t dir, const char *name)
+{
+	static const struct request_ops ops = {
+		"lookup",
+		name_ask,
+		name_answer,
+		name_end,
+	};
+
+	if (control_lookup(fs_of(req)->control, req, dir, name))
+		return;
+	if (strlen(name) > NAME_MAX)
+		fuse_reply_err(req, ENAMETOOLONG);
+	else if (!reply_name(req, dir, name))
+		request_start(request_new(req, &ops, dir, name));
+}
+
+/* ---- attributes ---- */
+
+/* Answers, unless this is the root and its attributes are not known yet. */
+static bool reply_attr(fuse_req_t req, fuse_ino_t node)
+{
+	struct snapshot_entry found;
+	struct stat st;
+
+	if (!snapshot_get(snapshot_of(req), node, &found)) {
+		fuse_reply_err(req, ESTALE);
+		return true;
+	}
+	if (!found.attr.id)
+		return false;
+	fs_stat(fs_of(req), &found.attr, &st);
+	fuse_reply_attr(req, &st, TTL_S);
+	return true;
+}
+
+static void root_ask(struct request *r)
+{
+	request_call(r, client_getattr(request_id(r), 0));
+}
+
+static void root_answer(struct request *r, const void *reply)
+{
+	const struct getattr_reply *p = reply;
+
+	snapshot_set_root(r->fs->o.snapshot, &p->attr);
+	reply_attr(r->req, r->node);
+}
+
+static void dataset_getattr(fuse_req_t req, fuse_ino_t node,
+			    struct fuse_file_info *fi ATTR_UNUSED)
+{
+	static const struct request_ops ops = {
+		"getattr",
+		root_ask,
+		root_answer,
+		NULL,
+	};
+
+	if (!control_getattr(req, node) && !reply_attr(req, node))
+		request_start(request_new(req, &ops, node, NULL));
+}
+
+static void dataset_readlink(fuse_req_t req, fuse_ino_t node)
+{
+	struct snapshot_entry e;
+
+	if (snapshot_get(snapshot_of(req), node, &e) && S_ISLNK(e.attr.mode))
+		fuse_reply_buf(req, e.attr.target.ptr, e.attr.target.len);
+	else
+		fuse_reply_err(req, EINVAL);
+}
+
+/* ---- listings ---- */
+
+static bool entry_at(const struct snapshot *s, uint64_t dir, uint64_t offset,
+		     struct snapshot_entry *out)
+{
+	if (offset >= DOTS)
+		return snapshot_child(s, dir, offset - DOTS, out);
+	if (!snapshot_get(s, dir, out) ||
+	    (offset && !snapshot_get(s, out->parent, out)))
+		return false;
+	out->name = offset ? ".." : ".";
+	return true;
+}
+
+/* Answers if the directory is sealed. */
+static bool reply_listing(const struct request *r)
+{
+	const struct snapshot *s = r->fs->o.snapshot;
+	struct snapshot_entry found;
+	struct fuse_entry_param e;
+	uint64_t offset = r->offset;
+	size_t len = 0, n;
+	char *buf;
+
+	if (!snapshot_get(s, r->node, &found) || !found.sealed)
+		return false;
+	buf = buffer_get(r->size);
+	while (entry_at(s, r->node, offset++, &found)) {
+		e = kernel_entry(r->req, &found.attr);
+		n = fuse_add_direntry_plus(r->req, buf + len, r->size - len,
+					   found.name, &e, (off_t)offset);
+		if (n > r->size - len)
+			break;
+		len += n;
+	}
+	fuse_reply_buf(r->req, buf, len);
+	buffer_put(buf, r->size);
+	return true;
+}
+
+static void page_ask(struct request *r)
+{
+	request_call(r,
+		     client_list(&(struct client_list){ .id = request_id(r) }));
+}
+
+static void page_ask_after(struct request *r, const struct dirent *last)
+{
+	char *name = mem_strn(last->name.ptr, last->name.len);
+
+	request_call(r, client_list(&(struct client_list){
+				.id = request_id(r),
+				.after = last->attr.id,
+				.after_name = name,
+			}));
+	free(name);
+}
+
+static void page_answer(struct request *r, const void *reply)
+{
+	struct snapshot *s = r->fs->o.snapshot;
+	const struct list_reply *p = reply;
+	const struct dirent *e = p->entries.at;
+	size_t i;
+	int rv = 0;
+
+	for (i = 0; i < p->entries.n && !rv; i++)
+		rv = snapshot_add(s, r->node, e[i].name, &e[i].attr);
+	if (!rv && !p->more)
+		rv = snapshot_seal(s, r->node);
+	if (reply_listing(r))
+		return;
+	if (rv || !i)
+		fs_reply_error(r->req, r->node, "readdir", rv ? rv : -EPROTO,
+			       NULL);
+	else
+		page_ask_after(r, &e[i - 1]);
+}
+
+static void dataset_readdirplus(fuse_req_t req, fuse_ino_t dir, size_t size,
+				off_t off,
+				struct fuse_file_info *fi ATTR_UNUSED)
+{
+	static const struct request_ops ops = {
+		"readdir",
+		page_ask,
+		page_answer,
+		NULL,
+	};
+	struct request *r;
+
+	if (control_readdir(req, dir))
+		return;
+	r = request_new(req, &ops, dir, NULL);
+	r->size = size;
+	r->offset = (uint64_t)off;
+	if (reply_listing(r))
+		request_free(r);
+	else
+		request_start(r);
+}
+
+/* ---- the profile ---- */
+
+/* The kernel never asks again, and keeps pages and listings over each open. */
+static void dataset_open(fuse_req_t req, fuse_ino_t node ATTR_UNUSED,
+			 struct fuse_file_info *fi ATTR_UNUSED)
+{
+	fuse_reply_err(req, ENOSYS);
+}
+
+/* All listings come with attributes, so that no file needs a lookup. */
+static void dataset_init(void *owner, struct fuse_conn_info *conn)
+{
+	fs_negotiate(owner, conn);
+	conn->want &= ~(unsigned)FUSE_CAP_READDIRPLUS_AUTO;
+}
+
+void dataset_ops(struct fuse_lowlevel_ops *ops)
+{
+	ops->init = dataset_init;
+	ops->lookup = dataset_lookup;
+	ops->getattr = dataset_getattr;
+	ops->readlink = dataset_readlink;
+	ops->open = dataset_open;
+	ops->release = NULL;
+	ops->opendir = dataset_open;
+	ops->readdir = NULL;
+	ops->readdirplus = dataset_readdirplus;
+	ops->releasedir = NULL;
+}

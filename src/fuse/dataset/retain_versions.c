@@ -1,0 +1,112 @@
+/*
+ * Has workers keep the old versions that a snapshot shows.
+ *
+ * It has too many files to name them as open ones are named.  So every few
+ * seconds each worker is asked which versions it is about to drop, page by
+ * page, and hears with the next call which of them are ours.
+ *
+ * What fails is tried again in the next round; a worker waits for ten.  While
+ * no master answers, the workers are those that it named last.
+ */
+#include "fuse/dataset/dataset.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "client/operations.h"
+
+struct keeper {
+	struct fs *fs;
+	struct timer round;
+	struct map workers; /* struct keeping, by id */
+	struct cluster_call call;
+	bool calling; /* the master is being asked for the workers */
+};
+
+/* The round of one worker. */
+struct keeping {
+	struct fs *fs;
+	uint32_t worker;
+	bool live;
+	bool calling;
+	struct cluster_call call;
+};
+
+static void on_stale(struct cluster_call *call, int code, const void *reply)
+{
+	struct keeping *k = container_of(call, struct keeping, call);
+	const struct stale_reply *p = reply;
+	struct snapshot_entry e;
+	uint64_t *ours;
+	size_t i, n = 0;
+
+	k->calling = false;
+	if (code)
+		return;
+	ours = mem_array(p->ids.n + 1, sizeof(*ours));
+	for (i = 0; i < p->ids.n; i++)
+		if (snapshot_get(k->fs->o.snapshot, p->ids.at[i], &e))
+			ours[n++] = p->ids.at[i];
+	k->calling = n || p->more;
+	if (k->calling)
+		client_run(k->fs->o.client, call,
+			   client_stale(k->worker, p->next, ours, n), on_stale);
+	free(ours);
+}
+
+static void on_workers(struct cluster_call *call, int code, const void *reply)
+{
+	struct keeper *keeper = container_of(call, struct keeper, call);
+	const struct workers_reply *p = reply;
+	struct map_slot *slot;
+	struct keeping *k;
+	size_t i, at = 0;
+
+	keeper->calling = false;
+	if (code)
+		return;
+	while ((slot = map_next(&keeper->workers, &at)))
+		((struct keeping *)slot->value)->live = false;
+	for (i = 0; i < p->workers.n; i++) {
+		k = map_get(&keeper->workers, p->workers.at[i].id);
+		if (!k) {
+			k = mem_alloc(sizeof(*k));
+			k->fs = keeper->fs;
+			k->worker = p->workers.at[i].id;
+			map_put(&keeper->workers, k->worker, k);
+		}
+		k->live = p->workers.at[i].live;
+	}
+}
+
+static void on_round(struct timer *t)
+{
+	struct keeper *keeper = container_of(t, struct keeper, round);
+	struct client *client = keeper->fs->o.client;
+	struct map_slot *slot;
+	struct keeping *k;
+	size_t at = 0;
+
+	while ((slot = map_next(&keeper->workers, &at))) {
+		k = slot->value;
+		if (!k->live || k->calling)
+			continue;
+		k->calling = true;
+		client_run(client, &k->call,
+			   client_stale(k->worker, 0, NULL, 0), on_stale);
+	}
+	if (!keeper->calling)
+		client_run(client, &keeper->call, client_workers(), on_workers);
+	keeper->calling = true;
+	loop_timer_start(keeper->fs->loop, t, CLIENT_IN_USE_MS, on_round);
+}
+
+void dataset_keep_versions(struct fs *fs)
+{
+	struct keeper *keeper = mem_alloc(sizeof(*keeper));
+
+	keeper->fs = fs;
+	map_init(&keeper->workers);
+	list_init(&keeper->round.link);
+	on_round(&keeper->round);
+}

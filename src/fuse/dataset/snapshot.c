@@ -1,0 +1,377 @@
+/*
+ * Records are appended, and found by two hash tries, one of names and one of
+ * nodes: the first bits of a hash choose a root, and two more the way on from
+ * each record that is not the one.  So nothing is ever moved or hashed again,
+ * and a record enters a trie by one store.
+ *
+ * A record is written, then named as the newest, then linked.  Who opens the
+ * file links the newest again.
+ */
+#include "fuse/dataset/snapshot.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
+#include "base/mem.h"
+
+enum {
+	MAGIC = 0x61637331, /* "acs1": the layout of the file */
+	UNIT = 16,          /* a reference counts these; 0 refers to nothing */
+	ROOTS = 1 << 16,
+	WAYS = 4,
+	GROWTH = 4 << 20,
+};
+
+struct head {
+	uint32_t magic;
+	uint32_t end; /* of what is used */
+	uint32_t newest;
+	uint32_t reserved;
+	uint8_t cluster[16];
+	uint32_t by_name[ROOTS], by_node[ROOTS];
+};
+
+struct record {
+	uint32_t by_name[WAYS], by_node[WAYS];
+	uint64_t parent; /* 0: this is the root */
+	uint64_t id, length, mtime_ns;
+	uint32_t mode, uid, gid;
+	uint32_t sibling; /* was added to the directory before this one */
+	uint32_t last_child;
+	uint32_t listing; /* not 0: the directory is sealed */
+	uint32_t name_len, target_len;
+	char text[]; /* the name, a NUL, the target */
+};
+
+struct listing {
+	uint32_t n;
+	uint32_t children[];
+};
+
+struct snapshot {
+	char *file;
+	int fd;
+	struct head *head; /* has a mapping of its own, which never moves */
+	char *all;
+	size_t size;
+};
+
+static void *at(const struct snapshot *s, uint32_t ref)
+{
+	return ref ? s->all + (size_t)ref * UNIT : NULL;
+}
+
+/* A store that keeps its place among those before and after it. */
+static void publish(uint32_t *place, uint32_t value)
+{
+	atomic_signal_fence(memory_order_seq_cst);
+	*(volatile uint32_t *)place = value;
+	atomic_signal_fence(memory_order_seq_cst);
+}
+
+static uint64_t node_of(const struct record *r)
+{
+	return r->parent ? r->id : SNAPSHOT_ROOT;
+}
+
+/* The reference to that node's record, or the 0 where it belongs. */
+static uint32_t *node_link(const struct snapshot *s, uint64_t node)
+{
+	uint64_t hash = XXH3_64bits(&node, sizeof(node));
+	uint32_t *link = &s->head->by_node[hash % ROOTS];
+	struct record *r;
+
+	for (hash /= ROOTS; (r = at(s, *link)); hash /= WAYS) {
+		if (node_of(r) == node)
+			break;
+		link = &r->by_node[hash % WAYS];
+	}
+	return link;
+}
+
+/* The same for a name. */
+static uint32_t *name_link(const struct snapshot *s, uint64_t dir,
+			   const void *name, size_t len)
+{
+	uint64_t hash = XXH3_64bits_withSeed(name, len, dir);
+	uint32_t *link = &s->head->by_name[hash % ROOTS];
+	struct record *r;
+
+	for (hash /= ROOTS; (r = at(s, *link)); hash /= WAYS) {
+		if (r->parent == dir && r->name_len == len &&
+		    memcmp(r->text, name, len) == 0)
+			break;
+		link = &r->by_name[hash % WAYS];
+	}
+	return link;
+}
+
+static struct record *record_of(const struct snapshot *s, uint64_t node)
+{
+	return at(s, *node_link(s, node));
+}
+
+/* ---- adding ---- */
+
+/* The blocks are taken first: a full disk would else end us by SIGBUS. */
+static int grow(struct snapshot *s, size_t least)
+{
+	const size_t size = (least / GROWTH + 1) * GROWTH;
+	const int rv =
+		posix_fallocate(s->fd, (off_t)s->size, (off_t)(size - s->size));
+	void *all;
+
+	if (rv)
+		return -rv;
+	all = mremap(s->all, s->size, size, MREMAP_MAYMOVE);
+	if (all == MAP_FAILED)
+		return -ENOMEM;
+	s->all = all;
+	s->size = size;
+	return 0;
+}
+
+/* Takes so many bytes, all zero.  Records may be at other addresses then. */
+static int allocate(struct snapshot *s, size_t bytes, uint32_t *ref)
+{
+	const uint64_t end = (uint64_t)s->head->end + (bytes + UNIT - 1) / UNIT;
+	int rv = end > UINT32_MAX ? -ENOSPC : 0;
+
+	*ref = s->head->end;
+	if (!rv && end * UNIT > s->size)
+		rv = grow(s, end * UNIT);
+	if (!rv)
+		publish(&s->head->end, (uint32_t)end);
+	return rv;
+}
+
+/* What was renamed has two records; its node is the first of them. */
+static void link_newest(struct snapshot *s)
+{
+	const uint32_t ref = s->head->newest;
+	const struct record *r = at(s, ref);
+	uint32_t *link = node_link(s, node_of(r));
+
+	if (!*link)
+		publish(link, ref);
+	if (!r->parent)
+		return;
+	publish(name_link(s, r->parent, r->text, r->name_len), ref);
+	publish(&record_of(s, r->parent)->last_child, ref);
+}
+
+static void set_attr(struct record *r, const struct attr *a)
+{
+	r->length = a->length;
+	r->mtime_ns = a->mtime_ns;
+	r->mode = a->mode;
+	r->uid = a->uid;
+	r->gid = a->gid;
+	atomic_signal_fence(memory_order_seq_cst);
+	r->id = a->id;
+}
+
+void snapshot_set_root(struct snapshot *s, const struct attr *a)
+{
+	struct record *root = record_of(s, SNAPSHOT_ROOT);
+
+	if (!root->id)
+		set_attr(root, a);
+}
+
+int snapshot_add(struct snapshot *s, uint64_t dir, schema_bytes name,
+		 const struct attr *a)
+{
+	const struct record *parent = record_of(s, dir);
+	uint32_t ref, sibling;
+	struct record *r;
+	int rv;
+
+	if (!parent)
+		return -ESTALE;
+	if (parent->listing || *name_link(s, dir, name.ptr, name.len))
+		return 0;
+	sibling = parent->last_child;
+	rv = allocate(s, sizeof(*r) + name.len + 1 + a->target.len, &ref);
+	if (rv)
+		return rv;
+	r = at(s, ref);
+	r->parent = dir;
+	r->sibling = sibling;
+	set_attr(r, a);
+	r->name_len = (uint32_t)name.len;
+	r->target_len = (uint32_t)a->target.len;
+	memcpy(r->text, name.ptr, name.len);
+	if (a->target.len)
+		memcpy(r->text + name.len + 1, a->target.ptr, a->target.len);
+	publish(&s->head->newest, ref);
+	link_newest(s);
+	return 0;
+}
+
+static int compare_names(const void *a, const void *b, void *snapshot)
+{
+	const struct record *x = at(snapshot, *(const uint32_t *)a);
+	const struct record *y = at(snapshot, *(const uint32_t *)b);
+
+	return strcmp(x->text, y->text);
+}
+
+/* The names are sorted, so that hosts agree on their order whatever each has
+ * looked up before. */
+int snapshot_seal(struct snapshot *s, uint64_t dir)
+{
+	const struct record *r = record_of(s, dir);
+	uint32_t n = 0, child, ref;
+	struct listing *l;
+	int rv;
+
+	if (!r)
+		return -ESTALE;
+	if (r->listing)
+		return 0;
+	child = r->last_child;
+	for (r = at(s, child); r; r = at(s, r->sibling))
+		n++;
+	rv = allocate(s, sizeof(*l) + n * sizeof(l->children[0]), &ref);
+	if (rv)
+		return rv;
+	l = at(s, ref);
+	l->n = n;
+	for (; (r = at(s, child)); child = r->sibling)
+		l->children[--n] = child;
+	qsort_r(l->children, l->n, sizeof(l->children[0]), compare_names, s);
+	publish(&record_of(s, dir)->listing, ref);
+	return 0;
+}
+
+/* ---- looking ---- */
+
+static bool entry_of(const struct record *r, struct snapshot_entry *out)
+{
+	if (!r)
+		return false;
+	out->name = r->text;
+	out->parent = r->parent ? r->parent : SNAPSHOT_ROOT;
+	out->sealed = r->listing != 0;
+	out->attr = (struct attr){
+		.id = r->id,
+		.length = r->length,
+		.mode = r->mode,
+		.uid = r->uid,
+		.gid = r->gid,
+		.mtime_ns = r->mtime_ns,
+		.target = { r->text + r->name_len + 1, r->target_len },
+	};
+	return true;
+}
+
+bool snapshot_get(const struct snapshot *s, uint64_t node,
+		  struct snapshot_entry *out)
+{
+	return entry_of(record_of(s, node), out);
+}
+
+bool snapshot_find(const struct snapshot *s, uint64_t dir, const char *name,
+		   struct snapshot_entry *out)
+{
+	return entry_of(at(s, *name_link(s, dir, name, strlen(name))), out);
+}
+
+bool snapshot_child(const struct snapshot *s, uint64_t dir, uint64_t index,
+		    struct snapshot_entry *out)
+{
+	const struct record *r = record_of(s, dir);
+	const struct listing *l = r ? at(s, r->listing) : NULL;
+
+	return l && index < l->n && entry_of(at(s, l->children[index]), out);
+}
+
+/* ---- the file ---- */
+
+static void *map_file(int fd, size_t size)
+{
+	void *p = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+
+	return p == MAP_FAILED ? NULL : p;
+}
+
+static int load_file(struct snapshot *s, bool anew)
+{
+	struct stat st;
+	int rv;
+
+	if (anew)
+		snapshot_unlink(s);
+	s->fd = open(s->file,
+		     O_RDWR | O_CLOEXEC | (anew ? O_CREAT | O_EXCL : 0), 0600);
+	if (s->fd < 0)
+		return -errno;
+	rv = anew ? -posix_fallocate(s->fd, 0, GROWTH) : 0;
+	if (rv)
+		return rv;
+	if (fstat(s->fd, &st) || st.st_size < GROWTH)
+		return -EBADMSG;
+	s->size = (size_t)st.st_size;
+	s->head = map_file(s->fd, sizeof(*s->head));
+	s->all = map_file(s->fd, s->size);
+	if (!s->head || !s->all)
+		return -ENOMEM;
+	if (anew) { /* the root's record is all zeros */
+		s->head->magic = MAGIC;
+		s->head->newest = sizeof(*s->head) / UNIT;
+		s->head->end =
+			s->head->newest + sizeof(struct record) / UNIT + 1;
+	}
+	if (s->head->magic != MAGIC || s->head->end > s->size / UNIT)
+		return -EBADMSG;
+	link_newest(s);
+	return 0;
+}
+
+int snapshot_open(struct snapshot **out, const char *file, bool anew,
+		  struct err *err)
+{
+	struct snapshot *s = mem_alloc(sizeof(*s));
+	int rv;
+
+	s->file = mem_str(file);
+	rv = load_file(s, anew);
+	if (rv) {
+		snapshot_close(s);
+		return err_set(err, rv, "%s: %s", file, err_text(rv));
+	}
+	*out = s;
+	return 0;
+}
+
+void snapshot_close(struct snapshot *s)
+{
+	if (s->head)
+		munmap(s->head, sizeof(*s->head));
+	if (s->all)
+		munmap(s->all, s->size);
+	if (s->fd >= 0)
+		close(s->fd);
+	free(s->file);
+	free(s);
+}
+
+void snapshot_unlink(const struct snapshot *s)
+{
+	unlink(s->file);
+}
+
+uint8_t *snapshot_cluster(struct snapshot *s)
+{
+	return s->head->cluster;
+}

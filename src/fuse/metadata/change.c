@@ -1,0 +1,120 @@
+#include "fuse/metadata/change.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "fuse/coherence/name_cache.h"
+#include "fuse/coherence/stale_node.h"
+#include "fuse/metadata/squash_rules.h"
+
+struct request *change_new(fuse_req_t req, const struct request_ops *ops,
+			   fuse_ino_t node, const char *text)
+{
+	struct request *r = request_new(req, ops, node, text);
+
+	r->unique = session_unique(req, &r->resent);
+	r->drops_privileges = session_drops_privileges(req);
+	r->wait.steadfast = true;
+	return r;
+}
+
+struct client_at change_at(const struct request *r)
+{
+	return (struct client_at){ request_id(r), "" };
+}
+
+static const struct applied *applied_of(const struct request *r,
+					const void *reply)
+{
+	switch (r->change) {
+	case MASTER_CALL_create:
+		return &((const struct create_reply *)reply)->applied;
+	case MASTER_CALL_rename:
+		return &((const struct rename_reply *)reply)->applied;
+	case MASTER_CALL_link:
+		return &((const struct link_reply *)reply)->applied;
+	case MASTER_CALL_remove:
+		return &((const struct remove_reply *)reply)->applied;
+	case MASTER_CALL_set_attr:
+		return &((const struct set_attr_reply *)reply)->applied;
+	default:
+		assert(r->change == MASTER_CALL_set_xattr);
+		return &((const struct set_xattr_reply *)reply)->applied;
+	}
+}
+
+/* The leases do not tell of own changes.  So nothing is known any more after
+ * one whose end is unknown. */
+static void on_changed(struct request *r, int code, const void *reply)
+{
+	r->wait.binding = false;
+	if (!code)
+		r->stamp = known_take(r->fs, applied_of(r, reply));
+	else if (!r->call.heard)
+		leases_doubt_all(r->fs->leases);
+}
+
+/* The change may end the file with that name.  Leases do not tell of our own
+ * changes, and the reply would come too late for its readers. */
+static void announce_readers(struct fs *fs, const struct path_at *at)
+{
+	const struct known_name *k =
+		names_get(&fs->names, at->dir, at->path.ptr, at->path.len);
+
+	if (k && k->attr.id)
+		gone_announce_readers(fs, k->attr.id);
+}
+
+static void change_send(struct request *r, struct client_operation change,
+			struct origin origin)
+{
+	r->change = change.method->number;
+	if (r->change == MASTER_CALL_remove)
+		announce_readers(r->fs, &change.request.remove.at);
+	else if (r->change == MASTER_CALL_rename)
+		announce_readers(r->fs, &change.request.rename.to);
+	r->changed = on_changed;
+	r->wait.binding = true;
+	request_call(r,
+		     client_change_as(change, r->fs->o.lease_session, origin));
+}
+
+void change_call(struct request *r, struct client_operation change)
+{
+	struct origin origin;
+
+	session_origin(r->req, r->unique, &origin);
+	change_send(r, change, origin);
+}
+
+void change_call_again(struct request *r, struct client_operation change)
+{
+	change_send(r, change, (struct origin){ 0 });
+}
+
+bool change_is_by_member(const struct request *r, uint32_t gid)
+{
+	const struct fuse_ctx *who = fuse_req_ctx(r->req);
+	gid_t *groups;
+	bool member = false;
+	int n;
+
+	if (r->fs->o.root_squash && (who->uid == 0 || who->uid == NOBODY))
+		return gid == NOBODY;
+	if (who->gid == gid)
+		return true;
+	groups = mem_array(NGROUPS_MAX, sizeof(*groups));
+	n = fuse_req_getgroups(r->req, NGROUPS_MAX, groups);
+	while (n-- > 0 && !member)
+		member = groups[n] == gid;
+	free(groups);
+	return member;
+}
+
+bool change_may_keep_group_id(const struct request *r, uint32_t gid)
+{
+	return (fuse_req_ctx(r->req)->uid == 0 && !r->fs->o.root_squash) ||
+	       change_is_by_member(r, gid);
+}

@@ -1,0 +1,50 @@
+#include "fuse/metadata/confirm_create.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "client/storage_wait.h"
+
+struct confirming {
+	struct cluster_call call;
+	struct storage_wait wait;
+	struct request *request;
+	struct client *client;
+	uint64_t id;
+	/* The request's operations while it is held. */
+	struct request_ops ops;
+};
+
+static void on_persisted(struct cluster_call *call, int code, const void *reply)
+{
+	struct confirming *c = container_of(call, struct confirming, call);
+
+	code = storage_wait_judge(c->client, &c->wait, code, reply, &call->err);
+	if (code == -EINPROGRESS) {
+		client_run(c->client, call, storage_wait_ask(&c->wait, c->id),
+			   on_persisted);
+		return;
+	}
+	request_go_on(c->request, code);
+	free(c);
+}
+
+static void confirmed(struct request *r, const void *reply ATTR_UNUSED)
+{
+	r->ops->fail(r, 0);
+}
+
+void confirm_start(struct request *r, uint64_t id,
+		   void (*done)(struct request *r, int code))
+{
+	struct confirming *c = mem_alloc(sizeof(*c));
+
+	c->client = r->fs->o.client;
+	c->id = id;
+	c->ops = (struct request_ops){ r->ops->name, NULL, confirmed, done };
+	r->ops = &c->ops;
+	c->request = request_hold(r);
+	client_run(c->client, &c->call, storage_wait_ask(&c->wait, id),
+		   on_persisted);
+}

@@ -1,0 +1,523 @@
+/*
+ * Making, removing and renaming entries, each by one change at the master
+ * (change.h), and waiting until the storage has those of a directory.
+ */
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "fuse/coherence/name_cache.h"
+#include "fuse/coherence/stale_node.h"
+#include "fuse/metadata/confirm_create.h"
+#include "fuse/metadata/create_race.h"
+#include "fuse/write/writable.h"
+#include "fuse/write/write_handle.h"
+
+/* A storage that has failed for so long is waited for no more. */
+enum { TROUBLE_MS = 30000 };
+
+/* The kernel may keep a name this much longer than it was told. */
+enum { KERNEL_TICKS_MS = 100 };
+
+static struct client_at name_of(const struct request *r)
+{
+	return (struct client_at){ request_id(r), r->text };
+}
+
+/* What was known of the name is wrong. */
+static void doubt_name(const struct request *r, uint64_t dir, const char *name)
+{
+	const struct known_name *k = known_name(r->fs, dir, name);
+
+	if (k)
+		leases_doubt(r->fs->leases,
+			     k->attr.id ? k->attr.id : lease_listing(dir));
+}
+
+void entry_fail(struct request *r, int code)
+{
+	if (code == -EEXIST || code == -ENOENT)
+		doubt_name(r, request_id(r), r->text);
+	gone_fail_in(r, r->node, code);
+}
+
+/* ---- making ---- */
+
+/* r->kind is the mode, r->more the target of a link, r->plus that it is opened.
+ */
+static struct client_operation make_operation(const struct request *r)
+{
+	const struct fuse_ctx *who = fuse_req_ctx(r->req);
+
+	return client_create(&(struct client_create){
+		.at = name_of(r),
+		.mode = r->kind,
+		.uid = who->uid,
+		.gid = who->gid,
+		.umask = who->umask,
+		.target = r->more,
+		.writing = r->plus,
+		/* Only O_TRUNC says that any file of this name may go. */
+		.exclusive = (r->fi.flags & O_EXCL) || !(r->fi.flags & O_TRUNC),
+	});
+}
+
+static void make_ask(struct request *r)
+{
+	change_call(r, make_operation(r));
+}
+
+/* False, and answered: the request has come again, and what it made is gone. */
+static bool take_made(struct request *r, const struct create_reply *p)
+{
+	if (!p->attr.mode) {
+		fuse_reply_err(r->req, ESTALE);
+		return false;
+	}
+	known_name_changed(r->fs, request_id(r), r->text, &p->attr, r->stamp);
+	if (S_ISDIR(p->attr.mode) && !(p->attr.flags & ATTR_UNCHECKED))
+		known_empty(r->fs, p->attr.id, &p->applied);
+	return true;
+}
+
+static void make_answer(struct request *r, const void *reply)
+{
+	const struct create_reply *p = reply;
+	struct fuse_entry_param e;
+
+	if (!take_made(r, p))
+		return;
+	fs_entry(r->fs, request_id(r), &p->attr, r->stamp, &e);
+	fuse_reply_entry(r->req, &e);
+}
+
+static void make(fuse_req_t req, fuse_ino_t parent, const char *name,
+		 mode_t mode, const char *target)
+{
+	static const struct request_ops ops = { "make", make_ask, make_answer,
+						entry_fail };
+	struct request *r = change_new(req, &ops, parent, name);
+
+	r->kind = mode;
+	r->more = target ? mem_str(target) : NULL;
+	request_start(r);
+}
+
+static void entries_mknod(fuse_req_t req, fuse_ino_t parent, const char *name,
+			  mode_t mode, dev_t device ATTR_UNUSED)
+{
+	if (S_ISCHR(mode) || S_ISBLK(mode))
+		fuse_reply_err(req, EPERM);
+	else
+		make(req, parent, name, mode, NULL);
+}
+
+static void entries_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name,
+			  mode_t mode)
+{
+	make(req, parent, name, mode | S_IFDIR, NULL);
+}
+
+static void entries_symlink(fuse_req_t req, const char *target,
+			    fuse_ino_t parent, const char *name)
+{
+	make(req, parent, name, S_IFLNK | 0777, target);
+}
+
+/* The node is there already if the request has come again.  The handle is
+ * first: the next process would commit a pen that has none. */
+static void create_answer(struct request *r, const void *reply)
+{
+	const struct create_reply *p = reply;
+	const enum pen_start start =
+		r->fi.flags & O_TRUNC ? PEN_ANEW : PEN_CREATED;
+	struct nodes *nodes = &r->fs->nodes;
+	struct fuse_entry_param e;
+	struct node *n;
+
+	if (!take_made(r, p))
+		return;
+	n = nodes_meet(nodes, &p->attr);
+	if (!n)
+		n = nodes_add(nodes, p->attr.id, &p->attr);
+	if (!n || !write_take_handle(r, n) ||
+	    (!n->pen && pen_open(r->fs, n, &p->attr, &p->plan, start))) {
+		open_files_remove(&r->fs->open, r->fi.fh);
+		fuse_reply_err(r->req, ENFILE);
+		return;
+	}
+	nodes_bind(nodes, n, true);
+	fs_entry(r->fs, request_id(r), &p->attr, r->stamp, &e);
+	write_reply_open(r, n, &e);
+	pen_settle(n);
+}
+
+static void create_fail(struct request *r, int code);
+
+static const struct request_ops create_ops = { "create", make_ask,
+					       create_answer, create_fail };
+
+static void create_again(struct request *r)
+{
+	r->ops = &create_ops;
+	change_call_again(r, make_operation(r));
+}
+
+/* Another host may have been quicker. */
+static void create_fail(struct request *r, int code)
+{
+	if (code == -EEXIST && !(r->fi.flags & O_EXCL)) {
+		doubt_name(r, request_id(r), r->text);
+		create_race_open(r, create_again);
+	} else {
+		entry_fail(r, code);
+	}
+}
+
+static void entries_create(fuse_req_t req, fuse_ino_t parent, const char *name,
+			   mode_t mode, struct fuse_file_info *fi)
+{
+	struct request *r = change_new(req, &create_ops, parent, name);
+
+	r->kind = mode | S_IFREG;
+	r->plus = true;
+	r->fi = *fi;
+	request_start(r);
+}
+
+/* ---- removing ---- */
+
+/* Who has the version open goes on with it, on this mountpoint alone. */
+static void note_removed(struct fs *fs, uint64_t id)
+{
+	const struct attr *a = open_files_get(&fs->open, id);
+	struct node *n = nodes_of_version(&fs->nodes, id);
+
+	known_removed(fs, id);
+	if (!n && a && !nodes_get(&fs->nodes, id))
+		n = nodes_add(&fs->nodes, id, a);
+	if (!n)
+		return;
+	n->s.removed = true;
+	nodes_save(&fs->nodes, n);
+}
+
+static void remove_ask(struct request *r)
+{
+	change_call(r, client_remove(name_of(r), (enum remove_what)r->kind));
+}
+
+static void remove_answer(struct request *r, const void *reply)
+{
+	const struct remove_reply *p = reply;
+
+	note_removed(r->fs, p->id);
+	known_name_changed(r->fs, request_id(r), r->text, NULL, r->stamp);
+	fuse_reply_err(r->req, 0);
+}
+
+static void remove_entry(fuse_req_t req, fuse_ino_t parent, const char *name,
+			 enum remove_what what)
+{
+	static const struct request_ops ops = { "remove", remove_ask,
+						remove_answer, entry_fail };
+	struct request *r = change_new(req, &ops, parent, name);
+
+	r->kind = what;
+	request_start(r);
+}
+
+static void entries_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+	remove_entry(req, parent, name, REMOVE_FILE);
+}
+
+static void entries_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+	remove_entry(req, parent, name, REMOVE_DIRECTORY);
+}
+
+/* ---- renaming ---- */
+
+/* The request's `more`. */
+struct renaming {
+	fuse_ino_t from, to; /* the directories */
+	enum client_rename how;
+	bool another;         /* as renamed_another() has found */
+	struct request *held; /* while `loan_end` runs */
+	struct timer loan_end;
+	char name[]; /* the new one */
+};
+
+/* The name has the entry `id` from now on.  Without its attributes the master
+ * is asked for it, and it does not count as missing. */
+static void note_renamed(struct request *r, uint64_t dir, const char *name,
+			 uint64_t id)
+{
+	const struct known_name *k = known_attrs(r->fs, id);
+	struct attr a;
+
+	if (k) {
+		a = k->attr;
+		known_name_changed(r->fs, dir, name, &a, r->stamp);
+	} else {
+		known_name_unknown(r->fs, dir, name);
+	}
+}
+
+static void rename_reply(struct request *r, const void *reply ATTR_UNUSED)
+{
+	fuse_reply_err(r->req, 0);
+}
+
+static void rename_on_loan_end(struct timer *t)
+{
+	request_go_on(container_of(t, struct renaming, loan_end)->held, 0);
+}
+
+/* Whether the kernel may have cached the old name with another entry than the
+ * one that was renamed, because another host has just changed that name. */
+static bool renamed_another(const struct request *r, uint64_t from, uint64_t id)
+{
+	const struct known_name *k =
+		names_get(&r->fs->names, from, r->text, strlen(r->text));
+
+	return k && k->attr.id && k->attr.id != id &&
+	       r->fs->o.ttl_ms <= LEASE_MS &&
+	       leases_is_lent(r->fs->leases, k->attr.id);
+}
+
+/* The kernel gives the new name to the entry that it has cached.  If that is
+ * the wrong one, the reply waits until it has expired. */
+static void rename_reply_later(struct request *r)
+{
+	static const struct request_ops last = { "rename", NULL, rename_reply,
+						 NULL };
+	struct renaming *m = r->more;
+
+	r->ops = &last;
+	m->held = request_hold(r);
+	loop_timer_start(r->fs->loop, &m->loan_end,
+			 r->fs->o.ttl_ms + KERNEL_TICKS_MS, rename_on_loan_end);
+}
+
+static void rename_confirmed(struct request *r, int code)
+{
+	const struct renaming *m = r->more;
+
+	if (code) {
+		known_name_unknown(r->fs, fs_id(r->fs, m->from), r->text);
+		known_name_unknown(r->fs, fs_id(r->fs, m->to), m->name);
+		fs_reply_error(r->req, r->node, "rename", code, &r->call.err);
+	} else if (m->another) {
+		rename_reply_later(r);
+	} else {
+		rename_reply(r, NULL);
+	}
+}
+
+static void rename_answer(struct request *r, const void *reply)
+{
+	const struct rename_reply *p = reply;
+	struct renaming *m = r->more;
+	const uint64_t from = fs_id(r->fs, m->from);
+	const struct change *c;
+	size_t i;
+
+	m->another = renamed_another(r, from, p->id);
+	for (i = 0; i < p->applied.changes.n && m->how == CLIENT_RENAME_OVER;
+	     i++) {
+		c = &p->applied.changes.at[i];
+		if (c->gone && c->id != p->id)
+			note_removed(r->fs, c->id);
+	}
+	if (m->how == CLIENT_RENAME_EXCHANGE)
+		known_name_unknown(r->fs, from, r->text);
+	else
+		known_name_changed(r->fs, from, r->text, NULL, r->stamp);
+	note_renamed(r, fs_id(r->fs, m->to), m->name, p->id);
+	if (p->unconfirmed)
+		confirm_start(r, p->id, rename_confirmed);
+	else
+		rename_confirmed(r, 0);
+}
+
+static void rename_fail(struct request *r, int code)
+{
+	const struct renaming *m = r->more;
+
+	if (code == -EEXIST || code == -ENOENT) {
+		doubt_name(r, fs_id(r->fs, m->from), r->text);
+		doubt_name(r, fs_id(r->fs, m->to), m->name);
+	}
+	gone_fail_in(r, m->to, code);
+}
+
+static void rename_ask(struct request *r)
+{
+	static const struct request_ops last = { "rename", rename_ask,
+						 rename_answer, rename_fail };
+	const struct renaming *m = r->more;
+	const struct client_at from = { fs_id(r->fs, m->from), r->text };
+	const struct client_at to = { fs_id(r->fs, m->to), m->name };
+
+	r->ops = &last;
+	change_call(r, client_rename_confirmed(client_rename(from, to, m->how),
+					       r->fs->o.write_type));
+}
+
+static void committed_answer(struct request *r, const void *reply ATTR_UNUSED)
+{
+	rename_ask(r);
+}
+
+/* Who writes a file and renames it means what he has written, though he has
+ * not closed it yet, or its mapping is only being committed. */
+static void commit_source(struct request *r, const struct attr *a)
+{
+	static const struct request_ops next = { "rename", rename_ask,
+						 committed_answer, NULL };
+	const struct node *n = nodes_of_file(&r->fs->nodes, attr_ino(a));
+
+	r->ops = &next;
+	if (n)
+		pen_commit_briefly(r->fs, n->s.id, request_go_on,
+				   request_hold(r));
+	else
+		rename_ask(r);
+}
+
+static void source_answer(struct request *r, const void *reply)
+{
+	commit_source(r, &((const struct lookup_reply *)reply)->attr);
+}
+
+static void source_fail(struct request *r, int code)
+{
+	if (code == -ENOENT) /* the request may have come again */
+		rename_ask(r);
+	else
+		rename_fail(r, code);
+}
+
+static void source_ask(struct request *r)
+{
+	const uint64_t dir = fs_id(r->fs, ((struct renaming *)r->more)->from);
+	const size_t len = strlen(r->text);
+	const struct known_name *k =
+		names_get(&r->fs->names, dir, r->text, len);
+
+	if (!pens_exist(r->fs))
+		rename_ask(r);
+	else if (k && k->attr.id)
+		commit_source(r, &k->attr);
+	else
+		request_call(r, client_lookup(dir, r->text, len, 0, 0));
+}
+
+static void entries_rename(fuse_req_t req, fuse_ino_t parent, const char *name,
+			   fuse_ino_t new_parent, const char *new_name,
+			   unsigned flags)
+{
+	static const struct request_ops ops = { "rename", source_ask,
+						source_answer, source_fail };
+	const size_t len = strlen(new_name) + 1;
+	struct renaming *m;
+	struct request *r;
+
+	if (flags & ~(unsigned)(RENAME_NOREPLACE | RENAME_EXCHANGE)) {
+		fuse_reply_err(req, EINVAL);
+		return;
+	}
+	m = mem_alloc(sizeof(*m) + len);
+	list_init(&m->loan_end.link);
+	m->from = parent;
+	m->to = new_parent;
+	m->how = flags & RENAME_EXCHANGE    ? CLIENT_RENAME_EXCHANGE
+		 : flags & RENAME_NOREPLACE ? CLIENT_RENAME_KEEP
+					    : CLIENT_RENAME_OVER;
+	memcpy(m->name, new_name, len);
+	/* Node 1 may have to be found. */
+	r = change_new(req, &ops,
+		       new_parent == FUSE_ROOT_ID ? new_parent : parent, name);
+	r->more = m;
+	request_start(r);
+}
+
+/* ---- fsync of a directory ---- */
+
+/* r->offset is when the storage began to fail, or 0. */
+static void persist_answer(struct request *r, const void *reply)
+{
+	const struct persist_reply *p = reply;
+	const uint64_t now_ms = loop_now_ms(r->fs->loop) + 1;
+
+	if (!p->trouble || !r->offset)
+		r->offset = p->trouble ? now_ms : 0;
+	if (p->done)
+		fuse_reply_err(r->req, 0);
+	else if (p->trouble && now_ms - r->offset >= TROUBLE_MS)
+		fs_reply_error(r->req, r->node, "fsyncdir", -(int)p->trouble,
+			       NULL);
+	else
+		request_call(r, client_persist(change_at(r), false, p->since));
+}
+
+static void fsyncdir_fail(struct request *r, int code)
+{
+	if (code == -EROFS || code == -ESTALE || code == -ENOENT)
+		fuse_reply_err(r->req, 0); /* nothing there is to be synced */
+	else
+		fs_reply_error(r->req, r->node, "fsyncdir", code, &r->call.err);
+}
+
+static void plan_ask(struct request *r)
+{
+	request_call(r, client_plan_write(request_id(r)));
+}
+
+/* Each change is in the journal when it returns. */
+static void plan_answer(struct request *r, const void *reply)
+{
+	static const struct request_ops next = { "fsyncdir", NULL,
+						 persist_answer,
+						 fsyncdir_fail };
+	const struct plan_write_reply *p = reply;
+	const uint32_t type = r->fs->o.write_type != WRITE_INHERITED
+				      ? r->fs->o.write_type
+				      : p->plan.type;
+
+	if (type != WRITE_CACHE_THROUGH && type != WRITE_THROUGH) {
+		fuse_reply_err(r->req, 0);
+		return;
+	}
+	r->ops = &next;
+	r->retried = true;
+	request_call(r, client_persist(change_at(r), false, 0));
+}
+
+static void entries_fsyncdir(fuse_req_t req, fuse_ino_t ino,
+			     int datasync ATTR_UNUSED,
+			     struct fuse_file_info *fi ATTR_UNUSED)
+{
+	static const struct request_ops ops = { "fsyncdir", plan_ask,
+						plan_answer, fsyncdir_fail };
+
+	request_start(change_new(req, &ops, ino, NULL));
+}
+
+void entries_ops(struct fuse_lowlevel_ops *ops)
+{
+	ops->mknod = entries_mknod;
+	ops->mkdir = entries_mkdir;
+	ops->symlink = entries_symlink;
+	ops->link = fs_link;
+	ops->create = entries_create;
+	ops->unlink = entries_unlink;
+	ops->rmdir = entries_rmdir;
+	ops->rename = entries_rename;
+	ops->fsyncdir = entries_fsyncdir;
+}

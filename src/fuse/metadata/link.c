@@ -1,0 +1,94 @@
+/*
+ * LINK.  All names of a file have the same id at the master, so the kernel gets
+ * one node for them, with one page cache and one writer.
+ *
+ * The request's node is the new directory, its text the new name, and its
+ * `offset` the node of the file.
+ */
+
+#include <errno.h>
+
+#include "base/mem.h"
+#include "fuse/coherence/name_cache.h"
+#include "fuse/metadata/confirm_create.h"
+#include "fuse/write/writable.h"
+#include "fuse/write/write_handle.h"
+
+/* r->more has the attributes of the file. */
+static void link_confirmed(struct request *r, int code)
+{
+	struct fuse_entry_param e;
+
+	if (code) {
+		known_name_unknown(r->fs, request_id(r), r->text);
+		fs_reply_error(r->req, r->node, "link", code, &r->call.err);
+		return;
+	}
+	fs_entry(r->fs, request_id(r), r->more, r->stamp, &e);
+	fuse_reply_entry(r->req, &e);
+}
+
+static void link_answer(struct request *r, const void *reply)
+{
+	const struct link_reply *p = reply;
+	struct fuse_entry_param e;
+	struct attr *kept;
+
+	/* The request was sent again, and the name is gone by now. */
+	if (!p->attr.mode) {
+		fuse_reply_err(r->req, ESTALE);
+		return;
+	}
+	known_name_changed(r->fs, request_id(r), r->text, &p->attr, r->stamp);
+	if (write_type_waits(p->type) && S_ISREG(p->attr.mode)) {
+		r->more = kept = mem_copy(&p->attr, sizeof(p->attr));
+		kept->version = kept->target = (schema_bytes){ 0 };
+		confirm_start(r, p->entry, link_confirmed);
+		return;
+	}
+	fs_entry(r->fs, request_id(r), &p->attr, r->stamp, &e);
+	fuse_reply_entry(r->req, &e);
+}
+
+/* ESTALE may be about the file too; the kernel then looks both up again. */
+static void link_fail(struct request *r, int code)
+{
+	if (code == -ESTALE)
+		leases_doubt(r->fs->leases, fs_id(r->fs, r->offset));
+	entry_fail(r, code);
+}
+
+static void link_ask(struct request *r)
+{
+	static const struct request_ops last = { "link", link_ask, link_answer,
+						 link_fail };
+	const struct client_at from = { fs_ino(r->fs, r->offset), "" };
+	const struct client_at to = { request_id(r), r->text };
+
+	r->ops = &last;
+	change_call(r, client_link(from, to, r->fs->o.write_type));
+}
+
+static void link_committed(struct request *r, const void *reply ATTR_UNUSED)
+{
+	link_ask(r);
+}
+
+/* Programs publish a file by linking it, often before they close it.  So the
+ * new name must never show less than what was written. */
+static void link_commit(struct request *r)
+{
+	pen_commit_briefly(r->fs, pen_node(r->fs, r->offset), request_go_on,
+			   request_hold(r));
+}
+
+void fs_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent,
+	     const char *name)
+{
+	static const struct request_ops ops = { "link", link_commit,
+						link_committed, NULL };
+	struct request *r = change_new(req, &ops, parent, name);
+
+	r->offset = ino;
+	request_start(r);
+}

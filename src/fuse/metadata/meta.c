@@ -1,0 +1,360 @@
+/* Requests for what the master knows: names, attributes, totals. */
+
+#include <errno.h>
+#include <string.h>
+#include <sys/statvfs.h>
+
+#include "fuse/coherence/intent.h"
+#include "fuse/coherence/name_cache.h"
+#include "fuse/coherence/stale_node.h"
+#include "fuse/coherence/tail.h"
+
+enum {
+	STATFS_TTL_MS = 1000,
+	STATFS_BLOCK = 4096,
+	NAME_LEN = 255,
+	NEXT = 16, /* names behind one that is asked for */
+};
+
+/* Ids tell so many apart. */
+#define MOST_INODES (UINT64_C(1) << 32)
+
+/* The intent of a thread that may be on its last attempt to open `a`. */
+static enum intent retry_intent(fuse_req_t req, const struct attr *a)
+{
+	const pid_t thread = fuse_req_ctx(req)->pid;
+	struct fs *fs = fs_of(req);
+
+	return thread && fs->o.writable && S_ISREG(a->mode) &&
+			       (a->flags & ATTR_WRITABLE) &&
+			       retry_is_running(&fs->retries, thread)
+		       ? intent_of(thread)
+		       : INTENT_OTHER;
+}
+
+/* The kernel may not keep that a name is missing: nothing could tell it when
+ * the name comes. */
+static void reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name,
+			 const struct known_name *k, enum intent intent)
+{
+	/* `k` may be overwritten when other attributes are remembered. */
+	const struct known_name found = *k;
+	struct fuse_entry_param e = { 0 };
+	struct fs *fs = fs_of(req);
+
+	if (found.attr.id && intent == INTENT_WRITING)
+		fs_reserve_node(fs, fuse_req_ctx(req)->pid, &found.attr);
+	if (found.attr.id) {
+		if (!S_ISDIR(found.attr.mode))
+			fs_dirs_note_lookup(req);
+		fs_entry(fs, fs_id(fs, parent), &found.attr, found.stamp, &e);
+	}
+	if (S_ISREG(found.attr.mode) && (found.attr.flags & ATTR_WRITABLE) &&
+	    retry_is_running(&fs->retries, fuse_req_ctx(req)->pid))
+		e.entry_timeout = 0; /* estale_retry.h */
+	retry_note_lookup(&fs->retries, fuse_req_ctx(req)->pid, parent, e.ino,
+			  found.attr.target);
+	if (found.attr.id)
+		fuse_reply_entry(req, &e);
+	else if (!control_lookup_missing(fs->control, req, parent, name))
+		fuse_reply_err(req, ENOENT);
+}
+
+/* r->plus: the caller only reads, and waits for a storage that is down. */
+static void lookup_ask(struct request *r)
+{
+	const struct client_operation lookup =
+		client_lookup(request_id(r), r->text, strlen(r->text), NEXT,
+			      r->fs->o.lease_session);
+
+	request_call(
+		r, r->fs->o.writable && !r->plus
+			   ? client_lookup_to_write(lookup, r->fs->o.write_type)
+			   : lookup);
+}
+
+static void lookup_answer(struct request *r, const void *reply)
+{
+	const struct lookup_reply *p = reply;
+	struct names *names = &r->fs->names;
+	const uint64_t parent = request_id(r);
+	const struct known_name k = {
+		.attr = p->attr,
+		.stamp = leases_stamp(r->fs->leases, parent, !p->attr.id,
+				      p->leased, p->change != 0),
+	};
+	const enum intent intent =
+		p->unchecked ? intent_of(fuse_req_ctx(r->req)->pid)
+			     : retry_intent(r->req, &p->attr);
+	const struct dirent *d;
+	size_t i;
+
+	/* A caller that has been preempted gets the time of another call to the
+	 * master to go to sleep.  In the end it counts as a reader. */
+	if (p->unchecked &&
+	    (intent == INTENT_READING || intent == INTENT_RUNNING)) {
+		r->plus =
+			intent == INTENT_READING || ++r->asked >= INTENT_LOOKS;
+		lookup_ask(r);
+		return;
+	}
+	if (intent == INTENT_RUNNING && ++r->asked < INTENT_LOOKS) {
+		lookup_ask(r);
+		return;
+	}
+	for (i = 0; p->change && i < p->next.n; i++) {
+		d = &p->next.at[i];
+		names_put(names, parent, d->name.ptr, d->name.len, &d->attr,
+			  k.stamp);
+	}
+	/* One of our own changes may have overtaken the answer. */
+	if (k.attr.id || !r->fs->o.writable ||
+	    leases_hold(r->fs->leases, lease_listing(parent), k.stamp))
+		names_put(names, parent, r->text, strlen(r->text), &k.attr,
+			  k.stamp);
+	reply_lookup(r->req, r->node, r->text, &k, intent);
+}
+
+static void lookup_fail(struct request *r, int code)
+{
+	if (code == -ENOENT)
+		lookup_answer(r, &(struct lookup_reply){ 0 });
+	else
+		gone_fail_in(r, r->node, code);
+}
+
+/* The name cache has no targets, and a retry needs the target in case the link
+ * is replaced once more. */
+static bool needs_target(fuse_req_t req, const struct known_name *k)
+{
+	return S_ISLNK(k->attr.mode) &&
+	       retry_is_running(&fs_of(req)->retries, fuse_req_ctx(req)->pid);
+}
+
+void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+	static const struct request_ops ops = {
+		"lookup",
+		lookup_ask,
+		lookup_answer,
+		lookup_fail,
+	};
+	const struct known_name *k =
+		known_name(fs_of(req), fs_id(fs_of(req), parent), name);
+	const enum intent intent =
+		k ? retry_intent(req, &k->attr) : INTENT_OTHER;
+
+	if (control_lookup(fs_of(req)->control, req, parent, name))
+		return;
+	if (strlen(name) > NAME_LEN)
+		fuse_reply_err(req, ENAMETOOLONG);
+	else if (k && !needs_target(req, k) && intent != INTENT_RUNNING)
+		reply_lookup(req, parent, name, k, intent);
+	else
+		request_start(request_new(req, &ops, parent, name));
+}
+
+static void getattr_ask(struct request *r)
+{
+	request_call(r, client_getattr(request_id(r), r->fs->o.lease_session));
+}
+
+static void getattr_answer(struct request *r, const void *reply)
+{
+	const struct getattr_reply *p = reply;
+	const struct known_name k = {
+		.attr = p->attr,
+		.stamp = leases_stamp(r->fs->leases, p->parent, false,
+				      p->leased, true),
+	};
+
+	if (p->leased)
+		names_put(&r->fs->names, p->attr.id, "", 0, &k.attr, k.stamp);
+	fs_reply_attr(r->req, r->node, &k.attr, k.stamp);
+}
+
+/* An open file shows the attributes of the version that is being read, also
+ * when the master has another one or cannot be reached. */
+static void getattr_fail(struct request *r, int code)
+{
+	const struct attr *a = open_files_get(&r->fs->open, r->node);
+	const struct node *n = nodes_get(&r->fs->nodes, r->node);
+	struct attr last;
+	struct stat st;
+
+	if (gone_is_reported(r, code))
+		tail_watch(r->fs, r->node);
+	if (gone_is_reported(r, code) && gone_getattr(r))
+		return;
+	if (fs_known_node(r->fs, r->node, &last) && S_ISREG(last.mode) &&
+	    (last.flags & ATTR_WRITABLE) && (a || (n && n->pen))) {
+		fs_reply_attr(r->req, r->node, &last,
+			      (struct lease_stamp){ 0 });
+		return;
+	}
+	if (!a) {
+		fs_reply_error(r->req, r->node, "getattr", code, &r->call.err);
+		return;
+	}
+	fs_stat(r->fs, a, &st);
+	fuse_reply_attr(r->req, &st,
+			code == -ESTALE ? (double)r->fs->o.ttl_ms / 1000 : 0);
+}
+
+void fs_getattr(fuse_req_t req, fuse_ino_t ino,
+		struct fuse_file_info *fi ATTR_UNUSED)
+{
+	static const struct request_ops ops = {
+		"getattr",
+		getattr_ask,
+		getattr_answer,
+		getattr_fail,
+	};
+	const struct fs *fs = fs_of(req);
+	const struct known_name *k = known_attrs(fs, fs_id(fs, ino));
+
+	if (k)
+		fs_reply_attr(req, ino, &k->attr, k->stamp);
+	else if (!control_getattr(req, ino))
+		request_start(request_new(req, &ops, ino, NULL));
+}
+
+static void readlink_answer(struct request *r, const void *reply)
+{
+	const struct getattr_reply *p = reply;
+
+	if (S_ISLNK(p->attr.mode))
+		fuse_reply_buf(r->req, p->attr.target.ptr, p->attr.target.len);
+	else
+		fuse_reply_err(r->req, EINVAL);
+}
+
+/* The link was replaced or removed after its lookup. */
+static void readlink_fail(struct request *r, int code)
+{
+	const char *target = retry_link_target(
+		&r->fs->retries, fuse_req_ctx(r->req)->pid, r->node);
+
+	if (target && gone_is_reported(r, code))
+		fuse_reply_readlink(r->req, target);
+	else
+		gone_fail_in(r, r->node, code);
+}
+
+void fs_readlink(fuse_req_t req, fuse_ino_t ino)
+{
+	static const struct request_ops ops = {
+		"readlink",
+		getattr_ask,
+		readlink_answer,
+		readlink_fail,
+	};
+
+	request_start(request_new(req, &ops, ino, NULL));
+}
+
+static void statfs_ask(struct request *r)
+{
+	request_call(r, client_report());
+}
+
+static uint64_t number(const struct report_reply *p, const char *name)
+{
+	const struct named_number *n;
+	size_t i;
+
+	for (i = 0; i < p->numbers.n; i++) {
+		n = &p->numbers.at[i];
+		if (n->name.len == strlen(name) &&
+		    memcmp(n->name.ptr, name, n->name.len) == 0)
+			return n->value;
+	}
+	return 0;
+}
+
+static void statfs_reply(struct request *r, const struct space_reply *s)
+{
+	struct statvfs *out = r->fs->statfs;
+	const uint64_t unused =
+		s->capacity > s->used ? s->capacity - s->used : 0;
+
+	*out = (struct statvfs){
+		.f_bsize = STATFS_BLOCK,
+		.f_frsize = STATFS_BLOCK,
+		.f_blocks = s->capacity / STATFS_BLOCK,
+		.f_bfree = unused / STATFS_BLOCK,
+		.f_bavail = s->available / STATFS_BLOCK,
+		.f_files = MOST_INODES,
+		.f_ffree = MOST_INODES - s->inodes,
+		.f_namemax = NAME_LEN,
+	};
+	r->fs->statfs_ms = loop_now_ms(r->fs->loop);
+	r->fs->statfs_node = r->node;
+	fuse_reply_statfs(r->req, out);
+}
+
+/* The disk that df(1) sees is the cache.  A full one is its normal state, and
+ * makes way for what is read next: all of its room is available. */
+static void statfs_answer(struct request *r, const void *reply)
+{
+	const struct report_reply *p = reply;
+	struct space_reply s = { .inodes = number(p, "inodes") };
+	size_t i;
+
+	for (i = 0; i < p->workers.n; i++) {
+		if (!p->workers.at[i].live)
+			continue;
+		s.capacity += p->workers.at[i].capacity;
+		s.used += p->workers.at[i].used;
+	}
+	s.available = s.capacity;
+	statfs_reply(r, &s);
+}
+
+static const struct request_ops statfs_ops = {
+	"statfs",
+	statfs_ask,
+	statfs_answer,
+	NULL,
+};
+
+/* On a writable mountpoint, the available space is what a writer can get. */
+static void space_ask(struct request *r)
+{
+	request_call(r, client_space(r->fs->o.client, request_id(r)));
+}
+
+static void space_answer(struct request *r, const void *reply)
+{
+	statfs_reply(r, reply);
+}
+
+/* A master of release 0.2.0 lacks the call, and the root may have been removed.
+ */
+static void space_fail(struct request *r, int code)
+{
+	if (code == -EOPNOTSUPP || code == -ENOENT)
+		request_start(request_new(r->req, &statfs_ops, 0, NULL));
+	else
+		fs_reply_error(r->req, 0, "statfs", code, &r->call.err);
+}
+
+void fs_statfs(fuse_req_t req, fuse_ino_t ino)
+{
+	static const struct request_ops space_ops = {
+		"statfs",
+		space_ask,
+		space_answer,
+		space_fail,
+	};
+	struct fs *fs = fs_of(req);
+
+	if (fs->statfs->f_bsize &&
+	    (!fs->statfs_node || fs->statfs_node == ino) &&
+	    loop_now_ms(fs->loop) - fs->statfs_ms < STATFS_TTL_MS)
+		fuse_reply_statfs(req, fs->statfs);
+	else if (fs->o.writable)
+		request_start(request_new(req, &space_ops, ino, NULL));
+	else /* of no node */
+		request_start(request_new(req, &statfs_ops, 0, NULL));
+}

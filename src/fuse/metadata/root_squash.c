@@ -1,0 +1,184 @@
+/*
+ * When all goes well the attributes of the entries that a request is about are
+ * leased, and it is judged and handled at once.  Else it waits while the master
+ * is asked for them, and for ACLs, one after the other.  What cannot be learned
+ * fails the request.
+ */
+#include "fuse/metadata/root_squash.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "client/operations.h"
+#include "fuse/coherence/name_cache.h"
+#include "fuse/metadata/squash_rules.h"
+#include "fuse/metadata/xattr.h"
+#include "fuse/session/errors.h"
+
+struct check {
+	struct fs *fs;
+	struct session *session;
+	struct fuse_in_header *request; /* a copy */
+	size_t len;
+	struct subject subjects[SUBJECTS_MAX];
+	struct rights rights[SUBJECTS_MAX];
+	unsigned n, known;
+	struct attr attr; /* of the subject whose ACL is asked for */
+	struct cluster_call call;
+};
+
+static void check_next(struct check *c);
+
+static void check_end(struct check *c, int refusal)
+{
+	if (refusal)
+		session_refuse(c->session, c->request, refusal);
+	else
+		session_handle(c->session, c->request, c->len);
+	free(c->request);
+	free(c);
+}
+
+static void take_rights(struct check *c, schema_bytes acl)
+{
+	c->rights[c->known++] = nobody_rights(&c->attr, acl);
+	check_next(c);
+}
+
+static void on_xattrs(struct cluster_call *call, int code, const void *reply)
+{
+	struct check *c = container_of(call, struct check, call);
+	const struct xattr *acl = code ? NULL : xattr_find(reply, ACL_ACCESS);
+
+	if (code && code != -ESTALE)
+		check_end(c, fuse_errno(code));
+	else
+		take_rights(c, acl ? acl->value : (schema_bytes){ 0 });
+}
+
+static void take_attr(struct check *c, const struct attr *a)
+{
+	c->attr = *a;
+	if (c->fs->o.acl && (a->flags & ATTR_HAS_XATTRS))
+		client_run(c->fs->o.client, &c->call, client_xattrs(a->id),
+			   on_xattrs);
+	else
+		take_rights(c, (schema_bytes){ 0 });
+}
+
+/* The last attributes of a node do not say whether it had an ACL. */
+static void take_removed(struct check *c)
+{
+	c->attr.flags |= ATTR_HAS_XATTRS;
+	take_attr(c, &c->attr);
+}
+
+/* A file that was replaced or removed may still be open.  A master of release
+ * 0.1.0 lacks the call, and commits nothing. */
+static void on_latest(struct cluster_call *call, int code, const void *reply)
+{
+	struct check *c = container_of(call, struct check, call);
+	const struct plan_write_reply *p = reply;
+
+	if (!code)
+		take_attr(c, &p->attr);
+	else if ((code == -ESTALE || code == -ENOENT || code == ERR_CHANGED ||
+		  code == -EOPNOTSUPP) &&
+		 fs_known_node(c->fs, c->subjects[c->known].node, &c->attr))
+		take_removed(c);
+	else
+		check_end(c, fuse_errno(code));
+}
+
+/* The id of a version ends with a commit too.  The request then acts on the
+ * file's latest version, so that one's mode and ACL count. */
+static void on_getattr(struct cluster_call *call, int code, const void *reply)
+{
+	struct check *c = container_of(call, struct check, call);
+	const struct getattr_reply *p = reply;
+	const fuse_ino_t node = c->subjects[c->known].node;
+
+	if (!code)
+		take_attr(c, &p->attr);
+	else if (code == -ESTALE)
+		client_run(c->fs->o.client, &c->call,
+			   client_plan_write(fs_ino(c->fs, node)), on_latest);
+	else
+		check_end(c, fuse_errno(code));
+}
+
+/* If the directory was removed, the request's handler deals with that. */
+static void on_lookup(struct cluster_call *call, int code, const void *reply)
+{
+	struct check *c = container_of(call, struct check, call);
+	const struct lookup_reply *p = reply;
+
+	if (code && code != -ENOENT && code != -ESTALE)
+		check_end(c, fuse_errno(code));
+	else
+		take_attr(c, code ? &(struct attr){ 0 } : &p->attr);
+}
+
+static void on_root(struct cluster_call *call, int code, const void *reply)
+{
+	struct check *c = container_of(call, struct check, call);
+	const struct stat_reply *p = reply;
+
+	if (code) {
+		check_end(c, fuse_errno(code));
+		return;
+	}
+	c->fs->root = p->attr.id;
+	check_next(c);
+}
+
+static void check_next(struct check *c)
+{
+	const struct subject *s = &c->subjects[c->known];
+	struct client *client = c->fs->o.client;
+	const struct known_name *k;
+	uint64_t id;
+
+	if (c->known == c->n) {
+		check_end(c, nobody_judge(c->request, c->rights));
+		return;
+	}
+	id = fs_id(c->fs, s->node);
+	if (!id)
+		client_run(client, &c->call, client_stat(c->fs->o.path, false),
+			   on_root);
+	else if (s->name)
+		client_run(client, &c->call,
+			   client_lookup(id, s->name, strlen(s->name), 0, 0),
+			   on_lookup);
+	else if ((k = known_attrs(c->fs, id)))
+		take_attr(c, &k->attr);
+	else
+		client_run(client, &c->call, client_getattr(id, 0), on_getattr);
+}
+
+bool squash_screen(void *fs, struct session *s, void *request, size_t len)
+{
+	const struct fuse_in_header *head = request;
+	struct subject subjects[SUBJECTS_MAX];
+	struct check *c;
+
+	if (head->uid != 0)
+		return false;
+	nobody_drops_privileges(request);
+	if (!nobody_subjects(head, subjects) ||
+	    control_is_for_all(head->nodeid, head->opcode == FUSE_LOOKUP
+						     ? (const char *)(head + 1)
+						     : NULL))
+		return false;
+	c = mem_alloc(sizeof(*c));
+	c->fs = fs;
+	c->session = s;
+	c->request = mem_copy(request, len);
+	c->len = len;
+	c->n = nobody_subjects(c->request, c->subjects);
+	check_next(c);
+	return true;
+}

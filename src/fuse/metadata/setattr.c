@@ -1,0 +1,251 @@
+/*
+ * SETATTR: truncating, and changing mode, owner and time.
+ *
+ * In this order, each only if it is asked for: the file gets a pen and is cut,
+ * what has to be is committed, the master is told the rest.  A time that is set
+ * on a file with edits stays here until their commit.  Times of access are not
+ * kept.
+ */
+
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "base/time_ns.h"
+#include "fuse/coherence/name_cache.h"
+#include "fuse/coherence/page_cache.h"
+#include "fuse/coherence/revalidate.h"
+#include "fuse/coherence/stale_node.h"
+#include "fuse/write/commit_on_close.h"
+#include "fuse/write/writable.h"
+#include "fuse/write/write_handle.h"
+
+enum setattr_step { TAKE_PEN, CUT, INVALIDATE, COMMIT, TELL_MASTER, TOLD };
+
+/* The request's `more`. */
+struct setting {
+	enum setattr_step step; /* the next one */
+	struct client_set_attr set;
+	bool cuts, by_path;
+	uint64_t size;
+};
+
+/* The mode that the file is left with, as in Linux; 0: it stays. */
+static uint32_t mode_after_change(const struct request *r)
+{
+	uint32_t dropped = S_ISUID;
+	struct attr a;
+
+	if (!r->drops_privileges || !fs_known_node(r->fs, r->node, &a))
+		return 0;
+	if ((a.mode & S_ISGID) &&
+	    ((a.mode & S_IXGRP) || !change_may_keep_group_id(r, a.gid)))
+		dropped |= S_ISGID;
+	return a.mode & dropped ? a.mode & ~dropped : 0;
+}
+
+bool setattr_drops_privileges(struct request *r)
+{
+	const uint32_t mode = mode_after_change(r);
+	struct node *n = NULL;
+	struct attr a;
+
+	r->drops_privileges = false;
+	if (!mode)
+		return false;
+	/* The entry keeps the mode if another host has removed the file. */
+	if (fs_known_node(r->fs, r->node, &a))
+		n = fs_node_entry(r->fs, r->node, &a);
+	if (n) {
+		n->s.mode = mode;
+		nodes_save(&r->fs->nodes, n);
+	}
+	session_expire_attrs(r->fs->o.device, r->node);
+	if (n && n->s.removed)
+		return false;
+	r->may_be_gone = true;
+	change_call(r, client_set_attr(
+			       &(struct client_set_attr){ .at = change_at(r),
+							  .given = GIVEN_MODE,
+							  .mode = mode }));
+	return true;
+}
+
+/* Of a file that has no name only this mountpoint knows. */
+static void set_removed(struct request *r, struct node *n)
+{
+	const struct client_set_attr *set = &((struct setting *)r->more)->set;
+	const struct attr nothing = { 0 };
+
+	if (set->given & GIVEN_MODE)
+		n->s.mode = (n->s.mode & S_IFMT) | (set->mode & 07777);
+	if (set->given & GIVEN_UID)
+		n->s.uid = set->uid;
+	if (set->given & GIVEN_GID)
+		n->s.gid = set->gid;
+	if (set->given & GIVEN_TIME)
+		n->s.mtime_ns = set->mtime_ns;
+	n->s.ctime_ns = fs_time_ns();
+	nodes_save(&r->fs->nodes, n);
+	fs_reply_attr(r->req, r->node, &nothing, (struct lease_stamp){ 0 });
+}
+
+/* tar(1) gives each file the owner and mode that it has.  Its commit changes
+ * ctime anyway. */
+static void leave_out_same(struct client_set_attr *set, const struct attr *a)
+{
+	if (((set->mode ^ a->mode) & 07777) == 0)
+		set->given &= ~(unsigned)GIVEN_MODE;
+	if (set->uid == a->uid)
+		set->given &= ~(unsigned)GIVEN_UID;
+	if (set->gid == a->gid)
+		set->given &= ~(unsigned)GIVEN_GID;
+}
+
+static void tell_master(struct request *r, struct client_set_attr *set)
+{
+	const struct known_name *k = known_attrs(r->fs, request_id(r));
+	struct node *n = nodes_get(&r->fs->nodes, r->node);
+	const uint32_t mode = mode_after_change(r);
+
+	if (mode && !(set->given & GIVEN_MODE)) {
+		set->given |= GIVEN_MODE;
+		set->mode = mode;
+	}
+	if (k && n && n->s.edited)
+		leave_out_same(set, &k->attr);
+	set->at = change_at(r);
+	if (n && n->s.removed)
+		set_removed(r, n);
+	else if (k && !set->given && (k->attr.flags & ATTR_WRITABLE))
+		fs_reply_attr(r->req, r->node, &k->attr, k->stamp);
+	else
+		change_call(r, client_set_attr(set));
+}
+
+/* The node of a reader may be an earlier version than the master tells of. */
+static void reply_told(struct request *r, const struct set_attr_reply *p)
+{
+	struct attr a = p->attr, its;
+
+	if (a.id == request_id(r) && a.mode) {
+		fs_reply_attr(r->req, r->node, &a, r->stamp);
+	} else if (fs_known_node(r->fs, r->node, &its)) {
+		a.id = its.id;
+		a.length = its.length;
+		a.mtime_ns = its.mtime_ns;
+		fs_reply_attr(r->req, r->node, a.mode ? &a : &its,
+			      (struct lease_stamp){ 0 });
+	} else {
+		fs_reply_error(r->req, r->node, "setattr", -ESTALE, NULL);
+	}
+}
+
+/* A commit that is under way would undo a time that the master has before. */
+static bool needs_commit(struct request *r, struct setting *s)
+{
+	struct node *n = nodes_get(&r->fs->nodes, r->node);
+
+	if (s->set.given & GIVEN_TIME)
+		closing_note_author(r->fs, r->node, fuse_req_ctx(r->req)->pid);
+	if ((s->set.given & GIVEN_TIME) && n &&
+	    pen_set_time(r->fs, n, s->set.mtime_ns))
+		s->set.given &= ~(unsigned)GIVEN_TIME;
+	return (s->set.given & GIVEN_TIME) || (s->cuts && s->by_path);
+}
+
+static void setattr_answer(struct request *r, const void *reply)
+{
+	struct setting *s = r->more;
+	const struct pen_work cut = { .verb = WRITER_RESIZE,
+				      .offset = s->size };
+
+	switch (s->step++) {
+	case TAKE_PEN:
+		follow_to_write(r->fs, r->node, fuse_req_ctx(r->req)->pid,
+				false, request_go_on, request_hold(r));
+		break;
+	case CUT:
+		retry_end(&r->fs->retries, fuse_req_ctx(r->req)->pid);
+		closing_note_author(r->fs, r->node, fuse_req_ctx(r->req)->pid);
+		pen_run(r->fs, r->node, &cut, request_go_on, request_hold(r));
+		break;
+	case INVALIDATE:
+		pages_truncated(r->fs, r->node, request_go_on, request_hold(r));
+		break;
+	case COMMIT:
+		if (needs_commit(r, s))
+			pen_commit_briefly(r->fs, r->node, request_go_on,
+					   request_hold(r));
+		else
+			request_go_on(request_hold(r), 0);
+		break;
+	case TELL_MASTER:
+		tell_master(r, &s->set);
+		break;
+	case TOLD:
+		reply_told(r, reply);
+		break;
+	}
+}
+
+static void setattr_ask(struct request *r)
+{
+	struct setting *s = r->more;
+
+	s->step = !s->cuts ? COMMIT : s->by_path ? TAKE_PEN : CUT;
+	setattr_answer(r, NULL);
+}
+
+/* Another host has removed the entry, which may be open here. */
+static void setattr_fail(struct request *r, int code)
+{
+	struct node *n = NULL;
+
+	if (((struct setting *)r->more)->step == TOLD &&
+	    gone_is_reported(r, code) && gone_must_serve(r->req, r->node))
+		n = gone_unlinked_node(r->fs, r->node);
+	if (n) {
+		set_removed(r, n);
+	} else {
+		fs_reply_error(r->req, r->node, "setattr", code, &r->call.err);
+	}
+}
+
+/* What 64 bits cannot tell is the nearest that they can. */
+static uint64_t time_of(const struct timespec *t)
+{
+	const int64_t most = INT64_MAX / TIME_NS_S - 1;
+
+	if (t->tv_sec > most || t->tv_sec < -most)
+		return (uint64_t)((t->tv_sec > 0 ? most : -most) * TIME_NS_S);
+	return (uint64_t)(t->tv_sec * TIME_NS_S + t->tv_nsec);
+}
+
+void fs_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_set,
+		struct fuse_file_info *fi)
+{
+	static const struct request_ops ops = { "setattr", setattr_ask,
+						setattr_answer, setattr_fail };
+	struct request *r = change_new(req, &ops, ino, NULL);
+	struct setting *s = mem_alloc(sizeof(*s));
+
+	s->set = (struct client_set_attr){
+		.given = (to_set & FUSE_SET_ATTR_MODE ? GIVEN_MODE : 0) |
+			 (to_set & FUSE_SET_ATTR_UID ? GIVEN_UID : 0) |
+			 (to_set & FUSE_SET_ATTR_GID ? GIVEN_GID : 0) |
+			 (to_set & FUSE_SET_ATTR_MTIME ? GIVEN_TIME : 0),
+		.mode = st->st_mode,
+		.uid = st->st_uid,
+		.gid = st->st_gid,
+		.mtime_ns = to_set & FUSE_SET_ATTR_MTIME_NOW
+				    ? fs_time_ns()
+				    : time_of(&st->st_mtim),
+	};
+	s->cuts = to_set & FUSE_SET_ATTR_SIZE;
+	s->by_path = !fi;
+	s->size = (uint64_t)st->st_size;
+	r->more = s;
+	request_start(r);
+}

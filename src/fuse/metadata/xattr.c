@@ -1,0 +1,321 @@
+/*
+ * The extended attributes that the master keeps.  It is asked for them only if
+ * the attributes of the entry, which are mostly leased, say that there are any.
+ *
+ * A writable mountpoint answers EOPNOTSUPP for other names than user.* and
+ * ACLs, after which ls -l asks for them of no other file.
+ */
+#include "fuse/metadata/xattr.h"
+
+#include <endian.h>
+#include <errno.h>
+#include <linux/posix_acl.h>
+#include <linux/posix_acl_xattr.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/xattr.h>
+
+#include "base/mem.h"
+#include "fuse/coherence/name_cache.h"
+#include "fuse/coherence/stale_node.h"
+#include "fuse/metadata/change.h"
+#include "fuse/metadata/squash_rules.h"
+#include "fuse/write/writable.h"
+
+/* A writable mountpoint lists none of its own: cp -a would try to set them. */
+static const char own_listed[] =
+	XATTR_OWN "version\0" XATTR_OWN "ufs\0" XATTR_OWN "cached";
+
+static bool begins_with(const char *name, const char *prefix)
+{
+	return strncmp(name, prefix, strlen(prefix)) == 0;
+}
+
+static bool is_kept(const struct fs *fs, const char *name)
+{
+	return begins_with(name, "user.") ||
+	       (fs->o.acl &&
+		(!strcmp(name, ACL_ACCESS) || !strcmp(name, ACL_DEFAULT)));
+}
+
+const struct xattr *xattr_find(const struct xattrs_reply *all, const char *name)
+{
+	const struct xattr *x = all->xattrs.at;
+	size_t i;
+
+	for (i = 0; i < all->xattrs.n; i++)
+		if (x[i].name.len == strlen(name) &&
+		    memcmp(x[i].name.ptr, name, x[i].name.len) == 0)
+			return &x[i];
+	return NULL;
+}
+
+void xattr_reply(fuse_req_t req, size_t size, const void *at, size_t len)
+{
+	if (size == 0)
+		fuse_reply_xattr(req, len);
+	else if (size < len)
+		fuse_reply_err(req, ERANGE);
+	else
+		fuse_reply_buf(req, at, len);
+}
+
+/* ---- reading: r->text is the name, or NULL for a list ---- */
+
+static void reply_list(struct request *r, const struct xattrs_reply *all)
+{
+	const struct xattr *x = all->xattrs.at;
+	size_t i, len = S_ISREG(r->kind) && !r->fs->o.writable
+				? sizeof(own_listed)
+				: 0;
+	char *list = mem_copy(own_listed, sizeof(own_listed));
+
+	for (i = 0; i < all->xattrs.n; i++) {
+		list = mem_resize(list, len + x[i].name.len + 1, 1);
+		memcpy(list + len, x[i].name.ptr, x[i].name.len);
+		list[len + x[i].name.len] = '\0';
+		if (is_kept(r->fs, list + len))
+			len += x[i].name.len + 1;
+	}
+	xattr_reply(r->req, r->size, list, len);
+	free(list);
+}
+
+/* Only this mountpoint knows of a chmod after the file was removed. */
+static void reply_removed_acl(struct request *r, schema_bytes value,
+			      uint32_t mode)
+{
+	struct posix_acl_xattr_header *head = mem_copy(value.ptr, value.len);
+	struct posix_acl_xattr_entry *e = (void *)(head + 1);
+
+	for (; (char *)(e + 1) <= (char *)head + value.len; e++) {
+		if (le16toh(e->e_tag) == ACL_USER_OBJ)
+			e->e_perm = htole16(mode >> 6 & 7);
+		else if (le16toh(e->e_tag) == ACL_MASK)
+			e->e_perm = htole16(mode >> 3 & 7);
+		else if (le16toh(e->e_tag) == ACL_OTHER)
+			e->e_perm = htole16(mode & 7);
+	}
+	xattr_reply(r->req, r->size, head, value.len);
+	free(head);
+}
+
+static void xattrs_answer(struct request *r, const void *reply)
+{
+	const struct xattr *x = r->text ? xattr_find(reply, r->text) : NULL;
+	const struct node *n = nodes_get(&r->fs->nodes, r->node);
+
+	if (x && n && n->s.removed && !strcmp(r->text, ACL_ACCESS))
+		reply_removed_acl(r, x->value, n->s.mode);
+	else if (x)
+		xattr_reply(r->req, r->size, x->value.ptr, x->value.len);
+	else if (r->text)
+		fuse_reply_err(r->req, ENODATA);
+	else
+		reply_list(r, reply);
+}
+
+static void xattrs_ask(struct request *r)
+{
+	request_call(r, client_xattrs(request_id(r)));
+}
+
+/* The entry was removed.  If it had an ACL, the master would have sent that. */
+static void gone_fail(struct request *r, int code)
+{
+	if (code == -ESTALE)
+		xattrs_answer(r, &(struct xattrs_reply){ 0 });
+	else
+		fs_reply_error(r->req, r->node, "getxattr", code, &r->call.err);
+}
+
+static void xattrs_fail(struct request *r, int code)
+{
+	if (gone_is_reported(r, code) && gone_must_serve(r->req, r->node))
+		gone_fail(r, code);
+	else
+		fs_reply_error(r->req, r->node, "getxattr", code, &r->call.err);
+}
+
+static const struct request_ops with_xattrs = {
+	"getxattr",
+	xattrs_ask,
+	xattrs_answer,
+	xattrs_fail,
+};
+
+static void attr_ask(struct request *r)
+{
+	request_call(r, client_getattr(request_id(r), 0));
+}
+
+/* A snapshot has none but its own. */
+static void attr_answer(struct request *r, const void *reply)
+{
+	const struct getattr_reply *p = reply;
+
+	r->kind = p->attr.mode;
+	r->ops = &with_xattrs;
+	if ((p->attr.flags & ATTR_HAS_XATTRS) && !r->fs->o.snapshot)
+		xattrs_ask(r);
+	else
+		xattrs_answer(r, &(struct xattrs_reply){ 0 });
+}
+
+/* A version that is no more may still be open, and its file may go on. */
+static void attr_fail(struct request *r, int code)
+{
+	static const struct request_ops ops = {
+		"getxattr",
+		xattrs_ask,
+		xattrs_answer,
+		gone_fail,
+	};
+
+	if (gone_is_reported(r, code) && gone_must_serve(r->req, r->node)) {
+		r->ops = &ops;
+		xattrs_ask(r);
+	} else {
+		fs_reply_error(r->req, r->node, "getxattr", code, &r->call.err);
+	}
+}
+
+static void read_kept(fuse_req_t req, fuse_ino_t node, const char *name,
+		      size_t size)
+{
+	static const struct request_ops ops = {
+		"getxattr",
+		attr_ask,
+		attr_answer,
+		attr_fail,
+	};
+	const struct fs *fs = fs_of(req);
+	const struct known_name *k =
+		fs->leases ? known_attrs(fs, fs_id(fs, node)) : NULL;
+	struct request *r =
+		request_new(req, k ? &with_xattrs : &ops, node, name);
+
+	r->size = size;
+	r->kind = k ? k->attr.mode : 0;
+	if (control_is_for_all(node, NULL) ||
+	    (k && !(k->attr.flags & ATTR_HAS_XATTRS))) {
+		xattrs_answer(r, &(struct xattrs_reply){ 0 });
+		request_free(r);
+	} else {
+		request_start(r);
+	}
+}
+
+void fs_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
+{
+	const struct fs *fs = fs_of(req);
+
+	if (begins_with(name, XATTR_OWN))
+		xattr_own_get(req, ino, name, size);
+	else if (is_kept(fs, name) && !fs->o.snapshot)
+		read_kept(req, ino, name, size);
+	else
+		fuse_reply_err(req, fs->o.writable ? EOPNOTSUPP : ENODATA);
+}
+
+void fs_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size)
+{
+	read_kept(req, ino, NULL, size);
+}
+
+/* ---- changing: r->size bytes of a value follow the name in r->text ---- */
+
+static void set_ask(struct request *r)
+{
+	const size_t len = strlen(r->text);
+	const struct xattr x = { { r->text, len },
+				 { r->text + len + 1, r->size } };
+
+	change_call(r, client_set_xattr(change_at(r), x, r->kind));
+}
+
+static void set_done(struct request *r, const void *reply ATTR_UNUSED)
+{
+	fuse_reply_err(r->req, 0);
+}
+
+static void set_fail(struct request *r, int code);
+
+/* An ACL changes the mode, so as chmod does it clears set-group-ID unless the
+ * caller is in the group.  The kernel leaves that to us. */
+static void set_answer(struct request *r, const void *reply)
+{
+	static const struct request_ops clearing = { "setxattr", NULL, set_done,
+						     set_fail };
+	const struct attr *a = &((const struct set_xattr_reply *)reply)->attr;
+	const struct client_set_attr set = {
+		.at = change_at(r),
+		.given = GIVEN_MODE,
+		.mode = a->mode & ~(uint32_t)S_ISGID,
+	};
+
+	if (!(a->mode & S_ISGID) || r->kind == XATTR_TAKE_AWAY ||
+	    strcmp(r->text, ACL_ACCESS) != 0 ||
+	    change_may_keep_group_id(r, a->gid)) {
+		set_done(r, NULL);
+		return;
+	}
+	r->ops = &clearing;
+	change_call_again(r, client_set_attr(&set));
+}
+
+/* Other file systems let an ACL be removed that is not there.  Attributes of an
+ * unlinked file are accepted and not kept. */
+static void set_fail(struct request *r, int code)
+{
+	if ((code == -ENODATA && !begins_with(r->text, "user.")) ||
+	    (gone_is_reported(r, code) && gone_must_serve(r->req, r->node)))
+		fuse_reply_err(r->req, 0);
+	else
+		fs_reply_error(r->req, r->node, "setxattr", code, &r->call.err);
+}
+
+static void change_kept(fuse_req_t req, fuse_ino_t node, const char *name,
+			schema_bytes value, enum xattr_how how)
+{
+	static const struct request_ops ops = {
+		"setxattr",
+		set_ask,
+		set_answer,
+		set_fail,
+	};
+	const size_t at = strlen(name) + 1;
+	struct request *r;
+
+	if (!is_kept(fs_of(req), name)) {
+		fuse_reply_err(req, EOPNOTSUPP);
+		return;
+	}
+	r = change_new(req, &ops, node, name);
+	r->text = mem_resize(r->text, at + value.len, 1);
+	memcpy(r->text + at, value.ptr, value.len);
+	r->size = value.len;
+	r->kind = how;
+	request_start(r);
+}
+
+void fs_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
+		 const char *value, size_t size, int flags)
+{
+	if (flags == (XATTR_CREATE | XATTR_REPLACE))
+		fuse_reply_err(req, EINVAL);
+	else if (begins_with(name, XATTR_OWN))
+		xattr_own_set(req, ino, name, value, size);
+	else
+		change_kept(req, ino, name, (schema_bytes){ value, size },
+			    (enum xattr_how)flags);
+}
+
+void fs_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name)
+{
+	if (begins_with(name, XATTR_OWN))
+		xattr_own_set(req, ino, name, NULL, 0);
+	else
+		change_kept(req, ino, name, (schema_bytes){ "", 0 },
+			    XATTR_TAKE_AWAY);
+}

@@ -1,0 +1,292 @@
+#include "fuse/prefetch/control_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "runtime/watch.h"
+
+#define LOG_MODULE "fuse"
+#include "runtime/log.h"
+
+#define DIR_NAME  ".acached"
+#define FILE_NAME "prefetch"
+
+/* Nodes that no id of the master's reaches: the directory, and the pipes behind
+ * it. */
+#define DIR_NODE UINT64_C(0xffffffffffff0000)
+
+enum {
+	PIPES = 64,
+	DIR_TTL_S = 1,
+};
+
+struct control {
+	struct loop *loop;
+	const char *mountpoint;
+	control_fn opened;
+	void *owner;
+	bool used[PIPES];
+	unsigned last;
+};
+
+/* A child that opens pipes. */
+struct opener {
+	struct control *control;
+	struct watch *watch;
+	int sock;
+	pid_t pid;
+	unsigned next, end; /* the pipes whose descriptors are to come */
+	bool new;           /* they were just looked up */
+	/* "MOUNTPOINT/.acached/NN"; NN are the last two bytes. */
+	char *path;
+};
+
+struct control *control_new(struct loop *loop, const char *mountpoint,
+			    control_fn opened, void *owner)
+{
+	struct control *c = mem_alloc(sizeof(*c));
+
+	c->loop = loop;
+	c->mountpoint = mountpoint;
+	c->opened = opened;
+	c->owner = owner;
+	return c;
+}
+
+void control_closed(struct control *c, unsigned pipe)
+{
+	c->used[pipe] = false;
+}
+
+/* ---- opening the other end ---- */
+
+/* One byte, and the descriptor if there is one. */
+static bool send_fd(int sock, int fd)
+{
+	char byte = 0, control[CMSG_SPACE(sizeof(int))] = { 0 };
+	struct iovec iov = { &byte, 1 };
+	struct msghdr msg = { .msg_iov = &iov, .msg_iovlen = 1 };
+	struct cmsghdr *c;
+
+	if (fd >= 0) {
+		msg.msg_control = control;
+		msg.msg_controllen = sizeof(control);
+		c = CMSG_FIRSTHDR(&msg);
+		c->cmsg_level = SOL_SOCKET;
+		c->cmsg_type = SCM_RIGHTS;
+		c->cmsg_len = CMSG_LEN(sizeof(int));
+		memcpy(CMSG_DATA(c), &fd, sizeof(fd));
+	}
+	return sendmsg(sock, &msg, MSG_NOSIGNAL) == 1;
+}
+
+/* In the child of a process with threads: system calls only.  It must not keep
+ * /dev/fuse open. */
+static void open_all(struct opener *o, int sock)
+{
+	char *number = o->path + strlen(o->path) - 2;
+	unsigned i;
+	int fd;
+
+	if (sock > 0)
+		close_range(0, (unsigned)sock - 1, 0);
+	close_range((unsigned)sock + 1, ~0u, 0);
+	for (i = o->next; i < o->end; i++) {
+		number[0] = (char)('0' + i / 10);
+		number[1] = (char)('0' + i % 10);
+		fd = open(o->path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+		if (!send_fd(sock, fd))
+			break;
+		if (fd >= 0)
+			close(fd);
+	}
+	_exit(0);
+}
+
+/* The next descriptor, or -1; false: none will come. */
+static bool receive_fd(int sock, int *fd)
+{
+	char byte, control[CMSG_SPACE(sizeof(int))];
+	struct iovec iov = { &byte, 1 };
+	struct msghdr msg = { .msg_iov = &iov,
+			      .msg_iovlen = 1,
+			      .msg_control = control,
+			      .msg_controllen = sizeof(control) };
+	struct cmsghdr *c;
+
+	*fd = -1;
+	if (recvmsg(sock, &msg, MSG_CMSG_CLOEXEC) <= 0)
+		return false;
+	c = CMSG_FIRSTHDR(&msg);
+	if (c && c->cmsg_type == SCM_RIGHTS)
+		memcpy(fd, CMSG_DATA(c), sizeof(*fd));
+	return true;
+}
+
+static void opener_end(struct opener *o)
+{
+	for (; o->next < o->end; o->next++)
+		control_closed(o->control, o->next);
+	watch_free(o->watch);
+	close(o->sock);
+	waitpid(o->pid, NULL, 0);
+	free(o->path);
+	free(o);
+}
+
+static void on_opened(void *owner, int sock, unsigned events ATTR_UNUSED)
+{
+	struct opener *o = owner;
+	struct control *c = o->control;
+	int fd;
+
+	if (!receive_fd(sock, &fd)) {
+		opener_end(o);
+		return;
+	}
+	if (fd >= 0)
+		c->opened(c->owner, o->next, fd, o->new);
+	else
+		control_closed(c, o->next);
+	o->next++;
+}
+
+/* Those from `from` to before `to`; whether somebody does it. */
+static bool open_pipes(struct control *c, unsigned from, unsigned to, bool new)
+{
+	struct opener *o;
+	unsigned i;
+	int sp[2];
+
+	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sp) < 0)
+		return false;
+	o = mem_alloc(sizeof(*o));
+	o->control = c;
+	o->path = mem_printf("%s/" DIR_NAME "/00", c->mountpoint);
+	o->next = from;
+	o->end = to;
+	o->new = new;
+	o->sock = sp[0];
+	o->pid = fork();
+	if (o->pid == 0)
+		open_all(o, sp[1]);
+	close(sp[1]);
+	if (o->pid < 0) {
+		log_warn("cannot read the control file", "error=\"%m\"");
+		close(sp[0]);
+		free(o->path);
+		free(o);
+		return false;
+	}
+	for (i = from; i < to; i++)
+		c->used[i] = true;
+	o->watch = watch_new(c->loop, o->sock, on_opened, o);
+	watch_set(o->watch, WATCH_READ);
+	return true;
+}
+
+void control_take_over(struct control *c)
+{
+	(void)open_pipes(c, 0, PIPES, false);
+}
+
+/* ---- what the kernel asks ---- */
+
+static void fill_stat(struct stat *st, fuse_ino_t node)
+{
+	*st = (struct stat){
+		.st_ino = node,
+		.st_mode = node == DIR_NODE ? S_IFDIR | 0555 : S_IFIFO | 0666,
+		.st_nlink = 1,
+	};
+}
+
+static bool reply_entry(fuse_req_t req, fuse_ino_t node, double ttl_s)
+{
+	struct fuse_entry_param e = {
+		.ino = node,
+		.attr_timeout = DIR_TTL_S,
+		.entry_timeout = ttl_s,
+	};
+
+	fill_stat(&e.attr, node);
+	fuse_reply_entry(req, &e);
+	return true;
+}
+
+static bool reply_pipe(struct control *c, fuse_req_t req)
+{
+	unsigned i, pipe;
+
+	for (i = 0; i < PIPES; i++) {
+		pipe = ++c->last % PIPES;
+		if (c->used[pipe])
+			continue;
+		if (!open_pipes(c, pipe, pipe + 1, true))
+			break;
+		return reply_entry(req, DIR_NODE + 1 + pipe, 0);
+	}
+	fuse_reply_err(req, EAGAIN);
+	return true;
+}
+
+bool control_lookup(struct control *c, fuse_req_t req, fuse_ino_t parent,
+		    const char *name)
+{
+	char *end;
+	unsigned long pipe;
+
+	if (parent != DIR_NODE)
+		return false;
+	if (c && strcmp(name, FILE_NAME) == 0)
+		return reply_pipe(c, req);
+	pipe = strtoul(name, &end, 10);
+	if (strlen(name) == 2 && !*end && pipe < PIPES)
+		return reply_entry(req, DIR_NODE + 1 + pipe, 0);
+	fuse_reply_err(req, ENOENT);
+	return true;
+}
+
+bool control_lookup_missing(struct control *c, fuse_req_t req,
+			    fuse_ino_t parent, const char *name)
+{
+	return c && parent == FUSE_ROOT_ID && strcmp(name, DIR_NAME) == 0 &&
+	       reply_entry(req, DIR_NODE, DIR_TTL_S);
+}
+
+static bool is_ours(fuse_ino_t ino)
+{
+	return ino >= DIR_NODE && ino <= DIR_NODE + PIPES;
+}
+
+bool control_is_for_all(fuse_ino_t node, const char *name)
+{
+	return is_ours(node) ||
+	       (node == FUSE_ROOT_ID && name && strcmp(name, DIR_NAME) == 0);
+}
+
+bool control_getattr(fuse_req_t req, fuse_ino_t ino)
+{
+	struct stat st;
+
+	if (!is_ours(ino))
+		return false;
+	fill_stat(&st, ino);
+	fuse_reply_attr(req, &st, DIR_TTL_S);
+	return true;
+}
+
+bool control_readdir(fuse_req_t req, fuse_ino_t ino)
+{
+	if (!is_ours(ino))
+		return false;
+	fuse_reply_buf(req, NULL, 0);
+	return true;
+}

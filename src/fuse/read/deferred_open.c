@@ -1,0 +1,164 @@
+#include "fuse/read/deferred_open.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "fuse/fs.h"
+#include "fuse/session/wait.h"
+#include "runtime/metrics.h"
+
+enum { OPEN_MS = 10000, TELL_MS = 250, DEFER_MAX = 1 << 20 };
+
+/* A READ that waits for the worker's answer to `open`. */
+struct first_read {
+	struct wait wait;
+	struct client_open open;
+	fuse_ino_t node;
+	size_t size;
+	off_t off;
+	struct fuse_file_info fi;
+};
+
+static struct unopened_slot *slot_of(struct fs *fs, uint64_t id)
+{
+	return &fs->unopened.slots[id % UNOPENED_SLOTS];
+}
+
+/* A file that the kernel can read by itself is worth asking for its grant. */
+void unopened_count(struct fs *fs, uint64_t id, bool cached)
+{
+	struct client_grant *g = client_grant_get(fs->o.client, id);
+	const uint64_t length = fs_length(fs, id), least = fs->o.passthrough;
+	const bool passes = g && least && length >= least;
+
+	metric_add(g        ? METRIC_opens_local
+		   : cached ? METRIC_opens_remote
+			    : METRIC_opens_miss,
+		   1);
+	if (g)
+		client_grant_put(g);
+	if (fs->o.snapshot)
+		prefetch_read(fs->prefetch, id, cached);
+	else
+		names_set_warm(&fs->names, id,
+			       cached && !passes && length <= DEFER_MAX);
+}
+
+/* ---- opens that are deferred ---- */
+
+bool unopened_defer(struct fs *fs, uint64_t id)
+{
+	const struct known_name *k = names_get_id(&fs->names, id);
+	struct unopened_slot *slot = slot_of(fs, id);
+
+	if (!k || !k->warm || !k->stamp.position ||
+	    !leases_hold(fs->leases, id, k->stamp))
+		return false;
+	if (slot->id)
+		unopened_release(fs, slot->id);
+	slot->id = id;
+	return true;
+}
+
+static void tell_workers(struct timer *t)
+{
+	struct fs *fs = container_of(t, struct fs, unopened.tell);
+
+	client_opened(fs->o.client, fs->unopened.untold, fs->unopened.n_untold);
+	fs->unopened.n_untold = 0;
+}
+
+void unopened_release(struct fs *fs, uint64_t id)
+{
+	struct unopened *u = &fs->unopened;
+
+	if (slot_of(fs, id)->id != id)
+		return;
+	slot_of(fs, id)->id = 0;
+	metric_add(METRIC_opens_local, 1);
+	if (!u->n_untold) {
+		list_init(&u->tell.link);
+		loop_timer_start(fs->loop, &u->tell, TELL_MS, tell_workers);
+	}
+	u->untold[u->n_untold++] = (struct client_file){ .id = id };
+	if (u->n_untold == UNOPENED_UNTOLD) {
+		loop_timer_stop(&u->tell);
+		tell_workers(&u->tell);
+	}
+}
+
+/* ---- reads ---- */
+
+static bool counts_as_open(struct fs *fs, uint64_t id, off_t off)
+{
+	struct unopened_slot *slot = slot_of(fs, id);
+	const uint64_t now_ms = loop_now_ms(fs->loop);
+	const bool noted = slot->id == id;
+
+	if (!fs->o.snapshot) {
+		if (noted)
+			slot->id = 0;
+		return noted;
+	}
+	if (off && noted && now_ms < slot->until_ms)
+		return false;
+	*slot = (struct unopened_slot){ id, now_ms + OPEN_MS };
+	return true;
+}
+
+/* Errors are left to the read: a version that is no more cannot be opened, and
+ * yet is read as far as it is cached. */
+static void on_open(struct client_open *open, int code)
+{
+	struct first_read *f = container_of(open, struct first_read, open);
+	fuse_req_t req = f->wait.req;
+
+	wait_over(&f->wait);
+	if (req) {
+		if (!code)
+			unopened_count(fs_of(req), open->id, open->complete);
+		fuse_req_interrupt_func(req, NULL, NULL);
+		fs_read(req, f->node, f->size, f->off, &f->fi);
+	}
+	free(f);
+}
+
+static void on_cancel(struct wait *w)
+{
+	client_open_cancel(&container_of(w, struct first_read, wait)->open);
+}
+
+void unopened_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
+		   struct fuse_file_info *fi)
+{
+	struct fs *fs = fs_of(req);
+	const uint64_t id = fs_id(fs, node);
+	const bool opens = counts_as_open(fs, id, off);
+	struct first_read *f;
+
+	if (!opens || client_grant_open(fs->o.client, id)) {
+		if (opens)
+			unopened_count(fs, id, true);
+		fs_read(req, node, size, off, fi);
+		return;
+	}
+	f = mem_alloc(sizeof(*f));
+	f->size = size;
+	f->off = off;
+	f->fi = *fi;
+	f->node = node;
+	f->open.id = id;
+	f->open.length = fs_length(fs, id);
+	if (!wait_init(&f->wait, fs->loop, req, on_cancel)) {
+		free(f);
+		return;
+	}
+	wait_read_begun(&f->wait, fi->flags);
+	client_open(fs->o.client, &f->open, on_open);
+}
+
+void unopened_read_done(struct fs *fs, uint64_t id, uint64_t end)
+{
+	if (fs->o.snapshot && end >= fs_length(fs, id))
+		prefetch_released(fs->prefetch, id);
+}

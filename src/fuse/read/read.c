@@ -1,0 +1,198 @@
+/*
+ * Reading files.
+ *
+ * A file that lies whole on this host is read from its granted descriptor: at
+ * once, if it is short and in the page cache, else on a pool.  All else is
+ * read through client/.
+ *
+ * No READ waits for a buffer, or those that wait for a storage that hangs would
+ * hold up all others.  A buffer beyond the pool's limit takes memory only from
+ * its first byte until the answer (runtime/buffer.h), and each connection and
+ * each thread fills one at a time.
+ */
+
+#include <errno.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "base/mem.h"
+#include "fuse/fs.h"
+#include "fuse/session/wait.h"
+#include "runtime/buffer.h"
+#include "runtime/io.h"
+#include "runtime/metrics.h"
+
+/* A READ that was not answered at once. */
+struct reading {
+	struct fs *fs;
+	fuse_req_t req;
+	fuse_ino_t node;
+	uint64_t id, length; /* of the version that it stands for */
+	int flags;           /* of open(2) */
+	bool exact; /* `len` ends within the file: that many must come */
+	void *buf;
+	size_t len;
+	uint64_t offset, began_us;
+
+	/* From a grant, on a pool. */
+	struct client_grant *grant;
+	struct task task;
+
+	/* Through client/. */
+	struct wait wait;
+	struct loops_read remote;
+};
+
+static uint64_t now_us(void)
+{
+	struct timespec t;
+
+	clock_gettime(CLOCK_MONOTONIC, &t);
+	return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
+}
+
+static void reading_free(struct reading *rd)
+{
+	buffer_put(rd->buf, rd->len);
+	free(rd);
+}
+
+/* On any loop. */
+static void on_arrived(struct loops_read *r, size_t n)
+{
+	struct reading *rd = container_of(r, struct reading, remote);
+	fuse_req_t req = wait_take(&rd->wait);
+
+	if (req)
+		fuse_reply_buf(req, rd->buf, n);
+	buffer_put(rd->buf, rd->len);
+	rd->buf = NULL;
+}
+
+static void on_read(struct loops_read *r, ssize_t n)
+{
+	struct reading *rd = container_of(r, struct reading, remote);
+	fuse_req_t req = rd->wait.req;
+
+	wait_over(&rd->wait);
+	unopened_read_done(rd->fs, rd->id, rd->offset + rd->len);
+	if (req)
+		fs_reply_error(req, rd->node, "read", (int)n, &r->read.err);
+	metric_observe_us(METRIC_fuse_read_us, now_us() - rd->began_us);
+	reading_free(rd);
+}
+
+static void on_read_cancel(struct wait *w)
+{
+	loops_cancel(&container_of(w, struct reading, wait)->remote);
+}
+
+static void read_through_client(struct reading *rd)
+{
+	rd->buf = buffer_get(rd->len);
+	rd->remote.read.id = rd->id;
+	rd->remote.read.length = rd->length;
+	rd->remote.read.offset = rd->offset;
+	rd->remote.read.buf = rd->buf;
+	rd->remote.read.len = rd->len;
+	if (!wait_init(&rd->wait, rd->fs->loop, rd->req, on_read_cancel)) {
+		reading_free(rd);
+		return;
+	}
+	wait_read_begun(&rd->wait, rd->flags);
+	rd->remote.arrived = on_arrived;
+	rd->remote.done = on_read;
+	loops_read(rd->fs->loops, &rd->remote);
+}
+
+static void count_local(size_t n)
+{
+	metric_add(METRIC_reads_local, 1);
+	metric_add(METRIC_bytes_local, n);
+}
+
+/* On a pool's thread: answers by itself if all came that should. */
+static ssize_t read_granted(struct task *t)
+{
+	struct reading *rd = container_of(t, struct reading, task);
+	void *buf = buffer_get(rd->len);
+	ssize_t n = io_read_at(client_grant_fd(rd->grant), buf, rd->len,
+			       (off_t)rd->offset);
+
+	if (n < 0 || (rd->exact && (size_t)n < rd->len)) {
+		n = -EIO;
+	} else {
+		fuse_reply_buf(rd->req, buf, (size_t)n);
+		count_local((size_t)n);
+	}
+	buffer_put(buf, rd->len);
+	return n;
+}
+
+static void on_granted(struct task *t)
+{
+	struct reading *rd = container_of(t, struct reading, task);
+
+	client_grant_put(rd->grant);
+	rd->grant = NULL;
+	if (t->status < 0) { /* the disk failed: the worker has ways */
+		read_through_client(rd);
+		return;
+	}
+	metric_observe_us(METRIC_fuse_read_us, now_us() - rd->began_us);
+	reading_free(rd);
+}
+
+/* Answers from the page cache, if all of it is there. */
+static bool read_hot(struct fs *fs, fuse_req_t req, struct client_grant *g,
+		     size_t len, uint64_t offset)
+{
+	if (len > FS_HOT ||
+	    nowait_read(&fs->nowait, client_grant_fd(g), client_grant_device(g),
+			fs->hot, len, offset) < 0)
+		return false;
+	fuse_reply_buf(req, fs->hot, len);
+	count_local(len);
+	return true;
+}
+
+void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
+	     struct fuse_file_info *fi)
+{
+	struct fs *fs = fs_of(req);
+	const uint64_t offset = (uint64_t)off, id = fs_id(fs, ino);
+	struct attr a;
+	const uint64_t length =
+		fs_known_node(fs, ino, &a) ? a.length : UINT64_MAX;
+	struct client_grant *g;
+	struct reading *rd;
+
+	if (offset >= length) {
+		fuse_reply_buf(req, NULL, 0);
+		return;
+	}
+	if (size > length - offset)
+		size = (size_t)(length - offset);
+	g = client_grant_get(fs->o.client, id);
+	if (g && read_hot(fs, req, g, size, offset)) {
+		client_grant_put(g);
+		return;
+	}
+	rd = mem_alloc(sizeof(*rd));
+	rd->fs = fs;
+	rd->req = req;
+	rd->node = ino;
+	rd->id = id;
+	rd->length = length;
+	rd->flags = fi->flags;
+	rd->offset = offset;
+	rd->len = size;
+	rd->exact = length != UINT64_MAX;
+	rd->began_us = now_us();
+	rd->grant = g;
+	if (g)
+		workpool_submit(fs->o.disk, fs->loop, &rd->task, read_granted,
+				on_granted);
+	else
+		read_through_client(rd);
+}

@@ -1,0 +1,622 @@
+#include "fuse/session/session.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/fuse.h>
+#include <stdatomic.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "fuse/session/in_flight.h"
+#include "fuse/session/memory_file.h"
+#include "runtime/metrics.h"
+#include "runtime/secret.h"
+#include "runtime/watch.h"
+#include "wire/messages.h"
+
+#define LOG_MODULE "fuse"
+#include "runtime/log.h"
+
+/* The kernel's ABI after Linux 6.1 (7.38), whose header Debian 12 has. */
+#define INIT2_HAS_RESEND  (1u << 7) /* FUSE_HAS_RESEND, of flags2 */
+#define INIT2_PASSTHROUGH (1u << 5) /* FUSE_PASSTHROUGH, of flags2 */
+#define INIT2_DIRECT_MMAP (1u << 4) /* FUSE_DIRECT_IO_ALLOW_MMAP, of flags2 */
+#define UNIQUE_RESENT     (UINT64_C(1) << 63) /* FUSE_UNIQUE_RESEND */
+enum { NOTIFY_RESEND = 7, UNIQUE_INTERRUPT = 1 };
+
+enum {
+	DRAIN = 64, /* requests in one go; then the loop's others */
+	INIT_MAX = 256,
+	CHANGES = 1024, /* the last ones, which the master knows again */
+	MEMORY_MAGIC = 0x61636d31, /* "acm1": the layout of struct memory */
+};
+
+/* The memory file.  A fact is stored before the kernel learns what follows from
+ * it: we may be killed between any two lines. */
+struct memory {
+	uint32_t magic;
+	uint32_t init_len;   /* 0: the kernel's INIT has not come */
+	uint32_t answer_len; /* 0: not answered */
+	uint32_t padding;
+	char init[INIT_MAX];
+	char answer[INIT_MAX];
+	struct journal journal;
+	/* Requests are read to here, so that none is lost on the way to the
+	 * journal.  As large as libfuse says it must be. */
+	_Alignas(4096) char rx[(1 << 20) + 4096];
+	/* Changes are numbered without gaps; the last ones have the uniques of
+	 * their requests here. */
+	uint64_t client, last_change, changes[CHANGES];
+};
+
+_Static_assert(sizeof(struct memory) <= SESSION_MEMORY, "it does not fit");
+_Static_assert(sizeof(struct journal_long) <=
+		       MEMORY_NODES - MEMORY_LONG_REQUESTS,
+	       "nor do they");
+
+struct session {
+	struct loop *loop;
+	int device;
+	struct fuse_session *fuse;
+	struct watch *watch;
+	struct memory *memory;
+	struct journal_long *long_requests; /* NULL unless they are kept */
+	struct session_options o;
+	bool replaying; /* INIT's answer is not the kernel's business */
+	bool refused;   /* it differs from what the kernel was told */
+	bool journaled; /* the kernel cannot resend */
+	const struct fuse_in_header *request; /* whose handler runs */
+	uint64_t inherited; /* no later request has had a change before us */
+	atomic_uint in_flight;
+};
+
+void *session_owner(fuse_req_t req)
+{
+	struct session *s = fuse_req_userdata(req);
+
+	return s->o.owner;
+}
+
+void *session_owner_of(const struct session *s)
+{
+	return s->o.owner;
+}
+
+uint64_t session_unique(fuse_req_t req, bool *resent)
+{
+	const struct session *s = fuse_req_userdata(req);
+
+	*resent = s->request->unique & UNIQUE_RESENT;
+	return s->request->unique & ~UNIQUE_RESENT;
+}
+
+/* libfuse 3.14 passes none of these on. */
+bool session_drops_privileges(fuse_req_t req)
+{
+	const struct session *s = fuse_req_userdata(req);
+	const union {
+		struct fuse_write_in write;
+		struct fuse_setattr_in setattr;
+		struct fuse_open_in open;
+	} *in = (const void *)(s->request + 1);
+
+	switch (s->request->opcode) {
+	case FUSE_WRITE:
+		return in->write.write_flags & FUSE_WRITE_KILL_SUIDGID;
+	case FUSE_SETATTR:
+		return in->setattr.valid & FATTR_KILL_SUIDGID;
+	case FUSE_OPEN:
+		return in->open.open_flags & FUSE_OPEN_KILL_SUIDGID;
+	case FUSE_FALLOCATE:
+		return s->request->uid != 0;
+	default:
+		return false;
+	}
+}
+
+void session_origin(fuse_req_t req, uint64_t unique, struct origin *out)
+{
+	const struct session *s = fuse_req_userdata(req);
+	struct memory *m = s->memory;
+	uint64_t n = m->last_change;
+
+	*out = (struct origin){ .client = m->client };
+	for (; unique <= s->inherited && n && m->last_change - n < CHANGES; n--)
+		if (m->changes[n % CHANGES] == unique) {
+			out->sequence = n;
+			return;
+		}
+	out->sequence = m->last_change + 1;
+	m->changes[out->sequence % CHANGES] = unique;
+	atomic_signal_fence(memory_order_seq_cst);
+	m->last_change = out->sequence;
+}
+
+unsigned session_in_flight(const struct session *s)
+{
+	return atomic_load(&s->in_flight);
+}
+
+static const struct fuse_in_header *head_of(const void *request)
+{
+	return request;
+}
+
+static uint64_t init_unique(const struct session *s)
+{
+	return head_of(s->memory->init)->unique & ~UNIQUE_RESENT;
+}
+
+static bool kernel_offers(const struct session *s, uint32_t flag2)
+{
+	const struct fuse_init_in *in =
+		(const void *)(s->memory->init + sizeof(struct fuse_in_header));
+
+	return (in->flags & FUSE_INIT_EXT) && (in->flags2 & flag2);
+}
+
+static bool kernel_resends(const struct session *s)
+{
+	return !s->o.no_resend && kernel_offers(s, INIT2_HAS_RESEND);
+}
+
+static bool has_passthrough(const struct session *s)
+{
+	const struct fuse_init_out *out =
+		(const void *)(s->memory->answer +
+			       sizeof(struct fuse_out_header));
+
+	return out->flags2 & INIT2_PASSTHROUGH;
+}
+
+bool session_has_passthrough(fuse_req_t req)
+{
+	return has_passthrough(fuse_req_userdata(req));
+}
+
+/* libfuse 3.14 does not know of it, so it is added to its answer to INIT.  A
+ * mountpoint that was made without it stays so. */
+static void ask_for_passthrough(const struct session *s, struct iovec *body)
+{
+	struct fuse_init_out *out = body->iov_base;
+	/* With 2, backing files could lie on overlayfs, but none could be
+	 * mounted on top of us. */
+	const uint32_t max_stack_depth = 1;
+
+	if (body->iov_len != sizeof(*out) ||
+	    !kernel_offers(s, INIT2_PASSTHROUGH) ||
+	    (s->memory->answer_len && !has_passthrough(s)))
+		return;
+	out->flags |= FUSE_INIT_EXT;
+	out->flags2 |= INIT2_PASSTHROUGH;
+	/* It follows flags2, where older headers have padding. */
+	memcpy((char *)out + offsetof(struct fuse_init_out, flags2) +
+		       sizeof(out->flags2),
+	       &max_stack_depth, sizeof(max_stack_depth));
+}
+
+/* A mountpoint that was made without it stays so. */
+static bool maps_direct(const struct session *s)
+{
+	const struct fuse_init_out *out =
+		(const void *)(s->memory->answer +
+			       sizeof(struct fuse_out_header));
+
+	if (s->memory->answer_len)
+		return out->flags2 & INIT2_DIRECT_MMAP;
+	return !s->o.no_direct_mmap && kernel_offers(s, INIT2_DIRECT_MMAP);
+}
+
+bool session_maps_direct(fuse_req_t req)
+{
+	return maps_direct(fuse_req_userdata(req));
+}
+
+static void ask_for_direct_mmap(const struct session *s, struct iovec *body)
+{
+	struct fuse_init_out *out = body->iov_base;
+
+	if (body->iov_len != sizeof(*out) || !maps_direct(s))
+		return;
+	out->flags |= FUSE_INIT_EXT;
+	out->flags2 |= INIT2_DIRECT_MMAP;
+}
+
+/* Without this flag, which libfuse does not know either, the kernel would ask
+ * for the attribute security.capability before each write. */
+static void ask_for_writing(const struct session *s, struct iovec *body)
+{
+	const struct fuse_init_in *in =
+		(const void *)(s->memory->init + sizeof(struct fuse_in_header));
+	struct fuse_init_out *out = body->iov_base;
+
+	if (body->iov_len != sizeof(*out) || !s->o.writable)
+		return;
+	out->flags &= ~(uint32_t)FUSE_HANDLE_KILLPRIV;
+	out->flags |= in->flags & FUSE_HANDLE_KILLPRIV_V2;
+}
+
+static size_t flatten(char *to, size_t room, const struct iovec *iov, int n)
+{
+	size_t len = 0;
+	int i;
+
+	for (i = 0; i < n; len += iov[i++].iov_len) {
+		assert(len + iov[i].iov_len <= room);
+		memcpy(to + len, iov[i].iov_base, iov[i].iov_len);
+	}
+	return len;
+}
+
+/*
+ * The first process keeps and sends the answer; a later one compares, and sends
+ * it if its predecessor may not have: if it had, the kernel says ENOENT.
+ */
+static ssize_t answer_init(struct session *s, int fd, struct iovec *iov, int n)
+{
+	struct memory *m = s->memory;
+	char answer[INIT_MAX];
+	const size_t head = sizeof(struct fuse_out_header);
+	size_t len;
+
+	ask_for_passthrough(s, &iov[n - 1]);
+	ask_for_direct_mmap(s, &iov[n - 1]);
+	ask_for_writing(s, &iov[n - 1]);
+	len = flatten(answer, sizeof(answer), iov, n);
+	if (m->answer_len &&
+	    (m->answer_len != len ||
+	     memcmp(m->answer + head, answer + head, len - head) != 0)) {
+		s->refused = true;
+		return (ssize_t)len;
+	}
+	if (m->answer_len)
+		return (ssize_t)len;
+	if (writev(fd, iov, n) < 0 && !(s->replaying && errno == ENOENT))
+		return -1;
+	memcpy(m->answer, answer, len);
+	atomic_signal_fence(memory_order_seq_cst);
+	m->answer_len = (uint32_t)len;
+	s->journaled = !kernel_resends(s);
+	if (s->journaled)
+		log_info("requests are kept over restarts by ourselves",
+			 "why=\"%s\"", "the kernel cannot resend");
+	if (s->o.mounted)
+		s->o.mounted(s->o.owner);
+	return (ssize_t)len;
+}
+
+/* Any thread. */
+static ssize_t io_writev(int fd, struct iovec *iov, int n, void *userdata)
+{
+	struct session *s = userdata;
+	const struct fuse_out_header *head = iov[0].iov_base;
+	ssize_t rv;
+
+	if (!s->memory->answer_len || s->replaying)
+		if ((head->unique & ~UNIQUE_RESENT) == init_unique(s))
+			return answer_init(s, fd, iov, n);
+	rv = writev(fd, iov, n);
+	if (!head->unique || (head->unique & UNIQUE_INTERRUPT))
+		return rv; /* a notification; or "ask again" to INTERRUPT */
+	if (s->journaled)
+		journal_forget(&s->memory->journal, s->long_requests,
+			       head->unique);
+	if (head->error && head->error != -ENOENT && head->error != -ENOSYS)
+		metric_add(METRIC_upcall_errors, 1);
+	atomic_fetch_sub(&s->in_flight, 1);
+	return rv;
+}
+
+/* Never called: we read ourselves. */
+static ssize_t io_read(int fd, void *buf, size_t len,
+		       void *userdata ATTR_UNUSED)
+{
+	return read(fd, buf, len);
+}
+
+static const enum metric upcalls[] = {
+	[FUSE_LOOKUP] = METRIC_upcalls_lookup,
+	[FUSE_FORGET] = METRIC_upcalls_forget,
+	[FUSE_BATCH_FORGET] = METRIC_upcalls_forget,
+	[FUSE_GETATTR] = METRIC_upcalls_getattr,
+	[FUSE_READLINK] = METRIC_upcalls_readlink,
+	[FUSE_OPEN] = METRIC_upcalls_open,
+	[FUSE_READ] = METRIC_upcalls_read,
+	[FUSE_RELEASE] = METRIC_upcalls_release,
+	[FUSE_STATFS] = METRIC_upcalls_statfs,
+	[FUSE_OPENDIR] = METRIC_upcalls_opendir,
+	[FUSE_READDIR] = METRIC_upcalls_readdir,
+	[FUSE_READDIRPLUS] = METRIC_upcalls_readdirplus,
+	[FUSE_RELEASEDIR] = METRIC_upcalls_releasedir,
+	[FUSE_GETXATTR] = METRIC_upcalls_getxattr,
+	[FUSE_LISTXATTR] = METRIC_upcalls_listxattr,
+	[FUSE_ACCESS] = METRIC_upcalls_access,
+	[FUSE_FLUSH] = METRIC_upcalls_flush,
+	[FUSE_INTERRUPT] = METRIC_upcalls_interrupt,
+	[FUSE_IOCTL] = METRIC_upcalls_ioctl,
+	[FUSE_WRITE] = METRIC_upcalls_write,
+};
+
+static void count(const struct fuse_in_header *head)
+{
+	enum metric m =
+		head->opcode < ARRAY_SIZE(upcalls) ? upcalls[head->opcode] : 0;
+
+	metric_add(m ? m : METRIC_upcalls_other, 1);
+	if (head->unique & UNIQUE_RESENT)
+		metric_add(METRIC_upcalls_resent, 1);
+}
+
+/* FORGETs have no answer; an INTERRUPT has one only if it comes too early. */
+static bool is_answered(const struct fuse_in_header *head)
+{
+	return head->opcode != FUSE_FORGET &&
+	       head->opcode != FUSE_BATCH_FORGET &&
+	       head->opcode != FUSE_INTERRUPT;
+}
+
+static void keep_init(struct session *s, const void *request, size_t len)
+{
+	assert(len <= INIT_MAX);
+	memcpy(s->memory->init, request, len);
+	atomic_signal_fence(memory_order_seq_cst);
+	s->memory->init_len = (uint32_t)len;
+}
+
+/* The kernel refuses writes by itself, but not if somebody remounted what is
+ * read-only. */
+static bool is_write(const struct fuse_in_header *head)
+{
+	switch (head->opcode) {
+	case FUSE_SETATTR:
+	case FUSE_SYMLINK:
+	case FUSE_MKNOD:
+	case FUSE_MKDIR:
+	case FUSE_UNLINK:
+	case FUSE_RMDIR:
+	case FUSE_RENAME:
+	case FUSE_LINK:
+	case FUSE_WRITE:
+	case FUSE_SETXATTR:
+	case FUSE_REMOVEXATTR:
+	case FUSE_CREATE:
+	case FUSE_FALLOCATE:
+	case FUSE_RENAME2:
+	case FUSE_COPY_FILE_RANGE:
+	case FUSE_TMPFILE:
+		return true;
+	default:
+		return false;
+	}
+}
+
+void session_refuse(struct session *s, const void *request, int refusal)
+{
+	struct fuse_out_header out = {
+		.len = sizeof(out),
+		.error = -refusal,
+		.unique = head_of(request)->unique,
+	};
+	struct iovec iov = { &out, sizeof(out) };
+
+	io_writev(s->device, &iov, 1, s);
+}
+
+void session_handle(struct session *s, void *request, size_t len)
+{
+	const struct fuse_buf buf = { .mem = request, .size = len };
+
+	s->request = head_of(request);
+	fuse_session_process_buf(s->fuse, &buf);
+}
+
+/* A request, just read or found in the journal. */
+static void process(struct session *s, void *request, size_t len)
+{
+	const struct fuse_in_header *head = head_of(request);
+
+	count(head);
+	if (head->opcode == FUSE_INIT)
+		keep_init(s, request, len);
+	else if (is_answered(head))
+		atomic_fetch_add(&s->in_flight, 1);
+	if (!s->o.writable && is_write(head))
+		session_refuse(s, request, EROFS);
+	else if (len < head->len) /* the journal had no room for it */
+		session_refuse(s, request, EIO);
+	else if (!s->o.screen || !s->o.screen(s->o.owner, s, request, len))
+		session_handle(s, request, len);
+}
+
+static void on_readable(void *owner, int fd, unsigned events ATTR_UNUSED)
+{
+	struct session *s = owner;
+	struct memory *m = s->memory;
+	ssize_t n;
+	int i;
+
+	for (i = 0; i < DRAIN && s->watch; i++) {
+		n = read(fd, m->rx, sizeof(m->rx));
+		if (n < 0 && (errno == EINTR || errno == ENOENT))
+			continue; /* ENOENT: was taken back meanwhile */
+		if (n < 0 && errno == EAGAIN) {
+			if (s->o.drained)
+				s->o.drained(s->o.owner);
+			break;
+		}
+		if (n < (ssize_t)sizeof(struct fuse_in_header)) {
+			if (n >= 0 || errno != ENODEV)
+				log_error("cannot read requests",
+					  "n=%zd errno=%d", n, errno);
+			session_stop(s);
+			s->o.ended(s->o.owner);
+			break;
+		}
+		if (s->journaled && is_answered(head_of(m->rx)))
+			journal_keep(&m->journal, s->long_requests, m->rx,
+				     (size_t)n);
+		process(s, m->rx, (size_t)n);
+	}
+	metric_set(METRIC_upcalls_in_flight, atomic_load(&s->in_flight));
+}
+
+/* libfuse wants an INIT first; the kernel says it once. */
+static int replay_init(struct session *s, struct err *err)
+{
+	struct memory *m = s->memory;
+	const struct fuse_buf buf = { .mem = m->init, .size = m->init_len };
+
+	s->replaying = true;
+	fuse_session_process_buf(s->fuse, &buf);
+	s->replaying = false;
+	s->journaled = !kernel_resends(s);
+	if (s->refused)
+		return err_set(err, -EPROTO,
+			       "the mountpoint was made by another version of "
+			       "this program: unmount it and mount it again");
+	return 0;
+}
+
+static void replay_one(void *owner, void *request, size_t len)
+{
+	process(owner, request, len);
+}
+
+/* What our predecessor left unanswered comes again, once. */
+static void take_over(struct session *s)
+{
+	const struct fuse_out_header ask = {
+		.len = sizeof(ask),
+		.error = NOTIFY_RESEND,
+	};
+	struct memory *m = s->memory;
+	const struct fuse_in_header *rx = head_of(m->rx);
+
+	if (!m->init_len && rx->len && rx->opcode == FUSE_INIT)
+		process(s, m->rx, rx->len); /* was read, and no more */
+	if (s->journaled) {
+		if (rx->len && is_answered(rx) && rx->opcode != FUSE_INIT)
+			journal_keep_if_new(&m->journal, s->long_requests,
+					    m->rx, rx->len);
+		journal_replay(&m->journal, s->long_requests, replay_one, s);
+	} else if (write(s->device, &ask, sizeof(ask)) < 0) {
+		log_warn("cannot have requests sent again", "errno=%d", errno);
+	}
+}
+
+static int map_memory(struct session *s, struct err *err)
+{
+	struct memory *m;
+	struct stat st;
+	unsigned i;
+
+	if (fstat(s->o.memory, &st) || (st.st_size < (off_t)sizeof(*m) &&
+					ftruncate(s->o.memory, sizeof(*m))))
+		return err_set(err, -errno, "memory of the mountpoint: %m");
+	m = mmap(NULL, sizeof(*m), PROT_READ | PROT_WRITE,
+		 MAP_SHARED | MAP_POPULATE, s->o.memory, 0);
+	if (m == MAP_FAILED)
+		return err_set(err, -errno, "memory of the mountpoint: %m");
+	if (m->magic && m->magic != MEMORY_MAGIC)
+		return err_set(err, -EPROTO,
+			       "the mountpoint was made by another version of "
+			       "this program: unmount it and mount it again");
+	m->magic = MEMORY_MAGIC;
+	s->memory = m;
+	if (s->o.writable)
+		s->long_requests =
+			memory_file_map(s->o.memory, MEMORY_LONG_REQUESTS,
+					sizeof(*s->long_requests));
+	while (!m->client)
+		secret_random(&m->client, sizeof(m->client));
+	for (i = 0; i < CHANGES; i++)
+		if (m->changes[i] > s->inherited)
+			s->inherited = m->changes[i];
+	return 0;
+}
+
+static int open_fuse(struct session *s, struct err *err)
+{
+	static const struct fuse_custom_io io = {
+		.read = io_read,
+		.writev = io_writev,
+	};
+	char name[] = "acached";
+	char *argv[] = { name, NULL };
+	struct fuse_args args = FUSE_ARGS_INIT(1, argv);
+	int flags = fcntl(s->device, F_GETFL);
+
+	if (flags < 0 || fcntl(s->device, F_SETFL, flags | O_NONBLOCK))
+		return err_set(err, -errno, "/dev/fuse: %m");
+	s->fuse = fuse_session_new(&args, s->o.ops, sizeof(*s->o.ops), s);
+	if (!s->fuse)
+		return err_set(err, -EINVAL, "libfuse refuses to start");
+	return fuse_session_custom_io(s->fuse, &io, s->device)
+		       ? err_set(err, -EINVAL, "libfuse refuses to start")
+		       : 0;
+}
+
+int session_new(struct session **out, struct loop *loop,
+		const struct session_options *o, struct err *err)
+{
+	struct session *s = mem_alloc(sizeof(*s));
+	int rv;
+
+	s->loop = loop;
+	s->device = o->device;
+	s->o = *o;
+	rv = map_memory(s, err);
+	if (!rv)
+		rv = open_fuse(s, err);
+	if (!rv && s->memory->init_len)
+		rv = replay_init(s, err);
+	if (rv)
+		return rv; /* and the process ends: nothing may be closed */
+	if (o->starts > 0)
+		take_over(s);
+	s->watch = watch_new(loop, s->device, on_readable, s);
+	watch_set(s->watch, WATCH_READ);
+	*out = s;
+	return 0;
+}
+
+void session_stop(struct session *s)
+{
+	if (s->watch)
+		watch_free(s->watch);
+	s->watch = NULL;
+}
+
+/* No pages go if `off` is negative; with `len` 0 all from there on. */
+static bool invalidate(int device, fuse_ino_t node, int64_t off, int64_t len)
+{
+	const struct {
+		struct fuse_out_header head;
+		struct fuse_notify_inval_inode_out inval;
+	} notice = {
+		{ .len = sizeof(notice), .error = FUSE_NOTIFY_INVAL_INODE },
+		{ .ino = node, .off = off, .len = len },
+	};
+
+	return write(device, &notice, sizeof(notice)) >= 0;
+}
+
+bool session_expire_attrs(int device, fuse_ino_t node)
+{
+	return invalidate(device, node, -1, 0);
+}
+
+void session_drop_listing(int device, fuse_ino_t dir)
+{
+	invalidate(device, dir, 0, 0);
+}
+
+void session_drop_pages(int device, fuse_ino_t node, uint64_t offset,
+			uint64_t len)
+{
+	invalidate(device, node, (int64_t)offset, (int64_t)len);
+}

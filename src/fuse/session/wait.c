@@ -1,0 +1,145 @@
+#include "fuse/session/wait.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { LOOK_MS = 50, WATCH_MS = 500 };
+
+#define BIT(sig) (UINT64_C(1) << ((sig)-1))
+
+/* Which people and their tools send to end what hangs, also where the program
+ * has a handler: that is to run now. */
+#define ENDING (BIT(SIGKILL) | BIT(SIGINT) | BIT(SIGTERM))
+
+/* Which end no program that has no handler for them. */
+#define HARMLESS                                                     \
+	(BIT(SIGCHLD) | BIT(SIGCONT) | BIT(SIGURG) | BIT(SIGWINCH) | \
+	 BIT(SIGSTOP) | BIT(SIGTSTP) | BIT(SIGTTIN) | BIT(SIGTTOU))
+
+static uint64_t mask(const char *line, const char *name)
+{
+	const size_t len = strlen(name);
+
+	return strncmp(line, name, len) ? 0 : strtoull(line + len, NULL, 16);
+}
+
+/* A signal that ends the program is pending as SIGKILL in each thread.  The
+ * line of groups may be long: it comes in pieces, which are no names. */
+static bool is_ended_by(FILE *status, uint64_t ending)
+{
+	uint64_t pending = 0, held = 0, handled = 0;
+	bool gone = true;
+	char line[256];
+
+	while (fgets(line, sizeof(line), status)) {
+		gone = false;
+		pending |= mask(line, "SigPnd:") | mask(line, "ShdPnd:");
+		held |= mask(line, "SigBlk:") | mask(line, "SigIgn:");
+		handled |= mask(line, "SigCgt:");
+	}
+	pending &= ~held;
+	return gone || (pending & ending) || (pending & ~HARMLESS & ~handled);
+}
+
+bool wait_is_ended_by(FILE *status)
+{
+	return is_ended_by(status, ENDING);
+}
+
+/* Who cannot be looked at (another pid namespace, a thread that has ended) is
+ * taken at the kernel's word, unless the wait is steadfast. */
+static bool should_end(const struct wait *w)
+{
+	char path[32];
+	FILE *status;
+	bool ended;
+
+	if (w->binding)
+		return false;
+	snprintf(path, sizeof(path), "/proc/%d/status", w->pid);
+	status = w->pid > 0 ? fopen(path, "re") : NULL;
+	if (!status)
+		return w->interrupted && !w->steadfast;
+	ended = is_ended_by(status, w->steadfast ? 0 : ENDING) &&
+		(w->interrupted || !ferror(status));
+	fclose(status);
+	return ended;
+}
+
+fuse_req_t wait_take(struct wait *w)
+{
+	return atomic_exchange(&w->req, NULL);
+}
+
+static void look(struct timer *t)
+{
+	struct wait *w = container_of(t, struct wait, timer);
+	fuse_req_t req;
+
+	if (!should_end(w)) {
+		loop_timer_start(w->loop, t,
+				 w->interrupted ? LOOK_MS : WATCH_MS, look);
+		return;
+	}
+	/* The answer is due at once, however long the cancelling takes. */
+	req = wait_take(w);
+	if (!req)
+		return;
+	fuse_reply_err(req, EINTR);
+	if (w->begun)
+		w->cancel(w);
+}
+
+static void on_interrupt(fuse_req_t req ATTR_UNUSED, void *owner)
+{
+	struct wait *w = owner;
+
+	w->interrupted = true;
+	loop_timer_stop(&w->timer);
+	if (!w->starting)
+		look(&w->timer);
+}
+
+bool wait_init(struct wait *w, struct loop *loop, fuse_req_t req,
+	       void (*cancel)(struct wait *w))
+{
+	w->req = req;
+	w->loop = loop;
+	w->cancel = cancel;
+	w->pid = fuse_req_ctx(req)->pid;
+	w->begun = w->interrupted = false;
+	list_init(&w->timer.link);
+	/* Who answers within it frees what libfuse goes on to use. */
+	w->starting = true;
+	fuse_req_interrupt_func(req, on_interrupt, w);
+	w->starting = false;
+	if (w->interrupted)
+		look(&w->timer);
+	return w->req != NULL;
+}
+
+void wait_begun(struct wait *w)
+{
+	w->begun = true;
+	if (w->interrupted && list_empty(&w->timer.link))
+		loop_timer_start(w->loop, &w->timer, LOOK_MS, look);
+}
+
+void wait_read_begun(struct wait *w, int flags)
+{
+	wait_begun(w);
+	if ((flags & O_DIRECT) && list_empty(&w->timer.link))
+		loop_timer_start(w->loop, &w->timer, WATCH_MS, look);
+}
+
+void wait_over(struct wait *w)
+{
+	loop_timer_stop(&w->timer);
+	w->begun = false;
+}

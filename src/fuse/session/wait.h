@@ -1,0 +1,53 @@
+/*
+ * A request of the kernel that waits for others, and may be interrupted.
+ *
+ * The kernel says INTERRUPT for any signal, once a request, and for a debugger.
+ * What kills the program is answered with EINTR at once, and so are SIGINT and
+ * SIGTERM, which it may have asked for to end the wait.  All others wait until
+ * the bytes have come, as for a file on a disk: those that the program handles
+ * (timers, profilers, Go's runtime), Ctrl-Z, SIGCONT.  Then the program is
+ * looked at now and then, since the kernel will not tell of the next signal.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdio.h>
+
+#include "fuse/session/session.h"
+
+/* Embed it in the request. */
+struct wait {
+	_Atomic fuse_req_t req; /* to be answered; NULL: it was */
+	/* Set before wait_init(): only the end of the program ends the wait. */
+	bool steadfast;
+	bool binding; /* While this is set, not even that does. */
+
+	/* private */
+	struct loop *loop;
+	void (*cancel)(struct wait *w);
+	struct timer timer;
+	int pid;
+	bool starting, begun, interrupted;
+};
+
+/*
+ * `cancel` is called after EINTR was answered, if wait_begun() had been called;
+ * what was begun then still ends as usual.  False: interrupted already.
+ */
+bool wait_init(struct wait *w, struct loop *loop, fuse_req_t req,
+	       void (*cancel)(struct wait *w)) MUST_CHECK;
+/* Something was begun that `cancel` can end. */
+void wait_begun(struct wait *w);
+/* The same for a READ of a file with these `flags` of open(2).  With O_DIRECT
+ * the kernel sends many at once, interrupts none, and lets no signal end the
+ * program before all are answered.  So it is looked at unasked. */
+void wait_read_begun(struct wait *w, int flags);
+/* It has ended, before w->req is answered. */
+void wait_over(struct wait *w);
+/* On any thread: the request is the caller's to answer, unless it is NULL. */
+fuse_req_t wait_take(struct wait *w);
+
+/* Whether the signals that are pending for a thread should end its wait.
+ * `status` is its /proc/PID/status; an empty one is of a thread that has ended.
+ */
+bool wait_is_ended_by(FILE *status);

@@ -1,0 +1,146 @@
+#include "fuse/write/commit_on_close.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <sched.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "base/mem.h"
+#include "fuse/write/write_handle.h"
+
+enum {
+	SHELL_FDS = 10,
+	/* A process in execve(2) cannot be looked at until its close ends. */
+	LOOK_MS = 500,
+};
+
+/* A look at the descriptors of a process, on a pool. */
+struct look {
+	struct fs *fs;
+	fuse_ino_t node;
+	uint64_t ino;
+	pid_t pid;
+	fs_done_fn done; /* NULL: the close has gone on */
+	void *arg;
+	struct task task;
+	struct timer limit;
+};
+
+void closing_note_author(struct fs *fs, fuse_ino_t node, pid_t pid)
+{
+	struct node *n = nodes_get(&fs->nodes, node);
+	unsigned i;
+
+	if (!n)
+		return;
+	if (!n->pen || !pen_is_dirty(n->pen))
+		n->n_authors = 0;
+	for (i = 0; i < n->n_authors && i < NODE_AUTHORS; i++)
+		if (n->authors[i] == pid)
+			return;
+	if (n->n_authors < NODE_AUTHORS)
+		n->authors[n->n_authors] = pid;
+	if (n->n_authors <= NODE_AUTHORS)
+		n->n_authors++;
+}
+
+/* No signal is sent. */
+static bool is_thread_of(pid_t process, pid_t thread)
+{
+	return tgkill(process, thread, 0) == 0 || errno != ESRCH;
+}
+
+/* Of a thread that has ended nothing can be told, nor of the kernel's own. */
+static bool is_bystander(const struct node *n, pid_t pid)
+{
+	unsigned i;
+
+	if (pid <= 0 || !n->n_authors || n->n_authors > NODE_AUTHORS)
+		return false;
+	for (i = 0; i < n->n_authors; i++)
+		if (n->authors[i] <= 0 || is_thread_of(pid, n->authors[i]) ||
+		    sched_getscheduler(n->authors[i]) < 0)
+			return false;
+	return is_thread_of(pid, pid);
+}
+
+/* Asks no file system, and so not this one. */
+static bool identify(const char *path, struct statx *out)
+{
+	return statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, STATX_INO, out) == 0;
+}
+
+/* Whether it has the file open for writing: the link's mode tells that. */
+static ssize_t look_on_pool(struct task *t)
+{
+	const struct look *l = container_of(t, struct look, task);
+	struct statx ours, its;
+	struct stat link;
+	char path[48];
+	int fd;
+
+	if (!identify(l->fs->o.mountpoint, &ours))
+		return false;
+	for (fd = 0; fd < SHELL_FDS; fd++) {
+		snprintf(path, sizeof(path), "/proc/%d/fd/%d", l->pid, fd);
+		if (lstat(path, &link) == 0 && (link.st_mode & S_IWUSR) &&
+		    identify(path, &its) && its.stx_ino == l->ino &&
+		    its.stx_dev_major == ours.stx_dev_major &&
+		    its.stx_dev_minor == ours.stx_dev_minor)
+			return true;
+	}
+	return false;
+}
+
+static void on_look_too_long(struct timer *t)
+{
+	struct look *l = container_of(t, struct look, limit);
+
+	fs_commit(l->fs, l->node, l->done, l->arg);
+	l->done = NULL;
+}
+
+static void on_looked(struct task *t)
+{
+	struct look *l = container_of(t, struct look, task);
+
+	loop_timer_stop(&l->limit);
+	if (l->done && t->status > 0)
+		l->done(l->arg, 0);
+	else if (l->done)
+		fs_commit(l->fs, l->node, l->done, l->arg);
+	free(l);
+}
+
+void closing_commit(struct fs *fs, fuse_ino_t node, pid_t pid, fs_done_fn done,
+		    void *arg)
+{
+	struct node *n = nodes_get(&fs->nodes, node);
+	const bool dirty = n && n->pen && pen_is_dirty(n->pen);
+	struct look *l;
+
+	if (dirty && is_bystander(n, pid)) {
+		done(arg, 0);
+		return;
+	}
+	if (!dirty || !n->s.anew || n->s.size || pid <= 0 ||
+	    !fs->o.mountpoint) {
+		if (dirty) /* its author may close no more, and this may fail */
+			n->n_authors = NODE_AUTHORS + 1;
+		fs_commit(fs, node, done, arg);
+		return;
+	}
+	l = mem_alloc(sizeof(*l));
+	*l = (struct look){ .fs = fs,
+			    .node = node,
+			    .ino = n->s.ino,
+			    .pid = pid,
+			    .done = done,
+			    .arg = arg };
+	list_init(&l->limit.link);
+	loop_timer_start(fs->loop, &l->limit, LOOK_MS, on_look_too_long);
+	workpool_submit(fs->slow, fs->loop, &l->task, look_on_pool, on_looked);
+}

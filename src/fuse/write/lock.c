@@ -1,0 +1,375 @@
+/*
+ * When all goes well: a request that may give something up has the file
+ * committed; then the lock is tried, and waited for if the program wants that;
+ * and if it is got the node is brought to the latest version, after that by
+ * which the file is being written if that is another.
+ *
+ * Only the wait for another holder ends by any signal; all else goes on until
+ * the program has ended.  A commit that fails is the answer, but keeps nobody
+ * from unlocking.
+ *
+ * The kernel unlocks nothing when files are closed.  So a FLUSH ends the locks
+ * of fcntl(2) that the process has on the file, and a RELEASE all that were
+ * taken through its handle.  Handles that only read have no FLUSH.
+ */
+#include "fuse/write/lock.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/file.h>
+
+#include "base/mem.h"
+#include "client/locks.h"
+#include "fuse/coherence/revalidate.h"
+#include "fuse/session/memory_file.h"
+#include "fuse/session/wait.h"
+#include "fuse/write/write_handle.h"
+
+/* The handlers that ours stand before. */
+static struct fuse_lowlevel_ops inner;
+
+struct locking {
+	struct fs *fs;
+	struct wait wait; /* its `req` is NULL when the program has ended */
+	fuse_ino_t node;
+	struct lock_op op;
+	bool sleeps;         /* until the lock can be had */
+	enum lock_type type; /* that is wanted */
+	bool running;        /* `op` is */
+	int failure;         /* of the commit before an unlock */
+	struct fuse_file_info fi;
+};
+
+static void locking_end(struct locking *k, int code)
+{
+	fuse_req_t req = k->wait.req;
+
+	wait_over(&k->wait);
+	if (req && k->op.verb == LOCKS_RELEASE) {
+		fuse_req_interrupt_func(req, NULL, NULL);
+		inner.release(req, k->node, &k->fi);
+	} else if (req && (!code || code == -EAGAIN || code == -ENOLCK)) {
+		fuse_reply_err(req, -code);
+	} else if (req) {
+		fs_reply_error(req, k->node, "lock", code, NULL);
+	}
+	free(k);
+}
+
+static void run(struct locking *k, enum lock_verb verb, enum lock_type type,
+		void (*done)(struct lock_op *op, int code))
+{
+	if (!k->wait.req && type != LOCK_NONE) {
+		locking_end(k, -EINTR);
+		return;
+	}
+	k->op.verb = verb;
+	k->op.lock.range.type = type;
+	k->op.done = done;
+	k->running = true;
+	locks_run(k->fs->locks, &k->op);
+}
+
+static struct locking *locking_of(struct lock_op *op)
+{
+	struct locking *k = container_of(op, struct locking, op);
+
+	k->running = false;
+	return k;
+}
+
+static void on_cancel(struct wait *w)
+{
+	struct locking *k = container_of(w, struct locking, wait);
+
+	if (k->running)
+		locks_cancel(&k->op);
+}
+
+/* ---- the steps of a request ---- */
+
+static void on_unlocked(struct lock_op *op, int code)
+{
+	struct locking *k = locking_of(op);
+
+	locking_end(k, k->failure ? k->failure : code);
+}
+
+/* Who cannot be shown the latest version must not believe to have the lock. */
+static void on_refreshed(void *arg, int result)
+{
+	struct locking *k = arg;
+
+	k->failure = result < 0 ? result : 0;
+	if (k->failure)
+		run(k, LOCKS_TRY, LOCK_NONE, on_unlocked);
+	else
+		locking_end(k, 0);
+}
+
+/* The leases may not have told yet that an earlier holder has committed, or has
+ * removed the file: then the lock comes with no version. */
+static void refresh(struct locking *k, fuse_ino_t node, fs_done_fn done)
+{
+	const uint64_t version = fs_id(k->fs, node);
+
+	if (k->op.version != version) {
+		leases_doubt(k->fs->leases, version);
+		session_expire_attrs(k->fs->o.device, node);
+	}
+	fs_refresh(k->fs, node, done, k);
+}
+
+static void on_pen_refreshed(void *arg, int result)
+{
+	struct locking *k = arg;
+
+	if (result < 0)
+		on_refreshed(k, result);
+	else
+		refresh(k, k->node, on_refreshed);
+}
+
+static void on_locked(struct lock_op *op, int code)
+{
+	struct locking *k = locking_of(op);
+	const fuse_ino_t written = pen_node(k->fs, k->node);
+
+	if (code)
+		locking_end(k, code);
+	else if (written != k->node)
+		refresh(k, written, on_pen_refreshed);
+	else
+		refresh(k, k->node, on_refreshed);
+}
+
+static void on_signal(fuse_req_t req ATTR_UNUSED, void *arg)
+{
+	on_cancel(&((struct locking *)arg)->wait);
+}
+
+static void sleep_for_lock(struct lock_op *op, int code ATTR_UNUSED)
+{
+	struct locking *k = locking_of(op);
+	fuse_req_t req = k->wait.req;
+
+	wait_over(&k->wait);
+	run(k, LOCKS_WAIT, k->type, on_locked);
+	if (req)
+		fuse_req_interrupt_func(req, on_signal, k);
+}
+
+/* flock(2) gives up a shared lock before it waits for an exclusive one: else
+ * two holders would wait for each other. */
+static void on_tried(struct lock_op *op, int code)
+{
+	struct locking *k = locking_of(op);
+
+	if (code != -EAGAIN || !k->sleeps)
+		on_locked(op, code);
+	else if (op->lock.range.flock)
+		run(k, LOCKS_TRY, LOCK_NONE, sleep_for_lock);
+	else
+		sleep_for_lock(op, 0);
+}
+
+static void on_committed(void *arg, int result)
+{
+	struct locking *k = arg;
+
+	k->failure = result < 0 ? result : 0;
+	if (k->type == LOCK_NONE)
+		run(k, k->op.verb, LOCK_NONE, on_unlocked);
+	else if (k->failure)
+		locking_end(k, k->failure);
+	else
+		run(k, LOCKS_TRY, k->type, on_tried);
+}
+
+static void on_tested(struct lock_op *op, int code)
+{
+	struct locking *k = locking_of(op);
+	const struct range_lock *r = &op->in_the_way.range;
+	struct flock found = { .l_type = F_UNLCK };
+	fuse_req_t req = code && code != -EAGAIN ? NULL : wait_take(&k->wait);
+
+	if (code == -EAGAIN)
+		found = (struct flock){
+			.l_type = r->type == LOCK_SHARED ? F_RDLCK : F_WRLCK,
+			.l_start = (off_t)r->first,
+			.l_len = r->last == INT64_MAX
+					 ? 0
+					 : (off_t)(r->last - r->first + 1),
+			.l_pid = (pid_t)op->in_the_way.pid,
+		};
+	if (req)
+		fuse_reply_lock(req, &found);
+	locking_end(k, code);
+}
+
+/* ---- handlers ---- */
+
+static struct lock_op op_of(fuse_req_t req, fuse_ino_t node,
+			    const struct fuse_file_info *fi,
+			    const struct flock *l)
+{
+	const struct range_lock range = {
+		.ino = fs_ino(fs_of(req), node),
+		.first = (uint64_t)l->l_start,
+		.last = l->l_len ? (uint64_t)(l->l_start + (l->l_len - 1))
+				 : INT64_MAX,
+		.type = l->l_type == F_UNLCK   ? LOCK_NONE
+			: l->l_type == F_RDLCK ? LOCK_SHARED
+					       : LOCK_EXCLUSIVE,
+	};
+
+	return (struct lock_op){
+		.verb = LOCKS_TRY,
+		.lock = { .range = range,
+			  .owner = fi->lock_owner,
+			  .handle = fi->fh,
+			  .pid = (uint32_t)l->l_pid },
+	};
+}
+
+static void locking_start(fuse_req_t req, fuse_ino_t node,
+			  const struct fuse_file_info *fi,
+			  const struct lock_op *op, bool sleeps)
+{
+	struct locking *k = mem_alloc(sizeof(*k));
+
+	k->fs = fs_of(req);
+	k->node = node;
+	k->op = *op;
+	k->fi = *fi;
+	k->sleeps = sleeps;
+	k->type = op->lock.range.type;
+	k->wait.steadfast = true;
+	if (wait_init(&k->wait, k->fs->loop, req, on_cancel))
+		wait_begun(&k->wait);
+	if (op->verb == LOCKS_TEST)
+		run(k, LOCKS_TEST, k->type, on_tested);
+	else if (k->type == LOCK_EXCLUSIVE)
+		run(k, LOCKS_TRY, k->type, on_tried);
+	else
+		fs_commit(k->fs, node, on_committed, k);
+}
+
+static void lock_getlk(fuse_req_t req, fuse_ino_t node,
+		       struct fuse_file_info *fi, struct flock *l)
+{
+	struct lock_op op = op_of(req, node, fi, l);
+
+	op.verb = LOCKS_TEST;
+	locking_start(req, node, fi, &op, false);
+}
+
+/* Without a handle nothing would end the lock. */
+static void set_lock(fuse_req_t req, fuse_ino_t node,
+		     const struct fuse_file_info *fi, const struct lock_op *op,
+		     bool sleeps)
+{
+	if (fi->fh)
+		locking_start(req, node, fi, op, sleeps);
+	else
+		fuse_reply_err(req, ENOLCK);
+}
+
+static void lock_setlk(fuse_req_t req, fuse_ino_t node,
+		       struct fuse_file_info *fi, struct flock *l, int sleeps)
+{
+	const struct lock_op op = op_of(req, node, fi, l);
+
+	set_lock(req, node, fi, &op, sleeps);
+}
+
+static void lock_flock(fuse_req_t req, fuse_ino_t node,
+		       struct fuse_file_info *fi, int how)
+{
+	const struct flock all = { .l_type = how & LOCK_UN   ? F_UNLCK
+					     : how & LOCK_SH ? F_RDLCK
+							     : F_WRLCK };
+	struct lock_op op = op_of(req, node, fi, &all);
+
+	op.lock.range.flock = true;
+	set_lock(req, node, fi, &op, !(how & LOCK_NB));
+}
+
+static const struct flock unlock_all = { .l_type = F_UNLCK };
+
+static void lock_flush(fuse_req_t req, fuse_ino_t node,
+		       struct fuse_file_info *fi)
+{
+	const struct lock_op op = op_of(req, node, fi, &unlock_all);
+
+	if (locks_concern(fs_of(req)->locks, &op))
+		locking_start(req, node, fi, &op, false);
+	else
+		inner.flush(req, node, fi);
+}
+
+static void lock_release(fuse_req_t req, fuse_ino_t node,
+			 struct fuse_file_info *fi)
+{
+	struct lock_op op = op_of(req, node, fi, &unlock_all);
+
+	op.verb = LOCKS_RELEASE;
+	if (locks_concern(fs_of(req)->locks, &op))
+		locking_start(req, node, fi, &op, false);
+	else
+		inner.release(req, node, fi);
+}
+
+/* Answers if locks of the file are lost. */
+static bool refuses(fuse_req_t req, fuse_ino_t node)
+{
+	const struct fs *fs = fs_of(req);
+	const bool lost = locks_lost(fs->locks, fs_ino(fs, node));
+
+	if (lost)
+		fuse_reply_err(req, EIO);
+	return lost;
+}
+
+static void lock_write(fuse_req_t req, fuse_ino_t node, const char *buf,
+		       size_t size, off_t off, struct fuse_file_info *fi)
+{
+	if (!refuses(req, node))
+		inner.write(req, node, buf, size, off, fi);
+}
+
+static void lock_fsync(fuse_req_t req, fuse_ino_t node, int datasync,
+		       struct fuse_file_info *fi)
+{
+	if (!refuses(req, node))
+		inner.fsync(req, node, datasync, fi);
+}
+
+void lock_ops(struct fuse_lowlevel_ops *ops)
+{
+	inner = *ops;
+	ops->getlk = lock_getlk;
+	ops->setlk = lock_setlk;
+	ops->flock = lock_flock;
+	ops->flush = lock_flush;
+	ops->release = lock_release;
+	ops->write = lock_write;
+	ops->fsync = lock_fsync;
+}
+
+uint64_t lock_session(const struct fs *fs, uint64_t ino)
+{
+	return locks_session(fs->locks, ino);
+}
+
+int lock_start(struct fs *fs)
+{
+	void *memory =
+		memory_file_map(fs->o.memory, MEMORY_LOCKS, LOCKS_MEMORY);
+
+	if (!memory)
+		return -errno;
+	fs->locks = locks_new(fs->o.client, memory);
+	return 0;
+}

@@ -1,0 +1,37 @@
+#include "fuse/write/writable.h"
+
+#include <errno.h>
+#include <malloc.h>
+
+#include "fuse/coherence/revalidate.h"
+#include "fuse/write/lock.h"
+#include "fuse/write/write_handle.h"
+
+/* The calls that carry written bytes are on the heap, which keeps so much for
+ * the next ones: the first touch of a page costs more than the copy. */
+#define HEAP_KEEPS (16 << 20)
+
+enum { SLOW_THREADS = 3 };
+
+int writable_start(struct fs *fs, struct fuse_lowlevel_ops *ops,
+		   struct err *err)
+{
+	int rv;
+
+	mallopt(M_MMAP_THRESHOLD, HEAP_KEEPS / 4);
+	mallopt(M_TRIM_THRESHOLD, HEAP_KEEPS);
+	if (workpool_new(&fs->slow, "slow", SLOW_THREADS))
+		return err_set(err, -EAGAIN, "cannot start threads");
+	rv = lock_start(fs);
+	if (!rv)
+		rv = pens_init(fs);
+	if (rv)
+		return err_set(err, rv, "memory of the mountpoint: %s",
+			       err_text(rv));
+	tails_use_pens(fs, &follow_pens);
+	entries_ops(ops);
+	write_ops(ops);
+	lock_ops(ops);
+	ops->setattr = fs_setattr;
+	return 0;
+}

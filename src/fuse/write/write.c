@@ -1,0 +1,598 @@
+/*
+ * Files that are being written: opening, writing, reading, syncing, closing.
+ *
+ * The kernel holds back no written byte except those of mappings.  Appends
+ * bypass its page cache (direct I/O), which keeps each write(2) in one piece
+ * and caches nothing at a stale offset.  So does a write-only descriptor of a
+ * file that nobody has open through the cache, which saves a copy, and so does
+ * every later open of either file.  Before Linux 6.6 a direct descriptor allows
+ * no shared mapping, so only write-only appenders are direct there.
+ */
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/falloc.h>
+#include <unistd.h>
+
+#include "fuse/coherence/name_cache.h"
+#include "fuse/coherence/page_cache.h"
+#include "fuse/coherence/revalidate.h"
+#include "fuse/write/commit_on_close.h"
+#include "fuse/write/writable.h"
+#include "fuse/write/write_handle.h"
+#include "runtime/buffer.h"
+
+static struct node *written_node(fuse_req_t req, fuse_ino_t node)
+{
+	struct node *n = nodes_get(&fs_of(req)->nodes, node);
+
+	return n && n->pen ? n : NULL;
+}
+
+static void answer_done(struct request *r, const void *reply ATTR_UNUSED)
+{
+	if (!setattr_drops_privileges(r))
+		fuse_reply_err(r->req, 0);
+}
+
+/* ---- opening ---- */
+
+static bool goes_direct(const struct request *r, fuse_ino_t node)
+{
+	const struct open_counts opens = open_files_count(&r->fs->open, node);
+	const bool write_only = (r->fi.flags & O_ACCMODE) == O_WRONLY;
+
+	if (!session_maps_direct(r->req))
+		return write_only && (r->fi.flags & O_APPEND);
+	return (r->fi.flags & O_APPEND) || opens.direct_writers ||
+	       (write_only && opens.all == opens.direct &&
+		open_files_knows_all(&r->fs->open));
+}
+
+bool write_take_handle(struct request *r, struct node *n)
+{
+	struct open_files *open = &r->fs->open;
+	struct attr a = node_attr(n);
+	const unsigned how =
+		OPEN_WRITES | (goes_direct(r, n->s.id) ? OPEN_DIRECT : 0);
+
+	a.id = n->s.id;
+	r->fi.fh = open_files_inherited(open, r->unique);
+	if (!r->fi.fh)
+		r->fi.fh = open_files_add(open, &a, (struct backing){ 0 },
+					  r->unique);
+	if (!open_files_how(open, r->fi.fh))
+		open_files_mark(open, r->fi.fh, how);
+	if (!r->fi.fh)
+		return false;
+	retry_end(&r->fs->retries, fuse_req_ctx(r->req)->pid);
+	if (r->fi.flags & (O_TRUNC | O_CREAT))
+		closing_note_author(r->fs, n->s.id, fuse_req_ctx(r->req)->pid);
+	n->s.unopened = false;
+	nodes_save(&r->fs->nodes, n);
+	return true;
+}
+
+void write_reply_open(struct request *r, const struct node *n,
+		      const struct fuse_entry_param *entry)
+{
+	struct open_files *open = &r->fs->open;
+	const bool direct = open_files_how(open, r->fi.fh) & OPEN_DIRECT;
+	/* Then the kernel drops the pages now, and the writes need not. */
+	const bool empties = (direct || (r->fi.flags & O_APPEND)) &&
+			     open_files_count(open, n->s.id).all == 1 &&
+			     open_files_knows_all(open);
+	const struct fuse_file_info fi = {
+		.fh = r->fi.fh,
+		.direct_io = direct,
+		.keep_cache = !n->s.pages_old && !empties,
+	};
+	const int rv = entry ? fuse_reply_create(r->req, entry, &fi)
+			     : fuse_reply_open(r->req, &fi);
+
+	if (empties && !rv)
+		pages_note_empty(r->fs, n->s.id);
+	if ((r->fi.flags & O_TRUNC) && !rv)
+		pages_note_truncation(r->fs, n->s.id);
+	/* It was interrupted, unless a process before has answered: only the
+	 * kernel knows that, and then does not send it again. */
+	if (rv == -ENOENT &&
+	    (r->resent || !open_files_inherited(open, r->unique)))
+		open_files_remove(open, fi.fh);
+}
+
+static void open_ask(struct request *r)
+{
+	follow_to_write(r->fs, r->node, fuse_req_ctx(r->req)->pid,
+			r->fi.flags & O_TRUNC, request_go_on, request_hold(r));
+}
+
+static void open_answer(struct request *r, const void *reply ATTR_UNUSED)
+{
+	struct node *n = nodes_get(&r->fs->nodes, r->node);
+
+	if (write_take_handle(r, n))
+		write_reply_open(r, n, NULL);
+	else
+		fuse_reply_err(r->req, ENFILE);
+}
+
+static void open_privileged(struct request *r, const void *reply);
+
+/* The pen may have ended meanwhile. */
+static void open_dropped(struct request *r, const void *reply)
+{
+	if (written_node(r->req, r->node))
+		open_answer(r, reply);
+	else
+		open_privileged(r, reply);
+}
+
+/* The program must find the length of the version that it has opened. */
+static void open_followed(struct request *r, const void *reply)
+{
+	static const struct request_ops next = { "open", NULL, open_dropped,
+						 NULL };
+	struct node *n = nodes_get(&r->fs->nodes, r->node);
+
+	if (n->dropping && !(r->fi.flags & O_TRUNC)) {
+		r->ops = &next;
+		pages_wait(r->fs, n, request_go_on, request_hold(r));
+	} else {
+		open_answer(r, reply);
+	}
+}
+
+/* The bits go first: a pen without a handle would not wait for the master. */
+static void open_privileged(struct request *r, const void *reply ATTR_UNUSED)
+{
+	static const struct request_ops next = { "open", open_ask,
+						 open_followed, NULL };
+
+	r->ops = &next;
+	open_ask(r);
+}
+
+static void open_begin(struct request *r)
+{
+	if (!setattr_drops_privileges(r))
+		open_privileged(r, NULL);
+}
+
+static void refresh_ask(struct request *r)
+{
+	fs_refresh(r->fs, r->node, request_go_on, request_hold(r));
+}
+
+static void reader_answer(struct request *r, const void *reply ATTR_UNUSED)
+{
+	if (r->resent)
+		passthrough_release(
+			&r->fs->passthrough, r->node,
+			open_files_inherited(&r->fs->open, r->unique));
+	fs_reply_open(r->req, r->node, &r->fi, r->unique);
+}
+
+static void write_open(fuse_req_t req, fuse_ino_t ino,
+		       struct fuse_file_info *fi)
+{
+	static const struct request_ops writer = { "open", open_begin,
+						   open_privileged, NULL };
+	static const struct request_ops reader = { "open", refresh_ask,
+						   reader_answer, NULL };
+	const bool writes =
+		(fi->flags & O_ACCMODE) != O_RDONLY || (fi->flags & O_TRUNC);
+	struct request *r;
+
+	if (!writes && !written_node(req, ino)) {
+		fs_open(req, ino, fi);
+		return;
+	}
+	r = change_new(req, writes ? &writer : &reader, ino, NULL);
+	r->fi = *fi;
+	request_start(r);
+}
+
+/* ---- attributes ---- */
+
+static void getattr_answer(struct request *r, const void *reply ATTR_UNUSED)
+{
+	fuse_req_interrupt_func(r->req, NULL, NULL);
+	fs_getattr(r->req, r->node, NULL);
+}
+
+static void getattr_fail(struct request *r, int code ATTR_UNUSED)
+{
+	const struct attr nothing = { 0 };
+
+	if (nodes_get(&r->fs->nodes, r->node))
+		fs_reply_attr(r->req, r->node, &nothing,
+			      (struct lease_stamp){ 0 });
+	else
+		fuse_reply_err(r->req, ESTALE);
+}
+
+static void reply_removed(fuse_req_t req, const struct attr *a)
+{
+	struct stat st;
+
+	fs_stat(fs_of(req), a, &st);
+	st.st_nlink = 0;
+	fuse_reply_attr(req, &st, 0);
+}
+
+/* The kernel ignores the size in a reply during which the node has moved.  So a
+ * read (which names its handle) first gets the size of the last move, or it
+ * would end at one from before that. */
+static void write_getattr(fuse_req_t req, fuse_ino_t ino,
+			  struct fuse_file_info *fi)
+{
+	static const struct request_ops ops = { "getattr", refresh_ask,
+						getattr_answer, getattr_fail };
+	const struct node *n = nodes_get(&fs_of(req)->nodes, ino);
+	const struct known_name *k = names_get_id(&fs_of(req)->names, ino);
+	const bool stays = n && pages_take_untold_size(fs_of(req), ino) && fi;
+	const struct attr nothing = { 0 };
+
+	if (n && n->pen && known_attrs(fs_of(req), n->s.version))
+		pages_note_size_told(fs_of(req), ino, fuse_req_ctx(req)->pid);
+	if (k && k->removed)
+		reply_removed(req, &k->attr);
+	else if (n && n->s.removed &&
+		 open_files_count(&fs_of(req)->open, ino).all)
+		fs_reply_attr(req, ino, &nothing, (struct lease_stamp){ 0 });
+	else if (n && n->pen && !stays && !pen_is_dirty(n->pen) &&
+		 !known_attrs(fs_of(req), n->s.version))
+		request_start(change_new(req, &ops, ino, NULL));
+	else
+		fs_getattr(req, ino, fi);
+}
+
+/* ---- reading and writing ---- */
+
+/* While the handler runs: the bytes of a write are the kernel's request's. */
+static void work_ask(struct request *r)
+{
+	pen_run(r->fs, r->node, r->work, request_go_on, request_hold(r));
+}
+
+/* Only direct I/O names a lock owner. */
+static bool is_cached(const struct fuse_file_info *fi)
+{
+	return !fi->lock_owner;
+}
+
+static struct pages_io io_of(const struct request *r)
+{
+	return (struct pages_io){
+		.node = r->node,
+		.offset = r->offset,
+		.len = r->size,
+		.thread = fuse_req_ctx(r->req)->pid,
+		.cached = is_cached(&r->fi),
+		.append = r->fi.flags & O_APPEND,
+	};
+}
+
+static void read_ask(struct request *r)
+{
+	const struct pages_io io = io_of(r);
+	const struct pen_work work = { .verb = WRITER_READ,
+				       .offset = r->offset,
+				       .len = r->size,
+				       .buf = r->buffer };
+
+	if (io.cached)
+		pen_run(r->fs, r->node, &work, pages_read_ends,
+			pages_read_begins(r->fs, &io, request_go_on,
+					  request_hold(r)));
+	else
+		pen_run(r->fs, r->node, &work, request_go_on, request_hold(r));
+}
+
+static void read_answer(struct request *r, const void *reply)
+{
+	const int *n = reply;
+
+	fuse_reply_buf(r->req, r->buffer, (size_t)*n);
+}
+
+/* The kernel repeats a failed read-ahead, so that is not worth a warning. */
+static void read_fail(struct request *r, int code)
+{
+	if (code == -EAGAIN)
+		fuse_reply_err(r->req, EIO);
+	else
+		fs_reply_error(r->req, r->node, "read", code, &r->call.err);
+}
+
+static const struct request_ops read_ops = { "read", read_ask, read_answer,
+					     read_fail };
+
+static void read_refreshed(struct request *r, const void *reply ATTR_UNUSED)
+{
+	r->ops = &read_ops;
+	if (written_node(r->req, r->node)) {
+		read_ask(r);
+	} else {
+		fuse_req_interrupt_func(r->req, NULL, NULL);
+		unopened_read(r->req, r->node, r->size, (off_t)r->offset,
+			      &r->fi);
+	}
+}
+
+static void read_not_refreshed(struct request *r, int code ATTR_UNUSED)
+{
+	read_refreshed(r, NULL);
+}
+
+/* No GETATTR comes before a direct read beyond the end, so it looks for a later
+ * version itself. */
+static void write_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
+		       struct fuse_file_info *fi)
+{
+	static const struct request_ops refreshing = { "read", refresh_ask,
+						       read_refreshed,
+						       read_not_refreshed };
+	const struct node *n = written_node(req, ino);
+	struct request *r;
+
+	if (!n) {
+		if (is_cached(fi))
+			pages_note_read(fs_of(req), ino, (uint64_t)off + size);
+		unopened_read(req, ino, size, off, fi);
+		return;
+	}
+	r = change_new(req, &read_ops, ino, NULL);
+	if (!is_cached(fi) && (uint64_t)off + size > n->s.size &&
+	    !pen_is_dirty(n->pen) && !known_attrs(r->fs, n->s.version))
+		r->ops = &refreshing;
+	r->fi = *fi;
+	r->offset = (uint64_t)off;
+	r->size = size;
+	r->buffer = buffer_get(size);
+	request_start(r);
+}
+
+static void write_ask(struct request *r)
+{
+	const struct pages_io io = io_of(r);
+
+	pen_run(r->fs, r->node, r->work, pages_write_ends,
+		pages_write_begins(r->fs, &io, request_go_on, request_hold(r)));
+}
+
+static void write_answer(struct request *r, const void *reply ATTR_UNUSED)
+{
+	fuse_reply_write(r->req, r->size);
+}
+
+static void write_committed(struct request *r, const void *reply ATTR_UNUSED)
+{
+	static const struct request_ops next = { "write", NULL, write_answer,
+						 NULL };
+	const struct pages_io io = io_of(r);
+
+	r->ops = &next;
+	pages_finish_write(r->fs, &io, request_go_on, request_hold(r));
+}
+
+/* With O_SYNC or O_DSYNC an FSYNC follows the last request of a cached write,
+ * so its pieces are committed together.  None follows a direct write. */
+static void write_applied(struct request *r, const void *reply)
+{
+	static const struct request_ops next = { "write", NULL, write_committed,
+						 NULL };
+
+	if (setattr_drops_privileges(r))
+		return;
+	r->ops = &next;
+	if ((r->fi.flags & O_DSYNC) && !is_cached(&r->fi))
+		pen_commit_briefly(r->fs, r->node, request_go_on,
+				   request_hold(r));
+	else
+		write_committed(r, reply);
+}
+
+/* The kernel ends a request at 256 pages.  A cached one also ends with a page
+ * that it fills only in part. */
+static bool write_may_continue(const struct request *r)
+{
+	const uint64_t page = (uint64_t)getpagesize();
+
+	return r->size + page > SESSION_MAX_WRITE ||
+	       (is_cached(&r->fi) && r->offset % page &&
+		(r->offset + r->size) % page == 0);
+}
+
+static void mapped_answer(struct request *r, const void *reply)
+{
+	if (!setattr_drops_privileges(r))
+		write_answer(r, reply);
+}
+
+/* A mapping cannot extend a file.  Its pages reach beyond the end if another
+ * host has made the file shorter. */
+static void write_back_mapping(struct request *r, struct pen_work *work)
+{
+	static const struct request_ops ops = { "write", work_ask,
+						mapped_answer, NULL };
+	const struct node *n = written_node(r->req, r->node);
+
+	if (n && work->offset >= n->s.size) {
+		write_answer(r, NULL);
+		request_free(r);
+		return;
+	}
+	if (n && work->len > n->s.size - work->offset)
+		work->len = n->s.size - work->offset;
+	work->mapped = true;
+	r->ops = &ops;
+	closing_note_author(r->fs, r->node, 0);
+	request_start(r);
+}
+
+static void write_write(fuse_req_t req, fuse_ino_t ino, const char *buf,
+			size_t size, off_t off, struct fuse_file_info *fi)
+{
+	static const struct request_ops ops = { "write", write_ask,
+						write_applied, NULL };
+	struct request *r = change_new(req, &ops, ino, NULL);
+	struct pen_work work = {
+		.verb = WRITER_WRITE,
+		.offset = (uint64_t)off,
+		.len = size,
+		.buf = (void *)(uintptr_t)buf,
+		.unique = r->unique,
+	};
+
+	r->fi = *fi;
+	r->offset = (uint64_t)off;
+	r->size = size;
+	r->work = &work;
+	if (fi->writepage) {
+		write_back_mapping(r, &work);
+		return;
+	}
+	if (fi->flags & O_APPEND)
+		work.verb = WRITER_APPEND;
+	work.may_continue = write_may_continue(r);
+	closing_note_author(r->fs, ino, fuse_req_ctx(req)->pid);
+	request_start(r);
+}
+
+/* ---- fallocate: files are sparse, and no room is set aside ---- */
+
+static void extend_answer(struct request *r, const void *reply ATTR_UNUSED)
+{
+	static const struct request_ops last = { "fallocate", NULL, answer_done,
+						 NULL };
+
+	r->ops = &last;
+	pages_before_extension(r->fs, r->node, r->offset, request_go_on,
+			       request_hold(r));
+}
+
+static void extend_ask(struct request *r)
+{
+	static const struct request_ops last = { "fallocate", NULL,
+						 extend_answer, NULL };
+	const struct pen_work work = { .verb = WRITER_RESIZE,
+				       .offset = r->offset };
+	const struct node *n = nodes_get(&r->fs->nodes, r->node);
+
+	r->ops = &last;
+	if ((r->kind & FALLOC_FL_KEEP_SIZE) || (n && r->offset <= n->s.size))
+		extend_answer(r, NULL);
+	else
+		pen_run(r->fs, r->node, &work, request_go_on, request_hold(r));
+}
+
+static void zeroed_answer(struct request *r, const void *reply ATTR_UNUSED)
+{
+	extend_ask(r);
+}
+
+static void write_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t off,
+			    off_t len, struct fuse_file_info *fi ATTR_UNUSED)
+{
+	enum { ZEROES = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE };
+	static const struct request_ops zero = { "fallocate", work_ask,
+						 zeroed_answer, NULL };
+	static const struct request_ops extend = { "fallocate", extend_ask,
+						   NULL, NULL };
+	const struct node *n = nodes_get(&fs_of(req)->nodes, ino);
+	const uint64_t size = n ? n->s.size : 0,
+		       end = (uint64_t)off + (uint64_t)len;
+	struct pen_work work = { .verb = WRITER_ZERO, .offset = (uint64_t)off };
+	struct request *r;
+
+	if (mode & ~(ZEROES | FALLOC_FL_KEEP_SIZE)) {
+		fuse_reply_err(req, EOPNOTSUPP);
+		return;
+	}
+	if ((mode & ZEROES) && work.offset < size)
+		work.len = (end < size ? end : size) - work.offset;
+	r = change_new(req, work.len ? &zero : &extend, ino, NULL);
+	closing_note_author(r->fs, ino, fuse_req_ctx(req)->pid);
+	r->kind = (unsigned)mode;
+	r->offset = end;
+	r->work = &work;
+	request_start(r);
+}
+
+/* ---- syncing and closing ---- */
+
+static void commit_ask(struct request *r)
+{
+	fs_commit(r->fs, r->node, request_go_on, request_hold(r));
+}
+
+static void flush_ask(struct request *r)
+{
+	closing_commit(r->fs, r->node, fuse_req_ctx(r->req)->pid, request_go_on,
+		       request_hold(r));
+}
+
+static void write_flush(fuse_req_t req, fuse_ino_t ino,
+			struct fuse_file_info *fi)
+{
+	static const struct request_ops ops = { "flush", flush_ask, answer_done,
+						NULL };
+
+	pages_note_thread(fs_of(req), ino, fuse_req_ctx(req)->pid);
+	if (open_files_how(&fs_of(req)->open, fi->fh) & OPEN_WRITES)
+		request_start(change_new(req, &ops, ino, NULL));
+	else
+		fuse_reply_err(req, 0);
+}
+
+/* An earlier commit may have merged, and not waited for the stale pages. */
+static void synced(struct request *r, const void *reply)
+{
+	static const struct request_ops next = { "fsync", NULL, answer_done,
+						 NULL };
+	struct node *n = nodes_get(&r->fs->nodes, r->node);
+
+	r->ops = &next;
+	if (n && n->dropping)
+		pages_wait(r->fs, n, request_go_on, request_hold(r));
+	else
+		answer_done(r, reply);
+}
+
+static void write_fsync(fuse_req_t req, fuse_ino_t ino,
+			int datasync ATTR_UNUSED,
+			struct fuse_file_info *fi ATTR_UNUSED)
+{
+	static const struct request_ops ops = { "fsync", commit_ask, synced,
+						NULL };
+
+	pages_note_thread(fs_of(req), ino, fuse_req_ctx(req)->pid);
+	request_start(change_new(req, &ops, ino, NULL));
+}
+
+static void write_release(fuse_req_t req, fuse_ino_t ino,
+			  struct fuse_file_info *fi)
+{
+	struct fs *fs = fs_of(req);
+	struct node *n = nodes_get(&fs->nodes, ino);
+
+	fs_release(req, ino, fi);
+	if (!n)
+		return;
+	pages_released(fs, n);
+	pen_settle(n);
+}
+
+void write_ops(struct fuse_lowlevel_ops *ops)
+{
+	ops->open = write_open;
+	ops->getattr = write_getattr;
+	ops->read = write_read;
+	ops->write = write_write;
+	ops->fallocate = write_fallocate;
+	ops->flush = write_flush;
+	ops->fsync = write_fsync;
+	ops->release = write_release;
+}

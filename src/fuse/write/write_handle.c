@@ -1,0 +1,651 @@
+/*
+ * When all goes well: an edit gives the node its new time and size, and a
+ * commit its new version.  After each operation the pen sees whether anybody
+ * still needs it.
+ *
+ * The node is saved before the writer does what follows from it, and the next
+ * process takes size and version from the writer.  A last commit that fails is
+ * made again for as long as a role is missing; after any other failure the node
+ * is its last version again.
+ */
+#include "fuse/write/write_handle.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "fuse/coherence/name_cache.h"
+#include "fuse/coherence/page_cache.h"
+#include "fuse/write/lock.h"
+#include "fuse/write/writeback.h"
+#include "fuse/write/writer_memory.h"
+
+#define LOG_MODULE "fuse"
+#include "runtime/log.h"
+
+/* Beyond this the pen that was written to longest ago sheds its memory. */
+#define WEIGHT_MAX (UINT64_C(128) << 20)
+
+struct pens {
+	struct pen_memory memory;
+	size_t n;
+	struct list heavy; /* pens with a weight; who wrote last is last */
+	uint64_t weight;   /* of them all */
+
+	/* Of pens_finish(). */
+	struct fs *fs;
+	size_t finishing; /* commits that are under way */
+	struct task last;
+	bool unmounted;
+	void (*finished)(void *fs);
+};
+
+struct pen {
+	struct fs *fs;
+	struct node *node; /* NULL: that has another, and this one ends */
+	struct writer *writer;
+	struct writeback *writeback;
+	uint32_t memory;
+	uint64_t weight; /* bytes of it that may be touched */
+	struct list heavy;
+	unsigned ops, commits; /* that are under way, and of them commits */
+	/* Edits that were begun, and how many of them before the last commit.
+	 */
+	uint64_t edits, committing;
+	/* Appends wait for commits, after which the end may be another. */
+	struct list appends;
+	bool mapped; /* a mapping was written since the last commit began */
+	bool in_background; /* A background commit is under way. */
+	bool given_up;      /* its last commit has failed */
+	int logged;         /* the failure that the log has last */
+};
+
+struct pen_op {
+	struct writer_op op;
+	struct pen *pen;
+	fs_done_fn done;
+	void *arg;
+	uint64_t unique;   /* of an append */
+	struct list link;  /* in `appends` */
+	void *copy;        /* of its bytes while it is there */
+	uint64_t edits;    /* before a commit */
+	int result;        /* of the edit that waits for a shed */
+	bool briefly;      /* a commit that does not wait for pages */
+	bool may_continue; /* of an edit, as in writeback.h */
+};
+
+static void settle(struct pen *p);
+
+/* ---- operations ---- */
+
+static struct pen_op *op_new(struct pen *p, fs_done_fn done, void *arg)
+{
+	struct pen_op *o = mem_alloc(sizeof(*o));
+
+	o->pen = p;
+	o->done = done;
+	o->arg = arg;
+	p->ops++;
+	return o;
+}
+
+static void op_end(struct pen_op *o, ssize_t result)
+{
+	struct pen *p = o->pen;
+
+	if (result < 0 && result != p->logged && p->node) {
+		p->logged = (int)result;
+		log_warn("writing fails", "ino=%" PRIu64 " error=\"%s\"",
+			 p->node->s.ino,
+			 o->op.err.msg[0] ? o->op.err.msg
+					  : err_text((int)result));
+	}
+	if (o->done)
+		o->done(o->arg, (int)result);
+	free(o->copy);
+	free(o);
+	p->ops--;
+	settle(p);
+}
+
+static void on_read(struct writer_op *op, ssize_t result)
+{
+	op_end(container_of(op, struct pen_op, op), result);
+}
+
+static void set_weight(struct pen *p, uint64_t weight)
+{
+	struct pens *pens = p->fs->pens;
+
+	pens->weight -= p->weight;
+	p->weight = weight < WRITER_MEMORY ? weight : WRITER_MEMORY;
+	pens->weight += p->weight;
+	list_remove(&p->heavy);
+	if (weight)
+		list_push_back(&pens->heavy, &p->heavy);
+}
+
+static void on_shed(struct writer_op *op, ssize_t result)
+{
+	struct pen_op *o = container_of(op, struct pen_op, op);
+
+	if (result == 0) {
+		pen_memory_trim(&o->pen->fs->pens->memory, o->pen->memory);
+		set_weight(o->pen, 0);
+	}
+	op_end(o, o->result);
+}
+
+/* The edit is answered when another pen has made up for its memory. */
+static void make_room(struct pen_op *edit, int result)
+{
+	struct pens *pens = edit->pen->fs->pens;
+	struct pen_op *o;
+	struct list *l;
+	struct pen *p;
+
+	for (l = pens->heavy.next; l != &pens->heavy; l = l->next) {
+		p = list_entry(l, struct pen, heavy);
+		if (p->ops)
+			continue;
+		set_weight(p, p->weight); /* the next, if this one fails */
+		o = op_new(p, edit->done, edit->arg);
+		edit->done = NULL;
+		o->result = result;
+		o->op.verb = WRITER_SHED;
+		o->op.done = on_shed;
+		writer_run(p->writer, &o->op);
+		return;
+	}
+}
+
+static void on_edited(struct writer_op *op, ssize_t result)
+{
+	struct pen_op *o = container_of(op, struct pen_op, op);
+	struct node *n = o->pen->node;
+
+	n->s.size = writer_length(o->pen->writer);
+	writeback_edit_ends(o->pen->writeback, o->may_continue);
+	if (result < 0 && op->verb == WRITER_APPEND) {
+		n->s.appended = 0;
+		nodes_save(&o->pen->fs->nodes, n);
+	}
+	if (result > 0)
+		set_weight(o->pen, o->pen->weight + (uint64_t)result);
+	if (result > 0 && o->pen->fs->pens->weight > WEIGHT_MAX)
+		make_room(o, (int)result);
+	op_end(o, result);
+}
+
+static void run_edit(struct pen_op *o)
+{
+	struct pen *p = o->pen;
+	struct node *n = p->node;
+	const uint64_t end = writer_length(p->writer);
+
+	if (o->op.verb == WRITER_APPEND) {
+		o->op.offset = end;
+		n->s.appended = o->unique;
+		n->s.appended_end = end + o->op.len;
+	}
+	p->edits++;
+	n->s.edited = true;
+	n->s.mtime_ns = n->s.ctime_ns = fs_time_ns();
+	nodes_save(&p->fs->nodes, n);
+	o->op.done = on_edited;
+	writeback_edit_begins(p->writeback);
+	writer_run(p->writer, &o->op);
+}
+
+void pen_run(struct fs *fs, fuse_ino_t node, const struct pen_work *work,
+	     fs_done_fn done, void *arg)
+{
+	const struct node *n = nodes_get(&fs->nodes, node);
+	const bool appends = work->verb == WRITER_APPEND;
+	struct pen *p = n ? n->pen : NULL;
+	struct pen_op *o;
+
+	if (!p || (appends && n->s.appended == work->unique)) {
+		done(arg, p ? (int)work->len : -EIO);
+		return;
+	}
+	o = op_new(p, done, arg);
+	o->op.verb = work->verb;
+	o->op.offset = work->offset;
+	o->op.len = work->len;
+	o->op.buf = work->buf;
+	o->unique = work->unique;
+	o->may_continue = work->may_continue;
+	p->mapped |= work->mapped;
+	if (work->verb == WRITER_READ) {
+		o->op.done = on_read;
+		writer_run(p->writer, &o->op);
+	} else if (appends && p->commits) {
+		o->op.buf = o->copy = mem_copy(work->buf, work->len);
+		list_push_back(&p->appends, &o->link);
+	} else {
+		run_edit(o);
+	}
+}
+
+bool pen_is_dirty(const struct pen *p)
+{
+	return p->commits || p->edits != p->committing ||
+	       writer_is_dirty(p->writer);
+}
+
+bool pen_has_edits(const struct pen *p)
+{
+	return p->commits || p->edits != p->committing ||
+	       writer_has_edits(p->writer);
+}
+
+bool pen_is_committing(const struct pen *p)
+{
+	return p->commits != 0;
+}
+
+bool pen_set_time(struct fs *fs, struct node *n, uint64_t mtime_ns)
+{
+	const struct pen *p = n->pen;
+
+	/* To a commit 0 is the present. */
+	if (!n->s.removed && (!p || !mtime_ns || p->edits == p->committing ||
+			      !writer_is_dirty(p->writer)))
+		return false;
+	n->s.mtime_ns = mtime_ns;
+	n->s.ctime_ns = fs_time_ns();
+	nodes_save(&fs->nodes, n);
+	return true;
+}
+
+/* ---- commits ---- */
+
+static void take_version(struct pen_op *o)
+{
+	const struct attr *a = &o->op.committed->attr;
+	struct fs *fs = o->pen->fs;
+	struct node *n = o->pen->node;
+
+	known_take_commit(fs, n->s.version, o->op.committed);
+	nodes_move(&fs->nodes, n, a->id, a->length);
+	n->s.told_ctime_ns = a->ctime_ns ? a->ctime_ns : a->mtime_ns;
+	n->s.anew = false;
+	n->s.pages_old |= o->op.merged;
+}
+
+static void on_committed(struct writer_op *op, ssize_t result)
+{
+	struct pen_op *o = container_of(op, struct pen_op, op);
+	struct pen *p = o->pen;
+	struct node *n = p->node;
+	const uint64_t old_size = n->s.size;
+	struct list *l;
+
+	if (op->background)
+		p->in_background = false;
+	if (op->committed)
+		take_version(o);
+	else if (result < 0) /* it may have been made all the same */
+		leases_doubt(p->fs->leases, n->s.version);
+	else if (writer_is_dirty(p->writer) && !op->background)
+		n->s.removed = true;
+	if (!op->committed && !n->s.removed && writer_is_dirty(p->writer))
+		writeback_schedule(p->writeback);
+	if (!writer_is_dirty(p->writer) && p->edits == o->edits)
+		n->s.edited = false;
+	n->s.size = writer_length(p->writer);
+	nodes_save(&p->fs->nodes, n);
+	if (op->merged)
+		pages_moved(p->fs, n, old_size, 0);
+	if (op->merged && !o->briefly && result >= 0) {
+		pages_wait(p->fs, n, o->done, o->arg);
+		o->done = NULL;
+	}
+	p->commits--;
+	while (!p->commits && (l = list_pop_front(&p->appends)))
+		run_edit(list_entry(l, struct pen_op, link));
+	op_end(o, result);
+}
+
+static void run_commit(struct pen_op *o)
+{
+	struct pen *p = o->pen;
+
+	o->op.verb = WRITER_COMMIT;
+	o->op.mtime_ns = p->node->s.mtime_ns;
+	o->op.lock_session = lock_session(p->fs, p->node->s.ino);
+	o->op.done = on_committed;
+	o->edits = p->committing = p->edits;
+	p->mapped = false;
+	p->commits++;
+	writeback_reset(p->writeback);
+	writer_run(p->writer, &o->op);
+}
+
+static void commit(struct pen *p, bool briefly, fs_done_fn done, void *arg)
+{
+	struct pen_op *o;
+
+	if (!p || p->node->s.removed || !pen_is_dirty(p)) {
+		done(arg, 0);
+		return;
+	}
+	o = op_new(p, done, arg);
+	o->briefly = briefly;
+	run_commit(o);
+}
+
+/* A program that holds a lock decides itself when its edits are complete. */
+void pen_commit_in_background(struct fs *fs, fuse_ino_t node, bool upgraded)
+{
+	const struct node *n = nodes_get(&fs->nodes, node);
+	struct pen *p = n ? n->pen : NULL;
+	struct pen_op *o;
+
+	if (!p || n->s.removed ||
+	    !writer_may_commit_in_background(p->writer, upgraded))
+		return;
+	if (p->commits || lock_session(fs, n->s.ino)) {
+		writeback_schedule(p->writeback);
+		return;
+	}
+	o = op_new(p, NULL, NULL);
+	o->briefly = o->op.background = o->op.storage_later = true;
+	p->in_background = true;
+	run_commit(o);
+}
+
+/* Operations end in order, so an empty read ends after the commit. */
+bool pen_await_background(struct pen *p, fs_done_fn done, void *arg)
+{
+	const struct pen_work nothing = { .verb = WRITER_READ };
+
+	if (!p->in_background)
+		return false;
+	pen_run(p->fs, p->node->s.id, &nothing, done, arg);
+	return true;
+}
+
+void pen_hurry(struct pen *p)
+{
+	if (writer_only_appends(p->writer))
+		writeback_hurry(p->writeback);
+}
+
+fuse_ino_t pen_node(const struct fs *fs, fuse_ino_t node)
+{
+	const struct node *n = nodes_of_file(&fs->nodes, fs_ino(fs, node));
+
+	return n && n->pen ? n->s.id : node;
+}
+
+static void commit_node(struct fs *fs, fuse_ino_t node, bool briefly,
+			fs_done_fn done, void *arg)
+{
+	const struct node *n = nodes_get(&fs->nodes, node);
+
+	if (n && !n->pen && open_files_count(&fs->open, node).writers)
+		done(arg, -EIO); /* it could not be taken over */
+	else
+		commit(n ? n->pen : NULL, briefly, done, arg);
+}
+
+void fs_commit(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg)
+{
+	commit_node(fs, pen_node(fs, node), false, done, arg);
+}
+
+void pen_commit_briefly(struct fs *fs, fuse_ino_t node, fs_done_fn done,
+			void *arg)
+{
+	commit_node(fs, node, true, done, arg);
+}
+
+/* ---- the life of a pen ---- */
+
+static struct pen *pen_new(struct fs *fs, struct node *n, struct writer *w,
+			   uint32_t memory)
+{
+	struct pen *p = mem_alloc(sizeof(*p));
+
+	p->fs = fs;
+	p->node = n;
+	p->writer = w;
+	p->writeback = writeback_new(fs, n->s.id);
+	p->memory = memory;
+	list_init(&p->appends);
+	list_init(&p->heavy);
+	fs->pens->n++;
+	n->pen = p;
+	return p;
+}
+
+/* What was not committed is no more. */
+static void leave_node(struct fs *fs, struct node *n, bool dirty)
+{
+	n->pen = NULL;
+	n->s.memory = 0;
+	n->s.size = n->s.version_length;
+	n->n_authors = 0;
+	n->s.edited = n->s.anew = n->s.unopened = false;
+	n->s.pages_old |= dirty;
+	nodes_save(&fs->nodes, n);
+	if (dirty)
+		pages_drop(fs, n, NULL, NULL);
+	pages_collect(fs, n->s.id);
+}
+
+static void pen_close(struct pen *p)
+{
+	if (p->node)
+		leave_node(p->fs, p->node,
+			   p->node->s.edited && writer_is_dirty(p->writer));
+	writeback_free(p->writeback);
+	writer_close(p->writer);
+	set_weight(p, 0);
+	pen_memory_give(&p->fs->pens->memory, p->memory);
+	p->fs->pens->n--;
+	free(p);
+}
+
+static void on_last_commit(void *arg, int result)
+{
+	struct pen *p = arg;
+
+	p->given_up = result < 0 && result != -ETIMEDOUT;
+}
+
+static void settle(struct pen *p)
+{
+	struct open_counts opens = { 0 };
+
+	if (p->ops)
+		return;
+	if (p->node)
+		opens = open_files_count(&p->fs->open, p->node->s.id);
+	if (opens.writers || (opens.all && p->node->s.removed))
+		p->given_up = false;
+	else if (p->node && !p->node->s.removed && !p->node->s.unopened &&
+		 !p->given_up && writer_is_dirty(p->writer))
+		commit(p, true, on_last_commit, p);
+	else
+		pen_close(p);
+}
+
+static void on_mapping_committed(void *arg ATTR_UNUSED, int result ATTR_UNUSED)
+{
+}
+
+/* No FLUSH follows what a mapping has written after the close. */
+void pen_settle(struct node *n)
+{
+	struct pen *p = n->pen;
+
+	if (p && p->mapped && !n->s.removed && pen_is_dirty(p))
+		commit(p, true, on_mapping_committed, NULL);
+	else if (p)
+		settle(p);
+}
+
+int pen_open(struct fs *fs, struct node *n, const struct attr *a,
+	     const struct write_plan *plan, enum pen_start start)
+{
+	struct write_plan ours = *plan;
+	struct writer_options o = {
+		.attr = a,
+		.plan = &ours,
+		.session = fs->o.lease_session,
+		.anew = start == PEN_ANEW,
+		.created = start == PEN_CREATED,
+		.owes_storage = n->pen && writer_owes_storage(n->pen->writer),
+	};
+	const bool other = a->id != n->s.version;
+	const bool extends =
+		!o.anew && !n->s.edited && attr_extends(a, n->s.version);
+	const uint64_t old_size = n->s.size;
+	struct pen *old = n->pen, *p;
+	uint32_t memory;
+
+	if (!pen_memory_take(&fs->pens->memory, &memory))
+		return -ENFILE;
+	if (fs->o.write_type != WRITE_INHERITED)
+		ours.type = fs->o.write_type;
+	o.memory = pen_memory_at(&fs->pens->memory, memory);
+	p = pen_new(fs, n, writer_new(fs->o.client, &o), memory);
+	if (other)
+		nodes_adopt(&fs->nodes, n, a);
+	n->s.memory = memory + 1;
+	n->s.size = writer_length(p->writer);
+	n->s.anew = o.anew;
+	n->s.edited = start != PEN_GOES_ON;
+	p->edits = n->s.edited;
+	if (n->s.edited)
+		n->s.mtime_ns = n->s.ctime_ns = fs_time_ns();
+	n->wanted_ms = 0;
+	nodes_save(&fs->nodes, n);
+	if (other) /* The kernel empties the file itself. */
+		pages_moved(fs, n, o.anew ? 0 : old_size,
+			    extends ? old_size : 0);
+	if (old) {
+		old->node = NULL;
+		settle(old);
+	}
+	return 0;
+}
+
+bool pens_exist(const struct fs *fs)
+{
+	return fs->pens->n != 0;
+}
+
+/* ---- the first and the last moments of a process ---- */
+
+static void resume(struct fs *fs, struct node *n)
+{
+	const uint32_t memory = n->s.memory - 1;
+	struct writer *w = writer_resume(
+		fs->o.client, pen_memory_at(&fs->pens->memory, memory));
+
+	if (!w) {
+		log_error("what was being written is lost",
+			  "ino=%" PRIu64 " why=\"%s\"", n->s.ino,
+			  "another version of this program has begun it");
+		leave_node(fs, n, true);
+		return;
+	}
+	pen_memory_claim(&fs->pens->memory, memory);
+	set_weight(pen_new(fs, n, w, memory), writer_length(w));
+	n->s.size = writer_length(w);
+	n->s.edited = writer_is_dirty(w);
+	if (n->s.edited)
+		writeback_schedule(n->pen->writeback);
+	n->n_authors = NODE_AUTHORS + 1;
+	if (n->s.size < n->s.appended_end)
+		n->s.appended = 0;
+	if (writer_version(w) != n->s.version) { /* perhaps a merged one */
+		nodes_move(&fs->nodes, n, writer_version(w), n->s.size);
+		n->s.anew = false;
+		n->s.pages_old = true;
+	}
+	nodes_save(&fs->nodes, n);
+}
+
+/* The ids of the nodes, which a walk of the table would miss or meet twice
+ * while they are saved. */
+static uint64_t *all_nodes(const struct fs *fs, size_t *n)
+{
+	uint64_t *ids = mem_array(fs->nodes.by_id.used + 1, sizeof(*ids));
+	const struct map_slot *slot;
+	size_t at = 0;
+
+	for (*n = 0; (slot = map_next(&fs->nodes.by_id, &at)); ++*n)
+		ids[*n] = slot->key;
+	return ids;
+}
+
+int pens_init(struct fs *fs)
+{
+	struct node *n;
+	uint64_t *ids;
+	size_t count, i;
+	int rv;
+
+	fs->pens = mem_alloc(sizeof(*fs->pens));
+	list_init(&fs->pens->heavy);
+	rv = pen_memory_init(&fs->pens->memory, fs->o.memory);
+	if (rv)
+		return rv;
+	ids = all_nodes(fs, &count);
+	for (i = 0; i < count; i++) {
+		n = nodes_get(&fs->nodes, ids[i]);
+		if (n->s.memory)
+			resume(fs, n);
+		pen_settle(n);
+	}
+	free(ids);
+	pen_memory_sweep(&fs->pens->memory);
+	return 0;
+}
+
+/* The next process goes on with those that are open, if there is one. */
+static void close_all(struct task *t)
+{
+	struct pens *pens = container_of(t, struct pens, last);
+	struct fs *fs = pens->fs;
+	size_t count, i;
+	uint64_t *ids = all_nodes(fs, &count);
+	struct pen *p;
+
+	for (i = 0; i < count && pens->unmounted; i++) {
+		p = nodes_get(&fs->nodes, ids[i])->pen;
+		if (p && !p->ops)
+			pen_close(p);
+	}
+	free(ids);
+	writers_finish(fs->o.client, pens->finished, fs);
+}
+
+static void on_finished(void *arg, int result ATTR_UNUSED)
+{
+	struct fs *fs = arg;
+
+	if (--fs->pens->finishing == 0)
+		loop_post(fs->loop, &fs->pens->last, close_all);
+}
+
+void pens_finish(struct fs *fs, bool unmounted, void (*done)(void *fs))
+{
+	size_t count, i;
+	uint64_t *ids = all_nodes(fs, &count);
+
+	fs->pens->fs = fs;
+	fs->pens->unmounted = unmounted;
+	fs->pens->finished = done;
+	fs->pens->finishing = count + 1;
+	for (i = 0; i < count; i++)
+		pen_commit_briefly(fs, ids[i], on_finished, fs);
+	on_finished(fs, 0);
+	free(ids);
+}

@@ -1,0 +1,161 @@
+#include "fuse/write/writeback.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "client/operations.h"
+#include "fuse/write/write_handle.h"
+
+/* How long no request must have come before we take a write call for ended. */
+enum {
+	/* After a request that the kernel had no reason to cut short, except in
+	 * a writev(2) of more than 256 segments. */
+	GAP_MS = 20,
+	GAP_AWAITED_MS = 3000, /* Then a busy writer needs no such gap. */
+	LONG_GAP_MS = 1000,    /* After any other request. */
+};
+
+enum writeback_state {
+	WRITEBACK_CLEAN,
+	WRITEBACK_WAITING, /* for the interval */
+	WRITEBACK_ASKING,  /* the master */
+	WRITEBACK_DUE,     /* and waits for a gap */
+};
+
+struct writeback {
+	struct fs *fs;
+	fuse_ino_t node;
+	enum writeback_state state;
+	struct timer timer;
+	struct writeback_call *call; /* while it is asking */
+	bool upgraded;               /* as the master has answered */
+	uint64_t due_ms;
+
+	unsigned edits; /* under way */
+	bool may_continue;
+	uint64_t edited_ms;
+};
+
+/* It outlives a writeback that no longer wants the answer. */
+struct writeback_call {
+	struct cluster_call call;
+	struct writeback *owner; /* or NULL */
+};
+
+struct writeback *writeback_new(struct fs *fs, fuse_ino_t node)
+{
+	struct writeback *w = mem_alloc(sizeof(*w));
+
+	w->fs = fs;
+	w->node = node;
+	list_init(&w->timer.link);
+	return w;
+}
+
+void writeback_reset(struct writeback *w)
+{
+	struct writeback_call *c = w->call;
+
+	loop_timer_stop(&w->timer);
+	w->state = WRITEBACK_CLEAN;
+	w->call = NULL;
+	if (c) {
+		c->owner = NULL;
+		client_cancel(&c->call);
+	}
+}
+
+void writeback_free(struct writeback *w)
+{
+	writeback_reset(w);
+	free(w);
+}
+
+static void writeback_on_gap(struct timer *t)
+{
+	struct writeback *w = container_of(t, struct writeback, timer);
+
+	w->state = WRITEBACK_CLEAN;
+	pen_commit_in_background(w->fs, w->node, w->upgraded);
+}
+
+static void writeback_await_gap(struct writeback *w)
+{
+	const uint64_t now_ms = loop_now_ms(w->fs->loop);
+	uint64_t at_ms = w->edited_ms;
+
+	if (w->state != WRITEBACK_DUE || w->edits)
+		return;
+	if (w->may_continue)
+		at_ms += LONG_GAP_MS;
+	else if (now_ms < w->due_ms + GAP_AWAITED_MS)
+		at_ms += GAP_MS;
+	loop_timer_start(w->fs->loop, &w->timer,
+			 at_ms > now_ms ? at_ms - now_ms : 0, writeback_on_gap);
+}
+
+static void writeback_on_plan(struct cluster_call *call, int code,
+			      const void *reply)
+{
+	struct writeback_call *c =
+		container_of(call, struct writeback_call, call);
+	const struct plan_write_reply *p = reply;
+	struct writeback *w = c->owner;
+
+	if (w) {
+		w->call = NULL;
+		w->state = code ? WRITEBACK_CLEAN : WRITEBACK_DUE;
+		w->upgraded = !code && p->plan.upgraded;
+		w->due_ms = loop_now_ms(w->fs->loop);
+		if (code)
+			writeback_schedule(w);
+		else
+			writeback_await_gap(w);
+	}
+	free(c);
+}
+
+static void writeback_on_interval(struct timer *t)
+{
+	struct writeback *w = container_of(t, struct writeback, timer);
+
+	w->state = WRITEBACK_ASKING;
+	w->call = mem_alloc(sizeof(*w->call));
+	w->call->owner = w;
+	client_run(w->fs->o.client, &w->call->call,
+		   client_plan_write(fs_ino(w->fs, w->node)),
+		   writeback_on_plan);
+}
+
+void writeback_schedule(struct writeback *w)
+{
+	if (w->state != WRITEBACK_CLEAN || !w->fs->o.commit_interval_ms)
+		return;
+	w->state = WRITEBACK_WAITING;
+	loop_timer_start(w->fs->loop, &w->timer, w->fs->o.commit_interval_ms,
+			 writeback_on_interval);
+}
+
+void writeback_hurry(struct writeback *w)
+{
+	if (w->state != WRITEBACK_WAITING)
+		return;
+	loop_timer_stop(&w->timer);
+	writeback_on_interval(&w->timer);
+}
+
+void writeback_edit_begins(struct writeback *w)
+{
+	w->edits++;
+	if (w->state == WRITEBACK_DUE)
+		loop_timer_stop(&w->timer);
+	writeback_schedule(w);
+}
+
+void writeback_edit_ends(struct writeback *w, bool may_continue)
+{
+	w->edits--;
+	w->may_continue = may_continue;
+	w->edited_ms = loop_now_ms(w->fs->loop);
+	writeback_await_gap(w);
+}
