@@ -6,7 +6,7 @@
 #include <time.h>
 
 #include "base/mem.h"
-#include "worker/sources.h"
+#include "worker/fetch/sources.h"
 #include "worker/state.h"
 
 #define LOG_MODULE "worker"

@@ -22,7 +22,7 @@
 #include "runtime/memory.h"
 #include "runtime/secret.h"
 #include "runtime/watch.h"
-#include "worker/flush.h"
+#include "worker/persist/flush.h"
 #include "worker/worker.h"
 
 #define LOG_MODULE "worker"

@@ -16,7 +16,7 @@ static enum {
 	APPLIED_TWICE,  /* retries are not known again */
 } planted;
 
-struct file;         /* worker/fetches.h */
+struct file;         /* worker/fetch/fetches.h */
 struct fetch;        /* the same */
 struct dedup_result; /* core/namespace/tree.h */
 

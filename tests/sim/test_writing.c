@@ -10,7 +10,7 @@
 #include "lib/sim.h"
 #include "sim/seeds.h"
 #include "sim/writing.h"
-#include "worker/drafts.h"
+#include "worker/write/drafts.h"
 
 #define LOG_MODULE "sim"
 #include "runtime/log.h"

@@ -13,7 +13,7 @@ import acached
 from quorum import Masters, times
 
 # From an election until a worker is registered.  That it waits for no heartbeat
-# unit/worker/test_control.c shows, on a simulated clock.
+# unit/worker/test_heartbeat.c shows, on a simulated clock.
 FOLLOW_S = 5
 
 

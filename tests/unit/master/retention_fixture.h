@@ -11,7 +11,7 @@
 #include "core/namespace/persist_ops.h"
 #include "lib/sim.h"
 #include "sim/sim.h"
-#include "worker/drafts.h"
+#include "worker/write/drafts.h"
 
 #define KIB      UINT64_C(1024)
 #define MIB      (KIB * KIB)

@@ -9,7 +9,7 @@
 
 #include "base/mem.h"
 #include "runtime/metrics.h"
-#include "worker/drafts.h"
+#include "worker/write/drafts.h"
 
 #define CALL (512 * KIB) /* bytes of one draft_write */
 

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "lib/sim.h"
-#include "worker/mounts.h"
+#include "worker/common/mounts.h"
 
 static void a_small_file_is_fetched_once_and_whole(void **state ATTR_UNUSED)
 {

@@ -2,7 +2,7 @@
 
 #include "worker_fixture.h"
 
-#include "worker/scans.h"
+#include "worker/fetch/scans.h"
 
 #define SIZE (100 * KIB)
 

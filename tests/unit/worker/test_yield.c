@@ -3,7 +3,7 @@
 #include "lib/test.h"
 
 #include "lib/sim.h"
-#include "worker/yield.h"
+#include "worker/read/yield.h"
 
 enum { HOT = 3, OTHER = HOT + YIELD_SLOTS };
 

@@ -1,0 +1,152 @@
+#include "worker/common/shares.h"
+
+#include <stdbool.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "runtime/background.h"
+
+struct share {
+	struct list link; /* in hungry, while `waiting` is not empty */
+	uint64_t party;
+	uint64_t bytes; /* under way */
+	struct list waiting;
+};
+
+void shares_open(struct shares *s, uint64_t max)
+{
+	*s = (struct shares){ .max = max };
+	map_init(&s->by_party);
+	list_init(&s->hungry);
+}
+
+void shares_close(struct shares *s)
+{
+	map_close(&s->by_party);
+}
+
+/* One for which nothing waits and nothing is under way is forgotten. */
+static void settle(struct shares *s, struct share *h)
+{
+	if (list_empty(&h->waiting))
+		list_remove(&h->link);
+	if (!list_empty(&h->waiting) || h->bytes)
+		return;
+	map_remove(&s->by_party, h->party);
+	free(h);
+}
+
+static struct share *share_get(struct shares *s, uint64_t party)
+{
+	struct share *h = map_get(&s->by_party, party);
+
+	if (h)
+		return h;
+	h = mem_alloc(sizeof(*h));
+	h->party = party;
+	list_init(&h->link);
+	list_init(&h->waiting);
+	map_put(&s->by_party, party, h);
+	return h;
+}
+
+/* Returns whether `w` goes before the queued one, and counts that. */
+static bool share_overtake(const struct share_wait *w, struct list *link)
+{
+	struct share_wait *queued = list_entry(link, struct share_wait, link);
+
+	return !w->background && queued->background &&
+	       queued->overtaken++ < BACKGROUND_OVERTAKEN_MAX;
+}
+
+void shares_wait(struct shares *s, struct share_wait *w, uint64_t party,
+		 size_t len)
+{
+	struct share *h = share_get(s, party);
+	struct list *before = &h->waiting;
+
+	w->party = party;
+	w->len = len;
+	w->overtaken = 0;
+	if (list_empty(&h->waiting))
+		list_push_back(&s->hungry, &h->link);
+	while (before->prev != &h->waiting && share_overtake(w, before->prev))
+		before = before->prev;
+	list_push_back(before, &w->link);
+}
+
+static bool share_fits(const struct shares *s, const struct share *h,
+		       const struct share_wait *w)
+{
+	if (!s->bytes)
+		return true;
+	return s->bytes + w->len + w->leaves <= s->max &&
+	       (!h->bytes || h->bytes + w->len <= s->max - s->bytes);
+}
+
+bool shares_begin(struct shares *s, struct share_wait *w, uint64_t party,
+		  size_t len)
+{
+	struct share *h = share_get(s, party);
+
+	w->party = party;
+	w->len = len;
+	if (!list_empty(&h->waiting) || !share_fits(s, h, w)) {
+		shares_wait(s, w, party, len);
+		return false;
+	}
+	h->bytes += len;
+	s->bytes += len;
+	return true;
+}
+
+void shares_cancel(struct shares *s, struct share_wait *w)
+{
+	list_remove(&w->link);
+	settle(s, share_get(s, w->party));
+}
+
+struct share_wait *shares_next(struct shares *s)
+{
+	struct share_wait *w;
+	struct share *h;
+	struct list *l;
+
+	for (l = s->hungry.next; l != &s->hungry; l = l->next) {
+		h = list_entry(l, struct share, link);
+		w = list_entry(h->waiting.next, struct share_wait, link);
+		if (!share_fits(s, h, w))
+			continue;
+		list_remove(&w->link);
+		h->bytes += w->len;
+		s->bytes += w->len;
+		list_remove(&h->link);
+		if (!list_empty(&h->waiting))
+			list_push_back(&s->hungry, &h->link);
+		return w;
+	}
+	return NULL;
+}
+
+void shares_done(struct shares *s, const struct share_wait *w)
+{
+	struct share *h = share_get(s, w->party);
+
+	h->bytes -= w->len;
+	s->bytes -= w->len;
+	settle(s, h);
+}
+
+struct share_wait *shares_drop(struct shares *s)
+{
+	struct share_wait *w;
+	struct share *h;
+
+	if (list_empty(&s->hungry))
+		return NULL;
+	h = list_entry(s->hungry.next, struct share, link);
+	w = list_entry(h->waiting.next, struct share_wait, link);
+	list_remove(&w->link);
+	settle(s, h);
+	return w;
+}

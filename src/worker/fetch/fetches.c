@@ -1,0 +1,580 @@
+/*
+ * Fetches: ranges of files on their way here.  One fetch brings a range once,
+ * for all who want it, and the store is filled from the same buffer.
+ *
+ * When all goes well: who finds that a byte is neither in the store nor being
+ * fetched starts a fetch, which waits for its turn (shares.h) and for memory
+ * (budget.h).  Its bytes come from a source (sources.c); who waits is told as
+ * soon as his have come, before the end of the range.  When all of it is here
+ * it is written to the store, and the fetch ends.
+ *
+ * Who stops waiting does not stop the fetch.
+ *
+ * What can fail: the sources, whose error is told to who waits; and the store.
+ * What it does not take is kept for some seconds, since a reader that takes
+ * small pieces would fetch the range for each of them; so is what is not to be
+ * cached.
+ */
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "runtime/buffer.h"
+#include "runtime/metrics.h"
+#include "worker/fetch/sources.h"
+#include "worker/state.h"
+
+#define KEEP_MS 10000
+/* A draft that is not persisted so long after its last edit may stay long. */
+#define PERSISTED_MS 30000
+/* A pinned file has a right to room that others hold, who let it go soon. */
+#define FILL_MS   250
+#define FILLS_MAX 20
+#define RETRY_MS  100 /* Disks may have turned out to hang meanwhile. */
+
+static void begin_queued(struct worker *w);
+static void retry_queued(struct worker *w, uint64_t delay_ms);
+static void on_filled(struct store_req *req, ssize_t result);
+
+/* ---- who waits for it ---- */
+
+struct fetch *fetch_find(const struct file *f, uint64_t at)
+{
+	struct fetch *fetch;
+	struct list *l;
+
+	for (l = f->fetches.next; l != &f->fetches; l = l->next) {
+		fetch = list_entry(l, struct fetch, link);
+		if (at >= fetch->offset && at < fetch->end)
+			return fetch;
+	}
+	return NULL;
+}
+
+void fetch_get(struct fetch *fetch)
+{
+	fetch->refs++;
+}
+
+void fetch_put(struct fetch *fetch)
+{
+	struct worker *w = fetch->file->w;
+
+	if (w->fetches.short_of_memory)
+		retry_queued(w, 0);
+	if (--fetch->refs)
+		return;
+	if (fetch->buf)
+		w->budget.held -= buffer_cost(fetch->len);
+	buffer_put(fetch->buf, fetch->len);
+	file_put(fetch->file);
+	free(fetch->tried.path);
+	free(fetch->tried.missed);
+	free(fetch);
+}
+
+void fetch_wait(struct fetch *fetch, struct fetch_wait *wait, uint64_t until)
+{
+	wait->until = until;
+	list_push_back(&fetch->waiting, &wait->link);
+}
+
+bool fetch_is_read(const struct fetch *fetch)
+{
+	const struct list *l;
+
+	for (l = fetch->waiting.next; l != &fetch->waiting; l = l->next)
+		if (!list_entry(l, struct fetch_wait, link)->ahead)
+			return true;
+	return false;
+}
+
+bool fetch_is_background(const struct fetch *fetch)
+{
+	const struct fetch_wait *wait;
+	const struct list *l;
+
+	for (l = fetch->waiting.next; l != &fetch->waiting; l = l->next) {
+		wait = list_entry(l, struct fetch_wait, link);
+		if (!wait->ahead && !wait->background)
+			return false;
+	}
+	return fetch->background;
+}
+
+/* Tells those whose bytes have come; with `all`, the others too. */
+static void fetch_wake(struct fetch *fetch, bool all, int code,
+		       const struct err *err)
+{
+	uint64_t come = fetch->offset + fetch->got;
+	struct list *l, *next, ready;
+	struct fetch_wait *wait;
+
+	list_init(&ready);
+	for (l = fetch->waiting.next; l != &fetch->waiting; l = next) {
+		next = l->next;
+		wait = list_entry(l, struct fetch_wait, link);
+		if (!all && wait->until > come)
+			continue;
+		list_remove(l);
+		list_push_back(&ready, l);
+	}
+	fetch_get(fetch);
+	while ((l = list_pop_front(&ready))) {
+		wait = list_entry(l, struct fetch_wait, link);
+		wait->done(wait, code, err);
+	}
+	fetch_put(fetch);
+}
+
+/* ---- its end ---- */
+
+/* Of what is not kept. */
+static void fetch_end(struct fetch *fetch, int code, const struct err *err)
+{
+	struct worker *w = fetch->file->w;
+
+	fetch->state = FETCH_ENDED;
+	list_remove(&fetch->queue);
+	list_remove(&fetch->link);
+	fetch_wake(fetch, true, code, err);
+	fetch_put(fetch);
+	worker_end(w);
+}
+
+void fetch_forget(struct fetch *fetch)
+{
+	struct worker *w = fetch->file->w;
+
+	w->fetches.kept_bytes -= fetch->len;
+	loop_timer_stop(&fetch->forget);
+	fetch->state = FETCH_ENDED;
+	list_remove(&fetch->queue);
+	list_remove(&fetch->link);
+	fetch_put(fetch);
+}
+
+static void on_kept_long(struct timer *t)
+{
+	struct fetch *fetch = container_of(t, struct fetch, forget);
+
+	if (fetch->file->ahead)
+		loop_timer_start(fetch->file->w->loop, t, KEEP_MS,
+				 on_kept_long);
+	else
+		fetch_forget(fetch);
+}
+
+void fetches_trim(struct worker *w)
+{
+	struct fetches *all = &w->fetches;
+	const uint64_t room = all->max_kept + w->prefetch.bytes;
+	struct list *l, *next;
+	struct fetch *fetch;
+
+	for (l = all->kept.next; l != &all->kept && all->kept_bytes > room;
+	     l = next) {
+		next = l->next;
+		fetch = list_entry(l, struct fetch, queue);
+		if (!fetch->file->ahead)
+			fetch_forget(fetch);
+	}
+}
+
+/* The range is not cached: it is kept for who reads it next, in the place of
+ * what was kept for longest.  Who waits for the end of the fetch goes on. */
+static void fetch_keep(struct fetch *fetch, enum outcome outcome)
+{
+	struct worker *w = fetch->file->w;
+	struct fetches *all = &w->fetches;
+
+	history_note_file(fetch->file, outcome, 0);
+	if (w->stopping) {
+		fetch_end(fetch, 0, NULL);
+		return;
+	}
+	fetch_get(fetch);
+	fetch->state = FETCH_KEPT;
+	fetch->outcome = outcome;
+	list_remove(&fetch->queue);
+	list_push_back(&all->kept, &fetch->queue);
+	all->kept_bytes += fetch->len;
+	loop_timer_start(w->loop, &fetch->forget, KEEP_MS, on_kept_long);
+	fetches_trim(w);
+	worker_end(w);
+	fetch_wake(fetch, true, 0, NULL);
+	fetch_put(fetch);
+}
+
+/* ---- the beginning ---- */
+
+static bool is_here(const struct file *f, uint64_t at)
+{
+	return fetch_find(f, at) ||
+	       store_present(f->w->store, f->id, at, 1) > 0;
+}
+
+static uint64_t least(uint64_t a, uint64_t b)
+{
+	return a < b ? a : b;
+}
+
+/* Pages, of a small file all of them; never what is there or under way, nor
+ * across blocks. */
+static void choose_range(const struct file *f, uint64_t at, uint64_t end,
+			 uint64_t *from, uint64_t *to)
+{
+	const bool small = f->length <= FETCH_UNIT;
+	uint64_t block = f->w->control.block_size, start = 0, stop;
+
+	*from = at / STORE_PAGE * STORE_PAGE;
+	stop = least(small ? f->length : end, f->length);
+	if (stop - *from > FETCH_UNIT)
+		stop = (*from / FETCH_UNIT + 1) * FETCH_UNIT;
+	if (block) {
+		start = *from / block * block;
+		stop = least(stop, start + block);
+	}
+	while (small && *from > start && !is_here(f, *from - 1))
+		*from -= STORE_PAGE;
+	*to = *from + STORE_PAGE;
+	while (*to < stop && !is_here(f, *to))
+		*to += STORE_PAGE;
+	*to = least(*to, f->length);
+}
+
+/* What is relayed waits for a fetch at its home.  It has a share of its own and
+ * leaves room for one of ours, or two workers could fill up with fetches that
+ * wait for each other. */
+static void fetch_queue(struct fetch *fetch)
+{
+	struct worker *w = fetch->file->w;
+
+	fetch->started_ms = loop_now_ms(w->loop);
+	fetch->turn.background = fetch_is_background(fetch);
+	fetch->turn.leaves = fetch->relayed ? FETCH_UNIT : 0;
+	shares_wait(&w->fetches.shares, &fetch->turn,
+		    (uint64_t)fetch->relayed << 32 | fetch->file->mount,
+		    buffer_cost(fetch->len));
+	begin_queued(w);
+	if (fetch->state == FETCH_QUEUED)
+		metric_add(METRIC_fetch_waits, 1);
+}
+
+static void on_delayed(struct timer *t)
+{
+	struct fetch *fetch = container_of(t, struct fetch, again);
+
+	list_remove(&fetch->queue);
+	fetch_queue(fetch);
+}
+
+static struct fetch *fetch_new(struct file *f, uint64_t at, uint64_t end,
+			       uint32_t instead_of, bool background)
+{
+	struct fetch *fetch = mem_alloc(sizeof(*fetch));
+	struct worker *w = f->w;
+	uint64_t delay_ms;
+
+	choose_range(f, at, end, &fetch->offset, &fetch->end);
+	assert(at >= fetch->offset && at < fetch->end);
+	fetch->file = f;
+	list_init(&fetch->again.link);
+	f->users++;
+	fetch->refs = 1;
+	fetch->len = (size_t)(fetch->end - fetch->offset);
+	fetch->instead_of = instead_of;
+	fetch->background = background;
+	fetch->relayed = !control_keeps(w, fetch_block(fetch), instead_of);
+	fetch->cancelled = w->fetches.stopped;
+	list_init(&fetch->waiting);
+	list_init(&fetch->queue);
+	list_init(&fetch->holders.link);
+	list_push_back(&f->fetches, &fetch->link);
+	worker_begin(w);
+	fetch->state = FETCH_QUEUED;
+	delay_ms = scans_delay_ms(w, &f->rules, fetch->len);
+	if (delay_ms && !fetch->cancelled) {
+		list_push_back(&w->fetches.delayed, &fetch->queue);
+		loop_timer_start(w->loop, &fetch->again, delay_ms, on_delayed);
+	} else {
+		fetch_queue(fetch);
+	}
+	return fetch;
+}
+
+struct fetch *fetch_start(struct file *f, uint64_t at, uint64_t end,
+			  uint32_t instead_of)
+{
+	return fetch_new(f, at, end, instead_of, false);
+}
+
+struct fetch *fetch_start_background(struct file *f, uint64_t at, uint64_t end)
+{
+	return fetch_new(f, at, end, 0, true);
+}
+
+void fetch_missing(struct file *f, uint64_t at, uint64_t end,
+		   uint32_t instead_of, bool skip_store)
+{
+	struct fetch *fetch;
+
+	end = least(end, f->length);
+	while (at < end) {
+		if (!skip_store)
+			at += store_present(f->w->store, f->id, at, end - at);
+		if (at >= end)
+			break;
+		fetch = fetch_find(f, at);
+		if (!fetch)
+			fetch = fetch_start(f, at, end, instead_of);
+		at = fetch->end;
+	}
+}
+
+struct block_id fetch_block(const struct fetch *fetch)
+{
+	uint64_t size = fetch->file->w->control.block_size;
+
+	return (struct block_id){
+		.file = fetch->file->id,
+		.index = size ? (uint32_t)(fetch->offset / size) : 0,
+	};
+}
+
+/* Begins those whose turn it is; returns whether others wait for memory. */
+static bool begin_admitted(struct worker *w)
+{
+	struct share_wait *turn;
+	struct fetch *fetch;
+
+	while (!list_empty(&w->fetches.shares.hungry)) {
+		/* After a stop they only begin in order to fail. */
+		if (!w->fetches.stopped && !budget_admits_fetch(w))
+			return true;
+		turn = shares_next(&w->fetches.shares);
+		if (!turn)
+			break;
+		fetch = container_of(turn, struct fetch, turn);
+		fetch->state = FETCH_LOCATING;
+		fetch->buf = buffer_get(fetch->len);
+		w->budget.held += buffer_cost(fetch->len);
+		list_push_back(&w->fetches.active, &fetch->queue);
+		/* Or it is wanted here all the same: a copy is made. */
+		fetch->is_home |=
+			control_keeps(w, fetch_block(fetch), fetch->instead_of);
+		source_ask(fetch);
+	}
+	return false;
+}
+
+/* Kept ranges are forgotten from a timer only, when nobody points to them. */
+static void on_retry(struct timer *t)
+{
+	struct worker *w = container_of(t, struct worker, fetches.retry);
+
+	w->fetches.short_of_memory = false;
+	while (begin_admitted(w)) {
+		budget_make_room(w);
+		if (!budget_admits_fetch(w)) {
+			retry_queued(w, RETRY_MS);
+			return;
+		}
+	}
+}
+
+static void retry_queued(struct worker *w, uint64_t delay_ms)
+{
+	w->fetches.short_of_memory = true;
+	loop_timer_stop(&w->fetches.retry);
+	loop_timer_start(w->loop, &w->fetches.retry, delay_ms, on_retry);
+}
+
+static void begin_queued(struct worker *w)
+{
+	if (begin_admitted(w))
+		retry_queued(w, 0);
+}
+
+/* ---- what its source says ---- */
+
+void fetch_progress(struct fetch *fetch, size_t got)
+{
+	fetch->got = got;
+	fetch_wake(fetch, false, 0, NULL);
+}
+
+void fetch_failed(struct fetch *fetch, int code, const struct err *err)
+{
+	struct worker *w = fetch->file->w;
+
+	fetch->state = FETCH_ENDED;
+	shares_done(&w->fetches.shares, &fetch->turn);
+	begin_queued(w);
+	fetch_end(fetch, code, err);
+}
+
+/* Whether it has come from a draft of ours that will soon be the cached file:
+ * until then a copy would only take the disk's time and room. */
+static bool is_cached_soon(const struct fetch *fetch)
+{
+	const struct file *f = fetch->file;
+	struct draft_state st;
+
+	return f->staged.draft && !f->must_cache && !fetch->load &&
+	       fetch->source == SOURCE_LOCAL &&
+	       drafts_get(f->w, f->staged.draft, &st) &&
+	       loop_now_ms(f->w->loop) < st.touched_ms + PERSISTED_MS;
+}
+
+/* OUTCOME_CACHED: the range goes into the store; else why it does not. */
+static enum outcome fetch_outcome(const struct fetch *fetch)
+{
+	const struct worker *w = fetch->file->w;
+
+	if (fetch->file->dropped)
+		return OUTCOME_FREED;
+	/* The storage is about to lose a replaced version. */
+	if (fetch->unsettled && !fetch->file->replaced)
+		return OUTCOME_UNSETTLED;
+	if (!fetch->is_home)
+		return OUTCOME_NOT_HOME;
+	if (fetch->file->rules.never)
+		return OUTCOME_NEVER;
+	if (is_cached_soon(fetch))
+		return OUTCOME_STAGED;
+	if (w->stopping)
+		return OUTCOME_NEW;
+	/* What waits for a disk is in memory, and readers do not wait for it:
+	 * where it takes less than comes, the rest is not cached, and what is
+	 * pinned only if there is twice as much of it.  A load waits, unless
+	 * the disks hang. */
+	if (!fetch->load &&
+	    w->fetches.filling + fetch->len >
+		    w->fetches.max_filling * (fetch->file->rules.pinned + 1))
+		return OUTCOME_BEHIND;
+	if (budget_disks_hang(w, fetch->load || fetch->file->rules.pinned))
+		return OUTCOME_BEHIND;
+	return OUTCOME_CACHED;
+}
+
+void fetch_arrived(struct fetch *fetch)
+{
+	struct worker *w = fetch->file->w;
+	enum outcome outcome;
+
+	fetch->state = FETCH_ARRIVED;
+	fetch->got = fetch->len;
+	fetch->complete = true;
+	streams_note_arrival(fetch);
+	metric_observe_us(METRIC_fill_us,
+			  (loop_now_ms(w->loop) - fetch->started_ms) * 1000);
+	shares_done(&w->fetches.shares, &fetch->turn);
+	begin_queued(w);
+	fetch_wake(fetch, false, 0, NULL);
+	outcome = fetch_outcome(fetch);
+	if (outcome != OUTCOME_CACHED) {
+		fetch_keep(fetch, outcome);
+		return;
+	}
+	if (!w->fetches.filling)
+		w->budget.disk_ms = loop_now_ms(w->loop);
+	w->fetches.filling += fetch->len;
+	fetch->fill = (struct store_req){
+		.loop = w->loop,
+		.file = fetch->file->id,
+		.file_size = fetch->file->length,
+		.offset = fetch->offset,
+		.buf = fetch->buf,
+		.len = fetch->len,
+		.load = fetch->load,
+		.rules = fetch->file->rules,
+	};
+	store_fill(w->store, &fetch->fill, on_filled);
+}
+
+static void on_fill_again(struct timer *t)
+{
+	struct fetch *fetch = container_of(t, struct fetch, again);
+
+	store_fill(fetch->file->w->store, &fetch->fill, on_filled);
+}
+
+static void on_filled(struct store_req *req, ssize_t result)
+{
+	struct fetch *fetch = container_of(req, struct fetch, fill);
+	const struct file *f = fetch->file;
+	struct worker *w = f->w;
+	struct store_totals t;
+
+	if (result == -ENOSPC && f->rules.pinned && !w->stopping &&
+	    fetch->fills++ < FILLS_MAX) {
+		loop_timer_start(w->loop, &fetch->again, FILL_MS,
+				 on_fill_again);
+		return;
+	}
+	w->fetches.filling -= fetch->len;
+	w->budget.disk_ms = loop_now_ms(w->loop);
+	if (result == ERR_NOT_ADMITTED) {
+		fetch_keep(fetch, OUTCOME_NOT_ADMITTED);
+		return;
+	}
+	if (result < 0) {
+		store_totals(w->store, &t);
+		fetch_keep(fetch, result == -ENOSPC && !t.dirs_failed
+					  ? OUTCOME_NO_ROOM
+					  : OUTCOME_DISK);
+		return;
+	}
+	if (f->dropped && !in_use_is_stale(w, f->id))
+		store_drop(w->store, f->id);
+	else
+		history_note_file(f, OUTCOME_CACHED, 0);
+	control_news(w);
+	fetch_end(fetch, 0, NULL);
+}
+
+/* ---- all of a worker's ---- */
+
+void fetches_open(struct worker *w)
+{
+	const struct worker_options *o = &w->o;
+
+	shares_open(&w->fetches.shares, o->max_fetching);
+	w->fetches.max_kept = o->max_kept;
+	w->fetches.max_filling = o->max_filling;
+	list_init(&w->fetches.retry.link);
+	list_init(&w->fetches.delayed);
+	list_init(&w->fetches.active);
+	list_init(&w->fetches.kept);
+}
+
+void fetches_stop(struct worker *w)
+{
+	struct fetches *all = &w->fetches;
+	struct share_wait *turn;
+	struct list *l, *next;
+	struct err err = { 0 };
+	struct fetch *fetch;
+
+	all->stopped = true;
+	all->short_of_memory = false;
+	loop_timer_stop(&all->retry);
+	err_set(&err, -ECANCELED, "the worker stops");
+	while (!list_empty(&all->kept))
+		fetch_forget(list_entry(all->kept.next, struct fetch, queue));
+	while ((l = list_pop_front(&all->delayed))) {
+		fetch = list_entry(l, struct fetch, queue);
+		loop_timer_stop(&fetch->again);
+		fetch_end(fetch, -ECANCELED, &err);
+	}
+	while ((turn = shares_drop(&all->shares)))
+		fetch_end(container_of(turn, struct fetch, turn), -ECANCELED,
+			  &err);
+	for (l = all->active.next; l != &all->active; l = next) {
+		next = l->next;
+		source_cancel(list_entry(l, struct fetch, queue));
+	}
+}

@@ -1,0 +1,493 @@
+/*
+ * Where the bytes of a fetch come from.
+ *
+ * When all goes well: it is learned which workers may have the range; they are
+ * asked, one after the other, and then under-storage is read.  Its bytes are
+ * told of as they come, a peer's when all are here.  What several hosts read at
+ * the same time goes another way first: passing.h.  For what is not persisted
+ * its draft stands in for under-storage, and comes first if it is here.
+ *
+ * What can fail:
+ *	a peer          the next one is asked, then under-storage
+ *	the keys        the master is asked for newer ones, and under-storage
+ *			again
+ *	the place       a draft is gone or away, or under-storage has nothing
+ *			or another content there: the master is asked whether
+ *			the bytes lie elsewhere by now, or are being moved
+ *	the content     else it is another than that of the version: ESTALE, for
+ *			all fetches of the file, and the master looks again
+ *	under-storage   its error is that of the fetch
+ */
+
+#include "worker/fetch/sources.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "worker/state.h"
+
+#define LOG_MODULE "worker"
+#include "runtime/log.h"
+
+#define PEER_MS 5000
+
+/* After so many misses of one fetch its readers begin again. */
+#define MISSES_MAX 8
+
+/* The way to the bytes, in this order. */
+static void on_holders(struct file_wait *wait, int code, const struct err *err);
+static void source_next(struct fetch *fetch);
+static void on_peer(struct rpc_pending *p, int code, const void *reply);
+static void on_mount(struct mount_wait *wait, struct mount *m, int code,
+		     const struct err *err);
+static void on_ufs_progress(struct ufs_req *req, size_t n);
+static void on_ufs(struct ufs_req *req, ssize_t n);
+static void source_read_draft(struct fetch *fetch);
+static void source_missed(struct fetch *fetch, const struct err *err);
+
+void source_ask(struct fetch *fetch)
+{
+	fetch->holders.done = on_holders;
+	if (file_ask_holders(fetch->file, &fetch->holders))
+		source_next(fetch);
+}
+
+/* Or the master cannot say who they are now: what was known suffices. */
+static void on_holders(struct file_wait *wait, int code ATTR_UNUSED,
+		       const struct err *err ATTR_UNUSED)
+{
+	source_next(container_of(wait, struct fetch, holders));
+}
+
+/* The worker, if it can be asked for that. */
+static struct peer *usable_peer(const struct worker *w,
+				const struct fetch *fetch, uint32_t id)
+{
+	struct peer *p = peer_set_get_live(&w->cluster.set, id);
+	unsigned i;
+
+	if (!p || id == w->control.id || id == fetch->instead_of || p->away ||
+	    !peer_has_address(p))
+		return NULL;
+	for (i = 0; i < fetch->n_asked; i++)
+		if (fetch->asked[i] == id)
+			return NULL;
+	return p;
+}
+
+/* The next worker that may have the range: who is to be asked for a copy, its
+ * home, who the master says holds
+ * some of the file, the home before.  NULL: nobody else. */
+static struct peer *next_peer(const struct worker *w, struct fetch *fetch)
+{
+	const struct peer_set *set = &w->cluster.set;
+	const struct block_id block = fetch_block(fetch);
+	const struct file *f = fetch->file;
+	struct peer *p;
+	unsigned i;
+
+	if (!w->control.id || fetch->n_asked == PEERS_ASKED)
+		return NULL;
+	p = usable_peer(w, fetch, f->copy_from);
+	if (!p)
+		p = usable_peer(w, fetch, placement_home(&set->live, block));
+	for (i = 0; i < f->n_holders && !p; i++)
+		if (f->holders[i].lacks != block.index + 1)
+			p = usable_peer(w, fetch, f->holders[i].worker);
+	if (!p)
+		p = usable_peer(w, fetch, peer_set_home_before(set, block));
+	if (p)
+		fetch->asked[fetch->n_asked++] = p->id;
+	return p;
+}
+
+/* Asks the next worker that may have the range; if there is none, the mount of
+ * the file is awaited, to read under-storage. */
+static void source_next(struct fetch *fetch)
+{
+	struct worker *w = fetch->file->w;
+	const struct read_request req = {
+		.id = fetch->file->id,
+		.offset = fetch->offset + fetch->got,
+		.len = (uint32_t)(fetch->len - fetch->got),
+		.epoch = w->cluster.set.live.epoch,
+		.peer = true,
+	};
+	const struct file *f = fetch->file;
+	struct store_draft_state st;
+	const bool is_here = f->staged.draft &&
+			     store_draft_state_at(w->store, f->staged.draft,
+						  f->staged.mark, &st) &&
+			     !st.damaged;
+	struct peer *peer;
+
+	if (!is_here && passing_ask(fetch))
+		return;
+	fetch->kept = fetch->got;
+	peer = fetch->cancelled || is_here ? NULL : next_peer(w, fetch);
+	if (!peer && f->staged.draft) {
+		fetch->source = is_here ? SOURCE_LOCAL : SOURCE_PEER;
+		source_read_draft(fetch);
+		return;
+	}
+	if (!peer) {
+		fetch->source = SOURCE_UFS;
+		fetch->mount_wait.done = on_mount;
+		mount_get(w, &fetch->mount_wait, fetch->file->mount);
+		return;
+	}
+	fetch->state = FETCH_FROM_PEER;
+	fetch->asking = peer->id;
+	fetch->source = SOURCE_PEER;
+	fetch->peer = (struct rpc_pending){
+		.deadline_ms = loop_now_ms(w->loop) + PEER_MS,
+		.data = fetch->buf + fetch->kept,
+		.data_len = req.len,
+		.lane = (uint32_t)(req.id + req.offset / FETCH_UNIT),
+	};
+	rpc_call(peer_rpc(peer), RPC_WORKER_METHOD(read), &fetch->peer, &req,
+		 on_peer);
+}
+
+void source_go_on(struct fetch *fetch)
+{
+	source_next(fetch);
+}
+
+static void on_peer(struct rpc_pending *p, int code,
+		    const void *reply ATTR_UNUSED)
+{
+	struct fetch *fetch = container_of(p, struct fetch, peer);
+	const uint32_t worker = fetch->asked[fetch->n_asked - 1];
+	struct file *f = fetch->file;
+	struct peer *peer = peer_set_get(&f->w->cluster.set, worker);
+	unsigned i;
+
+	fetch->state = FETCH_LOCATING;
+	if (!code && p->data_got == p->data_len) {
+		fetch_arrived(fetch);
+		return;
+	}
+	if (p->answered) {
+		/* A file's blocks are not all where some of them are. */
+		for (i = 0; i < f->n_holders; i++)
+			if (f->holders[i].worker == worker)
+				f->holders[i].lacks =
+					fetch_block(fetch).index + 1;
+	} else if (peer && code != -ECANCELED && code != -ETIMEDOUT) {
+		peer_unreached(peer, p, code);
+	}
+	source_next(fetch);
+}
+
+void sources_peer_away(void *worker, uint32_t peer)
+{
+	struct worker *w = worker;
+	struct fetch *fetch;
+	struct list *l;
+
+	for (l = w->fetches.active.next; l != &w->fetches.active; l = l->next) {
+		fetch = list_entry(l, struct fetch, queue);
+		if (fetch->state == FETCH_FROM_PEER && fetch->asking == peer)
+			rpc_cancel(&fetch->peer);
+	}
+}
+
+static void on_mount(struct mount_wait *wait, struct mount *m, int code,
+		     const struct err *err)
+{
+	struct fetch *fetch = container_of(wait, struct fetch, mount_wait);
+	const struct file *f = fetch->file;
+
+	if (!m) {
+		fetch_failed(fetch, code, err);
+		return;
+	}
+	fetch->state = FETCH_FROM_UFS;
+	fetch->mount = m;
+	fetch->tried.at_next &= f->next_path != NULL;
+	free(fetch->tried.path);
+	fetch->tried.path =
+		mem_str(fetch->tried.at_next ? f->next_path : f->path);
+	fetch->tried.version = f->version;
+	fetch->tried.moves = f->moves;
+	fetch->tried.staged = false;
+	fetch->tried.writable = m->writable;
+	fetch->ufs = (struct ufs_req){
+		.path = fetch->tried.path,
+		.offset = fetch->offset + fetch->kept,
+		.buf = fetch->buf + fetch->kept,
+		.len = fetch->len - fetch->kept,
+		.version = &fetch->tried.version,
+		.whole = fetch->len - fetch->kept == f->length,
+		.background = fetch_is_background(fetch),
+		.progress = on_ufs_progress,
+	};
+	m->ufs->ops->read(m->ufs, &fetch->ufs, on_ufs);
+	if (fetch->cancelled)
+		m->ufs->ops->cancel(m->ufs, &fetch->ufs);
+}
+
+/* As far as it is told, the file has the length that the master knows. */
+static bool is_as_long(const struct fetch *fetch, const struct ufs_req *req)
+{
+	return !req->stat.version.len || req->stat.size == fetch->file->length;
+}
+
+static void on_ufs_progress(struct ufs_req *req, size_t n)
+{
+	struct fetch *fetch = container_of(req, struct fetch, ufs);
+
+	fetch->unsettled |= req->stat.unsettled;
+	/* Else on_ufs() tells. */
+	if (is_as_long(fetch, req))
+		fetch_progress(fetch, fetch->kept + n);
+}
+
+void source_cancel(struct fetch *fetch)
+{
+	fetch->cancelled = true;
+	if (fetch->state == FETCH_FROM_UFS)
+		fetch->mount->ufs->ops->cancel(fetch->mount->ufs, &fetch->ufs);
+	else if (fetch->state == FETCH_FROM_PEER)
+		rpc_cancel(&fetch->peer);
+}
+
+/* The content is another than that of the version, or gone: what we have of it
+ * is for who has it open.  What else is being read of it is cancelled: who
+ * waits for that asks the master first, and would fetch it again beside this.
+ */
+static void source_changed(struct fetch *changed)
+{
+	struct file *f = changed->file;
+	struct list *l, *next;
+	struct fetch *fetch;
+
+	if (f->dropped)
+		return;
+	history_note_file(f, OUTCOME_CHANGED, 0);
+	in_use_suspect(f->w, f->id);
+	for (l = f->fetches.next; l != &f->fetches; l = next) {
+		next = l->next;
+		fetch = list_entry(l, struct fetch, link);
+		if (fetch != changed && fetch->state == FETCH_FROM_UFS)
+			source_cancel(fetch);
+	}
+}
+
+static bool is_miss(int code)
+{
+	return code == ERR_CHANGED || code == -ENOENT || code == -ENOTDIR;
+}
+
+/* Tells the failure, after what it means for the file. */
+static void ufs_failed(struct fetch *fetch, int code, struct err *err)
+{
+	struct file *f = fetch->file;
+
+	if (is_miss(code)) {
+		source_changed(fetch);
+		code = -ESTALE;
+	} else if (code == -ECANCELED && !f->w->stopping) {
+		code = -ESTALE; /* by source_changed() */
+	}
+	if (code != -ESTALE)
+		history_note_file(f, OUTCOME_FAILED, code);
+	if (code != -ECANCELED && code != -ESTALE)
+		log_warn("fetch failed",
+			 "file=%" PRIu64 " path=%s error=\"%s\"", f->id,
+			 f->path, err->msg);
+	if (code == -EIO && fetch_is_read(fetch))
+		file_failed(f, code, err);
+	fetch_failed(fetch, code, err);
+}
+
+static void on_ufs(struct ufs_req *req, ssize_t n)
+{
+	struct fetch *fetch = container_of(req, struct fetch, ufs);
+	const struct file *f = fetch->file;
+	struct mount *mount = fetch->mount;
+	struct err err = req->err;
+	int code = n < 0 ? (int)n : 0;
+	bool again;
+
+	fetch->unsettled |= req->stat.unsettled;
+	ufs_req_close(req);
+	fetch->state = FETCH_LOCATING;
+	fetch->mount = NULL;
+	if (n >= 0 && (size_t)n < fetch->len - fetch->kept)
+		code = err_set(&err, ERR_CHANGED,
+			       "%s: ends at %" PRIu64 ", not %" PRIu64, f->path,
+			       fetch->offset + fetch->kept + (uint64_t)n,
+			       f->length);
+	else if (n >= 0 && !is_as_long(fetch, req))
+		code = err_set(&err, ERR_CHANGED,
+			       "%s: has %" PRIu64 " bytes, not %" PRIu64,
+			       f->path, req->stat.size, f->length);
+	/* Refused: on_mount() comes again, with the keys that the master has
+	 * now, unless these are they. */
+	again = (code == -EACCES || code == -EPERM) && !fetch->cancelled &&
+		mount_refresh(f->w, &fetch->mount_wait, mount);
+	mount_put(mount);
+	if (again)
+		return;
+	err.code = code;
+	if (is_miss(code))
+		source_missed(fetch, &err);
+	else if (code)
+		ufs_failed(fetch, code, &err);
+	else
+		fetch_arrived(fetch);
+}
+
+/* ---- drafts ---- */
+
+struct draft_source {
+	struct staged_read read;
+	struct fetch *fetch;
+};
+
+static void on_draft(struct staged_read *read, int code)
+{
+	struct draft_source *s = container_of(read, struct draft_source, read);
+
+	s->fetch->state = FETCH_LOCATING;
+	if (code)
+		source_missed(s->fetch, &read->err);
+	else
+		fetch_arrived(s->fetch);
+	free(s);
+}
+
+static void source_read_draft(struct fetch *fetch)
+{
+	struct draft_source *s = mem_alloc(sizeof(*s));
+	const struct file *f = fetch->file;
+
+	s->fetch = fetch;
+	s->read = (struct staged_read){
+		.from = { f->staged.draft,
+			  f->staged.mark,
+			  { f->staged.workers, f->staged.n_workers } },
+		.offset = fetch->offset + fetch->kept,
+		.buf = fetch->buf + fetch->kept,
+		.len = fetch->len - fetch->kept,
+		.done = on_draft,
+	};
+	fetch->state = FETCH_FROM_DRAFT;
+	fetch->tried.moves = f->moves;
+	fetch->tried.staged = true;
+	staged_fetch(f->w, &s->read);
+}
+
+/* ---- bytes that were not where they should be ---- */
+
+/* With this code readers ask again, for as long as they wait for a worker. */
+static void source_defer(struct fetch *fetch, const char *why)
+{
+	struct err err;
+
+	err_set(&err, -ESHUTDOWN, "%s: %s: %s", fetch->file->path, why,
+		fetch->tried.missed->msg);
+	fetch_failed(fetch, err.code, &err);
+}
+
+static void on_own_store(struct store_req *req, ssize_t n)
+{
+	struct fetch *fetch = container_of(req, struct fetch, fill);
+
+	fetch->state = FETCH_LOCATING;
+	if (n == (ssize_t)req->len)
+		fetch_arrived(fetch);
+	else
+		source_next(fetch);
+}
+
+/* A draft that was here may have become the cached file meanwhile. */
+static void source_again(struct fetch *fetch)
+{
+	struct worker *w = fetch->file->w;
+
+	fetch->n_asked = 0;
+	fetch->tried.at_next = false;
+	fetch->fill = (struct store_req){
+		.loop = w->loop,
+		.file = fetch->file->id,
+		.offset = fetch->offset + fetch->kept,
+		.buf = fetch->buf + fetch->kept,
+		.len = fetch->len - fetch->kept,
+	};
+	if (store_present(w->store, fetch->file->id, fetch->fill.offset,
+			  fetch->fill.len) < fetch->fill.len) {
+		source_next(fetch);
+		return;
+	}
+	fetch->state = FETCH_FROM_DRAFT;
+	fetch->source = SOURCE_LOCAL;
+	store_read(w->store, &fetch->fill, on_own_store);
+}
+
+/* The master names the place that was tried. */
+static void source_believe(struct fetch *fetch)
+{
+	struct err *err = fetch->tried.missed;
+
+	if (!fetch->tried.staged) {
+		ufs_failed(fetch, err->code, err);
+	} else if (err->code == -EHOSTUNREACH) {
+		source_defer(fetch, "it is not persisted yet, and no worker "
+				    "that has it answers");
+	} else if (fetch->file->replaced) {
+		ufs_failed(fetch, -ESTALE, err);
+	} else {
+		err_wrap(err, -EIO, "%s: lost before it was persisted",
+			 fetch->file->path);
+		ufs_failed(fetch, -EIO, err);
+	}
+}
+
+/* Bytes of the attempt that failed may be on their way to readers: then the
+ * buffer is not filled again. */
+static void on_asked_again(struct file_wait *wait, int code,
+			   const struct err *err)
+{
+	struct fetch *fetch = container_of(wait, struct fetch, holders);
+	const bool may_go_on = fetch->got == fetch->kept && !fetch->cancelled &&
+			       fetch->tried.misses < MISSES_MAX;
+	const struct file *f = fetch->file;
+
+	if (code && !fetch->tried.staged &&
+	    (code == -ESTALE || !fetch->tried.writable)) {
+		source_believe(fetch);
+	} else if (code) {
+		fetch_failed(fetch, code, err);
+	} else if (f->moves != fetch->tried.moves) {
+		if (may_go_on)
+			source_again(fetch);
+		else
+			source_defer(fetch, "it has just been moved");
+	} else if (fetch->tried.staged ||
+		   (!f->changing && !fetch->tried.at_next)) {
+		source_believe(fetch);
+	} else if (may_go_on && f->next_path && f->version.len &&
+		   !fetch->tried.at_next) {
+		fetch->tried.at_next = true;
+		mount_get(f->w, &fetch->mount_wait, f->mount);
+	} else if (f->replaced && may_go_on) {
+		source_believe(fetch);
+	} else {
+		source_defer(fetch,
+			     "it is being moved or changed in its storage");
+	}
+}
+
+static void source_missed(struct fetch *fetch, const struct err *err)
+{
+	free(fetch->tried.missed);
+	fetch->tried.missed = mem_copy(err, sizeof(*err));
+	fetch->tried.misses++;
+	fetch->holders.done = on_asked_again;
+	file_ask_again(fetch->file, &fetch->holders);
+}

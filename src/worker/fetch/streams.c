@@ -1,0 +1,383 @@
+/*
+ * The window of a stream is how far ahead of the reader it fetches.  Each time
+ * he has read as much, it is set to what he reads in GAIN times the time of the
+ * quickest fetch.  While the window is what holds him back, that is more than
+ * before.  When the link, the storage or he himself is, it settles at GAIN
+ * times the product of latency and bandwidth; more would only cost memory.
+ *
+ * Where the window reaches the block of another worker, that one is told to
+ * begin a stream of its own.
+ *
+ * Failures are ignored here: the reader finds the range missing and has it
+ * fetched again.
+ */
+
+#include "worker/fetch/streams.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "worker/state.h"
+
+#define FIRST_WINDOW (4 * FETCH_UNIT)
+#define GAIN         3 /* Some fetches take so much longer than the quickest. */
+
+/* The quickest fetch counts for so long: the next may have another source. */
+#define QUICKEST_MS 2000
+
+/* Reads come out of order.  One still belongs to a stream if it has overtaken
+ * so many of its size, or lags by so many bytes. */
+#define OVERTAKES 8
+#define LAG       (4 * FETCH_UNIT)
+
+/* A stream without reads ends after this time: the longer one if it holds bytes
+ * that would have to be fetched again. */
+#define IDLE_MS          1000
+#define IDLE_UNCACHED_MS 10000
+
+struct stream {
+	struct file *file;
+	struct list link;    /* in streams.all */
+	struct list of_file; /* in file->streams */
+
+	/* Offsets: the reader has come from `begun` to `reached`, and what is
+	 * missing before `asked` has been asked for. */
+	uint64_t begun, reached, asked;
+	bool trusted; /* It may use its whole window from the beginning. */
+
+	uint64_t window;
+	uint64_t sized_at, sized_ms; /* where and when it was set last */
+
+	struct list holds; /* in the order of their offsets */
+	uint64_t read_ms;
+	struct timer idle;
+};
+
+struct hold {
+	struct list link;
+	struct fetch *fetch;
+};
+
+static uint64_t least(uint64_t a, uint64_t b)
+{
+	return a < b ? a : b;
+}
+
+/* ---- the buffers ---- */
+
+static struct fetch *held_fetch(const struct list *link)
+{
+	return list_entry(link, struct hold, link)->fetch;
+}
+
+static void stream_hold(struct stream *s, struct fetch *fetch)
+{
+	struct hold *h = mem_alloc(sizeof(*h));
+
+	fetch_get(fetch);
+	h->fetch = fetch;
+	list_push_back(&s->holds, &h->link);
+	s->file->w->streams.held_bytes += fetch->len;
+}
+
+static void stream_release_before(struct stream *s, uint64_t offset)
+{
+	struct fetch *fetch;
+
+	while (!list_empty(&s->holds)) {
+		fetch = held_fetch(s->holds.next);
+		if (fetch->end > offset)
+			break;
+		free(list_entry(list_pop_front(&s->holds), struct hold, link));
+		s->file->w->streams.held_bytes -= fetch->len;
+		fetch_put(fetch);
+	}
+}
+
+struct fetch *streams_find_fetch(const struct worker *w, uint64_t file,
+				 uint64_t at)
+{
+	const struct list *l, *h, *holds;
+	const struct file *f;
+	struct fetch *fetch;
+
+	f = w->streams.held_bytes ? map_get(&w->files.by_id, file) : NULL;
+	if (!f)
+		return NULL;
+	for (l = f->streams.next; l != &f->streams; l = l->next) {
+		holds = &list_entry(l, struct stream, of_file)->holds;
+		for (h = holds->next; h != holds; h = h->next) {
+			fetch = held_fetch(h);
+			if (fetch->complete && at >= fetch->offset &&
+			    at < fetch->end)
+				return fetch;
+		}
+	}
+	return NULL;
+}
+
+/* ---- beginning and end ---- */
+
+static void stream_end(struct stream *s)
+{
+	loop_timer_stop(&s->idle);
+	list_remove(&s->link);
+	list_remove(&s->of_file);
+	s->file->w->streams.n--;
+	stream_release_before(s, UINT64_MAX);
+	file_put(s->file);
+	free(s);
+}
+
+static bool stream_holds_uncached(const struct stream *s)
+{
+	const struct file *f = s->file;
+	const struct list *h;
+
+	for (h = s->holds.next; h != &s->holds; h = h->next)
+		if (!store_present(f->w->store, f->id, held_fetch(h)->offset,
+				   1))
+			return true;
+	return false;
+}
+
+static void on_idle(struct timer *t)
+{
+	struct stream *s = container_of(t, struct stream, idle);
+	struct loop *loop = s->file->w->loop;
+
+	if (s->file->dropped ||
+	    loop_now_ms(loop) - s->read_ms >=
+		    (stream_holds_uncached(s) ? IDLE_UNCACHED_MS : IDLE_MS))
+		stream_end(s);
+	else
+		loop_timer_start(loop, t, IDLE_MS, on_idle);
+}
+
+static struct stream *stream_new(struct file *f, uint64_t begun, uint64_t at)
+{
+	struct stream *s = mem_alloc(sizeof(*s));
+	struct worker *w = f->w;
+
+	s->file = file_get(w, f->id);
+	s->begun = begun;
+	s->reached = s->asked = s->sized_at = at;
+	s->window = FIRST_WINDOW;
+	s->read_ms = s->sized_ms = loop_now_ms(w->loop);
+	list_init(&s->holds);
+	list_push_back(&f->streams, &s->of_file);
+	list_push_back(&w->streams.all, &s->link);
+	w->streams.n++;
+	loop_timer_start(w->loop, &s->idle, IDLE_MS, on_idle);
+	return s;
+}
+
+void streams_stop(struct worker *w)
+{
+	struct list *l;
+
+	while ((l = list_pop_front(&w->streams.all)))
+		stream_end(list_entry(l, struct stream, link));
+}
+
+/* ---- fetching ---- */
+
+static void on_home_told(struct cluster_call *call, int code ATTR_UNUSED,
+			 const void *reply ATTR_UNUSED)
+{
+	free(call);
+}
+
+static void stream_tell_home(const struct stream *s)
+{
+	struct cluster *cluster = &s->file->w->cluster;
+	const struct cluster_how how = {
+		.target = CLUSTER_WORKER_NOW,
+		.worker = placement_home(&cluster->set.live,
+					 ahead_block(s->file, s->asked)),
+		.once = true,
+		.answer_ms = IDLE_UNCACHED_MS,
+	};
+	const struct fetch_ahead_request req = {
+		.id = s->file->id,
+		.epoch = cluster->set.live.epoch,
+		.stream_at = s->asked,
+		.window = s->window,
+	};
+
+	cluster_ask(cluster, mem_alloc(sizeof(struct cluster_call)), &how,
+		    RPC_WORKER_METHOD(fetch_ahead), &req, on_home_told);
+}
+
+/* Asks for the next range, and returns false if there is no room for it. */
+static bool stream_fetch_next(struct stream *s)
+{
+	struct file *f = s->file;
+	struct worker *w = f->w;
+	const uint64_t end = ahead_part_end(f, s->asked);
+	struct fetch *fetch;
+
+	s->asked += store_present(w->store, f->id, s->asked, end - s->asked);
+	if (s->asked >= end)
+		return true;
+	if (w->streams.held_bytes + FETCH_UNIT > ahead_budget(w))
+		return false;
+	fetch = fetch_find(f, s->asked);
+	if (!fetch)
+		fetch = streams_find_fetch(w, f->id, s->asked);
+	if (!fetch && !ahead_has_room(f))
+		return false;
+	if (!fetch)
+		fetch = fetch_start(f, s->asked, end, 0);
+	stream_hold(s, fetch);
+	s->asked = fetch->end;
+	return true;
+}
+
+/* Asks for the parts that begin before `until`, for a reader at `offset`. */
+static void stream_fetch(struct stream *s, uint64_t offset, uint64_t until)
+{
+	const struct file *f = s->file;
+	const struct block_id here = ahead_block(f, offset);
+	struct block_id block;
+	bool passed_on;
+
+	while (s->asked < least(until, f->length)) {
+		block = ahead_block(f, s->asked);
+		passed_on =
+			block.index == here.index && f->length >= PASSING_LEAST;
+		if (passed_on || control_keeps(f->w, block, 0)) {
+			if (!stream_fetch_next(s))
+				return;
+		} else if (control_keeps(f->w, here, 0)) {
+			stream_tell_home(s);
+			s->asked = (block.index + UINT64_C(1)) *
+				   f->w->control.block_size;
+		} else {
+			return;
+		}
+	}
+}
+
+/* Returns how much of its window a stream may use now.  The reader may stop at
+ * any time, so that is in proportion to what he has read; one who began at the
+ * start of the file is more likely to go on.  What is passed from host to host
+ * starts slowly all the same, since each range delays the first at every hop.
+ */
+static uint64_t stream_reach(const struct stream *s)
+{
+	const struct worker *w = s->file->w;
+	const uint64_t share = ahead_budget(w) / w->streams.n;
+	const bool eager =
+		!s->begun && control_keeps(w, ahead_block(s->file, 0), 0);
+	const uint64_t earned = (s->reached - s->begun) * (eager ? 4 : 1);
+	const uint64_t reach =
+		least(s->window, share - least(share, FETCH_UNIT));
+
+	return s->trusted ? reach : least(reach, earned);
+}
+
+void streams_note_arrival(const struct fetch *fetch)
+{
+	struct file *f = fetch->file;
+	const uint64_t now_ms = loop_now_ms(f->w->loop);
+	const uint64_t took_ms = now_ms - fetch->started_ms + 1;
+
+	if (fetch->len < ahead_part_size(f) / 2 ||
+	    (now_ms < f->quickest_until_ms && took_ms > f->quickest_ms))
+		return;
+	f->quickest_ms = took_ms;
+	f->quickest_until_ms = now_ms + QUICKEST_MS;
+}
+
+static void stream_size_window(struct stream *s)
+{
+	const uint64_t bytes = s->reached - s->sized_at;
+	const uint64_t ms = s->read_ms - s->sized_ms + 1;
+
+	if (bytes < s->window)
+		return;
+	s->window = least(GAIN * s->file->quickest_ms * (bytes / ms),
+			  least(2 * s->window, ahead_budget(s->file->w)));
+	if (s->window < FIRST_WINDOW)
+		s->window = FIRST_WINDOW;
+	s->sized_at = s->reached;
+	s->sized_ms = s->read_ms;
+}
+
+static void stream_advance(struct stream *s, uint64_t offset, size_t len)
+{
+	s->read_ms = loop_now_ms(s->file->w->loop);
+	if (s->reached < offset + len)
+		s->reached = offset + len;
+	if (s->asked < offset)
+		s->asked = offset;
+	stream_release_before(s, offset);
+	stream_size_window(s);
+	stream_fetch(s, offset, s->reached + stream_reach(s));
+	if (s->reached >= s->file->length)
+		stream_end(s);
+}
+
+static struct stream *stream_find(const struct file *f, uint64_t offset,
+				  size_t len)
+{
+	const uint64_t lead = least(OVERTAKES * len, LAG);
+	struct stream *s, *found = NULL;
+	struct list *l;
+
+	for (l = f->streams.next; l != &f->streams; l = l->next) {
+		s = list_entry(l, struct stream, of_file);
+		if (offset < s->begun || offset > s->reached + lead ||
+		    offset + LAG < s->reached)
+			continue;
+		if (!found || s->begun > found->begun)
+			found = s;
+	}
+	return found;
+}
+
+bool streams_follow(struct file *f, uint64_t offset, size_t len)
+{
+	struct stream *s = stream_find(f, offset, len);
+
+	if (!s)
+		return false;
+	stream_advance(s, offset, len);
+	return true;
+}
+
+static bool is_cached_ahead(const struct file *f, uint64_t offset)
+{
+	const uint64_t len = least(FIRST_WINDOW, f->length - offset);
+
+	return store_present(f->w->store, f->id, offset, len) == len;
+}
+
+void streams_start(struct file *f, uint64_t begun, uint64_t offset, size_t len)
+{
+	struct stream *s;
+
+	if (ahead_part_end(f, offset) == f->length ||
+	    is_cached_ahead(f, offset))
+		return;
+	s = stream_new(f, begun, offset);
+	s->trusted = weights_is_tensor_read(f, len);
+	stream_advance(s, offset, len);
+}
+
+void streams_expect(struct file *f, uint64_t offset, uint64_t window)
+{
+	struct worker *w = f->w;
+	struct stream *s;
+
+	if (w->stopping || f->dropped || offset >= f->length ||
+	    !control_keeps(w, ahead_block(f, offset), 0) ||
+	    stream_find(f, offset, 0) || is_cached_ahead(f, offset))
+		return;
+	s = stream_new(f, offset, offset);
+	s->trusted = true;
+	s->window = least(window, ahead_budget(w));
+	stream_fetch(s, offset,
+		     offset + least(stream_reach(s), w->control.block_size));
+}

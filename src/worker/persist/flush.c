@@ -1,0 +1,233 @@
+/*
+ * Calls `flush_worker` until nothing is pending.  A second pass takes what was
+ * committed during the first; what comes later still is reported as left.
+ *
+ * It gives up early, after a fraction of its limit, if all attempts fail, if no
+ * master answers, or if nothing makes progress.  The last wait grows with the
+ * bytes that are left, as a storage is silent while it completes a large file.
+ */
+
+#include "worker/persist/flush.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "worker/state.h"
+
+#define LOG_MODULE "worker"
+#include "runtime/log.h"
+
+enum {
+	TICK_MS = 1000,
+	RETRY_MS = 100,
+	PASSES = 2,
+
+	/* Fractions of the limit; with the default 3 s, 5 s and 10 s. */
+	FAILING_PART = 20,
+	MASTERLESS_PART = 12,
+	IDLE_PART = 6,
+	UNLIMITED_MS = 300000, /* what they are fractions of without a limit */
+	SILENT_BYTES_A_MS = 8 << 10,
+
+	/* A worker without drafts loses little by not waiting for an answer. */
+	BRIEF_ANSWER_MS = 1500,
+};
+
+struct flush {
+	struct worker *w;
+	struct flush_options o;
+	struct stop_status status;
+	struct cluster_call call;
+	bool calling;
+	struct timer tick, retry;
+	uint64_t begun_ms, since;
+	uint64_t answered_ms, hopeful_ms; /* when that was so last */
+	unsigned passes;
+	bool waited;           /* for anything */
+	const char *cut_short; /* why it is to end now; or NULL */
+};
+
+static void flush_ask(struct flush *f);
+
+static uint64_t part_ms(const struct flush *f, unsigned part)
+{
+	return (f->o.limit_ms == UINT64_MAX ? UNLIMITED_MS : f->o.limit_ms) /
+	       part;
+}
+
+static uint64_t count_drafts(const struct flush *f)
+{
+	struct store_draft_totals t;
+
+	store_draft_totals(f->w->store, &t);
+	return t.drafts;
+}
+
+static void flush_log(const struct flush *f)
+{
+	const struct stop_status *s = &f->status;
+
+	if (!s->known && count_drafts(f))
+		log_warn("worker stops, and may have unpersisted data",
+			 "drafts=%" PRIu64 " why=\"%s\" fix=\"keep its "
+			 "directories and start it again\"",
+			 count_drafts(f), s->why);
+	else if (s->files || s->pending)
+		log_warn("worker stops with unpersisted data",
+			 "files=%" PRIu64 " bytes=%" PRIu64 " changes=%" PRIu64
+			 " why=\"%s\" fix=\"keep its directories and start it "
+			 "again\"",
+			 s->files, s->bytes, s->pending, s->why);
+	else if (s->known && count_drafts(f))
+		log_info("all that only this worker has is persisted",
+			 "ms=%" PRIu64, loop_now_ms(f->w->loop) - f->begun_ms);
+}
+
+/* `why` is used unless a master has told a better cause. */
+static void flush_end(struct flush *f, const char *why)
+{
+	const struct flush_options o = f->o;
+
+	if (!f->status.why[0])
+		snprintf(f->status.why, sizeof(f->status.why), "%s", why);
+	loop_timer_stop(&f->tick);
+	loop_timer_stop(&f->retry);
+	flush_log(f);
+	o.status(o.owner, &f->status);
+	free(f);
+	o.done(o.owner);
+}
+
+static void on_retry(struct timer *t)
+{
+	flush_ask(container_of(t, struct flush, retry));
+}
+
+static void flush_unanswered(struct flush *f, int code)
+{
+	const uint64_t now_ms = loop_now_ms(f->w->loop);
+
+	if (code != -EOPNOTSUPP && (count_drafts(f) || f->status.pending) &&
+	    now_ms < f->answered_ms + part_ms(f, MASTERLESS_PART)) {
+		loop_timer_start(f->w->loop, &f->retry, RETRY_MS, on_retry);
+		return;
+	}
+	snprintf(f->status.why, sizeof(f->status.why),
+		 "no master helps to persist: %.300s", f->call.err.msg);
+	flush_end(f, "");
+}
+
+static void flush_take(struct flush *f, const struct flush_worker_reply *r)
+{
+	f->status = (struct stop_status){
+		.known = true,
+		.pending = r->pending,
+		.files = r->files,
+		.bytes = r->bytes,
+		.cluster_files = r->cluster_files,
+		.cluster_bytes = r->cluster_bytes,
+	};
+	snprintf(f->status.why, sizeof(f->status.why), "%.*s", (int)r->why.len,
+		 r->why.len ? r->why.ptr : "");
+	f->since = r->since;
+	f->answered_ms = loop_now_ms(f->w->loop);
+	if (!r->failing)
+		f->hopeful_ms = f->answered_ms;
+	if (r->pending && !f->waited)
+		log_info("persisting before the stop",
+			 "files=%" PRIu64 " bytes=%" PRIu64 " changes=%" PRIu64,
+			 r->files, r->bytes, r->pending);
+	f->waited |= r->pending != 0;
+}
+
+static void on_flushed(struct cluster_call *call, int code, const void *reply)
+{
+	struct flush *f = container_of(call, struct flush, call);
+	const struct flush_worker_reply *r = reply;
+
+	f->calling = false;
+	if (!code)
+		flush_take(f, r);
+	if (f->cut_short) {
+		flush_end(f, f->cut_short);
+	} else if (code) {
+		flush_unanswered(f, code);
+	} else if (!r->pending && r->files && ++f->passes < PASSES) {
+		f->since = 0;
+		flush_ask(f);
+	} else if (!r->pending) {
+		flush_end(f, !r->files ? ""
+				       : "the files are must_cache, lie in no "
+					 "mount, or are still being written");
+	} else if (r->failing &&
+		   f->answered_ms >= f->hopeful_ms + part_ms(f, FAILING_PART)) {
+		flush_end(f, "each attempt fails");
+	} else if (r->idle_ms >=
+		   part_ms(f, IDLE_PART) + r->bytes / SILENT_BYTES_A_MS) {
+		flush_end(f, "persisting makes no progress");
+	} else {
+		flush_ask(f);
+	}
+}
+
+static void flush_ask(struct flush *f)
+{
+	const struct flush_worker_request req = { f->w->control.id, f->o.all,
+						  f->since };
+	const struct cluster_how how = {
+		.once = true,
+		.answer_ms =
+			BRIEF_ANSWER_MS +
+			(count_drafts(f) ? part_ms(f, MASTERLESS_PART) : 0),
+	};
+
+	if (f->cut_short) {
+		flush_end(f, f->cut_short);
+		return;
+	}
+	f->calling = true;
+	cluster_ask(&f->w->cluster, &f->call, &how,
+		    RPC_MASTER_METHOD(flush_worker), &req, on_flushed);
+}
+
+static void cut_short(struct flush *f, const char *why)
+{
+	if (f->calling && !f->cut_short)
+		cluster_cancel(&f->call);
+	f->cut_short = why;
+}
+
+static void on_tick(struct timer *t)
+{
+	struct flush *f = container_of(t, struct flush, tick);
+
+	loop_timer_start(f->w->loop, &f->tick, TICK_MS, on_tick);
+	f->o.status(f->o.owner, &f->status);
+	/* The first answer is due now, and says what is left. */
+	if (loop_now_ms(f->w->loop) - f->begun_ms >= f->o.limit_ms &&
+	    (f->status.known ||
+	     loop_now_ms(f->w->loop) - f->begun_ms > BRIEF_ANSWER_MS))
+		cut_short(f, "the time for persisting is up");
+}
+
+struct flush *flush_start(struct worker *w, const struct flush_options *o)
+{
+	struct flush *f = mem_alloc(sizeof(*f));
+
+	f->w = w;
+	f->o = *o;
+	f->begun_ms = f->answered_ms = f->hopeful_ms = loop_now_ms(w->loop);
+	if (!o->limit_ms)
+		f->cut_short = "worker.stop-timeout is 0";
+	loop_timer_start(w->loop, &f->tick, TICK_MS, on_tick);
+	loop_timer_start(w->loop, &f->retry, 0, on_retry);
+	return f;
+}
+
+void flush_cancel(struct flush *f)
+{
+	cut_short(f, "a second signal has ended the wait");
+}

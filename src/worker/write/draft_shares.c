@@ -1,0 +1,269 @@
+#include "worker/write/draft_shares.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "worker/state.h"
+
+enum {
+	ASK_PERCENT = 50, /* of the space; limits begin at 75 */
+	ANSWER_MS = 2000,
+	FAILED_MS = 5000,
+	FORGET_MS =
+		20000, /* without a refusal; then a mount is stuck no more */
+};
+
+struct mount_share {
+	uint32_t mount;
+	uint64_t drafts, bytes;
+	bool stalled;
+	/* Since when writers are over the share without progress, and when one
+	 * was last; or 0. */
+	uint64_t stuck_ms, refused_ms;
+};
+
+struct shared_draft {
+	uint64_t id, ino, bytes;
+	struct mount_share *share; /* NULL: it is in `unknown` */
+	struct list link;
+};
+
+static struct draft_shares *shares_of(struct worker *w)
+{
+	return &w->drafting.shares;
+}
+
+static struct shared_draft *draft_get(struct draft_shares *all, uint64_t id,
+				      uint64_t ino)
+{
+	struct shared_draft *d = map_get(&all->drafts, id);
+
+	if (d)
+		return d;
+	d = mem_alloc(sizeof(*d));
+	d->id = id;
+	d->ino = ino;
+	list_push_back(&all->unknown, &d->link);
+	map_put(&all->drafts, id, d);
+	return d;
+}
+
+static void draft_assign(struct draft_shares *all, struct shared_draft *d,
+			 uint32_t mount)
+{
+	d->share = map_get(&all->mounts, mount + UINT64_C(1));
+	if (!d->share) {
+		d->share = mem_alloc(sizeof(*d->share));
+		d->share->mount = mount;
+		map_put(&all->mounts, mount + UINT64_C(1), d->share);
+	}
+	d->share->drafts++;
+	d->share->bytes += d->bytes;
+	list_remove(&d->link);
+}
+
+static void draft_forget(struct draft_shares *all, struct shared_draft *d)
+{
+	struct mount_share *share = d->share;
+
+	if (share) {
+		share->bytes -= d->bytes;
+		if (d->bytes)
+			share->stuck_ms = 0;
+		if (!--share->drafts)
+			free(map_remove(&all->mounts,
+					share->mount + UINT64_C(1)));
+	}
+	list_remove(&d->link);
+	free(map_remove(&all->drafts, d->id));
+}
+
+void draft_shares_update(struct worker *w, uint64_t draft)
+{
+	struct draft_shares *all = shares_of(w);
+	struct shared_draft *d = map_get(&all->drafts, draft);
+	struct store_draft_state st;
+
+	if (!store_draft_state(w->store, draft, &st)) {
+		if (d)
+			draft_forget(all, d);
+		return;
+	}
+	d = draft_get(all, draft, st.ino);
+	if (d->share)
+		d->share->bytes += st.bytes - d->bytes;
+	d->bytes = st.bytes;
+}
+
+void draft_shares_progress(struct worker *w, uint64_t draft)
+{
+	const struct shared_draft *d = map_get(&shares_of(w)->drafts, draft);
+
+	if (d && d->share)
+		d->share->stuck_ms = 0;
+}
+
+/* ---- asking the leader ---- */
+
+static void shares_ask(struct worker *w);
+
+static void take_answer(struct draft_shares *all,
+			const struct draft_mounts_reply *r)
+{
+	struct mount_share *share;
+	struct shared_draft *d;
+	struct map_slot *slot;
+	size_t i, at = 0;
+
+	for (i = 0; i < all->n_asked; i++) {
+		d = map_get(&all->drafts, all->asked[i]);
+		if (d && !d->share)
+			draft_assign(all, d,
+				     i < r->mounts.n ? r->mounts.at[i] : 0);
+	}
+	while ((slot = map_next(&all->mounts, &at)))
+		((struct mount_share *)slot->value)->stalled = false;
+	for (i = 0; i < r->stalled.n; i++) {
+		share = map_get(&all->mounts, r->stalled.at[i] + UINT64_C(1));
+		if (share)
+			share->stalled = true;
+	}
+	all->n_writable = r->writable.n;
+	all->answered = true;
+	all->failed_until_ms = 0;
+}
+
+static void on_mounts(struct cluster_call *call, int code, const void *reply)
+{
+	struct worker *w =
+		container_of(call, struct worker, drafting.shares.call);
+	struct draft_shares *all = shares_of(w);
+
+	if (code)
+		all->failed_until_ms = loop_now_ms(w->loop) + FAILED_MS;
+	else
+		take_answer(all, reply);
+	free(all->asked);
+	all->asked = NULL;
+	if (!code && !list_empty(&all->unknown))
+		shares_ask(w);
+	draft_changes_retry(w);
+}
+
+/* The newest drafts first, as their writers may be waiting. */
+static void shares_ask(struct worker *w)
+{
+	const struct cluster_how how = { .once = true, .answer_ms = ANSWER_MS };
+	struct draft_shares *all = shares_of(w);
+	uint64_t inos[KEEP_DRAFTS_MAX];
+	const struct shared_draft *d;
+	struct list *l;
+	size_t n = 0;
+
+	if (all->asked || w->drafting.stopped)
+		return;
+	all->asked = mem_array(KEEP_DRAFTS_MAX, sizeof(*all->asked));
+	for (l = all->unknown.prev; l != &all->unknown && n < KEEP_DRAFTS_MAX;
+	     l = l->prev) {
+		d = list_entry(l, struct shared_draft, link);
+		all->asked[n] = d->id;
+		inos[n++] = d->ino;
+	}
+	all->n_asked = n;
+	cluster_ask(&w->cluster, &all->call, &how,
+		    RPC_MASTER_METHOD(draft_mounts),
+		    &(struct draft_mounts_request){ { inos, n } }, on_mounts);
+}
+
+void draft_shares_beat(struct worker *w)
+{
+	struct store_draft_totals t;
+
+	store_draft_totals(w->store, &t);
+	if (t.bytes &&
+	    (t.bytes * 100 >= (t.bytes + t.free) * ASK_PERCENT ||
+	     t.drafts * 100 >= (t.drafts + t.free_drafts) * ASK_PERCENT))
+		shares_ask(w);
+}
+
+/* ---- admission ---- */
+
+/* Returns for how long the mount has been stuck. */
+static uint64_t note_refusal(struct mount_share *share, uint64_t now_ms)
+{
+	if (!share->stuck_ms || now_ms > share->refused_ms + FORGET_MS)
+		share->stuck_ms = now_ms;
+	share->refused_ms = now_ms;
+	return now_ms - share->stuck_ms;
+}
+
+static bool may_grow(struct worker *w, uint64_t draft, uint64_t ino,
+		     uint64_t bytes, struct share_refusal *why)
+{
+	const uint64_t now_ms = loop_now_ms(w->loop);
+	struct draft_shares *all = shares_of(w);
+	const uint64_t more = all->admitted + bytes;
+	struct store_draft_totals t;
+	struct shared_draft *d;
+	uint64_t limit, most_drafts;
+
+	store_draft_totals(w->store, &t);
+	limit = t.free > more ? MOUNT_SHARE * (t.free - more) : 0;
+	most_drafts = MOUNT_SHARE * t.free_drafts;
+	if (!bytes || (t.bytes + more <= limit && t.drafts <= most_drafts))
+		return true;
+	if (all->answered && all->n_writable < 2)
+		return true;
+	d = draft_get(all, draft, ino);
+	if (!d->share && (w->drafting.stopped || now_ms < all->failed_until_ms))
+		return true;
+	if (!d->share) {
+		shares_ask(w);
+		return false;
+	}
+	/* A draft that has bytes has its tables already. */
+	if (d->share->bytes + bytes <= limit &&
+	    (d->bytes || d->share->drafts <= most_drafts))
+		return true;
+	why->stuck_ms = note_refusal(d->share, now_ms + 1);
+	why->stalled = d->share->stalled;
+	why->hopeless = (d->bytes + bytes) * (MOUNT_SHARE + 1) >
+			(t.bytes + t.free) * MOUNT_SHARE;
+	return false;
+}
+
+bool draft_shares_admit(struct worker *w, uint64_t draft, uint64_t ino,
+			uint64_t bytes, struct share_refusal *why)
+{
+	*why = (struct share_refusal){ 0 };
+	if (!may_grow(w, draft, ino, bytes, why))
+		return false;
+	shares_of(w)->admitted += bytes;
+	return true;
+}
+
+void draft_shares_written(struct worker *w, uint64_t bytes)
+{
+	shares_of(w)->admitted -= bytes;
+}
+
+void draft_shares_open(struct worker *w)
+{
+	list_init(&shares_of(w)->unknown);
+}
+
+static void free_values(struct map *m)
+{
+	struct map_slot *slot;
+	size_t at = 0;
+
+	while ((slot = map_next(m, &at)))
+		free(slot->value);
+	map_close(m);
+}
+
+void draft_shares_close(struct worker *w)
+{
+	free_values(&shares_of(w)->drafts);
+	free_values(&shares_of(w)->mounts);
+}

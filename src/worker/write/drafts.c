@@ -1,0 +1,507 @@
+/*
+ * Which drafts a worker has, whether their writers are still there, and their
+ * end.
+ *
+ * When all goes well: a draft is open from its first call until its writer says
+ * that it is closed.  Later it is dropped.  When nobody holds it and it is its
+ * turn, the store removes it; what was written in order stays as a cached file
+ * by that, and all else is copied into the cache before.
+ *
+ * What can fail: the writer, and then its silence closes the draft; the copy,
+ * and then the file is fetched like any other.
+ */
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "runtime/metrics.h"
+#include "worker/state.h"
+#include "worker/write/retention.h"
+
+#define ENDING_MAX      4 /* at a time, so that seals do not queue behind them */
+#define CROWDED_PERCENT 50
+
+/* The note that a draft is closed, or its end. */
+struct draft_chore {
+	struct worker_draft *draft;
+	struct store_draft_req req;
+	struct store_req fill;
+	struct read_buffer buf;
+};
+
+static void on_silence(struct timer *t);
+static void end_next(struct worker *w);
+
+static struct worker_draft *find(const struct worker *w, uint64_t id)
+{
+	return map_get(&w->drafting.by_id, id);
+}
+
+/* ---- open and closed ---- */
+
+static void await_silence(struct worker *w)
+{
+	struct drafting *all = &w->drafting;
+	const uint64_t now_ms = loop_now_ms(w->loop);
+	uint64_t due_ms;
+
+	if (all->stopped || list_empty(&all->open) ||
+	    !list_empty(&all->silence.link))
+		return;
+	due_ms = list_entry(all->open.next, struct worker_draft, heard)
+			 ->heard_ms +
+		 DRAFT_SILENT_MS;
+	loop_timer_start(w->loop, &all->silence,
+			 due_ms > now_ms ? due_ms - now_ms : 0, on_silence);
+}
+
+static void set_open(struct worker_draft *d)
+{
+	d->note_due |= !d->open;
+	d->open = true;
+	d->dropped = false;
+	list_remove(&d->leaving);
+	d->heard_ms = loop_now_ms(d->w->loop);
+	list_remove(&d->heard);
+	list_push_back(&d->w->drafting.open, &d->heard);
+	await_silence(d->w);
+}
+
+static void set_closed(struct worker_draft *d)
+{
+	d->open = false;
+	d->touched_ms = loop_now_ms(d->w->loop);
+	list_remove(&d->heard);
+	keeping_note(d->w, d->id);
+}
+
+static void on_silence(struct timer *t)
+{
+	struct worker *w = container_of(t, struct worker, drafting.silence);
+	struct worker_draft *d;
+
+	while (!list_empty(&w->drafting.open)) {
+		d = list_entry(w->drafting.open.next, struct worker_draft,
+			       heard);
+		if (d->heard_ms + DRAFT_SILENT_MS > loop_now_ms(w->loop))
+			break;
+		set_closed(d);
+	}
+	await_silence(w);
+}
+
+void drafting_release(struct worker *w, uint64_t id)
+{
+	struct worker_draft *d = find(w, id);
+
+	if (!d)
+		return;
+	set_closed(d);
+	d->note_due = true;
+	drafting_go_on(d);
+}
+
+void serve_draft_use(void *role, struct rpc_call *call, const void *request)
+{
+	const struct draft_use_request *req = request;
+	struct worker_draft *d;
+	size_t i;
+
+	for (i = 0; i < req->open.n; i++) {
+		d = find(role, req->open.at[i]);
+		if (spill_heard(role, req->open.at[i]) || !d)
+			continue;
+		set_open(d);
+		drafting_go_on(d);
+	}
+	for (i = 0; i < req->closed.n; i++) {
+		spill_closed(role, req->closed.at[i]);
+		drafting_release(role, req->closed.at[i]);
+	}
+	rpc_reply(call, &(struct draft_use_reply){ true });
+}
+
+static struct worker_draft *draft_new(struct worker *w, uint64_t id)
+{
+	struct worker_draft *d = mem_alloc(sizeof(*d));
+
+	d->w = w;
+	d->id = id;
+	d->touched_ms = loop_now_ms(w->loop);
+	list_init(&d->calls);
+	list_init(&d->heard);
+	list_init(&d->leaving);
+	map_put(&w->drafting.by_id, id, d);
+	return d;
+}
+
+bool drafting_is_bound(struct worker *w, struct rpc_call *call)
+{
+	if (!store_is_bound(w->store))
+		rpc_fail(call, -ESHUTDOWN, "the worker has met no master yet");
+	return store_is_bound(w->store);
+}
+
+struct worker_draft *drafting_called(struct worker *w, uint64_t id,
+				     bool by_writer)
+{
+	struct worker_draft *d = find(w, id);
+
+	if (!d)
+		d = draft_new(w, id);
+	d->dropped = false;
+	list_remove(&d->leaving);
+	d->touched_ms = loop_now_ms(w->loop);
+	if (by_writer)
+		set_open(d);
+	else
+		d->note_due |= !d->open;
+	return d;
+}
+
+/* ---- what is done for a draft between calls ---- */
+
+static struct draft_chore *chore_new(struct worker_draft *d)
+{
+	struct draft_chore *c = mem_alloc(sizeof(*c));
+
+	c->draft = d;
+	c->req.draft = d->id;
+	d->busy = true;
+	worker_begin(d->w);
+	return c;
+}
+
+static void on_chore_done(struct store_draft_req *req, int code ATTR_UNUSED)
+{
+	struct draft_chore *c = container_of(req, struct draft_chore, req);
+	struct worker_draft *d = c->draft;
+	struct worker *w = d->w;
+
+	free(c);
+	d->busy = d->ending = false;
+	drafting_go_on(d);
+	worker_end(w);
+}
+
+/* A write without edits opens it again. */
+static void note_openness(struct worker_draft *d)
+{
+	struct draft_chore *c = chore_new(d);
+
+	c->req.first = 1;
+	if (d->open)
+		store_draft_write(d->w->store, &c->req, on_chore_done);
+	else
+		store_draft_close(d->w->store, &c->req, on_chore_done);
+}
+
+void drafting_go_on(struct worker_draft *d)
+{
+	struct worker *w = d->w;
+	struct store_draft_state st;
+
+	if (d->busy)
+		return;
+	draft_shares_update(w, d->id);
+	if (!list_empty(&d->calls)) {
+		d->busy = true;
+		draft_change_begin(d->calls.next);
+	} else if (!store_draft_state(w->store, d->id, &st)) {
+		list_remove(&d->heard);
+		list_remove(&d->leaving);
+		if (!d->holds)
+			free(map_remove(&w->drafting.by_id, d->id));
+	} else if (w->served) {
+		return;
+	} else if (d->dropped && !d->holds && list_empty(&d->leaving)) {
+		list_push_back(&w->drafting.leaving, &d->leaving);
+		end_next(w);
+	} else if (d->note_due && !d->dropped) {
+		d->note_due = false;
+		if (st.closed == d->open)
+			note_openness(d);
+	}
+}
+
+/* ---- the end ---- */
+
+static void on_ended(struct store_draft_req *req, int code)
+{
+	struct worker *w = container_of(req, struct draft_chore, req)->draft->w;
+
+	w->drafting.ending--;
+	draft_shares_update(w, req->draft);
+	if (req->file && req->rules.pinned)
+		pins_look_at(w, req->file);
+	draft_changes_progress(w, true);
+	control_news(w);
+	end_next(w);
+	on_chore_done(req, code);
+}
+
+static void end_in_store(struct draft_chore *c)
+{
+	struct worker_draft *d = c->draft;
+
+	read_buffer_close(d->w, &c->buf);
+	if (!d->dropped || d->holds) {
+		d->w->drafting.ending--;
+		end_next(d->w);
+		on_chore_done(&c->req, 0);
+		return;
+	}
+	d->dropped = false;
+	d->ending = true;
+	c->req.mark = d->as.mark;
+	c->req.file = d->as.file;
+	c->req.rules = d->as.rules;
+	store_draft_drop(d->w->store, &c->req, on_ended);
+}
+
+static void cache_next(struct draft_chore *c);
+
+static void on_cached(struct store_req *req, ssize_t result)
+{
+	struct draft_chore *c = container_of(req, struct draft_chore, fill);
+
+	c->req.offset += req->len;
+	if (result < 0)
+		end_in_store(c);
+	else
+		cache_next(c);
+}
+
+static void on_cache_read(struct store_draft_req *req, int code)
+{
+	struct draft_chore *c = container_of(req, struct draft_chore, req);
+	const struct worker_draft *d = c->draft;
+
+	if (code || !d->dropped || !d->as.file || d->as.mark != req->mark) {
+		end_in_store(c);
+		return;
+	}
+	c->fill = (struct store_req){
+		.loop = d->w->loop,
+		.file = d->as.file,
+		.file_size = req->length,
+		.offset = req->offset,
+		.buf = req->buf,
+		.len = req->len,
+		.rules = d->as.rules,
+	};
+	store_fill(d->w->store, &c->fill, on_cached);
+}
+
+/* Writers that wait for room come before a copy. */
+static void cache_next(struct draft_chore *c)
+{
+	struct store_draft_req *req = &c->req;
+	struct worker *w = c->draft->w;
+
+	req->offset += store_present(w->store, c->draft->as.file, req->offset,
+				     UINT64_MAX);
+	if (req->offset >= req->length || w->drafting.stopped ||
+	    w->drafting.n_roomless) {
+		end_in_store(c);
+		return;
+	}
+	req->buf = c->buf.at;
+	req->len = c->buf.len;
+	store_draft_read(w->store, req, on_cache_read);
+}
+
+static void on_cache_buffer(struct read_buffer *b)
+{
+	cache_next(container_of(b, struct draft_chore, buf));
+}
+
+/* What is mostly holes is not worth a copy, in which they would be bytes. */
+static void end_draft(struct worker_draft *d)
+{
+	struct draft_chore *c = chore_new(d);
+	struct store *s = d->w->store;
+	struct store_draft_state st;
+
+	d->w->drafting.ending++;
+	if (!d->as.file || !store_draft_state_at(s, d->id, d->as.mark, &st) ||
+	    !st.length || st.length > 2 * st.bytes + FETCH_UNIT ||
+	    store_draft_is_plain(s, d->id, d->as.mark)) {
+		end_in_store(c);
+		return;
+	}
+	c->req.mark = d->as.mark;
+	c->req.length = st.length;
+	c->buf.granted = on_cache_buffer;
+	if (read_buffer_take(d->w, &c->buf, PARTY_CACHING,
+			     st.length < FETCH_UNIT ? st.length : FETCH_UNIT))
+		cache_next(c);
+}
+
+static void end_next(struct worker *w)
+{
+	struct drafting *all = &w->drafting;
+	struct list *l;
+
+	while (all->ending < ENDING_MAX && !all->stopped &&
+	       (l = list_pop_front(&all->leaving)))
+		end_draft(list_entry(l, struct worker_draft, leaving));
+}
+
+void drafts_drop(struct worker *w, uint64_t draft, uint64_t mark,
+		 const struct file_info *as)
+{
+	struct worker_draft *d = find(w, draft);
+	struct store_draft_state st;
+
+	if (!d || d->open || d->dropped || d->ending || !list_empty(&d->calls))
+		return;
+	d->dropped = true;
+	d->as.file = 0;
+	if (as && as->rules.write_type == WRITE_THROUGH) {
+		store_drop(w->store, as->id);
+	} else if (as && store_draft_state_at(w->store, draft, mark, &st) &&
+		   st.length == as->length) {
+		d->as.mark = mark;
+		d->as.rules = file_rules(&as->rules);
+		d->as.file = d->as.rules.never ? 0 : as->id;
+	}
+	drafting_go_on(d);
+}
+
+/* ---- for the rest of the worker ---- */
+
+bool drafts_hold(struct worker *w, uint64_t draft)
+{
+	struct worker_draft *d = find(w, draft);
+	struct store_draft_state st;
+
+	if (!d || d->ending || !store_draft_state(w->store, draft, &st))
+		return false;
+	d->holds++;
+	list_remove(&d->leaving);
+	return true;
+}
+
+void drafts_let_go(struct worker *w, uint64_t draft)
+{
+	struct worker_draft *d = find(w, draft);
+
+	d->holds--;
+	drafting_go_on(d);
+}
+
+bool drafts_get(const struct worker *w, uint64_t draft, struct draft_state *out)
+{
+	const struct worker_draft *d = find(w, draft);
+	struct store_draft_state st;
+
+	if (!d || d->dropped || d->ending ||
+	    !store_draft_state(w->store, draft, &st))
+		return false;
+	*out = (struct draft_state){
+		.draft = draft,
+		.ino = st.ino,
+		.bytes = st.bytes,
+		.sealed = st.sealed,
+		.open = d->open,
+		.damaged = st.damaged,
+		.touched_ms = d->touched_ms,
+	};
+	return true;
+}
+
+struct draft_state *drafts_list(const struct worker *w, size_t *n)
+{
+	const struct map *all = &w->drafting.by_id;
+	struct draft_state *states = mem_array(all->used + 1, sizeof(*states));
+	const struct map_slot *slot;
+	size_t at = 0;
+
+	*n = 0;
+	while ((slot = map_next(all, &at)))
+		*n += drafts_get(w, slot->key, &states[*n]);
+	return states;
+}
+
+bool drafts_are_crowded(const struct worker *w)
+{
+	struct store_draft_totals t;
+
+	store_draft_totals(w->store, &t);
+	return t.percent >= CROWDED_PERCENT || w->drafting.n_roomless;
+}
+
+/* ---- all of a worker's ---- */
+
+void drafting_count(const struct worker *w)
+{
+	struct store_draft_totals t;
+
+	store_draft_totals(w->store, &t);
+	metric_set(METRIC_drafts, t.drafts);
+	metric_set(METRIC_draft_bytes, t.bytes);
+	metric_set(METRIC_writes_roomless, w->drafting.n_roomless);
+}
+
+void drafting_bound(struct worker *w)
+{
+	const struct map *all = &w->drafting.by_id;
+	uint64_t *ids = mem_array(all->used + 1, sizeof(*ids));
+	struct store_draft_state st;
+	const struct map_slot *slot;
+	struct worker_draft *d;
+	size_t at = 0, n = 0;
+
+	while ((slot = map_next(all, &at)))
+		ids[n++] = slot->key;
+	while (n > 0)
+		if ((d = find(w, ids[--n])))
+			drafting_go_on(d);
+	free(ids);
+	for (n = store_list_drafts(w->store, &ids); n > 0;) {
+		if (find(w, ids[--n]))
+			continue;
+		d = draft_new(w, ids[n]);
+		draft_shares_update(w, d->id);
+		if (store_draft_state(w->store, d->id, &st) && !st.closed)
+			set_open(d);
+	}
+	free(ids);
+}
+
+void drafting_open(struct worker *w)
+{
+	struct drafting *all = &w->drafting;
+
+	list_init(&all->open);
+	list_init(&all->silence.link);
+	list_init(&all->leaving);
+	list_init(&all->roomless);
+	list_init(&all->room.link);
+	draft_shares_open(w);
+	drafting_bound(w);
+	spills_open(w);
+}
+
+void drafting_stop(struct worker *w)
+{
+	w->drafting.stopped = true;
+	loop_timer_stop(&w->drafting.silence);
+	draft_changes_progress(w, true);
+	spills_stop(w);
+}
+
+void drafting_close(struct worker *w)
+{
+	struct map_slot *slot;
+	size_t at = 0;
+
+	loop_timer_stop(&w->drafting.silence);
+	while ((slot = map_next(&w->drafting.by_id, &at)))
+		free(slot->value);
+	map_close(&w->drafting.by_id);
+	draft_shares_close(w);
+	spills_close(w);
+}

@@ -1,0 +1,490 @@
+/*
+ * Notes of uploads, and the removal of what an upload leaves in its storage.
+ *
+ * A note is the file DRAFT-TAG.begun in the worker's folder for them, and is
+ * renamed to DRAFT-TAG.complete.  It holds "MOUNT DIR PATH".
+ *
+ * A clean-up asks the master whether a commit has made a step of the object,
+ * and waits until that has ended.  Then it discards the unfinished upload and
+ * removes the object; usually there is neither.
+ *
+ * An unfinished upload stays behind when its directory is merged into another,
+ * so the object is looked for both where it was written and where the directory
+ * is now.
+ *
+ * Failures: a clean-up begins again after a pause, unless the mount is gone or
+ * the storage refuses.  After a restart a commit of a complete upload may still
+ * be on its way, so its clean-up waits for as long as a silent draft is kept.
+ */
+#include "worker/write/spill_note.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <fts.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "runtime/io.h"
+#include "runtime/workpool.h"
+#include "ufs/ufs_temporary.h"
+#include "wire/persist_errors.h"
+#include "worker/state.h"
+
+#define LOG_MODULE "worker"
+#include "runtime/log.h"
+
+enum {
+	PAUSE_MS = 1000,
+	LONGEST_PAUSE_MS = 30000,
+	NO_MOUNT_TRIES = 20,
+	NOTE_BYTES = 8192,
+	LOCATE_PAUSE_MS = 200,
+	MISSES = 3, /* Each may be due to one more rename. */
+};
+
+static void clean_up_begin(struct spill_note *n);
+
+struct spill_note *spill_note_new(struct worker *w)
+{
+	struct spill_note *n = mem_alloc(sizeof(*n));
+
+	n->w = w;
+	list_init(&n->link);
+	list_init(&n->pause.link);
+	return n;
+}
+
+void spill_note_free(struct spill_note *n)
+{
+	list_remove(&n->link);
+	loop_timer_stop(&n->pause);
+	free(n->path);
+	free(n->last_path);
+	free(n->present_path);
+	free(n);
+}
+
+/* ---- files, on a thread of the pool ---- */
+
+static char *note_file(const struct spill_note *n, bool complete)
+{
+	return mem_printf("%s/%016" PRIx64 "-%016" PRIx64 ".%s",
+			  n->w->o.spill_dir, n->draft, n->tag,
+			  complete ? "complete" : "begun");
+}
+
+static ssize_t save_work(struct task *t)
+{
+	const struct spill_note *n = container_of(t, struct spill_note, task);
+	const char *dir = n->w->o.spill_dir;
+	char *file = note_file(n, false);
+	char *text = mem_printf("%" PRIu32 " %" PRIu64 " %s", n->mount, n->dir,
+				n->path);
+	int rv = mkdir(dir, 0700) < 0 && errno != EEXIST ? -errno : 0;
+
+	if (!rv)
+		rv = io_sync_directory_of(dir);
+	if (!rv)
+		rv = io_make_file(AT_FDCWD, file, text, strlen(text));
+	if (!rv)
+		rv = io_sync_directory_of(file);
+	free(text);
+	free(file);
+	return rv;
+}
+
+static ssize_t complete_work(struct task *t)
+{
+	const struct spill_note *n = container_of(t, struct spill_note, task);
+	char *from = note_file(n, false), *to = note_file(n, true);
+	const int rv = io_rename(from, to, true);
+
+	free(from);
+	free(to);
+	return rv;
+}
+
+static ssize_t remove_work(struct task *t)
+{
+	const struct spill_note *n = container_of(t, struct spill_note, task);
+	char *begun = note_file(n, false), *complete = note_file(n, true);
+
+	(void)unlink(begun);
+	(void)unlink(complete);
+	free(begun);
+	free(complete);
+	return 0;
+}
+
+static void on_saved(struct task *t)
+{
+	struct spill_note *n = container_of(t, struct spill_note, task);
+
+	n->saved(n->owner, (int)t->status);
+}
+
+void spill_note_save(struct spill_note *n, spill_note_fn done, void *owner)
+{
+	n->saved = done;
+	n->owner = owner;
+	workpool_submit(n->w->o.pool, n->w->loop, &n->task, save_work,
+			on_saved);
+}
+
+void spill_note_complete(struct spill_note *n, spill_note_fn done, void *owner)
+{
+	n->saved = done;
+	n->owner = owner;
+	workpool_submit(n->w->o.pool, n->w->loop, &n->task, complete_work,
+			on_saved);
+}
+
+/* ---- following the directory ---- */
+
+static const char *written_path(const struct spill_note *n)
+{
+	return n->last_path ? n->last_path : n->path;
+}
+
+static void ask_state(struct spill_note *n, cluster_done_fn done)
+{
+	const struct spill_state_request req = {
+		.object = { .path = { n->path, strlen(n->path) },
+			    .dir = n->dir },
+	};
+
+	cluster_ask(&n->w->cluster, &n->call,
+		    &(struct cluster_how){ .target = CLUSTER_MASTER },
+		    RPC_MASTER_METHOD(spill_state), &req, done);
+}
+
+static void on_locate_due(struct timer *t);
+
+static void on_locate_state(struct cluster_call *call, int code,
+			    const void *reply)
+{
+	struct spill_note *n = container_of(call, struct spill_note, call);
+	const struct spill_state_reply *r = reply;
+
+	if (!code && !r->moving && r->path.len) {
+		free(n->present_path);
+		n->present_path = mem_strn(r->path.ptr, r->path.len);
+		n->located(n, 0);
+	} else if (n->given_up || loop_now_ms(n->w->loop) > n->until_ms) {
+		n->located(n, -ETIMEDOUT);
+	} else {
+		loop_timer_start(n->w->loop, &n->pause, LOCATE_PAUSE_MS,
+				 on_locate_due);
+	}
+}
+
+static void on_locate_due(struct timer *t)
+{
+	ask_state(container_of(t, struct spill_note, pause), on_locate_state);
+}
+
+/* Sets `present_path`, once no step moves the directory. */
+static void locate(struct spill_note *n,
+		   void (*then)(struct spill_note *n, int code))
+{
+	n->located = then;
+	n->until_ms = loop_now_ms(n->w->loop) + DRAFT_SILENT_MS;
+	ask_state(n, on_locate_state);
+}
+
+static void take_present_path(struct spill_note *n)
+{
+	free(n->last_path);
+	n->last_path = mem_str(n->present_path);
+}
+
+static void on_located(struct spill_note *n, int code)
+{
+	if (!code)
+		take_present_path(n);
+	n->saved(n->owner, code);
+}
+
+void spill_note_locate(struct spill_note *n, spill_note_fn done, void *owner)
+{
+	n->saved = done;
+	n->owner = owner;
+	locate(n, on_located);
+}
+
+static void on_follow_located(struct spill_note *n, int code);
+
+static void on_followed(struct ufs_write *write, int code)
+{
+	struct spill_note *n = container_of(write, struct spill_note, write);
+
+	if (!code)
+		take_present_path(n);
+	if (code && !carry_is_missing(code))
+		n->saved(n->owner, code);
+	else
+		locate(n, on_follow_located);
+}
+
+static void on_looked(struct ufs_req *look, ssize_t result)
+{
+	struct spill_note *n = container_of(look, struct spill_note, look);
+	const int code = result < 0 ? (int)result : 0;
+
+	if (!code)
+		*n->version = look->stat.version;
+	ufs_req_close(look);
+	if (!carry_is_missing(code) || n->given_up || n->misses++ == MISSES) {
+		n->saved(n->owner, code);
+	} else if (strcmp(written_path(n), n->present_path) == 0) {
+		locate(n, on_follow_located);
+	} else {
+		n->write = (struct ufs_write){ .path = written_path(n),
+					       .to = n->present_path,
+					       .stat.mode = S_IFREG };
+		n->ufs->ops->write->rename(n->ufs, &n->write, on_followed);
+	}
+}
+
+static void on_follow_located(struct spill_note *n, int code)
+{
+	if (code) {
+		n->saved(n->owner, code);
+		return;
+	}
+	n->look = (struct ufs_req){ .path = n->present_path };
+	n->ufs->ops->stat(n->ufs, &n->look, on_looked);
+}
+
+void spill_note_follow(struct spill_note *n, struct ufs *ufs,
+		       struct ufs_version *version, spill_note_fn done,
+		       void *owner)
+{
+	n->ufs = ufs;
+	n->version = version;
+	n->saved = done;
+	n->owner = owner;
+	locate(n, on_follow_located);
+}
+
+/* ---- the clean-up, from its end ---- */
+
+static void on_pause_over(struct timer *t)
+{
+	clean_up_begin(container_of(t, struct spill_note, pause));
+}
+
+static void clean_up_later(struct spill_note *n, uint64_t ms)
+{
+	if (!n->w->drafting.spills.stopped)
+		loop_timer_start(n->w->loop, &n->pause, ms, on_pause_over);
+}
+
+static void on_note_removed(struct task *t)
+{
+	struct spill_note *n = container_of(t, struct spill_note, task);
+	struct worker *w = n->w;
+
+	spill_note_free(n);
+	worker_end(w);
+}
+
+/* `again`: another attempt may do better. */
+static void clean_up_end(struct spill_note *n, bool again,
+			 const struct err *err)
+{
+	const uint64_t pause_ms = (uint64_t)PAUSE_MS * ++n->failures;
+	struct worker *w = n->w;
+
+	if (n->storage)
+		mount_put(n->storage);
+	n->storage = NULL;
+	if (again || (err && w->drafting.spills.stopped)) {
+		clean_up_later(n, pause_ms < LONGEST_PAUSE_MS
+					  ? pause_ms
+					  : LONGEST_PAUSE_MS);
+		worker_end(w);
+		return;
+	}
+	if (err)
+		log_warn("an unfinished upload may be left in the storage",
+			 "mount=%" PRIu32 " path=%s error=\"%s\"", n->mount,
+			 n->path, err->msg);
+	workpool_submit(w->o.pool, w->loop, &n->task, remove_work,
+			on_note_removed);
+}
+
+static bool may_pass(int code)
+{
+	return code && persist_error_is_transient((uint32_t)err_errno(code));
+}
+
+static void discard(struct spill_note *n);
+
+static void on_object_removed(struct ufs_write *write, int code)
+{
+	struct spill_note *n = container_of(write, struct spill_note, write);
+
+	if (carry_is_missing(code))
+		code = 0;
+	if (code || strcmp(n->present_path, written_path(n)) == 0) {
+		clean_up_end(n, may_pass(code), code ? &write->err : NULL);
+		return;
+	}
+	free(n->present_path);
+	n->present_path = mem_str(written_path(n));
+	discard(n);
+}
+
+static void on_discarded(struct ufs_write *write, int code)
+{
+	struct spill_note *n = container_of(write, struct spill_note, write);
+	struct ufs *ufs = n->storage->ufs;
+
+	if (may_pass(code) || n->w->drafting.spills.stopped) {
+		clean_up_end(n, true, NULL);
+		return;
+	}
+	*write = (struct ufs_write){
+		.path = n->present_path,
+		.paths = (const char *const *)&n->present_path,
+		.n_paths = 1,
+		.stat.mode = S_IFREG,
+	};
+	ufs->ops->write->remove(ufs, write, on_object_removed);
+}
+
+static void discard(struct spill_note *n)
+{
+	struct ufs *ufs = n->storage->ufs;
+
+	n->write = (struct ufs_write){ .path = n->present_path, .tag = n->tag };
+	ufs->ops->write->discard(ufs, &n->write, on_discarded);
+}
+
+static void on_clean_up_mount(struct mount_wait *wait, struct mount *m,
+			      int code, const struct err *err)
+{
+	struct spill_note *n =
+		container_of(wait, struct spill_note, mount_wait);
+
+	n->storage = m;
+	if (!m) {
+		clean_up_end(n, code != -ENODEV || n->failures < NO_MOUNT_TRIES,
+			     err);
+	} else if (n->w->drafting.spills.stopped || !m->ufs->ops->write) {
+		clean_up_end(n, n->w->drafting.spills.stopped, NULL);
+	} else {
+		discard(n);
+	}
+}
+
+static void on_spill_state(struct cluster_call *call, int code,
+			   const void *reply)
+{
+	struct spill_note *n = container_of(call, struct spill_note, call);
+	const struct spill_state_reply *r = reply;
+
+	if (code || r->moving || !r->path.len) {
+		clean_up_end(n, true, NULL);
+		return;
+	}
+	free(n->present_path);
+	n->present_path = mem_strn(r->path.ptr, r->path.len);
+	n->mount_wait.done = on_clean_up_mount;
+	mount_get(n->w, &n->mount_wait, n->mount);
+}
+
+static void clean_up_begin(struct spill_note *n)
+{
+	n->complete = false;
+	worker_begin(n->w);
+	ask_state(n, on_spill_state);
+}
+
+void spill_note_clean_up(struct spill_note *n)
+{
+	list_push_back(&n->w->drafting.spills.notes, &n->link);
+	clean_up_later(n, 0);
+}
+
+/* ---- the notes of the last process ---- */
+
+/* One that is cut short was being saved: its upload has not begun. */
+static void note_load(struct worker *w, const char *file, const char *name)
+{
+	struct spill_note *n = spill_note_new(w);
+	const int fd = open(file, O_RDONLY | O_CLOEXEC);
+	char text[NOTE_BYTES];
+	const ssize_t len =
+		fd < 0 ? -1 : io_read_at(fd, text, sizeof(text) - 1, 0);
+	int at = 0;
+
+	if (fd >= 0)
+		close(fd);
+	text[len > 0 ? len : 0] = '\0';
+	if (sscanf(name, "%16" SCNx64 "-%16" SCNx64, &n->draft, &n->tag) != 2 ||
+	    sscanf(text, "%" SCNu32 " %" SCNu64 "%n", &n->mount, &n->dir,
+		   &at) != 2 ||
+	    !text[at] || !ufs_is_spill(text + at + 1)) {
+		if (len >= 0)
+			(void)unlink(file);
+		spill_note_free(n);
+		return;
+	}
+	n->path = mem_str(text + at + 1);
+	n->complete = strstr(name, ".complete") != NULL;
+	list_push_back(&w->drafting.spills.notes, &n->link);
+	clean_up_later(n, n->complete ? DRAFT_SILENT_MS : 0);
+}
+
+void spill_notes_load(struct worker *w)
+{
+	char *const top[] = { (char *)(uintptr_t)w->o.spill_dir, NULL };
+	FTS *walk =
+		top[0] ? fts_open(top, FTS_PHYSICAL | FTS_NOCHDIR, NULL) : NULL;
+	const FTSENT *e;
+
+	if (!walk)
+		return;
+	while ((e = fts_read(walk)))
+		if (e->fts_info == FTS_F)
+			note_load(w, e->fts_path, e->fts_name);
+	fts_close(walk);
+}
+
+void spill_notes_closed(struct worker *w, uint64_t draft)
+{
+	struct spill_note *n;
+	struct list *l;
+
+	for (l = w->drafting.spills.notes.next; l != &w->drafting.spills.notes;
+	     l = l->next) {
+		n = list_entry(l, struct spill_note, link);
+		if (n->draft != draft || !n->complete)
+			continue;
+		loop_timer_stop(&n->pause);
+		clean_up_later(n, 0);
+	}
+}
+
+void spill_notes_stop(struct worker *w)
+{
+	struct list *l;
+
+	for (l = w->drafting.spills.notes.next; l != &w->drafting.spills.notes;
+	     l = l->next)
+		loop_timer_stop(&list_entry(l, struct spill_note, link)->pause);
+}
+
+void spill_notes_close(struct worker *w)
+{
+	while (!list_empty(&w->drafting.spills.notes))
+		spill_note_free(list_entry(w->drafting.spills.notes.next,
+					   struct spill_note, link));
+}

@@ -1,0 +1,209 @@
+/* A worker that asks about its drafts, and a master that answers as told. */
+
+#include "worker_fixture.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "worker/write/drafts.h"
+
+#define DRAFT 77
+
+static struct {
+	unsigned calls, drafts;
+	bool needed, holds;
+	int code;
+	struct rpc_call *held;
+	const struct keep_request *req;
+} master;
+
+static void answer(struct rpc_call *call, const struct keep_request *req)
+{
+	const struct keep_reply reply = {
+		.unneeded = { req->drafts.at,
+			      master.needed ? 0 : req->drafts.n },
+	};
+
+	if (master.code)
+		rpc_fail(call, master.code, "as told");
+	else
+		rpc_reply(call, &reply);
+}
+
+static void serve_keep(void *role ATTR_UNUSED, struct rpc_call *call,
+		       const void *request)
+{
+	master.calls++;
+	master.req = request;
+	master.drafts += (unsigned)master.req->drafts.n;
+	if (master.holds)
+		master.held = call;
+	else
+		answer(call, request);
+}
+
+static void answer_held(void)
+{
+	master.holds = false;
+	master.needed = false;
+	answer(master.held, master.req);
+	master.needed = true;
+	run(100);
+}
+
+static int begin(void **state)
+{
+	setup(state);
+	memset(&master, 0, sizeof(master));
+	f.keep = serve_keep;
+	return 0;
+}
+
+static void seal(uint64_t draft, uint64_t number)
+{
+	const struct edit edit = { EDIT_WRITE, 0, 5, { "bytes", 5 } };
+	const struct draft_write_request req = {
+		.draft = draft,
+		.ino = 5,
+		.first = number,
+		.edits = { &edit, 1 },
+		.seal = true,
+	};
+	struct draft_write_reply reply;
+
+	assert_int_equal(call_worker(0, RPC_WORKER_METHOD(draft_write), &req,
+				     &reply, sizeof(reply)),
+			 0);
+}
+
+static void close_draft(uint64_t draft)
+{
+	const struct draft_use_request req = { .closed = { &draft, 1 } };
+	struct draft_use_reply reply;
+
+	assert_int_equal(call_worker(0, RPC_WORKER_METHOD(draft_use), &req,
+				     &reply, sizeof(reply)),
+			 0);
+}
+
+static bool is_here(uint64_t draft)
+{
+	struct draft_state st;
+
+	return drafts_get(f.nodes[0].worker, draft, &st);
+}
+
+static void without_drafts_nothing_is_asked(void **state ATTR_UNUSED)
+{
+	run(60000);
+	assert_int_equal(master.calls, 0);
+}
+
+static void a_hint_drops_nothing_by_itself(void **state ATTR_UNUSED)
+{
+	const uint64_t draft = DRAFT;
+	const struct drafts_spare_request req = { { &draft, 1 }, true };
+	struct drafts_spare_reply reply;
+
+	master.code = ERR_NOT_LEADER;
+	seal(DRAFT, 1);
+	close_draft(DRAFT);
+	assert_int_equal(call_worker(0, RPC_WORKER_METHOD(drafts_spare), &req,
+				     &reply, sizeof(reply)),
+			 0);
+	run(5000);
+	assert_true(is_here(DRAFT));
+	master.code = 0;
+	run(1500);
+	assert_false(is_here(DRAFT));
+}
+
+static void an_answer_is_void_after_further_edits(void **state ATTR_UNUSED)
+{
+	master.holds = true;
+	seal(DRAFT, 1);
+	close_draft(DRAFT);
+	run(100);
+	seal(DRAFT, 2);
+	close_draft(DRAFT);
+	answer_held();
+	assert_true(is_here(DRAFT));
+}
+
+static void and_if_the_draft_was_open_when_asked(void **state ATTR_UNUSED)
+{
+	master.holds = true;
+	seal(DRAFT, 1);
+	f.register_again = true;
+	for (int i = 0; i < 300 && !master.held; i++)
+		run(10);
+	close_draft(DRAFT);
+	answer_held();
+	assert_true(is_here(DRAFT));
+}
+
+static void restart_in_cluster(uint8_t first_byte)
+{
+	node_stop(0);
+	f.cluster[0] = first_byte;
+	memcpy(f.master_identity.cluster, f.cluster, sizeof(f.cluster));
+	node_start(0);
+}
+
+static void drafts_outlast_another_cluster(void **state ATTR_UNUSED)
+{
+	const uint8_t ours = f.cluster[0];
+
+	master.needed = true;
+	seal(DRAFT, 1);
+	close_draft(DRAFT);
+	restart_in_cluster(ours + 1);
+	master.needed = false;
+	run(2 * DRAFT_SILENT_MS);
+	master.needed = true;
+	restart_in_cluster(ours);
+	assert_true(is_here(DRAFT));
+}
+
+static void on_sealed(struct rpc_pending *p ATTR_UNUSED, int code,
+		      const void *reply ATTR_UNUSED)
+{
+	assert_int_equal(code, 0);
+}
+
+static void many_drafts_are_asked_about_seldom(void **state ATTR_UNUSED)
+{
+	enum { n = 5000 };
+	static struct rpc_pending calls[n];
+	static uint64_t drafts[n];
+	const struct edit edit = { .kind = EDIT_RESIZE };
+	struct draft_write_request req = {
+		.ino = 5, .first = 1, .edits = { &edit, 1 }, .seal = true
+	};
+
+	master.needed = true;
+	for (unsigned i = 0; i < n; i++) {
+		req.draft = drafts[i] = i + 1;
+		rpc_call(f.nodes[0].client, RPC_WORKER_METHOD(draft_write),
+			 &calls[i], &req, on_sealed);
+		run(2);
+	}
+	call_worker(0, RPC_WORKER_METHOD(draft_use),
+		    &(struct draft_use_request){ .closed = { drafts, n } },
+		    &req, 0);
+	run(60000);
+	master.calls = master.drafts = 0;
+	run(100000);
+	/* However many there are, it is less than 334 a second. */
+	assert_in_range(master.drafts, n, 100 * 334);
+	assert_in_range(master.calls, 1, master.drafts / KEEP_DRAFTS_MAX + 1);
+}
+
+#define TEST_ASKING(fn) cmocka_unit_test_setup_teardown(fn, begin, teardown)
+
+TEST_MAIN(TEST_ASKING(without_drafts_nothing_is_asked),
+	  TEST_ASKING(a_hint_drops_nothing_by_itself),
+	  TEST_ASKING(an_answer_is_void_after_further_edits),
+	  TEST_ASKING(and_if_the_draft_was_open_when_asked),
+	  TEST_ASKING(drafts_outlast_another_cluster),
+	  TEST_ASKING(many_drafts_are_asked_about_seldom))
