@@ -17,8 +17,8 @@
 
 #include "api/files/files.h"
 #include "api/health.h"
-#include "api/visit/api.h"
-#include "api/visit/users.h"
+#include "api/request/api.h"
+#include "api/request/users.h"
 #include "base/mem.h"
 #include "client/writer.h"
 #include "codec/text.h"
@@ -46,7 +46,7 @@ enum {
 };
 
 struct listener {
-	const struct face *face;
+	const struct api_service *service;
 	const char *address; /* "": it is off */
 	struct http *http;
 	void *state;
@@ -95,7 +95,7 @@ static void on_look(struct timer *t)
 {
 	struct api *api = &process.api;
 
-	if (api->visits > 0 || api->uploads > 0)
+	if (api->active_requests > 0 || api->uploads > 0)
 		loop_timer_start(api->loop, t, STOP_LOOK_MS, on_look);
 	else
 		writers_finish(api->client, on_left, api);
@@ -109,7 +109,7 @@ static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 
 	if (read(fd, &info, sizeof(info)) != sizeof(info))
 		return;
-	log_info("api stops", "requests=%u", p->api.visits);
+	log_info("api stops", "requests=%u", p->api.active_requests);
 	watch_set(p->signals, 0);
 	for (i = 0; i < ARRAY_SIZE(p->listeners); i++)
 		if (p->listeners[i].http)
@@ -192,7 +192,7 @@ static void on_request(void *owner, struct http_exchange *ex)
 {
 	const struct listener *l = owner;
 
-	l->face->serve(l->state, ex);
+	l->service->serve(l->state, ex);
 }
 
 /* Where the process before this one served the face, if the kernel chose its
@@ -206,7 +206,7 @@ static char *address_before(const struct role_env *env,
 	if (!env->starts || strcmp(strrchr(l->address, ':'), ":0") != 0)
 		return NULL;
 	path = mem_printf("%s/address", env->dir);
-	key = mem_printf("api.%s=", l->face->name);
+	key = mem_printf("api.%s=", l->service->name);
 	if (textfile_open(&file, path, 4096, NULL) == 0)
 		while (!address && (line = textfile_line(&file)))
 			if (strncmp(line, key, strlen(key)) == 0 &&
@@ -219,13 +219,14 @@ static char *address_before(const struct role_env *env,
 	return address;
 }
 
-static void start_face(struct process *p, struct listener *l)
+static void start_service(struct process *p, struct listener *l)
 {
-	const struct http_route routes[] = { { l->face->route, on_request, l },
-					     { 0 } };
+	const struct http_route routes[] = {
+		{ l->service->route, on_request, l }, { 0 }
+	};
 	const struct http_limits limits = {
 		.connections = share_of_descriptors(8, CONNECTIONS),
-		.head_bytes = l->face->head_bytes,
+		.head_bytes = l->service->head_bytes,
 	};
 	char *before = address_before(p->api.env, l);
 	struct err err = { 0 };
@@ -238,25 +239,26 @@ static void start_face(struct process *p, struct listener *l)
 		rv = http_start_with(&limits, &l->http, p->api.loop, l->address,
 				     routes, &err);
 	if (!rv)
-		l->state = l->face->open(&p->api, http_address(l->http), &err);
+		l->state =
+			l->service->open(&p->api, http_address(l->http), &err);
 	if (!l->state) {
-		err_wrap(&err, err.code, "api.%s", l->face->name);
+		err_wrap(&err, err.code, "api.%s", l->service->name);
 		fail("api not started", &err);
 	}
 }
 
-static void start_faces(struct process *p)
+static void start_services(struct process *p)
 {
 	const struct config *c = p->api.env->config;
 	struct text ready = { 0 };
 	struct err err = { 0 };
 	struct listener *l;
 
-	p->listeners[0] =
-		(struct listener){ .face = &face_s3, .address = c->api_s3 };
-	p->listeners[1] =
-		(struct listener){ .face = &face_web, .address = c->api_web };
-	p->listeners[2] = (struct listener){ .face = &face_webhdfs,
+	p->listeners[0] = (struct listener){ .service = &s3_service,
+					     .address = c->api_s3 };
+	p->listeners[1] = (struct listener){ .service = &web_service,
+					     .address = c->api_web };
+	p->listeners[2] = (struct listener){ .service = &webhdfs_service,
 					     .address = c->api_webhdfs };
 
 	text_add(&ready, " ");
@@ -264,9 +266,9 @@ static void start_faces(struct process *p)
 	     l++) {
 		if (l->address[0] == '\0')
 			continue;
-		start_face(p, l);
+		start_service(p, l);
 		text_addf(&ready, "%sapi.%s=%s", ready.len > 1 ? " " : "",
-			  l->face->name, http_address(l->http));
+			  l->service->name, http_address(l->http));
 	}
 	if (c->api_http[0])
 		api_health_start(&p->health, p->api.loop, p->api.client);
@@ -295,7 +297,7 @@ int api_main(const struct role_env *env)
 	start_client(p);
 	p->api.files = files_new(&p->api);
 	start_rpc(p);
-	start_faces(p);
+	start_services(p);
 	loop_uv_run(p->api.loop);
 	return EXIT_FAILURE;
 }

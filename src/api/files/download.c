@@ -45,10 +45,10 @@ struct part {
 
 /* The visit's memory. */
 struct sending {
-	struct visit *visit;
-	struct download d; /* without `attr` */
+	struct api_request *request;
+	struct download_options d; /* without `attr` */
 	struct client_file file;
-	struct visit_source source;
+	struct api_body_source source;
 
 	struct client_grant *grant; /* while it is looked at, or sent from */
 	struct task look;
@@ -65,7 +65,7 @@ static void sending_begin(struct sending *s)
 {
 	s->answered = true;
 	if (s->d.begins)
-		s->d.begins(s->visit);
+		s->d.begins(s->request);
 }
 
 /* ---- a failure before the answer ---- */
@@ -86,7 +86,7 @@ static void version_ask(struct timer *t)
 	struct staleness *w = container_of(t, struct staleness, pause);
 	const struct sending *s = w->sending;
 
-	client_run(s->visit->api->client, &w->call,
+	client_run(s->request->api->client, &w->call,
 		   client_getattr(s->file.id, 0), on_version);
 }
 
@@ -95,18 +95,19 @@ static void on_version(struct cluster_call *call, int code,
 {
 	struct staleness *w = container_of(call, struct staleness, call);
 	struct sending *s = w->sending;
-	struct visit *v = s->visit;
+	struct api_request *req = s->request;
 	const uint64_t pause_ms =
 		backoff_ms(w->retries++, 1, 2 * STALE_PAUSE_MAX_MS);
 
-	if (!code && pause_ms <= STALE_PAUSE_MAX_MS && !visit_is_abandoned(v)) {
-		loop_timer_start(v->api->loop, &w->pause, pause_ms,
+	if (!code && pause_ms <= STALE_PAUSE_MAX_MS &&
+	    !api_request_is_abandoned(req)) {
+		loop_timer_start(req->api->loop, &w->pause, pause_ms,
 				 version_ask);
 		return;
 	}
-	files_doubt(v->api->files, s->file.id);
-	s->d.failed(v, -ESTALE);
-	visit_release(v);
+	files_doubt(req->api->files, s->file.id);
+	s->d.failed(req, -ESTALE);
+	api_request_release(req);
 	free(w);
 }
 
@@ -114,16 +115,16 @@ static void sending_fail(struct sending *s, int code, const struct err *err)
 {
 	struct staleness *w;
 
-	s->visit->err = *err;
+	s->request->err = *err;
 	if (s->answered)
 		return;
 	if (err_errno(code) != ESTALE) {
-		s->d.failed(s->visit, code);
+		s->d.failed(s->request, code);
 		return;
 	}
 	w = mem_alloc(sizeof(*w));
 	w->sending = s;
-	visit_hold(s->visit);
+	api_request_hold(s->request);
 	version_ask(&w->pause);
 }
 
@@ -131,7 +132,7 @@ static void sending_fail(struct sending *s, int code, const struct err *err)
 
 static void part_free(struct part *p)
 {
-	p->sending->visit->api->files->download_bytes -= p->read.len;
+	p->sending->request->api->files->download_bytes -= p->read.len;
 	buffer_put(p->read.buf, p->read.len);
 	free(p);
 }
@@ -139,7 +140,7 @@ static void part_free(struct part *p)
 /* Parts that are still being read go when they come. */
 static void queue_end(struct sending *s)
 {
-	struct files *f = s->visit->api->files;
+	struct api_files *f = s->request->api->files;
 	struct list *link;
 	struct part *p;
 
@@ -156,7 +157,7 @@ static void queue_end(struct sending *s)
 	}
 }
 
-static void on_queue_ended(struct visit_source *source)
+static void on_queue_ended(struct api_body_source *source)
 {
 	queue_end(container_of(source, struct sending, source));
 }
@@ -166,7 +167,7 @@ static void on_part(struct client_read *read, ssize_t n);
 /* Parts end at multiples of their size, as the pages of checksums do. */
 static void queue_ask(struct sending *s)
 {
-	struct api *api = s->visit->api;
+	struct api *api = s->request->api;
 	const uint64_t ahead = s->given < AHEAD_MAX ? s->given : AHEAD_MAX;
 	uint64_t offset, len;
 	struct part *p;
@@ -191,7 +192,7 @@ static void queue_ask(struct sending *s)
 		list_push_back(&s->queue, &p->link);
 		s->asked += len;
 		api->files->download_bytes += p->read.len;
-		visit_hold(s->visit);
+		api_request_hold(s->request);
 		client_read(api->client, &p->read, on_part);
 	}
 }
@@ -207,7 +208,7 @@ static void queue_give(struct sending *s)
 		return;
 	s->room = NULL;
 	if (s->ended) {
-		visit_give(s->visit, -EIO);
+		api_response_filled(s->request, -EIO);
 		return;
 	}
 	n = p->read.len - p->taken;
@@ -220,12 +221,12 @@ static void queue_give(struct sending *s)
 		list_remove(&p->link);
 		part_free(p);
 	}
-	if (!visit_is_abandoned(s->visit))
+	if (!api_request_is_abandoned(s->request))
 		queue_ask(s);
-	visit_give(s->visit, (ssize_t)n);
+	api_response_filled(s->request, (ssize_t)n);
 }
 
-static void on_room(struct visit_source *source, char *room, size_t len)
+static void on_room(struct api_body_source *source, char *room, size_t len)
 {
 	struct sending *s = container_of(source, struct sending, source);
 
@@ -247,7 +248,7 @@ static void on_part(struct client_read *read, ssize_t n)
 {
 	struct part *p = container_of(read, struct part, read);
 	struct sending *s = p->sending;
-	struct visit *v = s->visit;
+	struct api_request *req = s->request;
 
 	p->arrived = true;
 	if (n >= 0 && (size_t)n < read->len)
@@ -260,12 +261,12 @@ static void on_part(struct client_read *read, ssize_t n)
 	} else if (s->answered) {
 		queue_give(s);
 	} else {
-		s->source = (struct visit_source){ on_room, on_queue_ended };
+		s->source = (struct api_body_source){ on_room, on_queue_ended };
 		sending_begin(s);
-		visit_answer_stream(v, s->d.status, s->d.type, s->d.len,
-				    &s->source);
+		api_respond_stream(req, s->d.status, s->d.type, s->d.len,
+				   &s->source);
 	}
-	visit_release(v);
+	api_request_release(req);
 }
 
 /* Workers keep the versions that are being sent.  Who has hung up while a part
@@ -273,9 +274,9 @@ static void on_part(struct client_read *read, ssize_t n)
 static void on_in_use(struct timer *t)
 {
 	static const struct err gone = { -ECANCELED, "the client has gone" };
-	struct files *f = container_of(t, struct files, in_use);
-	struct client_file *all =
-		mem_array(f->api->visits + 1, sizeof(*all)); /* one each */
+	struct api_files *f = container_of(t, struct api_files, in_use);
+	struct client_file *all = mem_array(f->api->active_requests + 1,
+					    sizeof(*all)); /* one each */
 	struct list *at, *next;
 	struct sending *s;
 	size_t n = 0;
@@ -284,7 +285,7 @@ static void on_in_use(struct timer *t)
 	for (at = f->downloads.next; at != &f->downloads; at = next) {
 		next = at->next;
 		s = list_entry(at, struct sending, link);
-		if (visit_is_abandoned(s->visit))
+		if (api_request_is_abandoned(s->request))
 			queue_fail(s, gone.code, &gone);
 		else
 			all[n++] = s->file;
@@ -295,7 +296,7 @@ static void on_in_use(struct timer *t)
 
 static void send_in_parts(struct sending *s)
 {
-	struct files *f = s->visit->api->files;
+	struct api_files *f = s->request->api->files;
 
 	if (list_empty(&f->downloads))
 		loop_timer_start(f->api->loop, &f->in_use, CLIENT_IN_USE_MS,
@@ -307,7 +308,7 @@ static void send_in_parts(struct sending *s)
 
 /* ---- from the granted file ---- */
 
-static void on_file_sent(struct visit_source *source)
+static void on_file_sent(struct api_body_source *source)
 {
 	client_grant_put(container_of(source, struct sending, source)->grant);
 }
@@ -328,8 +329,8 @@ static void send_granted(struct sending *s, bool in_memory)
 	metric_add(METRIC_bytes_local, s->d.len);
 	s->source.ended = on_file_sent;
 	sending_begin(s);
-	visit_answer_file(s->visit, s->d.status, s->d.type, fd, s->d.offset,
-			  s->d.len, &s->source);
+	api_respond_file(s->request, s->d.status, s->d.type, fd, s->d.offset,
+			 s->d.len, &s->source);
 }
 
 /* Any thread. */
@@ -346,14 +347,14 @@ static void on_looked(struct task *t)
 	struct sending *s = container_of(t, struct sending, look);
 
 	send_granted(s, t->status > 0);
-	visit_release(s->visit);
+	api_request_release(s->request);
 }
 
 /* ---- the open ---- */
 
 static void send_opened(struct sending *s, bool cached)
 {
-	struct api *api = s->visit->api;
+	struct api *api = s->request->api;
 
 	s->grant = client_grant_get(api->client, s->file.id);
 	metric_add(s->grant ? METRIC_opens_local
@@ -365,7 +366,7 @@ static void send_opened(struct sending *s, bool cached)
 	} else if (s->d.len <= QUICK_LOOK) {
 		send_granted(s, look_in_memory(&s->look));
 	} else {
-		visit_hold(s->visit);
+		api_request_hold(s->request);
 		workpool_submit(api->pool, api->loop, &s->look, look_in_memory,
 				on_looked);
 	}
@@ -385,30 +386,30 @@ static void on_open(struct client_open *open, int code)
 		sending_fail(s, code, &open->err);
 	else
 		send_opened(s, open->complete);
-	visit_release(s->visit);
+	api_request_release(s->request);
 	free(o);
 }
 
-void download_start(struct visit *v, const struct download *d)
+void download_start(struct api_request *req, const struct download_options *d)
 {
-	struct sending *s = visit_own(v, mem_alloc(sizeof(*s)));
+	struct sending *s = api_request_own(req, mem_alloc(sizeof(*s)));
 	struct opening *o;
 
-	s->visit = v;
+	s->request = req;
 	s->d = *d;
 	s->d.attr = NULL;
 	s->file = (struct client_file){ d->attr->id, d->attr->length };
-	if (!d->len || strcmp(v->head.method, "HEAD") == 0) {
+	if (!d->len || strcmp(req->head.method, "HEAD") == 0) {
 		sending_begin(s);
-		visit_answer_stream(v, d->status, d->type, d->len, NULL);
-	} else if (client_grant_open(v->api->client, s->file.id)) {
+		api_respond_stream(req, d->status, d->type, d->len, NULL);
+	} else if (client_grant_open(req->api->client, s->file.id)) {
 		send_opened(s, true);
 	} else {
 		o = mem_alloc(sizeof(*o));
 		o->sending = s;
 		o->open.id = s->file.id;
 		o->open.length = s->file.length;
-		visit_hold(v);
-		client_open(v->api->client, &o->open, on_open);
+		api_request_hold(req);
+		client_open(req->api->client, &o->open, on_open);
 	}
 }

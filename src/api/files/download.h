@@ -8,19 +8,20 @@
  */
 #pragma once
 
-#include "api/visit/visit.h"
+#include "api/request/request.h"
 
-struct download {
+struct download_options {
 	const struct attr *attr; /* of a file; the caller has checked R_OK */
 	uint64_t offset, len;    /* within it */
 	unsigned status;
 	const char *type;
-	/* The first bytes can be read: the time for visit_field().  Or NULL. */
-	void (*begins)(struct visit *v);
+	/* The first bytes can be read: the time for api_response_header().  Or
+	 * NULL. */
+	void (*begins)(struct api_request *req);
 	/* They cannot, and the visit is still to be answered.  -ESTALE: there
 	 * is another version by now, which another search will find. */
-	visit_fn failed;
+	api_request_fn failed;
 };
 
 /* `d` is copied; `type` stays as long as the visit.  A HEAD reads nothing. */
-void download_start(struct visit *v, const struct download *d);
+void download_start(struct api_request *req, const struct download_options *d);

@@ -25,7 +25,7 @@ struct kept_xattrs {
 
 /* ---- names ---- */
 
-const struct attr *files_known(const struct files *f, uint64_t dir,
+const struct attr *files_known(const struct api_files *f, uint64_t dir,
 			       const char *name, size_t len)
 {
 	const struct known_name *k = names_get(&f->names, dir, name, len);
@@ -35,7 +35,7 @@ const struct attr *files_known(const struct files *f, uint64_t dir,
 		       : NULL;
 }
 
-void files_keep(struct files *f, uint64_t dir, schema_bytes name,
+void files_keep(struct api_files *f, uint64_t dir, schema_bytes name,
 		const struct attr *a, uint64_t leased, bool lasting)
 {
 	if (f->leases && leased && lasting)
@@ -43,7 +43,7 @@ void files_keep(struct files *f, uint64_t dir, schema_bytes name,
 			  leases_stamp(f->leases, dir, false, leased, true));
 }
 
-void files_doubt(struct files *f, uint64_t id)
+void files_doubt(struct api_files *f, uint64_t id)
 {
 	if (f->leases)
 		leases_doubt(f->leases, id);
@@ -53,7 +53,7 @@ void files_doubt(struct files *f, uint64_t id)
 
 struct xattrs_call {
 	struct cluster_call call;
-	struct visit *visit;
+	struct api_request *request;
 	uint64_t id;
 	/* That of the entry's attributes when the call began.  The answer is no
 	 * older, and whatever changes it changes them too. */
@@ -62,7 +62,7 @@ struct xattrs_call {
 	void *arg;
 };
 
-static void xattrs_drop(struct files *f, struct kept_xattrs *k)
+static void xattrs_drop(struct api_files *f, struct kept_xattrs *k)
 {
 	map_remove(&f->xattrs, k->id);
 	list_remove(&k->link);
@@ -70,7 +70,7 @@ static void xattrs_drop(struct files *f, struct kept_xattrs *k)
 	free(k);
 }
 
-static void xattrs_trim(struct files *f, size_t bytes)
+static void xattrs_trim(struct api_files *f, size_t bytes)
 {
 	while (f->xattrs_bytes > bytes)
 		xattrs_drop(f, list_entry(list_pop_front(&f->xattrs_by_age),
@@ -86,7 +86,7 @@ static const void *bytes_append(char **to, const void *from, size_t len)
 	return at;
 }
 
-static void xattrs_keep(struct files *f, const struct xattrs_call *c,
+static void xattrs_keep(struct api_files *f, const struct xattrs_call *c,
 			const schema_xattr_array *all)
 {
 	struct kept_xattrs *k = map_get(&f->xattrs, c->id);
@@ -117,7 +117,7 @@ static void xattrs_keep(struct files *f, const struct xattrs_call *c,
 	xattrs_trim(f, XATTRS_BYTES);
 }
 
-const schema_xattr_array *files_known_xattrs(const struct files *f,
+const schema_xattr_array *files_known_xattrs(const struct api_files *f,
 					     const struct attr *a)
 {
 	static const schema_xattr_array none;
@@ -135,39 +135,39 @@ static void on_xattrs(struct cluster_call *call, int code, const void *reply)
 {
 	struct xattrs_call *c = container_of(call, struct xattrs_call, call);
 	const struct xattrs_reply *r = reply;
-	struct visit *v = c->visit;
+	struct api_request *req = c->request;
 
 	if (code)
-		v->err = call->err;
+		req->err = call->err;
 	else if (c->stamp.position)
-		xattrs_keep(v->api->files, c, &r->xattrs);
-	c->done(v, code, code ? NULL : &r->xattrs, c->arg);
-	visit_release(v);
+		xattrs_keep(req->api->files, c, &r->xattrs);
+	c->done(req, code, code ? NULL : &r->xattrs, c->arg);
+	api_request_release(req);
 	free(c);
 }
 
-void files_xattrs(struct visit *v, const struct attr *attr,
+void files_xattrs(struct api_request *req, const struct attr *attr,
 		  files_xattrs_fn done, void *arg)
 {
-	const struct files *f = v->api->files;
+	const struct api_files *f = req->api->files;
 	const schema_xattr_array *known = files_known_xattrs(f, attr);
 	const struct known_name *name;
 	struct xattrs_call *c;
 
 	if (known) {
-		done(v, 0, known, arg);
+		done(req, 0, known, arg);
 		return;
 	}
 	c = mem_alloc(sizeof(*c));
-	c->visit = v;
+	c->request = req;
 	c->id = attr->id;
 	c->done = done;
 	c->arg = arg;
 	name = names_get_id(&f->names, attr->id);
 	if (name)
 		c->stamp = name->stamp;
-	visit_hold(v);
-	client_run(v->api->client, &c->call, client_xattrs(attr->id),
+	api_request_hold(req);
+	client_run(req->api->client, &c->call, client_xattrs(attr->id),
 		   on_xattrs);
 }
 
@@ -194,7 +194,7 @@ static void on_relisted(void *api ATTR_UNUSED, uint64_t dir ATTR_UNUSED)
 {
 }
 
-struct files *files_new(struct api *api)
+struct api_files *files_new(struct api *api)
 {
 	const struct leases_options o = {
 		.client = api->client,
@@ -203,7 +203,7 @@ struct files *files_new(struct api *api)
 		.relisted = on_relisted,
 		.owner = api,
 	};
-	struct files *f = mem_alloc(sizeof(*f));
+	struct api_files *f = mem_alloc(sizeof(*f));
 
 	f->api = api;
 	f->session = o.session;
@@ -217,7 +217,7 @@ struct files *files_new(struct api *api)
 	return f;
 }
 
-void files_stop(struct files *files, void (*closed)(void *api))
+void files_stop(struct api_files *files, void (*closed)(void *api))
 {
 	struct leases *leases = files->leases;
 
@@ -226,7 +226,7 @@ void files_stop(struct files *files, void (*closed)(void *api))
 	leases_close(leases, true, closed);
 }
 
-void files_free(struct files *files)
+void files_free(struct api_files *files)
 {
 	xattrs_trim(files, 0);
 	map_close(&files->xattrs);

@@ -4,8 +4,8 @@
  * Paths are absolute, and "." and ".." in them are -EINVAL.  Permissions are
  * those of POSIX, with ACLs; whatever is read also needs the right USER_READ,
  * and W_OK the right USER_WRITE.  (A search without R_OK reads nothing if it
- * has W_OK, or if the visit `changes`.)  A refusal is -EACCES, with v->denial;
- * that of W_OK is -EROFS where the storage takes no writes.
+ * has W_OK, or if the visit `changes`.)  A refusal is -EACCES, with
+ * req->denial; that of W_OK is -EROFS where the storage takes no writes.
  *
  * What the master has said is kept while its lease holds, so a warm path costs
  * no call, and a change that was acknowledged anywhere is seen.
@@ -14,33 +14,33 @@
 
 #include <unistd.h>
 
-#include "api/visit/visit.h"
+#include "api/request/request.h"
 
 /* Names that begin so are the faces' own: unfinished uploads.  Listings leave
  * them out, and only a search with `own` passes or finds them. */
-#define FILES_OWN_PREFIX ".acached-"
+#define FILES_INTERNAL_PREFIX ".acached-"
 /* A file of such a name that a listing meets is removed when it is a day old.
  */
-#define FILES_UPLOAD_PREFIX FILES_OWN_PREFIX "upload-"
+#define FILES_UPLOAD_PREFIX FILES_INTERNAL_PREFIX "upload-"
 
-struct files *files_new(struct api *api);
+struct api_files *files_new(struct api *api);
 /* Ends its leases, so that no change waits for them.  Searches go on, and ask
  * the master each time. */
-void files_stop(struct files *files, void (*closed)(void *api));
+void files_stop(struct api_files *files, void (*closed)(void *api));
 /* After `closed`, when no visit is left. */
-void files_free(struct files *files);
+void files_free(struct api_files *files);
 
-struct search {
+struct files_query {
 	const char *path;
 	unsigned access; /* R_OK | W_OK | X_OK that the entry has to grant */
 	/* What its directory has to grant besides X_OK; if that is not there,
 	 * the nearest one that is. */
 	unsigned parent_access;
-	bool link; /* a symbolic link at the end is found itself */
-	bool own;  /* else the faces' own names are -EINVAL */
+	bool link;     /* a symbolic link at the end is found itself */
+	bool internal; /* else the faces' own names are -EINVAL */
 	/* The caller makes the path.  A name that cannot be checked because the
 	 * storage is down counts as missing. */
-	bool makes;
+	bool creates;
 };
 
 /* All of it stays for as long as the visit lives. */
@@ -56,13 +56,14 @@ struct files_found {
 /* With -ENOENT `found` is valid too.  So it is with -ENOTDIR, where `parent` is
  * the file that is in the way.  Links that leave the namespace are -ENOENT,
  * and -EXDEV with a `parent_access`. */
-typedef void (*files_found_fn)(struct visit *v, int code,
+typedef void (*files_found_fn)(struct api_request *req, int code,
 			       const struct files_found *found);
-void files_find(struct visit *v, const struct search *s, files_found_fn done);
+void files_find(struct api_request *req, const struct files_query *s,
+		files_found_fn done);
 
 /* Whether an entry of a listing, which is at `path`, grants that. */
-void files_check(struct visit *v, const struct attr *attr, const char *path,
-		 unsigned access, visit_fn done);
+void files_check(struct api_request *req, const struct attr *attr,
+		 const char *path, unsigned access, api_request_fn done);
 
 /*
  * Up to `limit` entries of a directory, 1,000 at most, in the order of the
@@ -72,19 +73,19 @@ void files_check(struct visit *v, const struct attr *attr, const char *path,
  * during it.  -ECANCELED: the visit is abandoned.  -ENOENT: the directory has
  * gone.
  */
-typedef void (*files_list_fn)(struct visit *v, int code,
+typedef void (*files_list_fn)(struct api_request *req, int code,
 			      const struct list_reply *page);
-void files_list(struct visit *v, const struct attr *dir, const char *after,
-		uint32_t limit, files_list_fn done);
+void files_list(struct api_request *req, const struct attr *dir,
+		const char *after, uint32_t limit, files_list_fn done);
 /* The same with the faces' own names. */
-void files_list_all(struct visit *v, const struct attr *dir, const char *after,
-		    uint32_t limit, files_list_fn done);
+void files_list_all(struct api_request *req, const struct attr *dir,
+		    const char *after, uint32_t limit, files_list_fn done);
 
 /* The extended attributes of an entry, valid during `done`; any number at a
  * time.  No permission is checked. */
-typedef void (*files_xattrs_fn)(struct visit *v, int code,
+typedef void (*files_xattrs_fn)(struct api_request *req, int code,
 				const schema_xattr_array *xattrs, void *arg);
-void files_xattrs(struct visit *v, const struct attr *attr,
+void files_xattrs(struct api_request *req, const struct attr *attr,
 		  files_xattrs_fn done, void *arg);
 /* NULL: none has that name. */
 const struct xattr *files_xattr(const schema_xattr_array *xattrs,

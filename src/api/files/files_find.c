@@ -15,7 +15,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "api/visit/users.h"
+#include "api/request/users.h"
 #include "base/path.h"
 #include "client/access.h"
 #include "core/acl.h"
@@ -28,38 +28,39 @@ enum {
 
 /* ---- permissions ---- */
 
-static int judge_rights(struct visit *v, bool reads, bool writes)
+static int judge_rights(struct api_request *req, bool reads, bool writes)
 {
 	const unsigned lacking =
 		((reads ? USER_READ : 0U) | (writes ? USER_WRITE : 0U)) &
-		~v->user->rights;
+		~req->user->rights;
 
 	if (!lacking)
 		return 0;
-	v->denial = (struct denial){ 0 };
-	return err_set(&v->err, -EACCES, "the user %s lacks the right to %s",
-		       v->user->name, lacking & USER_WRITE ? "write" : "read");
+	req->denial = (struct denial){ 0 };
+	return err_set(&req->err, -EACCES, "the user %s lacks the right to %s",
+		       req->user->name,
+		       lacking & USER_WRITE ? "write" : "read");
 }
 
 /* The extended attributes that judge() needs; NULL: they are to be asked for.
  */
-static const schema_xattr_array *xattrs_to_judge(const struct visit *v,
+static const schema_xattr_array *xattrs_to_judge(const struct api_request *req,
 						 const struct attr *a,
 						 unsigned access)
 {
 	static const schema_xattr_array none;
 
-	if (!access || v->user->uid == 0 || v->user->uid == a->uid)
+	if (!access || req->user->uid == 0 || req->user->uid == a->uid)
 		return &none;
-	return files_known_xattrs(v->api->files, a);
+	return files_known_xattrs(req->api->files, a);
 }
 
 /* `path`: the entry's, of which a length of 0 is the root. */
-static int judge(struct visit *v, const struct attr *a,
+static int judge(struct api_request *req, const struct attr *a,
 		 const schema_xattr_array *xattrs, schema_str path,
 		 unsigned access)
 {
-	const struct user *u = v->user;
+	const struct user *u = req->user;
 	const struct access_who who = { u->uid, u->gid, u->groups,
 					u->n_groups };
 	const struct xattr *acl = files_xattr(xattrs, ACL_ACCESS_NAME);
@@ -69,13 +70,14 @@ static int judge(struct visit *v, const struct attr *a,
 	    access_is_granted(&who, a, acl ? acl->value : (schema_bytes){ 0 },
 			      access))
 		return 0;
-	where = path.len ? visit_own(v, mem_strn(path.ptr, path.len)) : "/";
+	where = path.len ? api_request_own(req, mem_strn(path.ptr, path.len))
+			 : "/";
 	if ((access & W_OK) && !(a->flags & ATTR_WRITABLE))
-		return err_set(&v->err, -EROFS,
+		return err_set(&req->err, -EROFS,
 			       "%s: its storage is mounted read-only", where);
-	v->denial = (struct denial){ where, a->mode, a->uid, a->gid, access };
+	req->denial = (struct denial){ where, a->mode, a->uid, a->gid, access };
 	return err_set(
-		&v->err, -EACCES,
+		&req->err, -EACCES,
 		"%s (owner %u:%u, mode %04o) does not let the user %s (uid %u) "
 		"%s it: see `acached fs chmod` and `acached admin user set`",
 		where, a->uid, a->gid, a->mode & 07777, u->name, u->uid,
@@ -89,32 +91,32 @@ struct check {
 	struct attr attr;
 	schema_str path;
 	unsigned access;
-	visit_fn done;
+	api_request_fn done;
 };
 
-static void on_check_xattrs(struct visit *v, int code,
+static void on_check_xattrs(struct api_request *req, int code,
 			    const schema_xattr_array *xattrs, void *arg)
 {
 	const struct check *c = arg;
 
-	c->done(v,
-		code ? code : judge(v, &c->attr, xattrs, c->path, c->access));
+	c->done(req,
+		code ? code : judge(req, &c->attr, xattrs, c->path, c->access));
 }
 
-void files_check(struct visit *v, const struct attr *attr, const char *path,
-		 unsigned access, visit_fn done)
+void files_check(struct api_request *req, const struct attr *attr,
+		 const char *path, unsigned access, api_request_fn done)
 {
-	const schema_xattr_array *xattrs = xattrs_to_judge(v, attr, access);
+	const schema_xattr_array *xattrs = xattrs_to_judge(req, attr, access);
 	struct check c = { *attr, { path, strlen(path) }, access, done };
-	const int code = judge_rights(v, access & R_OK, access & W_OK);
+	const int code = judge_rights(req, access & R_OK, access & W_OK);
 
 	if (code || xattrs) {
-		on_check_xattrs(v, code, xattrs, &c);
+		on_check_xattrs(req, code, xattrs, &c);
 		return;
 	}
-	c.path.ptr = visit_own(v, mem_str(path));
-	files_xattrs(v, attr, on_check_xattrs,
-		     visit_own(v, mem_copy(&c, sizeof(c))));
+	c.path.ptr = api_request_own(req, mem_str(path));
+	files_xattrs(req, attr, on_check_xattrs,
+		     api_request_own(req, mem_copy(&c, sizeof(c))));
 }
 
 /* ---- a search ---- */
@@ -130,8 +132,8 @@ enum stage {
 };
 
 struct walk {
-	struct visit *visit;
-	struct search s;
+	struct api_request *request;
+	struct files_query s;
 	files_found_fn done;
 	struct files_found found;
 	enum stage stage;
@@ -152,7 +154,7 @@ struct walk_call {
 static ssize_t path_append(struct walk *w, char *to, size_t end,
 			   schema_bytes from, bool of_link)
 {
-	struct err *err = &w->visit->err;
+	struct err *err = &w->request->err;
 	size_t at = 0, len;
 	const char *name;
 
@@ -166,11 +168,12 @@ static ssize_t path_append(struct walk *w, char *to, size_t end,
 			return err_set(err, -EINVAL,
 				       "%s: \".\" and \"..\" are no names",
 				       w->s.path);
-		if (!w->s.own && files_name_begins(name, len, FILES_OWN_PREFIX))
+		if (!w->s.internal &&
+		    files_name_begins(name, len, FILES_INTERNAL_PREFIX))
 			return err_set(
 				err, -EINVAL,
 				"%s: names that begin with \"%s\" are reserved",
-				w->s.path, FILES_OWN_PREFIX);
+				w->s.path, FILES_INTERNAL_PREFIX);
 		if (len == 1 && name[0] == '.')
 			continue;
 		to[end++] = '/';
@@ -188,7 +191,8 @@ static schema_bytes walk_name(const struct walk *w)
 	return (schema_bytes){ name, strcspn(name, "/") };
 }
 
-static void attr_copy(struct visit *v, struct attr *to, const struct attr *from)
+static void attr_copy(struct api_request *req, struct attr *to,
+		      const struct attr *from)
 {
 	const size_t version = from->version.len, target = from->target.len;
 	char *bytes;
@@ -197,7 +201,7 @@ static void attr_copy(struct visit *v, struct attr *to, const struct attr *from)
 	to->version.ptr = to->target.ptr = "";
 	if (!version && !target)
 		return;
-	bytes = visit_own(v, mem_alloc(version + target + 2));
+	bytes = api_request_own(req, mem_alloc(version + target + 2));
 	if (version)
 		to->version.ptr = memcpy(bytes, from->version.ptr, version);
 	if (target)
@@ -208,7 +212,7 @@ static void attr_copy(struct visit *v, struct attr *to, const struct attr *from)
 static int walk_take_root(struct walk *w, const struct attr *root)
 {
 	w->at = 0;
-	attr_copy(w->visit, &w->found.parent, root);
+	attr_copy(w->request, &w->found.parent, root);
 	if (!w->path[0])
 		w->found.attr = w->found.parent;
 	w->stage = w->path[0] ? JUDGE_ENTRANCE : JUDGE_PARENT;
@@ -219,7 +223,7 @@ static int walk_take_root(struct walk *w, const struct attr *root)
  */
 static int walk_leave(struct walk *w)
 {
-	return err_set(&w->visit->err, w->s.parent_access ? -EXDEV : -ENOENT,
+	return err_set(&w->request->err, w->s.parent_access ? -EXDEV : -ENOENT,
 		       "%s: a symbolic link leads out of the namespace",
 		       w->s.path);
 }
@@ -232,13 +236,13 @@ static int walk_follow(struct walk *w, schema_bytes target, const char *rest)
 
 	if (++w->links > LINKS_MAX ||
 	    w->at + target.len + strlen(rest) >= PATH_MAX)
-		return err_set(&w->visit->err, -ELOOP,
+		return err_set(&w->request->err, -ELOOP,
 			       "%s: too many levels of symbolic links",
 			       w->s.path);
 	if (!target.len || *(const char *)target.ptr == '/')
 		return walk_leave(w);
-	path = visit_own(w->visit,
-			 mem_alloc(w->at + target.len + strlen(rest) + 2));
+	path = api_request_own(
+		w->request, mem_alloc(w->at + target.len + strlen(rest) + 2));
 	memcpy(path, w->path, w->at);
 	end = path_append(w, path, w->at, target, true);
 	if (end < 0)
@@ -259,16 +263,16 @@ static int walk_take_entry(struct walk *w, const struct attr *a)
 	if (a->id && S_ISLNK(a->mode) && !(last && w->s.link))
 		return walk_follow(w, a->target, w->path + end);
 	if (!a->id || last) {
-		attr_copy(w->visit, &w->found.attr, a);
+		attr_copy(w->request, &w->found.attr, a);
 		w->stage = JUDGE_PARENT;
 		return 0;
 	}
-	attr_copy(w->visit, &w->found.parent, a);
+	attr_copy(w->request, &w->found.parent, a);
 	w->at = end;
 	w->stage = JUDGE_ENTRANCE;
 	if (S_ISDIR(a->mode))
 		return 0;
-	return err_set(&w->visit->err, -ENOTDIR, "%.*s: not a directory",
+	return err_set(&w->request->err, -ENOTDIR, "%.*s: not a directory",
 		       (int)end, w->path);
 }
 
@@ -295,7 +299,7 @@ static const struct attr *walk_subject(const struct walk *w)
 /* An entry on the way has gone since the master told of it. */
 static int walk_again(struct walk *w)
 {
-	files_doubt(w->visit->api->files, walk_subject(w)->id);
+	files_doubt(w->request->api->files, walk_subject(w)->id);
 	w->found = (struct files_found){ 0 };
 	w->stage = FIND_ROOT;
 	return ++w->beginnings < BEGINNINGS_MAX ? 0 : -ESTALE;
@@ -307,17 +311,17 @@ static void on_answer(struct cluster_call *call, int code, const void *reply)
 	const struct getattr_reply *root = reply;
 	const struct lookup_reply *entry = reply;
 	struct walk *w = c->walk;
-	struct visit *v = w->visit;
-	struct files *f = v->api->files;
+	struct api_request *req = w->request;
+	struct api_files *f = req->api->files;
 
 	if (code)
-		v->err = call->err;
+		req->err = call->err;
 	if (code == -ESTALE) {
 		code = walk_again(w);
 	} else if (code == -ENOENT && w->stage == FIND_NAME) {
 		code = walk_take_entry(w, &(struct attr){ 0 });
 	} else if (code) {
-		err_wrap(&v->err, code, "%s", w->s.path);
+		err_wrap(&req->err, code, "%s", w->s.path);
 	} else if (w->stage == FIND_ROOT) {
 		files_keep(f, FILES_ROOT, (schema_bytes){ "", 0 }, &root->attr,
 			   root->leased, true);
@@ -328,7 +332,7 @@ static void on_answer(struct cluster_call *call, int code, const void *reply)
 		code = walk_take_entry(w, &entry->attr);
 	}
 	walk_on(w, code);
-	visit_release(v);
+	api_request_release(req);
 	free(c);
 }
 
@@ -337,8 +341,8 @@ static int walk_ask(struct walk *w, struct client_operation operation)
 	struct walk_call *c = mem_alloc(sizeof(*c));
 
 	c->walk = w;
-	visit_hold(w->visit);
-	client_run(w->visit->api->client, &c->call, operation, on_answer);
+	api_request_hold(w->request);
+	client_run(w->request->api->client, &c->call, operation, on_answer);
 	return WAITS;
 }
 
@@ -346,11 +350,11 @@ static int walk_look_up(struct walk *w, schema_bytes name)
 {
 	const struct client_operation lookup =
 		client_lookup(w->found.parent.id, name.ptr, name.len, 0,
-			      w->visit->api->files->session);
+			      w->request->api->files->session);
 
-	return walk_ask(
-		w, w->s.makes ? client_lookup_to_write(lookup, WRITE_INHERITED)
-			      : lookup);
+	return walk_ask(w, w->s.creates ? client_lookup_to_write(
+						  lookup, WRITE_INHERITED)
+					: lookup);
 }
 
 static unsigned walk_access(const struct walk *w)
@@ -367,17 +371,17 @@ static int walk_judge(struct walk *w, const schema_xattr_array *xattrs)
 	const schema_str path = { w->path, w->stage == JUDGE_ENTRY
 						   ? strlen(w->path)
 						   : w->at };
-	const int code =
-		judge(w->visit, walk_subject(w), xattrs, path, walk_access(w));
+	const int code = judge(w->request, walk_subject(w), xattrs, path,
+			       walk_access(w));
 
 	if (!code && w->stage == JUDGE_PARENT && !w->found.attr.id)
-		return err_set(&w->visit->err, -ENOENT,
+		return err_set(&w->request->err, -ENOENT,
 			       "%s: no such file or directory", w->s.path);
 	w->stage++;
 	return code;
 }
 
-static void on_walk_xattrs(struct visit *v ATTR_UNUSED, int code,
+static void on_walk_xattrs(struct api_request *req ATTR_UNUSED, int code,
 			   const schema_xattr_array *xattrs, void *arg)
 {
 	struct walk *w = arg;
@@ -390,7 +394,7 @@ static void on_walk_xattrs(struct visit *v ATTR_UNUSED, int code,
 
 static int walk_step(struct walk *w)
 {
-	const struct files *f = w->visit->api->files;
+	const struct api_files *f = w->request->api->files;
 	const schema_xattr_array *xattrs;
 	const struct attr *a;
 	schema_bytes name;
@@ -407,11 +411,11 @@ static int walk_step(struct walk *w)
 		a = files_known(f, w->found.parent.id, name.ptr, name.len);
 		return a ? walk_take_entry(w, a) : walk_look_up(w, name);
 	default:
-		xattrs = xattrs_to_judge(w->visit, walk_subject(w),
+		xattrs = xattrs_to_judge(w->request, walk_subject(w),
 					 walk_access(w));
 		if (xattrs)
 			return walk_judge(w, xattrs);
-		files_xattrs(w->visit, walk_subject(w), on_walk_xattrs, w);
+		files_xattrs(w->request, walk_subject(w), on_walk_xattrs, w);
 		return WAITS;
 	}
 }
@@ -424,28 +428,30 @@ static void walk_on(struct walk *w, int code)
 		return;
 	w->found.path = w->path[0] ? w->path : "/";
 	w->found.rest = w->path + w->at + (w->path[w->at] == '/');
-	w->done(w->visit, code, &w->found);
+	w->done(w->request, code, &w->found);
 }
 
-void files_find(struct visit *v, const struct search *s, files_found_fn done)
+void files_find(struct api_request *req, const struct files_query *s,
+		files_found_fn done)
 {
 	const bool writes = (s->access | s->parent_access) & W_OK;
-	const bool reads = (s->access & R_OK) || !(writes || v->changes);
+	const bool reads = (s->access & R_OK) || !(writes || req->changes);
 	const size_t len = strlen(s->path);
 	/* The path as it was given follows, and then the one that is walked. */
-	struct walk *w = visit_own(v, mem_alloc(sizeof(*w) + 2 * (len + 1)));
-	ssize_t code = judge_rights(v, reads, writes);
+	struct walk *w =
+		api_request_own(req, mem_alloc(sizeof(*w) + 2 * (len + 1)));
+	ssize_t code = judge_rights(req, reads, writes);
 
-	w->visit = v;
+	w->request = req;
 	w->s = *s;
 	w->s.path = memcpy(w + 1, s->path, len);
 	w->path = (char *)(w + 1) + len + 1;
 	w->done = done;
 	if (!code && s->path[0] != '/')
-		code = err_set(&v->err, -EINVAL,
+		code = err_set(&req->err, -EINVAL,
 			       "\"%s\": a path begins with a slash", s->path);
 	if (!code && len >= PATH_MAX)
-		code = err_set(&v->err, -ENAMETOOLONG,
+		code = err_set(&req->err, -ENAMETOOLONG,
 			       "a path has %d bytes at most", PATH_MAX - 1);
 	if (!code)
 		code = path_append(w, w->path, 0,

@@ -26,7 +26,7 @@ enum {
 
 struct page_call {
 	struct cluster_call call;
-	struct visit *visit;
+	struct api_request *request;
 	uint64_t dir;
 	uint32_t limit;
 	bool all; /* the faces' own names too */
@@ -36,7 +36,7 @@ struct page_call {
 
 struct removal {
 	struct cluster_call call;
-	struct files *files;
+	struct api_files *files;
 };
 
 static void name_copy(char to[FILES_NAME_MAX + 1], schema_bytes name)
@@ -56,7 +56,7 @@ static void on_removed(struct cluster_call *call, int code ATTR_UNUSED,
 	free(r);
 }
 
-static void remove_if_leftover(struct files *f, uint64_t dir,
+static void remove_if_leftover(struct api_files *f, uint64_t dir,
 			       const struct dirent *e)
 {
 	char name[FILES_NAME_MAX + 1];
@@ -80,7 +80,7 @@ static void remove_if_leftover(struct files *f, uint64_t dir,
 /* ---- pages ---- */
 
 /* Whether the page goes on with the one before, from some entry of that. */
-static bool is_next_page(const struct files *f, const struct page_call *c)
+static bool is_next_page(const struct api_files *f, const struct page_call *c)
 {
 	const struct listing *l = &f->listings[c->dir % FILES_LISTINGS];
 
@@ -91,7 +91,7 @@ static bool is_next_page(const struct files *f, const struct page_call *c)
 			: strcmp(c->after, l->last) < 0);
 }
 
-static void note_page(struct files *f, const struct page_call *c,
+static void note_page(struct api_files *f, const struct page_call *c,
 		      const struct list_reply *page)
 {
 	struct listing *l = &f->listings[c->dir % FILES_LISTINGS];
@@ -109,7 +109,7 @@ static void on_page(struct cluster_call *call, int code, const void *reply);
  * directory as it knows it. */
 static void page_ask(struct page_call *c, const char *after, bool goes_on)
 {
-	const struct api *api = c->visit->api;
+	const struct api *api = c->request->api;
 	const struct client_list l = {
 		.id = c->dir,
 		.after = goes_on ? FILES_ROOT : 0,
@@ -125,7 +125,7 @@ static void page_ask(struct page_call *c, const char *after, bool goes_on)
  * begins each listing with the first entry. */
 static bool page_take(struct page_call *c, const struct list_reply *reply)
 {
-	struct files *f = c->visit->api->files;
+	struct api_files *f = c->request->api->files;
 	struct dirent *shown = mem_array(reply->entries.n + 1, sizeof(*shown));
 	struct list_reply page = *reply;
 	char name[FILES_NAME_MAX + 1] = "";
@@ -138,7 +138,7 @@ static bool page_take(struct page_call *c, const struct list_reply *reply)
 		files_keep(f, c->dir, e->name, &e->attr, reply->leased,
 			   reply->change);
 		if (!c->all && files_name_begins(e->name.ptr, e->name.len,
-						 FILES_OWN_PREFIX))
+						 FILES_INTERNAL_PREFIX))
 			remove_if_leftover(f, c->dir, e);
 		else if (strcmp(name, c->after) > 0)
 			shown[page.entries.n++] = *e;
@@ -150,7 +150,7 @@ static bool page_take(struct page_call *c, const struct list_reply *reply)
 	}
 	if (page.entries.n)
 		note_page(f, c, &page);
-	c->done(c->visit, 0, &page);
+	c->done(c->request, 0, &page);
 	free(shown);
 	return true;
 }
@@ -158,48 +158,48 @@ static bool page_take(struct page_call *c, const struct list_reply *reply)
 static void on_page(struct cluster_call *call, int code, const void *reply)
 {
 	struct page_call *c = container_of(call, struct page_call, call);
-	struct visit *v = c->visit;
+	struct api_request *req = c->request;
 
 	if (code)
-		v->err = call->err;
-	else if (visit_is_abandoned(v))
-		code = err_set(&v->err, -ECANCELED, "the client has gone");
+		req->err = call->err;
+	else if (api_request_is_abandoned(req))
+		code = err_set(&req->err, -ECANCELED, "the client has gone");
 	if (code == -ESTALE) {
-		files_doubt(v->api->files, c->dir);
-		code = err_set(&v->err, -ENOENT, "the directory was removed");
+		files_doubt(req->api->files, c->dir);
+		code = err_set(&req->err, -ENOENT, "the directory was removed");
 	}
 	if (code)
-		c->done(v, code, NULL);
+		c->done(req, code, NULL);
 	else if (!page_take(c, reply))
 		return;
-	visit_release(v);
+	api_request_release(req);
 	free(c);
 }
 
-static void page_begin(struct visit *v, const struct attr *dir,
+static void page_begin(struct api_request *req, const struct attr *dir,
 		       const char *after, uint32_t limit, bool all,
 		       files_list_fn done)
 {
 	struct page_call *c = mem_alloc(sizeof(*c));
 
-	c->visit = v;
+	c->request = req;
 	c->dir = dir->id;
 	c->limit = limit;
 	c->all = all;
 	c->done = done;
 	memcpy(c->after, after, strnlen(after, sizeof(c->after) - 1));
-	visit_hold(v);
-	page_ask(c, c->after, is_next_page(v->api->files, c));
+	api_request_hold(req);
+	page_ask(c, c->after, is_next_page(req->api->files, c));
 }
 
-void files_list(struct visit *v, const struct attr *dir, const char *after,
-		uint32_t limit, files_list_fn done)
+void files_list(struct api_request *req, const struct attr *dir,
+		const char *after, uint32_t limit, files_list_fn done)
 {
-	page_begin(v, dir, after, limit, false, done);
+	page_begin(req, dir, after, limit, false, done);
 }
 
-void files_list_all(struct visit *v, const struct attr *dir, const char *after,
-		    uint32_t limit, files_list_fn done)
+void files_list_all(struct api_request *req, const struct attr *dir,
+		    const char *after, uint32_t limit, files_list_fn done)
 {
-	page_begin(v, dir, after, limit, true, done);
+	page_begin(req, dir, after, limit, true, done);
 }

@@ -19,7 +19,7 @@ struct listing {
 	bool more;
 };
 
-struct files {
+struct api_files {
 	struct api *api;
 	struct leases *leases; /* NULL: they have ended, and nothing is kept */
 	uint64_t session;      /* then 0 */
@@ -39,17 +39,17 @@ struct files {
 
 /* What is known to be at that name, until the loop's next task; or NULL.  The
  * empty name is `dir` itself. */
-const struct attr *files_known(const struct files *f, uint64_t dir,
+const struct attr *files_known(const struct api_files *f, uint64_t dir,
 			       const char *name, size_t len);
 /* Keeps an entry of an answer that has come with `leased`, and with a `change`
  * if it is `lasting`. */
-void files_keep(struct files *f, uint64_t dir, schema_bytes name,
+void files_keep(struct api_files *f, uint64_t dir, schema_bytes name,
 		const struct attr *a, uint64_t leased, bool lasting);
 /* That id is no more, though the master has not said so yet. */
-void files_doubt(struct files *f, uint64_t id);
+void files_doubt(struct api_files *f, uint64_t id);
 
 /* As files_xattrs() if that needs no call; else NULL. */
-const schema_xattr_array *files_known_xattrs(const struct files *f,
+const schema_xattr_array *files_known_xattrs(const struct api_files *f,
 					     const struct attr *a);
 
 static inline bool files_name_begins(const void *name, size_t len,

@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 
 #include "api/files/owner.h"
-#include "api/visit/users.h"
+#include "api/request/users.h"
 
 enum { PAGE = 1000 };
 
@@ -22,13 +22,14 @@ struct subtree_dir {
 	bool more;
 };
 
-struct subtree {
+struct subtree_check {
 	struct subtree_dir *current, *waiting;
 	int refusal; /* by the sticky bit, in the current page */
-	visit_fn done;
+	api_request_fn done;
 };
 
-static void push_dir(struct subtree *s, const struct attr *attr, char *path)
+static void push_dir(struct subtree_check *s, const struct attr *attr,
+		     char *path)
 {
 	struct subtree_dir *d = mem_alloc(sizeof(*d));
 
@@ -37,7 +38,7 @@ static void push_dir(struct subtree *s, const struct attr *attr, char *path)
 	s->waiting = d;
 }
 
-static void next_dir(struct subtree *s)
+static void next_dir(struct subtree_check *s)
 {
 	if (s->current) {
 		free(s->current->path);
@@ -49,11 +50,12 @@ static void next_dir(struct subtree *s)
 		s->waiting = s->current->next;
 }
 
-static void on_page(struct visit *v, int code, const struct list_reply *page);
+static void on_page(struct api_request *req, int code,
+		    const struct list_reply *page);
 
-static void on_judged(struct visit *v, int code)
+static void on_judged(struct api_request *req, int code)
 {
-	struct subtree *s = v->subtree;
+	struct subtree_check *s = req->subtree;
 	const struct subtree_dir *d;
 
 	if (code == -ENOENT || code == -ESTALE) {
@@ -62,21 +64,22 @@ static void on_judged(struct visit *v, int code)
 	}
 	if (!code)
 		code = s->refusal;
-	if (code && v->denial.path)
-		v->denial.path = visit_printf(v, "%s", v->denial.path);
+	if (code && req->denial.path)
+		req->denial.path =
+			api_request_printf(req, "%s", req->denial.path);
 	while (s->current && (code || !s->current->more))
 		next_dir(s);
 	d = s->current;
 	if (d)
-		files_list_all(v, &d->attr, d->after ? d->after : "", PAGE,
+		files_list_all(req, &d->attr, d->after ? d->after : "", PAGE,
 			       on_page);
 	else
-		s->done(v, code);
+		s->done(req, code);
 }
 
-static void take_entry(struct visit *v, const struct dirent *e)
+static void take_entry(struct api_request *req, const struct dirent *e)
 {
-	struct subtree *s = v->subtree;
+	struct subtree_check *s = req->subtree;
 	const struct attr *dir = &s->current->attr;
 	char *path;
 
@@ -84,18 +87,19 @@ static void take_entry(struct visit *v, const struct dirent *e)
 		return;
 	path = mem_printf("%s/%.*s", s->current->path, (int)e->name.len,
 			  (const char *)e->name.ptr);
-	s->refusal = owner_check_sticky(v, dir, &e->attr, path);
+	s->refusal = owner_check_sticky(req, dir, &e->attr, path);
 	if (s->refusal)
-		visit_own(v, path);
+		api_request_own(req, path);
 	else if (S_ISDIR(e->attr.mode))
 		push_dir(s, &e->attr, path);
 	else
 		free(path);
 }
 
-static void on_page(struct visit *v, int code, const struct list_reply *page)
+static void on_page(struct api_request *req, int code,
+		    const struct list_reply *page)
 {
-	struct subtree *s = v->subtree;
+	struct subtree_check *s = req->subtree;
 	struct subtree_dir *d = s->current;
 	const struct dirent *last;
 	const bool first = !d->after;
@@ -103,32 +107,33 @@ static void on_page(struct visit *v, int code, const struct list_reply *page)
 
 	d->more = !code && page->more;
 	if (code || page->entries.n == 0) {
-		on_judged(v, code);
+		on_judged(req, code);
 		return;
 	}
 	for (i = 0; i < page->entries.n && !s->refusal; i++)
-		take_entry(v, &page->entries.at[i]);
+		take_entry(req, &page->entries.at[i]);
 	last = &page->entries.at[page->entries.n - 1];
 	free(d->after);
 	d->after = mem_strn(last->name.ptr, last->name.len);
 	if (first)
-		files_check(v, &d->attr, d->path, R_OK | W_OK | X_OK,
+		files_check(req, &d->attr, d->path, R_OK | W_OK | X_OK,
 			    on_judged);
 	else
-		on_judged(v, 0);
+		on_judged(req, 0);
 }
 
-void subtree_check_removal(struct visit *v, const struct files_found *top,
-			   visit_fn done)
+void subtree_check_removal(struct api_request *req,
+			   const struct files_found *top, api_request_fn done)
 {
-	if (v->user->uid == 0) {
-		done(v, 0);
+	if (req->user->uid == 0) {
+		done(req, 0);
 		return;
 	}
-	if (!v->subtree)
-		v->subtree = visit_own(v, mem_alloc(sizeof(*v->subtree)));
-	*v->subtree = (struct subtree){ .done = done };
-	push_dir(v->subtree, &top->attr, mem_str(top->path));
-	next_dir(v->subtree);
-	on_judged(v, 0);
+	if (!req->subtree)
+		req->subtree =
+			api_request_own(req, mem_alloc(sizeof(*req->subtree)));
+	*req->subtree = (struct subtree_check){ .done = done };
+	push_dir(req->subtree, &top->attr, mem_str(top->path));
+	next_dir(req->subtree);
+	on_judged(req, 0);
 }

@@ -8,5 +8,5 @@
 
 /* Lists the whole subtree, unless the user has uid 0.  One at a time for a
  * visit. */
-void subtree_check_removal(struct visit *v, const struct files_found *top,
-			   visit_fn done);
+void subtree_check_removal(struct api_request *req,
+			   const struct files_found *top, api_request_fn done);

@@ -6,17 +6,17 @@
  *
  * This is chosen before the file is made, and again before it gets its name.
  */
-#include "api/files/uploading.h"
+#include "api/files/upload_state.h"
 
 #include <sys/stat.h>
 
-#include "api/visit/users.h"
+#include "api/request/users.h"
 #include "core/acl.h"
 
-static void access_inherit(struct upload *u, const struct attr *old,
+static void access_inherit(struct api_upload *u, const struct attr *old,
 			   const struct xattr *acl)
 {
-	const struct user *user = u->visit->user;
+	const struct user *user = u->request->user;
 	const bool keeps_group =
 		user->uid == 0 || user_is_in_group(user, old->gid);
 	const uint32_t of_all = acl ? 0 : old->mode & old->mode >> 3 & S_IRWXO;
@@ -33,45 +33,46 @@ static void access_inherit(struct upload *u, const struct attr *old,
 	else if (!keeps_group)
 		a->mode = (a->mode & S_IRWXU) | of_all << 3 | of_all;
 	else if (acl)
-		a->acl = (schema_bytes){ visit_own(u->visit,
-						   mem_copy(acl->value.ptr,
-							    acl->value.len)),
-					 acl->value.len };
+		a->acl = (schema_bytes){
+			api_request_own(u->request, mem_copy(acl->value.ptr,
+							     acl->value.len)),
+			acl->value.len
+		};
 }
 
-static void on_old_xattrs(struct visit *v, int code,
+static void on_old_xattrs(struct api_request *req, int code,
 			  const schema_xattr_array *xattrs,
 			  void *arg ATTR_UNUSED)
 {
-	struct upload *u = v->upload;
+	struct api_upload *u = req->upload;
 
 	if (!code)
 		access_inherit(u, &u->place->attr,
 			       files_xattr(xattrs, ACL_ACCESS_NAME));
-	u->access_done(v, code);
+	u->access_done(req, code);
 }
 
-void upload_access_choose(struct upload *u, visit_fn done)
+void upload_access_choose(struct api_upload *u, api_request_fn done)
 {
 	const struct attr *old = &u->place->attr;
 
 	u->access_done = done;
 	if (u->o.inherits && old->id && S_ISREG(old->mode))
-		files_xattrs(u->visit, old, on_old_xattrs, NULL);
+		files_xattrs(u->request, old, on_old_xattrs, NULL);
 	else
-		done(u->visit, 0);
+		done(u->request, 0);
 }
 
-static void on_acl_given(struct visit *v, int code,
+static void on_acl_given(struct api_request *req, int code,
 			 const void *reply ATTR_UNUSED)
 {
-	v->upload->access_done(v, code);
+	req->upload->access_done(req, code);
 }
 
-static void on_mode_given(struct visit *v, int code, const void *reply)
+static void on_mode_given(struct api_request *req, int code, const void *reply)
 {
 	const struct set_attr_reply *r = reply;
-	struct upload *u = v->upload;
+	struct api_upload *u = req->upload;
 	/* Without a value it takes the ACL away. */
 	const struct xattr acl = {
 		{ ACL_ACCESS_NAME, sizeof(ACL_ACCESS_NAME) - 1 }, u->access.acl
@@ -83,14 +84,14 @@ static void on_mode_given(struct visit *v, int code, const void *reply)
 		u->attr.gid = r->attr.gid;
 	}
 	if (code || (!acl.value.len && !u->has_acl)) {
-		u->access_done(v, code);
+		u->access_done(req, code);
 		return;
 	}
 	u->has_acl = acl.value.len > 0;
-	visit_run(v,
-		  client_set_xattr((struct client_at){ u->attr.id, "" }, acl,
-				   XATTR_ANYHOW),
-		  on_acl_given);
+	api_request_run(req,
+			client_set_xattr((struct client_at){ u->attr.id, "" },
+					 acl, XATTR_ANYHOW),
+			on_acl_given);
 }
 
 uint32_t upload_access_mode(const struct upload_access *a)
@@ -98,7 +99,7 @@ uint32_t upload_access_mode(const struct upload_access *a)
 	return a->acl.len ? a->mode & S_IRWXU : a->mode;
 }
 
-void upload_access_give(struct upload *u, visit_fn done)
+void upload_access_give(struct api_upload *u, api_request_fn done)
 {
 	const struct upload_access *a = &u->access;
 	const struct client_set_attr s = {
@@ -111,10 +112,10 @@ void upload_access_give(struct upload *u, visit_fn done)
 
 	u->access_done = done;
 	if (!a->is_inherited)
-		done(u->visit, 0);
+		done(u->request, 0);
 	else if (u->attr.mode == (S_IFREG | s.mode) && u->attr.uid == s.uid &&
 		 u->attr.gid == s.gid)
-		on_mode_given(u->visit, 0, NULL);
+		on_mode_given(u->request, 0, NULL);
 	else
-		visit_run(u->visit, client_set_attr(&s), on_mode_given);
+		api_request_run(u->request, client_set_attr(&s), on_mode_given);
 }

@@ -6,7 +6,7 @@
  * Whatever ends a step, it does so in feed_go_on(), and only when the writer
  * has answered.
  */
-#include "api/files/uploading.h"
+#include "api/files/upload_state.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -25,18 +25,19 @@ enum feed_step {
 };
 
 struct feed {
-	struct upload *upload;
+	struct api_upload *upload;
 	enum feed_step step;
 	int failure;
 	upload_filter_fn filter;
-	void (*flushed)(struct upload *u); /* ends the step instead; or NULL */
+	void (*flushed)(
+		struct api_upload *u); /* ends the step instead; or NULL */
 
 	char *gathered;
 	size_t n_gathered;
 	bool writing; /* upload->op is under way */
 	bool inside;  /* writer_run() */
 
-	struct visit_sink sink;
+	struct api_body_sink sink;
 
 	/* read.buf has `n_read` bytes, of which `n_fed` are fed. */
 	struct client_read read;
@@ -49,13 +50,13 @@ static void feed_go_on(struct feed *f);
 
 static void on_written(struct writer_op *op, ssize_t result)
 {
-	struct upload *u = container_of(op, struct upload, op);
+	struct api_upload *u = container_of(op, struct api_upload, op);
 	struct feed *f = u->feed;
 
 	f->writing = false;
 	if (result < 0 && !f->failure) {
 		f->failure = (int)result;
-		u->visit->err = op->err;
+		u->request->err = op->err;
 	}
 	if (!f->inside)
 		feed_go_on(f);
@@ -63,7 +64,7 @@ static void on_written(struct writer_op *op, ssize_t result)
 
 static void feed_write(struct feed *f, struct writer_op op)
 {
-	struct upload *u = f->upload;
+	struct api_upload *u = f->upload;
 
 	u->op = op;
 	u->op.done = on_written;
@@ -74,7 +75,7 @@ static void feed_write(struct feed *f, struct writer_op op)
 
 static void write_gathered(struct feed *f)
 {
-	const struct upload *u = f->upload;
+	const struct api_upload *u = f->upload;
 	const struct writer_op op = {
 		.verb = u->o.how == UPLOAD_APPEND ? WRITER_APPEND
 						  : WRITER_WRITE,
@@ -108,8 +109,8 @@ static size_t feed_take(struct feed *f, const char *data, size_t len)
 		n = (ssize_t)bytes.len;
 		if (f->filter) {
 			bytes.len = 0;
-			n = f->filter(f->upload->visit, data + taken, (size_t)n,
-				      &bytes);
+			n = f->filter(f->upload->request, data + taken,
+				      (size_t)n, &bytes);
 		}
 		if (n < 0) {
 			f->failure = (int)n;
@@ -127,14 +128,14 @@ static size_t feed_take(struct feed *f, const char *data, size_t len)
 static void on_read(struct client_read *read, ssize_t n)
 {
 	struct feed *f = container_of(read, struct feed, read);
-	struct visit *v = f->upload->visit;
+	struct api_request *req = f->upload->request;
 
 	f->reading = false;
 	if (n < 0 && !f->failure) {
-		v->err = read->err;
+		req->err = read->err;
 		f->failure = n == ERR_CHANGED ? -ESTALE : (int)n;
 	} else if ((size_t)n != read->len && !f->failure) {
-		f->failure = err_set(&v->err, -EIO,
+		f->failure = err_set(&req->err, -EIO,
 				     "the source ends before its length");
 	} else if (n > 0) {
 		f->n_read = (size_t)n;
@@ -147,7 +148,7 @@ static void on_read(struct client_read *read, ssize_t n)
 
 static void feed_from_file(struct feed *f)
 {
-	struct visit *v = f->upload->visit;
+	struct api_request *req = f->upload->request;
 
 	f->n_fed += feed_take(f, (char *)f->read.buf + f->n_fed,
 			      f->n_read - f->n_fed);
@@ -155,22 +156,22 @@ static void feed_from_file(struct feed *f)
 		return;
 	if (f->left == 0) {
 		f->step = FEED_LAST;
-	} else if (visit_is_abandoned(v)) {
+	} else if (api_request_is_abandoned(req)) {
 		f->failure =
-			err_set(&v->err, -ECANCELED, "the client has gone");
+			err_set(&req->err, -ECANCELED, "the client has gone");
 	} else {
 		f->reading = true;
 		f->read.len = f->left < READ ? (size_t)f->left : READ;
-		client_read(v->api->client, &f->read, on_read);
+		client_read(req->api->client, &f->read, on_read);
 	}
 }
 
 static void feed_go_on(struct feed *f)
 {
-	void (*const flushed)(struct upload * u) = f->flushed;
+	void (*const flushed)(struct api_upload * u) = f->flushed;
 
 	if (f->step == FEED_BODY && !f->failure)
-		visit_more(f->upload->visit);
+		api_request_resume_body(f->upload->request);
 	if (f->step == FEED_FILE && !f->failure && !f->reading)
 		feed_from_file(f);
 	if (flushed && !f->failure && !f->writing && f->n_gathered)
@@ -186,22 +187,24 @@ static void feed_go_on(struct feed *f)
 		upload_step_end(f->upload, f->failure);
 }
 
-static struct feed *feed_begin(struct upload *u, enum feed_step step,
+static struct feed *feed_begin(struct api_upload *u, enum feed_step step,
 			       upload_filter_fn filter)
 {
-	struct visit *v = u->visit;
+	struct api_request *req = u->request;
 
 	if (!u->feed) {
-		u->feed = visit_own(v, mem_alloc(sizeof(*u->feed)));
+		u->feed = api_request_own(req, mem_alloc(sizeof(*u->feed)));
 		u->feed->upload = u;
-		u->feed->gathered = visit_own(v, mem_resize(NULL, GATHERED, 1));
+		u->feed->gathered =
+			api_request_own(req, mem_resize(NULL, GATHERED, 1));
 	}
 	u->feed->step = step;
 	u->feed->filter = filter;
 	return u->feed;
 }
 
-static size_t body_take(struct visit_sink *sink, const char *data, size_t len)
+static size_t body_take(struct api_body_sink *sink, const char *data,
+			size_t len)
 {
 	struct feed *f = container_of(sink, struct feed, sink);
 	const size_t taken = feed_take(f, data, len);
@@ -211,7 +214,7 @@ static size_t body_take(struct visit_sink *sink, const char *data, size_t len)
 	return taken;
 }
 
-static void body_ended(struct visit_sink *sink, int code)
+static void body_ended(struct api_body_sink *sink, int code)
 {
 	struct feed *f = container_of(sink, struct feed, sink);
 
@@ -222,17 +225,18 @@ static void body_ended(struct visit_sink *sink, int code)
 	feed_go_on(f);
 }
 
-void upload_body(struct upload *u, upload_filter_fn filter, visit_fn done)
+void upload_body(struct api_upload *u, upload_filter_fn filter,
+		 api_request_fn done)
 {
 	struct feed *f = feed_begin(u, FEED_BODY, filter);
 
 	upload_step_begin(u, done);
-	f->sink = (struct visit_sink){ body_take, body_ended };
-	visit_receive(u->visit, &f->sink);
+	f->sink = (struct api_body_sink){ body_take, body_ended };
+	api_request_stream_body(u->request, &f->sink);
 }
 
-void upload_file(struct upload *u, const struct attr *from, uint64_t offset,
-		 uint64_t len, upload_filter_fn filter, visit_fn done)
+void upload_file(struct api_upload *u, const struct attr *from, uint64_t offset,
+		 uint64_t len, upload_filter_fn filter, api_request_fn done)
 {
 	struct feed *f = feed_begin(u, FEED_FILE, filter);
 	void *buf = f->read.buf;
@@ -243,14 +247,15 @@ void upload_file(struct upload *u, const struct attr *from, uint64_t offset,
 		.length = from->length,
 		.offset = offset,
 		.buf = buf ? buf
-			   : visit_own(u->visit, mem_resize(NULL, READ, 1)),
+			   : api_request_own(u->request,
+					     mem_resize(NULL, READ, 1)),
 	};
 	f->n_read = f->n_fed = 0;
 	f->left = len;
 	feed_go_on(f);
 }
 
-void upload_resize(struct upload *u, uint64_t length, visit_fn done)
+void upload_resize(struct api_upload *u, uint64_t length, api_request_fn done)
 {
 	struct feed *f = feed_begin(u, FEED_LAST, NULL);
 
@@ -260,7 +265,7 @@ void upload_resize(struct upload *u, uint64_t length, visit_fn done)
 	feed_go_on(f);
 }
 
-void upload_flush(struct upload *u, void (*next)(struct upload *u))
+void upload_flush(struct api_upload *u, void (*next)(struct api_upload *u))
 {
 	struct feed *f = feed_begin(u, FEED_LAST, NULL);
 

@@ -6,9 +6,9 @@
 #include <sys/stat.h>
 
 #include "api/files/change.h"
+#include "api/request/users.h"
 #include "api/s3/routes.h"
 #include "api/s3/write.h"
-#include "api/visit/users.h"
 
 #define POLICY "AccessControlPolicy"
 #define GRANT  POLICY "/AccessControlList/Grant"
@@ -34,14 +34,14 @@ struct acl_policy {
 	bool has_policy;
 };
 
-static int acl_refuse(struct s3_visit *s)
+static int acl_refuse(struct s3_request *s)
 {
 	return s3_refuse(s, S3_AccessControlListNotSupported,
 			 "ACLs grant nothing here: change the permissions of "
 			 "the file, by acached fs chmod");
 }
 
-static int acl_check_field(struct s3_visit *s, const struct http_pair *field)
+static int acl_check_field(struct s3_request *s, const struct http_pair *field)
 {
 	static const char grant[] = "x-amz-grant-";
 
@@ -55,28 +55,28 @@ static int acl_check_field(struct s3_visit *s, const struct http_pair *field)
 	return 0;
 }
 
-int s3_acl_check(struct s3_visit *s)
+int s3_acl_check(struct s3_request *s)
 {
 	const struct http_pair *p;
 
-	for (p = s->v.head.fields; p->name; p++)
+	for (p = s->base.head.fields; p->name; p++)
 		if (acl_check_field(s, p))
 			return -EBADMSG;
-	for (p = s->v.head.arguments; p->name; p++)
+	for (p = s->base.head.arguments; p->name; p++)
 		if (acl_check_field(s, p))
 			return -EBADMSG;
 	return 0;
 }
 
-bool s3_acl_is_private(const struct s3_visit *s)
+bool s3_acl_is_private(const struct s3_request *s)
 {
 	const char *acl = s3_header(s, "x-amz-acl");
 
 	return acl && strcmp(acl, "private") == 0;
 }
 
-void s3_acl_make_private(struct s3_visit *s, const struct files_found *f,
-			 visit_fn done)
+void s3_acl_make_private(struct s3_request *s, const struct files_found *f,
+			 api_request_fn done)
 {
 	const struct client_set_attr closed = {
 		.given = GIVEN_MODE,
@@ -84,9 +84,9 @@ void s3_acl_make_private(struct s3_visit *s, const struct files_found *f,
 	};
 
 	if (f->attr.mode & (S_IRWXG | S_IRWXO))
-		change_attr(&s->v, f->path, &closed, done);
+		change_attr(&s->base, f->path, &closed, done);
 	else
-		done(&s->v, 0);
+		done(&s->base, 0);
 }
 
 static void grants_add(struct grants *g, struct grant grant)
@@ -97,12 +97,12 @@ static void grants_add(struct grants *g, struct grant grant)
 }
 
 /* The owner's is the first. */
-static struct grants grants_of(struct visit *v, const struct attr *a)
+static struct grants grants_of(struct api_request *req, const struct attr *a)
 {
-	const char *group = visit_printf(v, "group-%u", a->gid);
+	const char *group = api_request_printf(req, "group-%u", a->gid);
 	struct grants g = { 0 };
 
-	grants_add(&g, (struct grant){ visit_printf(v, "%u", a->uid),
+	grants_add(&g, (struct grant){ api_request_printf(req, "%u", a->uid),
 				       "FULL_CONTROL" });
 	if (a->mode & S_IRGRP)
 		grants_add(&g, (struct grant){ group, "READ" });
@@ -136,10 +136,10 @@ static void xml_add_grant(struct text *t, const struct grant *g,
 	text_add(t, "</Grant>");
 }
 
-static void on_to_be_shown(struct visit *v, int code,
+static void on_to_be_shown(struct api_request *req, int code,
 			   const struct files_found *f)
 {
-	struct s3_visit *s = s3_of(v);
+	struct s3_request *s = s3_of(req);
 	struct text t = { 0 };
 	struct grants g;
 	size_t i;
@@ -148,18 +148,18 @@ static void on_to_be_shown(struct visit *v, int code,
 		s3_fail_code(s, code);
 		return;
 	}
-	g = grants_of(v, &f->attr);
+	g = grants_of(req, &f->attr);
 	s3_xml_begin(&t, POLICY);
 	s3_xml_owner(s, &t, "Owner", f->attr.uid);
 	text_add(&t, "<AccessControlList>");
-	xml_add_grant(&t, g.at, users_owner_name(v->api->users, f->attr.uid));
+	xml_add_grant(&t, g.at, users_owner_name(req->api->users, f->attr.uid));
 	for (i = 1; i < g.n; i++)
 		xml_add_grant(&t, &g.at[i], NULL);
 	text_add(&t, "</AccessControlList>");
 	s3_answer_xml(s, &t, POLICY);
 }
 
-void s3_get_acl(struct s3_visit *s)
+void s3_get_acl(struct s3_request *s)
 {
 	s3_find_target(s, R_OK, on_to_be_shown);
 }
@@ -181,9 +181,10 @@ static bool grants_are(const struct grants *given, const struct grants *shown,
 	return true;
 }
 
-static void on_to_be_set(struct visit *v, int code, const struct files_found *f)
+static void on_to_be_set(struct api_request *req, int code,
+			 const struct files_found *f)
 {
-	struct s3_visit *s = s3_of(v);
+	struct s3_request *s = s3_of(req);
 	const struct acl_policy *a = s->state;
 	struct grants shown;
 
@@ -191,7 +192,7 @@ static void on_to_be_set(struct visit *v, int code, const struct files_found *f)
 		s3_fail_code(s, code);
 		return;
 	}
-	shown = grants_of(v, &f->attr);
+	shown = grants_of(req, &f->attr);
 	if (a->has_policy ? grants_are(&a->grants, &shown, 1)
 			  : s3_acl_is_private(s))
 		s3_acl_make_private(s, f, s3_write_end_ok);
@@ -204,29 +205,29 @@ static void on_to_be_set(struct visit *v, int code, const struct files_found *f)
 static void on_acl_element(void *owner, const struct xml_element *e)
 {
 	struct acl_policy *a = owner;
-	struct visit *v = &a->w.visit->v;
+	struct api_request *req = &a->w.request->base;
 
 	a->has_policy = true;
 	if (strcmp(e->path, GRANT) == 0) {
 		grants_add(&a->grants, a->grant);
 		a->grant = (struct grant){ 0 };
 	} else if (strcmp(e->path, GRANT "/Permission") == 0) {
-		a->grant.permission = visit_own(v, mem_str(e->text));
+		a->grant.permission = api_request_own(req, mem_str(e->text));
 	} else if (strcmp(e->path, GRANT "/Grantee/ID") == 0 ||
 		   strcmp(e->path, GRANT "/Grantee/URI") == 0) {
-		a->grant.grantee = visit_own(v, mem_str(e->text));
+		a->grant.grantee = api_request_own(req, mem_str(e->text));
 	}
 }
 
-static void on_acl_read(struct visit *v, int code)
+static void on_acl_read(struct api_request *req, int code)
 {
 	if (code)
-		s3_fail_code(s3_of(v), code);
+		s3_fail_code(s3_of(req), code);
 	else
-		s3_find_target(s3_of(v), W_OK, on_to_be_set);
+		s3_find_target(s3_of(req), W_OK, on_to_be_set);
 }
 
-void s3_put_acl(struct s3_visit *s)
+void s3_put_acl(struct s3_request *s)
 {
 	struct s3_write *w = s3_write_begin(s, sizeof(struct acl_policy));
 

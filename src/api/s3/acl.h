@@ -8,11 +8,11 @@
 
 /* Refuses a request whose fields grant something.  0, or a code of s3_refuse().
  */
-int s3_acl_check(struct s3_visit *s);
+int s3_acl_check(struct s3_request *s);
 
 /* Whether its x-amz-acl is `private`. */
-bool s3_acl_is_private(const struct s3_visit *s);
+bool s3_acl_is_private(const struct s3_request *s);
 
 /* Takes all permissions from group and others, as only the owner may. */
-void s3_acl_make_private(struct s3_visit *s, const struct files_found *f,
-			 visit_fn done);
+void s3_acl_make_private(struct s3_request *s, const struct files_found *f,
+			 api_request_fn done);

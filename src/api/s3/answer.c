@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/request/users.h"
 #include "api/s3/s3.h"
-#include "api/visit/users.h"
 #include "base/utf8.h"
 
 #define PROLOG   "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n"
@@ -71,12 +71,12 @@ void s3_xml_date(struct text *t, const char *name, uint64_t time_ns)
 	s3_xml_add(t, name, date);
 }
 
-void s3_xml_owner(struct s3_visit *s, struct text *t, const char *name,
+void s3_xml_owner(struct s3_request *s, struct text *t, const char *name,
 		  uint32_t uid)
 {
 	add_tag(t, "<", name);
 	s3_xml_number(t, "ID", uid);
-	s3_xml_add(t, "DisplayName", users_owner_name(s->v.api->users, uid));
+	s3_xml_add(t, "DisplayName", users_owner_name(s->base.api->users, uid));
 	add_tag(t, "</", name);
 }
 
@@ -87,16 +87,16 @@ void s3_xml_begin(struct text *t, const char *root)
 	text_add(t, " xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\">");
 }
 
-void s3_answer_xml(struct s3_visit *s, struct text *t, const char *root)
+void s3_answer_xml(struct s3_request *s, struct text *t, const char *root)
 {
 	add_tag(t, "</", root);
-	visit_answer(&s->v, 200, XML_TYPE, t->at, t->len);
+	api_respond(&s->base, 200, XML_TYPE, t->at, t->len);
 	*t = (struct text){ 0 };
 }
 
-void s3_answer(struct s3_visit *s, unsigned status)
+void s3_answer(struct s3_request *s, unsigned status)
 {
-	visit_answer(&s->v, status, NULL, NULL, 0);
+	api_respond(&s->base, status, NULL, NULL, 0);
 }
 
 /* ---- errors ---- */
@@ -111,11 +111,11 @@ static void add_readable(struct text *t, const char *name, const char *value)
 	free(readable);
 }
 
-void s3_xml_failure(struct s3_visit *s, struct text *t, enum s3_error error)
+void s3_xml_failure(struct s3_request *s, struct text *t, enum s3_error error)
 {
 	text_add(t, "<Error>");
 	s3_xml_add(t, "Code", s3_error_name(error));
-	add_readable(t, "Message", s->v.err.msg);
+	add_readable(t, "Message", s->base.err.msg);
 	add_readable(t, "BucketName", s->at.bucket);
 	add_readable(t, "Key", s->at.key);
 	if (s->details)
@@ -124,10 +124,10 @@ void s3_xml_failure(struct s3_visit *s, struct text *t, enum s3_error error)
 	text_add(t, "</Error>");
 }
 
-static int note_refusal(struct s3_visit *s, enum s3_error error,
+static int note_refusal(struct s3_request *s, enum s3_error error,
 			const char *fmt, va_list ap) ATTR_PRINTF(3, 0);
 
-static int note_refusal(struct s3_visit *s, enum s3_error error,
+static int note_refusal(struct s3_request *s, enum s3_error error,
 			const char *fmt, va_list ap)
 {
 	char *sentence; /* apart, since it may quote the one before */
@@ -135,12 +135,12 @@ static int note_refusal(struct s3_visit *s, enum s3_error error,
 	if (vasprintf(&sentence, fmt, ap) < 0)
 		abort();
 	s->refusal = error;
-	err_set(&s->v.err, -EBADMSG, "%s", sentence);
+	err_set(&s->base.err, -EBADMSG, "%s", sentence);
 	free(sentence);
 	return -EBADMSG;
 }
 
-int s3_refuse(struct s3_visit *s, enum s3_error error, const char *fmt, ...)
+int s3_refuse(struct s3_request *s, enum s3_error error, const char *fmt, ...)
 {
 	va_list ap;
 	int code;
@@ -151,12 +151,12 @@ int s3_refuse(struct s3_visit *s, enum s3_error error, const char *fmt, ...)
 	return code;
 }
 
-enum s3_error s3_error_for(const struct s3_visit *s, int code)
+enum s3_error s3_error_for(const struct s3_request *s, int code)
 {
 	return code == -EBADMSG && s->refusal ? s->refusal : s3_error_of(code);
 }
 
-void s3_fail_code(struct s3_visit *s, int code)
+void s3_fail_code(struct s3_request *s, int code)
 {
 	const enum s3_error error = s3_error_for(s, code);
 	struct text t = { 0 };
@@ -164,15 +164,16 @@ void s3_fail_code(struct s3_visit *s, int code)
 	text_add(&t, PROLOG);
 	s3_xml_failure(s, &t, error);
 	/* An answer to HEAD has no body to tell them. */
-	if (strcmp(s->v.head.method, "HEAD") == 0) {
-		visit_field(&s->v, "x-amz-error-code", "%s",
-			    s3_error_name(error));
-		visit_field(&s->v, "x-amz-error-message", "%s", s->v.err.msg);
+	if (strcmp(s->base.head.method, "HEAD") == 0) {
+		api_response_header(&s->base, "x-amz-error-code", "%s",
+				    s3_error_name(error));
+		api_response_header(&s->base, "x-amz-error-message", "%s",
+				    s->base.err.msg);
 	}
-	visit_answer(&s->v, s3_error_status(error), XML_TYPE, t.at, t.len);
+	api_respond(&s->base, s3_error_status(error), XML_TYPE, t.at, t.len);
 }
 
-void s3_fail(struct s3_visit *s, enum s3_error error, const char *fmt, ...)
+void s3_fail(struct s3_request *s, enum s3_error error, const char *fmt, ...)
 {
 	va_list ap;
 	int code;

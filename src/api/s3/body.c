@@ -9,27 +9,28 @@
 
 #include <errno.h>
 
-static const char *request_field(void *visit, const char *name)
+static const char *request_field(void *request, const char *name)
 {
-	return s3_header(visit, name);
+	return s3_header(request, name);
 }
 
 /* The fields of a copy say nothing of the bytes. */
-static const char *no_field(void *visit ATTR_UNUSED,
+static const char *no_field(void *request ATTR_UNUSED,
 			    const char *name ATTR_UNUSED)
 {
 	return NULL;
 }
 
-static bool request_has_signed(void *visit, bool trailers,
+static bool request_has_signed(void *request, bool trailers,
 			       const unsigned char *sha256,
 			       const char *signature)
 {
-	return trailers ? s3_trailer_is_signed(visit, sha256, signature)
-			: s3_chunk_is_signed(visit, sha256, signature);
+	return trailers ? s3_trailer_is_signed(request, sha256, signature)
+			: s3_chunk_is_signed(request, sha256, signature);
 }
 
-static struct s3_payload_terms request_terms(struct s3_visit *s, uint64_t limit)
+static struct s3_payload_terms request_terms(struct s3_request *s,
+					     uint64_t limit)
 {
 	return (struct s3_payload_terms){
 		.sha256 = s->payload,
@@ -42,7 +43,7 @@ static struct s3_payload_terms request_terms(struct s3_visit *s, uint64_t limit)
 
 static int body_refuse(struct s3_write *w, const struct err *err)
 {
-	return s3_refuse(w->visit, w->payload.error, "%s", err->msg);
+	return s3_refuse(w->request, w->payload.error, "%s", err->msg);
 }
 
 static int body_open(struct s3_write *w, const struct s3_payload_terms *terms)
@@ -53,10 +54,10 @@ static int body_open(struct s3_write *w, const struct s3_payload_terms *terms)
 							 : 0;
 }
 
-static ssize_t body_filter(struct visit *v, const char *data, size_t len,
-			   schema_bytes *bytes)
+static ssize_t body_filter(struct api_request *req, const char *data,
+			   size_t len, schema_bytes *bytes)
 {
-	struct s3_write *w = s3_write_of(v);
+	struct s3_write *w = s3_write_of(req);
 	bool is_content;
 	struct err err;
 	const ssize_t n =
@@ -87,7 +88,7 @@ static int document_parse(struct s3_write *w, const char *body, size_t len)
 	int rv;
 
 	for (at = 0; at < len; at += (size_t)n) {
-		n = body_filter(&w->visit->v, body + at, len - at, &bytes);
+		n = body_filter(&w->request->base, body + at, len - at, &bytes);
 		if (n < 0)
 			break;
 		if (bytes.len)
@@ -96,26 +97,27 @@ static int document_parse(struct s3_write *w, const char *body, size_t len)
 	rv = n < 0 ? (int)n : body_end(w);
 	if (!rv && content.len &&
 	    xml_read(content.at, content.len, w->on_element, w, &err))
-		rv = s3_refuse(w->visit, S3_MalformedXML, "%s", err.msg);
+		rv = s3_refuse(w->request, S3_MalformedXML, "%s", err.msg);
 	text_close(&content);
 	return rv;
 }
 
-static void on_document(struct visit *v, int code, const char *body, size_t len)
+static void on_document(struct api_request *req, int code, const char *body,
+			size_t len)
 {
-	struct s3_write *w = s3_write_of(v);
+	struct s3_write *w = s3_write_of(req);
 
 	if (code == -EFBIG)
-		code = s3_refuse(w->visit, S3_MaxMessageLengthExceeded,
+		code = s3_refuse(w->request, S3_MaxMessageLengthExceeded,
 				 "the body is too long for this operation");
-	w->done(v, code ? code : document_parse(w, body, len));
+	w->done(req, code ? code : document_parse(w, body, len));
 }
 
 void s3_read_xml(struct s3_write *w, size_t limit, bool without_checksum,
-		 xml_element_fn on_element, visit_fn done)
+		 xml_element_fn on_element, api_request_fn done)
 {
 	enum { FRAMING = 1024 }; /* of an empty body in chunks, and more */
-	struct s3_payload_terms terms = request_terms(w->visit, limit);
+	struct s3_payload_terms terms = request_terms(w->request, limit);
 	int rv;
 
 	terms.without_checksum = without_checksum;
@@ -123,63 +125,65 @@ void s3_read_xml(struct s3_write *w, size_t limit, bool without_checksum,
 	w->done = done;
 	rv = body_open(w, &terms);
 	if (rv)
-		done(&w->visit->v, rv);
+		done(&w->request->base, rv);
 	else
-		visit_read_body(&w->visit->v, limit + FRAMING, on_document);
+		api_request_read_body(&w->request->base, limit + FRAMING,
+				      on_document);
 }
 
 /* ---- objects and parts ---- */
 
-struct xattr s3_annotate_upload(struct visit *v, const struct attr *version)
+struct xattr s3_annotate_upload(struct api_request *req,
+				const struct attr *version)
 {
-	return s3_meta_pack(s3_of(v), &s3_write_of(v)->meta, version);
+	return s3_meta_pack(s3_of(req), &s3_write_of(req)->meta, version);
 }
 
-static void store_end(struct visit *v, int code)
+static void store_end(struct api_request *req, int code)
 {
-	struct s3_write *w = s3_write_of(v);
+	struct s3_write *w = s3_write_of(req);
 
 	if (w->if_match && (code == ERR_CHANGED || code == -EEXIST))
-		code = s3_match_failed(w->visit);
+		code = s3_match_failed(w->request);
 	else if (code == -EEXIST && w->how == UPLOAD_NEW)
-		code = s3_refuse(w->visit, S3_PreconditionFailed,
+		code = s3_refuse(w->request, S3_PreconditionFailed,
 				 "If-None-Match: the key is there already");
-	w->done(v, code);
+	w->done(req, code);
 }
 
-static void on_filled(struct visit *v, int code)
+static void on_filled(struct api_request *req, int code)
 {
-	struct s3_write *w = s3_write_of(v);
+	struct s3_write *w = s3_write_of(req);
 	const struct s3_payload *p = &w->payload;
 	char text[S3_DIGEST_TEXT];
 
 	if (!code)
 		code = body_end(w);
 	if (code) {
-		store_end(v, code);
+		store_end(req, code);
 		return;
 	}
-	s3_meta_set(w->visit, &w->meta, S3_META_ETAG,
+	s3_meta_set(w->request, &w->meta, S3_META_ETAG,
 		    s3_digest_to_hex(&p->md5, text));
 	if (p->algorithm)
-		s3_meta_set(w->visit, &w->meta,
+		s3_meta_set(w->request, &w->meta,
 			    s3_algorithm_field(p->algorithm),
 			    s3_digest_to_base64(&p->checksum, text));
 	if (p->algorithm && !w->store.is_part)
-		s3_meta_set(w->visit, &w->meta, S3_META_CHECKSUM_TYPE,
+		s3_meta_set(w->request, &w->meta, S3_META_CHECKSUM_TYPE,
 			    "FULL_OBJECT");
 	if (w->store.is_part && w->has_private_source)
-		s3_meta_set(w->visit, &w->meta, S3_META_PRIVATE, "");
+		s3_meta_set(w->request, &w->meta, S3_META_PRIVATE, "");
 	upload_commit(w->upload, s3_annotate_upload, store_end);
 }
 
-static void on_opened(struct visit *v, int code)
+static void on_opened(struct api_request *req, int code)
 {
-	struct s3_write *w = s3_write_of(v);
+	struct s3_write *w = s3_write_of(req);
 	const struct s3_store *s = &w->store;
 
 	if (code) {
-		store_end(v, code);
+		store_end(req, code);
 	} else if (s->from) {
 		s3_write_keep_waiting(w);
 		upload_file(w->upload, s->from, s->offset, s->len, body_filter,
@@ -189,9 +193,10 @@ static void on_opened(struct visit *v, int code)
 	}
 }
 
-void s3_store(struct s3_write *w, const struct s3_store *store, visit_fn done)
+void s3_store(struct s3_write *w, const struct s3_store *store,
+	      api_request_fn done)
 {
-	struct s3_visit *s = w->visit;
+	struct s3_request *s = w->request;
 	struct s3_payload_terms terms = request_terms(s, S3_PUT_MAX);
 	const struct upload_options options =
 		store->is_part
@@ -199,7 +204,7 @@ void s3_store(struct s3_write *w, const struct s3_store *store, visit_fn done)
 						   .how = w->how,
 						   .mode = S3_PRIVATE_MODE,
 						   .type = store->part_type,
-						   .own = true }
+						   .internal = true }
 			: s3_write_options(w, store->path);
 	int rv;
 
@@ -218,7 +223,7 @@ void s3_store(struct s3_write *w, const struct s3_store *store, visit_fn done)
 	else
 		rv = body_open(w, &terms);
 	if (rv)
-		done(&s->v, rv);
+		done(&s->base, rv);
 	else
-		upload_open(&s->v, &w->upload, &options, on_opened);
+		upload_open(&s->base, &w->upload, &options, on_opened);
 }

@@ -8,10 +8,10 @@
 #include <sys/stat.h>
 
 #include "api/files/change.h"
+#include "api/request/users.h"
 #include "api/s3/acl.h"
-#include "api/s3/face.h"
+#include "api/s3/gateway.h"
 #include "api/s3/routes.h"
-#include "api/visit/users.h"
 
 #define SMALL  "abcdefghijklmnopqrstuvwxyz0123456789"
 #define REGION "us-east-1"
@@ -44,7 +44,7 @@ static bool is_listed(const struct census *c, const char *name)
 	       strcmp(name, c->after) > 0;
 }
 
-static void census_add(struct s3_visit *s, const char *name, const char *path,
+static void census_add(struct s3_request *s, const char *name, const char *path,
 		       uint64_t time_ns)
 {
 	struct census *c = s->state;
@@ -55,8 +55,8 @@ static void census_add(struct s3_visit *s, const char *name, const char *path,
 			mem_resize(c->buckets, c->size, sizeof(*c->buckets));
 	}
 	c->buckets[c->n++] = (struct bucket){
-		visit_own(&s->v, mem_str(name)),
-		path ? visit_own(&s->v, mem_str(path)) : NULL,
+		api_request_own(&s->base, mem_str(name)),
+		path ? api_request_own(&s->base, mem_str(path)) : NULL,
 		time_ns,
 	};
 }
@@ -67,7 +67,7 @@ static int compare_buckets(const void *a, const void *b)
 		      ((const struct bucket *)b)->name);
 }
 
-static void census_answer(struct s3_visit *s)
+static void census_answer(struct s3_request *s)
 {
 	struct census *c = s->state;
 	const char *last = "";
@@ -77,7 +77,7 @@ static void census_answer(struct s3_visit *s)
 	if (c->n)
 		qsort(c->buckets, c->n, sizeof(*c->buckets), compare_buckets);
 	s3_xml_begin(&t, "ListAllMyBucketsResult");
-	s3_xml_owner(s, &t, "Owner", s->v.user->uid);
+	s3_xml_owner(s, &t, "Owner", s->base.user->uid);
 	text_add(&t, "<Buckets>");
 	for (i = 0; i < c->n; i++) {
 		if (!c->buckets[i].name[0])
@@ -98,10 +98,10 @@ static void census_answer(struct s3_visit *s)
 	s3_answer_xml(s, &t, "ListAllMyBucketsResult");
 }
 
-static void on_top_page(struct visit *v, int code,
+static void on_top_page(struct api_request *req, int code,
 			const struct list_reply *page)
 {
-	struct s3_visit *s = s3_of(v);
+	struct s3_request *s = s3_of(req);
 	struct census *c = s->state;
 	char *name = NULL;
 	size_t i;
@@ -116,19 +116,20 @@ static void on_top_page(struct visit *v, int code,
 		free(name);
 		name = mem_strn(e->name.ptr, e->name.len);
 		if (S_ISDIR(e->attr.mode) && is_listed(c, name) &&
-		    !s3_mount_of(s->face, name))
+		    !s3_mount_of(s->gateway, name))
 			census_add(s, name, NULL, e->attr.mtime_ns);
 	}
 	if (page->more && c->n - c->n_mounts <= c->max)
-		files_list(v, c->root, name, 1000, on_top_page);
+		files_list(req, c->root, name, 1000, on_top_page);
 	else
 		census_answer(s);
 	free(name);
 }
 
-static void on_root(struct visit *v, int code, const struct files_found *found)
+static void on_root(struct api_request *req, int code,
+		    const struct files_found *found)
 {
-	struct s3_visit *s = s3_of(v);
+	struct s3_request *s = s3_of(req);
 	struct census *c = s->state;
 
 	if (code == -EACCES) {
@@ -137,31 +138,32 @@ static void on_root(struct visit *v, int code, const struct files_found *found)
 		s3_fail_code(s, code);
 	} else {
 		c->root = &found->attr;
-		files_list(v, c->root, c->after, 1000, on_top_page);
+		files_list(req, c->root, c->after, 1000, on_top_page);
 	}
 }
 
-static void on_mount(struct visit *v, int code,
+static void on_mount(struct api_request *req, int code,
 		     const struct files_found *found);
 
-static void census_next_mount(struct s3_visit *s)
+static void census_next_mount(struct s3_request *s)
 {
 	const struct census *c = s->state;
 
 	if (c->next_mount < c->n_mounts)
-		files_find(&s->v,
-			   &(struct search){
+		files_find(&s->base,
+			   &(struct files_query){
 				   .path = c->buckets[c->next_mount].path },
 			   on_mount);
 	else
-		files_find(&s->v,
-			   &(struct search){ .path = "/", .access = R_OK },
+		files_find(&s->base,
+			   &(struct files_query){ .path = "/", .access = R_OK },
 			   on_root);
 }
 
-static void on_mount(struct visit *v, int code, const struct files_found *found)
+static void on_mount(struct api_request *req, int code,
+		     const struct files_found *found)
 {
-	struct s3_visit *s = s3_of(v);
+	struct s3_request *s = s3_of(req);
 	struct census *c = s->state;
 	struct bucket *b = &c->buckets[c->next_mount++];
 
@@ -172,10 +174,10 @@ static void on_mount(struct visit *v, int code, const struct files_found *found)
 	census_next_mount(s);
 }
 
-static void on_mounts(struct visit *v, int code, const void *reply)
+static void on_mounts(struct api_request *req, int code, const void *reply)
 {
-	struct s3_visit *s = s3_of(v);
-	const struct s3_face *f = s->face;
+	struct s3_request *s = s3_of(req);
+	const struct s3_gateway *f = s->gateway;
 	struct census *c = s->state;
 	const struct s3_mount *m;
 
@@ -183,7 +185,7 @@ static void on_mounts(struct visit *v, int code, const void *reply)
 		s3_fail_code(s, code);
 		return;
 	}
-	s3_mounts_learn(s->face, reply);
+	s3_mounts_learn(s->gateway, reply);
 	for (m = f->mounts; m < f->mounts + f->n_mounts; m++)
 		if (is_listed(c, m->bucket) && s3_mount_of(f, m->bucket) == m)
 			census_add(s, m->bucket, m->path, 0);
@@ -191,17 +193,18 @@ static void on_mounts(struct visit *v, int code, const void *reply)
 	census_next_mount(s);
 }
 
-static void census_close(struct s3_visit *s)
+static void census_close(struct s3_request *s)
 {
 	free(((struct census *)s->state)->buckets);
 }
 
-void s3_list_buckets(struct s3_visit *s)
+void s3_list_buckets(struct s3_request *s)
 {
 	struct census *c = s3_state(s, sizeof(*c));
-	const char *max = visit_argument(&s->v, "max-buckets");
-	const char *prefix = visit_argument(&s->v, "prefix");
-	const char *token = visit_argument(&s->v, "continuation-token");
+	const char *max = api_request_argument(&s->base, "max-buckets");
+	const char *prefix = api_request_argument(&s->base, "prefix");
+	const char *token =
+		api_request_argument(&s->base, "continuation-token");
 
 	s->close = census_close;
 	c->prefix = prefix ? prefix : "";
@@ -212,29 +215,30 @@ void s3_list_buckets(struct s3_visit *s)
 		s3_fail(s, S3_InvalidArgument,
 			"max-buckets has to be from 1 to %d", BUCKETS_MAX);
 	else
-		visit_run(&s->v, client_mounts(), on_mounts);
+		api_request_run(&s->base, client_mounts(), on_mounts);
 }
 
 /* ---- HeadBucket ---- */
 
-static void on_entered(struct visit *v, int code,
+static void on_entered(struct api_request *req, int code,
 		       const struct files_found *found ATTR_UNUSED)
 {
-	struct s3_visit *s = s3_of(v);
+	struct s3_request *s = s3_of(req);
 
 	if (code) {
 		s3_fail_code(s, code);
 		return;
 	}
 	/* Each region is right, so nobody is sent to another. */
-	visit_field(v, "x-amz-bucket-region", "%s",
-		    s->claim.region[0] ? s->claim.region : REGION);
+	api_response_header(req, "x-amz-bucket-region", "%s",
+			    s->claim.region[0] ? s->claim.region : REGION);
 	s3_answer(s, 200);
 }
 
-void s3_head_bucket(struct s3_visit *s)
+void s3_head_bucket(struct s3_request *s)
 {
-	files_find(&s->v, &(struct search){ .path = s->at.top, .access = X_OK },
+	files_find(&s->base,
+		   &(struct files_query){ .path = s->at.top, .access = X_OK },
 		   on_entered);
 }
 
@@ -279,25 +283,25 @@ static bool is_name_of_s3(const char *name)
 	       !has_reserved_affix(name);
 }
 
-static void answer_created(struct s3_visit *s)
+static void answer_created(struct s3_request *s)
 {
-	visit_field(&s->v, "Location", "/%s", s->at.bucket);
+	api_response_header(&s->base, "Location", "/%s", s->at.bucket);
 	s3_answer(s, 200);
 }
 
 /* As in S3, the user's own bucket is an error too, except in the first region.
  */
-static void on_existing(struct visit *v, int code,
+static void on_existing(struct api_request *req, int code,
 			const struct files_found *found)
 {
-	struct s3_visit *s = s3_of(v);
+	struct s3_request *s = s3_of(req);
 
 	if (code)
 		s3_fail_code(s, code);
 	else if (!S_ISDIR(found->attr.mode))
 		s3_fail(s, S3_BucketAlreadyExists,
 			"%s is a file: choose another name", s->at.top);
-	else if (found->attr.uid != v->user->uid)
+	else if (found->attr.uid != req->user->uid)
 		s3_fail(s, S3_BucketAlreadyExists,
 			"%s belongs to another user: choose another name",
 			s->at.top);
@@ -309,24 +313,25 @@ static void on_existing(struct visit *v, int code,
 		answer_created(s);
 }
 
-static void on_made(struct visit *v, int code)
+static void on_made(struct api_request *req, int code)
 {
 	if (code == -EEXIST) /* Another request was faster. */
-		files_find(v, &(struct search){ .path = s3_of(v)->at.top },
+		files_find(req,
+			   &(struct files_query){ .path = s3_of(req)->at.top },
 			   on_existing);
 	else if (code)
-		s3_fail_code(s3_of(v), code);
+		s3_fail_code(s3_of(req), code);
 	else
-		answer_created(s3_of(v));
+		answer_created(s3_of(req));
 }
 
-static void on_bucket_to_be(struct visit *v, int code,
+static void on_bucket_to_be(struct api_request *req, int code,
 			    const struct files_found *found)
 {
-	struct s3_visit *s = s3_of(v);
+	struct s3_request *s = s3_of(req);
 
 	if (code != -ENOENT)
-		on_existing(v, code, found);
+		on_existing(req, code, found);
 	else if (!is_name_of_s3(s->at.bucket))
 		s3_fail(s, S3_InvalidBucketName,
 			"the name of a new bucket has 3 to 63 small letters, "
@@ -334,11 +339,11 @@ static void on_bucket_to_be(struct visit *v, int code,
 			"either end and beside each dot; it is no IP address, "
 			"and has no prefix or suffix that S3 reserves");
 	else
-		change_mkdir(v, s->at.top, s3_acl_is_private(s) ? 0700 : 0755,
+		change_mkdir(req, s->at.top, s3_acl_is_private(s) ? 0700 : 0755,
 			     CHANGE_NEW, on_made);
 }
 
-void s3_create_bucket(struct s3_visit *s)
+void s3_create_bucket(struct s3_request *s)
 {
 	const char *lock = s3_header(s, "x-amz-bucket-object-lock-enabled");
 
@@ -349,7 +354,7 @@ void s3_create_bucket(struct s3_visit *s)
 	else if (s3_acl_check(s))
 		s3_fail_code(s, -EBADMSG);
 	else
-		files_find(&s->v, &(struct search){ .path = s->at.top },
+		files_find(&s->base, &(struct files_query){ .path = s->at.top },
 			   on_bucket_to_be);
 }
 
@@ -358,19 +363,19 @@ void s3_create_bucket(struct s3_visit *s)
 /* Unfinished uploads go with the bucket.  They are removed one by one, and then
  * the directory if it is empty: an object that comes meanwhile stays. */
 
-static void on_upload_removed(struct visit *v, int code)
+static void on_upload_removed(struct api_request *req, int code)
 {
 	if (code && code != -ENOENT)
-		s3_fail_code(s3_of(v), code);
+		s3_fail_code(s3_of(req), code);
 	else
-		s3_delete_bucket(s3_of(v));
+		s3_delete_bucket(s3_of(req));
 }
 
-static void on_leftovers(struct visit *v, int code, const void *reply)
+static void on_leftovers(struct api_request *req, int code, const void *reply)
 {
-	const size_t own = strlen(FILES_OWN_PREFIX);
+	const size_t own = strlen(FILES_INTERNAL_PREFIX);
 	const struct list_reply *page = reply;
-	struct s3_visit *s = s3_of(v);
+	struct s3_request *s = s3_of(req);
 	const struct dirent *e;
 	size_t i;
 
@@ -381,7 +386,7 @@ static void on_leftovers(struct visit *v, int code, const void *reply)
 	e = page->entries.at;
 	for (i = 0; i < page->entries.n; i++)
 		if (e[i].name.len < own ||
-		    memcmp(e[i].name.ptr, FILES_OWN_PREFIX, own) != 0)
+		    memcmp(e[i].name.ptr, FILES_INTERNAL_PREFIX, own) != 0)
 			break;
 	if (i < page->entries.n || page->more || i == 0)
 		s3_fail(s, S3_BucketNotEmpty,
@@ -389,21 +394,22 @@ static void on_leftovers(struct visit *v, int code, const void *reply)
 			"end in a slash too",
 			s->at.top);
 	else
-		change_remove(v,
-			      visit_own(v, s3_path_of(&s->at, e->name.ptr,
-						      e->name.len)),
-			      REMOVE_ALL, CHANGE_OWN, on_upload_removed);
+		change_remove(
+			req,
+			api_request_own(req, s3_path_of(&s->at, e->name.ptr,
+							e->name.len)),
+			REMOVE_ALL, CHANGE_INTERNAL, on_upload_removed);
 }
 
-static void on_bucket_removed(struct visit *v, int code)
+static void on_bucket_removed(struct api_request *req, int code)
 {
-	struct s3_visit *s = s3_of(v);
+	struct s3_request *s = s3_of(req);
 
 	if (code == -ENOTEMPTY)
-		visit_run(v,
-			  client_list(&(struct client_list){ .path = s->at.top,
-							     .limit = 100 }),
-			  on_leftovers);
+		api_request_run(req,
+				client_list(&(struct client_list){
+					.path = s->at.top, .limit = 100 }),
+				on_leftovers);
 	else if (code == -EBUSY)
 		s3_fail(s, S3_InvalidBucketState,
 			"%s is a mount, or leads to one: `acached fs unmount` "
@@ -423,9 +429,10 @@ static void on_bucket_removed(struct visit *v, int code)
 		s3_answer(s, 204);
 }
 
-void s3_delete_bucket(struct s3_visit *s)
+void s3_delete_bucket(struct s3_request *s)
 {
-	change_remove(&s->v, s->at.top, REMOVE_DIRECTORY, 0, on_bucket_removed);
+	change_remove(&s->base, s->at.top, REMOVE_DIRECTORY, 0,
+		      on_bucket_removed);
 }
 
 /* ---- settings ---- */
@@ -457,7 +464,7 @@ static const struct setting {
 	{ "website", .error = S3_NoSuchWebsiteConfiguration },
 };
 
-void s3_get_bucket_setting(struct s3_visit *s)
+void s3_get_bucket_setting(struct s3_request *s)
 {
 	const struct setting *at = settings;
 	struct text t = { 0 };

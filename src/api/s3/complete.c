@@ -16,10 +16,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/request/users.h"
 #include "api/s3/conditions.h"
 #include "api/s3/multipart.h"
 #include "api/s3/routes.h"
-#include "api/visit/users.h"
 
 #define PART "CompleteMultipartUpload/Part"
 
@@ -46,71 +46,72 @@ struct completing {
 	bool composite;
 	struct s3_digester checksum;
 
-	struct upload *upload;
+	struct api_upload *upload;
 	/* What is answered unless this upload has made the object already. */
 	enum s3_error failure;
 	struct err why;
 };
 
-static struct completing *completing_of(struct visit *v)
+static struct completing *completing_of(struct api_request *req)
 {
-	return s3_of(v)->state;
+	return s3_of(req)->state;
 }
 
 /* ---- the end ---- */
 
 /* An upload that could not be removed will expire. */
-static void complete_answer(struct visit *v, int code ATTR_UNUSED)
+static void complete_answer(struct api_request *req, int code ATTR_UNUSED)
 {
-	struct s3_visit *s = s3_of(v);
-	struct s3_write *w = s3_write_of(v);
+	struct s3_request *s = s3_of(req);
+	struct s3_write *w = s3_write_of(req);
 	const char *host = s3_header(s, "Host");
 	struct text t = { 0 };
 
 	s3_xml_begin(&t, "CompleteMultipartUploadResult");
 	s3_xml_add(&t, "Location",
-		   visit_printf(v, "http://%s%s", host ? host : "",
-				v->head.raw_path));
+		   api_request_printf(req, "http://%s%s", host ? host : "",
+				      req->head.raw_path));
 	s3_xml_add(&t, "Bucket", s->at.bucket);
 	s3_xml_add(&t, "Key", s->at.key);
 	s3_xml_add(&t, "ETag",
-		   visit_printf(v, "\"%s\"", completing_of(v)->etag));
+		   api_request_printf(req, "\"%s\"", completing_of(req)->etag));
 	s3_checksum_to_xml(&t, &w->meta);
 	s3_write_answer(w, &t, "CompleteMultipartUploadResult");
 }
 
-static void on_object_meta(struct visit *v, int code)
+static void on_object_meta(struct api_request *req, int code)
 {
-	struct completing *c = completing_of(v);
-	struct s3_write *w = s3_write_of(v);
+	struct completing *c = completing_of(req);
+	struct s3_write *w = s3_write_of(req);
 	const char *id = s3_meta_get(&w->meta, S3_META_UPLOAD);
 	const char *etag = s3_meta_get(&w->meta, S3_META_ETAG);
 
 	if (!code && id && etag && strcmp(etag, c->etag) == 0 &&
-	    strcmp(id, visit_argument(v, "uploadId")) == 0)
-		complete_answer(v, 0);
+	    strcmp(id, api_request_argument(req, "uploadId")) == 0)
+		complete_answer(req, 0);
 	else
 		s3_write_fail(
-			w, s3_refuse(w->visit, c->failure, "%s", c->why.msg));
+			w, s3_refuse(w->request, c->failure, "%s", c->why.msg));
 }
 
-static void on_object(struct visit *v, int code, const struct files_found *f)
+static void on_object(struct api_request *req, int code,
+		      const struct files_found *f)
 {
-	struct s3_write *w = s3_write_of(v);
+	struct s3_write *w = s3_write_of(req);
 
 	w->meta = (struct s3_meta){ 0 };
 	if (code)
-		on_object_meta(v, code);
+		on_object_meta(req, code);
 	else
-		s3_meta_load(w->visit, &f->attr, &w->meta, on_object_meta);
+		s3_meta_load(w->request, &f->attr, &w->meta, on_object_meta);
 }
 
-static void complete_fail(struct visit *v, int code)
+static void complete_fail(struct api_request *req, int code)
 {
-	struct s3_visit *s = s3_of(v);
-	struct completing *c = completing_of(v);
+	struct s3_request *s = s3_of(req);
+	struct completing *c = completing_of(req);
 
-	if (s3_write_of(v)->if_match &&
+	if (s3_write_of(req)->if_match &&
 	    (code == ERR_CHANGED || code == -EEXIST))
 		code = s3_match_failed(s);
 	else if (code == -EEXIST)
@@ -120,22 +121,22 @@ static void complete_fail(struct visit *v, int code)
 		code = s3_refuse(s, S3_InvalidPart,
 				 "a part was replaced or removed meanwhile");
 	c->failure = s3_error_for(s, code);
-	c->why = v->err;
+	c->why = req->err;
 	if (c->failure == S3_NoSuchUpload || c->failure == S3_InvalidPart ||
 	    c->failure == S3_PreconditionFailed)
 		s3_find(s, &s->at, 0, on_object);
 	else
-		s3_write_fail(s3_write_of(v), code);
+		s3_write_fail(s3_write_of(req), code);
 }
 
 /* ---- copying, from the end ---- */
 
-static void on_committed(struct visit *v, int code)
+static void on_committed(struct api_request *req, int code)
 {
 	if (code)
-		complete_fail(v, code);
+		complete_fail(req, code);
 	else
-		s3_multipart_remove(&completing_of(v)->m, complete_answer);
+		s3_multipart_remove(&completing_of(req)->m, complete_answer);
 }
 
 /* A composite one may be given without its count of parts. */
@@ -148,24 +149,24 @@ static int complete_take_checksum(struct completing *c)
 	const char *value = s3_digest_to_base64(&digest, base64);
 
 	if (c->composite)
-		value = visit_printf(&w->visit->v, "%s-%zu", base64,
-				     c->n_parts);
+		value = api_request_printf(&w->request->base, "%s-%zu", base64,
+					   c->n_parts);
 	if (c->said_checksum && strcmp(c->said_checksum, value) != 0 &&
 	    strcmp(c->said_checksum, base64) != 0)
-		return s3_refuse(w->visit, S3_BadDigest,
+		return s3_refuse(w->request, S3_BadDigest,
 				 "the object has the %s %s, not the one that "
 				 "was given",
 				 s3_algorithm_name(a), value);
-	s3_meta_set(w->visit, &w->meta, s3_algorithm_field(a), value);
-	s3_meta_set(w->visit, &w->meta, S3_META_CHECKSUM_TYPE,
+	s3_meta_set(w->request, &w->meta, s3_algorithm_field(a), value);
+	s3_meta_set(w->request, &w->meta, S3_META_CHECKSUM_TYPE,
 		    c->composite ? "COMPOSITE" : "FULL_OBJECT");
 	return 0;
 }
 
-static ssize_t complete_filter(struct visit *v, const char *data, size_t len,
-			       schema_bytes *bytes)
+static ssize_t complete_filter(struct api_request *req, const char *data,
+			       size_t len, schema_bytes *bytes)
 {
-	struct completing *c = completing_of(v);
+	struct completing *c = completing_of(req);
 
 	if (!c->composite)
 		s3_digester_add(&c->checksum, data, len);
@@ -173,19 +174,19 @@ static ssize_t complete_filter(struct visit *v, const char *data, size_t len,
 	return (ssize_t)len;
 }
 
-static void complete_copy_next(struct visit *v, int code);
+static void complete_copy_next(struct api_request *req, int code);
 
-static void on_step(struct visit *v, int code)
+static void on_step(struct api_request *req, int code)
 {
 	if (code)
-		complete_fail(v, code);
+		complete_fail(req, code);
 	else
-		s3_write_later(s3_write_of(v), complete_copy_next);
+		s3_write_later(s3_write_of(req), complete_copy_next);
 }
 
-static void complete_copy_next(struct visit *v, int code)
+static void complete_copy_next(struct api_request *req, int code)
 {
-	struct completing *c = completing_of(v);
+	struct completing *c = completing_of(req);
 	const struct attr *part;
 
 	if (c->copied < c->n_parts) {
@@ -197,20 +198,21 @@ static void complete_copy_next(struct visit *v, int code)
 	if (c->checksum.algorithm)
 		code = complete_take_checksum(c);
 	if (code)
-		complete_fail(v, code);
+		complete_fail(req, code);
 	else
 		upload_commit(c->upload, s3_annotate_upload, on_committed);
 }
 
-static void on_matched(struct visit *v, int code)
+static void on_matched(struct api_request *req, int code)
 {
 	const struct upload_options options =
-		s3_write_options(s3_write_of(v), s3_of(v)->at.path);
+		s3_write_options(s3_write_of(req), s3_of(req)->at.path);
 
 	if (code)
-		complete_fail(v, code);
+		complete_fail(req, code);
 	else
-		upload_open(v, &completing_of(v)->upload, &options, on_step);
+		upload_open(req, &completing_of(req)->upload, &options,
+			    on_step);
 }
 
 /* ---- comparing ---- */
@@ -227,7 +229,7 @@ static bool part_has_checksum(const struct s3_meta *meta, enum s3_algorithm a,
 static bool part_is_as_named(const struct completing *c,
 			     const struct named_part *p)
 {
-	const struct user *user = c->m.copy.w.visit->v.user;
+	const struct user *user = c->m.copy.w.request->base.user;
 	const struct s3_scanned *file = &c->m.scan.found[p->found];
 	const struct s3_meta *meta = &c->m.metas[p->found];
 	struct s3_digest digest;
@@ -262,7 +264,7 @@ static int complete_find_parts(struct completing *c)
 		    (c->composite &&
 		     !part_has_checksum(&c->m.metas[at], c->m.algorithm,
 					&checksum)))
-			return s3_refuse(c->m.copy.w.visit, S3_InvalidPart,
+			return s3_refuse(c->m.copy.w.request, S3_InvalidPart,
 					 "there is no part %" PRIu64
 					 " with that ETag and checksum",
 					 p->number);
@@ -280,7 +282,7 @@ static uint64_t part_length(const struct completing *c, size_t i)
 
 static int complete_check_lengths(struct completing *c)
 {
-	struct s3_visit *s = c->m.copy.w.visit;
+	struct s3_request *s = c->m.copy.w.request;
 	const char *said = s3_header(s, "x-amz-mp-object-size");
 	uint64_t total = 0, n;
 	size_t i;
@@ -330,7 +332,7 @@ static void complete_describe(struct completing *c)
 	for (f = c->m.record.first; f; f = f->next)
 		if (strncmp(f->name, S3_RECORD_PREFIX,
 			    strlen(S3_RECORD_PREFIX)) != 0)
-			s3_meta_set(w->visit, &w->meta, f->name, f->value);
+			s3_meta_set(w->request, &w->meta, f->name, f->value);
 	for (i = 0; i < c->n_parts; i += run) {
 		run = 1;
 		while (i + run < c->n_parts &&
@@ -343,10 +345,10 @@ static void complete_describe(struct completing *c)
 	}
 	add_part_checksums(c, &lengths);
 	if (lengths.len <= XATTR_BYTES_MAX / 4)
-		s3_meta_set(w->visit, &w->meta, S3_META_PARTS, lengths.at);
+		s3_meta_set(w->request, &w->meta, S3_META_PARTS, lengths.at);
 	text_close(&lengths);
-	s3_meta_set(w->visit, &w->meta, S3_META_ETAG, c->etag);
-	s3_meta_set(w->visit, &w->meta, S3_META_UPLOAD, c->m.id);
+	s3_meta_set(w->request, &w->meta, S3_META_ETAG, c->etag);
+	s3_meta_set(w->request, &w->meta, S3_META_UPLOAD, c->m.id);
 }
 
 static void complete_open(struct completing *c)
@@ -363,28 +365,28 @@ static void complete_open(struct completing *c)
 	s3_match_target(w, on_matched);
 }
 
-static void on_parts_loaded(struct visit *v, int code)
+static void on_parts_loaded(struct api_request *req, int code)
 {
-	struct completing *c = completing_of(v);
+	struct completing *c = completing_of(req);
 
 	if (!code)
 		code = complete_find_parts(c);
 	if (!code)
 		code = complete_check_lengths(c);
 	if (code) {
-		complete_fail(v, code);
+		complete_fail(req, code);
 		return;
 	}
 	complete_describe(c);
 	complete_open(c);
 }
 
-static void on_parts_scanned(struct visit *v, int code)
+static void on_parts_scanned(struct api_request *req, int code)
 {
-	struct s3_multipart *m = &completing_of(v)->m;
+	struct s3_multipart *m = &completing_of(req)->m;
 
 	if (code)
-		complete_fail(v, code);
+		complete_fail(req, code);
 	else
 		s3_multipart_load(m, 0, m->scan.n_found, on_parts_loaded);
 }
@@ -392,7 +394,7 @@ static void on_parts_scanned(struct visit *v, int code)
 /* An upload that has named no checksum gets the one that the request gives. */
 static int complete_choose_checksum(struct completing *c)
 {
-	struct s3_visit *s = c->m.copy.w.visit;
+	struct s3_request *s = c->m.copy.w.request;
 	const char *type = s3_meta_get(&c->m.record, S3_RECORD_TYPE);
 	const char *said_type = s3_header(s, S3_META_CHECKSUM_TYPE);
 	enum s3_algorithm a, chosen = c->m.algorithm;
@@ -415,17 +417,17 @@ static int complete_choose_checksum(struct completing *c)
 	return 0;
 }
 
-static void on_upload(struct visit *v, int code)
+static void on_upload(struct api_request *req, int code)
 {
-	struct completing *c = completing_of(v);
+	struct completing *c = completing_of(req);
 
 	if (!code)
 		code = complete_choose_checksum(c);
 	if (code) {
-		complete_fail(v, code);
+		complete_fail(req, code);
 		return;
 	}
-	s3_write_keep_waiting(s3_write_of(v));
+	s3_write_keep_waiting(s3_write_of(req));
 	s3_multipart_scan(&c->m, on_parts_scanned);
 }
 
@@ -472,7 +474,7 @@ static void on_part_element(void *owner, const struct xml_element *e)
 /* S3's ETag is the MD5 of those of the parts, and their count. */
 static int complete_check_document(struct completing *c)
 {
-	struct s3_visit *s = c->m.copy.w.visit;
+	struct s3_request *s = c->m.copy.w.request;
 	char hex[S3_DIGEST_TEXT];
 	struct s3_digester md5;
 	struct s3_digest etag;
@@ -498,14 +500,14 @@ static int complete_check_document(struct completing *c)
 	return 0;
 }
 
-static void on_document(struct visit *v, int code)
+static void on_document(struct api_request *req, int code)
 {
-	struct completing *c = completing_of(v);
+	struct completing *c = completing_of(req);
 
 	if (!code)
 		code = complete_check_document(c);
 	if (code)
-		s3_write_fail(s3_write_of(v), code);
+		s3_write_fail(s3_write_of(req), code);
 	else
 		s3_multipart_find(&c->m, on_upload);
 }
@@ -518,11 +520,11 @@ static void completing_drop(void *completing)
 	free(c->parts);
 }
 
-void s3_complete_multipart(struct s3_visit *s)
+void s3_complete_multipart(struct s3_request *s)
 {
 	struct completing *c = s3_multipart_begin(s, sizeof(*c));
 
-	visit_defer(&s->v, completing_drop, c);
+	api_request_defer(&s->base, completing_drop, c);
 	if (s3_write_check_matching(&c->m.copy.w))
 		s3_fail_code(s, -EBADMSG);
 	else

@@ -18,9 +18,9 @@
 
 #include "api/files/change.h"
 #include "api/files/owner.h"
+#include "api/request/accounting.h"
 #include "api/s3/prune.h"
 #include "api/s3/routes.h"
-#include "api/visit/account.h"
 
 enum { KEYS_MAX = 1000, DOCUMENT_MAX = 4 << 20, REMOVALS_MAX = 32 };
 
@@ -50,9 +50,9 @@ struct removal {
 	struct doomed_key *key;
 };
 
-static struct deleting *deleting_of(struct visit *v)
+static struct deleting *deleting_of(struct api_request *req)
 {
-	return s3_of(v)->state;
+	return s3_of(req)->state;
 }
 
 static void key_refuse(struct doomed_key *k, enum s3_error error,
@@ -62,56 +62,56 @@ static void key_refuse(struct doomed_key *k, enum s3_error error,
 	k->why = why;
 }
 
-/* Notes how it has ended, with the sentence in v->err. */
-static void key_end(struct visit *v, struct doomed_key *k, int code)
+/* Notes how it has ended, with the sentence in req->err. */
+static void key_end(struct api_request *req, struct doomed_key *k, int code)
 {
 	k->is_removed = !code;
 	if (k->etags && code == ERR_CHANGED)
-		code = s3_match_failed(s3_of(v));
+		code = s3_match_failed(s3_of(req));
 	else if (k->etags && (code == -ENOENT || code == -ESTALE ||
 			      code == -ENOTDIR || code == -EISDIR))
-		code = s3_refuse(s3_of(v), S3_NoSuchKey,
+		code = s3_refuse(s3_of(req), S3_NoSuchKey,
 				 "If-Match: there is no such key");
 	if (code && code != -ENOENT && code != -ESTALE && code != -ENOTDIR &&
 	    code != -EISDIR && code != -ENOTEMPTY)
-		key_refuse(k, s3_error_for(s3_of(v), code),
-			   visit_own(v, mem_str(v->err.msg)));
+		key_refuse(k, s3_error_for(s3_of(req), code),
+			   api_request_own(req, mem_str(req->err.msg)));
 }
 
-static void key_find(struct visit *v, const struct doomed_key *k,
+static void key_find(struct api_request *req, const struct doomed_key *k,
 		     files_found_fn done)
 {
-	files_find(v,
-		   &(struct search){ .path = k->place.path,
-				     .parent_access = W_OK,
-				     .link = true },
+	files_find(req,
+		   &(struct files_query){ .path = k->place.path,
+					  .parent_access = W_OK,
+					  .link = true },
 		   done);
 }
 
 /* Whether the user may remove what was found, and it meets the condition. */
-static void key_check(struct visit *v, int code, const struct files_found *f,
-		      visit_fn done)
+static void key_check(struct api_request *req, int code,
+		      const struct files_found *f, api_request_fn done)
 {
-	struct deleting *d = deleting_of(v);
+	struct deleting *d = deleting_of(req);
 	const char *etags = d->keys[d->at].etags;
 
 	d->found = f;
 	if (!code)
-		code = owner_check_sticky(v, &f->parent, &f->attr, f->path);
+		code = owner_check_sticky(req, &f->parent, &f->attr, f->path);
 	if (!code && etags)
 		s3_match_version(&d->prune.w, &f->attr, etags, done);
 	else
-		done(v, code);
+		done(req, code);
 }
 
 /* ---- directories, from the end ---- */
 
-static void directories_next(struct visit *v, int code);
+static void directories_next(struct api_request *req, int code);
 
-static void on_pruned(struct visit *v, int code ATTR_UNUSED)
+static void on_pruned(struct api_request *req, int code ATTR_UNUSED)
 {
-	deleting_of(v)->at++;
-	s3_write_later(s3_write_of(v), directories_next);
+	deleting_of(req)->at++;
+	s3_write_later(s3_write_of(req), directories_next);
 }
 
 /* Whether both have gone from one directory. */
@@ -126,111 +126,112 @@ static bool keys_are_siblings(const struct doomed_key *a,
 	       !strchr(b->place.path + len, '/');
 }
 
-static void prune_above(struct visit *v)
+static void prune_above(struct api_request *req)
 {
-	struct deleting *d = deleting_of(v);
+	struct deleting *d = deleting_of(req);
 	const struct doomed_key *k = &d->keys[d->at];
 
 	if (!k->is_removed ||
 	    (d->at + 1 < d->n_keys && keys_are_siblings(k, k + 1)))
-		on_pruned(v, 0);
+		on_pruned(req, 0);
 	else
 		s3_prune(&d->prune, k->place.path, on_pruned);
 }
 
-static void on_directory_removed(struct visit *v, int code)
+static void on_directory_removed(struct api_request *req, int code)
 {
-	struct deleting *d = deleting_of(v);
+	struct deleting *d = deleting_of(req);
 
-	key_end(v, &d->keys[d->at], code);
-	prune_above(v);
+	key_end(req, &d->keys[d->at], code);
+	prune_above(req);
 }
 
-static void on_unmarked(struct visit *v, int code,
+static void on_unmarked(struct api_request *req, int code,
 			const void *reply ATTR_UNUSED)
 {
-	struct deleting *d = deleting_of(v);
+	struct deleting *d = deleting_of(req);
 
 	if (code && code != -ENODATA)
-		on_directory_removed(v, code);
+		on_directory_removed(req, code);
 	else
-		change_remove(v, d->keys[d->at].place.path, REMOVE_DIRECTORY, 0,
-			      on_directory_removed);
+		change_remove(req, d->keys[d->at].place.path, REMOVE_DIRECTORY,
+			      0, on_directory_removed);
 }
 
 /* The metadata goes first, so that who removes the last key below it meanwhile
  * removes the directory too. */
-static void directory_unmark(struct visit *v, int code)
+static void directory_unmark(struct api_request *req, int code)
 {
-	const struct files_found *f = deleting_of(v)->found;
+	const struct files_found *f = deleting_of(req)->found;
 	const struct xattr meta = {
 		.name = { S3_META_XATTR, strlen(S3_META_XATTR) },
 	};
 
 	if (code || !(f->attr.flags & ATTR_HAS_XATTRS))
-		on_unmarked(v, code, NULL);
+		on_unmarked(req, code, NULL);
 	else
-		visit_run(v,
-			  client_set_xattr((struct client_at){ f->attr.id, "" },
-					   meta, XATTR_TAKE_AWAY),
-			  on_unmarked);
+		api_request_run(
+			req,
+			client_set_xattr((struct client_at){ f->attr.id, "" },
+					 meta, XATTR_TAKE_AWAY),
+			on_unmarked);
 }
 
-static void on_directory_found(struct visit *v, int code,
+static void on_directory_found(struct api_request *req, int code,
 			       const struct files_found *f)
 {
-	key_check(v, !code && !S_ISDIR(f->attr.mode) ? -ENOTDIR : code, f,
+	key_check(req, !code && !S_ISDIR(f->attr.mode) ? -ENOTDIR : code, f,
 		  directory_unmark);
 }
 
-static void directories_next(struct visit *v, int code ATTR_UNUSED)
+static void directories_next(struct api_request *req, int code ATTR_UNUSED)
 {
-	struct deleting *d = deleting_of(v);
+	struct deleting *d = deleting_of(req);
 	const struct doomed_key *k = &d->keys[d->at];
 
 	if (d->at == d->n_keys)
 		d->answer(d);
 	else if (!k->error && k->place.directory)
-		key_find(v, k, on_directory_found);
+		key_find(req, k, on_directory_found);
 	else
-		prune_above(v);
+		prune_above(req);
 }
 
 /* ---- files ---- */
 
-static void files_next(struct visit *v, int code);
+static void files_next(struct api_request *req, int code);
 
 static void on_file_removed(struct cluster_call *call, int code,
 			    const void *reply ATTR_UNUSED)
 {
 	struct removal *r = container_of(call, struct removal, call);
 	struct deleting *d = r->deleting;
-	struct visit *v = &d->prune.w.visit->v;
+	struct api_request *req = &d->prune.w.request->base;
 
 	if (code)
-		v->err = call->err;
-	key_end(v, r->key, code);
+		req->err = call->err;
+	key_end(req, r->key, code);
 	free(r);
 	d->removals--;
 	if (d->awaits_removal)
-		files_next(v, 0);
+		files_next(req, 0);
 }
 
-static void file_remove(struct visit *v, int code)
+static void file_remove(struct api_request *req, int code)
 {
-	struct deleting *d = deleting_of(v);
+	struct deleting *d = deleting_of(req);
 	const struct files_found *f = d->found;
 	struct doomed_key *k = &d->keys[d->at++];
 	struct removal *r;
 
 	if (code) {
-		key_end(v, k, code);
+		key_end(req, k, code);
 	} else {
 		r = mem_alloc(sizeof(*r));
 		r->deleting = d;
 		r->key = k;
 		d->removals++;
-		client_run(v->api->client, &r->call,
+		client_run(req->api->client, &r->call,
 			   client_remove_version(
 				   (struct client_at){ f->parent.id, f->rest },
 				   k->etags ? f->attr.id : 0),
@@ -239,27 +240,29 @@ static void file_remove(struct visit *v, int code)
 	s3_write_later(&d->prune.w, files_next);
 }
 
-static void on_file_found(struct visit *v, int code,
+static void on_file_found(struct api_request *req, int code,
 			  const struct files_found *f)
 {
-	key_check(v,
+	key_check(req,
 		  !code && S_ISDIR(f->attr.mode) &&
-				  deleting_of(v)->keys[deleting_of(v)->at].etags
+				  deleting_of(req)
+					  ->keys[deleting_of(req)->at]
+					  .etags
 			  ? -EISDIR
 			  : code,
 		  f, file_remove);
 }
 
-static void files_next(struct visit *v, int code ATTR_UNUSED)
+static void files_next(struct api_request *req, int code ATTR_UNUSED)
 {
-	struct deleting *d = deleting_of(v);
+	struct deleting *d = deleting_of(req);
 	struct doomed_key *k;
 
 	for (; d->at < d->n_keys; d->at++) {
 		k = &d->keys[d->at];
 		if (!k->error && !k->place.path &&
-		    s3_locate_key(s3_of(v), k->key, &k->place))
-			key_end(v, k, -EBADMSG);
+		    s3_locate_key(s3_of(req), k->key, &k->place))
+			key_end(req, k, -EBADMSG);
 		if (!k->error && !k->place.directory)
 			break;
 	}
@@ -268,11 +271,11 @@ static void files_next(struct visit *v, int code ATTR_UNUSED)
 	if (d->awaits_removal)
 		return;
 	if (d->at < d->n_keys) {
-		key_find(v, &d->keys[d->at], on_file_found);
+		key_find(req, &d->keys[d->at], on_file_found);
 		return;
 	}
 	d->at = 0;
-	directories_next(v, 0);
+	directories_next(req, 0);
 }
 
 /* ---- DeleteObject ---- */
@@ -280,24 +283,24 @@ static void files_next(struct visit *v, int code ATTR_UNUSED)
 static void single_answer(struct deleting *d)
 {
 	if (d->keys->error)
-		s3_fail(d->prune.w.visit, d->keys->error, "%s", d->keys->why);
+		s3_fail(d->prune.w.request, d->keys->error, "%s", d->keys->why);
 	else
-		s3_answer(d->prune.w.visit, 204);
+		s3_answer(d->prune.w.request, 204);
 }
 
-void s3_delete_object(struct s3_visit *s)
+void s3_delete_object(struct s3_request *s)
 {
 	struct deleting *d = s3_write_begin(s, sizeof(*d));
 
 	d->answer = single_answer;
-	d->keys = visit_own(&s->v, mem_alloc(sizeof(*d->keys)));
+	d->keys = api_request_own(&s->base, mem_alloc(sizeof(*d->keys)));
 	d->keys[d->n_keys++].place = s->at;
 	if (s3_write_check_matching(&d->prune.w)) {
 		s3_fail_code(s, -EBADMSG);
 		return;
 	}
 	d->keys->etags = d->prune.w.if_match;
-	files_next(&s->v, 0);
+	files_next(&s->base, 0);
 }
 
 /* ---- DeleteObjects ---- */
@@ -310,9 +313,9 @@ static void batch_answer(struct deleting *d)
 	s3_xml_begin(&t, "DeleteResult");
 	for (k = d->keys; k < d->keys + d->n_keys; k++) {
 		if (k->place.path)
-			visit_account_item(&d->prune.w.visit->v, k->place.path,
-					   k->error ? s3_error_status(k->error)
-						    : 204);
+			api_account_item(
+				&d->prune.w.request->base, k->place.path,
+				k->error ? s3_error_status(k->error) : 204);
 		if (!k->error && d->quiet)
 			continue;
 		text_add(&t, k->error ? "<Error>" : "<Deleted>");
@@ -343,9 +346,11 @@ static void on_delete_element(void *owner, const struct xml_element *e)
 		return;
 	name = e->path + strlen(inside);
 	if (strcmp(name, "Key") == 0)
-		k->key = visit_own(&d->prune.w.visit->v, mem_str(e->text));
+		k->key = api_request_own(&d->prune.w.request->base,
+					 mem_str(e->text));
 	else if (strcmp(name, "ETag") == 0)
-		k->etags = visit_own(&d->prune.w.visit->v, mem_str(e->text));
+		k->etags = api_request_own(&d->prune.w.request->base,
+					   mem_str(e->text));
 	else if (strcmp(name, "VersionId") != 0)
 		key_refuse(k, S3_NotImplemented,
 			   "a delete takes no condition but <ETag>");
@@ -353,9 +358,9 @@ static void on_delete_element(void *owner, const struct xml_element *e)
 		key_refuse(k, S3_NoSuchVersion, "buckets keep no versions");
 }
 
-static void on_keys_read(struct visit *v, int code)
+static void on_keys_read(struct api_request *req, int code)
 {
-	struct deleting *d = deleting_of(v);
+	struct deleting *d = deleting_of(req);
 	bool well_formed = d->n_keys > 0 && d->n_keys <= KEYS_MAX;
 	size_t i;
 
@@ -363,7 +368,7 @@ static void on_keys_read(struct visit *v, int code)
 		well_formed = d->keys[i].key && d->keys[i].key[0];
 	if (!code && !well_formed)
 		code = s3_refuse(
-			s3_of(v), S3_MalformedXML,
+			s3_of(req), S3_MalformedXML,
 			"<Delete> has 1 to %d objects, each with a key",
 			KEYS_MAX);
 	if (code) {
@@ -371,15 +376,16 @@ static void on_keys_read(struct visit *v, int code)
 		return;
 	}
 	s3_write_keep_waiting(&d->prune.w);
-	files_next(v, 0);
+	files_next(req, 0);
 }
 
-void s3_delete_objects(struct s3_visit *s)
+void s3_delete_objects(struct s3_request *s)
 {
 	struct deleting *d = s3_write_begin(s, sizeof(*d));
 
 	d->answer = batch_answer;
-	d->keys = visit_own(&s->v, mem_array(KEYS_MAX + 1, sizeof(*d->keys)));
+	d->keys = api_request_own(&s->base,
+				  mem_array(KEYS_MAX + 1, sizeof(*d->keys)));
 	s3_read_xml(&d->prune.w, DOCUMENT_MAX, false, on_delete_element,
 		    on_keys_read);
 }

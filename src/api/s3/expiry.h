@@ -3,7 +3,7 @@
  */
 #pragma once
 
-#include "api/visit/api.h"
+#include "api/request/api.h"
 
 /* Once; it goes on for as long as the process. */
 void s3_expiry_start(struct api *api);

@@ -25,7 +25,7 @@
 enum { SEARCHES = 16, PART_NUMBER_MAX = 10000, PARTS_PAGE = 1000 };
 
 struct getting {
-	void (*answer)(struct s3_visit *s); /* when its conditions hold */
+	void (*answer)(struct s3_request *s); /* when its conditions hold */
 	unsigned searches;
 	const struct attr *attr;
 	struct s3_meta meta;
@@ -49,12 +49,12 @@ static uint64_t length_of(const struct getting *g)
 
 /* ---- the version ---- */
 
-static void on_found(struct visit *v, int code,
+static void on_found(struct api_request *req, int code,
 		     const struct files_found *found);
 
-static void on_failed(struct visit *v, int code)
+static void on_failed(struct api_request *req, int code)
 {
-	struct s3_visit *s = s3_of(v);
+	struct s3_request *s = s3_of(req);
 	struct getting *g = s->state;
 
 	if ((err_errno(code) == ESTALE || code == -ENOENT) &&
@@ -64,30 +64,31 @@ static void on_failed(struct visit *v, int code)
 		s3_fail_code(s, code);
 }
 
-static void add_validators(struct s3_visit *s)
+static void add_validators(struct s3_request *s)
 {
 	const struct getting *g = s->state;
 	char date[S3_HTTP_DATE_SIZE];
 
 	s3_http_date(date, g->attr->mtime_ns);
-	visit_field(&s->v, "ETag", "%s", g->etag.text);
-	visit_field(&s->v, "Last-Modified", "%s", date);
+	api_response_header(&s->base, "ETag", "%s", g->etag.text);
+	api_response_header(&s->base, "Last-Modified", "%s", date);
 }
 
-static void on_meta(struct visit *v, int code)
+static void on_meta(struct api_request *req, int code)
 {
 	const struct s3_conditions conditions = {
-		.match = visit_header(v, "If-Match"),
-		.none_match = visit_header(v, "If-None-Match"),
-		.modified_since = visit_header(v, "If-Modified-Since"),
-		.unmodified_since = visit_header(v, "If-Unmodified-Since"),
+		.match = api_request_header(req, "If-Match"),
+		.none_match = api_request_header(req, "If-None-Match"),
+		.modified_since = api_request_header(req, "If-Modified-Since"),
+		.unmodified_since =
+			api_request_header(req, "If-Unmodified-Since"),
 	};
-	struct s3_visit *s = s3_of(v);
+	struct s3_request *s = s3_of(req);
 	struct getting *g = s->state;
 	const char *caching;
 
 	if (code) {
-		on_failed(v, code);
+		on_failed(req, code);
 		return;
 	}
 	g->etag = s3_etag(&g->meta, g->attr);
@@ -99,7 +100,8 @@ static void on_meta(struct visit *v, int code)
 	case S3_NOT_MODIFIED:
 		add_validators(s);
 		caching = s3_meta_get(&g->meta, "cache-control");
-		visit_field(v, "Cache-Control", "%s", caching ? caching : "");
+		api_response_header(req, "Cache-Control", "%s",
+				    caching ? caching : "");
 		s3_answer(s, 304);
 		break;
 	case S3_FAILED:
@@ -115,9 +117,10 @@ static void on_meta(struct visit *v, int code)
 	}
 }
 
-static void on_found(struct visit *v, int code, const struct files_found *found)
+static void on_found(struct api_request *req, int code,
+		     const struct files_found *found)
 {
-	struct s3_visit *s = s3_of(v);
+	struct s3_request *s = s3_of(req);
 	struct getting *g = s->state;
 
 	if (code) {
@@ -128,8 +131,8 @@ static void on_found(struct visit *v, int code, const struct files_found *found)
 	s3_meta_load(s, g->attr, &g->meta, on_meta);
 }
 
-static void getting_start(struct s3_visit *s,
-			  void (*answer)(struct s3_visit *s))
+static void getting_start(struct s3_request *s,
+			  void (*answer)(struct s3_request *s))
 {
 	struct getting *g = s3_state(s, sizeof(*g));
 
@@ -140,7 +143,7 @@ static void getting_start(struct s3_visit *s,
 /* ---- its bytes ---- */
 
 /* An object that was not made of parts has one. */
-static int choose_part(struct s3_visit *s, const char *argument)
+static int choose_part(struct s3_request *s, const char *argument)
 {
 	struct getting *g = s->state;
 	const char *parts = s3_meta_get(&g->meta, S3_META_PARTS);
@@ -152,7 +155,7 @@ static int choose_part(struct s3_visit *s, const char *argument)
 		return s3_refuse(s, S3_InvalidArgument,
 				 "partNumber has to be from 1 to %d",
 				 PART_NUMBER_MAX);
-	if (visit_header(&s->v, "Range"))
+	if (api_request_header(&s->base, "Range"))
 		return s3_refuse(
 			s, S3_InvalidRequest,
 			"ask for a Range or for a partNumber, not for both");
@@ -168,12 +171,13 @@ static int choose_part(struct s3_visit *s, const char *argument)
 	return 0;
 }
 
-static int choose_range(struct s3_visit *s)
+static int choose_range(struct s3_request *s)
 {
 	struct getting *g = s->state;
-	const char *part = visit_argument(&s->v, "partNumber");
-	const char *range = visit_header(&s->v, "Range");
-	const char *only_if = range ? visit_header(&s->v, "If-Range") : NULL;
+	const char *part = api_request_argument(&s->base, "partNumber");
+	const char *range = api_request_header(&s->base, "Range");
+	const char *only_if =
+		range ? api_request_header(&s->base, "If-Range") : NULL;
 	const uint64_t length = length_of(g);
 	enum s3_range kind = S3_RANGE_NONE;
 	struct text t = { 0 };
@@ -191,20 +195,21 @@ static int choose_range(struct s3_visit *s)
 	/* Amazon's runtime knows an empty object by ActualObjectSize. */
 	s3_xml_add(&t, "RangeRequested", range);
 	s3_xml_number(&t, "ActualObjectSize", length);
-	s->details = visit_own(&s->v, t.at);
-	visit_field(&s->v, "Content-Range", "bytes */%" PRIu64, length);
+	s->details = api_request_own(&s->base, t.at);
+	api_response_header(&s->base, "Content-Range", "bytes */%" PRIu64,
+			    length);
 	return s3_refuse(s, S3_InvalidRange,
 			 "%s has %" PRIu64 " bytes, and none of them is in %s",
 			 s->at.path, length, range);
 }
 
-static int take_overrides(struct s3_visit *s)
+static int take_overrides(struct s3_request *s)
 {
 	struct getting *g = s->state;
 	const struct http_pair *p;
 	const char *c;
 
-	for (p = s->v.head.arguments; p->name; p++) {
+	for (p = s->base.head.arguments; p->name; p++) {
 		if (!begins_with(p->name, OVERRIDE))
 			continue;
 		for (c = p->value; *c; c++)
@@ -219,7 +224,7 @@ static int take_overrides(struct s3_visit *s)
 	return 0;
 }
 
-static void add_metadata(struct s3_visit *s)
+static void add_metadata(struct s3_request *s)
 {
 	const struct getting *g = s->state;
 	const char *mode, *c;
@@ -231,49 +236,54 @@ static void add_metadata(struct s3_visit *s)
 			mode = s3_header(s, CHECKSUM "mode");
 			if (mode && strcmp(mode, "ENABLED") == 0 &&
 			    g->len == length_of(g))
-				visit_field(&s->v, f->name, "%s", f->value);
+				api_response_header(&s->base, f->name, "%s",
+						    f->value);
 		} else if (strcmp(f->name, S3_META_TAGS) == 0) {
 			for (tags = 1, c = f->value; *c; c++)
 				tags += *c == '&';
 			if (f->value[0])
-				visit_field(&s->v, "x-amz-tagging-count", "%u",
-					    tags);
+				api_response_header(&s->base,
+						    "x-amz-tagging-count", "%u",
+						    tags);
 		} else if (strcmp(f->name, "content-type") != 0 &&
 			   s3_meta_is_header(f->name)) {
 			/* An empty one would not be sent. */
-			visit_field(&s->v, f->name, "%s",
-				    f->value[0] ? f->value : " ");
+			api_response_header(&s->base, f->name, "%s",
+					    f->value[0] ? f->value : " ");
 		}
 	}
 }
 
-static void on_begin(struct visit *v)
+static void on_begin(struct api_request *req)
 {
-	struct s3_visit *s = s3_of(v);
+	struct s3_request *s = s3_of(req);
 	const struct getting *g = s->state;
 
 	add_validators(s);
-	visit_field(v, "Accept-Ranges", "bytes");
+	api_response_header(req, "Accept-Ranges", "bytes");
 	if (g->partial)
-		visit_field(v, "Content-Range",
-			    "bytes %" PRIu64 "-%" PRIu64 "/%" PRIu64, g->offset,
-			    g->offset + g->len - 1, g->attr->length);
+		api_response_header(req, "Content-Range",
+				    "bytes %" PRIu64 "-%" PRIu64 "/%" PRIu64,
+				    g->offset, g->offset + g->len - 1,
+				    g->attr->length);
 	if (g->parts)
-		visit_field(v, "x-amz-mp-parts-count", "%" PRIu64, g->parts);
+		api_response_header(req, "x-amz-mp-parts-count", "%" PRIu64,
+				    g->parts);
 	add_metadata(s);
 	/* Clients would take the server's own for metadata, and copy it. */
 	if (!s3_meta_get(&g->meta, "cache-control"))
-		visit_field(v, "Cache-Control", "%s", "");
+		api_response_header(req, "Cache-Control", "%s", "");
 	/* To a browser the web UI on another port is the same site: a page that
 	 * somebody has stored runs no script and asks for nothing. */
 	if (s3_meta_get(&g->meta, "content-type"))
-		visit_field(v, "Content-Security-Policy",
-			    "sandbox; default-src 'none'; style-src "
-			    "'unsafe-inline'; img-src 'self' data:; media-src "
-			    "'self'");
+		api_response_header(
+			req, "Content-Security-Policy",
+			"sandbox; default-src 'none'; style-src "
+			"'unsafe-inline'; img-src 'self' data:; media-src "
+			"'self'");
 }
 
-static void answer_bytes(struct s3_visit *s)
+static void answer_bytes(struct s3_request *s)
 {
 	const struct getting *g = s->state;
 	const char *type;
@@ -290,22 +300,22 @@ static void answer_bytes(struct s3_visit *s)
 	if (!type || !type[0])
 		type = s->at.directory ? "application/x-directory" : PLAIN_TYPE;
 	if (s->at.directory) {
-		on_begin(&s->v);
-		visit_answer(&s->v, 200, type, NULL, 0);
+		on_begin(&s->base);
+		api_respond(&s->base, 200, type, NULL, 0);
 		return;
 	}
-	download_start(&s->v, &(struct download){
-				      .attr = g->attr,
-				      .offset = g->offset,
-				      .len = g->len,
-				      .status = g->partial ? 206 : 200,
-				      .type = type,
-				      .begins = on_begin,
-				      .failed = on_failed,
-			      });
+	download_start(&s->base, &(struct download_options){
+					 .attr = g->attr,
+					 .offset = g->offset,
+					 .len = g->len,
+					 .status = g->partial ? 206 : 200,
+					 .type = type,
+					 .begins = on_begin,
+					 .failed = on_failed,
+				 });
 }
 
-void s3_get_object(struct s3_visit *s)
+void s3_get_object(struct s3_request *s)
 {
 	getting_start(s, answer_bytes);
 }
@@ -313,11 +323,11 @@ void s3_get_object(struct s3_visit *s)
 /* ---- its attributes ---- */
 
 /* The field that names them may come several times. */
-static bool is_wanted(const struct s3_visit *s, const char *attribute)
+static bool is_wanted(const struct s3_request *s, const char *attribute)
 {
 	const struct http_pair *p;
 
-	for (p = s->v.head.fields; p->name; p++)
+	for (p = s->base.head.fields; p->name; p++)
 		if (strcasecmp(p->name, "x-amz-object-attributes") == 0 &&
 		    strstr(p->value, attribute))
 			return true;
@@ -387,7 +397,7 @@ static void add_parts(struct getting *g, struct text *t, const char *parts)
 	text_add(t, "</ObjectParts>");
 }
 
-static int read_page_of_parts(struct s3_visit *s)
+static int read_page_of_parts(struct s3_request *s)
 {
 	const char *marker = s3_header(s, "x-amz-part-number-marker");
 	const char *max = s3_header(s, "x-amz-max-parts");
@@ -404,7 +414,7 @@ static int read_page_of_parts(struct s3_visit *s)
 	return 0;
 }
 
-static void answer_attributes(struct s3_visit *s)
+static void answer_attributes(struct s3_request *s)
 {
 	struct getting *g = s->state;
 	const char *parts = s3_meta_get(&g->meta, S3_META_PARTS);
@@ -419,9 +429,9 @@ static void answer_attributes(struct s3_visit *s)
 	s3_xml_begin(&t, "GetObjectAttributesResponse");
 	if (is_wanted(s, "ETag"))
 		s3_xml_add(&t, "ETag",
-			   visit_printf(&s->v, "%.*s",
-					(int)strlen(g->etag.text) - 2,
-					g->etag.text + 1));
+			   api_request_printf(&s->base, "%.*s",
+					      (int)strlen(g->etag.text) - 2,
+					      g->etag.text + 1));
 	if (is_wanted(s, "Checksum"))
 		add_checksums(&t, &g->meta);
 	if (is_wanted(s, "ObjectParts") && parts)
@@ -433,7 +443,7 @@ static void answer_attributes(struct s3_visit *s)
 	s3_answer_xml(s, &t, "GetObjectAttributesResponse");
 }
 
-void s3_get_object_attributes(struct s3_visit *s)
+void s3_get_object_attributes(struct s3_request *s)
 {
 	getting_start(s, answer_attributes);
 }

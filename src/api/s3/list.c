@@ -15,7 +15,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "api/s3/face.h"
+#include "api/s3/gateway.h"
 #include "api/s3/meta.h"
 #include "api/s3/routes.h"
 #include "api/s3/walk.h"
@@ -46,9 +46,10 @@ static bool is_gone(int code)
 	       code == -ENAMETOOLONG || err_errno(code) == ESTALE;
 }
 
-static const char *argument_or_empty(const struct s3_visit *s, const char *name)
+static const char *argument_or_empty(const struct s3_request *s,
+				     const char *name)
 {
-	const char *value = visit_argument(&s->v, name);
+	const char *value = api_request_argument(&s->base, name);
 
 	return value ? value : "";
 }
@@ -68,12 +69,13 @@ static void add_key(const struct listing *l, struct text *t, const char *name,
 }
 
 /* Where the page begins, and where the next one does. */
-static void add_markers(struct s3_visit *s, struct text *t)
+static void add_markers(struct s3_request *s, struct text *t)
 {
 	const struct listing *l = s->state;
 	const char *last = l->walk.last;
-	const char *token = visit_argument(&s->v, "continuation-token");
-	const char *start = visit_argument(&s->v, "start-after");
+	const char *token =
+		api_request_argument(&s->base, "continuation-token");
+	const char *start = api_request_argument(&s->base, "start-after");
 
 	switch (l->form) {
 	case LIST_V1:
@@ -105,7 +107,7 @@ static void add_markers(struct s3_visit *s, struct text *t)
 	}
 }
 
-static void add_objects(struct s3_visit *s, struct text *t)
+static void add_objects(struct s3_request *s, struct text *t)
 {
 	const struct listing *l = s->state;
 	const bool versions = l->form == LIST_VERSIONS;
@@ -135,7 +137,7 @@ static void add_objects(struct s3_visit *s, struct text *t)
 	}
 }
 
-static void listing_answer(struct s3_visit *s)
+static void listing_answer(struct s3_request *s)
 {
 	const struct listing *l = s->state;
 	const char *root = l->form == LIST_VERSIONS ? "ListVersionsResult"
@@ -166,12 +168,12 @@ static void listing_answer(struct s3_visit *s)
 
 /* ---- ETags ---- */
 
-static void etags_go_on(struct s3_visit *s);
+static void etags_go_on(struct s3_request *s);
 
-static void on_xattrs(struct visit *v, int code,
+static void on_xattrs(struct api_request *req, int code,
 		      const schema_xattr_array *xattrs, void *arg)
 {
-	struct listing *l = s3_of(v)->state;
+	struct listing *l = s3_of(req)->state;
 	const struct s3_listed *o = arg;
 
 	l->etags[o - l->walk.listed] =
@@ -180,10 +182,10 @@ static void on_xattrs(struct visit *v, int code,
 		l->code = code;
 	l->etags_asked--;
 	if (!l->running)
-		etags_go_on(s3_of(v));
+		etags_go_on(s3_of(req));
 }
 
-static void etags_go_on(struct s3_visit *s)
+static void etags_go_on(struct s3_request *s)
 {
 	struct listing *l = s->state;
 	struct s3_listed *o;
@@ -196,9 +198,9 @@ static void etags_go_on(struct s3_visit *s)
 			continue;
 		l->etags_asked++;
 		if (o->attr.flags & ATTR_HAS_XATTRS)
-			files_xattrs(&s->v, &o->attr, on_xattrs, o);
+			files_xattrs(&s->base, &o->attr, on_xattrs, o);
 		else
-			on_xattrs(&s->v, 0, NULL, o);
+			on_xattrs(&s->base, 0, NULL, o);
 	}
 	l->running = false;
 	if (l->etags_asked > 0)
@@ -211,11 +213,12 @@ static void etags_go_on(struct s3_visit *s)
 
 /* ---- the walk ---- */
 
-static void walk_go_on(struct s3_visit *s);
+static void walk_go_on(struct s3_request *s);
 
-static void on_page(struct visit *v, int code, const struct list_reply *page)
+static void on_page(struct api_request *req, int code,
+		    const struct list_reply *page)
 {
-	struct s3_visit *s = s3_of(v);
+	struct s3_request *s = s3_of(req);
 	struct listing *l = s->state;
 
 	if (code && !is_gone(code)) {
@@ -226,26 +229,26 @@ static void on_page(struct visit *v, int code, const struct list_reply *page)
 	walk_go_on(s);
 }
 
-static void on_checked(struct visit *v, int code)
+static void on_checked(struct api_request *req, int code)
 {
-	struct listing *l = s3_of(v)->state;
+	struct listing *l = s3_of(req)->state;
 
-	if (code == -EACCES && v->denial.path)
-		err_wrap(&v->err, code,
+	if (code == -EACCES && req->denial.path)
+		err_wrap(&req->err, code,
 			 "list with a delimiter, or another prefix, since this "
 			 "listing has to look into %s",
 			 l->path);
 	if (code)
-		on_page(v, code, NULL);
+		on_page(req, code, NULL);
 	else
-		files_list(v, l->walk.directory, l->walk.after.at,
+		files_list(req, l->walk.directory, l->walk.after.at,
 			   l->walk.limit, on_page);
 }
 
-static void on_followed(struct visit *v, int code,
+static void on_followed(struct api_request *req, int code,
 			const struct files_found *found)
 {
-	struct s3_visit *s = s3_of(v);
+	struct s3_request *s = s3_of(req);
 	struct listing *l = s->state;
 
 	if (code && !is_gone(code) && code != -EACCES && code != -EINVAL) {
@@ -256,7 +259,7 @@ static void on_followed(struct visit *v, int code,
 	walk_go_on(s);
 }
 
-static void walk_go_on(struct s3_visit *s)
+static void walk_go_on(struct s3_request *s)
 {
 	struct listing *l = s->state;
 	struct s3_walk *w = &l->walk;
@@ -274,22 +277,24 @@ static void walk_go_on(struct s3_visit *s)
 		free(l->path);
 		l->path = s3_path_of(&s->at, w->key.at, w->key.len);
 		if (step == S3_WALK_FOLLOW)
-			files_find(&s->v, &(struct search){ .path = l->path },
+			files_find(&s->base,
+				   &(struct files_query){ .path = l->path },
 				   on_followed);
 		else if (w->first)
-			files_check(&s->v, w->directory, l->path, R_OK | X_OK,
-				    on_checked);
+			files_check(&s->base, w->directory, l->path,
+				    R_OK | X_OK, on_checked);
 		else
-			on_checked(&s->v, 0);
+			on_checked(&s->base, 0);
 	} while (l->answered);
 	l->running = false;
 	if (step != S3_WALK_DONE)
 		return;
-	l->etags = visit_own(&s->v, mem_array(w->n + 1, sizeof(*l->etags)));
+	l->etags = api_request_own(&s->base,
+				   mem_array(w->n + 1, sizeof(*l->etags)));
 	etags_go_on(s);
 }
 
-static void listing_close(struct s3_visit *s)
+static void listing_close(struct s3_request *s)
 {
 	struct listing *l = s->state;
 
@@ -297,9 +302,10 @@ static void listing_close(struct s3_visit *s)
 	free(l->path);
 }
 
-static void on_top(struct visit *v, int code, const struct files_found *found)
+static void on_top(struct api_request *req, int code,
+		   const struct files_found *found)
 {
-	struct s3_visit *s = s3_of(v);
+	struct s3_request *s = s3_of(req);
 	struct listing *l = s->state;
 
 	if (code && !is_gone(code)) {
@@ -315,10 +321,10 @@ static void on_top(struct visit *v, int code, const struct files_found *found)
 /* ---- the request ---- */
 
 /* A token is the last key of the page before, in hexadecimal. */
-static int read_token(struct s3_visit *s, const char *token, const char **key)
+static int read_token(struct s3_request *s, const char *token, const char **key)
 {
 	const size_t len = strlen(token) / 2;
-	char *to = visit_own(&s->v, mem_alloc(len + 1));
+	char *to = api_request_own(&s->base, mem_alloc(len + 1));
 	size_t i;
 
 	for (i = 0; i < len; i++)
@@ -335,14 +341,14 @@ static int read_token(struct s3_visit *s, const char *token, const char **key)
 	return 0;
 }
 
-static int read_query(struct s3_visit *s, struct listing *l)
+static int read_query(struct s3_request *s, struct listing *l)
 {
 	static const char *const markers[] = { [LIST_V1] = "marker",
 					       [LIST_V2] = "start-after",
 					       [LIST_VERSIONS] = "key-marker" };
-	const char *type = visit_argument(&s->v, "list-type");
-	const char *max = visit_argument(&s->v, "max-keys");
-	const char *encoding = visit_argument(&s->v, "encoding-type");
+	const char *type = api_request_argument(&s->base, "list-type");
+	const char *max = api_request_argument(&s->base, "max-keys");
+	const char *encoding = api_request_argument(&s->base, "encoding-type");
 	const char *token = argument_or_empty(s, "continuation-token");
 	uint64_t n = S3_PAGE_MAX;
 
@@ -355,9 +361,9 @@ static int read_query(struct s3_visit *s, struct listing *l)
 	if (encoding && strcmp(encoding, "url") != 0)
 		return s3_refuse(s, S3_InvalidArgument,
 				 "encoding-type has to be url, or left out");
-	l->form = type                                ? LIST_V2
-		  : visit_argument(&s->v, "versions") ? LIST_VERSIONS
-						      : LIST_V1;
+	l->form = type                                         ? LIST_V2
+		  : api_request_argument(&s->base, "versions") ? LIST_VERSIONS
+							       : LIST_V1;
 	l->encoded = encoding != NULL;
 	l->query = (struct s3_query){
 		.prefix = argument_or_empty(s, "prefix"),
@@ -368,7 +374,7 @@ static int read_query(struct s3_visit *s, struct listing *l)
 	return token[0] ? read_token(s, token, &l->query.after) : 0;
 }
 
-void s3_list_objects(struct s3_visit *s)
+void s3_list_objects(struct s3_request *s)
 {
 	struct listing *l = s3_state(s, sizeof(*l));
 	const int code = read_query(s, l);
@@ -382,9 +388,11 @@ void s3_list_objects(struct s3_visit *s)
 	slash = strrchr(l->query.prefix, '/');
 	len = slash ? (size_t)(slash + 1 - l->query.prefix) : 0;
 	if (s3_check_key(s, l->query.prefix, len)) {
-		on_top(&s->v, -ENOENT, NULL); /* no key begins so */
+		on_top(&s->base, -ENOENT, NULL); /* no key begins so */
 		return;
 	}
-	s->v.path = visit_own(&s->v, s3_path_of(&s->at, l->query.prefix, len));
-	files_find(&s->v, &(struct search){ .path = s->v.path }, on_top);
+	s->base.path = api_request_own(
+		&s->base, s3_path_of(&s->at, l->query.prefix, len));
+	files_find(&s->base, &(struct files_query){ .path = s->base.path },
+		   on_top);
 }

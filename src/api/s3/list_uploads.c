@@ -6,10 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/request/users.h"
 #include "api/s3/conditions.h"
 #include "api/s3/multipart.h"
 #include "api/s3/routes.h"
-#include "api/visit/users.h"
 
 enum { PAGE_MAX = 1000 };
 
@@ -26,20 +26,20 @@ struct listing {
 	size_t first, end; /* of the parts of the page, in the scan */
 };
 
-static struct listing *listing_of(struct visit *v)
+static struct listing *listing_of(struct api_request *req)
 {
-	return s3_of(v)->state;
+	return s3_of(req)->state;
 }
 
-static const char *argument_of(struct s3_visit *s, const char *name)
+static const char *argument_of(struct s3_request *s, const char *name)
 {
-	const char *value = visit_argument(&s->v, name);
+	const char *value = api_request_argument(&s->base, name);
 
 	return value ? value : "";
 }
 
 /* *n stays as it is if the argument is not there, and ends at `most`. */
-static int listing_read_number(struct s3_visit *s, const char *name,
+static int listing_read_number(struct s3_request *s, const char *name,
 			       uint64_t most, uint64_t *n)
 {
 	const char *value = argument_of(s, name);
@@ -52,7 +52,7 @@ static int listing_read_number(struct s3_visit *s, const char *name,
 	return 0;
 }
 
-static void xml_add_upload(struct s3_visit *s, struct text *t,
+static void xml_add_upload(struct s3_request *s, struct text *t,
 			   const struct s3_meta *record, uint32_t uid)
 {
 	const char *algorithm = s3_meta_get(record, S3_RECORD_ALGORITHM);
@@ -69,10 +69,10 @@ static void xml_add_upload(struct s3_visit *s, struct text *t,
 
 /* ---- parts ---- */
 
-static void on_page_loaded(struct visit *v, int code)
+static void on_page_loaded(struct api_request *req, int code)
 {
-	struct s3_visit *s = s3_of(v);
-	struct listing *l = listing_of(v);
+	struct s3_request *s = s3_of(req);
+	struct listing *l = listing_of(req);
 	const struct s3_scanned *part;
 	uint64_t last = l->after;
 	struct text t = { 0 };
@@ -110,13 +110,13 @@ static void on_page_loaded(struct visit *v, int code)
 	s3_answer_xml(s, &t, "ListPartsResult");
 }
 
-static void on_parts(struct visit *v, int code)
+static void on_parts(struct api_request *req, int code)
 {
-	struct listing *l = listing_of(v);
+	struct listing *l = listing_of(req);
 	const struct s3_scan *scan = &l->m.scan;
 
 	if (code) {
-		s3_fail_code(s3_of(v), code);
+		s3_fail_code(s3_of(req), code);
 		return;
 	}
 	while (l->first < scan->n_found &&
@@ -127,15 +127,15 @@ static void on_parts(struct visit *v, int code)
 	s3_multipart_load(&l->m, l->first, l->end, on_page_loaded);
 }
 
-static void on_upload(struct visit *v, int code)
+static void on_upload(struct api_request *req, int code)
 {
 	if (code)
-		s3_fail_code(s3_of(v), code);
+		s3_fail_code(s3_of(req), code);
 	else
-		s3_multipart_scan(&listing_of(v)->m, on_parts);
+		s3_multipart_scan(&listing_of(req)->m, on_parts);
 }
 
-void s3_list_parts(struct s3_visit *s)
+void s3_list_parts(struct s3_request *s)
 {
 	struct listing *l = s3_multipart_begin(s, sizeof(*l));
 
@@ -160,17 +160,18 @@ static int compare_uploads(const void *a, const void *b)
 
 /* False: it is not listed.  One below a common prefix has that as its key, and
  * "" as its id. */
-static bool upload_read(struct s3_visit *s, const struct s3_scanned *directory,
+static bool upload_read(struct s3_request *s,
+			const struct s3_scanned *directory,
 			const struct s3_meta *record, struct listed_upload *u)
 {
-	const char *path = s3_multipart_path(&s->v, record);
+	const char *path = s3_multipart_path(&s->base, record);
 	const char *prefix = argument_of(s, "prefix");
 	const char *delimiter = argument_of(s, "delimiter"), *cut;
 	const char *id_marker = argument_of(s, "upload-id-marker");
 	const size_t top = s->at.top[1] ? strlen(s->at.top) : 0;
 	int order;
 
-	if (!s3_multipart_is_for(&s->v, record) ||
+	if (!s3_multipart_is_for(&s->base, record) ||
 	    strncmp(path, s->at.top, top) != 0 || path[top] != '/' ||
 	    strncmp(path + top + 1, prefix, strlen(prefix)) != 0)
 		return false;
@@ -179,8 +180,9 @@ static bool upload_read(struct s3_visit *s, const struct s3_scanned *directory,
 				     record, directory->attr.uid };
 	cut = delimiter[0] ? strstr(u->key + strlen(prefix), delimiter) : NULL;
 	if (cut) {
-		u->key = visit_printf(&s->v, "%.*s%s", (int)(cut - u->key),
-				      u->key, delimiter);
+		u->key = api_request_printf(&s->base, "%.*s%s",
+					    (int)(cut - u->key), u->key,
+					    delimiter);
 		u->id = "";
 	}
 	order = strcmp(u->key, argument_of(s, "key-marker"));
@@ -188,7 +190,7 @@ static bool upload_read(struct s3_visit *s, const struct s3_scanned *directory,
 	       (order == 0 && id_marker[0] && strcmp(u->id, id_marker) > 0);
 }
 
-static void xml_add_key(struct s3_visit *s, struct text *t, const char *name,
+static void xml_add_key(struct s3_request *s, struct text *t, const char *name,
 			const char *key)
 {
 	if (strcmp(argument_of(s, "encoding-type"), "url") != 0) {
@@ -200,7 +202,7 @@ static void xml_add_key(struct s3_visit *s, struct text *t, const char *name,
 	text_addf(t, "</%s>", name);
 }
 
-static void xml_add_listed(struct s3_visit *s, struct text *t,
+static void xml_add_listed(struct s3_request *s, struct text *t,
 			   const struct listed_upload *u)
 {
 	if (!u->id[0]) {
@@ -220,7 +222,7 @@ static void xml_add_listed(struct s3_visit *s, struct text *t,
 static void uploads_answer(struct listing *l, const struct listed_upload *all,
 			   size_t n)
 {
-	struct s3_visit *s = l->m.copy.w.visit;
+	struct s3_request *s = l->m.copy.w.request;
 	const struct listed_upload *last = NULL;
 	struct text t = { 0 };
 	size_t i, listed = 0;
@@ -249,36 +251,36 @@ static void uploads_answer(struct listing *l, const struct listed_upload *all,
 	s3_answer_xml(s, &t, "ListMultipartUploadsResult");
 }
 
-static void on_records(struct visit *v, int code)
+static void on_records(struct api_request *req, int code)
 {
-	struct listing *l = listing_of(v);
+	struct listing *l = listing_of(req);
 	const struct s3_scan *scan = &l->m.scan;
 	struct listed_upload *all;
 	size_t i, n = 0;
 
 	if (code) {
-		s3_fail_code(s3_of(v), code);
+		s3_fail_code(s3_of(req), code);
 		return;
 	}
-	all = visit_own(v, mem_array(scan->n_found + 1, sizeof(*all)));
+	all = api_request_own(req, mem_array(scan->n_found + 1, sizeof(*all)));
 	for (i = 0; i < scan->n_found; i++)
-		n += upload_read(s3_of(v), &scan->found[i], &l->m.metas[i],
+		n += upload_read(s3_of(req), &scan->found[i], &l->m.metas[i],
 				 &all[n]);
 	qsort(all, n, sizeof(*all), compare_uploads);
 	uploads_answer(l, all, n);
 }
 
-static void on_uploads(struct visit *v, int code)
+static void on_uploads(struct api_request *req, int code)
 {
-	struct s3_multipart *m = &listing_of(v)->m;
+	struct s3_multipart *m = &listing_of(req)->m;
 
 	if (code)
-		s3_fail_code(s3_of(v), code);
+		s3_fail_code(s3_of(req), code);
 	else
 		s3_multipart_load(m, 0, m->scan.n_found, on_records);
 }
 
-void s3_list_uploads(struct s3_visit *s)
+void s3_list_uploads(struct s3_request *s)
 {
 	struct listing *l = s3_multipart_begin(s, sizeof(*l));
 

@@ -11,16 +11,16 @@
 #include "api/s3/conditions.h"
 #include "api/s3/write.h"
 
-int s3_match_failed(struct s3_visit *s)
+int s3_match_failed(struct s3_request *s)
 {
 	return s3_refuse(s, S3_PreconditionFailed,
 			 "If-Match: the object has another ETag by now");
 }
 
-static void on_xattrs(struct visit *v, int code,
+static void on_xattrs(struct api_request *req, int code,
 		      const schema_xattr_array *xattrs, void *arg)
 {
-	struct s3_write *w = s3_write_of(v);
+	struct s3_write *w = s3_write_of(req);
 	const struct attr *found = &w->matched;
 	const struct s3_conditions conditions = { .match = arg };
 
@@ -28,42 +28,43 @@ static void on_xattrs(struct visit *v, int code,
 	    (!code &&
 	     s3_conditions_judge(&conditions, s3_etag_in(xattrs, found).text,
 				 found->mtime_ns) != S3_MET))
-		code = s3_match_failed(w->visit);
-	w->match_done(v, code);
+		code = s3_match_failed(w->request);
+	w->match_done(req, code);
 }
 
 void s3_match_version(struct s3_write *w, const struct attr *found,
-		      const char *etags, visit_fn done)
+		      const char *etags, api_request_fn done)
 {
-	struct visit *v = &w->visit->v;
+	struct api_request *req = &w->request->base;
 	void *arg = (void *)(uintptr_t)etags;
 
 	w->matched = *found;
 	w->match_done = done;
 	if (found->flags & ATTR_HAS_XATTRS)
-		files_xattrs(v, &w->matched, on_xattrs, arg);
+		files_xattrs(req, &w->matched, on_xattrs, arg);
 	else
-		on_xattrs(v, 0, NULL, arg);
+		on_xattrs(req, 0, NULL, arg);
 }
 
-static void on_target(struct visit *v, int code, const struct files_found *f)
+static void on_target(struct api_request *req, int code,
+		      const struct files_found *f)
 {
-	struct s3_write *w = s3_write_of(v);
+	struct s3_write *w = s3_write_of(req);
 
 	if (code == -ENOENT)
-		code = s3_refuse(w->visit, S3_NoSuchKey,
+		code = s3_refuse(w->request, S3_NoSuchKey,
 				 "If-Match: there is no such key");
 	if (code)
-		w->match_done(v, code);
+		w->match_done(req, code);
 	else
 		s3_match_version(w, &f->attr, w->if_match, w->match_done);
 }
 
-void s3_match_target(struct s3_write *w, visit_fn done)
+void s3_match_target(struct s3_write *w, api_request_fn done)
 {
 	w->match_done = done;
 	if (w->if_match)
-		s3_find(w->visit, &w->visit->at, 0, on_target);
+		s3_find(w->request, &w->request->at, 0, on_target);
 	else
-		done(&w->visit->v, 0);
+		done(&w->request->base, 0);
 }

@@ -32,7 +32,7 @@ const char *s3_meta_get(const struct s3_meta *m, const char *name)
 	return NULL;
 }
 
-void s3_meta_set(struct s3_visit *s, struct s3_meta *m, const char *name,
+void s3_meta_set(struct s3_request *s, struct s3_meta *m, const char *name,
 		 const char *value)
 {
 	const size_t name_size = strlen(name) + 1;
@@ -45,8 +45,8 @@ void s3_meta_set(struct s3_visit *s, struct s3_meta *m, const char *name,
 		*at = (*at)->next;
 	if (!value)
 		return;
-	f = visit_own(&s->v,
-		      mem_alloc(sizeof(*f) + name_size + strlen(value) + 1));
+	f = api_request_own(&s->base, mem_alloc(sizeof(*f) + name_size +
+						strlen(value) + 1));
 	text = (char *)(f + 1);
 	f->name = memcpy(text, name, name_size);
 	f->value = memcpy(text + name_size, value, strlen(value) + 1);
@@ -58,7 +58,7 @@ void s3_meta_set(struct s3_visit *s, struct s3_meta *m, const char *name,
 
 /* The coding aws-chunked is of the request, not of the object.  NULL: there is
  * no other. */
-static const char *codings_of_object(struct s3_visit *s, const char *codings)
+static const char *codings_of_object(struct s3_request *s, const char *codings)
 {
 	struct text t = { 0 };
 	size_t n;
@@ -71,7 +71,7 @@ static const char *codings_of_object(struct s3_visit *s, const char *codings)
 			text_addf(&t, "%s%.*s", t.len ? ", " : "", (int)n,
 				  codings);
 	}
-	return visit_own(&s->v, t.at);
+	return api_request_own(&s->base, t.at);
 }
 
 bool s3_meta_is_header(const char *name)
@@ -102,7 +102,7 @@ static bool can_be_field(const struct http_pair *p)
 	return true;
 }
 
-static int take_pairs(struct s3_visit *s, struct s3_meta *m,
+static int take_pairs(struct s3_request *s, struct s3_meta *m,
 		      const struct http_pair *p)
 {
 	const char *value, *before;
@@ -116,7 +116,7 @@ static int take_pairs(struct s3_visit *s, struct s3_meta *m,
 					 "the metadata %s can be no header "
 					 "field: leave out its odd characters",
 					 p->name);
-		name = visit_own(&s->v, mem_str(p->name));
+		name = api_request_own(&s->base, mem_str(p->name));
 		for (c = name; *c; c++)
 			*c = (char)tolower((unsigned char)*c);
 		value = strcmp(name, "content-encoding") == 0
@@ -124,14 +124,15 @@ static int take_pairs(struct s3_visit *s, struct s3_meta *m,
 				: p->value;
 		before = s3_meta_get(m, name);
 		if (value && before)
-			value = visit_printf(&s->v, "%s,%s", before, value);
+			value = api_request_printf(&s->base, "%s,%s", before,
+						   value);
 		if (value)
 			s3_meta_set(s, m, name, value);
 	}
 	return 0;
 }
 
-int s3_meta_of_request(struct s3_visit *s, struct s3_meta *m)
+int s3_meta_of_request(struct s3_request *s, struct s3_meta *m)
 {
 	const size_t prefix = strlen(USER_PREFIX);
 	struct s3_meta given = { 0 };
@@ -139,9 +140,9 @@ int s3_meta_of_request(struct s3_visit *s, struct s3_meta *m)
 	size_t user = 0, all = 0, len;
 	int code;
 
-	code = take_pairs(s, &given, s->v.head.fields);
+	code = take_pairs(s, &given, s->base.head.fields);
 	if (!code)
-		code = take_pairs(s, &given, s->v.head.arguments);
+		code = take_pairs(s, &given, s->base.head.arguments);
 	if (code)
 		return code;
 	for (f = given.first; f; f = f->next) {
@@ -161,7 +162,7 @@ int s3_meta_of_request(struct s3_visit *s, struct s3_meta *m)
 
 /* ---- in an extended attribute ---- */
 
-struct xattr s3_meta_pack(struct s3_visit *s, const struct s3_meta *m,
+struct xattr s3_meta_pack(struct s3_request *s, const struct s3_meta *m,
 			  const struct attr *version)
 {
 	const struct s3_field *f;
@@ -173,7 +174,7 @@ struct xattr s3_meta_pack(struct s3_visit *s, const struct s3_meta *m,
 			text_addf(&t, "%s:%s\n", f->name, f->value);
 	return (struct xattr){
 		.name = { S3_META_XATTR, strlen(S3_META_XATTR) },
-		.value = { visit_own(&s->v, t.at), t.len },
+		.value = { api_request_own(&s->base, t.at), t.len },
 	};
 }
 
@@ -198,13 +199,13 @@ static schema_bytes lines_of(const schema_xattr_array *xattrs,
 struct loading {
 	struct attr attr;
 	struct s3_meta *meta;
-	visit_fn done;
+	api_request_fn done;
 };
 
-static void meta_unpack(struct s3_visit *s, struct s3_meta *m,
+static void meta_unpack(struct s3_request *s, struct s3_meta *m,
 			schema_bytes lines)
 {
-	char *rest = visit_own(&s->v, mem_strn(lines.ptr, lines.len));
+	char *rest = api_request_own(&s->base, mem_strn(lines.ptr, lines.len));
 	struct s3_field **end = &m->first, *f;
 	char *value, *name;
 
@@ -212,36 +213,36 @@ static void meta_unpack(struct s3_visit *s, struct s3_meta *m,
 		name = strsep(&value, ":");
 		if (!value)
 			continue;
-		f = *end = visit_own(&s->v, mem_alloc(sizeof(*f)));
+		f = *end = api_request_own(&s->base, mem_alloc(sizeof(*f)));
 		f->name = name;
 		f->value = value;
 		end = &f->next;
 	}
 }
 
-static void on_xattrs(struct visit *v, int code,
+static void on_xattrs(struct api_request *req, int code,
 		      const schema_xattr_array *xattrs, void *arg)
 {
 	const struct loading *l = arg;
 
 	if (!code)
-		meta_unpack(s3_of(v), l->meta, lines_of(xattrs, &l->attr));
-	l->done(v, code);
+		meta_unpack(s3_of(req), l->meta, lines_of(xattrs, &l->attr));
+	l->done(req, code);
 }
 
-void s3_meta_load(struct s3_visit *s, const struct attr *attr,
-		  struct s3_meta *m, visit_fn done)
+void s3_meta_load(struct s3_request *s, const struct attr *attr,
+		  struct s3_meta *m, api_request_fn done)
 {
 	struct loading *l;
 
 	*m = (struct s3_meta){ 0 };
 	if (!(attr->flags & ATTR_HAS_XATTRS)) {
-		done(&s->v, 0);
+		done(&s->base, 0);
 		return;
 	}
-	l = visit_own(&s->v, mem_alloc(sizeof(*l)));
+	l = api_request_own(&s->base, mem_alloc(sizeof(*l)));
 	*l = (struct loading){ *attr, m, done };
-	files_xattrs(&s->v, &l->attr, on_xattrs, l);
+	files_xattrs(&s->base, &l->attr, on_xattrs, l);
 }
 
 /* ---- ETags ---- */

@@ -34,7 +34,7 @@ struct s3_meta {
 
 const char *s3_meta_get(const struct s3_meta *m, const char *name);
 /* Both are copied.  A `value` of NULL takes the field away. */
-void s3_meta_set(struct s3_visit *s, struct s3_meta *m, const char *name,
+void s3_meta_set(struct s3_request *s, struct s3_meta *m, const char *name,
 		 const char *value);
 
 /* Whether it is content-type, of its kin, or x-amz-meta-*. */
@@ -42,14 +42,14 @@ bool s3_meta_is_header(const char *name);
 
 /* Adds content-type and its kin, less the coding aws-chunked, and x-amz-meta-*
  * of the request.  0, or a code of s3_refuse(). */
-int s3_meta_of_request(struct s3_visit *s, struct s3_meta *m);
+int s3_meta_of_request(struct s3_request *s, struct s3_meta *m);
 
 /* Sets *m to that of a version, which may be none. */
-void s3_meta_load(struct s3_visit *s, const struct attr *attr,
-		  struct s3_meta *m, visit_fn done);
+void s3_meta_load(struct s3_request *s, const struct attr *attr,
+		  struct s3_meta *m, api_request_fn done);
 
 /* The attribute that gives `m` to a version; it lives with the visit. */
-struct xattr s3_meta_pack(struct s3_visit *s, const struct s3_meta *m,
+struct xattr s3_meta_pack(struct s3_request *s, const struct s3_meta *m,
 			  const struct attr *version);
 
 /* An ETag with its quotes.  That of a version without S3_META_ETAG is made of

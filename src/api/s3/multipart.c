@@ -21,10 +21,10 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "api/request/users.h"
 #include "api/s3/conditions.h"
 #include "api/s3/routes.h"
 #include "api/s3/tags.h"
-#include "api/visit/users.h"
 #include "base/time_ns.h"
 #include "client/writer.h"
 #include "runtime/secret.h"
@@ -36,21 +36,21 @@ enum {
 	PART_DIGITS = 5,
 };
 
-static struct s3_multipart *multipart_of(struct visit *v)
+static struct s3_multipart *multipart_of(struct api_request *req)
 {
-	return s3_of(v)->state;
+	return s3_of(req)->state;
 }
 
 static void on_scanned(void *owner, int code)
 {
 	struct s3_multipart *m = owner;
-	struct visit *v = &m->copy.w.visit->v;
+	struct api_request *req = &m->copy.w.request->base;
 
 	if (code)
-		v->err = m->scan.call.err;
-	m->metas =
-		visit_own(v, mem_array(m->scan.n_found + 1, sizeof(*m->metas)));
-	m->done(v, code);
+		req->err = m->scan.call.err;
+	m->metas = api_request_own(
+		req, mem_array(m->scan.n_found + 1, sizeof(*m->metas)));
+	m->done(req, code);
 }
 
 static void scan_drop(void *scan)
@@ -58,14 +58,14 @@ static void scan_drop(void *scan)
 	s3_scan_close(scan);
 }
 
-void *s3_multipart_begin(struct s3_visit *s, size_t size)
+void *s3_multipart_begin(struct s3_request *s, size_t size)
 {
 	struct s3_multipart *m = s3_write_begin(s, size);
 
-	m->scan = (struct s3_scan){ .api = s->v.api,
+	m->scan = (struct s3_scan){ .api = s->base.api,
 				    .owner = m,
 				    .done = on_scanned };
-	visit_defer(&s->v, scan_drop, &m->scan);
+	api_request_defer(&s->base, scan_drop, &m->scan);
 	return m;
 }
 
@@ -86,15 +86,15 @@ uint64_t s3_multipart_began(const char *id)
 }
 
 /* `home`: the length of the path of the mount; 0 for the root. */
-static const char *id_new(struct visit *v, size_t home)
+static const char *id_new(struct api_request *req, size_t home)
 {
 	struct timespec now;
 	uint64_t random[2];
 
 	clock_gettime(CLOCK_REALTIME, &now);
 	secret_random(random, sizeof(random));
-	return visit_printf(
-		v, "%0*" PRIx64 "%0*zx%016" PRIx64 "%016" PRIx64, TIME_DIGITS,
+	return api_request_printf(
+		req, "%0*" PRIx64 "%0*zx%016" PRIx64 "%016" PRIx64, TIME_DIGITS,
 		(uint64_t)(now.tv_sec * 1000 + now.tv_nsec / TIME_NS_MS),
 		HOME_DIGITS, home, random[0], random[1]);
 }
@@ -102,87 +102,92 @@ static const char *id_new(struct visit *v, size_t home)
 /* Sets m->id and m->directory.  False: it is no id for the request's key. */
 static bool multipart_place(struct s3_multipart *m, const char *id)
 {
-	struct s3_visit *s = m->copy.w.visit;
+	struct s3_request *s = m->copy.w.request;
 	const size_t home = id_number(id, TIME_DIGITS, HOME_DIGITS);
 
 	m->id = id;
 	if (strspn(id, "0123456789abcdef") != ID_DIGITS || id[ID_DIGITS] ||
 	    home >= strlen(s->at.path) || s->at.path[home] != '/')
 		return false;
-	m->directory = visit_printf(&s->v, "%.*s/" S3_UPLOAD_PREFIX "%s",
-				    (int)home, s->at.path, id);
+	m->directory =
+		api_request_printf(&s->base, "%.*s/" S3_UPLOAD_PREFIX "%s",
+				   (int)home, s->at.path, id);
 	return true;
 }
 
 /* ---- finding ---- */
 
-static int multipart_refuse(struct s3_visit *s)
+static int multipart_refuse(struct s3_request *s)
 {
 	return s3_refuse(s, S3_NoSuchUpload,
 			 "the user has no such upload of this key: it may have "
 			 "been completed or aborted, or have expired");
 }
 
-const char *s3_multipart_path(struct visit *v, const struct s3_meta *record)
+const char *s3_multipart_path(struct api_request *req,
+			      const struct s3_meta *record)
 {
 	const char *encoded = s3_meta_get(record, S3_RECORD_PATH);
-	char *path = visit_own(v, mem_str(encoded ? encoded : ""));
+	char *path = api_request_own(req, mem_str(encoded ? encoded : ""));
 
 	path[text_decode(path, strlen(path), false)] = '\0';
 	return path;
 }
 
-bool s3_multipart_is_for(const struct visit *v, const struct s3_meta *record)
+bool s3_multipart_is_for(const struct api_request *req,
+			 const struct s3_meta *record)
 {
 	const char *user = s3_meta_get(record, S3_RECORD_USER);
 
-	return v->user->uid == 0 || (user && strcmp(user, v->user->name) == 0);
+	return req->user->uid == 0 ||
+	       (user && strcmp(user, req->user->name) == 0);
 }
 
-static void on_record(struct visit *v, int code)
+static void on_record(struct api_request *req, int code)
 {
-	struct s3_multipart *m = multipart_of(v);
+	struct s3_multipart *m = multipart_of(req);
 	const char *algorithm = s3_meta_get(&m->record, S3_RECORD_ALGORITHM);
 
 	if (code == -ENOENT || code == -ESTALE || code == -ENOTDIR ||
-	    (!code && (strcmp(s3_multipart_path(v, &m->record),
-			      s3_of(v)->at.path) != 0 ||
-		       !s3_multipart_is_for(v, &m->record))))
-		code = multipart_refuse(s3_of(v));
+	    (!code && (strcmp(s3_multipart_path(req, &m->record),
+			      s3_of(req)->at.path) != 0 ||
+		       !s3_multipart_is_for(req, &m->record))))
+		code = multipart_refuse(s3_of(req));
 	if (algorithm)
 		m->algorithm = s3_checksum_named(algorithm);
-	m->done(v, code);
+	m->done(req, code);
 }
 
-static void on_directory(struct visit *v, int code, const struct files_found *f)
+static void on_directory(struct api_request *req, int code,
+			 const struct files_found *f)
 {
-	struct s3_multipart *m = multipart_of(v);
+	struct s3_multipart *m = multipart_of(req);
 
 	if (code) {
-		on_record(v, code);
+		on_record(req, code);
 		return;
 	}
 	m->uid = f->attr.uid;
-	s3_meta_load(s3_of(v), &f->attr, &m->record, on_record);
+	s3_meta_load(s3_of(req), &f->attr, &m->record, on_record);
 }
 
-void s3_multipart_find(struct s3_multipart *m, visit_fn done)
+void s3_multipart_find(struct s3_multipart *m, api_request_fn done)
 {
-	struct s3_visit *s = m->copy.w.visit;
+	struct s3_request *s = m->copy.w.request;
 
 	m->done = done;
 	if (s->at.directory ||
-	    !multipart_place(m, visit_argument(&s->v, "uploadId")))
-		done(&s->v, multipart_refuse(s));
+	    !multipart_place(m, api_request_argument(&s->base, "uploadId")))
+		done(&s->base, multipart_refuse(s));
 	else
-		files_find(&s->v,
-			   &(struct search){ .path = m->directory,
-					     .link = true,
-					     .own = true },
+		files_find(&s->base,
+			   &(struct files_query){ .path = m->directory,
+						  .link = true,
+						  .internal = true },
 			   on_directory);
 }
 
-void s3_multipart_scan(struct s3_multipart *m, visit_fn done)
+void s3_multipart_scan(struct s3_multipart *m, api_request_fn done)
 {
 	m->done = done;
 	if (m->directory)
@@ -191,38 +196,38 @@ void s3_multipart_scan(struct s3_multipart *m, visit_fn done)
 		s3_scan_uploads(&m->scan);
 }
 
-static void load_next(struct visit *v, int code);
+static void load_next(struct api_request *req, int code);
 
 /* What has gone meanwhile has no metadata. */
-static void on_loaded(struct visit *v, int code)
+static void on_loaded(struct api_request *req, int code)
 {
-	struct s3_multipart *m = multipart_of(v);
+	struct s3_multipart *m = multipart_of(req);
 
 	m->loaded++;
 	if (code && code != -ESTALE && code != -ENOENT)
-		m->done(v, code);
+		m->done(req, code);
 	else
 		s3_write_later(&m->copy.w, load_next);
 }
 
-static void load_next(struct visit *v, int code)
+static void load_next(struct api_request *req, int code)
 {
-	struct s3_multipart *m = multipart_of(v);
+	struct s3_multipart *m = multipart_of(req);
 
 	if (m->loaded == m->load_end)
-		m->done(v, code);
+		m->done(req, code);
 	else
-		s3_meta_load(s3_of(v), &m->scan.found[m->loaded].attr,
+		s3_meta_load(s3_of(req), &m->scan.found[m->loaded].attr,
 			     &m->metas[m->loaded], on_loaded);
 }
 
 void s3_multipart_load(struct s3_multipart *m, size_t first, size_t end,
-		       visit_fn done)
+		       api_request_fn done)
 {
 	m->loaded = first;
 	m->load_end = end;
 	m->done = done;
-	load_next(&m->copy.w.visit->v, 0);
+	load_next(&m->copy.w.request->base, 0);
 }
 
 unsigned s3_part_number(const struct s3_scanned *part)
@@ -237,10 +242,10 @@ unsigned s3_part_number(const struct s3_scanned *part)
 
 /* ---- CreateMultipartUpload ---- */
 
-static void on_recorded(struct visit *v, int code)
+static void on_recorded(struct api_request *req, int code)
 {
-	struct s3_visit *s = s3_of(v);
-	struct s3_multipart *m = multipart_of(v);
+	struct s3_request *s = s3_of(req);
+	struct s3_multipart *m = multipart_of(req);
 	struct text t = { 0 };
 
 	if (code) {
@@ -248,10 +253,11 @@ static void on_recorded(struct visit *v, int code)
 		return;
 	}
 	if (m->algorithm) {
-		visit_field(v, "x-amz-checksum-algorithm", "%s",
-			    s3_algorithm_name(m->algorithm));
-		visit_field(v, S3_META_CHECKSUM_TYPE, "%s",
-			    s3_meta_get(&m->copy.w.meta, S3_RECORD_TYPE));
+		api_response_header(req, "x-amz-checksum-algorithm", "%s",
+				    s3_algorithm_name(m->algorithm));
+		api_response_header(
+			req, S3_META_CHECKSUM_TYPE, "%s",
+			s3_meta_get(&m->copy.w.meta, S3_RECORD_TYPE));
 	}
 	s3_xml_begin(&t, "InitiateMultipartUploadResult");
 	s3_xml_add(&t, "Bucket", s->at.bucket);
@@ -260,25 +266,26 @@ static void on_recorded(struct visit *v, int code)
 	s3_answer_xml(s, &t, "InitiateMultipartUploadResult");
 }
 
-static void on_directory_made(struct visit *v, int code, const void *reply)
+static void on_directory_made(struct api_request *req, int code,
+			      const void *reply)
 {
 	const struct create_reply *r = reply;
 
 	if (code)
-		on_recorded(v, code);
+		on_recorded(req, code);
 	else
-		s3_write_annotate(s3_write_of(v), &r->attr, on_recorded);
+		s3_write_annotate(s3_write_of(req), &r->attr, on_recorded);
 }
 
-static void on_mounts(struct visit *v, int code, const void *reply)
+static void on_mounts(struct api_request *req, int code, const void *reply)
 {
 	const struct mounts_reply *r = reply;
-	struct s3_multipart *m = multipart_of(v);
-	const char *path = s3_of(v)->at.path;
+	struct s3_multipart *m = multipart_of(req);
+	const char *path = s3_of(req)->at.path;
 	size_t i, len, home = 0;
 
 	if (code) {
-		on_recorded(v, code);
+		on_recorded(req, code);
 		return;
 	}
 	for (i = 0; i < r->mounts.n; i++) {
@@ -288,42 +295,44 @@ static void on_mounts(struct visit *v, int code, const void *reply)
 		    path[len] == '/')
 			home = len;
 	}
-	multipart_place(m, id_new(v, home));
-	v->changes = true;
-	visit_run(v,
-		  client_create(&(struct client_create){
-			  .at = { 1, m->directory },
-			  .mode = S_IFDIR | 0700,
-			  .uid = v->user->uid,
-			  .gid = v->user->gid,
-		  }),
-		  on_directory_made);
+	multipart_place(m, id_new(req, home));
+	req->changes = true;
+	api_request_run(req,
+			client_create(&(struct client_create){
+				.at = { 1, m->directory },
+				.mode = S_IFDIR | 0700,
+				.uid = req->user->uid,
+				.gid = req->user->gid,
+			}),
+			on_directory_made);
 }
 
 /* What would fail in the end fails before any part is sent. */
-static void on_target(struct visit *v, int code, const struct files_found *f)
+static void on_target(struct api_request *req, int code,
+		      const struct files_found *f)
 {
-	struct s3_visit *s = s3_of(v);
+	struct s3_request *s = s3_of(req);
 
 	if (code == -ENOENT)
 		code = 0;
 	else if (!code && S_ISDIR(f->attr.mode))
-		code = err_set(&v->err, -EISDIR, "%s is a directory", f->path);
+		code = err_set(&req->err, -EISDIR, "%s is a directory",
+			       f->path);
 	if (!code && !(f->parent.flags & ATTR_WRITABLE))
-		code = err_set(&v->err, -EROFS,
+		code = err_set(&req->err, -EROFS,
 			       "%s: its storage is mounted read-only",
 			       s->at.path);
 	if (code)
-		on_recorded(v, code);
+		on_recorded(req, code);
 	else
-		visit_run(v, client_mounts(), on_mounts);
+		api_request_run(req, client_mounts(), on_mounts);
 }
 
 /* CRC64NVME is always of the whole object, and the hashes never are. */
 static int create_read_checksum(struct s3_multipart *m)
 {
 	struct s3_write *w = &m->copy.w;
-	struct s3_visit *s = w->visit;
+	struct s3_request *s = w->request;
 	const char *type = s3_header(s, S3_META_CHECKSUM_TYPE);
 	enum s3_algorithm a;
 
@@ -346,7 +355,7 @@ static int create_read_checksum(struct s3_multipart *m)
 	return 0;
 }
 
-void s3_create_multipart(struct s3_visit *s)
+void s3_create_multipart(struct s3_request *s)
 {
 	struct s3_multipart *m = s3_multipart_begin(s, sizeof(*m));
 	struct s3_write *w = &m->copy.w;
@@ -364,16 +373,16 @@ void s3_create_multipart(struct s3_visit *s)
 		return;
 	}
 	/* So that the workers are known when the first part comes. */
-	(void)writers_least_capacity(s->v.api->client);
+	(void)writers_least_capacity(s->base.api->client);
 	text_encode(&path, s->at.path, strlen(s->at.path), true);
 	s3_meta_set(s, &w->meta, S3_RECORD_PATH, path.at);
 	text_close(&path);
-	s3_meta_set(s, &w->meta, S3_RECORD_USER, s->v.user->name);
+	s3_meta_set(s, &w->meta, S3_RECORD_USER, s->base.user->name);
 	s3_meta_set(s, &w->meta, S3_RECORD_PRIVATE, w->is_private ? "" : NULL);
-	files_find(&s->v,
-		   &(struct search){ .path = s->at.path,
-				     .parent_access = W_OK,
-				     .link = true },
+	files_find(&s->base,
+		   &(struct files_query){ .path = s->at.path,
+					  .parent_access = W_OK,
+					  .link = true },
 		   on_target);
 }
 
@@ -385,32 +394,32 @@ struct part_upload {
 	struct s3_store store;
 };
 
-static void part_end(struct visit *v, int code)
+static void part_end(struct api_request *req, int code)
 {
-	struct s3_copy *c = &multipart_of(v)->copy;
+	struct s3_copy *c = &multipart_of(req)->copy;
 
 	if (code) {
 		s3_write_fail(&c->w, code);
 	} else if (c->source) {
 		s3_copy_answer(c, s3_stored(&c->w), "CopyPartResult");
 	} else {
-		visit_field(v, "ETag", "%s",
-			    s3_etag(&c->w.meta, s3_stored(&c->w)).text);
-		s3_checksum_to_field(s3_of(v), &c->w.meta);
-		s3_answer(s3_of(v), 200);
+		api_response_header(req, "ETag", "%s",
+				    s3_etag(&c->w.meta, s3_stored(&c->w)).text);
+		s3_checksum_to_field(s3_of(req), &c->w.meta);
+		s3_answer(s3_of(req), 200);
 	}
 }
 
-static void on_part_stored(struct visit *v, int code)
+static void on_part_stored(struct api_request *req, int code)
 {
 	if (code == -ENOENT ||
-	    (code == -ESTALE && !multipart_of(v)->copy.source))
-		code = multipart_refuse(s3_of(v));
-	part_end(v, code);
+	    (code == -ESTALE && !multipart_of(req)->copy.source))
+		code = multipart_refuse(s3_of(req));
+	part_end(req, code);
 }
 
 /* Unlike the range of a GET it has both ends, and is not cut to the object. */
-static int part_read_range(struct s3_visit *s, struct s3_store *store)
+static int part_read_range(struct s3_request *s, struct s3_store *store)
 {
 	const char *range = s3_header(s, "x-amz-copy-source-range");
 	const uint64_t length =
@@ -434,10 +443,10 @@ static int part_read_range(struct s3_visit *s, struct s3_store *store)
 }
 
 /* Without an answer the part stays in the cache. */
-static void on_key_planned(struct visit *v, int code, const void *reply)
+static void on_key_planned(struct api_request *req, int code, const void *reply)
 {
 	const struct plan_write_reply *r = reply;
-	struct part_upload *p = s3_of(v)->state;
+	struct part_upload *p = s3_of(req)->state;
 
 	if (!code && (r->plan.type == WRITE_THROUGH ||
 		      r->plan.type == WRITE_CACHE_THROUGH))
@@ -446,32 +455,35 @@ static void on_key_planned(struct visit *v, int code, const void *reply)
 }
 
 /* The object will be a new file in that directory. */
-static void on_key_found(struct visit *v, int code, const struct files_found *f)
+static void on_key_found(struct api_request *req, int code,
+			 const struct files_found *f)
 {
 	if (code && code != -ENOENT)
-		on_key_planned(v, code, NULL);
+		on_key_planned(req, code, NULL);
 	else
-		visit_run(v, client_plan_write(f->parent.id), on_key_planned);
+		api_request_run(req, client_plan_write(f->parent.id),
+				on_key_planned);
 }
 
 /* Whether this part and those before it, if they are as long, leave room for
  * the object. */
-static bool part_fits(struct visit *v, const struct part_upload *p)
+static bool part_fits(struct api_request *req, const struct part_upload *p)
 {
-	const uint64_t capacity = writers_least_capacity(v->api->client);
-	const char *said = s3_header(s3_of(v), "x-amz-decoded-content-length");
+	const uint64_t capacity = writers_least_capacity(req->api->client);
+	const char *said =
+		s3_header(s3_of(req), "x-amz-decoded-content-length");
 	uint64_t len = p->store.len;
 
 	if (!said)
-		said = s3_header(s3_of(v), "Content-Length");
+		said = s3_header(s3_of(req), "Content-Length");
 	if (!p->store.from && (!said || !s3_number(said, &len)))
 		return true;
 	return !capacity || len <= capacity / 2 / p->number;
 }
 
-static void part_store(struct visit *v, int code)
+static void part_store(struct api_request *req, int code)
 {
-	struct part_upload *p = s3_of(v)->state;
+	struct part_upload *p = s3_of(req)->state;
 	struct s3_copy *c = &p->m.copy;
 	struct s3_store store = { .is_part = true,
 				  .part_type = WRITE_MUST_CACHE,
@@ -479,37 +491,38 @@ static void part_store(struct visit *v, int code)
 
 	if (!code && c->source) {
 		store.from = &c->source->attr;
-		code = part_read_range(s3_of(v), &store);
+		code = part_read_range(s3_of(req), &store);
 	}
 	if (code) {
-		part_end(v, code);
+		part_end(req, code);
 		return;
 	}
-	store.path = visit_printf(v, "%s/%0*" PRIu64, p->m.directory,
-				  PART_DIGITS, p->number);
+	store.path = api_request_printf(req, "%s/%0*" PRIu64, p->m.directory,
+					PART_DIGITS, p->number);
 	p->store = store;
-	if (part_fits(v, p))
+	if (part_fits(req, p))
 		s3_store(&c->w, &p->store, on_part_stored);
 	else
-		files_find(v,
-			   &(struct search){ .path = s3_of(v)->at.path,
-					     .link = true },
+		files_find(req,
+			   &(struct files_query){ .path = s3_of(req)->at.path,
+						  .link = true },
 			   on_key_found);
 }
 
-static void on_upload_of_part(struct visit *v, int code)
+static void on_upload_of_part(struct api_request *req, int code)
 {
-	if (!code && s3_header(s3_of(v), "x-amz-copy-source"))
-		s3_copy_find_source(&multipart_of(v)->copy, part_store);
+	if (!code && s3_header(s3_of(req), "x-amz-copy-source"))
+		s3_copy_find_source(&multipart_of(req)->copy, part_store);
 	else
-		part_store(v, code);
+		part_store(req, code);
 }
 
-void s3_upload_part(struct s3_visit *s)
+void s3_upload_part(struct s3_request *s)
 {
 	struct part_upload *p = s3_multipart_begin(s, sizeof(*p));
 
-	if (!s3_number(visit_argument(&s->v, "partNumber"), &p->number) ||
+	if (!s3_number(api_request_argument(&s->base, "partNumber"),
+		       &p->number) ||
 	    p->number < 1 || p->number > S3_PARTS_MAX)
 		s3_fail(s, S3_InvalidArgument, "partNumber is 1 to %d",
 			S3_PARTS_MAX);
@@ -521,32 +534,33 @@ void s3_upload_part(struct s3_visit *s)
 
 /* ---- AbortMultipartUpload ---- */
 
-static void on_removed(struct visit *v, int code, const void *reply ATTR_UNUSED)
+static void on_removed(struct api_request *req, int code,
+		       const void *reply ATTR_UNUSED)
 {
-	multipart_of(v)->done(v, code == -ENOENT ? 0 : code);
+	multipart_of(req)->done(req, code == -ENOENT ? 0 : code);
 }
 
-void s3_multipart_remove(struct s3_multipart *m, visit_fn done)
+void s3_multipart_remove(struct s3_multipart *m, api_request_fn done)
 {
-	struct visit *v = &m->copy.w.visit->v;
+	struct api_request *req = &m->copy.w.request->base;
 
 	m->done = done;
-	v->changes = true;
-	visit_run(v,
-		  client_remove((struct client_at){ 1, m->directory },
-				REMOVE_ALL),
-		  on_removed);
+	req->changes = true;
+	api_request_run(req,
+			client_remove((struct client_at){ 1, m->directory },
+				      REMOVE_ALL),
+			on_removed);
 }
 
-static void on_upload_to_abort(struct visit *v, int code)
+static void on_upload_to_abort(struct api_request *req, int code)
 {
 	if (code)
-		s3_fail_code(s3_of(v), code);
+		s3_fail_code(s3_of(req), code);
 	else
-		s3_multipart_remove(multipart_of(v), s3_write_end_no_content);
+		s3_multipart_remove(multipart_of(req), s3_write_end_no_content);
 }
 
-void s3_abort_multipart(struct s3_visit *s)
+void s3_abort_multipart(struct s3_request *s)
 {
 	struct s3_multipart *m = s3_multipart_begin(s, sizeof(*m));
 

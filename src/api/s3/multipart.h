@@ -31,35 +31,37 @@ struct s3_multipart {
 	struct s3_meta *metas; /* one for each of scan.found */
 
 	/* private */
-	visit_fn done;
+	api_request_fn done;
 	size_t loaded, load_end; /* of `metas` */
 };
 
-void *s3_multipart_begin(struct s3_visit *s, size_t size);
+void *s3_multipart_begin(struct s3_request *s, size_t size);
 
 /* Finds the upload that the request names.  NoSuchUpload if it is of another
  * key, or of another user and the visit's is not uid 0. */
-void s3_multipart_find(struct s3_multipart *m, visit_fn done);
+void s3_multipart_find(struct s3_multipart *m, api_request_fn done);
 
 /* Whether the visit's user may see and abort the upload of that record. */
-bool s3_multipart_is_for(const struct visit *v, const struct s3_meta *record);
+bool s3_multipart_is_for(const struct api_request *req,
+			 const struct s3_meta *record);
 
 /* The path of the object; it lives with the visit.  "": it is no record. */
-const char *s3_multipart_path(struct visit *v, const struct s3_meta *record);
+const char *s3_multipart_path(struct api_request *req,
+			      const struct s3_meta *record);
 
 /* When the upload of an id began, in nanoseconds since 1970. */
 uint64_t s3_multipart_began(const char *id);
 
 /* Fills m->scan with the parts of the upload that was found; else with all
  * uploads. */
-void s3_multipart_scan(struct s3_multipart *m, visit_fn done);
+void s3_multipart_scan(struct s3_multipart *m, api_request_fn done);
 
 /* Loads m->metas from `first` up to before `end`. */
 void s3_multipart_load(struct s3_multipart *m, size_t first, size_t end,
-		       visit_fn done);
+		       api_request_fn done);
 
 /* The number of what a scan has found; 0: it is no part. */
 unsigned s3_part_number(const struct s3_scanned *part);
 
 /* Removes the upload that was found, with its parts. */
-void s3_multipart_remove(struct s3_multipart *m, visit_fn done);
+void s3_multipart_remove(struct s3_multipart *m, api_request_fn done);

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/visit/account.h"
+#include "api/request/accounting.h"
 
 #define LOG_MODULE "api"
 #include "runtime/log.h"
@@ -25,8 +25,8 @@ enum {
 };
 
 struct s3_patience {
-	struct visit *visit;
-	struct visit_source source;
+	struct api_request *request;
+	struct api_body_source source;
 	struct timer blank;
 	enum {
 		PATIENCE_SILENT,
@@ -49,7 +49,7 @@ static void patience_send(struct s3_patience *p)
 		return;
 	if (p->state == PATIENCE_FAILED) {
 		p->room = NULL;
-		visit_give(p->visit, -EIO);
+		api_response_filled(p->request, -EIO);
 		return;
 	}
 	if (n > p->room_len)
@@ -57,10 +57,10 @@ static void patience_send(struct s3_patience *p)
 	memcpy(p->room, p->body.at + p->sent, n);
 	p->sent += n;
 	p->room = NULL;
-	visit_give(p->visit, (ssize_t)n);
+	api_response_filled(p->request, (ssize_t)n);
 }
 
-static void on_fill(struct visit_source *source, char *room, size_t len)
+static void on_fill(struct api_body_source *source, char *room, size_t len)
 {
 	struct s3_patience *p =
 		container_of(source, struct s3_patience, source);
@@ -70,7 +70,7 @@ static void on_fill(struct visit_source *source, char *room, size_t len)
 	patience_send(p);
 }
 
-static void on_ended(struct visit_source *source ATTR_UNUSED)
+static void on_ended(struct api_body_source *source ATTR_UNUSED)
 {
 }
 
@@ -78,7 +78,7 @@ static void on_blank(struct timer *t)
 {
 	struct s3_patience *p = container_of(t, struct s3_patience, blank);
 
-	loop_timer_start(p->visit->api->loop, t, BLANK_MS, on_blank);
+	loop_timer_start(p->request->api->loop, t, BLANK_MS, on_blank);
 	if (p->state == PATIENCE_BLANKS) {
 		text_add(&p->body, " ");
 		patience_send(p);
@@ -86,9 +86,9 @@ static void on_blank(struct timer *t)
 	}
 	p->state = PATIENCE_BLANKS;
 	text_add(&p->body, DECLARATION);
-	visit_hold(p->visit);
-	visit_answer_stream(p->visit, 200, "application/xml",
-			    HTTP_LENGTH_UNKNOWN, &p->source);
+	api_request_hold(p->request);
+	api_respond_stream(p->request, 200, "application/xml",
+			   HTTP_LENGTH_UNKNOWN, &p->source);
 }
 
 static void patience_drop(void *patience)
@@ -101,15 +101,15 @@ static void patience_drop(void *patience)
 
 void s3_write_keep_waiting(struct s3_write *w)
 {
-	struct visit *v = &w->visit->v;
+	struct api_request *req = &w->request->base;
 	struct s3_patience *p = mem_alloc(sizeof(*p));
 
-	p->visit = v;
-	p->source = (struct visit_source){ on_fill, on_ended };
+	p->request = req;
+	p->source = (struct api_body_source){ on_fill, on_ended };
 	list_init(&p->blank.link);
 	w->patience = p;
-	visit_defer(v, patience_drop, p);
-	loop_timer_start(v->api->loop, &p->blank, STATUS_MS, on_blank);
+	api_request_defer(req, patience_drop, p);
+	loop_timer_start(req->api->loop, &p->blank, STATUS_MS, on_blank);
 }
 
 /* Returns whether the answer has begun. */
@@ -131,13 +131,13 @@ static void patience_finish(struct s3_patience *p, struct text *document)
 	text_close(document);
 	p->state = PATIENCE_FINISHED;
 	patience_send(p);
-	visit_release(p->visit);
+	api_request_release(p->request);
 }
 
 void s3_write_answer(struct s3_write *w, struct text *t, const char *root)
 {
 	if (!patience_stop(w->patience)) {
-		s3_answer_xml(w->visit, t, root);
+		s3_answer_xml(w->request, t, root);
 		return;
 	}
 	text_addf(t, "</%s>", root);
@@ -146,34 +146,34 @@ void s3_write_answer(struct s3_write *w, struct text *t, const char *root)
 
 void s3_write_fail(struct s3_write *w, int code)
 {
-	const enum s3_error error = s3_error_for(w->visit, code);
-	struct visit *v = &w->visit->v;
+	const enum s3_error error = s3_error_for(w->request, code);
+	struct api_request *req = &w->request->base;
 
 	if (!patience_stop(w->patience)) {
-		s3_fail_code(w->visit, code);
+		s3_fail_code(w->request, code);
 		return;
 	}
 	log_warn("slow request failed after its status was sent",
-		 "operation=%s code=%s error=\"%s\"", v->operation,
-		 s3_error_name(error), v->err.msg);
-	visit_account_as(v, s3_error_status(error));
+		 "operation=%s code=%s error=\"%s\"", req->operation,
+		 s3_error_name(error), req->err.msg);
+	api_account_as(req, s3_error_status(error));
 	w->patience->state = PATIENCE_FAILED;
 	patience_send(w->patience);
-	visit_release(v);
+	api_request_release(req);
 }
 
-void s3_write_end_ok(struct visit *v, int code)
+void s3_write_end_ok(struct api_request *req, int code)
 {
 	if (code)
-		s3_fail_code(s3_of(v), code);
+		s3_fail_code(s3_of(req), code);
 	else
-		s3_answer(s3_of(v), 200);
+		s3_answer(s3_of(req), 200);
 }
 
-void s3_write_end_no_content(struct visit *v, int code)
+void s3_write_end_no_content(struct api_request *req, int code)
 {
 	if (code)
-		s3_fail_code(s3_of(v), code);
+		s3_fail_code(s3_of(req), code);
 	else
-		s3_answer(s3_of(v), 204);
+		s3_answer(s3_of(req), 204);
 }

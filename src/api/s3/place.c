@@ -12,7 +12,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "api/s3/face.h"
+#include "api/s3/gateway.h"
 #include "base/path.h"
 
 #define ROOT_BUCKET "root"
@@ -28,7 +28,7 @@ static int compare_ages(const void *a, const void *b)
 	return (x->id > y->id) - (x->id < y->id);
 }
 
-void s3_mounts_learn(struct s3_face *f, const struct mounts_reply *reply)
+void s3_mounts_learn(struct s3_gateway *f, const struct mounts_reply *reply)
 {
 	struct s3_mount *m;
 	char *slash;
@@ -55,7 +55,8 @@ void s3_mounts_learn(struct s3_face *f, const struct mounts_reply *reply)
 	qsort(f->mounts, f->n_mounts, sizeof(*m), compare_ages);
 }
 
-const struct s3_mount *s3_mount_of(const struct s3_face *f, const char *bucket)
+const struct s3_mount *s3_mount_of(const struct s3_gateway *f,
+				   const char *bucket)
 {
 	size_t i;
 
@@ -74,10 +75,11 @@ static bool depends_on_mounts(const char *bucket)
 
 static bool is_own(const char *name)
 {
-	return strncmp(name, FILES_OWN_PREFIX, strlen(FILES_OWN_PREFIX)) == 0;
+	return strncmp(name, FILES_INTERNAL_PREFIX,
+		       strlen(FILES_INTERNAL_PREFIX)) == 0;
 }
 
-int s3_check_key(struct s3_visit *s, const char *key, size_t len)
+int s3_check_key(struct s3_request *s, const char *key, size_t len)
 {
 	size_t at, n;
 
@@ -98,7 +100,7 @@ int s3_check_key(struct s3_visit *s, const char *key, size_t len)
 		if (is_own(key + at))
 			return s3_refuse(
 				s, S3_InvalidArgument,
-				"names that begin with " FILES_OWN_PREFIX
+				"names that begin with " FILES_INTERNAL_PREFIX
 				" are acached's own: choose another key than "
 				"\"%s\"",
 				key);
@@ -119,10 +121,10 @@ char *s3_path_of(const struct s3_place *place, const char *key, size_t len)
 }
 
 /* Bucket, key and top are set. */
-static int place_key(struct s3_visit *s, struct s3_place *p)
+static int place_key(struct s3_request *s, struct s3_place *p)
 {
 	const size_t len = strlen(p->key);
-	const char *method = s->v.head.method;
+	const char *method = s->base.head.method;
 	const int code = s3_check_key(s, p->key, len);
 
 	if (code)
@@ -133,11 +135,11 @@ static int place_key(struct s3_visit *s, struct s3_place *p)
 				 "a key has %d bytes at most, and this one %zu",
 				 S3_KEY_MAX, len);
 	p->directory = len && p->key[len - 1] == '/';
-	p->path = visit_own(&s->v, s3_path_of(p, p->key, len));
+	p->path = api_request_own(&s->base, s3_path_of(p, p->key, len));
 	return 0;
 }
 
-int s3_locate_key(struct s3_visit *s, const char *key, struct s3_place *place)
+int s3_locate_key(struct s3_request *s, const char *key, struct s3_place *place)
 {
 	if (!key[0])
 		return s3_refuse(s, S3_InvalidArgument,
@@ -150,18 +152,18 @@ int s3_locate_key(struct s3_visit *s, const char *key, struct s3_place *place)
 
 /* ---- buckets ---- */
 
-static void bucket_find(struct s3_visit *s, files_found_fn done)
+static void bucket_find(struct s3_request *s, files_found_fn done)
 {
 	struct s3_place *p = s->locating;
 	const struct s3_mount *m = depends_on_mounts(p->bucket)
-					   ? s3_mount_of(s->face, p->bucket)
+					   ? s3_mount_of(s->gateway, p->bucket)
 					   : NULL;
 	const struct s3_place root = { .top = "/" };
 
-	p->top = visit_own(&s->v,
-			   m ? mem_str(m->path)
-			     : s3_path_of(&root, p->bucket, strlen(p->bucket)));
-	files_find(&s->v, &(struct search){ .path = p->top }, done);
+	p->top = api_request_own(
+		&s->base, m ? mem_str(m->path)
+			    : s3_path_of(&root, p->bucket, strlen(p->bucket)));
+	files_find(&s->base, &(struct files_query){ .path = p->top }, done);
 }
 
 static bool is_missing(int code, const struct files_found *found)
@@ -171,7 +173,7 @@ static bool is_missing(int code, const struct files_found *found)
 }
 
 /* The owner of a bucket is the uid of its directory, as in its ACL. */
-static int check_owner(struct s3_visit *s, const struct attr *top)
+static int check_owner(struct s3_request *s, const struct attr *top)
 {
 	const char *field = s->locating == &s->at
 				    ? "x-amz-expected-bucket-owner"
@@ -187,10 +189,10 @@ static int check_owner(struct s3_visit *s, const struct attr *top)
 			 s->locating->bucket, field);
 }
 
-static void on_bucket(struct visit *v, int code,
+static void on_bucket(struct api_request *req, int code,
 		      const struct files_found *found)
 {
-	struct s3_visit *s = s3_of(v);
+	struct s3_request *s = s3_of(req);
 
 	if (s->operation->makes_bucket && is_missing(code, found))
 		code = 0;
@@ -202,57 +204,57 @@ static void on_bucket(struct visit *v, int code,
 				 s->locating->bucket);
 	else if (!code)
 		code = check_owner(s, &found->attr);
-	s->located(v, code ? code : place_key(s, s->locating));
+	s->located(req, code ? code : place_key(s, s->locating));
 }
 
-static void on_mounts(struct visit *v, int code, const void *reply)
+static void on_mounts(struct api_request *req, int code, const void *reply)
 {
-	struct s3_visit *s = s3_of(v);
+	struct s3_request *s = s3_of(req);
 
 	if (code) {
-		s->located(v, code);
+		s->located(req, code);
 		return;
 	}
-	s3_mounts_learn(s->face, reply);
+	s3_mounts_learn(s->gateway, reply);
 	bucket_find(s, on_bucket);
 }
 
-static void on_bucket_as_known(struct visit *v, int code,
+static void on_bucket_as_known(struct api_request *req, int code,
 			       const struct files_found *found)
 {
 	if (is_missing(code, found))
-		visit_run(v, client_mounts(), on_mounts);
+		api_request_run(req, client_mounts(), on_mounts);
 	else
-		on_bucket(v, code, found);
+		on_bucket(req, code, found);
 }
 
-void s3_locate(struct s3_visit *s, const char *bucket, const char *key,
-	       struct s3_place *place, visit_fn done)
+void s3_locate(struct s3_request *s, const char *bucket, const char *key,
+	       struct s3_place *place, api_request_fn done)
 {
-	const struct s3_face *f = s->face;
+	const struct s3_gateway *f = s->gateway;
 
 	*place = (struct s3_place){ .bucket = bucket, .key = key };
 	s->locating = place;
 	s->located = done;
 	if (!path_name_ok(bucket, strlen(bucket)) ||
 	    strlen(bucket) > NAME_MAX || is_own(bucket))
-		done(&s->v, s3_refuse(s, S3_InvalidBucketName,
-				      "\"%s\" can be no bucket: ListBuckets "
-				      "tells those that there are",
-				      bucket));
+		done(&s->base, s3_refuse(s, S3_InvalidBucketName,
+					 "\"%s\" can be no bucket: ListBuckets "
+					 "tells those that there are",
+					 bucket));
 	else if (!depends_on_mounts(bucket))
 		bucket_find(s, on_bucket);
 	else if (f->mounts &&
 		 loop_now_ms(f->api->loop) < f->mounts_ms + MOUNTS_KEPT_MS)
 		bucket_find(s, on_bucket_as_known);
 	else
-		visit_run(&s->v, client_mounts(), on_mounts);
+		api_request_run(&s->base, client_mounts(), on_mounts);
 }
 
-void s3_locate_source(struct s3_visit *s, const char *source,
-		      struct s3_place *place, visit_fn done)
+void s3_locate_source(struct s3_request *s, const char *source,
+		      struct s3_place *place, api_request_fn done)
 {
-	char *bucket = visit_own(&s->v, mem_str(source));
+	char *bucket = api_request_own(&s->base, mem_str(source));
 	char *version = strstr(bucket, "?versionId="), *key;
 	size_t len;
 	int code = 0;
@@ -272,7 +274,7 @@ void s3_locate_source(struct s3_visit *s, const char *source,
 				 "x-amz-copy-source has to be BUCKET/KEY, "
 				 "encoded as in a URL");
 	if (code || !key) {
-		done(&s->v, code);
+		done(&s->base, code);
 		return;
 	}
 	*key++ = '\0';
@@ -281,34 +283,35 @@ void s3_locate_source(struct s3_visit *s, const char *source,
 
 /* ---- objects ---- */
 
-static void on_object(struct visit *v, int code,
+static void on_object(struct api_request *req, int code,
 		      const struct files_found *found)
 {
-	struct s3_visit *s = s3_of(v);
+	struct s3_request *s = s3_of(req);
 
 	if (code == -ENOTDIR || code == -ELOOP)
-		code = v->err.code = -ENOENT;
+		code = req->err.code = -ENOENT;
 	else if (!code && s->wants_directory && !S_ISDIR(found->attr.mode))
 		code = err_set(
-			&v->err, -ENOENT,
+			&req->err, -ENOENT,
 			"%s is no directory: its key has no slash at the end",
 			found->path);
 	else if (!code && !s->wants_directory && !S_ISREG(found->attr.mode))
 		code = err_set(
-			&v->err, -ENOENT,
+			&req->err, -ENOENT,
 			S_ISDIR(found->attr.mode)
 				? "%s is a directory: its key ends in a slash"
 				: "%s is no regular file",
 			found->path);
-	s->found(v, code, found);
+	s->found(req, code, found);
 }
 
-void s3_find(struct s3_visit *s, const struct s3_place *place, unsigned access,
-	     files_found_fn done)
+void s3_find(struct s3_request *s, const struct s3_place *place,
+	     unsigned access, files_found_fn done)
 {
 	s->wants_directory = place->directory;
 	s->found = done;
-	files_find(&s->v,
-		   &(struct search){ .path = place->path, .access = access },
-		   on_object);
+	files_find(
+		&s->base,
+		&(struct files_query){ .path = place->path, .access = access },
+		on_object);
 }

@@ -17,8 +17,8 @@ struct s3_prune {
 	/* private */
 	const char *path; /* of the directory whose turn it is */
 	const struct files_found *found;
-	visit_fn done;
+	api_request_fn done;
 };
 
 /* `path` has gone.  `done` always gets 0: what cannot be removed stays. */
-void s3_prune(struct s3_prune *p, const char *path, visit_fn done);
+void s3_prune(struct s3_prune *p, const char *path, api_request_fn done);

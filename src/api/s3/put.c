@@ -22,14 +22,14 @@ struct putting {
 	const struct attr *marked; /* what has got metadata, and no bytes */
 };
 
-static struct putting *putting_of(struct visit *v)
+static struct putting *putting_of(struct api_request *req)
 {
-	return s3_of(v)->state;
+	return s3_of(req)->state;
 }
 
-static void put_end(struct visit *v, int code)
+static void put_end(struct api_request *req, int code)
 {
-	struct putting *p = putting_of(v);
+	struct putting *p = putting_of(req);
 	struct s3_write *w = &p->copy.w;
 	const struct attr *made;
 
@@ -42,52 +42,52 @@ static void put_end(struct visit *v, int code)
 		s3_copy_answer(&p->copy, made, "CopyObjectResult");
 		return;
 	}
-	visit_field(v, "ETag", "%s", s3_etag(&w->meta, made).text);
-	s3_checksum_to_field(w->visit, &w->meta);
-	s3_answer(w->visit, 200);
+	api_response_header(req, "ETag", "%s", s3_etag(&w->meta, made).text);
+	s3_checksum_to_field(w->request, &w->meta);
+	s3_answer(w->request, 200);
 }
 
-static void put_mark(struct visit *v, int code)
+static void put_mark(struct api_request *req, int code)
 {
-	struct putting *p = putting_of(v);
+	struct putting *p = putting_of(req);
 
 	if (code)
-		put_end(v, code);
+		put_end(req, code);
 	else
 		s3_write_annotate(&p->copy.w, p->marked, put_end);
 }
 
 /* The ACL of a directory's key says nothing of the keys below it. */
-static void on_to_be_marked(struct visit *v, int code,
+static void on_to_be_marked(struct api_request *req, int code,
 			    const struct files_found *f)
 {
-	struct putting *p = putting_of(v);
+	struct putting *p = putting_of(req);
 
 	if (code == -ENOENT ||
 	    (!code && p->copy.source && !S_ISDIR(f->attr.mode) &&
 	     f->attr.id != p->copy.source->attr.id))
-		code = s3_refuse(s3_of(v), S3_ServiceUnavailable,
+		code = s3_refuse(s3_of(req), S3_ServiceUnavailable,
 				 "%s was changed meanwhile: try again",
-				 s3_of(v)->at.path);
+				 s3_of(req)->at.path);
 	if (!code && p->copy.w.if_match && f->attr.id != p->copy.w.matched.id)
-		code = s3_match_failed(s3_of(v));
+		code = s3_match_failed(s3_of(req));
 	if (code) {
-		put_end(v, code);
+		put_end(req, code);
 		return;
 	}
 	p->marked = &f->attr;
 	if (p->copy.w.is_private && !S_ISDIR(f->attr.mode))
-		s3_acl_make_private(s3_of(v), f, put_mark);
+		s3_acl_make_private(s3_of(req), f, put_mark);
 	else
-		put_mark(v, 0);
+		put_mark(req, 0);
 }
 
 /* ---- directories ---- */
 
-static void on_directory_made(struct visit *v, int code)
+static void on_directory_made(struct api_request *req, int code)
 {
-	struct s3_visit *s = s3_of(v);
-	struct s3_write *w = s3_write_of(v);
+	struct s3_request *s = s3_of(req);
+	struct s3_write *w = s3_write_of(req);
 
 	if (code == -EEXIST)
 		code = w->how == UPLOAD_NEW
@@ -99,45 +99,45 @@ static void on_directory_made(struct visit *v, int code)
 					   "directory too",
 					   s->at.path);
 	if (code)
-		put_end(v, code);
+		put_end(req, code);
 	else
 		s3_find(s, &s->at, W_OK, on_to_be_marked);
 }
 
 /* `code` tells whether it is to have no bytes. */
-static void put_directory(struct visit *v, int code)
+static void put_directory(struct api_request *req, int code)
 {
-	struct s3_visit *s = s3_of(v);
-	struct s3_write *w = s3_write_of(v);
+	struct s3_request *s = s3_of(req);
+	struct s3_write *w = s3_write_of(req);
 
 	if (code == -EFBIG || w->payload.error == S3_EntityTooLarge)
 		code = s3_refuse(s, S3_InvalidRequest,
 				 "a key that ends in a slash is a directory, "
 				 "and can have no bytes");
 	if (code)
-		put_end(v, code);
+		put_end(req, code);
 	else
-		change_mkdir(v, s->at.path, S3_DIRECTORY_MODE,
+		change_mkdir(req, s->at.path, S3_DIRECTORY_MODE,
 			     w->how == UPLOAD_NEW ? CHANGE_NEW : 0,
 			     on_directory_made);
 }
 
 /* ---- PutObject ---- */
 
-static void put_matched(struct visit *v, int code)
+static void put_matched(struct api_request *req, int code)
 {
-	struct s3_visit *s = s3_of(v);
-	struct s3_write *w = s3_write_of(v);
+	struct s3_request *s = s3_of(req);
+	struct s3_write *w = s3_write_of(req);
 
 	if (code)
-		put_end(v, code);
+		put_end(req, code);
 	else if (s->at.directory)
 		s3_read_xml(w, 0, false, NULL, put_directory);
 	else
 		s3_store(w, &(struct s3_store){ .path = s->at.path }, put_end);
 }
 
-void s3_put_object(struct s3_visit *s)
+void s3_put_object(struct s3_request *s)
 {
 	struct s3_write *w = s3_write_begin(s, sizeof(struct putting));
 
@@ -168,7 +168,7 @@ static void copy_inherit(struct putting *p, bool in_place)
 		else
 			kept = !p->new_meta;
 		if (kept)
-			s3_meta_set(p->copy.w.visit, &p->copy.w.meta, f->name,
+			s3_meta_set(p->copy.w.request, &p->copy.w.meta, f->name,
 				    f->value);
 	}
 }
@@ -176,7 +176,7 @@ static void copy_inherit(struct putting *p, bool in_place)
 static void copy_from_source(struct putting *p)
 {
 	struct s3_write *w = &p->copy.w;
-	struct s3_visit *s = w->visit;
+	struct s3_request *s = w->request;
 	const struct attr *from = &p->copy.source->attr;
 	const bool in_place = strcmp(p->copy.source->path, s->at.path) == 0 &&
 			      s->at.directory == S_ISDIR(from->mode) &&
@@ -192,38 +192,39 @@ static void copy_from_source(struct putting *p)
 
 	copy_inherit(p, in_place);
 	if (in_place && !p->new_meta && !p->new_tags)
-		put_end(&s->v, s3_refuse(s, S3_InvalidRequest,
-					 "a copy onto itself has to replace "
-					 "metadata, tags or the checksum"));
+		put_end(&s->base, s3_refuse(s, S3_InvalidRequest,
+					    "a copy onto itself has to replace "
+					    "metadata, tags or the checksum"));
 	else if (in_place)
 		s3_find(s, &s->at, W_OK, on_to_be_marked);
 	else if (s->at.directory)
-		put_directory(&s->v, store.len ? -EFBIG : 0);
+		put_directory(&s->base, store.len ? -EFBIG : 0);
 	else if (store.len > S3_PUT_MAX)
-		put_end(&s->v, s3_refuse(s, S3_InvalidRequest,
-					 "the source has over 5 GiB: copy it "
-					 "in parts"));
+		put_end(&s->base,
+			s3_refuse(s, S3_InvalidRequest,
+				  "the source has over 5 GiB: copy it "
+				  "in parts"));
 	else
 		s3_store(w, &store, put_end);
 }
 
-static void copy_matched(struct visit *v, int code)
+static void copy_matched(struct api_request *req, int code)
 {
 	if (code)
-		put_end(v, code);
+		put_end(req, code);
 	else
-		copy_from_source(putting_of(v));
+		copy_from_source(putting_of(req));
 }
 
-static void on_source(struct visit *v, int code)
+static void on_source(struct api_request *req, int code)
 {
 	if (code)
-		put_end(v, code);
+		put_end(req, code);
 	else
-		s3_match_target(s3_write_of(v), copy_matched);
+		s3_match_target(s3_write_of(req), copy_matched);
 }
 
-static int copy_read_directive(struct s3_visit *s, const char *field,
+static int copy_read_directive(struct s3_request *s, const char *field,
 			       bool *replaces)
 {
 	const char *directive = s3_header(s, field);
@@ -235,7 +236,7 @@ static int copy_read_directive(struct s3_visit *s, const char *field,
 	return 0;
 }
 
-void s3_copy_object(struct s3_visit *s)
+void s3_copy_object(struct s3_request *s)
 {
 	struct putting *p = s3_write_begin(s, sizeof(*p));
 	struct s3_write *w = &p->copy.w;

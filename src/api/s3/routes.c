@@ -148,22 +148,22 @@ static bool has_all(const struct http_pair *arguments, const char *names)
 	return true;
 }
 
-static bool route_fits(const struct s3_operation *o, const struct s3_visit *s)
+static bool route_fits(const struct s3_operation *o, const struct s3_request *s)
 {
 	const struct http_pair *p;
 
-	if (strcmp(o->method, s->v.head.method) != 0 ||
-	    !has_all(s->v.head.arguments, o->needs) ||
+	if (strcmp(o->method, s->base.head.method) != 0 ||
+	    !has_all(s->base.head.arguments, o->needs) ||
 	    (o->field && !s3_header(s, o->field)))
 		return false;
-	for (p = s->v.head.arguments; p->name; p++)
+	for (p = s->base.head.arguments; p->name; p++)
 		if (!is_for_all(p->name) && !is_among(p->name, o->needs) &&
 		    !is_among(p->name, o->takes))
 			return false;
 	return true;
 }
 
-const struct s3_operation *s3_route(const struct s3_visit *s)
+const struct s3_operation *s3_route(const struct s3_request *s)
 {
 	const enum s3_target target = s->at.key[0]      ? S3_OBJECT
 				      : s->at.bucket[0] ? S3_BUCKET
@@ -176,13 +176,13 @@ const struct s3_operation *s3_route(const struct s3_visit *s)
 	return NULL;
 }
 
-const char *s3_route_arguments(struct s3_visit *s)
+const char *s3_route_arguments(struct s3_request *s)
 {
 	const struct http_pair *p;
 	struct text t = { 0 };
 
-	for (p = s->v.head.arguments; p->name; p++)
+	for (p = s->base.head.arguments; p->name; p++)
 		if (!is_for_all(p->name))
 			text_addf(&t, "%c%s", t.len ? '&' : '?', p->name);
-	return t.at ? visit_own(&s->v, t.at) : "no arguments";
+	return t.at ? api_request_own(&s->base, t.at) : "no arguments";
 }

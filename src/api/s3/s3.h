@@ -23,9 +23,9 @@ struct s3_place {
 	bool directory;           /* the key ends in a slash */
 };
 
-struct s3_visit {
-	struct visit v;
-	struct s3_face *face;
+struct s3_request {
+	struct api_request base;
+	struct s3_gateway *gateway;
 	const struct s3_operation *operation;
 	struct s3_place at; /* its bucket is there */
 
@@ -36,7 +36,7 @@ struct s3_visit {
 
 	/* The operation's own: see s3_state(). */
 	void *state;
-	void (*close)(struct s3_visit *s); /* before it is freed; or NULL */
+	void (*close)(struct s3_request *s); /* before it is freed; or NULL */
 
 	/* private */
 	struct s3_claim claim;
@@ -45,22 +45,22 @@ struct s3_visit {
 	char request_id[17];
 	/* Of the s3_locate() or s3_find() that is under way. */
 	struct s3_place *locating;
-	visit_fn located;
+	api_request_fn located;
 	bool wants_directory;
 	files_found_fn found;
 };
 
-static inline struct s3_visit *s3_of(struct visit *v)
+static inline struct s3_request *s3_of(struct api_request *req)
 {
-	return container_of(v, struct s3_visit, v);
+	return container_of(req, struct s3_request, base);
 }
 
 /* Sets s->state to zeroed memory that is freed with the visit.  Returns it. */
-void *s3_state(struct s3_visit *s, size_t size);
+void *s3_state(struct s3_request *s, size_t size);
 
 /* A header field.  Those of x-amz- may stand in the query, as in presigned
  * URLs. */
-const char *s3_header(const struct s3_visit *s, const char *name);
+const char *s3_header(const struct s3_request *s, const char *name);
 
 /*
  * Operations: rows of the table in routes.c, where their functions are declared
@@ -74,7 +74,7 @@ struct s3_operation {
 	const char *name; /* "PutObject" */
 	const char *method;
 	enum s3_target target;
-	void (*serve)(struct s3_visit *s);
+	void (*serve)(struct s3_request *s);
 	/* Arguments of the query, with spaces between them: all of `needs` are
 	 * there, and any of `takes`.  NULL: none. */
 	const char *needs, *takes;
@@ -89,27 +89,28 @@ struct s3_operation {
 
 /* Fills `place` for another bucket and key, which is not empty.  `done` gets a
  * code for s3_fail_code(): NoSuchBucket, or a key that can be no path. */
-void s3_locate(struct s3_visit *s, const char *bucket, const char *key,
-	       struct s3_place *place, visit_fn done);
+void s3_locate(struct s3_request *s, const char *bucket, const char *key,
+	       struct s3_place *place, api_request_fn done);
 /* The same for the value of x-amz-copy-source. */
-void s3_locate_source(struct s3_visit *s, const char *source,
-		      struct s3_place *place, visit_fn done);
+void s3_locate_source(struct s3_request *s, const char *source,
+		      struct s3_place *place, api_request_fn done);
 /* The same for another key of the request's bucket, at once. */
-int s3_locate_key(struct s3_visit *s, const char *key, struct s3_place *place);
+int s3_locate_key(struct s3_request *s, const char *key,
+		  struct s3_place *place);
 
 /* Finds the object at a place, which has to grant `access`: a regular file, or
  * a directory if the key ends in a slash.  All else is -ENOENT. */
-void s3_find(struct s3_visit *s, const struct s3_place *place, unsigned access,
-	     files_found_fn done);
+void s3_find(struct s3_request *s, const struct s3_place *place,
+	     unsigned access, files_found_fn done);
 
 /*
  * The signatures in a body of aws-chunked (face.c), each in its turn. `sha256`:
  * the 32 bytes of the digest of the chunk's data, or of the trailer's lines
  * "name:value\n".  `signature`: 64 hexadecimal digits, no NUL needed.
  */
-bool s3_chunk_is_signed(struct s3_visit *s, const unsigned char *sha256,
+bool s3_chunk_is_signed(struct s3_request *s, const unsigned char *sha256,
 			const char *signature);
-bool s3_trailer_is_signed(struct s3_visit *s, const unsigned char *sha256,
+bool s3_trailer_is_signed(struct s3_request *s, const unsigned char *sha256,
 			  const char *signature);
 
 /*
@@ -117,24 +118,24 @@ bool s3_trailer_is_signed(struct s3_visit *s, const unsigned char *sha256,
  */
 
 /* The sentence says the cause and the mend. */
-void s3_fail(struct s3_visit *s, enum s3_error error, const char *fmt, ...)
+void s3_fail(struct s3_request *s, enum s3_error error, const char *fmt, ...)
 	ATTR_PRINTF(3, 4);
 
 /* Notes an error and returns -EBADMSG, which s3_fail_code() answers with it. */
-int s3_refuse(struct s3_visit *s, enum s3_error error, const char *fmt, ...)
+int s3_refuse(struct s3_request *s, enum s3_error error, const char *fmt, ...)
 	ATTR_PRINTF(3, 4);
 /* Answers with s3_error_for() and the sentence in v.err. */
-void s3_fail_code(struct s3_visit *s, int code);
+void s3_fail_code(struct s3_request *s, int code);
 /* What s3_refuse() has noted if `code` is its, else s3_error_of(). */
-enum s3_error s3_error_for(const struct s3_visit *s, int code);
+enum s3_error s3_error_for(const struct s3_request *s, int code);
 
 /* Without a body. */
-void s3_answer(struct s3_visit *s, unsigned status);
+void s3_answer(struct s3_request *s, unsigned status);
 
 /* Begins a document in an empty text.  s3_answer_xml() ends `root`, answers
  * with 200 and takes the text. */
 void s3_xml_begin(struct text *t, const char *root);
-void s3_answer_xml(struct s3_visit *s, struct text *t, const char *root);
+void s3_answer_xml(struct s3_request *s, struct text *t, const char *root);
 
 /* <name>value</name>, with bytes that are no UTF-8 as they are.  Elements that
  * have others inside are written by text_add(). */
@@ -143,7 +144,7 @@ void s3_xml_number(struct text *t, const char *name, uint64_t n);
 /* In whole seconds, as Last-Modified has it. */
 void s3_xml_date(struct text *t, const char *name, uint64_t time_ns);
 /* <name> with the ID and DisplayName of an owner of files. */
-void s3_xml_owner(struct s3_visit *s, struct text *t, const char *name,
+void s3_xml_owner(struct s3_request *s, struct text *t, const char *name,
 		  uint32_t uid);
 /* The whole element <Error>, with the sentence in v.err. */
-void s3_xml_failure(struct s3_visit *s, struct text *t, enum s3_error error);
+void s3_xml_failure(struct s3_request *s, struct text *t, enum s3_error error);

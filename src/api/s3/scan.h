@@ -10,7 +10,7 @@
 
 #include "api/files/files.h"
 
-#define S3_UPLOAD_PREFIX FILES_OWN_PREFIX "parts-"
+#define S3_UPLOAD_PREFIX FILES_INTERNAL_PREFIX "parts-"
 
 struct s3_scanned {
 	char *path;

@@ -4,15 +4,15 @@
 
 #include "api/s3/conditions.h"
 
-static struct s3_copy *copy_of(struct visit *v)
+static struct s3_copy *copy_of(struct api_request *req)
 {
-	return s3_of(v)->state;
+	return s3_of(req)->state;
 }
 
-static void on_source_meta(struct visit *v, int code)
+static void on_source_meta(struct api_request *req, int code)
 {
-	struct s3_visit *s = s3_of(v);
-	struct s3_copy *c = copy_of(v);
+	struct s3_request *s = s3_of(req);
+	struct s3_copy *c = copy_of(req);
 	const struct attr *attr = &c->source->attr;
 	const struct s3_conditions conditions = {
 		s3_header(s, "x-amz-copy-source-if-match"),
@@ -27,38 +27,38 @@ static void on_source_meta(struct visit *v, int code)
 					 attr->mtime_ns) != S3_MET)
 		code = s3_refuse(s, S3_PreconditionFailed,
 				 "a condition does not hold for the source");
-	c->done(v, code);
+	c->done(req, code);
 }
 
-static void on_source_found(struct visit *v, int code,
+static void on_source_found(struct api_request *req, int code,
 			    const struct files_found *f)
 {
-	struct s3_copy *c = copy_of(v);
+	struct s3_copy *c = copy_of(req);
 
 	c->source = f;
 	if (code)
-		c->done(v, code);
+		c->done(req, code);
 	else
-		s3_meta_load(s3_of(v), &f->attr, &c->source_meta,
+		s3_meta_load(s3_of(req), &f->attr, &c->source_meta,
 			     on_source_meta);
 }
 
-static void on_source_located(struct visit *v, int code)
+static void on_source_located(struct api_request *req, int code)
 {
-	struct s3_copy *c = copy_of(v);
+	struct s3_copy *c = copy_of(req);
 
 	if (code) {
-		c->done(v, code);
+		c->done(req, code);
 		return;
 	}
-	v->to = s3_of(v)->at.path;
-	v->path = c->place.path;
-	s3_find(s3_of(v), &c->place, R_OK, on_source_found);
+	req->to = s3_of(req)->at.path;
+	req->path = c->place.path;
+	s3_find(s3_of(req), &c->place, R_OK, on_source_found);
 }
 
-void s3_copy_find_source(struct s3_copy *c, visit_fn done)
+void s3_copy_find_source(struct s3_copy *c, api_request_fn done)
 {
-	struct s3_visit *s = c->w.visit;
+	struct s3_request *s = c->w.request;
 
 	c->done = done;
 	s3_locate_source(s, s3_header(s, "x-amz-copy-source"), &c->place,

@@ -13,12 +13,12 @@ struct s3_copy {
 
 	/* private */
 	struct s3_place place;
-	visit_fn done;
+	api_request_fn done;
 };
 
 /* Finds what x-amz-copy-source names, if the user may read it and the fields
  * x-amz-copy-source-if-* hold. */
-void s3_copy_find_source(struct s3_copy *c, visit_fn done);
+void s3_copy_find_source(struct s3_copy *c, api_request_fn done);
 
 /* Answers with the ETag, time and checksum of the copy, which has w.meta. */
 void s3_copy_answer(struct s3_copy *c, const struct attr *copy,

@@ -42,10 +42,10 @@ static void tags_add(struct tags *tags, struct http_pair tag)
 }
 
 /* False: one has a NUL. */
-static bool tags_decode(struct s3_visit *s, const char *encoded,
+static bool tags_decode(struct s3_request *s, const char *encoded,
 			struct tags *tags)
 {
-	char *rest = visit_own(&s->v, mem_str(encoded)), *key, *value;
+	char *rest = api_request_own(&s->base, mem_str(encoded)), *key, *value;
 
 	while ((value = strsep(&rest, "&"))) {
 		if (!value[0])
@@ -68,7 +68,7 @@ static size_t characters_of(const char *utf8)
 	return n;
 }
 
-static int tags_check(struct s3_visit *s, const struct tags *tags)
+static int tags_check(struct s3_request *s, const struct tags *tags)
 {
 	const size_t most = s->at.key[0] ? OBJECT_TAGS_MAX : BUCKET_TAGS_MAX;
 	const struct http_pair *tag, *other;
@@ -95,7 +95,7 @@ static int tags_check(struct s3_visit *s, const struct tags *tags)
 }
 
 /* It lives with the visit.  NULL: there are none. */
-static const char *tags_encode(struct s3_visit *s, const struct tags *tags)
+static const char *tags_encode(struct s3_request *s, const struct tags *tags)
 {
 	const struct http_pair *tag;
 	struct text t = { 0 };
@@ -106,10 +106,10 @@ static const char *tags_encode(struct s3_visit *s, const struct tags *tags)
 		text_add(&t, "=");
 		text_encode(&t, tag->value, strlen(tag->value), false);
 	}
-	return visit_own(&s->v, t.at);
+	return api_request_own(&s->base, t.at);
 }
 
-int s3_tags_of_request(struct s3_visit *s, struct s3_meta *m)
+int s3_tags_of_request(struct s3_request *s, struct s3_meta *m)
 {
 	const char *field = s3_header(s, "x-amz-tagging");
 	struct tags tags = { 0 };
@@ -126,15 +126,15 @@ int s3_tags_of_request(struct s3_visit *s, struct s3_meta *m)
 
 /* ---- the operations ---- */
 
-static struct tagging *tagging_of(struct visit *v)
+static struct tagging *tagging_of(struct api_request *req)
 {
-	return s3_of(v)->state;
+	return s3_of(req)->state;
 }
 
-static void on_tags_loaded(struct visit *v, int code)
+static void on_tags_loaded(struct api_request *req, int code)
 {
-	struct s3_visit *s = s3_of(v);
-	struct tagging *g = tagging_of(v);
+	struct s3_request *s = s3_of(req);
+	struct tagging *g = tagging_of(req);
 	const char *encoded = s3_meta_get(&g->w.meta, S3_META_TAGS);
 	struct text t = { 0 };
 	size_t i;
@@ -158,62 +158,64 @@ static void on_tags_loaded(struct visit *v, int code)
 	s3_answer_xml(s, &t, "Tagging");
 }
 
-static void on_readable(struct visit *v, int code, const struct files_found *f)
+static void on_readable(struct api_request *req, int code,
+			const struct files_found *f)
 {
 	if (code)
-		s3_fail_code(s3_of(v), code);
+		s3_fail_code(s3_of(req), code);
 	else
-		s3_meta_load(s3_of(v), &f->attr, &s3_write_of(v)->meta,
+		s3_meta_load(s3_of(req), &f->attr, &s3_write_of(req)->meta,
 			     on_tags_loaded);
 }
 
-void s3_get_tagging(struct s3_visit *s)
+void s3_get_tagging(struct s3_request *s)
 {
 	s3_write_begin(s, sizeof(struct tagging));
 	s3_find_target(s, R_OK, on_readable);
 }
 
-static void on_tagged(struct visit *v, int code)
+static void on_tagged(struct api_request *req, int code)
 {
-	if (tagging_of(v)->has_set && s3_of(v)->at.key[0])
-		s3_write_end_ok(v, code);
+	if (tagging_of(req)->has_set && s3_of(req)->at.key[0])
+		s3_write_end_ok(req, code);
 	else
-		s3_write_end_no_content(v, code);
+		s3_write_end_no_content(req, code);
 }
 
-static void on_old_meta(struct visit *v, int code)
+static void on_old_meta(struct api_request *req, int code)
 {
-	struct tagging *g = tagging_of(v);
+	struct tagging *g = tagging_of(req);
 
 	if (code) {
-		on_tagged(v, code);
+		on_tagged(req, code);
 		return;
 	}
-	s3_meta_set(s3_of(v), &g->w.meta, S3_META_TAGS, g->encoded);
+	s3_meta_set(s3_of(req), &g->w.meta, S3_META_TAGS, g->encoded);
 	s3_write_annotate(&g->w, g->attr, on_tagged);
 }
 
-static void on_writable(struct visit *v, int code, const struct files_found *f)
+static void on_writable(struct api_request *req, int code,
+			const struct files_found *f)
 {
-	struct tagging *g = tagging_of(v);
+	struct tagging *g = tagging_of(req);
 
 	if (code) {
-		on_tagged(v, code);
+		on_tagged(req, code);
 		return;
 	}
 	g->attr = &f->attr;
-	s3_meta_load(s3_of(v), g->attr, &g->w.meta, on_old_meta);
+	s3_meta_load(s3_of(req), g->attr, &g->w.meta, on_old_meta);
 }
 
 static void on_tag_element(void *owner, const struct xml_element *e)
 {
 	struct tagging *g = owner;
-	struct visit *v = &g->w.visit->v;
+	struct api_request *req = &g->w.request->base;
 
 	if (strcmp(e->path, "Tagging/TagSet/Tag/Key") == 0) {
-		g->tag.name = visit_own(v, mem_str(e->text));
+		g->tag.name = api_request_own(req, mem_str(e->text));
 	} else if (strcmp(e->path, "Tagging/TagSet/Tag/Value") == 0) {
-		g->tag.value = visit_own(v, mem_str(e->text));
+		g->tag.value = api_request_own(req, mem_str(e->text));
 	} else if (strcmp(e->path, "Tagging/TagSet/Tag") == 0) {
 		tags_add(&g->tags, g->tag);
 		g->tag = (struct http_pair){ 0 };
@@ -222,30 +224,30 @@ static void on_tag_element(void *owner, const struct xml_element *e)
 	}
 }
 
-static void on_tags_read(struct visit *v, int code)
+static void on_tags_read(struct api_request *req, int code)
 {
-	struct s3_visit *s = s3_of(v);
-	struct tagging *g = tagging_of(v);
+	struct s3_request *s = s3_of(req);
+	struct tagging *g = tagging_of(req);
 
 	if (!code && !g->has_set)
 		code = s3_refuse(s, S3_MalformedXML, "there is no <TagSet>");
 	if (!code)
 		code = tags_check(s, &g->tags);
 	if (code) {
-		on_tagged(v, code);
+		on_tagged(req, code);
 		return;
 	}
 	g->encoded = tags_encode(s, &g->tags);
 	s3_find_target(s, W_OK, on_writable);
 }
 
-void s3_put_tagging(struct s3_visit *s)
+void s3_put_tagging(struct s3_request *s)
 {
 	s3_read_xml(s3_write_begin(s, sizeof(struct tagging)), DOCUMENT_MAX,
 		    false, on_tag_element, on_tags_read);
 }
 
-void s3_delete_tagging(struct s3_visit *s)
+void s3_delete_tagging(struct s3_request *s)
 {
 	s3_write_begin(s, sizeof(struct tagging));
 	s3_find_target(s, W_OK, on_writable);

@@ -26,16 +26,16 @@ static const struct {
 	{ "x-amz-website-redirect-location", "buckets are no web sites" },
 };
 
-static void write_close(struct s3_visit *s)
+static void write_close(struct s3_request *s)
 {
 	s3_payload_close(&((struct s3_write *)s->state)->payload);
 }
 
-void *s3_write_begin(struct s3_visit *s, size_t size)
+void *s3_write_begin(struct s3_request *s, size_t size)
 {
 	struct s3_write *w = s3_state(s, size);
 
-	w->visit = s;
+	w->request = s;
 	s->close = write_close;
 	return w;
 }
@@ -54,9 +54,9 @@ static bool is_unknown_checksum(const char *name)
 	       strcasecmp(rest, "type") != 0 && strcasecmp(rest, "mode") != 0;
 }
 
-static int write_check_fields(struct s3_visit *s, const struct http_pair *p)
+static int write_check_fields(struct s3_request *s, const struct http_pair *p)
 {
-	const char *if_match = s3_write_of(&s->v)->if_match;
+	const char *if_match = s3_write_of(&s->base)->if_match;
 	size_t i;
 
 	for (; p->name; p++) {
@@ -79,7 +79,7 @@ static int write_check_fields(struct s3_visit *s, const struct http_pair *p)
 
 int s3_write_check(struct s3_write *w)
 {
-	struct s3_visit *s = w->visit;
+	struct s3_request *s = w->request;
 	const char *none_match = s3_header(s, "If-None-Match");
 	const char *class = s3_header(s, "x-amz-storage-class");
 
@@ -90,8 +90,8 @@ int s3_write_check(struct s3_write *w)
 	if (class && class[0] && strcmp(class, "STANDARD") != 0)
 		return s3_refuse(s, S3_InvalidStorageClass,
 				 "the only storage class is STANDARD");
-	if (write_check_fields(s, s->v.head.fields) ||
-	    write_check_fields(s, s->v.head.arguments))
+	if (write_check_fields(s, s->base.head.fields) ||
+	    write_check_fields(s, s->base.head.arguments))
 		return -EBADMSG;
 	w->is_private = s3_acl_is_private(s);
 	return s3_acl_check(s);
@@ -99,10 +99,10 @@ int s3_write_check(struct s3_write *w)
 
 int s3_write_check_matching(struct s3_write *w)
 {
-	w->if_match = s3_header(w->visit, "If-Match");
-	if (w->if_match && s3_header(w->visit, "If-None-Match"))
+	w->if_match = s3_header(w->request, "If-Match");
+	if (w->if_match && s3_header(w->request, "If-None-Match"))
 		return s3_refuse(
-			w->visit, S3_NotImplemented,
+			w->request, S3_NotImplemented,
 			"a write takes If-Match or If-None-Match, not both");
 	return s3_write_check(w);
 }
@@ -123,11 +123,11 @@ struct upload_options s3_write_options(const struct s3_write *w,
 
 int s3_write_algorithm(struct s3_write *w, enum s3_algorithm *out)
 {
-	const char *name = s3_header(w->visit, "x-amz-checksum-algorithm");
+	const char *name = s3_header(w->request, "x-amz-checksum-algorithm");
 
 	*out = name ? s3_checksum_named(name) : S3_NO_DIGEST;
 	if (name && !*out)
-		return s3_refuse(w->visit, S3_InvalidRequest,
+		return s3_refuse(w->request, S3_InvalidRequest,
 				 "the checksum %s is not known", name);
 	return 0;
 }
@@ -136,42 +136,44 @@ static void on_later(struct task *t)
 {
 	struct s3_write *w = container_of(t, struct s3_write, later);
 
-	w->done(&w->visit->v, 0);
+	w->done(&w->request->base, 0);
 }
 
-void s3_write_later(struct s3_write *w, visit_fn next)
+void s3_write_later(struct s3_write *w, api_request_fn next)
 {
 	w->done = next;
-	loop_post(w->visit->v.api->loop, &w->later, on_later);
+	loop_post(w->request->base.api->loop, &w->later, on_later);
 }
 
-void s3_find_target(struct s3_visit *s, unsigned access, files_found_fn done)
+void s3_find_target(struct s3_request *s, unsigned access, files_found_fn done)
 {
-	const struct search bucket = { .path = s->at.top, .access = access };
+	const struct files_query bucket = { .path = s->at.top,
+					    .access = access };
 
 	if (s->at.key[0])
 		s3_find(s, &s->at, access, done);
 	else
-		files_find(&s->v, &bucket, done);
+		files_find(&s->base, &bucket, done);
 }
 
-static void on_annotated(struct visit *v, int code,
+static void on_annotated(struct api_request *req, int code,
 			 const void *reply ATTR_UNUSED)
 {
-	s3_write_of(v)->done(v, code);
+	s3_write_of(req)->done(req, code);
 }
 
 /* By its id, so that an object which has taken its place keeps its own. */
 void s3_write_annotate(struct s3_write *w, const struct attr *version,
-		       visit_fn done)
+		       api_request_fn done)
 {
 	w->done = done;
-	w->visit->v.changes = true;
-	visit_run(&w->visit->v,
-		  client_set_xattr((struct client_at){ version->id, "" },
-				   s3_meta_pack(w->visit, &w->meta, version),
-				   XATTR_ANYHOW),
-		  on_annotated);
+	w->request->base.changes = true;
+	api_request_run(
+		&w->request->base,
+		client_set_xattr((struct client_at){ version->id, "" },
+				 s3_meta_pack(w->request, &w->meta, version),
+				 XATTR_ANYHOW),
+		on_annotated);
 }
 
 enum s3_algorithm s3_meta_algorithm(const struct s3_meta *m)
@@ -184,16 +186,17 @@ enum s3_algorithm s3_meta_algorithm(const struct s3_meta *m)
 	return S3_NO_DIGEST;
 }
 
-void s3_checksum_to_field(struct s3_visit *s, const struct s3_meta *m)
+void s3_checksum_to_field(struct s3_request *s, const struct s3_meta *m)
 {
 	const enum s3_algorithm a = s3_meta_algorithm(m);
 	const char *type = s3_meta_get(m, S3_META_CHECKSUM_TYPE);
 
 	if (a)
-		visit_field(&s->v, s3_algorithm_field(a), "%s",
-			    s3_meta_get(m, s3_algorithm_field(a)));
+		api_response_header(&s->base, s3_algorithm_field(a), "%s",
+				    s3_meta_get(m, s3_algorithm_field(a)));
 	if (type)
-		visit_field(&s->v, S3_META_CHECKSUM_TYPE, "%s", type);
+		api_response_header(&s->base, S3_META_CHECKSUM_TYPE, "%s",
+				    type);
 }
 
 void s3_checksum_to_xml(struct text *t, const struct s3_meta *m)

@@ -34,7 +34,7 @@ struct s3_store {
 
 /* The state of each of these operations begins with one. */
 struct s3_write {
-	struct s3_visit *visit;
+	struct s3_request *request;
 	struct s3_meta meta;     /* of what is made */
 	enum upload_how how;     /* by If-None-Match */
 	bool is_private;         /* by x-amz-acl */
@@ -44,20 +44,20 @@ struct s3_write {
 	struct s3_payload payload;
 
 	/* private */
-	visit_fn done, match_done;
+	api_request_fn done, match_done;
 	struct s3_store store;
-	struct upload *upload;
+	struct api_upload *upload;
 	xml_element_fn on_element;
 	struct task later;
 	struct s3_patience *patience;
 };
 
 /* s3_state(), for a struct that begins with a struct s3_write. */
-void *s3_write_begin(struct s3_visit *s, size_t size);
+void *s3_write_begin(struct s3_request *s, size_t size);
 
-static inline struct s3_write *s3_write_of(struct visit *v)
+static inline struct s3_write *s3_write_of(struct api_request *req)
 {
-	return s3_of(v)->state;
+	return s3_of(req)->state;
 }
 
 /* Refuses a request that asks for what cannot be honoured, such as encryption
@@ -75,19 +75,19 @@ int s3_write_algorithm(struct s3_write *w, enum s3_algorithm *out);
 
 /* Calls `next` from a task of its own, so that a long row of steps which end at
  * once takes no stack. */
-void s3_write_later(struct s3_write *w, visit_fn next);
+void s3_write_later(struct s3_write *w, api_request_fn next);
 
 /* Finds the request's object, or the directory of its bucket if it has no key.
  */
-void s3_find_target(struct s3_visit *s, unsigned access, files_found_fn done);
+void s3_find_target(struct s3_request *s, unsigned access, files_found_fn done);
 
 /* Gives w->meta to a version that is there.  No permission is checked. */
 void s3_write_annotate(struct s3_write *w, const struct attr *version,
-		       visit_fn done);
+		       api_request_fn done);
 
 /* The checksum that `m` has, as a header field and as an element. */
 enum s3_algorithm s3_meta_algorithm(const struct s3_meta *m);
-void s3_checksum_to_field(struct s3_visit *s, const struct s3_meta *m);
+void s3_checksum_to_field(struct s3_request *s, const struct s3_meta *m);
 void s3_checksum_to_xml(struct text *t, const struct s3_meta *m);
 
 /*
@@ -96,11 +96,11 @@ void s3_checksum_to_xml(struct text *t, const struct s3_meta *m);
 
 /* Compares the ETag of a version with a list of them, and sets w->matched. */
 void s3_match_version(struct s3_write *w, const struct attr *found,
-		      const char *etags, visit_fn done);
+		      const char *etags, api_request_fn done);
 /* The same for the request's object and w->if_match, if there is one. */
-void s3_match_target(struct s3_write *w, visit_fn done);
+void s3_match_target(struct s3_write *w, api_request_fn done);
 /* The refusal for an object that has changed since. */
-int s3_match_failed(struct s3_visit *s);
+int s3_match_failed(struct s3_request *s);
 
 /*
  * Bodies (body.c).
@@ -109,11 +109,12 @@ int s3_match_failed(struct s3_visit *s);
 /* Reads a body of up to `limit` bytes and verifies it.  Then it tells w of its
  * elements, if it is not empty.  `without_checksum`: as in the terms. */
 void s3_read_xml(struct s3_write *w, size_t limit, bool without_checksum,
-		 xml_element_fn on_element, visit_fn done);
+		 xml_element_fn on_element, api_request_fn done);
 
 /* Makes a file with w->meta, to which it adds the ETag and the checksum.  All
  * is verified before anybody sees the file.  `store` is copied. */
-void s3_store(struct s3_write *w, const struct s3_store *store, visit_fn done);
+void s3_store(struct s3_write *w, const struct s3_store *store,
+	      api_request_fn done);
 
 /* Of the file that s3_store() has made. */
 static inline const struct attr *s3_stored(const struct s3_write *w)
@@ -122,7 +123,8 @@ static inline const struct attr *s3_stored(const struct s3_write *w)
 }
 
 /* An upload_annotate_fn that gives w->meta. */
-struct xattr s3_annotate_upload(struct visit *v, const struct attr *version);
+struct xattr s3_annotate_upload(struct api_request *req,
+				const struct attr *version);
 
 /*
  * Answers (patience.c).
@@ -137,6 +139,6 @@ void s3_write_keep_waiting(struct s3_write *w);
 void s3_write_answer(struct s3_write *w, struct text *t, const char *root);
 void s3_write_fail(struct s3_write *w, int code);
 
-/* A visit_fn that ends an operation without a body, with 200 or 204. */
-void s3_write_end_ok(struct visit *v, int code);
-void s3_write_end_no_content(struct visit *v, int code);
+/* A api_request_fn that ends an operation without a body, with 200 or 204. */
+void s3_write_end_ok(struct api_request *req, int code);
+void s3_write_end_no_content(struct api_request *req, int code);

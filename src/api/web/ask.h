@@ -1,7 +1,7 @@
 /* Calls to any process of the cluster that end in time, whoever hangs. */
 #pragma once
 
-#include "api/visit/api.h"
+#include "api/request/api.h"
 #include "client/operations.h"
 #include "show/json.h"
 

@@ -16,13 +16,13 @@
 #define JOBS_OF_CLUSTER 10
 #define JOBS_MOST       1000
 
-static bool is_admin(const struct request *r)
+static bool is_admin(const struct web_request *r)
 {
-	return r->visit.user->rights & USER_ADMIN;
+	return r->base.user->rights & USER_ADMIN;
 }
 
 /* Its error may name any file below its path, as logs do. */
-static json_t *job_json(const struct request *r, const struct job_info *j)
+static json_t *job_json(const struct web_request *r, const struct job_info *j)
 {
 	json_t *o = json_object();
 
@@ -54,7 +54,7 @@ static int compare_jobs(const void *a, const void *b)
 	return order ? order : (x->id < y->id) - (x->id > y->id);
 }
 
-static void put_jobs(struct request *r, const schema_job_info_array *jobs,
+static void put_jobs(struct web_request *r, const schema_job_info_array *jobs,
 		     size_t most)
 {
 	struct job_info *sorted = mem_array(jobs->n + 1, sizeof(*sorted));
@@ -77,22 +77,22 @@ static void on_jobs(void *arg, int code, const void *reply,
 {
 	static const char *const lists[] = { "jobs", NULL };
 	const struct jobs_reply *jobs = reply;
-	struct request *r = arg;
+	struct web_request *r = arg;
 
 	if (code) {
-		r->visit.err = *err;
-		request_fail(r, code);
+		r->base.err = *err;
+		web_fail(r, code);
 		return;
 	}
 	put_jobs(r, &jobs->jobs, JOBS_MOST);
 	veil_and_answer(r, lists);
 }
 
-void route_jobs(struct request *r)
+void route_jobs(struct web_request *r)
 {
 	uint64_t id = 0;
 
-	if (request_number(r, "id", INT64_MAX, &id))
+	if (web_number_parameter(r, "id", INT64_MAX, &id))
 		ask(r->web->api, (struct whom){ 0 }, client_jobs(id), on_jobs,
 		    r);
 }
@@ -104,7 +104,7 @@ static void on_cluster_jobs(void *arg, int code, const void *reply,
 					     NULL };
 	const schema_job_info_array none = { NULL, 0 };
 	const struct jobs_reply *jobs = reply;
-	struct request *r = arg;
+	struct web_request *r = arg;
 
 	if (code)
 		web_add_missing(json_object_get(r->doc, "missing"), "master",
@@ -113,13 +113,13 @@ static void on_cluster_jobs(void *arg, int code, const void *reply,
 	veil_and_answer(r, lists);
 }
 
-static void on_survey(struct request *r, json_t *result)
+static void on_survey(struct web_request *r, json_t *result)
 {
 	json_t *warnings = json_object_get(result, "warnings");
 
 	if (!result) {
-		request_refuse(r, 503, "%s; `acached admin doctor` says more",
-			       visit_printf(&r->visit, "%s", r->visit.err.msg));
+		web_refuse(r, 503, "%s; `acached admin doctor` says more",
+			   api_request_printf(&r->base, "%s", r->base.err.msg));
 		return;
 	}
 	json_object_update(r->doc, result);
@@ -135,7 +135,7 @@ static void on_survey(struct request *r, json_t *result)
 	    r);
 }
 
-void route_cluster(struct request *r)
+void route_cluster(struct web_request *r)
 {
 	survey_get(r, on_survey);
 }

@@ -29,8 +29,8 @@ static void put_name(json_t *o, const char *key, const char *name)
 }
 
 /* Adds what `fs ls` tells to people only. */
-static json_t *with_names(struct request *r, json_t *o, const struct attr *a,
-			  const char *path)
+static json_t *with_names(struct web_request *r, json_t *o,
+			  const struct attr *a, const char *path)
 {
 	struct users *users = r->web->api->users;
 	char mode[11];
@@ -45,16 +45,16 @@ static json_t *with_names(struct request *r, json_t *o, const struct attr *a,
 
 static bool is_own(const schema_bytes *name)
 {
-	const size_t len = strlen(FILES_OWN_PREFIX);
+	const size_t len = strlen(FILES_INTERNAL_PREFIX);
 
 	return name->len >= len &&
-	       memcmp(name->ptr, FILES_OWN_PREFIX, len) == 0;
+	       memcmp(name->ptr, FILES_INTERNAL_PREFIX, len) == 0;
 }
 
-static void on_page(struct visit *v, int code, const void *reply);
+static void on_page(struct api_request *req, int code, const void *reply);
 
 /* `after` is NULL for the first. */
-static void ask_page(struct request *r, const char *after)
+static void ask_page(struct web_request *r, const char *after)
 {
 	const struct client_list list = { .id = r->directory,
 					  .after_name = after,
@@ -62,23 +62,23 @@ static void ask_page(struct request *r, const char *after)
 					  .limit = (uint32_t)r->limit,
 					  .rules = true };
 
-	visit_run(&r->visit, client_list(&list), on_page);
+	api_request_run(&r->base, client_list(&list), on_page);
 }
 
 /* The faces' own names are not told as "next" either, so a page that has no
  * others is passed over. */
-static void on_page(struct visit *v, int code, const void *reply)
+static void on_page(struct api_request *req, int code, const void *reply)
 {
 	const struct list_reply *page = reply;
 	const struct rules none = { 0 };
-	struct request *r = request_of(v);
+	struct web_request *r = web_request_of(req);
 	const struct dirent *e = NULL, *told = NULL;
 	json_t *all;
 	char *path;
 	size_t i;
 
 	if (code) {
-		request_fail(r, code);
+		web_fail(r, code);
 		return;
 	}
 	all = json_array();
@@ -87,7 +87,7 @@ static void on_page(struct visit *v, int code, const void *reply)
 		if (is_own(&e->name))
 			continue;
 		told = e;
-		path = mem_printf("%s/%.*s", v->path[1] ? v->path : "",
+		path = mem_printf("%s/%.*s", req->path[1] ? req->path : "",
 				  (int)e->name.len, (const char *)e->name.ptr);
 		json_array_append_new(
 			all, with_names(r,
@@ -100,7 +100,7 @@ static void on_page(struct visit *v, int code, const void *reply)
 		free(path);
 	}
 	json_object_set_new(r->doc, "entries", all);
-	if (e && !told && page->more && !visit_is_abandoned(v)) {
+	if (e && !told && page->more && !api_request_is_abandoned(req)) {
 		path = mem_strn(e->name.ptr, e->name.len);
 		ask_page(r, path);
 		free(path);
@@ -109,22 +109,22 @@ static void on_page(struct visit *v, int code, const void *reply)
 	json_object_set_new(r->doc, "next",
 			    told && page->more ? TEXT_JSON(told->name)
 					       : json_null());
-	request_answer(r);
+	web_respond(r);
 }
 
-static void list_directory(struct visit *v, int code,
+static void list_directory(struct api_request *req, int code,
 			   const struct files_found *found)
 {
-	struct request *r = request_of(v);
-	const char *after = request_word(r, "after");
+	struct web_request *r = web_request_of(req);
+	const char *after = web_parameter(r, "after");
 
 	if (code) {
-		request_fail(r, code);
+		web_fail(r, code);
 		return;
 	}
 	r->directory = found->attr.id;
 	r->limit = PAGE_USUAL;
-	if (!request_number(r, "limit", PAGE_MOST, &r->limit))
+	if (!web_number_parameter(r, "limit", PAGE_MOST, &r->limit))
 		return;
 	json_object_set_new(r->doc, "after",
 			    after ? text_json(after, strlen(after))
@@ -133,97 +133,100 @@ static void list_directory(struct visit *v, int code,
 	ask_page(r, after);
 }
 
-static void on_stat(struct visit *v, int code, const void *reply)
+static void on_stat(struct api_request *req, int code, const void *reply)
 {
-	const struct search listing = { .path = v->path,
-					.access = R_OK | X_OK };
+	const struct files_query listing = { .path = req->path,
+					     .access = R_OK | X_OK };
 	const struct stat_reply *stat = reply;
-	struct request *r = request_of(v);
+	struct web_request *r = web_request_of(req);
 
 	if (code) {
-		request_fail(r, code);
+		web_fail(r, code);
 		return;
 	}
 	json_object_set_new(
 		r->doc, "entry",
-		with_names(r, stat_json(stat), &stat->attr, v->path));
+		with_names(r, stat_json(stat), &stat->attr, req->path));
 	if (S_ISDIR(stat->attr.mode))
-		files_find(v, &listing, list_directory);
+		files_find(req, &listing, list_directory);
 	else
-		request_answer(r);
+		web_respond(r);
 }
 
-static void on_found(struct visit *v, int code, const struct files_found *found)
+static void on_found(struct api_request *req, int code,
+		     const struct files_found *found)
 {
 	if (code) {
-		request_fail(request_of(v), code);
+		web_fail(web_request_of(req), code);
 		return;
 	}
-	v->path = found->path;
-	visit_run(v, client_stat(found->path, false), on_stat);
+	req->path = found->path;
+	api_request_run(req, client_stat(found->path, false), on_stat);
 }
 
-void route_files(struct request *r)
+void route_files(struct web_request *r)
 {
-	const char *path = request_word(r, "path");
+	const char *path = web_parameter(r, "path");
 
-	r->visit.path = path ? path : "/";
-	files_find(&r->visit, &(struct search){ .path = r->visit.path },
+	r->base.path = path ? path : "/";
+	files_find(&r->base, &(struct files_query){ .path = r->base.path },
 		   on_found);
 }
 
 /* ---- downloads ---- */
 
 /* Whatever the file has in it, a browser saves it and does not show it. */
-static void on_begins(struct visit *v)
+static void on_begins(struct api_request *req)
 {
-	const char *name = strrchr(v->path, '/') + 1;
+	const char *name = strrchr(req->path, '/') + 1;
 	struct text encoded = { 0 };
 
 	text_encode(&encoded, name, strlen(name), false);
-	request_guard(request_of(v), true);
-	visit_field(v, "Content-Disposition", "attachment; filename*=UTF-8''%s",
-		    encoded.at);
+	web_add_security_headers(web_request_of(req), true);
+	api_response_header(req, "Content-Disposition",
+			    "attachment; filename*=UTF-8''%s", encoded.at);
 	text_close(&encoded);
 }
 
-static void on_failed(struct visit *v, int code)
+static void on_failed(struct api_request *req, int code)
 {
-	struct request *r = request_of(v);
+	struct web_request *r = web_request_of(req);
 
 	if (code == -ESTALE && ++r->tries < DOWNLOAD_TRIES)
 		route_download(r);
 	else
-		request_fail(r, code);
+		web_fail(r, code);
 }
 
-static void on_file(struct visit *v, int code, const struct files_found *found)
+static void on_file(struct api_request *req, int code,
+		    const struct files_found *found)
 {
 	if (!code && !S_ISREG(found->attr.mode))
-		code = err_set(&v->err, -EISDIR, "%s is no file", found->path);
+		code = err_set(&req->err, -EISDIR, "%s is no file",
+			       found->path);
 	if (code) {
-		request_fail(request_of(v), code);
+		web_fail(web_request_of(req), code);
 		return;
 	}
-	v->path = found->path;
-	download_start(v, &(struct download){
-				  .attr = &found->attr,
-				  .len = found->attr.length,
-				  .status = 200,
-				  .type = "application/octet-stream",
-				  .begins = on_begins,
-				  .failed = on_failed,
-			  });
+	req->path = found->path;
+	download_start(req, &(struct download_options){
+				    .attr = &found->attr,
+				    .len = found->attr.length,
+				    .status = 200,
+				    .type = "application/octet-stream",
+				    .begins = on_begins,
+				    .failed = on_failed,
+			    });
 }
 
-void route_download(struct request *r)
+void route_download(struct web_request *r)
 {
-	const struct search search = { .path = request_word(r, "path"),
-				       .access = R_OK };
+	const struct files_query search = { .path = web_parameter(r, "path"),
+					    .access = R_OK };
 
-	r->visit.path = search.path;
+	r->base.path = search.path;
 	if (search.path)
-		files_find(&r->visit, &search, on_file);
+		files_find(&r->base, &search, on_file);
 	else
-		request_refuse(r, 400, "want a path");
+		web_refuse(r, 400, "want a path");
 }

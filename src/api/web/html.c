@@ -46,10 +46,11 @@ bool html_is(const json_t *object, const char *path, const char *word)
 
 bool html_has(const json_t *object, const char *path)
 {
-	const json_t *v = html_get(object, path);
+	const json_t *value = html_get(object, path);
 
-	return json_is_true(v) || json_is_object(v) || json_array_size(v) ||
-	       json_string_length(v) || json_number_value(v) > 0;
+	return json_is_true(value) || json_is_object(value) ||
+	       json_array_size(value) || json_string_length(value) ||
+	       json_number_value(value) > 0;
 }
 
 /* ---- how values are shown ---- */

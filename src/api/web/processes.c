@@ -24,7 +24,7 @@
 
 /* The search for the process that a request names. */
 struct choice {
-	struct request *request;
+	struct web_request *request;
 	const char *name;
 	void (*chosen)(struct choice *c);
 	struct task task;
@@ -51,7 +51,7 @@ static void offer(struct choice *c, const char *name, struct whom whom)
 static void offer_cluster(struct choice *c, const json_t *survey)
 {
 	const json_t *masters = json_object_get(survey, "masters");
-	struct visit *v = &c->request->visit;
+	struct api_request *req = &c->request->base;
 	struct whom whom;
 	json_t *one;
 	size_t i;
@@ -60,17 +60,19 @@ static void offer_cluster(struct choice *c, const json_t *survey)
 	json_array_foreach (masters, i, one) {
 		if (json_array_size(masters) == 1)
 			break;
-		whom = (struct whom){ .address = visit_printf(
-					      v, "%s",
+		whom = (struct whom){ .address = api_request_printf(
+					      req, "%s",
 					      json_string_value(json_object_get(
 						      one, "address"))) };
-		offer(c, visit_printf(v, "master:%s", whom.address), whom);
+		offer(c, api_request_printf(req, "master:%s", whom.address),
+		      whom);
 	}
 	json_array_foreach (json_object_get(survey, "workers"), i, one) {
 		whom = (struct whom){ .worker = (uint32_t)json_integer_value(
 					      json_object_get(one, "id")) };
 		if (json_is_true(json_object_get(one, "live")))
-			offer(c, visit_printf(v, "worker:%u", whom.worker),
+			offer(c,
+			      api_request_printf(req, "worker:%u", whom.worker),
 			      whom);
 	}
 }
@@ -78,11 +80,12 @@ static void offer_cluster(struct choice *c, const json_t *survey)
 static void offer_folder(struct choice *c, const char *name, const char *folder)
 {
 	offer(c, name,
-	      (struct whom){ .address = visit_printf(&c->request->visit,
-						     "unix:%s/sock", folder) });
+	      (struct whom){ .address = api_request_printf(&c->request->base,
+							   "unix:%s/sock",
+							   folder) });
 }
 
-static void on_survey(struct request *r, json_t *result)
+static void on_survey(struct web_request *r, json_t *result)
 {
 	struct choice *c = r->choice;
 	const struct node_role *role;
@@ -94,8 +97,8 @@ static void on_survey(struct request *r, json_t *result)
 	for (role = c->node.roles; role < c->node.roles + c->node.n; role++) {
 		if (role->runs && role->mountpoint)
 			offer_folder(c,
-				     visit_printf(&r->visit, "fuse:%s",
-						  role->mountpoint),
+				     api_request_printf(&r->base, "fuse:%s",
+							role->mountpoint),
 				     role->folder);
 		else if (role->runs && !result &&
 			 strcmp(role->name, "worker") == 0)
@@ -109,12 +112,12 @@ static void on_survey(struct request *r, json_t *result)
 		json_object_set(r->doc, "processes", c->names);
 	json_decref(c->names);
 	if (!c->found) {
-		request_refuse(r, result ? 404 : 503, "%s: %s", c->name,
-			       result ? "there is no such process"
-				      : "no master says where that is");
+		web_refuse(r, result ? 404 : 503, "%s: %s", c->name,
+			   result ? "there is no such process"
+				  : "no master says where that is");
 		return;
 	}
-	r->visit.err = (struct err){ 0 };
+	r->base.err = (struct err){ 0 };
 	json_object_set_new(r->doc, "process",
 			    text_json(c->name, strlen(c->name)));
 	c->chosen(c);
@@ -134,14 +137,14 @@ static void on_node(struct task *t)
 	survey_get(container_of(t, struct choice, task)->request, on_survey);
 }
 
-static void choose(struct request *r, void (*chosen)(struct choice *c))
+static void choose(struct web_request *r, void (*chosen)(struct choice *c))
 {
-	struct choice *c = visit_own(&r->visit, mem_alloc(sizeof(*c)));
+	struct choice *c = api_request_own(&r->base, mem_alloc(sizeof(*c)));
 	struct api *api = r->web->api;
 
 	r->choice = c;
 	c->request = r;
-	c->name = request_word(r, "process");
+	c->name = web_parameter(r, "process");
 	c->chosen = chosen;
 	workpool_submit(api->pool, api->loop, &c->task, read_node, on_node);
 }
@@ -200,7 +203,7 @@ static void put_part(struct choice *c, const char *key, json_t *value,
 				err->msg);
 	c->missing |= !value;
 	if (--c->awaited == 0)
-		request_answer(c->request);
+		web_respond(c->request);
 }
 
 static void on_levels(void *arg, int code, const void *reply,
@@ -225,10 +228,10 @@ static void on_settings(void *arg, int code, const void *reply,
 
 static void ask_process(struct choice *c)
 {
-	struct request *r = c->request;
+	struct web_request *r = c->request;
 	uint64_t lines = LINES_USUAL;
 
-	if (!request_number(r, "lines", LINES_MOST, &lines))
+	if (!web_number_parameter(r, "lines", LINES_MOST, &lines))
 		return;
 	json_object_update_new(r->doc,
 			       json_pack("{s:[], s:{}, s:[], s:{}}", "missing",
@@ -240,7 +243,7 @@ static void ask_process(struct choice *c)
 	ask(r->web->api, c->whom, client_settings(), on_settings, c);
 }
 
-void route_processes(struct request *r)
+void route_processes(struct web_request *r)
 {
 	choose(r, ask_process);
 }
@@ -251,35 +254,35 @@ static void on_level_set(void *arg, int code, const void *reply,
 			 const struct err *err)
 {
 	const struct choice *c = arg;
-	struct request *r = c->request;
+	struct web_request *r = c->request;
 
 	if (code) {
-		err_set(&r->visit.err, code, "%s: %s", c->name, err->msg);
-		request_fail(r, code);
+		err_set(&r->base.err, code, "%s: %s", c->name, err->msg);
+		web_fail(r, code);
 		return;
 	}
 	json_object_set_new(r->doc, "levels", levels_json(reply));
-	request_answer(r);
+	web_respond(r);
 }
 
 static void set_level(struct choice *c)
 {
-	struct request *r = c->request;
+	struct web_request *r = c->request;
 	struct text back = { 0 };
 
 	text_add(&back, "/processes?process=");
 	text_encode(&back, c->name, strlen(c->name), true);
-	r->back = visit_own(&r->visit, back.at);
+	r->back = api_request_own(&r->base, back.at);
 	ask(r->web->api, c->whom,
-	    client_log_level(request_word(r, "module"),
-			     request_word(r, "level")),
+	    client_log_level(web_parameter(r, "module"),
+			     web_parameter(r, "level")),
 	    on_level_set, c);
 }
 
-void route_log_level(struct request *r)
+void route_log_level(struct web_request *r)
 {
-	if (request_word(r, "process") && request_word(r, "level"))
+	if (web_parameter(r, "process") && web_parameter(r, "level"))
 		choose(r, set_level);
 	else
-		request_refuse(r, 400, "want a process and a level");
+		web_refuse(r, 400, "want a process and a level");
 }

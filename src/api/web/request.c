@@ -13,35 +13,35 @@
 #include "base/utf8.h"
 #include "runtime/secret.h"
 
-const char *request_word(struct request *r, const char *name)
+const char *web_parameter(struct web_request *r, const char *name)
 {
 	const json_t *value = json_object_get(r->body, name);
 	const char *word;
 
 	if (json_is_string(value))
-		word = visit_own(
-			&r->visit,
+		word = api_request_own(
+			&r->base,
 			utf8_from_json(json_string_value(value), NULL));
 	else if (value && !json_is_null(value))
-		word = visit_own(&r->visit, json_dumps(value, JSON_ENCODE_ANY));
+		word = api_request_own(&r->base,
+				       json_dumps(value, JSON_ENCODE_ANY));
 	else
-		word = visit_argument(&r->visit, name);
+		word = api_request_argument(&r->base, name);
 	return word && word[0] ? word : NULL;
 }
 
-bool request_number(struct request *r, const char *name, uint64_t most,
-		    uint64_t *out)
+bool web_number_parameter(struct web_request *r, const char *name,
+			  uint64_t most, uint64_t *out)
 {
-	const char *word = request_word(r, name);
+	const char *word = web_parameter(r, name);
 	uint64_t n;
 
 	if (!word)
 		return true;
 	n = strtoull(word, NULL, 10);
 	if (word[strspn(word, "0123456789")] || n == 0 || n > most) {
-		request_refuse(r, 400,
-			       "%s=%s: want a number from 1 to %" PRIu64, name,
-			       word, most);
+		web_refuse(r, 400, "%s=%s: want a number from 1 to %" PRIu64,
+			   name, word, most);
 		return false;
 	}
 	*out = n;
@@ -50,13 +50,13 @@ bool request_number(struct request *r, const char *name, uint64_t most,
 
 /* It is made of the cluster's key, so it holds on each host of the cluster and
  * over restarts, until the user gets another secret. */
-const char *request_token(struct request *r)
+const char *web_csrf_token(struct web_request *r)
 {
-	const struct user *u = r->visit.user;
-	const char *who = visit_printf(&r->visit, "%s:%s", u->name,
-				       u->secret ? u->secret : "");
+	const struct user *u = r->base.user;
+	const char *who = api_request_printf(&r->base, "%s:%s", u->name,
+					     u->secret ? u->secret : "");
 	uint8_t key[SECRET_KEY_LEN], mac[32];
-	char *token = visit_own(&r->visit, mem_alloc(2 * sizeof(mac) + 1));
+	char *token = api_request_own(&r->base, mem_alloc(2 * sizeof(mac) + 1));
 	size_t i;
 
 	secret_derive(r->web->api->identity->key, "web forms", key);
@@ -68,24 +68,25 @@ const char *request_token(struct request *r)
 	return token;
 }
 
-void request_guard(struct request *r, bool sandbox)
+void web_add_security_headers(struct web_request *r, bool sandbox)
 {
-	struct visit *v = &r->visit;
+	struct api_request *req = &r->base;
 
-	visit_field(v, "Content-Security-Policy",
-		    "default-src 'none'; base-uri 'none'; frame-ancestors "
-		    "'none'; %s",
-		    sandbox ? "sandbox"
-			    : "style-src 'self'; img-src 'self'; form-action "
-			      "'self'");
-	visit_field(v, "X-Content-Type-Options", "nosniff");
-	visit_field(v, "X-Frame-Options", "DENY");
-	visit_field(v, "Cross-Origin-Resource-Policy", "same-origin");
-	visit_field(v, "Referrer-Policy", "same-origin");
+	api_response_header(
+		req, "Content-Security-Policy",
+		"default-src 'none'; base-uri 'none'; frame-ancestors "
+		"'none'; %s",
+		sandbox ? "sandbox"
+			: "style-src 'self'; img-src 'self'; form-action "
+			  "'self'");
+	api_response_header(req, "X-Content-Type-Options", "nosniff");
+	api_response_header(req, "X-Frame-Options", "DENY");
+	api_response_header(req, "Cross-Origin-Resource-Policy", "same-origin");
+	api_response_header(req, "Referrer-Policy", "same-origin");
 }
 
 /* In ASCII, so that no name does anything to the terminal of who runs curl. */
-static void answer_json(struct request *r, unsigned status)
+static void answer_json(struct web_request *r, unsigned status)
 {
 	char *json = json_dumps(r->doc, JSON_INDENT(1) | JSON_ENSURE_ASCII |
 						JSON_REAL_PRECISION(10));
@@ -95,13 +96,13 @@ static void answer_json(struct request *r, unsigned status)
 		abort();
 	len = strlen(json);
 	json[len] = '\n';
-	visit_answer(&r->visit, status, "application/json", json, len + 1);
+	api_respond(&r->base, status, "application/json", json, len + 1);
 }
 
 /* What the form did that has led here; NULL: none has. */
-static const char *notice_of(struct request *r)
+static const char *notice_of(struct web_request *r)
 {
-	const char *done = visit_argument(&r->visit, "done");
+	const char *done = api_request_argument(&r->base, "done");
 	const struct route *route;
 
 	for (route = web_routes; done && route->operation; route++)
@@ -110,50 +111,50 @@ static const char *notice_of(struct request *r)
 	return NULL;
 }
 
-static void answer_page(struct request *r, unsigned status,
+static void answer_page(struct web_request *r, unsigned status,
 			void (*render)(struct page *p))
 {
-	const struct user *u = r->visit.user;
+	const struct user *u = r->base.user;
 	struct page p = {
 		.doc = r->doc,
 		.user = u ? u->name : NULL,
-		.token = u && u->rights & USER_ADMIN ? request_token(r) : NULL,
+		.token = u && u->rights & USER_ADMIN ? web_csrf_token(r) : NULL,
 		.notice = status == 200 ? notice_of(r) : NULL,
 		/* Also while no master answers, to be back when one does. */
 		.refreshes = (status == 200 || status == 503) &&
 			     r->route->render == page_cluster &&
-			     !visit_argument(&r->visit, "still"),
-		.all = visit_argument(&r->visit, "all"),
+			     !api_request_argument(&r->base, "still"),
+		.all = api_request_argument(&r->base, "all"),
 	};
 
 	render(&p);
-	visit_answer(&r->visit, status, "text/html; charset=utf-8", p.html.at,
-		     p.html.len);
+	api_respond(&r->base, status, "text/html; charset=utf-8", p.html.at,
+		    p.html.len);
 }
 
-void request_answer(struct request *r)
+void web_respond(struct web_request *r)
 {
-	request_guard(r, false);
+	web_add_security_headers(r, false);
 	if (!r->for_people) {
 		answer_json(r, 200);
 	} else if (r->route->done) {
-		visit_field(&r->visit, "Location", "%s%cdone=%s", r->back,
-			    strchr(r->back, '?') ? '&' : '?',
-			    r->route->operation);
-		visit_answer(&r->visit, 303, NULL, NULL, 0);
+		api_response_header(&r->base, "Location", "%s%cdone=%s",
+				    r->back, strchr(r->back, '?') ? '&' : '?',
+				    r->route->operation);
+		api_respond(&r->base, 303, NULL, NULL, 0);
 	} else {
 		answer_page(r, 200, r->route->render);
 	}
 }
 
-static void answer_error(struct request *r, unsigned status)
+static void answer_error(struct web_request *r, unsigned status)
 {
-	const char *why = r->visit.err.msg;
+	const char *why = r->base.err.msg;
 
 	json_object_clear(r->doc);
 	json_object_set_new(r->doc, "status", json_integer(status));
 	json_object_set_new(r->doc, "error", text_json(why, strlen(why)));
-	request_guard(r, false);
+	web_add_security_headers(r, false);
 	if (r->for_people)
 		answer_page(r, status, page_error);
 	else
@@ -186,14 +187,14 @@ static unsigned status_of(int code)
 	}
 }
 
-void request_fail(struct request *r, int code)
+void web_fail(struct web_request *r, int code)
 {
 	answer_error(r, status_of(code));
 }
 
-void request_refuse(struct request *r, unsigned status, const char *fmt, ...)
+void web_refuse(struct web_request *r, unsigned status, const char *fmt, ...)
 {
-	struct err *err = &r->visit.err;
+	struct err *err = &r->base.err;
 	va_list ap;
 
 	err->code = status == 401 || status == 403 ? -EACCES

@@ -28,7 +28,7 @@
 
 struct waiter {
 	struct waiter *next;
-	struct request *request;
+	struct web_request *request;
 	survey_fn done;
 };
 
@@ -90,10 +90,10 @@ static void note_missing(struct survey *s, const char *process,
 			err->msg);
 }
 
-static void survey_tell(struct survey *s, struct request *r, survey_fn done)
+static void survey_tell(struct survey *s, struct web_request *r, survey_fn done)
 {
 	if (s->err.code)
-		r->visit.err = s->err;
+		r->base.err = s->err;
 	done(r, s->err.code ? NULL : s->result);
 }
 
@@ -406,7 +406,7 @@ static void survey_begin(struct survey *s)
 	survey_ask(s, leader, client_mounts(), on_mounts, s);
 }
 
-void survey_get(struct request *r, survey_fn done)
+void survey_get(struct web_request *r, survey_fn done)
 {
 	struct survey *s = r->web->survey;
 	struct waiter *w;
@@ -415,7 +415,7 @@ void survey_get(struct request *r, survey_fn done)
 		survey_tell(s, r, done);
 		return;
 	}
-	w = visit_own(&r->visit, mem_alloc(sizeof(*w)));
+	w = api_request_own(&r->base, mem_alloc(sizeof(*w)));
 	*w = (struct waiter){ s->waiters, r, done };
 	s->waiters = w;
 	if (!w->next)

@@ -15,5 +15,5 @@ struct survey *survey_new(struct api *api);
  * with all names; NULL: no master answers, and the visit has the sentence.  It
  * must not be changed, nor anything in it.  `done` may come before this
  * returns. */
-typedef void (*survey_fn)(struct request *r, json_t *result);
-void survey_get(struct request *r, survey_fn done);
+typedef void (*survey_fn)(struct web_request *r, json_t *result);
+void survey_get(struct web_request *r, survey_fn done);

@@ -16,7 +16,7 @@
 #define VEIL_MS 2000
 
 struct veil {
-	struct request *request;
+	struct web_request *request;
 	json_t *items; /* those that the user is not known to see yet */
 	size_t at;
 	char *path; /* what is left to search of that one; NULL: not begun */
@@ -35,16 +35,16 @@ static void hide(json_t *item)
 
 static void veil_answer(struct veil *veil)
 {
-	struct visit *v = &veil->request->visit;
+	struct api_request *req = &veil->request->base;
 
 	loop_timer_stop(&veil->limit);
 	for (; veil->at < json_array_size(veil->items); veil->at++)
 		hide(json_array_get(veil->items, veil->at));
 	json_decref(veil->items);
 	veil->answered = true;
-	v->err = (struct err){ 0 };
-	v->denial = (struct denial){ 0 };
-	request_answer(veil->request);
+	req->err = (struct err){ 0 };
+	req->denial = (struct denial){ 0 };
+	web_respond(veil->request);
 }
 
 static void on_limit(struct timer *t)
@@ -54,10 +54,10 @@ static void on_limit(struct timer *t)
 
 static void on_next(struct task *t);
 
-static void on_found(struct visit *v, int code,
+static void on_found(struct api_request *req, int code,
 		     const struct files_found *found ATTR_UNUSED)
 {
-	struct veil *veil = request_of(v)->veil;
+	struct veil *veil = web_request_of(req)->veil;
 	char *slash = strrchr(veil->path, '/');
 
 	if (code && !veil->answered)
@@ -68,43 +68,43 @@ static void on_found(struct visit *v, int code,
 		veil->path = NULL;
 		veil->at++;
 	}
-	loop_post(v->api->loop, &veil->next, on_next);
+	loop_post(req->api->loop, &veil->next, on_next);
 }
 
 static void on_next(struct task *t)
 {
 	struct veil *veil = container_of(t, struct veil, next);
-	struct visit *v = &veil->request->visit;
-	struct search search = { .parent_access = R_OK, .link = true };
+	struct api_request *req = &veil->request->base;
+	struct files_query search = { .parent_access = R_OK, .link = true };
 	const json_t *item;
 
 	if (!veil->answered && veil->at == json_array_size(veil->items))
 		veil_answer(veil);
 	if (veil->answered) {
-		visit_release(v);
+		api_request_release(req);
 		return;
 	}
 	item = json_array_get(veil->items, veil->at);
 	if (!veil->path)
-		veil->path = visit_own(
-			v, utf8_from_json(json_string_value(json_object_get(
-						  item, "path")),
-					  NULL));
-	search.path = visit_own(v, mem_str(veil->path));
-	files_find(v, &search, on_found);
+		veil->path = api_request_own(
+			req, utf8_from_json(json_string_value(json_object_get(
+						    item, "path")),
+					    NULL));
+	search.path = api_request_own(req, mem_str(veil->path));
+	files_find(req, &search, on_found);
 }
 
-void veil_and_answer(struct request *r, const char *const *lists)
+void veil_and_answer(struct web_request *r, const char *const *lists)
 {
-	struct visit *v = &r->visit;
+	struct api_request *req = &r->base;
 	struct veil *veil;
 	json_t *own;
 
-	if (v->user->uid == 0) {
-		request_answer(r);
+	if (req->user->uid == 0) {
+		web_respond(r);
 		return;
 	}
-	veil = r->veil = visit_own(v, mem_alloc(sizeof(*veil)));
+	veil = r->veil = api_request_own(req, mem_alloc(sizeof(*veil)));
 	veil->request = r;
 	veil->items = json_array();
 	for (; *lists; lists++) {
@@ -112,7 +112,7 @@ void veil_and_answer(struct request *r, const char *const *lists)
 		json_array_extend(veil->items, own);
 		json_object_set_new(r->doc, *lists, own);
 	}
-	visit_hold(v);
-	loop_timer_start(v->api->loop, &veil->limit, VEIL_MS, on_limit);
+	api_request_hold(req);
+	loop_timer_start(req->api->loop, &veil->limit, VEIL_MS, on_limit);
 	on_next(&veil->next);
 }

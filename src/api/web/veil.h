@@ -9,4 +9,4 @@
  * the way to it, or that is not known within 2 s, it becomes null, and "uri",
  * "options" and "error" beside it go.  Then the request is answered.
  */
-void veil_and_answer(struct request *r, const char *const *lists);
+void veil_and_answer(struct web_request *r, const char *const *lists);

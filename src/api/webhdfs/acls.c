@@ -9,7 +9,7 @@
 
 #include "api/files/change.h"
 #include "api/files/owner.h"
-#include "api/visit/users.h"
+#include "api/request/users.h"
 #include "api/webhdfs/acl_spec.h"
 #include "api/webhdfs/operations.h"
 
@@ -17,7 +17,8 @@ static const char *const xattr_names[SCOPES] = { ACL_ACCESS_NAME,
 						 ACL_DEFAULT_NAME };
 
 struct acls {
-	void (*read)(struct visit *v, struct acls *a); /* `was` is there */
+	void (*read)(struct api_request *req,
+		     struct acls *a); /* `was` is there */
 	const struct files_found *found;
 	struct acl_names names;
 	enum acl_edit edit;
@@ -26,9 +27,9 @@ struct acls {
 	enum acl_scope written; /* the lists before this one are */
 };
 
-static struct acls *acls_of(struct visit *v)
+static struct acls *acls_of(struct api_request *req)
 {
-	return webhdfs_state(v, sizeof(struct acls));
+	return webhdfs_state(req, sizeof(struct acls));
 }
 
 static const char *name_of(void *users, bool group, uint32_t id)
@@ -43,14 +44,14 @@ static bool id_of(void *users, bool group, const char *name, uint32_t *id)
 		     : users_owner_id(users, name, id);
 }
 
-static void on_xattrs(struct visit *v, int code,
+static void on_xattrs(struct api_request *req, int code,
 		      const schema_xattr_array *xattrs, void *acls)
 {
 	struct acls *a = acls;
 	const struct xattr *x;
 
 	if (code) {
-		webhdfs_fail(v, code);
+		webhdfs_fail(req, code);
 		return;
 	}
 	acl_spec_of_mode(&a->was[SCOPE_ACCESS], a->found->attr.mode);
@@ -62,21 +63,22 @@ static void on_xattrs(struct visit *v, int code,
 		memcpy(a->was[s].bytes, x->value.ptr, x->value.len);
 		a->was[s].len = x->value.len;
 	}
-	a->read(v, a);
+	a->read(req, a);
 }
 
-static void on_found(struct visit *v, int code, const struct files_found *found)
+static void on_found(struct api_request *req, int code,
+		     const struct files_found *found)
 {
-	struct acls *a = acls_of(v);
+	struct acls *a = acls_of(req);
 
-	if (!webhdfs_is_found(v, code))
+	if (!webhdfs_is_found(req, code))
 		return;
 	a->found = found;
-	a->names = (struct acl_names){ name_of, id_of, v->api->users };
-	files_xattrs(v, &found->attr, on_xattrs, a);
+	a->names = (struct acl_names){ name_of, id_of, req->api->users };
+	files_xattrs(req, &found->attr, on_xattrs, a);
 }
 
-static void answer_status(struct visit *v, struct acls *a)
+static void answer_status(struct api_request *req, struct acls *a)
 {
 	const struct attr *attr = &a->found->attr;
 	json_t *entries = json_array();
@@ -87,26 +89,27 @@ static void answer_status(struct visit *v, struct acls *a)
 		json_array_append_new(entries, webhdfs_string(shown.at + at));
 	text_close(&shown);
 	webhdfs_json(
-		v, "AclStatus",
-		json_pack(
-			"{so so so ss sb}", "entries", entries, "group",
-			webhdfs_string(name_of(v->api->users, true, attr->gid)),
-			"owner",
-			webhdfs_string(
-				name_of(v->api->users, false, attr->uid)),
-			"permission", visit_printf(v, "%o", attr->mode & 01777),
-			"stickyBit", (attr->mode & S_ISVTX) != 0));
+		req, "AclStatus",
+		json_pack("{so so so ss sb}", "entries", entries, "group",
+			  webhdfs_string(
+				  name_of(req->api->users, true, attr->gid)),
+			  "owner",
+			  webhdfs_string(
+				  name_of(req->api->users, false, attr->uid)),
+			  "permission",
+			  api_request_printf(req, "%o", attr->mode & 01777),
+			  "stickyBit", (attr->mode & S_ISVTX) != 0));
 }
 
-void webhdfs_getaclstatus(struct visit *v)
+void webhdfs_getaclstatus(struct api_request *req)
 {
-	acls_of(v)->read = answer_status;
-	files_find(v, &(struct search){ .path = v->path }, on_found);
+	acls_of(req)->read = answer_status;
+	files_find(req, &(struct files_query){ .path = req->path }, on_found);
 }
 
-static void write_next(struct visit *v, int code)
+static void write_next(struct api_request *req, int code)
 {
-	struct acls *a = acls_of(v);
+	struct acls *a = acls_of(req);
 
 	while (!code && a->written < SCOPES) {
 		const enum acl_scope s = a->written++;
@@ -119,69 +122,70 @@ static void write_next(struct visit *v, int code)
 		if (list->len == a->was[s].len &&
 		    memcmp(list->bytes, a->was[s].bytes, list->len) == 0)
 			continue;
-		change_xattr(v, v->path, x,
+		change_xattr(req, req->path, x,
 			     list->len ? XATTR_ANYHOW : XATTR_TAKE_AWAY,
 			     write_next);
 		return;
 	}
-	webhdfs_done(v, code);
+	webhdfs_done(req, code);
 }
 
-static void edit_lists(struct visit *v, struct acls *a)
+static void edit_lists(struct api_request *req, struct acls *a)
 {
-	int code = owner_check(v, &a->found->attr, a->found->path);
+	int code = owner_check(req, &a->found->attr, a->found->path);
 
 	memcpy(a->now, a->was, sizeof(a->now));
 	if (!code)
 		code = acl_spec_edit(a->now, a->edit, a->spec, &a->names,
-				     &v->err);
+				     &req->err);
 	if (code == -EDOM)
-		webhdfs_throw(v, THROW_ACL, "%s Path: %s", v->err.msg, v->path);
+		webhdfs_throw(req, THROW_ACL, "%s Path: %s", req->err.msg,
+			      req->path);
 	else if (!code && a->now[SCOPE_DEFAULT].len &&
 		 !S_ISDIR(a->found->attr.mode))
-		webhdfs_throw(v, THROW_ACL,
+		webhdfs_throw(req, THROW_ACL,
 			      "Invalid ACL: only directories may have a "
 			      "default ACL. Path: %s Path: %s",
-			      v->path, v->path);
+			      req->path, req->path);
 	else
-		write_next(v, code);
+		write_next(req, code);
 }
 
-static void edit_start(struct visit *v, enum acl_edit edit)
+static void edit_start(struct api_request *req, enum acl_edit edit)
 {
-	struct acls *a = acls_of(v);
+	struct acls *a = acls_of(req);
 
 	if (edit != EDIT_REMOVE_DEFAULT && edit != EDIT_REMOVE_ALL) {
-		a->spec = webhdfs_required(v, "aclspec");
+		a->spec = webhdfs_required(req, "aclspec");
 		if (!a->spec)
 			return;
 	}
 	a->read = edit_lists;
 	a->edit = edit;
-	files_find(v, &(struct search){ .path = v->path }, on_found);
+	files_find(req, &(struct files_query){ .path = req->path }, on_found);
 }
 
-void webhdfs_setacl(struct visit *v)
+void webhdfs_setacl(struct api_request *req)
 {
-	edit_start(v, EDIT_SET);
+	edit_start(req, EDIT_SET);
 }
 
-void webhdfs_modifyaclentries(struct visit *v)
+void webhdfs_modifyaclentries(struct api_request *req)
 {
-	edit_start(v, EDIT_MODIFY);
+	edit_start(req, EDIT_MODIFY);
 }
 
-void webhdfs_removeaclentries(struct visit *v)
+void webhdfs_removeaclentries(struct api_request *req)
 {
-	edit_start(v, EDIT_REMOVE);
+	edit_start(req, EDIT_REMOVE);
 }
 
-void webhdfs_removedefaultacl(struct visit *v)
+void webhdfs_removedefaultacl(struct api_request *req)
 {
-	edit_start(v, EDIT_REMOVE_DEFAULT);
+	edit_start(req, EDIT_REMOVE_DEFAULT);
 }
 
-void webhdfs_removeacl(struct visit *v)
+void webhdfs_removeacl(struct api_request *req)
 {
-	edit_start(v, EDIT_REMOVE_ALL);
+	edit_start(req, EDIT_REMOVE_ALL);
 }

@@ -14,40 +14,40 @@
 #include <strings.h>
 #include <sys/stat.h>
 
-#include "api/visit/users.h"
+#include "api/request/users.h"
 #include "api/webhdfs/auth.h"
 #include "api/webhdfs/operations.h"
 #include "base/utf8.h"
 
 /* ---- success ---- */
 
-static void answer_json(struct visit *v, unsigned status, json_t *value)
+static void answer_json(struct api_request *req, unsigned status, json_t *value)
 {
 	char *body = json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY);
 
 	json_decref(value);
 	if (body)
-		visit_answer(v, status, WEBHDFS_JSON, body, strlen(body));
+		api_respond(req, status, WEBHDFS_JSON, body, strlen(body));
 	else
-		visit_answer(v, 500, NULL, NULL, 0);
+		api_respond(req, 500, NULL, NULL, 0);
 }
 
-void webhdfs_json(struct visit *v, const char *key, json_t *value)
+void webhdfs_json(struct api_request *req, const char *key, json_t *value)
 {
-	answer_json(v, 200, key ? json_pack("{so}", key, value) : value);
+	answer_json(req, 200, key ? json_pack("{so}", key, value) : value);
 }
 
-void webhdfs_boolean(struct visit *v, bool value)
+void webhdfs_boolean(struct api_request *req, bool value)
 {
-	webhdfs_json(v, "boolean", json_boolean(value));
+	webhdfs_json(req, "boolean", json_boolean(value));
 }
 
-void webhdfs_done(struct visit *v, int code)
+void webhdfs_done(struct api_request *req, int code)
 {
 	if (code)
-		webhdfs_fail(v, code);
+		webhdfs_fail(req, code);
 	else
-		visit_answer(v, 200, WEBHDFS_BYTES, NULL, 0);
+		api_respond(req, 200, WEBHDFS_BYTES, NULL, 0);
 }
 
 json_t *webhdfs_string(const char *text)
@@ -61,12 +61,12 @@ json_t *webhdfs_string(const char *text)
 
 /* ---- redirects ---- */
 
-const char *webhdfs_host(const struct visit *v)
+const char *webhdfs_host(const struct api_request *req)
 {
-	const char *host = visit_header(v, "Host");
+	const char *host = api_request_header(req, "Host");
 
 	if (!host || !host[0] || strpbrk(host, "/\\?#@ \t\""))
-		return webhdfs_of(v)->face->address;
+		return webhdfs_of(req)->gateway->address;
 	return host;
 }
 
@@ -97,17 +97,17 @@ static bool is_passed_on(const char *name)
 	return true;
 }
 
-void webhdfs_redirect(struct visit *v, const char *address)
+void webhdfs_redirect(struct api_request *req, const char *address)
 {
 	struct text url = { 0 };
 	bool as_json = false;
 
-	if (!webhdfs_flag(v, "noredirect", &as_json))
+	if (!webhdfs_flag(req, "noredirect", &as_json))
 		return;
-	text_addf(&url, "http://%s", address ? address : webhdfs_host(v));
-	add_encoded(&url, v->head.path, true);
-	text_addf(&url, "?op=%s&data=true", v->operation);
-	for (const struct http_pair *p = v->head.arguments; p->name; p++) {
+	text_addf(&url, "http://%s", address ? address : webhdfs_host(req));
+	add_encoded(&url, req->head.path, true);
+	text_addf(&url, "?op=%s&data=true", req->operation);
+	for (const struct http_pair *p = req->head.arguments; p->name; p++) {
 		if (!is_passed_on(p->name))
 			continue;
 		text_add(&url, "&");
@@ -115,29 +115,30 @@ void webhdfs_redirect(struct visit *v, const char *address)
 		text_add(&url, "=");
 		add_encoded(&url, p->value, false);
 	}
-	if (webhdfs_of(v)->version)
+	if (webhdfs_of(req)->version)
 		text_addf(&url, "&" WEBHDFS_VERSION "=%" PRIx64,
-			  webhdfs_of(v)->version);
-	text_addf(&url, "&%s", webhdfs_pass(webhdfs_of(v)->face->auth, v));
+			  webhdfs_of(req)->version);
+	text_addf(&url, "&%s",
+		  webhdfs_pass(webhdfs_of(req)->gateway->auth, req));
 	if (as_json) {
-		webhdfs_json(v, "Location", webhdfs_string(url.at));
+		webhdfs_json(req, "Location", webhdfs_string(url.at));
 	} else {
-		visit_field(v, "Location", "%s", url.at);
-		visit_answer(v, 307, WEBHDFS_BYTES, NULL, 0);
+		api_response_header(req, "Location", "%s", url.at);
+		api_respond(req, 307, WEBHDFS_BYTES, NULL, 0);
 	}
 	text_close(&url);
 }
 
-bool webhdfs_is_second_step(const struct visit *v)
+bool webhdfs_is_second_step(const struct api_request *req)
 {
-	const char *data = webhdfs_text(v, "data");
+	const char *data = webhdfs_text(req, "data");
 
 	return data && strcasecmp(data, "true") == 0;
 }
 
 /* ---- exceptions ---- */
 
-void webhdfs_throw(struct visit *v, enum webhdfs_exception exception,
+void webhdfs_throw(struct api_request *req, enum webhdfs_exception exception,
 		   const char *fmt, ...)
 {
 #define ROW(name, status, class) { status, class },
@@ -155,8 +156,9 @@ void webhdfs_throw(struct visit *v, enum webhdfs_exception exception,
 	if (vasprintf(&message, fmt, args) < 0)
 		message = mem_str(err_text(-ENOMEM));
 	va_end(args);
-	err_set(&v->err, v->err.code ? v->err.code : -EINVAL, "%s", message);
-	answer_json(v, rows[exception].status,
+	err_set(&req->err, req->err.code ? req->err.code : -EINVAL, "%s",
+		message);
+	answer_json(req, rows[exception].status,
 		    json_pack("{s{ssssso}}", "RemoteException", "exception",
 			      (inner ? inner : strrchr(class, '.')) + 1,
 			      "javaClassName", class, "message",
@@ -164,22 +166,22 @@ void webhdfs_throw(struct visit *v, enum webhdfs_exception exception,
 	free(message);
 }
 
-static void throw_denial(struct visit *v)
+static void throw_denial(struct api_request *req)
 {
 	static const char *const actions[] = {
 		"NONE", "EXECUTE",      "WRITE",      "WRITE_EXECUTE",
 		"READ", "READ_EXECUTE", "READ_WRITE", "ALL",
 	};
-	const struct denial *d = &v->denial;
+	const struct denial *d = &req->denial;
 	/* To change a directory wants both, of which Hadoop names one. */
 	const unsigned access = d->access == (W_OK | X_OK) ? W_OK : d->access;
 	char bits[] = "drwxrwxrwx";
 
 	if (!d->access) {
-		webhdfs_throw(v, THROW_ACCESS,
+		webhdfs_throw(req, THROW_ACCESS,
 			      "Permission denied. user=%s is not the owner of "
 			      "inode=%s",
-			      v->user->name, d->path);
+			      req->user->name, d->path);
 		return;
 	}
 	for (unsigned i = 0; i < 9; i++)
@@ -189,15 +191,16 @@ static void throw_denial(struct visit *v)
 		bits[0] = '-';
 	if (d->mode & S_ISVTX)
 		bits[9] = d->mode & S_IXOTH ? 't' : 'T';
-	webhdfs_throw(v, THROW_ACCESS,
+	webhdfs_throw(req, THROW_ACCESS,
 		      "Permission denied: user=%s, access=%s, "
 		      "inode=\"%s\":%s:%s:%s",
-		      v->user->name, actions[access & 7], d->path,
-		      users_owner_name(v->api->users, d->uid),
-		      users_group_name(v->api->users, d->gid), bits);
+		      req->user->name, actions[access & 7], d->path,
+		      users_owner_name(req->api->users, d->uid),
+		      users_group_name(req->api->users, d->gid), bits);
 }
 
-static enum webhdfs_exception exception_of(const struct visit *v, int code)
+static enum webhdfs_exception exception_of(const struct api_request *req,
+					   int code)
 {
 	switch (err_errno(code)) {
 	case EACCES:
@@ -222,14 +225,14 @@ static enum webhdfs_exception exception_of(const struct visit *v, int code)
 		return THROW_UNSUPPORTED;
 	case ETIMEDOUT:
 	case EAGAIN:
-		return v->changes ? THROW_IO : THROW_RETRIABLE;
+		return req->changes ? THROW_IO : THROW_RETRIABLE;
 	default:
 		return THROW_IO;
 	}
 }
 
 /* Hadoop has many ways to say it. */
-static void throw_missing(struct visit *v)
+static void throw_missing(struct api_request *req)
 {
 	static const struct {
 		const char *operations, *before, *behind;
@@ -248,50 +251,53 @@ static void throw_missing(struct visit *v)
 		  "Directory/File does not exist ", "" },
 		{ NULL, "File does not exist: ", "" },
 	};
-	const char *word = visit_printf(v, " %s ", v->operation);
+	const char *word = api_request_printf(req, " %s ", req->operation);
 	size_t i = 0;
 
 	while (ways[i].operations && !strstr(ways[i].operations, word))
 		i++;
-	webhdfs_throw(v, THROW_NOT_FOUND, "%s%s%s", ways[i].before,
-		      v->path ? v->path : "", ways[i].behind);
+	webhdfs_throw(req, THROW_NOT_FOUND, "%s%s%s", ways[i].before,
+		      req->path ? req->path : "", ways[i].behind);
 }
 
-void webhdfs_not_directory(struct visit *v, enum webhdfs_exception exception,
+void webhdfs_not_directory(struct api_request *req,
+			   enum webhdfs_exception exception,
 			   const struct files_found *f)
 {
-	webhdfs_throw(v, exception, "%.*s (is not a directory)",
+	webhdfs_throw(req, exception, "%.*s (is not a directory)",
 		      (int)(strlen(f->path) - strlen(f->rest) - 1), f->path);
 }
 
-void webhdfs_fail(struct visit *v, int code)
+void webhdfs_fail(struct api_request *req, int code)
 {
-	if ((code == -EACCES || code == -EPERM) && v->denial.path && v->user)
-		throw_denial(v);
+	if ((code == -EACCES || code == -EPERM) && req->denial.path &&
+	    req->user)
+		throw_denial(req);
 	else if (code == -ENOENT)
-		throw_missing(v);
+		throw_missing(req);
 	else if (code == -ENOTEMPTY)
-		webhdfs_throw(v, THROW_NOT_EMPTY,
+		webhdfs_throw(req, THROW_NOT_EMPTY,
 			      "`%s is non empty': Directory is not empty",
-			      v->path);
+			      req->path);
 	else
-		webhdfs_throw(v, exception_of(v, code), "%s",
-			      v->err.msg[0] ? v->err.msg : err_text(code));
+		webhdfs_throw(req, exception_of(req, code), "%s",
+			      req->err.msg[0] ? req->err.msg : err_text(code));
 }
 
-bool webhdfs_is_found(struct visit *v, int code)
+bool webhdfs_is_found(struct api_request *req, int code)
 {
 	if (code)
-		webhdfs_fail(v, code == -ENOTDIR ? -ENOENT : code);
+		webhdfs_fail(req, code == -ENOTDIR ? -ENOENT : code);
 	return !code;
 }
 
-bool webhdfs_is_file(struct visit *v, int code, const struct files_found *found)
+bool webhdfs_is_file(struct api_request *req, int code,
+		     const struct files_found *found)
 {
-	if (!webhdfs_is_found(v, code))
+	if (!webhdfs_is_found(req, code))
 		return false;
 	if (!S_ISREG(found->attr.mode))
-		webhdfs_throw(v, THROW_NOT_FOUND, "Path is not a file: %s",
-			      v->path);
+		webhdfs_throw(req, THROW_NOT_FOUND, "Path is not a file: %s",
+			      req->path);
 	return S_ISREG(found->attr.mode);
 }

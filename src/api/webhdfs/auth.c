@@ -22,7 +22,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "api/visit/users.h"
+#include "api/request/users.h"
 #include "api/webhdfs/auth_state.h"
 #include "codec/base64.h"
 #include "codec/url.h"
@@ -46,41 +46,42 @@ uint64_t auth_now_ms(void)
 /* ---- the end of an admission ---- */
 
 /* Java looks at one challenge only. */
-static void admission_end(struct visit *v, int code, const struct user *user)
+static void admission_end(struct api_request *req, int code,
+			  const struct user *user)
 {
-	const struct admission *a = admission_of(v);
+	const struct admission *a = admission_of(req);
 
 	if (code == -ENOKEY || code == -EKEYREJECTED)
-		visit_field(v, "WWW-Authenticate", "%s",
-			    a->auth->mode == AUTH_KERBEROS
-				    ? "Negotiate"
-				    : "Basic realm=\"acached\"");
-	v->user = code ? NULL : user;
+		api_response_header(req, "WWW-Authenticate", "%s",
+				    a->auth->mode == AUTH_KERBEROS
+					    ? "Negotiate"
+					    : "Basic realm=\"acached\"");
+	req->user = code ? NULL : user;
 	/* Of a 401 Hadoop's client shows no sentence, and this one tells the
 	 * mend. */
 	if (code == -ENOENT)
-		code = v->err.code = -EACCES;
-	a->done(v, code);
+		code = req->err.code = -EACCES;
+	a->done(req, code);
 }
 
-void auth_proved(struct visit *v, int code, const struct user *user)
+void auth_proved(struct api_request *req, int code, const struct user *user)
 {
-	struct admission *a = admission_of(v);
-	const char *other = webhdfs_text(v, "doas");
+	struct admission *a = admission_of(req);
+	const char *other = webhdfs_text(req, "doas");
 
 	a->proved = user;
 	if (code || !other || strcmp(other, user->name) == 0) {
-		admission_end(v, code, user);
+		admission_end(req, code, user);
 		return;
 	}
-	v->agent = user->name;
-	v->claimed = other;
+	req->agent = user->name;
+	req->claimed = other;
 	if (!a->by_token && (user->rights & USER_ADMIN))
-		users_find(v, USERS_BY_NAME, other, admission_end);
+		users_find(req, USERS_BY_NAME, other, admission_end);
 	else
 		admission_end(
-			v,
-			err_set(&v->err, -EACCES,
+			req,
+			err_set(&req->err, -EACCES,
 				"User: %s is not allowed to impersonate %s: %s",
 				user->name, other,
 				a->by_token ? "a token is for its owner only"
@@ -90,7 +91,7 @@ void auth_proved(struct visit *v, int code, const struct user *user)
 
 /* ---- the cookie: Hadoop's clients read it, so it has their fields ---- */
 
-static char *cookie_for(struct visit *v, const struct user *u,
+static char *cookie_for(struct api_request *req, const struct user *u,
 			enum auth_mode how, uint64_t expires_ms)
 {
 	uint8_t signature[SIGNATURE_LEN];
@@ -98,28 +99,29 @@ static char *cookie_for(struct visit *v, const struct user *u,
 
 	text_addf(&t, "u=%s&p=%s&t=%s&e=%" PRIu64, u->name, u->name, modes[how],
 		  expires_ms);
-	auth_sign(admission_of(v)->auth->key, u->secret, t.at, t.len,
+	auth_sign(admission_of(req)->auth->key, u->secret, t.at, t.len,
 		  signature);
 	text_add(&t, "&s=");
 	base64_add(&t, signature, sizeof(signature), true);
-	return visit_own(v, t.at);
+	return api_request_own(req, t.at);
 }
 
-static void logged_in(struct visit *v, int code, const struct user *u,
+static void logged_in(struct api_request *req, int code, const struct user *u,
 		      enum auth_mode how)
 {
-	admission_of(v)->by_name = how == AUTH_SIMPLE;
+	admission_of(req)->by_name = how == AUTH_SIMPLE;
 	if (!code)
-		visit_field(v, "Set-Cookie",
-			    COOKIE "=\"%s\"; Path=/; HttpOnly; SameSite=Strict",
-			    cookie_for(v, u, how, auth_now_ms() + LOGIN_MS));
-	auth_proved(v, code, u);
+		api_response_header(
+			req, "Set-Cookie",
+			COOKIE "=\"%s\"; Path=/; HttpOnly; SameSite=Strict",
+			cookie_for(req, u, how, auth_now_ms() + LOGIN_MS));
+	auth_proved(req, code, u);
 }
 
 /* Its value without quotes; NULL: the request has none. */
-static char *cookie_of(struct visit *v)
+static char *cookie_of(struct api_request *req)
 {
-	const char *at = visit_header(v, "Cookie");
+	const char *at = api_request_header(req, "Cookie");
 
 	for (; at; at = strchr(at, ';')) {
 		at += strspn(at, "; ");
@@ -127,22 +129,22 @@ static char *cookie_of(struct visit *v)
 			continue;
 		at += strlen(COOKIE "=");
 		at += *at == '"';
-		return visit_own(v, mem_strn(at, strcspn(at, "\";")));
+		return api_request_own(req, mem_strn(at, strcspn(at, "\";")));
 	}
 	return NULL;
 }
 
 /* One that was earned by a bare name counts only where a bare name does. */
-static bool cookie_is_right(struct visit *v, const struct user *u,
+static bool cookie_is_right(struct api_request *req, const struct user *u,
 			    uint64_t expires_ms)
 {
-	struct admission *a = admission_of(v);
+	struct admission *a = admission_of(req);
 	const char *right;
 
 	for (unsigned how = a->auth->mode == AUTH_SIMPLE ? AUTH_SIMPLE
 							 : AUTH_SECRET;
 	     how < ARRAY_SIZE(modes); how++) {
-		right = cookie_for(v, u, how, expires_ms);
+		right = cookie_for(req, u, how, expires_ms);
 		a->by_name = how == AUTH_SIMPLE;
 		if (strlen(right) == strlen(a->cookie) &&
 		    secret_equal(right, a->cookie, strlen(right)))
@@ -151,43 +153,46 @@ static bool cookie_is_right(struct visit *v, const struct user *u,
 	return false;
 }
 
-static void on_cookie_user(struct visit *v, int code, const struct user *u)
+static void on_cookie_user(struct api_request *req, int code,
+			   const struct user *u)
 {
-	const char *end = strstr(admission_of(v)->cookie, "&e=");
+	const char *end = strstr(admission_of(req)->cookie, "&e=");
 	const uint64_t expires_ms = end ? strtoull(end + 3, NULL, 10) : 0;
 
 	if (!code && expires_ms <= auth_now_ms())
 		code = -ENOENT;
-	if (!code && !cookie_is_right(v, u, expires_ms)) {
-		if (auth_tries_again(v))
+	if (!code && !cookie_is_right(req, u, expires_ms)) {
+		if (auth_tries_again(req))
 			return;
 		code = -ENOENT;
 	}
 	if (code == -ENOENT) {
-		visit_field(v, "Set-Cookie", COOKIE "=; Path=/; Max-Age=0");
-		code = err_set(&v->err, -EKEYREJECTED,
+		api_response_header(req, "Set-Cookie",
+				    COOKIE "=; Path=/; Max-Age=0");
+		code = err_set(&req->err, -EKEYREJECTED,
 			       "the cookie " COOKIE " is wrong or too old: "
 			       "log in again");
 	}
-	auth_proved(v, code, u);
+	auth_proved(req, code, u);
 }
 
-static void by_cookie(struct visit *v, const char *cookie)
+static void by_cookie(struct api_request *req, const char *cookie)
 {
 	const char *name = cookie + strlen("u=");
 
-	admission_of(v)->cookie = cookie;
-	v->claimed = visit_own(v, mem_strn(name, strcspn(name, "&")));
-	users_find(v, USERS_BY_NAME, v->claimed, on_cookie_user);
+	admission_of(req)->cookie = cookie;
+	req->claimed = api_request_own(req, mem_strn(name, strcspn(name, "&")));
+	users_find(req, USERS_BY_NAME, req->claimed, on_cookie_user);
 }
 
 /* ---- a name, a secret, Kerberos ---- */
 
 /* Whether the owner of some domain can have made the name in the field Host
  * stand for our address.  A browser then takes us for the site of its pages. */
-static bool is_foreign_name(struct visit *v, const char *host)
+static bool is_foreign_name(struct api_request *req, const char *host)
 {
-	const char *name = visit_own(v, mem_strn(host, strcspn(host, ":")));
+	const char *name =
+		api_request_own(req, mem_strn(host, strcspn(host, ":")));
 	const char *dot = strrchr(name, '.');
 	char ours[HOST_NAME_MAX + 1] = "";
 
@@ -198,30 +203,30 @@ static bool is_foreign_name(struct visit *v, const char *host)
 	return strcasecmp(name, ours) != 0;
 }
 
-static void on_named(struct visit *v, int code, const struct user *u)
+static void on_named(struct api_request *req, int code, const struct user *u)
 {
-	logged_in(v, code, u, AUTH_SIMPLE);
+	logged_in(req, code, u, AUTH_SIMPLE);
 }
 
-static void by_name(struct visit *v)
+static void by_name(struct api_request *req)
 {
-	const char *host = visit_header(v, "Host");
+	const char *host = api_request_header(req, "Host");
 
-	if (admission_of(v)->auth->on_loopback && host &&
-	    is_foreign_name(v, host))
-		auth_proved(v,
-			    err_set(&v->err, -EACCES,
+	if (admission_of(req)->auth->on_loopback && host &&
+	    is_foreign_name(req, host))
+		auth_proved(req,
+			    err_set(&req->err, -EACCES,
 				    "a bare name is not believed at %s: call "
 				    "this host localhost, or give a secret",
 				    host),
 			    NULL);
 	else
-		users_find(v, USERS_BY_NAME, v->claimed, on_named);
+		users_find(req, USERS_BY_NAME, req->claimed, on_named);
 }
 
-static void on_secret(struct visit *v, int code)
+static void on_secret(struct api_request *req, int code)
 {
-	logged_in(v, code, v->user, AUTH_SECRET);
+	logged_in(req, code, req->user, AUTH_SECRET);
 }
 
 static ssize_t negotiate(struct task *t)
@@ -232,33 +237,34 @@ static ssize_t negotiate(struct task *t)
 			     &a->err);
 }
 
-static void on_principal(struct visit *v, int code, const struct user *u)
+static void on_principal(struct api_request *req, int code,
+			 const struct user *u)
 {
-	logged_in(v, code, u, AUTH_KERBEROS);
+	logged_in(req, code, u, AUTH_KERBEROS);
 }
 
 static void on_negotiated(struct task *t)
 {
 	struct admission *a = container_of(t, struct admission, task);
-	struct visit *v = a->visit;
+	struct api_request *req = a->request;
 
-	v->claimed = visit_own(v, a->client.principal);
-	visit_own(v, a->client.name);
-	visit_own(v, a->client.reply);
+	req->claimed = api_request_own(req, a->client.principal);
+	api_request_own(req, a->client.name);
+	api_request_own(req, a->client.reply);
 	if (t->status) {
-		v->err = a->err;
-		auth_proved(v, (int)t->status, NULL);
+		req->err = a->err;
+		auth_proved(req, (int)t->status, NULL);
 		return;
 	}
 	if (a->client.reply)
-		visit_field(v, "WWW-Authenticate", "Negotiate %s",
-			    a->client.reply);
-	users_find(v, USERS_BY_NAME, a->client.name, on_principal);
+		api_response_header(req, "WWW-Authenticate", "Negotiate %s",
+				    a->client.reply);
+	users_find(req, USERS_BY_NAME, a->client.name, on_principal);
 }
 
 /* ---- the beginning of an admission ---- */
 
-static int ask_who(struct visit *v, enum auth_mode mode)
+static int ask_who(struct api_request *req, enum auth_mode mode)
 {
 	static const char *const wanted[] = {
 		"user.name=NAME",
@@ -267,68 +273,69 @@ static int ask_who(struct visit *v, enum auth_mode mode)
 		 "delegation token"),
 	};
 
-	return err_set(&v->err, -ENOKEY, "Authentication required: %s",
+	return err_set(&req->err, -ENOKEY, "Authentication required: %s",
 		       wanted[mode]);
 }
 
-static void admission_begin(struct visit *v, int code)
+static void admission_begin(struct api_request *req, int code)
 {
-	struct admission *a = admission_of(v);
+	struct admission *a = admission_of(req);
 	const enum auth_mode mode = a->auth->mode;
-	const char *token = webhdfs_text(v, "delegation"), *cookie;
+	const char *token = webhdfs_text(req, "delegation"), *cookie;
 
 	if (!token) /* as the client of HttpFS sends it */
-		token = visit_header(v, "X-Hadoop-Delegation-Token");
-	v->claimed = webhdfs_text(v, "user.name");
-	a->negotiate = users_credentials(v, "Negotiate");
+		token = api_request_header(req, "X-Hadoop-Delegation-Token");
+	req->claimed = webhdfs_text(req, "user.name");
+	a->negotiate = users_credentials(req, "Negotiate");
 	if (code)
-		auth_proved(v, code, NULL);
+		auth_proved(req, code, NULL);
 	else if (token)
-		auth_by_token(v, token);
-	else if (visit_is_from_elsewhere(v))
-		auth_proved(v,
-			    err_set(&v->err, -EACCES,
+		auth_by_token(req, token);
+	else if (api_request_is_cross_site(req))
+		auth_proved(req,
+			    err_set(&req->err, -EACCES,
 				    "a page of another site needs a delegation "
 				    "token"),
 			    NULL);
-	else if (users_credentials(v, "Basic"))
-		users_admit(v, on_secret);
+	else if (users_credentials(req, "Basic"))
+		users_authenticate(req, on_secret);
 	else if (mode == AUTH_KERBEROS && a->negotiate)
-		workpool_submit(v->api->pool, v->api->loop, &a->task, negotiate,
-				on_negotiated);
-	else if (mode == AUTH_SIMPLE && v->claimed)
-		by_name(v);
-	else if ((cookie = cookie_of(v)) && strncmp(cookie, "u=", 2) == 0)
-		by_cookie(v, cookie);
+		workpool_submit(req->api->pool, req->api->loop, &a->task,
+				negotiate, on_negotiated);
+	else if (mode == AUTH_SIMPLE && req->claimed)
+		by_name(req);
+	else if ((cookie = cookie_of(req)) && strncmp(cookie, "u=", 2) == 0)
+		by_cookie(req, cookie);
 	else
-		auth_proved(v, ask_who(v, mode), NULL);
+		auth_proved(req, ask_who(req, mode), NULL);
 }
 
-bool auth_tries_again(struct visit *v)
+bool auth_tries_again(struct api_request *req)
 {
-	struct admission *a = admission_of(v);
+	struct admission *a = admission_of(req);
 
 	if (a->refreshed)
 		return false;
 	a->refreshed = true;
-	v->err = (struct err){ 0 };
-	users_refresh(v, admission_begin);
+	req->err = (struct err){ 0 };
+	users_refresh(req, admission_begin);
 	return true;
 }
 
-void webhdfs_admit(struct webhdfs_auth *auth, struct visit *v, visit_fn done)
+void webhdfs_admit(struct webhdfs_auth *auth, struct api_request *req,
+		   api_request_fn done)
 {
-	struct admission *a = visit_own(v, mem_alloc(sizeof(*a)));
+	struct admission *a = api_request_own(req, mem_alloc(sizeof(*a)));
 
 	a->auth = auth;
-	a->visit = v;
+	a->request = req;
 	a->done = done;
-	webhdfs_of(v)->identity = a;
+	webhdfs_of(req)->identity = a;
 	/* A token lasts for days, so it is not made of keys that have ended. */
-	if (webhdfs_of(v)->op->of_tokens)
-		auth_tries_again(v);
+	if (webhdfs_of(req)->op->of_tokens)
+		auth_tries_again(req);
 	else
-		admission_begin(v, 0);
+		admission_begin(req, 0);
 }
 
 /* ---- the start ---- */

@@ -13,7 +13,7 @@
  */
 #pragma once
 
-#include "api/visit/visit.h"
+#include "api/request/request.h"
 
 struct webhdfs_auth;
 
@@ -22,20 +22,21 @@ struct webhdfs_auth;
 struct webhdfs_auth *webhdfs_auth_new(struct api *api, const char *address,
 				      struct err *err);
 
-/* Sets v->claimed and v->user, which with `doas` is the user that is acted for.
- * It may add fields to the answer. */
-void webhdfs_admit(struct webhdfs_auth *auth, struct visit *v, visit_fn done);
+/* Sets req->claimed and req->user, which with `doas` is the user that is acted
+ * for. It may add fields to the answer. */
+void webhdfs_admit(struct webhdfs_auth *auth, struct api_request *req,
+		   api_request_fn done);
 
 /*
  * For the Location of a redirect: "delegation=...", encoded, with which every
- * api process of the cluster admits this operation on this path as v->user, any
- * number of times and for hours.  It stands in place of user.name, doas and
+ * api process of the cluster admits this operation on this path as req->user,
+ * any number of times and for hours.  It stands in place of user.name, doas and
  * delegation, costs no call, and stays for as long as the visit lives.
  */
-const char *webhdfs_pass(struct webhdfs_auth *auth, struct visit *v);
+const char *webhdfs_pass(struct webhdfs_auth *auth, struct api_request *req);
 
 /* The operations GETDELEGATIONTOKEN, RENEWDELEGATIONTOKEN and
  * CANCELDELEGATIONTOKEN. */
-void webhdfs_get_token(struct visit *v);
-void webhdfs_renew_token(struct visit *v);
-void webhdfs_cancel_token(struct visit *v);
+void webhdfs_get_token(struct api_request *req);
+void webhdfs_renew_token(struct api_request *req);
+void webhdfs_cancel_token(struct api_request *req);

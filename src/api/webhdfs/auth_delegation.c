@@ -12,7 +12,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "api/visit/users.h"
+#include "api/request/users.h"
 #include "api/webhdfs/auth_state.h"
 
 enum {
@@ -24,46 +24,49 @@ enum {
 #define SCOPE_PROVED ""
 #define SCOPE_NAMED  "named"
 
-static int invalid(struct visit *v, const char *why)
+static int invalid(struct api_request *req, const char *why)
 {
-	return err_set(&v->err, -EKEYEXPIRED, "the delegation token %s", why);
+	return err_set(&req->err, -EKEYEXPIRED, "the delegation token %s", why);
 }
 
-static int read_token(struct visit *v, struct token *t, const char *url_string)
+static int read_token(struct api_request *req, struct token *t,
+		      const char *url_string)
 {
 	if (!token_parse(t, url_string))
-		return invalid(v, "is malformed, or not one of acached");
-	return t->last_ms <= auth_now_ms() ? invalid(v, "has expired") : 0;
+		return invalid(req, "is malformed, or not one of acached");
+	return t->last_ms <= auth_now_ms() ? invalid(req, "has expired") : 0;
 }
 
 /* fsspec appends at the URL that it was given to create. */
-static const char *scope_of_pass(struct visit *v)
+static const char *scope_of_pass(struct api_request *req)
 {
-	const bool creates = strcmp(v->operation, "CREATE") == 0;
+	const bool creates = strcmp(req->operation, "CREATE") == 0;
 
-	return visit_printf(v, "%s %s", creates ? "APPEND" : v->operation,
-			    v->head.path);
+	return api_request_printf(req, "%s %s",
+				  creates ? "APPEND" : req->operation,
+				  req->head.path);
 }
 
 /* `code` and `owner` are what the search for its owner has given. */
-static int check_signature(struct visit *v, const struct token *t, int code,
-			   const struct user *owner)
+static int check_signature(struct api_request *req, const struct token *t,
+			   int code, const struct user *owner)
 {
-	const struct webhdfs_auth *auth = admission_of(v)->auth;
+	const struct webhdfs_auth *auth = admission_of(req)->auth;
 
 	if (code && code != -ENOENT)
 		return code;
 	if (!code &&
-	    (token_is_signed(t, auth->key, owner->secret, scope_of_pass(v)) ||
+	    (token_is_signed(t, auth->key, owner->secret, scope_of_pass(req)) ||
 	     token_is_signed(t, auth->key, owner->secret, SCOPE_PROVED)))
 		return 0;
 	if (code || !token_is_signed(t, auth->key, owner->secret, SCOPE_NAMED))
-		return invalid(v, "is of another cluster or of a redirect for "
-				  "another request, or its owner was removed "
-				  "or has new keys");
+		return invalid(req,
+			       "is of another cluster or of a redirect for "
+			       "another request, or its owner was removed "
+			       "or has new keys");
 	if (auth->mode != AUTH_SIMPLE)
-		return invalid(v, "was got by a bare name, which is not "
-				  "believed here");
+		return invalid(req, "was got by a bare name, which is not "
+				    "believed here");
 	return 0;
 }
 
@@ -77,242 +80,249 @@ static void begin_round(struct webhdfs_auth *auth)
 	auth->round_began_ms = loop_now_ms(auth->api->loop);
 }
 
-static void on_time_left(struct visit *v, int code, const void *reply)
+static void on_time_left(struct api_request *req, int code, const void *reply)
 {
 	const struct token_reply *r = reply;
-	struct admission *a = admission_of(v);
+	struct admission *a = admission_of(req);
 
 	if (!code && r->left_ms == 0)
-		code = invalid(v, "has expired, or was cancelled");
+		code = invalid(req, "has expired, or was cancelled");
 	if (!code && r->left_ms >= ROUND_MS && a->round == a->auth->round)
 		map_put(&a->auth->alive, a->token.number, a->auth);
-	auth_proved(v, code, a->proved);
+	auth_proved(req, code, a->proved);
 }
 
-static void on_owner(struct visit *v, int code, const struct user *owner)
+static void on_owner(struct api_request *req, int code,
+		     const struct user *owner)
 {
-	struct admission *a = admission_of(v);
+	struct admission *a = admission_of(req);
 	struct webhdfs_auth *auth = a->auth;
-	const int rv = check_signature(v, &a->token, code, owner);
+	const int rv = check_signature(req, &a->token, code, owner);
 
-	if (!code && rv && auth_tries_again(v))
+	if (!code && rv && auth_tries_again(req))
 		return;
 	if (!rv && a->token.real_user[0])
-		v->agent = a->token.real_user;
-	if (loop_now_ms(v->api->loop) - auth->round_began_ms >= ROUND_MS)
+		req->agent = a->token.real_user;
+	if (loop_now_ms(req->api->loop) - auth->round_began_ms >= ROUND_MS)
 		begin_round(auth);
 	if (rv || !a->token.number || map_get(&auth->alive, a->token.number)) {
-		auth_proved(v, rv, owner);
+		auth_proved(req, rv, owner);
 		return;
 	}
 	a->proved = owner;
 	a->round = auth->round;
-	visit_run(v, client_token(owner->name, a->token.number), on_time_left);
+	api_request_run(req, client_token(owner->name, a->token.number),
+			on_time_left);
 }
 
-void auth_by_token(struct visit *v, const char *url_string)
+void auth_by_token(struct api_request *req, const char *url_string)
 {
-	struct admission *a = admission_of(v);
-	const int rv = read_token(v, &a->token, url_string);
+	struct admission *a = admission_of(req);
+	const int rv = read_token(req, &a->token, url_string);
 
 	a->by_token = true;
 	if (rv) {
-		auth_proved(v, rv, NULL);
+		auth_proved(req, rv, NULL);
 		return;
 	}
-	v->claimed = a->token.owner;
-	users_find(v, USERS_BY_NAME, a->token.owner, on_owner);
+	req->claimed = a->token.owner;
+	users_find(req, USERS_BY_NAME, a->token.owner, on_owner);
 }
 
 /* A token of the visit's user, from now on. */
-static struct token token_of_visit(const struct visit *v, uint64_t life_ms)
+static struct token token_of_request(const struct api_request *req,
+				     uint64_t life_ms)
 {
-	const struct user *real = admission_of(v)->proved;
+	const struct user *real = admission_of(req)->proved;
 	struct token t = { .issued_ms = auth_now_ms() };
 
 	t.last_ms = t.issued_ms + life_ms;
-	snprintf(t.owner, sizeof(t.owner), "%s", v->user->name);
-	if (real != v->user)
+	snprintf(t.owner, sizeof(t.owner), "%s", req->user->name);
+	if (real != req->user)
 		snprintf(t.real_user, sizeof(t.real_user), "%s", real->name);
 	return t;
 }
 
-const char *webhdfs_pass(struct webhdfs_auth *auth, struct visit *v)
+const char *webhdfs_pass(struct webhdfs_auth *auth, struct api_request *req)
 {
-	const struct admission *a = admission_of(v);
-	struct token t = a->by_token ? a->token : token_of_visit(v, LOGIN_MS);
+	const struct admission *a = admission_of(req);
+	struct token t =
+		a->by_token ? a->token : token_of_request(req, LOGIN_MS);
 	struct text query = { 0 };
 
-	token_sign(&t, auth->key, v->user->secret, scope_of_pass(v));
+	token_sign(&t, auth->key, req->user->secret, scope_of_pass(req));
 	text_add(&query, "delegation=");
 	token_add(&query, &t, TOKEN_KIND, "");
-	return visit_own(v, query.at);
+	return api_request_own(req, query.at);
 }
 
 /* ---- getting ---- */
 
 /* What is not there is the owner, and no file. */
-static void token_call_failed(struct visit *v, int code)
+static void token_call_failed(struct api_request *req, int code)
 {
-	webhdfs_fail(v, code == -ENOENT ? -EKEYEXPIRED : code);
+	webhdfs_fail(req, code == -ENOENT ? -EKEYEXPIRED : code);
 }
 
 /* Else a token would be good for another, and so for ever. */
-static int check_not_by_token(struct visit *v, const char *done_to_it)
+static int check_not_by_token(struct api_request *req, const char *done_to_it)
 {
-	if (!admission_of(v)->by_token)
+	if (!admission_of(req)->by_token)
 		return 0;
-	return err_set(&v->err, -EACCES,
+	return err_set(&req->err, -EACCES,
 		       "Delegation Token can be %s only with kerberos or web "
 		       "authentication",
 		       done_to_it);
 }
 
-static void on_issued(struct visit *v, int code, const void *reply)
+static void on_issued(struct api_request *req, int code, const void *reply)
 {
-	struct admission *a = admission_of(v);
-	const char *kind = webhdfs_text(v, "kind");
-	const char *service = webhdfs_text(v, "service");
+	struct admission *a = admission_of(req);
+	const char *kind = webhdfs_text(req, "kind");
+	const char *service = webhdfs_text(req, "service");
 	struct text text = { 0 };
 
 	if (code) {
-		token_call_failed(v, code);
+		token_call_failed(req, code);
 		return;
 	}
 	if (!service)
-		service = visit_header(v, "Host");
+		service = api_request_header(req, "Host");
 	a->named.number = ((const struct set_token_reply *)reply)->number;
-	token_sign(&a->named, a->auth->key, v->user->secret,
+	token_sign(&a->named, a->auth->key, req->user->secret,
 		   a->by_name ? SCOPE_NAMED : SCOPE_PROVED);
 	token_add(&text, &a->named, kind ? kind : TOKEN_KIND,
 		  service ? service : "");
-	webhdfs_json(v, "Token", json_pack("{ss}", "urlString", text.at));
+	webhdfs_json(req, "Token", json_pack("{ss}", "urlString", text.at));
 	text_close(&text);
 }
 
 /* A renewer is often named by its principal. */
-void webhdfs_get_token(struct visit *v)
+void webhdfs_get_token(struct api_request *req)
 {
-	struct admission *a = admission_of(v);
+	struct admission *a = admission_of(req);
 	const struct webhdfs_auth *auth = a->auth;
-	const char *given = webhdfs_text(v, "renewer");
-	const char *renewer = given ? given : v->user->name;
+	const char *given = webhdfs_text(req, "renewer");
+	const char *renewer = given ? given : req->user->name;
 	const size_t len = strcspn(renewer, "/@");
-	int rv = check_not_by_token(v, "issued");
+	int rv = check_not_by_token(req, "issued");
 
 	if (!rv && len > USER_NAME_MAX)
-		rv = err_set(&v->err, -EINVAL,
+		rv = err_set(&req->err, -EINVAL,
 			     "the name of a renewer has %d bytes at most",
 			     USER_NAME_MAX);
 	if (rv) {
-		webhdfs_fail(v, rv);
+		webhdfs_fail(req, rv);
 		return;
 	}
-	a->named = token_of_visit(v, LIVES * auth->token_life_ms);
+	a->named = token_of_request(req, LIVES * auth->token_life_ms);
 	memcpy(a->named.renewer, renewer, len);
-	v->changes = true;
-	visit_run(v,
-		  client_set_token(TOKEN_ISSUE, v->user->name, 0,
-				   auth->token_life_ms),
-		  on_issued);
+	req->changes = true;
+	api_request_run(req,
+			client_set_token(TOKEN_ISSUE, req->user->name, 0,
+					 auth->token_life_ms),
+			on_issued);
 }
 
 /* ---- renewing and cancelling ---- */
 
 /* Reads the token that the operation names, and looks for its owner. */
-static void find_named(struct visit *v, users_fn found)
+static void find_named(struct api_request *req, users_fn found)
 {
-	struct admission *a = admission_of(v);
-	const char *text = webhdfs_text(v, "token");
-	const int rv = text ? read_token(v, &a->named, text)
-			    : err_set(&v->err, -EINVAL,
+	struct admission *a = admission_of(req);
+	const char *text = webhdfs_text(req, "token");
+	const int rv = text ? read_token(req, &a->named, text)
+			    : err_set(&req->err, -EINVAL,
 				      "the parameter \"token\" is missing");
 
-	v->changes = true;
+	req->changes = true;
 	if (rv)
-		webhdfs_fail(v, rv);
+		webhdfs_fail(req, rv);
 	else
-		users_find(v, USERS_BY_NAME, a->named.owner, found);
+		users_find(req, USERS_BY_NAME, a->named.owner, found);
 }
 
-static void on_renewed(struct visit *v, int code, const void *reply)
+static void on_renewed(struct api_request *req, int code, const void *reply)
 {
-	const struct admission *a = admission_of(v);
+	const struct admission *a = admission_of(req);
 	const struct set_token_reply *r = reply;
 
 	if (code)
-		token_call_failed(v, code);
+		token_call_failed(req, code);
 	else
 		webhdfs_json(
-			v, "long",
+			req, "long",
 			json_integer(
 				(json_int_t)(r->expires_ms < a->named.last_ms
 						     ? r->expires_ms
 						     : a->named.last_ms)));
 }
 
-static void renew_named(struct visit *v, int code, const struct user *owner)
+static void renew_named(struct api_request *req, int code,
+			const struct user *owner)
 {
-	const struct admission *a = admission_of(v);
+	const struct admission *a = admission_of(req);
 	const struct token *t = &a->named;
 
-	code = check_signature(v, t, code, owner);
+	code = check_signature(req, t, code, owner);
 	if (!code)
-		code = check_not_by_token(v, "renewed");
-	if (!code && strcmp(t->renewer, v->user->name) != 0)
-		code = err_set(&v->err, -EACCES,
+		code = check_not_by_token(req, "renewed");
+	if (!code && strcmp(t->renewer, req->user->name) != 0)
+		code = err_set(&req->err, -EACCES,
 			       "%s tries to renew a token with non-matching "
 			       "renewer %s",
-			       v->user->name, t->renewer);
+			       req->user->name, t->renewer);
 	if (code)
-		webhdfs_fail(v, code);
+		webhdfs_fail(req, code);
 	else
-		visit_run(v,
-			  client_set_token(TOKEN_RENEW, t->owner, t->number,
-					   a->auth->token_life_ms),
-			  on_renewed);
+		api_request_run(req,
+				client_set_token(TOKEN_RENEW, t->owner,
+						 t->number,
+						 a->auth->token_life_ms),
+				on_renewed);
 }
 
-void webhdfs_renew_token(struct visit *v)
+void webhdfs_renew_token(struct api_request *req)
 {
-	find_named(v, renew_named);
+	find_named(req, renew_named);
 }
 
-static void on_cancelled(struct visit *v, int code,
+static void on_cancelled(struct api_request *req, int code,
 			 const void *reply ATTR_UNUSED)
 {
-	const struct admission *a = admission_of(v);
+	const struct admission *a = admission_of(req);
 
 	if (code) {
-		token_call_failed(v, code);
+		token_call_failed(req, code);
 		return;
 	}
 	begin_round(a->auth);
-	webhdfs_done(v, 0);
+	webhdfs_done(req, 0);
 }
 
-static void cancel_named(struct visit *v, int code, const struct user *owner)
+static void cancel_named(struct api_request *req, int code,
+			 const struct user *owner)
 {
-	const struct admission *a = admission_of(v);
+	const struct admission *a = admission_of(req);
 	const struct token *t = &a->named;
-	const char *name = v->user->name;
+	const char *name = req->user->name;
 
-	code = check_signature(v, t, code, owner);
+	code = check_signature(req, t, code, owner);
 	if (!code && strcmp(t->owner, name) != 0 &&
-	    strcmp(t->renewer, name) != 0 && !(v->user->rights & USER_ADMIN))
-		code = err_set(&v->err, -EACCES,
+	    strcmp(t->renewer, name) != 0 && !(req->user->rights & USER_ADMIN))
+		code = err_set(&req->err, -EACCES,
 			       "%s is not authorized to cancel the token",
 			       name);
 	if (code)
-		webhdfs_fail(v, code);
+		webhdfs_fail(req, code);
 	else
-		visit_run(
-			v,
+		api_request_run(
+			req,
 			client_set_token(TOKEN_CANCEL, t->owner, t->number, 0),
 			on_cancelled);
 }
 
-void webhdfs_cancel_token(struct visit *v)
+void webhdfs_cancel_token(struct api_request *req)
 {
-	find_named(v, cancel_named);
+	find_named(req, cancel_named);
 }

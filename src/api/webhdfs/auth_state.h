@@ -30,8 +30,8 @@ struct webhdfs_auth {
 /* Of a visit, from webhdfs_admit() on. */
 struct admission {
 	struct webhdfs_auth *auth;
-	struct visit *visit;
-	visit_fn done;
+	struct api_request *request;
+	api_request_fn done;
 	bool refreshed;            /* the users are as new as the request */
 	const struct user *proved; /* who asks, also with doas */
 	bool by_name;              /* or by a cookie that a bare name earned */
@@ -50,9 +50,9 @@ struct admission {
 	struct err err;
 };
 
-static inline struct admission *admission_of(const struct visit *v)
+static inline struct admission *admission_of(const struct api_request *req)
 {
-	return webhdfs_of(v)->identity;
+	return webhdfs_of(req)->identity;
 }
 
 /* auth.c */
@@ -62,11 +62,11 @@ uint64_t auth_now_ms(void);
 
 /* Who asks is known to be `user`, unless there is a `code`.  Goes on with doas,
  * and ends the admission. */
-void auth_proved(struct visit *v, int code, const struct user *user);
+void auth_proved(struct api_request *req, int code, const struct user *user);
 
 /* A signature is wrong, but the user's keys may be newer than we know.  True:
  * the admission begins again, when we do. */
-bool auth_tries_again(struct visit *v);
+bool auth_tries_again(struct api_request *req);
 
 /* auth_delegation.c: calls auth_proved(). */
-void auth_by_token(struct visit *v, const char *url_string);
+void auth_by_token(struct api_request *req, const char *url_string);

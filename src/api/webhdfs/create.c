@@ -22,65 +22,67 @@ struct making {
 	bool parents, overwrite;
 	int64_t block_size;
 	const struct files_found *found;
-	visit_fn placed; /* follows when the mode is chosen */
-	struct upload *upload;
+	api_request_fn placed; /* follows when the mode is chosen */
+	struct api_upload *upload;
 };
 
-static struct making *making_of(struct visit *v)
+static struct making *making_of(struct api_request *req)
 {
-	return webhdfs_state(v, sizeof(struct making));
+	return webhdfs_state(req, sizeof(struct making));
 }
 
 /* ---- where, and with which mode ---- */
 
-static bool read_modes(struct visit *v, uint32_t mode)
+static bool read_modes(struct api_request *req, uint32_t mode)
 {
-	struct making *m = making_of(v);
+	struct making *m = making_of(req);
 
 	m->mode = mode;
-	if (!webhdfs_octal(v, "permission", &m->mode))
+	if (!webhdfs_octal(req, "permission", &m->mode))
 		return false;
 	m->unmasked = m->mode;
-	return webhdfs_octal(v, "unmaskedpermission", &m->unmasked);
+	return webhdfs_octal(req, "unmaskedpermission", &m->unmasked);
 }
 
-static void on_parent_xattrs(struct visit *v, int code,
+static void on_parent_xattrs(struct api_request *req, int code,
 			     const schema_xattr_array *xattrs, void *making)
 {
 	struct making *m = making;
 
 	if (!code && files_xattr(xattrs, ACL_DEFAULT_NAME))
 		m->mode = m->unmasked;
-	m->placed(v, code);
+	m->placed(req, code);
 }
 
 /* The umask does not count where an ACL is inherited. */
-static void choose_mode(struct visit *v, visit_fn placed)
+static void choose_mode(struct api_request *req, api_request_fn placed)
 {
-	struct making *m = making_of(v);
+	struct making *m = making_of(req);
 
 	m->placed = placed;
 	if (m->mode != m->unmasked && m->found->parent.flags & ATTR_HAS_XATTRS)
-		files_xattrs(v, &m->found->parent, on_parent_xattrs, m);
+		files_xattrs(req, &m->found->parent, on_parent_xattrs, m);
 	else
-		placed(v, 0);
+		placed(req, 0);
 }
 
 /* Whether the path can be made, if nothing is there; else the visit has been
  * answered. */
-static bool has_a_place(struct visit *v, int code, const struct files_found *f)
+static bool has_a_place(struct api_request *req, int code,
+			const struct files_found *f)
 {
-	struct making *m = making_of(v);
+	struct making *m = making_of(req);
 
 	m->found = f;
 	if (code == -ENOTDIR)
-		webhdfs_not_directory(v, THROW_NOT_DIRECTORY, f);
+		webhdfs_not_directory(req, THROW_NOT_DIRECTORY, f);
 	else if (code == -ENOENT && !m->parents && strchr(f->rest, '/'))
-		webhdfs_throw(v, THROW_NOT_FOUND,
+		webhdfs_throw(req, THROW_NOT_FOUND,
 			      "Parent directory doesn't exist: %.*s",
-			      (int)(strrchr(v->path, '/') - v->path), v->path);
+			      (int)(strrchr(req->path, '/') - req->path),
+			      req->path);
 	else if (code && code != -ENOENT)
-		webhdfs_fail(v, code);
+		webhdfs_fail(req, code);
 	else
 		return true;
 	return false;
@@ -88,106 +90,107 @@ static bool has_a_place(struct visit *v, int code, const struct files_found *f)
 
 /* ---- the body of CREATE and APPEND ---- */
 
-static void fail_upload(struct visit *v, int code)
+static void fail_upload(struct api_request *req, int code)
 {
 	if (code == -EEXIST)
-		webhdfs_throw(v, THROW_EXISTS,
-			      "%s for client %s already exists", v->path,
-			      v->head.peer);
+		webhdfs_throw(req, THROW_EXISTS,
+			      "%s for client %s already exists", req->path,
+			      req->head.peer);
 	else if (code == -EISDIR)
-		webhdfs_throw(v, THROW_EXISTS,
-			      "%s already exists as a directory", v->path);
+		webhdfs_throw(req, THROW_EXISTS,
+			      "%s already exists as a directory", req->path);
 	else
-		webhdfs_fail(v, code);
+		webhdfs_fail(req, code);
 }
 
-static void on_committed(struct visit *v, int code)
+static void on_committed(struct api_request *req, int code)
 {
 	struct text path = { 0 };
 
 	if (code) {
-		fail_upload(v, code);
-	} else if (strcmp(v->head.method, "POST") == 0) {
-		webhdfs_done(v, 0);
+		fail_upload(req, code);
+	} else if (strcmp(req->head.method, "POST") == 0) {
+		webhdfs_done(req, 0);
 	} else {
-		text_encode(&path, v->path, strlen(v->path), true);
-		visit_field(v, "Location", "webhdfs://%s%s", webhdfs_host(v),
-			    path.at);
+		text_encode(&path, req->path, strlen(req->path), true);
+		api_response_header(req, "Location", "webhdfs://%s%s",
+				    webhdfs_host(req), path.at);
 		text_close(&path);
-		visit_answer(v, 201, WEBHDFS_BYTES, NULL, 0);
+		api_respond(req, 201, WEBHDFS_BYTES, NULL, 0);
 	}
 }
 
 /* A file of one block has the same checksum whatever the size of blocks. */
-static struct xattr note_block_size(struct visit *v, const struct attr *version)
+static struct xattr note_block_size(struct api_request *req,
+				    const struct attr *version)
 {
-	const uint64_t ours = webhdfs_of(v)->face->block_size;
-	const uint64_t asked = (uint64_t)making_of(v)->block_size;
+	const uint64_t ours = webhdfs_of(req)->gateway->block_size;
+	const uint64_t asked = (uint64_t)making_of(req)->block_size;
 	const char *digits;
 
 	if (!asked || asked == ours ||
 	    (version->length <= asked && version->length <= ours))
 		return (struct xattr){ 0 };
-	digits = visit_printf(v, "%" PRIu64, asked);
+	digits = api_request_printf(req, "%" PRIu64, asked);
 	return (struct xattr){
 		{ WEBHDFS_BLOCK_SIZE_NAME, strlen(WEBHDFS_BLOCK_SIZE_NAME) },
 		{ digits, strlen(digits) },
 	};
 }
 
-static void on_body(struct visit *v, int code)
+static void on_body(struct api_request *req, int code)
 {
 	if (code)
-		fail_upload(v, code);
+		fail_upload(req, code);
 	else
-		upload_commit(making_of(v)->upload, note_block_size,
+		upload_commit(making_of(req)->upload, note_block_size,
 			      on_committed);
 }
 
-static void on_opened(struct visit *v, int code)
+static void on_opened(struct api_request *req, int code)
 {
 	/* Too many uploads: nothing is changed, and there is room soon. */
 	if (code == -EAGAIN)
-		webhdfs_throw(v, THROW_RETRIABLE, "%s", v->err.msg);
+		webhdfs_throw(req, THROW_RETRIABLE, "%s", req->err.msg);
 	else if (code)
-		fail_upload(v, code);
+		fail_upload(req, code);
 	else
-		upload_body(making_of(v)->upload, NULL, on_body);
+		upload_body(making_of(req)->upload, NULL, on_body);
 }
 
 /* ---- CREATE ---- */
 
-static void on_file_placed(struct visit *v, int code)
+static void on_file_placed(struct api_request *req, int code)
 {
-	struct making *m = making_of(v);
+	struct making *m = making_of(req);
 	const struct upload_options o = {
-		.path = v->path,
+		.path = req->path,
 		.how = m->overwrite ? UPLOAD_REPLACE : UPLOAD_NEW,
 		.mode = m->mode,
 	};
 
 	if (code)
-		webhdfs_fail(v, code);
+		webhdfs_fail(req, code);
 	else
-		upload_open(v, &m->upload, &o, on_opened);
+		upload_open(req, &m->upload, &o, on_opened);
 }
 
-static void on_create_found(struct visit *v, int code,
+static void on_create_found(struct api_request *req, int code,
 			    const struct files_found *f)
 {
-	if (!has_a_place(v, code, f))
+	if (!has_a_place(req, code, f))
 		return;
 	if (!code && S_ISDIR(f->attr.mode))
-		fail_upload(v, -EISDIR);
-	else if (!code && !making_of(v)->overwrite)
-		fail_upload(v, -EEXIST);
-	else if (webhdfs_is_second_step(v))
-		choose_mode(v, on_file_placed);
+		fail_upload(req, -EISDIR);
+	else if (!code && !making_of(req)->overwrite)
+		fail_upload(req, -EEXIST);
+	else if (webhdfs_is_second_step(req))
+		choose_mode(req, on_file_placed);
 	else
-		places_redirect(v, NULL, 0);
+		places_redirect(req, NULL, 0);
 }
 
-void webhdfs_create(struct visit *v)
+void webhdfs_create(struct api_request *req)
 {
 	static const char *const flags[] = {
 		"OVERWRITE",
@@ -202,90 +205,91 @@ void webhdfs_create(struct visit *v)
 		"NO_LOCAL_RACK",
 		NULL,
 	};
-	const struct search s = { .path = v->path,
-				  .parent_access = W_OK,
-				  .link = true,
-				  .makes = true };
-	struct making *m = making_of(v);
+	const struct files_query s = { .path = req->path,
+				       .parent_access = W_OK,
+				       .link = true,
+				       .creates = true };
+	struct making *m = making_of(req);
 	unsigned given = 0;
 
 	m->parents = true;
-	if (!read_modes(v, 0644) ||
-	    !webhdfs_flag(v, "overwrite", &m->overwrite) ||
-	    !webhdfs_flag(v, "createparent", &m->parents) ||
-	    !webhdfs_words(v, "createflag", flags, &given) ||
-	    !webhdfs_number(v, "blocksize", 1, INT64_MAX, &m->block_size))
+	if (!read_modes(req, 0644) ||
+	    !webhdfs_flag(req, "overwrite", &m->overwrite) ||
+	    !webhdfs_flag(req, "createparent", &m->parents) ||
+	    !webhdfs_words(req, "createflag", flags, &given) ||
+	    !webhdfs_number(req, "blocksize", 1, INT64_MAX, &m->block_size))
 		return;
 	m->overwrite |= given & 1;
 	if (m->block_size % WEBHDFS_CHUNK)
-		webhdfs_throw(v, THROW_HADOOP_ARGUMENT,
+		webhdfs_throw(req, THROW_HADOOP_ARGUMENT,
 			      "Invalid values: dfs.bytes-per-checksum (=%d) "
 			      "must divide block size (=%" PRId64 ").",
 			      WEBHDFS_CHUNK, m->block_size);
 	else
-		files_find(v, &s, on_create_found);
+		files_find(req, &s, on_create_found);
 }
 
 /* ---- APPEND ---- */
 
-static void on_append_found(struct visit *v, int code,
+static void on_append_found(struct api_request *req, int code,
 			    const struct files_found *f)
 {
-	const struct upload_options o = { .path = v->path,
+	const struct upload_options o = { .path = req->path,
 					  .how = UPLOAD_APPEND };
 
-	if (!webhdfs_is_found(v, code))
+	if (!webhdfs_is_found(req, code))
 		return;
 	if (S_ISDIR(f->attr.mode))
-		webhdfs_throw(v, THROW_EXISTS,
+		webhdfs_throw(req, THROW_EXISTS,
 			      "Cannot append to directory %s; already exists "
 			      "as a directory.",
-			      v->path);
-	else if (webhdfs_is_second_step(v))
-		upload_open(v, &making_of(v)->upload, &o, on_opened);
+			      req->path);
+	else if (webhdfs_is_second_step(req))
+		upload_open(req, &making_of(req)->upload, &o, on_opened);
 	else
-		places_redirect(v, NULL, 0);
+		places_redirect(req, NULL, 0);
 }
 
-void webhdfs_append(struct visit *v)
+void webhdfs_append(struct api_request *req)
 {
-	files_find(v, &(struct search){ .path = v->path, .access = W_OK },
+	files_find(req,
+		   &(struct files_query){ .path = req->path, .access = W_OK },
 		   on_append_found);
 }
 
 /* ---- MKDIRS ---- */
 
-static void on_made(struct visit *v, int code)
+static void on_made(struct api_request *req, int code)
 {
 	if (code == -EEXIST)
-		webhdfs_throw(v, THROW_EXISTS, "Path is not a directory: %s",
-			      v->path);
+		webhdfs_throw(req, THROW_EXISTS, "Path is not a directory: %s",
+			      req->path);
 	else if (code)
-		webhdfs_fail(v, code);
+		webhdfs_fail(req, code);
 	else
-		webhdfs_boolean(v, true);
+		webhdfs_boolean(req, true);
 }
 
-static void on_directory_placed(struct visit *v, int code)
+static void on_directory_placed(struct api_request *req, int code)
 {
 	if (code)
-		webhdfs_fail(v, code);
+		webhdfs_fail(req, code);
 	else
-		change_mkdir(v, v->path, making_of(v)->mode, 0, on_made);
+		change_mkdir(req, req->path, making_of(req)->mode, 0, on_made);
 }
 
-static void on_mkdirs_found(struct visit *v, int code,
+static void on_mkdirs_found(struct api_request *req, int code,
 			    const struct files_found *f)
 {
-	if (has_a_place(v, code, f))
-		choose_mode(v, on_directory_placed);
+	if (has_a_place(req, code, f))
+		choose_mode(req, on_directory_placed);
 }
 
-void webhdfs_mkdirs(struct visit *v)
+void webhdfs_mkdirs(struct api_request *req)
 {
-	making_of(v)->parents = true;
-	if (read_modes(v, 0755))
-		files_find(v, &(struct search){ .path = v->path },
+	making_of(req)->parents = true;
+	if (read_modes(req, 0755))
+		files_find(req, &(struct files_query){ .path = req->path },
 			   on_mkdirs_found);
 }
 
@@ -293,19 +297,23 @@ void webhdfs_mkdirs(struct visit *v)
 
 /* An absolute target would lead out of the namespace, at a mountpoint and so
  * here too. */
-static void on_link_found(struct visit *v, int code,
+static void on_link_found(struct api_request *req, int code,
 			  const struct files_found *f)
 {
-	if (has_a_place(v, code, f))
-		change_symlink(v, v->path,
-			       visit_own(v, hdfs_path_relative(f->path, v->to)),
-			       making_of(v)->parents, webhdfs_done);
+	if (has_a_place(req, code, f))
+		change_symlink(req, req->path,
+			       api_request_own(req, hdfs_path_relative(
+							    f->path, req->to)),
+			       making_of(req)->parents, webhdfs_done);
 }
 
-void webhdfs_createsymlink(struct visit *v)
+void webhdfs_createsymlink(struct api_request *req)
 {
-	v->to = webhdfs_destination(v);
-	if (v->to && webhdfs_flag(v, "createparent", &making_of(v)->parents))
-		files_find(v, &(struct search){ .path = v->path, .link = true },
+	req->to = webhdfs_destination(req);
+	if (req->to &&
+	    webhdfs_flag(req, "createparent", &making_of(req)->parents))
+		files_find(req,
+			   &(struct files_query){ .path = req->path,
+						  .link = true },
 			   on_link_found);
 }

@@ -29,9 +29,9 @@ struct locating {
 	struct text blocks; /* Their JSON has commas between them. */
 };
 
-static struct locating *locating_of(struct visit *v)
+static struct locating *locating_of(struct api_request *req)
 {
-	return webhdfs_state(v, sizeof(struct locating));
+	return webhdfs_state(req, sizeof(struct locating));
 }
 
 /* ---- a block ---- */
@@ -155,9 +155,9 @@ static void add_block(struct locating *l, const struct block *b)
 
 /* ---- the request ---- */
 
-static void answer(struct visit *v)
+static void answer(struct api_request *req)
 {
-	const struct locating *l = locating_of(v);
+	const struct locating *l = locating_of(req);
 	const char *blocks = l->blocks.len ? l->blocks.at : "";
 	char *body;
 
@@ -172,11 +172,11 @@ static void answer(struct visit *v)
 		body = mem_printf(
 			"{\"BlockLocations\":{\"BlockLocation\":[%s]}}",
 			blocks);
-	visit_answer(v, 200, "application/json", body, strlen(body));
+	api_respond(req, 200, "application/json", body, strlen(body));
 }
 
-static void search(struct visit *v);
-static void ask_next(struct visit *v);
+static void search(struct api_request *req);
+static void ask_next(struct api_request *req);
 
 static uint32_t page_len(const struct locating *l)
 {
@@ -184,20 +184,20 @@ static uint32_t page_len(const struct locating *l)
 						     : BLOCK_HOSTS_BLOCKS;
 }
 
-static void on_page(struct visit *v, int code, const void *reply)
+static void on_page(struct api_request *req, int code, const void *reply)
 {
-	const uint64_t size = webhdfs_of(v)->face->block_size;
+	const uint64_t size = webhdfs_of(req)->gateway->block_size;
 	const struct block_hosts_reply *page = reply;
-	struct locating *l = locating_of(v);
+	struct locating *l = locating_of(req);
 	const uint32_t end = l->next + page_len(l);
 	size_t at = 0;
 
 	if (code == -ESTALE && l->searches < SEARCHES) {
-		search(v);
+		search(req);
 		return;
 	}
 	if (code) {
-		webhdfs_fail(v, code);
+		webhdfs_fail(req, code);
 		return;
 	}
 	for (; l->next < end; l->next++) {
@@ -213,29 +213,31 @@ static void on_page(struct visit *v, int code, const void *reply)
 		}
 		add_block(l, &b);
 	}
-	ask_next(v);
+	ask_next(req);
 }
 
-static void ask_next(struct visit *v)
+static void ask_next(struct api_request *req)
 {
-	const struct locating *l = locating_of(v);
+	const struct locating *l = locating_of(req);
 
 	if (l->next < l->end)
-		visit_run(v, client_block_hosts(l->id, l->next, page_len(l)),
-			  on_page);
+		api_request_run(req,
+				client_block_hosts(l->id, l->next, page_len(l)),
+				on_page);
 	else
-		answer(v);
+		answer(req);
 }
 
 /* As in HDFS, a length of 0 still means the block at the offset. */
-static void on_found(struct visit *v, int code, const struct files_found *found)
+static void on_found(struct api_request *req, int code,
+		     const struct files_found *found)
 {
-	const uint64_t size = webhdfs_of(v)->face->block_size;
-	struct locating *l = locating_of(v);
+	const uint64_t size = webhdfs_of(req)->gateway->block_size;
+	struct locating *l = locating_of(req);
 	const uint64_t first = (uint64_t)l->offset;
 	uint64_t last = first + (uint64_t)(l->length ? l->length - 1 : 0);
 
-	if (!webhdfs_is_file(v, code, found))
+	if (!webhdfs_is_file(req, code, found))
 		return;
 	l->id = found->attr.id;
 	l->file_length = found->attr.length;
@@ -248,20 +250,20 @@ static void on_found(struct visit *v, int code, const struct files_found *found)
 		l->end = (uint32_t)(last / size) + 1;
 	}
 	if (l->end - l->next > BLOCKS_MAX)
-		webhdfs_throw(v, THROW_ILLEGAL_ARGUMENT,
+		webhdfs_throw(req, THROW_ILLEGAL_ARGUMENT,
 			      "%s: the range has more than %d blocks; ask for "
 			      "parts of it by offset and length",
-			      v->path, BLOCKS_MAX);
+			      req->path, BLOCKS_MAX);
 	else
-		ask_next(v);
+		ask_next(req);
 }
 
-static void search(struct visit *v)
+static void search(struct api_request *req)
 {
-	const struct search s = { .path = v->path, .access = R_OK };
+	const struct files_query s = { .path = req->path, .access = R_OK };
 
-	locating_of(v)->searches++;
-	files_find(v, &s, on_found);
+	locating_of(req)->searches++;
+	files_find(req, &s, on_found);
 }
 
 static void drop_text(void *text)
@@ -269,24 +271,24 @@ static void drop_text(void *text)
 	text_close(text);
 }
 
-static void locate(struct visit *v, bool old_form)
+static void locate(struct api_request *req, bool old_form)
 {
-	struct locating *l = locating_of(v);
+	struct locating *l = locating_of(req);
 
 	l->old_form = old_form;
 	l->length = INT64_MAX;
-	visit_defer(v, drop_text, &l->blocks);
-	if (webhdfs_number(v, "offset", 0, INT64_MAX, &l->offset) &&
-	    webhdfs_number(v, "length", 0, INT64_MAX, &l->length))
-		search(v);
+	api_request_defer(req, drop_text, &l->blocks);
+	if (webhdfs_number(req, "offset", 0, INT64_MAX, &l->offset) &&
+	    webhdfs_number(req, "length", 0, INT64_MAX, &l->length))
+		search(req);
 }
 
-void webhdfs_get_block_locations(struct visit *v)
+void webhdfs_get_block_locations(struct api_request *req)
 {
-	locate(v, true);
+	locate(req, true);
 }
 
-void webhdfs_getfileblocklocations(struct visit *v)
+void webhdfs_getfileblocklocations(struct api_request *req)
 {
-	locate(v, false);
+	locate(req, false);
 }

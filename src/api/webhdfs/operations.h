@@ -23,79 +23,80 @@
 
 /* Words with commas between them; bit i is set for words[i], which end in NULL.
  */
-bool webhdfs_words(struct visit *v, const char *name, const char *const *words,
-		   unsigned *out);
-const char *webhdfs_required(struct visit *v, const char *name);
-const char *webhdfs_destination(struct visit *v);
+bool webhdfs_words(struct api_request *req, const char *name,
+		   const char *const *words, unsigned *out);
+const char *webhdfs_required(struct api_request *req, const char *name);
+const char *webhdfs_destination(struct api_request *req);
 
 /* answer.c */
 
 /* HOST:PORT by which the client knows us. */
-const char *webhdfs_host(const struct visit *v);
-bool webhdfs_is_second_step(const struct visit *v);
+const char *webhdfs_host(const struct api_request *req);
+bool webhdfs_is_second_step(const struct api_request *req);
 /* Whether a search has found something; else the visit has been answered. */
-bool webhdfs_is_found(struct visit *v, int code);
+bool webhdfs_is_found(struct api_request *req, int code);
 /* Answers after a search that has ended with -ENOTDIR. */
-void webhdfs_not_directory(struct visit *v, enum webhdfs_exception exception,
+void webhdfs_not_directory(struct api_request *req,
+			   enum webhdfs_exception exception,
 			   const struct files_found *f);
 
 /* status.c */
-void webhdfs_getfilestatus(struct visit *v);
-void webhdfs_getfilelinkstatus(struct visit *v);
-void webhdfs_getlinktarget(struct visit *v);
-void webhdfs_liststatus(struct visit *v);
-void webhdfs_liststatus_batch(struct visit *v);
+void webhdfs_getfilestatus(struct api_request *req);
+void webhdfs_getfilelinkstatus(struct api_request *req);
+void webhdfs_getlinktarget(struct api_request *req);
+void webhdfs_liststatus(struct api_request *req);
+void webhdfs_liststatus_batch(struct api_request *req);
 /* Of the file that has these attributes. */
-uint64_t webhdfs_block_size(const struct visit *v,
+uint64_t webhdfs_block_size(const struct api_request *req,
 			    const schema_xattr_array *xattrs);
 
 /* summary.c */
-void webhdfs_getcontentsummary(struct visit *v);
-void webhdfs_getquotausage(struct visit *v);
+void webhdfs_getcontentsummary(struct api_request *req);
+void webhdfs_getquotausage(struct api_request *req);
 
 /* read.c */
-void webhdfs_open(struct visit *v);
-void webhdfs_getfilechecksum(struct visit *v);
+void webhdfs_open(struct api_request *req);
+void webhdfs_getfilechecksum(struct api_request *req);
 
 /* create.c */
-void webhdfs_create(struct visit *v);
-void webhdfs_append(struct visit *v);
-void webhdfs_mkdirs(struct visit *v);
-void webhdfs_createsymlink(struct visit *v);
+void webhdfs_create(struct api_request *req);
+void webhdfs_append(struct api_request *req);
+void webhdfs_mkdirs(struct api_request *req);
+void webhdfs_createsymlink(struct api_request *req);
 
 /* rearrange.c */
-void webhdfs_rename(struct visit *v);
-void webhdfs_delete(struct visit *v);
-void webhdfs_truncate(struct visit *v);
-void webhdfs_concat(struct visit *v);
+void webhdfs_rename(struct api_request *req);
+void webhdfs_delete(struct api_request *req);
+void webhdfs_truncate(struct api_request *req);
+void webhdfs_concat(struct api_request *req);
 
 /* attributes.c */
-void webhdfs_checkaccess(struct visit *v);
-void webhdfs_setpermission(struct visit *v);
-void webhdfs_setowner(struct visit *v);
-void webhdfs_settimes(struct visit *v);
-void webhdfs_setreplication(struct visit *v);
+void webhdfs_checkaccess(struct api_request *req);
+void webhdfs_setpermission(struct api_request *req);
+void webhdfs_setowner(struct api_request *req);
+void webhdfs_settimes(struct api_request *req);
+void webhdfs_setreplication(struct api_request *req);
 
 /* acls.c */
-void webhdfs_getaclstatus(struct visit *v);
-void webhdfs_setacl(struct visit *v);
-void webhdfs_modifyaclentries(struct visit *v);
-void webhdfs_removeaclentries(struct visit *v);
-void webhdfs_removedefaultacl(struct visit *v);
-void webhdfs_removeacl(struct visit *v);
+void webhdfs_getaclstatus(struct api_request *req);
+void webhdfs_setacl(struct api_request *req);
+void webhdfs_modifyaclentries(struct api_request *req);
+void webhdfs_removeaclentries(struct api_request *req);
+void webhdfs_removedefaultacl(struct api_request *req);
+void webhdfs_removeacl(struct api_request *req);
 
 /* xattrs.c */
-void webhdfs_getxattrs(struct visit *v);
-void webhdfs_listxattrs(struct visit *v);
-void webhdfs_setxattr(struct visit *v);
-void webhdfs_removexattr(struct visit *v);
+void webhdfs_getxattrs(struct api_request *req);
+void webhdfs_listxattrs(struct api_request *req);
+void webhdfs_setxattr(struct api_request *req);
+void webhdfs_removexattr(struct api_request *req);
 
 /* system.c */
-void webhdfs_gethomedirectory(struct visit *v);
-void webhdfs_gettrashroot(struct visit *v);
-void webhdfs_gettrashroots(struct visit *v);
-void webhdfs_getserverdefaults(struct visit *v);
-void webhdfs_getstatus(struct visit *v);
-void webhdfs_getecpolicy(struct visit *v);
-void webhdfs_getsnapshottabledirectorylist(struct visit *v);
-void webhdfs_unsupported(struct visit *v);
+void webhdfs_gethomedirectory(struct api_request *req);
+void webhdfs_gettrashroot(struct api_request *req);
+void webhdfs_gettrashroots(struct api_request *req);
+void webhdfs_getserverdefaults(struct api_request *req);
+void webhdfs_getstatus(struct api_request *req);
+void webhdfs_getecpolicy(struct api_request *req);
+void webhdfs_getsnapshottabledirectorylist(struct api_request *req);
+void webhdfs_unsupported(struct api_request *req);

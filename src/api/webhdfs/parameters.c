@@ -12,18 +12,18 @@
 
 #define INVALID "Invalid value for webhdfs parameter \"%s\": "
 
-const char *webhdfs_text(const struct visit *v, const char *name)
+const char *webhdfs_text(const struct api_request *req, const char *name)
 {
-	for (const struct http_pair *p = v->head.arguments; p->name; p++)
+	for (const struct http_pair *p = req->head.arguments; p->name; p++)
 		if (strcasecmp(p->name, name) == 0)
 			return p->value[0] ? p->value : NULL;
 	return NULL;
 }
 
 /* Hadoop's client writes a number that it has not as "null". */
-static const char *number_text(const struct visit *v, const char *name)
+static const char *number_text(const struct api_request *req, const char *name)
 {
-	const char *text = webhdfs_text(v, name);
+	const char *text = webhdfs_text(req, name);
 
 	return text && strcmp(text, "null") != 0 ? text : NULL;
 }
@@ -37,37 +37,37 @@ static bool parse_number(const char *text, int radix, int64_t *out)
 	return !errno && *end == '\0' && strchr("+-0123456789", text[0]);
 }
 
-static bool is_in_range(struct visit *v, const char *name, int64_t n,
+static bool is_in_range(struct api_request *req, const char *name, int64_t n,
 			int64_t min, int64_t max)
 {
 	if (n >= min && n <= max)
 		return true;
-	webhdfs_throw(v, THROW_ILLEGAL_ARGUMENT,
+	webhdfs_throw(req, THROW_ILLEGAL_ARGUMENT,
 		      INVALID "Invalid parameter range: %s = %" PRId64
 			      " %c %" PRId64,
 		      name, name, n, n < min ? '<' : '>', n < min ? min : max);
 	return false;
 }
 
-bool webhdfs_number(struct visit *v, const char *name, int64_t min, int64_t max,
-		    int64_t *out)
+bool webhdfs_number(struct api_request *req, const char *name, int64_t min,
+		    int64_t max, int64_t *out)
 {
-	const char *text = number_text(v, name);
+	const char *text = number_text(req, name);
 
 	if (!text)
 		return true;
 	if (parse_number(text, 10, out))
-		return is_in_range(v, name, *out, min, max);
-	webhdfs_throw(v, THROW_ILLEGAL_ARGUMENT,
+		return is_in_range(req, name, *out, min, max);
+	webhdfs_throw(req, THROW_ILLEGAL_ARGUMENT,
 		      INVALID "Failed to parse \"%s\" as a radix-10 long "
 			      "integer.",
 		      name, text);
 	return false;
 }
 
-bool webhdfs_octal(struct visit *v, const char *name, uint32_t *out)
+bool webhdfs_octal(struct api_request *req, const char *name, uint32_t *out)
 {
-	const char *text = number_text(v, name);
+	const char *text = number_text(req, name);
 	int64_t n;
 
 	if (!text)
@@ -76,32 +76,32 @@ bool webhdfs_octal(struct visit *v, const char *name, uint32_t *out)
 		*out = (uint32_t)n;
 		return true;
 	}
-	webhdfs_throw(v, THROW_ILLEGAL_ARGUMENT,
+	webhdfs_throw(req, THROW_ILLEGAL_ARGUMENT,
 		      INVALID "Failed to parse \"%s\" as a radix-8 short "
 			      "integer.",
 		      name, text);
 	return false;
 }
 
-bool webhdfs_flag(struct visit *v, const char *name, bool *out)
+bool webhdfs_flag(struct api_request *req, const char *name, bool *out)
 {
-	const char *text = webhdfs_text(v, name);
+	const char *text = webhdfs_text(req, name);
 
 	if (!text)
 		return true;
 	*out = strcasecmp(text, "true") == 0;
 	if (*out || strcasecmp(text, "false") == 0)
 		return true;
-	webhdfs_throw(v, THROW_ILLEGAL_ARGUMENT,
+	webhdfs_throw(req, THROW_ILLEGAL_ARGUMENT,
 		      INVALID "Failed to parse \"%s\" to Boolean.", name, text);
 	return false;
 }
 
-bool webhdfs_words(struct visit *v, const char *name, const char *const *words,
-		   unsigned *out)
+bool webhdfs_words(struct api_request *req, const char *name,
+		   const char *const *words, unsigned *out)
 {
-	const char *text = webhdfs_text(v, name);
-	char *rest = text ? visit_own(v, mem_str(text)) : NULL;
+	const char *text = webhdfs_text(req, name);
+	char *rest = text ? api_request_own(req, mem_str(text)) : NULL;
 	const char *word;
 	unsigned i;
 
@@ -110,7 +110,7 @@ bool webhdfs_words(struct visit *v, const char *name, const char *const *words,
 		for (i = 0; words[i] && strcasecmp(words[i], word) != 0; i++)
 			;
 		if (!words[i]) {
-			webhdfs_throw(v, THROW_ILLEGAL_ARGUMENT,
+			webhdfs_throw(req, THROW_ILLEGAL_ARGUMENT,
 				      INVALID "No enum constant %s", name,
 				      word);
 			return false;
@@ -120,37 +120,37 @@ bool webhdfs_words(struct visit *v, const char *name, const char *const *words,
 	return true;
 }
 
-const char *webhdfs_required(struct visit *v, const char *name)
+const char *webhdfs_required(struct api_request *req, const char *name)
 {
-	const char *text = webhdfs_text(v, name);
+	const char *text = webhdfs_text(req, name);
 
 	if (!text)
-		webhdfs_throw(v, THROW_ILLEGAL_ARGUMENT,
+		webhdfs_throw(req, THROW_ILLEGAL_ARGUMENT,
 			      "Required param %s for op: %s is null or empty",
-			      name, v->operation);
+			      name, req->operation);
 	return text;
 }
 
-const char *webhdfs_path(struct visit *v, const char *text)
+const char *webhdfs_path(struct api_request *req, const char *text)
 {
-	char *path = visit_own(v, mem_str(text));
+	char *path = api_request_own(req, mem_str(text));
 
 	if (hdfs_path_read(path))
 		return path;
-	webhdfs_throw(v, THROW_INVALID_PATH,
+	webhdfs_throw(req, THROW_INVALID_PATH,
 		      "Invalid path name Invalid file name: %s", text);
 	return NULL;
 }
 
-const char *webhdfs_destination(struct visit *v)
+const char *webhdfs_destination(struct api_request *req)
 {
-	const char *text = webhdfs_required(v, "destination");
+	const char *text = webhdfs_required(req, "destination");
 
 	if (!text)
 		return NULL;
 	if (text[0] == '/')
-		return webhdfs_path(v, text);
-	webhdfs_throw(v, THROW_ILLEGAL_ARGUMENT,
+		return webhdfs_path(req, text);
+	webhdfs_throw(req, THROW_ILLEGAL_ARGUMENT,
 		      INVALID "Invalid parameter value: destination = \"%s\" "
 			      "is not an absolute path.",
 		      "destination", text);

@@ -66,15 +66,15 @@ static void announce(struct timer *pause)
 		   on_announced);
 }
 
-struct places *places_new(const struct webhdfs *face)
+struct places *places_new(const struct webhdfs *gateway)
 {
 	struct places *p = mem_alloc(sizeof(*p));
 	struct ifaddrs *interfaces;
 
-	p->api = face->api;
+	p->api = gateway->api;
 	gethostname(p->host, sizeof(p->host) - 1);
 	p->self = (struct client_gateway){
-		.address = face->address,
+		.address = gateway->address,
 		.host = p->host,
 		.socket = mem_printf("unix:%s/worker/sock",
 				     p->api->env->state_dir),
@@ -89,29 +89,32 @@ struct places *places_new(const struct webhdfs *face)
 	return p;
 }
 
-static void on_chosen(struct visit *v, int code, const void *reply)
+static void on_chosen(struct api_request *req, int code, const void *reply)
 {
 	const struct choose_face_reply *r = reply;
 
 	if (code || r->address.len == 0)
-		webhdfs_redirect(v, NULL);
+		webhdfs_redirect(req, NULL);
 	else
-		webhdfs_redirect(v, visit_own(v, mem_strn(r->address.ptr,
-							  r->address.len)));
+		webhdfs_redirect(
+			req, api_request_own(req, mem_strn(r->address.ptr,
+							   r->address.len)));
 }
 
-void places_redirect(struct visit *v, const struct attr *file, uint64_t offset)
+void places_redirect(struct api_request *req, const struct attr *file,
+		     uint64_t offset)
 {
-	const struct places *p = webhdfs_of(v)->face->places;
+	const struct places *p = webhdfs_of(req)->gateway->places;
 
 	/* Hadoop's client excludes a face at which it has failed, and has just
 	 * shown that it reaches this one. */
-	if (strcmp(v->api->env->config->api_webhdfs_redirect, "off") == 0 ||
-	    webhdfs_text(v, "excludedatanodes"))
-		webhdfs_redirect(v, NULL);
+	if (strcmp(req->api->env->config->api_webhdfs_redirect, "off") == 0 ||
+	    webhdfs_text(req, "excludedatanodes"))
+		webhdfs_redirect(req, NULL);
 	else
-		visit_run(v,
-			  client_choose_gateway(&p->self, v->head.peer,
-						file ? file->id : 0, offset),
-			  on_chosen);
+		api_request_run(req,
+				client_choose_gateway(&p->self, req->head.peer,
+						      file ? file->id : 0,
+						      offset),
+				on_chosen);
 }

@@ -8,13 +8,14 @@
 
 #include "api/webhdfs/webhdfs.h"
 
-struct places *places_new(const struct webhdfs *face);
+struct places *places_new(const struct webhdfs *gateway);
 
 /* Answers the first step of an operation by webhdfs_redirect(): to where `file`
  * is best read from `offset` on, or to where a file is best written if it is
  * NULL.  It does not fail: the client stays here if nothing better is known. */
-void places_redirect(struct visit *v, const struct attr *file, uint64_t offset);
+void places_redirect(struct api_request *req, const struct attr *file,
+		     uint64_t offset);
 
 /* locations.c: the old form, which Hadoop asks for up to 3.3, and the new. */
-void webhdfs_get_block_locations(struct visit *v);
-void webhdfs_getfileblocklocations(struct visit *v);
+void webhdfs_get_block_locations(struct api_request *req);
+void webhdfs_getfileblocklocations(struct api_request *req);

@@ -23,30 +23,30 @@ struct reading {
 	int64_t offset, length;
 
 	/* Only of a checksum. */
-	struct visit *visit;
+	struct api_request *request;
 	struct client_read read;
 	struct hdfs_checksum *checksum;
 };
 
-static struct reading *reading_of(struct visit *v)
+static struct reading *reading_of(struct api_request *req)
 {
-	return webhdfs_state(v, sizeof(struct reading));
+	return webhdfs_state(req, sizeof(struct reading));
 }
 
-static void on_failed(struct visit *v, int code)
+static void on_failed(struct api_request *req, int code)
 {
-	if (err_errno(code) == ESTALE && ++reading_of(v)->tries < TRIES)
-		webhdfs_of(v)->op->serve(v);
+	if (err_errno(code) == ESTALE && ++reading_of(req)->tries < TRIES)
+		webhdfs_of(req)->op->serve(req);
 	else
-		webhdfs_fail(v, code);
+		webhdfs_fail(req, code);
 }
 
 /* ---- OPEN ---- */
 
-static void send_file(struct visit *v, const struct attr *attr)
+static void send_file(struct api_request *req, const struct attr *attr)
 {
-	const struct reading *r = reading_of(v);
-	struct download d = {
+	const struct reading *r = reading_of(req);
+	struct download_options d = {
 		.attr = attr,
 		.offset = (uint64_t)r->offset,
 		.len = attr->length - (uint64_t)r->offset,
@@ -57,56 +57,56 @@ static void send_file(struct visit *v, const struct attr *attr)
 
 	if ((uint64_t)r->length < d.len)
 		d.len = (uint64_t)r->length;
-	download_start(v, &d);
+	download_start(req, &d);
 }
 
-static bool seeks_in_another_version(const struct visit *v, uint64_t id)
+static bool seeks_in_another_version(const struct api_request *req, uint64_t id)
 {
-	const char *version = webhdfs_text(v, WEBHDFS_VERSION);
+	const char *version = webhdfs_text(req, WEBHDFS_VERSION);
 
-	return version && webhdfs_text(v, "offset") &&
+	return version && webhdfs_text(req, "offset") &&
 	       strtoull(version, NULL, 16) != id;
 }
 
-static void on_open_found(struct visit *v, int code,
+static void on_open_found(struct api_request *req, int code,
 			  const struct files_found *found)
 {
-	const uint64_t offset = (uint64_t)reading_of(v)->offset;
-	const bool second = webhdfs_is_second_step(v);
+	const uint64_t offset = (uint64_t)reading_of(req)->offset;
+	const bool second = webhdfs_is_second_step(req);
 
-	if (!webhdfs_is_file(v, code, found))
+	if (!webhdfs_is_file(req, code, found))
 		return;
-	webhdfs_of(v)->version = found->attr.id;
+	webhdfs_of(req)->version = found->attr.id;
 	/* After any other exception Hadoop's client would silently take the
 	 * first step again, and go on in the new version. */
-	if (second && seeks_in_another_version(v, found->attr.id))
-		webhdfs_throw(v, THROW_UNSUPPORTED,
+	if (second && seeks_in_another_version(req, found->attr.id))
+		webhdfs_throw(req, THROW_UNSUPPORTED,
 			      "%s has changed since it was opened: open it "
 			      "again",
-			      v->path);
+			      req->path);
 	else if (!second && found->attr.length > 0 &&
 		 offset >= found->attr.length)
-		webhdfs_throw(v, THROW_IO,
+		webhdfs_throw(req, THROW_IO,
 			      "Offset=%" PRIu64 " out of the range [0, %" PRIu64
 			      "); OPEN, path=%s",
-			      offset, found->attr.length, v->path);
+			      offset, found->attr.length, req->path);
 	else if (offset > found->attr.length)
-		webhdfs_throw(v, THROW_EOF, "Cannot seek after EOF");
+		webhdfs_throw(req, THROW_EOF, "Cannot seek after EOF");
 	else if (second)
-		send_file(v, &found->attr);
+		send_file(req, &found->attr);
 	else
-		places_redirect(v, &found->attr, offset);
+		places_redirect(req, &found->attr, offset);
 }
 
-void webhdfs_open(struct visit *v)
+void webhdfs_open(struct api_request *req)
 {
-	const struct search s = { .path = v->path, .access = R_OK };
-	struct reading *r = reading_of(v);
+	const struct files_query s = { .path = req->path, .access = R_OK };
+	struct reading *r = reading_of(req);
 
 	r->length = INT64_MAX;
-	if (webhdfs_number(v, "offset", 0, INT64_MAX, &r->offset) &&
-	    webhdfs_number(v, "length", 0, INT64_MAX, &r->length))
-		files_find(v, &s, on_open_found);
+	if (webhdfs_number(req, "offset", 0, INT64_MAX, &r->offset) &&
+	    webhdfs_number(req, "length", 0, INT64_MAX, &r->length))
+		files_find(req, &s, on_open_found);
 }
 
 /* ---- GETFILECHECKSUM ---- */
@@ -116,21 +116,21 @@ static void on_piece(struct client_read *read, ssize_t n);
 static void checksum_on(struct reading *r, int code)
 {
 	const uint64_t left = r->read.length - r->read.offset;
-	struct visit *v = r->visit;
+	struct api_request *req = r->request;
 	struct hdfs_checksum_text t;
 
-	if (!code && visit_is_abandoned(v))
-		code = err_set(&v->err, -ECANCELED, "the client has gone");
+	if (!code && api_request_is_abandoned(req))
+		code = err_set(&req->err, -ECANCELED, "the client has gone");
 	if (!code && left > 0) {
 		r->read.len = left < CHECKSUM_PIECE ? left : CHECKSUM_PIECE;
-		client_read(v->api->client, &r->read, on_piece);
+		client_read(req->api->client, &r->read, on_piece);
 		return;
 	}
 	t = hdfs_checksum_end(r->checksum);
 	if (code)
-		on_failed(v, code);
+		on_failed(req, code);
 	else
-		webhdfs_json(v, "FileChecksum",
+		webhdfs_json(req, "FileChecksum",
 			     json_pack("{ss ss si}", "algorithm", t.algorithm,
 				       "bytes", t.bytes, "length", 28));
 }
@@ -141,11 +141,11 @@ static void on_piece(struct client_read *read, ssize_t n)
 	int code = 0;
 
 	if (n < 0) {
-		r->visit->err = read->err;
+		r->request->err = read->err;
 		code = (int)n;
 	} else if ((size_t)n < read->len) {
-		code = err_set(&r->visit->err, -EIO,
-			       "%s ends before its length", r->visit->path);
+		code = err_set(&r->request->err, -EIO,
+			       "%s ends before its length", r->request->path);
 	} else {
 		hdfs_checksum_add(r->checksum, read->buf, read->len);
 		read->offset += read->len;
@@ -153,48 +153,49 @@ static void on_piece(struct client_read *read, ssize_t n)
 	checksum_on(r, code);
 }
 
-static void on_xattrs(struct visit *v, int code,
+static void on_xattrs(struct api_request *req, int code,
 		      const schema_xattr_array *xattrs, void *reading)
 {
 	struct reading *r = reading;
 
 	if (code) {
-		on_failed(v, code);
+		on_failed(req, code);
 		return;
 	}
-	r->checksum = hdfs_checksum_new(webhdfs_block_size(v, xattrs));
+	r->checksum = hdfs_checksum_new(webhdfs_block_size(req, xattrs));
 	if (r->checksum)
 		checksum_on(r, 0);
 	else
-		webhdfs_throw(v, THROW_UNSUPPORTED,
+		webhdfs_throw(req, THROW_UNSUPPORTED,
 			      "this host's OpenSSL allows no MD5");
 }
 
-static void on_checksum_found(struct visit *v, int code,
+static void on_checksum_found(struct api_request *req, int code,
 			      const struct files_found *found)
 {
-	struct reading *r = reading_of(v);
+	struct reading *r = reading_of(req);
 	size_t room;
 
-	if (!webhdfs_is_file(v, code, found))
+	if (!webhdfs_is_file(req, code, found))
 		return;
-	if (!webhdfs_is_second_step(v)) {
-		places_redirect(v, &found->attr, 0);
+	if (!webhdfs_is_second_step(req)) {
+		places_redirect(req, &found->attr, 0);
 		return;
 	}
 	room = found->attr.length < CHECKSUM_PIECE ? found->attr.length + 1
 						   : CHECKSUM_PIECE;
-	r->visit = v;
+	r->request = req;
 	r->read = (struct client_read){
 		.id = found->attr.id,
 		.length = found->attr.length,
-		.buf = visit_own(v, mem_resize(NULL, room, 1)),
+		.buf = api_request_own(req, mem_resize(NULL, room, 1)),
 	};
-	files_xattrs(v, &found->attr, on_xattrs, r);
+	files_xattrs(req, &found->attr, on_xattrs, r);
 }
 
-void webhdfs_getfilechecksum(struct visit *v)
+void webhdfs_getfilechecksum(struct api_request *req)
 {
-	files_find(v, &(struct search){ .path = v->path, .access = R_OK },
+	files_find(req,
+		   &(struct files_query){ .path = req->path, .access = R_OK },
 		   on_checksum_found);
 }

@@ -16,7 +16,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "api/visit/users.h"
+#include "api/request/users.h"
 #include "api/webhdfs/names.h"
 #include "api/webhdfs/operations.h"
 #include "core/acl.h"
@@ -34,7 +34,7 @@ struct entry {
 };
 
 struct listing {
-	struct visit *visit;
+	struct api_request *request;
 	enum shape shape;
 	const struct files_found *found;
 
@@ -51,15 +51,15 @@ struct listing {
 
 	struct text json;
 	bool streams;
-	struct visit_source source;
+	struct api_body_source source;
 	size_t sent; /* of `json` */
 	char *room;
 	size_t room_len;
 };
 
-static struct listing *listing_of(struct visit *v)
+static struct listing *listing_of(struct api_request *req)
 {
-	return webhdfs_state(v, sizeof(struct listing));
+	return webhdfs_state(req, sizeof(struct listing));
 }
 
 static void page_free(struct listing *l)
@@ -73,7 +73,7 @@ static void page_free(struct listing *l)
 	l->n = 0;
 }
 
-static void listing_close(struct visit_source *source)
+static void listing_close(struct api_body_source *source)
 {
 	struct listing *l = container_of(source, struct listing, source);
 
@@ -85,11 +85,11 @@ static void listing_fail(struct listing *l, int code)
 {
 	page_free(l);
 	if (l->streams) {
-		visit_give(l->visit, code);
+		api_response_filled(l->request, code);
 		return;
 	}
 	listing_close(&l->source);
-	webhdfs_fail(l->visit, code == -ESTALE ? -ENOENT : code);
+	webhdfs_fail(l->request, code == -ESTALE ? -ENOENT : code);
 }
 
 /* ---- JSON ---- */
@@ -104,7 +104,7 @@ static void add_name(struct text *json, const char *key, const char *name)
  * Hadoop's word for that. */
 static void add_status(struct listing *l, const struct entry *e)
 {
-	struct users *users = l->visit->api->users;
+	struct users *users = l->request->api->users;
 	const struct attr *a = &e->attr;
 	const bool dir = S_ISDIR(a->mode), file = !dir && !e->target;
 	const uint64_t ms = a->mtime_ns / 1000000;
@@ -159,7 +159,7 @@ static void add_page(struct listing *l)
 
 static void ask_for_page(struct listing *l);
 
-static void listing_fill(struct visit_source *source, char *room, size_t len)
+static void listing_fill(struct api_body_source *source, char *room, size_t len)
 {
 	struct listing *l = container_of(source, struct listing, source);
 	const size_t left = l->json.len - l->sent;
@@ -175,7 +175,7 @@ static void listing_fill(struct visit_source *source, char *room, size_t len)
 	len = left < len ? left : len;
 	memcpy(room, l->json.at + l->sent, len);
 	l->sent += len;
-	visit_give(l->visit, (ssize_t)len);
+	api_response_filled(l->request, (ssize_t)len);
 }
 
 static void send_page(struct listing *l)
@@ -187,19 +187,19 @@ static void send_page(struct listing *l)
 	} else if (l->more && l->shape == SHAPE_LIST) {
 		l->streams = true;
 		l->source =
-			(struct visit_source){ listing_fill, listing_close };
-		visit_answer_stream(l->visit, 200, WEBHDFS_JSON,
-				    HTTP_LENGTH_UNKNOWN, &l->source);
+			(struct api_body_source){ listing_fill, listing_close };
+		api_respond_stream(l->request, 200, WEBHDFS_JSON,
+				   HTTP_LENGTH_UNKNOWN, &l->source);
 	} else {
 		free(l->after);
-		visit_answer(l->visit, 200, WEBHDFS_JSON, l->json.at,
-			     l->json.len);
+		api_respond(l->request, 200, WEBHDFS_JSON, l->json.at,
+			    l->json.len);
 	}
 }
 
 /* ---- a page is completed ---- */
 
-uint64_t webhdfs_block_size(const struct visit *v,
+uint64_t webhdfs_block_size(const struct api_request *req,
 			    const schema_xattr_array *xattrs)
 {
 	const struct xattr *x = files_xattr(xattrs, WEBHDFS_BLOCK_SIZE_NAME);
@@ -210,7 +210,7 @@ uint64_t webhdfs_block_size(const struct visit *v,
 		memcpy(digits, x->value.ptr, x->value.len);
 	size = strtoull(digits, NULL, 10);
 	if (size == 0 || size > INT64_MAX || size % WEBHDFS_CHUNK)
-		return webhdfs_of(v)->face->block_size;
+		return webhdfs_of(req)->gateway->block_size;
 	return size;
 }
 
@@ -224,16 +224,16 @@ static void one_less_pending(struct listing *l)
 		send_page(l);
 }
 
-static void on_xattrs(struct visit *v, int code,
+static void on_xattrs(struct api_request *req, int code,
 		      const schema_xattr_array *xattrs, void *entry)
 {
-	struct listing *l = listing_of(v);
+	struct listing *l = listing_of(req);
 	struct entry *e = entry;
 
 	if (!code) {
 		e->has_acl = files_xattr(xattrs, ACL_ACCESS_NAME) ||
 			     files_xattr(xattrs, ACL_DEFAULT_NAME);
-		e->block_size = webhdfs_block_size(v, xattrs);
+		e->block_size = webhdfs_block_size(req, xattrs);
 	} else if (code != -ESTALE && code != -ENOENT && !l->code) {
 		l->code = code;
 	}
@@ -247,17 +247,17 @@ static void fetch_xattrs(struct listing *l)
 		if (!(e->attr.flags & ATTR_HAS_XATTRS))
 			continue;
 		l->pending++;
-		files_xattrs(l->visit, &e->attr, on_xattrs, e);
+		files_xattrs(l->request, &e->attr, on_xattrs, e);
 	}
 	one_less_pending(l);
 }
 
 static void follow_links(struct listing *l);
 
-static void on_link_followed(struct visit *v, int code,
+static void on_link_followed(struct api_request *req, int code,
 			     const struct files_found *found)
 {
-	struct listing *l = listing_of(v);
+	struct listing *l = listing_of(req);
 	struct entry *e = &l->page[l->following++];
 
 	if (!code && S_ISREG(found->attr.mode)) {
@@ -276,7 +276,7 @@ static void on_link_followed(struct visit *v, int code,
 
 static void follow_links(struct listing *l)
 {
-	struct search s = { 0 };
+	struct files_query s = { 0 };
 
 	while (l->following < l->n && l->shape != SHAPE_LINK_STATUS &&
 	       !l->code) {
@@ -286,10 +286,10 @@ static void follow_links(struct listing *l)
 			l->following++;
 			continue;
 		}
-		s.path = visit_printf(l->visit, "%s/%s", l->found->path,
-				      e->name);
+		s.path = api_request_printf(l->request, "%s/%s", l->found->path,
+					    e->name);
 		l->searching = l->in_loop = true;
-		files_find(l->visit, &s, on_link_followed);
+		files_find(l->request, &s, on_link_followed);
 		l->in_loop = false;
 		if (l->searching)
 			return;
@@ -312,7 +312,7 @@ static void take_page(struct listing *l, const struct dirent *entries, size_t n)
 					     d->attr.target.len);
 		e->attr = d->attr;
 		e->attr.version = e->attr.target = (schema_bytes){ 0 };
-		e->block_size = webhdfs_of(l->visit)->face->block_size;
+		e->block_size = webhdfs_of(l->request)->gateway->block_size;
 	}
 	if (n > 0) {
 		free(l->after);
@@ -323,9 +323,10 @@ static void take_page(struct listing *l, const struct dirent *entries, size_t n)
 
 /* ---- the operations ---- */
 
-static void on_page(struct visit *v, int code, const struct list_reply *page)
+static void on_page(struct api_request *req, int code,
+		    const struct list_reply *page)
 {
-	struct listing *l = listing_of(v);
+	struct listing *l = listing_of(req);
 
 	if (code) {
 		listing_fail(l, code);
@@ -337,16 +338,17 @@ static void on_page(struct visit *v, int code, const struct list_reply *page)
 
 static void ask_for_page(struct listing *l)
 {
-	files_list(l->visit, &l->found->attr, l->after, PAGE_ENTRIES, on_page);
+	files_list(l->request, &l->found->attr, l->after, PAGE_ENTRIES,
+		   on_page);
 }
 
-static void on_readable(struct visit *v, int code)
+static void on_readable(struct api_request *req, int code)
 {
-	const char *after = webhdfs_text(v, "startafter");
-	struct listing *l = listing_of(v);
+	const char *after = webhdfs_text(req, "startafter");
+	struct listing *l = listing_of(req);
 
 	if (code) {
-		webhdfs_fail(v, code);
+		webhdfs_fail(req, code);
 		return;
 	}
 	l->after = mem_str(after && l->shape == SHAPE_BATCH ? after : "");
@@ -354,16 +356,17 @@ static void on_readable(struct visit *v, int code)
 	ask_for_page(l);
 }
 
-static void on_found(struct visit *v, int code, const struct files_found *found)
+static void on_found(struct api_request *req, int code,
+		     const struct files_found *found)
 {
-	struct listing *l = listing_of(v);
+	struct listing *l = listing_of(req);
 	const bool lists = l->shape == SHAPE_LIST || l->shape == SHAPE_BATCH;
 
-	if (!webhdfs_is_found(v, code))
+	if (!webhdfs_is_found(req, code))
 		return;
 	l->found = found;
 	if (lists && S_ISDIR(found->attr.mode))
-		files_check(v, &found->attr, found->path, R_OK | X_OK,
+		files_check(req, &found->attr, found->path, R_OK | X_OK,
 			    on_readable);
 	else
 		take_page(l,
@@ -372,57 +375,58 @@ static void on_found(struct visit *v, int code, const struct files_found *found)
 			  1);
 }
 
-static void listing_start(struct visit *v, enum shape shape)
+static void listing_start(struct api_request *req, enum shape shape)
 {
-	const struct search s = { .path = v->path,
-				  .link = shape == SHAPE_LINK_STATUS };
-	struct listing *l = listing_of(v);
+	const struct files_query s = { .path = req->path,
+				       .link = shape == SHAPE_LINK_STATUS };
+	struct listing *l = listing_of(req);
 
-	l->visit = v;
+	l->request = req;
 	l->shape = shape;
-	files_find(v, &s, on_found);
+	files_find(req, &s, on_found);
 }
 
-void webhdfs_getfilestatus(struct visit *v)
+void webhdfs_getfilestatus(struct api_request *req)
 {
-	listing_start(v, SHAPE_STATUS);
+	listing_start(req, SHAPE_STATUS);
 }
 
-void webhdfs_getfilelinkstatus(struct visit *v)
+void webhdfs_getfilelinkstatus(struct api_request *req)
 {
-	listing_start(v, SHAPE_LINK_STATUS);
+	listing_start(req, SHAPE_LINK_STATUS);
 }
 
-void webhdfs_liststatus(struct visit *v)
+void webhdfs_liststatus(struct api_request *req)
 {
-	listing_start(v, SHAPE_LIST);
+	listing_start(req, SHAPE_LIST);
 }
 
-void webhdfs_liststatus_batch(struct visit *v)
+void webhdfs_liststatus_batch(struct api_request *req)
 {
-	listing_start(v, SHAPE_BATCH);
+	listing_start(req, SHAPE_BATCH);
 }
 
-static void on_link_found(struct visit *v, int code,
+static void on_link_found(struct api_request *req, int code,
 			  const struct files_found *found)
 {
 	struct text json = { 0 };
 
-	if (!webhdfs_is_found(v, code))
+	if (!webhdfs_is_found(req, code))
 		return;
 	if (!S_ISLNK(found->attr.mode)) {
-		webhdfs_throw(v, THROW_IO, "Path %s is not a symbolic link",
-			      v->path);
+		webhdfs_throw(req, THROW_IO, "Path %s is not a symbolic link",
+			      req->path);
 		return;
 	}
 	text_add(&json, "{\"Path\":");
 	hdfs_name_quote(&json, found->attr.target.ptr, found->attr.target.len);
 	text_add(&json, "}");
-	visit_answer(v, 200, WEBHDFS_JSON, json.at, json.len);
+	api_respond(req, 200, WEBHDFS_JSON, json.at, json.len);
 }
 
-void webhdfs_getlinktarget(struct visit *v)
+void webhdfs_getlinktarget(struct api_request *req)
 {
-	files_find(v, &(struct search){ .path = v->path, .link = true },
+	files_find(req,
+		   &(struct files_query){ .path = req->path, .link = true },
 		   on_link_found);
 }

@@ -17,14 +17,14 @@ struct pending {
 };
 
 struct walk {
-	void (*answer)(struct visit *v, const struct walk *w);
+	void (*answer)(struct api_request *req, const struct walk *w);
 	struct pending *stack;
 	json_int_t files, directories, bytes;
 };
 
-static struct walk *walk_of(struct visit *v)
+static struct walk *walk_of(struct api_request *req)
 {
-	return webhdfs_state(v, sizeof(struct walk));
+	return webhdfs_state(req, sizeof(struct walk));
 }
 
 static void walk_push(struct walk *w, const struct attr *attr, char *path,
@@ -67,26 +67,27 @@ static void walk_count(struct walk *w, const struct attr *attr,
 		  mem_str(""));
 }
 
-static void walk_fail(struct visit *v, int code)
+static void walk_fail(struct api_request *req, int code)
 {
-	struct walk *w = walk_of(v);
+	struct walk *w = walk_of(req);
 
-	webhdfs_fail(v, code);
+	webhdfs_fail(req, code);
 	while (w->stack)
 		w->stack = pending_free(w->stack);
 }
 
-static void walk_on(struct visit *v);
+static void walk_on(struct api_request *req);
 
-static void on_page(struct visit *v, int code, const struct list_reply *page)
+static void on_page(struct api_request *req, int code,
+		    const struct list_reply *page)
 {
-	struct walk *w = walk_of(v);
+	struct walk *w = walk_of(req);
 	struct pending *dir = w->stack;
 	const struct dirent *e;
 
 	/* A directory that has gone meanwhile has nothing to count. */
 	if (code && code != -ENOENT && code != -ESTALE) {
-		walk_fail(v, code);
+		walk_fail(req, code);
 		return;
 	}
 	w->stack = dir->next;
@@ -100,42 +101,43 @@ static void on_page(struct visit *v, int code, const struct list_reply *page)
 		walk_count(w, &e->attr, dir->path, e->name);
 	}
 	pending_free(dir);
-	walk_on(v);
+	walk_on(req);
 }
 
-static void on_readable(struct visit *v, int code)
+static void on_readable(struct api_request *req, int code)
 {
-	const struct pending *dir = walk_of(v)->stack;
+	const struct pending *dir = walk_of(req)->stack;
 
 	if (code)
-		walk_fail(v, code);
+		walk_fail(req, code);
 	else
-		files_list(v, &dir->attr, dir->after, 1000, on_page);
+		files_list(req, &dir->attr, dir->after, 1000, on_page);
 }
 
-static void walk_on(struct visit *v)
+static void walk_on(struct api_request *req)
 {
-	const struct walk *w = walk_of(v);
+	const struct walk *w = walk_of(req);
 
 	if (w->stack)
-		files_check(v, &w->stack->attr, w->stack->path, R_OK | X_OK,
+		files_check(req, &w->stack->attr, w->stack->path, R_OK | X_OK,
 			    on_readable);
 	else
-		w->answer(v, w);
+		w->answer(req, w);
 }
 
-static void on_found(struct visit *v, int code, const struct files_found *found)
+static void on_found(struct api_request *req, int code,
+		     const struct files_found *found)
 {
-	if (!webhdfs_is_found(v, code))
+	if (!webhdfs_is_found(req, code))
 		return;
-	walk_count(walk_of(v), &found->attr, found->path,
+	walk_count(walk_of(req), &found->attr, found->path,
 		   (schema_bytes){ "", 0 });
-	walk_on(v);
+	walk_on(req);
 }
 
-static void answer_summary(struct visit *v, const struct walk *w)
+static void answer_summary(struct api_request *req, const struct walk *w)
 {
-	webhdfs_json(v, "ContentSummary",
+	webhdfs_json(req, "ContentSummary",
 		     json_pack("{sI ss sI sI si si si si si sI si s{}}",
 			       "directoryCount", w->directories, "ecPolicy",
 			       w->directories ? "" : "Replicated", "fileCount",
@@ -146,23 +148,23 @@ static void answer_summary(struct visit *v, const struct walk *w)
 			       "typeQuota"));
 }
 
-static void answer_usage(struct visit *v, const struct walk *w)
+static void answer_usage(struct api_request *req, const struct walk *w)
 {
-	webhdfs_json(v, "QuotaUsage",
+	webhdfs_json(req, "QuotaUsage",
 		     json_pack("{sI si sI si s{}}", "fileAndDirectoryCount",
 			       w->files + w->directories, "quota", -1,
 			       "spaceConsumed", w->bytes, "spaceQuota", -1,
 			       "typeQuota"));
 }
 
-void webhdfs_getcontentsummary(struct visit *v)
+void webhdfs_getcontentsummary(struct api_request *req)
 {
-	walk_of(v)->answer = answer_summary;
-	files_find(v, &(struct search){ .path = v->path }, on_found);
+	walk_of(req)->answer = answer_summary;
+	files_find(req, &(struct files_query){ .path = req->path }, on_found);
 }
 
-void webhdfs_getquotausage(struct visit *v)
+void webhdfs_getquotausage(struct api_request *req)
 {
-	walk_of(v)->answer = answer_usage;
-	files_find(v, &(struct search){ .path = v->path }, on_found);
+	walk_of(req)->answer = answer_usage;
+	files_find(req, &(struct files_query){ .path = req->path }, on_found);
 }

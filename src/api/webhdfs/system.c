@@ -10,18 +10,18 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "api/visit/users.h"
+#include "api/request/users.h"
 #include "api/webhdfs/operations.h"
 
 #define HOMES "/user"
 
-void webhdfs_getserverdefaults(struct visit *v)
+void webhdfs_getserverdefaults(struct api_request *req)
 {
 	enum { CRC32C = 2, HOT = 7 };
 
-	webhdfs_json(v, "FsServerDefaults",
+	webhdfs_json(req, "FsServerDefaults",
 		     json_pack("{sI si si si si sb si ss si si}", "blockSize",
-			       (json_int_t)webhdfs_of(v)->face->block_size,
+			       (json_int_t)webhdfs_of(req)->gateway->block_size,
 			       "bytesPerChecksum", WEBHDFS_CHUNK,
 			       "checksumType", CRC32C, "defaultStoragePolicyId",
 			       HOT, "fileBufferSize", 4096,
@@ -30,13 +30,13 @@ void webhdfs_getserverdefaults(struct visit *v)
 			       "writePacketSize", 65536));
 }
 
-static void on_workers(struct visit *v, int code, const void *reply)
+static void on_workers(struct api_request *req, int code, const void *reply)
 {
 	const struct workers_reply *r = reply;
 	json_int_t capacity = 0, used = 0;
 
 	if (code) {
-		webhdfs_fail(v, code);
+		webhdfs_fail(req, code);
 		return;
 	}
 	for (size_t i = 0; i < r->workers.n; i++) {
@@ -45,32 +45,32 @@ static void on_workers(struct visit *v, int code, const void *reply)
 		capacity += (json_int_t)r->workers.at[i].capacity;
 		used += (json_int_t)r->workers.at[i].used;
 	}
-	webhdfs_json(v, "FsStatus",
+	webhdfs_json(req, "FsStatus",
 		     json_pack("{sI sI sI}", "capacity", capacity, "used", used,
 			       "remaining",
 			       used < capacity ? capacity - used : 0));
 }
 
-static void on_root_found(struct visit *v, int code,
+static void on_root_found(struct api_request *req, int code,
 			  const struct files_found *found ATTR_UNUSED)
 {
 	if (code)
-		webhdfs_fail(v, code);
+		webhdfs_fail(req, code);
 	else
-		visit_run(v, client_workers(), on_workers);
+		api_request_run(req, client_workers(), on_workers);
 }
 
 /* The search refuses who lacks the right to read. */
-void webhdfs_getstatus(struct visit *v)
+void webhdfs_getstatus(struct api_request *req)
 {
-	files_find(v, &(struct search){ .path = "/" }, on_root_found);
+	files_find(req, &(struct files_query){ .path = "/" }, on_root_found);
 }
 
-void webhdfs_gethomedirectory(struct visit *v)
+void webhdfs_gethomedirectory(struct api_request *req)
 {
-	webhdfs_json(
-		v, "Path",
-		webhdfs_string(visit_printf(v, HOMES "/%s", v->user->name)));
+	webhdfs_json(req, "Path",
+		     webhdfs_string(api_request_printf(req, HOMES "/%s",
+						       req->user->name)));
 }
 
 /* ---- trash ---- */
@@ -92,32 +92,35 @@ static const struct mount_info *mount_of(const struct mounts_reply *r,
 	return best;
 }
 
-static const char *trash_of_mount(struct visit *v, const struct mount_info *m)
+static const char *trash_of_mount(struct api_request *req,
+				  const struct mount_info *m)
 {
-	return visit_printf(v, "%.*s/.Trash",
-			    m && m->path.len > 1 ? (int)m->path.len : 0,
-			    m ? m->path.ptr : "");
+	return api_request_printf(req, "%.*s/.Trash",
+				  m && m->path.len > 1 ? (int)m->path.len : 0,
+				  m ? m->path.ptr : "");
 }
 
-static void on_mounts_for_root(struct visit *v, int code, const void *reply)
+static void on_mounts_for_root(struct api_request *req, int code,
+			       const void *reply)
 {
-	const char *name = v->user->name;
-	const char *trash = visit_printf(v, HOMES "/%s/.Trash", name);
+	const char *name = req->user->name;
+	const char *trash = api_request_printf(req, HOMES "/%s/.Trash", name);
 	const struct mount_info *m;
 
 	if (code) {
-		webhdfs_fail(v, code);
+		webhdfs_fail(req, code);
 		return;
 	}
-	m = mount_of(reply, v->path);
+	m = mount_of(reply, req->path);
 	if (m != mount_of(reply, trash))
-		trash = visit_printf(v, "%s/%s", trash_of_mount(v, m), name);
-	webhdfs_json(v, "Path", webhdfs_string(trash));
+		trash = api_request_printf(req, "%s/%s", trash_of_mount(req, m),
+					   name);
+	webhdfs_json(req, "Path", webhdfs_string(trash));
 }
 
-void webhdfs_gettrashroot(struct visit *v)
+void webhdfs_gettrashroot(struct api_request *req)
 {
-	visit_run(v, client_mounts(), on_mounts_for_root);
+	api_request_run(req, client_mounts(), on_mounts_for_root);
 }
 
 /* A path that may be somebody's trash, or a directory of names of users. */
@@ -128,7 +131,7 @@ struct place {
 };
 
 struct roots {
-	struct visit *visit;
+	struct api_request *request;
 	bool all_users;
 	struct place *places; /* that are still to be looked at */
 	const struct place *place;
@@ -137,14 +140,14 @@ struct roots {
 	struct task next;
 };
 
-static struct roots *roots_of(struct visit *v)
+static struct roots *roots_of(struct api_request *req)
 {
-	return webhdfs_state(v, sizeof(struct roots));
+	return webhdfs_state(req, sizeof(struct roots));
 }
 
 static void add_place(struct roots *r, const char *path, const char *below)
 {
-	struct place *p = visit_own(r->visit, mem_alloc(sizeof(*p)));
+	struct place *p = api_request_own(r->request, mem_alloc(sizeof(*p)));
 
 	*p = (struct place){ r->places, path, below };
 	r->places = p;
@@ -152,15 +155,15 @@ static void add_place(struct roots *r, const char *path, const char *below)
 
 static void add_users(struct roots *r, const char *path, const char *below)
 {
-	struct visit *v = r->visit;
+	struct api_request *req = r->request;
 
 	if (r->all_users)
 		add_place(r, path, below);
 	else
-		add_place(
-			r,
-			visit_printf(v, "%s/%s%s", path, v->user->name, below),
-			NULL);
+		add_place(r,
+			  api_request_printf(req, "%s/%s%s", path,
+					     req->user->name, below),
+			  NULL);
 }
 
 static void look_at_next(struct task *t);
@@ -168,36 +171,39 @@ static void look_at_next(struct task *t);
 static void roots_on(struct roots *r, int code)
 {
 	if (!code || code == -ENOENT || code == -ENOTDIR || code == -EACCES) {
-		loop_post(r->visit->api->loop, &r->next, look_at_next);
+		loop_post(r->request->api->loop, &r->next, look_at_next);
 		return;
 	}
 	json_decref(r->found);
-	webhdfs_fail(r->visit, code);
+	webhdfs_fail(r->request, code);
 }
 
-static void on_users(struct visit *v, int code, const struct list_reply *page)
+static void on_users(struct api_request *req, int code,
+		     const struct list_reply *page)
 {
-	struct roots *r = roots_of(v);
+	struct roots *r = roots_of(req);
 	const char *name = "";
 
 	for (size_t i = 0; !code && i < page->entries.n; i++) {
-		name = visit_own(v, mem_strn(page->entries.at[i].name.ptr,
-					     page->entries.at[i].name.len));
+		name = api_request_own(req,
+				       mem_strn(page->entries.at[i].name.ptr,
+						page->entries.at[i].name.len));
 		add_place(r,
-			  visit_printf(v, "%s/%s%s", r->place->path, name,
-				       r->place->below),
+			  api_request_printf(req, "%s/%s%s", r->place->path,
+					     name, r->place->below),
 			  NULL);
 	}
 	if (!code && page->more)
-		files_list(v, &r->directory->attr, name, 1000, on_users);
+		files_list(req, &r->directory->attr, name, 1000, on_users);
 	else
 		roots_on(r, code);
 }
 
-static void on_place(struct visit *v, int code, const struct files_found *f)
+static void on_place(struct api_request *req, int code,
+		     const struct files_found *f)
 {
-	struct roots *r = roots_of(v);
-	struct users *users = v->api->users;
+	struct roots *r = roots_of(req);
+	struct users *users = req->api->users;
 
 	if (code || !S_ISDIR(f->attr.mode)) {
 		roots_on(r, code);
@@ -205,7 +211,7 @@ static void on_place(struct visit *v, int code, const struct files_found *f)
 	}
 	if (r->place->below) {
 		r->directory = f;
-		files_list(v, &f->attr, "", 1000, on_users);
+		files_list(req, &f->attr, "", 1000, on_users);
 		return;
 	}
 	if (!r->found)
@@ -218,7 +224,8 @@ static void on_place(struct visit *v, int code, const struct files_found *f)
 			0, "block_replication", 0, "blocksize", 0,
 			"access_time", 0, "modification_time",
 			(json_int_t)(f->attr.mtime_ns / 1000000), "permission",
-			visit_printf(v, "%o", f->attr.mode & 01777), "owner",
+			api_request_printf(req, "%o", f->attr.mode & 01777),
+			"owner",
 			webhdfs_string(users_owner_name(users, f->attr.uid)),
 			"group",
 			webhdfs_string(users_group_name(users, f->attr.gid))));
@@ -231,65 +238,67 @@ static void look_at_next(struct task *t)
 
 	r->place = r->places;
 	if (!r->place) {
-		webhdfs_json(r->visit, "Paths",
+		webhdfs_json(r->request, "Paths",
 			     r->found ? r->found : json_null());
 		return;
 	}
 	r->places = r->place->next;
-	files_find(r->visit,
-		   &(struct search){ .path = r->place->path,
-				     .access = r->place->below ? R_OK : 0 },
-		   on_place);
+	files_find(
+		r->request,
+		&(struct files_query){ .path = r->place->path,
+				       .access = r->place->below ? R_OK : 0 },
+		on_place);
 }
 
-static void on_mounts_for_roots(struct visit *v, int code, const void *reply)
+static void on_mounts_for_roots(struct api_request *req, int code,
+				const void *reply)
 {
 	const struct mounts_reply *m = reply;
-	struct roots *r = roots_of(v);
+	struct roots *r = roots_of(req);
 
 	if (code) {
-		webhdfs_fail(v, code);
+		webhdfs_fail(req, code);
 		return;
 	}
 	for (size_t i = 0; i < m->mounts.n; i++)
 		if (&m->mounts.at[i] != mount_of(m, HOMES))
-			add_users(r, trash_of_mount(v, &m->mounts.at[i]), "");
+			add_users(r, trash_of_mount(req, &m->mounts.at[i]), "");
 	add_users(r, HOMES, "/.Trash");
 	roots_on(r, 0);
 }
 
-void webhdfs_gettrashroots(struct visit *v)
+void webhdfs_gettrashroots(struct api_request *req)
 {
-	struct roots *r = roots_of(v);
+	struct roots *r = roots_of(req);
 
-	r->visit = v;
-	if (webhdfs_flag(v, "allusers", &r->all_users))
-		visit_run(v, client_mounts(), on_mounts_for_roots);
+	r->request = req;
+	if (webhdfs_flag(req, "allusers", &r->all_users))
+		api_request_run(req, client_mounts(), on_mounts_for_roots);
 }
 
 /* ---- what acached has not ---- */
 
-static void on_uncoded(struct visit *v, int code,
+static void on_uncoded(struct api_request *req, int code,
 		       const struct files_found *found ATTR_UNUSED)
 {
-	if (webhdfs_is_found(v, code))
-		webhdfs_json(v, NULL, json_null());
+	if (webhdfs_is_found(req, code))
+		webhdfs_json(req, NULL, json_null());
 }
 
-void webhdfs_getecpolicy(struct visit *v)
+void webhdfs_getecpolicy(struct api_request *req)
 {
-	files_find(v, &(struct search){ .path = v->path }, on_uncoded);
+	files_find(req, &(struct files_query){ .path = req->path }, on_uncoded);
 }
 
-void webhdfs_getsnapshottabledirectorylist(struct visit *v)
+void webhdfs_getsnapshottabledirectorylist(struct api_request *req)
 {
-	webhdfs_json(v, "SnapshottableDirectoryList", json_null());
+	webhdfs_json(req, "SnapshottableDirectoryList", json_null());
 }
 
-void webhdfs_unsupported(struct visit *v)
+void webhdfs_unsupported(struct api_request *req)
 {
-	webhdfs_throw(v, THROW_UNSUPPORTED,
+	webhdfs_throw(req, THROW_UNSUPPORTED,
 		      "%s is not supported: acached has no snapshots, erasure "
 		      "codes, storage policies or quotas of HDFS",
-		      v->operation);
+		      req->operation);
 }

@@ -28,31 +28,31 @@ struct webhdfs {
 struct webhdfs_op {
 	const char *name; /* "OPEN" */
 	const char *method;
-	void (*serve)(struct visit *v);
+	void (*serve)(struct api_request *req);
 	bool of_tokens; /* it gets, renews or cancels a delegation token */
 	bool in_turn;   /* of all such, one at a time is served for a path */
 };
 
 /* v.path is the path in the namespace, and v.operation the name of `op`. */
-struct webhdfs_visit {
-	struct visit v;
-	struct webhdfs *face;
+struct webhdfs_request {
+	struct api_request base;
+	struct webhdfs *gateway;
 	const struct webhdfs_op *op;
 	void *state;    /* the operation's, by webhdfs_state() */
 	void *identity; /* the admission's */
 
 	uint64_t version; /* that a redirect is to name; or 0 */
-	struct list turn; /* in face->turns */
+	struct list turn; /* in gateway->turns */
 };
 
-static inline struct webhdfs_visit *webhdfs_of(const struct visit *v)
+static inline struct webhdfs_request *webhdfs_of(const struct api_request *req)
 {
-	return container_of(v, struct webhdfs_visit, v);
+	return container_of(req, struct webhdfs_request, base);
 }
 
 /* The operation's own struct: made zeroed the first time, freed with the visit.
  */
-void *webhdfs_state(struct visit *v, size_t size);
+void *webhdfs_state(struct api_request *req, size_t size);
 
 /*
  * Parameters (parameters.c).  Their names are the same in any case.  One that
@@ -61,14 +61,14 @@ void *webhdfs_state(struct visit *v, size_t size);
  */
 
 /* NULL: it is not given. */
-const char *webhdfs_text(const struct visit *v, const char *name);
-bool webhdfs_number(struct visit *v, const char *name, int64_t min, int64_t max,
-		    int64_t *out);
-bool webhdfs_octal(struct visit *v, const char *name, uint32_t *out);
-bool webhdfs_flag(struct visit *v, const char *name, bool *out);
+const char *webhdfs_text(const struct api_request *req, const char *name);
+bool webhdfs_number(struct api_request *req, const char *name, int64_t min,
+		    int64_t max, int64_t *out);
+bool webhdfs_octal(struct api_request *req, const char *name, uint32_t *out);
+bool webhdfs_flag(struct api_request *req, const char *name, bool *out);
 /* The path in the namespace that a client means by `text`, without needless
  * slashes, for as long as the visit.  NULL: the visit has been answered. */
-const char *webhdfs_path(struct visit *v, const char *text);
+const char *webhdfs_path(struct api_request *req, const char *text);
 
 /*
  * Answers (answer.c).
@@ -76,10 +76,10 @@ const char *webhdfs_path(struct visit *v, const char *text);
 
 /* 200 with {"KEY":value}, or the value alone if `key` is NULL.  Takes the
  * reference to `value`. */
-void webhdfs_json(struct visit *v, const char *key, json_t *value);
-void webhdfs_boolean(struct visit *v, bool value);
+void webhdfs_json(struct api_request *req, const char *key, json_t *value);
+void webhdfs_boolean(struct api_request *req, bool value);
 /* 200 without a body, or webhdfs_fail() if `code` is not 0. */
-void webhdfs_done(struct visit *v, int code);
+void webhdfs_done(struct api_request *req, int code);
 
 /* Any bytes as a string of JSON. */
 json_t *webhdfs_string(const char *text);
@@ -87,7 +87,7 @@ json_t *webhdfs_string(const char *text);
 /* Sends the client to the second step: by 307, or by JSON if it has said
  * noredirect.  `address` is HOST:PORT of a face; NULL: the one that it asked.
  */
-void webhdfs_redirect(struct visit *v, const char *address);
+void webhdfs_redirect(struct api_request *req, const char *address);
 
 /* name, status, Java's class */
 #define WEBHDFS_EXCEPTIONS(E)                                               \
@@ -125,14 +125,14 @@ enum webhdfs_exception {
 };
 
 /* Answers with a RemoteException. */
-void webhdfs_throw(struct visit *v, enum webhdfs_exception exception,
+void webhdfs_throw(struct api_request *req, enum webhdfs_exception exception,
 		   const char *fmt, ...) ATTR_PRINTF(3, 4);
 
 /* The same for a code of api/files or of the cluster, in Hadoop's words where
- * it has some, else in those of v->err. */
-void webhdfs_fail(struct visit *v, int code);
+ * it has some, else in those of req->err. */
+void webhdfs_fail(struct api_request *req, int code);
 
 /* Whether a search has found a regular file; else the visit has been answered.
  */
-bool webhdfs_is_file(struct visit *v, int code,
+bool webhdfs_is_file(struct api_request *req, int code,
 		     const struct files_found *found);

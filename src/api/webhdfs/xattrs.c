@@ -9,7 +9,7 @@
 #include <strings.h>
 
 #include "api/files/change.h"
-#include "api/visit/users.h"
+#include "api/request/users.h"
 #include "api/webhdfs/operations.h"
 #include "api/webhdfs/xattr_value.h"
 
@@ -26,30 +26,30 @@ static bool has_prefix(const char *name, const char *prefix)
 	       name[strlen(prefix)];
 }
 
-static bool is_visible(const struct visit *v, const char *name)
+static bool is_visible(const struct api_request *req, const char *name)
 {
 	return has_prefix(name, "user.") ||
-	       (has_prefix(name, "trusted.") && v->user->uid == 0 &&
+	       (has_prefix(name, "trusted.") && req->user->uid == 0 &&
 		!has_prefix(name, "trusted.acached."));
 }
 
 /* Whether the user may name it; else the visit has been answered. */
-static bool is_allowed(struct visit *v, const char *name)
+static bool is_allowed(struct api_request *req, const char *name)
 {
 	static const char *const others[] = { "trusted.", "system.",
 					      "security.", "raw." };
 
-	if (is_visible(v, name))
+	if (is_visible(req, name))
 		return true;
 	for (size_t i = 0; i < ARRAY_SIZE(others); i++) {
 		if (!has_prefix(name, others[i]))
 			continue;
-		webhdfs_throw(v, THROW_ACCESS,
+		webhdfs_throw(req, THROW_ACCESS,
 			      "User doesn't have permission for xattr: %s",
 			      name);
 		return false;
 	}
-	webhdfs_throw(v, THROW_HADOOP_ARGUMENT,
+	webhdfs_throw(req, THROW_HADOOP_ARGUMENT,
 		      "An XAttr name must be prefixed with "
 		      "user/trusted/security/system/raw, followed by a '.'");
 	return false;
@@ -73,19 +73,19 @@ static json_t *describe(const struct showing *s, const char *name,
 }
 
 /* Adds those that the request names.  False: the visit has been answered. */
-static bool add_named(struct visit *v, const struct showing *s,
+static bool add_named(struct api_request *req, const struct showing *s,
 		      const schema_xattr_array *xattrs, json_t *list)
 {
 	const struct xattr *x;
 
-	for (const struct http_pair *p = v->head.arguments; p->name; p++) {
+	for (const struct http_pair *p = req->head.arguments; p->name; p++) {
 		if (strcasecmp(p->name, NAME_PARAMETER) != 0 || !p->value[0])
 			continue;
-		if (!is_allowed(v, p->value))
+		if (!is_allowed(req, p->value))
 			return false;
 		x = files_xattr(xattrs, p->value);
 		if (!x) {
-			webhdfs_throw(v, THROW_NO_XATTR,
+			webhdfs_throw(req, THROW_NO_XATTR,
 				      "At least one of the attributes provided "
 				      "was not found.");
 			return false;
@@ -95,7 +95,7 @@ static bool add_named(struct visit *v, const struct showing *s,
 	return true;
 }
 
-static void on_xattrs(struct visit *v, int code,
+static void on_xattrs(struct api_request *req, int code,
 		      const schema_xattr_array *xattrs, void *showing)
 {
 	const struct showing *s = showing;
@@ -104,123 +104,125 @@ static void on_xattrs(struct visit *v, int code,
 	char *text;
 
 	if (code) {
-		webhdfs_fail(v, code);
+		webhdfs_fail(req, code);
 		return;
 	}
 	list = json_array();
-	if (s->values && !add_named(v, s, xattrs, list)) {
+	if (s->values && !add_named(req, s, xattrs, list)) {
 		json_decref(list);
 		return;
 	}
 	all = json_array_size(list) == 0;
 	for (size_t i = 0; all && i < xattrs->n; i++) {
 		text = mem_strn(xattrs->at[i].name.ptr, xattrs->at[i].name.len);
-		if (is_visible(v, text))
+		if (is_visible(req, text))
 			json_array_append_new(
 				list, describe(s, text, &xattrs->at[i]));
 		free(text);
 	}
 	if (s->values) {
-		webhdfs_json(v, "XAttrs", list);
+		webhdfs_json(req, "XAttrs", list);
 		return;
 	}
 	text = json_dumps(list, JSON_COMPACT); /* JSON in a string of JSON */
-	webhdfs_json(v, "XAttrNames", json_string(text));
+	webhdfs_json(req, "XAttrNames", json_string(text));
 	json_decref(list);
 	free(text);
 }
 
-static void on_found(struct visit *v, int code, const struct files_found *found)
+static void on_found(struct api_request *req, int code,
+		     const struct files_found *found)
 {
-	if (webhdfs_is_found(v, code))
-		files_xattrs(v, &found->attr, on_xattrs,
-			     webhdfs_state(v, sizeof(struct showing)));
+	if (webhdfs_is_found(req, code))
+		files_xattrs(req, &found->attr, on_xattrs,
+			     webhdfs_state(req, sizeof(struct showing)));
 }
 
-void webhdfs_listxattrs(struct visit *v)
+void webhdfs_listxattrs(struct api_request *req)
 {
-	files_find(v, &(struct search){ .path = v->path, .access = R_OK },
+	files_find(req,
+		   &(struct files_query){ .path = req->path, .access = R_OK },
 		   on_found);
 }
 
 /* The client of HttpFS names no encoding, and reads any. */
-void webhdfs_getxattrs(struct visit *v)
+void webhdfs_getxattrs(struct api_request *req)
 {
 	static const char *const encodings[] = { "TEXT", "HEX", "BASE64",
 						 NULL };
-	struct showing *s = webhdfs_state(v, sizeof(*s));
+	struct showing *s = webhdfs_state(req, sizeof(*s));
 	unsigned given = 0;
 
-	if (!webhdfs_words(v, "encoding", encodings, &given))
+	if (!webhdfs_words(req, "encoding", encodings, &given))
 		return;
 	s->values = true;
 	s->encoding = given ? __builtin_ctz(given) : ENCODING_BASE64;
-	webhdfs_listxattrs(v);
+	webhdfs_listxattrs(req);
 }
 
 /* ---- changing ---- */
 
-static void on_set(struct visit *v, int code)
+static void on_set(struct api_request *req, int code)
 {
-	const char *name = strchr(webhdfs_text(v, NAME_PARAMETER), '.') + 1;
+	const char *name = strchr(webhdfs_text(req, NAME_PARAMETER), '.') + 1;
 
 	if (code == -EEXIST)
-		webhdfs_throw(v, THROW_IO,
+		webhdfs_throw(req, THROW_IO,
 			      "XAttr: %s already exists. The REPLACE flag must "
 			      "be specified.",
 			      name);
 	else if (code == -ENODATA)
-		webhdfs_throw(v, THROW_IO,
+		webhdfs_throw(req, THROW_IO,
 			      "XAttr: %s does not exist. The CREATE flag must "
 			      "be specified.",
 			      name);
 	else
-		webhdfs_done(v, code);
+		webhdfs_done(req, code);
 }
 
-void webhdfs_setxattr(struct visit *v)
+void webhdfs_setxattr(struct api_request *req)
 {
 	static const char *const flags[] = { "CREATE", "REPLACE", NULL };
 	static const enum xattr_how hows[] = { XATTR_ANYHOW, XATTR_IF_NEW,
 					       XATTR_IF_THERE, XATTR_ANYHOW };
-	const char *name = webhdfs_required(v, NAME_PARAMETER);
-	const char *text = webhdfs_text(v, "xattr.value");
+	const char *name = webhdfs_required(req, NAME_PARAMETER);
+	const char *text = webhdfs_text(req, "xattr.value");
 	struct text value = { 0 };
 	unsigned given = 0;
 	bool valid;
 
-	if (!name || !is_allowed(v, name) ||
-	    !webhdfs_words(v, "flag", flags, &given))
+	if (!name || !is_allowed(req, name) ||
+	    !webhdfs_words(req, "flag", flags, &given))
 		return;
 	text_add(&value, "");
 	valid = xattr_value_read(&value, text ? text : "");
-	visit_own(v, value.at);
+	api_request_own(req, value.at);
 	if (valid)
-		change_xattr(v, v->path,
+		change_xattr(req, req->path,
 			     (struct xattr){ { name, strlen(name) },
 					     { value.at, value.len } },
 			     hows[given], on_set);
 	else
-		webhdfs_throw(v, THROW_ILLEGAL_ARGUMENT,
+		webhdfs_throw(req, THROW_ILLEGAL_ARGUMENT,
 			      "xattr.value is not what its 0x or 0s says");
 }
 
-static void on_removed(struct visit *v, int code)
+static void on_removed(struct api_request *req, int code)
 {
 	if (code == -ENODATA)
-		webhdfs_throw(v, THROW_IO,
+		webhdfs_throw(req, THROW_IO,
 			      "No matching attributes found for remove "
 			      "operation");
 	else
-		webhdfs_done(v, code);
+		webhdfs_done(req, code);
 }
 
-void webhdfs_removexattr(struct visit *v)
+void webhdfs_removexattr(struct api_request *req)
 {
-	const char *name = webhdfs_required(v, NAME_PARAMETER);
+	const char *name = webhdfs_required(req, NAME_PARAMETER);
 
-	if (name && is_allowed(v, name))
-		change_xattr(v, v->path,
+	if (name && is_allowed(req, name))
+		change_xattr(req, req->path,
 			     (struct xattr){ .name = { name, strlen(name) } },
 			     XATTR_TAKE_AWAY, on_removed);
 }

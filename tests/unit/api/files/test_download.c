@@ -5,7 +5,7 @@
 
 #include "api/files/download.h"
 #include "api/files/files_state.h"
-#include "fake_visit.h"
+#include "fake_request.h"
 #include "lib/fake_ufs.h"
 #include "lib/sim.h"
 #include "runtime/buffer.h"
@@ -14,8 +14,8 @@ enum { ID = 7, MIB = 1 << 20, LENGTH = 64 * MIB + 5, MANY = 48 };
 
 static struct fixture {
 	struct api api;
-	struct files files;
-	struct fake_visit v;
+	struct api_files files;
+	struct fake_request req;
 	int open_code, failed, begun;
 	size_t in_use;
 	bool master_knows; /* that the version is no more */
@@ -106,54 +106,57 @@ static void answer_last(int code)
 	read->done(read, code ? code : (ssize_t)read->len);
 }
 
-static void on_begins(struct visit *v ATTR_UNUSED)
+static void on_begins(struct api_request *req ATTR_UNUSED)
 {
 	f.begun++;
 }
 
-static void on_failed(struct visit *v ATTR_UNUSED, int code)
+static void on_failed(struct api_request *req ATTR_UNUSED, int code)
 {
 	assert_int_equal(f.failed, 0);
 	f.failed = code;
 }
 
-static void start(struct visit *v, uint64_t offset, uint64_t len)
+static void start(struct api_request *req, uint64_t offset, uint64_t len)
 {
 	const struct attr attr = { .id = ID, .length = LENGTH };
 
-	download_start(v, &(struct download){ &attr, offset, len, 200, NULL,
-					      on_begins, on_failed });
+	download_start(req, &(struct download_options){ &attr, offset, len, 200,
+							NULL, on_begins,
+							on_failed });
 	sim_run(f.api.loop, 1);
 }
 
-static void offer_room(struct visit *v, uint64_t left)
+static void offer_room(struct api_request *req, uint64_t left)
 {
-	v->filling = true;
-	v->source->fill(v->source, f.room,
-			left < sizeof(f.room) ? (size_t)left : sizeof(f.room));
+	req->filling = true;
+	req->source->fill(req->source, f.room,
+			  left < sizeof(f.room) ? (size_t)left
+						: sizeof(f.room));
 }
 
 /* Takes `len` bytes, which begin at `offset` of the file. */
-static void take(struct fake_visit *v, uint64_t offset, uint64_t len)
+static void take(struct fake_request *req, uint64_t offset, uint64_t len)
 {
-	while (!v->visit.status)
+	while (!req->base.status)
 		answer_last(0);
-	for (; len; offset += (uint64_t)v->given, len -= (uint64_t)v->given) {
-		offer_room(&v->visit, len);
-		while (v->visit.filling)
+	for (; len;
+	     offset += (uint64_t)req->given, len -= (uint64_t)req->given) {
+		offer_room(&req->base, len);
+		while (req->base.filling)
 			answer_last(0);
-		assert_true(v->given > 0);
-		assert_int_equal(
-			fake_ufs_compare(ID, offset, f.room, (size_t)v->given),
-			v->given);
+		assert_true(req->given > 0);
+		assert_int_equal(fake_ufs_compare(ID, offset, f.room,
+						  (size_t)req->given),
+				 req->given);
 	}
 }
 
-static void hang_up(struct visit *v)
+static void hang_up(struct api_request *req)
 {
-	v->over = true;
-	if (v->source && !v->filling)
-		v->source->ended(v->source);
+	req->over = true;
+	if (req->source && !req->filling)
+		req->source->ended(req->source);
 }
 
 static int setup(void **state ATTR_UNUSED)
@@ -164,7 +167,7 @@ static int setup(void **state ATTR_UNUSED)
 	buffer_pool_start(f.api.loop, 0);
 	list_init(&f.files.downloads);
 	list_init(&f.files.in_use.link);
-	fake_visit_init(&f.v, &f.api, NULL);
+	fake_request_init(&f.req, &f.api, NULL);
 	return 0;
 }
 
@@ -176,7 +179,7 @@ static int teardown(void **state ATTR_UNUSED)
 	}
 	assert_int_equal(f.files.download_bytes, 0);
 	assert_true(list_empty(&f.files.downloads));
-	fake_visit_close(&f.v);
+	fake_request_close(&f.req);
 	buffer_pool_stop();
 	sim_free(f.api.loop);
 	return 0;
@@ -186,84 +189,84 @@ static void parts_leave_in_order_however_they_come(void **state ATTR_UNUSED)
 {
 	const uint64_t offset = 12345, len = 9 * MIB + 77;
 
-	start(&f.v.visit, offset, len);
+	start(&f.req.base, offset, len);
 	assert_int_equal(f.begun, 0);
-	take(&f.v, offset, len);
+	take(&f.req, offset, len);
 	assert_int_equal(f.begun, 1);
-	assert_int_equal(f.v.length, len);
+	assert_int_equal(f.req.length, len);
 	assert_int_equal(f.asked, len);
-	hang_up(&f.v.visit);
+	hang_up(&f.req.base);
 }
 
 static void a_head_reads_nothing(void **state ATTR_UNUSED)
 {
-	f.v.visit.head.method = "HEAD";
-	start(&f.v.visit, 0, LENGTH);
-	assert_int_equal(f.v.length, LENGTH);
+	f.req.base.head.method = "HEAD";
+	start(&f.req.base, 0, LENGTH);
+	assert_int_equal(f.req.length, LENGTH);
 	assert_int_equal(f.begun, 1);
 	assert_int_equal(f.asked, 0);
 }
 
 static void who_hangs_up_early_has_cost_little(void **state ATTR_UNUSED)
 {
-	start(&f.v.visit, 0, LENGTH);
-	take(&f.v, 0, 4096);
-	hang_up(&f.v.visit);
+	start(&f.req.base, 0, LENGTH);
+	take(&f.req, 0, 4096);
+	hang_up(&f.req.base);
 	assert_in_range(f.asked, 4096, MIB / 2);
 }
 
 static void a_long_one_reads_ahead_within_a_limit(void **state ATTR_UNUSED)
 {
-	start(&f.v.visit, 0, LENGTH);
-	take(&f.v, 0, 12 * MIB);
+	start(&f.req.base, 0, LENGTH);
+	take(&f.req, 0, 12 * MIB);
 	assert_in_range(f.asked, 15 * MIB, 17 * MIB);
-	hang_up(&f.v.visit);
+	hang_up(&f.req.base);
 }
 
 static void many_share_a_limit_and_all_go_on(void **state ATTR_UNUSED)
 {
-	static struct fake_visit v[MANY];
+	static struct fake_request req[MANY];
 	size_t i;
 
 	for (i = 0; i < MANY; i++) {
-		fake_visit_init(&v[i], &f.api, NULL);
-		start(&v[i].visit, 0, LENGTH);
-		take(&v[i], 0, 4 * MIB);
+		fake_request_init(&req[i], &f.api, NULL);
+		start(&req[i].base, 0, LENGTH);
+		take(&req[i], 0, 4 * MIB);
 	}
 	assert_in_range(f.files.download_bytes, 100 * MIB,
 			(129 + MANY / 4) * MIB);
 	for (i = 0; i < MANY; i++)
-		hang_up(&v[i].visit);
+		hang_up(&req[i].base);
 	while (f.n_reads)
 		answer_last(0);
 	for (i = 0; i < MANY; i++)
-		fake_visit_close(&v[i]);
+		fake_request_close(&req[i]);
 }
 
-static void a_failed_open_is_the_faces_to_answer(void **state ATTR_UNUSED)
+static void a_failed_open_is_left_to_the_caller(void **state ATTR_UNUSED)
 {
 	f.open_code = -ESTALE;
 	f.master_knows = true;
-	start(&f.v.visit, 0, LENGTH);
+	start(&f.req.base, 0, LENGTH);
 	assert_int_equal(f.failed, -ESTALE);
-	assert_int_equal(f.begun + f.v.visit.status + f.asked, 0);
+	assert_int_equal(f.begun + f.req.base.status + f.asked, 0);
 }
 
 static void so_is_a_change_when_the_master_knows_it(void **state ATTR_UNUSED)
 {
-	start(&f.v.visit, 0, LENGTH);
+	start(&f.req.base, 0, LENGTH);
 	answer_last(ERR_CHANGED);
 	sim_run(f.api.loop, 300);
 	assert_int_equal(f.failed, 0);
 	f.master_knows = true;
 	sim_run(f.api.loop, 300);
 	assert_int_equal(f.failed, -ESTALE);
-	assert_int_equal(f.begun + f.v.visit.status, 0);
+	assert_int_equal(f.begun + f.req.base.status, 0);
 }
 
 static void or_when_it_takes_too_long_to_learn_it(void **state ATTR_UNUSED)
 {
-	start(&f.v.visit, 0, LENGTH);
+	start(&f.req.base, 0, LENGTH);
 	answer_last(ERR_CHANGED);
 	sim_run(f.api.loop, 2100);
 	assert_int_equal(f.failed, -ESTALE);
@@ -271,42 +274,42 @@ static void or_when_it_takes_too_long_to_learn_it(void **state ATTR_UNUSED)
 
 static void a_later_failure_breaks_the_answer_off(void **state ATTR_UNUSED)
 {
-	start(&f.v.visit, 0, LENGTH);
-	take(&f.v, 0, 5 * MIB);
+	start(&f.req.base, 0, LENGTH);
+	take(&f.req, 0, 5 * MIB);
 	answer_last(-ESTALE);
-	offer_room(&f.v.visit, LENGTH);
-	assert_true(f.v.given < 0);
+	offer_room(&f.req.base, LENGTH);
+	assert_true(f.req.given < 0);
 	assert_int_equal(f.failed, 0);
-	hang_up(&f.v.visit);
+	hang_up(&f.req.base);
 }
 
 static void a_short_read_is_a_failure(void **state ATTR_UNUSED)
 {
-	start(&f.v.visit, 0, LENGTH);
+	start(&f.req.base, 0, LENGTH);
 	answer_last(100);
 	assert_int_equal(f.failed, -EIO);
 }
 
 static void workers_hear_of_it_while_it_lasts(void **state ATTR_UNUSED)
 {
-	start(&f.v.visit, 0, LENGTH);
-	take(&f.v, 0, 100);
+	start(&f.req.base, 0, LENGTH);
+	take(&f.req, 0, 100);
 	sim_run(f.api.loop, 3 * CLIENT_IN_USE_MS);
 	assert_int_equal(f.in_use, 3);
-	hang_up(&f.v.visit);
+	hang_up(&f.req.base);
 	sim_run(f.api.loop, 3 * CLIENT_IN_USE_MS);
 	assert_int_equal(f.in_use, 3);
 }
 
 static void a_read_that_hangs_ends_with_its_client(void **state ATTR_UNUSED)
 {
-	start(&f.v.visit, 0, LENGTH);
-	take(&f.v, 0, HTTP_PIECE);
-	offer_room(&f.v.visit, LENGTH);
-	assert_true(f.v.visit.filling);
-	hang_up(&f.v.visit);
+	start(&f.req.base, 0, LENGTH);
+	take(&f.req, 0, HTTP_PIECE);
+	offer_room(&f.req.base, LENGTH);
+	assert_true(f.req.base.filling);
+	hang_up(&f.req.base);
 	sim_run(f.api.loop, CLIENT_IN_USE_MS);
-	assert_false(f.v.visit.filling);
+	assert_false(f.req.base.filling);
 }
 
 TEST_MAIN(TEST_WITH(parts_leave_in_order_however_they_come),
@@ -314,7 +317,7 @@ TEST_MAIN(TEST_WITH(parts_leave_in_order_however_they_come),
 	  TEST_WITH(who_hangs_up_early_has_cost_little),
 	  TEST_WITH(a_long_one_reads_ahead_within_a_limit),
 	  TEST_WITH(many_share_a_limit_and_all_go_on),
-	  TEST_WITH(a_failed_open_is_the_faces_to_answer),
+	  TEST_WITH(a_failed_open_is_left_to_the_caller),
 	  TEST_WITH(so_is_a_change_when_the_master_knows_it),
 	  TEST_WITH(or_when_it_takes_too_long_to_learn_it),
 	  TEST_WITH(a_later_failure_breaks_the_answer_off),

@@ -14,7 +14,7 @@
 #include "api/files/files.h"
 #include "base/time_ns.h"
 #include "core/acl.h"
-#include "fake_visit.h"
+#include "fake_request.h"
 #include "lib/fake_ufs.h"
 #include "lib/sim.h"
 
@@ -40,7 +40,7 @@ static struct fixture {
 	struct client *other; /* of the api */
 	struct role_env env;
 	struct api api;
-	struct fake_visit v;
+	struct fake_request req;
 
 	struct cluster_call call;
 	bool done, asked;
@@ -122,33 +122,34 @@ static void mount_bucket(const char *interval)
 		.path = "/data", .uri = URI, .options = { &o, !!interval } }));
 }
 
-static void on_found(struct visit *v ATTR_UNUSED, int code,
+static void on_found(struct api_request *req ATTR_UNUSED, int code,
 		     const struct files_found *found)
 {
 	f.found = *found;
 	finish(code);
 }
 
-static int search(const struct user *user, struct search s)
+static int search(const struct user *user, struct files_query s)
 {
-	f.v.visit.user = user;
-	files_find(&f.v.visit, &s, on_found);
+	f.req.base.user = user;
+	files_find(&f.req.base, &s, on_found);
 	await();
 	return f.code;
 }
 
 static int find(const struct user *user, const char *path, unsigned access)
 {
-	return search(user, (struct search){ .path = path, .access = access });
+	return search(user,
+		      (struct files_query){ .path = path, .access = access });
 }
 
 static int find_place(const struct user *user, const char *path)
 {
-	return search(user,
-		      (struct search){ .path = path, .parent_access = W_OK });
+	return search(user, (struct files_query){ .path = path,
+						  .parent_access = W_OK });
 }
 
-static void on_page(struct visit *v ATTR_UNUSED, int code,
+static void on_page(struct api_request *req ATTR_UNUSED, int code,
 		    const struct list_reply *page)
 {
 	char *to = f.text;
@@ -164,12 +165,12 @@ static void on_page(struct visit *v ATTR_UNUSED, int code,
 /* Of the directory that was found last. */
 static const char *list(const char *after, uint32_t limit)
 {
-	files_list(&f.v.visit, &f.found.attr, after, limit, on_page);
+	files_list(&f.req.base, &f.found.attr, after, limit, on_page);
 	await();
 	return f.code ? err_text(f.code) : f.text;
 }
 
-static void on_xattrs(struct visit *v ATTR_UNUSED, int code,
+static void on_xattrs(struct api_request *req ATTR_UNUSED, int code,
 		      const schema_xattr_array *xattrs, void *name)
 {
 	const struct xattr *x = code ? NULL : files_xattr(xattrs, name);
@@ -184,7 +185,7 @@ static const char *tag_of(const char *path)
 	static char name[] = "user.tag";
 
 	assert_int_equal(find(&boss, path, 0), 0);
-	files_xattrs(&f.v.visit, &f.found.attr, on_xattrs, name);
+	files_xattrs(&f.req.base, &f.found.attr, on_xattrs, name);
 	await();
 	return f.text;
 }
@@ -211,7 +212,7 @@ static int setup(void **state ATTR_UNUSED)
 	f.api.env = &f.env;
 	f.api.client = new_client();
 	f.api.files = files_new(&f.api);
-	fake_visit_init(&f.v, &f.api, &boss);
+	fake_request_init(&f.req, &f.api, &boss);
 	sim_run(f.api.loop, 100);
 	make("d", S_IFDIR | 0755);
 	make("d/e", S_IFDIR | 0755);
@@ -230,7 +231,7 @@ static int teardown(void **state ATTR_UNUSED)
 	await();
 	assert_int_equal(find(&boss, "/", 0), 0);
 	assert_true(f.asked);
-	fake_visit_close(&f.v);
+	fake_request_close(&f.req);
 	client_close(f.api.client);
 	client_close(f.other);
 	sim_run(f.api.loop, 100);
@@ -283,7 +284,7 @@ static void so_is_a_change_of_the_root(void **state ATTR_UNUSED)
 	assert_int_equal(find(&bob, "/d", 0), 0);
 	set_mode("", 0700);
 	assert_int_equal(find(&bob, "/d", 0), -EACCES);
-	assert_string_equal(f.v.visit.denial.path, "/");
+	assert_string_equal(f.req.base.denial.path, "/");
 }
 
 static void extended_attributes_are_kept_until_they_change(
@@ -326,7 +327,7 @@ static void what_is_missing_has_a_place(void **state ATTR_UNUSED)
 	assert_string_equal(f.found.rest, "x/y");
 	assert_true(S_ISDIR(f.found.parent.mode) && !f.found.attr.id);
 	assert_int_equal(find_place(&bob, "/d/e/x/y"), -EACCES);
-	assert_string_equal(f.v.visit.denial.path, "/d/e");
+	assert_string_equal(f.req.base.denial.path, "/d/e");
 	assert_int_equal(find_place(&ann, "/d/e/f/y"), -ENOTDIR);
 	assert_true(S_ISREG(f.found.parent.mode));
 	assert_int_equal(find(&ann, "/", R_OK), 0);
@@ -344,7 +345,8 @@ static void what_is_no_path_is_refused(void **state ATTR_UNUSED)
 	assert_int_equal(find(&boss, "/x/.", 0), -EINVAL);
 	assert_int_equal(find(&boss, "/x/.acached-y/z", 0), -EINVAL);
 	assert_int_equal(
-		search(&boss, (struct search){ "/.acached-y", .own = true }),
+		search(&boss,
+		       (struct files_query){ "/.acached-y", .internal = true }),
 		-ENOENT);
 	memset(path + 1, 'n', 255);
 	assert_int_equal(find(&boss, path, 0), -ENOENT);
@@ -373,8 +375,8 @@ static void links_are_followed_as_the_kernel_does(void **state ATTR_UNUSED)
 	}
 	assert_int_equal(find_place(&ann, "/d/dangling"), -ENOENT);
 	assert_string_equal(f.found.path, "/d/e/new");
-	assert_int_equal(search(&bob, (struct search){ "/d/up", .link = true }),
-			 0);
+	assert_int_equal(
+		search(&bob, (struct files_query){ "/d/up", .link = true }), 0);
 	assert_string_equal(f.found.attr.target.ptr, "../deep/../e/f");
 	set_mode("d/e", 0700);
 	assert_int_equal(find(&bob, "/d/up", R_OK), -EACCES);
@@ -405,11 +407,11 @@ static void the_first_class_that_fits_decides(void **state ATTR_UNUSED)
 	assert_int_equal(find(&ann, "/d/e/f", R_OK), -EACCES);
 	assert_int_equal(find(&bob, "/d/e/f", R_OK), 0);
 	assert_int_equal(find(&bob, "/d/e/f", W_OK), -EACCES);
-	assert_int_equal(f.v.visit.denial.access, W_OK);
+	assert_int_equal(f.req.base.denial.access, W_OK);
 	assert_int_equal(find(&eve, "/d/e/f", R_OK), 0);
 	set_mode("d", 0754);
 	assert_int_equal(find(&eve, "/d/e/missing", 0), -EACCES);
-	assert_string_equal(f.v.visit.denial.path, "/d");
+	assert_string_equal(f.req.base.denial.path, "/d");
 	set_mode("d", 0);
 	assert_int_equal(find(&boss, "/d/e/f", R_OK | W_OK), 0);
 }
@@ -421,7 +423,7 @@ static void rights_hold_for_uid_0_too(void **state ATTR_UNUSED)
 
 	assert_int_equal(find(&reader, "/d/e/f", R_OK), 0);
 	assert_int_equal(find_place(&reader, "/d/e/f"), -EACCES);
-	assert_null(f.v.visit.denial.path);
+	assert_null(f.req.base.denial.path);
 	assert_int_equal(find_place(&writer, "/d/e/f"), 0);
 	assert_int_equal(find(&writer, "/d/e/f", 0), -EACCES);
 	assert_int_equal(find(&writer, "/d/e/f", R_OK | W_OK), -EACCES);
@@ -446,7 +448,7 @@ static void set_acl(const char *path, unsigned tag, uint32_t id,
 	set_xattr(path, ACL_ACCESS_NAME, &acl, sizeof(acl));
 }
 
-static void on_checked(struct visit *v ATTR_UNUSED, int code)
+static void on_checked(struct api_request *req ATTR_UNUSED, int code)
 {
 	finish(code);
 }
@@ -463,7 +465,7 @@ static void an_acl_grants_and_refuses(void **state ATTR_UNUSED)
 	/* One of his groups has to grant all of it. */
 	set_acl("d/e/f", ACL_GROUP, GUESTS, W_OK, 7);
 	assert_int_equal(find(&bob, "/d/e/f", 0), 0);
-	files_check(&f.v.visit, &f.found.attr, "/d/e/f", R_OK | W_OK,
+	files_check(&f.req.base, &f.found.attr, "/d/e/f", R_OK | W_OK,
 		    on_checked);
 	await();
 	assert_int_equal(f.code, -EACCES);
@@ -528,7 +530,8 @@ static void make_aged(const char *path, uint32_t mode, int hours)
 
 static int find_own(const char *path)
 {
-	return search(&boss, (struct search){ .path = path, .own = true });
+	return search(&boss,
+		      (struct files_query){ .path = path, .internal = true });
 }
 
 static void uploads_are_hidden_and_old_ones_removed(void **state ATTR_UNUSED)
@@ -550,9 +553,9 @@ static void a_listing_ends_with_its_directory_or_client(
 	void **state ATTR_UNUSED)
 {
 	assert_int_equal(find(&boss, "/d/e", R_OK), 0);
-	f.v.visit.over = true;
+	f.req.base.over = true;
 	assert_string_equal(list("", 9), err_text(-ECANCELED));
-	f.v.visit.over = false;
+	f.req.base.over = false;
 	command(client_remove(AT("d/e"), REMOVE_ALL));
 	assert_string_equal(list("", 9), err_text(-ENOENT));
 }

@@ -5,29 +5,29 @@
 #include "api/webhdfs/operations.h"
 
 static struct http_pair arguments[2];
-static struct visit visit = { .head.arguments = arguments };
+static struct api_request request = { .head.arguments = arguments };
 static unsigned thrown;
 static void *owned;
 
 /* These two stand in for the rest of the face. */
-void webhdfs_throw(struct visit *v ATTR_UNUSED,
+void webhdfs_throw(struct api_request *req ATTR_UNUSED,
 		   enum webhdfs_exception exception ATTR_UNUSED,
 		   const char *fmt ATTR_UNUSED, ...)
 {
 	thrown++;
 }
 
-void *visit_own(struct visit *v ATTR_UNUSED, void *memory)
+void *api_request_own(struct api_request *req ATTR_UNUSED, void *memory)
 {
 	free(owned);
 	return owned = memory;
 }
 
-static struct visit *given(const char *value)
+static struct api_request *given(const char *value)
 {
 	arguments[0] = (struct http_pair){ "Name", value };
 	thrown = 0;
-	return &visit;
+	return &request;
 }
 
 static void what_is_empty_or_null_is_not_given(void **state ATTR_UNUSED)

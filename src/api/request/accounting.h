@@ -2,15 +2,15 @@
  * log. */
 #pragma once
 
-#include "api/visit/visit.h"
+#include "api/request/request.h"
 
 /* When it has ended, while all that it points to is still there. */
-void visit_account(const struct visit *v);
+void api_account_request(const struct api_request *req);
 
 /* A line of its own for one of several paths that a visit changes, with the
  * status that a request for it alone would have got. */
-void visit_account_item(const struct visit *v, const char *path,
-			unsigned status);
+void api_account_item(const struct api_request *req, const char *path,
+		      unsigned status);
 
 /* It has failed after "200 OK" was sent, and is accounted for by `status`. */
-void visit_account_as(struct visit *v, unsigned status);
+void api_account_as(struct api_request *req, unsigned status);

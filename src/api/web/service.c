@@ -93,16 +93,17 @@ static json_t *parse_form(const char *body)
 	return members;
 }
 
-static bool has_token(struct request *r)
+static bool has_token(struct web_request *r)
 {
-	const char *given = request_word(r, "token"), *ours = request_token(r);
+	const char *given = web_parameter(r, "token"),
+		   *ours = web_csrf_token(r);
 
 	return given && strlen(given) == strlen(ours) &&
 	       CRYPTO_memcmp(given, ours, strlen(ours)) == 0;
 }
 
 /* A path that ended there would be that of another entry. */
-static bool has_nul(const struct request *r, const char *body, size_t len)
+static bool has_nul(const struct web_request *r, const char *body, size_t len)
 {
 	const char *path = json_string_value(json_object_get(r->body, "path"));
 
@@ -111,51 +112,54 @@ static bool has_nul(const struct request *r, const char *body, size_t len)
 	return path && strstr(path, "\ufffd00");
 }
 
-static void on_body(struct visit *v, int code, const char *body, size_t len)
+static void on_body(struct api_request *req, int code, const char *body,
+		    size_t len)
 {
-	struct request *r = request_of(v);
+	struct web_request *r = web_request_of(req);
 
 	if (code) {
-		request_fail(r, code);
+		web_fail(r, code);
 		return;
 	}
 	r->body = r->for_people
 			  ? parse_form(body)
 			  : json_loadb(body, len, JSON_REJECT_DUPLICATES, NULL);
 	if (!json_is_object(r->body))
-		request_refuse(r, 400, "the body is no JSON object");
+		web_refuse(r, 400, "the body is no JSON object");
 	else if (has_nul(r, body, len))
-		request_refuse(r, 400, "no name has a NUL in it");
+		web_refuse(r, 400, "no name has a NUL in it");
 	else if (r->for_people && !has_token(r))
-		request_refuse(r, 403,
-			       "this form is not from a page of yours: load "
-			       "the page again");
+		web_refuse(r, 403,
+			   "this form is not from a page of yours: load "
+			   "the page again");
 	else
 		r->route->serve(r);
 }
 
-static void begin_change(struct request *r)
+static void begin_change(struct web_request *r)
 {
-	struct visit *v = &r->visit;
+	struct api_request *req = &r->base;
 
-	if (visit_is_from_elsewhere(v))
-		request_refuse(r, 403,
-			       "a page of another site changes nothing here");
-	else if (!r->for_people && !is_json(visit_header(v, "Content-Type")))
-		request_refuse(r, 415, "want Content-Type: application/json");
+	if (api_request_is_cross_site(req))
+		web_refuse(r, 403,
+			   "a page of another site changes nothing here");
+	else if (!r->for_people &&
+		 !is_json(api_request_header(req, "Content-Type")))
+		web_refuse(r, 415, "want Content-Type: application/json");
 	else
-		visit_read_body(v, BODY_LIMIT, on_body);
+		api_request_read_body(req, BODY_LIMIT, on_body);
 }
 
 /* ---- all requests ---- */
 
-static void on_admitted(struct visit *v, int code)
+static void on_admitted(struct api_request *req, int code)
 {
-	struct request *r = request_of(v);
+	struct web_request *r = web_request_of(req);
 
 	if (code == -ENOKEY || code == -EKEYREJECTED) {
-		visit_field(v, "WWW-Authenticate", "Basic realm=\"acached\"");
-		request_refuse(
+		api_response_header(req, "WWW-Authenticate",
+				    "Basic realm=\"acached\"");
+		web_refuse(
 			r, 401,
 			"%s; `acached admin user add NAME --rights read,admin` "
 			"makes a user and prints its secret",
@@ -163,13 +167,12 @@ static void on_admitted(struct visit *v, int code)
 				? "give the name of a user and its secret"
 				: "the name or the secret is wrong");
 	} else if (code) {
-		request_refuse(r, 503,
-			       "users cannot be checked: no master answers");
-	} else if (!(v->user->rights & r->route->right)) {
-		request_refuse(r, 403, "the user %s lacks the right \"%s\"",
-			       v->user->name,
-			       r->route->right == USER_ADMIN ? "admin"
-							     : "read");
+		web_refuse(r, 503,
+			   "users cannot be checked: no master answers");
+	} else if (!(req->user->rights & r->route->right)) {
+		web_refuse(r, 403, "the user %s lacks the right \"%s\"",
+			   req->user->name,
+			   r->route->right == USER_ADMIN ? "admin" : "read");
 	} else if (r->route->done) {
 		begin_change(r);
 	} else {
@@ -178,57 +181,57 @@ static void on_admitted(struct visit *v, int code)
 }
 
 /* The page that asks for credentials needs these too, so anybody gets them. */
-static bool serve_asset(struct request *r)
+static bool serve_asset(struct web_request *r)
 {
 	const struct asset *a;
 
 	for (a = page_assets; a->path; a++) {
-		if (strcmp(a->path, r->visit.head.path) != 0)
+		if (strcmp(a->path, r->base.head.path) != 0)
 			continue;
-		r->visit.operation = "asset";
-		request_guard(r, false);
-		visit_field(&r->visit, "Cache-Control", "max-age=600");
-		visit_answer(&r->visit, 200, a->type, mem_str(a->text),
-			     strlen(a->text));
+		r->base.operation = "asset";
+		web_add_security_headers(r, false);
+		api_response_header(&r->base, "Cache-Control", "max-age=600");
+		api_respond(&r->base, 200, a->type, mem_str(a->text),
+			    strlen(a->text));
 		return true;
 	}
 	return false;
 }
 
-static void close_request(struct visit *v)
+static void close_request(struct api_request *req)
 {
-	json_decref(request_of(v)->body);
-	json_decref(request_of(v)->doc);
+	json_decref(web_request_of(req)->body);
+	json_decref(web_request_of(req)->doc);
 }
 
 static void web_serve(void *state, struct http_exchange *ex)
 {
-	static const struct visit_kind kind = { &face_web,
-						sizeof(struct request),
-						close_request };
+	static const struct api_request_kind kind = {
+		&web_service, sizeof(struct web_request), close_request
+	};
 	struct web *web = state;
-	struct request *r = visit_begin(web->api, ex, &kind);
-	struct visit *v = &r->visit;
-	const bool is_post = strcmp(v->head.method, "POST") == 0;
+	struct web_request *r = api_request_begin(web->api, ex, &kind);
+	struct api_request *req = &r->base;
+	const bool is_post = strcmp(req->head.method, "POST") == 0;
 
 	r->web = web;
 	r->doc = json_object();
-	r->for_people = !behind(v->head.path, "/api/");
+	r->for_people = !behind(req->head.path, "/api/");
 	if (!is_post && serve_asset(r))
 		return;
-	r->route = find_route(v->head.path);
+	r->route = find_route(req->head.path);
 	if (!r->route) {
-		request_refuse(r, 404, "there is nothing at %s", v->head.path);
+		web_refuse(r, 404, "there is nothing at %s", req->head.path);
 		return;
 	}
-	v->operation = r->route->operation;
+	req->operation = r->route->operation;
 	if (is_post == (r->route->done != NULL)) {
-		users_admit(v, on_admitted);
+		users_authenticate(req, on_admitted);
 		return;
 	}
-	visit_field(v, "Allow", is_post ? "GET, HEAD" : "POST");
-	request_refuse(r, 405, "%s takes %s only", v->head.path,
-		       is_post ? "GET" : "POST");
+	api_response_header(req, "Allow", is_post ? "GET, HEAD" : "POST");
+	web_refuse(r, 405, "%s takes %s only", req->head.path,
+		   is_post ? "GET" : "POST");
 }
 
 static void *web_open(struct api *api, const char *address ATTR_UNUSED,
@@ -241,7 +244,7 @@ static void *web_open(struct api *api, const char *address ATTR_UNUSED,
 	return web;
 }
 
-const struct face face_web = {
+const struct api_service web_service = {
 	.name = "web",
 	.route = "GET, HEAD, POST /",
 	.open = web_open,

@@ -7,7 +7,7 @@
  * change touches.
  */
 
-#include "api/visit/users.h"
+#include "api/request/users.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -15,7 +15,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "api/visit/host_names.h"
+#include "api/request/host_names.h"
 #include "base/map.h"
 #include "codec/base64.h"
 #include "runtime/secret.h"
@@ -36,13 +36,14 @@ struct account {
 /* A visit that waits for the master's answer. */
 struct waiter {
 	struct list link;
-	struct visit *visit;
-	/* `code` is not 0 if the master was asked in vain; v->err says why. */
+	struct api_request *request;
+	/* `code` is not 0 if the master was asked in vain; req->err says why.
+	 */
 	void (*go_on)(const struct waiter *w, int code);
 	enum users_by by;
 	const char *word, *secret;
 	users_fn found;
-	visit_fn done;
+	api_request_fn done;
 };
 
 struct users {
@@ -172,9 +173,11 @@ static const struct user *known_user(const struct users *us, enum users_by by,
 	return found ? *found : NULL;
 }
 
-static const struct user *copy_for(struct visit *v, const struct user *u)
+static const struct user *copy_for(struct api_request *req,
+				   const struct user *u)
 {
-	return account_bind(visit_own(v, mem_copy(u, sizeof(struct account))));
+	return account_bind(
+		api_request_own(req, mem_copy(u, sizeof(struct account))));
 }
 
 /* ---- the master ---- */
@@ -201,9 +204,9 @@ static void on_users(struct cluster_call *call, int code, const void *reply)
 		const struct waiter *w = list_entry(link, struct waiter, link);
 
 		if (code)
-			w->visit->err = call->err;
+			w->request->err = call->err;
 		w->go_on(w, code);
-		visit_release(w->visit);
+		api_request_release(w->request);
 	}
 	us->asking = false;
 	if (!list_empty(&us->waiting))
@@ -227,12 +230,12 @@ static void ask_master(struct users *us)
 /* The strings of `wish` stay for as long as its visit. */
 static void wait_for_master(const struct waiter *wish)
 {
-	struct visit *v = wish->visit;
-	struct waiter *w = visit_own(v, mem_copy(wish, sizeof(*w)));
+	struct api_request *req = wish->request;
+	struct waiter *w = api_request_own(req, mem_copy(wish, sizeof(*w)));
 
-	visit_hold(v);
-	list_push_back(&v->api->users->waiting, &w->link);
-	ask_master(v->api->users);
+	api_request_hold(req);
+	list_push_back(&req->api->users->waiting, &w->link);
+	ask_master(req->api->users);
 }
 
 struct users *users_new(struct api *api)
@@ -253,43 +256,44 @@ struct users *users_new(struct api *api)
 
 static void tell_refreshed(const struct waiter *w, int code)
 {
-	w->done(w->visit, code);
+	w->done(w->request, code);
 }
 
-void users_refresh(struct visit *v, visit_fn done)
+void users_refresh(struct api_request *req, api_request_fn done)
 {
 	wait_for_master(&(struct waiter){
-		.visit = v, .go_on = tell_refreshed, .done = done });
+		.request = req, .go_on = tell_refreshed, .done = done });
 }
 
 static void tell_found(const struct waiter *w, int code)
 {
-	struct visit *v = w->visit;
-	const struct user *u = known_user(v->api->users, w->by, w->word);
+	struct api_request *req = w->request;
+	const struct user *u = known_user(req->api->users, w->by, w->word);
 
 	if (!u && !code && w->by == USERS_BY_KEY)
-		code = err_set(&v->err, -ENOENT, "no user has that access key");
+		code = err_set(&req->err, -ENOENT,
+			       "no user has that access key");
 	else if (!u && !code)
-		code = err_set(&v->err, -ENOENT,
+		code = err_set(&req->err, -ENOENT,
 			       "there is no user %s: make it by `acached admin "
 			       "user add %s`",
 			       w->word, w->word);
-	w->found(v, code, code ? NULL : copy_for(v, u));
+	w->found(req, code, code ? NULL : copy_for(req, u));
 }
 
-void users_find(struct visit *v, enum users_by by, const char *word,
+void users_find(struct api_request *req, enum users_by by, const char *word,
 		users_fn done)
 {
-	const struct user *u = known_user(v->api->users, by, word);
+	const struct user *u = known_user(req->api->users, by, word);
 
 	if (u)
-		done(v, 0, copy_for(v, u));
+		done(req, 0, copy_for(req, u));
 	else
 		wait_for_master(&(struct waiter){
-			.visit = v,
+			.request = req,
 			.go_on = tell_found,
 			.by = by,
-			.word = visit_own(v, mem_str(word)),
+			.word = api_request_own(req, mem_str(word)),
 			.found = done,
 		});
 }
@@ -299,7 +303,7 @@ void users_find(struct visit *v, enum users_by by, const char *word,
 /* The user of that name or access key, if it has that secret. */
 static const struct user *proved_user(const struct waiter *w)
 {
-	const struct users *us = w->visit->api->users;
+	const struct users *us = w->request->api->users;
 	const struct user *u = known_user(us, USERS_BY_NAME, w->word);
 
 	if (!u)
@@ -312,31 +316,35 @@ static const struct user *proved_user(const struct waiter *w)
 
 static void tell_admitted(const struct waiter *w, int code)
 {
-	struct visit *v = w->visit;
+	struct api_request *req = w->request;
 	const struct user *u = proved_user(w);
 
 	if (!code && u)
-		v->user = copy_for(v, u);
+		req->user = copy_for(req, u);
 	else if (!code)
-		code = err_set(&v->err, -EKEYREJECTED,
+		code = err_set(&req->err, -EKEYREJECTED,
 			       "the name or the secret is wrong");
-	w->done(v, code);
+	w->done(req, code);
 }
 
-static void admit_basic(struct visit *v, const char *encoded, visit_fn done)
+static void admit_basic(struct api_request *req, const char *encoded,
+			api_request_fn done)
 {
-	struct waiter w = { .visit = v, .go_on = tell_admitted, .done = done };
+	struct waiter w = { .request = req,
+			    .go_on = tell_admitted,
+			    .done = done };
 	struct text pair = { 0 };
 	const bool decoded = base64_decode(&pair, encoded, strlen(encoded));
-	char *colon = strchr(visit_own(v, pair.at), ':');
+	char *colon = strchr(api_request_own(req, pair.at), ':');
 
 	if (!decoded || !colon || strlen(pair.at) != pair.len) {
-		done(v, err_set(&v->err, -EKEYREJECTED,
-				"Basic is followed by NAME:SECRET in base64"));
+		done(req,
+		     err_set(&req->err, -EKEYREJECTED,
+			     "Basic is followed by NAME:SECRET in base64"));
 		return;
 	}
 	*colon = '\0';
-	v->claimed = w.word = pair.at;
+	req->claimed = w.word = pair.at;
 	w.secret = colon + 1;
 	if (proved_user(&w))
 		tell_admitted(&w, 0);
@@ -344,7 +352,7 @@ static void admit_basic(struct visit *v, const char *encoded, visit_fn done)
 		wait_for_master(&w);
 }
 
-static int admit_bearer(struct visit *v, const char *word)
+static int admit_bearer(struct api_request *req, const char *word)
 {
 	/* No user can have this name. */
 	static const struct user holder = { .name = "(cluster key)",
@@ -352,17 +360,17 @@ static int admit_bearer(struct visit *v, const char *word)
 					    .access_key = "",
 					    .secret = "" };
 
-	v->claimed = holder.name;
-	if (!secret_key_is(v->api->identity->key, word))
-		return err_set(&v->err, -EKEYREJECTED,
+	req->claimed = holder.name;
+	if (!secret_key_is(req->api->identity->key, word))
+		return err_set(&req->err, -EKEYREJECTED,
 			       "that is not the key of this cluster");
-	v->user = &holder;
+	req->user = &holder;
 	return 0;
 }
 
-const char *users_credentials(const struct visit *v, const char *scheme)
+const char *users_credentials(const struct api_request *req, const char *scheme)
 {
-	const char *field = visit_header(v, "Authorization");
+	const char *field = api_request_header(req, "Authorization");
 	const size_t len = strlen(scheme);
 
 	if (!field || strncasecmp(field, scheme, len) != 0 || field[len] != ' ')
@@ -370,19 +378,20 @@ const char *users_credentials(const struct visit *v, const char *scheme)
 	return field + len + strspn(field + len, " ");
 }
 
-void users_admit(struct visit *v, visit_fn done)
+void users_authenticate(struct api_request *req, api_request_fn done)
 {
-	const char *basic = users_credentials(v, "Basic");
-	const char *bearer = users_credentials(v, "Bearer");
+	const char *basic = users_credentials(req, "Basic");
+	const char *bearer = users_credentials(req, "Bearer");
 
 	if (basic)
-		admit_basic(v, basic, done);
+		admit_basic(req, basic, done);
 	else if (bearer)
-		done(v, admit_bearer(v, bearer));
+		done(req, admit_bearer(req, bearer));
 	else
-		done(v, err_set(&v->err, -ENOKEY,
-				"a user's name and secret are needed: `acached "
-				"admin user add NAME` makes them"));
+		done(req,
+		     err_set(&req->err, -ENOKEY,
+			     "a user's name and secret are needed: `acached "
+			     "admin user add NAME` makes them"));
 }
 
 bool user_is_in_group(const struct user *u, uint32_t gid)

@@ -14,7 +14,7 @@ struct s3_mount {
 	uint32_t id;
 };
 
-struct s3_face {
+struct s3_gateway {
 	struct api *api;
 	const char *domain; /* of virtual hosts; "": there are none */
 	uint64_t requests;  /* counted from a random number */
@@ -32,13 +32,14 @@ struct s3_face {
 /* place.c */
 
 /* Takes the master's answer to client_mounts(). */
-void s3_mounts_learn(struct s3_face *f, const struct mounts_reply *reply);
+void s3_mounts_learn(struct s3_gateway *f, const struct mounts_reply *reply);
 /* NULL: no mount is known to be that bucket. */
-const struct s3_mount *s3_mount_of(const struct s3_face *f, const char *bucket);
+const struct s3_mount *s3_mount_of(const struct s3_gateway *f,
+				   const char *bucket);
 
 /* 0, or a code of s3_refuse() if no path can have these names, which have
  * slashes between them and perhaps one at the end. */
-int s3_check_key(struct s3_visit *s, const char *key, size_t len);
+int s3_check_key(struct s3_request *s, const char *key, size_t len);
 /* The path of the first `len` bytes of a key of `place`'s bucket; to be freed.
  */
 char *s3_path_of(const struct s3_place *place, const char *key, size_t len);

@@ -96,27 +96,27 @@ static const struct webhdfs_op operations[] = {
 };
 /* clang-format on */
 
-void *webhdfs_state(struct visit *v, size_t size)
+void *webhdfs_state(struct api_request *req, size_t size)
 {
-	struct webhdfs_visit *w = webhdfs_of(v);
+	struct webhdfs_request *w = webhdfs_of(req);
 
 	if (!w->state)
-		w->state = visit_own(v, mem_alloc(size));
+		w->state = api_request_own(req, mem_alloc(size));
 	return w->state;
 }
 
-static void serve_options(struct visit *v)
+static void serve_options(struct api_request *req)
 {
-	webhdfs_done(v, 0);
+	webhdfs_done(req, 0);
 }
 
 /* NULL: the visit has been answered. */
-static const struct webhdfs_op *find_operation(struct visit *v)
+static const struct webhdfs_op *find_operation(struct api_request *req)
 {
 	/* The client of HttpFS logs in by it, whatever it will do then. */
 	static const struct webhdfs_op options =
 		OP(OPTIONS, OPTIONS, serve_options);
-	const char *name = webhdfs_text(v, "op"), *method = v->head.method;
+	const char *name = webhdfs_text(req, "op"), *method = req->head.method;
 
 	if (strcmp(method, options.method) == 0)
 		return &options;
@@ -126,7 +126,7 @@ static const struct webhdfs_op *find_operation(struct visit *v)
 		if (strcasecmp(operations[i].name, name) == 0 &&
 		    strcmp(operations[i].method, method) == 0)
 			return &operations[i];
-	webhdfs_throw(v, THROW_ILLEGAL_ARGUMENT,
+	webhdfs_throw(req, THROW_ILLEGAL_ARGUMENT,
 		      "Invalid value for webhdfs parameter \"op\": %s is not a "
 		      "valid %s operation.",
 		      name ? name : "NULL", method);
@@ -134,113 +134,115 @@ static const struct webhdfs_op *find_operation(struct visit *v)
 }
 
 /* Whose turn it is at the path; or NULL. */
-static struct webhdfs_visit *first_at(struct webhdfs *face, const char *path)
+static struct webhdfs_request *first_at(struct webhdfs *gateway,
+					const char *path)
 {
-	struct webhdfs_visit *w;
+	struct webhdfs_request *w;
 
-	for (struct list *l = face->turns.next; l != &face->turns;
+	for (struct list *l = gateway->turns.next; l != &gateway->turns;
 	     l = l->next) {
-		w = list_entry(l, struct webhdfs_visit, turn);
-		if (strcmp(w->v.path, path) == 0)
+		w = list_entry(l, struct webhdfs_request, turn);
+		if (strcmp(w->base.path, path) == 0)
 			return w;
 	}
 	return NULL;
 }
 
 /* Only a visit whose turn it was is answered, and so comes here. */
-static void end_turn(void *visit)
+static void end_turn(void *request)
 {
-	struct webhdfs_visit *w = visit, *next;
+	struct webhdfs_request *w = request, *next;
 
 	list_remove(&w->turn);
-	next = first_at(w->face, w->v.path);
-	if (next && visit_is_abandoned(&next->v))
-		webhdfs_throw(&next->v, THROW_IO, "the client has gone");
+	next = first_at(w->gateway, w->base.path);
+	if (next && api_request_is_abandoned(&next->base))
+		webhdfs_throw(&next->base, THROW_IO, "the client has gone");
 	else if (next)
-		next->op->serve(&next->v);
+		next->op->serve(&next->base);
 }
 
-static void serve_operation(struct webhdfs_visit *w)
+static void serve_operation(struct webhdfs_request *w)
 {
 	if (w->op->in_turn) {
-		list_push_back(&w->face->turns, &w->turn);
-		visit_defer(&w->v, end_turn, w);
+		list_push_back(&w->gateway->turns, &w->turn);
+		api_request_defer(&w->base, end_turn, w);
 	}
-	if (!w->op->in_turn || first_at(w->face, w->v.path) == w)
-		w->op->serve(&w->v);
+	if (!w->op->in_turn || first_at(w->gateway, w->base.path) == w)
+		w->op->serve(&w->base);
 }
 
-static void on_block_size(struct visit *v, int code, const void *reply)
+static void on_block_size(struct api_request *req, int code, const void *reply)
 {
-	struct webhdfs_visit *w = webhdfs_of(v);
+	struct webhdfs_request *w = webhdfs_of(req);
 
 	if (code) {
-		webhdfs_fail(v, code);
+		webhdfs_fail(req, code);
 		return;
 	}
-	w->face->block_size = ((const struct workers_reply *)reply)->block_size;
+	w->gateway->block_size =
+		((const struct workers_reply *)reply)->block_size;
 	serve_operation(w);
 }
 
-static void on_admitted(struct visit *v, int code)
+static void on_admitted(struct api_request *req, int code)
 {
-	struct webhdfs_visit *w = webhdfs_of(v);
-	const char *path = v->head.path + strlen(WEBHDFS_PREFIX);
+	struct webhdfs_request *w = webhdfs_of(req);
+	const char *path = req->head.path + strlen(WEBHDFS_PREFIX);
 
 	if (code) {
-		webhdfs_fail(v, code);
+		webhdfs_fail(req, code);
 		return;
 	}
-	v->path = webhdfs_path(v, path[0] ? path : "/");
-	if (!v->path)
+	req->path = webhdfs_path(req, path[0] ? path : "/");
+	if (!req->path)
 		return;
-	if (w->face->block_size)
+	if (w->gateway->block_size)
 		serve_operation(w);
 	else
-		visit_run(v, client_workers(), on_block_size);
+		api_request_run(req, client_workers(), on_block_size);
 }
 
-static void face_serve(void *state, struct http_exchange *ex)
+static void gateway_serve(void *state, struct http_exchange *ex)
 {
-	static const struct visit_kind kind = {
-		.face = &face_webhdfs,
-		.size = sizeof(struct webhdfs_visit),
+	static const struct api_request_kind kind = {
+		.service = &webhdfs_service,
+		.size = sizeof(struct webhdfs_request),
 	};
 	const size_t len = strlen(WEBHDFS_PREFIX);
-	struct webhdfs *face = state;
-	struct webhdfs_visit *w = visit_begin(face->api, ex, &kind);
-	struct visit *v = &w->v;
+	struct webhdfs *gateway = state;
+	struct webhdfs_request *w = api_request_begin(gateway->api, ex, &kind);
+	struct api_request *req = &w->base;
 
-	w->face = face;
-	if (strncmp(v->head.path, WEBHDFS_PREFIX, len) != 0 ||
-	    (v->head.path[len] != '/' && v->head.path[len] != '\0')) {
-		webhdfs_throw(v, THROW_NOT_FOUND,
+	w->gateway = gateway;
+	if (strncmp(req->head.path, WEBHDFS_PREFIX, len) != 0 ||
+	    (req->head.path[len] != '/' && req->head.path[len] != '\0')) {
+		webhdfs_throw(req, THROW_NOT_FOUND,
 			      "This is WebHDFS: its paths begin with %s/",
 			      WEBHDFS_PREFIX);
 		return;
 	}
-	w->op = find_operation(v);
+	w->op = find_operation(req);
 	if (!w->op)
 		return;
-	v->operation = w->op->name;
-	webhdfs_admit(face->auth, v, on_admitted);
+	req->operation = w->op->name;
+	webhdfs_admit(gateway->auth, req, on_admitted);
 }
 
-static void *face_open(struct api *api, const char *address, struct err *err)
+static void *gateway_open(struct api *api, const char *address, struct err *err)
 {
-	static struct webhdfs face;
+	static struct webhdfs gateway;
 
-	face = (struct webhdfs){ .api = api, .address = address };
-	list_init(&face.turns);
-	face.places = places_new(&face);
-	face.auth = webhdfs_auth_new(api, address, err);
-	return face.auth ? &face : NULL;
+	gateway = (struct webhdfs){ .api = api, .address = address };
+	list_init(&gateway.turns);
+	gateway.places = places_new(&gateway);
+	gateway.auth = webhdfs_auth_new(api, address, err);
+	return gateway.auth ? &gateway : NULL;
 }
 
-const struct face face_webhdfs = {
+const struct api_service webhdfs_service = {
 	.name = "webhdfs",
 	.route = "GET, HEAD, PUT, POST, DELETE, OPTIONS /",
 	.head_bytes = 64 << 10, /* as in Hadoop: Kerberos tickets are long */
-	.open = face_open,
-	.serve = face_serve,
+	.open = gateway_open,
+	.serve = gateway_serve,
 };

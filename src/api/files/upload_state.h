@@ -13,11 +13,12 @@ struct upload_access {
 	schema_bytes acl;
 };
 
-struct upload {
+struct api_upload {
 	struct api *api;
-	struct visit *visit; /* may end before the new file is removed */
+	struct api_request
+		*request; /* may end before the new file is removed */
 	struct upload_options o;
-	visit_fn done; /* of the step under way; NULL: there is none */
+	api_request_fn done; /* of the step under way; NULL: there is none */
 
 	struct writer *writer; /* NULL: not yet, or not any more */
 	struct writer_op op;
@@ -26,7 +27,7 @@ struct upload {
 	/* A new file lies under this name in this directory until it is whole;
 	 * 0: there is no such file. */
 	uint64_t dir;
-	char name[sizeof(FILES_OWN_PREFIX "upload-") + 16];
+	char name[sizeof(FILES_INTERNAL_PREFIX "upload-") + 16];
 	unsigned tries; /* that found a directory gone */
 	enum write_type type;
 	/* `dir` as it was before a rename that a conflict would undo; or 0. */
@@ -35,7 +36,7 @@ struct upload {
 	const struct files_found *place; /* as it was looked at last */
 	struct upload_access access;     /* that the new file is to have */
 	bool has_acl;                    /* the new file, as it is */
-	visit_fn access_done;
+	api_request_fn access_done;
 
 	upload_annotate_fn annotate;
 
@@ -48,15 +49,15 @@ struct upload {
 
 /* A step holds the visit.  No operation of the writer is under way at its end.
  */
-void upload_step_begin(struct upload *u, visit_fn done);
-void upload_step_end(struct upload *u, int code);
+void upload_step_begin(struct api_upload *u, api_request_fn done);
+void upload_step_end(struct api_upload *u, int code);
 
 /* Gives the writer what the feed still has; `next` comes unless that fails. */
-void upload_flush(struct upload *u, void (*next)(struct upload *u));
+void upload_flush(struct api_upload *u, void (*next)(struct api_upload *u));
 
 /* Lets u->access inherit from what is at u->place.  -ESTALE: that has gone. */
-void upload_access_choose(struct upload *u, visit_fn done);
+void upload_access_choose(struct api_upload *u, api_request_fn done);
 /* The mode that grants no more than `a` while the file lacks the ACL. */
 uint32_t upload_access_mode(const struct upload_access *a);
 /* Gives u->access to the new file, where that differs. */
-void upload_access_give(struct upload *u, visit_fn done);
+void upload_access_give(struct api_upload *u, api_request_fn done);

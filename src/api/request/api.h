@@ -20,13 +20,13 @@ struct api {
 	struct client *client;
 	struct workpool *pool; /* for what blocks: disks, the system's names */
 	struct audit *audit;   /* runtime/audit.h; or NULL */
-	struct users *users;   /* api/visit/users.h */
-	struct files *files;   /* api/files/files.h */
-	unsigned uploads;      /* that are not cleared away */
-	unsigned visits;       /* that have not ended */
+	struct users *users;   /* api/request/users.h */
+	struct api_files *files;  /* api/files/files.h */
+	unsigned uploads;         /* that are not cleared away */
+	unsigned active_requests; /* that have not ended */
 };
 
-struct face {
+struct api_service {
 	const char *name;  /* "s3": its key is api.s3 */
 	const char *route; /* of struct http_route */
 	size_t head_bytes; /* of struct http_limits */
@@ -37,4 +37,4 @@ struct face {
 	void (*serve)(void *state, struct http_exchange *ex);
 };
 
-extern const struct face face_s3, face_web, face_webhdfs;
+extern const struct api_service s3_service, web_service, webhdfs_service;

@@ -1,7 +1,7 @@
 /* A thread of the pool makes new tables, and the loop puts them in the place of
  * the old ones. */
 
-#include "api/visit/host_names.h"
+#include "api/request/host_names.h"
 
 #include <grp.h>
 #include <pwd.h>

@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "api/visit/visit.h"
+#include "api/request/request.h"
 #include "wire/users.h"
 
 struct user {
@@ -25,24 +25,26 @@ enum users_by { USERS_BY_NAME, USERS_BY_KEY };
 
 /* `user` stays as it is for as long as the visit lives.  -ENOENT: there is
  * none. */
-typedef void (*users_fn)(struct visit *v, int code, const struct user *user);
-void users_find(struct visit *v, enum users_by by, const char *word,
+typedef void (*users_fn)(struct api_request *req, int code,
+			 const struct user *user);
+void users_find(struct api_request *req, enum users_by by, const char *word,
 		users_fn done);
 
 /* `done` comes when the users are as the master has them now: for who has
  * reason to think that one has changed within the last second. */
-void users_refresh(struct visit *v, visit_fn done);
+void users_refresh(struct api_request *req, api_request_fn done);
 
 /*
- * Sets v->claimed and v->user by the field Authorization: "Basic" with a name
- * or an access key and its secret, or "Bearer" with the cluster's key as its
- * file has it, which may do everything.  -ENOKEY: there is neither.
+ * Sets req->claimed and req->user by the field Authorization: "Basic" with a
+ * name or an access key and its secret, or "Bearer" with the cluster's key as
+ * its file has it, which may do everything.  -ENOKEY: there is neither.
  * -EKEYREJECTED: it is wrong.
  */
-void users_admit(struct visit *v, visit_fn done);
+void users_authenticate(struct api_request *req, api_request_fn done);
 
 /* What follows `scheme` in the field Authorization; NULL: it has another. */
-const char *users_credentials(const struct visit *v, const char *scheme);
+const char *users_credentials(const struct api_request *req,
+			      const char *scheme);
 
 bool user_is_in_group(const struct user *u, uint32_t gid);
 
