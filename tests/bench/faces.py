@@ -17,7 +17,7 @@ import types
 
 import acached
 import rgw
-import s3face
+import s3_gateway
 from measure import medians, ratio, target, words_of
 from profile_of import profiled
 from report import show
@@ -64,31 +64,31 @@ end
 """
 
 
-class Faces:
+class Gateways:
     def __init__(self, world):
         self.world = world
         self.cluster = acached.Cluster(world.path("faces"), world.program)
         self.names = ["d%02d/f%05d.bin" % (i % world.sizes.dirs, i)
                       for i in range(world.sizes.files)]
         random.Random(1).shuffle(self.names)
-        self.face = self.nginx = None
+        self.gateway = self.nginx = None
         self.servers = {}  # name: (address, pids)
         self.rows = []
 
     def start(self):
         world, sizes = self.world, self.world.sizes
-        face = self.face = s3face.Face(self.cluster)
+        gateway = self.gateway = s3_gateway.Gateway(self.cluster)
         for names, size in ((self.names, sizes.file_bytes),
                             (["big/big.bin"], sizes.big_mb * MIB)):
             for name in {os.path.dirname(n) for n in names}:
-                os.makedirs(os.path.join(face.storage, name))
+                os.makedirs(os.path.join(gateway.storage, name))
             DataSet.write(world.path("faces.list"), names)
-            world.read("make", face.storage, world.path("faces.list"), size,
+            world.read("make", gateway.storage, world.path("faces.list"), size,
                        json_out=False)
         time.sleep(YOUNG_S)
         self.cluster.fs("loadMetadata", "-R", "/data")
         self.cluster.fs("load", "/data")
-        self.servers["acached"] = (face.address, self.cluster.pids())
+        self.servers["acached"] = (gateway.address, self.cluster.pids())
         if NGINX:
             self.start_nginx()
         else:
@@ -100,7 +100,7 @@ class Faces:
         port = rgw.free_ports(1)[0]
         conf = self.world.path("nginx", "nginx.conf")
         with open(conf, "w") as f:
-            f.write(CONF % ("127.0.0.1:%d" % port, self.face.storage))
+            f.write(CONF % ("127.0.0.1:%d" % port, self.gateway.storage))
         self.nginx = subprocess.Popen(
             [NGINX, "-p", os.path.dirname(conf), "-c", conf, "-e", "stderr"],
             preexec_fn=die_with_parent)
@@ -113,12 +113,12 @@ class Faces:
 
     def requests(self, case):
         """[(name, target, header fields)]; they hold for 15 minutes."""
-        face = self.face
-        sign = Presigner(face.address, face.root["access_key"],
-                         face.root["secret_key"])
+        gateway = self.gateway
+        sign = Presigner(gateway.address, gateway.root["access_key"],
+                         gateway.root["secret_key"])
         if case == PRESIGNED:
             return [(n, sign.target("GET", "data", n), {}) for n in self.names]
-        return [(n, "/data/" + n, face.sign("GET", "/data/" + n))
+        return [(n, "/data/" + n, gateway.sign("GET", "/data/" + n))
                 for n in (self.names if case == SIGNED else ["big/big.bin"])]
 
     def prepare(self, case):
@@ -126,11 +126,11 @@ class Faces:
         path = self.world.path("faces.requests")
         with open(path, "w", newline="") as out:
             for name, where, fields in self.requests(case):
-                with open(os.path.join(self.face.storage, name), "rb") as f:
-                    if self.face.send("GET", where, fields).body != f.read():
+                with open(os.path.join(self.gateway.storage, name), "rb") as f:
+                    if self.gateway.send("GET", where, fields).body != f.read():
                         raise Problem("GET %s: other bytes" % name)
                 out.write("GET %s HTTP/1.1\r\nHost: %s\r\n%s\r\n" % (
-                    where, self.face.address,
+                    where, self.gateway.address,
                     "".join("%s: %s\r\n" % i for i in fields.items())))
         return path
 
@@ -185,18 +185,18 @@ def bench(world):
     if not shutil.which("wrk"):
         world.skipped["acached"] = "no wrk on this machine"
         return [], []
-    faces = Faces(world)
+    gateways = Gateways(world)
     try:
-        faces.start()
+        gateways.start()
         for case in CONNECTIONS:
-            requests = faces.prepare(case)
+            requests = gateways.prepare(case)
             for _ in range(world.rounds * world.sizes.turns):
-                for system in faces.servers:
-                    faces.turn(case, system, requests)
+                for system in gateways.servers:
+                    gateways.turn(case, system, requests)
     finally:
-        faces.close()
-    rows = medians(faces.rows, KEYS)
+        gateways.close()
+    rows = medians(gateways.rows, KEYS)
     for r in rows:
         r["shown"] = shown(r)
-    return rows, [target("× CPU of nginx", faces.cpu_ratio(case), 1.3, True,
+    return rows, [target("× CPU of nginx", gateways.cpu_ratio(case), 1.3, True,
                          case=case) for case in (SIGNED, PRESIGNED)]

@@ -6,7 +6,7 @@ import random
 
 import acached
 import hosts as net
-import together
+import broadcast_readers
 from measure import medians, pick, ratio, target
 from s3proxy import S3Proxy
 from world import MIB
@@ -26,11 +26,13 @@ def rounds(world, cluster, hosts, proxy):
     names = ["weights-%d" % i for i in range(3 * world.rounds)]
     for name in names:
         s3.put_object(Bucket="together", Key=name, Body=content)
-    readers = together.start(cluster, hosts, "together", proxy.endpoint)
+    readers = broadcast_readers.start(cluster, hosts, "together",
+                                      proxy.endpoint)
 
     def cold(case, who):
         proxy.reset()
-        seconds = together.read(who, "/s3/" + names.pop(), size, sha256)
+        seconds = broadcast_readers.read(who, "/s3/" + names.pop(), size,
+                                         sha256)
         world.say("%s: %.1f s" % (case, seconds))
         return {"case": case, "system": "acached", "hosts": len(who),
                 "seconds": seconds,

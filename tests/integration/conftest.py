@@ -1,7 +1,6 @@
 """Fixtures: one S3 server a run, a bucket and a proxy a test, clusters that
 leave nothing behind."""
 
-import glob
 import os
 import shutil
 import signal
@@ -13,9 +12,6 @@ import pytest
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(
     os.path.abspath(__file__))), "lib"))
-# Test modules share helpers across folders.
-sys.path += glob.glob(os.path.join(os.path.dirname(os.path.abspath(__file__)),
-                                   "[a-z]*", ""))
 
 import acached  # noqa: E402
 import data  # noqa: E402
@@ -23,7 +19,8 @@ import hosts as net  # noqa: E402
 import lanes  # noqa: E402
 import process  # noqa: E402
 import rgw as ceph  # noqa: E402
-import s3proxy  # noqa: E402
+from served import Bucket, Served  # noqa: E402
+from tls_forwarder import TLS_FORWARDER  # noqa: E402
 
 for name in [k for k in os.environ if k.startswith("AWS_")]:
     del os.environ[name]
@@ -173,24 +170,6 @@ def rgw():
         shutil.rmtree(top, ignore_errors=True)
 
 
-class Bucket:
-    """A bucket with a counting proxy in front of it."""
-
-    def __init__(self, server, name):
-        self.server = server
-        self.name = name
-        self.uri = "s3://" + name
-        self.proxy = s3proxy.S3Proxy(server.endpoint)
-        self.s3 = server.client()
-        self.s3.create_bucket(Bucket=name)
-
-    def put(self, key, body):
-        return self.s3.put_object(Bucket=self.name, Key=key, Body=body)
-
-    def upload(self, top, names, prefix=""):
-        return data.upload_tree(self.s3, self.name, top, names, prefix)
-
-
 @pytest.fixture
 def bucket(rgw, request):
     if "rgw" not in rgw.daemons:
@@ -314,32 +293,6 @@ def tree(workdir):
     return top, data.make_tree(top)
 
 
-class Served:
-    """A running cluster with the tree mounted at /s3 through the proxy."""
-
-    def __init__(self, cluster, bucket, tree):
-        self.cluster = cluster
-        self.bucket = bucket
-        self.proxy = bucket.proxy
-        self.top, self.names = tree
-
-    def start(self, *more, **kw):
-        self.bucket.upload(self.top, self.names)
-        self.cluster.start(*more, **kw)
-        self.cluster.mount_s3("/s3", self.bucket.name, self.proxy.endpoint)
-        return self
-
-    @property
-    def data(self):
-        return self.cluster.at("s3")
-
-    def read_all(self, *more, **kw):
-        return acached.read_all(self.data, self.top, *more, **kw)
-
-    def reader(self, *more):
-        return acached.Reader(self.data, self.top, *more)
-
-
 @pytest.fixture
 def serve(cluster, bucket, tree):
     """serve(argument...) starts a cluster over S3 with the tree in it."""
@@ -373,27 +326,3 @@ def tls(rgw, workdir):
     yield "https://127.0.0.1:%d" % port, cert
     p.kill()
     p.wait()
-
-
-TLS_FORWARDER = """
-import asyncio, ssl, sys
-cert, key, port, upstream = sys.argv[1:]
-async def pump(r, w):
-    try:
-        while data := await r.read(65536):
-            w.write(data)
-            await w.drain()
-    except OSError:
-        pass
-    w.close()
-async def serve(r, w):
-    ur, uw = await asyncio.open_connection("127.0.0.1", int(upstream))
-    await asyncio.gather(pump(r, uw), pump(ur, w))
-async def main():
-    c = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    c.load_cert_chain(cert, key)
-    s = await asyncio.start_server(serve, "127.0.0.1", int(port), ssl=c)
-    print("ready", flush=True)
-    await s.serve_forever()
-asyncio.run(main())
-"""

@@ -24,12 +24,12 @@ class Spread:
     `cluster.storage` mounted at /.  The last worker's face listens on all
     addresses of its host."""
 
-    def __init__(self, cluster, hosts, faces):
+    def __init__(self, cluster, hosts, gateways):
         self.cluster, self.hosts = cluster, hosts
         os.makedirs(cluster.storage)
         self.master = cluster.master_node(
-            *("--set=api.%s=%s:0" % (face, hosts.gateway) for face in faces),
-            "--set", "block.size=%d" % BLOCK,
+            *("--set=api.%s=%s:0" % (gateway, hosts.gateway)
+              for gateway in gateways), "--set", "block.size=%d" % BLOCK,
             listen=hosts.gateway + ":0")
         self.workers = [cluster.worker_node(
             h.name, "--set", "worker.capacity=1G", "--set", "api.webhdfs=%s:0" %
@@ -70,14 +70,14 @@ class Spread:
 
 
 @contextlib.contextmanager
-def spread(program, n, faces=("webhdfs",)):
+def spread(program, n, gateways=("webhdfs",)):
     """`faces` are the master's."""
     if net.missing():
         pytest.skip(net.missing())
     hosts = net.Hosts(n)
     cluster = Cluster(tempfile.mkdtemp(prefix="ac-"), program)
     try:
-        yield Spread(cluster, hosts, faces)
+        yield Spread(cluster, hosts, gateways)
     finally:
         cluster.remove()
         hosts.close()

@@ -4,7 +4,7 @@ long that takes says `make bench BENCH=together`."""
 import hashlib
 import random
 
-import together
+import broadcast_readers
 from s3proxy import S3Proxy
 
 SIZE = 32 << 20
@@ -21,9 +21,10 @@ def test_hosts_hand_on_a_cold_file_that_all_of_them_read(
     bucket.put("weights", content)
     proxy = S3Proxy(rgw.endpoint, host=hosts.gateway)
     try:
-        readers = together.start(cluster, hosts, bucket.name, proxy.endpoint)
-        seconds = together.read(readers, "/s3/weights", SIZE,
-                                hashlib.sha256(content).hexdigest())
+        readers = broadcast_readers.start(cluster, hosts, bucket.name,
+                                          proxy.endpoint)
+        seconds = broadcast_readers.read(readers, "/s3/weights", SIZE,
+                                         hashlib.sha256(content).hexdigest())
         fetched = proxy.counts()["bytes"]["get"] / SIZE
     finally:
         proxy.close()

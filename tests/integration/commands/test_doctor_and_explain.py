@@ -3,43 +3,20 @@ each, and the words that must name it."""
 
 import contextlib
 import errno
-import json
 import os
 import socket
 import subprocess
 
-import pytest
-
 import acached
 import data
+import pytest
+from doctor import Doctor
 from rgw import free_ports
 
 MIB = 1 << 20
 
 
 # ---- doctor ----
-
-class Doctor:
-    """A cluster of a master and a worker, and what the doctor says of it."""
-
-    def __init__(self, cluster, workdir):
-        self.cluster = cluster
-        self.workdir = workdir
-        self.state = cluster.state
-
-    def path(self, name):
-        return os.path.join(self.workdir, name)
-
-    def ask(self, *words, before=(), settings=None):
-        p = subprocess.run(
-            [*before, self.cluster.program, "admin", "doctor", "--json",
-             *(words or ("--state", self.state))],
-            capture_output=True, text=True, timeout=120,
-            env=self.cluster.env(**(settings or {})))
-        found = {c["check"]: c for c in json.loads(p.stdout)}
-        bad = any(c["level"] == "problem" for c in found.values())
-        assert p.returncode == int(bad), (p.returncode, found)
-        return found
 
 
 @pytest.fixture

@@ -12,7 +12,7 @@ import time
 
 import acached
 import pytest
-from checker import Checker, read
+from write_checker import Checker, read
 from quorum import Masters
 from s3proxy import S3Proxy
 

@@ -9,7 +9,7 @@ import urllib.parse
 import pytest
 
 import acached
-import s3face
+import s3_gateway
 import webhdfs
 
 ODD = 'a"b\\c\n{"user":"x"}\x1b[0m\u2028ä'
@@ -41,35 +41,37 @@ def line(cluster, name, **fields):
 
 
 @pytest.fixture(scope="module")
-def face(program):
-    yield from s3face.serve(program, "--set", "api.webhdfs=0",
-                            "--set", "api.web=0")
+def gateway(program):
+    yield from s3_gateway.serve(program, "--set", "api.webhdfs=0",
+                                "--set", "api.web=0")
 
 
-def test_changes_are_told_and_reads_are_not(face):
-    face.s3.put_object(Bucket="data", Key=ODD, Body=b"x" * 1234)
-    face.s3.get_object(Bucket="data", Key=ODD)["Body"].read()
-    face.s3.copy_object(Bucket="data", Key="copy",
-                        CopySource={"Bucket": "data", "Key": ODD})
-    copy = line(face.cluster, "api", operation="CopyObject")
+def test_changes_are_told_and_reads_are_not(gateway):
+    gateway.s3.put_object(Bucket="data", Key=ODD, Body=b"x" * 1234)
+    gateway.s3.get_object(Bucket="data", Key=ODD)["Body"].read()
+    gateway.s3.copy_object(Bucket="data", Key="copy",
+                           CopySource={"Bucket": "data", "Key": ODD})
+    copy = line(gateway.cluster, "api", operation="CopyObject")
     assert (copy["path"], copy["to"]) == ("/data/" + ODD, "/data/copy")
-    put = line(face.cluster, "api", operation="PutObject", path="/data/" + ODD)
+    put = line(gateway.cluster, "api", operation="PutObject",
+               path="/data/" + ODD)
     assert put.pop("took_us") > 0 and put.pop("time").endswith("Z")
     assert put == {"via": "s3", "user": "boss", "from": "127.0.0.1",
                    "operation": "PutObject", "path": "/data/" + ODD,
                    "result": "ok", "status": 200, "bytes_in": 1234}
-    assert not matching(face.cluster, "api", operation="GetObject", result="ok")
+    assert not matching(gateway.cluster, "api", operation="GetObject",
+                        result="ok")
     assert stat.S_IMODE(os.stat(os.path.join(
-        face.cluster.state, "audit/api.jsonl")).st_mode) == 0o600
+        gateway.cluster.state, "audit/api.jsonl")).st_mode) == 0o600
 
 
-def test_refusals_are_told_without_secrets_signatures_or_tokens(face):
-    cluster, secret = face.cluster, face.root["secret_key"]
-    url = face.client(dict(face.root, secret_key="w" * 40)) \
+def test_refusals_are_told_without_secrets_signatures_or_tokens(gateway):
+    cluster, secret = gateway.cluster, gateway.root["secret_key"]
+    url = gateway.client(dict(gateway.root, secret_key="w" * 40)) \
         .generate_presigned_url("get_object", {"Bucket": "data", "Key": "k"})
     assert webhdfs.request("GET", url).status == 403
     line(cluster, "api", via="s3", result="refused", status=403,
-         claimed=face.root["access_key"])
+         claimed=gateway.root["access_key"])
 
     swapped = base64.b64encode((secret + ":boss").encode()).decode()
     assert webhdfs.request(
@@ -89,15 +91,15 @@ def test_refusals_are_told_without_secrets_signatures_or_tokens(face):
             cluster, "master")
 
 
-def test_requests_are_counted_by_face_and_status(face):
+def test_requests_are_counted_by_face_and_status(gateway):
     def counted():
-        return face.cluster.admin_json("metrics", "-t", "api",
-                                       "acached_api_")["api"]
+        return gateway.cluster.admin_json("metrics", "-t", "api",
+                                          "acached_api_")["api"]
 
     before = counted()
-    face.s3.put_object(Bucket="data", Key="counted", Body=b"x" * 5000)
-    face.s3.get_object(Bucket="data", Key="counted")["Body"].read()
-    refusal = face.send("GET", "/data/counted")
+    gateway.s3.put_object(Bucket="data", Key="counted", Body=b"x" * 5000)
+    gateway.s3.get_object(Bucket="data", Key="counted")["Body"].read()
+    refusal = gateway.send("GET", "/data/counted")
     assert refusal.status == 403
     want = {'requests_total{face="s3",status="2xx"}': 2,
             'requests_total{face="s3",status="4xx"}': 1,
@@ -116,9 +118,9 @@ def test_requests_are_counted_by_face_and_status(face):
     acached.wait_for("they are counted", lambda: grown() == want, 30, 0.1)
 
 
-def test_the_master_tells_what_administers(face):
-    cluster = face.cluster
-    os.mkdir(face.at("data/plain"))
+def test_the_master_tells_what_administers(gateway):
+    cluster = gateway.cluster
+    os.mkdir(gateway.at("data/plain"))
     cluster.fs("pin", "/data/plain")
     cluster.fs("load", "/data/plain")
     cluster.fs("unmount", "/data/plain", check=False)
@@ -129,30 +131,35 @@ def test_the_master_tells_what_administers(face):
     backup = line(cluster, "master", operation="backup", result="ok")
     assert backup["user"] == "(uid %d)" % os.getuid()
     assert backup["via"] == "client" and backup["from"].startswith("local pid")
-    for fields in (
-            dict(operation="mount", path="/data", to="file://" + face.storage),
-            dict(operation="mount", path="/s3", result="failed"),
-            dict(operation="add_user", detail="name=boss uid=0 rights=rw- "
-                                              "new_keys"),
-            dict(operation="set_rule", path="/data/plain", detail="pinned=1"),
-            dict(operation="submit_job", path="/data/plain", detail="load"),
-            dict(operation="unmount", path="/data/plain", result="failed")):
+    for fields in (dict(operation="mount", path="/data",
+                        to="file://" + gateway.storage),
+                   dict(operation="mount", path="/s3", result="failed"),
+                   dict(operation="add_user",
+                        detail="name=boss uid=0 rights=rw- "
+                        "new_keys"),
+                   dict(operation="set_rule", path="/data/plain",
+                        detail="pinned=1"),
+                   dict(operation="submit_job", path="/data/plain",
+                        detail="load"),
+                   dict(operation="unmount", path="/data/plain",
+                        result="failed")):
         line(cluster, "master", **fields)
     assert not matching(cluster, "master", operation="mkdir")
     assert "hush" not in text_of(cluster, "master")
 
 
 def test_all_is_told_if_that_is_asked_for_and_before_the_stop(cluster):
-    face = s3face.Face(cluster, "--set", "audit.level=all")
-    odd = os.fsencode(face.at("data/d")) + b"/\xff\n"
-    os.mkdir(face.at("data/d"))
+    gateway = s3_gateway.Gateway(cluster, "--set", "audit.level=all")
+    odd = os.fsencode(gateway.at("data/d")) + b"/\xff\n"
+    os.mkdir(gateway.at("data/d"))
     with open(odd, "wb") as f:
         f.write(b"12345")
     os.chmod(odd, 0o644)
     os.setxattr(odd, "user.note", b"hush")
-    os.rename(odd, face.at("data/b"))
-    assert face.s3.get_object(Bucket="data", Key="b")["Body"].read() == b"12345"
-    os.unlink(face.at("data/b"))
+    os.rename(odd, gateway.at("data/b"))
+    assert gateway.s3.get_object(Bucket="data",
+                                 Key="b")["Body"].read() == b"12345"
+    os.unlink(gateway.at("data/b"))
     cluster.stop()
     shown = "/data/d/\ufffdff\n"
     for fields in (dict(operation="mkdir", path="/data/d"),
@@ -170,8 +177,8 @@ def test_all_is_told_if_that_is_asked_for_and_before_the_stop(cluster):
 
 
 def test_none_is_written_if_none_is_wanted(cluster):
-    face = s3face.Face(cluster, "--set", "audit.level=none")
-    face.s3.put_object(Bucket="data", Key="a", Body=b"a")
+    gateway = s3_gateway.Gateway(cluster, "--set", "audit.level=none")
+    gateway.s3.put_object(Bucket="data", Key="a", Body=b"a")
     cluster.stop()
     assert not os.path.exists(os.path.join(cluster.state, "audit"))
 

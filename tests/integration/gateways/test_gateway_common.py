@@ -15,7 +15,7 @@ import time
 import pytest
 
 import acached
-import s3face
+import s3_gateway
 
 MIB = 1 << 20
 LARGE = 48 * MIB  # more than the sockets and a download's queue hold
@@ -23,8 +23,8 @@ ANN, STAFF = 4001, 4050
 
 
 @pytest.fixture(scope="module")
-def face(program):
-    yield from s3face.serve(program, "-o", "acl")
+def gateway(program):
+    yield from s3_gateway.serve(program, "-o", "acl")
 
 
 @pytest.fixture(scope="module")
@@ -39,18 +39,18 @@ def write(path, content, mode=0o644):
     os.chmod(path, mode)
 
 
-def get(face, name, **kw):
+def get(gateway, name, **kw):
     """The body, or the status of a refusal."""
-    answer = face.ask("GET", "/data/" + name, **kw)
+    answer = gateway.ask("GET", "/data/" + name, **kw)
     return answer.body if answer.status in (200, 206) else answer.status
 
 
-def begin(face, target):
+def begin(gateway, target):
     """A GET of which the head has come; it reads with a small window."""
-    connection = http.client.HTTPConnection(face.address, timeout=60)
+    connection = http.client.HTTPConnection(gateway.address, timeout=60)
     connection.connect()
     connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 17)
-    connection.request("GET", target, headers=face.sign("GET", target))
+    connection.request("GET", target, headers=gateway.sign("GET", target))
     answer = connection.getresponse()
     assert answer.status == 200
     return answer
@@ -65,18 +65,18 @@ def rest_of(answer):
     return bytes(got), answer.length == 0
 
 
-def dial(face):
-    host, _, port = face.address.rpartition(":")
+def dial(gateway):
+    host, _, port = gateway.address.rpartition(":")
     return socket.create_connection((host, int(port)), 30)
 
 
-def begin_upload(face, name):
+def begin_upload(gateway, name):
     target = "/data/" + name
-    fields = face.sign("PUT", target, body=bytes(2 * MIB))
-    s = dial(face)
+    fields = gateway.sign("PUT", target, body=bytes(2 * MIB))
+    s = dial(gateway)
     s.sendall(("PUT %s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n%s"
                "Expect: 100-continue\r\n\r\n" % (
-                   target, face.address, 2 * MIB,
+                   target, gateway.address, 2 * MIB,
                    "".join("%s: %s\r\n" % i for i in fields.items()))).encode())
     assert s.recv(100).startswith(b"HTTP/1.1 100 ")
     s.sendall(bytes(MIB))
@@ -93,7 +93,7 @@ def peak_memory(pid):
                     if line.startswith("VmHWM"))
 
 
-class Apart(s3face.Face):
+class Apart(s3_gateway.Gateway):
     """A master with the face, and workers that are processes of their own."""
 
     def __init__(self, cluster, workers, *more):
@@ -115,70 +115,71 @@ class Apart(s3face.Face):
 
 # ---- the namespace ----
 
-def test_permissions_are_those_of_the_mountpoint(face):
-    ann = face.cluster.add_user("ann", "--uid", ANN, "--rights", "read")
-    path = face.at("data/private/f")
+def test_permissions_are_those_of_the_mountpoint(gateway):
+    ann = gateway.cluster.add_user("ann", "--uid", ANN, "--rights", "read")
+    path = gateway.at("data/private/f")
     write(path, b"secret", 0o600)
-    refusal = face.ask("GET", "/data/private/f", user=ann)
+    refusal = gateway.ask("GET", "/data/private/f", user=ann)
     assert refusal.status == 403
     assert b"mode 0600) does not let the user ann (uid 4001)" in refusal.body
     os.chown(path, ANN, STAFF)
-    assert get(face, "private/f", user=ann) == b"secret"
+    assert get(gateway, "private/f", user=ann) == b"secret"
     os.chmod(os.path.dirname(path), 0o700)
-    assert get(face, "private/f", user=ann) == 403
-    assert get(face, "private/missing", user=ann) == 403
-    assert get(face, "private/f") == b"secret"
+    assert get(gateway, "private/f", user=ann) == 403
+    assert get(gateway, "private/missing", user=ann) == 403
+    assert get(gateway, "private/f") == b"secret"
     for granted, answer in ((1, b"secret"), (4, 403)):
         acl = struct.pack("<I" + "HHi" * 5, 2, 1, 7, -1, 2, granted, ANN,
                           4, 0, -1, 16, 7, -1, 32, 0, -1)
         os.setxattr(os.path.dirname(path), "system.posix_acl_access", acl)
-        assert get(face, "private/f", user=ann) == answer
+        assert get(gateway, "private/f", user=ann) == answer
 
 
-def test_links_are_followed_inside_of_the_namespace_only(face):
-    write(face.at("data/links/real/f"), b"linked")
-    outside = os.path.join(face.cluster.dir, "outside")
+def test_links_are_followed_inside_of_the_namespace_only(gateway):
+    write(gateway.at("data/links/real/f"), b"linked")
+    outside = os.path.join(gateway.cluster.dir, "outside")
     write(outside, b"not for the face")
     for name, to in (("dir", "real"), ("file", "../links/dir/f"),
                      ("absolute", outside), ("up", "../../../outside")):
-        os.symlink(to, face.at("data/links", name))
-    assert get(face, "links/dir/f") == get(face, "links/file") == b"linked"
-    assert get(face, "links/absolute") == get(face, "links/up") == 404
+        os.symlink(to, gateway.at("data/links", name))
+    assert get(gateway, "links/dir/f") == get(gateway,
+                                              "links/file") == b"linked"
+    assert get(gateway, "links/absolute") == get(gateway, "links/up") == 404
 
 
-def test_what_a_mountpoint_was_acknowledged_the_next_get_sees(face):
-    path = face.at("data/turns/f")
+def test_what_a_mountpoint_was_acknowledged_the_next_get_sees(gateway):
+    path = gateway.at("data/turns/f")
     for i in range(30):
         content = b"%d" % i * (1 + i % 3 * 40000)
         write(path, content)
-        assert get(face, "turns/f") == get(face, "turns/f") == content
+        assert get(gateway, "turns/f") == get(gateway, "turns/f") == content
         if i % 10 == 3:
             with open(path, "ab") as f:
                 f.write(b"more")
-            assert get(face, "turns/f") == content + b"more"
+            assert get(gateway, "turns/f") == content + b"more"
         if i % 10 == 6:
             os.unlink(path)
-            assert get(face, "turns/f") == 404
-    os.rename(face.at("data/turns"), face.at("data/turned"))
-    assert (get(face, "turns/f"), get(face, "turned/f")) == (404, content)
+            assert get(gateway, "turns/f") == 404
+    os.rename(gateway.at("data/turns"), gateway.at("data/turned"))
+    assert (get(gateway, "turns/f"), get(gateway, "turned/f")) == (404, content)
 
 
-def test_a_warm_get_needs_neither_master_nor_worker(face):
-    write(os.path.join(face.storage, "warm/f"), b"warm" * 25000)
-    face.cluster.fs("loadMetadata", "-R", "/data")
-    face.cluster.fs("load", "/data/warm")
-    others = [face.cluster.child(role) for role in ("master", "worker")]
+def test_a_warm_get_needs_neither_master_nor_worker(gateway):
+    write(os.path.join(gateway.storage, "warm/f"), b"warm" * 25000)
+    gateway.cluster.fs("loadMetadata", "-R", "/data")
+    gateway.cluster.fs("load", "/data/warm")
+    others = [gateway.cluster.child(role) for role in ("master", "worker")]
 
     def answers_alone():
         """The lease lasts for seconds, so a machine that stalls tries anew."""
-        assert get(face, "warm/f") == b"warm" * 25000
-        with dial(face) as s:
-            fields = face.sign("GET", "/data/warm/f")
+        assert get(gateway, "warm/f") == b"warm" * 25000
+        with dial(gateway) as s:
+            fields = gateway.sign("GET", "/data/warm/f")
             try:
                 for pid in others:
                     os.kill(pid, signal.SIGSTOP)
                 s.sendall(("GET /data/warm/f HTTP/1.1\r\nHost: %s\r\n%s\r\n" % (
-                    face.address, "".join(
+                    gateway.address, "".join(
                         "%s: %s\r\n" % i for i in fields.items()))).encode())
                 return select.select([s], [], [], 0.5)[0] and \
                     s.recv(100).startswith(b"HTTP/1.1 200 ")
@@ -189,25 +190,26 @@ def test_a_warm_get_needs_neither_master_nor_worker(face):
 
 
 @pytest.mark.slow
-def test_a_cold_get_costs_the_storage_what_a_read_does(face, bucket, large):
+def test_a_cold_get_costs_the_storage_what_a_read_does(gateway, bucket, large):
     sizes = {"a/b/small": 100000, "a/b/middle": 3 * MIB, "a/large": LARGE}
     for name, size in sizes.items():
         bucket.put(name, large[:size])
 
     def cost(mount, read):
         bucket.proxy.reset()
-        face.cluster.mount_s3("/" + mount, bucket.name, bucket.proxy.endpoint)
-        face.cluster.fs("ls", "-R", "/" + mount)
+        gateway.cluster.mount_s3("/" + mount, bucket.name,
+                                 bucket.proxy.endpoint)
+        gateway.cluster.fs("ls", "-R", "/" + mount)
         for name, size in sizes.items():
             assert read(mount + "/" + name) == large[:size]
         return bucket.proxy.counts()
 
     def by_mountpoint(path):
-        with open(face.at(path), "rb") as f:
+        with open(gateway.at(path), "rb") as f:
             return f.read()
 
     theirs = cost("theirs", by_mountpoint)
-    ours = cost("ours", lambda path: face.ask("GET", "/" + path).body)
+    ours = cost("ours", lambda path: gateway.ask("GET", "/" + path).body)
     assert ours["bytes"]["get"] == sum(sizes.values())
     # They are the same when nothing stalls.
     assert ours["requests"]["get"] <= 2 * theirs["requests"]["get"]
@@ -215,50 +217,50 @@ def test_a_cold_get_costs_the_storage_what_a_read_does(face, bucket, large):
 
     # What the storage has replaced unseen is found by the read.
     bucket.put("late", b"one")
-    face.cluster.fs("loadMetadata", "/ours/late")
-    assert face.ask("HEAD", "/ours/late").status == 200
+    gateway.cluster.fs("loadMetadata", "/ours/late")
+    assert gateway.ask("HEAD", "/ours/late").status == 200
     bucket.put("late", b"another")
     bucket.proxy.inject({"fault": "latency", "kind": "head", "ms": 500},
                         {"fault": "latency", "kind": "list", "ms": 500})
-    assert face.ask("GET", "/ours/late").body == b"another"
+    assert gateway.ask("GET", "/ours/late").body == b"another"
 
 
 # ---- downloads ----
 
-def test_ranges_are_right_from_memory_and_from_the_disk(face, large):
-    write(os.path.join(face.storage, "ranges/f"), large)
-    face.cluster.fs("loadMetadata", "-R", "/data")
+def test_ranges_are_right_from_memory_and_from_the_disk(gateway, large):
+    write(os.path.join(gateway.storage, "ranges/f"), large)
+    gateway.cluster.fs("loadMetadata", "-R", "/data")
     rng = random.Random(2)
 
     def ranges():
         for length in (1, 4097, 256 << 10, MIB + 1, 17 * MIB):
             at = rng.randrange(LARGE - length)
-            assert get(face, "ranges/f", headers={"Range": "bytes=%d-%d" % (
+            assert get(gateway, "ranges/f", headers={"Range": "bytes=%d-%d" % (
                 at, at + length - 1)}) == large[at:at + length]
 
     ranges()
-    face.cluster.fs("load", "/data/ranges")
+    gateway.cluster.fs("load", "/data/ranges")
     ranges()
-    for where, _, names in os.walk(face.cluster.state + "/worker/cache"):
+    for where, _, names in os.walk(gateway.cluster.state + "/worker/cache"):
         for name in names:
             with contextlib.suppress(FileNotFoundError), \
                     open(os.path.join(where, name), "rb") as f:
                 os.fdatasync(f.fileno())
                 os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
     ranges()
-    assert get(face, "ranges/f") == large
+    assert get(gateway, "ranges/f") == large
 
 
 @pytest.mark.slow
-def test_a_version_that_is_replaced_is_sent_to_its_end(face, large):
-    path = face.at("data/replaced/f")
+def test_a_version_that_is_replaced_is_sent_to_its_end(gateway, large):
+    path = gateway.at("data/replaced/f")
     write(path, large)
-    answer = begin(face, "/data/replaced/f")
+    answer = begin(gateway, "/data/replaced/f")
     first = answer.read(MIB)
     write(path + ".new", b"new")
     os.rename(path + ".new", path)
-    assert get(face, "replaced/f") == b"new"
-    face.cluster.fs("persist", "/data/replaced")
+    assert get(gateway, "replaced/f") == b"new"
+    gateway.cluster.fs("persist", "/data/replaced")
     rest, whole = rest_of(answer)
     assert first + rest == large[:MIB + len(rest)]
     assert whole
@@ -267,44 +269,44 @@ def test_a_version_that_is_replaced_is_sent_to_its_end(face, large):
 @pytest.mark.slow
 def test_a_version_that_the_storage_loses_breaks_its_answer_off(cluster, large):
     """It is longer than what a worker fetches ahead."""
-    face = Apart(cluster, 1)
-    face.store("f", large)
-    os.truncate(face.storage + "/f", 16 << 30)
-    answer = begin(face, "/data/f")
+    gateway = Apart(cluster, 1)
+    gateway.store("f", large)
+    os.truncate(gateway.storage + "/f", 16 << 30)
+    answer = begin(gateway, "/data/f")
     assert answer.read(MIB) == large[:MIB]
-    face.store("g", b"new" * 8 * MIB)
-    os.rename(face.storage + "/g", face.storage + "/f")
+    gateway.store("g", b"new" * 8 * MIB)
+    os.rename(gateway.storage + "/g", gateway.storage + "/f")
     rest, whole = rest_of(answer)
     assert not whole
     assert rest == large[MIB:].ljust(len(rest), b"\0")[:len(rest)]
-    assert get(face, "f", headers={"Range": "bytes=-3"}) == b"new"
+    assert get(gateway, "f", headers={"Range": "bytes=-3"}) == b"new"
 
 
 @pytest.mark.slow
 def test_a_download_outlives_its_worker(cluster, large):
-    face = Apart(cluster, 1)
-    face.store("f", large)
-    api = face.master.child("api")
+    gateway = Apart(cluster, 1)
+    gateway.store("f", large)
+    api = gateway.master.child("api")
     before = peak_memory(api)
-    answer = begin(face, "/data/f")
+    answer = begin(gateway, "/data/f")
     first = answer.read(MIB)
-    face.workers[0].kill()
-    face.workers[0].restart()
+    gateway.workers[0].kill()
+    gateway.workers[0].restart()
     assert first + answer.read() == large
     assert peak_memory(api) - before < LARGE // 2
 
 
-def test_who_hangs_up_leaves_nothing_behind(face, large):
-    write(face.at("data/spark/f"), large)
-    api = face.cluster.child("api")
+def test_who_hangs_up_leaves_nothing_behind(gateway, large):
+    write(gateway.at("data/spark/f"), large)
+    api = gateway.cluster.child("api")
     before = descriptors(api)
     for _ in range(30):
-        answer = begin(face, "/data/spark/f")
+        answer = begin(gateway, "/data/spark/f")
         assert answer.read(4096) == large[:4096]
         answer.close()
     # Grants and connections to the worker stay.
     acached.wait_for("closed", lambda: descriptors(api) < before + 10, 25)
-    assert get(face, "spark/f") == large
+    assert get(gateway, "spark/f") == large
 
 
 # ---- limits ----
@@ -317,44 +319,44 @@ def test_who_hangs_up_leaves_nothing_behind(face, large):
     (b"PUT /data/x HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n",
      b"1000\r\n" + bytes(4096) + b"\r\n")],
     ids=["line", "field", "fields", "body", "chunks"])
-def test_what_is_endless_is_refused_early(face, first, again):
+def test_what_is_endless_is_refused_early(gateway, first, again):
     block = again * (MIB // len(again))
-    with dial(face) as s, pytest.raises(ConnectionError):
+    with dial(gateway) as s, pytest.raises(ConnectionError):
         s.sendall(first)
         for _ in range(64):
             s.sendall(block)
-    assert get(face, "x") == 404
+    assert get(gateway, "x") == 404
 
 
 @contextlib.contextmanager
-def silent(face, n):
+def silent(gateway, n):
     limits = resource.getrlimit(resource.RLIMIT_NOFILE)
     if limits[1] < n + 200:
         pytest.skip("%d descriptors are too few" % limits[1])
     resource.setrlimit(resource.RLIMIT_NOFILE, (limits[1], limits[1]))
     try:
         with contextlib.ExitStack() as stack:
-            yield [stack.enter_context(dial(face)) for _ in range(n)]
+            yield [stack.enter_context(dial(gateway)) for _ in range(n)]
     finally:
         resource.setrlimit(resource.RLIMIT_NOFILE, limits)
 
 
 @pytest.mark.parametrize("n", [1000, 9000])
-def test_connections_that_send_nothing_harm_nobody(face, n):
+def test_connections_that_send_nothing_harm_nobody(gateway, n):
     """A face takes 8,192 at most."""
-    write(face.at("data/crowd/f"), b"served")
-    api = face.cluster.child("api")
+    write(gateway.at("data/crowd/f"), b"served")
+    api = gateway.cluster.child("api")
     before = descriptors(api)
-    kept = http.client.HTTPConnection(face.address, timeout=60)
+    kept = http.client.HTTPConnection(gateway.address, timeout=60)
 
     def get_by_kept():
         kept.request("GET", "/data/crowd/f",
-                     headers=face.sign("GET", "/data/crowd/f"))
+                     headers=gateway.sign("GET", "/data/crowd/f"))
         return kept.getresponse().read()
 
     assert get_by_kept() == b"served"
-    with silent(face, n):
-        assert get(face, "crowd/f") == get_by_kept() == b"served"
+    with silent(gateway, n):
+        assert get(gateway, "crowd/f") == get_by_kept() == b"served"
     kept.close()
     acached.wait_for("closed", lambda: descriptors(api) < before + 10, 30)
 
@@ -373,15 +375,16 @@ def seconds_to_stop(pid):
 @pytest.mark.parametrize("away", [None, "master", "worker"])
 def test_it_stops_within_a_second(cluster, large, away):
     """A machine that stalls gets three tries."""
-    face = Apart(cluster, 1)
-    face.store("f", large)
-    other = face.workers[0].pid if away == "worker" else \
-        face.master.child("master")
+    gateway = Apart(cluster, 1)
+    gateway.store("f", large)
+    other = gateway.workers[0].pid if away == "worker" else \
+        gateway.master.child("master")
     took = []
     while len(took) < 3 and min(took, default=1) >= 1:
-        api = acached.wait_for("the api", lambda: listening(face))
-        download, upload = begin(face, "/data/f"), begin_upload(face, "new")
-        with silent(face, 100), upload:
+        api = acached.wait_for("the api", lambda: listening(gateway))
+        download, upload = begin(gateway,
+                                 "/data/f"), begin_upload(gateway, "new")
+        with silent(gateway, 100), upload:
             if away:
                 os.kill(other, signal.SIGSTOP)
             try:
@@ -394,24 +397,24 @@ def test_it_stops_within_a_second(cluster, large, away):
     assert cluster.fs("stat", "/data/new", check=False).returncode
 
 
-def listening(face):
+def listening(gateway):
     """The pid of the api, if it serves."""
     with contextlib.suppress(ConnectionError):
-        face.send("GET", "/")
-        return face.master.child("api")
+        gateway.send("GET", "/")
+        return gateway.master.child("api")
     return None
 
 
 def test_after_kill_9_it_is_back_on_its_port(cluster):
-    face = Apart(cluster, 1)
-    assert face.address.startswith("127.0.0.1:")
-    face.store("f", b"again")
-    assert get(face, "f") == b"again"
-    with dial(face):
-        old = face.master.child("api")
+    gateway = Apart(cluster, 1)
+    assert gateway.address.startswith("127.0.0.1:")
+    gateway.store("f", b"again")
+    assert get(gateway, "f") == b"again"
+    with dial(gateway):
+        old = gateway.master.child("api")
         os.kill(old, signal.SIGKILL)
         acached.wait_for("another api",
-                         lambda: listening(face) not in (None, old), 20)
-    assert get(face, "f") == b"again"
+                         lambda: listening(gateway) not in (None, old), 20)
+    assert get(gateway, "f") == b"again"
     cluster.fs("rm", "/data/f")
-    assert get(face, "f") == 404
+    assert get(gateway, "f") == 404

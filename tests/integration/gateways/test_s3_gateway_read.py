@@ -10,10 +10,10 @@ from unittest import mock
 
 import botocore.auth
 import pytest
-import s3face
+import s3_gateway
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
-from s3face import BUCKET, refusal
+from s3_gateway import BUCKET, refusal
 
 BLOB = random.Random(1).randbytes(300_000)
 # In the order of S3, which is not that of their directories.
@@ -30,8 +30,8 @@ def make(top, key, content=b"x"):
 
 
 @pytest.fixture(scope="module")
-def face(program):
-    for f in s3face.serve(program, "--set", "api.s3-domain=s3.test"):
+def gateway(program):
+    for f in s3_gateway.serve(program, "--set", "api.s3-domain=s3.test"):
         make(f.storage, "get/blob", BLOB)
         make(f.storage, "get/empty", b"")
         for key in ORDER:
@@ -45,8 +45,8 @@ def code_of(answer):
     return answer.status, re.search(rb"<Code>(\w+)", answer.body)[1].decode()
 
 
-def get(face, key, **more):
-    return face.s3.get_object(Bucket=BUCKET, Key=key, **more)
+def get(gateway, key, **more):
+    return gateway.s3.get_object(Bucket=BUCKET, Key=key, **more)
 
 
 def keys_of(s3, operation="list_objects_v2", bucket=BUCKET, **query):
@@ -76,57 +76,58 @@ def signed_at(minutes):
 
 # signatures
 
-def test_who_is_not_known_is_told_the_mend(face):
-    answer = face.send("GET", "/data/get/blob")
+def test_who_is_not_known_is_told_the_mend(gateway):
+    answer = gateway.send("GET", "/data/get/blob")
     assert code_of(answer) == (403, "AccessDenied")
     assert b"acached admin user add" in answer.body
     assert answer.headers["x-amz-request-id"].encode() in answer.body
     for wrong, code in (({"access_key": "NOBODY"}, "InvalidAccessKeyId"),
                         ({"secret_key": "other"}, "SignatureDoesNotMatch")):
-        assert refusal(face.client({**face.root, **wrong}).list_buckets)[:2] \
-            == (403, code)
-    old = face.client(signature_version="s3")
+        s3 = gateway.client({**gateway.root, **wrong})
+        assert refusal(s3.list_buckets)[:2] == (403, code)
+    old = gateway.client(signature_version="s3")
     assert "s3v4" in refusal(old.list_buckets)[2]
     url = old.generate_presigned_url(
         "get_object", {"Bucket": BUCKET, "Key": "get/blob"})
-    assert code_of(face.send("GET", target_of(url))) == (400, "InvalidRequest")
+    assert code_of(gateway.send("GET",
+                                target_of(url))) == (400, "InvalidRequest")
 
 
-def test_any_region_will_do(face):
-    s3 = face.client(region="moon-2")
+def test_any_region_will_do(gateway):
+    s3 = gateway.client(region="moon-2")
     assert s3.head_bucket(Bucket=BUCKET)["ResponseMetadata"]["HTTPHeaders"][
         "x-amz-bucket-region"] == "moon-2"
 
 
-def test_a_signature_is_good_for_its_request_only(face):
-    fields = face.sign("GET", "/data/get/blob", {"Range": "bytes=0-1"})
-    assert face.send("GET", "/data/get/blob", fields).body == BLOB[:2]
+def test_a_signature_is_good_for_its_request_only(gateway):
+    fields = gateway.sign("GET", "/data/get/blob", {"Range": "bytes=0-1"})
+    assert gateway.send("GET", "/data/get/blob", fields).body == BLOB[:2]
     for method, target, more in (("GET", "/data/get/empty", {}),
                                  ("DELETE", "/data/get/blob", {}),
                                  ("GET", "/data/get/blob?partNumber=1", {}),
                                  ("GET", "/data/get/blob",
                                   {"Range": "bytes=0-2"})):
-        assert code_of(face.send(method, target, {**fields, **more})) == (
+        assert code_of(gateway.send(method, target, {**fields, **more})) == (
             403, "SignatureDoesNotMatch")
-    answer = face.send("GET", "/data/get/blob",
-                       {**fields, "x-amz-copy-source": "a/b"})
+    answer = gateway.send("GET", "/data/get/blob",
+                          {**fields, "x-amz-copy-source": "a/b"})
     assert code_of(answer) == (403, "AccessDenied")
-    fields = face.sign("GET", "/data?prefix=a%2Bb")
-    assert face.send("GET", "/data?prefix=a+b", fields).status == 403
+    fields = gateway.sign("GET", "/data?prefix=a%2Bb")
+    assert gateway.send("GET", "/data?prefix=a+b", fields).status == 403
 
 
-def test_a_signature_is_good_for_its_time_only(face):
+def test_a_signature_is_good_for_its_time_only(gateway):
     def presigned(seconds):
-        request = AWSRequest("GET", face.url + "/data/order/a%2Bb")
+        request = AWSRequest("GET", gateway.url + "/data/order/a%2Bb")
         botocore.auth.S3SigV4QueryAuth(
-            Credentials(face.root["access_key"], face.root["secret_key"]),
+            Credentials(gateway.root["access_key"], gateway.root["secret_key"]),
             "s3", "us-east-1", seconds).add_auth(request)
-        return face.send("GET", target_of(request.url))
+        return gateway.send("GET", target_of(request.url))
 
     for minutes in (-20, 20):
         with signed_at(minutes):
-            assert code_of(face.ask("GET", "/")) == (403,
-                                                     "RequestTimeTooSkewed")
+            assert code_of(gateway.ask("GET", "/")) == (403,
+                                                        "RequestTimeTooSkewed")
     with signed_at(-60):
         assert presigned(7200).body == b"a+b"
         assert b"Request has expired" in presigned(3000).body
@@ -134,51 +135,53 @@ def test_a_signature_is_good_for_its_time_only(face):
         400, "AuthorizationQueryParametersError")
 
 
-def test_a_host_under_the_domain_names_the_bucket(face):
+def test_a_host_under_the_domain_names_the_bucket(gateway):
     for host, target in (("data.s3.test:9", "/order/z"),
                          ("s3.test", "/data/order/z"),
                          ("data.other.test", "/data/order/z")):
-        assert face.ask("GET", target, {"Host": host}).body == b"z"
+        assert gateway.ask("GET", target, {"Host": host}).body == b"z"
 
 
 @pytest.mark.parametrize("method, query", [
     ("GET", "torrent"), ("PUT", "retention"), ("PUT", "legal-hold"),
     ("DELETE", "annotation"), ("PUT", "renameObject"), ("POST", "select")])
-def test_what_is_unknown_is_not_taken_for_something_else(face, method, query):
-    answer = face.ask(method, "/data/order/z?" + query)
+def test_what_is_unknown_is_not_taken_for_something_else(
+        gateway, method, query):
+    answer = gateway.ask(method, "/data/order/z?" + query)
     assert code_of(answer) == (501, "NotImplemented")
     assert query.encode() in answer.body
-    assert get(face, "order/z")["Body"].read() == b"z"
+    assert get(gateway, "order/z")["Body"].read() == b"z"
 
 
 # buckets
 
-def test_mounts_and_directories_at_the_top_are_buckets(face, tmp_path):
+def test_mounts_and_directories_at_the_top_are_buckets(gateway, tmp_path):
     make(tmp_path, "f", b"deep")
-    face.cluster.fs("mount", "/sets/v1.2", "file://%s" % tmp_path)
+    gateway.cluster.fs("mount", "/sets/v1.2", "file://%s" % tmp_path)
     for name in ("Odd_Name", "with space"):
-        os.mkdir(face.at(name))
-    assert face.s3.get_object(Bucket="sets.v1.2", Key="f")["Body"].read() == \
-        b"deep"
-    assert keys_of(face.s3, bucket="sets") == ["v1.2/f"]
-    assert [b["Name"] for b in face.s3.list_buckets()["Buckets"]] == [
+        os.mkdir(gateway.at(name))
+    answer = gateway.s3.get_object(Bucket="sets.v1.2", Key="f")
+    assert answer["Body"].read() == b"deep"
+    assert keys_of(gateway.s3, bucket="sets") == ["v1.2/f"]
+    assert [b["Name"] for b in gateway.s3.list_buckets()["Buckets"]] == [
         "Odd_Name", "data", "sets", "sets.v1.2"]
-    assert face.ask("HEAD", "/with%20space").status == 200
-    page = face.ask("GET", "/?max-buckets=2&continuation-token=Odd_Name").body
+    assert gateway.ask("HEAD", "/with%20space").status == 200
+    page = gateway.ask("GET",
+                       "/?max-buckets=2&continuation-token=Odd_Name").body
     assert re.findall(rb"<(?:Name|ContinuationToken)>([^<]*)", page) == [
         b"data", b"sets", b"sets"]
     for bucket in ("nothing", "root", "data.get"):
-        assert refusal(face.s3.get_object, Bucket=bucket, Key="f")[:2] == (
+        assert refusal(gateway.s3.get_object, Bucket=bucket, Key="f")[:2] == (
             404, "NoSuchBucket")
-    status, _, why = refusal(face.s3.delete_bucket, Bucket="sets.v1.2")
+    status, _, why = refusal(gateway.s3.delete_bucket, Bucket="sets.v1.2")
     assert status == 409 and "acached fs unmount" in why
 
 
-def test_a_mount_at_the_root_is_a_bucket_too(face, cluster):
+def test_a_mount_at_the_root_is_a_bucket_too(gateway, cluster):
     os.makedirs(cluster.storage)
     make(cluster.storage, "top")
     make(cluster.storage, "root/f")
-    other = s3face.Face.__new__(s3face.Face)
+    other = s3_gateway.Gateway.__new__(s3_gateway.Gateway)
     other.cluster = cluster.start("--ufs", "file://" + cluster.storage,
                                   "--set", "api.s3=0", mountpoint=False)
     s3 = other.client(cluster.add_user("u", "--uid", "0"))
@@ -187,27 +190,28 @@ def test_a_mount_at_the_root_is_a_bucket_too(face, cluster):
     assert s3.get_object(Bucket="root", Key="top")["Body"].read() == b"x"
 
 
-def test_a_bucket_is_made_and_removed(face):
-    s3 = face.s3
+def test_a_bucket_is_made_and_removed(gateway):
+    s3 = gateway.s3
     assert refusal(s3.create_bucket, Bucket="No_Good")[1] == "InvalidBucketName"
-    assert refusal(face.client(face.guest).create_bucket, Bucket="new.one")[
-        :2] == (403, "AccessDenied")
+    assert refusal(
+        gateway.client(gateway.guest).create_bucket,
+        Bucket="new.one")[:2] == (403, "AccessDenied")
     s3.create_bucket(Bucket="new.one")
     s3.create_bucket(Bucket="new.one")
-    assert refusal(face.client(region="eu-west-1").create_bucket,
+    assert refusal(gateway.client(region="eu-west-1").create_bucket,
                    Bucket="new.one")[1] == "BucketAlreadyOwnedByYou"
-    make(face.at("new.one"), "f")
-    make(face.at("new.one"), ".acached-unfinished/part")
+    make(gateway.at("new.one"), "f")
+    make(gateway.at("new.one"), ".acached-unfinished/part")
     assert refusal(s3.delete_bucket, Bucket="new.one")[:2] == (
         409, "BucketNotEmpty")
-    os.remove(face.at("new.one", "f"))
+    os.remove(gateway.at("new.one", "f"))
     s3.delete_bucket(Bucket="new.one")
-    assert not os.path.exists(face.at("new.one"))
+    assert not os.path.exists(gateway.at("new.one"))
     assert refusal(s3.head_bucket, Bucket="new.one")[0] == 404
 
 
-def test_each_setting_of_a_bucket_has_an_answer(face):
-    s3 = face.s3
+def test_each_setting_of_a_bucket_has_an_answer(gateway):
+    s3 = gateway.s3
     assert s3.get_bucket_location(Bucket=BUCKET)["LocationConstraint"] is None
     assert "Status" not in s3.get_bucket_versioning(Bucket=BUCKET)
     assert refusal(s3.get_bucket_policy, Bucket=BUCKET)[1] == \
@@ -215,33 +219,33 @@ def test_each_setting_of_a_bucket_has_an_answer(face):
     for setting in ("accelerate cors encryption lifecycle logging notification "
                     "object-lock ownershipControls policyStatus replication "
                     "publicAccessBlock requestPayment tagging website").split():
-        assert face.ask("GET", "/data?" + setting).status in (200, 404)
-    assert face.ask("PUT", "/data?versioning").status == 501
+        assert gateway.ask("GET", "/data?" + setting).status in (200, 404)
+    assert gateway.ask("PUT", "/data?versioning").status == 501
 
 
 # objects
 
-def test_ranges_and_parts(face):
-    whole = get(face, "get/blob")
+def test_ranges_and_parts(gateway):
+    whole = get(gateway, "get/blob")
     assert whole["Body"].read() == BLOB and whole["AcceptRanges"] == "bytes"
     for asked, part in (("0-0", slice(0, 1)), ("7-", slice(7, len(BLOB))),
                         ("-5", slice(len(BLOB) - 5, len(BLOB))),
                         ("299990-400000", slice(299990, len(BLOB)))):
-        answer = get(face, "get/blob", Range="bytes=" + asked)
+        answer = get(gateway, "get/blob", Range="bytes=" + asked)
         assert answer["Body"].read() == BLOB[part]
         assert answer["ContentRange"] == "bytes %d-%d/%d" % (
             part.start, part.stop - 1, len(BLOB))
-    answer = face.ask("GET", "/data/get/empty", {"Range": "bytes=0-9"})
+    answer = gateway.ask("GET", "/data/get/empty", {"Range": "bytes=0-9"})
     assert code_of(answer) == (416, "InvalidRange")
     assert b"<ActualObjectSize>0<" in answer.body
-    assert get(face, "get/empty")["Body"].read() == b""
-    assert get(face, "get/blob", PartNumber=1)["Body"].read() == BLOB
-    assert refusal(face.s3.get_object, Bucket=BUCKET, Key="get/blob",
+    assert get(gateway, "get/empty")["Body"].read() == b""
+    assert get(gateway, "get/blob", PartNumber=1)["Body"].read() == BLOB
+    assert refusal(gateway.s3.get_object, Bucket=BUCKET, Key="get/blob",
                    PartNumber=2)[:2] == (416, "InvalidPartNumber")
 
 
-def test_conditions(face):
-    head = face.ask("HEAD", "/data/get/blob")
+def test_conditions(gateway):
+    head = gateway.ask("HEAD", "/data/get/blob")
     etag, date = head.headers["ETag"], head.headers["Last-Modified"]
     assert head.headers["Content-Length"] == str(len(BLOB))
     for fields, status in (
@@ -251,118 +255,124 @@ def test_conditions(face):
             ({"Range": "bytes=0-1", "If-Range": etag}, 206),
             ({"Range": "bytes=0-1", "If-Range": '"x"'}, 200)):
         for method in ("GET", "HEAD"):
-            assert face.ask(method, "/data/get/blob", fields).status == status
+            assert gateway.ask(method, "/data/get/blob",
+                               fields).status == status
 
 
-def test_a_page_for_a_browser_runs_no_script(face):
-    answer = get(face, "order/z", ResponseContentType="text/html",
+def test_a_page_for_a_browser_runs_no_script(gateway):
+    answer = get(gateway, "order/z", ResponseContentType="text/html",
                  ResponseContentDisposition="inline",
                  ResponseCacheControl="max-age=5")
     fields = answer["ResponseMetadata"]["HTTPHeaders"]
     assert (answer["ContentType"], answer["ContentDisposition"],
             answer["CacheControl"]) == ("text/html", "inline", "max-age=5")
     assert fields["content-security-policy"].startswith("sandbox;")
-    plain = face.ask("GET", "/data/order/z").headers
+    plain = gateway.ask("GET", "/data/order/z").headers
     assert plain["Content-Type"] == "application/octet-stream"
     assert "Cache-Control" not in plain
     assert plain["X-Content-Type-Options"] == "nosniff"
-    assert face.ask("GET", "/data/order/z?response-expires=a%0D%0Ab%3Ac"
-                    ).status == 400
+    assert gateway.ask("GET", "/data/order/z?response-expires=a%0D%0Ab%3Ac"
+                       ).status == 400
 
 
-def test_a_directory_is_an_object_with_its_slash_only(face):
-    assert get(face, "order/a/")["Body"].read() == b""
+def test_a_directory_is_an_object_with_its_slash_only(gateway):
+    assert get(gateway, "order/a/")["Body"].read() == b""
     for key in ("order/a", "order/z/", "order/z/below", "order/none"):
-        assert refusal(face.s3.get_object, Bucket=BUCKET, Key=key)[:2] == (
+        assert refusal(gateway.s3.get_object, Bucket=BUCKET, Key=key)[:2] == (
             404, "NoSuchKey")
-    assert refusal(face.s3.get_object, Bucket=BUCKET, Key="order/z",
+    assert refusal(gateway.s3.get_object, Bucket=BUCKET, Key="order/z",
                    VersionId="3")[1] == "NoSuchVersion"
 
 
 @pytest.mark.parametrize("key", ["order//z", "/order/z", "order/../order/z",
                                  "order/./z", ".acached-x/y", "n" * 300])
-def test_a_key_that_can_be_no_path_is_refused(face, key):
-    assert refusal(face.s3.get_object, Bucket=BUCKET, Key=key)[0] == 400
-    assert keys_of(face.s3, Prefix=key) == []
+def test_a_key_that_can_be_no_path_is_refused(gateway, key):
+    assert refusal(gateway.s3.get_object, Bucket=BUCKET, Key=key)[0] == 400
+    assert keys_of(gateway.s3, Prefix=key) == []
 
 
-def test_an_etag_is_that_of_one_version_for_ever(face):
+def test_an_etag_is_that_of_one_version_for_ever(gateway):
     def etag():
-        head = face.s3.head_object(Bucket=BUCKET, Key="etag/f")
-        page = face.s3.list_objects(Bucket=BUCKET, Prefix="etag/")
+        head = gateway.s3.head_object(Bucket=BUCKET, Key="etag/f")
+        page = gateway.s3.list_objects(Bucket=BUCKET, Prefix="etag/")
         listed, = page["Contents"]
         assert listed["LastModified"] == head["LastModified"]
-        assert listed["ETag"] == head["ETag"] == get(face, "etag/f")["ETag"]
-        assert face.s3.get_object_attributes(
+        assert listed["ETag"] == head["ETag"] == get(gateway, "etag/f")["ETag"]
+        assert gateway.s3.get_object_attributes(
             Bucket=BUCKET, Key="etag/f", ObjectAttributes=["ETag"])["ETag"] == \
             head["ETag"].strip('"')
         return head["ETag"]
 
-    make(face.at(BUCKET), "etag/f", b"one")
+    make(gateway.at(BUCKET), "etag/f", b"one")
     first = etag()
     assert re.fullmatch(r'"[0-9a-f]{32}-1"', first)
-    make(face.at(BUCKET), "etag/f", b"two")
+    make(gateway.at(BUCKET), "etag/f", b"two")
     second = etag()
-    assert second != first and get(face, "etag/f")["Body"].read() == b"two"
-    face.cluster.fs("persist", "/data/etag/f")
+    assert second != first and get(gateway, "etag/f")["Body"].read() == b"two"
+    gateway.cluster.fs("persist", "/data/etag/f")
     assert etag() == second
-    face.restart()
+    gateway.restart()
     assert etag() == second
 
 
-def test_metadata_is_that_of_the_version_that_was_put(face):
+def test_metadata_is_that_of_the_version_that_was_put(gateway):
     def seen():
-        head = face.s3.head_object(Bucket=BUCKET, Key="meta/f")
-        page = face.s3.list_objects_v2(Bucket=BUCKET, Prefix="meta/f")
+        head = gateway.s3.head_object(Bucket=BUCKET, Key="meta/f")
+        page = gateway.s3.list_objects_v2(Bucket=BUCKET, Prefix="meta/f")
         assert page["Contents"][0]["ETag"] == head["ETag"]
         return head["ETag"], head["ContentType"], head["Metadata"]
 
     given = {"a": "b: c", "none": ""}
-    face.s3.put_object(Bucket=BUCKET, Key="meta/f", Body=b"one", Metadata=given,
-                       ContentType="text/x", ChecksumAlgorithm="CRC32")
+    gateway.s3.put_object(Bucket=BUCKET, Key="meta/f", Body=b"one",
+                          Metadata=given, ContentType="text/x",
+                          ChecksumAlgorithm="CRC32")
     put = '"%s"' % hashlib.md5(b"one").hexdigest(), "text/x", given
     assert seen() == put
-    assert "ChecksumCRC32" in get(face, "meta/f", ChecksumMode="ENABLED")
-    assert "ChecksumCRC32" not in get(face, "meta/f", ChecksumMode="ENABLED",
+    assert "ChecksumCRC32" in get(gateway, "meta/f", ChecksumMode="ENABLED")
+    assert "ChecksumCRC32" not in get(gateway, "meta/f", ChecksumMode="ENABLED",
                                       Range="bytes=0-0")
-    face.cluster.fs("persist", "/data/meta/f")
-    face.restart()
+    gateway.cluster.fs("persist", "/data/meta/f")
+    gateway.restart()
     assert seen() == put
-    with open(face.at(BUCKET, "meta/f"), "r+b") as f:
+    with open(gateway.at(BUCKET, "meta/f"), "r+b") as f:
         f.write(b"two")
     etag, *rest = seen()
     assert etag.endswith('-1"') and rest == ["application/octet-stream", {}]
 
 
-def test_an_object_of_parts_is_read_by_them(face):
+def test_an_object_of_parts_is_read_by_them(gateway):
     parts = [b"a" * (5 << 20), b"tail"]
     at = {"Bucket": BUCKET, "Key": "meta/parts"}
-    upload = face.s3.create_multipart_upload(**at)["UploadId"]
-    face.s3.complete_multipart_upload(**at, UploadId=upload, MultipartUpload={
-        "Parts": [{"PartNumber": n, "ETag": face.s3.upload_part(
-            **at, UploadId=upload, PartNumber=n, Body=body)["ETag"]}
-            for n, body in enumerate(parts, 1)]})
+    upload = gateway.s3.create_multipart_upload(**at)["UploadId"]
+    gateway.s3.complete_multipart_upload(
+        **at, UploadId=upload, MultipartUpload={
+            "Parts": [{
+                "PartNumber":
+                n, "ETag":
+                gateway.s3.upload_part(**at, UploadId=upload, PartNumber=n,
+                                       Body=body)["ETag"]}
+                      for n, body in enumerate(parts, 1)]})
     for n, body in enumerate(parts, 1):
-        answer = face.s3.get_object(**at, PartNumber=n)
+        answer = gateway.s3.get_object(**at, PartNumber=n)
         assert (answer["Body"].read(), answer["PartsCount"]) == (body, 2)
-    assert refusal(face.s3.get_object, **at, PartNumber=3)[0] == 416
-    told = face.s3.get_object_attributes(
+    assert refusal(gateway.s3.get_object, **at, PartNumber=3)[0] == 416
+    told = gateway.s3.get_object_attributes(
         **at, ObjectAttributes=["ObjectParts", "ObjectSize"])
     assert (told["ObjectParts"]["TotalPartsCount"], told["ObjectSize"]) == (
         2, sum(map(len, parts)))
 
 
-def test_bytes_and_etag_agree_while_an_object_is_replaced(face):
+def test_bytes_and_etag_agree_while_an_object_is_replaced(gateway):
     def put(times):
         for i in range(times):
-            assert face.ask("PUT", "/data/meta/busy", body=b"%d" % i
-                            ).status == 200
+            assert gateway.ask("PUT", "/data/meta/busy", body=b"%d" % i
+                               ).status == 200
 
     put(1)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         writer = pool.submit(put, 60)
         while not writer.done():
-            answer = face.ask("GET", "/data/meta/busy")
+            answer = gateway.ask("GET", "/data/meta/busy")
             assert answer.status == 200, answer.body
             assert answer.headers["ETag"] == '"%s"' % hashlib.md5(
                 answer.body).hexdigest()
@@ -373,10 +383,10 @@ def test_bytes_and_etag_agree_while_an_object_is_replaced(face):
 
 @pytest.mark.parametrize("operation", ["list_objects", "list_objects_v2"])
 @pytest.mark.parametrize("size", [1, 3, 1000])
-def test_keys_come_in_the_order_of_their_bytes(face, operation, size):
+def test_keys_come_in_the_order_of_their_bytes(gateway, operation, size):
     def listed(prefix, **query):
         return [k[len("order/"):] for k in keys_of(
-            face.s3, operation, Prefix="order/" + prefix,
+            gateway.s3, operation, Prefix="order/" + prefix,
             PaginationConfig={"PageSize": size}, **query)]
 
     assert listed("") == ORDER
@@ -390,40 +400,40 @@ def test_keys_come_in_the_order_of_their_bytes(face, operation, size):
     assert listed("", **{after: "order/a-bz"}) == ORDER[3:]
 
 
-def test_each_key_that_is_listed_can_be_read(face):
+def test_each_key_that_is_listed_can_be_read(gateway):
     for key in ORDER:
-        assert get(face, "order/" + key)["Body"].read() == (
+        assert get(gateway, "order/" + key)["Body"].read() == (
             b"" if key.endswith("/") else key.encode())
 
 
-def test_listings_without_encoding_and_of_versions(face):
-    body = face.ask("GET", "/data?prefix=order%2Fodd%2F").body
+def test_listings_without_encoding_and_of_versions(gateway):
+    body = gateway.ask("GET", "/data?prefix=order%2Fodd%2F").body
     assert b"<Key>order/odd/&#x1;&#xD;&lt;&amp;&gt;&quot;'%41</Key>" in body
-    assert keys_of(face.s3, "list_object_versions", Prefix="order/a/",
+    assert keys_of(gateway.s3, "list_object_versions", Prefix="order/a/",
                    PaginationConfig={"PageSize": 1}) == [
         "order/" + k for k in ORDER if k.startswith("a/")]
     for query in ("max-keys=-1", "list-type=3", "encoding-type=rot13",
                   "continuation-token=zz&list-type=2"):
-        assert code_of(face.ask("GET", "/data?" + query)) == (
+        assert code_of(gateway.ask("GET", "/data?" + query)) == (
             400, "InvalidArgument")
 
 
-def test_links_to_files_are_objects(face):
-    make(face.at(BUCKET), "links/dir/f", b"12345")
+def test_links_to_files_are_objects(gateway):
+    make(gateway.at(BUCKET), "links/dir/f", b"12345")
     for name, target in (("file", "dir/f"), ("loop", "."), ("lost", "none")):
-        os.symlink(target, face.at(BUCKET, "links", name))
-    page = face.s3.list_objects_v2(Bucket=BUCKET, Prefix="links/")
+        os.symlink(target, gateway.at(BUCKET, "links", name))
+    page = gateway.s3.list_objects_v2(Bucket=BUCKET, Prefix="links/")
     assert [(o["Key"], o["Size"]) for o in page["Contents"]] == [
         ("links/dir/f", 5), ("links/file", 5)]
-    assert get(face, "links/file")["ETag"] == page["Contents"][1]["ETag"]
+    assert get(gateway, "links/file")["ETag"] == page["Contents"][1]["ETag"]
 
 
-def test_permissions_hold_for_objects_and_listings(face):
+def test_permissions_hold_for_objects_and_listings(gateway):
     for key in ("own/open", "own/shut", "own/dir/f"):
-        make(face.at(BUCKET), key)
-    os.chmod(face.at(BUCKET, "own/shut"), 0o600)
-    os.chmod(face.at(BUCKET, "own/dir"), 0o700)
-    s3 = face.client(face.guest)
+        make(gateway.at(BUCKET), key)
+    os.chmod(gateway.at(BUCKET, "own/shut"), 0o600)
+    os.chmod(gateway.at(BUCKET, "own/dir"), 0o700)
+    s3 = gateway.client(gateway.guest)
     assert s3.get_object(Bucket=BUCKET, Key="own/open")["Body"].read() == b"x"
     for key in ("own/shut", "own/dir/f", "own/dir/none"):
         assert refusal(s3.get_object, Bucket=BUCKET, Key=key)[:2] == (
@@ -433,16 +443,17 @@ def test_permissions_hold_for_objects_and_listings(face):
     for prefix in ("own/", "own/dir/"):
         status, _, why = refusal(s3.list_objects, Bucket=BUCKET, Prefix=prefix)
         assert status == 403 and "/data/own/dir" in why
-    blind = face.client(face.cluster.add_user("blind", "--rights", "write"))
+    blind = gateway.client(
+        gateway.cluster.add_user("blind", "--rights", "write"))
     assert refusal(blind.list_buckets)[0] == 403
 
 
-def test_a_large_directory_comes_page_by_page(face, tmp_path):
+def test_a_large_directory_comes_page_by_page(gateway, tmp_path):
     names = sorted("part-%d-x.bin" % i for i in range(2500))
     for name in names:
         (tmp_path / name).touch()
-    face.cluster.fs("mount", "/large", "file://%s" % tmp_path)
+    gateway.cluster.fs("mount", "/large", "file://%s" % tmp_path)
     try:
-        assert keys_of(face.s3, bucket="large") == names
+        assert keys_of(gateway.s3, bucket="large") == names
     finally:
-        face.cluster.fs("unmount", "/large")
+        gateway.cluster.fs("unmount", "/large")

@@ -7,7 +7,7 @@ import shutil
 import subprocess
 
 import pytest
-import s3face
+import s3_gateway
 from clients import Client
 
 # The largest is read in several ranges at once.
@@ -27,8 +27,8 @@ def files_below(top):
 
 
 @pytest.fixture(scope="module")
-def face(program):
-    for f in s3face.serve(program):
+def gateway(program):
+    for f in s3_gateway.serve(program):
         os.makedirs(os.path.join(f.storage, "set/a/y"))
         os.makedirs(os.path.join(f.storage, "hollow"))
         for key, content in FILES.items():
@@ -37,53 +37,53 @@ def face(program):
         yield f
 
 
-def run(face, program, *argv):
+def run(gateway, program, *argv):
     if not shutil.which(program):
         pytest.skip("no %s (contrib/install-deps --test)" % program)
-    p = subprocess.run([program, *argv], env=face.env(), capture_output=True,
+    p = subprocess.run([program, *argv], env=gateway.env(), capture_output=True,
                        text=True, timeout=120)
     assert p.returncode == 0, p.stderr
     return p.stdout
 
 
-def client(face, *names):
-    return Client(*names, env={k: v for k, v in face.env().items()
+def client(gateway, *names):
+    return Client(*names, env={k: v for k, v in gateway.env().items()
                                if k.startswith("AWS_")})
 
 
 @pytest.mark.slow
-def test_aws_lists_copies_and_presigns(face, tmp_path):
+def test_aws_lists_copies_and_presigns(gateway, tmp_path):
     def aws(*argv):
-        return run(face, "/usr/bin/aws", "--endpoint-url", face.url, "s3",
+        return run(gateway, "/usr/bin/aws", "--endpoint-url", gateway.url, "s3",
                    *argv)
 
     assert aws("ls", "s3://data/").split() == ["PRE", "hollow/", "PRE", "set/"]
     aws("cp", "--recursive", "s3://data/set", str(tmp_path))
     assert files_below(tmp_path) == FILES
     url = aws("presign", "s3://data/set/a/x").strip()
-    assert face.send("GET", url[len(face.url):]).body == FILES["a/x"]
+    assert gateway.send("GET", url[len(gateway.url):]).body == FILES["a/x"]
 
 
 @pytest.mark.parametrize("how", [[], ["--fast-list", "--s3-list-version=2"]])
-def test_rclone_copies_and_finds_nothing_changed(face, tmp_path, how):
+def test_rclone_copies_and_finds_nothing_changed(gateway, tmp_path, how):
     how = how + ["--s3-list-chunk=2", "--retries=1"]
-    run(face, "rclone", "copy", "face:data/set", str(tmp_path), *how)
+    run(gateway, "rclone", "copy", "face:data/set", str(tmp_path), *how)
     assert files_below(tmp_path) == FILES
-    run(face, "rclone", "check", "face:data/set", str(tmp_path), *how)
-    listed = json.loads(run(face, "rclone", "lsjson", "face:data", *how))
+    run(gateway, "rclone", "check", "face:data/set", str(tmp_path), *how)
+    listed = json.loads(run(gateway, "rclone", "lsjson", "face:data", *how))
     assert sorted((e["Path"], e["IsDir"]) for e in listed) == [
         ("hollow", True), ("set", True)]
 
 
-def test_curl_reads_by_its_own_signature(face, tmp_path):
-    run(face, "curl", "-sSf", "--aws-sigv4", "aws:amz:any:s3", "--user",
-        "%(access_key)s:%(secret_key)s" % face.root, "-o", str(tmp_path / "x"),
-        face.url + "/data/set/a/x")
+def test_curl_reads_by_its_own_signature(gateway, tmp_path):
+    run(gateway, "curl", "-sSf", "--aws-sigv4", "aws:amz:any:s3",
+        "--user", "%(access_key)s:%(secret_key)s" % gateway.root, "-o",
+        str(tmp_path / "x"), gateway.url + "/data/set/a/x")
     assert files_below(tmp_path) == {"x": FILES["a/x"]}
 
 
-def test_a_current_boto3_downloads_all(face, tmp_path):
-    with client(face, "boto3") as c:
+def test_a_current_boto3_downloads_all(gateway, tmp_path):
+    with client(gateway, "boto3") as c:
         assert c.run('''
             import os, boto3
             s3 = boto3.client("s3", endpoint_url=url)
@@ -93,14 +93,15 @@ def test_a_current_boto3_downloads_all(face, tmp_path):
                 os.makedirs(os.path.dirname(path), exist_ok=True)
                 s3.download_file("data", o["Key"], path)
             result = s3.list_buckets(Prefix="d")["Buckets"][0]["Name"]
-        ''', url=face.url, to=str(tmp_path)) == "data"
+        ''', url=gateway.url, to=str(tmp_path)) == "data"
     assert files_below(tmp_path / "set") == FILES
 
 
-def test_duckdb_reads_partitions_of_parquet(face):
-    os.mkdir(face.at("tables"))
-    with client(face, "duckdb") as c:
-        sums = c.run('''
+def test_duckdb_reads_partitions_of_parquet(gateway):
+    os.mkdir(gateway.at("tables"))
+    with client(gateway, "duckdb") as c:
+        sums = c.run(
+            '''
             db.sql(f"""COPY (SELECT range AS n, range % 3 AS part
                              FROM range(300000))
                        TO '{to}' (FORMAT parquet, PARTITION_BY part,
@@ -111,12 +112,13 @@ def test_duckdb_reads_partitions_of_parquet(face):
             result = db.sql("""SELECT part, sum(n)
                                FROM 's3://tables/t/*/*.parquet'
                                GROUP BY part ORDER BY part""").fetchall()
-        ''', to=face.at("tables", "t"), user=face.root, address=face.address)
+        ''', to=gateway.at("tables", "t"), user=gateway.root,
+            address=gateway.address)
     assert sums == [[p, sum(range(p, 300000, 3))] for p in range(3)]
 
 
-def test_pyarrow_sees_files_and_directories(face):
-    with client(face, "pyarrow") as c:
+def test_pyarrow_sees_files_and_directories(gateway):
+    with client(gateway, "pyarrow") as c:
         found, part = c.run('''
             from pyarrow.fs import FileSelector, S3FileSystem
             fs = S3FileSystem(endpoint_override=address, scheme="http",
@@ -124,7 +126,7 @@ def test_pyarrow_sees_files_and_directories(face):
             infos = fs.get_file_info(FileSelector("data", recursive=True))
             result = [{i.path: i.size for i in infos},
                       fs.open_input_file("data/set/large").read_at(9, 77).hex()]
-        ''', address=face.address)
+        ''', address=gateway.address)
     assert found == {
         **dict.fromkeys(["data/hollow", "data/set", "data/set/a",
                          "data/set/a/y"]),
@@ -133,8 +135,8 @@ def test_pyarrow_sees_files_and_directories(face):
 
 
 @pytest.mark.slow
-def test_the_connector_of_pytorch_reads_a_dataset(face, tmp_path):
-    with client(face, "s3torch") as c:
+def test_the_connector_of_pytorch_reads_a_dataset(gateway, tmp_path):
+    with client(gateway, "s3torch") as c:
         assert c.run('''
             import os
             from s3torchconnector import S3ClientConfig, S3MapDataset
@@ -147,5 +149,5 @@ def test_the_connector_of_pytorch_reads_a_dataset(face, tmp_path):
                 with open(path, "wb") as f:
                     f.write(o.read())
                 result.append(o.key)
-        ''', url=face.url, to=str(tmp_path)) == ["set/" + k for k in FILES]
+        ''', url=gateway.url, to=str(tmp_path)) == ["set/" + k for k in FILES]
     assert files_below(tmp_path / "set") == FILES

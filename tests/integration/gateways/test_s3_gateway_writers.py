@@ -8,10 +8,10 @@ import subprocess
 
 import pytest
 import rgw
-import s3face
+import s3_gateway
 from clients import Client
-from conftest import TLS_FORWARDER
-from s3face import BUCKET
+from tls_forwarder import TLS_FORWARDER
+from s3_gateway import BUCKET
 
 pytestmark = pytest.mark.slow
 
@@ -19,8 +19,8 @@ SIZES = {"empty": 0, "a/b/small one+%": 1000, "a/\u00fc": 1, "large": 11 << 20}
 
 
 @pytest.fixture(scope="module")
-def face(program):
-    yield from s3face.serve(program)
+def gateway(program):
+    yield from s3_gateway.serve(program)
 
 
 @pytest.fixture
@@ -33,12 +33,12 @@ def source(workdir):
     return top
 
 
-def runner(face, program, *first):
+def runner(gateway, program, *first):
     if not shutil.which(program):
         pytest.skip(program + " is not installed")
 
     def run(*argv):
-        done = subprocess.run([program, *first, *argv], env=face.env(),
+        done = subprocess.run([program, *first, *argv], env=gateway.env(),
                               capture_output=True, text=True, timeout=120)
         assert done.returncode == 0, done.stderr
         return done.stdout + done.stderr
@@ -50,46 +50,47 @@ def assert_copied(source, copy):
     assert filecmp.cmpfiles(source, copy, SIZES, False)[0] == list(SIZES)
 
 
-def assert_nothing_left(face, *names):
-    face.cluster.fs("persist", "/" + BUCKET)
-    for top in (face.at(BUCKET), face.storage):
+def assert_nothing_left(gateway, *names):
+    gateway.cluster.fs("persist", "/" + BUCKET)
+    for top in (gateway.at(BUCKET), gateway.storage):
         assert not [n for n in os.listdir(top)
                     if n in names or n.startswith(".acached-")]
 
 
-def test_aws_copies_syncs_moves_and_removes(face, source):
-    aws = runner(face, "/usr/bin/aws", "--endpoint-url", face.url, "s3")
+def test_aws_copies_syncs_moves_and_removes(gateway, source):
+    aws = runner(gateway, "/usr/bin/aws", "--endpoint-url", gateway.url, "s3")
     aws("cp", "--recursive", source, "s3://data/aws")
-    assert_copied(source, face.at(BUCKET, "aws"))
+    assert_copied(source, gateway.at(BUCKET, "aws"))
     with open(os.path.join(source, "empty"), "w") as f:
         f.write("no more")
     assert aws("sync", "--size-only", "--no-progress", source,
                "s3://data/aws").count("upload:") == 1
     aws("mv", "--recursive", "s3://data/aws", "s3://data/moved")
-    assert_copied(source, face.at(BUCKET, "moved"))
+    assert_copied(source, gateway.at(BUCKET, "moved"))
     aws("rm", "--recursive", "s3://data/moved")
-    assert_nothing_left(face, "aws", "moved")
+    assert_nothing_left(gateway, "aws", "moved")
 
 
-def test_rclone_copies_checks_syncs_and_purges(face, source):
-    rclone = runner(face, "rclone", "--retries=1", "--low-level-retries=1",
+def test_rclone_copies_checks_syncs_and_purges(gateway, source):
+    rclone = runner(gateway, "rclone", "--retries=1", "--low-level-retries=1",
                     "--s3-upload-cutoff=6M")
     rclone("copy", source, "face:data/rclone")
-    assert_copied(source, face.at(BUCKET, "rclone"))
+    assert_copied(source, gateway.at(BUCKET, "rclone"))
     checked = rclone("check", source, "face:data/rclone")
     assert "4 matching files" in checked and "could not be" not in checked
     os.utime(os.path.join(source, "large"), (1e9, 1e9))
     shutil.rmtree(os.path.join(source, "a"))
     assert "Updated modification time" in rclone("sync", "-v", source,
                                                  "face:data/rclone")
-    assert sorted(os.listdir(face.at(BUCKET, "rclone"))) == ["empty", "large"]
+    assert sorted(os.listdir(gateway.at(BUCKET,
+                                        "rclone"))) == ["empty", "large"]
     assert "2001-09-" in rclone("lsl", "face:data/rclone/large")
     rclone("purge", "face:data/rclone")
-    assert_nothing_left(face, "rclone")
+    assert_nothing_left(gateway, "rclone")
 
 
 @pytest.fixture
-def behind_tls(face, workdir):
+def behind_tls(gateway, workdir):
     """(URL, certificate) of a proxy: only by TLS does boto3 send trailers."""
     if not shutil.which("openssl"):
         pytest.skip("openssl is not installed")
@@ -101,17 +102,17 @@ def behind_tls(face, workdir):
          "-out", cert], check=True, capture_output=True)
     port = rgw.free_ports(1)[0]
     with subprocess.Popen(["/usr/bin/python3", "-c", TLS_FORWARDER, cert, key,
-                           str(port), face.address.rsplit(":", 1)[1]],
+                           str(port), gateway.address.rsplit(":", 1)[1]],
                           stdout=subprocess.PIPE) as proxy:
         proxy.stdout.readline()
         yield "https://127.0.0.1:%d" % port, cert
         proxy.kill()
 
 
-def test_a_current_boto3_sends_checksums_in_fields_and_trailers(face, source,
+def test_a_current_boto3_sends_checksums_in_fields_and_trailers(gateway, source,
                                                                 behind_tls):
-    with Client("boto3", env=face.env()) as client:
-        for name, (url, cert) in (("http", (face.url, None)),
+    with Client("boto3", env=gateway.env()) as client:
+        for name, (url, cert) in (("http", (gateway.url, None)),
                                   ("https", behind_tls)):
             forms, checksums = client.run("""
                 import base64, boto3, zlib
@@ -137,12 +138,12 @@ def test_a_current_boto3_sends_checksums_in_fields_and_trailers(face, source,
             """, url=url, cert=cert, source=source, files=list(SIZES), top=name)
             assert forms == ["x-amz-checksum-crc32" if cert else ""]
             assert checksums == ["FULL_OBJECT", "COMPOSITE", "FULL_OBJECT"]
-            assert_copied(source, face.at(BUCKET, name))
-            assert not os.path.exists(face.at(BUCKET, name, "whole"))
+            assert_copied(source, gateway.at(BUCKET, name))
+            assert not os.path.exists(gateway.at(BUCKET, name, "whole"))
 
 
-def test_pytorch_writes_a_checkpoint(face):
-    with Client("s3torch", env=face.env()) as client:
+def test_pytorch_writes_a_checkpoint(gateway):
+    with Client("s3torch", env=gateway.env()) as client:
         assert client.run("""
             import torch
             from s3torchconnector import S3Checkpoint, S3ClientConfig
@@ -153,12 +154,12 @@ def test_pytorch_writes_a_checkpoint(face):
             with checkpoint.writer("s3://data/run/1.pt") as writer:
                 torch.save(state, writer)
             result = torch.equal(torch.load(path)["weights"], state["weights"])
-        """, url=face.url, path=face.at(BUCKET, "run", "1.pt"))
-    assert_nothing_left(face)
+        """, url=gateway.url, path=gateway.at(BUCKET, "run", "1.pt"))
+    assert_nothing_left(gateway)
 
 
-def test_duckdb_copies_a_table_to_parquet(face):
-    with Client("duckdb", env=face.env()) as client:
+def test_duckdb_copies_a_table_to_parquet(gateway):
+    with Client("duckdb", env=gateway.env()) as client:
         assert client.run("""
             db.execute(f'''CREATE SECRET (TYPE s3,
                 KEY_ID '{user["access_key"]}',
@@ -169,27 +170,27 @@ def test_duckdb_copies_a_table_to_parquet(face):
                 (FORMAT parquet, PARTITION_BY p)''')
             result = [db.execute(f"SELECT sum(n) FROM '{top}/*/*.parquet'")
                       .fetchone()[0] for top in ("s3://data/table", path)]
-        """, user=face.root, address=face.address,
-            path=face.at(BUCKET, "table")) == [sum(range(100000))] * 2
+        """, user=gateway.root, address=gateway.address,
+            path=gateway.at(BUCKET, "table")) == [sum(range(100000))] * 2
 
 
-def test_a_bucket_behind_the_face_gets_no_parts(face, bucket, source):
+def test_a_bucket_behind_the_face_gets_no_parts(gateway, bucket, source):
     def stored():
         return [o["Key"] for o in bucket.s3.list_objects_v2(
             Bucket=bucket.name).get("Contents", [])]
 
     bucket.put("there/before", b"x")
-    face.cluster.mount_s3("/far/away", bucket.name, bucket.proxy.endpoint,
-                          "--writable", "--write-type", "cache_through")
+    gateway.cluster.mount_s3("/far/away", bucket.name, bucket.proxy.endpoint,
+                             "--writable", "--write-type", "cache_through")
     large = os.path.join(source, "large")
-    face.s3.upload_file(large, "far.away", "new/large")
+    gateway.s3.upload_file(large, "far.away", "new/large")
     assert stored() == ["new/large", "there/before"]
     with open(large, "rb") as f:
         assert f.read() == bucket.s3.get_object(
             Bucket=bucket.name, Key="new/large")["Body"].read()
-    face.s3.delete_objects(Bucket="far.away", Delete={
+    gateway.s3.delete_objects(Bucket="far.away", Delete={
         "Objects": [{"Key": k} for k in stored()]})
-    assert os.listdir(face.at("far", "away")) == []
-    face.cluster.fs("persist", "/far/away")
+    assert os.listdir(gateway.at("far", "away")) == []
+    gateway.cluster.fs("persist", "/far/away")
     assert stored() == []
-    face.cluster.fs("unmount", "/far/away")
+    gateway.cluster.fs("unmount", "/far/away")

@@ -48,7 +48,7 @@ def two(program):
     clients.skip_without("pyspark")
     if not shutil.which("java"):
         pytest.skip("no java (contrib/install-deps --test)")
-    with spread(program, 2, faces=("webhdfs", "s3")) as s:
+    with spread(program, 2, gateways=("webhdfs", "s3")) as s:
         yield s
 
 

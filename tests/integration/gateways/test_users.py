@@ -6,11 +6,10 @@ import pathlib
 import pwd
 import tempfile
 
-import pytest
-
 import acached
-from test_webhdfs_authentication import basic, who
+import pytest
 from webhdfs import WebHdfs
+from webhdfs_auth import basic, user_of
 
 
 @pytest.fixture(scope="module")
@@ -29,8 +28,8 @@ def users(c):
 def test_a_secret_is_printed_once(one):
     said = dict(line.split("=") for line in one.admin(
         "user add", "once").stdout.splitlines() if "=" in line)
-    assert who(one.ready["api.webhdfs"],
-               basic(said["access_key"], said["secret_key"])) == "once"
+    assert user_of(one.ready["api.webhdfs"],
+                   basic(said["access_key"], said["secret_key"])) == "once"
     for words in (["list"], ["list", "--json"], ["set", "once", "--uid", "9"]):
         assert said["secret_key"] not in one.admin("user", *words).stdout
     assert users(one)["once"]["access_key"] == said["access_key"]
@@ -62,7 +61,8 @@ def test_keys_come_from_a_file_and_belong_to_one_user(one, tmp_path):
     keys.write_text("[default]\r\naws_access_key_id = MINE\r\n"
                     "aws_secret_access_key = a/b+c=d:e f\r\n")
     assert "secret_key" not in one.add_user("own", "--keys", keys)
-    assert who(one.ready["api.webhdfs"], basic("MINE", "a/b+c=d:e f")) == "own"
+    assert user_of(one.ready["api.webhdfs"], basic("MINE",
+                                                   "a/b+c=d:e f")) == "own"
     for text, told in (
             (keys.read_text(), "another user has that access key"),
             ("access_key=K\nsecret_key=hidden1\n", "8 characters"),
@@ -117,8 +117,8 @@ def test_users_outlive_a_crash_and_a_backup_and_no_file_has_a_secret(clusters):
     c.kill_tree()
     c.start(*options, mountpoint=False)
     for u in (before, after):
-        assert who(c.ready["api.webhdfs"],
-                   basic(u["name"], u["secret_key"])) == u["name"]
+        assert user_of(c.ready["api.webhdfs"],
+                       basic(u["name"], u["secret_key"])) == u["name"]
     c.admin("fsck")
     dump = c.admin("journal dump").stdout
     assert '"name":"after"' in dump and after["access_key"] not in dump
@@ -135,5 +135,5 @@ def test_users_outlive_a_crash_and_a_backup_and_no_file_has_a_secret(clusters):
                            "--restore", os.path.join(c.dir, "backup")
                            ).wait_ready()
     assert list(users(restored)) == ["before"]
-    assert who(ready["api.webhdfs"],
-               basic("before", before["secret_key"])) == "before"
+    assert user_of(ready["api.webhdfs"],
+                   basic("before", before["secret_key"])) == "before"

@@ -1,222 +1,24 @@
-"""The web face: its JSON against what a cluster is known to have and against
-doc/web-ui.md, who may do what, and its pages in w3m and in Chromium."""
+"""The JSON API of the web UI, compared with the cluster's known state and with
+the manual, and the rights that each request needs."""
 
-import base64
 import concurrent.futures
-import fnmatch
-import html
-import http.client
-import http.server
 import json
 import os
 import re
-import shutil
 import signal
-import subprocess
-import tempfile
-import threading
-import urllib.parse
 
 import pytest
-
-import acached
-import browser
-import data
 import quorum
+import web_ui
 from acached import wait_for
+from fileio import get, put
 from rgw import SECRET_KEY
-
-# Names, and how a page shows them.
-HOSTILE = {
-    b"<img src=x onerror=\"document.title='ran'\">": None,
-    b"\"'><script>document.title='ran'<": None,
-    b"a  b+c&amp;d=%41#?{path}": None,
-    b"line\nbreak\x1b[31m": "line\\012break\\033[31m",
-    "evil\u202egnp.exe".encode(): "evil\\342\\200\\256gnp.exe",
-    b"latin\xe4\xff": "latin\\344\\377",
-    "\ufffdff looks replaced".encode(): None,
-    "gr\u00fc\u00df".encode(): None,
-}
-SHOWN = {name: shown or name.decode() for name, shown in HOSTILE.items()}
-PAGE = b"<!DOCTYPE html><script>document.title='ran'</script>"
-
-
-class Web:
-    """A client of the face; `c` is the cluster."""
-
-    def __init__(self, c, address, authorization=None):
-        self.c = c
-        self.address = address
-        self.authorization = authorization
-
-    def of(self, name, secret=None):
-        pair = "%s:%s" % (name, secret or self.c.secrets[name])
-        return Web(self.c, self.address,
-                   "Basic " + base64.b64encode(pair.encode()).decode())
-
-    def send(self, *request, **query):
-        """On a loaded machine a process may miss its 2 s: then once more."""
-        def answered():
-            answer = self.send_once(*request, **query)
-            return answer if answer.status != 503 else None
-        return wait_for("the master answers", answered, 40, every=0.1)
-
-    def send_once(self, method, url, body=None, headers=(), **query):
-        headers = dict(headers)
-        if self.authorization:
-            headers["Authorization"] = self.authorization
-        if query:
-            url += "?" + urllib.parse.urlencode(query)
-        c = http.client.HTTPConnection(self.address, timeout=60)
-        try:
-            c.request(method, url, body, headers)
-            answer = c.getresponse()
-            answer.body = answer.read()
-            return answer
-        finally:
-            c.close()
-
-    def page(self, url, status=200, **query):
-        answer = self.send("GET", url, **query)
-        assert answer.status == status, answer.body
-        return answer.body.decode()
-
-    def checked(self, section, answer, status):
-        """Every answer of every test is held against the manual."""
-        assert answer.status == status, answer.body
-        assert answer.headers["Content-Type"] == "application/json"
-        doc = json.loads(answer.body)
-        assert not undocumented(section if status == 200 else "error", doc)
-        return doc
-
-    def get(self, name, status=200, **query):
-        return self.checked(name, self.send("GET", "/api/v1/" + name, **query),
-                            status)
-
-    def post(self, name, status=200, headers=(), **members):
-        return self.checked("changes", self.send(
-            "POST", "/api/v1/" + name, json.dumps(members),
-            {"Content-Type": "application/json", **dict(headers)}), status)
-
-    def entry(self, path):
-        return self.get("files", path=path)["entry"]
-
-    def when(self, name, what, condition, **query):
-        def look():
-            doc = self.get(name, **query)
-            return doc if condition(doc) else None
-        return wait_for(what, look, 40, every=0.1)
-
-    def cluster_when(self, what, condition):
-        return self.when("cluster", what, condition)
-
-    def process(self, name, **query):
-        return self.when("processes", name + " answers",
-                         lambda d: not d["missing"], process=name, **query)
-
-
-def documented(section):
-    """The fields in the tables below a heading of doc/web-ui.md."""
-    with open(os.path.join(acached.TOP, "doc", "web-ui.md")) as f:
-        text = f.read().split("\n### %s\n" % section)[1].split("\n#")[0]
-    cells = [line.split("|")[-2 if section == "changes" else 1]
-             for line in text.splitlines() if line.startswith("|")]
-    names = set(re.findall(r"`([^`]+)`", " ".join(cells)))
-    if section == "cluster":
-        names |= documented("jobs")
-    if section == "files":
-        names |= {"%s.%s" % (to, n) for to in ("entry", "entries")
-                  for n in documented("entry")}
-    if section == "changes":
-        names |= {n for n in documented("entry") if n.startswith("rules.")}
-    return names
-
-
-def fields(value, at=""):
-    """The names of all that has no members."""
-    if isinstance(value, dict) and value:
-        return {f for k, v in value.items()
-                for f in fields(v, at + "." + k if at else k)}
-    if isinstance(value, list) and value:
-        return {f for v in value for f in fields(v, at)}
-    return {at}
-
-
-def undocumented(section, doc):
-    names = documented(section)
-    return sorted(f for f in fields(doc) if not any(
-        fnmatch.fnmatchcase(f, n) or n.startswith(f + ".") for n in names))
-
-
-def fill_storage(top):
-    for name, size in (("data/a.bin", 300000), ("data/b.bin", 9000001),
-                       ("pins/p", 5000), ("form/f", 10), ("slow/s", 64 << 20),
-                       ("hot/h", 1000), ("odd/page.html", 0)):
-        os.makedirs(os.path.dirname(os.path.join(top, name)), exist_ok=True)
-        data.fill(os.path.join(top, name), size, 3)
-    with open(os.path.join(top, "odd/page.html"), "wb") as f:
-        f.write(PAGE)
-    os.mkdir(os.path.join(top, "many"))
-    for i in range(25):
-        open(os.path.join(top, "many", "%02d" % i), "w").close()
-    for name in HOSTILE:
-        with open(os.path.join(top.encode(), b"odd", name), "wb") as f:
-            f.write(name)
+from web_ui import Web, links, slow_job, token_of
 
 
 @pytest.fixture(scope="module")
 def web(program):
-    """By the cluster's key: a master, a worker and a mountpoint in one command,
-    a second worker, and a directory at /s."""
-    top = tempfile.mkdtemp(prefix="ac-")
-    c = acached.Cluster(os.path.join(top, "c"), program)
-    try:
-        fill_storage(c.storage)
-        c.key = os.path.join(c.dir, "key")
-        acached.write_key(c.key)
-        c.start("-o", "writable", "--set", "api.web=0",
-                "--set", "master.listen=127.0.0.1:0",
-                "--set", "worker.listen=127.0.0.1:0",
-                "--set", "worker.capacity=256M",
-                "--set", "api.price-transfer=0.09")
-        c.master = c.ready["master"]
-        c.second = c.worker_node("w2", "--set", "worker.capacity=512M")
-        c.wait_workers(2)
-        c.fs("mount", "--writable", "/s", "file://" + c.storage)
-        c.secrets = {
-            name: c.add_user(name, "--uid", uid, "--rights",
-                             rights)["secret_key"]
-            for name, uid, rights in (("ada", 0, "read,admin"),
-                                      ("rita", 4001, "read,write"),
-                                      ("otto", 4002, "read,admin"),
-                                      ("will", 4003, "write"))}
-        with open(c.key) as f:
-            yield Web(c, c.ready["api.web"], "Bearer " + f.read())
-    finally:
-        c.destroy()
-        shutil.rmtree(top, ignore_errors=True)
-
-
-def read(path):
-    with open(path, "rb") as f:
-        return f.read()
-
-
-def write(path, content):
-    with open(path, "wb") as f:
-        f.write(content)
-
-
-def links(page):
-    return [html.unescape(u) for u in re.findall(r'href="([^"]*)"', page)]
-
-
-def token_of(web):
-    return re.search(r'name="token" value="(\w+)"', web.page("/files"))[1]
-
-
-def slow_job(c):
-    return c.fs_json("load", "--submit", "--bandwidth", "64K", "/s/slow")["id"]
+    yield from web_ui.serve(program)
 
 
 # ---- the JSON ----
@@ -281,17 +83,17 @@ def test_the_open_of_an_empty_file_is_no_miss(web):
                    for m in web.c.admin_json("metrics", "-t",
                                              "worker").values())
     before = misses()
-    assert read(web.c.at("s/many/00")) == b""
+    assert get(web.c.at("s/many/00")) == b""
     assert misses() == before
 
 
 def test_opens_show_as_hits_and_as_hot(web):
     def enough(doc):
-        assert len(read(web.c.at("s/hot/h"))) == 1000
+        assert len(get(web.c.at("s/hot/h"))) == 1000
         hits = doc["total"]["opens"] - doc["total"]["misses"]
         return (hits >= 3 and doc["recent"] and not doc["missing"] and
                 "/s/hot/h" in [b["path"] for b in doc["busiest"]])
-    read(web.c.at("s/hot/h"))
+    get(web.c.at("s/hot/h"))
     web.c.fs("load", "/s/hot")  # a read does not cache what is so new
     total = web.cluster_when("the file is hot", enough)["total"]
     assert total["misses"] >= 1
@@ -353,14 +155,14 @@ def test_what_is_pinned_is_freed_only_by_force(web):
 def test_what_only_the_cache_has_is_persisted(web):
     os.mkdir(web.c.at("s/kept"))
     web.c.fs("setWriteType", "/s/kept", "MUST_CACHE")
-    write(web.c.at("s/kept/k"), b"k" * 777)
+    put(web.c.at("s/kept/k"), b"k" * 777)
     assert web.entry("/s/kept/k")["persistence"] == "NOT_PERSISTED"
     assert web.entry("/s/kept")["unpersisted_bytes"] == 777
     wait_for("it is done", lambda: web.post("persist", path="/s/kept")["done"],
              40)
-    assert read(os.path.join(web.c.storage, "kept/k")) == b"k" * 777
+    assert get(os.path.join(web.c.storage, "kept/k")) == b"k" * 777
     assert web.entry("/s/kept/k")["persistence"] == "PERSISTED"
-    write(web.c.at("nowhere"), b"n")
+    put(web.c.at("nowhere"), b"n")
     assert "no mount" in web.post("persist", 409, path="/nowhere")["error"]
 
 
@@ -465,7 +267,7 @@ def test_each_of_three_masters_is_shown_and_one_that_is_gone_is_named(clusters):
     c = clusters()
     masters = quorum.Masters(c).start_all()
     node = c.worker_node("w", "--set", "api.web=0")
-    web = Web(c, node.ready["api.web"], "Bearer " + read(c.key).decode())
+    web = Web(c, node.ready["api.web"], "Bearer " + get(c.key).decode())
     web.cluster_when("all answer", lambda d: not d["missing"] and sorted(
         m["role"] for m in d["masters"]) == ["follower", "follower", "leader"])
     for node in masters.nodes.values():
@@ -510,7 +312,7 @@ def test_names_that_a_user_cannot_list_are_shown_nowhere(web):
     paths = []
     for name, mode in (("closed", 0o700), ("unlisted", 0o711)):
         os.makedirs(web.c.at(name, "secret"))
-        write(web.c.at(name, "secret/plan"), b"plan")
+        put(web.c.at(name, "secret/plan"), b"plan")
         os.chmod(web.c.at(name), mode)
         web.post("load", path="/%s/secret" % name)
         paths.append("/%s/secret/plan" % name)
@@ -520,7 +322,7 @@ def test_names_that_a_user_cannot_list_are_shown_nowhere(web):
 
     def are_hot(doc):
         for path in paths:
-            assert read(web.c.mountpoint + path) == b"plan"
+            assert get(web.c.mountpoint + path) == b"plan"
         return (set(paths) <= {b["path"] for b in doc["busiest"]} and
                 "secret-mount" in json.dumps(doc["mounts"]))
     web.cluster_when("both are hot", are_hot)
@@ -562,173 +364,3 @@ def test_another_site_changes_nothing(web):
         policy = ada.send("GET", url).headers["Content-Security-Policy"]
         assert "default-src 'none'" in policy
         assert "frame-ancestors 'none'" in policy
-
-
-# ---- pages ----
-
-def test_the_link_of_any_name_leads_to_its_bytes(web):
-    got = []
-    for url in links(web.page("/files", path="/s/odd")):
-        if url.startswith("/files?path=/s/odd/"):
-            [download] = [u for u in links(web.page(url)) if "/download" in u]
-            answer = web.send("GET", download)
-            assert answer.headers["Content-Type"] == "application/octet-stream"
-            assert "attachment;" in answer.headers["Content-Disposition"]
-            assert "sandbox" in answer.headers["Content-Security-Policy"]
-            got.append(answer.body)
-    assert sorted(got) == sorted([*HOSTILE, PAGE])
-    for entry in web.get("files", path="/s/odd")["entries"]:
-        assert web.post("unpin", path=entry["path"])["path"] == entry["path"]
-
-
-@pytest.mark.skipif(not shutil.which("w3m"), reason="no w3m")
-def test_w3m_shows_all_pages(web, workdir):
-    def dump(url):
-        return subprocess.run(
-            ["w3m", "-dump", "-no-proxy", "-cols", "200", "-O", "UTF-8",
-             "http://ada:%s@%s%s" % (urllib.parse.quote(
-                 web.c.secrets["ada"], safe=""), web.address, url)],
-            env={"HOME": workdir, "PATH": os.environ["PATH"]}, check=True,
-            stdin=subprocess.DEVNULL, capture_output=True, timeout=60,
-        ).stdout.decode().replace("\u00a0", " ")
-    wait_for("the cluster", lambda: re.search(
-        r"\nHit ratio .*\nCached .* of 768\.00 MB(?s:.*)"
-        r"\nworker:2 .* of 512\.00 MB", dump("/")), 40)
-    listing = dump("/files?path=/s/odd")
-    assert "\x1b" not in listing and "\u202e" not in listing
-    for shown in SHOWN.values():
-        assert " ".join(shown.split()) in listing
-    wait_for("the worker", lambda: re.search(
-        r"worker\.capacity +512M +--set", dump(
-            "/processes?process=worker:2")), 40)
-
-
-@pytest.fixture(scope="module")
-def started_browser(web):
-    if browser.missing():
-        pytest.skip("no " + browser.missing())
-    b = browser.Browser(os.path.join(web.c.dir, "browser"))
-    try:
-        b.home = "http://" + web.address
-        b.open("http://ada:%s@%s/files" % (
-            urllib.parse.quote(web.c.secrets["ada"], safe=""), web.address))
-        b.open(b.home + "/files")
-        b.requests()
-        b.complaints()
-        yield b
-    finally:
-        b.close()
-
-
-@pytest.fixture
-def chromium(started_browser):
-    """Signed in as ada; no page may complain, or ask anybody but us."""
-    b = started_browser
-    yield b
-    b.open("about:blank")
-    assert [c for c in b.complaints() if "status of 503" not in c] == []
-    asked = {urllib.parse.urlsplit(u) for u in b.requests()}
-    assert {"http://" + u.netloc for u in asked
-            if u.scheme not in ("data", "chrome", "about")} == {b.home}
-
-
-def visit(b, url, selector):
-    """Until the page has that: it may lack what was not told in time."""
-    wait_for(selector, lambda: b.open(b.home + url) or b.texts(selector), 60)
-
-
-@pytest.mark.slow
-def test_chromium_shows_all_pages_on_any_screen(chromium):
-    colours = set()
-    for url, heading in (("/?still", "Cluster"), ("/processes", "master"),
-                         ("/files?path=/s/odd", "Files / s / odd")):
-        visit(chromium, url, "table")
-        assert chromium.texts("h1") == [heading]
-        for width, dark in ((360, True), (1280, False)):
-            chromium.screen(width, dark)
-            assert chromium.value(
-                "document.documentElement.scrollWidth") <= width
-            colours.add(chromium.value(
-                "getComputedStyle(document.body).backgroundColor"))
-    assert len(colours) == 2
-
-
-@pytest.mark.slow
-def test_a_hostile_name_is_text_and_a_download_is_not_run(web, chromium):
-    chromium.open(chromium.home + "/files?path=/s/odd")
-    assert sorted(chromium.texts("td a")) == sorted([*SHOWN.values(),
-                                                     "page.html"])
-    assert chromium.texts("script, img") == []
-    chromium.click("td a[href*=script]")
-    wait_for("its page", lambda: "<script>" in chromium.value("document.title"),
-             30)
-    assert chromium.texts("script, img") == []
-
-    chromium.open(chromium.home + "/files?path=/s/odd/page.html")
-    chromium.click("a[href^='/download']")
-    saved = os.path.join(chromium.downloads, "page.html")
-    wait_for("it is saved",
-             lambda: os.path.exists(saved) and read(saved) == PAGE, 30)
-    assert chromium.value("document.title").startswith("/s/odd/page.html")
-
-
-@pytest.mark.slow
-def test_forms_work_in_chromium(web, chromium):
-    def press(label, notice):
-        chromium.click("input[value='%s']" % label)
-        wait_for(notice, lambda: notice in "".join(chromium.texts(".note")), 30)
-    path = b"/s/odd/latin\xe4\xff"
-    chromium.open(chromium.home + "/files?path=" + urllib.parse.quote(path))
-    press("Pin", "Pinned")
-    assert "pin" in web.entry(path)["rules"]
-    press("Unpin", "Unpinned")
-    assert web.entry(path)["rules"] == {}
-
-    visit(chromium, "/files?path=/s/form", "summary")
-    chromium.click("summary")
-    press("Drop all that is cached below", "Freed")
-
-    job = slow_job(web.c)
-    visit(chromium, "/?still", "#jobs form")
-    chromium.click("form[action$='id=%d'] [type=submit]" % job)
-    wait_for("it is cancelled", lambda: web.get("jobs", id=job)["jobs"][0][
-        "state"] == "cancelled", 30)
-
-    visit(chromium, "/processes?process=api", "select")
-    chromium.value("document.querySelector('select').value = 'warn'")
-    press("Set level", "The level is set")
-    assert web.process("api")["levels"] == {"all": "warn"}
-
-
-@pytest.mark.slow
-def test_a_page_of_another_site_can_neither_frame_nor_post(web,
-                                                           started_browser):
-    b = started_browser
-    page = ("<iframe src='HOME/files'></iframe>"
-            "<form method=post action='HOME/do/pin?path=/s/form'>"
-            "<input type=submit></form>").replace("HOME", b.home).encode()
-
-    class Elsewhere(http.server.BaseHTTPRequestHandler):
-        def do_GET(self):
-            self.send_response(200)
-            self.send_header("Content-Type", "text/html")
-            self.end_headers()
-            self.wfile.write(page)
-
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Elsewhere) as server:
-        threading.Thread(target=server.serve_forever, args=(0.05,),
-                         daemon=True).start()
-        try:
-            b.open("http://127.0.0.1:%d/" % server.server_port)
-            wait_for("the frame is refused",
-                     lambda: "frame-ancestors" in "".join(
-                b.complaints()), 30)
-            b.click("input")
-            wait_for("the form is refused",
-                     lambda: b.texts("h1") == ["Not allowed"], 30)
-        finally:
-            server.shutdown()
-            b.open("about:blank")
-            b.requests()
-            b.complaints()
-    assert web.entry("/s/form")["rules"] == {}

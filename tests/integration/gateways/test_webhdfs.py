@@ -1,5 +1,6 @@
-"""The face of WebHDFS where it has no like in HDFS (test_webhdfs_matches_hdfs.py has
-the rest): names, links, mounts, the mountpoint beside it; and fsspec."""
+"""WebHDFS behaviour that has no counterpart in HDFS: names, links, mounts,
+coherence with a mountpoint, and fsspec.  test_webhdfs_matches_hdfs.py covers
+the rest."""
 
 import concurrent.futures
 import os
@@ -23,10 +24,10 @@ TRUE, FALSE = {"boolean": True}, {"boolean": False}
 def started(program):
     cluster = acached.Cluster(tempfile.mkdtemp(prefix="ac-"), program)
     try:
-        face = webhdfs.start(cluster, "--set", "block.size=1M", "-o", "acl")
+        gateway = webhdfs.start(cluster, "--set", "block.size=1M", "-o", "acl")
         cluster.add_user("bob", "--uid", "5001", "--rights", "read,write")
         cluster.add_user("guest", "--rights", "read")
-        yield cluster, face
+        yield cluster, gateway
     finally:
         cluster.remove()
 

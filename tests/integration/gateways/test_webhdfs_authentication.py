@@ -8,35 +8,17 @@ import shutil
 import tempfile
 import types
 
-import pytest
-
 import acached
 import clients
 import hadoop
+import pytest
 import quorum
 import webhdfs
 from acached import wait_for
 from rgw import free_ports
 from storages import HADOOP_JARS
 from webhdfs import WebHdfs, request
-
-
-def basic(name, secret):
-    return {"Authorization": "Basic " + base64.b64encode(
-        ("%s:%s" % (name, secret)).encode()).decode()}
-
-
-def ask(address, op, fields=None, path="/", **more):
-    return request(webhdfs.METHODS.get(op, "GET"),
-                   WebHdfs(address, None).url(op, path, **more), None, fields)
-
-
-def who(address, fields=None, **more):
-    """The name that the face takes the request for, or (status, exception)."""
-    answer = ask(address, "GETHOMEDIRECTORY", fields, **more)
-    if answer.status != 200:
-        return answer.status, answer.exception
-    return answer.json["Path"].removeprefix("/user/")
+from webhdfs_auth import ask, basic, user_of
 
 
 def token_of(address, fields=None, **more):
@@ -84,8 +66,8 @@ def two(program):
 
 
 def test_a_bare_name_counts_in_simple_mode_only(two):
-    assert who(two.simple, **named("alice")) == "alice"
-    assert who(two.secret, **named("alice")) == UNKNOWN
+    assert user_of(two.simple, **named("alice")) == "alice"
+    assert user_of(two.secret, **named("alice")) == UNKNOWN
     for address in (two.simple, two.secret):
         answer = ask(address, "LISTSTATUS")
         assert answer.status == 401
@@ -97,46 +79,48 @@ def test_an_unknown_name_is_told_the_mend_and_is_known_at_once_after_it(two):
     assert (answer.status, answer.exception) == DENIED
     assert "acached admin user add carol" in answer.message
     two.cluster.add_user("carol")
-    assert who(two.simple, **named("carol")) == "carol"
+    assert user_of(two.simple, **named("carol")) == "carol"
 
 
 def test_a_secret_goes_with_the_name_or_the_access_key(two):
     dave = two.cluster.add_user("dave")
     for word in ("dave", dave["access_key"]):
-        assert who(two.secret, basic(word, dave["secret_key"])) == "dave"
+        assert user_of(two.secret, basic(word, dave["secret_key"])) == "dave"
     for fields in (basic("dave", dave["secret_key"][:-1]), basic("dave", ""),
                    basic("alice", dave["secret_key"]), basic("", ""),
                    {"Authorization": "Basic !"}):
         # A name that would be believed is no way around a wrong secret.
-        assert who(two.simple, fields, **named("dave")) == UNKNOWN
+        assert user_of(two.simple, fields, **named("dave")) == UNKNOWN
 
 
 def test_only_an_admin_acts_for_others(two):
-    assert who(two.secret, two.keys["hue"], doas="bob") == "bob"
-    assert who(two.simple, doAs="bob", **named("hue")) == "bob"
-    assert who(two.secret, two.keys["hue"], doas="nobody-at-all") == DENIED
-    assert who(two.secret, two.keys["alice"], doas="alice") == "alice"
+    assert user_of(two.secret, two.keys["hue"], doas="bob") == "bob"
+    assert user_of(two.simple, doAs="bob", **named("hue")) == "bob"
+    assert user_of(two.secret, two.keys["hue"], doas="nobody-at-all") == DENIED
+    assert user_of(two.secret, two.keys["alice"], doas="alice") == "alice"
     answer = ask(two.secret, "LISTSTATUS", two.keys["alice"], doas="hue")
     assert (answer.status, answer.exception) == DENIED
     assert answer.message.startswith(
         "User: alice is not allowed to impersonate hue")
     token = token_of(two.secret, two.keys["hue"])
-    assert who(two.secret, delegation=token, doas="bob") == DENIED
+    assert user_of(two.secret, delegation=token, doas="bob") == DENIED
     token = token_of(two.secret, two.keys["hue"], doas="bob")
-    assert who(two.secret, delegation=token) == "bob"
+    assert user_of(two.secret, delegation=token) == "bob"
 
 
 def test_the_cookie_stands_for_the_login_that_earned_it(two):
     by_name = cookie_of(request("OPTIONS", WebHdfs(two.simple, "bob").url(
         "GETFILESTATUS", "/")))
-    assert who(two.simple, by_name) == "bob"
-    assert who(two.secret, by_name) == UNKNOWN
+    assert user_of(two.simple, by_name) == "bob"
+    assert user_of(two.secret, by_name) == UNKNOWN
     by_secret = cookie_of(ask(two.secret, "LISTSTATUS", two.keys["bob"]))
-    assert who(two.simple, by_secret) == who(two.secret, by_secret) == "bob"
-    assert who(two.secret, {"Cookie": "a=b; " + by_secret["Cookie"]}) == "bob"
+    assert user_of(two.simple, by_secret) == user_of(two.secret,
+                                                     by_secret) == "bob"
+    assert user_of(two.secret,
+                   {"Cookie": "a=b; " + by_secret["Cookie"]}) == "bob"
     for old, new in (("bob", "hue"), ("&e=", "&e=9"), ("&s=", "&s=A"),
                      ("&s=", "&"), ("u=bob", "u=")):
-        assert who(two.secret, {"Cookie": by_secret["Cookie"].replace(
+        assert user_of(two.secret, {"Cookie": by_secret["Cookie"].replace(
             old, new)}) == UNKNOWN
 
 
@@ -182,11 +166,12 @@ def test_a_token_got_by_a_bare_name_counts_only_where_that_does(two):
     for token in (token_of(two.simple, **named("bob")),
                   token_of(two.simple, cookie),
                   token_of(two.simple, doas="bob", **named("hue"))):
-        assert who(two.secret, delegation=token) == INVALID
-        assert who(two.simple, delegation=token) == "bob"
+        assert user_of(two.secret, delegation=token) == INVALID
+        assert user_of(two.simple, delegation=token) == "bob"
     cookie = cookie_of(ask(two.simple, "LISTSTATUS", two.keys["bob"]))
     for fields in (two.keys["bob"], cookie):
-        assert who(two.secret, delegation=token_of(two.simple, fields)) == "bob"
+        assert user_of(two.secret, delegation=token_of(two.simple,
+                                                       fields)) == "bob"
 
 
 def test_a_page_of_another_site_needs_a_token(two):
@@ -194,19 +179,20 @@ def test_a_page_of_another_site_needs_a_token(two):
     for page in ({"Origin": "http://elsewhere.invalid"}, {"Origin": "null"},
                  {"Sec-Fetch-Site": "cross-site"},
                  {"Sec-Fetch-Site": "same-site"}):
-        assert who(two.simple, page, **named("bob")) == DENIED
-        assert who(two.secret, page | two.keys["bob"]) == DENIED
-        assert who(two.secret, page, delegation=token) == "bob"
-    assert who(two.simple, {"Sec-Fetch-Site": "none"}, **named("bob")) == "bob"
+        assert user_of(two.simple, page, **named("bob")) == DENIED
+        assert user_of(two.secret, page | two.keys["bob"]) == DENIED
+        assert user_of(two.secret, page, delegation=token) == "bob"
+    assert user_of(two.simple, {"Sec-Fetch-Site": "none"},
+                   **named("bob")) == "bob"
 
 
 def test_on_loopback_no_bare_name_counts_under_a_foreign_domain(two):
     for host in ("other.invalid:1", "127.0.0.1.invalid", "localhost.invalid"):
-        assert who(two.simple, {"Host": host}, **named("bob")) == DENIED
-        assert who(two.simple, {"Host": host} | two.keys["bob"]) == "bob"
+        assert user_of(two.simple, {"Host": host}, **named("bob")) == DENIED
+        assert user_of(two.simple, {"Host": host} | two.keys["bob"]) == "bob"
     for host in ("localhost:1", "a.localhost", "[::1]:1", "127.0.0.2:1",
                  "node1:1", os.uname().nodename):
-        assert who(two.simple, {"Host": host}, **named("bob")) == "bob"
+        assert user_of(two.simple, {"Host": host}, **named("bob")) == "bob"
 
 
 def test_the_audit_log_names_who_acts_for_another(two):
@@ -228,8 +214,8 @@ def test_the_audit_log_names_who_acts_for_another(two):
 def test_a_token_is_renewed_by_its_renewer_and_ends_everywhere(two):
     token = token_of(two.secret, two.keys["alice"], renewer="yarn/rm@REALM")
     other = token_of(two.secret, two.keys["alice"])
-    assert who(two.simple, delegation=token) == "alice"
-    assert who(two.secret, {"X-Hadoop-Delegation-Token": token}) == "alice"
+    assert user_of(two.simple, delegation=token) == "alice"
+    assert user_of(two.secret, {"X-Hadoop-Delegation-Token": token}) == "alice"
     url = ask(two.secret, "CREATE", path="/all/t", delegation=token).fields[
         "Location"]
 
@@ -240,20 +226,20 @@ def test_a_token_is_renewed_by_its_renewer_and_ends_everywhere(two):
     assert change("RENEW", "yarn").json["long"] > 0
     assert change("CANCEL", "bob").exception == DENIED[1]
     assert change("CANCEL", "alice").status == 200
-    assert who(two.secret, delegation=token) == INVALID
+    assert user_of(two.secret, delegation=token) == INVALID
     wait_for("the other process refuses it",
-             lambda: who(two.simple, delegation=token) == INVALID)
+             lambda: user_of(two.simple, delegation=token) == INVALID)
     assert request("PUT", url, b"late").exception == INVALID[1]
     assert change("RENEW", "yarn").exception == INVALID[1]
-    assert who(two.simple, delegation=other) == "alice"
+    assert user_of(two.simple, delegation=other) == "alice"
 
 
 def test_a_token_that_was_changed_or_cut_is_refused(two):
     token = token_of(two.secret, two.keys["bob"])
     raw = base64.urlsafe_b64decode(token + "==")
     for wrong in (raw.replace(b"bob", b"hue"), raw[:20], b"\xff", b"\0\0\0\0"):
-        assert who(two.simple, delegation=base64.urlsafe_b64encode(wrong),
-                   **named("bob")) == INVALID
+        assert user_of(two.simple, delegation=base64.urlsafe_b64encode(wrong),
+                       **named("bob")) == INVALID
     assert ask(two.secret, "GETDELEGATIONTOKEN", delegation=token).status == 403
     assert ask(two.secret, "RENEWDELEGATIONTOKEN", delegation=token,
                token=token).status == 403
@@ -273,8 +259,8 @@ def test_new_keys_or_removal_end_all_that_a_user_was_given(two, verb):
     WebHdfs(two.simple, verb).put("/all/" + verb, b"")
 
     def seen():
-        return [who(two.secret, keys), who(two.secret, cookie),
-                who(two.simple, delegation=token),
+        return [user_of(two.secret, keys), user_of(two.secret, cookie),
+                user_of(two.simple, delegation=token),
                 ask(two.simple, "APPEND", path="/all/" + verb,
                     delegation=passed).status]
     assert seen() == [verb, verb, verb, 307]
@@ -285,7 +271,7 @@ def test_new_keys_or_removal_end_all_that_a_user_was_given(two, verb):
     fresh = token_of(two.simple, **named(verb))
     wait_for("all are refused",
              lambda: seen() == [UNKNOWN, UNKNOWN, INVALID, 403])
-    assert who(two.simple, delegation=fresh) == verb
+    assert user_of(two.simple, delegation=fresh) == verb
 
 
 def test_changed_rights_and_groups_come_to_hold(two):
@@ -320,14 +306,15 @@ def test_tokens_outlive_the_leader_and_expire_by_its_clock(clusters):
     assert ask(brief, "CANCELDELEGATIONTOKEN", token=cancelled,
                **named("alice")).status == 200
     masters[masters.leader()].kill()
-    assert who(brief, delegation=kept) == "alice"
-    assert who(lasting, delegation=cancelled) == INVALID
-    wait_for("it expires", lambda: who(lasting, delegation=short) == INVALID)
+    assert user_of(brief, delegation=kept) == "alice"
+    assert user_of(lasting, delegation=cancelled) == INVALID
+    wait_for("it expires",
+             lambda: user_of(lasting, delegation=short) == INVALID)
     assert token_of(lasting, **named("alice")) != kept
     for node in masters.nodes.values():
         if node.started in c.started:
             node.kill()
-    assert who(lasting, **named("alice")) == "alice"
+    assert user_of(lasting, **named("alice")) == "alice"
 
 
 @pytest.mark.parametrize("settings, told", [
@@ -401,10 +388,10 @@ def realm(program):
         fs = webhdfs.start(c, "--set", "api.webhdfs-auth=kerberos", "--set",
                            "api.webhdfs-keytab=%s" % r.keytab("HTTP"))
         r.cluster = c
-        r.face = fs.address.replace("127.0.0.1", "localhost")
+        r.gateway = fs.address.replace("127.0.0.1", "localhost")
         r.alice = basic("alice", c.add_user("alice")["secret_key"])
         r.log_in("hdfs/localhost")
-        assert r.curl(WebHdfs(r.face, None).url(
+        assert r.curl(WebHdfs(r.gateway, None).url(
             "MKDIRS", "/all", permission="777"), "-X", "PUT")[0] == 200
         yield r
     finally:
@@ -419,7 +406,7 @@ def java():
 
 
 def test_a_principal_is_the_user_of_its_first_name(realm):
-    url = WebHdfs(realm.face, "hdfs").url("GETHOMEDIRECTORY", "/")
+    url = WebHdfs(realm.gateway, "hdfs").url("GETHOMEDIRECTORY", "/")
     answer = request("GET", url)
     assert answer.status == 401
     assert answer.fields["WWW-Authenticate"] == "Negotiate"
@@ -429,8 +416,8 @@ def test_a_principal_is_the_user_of_its_first_name(realm):
     assert "WWW-Authenticate: Negotiate " in fields
     cookie = fields.partition("Set-Cookie: ")[2].partition(";")[0]
     assert "t=kerberos" in cookie
-    assert who(realm.face, {"Cookie": cookie}) == "alice"
-    assert who(realm.face, realm.alice) == "alice"
+    assert user_of(realm.gateway, {"Cookie": cookie}) == "alice"
+    assert user_of(realm.gateway, realm.alice) == "alice"
     realm.log_in("bob")
     status, _, body = realm.curl(url)
     assert status == 403 and "acached admin user add bob" in body
@@ -438,14 +425,14 @@ def test_a_principal_is_the_user_of_its_first_name(realm):
 
 def test_what_is_no_fresh_ticket_is_refused(realm):
     for wrong in ("!", "AAAA", "YIIC" * 500):
-        assert who(realm.face, {"Authorization": "Negotiate " + wrong}) == \
-            UNKNOWN
+        assert user_of(realm.gateway,
+                       {"Authorization": "Negotiate " + wrong}) == UNKNOWN
     realm.log_in("alice")
-    realm.curl(WebHdfs(realm.face, None).url("GETHOMEDIRECTORY", "/"),
+    realm.curl(WebHdfs(realm.gateway, None).url("GETHOMEDIRECTORY", "/"),
                "-v", "--stderr", "told")
     used = (realm.dir / "told").read_text().partition(
         "> Authorization: ")[2].splitlines()[0]
-    assert who(realm.face, {"Authorization": used}) == UNKNOWN
+    assert user_of(realm.gateway, {"Authorization": used}) == UNKNOWN
 
 
 def test_a_namesake_of_a_trusted_realm_is_refused(realm):
@@ -464,7 +451,7 @@ def test_a_namesake_of_a_trusted_realm_is_refused(realm):
     realm.insist("the other KDC", lambda: realm.run(
         "kinit", "-kt", "other.keytab", "alice@OTHER"))
     status, _, body = realm.curl(
-        WebHdfs(realm.face, None).url("GETHOMEDIRECTORY", "/"))
+        WebHdfs(realm.gateway, None).url("GETHOMEDIRECTORY", "/"))
     assert status == 401 and "alice@OTHER is not of the realm" in body
 
 
@@ -479,15 +466,15 @@ def test_a_keytab_without_the_service_ends_the_start(realm, clusters):
 
 @pytest.mark.slow
 def test_hadoop_logs_in_by_kerberos_and_works_by_tokens(realm, java):
-    uri = "webhdfs://" + realm.face
+    uri = "webhdfs://" + realm.gateway
     (realm.dir / "f").write_text("by a ticket")
     realm.log_in("alice")
     realm.client("fs.FsShell", "-put", "f", uri + "/all/f")
-    assert ask(realm.face, "GETFILESTATUS", realm.alice, "/all/f").json[
+    assert ask(realm.gateway, "GETFILESTATUS", realm.alice, "/all/f").json[
         "FileStatus"]["owner"] == "alice"
 
     fetch = "hdfs.tools.DelegationTokenFetcher"
-    realm.client(fetch, "--webservice", "http://" + realm.face, "--renewer",
+    realm.client(fetch, "--webservice", "http://" + realm.gateway, "--renewer",
                  "alice", "token")
     realm.run("kdestroy")
     realm.env["HADOOP_TOKEN_FILE_LOCATION"] = str(realm.dir / "token")
@@ -510,8 +497,8 @@ def test_the_client_of_httpfs_logs_in_by_kerberos(realm, java):
     realm.log_in("alice")
     realm.client("fs.FsShell", "-Dfs.webhdfs.impl=org.apache.hadoop.fs.http."
                  "client.HttpFSFileSystem", "-put", "-d", "g",
-                 "webhdfs://%s/all/g" % realm.face)
-    assert ask(realm.face, "GETFILESTATUS", realm.alice, "/all/g").json[
+                 "webhdfs://%s/all/g" % realm.gateway)
+    assert ask(realm.gateway, "GETFILESTATUS", realm.alice, "/all/g").json[
         "FileStatus"]["owner"] == "alice"
 
 

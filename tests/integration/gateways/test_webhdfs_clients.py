@@ -59,10 +59,10 @@ def said(function, *arguments):
 def fs(program):
     cluster = acached.Cluster(tempfile.mkdtemp(prefix="ac-"), program)
     try:
-        face = webhdfs.start(cluster, "--set", "block.size=1M")
+        gateway = webhdfs.start(cluster, "--set", "block.size=1M")
         cluster.add_user("bob", "--rights", "read,write")
-        face.cluster = cluster
-        yield face
+        gateway.cluster = cluster
+        yield gateway
     finally:
         cluster.remove()
 

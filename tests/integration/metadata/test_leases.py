@@ -10,17 +10,13 @@ import time
 
 import acached
 import pytest
+from fuse_counters import wait_sessions
 from quorum import Masters
 
 
 def read(path):
     with open(path, "rb") as f:
         return f.read()
-
-
-def wait_sessions(cluster, n, seconds=10):
-    acached.wait_for("%d sessions" % n, lambda: cluster.report()["numbers"][
-        "lease_sessions"] == n, seconds)
 
 
 @pytest.fixture

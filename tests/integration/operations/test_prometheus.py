@@ -15,7 +15,7 @@ import pytest
 import yaml
 
 import acached
-import s3face
+import s3_gateway
 from rgw import free_ports
 from process import die_with_parent
 
@@ -235,7 +235,7 @@ def queries():
 def test_a_real_cluster_fills_the_dashboard_and_a_dead_worker_alerts(
         cluster, workdir):
     roles = ("master", "worker", "fuse", "api")
-    face = s3face.Face(cluster, *[word for role in roles for word in (
+    gateway = s3_gateway.Gateway(cluster, *[word for role in roles for word in (
         "--set", role + ".http=127.0.0.1:0")])
     cluster.key = os.path.join(cluster.state, "cluster.key")
     cluster.master = cluster.ready["master"]
@@ -252,10 +252,10 @@ def test_a_real_cluster_fills_the_dashboard_and_a_dead_worker_alerts(
         with open(os.path.join(cluster.storage, "cold-" + name), "wb") as f:
             f.write(b"c" * 5000)
         cluster.fs("syncMetadata", "/data")
-        with open(face.at("data", "cold-" + name), "rb") as f:
+        with open(gateway.at("data", "cold-" + name), "rb") as f:
             assert f.read() == b"c" * 5000
-        face.s3.put_object(Bucket="data", Key=name, Body=b"w" * 5000)
-        assert face.s3.get_object(
+        gateway.s3.put_object(Bucket="data", Key=name, Body=b"w" * 5000)
+        assert gateway.s3.get_object(
             Bucket="data", Key=name)["Body"].read() == b"w" * 5000
         empty.difference_update([q for q in empty if prometheus.has_data(q)])
         return not empty

@@ -7,12 +7,11 @@ import signal
 import subprocess
 import time
 
-import pytest
-
 import acached
+import pytest
 from acached import s3_options
 from rgw import free_ports
-from test_credentials import Key
+from s3_keys import Key
 
 
 @pytest.fixture

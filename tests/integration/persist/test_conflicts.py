@@ -1,13 +1,14 @@
 """Another writer changes the storage while acached writes the same name."""
 
 import ctypes
-import errno
 import os
 import signal
 
 import pytest
 import released
 from acached import s3_options, wait_for
+from fileio import errno_of, get, put
+from shared_storage import SharedBucket, SharedDirectory, files_in
 
 MIB = 1 << 20
 NOREPLACE = 1
@@ -17,91 +18,6 @@ libc = ctypes.CDLL(None, use_errno=True)
 def rename_noreplace(old, new):
     if libc.renameat2(-100, old.encode(), -100, new.encode(), NOREPLACE):
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-
-
-def put(path, data, mode="wb"):
-    with open(path, mode) as f:
-        f.write(data)
-
-
-def get(path):
-    with open(path, "rb") as f:
-        return f.read()
-
-
-def errno_of(call, *args):
-    with pytest.raises(OSError) as e:
-        call(*args)
-    return errno.errorcode[e.value.errno]
-
-
-def without_ids(files):
-    return {name.split(".conflict-")[0] + ".conflict-ID"
-            if ".conflict-" in name else name: data
-            for name, data in files.items()}
-
-
-def files_in(top):
-    return without_ids({n: get(os.path.join(top, n)) for n in os.listdir(top)})
-
-
-class Shared:
-    """A writable mount /m, whose storage another writer uses too."""
-
-    def __init__(self, cluster, write_type, *storage):
-        self.cluster = cluster
-        cluster.start("-o", "writable", "--set", "worker.capacity=16M")
-        cluster.fs("mount", "--writable", "--write-type", write_type, "/m",
-                   *storage)
-
-    def at(self, *parts):
-        return self.cluster.at("m", *parts)
-
-    def expect(self, files):
-        """The storage and the mountpoint both have exactly these."""
-        self.cluster.fs("persist", "/m")
-        assert self.stored() == files
-        wait_for("the mountpoint shows %s" % files,
-                 lambda: without_ids(dict.fromkeys(os.listdir(self.at())))
-                 .keys() == files.keys())
-        assert files_in(self.at()) == files
-
-
-class Directory(Shared):
-    def __init__(self, cluster, write_type):
-        os.makedirs(cluster.storage)
-        super().__init__(cluster, write_type, "file://" + cluster.storage)
-
-    def theirs(self, name, data):
-        put(os.path.join(self.cluster.dir, "new"), data)
-        os.rename(os.path.join(self.cluster.dir, "new"),
-                  os.path.join(self.cluster.storage, name))
-
-    def stored(self):
-        return files_in(self.cluster.storage)
-
-
-class S3(Shared):
-    def __init__(self, cluster, write_type, bucket):
-        self.bucket = bucket
-        super().__init__(cluster, write_type, bucket.uri,
-                         *s3_options(bucket.proxy.endpoint))
-
-    def stored(self):
-        s3, name = self.bucket.s3, self.bucket.name
-        return without_ids({
-            o["Key"]: s3.get_object(Bucket=name, Key=o["Key"])["Body"].read()
-            for o in s3.list_objects_v2(Bucket=name).get("Contents", [])})
-
-    def race(self, name, call, *args):
-        """The other writer makes `name`, which still counts as free by our
-        last listing.  Returns the errno of the call, or None."""
-        os.listdir(self.at())
-        self.bucket.put(name, b"theirs")
-        try:
-            return call(*args)
-        except OSError as e:
-            return errno.errorcode[e.errno]
 
 
 def write_around_theirs(m, name, flags, sync=False):
@@ -116,7 +32,7 @@ def write_around_theirs(m, name, flags, sync=False):
 
 
 def test_a_late_conflict_keeps_both_versions_and_is_reported(clusters):
-    m = Directory(clusters(), "async_through")
+    m = SharedDirectory(clusters(), "async_through")
     for name in ("appended", "edited", "overwritten"):
         put(m.at(name), b"first ")
     m.cluster.fs("persist", "/m")
@@ -146,7 +62,7 @@ def test_a_late_conflict_keeps_both_versions_and_is_reported(clusters):
 
 @pytest.mark.parametrize("write_type", ["cache_through", "through"])
 def test_a_writer_that_waits_gets_the_error(clusters, write_type):
-    m = Directory(clusters(), write_type)
+    m = SharedDirectory(clusters(), write_type)
     put(m.at("log"), b"first ")
     assert errno_of(write_around_theirs, m, "log", os.O_APPEND) == "ESTALE"
     assert errno_of(write_around_theirs, m, "lock",
@@ -157,7 +73,7 @@ def test_a_writer_that_waits_gets_the_error(clusters, write_type):
 
 
 def test_a_file_larger_than_the_cache_is_conditional_too(clusters):
-    m = Directory(clusters(), "through")
+    m = SharedDirectory(clusters(), "through")
     fd = os.open(m.at("big"), os.O_WRONLY | os.O_CREAT | os.O_EXCL)
     for _ in range(24):
         os.write(fd, b"o" * MIB)
@@ -171,7 +87,7 @@ def test_a_file_larger_than_the_cache_is_conditional_too(clusters):
 
 
 def test_a_conflict_below_a_renamed_directory(clusters, bucket):
-    m = S3(clusters(), "async_through", bucket)
+    m = SharedBucket(clusters(), "async_through", bucket)
     os.mkdir(m.at("d"))
     put(m.at("d", "log"), b"first ")
     m.cluster.fs("persist", "/m")
@@ -186,7 +102,7 @@ def test_a_conflict_below_a_renamed_directory(clusters, bucket):
 
 
 def test_our_own_changes_are_no_conflict(clusters, bucket):
-    m = S3(clusters(), "async_through", bucket)
+    m = SharedBucket(clusters(), "async_through", bucket)
     os.mkdir(m.at("d"))
     put(m.at("d", "a"), b"1", "xb")
     m.cluster.fs("persist", "/m")
@@ -201,7 +117,7 @@ def test_our_own_changes_are_no_conflict(clusters, bucket):
 
 
 def test_an_upload_whose_answer_was_lost_is_no_conflict(clusters, bucket):
-    m = S3(clusters(), "async_through", bucket)
+    m = SharedBucket(clusters(), "async_through", bucket)
     bucket.proxy.inject({"fault": "stall", "kind": "put", "count": 1})
     put(m.at("log"), b"1", "xb")
     wait_for("the upload is held", bucket.proxy.held, 30)
@@ -220,7 +136,7 @@ def test_an_upload_that_was_given_up_is_told_from_theirs(cluster, bucket):
     cluster.fs("mount", "--writable", "/m", bucket.uri,
                *s3_options(bucket.proxy.endpoint))
     top = cluster.fuse_node("fuse", "-o", "writable").at("m")
-    m = S3.__new__(S3)
+    m = SharedBucket.__new__(SharedBucket)
     m.bucket = bucket
     bucket.proxy.inject({"fault": "stall", "kind": "put", "count": 2})
     for name in ("landed", "taken"):
@@ -240,7 +156,7 @@ def test_an_upload_that_was_given_up_is_told_from_theirs(cluster, bucket):
 
 
 def test_a_rename_or_link_that_waits_gets_eexist(clusters, bucket):
-    m = S3(clusters(), "cache_through", bucket)
+    m = SharedBucket(clusters(), "cache_through", bucket)
     put(m.at("tmp"), b"ours")
     assert m.race("v1", rename_noreplace, m.at("tmp"), m.at("v1")) == "EEXIST"
     assert (get(m.at("tmp")), get(m.at("v1"))) == (b"ours", b"theirs")
@@ -256,7 +172,7 @@ def test_a_rename_or_link_that_does_not_wait_is_set_aside(clusters, bucket):
         os.link(old, new)
         os.unlink(old)
 
-    m = S3(clusters(), "async_through", bucket)
+    m = SharedBucket(clusters(), "async_through", bucket)
     for name in ("a", "b", "c"):
         put(m.at(name), name.encode())
     m.cluster.fs("persist", "/m")
@@ -268,7 +184,7 @@ def test_a_rename_or_link_that_does_not_wait_is_set_aside(clusters, bucket):
 
 
 def test_removing_our_lock_file_leaves_theirs(clusters, bucket):
-    m = S3(clusters(), "async_through", bucket)
+    m = SharedBucket(clusters(), "async_through", bucket)
     bucket.proxy.inject({"fault": "stall", "kind": "put", "count": 1})
     put(m.at("lock"), b"ours", "xb")
     wait_for("the upload is held", bucket.proxy.held, 30)

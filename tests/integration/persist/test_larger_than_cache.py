@@ -11,9 +11,9 @@ import threading
 
 import boto3.s3.transfer
 import pytest
-import s3face
+import s3_gateway
 from acached import wait_for
-from test_posix import MIB, errno_of, get, noise, put
+from fileio import MIB, errno_of, get, noise, put
 
 CACHE = "worker.capacity=16M"
 BODY = noise(40 * MIB + 12345)
@@ -311,17 +311,20 @@ def test_other_write_types_and_other_orders_still_have_to_fit(cluster, site):
 
 
 def test_the_s3_gateway_takes_an_object_larger_than_the_cache(cluster):
-    face = s3face.Face(cluster, "--set", CACHE, "--set", "block.size=4M")
-    cluster.fs("setWriteType", "/" + s3face.BUCKET, "through")
-    face.s3.put_object(Bucket=s3face.BUCKET, Key="d/f", Body=BODY)
+    gateway = s3_gateway.Gateway(cluster, "--set", CACHE, "--set",
+                                 "block.size=4M")
+    cluster.fs("setWriteType", "/" + s3_gateway.BUCKET, "through")
+    gateway.s3.put_object(Bucket=s3_gateway.BUCKET, Key="d/f", Body=BODY)
     same = get(os.path.join(cluster.storage, "d/f")) == BODY == \
-        face.s3.get_object(Bucket=s3face.BUCKET, Key="d/f")["Body"].read()
+        gateway.s3.get_object(Bucket=s3_gateway.BUCKET,
+                              Key="d/f")["Body"].read()
     assert same
     assert not hidden(cluster.storage)
 
-    face.s3.upload_fileobj(io.BytesIO(BODY), s3face.BUCKET, "d/parts",
-                           Config=boto3.s3.transfer.TransferConfig(
-                               multipart_chunksize=5 * MIB, max_concurrency=2))
+    gateway.s3.upload_fileobj(
+        io.BytesIO(BODY), s3_gateway.BUCKET, "d/parts",
+        Config=boto3.s3.transfer.TransferConfig(multipart_chunksize=5 * MIB,
+                                                max_concurrency=2))
     same = get(os.path.join(cluster.storage, "d/parts")) == BODY
     assert same
     wait_for("the parts are gone", lambda: not hidden(cluster.storage), 60)

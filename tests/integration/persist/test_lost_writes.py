@@ -10,9 +10,10 @@ import struct
 import threading
 
 import pytest
-import s3face
+import s3_gateway
 from acached import wait_for
-from test_conflicts import S3, Directory, get, put
+from fileio import get, put
+from shared_storage import SharedBucket, SharedDirectory
 
 MIB = 1 << 20
 LARGE = b"n" * (24 * MIB)
@@ -46,7 +47,7 @@ def close_until_held(m, pool, kind, key):
 @pytest.mark.parametrize("names", ["f", "fg"])
 def test_close_fails_if_the_spilled_upload_is_gone(
         clusters, bucket, pool, names):
-    m = S3(clusters(), "through", bucket)
+    m = SharedBucket(clusters(), "through", bucket)
     put(m.at("f"), b"old")
     for name in names[1:]:
         os.link(m.at("f"), m.at(name))
@@ -63,7 +64,7 @@ def test_close_fails_if_the_spilled_upload_is_gone(
 @pytest.mark.long
 @pytest.mark.timeout(300)
 def test_a_spill_whose_move_got_no_answer_is_no_failure(clusters, bucket, pool):
-    m = S3(clusters(), "through", bucket)
+    m = SharedBucket(clusters(), "through", bucket)
     put(m.at("f"), b"old")
     closed = close_until_held(m, pool, "delete", ".spill")
     worker = m.cluster.child("worker")
@@ -77,7 +78,7 @@ def test_a_spill_whose_move_got_no_answer_is_no_failure(clusters, bucket, pool):
 
 
 def test_theirs_of_our_length_is_kept_after_a_lost_answer(clusters):
-    m = Directory(clusters(), "async_through")
+    m = SharedDirectory(clusters(), "async_through")
     for name in "ab":
         put(m.at(name), b"first ")
     m.cluster.fs("persist", "/m")
@@ -103,22 +104,22 @@ def test_theirs_of_our_length_is_kept_after_a_lost_answer(clusters):
 
 
 def test_a_delete_with_if_match_keeps_another_writers_file(cluster):
-    face = s3face.Face(cluster)
-    etags = {key: face.s3.put_object(Bucket=s3face.BUCKET, Key=key,
-                                     Body=b"ours")["ETag"] for key in "ab"}
+    gateway = s3_gateway.Gateway(cluster)
+    etags = {key: gateway.s3.put_object(Bucket=s3_gateway.BUCKET, Key=key,
+                                        Body=b"ours")["ETag"] for key in "ab"}
     cluster.fs("persist", "/")
     put(os.path.join(cluster.storage, "a"), b"mine")
 
     def if_match(request, **_):
         request.headers["If-Match"] = etags[request.url[-1]]
 
-    face.s3.meta.events.register("before-sign.s3.DeleteObject", if_match)
+    gateway.s3.meta.events.register("before-sign.s3.DeleteObject", if_match)
     for key in "ab":
-        face.s3.delete_object(Bucket=s3face.BUCKET, Key=key)
+        gateway.s3.delete_object(Bucket=s3_gateway.BUCKET, Key=key)
     cluster.fs("persist", "/")
     assert {"a", "b"} & set(os.listdir(cluster.storage)) == {"a"}
     wait_for("their file is shown", lambda: cluster.fs(
-        "cat", "/%s/a" % s3face.BUCKET, check=False).stdout == "mine", 30)
+        "cat", "/%s/a" % s3_gateway.BUCKET, check=False).stdout == "mine", 30)
 
 
 class Relay:

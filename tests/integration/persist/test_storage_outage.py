@@ -6,7 +6,7 @@ import subprocess
 
 import botocore.exceptions
 import pytest
-import s3face
+import s3_gateway
 from acached import s3_options, wait_for
 
 FAULTS = {
@@ -123,17 +123,17 @@ def test_a_renamed_directory_is_loaded_while_it_is_copied(cluster, bucket):
 
 def test_gateway_and_commands_write_while_the_bucket_is_down(cluster, bucket):
     bucket.put("run/config", b"c")
-    face = s3face.Face(cluster)
+    gateway = s3_gateway.Gateway(cluster)
     cluster.fs("mount", "--writable", "/models", bucket.uri, "--option",
                "s3.attempts=1", *s3_options(bucket.proxy.endpoint))
     local = os.path.join(cluster.dir, "local")
     with open(local, "wb") as f:
         f.write(b"2")
     bucket.proxy.inject(FAULTS["answers-503"])
-    face.s3.put_object(Bucket="models", Key="run/new/put", Body=b"1")
+    gateway.s3.put_object(Bucket="models", Key="run/new/put", Body=b"1")
     cluster.fs("copyFromLocal", local, "/models/run/copied")
     cluster.fs("mv", "/models/run/copied", "/models/run/moved")
-    for call in (face.s3.get_object, face.s3.delete_object):
+    for call in (gateway.s3.get_object, gateway.s3.delete_object):
         with pytest.raises(botocore.exceptions.ClientError) as refused:
             call(Bucket="models", Key="run/config")
         status = refused.value.response["ResponseMetadata"]["HTTPStatusCode"]

@@ -8,9 +8,8 @@ import signal
 import subprocess
 
 import pytest
-
 from acached import s3_options, wait_for
-from test_disk_faults import FaultFs
+from fault_fs import FaultFs
 
 MIB = 1 << 20
 DATA = random.Random(1).randbytes(MIB)

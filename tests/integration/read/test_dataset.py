@@ -10,13 +10,11 @@ import subprocess
 import time
 import types
 
-import pytest
-
 import acached
 import data
 import pages
-from test_mountpoint import asked, metrics, settle, upcalls
-from test_leases import wait_sessions
+import pytest
+from fuse_counters import cost_of, metrics, requests, settle, wait_sessions
 
 HTTP = ("--set", "fuse.http=127.0.0.1:0", "--set", "worker.http=127.0.0.1:0")
 MS_RDONLY, MS_REMOUNT = 1, 32
@@ -67,7 +65,7 @@ def test_up_calls_of_a_c_reader(cluster, workdir, profile, warm):
         assert (got["operations"], got["wrong"]) == (n, 0)
 
     for kinds in (("read", *warm), warm):
-        cost = asked(cluster, epoch)
+        cost = cost_of(cluster, epoch)
         assert {k: round(v / n, 1) for k, v in cost.items()
                 if v > 5} == dict.fromkeys(kinds, 1)
 
@@ -105,7 +103,7 @@ def test_a_dataset_keeps_what_it_has_shown(cluster, bucket):
 
     check()
     forget(cluster)
-    assert asked(cluster, check)["lookup"] >= len(shown)
+    assert cost_of(cluster, check)["lookup"] >= len(shown)
     kill_fuse(cluster)
     forget(cluster)
     check()
@@ -154,7 +152,7 @@ def test_reads_count_as_opens(serve):
     served.read_all()
     assert 0 < opens("fuse", "miss") <= opens("worker", "miss")
     acached.wait_for("grants", all_are_granted, 30)
-    assert upcalls(cluster)["open"] < 10
+    assert requests(cluster)["open"] < 10
 
 
 def test_reads_move_a_list_on(cluster, workdir):
@@ -231,7 +229,7 @@ def test_a_warm_tree_asks_no_master(cluster):
     files = find()
     assert len(files) == 20000
     acached.wait_for("a walk without listings", lambda: not any(
-        "readdir" in kind for kind in asked(cluster, find)))
+        "readdir" in kind for kind in cost_of(cluster, find)))
     before, began = calls(), time.monotonic()
     for path in files[:3000]:
         os.stat(path)
@@ -251,7 +249,7 @@ def test_a_second_walk_needs_no_listings(cluster, bucket):
         assert sum(len(f) for _, _, f in os.walk(cluster.mountpoint)) == 40
 
     walk()
-    assert asked(cluster, walk).get("readdirplus", 0) < 10
+    assert cost_of(cluster, walk).get("readdirplus", 0) < 10
 
 
 def test_a_warm_open_asks_no_worker(cluster, workdir):

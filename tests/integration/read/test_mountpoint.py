@@ -13,10 +13,10 @@ import threading
 import time
 import urllib.request
 
-import pytest
-
 import acached
 import data
+import pytest
+from fuse_counters import cost_of, glob_one, metrics, requests, settle
 from process import die_with_parent
 
 
@@ -34,38 +34,6 @@ def local(cluster, tree):
     return start
 
 
-def settle(top):
-    """Files are cached once their ctime is 2 s old."""
-    newest = max(os.stat(os.path.join(w, n)).st_ctime
-                 for w, _, names in os.walk(top) for n in names)
-    time.sleep(max(0, newest + 2.1 - time.time()))
-
-
-def metrics(cluster, role="fuse"):
-    """{"name{labels}": value} of a role."""
-    with open(glob_one(cluster.state, role, "address")) as f:
-        at = dict(line.strip().split("=", 1) for line in f if "=" in line)
-    with urllib.request.urlopen("http://%s/metrics" % at[role + ".http"],
-                                timeout=30) as r:
-        lines = r.read().decode().splitlines()
-    return {k: float(v) for k, v in
-            (line.rsplit(" ", 1) for line in lines
-             if not line.startswith("#"))}
-
-
-def glob_one(state, role, name):
-    found = [os.path.join(w, name) for w, _, names in
-             os.walk(os.path.join(state, role)) if name in names]
-    assert len(found) == 1, found
-    return found[0]
-
-
-def upcalls(cluster):
-    now = metrics(cluster)
-    return {m.group(1): int(v) for k, v in now.items() for m in
-            [re.match(r'acached_fuse_upcalls_total{kind="(\w+)"}', k)] if m}
-
-
 def read_like_c(top, names):
     """open, read until 0, close; returns the bytes read."""
     size = 0
@@ -79,14 +47,6 @@ def read_like_c(top, names):
     return size
 
 
-def asked(cluster, what):
-    """What `what()` cost, by kind; kinds that it did not need are left out."""
-    before = upcalls(cluster)
-    what()
-    after = upcalls(cluster)
-    return {k: v - before[k] for k, v in after.items() if v != before[k]}
-
-
 def test_up_calls_a_file_costs(cluster, local):
     top, names = local("--set", "fuse.attr-ttl=60s")
     size = sum(os.path.getsize(os.path.join(top, n)) for n in names)
@@ -97,12 +57,12 @@ def test_up_calls_a_file_costs(cluster, local):
     def epoch():
         assert read_like_c(cluster.mountpoint, names) == size
 
-    cold = asked(cluster, epoch)
+    cold = cost_of(cluster, epoch)
     assert cold.pop("read") <= len(filled) + 4  # the largest needs more
     assert cold.pop("open") == len(names)
     assert cold.pop("release") <= len(names)
     assert not cold, "a listed file costs nothing else: %s" % cold
-    warm = asked(cluster, epoch)
+    warm = cost_of(cluster, epoch)
     assert warm.pop("open") == len(names)
     assert warm.pop("release") <= len(names)
     assert not warm, "a warm file is read from the page cache: %s" % warm
@@ -138,10 +98,10 @@ def test_a_listing_costs_few_requests(cluster, workdir, tree):
                              capture_output=True, text=True).stdout
         assert out.count("many-") == 3000
 
-    cost = asked(cluster, ls)
+    cost = cost_of(cluster, ls)
     assert sum(cost.values()) < 400, cost
     assert "lookup" not in cost, "attributes come with the names: %s" % cost
-    assert "getxattr" not in asked(cluster, ls), "refused once and for all"
+    assert "getxattr" not in cost_of(cluster, ls), "refused once and for all"
 
 
 def test_small_reads_at_random_fetch_little(cluster, bucket, workdir):
@@ -189,13 +149,13 @@ def test_large_files_are_read_in_large_pieces(cluster, workdir, tree):
             os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
             assert f.read() == want
 
-    cold = asked(cluster, read_uncached)
+    cold = cost_of(cluster, read_uncached)
     assert 0 < cold["read"] <= 64, "32 MiB: %s" % cold
     acached.wait_for("its descriptor is granted", lambda: (
         os.close(os.open(path, os.O_RDONLY)),
         metrics(cluster)['acached_opens_total{mode="local"}'])[1])
     before = metrics(cluster)['acached_read_bytes_total{source="local"}']
-    warm = asked(cluster, read_uncached)
+    warm = cost_of(cluster, read_uncached)
     assert 0 < warm["read"] <= 64, "32 MiB: %s" % warm
     assert metrics(cluster)['acached_read_bytes_total{source="local"}'] >= \
         before + len(want)
@@ -396,7 +356,7 @@ def test_only_signals_that_end_programs_end_a_wait(serve, signals, prepare,
     for name in signals:
         p.send_signal(getattr(signal, name))
     acached.wait_for("the kernel tells of it",
-                     lambda: upcalls(served.cluster).get("interrupt"))
+                     lambda: requests(served.cluster).get("interrupt"))
     if ended:
         assert p.wait(10) == errno.EINTR
     served.proxy.clear()

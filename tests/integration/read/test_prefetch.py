@@ -13,7 +13,7 @@ import pytest
 
 import acached
 import data
-from conftest import Served
+from served import Served
 from process import die_with_parent
 
 EPOCH = os.path.join(acached.TOP, "tests", "lib", "epoch.py")

@@ -9,15 +9,14 @@ import subprocess
 import tempfile
 import urllib.parse
 
-import pytest
-
 import acached
-import test_s3_driver
-from azure_fakes import CLIENT, SECRET, TENANT, Hierarchy, Issuer
+import pytest
+from azure_fakes import CLIENT, Hierarchy, Issuer, SECRET, TENANT
+from exposure import exposed_texts
+from odd_keys import walk
 from storages import Mount
-from storages.azure import ACCOUNT, KEY, Azure, sas
-from test_odd_keys import walk
-from test_secrets import everything
+from storages.azure import ACCOUNT, Azure, KEY, sas
+from ufs_read import ERR_CHANGED, S3Driver, quote
 
 pytestmark = pytest.mark.slow
 NAME, BODY = "a b+\u00e4%41", b"0123456789" * 1000
@@ -51,7 +50,7 @@ def issuer():
         yield made
 
 
-class Driver(test_s3_driver.Driver):
+class Driver(S3Driver):
     """Of its settings those in capitals are its whole environment."""
 
     def __init__(self, top, uri, settings):
@@ -66,7 +65,7 @@ class Driver(test_s3_driver.Driver):
                       for e in answers.entries.get(0, []))
 
     def errno(self, path):
-        return -self.run("stat\t" + test_s3_driver.quote(path)).results[0]
+        return -self.run("stat\t" + quote(path)).results[0]
 
     def content(self, path):
         entry = self.stat(path)
@@ -188,7 +187,7 @@ def test_a_cluster_renews_tokens_and_shows_none(azurite, driver, issuer,
     issuer.earlier = None
     assert cluster.fs("cat", "/workload/later").stdout == "2"
     secrets = [SECRET[:6], issuer.assertion, *issuer.issued]
-    assert not [where for where, said in everything(cluster)
+    assert not [where for where, said in exposed_texts(cluster)
                 if any(secret.encode() in said for secret in secrets)]
 
 
@@ -225,7 +224,7 @@ def test_blobs_of_all_kinds_are_read_as_stored(azurite, driver):
     assert [d.content(name) for name in d.names()] == [b"", packed, bytes(1024)]
     old = d.stat("log").version
     azurite.call("PUT", "storage/kinds/log", "comp=appendblock", b"more")
-    assert d.read("log", old, 0, 4)[0] == test_s3_driver.ERR_CHANGED
+    assert d.read("log", old, 0, 4)[0] == ERR_CHANGED
     new = d.stat("log").version
     assert [d.read("log", new, at, 9)[1] for at in (2, 9)] == [b"re", b""]
     azurite.call("PUT", "storage/kinds/packed", "comp=tier",

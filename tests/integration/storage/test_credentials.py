@@ -5,12 +5,12 @@ import json
 import os
 import re
 
-import pytest
-
 import acached
 import iam
+import pytest
 import rgw as ceph
-from test_s3_driver import Driver, names, sentence
+from s3_keys import Key
+from ufs_read import S3Driver, list_error, names
 
 ROLE = "arn:aws:iam::1:role/reader"
 
@@ -25,23 +25,6 @@ def write(path, text):
 def profile(path, name, key, secret):
     return write(path, "[%s]\naws_access_key_id=%s\n"
                  "aws_secret_access_key=%s\n" % (name, key, secret))
-
-
-class Key:
-    """A pair of keys of the owner of all buckets."""
-
-    def __init__(self, server, name):
-        self.server = server
-        self.id = "ROTATED" + name.upper() + "0" * 8
-        self.secret = "secret-of-%s-0123456789" % name
-        server.run("radosgw-admin", "-n", "client.rgw", "key", "create",
-                   "--uid=test", "--key-type=s3", "--access-key=" + self.id,
-                   "--secret-key=" + self.secret)
-
-    def remove(self):
-        self.server.run("radosgw-admin", "-n", "client.rgw", "key", "rm",
-                        "--uid=test", "--key-type=s3",
-                        "--access-key=" + self.id)
 
 
 @pytest.fixture
@@ -108,7 +91,7 @@ def test_each_place_that_may_have_keys(bucket, workdir, issuer):
     asked = [0, 0, 1, 1, 1, 1, 1, 1, 0]
     for (options, env), n in zip(places, asked):
         issuer.asked = issuer.refused = 0
-        d = Driver(bucket, workdir, *options, env=env)
+        d = S3Driver(bucket, workdir, *options, env=env)
         a = d.list()
         assert a.results[0] == 0, (options, a.rest)
         assert names(a) == ["k"]
@@ -117,20 +100,20 @@ def test_each_place_that_may_have_keys(bucket, workdir, issuer):
 
 def test_what_gives_no_keys_is_said_without_them(bucket, workdir, issuer):
     token = write(os.path.join(workdir, "token"), "another")
-    d = Driver(bucket, workdir, "aws.roleArn=" + ROLE,
-               "aws.identityTokenFile=" + token,
-               "aws.stsEndpoint=" + issuer.url)
-    text = sentence(d)
+    d = S3Driver(bucket, workdir, "aws.roleArn=" + ROLE,
+                 "aws.identityTokenFile=" + token,
+                 "aws.stsEndpoint=" + issuer.url)
+    text = list_error(d)
     assert "no keys from %s: 403 InvalidIdentityToken" % issuer.url in text
     assert "another" not in text
     write(token, issuer.token)
     issuer.down = True
     d.options.append("s3.attempts=2")
-    assert "no keys from %s: 500 (2 attempts)" % issuer.url in sentence(d)
-    d = Driver(bucket, workdir, "aws.profile=gone")
+    assert "no keys from %s: 500 (2 attempts)" % issuer.url in list_error(d)
+    d = S3Driver(bucket, workdir, "aws.profile=gone")
     assert "profile gone is neither in" in d.list().refused
-    d = Driver(bucket, workdir, "s3.endpoint=" + bucket.proxy.endpoint,
-               "alluxio.underfs.s3.endpoint=http://127.0.0.1:1")
+    d = S3Driver(bucket, workdir, "s3.endpoint=" + bucket.proxy.endpoint,
+                 "alluxio.underfs.s3.endpoint=http://127.0.0.1:1")
     assert "mean the same" in d.list().refused
 
 
@@ -150,9 +133,9 @@ def test_who_asks_pays_if_the_bucket_says_so(rgw, bucket, workdir):
             Bucket=bucket.name, RequestPaymentConfiguration={
                 "Payer": "Requester"})
         guest = ["aws.accessKeyId=GUEST", "aws.secretKey=guest-secret"]
-        refused = Driver(bucket, workdir, *guest).list()
+        refused = S3Driver(bucket, workdir, *guest).list()
         assert refused.results[0] == -13, refused.rest
-        d = Driver(bucket, workdir, *guest, "s3.requester-pays=true")
+        d = S3Driver(bucket, workdir, *guest, "s3.requester-pays=true")
         assert names(d.list()) == ["k"]
         assert d.read("k", d.stat("k").version, 0, 1)[1] == b"x"
     finally:

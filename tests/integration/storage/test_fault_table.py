@@ -2,113 +2,14 @@
 once: each row has an object of its own.  When the fault is over, all is well.
 """
 
-import base64
 import concurrent.futures
-import errno
-import json
 import os
-import random
-import time
-
-import pytest
 
 import acached
 import doctable
-import rgw as ceph
+import pytest
 import s3proxy
-
-SIZE = 100000
-LARGE = 6 << 20  # more than is fetched at once
-SLACK_S = 6  # other rows, other tests
-EIO_KEPT_S = 0.25
-
-
-def crc32c(data):
-    """As S3 tells it: base64 of the big-endian number."""
-    table = []
-    for i in range(256):
-        for _ in range(8):
-            i = i >> 1 ^ (0x82F63B78 if i & 1 else 0)
-        table.append(i)
-    crc = 0xFFFFFFFF
-    for byte in data:
-        crc = table[(crc ^ byte) & 0xFF] ^ crc >> 8
-    return base64.b64encode((crc ^ 0xFFFFFFFF).to_bytes(4, "big")).decode()
-
-
-class Row:
-    def __init__(self, number, cells):
-        self.what = cells["fault"]
-        self.injected = json.loads(doctable.code(cells["injected"])[0])
-        self.options = doctable.code(cells["options"])
-        self.sees = cells["what the program sees"]
-        self.least_s, self.most_s = map(
-            float, cells["after"].split()[0].split("–"))
-        self.requests = cells["requests"]
-        self.kind = self.injected.get("kind", "get")
-        self.dir = "%s/row-%02d-x" % (self.kind, number)
-        self.key = self.dir + "/o"
-        self.body = random.Random(number).randbytes(
-            LARGE if "after" in self.injected else SIZE)
-        # What cannot be told by the key has a proxy of its own.
-        self.alone = self.kind in ("any", "list")
-
-    def fault(self):
-        fault = dict(self.injected)
-        headers = fault.get("headers", {})
-        fault["headers"] = {n: crc32c(self.body) if v == "CRC32C" else v
-                            for n, v in headers.items()}
-        if not self.alone:
-            fault["key"] = self.key
-        if fault["fault"] in ("clock", "region"):
-            fault["keys"] = [ceph.ACCESS_KEY, ceph.SECRET_KEY]
-        return fault
-
-    def run(self, top):
-        """What the program sees, and how long that takes it."""
-        started = time.monotonic()
-        try:
-            if self.kind == "list":
-                told = os.listdir(os.path.join(top, self.dir)) == ["o"]
-                sees = "the names" if told else "other names"
-            else:
-                sees = self.read(os.path.join(top, self.key))
-        except OSError as e:
-            sees = errno.errorcode[e.errno]
-        return sees, time.monotonic() - started
-
-    def read(self, path):
-        got = b""
-        try:
-            with open(path, "rb", buffering=0) as f:
-                for piece in iter(lambda: f.read(1 << 16), b""):
-                    got += piece
-        except OSError as e:
-            if got != self.body[:len(got)]:
-                return "other bytes"
-            return "%s%s" % ("bytes, then " if got else "",
-                             errno.errorcode[e.errno])
-        return "the bytes" if got == self.body else "other bytes"
-
-    def is_true(self, sees, took, requests):
-        least, _, most = self.requests.partition("–")
-        most = int(most or least)
-        if "s3.timeout=1s" in self.options and "count" in self.injected:
-            # The real server may be silent for a second too.
-            most += int(took - self.least_s)
-        return sees == self.sees and \
-            self.least_s <= took <= self.most_s + SLACK_S and \
-            int(least) <= requests <= most
-
-    def is_true_twice(self, sees, took, requests):
-        """The kernel has asked again when EIO was no longer kept."""
-        return (self.kind, sees) == ("get", "EIO") and took > EIO_KEPT_S and \
-            self.is_true(sees, took / 2, requests / 2)
-
-    def count(self, proxy):
-        kind = "get" if self.kind == "any" else self.kind
-        wanted = self.key if kind != "list" else self.dir.replace("/", "%2F")
-        return sum(wanted in e[1] for e in proxy.log(kind))
+from fault_table import FaultRow
 
 
 class Stage:
@@ -162,7 +63,7 @@ class Stage:
 
 @pytest.mark.slow
 def test_each_row_of_the_table_is_true(cluster, bucket):
-    rows = [Row(i, cells) for i, cells in enumerate(
+    rows = [FaultRow(i, cells) for i, cells in enumerate(
         doctable.rows("under-storage.md", "### Faults"))]
     stage = Stage(cluster, bucket, rows)
     wrong, twice = [], []

@@ -8,14 +8,13 @@ import json
 import os
 import random
 
-import pytest
-
 import acached
+import pytest
+from exposure import exposed_texts
 from rgw import ACCESS_KEY, SECRET_KEY
+from storage_checks import WAIT_S, mounted, outcome
 from storages import Mount
 from storages.gcs import Gcs
-from test_secrets import everything
-from test_storages import WAIT_S, mounted, outcome
 
 pytestmark = pytest.mark.slow
 GCLOUD_FILE = "/application_default_credentials.json"
@@ -152,5 +151,5 @@ def test_hmac_keys_go_by_the_xml_api(bucket, cluster):
         top = mounted(cluster, name, mount)
         assert os.listdir(top) == ["d"]
         assert (top / "d/f").read_bytes() == b"by XML"
-    assert not [where for where, said in everything(cluster)
+    assert not [where for where, said in exposed_texts(cluster)
                 if SECRET_KEY.encode() in said]

@@ -18,24 +18,23 @@ import tempfile
 import threading
 import urllib.parse
 
-import pytest
-
 import hadoop
-import test_s3_driver
-import test_storages_write
+import pytest
 from acached import wait_for
+from exposure import exposed_texts
+from odd_keys import table
 from storages import Mount
 from storages.hdfs import Hdfs
-from test_odd_keys import table
-from test_s3_driver import EACCES, ECANCELED, EIO, ENOENT, ERR_CHANGED, names
-from test_secrets import everything
+from ufs_read import (EACCES, ECANCELED, EIO, ENOENT, ERR_CHANGED, S3Driver,
+                      names)
+from ufs_write import ATTRS, WriteDriver
 
 pytestmark = pytest.mark.slow
 WAIT_S = 120
 OLD, NEW = b"old " * 1000, b"new " * 1000
 
 
-class Driver(test_s3_driver.Driver):
+class Driver(S3Driver):
     """Its commands run one after the other, unless `env` says otherwise."""
 
     def __init__(self, top, uri, **options):
@@ -230,7 +229,7 @@ def test_a_new_token_in_the_file_needs_no_new_mount(lake, cluster, workdir):
         file.write_text(token + "\n")
         assert pathlib.Path(cluster.at("%d/f" % i)).read_bytes() == OLD
         lake.cancel(token)
-    assert not [where for where, said in everything(cluster)
+    assert not [where for where, said in exposed_texts(cluster)
                 for token in tokens if token.encode() in said]
 
 
@@ -498,12 +497,12 @@ def test_an_observer_is_not_believed(lake, driver):
 def test_writes_find_the_active_name_node_with_kerberos(lake, workdir):
     lake.call("PUT", "written", "MKDIRS")
     lake.call("PUT", "written", "SETOWNER", owner="alice")
-    alice = test_storages_write.Driver(Mount("swebhdfs://lake/written", {
+    alice = WriteDriver(Mount("swebhdfs://lake/written", {
         "hdfs.conf-dir": lake.conf, "hdfs.ca-file": lake.ca_file,
         "hdfs.keytab-file": lake.keytab("alice"),
         "hdfs.checksum": "true"}), workdir)
     body = random.Random(1).randbytes(5 << 20)
-    version = alice.put("f", body, **test_storages_write.ATTRS).version
+    version = alice.put("f", body, **ATTRS).version
     assert alice.must("rename", "f", to="d/g").version == version
     alice.assert_is("d/g", body, version)
     status = lake.status("written/d/g")

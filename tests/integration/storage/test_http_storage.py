@@ -10,13 +10,12 @@ import tempfile
 import time
 
 import pytest
-
 from acached import wait_for
+from odd_keys import walk
+from storage_checks import mounted, refusal
 from storages import Mount
-from storages.web import LOGIN, Apache, Lighttpd, Nginx
-from test_odd_keys import walk
-from test_s3_driver import ECANCELED, EIO, ENOENT, ERR_CHANGED, Driver
-from test_storages import mounted, refusal
+from storages.web import Apache, LOGIN, Lighttpd, Nginx
+from ufs_read import ECANCELED, EIO, ENOENT, ERR_CHANGED, S3Driver
 
 MIB = 1 << 20
 LARGE = random.Random(1).randbytes(40 * MIB + 5)
@@ -50,7 +49,7 @@ def proxy(nginx):
         yield made
 
 
-class WebDriver(Driver):
+class WebDriver(S3Driver):
     def __init__(self, top, uri, options):
         super().__init__(None, top, uri=uri, endpoint="none")
         self.options = ["%s=%s" % option for option in options.items()]

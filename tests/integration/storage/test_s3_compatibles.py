@@ -1,6 +1,8 @@
-"""S3's relatives are read with their defaults: Ceph's gateway and MinIO
-themselves, the clouds as dialects.py has them.  Each mount names an endpoint on
-loopback; test_s3_config.c has the vendors' own hosts."""
+"""S3-compatible storages can be read with their default options.
+
+Ceph and MinIO are real servers; cloud services are the fakes of s3_dialects.py.
+Each mount names an endpoint on loopback; test_s3_config.c checks the vendors'
+real host names."""
 
 import gzip
 import os
@@ -11,7 +13,7 @@ import re
 import pytest
 
 import acached
-import dialects
+import s3_dialects
 import doctable
 import storages
 from rgw import ACCESS_KEY, SECRET_KEY, Rgw, free_ports
@@ -31,7 +33,7 @@ HEADINGS = {"oss": "Aliyun OSS", "cos": "Tencent COS", "obs": "Huawei OBS",
 @pytest.fixture
 def fake(request):
     def start(dialect):
-        server = dialects.Fake(dialect, BUCKET, FILES)
+        server = s3_dialects.Fake(dialect, BUCKET, FILES)
         request.addfinalizer(server.close)
         return server
     return start
@@ -56,7 +58,7 @@ def quick_start(cluster, dialect, endpoint, bucket=BUCKET):
     return read_tree(cluster.at("pictures"))
 
 
-@pytest.mark.parametrize("dialect", dialects.MANNERS)
+@pytest.mark.parametrize("dialect", s3_dialects.MANNERS)
 def test_a_relative_is_read_and_refuses_nothing(dialect, fake, cluster):
     server = fake(dialect)
     if server.manner.checksum:

@@ -2,120 +2,21 @@
 
 import json
 import os
-import re
 import shutil
 import subprocess
 import time
-import urllib.parse
 
 import pytest
-
 import rgw as ceph
 from acached import wait_for
 from pages import Pages
-from test_s3_sign import ufs_tool
-
-KEYS = ["aws.accessKeyId=" + ceph.ACCESS_KEY,
-        "aws.secretKey=" + ceph.SECRET_KEY]
-ENOENT, EIO, EACCES, ECANCELED, ERR_CHANGED = -2, -5, -13, -125, -5006
-
-
-def quote(s):
-    return urllib.parse.quote(s, safe="/")
-
-
-class Entry:
-    def __init__(self, fields):
-        self.type = fields[0]
-        self.size = int(fields[1])
-        self.mtime_ns = int(fields[2])
-        self.version = fields[3]  # encoded
-        self.name = urllib.parse.unquote(fields[4]) if fields[4:] else None
-
-
-class Answers:
-    """What the tool printed: results by number, entries of listings."""
-
-    def __init__(self, text):
-        self.results, self.entries, self.rest = {}, {}, {}
-        self.refused = None  # why it could not be opened
-        for line in text.splitlines():
-            f = line.split("\t")
-            if f[0] == "entry":
-                self.entries.setdefault(int(f[1]), []).append(Entry(f[2:]))
-            elif f[0] == "usage":
-                (self.cpu_us, self.peak_kib, self.sent,
-                 self.retries) = map(int, f[1:])
-            elif f[0] == "open":
-                self.refused = f[2]
-            elif re.fullmatch(r"\d+\t-?\d+(\t.*)?", line):
-                self.results[int(f[0])] = int(f[1])
-                self.rest[int(f[0])] = f[2:]
-            else:
-                assert " level=" in line, line
-
-    def error(self, n=0):
-        return self.rest[n][-1]
-
-
-class Driver:
-    def __init__(self, bucket, top, *options, uri=None, endpoint=None,
-                 env=None):
-        self.bucket = bucket
-        self.top = top
-        self.uri = uri or bucket.uri
-        self.options = list(options or KEYS)
-        self.options.append("s3.endpoint=" +
-                            (endpoint or bucket.proxy.endpoint))
-        self.env = {**ceph.clean_env(), "HOME": top, "ACACHED_PARALLEL": "200",
-                    **(env or {})}
-        self.command_line = []  # what runs it
-
-    def run(self, *commands, timeout=60):
-        p = subprocess.run(
-            self.command_line + [ufs_tool(), self.uri] + self.options,
-            env=self.env,
-            input="".join(c + "\n" for c in commands).encode(),
-            stdout=subprocess.PIPE, timeout=timeout, check=False)
-        answers = Answers(p.stdout.decode())
-        assert p.returncode == (1 if answers.refused else 0)
-        return answers
-
-    def list(self, path="", limit=0):
-        return self.run("list\t%s\t%d" % (quote(path), limit))
-
-    def stat(self, path):
-        a = self.run("stat\t" + quote(path))
-        assert a.results[0] == 0, a.rest
-        return Entry(a.rest[0])
-
-    def out(self, name):
-        return os.path.join(self.top, name)
-
-    def command(self, path, version, offset, length, name):
-        return "read\t%s\t%s\t%d\t%d\t%s" % (quote(path), version, offset,
-                                             length, self.out(name))
-
-    def read(self, path, version, offset, length):
-        """(result, bytes or None, all answers)"""
-        out = self.out("out")
-        if os.path.exists(out):
-            os.unlink(out)
-        a = self.run(self.command(path, version, offset, length, "out"))
-        data = None
-        if a.results[0] >= 0:
-            with open(out, "rb") as f:
-                data = f.read()
-        return a.results[0], data, a
+from ufs_read import (Answers, EACCES, ECANCELED, EIO, ENOENT, ERR_CHANGED,
+                      KEYS, S3Driver, list_error, names, ufs_tool)
 
 
 @pytest.fixture
 def driver(bucket, workdir):
-    return Driver(bucket, workdir)
-
-
-def names(answers, n=0):
-    return sorted(e.name for e in answers.entries.get(n, []))
+    return S3Driver(bucket, workdir)
 
 
 def test_three_thousand_keys_come_once_each_whatever_the_page(driver):
@@ -141,8 +42,8 @@ def pages():
 
 
 def test_a_hundred_thousand_keys_take_the_memory_of_a_page(pages, workdir):
-    d = Driver(None, workdir, "s3.anonymous=true", uri="s3://bucket",
-               endpoint=pages.endpoint)
+    d = S3Driver(None, workdir, "s3.anonymous=true", uri="s3://bucket",
+                 endpoint=pages.endpoint)
     peaks = []
     for pages.n in (1000, 100000):
         a = d.list("p")
@@ -207,7 +108,7 @@ def test_keys_that_may_list_some_prefixes(driver, workdir):
             dict(who, Action=["s3:GetObject"], Resource=[all_of_it + "/*"]),
             dict(who, Action=["s3:ListBucket"], Resource=[all_of_it],
                  Condition={"StringLike": {"s3:prefix": ["train/*"]}})]}))
-    reader = Driver(bucket, workdir, *READER)
+    reader = S3Driver(bucket, workdir, *READER)
     bucket.proxy.reset()
     a = reader.run("stat\ttrain/dir")
     assert (a.results[0], a.rest[0][0]) == (0, "d"), a.rest
@@ -285,11 +186,11 @@ def test_listing_and_stat_agree(driver):
 
 def test_a_prefix_is_a_root_and_may_be_empty(driver):
     driver.bucket.put("top/in/f", b"abc")
-    inner = Driver(driver.bucket, driver.top, uri=driver.uri + "/top/in/")
+    inner = S3Driver(driver.bucket, driver.top, uri=driver.uri + "/top/in/")
     assert names(inner.list()) == ["f"]
     e = inner.stat("f")
     assert inner.read("f", e.version, 1, 2)[1] == b"bc"
-    empty = Driver(driver.bucket, driver.top, uri=driver.uri + "/nothing")
+    empty = S3Driver(driver.bucket, driver.top, uri=driver.uri + "/nothing")
     assert empty.list().results[0] == 0
     assert empty.stat("").type == "d"
 
@@ -348,7 +249,7 @@ def test_an_object_replaced_between_attempts_is_an_error(driver):
     p.wait()
     assert a.results[0] == EIO  # it could not ask again
     driver.bucket.proxy = type(proxy)(driver.bucket.server.endpoint)
-    again = Driver(driver.bucket, driver.top)
+    again = S3Driver(driver.bucket, driver.top)
     driver.bucket.proxy.inject({"fault": "reset-body", "count": 1})
     assert again.read("k", v, 0, len(old))[0] == ERR_CHANGED
 
@@ -424,7 +325,7 @@ def test_403_and_404_are_not_retried(driver):
 
 
 def test_md5_is_checked_only_where_the_etag_is_one(bucket, workdir):
-    d = Driver(bucket, workdir, *KEYS, "s3.verify=md5")
+    d = S3Driver(bucket, workdir, *KEYS, "s3.verify=md5")
     part = os.urandom(5 << 20)
     bucket.put("one part", part[:100000])
     upload = bucket.s3.create_multipart_upload(Bucket=bucket.name, Key="two")
@@ -493,8 +394,8 @@ def test_a_restarted_server_is_waited_for(own_server, workdir):
     s3.create_bucket(Bucket="bucket")
     ceph.upload(s3, "bucket", body.items())
     # The usual attempts last for 11 s or more, and Ceph may need that to start.
-    d = Driver(None, workdir, *KEYS, "s3.attempts=30", uri="s3://bucket",
-               endpoint=own_server.endpoint)
+    d = S3Driver(None, workdir, *KEYS, "s3.attempts=30", uri="s3://bucket",
+                 endpoint=own_server.endpoint)
     versions = {"d/" + e.name: e.version for e in d.list("d").entries[0]}
     keys = sorted(body)
     p = subprocess.Popen([ufs_tool(), d.uri] + d.options, env=d.env,
@@ -549,16 +450,9 @@ def test_cancel_ends_what_is_in_flight(driver):
     assert [a.results[i] for i in range(3)] == 3 * [ECANCELED]
 
 
-def sentence(driver):
-    driver.env["ACACHED_ATTEMPTS"] = "2"
-    a = driver.list()
-    assert a.results[0] < 0
-    return a.error()
-
-
 def test_wrong_keys_and_names_get_the_right_sentence(bucket, workdir):
     def of(*options, **kw):
-        return sentence(Driver(bucket, workdir, *options, **kw))
+        return list_error(S3Driver(bucket, workdir, *options, **kw))
 
     wrong = KEYS[:1] + ["aws.secretKey=x"]
     assert "403 SignatureDoesNotMatch" in of(*wrong)
@@ -592,14 +486,14 @@ def test_keys_of_the_environment_then_of_the_credentials_file(bucket, workdir):
                 "aws_secret_access_key = no\n\n[default]\n"
                 "aws_access_key_id=%s\naws_secret_access_key = %s\n" %
                 (ceph.ACCESS_KEY, ceph.SECRET_KEY))
-    d = Driver(bucket, workdir, "s3.region=us-east-1")
+    d = S3Driver(bucket, workdir, "s3.region=us-east-1")
     assert names(d.list()) == ["k"]
     d.env.update({"AWS_ACCESS_KEY_ID": "NOBODY", "AWS_SECRET_ACCESS_KEY": "x"})
-    assert "InvalidAccessKeyId" in sentence(d)
+    assert "InvalidAccessKeyId" in list_error(d)
     d.env.update({"AWS_ACCESS_KEY_ID": ceph.ACCESS_KEY,
                   "AWS_SECRET_ACCESS_KEY": ceph.SECRET_KEY})
     assert names(d.list()) == ["k"]
-    d = Driver(bucket, workdir, *KEYS, env={
+    d = S3Driver(bucket, workdir, *KEYS, env={
         "AWS_ACCESS_KEY_ID": "NOBODY", "AWS_SECRET_ACCESS_KEY": "x"})
     assert names(d.list()) == ["k"]
 
@@ -608,7 +502,7 @@ def test_a_public_bucket_is_read_without_keys(bucket, workdir):
     bucket.put("k", b"public")
     bucket.s3.put_bucket_acl(Bucket=bucket.name, ACL="public-read")
     bucket.s3.put_object_acl(Bucket=bucket.name, Key="k", ACL="public-read")
-    d = Driver(bucket, workdir, "s3.anonymous=true")
+    d = S3Driver(bucket, workdir, "s3.anonymous=true")
     assert names(d.list()) == ["k"]
     assert d.read("k", d.stat("k").version, 0, 10)[1] == b"public"
 
@@ -616,7 +510,7 @@ def test_a_public_bucket_is_read_without_keys(bucket, workdir):
 def test_the_bucket_may_be_part_of_the_host(bucket, workdir):
     bucket.put("a b+c", b"x")
     host = bucket.server.endpoint.replace("127.0.0.1", "localhost")
-    d = Driver(bucket, workdir, *KEYS, "s3.path-style=false", endpoint=host)
+    d = S3Driver(bucket, workdir, *KEYS, "s3.path-style=false", endpoint=host)
     if "Could not resolve" in str(d.list().rest):
         pytest.skip("BUCKET.localhost has no address on this machine")
     assert names(d.list()) == ["a b+c"]
@@ -625,8 +519,8 @@ def test_the_bucket_may_be_part_of_the_host(bucket, workdir):
 
 def test_the_environments_proxy_is_not_used(bucket, workdir):
     bucket.put("k", b"x")
-    d = Driver(bucket, workdir, env={"http_proxy": "http://127.0.0.1:9",
-                                     "ALL_PROXY": "http://127.0.0.1:9"})
+    d = S3Driver(bucket, workdir, env={"http_proxy": "http://127.0.0.1:9",
+                                       "ALL_PROXY": "http://127.0.0.1:9"})
     assert names(d.list()) == ["k"]
 
 
@@ -634,11 +528,11 @@ def test_tls_is_verified(bucket, workdir, tls):
     endpoint, cert = tls
     body = os.urandom(500000)
     bucket.put("k", body)
-    d = Driver(bucket, workdir, endpoint=endpoint)
-    text = sentence(d)
+    d = S3Driver(bucket, workdir, endpoint=endpoint)
+    text = list_error(d)
     assert "certificate" in text and "s3.ca-file" in text
-    d = Driver(bucket, workdir, *KEYS, "s3.ca-file=" + cert,
-               endpoint=endpoint)
+    d = S3Driver(bucket, workdir, *KEYS, "s3.ca-file=" + cert,
+                 endpoint=endpoint)
     assert names(d.list()) == ["k"]
     assert d.read("k", d.stat("k").version, 0, 500000)[1] == body
 
@@ -659,7 +553,7 @@ def test_a_ca_file_replaces_the_systems_authorities(bucket, workdir, tls):
         check=True, capture_output=True)
 
     def names_with(*options):
-        d = Driver(bucket, workdir, *KEYS, *options, endpoint=endpoint)
+        d = S3Driver(bucket, workdir, *KEYS, *options, endpoint=endpoint)
         d.command_line = ["unshare", "--mount", "sh", "-c",
                           'mount --bind "$0" /etc/ssl/certs && exec "$@"',
                           system]

@@ -1,12 +1,11 @@
 """Signature V4 as botocore makes it, and as Amazon documents it."""
 
-import os
 import random
 import subprocess
 
 import pytest
 
-from acached import binary
+from ufs_read import ufs_tool
 
 botocore_auth = pytest.importorskip("botocore.auth")
 import botocore.awsrequest  # noqa: E402
@@ -15,14 +14,6 @@ import botocore.credentials  # noqa: E402
 SEED = 20130524
 N = 1000
 ODD = " +%&=?#@!$'()*,;:/~-._<>\"\\^`{|}[]äß漢€\U0001f600"
-
-
-def ufs_tool():
-    path = os.path.join(os.path.dirname(binary() or "x"), "tests", "lib",
-                        "ufs_tool")
-    if not os.path.exists(path):
-        pytest.fail("%s is not built: make" % path)
-    return path
 
 
 def sign(requests):

@@ -1,6 +1,5 @@
 """Storage keys are nowhere to be found once they are given."""
 
-import contextlib
 import os
 import re
 import socket
@@ -8,35 +7,8 @@ import subprocess
 import threading
 
 import acached
+from exposure import exposed_texts
 from rgw import ACCESS_KEY, SECRET_KEY
-
-
-def content(path):
-    """Nothing, if the process has ended or the file is gone by now."""
-    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-        with open(path, "rb") as f:
-            return f.read()
-    return b""
-
-
-def everything(c):
-    """(where, text) of all that anybody could read without being asked."""
-    for pid in c.pids():
-        yield "cmdline of %d" % pid, content("/proc/%d/cmdline" % pid)
-    yield "mount", subprocess.run(["mount"], capture_output=True).stdout
-    for words in (["fs", "mount"], ["fs", "mount", "--json"],
-                  ["admin", "journal", "dump"], ["admin", "report"],
-                  ["admin", "config"], ["fs", "ls", "/s3"],
-                  ["fs", "stat", "/s3"]):
-        p = c.run(*words, "--state", c.state, check=False)
-        yield " ".join(words), (p.stdout + p.stderr).encode()
-    for where, _, names in os.walk(c.dir):
-        if where.startswith(c.mountpoint):
-            continue
-        for name in names:
-            path = os.path.join(where, name)
-            if os.path.isfile(path):
-                yield path, content(path)
 
 
 def found(text):
@@ -56,14 +28,14 @@ def test_keys_given_as_options_are_nowhere(serve):
     p = c.fs("mount", "/bad", served.bucket.uri, *wrong, check=False)
     assert p.returncode == 1 and "SignatureDoesNotMatch" in p.stderr
     assert SECRET_KEY not in p.stderr
-    for where, text in everything(c):
+    for where, text in exposed_texts(c):
         assert not found(text), where
     c.stop()
     c.start()
     served.proxy.reset()
     c.fs("free", "/s3")
     served.read_all()
-    for where, text in everything(c):
+    for where, text in exposed_texts(c):
         assert not found(text), where
 
 
@@ -72,7 +44,7 @@ def test_keys_of_the_role_are_wiped_from_its_arguments(cluster, bucket, tree):
     cluster.start("--ufs", bucket.uri,
                   *acached.s3_options(bucket.proxy.endpoint))
     acached.read_all(cluster.mountpoint, tree[0])
-    for where, text in everything(cluster):
+    for where, text in exposed_texts(cluster):
         assert not found(text), where
 
 

@@ -10,7 +10,7 @@ import pytest
 
 import acached
 import data
-from conftest import Bucket
+from served import Bucket
 
 
 def metric(c, name, labels=""):

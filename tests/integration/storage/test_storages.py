@@ -8,29 +8,27 @@ import contextlib
 import errno
 import http.server
 import os
-import pathlib
 import random
 import re
 import socket
 import subprocess
 import threading
 
-import pytest
-
 import acached
 import doctable
-import s3proxy
+import pytest
+import s3proxy_faults
 import storages
-from test_doctor_and_explain import Doctor
-from test_fault_table import Row
-from test_odd_keys import Wanted, body, table, walk
-from test_secrets import everything
+from doctor import Doctor
+from exposure import exposed_texts
+from fault_table import FaultRow
+from odd_keys import Expected, body, table, walk
+from storage_checks import WAIT_S, mounted, outcome, refusal
 
 pytestmark = pytest.mark.slow
 ALL = storages.find_all()
 DOC = "under-storage.md"
 MIB = 1 << 20
-WAIT_S = 60
 
 
 @pytest.fixture(scope="module", params=ALL)
@@ -57,28 +55,8 @@ def closed_port():
         yield s.getsockname()[1]
 
 
-def mounted(cluster, name, mount):
-    cluster.fs("mount", "/" + name, *mount.words())
-    return pathlib.Path(cluster.at(name))
-
-
 def impatient(storage, mount):
     return mount.but({storage.prefix + ".attempts": 3})
-
-
-def refusal(storage, status, code):
-    """The fault by which the proxy says that in the storage's words."""
-    status, headers, text = storage.refusal(status, code)
-    return {"fault": "status", "status": status, "headers": headers,
-            "body": text}
-
-
-def outcome(action):
-    """What it returns, or its errno."""
-    try:
-        return action()
-    except OSError as e:
-        return e.errno
 
 
 # ---- bytes and names ----
@@ -130,7 +108,7 @@ def test_odd_names_are_shown_as_they_are(storage, cluster):
             if becomes == "shown" and not key.endswith("/") and
             key not in storage.names_left_out]
     assert len(keys) >= 25 and all(storage.names_left_out.values())
-    wanted = Wanted(keys)
+    wanted = Expected(keys)
     storage.put_all({"odd/" + key: body(key.encode()) for key in keys})
     mount = impatient(storage, storage.mount("odd", storage.port))
     top = mounted(cluster.start(), "m", mount)
@@ -216,7 +194,7 @@ ONLY_S3 = {
     "our clock is two hours ahead": CLOCKS}
 
 
-class Fault(Row):
+class Fault(FaultRow):
     """A row of S3's table, with a mount of its own of another storage."""
 
     def __init__(self, storage, number, cells):
@@ -260,7 +238,7 @@ class Fault(Row):
             fault["body"] = "<html><body>No such route</body></html>"
         elif fault["fault"] == "status":
             fault.update(refusal(self.storage, fault["status"],
-                                 s3proxy.Rule(fault).code))
+                                 s3proxy_faults.Rule(fault).code))
             fault["headers"] = {**fault["headers"], **headers}
         elif (fault["fault"], self.kind) == ("wrong-bytes", "list"):
             fault["at"] = 0  # No other byte is syntax in every format.
@@ -349,11 +327,11 @@ def test_secrets_are_nowhere(storage, proxy, clusters):
         c = clusters("c%d" % i)
         c.start("--set", "log.level=debug", "--ufs", *mount.words())
         assert c.fs("cat", "/first").stdout == "first"
-        seen = [*said_of_failures(storage, proxy, c, mount), *everything(c)]
+        seen = [*said_of_failures(storage, proxy, c, mount), *exposed_texts(c)]
         c.stop()
         c.start()
         assert c.fs("cat", "/d/later").stdout == "d/later"
-        assert not [(where, text) for where, said in [*seen, *everything(c)]
+        assert not [(where, text) for where, said in [*seen, *exposed_texts(c)]
                     for text in texts if text.encode() in said]
         c.stop()
 

@@ -6,7 +6,6 @@ One of them alone: -k NAME.
 """
 
 import base64
-import collections
 import concurrent.futures
 import contextlib
 import errno
@@ -21,27 +20,20 @@ import subprocess
 import threading
 import urllib.parse
 
-import pytest
-
 import acached
 import google_auth
+import pytest
 import rgw
 import storages
 from storages.azure import CONTAINER, sas
 from storages.s3 import BUCKET
-from test_s3_sign import ufs_tool
+from ufs_write import ATTRS, MTIME_NS, Stat, WriteDriver
 
 pytestmark = pytest.mark.slow
 MIB = 1 << 20
 CHANGED = -5006
 CONFLICT = -5008
-MTIME_NS = 1500000000123000000
-ATTRS = {"mode": "100640", "uid": os.getuid(), "gid": os.getgid(),
-         "mtime_ns": MTIME_NS}
 ODD = "a b+c%20d&e=f?g#h<i>'\"ü;,@"
-Written = collections.namedtuple(
-    "Written", "code version was has_attrs unsure why", defaults=[""])
-Stat = collections.namedtuple("Stat", "kind size mtime_ns version")
 
 
 class Local(storages.Storage):
@@ -58,84 +50,6 @@ class Local(storages.Storage):
 ALL = {"file": Local, **{name: cls for name, cls in
                          storages.find_all().items() if cls.writable}}
 RENAMING = ("file", "hdfs")
-
-
-def quote(value):
-    return urllib.parse.quote(value if isinstance(value, bytes) else str(value))
-
-
-class Driver:
-    """Each method is one run of ufs_tool."""
-
-    def __init__(self, mount, workdir):
-        self.mount, self.dir = mount, workdir
-        self.source = os.path.join(workdir, "source")
-
-    def but(self, options):
-        return Driver(self.mount.but(options), self.dir)
-
-    def run(self, *lines, status=0):
-        done = subprocess.run(
-            [ufs_tool(), self.mount.uri,
-             *("%s=%s" % option for option in self.mount.options.items())],
-            input="".join("\t".join(line) + "\n" for line in lines), text=True,
-            capture_output=True, errors="replace", timeout=200,
-            env={**rgw.clean_env(), "ACACHED_ATTRS": "1"})
-        assert done.returncode == status, done.stdout + done.stderr
-        rows = [line.split("\t") for line in done.stdout.splitlines()]
-        self.peak_kib = int(rows[-1][2]) if rows else 0
-        return rows[:-1]
-
-    @staticmethod
-    def line(verb, path, more=(), **keys):
-        return [verb, quote(path), *("and=" + quote(p) for p in more),
-                *(k + "=" + quote(v) for k, v in {"tag": 7, **keys}.items())]
-
-    def do(self, verb, path, *more, **keys):
-        row = self.run(self.line(verb, path, more, **keys))[0]
-        return Written(int(row[1]), *map(urllib.parse.unquote, row[2:4]),
-                       row[4] == "1", row[5] == "1", *row[6:])
-
-    def must(self, verb, path, *more, **keys):
-        written = self.do(verb, path, *more, **keys)
-        assert written.code == 0, written
-        return written
-
-    def file_of(self, body):
-        with open(self.source, "wb") as f:
-            f.write(body)
-        return self.source
-
-    def put(self, path, body, **keys):
-        return self.must("put", path, file=self.file_of(body), **keys)
-
-    @staticmethod
-    def to_stat(row):
-        return Stat(row[2], int(row[3]), int(row[4]),
-                    urllib.parse.unquote(row[5]))
-
-    def stat(self, path):
-        row = self.run(["stat", quote(path)])[0]
-        return int(row[1]) or self.to_stat(row)
-
-    def list(self, path=""):
-        rows = self.run(["list", quote(path)])
-        assert int(rows[-1][1]) in (0, -errno.ENOENT), rows[-1]
-        return {urllib.parse.unquote(row[6]): self.to_stat(row)
-                for row in rows[:-1]}
-
-    def assert_is(self, path, body, version):
-        """Stat, list and read agree with what a write has said."""
-        directory, _, name = path.rpartition("/")
-        for seen in self.stat(path), self.list(directory)[name]:
-            assert (seen.version, seen.size) == (version, len(body))
-        got = os.path.join(self.dir, "got")
-        row = self.run(["read", quote(path), quote(version), "0",
-                        str(len(body)), got])[0]
-        assert int(row[1]) == len(body), row
-        with open(got, "rb") as f:
-            same = f.read() == body
-        assert same
 
 
 @pytest.fixture(scope="module")
@@ -166,7 +80,7 @@ def top(request):
 
 @pytest.fixture
 def driver(storage, top, workdir):
-    return Driver(storage.writable(top, storage.port), workdir)
+    return WriteDriver(storage.writable(top, storage.port), workdir)
 
 
 @pytest.fixture
@@ -365,7 +279,7 @@ def test_a_name_that_cannot_be_stored_is_refused(storage, driver):
 
 @only(*(name for name in ALL if name != "file"))
 def test_refusals_that_pass_are_outlasted(storage, top, proxy, workdir):
-    driver = Driver(storage.writable(top, proxy.port), workdir)
+    driver = WriteDriver(storage.writable(top, proxy.port), workdir)
     status, headers, text = storage.refusal(500, "InternalError")
     for size in 1000, 17 * MIB:
         proxy.clear()
@@ -556,7 +470,7 @@ def test_a_refusal_before_the_end_of_the_body_is_heard(workdir):
     with socketserver.TCPServer(("127.0.0.1", 0), Hasty) as server:
         threading.Thread(target=server.serve_forever, args=[0.05]).start()
         try:
-            driver = Driver(storages.Mount("s3://bucket", {
+            driver = WriteDriver(storages.Mount("s3://bucket", {
                 "s3.endpoint": "http://127.0.0.1:%d" % server.server_address[1],
                 "s3.anonymous": "true", "s3.attempts": 4}), workdir)
             file = driver.file_of(bytes(8 * MIB))
@@ -588,7 +502,7 @@ def test_uploads_of_other_keys_are_not_discarded(storage, top, driver):
 
 @only("s3")
 def test_a_completion_whose_answer_is_lost(storage, top, proxy, workdir):
-    driver = Driver(storage.writable(top, proxy.port), workdir)
+    driver = WriteDriver(storage.writable(top, proxy.port), workdir)
     proxy.inject({"fault": "reset-body", "kind": "post", "after": 1,
                   "count": 1})
     body = noise(9 * MIB)

@@ -10,15 +10,13 @@ import shutil
 import subprocess
 import sys
 
-import pytest
-
 import acached
 import hosts
+import pytest
 import rgw
 import storages
+from bench_runs import HANG_S, RUN, rows_of, run_tiny
 
-RUN = os.path.join(acached.TOP, "tests", "bench", "run")
-HANG_S = 900  # The longest run takes a minute or two.
 pytestmark = [pytest.mark.long, pytest.mark.timeout(2 * HANG_S)]
 BENCHES = {"serving": 5,
            "small": 4, "latency": 3, "big": 4, "listing": 3, "many": 3,
@@ -54,11 +52,6 @@ def results(tmp_path_factory):
     assert p.returncode == 0, p.stdout[-2000:] + p.stderr
     return {n: json.loads((top / "out" / (n + ".json")).read_text())
             for n in BENCHES}, readme.read_text(), top
-
-
-def rows_of(result, **want):
-    return [r for r in result["rows"]
-            if all(r.get(k) == v for k, v in want.items())]
 
 
 def test_every_bench_has_rows_of_all_its_cases(results):
@@ -130,14 +123,6 @@ def test_a_load_is_compared_with_rclone_where_that_is(results, tmp_path):
     ratios = {t["target"]: t["measured"] for t in result["targets"]}
     assert ratios.get("× best rival (rclone)") == ratios.get("× rclone copy")
     assert compared == result["versions"].get("rclone", "?")[0].isdigit()
-
-
-def run_tiny(name, out):
-    subprocess.run(
-        [sys.executable, RUN, "--program", acached.binary(), "--size", "tiny",
-         "--rounds", "1", "--systems", "native,acached", "--out", str(out),
-         name], timeout=HANG_S, check=True)
-    return json.loads((out / (name + ".json")).read_text())
 
 
 @pytest.mark.skipif(bool(rgw.missing_programs()), reason="no S3 server")

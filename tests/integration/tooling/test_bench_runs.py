@@ -1,9 +1,8 @@
 """The bench harness works.  tests/run --long tries every bench."""
 
 import pytest
-
 import rgw
-from test_bench import rows_of, run_tiny
+from bench_runs import rows_of, run_tiny
 
 
 @pytest.mark.slow

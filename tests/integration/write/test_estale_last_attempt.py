@@ -10,8 +10,8 @@ import tempfile
 
 import acached
 import pytest
-from test_permissions import ACCESS, acl
-from test_races import put, race
+from fileio import ACCESS, acl, put
+from races import race
 
 ANN, BOB = 4001, 4002
 numbers = itertools.count()

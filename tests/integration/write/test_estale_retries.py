@@ -9,7 +9,8 @@ import tempfile
 import acached
 import library
 import pytest
-from test_races import content, get, put, race, save
+from fileio import get, put
+from races import content, race, save
 
 TEAM = 4100
 numbers = itertools.count()

@@ -7,11 +7,9 @@ import tempfile
 
 import acached
 import pytest
-import test_posix
 from acached import wait_for
-from test_posix import Two, put
+from fileio import put
 
-opened = test_posix.opened
 READS = 'acached_fuse_upcalls_total{kind="read"}'
 LINES = b"one\ntwo\n"
 
@@ -27,11 +25,6 @@ def shared(program):
         c.stop()
     finally:
         c.remove()
-
-
-@pytest.fixture
-def two(shared):
-    return Two(*shared)
 
 
 def count_upcalls(node, fd):

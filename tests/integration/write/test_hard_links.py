@@ -3,7 +3,6 @@ programs that depend on them."""
 
 import concurrent.futures
 import contextlib
-import errno
 import fcntl
 import itertools
 import os
@@ -17,25 +16,10 @@ import acached
 import pytest
 from acached import s3_options, wait_for
 from clients import Client
+from fileio import errno_of, get, put
 
 MIB = 1 << 20
 numbers = itertools.count()
-
-
-def put(path, data, mode="wb"):
-    with open(path, mode) as f:
-        f.write(data)
-
-
-def get(path):
-    with open(path, "rb") as f:
-        return f.read()
-
-
-def errno_of(call, *args):
-    with pytest.raises(OSError) as e:
-        call(*args)
-    return errno.errorcode[e.value.errno]
 
 
 def inodes(*paths):

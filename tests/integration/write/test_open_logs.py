@@ -10,12 +10,10 @@ import time
 
 import acached
 import pytest
-import test_posix
 from acached import wait_for
-from test_posix import Two, get, noise, put
+from fileio import get, noise, put
 
 MIB = 1 << 20
-opened = test_posix.opened
 NEW = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
 APPEND = os.O_WRONLY | os.O_CREAT | os.O_APPEND
 USED = 'passthrough_total{outcome="used"}'
@@ -34,11 +32,6 @@ def shared(program):
         c.stop()
     finally:
         c.remove()
-
-
-@pytest.fixture
-def two(shared):
-    return Two(*shared)
 
 
 def stored(two, name):

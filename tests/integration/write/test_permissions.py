@@ -10,10 +10,10 @@ from pathlib import Path
 import acached
 import fstab
 import pytest
-from test_leases import wait_sessions
+from fileio import ACCESS, DEFAULT, acl
+from fuse_counters import wait_sessions
 
 ANN, BOB, TEAM, NOBODY = 4001, 4002, 4100, 65534
-ACCESS, DEFAULT = "system.posix_acl_access", "system.posix_acl_default"
 
 
 def outcome(call, *args):
@@ -63,14 +63,6 @@ def make(path, mode, uid=0, gid=0):
 def owner_and_mode(path):
     st = os.stat(path)
     return st.st_uid, st.st_gid, stat.S_IMODE(st.st_mode)
-
-
-def acl(uid, bits):
-    """All for the owner, `bits` for that user, nothing for others."""
-    entries = [(1, 7, -1), (2, bits, uid), (4, 0, -1), (16, bits, -1),
-               (32, 0, -1)]
-    return struct.pack("<I", 2) + b"".join(
-        struct.pack("<HHi", *e) for e in entries)
 
 
 @pytest.fixture

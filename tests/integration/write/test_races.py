@@ -1,22 +1,21 @@
 """Races between mountpoints on one name end as they do on a local disk, and
 never with ESTALE."""
 
-import collections
 import contextlib
 import ctypes
 import errno
 import fcntl
 import itertools
-import multiprocessing
 import os
 import tempfile
 import threading
 
 import acached
 import pytest
+from fileio import get, put
+from races import content, race, save
 
 numbers = itertools.count()
-fork = multiprocessing.get_context("fork")
 
 
 @pytest.fixture(scope="module")
@@ -39,66 +38,6 @@ def dirs(shared):
     name = "d%d" % next(numbers)
     os.mkdir(shared[1][0].at(name))
     return [node.at(name) for node in shared[1]]
-
-
-def put(path, data, mode="wb"):
-    with open(path, mode) as f:
-        f.write(data)
-
-
-def get(path):
-    with open(path, "rb") as f:
-        return f.read()
-
-
-def repeat(action, directory, rounds, leaders, results):
-    seen = collections.Counter()
-    try:
-        for i in range(rounds) if rounds else itertools.count():
-            if not rounds and i and not leaders.value:
-                break
-            try:
-                seen[action(directory, i) or "ok"] += 1
-            except OSError as e:
-                seen["%s: %s" % (action.__name__,
-                                 errno.errorcode[e.errno])] += 1
-    except Exception as e:
-        seen[repr(e)] += 1
-    with leaders.get_lock():
-        leaders.value -= bool(rounds)
-    results.put(seen)
-
-
-def race(*runners):
-    """Each runner is (action, directory, rounds), in a process of its own.
-    Those with 0 rounds go on until the others have ended.  Returns the set of
-    outcomes: "ok", what an action has returned, or "action: ERRNO"."""
-    leaders = fork.Value("i", sum(bool(r[2]) for r in runners))
-    results = fork.Queue()
-    processes = [fork.Process(target=repeat, args=(*r, leaders, results))
-                 for r in runners]
-    for p in processes:
-        p.start()
-    try:
-        seen = sum((results.get(timeout=240) for _ in processes),
-                   collections.Counter())
-    finally:
-        for p in processes:
-            p.kill()
-            p.join()
-    print(dict(seen))
-    return set(seen)
-
-
-def content(i):
-    """Its length follows from its first byte."""
-    return bytes([i % 251]) * (1000 + i % 251 * 400)
-
-
-def save(directory, i):
-    temporary = "%s/tmp%d" % (directory, os.getpid())
-    put(temporary, content(i))
-    os.replace(temporary, directory + "/f")
 
 
 def overwrite(directory, i):

@@ -12,12 +12,10 @@ import tempfile
 
 import acached
 import pytest
-import test_posix
 from acached import wait_for
-from test_posix import Two, get, noise, put
+from fileio import get, noise, put
 
 MIB = 1 << 20
-opened = test_posix.opened
 
 
 @pytest.fixture(scope="module", params=["this kernel", "no direct mmap"])
@@ -33,11 +31,6 @@ def shared(request, program):
         cluster.stop()
     finally:
         cluster.remove()
-
-
-@pytest.fixture
-def two(shared):
-    return Two(*shared)
 
 
 def python(code, *args, **kw):

@@ -9,8 +9,8 @@ import types
 
 import pytest
 from acached import wait_for
-from test_disk_faults import CHANGES, WRITE, FaultFs
-from test_posix import MIB, errno_of, get, noise, put
+from fault_fs import CHANGES, FaultFs, WRITE
+from fileio import MIB, errno_of, get, noise, put
 
 SYNC = 16  # as in tests/lib/fault_dir.h
 

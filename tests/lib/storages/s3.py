@@ -5,7 +5,7 @@ import urllib.parse
 
 import pages
 import rgw
-import s3proxy
+import s3proxy_relay
 from sigv4 import Presigner
 from storages import Mount, Storage
 
@@ -86,7 +86,7 @@ class S3(Storage):
 
     @staticmethod
     def kind_of(method, target, head):
-        return s3proxy.kind_of(method.encode(), target.encode())[0]
+        return s3proxy_relay.kind_of(method.encode(), target.encode())[0]
 
     def refusal(self, status, code):
         return (status, {"Content-Type": "application/xml"},

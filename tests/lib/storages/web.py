@@ -131,7 +131,7 @@ class Web(Storage):
         "wrong bytes, the storage has an MD5": NO_CHECKSUMS,
         "always wrong bytes, an MD5": NO_CHECKSUMS,
         "wrong bytes, a CRC32C": NO_CHECKSUMS,
-        "the bucket is gone": "its root is gone too, as in test_http_storage.py"}
+        "the bucket is gone": "its root is gone too; see test_http_storage.py"}
 
     program = None  # Its command line, up to the name of the configuration.
     configuration = None

@@ -2,7 +2,7 @@
 
     @pytest.fixture(scope="module")
     def face(program):
-        yield from s3face.serve(program)
+        yield from s3_gateway.serve(program)
 
 The bucket `data` is the writable mount /data of the directory `face.storage`;
 `face.at(...)` is a path below the writable mountpoint.
@@ -27,7 +27,7 @@ BUCKET = "data"
 Answer = collections.namedtuple("Answer", "status headers body")
 
 
-class Face:
+class Gateway:
     def __init__(self, cluster, *more):
         self.cluster = cluster
         self.storage = cluster.storage
@@ -121,7 +121,7 @@ def serve(program, *more):
     top = tempfile.mkdtemp(prefix="ac-")
     cluster = acached.Cluster(os.path.join(top, "c"), program)
     try:
-        yield Face(cluster, *more)
+        yield Gateway(cluster, *more)
     finally:
         cluster.destroy()
         shutil.rmtree(top, ignore_errors=True)

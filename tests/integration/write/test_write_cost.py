@@ -1,0 +1,77 @@
+"""The cost of writing through a mountpoint: calls to the master, FUSE requests
+and memory.  The storage is a directory."""
+
+import mmap
+import os
+import time
+
+import pytest
+from fileio import MIB, get
+from two_mountpoints import child_of
+
+
+def test_a_change_is_one_call_and_asks_nothing_first(clusters):
+    c = clusters()
+    master = c.master_node("--set", "master.http=127.0.0.1:0")
+    c.worker_node("w")
+    c.wait_workers(1)
+    node = c.fuse_node("f", "-o", "writable")  # no storage: nothing persists
+
+    def counts():
+        return {**node.metrics("fuse"),
+                "calls": master.metrics("master")["acached_rpcs_total"]}
+
+    def costs(steps):
+        began, before = time.monotonic(), counts()
+        for i in range(100):
+            steps(node.at("d/%d" % i))
+        more = {k: v - before[k] for k, v in counts().items()}
+        beats = 20 + 30 * (time.monotonic() - began)  # of the worker
+        return (more["calls"] - beats) / 100, more
+
+    def untar(path):
+        fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o644)
+        for _ in range(5):
+            os.write(fd, b"x" * 1000)
+        os.utime(fd, (1, 1))
+        os.fchown(fd, 0, 0)
+        os.fchmod(fd, 0o644)
+        os.close(fd)
+        assert os.lstat(path).st_size == 5000
+
+    def move(path):
+        os.rename(path, path + "x")
+        assert not os.path.exists(path) and os.path.exists(path + "x")
+
+    os.mkdir(node.at("d"))
+    calls, more = costs(untar)
+    assert calls < 2.5  # create and commit
+    assert more['acached_fuse_upcalls_total{kind="write"}'] == 500
+    assert more['acached_fuse_upcalls_total{kind="getxattr"}'] <= 200
+    assert costs(move)[0] < 1.5
+    assert costs(lambda path: os.unlink(path + "x"))[0] < 1.5
+
+
+def test_a_write_of_1_mib_is_one_up_call(two):
+    before = two.count("upcalls_total")
+    with open(two.a("f"), "wb", buffering=0) as f, mmap.mmap(-1, MIB) as pages:
+        for _ in range(32):
+            f.write(pages)
+    assert two.count("upcalls_total") - before <= 32 + 12
+
+
+@pytest.mark.slow
+def test_many_open_files_take_little_memory(two, opened):
+    memory = "/proc/%d/fd/6" % child_of(two.nodes[0])
+    assert "memfd" in os.readlink(memory)
+    before = os.stat(memory).st_blocks * 512
+    fds = [opened(two.a(str(i)), os.O_RDWR | os.O_CREAT) for i in range(300)]
+    for i, fd in enumerate(fds):
+        os.write(fd, bytes([i % 251]) * MIB)
+    assert os.stat(memory).st_blocks * 512 - before < 160 * MIB
+    for i in 0, 150, 299:
+        os.write(fds[i], b"more")
+        os.fsync(fds[i])
+        assert get(two.b(str(i))) == bytes([i % 251]) * MIB + b"more"
+    for i in range(300):
+        os.unlink(two.a(str(i)))

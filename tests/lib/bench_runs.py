@@ -1,0 +1,24 @@
+"""Runs a benchmark at its smallest size and selects rows of its result."""
+
+import json
+import os
+import subprocess
+import sys
+
+import acached
+
+RUN = os.path.join(acached.TOP, "tests", "bench", "run")
+HANG_S = 900  # The longest run takes a minute or two.
+
+
+def rows_of(result, **want):
+    return [r for r in result["rows"]
+            if all(r.get(k) == v for k, v in want.items())]
+
+
+def run_tiny(name, out):
+    subprocess.run(
+        [sys.executable, RUN, "--program", acached.binary(), "--size", "tiny",
+         "--rounds", "1", "--systems", "native,acached", "--out", str(out),
+         name], timeout=HANG_S, check=True)
+    return json.loads((out / (name + ".json")).read_text())

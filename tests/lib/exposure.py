@@ -1,0 +1,33 @@
+"""Collects every text of a cluster in which a secret could leak."""
+
+import contextlib
+import os
+import subprocess
+
+
+def content(path):
+    """Nothing, if the process has ended or the file is gone by now."""
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        with open(path, "rb") as f:
+            return f.read()
+    return b""
+
+
+def exposed_texts(c):
+    """(where, text) of all that anybody could read without being asked."""
+    for pid in c.pids():
+        yield "cmdline of %d" % pid, content("/proc/%d/cmdline" % pid)
+    yield "mount", subprocess.run(["mount"], capture_output=True).stdout
+    for words in (["fs", "mount"], ["fs", "mount", "--json"],
+                  ["admin", "journal", "dump"], ["admin", "report"],
+                  ["admin", "config"], ["fs", "ls", "/s3"],
+                  ["fs", "stat", "/s3"]):
+        p = c.run(*words, "--state", c.state, check=False)
+        yield " ".join(words), (p.stdout + p.stderr).encode()
+    for where, _, names in os.walk(c.dir):
+        if where.startswith(c.mountpoint):
+            continue
+        for name in names:
+            path = os.path.join(where, name)
+            if os.path.isfile(path):
+                yield path, content(path)

@@ -1,0 +1,53 @@
+"""Reads the counters of a mountpoint: FUSE requests and lease sessions."""
+
+import os
+import re
+import time
+import urllib.request
+
+import acached
+
+
+def settle(top):
+    """Files are cached once their ctime is 2 s old."""
+    newest = max(os.stat(os.path.join(w, n)).st_ctime
+                 for w, _, names in os.walk(top) for n in names)
+    time.sleep(max(0, newest + 2.1 - time.time()))
+
+
+def metrics(cluster, role="fuse"):
+    """{"name{labels}": value} of a role."""
+    with open(glob_one(cluster.state, role, "address")) as f:
+        at = dict(line.strip().split("=", 1) for line in f if "=" in line)
+    with urllib.request.urlopen("http://%s/metrics" % at[role + ".http"],
+                                timeout=30) as r:
+        lines = r.read().decode().splitlines()
+    return {k: float(v) for k, v in
+            (line.rsplit(" ", 1) for line in lines
+             if not line.startswith("#"))}
+
+
+def glob_one(state, role, name):
+    found = [os.path.join(w, name) for w, _, names in
+             os.walk(os.path.join(state, role)) if name in names]
+    assert len(found) == 1, found
+    return found[0]
+
+
+def requests(cluster):
+    now = metrics(cluster)
+    return {m.group(1): int(v) for k, v in now.items() for m in
+            [re.match(r'acached_fuse_upcalls_total{kind="(\w+)"}', k)] if m}
+
+
+def cost_of(cluster, what):
+    """What `what()` cost, by kind; kinds that it did not need are left out."""
+    before = requests(cluster)
+    what()
+    after = requests(cluster)
+    return {k: v - before[k] for k, v in after.items() if v != before[k]}
+
+
+def wait_sessions(cluster, n, seconds=10):
+    acached.wait_for("%d sessions" % n, lambda: cluster.report()["numbers"][
+        "lease_sessions"] == n, seconds)
