@@ -9,7 +9,7 @@
 #include "lib/sim_net.h"
 #include "lib/sim_raft.h"
 #include "master/journal/arena.h"
-#include "master/serve/master.h"
+#include "master/master.h"
 
 #define SIM_MASTER_ADDRESS "unix:/master/sock"
 #define SIM_MASTER_TCP     "master:1"

@@ -3,7 +3,7 @@
 #include <assert.h>
 
 #include "lib/sim.h"
-#include "master/serve/state.h"
+#include "master/state/state.h"
 
 #define ELECT_MS    3000
 #define CATCH_UP_MS 5000

@@ -8,7 +8,7 @@
 #include "lib/fake_ufs.h"
 #include "lib/sim.h"
 #include "master/journal/journal_state.h"
-#include "master/serve/state.h"
+#include "master/state/state.h"
 
 #define LOG_MODULE "sim"
 #include "runtime/log.h"

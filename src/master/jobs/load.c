@@ -28,7 +28,7 @@
 #include "core/namespace/rules.h"
 #include "master/jobs/job_file.h"
 #include "master/jobs/job_walk.h"
-#include "master/jobs/load_where.h"
+#include "master/jobs/load_targets.h"
 #include "master/jobs/unreported.h"
 
 #define EXPLAIN_MS    30000

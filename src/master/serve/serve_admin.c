@@ -9,7 +9,7 @@
 #include "master/journal/dump.h"
 #include "master/journal/entry.h"
 #include "master/journal/raft_files.h"
-#include "master/serve/state.h"
+#include "master/serve/serve.h"
 
 #define DUMP_LIMIT   1000 /* lines a reply */
 #define STALLS_SAID  16   /* warnings of a report about persisting */

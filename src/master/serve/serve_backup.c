@@ -7,7 +7,7 @@
 
 #include "base/mem.h"
 #include "master/journal/backup.h"
-#include "master/serve/state.h"
+#include "master/serve/serve.h"
 
 #define KEEP_MS 3000 /* for the first piece to be asked for */
 
@@ -47,7 +47,7 @@ void serve_backup(void *role, struct rpc_call *call,
 	const struct term *t = role;
 	struct backup_op *op;
 
-	if (!proves_key(call))
+	if (!require_cluster_key(call))
 		return;
 	op = mem_alloc(sizeof(*op));
 	op->m = t->o.owner;

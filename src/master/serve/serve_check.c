@@ -14,7 +14,7 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "core/namespace/persist_ops.h"
-#include "master/serve/state.h"
+#include "master/serve/serve.h"
 
 #define TURN       1000
 #define PATH_BYTES 8192

@@ -17,7 +17,7 @@
 #include "core/namespace/persist_ops.h"
 #include "master/metadata/precheck.h"
 #include "master/metadata/write_plan.h"
-#include "master/serve/state.h"
+#include "master/serve/serve.h"
 
 enum { AGAIN_MS = 50, PATIENCE_MS = 30000, SETTLING_MS = 5000 };
 

@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "master/serve/state.h"
+#include "master/serve/serve.h"
 
 #define FILE_HOLDERS 4 /* told to a worker that wants the file */
 

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "master/serve/fsck.h"
-#include "master/serve/state.h"
+#include "master/inspect/fsck.h"
+#include "master/serve/serve.h"
 
 #define PAGE 20000 /* ids a reply */
 

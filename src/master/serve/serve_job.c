@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "core/namespace/rules.h"
-#include "master/serve/state.h"
+#include "master/serve/serve.h"
 #include "master/workers/drop.h"
 
 #define PIN_PATH 4100
@@ -46,7 +46,7 @@ void serve_submit_job(void *role, struct rpc_call *call, const void *request)
 	struct submit_op *op;
 	struct err err;
 
-	if (gather_defers(role, call, request, serve_submit_job))
+	if (wait_for_reports(role, call, request, serve_submit_job))
 		return;
 	if (jobs_check(&t->jobs, req, &err)) {
 		rpc_fail_err(call, err.code, &err);
@@ -144,7 +144,7 @@ void serve_cancel_job(void *role, struct rpc_call *call, const void *request)
 	struct term *t = role;
 	struct cancel_op *op;
 
-	if (gather_defers(t, call, request, serve_cancel_job))
+	if (wait_for_reports(t, call, request, serve_cancel_job))
 		return; /* the job is resumed first */
 	op = mem_alloc(sizeof(*op));
 	op->call = call;
@@ -206,7 +206,7 @@ void serve_free(void *role, struct rpc_call *call, const void *request)
 	const struct free_request *req = request;
 	struct free_op *op;
 
-	if (gather_defers(role, call, request, serve_free))
+	if (wait_for_reports(role, call, request, serve_free))
 		return;
 	op = mem_alloc(sizeof(*op));
 	op->term = role;

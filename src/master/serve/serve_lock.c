@@ -1,6 +1,6 @@
 /* Answers the calls of wire/locks.h, on the master's loop. */
 
-#include "master/serve/state.h"
+#include "master/serve/serve.h"
 
 void serve_renew_locks(void *role, struct rpc_call *call, const void *req)
 {

@@ -10,7 +10,7 @@
 #include "base/mem.h"
 #include "core/namespace/persist_ops.h"
 #include "core/namespace/rules.h"
-#include "master/serve/state.h"
+#include "master/serve/serve.h"
 
 #define PATH_BYTES 16384
 
@@ -26,7 +26,7 @@ static bool is_lost(const struct term *t, const struct staged *staged)
 
 	for (size_t i = 0; i < staged->workers.n; i++) {
 		k = workers_get(&t->workers, staged->workers.at[i]);
-		if (k ? k->live : t->gathering.waiting)
+		if (k ? k->live : t->worker_wait.registering)
 			return false;
 	}
 	return staged->draft != 0;

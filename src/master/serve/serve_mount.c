@@ -19,7 +19,7 @@
 #include "base/option.h"
 #include "base/path.h"
 #include "master/metadata/own_options.h"
-#include "master/serve/state.h"
+#include "master/serve/serve.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"

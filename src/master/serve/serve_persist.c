@@ -9,7 +9,7 @@
 
 #include "base/mem.h"
 #include "core/namespace/conflicts.h"
-#include "master/serve/state.h"
+#include "master/serve/serve.h"
 
 #define PATH_BYTES 8192
 
@@ -168,18 +168,6 @@ void serve_flush_worker(void *role, struct rpc_call *call, const void *request)
 
 	if (is_worker(call))
 		persister_flush(&t->persister, call, request);
-}
-
-enum master_need master_need(const struct master *m)
-{
-	if (!m->term || m->term->state != TERM_SERVES || !master_is_alone(m))
-		return MASTER_UNNEEDED;
-	if (persister_is_flushing(&m->term->persister))
-		return MASTER_NEEDED;
-	return m->term->workers.n_live &&
-			       persister_has_work(&m->term->persister)
-		       ? MASTER_MAY_BE_NEEDED
-		       : MASTER_UNNEEDED;
 }
 
 struct moved_op {

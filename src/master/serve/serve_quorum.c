@@ -1,9 +1,10 @@
 /*
- * Answers who asks for the masters of the quorum, and who changes them.
+ * Serves the calls about the quorum of masters: raft messages, namespace
+ * comparison, the list of members, and membership changes.
  *
- * A master joins by itself (join.h), and is removed, or made to lead, by a
- * person.  What would leave too few members to go on is refused: once a removal
- * is in the journal, only they could undo it.
+ * A master joins on its own (quorum/join.h).  An administrator removes a master
+ * or transfers leadership.  A removal is rejected if the remaining members
+ * would lack a responsive majority, because only that majority could undo it.
  */
 
 #include <errno.h>
@@ -13,17 +14,16 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "master/serve/state.h"
+#include "master/serve/serve.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"
 
 #define MEMBERS_MAX     64
-#define SILENT_MS       2000 /* a member that says nothing for so long is away */
 #define HAND_OVER_TRIES 4
-#define WAIT_MS         5000 /* for who asks for a leader and there is none */
+#define WAIT_MS         5000 /* longest wait of a `quorum` call for a leader */
 
-bool is_for_masters(struct rpc_call *call)
+bool require_master(struct rpc_call *call)
 {
 	const struct rpc_peer *peer = rpc_call_peer(call);
 
@@ -33,7 +33,7 @@ bool is_for_masters(struct rpc_call *call)
 	return false;
 }
 
-bool proves_key(struct rpc_call *call)
+bool require_cluster_key(struct rpc_call *call)
 {
 	if (rpc_call_peer(call)->has_key)
 		return true;
@@ -41,22 +41,54 @@ bool proves_key(struct rpc_call *call)
 	return false;
 }
 
-const char *member_address(const struct master *m,
-			   const struct journal_member *member)
+static bool is_member(const struct master *m, raft_id id)
 {
-	const char *address;
+	struct journal_member member;
+	unsigned i;
 
-	if (member->self)
-		return own_address(m);
-	address = peers_address(m->peers, member->id, member->address);
-	return address ? address : "";
+	for (i = 0; journal_member(m->journal, i, &member); i++)
+		if (member.id == id)
+			return true;
+	return false;
 }
 
-bool member_answers(const struct master *m, const struct journal_member *member)
+void serve_raft(void *role, struct rpc_call *call, const void *request)
 {
-	return member->self ||
-	       peers_silent_ms(m->peers, member->id) < SILENT_MS;
+	const struct raft_request *req = request;
+	struct master *m = role;
+
+	if (!require_master(call))
+		return;
+	if (m->term && !is_member(m, req->from))
+		rpc_fail(call, -EPERM, "that master is no member");
+	else
+		peers_take(m->peers, call, req);
 }
+
+/* ---- namespace comparison ---- */
+
+void serve_digest(void *role, struct rpc_call *call, const void *request)
+{
+	const struct digest_reply reply = { true };
+	const struct term *t = role;
+	struct master *m = t->o.owner;
+
+	if (!require_master(call))
+		return;
+	compare_add_digest(&m->compare, request);
+	rpc_reply(call, &reply);
+}
+
+void serve_compare(void *role, struct rpc_call *call,
+		   const void *request ATTR_UNUSED)
+{
+	const struct term *t = role;
+	struct master *m = t->o.owner;
+
+	compare_for_call(&m->compare, call);
+}
+
+/* ---- status ---- */
 
 static void reply_quorum(const struct master *m, struct rpc_call *call)
 {
@@ -75,7 +107,7 @@ static void reply_quorum(const struct master *m, struct rpc_call *call)
 			break;
 		members[i] = (struct member_info){
 			.id = member.id,
-			.address = str_of(member_address(m, &member)),
+			.address = str_of(member_address(&m->roster, &member)),
 			.votes = member.votes,
 			.index = member.index,
 		};
@@ -97,9 +129,9 @@ unsigned quorum_warnings(const struct master *m, char (*texts)[QUORUM_WARNING],
 	unsigned i, n = 0;
 
 	for (i = 0; n < max && journal_member(m->journal, i, &member); i++) {
-		if (compare_is_odd(&m->compare, member.id))
+		if (compare_has_diverged(&m->compare, member.id))
 			what = "has another tree than most: replace it";
-		else if (!member_answers(m, &member))
+		else if (!member_responds(&m->roster, &member))
 			what = "does not answer";
 		else if (!member.votes)
 			what = "has to catch up before it votes";
@@ -107,18 +139,18 @@ unsigned quorum_warnings(const struct master *m, char (*texts)[QUORUM_WARNING],
 			continue;
 		snprintf(texts[n++], QUORUM_WARNING,
 			 "the master %016llx at %.200s %s", member.id,
-			 member_address(m, &member), what);
+			 member_address(&m->roster, &member), what);
 	}
 	return n;
 }
 
-/* ---- who waits for a leader ---- */
+/* ---- calls that wait for a leader ---- */
 
 struct leader_wait {
 	struct list link;
 	struct master *m;
 	struct rpc_call *call;
-	uint64_t term; /* the leader of this one is known */
+	uint64_t term; /* the caller already knows the leader of this term */
 	struct timer limit;
 };
 
@@ -178,17 +210,18 @@ void serve_quorum(void *role, struct rpc_call *call, const void *request)
 				 on_wait_limit);
 }
 
-/* ---- changes ---- */
+/* ---- membership changes ---- */
 
-/* Of the leader; it answers a call. */
+/* A membership change or leadership transfer that the leader runs for a call.
+ */
 struct member_op {
 	struct journal_change change;
 	struct journal_heir heir;
 	struct master *m;
 	struct rpc_call *call;
 	raft_id id;
-	char *address;  /* where who joins is */
-	unsigned tries; /* of handing over */
+	char *address;  /* of the joining master */
+	unsigned tries; /* attempts to transfer leadership */
 };
 
 static struct member_op *op_new(struct term *t, struct rpc_call *call,
@@ -232,7 +265,7 @@ static void on_joined(struct journal_change *c, int code)
 	op_free(op);
 }
 
-/* By its address, or its id in hexadecimal. */
+/* `name` is the member's address, or its id in hexadecimal. */
 static int find_member(struct term *t, schema_str name,
 		       struct journal_member *out)
 {
@@ -244,7 +277,7 @@ static int find_member(struct term *t, schema_str name,
 	for (i = 0; journal_member(t->o.journal, i, out); i++) {
 		snprintf(hex, sizeof(hex), "%016llx", out->id);
 		id = str_of(hex);
-		address = str_of(member_address(m, out));
+		address = str_of(member_address(&m->roster, out));
 		if (name.len && (schema_str_same(&name, &id) ||
 				 schema_str_same(&name, &address)))
 			return 0;
@@ -258,7 +291,8 @@ static void no_such_member(struct rpc_call *call, schema_str name)
 		 (int)name.len, name.ptr);
 }
 
-/* Whether those that are left can agree on what comes. */
+/* Fails the call unless the remaining voters have a responsive majority and no
+ * other removal is running. */
 static int check_removal(struct term *t, const struct journal_member *gone,
 			 struct rpc_call *call)
 {
@@ -270,7 +304,7 @@ static int check_removal(struct term *t, const struct journal_member *gone,
 		if (!other.votes || other.id == gone->id)
 			continue;
 		voters++;
-		there += member_answers(m, &other);
+		there += member_responds(&m->roster, &other);
 	}
 	if (m->removing) {
 		rpc_fail(call, -EBUSY, "another master is just being removed");
@@ -289,7 +323,7 @@ static int check_removal(struct term *t, const struct journal_member *gone,
 	return -EBUSY;
 }
 
-/* ---- a master that joins ---- */
+/* ---- joining ---- */
 
 static void add_member(struct member_op *op)
 {
@@ -324,8 +358,8 @@ static void on_replaced(struct journal_change *c, int code)
 	add_member(op);
 }
 
-/* Who comes with an empty disk is another member, in the place of the one that
- * was there: that one will not come back. */
+/* A master that restarts with an empty disk has a new id.  It replaces the
+ * member with the same address, which cannot return. */
 static bool find_replaced(struct term *t, const struct join_request *req,
 			  struct journal_member *out)
 {
@@ -340,7 +374,7 @@ void serve_join(void *role, struct rpc_call *call, const void *request)
 	struct member_op *op;
 	bool replaces;
 
-	if (!proves_key(call))
+	if (!require_cluster_key(call))
 		return;
 	replaces = find_replaced(t, req, &old);
 	if (replaces && old.self) {
@@ -358,7 +392,7 @@ void serve_join(void *role, struct rpc_call *call, const void *request)
 	remove_member(op, old.id, on_replaced);
 }
 
-/* ---- a master that is removed ---- */
+/* ---- removal ---- */
 
 static void on_removed(struct journal_change *c, int code)
 {
@@ -375,7 +409,8 @@ static void on_removed(struct journal_change *c, int code)
 	op_free(op);
 }
 
-/* The caller asks who leads then, who removes us. */
+/* The leader is to be removed, so it has transferred leadership.  The caller
+ * retries at the new leader, which does the removal. */
 static void on_left(struct journal_heir *h, int code)
 {
 	fail(container_of(h, struct member_op, heir),
@@ -407,7 +442,7 @@ void serve_remove_member(void *role, struct rpc_call *call, const void *request)
 		fail(op, rv);
 }
 
-/* ---- another leader ---- */
+/* ---- leadership transfer ---- */
 
 static void on_handed_over(struct journal_heir *h, int code)
 {
@@ -430,7 +465,8 @@ static void on_handed_over(struct journal_heir *h, int code)
 	}
 	for (i = 0; journal_member(op->m->journal, i, &m); i++)
 		if (m.leads)
-			reply.leader = str_of(member_address(op->m, &m));
+			reply.leader =
+				str_of(member_address(&op->m->roster, &m));
 	rpc_reply(op->call, &reply);
 	op_free(op);
 }
@@ -448,7 +484,7 @@ void serve_hand_over(void *role, struct rpc_call *call, const void *request)
 		no_such_member(call, req->member);
 		return;
 	}
-	if (member.self) { /* it leads */
+	if (member.self) { /* already the leader */
 		reply.leader = str_of(own_address(t->o.owner));
 		rpc_reply(call, &reply);
 		return;

@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "master/metadata/own_options.h"
 #include "master/metadata/write_plan.h"
-#include "master/serve/state.h"
+#include "master/serve/serve.h"
 
 /* A worker with less takes no file that is worth mentioning. */
 #define USABLE_BYTES (UINT64_C(1) << 20)
@@ -39,7 +39,7 @@ void serve_draft_mounts(void *role, struct rpc_call *call, const void *request)
 	struct inode_view v;
 	size_t i;
 
-	if (!proves_key(call))
+	if (!require_cluster_key(call))
 		return;
 	reply.mounts.n =
 		req->inos.n < KEEP_DRAFTS_MAX ? req->inos.n : KEEP_DRAFTS_MAX;

@@ -3,7 +3,7 @@
 #include <errno.h>
 
 #include "core/namespace/spill.h"
-#include "master/serve/state.h"
+#include "master/serve/serve.h"
 
 void serve_spill_place(void *role, struct rpc_call *call, const void *request)
 {
@@ -14,7 +14,7 @@ void serve_spill_place(void *role, struct rpc_call *call, const void *request)
 	struct inode_view file, dir;
 	ssize_t rv;
 
-	if (!proves_key(call))
+	if (!require_cluster_key(call))
 		return;
 	rv = namespace_get_ino(ns, req->ino, &file);
 	if (!rv)
@@ -47,7 +47,7 @@ void serve_spill_state(void *role, struct rpc_call *call, const void *request)
 	char path[SPILL_PATH_BYTES];
 	ssize_t len;
 
-	if (!proves_key(call))
+	if (!require_cluster_key(call))
 		return;
 	len = spill_path(ns, &req->object, path);
 	if (len > 0)

@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "core/namespace/format.h"
-#include "master/serve/state.h"
+#include "master/serve/serve.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"
@@ -40,10 +40,10 @@ static void upgrade_reply_state(struct term *t, struct rpc_call *call)
 			continue;
 		if (records)
 			older[reply.older.n++] =
-				str_of(member_address(m, &member));
+				str_of(member_address(&m->roster, &member));
 		else
 			silent[reply.silent.n++] =
-				str_of(member_address(m, &member));
+				str_of(member_address(&m->roster, &member));
 	}
 	rpc_reply(call, &reply);
 }

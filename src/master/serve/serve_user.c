@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "core/namespace/users.h"
-#include "master/serve/state.h"
+#include "master/serve/serve.h"
 #include "runtime/secret.h"
 
 struct user_op {
@@ -66,7 +66,7 @@ void serve_users(void *role, struct rpc_call *call, const void *request)
 	struct user_info *users = NULL;
 	uint32_t place = 0;
 
-	if (!proves_key(call))
+	if (!require_cluster_key(call))
 		return;
 	if (req->known != reply.change) {
 		reply.users.at = users = mem_array(USERS_MAX, sizeof(*users));
@@ -123,7 +123,7 @@ void serve_set_user(void *role, struct rpc_call *call, const void *request)
 		.user = { req->deed, req->given, req->user },
 	};
 
-	if (!proves_key(call))
+	if (!require_cluster_key(call))
 		return;
 	if (fault)
 		rpc_fail(call, -EINVAL, "%s", fault);
@@ -166,7 +166,7 @@ void serve_set_token(void *role, struct rpc_call *call, const void *request)
 		.token = { req->deed, req->user, req->number, req->life_ms },
 	};
 
-	if (!proves_key(call))
+	if (!require_cluster_key(call))
 		return;
 	if (fault)
 		rpc_fail(call, -EINVAL, "%s", fault);
@@ -185,6 +185,6 @@ void serve_token(void *role, struct rpc_call *call, const void *request)
 		.left_ms = expires_ms > now_ms ? expires_ms - now_ms : 0,
 	};
 
-	if (proves_key(call))
+	if (require_cluster_key(call))
 		rpc_reply(call, &reply);
 }

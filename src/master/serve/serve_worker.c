@@ -1,9 +1,6 @@
 /*
- * Answers workers, which register and report, and who asks for the set of them.
- *
- * After a restart of the master nobody is told the set until all workers that
- * the journal knows have registered again, or three heartbeats have passed.
- * Commands and jobs that depend on the workers also wait for their reports.
+ * Serves the workers' registrations, heartbeats and block reports, and the
+ * `workers` call, which returns the worker set.
  */
 
 #include <errno.h>
@@ -11,17 +8,9 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "master/serve/state.h"
+#include "master/serve/serve.h"
 
-#define UUID_LEN  16
-#define GATHER_MS 3000 /* three heartbeats */
-
-static void gather_tell_set(struct term *t);
-
-schema_str str_of(const char *s)
-{
-	return (schema_str){ s, s ? strlen(s) : 0 };
-}
+#define UUID_LEN 16
 
 /* Only a holder of the key that says it is a worker. */
 static bool may_register(struct rpc_call *call)
@@ -53,8 +42,7 @@ static void reply_registered(struct term *t, struct rpc_call *call,
 	heeder_registered(&t->heeder, id);
 	durable_registered(&t->retention.durable, id);
 	expiry_wait(&t->expiry);
-	if (t->workers.n_live >= t->gathering.known)
-		gather_tell_set(t);
+	worker_wait_on_register(t);
 	namespace_totals(journal_namespace(t->o.journal), &totals);
 	reply.epoch = t->workers.epoch;
 	reply.heartbeat_ms = WORKERS_HEARTBEAT_MS;
@@ -123,9 +111,7 @@ void serve_heartbeat(void *role, struct rpc_call *call, const void *request)
 		expiry_wait(&t->expiry);
 	reply.mounts = t->mount_changes;
 	rpc_reply(call, &reply);
-	if (!list_empty(&t->gathering.expiry.link) && !t->gathering.waiting &&
-	    workers_have_reported(&t->workers))
-		gather_end(t);
+	worker_wait_on_heartbeat(t);
 }
 
 static void take_holds(struct reports *r, struct journal *j, uint64_t now_ms,
@@ -157,7 +143,8 @@ void serve_holds(void *role, struct rpc_call *call, const void *request)
 	if (!may_register(call))
 		return;
 	if (m->term)
-		lease_answer(&m->lease, call, request, take_holds_leading);
+		leader_lease_admit(&m->lease, call, request,
+				   take_holds_leading);
 	else if (m->leader)
 		take_holds(&m->reports, m->journal, loop_now_ms(m->o.loop),
 			   call, request);
@@ -217,99 +204,8 @@ static void reply_workers(const struct term *t, struct rpc_call *call)
 	free(infos);
 }
 
-/* A call that waits until the workers have come back. */
-struct gatherer {
-	struct list link;
-	struct rpc_call *call;
-	const void *request; /* of a command, as is `handler` */
-	rpc_handler handler;
-};
-
-void serve_workers(void *role, struct rpc_call *call,
-		   const void *request ATTR_UNUSED)
+void serve_workers(void *role, struct rpc_call *call, const void *request)
 {
-	struct term *t = role;
-	struct gatherer *g;
-
-	if (!t->gathering.waiting) {
-		reply_workers(t, call);
-		return;
-	}
-	g = mem_alloc(sizeof(*g));
-	g->call = call;
-	list_push_back(&t->gathering.calls, &g->link);
-}
-
-static void gather_tell_set(struct term *t)
-{
-	struct gatherer *g;
-	struct list *link;
-
-	t->gathering.waiting = false;
-	durable_look(&t->retention.durable, 0);
-	replicator_look(&t->replicator, 0);
-	while ((link = list_pop_front(&t->gathering.calls))) {
-		g = list_entry(link, struct gatherer, link);
-		if (t->state != TERM_SERVES) /* they may not all be back */
-			rpc_fail(g->call, ERR_NOT_LEADER, "%s",
-				 err_text(ERR_NOT_LEADER));
-		else
-			reply_workers(t, g->call);
-		free(g);
-	}
-}
-
-bool gather_defers(struct term *t, struct rpc_call *call, const void *request,
-		   rpc_handler handler)
-{
-	struct gatherer *g;
-
-	if (list_empty(&t->gathering.expiry.link))
-		return false;
-	g = mem_alloc(sizeof(*g));
-	g->call = call;
-	g->request = request;
-	g->handler = handler;
-	list_push_back(&t->gathering.commands, &g->link);
-	return true;
-}
-
-void gather_end(struct term *t)
-{
-	struct gatherer *g;
-	struct list *link;
-
-	loop_timer_stop(&t->gathering.expiry);
-	gather_tell_set(t);
-	if (t->state == TERM_SERVES)
-		jobs_resume(&t->jobs);
-	while ((link = list_pop_front(&t->gathering.commands))) {
-		g = list_entry(link, struct gatherer, link);
-		if (t->state != TERM_SERVES)
-			rpc_fail(g->call, ERR_NOT_LEADER, "%s",
-				 err_text(ERR_NOT_LEADER));
-		else
-			g->handler(t, g->call, g->request);
-		free(g);
-	}
-}
-
-static void on_gather_expired(struct timer *timer)
-{
-	gather_end(container_of(timer, struct term, gathering.expiry));
-}
-
-void gather_begin(struct term *t)
-{
-	struct namespace_totals totals;
-
-	namespace_totals(journal_namespace(t->o.journal), &totals);
-	list_init(&t->gathering.commands);
-	t->gathering.known = totals.workers;
-	t->gathering.waiting = totals.workers > 0;
-	if (t->gathering.waiting)
-		loop_timer_start(t->o.loop, &t->gathering.expiry, GATHER_MS,
-				 on_gather_expired);
-	else
-		jobs_resume(&t->jobs);
+	if (!wait_for_workers(role, call, request, serve_workers))
+		reply_workers(role, call);
 }

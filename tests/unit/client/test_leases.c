@@ -12,7 +12,7 @@
 #include "lib/fake_ufs.h"
 #include "lib/sim.h"
 #include "lib/sim_quorum.h"
-#include "master/serve/state.h"
+#include "master/state/state.h"
 
 #define URI "fake://bucket"
 

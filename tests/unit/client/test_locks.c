@@ -8,7 +8,7 @@
 #include "client/locks.h"
 #include "lib/sim.h"
 #include "lib/sim_quorum.h"
-#include "master/serve/state.h"
+#include "master/state/state.h"
 
 enum { MASTERS = 3, HOSTS = 3, AT_ONCE_MS = 60, INO = 77, RUNS = 1 };
 

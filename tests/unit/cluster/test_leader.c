@@ -7,7 +7,7 @@
 #include "lib/fake_ufs.h"
 #include "lib/sim.h"
 #include "lib/sim_quorum.h"
-#include "master/serve/state.h"
+#include "master/state/state.h"
 
 #define MASTERS 3
 #define URI     "fake://bucket"

@@ -9,7 +9,7 @@
 #include "core/namespace/tree.h"
 #include "lib/sim.h"
 #include "lib/tempdir.h"
-#include "master/serve/fsck.h"
+#include "master/inspect/fsck.h"
 
 #define ARENA ((size_t)32 << 20)
 #define ALIGN ((size_t)2 << 20)

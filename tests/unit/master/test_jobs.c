@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "master/metadata/listing.h"
-#include "master/serve/state.h"
+#include "master/state/state.h"
 
 /* A load of these paths, NULL-terminated. */
 static uint64_t submit_paths(const char *const *paths, bool verify)

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 
 #include "core/namespace/persist_ops.h"
-#include "master/serve/state.h"
+#include "master/state/state.h"
 
 static struct namespace *tree(void)
 {

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "master/serve/state.h"
+#include "master/state/state.h"
 
 enum { PATIENCE_MS = 3000 };
 

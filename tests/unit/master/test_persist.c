@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 
 #include "core/namespace/persist_ops.h"
-#include "master/serve/state.h"
+#include "master/state/state.h"
 #include "runtime/metrics.h"
 
 static struct persist_ops_totals steps(void)

@@ -11,7 +11,7 @@
 
 #include "core/namespace/conflicts.h"
 #include "core/namespace/persist_ops.h"
-#include "master/serve/state.h"
+#include "master/state/state.h"
 
 static void set_bucket(unsigned ms, int code)
 {

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "master/serve/state.h"
+#include "master/state/state.h"
 #include "master/workers/workers.h"
 #include "runtime/metrics.h"
 

@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 
 #include "core/namespace/links.h"
-#include "master/serve/state.h"
+#include "master/state/state.h"
 
 static struct flush_worker_reply flushed;
 

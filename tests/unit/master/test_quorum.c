@@ -11,7 +11,7 @@
 #include "lib/sim.h"
 #include "lib/sim_quorum.h"
 #include "master/journal/journal_state.h"
-#include "master/serve/state.h"
+#include "master/serve/serve.h"
 #include "runtime/metrics.h"
 
 #define MASTERS     3
@@ -687,8 +687,8 @@ static unsigned odd_ones(void)
 	for (ms = 0; ms < 5000 && c->round; ms++)
 		sim_run(f.loop, 1);
 	assert_int_equal(c->n_compared, MASTERS);
-	assert_int_equal(metric_value(METRIC_masters_differ), c->n_odd);
-	return c->n_odd;
+	assert_int_equal(metric_value(METRIC_masters_differ), c->n_diverged);
+	return c->n_diverged;
 }
 
 /* Something that went by the journal. */
@@ -726,7 +726,7 @@ static void a_master_with_another_tree_is_named(void **state ATTR_UNUSED)
 
 	plant_difference(2);
 	assert_int_equal(odd_ones(), 1);
-	assert_int_equal(m->compare.odd[0], 3);
+	assert_int_equal(m->compare.diverged[0], 3);
 	assert_int_equal(quorum_warnings(m, texts, MASTERS), 1);
 	assert_non_null(strstr(texts[0], "another tree"));
 	assert_non_null(strstr(texts[0], sim_address(3)));
@@ -736,7 +736,7 @@ static void so_is_a_leader_with_another_tree(void **state ATTR_UNUSED)
 {
 	plant_difference(leader());
 	assert_int_equal(odd_ones(), 1);
-	assert_int_equal(master(leader())->compare.odd[0], leader() + 1);
+	assert_int_equal(master(leader())->compare.diverged[0], leader() + 1);
 }
 
 static void trees_are_compared_by_themselves_too(void **state ATTR_UNUSED)
@@ -745,8 +745,8 @@ static void trees_are_compared_by_themselves_too(void **state ATTR_UNUSED)
 
 	plant_difference(1);
 	sim_run(f.loop, 61000);
-	assert_int_equal(c->n_odd, 1);
-	assert_true(compare_is_odd(c, 2));
+	assert_int_equal(c->n_diverged, 1);
+	assert_true(compare_has_diverged(c, 2));
 	/* Who has died meanwhile is not waited for. */
 	sim_master_crash(&f.q.at[1]);
 	sim_run(f.loop, 3000);
@@ -754,7 +754,7 @@ static void trees_are_compared_by_themselves_too(void **state ATTR_UNUSED)
 	sim_run(f.loop, 1000);
 	assert_int_equal(c->round, 0);
 	assert_int_equal(c->n_compared, MASTERS - 1);
-	assert_int_equal(c->n_odd, 0);
+	assert_int_equal(c->n_diverged, 0);
 }
 
 static uint64_t index_of(unsigned by, unsigned i)

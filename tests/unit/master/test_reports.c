@@ -8,7 +8,7 @@
 #include "lib/sim.h"
 #include "lib/sim_quorum.h"
 #include "master/journal/journal.h"
-#include "master/serve/state.h"
+#include "master/state/state.h"
 #include "rpc/client.h"
 #include "rpc/method.h"
 

@@ -4,7 +4,7 @@
 
 #include <errno.h>
 
-#include "master/serve/state.h"
+#include "master/state/state.h"
 
 #define END_MS 5000
 

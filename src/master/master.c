@@ -1,0 +1,680 @@
+/*
+ * The life of a master: it listens, starts the journal, leads for as long as
+ * that says so (term.h), and stops.
+ *
+ * In good order the term ends first, with time for what is under way; then
+ * nothing more goes into the journal; then what under-storage still owes an
+ * answer for is waited for, since it has pointers to us; and the journal is
+ * closed at last.
+ */
+#include "master/master.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "core/namespace/format.h"
+#include "master/audit_calls.h"
+#include "master/quorum/reachable.h"
+#include "master/serve/serve.h"
+#include "runtime/metrics.h"
+
+#define LOG_MODULE "master"
+#include "runtime/log.h"
+
+#define DRAIN_MS 5000 /* for what is under way to end */
+#define IDLE_MS  3000 /* then for under-storage */
+#define LOOK_MS  10
+
+/* Dispatch. */
+
+static bool accepts_calls(void *owner)
+{
+	const struct master *m = owner;
+
+	return m->term && !m->stopped;
+}
+
+static void dispatch(void *owner, struct rpc_call *call, const void *request,
+		     rpc_handler handler)
+{
+	struct master *m = owner;
+
+	if (accepts_calls(m))
+		term_answer(m->term, call, request, handler);
+	else
+		master_refuse(m, call);
+}
+
+#define BY_TERM(number, name, req, rep)                                       \
+	static void answer_##name(void *role, struct rpc_call *call,          \
+				  const void *request)                        \
+	{                                                                     \
+		struct master *m = role;                                      \
+                                                                              \
+		if (m->o.audit && accepts_calls(m))                           \
+			audit_call(m->o.audit, journal_namespace(m->journal), \
+				   number, call, request);                    \
+		leader_lease_admit(&m->lease, call, request, serve_##name);   \
+	}
+LEADER_CALLS(BY_TERM)
+#undef BY_TERM
+
+static const rpc_handler handlers[] = {
+#define LEADERS(number, name, req, rep) [number] = answer_##name,
+	LEADER_CALLS(LEADERS)
+#undef LEADERS
+#define MEMBERS(number, name, req, rep) [number] = serve_##name,
+		MEMBER_CALLS(MEMBERS)
+#undef MEMBERS
+};
+
+static void on_fetched(void *owner, int code, const struct err *err)
+{
+	struct master *m = owner;
+
+	journal_fetched(m->journal, code, err);
+}
+
+static void fetch(void *owner, uint64_t index, const char *address)
+{
+	struct master *m = owner;
+
+	transfer_begin(&m->transfer, index, address);
+}
+
+static void on_server_closed(void *owner)
+{
+	struct master *m = owner;
+
+	m->server = NULL;
+}
+
+static int listen_all(struct master *m, struct err *err)
+{
+	const char *const *a;
+	int rv = 0;
+
+	for (a = m->o.listen; !rv && *a && m->n_addresses < LISTEN_MAX; a++) {
+		rv = rpc_server_listen(m->server, *a,
+				       m->addresses[m->n_addresses], err);
+		if (!rv)
+			m->n_addresses++;
+	}
+	return rv;
+}
+
+/* What the journal says. */
+
+static uint64_t wall_ms(void *owner)
+{
+	struct master *m = owner;
+
+	return m->o.wall_ms(m->o.owner);
+}
+
+static void check_block_size(struct master *m, uint64_t fixed)
+{
+	if (!m->o.block_size || m->o.block_size == fixed ||
+	    m->block_size_warning)
+		return;
+	m->block_size_warning = mem_printf(
+		"block.size is %" PRIu64 " in the configuration, but %" PRIu64
+		" for this cluster: fixed when it began",
+		m->o.block_size, fixed);
+	log_warn("block.size ignored", "configured=%" PRIu64 " fixed=%" PRIu64,
+		 m->o.block_size, fixed);
+}
+
+/* The cluster's id is in the tree, once that has come. */
+static void learn_cluster(struct master *m)
+{
+	struct namespace_totals t = { 0 };
+
+	if (m->journal) /* it may still read its log */
+		namespace_totals(journal_namespace(m->journal), &t);
+	if (!t.applied)
+		return;
+	if (m->o.has_tree)
+		m->o.has_tree(m->o.owner);
+	memcpy(m->identity.cluster, t.uuid, sizeof(t.uuid));
+	rpc_server_joined(m->server, t.uuid);
+	check_block_size(m, t.block_size);
+}
+
+static void on_applied(void *owner, const struct journal_record *record,
+		       const struct namespace_result *res)
+{
+	struct master *m = owner;
+
+	if (record->type == JOURNAL_cluster)
+		learn_cluster(m);
+	if (record->type == JOURNAL_compare)
+		compare_applied(&m->compare, &record->compare);
+	else if (m->journal)
+		change_log_add(&m->changes, journal_namespace(m->journal), res);
+	if (m->journal && !res->code) /* else it still reads its log */
+		reports_stale(&m->reports, journal_namespace(m->journal),
+			      res->stale, res->n_stale);
+	if (record->type == JOURNAL_expire && !res->code && res->id)
+		reports_ttl_ended(&m->reports, res->id, loop_now_ms(m->o.loop));
+	ended_log_add(&m->ended, record->stamp.time_ms,
+		      res->code ? NULL : res->ended);
+	if (m->term)
+		term_applied(m->term, record, res);
+}
+
+static void on_broken(void *owner, const struct err *err)
+{
+	struct master *m = owner;
+
+	m->o.broken(m->o.owner, err);
+}
+
+static void on_message(void *owner, struct raft_message *message)
+{
+	struct master *m = owner;
+
+	journal_receive(m->journal, message);
+}
+
+static uint64_t follows(void *owner, raft_id leader)
+{
+	const struct master *m = owner;
+
+	return m->journal ? journal_follows(m->journal, leader) : 0;
+}
+
+static void on_removed(void *owner)
+{
+	struct master *m = owner;
+
+	if (!m->removed)
+		log_warn("removed", "effect=\"%s\"", master_removed_text);
+	m->removed = true;
+}
+
+static void on_followed(void *owner)
+{
+	struct master *m = owner;
+
+	leader_lease_update(&m->lease);
+}
+
+static bool all_know(void *owner, enum journal_type type)
+{
+	const struct master *m = owner;
+	struct journal_member member;
+	uint32_t records;
+	unsigned i;
+
+	/* The journal's first record comes before it has returned. */
+	for (i = 0; m->journal && journal_member(m->journal, i, &member); i++) {
+		records = peers_records(m->peers, member.id);
+		/* A member that has not reported its release counts as new,
+		 * except for a record that would rule out a rollback. */
+		if (member.self ||
+		    (!records &&
+		     (type < JOURNAL_upgrade ||
+		      namespace_is_upgraded(journal_namespace(m->journal)))))
+			continue;
+		if (records < (uint32_t)type) {
+			log_warn("a master is too old for a command",
+				 "member=%016llx command=%s", member.id,
+				 journal_type_name(type));
+			return false;
+		}
+	}
+	return true;
+}
+
+/* One of whom no address is known may be anywhere. */
+static bool answers(void *owner, raft_id member, const char *address)
+{
+	const struct master *m = owner;
+	const char *at = peers_address(m->peers, member, address);
+
+	return !at || address_is_reachable(at);
+}
+
+static uint64_t silent_ms(void *owner, raft_id member)
+{
+	const struct master *m = owner;
+
+	return peers_silent_ms(m->peers, member);
+}
+
+static void send_message(void *owner, const struct raft_message *message)
+{
+	struct master *m = owner;
+
+	peers_send(m->peers, message);
+}
+
+/* Not before the masters that it should be with were asked whether it is. */
+static void tell_ready(struct master *m, int code, const struct err *err)
+{
+	if (!code && !m->serves && m->o.join && !m->o.joins)
+		join_begin(&m->join);
+	m->serves |= !code;
+	if (m->told || (!code && m->o.join && !m->join_heard))
+		return;
+	m->told = true;
+	m->o.ready(m->o.owner, code, err);
+}
+
+static void set_leader(struct master *m, const char *address)
+{
+	free(m->leader);
+	m->leader = address ? mem_str(address) : NULL;
+}
+
+static void on_leads(void *owner, int code, const struct err *err)
+{
+	struct master *m = owner;
+	const struct term_options o = {
+		.loop = m->o.loop,
+		.journal = m->journal,
+		.storage = &m->o.storage,
+		.identity = &m->identity,
+		.host = m->o.host,
+		.reports = &m->reports,
+		.changes = &m->changes,
+		.times = &m->times,
+		.member = m->o.member,
+		.negative_ttl_ms = m->o.negative_ttl_ms,
+		.durable = m->o.durable,
+		.wall_ms = wall_ms,
+		.owner = m,
+	};
+
+	if (m->stopped) /* already on its way out: too late to serve */
+		return;
+	if (!code) {
+		learn_cluster(m);
+		set_leader(m, NULL);
+		m->term = term_begin(&o);
+		replaced_resume(&m->term->retention.replaced, &m->ended);
+		compare_lead(&m->compare);
+		metric_set(METRIC_leads, 1);
+		metric_add(METRIC_terms, 1);
+		leader_lease_update(&m->lease);
+		quorum_changed(m);
+	}
+	tell_ready(m, code, err);
+}
+
+/* Frees the terms that have got their last answer. */
+static void on_look(struct timer *t)
+{
+	struct master *m = container_of(t, struct master, look);
+	struct term *term;
+	struct list *l, *next;
+
+	for (l = m->past.next; l != &m->past; l = next) {
+		next = l->next;
+		term = list_entry(l, struct term, link);
+		if (!term_idle(term))
+			continue;
+		list_remove(l);
+		term_free(term);
+	}
+	if (!list_empty(&m->past))
+		loop_timer_start(m->o.loop, &m->look, LOOK_MS, on_look);
+}
+
+/* What became stale in a tree that was taken over has not been told. */
+static void look_at_reports(struct master *m)
+{
+	struct journal_numbers numbers;
+
+	journal_numbers(m->journal, &numbers);
+	if (numbers.installs != m->installs)
+		reports_clear(&m->reports);
+	m->installs = numbers.installs;
+}
+
+/* Its calls are answered to nobody: who made them asks the next leader. */
+static void on_follows(void *owner, const char *leader)
+{
+	struct master *m = owner;
+
+	if (m->stopped)
+		return;
+	set_leader(m, leader);
+	if (m->term) {
+		log_info("master does not lead any more", "leader=%s",
+			 leader ? leader : "unknown");
+		list_push_back(&m->past, &m->term->link);
+		term_end(m->term, 0, NULL, NULL);
+		m->term = NULL;
+		compare_follow(&m->compare);
+		metric_set(METRIC_leads, 0);
+		leader_lease_update(&m->lease);
+		rpc_server_disconnect(m->server);
+		loop_timer_start(m->o.loop, &m->look, LOOK_MS, on_look);
+	}
+	if (leader) {
+		m->removed = false;
+		learn_cluster(m);
+		look_at_reports(m);
+		quorum_changed(m);
+		tell_ready(m, 0, NULL);
+	}
+}
+
+/* Joining. */
+
+static void on_joined(void *owner, int code, const struct err *err)
+{
+	struct master *m = owner;
+
+	m->join_heard = true;
+	if (!code) {
+		if (m->serves)
+			tell_ready(m, 0, NULL);
+		return;
+	}
+	m->err = *err;
+	if (m->told) /* only now somebody answers */
+		m->o.broken(m->o.owner, &m->err);
+	else
+		tell_ready(m, code, &m->err);
+}
+
+static void on_join_waits(void *owner, const struct err *err)
+{
+	struct master *m = owner;
+
+	m->join_heard = true;
+	if (m->serves)
+		tell_ready(m, 0, NULL);
+	else if (m->o.waits)
+		m->o.waits(m->o.owner, err);
+}
+
+static void begin_to_join(struct master *m)
+{
+	m->join = (struct join){
+		.loop = m->o.loop,
+		.identity = &m->identity,
+		.id = m->o.member,
+		.address = own_address(m),
+		.any = m->o.join,
+		.member = !m->o.joins,
+		.owner = m,
+		.done = on_joined,
+		.waits = on_join_waits,
+	};
+	list_init(&m->join.retry.link);
+	if (m->o.joins)
+		join_begin(&m->join);
+}
+
+/* The beginning. */
+
+static void on_failed(struct task *t)
+{
+	struct master *m = container_of(t, struct master, failed);
+
+	if (!m->stopped)
+		tell_ready(m, m->err.code, &m->err);
+}
+
+static void open_server(struct master *m)
+{
+	const struct rpc_service service = {
+		.name = "master",
+		.methods = rpc_master_methods,
+		.handlers = handlers,
+		.n_methods = ARRAY_SIZE(handlers),
+		.role = m,
+	};
+
+	m->server = rpc_server_new(m->o.loop, &service, &m->identity);
+	rpc_server_on_closed(m->server, on_server_closed, m);
+	if (listen_all(m, &m->err))
+		loop_post(m->o.loop, &m->failed, on_failed);
+	m->roster.own_address = own_address(m);
+}
+
+static void open_peers(struct master *m)
+{
+	const struct peers_options o = {
+		.loop = m->o.loop,
+		.identity = &m->identity,
+		.self = m->o.member,
+		.address = own_address(m),
+		.file = m->o.members_file,
+		.receive = on_message,
+		.follows = follows,
+		.followed = on_followed,
+		.removed = on_removed,
+		.owner = m,
+	};
+
+	m->peers = m->roster.peers = peers_new(&o);
+}
+
+static void open_journal(struct master *m)
+{
+	struct journal_options j = {
+		.loop = m->o.loop,
+		.pool = m->o.pool,
+		.io = m->o.io,
+		.member = m->o.member,
+		.address = m->o.has_address ? own_address(m) : NULL,
+		.empty = m->o.empty,
+		.alone = m->o.alone,
+		.answers = answers,
+		.all_know = all_know,
+		.silent_ms = silent_ms,
+		.checkpoints = m->o.checkpoints,
+		.arena = m->o.arena,
+		.checkpoint_bytes = m->o.checkpoint_bytes,
+		.wall_ms = wall_ms,
+		.block_size = m->o.block_size,
+		.owner = m,
+		.ready = on_leads,
+		.follows = on_follows,
+		.send = send_message,
+		.fetch = fetch,
+		.applied = on_applied,
+		.times = &m->times,
+		.broken = on_broken,
+	};
+
+	memcpy(j.uuid, m->o.uuid, sizeof(j.uuid));
+	m->journal = m->roster.journal = journal_start(&j);
+}
+
+static bool is_active(void *owner)
+{
+	const struct master *m = owner;
+
+	return m->serves && !m->stopped;
+}
+
+static void init_quorum(struct master *m)
+{
+	m->lease = (struct leader_lease){
+		.loop = m->o.loop,
+		.roster = &m->roster,
+		.leads = accepts_calls,
+		.dispatch = dispatch,
+		.owner = m,
+	};
+	leader_lease_init(&m->lease);
+	m->compare = (struct compare){
+		.loop = m->o.loop,
+		.pool = m->o.pool,
+		.identity = &m->identity,
+		.roster = &m->roster,
+		.self = m->o.member,
+		.active = is_active,
+		.owner = m,
+	};
+	compare_init(&m->compare);
+	m->transfer = (struct transfer){
+		.loop = m->o.loop,
+		.pool = m->o.pool,
+		.identity = &m->identity,
+		.checkpoints = m->o.checkpoints,
+		.done = on_fetched,
+		.owner = m,
+	};
+}
+
+struct master *master_start(const struct master_options *o)
+{
+	struct master *m = mem_alloc(sizeof(*m));
+
+	m->o = *o;
+	m->o.storage.loop = o->loop;
+	m->identity.role = RPC_MASTER;
+	m->identity.key = o->key;
+	m->started_ms = loop_now_ms(o->loop);
+	init_quorum(m);
+	reports_init(&m->reports);
+	change_log_init(&m->changes);
+	ended_log_init(&m->ended);
+	list_init(&m->past);
+	list_init(&m->leader_waits);
+	list_init(&m->look.link);
+	open_server(m);
+	open_peers(m);
+	begin_to_join(m);
+	open_journal(m);
+	return m;
+}
+
+/* Stopping, in the order in which it goes. */
+
+static void on_journal_closed(void *owner)
+{
+	struct master *m = owner;
+	void (*stopped)(void *owner, bool clean) = m->stopped;
+	void *stopped_owner = m->stopped_owner;
+
+	if (m->server || !list_empty(&m->past) || m->transfer.busy ||
+	    m->join.busy || m->compare.state != COMPARE_IDLE) {
+		stopped(stopped_owner, false);
+		return;
+	}
+	free(m->leader);
+	free(m->block_size_warning);
+	reports_close(&m->reports);
+	change_log_close(&m->changes);
+	ended_log_close(&m->ended);
+	free(m);
+	stopped(stopped_owner, true);
+}
+
+static void on_idle_look(struct timer *t)
+{
+	struct master *m = container_of(t, struct master, look);
+
+	on_look(t);
+	loop_timer_stop(&m->look);
+	if ((m->server || !list_empty(&m->past) ||
+	     !transfer_stop(&m->transfer) || !join_stop(&m->join) ||
+	     !compare_stop(&m->compare)) &&
+	    loop_now_ms(m->o.loop) < m->idle_until_ms) {
+		loop_timer_start(m->o.loop, &m->look, LOOK_MS, on_idle_look);
+		return;
+	}
+	peers_close(m->peers);
+	journal_close(m->journal, on_journal_closed, m);
+}
+
+static void on_term_ended(void *owner)
+{
+	struct master *m = owner;
+
+	m->term = NULL;
+	journal_stop(m->journal);
+	rpc_server_close(m->server);
+	m->idle_until_ms = loop_now_ms(m->o.loop) + IDLE_MS;
+	loop_timer_stop(&m->look);
+	loop_timer_start(m->o.loop, &m->look, 0, on_idle_look);
+}
+
+static void stop_term(struct master *m, uint64_t drain_ms)
+{
+	compare_follow(&m->compare);
+	leader_lease_update(&m->lease);
+	quorum_changed(m);
+	if (!m->term) {
+		on_term_ended(m);
+		return;
+	}
+	list_push_back(&m->past, &m->term->link);
+	term_end(m->term, drain_ms, on_term_ended, m);
+}
+
+static void on_heir(struct journal_heir *h, int code)
+{
+	log_info("before the end", "another_leads=%d", code == 0);
+	stop_term(container_of(h, struct master, heir), DRAIN_MS);
+}
+
+/* Another one leads first, if there is one: writers wait for milliseconds. */
+void master_end(struct master *m, void (*stopped)(void *owner, bool clean),
+		void *owner)
+{
+	m->stopped = stopped;
+	m->stopped_owner = owner;
+	m->heir.done = on_heir;
+	if (!m->term || journal_hand_over(m->journal, &m->heir))
+		stop_term(m, DRAIN_MS);
+}
+
+void master_kill(struct master *m, void (*stopped)(void *owner, bool clean),
+		 void *owner)
+{
+	m->stopped = stopped;
+	m->stopped_owner = owner;
+	stop_term(m, 0);
+}
+
+const char *master_address(const struct master *m, unsigned i)
+{
+	return i < m->n_addresses ? m->addresses[i] : NULL;
+}
+
+int master_health(const struct master *m, struct err *err)
+{
+	if (m->stopped)
+		return err_set(err, -ESHUTDOWN, "the master stops");
+	if (!m->serves)
+		return err_set(err, -EAGAIN, "the master does not serve yet");
+	if (m->removed)
+		return err_set(err, -EPERM, "%s", master_removed_text);
+	if (!m->term && !m->leader)
+		return err_set(err, ERR_NOT_LEADER, "no master leads");
+	return 0;
+}
+
+bool master_is_alone(const struct master *m)
+{
+	return !m->o.join && roster_is_single(&m->roster);
+}
+
+enum master_need master_need(const struct master *m)
+{
+	if (!m->term || m->term->state != TERM_SERVES || !master_is_alone(m))
+		return MASTER_UNNEEDED;
+	if (persister_is_flushing(&m->term->persister))
+		return MASTER_NEEDED;
+	return m->term->workers.n_live &&
+			       persister_has_work(&m->term->persister)
+		       ? MASTER_MAY_BE_NEEDED
+		       : MASTER_UNNEEDED;
+}
+
+struct namespace *master_namespace(struct master *m)
+{
+	return journal_namespace(m->journal);
+}

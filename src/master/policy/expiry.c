@@ -1,0 +1,202 @@
+#include "master/policy/expiry.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+
+#define LOG_MODULE "master"
+#include "runtime/log.h"
+
+#define LOOK_MS  1000  /* at a quarter of the rules */
+#define AGAIN_MS 10000 /* a worker or the journal has failed */
+#define TELL_MS  10000 /* from one part of what a worker has to the next */
+
+static const struct namespace *tree(const struct expiry *e)
+{
+	return journal_namespace(e->journal);
+}
+
+static void on_look(struct timer *timer);
+
+static void look_in(struct expiry *e, uint64_t ms)
+{
+	e->busy = false;
+	if (!e->stopped)
+		loop_timer_start(e->loop, &e->look, ms, on_look);
+}
+
+static void on_expired(struct journal_req *req,
+		       const struct namespace_result *res)
+{
+	struct expiry *e = container_of(req, struct expiry, req);
+	const struct workers *w = e->workers;
+	size_t i;
+
+	for (i = 0; i < w->n && !res->code && res->id && !e->stopped; i++)
+		if (!w->at[i]->live)
+			reports_ttl_missed(w->o.reports,
+					   (struct missed_ttl){ w->at[i]->id,
+								res->id, 0 });
+	/* -ENOENT: it has another TTL since. */
+	look_in(e, res->code && res->code != -ENOENT ? AGAIN_MS : 0);
+}
+
+static void on_dropped(struct drop_below *d)
+{
+	struct expiry *e = container_of(d, struct expiry, drop);
+	struct journal_record r = {
+		.type = JOURNAL_expire,
+		.expire = { { e->ttl.path, strlen(e->ttl.path) },
+			    e->ttl.ttl_end_ms },
+	};
+
+	if (e->stopped) {
+		e->busy = false;
+		return;
+	}
+	if (d->code) {
+		log_warn("TTL not ended", "path=\"%s\" error=\"%s\"",
+			 e->ttl.path, d->err.msg);
+		look_in(e, AGAIN_MS);
+		return;
+	}
+	log_info("TTL ended", "path=\"%s\" files=%" PRIu64 " bytes=%" PRIu64,
+		 e->ttl.path, d->files, d->bytes);
+	journal_submit(e->journal, &r, &e->req, on_expired);
+}
+
+/* Not what has a nearer TTL, or a nearer pin. */
+static bool file_expires(struct drop_below *d, const struct inode_view *v)
+{
+	const struct expiry *e = container_of(d, struct expiry, drop);
+	uint64_t by[RULE_KINDS];
+	struct rules rules;
+
+	if (namespace_ruled_by(tree(e), v->id, by) ||
+	    namespace_rules(tree(e), v->id, &rules))
+		return false;
+	return by[RULE_TTL] == e->root &&
+	       (!rules.pinned || by[RULE_PIN] == e->ruled_by[RULE_PIN]);
+}
+
+/* The TTL is gone by now, and so is a pin of the same path. */
+static bool file_has_expired(struct drop_below *d, const struct inode_view *v)
+{
+	const struct expiry *e = container_of(d, struct expiry, drop);
+	uint64_t by[RULE_KINDS];
+	struct rules rules;
+
+	return !namespace_ruled_by(tree(e), v->id, by) &&
+	       !namespace_rules(tree(e), v->id, &rules) && !rules.pinned &&
+	       by[RULE_TTL] == e->ruled_by[RULE_TTL];
+}
+
+static void on_missed_dropped(struct drop_below *d)
+{
+	struct expiry *e = container_of(d, struct expiry, drop);
+
+	if (d->code)
+		reports_ttl_missed(e->workers->o.reports,
+				   (struct missed_ttl){ d->only, e->root, 0 });
+	look_in(e, d->code ? AGAIN_MS : 0);
+}
+
+/* Whether a worker is back that has missed the end of a TTL; it drops now. */
+static bool drop_missed(struct expiry *e)
+{
+	struct reports *r = e->workers->o.reports;
+	const struct known_worker *k;
+	size_t i;
+
+	for (i = r->n_missed; i-- > 0;) {
+		k = workers_get(e->workers, r->missed[i].worker);
+		if (!k || !k->live)
+			continue;
+		e->root = r->missed[i].root;
+		r->missed[i] = r->missed[--r->n_missed];
+		if (namespace_ruled_by(tree(e), e->root, e->ruled_by))
+			continue;
+		e->busy = true;
+		e->drop = (struct drop_below){
+			.loop = e->loop,
+			.workers = e->workers,
+			.only = k->id,
+			.goes = file_has_expired,
+			.done = on_missed_dropped,
+		};
+		drop_below_start(&e->drop, e->root);
+		return true;
+	}
+	return false;
+}
+
+/* Looks at a part of the rules. */
+static bool find_ended(struct expiry *e)
+{
+	const struct workers_options *o = &e->workers->o;
+	const uint64_t now_ms = o->wall_ms(o->owner);
+
+	while (namespace_next_ruled(tree(e), &e->at, &e->ttl))
+		if (e->ttl.ttl_end_ms && e->ttl.ttl_end_ms <= now_ms)
+			return true;
+	return false;
+}
+
+static void on_look(struct timer *timer)
+{
+	struct expiry *e = container_of(timer, struct expiry, look);
+	struct inode_view v;
+	size_t rest;
+
+	if (loop_now_ms(e->loop) < e->not_before_ms) {
+		look_in(e, LOOK_MS);
+		return;
+	}
+	if (!find_ended(e)) {
+		if (!drop_missed(e))
+			look_in(e, LOOK_MS);
+		return;
+	}
+	e->busy = true;
+	e->root = 0;
+	if (namespace_find(tree(e), e->ttl.path, strlen(e->ttl.path), &v,
+			   &rest) == 0 &&
+	    namespace_ruled_by(tree(e), v.id, e->ruled_by) == 0)
+		e->root = v.id;
+	e->drop = (struct drop_below){
+		.loop = e->loop,
+		.workers = e->workers,
+		.goes = file_expires,
+		.done = on_dropped,
+	};
+	drop_below_start(&e->drop, e->root);
+}
+
+void expiry_init(struct expiry *e, struct loop *loop, struct journal *journal,
+		 struct workers *workers)
+{
+	*e = (struct expiry){
+		.loop = loop,
+		.journal = journal,
+		.workers = workers,
+	};
+	list_init(&e->look.link);
+	expiry_wait(e);
+	look_in(e, LOOK_MS);
+}
+
+void expiry_wait(struct expiry *e)
+{
+	e->not_before_ms = loop_now_ms(e->loop) + TELL_MS;
+}
+
+void expiry_stop(struct expiry *e)
+{
+	e->stopped = true;
+	loop_timer_stop(&e->look);
+}
+
+bool expiry_idle(const struct expiry *e)
+{
+	return !e->busy;
+}

@@ -1,0 +1,181 @@
+/* Sums the cache space that a new pin needs, then the space that existing pins
+ * take (pin_space.h). */
+#include "master/policy/pin_space.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/mem.h"
+
+#define SLICE     2000 /* inodes visited per loop iteration */
+#define PATH_SIZE 16384
+
+static const struct namespace *tree(const struct pin_space *p)
+{
+	return journal_namespace(p->journal);
+}
+
+static uint64_t bytes_of(const struct inode_view *v, const struct rules *r)
+{
+	if (!S_ISREG(v->mode) || r->never)
+		return 0;
+	return v->length * (r->min ? r->min : 1);
+}
+
+/* Adds a slice of the files below the path.  Returns false if it has to wait
+ * for a listing. */
+static bool count_below(struct pin_space *p)
+{
+	struct inode_view v;
+	struct rules rules;
+	unsigned i;
+	int rv;
+
+	for (i = 0; i < SLICE; i++) {
+		rv = tree_walk_next(&p->new, &v);
+		if (rv == -EAGAIN)
+			return false;
+		if (rv == 0) {
+			tree_walk_close(&p->new);
+			p->counting = false;
+			return true;
+		}
+		/* If a listing fails, the entries already known are counted. */
+		if (rv == 1 && namespace_rules(tree(p), v.id, &rules) == 0)
+			p->below += bytes_of(&v, &rules);
+	}
+	return true;
+}
+
+/* Whether an existing pin counts against the tiers of the new one. */
+static bool competes(const struct pin_space *p, const struct rules *r)
+{
+	return !p->tiers || (r->tiers && !(r->tiers & ~p->tiers));
+}
+
+/* Advances to the next policy, and starts a walk if it pins a path that is not
+ * at or below the new one.  Returns false after the last policy. */
+static bool next_pin(struct pin_space *p)
+{
+	const size_t len = strcmp(p->path, "/") == 0 ? 0 : strlen(p->path);
+	struct ruled_path r;
+	struct inode_view v;
+	size_t rest;
+
+	if (!namespace_next_ruled(tree(p), &p->at, &r))
+		return p->at != 0;
+	if (r.pinned &&
+	    (strncmp(r.path, p->path, len) != 0 ||
+	     (r.path[len] && r.path[len] != '/')) &&
+	    namespace_find(tree(p), r.path, strlen(r.path), &v, &rest) == 0) {
+		p->old_root = v.id;
+		subtree_start(&p->old, v.id);
+	}
+	return true;
+}
+
+/* Adds a slice of the files pinned elsewhere.  Returns false when done. */
+static bool count_pinned(struct pin_space *p)
+{
+	uint64_t by[RULE_KINDS];
+	struct inode_view v;
+	struct rules rules;
+	unsigned i;
+
+	for (i = 0; i < SLICE; i++) {
+		if (!subtree_next(&p->old, tree(p), &v)) {
+			if (!next_pin(p))
+				return false;
+			continue;
+		}
+		if (v.id == p->root && S_ISDIR(v.mode))
+			subtree_skip(&p->old);
+		if (v.id != p->root && !S_ISDIR(v.mode) &&
+		    namespace_ruled_by(tree(p), v.id, by) == 0 &&
+		    by[RULE_PIN] == p->old_root &&
+		    namespace_rules(tree(p), v.id, &rules) == 0 &&
+		    competes(p, &rules))
+			p->pinned += bytes_of(&v, &rules);
+	}
+	return true;
+}
+
+static void count_slice(struct task *task);
+
+static void schedule_slice(struct pin_space *p)
+{
+	if (p->posted)
+		return;
+	p->posted = true;
+	loop_post(p->loop, &p->slice, count_slice);
+}
+
+static void on_listed(struct tree_walk *w)
+{
+	schedule_slice(container_of(w, struct pin_space, new));
+}
+
+static void count_slice(struct task *task)
+{
+	struct pin_space *p = container_of(task, struct pin_space, slice);
+
+	p->posted = false;
+	if (p->counting) {
+		if (count_below(p))
+			schedule_slice(p);
+		return;
+	}
+	if (count_pinned(p)) {
+		schedule_slice(p);
+		return;
+	}
+	subtree_end(&p->old);
+	free(p->path);
+	p->done(p);
+}
+
+void pin_space_measure(struct pin_space *p, const struct inode_view *root)
+{
+	struct rules rules = { 0 };
+	ssize_t n;
+
+	p->path = mem_alloc(PATH_SIZE);
+	n = namespace_path(tree(p), root->id, p->path, PATH_SIZE);
+	if (n < 0)
+		p->path[0] = '\0';
+	p->root = root->id;
+	p->new = (struct tree_walk){
+		.loader = p->loader,
+		.recursive = true,
+		.go_on = on_listed,
+	};
+	if (S_ISDIR(root->mode)) {
+		p->counting = true;
+		tree_walk_start(&p->new, root->id);
+	} else if (namespace_rules(tree(p), root->id, &rules) == 0) {
+		p->below = bytes_of(root, &rules);
+	}
+	schedule_slice(p);
+}
+
+uint64_t pin_capacity(const struct workers *w, uint32_t tiers)
+{
+	const struct known_worker *k;
+	uint64_t sum = 0;
+	unsigned t;
+	size_t i;
+
+	for (i = 0; i < w->n; i++) {
+		k = w->at[i];
+		if (!k->live)
+			continue;
+		if (!tiers)
+			sum += k->capacity;
+		for (t = 0; tiers && t < k->n_tiers; t++)
+			if (tiers & 1U << tier_find(k->tiers[t].name.ptr))
+				sum += k->tiers[t].capacity;
+	}
+	return sum;
+}

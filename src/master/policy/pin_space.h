@@ -1,0 +1,43 @@
+/*
+ * Measures whether a path that is about to be pinned fits into the cache.
+ *
+ * It sums the bytes below the path, listing directories from the storage where
+ * needed, and the bytes that are already pinned elsewhere.  Each file counts
+ * once per replica.  The work is spread over iterations of the master's loop.
+ */
+#pragma once
+
+#include "core/namespace/rules.h"
+#include "core/namespace/subtree.h"
+#include "master/metadata/tree_walk.h"
+#include "master/workers/workers.h"
+
+struct pin_space {
+	/* Set by the caller. */
+	struct loop *loop;
+	struct journal *journal;
+	struct loader *loader;
+	uint32_t tiers; /* bit mask of the tiers that count; 0: all */
+	/* Called once, never before pin_space_measure() returns. */
+	void (*done)(struct pin_space *p);
+
+	/* The result: bytes below the path, and bytes pinned elsewhere. */
+	uint64_t below, pinned;
+
+	/* private */
+	char *path;
+	uint64_t root;
+	struct tree_walk new;
+	bool counting; /* `below` is being summed */
+	uint64_t at;   /* cursor in the policies */
+	struct subtree old;
+	uint64_t old_root;
+	struct task slice;
+	bool posted;
+};
+
+/* The caller's fields are set, the others zero. */
+void pin_space_measure(struct pin_space *p, const struct inode_view *root);
+
+/* The total capacity of these tiers on the live workers, in bytes. */
+uint64_t pin_capacity(const struct workers *w, uint32_t tiers);

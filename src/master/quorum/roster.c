@@ -1,0 +1,29 @@
+/* Looks up the addresses and the liveness of the masters of the quorum. */
+#include "master/quorum/roster.h"
+
+#define SILENT_MS 2000 /* after this, a silent member counts as unreachable */
+
+const char *member_address(const struct roster *r,
+			   const struct journal_member *member)
+{
+	const char *address;
+
+	if (member->self)
+		return r->own_address;
+	address = peers_address(r->peers, member->id, member->address);
+	return address ? address : "";
+}
+
+bool member_responds(const struct roster *r,
+		     const struct journal_member *member)
+{
+	return member->self ||
+	       peers_silent_ms(r->peers, member->id) < SILENT_MS;
+}
+
+bool roster_is_single(const struct roster *r)
+{
+	struct journal_member other;
+
+	return !journal_member(r->journal, 1, &other);
+}

@@ -1,0 +1,146 @@
+/*
+ * Declares the handlers of the master's RPC calls, and the helpers that they
+ * share.  master.c dispatches to them.  All run on the master's loop.
+ */
+#pragma once
+
+#include <string.h>
+
+#include "master/metadata/resolve.h"
+#include "master/state/state.h"
+#include "master/state/worker_wait.h"
+
+#define REPLY_BYTES ((size_t)512 << 10) /* limit for a list in one reply */
+
+/* Calls that only the leader serves.  `role` is the struct term. */
+void serve_lookup(void *role, struct rpc_call *call, const void *req);
+void serve_getattr(void *role, struct rpc_call *call, const void *req);
+void serve_stat(void *role, struct rpc_call *call, const void *req);
+void serve_list(void *role, struct rpc_call *call, const void *req);
+void serve_file(void *role, struct rpc_call *call, const void *req);
+void serve_probe(void *role, struct rpc_call *call, const void *req);
+void serve_check(void *role, struct rpc_call *call, const void *req);
+void serve_paths(void *role, struct rpc_call *call, const void *req);
+void serve_suspect(void *role, struct rpc_call *call, const void *req);
+void serve_renew(void *role, struct rpc_call *call, const void *req);
+void serve_look_at(void *role, struct rpc_call *call, const void *req);
+
+void serve_mount(void *role, struct rpc_call *call, const void *req);
+void serve_unmount(void *role, struct rpc_call *call, const void *req);
+void serve_update_mount(void *role, struct rpc_call *call, const void *req);
+void serve_mounts(void *role, struct rpc_call *call, const void *req);
+
+void serve_create(void *role, struct rpc_call *call, const void *req);
+void serve_rename(void *role, struct rpc_call *call, const void *req);
+void serve_rename_if(void *role, struct rpc_call *call, const void *req);
+void serve_remove(void *role, struct rpc_call *call, const void *req);
+void serve_plan_write(void *role, struct rpc_call *call, const void *request);
+void serve_commit(void *role, struct rpc_call *call, const void *request);
+void serve_link(void *role, struct rpc_call *call, const void *request);
+void serve_set_xattr(void *role, struct rpc_call *call, const void *request);
+void serve_xattrs(void *role, struct rpc_call *call, const void *request);
+void serve_persist(void *role, struct rpc_call *call, const void *request);
+void serve_unstored(void *role, struct rpc_call *call, const void *request);
+void serve_flush_worker(void *role, struct rpc_call *call, const void *request);
+void serve_permit(void *role, struct rpc_call *call, const void *request);
+void serve_moved(void *role, struct rpc_call *call, const void *request);
+void serve_set_attr(void *role, struct rpc_call *call, const void *req);
+
+void serve_renew_locks(void *role, struct rpc_call *call, const void *req);
+void serve_set_locks(void *role, struct rpc_call *call, const void *req);
+void serve_test_lock(void *role, struct rpc_call *call, const void *req);
+
+void serve_set_rule(void *role, struct rpc_call *call, const void *req);
+
+void serve_users(void *role, struct rpc_call *call, const void *request);
+void serve_set_user(void *role, struct rpc_call *call, const void *request);
+void serve_set_token(void *role, struct rpc_call *call, const void *request);
+void serve_token(void *role, struct rpc_call *call, const void *request);
+
+void serve_register_worker(void *role, struct rpc_call *call, const void *req);
+void serve_heartbeat(void *role, struct rpc_call *call, const void *req);
+void serve_workers(void *role, struct rpc_call *call, const void *req);
+
+void serve_announce_face(void *role, struct rpc_call *call, const void *req);
+void serve_choose_face(void *role, struct rpc_call *call, const void *req);
+void serve_block_hosts(void *role, struct rpc_call *call, const void *req);
+
+void serve_submit_job(void *role, struct rpc_call *call, const void *req);
+void serve_jobs(void *role, struct rpc_call *call, const void *req);
+void serve_cancel_job(void *role, struct rpc_call *call, const void *req);
+void serve_job_found(void *role, struct rpc_call *call, const void *req);
+void serve_free(void *role, struct rpc_call *call, const void *req);
+
+void serve_decommission(void *role, struct rpc_call *call, const void *req);
+void serve_replication(void *role, struct rpc_call *call, const void *req);
+void serve_spill_place(void *role, struct rpc_call *call, const void *request);
+void serve_spill_state(void *role, struct rpc_call *call, const void *request);
+void serve_keep(void *role, struct rpc_call *call, const void *req);
+void serve_draft_mounts(void *role, struct rpc_call *call, const void *request);
+void serve_space(void *role, struct rpc_call *call, const void *request);
+
+void serve_holdings(void *role, struct rpc_call *call, const void *req);
+
+void serve_report(void *role, struct rpc_call *call, const void *req);
+void serve_journal_dump(void *role, struct rpc_call *call, const void *req);
+void serve_fsck_tree(void *role, struct rpc_call *call, const void *req);
+
+void serve_backup(void *role, struct rpc_call *call, const void *req);
+void serve_digest(void *role, struct rpc_call *call, const void *req);
+void serve_compare(void *role, struct rpc_call *call, const void *req);
+
+void serve_join(void *role, struct rpc_call *call, const void *req);
+void serve_remove_member(void *role, struct rpc_call *call, const void *req);
+void serve_hand_over(void *role, struct rpc_call *call, const void *req);
+void serve_upgrade(void *role, struct rpc_call *call, const void *req);
+
+/* Calls that every master serves.  `role` is the struct master. */
+void serve_leader(void *role, struct rpc_call *call, const void *req);
+void serve_raft(void *role, struct rpc_call *call, const void *req);
+void serve_checkpoint(void *role, struct rpc_call *call, const void *req);
+void serve_quorum(void *role, struct rpc_call *call, const void *req);
+void serve_holds(void *role, struct rpc_call *call, const void *req);
+
+/* Replies to the `quorum` calls that wait for a leader, if their wait is over.
+ * Call it when the leader changes and when this master begins to stop. */
+void quorum_changed(struct master *m);
+
+/* Returns whether the caller is a master that holds the cluster key.  If not,
+ * fails the call with -EACCES. */
+bool require_master(struct rpc_call *call);
+/* Likewise for any caller that holds the cluster key. */
+bool require_cluster_key(struct rpc_call *call);
+
+/* On the leader: writes a warning for each unhealthy master, up to `max`, and
+ * returns their number. */
+#define QUORUM_WARNING 300
+unsigned quorum_warnings(const struct master *m, char (*texts)[QUORUM_WARNING],
+			 unsigned max);
+
+/* The result points into `v` and `version`, and is valid as long as both. */
+struct attr attr_of(const struct term *t, const struct inode_view *v,
+		    char version[VERSION_MAX]);
+struct rules rules_of(const struct term *t, const struct inode_view *v);
+
+/* Grants the session a lease on the entries of a directory and, if `listing`,
+ * on its listing.  Grants none if every access must be revalidated against the
+ * storage.  Returns the change log position for the reply; 0: no lease. */
+uint64_t lease_on(struct term *t, uint64_t session, uint64_t dir, bool listing);
+
+/* Most neighbouring entries that a reply carries beside the requested one. */
+#define NEXT_MAX 32
+
+static inline size_t most_next(uint32_t wanted)
+{
+	return wanted < NEXT_MAX ? wanted : NEXT_MAX;
+}
+
+/* Returns the workers in wire format.  The caller frees the result and
+ * *strings. */
+struct worker_info *describe_workers(const struct workers *w,
+				     schema_str **strings);
+
+static inline schema_str str_of(const char *s)
+{
+	return (schema_str){ s, s ? strlen(s) : 0 };
+}

@@ -1,0 +1,77 @@
+/*
+ * Serves the `checkpoint` call: one piece of a checkpoint file, read on a pool
+ * thread.
+ *
+ * The caller is a master that has fallen behind (quorum/transfer.h), or
+ * `acached admin backup`.
+ */
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "master/serve/serve.h"
+
+/* How long a checkpoint is protected from deletion after each piece. */
+#define KEEP_MS        60000 /* for a master, which then has to load it */
+#define BACKUP_KEEP_MS 3000
+
+struct piece_read {
+	struct task task;
+	struct rpc_call *call;
+	struct checkpoints *checkpoints;
+	struct checkpoint_request req;
+	uint64_t size;
+	struct err err;
+	char piece[TRANSFER_PIECE];
+};
+
+static void on_sent(void *owner)
+{
+	free(owner);
+}
+
+static ssize_t read_piece(struct task *t)
+{
+	struct piece_read *op = container_of(t, struct piece_read, task);
+
+	return op->checkpoints->ops->read(op->checkpoints, op->req.index,
+					  op->req.offset, op->piece,
+					  op->req.len, &op->size, &op->err);
+}
+
+static void on_read(struct task *t)
+{
+	struct piece_read *op = container_of(t, struct piece_read, task);
+	const struct checkpoint_reply reply = { op->size };
+
+	if (t->status < 0) {
+		rpc_fail_err(op->call, (int)t->status, &op->err);
+		free(op);
+		return;
+	}
+	rpc_reply_data(op->call, &reply, op->piece, (size_t)t->status, on_sent,
+		       op);
+}
+
+static bool is_master(const struct rpc_call *call)
+{
+	return rpc_call_peer(call)->role == RPC_MASTER;
+}
+
+void serve_checkpoint(void *role, struct rpc_call *call, const void *request)
+{
+	struct master *m = role;
+	struct piece_read *op;
+
+	if (!require_cluster_key(call))
+		return;
+	journal_keep_checkpoint(m->journal,
+				is_master(call) ? KEEP_MS : BACKUP_KEEP_MS);
+	op = mem_alloc(sizeof(*op));
+	op->call = call;
+	op->checkpoints = m->o.checkpoints;
+	op->req = *(const struct checkpoint_request *)request;
+	if (op->req.len > TRANSFER_PIECE)
+		op->req.len = TRANSFER_PIECE;
+	workpool_submit(m->o.pool, m->o.loop, &op->task, read_piece, on_read);
+}

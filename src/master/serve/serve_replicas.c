@@ -1,0 +1,98 @@
+/* Answers who takes workers out of service, and who has blocks moved. */
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "master/serve/serve.h"
+
+struct decommission_op {
+	struct term *term;
+	struct rpc_call *call;
+	struct journal_req journal;
+};
+
+static void on_decommissioned(struct journal_req *journal,
+			      const struct namespace_result *res)
+{
+	struct decommission_op *op =
+		container_of(journal, struct decommission_op, journal);
+	const struct decommission_reply reply = { .done = true };
+
+	if (res->code == -ENOENT)
+		rpc_fail(op->call, res->code, "there was never such a worker");
+	else if (res->code)
+		rpc_fail(op->call, res->code, "%s", err_text(res->code));
+	else
+		rpc_reply(op->call, &reply);
+	free(op);
+}
+
+/* Whether any other caches what comes. */
+static bool others_stay(const struct term *t, uint32_t worker)
+{
+	const struct worker_set set = workers_set(&t->workers);
+	unsigned i;
+
+	for (i = 0; i < set.n; i++)
+		if (set.workers[i].id != worker && set.workers[i].weight)
+			return true;
+	return false;
+}
+
+void serve_decommission(void *role, struct rpc_call *call, const void *request)
+{
+	const struct decommission_request *req = request;
+	struct journal_record r = {
+		.type = JOURNAL_decommission,
+		.stamp = { .client = req->origin.client,
+			   .sequence = req->origin.sequence },
+		.decommission = { .worker = req->worker, .back = req->back },
+	};
+	struct decommission_op *op;
+	struct term *t = role;
+
+	if (wait_for_reports(role, call, request, serve_decommission))
+		return;
+	if (!req->back && !others_stay(t, req->worker)) {
+		rpc_fail(call, -EBUSY,
+			 "worker %" PRIu32 " stays: there is no other that "
+			 "could take what it has",
+			 req->worker);
+		return;
+	}
+	op = mem_alloc(sizeof(*op));
+	op->term = t;
+	op->call = call;
+	journal_submit(t->o.journal, &r, &op->journal, on_decommissioned);
+}
+
+void serve_replication(void *role, struct rpc_call *call, const void *request)
+{
+	const struct replication_request *req = request;
+	struct term *t = role;
+	const struct replicator_state *s = &t->replicator.state;
+
+	if (wait_for_reports(role, call, request, serve_replication))
+		return;
+	if (req->rebalance)
+		replicator_rebalance(&t->replicator, req->rate);
+	const struct durable_state staged =
+		durable_state(&t->retention.durable);
+	const struct replication_reply reply = {
+		.settled = s->settled && staged.settled,
+		.looked = !t->replicator.looking,
+		.rule_files = s->rule_files,
+		.retire_files = s->retire_files,
+		.retire_bytes = s->retire_bytes,
+		.move_files = s->move_files,
+		.move_bytes = s->move_bytes,
+		.failed = s->failed,
+		.unpersisted_files = staged.only.files,
+		.unpersisted_bytes = staged.only.bytes,
+		.unpersisted_failed = staged.only.failed,
+		.open_drafts = staged.open_drafts,
+	};
+	rpc_reply(call, &reply);
+}

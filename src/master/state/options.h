@@ -1,0 +1,54 @@
+/* The configuration and the callbacks with which a master is started
+ * (master_start() in master/master.h). */
+#pragma once
+
+#include <raft.h>
+
+#include "master/journal/arena.h"
+#include "master/journal/checkpoint.h"
+#include "master/metadata/storage.h"
+
+struct master_options {
+	struct loop *loop;
+	struct storage_env storage; /* its `loop` is set by master_start() */
+
+	/* see struct journal_options */
+	struct workpool *pool;
+	struct raft_io *io;
+	raft_id member;
+	bool has_address; /* the first TCP address in `listen` is permanent */
+	bool empty;
+	/* Addresses of masters whose cluster this master joins, or already
+	 * belongs to if it has a log.  NULL-terminated; or NULL. */
+	const char *const *join;
+	bool joins; /* it has no log yet, and must join */
+	bool alone; /* see struct journal_options */
+	struct checkpoints *checkpoints;
+	struct arena *arena;
+	uint64_t checkpoint_bytes;
+	const char *members_file; /* stores the peers' addresses; or NULL */
+	const char *raft_dir; /* to dump entries no longer in memory; or NULL */
+	uint8_t uuid[16];
+	uint64_t block_size; /* of a new cluster */
+
+	const uint8_t *key;        /* the cluster key, 32 bytes; or NULL */
+	const char *const *listen; /* NULL-terminated, Unix sockets first */
+	const char *host;          /* this machine's name */
+	uint64_t negative_ttl_ms;
+	unsigned durable;    /* replication.durable; 0 means 1 */
+	struct audit *audit; /* runtime/audit.h; or NULL */
+
+	void *owner; /* passed to the callbacks */
+	uint64_t (*wall_ms)(void *owner);
+	/* Called once: with 0 when this master leads or follows a leader, with
+	 * an error if it never will. */
+	void (*ready)(void *owner, int code, const struct err *err);
+	/* Optional.  The master has a namespace, from its log or from another
+	 * master.  Called repeatedly. */
+	void (*has_tree)(void *owner);
+	/* Optional.  The master has not joined a cluster yet.  Called after
+	 * each failed attempt. */
+	void (*waits)(void *owner, const struct err *err);
+	/* A fatal error: the process must exit. */
+	void (*broken)(void *owner, const struct err *err);
+};

@@ -1,0 +1,32 @@
+/* Accessors for the state of a master, and the rejection of calls that only the
+ * leader can serve. */
+#include "master/state/state.h"
+
+#include <errno.h>
+#include <string.h>
+
+const char master_removed_text[] =
+	"this master was removed from its cluster: stop it";
+
+void master_refuse(const struct master *m, struct rpc_call *call)
+{
+	if (m->stopped)
+		rpc_fail(call, -ESHUTDOWN, "the master is going down");
+	else if (m->removed)
+		rpc_fail(call, ERR_NOT_LEADER, "%s", master_removed_text);
+	else if (m->leader)
+		rpc_fail(call, ERR_NOT_LEADER, "the master that leads is at %s",
+			 m->leader);
+	else
+		rpc_fail(call, ERR_NOT_LEADER, "no master leads yet");
+}
+
+const char *own_address(const struct master *m)
+{
+	unsigned i;
+
+	for (i = 0; i < m->n_addresses; i++)
+		if (strncmp(m->addresses[i], "unix:", 5) != 0)
+			return m->addresses[i];
+	return "";
+}

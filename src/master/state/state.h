@@ -1,0 +1,69 @@
+/*
+ * The state of a running master.  Private to src/master: master.c creates and
+ * drives it, and the handlers in serve/ use it.
+ *
+ * These fields live as long as the process.  State that exists only while this
+ * master is the leader is in struct term (term.h).
+ */
+#pragma once
+
+#include "master/journal/journal.h"
+#include "master/quorum/compare.h"
+#include "master/quorum/join.h"
+#include "master/quorum/leader_lease.h"
+#include "master/quorum/peers.h"
+#include "master/quorum/transfer.h"
+#include "master/state/options.h"
+#include "master/state/term.h"
+
+#define LISTEN_MAX 16
+
+struct master {
+	struct master_options o;
+	struct rpc_identity identity;
+	struct journal *journal;
+	struct peers *peers;
+	struct roster roster;
+	struct transfer transfer; /* downloads the leader's checkpoint */
+	struct join join;
+	struct compare compare;    /* of the masters' namespaces */
+	struct rpc_server *server; /* NULL once its last call is answered */
+	char addresses[LISTEN_MAX][300];
+	unsigned n_addresses;
+	struct leader_lease lease;
+	struct reports reports; /* of the workers */
+	struct change_log changes;
+	struct ended_log ended;
+	struct command_times times;
+	struct term *term; /* NULL unless this master is the leader */
+	char *leader;      /* address of another master that leads; or NULL */
+	uint64_t started_ms;
+	char *block_size_warning; /* or NULL */
+	bool fscking;             /* a namespace check is running */
+	bool removing;            /* a member is being removed; one at a time */
+	struct list leader_waits; /* calls, of serve_quorum.c */
+
+	/* written only by master.c */
+	struct list past; /* ended terms with requests still in flight */
+	struct timer look;
+	uint64_t installs; /* checkpoints received from another master */
+	bool serves;       /* it has been leader or follower */
+	bool removed;      /* the leader reported that it is not a member */
+	bool join_heard;   /* an attempt to join has finished */
+	bool told;         /* ready() has been called */
+	struct err err;
+	struct task failed;
+	uint64_t idle_until_ms;
+	struct journal_heir heir; /* leadership transfer before shutdown */
+	void (*stopped)(void *owner, bool clean); /* set when shutdown begins */
+	void *stopped_owner;
+};
+
+extern const char master_removed_text[];
+
+/* Fails a call that only the leader can serve, and names the leader if it is
+ * known. */
+void master_refuse(const struct master *m, struct rpc_call *call);
+
+/* The address for other hosts; "" if it listens only on a Unix socket. */
+const char *own_address(const struct master *m);

@@ -1,0 +1,349 @@
+/*
+ * Starts the modules that only the leader runs when this master is elected, and
+ * stops them when it loses leadership or shuts down.
+ *
+ * On a graceful shutdown the term drains first: calls, jobs and storage
+ * requests in flight may finish, which is polled every 10 ms.  When they have,
+ * or at the deadline, the term ends.
+ */
+#include "master/state/term.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "runtime/metrics.h"
+
+#define LOG_MODULE "master"
+#include "runtime/log.h"
+
+#define RESTART_MS 3000 /* time allowed for a worker to restart */
+#define POLL_MS    10   /* while draining */
+
+static struct namespace *tree(const struct term *t)
+{
+	return journal_namespace(t->o.journal);
+}
+
+/* Callbacks for the modules that the term owns. */
+
+static struct namespace *tree_of(void *owner)
+{
+	return tree(owner);
+}
+
+static uint64_t wall_ms(void *owner)
+{
+	const struct term *t = owner;
+
+	return t->o.wall_ms(t->o.owner);
+}
+
+/* Repairs are delayed, because a worker that restarts returns quickly. */
+static void on_workers_changed(void *owner)
+{
+	struct term *t = owner;
+
+	persister_workers_changed(&t->persister);
+	if (t->worker_wait.registering)
+		return;
+	replicator_look(&t->replicator, RESTART_MS);
+	durable_look(&t->retention.durable, RESTART_MS);
+}
+
+/* Reactions to applied records. */
+
+void term_applied(struct term *t, const struct journal_record *record,
+		  const struct namespace_result *res)
+{
+	struct namespace_totals totals;
+
+	if (res->code)
+		return;
+	sessions_applied(&t->sessions, res);
+	retention_applied(&t->retention, record, res);
+	reclaimer_look(&t->reclaimer);
+	persister_applied(&t->persister, record);
+	namespace_totals(tree(t), &totals);
+	metric_set(METRIC_inodes, totals.inodes);
+	if (record->type == JOURNAL_decommission)
+		workers_retire(&t->workers, record->decommission.worker,
+			       !record->decommission.back);
+	if (record->type == JOURNAL_decommission)
+		durable_look(&t->retention.durable, 0);
+	if (record->type == JOURNAL_decommission ||
+	    record->type == JOURNAL_rule)
+		replicator_look(&t->replicator, 0);
+	if (record->type == JOURNAL_mount || record->type == JOURNAL_unmount) {
+		mounts_forget(&t->mounts, (uint32_t)res->id);
+		freshness_forget(&t->loader.fresh, (uint32_t)res->id);
+		t->mount_changes++;
+		if (t->state == TERM_SERVES)
+			syncer_look(&t->syncer);
+	}
+	if ((record->type == JOURNAL_rule || record->type == JOURNAL_expire) &&
+	    res->id)
+		heeder_changed(&t->heeder, res->id);
+	if (res->n_stale)
+		workers_drop_stale(&t->workers);
+}
+
+/* Checks that a mounted storage is reachable, and logs a warning if not. */
+struct mount_probe {
+	struct storage *storage;
+	struct storage_req req;
+	char *uri;
+};
+
+static void on_mount_probed(struct storage_req *req)
+{
+	struct mount_probe *r = container_of(req, struct mount_probe, req);
+
+	if (req->code)
+		log_warn("storage is unreachable",
+			 "uri=%s error=\"%s\" effect=\"cached metadata is "
+			 "served\"",
+			 r->uri, req->err.msg);
+	storage_req_close(req);
+	storage_put(r->storage);
+	free(r->uri);
+	free(r);
+}
+
+static void probe_mounts(struct term *t)
+{
+	struct mount_view v = { 0 };
+	struct mount_probe *r;
+	struct err err;
+
+	while (namespace_next_mount(tree(t), v.id, &v) == 0) {
+		r = mem_alloc(sizeof(*r));
+		if (mounts_storage(&t->mounts, tree(t), v.id, &r->storage,
+				   &err)) {
+			log_warn("cannot open a mount", "error=\"%s\"",
+				 err.msg);
+			free(r);
+			continue;
+		}
+		r->uri = mem_strn(v.uri.ptr, v.uri.len);
+		storage_get(r->storage);
+		storage_list(r->storage, &r->req, "", 1, on_mount_probed);
+	}
+}
+
+static uint64_t audience_position(void *sessions)
+{
+	return sessions_position(sessions);
+}
+
+static bool audience_has_heard(void *sessions, uint64_t position)
+{
+	return sessions_have_heard(sessions, position);
+}
+
+/* Startup. */
+
+static void init_parts(struct term *t)
+{
+	const struct loader_options loader = {
+		.loop = t->o.loop,
+		.journal = t->o.journal,
+		.mounts = &t->mounts,
+		.negative_ttl_ms = t->o.negative_ttl_ms,
+		.wall_ms = wall_ms,
+		.owner = t,
+	};
+	const struct workers_options workers = {
+		.loop = t->o.loop,
+		.identity = t->o.identity,
+		.tree = tree_of,
+		.wall_ms = wall_ms,
+		.owner = t,
+		.host = t->o.host,
+		.reports = t->o.reports,
+		.changed = on_workers_changed,
+	};
+	const struct replicator_options replicator = {
+		.loop = t->o.loop,
+		.workers = &t->workers,
+		.tree = tree_of,
+		.owner = t,
+	};
+	const struct jobs_options jobs = {
+		.loop = t->o.loop,
+		.journal = t->o.journal,
+		.loader = &t->loader,
+		.workers = &t->workers,
+		.durable = t->o.durable,
+	};
+	const struct sessions_options sessions = {
+		.loop = t->o.loop,
+		.journal = t->o.journal,
+		.log = t->o.changes,
+		.syncer = &t->syncer,
+	};
+	struct journal_numbers numbers;
+
+	list_init(&t->mount_turns);
+	worker_wait_init(&t->worker_wait);
+	list_init(&t->poll.link);
+	mounts_init(&t->mounts, t->o.storage, t->o.identity->key);
+	t->mount_changes = wall_ms(t);
+	loader_init(&t->loader, &loader);
+	syncer_init(&t->syncer, &t->loader);
+	sessions_init(&t->sessions, &sessions);
+	lock_keeper_init(&t->locks, t->o.loop, t->o.journal);
+	replicator_init(&t->replicator, &replicator);
+	workers_init(&t->workers, &workers);
+	gateways_init(&t->gateways, &t->workers);
+	journal_numbers(t->o.journal, &numbers);
+	workers_lead(&t->workers, numbers.begun);
+	retention_init(&t->retention, t->o.journal, &t->workers,
+		       (struct audience){ audience_position, audience_has_heard,
+					  &t->sessions },
+		       t->o.durable);
+	heeder_init(&t->heeder, t->o.loop, &t->workers);
+	expiry_init(&t->expiry, t->o.loop, t->o.journal, &t->workers);
+	jobs_init(&t->jobs, &jobs);
+	reclaimer_init(&t->reclaimer, t->o.loop, t->o.journal);
+}
+
+static bool delays_persist_op(void *owner, const struct persist_op_view *op,
+			      bool awaited)
+{
+	const struct term *t = owner;
+
+	return replaced_holds(&t->retention.replaced, op, awaited);
+}
+
+static void begin_persisting(struct term *t)
+{
+	const struct persister_options o = {
+		.loop = t->o.loop,
+		.journal = t->o.journal,
+		.loader = &t->loader,
+		.workers = &t->workers,
+		.times = t->o.times,
+		.holds = delays_persist_op,
+		.owner = t,
+	};
+
+	persister_init(&t->persister, &o);
+}
+
+static void cut_off(struct term *t)
+{
+	t->state = TERM_ENDED;
+	worker_wait_end(t);
+	workers_stop(&t->workers);
+	loader_stop(&t->loader);
+}
+
+struct term *term_begin(const struct term_options *o)
+{
+	struct term *t = mem_alloc(sizeof(*t));
+	struct namespace_totals totals;
+
+	t->o = *o;
+	init_parts(t);
+	begin_persisting(t);
+	worker_wait_begin(t);
+	probe_mounts(t);
+	syncer_look(&t->syncer);
+	reclaimer_look(&t->reclaimer);
+	namespace_totals(tree(t), &totals);
+	metric_set(METRIC_inodes, totals.inodes);
+	log_info("master leads", "inodes=%" PRIu64 " mounts=%" PRIu64,
+		 totals.inodes, totals.mounts);
+	return t;
+}
+
+/* Calls. */
+
+static void on_answered(void *owner)
+{
+	struct term *t = owner;
+
+	t->calls--;
+}
+
+void term_answer(struct term *t, struct rpc_call *call, const void *req,
+		 rpc_handler handler)
+{
+	t->calls++;
+	rpc_call_on_answered(call, on_answered, t);
+	handler(t, call, req);
+}
+
+/* Shutdown. */
+
+static bool is_quiet(const struct term *t)
+{
+	return !t->calls && !t->reclaimer.waiting && jobs_idle(&t->jobs) &&
+	       lock_keeper_idle(&t->locks) && heeder_idle(&t->heeder) &&
+	       expiry_idle(&t->expiry) && persister_idle(&t->persister) &&
+	       retention_idle(&t->retention) && loader_idle(&t->loader) &&
+	       syncer_idle(&t->syncer) && replicator_idle(&t->replicator) &&
+	       sessions_idle(&t->sessions);
+}
+
+static void on_drain_poll(struct timer *timer)
+{
+	struct term *t = container_of(timer, struct term, poll);
+
+	if (t->state == TERM_DRAINS && !is_quiet(t) &&
+	    loop_now_ms(t->o.loop) < t->drain_until_ms) {
+		loop_timer_start(t->o.loop, &t->poll, POLL_MS, on_drain_poll);
+		return;
+	}
+	if (t->state == TERM_DRAINS)
+		cut_off(t);
+	if (t->ended)
+		t->ended(t->ended_owner);
+}
+
+void term_end(struct term *t, uint64_t drain_ms, void (*ended)(void *owner),
+	      void *owner)
+{
+	t->ended = ended;
+	t->ended_owner = owner;
+	t->drain_until_ms = loop_now_ms(t->o.loop) + drain_ms;
+	jobs_stop(&t->jobs);
+	persister_stop(&t->persister);
+	heeder_stop(&t->heeder);
+	retention_stop(&t->retention);
+	syncer_stop(&t->syncer);
+	sessions_stop(&t->sessions);
+	lock_keeper_stop(&t->locks);
+	gateways_stop(&t->gateways);
+	expiry_stop(&t->expiry);
+	reclaimer_stop(&t->reclaimer);
+	replicator_stop(&t->replicator);
+	if (drain_ms) {
+		t->state = TERM_DRAINS;
+		worker_wait_end(t);
+	} else {
+		cut_off(t);
+	}
+	loop_timer_start(t->o.loop, &t->poll, 0, on_drain_poll);
+}
+
+bool term_idle(const struct term *t)
+{
+	return t->state == TERM_ENDED && list_empty(&t->poll.link) &&
+	       is_quiet(t);
+}
+
+void term_free(struct term *t)
+{
+	sessions_close(&t->sessions);
+	lock_keeper_close(&t->locks);
+	heeder_close(&t->heeder);
+	persister_close(&t->persister);
+	retention_close(&t->retention);
+	workers_close(&t->workers);
+	replicator_close(&t->replicator);
+	loader_close(&t->loader);
+	mounts_end(&t->mounts);
+	free(t);
+}

@@ -1,0 +1,112 @@
+/*
+ * A term: the period in which this master is the leader, and all state that
+ * exists only during it.
+ *
+ * The term owns the modules that only a leader runs, such as metadata loading,
+ * the worker registry and the jobs.  The journal and the RPC server outlive it.
+ * Everything else is discarded with the term, because another master may lead
+ * before the next one: workers register and report again, and jobs restart.
+ * Runs on the master's loop.
+ */
+#pragma once
+
+#include "master/jobs/jobs.h"
+#include "master/leases/commit_turns.h"
+#include "master/leases/locks.h"
+#include "master/leases/sessions.h"
+#include "master/metadata/loader.h"
+#include "master/metadata/mounts.h"
+#include "master/metadata/sync.h"
+#include "master/persist/persister.h"
+#include "master/policy/expiry.h"
+#include "master/retention/inode_reclaimer.h"
+#include "master/retention/retention.h"
+#include "master/state/worker_wait.h"
+#include "master/workers/gateways.h"
+#include "master/workers/policy_updates.h"
+#include "master/workers/replicator.h"
+#include "master/workers/workers.h"
+#include "rpc/server.h"
+
+struct term_options {
+	struct loop *loop;
+	struct journal *journal;
+	const struct storage_env *storage;
+	const struct rpc_identity *identity; /* with the cluster's id */
+	const char *host;                    /* this machine's name */
+	struct reports *reports;             /* of the workers */
+	struct change_log *changes;          /* of the namespace */
+	const struct command_times *times;
+	uint64_t member; /* this master */
+	uint64_t negative_ttl_ms;
+	unsigned durable; /* replicas of unpersisted data; 0 means 1 */
+	uint64_t (*wall_ms)(void *owner);
+	void *owner;
+};
+
+enum term_state {
+	TERM_SERVES, /* serving calls */
+	TERM_DRAINS, /* letting work in flight finish */
+	TERM_ENDED,  /* late callbacks only free their requests */
+};
+
+struct term {
+	struct term_options o;
+	enum term_state state;
+	struct list link; /* for the owner's use */
+
+	struct mounts mounts;
+	uint64_t mount_changes;  /* changes with each mount and unmount */
+	struct list mount_turns; /* serve_mount.c's queue; the head is being
+				    journalled */
+	struct loader loader;
+	struct syncer syncer;
+	struct sessions sessions;
+	struct lock_keeper locks;
+	struct workers workers;
+	struct gateways gateways;
+	struct heeder heeder;
+	struct expiry expiry;
+	struct jobs jobs;
+	struct reclaimer reclaimer;
+	struct replicator replicator;
+	struct persister persister;
+	struct retention retention;
+	struct commit_turns commit_turns;
+	struct worker_wait worker_wait;
+	unsigned calls; /* not yet answered */
+
+	/* private: shutdown */
+	uint64_t drain_until_ms;
+	struct timer poll;
+	void (*ended)(void *owner);
+	void *ended_owner;
+};
+
+/* Call when the journal reports that this master is the leader.  The journal's
+ * `begun` (journal_numbers()) must differ from that of the previous term,
+ * because worker set epochs are derived from it.  Everything that `o` points to
+ * must outlive the term. */
+struct term *term_begin(const struct term_options *o);
+
+/* Runs `handler` with the term as its role, and counts the call until it is
+ * answered. */
+void term_answer(struct term *t, struct rpc_call *call, const void *req,
+		 rpc_handler handler);
+
+/* Call for each record that is applied while the term serves or drains. */
+void term_applied(struct term *t, const struct journal_record *record,
+		  const struct namespace_result *res);
+
+/* Gives work in flight up to `drain_ms` to finish, then calls `ended`, which
+ * may be NULL.  With 0, the term has ended when this returns, but `ended` is
+ * still called later. */
+void term_end(struct term *t, uint64_t drain_ms, void (*ended)(void *owner),
+	      void *owner);
+
+/* Whether the term has ended and no request that points to it is in flight.
+ * Storage and journal requests can outlast the end. */
+bool term_idle(const struct term *t);
+
+/* Requires term_idle(). */
+void term_free(struct term *t);

@@ -1,0 +1,46 @@
+/*
+ * Delays calls after an election until the workers have found the new leader.
+ *
+ * A new leader starts with no registered workers, and a client must not mistake
+ * a partial worker set for the whole one.  The wait has two stages:
+ *
+ * 1. Calls for the worker set wait until all workers that the journal knows
+ *    have registered.
+ * 2. Commands and jobs that depend on what is cached also wait for the workers'
+ *    block reports.
+ *
+ * Both stages end after three heartbeat intervals at the latest.  If the term
+ * ends first, waiting calls fail with ERR_NOT_LEADER.  Runs on the master's
+ * loop.
+ */
+#pragma once
+
+#include "rpc/server.h"
+#include "runtime/timers.h"
+
+struct term;
+
+struct worker_wait {
+	bool registering;     /* stage 1 is in progress */
+	uint64_t known;       /* number of workers in the journal */
+	struct timer timeout; /* runs until stage 2 ends */
+	struct list calls;    /* waiting for stage 1 */
+	struct list commands; /* waiting for stage 2 */
+};
+
+/* Call first, before the other parts of the term are initialized. */
+void worker_wait_init(struct worker_wait *w);
+void worker_wait_begin(struct term *t);
+/* Ends both stages: resumes the jobs and the waiting calls. */
+void worker_wait_end(struct term *t);
+
+/* Call after each registration, and after each heartbeat. */
+void worker_wait_on_register(struct term *t);
+void worker_wait_on_heartbeat(struct term *t);
+
+/* Return true if the call has to wait for stage 1 or stage 2, respectively.
+ * `handler` is then called again with the same arguments. */
+bool wait_for_workers(struct term *t, struct rpc_call *call,
+		      const void *request, rpc_handler handler);
+bool wait_for_reports(struct term *t, struct rpc_call *call,
+		      const void *request, rpc_handler handler);
