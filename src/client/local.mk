@@ -1,7 +1,7 @@
 noinst_LIBRARIES += libclient.a
 libclient_a_SOURCES = \
 	%D%/access.c %D%/access.h \
-	%D%/ahead.c \
+	%D%/fetch_ahead.c \
 	%D%/client.c %D%/client.h \
 	%D%/draft.c %D%/draft.h \
 	%D%/grants.c \
@@ -16,7 +16,7 @@ libclient_a_SOURCES = \
 	%D%/piece.c %D%/piece.h \
 	%D%/read.c \
 	%D%/run.c \
-	%D%/sums.c %D%/sums.h \
+	%D%/checksums.c %D%/checksums.h \
 	%D%/writer.c %D%/writer.h \
 	%D%/writer_memory.c %D%/writer_memory.h
 libclient_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)

@@ -18,8 +18,8 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "client/checksums.h"
 #include "client/internal.h"
-#include "client/sums.h"
 #include "runtime/metrics.h"
 
 #define UNKNOWN_MS 50 /* until enough were counted */

@@ -2,7 +2,7 @@ noinst_LIBRARIES += libcluster.a
 libcluster_a_SOURCES = \
 	%D%/call.c %D%/call.h \
 	%D%/cluster.c %D%/cluster.h \
-	%D%/copies.c %D%/copies.h \
+	%D%/replicas.c %D%/replicas.h \
 	%D%/masters.c %D%/masters.h \
 	%D%/peer.c %D%/peer.h \
 	%D%/set.c %D%/set.h

@@ -9,8 +9,8 @@
 #pragma once
 
 #include "base/map.h"
-#include "cluster/copies.h"
 #include "cluster/peer.h"
+#include "cluster/replicas.h"
 #include "core/policy/placement.h"
 
 struct peer_set {

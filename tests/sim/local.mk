@@ -38,11 +38,11 @@ check_PROGRAMS += %D%/test_writing
 
 # Several masters.
 masters_sources = $(seeds_sources)
-masters_sources += %D%/changer.c
+masters_sources += %D%/membership.c
 masters_sources += %D%/masters.c %D%/masters.h
 masters_sources += %D%/masters_faults.c
-masters_sources += %D%/watch.c
-masters_sources += %D%/writer.c
+masters_sources += %D%/invariants.c
+masters_sources += %D%/mount_client.c
 MASTERS_WRAP = $(SIM_WRAP) -Wl,--wrap=journal_receive -Wl,--wrap=namespace_apply
 
 check_PROGRAMS += %D%/test_masters

@@ -1,7 +1,7 @@
 """A worker that hangs holds up nobody who reads what another has too.
 
 The figures of that, 99.9 % of reads within 150 ms at 2 % more bytes, are
-asserted on the simulated clock, in tests/unit/client/test_second.c.
+asserted on the simulated clock, in tests/unit/client/test_hedged_reads.c.
 """
 
 import os

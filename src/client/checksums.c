@@ -1,4 +1,4 @@
-#include "client/sums.h"
+#include "client/checksums.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

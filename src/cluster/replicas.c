@@ -1,4 +1,4 @@
-#include "cluster/copies.h"
+#include "cluster/replicas.h"
 
 #include <stdbool.h>
 #include <stdlib.h>
