@@ -28,7 +28,7 @@
 
 #include "base/mem.h"
 #include "client/operations.h"
-#include "library/links.h"
+#include "core/path_walk.h"
 #include "library/memory.h"
 #include "runtime/io.h"
 #include "runtime/lock.h"
@@ -39,7 +39,6 @@ enum {
 	/* On a writable mount, where an attempt fails only if another change
 	 * was made meanwhile. */
 	MAX_CHANGES = 1000,
-	MAX_LINKS = 40,
 };
 #define MAX_BYTES  (64u << 20) /* likewise */
 #define READ_BYTES (4u << 20)  /* of a file at once */
@@ -78,11 +77,12 @@ struct op {
 	struct list link;
 	struct batch *batch;
 	struct fetch *item;
-	unsigned versions, changes, links;
-	uint64_t stale;  /* the id of the last version that was stale */
-	size_t prefix;   /* of the path, that is looked at for a link; 0: all */
-	uint64_t wanted; /* bytes from the file's beginning */
-	bool made;       /* the buffer is ours */
+	unsigned versions, changes;
+	uint64_t stale;        /* the id of the last version that was stale */
+	struct path_walk walk; /* its path is item->path */
+	bool name_by_name;     /* searching the path's directories for a link */
+	uint64_t wanted;       /* bytes from the file's beginning */
+	bool made;             /* the buffer is ours */
 	enum { OP_STAT, OP_OPEN, OP_READ } at;
 	union {
 		struct cluster_call stat;
@@ -308,12 +308,14 @@ static void op_found(struct op *op)
 		op_open(op);
 }
 
-/* The path has changed, or cannot: `code` is of links.h, or -ELOOP. */
-static void op_start_over(struct op *op, int code)
+/* Continues after a step of op->walk that has returned `code`. */
+static void op_walk_on(struct op *op, int code)
 {
 	struct err err;
 
-	op->prefix = 0;
+	while (!code && path_walk_at_dotdot(&op->walk))
+		code = path_walk_up(&op->walk);
+	op->item->path = op->walk.path;
 	if (!code) {
 		op_stat(op, false);
 		return;
@@ -324,54 +326,42 @@ static void op_start_over(struct op *op, int code)
 	op_end(op, code, code == -EXDEV ? &err : NULL);
 }
 
-/* The first `len` bytes of the path are a link to `target`. */
-static void op_follow(struct op *op, size_t len, const schema_bytes *target)
-{
-	struct fetch *item = op->item;
-	char *path;
-	int rv = ++op->links > MAX_LINKS
-			 ? -ELOOP
-			 : links_follow(item->path, len, target->ptr,
-					target->len, &path);
-
-	if (!rv) {
-		free(item->path);
-		item->path = path;
-	}
-	op_start_over(op, rv);
-}
-
-/* How much of the path the master is asked about. */
+/* Length of the prefix of the path that the master is asked to stat. */
 static size_t op_asked(const struct op *op)
 {
-	return op->prefix ? op->prefix : links_before_parent(op->item->path);
+	return op->name_by_name ? path_walk_name_end(&op->walk)
+				: path_walk_lookup_end(&op->walk);
 }
 
-/* The master follows no links: after -ENOTDIR each directory of the path is
- * looked at, from the root on. */
+/* The master follows no links, so -ENOTDIR may mean that a directory of the
+ * path is a link.  The names are then looked up one by one, from the root. */
 static void on_stat(struct cluster_call *call, int code, const void *reply)
 {
 	struct op *op = container_of(call, struct op, stat);
 	const struct stat_reply *r = reply;
 	struct fetch *item = op->item;
-	const size_t len = op_asked(op);
+	const size_t end = op_asked(op);
 
-	if (!code && S_ISLNK(r->attr.mode)) {
-		op_follow(op, len, &r->attr.target);
-	} else if (!code && !item->path[len]) {
+	if (code == -ENOTDIR && !op->name_by_name) {
+		op->name_by_name = true;
+		path_walk_rewind(&op->walk);
+		op_stat(op, false);
+	} else if (code) {
+		op_end(op, code, &call->err);
+	} else if (S_ISLNK(r->attr.mode)) {
+		op->name_by_name = false;
+		op_walk_on(op,
+			   path_walk_follow(&op->walk, end, r->attr.target.ptr,
+					    r->attr.target.len));
+	} else if ((code = path_walk_advance(&op->walk, end,
+					     S_ISDIR(r->attr.mode))) <= 0) {
+		op_walk_on(op, code);
+	} else {
+		op->name_by_name = false;
 		item->attr = r->attr;
 		item->attr.version = (schema_bytes){ 0 };
 		item->attr.target = (schema_bytes){ 0 };
 		op_found(op);
-	} else if (!code && S_ISDIR(r->attr.mode) &&
-		   len == links_before_parent(item->path)) {
-		op_start_over(op, links_take_parent(item->path));
-	} else if (code ? code == -ENOTDIR && !op->prefix
-			: S_ISDIR(r->attr.mode)) {
-		op->prefix = links_component(item->path, op->prefix);
-		op_stat(op, false);
-	} else {
-		op_end(op, code ? code : -ENOTDIR, code ? &call->err : NULL);
 	}
 }
 
@@ -416,9 +406,10 @@ static struct op *op_new(struct batch *b, struct fetch *item)
 
 	op->batch = b;
 	op->item = item;
-	op->versions = op->changes = op->links = 0;
+	op->versions = op->changes = 0;
 	op->stale = 0;
-	op->prefix = 0;
+	path_walk_start(&op->walk, item->path);
+	op->name_by_name = false;
 	op->made = false;
 	op->at = OP_STAT;
 	list_push_back(&b->ops, &op->link);

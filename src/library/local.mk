@@ -4,7 +4,6 @@ liblibrary_a_SOURCES += %D%/engine.c %D%/engine.h
 liblibrary_a_SOURCES += %D%/fetch.c %D%/fetch.h
 liblibrary_a_SOURCES += %D%/file.c %D%/file.h
 liblibrary_a_SOURCES += %D%/library.c %D%/library.h
-liblibrary_a_SOURCES += %D%/links.c %D%/links.h
 liblibrary_a_SOURCES += %D%/list.c
 liblibrary_a_SOURCES += %D%/many.c
 liblibrary_a_SOURCES += %D%/memory.c %D%/memory.h

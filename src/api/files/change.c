@@ -15,6 +15,7 @@
 #include "api/files/upload.h"
 #include "api/request/users.h"
 #include "client/storage_wait.h"
+#include "core/ownership.h"
 
 struct api_change {
 	api_request_fn done;
@@ -351,7 +352,8 @@ static void on_xattr_entry(struct api_request *req, int code,
 	else if (!code && !has_prefix(name, "user."))
 		code = owner_check_superuser(req,
 					     "set this extended attribute");
-	else if (!code && S_ISDIR(f->attr.mode) && (f->attr.mode & S_ISVTX))
+	else if (!code && !ownership_may_set_user_xattr(req->user->uid,
+							OWNERSHIP_OF(&f->attr)))
 		code = owner_check(req, &f->attr, f->path);
 	if (code)
 		change_end(req, code);

@@ -15,13 +15,11 @@
 #include <unistd.h>
 
 #include "api/request/request.h"
+#include "core/temp_name.h"
 
 /* Names that begin so are the faces' own: unfinished uploads.  Listings leave
  * them out, and only a search with `own` passes or finds them. */
-#define FILES_INTERNAL_PREFIX ".acached-"
-/* A file of such a name that a listing meets is removed when it is a day old.
- */
-#define FILES_UPLOAD_PREFIX FILES_INTERNAL_PREFIX "upload-"
+#define FILES_INTERNAL_PREFIX TEMP_NAME_RESERVED_PREFIX
 
 struct api_files *files_new(struct api *api);
 /* Ends its leases, so that no change waits for them.  Searches go on, and ask

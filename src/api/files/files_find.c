@@ -19,9 +19,9 @@
 #include "base/path.h"
 #include "client/access.h"
 #include "core/acl.h"
+#include "core/path_walk.h"
 
 enum {
-	LINKS_MAX = 40,
 	BEGINNINGS_MAX = 16,
 	WAITS = 1, /* in place of a code: the master is asked */
 };
@@ -138,10 +138,8 @@ struct walk {
 	struct files_found found;
 	enum stage stage;
 
-	/* Each name has one slash before it, so the root is "". */
-	char *path;
-	size_t at; /* where the path of found.parent ends in it */
-	unsigned links, beginnings;
+	struct path_walk at; /* the resolved part is the path of found.parent */
+	unsigned beginnings;
 };
 
 struct walk_call {
@@ -149,16 +147,15 @@ struct walk_call {
 	struct walk *walk;
 };
 
-/* Appends the names of `from` but for ".", and returns the new end; a code if
- * one of them is refused. */
-static ssize_t path_append(struct walk *w, char *to, size_t end,
-			   schema_bytes from, bool of_link)
+/* Refuses names that are too long or reserved, and "." and ".." unless `path`
+ * is the target of a link. */
+static int check_names(struct walk *w, schema_bytes path, bool of_link)
 {
 	struct err *err = &w->request->err;
 	size_t at = 0, len;
 	const char *name;
 
-	for (; (name = path_component(from.ptr, from.len, &at, &len));
+	for (; (name = path_component(path.ptr, path.len, &at, &len));
 	     at += len) {
 		if (len > FILES_NAME_MAX)
 			return err_set(err, -ENAMETOOLONG,
@@ -168,27 +165,22 @@ static ssize_t path_append(struct walk *w, char *to, size_t end,
 			return err_set(err, -EINVAL,
 				       "%s: \".\" and \"..\" are no names",
 				       w->s.path);
-		if (!w->s.internal &&
-		    files_name_begins(name, len, FILES_INTERNAL_PREFIX))
+		if (!w->s.internal && temp_name_is_reserved(name, len))
 			return err_set(
 				err, -EINVAL,
 				"%s: names that begin with \"%s\" are reserved",
 				w->s.path, FILES_INTERNAL_PREFIX);
-		if (len == 1 && name[0] == '.')
-			continue;
-		to[end++] = '/';
-		memcpy(to + end, name, len);
-		end += len;
 	}
-	return (ssize_t)end;
+	return 0;
 }
 
 /* The name that follows found.parent. */
 static schema_bytes walk_name(const struct walk *w)
 {
-	const char *name = w->path + w->at + 1;
+	const size_t start = w->at.resolved + 1;
 
-	return (schema_bytes){ name, strcspn(name, "/") };
+	return (schema_bytes){ w->at.path + start,
+			       path_walk_name_end(&w->at) - start };
 }
 
 static void attr_copy(struct api_request *req, struct attr *to,
@@ -211,11 +203,13 @@ static void attr_copy(struct api_request *req, struct attr *to,
 
 static int walk_take_root(struct walk *w, const struct attr *root)
 {
-	w->at = 0;
+	path_walk_rewind(&w->at);
 	attr_copy(w->request, &w->found.parent, root);
-	if (!w->path[0])
+	w->stage = JUDGE_ENTRANCE;
+	if (path_walk_at_end(&w->at)) {
 		w->found.attr = w->found.parent;
-	w->stage = w->path[0] ? JUDGE_ENTRANCE : JUDGE_PARENT;
+		w->stage = JUDGE_PARENT;
+	}
 	return 0;
 }
 
@@ -228,62 +222,54 @@ static int walk_leave(struct walk *w)
 		       w->s.path);
 }
 
-/* Puts its target in the place of the link, behind which `rest` follows. */
-static int walk_follow(struct walk *w, schema_bytes target, const char *rest)
+/* Replaces the next name, which is a symbolic link, by its target. */
+static int walk_follow(struct walk *w, schema_bytes target)
 {
-	char *path;
-	ssize_t end;
+	const size_t parent = w->at.resolved;
+	const int code = path_walk_follow(&w->at, path_walk_name_end(&w->at),
+					  target.ptr, target.len);
 
-	if (++w->links > LINKS_MAX ||
-	    w->at + target.len + strlen(rest) >= PATH_MAX)
-		return err_set(&w->request->err, -ELOOP,
+	if (code == -ELOOP)
+		return err_set(&w->request->err, code,
 			       "%s: too many levels of symbolic links",
 			       w->s.path);
-	if (!target.len || *(const char *)target.ptr == '/')
+	if (code)
 		return walk_leave(w);
-	path = api_request_own(
-		w->request, mem_alloc(w->at + target.len + strlen(rest) + 2));
-	memcpy(path, w->path, w->at);
-	end = path_append(w, path, w->at, target, true);
-	if (end < 0)
-		return (int)end;
-	strcpy(path + end, rest);
-	w->path = path;
-	if (!path[w->at]) /* it leads to its own directory */
+	/* Only one directory's attributes are kept, so finding an ancestor of
+	 * found.parent means starting again. */
+	if (w->at.resolved != parent || path_walk_at_end(&w->at))
 		w->stage = FIND_ROOT;
-	return 0;
+	return check_names(w, target, true);
 }
 
-/* `a` is what the name is, with an id of 0 if it is not there. */
+/* `a` is the entry at the next name, with an id of 0 if it does not exist. */
 static int walk_take_entry(struct walk *w, const struct attr *a)
 {
-	const size_t end = w->at + 1 + walk_name(w).len;
-	const bool last = !w->path[end];
+	const size_t end = path_walk_name_end(&w->at);
+	int rv;
 
-	if (a->id && S_ISLNK(a->mode) && !(last && w->s.link))
-		return walk_follow(w, a->target, w->path + end);
-	if (!a->id || last) {
+	if (a->id && S_ISLNK(a->mode) && (w->at.path[end] || !w->s.link))
+		return walk_follow(w, a->target);
+	rv = a->id ? path_walk_advance(&w->at, end, S_ISDIR(a->mode)) : 1;
+	if (rv > 0) {
 		attr_copy(w->request, &w->found.attr, a);
 		w->stage = JUDGE_PARENT;
 		return 0;
 	}
 	attr_copy(w->request, &w->found.parent, a);
-	w->at = end;
 	w->stage = JUDGE_ENTRANCE;
-	if (S_ISDIR(a->mode))
+	if (!rv)
 		return 0;
-	return err_set(&w->request->err, -ENOTDIR, "%.*s: not a directory",
-		       (int)end, w->path);
+	w->at.resolved = end; /* found.parent is the file that is in the way */
+	return err_set(&w->request->err, rv, "%.*s: not a directory", (int)end,
+		       w->at.path);
 }
 
-/* The name is the ".." of a link: it goes, and so does the one before it. */
+/* The next name is a ".." from the target of a link. */
 static int walk_up(struct walk *w)
 {
-	const char *rest = w->path + w->at + strlen("/..");
-
-	if (!w->at)
+	if (path_walk_up(&w->at))
 		return walk_leave(w);
-	memmove(memrchr(w->path, '/', w->at), rest, strlen(rest) + 1);
 	w->stage = FIND_ROOT;
 	return 0;
 }
@@ -368,9 +354,9 @@ static unsigned walk_access(const struct walk *w)
 
 static int walk_judge(struct walk *w, const schema_xattr_array *xattrs)
 {
-	const schema_str path = { w->path, w->stage == JUDGE_ENTRY
-						   ? strlen(w->path)
-						   : w->at };
+	const schema_str path = { w->at.path, w->stage == JUDGE_ENTRY
+						      ? strlen(w->at.path)
+						      : w->at.resolved };
 	const int code = judge(w->request, walk_subject(w), xattrs, path,
 			       walk_access(w));
 
@@ -405,9 +391,9 @@ static int walk_step(struct walk *w)
 		return a ? walk_take_root(w, a)
 			 : walk_ask(w, client_getattr(FILES_ROOT, f->session));
 	case FIND_NAME:
-		name = walk_name(w);
-		if (name.len == 2 && memcmp(name.ptr, "..", 2) == 0)
+		if (path_walk_at_dotdot(&w->at))
 			return walk_up(w);
+		name = walk_name(w);
 		a = files_known(f, w->found.parent.id, name.ptr, name.len);
 		return a ? walk_take_entry(w, a) : walk_look_up(w, name);
 	default:
@@ -426,8 +412,9 @@ static void walk_on(struct walk *w, int code)
 		code = walk_step(w);
 	if (code == WAITS)
 		return;
-	w->found.path = w->path[0] ? w->path : "/";
-	w->found.rest = w->path + w->at + (w->path[w->at] == '/');
+	w->found.path = api_request_own(w->request, w->at.path);
+	w->found.rest = w->at.path + w->at.resolved;
+	w->found.rest += *w->found.rest == '/';
 	w->done(w->request, code, &w->found);
 }
 
@@ -437,15 +424,13 @@ void files_find(struct api_request *req, const struct files_query *s,
 	const bool writes = (s->access | s->parent_access) & W_OK;
 	const bool reads = (s->access & R_OK) || !(writes || req->changes);
 	const size_t len = strlen(s->path);
-	/* The path as it was given follows, and then the one that is walked. */
-	struct walk *w =
-		api_request_own(req, mem_alloc(sizeof(*w) + 2 * (len + 1)));
-	ssize_t code = judge_rights(req, reads, writes);
+	/* A copy of the path follows the struct. */
+	struct walk *w = api_request_own(req, mem_alloc(sizeof(*w) + len + 1));
+	int code = judge_rights(req, reads, writes);
 
 	w->request = req;
 	w->s = *s;
 	w->s.path = memcpy(w + 1, s->path, len);
-	w->path = (char *)(w + 1) + len + 1;
 	w->done = done;
 	if (!code && s->path[0] != '/')
 		code = err_set(&req->err, -EINVAL,
@@ -454,7 +439,7 @@ void files_find(struct api_request *req, const struct files_query *s,
 		code = err_set(&req->err, -ENAMETOOLONG,
 			       "a path has %d bytes at most", PATH_MAX - 1);
 	if (!code)
-		code = path_append(w, w->path, 0,
-				   (schema_bytes){ s->path, len }, false);
-	walk_on(w, code < 0 ? (int)code : 0);
+		code = check_names(w, (schema_bytes){ s->path, len }, false);
+	path_walk_start(&w->at, mem_str(code ? "/" : s->path));
+	walk_on(w, code);
 }

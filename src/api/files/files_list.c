@@ -62,7 +62,7 @@ static void remove_if_leftover(struct api_files *f, uint64_t dir,
 	char name[FILES_NAME_MAX + 1];
 	struct removal *r;
 
-	if (!files_name_begins(e->name.ptr, e->name.len, FILES_UPLOAD_PREFIX) ||
+	if (!temp_name_is_upload(e->name.ptr, e->name.len) ||
 	    !S_ISREG(e->attr.mode) || !(e->attr.flags & ATTR_WRITABLE) ||
 	    time_ns_in(e->attr.mtime_ns, TIME_NS_S) + LEFTOVER_S > time(NULL) ||
 	    f->removals == REMOVALS_MAX)
@@ -137,8 +137,7 @@ static bool page_take(struct page_call *c, const struct list_reply *reply)
 		name_copy(name, e->name);
 		files_keep(f, c->dir, e->name, &e->attr, reply->leased,
 			   reply->change);
-		if (!c->all && files_name_begins(e->name.ptr, e->name.len,
-						 FILES_INTERNAL_PREFIX))
+		if (!c->all && temp_name_is_reserved(e->name.ptr, e->name.len))
 			remove_if_leftover(f, c->dir, e);
 		else if (strcmp(name, c->after) > 0)
 			shown[page.entries.n++] = *e;

@@ -51,9 +51,3 @@ void files_doubt(struct api_files *f, uint64_t id);
 /* As files_xattrs() if that needs no call; else NULL. */
 const schema_xattr_array *files_known_xattrs(const struct api_files *f,
 					     const struct attr *a);
-
-static inline bool files_name_begins(const void *name, size_t len,
-				     const char *prefix)
-{
-	return len >= strlen(prefix) && !memcmp(name, prefix, strlen(prefix));
-}

@@ -1,9 +1,9 @@
 #include "api/files/owner.h"
 
 #include <errno.h>
-#include <sys/stat.h>
 
 #include "api/request/users.h"
+#include "core/ownership.h"
 
 static int check_right(struct api_request *req)
 {
@@ -40,7 +40,7 @@ int owner_check_superuser(struct api_request *req, const char *what)
 int owner_check_sticky(struct api_request *req, const struct attr *dir,
 		       const struct attr *entry, const char *path)
 {
-	if (!(dir->mode & S_ISVTX) || dir->uid == req->user->uid)
+	if (ownership_may_unlink(req->user->uid, OWNERSHIP_OF(dir), entry->uid))
 		return check_right(req);
 	return owner_check(req, entry, path);
 }
@@ -48,19 +48,24 @@ int owner_check_sticky(struct api_request *req, const struct attr *dir,
 int owner_check_attr(struct api_request *req, const struct attr *entry,
 		     const char *path, struct client_set_attr *s)
 {
-	const uint32_t gid = s->given & GIVEN_GID ? s->gid : entry->gid;
-	const bool of_group = user_is_in_group(req->user, gid);
+	struct ownership wanted = { s->mode,
+				    s->given & GIVEN_UID ? s->uid : entry->uid,
+				    s->given & GIVEN_GID ? s->gid
+							 : entry->gid };
 	const int rv = owner_check(req, entry, path);
+	enum ownership_verdict verdict;
 
 	if (rv || req->user->uid == 0)
 		return rv;
-	if ((s->given & GIVEN_UID) && s->uid != entry->uid)
+	verdict = ownership_check_change(
+		req->user->uid, user_is_in_group(req->user, wanted.gid),
+		OWNERSHIP_OF(entry), &wanted);
+	if (verdict == OWNERSHIP_NEW_OWNER)
 		return owner_check_superuser(req, "give a file away");
-	if (gid != entry->gid && !of_group)
+	if (verdict != OWNERSHIP_ALLOWED)
 		return err_set(&req->err, -EPERM, "%s is not in the group %s",
 			       req->user->name,
-			       users_group_name(req->api->users, gid));
-	if (!of_group)
-		s->mode &= ~(uint32_t)S_ISGID;
+			       users_group_name(req->api->users, wanted.gid));
+	s->mode = wanted.mode;
 	return 0;
 }

@@ -17,14 +17,13 @@
 #include "api/files/upload_state.h"
 
 #include <errno.h>
-#include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
 #include "api/files/owner.h"
 #include "api/request/users.h"
+#include "core/ownership.h"
 #include "runtime/secret.h"
 
 enum { TRIES = 8 };
@@ -215,8 +214,7 @@ static void on_first_access(struct api_request *req, int code)
 		return;
 	}
 	secret_random(&number, sizeof(number));
-	snprintf(u->name, sizeof(u->name),
-		 FILES_INTERNAL_PREFIX "upload-%016" PRIx64, number);
+	temp_name_for_upload(u->name, number);
 	u->dir = u->place->parent.id;
 	api_request_run(
 		req,
@@ -260,13 +258,13 @@ static void on_unprivileged(struct api_request *req, int code,
 static void on_existing(struct api_request *req, int code,
 			const struct files_found *f)
 {
-	const uint32_t privileges = S_ISUID | S_ISGID;
+	const uint32_t mode = ownership_mode_after_write(f->attr.mode, false);
 
 	if (!code && !S_ISREG(f->attr.mode))
 		code = err_set(&req->err, -EISDIR, "%s is no file", f->path);
 	if (!code)
 		req->upload->attr = f->attr;
-	if (code || !(f->attr.mode & privileges) || req->user->uid == 0) {
+	if (code || mode == f->attr.mode || req->user->uid == 0) {
 		on_unprivileged(req, code, NULL);
 		return;
 	}
@@ -274,7 +272,7 @@ static void on_existing(struct api_request *req, int code,
 			client_set_attr(&(struct client_set_attr){
 				.at = { f->attr.id, "" },
 				.given = GIVEN_MODE,
-				.mode = f->attr.mode & 07777 & ~privileges,
+				.mode = mode & 07777,
 			}),
 			on_unprivileged);
 }

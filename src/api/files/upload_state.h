@@ -27,7 +27,7 @@ struct api_upload {
 	/* A new file lies under this name in this directory until it is whole;
 	 * 0: there is no such file. */
 	uint64_t dir;
-	char name[sizeof(FILES_INTERNAL_PREFIX "upload-") + 16];
+	char name[TEMP_NAME_UPLOAD_SIZE];
 	unsigned tries; /* that found a directory gone */
 	enum write_type type;
 	/* `dir` as it was before a rename that a conflict would undo; or 0. */

@@ -17,6 +17,7 @@
 #include "base/path.h"
 #include "cli/copy/side.h"
 #include "cli/persist_wait.h"
+#include "core/temp_name.h"
 #include "runtime/loop_uv.h"
 
 #define TICK_MS      100
@@ -45,12 +46,10 @@ char *copy_to_path(const struct copy_item *item)
 
 char *copy_temporary(const char *path)
 {
-	const char *slash = strrchr(path, '/');
 	uint64_t number;
 
 	secret_random(&number, sizeof(number));
-	return mem_printf("%.*s.copying-%016" PRIx64,
-			  slash ? (int)(slash - path) + 1 : 0, path, number);
+	return temp_name_for_copy(path, number);
 }
 
 static bool lies_in(const char *path, const char *dir)

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "client/access.h"
+#include "core/ownership.h"
 
 #define OPEN_TO_EXECUTE 040 /* the kernel's __FMODE_EXEC */
 
@@ -125,8 +126,8 @@ static int judge_removal(const struct rights *dir, const struct rights *entry,
 {
 	if (needs(dir, W_OK | X_OK))
 		return EACCES;
-	if (entry->mode && (dir->mode & S_ISVTX) && needs_owner(dir) &&
-	    needs_owner(entry))
+	if (entry->mode &&
+	    !ownership_may_unlink(NOBODY, OWNERSHIP_OF(dir), entry->uid))
 		return EPERM;
 	return moves && S_ISDIR(entry->mode) ? needs(entry, W_OK) : 0;
 }
@@ -148,31 +149,29 @@ static int judge_setattr(struct fuse_setattr_in *in, const struct rights *r)
 	const bool sets_time =
 		((in->valid & FATTR_ATIME) && !(in->valid & FATTR_ATIME_NOW)) ||
 		((in->valid & FATTR_MTIME) && !(in->valid & FATTR_MTIME_NOW));
-	const uint32_t gid = in->valid & FATTR_GID ? in->gid : r->gid;
+	struct ownership wanted = { in->mode,
+				    in->valid & FATTR_UID ? in->uid : r->uid,
+				    in->valid & FATTR_GID ? in->gid : r->gid };
+	const enum ownership_verdict verdict = ownership_check_change(
+		NOBODY, wanted.gid == NOBODY, OWNERSHIP_OF(r), &wanted);
 
 	if (only_resizes_open_file(in))
 		return 0;
 	if (in->valid & FATTR_SIZE)
 		return needs(r, W_OK);
-	if (!needs_owner(r)) {
-		if (gid != NOBODY)
-			in->mode &= ~(uint32_t)S_ISGID;
-		return ((in->valid & FATTR_UID) && in->uid != NOBODY) ||
-				       (gid != r->gid && gid != NOBODY)
-			       ? EPERM
-			       : 0;
+	if (verdict != OWNERSHIP_NOT_OWNER) {
+		in->mode = wanted.mode;
+		return verdict == OWNERSHIP_ALLOWED ? 0 : EPERM;
 	}
 	if (sets_time || (in->valid & (FATTR_MODE | FATTR_UID | FATTR_GID)))
 		return EPERM;
 	return in->valid & (FATTR_ATIME | FATTR_MTIME) ? needs(r, W_OK) : 0;
 }
 
-/* A file gets the group of a directory with set-group-ID, and must not give
- * nobody the rights of that group. */
 static int judge_new_file(uint32_t *mode, const struct rights *dir)
 {
-	if ((dir->mode & S_ISGID) && dir->gid != NOBODY && (*mode & S_IXGRP))
-		*mode &= ~(uint32_t)S_ISGID;
+	*mode = ownership_mode_of_new_file(*mode, OWNERSHIP_OF(dir),
+					   dir->gid == NOBODY);
 	return needs(dir, W_OK | X_OK);
 }
 
@@ -198,9 +197,10 @@ static int judge(struct fuse_in_header *request, const struct rights *of)
 		return judge_setattr(body, of);
 	case FUSE_SETXATTR:
 	case FUSE_REMOVEXATTR:
-		if (!is_users_xattr(request) ||
-		    (S_ISDIR(of->mode) && (of->mode & S_ISVTX)))
+		if (!is_users_xattr(request))
 			return needs_owner(of);
+		if (!ownership_may_set_user_xattr(NOBODY, OWNERSHIP_OF(of)))
+			return EPERM;
 		return needs(of, W_OK);
 	case FUSE_CREATE:
 		return judge_new_file(&((struct fuse_create_in *)body)->mode,

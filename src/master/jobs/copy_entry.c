@@ -11,12 +11,12 @@
  * the beginning (job_file.h), unless that is of no use.
  */
 #include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/temp_name.h"
 #include "master/jobs/copy.h"
 #include "master/jobs/copy_draft.h"
 #include "master/metadata/precheck.h"
@@ -395,9 +395,7 @@ static int find_paths(struct copy_entry *e, const struct inode_view *source)
 	if (c->move && source->other_names)
 		e->link_path = mem_str(path);
 	if (!S_ISDIR(source->mode))
-		e->temporary = mem_printf("%.*s/.copying-%" PRIx64 "-%" PRIx64,
-					  (int)(strrchr(e->to, '/') - e->to),
-					  e->to, c->job.id, source->ino);
+		e->temporary = temp_name_for_job(e->to, c->job.id, source->ino);
 	return 0;
 }
 

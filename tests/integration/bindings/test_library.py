@@ -314,7 +314,8 @@ def test_links_are_followed_inside_of_the_namespace(served, opened):
                      ("a/up", "../dir/file"), ("out", "/etc/passwd"),
                      ("above", "../../../x"), ("back", "a/../a/b/file"),
                      ("via", "dir/../b/file"), ("not-dir", "file/../file"),
-                     ("missing", "none/../file"), ("away", "a/../../../x")):
+                     ("missing", "none/../file"), ("away", "a/../../../x"),
+                     ("slash", "file/"), ("dot", "a/b/file/.")):
         os.symlink(to, os.path.join(top, link))
     served.cluster.fs("mount", "/links", "file://" + top)
     time.sleep(2)  # what is younger is not cached
@@ -328,6 +329,9 @@ def test_links_are_followed_inside_of_the_namespace(served, opened):
     assert lib.read_many(["/links/" + n for n in (
         "back", "via", "not-dir", "missing", "away")]) == [want] * 2 + [
             -errno.ENOTDIR, -errno.ENOENT, -errno.EXDEV]
+    # A target that ends in "/" or "/." must be a directory.
+    assert lib.read_many(["/links/slash", "/links/dot"]) == [
+        -errno.ENOTDIR] * 2
     assert list(lib.list("/links/dir")) == ["file"]
 
 

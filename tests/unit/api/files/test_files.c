@@ -397,6 +397,32 @@ static void no_link_leads_where_no_path_does(void **state ATTR_UNUSED)
 	assert_int_equal(find(&boss, "/round", 0), -ELOOP);
 }
 
+static void a_target_with_a_final_slash_must_be_a_directory(
+	void **state ATTR_UNUSED)
+{
+	make_link("slash", "d/e/f/");
+	make_link("dot", "d/e/f/.");
+	make_link("plain", "d/e/f");
+	make_link("indirect", "plain/");
+	assert_int_equal(find(&bob, "/slash", R_OK), -ENOTDIR);
+	assert_true(S_ISREG(f.found.parent.mode));
+	assert_int_equal(find(&bob, "/dot", R_OK), -ENOTDIR);
+	assert_int_equal(find(&bob, "/indirect", R_OK), -ENOTDIR);
+}
+
+/* The target and the rest of the path together are longer than PATH_MAX. */
+static void a_long_target_is_not_a_loop(void **state ATTR_UNUSED)
+{
+	char target[4096], *end = target;
+
+	while (end < target + 4090)
+		end = stpcpy(end, "d/../");
+	strcpy(end, "d//./");
+	make_link("long", target);
+	assert_int_equal(find(&bob, "/long/e/f", R_OK), 0);
+	assert_string_equal(f.found.path, "/d/e/f");
+}
+
 /* ---- Permissions. ---- */
 
 static void the_first_class_that_fits_decides(void **state ATTR_UNUSED)
@@ -569,6 +595,8 @@ TEST_MAIN(TEST_WITH(a_warm_path_costs_no_call),
 	  TEST_WITH(what_is_no_path_is_refused),
 	  TEST_WITH(links_are_followed_as_the_kernel_does),
 	  TEST_WITH(no_link_leads_where_no_path_does),
+	  TEST_WITH(a_target_with_a_final_slash_must_be_a_directory),
+	  TEST_WITH(a_long_target_is_not_a_loop),
 	  TEST_WITH(the_first_class_that_fits_decides),
 	  TEST_WITH(rights_hold_for_uid_0_too),
 	  TEST_WITH(an_acl_grants_and_refuses),

@@ -1,0 +1,53 @@
+/* Builds and recognises the temporary names of files that are being written. */
+#include "core/temp_name.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/mem.h"
+
+#define COPY_PREFIX ".copying-"
+
+/* Length of `path` up to and including its last slash; 0 if it has none. */
+static int directory_len(const char *path)
+{
+	size_t len = strlen(path);
+
+	while (len > 0 && path[len - 1] != '/')
+		len--;
+	return (int)len;
+}
+
+void temp_name_for_upload(char name[TEMP_NAME_UPLOAD_SIZE], uint64_t random)
+{
+	snprintf(name, TEMP_NAME_UPLOAD_SIZE,
+		 TEMP_NAME_UPLOAD_PREFIX "%016" PRIx64, random);
+}
+
+char *temp_name_for_copy(const char *path, uint64_t random)
+{
+	return mem_printf("%.*s" COPY_PREFIX "%016" PRIx64, directory_len(path),
+			  path, random);
+}
+
+char *temp_name_for_job(const char *path, uint64_t job, uint64_t inode)
+{
+	return mem_printf("%.*s" COPY_PREFIX "%" PRIx64 "-%" PRIx64,
+			  directory_len(path), path, job, inode);
+}
+
+static bool has_prefix(const void *name, size_t len, const char *prefix)
+{
+	return len >= strlen(prefix) && !memcmp(name, prefix, strlen(prefix));
+}
+
+bool temp_name_is_reserved(const void *name, size_t len)
+{
+	return has_prefix(name, len, TEMP_NAME_RESERVED_PREFIX);
+}
+
+bool temp_name_is_upload(const void *name, size_t len)
+{
+	return has_prefix(name, len, TEMP_NAME_UPLOAD_PREFIX);
+}
