@@ -1,13 +1,15 @@
 /*
- * bare: the least that a server of blocks can do, and a client for it.
+ * bare: a minimal block server and its client, the baseline for the benchmark
+ * `serving`.
  *
  *	bare FILE NAME BLOCK CONNECTIONS DEPTH MILLISECONDS
  *
- * A child keeps FILE open and runs one loop of epoll over loopback.  A request
- * is an offset; its answer is that offset and then the block, by sendfile.  It
- * looks nothing up and checks nothing.  The parent keeps DEPTH random requests
- * in flight on each connection, and checks every page as one of NAME (bench.h).
- * Prints one JSON value, as reader does, with the child's `server_cpu`.
+ * A child process keeps FILE open and runs one epoll loop on loopback.  A
+ * request is an offset; the reply is that offset followed by the block, sent
+ * with sendfile.  The server does no lookups and no checks.  The parent keeps
+ * DEPTH random requests in flight on each connection, and verifies every page
+ * against the pattern for the file NAME (bench.h).  It prints one JSON object
+ * like reader.c, plus the child's CPU time as `server_cpu`.
  */
 #include <arpa/inet.h>
 #include <fcntl.h>
@@ -23,7 +25,7 @@
 
 #include "bench.h"
 
-enum { MOST = 64 }; /* connections, and requests on each */
+enum { MOST = 64 }; /* limit on connections, and on requests per connection */
 
 static size_t block, connections, depth;
 static uint64_t blocks, asked, answered;
@@ -46,7 +48,7 @@ static void add_socket(int poller, int fd)
 	     "a connection");
 }
 
-/* Sockets block, which costs the least; the client always reads on. */
+/* Blocking sockets are cheapest, and safe because the client keeps reading. */
 static _Noreturn void serve(int listener, int file)
 {
 	const int poller = epoll_create1(0);
@@ -84,8 +86,8 @@ static void ask(int fd, size_t n)
 	must(send(fd, at, n * sizeof(*at), 0) > 0, "send");
 }
 
-/* Takes the answers that have begun to come; how many.  Each request in flight
- * has a buffer, as in remote.c. */
+/* Receives the replies that have started to arrive, and returns their number.
+ * Each request in flight has its own buffer, as in remote.c. */
 static size_t take(int fd, char *buffers, uint64_t seed)
 {
 	size_t n = 0;

@@ -6,7 +6,7 @@ from report import show
 from systems import find
 from world import MIB
 
-TITLE = "One big file"
+TITLE = "Reading one large file: throughput or latency, CPU time"
 KEYS = ("case", "system")
 NAME = "big.bin"
 CONNECTIONS = 8
@@ -33,7 +33,7 @@ class Turn:
     def add(self, case, name, r):
         self.rows.append({"case": case, "system": name, "round": self.turn,
                           **r})
-        self.world.say("%s, %s: %.1f MB/s, p50 %.1f us, %.0f us CPU a read" %
+        self.world.say("%s, %s: %.1f MB/s, p50 %.1f us, %.0f us CPU per read" %
                        (name, case, r["MB/s"], r["p50 us"], r["CPU us"]))
 
     def row(self, case, action):
@@ -44,43 +44,44 @@ class Turn:
         world, system = self.world, self.system
         system.start(self.data)
         if system.cold:
-            self.row("4 KiB random, cold", lambda: self.random(COLD_READS))
+            self.row("random 4 KiB reads, cold",
+                     lambda: self.random(COLD_READS))
             system.start(self.data)
-            self.row("1 MiB in order, cold", self.stream)
+            self.row("sequential 1 MiB reads, cold", self.stream)
         else:
-            self.add("1 MiB in order, cold", RAW, raw(
+            self.add("sequential 1 MiB reads, cold", RAW, raw(
                 world, world.big_parts(), self.data.top, CONNECTIONS))
         self.stream()
-        self.row("1 MiB in order, warm", self.stream)
-        self.row("4 KiB random, warm",
+        self.row("sequential 1 MiB reads, warm", self.stream)
+        self.row("random 4 KiB reads, warm",
                  lambda: self.random(world.sizes.random_reads))
         if system.cold:
             system.restart()
             world.drop_page_cache(system.stores())
-            self.row("1 MiB in order, restarted", self.stream)
+            self.row("sequential 1 MiB reads, after a restart", self.stream)
         world.drop_page_cache(system.stores())
-        self.row("1 MiB in order, page cache dropped", self.stream)
+        self.row("sequential 1 MiB reads, page cache dropped", self.stream)
         world.drop_page_cache(system.stores())
-        self.row("4 KiB random, page cache dropped",
+        self.row("random 4 KiB reads, page cache dropped",
                  lambda: self.random(world.sizes.random_reads // 10))
 
 
 def shown(r):
     """A table's cell."""
-    if r["case"].startswith("4 KiB"):
-        return "p50 %s µs, %s µs" % (show(r["p50 us"]), show(r["CPU us"]))
-    return "%s MB/s, %s µs/MiB" % (
+    if r["case"].startswith("random"):
+        return "p50 %s µs, %s µs CPU" % (show(r["p50 us"]), show(r["CPU us"]))
+    return "%s MB/s, %s µs CPU/MiB" % (
         show(r["MB/s"]), show(r["CPU us"] * r["per s"] / r["MB/s"] * MIB / 1e6))
 
 
 def targets(rows):
-    said = "1 MiB in order, "
+    said = "sequential 1 MiB reads, "
     cold, again = (pick(rows, system="acached", case=said + case)
-                   for case in ("cold", "restarted"))
+                   for case in ("cold", "after a restart"))
     return [target("S3 bytes / data", value(cold, "S3 bytes / data"), 1.02,
                    True, case=said + "cold"),
             target("GETs", value(again, "GETs"), 0, True,
-                   case=said + "restarted")]
+                   case=said + "after a restart")]
 
 
 def bench(world):

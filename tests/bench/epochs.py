@@ -12,7 +12,7 @@ from process import die_with_parent
 from systems import find
 from world import TOP, Problem
 
-TITLE = "PyTorch epochs over pictures"
+TITLE = "PyTorch epochs over an image data set"
 KEYS = ("case", "system")
 ONCE = True
 TRAIN = os.path.join(TOP, "examples", "train.py")
@@ -52,7 +52,7 @@ def bench(world):
         system.start(data)
         for n, r in enumerate(epochs(world, system, data)):
             rows.append({"case": "epoch %d" % (n + 1), "system": system.name,
-                         **r, "shown": "%.0f samples/s, waits %.1f s" % (
+                         **r, "shown": "%.0f samples/s, %.1f s data wait" % (
                              r["per s"], r["waiting s"])})
             world.say("%s, epoch %d: %.0f samples/s" % (
                 system.name, n + 1, r["per s"]))

@@ -1,5 +1,5 @@
-"""Three masters, of which the one that leads dies again and again: how long
-nobody could change anything."""
+"""Measures failover: repeatedly ends the leader of three masters and times
+how long the namespace cannot be changed."""
 
 import statistics
 import time
@@ -8,20 +8,20 @@ import acached
 from quorum import Masters
 from measure import target
 
-TITLE = "Fail-over of three masters: from kill -9 to the next change"
+TITLE = "Failover with three masters: time until the next change succeeds"
 KEYS = ("case", "system")
 ONCE = True
-KILLED, STOPPED = "kill -9 of the leader", "the leader stops in good order"
+KILLED, STOPPED = "kill -9 of the leader", "clean shutdown of the leader"
 
 
 def written(masters, source, path):
-    """When a change was acknowledged, by a command that begins now."""
+    """Makes a change now; returns the time at which it was acknowledged."""
     masters.write(path, source)
     return time.monotonic()
 
 
-def come_back(masters, node):
-    """Starts it again, and waits until it has all and answers who leads."""
+def rejoin(masters, node):
+    """Restarts a master and waits until it has caught up with the leader."""
     began = time.monotonic()
     node.restart()
     masters.wait_voters(len(masters.nodes))
@@ -44,13 +44,13 @@ def rounds(world, masters, case, end):
         node.started.process.wait(20)
         if node.started in masters.cluster.started:
             masters.cluster.started.remove(node.started)
-        come_back(masters, node)
+        rejoin(masters, node)
     seconds.sort()
     row = {"case": case, "system": "acached", "deaths": len(seconds),
            "median s": statistics.median(seconds),
            "p99 s": seconds[min(len(seconds) - 1, len(seconds) * 99 // 100)],
-           "most s": seconds[-1]}
-    row["shown"] = "%.2f s, p99 %.2f s" % (row["median s"], row["p99 s"])
+           "max s": seconds[-1]}
+    row["shown"] = "p50 %.2f s, p99 %.2f s" % (row["median s"], row["p99 s"])
     world.say("%s: %s" % (case, row["shown"]))
     return row
 

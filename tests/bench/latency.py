@@ -13,14 +13,16 @@ from report import show
 from systems import Acached, find
 from world import MIB, remove
 
-TITLE = "Cold with 20 ms before S3: files/s, CPU a file; big file MB/s"
+TITLE = ("Cold reads with 20 ms S3 latency: files/s, CPU time per file; "
+         "MB/s for a large file")
 KEYS = ("case", "readers", "system")
 MS = 20
 READERS = (8, 64)
 CONNECTIONS = (8, 32, 64, 128)
-SMALL, BIG, LOAD = "small files", "1 MiB in order", "load of small files"
+SMALL, BIG = "small files", "large file, sequential 1 MiB reads"
+LOAD = "fs load of small files"
 LOAD_S = 300
-KEPT = "raw GETs into files"
+KEPT = "raw GETs saved to disk"
 
 
 def load(system, data):

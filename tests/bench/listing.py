@@ -12,12 +12,12 @@ from measure import in_turns, measured, medians, pick, target, value
 from systems import Acached, Native, find
 from world import Problem, remove
 
-TITLE = "A tree: entries/s, CPU an entry"
+TITLE = "Walking a directory tree: entries/s, CPU time per entry"
 KEYS = ("case", "system")
 COMMANDS = (("ls -lR", ("ls", "-lR")), ("find", ("find",)),
             ("du", ("du", "-al")))
 LISTED_FILES = 100000
-LISTED = "%s, first time, listed by the master, -o %s"
+LISTED = "%s, first run, metadata preloaded, -o %s"
 PROFILES = ("general", "dataset")
 
 
@@ -55,7 +55,7 @@ def one_system(world, data, system, turn, rows):
     for name, argv in COMMANDS:
         system.start(data)
         for case in ("first", "second"):
-            label = "%s, %s time" % (name, case)
+            label = "%s, %s run" % (name, case)
             r = measured(world, system, label, lambda: count(
                 run(argv, system.top), name, entries, dirs))
             rows.append({"case": label, "system": system.name, "round": turn,
@@ -95,7 +95,7 @@ def bench(world):
         world, system, top, files, turn, rows))
     remove(top)
     rows = medians(rows, KEYS)
-    cases = ["ls -lR, second time"] + [
+    cases = ["ls -lR, second run"] + [
         LISTED % (name, p) for p in PROFILES for name, _ in COMMANDS]
     return rows, [target("entries/s", value(
         pick(rows, system="acached", case=case), "per s"), 100000, case=case)

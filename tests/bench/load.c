@@ -1,19 +1,21 @@
 /*
- * load: how many metadata operations a system does, and how soon.
+ * load: measures the throughput and latency of metadata operations, for the
+ * benchmark `masters`.
  *
  *	load acached|etcd ADDRESSES KEY CASE CLIENTS MS FIRST END
  *	load fdatasync FILE MS
  *
- * CASE is make, create, stat, list, rename, delete or empty.  Files have
- * numbers and lie in 64 directories; those from FIRST to before END are
- * operated on, in their order, or at random for what changes nothing, until
- * they are used up or the time is over.  fdatasync writes 4 KiB and syncs them,
- * again and again, in a file whose blocks are there: what a disk can do for one
- * who waits for it.
+ * CASE is make, create, stat, list, rename, delete or empty.  Files are
+ * numbered and spread over 64 directories.  The files from FIRST up to, but not
+ * including, END are used: in order, or at random for read-only operations.
+ * The run ends when they are used up or after MS milliseconds.
  *
- * Prints one JSON value: operations, seconds, CPU seconds of this process, and
- * microseconds of the middle and the 99th of a hundred operations.  Ends with 1
- * and a sentence if one operation fails.
+ * `fdatasync` repeatedly writes and syncs 4 KiB in a preallocated file, which
+ * shows the disk's limit for a single synchronous writer.
+ *
+ * Prints one JSON object: operations, seconds, CPU seconds of this process, and
+ * the median and 99th percentile latency in microseconds.  If an operation
+ * fails, prints a message and exits with status 1.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -34,7 +36,7 @@ enum {
 
 static const struct load_system *const systems[] = { &load_acached,
 						     &load_etcd };
-/* By enum load_what. */
+/* Indexed by enum load_what. */
 static const char *const cases[] = { "make",   "create", "stat", "list",
 				     "rename", "delete", "empty" };
 
@@ -42,12 +44,12 @@ static const struct load_system *sys;
 static enum load_what what;
 static uint64_t first, end, next; /* numbers of files */
 static uint64_t began_ns, until_ns;
-static uint64_t begun_ns[CLIENTS_MAX]; /* when its operation began */
-static unsigned busy;                  /* clients that have one */
-static bool connecting;                /* these are not counted */
+static uint64_t begun_ns[CLIENTS_MAX]; /* start of each client's operation */
+static unsigned busy;                  /* clients with an operation in flight */
+static bool connecting;                /* warm-up: operations are not timed */
 
 static uint64_t *times; /* ns, of each operation */
-static size_t n_times, room;
+static size_t n_times, capacity;
 
 static void fail(const char *text, const char *why)
 {
@@ -57,9 +59,9 @@ static void fail(const char *text, const char *why)
 
 static void add_time(uint64_t ns)
 {
-	if (n_times == room) {
-		room = room ? 2 * room : 1 << 16;
-		times = realloc(times, room * sizeof(*times));
+	if (n_times == capacity) {
+		capacity = capacity ? 2 * capacity : 1 << 16;
+		times = realloc(times, capacity * sizeof(*times));
 		if (!times)
 			fail("memory", strerror(errno));
 	}
@@ -94,7 +96,8 @@ static void report(void)
 	       (double)times[n_times * 99 / 100] / 1e3);
 }
 
-/* The file of that number, or its directory; before it is renamed or after. */
+/* Builds the path for file `number`.  `kind` is 'f' for the file, 'r' for its
+ * name after the rename, or 'd' for its directory. */
 static void name_of(char name[NAME_MAX_LEN], char kind, uint64_t number)
 {
 	int n = snprintf(name, NAME_MAX_LEN, "/bench-%02u",
@@ -112,7 +115,7 @@ static bool is_over(void)
 
 static void begin(unsigned client)
 {
-	/* What is at a path when that operation is asked for. */
+	/* The kind of path that each operation takes; see name_of(). */
 	static const char kinds[] = { 'd', 'f', 'f', 'd', 'f', 'r', 'd' };
 	const bool anywhere = what == LOAD_STAT || what == LOAD_LIST;
 	char path[NAME_MAX_LEN], to[NAME_MAX_LEN];
@@ -150,7 +153,7 @@ static void connect_all(unsigned clients)
 	for (busy = 0; busy < clients; busy++)
 		sys->begin(busy, &o);
 	while (busy)
-		sys->turn();
+		sys->poll();
 	connecting = false;
 }
 
@@ -162,7 +165,7 @@ static void run(unsigned clients, uint64_t ms)
 	for (unsigned i = 0; i < clients && !is_over(); i++)
 		begin(i);
 	while (busy)
-		sys->turn();
+		sys->poll();
 	report();
 }
 

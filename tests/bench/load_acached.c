@@ -1,4 +1,5 @@
-/* acached as a load asks it: each client is one of client/. */
+/* Runs the operations of the load generator (load.c) against acached's masters,
+ * with one struct client (src/client) per simulated client. */
 
 #include <errno.h>
 #include <stdio.h>
@@ -85,7 +86,7 @@ static void on_done(struct cluster_call *call, int code,
 {
 	struct one *one = container_of(call, struct one, call);
 
-	/* Nothing is mounted there. */
+	/* The no-op is an unmount of /, where nothing is mounted. */
 	if (one->what == LOAD_EMPTY && code == -EINVAL)
 		code = 0;
 	load_done((unsigned)(one - all), code ? call->err.msg : NULL);
@@ -99,7 +100,7 @@ static void begin(unsigned client, const struct load_operation *o)
 	client_run(one->client, &one->call, operation_of(o), on_done);
 }
 
-static void turn(void)
+static void poll_clients(void)
 {
 	loop_uv_run_once(loop);
 }
@@ -117,6 +118,6 @@ const struct load_system load_acached = {
 	.name = "acached",
 	.open = open_clients,
 	.begin = begin,
-	.turn = turn,
+	.poll = poll_clients,
 	.close = close_clients,
 };

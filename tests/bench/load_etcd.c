@@ -1,6 +1,7 @@
 /*
- * etcd as a load asks it: by gRPC, as its own clients do, so that nothing
- * stands between; over HTTP/2 by libcurl, a connection a client.
+ * Runs the operations of the load generator (load.c) against etcd.  Like etcd's
+ * own clients it uses gRPC, so no JSON gateway is involved.  libcurl provides
+ * HTTP/2, with one connection per client.
  *
  * A file is a key with attributes as its value.  A rename is a transaction that
  * deletes one key and puts another.
@@ -17,16 +18,16 @@
 
 enum { REQUEST_MAX = 1024, FRAME = 5 };
 
-/* Numbers of fields of etcd's messages (rpc.proto). */
+/* Field numbers in etcd's messages (rpc.proto). */
 enum { PUT_KEY = 1, PUT_VALUE = 2 };
 enum { RANGE_KEY = 1, RANGE_END = 2, RANGE_LIMIT = 3 };
 enum { DELETE_KEY = 1, DELETED = 2 };
 enum { TXN_SUCCESS = 2, OP_PUT = 2, OP_DELETE = 3 };
 
-/* As much as an inode says. */
+/* A value of about the size of an inode's attributes. */
 static const char attributes[48] = "mode uid gid length mtime";
 
-/* A message being written. */
+/* A protobuf message under construction. */
 struct bytes {
 	size_t n;
 	char at[REQUEST_MAX];
@@ -36,12 +37,12 @@ struct one {
 	CURL *curl;
 	struct bytes request;
 	enum load_what what;
-	/* libcurl 7.88 begins HTTP/2 anew in a connection that has begun it, if
-	 * it is told again that the server speaks it. */
+	/* libcurl 7.88 restarts HTTP/2 on an established connection if "prior
+	 * knowledge" is set again, so only the first request sets it. */
 	bool connected;
-	bool ok;    /* the call's status is 0 */
-	bool found; /* the name asked for is in the answer */
-	char last;  /* byte of the answer */
+	bool ok;    /* the gRPC status is 0 */
+	bool found; /* the reply contains the requested name */
+	char last;  /* the last byte of the reply */
 	char name[64];
 	char error[200];
 };
@@ -81,7 +82,7 @@ static void add_put(struct bytes *b, const char *key)
 	add_bytes(b, PUT_VALUE, attributes, sizeof(attributes));
 }
 
-/* The names that begin with the path and a slash. */
+/* Adds the range of keys that start with `path` and a slash. */
 static void add_directory(struct bytes *b, const char *path)
 {
 	char name[80];
@@ -107,7 +108,7 @@ static void add_rename(struct bytes *b, const char *from, const char *to)
 	add_bytes(b, TXN_SUCCESS, op.at, op.n);
 }
 
-/* Writes the request; the name of its call. */
+/* Encodes the request and returns the name of its gRPC method. */
 static const char *write_request(struct bytes *b,
 				 const struct load_operation *o)
 {
@@ -194,7 +195,7 @@ static void begin(unsigned client, const struct load_operation *o)
 	char url[200];
 	uint32_t n;
 
-	/* A byte, 0 for "not compressed", and the length. */
+	/* The gRPC frame header: 0 for "not compressed", then the length. */
 	b->n = FRAME;
 	call = write_request(b, o);
 	n = htobe32((uint32_t)(b->n - FRAME));
@@ -216,20 +217,20 @@ static void begin(unsigned client, const struct load_operation *o)
 	curl_multi_add_handle(multi, one->curl);
 }
 
-/* Why it was not done, or NULL. */
+/* Returns why the operation failed, or NULL. */
 static const char *error_of(const struct one *one, CURLcode code)
 {
 	if (code || !one->ok)
 		return one->error[0] ? one->error : curl_easy_strerror(code);
 	if (one->what == LOAD_STAT && !one->found)
 		return "there is no such key";
-	/* How many were deleted is the last field, and one byte. */
+	/* The reply ends with the number of deleted keys, in one byte. */
 	if (one->what == LOAD_DELETE && one->last != 1)
 		return "there was no such key";
 	return NULL;
 }
 
-static void turn(void)
+static void poll_clients(void)
 {
 	struct one *one;
 	CURLMsg *m;
@@ -261,6 +262,6 @@ const struct load_system load_etcd = {
 	.name = "etcd",
 	.open = open_clients,
 	.begin = begin,
-	.turn = turn,
+	.poll = poll_clients,
 	.close = close_clients,
 };

@@ -1,14 +1,14 @@
-"""`fs load` by two workers: how fast it is beside `rclone copy`, and what it
-costs those who read meanwhile.
+"""Benchmarks `fs load` on two workers: its speed against `rclone copy`, and
+its effect on concurrent readers.
 
-Both tools begin with nothing known or cached, ask the S3 server directly, and
-write to the same file system; the time is that of the command.  Every page of
-what they brought is checked afterwards.  Raw GETs, which list and keep nothing,
-show what the server allows: it runs on the same processors.
+Both tools start with no metadata and no cached data, contact the S3 server
+directly, and write to the same file system.  The time is that of the command.
+Every page that they fetched is verified afterwards.  Raw GETs, which list and
+store nothing, show the limit of the S3 server, which shares the same CPUs.
 
-Readers are measured in short phases, with and without a load in turns.  The
-load has no options, and S3 takes 20 ms for each answer then.  Last, a whole
-load is timed alone and beside a training job (readers/job.py).
+Readers are measured in short phases that alternate with and without a load.
+That load uses default options, and S3 has 20 ms of added latency.  Finally, a
+complete load is timed alone and during a training job (readers/job.py).
 """
 
 import json
@@ -25,13 +25,13 @@ from process import die_with_parent
 from systems import Acached, Rclone, available, cpu_of
 from world import READER_S, remove
 
-TITLE = "Loading files of 100 KB with 2 workers"
+TITLE = "fs load of 100 KB files on 2 workers"
 KEYS = ("case", "system")
 WORKERS = 2
 TRANSFERS = 64
 MS = 20
 LOAD = "load"
-# The directories that are read beside a load, and by how many threads.
+# The directories that are read during a load, and the threads for each.
 READERS = {"cached": 1, "uncached": 8}
 JOB = os.path.join(os.path.dirname(os.path.abspath(__file__)), "readers",
                    "job.py")
@@ -51,15 +51,15 @@ class TwoWorkers(Acached):
         self.cluster.mount_s3("/data", data.bucket, self.world.server.endpoint)
 
     def load(self, _):
-        """Returns the directory that has the files then."""
+        """Loads the data set; returns the directory in which it can be read."""
         self.cluster.fs("load", "/data", seconds=READER_S)
         return os.path.join(self.top, "data")
 
 
 class RcloneCopy(Rclone):
     def load(self, data):
-        # It has a session of its own as our daemons do, since the kernel may
-        # share the processors out by sessions.
+        # Like our daemons, rclone gets its own session, because the kernel may
+        # schedule CPU time per session (autogroups).
         subprocess.run(
             ["rclone", "copy", "--transfers", str(TRANSFERS), "--config",
              "/dev/null", "bench:" + data.bucket, self.cache],
@@ -74,7 +74,7 @@ def server_cpu(world):
 
 
 def commands_cpu():
-    """Seconds of all commands that have ended."""
+    """The CPU seconds of all child processes that have exited."""
     ended = resource.getrusage(resource.RUSAGE_CHILDREN)
     return ended.ru_utime + ended.ru_stime
 
@@ -83,7 +83,7 @@ def speeds(world, data, systems):
     rows, n = [], len(data.names)
 
     def timed(name, action, own_cpu):
-        os.sync()  # Nobody pays for what the one before has written.
+        os.sync()  # Do not charge this run for the previous run's writes.
         cpu, server, began = own_cpu(), server_cpu(world), time.monotonic()
         result = action()
         seconds = time.monotonic() - began
@@ -111,7 +111,7 @@ def speeds(world, data, systems):
 
 
 class Training:
-    """Readers of one part of a mount, while the rest is loaded now and then."""
+    """Reads one part of a mount while the rest is loaded intermittently."""
 
     def __init__(self, world, system, data):
         self.world = world
@@ -140,7 +140,7 @@ class Training:
                 max(0, self.gets() - before - own) / got["seconds"]}
 
     def pair(self, kind):
-        """A phase alone and one beside a load, after one that warms up."""
+        """After a warm-up, measures one phase alone and one during a load."""
         self.fs("free", "/data/rest")
         self.read(kind)
         self.fs("free", "/data/uncached")
@@ -161,7 +161,8 @@ class Training:
         return job["files_done"] / (time.monotonic() - began)
 
     def job_pair(self):
-        """The job alone and beside a load, each with the load's speed."""
+        """Measures the job alone and during a load; each row also has the
+        load's speed."""
         speed = self.loaded_per_s()
         with subprocess.Popen(
                 [sys.executable, JOB, self.top, self.world.path("cached.list")],
@@ -187,13 +188,14 @@ def beside_readers(world, data):
         training = Training(world, system, data)
         for kind in READERS:
             cases = ["%s reads %s" % (kind, how)
-                     for how in ("alone", "beside a load")]
+                     for how in ("alone", "during a load")]
             both = in_phases(world, partial(training.pair, kind), cases)
-            both[1]["shown"] += "; %.0f loaded/s" % both[1]["loaded per s"]
+            both[1][
+                "shown"] += "; %.0f files/s loaded" % both[1]["loaded per s"]
             rows += both
             targets.append(target("× p99 alone", both[1]["× p99"], 3, True,
                                   case=cases[1]))
-        cases = ["a job alone", "a job beside a load"]
+        cases = ["training job alone", "training job during a load"]
         alone, beside = in_phases(world, training.job_pair, cases)
         rows += alone, beside
         targets += [

@@ -14,11 +14,11 @@ from measure import medians, target
 from systems import memory_of
 from world import MIB, Problem, remove
 
-TITLE = "Tiny files, all cached"
+TITLE = "Many tiny files, all cached: restart time and memory"
 KEYS = ("case", "files", "system")
 ONCE = True
 IDLE = "idle, nothing mounted"
-STOPPED, KILLED = "restarted after a stop", "restarted after kill -9"
+STOPPED, KILLED = "restart after a clean stop", "restart after kill -9"
 LINKS = 60000      # ext4 allows 65 000
 A_DIRECTORY = 1000
 BYTES = b"a small file, of which there are many\n"
@@ -51,7 +51,7 @@ def verify(top, n, seed):
     for _ in range(READS):
         with open(os.path.join(top, name_of(rng.randrange(n))), "rb") as f:
             if f.read() != BYTES:
-                raise Problem("a file is wrong")
+                raise Problem("a file has wrong content")
 
 
 class Disk:
@@ -125,7 +125,7 @@ class Many:
         verify_one = os.path.join(self.cluster.mountpoint, name_of(0))
         with open(verify_one, "rb") as f:
             if f.read() != BYTES:
-                raise Problem("a file is wrong")
+                raise Problem("a file has wrong content")
         return time.monotonic() - began
 
     def again(self, case, end):
@@ -135,7 +135,7 @@ class Many:
         verify(self.cluster.mountpoint, self.n, 1)
         time.sleep(SETTLE_S)
         r = self.row(case, seconds=seconds)
-        r["shown"] = "%.1f s to serving, %s" % (seconds, self.said(r))
+        r["shown"] = "%.1f s until the first read, %s" % (seconds, self.said(r))
 
     def run(self):
         world = self.world

@@ -1,8 +1,8 @@
-"""Metadata that is kept: what one master and three do with a real disk, beside
-etcd and beside that disk alone.
+"""Benchmarks durable metadata operations with one master and with three, on a
+real disk, against etcd and against the disk's own fdatasync rate.
 
-A system's CPU time is that of its servers; who asks them has the rest of the
-machine, and what he uses is in the results as the reader's."""
+A system's CPU time is that of its servers.  The load generator (load.c) uses
+the rest of the machine; its CPU time is reported as the reader's."""
 
 import os
 import subprocess
@@ -13,18 +13,18 @@ from quorums import ALL
 from report import show
 from systems import available
 
-TITLE = "Names that are kept: operations/s, p50, CPU of the servers"
+TITLE = "Metadata operations: operations/s, p50 latency, server CPU time"
 KEYS = ("case", "clients", "servers", "system")
 SERVERS = (1, 3)
 CLIENTS = (1, 8, 64)
-EMPTY, EMPTY_CLIENTS = "empty command", 256
+EMPTY, EMPTY_CLIENTS = "no-op journal write", 256
 DISK = "disk"
-DIRECTORIES = 64  # as load.c has them
+DIRECTORIES = 64  # must match load.c
 MANY = 1 << 40
 
 
 def file_system(path):
-    """Which one it is, and on what: a disk, one hopes."""
+    """The type and device of a path's file system; it should be a real disk."""
     p = subprocess.run(["df", "--output=fstype,source", path], check=True,
                        capture_output=True, text=True)
     return "%s on %s" % tuple(p.stdout.splitlines()[1].split(None, 1))
@@ -47,7 +47,7 @@ class Turn:
             r["p50 us"], r["system CPU us"]))
 
     def row(self, case, clients, first=0, end=MANY, shown=None):
-        """The number of operations."""
+        """Measures one case and returns the number of operations."""
         got = {}
 
         def load():
@@ -61,11 +61,13 @@ class Turn:
         return got["operations"]
 
     def disk(self):
-        """Right before what is compared with it, on the same disk."""
+        """Measures fdatasync on the same disk, just before the case that is
+        compared with it."""
         path = self.world.path("sync")
-        self.add(DISK, words_of(self.world.ask(
-            "load", "fdatasync", path, self.ms)),
-            case="4 KiB and fdatasync, " + file_system(os.path.dirname(path)))
+        self.add(
+            DISK, words_of(self.world.ask("load", "fdatasync", path, self.ms)),
+            case="4 KiB write and fdatasync, " +
+            file_system(os.path.dirname(path)))
 
     def run(self):
         self.system.begin()
@@ -89,7 +91,8 @@ def targets(rows):
         for case, limit in (("create", 5000), ("stat", 60000)):
             at = {"case": case, "clients": 64, "servers": servers}
             cpu = value(pick(rows, system="acached", **at), "system CPU us")
-            found.append(target("a CPU second", cpu and 1e6 / cpu, limit, **at))
+            found.append(
+                target("per CPU second", cpu and 1e6 / cpu, limit, **at))
         at = {"case": EMPTY, "clients": EMPTY_CLIENTS, "servers": servers}
         found.append(target("× fdatasync", ratio(pick(
             rows, system="acached", **at), disk, "per s"), 20, **at))
@@ -97,7 +100,7 @@ def targets(rows):
 
 
 def find(world):
-    """Those wanted that are there, with one server and with three."""
+    """The selected systems that are installed, with 1 and with 3 servers."""
     return [cls(world, n) for cls in available(world, ALL) for n in SERVERS]
 
 

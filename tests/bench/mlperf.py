@@ -1,6 +1,6 @@
-"""Emulates RetinaNet and U-Net3D of MLPerf Storage v3.0 on a B200, with
-PyTorch's DataLoader (readers/trainer.py).  doc/training.md says what is
-measured, and how that differs from MLPerf."""
+"""Emulates RetinaNet and U-Net3D workloads of MLPerf Storage v3.0 on a B200
+accelerator, using PyTorch's DataLoader (readers/trainer.py).  doc/training.md
+describes the measurement and how it differs from MLPerf."""
 
 import collections
 import os
@@ -12,11 +12,11 @@ from report import show
 from systems import find
 from world import PART
 
-TITLE = "MLPerf Storage, emulated: accelerator use, MB/s"
+TITLE = "MLPerf Storage (emulated): accelerator utilization, MB/s"
 KEYS = ("case", "system")
 MS = 20
-COLD, WARM = "cold with 20 ms", "warm"
-USE = "accelerator use %"
+COLD, WARM = "cold (20 ms S3 latency)", "warm"
+USE = "accelerator utilization %"
 
 # The data set has `cold_steps` batches.  A warm run may take several epochs.
 Workload = collections.namedtuple(
@@ -31,7 +31,8 @@ def workloads(sizes):
 
 
 def case_of(workload, state, package=False):
-    return "%s, %s%s" % (workload.name, state, ", package" if package else "")
+    return "%s, %s%s" % (workload.name, state,
+                         ", Python package" if package else "")
 
 
 class Training:

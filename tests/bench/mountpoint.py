@@ -1,20 +1,20 @@
-"""A mountpoint reads what a worker on another host has in its page cache, over
-loopback, with one loop and with two."""
+"""Benchmarks a mountpoint reading from a remote worker's page cache, with one
+and with two event loops.  The remote host is simulated over loopback."""
 
 from measure import measured, medians, pick, ratio, target
 from report import show
 from systems import Acached
 from world import MIB
 
-TITLE = "A mountpoint on another host"
+TITLE = "Reading from a remote worker through a mountpoint"
 KEYS = ("case", "loops", "system")
-CASE = "8 readers of files of 4 MiB"
+CASE = "8 readers, 4 MiB files"
 READERS = 8
 FILE_MIB = 4
 
 
 class OtherHost:
-    """With another host name, the worker's unix socket is not tried."""
+    """Runs under another host name, so the worker's Unix socket is not used."""
 
     address = "127.0.0.1"
 
@@ -50,7 +50,7 @@ def bench(world):
     finally:
         system.destroy()
     for r in rows:
-        r["shown"] = "%s MB/s, %s µs/MiB" % (show(r["MB/s"]),
+        r["shown"] = "%s MB/s, %s µs CPU/MiB" % (show(r["MB/s"]),
                                              show(r["CPU us"] / FILE_MIB))
     faster = ratio(pick(rows, loops=2), pick(rows, loops=1), "per s")
     return rows, [target("× one loop", faster, 1, case=CASE, loops=2)]

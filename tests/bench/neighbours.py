@@ -1,16 +1,17 @@
-"""Two data sets share a cache, each with a quota: one is read again and again,
-while the other, ten times its share, is scanned from an S3 that takes 20 ms for
-each answer.
+"""Benchmarks the isolation of two data sets with quotas in one cache.
 
-Hits are those of an epoch before and after a whole scan.  Latency is measured
-in short phases, in which the scan runs and stands still in turns.  In a third
-phase the same scan goes past acached, as raw GETs: that is what the S3 server
-costs the readers by running on their processors.
+One data set ("ours") is read repeatedly.  The other ("theirs") is ten times its
+quota and is scanned from an S3 server with 20 ms of added latency.
 
-The scanning job has a mountpoint of its own, as on another node.  In a cluster
-it would have other processors too, and so would S3; PLACES says who is given
-which half of this machine's.  All is measured without a limit for the scan, and
-with `worker.scan-rate`."""
+The hit rate is measured over one epoch before and after a complete scan.
+Latency is measured in short phases in which the scan alternately runs and is
+paused.  In a third phase the same scan bypasses acached with raw GETs, which
+shows how much the S3 server slows the readers just by sharing their CPUs.
+
+The scanning job has its own mountpoint, as it would on another node.  In a real
+cluster that job and S3 would also have their own CPUs; PLACES assigns the two
+halves of this machine's CPUs.  Everything is measured both without a limit on
+the scan and with `worker.scan-rate`."""
 
 import contextlib
 import glob
@@ -26,24 +27,24 @@ from process import die_with_parent
 from systems import Acached
 from world import Problem, Relay, remove
 
-TITLE = "Neighbours with quotas: what a scan costs the other data set"
+TITLE = "Isolation by quotas: effect of a scan on another data set"
 KEYS = ("case", "readers", "CPUs", "scan rate", "system")
 MS = 20
 SCANNERS = 2
-LIMITS = {"any": (), "400K": ("--set", "worker.scan-rate=400K")}
-# Phases are so many times shorter than usual, and there are as many more.
+LIMITS = {"unlimited": (), "400K": ("--set", "worker.scan-rate=400K")}
+# Phases are shorter than usual, and more numerous, by this factor.
 SHORTER = 4
-# What files take on disk beside their bytes.
-SPARE = 1.1
+# The disk space of a file relative to its length.
+OVERHEAD = 1.1
 READERS = (1, 8)
 BEFORE, AFTER = "before a scan", "after a scan"
-ALONE, BESIDE, BESIDE_RAW = "alone", "beside a scan", "beside raw GETs"
-# The halves that run the readers with their mountpoint, the worker with the
-# master, and the scanning job with its mountpoint and S3.
+ALONE, BESIDE, BESIDE_RAW = "alone", "during a scan", "during raw GETs"
+# The halves of the CPUs for three groups: the readers and their mountpoint; the
+# worker and the master; the scanning job, its mountpoint and S3.
 FIRST, SECOND, BOTH = (0,), (1,), (0, 1)
-PLACES = {"their own": (FIRST, SECOND, SECOND),
-          "the worker's": (FIRST, FIRST, SECOND),
-          "everybody's": (BOTH, BOTH, BOTH)}
+PLACES = {"dedicated": (FIRST, SECOND, SECOND),
+          "shared with the worker": (FIRST, FIRST, SECOND),
+          "shared with all": (BOTH, BOTH, BOTH)}
 
 
 def gets(relay):
@@ -58,7 +59,7 @@ class Neighbours:
             bucket, ["f%05d.bin" % i for i in range(files)],
             lambda d: d.make(size))
             for bucket, files in (("ours", n), ("theirs", 10 * n)))
-        self.share = int(n * size * SPARE)
+        self.share = int(n * size * OVERHEAD)
         self.relay = Relay(os.path.join(world.tools, "relay"),
                            world.server.port, world.path("relay.ours"))
         self.system = Acached(world)
@@ -91,7 +92,7 @@ class Neighbours:
                                          cpus or self.cpus)
 
     def place(self, readers, worker, others):
-        """Readers inherit the processors of this process."""
+        """Sets CPU affinities.  Readers inherit that of this process."""
         c = self.system.cluster
         self.confine([os.getpid(), *c.pids()], readers)
         self.confine([c.child("worker"), c.child("master")], worker)
@@ -103,7 +104,7 @@ class Neighbours:
         return [*self.world.server.pids(), self.world.relay.process.pid]
 
     def hits(self):
-        """Reads all of ours once, and returns how many in 100 were cached."""
+        """Reads our data set once and returns the hit rate in percent."""
         top = os.path.join(self.system.top, "ours")
         acached.forget_pages(top, self.ours.names)
         before = gets(self.relay)
@@ -111,7 +112,7 @@ class Neighbours:
         return 100 * (1 - (gets(self.relay) - before) / got["operations"])
 
     def scan_all(self):
-        """Nobody uses ours meanwhile, so only the quota keeps it cached."""
+        """Scans theirs while ours is idle, so only the quota protects ours."""
         self.world.read("files", os.path.join(self.their_top, "theirs"),
                         self.theirs.list, 32, 0, 1)
 
@@ -131,7 +132,7 @@ class Neighbours:
         return self.spawn("files", top, theirs.list, SCANNERS, self.phases, 1)
 
     def read(self, readers):
-        """Ours is read for a phase."""
+        """Reads our data set for one phase."""
         self.phases += 1
         before = gets(self.world.relay)
         got = self.world.read(
@@ -141,7 +142,7 @@ class Neighbours:
                 (gets(self.world.relay) - before) / got["seconds"]}
 
     def read_beside(self, case, readers):
-        """The scan goes on for a phase, or begins again if it has ended."""
+        """Reads for one phase while the scan runs, restarting it if needed."""
         scan = self.scans.get(case)
         if scan and scan.poll():
             raise Problem("the scan has failed")
@@ -151,7 +152,7 @@ class Neighbours:
         scan.send_signal(signal.SIGCONT)
         row = self.read(readers)
         scan.send_signal(signal.SIGSTOP)
-        time.sleep(2 * MS / 1000)  # Its last requests are answered meanwhile.
+        time.sleep(2 * MS / 1000)  # Let its requests in flight complete.
         return row
 
     def turn(self, readers):
@@ -189,7 +190,8 @@ def with_limit(world, more):
         world.relay.delay(0)
         both.close()
     return rows, [
-        target("points of hits lost", before - after, 1, True, case=AFTER),
+        target("percentage points of hit rate lost", before - after, 1, True,
+               case=AFTER),
         *(target("× p99 alone", r["× p99"], 1.2, True, case=BESIDE,
                  readers=r["readers"], CPUs=r["CPUs"])
           for r in rows if r["case"] == BESIDE)]

@@ -1,14 +1,16 @@
-"""From which size on passthrough pays: the default of `fuse.passthrough`.
+"""Finds the file size above which FUSE passthrough pays off, and hence the
+default of `fuse.passthrough`.
 
-Files that are cached, and in the page cache of the worker's disk, are read by
-the kernel itself; from the mountpoint's own pages; and by READ up-calls, as
-when these pages have gone."""
+All files are cached and in the page cache of the worker's disk.  They are read
+in three ways: by the kernel through passthrough, from the mountpoint's own page
+cache, and through FUSE READ requests, as happens once those pages are evicted.
+"""
 
 import acached
 from measure import measured, medians
 from systems import Acached
 
-TITLE = "Cached files by size: files/s, CPU a file"
+TITLE = "Cached files by size: files/s, CPU time per file"
 KEYS = ("case", "system")
 SIZES_KIB = (16, 32, 64, 128, 1024)
 THREADS = 4
@@ -24,7 +26,7 @@ class With(Acached):
 
 
 class Without(With):
-    name = "own-pages"
+    name = "page-cache"
     least = "off"
 
 
@@ -46,7 +48,7 @@ def of_size(world, kib):
             read("cold", system, 3)
         for _ in range(world.rounds):
             acached.forget_pages(off.top, data.names)
-            rows += [read("up-calls", off, 1), read(off.name, off, PASSES),
+            rows += [read("FUSE requests", off, 1), read(off.name, off, PASSES),
                      read(on.name, on, PASSES)]
     finally:
         on.destroy()

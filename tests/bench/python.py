@@ -1,18 +1,20 @@
-"""One thread of Python reads batches of small files: by contrib/python, whose
-view_many() is the column "acached", and by open() through acached's mountpoint
-and all others."""
+"""Benchmarks one Python thread that reads batches of small files.
+
+The column "acached" is view_many() of contrib/python.  It is compared with
+open() on acached's mountpoint and on the other systems."""
 
 from measure import in_turns, measured, medians, pick, ratio, target
 from python_reader import PythonReader
 from report import show
 from systems import find
 
-TITLE = "Python, 100 KB files in batches of 64: files/s, CPU a file"
+TITLE = "Python, 100 KB files in batches of 64: files/s, CPU time per file"
 KEYS = ("case", "system")
-MOUNTPOINT = "acached's mountpoint"
-METHODS = {"acached": "view_many", "acached, as bytes": "read_many"}
-# A new process holds no descriptors of cached files yet, like a loader's worker
-# in each epoch, or any reader of more files than it can keep open.
+MOUNTPOINT = "acached (mountpoint)"
+METHODS = {"acached": "view_many", "acached (read_many)": "read_many"}
+# A new process holds no descriptors of cached files yet.  The same is true of a
+# DataLoader worker in each epoch, and of a reader that has more files than it
+# can keep open.
 COLD, NEW, AGAIN = "cold", "warm, new process", "warm, same process"
 PASSES = {COLD: 1, NEW: 1, AGAIN: 5}
 

@@ -1,12 +1,14 @@
 /*
- * remote: reads by client/ as another host does, over TCP and without grants.
+ * remote: a benchmark client that reads like a remote host, through src/client
+ * over TCP and without short-circuit reads.
  *
  *	remote MASTER KEY-FILE LIST BLOCK CLIENTS DEPTH MILLISECONDS check|drop
  *
- * LIST has a name below the root a line.  Each client keeps DEPTH reads of
- * random blocks of random files in flight.  Every page is checked (bench.h);
- * or the kernel drops the bytes without a copy, which leaves the cores to the
- * worker.  Prints one JSON value, as reader does.
+ * LIST has one path per line, relative to the root.  Each client keeps DEPTH
+ * reads of random blocks of random files in flight.  With `check`, every page
+ * is verified (bench.h).  With `drop`, the kernel discards the bytes without
+ * copying them, which leaves the CPUs to the worker.  Prints one JSON object
+ * like reader.c.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -56,7 +58,7 @@ void __real_read_request_encode(const struct read_request *req,
 void __wrap_read_request_encode(const struct read_request *req,
 				msgpack_packer *out);
 
-/* Who drops the bytes leaves their checksums to the worker. */
+/* A client that discards the bytes lets the worker verify the checksums. */
 void __wrap_read_request_encode(const struct read_request *req,
 				msgpack_packer *out)
 {

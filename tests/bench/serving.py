@@ -1,9 +1,10 @@
-"""A worker serves what it has in the page cache to other hosts, over loopback.
+"""Benchmarks a worker that serves data from its page cache over loopback TCP.
 
-remote.c reads as a mountpoint on another host does; bare.c is a loop of epoll
-and sendfile, over the worker's own backing file.  Where loops are compared the
-client also drops its bytes, since its copy would take a core of a small
-machine; then the worker compares the checksums."""
+remote.c reads like a mountpoint on another host.  The baseline, bare.c, is a
+plain epoll and sendfile loop over the worker's own backing file.  When numbers
+of event loops are compared, the client discards the bytes, because copying them
+would occupy a core of a small machine; the worker then verifies the checksums.
+"""
 
 import glob
 import os
@@ -17,14 +18,14 @@ from report import show
 from systems import cpu_of
 from world import MIB, DataSet, remove
 
-TITLE = "Serving other hosts: reads/s, CPU of server + reader"
+TITLE = "Serving remote reads: reads/s, CPU time per read of server + reader"
 KEYS = ("case", "loops", "system")
 NAME = "big.bin"
 BARE = "epoll and sendfile"
-LONG, SHORT, DROPPED = "1 MiB", "64 KiB", ", dropped by the reader"
-YOUNG_S = 2.1  # A local file that is younger is not cached.
+LONG, SHORT, DROPPED = "1 MiB", "64 KiB", ", discarded by the reader"
+YOUNG_S = 2.1  # acached does not cache a local file younger than this.
 
-# The bytes of a read, the clients, and the reads that each has in flight.
+# (bytes per read, clients, reads in flight per client)
 LOADS = {LONG: (MIB, 1, 4), SHORT: (64 << 10, 4, 16),
          LONG + DROPPED: (MIB, 4, 8), SHORT + DROPPED: (64 << 10, 4, 64)}
 
@@ -63,7 +64,7 @@ class Serving:
                 "drop" if DROPPED in case else "check")
         self.add(case, "acached", loops, words_of(got, cpu_of(pid) - before))
 
-    def yardsticks(self):
+    def baselines(self):
         world = self.world
         backing = max(glob.glob(self.worker.state + "/worker/cache/*/*"),
                       key=os.path.getsize)
@@ -83,10 +84,10 @@ class Serving:
                 while f.read(MIB):
                     pass
         if loops == 1:
-            self.yardsticks()
+            self.baselines()
         for case, load in LOADS.items():
             self.remote(case, loops, self.big.list, load)
-        self.remote("files of 100 KB", loops, self.small,
+        self.remote("100 KB files", loops, self.small,
                     (self.world.sizes.file_bytes, 1, 32))
         self.cluster.fs("free", "/")
         self.worker.kill()
@@ -104,7 +105,7 @@ def targets(rows):
     return [target("× native CPU", ratio(row(LONG, loops=loops), row(
         LONG, "native"), "CPU us"), 3.5, True, case=LONG, loops=loops)
         for loops in (1, 2)] + [
-        target("× the bare loop, a CPU second", ratio(row(SHORT, BARE), row(
+        target("× the bare loop, per CPU second", ratio(row(SHORT, BARE), row(
             SHORT), "system CPU us"), 1, case=SHORT, loops=1),
         target("× one loop", ratio(row(LONG + DROPPED, loops=2), row(
             LONG + DROPPED), "per s"), 1.3, case=LONG + DROPPED, loops=2)]

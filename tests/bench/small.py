@@ -4,7 +4,7 @@ from measure import (RAW, in_turns, measured, medians, pick, ratio, raw, target,
                      value)
 from systems import find
 
-TITLE = "Files of 100 KB in random order: files/s, CPU a file"
+TITLE = "Reading 100 KB files in random order: files/s, CPU time per file"
 KEYS = ("case", "threads", "system")
 THREADS = (1, 4, 8)
 # Enough of them that what a process used is more than its clock's grain.
@@ -33,8 +33,9 @@ class Turn:
     def add(self, case, threads, name, r):
         self.rows.append({"case": case, "threads": threads, "system": name,
                           "round": self.turn, **r})
-        self.world.say("%s, %s, %d threads: %.0f files/s, %.0f us CPU a file" %
-                       (name, case, threads, r["per s"], r["CPU us"]))
+        self.world.say(
+            "%s, %s, %d threads: %.0f files/s, %.0f us CPU per file" %
+            (name, case, threads, r["per s"], r["CPU us"]))
 
     def cold(self):
         for threads in THREADS:
@@ -56,7 +57,7 @@ class Turn:
         for threads in THREADS:
             self.system.restart()
             self.world.drop_page_cache(self.system.stores())
-            self.row("restarted", threads)
+            self.row("after a restart", threads)
 
     def dropped(self):
         for threads in THREADS:
@@ -82,12 +83,12 @@ def targets(rows):
         return pick(rows, system=system, case=case, threads=threads)
 
     cold, warm = of("acached", "cold"), of("acached", "warm")
-    again, disk = of("acached", "restarted"), of("acached",
+    again, disk = of("acached", "after a restart"), of("acached",
                                                  "page cache dropped")
     cpu = value(cold, "system CPU us")
     at = {"threads": 4}
     return [
-        target("our CPU ms a file", cpu and cpu / 1000, 0.35, True,
+        target("acached CPU ms per file", cpu and cpu / 1000, 0.35, True,
                case="cold", **at),
         target("S3 bytes / data", value(cold, "S3 bytes / data"), 1.02, True,
                case="cold", **at),
@@ -95,8 +96,9 @@ def targets(rows):
                case="warm", **at),
         target("CPU µs", value(warm, "CPU us"), 100, True, case="warm", **at),
         target("× page cache dropped", ratio(again, disk, "per s"), 0.9,
-               case="restarted", **at),
-        target("GETs", value(again, "GETs"), 0, True, case="restarted", **at)]
+               case="after a restart", **at),
+        target("GETs", value(again, "GETs"), 0, True, case="after a restart",
+               **at)]
 
 
 def bench(world):

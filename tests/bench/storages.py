@@ -1,8 +1,8 @@
-"""Cold files of 100 KB from each storage of tests/lib/storages, whose every
-answer takes 20 ms longer: acached with 64 readers beside raw GETs.
+"""Benchmarks cold reads of 100 KB files from each of tests/lib/storages,
+with 20 ms of added latency: acached with 64 readers against raw GETs.
 
-The raw client knows all names, signs nothing and keeps nothing.  Of HDFS it
-asks the name node and then the data node, each 20 ms away."""
+The raw client knows all names, signs nothing and stores nothing.  For HDFS it
+contacts the NameNode and then the DataNode, each with the added latency."""
 
 import contextlib
 import os
@@ -15,17 +15,17 @@ from report import show
 from systems import Acached
 from world import DataSet, Problem, Relay, remove
 
-TITLE = "Cold with 20 ms before each storage: files/s, CPU a file"
+TITLE = "Cold reads by storage, 20 ms latency: files/s, CPU time per file"
 KEYS = ("case", "readers", "system")
 MS = 20
 READERS = 64
 CONNECTIONS = (32, 64, 128, 256)
-A_DIRECTORY = 100
-WANTED = 0.9
+PER_DIRECTORY = 100
+TARGET = 0.9
 
 
 class Stage:
-    """A storage with its files, behind relays that `stack` ends."""
+    """A storage with the data set, behind relays that `stack` closes."""
 
     def __init__(self, world, storage, stack):
         self.world = world
@@ -41,7 +41,7 @@ class Stage:
     def upload(self):
         world, storage = self.world, self.storage
         data = DataSet(world, "storages", [
-            "d%02d/f%05d.bin" % (i // A_DIRECTORY, i)
+            "d%02d/f%05d.bin" % (i // PER_DIRECTORY, i)
             for i in range(min(world.sizes.files, storage.bench_files))])
         data.bytes = len(data.names) * world.sizes.file_bytes
         world.say("%s: uploading %d files" % (storage.name, len(data.names)))
@@ -69,16 +69,16 @@ class Stage:
         return [sum(column) for column in zip(*counts)]
 
     def measure(self, system, readers, argv, cpu=lambda: 0):
-        os.sync()  # What was written before is not this one's to wait for.
+        os.sync()  # Do not charge this run for earlier writes.
         before, cpu_before = self.passed(), cpu()
         got = self.world.read(*argv)
         requests, size = (a - b for a, b in zip(self.passed(), before))
         if not size >= got["bytes"] == self.data.bytes:
-            raise Problem("%s, %s: not all bytes came, or not by the relay" % (
+            raise Problem("%s, %s: bytes are missing or bypassed the relay" % (
                 self.storage.name, system))
         return {"case": self.storage.name, "readers": readers, "system": system,
                 **words_of(got, cpu() - cpu_before), "files": got["operations"],
-                "requests a file": requests / got["operations"]}
+                "requests per file": requests / got["operations"]}
 
     def raw(self, connections):
         return self.measure(RAW, connections, (
@@ -98,7 +98,7 @@ class Stage:
             system.destroy()
 
     def rows(self):
-        # Java and Node compile what they have run often.
+        # Warm up the JIT compilers of Java and Node.
         self.raw(READERS)
         self.cold(0)
         rows = []
@@ -113,7 +113,7 @@ def bench(world):
         if world.storages and name not in world.storages:
             continue
         if cls.missing():
-            world.skipped[name] = "no %s on this machine" % cls.missing()[0]
+            world.skipped[name] = "%s is not installed" % cls.missing()[0]
             continue
         with storages.running(cls) as storage, contextlib.ExitStack() as stack:
             all_rows = Stage(world, storage, stack).rows()
@@ -124,7 +124,7 @@ def bench(world):
         rows += [r for r in all_rows if r in (ours, same, best)]
         for what, raw in (("× 64 raw connections", same), ("× best raw", best)):
             times = ratio(ours, raw, "per s")
-            targets.append(target(what, times, WANTED, case=name,
+            targets.append(target(what, times, TARGET, case=name,
                                   readers=READERS))
             world.say("%s: %s/s, %.2f %s" % (name, show(ours["per s"]), times,
                                              what))

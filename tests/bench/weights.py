@@ -1,5 +1,7 @@
-"""A model's weights, cold, with 20 ms before S3: every tensor of a file of
-safetensors in random order, beside a parallel download of the file to disk."""
+"""Benchmarks a cold load of model weights with 20 ms of S3 latency.
+
+Every tensor of a safetensors file is read in random order.  The baseline is a
+parallel download of the file to disk."""
 
 import importlib.util
 import os
@@ -11,19 +13,19 @@ from report import show
 from systems import find
 from world import MIB, PART, Problem
 
-TITLE = "Weights in random order, cold with 20 ms before S3"
+TITLE = "Model weights, tensors in random order, cold with 20 ms S3 latency"
 KEYS = ("case", "system")
 NAME = "model.safetensors"
 MS = 20
 CONNECTIONS = 16
-DOWNLOAD = "download alone"
+DOWNLOAD = "download only"
 TENSORS = os.path.join(os.path.dirname(__file__), "lib", "tensors.py")
 
 
 def has(world, package):
     if importlib.util.find_spec(package):
         return True
-    world.skipped[package] = "no such Python package on this machine"
+    world.skipped[package] = "this Python package is not installed"
     return False
 
 
@@ -43,7 +45,7 @@ def load(world, how, top, seed):
 
 
 def download(world, data, top):
-    """Into the page cache: nothing waits for the disk."""
+    """Downloads into the page cache, without waiting for the disk."""
     parts = data.targets + ".parts"
     line = next(data.signed("GET"))
     data.write(parts, ["%s\t%d\t%d" % (line, at, min(PART, data.bytes - at))
@@ -97,5 +99,6 @@ def bench(world):
         world.relay.delay(0)
     rows = medians(rows, KEYS)
     for r in rows:
-        r["shown"] = "%s MB/s, %s µs/MiB" % (show(r["MB/s"]), show(r["CPU us"]))
+        r["shown"] = "%s MB/s, %s µs CPU/MiB" % (show(
+            r["MB/s"]), show(r["CPU us"]))
     return rows, targets(rows, cases)

@@ -1,9 +1,10 @@
-"""Writing: what the program waits for, and how long S3 is written after that.
+"""Benchmarks writes: how long the program waits, and how long the write-back to
+S3 takes afterwards.
 
-Each system runs as it does by default, and they promise different things when
-close returns: native and geesefs that the bytes are in memory, rclone that they
-are in its cache directory, acached that they are synced to a worker's disk, the
-others that they are in S3.  After fsync all but rclone have them on a disk.
+Each system runs with its defaults, so they guarantee different things when
+close returns.  With native and geesefs the bytes are in memory; with rclone in
+its cache directory; with acached synced to a worker's disk; with the others in
+S3.  After fsync, all but rclone have the bytes on a disk.
 """
 
 import concurrent.futures
@@ -17,10 +18,10 @@ from report import show
 from systems import find
 from world import FAILURES, MIB, TOP, Problem
 
-TITLE = "Writing"
+TITLE = "Writing: throughput or latency, and time until the data is in S3"
 KEYS = ("case", "system")
-CLOSE = "close of 100 KB"
-SYNCED = "fsync and close of 100 KB"
+CLOSE = "close of a 100 KB file"
+SYNCED = "fsync and close of a 100 KB file"
 WRITERS = 8
 NOISE = os.urandom(2 * MIB)
 
@@ -32,7 +33,7 @@ def piece(number, size):
 
 
 def write(path, pieces, sync=False):
-    """The seconds that close took, and fsync before it."""
+    """Writes a file; returns the seconds spent in fsync (if any) and close."""
     fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)
     try:
         for bytes_ in pieces:
@@ -64,12 +65,12 @@ class Turn:
         self.sizes = world.sizes
         self.system = system
         self.archive = archive
-        self.closes = {}  # case: seconds of each
+        self.closes = {}  # case: the duration of each close, in seconds
 
     def at(self, *parts):
         return os.path.join(self.system.top, *parts)
 
-    # Each case gives its operations, its bytes, and what checks it afterwards.
+    # Each case returns (operations, bytes, a function that verifies the data).
 
     def in_order(self):
         pieces = mebibytes(self.sizes.big_mb)
@@ -113,7 +114,7 @@ class Turn:
             lambda: compare(paths[-1], pieces)
 
     def wait_for_s3(self):
-        """The seconds until the last request that wrote there."""
+        """Returns the seconds from now until the last PUT to S3."""
         begin = last = time.monotonic()
         puts = self.world.relay.counts()["put"][0]
         self.system.write_back()
@@ -140,7 +141,7 @@ class Turn:
         row = measured(self.world, self.system, case, timed)
         row.pop("S3 bytes / data", None)
         if self.system.cold:
-            row["s more to S3"] = self.wait_for_s3()
+            row["write-back s"] = self.wait_for_s3()
         checks[0]()
         return row
 
@@ -148,14 +149,14 @@ class Turn:
         sizes, n = self.sizes, self.sizes.written_files
         self.system.start_writable()
         for case, action in (
-                ("%d MiB in order" % sizes.big_mb, self.in_order),
+                ("one file of %d MiB" % sizes.big_mb, self.in_order),
                 ("%d files of 100 KB" % n,
                  lambda: self.small_files("a", n, closes=CLOSE)),
                 ("%d files of 100 KB, %d writers" % (n, WRITERS),
                  lambda: self.small_files("b", n, WRITERS)),
                 ("%d files of 100 KB with fsync" % (n // 10),
                  lambda: self.small_files("c", n // 10, 1, True, SYNCED)),
-                ("tar x of a source tree", self.source_tree),
+                ("extracting a source tree with tar", self.source_tree),
                 ("checkpoint of 4 × %d MiB with fsync" % (sizes.big_mb // 4),
                  self.checkpoint)):
             try:
@@ -177,13 +178,13 @@ def shown(r):
         return "p50 %s µs, p99 %s µs" % (show(r["p50 us"]), show(r["p99 us"]))
     rate = "%s MB/s" % show(r["MB/s"]) if "MB/s" in r else \
         "%s files/s" % show(r["per s"])
-    more = r.get("s more to S3", 0)
+    more = r.get("write-back s", 0)
     return rate + (", in S3 %s s later" % show(round(more, 1))
                    if more >= 0.1 else "")
 
 
 def make_archive(world):
-    """Of our own sources: its path, and how many entries it has."""
+    """Archives our sources; returns the path and the number of entries."""
     path = world.path("source.tar")
     names = subprocess.run(["tar", "-cvf", path, "-C", TOP, "src"], check=True,
                            capture_output=True).stdout
@@ -195,7 +196,7 @@ def bench(world):
     archive = make_archive(world)
 
     def run(turn, system):
-        # S3 keeps all in memory, so each turn has a server of its own.
+        # The S3 server stores objects in memory, so each run gets a new one.
         with world.annex() as annex:
             own = type(system)(annex)
             try:

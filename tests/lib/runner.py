@@ -363,8 +363,8 @@ def distcheck(where):
             has.update(n.partition("/")[2] for n in t.getnames())
     lacks = [n for n in source_files() if n not in has and
              n not in (".editorconfig", ".gitattributes", ".gitignore")]
-    results.add("FAIL" if lacks else "PASS", "the tarball is whole",
-                "it lacks " + " ".join(lacks) if lacks else "")
+    results.add("FAIL" if lacks else "PASS", "the tarball is complete",
+                "missing: " + " ".join(lacks) if lacks else "")
     return results
 
 
@@ -409,7 +409,7 @@ class Run:
         summary = "%d passed, %d failed, %d skipped" % (passed, failed,
                                                         skipped)
         if not passed + failed + skipped:
-            summary = "no tests here" if not self.patterns else "none match"
+            summary = "no tests match" if self.patterns else "no tests"
         self.results.seconds.append((stage, seconds, summary))
         say("   %s: %s, %.1f s" % (stage, summary, seconds))
 
@@ -418,8 +418,8 @@ class Run:
             r"(src|include|tests|examples)/.*\.[ch]$", f)]
         log = os.path.join(BUILD, "log", "format")
         if not shutil.which("clang-format-14"):
-            self.results.add("SKIP", "format", "no clang-format-14 here, and "
-                             "other versions format otherwise")
+            self.results.add("SKIP", "format", "clang-format-14 is not "
+                             "installed; other versions format differently")
             return
         bad = quietly(["clang-format-14", "--dry-run", "-Werror"] + files, log)
         self.results.add("FAIL" if bad else "PASS", "format: clang-format-14")
@@ -495,7 +495,7 @@ class Run:
         if status == 5 and self.patterns:
             return
         if status not in (0, 1) or not os.path.exists(report):
-            self.results.add("FAIL", "integration: pytest ended with %d" %
+            self.results.add("FAIL", "integration: pytest exit code %d" %
                              status)
             return
         for case in ElementTree.parse(report).iter("testcase"):
@@ -523,7 +523,7 @@ class Run:
             while process.poll() is None:
                 with contextlib.suppress(subprocess.TimeoutExpired):
                     process.wait(60)
-                say("   %d of %d modules begun" % (
+                say("   %d of %d modules started" % (
                     len(os.listdir(taken)), len(glob.glob(
                         os.path.join(TOP, "tests/integration/*/test_*.py")))))
             self.take_report(name, process.returncode)
@@ -595,14 +595,14 @@ class Run:
         say()
         for stage, seconds, summary in r.seconds:
             say("%-12s %7.1f s  %s" % (stage, seconds, summary))
-        say("%-12s %7.1f s" % ("all", sum(s for _, s, _ in r.seconds)))
+        say("%-12s %7.1f s" % ("total", sum(s for _, s, _ in r.seconds)))
         for name, reason in r.skipped:
             say("skipped: %s (%s)" % (name, reason or "no reason given"))
         for name in r.failed:
             say("FAILED: " + name)
         passed, failed, skipped = r.count()
         if not passed + failed:
-            say("nothing ran: no stage or test has such a name")
+            say("nothing ran: no stage or test matches the given names")
         say("%d passed, %d failed, %d skipped" % (passed, failed, skipped))
         return 1 if failed or not passed else 0
 

@@ -35,7 +35,7 @@ def measured(world, system, label, action):
         row.update({part + " CPU us": seconds / n * 1e6
                     for part, seconds in used.items()})
     if upcalls is not None:
-        row["up-calls"] = (system.upcalls() - upcalls) / n
+        row["FUSE requests"] = (system.upcalls() - upcalls) / n
     if before:
         after = world.relay.counts()
         of = {k: [a - b for a, b in zip(after[k], before[k])] for k in KINDS}
@@ -168,8 +168,8 @@ def places(rows, keys, rivals):
         if ours["system"] != "acached" or not best:
             continue
         bound = rates.get(RAW) or rates.get("native")
-        room = not bound or bound >= MARGIN * rates[best]
+        headroom = not bound or bound >= MARGIN * rates[best]
         found.append(target("× best rival (%s)" % best,
-                            ours[field] / rates[best], MARGIN if room else 1,
-                            **case))
+                            ours[field] / rates[best],
+                            MARGIN if headroom else 1, **case))
     return found

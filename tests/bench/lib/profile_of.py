@@ -16,7 +16,7 @@ LINES = 60
 
 def missing():
     return None if shutil.which("perf") else \
-        "no perf on this machine (Debian: linux-perf)"
+        "perf is not installed (Debian package: linux-perf)"
 
 
 @contextlib.contextmanager

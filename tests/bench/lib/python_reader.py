@@ -1,7 +1,8 @@
-"""Runs a program of tests/bench/readers, with contrib/python in its path.
+"""Runs a reader from tests/bench/readers, with contrib/python importable.
 
-It gets a line of JSON for each job, and answers in the words of reader.c.  One
-process does many jobs, since PyTorch takes seconds to import.
+The reader receives one line of JSON per job and replies with the same JSON
+fields as reader.c.  One process runs many jobs, because importing PyTorch takes
+seconds.
 """
 
 import json
@@ -40,14 +41,14 @@ class PythonReader:
                 preexec_fn=die_with_parent, start_new_session=True)
 
     def stop(self):
-        """Ends it with its children.  The next job gets a new process."""
+        """Kills the reader and its children.  The next job starts a new one."""
         if self.process:
             with self.process:
                 os.killpg(self.process.pid, signal.SIGKILL)
         self.process = None
 
     def read(self, data, **job):
-        """Returns what it says of itself; every page was checked."""
+        """Runs a job and returns its figures.  The reader checks every page."""
         if not self.process:
             self.start()
         print(json.dumps({"source": [data.top, data.list], **job}),
@@ -58,4 +59,4 @@ class PythonReader:
         self.stop()
         with open(self.log) as f:
             last = f.read().strip().rpartition("\n")[2]
-        raise Problem("%s gave no answer: %s" % (self.name, last))
+        raise Problem("%s did not reply: %s" % (self.name, last))

@@ -1,5 +1,5 @@
-"""What keeps names on one server or on three that vote: masters of acached, and
-etcd.  Nothing is mounted."""
+"""The metadata services compared by the bench `masters`: acached's masters
+and etcd, each with one server or a quorum of three.  Nothing is mounted."""
 
 import json
 import os
@@ -13,7 +13,8 @@ from world import remove
 
 
 class Quorum(System):
-    """A System by what it costs; it is started with a number of servers."""
+    """A metadata service with a given number of servers.  It is a System so
+    that its CPU time and memory are measured in the same way."""
 
     cold = False
 
@@ -23,14 +24,14 @@ class Quorum(System):
         self.servers = servers
 
     def begin(self):
-        """Serves, with nothing in it; `addresses` and `key` say where."""
+        """Starts the servers empty, and sets `addresses` and `key`."""
         self.destroy()
         remove(self.dir)
         os.makedirs(self.dir)
         self.serve()
 
     def load(self, case, clients, ms, first, end):
-        """What load.c says of itself."""
+        """Runs load.c against the servers and returns its figures."""
         return self.world.ask("load", self.name, self.addresses, self.key,
                               case, clients, ms, first, end)
 
@@ -76,7 +77,7 @@ class Etcd(Quorum):
 
     @staticmethod
     def leader(addresses):
-        """Its address: who asks another one pays for the way to it."""
+        """The leader's address.  A follower would add a forwarding hop."""
         for address in addresses:
             try:
                 with urllib.request.urlopen(

@@ -1,4 +1,5 @@
-"""Results as Markdown: all, and a page's worth for doc/performance.md."""
+"""Formats results as Markdown: a full report with the internal targets, and
+summary tables without them for doc/performance.md."""
 
 import json
 import os
@@ -28,12 +29,13 @@ def table(rows):
 
 def about(result):
     rivals = ", ".join(map(" ".join, result.get("versions", {}).items()))
-    return "%s UTC, commit %s, %s, medians of %d round%s%s%s." % (
-        result["date"], result["commit"], result["machine"], result["rounds"],
-        "" if result["rounds"] == 1 else "s",
+    return "%s UTC, commit %s, %s, %s%s%s." % (
+        result["date"], result["commit"], result["machine"],
+        "one round" if result["rounds"] == 1 else
+        "medians of %d rounds" % result["rounds"],
         "" if result["size"] == "full" else
-        ", less data (--size %s)" % result["size"],
-        rivals and "; beside " + rivals)
+        ", reduced data set (--size %s)" % result["size"],
+        rivals and "; compared with " + rivals)
 
 
 def skipped(result):
@@ -67,31 +69,24 @@ def name_of(row, keys):
     for k in keys:
         if k == "case":
             words.append(str(row.get(k)))
-        elif row.get(k) is not None:
+        elif k in ("threads", "readers", "clients", "servers", "loops",
+                   "files") and row.get(k) is not None:
             words.append("%s %s" % (row[k], k if row[k] != 1 else k[:-1]))
+        elif row.get(k) is not None:
+            words.append("%s: %s" % (k, row[k]))
     return ", ".join(words)
 
 
-def judged(result, row, keys):
-    """The targets for this case of acached's."""
-    want = {k: row.get(k) for k in keys if row.get(k) is not None}
-    return "; ".join("%s %s: %s, **%s**" % (
-        t["target"], t["limit"].replace("<=", "≤").replace(">=", "≥"),
-        show(float(t["measured"])), t["result"])
-        for t in result["targets"] if t["row"] == want)
-
-
 def wide(result):
-    """A line a case, a column a system, and at the end what was wanted."""
+    """A table with one row per case and one column per system."""
     keys = [k for k in result["keys"] if k != "system"]
     rows = result["rows"]
     columns = list(dict.fromkeys(r["system"] for r in rows))
     lines = {}
     for r in sorted(rows, key=lambda r: r["system"] != "acached"):
-        of = lines.setdefault(name_of(r, keys), {"": judged(result, r, keys)})
-        of[r["system"]] = cell(r)
-    return table([{result["title"]: name, **{c: of.get(c, "") for c in columns},
-                   "targets": of[""]} for name, of in lines.items()])
+        lines.setdefault(name_of(r, keys), {})[r["system"]] = cell(r)
+    return table([{result["title"]: name, **{c: of.get(c, "") for c in columns}}
+                  for name, of in lines.items()])
 
 
 def short(results):
@@ -113,7 +108,8 @@ def write_readme(path, out, names):
     with open(path) as f:
         text = f.read()
     if BEGIN not in text or END not in text:
-        raise Problem("%s has no lines %s and %s" % (path, BEGIN, END))
+        raise Problem("%s lacks the marker lines %s and %s" % (
+            path, BEGIN, END))
     before, _, rest = text.partition(BEGIN)
     after = rest.partition(END)[2]
     with open(path, "w") as f:

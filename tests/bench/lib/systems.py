@@ -71,7 +71,7 @@ class System:
     def missing(cls):
         """Why it cannot be run here, or None."""
         if cls.program and not shutil.which(cls.program):
-            return "no %s on this machine" % cls.program
+            return "%s is not installed" % cls.program
         return None
 
     @classmethod
@@ -81,7 +81,7 @@ class System:
                            text=True, check=False, timeout=READY_S,
                            env={**rgw.clean_env(), **LOCAL})
         found = re.search(r"\d+\.\d[\w.+-]*", p.stdout + p.stderr)
-        return found.group() if found else "of an unknown version"
+        return found.group() if found else "(unknown version)"
 
     # starting and ending
 
@@ -158,7 +158,7 @@ class System:
             if self.processes[-1].poll() is not None or \
                     time.monotonic() > end:
                 with open(os.path.join(self.dir, "log")) as f:
-                    raise Problem("%s does not mount: %s" % (
+                    raise Problem("%s failed to mount: %s" % (
                         self.name, f.read()[-400:].strip()))
             time.sleep(0.01)
 
@@ -354,7 +354,7 @@ class JuiceFS(System):
         if os.path.exists(self.names):
             return
         bucket = "juicefs-" + data.bucket
-        self.world.say("juicefs: copying the files into it")
+        self.world.say("juicefs: importing the data set")
         self.world.server.client().create_bucket(Bucket=bucket)
         subprocess.run(
             ["juicefs", "format", "--storage", "s3", "--bucket",

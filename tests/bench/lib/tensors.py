@@ -1,9 +1,9 @@
-"""Writes a file of safetensors, and loads it in random order.
+"""Writes a safetensors file, and times loading its tensors in random order.
 
     tensors.py safe_open|mmap FILE SEED
 
-prints what reader.c would.  The file's metadata has the sum of each tensor,
-with which all that is loaded is compared.
+The output has the same JSON fields as that of reader.c.  The file's metadata
+holds the sum of each tensor, against which every loaded tensor is checked.
 """
 
 import itertools
@@ -16,7 +16,7 @@ import time
 
 import numpy
 
-# The KiB of a transformer's layer: norms, attention, feed-forward.
+# Tensor sizes in KiB of one transformer layer: norms, attention, feed-forward.
 LAYER = (4, 4, 8192, 2048, 2048, 8192, 22528, 22528, 22528)
 
 

@@ -53,7 +53,7 @@ SIZES = {name: {n: of[i] for n, of in {
     # turns of phases in a round, with and without what disturbs readers
     "turns": (4, 4, 1), "phase_ms": (1000, 1000, 50),
     # hosts that read one file at the same moment
-    "together_hosts": (16, 16, 3), "together_mb": (32, 16, 1),
+    "broadcast_hosts": (16, 16, 3), "broadcast_mb": (32, 16, 1),
     # deaths of a master that leads
     "deaths": (50, 20, 2)}.items()}
     for i, name in enumerate(("full", "quick", "tiny"))}

@@ -1,6 +1,7 @@
-"""Reads shuffled batches of whole files in one thread, for the bench `python`.
+"""The reader of the benchmark `python`: reads shuffled batches of whole files
+in one thread.
 
-lib/python_reader.py says how it is asked.
+lib/python_reader.py describes how it receives its jobs.
 """
 
 import json
@@ -15,7 +16,7 @@ BATCH = 64
 
 
 def read_file(path):
-    # Without a buffer Python saves a mountpoint the up-call of isatty().
+    # Unbuffered, so that Python does not cause a FUSE request with isatty().
     with open(path, "rb", buffering=0) as f:
         return f.read()
 

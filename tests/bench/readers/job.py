@@ -1,10 +1,10 @@
-"""A training job for the bench `loading`: it keeps one core busy and reads 50
-files a second.
+"""Simulates a training job for the benchmark `loading`: it keeps one core busy
+and reads 50 files per second.
 
     job.py TOP LIST
 
-It prints an empty line when it runs.  After each line on its standard input it
-prints, as JSON, the figures of the reads since the previous line.
+It prints an empty line once it has started.  For each line on its standard
+input it prints, as JSON, the statistics of the reads since the previous line.
 """
 
 import itertools

@@ -1,4 +1,4 @@
-"""Lets readers in Python check every page, as cheaply as reader.c does."""
+"""Lets the Python readers verify every page as cheaply as reader.c does."""
 
 import mmap
 import os
@@ -13,7 +13,7 @@ def fingerprint(data):
 
 
 class Source:
-    """Knows the names of a data set, and what its files must be."""
+    """The file names of a data set and the expected content of each file."""
 
     def __init__(self, top, listing):
         with open(listing) as f:
@@ -29,7 +29,7 @@ class Source:
         return [os.path.join(top, name) for name in self.names]
 
     def check(self, index, data):
-        """Returns the length of `data`, if it is that file."""
+        """Verifies that `data` is file number `index`; returns its length."""
         if fingerprint(data) != self.expected[index]:
-            raise ValueError("%s is wrong" % self.names[index])
+            raise ValueError("%s has wrong content" % self.names[index])
         return len(data)

@@ -1,8 +1,8 @@
-"""Feeds an emulated accelerator from a DataLoader, for the bench `mlperf`.
+"""Feeds an emulated accelerator from a DataLoader, for the benchmark `mlperf`.
 
-The loader's workers read and check each file, and hand on only its length.  The
-accelerator sleeps for the time of a step.  lib/python_reader.py says how it is
-asked.
+The loader's workers read and verify each file and pass on only its length.  The
+accelerator sleeps for the duration of a step.  lib/python_reader.py describes
+how this program receives its jobs.
 """
 
 import http.client
@@ -18,12 +18,12 @@ import acached
 from acached.torch import FileDataset
 from source import Source
 
-# A larger file is fetched in ranges of this size, and is no part of a batch.
+# Larger files are fetched in ranges of this size, and never in batches.
 PART = 8 << 20
 
 
 class Files(Dataset):
-    """Reads one file after the other, into memory that is used again."""
+    """Reads files one at a time into a reused buffer."""
 
     def __init__(self, source, top, opener):
         self.source, self.paths, self.opener = source, source.paths(top), opener
@@ -38,7 +38,7 @@ class Files(Dataset):
 
 
 class Batches(FileDataset):
-    """Is the package's data set, with a check in place of a decoder."""
+    """The Python package's FileDataset, verifying files instead of decoding."""
 
     def __init__(self, source, top):
         super().__init__(source.paths(top))
@@ -52,11 +52,11 @@ class Batches(FileDataset):
 
 
 class Gets(Dataset):
-    """Sends signed GETs over connections that it keeps.  The ranges of a file
-    are asked for at once, and with `together` all files of a batch."""
+    """Sends signed GETs over persistent connections.  All ranges of a file are
+    requested at once, and if `batched` is set so are all files of a batch."""
 
-    def __init__(self, source, port, targets, together):
-        self.source, self.port, self.together = source, port, together
+    def __init__(self, source, port, targets, batched):
+        self.source, self.port, self.batched = source, port, batched
         with open(targets) as f:
             self.targets = [line.split("\t")[0] for line in f]
         self.idle = []
@@ -81,24 +81,24 @@ class Gets(Dataset):
         return self.source.check(index, self.buffer[:n])
 
     def __getitems__(self, indices):
-        if self.together:
+        if self.batched:
             return list(map(self.receive, indices,
                             [self.ask(i) for i in indices]))
         return [self.receive(i, self.ask(i)) for i in indices]
 
 
 def make_dataset(source, package, top=None, gets=None):
-    together = package and source.size <= PART
+    batched = package and source.size <= PART
     if gets:
-        return Gets(source, *gets, together)
-    if together:
+        return Gets(source, *gets, batched)
+    if batched:
         return Batches(source, top)
     return Files(source, top, acached.Cluster().open if package
                  else lambda path: open(path, "rb"))
 
 
 def collate(lengths):
-    """Runs in a worker, which says with each batch what CPU it has used."""
+    """Runs in a loader worker, and adds that worker's CPU time to the batch."""
     return sum(lengths), os.getpid(), time.process_time()
 
 

@@ -1,5 +1,5 @@
 """Hosts that start together read the same file, which no worker has yet.  How
-long that takes says `make bench BENCH=together`."""
+long that takes says `make bench BENCH=broadcast`."""
 
 import hashlib
 import random

@@ -6,6 +6,7 @@ test_bench_runs.py has the one bench that runs without --long.
 import importlib.util
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -67,7 +68,7 @@ def test_a_cold_file_is_one_get_and_a_warm_one_none(results):
     assert [r["GETs"] for r in rows_of(small, system="acached",
                                        case="cold")] == [40] * 3
     assert [r["GETs"] for r in rows_of(small, system="acached",
-                                       case="restarted")] == [0] * 3
+                                       case="after a restart")] == [0] * 3
     assert all(0.99 < r["S3 bytes / data"] < 1.01 for r in rows_of(
         small, system="raw GETs"))
 
@@ -75,7 +76,7 @@ def test_a_cold_file_is_one_get_and_a_warm_one_none(results):
 def test_cpu_of_reader_and_daemons_is_seen(results):
     for r in rows_of(results[0]["small"], system="acached"):
         assert 0 < r["system CPU us"] < 1e6 and 0 < r["reader CPU us"] < 1e6
-        assert r["up-calls"] > 0 and r["PSS MB"] > 1
+        assert r["FUSE requests"] > 0 and r["PSS MB"] > 1
 
 
 def test_latency_before_s3_is_felt(results):
@@ -92,7 +93,7 @@ def test_names_are_kept_by_one_server_and_by_three(results):
     systems = {"acached", "etcd"} - set(masters["skipped"])
     assert "acached" in systems
     assert "etcd" in systems or \
-        masters["skipped"]["etcd"] == "no etcd on this machine"
+        masters["skipped"]["etcd"] == "etcd is not installed"
     for name in systems:
         for servers in (1, 3):
             for case in ("create", "stat", "list", "rename", "delete"):
@@ -131,7 +132,7 @@ def test_the_python_package_is_compared_with_the_mountpoint(tmp_path):
     assert len(result["targets"]) == 6
     for row in rows_of(result, case="cold"):
         assert row["GETs"] == 40
-        assert (row["up-calls"] >= 1) == ("mountpoint" in row["system"])
+        assert (row["FUSE requests"] >= 1) == ("mountpoint" in row["system"])
 
 
 @pytest.mark.skipif(bool(rgw.missing_programs()), reason="no S3 server")
@@ -140,11 +141,12 @@ def test_the_python_package_is_compared_with_the_mountpoint(tmp_path):
 def test_accelerator_use_is_compared_with_raw_and_native(tmp_path):
     result = run_tiny("mlperf", tmp_path)
     assert [t["target"] for t in result["targets"]] == ["× raw", "× native"] * 4
-    assert all(0 < r["accelerator use %"] < 100 for r in result["rows"])
+    assert all(0 < r["accelerator utilization %"] < 100 for r in result["rows"])
     for row in rows_of(result, system="acached"):
         assert (row["S3 bytes / data"] > 0.99) == ("cold" in row["case"])
     # A worker reads the 24 files of a batch one after the other.
-    raw, = rows_of(result, system="raw GETs", case="RetinaNet, cold with 20 ms")
+    raw, = rows_of(result, system="raw GETs",
+                   case="RetinaNet, cold (20 ms S3 latency)")
     assert raw["seconds"] > 24 * 0.02
 
 
@@ -169,10 +171,10 @@ def test_each_storage_is_compared_with_its_raw_client(tmp_path):
                                                  "× best raw"]
         trips = 2 if storage.prefix == "hdfs" else 1
         for row in rows_of(result, case=name, system="raw GETs"):
-            assert trips <= row["requests a file"] < trips + 1
+            assert trips <= row["requests per file"] < trips + 1
             assert row["p50 us"] >= trips * 20000
         ours, = rows_of(result, case=name, system="acached")
-        assert ours["requests a file"] >= 1
+        assert ours["requests per file"] >= 1
 
 
 def test_writing_is_measured_beside_native(program, tmp_path):
@@ -194,14 +196,15 @@ def test_the_readme_has_the_tables_between_its_markers(results):
         readme.endswith("<!-- bench: end -->\nafter\n")
     assert "what was there" not in readme
     assert "| native | " in readme and "commit " in readme
+    assert not re.search(r"targets|MISS|\*\*hit", readme)
 
 
 def test_a_rival_that_fails_is_named_and_the_others_go_on(results):
     rows, readme, _ = results
     for name in ("small", "big", "listing"):
         said = rows[name]["skipped"]["geesefs"]
-        assert said == "failed: geesefs does not mount: it is broken"
-    assert "Skipped: geesefs (failed: geesefs does not mount" in readme
+        assert said == "failed: geesefs failed to mount: it is broken"
+    assert "Skipped: geesefs (failed: geesefs failed to mount" in readme
 
 
 def test_nothing_is_left_of_a_bench(results):
@@ -212,7 +215,7 @@ def test_nothing_is_left_of_a_bench(results):
 
 @pytest.mark.skipif(not shutil.which("wrk"), reason="no wrk")
 def test_gets_of_s3_are_compared_with_nginx(tmp_path):
-    result = run_tiny("faces", tmp_path)
+    result = run_tiny("gateway", tmp_path)
     assert len(rows_of(result, system="acached")) == 3
     assert all(r["system CPU us"] > 0 for r in result["rows"])
     assert len(result["targets"]) == (0 if "nginx" in result["skipped"] else 2)
@@ -221,7 +224,7 @@ def test_gets_of_s3_are_compared_with_nginx(tmp_path):
 def test_all_hosts_at_once_are_compared_with_one(tmp_path):
     if rgw.missing_programs() or hosts.missing():
         pytest.skip("no S3 server, or no hosts")
-    result = run_tiny("together", tmp_path)
+    result = run_tiny("broadcast", tmp_path)
     assert [r["hosts"] for r in result["rows"]] == [1, 3]
     assert all(r["S3 bytes / data"] >= 1 for r in result["rows"])
     assert [t["target"] for t in result["targets"]] == ["× time of one host"]

@@ -1,9 +1,11 @@
-"""Warm GETs of S3, beside nginx with the same files and the same requests.
+"""Benchmarks GETs of cached objects on the S3 gateway against nginx serving
+the same files for the same requests.
 
-wrk asks for the files in turn over 16 connections, each request with its own
-signature, which nginx ignores.  nginx has one worker, sendfile, no log, and no
-limit of requests a connection.  The CPU is that of all processes of the server;
-the two take short turns, so that what else the machine does hits both."""
+wrk requests the files round-robin over 16 connections.  Each request has its
+own signature, which nginx ignores.  nginx runs with one worker, sendfile, no
+access log and no limit on requests per connection.  CPU time is the sum over
+all of the server's processes.  The two servers alternate in short runs, so that
+other load on the machine affects both alike."""
 
 import json
 import os
@@ -26,12 +28,12 @@ from sigv4 import Presigner
 from systems import cpu_of
 from world import MIB, DataSet, Problem, remove
 
-TITLE = "GET by S3, warm: requests/s, CPU of the server"
+TITLE = "S3 gateway, cached objects: GETs/s, server CPU time per GET"
 KEYS = ("case", "system")
-SIGNED, PRESIGNED, LARGE = "100 KB", "100 KB, presigned", "a large file"
+SIGNED, PRESIGNED, LARGE = "100 KB", "100 KB, presigned", "one large file"
 CONNECTIONS = {SIGNED: 16, PRESIGNED: 16, LARGE: 1}
 NGINX = shutil.which("nginx") or shutil.which("nginx", path="/usr/sbin")
-YOUNG_S = 2.1  # A local file that is younger is not cached.
+YOUNG_S = 2.1  # acached does not cache a local file younger than this.
 
 CONF = """daemon off; master_process off; pid nginx.pid; error_log stderr;
 events { worker_connections 64; }
@@ -64,15 +66,15 @@ end
 """
 
 
-class Gateways:
+class Servers:
     def __init__(self, world):
         self.world = world
-        self.cluster = acached.Cluster(world.path("faces"), world.program)
+        self.cluster = acached.Cluster(world.path("gateway"), world.program)
         self.names = ["d%02d/f%05d.bin" % (i % world.sizes.dirs, i)
                       for i in range(world.sizes.files)]
         random.Random(1).shuffle(self.names)
         self.gateway = self.nginx = None
-        self.servers = {}  # name: (address, pids)
+        self.running = {}  # name: (address, pids)
         self.rows = []
 
     def start(self):
@@ -82,18 +84,18 @@ class Gateways:
                             (["big/big.bin"], sizes.big_mb * MIB)):
             for name in {os.path.dirname(n) for n in names}:
                 os.makedirs(os.path.join(gateway.storage, name))
-            DataSet.write(world.path("faces.list"), names)
-            world.read("make", gateway.storage, world.path("faces.list"), size,
-                       json_out=False)
+            DataSet.write(world.path("gateway.list"), names)
+            world.read("make", gateway.storage, world.path("gateway.list"),
+                       size, json_out=False)
         time.sleep(YOUNG_S)
         self.cluster.fs("loadMetadata", "-R", "/data")
         self.cluster.fs("load", "/data")
-        self.servers["acached"] = (gateway.address, self.cluster.pids())
+        self.running["acached"] = (gateway.address, self.cluster.pids())
         if NGINX:
             self.start_nginx()
         else:
-            world.skipped["nginx"] = "no nginx on this machine"
-        with open(world.path("faces.lua"), "w") as f:
+            world.skipped["nginx"] = "nginx is not installed"
+        with open(world.path("gateway.lua"), "w") as f:
             f.write(SCRIPT)
 
     def start_nginx(self):
@@ -109,10 +111,10 @@ class Gateways:
             with socket.socket() as s:
                 return s.connect_ex(("127.0.0.1", port)) == 0
         acached.wait_for("nginx listens", listens)
-        self.servers["nginx"] = ("127.0.0.1:%d" % port, [self.nginx.pid])
+        self.running["nginx"] = ("127.0.0.1:%d" % port, [self.nginx.pid])
 
     def requests(self, case):
-        """[(name, target, header fields)]; they hold for 15 minutes."""
+        """[(name, target, headers)].  The signatures last 15 minutes."""
         gateway = self.gateway
         sign = Presigner(gateway.address, gateway.root["access_key"],
                          gateway.root["secret_key"])
@@ -122,13 +124,14 @@ class Gateways:
                 for n in (self.names if case == SIGNED else ["big/big.bin"])]
 
     def prepare(self, case):
-        """Warms both, compares every byte, and gives the file for wrk."""
-        path = self.world.path("faces.requests")
+        """Warms the caches, verifies every byte, and returns the path of the
+        file of requests for wrk."""
+        path = self.world.path("gateway.requests")
         with open(path, "w", newline="") as out:
             for name, where, fields in self.requests(case):
                 with open(os.path.join(self.gateway.storage, name), "rb") as f:
                     if self.gateway.send("GET", where, fields).body != f.read():
-                        raise Problem("GET %s: other bytes" % name)
+                        raise Problem("GET %s returned wrong bytes" % name)
                 out.write("GET %s HTTP/1.1\r\nHost: %s\r\n%s\r\n" % (
                     where, self.gateway.address,
                     "".join("%s: %s\r\n" % i for i in fields.items())))
@@ -136,19 +139,21 @@ class Gateways:
 
     def turn(self, case, system, requests):
         world = self.world
-        address, pids = self.servers[system]
+        address, pids = self.running[system]
         seen = types.SimpleNamespace(name=system, pids=lambda: pids)
-        with profiled(world, seen, "faces " + case):
+        with profiled(world, seen, "gateway " + case):
             before = sum(map(cpu_of, pids))
-            out = subprocess.run(
-                ["wrk", "-t1", "-c%d" % CONNECTIONS[case], "--timeout", "60s",
-                 "-d%ds" % max(1, world.sizes.phase_ms // 1000), "-s",
-                 world.path("faces.lua"), "http://" + address, "--", requests],
-                capture_output=True, text=True, check=True, timeout=60).stdout
+            out = subprocess.run([
+                "wrk", "-t1",
+                "-c%d" % CONNECTIONS[case], "--timeout", "60s",
+                "-d%ds" % max(1, world.sizes.phase_ms // 1000), "-s",
+                world.path("gateway.lua"), "http://" + address, "--", requests],
+                                 capture_output=True, text=True, check=True,
+                                 timeout=60).stdout
             cpu = sum(map(cpu_of, pids)) - before
         got = json.loads(out.splitlines()[-1])
         if got["failed"] or not got["bytes"]:
-            raise Problem("wrk at %s: %s" % (system, got))
+            raise Problem("wrk failed against %s: %s" % (system, got))
         if case == LARGE:
             got["operations"] = got["bytes"] / MIB
         row = words_of({**got, "cpu": 0}, cpu)
@@ -158,7 +163,7 @@ class Gateways:
         world.say("%s, %s: %s" % (system, case, shown(row)))
 
     def cpu_ratio(self, case):
-        """The median over the turns, or None without nginx."""
+        """The median ratio to nginx over all runs, or None without nginx."""
         ours, theirs = ([r for r in self.rows if r["case"] == case and
                          r["system"] == system]
                         for system in ("acached", "nginx"))
@@ -176,27 +181,27 @@ class Gateways:
 
 def shown(r):
     if r["case"] == LARGE:
-        return "%s MB/s, %s µs a MiB" % (show(r["MB/s"]),
+        return "%s MB/s, %s µs/MiB" % (show(r["MB/s"]),
                                          show(r["system CPU us"]))
     return "%s, %s µs" % (show(r["per s"]), show(r["system CPU us"]))
 
 
 def bench(world):
     if not shutil.which("wrk"):
-        world.skipped["acached"] = "no wrk on this machine"
+        world.skipped["acached"] = "wrk is not installed"
         return [], []
-    gateways = Gateways(world)
+    servers = Servers(world)
     try:
-        gateways.start()
+        servers.start()
         for case in CONNECTIONS:
-            requests = gateways.prepare(case)
+            requests = servers.prepare(case)
             for _ in range(world.rounds * world.sizes.turns):
-                for system in gateways.servers:
-                    gateways.turn(case, system, requests)
+                for system in servers.running:
+                    servers.turn(case, system, requests)
     finally:
-        gateways.close()
-    rows = medians(gateways.rows, KEYS)
+        servers.close()
+    rows = medians(servers.rows, KEYS)
     for r in rows:
         r["shown"] = shown(r)
-    return rows, [target("× CPU of nginx", gateways.cpu_ratio(case), 1.3, True,
+    return rows, [target("× CPU of nginx", servers.cpu_ratio(case), 1.3, True,
                          case=case) for case in (SIGNED, PRESIGNED)]

@@ -1,5 +1,6 @@
-"""Hosts with slow links read one cold file at the same moment, as inference
-nodes read their weights: when the last has it, beside one host alone."""
+"""Benchmarks chain broadcast: hosts with slow links read one uncached file at
+once, as inference nodes read model weights.  The time until the last host has
+the file is compared with that of a single host."""
 
 import hashlib
 import random
@@ -11,22 +12,22 @@ from measure import medians, pick, ratio, target
 from s3proxy import S3Proxy
 from world import MIB
 
-TITLE = "One cold file, every host at once"
+TITLE = "Chain broadcast: time for hosts to read one uncached file"
 KEYS = ("case", "system")
 RATE = "20mbit"
 ALONE, ALL = "one host alone", "all hosts at once"
 
 
 def rounds(world, cluster, hosts, proxy):
-    size = world.sizes.together_mb * MIB
+    size = world.sizes.broadcast_mb * MIB
     content = random.Random(1).randbytes(size)
     sha256 = hashlib.sha256(content).hexdigest()
     s3 = world.server.client()
-    s3.create_bucket(Bucket="together")
+    s3.create_bucket(Bucket="broadcast")
     names = ["weights-%d" % i for i in range(3 * world.rounds)]
     for name in names:
-        s3.put_object(Bucket="together", Key=name, Body=content)
-    readers = broadcast_readers.start(cluster, hosts, "together",
+        s3.put_object(Bucket="broadcast", Key=name, Body=content)
+    readers = broadcast_readers.start(cluster, hosts, "broadcast",
                                       proxy.endpoint)
 
     def cold(case, who):
@@ -39,7 +40,8 @@ def rounds(world, cluster, hosts, proxy):
                 "S3 bytes / data": proxy.counts()["bytes"]["get"] / size}
 
     for _ in range(world.rounds):
-        # Its own worker may be the home of one: that costs no link.
+        # A host may be the file's home worker and then needs no network
+        # transfer, so take the slower of two hosts.
         yield max((cold(ALONE, [r]) for r in readers[:2]),
                   key=lambda row: row["seconds"])
         yield cold(ALL, readers)
@@ -49,8 +51,8 @@ def bench(world):
     if net.missing():
         world.skipped["hosts"] = net.missing()
         return [], []
-    cluster = acached.Cluster(world.path("together"), world.program)
-    hosts = net.Hosts(world.sizes.together_hosts)
+    cluster = acached.Cluster(world.path("broadcast"), world.program)
+    hosts = net.Hosts(world.sizes.broadcast_hosts)
     proxy = None
     try:
         for h in hosts.all:
