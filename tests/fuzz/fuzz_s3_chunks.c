@@ -1,5 +1,6 @@
-/* Whatever a client sends as aws-chunked: the content and the verdict do not
- * depend on the pieces that it comes in. */
+/* Fuzzes the S3 gateway's decoder of aws-chunked request bodies.  The decoded
+ * content and the error must not depend on how the input is split into reads.
+ */
 
 #include <assert.h>
 #include <string.h>
@@ -10,7 +11,7 @@
 
 struct outcome {
 	enum s3_error error;
-	uint32_t content; /* its checksum */
+	uint32_t content; /* CRC32C of the decoded bytes */
 };
 
 static const char *field(void *owner ATTR_UNUSED, const char *name)

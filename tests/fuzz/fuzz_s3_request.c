@@ -1,6 +1,10 @@
-/* Whatever the head of a request to the face of S3 says: no signature holds by
- * chance, and no range leaves its object.  The input is lines "NAME:VALUE", of
- * the query if they begin with a question mark. */
+/*
+ * Fuzzes the S3 gateway's parsing of request headers and query parameters.  No
+ * input may pass the signature check or yield a range outside the object.
+ *
+ * The input is lines of the form "NAME:VALUE".  A line that starts with "?" is
+ * a query parameter; any other line is a header.
+ */
 
 #include <assert.h>
 #include <stdlib.h>

@@ -1,3 +1,5 @@
+/* Seed inputs for fuzz_s3_chunks.c: an unsigned and a signed chunked body. */
+
 #include <string.h>
 
 #include "fuzz/seeds.h"

@@ -1,3 +1,6 @@
+/* Seed inputs for fuzz_s3_request.c: a request that is signed in the
+ * Authorization header, and one that is signed in the query. */
+
 #include <string.h>
 
 #include "codec/s3_sign.h"

@@ -1,5 +1,6 @@
-"""What Azurite lacks, on 127.0.0.1: the services that issue tokens, and an
-account with a hierarchical namespace."""
+"""Fakes of the Azure services that the Azurite emulator lacks: the token
+issuers and a storage account with a hierarchical namespace.  They listen on
+127.0.0.1."""
 
 import base64
 import http.server
@@ -26,7 +27,7 @@ def etag(body):
 
 
 def blob_row(key, body):
-    """A body of None is a directory of a hierarchical account."""
+    """One entry of a listing.  A body of None stands for a directory."""
     element, end, kind = (("BlobPrefix", "/", "directory") if body is None
                           else ("Blob", "", "file"))
     name = "<Name>" + escape(key + end)
@@ -67,7 +68,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 
 class Fake(http.server.ThreadingHTTPServer):
-    """It serves inside of a `with`, by the answer() of its subclass."""
+    """An HTTP server that runs inside a `with` block.  A subclass implements
+    answer()."""
 
     request_queue_size = 128
 
@@ -86,17 +88,17 @@ class Fake(http.server.ThreadingHTTPServer):
 
 
 class Issuer(Fake):
-    """Microsoft Entra ID and the services of managed identities.  Each wants
-    exactly its parameters.  Azurite checks the claims of their tokens."""
+    """Microsoft Entra ID and the managed identity endpoints.  Each requires its
+    exact parameters.  Azurite checks the claims of the issued tokens."""
 
     def __init__(self):
         super().__init__()
         self.assertion = "the.pods.token"
-        self.earlier = None  # An assertion that is still taken.
-        self.shown = []  # The assertions that were sent.
+        self.earlier = None  # An older assertion that is still accepted.
+        self.shown = []  # The assertions that clients have sent.
         self.issued = []
-        self.stale = 0  # So many of the next tokens have expired already.
-        self.life_s = 3600  # Answers say this, whatever their token says.
+        self.stale = 0  # Number of following tokens to issue already expired.
+        self.life_s = 3600  # `expires_in` of replies, regardless of the token.
 
     def is_right(self, request, path, given):
         if request.command == "GET":
@@ -140,9 +142,11 @@ class Issuer(Fake):
 
 
 class Hierarchy(Fake):
-    """The Blob service of one public container of a hierarchical account.
-    `paths` has the bytes of each file, and None for each directory.  Its pages
-    are as awkward as they may be: short, empty, and with a directory twice."""
+    """The Blob service of one public container in a hierarchical account.
+
+    `paths` maps each file to its bytes and each directory to None.  Listing
+    pages are as awkward as the API allows: short, empty, or repeating a
+    directory."""
 
     def __init__(self, paths):
         super().__init__()

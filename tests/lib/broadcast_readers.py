@@ -1,5 +1,7 @@
-"""Hosts with a worker and a reader each, who begin to read at the same moment.
-The readers use libacached, so no kernel reads ahead for them."""
+"""Simulated hosts that start to read the same file at the same moment.
+
+Each host runs a worker and a reader.  The readers use libacached, so the
+kernel's read-ahead plays no part."""
 
 import os
 import subprocess
@@ -9,7 +11,8 @@ import time
 import library
 from process import die_with_parent
 
-# Reads a file in order, in pieces of 1 MiB, when it is told to.
+# For each "PATH SIZE" on stdin, reads the file sequentially in 1 MiB pieces and
+# prints its SHA-256.
 READER = """
 import hashlib, sys
 sys.path.insert(0, sys.argv[1])
@@ -44,8 +47,8 @@ class Reader:
 
 
 def start(cluster, hosts, bucket, endpoint):
-    """The cluster, with the bucket at /s3; a reader for each of the hosts.
-    They end with the cluster."""
+    """Starts the cluster with the bucket mounted at /s3, and returns one reader
+    per host.  The readers are killed with the cluster."""
     cluster.master_node(listen=hosts.gateway + ":0")
     for worker in [cluster.worker_node("worker%d" % i, host=h, wait=False)
                    for i, h in enumerate(hosts.all)]:
@@ -59,7 +62,8 @@ def start(cluster, hosts, bucket, endpoint):
 
 
 def read(readers, path, size, sha256):
-    """All read the file, which has that sum; seconds until the last has it."""
+    """Makes all readers read the file and checks its SHA-256.  Returns the
+    seconds until the last one finished."""
     began = time.monotonic()
     for r in readers:
         r.begin(path, size)

@@ -1,8 +1,8 @@
 """Headless Chromium, driven by chromedriver over the WebDriver protocol.
 
-It can reach nothing but the loopback address: no name resolves, there is no
-proxy, and what it would do in the background is turned off.  It is driven
-through a pipe, so it ends with its driver, as that does with the tests.
+The browser can reach only the loopback address: no host name resolves, there is
+no proxy, and background networking is disabled.  It is controlled through a
+pipe, so it exits with chromedriver, which in turn exits with the tests.
 """
 
 import base64
@@ -29,20 +29,21 @@ ELEMENT = "element-6066-11e4-a52e-4f735466cecf"
 
 
 def missing():
-    """The program that is lacking, or None."""
+    """The name of a required program that is not installed, or None."""
     return next((p for p in ("chromium", "chromedriver")
                  if not shutil.which(p)), None)
 
 
 class Browser:
-    """All that it writes lies below `home`; downloads in `self.downloads`."""
+    """A browser that writes only below `home`; see `self.downloads`."""
 
     def __init__(self, home):
         self.downloads = os.path.join(home, "downloads")
         os.makedirs(self.downloads)
         self.session = ""
         log = os.path.join(home, "driver.out")
-        # One of its own choice is free for IPv6, and may be taken for IPv4.
+        # Left to itself, chromedriver picks a port that is free for IPv6 but
+        # may be in use for IPv4.
         (self.port,) = free_ports(1)
         with open(log, "w") as out:
             self.driver = subprocess.Popen(
@@ -95,8 +96,8 @@ class Browser:
         self.call("url", url=url)
 
     def value(self, expression):
-        """Of JavaScript, which the driver runs whatever the page allows.  It
-        fails if the page goes meanwhile, and is then run in the next one."""
+        """Evaluates JavaScript, regardless of the page's security policy.  If a
+        navigation interrupts it, it is retried on the new page."""
         script = {"script": "return " + expression, "args": []}
         for _ in range(3):
             with contextlib.suppress(AssertionError):
@@ -112,11 +113,11 @@ class Browser:
         self.call("element/%s/click" % found[ELEMENT])
 
     def complaints(self):
-        """What the console has got since the last call."""
+        """The console messages since the last call."""
         return [e["message"] for e in self.call("se/log", type="browser")]
 
     def requests(self):
-        """The URLs that pages have asked for since the last call."""
+        """The URLs that pages have requested since the last call."""
         events = [json.loads(e["message"])["message"]
                   for e in self.call("se/log", type="performance")]
         return [e["params"]["request"]["url"] for e in events
@@ -132,7 +133,7 @@ class Browser:
                  lambda: self.value("innerWidth") == width, 30)
 
     def screenshot(self, path):
-        """Of the whole page, as PNG."""
+        """Saves the whole page as a PNG file."""
         size = self.devtools("Page.getLayoutMetrics")["cssContentSize"]
         shot = self.devtools("Page.captureScreenshot",
                              clip={**size, "scale": 1},

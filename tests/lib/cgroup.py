@@ -1,5 +1,7 @@
-"""A memory control group, of version 1 or 2, as a child of the one that we are
-in.  Ours is not changed, and its limits go on holding for the child."""
+"""Creates a memory cgroup (v1 or v2) to run acached under a memory limit.
+
+The group is a child of the test's own cgroup.  That parent is not changed, and
+its limits still apply."""
 
 import os
 import uuid
@@ -8,11 +10,11 @@ import acached
 
 
 class Unavailable(Exception):
-    """No such group can be made here."""
+    """A memory cgroup cannot be created on this machine."""
 
 
 def own_group():
-    """(version, directory)"""
+    """The cgroup version and the directory of this process's cgroup."""
     with open("/proc/self/cgroup") as f:
         groups = dict(line.strip().split(":", 2)[1:] for line in f)
     if "memory" in groups:
@@ -21,7 +23,7 @@ def own_group():
 
 
 class MemoryGroup:
-    """Give it to Cluster.spawn() as the host."""
+    """A cgroup with a memory limit.  Pass it as `host` to Cluster.spawn()."""
 
     def __init__(self, limit):
         self.version, parent = own_group()
@@ -57,7 +59,7 @@ class MemoryGroup:
         return {int(pid) for pid in self.words("cgroup.procs")}
 
     def kills(self):
-        """How many processes the kernel has ended for want of memory."""
+        """The number of processes that the OOM killer has killed."""
         words = self.words("memory.oom_control" if self.version == 1 else
                            "memory.events")
         return int(words[words.index("oom_kill") + 1])

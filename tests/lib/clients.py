@@ -1,4 +1,5 @@
-"""Real clients of the faces that Debian lacks, each in a Python of its own.
+"""Runs real gateway clients that Debian does not package, each in its own
+Python process.
 
     with Client("boto3", env={"AWS_ACCESS_KEY_ID": key, ...}) as c:
         names = c.run('''
@@ -7,10 +8,11 @@
             result = [b["Name"] for b in s3.list_buckets()["Buckets"]]
         ''', url=url)
 
-A script gets its arguments as variables and sets `result`; both travel as JSON.
-Variables stay for the next script, so a client starts once.  The clients are
-boto3, deltalake, duckdb, hadoop_tools, lance, pyarrow, pyspark and s3torch,
-which contrib/install-deps --test fetches; a test is skipped without its client.
+A script receives its arguments as variables and sets `result`; both are passed
+as JSON.  Variables persist between scripts, so a client starts only once.  The
+clients are boto3, deltalake, duckdb, hadoop_tools, lance, pyarrow, pyspark and
+s3torch.  `contrib/install-deps --test` installs them; a test is skipped if its
+client is missing.
 """
 
 import contextlib
@@ -29,7 +31,7 @@ from rgw import clean_env
 from process import die_with_parent
 from storages import SERVERS
 
-# What scripts print goes to the log, with what their libraries print.
+# The output of scripts and their libraries is redirected to the log.
 SERVE = """
 import json, os, sys, traceback
 answers = os.fdopen(os.dup(1), "w")
@@ -56,7 +58,7 @@ db.load_extension(httpfs)
 
 
 class ScriptFailed(AssertionError):
-    """Its text is the script's traceback."""
+    """A script raised an exception; the message is its traceback."""
 
 
 def home(name):
@@ -70,7 +72,8 @@ def skip_without(*names):
 
 
 class Client:
-    """`names` may be several, but for duckdb.  `host`: one of hosts.py."""
+    """A Python process that can import the clients in `names`.  duckdb cannot
+    be combined with others.  `host` is a simulated host from hosts.py."""
 
     def __init__(self, *names, env=None, host=None):
         skip_without(*names)
@@ -112,7 +115,7 @@ class Client:
             return f.read()[-4000:]
 
     def kill(self):
-        """With all that it has started."""
+        """Kills the client and all its child processes."""
         if self.process.returncode is None:
             os.killpg(self.process.pid, signal.SIGKILL)
             self.process.wait()

@@ -1,12 +1,12 @@
-"""A clock that jumps, for the processes of one node."""
+"""Steps the wall clock of one node's processes, using libfaketime."""
 
 import glob
 import os
 
 
 class Clock:
-    """Stands where a host does: what runs there by `argv()` has this clock.
-    Only the time of day jumps, as it does when someone sets it."""
+    """Pass it as a node's `host`: processes started through `argv()` see this
+    clock.  Only the time of day jumps; the monotonic clock is unaffected."""
 
     address = "127.0.0.1"
 
@@ -15,13 +15,13 @@ class Clock:
         self.jump(0)
 
     def jump(self, seconds):
-        """So far from the machine's clock, from now on."""
+        """Sets the offset from the machine's clock, effective immediately."""
         with open(self.path + ".new", "w") as f:
             f.write("%+d\n" % seconds)
         os.replace(self.path + ".new", self.path)
 
     def argv(self, argv):
-        """The command that runs `argv` here, as the same process."""
+        """Wraps `argv` to use this clock.  The PID does not change."""
         [library] = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
         return ["env", "LD_PRELOAD=" + library, "NO_FAKE_STAT=1",
                 "FAKETIME_TIMESTAMP_FILE=" + self.path, "FAKETIME_NO_CACHE=1",

@@ -1,11 +1,11 @@
-"""A model of what writable mountpoints promise (doc/posix.md), and a seeded
-sequence of system calls that is checked against it.
+"""A model of the consistency guarantees of writable mountpoints (doc/posix.md),
+and a seeded random sequence of system calls that is checked against it.
 
-One thread makes the calls on several mountpoints ("hosts"), and keeps
-descriptors open in between.  Names, link counts and locks have one right
-answer.  Content may have several, because a host may commit before it has to.
-So each file has a set of possible states, and what a new descriptor reads
-selects among them.
+One thread makes the calls on several mountpoints ("hosts") and keeps
+descriptors open between calls.  Names, link counts and locks have exactly one
+correct result.  Content may have several, because a host may commit earlier
+than it must.  Each file therefore has a set of possible states, which a read
+through a new descriptor narrows down.
 """
 
 import collections
@@ -21,8 +21,8 @@ PASSTHROUGH = 64 << 10  # A reader of a file this long may keep its version.
 READ_ALL = 1 << 20
 DISTURB_EVERY = 60  # calls
 
-# `committed` is what another host opens.  `pending` has, for each host, the
-# edits that it has not committed.
+# `committed` is the content that another host sees on open.  `pending` holds
+# each host's uncommitted edits.
 State = collections.namedtuple("State", "committed pending")
 Edit = collections.namedtuple("Edit", "kind offset data")
 EMPTIED = Edit("empty", 0, b"")
@@ -60,11 +60,11 @@ class Descriptor:
         self.reads = flags & os.O_ACCMODE != os.O_WRONLY
         self.appends = bool(flags & os.O_APPEND)
         self.lock = None
-        # It sees what its host writes.
+        # Whether the descriptor sees the writes of its own host.
         self.follows = self.writes
-        # Nothing on its host may have moved it to another version.
+        # Whether nothing on its host can have moved it to another version.
         self.pinned = False
-        # No other host has committed since it was opened.
+        # Whether no other host has committed since it was opened.
         self.latest = True
         self.may_show = set()
 
@@ -77,7 +77,7 @@ class File:
         self.states = {State(b"", ((),) * hosts)}
         # For each host, the versions that its writers may still build on.
         self.bases = [{b""} for _ in range(hosts)]
-        # Hosts that are writing it, and have found it empty.
+        # Hosts that opened the file for writing while it was empty.
         self.creators = set()
         self.open = []
         self.nlink = 1
@@ -111,7 +111,8 @@ class File:
             for s in self.states}
 
     def commit(self, host, must):
-        """Nothing of a file without a name is committed."""
+        """Commits a host's edits, or, unless `must`, adds that as a
+        possibility.  An unlinked file is never committed."""
         if not self.nlink or self.pending(host) == {()}:
             return
         certain = must and () not in self.pending(host)
@@ -132,7 +133,7 @@ class File:
             self.bases[host] = self.committed()
 
     def may_commit_in_background(self, host):
-        """A new or growing file, unless it is locked."""
+        """True for a new or growing file that is not locked."""
         end = min(map(len, self.bases[host]))
         grows = any(edits and all(e.kind == "append" or
                                   (e != EMPTIED and e.offset >= end)
@@ -154,7 +155,7 @@ class File:
 
 
 class Run:
-    """`roots`: one empty directory, as each host shows it."""
+    """One random run.  `roots` has each host's path of one empty directory."""
 
     def __init__(self, roots, seed):
         self.roots = roots
@@ -172,9 +173,9 @@ class Run:
         self.calls, self.weights = zip(*weights.items())
 
     def run(self, steps, disturb=None):
-        """Raises Violation, with the calls that led to it.  `disturb` is
-        called now and then with a random generator, and says what it did; no
-        program may notice that."""
+        """Makes `steps` calls.  Raises Violation with the calls that led to it.
+        `disturb` is called periodically with a random generator; it injects a
+        fault that programs must not notice, and returns a description."""
         os.mkdir(os.path.join(self.roots[0], "d"))
         try:
             for step in range(1, steps + 1):
@@ -222,8 +223,8 @@ class Run:
         self.fail("%s is %r instead of %r" % (what, got, allowed))
 
     def attempt(self, error, call, *args):
-        """The call has to fail with the errno `error`, or succeed if that is
-        false.  Returns its result, or None if it has failed."""
+        """The call must fail with the errno `error`, or succeed if `error` is
+        false.  Returns its result, or None if it failed."""
         try:
             result, got = call(*args), 0
         except OSError as e:
@@ -296,7 +297,7 @@ class Run:
             f.edit(host, EMPTIED)
 
     def read(self, host, name):
-        """Close-to-open."""
+        """Checks close-to-open consistency by reading the whole file."""
         self.note("read", host, name)
         fd = self.attempt(self.missing(name), os.open, self.path(host, name),
                           os.O_RDONLY)
@@ -385,8 +386,8 @@ class Run:
     # calls on descriptors
 
     def prepare_edit(self, f, host, edit):
-        """Appends go behind those of other hosts only if a commit has nothing
-        else, so the two kinds of edits are committed apart."""
+        """An append is placed after other hosts' appends only if its commit
+        contains nothing but appends.  So commit the two kinds separately."""
         if any(edits and edits[0] != EMPTIED and
                (edits[0].kind == "append") != (edit.kind == "append")
                for edits in f.pending(host)):
@@ -428,7 +429,7 @@ class Run:
 
     def do_pread(self):
         """If the descriptor moves to another version during the call, the read
-        may still end where the version before did."""
+        may still stop at the length of the previous version."""
         d = self.any_descriptor(lambda d: d.reads)
         if not d:
             return
@@ -474,7 +475,7 @@ class Run:
             d.may_show = f.committed() | f.latest_views(d.host)
 
     def close(self, d):
-        """A lock would outlive the close by a moment."""
+        """Unlocks first, because close releases a lock asynchronously."""
         f = d.file
         if d.lock:
             self.unlock(d)

@@ -6,7 +6,7 @@ import subprocess
 
 
 class Doctor:
-    """A cluster of a master and a worker, and what the doctor says of it."""
+    """Runs the doctor against a cluster of one master and one worker."""
 
     def __init__(self, cluster, workdir):
         self.cluster = cluster

@@ -1,4 +1,4 @@
-/* For tests of what is found in the environment. */
+/* A helper for unit tests of code that reads environment variables. */
 
 #pragma once
 
@@ -6,7 +6,8 @@
 
 #include "lib/test.h"
 
-/* clearenv(), but cmocka goes on reporting as `make check` has told it to. */
+/* Like clearenv(), but keeps the TAP output format that `make check` selected
+ * for cmocka through the environment. */
 static inline int environment_clear(void)
 {
 	if (getenv("CMOCKA_MESSAGE_OUTPUT"))

@@ -1,13 +1,13 @@
 #!/usr/bin/python3
-"""Reads shuffled epochs of a folder of files by PyTorch's DataLoader.
+"""Reads shuffled epochs of a directory of files with PyTorch's DataLoader.
 
     epoch.py DIRECTORY SOURCE [--prefetch] [--workers N] [--batch N]
              [--epochs N] [--ranks N] [--seed N]
 
-With --prefetch the sampler of examples/acached_sampler.py tells the order.
-Each file is compared with that in SOURCE.  Prints a line of JSON an epoch:
-samples, seconds, how many are wrong, and the order; of a DistributedSampler's
-ranks, one after the other, with --ranks.
+With --prefetch, the sampler in examples/acached_sampler.py announces the read
+order to acached.  Each file is compared with its counterpart in SOURCE.  Prints
+one line of JSON per epoch: samples, seconds, the number of wrong files, and the
+order.  With --ranks, the ranks of a DistributedSampler run one after another.
 """
 
 import argparse

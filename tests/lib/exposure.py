@@ -6,7 +6,7 @@ import subprocess
 
 
 def content(path):
-    """Nothing, if the process has ended or the file is gone by now."""
+    """The file's bytes, or b"" if the file or its process is gone."""
     with contextlib.suppress(FileNotFoundError, ProcessLookupError):
         with open(path, "rb") as f:
             return f.read()
@@ -14,7 +14,7 @@ def content(path):
 
 
 def exposed_texts(c):
-    """(where, text) of all that anybody could read without being asked."""
+    """Yields (source, text) for command lines, command output and files."""
     for pid in c.pids():
         yield "cmdline of %d" % pid, content("/proc/%d/cmdline" % pid)
     yield "mount", subprocess.run(["mount"], capture_output=True).stdout

@@ -1,4 +1,5 @@
-/* What fake_ufs.c and fake_ufs_write.c share. */
+/* The private state of the in-memory fake storage (fake_ufs.h), shared by its
+ * read side, fake_ufs.c, and its write side, fake_ufs_write.c. */
 
 #pragma once
 
@@ -6,25 +7,24 @@
 #include "ufs/ufs_write.h"
 
 struct fake_object {
-	char *path; /* That of a directory ends in a slash. */
+	char *path; /* A directory's path ends in a slash. */
 	uint64_t size, content;
-	const char *target; /* of a link */
-	/* What was written; if NULL, the bytes are those of the content
-	 * `pattern`. */
+	const char *target; /* of a symbolic link */
+	/* The written bytes.  If NULL, they are generated from `pattern`. */
 	unsigned char *bytes;
 	uint64_t pattern;
 	uint32_t permissions, uid, gid;
 	uint64_t mtime_ns;
-	bool tagged; /* A conditional write with `tag` has made it. */
+	bool tagged; /* A conditional write with `tag` created the object. */
 	uint64_t tag;
 };
 
 struct fake_ufs {
-	struct list link; /* all there are */
+	struct list link; /* in the list of all fake storages */
 	struct ufs_ops ops;
 	char *uri;
 	uint64_t random;
-	struct fake_object *objects; /* by path */
+	struct fake_object *objects; /* sorted by path */
 	size_t n, room;
 	uint64_t last_content;
 	struct list calls, writes; /* in flight */
@@ -33,12 +33,12 @@ struct fake_ufs {
 	unsigned fail_after, fail_n, lose_n;
 	int fail_code;
 	bool held;
-	uint64_t *leftovers; /* their tags */
-	char **targets;      /* of all links that were ever written */
+	uint64_t *leftovers; /* tags of interrupted puts and copies */
+	char **targets;      /* owns the target of every link ever written */
 	size_t n_targets;
 };
 
-/* What one loop has open. */
+/* A storage handle, opened by one event loop. */
 struct fake_handle {
 	struct ufs ufs;
 	struct fake_ufs *f;
@@ -47,7 +47,7 @@ struct fake_handle {
 };
 
 uint64_t fake_draw(struct fake_ufs *f, uint64_t n);
-/* The code that the next request fails with, or 0. */
+/* Returns the error code to inject into the next request, or 0. */
 int fake_fault(struct fake_ufs *f);
 
 size_t fake_lower_bound(const struct fake_ufs *f, const char *path);
@@ -58,6 +58,6 @@ void fake_object_read(const struct fake_object *o, uint64_t offset, void *buf,
 		      size_t len);
 
 extern const struct ufs_write_ops fake_flat_writes;
-void fake_writes_release(struct fake_ufs *f); /* after a hold */
+void fake_writes_release(struct fake_ufs *f); /* resumes held writes */
 void fake_writes_drop(struct fake_handle *h);
 void fake_writes_close(struct fake_ufs *f);

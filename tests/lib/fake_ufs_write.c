@@ -1,7 +1,9 @@
 /*
- * The write operations of fake_ufs.h.  A put pulls its bytes, a few pieces at a
- * time.  Then each operation takes its time, asks may_publish(), and has all of
- * its effect at once.
+ * The write operations of the in-memory fake storage (fake_ufs.h).
+ *
+ * A put first pulls its bytes from the caller, a few pieces at a time.  Each
+ * operation then waits for a simulated latency, calls may_publish(), and takes
+ * effect atomically.
  */
 
 #include <assert.h>
@@ -30,8 +32,8 @@ struct write {
 	struct fake_handle *h;
 	struct ufs_write *w;
 	int (*run)(struct fake_ufs *f, struct write *x);
-	int code;   /* It ends with this instead. */
-	bool waits; /* It has all its bytes, and takes its time. */
+	int code;   /* if nonzero, the operation fails with this code */
+	bool waits; /* all bytes are pulled; the latency timer is running */
 	unsigned char *bytes;
 	uint64_t size, asked;
 	struct piece pieces[PULLS];
@@ -57,7 +59,7 @@ static bool is_empty(const struct fake_ufs *f, const char *prefix)
 		prefix);
 }
 
-/* Makes the directories above `path`, where the storage has any. */
+/* Creates the parents of `path`, if the storage has real directories. */
 static int make_parents(struct fake_ufs *f, const char *path)
 {
 	char *copy = mem_str(path);
@@ -86,7 +88,7 @@ static struct fake_object *add(struct fake_ufs *f, const char *path,
 	return fake_find(f, path);
 }
 
-static void tell_version(const struct fake_object *o, struct ufs_version *v)
+static void get_version(const struct fake_object *o, struct ufs_version *v)
 {
 	struct ufs_stat st;
 
@@ -94,8 +96,8 @@ static void tell_version(const struct fake_object *o, struct ufs_version *v)
 	*v = st.version;
 }
 
-static void give_attrs(const struct fake_ufs *f, struct fake_object *o,
-		       struct ufs_write *w)
+static void apply_attrs(const struct fake_ufs *f, struct fake_object *o,
+			struct ufs_write *w)
 {
 	if (!has_directories(f) || w->stat.uid == UINT32_MAX)
 		return;
@@ -116,7 +118,7 @@ static int run_discard(struct fake_ufs *f, struct write *x)
 	return 0;
 }
 
-static int make_room(struct fake_ufs *f, const char *path)
+static int prepare_path(struct fake_ufs *f, const char *path)
 {
 	if (has_directories(f) && is_directory(f, path))
 		return -EISDIR;
@@ -130,11 +132,12 @@ static int check_condition(struct fake_ufs *f, struct ufs_write *w,
 	struct ufs_version version;
 
 	if (o)
-		tell_version(o, &version);
+		get_version(o, &version);
 	return ufs_write_check(w, o ? &version : NULL);
 }
 
-/* Whether an earlier attempt has made the target; then it is the answer. */
+/* Whether an earlier attempt of this write already created the target.  If so,
+ * reports the target's version as the result. */
 static bool was_done(struct fake_ufs *f, struct ufs_write *w,
 		     const char *target)
 {
@@ -142,7 +145,7 @@ static bool was_done(struct fake_ufs *f, struct ufs_write *w,
 
 	if (!w->condition.kind || !o || !o->tagged || o->tag != w->tag)
 		return false;
-	tell_version(o, &w->version);
+	get_version(o, &w->version);
 	return true;
 }
 
@@ -151,7 +154,7 @@ static int run_recognize(struct fake_ufs *f, struct write *x)
 	const struct fake_object *o = fake_find(f, x->w->path);
 
 	if (o && o->tagged && o->tag == x->w->tag)
-		tell_version(o, &x->w->version);
+		get_version(o, &x->w->version);
 	return 0;
 }
 
@@ -164,7 +167,7 @@ static void set_tag(struct fake_object *o, const struct ufs_write *w)
 static int run_put(struct fake_ufs *f, struct write *x)
 {
 	struct fake_object *o;
-	int rv = make_room(f, x->w->path);
+	int rv = prepare_path(f, x->w->path);
 
 	if (rv)
 		return rv;
@@ -178,8 +181,8 @@ static int run_put(struct fake_ufs *f, struct write *x)
 	set_tag(o, x->w);
 	o->bytes = x->bytes;
 	x->bytes = NULL;
-	give_attrs(f, o, x->w);
-	tell_version(o, &x->w->version);
+	apply_attrs(f, o, x->w);
+	get_version(o, &x->w->version);
 	f->numbers.bytes_put += x->size;
 	return 0;
 }
@@ -190,7 +193,7 @@ static int make_directory(struct fake_ufs *f, struct ufs_write *w)
 	int rv = *w->path ? make_parents(f, key) : 0;
 
 	if (!rv && *w->path)
-		give_attrs(f, fake_find(f, key), w);
+		apply_attrs(f, fake_find(f, key), w);
 	free(key);
 	return rv;
 }
@@ -205,14 +208,14 @@ static int run_make(struct fake_ufs *f, struct write *x)
 		return make_directory(f, w);
 	if (!has_directories(f) || !S_ISLNK(w->stat.mode))
 		return -EOPNOTSUPP;
-	rv = make_room(f, w->path);
+	rv = prepare_path(f, w->path);
 	if (rv)
 		return rv;
 	f->targets = mem_resize(f->targets, f->n_targets + 1, sizeof(char *));
 	o = add(f, w->path, strlen(w->stat.target));
 	o->target = f->targets[f->n_targets++] = mem_str(w->stat.target);
-	give_attrs(f, o, w);
-	tell_version(o, &w->version);
+	apply_attrs(f, o, w);
+	get_version(o, &w->version);
 	return 0;
 }
 
@@ -226,10 +229,10 @@ static int run_set_attrs(struct fake_ufs *f, struct write *x)
 		return make_directory(f, x->w);
 	if (!o)
 		return -ENOENT;
-	tell_version(o, &x->w->was);
+	get_version(o, &x->w->was);
 	o->content = ++f->last_content;
-	give_attrs(f, o, x->w);
-	tell_version(o, &x->w->version);
+	apply_attrs(f, o, x->w);
+	get_version(o, &x->w->version);
 	return 0;
 }
 
@@ -282,14 +285,14 @@ static int run_rename(struct fake_ufs *f, struct write *x)
 		return -ENOENT;
 	rv = check_condition(f, w, w->to);
 	if (!rv)
-		rv = make_room(f, w->to);
+		rv = prepare_path(f, w->to);
 	if (rv)
 		return rv;
 	make_parents(f, w->path);
 	o = duplicate(f, w->path, w->to);
-	tell_version(o, &w->was);
+	get_version(o, &w->was);
 	o->content = ++f->last_content;
-	tell_version(o, &w->version);
+	get_version(o, &w->version);
 	fake_ufs_remove(f, w->path);
 	return 0;
 }
@@ -302,7 +305,7 @@ static int run_copy(struct fake_ufs *f, struct write *x)
 
 	if (!o)
 		return -ENOENT;
-	tell_version(o, &version);
+	get_version(o, &version);
 	if (!ufs_version_equal(&version, &w->stat.version))
 		return ERR_CHANGED;
 	run_discard(f, x);
@@ -313,7 +316,7 @@ static int run_copy(struct fake_ufs *f, struct write *x)
 	o = duplicate(f, w->path, w->to);
 	set_tag(o, w);
 	o->content = ++f->last_content;
-	tell_version(o, &w->version);
+	get_version(o, &w->version);
 	return 0;
 }
 
@@ -394,12 +397,12 @@ static void finish(struct write *x)
 	w->done(w, rv);
 }
 
-static void on_due(struct timer *t);
+static void on_timer(struct timer *t);
 
 static void wake(struct write *x, uint64_t ms)
 {
 	loop_timer_stop(&x->timer);
-	loop_timer_start(x->h->ufs.env.loop, &x->timer, ms, on_due);
+	loop_timer_start(x->h->ufs.env.loop, &x->timer, ms, on_timer);
 }
 
 static void on_pulled(struct ufs_pull *pull, int code)
@@ -433,7 +436,7 @@ static void pull_more(struct write *x)
 	}
 }
 
-static void on_due(struct timer *t)
+static void on_timer(struct timer *t)
 {
 	struct write *x = container_of(t, struct write, timer);
 	struct fake_ufs *f = x->h->f;

@@ -7,7 +7,7 @@ import subprocess
 
 import acached
 
-# As in tests/lib/fault_dir.h.
+# Bit masks of calls; they must match tests/lib/fault_dir.h.
 WRITE = 2
 CHANGES = 0x6cf
 

@@ -11,13 +11,13 @@ import doctable
 import rgw as ceph
 
 SIZE = 100000
-LARGE = 6 << 20  # more than is fetched at once
-SLACK_S = 6  # other rows, other tests
-EIO_KEPT_S = 0.25
+LARGE = 6 << 20  # larger than a single fetch
+SLACK_S = 6  # allows for load from other rows and other tests
+EIO_KEPT_S = 0.25  # how long acached remembers an EIO
 
 
 def crc32c(data):
-    """As S3 tells it: base64 of the big-endian number."""
+    """CRC32C in S3's format: base64 of the big-endian number."""
     table = []
     for i in range(256):
         for _ in range(8):
@@ -43,7 +43,7 @@ class FaultRow:
         self.key = self.dir + "/o"
         self.body = random.Random(number).randbytes(
             LARGE if "after" in self.injected else SIZE)
-        # What cannot be told by the key has a proxy of its own.
+        # A fault that cannot be selected by key needs its own proxy.
         self.alone = self.kind in ("any", "list")
 
     def fault(self):
@@ -58,7 +58,7 @@ class FaultRow:
         return fault
 
     def run(self, top):
-        """What the program sees, and how long that takes it."""
+        """Returns the outcome for a program, and the seconds that it took."""
         started = time.monotonic()
         try:
             if self.kind == "list":
@@ -94,7 +94,7 @@ class FaultRow:
             int(least) <= requests <= most
 
     def is_true_twice(self, sees, took, requests):
-        """The kernel has asked again when EIO was no longer kept."""
+        """Allows for a retry by the kernel after the remembered EIO expired."""
         return (self.kind, sees) == ("get", "EIO") and took > EIO_KEPT_S and \
             self.is_true(sees, took / 2, requests / 2)
 

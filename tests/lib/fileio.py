@@ -33,7 +33,8 @@ ACCESS, DEFAULT = "system.posix_acl_access", "system.posix_acl_default"
 
 
 def acl(uid, bits):
-    """All for the owner, `bits` for that user, nothing for others."""
+    """A POSIX ACL xattr: rwx for the owner, `bits` for `uid`, none for
+    others."""
     entries = [(1, 7, -1), (2, bits, uid), (4, 0, -1), (16, bits, -1),
                (32, 0, -1)]
     return struct.pack("<I", 2) + b"".join(

@@ -1,5 +1,7 @@
-"""Real file systems for file://.  Each is read at `here`, and written at
-`there`, which for those of a network is what another host would have."""
+"""Real file systems (ext4, NFS, CephFS) for tests of file:// storages.
+
+acached reads each at `here`, and the test writes at `there`.  For a network
+file system, `there` is the view of another host."""
 
 import os
 import pathlib
@@ -19,7 +21,7 @@ NFSv4 {{
     Graceless = true; Only_Numeric_Owners = true; RecoveryRoot = "{dir}";
     Lease_Lifetime = 120; Grace_Period = 120;
 }}
-# The tests write past the server, so it must keep nothing.
+# The tests write to the exported directory directly, so disable caching.
 MDCACHE {{ Dir_Chunk = 0; }}
 EXPORT {{
     Export_Id = 1; Path = "{path}"; Pseudo = /data; Access_Type = RO;
@@ -30,7 +32,7 @@ EXPORT {{
 
 
 class FileSystem(Storage):
-    """Of a storage it has the directory and the processes."""
+    """Reuses Storage for its temporary directory and process management."""
 
     here = there = None
 
@@ -48,11 +50,12 @@ class FileSystem(Storage):
         return path
 
     def end_writing(self):
-        """The writer has no more use for what it has written."""
+        """Called when the test has finished writing its files."""
 
     def kill(self):
-        """A client that waits for its own mountpoint, as ceph-fuse can when it
-        takes back a name, does not die before its connection is cut."""
+        """Aborts the FUSE connections first.  A client that is blocked on its
+        own mountpoint, as ceph-fuse can be while it invalidates a name, cannot
+        be killed before that."""
         acached.clear_mounts(self.dir)
         for process in self.processes:
             process.kill()
@@ -85,8 +88,8 @@ class Nfs(Disk):
         conf = os.path.join(self.dir, "ganesha.conf")
         with open(conf, "w") as f:
             f.write(GANESHA.format(dir=self.dir, path=self.there))
-        # It has a network of its own, where it takes no address at all unless
-        # there is another than 127.0.0.1.
+        # Ganesha runs in its own network namespace.  It binds to no address at
+        # all unless the namespace has one besides 127.0.0.1.
         log = pathlib.Path(conf + ".log")
         log.touch()
         server = self.spawn(
@@ -128,7 +131,8 @@ class CephFs(FileSystem):
                                "--id", name)
 
     def end_writing(self):
-        """Else another client waits a tick of the mds for each new file."""
+        """Remounts the writer.  Otherwise the other client would wait for one
+        MDS tick on each new file."""
         subprocess.run(["umount", self.there], check=True)
         self.processes[-1].wait(START_S)
         self.client("there")

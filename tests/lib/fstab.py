@@ -1,4 +1,4 @@
-"""mount(8) with acached's helper, as if that were installed."""
+"""Lets tests run mount(8) as if acached's mount helper were installed."""
 
 import contextlib
 import os
@@ -12,8 +12,8 @@ from acached import TOP
 
 @contextlib.contextmanager
 def helper_installed(program):
-    """mount(8) looks in /sbin alone, and for the type fuse.acached also for
-    mount.fuse: that one is covered for a while."""
+    """mount(8) searches only /sbin, where for the type fuse.acached it also
+    tries mount.fuse.  This bind-mounts our helper over that file."""
     place = os.path.realpath("/sbin/mount.fuse")
     if os.geteuid() != 0 or not os.path.exists(place):
         pytest.skip("needs root and fuse3, to be found by mount(8)")
@@ -27,7 +27,7 @@ def helper_installed(program):
 
 
 def make_helper(where, bindir):
-    """The helper as `make` writes it for this bindir."""
+    """Writes the helper as `make` would for `bindir`; returns its path."""
     path = os.path.join(where, "mount.fuse.acached")
     with open(os.path.join(TOP, "contrib/mount.fuse.acached.in")) as f:
         text = f.read().replace("@bindir@", bindir)

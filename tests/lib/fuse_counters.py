@@ -9,7 +9,7 @@ import acached
 
 
 def settle(top):
-    """Files are cached once their ctime is 2 s old."""
+    """Waits until all files have a ctime 2 s old, and can thus be cached."""
     newest = max(os.stat(os.path.join(w, n)).st_ctime
                  for w, _, names in os.walk(top) for n in names)
     time.sleep(max(0, newest + 2.1 - time.time()))
@@ -41,7 +41,7 @@ def requests(cluster):
 
 
 def cost_of(cluster, what):
-    """What `what()` cost, by kind; kinds that it did not need are left out."""
+    """The FUSE requests that `what()` caused, by kind, omitting zero counts."""
     before = requests(cluster)
     what()
     after = requests(cluster)

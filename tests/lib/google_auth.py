@@ -1,9 +1,9 @@
 """A fake of Google's token services, on one port of 127.0.0.1.
 
-It is OAuth's endpoint, the security token service, the impersonation of service
-accounts, the metadata server and another provider of identities.  Since the
-emulator takes any token, it is a door before that too, which lets pass only the
-tokens that were given out here.
+It acts as the OAuth endpoint, the security token service, the service account
+impersonation API, the metadata server and an external identity provider.
+Because the storage emulator accepts any token, the fake is also a proxy in
+front of the emulator that admits only the tokens it issued.
 """
 
 import base64
@@ -41,7 +41,7 @@ def unpack(part):
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
-    """Whatever fails an assertion is refused."""
+    """A request that fails an assertion is rejected with status 400."""
 
     def do_GET(self):
         body = self.rfile.read(int(self.headers["Content-Length"] or 0))
@@ -65,7 +65,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.wfile.write(data)
 
     def bearer(self):
-        """(who, scope) of the request's token, or None."""
+        """(identity, scope) of the request's token, or None."""
         kind, _, token = (self.headers["Authorization"] or "").partition(" ")
         return self.server.tokens.get(token) if kind == "Bearer" else None
 
@@ -108,12 +108,12 @@ class GoogleAuth(http.server.ThreadingHTTPServer):
 
     def __init__(self, behind):
         super().__init__(("127.0.0.1", 0), Handler)
-        self.behind = behind  # This is the emulator's port.
+        self.behind = behind  # the emulator's port
         self.url = "http://127.0.0.1:%d" % self.server_port
         self.tokens = {}
-        self.passed = []  # These (identity, target) have passed the door.
-        self.subject = "hush-subject"  # The other provider gives this token.
-        self.key_id = "first"  # Assertions with another one are refused.
+        self.passed = []  # (identity, target) of each proxied request
+        self.subject = "hush-subject"  # the external provider's token
+        self.key_id = "first"  # Assertions with another key ID are rejected.
         self.key = openssl("genrsa", "2048")
         self.modulus = int(openssl("rsa", "-noout", "-modulus",
                                    text=self.key).partition("=")[2], 16)
@@ -159,7 +159,7 @@ class GoogleAuth(http.server.ThreadingHTTPServer):
             claims["iat"] + 3600
         return claims
 
-    # Credentials that lead here
+    # Credential files that point at this fake
 
     def account(self):
         return {"type": "service_account", "client_email": EMAIL,

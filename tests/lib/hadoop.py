@@ -1,7 +1,8 @@
-"""Real HDFS on 127.0.0.1: Hadoop's own servers, each a process of Java.
+"""Runs a real HDFS cluster on 127.0.0.1, one Java process per server.
 
-`Hadoop` has one name node and believes any user name.  `SecureHadoop` has two
-name nodes, a KDC, and TLS beside plain HTTP.  Both have one data node.
+`Hadoop` has one NameNode and trusts any user name.  `SecureHadoop` has two
+NameNodes, a Kerberos KDC, and both HTTPS and plain HTTP.  Both have one
+DataNode.
 """
 
 import base64
@@ -94,7 +95,7 @@ class Hadoop:
             "dfs.namenode.datanode.registration.ip-hostname-check": "false",
             "dfs.replication": 1,
             "dfs.blocksize": 4 << 20,
-            # The rest only saves time.
+            # The remaining settings only speed up the tests.
             "dfs.heartbeat.interval": 1,
             "dfs.namenode.safemode.extension": 0,
             "dfs.namenode.edits.noeditlogchannelflush": "true",
@@ -137,7 +138,7 @@ class Hadoop:
         process.wait()
 
     def insist(self, what, action):
-        """Repeats it until the servers are ready for it."""
+        """Retries `action` until the servers are ready and it succeeds."""
         def works():
             for name, process in self.processes.items():
                 assert process.poll() is None, (
@@ -150,7 +151,7 @@ class Hadoop:
         wait_for(what, works, START_S, 0.3)
 
     def start(self):
-        # The jars have no web pages, but the servers want their directories.
+        # The jars contain no web pages, but the servers need these directories.
         for name in ("hdfs", "datanode", "static"):
             os.makedirs(self.conf / "webapps" / name)
         (self.conf / "log4j.properties").write_text(LOG4J)
@@ -179,7 +180,7 @@ class Hadoop:
         status, location, text = request(method, "http://" + self.address(
             self.port) + self.target(path, op, **more))
         if status == 307:
-            # The name node has normalised the Unicode of the path.
+            # The NameNode normalizes Unicode in the redirect; undo that.
             location = urllib.parse.urlsplit(location)._replace(
                 path="/webhdfs/v1/" + urllib.parse.quote(path)).geturl()
             status, _, text = request(method, location, body)
@@ -195,8 +196,8 @@ class Hadoop:
 
 
 class SecureHadoop(Hadoop):
-    """The name service `lake`.  alice and bob have keytabs, and alice may act
-    for others."""
+    """A highly available name service `lake` with Kerberos.  alice and bob have
+    keytabs, and alice may impersonate other users."""
 
     needs = (*Hadoop.needs, "krb5kdc", "kadmin.local", "kinit", "curl")
     host = "localhost"
@@ -302,7 +303,7 @@ class SecureHadoop(Hadoop):
         for port in self.ports.values():
             self.insist("a name node", lambda port=port: request(
                 "GET", "http://%s/" % self.address(port)))
-        # Clients begin with the first, and so meet a standby.
+        # Clients try nn1 first, so they will encounter a standby.
         self.activate("nn2")
         self.identity = {"delegation": self.token()}
 
@@ -313,7 +314,7 @@ class SecureHadoop(Hadoop):
         self.active, self.port = node, self.ports[node]
 
     def negotiate(self, method, target):
-        """Asks the active name node with the ticket of the superuser."""
+        """Sends a request to the active NameNode as the Kerberos superuser."""
         return json.loads(self.run(
             "curl", "-sSf", "--noproxy", "*", "--negotiate", "-u", ":", "-X",
             method, "http://" + self.address(self.port) + target) or "null")
@@ -327,6 +328,7 @@ class SecureHadoop(Hadoop):
             "PUT", "/webhdfs/v1/?op=CANCELDELEGATIONTOKEN&token=" + token)
 
     def count_tokens(self):
-        """Takes a token; its identifier ends with its number and its key's."""
+        """Requests a token and returns its sequence number.  A token's
+        identifier ends with that number and the number of its key."""
         token = base64.urlsafe_b64decode(self.token() + "==")
         return token[token[0] - 1]

@@ -1,3 +1,6 @@
+/* The linearizability checker (history.h): a depth-first search for a valid
+ * order of operations, which memoizes the states that it has visited. */
+
 #include "lib/history.h"
 
 #include <assert.h>
@@ -11,11 +14,11 @@
 
 struct search {
 	const struct history_op *ops;
-	size_t n, most; /* answered ones that found a place */
+	size_t n, most; /* `most`: the most completed operations ever ordered */
 	size_t stuck;
 	history_do_fn does;
-	uint64_t in_order[HISTORY_MAX / 64]; /* a bit an operation */
-	uint64_t *tried; /* hashes of what did not lead anywhere; 0: none */
+	uint64_t in_order[HISTORY_MAX / 64]; /* bitmap of ordered operations */
+	uint64_t *tried; /* hash set of visited states; 0 is an empty slot */
 	size_t n_tried;
 };
 
@@ -35,7 +38,8 @@ static uint64_t mix(uint64_t h, uint64_t word)
 	return h ^ h >> 29;
 }
 
-/* Whether the same operations have led to the same state before. */
+/* Whether the same set of operations has led to this state before.  If not,
+ * records the state. */
 static bool is_known(struct search *s, const struct history_state *state)
 {
 	uint64_t h = 1;
@@ -54,8 +58,8 @@ static bool is_known(struct search *s, const struct history_state *state)
 	return false;
 }
 
-/* Who has no place yet and was answered first: no other can come behind it that
- * was called later. */
+/* Returns the unordered operation that completed first, or s->n.  An operation
+ * that was called after that moment cannot be ordered next. */
 static size_t first_answered(const struct search *s)
 {
 	size_t i, first = s->n;
@@ -68,7 +72,7 @@ static size_t first_answered(const struct search *s)
 	return first;
 }
 
-/* `done` answered ones have their place. */
+/* Extends an order that contains `done` completed operations. */
 static bool find_order(struct search *s, struct history_state state,
 		       size_t done)
 {

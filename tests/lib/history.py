@@ -1,13 +1,15 @@
-"""Whether what clients saw of a set that only grows can have happened one after
-the other, each thing between its call and its answer (linearizability)."""
+"""A linearizability checker for a grow-only set.
+
+It checks that the adds and reads that clients observed could have happened in
+one order, each between its call and its reply."""
 
 import threading
 import time
 
 
 class History:
-    """Adds and reads of many threads.  An add without an answer may be there
-    from its call on, or never."""
+    """Records the adds and reads of many threads.  An add without a reply may
+    take effect at any time after its call, or never."""
 
     def __init__(self):
         self.adds = []   # [item, begin, end or None]
@@ -15,7 +17,7 @@ class History:
         self.lock = threading.Lock()
 
     def add(self, item, run):
-        """`run()` adds it, or raises if nobody knows."""
+        """`run()` adds the item, and raises if the outcome is unknown."""
         entry = [item, time.monotonic(), None]
         with self.lock:
             self.adds.append(entry)
@@ -29,7 +31,7 @@ class History:
             self.reads.append((begin, time.monotonic(), items))
 
     def faults(self):
-        """Sentences; none: there is an order."""
+        """Descriptions of all violations; empty if linearizable."""
         wrong = []
         for item, begin, end in self.adds:
             for r_begin, r_end, items in self.reads:

@@ -1,13 +1,13 @@
-"""Shares the integration test modules among several pytest processes.
+"""Distributes the integration test modules over parallel pytest processes.
 
-Each process, a lane, collects all tests and takes the longest module that no
-other lane has taken.  A lane takes a module by creating a file in the directory
-that --lanes names.  tests/integration/durations has the length of each module;
-a module that it lacks counts as the longest.
+Each process, called a lane, collects all tests and repeatedly claims the
+longest module that no other lane has claimed.  It claims a module by creating a
+file in the directory given by --lanes.  tests/integration/durations lists the
+run time of each module; an unlisted module counts as the longest.
 
-The lanes of tests/run have a PID namespace each, so the CPU time of all
-processes that a lane sees is that of its tests.  The lane writes both times
-into the file of the module.
+Under tests/run each lane has its own PID namespace, so all processes that a
+lane can see belong to its tests.  The lane writes the module's wall time and
+CPU time into the claim file.
 """
 
 import glob
@@ -53,7 +53,7 @@ def cpu_seconds():
 
 
 def take(directory, items):
-    """Yields (module, test), taking each module when its first test is due."""
+    """Yields (module, test), claiming a module just before its first test."""
     modules = {}
     for item in items:
         modules.setdefault(item.path.stem, []).append(item)

@@ -1,7 +1,7 @@
-"""libacached through ctypes, as a data set written in Python uses it.
+"""Calls libacached through ctypes, as a data set written in Python would.
 
-As a program it reads every file of a tree through the library and compares it
-with its source; see compare():
+Run as a program, it reads every file of a tree through the library and compares
+it with its source; see compare():
 
     library.py LIBACACHED.SO TREE SOURCE [--masters ADDRESSES] [--times N]
                [--children N]
@@ -37,7 +37,7 @@ class Item(c.Structure):
 
 
 class Error(OSError):
-    """OSError(errno, sentence)."""
+    """OSError(errno, the library's error message)."""
 
 
 class File:
@@ -55,13 +55,13 @@ class File:
 
 
 def beside(program):
-    """The library that was built with it."""
+    """The path of the libacached that was built with `program`."""
     return glob.glob(os.path.join(os.path.dirname(program),
                                   "libacached.so*"))[0]
 
 
 class Library:
-    """A cluster; the options are those of struct acached_options."""
+    """A connection to a cluster.  `options`: see struct acached_options."""
 
     def __init__(self, path, **options):
         self.so = c.CDLL(path)
@@ -119,10 +119,10 @@ class Library:
             self.so.acached_free(i.buf)
         return found
 
-    def read_into(self, path, room):
-        """What is in a buffer of `room` bytes then, and the item."""
-        buf = c.create_string_buffer(room)
-        item = Item(path=path.encode(), room=room,
+    def read_into(self, path, size):
+        """Reads into a buffer of `size` bytes; returns it and the Item."""
+        buf = c.create_string_buffer(size)
+        item = Item(path=path.encode(), room=size,
                     buf=c.cast(buf, c.c_void_p))
         self.so.acached_read_many(self.handle, c.byref(item),
                                   c.c_size_t(c.sizeof(Item)), c.c_size_t(1))
@@ -133,7 +133,7 @@ class Library:
 
 
 def compare(library, tree, source, seed=0, batch=64):
-    """Sentences about the files of `source` that are others in `tree`."""
+    """Returns a message for each file of `source` that differs in `tree`."""
     names, wrong = files_of(source), []
     random.Random(seed).shuffle(names)
     for i in range(0, len(names), batch):
@@ -148,7 +148,7 @@ def compare(library, tree, source, seed=0, batch=64):
 
 
 def inherited():
-    """What a child has of the library's: sockets, and files of the cache."""
+    """The library's sockets and cache files that are open in this process."""
     found = []
     for fd in os.listdir("/proc/self/fd"):
         try:
@@ -161,7 +161,8 @@ def inherited():
 
 
 def compare_in_child(library, args, seed):
-    """As a DataLoader's worker: with what its parent has made.  The pid."""
+    """Forks a child that uses its parent's connection and an open file, as a
+    DataLoader worker does.  Returns the child's PID."""
     name = max(files_of(args.source))
     whole = read_whole(os.path.join(args.source, name))
     file = library.open(os.path.join(args.tree, name))
@@ -176,7 +177,7 @@ def compare_in_child(library, args, seed):
             wrong.append("%s: opened by the parent" % name)
         file.close()
         library.disconnect()
-    except Exception as e:  # a child must not run what follows
+    except Exception as e:  # The child must never return to the caller.
         wrong = [repr(e)]
     print("\n".join(wrong), file=sys.stderr, flush=True)
     os._exit(1 if wrong else 0)
@@ -190,7 +191,7 @@ def main():
     p.add_argument("--masters")
     p.add_argument("--times", type=int, default=1)
     p.add_argument("--children", type=int, default=0,
-                   help="forked by a process that has read already")
+                   help="number of readers to fork after the first pass")
     args = p.parse_args()
     library = Library(args.library, masters=args.masters)
     wrong = compare(library, args.tree, args.source)

@@ -1,11 +1,11 @@
 /*
- * What libacached does when threads come at a bad moment.
+ * Provokes thread races in libacached.
  *
- *	library_threads cancel           a thread is cancelled while it waits
- *	library_threads batch A B        batches of a file that is cached on
- *	                                 this host, and one that takes longer
+ *	library_threads cancel       cancels a thread that waits in a call
+ *	library_threads batch A B    reads batches of two files: A is cached on
+ *	                             this host, and B takes longer
  *
- * Every thread but the first one is slow after it has unlocked a mutex.
+ * To widen race windows, threads sleep after each pthread_mutex_unlock().
  */
 #define _GNU_SOURCE
 #include <acached/acached.h>
@@ -20,7 +20,7 @@
 #define SLOW_US 3000
 
 static pthread_t first;
-static unsigned first_us; /* how slow the first one is */
+static unsigned first_us; /* the main thread's sleep; 0 disables all sleeps */
 
 int pthread_mutex_unlock(pthread_mutex_t *m)
 {
@@ -59,7 +59,7 @@ static void test_cancel(void)
 	assert(returned == -ETIMEDOUT);
 }
 
-/* Where the last call had its own. */
+/* Overwrites the stack frame of the previous call, to expose late uses. */
 static __attribute__((noinline)) void use_the_stack(void)
 {
 	volatile char junk[4096];

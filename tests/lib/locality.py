@@ -1,4 +1,5 @@
-"""A cluster whose workers have hosts of their own, and WebHDFS beside each."""
+"""A cluster for locality tests: each worker runs on its own simulated host,
+together with a WebHDFS gateway."""
 
 import contextlib
 import os
@@ -14,22 +15,22 @@ BLOCK = 4 << 20
 
 
 def sent_to(answer):
-    """HOST:PORT of a redirect."""
+    """The HOST:PORT to which a reply redirects."""
     assert answer.status == 307, answer
     return urllib.parse.urlsplit(answer.fields["Location"]).netloc
 
 
 class Spread:
-    """The master is on this host with a face of its own, `fs`, and has
-    `cluster.storage` mounted at /.  The last worker's face listens on all
+    """The master runs on this host with its own gateway, whose client is `fs`.
+    `cluster.storage` is mounted at /.  The last worker's gateway listens on all
     addresses of its host."""
 
     def __init__(self, cluster, hosts, gateways):
         self.cluster, self.hosts = cluster, hosts
         os.makedirs(cluster.storage)
         self.master = cluster.master_node(
-            *("--set=api.%s=%s:0" % (gateway, hosts.gateway)
-              for gateway in gateways), "--set", "block.size=%d" % BLOCK,
+            *("--set=api.%s=%s:0" % (api, hosts.gateway) for api in gateways),
+            "--set", "block.size=%d" % BLOCK,
             listen=hosts.gateway + ":0")
         self.workers = [cluster.worker_node(
             h.name, "--set", "worker.capacity=1G", "--set", "api.webhdfs=%s:0" %
@@ -40,24 +41,24 @@ class Spread:
         self.user = cluster.add_user("hdfs", "--uid", "0", "--rights",
                                      "read,write,admin")
         self.fs = WebHdfs(self.master.ready["api.webhdfs"])
-        self.wait_faces(self.workers)
+        self.wait_gateways(self.workers)
 
     @staticmethod
-    def face_of(worker):
+    def gateway_of(worker):
         return "%s:%s" % (worker.host.address,
                           worker.ready["api.webhdfs"].rpartition(":")[2])
 
     def writers_go_to(self):
-        """They take turns."""
+        """The gateways to which CREATE is redirected, in rotation."""
         return {sent_to(self.fs.ask("CREATE", "/never", follow=False))
                 for _ in self.workers}
 
-    def wait_faces(self, workers):
-        wait_for("the faces are known", lambda: self.writers_go_to() == set(
-            map(self.face_of, workers)), 30, 0.1)
+    def wait_gateways(self, workers):
+        wait_for("the gateways are registered", lambda: self.writers_go_to() ==
+                 set(map(self.gateway_of, workers)), 30, 0.1)
 
     def store(self, name, body):
-        """A file that only the storage has, in / or in a new directory."""
+        """Writes a file directly to the storage, in / or a new directory."""
         path = os.path.join(self.cluster.storage, name)
         os.makedirs(os.path.dirname(path), exist_ok=True)
         with open(path, "wb") as f:
@@ -71,7 +72,7 @@ class Spread:
 
 @contextlib.contextmanager
 def spread(program, n, gateways=("webhdfs",)):
-    """`faces` are the master's."""
+    """Yields a Spread of `n` workers.  The master serves `gateways`."""
     if net.missing():
         pytest.skip(net.missing())
     hosts = net.Hosts(n)

@@ -1,7 +1,7 @@
 /*
- * nfs_fs URL MOUNTPOINT: an NFS export by libnfs and FUSE, read-only, for
- * kernels without an NFS client.  As with theirs, attributes are kept for a
- * minute, and pages until the next open.
+ * nfs_fs URL MOUNTPOINT: mounts an NFS export read-only using libnfs and FUSE,
+ * for test machines whose kernel has no NFS client.  Like the kernel's client,
+ * it caches attributes for a minute, and pages until the next open.
  */
 
 #define FUSE_USE_VERSION 31

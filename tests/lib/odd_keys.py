@@ -13,7 +13,8 @@ MARKER = "bytes of the marker of a directory"
 
 
 class Expected:
-    """What must become of keys, by the rules and not by our code."""
+    """The tree expected for a set of keys, computed from the documented rules
+    independently of acached's code."""
 
     def __init__(self, keys):
         self.keys = [k.encode() for k in keys]
@@ -49,12 +50,12 @@ class Expected:
 
 
 def body(key):
-    """Other bytes for each key; markers have none, but the full one."""
+    """Distinct bytes for each key.  Directory markers but full/ are empty."""
     return b"" if key.endswith(b"/") and key != b"full/" else b"<%s>" % key
 
 
 def table():
-    """[(keys, what is said of them, what becomes of them), …]"""
+    """The manual's table: [(example keys, description, outcome), …]"""
     return [([eval(c, {"__builtins__": {}})  # pylint: disable=eval-used
               for c in doctable.code(r["for example"])], r["keys"],
              r["what becomes of them"])

@@ -1,6 +1,6 @@
 /*
- * Bugs for tests/integration/write/test_contract.py, which has to find each of
- * them.
+ * Deliberate bugs that tests/integration/write/test_contract.py must detect, to
+ * prove that its model checks what it claims to check.
  *
  * acached_planted is acached linked with these replacements (--wrap).  The
  * environment variable PLANTED_BUG names the one that is active.

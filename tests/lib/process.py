@@ -1,4 +1,5 @@
-"""Keeps the processes of the tests cheap, and ends them with their parent."""
+"""Helpers that reduce the CPU cost of test processes, and that kill child
+processes when their parent exits."""
 
 import ctypes
 import shutil
@@ -10,8 +11,8 @@ SETPRIV = shutil.which("setpriv")  # Some tests start programs without a PATH.
 
 
 def keep_freed_memory():
-    """Lets malloc reuse large buffers.  By default it maps each one anew, and
-    the page faults cost more CPU time than reading into the buffer does."""
+    """Lets malloc reuse large buffers.  By default it maps fresh memory for
+    each, and the page faults cost more CPU time than filling the buffer."""
     libc = ctypes.CDLL(None)
     libc.mallopt(M_MMAP_THRESHOLD, 32 << 20)
     libc.mallopt(M_TRIM_THRESHOLD, 128 << 20)
@@ -24,6 +25,7 @@ def die_with_parent():
 
 
 def tied(argv):
-    """The command, tied to its parent as by die_with_parent().  subprocess can
-    then use vfork(), which is much cheaper for a large parent."""
+    """Wraps a command so that it dies with its parent, like die_with_parent().
+    Without a preexec_fn, subprocess can use vfork(), which is much cheaper for
+    a large parent."""
     return [SETPRIV, "--pdeathsig", "KILL", *argv]

@@ -1,4 +1,5 @@
-"""Several masters of one cluster, each a process with a state directory."""
+"""Runs a quorum of masters, each a process with its own state directory, and
+clients that record a history of their operations."""
 
 import datetime
 import itertools
@@ -18,15 +19,15 @@ NAMES = ("first", "second", "third", "fourth", "fifth")
 
 
 def times(node, event):
-    """When the node has logged this."""
+    """The times at which the node logged `event`."""
     with open(node.started.log) as f:
         return [datetime.datetime.fromisoformat(t) for t in re.findall(
             r'^ts=(\S+)Z .*event="?%s\b' % event, f.read(), re.M)]
 
 
 class Masters:
-    """`cluster.master` has all their addresses, so that its workers and
-    mountpoints find any of them."""
+    """The masters of a cluster.  `cluster.master` lists all their addresses, so
+    workers and mountpoints can reach any of them."""
 
     def __init__(self, cluster, n=3, hosts=None):
         self.cluster = cluster
@@ -50,7 +51,7 @@ class Masters:
                           "--set", "master.http=127.0.0.1:0", *more, **kw)
 
     def start_all(self, *more):
-        """The first one founds the cluster, the others join it."""
+        """The first master creates the cluster; the others join it."""
         names = list(self.nodes)
         self.start(names[0], *more)
         for name in names[1:]:
@@ -59,19 +60,19 @@ class Masters:
         return self
 
     def run(self, *argv, **kw):
-        """`acached fs|admin COMMAND ...`, which asks any of them."""
+        """Runs `acached fs|admin COMMAND ...` with all masters' addresses."""
         return self.cluster.run(*argv[:2], "--master", self.cluster.master,
                                 *argv[2:], **kw)
 
     def quorum(self):
-        """What `admin quorum` says, by name."""
+        """The output of `admin quorum`, keyed by the master's name."""
         p = self.run("admin", "quorum", "--json")
         names = {n.address: name for name, n in self.nodes.items()}
         return {names.get(m["address"], m["id"]): m
                 for m in json.loads(p.stdout)["masters"]}
 
     def leader(self):
-        """Its name; an election is waited for."""
+        """The name of the leader; waits for an election if necessary."""
         def leads():
             return [name for name, m in self.quorum().items()
                     if m["role"] == "leader"]
@@ -85,7 +86,7 @@ class Masters:
         acached.wait_for("%d masters vote" % n, there, 30)
 
     def write(self, path, source):
-        """A mount, which goes into the journal; the seconds that it took."""
+        """Adds a mount, as a journaled change; returns the seconds it took."""
         begin = time.monotonic()
         self.run("fs", "mount", "--no-check", path, "file://" + source)
         return time.monotonic() - begin
@@ -95,7 +96,7 @@ class Masters:
         return {m["path"] for m in json.loads(p.stdout)}
 
     def kill_all(self):
-        """kill -9 of all at once."""
+        """Kills all masters at once with SIGKILL."""
         for node in self.nodes.values():
             node.signal(signal.SIGKILL)
         for node in self.nodes.values():
@@ -104,8 +105,8 @@ class Masters:
 
 
 class Clients:
-    """A writer and a reader on each host, and outside of them: what they saw is
-    their `history`."""
+    """One writer and one reader on each simulated host and on this one.  Their
+    observations are recorded in `history`."""
 
     def __init__(self, masters, source, hosts=()):
         self.masters = masters
@@ -136,7 +137,7 @@ class Clients:
                 self.history.add(path, lambda p=path: self.run(
                     host, "--no-check", p, "file://" + self.source))
             except OSError:
-                pass  # nobody knows
+                pass  # The outcome is unknown.
             time.sleep(0.05)
 
     def read(self, host):

@@ -30,9 +30,9 @@ def repeat(action, directory, rounds, leaders, results):
 
 
 def race(*runners):
-    """Each runner is (action, directory, rounds), in a process of its own.
-    Those with 0 rounds go on until the others have ended.  Returns the set of
-    outcomes: "ok", what an action has returned, or "action: ERRNO"."""
+    """Runs each (action, directory, rounds) in its own process.  Runners with 0
+    rounds continue until the others finish.  Returns the set of outcomes: "ok",
+    an action's return value, or "action: ERRNO"."""
     leaders = fork.Value("i", sum(bool(r[2]) for r in runners))
     results = fork.Queue()
     processes = [fork.Process(target=repeat, args=(*r, leaders, results))
@@ -51,7 +51,7 @@ def race(*runners):
 
 
 def content(i):
-    """Its length follows from its first byte."""
+    """Content whose length can be derived from its first byte."""
     return bytes([i % 251]) * (1000 + i % 251 * 400)
 
 

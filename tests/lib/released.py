@@ -1,13 +1,14 @@
 #!/usr/bin/python3
-"""State directories of released versions, kept to be opened by later ones.
+"""Creates and unpacks state directories written by released versions, to test
+that later versions can open them.
 
     released.py PROGRAM NAME
 
-makes tests/state/NAME.tar.xz with the program of a release: a state directory
-after a clean stop and one after kill -9, each with a checkpoint and a log
-behind it, files that are cached whole, and one that is cached in part.  The
-storage that they were read from is gone, so who reads them later has only what
-the directory holds.
+creates tests/state/NAME.tar.xz using the binary of a release.  The archive has
+one state directory after a clean stop and one after kill -9.  Each contains a
+checkpoint followed by journal entries, fully cached files, and one partly
+cached file.  The storage no longer exists, so every byte that a test reads must
+come from the state directory.
 """
 
 import hashlib
@@ -26,20 +27,20 @@ KEY = hashlib.sha256(b"the key of the clusters in tests/state").hexdigest()
 
 FILES = {"empty": 0, "one byte": 1, "a/4096": 4096, "a/100000": 100000,
          "a/b/\u00fc 300000": 300000, "a/b/3 MB": 3000000}
-PARTLY = "partly"      # of PARTLY_SIZE bytes, PARTLY_READ from PARTLY_AT on
+PARTLY = "partly"  # Only PARTLY_READ bytes at PARTLY_AT are read.
 PARTLY_SIZE = 40 << 20
 PARTLY_AT = 20 << 20
 PARTLY_READ = 4096
 
 
 def content(name, size):
-    """Bytes that the name decides and that compress well."""
+    """Compressible bytes that depend only on the name and the size."""
     block = random.Random(name).randbytes(997)
     return (block * (size // len(block) + 1))[:size]
 
 
 def write_tree(top):
-    """The files that are cached whole, below `top`."""
+    """Writes the fully cached files below `top`."""
     for name, size in FILES.items():
         path = os.path.join(top, name)
         os.makedirs(os.path.dirname(path), exist_ok=True)
@@ -63,7 +64,7 @@ def build(top, log, *commands):
 
 
 def program(commit):
-    """(the program of a release, built here once, "") or (None, why not)."""
+    """Builds a release once.  Returns (its binary, "") or (None, a reason)."""
     top = os.path.join(acached.TOP, "build", "released", commit)
     built = os.path.join(top, "acached")
     if os.path.exists(built):
@@ -80,7 +81,7 @@ def program(commit):
 
 
 def next_program():
-    """This program as one of the next version: src/wire/version.h."""
+    """Builds today's source as the next version; see src/wire/version.h."""
     source = os.path.join(acached.TOP, "build", "source")
     top = os.path.join(acached.TOP, "build", "next")
     os.makedirs(top, exist_ok=True)
@@ -110,8 +111,8 @@ def damaged_checkpoint(state):
 
 
 def request_checkpoint(state):
-    """A checkpoint is due after 32 MiB of log, or when fsck finds a damaged
-    one.  The first change after that begins it."""
+    """A master writes a checkpoint after 32 MiB of journal, or after fsck finds
+    a damaged one, so plant a damaged one.  The next change triggers it."""
     with open(damaged_checkpoint(state), "wb") as f:
         f.write(b"damaged")
 
@@ -136,7 +137,7 @@ def make_checkpoint(cluster):
 
 
 def use(cluster, endpoint):
-    """What a cluster has gone through before its state is kept."""
+    """Exercises the cluster before its state is archived."""
     cluster.mount_s3("/s3", "released", endpoint)
     cluster.mount_s3("/gone", "released", endpoint)
     make_checkpoint(cluster)

@@ -1,11 +1,12 @@
 #!/usr/bin/python3
-"""The state of a released cluster that has written: three masters and a worker.
+"""Creates and unpacks the state of a released cluster of three masters and a
+worker that has accepted writes, to test upgrades.
 
     released_quorum.py PROGRAM NAME
 
-makes tests/state/NAME-quorum.tar.xz with the program of a release.  It has the
-state directories after a clean stop and after kill -9, and a backup.  The
-cluster has users, policies, and changes that its storage never received.
+creates tests/state/NAME-quorum.tar.xz using the binary of a release.  The
+archive has the state directories after a clean stop and after kill -9, and a
+backup.  The cluster has users, policies and unpersisted changes.
 """
 
 import json
@@ -37,7 +38,7 @@ POLICIES = (("pin", "/s3/pinned"), ("setQuota", "/s3/new", "1G"),
 
 
 def files():
-    """{name: content} of all files of the cluster, once it has written."""
+    """{name: content} of all files of the cluster after the writes."""
     found = {name: released.content(name, size)
              for name, size in {**STORED, **WRITTEN}.items()}
     found["new name"] = found.pop("old name")
@@ -90,7 +91,7 @@ class Site:
         self.start_others()
 
     def unpack(self, name, how):
-        """Installs the kept state; returns the directory of the archive."""
+        """Installs the archived state; returns the unpacked directory."""
         top = pathlib.Path(self.cluster.dir, "kept")
         released.unpack(name + SUFFIX, top)
         for node in self.kept_nodes():
@@ -101,7 +102,7 @@ class Site:
         return json.loads(self.run(*argv, "--json").stdout)
 
     def described(self):
-        """What commands say of the users and of each entry."""
+        """The JSON output of the commands that describe users and entries."""
         paths = ["/s3/" + n for n in (*files(), "pinned", "new", "cached only")]
         return {"users": self.json("admin", "user", "list"),
                 "stat": {p: self.json("fs", "stat", p) for p in paths}}

@@ -1,8 +1,8 @@
-"""Fakes of the storages that speak S3 and that cannot be run here.
+"""Fakes of the S3-compatible services that cannot be run locally.
 
-Each has one bucket in memory, checks signatures, and refuses what its vendor
-does not offer.  It is reached as localhost or BUCKET.localhost, names for which
-curl asks no name server.
+Each fake has one bucket in memory, checks signatures, and rejects the features
+that its vendor does not support.  It is addressed as localhost or
+BUCKET.localhost, which curl resolves without DNS.
 """
 
 import base64
@@ -24,7 +24,7 @@ PAGE = 7
 
 
 def crc64ecma(body):
-    """xz has the same checksum, before the index at the end of its file."""
+    """Takes the CRC-64 from an xz stream, where it precedes the index."""
     if not body:
         return "0"
     xz = lzma.compress(body, check=lzma.CHECK_CRC64, preset=0)
@@ -47,8 +47,8 @@ def google_hash(body):
 
 AMAZON_CRC32 = ("x-amz-checksum-crc32", lambda b: in_base64(zlib.crc32(b)))
 
-# `path_refusal`: its code against a bucket in the path.  `checksum`: the field
-# and its function.  `lacks`: parameters of a listing that it does not offer.
+# `path_refusal`: the error code for path-style requests.  `checksum`: a header
+# and the function for its value.  `lacks`: unsupported listing parameters.
 Manner = collections.namedtuple(
     "Manner", "region path_refusal checksum lacks decompresses etag",
     defaults=(None, None, (), False, str.lower))
@@ -67,7 +67,7 @@ MANNERS = {
 
 
 class Refusal(Exception):
-    """Has a status and a code."""
+    """An S3 error; the arguments are the HTTP status and the error code."""
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -192,7 +192,7 @@ class Fake(http.server.ThreadingHTTPServer):
         self.bucket = bucket
         self.objects = dict(objects)
         self.endpoint = "http://localhost:%d" % self.server_address[1]
-        self.refused = []  # the codes
+        self.refused = []  # the error codes that were returned
         self.damage_once = set()  # The next GET of these has wrong bytes.
         threading.Thread(target=self.serve_forever, args=(0.02,),
                          daemon=True).start()

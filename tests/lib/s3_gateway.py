@@ -1,11 +1,11 @@
-"""A cluster with the face of S3, its users, and clients for them.
+"""Starts a cluster with the S3 gateway, and creates users and clients for it.
 
     @pytest.fixture(scope="module")
-    def face(program):
+    def gateway(program):
         yield from s3_gateway.serve(program)
 
-The bucket `data` is the writable mount /data of the directory `face.storage`;
-`face.at(...)` is a path below the writable mountpoint.
+The bucket `data` is the writable mount /data, whose storage is the directory
+`gateway.storage`.  `gateway.at(...)` is a path below the writable mountpoint.
 """
 
 import collections
@@ -57,7 +57,7 @@ class Gateway:
         return os.path.join(self.cluster.mountpoint, *parts)
 
     def client(self, user=None, region="us-east-1", **config):
-        """Of boto3, which tries once.  `user`: of `cluster.add_user()`."""
+        """A boto3 client without retries.  `user`: from Cluster.add_user()."""
         user = user or self.root
         config = {"signature_version": "s3v4", "retries": {"max_attempts": 0},
                   "s3": {"addressing_style": "path"}, **config}
@@ -67,7 +67,7 @@ class Gateway:
                             config=botocore.config.Config(**config))
 
     def env(self, user=None):
-        """For programs: aws, an SDK, and rclone with the remote `face:`."""
+        """The environment for aws, an SDK, or rclone (remote `gateway:`)."""
         user = user or self.root
         return dict(
             clean_env(), HOME=self.cluster.dir, AWS_ENDPOINT_URL=self.url,
@@ -75,9 +75,10 @@ class Gateway:
             AWS_DEFAULT_REGION="us-east-1",
             AWS_ACCESS_KEY_ID=user["access_key"],
             AWS_SECRET_ACCESS_KEY=user["secret_key"],
-            RCLONE_CONFIG_FACE_TYPE="s3", RCLONE_CONFIG_FACE_PROVIDER="Other",
-            RCLONE_CONFIG_FACE_ENV_AUTH="true",
-            RCLONE_CONFIG_FACE_ENDPOINT=self.url)
+            RCLONE_CONFIG_GATEWAY_TYPE="s3",
+            RCLONE_CONFIG_GATEWAY_PROVIDER="Other",
+            RCLONE_CONFIG_GATEWAY_ENV_AUTH="true",
+            RCLONE_CONFIG_GATEWAY_ENDPOINT=self.url)
 
     def sign(self, method, target, headers=None, body=b"", user=None):
         """The header fields of a signed request."""
@@ -91,7 +92,7 @@ class Gateway:
         return dict(request.headers)
 
     def send(self, method, target, headers=None, body=b""):
-        """A request just as it is given; an Answer."""
+        """Sends a request exactly as given, and returns an Answer."""
         connection = http.client.HTTPConnection(self.address, timeout=60)
         try:
             connection.request(method, target, body or None, headers or {})
@@ -101,13 +102,13 @@ class Gateway:
             connection.close()
 
     def ask(self, method, target, headers=None, body=b"", user=None):
-        """The same, signed."""
+        """Like send(), but signs the request."""
         return self.send(method, target,
                          self.sign(method, target, headers, body, user), body)
 
 
 def refusal(call, **arguments):
-    """(status, code, message) of a call of boto3 that has to fail."""
+    """(status, code, message) of a boto3 call that must fail."""
     try:
         call(**arguments)
     except botocore.exceptions.ClientError as e:
@@ -117,7 +118,7 @@ def refusal(call, **arguments):
 
 
 def serve(program, *more):
-    """Yields a Face, and leaves nothing behind.  `more`: for acached."""
+    """Yields a Gateway and cleans up.  `more` are arguments for acached."""
     top = tempfile.mkdtemp(prefix="ac-")
     cluster = acached.Cluster(os.path.join(top, "c"), program)
     try:

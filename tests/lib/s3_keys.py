@@ -2,7 +2,7 @@
 
 
 class Key:
-    """A pair of keys of the owner of all buckets."""
+    """An additional key pair for the user that owns all buckets."""
 
     def __init__(self, server, name):
         self.server = server

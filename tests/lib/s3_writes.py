@@ -21,7 +21,7 @@ OTHER = FIVE[::-1]
 
 
 class Folder:
-    """The keys of one test, in a directory that everybody may write to."""
+    """A world-writable directory (key prefix) for the objects of one test."""
 
     def __init__(self, gateway, name):
         self.gateway, self.name, self.s3 = gateway, name, gateway.s3
@@ -55,7 +55,7 @@ class Folder:
         return s.st_mode & 0o7777, s.st_uid, s.st_gid
 
     def names(self):
-        """All that a mountpoint shows, the faces' own names too."""
+        """All paths that a mountpoint shows, including temporary names."""
         return sorted(os.path.relpath(os.path.join(top, n), self.path())
                       for top, dirs, files in os.walk(self.path())
                       for n in dirs + files)
@@ -107,7 +107,7 @@ def own_names(top):
 
 
 def audited(gateway, operation):
-    """The results that the audit log has of it, by their paths."""
+    """{path: result} of the audit log's entries for `operation`."""
     log = content(os.path.join(gateway.cluster.state, "audit", "api.jsonl"))
     events = map(json.loads, log.split(b"\n")[:-1])
     return {e.get("path"): e["result"] for e in events
@@ -121,7 +121,7 @@ def document(parts):
 
 
 def send_head(gateway, method, target, fields, body=b""):
-    """A socket on which a request was begun."""
+    """Sends the start of a request and returns the open socket."""
     host, port = gateway.address.rsplit(":", 1)
     s = socket.create_connection((host, int(port)), timeout=60)
     s.sendall(("%s %s HTTP/1.1\r\nHost: %s\r\n%s\r\n" % (
@@ -131,8 +131,8 @@ def send_head(gateway, method, target, fields, body=b""):
 
 
 def chunked(gateway, method, target, chunks, trailer=None):
-    """(fields, body) of a request in signed chunks, by the rules of the S3 API
-    reference and with no code of an SDK."""
+    """(headers, body) of a request in signed chunks.  It follows the S3 API
+    reference and uses no SDK code for the chunks."""
     def mac(key, text):
         return hmac.new(key, text.encode(), "sha256").digest()
 
@@ -173,7 +173,7 @@ def chunked(gateway, method, target, chunks, trailer=None):
 
 
 def presigned(gateway, target, fields):
-    """The target of a PUT whose URL has signed these fields."""
+    """The request target of a presigned PUT that signs these headers."""
     request = botocore.awsrequest.AWSRequest("PUT", gateway.url + target,
                                              fields)
     botocore.auth.S3SigV4QueryAuth(

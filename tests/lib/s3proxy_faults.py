@@ -24,7 +24,7 @@ def header(head, name):
 
 
 class Rule:
-    """One fault and how often it still comes."""
+    """One fault (see s3proxy.py), and how many more requests it affects."""
 
     def __init__(self, spec):
         self.fault = spec["fault"]
@@ -60,12 +60,12 @@ class Rule:
         return True
 
     def date(self):
-        """By the clock of the server, as a field."""
+        """A Date header according to the simulated server clock."""
         when = sigv4.now(self.seconds)
         return when.strftime("Date: %a, %d %b %Y %H:%M:%S GMT\r\n")
 
     def is_signed_for(self, head):
-        """Whether a request fits the clock or the region that it feigns."""
+        """Whether a request is signed for the simulated clock or region."""
         if self.fault == "region":
             parts = sigv4.parts_of(header(head, b"authorization").decode())
             return parts["Credential"].split("/")[2] == self.region
@@ -75,13 +75,13 @@ class Rule:
         return abs((told - wanted).total_seconds()) < MAX_SKEW_S
 
     def fields(self, ranged=False):
-        """Checksums come with whole objects only, as from any storage."""
+        """The extra headers.  As in real storages, a range has no checksum."""
         return "".join("%s: %s\r\n" % h for h in self.headers.items()
                        if not (ranged and h[0].startswith("x-amz-checksum")))
 
 
 class Body:
-    """What a fault does to the body of one response."""
+    """Applies a fault to the body of one response."""
 
     def __init__(self, client, rule, length):
         self.client = client
@@ -90,7 +90,7 @@ class Body:
         self.passed = 0
         self.kept = None
         self.over = False
-        self.tail = b""  # may be the beginning of what is replaced
+        self.tail = b""  # held back: may start the text to be replaced
 
     def replace(self, data):
         data = (self.tail + data).replace(self.rule.what, self.rule.other)
@@ -105,17 +105,17 @@ class Body:
         if self.kept is not None:
             self.kept.append(data)
             return
-        room = self.at - self.passed
+        intact = self.at - self.passed
         self.passed += len(data)
-        if len(data) <= room:
+        if len(data) <= intact:
             self.client.transport.write(data)
             return
         if self.rule.fault == "wrong-length":
             self.client.transport.write(data)
             return
-        first, rest = data[:max(room, 0)], data[max(room, 0):]
+        first, rest = data[:max(intact, 0)], data[max(intact, 0):]
         if self.rule.fault == "wrong-bytes":
-            if room >= 0:  # one byte, so that lengths and most bytes are right
+            if intact >= 0:  # Corrupt only one byte, and keep the length.
                 rest = bytes([rest[0] ^ 0x55]) + rest[1:]
             self.client.transport.write(first + rest)
             return

@@ -37,12 +37,12 @@ def kind_of(method, target):
 
 
 class State:
-    """What the connections share."""
+    """The fault rules and counters that all connections share."""
 
     def __init__(self, upstream, storage):
         self.upstream = upstream
         self.storage = storage
-        self.redirect = None  # (the server's b":PORT/" for data, ours)
+        self.redirect = None  # (the server's data b":PORT/", the proxy's)
         self.rules = []
         self.held = set()  # Client or Body, each with a release()
         self.reset()
@@ -53,7 +53,7 @@ class State:
         self.status = collections.Counter()
         self.injected = collections.Counter()
         self.log = collections.deque(maxlen=LOG_LENGTH)
-        self.keys = set()  # of objects that a GET asked for
+        self.keys = set()  # the objects that GETs have requested
         self.copies = 0  # puts that are server-side copies
 
     def kind_of(self, method, target, head):
@@ -203,11 +203,11 @@ class Chunks:
 
 
 class Client(asyncio.Protocol):
-    """A client's connection: one request after the other."""
+    """A client's connection, which handles one request at a time."""
 
     def __init__(self, state, upstream=None):
         self.state = state
-        self.upstream = upstream  # if it is not the state's
+        self.upstream = upstream  # overrides state.upstream
         self.method = None
         self.transport = None
         self.server = None
@@ -216,10 +216,10 @@ class Client(asyncio.Protocol):
         self.body_left = 0  # of the request
         self.busy = False
         self.kind = "other"
-        self.entry = None  # of the log
+        self.entry = None  # the current request's entry in state.log
         self.rule = None
         self.body = None
-        self.kept = None  # the head of a request that waits
+        self.kept = None  # the headers of a delayed or stalled request
         self.to_send = []
 
     def connection_made(self, transport):
@@ -277,7 +277,8 @@ class Client(asyncio.Protocol):
         self.start(head)
 
     def act(self, rule, head):
-        """Injects what comes before the response; False: go on."""
+        """Injects a fault that precedes the response.  Returns False if the
+        request should be forwarded now."""
         if rule.fault == "reset":
             self.cut(hard=True)
         elif rule.fault == "status":
@@ -302,7 +303,7 @@ class Client(asyncio.Protocol):
             self.start(head)
 
     def pretend(self, rule, head):
-        """To be in another region, or to have another clock."""
+        """Simulates a server in another region or with a skewed clock."""
         if rule.is_signed_for(head):
             self.start(sigv4.sign_again(head, *rule.keys))
             return True
@@ -378,7 +379,7 @@ class Client(asyncio.Protocol):
             self.rule = None
 
     def changed(self, head):
-        """The head of an answer that passes."""
+        """The headers of a forwarded response, after faults and redirects."""
         if self.state.redirect:
             head = head.replace(*self.state.redirect)
         if not self.rule:
@@ -411,7 +412,7 @@ class Client(asyncio.Protocol):
         self.next_request()
 
     def server_lost(self):
-        """The server hung up: so do we, when the client has what it sent."""
+        """The server closed: close too, once the client has the whole body."""
         self.server = None
         if self.body and self.body.kept is not None:
             return

@@ -30,7 +30,7 @@ class Shared:
         return self.cluster.at("m", *parts)
 
     def expect(self, files):
-        """The storage and the mountpoint both have exactly these."""
+        """Asserts that the storage and the mountpoint hold exactly `files`."""
         self.cluster.fs("persist", "/m")
         assert self.stored() == files
         wait_for("the mountpoint shows %s" % files,
@@ -66,8 +66,8 @@ class SharedBucket(Shared):
             for o in s3.list_objects_v2(Bucket=name).get("Contents", [])})
 
     def race(self, name, call, *args):
-        """The other writer makes `name`, which still counts as free by our
-        last listing.  Returns the errno of the call, or None."""
+        """Creates `name` externally just after acached listed it as absent,
+        then makes the call.  Returns the call's errno name, or None."""
         os.listdir(self.at())
         self.bucket.put(name, b"theirs")
         try:

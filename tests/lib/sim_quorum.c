@@ -1,3 +1,5 @@
+/* Starts, elects and reconfigures simulated masters; see sim_quorum.h. */
+
 #include "lib/sim_quorum.h"
 
 #include <assert.h>

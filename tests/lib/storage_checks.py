@@ -11,14 +11,14 @@ def mounted(cluster, name, mount):
 
 
 def refusal(storage, status, code):
-    """The fault by which the proxy says that in the storage's words."""
+    """A proxy fault that returns this storage's equivalent of an S3 error."""
     status, headers, text = storage.refusal(status, code)
     return {"fault": "status", "status": status, "headers": headers,
             "body": text}
 
 
 def outcome(action):
-    """What it returns, or its errno."""
+    """The result of `action()`, or the errno with which it fails."""
     try:
         return action()
     except OSError as e:

@@ -9,7 +9,7 @@ numbers = itertools.count()
 
 
 class Two:
-    """A directory of its own as two mountpoints show it."""
+    """A new directory; a() and b() are paths in it on the two mountpoints."""
 
     def __init__(self, cluster, nodes):
         self.cluster = cluster
@@ -38,4 +38,4 @@ class Two:
 
 
 def child_of(node):
-    return wait_for("a fuse child", lambda: node.child("fuse"))
+    return wait_for("a fuse process", lambda: node.child("fuse"))

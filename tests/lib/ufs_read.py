@@ -37,11 +37,11 @@ class Entry:
 
 
 class Answers:
-    """What the tool printed: results by number, entries of listings."""
+    """The parsed output of ufs_tool, keyed by the number of the command."""
 
     def __init__(self, text):
         self.results, self.entries, self.rest = {}, {}, {}
-        self.refused = None  # why it could not be opened
+        self.refused = None  # the error if the storage could not be opened
         for line in text.splitlines():
             f = line.split("\t")
             if f[0] == "entry":
@@ -72,7 +72,7 @@ class S3Driver:
                             (endpoint or bucket.proxy.endpoint))
         self.env = {**ceph.clean_env(), "HOME": top, "ACACHED_PARALLEL": "200",
                     **(env or {})}
-        self.command_line = []  # what runs it
+        self.command_line = []  # an optional wrapper command
 
     def run(self, *commands, timeout=60):
         p = subprocess.run(

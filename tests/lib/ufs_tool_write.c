@@ -1,15 +1,17 @@
 /*
- * Keys, whose values are percent-encoded:
+ * The write commands of ufs_tool, the program that tests use to call a storage
+ * driver directly.  A command has an operation, a path and KEY=VALUE fields.
+ * The values are percent-encoded, and the keys are:
  *
  *	to, version, size, mode (octal), uid, gid, mtime_ns, target, tag
  *			as in struct ufs_write
  *	if		the version that the target must have, or "absent"
- *	and		one more path to remove
- *	file		has the bytes of a put, and gives its size
+ *	and		an additional path to remove
+ *	file		the local file with the bytes of a put
  *	fail_at, cancel_at, die_at
- *			the pull of this offset fails, cancels the put, or
- *			ends the process
- *	forbidden	may_publish() says no
+ *			when the driver pulls this offset: fail the pull,
+ *			cancel the put, or exit the process
+ *	forbidden	makes may_publish() return false
  */
 
 #include "lib/ufs_tool_write.h"

@@ -1,4 +1,5 @@
-/* The commands of ufs_tool that write. */
+/* The write commands of ufs_tool, the program that tests use to call a storage
+ * driver directly.  ufs_tool_write.c describes their syntax. */
 
 #pragma once
 
@@ -7,14 +8,14 @@
 struct tool_write {
 	struct ufs_write w;
 	struct ufs *ufs;
-	char **fields; /* decoded, and what `w` points into */
+	char **fields; /* the decoded fields; `w` points into them */
 	const char **paths;
 	int fd;
 	uint64_t fail_at, cancel_at, die_at;
 	bool forbidden;
 };
 
-/* `field` is the command's line.  It aborts if that makes no sense. */
+/* Starts the command in field[0..n).  Aborts if the command is invalid. */
 void tool_write_start(struct tool_write *t, struct ufs *u, char *field[], int n,
 		      ufs_written_fn done);
-void tool_write_close(struct tool_write *t); /* It may be zeroed. */
+void tool_write_close(struct tool_write *t); /* accepts a zeroed struct */

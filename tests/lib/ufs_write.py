@@ -82,7 +82,7 @@ class WriteDriver:
                 for row in rows[:-1]}
 
     def assert_is(self, path, body, version):
-        """Stat, list and read agree with what a write has said."""
+        """Asserts that stat, list and read return this body and version."""
         directory, _, name = path.rpartition("/")
         for seen in self.stat(path), self.list(directory)[name]:
             assert (seen.version, seen.size) == (version, len(body))

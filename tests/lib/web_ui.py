@@ -16,7 +16,7 @@ import acached
 import data
 from acached import wait_for
 
-# Names, and how a page shows them.
+# Hostile file names, and how a page must show them (None: unchanged).
 HOSTILE = {
     b"<img src=x onerror=\"document.title='ran'\">": None,
     b"\"'><script>document.title='ran'<": None,
@@ -32,7 +32,7 @@ PAGE = b"<!DOCTYPE html><script>document.title='ran'</script>"
 
 
 class Web:
-    """A client of the face; `c` is the cluster."""
+    """A client of the web UI; `c` is the cluster."""
 
     def __init__(self, c, address, authorization=None):
         self.c = c
@@ -45,7 +45,7 @@ class Web:
                    "Basic " + base64.b64encode(pair.encode()).decode())
 
     def send(self, *request, **query):
-        """On a loaded machine a process may miss its 2 s: then once more."""
+        """Retries on 503: under load, a process may miss its 2 s deadline."""
         def answered():
             answer = self.send_once(*request, **query)
             return answer if answer.status != 503 else None
@@ -72,7 +72,7 @@ class Web:
         return answer.body.decode()
 
     def checked(self, section, answer, status):
-        """Every answer of every test is held against the manual."""
+        """Returns the reply's JSON; all its fields must be documented."""
         assert answer.status == status, answer.body
         assert answer.headers["Content-Type"] == "application/json"
         doc = json.loads(answer.body)
@@ -92,10 +92,10 @@ class Web:
         return self.get("files", path=path)["entry"]
 
     def when(self, name, what, condition, **query):
-        def look():
+        def check():
             doc = self.get(name, **query)
             return doc if condition(doc) else None
-        return wait_for(what, look, 40, every=0.1)
+        return wait_for(what, check, 40, every=0.1)
 
     def cluster_when(self, what, condition):
         return self.when("cluster", what, condition)
@@ -123,7 +123,7 @@ def documented(section):
 
 
 def fields(value, at=""):
-    """The names of all that has no members."""
+    """The dotted names of all leaves of a JSON value."""
     if isinstance(value, dict) and value:
         return {f for k, v in value.items()
                 for f in fields(v, at + "." + k if at else k)}
@@ -155,8 +155,8 @@ def fill_storage(top):
 
 
 def serve(program):
-    """By the cluster's key: a master, a worker and a mountpoint in one command,
-    a second worker, and a directory at /s."""
+    """Yields a Web that authenticates with the cluster key.  The cluster has a
+    master, two workers, a mountpoint, and a directory mounted at /s."""
     top = tempfile.mkdtemp(prefix="ac-")
     c = acached.Cluster(os.path.join(top, "c"), program)
     try:

@@ -1,4 +1,5 @@
-"""A client of WebHDFS that hides nothing, and a cluster with that face."""
+"""A low-level WebHDFS client that exposes every reply, and a helper that starts
+a cluster with the WebHDFS gateway."""
 
 import collections
 import http.client
@@ -43,7 +44,8 @@ def request(method, url, body=None, fields=None):
 
 
 class WebHdfs:
-    """The server at HOST:PORT as one user sees it; None: no name is given."""
+    """A client for the server at HOST:PORT.  With `user` None, it sends no user
+    name."""
 
     def __init__(self, address, user="hdfs"):
         self.address, self.user = address, user
@@ -53,15 +55,15 @@ class WebHdfs:
         return WebHdfs(self.address, user)
 
     def url(self, op, path, **more):
-        """A list gives a parameter several times."""
+        """The URL of an operation.  A list value repeats its parameter."""
         name = {"user.name": self.user} if self.user else {}
         return "http://%s/webhdfs/v1%s?%s" % (
             self.address, urllib.parse.quote(path),
             urllib.parse.urlencode({"op": op, **name, **more}, doseq=True))
 
     def ask(self, op, path, body=None, follow=True, **more):
-        """The Answer, whatever it is: that of the second step if there is
-        one, which gets the body."""
+        """Returns the Answer, even for an error.  Follows a redirect if
+        `follow`, and sends the body only with that second request."""
         method = METHODS.get(op.upper(), "GET")
         answer = request(method, self.url(op, path, **more))
         if follow and answer.status == 307:
@@ -69,7 +71,7 @@ class WebHdfs:
         return answer
 
     def call(self, op, path, body=None, **more):
-        """The JSON of a success, or None if it has no body."""
+        """Asserts success; returns the JSON, or None if there is no body."""
         answer = self.ask(op, path, body, **more)
         assert answer.status < 300, answer
         return answer.json if answer.body else None
@@ -91,8 +93,8 @@ class WebHdfs:
 
 
 def start(cluster, *more, **kw):
-    """Starts a writable cluster over `cluster.storage` with the face; returns
-    that as the user hdfs, who may do everything."""
+    """Starts a writable cluster over `cluster.storage` with the gateway.
+    Returns a client for the user hdfs, which has all rights."""
     cluster.start_writable("--set", "api.webhdfs=0", *more, **kw)
     cluster.add_user("hdfs", "--uid", "0", "--rights", "read,write,admin")
     return WebHdfs(cluster.ready["api.webhdfs"])

@@ -17,7 +17,7 @@ def ask(address, op, fields=None, path="/", **more):
 
 
 def user_of(address, fields=None, **more):
-    """The name that the face takes the request for, or (status, exception)."""
+    """The user that the gateway authenticates, or (status, exception)."""
     answer = ask(address, "GETHOMEDIRECTORY", fields, **more)
     if answer.status != 200:
         return answer.status, answer.exception

@@ -1,9 +1,11 @@
-"""Writes through a mountpoint, notes what is acknowledged, and tells afterwards
-whether a tree is one that may have come of it.
+"""Checks that no acknowledged write is lost.
 
-Each name has the contents that it may have: one after an operation that was
-acknowledged, and after one that failed also what it had before.  None stands
-for a name that is not there.
+A Checker makes random changes through a mountpoint and records which ones were
+acknowledged.  Afterwards it compares a directory tree with that record.
+
+Each name has a list of allowed contents.  After an acknowledged operation it
+has one entry; after a failed one, the previous content stays allowed too.  None
+means that the name does not exist, and `...` a partly applied write.
 """
 
 import os
@@ -27,8 +29,8 @@ def write_all(fd, data, at=None):
 
 
 class Checker:
-    """One thread, in a directory of its own below `top`.  A name whose content
-    is in doubt is left as it is from then on."""
+    """A writer thread with its own directory below `top`.  Once the content of
+    a name is uncertain, the thread no longer changes it."""
 
     def __init__(self, top, name, seed):
         self.name = name
@@ -37,7 +39,7 @@ class Checker:
         self.may_be = {}  # name: [content]
         self.acknowledged = 0
         self.errors = []
-        self.wrong = []  # what was read meanwhile
+        self.wrong = []  # reads that returned wrong content during the run
         self.names = 0
         self.over = threading.Event()
         self.thread = threading.Thread(target=self.run, daemon=True)
@@ -60,7 +62,7 @@ class Checker:
         return self.random.randbytes(self.random.randint(1, most))
 
     def step(self, action, **contents):
-        """`action` gives these names these contents."""
+        """Runs `action`, which changes the given names to these contents."""
         for name, content in contents.items():
             self.may_be[name].append(content)
         action()
@@ -69,14 +71,14 @@ class Checker:
         self.acknowledged += 1
 
     def edit(self, name, flags, changes):
-        """Each of `changes` is a function of descriptor and content that gives
-        the next content; all but the last are followed by fsync."""
+        """Applies `changes`, each a function (fd, content) that returns the new
+        content.  All but the last are followed by fsync."""
         content = b"" if flags & os.O_TRUNC else self.may_be[name][0] or b""
         self.may_be[name].append(content)
         fd = os.open(self.at(name), os.O_WRONLY | os.O_CREAT | flags, 0o644)
         try:
             for change in changes:
-                # A write that fails may have left any part of itself.
+                # A failed write may have been applied in part.
                 self.may_be[name].append(...)
                 content = change(fd, content)
                 self.may_be[name][-1] = content
@@ -146,7 +148,8 @@ class Checker:
                 self.errors.append(e)
 
     def faults(self, get, names):
-        """get(name) gives a content or None; `names` are all that there are."""
+        """Returns the violations in a directory that contains `names`.
+        get(name) returns the content of a file, or None."""
         found = ["%s/%s was never made" % (self.name, n)
                  for n in names if n not in self.may_be]
         for name, contents in self.may_be.items():

@@ -10,7 +10,7 @@ import urllib.request
 
 import acached
 
-FACES = ("--set", "api.s3=0", "--set", "api.http=0")
+PORTS = ("--set", "api.s3=0", "--set", "api.http=0")
 
 
 def status(cluster):
@@ -32,7 +32,7 @@ def health(address):
 
 
 def test_commands_know_it_while_it_runs_and_only_then(cluster):
-    cluster.start(*FACES, mountpoint=False)
+    cluster.start(*PORTS, mountpoint=False)
     code, roles = status(cluster)
     assert (code, list(roles)) == (0, ["master", "worker", "api"])
     assert roles["api"]["addresses"] == {
@@ -55,7 +55,7 @@ def test_commands_know_it_while_it_runs_and_only_then(cluster):
 
 
 def test_logs_and_configuration_are_those_of_each_process(cluster):
-    cluster.start(*FACES, mountpoint=False)
+    cluster.start(*PORTS, mountpoint=False)
     cluster.admin("logLevel", "-t", "worker", "-n", "store", "-l", "info")
     logs = cluster.admin_json("logs", "-n", "1000")
     for name, lines in logs.items():
@@ -74,7 +74,7 @@ def test_logs_and_configuration_are_those_of_each_process(cluster):
 
 
 def test_it_is_not_healthy_while_no_master_answers(cluster):
-    cluster.start(*FACES, mountpoint=False)
+    cluster.start(*PORTS, mountpoint=False)
     address = cluster.ready["api.http"]
     acached.wait_for("it is well", lambda: health(address) == (200, "ok\n"), 30)
     master = cluster.child("master")

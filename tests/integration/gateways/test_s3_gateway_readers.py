@@ -67,10 +67,10 @@ def test_aws_lists_copies_and_presigns(gateway, tmp_path):
 @pytest.mark.parametrize("how", [[], ["--fast-list", "--s3-list-version=2"]])
 def test_rclone_copies_and_finds_nothing_changed(gateway, tmp_path, how):
     how = how + ["--s3-list-chunk=2", "--retries=1"]
-    run(gateway, "rclone", "copy", "face:data/set", str(tmp_path), *how)
+    run(gateway, "rclone", "copy", "gateway:data/set", str(tmp_path), *how)
     assert files_below(tmp_path) == FILES
-    run(gateway, "rclone", "check", "face:data/set", str(tmp_path), *how)
-    listed = json.loads(run(gateway, "rclone", "lsjson", "face:data", *how))
+    run(gateway, "rclone", "check", "gateway:data/set", str(tmp_path), *how)
+    listed = json.loads(run(gateway, "rclone", "lsjson", "gateway:data", *how))
     assert sorted((e["Path"], e["IsDir"]) for e in listed) == [
         ("hollow", True), ("set", True)]
 

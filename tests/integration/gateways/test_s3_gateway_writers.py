@@ -74,18 +74,18 @@ def test_aws_copies_syncs_moves_and_removes(gateway, source):
 def test_rclone_copies_checks_syncs_and_purges(gateway, source):
     rclone = runner(gateway, "rclone", "--retries=1", "--low-level-retries=1",
                     "--s3-upload-cutoff=6M")
-    rclone("copy", source, "face:data/rclone")
+    rclone("copy", source, "gateway:data/rclone")
     assert_copied(source, gateway.at(BUCKET, "rclone"))
-    checked = rclone("check", source, "face:data/rclone")
+    checked = rclone("check", source, "gateway:data/rclone")
     assert "4 matching files" in checked and "could not be" not in checked
     os.utime(os.path.join(source, "large"), (1e9, 1e9))
     shutil.rmtree(os.path.join(source, "a"))
     assert "Updated modification time" in rclone("sync", "-v", source,
-                                                 "face:data/rclone")
+                                                 "gateway:data/rclone")
     assert sorted(os.listdir(gateway.at(BUCKET,
                                         "rclone"))) == ["empty", "large"]
-    assert "2001-09-" in rclone("lsl", "face:data/rclone/large")
-    rclone("purge", "face:data/rclone")
+    assert "2001-09-" in rclone("lsl", "gateway:data/rclone/large")
+    rclone("purge", "gateway:data/rclone")
     assert_nothing_left(gateway, "rclone")
 
 

@@ -43,7 +43,7 @@ def test_blocks_are_cached_where_they_were_said_to_be(three):
         home = home_of(three, b)
         assert b["hosts"] == [home.host.name, home.host.address]
         assert sent_to(three.fs.ask("OPEN", "/big", offset=b["offset"] + 7,
-                                    follow=False)) == three.face_of(home)
+                                    follow=False)) == three.gateway_of(home)
 
     def cached():
         """A file that is younger than 2 s is not cached."""
@@ -106,19 +106,19 @@ def test_writers_are_sent_to_their_own_host(three):
     three.fs.call("APPEND", "/log", b"two")
     assert three.fs.get("/log") == b"one two"
     for w in three.workers:
-        for asked in (three.fs, WebHdfs(three.face_of(three.workers[0]))):
+        for asked in (three.fs, WebHdfs(three.gateway_of(three.workers[0]))):
             assert {sent_from(w.host, "PUT", asked.url("CREATE", "/new")),
                     sent_from(w.host, "POST", asked.url("APPEND", "/log"))
-                    } == {three.face_of(w)}
+                    } == {three.gateway_of(w)}
 
 
 def test_a_file_of_several_blocks_is_opened_on_the_readers_host(three):
     last = three.blocks("/big")[-1]
     for w in three.workers:
         assert sent_from(w.host, "GET", three.fs.url(
-            "OPEN", "/big")) == three.face_of(w)
+            "OPEN", "/big")) == three.gateway_of(w)
         assert sent_from(w.host, "GET", three.fs.url(
-            "OPEN", "/big", offset=last["offset"])) == three.face_of(
+            "OPEN", "/big", offset=last["offset"])) == three.gateway_of(
                 home_of(three, last))
 
 
@@ -130,13 +130,14 @@ def test_a_reader_takes_the_copy_on_its_own_host(three):
         three.blocks("/copied")[0]["hosts"]) == 6, 60, 0.1)
     for w in three.workers:
         assert sent_from(w.host, "GET", three.fs.url(
-            "OPEN", "/copied")) == three.face_of(w)
+            "OPEN", "/copied")) == three.gateway_of(w)
 
 
 def test_a_client_that_has_failed_elsewhere_stays(three):
-    assert sent_to(three.fs.ask(
-        "OPEN", "/big", follow=False,
-        excludedatanodes=three.face_of(three.workers[0]))) == three.fs.address
+    assert sent_to(
+        three.fs.ask("OPEN", "/big", follow=False,
+                     excludedatanodes=three.gateway_of(
+                         three.workers[0]))) == three.fs.address
 
 
 @pytest.mark.slow
@@ -146,15 +147,15 @@ def test_nobody_is_sent_to_a_face_that_is_gone(three):
     api = gone.child("api")
     os.kill(api, signal.SIGSTOP)
     try:
-        three.wait_faces(others)
+        three.wait_gateways(others)
         assert three.fs.get("/big", length=9) == BIG[:9]
     finally:
         os.kill(api, signal.SIGCONT)
-    three.wait_faces(three.workers)
+    three.wait_gateways(three.workers)
     gone.kill()
-    three.wait_faces(others)
+    three.wait_gateways(others)
     gone.restart()
-    three.wait_faces(three.workers)
+    three.wait_gateways(three.workers)
 
 
 @pytest.mark.slow
@@ -168,10 +169,10 @@ def test_loopback_addresses_and_the_key_keep_clients_where_they_are(three):
         w.restart()
     first.argv += ["--set", "api.webhdfs-redirect=off"]
     first.restart()
-    three.wait_faces([first])
+    three.wait_gateways([first])
     for w in rest:
         assert sent_from(w.host, "PUT", three.fs.url(
-            "CREATE", "/new")) == three.face_of(first)
+            "CREATE", "/new")) == three.gateway_of(first)
     first.kill()
     wait_for("the asked one is left", lambda: three.writers_go_to() == {
         three.fs.address})
@@ -180,7 +181,7 @@ def test_loopback_addresses_and_the_key_keep_clients_where_they_are(three):
     rest[0].argv += ["--set", "api.webhdfs=0.0.0.0:0"]
     rest[0].restart()
     first.restart()
-    three.wait_faces([first, rest[0]])
-    behind_proxy = WebHdfs(three.face_of(first))
+    three.wait_gateways([first, rest[0]])
+    behind_proxy = WebHdfs(three.gateway_of(first))
     assert sent_from(rest[0].host, "PUT", behind_proxy.url(
         "CREATE", "/new")) == behind_proxy.address

@@ -1,8 +1,9 @@
-"""Real servers of the storages, behind one interface.
+"""A common interface to real test servers for each kind of storage.
 
-Each module here that has a list STORAGES of subclasses of `Storage` is run by
-test_storages.py and by the bench `storages`; s3.py is the example.  A server
-has one bucket, container or root, in which each test takes a directory.
+Each module in this package lists its subclasses of `Storage` in STORAGES.
+test_storages.py and the benchmark `storages` run against all of them; s3.py is
+the simplest example.  A server has one bucket, container or root, in which each
+test uses its own directory.
 """
 
 import collections
@@ -21,7 +22,7 @@ from rgw import clean_env
 from process import die_with_parent
 from s3proxy import S3Proxy
 
-# This is where contrib/install-deps puts what Debian does not have.
+# contrib/install-deps puts the servers that Debian does not package here.
 SERVERS = "/opt/acached-servers"
 HADOOP_JARS = SERVERS + "/hadoop"
 NODE = SERVERS + "/emulators/node"
@@ -31,14 +32,14 @@ START_S = 180
 
 
 class Mount(collections.namedtuple("Mount", "uri options")):
-    """What `fs mount` is given: a URI and a dict of options."""
+    """The arguments of `fs mount`: a URI and a dict of options."""
 
     def words(self):
         return [self.uri] + [word for option in self.options.items()
                              for word in ("--option", "%s=%s" % option)]
 
     def but(self, options):
-        """The same with these options; one that is None is taken away."""
+        """A copy with these options changed; None removes an option."""
         return Mount(self.uri, {name: value for name, value in {
             **self.options, **options}.items() if value is not None})
 
@@ -46,33 +47,32 @@ class Mount(collections.namedtuple("Mount", "uri options")):
 class Storage:
     """A server on 127.0.0.1, with all its files below `self.dir`."""
 
-    name = None  # Tests and benches call it so.
-    prefix = None  # Its options begin so, as "s3" in s3.attempts.
-    needs = ()  # These programs or absolute paths must be installed.
+    name = None  # its name in tests and benchmarks
+    prefix = None  # the prefix of its options, like "s3" in s3.attempts
+    needs = ()  # programs or absolute paths that must be installed
 
-    # The rows of the fault table that do not apply: {first cell: the reason}.
-    # Those that only S3 can have are named in test_storages.py.
+    # Rows of the manual's fault table that do not apply: {first cell: reason}.
+    # test_storages.py lists the rows that apply to S3 only.
     faults_left_out = {}
-    # The rows that end otherwise: {first cell: (what is seen, the reason)}.
+    # Rows with a different outcome: {first cell: (outcome, reason)}.
     faults_otherwise = {}
-    # The odd names that the server cannot hold: {key: the reason}.
+    # Unusual keys that the server cannot store: {key: reason}.
     names_left_out = {}
-    # What `admin doctor` says after a refusal: {S3's code: words}.  The codes
-    # are ExpiredToken, AccessDenied and NoSuchBucket.
+    # Text that `admin doctor` must print after an error: {S3 code: text}.  The
+    # codes are ExpiredToken, AccessDenied and NoSuchBucket.
     diagnoses = {}
-    # A page of a listing has at most so many entries; None: there are no pages.
+    # The most entries in one page of a listing; None if it is not paginated.
     page = 1000
-    # The first block of code below this line of doc/under-storage.md is the
-    # quick start.
+    # The heading in the manual whose first code block is the quick start.
     heading = None
-    # The bench takes so many files at most, to be over within a minute.
+    # The most files that the benchmark uses, so that it ends within a minute.
     bench_files = 3000
 
     def __init__(self, path):
         self.dir = path
         self.port = None
-        # Reads are redirected to this port, if any.  Proxies stand before it
-        # too, and rewrite the redirects.
+        # The port to which reads are redirected, if any.  Proxies cover this
+        # port too, and rewrite the redirects.
         self.data_port = None
         self.processes = []
         os.makedirs(path, exist_ok=True)
@@ -82,10 +82,10 @@ class Storage:
         return [n for n in cls.needs if not (
             os.path.exists(n) if os.path.isabs(n) else shutil.which(n))]
 
-    # The server and what it holds
+    # The server and its files
 
     def start(self):
-        """Sets `port`, and returns when the server takes files."""
+        """Sets `port`, and returns when the server accepts files."""
         raise NotImplementedError
 
     def spawn(self, argv, port=None, env=None):
@@ -107,10 +107,10 @@ class Storage:
         return process
 
     def stop(self):
-        """Is called after a start that failed, too."""
+        """Stops the server.  Also called after a failed start()."""
         while self.processes:
             process = self.processes.pop()
-            process.terminate()  # A web server ends its children then.
+            process.terminate()  # This lets a web server stop its children.
             try:
                 process.wait(3)
             except subprocess.TimeoutExpired:
@@ -118,13 +118,14 @@ class Storage:
                 process.wait()
 
     def proxy(self):
-        """A new proxy before the server, which the caller closes."""
+        """A new proxy in front of the server.  The caller closes it."""
         return S3Proxy("127.0.0.1:%d" % self.port, more=(
             "--storage", self.name, "--data-port", str(self.data_port or 0)))
 
     def put(self, key, body):
-        """Makes or replaces a file, and its directories.  Several threads call
-        this at once.  Each call makes a new version, fit to be cached."""
+        """Creates or replaces a file, creating its directories.  Must be
+        thread-safe.  Each call makes a new version that is cacheable at
+        once."""
         raise NotImplementedError
 
     def remove(self, key):
@@ -136,12 +137,12 @@ class Storage:
             list(pool.map(self.put, files, files.values()))
 
     def put_entries(self, directory, names):
-        """Makes very many files or directories, in the quickest way."""
+        """Creates very many files or directories as quickly as possible."""
         self.put_all({directory + "/" + name: b"" for name in names})
 
-    # Where put_entries() and a listing of 100,000 take over 30 s, this is a
-    # method (directory, names, method, target) that gives (status, headers,
-    # body), as a server would that has only those sorted names.
+    # If creating and listing 100,000 entries takes over 30 s, set this to a
+    # method (directory, names, method, target).  It returns (status, headers,
+    # body) like a server that holds only the sorted `names`.
     fake_listing = None
 
     # How it is mounted
@@ -150,57 +151,58 @@ class Storage:
         """The Mount of `directory`, with the server reached at `port`."""
         raise NotImplementedError
 
-    # Where the storage takes writes, this is a method as mount() is, whose
-    # Mount may write.
+    # If the storage supports writes, a method like mount() whose Mount has
+    # write permission.
     writable = None
 
     def aliases(self, directory):
-        """Mounts that work, in the words of Hadoop and of Alluxio."""
+        """Working Mounts that use Hadoop's and Alluxio's option names."""
         return []
 
     def secrets(self, directory, port):
-        """[(a Mount that works, [the texts in it that nobody may see])]"""
+        """[(a working Mount, [its secrets, which must never be shown])]"""
         return []
 
     def mistakes(self, directory):
-        """[(a Mount with a usual mistake, words of the refusal)]"""
+        """[(a Mount with a common mistake, text of the expected error)]"""
         return []
 
     def quick_start(self, directory):
-        """{text of the quick start: what stands for it here}, so that it mounts
-        `directory` of this server, which holds train/0001.jpg.  Its lines, five
-        at most, run in bash beside a cluster mounted at /mnt/acached."""
+        """{text in the quick start: replacement}, so that the quick start
+        mounts `directory` of this server, which holds train/0001.jpg.  Its
+        lines, five at most, run in bash with a mountpoint at /mnt/acached."""
         raise NotImplementedError
 
     # Its protocol
 
     @staticmethod
     def kind_of(method, target, head):
-        """Whether a request is the "get" of a file's bytes, the "head" of its
-        attributes, a "list" or "other", as one that is only redirected is.  The
-        arguments are str, and `head` is the whole of it."""
+        """Classifies a request as "get" (file content), "head" (attributes),
+        "list" or "other"; a request that is only redirected is "other".  All
+        arguments are str, and `head` is the complete request head."""
         raise NotImplementedError
 
     def mark_of(self, key):
-        """What stands for the file in a "get" that does not name it."""
+        """The text that identifies the file in a "get" that lacks its name."""
         return None
 
     def refusal(self, status, code):
-        """(status, headers, body as str) with which this storage says what S3
-        says by `status` and `code`: InternalError, SlowDown, TooManyRequests,
+        """(status, headers, body as str) of this storage's equivalent of an S3
+        error.  `code` is InternalError, SlowDown, TooManyRequests,
         AccessDenied, ExpiredToken, InvalidObjectState, NoSuchKey, NoSuchBucket,
         PreconditionFailed or TemporaryRedirect."""
         raise NotImplementedError
 
     def raw_target(self, key):
-        """What a GET with no field but `Host: 127.0.0.1` gets the file by."""
+        """The target of a GET for the file that needs no header other than
+        `Host: 127.0.0.1`."""
         raise NotImplementedError
 
 
 @contextlib.contextmanager
 def running(cls):
-    """A started server in a temporary directory.  Anybody can enter that, since
-    some servers give up being root."""
+    """Yields a started server in a temporary directory.  The directory is
+    world-readable, because some servers drop root privileges."""
     with tempfile.TemporaryDirectory(prefix="ac-") as top:
         os.chmod(top, 0o755)
         server = cls(top)

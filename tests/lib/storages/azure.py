@@ -1,4 +1,4 @@
-"""Azure's Blob service, by Microsoft's emulator Azurite."""
+"""A test server for Azure Blob Storage: Microsoft's emulator Azurite."""
 
 import base64
 import email.utils
@@ -54,7 +54,7 @@ class Azure(Storage):
                         "Azurite fails to list what XML cannot hold")}
 
     def __init__(self, path, tls=None):
-        """With `tls`, a certificate and its key, it takes tokens too."""
+        """With `tls`, a certificate and its key, it also accepts OAuth."""
         super().__init__(path)
         self.tls = tls
 
@@ -109,7 +109,7 @@ class Azure(Storage):
                        lambda name: blob_row(directory + "/" + name, b""))
 
     def mount(self, directory, port):
-        """The account is in the path, as only emulators have it."""
+        """Puts the account in the URL's path, as only emulators do."""
         return Mount("abfs://%s@%s.dfs.localhost/%s" % (
             CONTAINER, ACCOUNT, directory), {
                 "azure.endpoint": "%s://127.0.0.1:%d/%s" % (
@@ -119,8 +119,8 @@ class Azure(Storage):
     writable = mount
 
     def uri(self, scheme, directory, container=CONTAINER):
-        """The account is in the host's name, as at Azure.  All names below
-        localhost are this machine to curl."""
+        """Puts the account in the host name, as Azure does.  curl resolves all
+        names below localhost to loopback."""
         return "%s://%s@%s.%s.localhost:%d/%s" % (
             scheme, container, ACCOUNT, "dfs" if "abfs" in scheme else "blob",
             self.port, directory)

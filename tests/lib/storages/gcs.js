@@ -1,13 +1,14 @@
-// Serves the JSON API of Cloud Storage by Firebase's emulator: node gcs.js PORT
+// Serves the Cloud Storage JSON API with Firebase's emulator: node gcs.js PORT
 //
-// Its security rules would want a download and Java.  The JSON API does not look
-// at them, so the two parts that run them are never started.
+// The emulator's security rules would need a download and Java.  The JSON API
+// does not use them, so the two components that run them are never started.
 
 const { EmulatorRegistry } = require("firebase-tools/lib/emulator/registry");
 const { StorageEmulator } = require("firebase-tools/lib/emulator/storage");
 
-// It takes the first chunk of a resumable upload for the last, and has the
-// rewrite of objects only without the prefix of the API.  Both are mended here.
+// Works around two defects of the emulator.  It treats the first chunk of a
+// resumable upload as the last, and it serves object rewrites only at a path
+// without the API prefix.
 const { Server } = require("http");
 const emit = Server.prototype.emit;
 const taken = new Map();

@@ -1,4 +1,5 @@
-"""Google Cloud Storage, by Firebase's emulator and our fake of the tokens."""
+"""A test server for Google Cloud Storage: Firebase's emulator, with the token
+services faked by google_auth.py."""
 
 import contextlib
 import http.client
@@ -13,13 +14,13 @@ from storages import NODE, NODE_MODULES, Mount, Storage
 
 BUCKET = "storage"
 OBJECTS = "/storage/v1/b/%s/o" % BUCKET
-# What S3 says by a code, Google says by this status and message.
+# Google's status and message for each S3 error code.
 REFUSALS = {
     "ExpiredToken": (401, "Invalid Credentials"),
     "AccessDenied": (403, "It does not have storage.objects.get access."),
     "NoSuchKey": (404, "No such object: storage/it"),
     "NoSuchBucket": (404, "The specified bucket does not exist.")}
-DOCUMENT = "attributes come as a document, which is asked for again if cut"
+DOCUMENT = "attributes arrive as JSON, which is requested again if truncated"
 
 
 def target_of(key):
@@ -58,7 +59,7 @@ class Gcs(Storage):
             self.auth.close()
 
     def save(self, name, content):
-        """Writes a text or JSON into a file of ours, and returns its path."""
+        """Writes text or JSON to a temporary file, and returns its path."""
         path = os.path.join(self.dir, name)
         os.makedirs(os.path.dirname(path), exist_ok=True)
         with open(path, "w") as f:
@@ -106,8 +107,8 @@ class Gcs(Storage):
             "gs.credentials-file": self.key_file})
 
     def guarded(self, directory, options):
-        """A Mount behind the door that wants a good token, with no identity but
-        what `options` say."""
+        """A Mount through the proxy that requires a valid token.  It has no
+        credentials other than those in `options`."""
         return self.mount(directory, self.auth.server_port).but(
             {"gs.credentials-file": None, **options})
 

@@ -1,4 +1,4 @@
-"""HDFS, by Hadoop's name node and data node."""
+"""A test server for HDFS: a real Hadoop NameNode and DataNode."""
 
 import bisect
 import concurrent.futures
@@ -9,7 +9,7 @@ import hadoop
 from storages import Mount, Storage
 
 NO_SUM = "WebHDFS sends no checksum with the bytes"
-NO_HEAD = "a length is told in a document, not by Content-Length"
+NO_HEAD = "the length is in a JSON body, not in Content-Length"
 EXCEPTIONS = {
     "AccessDenied": (403, "AccessControlException", "Permission denied"),
     "ExpiredToken": (403, "InvalidToken", "token has expired"),
@@ -96,7 +96,7 @@ class Hdfs(Storage):
                     "%s/core-site.xml:%s/hdfs-site.xml" % (conf, conf)})]
 
     def secrets(self, directory, port):
-        token = "AAxzZWNyZXQtdG9rZW4AAA"  # Without Kerberos nobody checks it.
+        token = "AAxzZWNyZXQtdG9rZW4AAA"  # It is not checked without Kerberos.
         return [(self.mount(directory, port).but({"hdfs.token": token}),
                  [token])]
 

@@ -1,4 +1,4 @@
-"""S3, by Ceph's gateway."""
+"""A test server for S3: Ceph's RADOS gateway."""
 
 import os
 import urllib.parse

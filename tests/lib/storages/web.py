@@ -1,7 +1,8 @@
-"""Debian's web servers, each serving one directory in several ways.
+"""Test servers for HTTP and WebDAV storages: nginx, Apache and lighttpd.
 
-The first component of a URL's path chooses the way: /plain has index pages and,
-except on lighttpd, WebDAV; /locked wants a password too; /whole has no ranges.
+Each serves one directory in several modes, selected by the first component of
+the URL's path.  /plain has index pages and, except on lighttpd, WebDAV; /locked
+also requires a password; /whole does not support range requests.
 """
 
 import base64
@@ -118,13 +119,13 @@ auth.require = ("/locked/" => (
 $HTTP["url"] =^ "/whole/" { server.range-requests = "disable" }
 """
 
-NO_CHECKSUMS = "web servers tell no checksums"
+NO_CHECKSUMS = "web servers send no checksums"
 
 
 class Web(Storage):
     prefix = "http"
     scheme = "http"
-    page = None  # The driver makes the pages, as test_http_storage.py shows.
+    page = None  # The driver paginates by itself; see test_http_storage.py.
     diagnoses = {"ExpiredToken": "http.password", "AccessDenied": "may read",
                  "NoSuchBucket": "check its URL"}
     faults_left_out = {
@@ -133,9 +134,9 @@ class Web(Storage):
         "wrong bytes, a CRC32C": NO_CHECKSUMS,
         "the bucket is gone": "its root is gone too; see test_http_storage.py"}
 
-    program = None  # Its command line, up to the name of the configuration.
+    program = None  # the command line, without the configuration file
     configuration = None
-    calls_itself = None
+    server_header = None
 
     def __init__(self, path):
         super().__init__(path)
@@ -172,8 +173,9 @@ class Web(Storage):
         (self.files / key).unlink()
 
     def put_entries(self, directory, names):
-        """Each file of an index costs a HEAD, which is slow through the proxy,
-        so there all but the first 2,000 lead to a directory."""
+        """Each file in an index page costs a HEAD, which is slow through the
+        proxy.  So for http://, entries after the first 2,000 are
+        directories."""
         top = "%s/%s/" % (self.files, directory)
         (self.top / "empty").mkdir(exist_ok=True)
         for i, name in enumerate(names):
@@ -211,7 +213,7 @@ class Web(Storage):
 
     def refusal(self, status, code):
         return (401 if code == "ExpiredToken" else status,
-                {"Server": self.calls_itself, "Content-Type": "text/html"},
+                {"Server": self.server_header, "Content-Type": "text/html"},
                 "<html><title>Error</title></html>")
 
     def raw_target(self, key):
@@ -223,7 +225,7 @@ class Nginx(Web):
     program = ("/usr/sbin/nginx", "-p", "DIR", "-e", "stderr", "-c")
     needs = (program[0], DAV_EXT, "openssl")
     configuration = NGINX
-    calls_itself = "nginx"
+    server_header = "nginx"
     heading = "## `http://`, `https://`"
     names_left_out = dict.fromkeys((".hidden", "...", "..../..x/x.."),
                                    "nginx lists no name with a leading dot")
@@ -268,14 +270,14 @@ class Apache(Web):
     program = ("/usr/sbin/apache2", "-DFOREGROUND", "-d", "DIR", "-f")
     needs = program[:1]
     configuration = APACHE
-    calls_itself = "Apache"
+    server_header = "Apache"
     heading = "## `webdav://`, `webdavs://`"
     faults_left_out = {**Web.faults_left_out, **dict.fromkeys(
         ("the same of a HEAD, too large", "the same of a HEAD, too small"),
-        "PROPFIND tells the size in its body")}
+        "PROPFIND returns the size in its body")}
 
     def spawn(self, argv, port=None, env=None):
-        """Apache ends its whole process group when it is ended."""
+        """Uses a new session: on exit, Apache kills its process group."""
         return super().spawn(["setsid", *argv], port, env)
 
     def quick_start(self, directory):
@@ -284,7 +286,7 @@ class Apache(Web):
 
 
 class Lighttpd(Web):
-    name = calls_itself = "lighttpd"
+    name = server_header = "lighttpd"
     program = ("/usr/sbin/lighttpd", "-D", "-f")
     needs = program[:1]
     configuration = LIGHTTPD
