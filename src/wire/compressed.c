@@ -1,15 +1,18 @@
+/* Compresses and decompresses message bodies with LZ4 (wire/compressed.h). */
+
 #include "wire/compressed.h"
 
 #include <errno.h>
 #include <lz4.h>
 
-#define BINARY 0xc6 /* with 32 bits of length */
+#define BINARY 0xc6 /* MessagePack type: binary with a 32-bit length */
 #define HEAD   (1 + FRAME_LENGTHS)
 
-/* Of 1 to 65,537: twice as fast as 1 for a listing, and 6 % larger. */
+/* The range is 1 to 65,537.  On a directory listing, 8 is twice as fast as 1
+ * and the output is 6 % larger. */
 #define LZ4_ACCELERATION 8
 
-/* A byte of a block stands for so many at most. */
+/* One byte of an LZ4 block expands to at most this many bytes. */
 #define LZ4_EXPANSION 255
 
 size_t compressed_put(const void *body, size_t len, uint8_t *out)

@@ -1,6 +1,8 @@
 /*
- * How a large body travels compressed: as a MessagePack binary, in which the
- * length of the body (32 bits, big-endian) stands before one LZ4 block.
+ * LZ4 compression of large message bodies.
+ *
+ * A compressed body is a MessagePack binary.  It contains the length of the
+ * original body (32 bits, big-endian), followed by one LZ4 block.
  */
 
 #pragma once
@@ -9,10 +11,12 @@
 
 #include "wire/frame.h"
 
-/* Writes the compressed `body` to `out`, which has room for `len` bytes; how
- * many it takes.  0: an eighth would not be saved, it should go as it is. */
+/* Compresses `body` into `out`, which has space for `len` bytes, and returns
+ * the compressed size.  Returns 0 if compression would save less than an
+ * eighth; the caller then sends the body uncompressed. */
 size_t compressed_put(const void *body, size_t len, uint8_t *out);
 
-/* Puts what was compressed, FRAME_HEADER_MAX bytes at most, into the place of
- * the body of `e`; it lies in `zone`.  ERR_BAD_MESSAGE: there is no such. */
+/* Replaces the body of `e` with its decompressed form, which is allocated in
+ * `zone` and has at most FRAME_HEADER_MAX bytes.  Returns ERR_BAD_MESSAGE if
+ * the body is not valid compressed data. */
 int compressed_get(struct envelope *e, msgpack_zone *zone) MUST_CHECK;

@@ -1,6 +1,8 @@
 /*
- * How a job that copies is submitted (SUBMIT_JOB_REQUEST): `path` is the
- * source, and `paths` has the words below.
+ * The arguments of the copy and move jobs (distributedCp, distributedMv).
+ *
+ * In SUBMIT_JOB_REQUEST, `path` is the source, and `paths` holds the arguments
+ * in the order of enum copy_job_word.
  */
 
 #pragma once
@@ -9,7 +11,7 @@
 #define MOVE_JOB "distributedMv"
 
 enum copy_job_word {
-	COPY_JOB_TO,       /* the path of the copy itself */
+	COPY_JOB_TO,       /* the destination path */
 	COPY_JOB_TYPE,     /* write_type_name(), or "inherited" */
 	COPY_JOB_IF_THERE, /* COPY_JOB_REPLACE, or "keep" */
 	COPY_JOB_WORDS

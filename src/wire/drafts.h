@@ -1,28 +1,31 @@
 /*
- * Drafts: how written bytes get to workers.  Tables of wire/messages.h.
+ * The calls by which a client sends the data that it writes to workers.
  *
- * A draft is what one writer makes of one file: a base, and edits that are
- * numbered from 1.  Its name is a random number that the writer chooses.  The
- * content after edit number `mark` never changes; sealed, it is whole on the
- * worker's disk, the base included, and may be committed as a version of the
- * file (wire/entries.h).  Edits and seals may follow.  Each of the draft's
- * workers gets the same edits.
+ * A *draft* holds one writer's changes to one file: a base version, plus edits
+ * that are numbered from 1.  The writer picks a random number as the draft's
+ * id, and sends the same edits to each of the draft's workers.
  *
- * A draft that is written in order and does not fit into its worker can
- * *spill*: the worker uploads it to the storage, under a hidden name, while the
- * edits come.  The bytes are released: they can be neither read nor changed,
- * -ESPIPE. The first seal completes the upload, and later edits fail with
- * -EFBIG.  The commit names that object in place of the draft.  A spill does
- * not outlive the process of its worker, and an object that no commit takes is
- * removed.
+ * The field `mark` is the sequence number of an edit.  The content as of a
+ * given edit never changes.  To *seal* a draft is to sync that content,
+ * including the base, to the worker's disk.  Sealed content can be committed as
+ * a new version of the file (wire/entries.h).  More edits and seals may follow.
+ *
+ * A sequentially written draft that does not fit on its worker can *spill*: the
+ * worker uploads it to a hidden name in the storage while the edits arrive.
+ * The worker releases the uploaded bytes, so reading or changing them fails
+ * with -ESPIPE.  The first seal completes the upload, and later edits fail with
+ * -EFBIG.  The commit then refers to the uploaded object instead of the draft.
+ * A spill does not survive a restart of the worker.  An object that is never
+ * committed is deleted.
  */
 
 #pragma once
 
 enum edit_kind {
-	EDIT_WRITE,  /* `bytes` at `offset` */
-	EDIT_RESIZE, /* the length is `offset` from now on */
-	EDIT_ZERO,   /* `len` bytes at `offset` are a hole; the length stays */
+	EDIT_WRITE,  /* write `bytes` at `offset` */
+	EDIT_RESIZE, /* set the length to `offset` */
+	/* Punch a hole of `len` bytes at `offset`; keep the length. */
+	EDIT_ZERO,
 };
 
 #define EDIT(F)        \
@@ -31,30 +34,36 @@ enum edit_kind {
 	F(u64, len)    \
 	F(bytes, bytes)
 
-/* The object that a spill has made, at `path` below the root of the storage.
- * `dir`: the ino of its directory, if the storage renames directories with all
- * that is in them; else 0. */
+/* The object that a spill has uploaded.  `path` is relative to the root of the
+ * storage.  `dir` is the ino of its directory if the storage renames
+ * directories together with their contents, and 0 otherwise. */
 #define SPILLED(F)     \
 	F(bytes, path) \
 	F(u64, dir)    \
 	F(bytes, version)
 
-#define DRAFT_CALL_BYTES (768 << 10) /* of all edits of one call */
+#define DRAFT_CALL_BYTES (768 << 10) /* limit for all edits of one call */
 
 /*
- * Adds edits, of which the first has the number `first`; those that the worker
- * has are passed over.  Calls of one connection are applied in their order.
- * What was answered survives kill -9 of the worker, and with `seal` a power
- * cut; a sealed draft has one edit at least.  `mark`: the last edit there is.
+ * Appends edits to a draft.  `first` is the sequence number of the first edit.
+ * The worker skips edits that it already has, and applies the calls of one
+ * connection in order.  Acknowledged edits survive kill -9 of the worker.  With
+ * `seal` they are synced, and survive a power cut too.  A sealed draft has at
+ * least one edit.  `mark` in the reply is the sequence number of the last edit.
  *
- * With `first` 1 the draft of the file `ino` begins: as the first `base_length`
- * bytes of the version `base`, or of `base_staged` if that names a draft.
+ * If `first` is 1, the call creates a draft of the file `ino`.  Its base is the
+ * first `base_length` bytes of the version `base`, or of the draft
+ * `base_staged` if that is set.
  *
- * -ENODATA: edits before `first` are missing.  -ESTALE: the base is no more.
- * -ENOSPC: there is no room, and waiting for persisting has made none.
+ * Errors:
+ * - -ENODATA: edits before `first` are missing.
+ * - -ESTALE: the base no longer exists.
+ * - -ENOSPC: the worker is full, and waiting for files to be persisted has
+ *   freed no space.  With `may_spill`, the draft spills instead.
  *
- * `may_spill`: then the draft spills instead.  `spills`: it does, and the bytes
- * before `released` have left.  `spilled`: the upload is complete.
+ * `spills` means that the draft is spilling, and that the worker no longer has
+ * the bytes before offset `released`.  `spilled` is set once the upload is
+ * complete.
  */
 #define DRAFT_WRITE_REQUEST(F) \
 	F(u64, draft)          \
@@ -73,9 +82,10 @@ enum edit_kind {
 	F(u64, released)     \
 	F(spilled, spilled)
 
-/* The content after edit `mark`, sealed or not, as raw payload of 4 MiB at
- * most, checked, and short only at the end.  `hole`: so many zeros at least
- * follow it.  -ENODATA: it is not here. */
+/* Reads the content of a draft as of edit `mark`, whether synced or not.  The
+ * reply carries up to 4 MiB of checksum-verified raw payload, which is short
+ * only at the end of the file.  At least `hole` zero bytes follow the payload.
+ * Fails with -ENODATA if the worker does not have this content. */
 #define DRAFT_READ_REQUEST(F) \
 	F(u64, draft)         \
 	F(u64, mark)          \
@@ -83,26 +93,28 @@ enum edit_kind {
 	F(u32, len)
 #define DRAFT_READ_REPLY(F) F(u64, length) F(u64, hole)
 
-/* Some of the edits behind number `after`, in order, with `len` in place of
- * their bytes; none at the end. */
+/* Lists the next batch of edits after sequence number `after`, in order.  Each
+ * has its `len` but not its bytes.  An empty reply marks the end. */
 #define DRAFT_EDITS_REQUEST(F) F(u64, draft) F(u64, after)
 #define DRAFT_EDITS_REPLY(F)   F(edit_array, edits)
 
-/* A writer says every DRAFT_OPEN_MS which drafts it has `open`, and at once
- * which are `closed`: no commit of these is on its way.  One of which nothing
- * was heard for DRAFT_SILENT_MS counts as closed. */
+/* A writer reports its `open` drafts every DRAFT_OPEN_MS.  It reports a draft
+ * as `closed` as soon as no commit of it can be in flight.  A draft that has
+ * not been reported for DRAFT_SILENT_MS counts as closed. */
 #define DRAFT_OPEN_MS        10000
 #define DRAFT_SILENT_MS      600000
 #define DRAFT_USE_REQUEST(F) F(u64_array, open) F(u64_array, closed)
 #define DRAFT_USE_REPLY(F)   F(bool, taken)
 
-/* Gets the content after edit `from.mark` from one of `from.workers`, and seals
- * it under the same name and mark.  Edits may follow. */
+/* Replicates a draft.  The worker fetches the content as of edit `from.mark`
+ * from one of `from.workers`, and syncs it under the same draft id and sequence
+ * number.  More edits may follow. */
 #define DRAFT_COPY_REQUEST(F) F(u64, ino) F(staged, from)
 #define DRAFT_COPY_REPLY(F)   F(u64, length)
 
-/* A worker asks where to spill the file `ino`: in the directory `dir`, which is
- * at `path` below the root of the mount's storage. */
+/* A worker asks the leader where to spill the file `ino`.  The reply names the
+ * directory `dir`, and its `path` relative to the root of the mount's
+ * storage. */
 #define SPILL_PLACE_REQUEST(F) F(u64, ino)
 #define SPILL_PLACE_REPLY(F) \
 	F(u32, mount)        \
@@ -112,9 +124,10 @@ enum edit_kind {
 	F(u32, uid)          \
 	F(u32, gid)
 
-/* A worker asks before it removes an object of which no commit can come any
- * more.  `moving`: a commit has taken it, and it is not at its name yet.
- * `path`: where it is after the renames of its directory. */
+/* A worker calls this before it deletes a spilled object that can no longer be
+ * committed.  `moving` means that the object was committed, and has yet to be
+ * moved to the file's name.  `path` is its location after any renames of its
+ * directory. */
 #define SPILL_STATE_REQUEST(F) F(spilled, object)
 #define SPILL_STATE_REPLY(F)   F(bool, moving) F(bytes, path)
 
@@ -122,7 +135,7 @@ enum edit_kind {
 	C(59, spill_place, SPILL_PLACE_REQUEST, SPILL_PLACE_REPLY) \
 	C(60, spill_state, SPILL_STATE_REQUEST, SPILL_STATE_REPLY)
 
-/* Numbers 19 to 27. */
+/* Call numbers 19 to 27 are reserved for this table. */
 #define DRAFT_CALLS(C)                                             \
 	C(19, draft_write, DRAFT_WRITE_REQUEST, DRAFT_WRITE_REPLY) \
 	C(20, draft_read, DRAFT_READ_REQUEST, DRAFT_READ_REPLY)    \

@@ -1,4 +1,4 @@
-/* The words for write types and for states of persistence. */
+/* Converts write types and persistence states to and from their names. */
 
 #include "wire/entries.h"
 
@@ -27,7 +27,7 @@ const char *write_type_name(enum write_type type)
 	return type < ARRAY_SIZE(types) ? types[type] : "?";
 }
 
-/* Whether the text is the word, which is in small letters, in any case. */
+/* Compares `text` with the lower-case `word`, ignoring case. */
 static bool is_word(const char *text, size_t len, const char *word)
 {
 	if (strlen(word) != len)

@@ -1,16 +1,19 @@
 /*
- * What clients change in the namespace: tables of wire/messages.h.
+ * The calls by which clients change the namespace: create, rename, link,
+ * remove, set attributes, and commit written data.
  *
- * The calls do, and fail, as those of a file system: mkdir(2), open(2) with
- * O_EXCL, rename(2), unlink(2), rmdir(2), chmod(2).  -EROFS: the entry lies in
- * a storage that takes no writes.  -EBUSY: it is the root, or leads to a mount.
- * The namespace changes at once, and the storage follows
- * (core/namespace/persist_ops.h).
+ * They behave and fail like mkdir(2), open(2) with O_EXCL, rename(2),
+ * unlink(2), rmdir(2) and chmod(2).  -EROFS means that the entry is on a
+ * read-only mount.  -EBUSY means that it is the root, a mount point, or an
+ * ancestor of one.  The namespace changes immediately, and the change is
+ * written back to the storage later (core/namespace/persist_ops.h).
  *
- * Wherever they take the id of a file, its `ino` will do, and so will the id of
- * an earlier version that was written through acached.  `session`: the
- * caller's own leases (wire/leases.h) are neither waited for nor told; it ends
- * them itself, by what the reply has as `applied`.
+ * Wherever a call takes a file id, it also accepts the file's `ino`, or the id
+ * of an earlier version that was written through acached.
+ *
+ * `session` is the caller's lease session (wire/leases.h).  The master neither
+ * notifies that session nor waits for it.  The caller invalidates its own
+ * cached metadata from `applied` in the reply.
  */
 
 #pragma once
@@ -19,25 +22,26 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* The mount option by which a storage takes writes, if it is "true". */
+/* The mount option that makes a mount writable if its value is "true". */
 #define WRITABLE_OPTION "acached.writable"
 
-/* The mount option that says its enum write_type, in words. */
+/* The mount option that sets the mount's write type, by write_type_name(). */
 #define WRITE_TYPE_OPTION "acached.write-type"
 
-/* 4 TiB, which each storage takes. */
+/* 4 TiB, a size that every supported storage accepts. */
 #define FILE_BYTES_MAX (UINT64_C(1) << 42)
 
-#define DURABLE_MAX     5     /* copies of what is not persisted */
+#define DURABLE_MAX     5     /* replicas of unpersisted data */
 #define HARD_LINKS_MAX  1000  /* names of one file */
-#define XATTR_BYTES_MAX 65536 /* of all names and values of one entry */
+#define XATTR_BYTES_MAX 65536 /* total of one entry's names and values */
 
-/* When close(2) and fsync(2) return, and what follows. */
+/* The write type decides where the data is when close(2) or fsync(2) returns,
+ * and what happens to it afterwards. */
 enum write_type {
-	WRITE_INHERITED,     /* as the path's rule says, else its mount */
-	WRITE_ASYNC_THROUGH, /* on workers' disks; the storage follows */
-	WRITE_CACHE_THROUGH, /* in the storage, and it stays cached */
-	WRITE_THROUGH,       /* in the storage, and it is not cached */
+	WRITE_INHERITED,     /* from the path's policy, else the mount */
+	WRITE_ASYNC_THROUGH, /* on workers' disks; persisted later */
+	WRITE_CACHE_THROUGH, /* in the storage, and cached */
+	WRITE_THROUGH,       /* in the storage, and not cached */
 	WRITE_MUST_CACHE,    /* on workers' disks, until `fs persist` */
 };
 
@@ -46,51 +50,54 @@ static inline bool write_type_waits(uint32_t type)
 	return type == WRITE_CACHE_THROUGH || type == WRITE_THROUGH;
 }
 
-/* "async_through" and so on; "" for WRITE_INHERITED. */
+/* Returns "async_through" and so on, or "" for WRITE_INHERITED. */
 const char *write_type_name(enum write_type type);
-/* In either case, as Alluxio writes them too; WRITE_INHERITED: it is none. */
+/* Parses a write type, ignoring case because Alluxio uses upper case.  Returns
+ * WRITE_INHERITED for an unknown name. */
 enum write_type write_type_named(const char *name, size_t len);
 
-/* attr.persistence */
+/* Values of attr.persistence. */
 enum persistence {
 	PERSISTED,
 	NOT_PERSISTED,
 	TO_BE_PERSISTED,
-	LOST, /* no live worker has the bytes, nor has the storage */
+	LOST, /* neither a live worker nor the storage has the data */
 };
 
-/* "PERSISTED" and so on. */
+/* Returns "PERSISTED" and so on. */
 const char *persistence_name(enum persistence state);
 
 /* Bits of attr.flags. */
 enum attr_flags {
-	/* It lies in no mount, or in one that takes writes. */
+	/* The entry is on a writable mount, or outside all mounts. */
 	ATTR_WRITABLE = 1,
 	ATTR_HAS_XATTRS = 2,
-	/* A directory that got its name while the storage was down, and has not
-	 * been listed since.  The storage may have further entries. */
+	/* A directory that was created or renamed while the storage was down,
+	 * and has not been listed since.  The storage may have more entries in
+	 * it. */
 	ATTR_UNCHECKED = 128,
 	ATTR_GROWING = 1 << 18, /* Its last commit had COMMIT_GROWING. */
 	ATTR_PACED = 1 << 19,   /* Its last commit had COMMIT_PACED. */
 };
 
-/* The bits from here on count its last commits that have only appended. */
+/* The bits from this position up count how many of the file's latest commits
+ * only appended data. */
 #define ATTR_APPENDS_SHIFT 20
 #define ATTR_APPENDS_MAX   (UINT32_MAX >> ATTR_APPENDS_SHIFT)
 #define ATTR_GROWTH        (~(uint32_t)(ATTR_GROWING - 1)) /* all of these */
 
-/* Bits of commit_request.flags.  A cluster that is not upgraded ignores them.
- */
+/* Bits of commit_request.flags.  They are ignored until the cluster's upgrade
+ * is finalized. */
 enum commit_flags {
-	COMMIT_EXTENDS = 1, /* It keeps every byte of its base. */
-	COMMIT_GROWING = 2, /* Readers may want to follow it, as a log. */
-	/* The file is still open.  The storage gets it at a limited rate; or
-	 * not before the next commit. */
+	COMMIT_EXTENDS = 1, /* The commit keeps every byte of its base. */
+	COMMIT_GROWING = 2, /* Readers may tail the file, like a log. */
+	/* For a file that is still open.  PACED limits how often it is
+	 * persisted.  HELD postpones persisting until the next commit. */
 	COMMIT_PACED = 4,
 	COMMIT_HELD = 8,
 };
 
-/* What may be removed: as unlink(2), rmdir(2), and `rm -r` do. */
+/* What a remove call may remove: like unlink(2), rmdir(2) and `rm -r`. */
 enum remove_what { REMOVE_FILE, REMOVE_DIRECTORY, REMOVE_ALL };
 
 /* Bits of set_attr_request.given. */
@@ -101,18 +108,23 @@ enum attr_given {
 	GIVEN_TIME = 8
 };
 
-/* Where the bytes of a version lie until they are persisted: a draft up to its
- * edit number `mark` (wire/drafts.h), whole on the disk of each of `workers`.
- * A `draft` of 0: nowhere, as the storage has them or there are none. */
+/* The location of an unpersisted version: the content of `draft` as of the edit
+ * with sequence number `mark` (wire/drafts.h).  Each of `workers` has all of it
+ * on disk.  `draft` is 0 if the version is persisted or empty. */
 #define STAGED(F)     \
 	F(u64, draft) \
 	F(u64, mark)  \
 	F(u32_array, workers)
 
-/* How a file is to be written.  `type`: an enum write_type, not inherited.
- * `durable`: so many workers are to have it.  `staged`: of its present version.
- * `quota`: it cannot get longer than this; 0: there is none.  `upgraded`: the
- * masters act on enum commit_flags. */
+/*
+ * Tells a client how to write a file.
+ *
+ * - `type`: the resolved enum write_type, never WRITE_INHERITED.
+ * - `durable`: the number of workers that must hold the draft.
+ * - `staged`: the draft of the current version, if that is unpersisted.
+ * - `quota`: the maximum length of the file, or 0 for no limit.
+ * - `upgraded`: the masters honor enum commit_flags.
+ */
 #define WRITE_PLAN(F)     \
 	F(u32, type)      \
 	F(u32, durable)   \
@@ -120,10 +132,13 @@ enum attr_given {
 	F(u64, quota)     \
 	F(bool, upgraded)
 
-/* What a command has changed, as RENEW_REPLY will tell too.  The attributes
- * that come with it were true at `position`, and are leased if that is not 0.
- * `attrs`: of the entries that `changes` names, as far as they still exist and
- * the session has a lease on their directories. */
+/*
+ * The invalidations that a command has caused, in the same form as in
+ * RENEW_REPLY.  Attributes in the same reply were valid at `position`, and are
+ * covered by a lease unless `position` is 0.  `attrs` has the new attributes of
+ * the entries in `changes` that still exist and whose directories the session
+ * has leased.
+ */
 #define APPLIED(F)               \
 	F(u64, position)         \
 	F(change_array, changes) \
@@ -134,12 +149,17 @@ enum attr_given {
 	F(bytes, name) \
 	F(bytes, value)
 
-/* Makes a directory, an empty file, a link to `target`, a named pipe or a
- * socket, by the type bits of `mode`, less `umask` unless an ACL is inherited.
- * `parents`: the directories that lack on the way too; then a directory that is
- * there already is no error.  `writing`: a commit will follow, and nothing is
- * persisted before.  `exclusive`: a file does not replace one that another
- * writer has put into the storage (core/namespace/condition.h). */
+/*
+ * Creates a directory, an empty file, a symbolic link to `target`, a named pipe
+ * or a socket, according to the type bits of `mode`.  `umask` applies unless
+ * the entry inherits a default ACL.
+ *
+ * - `parents`: also create missing parent directories, and succeed if the
+ *   directory already exists.
+ * - `writing`: a commit will follow; do not persist the file before it.
+ * - `exclusive`: do not overwrite a file that another writer has put into the
+ *   storage (core/namespace/condition.h).
+ */
 #define CREATE_REQUEST(F) \
 	F(origin, origin) \
 	F(path_at, at)    \
@@ -157,17 +177,24 @@ enum attr_given {
 	F(applied, applied) \
 	F(write_plan, plan)
 
-/* The entry keeps its id.  `into`: if `to` is a directory, it gets into that,
- * under its own name.  `keep`: what is there already is not replaced, -EEXIST.
- * `exchange`: the two change places.  -EXDEV: they lie in different mounts.
+/*
+ * Renames an entry, which keeps its id.  Fails with -EXDEV across mounts.
  *
- * `only`: the id of the version that is to be replaced, ERR_CHANGED if another
- * or none is there.  It needs the call rename_if, which a master that would
- * ignore it does not know.  With `keep` or `only` the rename of a file is
- * conditional in the storage too.  `confirms`: if `type`, or else the write
- * type of `to`, waits for the storage, the caller will wait by the call
- * persist.  It has to if the reply says `unconfirmed`, and a conflict then
- * undoes the rename.
+ * - `into`: if `to` is a directory, move the entry into it under its current
+ *   name.
+ * - `keep`: fail with -EEXIST instead of replacing an existing entry.
+ * - `exchange`: swap the two entries.
+ * - `only`: replace only the version with this id, and fail with ERR_CHANGED if
+ *   `to` has another version or does not exist.  This requires the call
+ *   rename_if, so that an older master rejects the request instead of ignoring
+ *   the field.
+ * - `confirms`: the caller is prepared to wait for the storage with the call
+ *   `persist`, if the write type (`type`, or else that of `to`) requires it.
+ *   The caller must do so if the reply has `unconfirmed` set.  A conflict then
+ *   undoes the rename.
+ *
+ * With `keep` or `only`, the rename of a file is conditional in the storage
+ * too.
  */
 #define RENAME_REQUEST(F) \
 	F(origin, origin) \
@@ -185,10 +212,14 @@ enum attr_given {
 	F(applied, applied) \
 	F(bool, unconfirmed)
 
-/* Gives the file at `from` the further name `to`.  `type` is the enum
- * write_type of that name; the reply has the one that was used.  `entry` stands
- * for the new name alone, in calls that wait for it to be persisted.  -EXDEV:
- * another mount. -EPERM: a directory.  -EMLINK: it has HARD_LINKS_MAX names. */
+/*
+ * Creates the hard link `to` for the file at `from`.  `type` is the enum
+ * write_type of the new name; the reply has the type that was used.  `entry`
+ * identifies the new name alone, for calls that wait until it is persisted.
+ *
+ * Fails with -EXDEV across mounts, -EPERM for a directory, and -EMLINK if the
+ * file already has HARD_LINKS_MAX names.
+ */
 #define LINK_REQUEST(F)   \
 	F(origin, origin) \
 	F(path_at, from)  \
@@ -201,9 +232,10 @@ enum attr_given {
 	F(u64, entry)       \
 	F(u32, type)
 
-/* `what`: an enum remove_what.  `cache_only`: the storage keeps what it has
- * there, which is found again.  `only`: the id of the version that is meant,
- * ERR_CHANGED if another is there; 0: any. */
+/* Removes an entry.  `what` is an enum remove_what.  With `cache_only` the
+ * storage is left unchanged, so the entry reappears with the next lookup or
+ * listing.  Unless `only` is 0, the call fails with ERR_CHANGED if the current
+ * version has another id. */
 #define REMOVE_REQUEST(F)   \
 	F(origin, origin)   \
 	F(path_at, at)      \
@@ -215,7 +247,7 @@ enum attr_given {
 	F(u64, id)      \
 	F(applied, applied)
 
-/* `given` says which are set, by enum attr_given. */
+/* Sets the attributes that `given` selects (enum attr_given). */
 #define SET_ATTR_REQUEST(F) \
 	F(origin, origin)   \
 	F(path_at, at)      \
@@ -229,20 +261,26 @@ enum attr_given {
 	F(attr, attr)     \
 	F(applied, applied)
 
-/* Somebody is about to write the file, or into the directory: its present
- * version, and how. */
+/* A client calls this before it writes a file, or writes into a directory.  The
+ * reply has the current version and the parameters for writing. */
 #define PLAN_WRITE_REQUEST(F) F(u64, ino)
 #define PLAN_WRITE_REPLY(F)   F(attr, attr) F(write_plan, plan)
 
 /*
- * Makes what is `staged` the next version of a file, with a new id.  `base`:
- * the id of the version that it was made from, ERR_CHANGED if there is a later
- * one; 0: it replaces any.  `type`: an enum write_type, not inherited.
- * `mtime_ns`: 0 is now.  -ESTALE: the file was removed, or replaced in its
- * storage.  -EDQUOT: more than a quota would wait to be persisted.
- * `lock_session`: it was written under its locks (wire/locks.h), -ENOLCK if
- * that has ended; or 0.  `spilled`: the bytes are this object, and nothing is
- * staged (wire/drafts.h); -ENOLINK if its directory was removed.
+ * Makes the draft content `staged` the next version of a file, with a new id.
+ *
+ * - `base`: the id of the version that the draft was made from.  The call fails
+ *   with ERR_CHANGED if there is a later one.  0 replaces any version.
+ * - `type`: the resolved enum write_type, never WRITE_INHERITED.
+ * - `mtime_ns`: 0 means the current time.
+ * - `lock_session`: the session under whose locks the data was written
+ *   (wire/locks.h), or 0.  The call fails with -ENOLCK if it has ended.
+ * - `spilled`: the data is this object in the storage instead of a draft
+ *   (wire/drafts.h).  The call fails with -ENOLINK if the object's directory
+ *   was removed.
+ *
+ * -ESTALE means that the file was removed, or replaced in its storage.  -EDQUOT
+ * means that the unpersisted data would exceed a quota.
  */
 #define COMMIT_REQUEST(F)    \
 	F(origin, origin)    \
@@ -261,7 +299,8 @@ enum attr_given {
 /* set_xattr_request.how; the first three are the flags of setxattr(2). */
 enum xattr_how { XATTR_ANYHOW, XATTR_IF_NEW, XATTR_IF_THERE, XATTR_TAKE_AWAY };
 
-/* -EEXIST, -ENODATA by `how`; -ENOSPC beyond XATTR_BYTES_MAX. */
+/* Sets or removes an extended attribute.  Fails with -EEXIST or -ENODATA as
+ * `how` demands, and with -ENOSPC beyond XATTR_BYTES_MAX. */
 #define SET_XATTR_REQUEST(F) \
 	F(origin, origin)    \
 	F(u64, session)      \
@@ -270,6 +309,6 @@ enum xattr_how { XATTR_ANYHOW, XATTR_IF_NEW, XATTR_IF_THERE, XATTR_TAKE_AWAY };
 	F(u32, how)
 #define SET_XATTR_REPLY(F) F(attr, attr) F(applied, applied)
 
-/* All extended attributes of an entry. */
+/* Returns all extended attributes of an entry. */
 #define XATTRS_REQUEST(F) F(u64, ino)
 #define XATTRS_REPLY(F)   F(xattr_array, xattrs)

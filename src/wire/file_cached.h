@@ -1,9 +1,10 @@
 /*
- * What is cached of a file, asked of its mountpoint by ioctl(2).
+ * The ioctl(2) that asks a mountpoint how much of an open file is cached.
  *
- * This is for users who may read files and have no key of the cluster: whom the
- * kernel has let open a file may ask about it, and about no other.  The struct
- * does not leave the machine; both sides are of one program.
+ * It serves users who can read files but do not have the cluster key.  The
+ * kernel has already checked permissions at open, so a user can query only
+ * files that it may open.  The struct never leaves the host, and both sides are
+ * the same binary.
  */
 #pragma once
 
@@ -11,8 +12,8 @@
 
 struct file_cached {
 	uint64_t length;
-	uint64_t present; /* bytes that some worker has */
-	char why[256];    /* why one has not all: a phrase, or empty */
+	uint64_t present; /* bytes cached on at least one worker */
+	char why[256];    /* why it is not fully cached, or empty */
 };
 
 #define FILE_CACHED_IOCTL _IOR('A', 1, struct file_cached)

@@ -1,30 +1,31 @@
 /*
- * Where blocks are, and where WebHDFS is served beside them: tables of
- * wire/messages.h.
+ * The calls by which a WebHDFS gateway finds where blocks are cached, and
+ * redirects a client to a gateway near them.
  *
- * Only the master that leads knows these faces, and only for as long as they
- * announce themselves.  Each is known by the worker that it is beside.
+ * Names on the wire call a gateway a "face".  Only the leader tracks gateways,
+ * and only while they keep announcing themselves.  It identifies each by the
+ * worker that the gateway runs next to.
  */
 
 #pragma once
 
-#define GATEWAY_HOLD_MS                                      \
-	1000 /* The answer to an announcement waits so long. \
-	      */
+#define GATEWAY_HOLD_MS 1000 /* delay of the reply to an announcement */
+
 #define GATEWAY_IPS_MAX 8
 
-#define BLOCK_HOSTS_BLOCKS 256 /* of one reply */
-#define BLOCK_HOSTS_EACH   3   /* workers of one block */
+#define BLOCK_HOSTS_BLOCKS 256 /* maximum blocks in one reply */
+#define BLOCK_HOSTS_EACH   3   /* maximum workers per block */
 
 /*
- * For who holds the cluster key: WebHDFS is served at `address`, a numeric
- * HOST:PORT, beside the worker that listens at `socket` on `host`.  `ips` are
- * the numeric addresses of that host, without the loopback's.  `worker` is that
- * of the last reply.
+ * Announces that a gateway serves WebHDFS at `address`, a numeric HOST:PORT,
+ * next to the worker that listens on `socket` on `host`.  `ips` are the numeric
+ * addresses of that host, excluding loopback.  `worker` is the value from the
+ * previous reply.  Requires the cluster key.
  *
- * The reply names the worker, and waits: a face whose call is cancelled, or
- * whose connection ends, is gone at once, and so is one that does not ask again
- * soon.  If no such worker is known, the reply says 0 at once.
+ * The reply has the worker's id, and is delayed like a long poll.  The leader
+ * forgets a gateway as soon as its call is cancelled or its connection closes,
+ * or if it does not call again soon.  If the worker is unknown, the leader
+ * replies immediately with 0.
  */
 #define ANNOUNCE_FACE_REQUEST(F) \
 	F(str, address)          \
@@ -35,10 +36,11 @@
 #define ANNOUNCE_FACE_REPLY(F) F(u32, worker)
 
 /*
- * Where a client shall read the file `id` from `offset` on, or write if `id` is
- * 0.  It has come from the numeric address `client` to a face on `host`, which
- * is beside `worker` unless that is 0.  `address` is HOST:PORT of another face,
- * or empty if the client had best stay.
+ * Chooses the gateway from which a client should read the file `id` at
+ * `offset`, or to which it should write if `id` is 0.  The client has connected
+ * from the numeric address `client` to a gateway on `host`, which runs next to
+ * `worker` (0 for none).  `address` in the reply is the HOST:PORT of another
+ * gateway, or empty if the client should not be redirected.
  */
 #define CHOOSE_FACE_REQUEST(F) \
 	F(u64, id)             \
@@ -48,8 +50,8 @@
 	F(u32, worker)
 #define CHOOSE_FACE_REPLY(F) F(str, address)
 
-/* A worker that has a block, or will cache it.  `ip` is the numeric address by
- * which other hosts know its host; empty if there is none. */
+/* A worker that has a block or will cache it.  `ip` is the numeric address at
+ * which other hosts reach it, or empty if there is none. */
 #define BLOCK_HOST(F)  \
 	F(u32, block)  \
 	F(u32, worker) \
@@ -57,8 +59,9 @@
 	F(str, ip)     \
 	F(u32, port)
 
-/* The workers of `n` blocks of a version from `first` on, in the order of the
- * blocks, each with its home first.  -ESTALE: that version is no more. */
+/* Returns the workers of `n` blocks of a file version, starting at block
+ * `first`.  The list is in block order, with each block's home worker first.
+ * Fails with -ESTALE if the version no longer exists. */
 #define BLOCK_HOSTS_REQUEST(F) \
 	F(u64, id)             \
 	F(u32, first)          \

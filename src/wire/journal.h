@@ -166,30 +166,28 @@ SCHEMA_ARRAY(found)
 	F(xattr, xattr)     \
 	F(u32, how)
 
-/* These workers have the staged bytes of the version `id` from now on. */
+/* Sets the workers that hold the draft of the unpersisted version `id`. */
 #define RESTAGE_RECORD(F) F(u64, id) F(u32_array, workers)
 
-/*
- * Persisting, as core/namespace/persist_ops.h tells it, in this order and 1,000
- * of each at most.  The steps of `ends` have ended.  The entries in `wanted`
- * are due, though they were NOT_PERSISTED.  Each of `claimed` that is due gets
- * a step.
- */
+/* Advances persisting (core/namespace/persist_ops.h).  The lists have at most
+ * 1,000 elements each, and are applied in this order.  `ends` are finished
+ * persist operations.  The entries in `wanted` are queued although they were
+ * NOT_PERSISTED.  Each queued entry in `claimed` gets a persist operation. */
 #define PERSIST_RECORD(F)             \
 	F(persist_op_end_array, ends) \
 	F(u64_array, wanted)          \
 	F(u64_array, claimed)
 
-/* The step that moves a directory has copied the files `paths` below it, which
- * had the versions `were` and have `versions` now. */
+/* The persist operation `step`, which moves a directory, has copied the files
+ * `paths` below it.  Their versions have changed from `were` to `versions`. */
 #define MOVED_RECORD(F)       \
 	F(u64, step)          \
 	F(bytes_array, paths) \
 	F(bytes_array, were)  \
 	F(bytes_array, versions)
 
-/* No answer of a storage is on its way that was asked for before so many steps
- * had `ended`: these are forgotten. */
+/* Frees the first `ended` finished persist operations.  No storage request that
+ * was sent before they finished is still in flight. */
 #define SETTLE_RECORD(F) F(u64, ended)
 
 /* Frees so many inodes of what was removed before.  From the first one on, a
@@ -201,8 +199,8 @@ SCHEMA_ARRAY(found)
  * here, by this number.  See DIGEST_REQUEST. */
 #define COMPARE_RECORD(F) F(u64, round)
 
-/* What was said of `path`, as in SET_RULE_REQUEST; rules.quota_dir does not
- * count. */
+/* Sets a policy on `path`, as in SET_RULE_REQUEST.  rules.quota_dir is
+ * ignored. */
 #define RULE_RECORD(F) \
 	F(bytes, path) \
 	F(u32, given)  \

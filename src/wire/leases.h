@@ -1,17 +1,18 @@
 /*
- * Leases on directories: tables of wire/messages.h, and the rules that both
- * ends go by.
+ * The lease protocol, which lets a client cache a directory's metadata until
+ * the master invalidates it.
  *
- * A client that wants to keep what it is told has a session, which it renews
- * without a pause by the call `renew`.  Its lookups, listings and requests for
- * attributes name the session, which from then on has a lease on that
- * directory: the open `renew` is answered as soon as something changes there.
- * Who asked for the change is answered when every session has acknowledged it
- * or has run out.
+ * A caching client has a session, and always keeps one `renew` call open for it
+ * as a long poll.  Its lookups, listings and attribute requests carry the
+ * session id, which gives the session a lease on the directory.  The master
+ * replies to the open `renew` as soon as something in that directory changes.
+ * It replies to the client that made the change only when every lease holder
+ * has acknowledged the invalidation or has expired.
  *
- * A position is a number that ascends with the commands of the journal, and is
- * the same on every master.  Replies say as `leased` at which position they
- * were true; 0 means that no change of them will be told.
+ * A *position* is a number that increases with each command in the journal, and
+ * is the same on every master.  The field `leased` of a reply is the position
+ * at which the reply was valid.  If it is 0, the reply has no lease and no
+ * invalidation will be sent.
  */
 
 #pragma once
@@ -19,12 +20,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* A session ends so long after its last `renew` was sent. */
+/* A session expires this long after its last `renew` was sent. */
 #define LEASE_MS 5000
 
-/* What an answer before `position` said is not true any more.  The entry `id`
- * of the directory `dir` has other attributes, or is `gone` from its name. With
- * an `id` of 0 the directory has new names. */
+/* An invalidation of replies from before `position`.  The entry `id` in the
+ * directory `dir` has new attributes or, if `gone` is set, no longer has its
+ * name.  An `id` of 0 means that the directory has new names. */
 #define CHANGE(F)     \
 	F(u64, dir)   \
 	F(u64, id)    \
@@ -32,14 +33,16 @@
 	F(u64, position)
 
 /*
- * Begins or renews a session, and asks for the changes after position `heard`;
- * 0: the client keeps nothing.  It acknowledges all up to `done`.  The reply
- * waits a second for changes, and has those up to `position`; with `all` there
- * are more than it names, and no earlier answer may be kept.
+ * Starts or renews a session, and polls for the invalidations after position
+ * `heard`, which is 0 if the client caches nothing.  It acknowledges all
+ * invalidations up to position `done`.  The master waits up to a second, and
+ * returns the invalidations up to `position`.  If `all` is set the list is
+ * incomplete, and the client must discard all cached replies.
  *
- * A new leader says `tell_held`, and the next request has the bits of a struct
- * lease_set in `held`.  `leave_ms`: the session ends so soon; 0: it goes on.
- * -EOPNOTSUPP: a master of the cluster is too old for leases.
+ * A new leader sets `tell_held` to ask which leases the client holds.  The next
+ * request then carries a struct lease_set in `held`.  Unless `leave_ms` is 0,
+ * the session ends after that time.  Fails with -EOPNOTSUPP if a master in the
+ * cluster is too old to support leases.
  */
 #define RENEW_REQUEST(F) \
 	F(u64, session)  \
@@ -47,8 +50,9 @@
 	F(u64, done)     \
 	F(bytes, held)   \
 	F(u32, leave_ms)
-/* `late`: a mount is not in step with its storage, so that answers have to be
- * asked for again in time, whatever their `change` said. */
+/* `late` means that a mount has fallen out of sync with its storage.  The
+ * client must then revalidate cached replies when they expire, even if their
+ * `change` counter is still current. */
 #define RENEW_REPLY(F)           \
 	F(u64, position)         \
 	F(change_array, changes) \
@@ -56,8 +60,8 @@
 	F(bool, tell_held)       \
 	F(bool, late)
 
-/* What a lease is on has a key: the id of a directory for the entries that it
- * has, and this one for its listing, which says too what it has not. */
+/* Returns the lease key for the listing of a directory, which also covers the
+ * absence of names.  The key for its existing entries is the directory's id. */
 static inline uint64_t lease_listing(uint64_t dir)
 {
 	return ~dir;
@@ -65,13 +69,14 @@ static inline uint64_t lease_listing(uint64_t dir)
 
 enum { LEASE_SLOTS = 1 << 16 };
 
-/* Keys that share a slot count as one, which costs a message at worst. */
+/* Hashes a key to a slot.  A collision costs at most a needless
+ * invalidation. */
 static inline unsigned lease_slot(uint64_t key)
 {
 	return (unsigned)(key * UINT64_C(0x9e3779b97f4a7c15) >> 48);
 }
 
-/* The leases of one session, in 8 KiB however many they are. */
+/* The leases of one session, as a bitmap with a fixed size of 8 KiB. */
 struct lease_set {
 	uint8_t bits[LEASE_SLOTS / 8];
 };

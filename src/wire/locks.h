@@ -1,16 +1,15 @@
 /*
- * Locks on files, across the cluster: tables of wire/messages.h, and the rules
- * that both ends go by.
+ * The protocol for cluster-wide file locks (fcntl(2) and flock(2)).
  *
- * A client decides among its own programs, and the master among clients.  For
- * that a client has a lock session, which it renews without a pause.  Its locks
- * end with it, and it never begins again.  The journal knows the sessions and
- * not their locks: a new leader grants none until each session has told what it
- * holds, or has run out.
+ * Each client arbitrates among its own processes, and the master arbitrates
+ * among clients.  A client has a lock session, which it renews continuously.
+ * When the session ends its locks are released, and it cannot be resumed.  The
+ * journal records sessions but not their locks.  A new leader therefore grants
+ * no lock until every session has reported its locks or has expired.
  *
- * Requests say what is to be held, not what changes, so they can be repeated.
- * `sequence` ascends with each one of a session: an older one changes nothing.
- * -ENOLCK: the session has ended.
+ * Requests carry the complete desired state instead of a change, so they are
+ * idempotent.  `sequence` increases with each request of a session, and the
+ * master ignores older requests.  -ENOLCK means that the session has ended.
  */
 
 #pragma once
@@ -18,11 +17,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define LOCKS_MAX         16384 /* of one session */
-#define LOCKS_OF_FILE_MAX 1024  /* of one session on one file */
+#define LOCKS_MAX         16384 /* per session */
+#define LOCKS_OF_FILE_MAX 1024  /* per session and file */
 
-/* The journal has lock sessions among those of wire/leases.h, which must not
- * have such numbers: even ones with the highest bit. */
+/* The journal stores lock sessions together with lease sessions
+ * (wire/leases.h).  Even ids with the highest bit set are reserved for lock
+ * sessions. */
 static inline uint64_t lock_session_number(uint64_t n)
 {
 	return UINT64_C(1) << 63 | n << 1;
@@ -35,8 +35,9 @@ static inline bool is_lock_session(uint64_t id)
 
 enum lock_type { LOCK_NONE, LOCK_SHARED, LOCK_EXCLUSIVE };
 
-/* The bytes from `first` to `last` of a file.  `type`: an enum lock_type.
- * `flock`: it is of flock(2), and nothing to those of fcntl(2). */
+/* A lock on the bytes `first` to `last` of a file.  `type` is an enum
+ * lock_type.  `flock` marks a flock(2) lock, which never conflicts with a
+ * fcntl(2) lock. */
 #define RANGE_LOCK(F) \
 	F(u64, ino)   \
 	F(u64, first) \
@@ -44,11 +45,10 @@ enum lock_type { LOCK_NONE, LOCK_SHARED, LOCK_EXCLUSIVE };
 	F(u32, type)  \
 	F(bool, flock)
 
-/*
- * Renews a session for LEASE_MS, or begins one if `session` is 0, or ends it
- * with `leave`.  The reply waits a second, unless it says `tell`: then the next
- * request `tells` all `locks` that the session holds.
- */
+/* Renews a session for LEASE_MS, starts one if `session` is 0, or ends it if
+ * `leave` is set.  The master delays its reply by a second, unless it sets
+ * `tell` to ask for the session's locks.  The next request then sets `tells`,
+ * and lists all of them in `locks`. */
 #define RENEW_LOCKS_REQUEST(F)     \
 	F(u64, session)            \
 	F(u64, sequence)           \
@@ -57,11 +57,10 @@ enum lock_type { LOCK_NONE, LOCK_SHARED, LOCK_EXCLUSIVE };
 	F(bool, leave)
 #define RENEW_LOCKS_REPLY(F) F(u64, session) F(bool, tell)
 
-/*
- * From now on the session holds these `locks` on the file and no others, unless
- * one of another session is `in_the_way`.  `version`: the file's id at present,
- * or 0.  -ESTALE: a later request has come first.
- */
+/* Replaces the session's locks on the file with `locks`.  If that conflicts
+ * with a lock of another session, nothing changes and the reply has that lock
+ * as `in_the_way`.  `version` is the file's current id, or 0.  Fails with
+ * -ESTALE if a later request has overtaken this one. */
 #define SET_LOCKS_REQUEST(F) \
 	F(u64, session)      \
 	F(u64, sequence)     \
@@ -69,8 +68,9 @@ enum lock_type { LOCK_NONE, LOCK_SHARED, LOCK_EXCLUSIVE };
 	F(range_lock_array, locks)
 #define SET_LOCKS_REPLY(F) F(range_lock, in_the_way) F(u64, version)
 
-/* Which lock of another session than this one, which may be 0, is in the way of
- * `lock`.  With `wait` it is answered when there is none. */
+/* Returns a lock that conflicts with `lock` and does not belong to `session`,
+ * which may be 0.  With `wait`, the master replies once there is no
+ * conflict. */
 #define TEST_LOCK_REQUEST(F) \
 	F(u64, session)      \
 	F(range_lock, lock)  \

@@ -1,31 +1,43 @@
 /*
- * Persisting: how storages come to have what was changed in the namespace.
- * Tables of wire/messages.h.
+ * The calls that persist changes of the namespace, that is, write them back to
+ * the storage.
+ *
+ * The leader turns each change into a *persist operation*, such as an upload, a
+ * move or a delete (core/namespace/persist_ops.h), and has a worker execute it.
+ * Names on the wire are older than these terms:
+ * - `step` is the number of a persist operation.
+ * - `carry_out` is the call that executes one.
+ * - `permit` is the fencing lease under which a worker does so.
+ * - `trouble` is an errno, and `why` is its message.
  */
 
 #pragma once
 
-/* persist_op_end.result */
+/* Values of persist_op_end.result. */
 enum persist_op_result {
 	PERSIST_OP_DONE,
-	/* It was not done, and never will be; what it was for is due again. */
+	/* The operation was abandoned, and its change is queued again. */
 	PERSIST_OP_GIVEN_UP,
-	/* The storage holds no such thing, as S3 no link and no empty
-	 * directory, and has no file of that name now.  The journal keeps it.
-	 */
+	/* The storage cannot represent the entry, which stays in the journal
+	 * only.  For example, S3 has no symbolic links or empty directories.
+	 * The storage now has no file of that name. */
 	PERSIST_OP_NOT_STORABLE,
-	/* Its condition has failed, and it has changed nothing. */
+	/* The operation's condition has failed, and nothing was changed. */
 	PERSIST_OP_CONFLICT,
 };
 
-/* What became of a step (core/namespace/persist_ops.h).  `version`: of the file
- * or link in the storage now.  `was`: after a move or new attributes, the
- * version that these same bytes had before; empty if that is not known.
- * `has_attrs`: the storage itself shows the entry's owner and mode.
+/*
+ * The outcome of the persist operation with the number `step`.
  *
- * After a conflict, or a conditional put that was given up, `version` and the
- * fields from `mode` on describe what has the name in the storage, as struct
- * ufs_stat does.  A `mode` of 0: nothing has it. */
+ * - `version`: the version that the file or link now has in the storage.
+ * - `was`: after a move or an attribute change, the previous version of the
+ *   same content, or empty if unknown.
+ * - `has_attrs`: the storage itself records the entry's owner and mode.
+ *
+ * After a conflict, or an abandoned conditional put, `version` and the fields
+ * from `mode` on describe the object that has the name in the storage, like
+ * struct ufs_stat.  `mode` is 0 if there is no such object.
+ */
 #define PERSIST_OP_END(F)  \
 	F(u64, step)       \
 	F(u32, result)     \
@@ -38,13 +50,16 @@ enum persist_op_result {
 	F(u64, length)     \
 	F(u64, mtime_ns)
 
-/* persist_op_condition.kind */
+/* Values of persist_op_condition.kind. */
 enum step_requires { REQUIRES_NOTHING, REQUIRES_ABSENT, REQUIRES_VERSION };
 
-/* What the storage must have at the target of a step.  `unsure`: one of
- * our own steps may have given those bytes a version that is not known.  If the
- * storage keeps the times that we give to files, a file with this `length` and
- * `mtime_ns` then counts as the one that is meant. */
+/*
+ * What the storage must have at the target path for a persist operation to
+ * proceed.  `unsure` means that one of our own operations may have given the
+ * expected content an unknown version.  If the storage preserves the
+ * modification times that we set, a file with this `length` and `mtime_ns` then
+ * satisfies the condition.
+ */
 #define PERSIST_OP_CONDITION(F) \
 	F(u32, kind)            \
 	F(bytes, version)       \
@@ -53,14 +68,23 @@ enum step_requires { REQUIRES_NOTHING, REQUIRES_ABSENT, REQUIRES_VERSION };
 	F(u64, mtime_ns)
 
 /*
- * Hurries what is to be persisted at and below an entry, and answers when the
- * storage has it, or after a second with what is left: `entries` (files,
- * directories, renames, removals) and `bytes`.  `all`: what is NOT_PERSISTED is
- * persisted too.  `since`: 0 at first, then what the reply had; changes that
- * come later need not be waited for.  `trouble`, an errno, and `why`: the last
- * attempt at some of it has failed, and is made again.  `moved`: files that the
- * renames of directories among it have copied so far.  `stalled`: why some of
- * it has made no progress for a long time although no attempt has failed.
+ * Persists the pending changes at and below an entry without the usual delay.
+ * The leader replies when they are persisted, or after a second with the
+ * progress so far.
+ *
+ * Request:
+ * - `all`: also persist entries that are NOT_PERSISTED.
+ * - `since`: 0 in the first call, then the value from the reply.  The call need
+ *   not wait for changes that were made after that point.
+ *
+ * Reply:
+ * - `entries`, `bytes`: what remains.  Entries are files, directories, renames
+ *   and removals.
+ * - `trouble`, `why`: the last attempt of an operation has failed with this
+ *   error, and will be retried.
+ * - `moved`: the files that pending directory renames have copied so far.
+ * - `stalled`: why an operation has made no progress for a long time, although
+ *   no attempt has failed.
  */
 #define PERSIST_REQUEST(F) \
 	F(path_at, at)     \
@@ -76,21 +100,19 @@ enum step_requires { REQUIRES_NOTHING, REQUIRES_ABSENT, REQUIRES_VERSION };
 	F(u64, moved)    \
 	F(str, stalled)
 
-/* Why a storage does not have an entry and will not get it by waiting. */
+/* Why an entry is missing from the storage and waiting will not help. */
 enum unstored_reason {
-	UNSTORED_NO_MOUNT,    /* it lies in no mount */
+	UNSTORED_NO_MOUNT,    /* it is outside all mounts */
 	UNSTORED_UNCOMMITTED, /* its writer has not closed or synced it */
-	UNSTORED_REFUSED,     /* the storage takes no file of this name */
-	UNSTORED_KIND,        /* the storage holds no entry of this type */
+	UNSTORED_REFUSED,     /* the storage rejects its name */
+	UNSTORED_KIND,        /* the storage cannot hold its file type */
 	UNSTORED_CONFLICT,    /* it is stored, but under a conflict name */
 };
 
-/*
- * Lists the entries at and below `ino` that the storage lacks for one of these
- * reasons: up to UNSTORED_MAX `paths`, each with its mode and reason.  `more`:
- * the number of further ones.  `waiting`: the number of entries that only wait
- * to be persisted, or are must_cache.
- */
+/* Lists the entries at and below `ino` that are missing from the storage for an
+ * enum unstored_reason.  The reply has up to UNSTORED_MAX `paths`, each with
+ * its mode and reason.  `more` counts those that did not fit.  `waiting` counts
+ * the entries that are merely waiting to be persisted, or are must_cache. */
 #define UNSTORED_MAX        1000
 #define UNSTORED_REQUEST(F) F(u64, ino)
 #define UNSTORED_REPLY(F)     \
@@ -101,15 +123,18 @@ enum unstored_reason {
 	F(u64, waiting)
 
 /*
- * A worker is about to stop.  Hurries the files that no other running worker
- * has, and every other change if no other worker keeps running.  Answers when
- * they are persisted, or after a second.  `all`: include must_cache files.
- * `since`: as in the call `persist`.
+ * A worker calls this before it stops.  The leader immediately persists the
+ * files that no other running worker has, and all other changes too if this is
+ * the last worker.  It replies when they are persisted, or after a second.
+ * `all` includes must_cache files.  `since` works as in the call `persist`.
  *
- * `pending`: changes that are still waited for.  `files`, `bytes`: all that
- * only this worker has, waited for or not.  `idle_ms`: time since the pending
- * changes last made progress.  `failing`: each of them has failed, or waits for
- * one that has; `why` has a cause.
+ * Reply:
+ * - `pending`: the number of changes that the worker is still waiting for.
+ * - `files`, `bytes`: all data that only this worker has, whether it waits for
+ *   it or not.
+ * - `idle_ms`: the time since the pending changes last made progress.
+ * - `failing`: every pending change has failed, or is blocked by one that has.
+ *   `why` gives a cause.
  */
 #define FLUSH_WORKER_REQUEST(F) \
 	F(u32, worker)          \
@@ -127,16 +152,19 @@ enum unstored_reason {
 	F(str, why)
 
 /*
- * A worker changes a storage only while it has a permit, which ends
- * FENCING_LEASE_MS after it has asked for it, by its own clock.  A request that
- * it has sent by then is taken to have had its effect, or none, LANDING_MS
- * later.  So a leader knows when a step that was never answered can do nothing
- * any more.
+ * Renews a worker's fencing lease.
  *
- * `permit`: the steps that came with this number may go on, and no others.  The
- * numbers of a worker ascend.  `unwanted`: steps that are of no use any more.
- * `advanced`: steps that have made progress since the previous request; workers
- * of older releases leave `reports_progress` false.
+ * A worker writes to a storage only while it holds the lease, which expires
+ * FENCING_LEASE_MS after the worker requested it, by the worker's clock.  A
+ * storage request that was sent by then is assumed to take effect within
+ * LANDING_MS, or never.  The leader therefore knows when a persist operation
+ * that got no reply can no longer change the storage.
+ *
+ * - `permit`: the fencing token.  Only operations that were sent with this
+ *   number may continue.  A worker's tokens increase.
+ * - `unwanted`: operations that have become obsolete.
+ * - `advanced`: operations that have made progress since the previous request.
+ *   Workers of older releases leave `reports_progress` false.
  */
 #define FENCING_LEASE_MS 4000
 #define LANDING_MS       4000
@@ -144,8 +172,9 @@ enum unstored_reason {
 	F(u32, worker) F(bool, reports_progress) F(u64_array, advanced)
 #define PERMIT_REPLY(F) F(u64, permit) F(u64_array, unwanted)
 
-/* A worker has copied files of a directory that it moves, as the record has it,
- * and removes them when this is answered.  -ESTALE: the step is not its own. */
+/* A worker that moves a directory reports the files that it has copied (see
+ * MOVED_RECORD), and deletes their sources after the reply.  Fails with -ESTALE
+ * if the operation is not assigned to this worker. */
 #define MOVED_REQUEST(F)      \
 	F(u32, worker)        \
 	F(u64, permit)        \
@@ -156,18 +185,25 @@ enum unstored_reason {
 #define MOVED_REPLY(F) F(bool, taken)
 
 /*
- * Carries out a step, as struct persist_op_view has it
- * (core/namespace/persist_ops.h), and answers when the worker does nothing more
- * for it.  `others`: further files that a PERSIST_OP_DELETE removes.  `tag`:
- * see struct ufs_write.  `again`: an earlier attempt may have left something,
- * which is discarded first; `give_up`: no more is done for a put or attributes.
- * `urgent`: somebody waits for it. `source`, unless its id is 0: the put is of
- * a hard link, and has no draft but the bytes of this version
- * (core/namespace/links.h). A step with a `condition` comes by the call
- * carry_out_if, which a worker that would ignore the condition does not know.
+ * Executes a persist operation.  The worker replies when it has stopped working
+ * on it.  Most fields are those of struct persist_op_view
+ * (core/namespace/persist_ops.h).  The others are:
  *
- * `trouble`, an errno, and `why`: it has failed, and `end` says nothing.
- * `unsure`: a request got no answer, and may take effect within LANDING_MS.
+ * - `others`: more files for a PERSIST_OP_DELETE to delete.
+ * - `tag`: see struct ufs_write.
+ * - `again`: this is a retry; first discard what an earlier attempt may have
+ *   left behind.
+ * - `give_up`: for a put or an attribute change, do nothing beyond that
+ *   cleanup.
+ * - `urgent`: a client is waiting for the operation.
+ * - `source`, unless its id is 0: the put is for a hard link, and takes its
+ *   data from this file version instead of a draft (core/namespace/links.h).
+ * - `condition`: requires the call carry_out_if, so that an older worker
+ *   rejects the request instead of ignoring the condition.
+ *
+ * If `trouble` is set in the reply, the attempt has failed and `end` is not
+ * valid.  `unsure` means that a storage request got no reply, and may still
+ * take effect within LANDING_MS.
  */
 #define CARRY_OUT_REQUEST(F)   \
 	F(u64, permit)         \
@@ -196,7 +232,7 @@ enum unstored_reason {
 	F(str, why)            \
 	F(bool, unsure)
 
-/* Numbers 54 to 57, and 68. */
+/* Call numbers 54 to 57, and 68. */
 #define PERSIST_LEADER_CALLS(C)                                       \
 	C(54, persist, PERSIST_REQUEST, PERSIST_REPLY)                \
 	C(55, permit, PERMIT_REQUEST, PERMIT_REPLY)                   \
@@ -204,7 +240,7 @@ enum unstored_reason {
 	C(57, flush_worker, FLUSH_WORKER_REQUEST, FLUSH_WORKER_REPLY) \
 	C(68, unstored, UNSTORED_REQUEST, UNSTORED_REPLY)
 
-/* Numbers 28 to 31. */
+/* Call numbers 28 to 31 are reserved for this table. */
 #define PERSIST_WORKER_CALLS(C)                              \
 	C(28, carry_out, CARRY_OUT_REQUEST, CARRY_OUT_REPLY) \
 	C(29, carry_out_if, CARRY_OUT_REQUEST, CARRY_OUT_REPLY)

@@ -1,12 +1,13 @@
-/* What the errno of a step that has failed means (wire/persist.h). */
+/* Classifies the errors of failed writes to a storage (wire/persist.h). */
 #pragma once
 
 #include <errno.h>
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Whether it tells of the storage as a whole, or of the way there, and may pass
- * by itself; else it is a refusal of this very request. */
+/* Returns true if the errno concerns the storage as a whole or the network, and
+ * may clear by itself.  Returns false if the storage has rejected this
+ * particular request. */
 static inline bool persist_error_is_transient(uint32_t trouble)
 {
 	switch (trouble) {

@@ -1,11 +1,11 @@
 /*
- * What `acached fs prefetch` and a mountpoint say to each other by the control
- * file.
+ * The control file through which `acached fs prefetch` gives a mountpoint the
+ * list of files to prefetch.
  */
 #pragma once
 
-#define PREFETCH_CONTROL ".acached/prefetch" /* in a mountpoint */
+#define PREFETCH_CONTROL ".acached/prefetch" /* relative to the mountpoint */
 
-/* A line of this byte alone: the list is complete.  The mountpoint closes its
- * end when the files have been read. */
+/* A line with only this byte ends the list.  The mountpoint closes its end of
+ * the pipe when the files have been read. */
 #define PREFETCH_END '\x04'

@@ -1,34 +1,39 @@
 /*
- * Calls that every process of ours answers, whatever its role (rpc/process.c).
- * Their numbers are above those of all roles.
+ * The diagnostic calls that every acached process serves, whatever its role:
+ * metrics, log levels, recent log lines and configuration.
+ *
+ * rpc/process.c implements them.  Their call numbers are above those of all
+ * roles.
  */
 
 #pragma once
 
-/* The Prometheus text. */
+/* Returns the metrics in the Prometheus text format. */
 #define METRICS_REQUEST(F) F(bool, all)
 #define METRICS_REPLY(F)   F(str, text)
 
-/* What is logged; changed first if `level` is not empty: of one module, or of
- * all if `module` is empty.  Until the process ends. */
+/* Returns the log levels.  If `level` is not empty, first sets the level of
+ * `module`, or of all modules if that is empty.  The setting lasts until the
+ * process exits. */
 #define LOG_LEVEL_REQUEST(F) \
 	F(str, module)       \
 	F(str, level)
 #define LOG_LEVEL_REPLY(F) F(named_text_array, levels)
 
-/* The last lines of its log, the oldest first: `limit` of them, or with 0 all
- * that it has kept.  -EACCES without the cluster's key. */
+/* Returns the last `limit` log lines, oldest first, or all buffered lines if
+ * `limit` is 0.  Fails with -EACCES without the cluster key. */
 #define LOG_LINES_REQUEST(F) F(u32, limit)
 #define LOG_LINES_REPLY(F)   F(str_array, lines)
 
-/* A key of the configuration, its value as it was written, and where that was:
- * "default", "FILE:LINE", "--set", or the name of a variable. */
+/* A configuration key, its value as written, and its origin: "default",
+ * "FILE:LINE", "--set", or the name of an environment variable. */
 #define KEY_SETTING(F) \
 	F(str, name)   \
 	F(str, value)  \
 	F(str, from)
 
-/* The configuration with which it runs.  -EACCES without the cluster's key. */
+/* Returns the running configuration.  Fails with -EACCES without the cluster
+ * key. */
 #define SETTINGS_REQUEST(F) F(bool, all)
 #define SETTINGS_REPLY(F)   F(key_setting_array, settings)
 

@@ -1,3 +1,5 @@
+/* Encodes and decodes the Raft messages of wire/quorum.h. */
+
 #include "wire/quorum.h"
 
 SCHEMA_STRUCT_DEFINE(log_entry, LOG_ENTRY)

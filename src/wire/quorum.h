@@ -1,9 +1,10 @@
 /*
- * What masters say to each other: the messages of raft.
+ * The wire format of the Raft messages that masters exchange.
  *
- * A message travels as [type, version, term, fields], with the types, versions
- * and fields of libraft 0.22 (raft.h, enum raft_message_type); master/peers/
- * makes one of the other.  Tables grow at the end only.
+ * A message is encoded as [type, version, term, fields]. Types, versions and
+ * fields are those of libraft 0.22 (enum raft_message_type in raft.h), and
+ * master/quorum/ converts between the two forms.  Add new fields only at the
+ * end of a table.
  */
 
 #pragma once
@@ -44,7 +45,7 @@ SCHEMA_ARRAY(log_entry)
 	F(u32, features)       \
 	F(u32, capacity)
 
-/* `data` is the marker of a checkpoint, not the checkpoint. */
+/* `data` only identifies a checkpoint, which is transferred separately. */
 #define INSTALL_SNAPSHOT(F)     \
 	F(u64, last_index)      \
 	F(u64, last_term)       \
@@ -76,7 +77,7 @@ enum quorum_type {
 };
 
 struct quorum_message {
-	enum quorum_type type; /* says which of the union it is */
+	enum quorum_type type; /* selects the member of the union */
 	uint32_t version;
 	uint64_t term;
 	union {

@@ -1,18 +1,21 @@
 /*
- * What masters ask of each other, and what people ask about them: members, who
- * leads, checkpoints and digests.  Tables of wire/messages.h, which has their
- * numbers.
+ * The calls that run and administer the quorum of masters: Raft transport,
+ * membership, leadership, checkpoints, upgrades and consistency checks.
+ *
+ * Their call numbers are in wire/messages.h.
  */
 
 #pragma once
 
 /*
- * For masters: a piece of a message of raft's (wire/quorum.h), which begins at
- * `offset` of message `number` from member `from`, who is reached at `address`,
- * for member `to`.  `records`: the highest type of a journal record that `from`
- * can apply; a later one waits until all masters can.  -ENXIO: another one is
- * here; -EPERM: this one leads, and `from` is no member.  `follows`: the term
- * in which `from` leads who answers; 0: it does not.
+ * Carries one piece of a Raft message (wire/quorum.h) from the master `from`,
+ * which listens at `address`, to the master `to`.  The piece starts at `offset`
+ * in the message `number`.  `records` is the highest journal record type that
+ * the sender can apply; a record type is not used until all masters support it.
+ *
+ * `follows` in the reply is the term in which the receiver follows the sender,
+ * or 0 if it does not.  Fails with -ENXIO if the receiver is not `to`, and with
+ * -EPERM if the receiver is the leader and `from` is not a member.
  */
 #define RAFT_REQUEST(F) \
 	F(u64, from)    \
@@ -27,19 +30,36 @@
 	F(bool, taken) \
 	F(u64, follows)
 
-/* For who holds the cluster key: raw bytes of the checkpoint `index`, `len` and
- * 1 MiB at most, from `offset` on; `size`: of all.  -ENOENT: it is not there.
- */
+/* Reads up to `len` bytes, and at most 1 MiB, of the checkpoint `index` at
+ * `offset`, as raw payload.  `size` is the checkpoint's total size.  Requires
+ * the cluster key.  Fails with -ENOENT if there is no such checkpoint. */
 #define CHECKPOINT_REQUEST(F) \
 	F(u64, index)         \
 	F(u64, offset)        \
 	F(u32, len)
 #define CHECKPOINT_REPLY(F) F(u64, size)
 
-/* The masters, as the one that answers knows them.  `leader`: its id, 0 if none
- * is known; `cluster`: 16 bytes, zeros if it has not joined one yet.  With
- * `wait` the answer comes when this master leads or knows of another that does
- * in a later term than `term`, or after 5 s. */
+/* A master in the quorum.  `votes` is false while it is catching up.  `index`
+ * is its last journal entry, and `heard_ms` is the time since its last message.
+ * Only the leader knows these two for other masters. */
+#define MEMBER_INFO(F)  \
+	F(u64, id)      \
+	F(str, address) \
+	F(bool, votes)  \
+	F(u64, index)   \
+	F(u64, heard_ms)
+
+/* Returns the address of the leader. */
+#define LEADER_REQUEST(F) F(bool, wait)
+#define LEADER_REPLY(F)   F(str, address)
+
+/*
+ * Returns the members of the quorum as this master sees them.  `leader` is the
+ * leader's id, or 0 if unknown.  `cluster` is the 16-byte cluster id, or zeros
+ * if this master has not joined one yet.  With `wait`, the reply is delayed for
+ * up to 5 s, until this master is the leader or knows a leader of a term after
+ * `term`.
+ */
 #define QUORUM_REQUEST(F) \
 	F(bool, all)      \
 	F(bool, wait)     \
@@ -51,26 +71,28 @@
 	F(member_info_array, members) \
 	F(bytes, cluster)
 
-/* The master `id`, which is reached at `address`, is to be a member.  It gets
- * the tree, and votes when it has it. */
+/* Adds the master `id`, which listens at `address`, to the quorum.  It becomes
+ * a voter once it has received the namespace. */
 #define JOIN_REQUEST(F) \
 	F(u64, id)      \
 	F(str, address)
 #define JOIN_REPLY(F) F(u64, members)
 
-/* `member`: its address, or its id in hexadecimal.  -ENOENT: there is none;
- * -EBUSY: those that are left could not go on. */
+/* Removes a master from the quorum.  `member` is its address, or its id in
+ * hexadecimal.  Fails with -ENOENT if there is no such member, and with -EBUSY
+ * if the remaining masters could not form a quorum. */
 #define REMOVE_MEMBER_REQUEST(F) F(str, member)
 #define REMOVE_MEMBER_REPLY(F)   F(u64, id)
 
-/* Another master leads from now on: `member`, or, if that is empty, one that
- * has the whole journal.  -ENOENT: there is none that votes. */
+/* Transfers leadership to `member` or, if that is empty, to a master whose
+ * journal is up to date.  Fails with -ENOENT if there is no such voter. */
 #define HAND_OVER_REQUEST(F) F(str, member)
 #define HAND_OVER_REPLY(F)   F(str, leader)
 
-/* Reports the format of the tree.  With `finalize` the tree first gets the
- * newest format, unless some masters run an `older` release or have been
- * `silent` since the leader started; the reply has their addresses. */
+/* Returns the format version of the namespace.  With `finalize`, first upgrades
+ * it to the newest format.  The upgrade is refused if some masters run an
+ * `older` release, or have been `silent` since the leader started; the reply
+ * lists their addresses. */
 #define UPGRADE_REQUEST(F) F(bool, finalize)
 #define UPGRADE_REPLY(F)    \
 	F(u32, format)      \
@@ -78,17 +100,18 @@
 	F(str_array, older) \
 	F(str_array, silent)
 
-/* Takes a checkpoint, for who holds the cluster key: `index` is what call
- * checkpoint knows it by.  Its bytes and then `end` are a backup of the cluster
- * (doc/development/journal-format.md). */
+/* Takes a checkpoint, which the call `checkpoint` can then read by `index`.
+ * The checkpoint followed by the bytes of `end` is a backup of the cluster
+ * (doc/development/journal-format.md).  Requires the cluster key. */
 #define BACKUP_REQUEST(F) F(bool, all)
 #define BACKUP_REPLY(F)   \
 	F(u64, index)     \
 	F(bytes, cluster) \
 	F(bytes, end)
 
-/* For masters: the digest of the tree of `member` at the record `compare` of
- * that round.  Those of one `format` are equal on equal trees. */
+/* The master `member` reports the digest of its namespace as of the `compare`
+ * journal record of `round`.  Equal namespaces of the same `format` have equal
+ * digests. */
 #define DIGEST_REQUEST(F) \
 	F(u64, member)    \
 	F(u64, round)     \
@@ -96,8 +119,9 @@
 	F(u64, digest)
 #define DIGEST_REPLY(F) F(bool, taken)
 
-/* Whether the masters have the same tree: how many were compared, and where
- * those are that have another one than most. */
+/* Checks that all masters have the same namespace.  The reply has the number of
+ * masters compared, and the addresses of those that differ from the
+ * majority. */
 #define COMPARE_REQUEST(F) F(bool, all)
 #define COMPARE_REPLY(F) \
 	F(u64, masters)  \

@@ -1,18 +1,20 @@
 /*
- * How long workers keep drafts, and versions that were replaced while they are
- * read.  Tables of wire/messages.h.
+ * The calls that decide how long workers retain drafts (written data that may
+ * not be persisted yet), and replaced file versions that are still being read.
  *
- * A draft goes only by the answer to its own worker's call `keep`, which a
- * master gives when it is sure that it leads.  What masters send by themselves
- * only says when it is worth asking, so it does no harm if it comes late.
+ * A worker deletes a draft only on the reply to its own `keep` call, which a
+ * master sends only after confirming that it is still the leader.  Calls from
+ * the master are just hints that it is worth asking, so a delayed one does no
+ * harm.
  */
 
 #pragma once
 
-#define KEEP_DRAFTS_MAX 1000 /* of one call */
+#define KEEP_DRAFTS_MAX 1000 /* per call */
 
-/* A draft of the file `ino`.  `id`, unless it is 0: the version that is its
- * content after edit number `mark`.  `open`: a writer may yet commit it. */
+/* A draft of the file `ino`.  Unless `id` is 0, it is the file version that
+ * equals the draft's content as of the edit with sequence number `mark`.
+ * `open` means that a writer may still commit the draft. */
 #define DRAFT_INFO(F)    \
 	F(u64, draft)    \
 	F(u64, ino)      \
@@ -22,10 +24,11 @@
 	F(bool, open)
 
 /*
- * Which of a worker's drafts are `unneeded`: no file, step or reader has its
- * bytes there.  Those with an `id` stay as cached files, which `cached` has in
- * the same order, without path and version.  `crowded`: writers wait for
- * room.  -EPROTO: the master is not of `cluster`.
+ * A worker asks which of its drafts it can delete.  A draft is `unneeded` if no
+ * file, persist operation or reader depends on it.  The worker turns those with
+ * an `id` into cached files; `cached` describes these in the same order,
+ * without path and version.  `crowded` means that writers are waiting for free
+ * space.  Fails with -EPROTO if the master does not belong to `cluster`.
  */
 #define KEEP_REQUEST(F)             \
 	F(bytes, cluster)           \
@@ -34,25 +37,23 @@
 	F(bool, crowded)
 #define KEEP_REPLY(F) F(draft_info_array, unneeded) F(file_info_array, cached)
 
-/*
- * While another mount is writable, the drafts of one mount take at most
+/* If several mounts are writable, the drafts of one mount may use at most
  * MOUNT_SHARE times the space that they leave free on a worker.  So one mount
- * gets three quarters, and the next one three quarters of the rest.
- */
+ * can use three quarters, and the next one three quarters of the rest. */
 #define MOUNT_SHARE 3
 
-/* `mounts`: the mount of each of `inos`, 0 if it has none or was removed.
- * `writable`: all writable mounts.  `stalled`: those whose persisting fails or
- * makes no progress. */
+/* Returns in `mounts` the mount of each of `inos`, or 0 if the file is outside
+ * all mounts or was removed.  `writable` lists all writable mounts, and
+ * `stalled` those where persisting fails or makes no progress. */
 #define DRAFT_MOUNTS_REQUEST(F) F(u64_array, inos)
 #define DRAFT_MOUNTS_REPLY(F)  \
 	F(u32_array, mounts)   \
 	F(u32_array, writable) \
 	F(u32_array, stalled)
 
-/* For statfs(2).  `capacity`, `used`: of the caches of all live workers.
- * `available`: the bytes that a writer on `host` can write below `ino` now,
- * without waiting for anything to be persisted. */
+/* Returns the numbers for statfs(2).  `capacity` and `used` are totals over the
+ * caches of all live workers.  `available` is how many bytes a writer on `host`
+ * can write below `ino` now, without waiting for anything to be persisted. */
 #define SPACE_REQUEST(F) F(u64, ino) F(str, host)
 #define SPACE_REPLY(F)    \
 	F(u64, capacity)  \
@@ -60,36 +61,37 @@
 	F(u64, available) \
 	F(u64, inodes)
 
-/* Names in heartbeat_request.numbers: the bytes of a worker's drafts, and the
- * bytes that further drafts can get. */
+/* Names in heartbeat_request.numbers: the bytes that a worker's drafts use, and
+ * the bytes that are available for more drafts. */
 #define NUMBER_DRAFT_BYTES "draft_bytes"
 #define NUMBER_DRAFT_FREE  "draft_free"
 
-/* Numbers 58, 69 and 75. */
+/* Call numbers 58, 69 and 75. */
 #define RETENTION_LEADER_CALLS(C)                                     \
 	C(58, keep, KEEP_REQUEST, KEEP_REPLY)                         \
 	C(75, draft_mounts, DRAFT_MOUNTS_REQUEST, DRAFT_MOUNTS_REPLY) \
 	C(69, space, SPACE_REQUEST, SPACE_REPLY)
 
-/* These drafts may be unneeded by now, or any may with `all`: the worker asks.
- */
+/* A hint from the leader that these drafts, or any drafts if `all` is set, may
+ * have become reclaimable.  The worker confirms that with the call `keep`. */
 #define DRAFTS_SPARE_REQUEST(F) F(u64_array, drafts) F(bool, all)
 #define DRAFTS_SPARE_REPLY(F)   F(bool, taken)
 
-/* `lacking`: those of `drafts` that the worker does not have sealed up to their
- * `mark`, or has damaged.  `open`: how many drafts writers have open there, if
- * it is to `count` them. */
+/* Returns in `lacking` those of `drafts` that are damaged on this worker, or
+ * not synced up to their `mark`.  With `count`, `open` is the number of drafts
+ * that writers have open on it. */
 #define DRAFTS_LACKING_REQUEST(F) F(draft_info_array, drafts) F(bool, count)
 #define DRAFTS_LACKING_REPLY(F)   F(draft_info_array, lacking) F(u64, open)
 
-/* Those of these versions that somebody may have open: a client has named it as
- * in use within READERS_MS, `named_ms` ago; or it was opened so lately that
- * this may yet come, and `named_ms` is UINT32_MAX. */
+/* Returns those of the given file versions that may be open.  A version
+ * qualifies if a client has reported it as in use within READERS_MS; `named_ms`
+ * is the age of that report.  It also qualifies if it was opened too recently
+ * for a report; `named_ms` is then UINT32_MAX. */
 #define READERS_MS         10000
 #define READERS_REQUEST(F) F(u64_array, ids)
 #define READERS_REPLY(F)   F(u64_array, ids) F(u32_array, named_ms)
 
-/* Numbers 32 to 35. */
+/* Call numbers 32 to 35 are reserved for this table. */
 #define RETENTION_WORKER_CALLS(C)                                           \
 	C(32, drafts_spare, DRAFTS_SPARE_REQUEST, DRAFTS_SPARE_REPLY)       \
 	C(33, drafts_lacking, DRAFTS_LACKING_REQUEST, DRAFTS_LACKING_REPLY) \

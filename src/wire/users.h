@@ -1,7 +1,8 @@
 /*
- * The users of the faces over HTTP, and their delegation tokens: tables of
- * wire/messages.h.  All of these calls are for who holds the cluster key, and
- * -EACCES for others.
+ * The calls that manage the user accounts of the gateways (S3, WebHDFS) and the
+ * web UI, and their delegation tokens.
+ *
+ * All of these calls fail with -EACCES without the cluster key.
  */
 
 #pragma once
@@ -10,26 +11,28 @@
 
 #define USERS_MAX       1000
 #define USER_NAME_MAX   64  /* bytes */
-#define USER_KEY_MAX    128 /* bytes of an access key, and of a secret */
+#define USER_KEY_MAX    128 /* bytes of an access key or a secret */
 #define USER_GROUPS_MAX 32
-#define USER_TOKENS_MAX 10000 /* that one user has at a time */
-/* The numbers that the cluster gives out begin here: above those of accounts,
- * and below those that containers get. */
+#define USER_TOKENS_MAX 10000 /* live tokens per user */
+/* The first uid that the cluster assigns.  It is above the usual range of host
+ * accounts, and below the ranges that containers use. */
 #define USER_FIRST_UID 70000
 
-/* What secrets are sealed for (runtime/secret.h); the context is the name. */
+/* The purpose string for encrypting users' secrets (runtime/secret.h).  The
+ * encryption context is the user's name. */
 #define USER_SEAL_PURPOSE "users"
 
-/* What a user may do at all.  The permissions of files hold besides. */
+/* A user's rights.  File permissions apply in addition. */
 enum user_rights {
-	USER_READ = 1,  /* files, and what the web UI shows of the cluster */
-	USER_WRITE = 2, /* make, change and remove files */
-	USER_ADMIN = 4, /* load, free and pin; see logs and configuration */
+	USER_READ = 1,  /* read files; view the cluster in the web UI */
+	USER_WRITE = 2, /* create, change and remove files */
+	USER_ADMIN = 4, /* load, free and pin; view logs and configuration */
 	USER_ALL_RIGHTS = 7,
 };
 
-/* `groups`: further ones.  `sealed`: the secret of the access key.  `keyed_ms`:
- * when it got these two, in ms since 1970. */
+/* A user.  `groups` are the supplementary groups.  `sealed` is the encrypted
+ * secret of the access key.  `keyed_ms` is when the key and secret were set, in
+ * ms since 1970. */
 #define USER_INFO(F)         \
 	F(str, name)         \
 	F(u32, uid)          \
@@ -50,18 +53,24 @@ enum user_given {
 	USER_GIVEN_KEYS = 16, /* access_key, sealed */
 };
 
-/* All users in the order of their making, unless `change` is the `known` one;
- * it is another number after each change of them, and 0 before the first. */
+/* Lists all users in order of creation.  `change` is a version number that
+ * differs after every change to a user, and is 0 before the first.  The list is
+ * omitted if `change` equals `known`. */
 #define USERS_REQUEST(F) F(u64, known)
 #define USERS_REPLY(F)   F(u64, change) F(user_info_array, users)
 
 /*
- * Does an enum user_deed.  `given`, by enum user_given, says what of `user`
- * counts besides its name.  A new user needs keys; without a uid it gets one
- * that no user has, and without a gid that number again.  New keys end the
- * user's tokens.  -EEXIST: the name is taken; -EADDRINUSE: the access key is;
- * -ENOENT: there is no such user; -EUSERS: there are USERS_MAX.  The reply has
- * the user as it is then, if it is there.
+ * Adds, changes or removes a user.  `deed` is the action (enum user_deed).
+ * `given` selects the fields of `user` to set (enum user_given); the name is
+ * always required.  A new user needs keys.  Its uid defaults to an unused
+ * number, and its gid to its uid.  Setting new keys cancels the user's tokens.
+ * The reply has the resulting user, unless it was removed.
+ *
+ * Errors:
+ * - -EEXIST: the name is taken.
+ * - -EADDRINUSE: the access key is taken.
+ * - -ENOENT: there is no such user.
+ * - -EUSERS: there are already USERS_MAX users.
  */
 #define SET_USER_REQUEST(F) \
 	F(origin, origin)   \
@@ -73,11 +82,15 @@ enum user_given {
 enum token_deed { TOKEN_ISSUE = 1, TOKEN_RENEW, TOKEN_CANCEL };
 
 /*
- * Does an enum token_deed to the token `number` of a user; a new one gets a
- * number that none has had.  It lasts for `life_ms` from now on, by the clock
- * of the master, which is until `expires_ms`.  -ENOENT: there is no such user;
- * -EKEYEXPIRED: no such token, or no more; -EDQUOT: the user has
- * USER_TOKENS_MAX.
+ * Issues, renews or cancels the token `number` of a user.  `deed` is the action
+ * (enum token_deed).  A new token gets a number that was never used before.
+ * The token is valid for `life_ms` from now by the master's clock, that is,
+ * until `expires_ms`.
+ *
+ * Errors:
+ * - -ENOENT: there is no such user.
+ * - -EKEYEXPIRED: the token does not exist or has expired.
+ * - -EDQUOT: the user already has USER_TOKENS_MAX tokens.
  */
 #define SET_TOKEN_REQUEST(F) \
 	F(origin, origin)    \
@@ -87,12 +100,12 @@ enum token_deed { TOKEN_ISSUE = 1, TOKEN_RENEW, TOKEN_CANCEL };
 	F(u64, life_ms)
 #define SET_TOKEN_REPLY(F) F(u64, number) F(u64, expires_ms)
 
-/* How long a token still lasts; 0: it is cancelled, has expired or never was.
- */
+/* Returns the remaining lifetime of a token, or 0 if it was cancelled, has
+ * expired or never existed. */
 #define TOKEN_REQUEST(F) F(str, user) F(u64, number)
 #define TOKEN_REPLY(F)   F(u64, left_ms)
 
-/* Numbers 64 to 69. */
+/* Call numbers 64 to 67. */
 #define USER_CALLS(C)                                        \
 	C(64, users, USERS_REQUEST, USERS_REPLY)             \
 	C(65, set_user, SET_USER_REQUEST, SET_USER_REPLY)    \
@@ -101,6 +114,6 @@ enum token_deed { TOKEN_ISSUE = 1, TOKEN_RENEW, TOKEN_CANCEL };
 
 struct user_info;
 
-/* What is wrong with the parts of a user that are `given`, as a sentence; NULL:
- * nothing. */
+/* Validates the name and the `given` fields of a user.  Returns an error
+ * message, or NULL if they are valid. */
 const char *user_fault(const struct user_info *u, uint32_t given);

@@ -1,20 +1,22 @@
 /*
- * Versions of what travels and is kept.  A master, worker or mountpoint of the
- * next version works with those of this one, so that a cluster is upgraded one
- * process at a time, and back: it speaks what both know, and writes what all
- * masters can read.
+ * The version numbers of the RPC protocol and of journal entries.
+ *
+ * Masters, workers and mountpoints of two consecutive versions work together,
+ * so a cluster can be upgraded or rolled back one process at a time.  Two peers
+ * use the highest protocol version that both support, and a master writes only
+ * entries that all masters can read.
  */
 #pragma once
 
-/* A build with CPPFLAGS=-DNEXT_VERSION=1 is of the next version, for tests. */
+/* Tests build with CPPFLAGS=-DNEXT_VERSION=1 to simulate the next version. */
 #ifndef NEXT_VERSION
 #define NEXT_VERSION 0
 #endif
 
-/* The protocol: what we speak, and what we still understand. */
+/* The newest and the oldest protocol version that this build supports. */
 #define RPC_VERSION        (1 + NEXT_VERSION)
 #define RPC_OLDEST_VERSION 1
 
-/* Entries of the journal: what we write, and the newest that we read. */
+/* The journal entry version that this build writes, and the newest it reads. */
 #define ENTRY_VERSION 2
 #define ENTRY_NEWEST  (ENTRY_VERSION + NEXT_VERSION)

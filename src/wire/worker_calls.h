@@ -1,16 +1,23 @@
 /*
- * What a worker is asked by clients, masters and other workers, and what it
- * tells them: tables of wire/messages.h, where their rules stand.
+ * The calls that a worker serves to clients, masters and other workers, and the
+ * notices that it sends to its clients.
+ *
+ * wire/messages.h explains how these tables are used and extended.  The calls
+ * for writing are in wire/drafts.h, wire/persist.h and wire/retention.h.
  */
 
 #pragma once
 
 /*
- * Opens one version for reading.  `grant`: over a unix socket, a complete and
- * verified file is answered with its descriptor, which the caller holds until
- * worker call release, or let_go is asked of it and it releases.  `copies`: as
- * read_reply has them, of the first block.  `again`: the file is open already,
- * and only its descriptor is wanted; that does not count as an open.
+ * Opens a file version for reading.
+ *
+ * - `grant`: request a short-circuit read.  If the connection is a unix socket
+ *   and the file is fully cached and verified, the reply carries the descriptor
+ *   of the cached file.  The client holds it until it calls `release`, which
+ *   the worker can request with the notice `let_go`.
+ * - `again`: the file is already open, and the client only wants the
+ *   descriptor.  This does not count as an open.
+ * - `copies`: the replicas of the first block, as in the reply to `read`.
  */
 #define OPEN_REQUEST(F) \
 	F(u64, id)      \
@@ -22,22 +29,34 @@
 	F(bool, complete) \
 	F(u32_array, copies)
 
-/* Bytes follow as raw payload, short only at the end of the file.  `source`:
- * 0 local, 1 peer, 2 under-storage.  `peer`: only what the worker has or is
- * fetching, else -ENOENT: for other workers, who are not to be asked back, and
- * for clients to whom the first that they asked says nothing.  `instead_of`:
- * the home, which does not answer; it is not to be asked.  0: none.  `copies`:
- * workers that have the block beside its home, which answers, or by which it is
- * to be read; `waits`: how many reads the worker is busy with.
+/*
+ * Reads a byte range of a file version.  The data follows the reply as raw
+ * payload, and is short only at the end of the file.
  *
- * `asker`: the worker that asks, if it will pass the bytes on, of which there
- * are `range` in all: it may be told to `ask` another one for them.  `sent`: so
- * it was, and waits for what is on its way there.  `unsettled`: the file has
- * just changed, and they are not to be cached.  `rest_cached`: the worker has
- * all that follows in the block, so further reads may come in any order.
+ * Request:
+ * - `peer`: serve only data that is cached or already being fetched, and
+ *   otherwise fail with -ENOENT.  Workers set this to avoid request loops, and
+ *   clients set it for hedged reads.
+ * - `instead_of`: the id of the unresponsive home worker, which must not be
+ *   contacted, or 0.
+ * - `asker`: the id of the calling worker, if it takes part in a chain
+ *   broadcast of `range` bytes.  The reply may redirect it.
+ * - `sent`: the caller was redirected here, and waits for data that is still in
+ *   flight to this worker.
+ * - `checks`: the caller verifies the data against `sums` if the reply has any,
+ *   so the worker may skip its own verification.
  *
- * `checks`: the caller compares the bytes with `sums`, if any come: a CRC32C
- * for each READ_SUM_BYTES of them.  The worker need not have done so then. */
+ * Reply:
+ * - `source`: an enum read_source.
+ * - `copies`: in a reply from the home worker, other workers that have a
+ *   replica of the block, or through which it should be read.
+ * - `waits`: the number of reads that the worker is serving.
+ * - `ask`: the worker to which `asker` is redirected.
+ * - `unsettled`: the file has just changed; do not cache the data.
+ * - `rest_cached`: the rest of the block is cached, so further reads may arrive
+ *   in any order.
+ * - `sums`: one CRC32C for each READ_SUM_BYTES of the data.
+ */
 #define READ_SUM_BYTES (UINT64_C(128) << 10)
 #define READ_REQUEST(F)    \
 	F(u64, id)         \
@@ -59,31 +78,42 @@
 	F(bool, rest_cached) \
 	F(u32_array, sums)
 
-/* `ids`: granted files that are held no longer.  `opened`: those that are held
- * and were opened again meanwhile.  `in_use`: files that programs have open,
- * granted or not; said again every 3 s, since a worker keeps what it has of
- * them for 30 s after their version is no more. */
+/*
+ * Reports a client's use of files.
+ *
+ * - `ids`: granted files whose descriptors the client has closed.
+ * - `opened`: granted files that it still holds, and that were opened again
+ *   since the last report.
+ * - `in_use`: files that programs have open, whether granted or not.  The
+ *   client repeats this every 3 s, because a worker retains the data of a
+ *   replaced version for only 30 s.
+ */
 #define RELEASE_REQUEST(F)   \
 	F(u64_array, ids)    \
 	F(u64_array, opened) \
 	F(u64_array, in_use)
 #define RELEASE_REPLY(F) F(u32, released)
 
-/* The versions that are no more and that the worker will drop, unless somebody
- * names them as `in_use`, as in release: for who uses too many to name them
- * all.  `from` is 0, or the `next` of the reply before; a round over the pages
- * may miss some. */
+/* Lists the obsolete file versions that the worker will drop unless a client
+ * reports them as `in_use` (see `release`).  It is for clients that use too
+ * many files to report them all.  `from` is 0, or `next` from the previous
+ * reply.  One pass over the pages may miss some versions. */
 #define STALE_REQUEST(F) F(u64, from) F(u64_array, in_use)
 #define STALE_REPLY(F)   F(u64_array, ids) F(u64, next) F(bool, more)
 
-/* Caches the blocks of a file whose home the worker is; answers when they are
- * all there (`complete`), or will not be.  `copies`: of each block there shall
- * be so many, at its home and at those that follow in its order; the worker
- * caches those of which it is to have one.  0: one.  `workers`: only these take
- * part in that order; none: all.  `bandwidth`: so many bytes a second are
- * fetched at most, for all calls of this `job` together; 0: no limit.  `full`:
- * there is no room for the rest.  `file`, unless its id is 0: what the call
- * `file` would tell; no worker is known to have any of it. */
+/*
+ * Caches the blocks of a file that are placed on this worker.  The worker
+ * replies when it has all of them (`complete`), or cannot get them.  `full` in
+ * the reply means that it has no space for the rest.
+ *
+ * - `copies`: the number of replicas per block; 0 means one.  They are placed
+ *   on the block's home worker and the next workers in its hash order.
+ * - `workers`: restrict placement to these workers; empty means all.
+ * - `bandwidth`: the fetch limit in bytes per second, shared by all calls of
+ *   this `job`; 0 means no limit.
+ * - `file`, unless its id is 0: the reply of the master's call `file`, to save
+ *   that call.  No worker is known to cache any of the file.
+ */
 #define LOAD_REQUEST(F)       \
 	F(u64, id)            \
 	F(u64, epoch)         \
@@ -98,8 +128,8 @@
 	F(bool, complete) \
 	F(bool, full)
 
-/* `stale`: these versions are no more in under-storage: who has one open goes
- * on with what is cached of it. */
+/* Drops files from the cache.  `stale` means that the storage no longer has
+ * these versions; clients that have one open keep reading its cached data. */
 #define DROP_REQUEST(F)   \
 	F(u64_array, ids) \
 	F(bool, stale)
@@ -107,12 +137,18 @@
 	F(u64, files) \
 	F(u64, bytes)
 
-/* Where the bytes of a file are, and why its last open was a hit or a miss.
- * `last_open`: a phrase, "" if not remembered; `blocks`: the bytes cached of
- * each block, `present` in all; `home`: of the first block; `why`: why not all
- * is cached, "" if it is.  `verify`: all that is here is first read from disk
- * and compared with its checksums; what is damaged is then no more.  `copies`:
- * why there are copies of the first block, or why this is one; or "". */
+/*
+ * Explains where a file is cached, and why its last open was a hit or a miss.
+ * With `verify`, the worker first checks the cached data against its checksums,
+ * and drops what is damaged.
+ *
+ * - `last_open`: a description of the last open, or "" if not remembered.
+ * - `blocks`, `present`: the cached bytes of each block, and their total.
+ * - `home`: this worker is the home of the first block.
+ * - `why`: why the file is not fully cached, or "" if it is.
+ * - `copies`: why the first block has replicas, or why this worker has one; or
+ *   "".
+ */
 #define EXPLAIN_REQUEST(F) \
 	F(u64, id)         \
 	F(bool, verify)
@@ -131,17 +167,21 @@
 	F(str, dir)          \
 	F(str, copies)
 
-/* `copies`: a sentence for each block of the worker's that has some, 100 at
- * most. */
+/* Returns a worker's statistics and warnings.  `copies` has one line of text
+ * for each of its replicated blocks, up to 100. */
 #define WORKER_REPORT_REQUEST(F) F(bool, all)
 #define WORKER_REPORT_REPLY(F)         \
 	F(named_number_array, numbers) \
 	F(str_array, warnings)         \
 	F(str_array, copies)
 
-/* Begins a scrub in each directory that has none under way, if `start`; with
- * `rate` bytes a second each, 0 as configured.  Then how it goes: `running`
- * directories; what was checked in this pass or the last, bytes left of it. */
+/*
+ * Returns the progress of scrubbing.  With `start`, first starts a scrub in
+ * every cache directory that is not running one, at `rate` bytes per second
+ * each (0 for the configured rate).  `running` counts the directories being
+ * scrubbed.  The other counters describe the current or last pass; `to_do` is
+ * its remaining bytes.
+ */
 #define SCRUB_REQUEST(F) \
 	F(bool, start)   \
 	F(u64, rate)
@@ -153,15 +193,15 @@
 	F(u64, damaged) \
 	F(u64, to_do)
 
-/* The set of workers as the worker knows it: for who has asked with an old
- * epoch.  ERR_NO_WORKER: it knows none yet. */
+/* Returns the set of workers as this worker knows it, for a caller whose epoch
+ * is out of date.  Fails with ERR_NO_WORKER if it has no set yet. */
 #define KNOWN_SET_REQUEST(F) WORKERS_REQUEST(F)
 #define KNOWN_SET_REPLY(F)   WORKERS_REPLY(F)
 
-/* Compares the index with the backing files, without reading them: with
- * `start`, and answers when that is done, with the first of `ids`, the files
- * that there are; else with more of those, from `at` on.  `next`: where to go
- * on, 0 at the end. */
+/* With `start`, checks the cache index against the backing files without
+ * reading their data.  The reply comes when the check is done, and has the
+ * first page of the `ids` of cached files.  Without `start`, returns the page
+ * at `at`.  `next` is the position of the next page, or 0 at the end. */
 #define FSCK_STORE_REQUEST(F) \
 	F(bool, start)        \
 	F(u64, at)
@@ -173,9 +213,15 @@
 	F(u64_array, ids)      \
 	F(u64, next)
 
-/* The files that were opened most in the last `last_ms`, 1,000 at most; `opens`
- * of any file in that time.  Only the last 4,096 opens are remembered, and one
- * of a granted file counts once until the client tells of it again. */
+/* The number of recent opens of a file. */
+#define HEAT(F)    \
+	F(u64, id) \
+	F(u64, opens)
+
+/* Returns up to 1,000 of the files that were opened most often in the last
+ * `last_ms`.  `opens` is the total for all files in that time.  The worker
+ * remembers only the last 4,096 opens.  Opens of a granted file count once per
+ * report from the client. */
 #define BUSIEST_REQUEST(F) \
 	F(u64, last_ms)    \
 	F(u32, limit)
@@ -183,19 +229,23 @@
 	F(heat_array, files) \
 	F(u64, opens)
 
-/* The rules that hold from now on for each of these files, whatever their info
- * has said.  `others`: those of other files may have changed too, and are to be
- * asked for again before these are fetched.  `files`: how many of them are
- * here. */
+/*
+ * Updates path policies (pin, TTL, quota, replication) on a worker.  `rules`
+ * has the new policy for each of `ids`, and overrides their earlier file info.
+ * `others` means that policies of other files may have changed too, so the
+ * worker must request their info again before it fetches them.  `files` is how
+ * many of `ids` the worker caches.
+ */
 #define HEED_REQUEST(F)       \
 	F(u64_array, ids)     \
 	F(rules_array, rules) \
 	F(bool, others)
 #define HEED_REPLY(F) F(u64, files)
 
-/* Keeps a copy of one block, though the worker is not its home: it is got from
- * the worker `from`, and answered when it is there (`complete`), or will not
- * be.  `spare`: it is needed no longer, and goes first when room is. */
+/* Makes this worker cache a replica of one block, which it fetches from the
+ * worker `from`.  It replies when it has the block (`complete`), or cannot get
+ * it.  `spare` instead marks the replica as no longer needed, so that it is
+ * evicted first. */
 #define COPY_REQUEST(F) \
 	F(u64, id)      \
 	F(u32, block)   \
@@ -205,9 +255,9 @@
 	F(u64, fetched) \
 	F(bool, complete)
 
-/* How busy a worker is, and how much these blocks are used there: `uses` as
- * core/policy/replicas.h counts them, one for each of `ids`; LOST_COPY: it has
- * lost the block. */
+/* Returns a worker's load, and the popularity of some blocks on it.  `uses` has
+ * one count for each of `ids` (see core/policy/replicas.h), or LOST_COPY if the
+ * worker no longer has the block. */
 #define BUSY_REQUEST(F)   \
 	F(u64_array, ids) \
 	F(u32_array, blocks)
@@ -217,15 +267,17 @@
 
 #define LOST_COPY UINT32_MAX
 
-/* The first `len` bytes of a file will be read soon: fetches them, and keeps
- * what cannot be cached in memory until the caller cancels the call.  Answers
- * when there is nothing to keep: all is cached, or the worker stops. `fetched`:
- * something had to be fetched for it.  Errors are those of a read, and no later
- * read is told of them.
+/*
+ * Prefetches the first `len` bytes of a file.  The worker holds data that it
+ * cannot cache in memory until the caller cancels the call.  It replies when it
+ * has nothing to hold, because everything is cached or it is stopping.
+ * `fetched` means that some data had to be fetched.  Errors are those of
+ * `read`, and do not affect later reads.
  *
- * `window`, from a worker: somebody who reads in order will soon reach the
- * block at `stream_at`, and needs so many bytes fetched ahead of him.  The
- * answer does not wait for these. */
+ * Another worker sets `window` when a sequential reader is about to reach the
+ * block at `stream_at`.  It requests that many bytes of read-ahead, for which
+ * the reply does not wait.
+ */
 #define FETCH_AHEAD_REQUEST(F) \
 	F(u64, id)             \
 	F(u64, len)            \
@@ -236,8 +288,9 @@
 	F(bool, cached)      \
 	F(bool, fetched)
 
-/* Whether a mount's under-storage answers this worker, which has files and an
- * environment of its own: one key is listed.  `empty`: there is none. */
+/* Checks that this worker can reach a mount's storage, by listing one key.  The
+ * result can differ from the master's, because a worker has its own files and
+ * environment.  `empty` means that the listing found nothing. */
 #define WORKER_PROBE_REQUEST(F) F(u32, mount)
 #define WORKER_PROBE_REPLY(F)   F(bool, empty)
 
@@ -263,14 +316,17 @@
 	PERSIST_WORKER_CALLS(C)                                         \
 	RETENTION_WORKER_CALLS(C)
 
-/* Notices: sent by a server to its client, never answered.  let_go: the worker
- * wants the room of these granted files; release them soon.  `for_room`: it
- * wants no more than that; it goes on checking them, and tells again of one
- * that is damaged or dropped. */
+/*
+ * Notices are one-way messages from a server to its client.
+ *
+ * `let_go` asks the client to release these granted files soon.  `for_room`
+ * means that the worker only wants to free their space.  It keeps verifying
+ * them, and sends another notice if one is damaged or dropped.
+ */
 #define LET_GO_NOTICE(F) F(u64_array, ids) F(bool, for_room)
 
 /* number, name, fields */
 #define WORKER_NOTICES(N) N(1, let_go, LET_GO_NOTICE)
 
-/* read_reply.source: where the bytes were when they were asked for. */
+/* Values of read_reply.source: where the data was when the request arrived. */
 enum read_source { SOURCE_LOCAL, SOURCE_PEER, SOURCE_UFS };

@@ -1,0 +1,42 @@
+/*
+ * The master's calls for cluster reports, journal dumps and consistency checks,
+ * which `acached admin` uses.
+ */
+
+#pragma once
+
+/* Returns the cluster status for `admin report`. */
+#define REPORT_REQUEST(F) F(bool, all)
+#define REPORT_REPLY(F)                \
+	F(str, cluster)                \
+	F(str, version)                \
+	F(u64, uptime_ms)              \
+	F(str, role)                   \
+	F(str_array, addresses)        \
+	F(u64, block_size)             \
+	F(u64, epoch)                  \
+	F(worker_info_array, workers)  \
+	F(named_number_array, numbers) \
+	F(str_array, warnings)
+
+/* Returns the journal entries after the index `after`, each as one line of JSON
+ * with credentials removed. */
+#define JOURNAL_DUMP_REQUEST(F) \
+	F(u64, after)           \
+	F(u32, limit)
+#define JOURNAL_DUMP_REPLY(F) \
+	F(u64, last)          \
+	F(str_array, records) \
+	F(bool, more)
+
+/* Checks the consistency of the namespace, in a forked process, and of the
+ * checkpoints on disk.  `findings` has one message per problem, and `found` is
+ * the total number of problems. */
+#define FSCK_TREE_REQUEST(F) F(bool, checkpoints)
+#define FSCK_TREE_REPLY(F)  \
+	F(u64, inodes)      \
+	F(u64, mounts)      \
+	F(u64, checkpoints) \
+	F(u64, bytes)       \
+	F(u64, found)       \
+	F(str_array, findings)

@@ -1,0 +1,43 @@
+/*
+ * The messages that open an RPC connection and authenticate both sides with the
+ * cluster key, and the message that reports an error.
+ *
+ * rpc/auth.h describes the handshake.
+ */
+
+#pragma once
+
+/*
+ * The first message from each side.
+ *
+ * - `oldest`, `version`: the range of supported protocol versions.  The highest
+ *   common one is used.
+ * - `cluster`: the cluster id, or empty if unknown.
+ * - `prove`: asks the peer to prove that it has the cluster key.
+ * - `lz4`: reply bodies may be compressed (wire/compressed.h).
+ * - `lanes`, `session`: see struct rpc_identity.
+ */
+#define HELLO(F)          \
+	F(u32, version)   \
+	F(u32, oldest)    \
+	F(u32, role)      \
+	F(bytes, cluster) \
+	F(bytes, nonce)   \
+	F(bool, prove)    \
+	F(bool, lz4)      \
+	F(u32, lanes)     \
+	F(u64, session)
+
+/* Proves possession of the cluster key.  `mac` is an HMAC-SHA-256 with the key
+ * derived for "handshake".  It covers the sender's side ("client" or "server")
+ * and both hello messages as sent, the client's first. */
+#define PROOF(F) F(bytes, mac)
+
+/* The error message for a failed call or a refused connection. */
+#define FAILURE(F) F(str, message)
+
+/* name, fields */
+#define CONNECTION_MESSAGES(M) \
+	M(hello, HELLO)        \
+	M(proof, PROOF)        \
+	M(failure, FAILURE)

@@ -1,0 +1,203 @@
+/*
+ * The calls that read metadata from the master (lookup, stat, list), and those
+ * that compare it with the storage.
+ *
+ * The calls that change the namespace are in wire/entries.h.
+ */
+
+#pragma once
+
+/* A directory entry.  `holders` are the workers known to cache blocks of it.
+ * `cached` is an enum cached_share.  `cursor` continues a listing after this
+ * name; 0 means attr.id, which is not unique among hard links. */
+#define DIRENT(F)             \
+	F(bytes, name)        \
+	F(attr, attr)         \
+	F(u32_array, holders) \
+	F(u32, cached)        \
+	F(u64, cursor)
+
+/* How much of a file is cached, according to the workers' block reports. */
+enum cached_share { CACHED_NOTHING, CACHED_PART, CACHED_ALL };
+
+/* What a worker needs to fetch one version of a file.  The data is at `path`,
+ * relative to the root of the mount's storage, or in the draft `staged` if it
+ * is unpersisted.  `changing` means that acached is about to move the object to
+ * `next_path` or to change its attributes, which may change its `version`. */
+#define FILE_INFO(F)        \
+	F(u64, id)          \
+	F(u32, mount)       \
+	F(bytes, path)      \
+	F(u64, length)      \
+	F(bytes, version)   \
+	F(rules, rules)     \
+	F(staged, staged)   \
+	F(bytes, next_path) \
+	F(bool, changing)
+
+/* A name whose cached metadata differs from the storage; see CHECK_REQUEST. */
+#define DIFFERENCE(F)  \
+	F(bytes, name) \
+	F(u32, kind)
+
+/* How the storage differs from the cached metadata of a name. */
+enum difference_kind {
+	DIFFERENCE_CHANGED = 1, /* a different file or version */
+	DIFFERENCE_GONE,
+	DIFFERENCE_NEW, /* only the storage has the name */
+};
+
+/*
+ * Looks up a name in a directory.  The master queries the storage if it does
+ * not know the name.
+ *
+ * Request:
+ * - `next`: also return up to this many of the known entries that follow the
+ *   name, without version and holders.
+ * - `session`: the caller's lease session (wire/leases.h).  With a session, a
+ *   missing name is reported as an id of 0.
+ * - `writer`: the caller may be about to create the name, with `write_type` (0
+ *   to inherit it).
+ *
+ * Reply:
+ * - `change`: a counter of all changes to the namespace.  Names and attributes
+ *   that were returned with it are valid for as long as it stays the same.  0
+ *   means that they expire, because the storage must be checked again.
+ * - `leased`: see wire/leases.h.
+ * - `unchecked`: for a `writer`, the storage is down.  The id is 0, but the
+ *   name may exist, so the reply must not be cached.
+ */
+#define LOOKUP_REQUEST(F) \
+	F(u64, parent)    \
+	F(bytes, name)    \
+	F(u32, next)      \
+	F(u64, session)   \
+	F(bool, writer)   \
+	F(u32, write_type)
+#define LOOKUP_REPLY(F)       \
+	F(attr, attr)         \
+	F(u64, change)        \
+	F(dirent_array, next) \
+	F(u64, leased)        \
+	F(bool, unchecked)
+
+/* Returns the attributes of a version, or -ESTALE if it no longer exists. */
+#define GETATTR_REQUEST(F) F(u64, id) F(u64, session)
+#define GETATTR_REPLY(F)   F(attr, attr) F(u64, leased) F(u64, parent)
+
+/*
+ * Returns the status of a path, for the command-line tools.  `refresh` checks
+ * the storage first.  `writer` means that the caller is about to create the
+ * path, and accepts -ENOENT for a name that cannot be checked because the
+ * storage is down.
+ *
+ * Reply:
+ * - `uri`: the location in the storage, or empty outside all mounts.
+ * - `ruled_by`: for each enum rule_kind, the path on which the effective policy
+ *   is set, or empty if there is none.
+ * - `unpersisted_files`: the files at and below the path whose data is only on
+ *   workers.
+ */
+#define STAT_REQUEST(F)  \
+	F(bytes, path)   \
+	F(bool, refresh) \
+	F(bool, writer)
+#define STAT_REPLY(F)             \
+	F(attr, attr)             \
+	F(bytes, path)            \
+	F(bytes, uri)             \
+	F(str, mount_path)        \
+	F(u64, block_size)        \
+	F(u32_array, holders)     \
+	F(u64, complete_ms)       \
+	F(u32, cached)            \
+	F(rules, rules)           \
+	F(bytes_array, ruled_by)  \
+	F(u64, unpersisted_files) \
+	F(u64, unpersisted_bytes)
+
+/*
+ * Lists the directory `id`, or `path` if `id` is 0, in the master's order.  If
+ * the master does not have the complete listing, it lists the storage first.
+ *
+ * - `after`: continue after the entry with this id; 0 starts at the beginning.
+ * - `after_name`: the name that this entry had, in case it has been renamed.
+ * - `refresh`: list the storage again.
+ * - `known`: return only known entries, without listing the storage.
+ * - `with_rules`: return each entry's policies in `rules`, which is otherwise
+ *   empty.
+ * - `writer`: while the storage is down, return the known entries of a
+ *   directory with ATTR_UNCHECKED.
+ */
+#define LIST_REQUEST(F)      \
+	F(u64, id)           \
+	F(bytes, path)       \
+	F(u64, after)        \
+	F(u32, limit)        \
+	F(bool, refresh)     \
+	F(bool, known)       \
+	F(bytes, after_name) \
+	F(bool, with_rules)  \
+	F(u64, session)      \
+	F(bool, writer)
+/* `mtime_ns` is the directory's modification time, or 0 if not reported. */
+#define LIST_REPLY(F)            \
+	F(dirent_array, entries) \
+	F(bool, more)            \
+	F(u64, id)               \
+	F(u64, parent)           \
+	F(u64, change)           \
+	F(rules_array, rules)    \
+	F(u64, leased)           \
+	F(u64, mtime_ns)
+
+/*
+ * Returns what a worker needs to fetch a file version.  An obsolete version
+ * fails with -ESTALE, unless it may still be open: then the reply has its last
+ * location, and `live` is false.  `holders` are the live workers, in the set of
+ * `epoch`, that are known to cache blocks of it.  The reply also describes up
+ * to `next` of the files that follow it in its directory.
+ */
+#define FILE_REQUEST(F) \
+	F(u64, id)      \
+	F(u32, next)
+#define FILE_REPLY(F)         \
+	F(file_info, file)    \
+	F(bool, live)         \
+	F(u32_array, holders) \
+	F(u64, epoch)         \
+	F(file_info_array, next)
+
+/* Reports that a file seems to have changed or disappeared in the storage.  The
+ * master checks it again. */
+#define SUSPECT_REQUEST(F) F(u64, id)
+#define SUSPECT_REPLY(F)   F(bool, changed)
+
+/*
+ * Compares the cached metadata of a file or directory with the storage, without
+ * recursion.  The `kind` of a difference is an enum difference_kind.  The reply
+ * lists at most 1,000 differences, and counts the rest in `left_out`.  `asked`
+ * is false if there was nothing to compare: the path is outside all mounts, or
+ * nothing is known yet about the directory.
+ */
+#define CHECK_REQUEST(F) F(bytes, path)
+#define CHECK_REPLY(F)                   \
+	F(difference_array, differences) \
+	F(u64, left_out)                 \
+	F(u64, compared)                 \
+	F(bool, asked)
+
+/* Returns the paths of up to 1,000 files.  A path is empty if the file no
+ * longer exists. */
+#define PATHS_REQUEST(F) F(u64_array, ids)
+#define PATHS_REPLY(F)   F(bytes_array, paths)
+
+/* Notifies the master that up to 1,000 keys of a bucket have changed or, with
+ * `removed`, that some were deleted.  The master checks in the storage each key
+ * that could affect its cached metadata.  `asked` is the number of storage
+ * requests that this took. */
+#define LOOK_AT_REQUEST(F)   \
+	F(str, bucket)       \
+	F(bytes_array, keys) \
+	F(bool, removed)
+#define LOOK_AT_REPLY(F) F(u64, asked)

@@ -1,0 +1,77 @@
+/*
+ * Path policies (pin, TTL, quota, replication and write type), and the call
+ * that sets them.
+ *
+ * Identifiers call a policy a "rule".
+ */
+
+#pragma once
+
+/*
+ * The effective policies of a file or directory, whether set on its own path or
+ * inherited.  All zeros means that there are none.
+ *
+ * - `pinned`: never evict it.
+ * - `tiers`: keep it in one of these tiers (enum rule_tiers); 0 means any.
+ * - `min`: the minimum number of replicas; 0 means the default.
+ * - `max`: the maximum number of replicas; 0 means no limit.
+ * - `never`: do not cache it.
+ * - `ttl_end_ms`: when its cached data expires, in ms since 1970; 0 means
+ *   never.
+ * - `ttl_delete`: on expiry, also remove entries that exist only in the cache.
+ * - `quota`: the cache bytes, over all workers, that everything below the
+ *   directory `quota_dir` may use; 0 means no limit.
+ * - `write_type`: an enum write_type.
+ */
+#define RULES(F)            \
+	F(bool, pinned)     \
+	F(u32, tiers)       \
+	F(u32, min)         \
+	F(u32, max)         \
+	F(bool, never)      \
+	F(u64, ttl_end_ms)  \
+	F(bool, ttl_delete) \
+	F(u64, quota_dir)   \
+	F(u64, quota)       \
+	F(u32, write_type)
+
+/* The kinds of policy.  For each kind, the most specific path wins. */
+enum rule_kind {
+	RULE_PIN,
+	RULE_REPLICAS,
+	RULE_TTL,
+	RULE_QUOTA,
+	RULE_WRITE_TYPE,
+	RULE_KINDS
+};
+
+/* Bits of set_rule_request.given. */
+enum rule_given {
+	GIVEN_PIN = 1, /* pinned, tiers */
+	GIVEN_MIN = 2,
+	GIVEN_MAX = 4, /* max, never */
+	GIVEN_TTL = 8, /* ttl_end_ms, ttl_delete */
+	GIVEN_QUOTA = 16,
+	GIVEN_WRITE_TYPE = 32
+};
+
+/* Bits of rules.tiers, by enum tier. */
+enum rule_tiers { IN_MEMORY = 2, IN_SSD = 4, IN_HDD = 8 };
+
+/*
+ * Sets a policy on `path` and everything below it, including entries that
+ * appear later.  For each kind of policy, the one on the most specific path
+ * wins.  `given` (enum rule_given) selects the fields of `rules` to set, and a
+ * value of zero clears the policy.  `ttl_ms` gives the TTL relative to now, in
+ * place of rules.ttl_end_ms.  The reply has the resulting effective policies.
+ *
+ * Fails with -ENOENT if the path does not exist, and with -EINVAL or -ENOSPC
+ * and an explanation if the policy cannot be applied.
+ */
+#define SET_RULE_REQUEST(F) \
+	F(origin, origin)   \
+	F(bytes, path)      \
+	F(u32, given)       \
+	F(rules, rules)     \
+	F(u64, ttl_ms)
+#define SET_RULE_REPLY(F) F(rules, rules)

@@ -1,0 +1,174 @@
+/*
+ * The calls by which the master tracks workers: registration, heartbeats, block
+ * reports and decommissioning.
+ */
+
+#pragma once
+
+/* A worker's usage of one tier: "memory", "ssd" or "hdd". */
+#define TIER_INFO(F)     \
+	F(str, name)     \
+	F(u64, capacity) \
+	F(u64, used)     \
+	F(u64, files)
+
+/* A worker.  `addresses` lists where it listens, unix sockets ("unix:PATH")
+ * first.  In replies that are used for block placement, a decommissioned worker
+ * has a `capacity` of 0. */
+#define WORKER_INFO(F)            \
+	F(u32, id)                \
+	F(str_array, addresses)   \
+	F(str, host)              \
+	F(u64, capacity)          \
+	F(u64, used)              \
+	F(u64, last_heartbeat_ms) \
+	F(bool, live)             \
+	F(tier_info_array, tiers) \
+	F(bool, decommissioned)
+
+/*
+ * Registers a worker with the leader.
+ *
+ * Request:
+ * - `uuid`: stored in the worker's state directory.  The same uuid always gets
+ *   the same worker id.
+ * - `life`: a random number that identifies this run of the worker process.
+ * - `holds`: the worker also sends block reports to followers.
+ *
+ * Reply:
+ * - `cluster`: the 16-byte cluster id.  Data cached for another cluster is
+ *   invalid, because the same file ids mean other files.
+ * - `heard`: the number of the last block report that the master has from this
+ *   run, or 0 if it needs a full report.
+ * - `master`: the id of the replying master.
+ */
+#define REGISTER_WORKER_REQUEST(F) \
+	F(bytes, uuid)             \
+	F(str_array, addresses)    \
+	F(str, host)               \
+	F(u64, capacity)           \
+	F(u64, used)               \
+	F(u64, life)               \
+	F(bool, holds)
+#define REGISTER_WORKER_REPLY(F) \
+	F(u32, id)               \
+	F(u64, epoch)            \
+	F(u64, heartbeat_ms)     \
+	F(u64, block_size)       \
+	F(bytes, cluster)        \
+	F(u64, heard)            \
+	F(u64, master)
+
+/*
+ * A worker's periodic heartbeat, with an incremental block report.
+ *
+ * The report lists the files that have gained blocks (`added`), have become
+ * fully cached (`complete`, and then not in `added`), or have lost blocks
+ * (`removed`).  `full` starts a full report, which replaces all earlier ones.
+ * A long report continues in later heartbeats without `full`.
+ *
+ * `number` increases by one with each acknowledged report.  An unacknowledged
+ * report is sent again, together with newer changes.  A master that has missed
+ * a report sets `report` to request a full one.  `mounts` in the reply changes
+ * whenever the mount table does.
+ */
+#define HEARTBEAT_REQUEST(F)           \
+	F(u32, worker)                 \
+	F(u64, epoch)                  \
+	F(u64, capacity)               \
+	F(u64, used)                   \
+	F(u64_array, added)            \
+	F(u64_array, complete)         \
+	F(u64_array, removed)          \
+	F(bool, full)                  \
+	F(named_number_array, numbers) \
+	F(u64, life)                   \
+	F(u64, number)                 \
+	F(tier_info_array, tiers)      \
+	F(bool, leaving)
+#define HEARTBEAT_REPLY(F)      \
+	F(u64, epoch)           \
+	F(bool, report)         \
+	F(bool, register_again) \
+	F(u64, mounts)
+
+/* A block report to a follower, so that it knows the block locations when it
+ * becomes the leader.  Reports are numbered separately for each master.
+ * Heartbeats and these reports to one master share the same sequence. */
+#define HOLDS_REQUEST(F)       \
+	F(u32, worker)         \
+	F(u64, life)           \
+	F(u64, number)         \
+	F(bool, full)          \
+	F(u64_array, added)    \
+	F(u64_array, complete) \
+	F(u64_array, removed)
+#define HOLDS_REPLY(F) F(bool, report)
+
+/* Returns the set of workers.  A caller uses this when it finds that its epoch,
+ * the version number of the set, is out of date. */
+#define WORKERS_REQUEST(F) F(u64, epoch)
+#define WORKERS_REPLY(F)              \
+	F(u64, epoch)                 \
+	F(worker_info_array, workers) \
+	F(u64, block_size)
+
+/*
+ * Compares a worker's cache with the master's block locations.  Among `ids`,
+ * the reply lists as `gone` those that are not in the namespace, and as
+ * `untold` those that the worker has not reported.  With `list`, it returns the
+ * page at `at` of the ids that the worker has reported.  `next` is the position
+ * of the next page, or 0 at the end.
+ */
+#define HOLDINGS_REQUEST(F) \
+	F(u32, worker)      \
+	F(u64_array, ids)   \
+	F(bool, list)       \
+	F(u64, at)
+#define HOLDINGS_REPLY(F)    \
+	F(u64_array, gone)   \
+	F(u64_array, untold) \
+	F(u64_array, ids)    \
+	F(u64, next)
+
+/* Decommissions a worker, or returns it to service with `back` (see
+ * DECOMMISSION_RECORD).  Fails with -EBUSY if there is no other worker, and
+ * with -ENOENT if the id is unknown. */
+#define DECOMMISSION_REQUEST(F) \
+	F(origin, origin)       \
+	F(u32, worker)          \
+	F(bool, back)
+#define DECOMMISSION_REPLY(F) F(bool, done)
+
+/*
+ * Returns the status of background replication.  With `rebalance`, the leader
+ * also starts moving blocks to their home workers at `rate` bytes per second; a
+ * rate of 0 stops that.
+ *
+ * - `settled`: a full scan has finished since the last change, and no transfer
+ *   is in progress.
+ * - `looked`: the counts are complete.
+ * - `rule_files`: files with fewer replicas than their policy requires.
+ * - `retire_files`: files that only decommissioned workers cache.
+ * - `move_files`: files that are not on their home workers.
+ * - `failed`: how many of the above could not be copied.
+ * - `unpersisted_files`: files whose data is only on decommissioned workers,
+ *   and not in the storage.  `unpersisted_failed` of them could not be copied.
+ * - `open_drafts`: files that are being written on decommissioned workers.
+ */
+#define REPLICATION_REQUEST(F) \
+	F(bool, rebalance)     \
+	F(u64, rate)
+#define REPLICATION_REPLY(F)       \
+	F(bool, settled)           \
+	F(bool, looked)            \
+	F(u64, rule_files)         \
+	F(u64, retire_files)       \
+	F(u64, retire_bytes)       \
+	F(u64, move_files)         \
+	F(u64, move_bytes)         \
+	F(u64, failed)             \
+	F(u64, unpersisted_files)  \
+	F(u64, unpersisted_bytes)  \
+	F(u64, unpersisted_failed) \
+	F(u64, open_drafts)
