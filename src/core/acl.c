@@ -1,10 +1,12 @@
+/* Parses and updates POSIX ACLs in Linux's xattr format (core/acl.h). */
+
 #include "core/acl.h"
 
 #include <string.h>
 
 #define ENTRY_BYTES 8
 
-/* In the order in which a list has them. */
+/* The entries of a valid ACL are sorted in this order. */
 enum tag {
 	TAG_OWNER = 1,
 	TAG_USER = 2,
@@ -17,7 +19,7 @@ enum tag {
 #define TAGS_NAMED  (TAG_USER | TAG_GROUP)
 #define TAGS_NEEDED (TAG_OWNER | TAG_OWNING_GROUP | TAG_OTHERS)
 
-/* Where the permissions lie in an entry. */
+/* The offset of the permissions within an entry. */
 #define PERMISSIONS 2
 
 bool acl_is_valid(const unsigned char *acl, size_t len)
@@ -46,8 +48,8 @@ bool acl_is_extended(size_t len)
 	return len > ACL_HEAD_BYTES + 3 * ENTRY_BYTES;
 }
 
-/* The owner is the first and others are the last.  The mask comes before them,
- * and in a list that has none the owning group does. */
+/* The owner's entry is first, and the entry for others is last.  The one before
+ * the last is the mask, or the owning group if there is no mask. */
 #define OF_OWNER       (ACL_HEAD_BYTES + PERMISSIONS)
 #define OF_GROUP(len)  ((len) - (size_t)2 * ENTRY_BYTES + PERMISSIONS)
 #define OF_OTHERS(len) ((len) - (size_t)ENTRY_BYTES + PERMISSIONS)

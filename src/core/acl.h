@@ -1,7 +1,10 @@
 /*
- * POSIX access control lists, as Linux has them in extended attributes: a
- * version of 4 bytes, then entries of a tag (2 bytes), permissions (2) and an
- * id (4), all little-endian.  But for acl_is_valid(), a list has to be valid.
+ * Validates POSIX access control lists, and converts between them and mode
+ * bits.
+ *
+ * ACLs have the format of Linux's extended attributes: a 4-byte version, then
+ * entries with a tag (2 bytes), permissions (2) and an id (4), all
+ * little-endian.  Every function except acl_is_valid() requires a valid ACL.
  */
 
 #pragma once
@@ -17,10 +20,11 @@
 #define ACL_BYTES_MAX  (ACL_HEAD_BYTES + 1024 * 8)
 
 bool acl_is_valid(const unsigned char *acl, size_t len);
-/* Whether it says more than a mode can. */
+/* Returns true if an ACL of this length holds more than mode bits can
+ * express. */
 bool acl_is_extended(size_t len);
 
-/* The nine bits of a mode that it stands for. */
+/* Returns the nine permission bits that correspond to the ACL. */
 uint32_t acl_mode(const unsigned char *acl, size_t len);
-/* Changes it as chmod(2) does: the bits of the group are its mask. */
+/* Updates the ACL as chmod(2) does: the group bits set its mask. */
 void acl_set_mode(unsigned char *acl, size_t len, uint32_t mode);

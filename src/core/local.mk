@@ -60,4 +60,7 @@ libcore_a_SOURCES += %D%/namespace/users.c %D%/namespace/users.h
 libcore_a_SOURCES += %D%/namespace/version.c %D%/namespace/version.h
 libcore_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(XXHASH_CFLAGS)
 libcore_a_SOURCES += %D%/namespace/condition.c %D%/namespace/condition.h
+libcore_a_SOURCES += %D%/namespace/condition_ends.c
+libcore_a_SOURCES += %D%/namespace/condition_list.c
+libcore_a_SOURCES += %D%/namespace/condition_list.h
 libcore_a_SOURCES += %D%/namespace/conflicts.c %D%/namespace/conflicts.h

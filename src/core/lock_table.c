@@ -1,5 +1,10 @@
-/* The locks of one owner on one file never overlap, and those of one type do
- * not touch: they are made one. */
+/*
+ * Conflict detection, splitting and merging for byte-range locks
+ * (core/lock_table.h).
+ *
+ * One owner's locks on a file never overlap, and adjacent locks of the same
+ * type are merged.
+ */
 #include "core/lock_table.h"
 
 static bool same_kind(const struct range_lock *a, const struct range_lock *b)
@@ -39,7 +44,7 @@ bool lock_table_covers(const struct held_lock *table, size_t n,
 		       const struct held_lock *want)
 {
 	const struct range_lock *w = &want->range, *r;
-	uint64_t lacking = w->last - w->first; /* bytes, less one */
+	uint64_t lacking = w->last - w->first; /* bytes, minus one */
 	uint64_t shared;
 	size_t i;
 

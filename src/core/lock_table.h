@@ -1,8 +1,9 @@
 /*
- * Locks as fcntl(2) and flock(2) have them: which are in each other's way, and
- * what an owner holds after it has locked or unlocked a range.
+ * The semantics of fcntl(2) and flock(2) locks: detects conflicts, and computes
+ * an owner's locks after it locks or unlocks a range.
  *
- * A table is an array in no order, of any files, and has no pointers.  Pure.
+ * A table is an unordered array of locks on any number of files.  It contains
+ * no pointers.  These functions have no side effects.
  */
 #pragma once
 
@@ -12,25 +13,26 @@
 
 struct held_lock {
 	struct range_lock range;
-	uint64_t owner; /* whose locks are never in the way of its own */
+	uint64_t owner; /* locks of the same owner never conflict */
 
-	/* These are the table's user's, and stay with the range. */
+	/* For the caller's use; preserved when a range is split. */
 	uint64_t handle;
 	uint32_t pid;
 	bool lost;
 };
 
-/* A lock of another owner by which `want` cannot be had; or NULL. */
+/* Returns a lock of another owner that conflicts with `want`, or NULL. */
 const struct held_lock *lock_table_conflict(const struct held_lock *table,
 					    size_t n,
 					    const struct held_lock *want);
 
-/* Whether its owner holds as much as `want` or more on all of its range, so
- * that it only gives up something. */
+/* Returns true if the owner already holds a lock at least as strong as `want`
+ * on the whole range, so that the request cannot conflict. */
 bool lock_table_covers(const struct held_lock *table, size_t n,
 		       const struct held_lock *want);
 
-/* Writes to `out`, which has room for n + 2, the table in which the owner holds
- * just `want` on its range, or nothing with LOCK_NONE; returns its length. */
+/* Writes to `out` the table in which the owner holds exactly `want` on its
+ * range, or no lock for LOCK_NONE.  `out` needs space for n + 2 locks.  Returns
+ * the new length. */
 size_t lock_table_set(const struct held_lock *table, size_t n,
 		      const struct held_lock *want, struct held_lock *out);

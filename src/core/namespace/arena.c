@@ -9,17 +9,17 @@
 static unsigned class_of(size_t size, size_t *rounded)
 {
 	unsigned shift;
-	size_t steps;
+	size_t ops;
 
 	if (size <= FINE) {
-		steps = size ? (size + 7) / 8 : 1;
-		*rounded = steps * 8;
-		return (unsigned)steps - 1;
+		ops = size ? (size + 7) / 8 : 1;
+		*rounded = ops * 8;
+		return (unsigned)ops - 1;
 	}
 	shift = 61 - (unsigned)__builtin_clzll(size - 1); /* a quarter */
-	steps = ((size - 1) >> shift) + 1;                /* 5 to 8 */
-	*rounded = steps << shift;
-	return FINE / 8 + (shift - 7) * QUARTERS + (unsigned)(steps - 5);
+	ops = ((size - 1) >> shift) + 1;                  /* 5 to 8 */
+	*rounded = ops << shift;
+	return FINE / 8 + (shift - 7) * QUARTERS + (unsigned)(ops - 5);
 }
 
 size_t arena_round(size_t size)

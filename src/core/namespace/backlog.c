@@ -1,25 +1,26 @@
 /*
- * The entries that a storage lacks, or has otherwise.
+ * The backlog: the entries whose changes have not been written back to the
+ * storage yet.
  *
- * Each is in one of three lists, by what its struct lag says.  The directories
- * above it have it in their sums, so that a quota, a listing and `fs persist`
- * know at once what there is below.
+ * Each such entry is in one of three lists (enum backlog), according to its
+ * dirty state.  Every directory also keeps totals for its subtree, so quota
+ * checks, listings and `fs persist` need no tree walk.
  */
 
 #include <string.h>
 
 #include "core/namespace/condition.h"
 
-static struct links *links_at(const struct namespace *ns, uint32_t ref,
-			      size_t at)
+static struct list_links *links_at(const struct namespace *ns, uint32_t ref,
+				   size_t at)
 {
-	return (struct links *)(void *)((char *)at_ref(ns, ref) + at);
+	return (struct list_links *)(void *)((char *)at_ref(ns, ref) + at);
 }
 
 void chain_append(struct namespace *ns, struct chain *c, uint32_t ref,
 		  size_t at)
 {
-	*links_at(ns, ref, at) = (struct links){ .before = c->last };
+	*links_at(ns, ref, at) = (struct list_links){ .before = c->last };
 	if (c->last)
 		links_at(ns, c->last, at)->behind = ref;
 	else
@@ -30,7 +31,7 @@ void chain_append(struct namespace *ns, struct chain *c, uint32_t ref,
 void chain_remove(struct namespace *ns, struct chain *c, uint32_t ref,
 		  size_t at)
 {
-	const struct links *l = links_at(ns, ref, at);
+	const struct list_links *l = links_at(ns, ref, at);
 
 	if (l->before)
 		links_at(ns, l->before, at)->behind = l->behind;
@@ -42,14 +43,14 @@ void chain_remove(struct namespace *ns, struct chain *c, uint32_t ref,
 		c->last = l->before;
 }
 
-struct staged staged_view(const struct draft_place *p)
+struct staged staged_view(const struct stored_draft *p)
 {
 	return (struct staged){ p->draft,
 				p->mark,
 				{ p->workers, p->n_workers } };
 }
 
-void staged_set_workers(struct draft_place *p, const schema_u32_array *workers)
+void staged_set_workers(struct stored_draft *p, const schema_u32_array *workers)
 {
 	assert(workers->n <= DURABLE_MAX);
 	p->n_workers = (uint32_t)workers->n;
@@ -61,7 +62,7 @@ void staged_set_workers(struct draft_place *p, const schema_u32_array *workers)
 
 struct sums_below sums_of_one(const struct namespace *ns, uint32_t slot)
 {
-	const struct lag *l = lag_of(ns, slot);
+	const struct dirty_state *l = dirty_of(ns, slot);
 	const bool staged = l && l->staged.draft;
 
 	return (struct sums_below){
@@ -86,8 +87,9 @@ struct sums_below sums_of(const struct namespace *ns, uint32_t slot)
 	return s;
 }
 
-/* Takes `s` from the sums of a directory and of all above it. */
-static void sums_take(struct namespace *ns, uint32_t dir, struct sums_below s)
+/* Subtracts `s` from the sums of a directory and of all its ancestors. */
+static void sums_decrease(struct namespace *ns, uint32_t dir,
+			  struct sums_below s)
 {
 	struct own_dir *d;
 
@@ -102,13 +104,14 @@ static void sums_take(struct namespace *ns, uint32_t dir, struct sums_below s)
 	}
 }
 
-void sums_leave(struct namespace *ns, uint32_t slot)
+void sums_subtract(struct namespace *ns, uint32_t slot)
 {
 	if (slot != ROOT_SLOT)
-		sums_take(ns, inode_at(ns, slot)->parent, sums_of(ns, slot));
+		sums_decrease(ns, inode_at(ns, slot)->parent,
+			      sums_of(ns, slot));
 }
 
-void sums_enter(struct namespace *ns, uint32_t slot)
+void sums_add(struct namespace *ns, uint32_t slot)
 {
 	const struct sums_below s = sums_of(ns, slot);
 	struct own_dir *d = own_dir_of(ns, slot);
@@ -135,7 +138,7 @@ void sums_clear(struct namespace *ns, uint32_t dir)
 
 	if (!d)
 		return;
-	sums_take(
+	sums_decrease(
 		ns, dir,
 		(struct sums_below){ d->bytes, d->entries, d->files, d->kept });
 	d->longest = 0;
@@ -143,19 +146,20 @@ void sums_clear(struct namespace *ns, uint32_t dir)
 
 /* ---- the lists ---- */
 
-struct lag *backlog_need(struct namespace *ns, uint32_t slot, uint8_t needs)
+struct dirty_state *backlog_mark_dirty(struct namespace *ns, uint32_t slot,
+				       uint8_t needs)
 {
 	struct own *o = inode_own(ns, slot);
-	struct lag *l;
+	struct dirty_state *l;
 
-	if (!o->lag) {
-		o->lag = arena_alloc(&ns->arena, sizeof(*l));
-		l = at_ref(ns, o->lag);
+	if (!o->dirty) {
+		o->dirty = arena_alloc(&ns->arena, sizeof(*l));
+		l = at_ref(ns, o->dirty);
 		l->slot = slot;
 		l->type = WRITE_ASYNC_THROUGH;
 		l->since = ns->image->applied;
 	}
-	l = at_ref(ns, o->lag);
+	l = at_ref(ns, o->dirty);
 	if (!l->needs)
 		l->since_claim = ns->image->applied;
 	l->needs |= needs;
@@ -164,25 +168,25 @@ struct lag *backlog_need(struct namespace *ns, uint32_t slot, uint8_t needs)
 
 void backlog_drop(struct namespace *ns, struct own *o)
 {
-	struct lag *l;
+	struct dirty_state *l;
 
-	if (!o->lag)
+	if (!o->dirty)
 		return;
-	l = at_ref(ns, o->lag);
+	l = at_ref(ns, o->dirty);
 	conditions_free(ns, l);
 	if (l->backlog)
-		chain_remove(ns, &writing_of(ns)->backlog[l->backlog], o->lag,
-			     offsetof(struct lag, links));
-	arena_free(&ns->arena, o->lag, sizeof(*l));
-	o->lag = 0;
+		chain_remove(ns, &writing_of(ns)->backlog[l->backlog], o->dirty,
+			     offsetof(struct dirty_state, links));
+	arena_free(&ns->arena, o->dirty, sizeof(*l));
+	o->dirty = 0;
 }
 
-void backlog_sort(struct namespace *ns, uint32_t slot)
+void backlog_requeue(struct namespace *ns, uint32_t slot)
 {
 	struct chain *backlogs = writing_of(ns)->backlog;
 	struct own *o = own_of(ns, slot);
-	struct lag *l = at_ref(ns, o->lag);
-	const bool claimed = l->step || conditions_await_move(ns, l);
+	struct dirty_state *l = at_ref(ns, o->dirty);
+	const bool claimed = l->op || conditions_await_move(ns, l);
 	uint8_t to = BACKLOG_QUEUED;
 
 	if (!claimed && !l->needs) {
@@ -197,19 +201,20 @@ void backlog_sort(struct namespace *ns, uint32_t slot)
 	if (to == l->backlog)
 		return;
 	if (l->backlog)
-		chain_remove(ns, &backlogs[l->backlog], o->lag,
-			     offsetof(struct lag, links));
-	chain_append(ns, &backlogs[to], o->lag, offsetof(struct lag, links));
+		chain_remove(ns, &backlogs[l->backlog], o->dirty,
+			     offsetof(struct dirty_state, links));
+	chain_append(ns, &backlogs[to], o->dirty,
+		     offsetof(struct dirty_state, links));
 	l->backlog = to;
 	l->since_ms = ns->now_ms;
 }
 
 void backlog_add(struct namespace *ns, uint32_t slot, uint8_t needs)
 {
-	sums_leave(ns, slot);
-	backlog_need(ns, slot, needs);
-	backlog_sort(ns, slot);
-	sums_enter(ns, slot);
+	sums_subtract(ns, slot);
+	backlog_mark_dirty(ns, slot, needs);
+	backlog_requeue(ns, slot);
+	sums_add(ns, slot);
 }
 
 uint64_t backlog_of_mount(const struct namespace *ns, const struct mount *m)
@@ -228,7 +233,7 @@ uint64_t backlog_of_mount(const struct namespace *ns, const struct mount *m)
 
 enum persistence persistence_of(const struct namespace *ns, uint32_t slot)
 {
-	const struct lag *l = lag_of(ns, slot);
+	const struct dirty_state *l = dirty_of(ns, slot);
 
 	if (!mount_of(ns, slot))
 		return NOT_PERSISTED;
@@ -241,8 +246,8 @@ enum persistence persistence_of(const struct namespace *ns, uint32_t slot)
 
 /* ---- views ---- */
 
-static enum hold_reason resting_of(const struct namespace *ns,
-				   const struct lag *l)
+static enum hold_reason hold_reason_of(const struct namespace *ns,
+				       const struct dirty_state *l)
 {
 	if (l->writing)
 		return HELD_UNCOMMITTED;
@@ -251,29 +256,30 @@ static enum hold_reason resting_of(const struct namespace *ns,
 	return l->refused ? HELD_REFUSED : HELD_MUST_CACHE;
 }
 
-static void backlog_view(const struct namespace *ns, const struct lag *l,
-			 struct backlog_view *out)
+static void backlog_view(const struct namespace *ns,
+			 const struct dirty_state *l, struct backlog_view *out)
 {
 	*out = (struct backlog_view){
 		.ino = own_of(ns, l->slot)->ino,
 		.backlog = l->backlog,
-		.resting = resting_of(ns, l),
+		.resting = hold_reason_of(ns, l),
 		.since_ms = l->since_ms,
 		.since = l->since,
 	};
 }
 
-static const struct lag *lag_by_ino(const struct namespace *ns, uint64_t ino)
+static const struct dirty_state *dirty_by_ino(const struct namespace *ns,
+					      uint64_t ino)
 {
 	uint32_t slot;
 
-	return inode_find_ino(ns, ino, &slot) ? NULL : lag_of(ns, slot);
+	return inode_find_ino(ns, ino, &slot) ? NULL : dirty_of(ns, slot);
 }
 
 bool backlog_next(const struct namespace *ns, enum backlog backlog,
 		  uint64_t after, struct backlog_view *out)
 {
-	const struct lag *l = lag_by_ino(ns, after);
+	const struct dirty_state *l = dirty_by_ino(ns, after);
 	uint32_t ref;
 
 	assert(backlog < BACKLOGS);
@@ -290,7 +296,7 @@ bool backlog_next(const struct namespace *ns, enum backlog backlog,
 bool backlog_get(const struct namespace *ns, uint64_t ino,
 		 struct backlog_view *out)
 {
-	const struct lag *l = lag_by_ino(ns, ino);
+	const struct dirty_state *l = dirty_by_ino(ns, ino);
 
 	if (l)
 		backlog_view(ns, l, out);

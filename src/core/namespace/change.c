@@ -24,7 +24,7 @@ bool tree_leads_to_mount(const struct namespace *ns, uint32_t slot)
 				    dir_of(ns, slot)->mounts_below);
 }
 
-bool tree_has_room(const struct namespace *ns, uint64_t bytes, uint64_t ids)
+bool tree_has_space(const struct namespace *ns, uint64_t bytes, uint64_t ids)
 {
 	const struct image *im = ns->image;
 	const uint64_t files = im->n_inodes - im->n_directories;
@@ -58,7 +58,7 @@ static void link_child(struct namespace *ns, uint32_t slot)
 	index_insert(ns, d, &p, slot);
 	d->n_children++;
 	if (own_of(ns, slot))
-		sums_enter(ns, slot);
+		sums_add(ns, slot);
 	link_mark_above(ns, slot);
 	note_new_name(ns, inode_at(ns, slot)->parent);
 }
@@ -74,7 +74,7 @@ static void unlink_child(struct namespace *ns, uint32_t slot)
 	assert(known);
 	note_gone(ns, slot);
 	if (own_of(ns, slot))
-		sums_leave(ns, slot);
+		sums_subtract(ns, slot);
 	index_remove(ns, d, &p);
 	d->n_children--;
 	if ((d->flags & DIR_SWEEPING) && inode_seen(ns, slot) == d->sweep)
@@ -206,7 +206,7 @@ uint32_t tree_remove(struct namespace *ns, uint32_t slot)
 /* Whether there may be something below it that is not kept. */
 static bool has_to_prune(const struct namespace *ns, uint32_t slot)
 {
-	return is_dir(ns, slot) && !own_has(ns, slot, OWN_UNPLACED);
+	return is_dir(ns, slot) && !own_has(ns, slot, OWN_NOT_STORED);
 }
 
 /* The same walk as clear(), into the directories below which something is kept.

@@ -36,9 +36,10 @@ static void check_dir(const struct namespace *ns, uint32_t slot, struct sums *s)
 	index_seek(ns, d, "", 0, &p);
 	for (; (child = index_at(ns, &p)); index_step(&p)) {
 		want(s, inode_at(ns, child)->attrs, inode_id(ns, slot),
-		     "a directory has a removed file");
+		     "a directory contains a removed inode");
 		want(s, inode_at(ns, child)->parent == slot,
-		     inode_id(ns, child), "a file has another parent");
+		     inode_id(ns, child),
+		     "an inode's parent is not the directory that contains it");
 		seen += inode_seen(ns, child) == d->sweep;
 		if (!is_dir(ns, child))
 			continue;
@@ -46,9 +47,10 @@ static void check_dir(const struct namespace *ns, uint32_t slot, struct sums *s)
 		below += tree_is_mount_point(ns, child);
 	}
 	want(s, below == d->mounts_below, inode_id(ns, slot),
-	     "a directory counts its mount points wrong");
+	     "a directory has a wrong count of mount points");
 	want(s, !(d->flags & DIR_SWEEPING) || seen == d->n_seen,
-	     inode_id(ns, slot), "a directory counts what was found wrong");
+	     inode_id(ns, slot),
+	     "a directory has a wrong count of listed entries");
 }
 
 /* What was cut off has no directory; how many children that had. */
@@ -84,14 +86,15 @@ static void check_slots(const struct namespace *ns, struct sums *s)
 		s->inodes++;
 		s->references += own_of(ns, slot) != NULL;
 		want(s, is_dir(ns, i->parent) || is_cut_off(ns, slot),
-		     inode_id(ns, slot), "a file's parent is no directory");
+		     inode_id(ns, slot),
+		     "an inode's parent is not a directory");
 		if (is_dir(ns, slot)) {
 			children += dir_of(ns, slot)->n_children;
 			check_dir(ns, slot, s);
 		}
 	}
 	want(s, children == s->inodes, 0,
-	     "files are missing in their directories");
+	     "some inodes are missing from their directories");
 }
 
 static void check_free(const struct namespace *ns, struct sums *s)
@@ -101,14 +104,14 @@ static void check_free(const struct namespace *ns, struct sums *s)
 
 	for (n = 0; n < im->n_free; n++) {
 		want(s, !inode_at(ns, slot)->attrs, inode_id(ns, slot),
-		     "a file is among the removed ones");
+		     "a live inode is on the free list");
 		tombs += inode_at(ns, slot)->data != 0;
 		want(s, n + 1 < im->n_free || slot == im->last_free, 0,
-		     "the removed files do not end where they should");
+		     "the free list of inodes has a wrong tail");
 		slot = inode_at(ns, slot)->next_free;
 	}
 	want(s, tombs == im->n_tombs && tombs <= TOMBS, 0,
-	     "removed files are counted wrong");
+	     "the count of removed inodes is wrong");
 }
 
 static void check_attrs(const struct namespace *ns, struct sums *s)
@@ -119,12 +122,13 @@ static void check_attrs(const struct namespace *ns, struct sums *s)
 	for (b = 0; b < BUCKETS; b++)
 		for (ref = ns->image->attrs_bucket[b]; ref; ref = a->next) {
 			a = at_ref(ns, ref);
-			want(s, a->refs, 0, "attributes that no file has");
+			want(s, a->refs, 0,
+			     "a shared attribute record is unreferenced");
 			s->references += a->refs;
 			s->bytes += arena_round(sizeof(*a));
 		}
 	want(s, s->references == s->inodes, 0,
-	     "uses of attributes are counted wrong");
+	     "the reference counts of attribute records are wrong");
 }
 
 static void check_mounts(const struct namespace *ns, struct sums *s)
@@ -140,13 +144,14 @@ static void check_mounts(const struct namespace *ns, struct sums *s)
 		want(s, tree_is_mount_point(ns, m->root), inode_id(ns, m->root),
 		     "a mount has no mount point");
 		want(s, attrs_of(ns, inode_at(ns, m->root))->mount == ref,
-		     inode_id(ns, m->root), "a mount point is another mount's");
+		     inode_id(ns, m->root),
+		     "a mount point belongs to a different mount");
 		s->bytes += arena_round(sizeof(*m)) + arena_round(m->uri_len);
 		if (m->options)
 			s->bytes += arena_round(m->options_size);
 	}
 	want(s, s->mounts == ns->image->n_mounts, 0,
-	     "mounts are counted wrong");
+	     "the count of mounts is wrong");
 }
 
 static void check_rest(const struct namespace *ns, struct sums *s)
@@ -174,7 +179,7 @@ static void check_rest(const struct namespace *ns, struct sums *s)
 		}
 	}
 	want(s, running == im->n_running && ended == im->n_ended, 0,
-	     "jobs are counted wrong");
+	     "the count of jobs is wrong");
 	for (ref = im->workers; ref; ref = w->next) {
 		w = at_ref(ns, ref);
 		s->bytes += arena_round(sizeof(*w));
@@ -200,13 +205,13 @@ static void check_rules(const struct namespace *ns, struct sums *s)
 	for (b = 0; b < RULE_BUCKETS; b++)
 		for (ref = t->bucket[b]; ref; ref = r->next, n++) {
 			r = at_ref(ns, ref);
-			want(s, r->said.kinds || r->below, 0,
-			     "a path without rules is among those with rules");
+			want(s, r->values.kinds || r->below, 0,
+			     "the policy tree has an empty leaf");
 			s->bytes += arena_round(sizeof(*r));
 			if (r->name)
 				s->bytes += arena_round(r->name_len);
 		}
-	want(s, n == t->n, 0, "rules are counted wrong");
+	want(s, n == t->n, 0, "the count of policies is wrong");
 }
 
 static void on_found(void *owner, const char *what, uint64_t id)
@@ -231,13 +236,13 @@ uint64_t namespace_fsck(const struct namespace *ns,
 	s.bytes += check_written(ns, on_found, &s);
 	s.bytes += link_table_check(ns, on_found, &s);
 	s.bytes += check_users(ns, on_found, &s);
-	want(&s, s.inodes == im->n_inodes, 0, "files are counted wrong");
+	want(&s, s.inodes == im->n_inodes, 0, "the count of inodes is wrong");
 	want(&s, s.directories == im->n_directories, 0,
-	     "directories are counted wrong");
+	     "the count of directories is wrong");
 	want(&s, s.inodes + im->n_free + im->n_retired + 1 == im->n_slots, 0,
-	     "slots are neither used nor free");
+	     "some inode slots are neither used nor free");
 	want(&s, s.bytes == im->arena.live, 0,
-	     "bytes of the arena are neither used nor free");
+	     "some namespace memory is neither used nor free");
 	return s.n_found;
 }
 

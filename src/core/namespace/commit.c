@@ -1,10 +1,11 @@
 /*
- * New bytes of a file: COMMIT and RESTAGE.
+ * Applies the journal records for written data.  `commit` makes a draft the new
+ * version of a file, and `restage` changes the workers that hold the draft.
  *
- * A commit gives the file another id, and no version: the storage has none of
- * these bytes until their put has ended.  A step that has claimed the file goes
- * on with the version that it was made of.  A commit of a spill is the
- * exception (spill.h).
+ * A commit gives the file a new id and clears its storage version, because the
+ * storage does not have the data until the put has ended.  A persist operation
+ * that has already claimed the file continues with the older version.  The
+ * commit of a spilled upload is the exception (spill.h).
  */
 
 #include <errno.h>
@@ -42,11 +43,11 @@ static int may_commit(const struct namespace *ns, const struct commit_record *r,
 	if (!rv && r->spilled.path.len)
 		return spill_may_commit(ns, slot, r);
 	if (!rv && r->length > staged)
-		rv = may_stage(ns, slot, 0, r->length - staged);
+		rv = check_quota(ns, slot, 0, r->length - staged);
 	return rv;
 }
 
-/* The ATTR_GROWTH of the version that the commit makes. */
+/* Returns the ATTR_GROWTH bits of the new version. */
 static uint32_t commit_growth(const struct namespace *ns, uint32_t slot,
 			      const struct commit_record *r)
 {
@@ -70,7 +71,7 @@ int commit_apply(struct namespace *ns, const struct commit_record *r,
 {
 	char version[VERSION_MAX];
 	struct content c;
-	struct lag *l;
+	struct dirty_state *l;
 	struct own *o;
 	uint32_t slot, growth;
 	int rv = check_commit(r);
@@ -93,13 +94,13 @@ int commit_apply(struct namespace *ns, const struct commit_record *r,
 	c.length = r->length;
 	c.mtime_ns = r->mtime_ns ? r->mtime_ns : time_after(ns, c.mtime_ns);
 	links_commit(ns, slot, &c, r);
-	sums_leave(ns, slot);
+	sums_subtract(ns, slot);
 	condition_before_commit(ns, slot, r);
 	inode_renew(ns, slot, &c);
 	o->ctime_ns = time_after(ns, o->ctime_ns);
 	o->flags |= OWN_TIME | growth;
-	l = backlog_need(ns, slot, NEEDS_PUT);
-	l->staged = (struct draft_place){ 0 };
+	l = backlog_mark_dirty(ns, slot, NEEDS_PUT);
+	l->staged = (struct stored_draft){ 0 };
 	if (r->staged.draft) {
 		l->staged.draft = r->staged.draft;
 		l->staged.mark = r->staged.mark;
@@ -108,12 +109,13 @@ int commit_apply(struct namespace *ns, const struct commit_record *r,
 	l->type = r->type ? (uint8_t)r->type : WRITE_ASYNC_THROUGH;
 	l->writing = (r->flags & COMMIT_HELD) != 0;
 	l->refused = false;
-	if (!c.mount && !r->staged.draft) /* the journal has all of it */
+	/* An empty file needs only the journal. */
+	if (!c.mount && !r->staged.draft)
 		l->needs = 0;
 	if (r->spilled.path.len)
 		spill_commit(ns, slot, &r->spilled);
-	backlog_sort(ns, slot);
-	sums_enter(ns, slot);
+	backlog_requeue(ns, slot);
+	sums_add(ns, slot);
 	res->id = inode_id(ns, slot);
 	return 0;
 }
@@ -121,17 +123,17 @@ int commit_apply(struct namespace *ns, const struct commit_record *r,
 int restage_apply(struct namespace *ns, const struct restage_record *r,
 		  struct namespace_result *res)
 {
-	struct step *s;
-	struct lag *l;
+	struct persist_op *s;
+	struct dirty_state *l;
 	uint32_t slot;
 
 	if (r->workers.n > DURABLE_MAX)
 		return -EINVAL;
-	l = inode_lookup(ns, r->id, &slot) ? NULL : lag_of(ns, slot);
+	l = inode_lookup(ns, r->id, &slot) ? NULL : dirty_of(ns, slot);
 	if (!l || !l->staged.draft)
 		return -ESTALE;
 	staged_set_workers(&l->staged, &r->workers);
-	s = step_find(ns, l->step);
+	s = persist_op_find(ns, l->op);
 	if (s && s->id == r->id)
 		staged_set_workers(&s->staged, &r->workers);
 	res->id = r->id;

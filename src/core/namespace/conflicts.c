@@ -1,12 +1,14 @@
 /*
- * Resolves conflicts, and keeps the log of them.
+ * Resolves conflicts with other writers of a storage, and logs them
+ * (conflicts.h).
  *
- * A put that meets a conflict ends.  Our file leaves the name, as the outcome
- * of its condition says, and is put again under the name that it has then.
+ * A put that hits a conflict ends.  Our file gives up the name as its enum
+ * conflict_outcome specifies and, unless it is dropped, is put again under its
+ * new name.
  *
- * A move that meets a conflict has left our file at its source, where later
- * steps may want to write.  So it is redirected to the conflict name and goes
- * on, unless the rename can simply be undone.
+ * A move that hits a conflict has left our file at the source, which later
+ * operations may overwrite.  So unless the rename can simply be undone, the
+ * move is redirected to the conflict name and continues.
  */
 
 #include <errno.h>
@@ -26,7 +28,7 @@ struct conflict_log {
 	struct conflict ring[CONFLICTS_KEPT];
 };
 
-struct name {
+struct conflict_name {
 	schema_bytes text;
 	char bytes[PATH_NAME_MAX];
 };
@@ -47,7 +49,7 @@ size_t conflicts_size(const struct namespace *ns)
 	return log_of(ns) ? arena_round(sizeof(struct conflict_log)) : 0;
 }
 
-static void log_add(struct namespace *ns, const struct step *s,
+static void log_add(struct namespace *ns, const struct persist_op *s,
 		    enum conflict_outcome outcome, bool name_taken)
 {
 	struct conflict *c;
@@ -106,9 +108,10 @@ static size_t dir_length(schema_bytes path)
 	return len;
 }
 
-/* `path` with the suffix of a step, which no other step or cluster has.  A name
- * that would get too long loses its end.  Empty: there is no room for it. */
-static schema_bytes conflict_path(const struct namespace *ns, uint64_t step,
+/* Returns `path` plus a suffix that is unique to this operation and cluster.
+ * The name is truncated if necessary.  The result is empty if the suffix does
+ * not fit. */
+static schema_bytes conflict_path(const struct namespace *ns, uint64_t op,
 				  schema_bytes path, char buf[CONFLICT_PATH])
 {
 	const unsigned char *bytes = path.ptr, *uuid = ns->image->uuid;
@@ -117,7 +120,7 @@ static schema_bytes conflict_path(const struct namespace *ns, uint64_t step,
 	const size_t n =
 		(size_t)snprintf(suffix, sizeof(suffix),
 				 CONFLICT_INFIX "%02x%02x%02x%02x%" PRIx64,
-				 uuid[0], uuid[1], uuid[2], uuid[3], step);
+				 uuid[0], uuid[1], uuid[2], uuid[3], op);
 	const size_t most = dir + NEW_NAME_MAX < PATH_BYTES_MAX
 				    ? dir + NEW_NAME_MAX
 				    : PATH_BYTES_MAX;
@@ -125,7 +128,7 @@ static schema_bytes conflict_path(const struct namespace *ns, uint64_t step,
 
 	if (dir + n > most)
 		return (schema_bytes){ buf, 0 };
-	if (len + n > most) /* never inside a character of UTF-8 */
+	if (len + n > most) /* do not split a UTF-8 character */
 		for (len = most - n; len > dir && bytes[len] >> 6 == 2; len--)
 			continue;
 	memcpy(buf, bytes, len);
@@ -134,25 +137,25 @@ static schema_bytes conflict_path(const struct namespace *ns, uint64_t step,
 }
 
 schema_bytes persist_ops_conflict_path(const struct namespace *ns,
-				       const struct persist_op_view *step,
+				       const struct persist_op_view *op,
 				       char buf[CONFLICT_PATH])
 {
 	struct persist_op_condition unused;
-	uint64_t tag_step;
+	uint64_t tag_op;
 
-	if (step->kind != PERSIST_OP_MOVE ||
-	    !persist_ops_condition(ns, step, &unused, &tag_step))
+	if (op->kind != PERSIST_OP_MOVE ||
+	    !persist_ops_condition(ns, op, &unused, &tag_op))
 		return (schema_bytes){ buf, 0 };
-	return conflict_path(ns, step->number, step->to, buf);
+	return conflict_path(ns, op->number, op->to, buf);
 }
 
-static void name_set(struct name *to, schema_bytes name)
+static void name_set(struct conflict_name *to, schema_bytes name)
 {
 	memcpy(to->bytes, name.ptr, name.len);
 	to->text = (schema_bytes){ to->bytes, name.len };
 }
 
-/* Whether the file can get this name in `dir`. */
+/* Returns true if the name is unused in `dir` and its path is not too long. */
 static bool is_free(const struct namespace *ns, uint32_t dir, schema_bytes name)
 {
 	return name.len && !tree_child(ns, dir, name.ptr, name.len) &&
@@ -161,30 +164,30 @@ static bool is_free(const struct namespace *ns, uint32_t dir, schema_bytes name)
 
 /* ---- undoing a rename ---- */
 
-/* Whether a later step counts on the source of the move being gone. */
+/* Returns true if a later operation relies on the move vacating its source. */
 static bool is_source_wanted(const struct namespace *ns,
-			     const struct step *move)
+			     const struct persist_op *move)
 {
-	const schema_bytes source = step_path(move);
-	const struct step *s;
+	const schema_bytes source = persist_op_path(move);
+	const struct persist_op *s;
 
 	for (uint32_t ref = move->links.behind; ref; ref = s->links.behind) {
 		s = at_ref(ns, ref);
 		if (s->mount != move->mount)
 			continue;
-		if (is_at_or_below(step_path(s), source) ||
-		    is_at_or_below(step_to(s), source))
+		if (is_at_or_below(persist_op_path(s), source) ||
+		    is_at_or_below(persist_op_to(s), source))
 			return true;
 		if (s->kind != PERSIST_OP_PUT && s->kind != PERSIST_OP_ATTRS &&
-		    (is_at_or_below(source, step_path(s)) ||
-		     (s->to_len && is_at_or_below(source, step_to(s)))))
+		    (is_at_or_below(source, persist_op_path(s)) ||
+		     (s->to_len && is_at_or_below(source, persist_op_to(s)))))
 			return true;
 	}
 	return false;
 }
 
-/* The directory to which the file can return; 0 if it cannot. */
-static uint32_t way_back(const struct namespace *ns, const struct step *s,
+/* Returns the directory to which the file can be moved back, or 0. */
+static uint32_t undo_dir(const struct namespace *ns, const struct persist_op *s,
 			 const struct condition *c)
 {
 	uint32_t dir;
@@ -198,22 +201,23 @@ static uint32_t way_back(const struct namespace *ns, const struct step *s,
 
 /* ---- resolving ---- */
 
-/* The put ends, and the storage has nothing of our file. */
+/* Returns the file to the backlog after a put that has stored nothing. */
 static void release_put(struct namespace *ns, uint32_t slot)
 {
-	struct lag *l = lag_of(ns, slot);
+	struct dirty_state *l = dirty_of(ns, slot);
 
 	l->needs |= l->claimed;
 	l->claimed = 0;
-	l->step = 0;
-	own_of(ns, slot)->flags |= OWN_UNPLACED;
-	backlog_sort(ns, slot);
+	l->op = 0;
+	own_of(ns, slot)->flags |= OWN_NOT_STORED;
+	backlog_requeue(ns, slot);
 }
 
-/* Enters the other writer's file at once, so that a caller who was told that
- * the name is taken finds it.  Anything else is left to a listing. */
-static void enter_theirs(struct namespace *ns, uint32_t dir, schema_bytes name,
-			 const struct persist_op_end *end)
+/* Adds the other writer's file immediately, so that a caller that got -EEXIST
+ * can find it.  Other file types are left to the next listing. */
+static void add_foreign_file(struct namespace *ns, uint32_t dir,
+			     schema_bytes name,
+			     const struct persist_op_end *end)
 {
 	const struct mount *m = mount_of(ns, dir);
 	const bool anonymous = end->uid == UINT32_MAX;
@@ -232,12 +236,12 @@ static void enter_theirs(struct namespace *ns, uint32_t dir, schema_bytes name,
 	if (mode_is_file(end->mode))
 		stored_below(ns, tree_add(ns, dir, name, &c));
 	else if (end->mode)
-		dir_doubt(ns, dir, name);
+		dir_invalidate(ns, dir, name);
 }
 
-/* A move has to take its file somewhere.  Of a file with several names, only a
- * new name can be dropped without the others. */
-static bool may_drop(const struct namespace *ns, const struct step *s,
+/* A move cannot drop its file, which must go somewhere.  For a hard-linked
+ * file, only a newly created name can be dropped on its own. */
+static bool may_drop(const struct namespace *ns, const struct persist_op *s,
 		     uint32_t slot, const struct condition *c)
 {
 	return s->kind == PERSIST_OP_PUT &&
@@ -245,34 +249,34 @@ static bool may_drop(const struct namespace *ns, const struct step *s,
 		(link_primary(ns, slot) != slot && c->kind == REQUIRES_ABSENT));
 }
 
-/* Where our file goes. */
-struct exit {
+/* The resolution of a conflict: the outcome, and our file's new location. */
+struct resolution {
 	enum conflict_outcome outcome;
 	uint32_t dir;
-	struct name name;
+	struct conflict_name name;
 	schema_bytes path; /* CONFLICT_SET_ASIDE: in the storage */
 	char path_bytes[CONFLICT_PATH];
 };
 
-/* False: there is no name for it. */
-static bool choose_exit(const struct namespace *ns, const struct step *s,
-			uint32_t slot, const struct condition *c,
-			struct exit *e)
+/* Returns false if no name is available for our file. */
+static bool choose_resolution(const struct namespace *ns,
+			      const struct persist_op *s, uint32_t slot,
+			      const struct condition *c, struct resolution *e)
 {
 	size_t dir;
 
 	e->outcome = c->outcome;
 	if (e->outcome == CONFLICT_DROP && may_drop(ns, s, slot, c))
 		return true;
-	if (e->outcome == CONFLICT_UNDO && (e->dir = way_back(ns, s, c))) {
+	if (e->outcome == CONFLICT_UNDO && (e->dir = undo_dir(ns, s, c))) {
 		name_set(&e->name, condition_source(c));
 		return true;
 	}
 	e->outcome = CONFLICT_SET_ASIDE;
 	e->dir = inode_at(ns, slot)->parent;
 	e->path = conflict_path(ns, s->number,
-				s->kind == PERSIST_OP_MOVE ? step_to(s)
-							   : step_path(s),
+				s->kind == PERSIST_OP_MOVE ? persist_op_to(s)
+							   : persist_op_path(s),
 				e->path_bytes);
 	dir = dir_length(e->path);
 	name_set(&e->name,
@@ -280,10 +284,10 @@ static bool choose_exit(const struct namespace *ns, const struct step *s,
 	return is_free(ns, e->dir, e->name.text);
 }
 
-/* The file of the move has been replaced since.  Its bytes still have to leave
- * the source, so they go to the conflict name.  The file that has replaced it
- * meets the same conflict next, and that one is reported. */
-static void redirect_replaced(struct namespace *ns, struct step *s)
+/* Handles a conflict of a move whose file has since been replaced.  The object
+ * must still leave the source, so it goes to the conflict name.  The replacing
+ * file hits the same conflict next, and only that one is reported. */
+static void redirect_replaced(struct namespace *ns, struct persist_op *s)
 {
 	char buf[CONFLICT_PATH];
 	schema_bytes path;
@@ -291,30 +295,30 @@ static void redirect_replaced(struct namespace *ns, struct step *s)
 	size_t dir;
 	const struct condition *kept = condition_of_replaced_move(ns, s, &slot);
 
-	if (!kept || !tree_has_room(ns, CONFLICT_ROOM, 0))
+	if (!kept || !tree_has_space(ns, CONFLICT_SPACE, 0))
 		return;
-	path = conflict_path(ns, s->number, step_to(s), buf);
+	path = conflict_path(ns, s->number, persist_op_to(s), buf);
 	if (!path.len)
 		return;
 	condition_replaced_move_failed(ns, slot, kept);
-	step_redirect(ns, s, path);
+	persist_op_redirect(ns, s, path);
 	dir = dir_length(path);
-	dir_doubt(ns, inode_at(ns, slot)->parent,
-		  (schema_bytes){ buf + dir, path.len - dir });
+	dir_invalidate(ns, inode_at(ns, slot)->parent,
+		       (schema_bytes){ buf + dir, path.len - dir });
 }
 
 static void forget_name(struct namespace *ns, uint32_t slot)
 {
 	const uint32_t dir = inode_at(ns, slot)->parent;
-	struct name name;
+	struct conflict_name name;
 
 	name_set(&name, inode_name(ns, slot));
 	tree_remove(ns, slot);
-	dir_doubt(ns, dir, name.text);
+	dir_invalidate(ns, dir, name.text);
 	dir_written(ns, dir);
 }
 
-void conflict_lose_spill(struct namespace *ns, const struct step *s,
+void conflict_lose_spill(struct namespace *ns, const struct persist_op *s,
 			 uint32_t slot)
 {
 	const uint32_t primary = link_primary(ns, slot);
@@ -325,13 +329,13 @@ void conflict_lose_spill(struct namespace *ns, const struct step *s,
 	forget_name(ns, primary);
 }
 
-void conflict_resolve(struct namespace *ns, struct step *s,
+void conflict_resolve(struct namespace *ns, struct persist_op *s,
 		      const struct persist_op_end *end)
 {
 	const struct condition *c;
-	struct name taken;
+	struct conflict_name taken;
 	uint32_t slot, dir;
-	struct exit e;
+	struct resolution e;
 	bool awaited;
 
 	if (inode_lookup_ino(ns, s->ino, &slot)) {
@@ -339,12 +343,12 @@ void conflict_resolve(struct namespace *ns, struct step *s,
 		return;
 	}
 	if (!(c = condition_find(ns, slot, s->number)) ||
-	    (!c->of_move && lag_of(ns, slot)->step != s->number) ||
-	    !tree_has_room(ns, CONFLICT_ROOM, 2) ||
-	    !choose_exit(ns, s, slot, c, &e))
+	    (!c->of_move && dirty_of(ns, slot)->op != s->number) ||
+	    !tree_has_space(ns, CONFLICT_SPACE, 2) ||
+	    !choose_resolution(ns, s, slot, c, &e))
 		return;
 	awaited = c->outcome != CONFLICT_SET_ASIDE ||
-		  write_type_waits(lag_of(ns, slot)->type);
+		  write_type_waits(dirty_of(ns, slot)->type);
 	dir = inode_at(ns, slot)->parent;
 	name_set(&taken, inode_name(ns, slot));
 	log_add(ns, s, e.outcome, c->kind == REQUIRES_ABSENT);
@@ -361,9 +365,9 @@ void conflict_resolve(struct namespace *ns, struct step *s,
 		dir_written(ns, e.dir);
 	}
 	if (s->kind == PERSIST_OP_MOVE && e.outcome == CONFLICT_SET_ASIDE)
-		step_redirect(ns, s, e.path);
+		persist_op_redirect(ns, s, e.path);
 	else
 		persist_op_end(ns, s);
-	enter_theirs(ns, dir, taken.text, end);
+	add_foreign_file(ns, dir, taken.text, end);
 	dir_written(ns, dir);
 }

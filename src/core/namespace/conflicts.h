@@ -1,10 +1,10 @@
 /*
- * Conflicts: another writer has changed a name in the storage, and a
- * conditional step (core/namespace/condition.h) has found that.
+ * Write conflicts: a conditional write-back (condition.h) has found that
+ * another writer changed the same name in the storage.
  *
- * The other writer's file keeps the name.  The tree remembers the last
- * CONFLICTS_KEPT conflicts, so that every leader can report them and answer the
- * callers that wait for the storage.
+ * The other writer's file keeps the name.  The namespace logs the last
+ * CONFLICTS_KEPT conflicts, so that any leader can report them and can reply to
+ * callers that are waiting for the storage.
  */
 
 #pragma once
@@ -13,41 +13,44 @@
 
 #define CONFLICTS_KEPT 8192
 #define CONFLICT_INFIX ".conflict-"
-#define CONFLICT_PATH  4097 /* bytes for a path in a storage */
+#define CONFLICT_PATH  4097 /* buffer size for a path in a storage */
 
-/* What becomes of our file. */
+/* What happens to our file after a conflict. */
 enum conflict_outcome {
 	CONFLICT_SET_ASIDE, /* it is renamed to NAME.conflict-ID */
-	/* It is removed: all of its writers wait, and get an error. */
+	/* It is removed.  All its writers are still waiting, and get an
+	 * error. */
 	CONFLICT_DROP,
-	/* It gets its old name back: the caller of the rename gets an error. */
+	/* The rename is undone, and its caller gets an error. */
 	CONFLICT_UNDO,
 };
 
-/* The condition of a step as it is now; false if there is none.  `tag_step` is
- * the step whose tag an attempt uses: an earlier one if that was given up and
- * had the same content. */
+/* Gets the current condition of a persist operation, or returns false if it has
+ * none.  `tag_op` is the operation whose tag the attempt must use (see struct
+ * ufs_write).  That is an earlier one if it had the same content and was
+ * abandoned. */
 bool persist_ops_condition(const struct namespace *ns,
-			   const struct persist_op_view *step,
-			   struct persist_op_condition *out,
-			   uint64_t *tag_step);
-/* Where a conflict would redirect a conditional move; else empty. */
+			   const struct persist_op_view *op,
+			   struct persist_op_condition *out, uint64_t *tag_op);
+/* Returns the path to which a conflict would redirect a conditional move.  It
+ * is empty for any other operation. */
 schema_bytes persist_ops_conflict_path(const struct namespace *ns,
-				       const struct persist_op_view *step,
+				       const struct persist_op_view *op,
 				       char buf[CONFLICT_PATH]);
 
 struct conflict {
 	uint64_t ino;
 	uint32_t mount;
 	uint8_t outcome;
-	bool name_taken; /* the name was to be absent; else it has changed */
+	/* The name had to be absent; else its version changed. */
+	bool name_taken;
 };
 
-/* How many there have ever been. */
+/* Returns the number of conflicts over the cluster's life. */
 uint64_t conflicts_count(const struct namespace *ns);
-/* Conflict number `n`, from 0; NULL if it is forgotten. */
+/* Returns conflict `n`, counting from 0, or NULL if it has left the log. */
 const struct conflict *conflicts_get(const struct namespace *ns, uint64_t n);
 
-/* The error for a caller that waits until the storage has this file: -EEXIST,
- * ERR_CHANGED, or 0 if its last change has met no conflict. */
+/* Returns the error for a caller that waits for this file to be persisted:
+ * -EEXIST, ERR_CHANGED, or 0 if its last change had no conflict. */
 int conflicts_error(const struct namespace *ns, uint64_t ino);

@@ -126,7 +126,7 @@ static bool has_room_for_client(const struct namespace *ns)
 
 	return im->n_clients < DEDUP_CLIENTS ||
 	       (im->writing && im->n_clients < DEDUP_WRITERS &&
-		tree_has_room(ns, CHANGE_ROOM, 0));
+		tree_has_space(ns, CHANGE_SPACE, 0));
 }
 
 static uint32_t new_client(struct namespace *ns, uint64_t client)
@@ -165,7 +165,7 @@ static void keep_earlier(struct namespace *ns, struct dedup_client *c)
 {
 	const struct dedup_result *old = &c->ring[c->n % DEDUP_RESULTS];
 
-	if (!c->earlier && tree_has_room(ns, DEDUP_EARLIER_BYTES, 0))
+	if (!c->earlier && tree_has_space(ns, DEDUP_EARLIER_BYTES, 0))
 		c->earlier = arena_alloc(&ns->arena, DEDUP_EARLIER_BYTES);
 	if (c->earlier)
 		*earlier_at(ns, c, old->sequence) =

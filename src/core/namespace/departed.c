@@ -1,3 +1,5 @@
+/* The ring buffer of recently moved and removed entries (departed.h). */
+
 #include "core/namespace/departed.h"
 
 #include <string.h>

@@ -1,19 +1,21 @@
 /*
- * Remembers a little of the entries that have lately left their directory, for
- * calls that were under way: the name of one that was moved, after which a
- * listing resumes, and the access ACL of one that was removed.
+ * Remembers recently moved and removed entries, for requests that were in
+ * progress at the time.
  *
- * The records form a ring outside the image.  They are not in checkpoints, so
- * no command may depend on them.
+ * For a moved entry it keeps the old name, so that a listing can resume after
+ * it.  For a removed entry it keeps the access ACL.  The records are in a ring
+ * buffer outside the checkpointed image, so no journal command may depend on
+ * them.
  */
 #pragma once
 
 #include "core/namespace/tree.h"
 
-/* The values follow all the keys, so that a search reads little memory. */
+/* A key.  Keys are stored apart from values, so a search touches less
+ * memory. */
 struct departure {
 	uint64_t id;
-	uint64_t dir; /* the value is its name there; 0: the value is its ACL */
+	uint64_t dir; /* the value is the name in `dir`; 0: it is the ACL */
 };
 
 struct departure_value {
@@ -24,14 +26,14 @@ struct departure_value {
 #define DEPARTURE_SIZE \
 	(sizeof(struct departure) + sizeof(struct departure_value))
 
-/* How many records a namespace in an arena of that size has. */
+/* Returns the number of records for an arena of this size. */
 size_t departed_capacity(size_t arena_size);
 
-/* Before the entry moves to another directory. */
+/* Called before the entry moves to another directory. */
 void departed_note_move(struct namespace *ns, uint32_t slot);
-/* Before the inode is freed. */
+/* Called before the inode is freed. */
 void departed_note_removal(struct namespace *ns, uint32_t slot);
 
-/* The name that the entry `id` had in `dir`; empty if that is not known. */
+/* Returns the name that the entry `id` had in `dir`; empty if unknown. */
 schema_bytes departed_name(const struct namespace *ns, uint64_t dir,
 			   uint64_t id);

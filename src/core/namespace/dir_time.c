@@ -1,21 +1,22 @@
 /*
- * The times of directories.
+ * Maintains the modification and change times of directories.
  *
- * A file system tells them; object storage has none, and says 0.  Such a
- * directory is as old as our first sight of it, and from its first listing on
- * as old as the newest file in it (DIR_TIME_OURS).
+ * A file system reports directory times, but an object store has none and
+ * reports 0.  Such a directory (DIR_TIME_OURS) gets the time at which it was
+ * first seen.  Its first listing then sets the time to that of its newest file.
  *
- * When a listing that was complete turns out to be another, the directory gets
- * the time of that command, and in any case a later one than it had: programs
- * that keep what they have read of a directory go by that.
+ * When a complete listing changes, the directory gets the time of that command,
+ * and always a later time than before.  Programs that cache directory contents
+ * rely on this.
  *
- * A directory in which somebody has changed a name has the time of that, and
- * not the one at which the storage followed (OWN_TIME).
+ * When a name is created or removed through acached, the directory gets the
+ * time of that change, not the time at which it was persisted (OWN_TIME).
  *
- * The ctime of a directory that nobody has changed is its time, except that the
- * first listing does not move it: tar would report a change while it read.  The
- * image has no room for the time before that listing, so a direct-mapped cache
- * beside it keeps that.  After a restart or a collision the ctime is the time.
+ * The ctime of an unmodified directory equals its mtime, except that the first
+ * listing does not change it; otherwise tar would report a change while
+ * reading.  The image has no field for the time before that listing, so a
+ * direct-mapped cache outside the image holds it.  After a restart or a cache
+ * collision, the ctime falls back to the mtime.
  */
 
 #include "base/time_ns.h"
@@ -23,7 +24,7 @@
 
 #define MS (uint64_t) TIME_NS_MS
 
-/* An entry of `first_times` has a time in ms, above the bits of its tag. */
+/* An element of `first_times` is a time in ms, followed by TAG_BITS of tag. */
 enum { TAG_BITS = 20, TAG_MASK = (1 << TAG_BITS) - 1 };
 
 /* Times before 1970 are negative. */
@@ -39,7 +40,7 @@ uint64_t dir_time(const struct namespace *ns, uint32_t slot)
 
 	if (i->mtime_ns || own_has(ns, slot, OWN_TIME))
 		return i->mtime_ns;
-	/* It was learned by a version that kept no time for it. */
+	/* It was loaded by a release that stored no directory times. */
 	if (dir_of(ns, slot)->complete_ms)
 		return dir_of(ns, slot)->complete_ms * MS;
 	if (!mount)
@@ -83,7 +84,7 @@ static void store_time(struct namespace *ns, uint32_t slot, uint64_t time_ns)
 	inode_at(ns, slot)->mtime_ns = time_ns;
 }
 
-/* The ctime follows. */
+/* Sets the mtime, and resets the ctime to it. */
 static void set_time(struct namespace *ns, uint32_t slot, uint64_t time_ns)
 {
 	if (dir_ctime(ns, slot))

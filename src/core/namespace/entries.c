@@ -1,10 +1,11 @@
 /*
- * Entries that somebody makes, removes or gives attributes: CREATE, REMOVE,
- * SET_ATTR.
+ * Applies the journal records that create an entry, remove it or set its
+ * attributes: `create`, `remove` and `set_attr`.
  *
- * The namespace changes at once.  In a mount, what is made or given attributes
- * gets into a backlog, and what is removed becomes a step if the storage may
- * have it.  What lies in no mount exists in the cache only.
+ * The namespace changes immediately.  Inside a mount, a created or modified
+ * entry joins the backlog to be written back later.  A removal creates a
+ * persist operation if the storage may have the entry.  Entries outside all
+ * mounts exist only in the cache.
  */
 
 #include <errno.h>
@@ -42,12 +43,12 @@ static int check_create(const struct namespace *ns,
 		       : -EINVAL;
 }
 
-/* Whether the names from t->name on may be made. */
+/* Checks that the missing path components, from t->name on, can be created. */
 static int may_make(const struct namespace *ns, const struct create_record *r,
 		    const struct target *t)
 {
 	const schema_bytes *path = &r->at.path;
-	uint64_t room = CHANGE_ROOM;
+	uint64_t space = CHANGE_SPACE;
 	size_t at = t->end, len = path_length(ns, t->dir);
 	schema_bytes name = t->name;
 
@@ -55,27 +56,27 @@ static int may_make(const struct namespace *ns, const struct create_record *r,
 	     name.ptr = path_component(path->ptr, path->len, &at, &name.len),
 	     at += name.ptr ? name.len : 0) {
 		len += 1 + name.len;
-		room += xattrs_inherited_room(ns, t->dir);
-		room += r->unchecked ? 1024 + 2 * len : 0; /* for its step */
+		space += xattrs_inherited_space(ns, t->dir);
+		space += r->unchecked ? 1024 + 2 * len : 0; /* its operation */
 		if (name.len > NEW_NAME_MAX || len > PATH_BYTES_MAX)
 			return -ENAMETOOLONG;
 	}
-	return tree_has_room(ns, room, 0) ? 0 : -ENOSPC;
+	return tree_has_space(ns, space, 0) ? 0 : -ENOSPC;
 }
 
-/* A new entry is all the journal's, and in a mount it waits for its put. */
+/* Initializes a new entry's private state.  In a mount, queues it for a put. */
 static void own_new(struct namespace *ns, uint32_t slot,
 		    const struct create_record *r)
 {
 	struct own *o = inode_own(ns, slot);
 	const uint32_t mode = o->attrs.mode;
 	const bool writing = r->writing && mode_is_file(mode);
-	struct lag *l;
+	struct dirty_state *l;
 
 	o->ctime_ns = inode_at(ns, slot)->mtime_ns;
 	o->flags = OWN_OWNER | OWN_TIME;
 	if (o->attrs.mount)
-		o->flags |= OWN_UNPLACED;
+		o->flags |= OWN_NOT_STORED;
 	if (o->attrs.mount && mode_is_dir(mode)) {
 		o->flags |= OWN_NEW;
 		dir_of(ns, slot)->complete_ms = ns->now_ms;
@@ -83,16 +84,16 @@ static void own_new(struct namespace *ns, uint32_t slot,
 	if (o->attrs.mount && is_special(mode)) {
 		o->flags |= OWN_JOURNAL_ONLY;
 	} else if (o->attrs.mount || writing) {
-		l = backlog_need(ns, slot, NEEDS_PUT);
+		l = backlog_mark_dirty(ns, slot, NEEDS_PUT);
 		l->type = r->type ? (uint8_t)r->type : WRITE_ASYNC_THROUGH;
 		l->writing = writing;
 		if (r->exclusive)
 			condition_require_absent(ns, slot,
 						 writing ? CONFLICT_DROP
 							 : CONFLICT_SET_ASIDE);
-		backlog_sort(ns, slot);
+		backlog_requeue(ns, slot);
 	}
-	sums_enter(ns, slot);
+	sums_add(ns, slot);
 }
 
 static uint32_t make_entry(struct namespace *ns, const struct target *t,
@@ -129,8 +130,9 @@ static uint32_t make_entry(struct namespace *ns, const struct target *t,
 	return slot;
 }
 
-/* Makes the directories that lack above the last name, which is then t->name.
- * Who may read a file may search them, and their owner may do all. */
+/* Creates the missing parent directories, and leaves the last component in
+ * t->name.  They are searchable for everyone who may read the new entry, and
+ * their owner has full access. */
 static void make_parents(struct namespace *ns, const struct create_record *r,
 			 struct target *t)
 {
@@ -191,20 +193,21 @@ static int may_remove(const struct namespace *ns, const struct remove_record *r,
 	if (r->what == REMOVE_FILE && is_dir(ns, slot))
 		return -EISDIR;
 	if (r->what == REMOVE_DIRECTORY)
-		rv = is_dir(ns, slot) ? may_go_empty(ns, slot) : -ENOTDIR;
+		rv = is_dir(ns, slot) ? check_dir_empty(ns, slot) : -ENOTDIR;
 	if (!rv)
 		rv = may_change(ns, slot);
 	return rv ? rv : links_may_unlink(ns, slot, r->cache_only);
 }
 
-/* Whether no step is going to give the stored file another version. */
+/* Returns true if no pending operation will change the file's stored
+ * version. */
 static bool has_final_version(const struct namespace *ns, uint32_t slot)
 {
-	const struct lag *l = lag_of(ns, slot);
+	const struct dirty_state *l = dirty_of(ns, slot);
 	struct storage_path path;
 
-	return mode_is_file(mode_of(ns, slot)) && !is_unput(ns, slot) &&
-	       !(l && l->step) && storage_path_of(ns, slot, &path) &&
+	return mode_is_file(mode_of(ns, slot)) && !is_unpersisted(ns, slot) &&
+	       !(l && l->op) && storage_path_of(ns, slot, &path) &&
 	       !persist_ops_above_path(ns, mount_of(ns, slot)->id,
 				       path_bytes(&path))
 			.move_in;
@@ -225,25 +228,26 @@ int remove_apply(struct namespace *ns, const struct remove_record *r,
 			       : links_unlink(ns, t.slot);
 	res->id = inode_id(ns, t.slot);
 	note_ended(ns, t.slot);
-	stays = r->cache_only && is_placed(ns, t.slot);
+	stays = r->cache_only && may_be_stored(ns, t.slot);
 	if (!stays)
 		rules_remove(ns, t.slot);
-	if (!stays && is_placed(ns, t.slot) && r->only &&
+	if (!stays && may_be_stored(ns, t.slot) && r->only &&
 	    has_final_version(ns, t.slot))
-		step_delete_version(ns, t.slot);
-	else if (!stays && is_placed(ns, t.slot))
-		step_delete(ns, t.slot,
-			    is_dir(ns, t.slot) && r->what != REMOVE_DIRECTORY
-				    ? PERSIST_OP_DELETE_TREE
-				    : PERSIST_OP_DELETE);
+		persist_op_delete_version(ns, t.slot);
+	else if (!stays && may_be_stored(ns, t.slot))
+		persist_op_delete(ns, t.slot,
+				  is_dir(ns, t.slot) &&
+						  r->what != REMOVE_DIRECTORY
+					  ? PERSIST_OP_DELETE_TREE
+					  : PERSIST_OP_DELETE);
 	if (!stays)
 		condition_leave_name(ns, condition_exclusive_put(ns, t.slot));
 	if (own_has(ns, t.slot, OWN_ASSUMED)) /* it may stay in the storage */
-		dir_doubt_later(ns, t.dir, t.name);
+		dir_invalidate_on_settle(ns, t.dir, t.name);
 	tree_remove(ns, t.slot);
 	dir_written(ns, t.dir);
 	if (stays)
-		dir_doubt(ns, t.dir, t.name);
+		dir_invalidate(ns, t.dir, t.name);
 	else
 		dir_left(ns, t.dir);
 	return 0;
@@ -263,7 +267,7 @@ void entry_set_attrs(struct namespace *ns, uint32_t slot,
 	inode_set_attrs(ns, slot, c);
 	xattrs_follow_mode(ns, slot);
 	o->flags |= differs ? flags : flags & OWN_TIME;
-	/* A mount point never showed those of the storage's root. */
+	/* A mount point's attributes are not those of the storage's root. */
 	if (differs && o->attrs.mount && !(o->flags & OWN_JOURNAL_ONLY) &&
 	    !tree_is_mount_point(ns, slot))
 		backlog_add(ns, slot, NEEDS_ATTRS);
@@ -283,7 +287,7 @@ int set_attr_apply(struct namespace *ns, const struct set_attr_record *r,
 		rv = may_change(ns, t.slot);
 	if (rv)
 		return rv;
-	if (!tree_has_room(ns, sizeof(struct attrs), 0))
+	if (!tree_has_space(ns, sizeof(struct attrs), 0))
 		return -ENOSPC;
 	t.slot = link_primary(ns, t.slot);
 	c = inode_content(ns, t.slot, version);

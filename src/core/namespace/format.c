@@ -1,3 +1,5 @@
+/* Queries about the namespace's checkpoint format (format.h). */
+
 #include "core/namespace/format.h"
 
 #include "core/namespace/persist_ops.h"

@@ -1,21 +1,23 @@
 /*
- * The format of the tree, and when it changes.
+ * Decides when the namespace switches to the newest checkpoint format.
  *
- * A tree keeps the format of release 0.2.0, so that a cluster can be rolled
- * back, until it applies a record that this release does not know: `upgrade`,
- * or any other for which journal_record_needs() is at least JOURNAL_upgrade.
- * Until then, older records must give the same bytes as they did in 0.2.0.
+ * The namespace keeps the format of release 0.2.0, so that a cluster can be
+ * rolled back, until it applies a record that 0.2.0 does not know.  That is
+ * `upgrade`, or any record for which journal_record_needs() is at least
+ * JOURNAL_upgrade.  Until then, older records must produce the same bytes as
+ * they did in 0.2.0.
  */
 
 #pragma once
 
 #include "core/namespace/namespace.h"
 
-/* Whether the tree has the newest format, which release 0.2.0 cannot read. */
+/* Returns true if the namespace has the newest format, which 0.2.0 cannot
+ * read. */
 bool namespace_is_upgraded(const struct namespace *ns);
 
-/* Whether the record makes the only writable mount of a cluster that has never
- * written to a storage.  Writing is then a new feature of this cluster, and
- * begins in the newest format. */
+/* Returns true if the record adds the first writable mount to a cluster that
+ * has never written to a storage.  Such a cluster starts writing in the newest
+ * format. */
 bool namespace_would_begin_writes(const struct namespace *ns,
 				  const struct journal_record *r);

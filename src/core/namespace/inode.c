@@ -375,7 +375,7 @@ uint32_t inode_succeed(struct namespace *ns, uint32_t slot)
 {
 	const uint32_t next = slot_unused(ns);
 	struct inode *old = inode_at(ns, slot);
-	struct lag *l = lag_of(ns, slot);
+	struct dirty_state *l = dirty_of(ns, slot);
 	const struct inode left = { .generation = UINT32_MAX,
 				    .parent = old->parent,
 				    .length = 0,

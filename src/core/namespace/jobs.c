@@ -239,10 +239,10 @@ int job_apply(struct namespace *ns, const struct job_record *r,
 		return -EINVAL;
 	if (ns->image->n_running >= MAX_RUNNING)
 		return -EBUSY;
-	if (!tree_has_room(ns,
-			   16384 + 2 * ((size_t)paths + r->load.hosts.len +
-					r->load.excluded.len),
-			   0))
+	if (!tree_has_space(ns,
+			    16384 + 2 * ((size_t)paths + r->load.hosts.len +
+					 r->load.excluded.len),
+			    0))
 		return -ENOSPC;
 	for (at = &ns->image->jobs; *at;)
 		at = &((struct job *)at_ref(ns, *at))->next;
@@ -297,7 +297,7 @@ int job_end_apply(struct namespace *ns, const struct job_end_record *r,
 		return -EALREADY;
 	if (r->state.len == 0 || r->state.len > STATE_LIMIT)
 		return -EINVAL;
-	if (!tree_has_room(ns, 16384, 0))
+	if (!tree_has_space(ns, 16384, 0))
 		return -ENOSPC;
 	drop_paths(ns, j);
 	view_job(ns, j, &was);
@@ -372,7 +372,7 @@ int worker_apply(struct namespace *ns, const struct worker_record *r,
 	res->id = namespace_worker(ns, r->uuid);
 	if (res->id)
 		return 0;
-	if (!tree_has_room(ns, 4096, 0))
+	if (!tree_has_space(ns, 4096, 0))
 		return -ENOSPC;
 	ref = arena_alloc(&ns->arena, sizeof(*w));
 	w = at_ref(ns, ref);

@@ -2,9 +2,9 @@
  * What under-storage has: LEARN and FORGET.
  *
  * Where the storage is behind the namespace, what it says is passed over: of
- * names that steps have, and of entries that it lacks.  An entry that somebody
- * has changed keeps what only the journal has for as long as the storage has
- * that version of it.
+ * names with persist operations, and of entries that it lacks.  An entry that
+ * somebody has changed keeps what only the journal has for as long as the
+ * storage has that version of it.
  */
 
 #include <errno.h>
@@ -17,7 +17,7 @@
 
 /* More than an entry can take beside its bytes: the inode's share of a segment,
  * attributes, a directory, nodes of its index. */
-#define ENTRY_ROOM 4096
+#define ENTRY_SPACE 4096
 
 static bool same_bytes(schema_bytes a, schema_bytes b)
 {
@@ -62,9 +62,10 @@ static struct content with_own(const struct namespace *ns, uint32_t slot,
 	return c;
 }
 
-/* Whether a step has this name, or one below it; `node` is the directory's. */
-static bool has_steps(const struct namespace *ns, uint32_t node,
-		      schema_bytes name)
+/* Whether a persist operation refers to this name, or to one below it. `node`
+ * is the directory's path node. */
+static bool has_ops(const struct namespace *ns, uint32_t node,
+		    schema_bytes name)
 {
 	return node && node_below(ns, node, name);
 }
@@ -73,11 +74,11 @@ static bool has_steps(const struct namespace *ns, uint32_t node,
 static bool is_passed_over(const struct namespace *ns, uint32_t node,
 			   uint32_t slot, const struct found *f)
 {
-	if (has_steps(ns, node, f->name))
+	if (has_ops(ns, node, f->name))
 		return true;
 	if (!slot || !own_of(ns, slot) || !sums_of(ns, slot).kept)
 		return false;
-	return lag_of(ns, slot) || !is_dir(ns, slot) || !mode_is_dir(f->mode);
+	return dirty_of(ns, slot) || !is_dir(ns, slot) || !mode_is_dir(f->mode);
 }
 
 /* Notes that it was found, if there is a listing. */
@@ -155,9 +156,9 @@ static void dir_over_dir(struct namespace *ns, uint32_t slot,
 	if (tree_is_mount_point(ns, slot))
 		return;
 	if (own_has(ns, slot, OWN_JOURNAL_ONLY)) {
-		sums_leave(ns, slot);
+		sums_subtract(ns, slot);
 		own_of(ns, slot)->flags &= ~(uint32_t)OWN_JOURNAL_ONLY;
-		sums_enter(ns, slot);
+		sums_add(ns, slot);
 		note_attrs(ns, slot);
 	}
 	d->flags &= (uint8_t)~DIR_MADE;
@@ -310,7 +311,7 @@ static bool end_sweep(struct namespace *ns, uint32_t dir, uint32_t node)
 	while (d->n_seen < d->n_children && (slot = index_at(ns, &p))) {
 		if (inode_seen(ns, slot) == d->sweep ||
 		    tree_is_mount_point(ns, slot) ||
-		    has_steps(ns, node, inode_name(ns, slot))) {
+		    has_ops(ns, node, inode_name(ns, slot))) {
 			index_step(&p);
 			continue;
 		}
@@ -333,11 +334,11 @@ static bool end_sweep(struct namespace *ns, uint32_t dir, uint32_t node)
 }
 
 /* The directory that a record is about, if it is one in a mount and not hidden,
- * and its node among the paths of steps. */
+ * and its node among the paths of persist operations. */
 static int find_dir(const struct namespace *ns, uint64_t id, uint32_t *slot,
 		    uint32_t *node)
 {
-	struct persist_ops_above steps;
+	struct persist_ops_above ops;
 	int rv = inode_lookup(ns, id, slot);
 
 	if (rv)
@@ -346,9 +347,9 @@ static int find_dir(const struct namespace *ns, uint64_t id, uint32_t *slot,
 		return -ENOTDIR;
 	if (!mount_of(ns, *slot))
 		return -EINVAL;
-	steps = persist_ops_above_dir(ns, *slot);
-	*node = steps.node;
-	return steps.covered ? -EAGAIN : 0;
+	ops = persist_ops_above_dir(ns, *slot);
+	*node = ops.node;
+	return ops.covered ? -EAGAIN : 0;
 }
 
 bool namespace_is_news(const struct namespace *ns, uint64_t dir,
@@ -393,10 +394,10 @@ static int may_learn(const struct namespace *ns, const struct learn_record *r)
 	for (size_t i = 0; i < r->found.n; i++) {
 		if (!found_ok(&r->found.at[i]))
 			return -EINVAL;
-		room += ENTRY_ROOM + 2 * (r->found.at[i].name.len +
-					  r->found.at[i].target.len);
+		room += ENTRY_SPACE + 2 * (r->found.at[i].name.len +
+					   r->found.at[i].target.len);
 	}
-	return tree_has_room(ns, room, r->found.n) ? 0 : -ENOSPC;
+	return tree_has_space(ns, room, r->found.n) ? 0 : -ENOSPC;
 }
 
 /* A listing has ended, so the directory is known in full. */
@@ -404,7 +405,7 @@ static void dir_listed(struct namespace *ns, uint32_t slot, uint64_t time_ms)
 {
 	struct own *o = own_of(ns, slot);
 
-	if (o && (o->flags & OWN_DOUBTED))
+	if (o && (o->flags & OWN_LISTING_STALE))
 		return;
 	if (o)
 		o->flags &= ~(uint32_t)(OWN_ASSUMED | OWN_MERGED);
@@ -429,7 +430,7 @@ static int learn_moving(struct namespace *ns, const struct learn_record *r,
 	uint32_t dir, slot;
 	int rv = inode_lookup(ns, r->dir, &dir);
 
-	if (!rv && (!is_dir(ns, dir) || !is_placed(ns, dir)))
+	if (!rv && (!is_dir(ns, dir) || !may_be_stored(ns, dir)))
 		rv = -EINVAL;
 	if (!rv)
 		rv = may_learn(ns, r);
@@ -438,7 +439,7 @@ static int learn_moving(struct namespace *ns, const struct learn_record *r,
 	if (!inode_at(ns, dir)->mtime_ns)
 		dir_time_found(ns, dir, 0);
 	if (r->first && own_of(ns, dir))
-		own_of(ns, dir)->flags &= ~(uint32_t)OWN_DOUBTED;
+		own_of(ns, dir)->flags &= ~(uint32_t)OWN_LISTING_STALE;
 	for (size_t i = 0; i < r->found.n; i++) {
 		f = &r->found.at[i];
 		slot = tree_child(ns, dir, f->name.ptr, f->name.len);
@@ -475,7 +476,7 @@ int learn_apply(struct namespace *ns, const struct learn_record *r,
 	if (r->first)
 		begin_sweep(ns, d);
 	if (r->first && own_of(ns, slot))
-		own_of(ns, slot)->flags &= ~(uint32_t)OWN_DOUBTED;
+		own_of(ns, slot)->flags &= ~(uint32_t)OWN_LISTING_STALE;
 	for (i = 0; i < r->found.n; i++)
 		changed |=
 			learn_one(ns, slot, node, r, &r->found.at[i], time_ms);
@@ -504,7 +505,7 @@ int forget_apply(struct namespace *ns, const struct forget_record *r,
 		slot = tree_child(ns, dir, r->names.at[i].ptr,
 				  r->names.at[i].len);
 		if (!slot || tree_is_mount_point(ns, slot) ||
-		    has_steps(ns, node, r->names.at[i]))
+		    has_ops(ns, node, r->names.at[i]))
 			continue;
 		changed |= !sums_of(ns, slot).kept;
 		tree_prune(ns, slot);

@@ -1,9 +1,11 @@
 /*
- * LINK, and keeping the entries of a link group equal (links.h).
+ * Creates hard links, and keeps the entries for all names of a file identical.
+ * links.h explains the terms *primary* and *secondary*.
  *
- * A secondary needs a put after the link and after each commit.  That put has
- * no draft: the leader looks up the primary when the step begins, and a worker
- * copies the primary's object, or reads the file as any client would.
+ * A secondary needs a put after it is created and after each commit.  That put
+ * has no draft of its own.  The leader looks up the primary when the operation
+ * starts, and a worker copies the primary's object or reads the file like any
+ * client.
  */
 
 #include <errno.h>
@@ -34,39 +36,39 @@ static int may_link(const struct namespace *ns, uint32_t primary,
 	rv = may_change(ns, primary);
 	if (rv)
 		return rv;
-	return tree_has_room(ns,
-			     CHANGE_ROOM + persist_ops_room(ns, to->dir) +
-				     link_table_room(ns),
-			     0)
+	return tree_has_space(ns,
+			      CHANGE_SPACE + persist_op_space(ns, to->dir) +
+				      link_table_space(ns),
+			      0)
 		       ? 0
 		       : -ENOSPC;
 }
 
-/* A new name in a mount waits for its put, unless no storage can hold it. */
+/* Queues a new name for a put, unless no storage can hold its file type. */
 static void secondary_init(struct namespace *ns, uint32_t slot,
 			   uint32_t primary, enum write_type type)
 {
-	const struct lag *source = lag_of(ns, primary);
+	const struct dirty_state *source = dirty_of(ns, primary);
 	struct own *o = inode_own(ns, slot);
-	struct lag *l;
+	struct dirty_state *l;
 
 	o->flags = OWN_OWNER | OWN_TIME;
 	if (o->attrs.mount)
-		o->flags |= OWN_UNPLACED;
+		o->flags |= OWN_NOT_STORED;
 	if (o->attrs.mount && !mode_is_file(o->attrs.mode) &&
 	    !mode_is_link(o->attrs.mode)) {
 		o->flags |= OWN_JOURNAL_ONLY;
 	} else if (o->attrs.mount) {
-		l = backlog_need(ns, slot, NEEDS_PUT);
+		l = backlog_mark_dirty(ns, slot, NEEDS_PUT);
 		l->type = type ? (uint8_t)type : WRITE_ASYNC_THROUGH;
 		l->writing = source && source->writing;
 		condition_require_absent(ns, slot,
 					 write_type_waits(type) && !l->writing
 						 ? CONFLICT_DROP
 						 : CONFLICT_SET_ASIDE);
-		backlog_sort(ns, slot);
+		backlog_requeue(ns, slot);
 	}
-	sums_enter(ns, slot);
+	sums_add(ns, slot);
 }
 
 int link_apply(struct namespace *ns, const struct link_record *r,
@@ -101,26 +103,26 @@ int link_apply(struct namespace *ns, const struct link_record *r,
 	return 0;
 }
 
-/* The secondary gets a new id too, which tells its steps that they are old. */
+/* The secondary gets a new id too, which marks its operations as outdated. */
 static uint32_t secondary_commit(struct namespace *ns, uint32_t slot,
 				 const struct content *c,
 				 const struct commit_record *r)
 {
-	struct lag *l;
+	struct dirty_state *l;
 
 	if (inode_at(ns, slot)->generation == UINT32_MAX)
 		slot = tree_succeed(ns, slot);
-	sums_leave(ns, slot);
+	sums_subtract(ns, slot);
 	condition_before_commit(ns, slot, r);
 	inode_renew(ns, slot, c);
 	if (c->mount) {
-		l = backlog_need(ns, slot, NEEDS_PUT);
+		l = backlog_mark_dirty(ns, slot, NEEDS_PUT);
 		l->type = r->type ? (uint8_t)r->type : WRITE_ASYNC_THROUGH;
 		l->writing = (r->flags & COMMIT_HELD) != 0;
 		l->refused = false;
-		backlog_sort(ns, slot);
+		backlog_requeue(ns, slot);
 	}
-	sums_enter(ns, slot);
+	sums_add(ns, slot);
 	return slot;
 }
 
@@ -157,35 +159,35 @@ void links_claim_source(struct namespace *ns, uint32_t slot,
 			struct storage_path *out)
 {
 	const uint32_t primary = link_primary(ns, slot);
-	const struct lag *l = lag_of(ns, primary);
+	const struct dirty_state *l = dirty_of(ns, primary);
 
 	out->len = 0;
-	if (primary == slot || !is_unput(ns, slot))
+	if (primary == slot || !is_unpersisted(ns, slot))
 		return;
 	if (l && l->staged.draft && l->backlog == BACKLOG_QUEUED &&
-	    tree_has_room(ns,
-			  persist_ops_room(ns, slot) +
-				  persist_ops_room(ns, primary) +
-				  CHANGE_ROOM / 2,
-			  0))
-		step_claim(ns, primary);
-	if (((l && l->step) || link_awaits_move(ns, primary)) &&
+	    tree_has_space(ns,
+			   persist_op_space(ns, slot) +
+				   persist_op_space(ns, primary) +
+				   CHANGE_SPACE / 2,
+			   0))
+		persist_op_claim(ns, primary);
+	if (((l && l->op) || link_awaits_move(ns, primary)) &&
 	    !storage_path_of(ns, primary, out))
 		out->len = 0;
 }
 
-bool persist_op_needs_source(const struct persist_op_view *step)
+bool persist_op_needs_source(const struct persist_op_view *op)
 {
-	return step->kind == PERSIST_OP_PUT && mode_is_file(step->mode) &&
-	       step->length && !step->staged.draft;
+	return op->kind == PERSIST_OP_PUT && mode_is_file(op->mode) &&
+	       op->length && !op->staged.draft;
 }
 
 int persist_op_source(const struct namespace *ns,
-		      const struct persist_op_view *step, struct file_info *out,
+		      const struct persist_op_view *op, struct file_info *out,
 		      struct file_strings *strings)
 {
 	struct inode_view v;
-	int rv = namespace_get(ns, step->id, &v);
+	int rv = namespace_get(ns, op->id, &v);
 
 	if (!rv)
 		rv = namespace_get(ns, v.file_id, &v);
@@ -193,7 +195,7 @@ int persist_op_source(const struct namespace *ns,
 		rv = namespace_locate(ns, &v, out, strings);
 	if (rv)
 		return -ESTALE;
-	if (is_unput(ns, (uint32_t)v.id) || !out->version.len)
+	if (is_unpersisted(ns, (uint32_t)v.id) || !out->version.len)
 		out->path.len = 0;
 	return 0;
 }

@@ -1,6 +1,9 @@
 /*
- * What the commands do for files with several names (links.h).  Each function
- * does nothing for other files.  For the namespace's own files only.
+ * The hooks through which namespace commands handle hard-linked files
+ * (links.h).
+ *
+ * Each function does nothing for a file with one name.  Private to
+ * core/namespace.
  */
 
 #pragma once
@@ -11,35 +14,38 @@
 
 int link_apply(struct namespace *ns, const struct link_record *r,
 	       struct namespace_result *res);
-/* The primary is about to get the content `c`; the secondaries get it too. */
+/* Called before the primary gets the content `c`; gives it to the
+ * secondaries. */
 void links_commit(struct namespace *ns, uint32_t primary,
 		  const struct content *c, const struct commit_record *r);
 /* If `slot` is a primary, its secondaries get the attributes of `c`. */
 void links_set_attrs(struct namespace *ns, uint32_t slot,
 		     const struct content *c, uint32_t flags);
-/* Whether a move that has not ended leads to the path of the entry. */
+/* Returns true if a pending move leads to the entry's path. */
 bool link_awaits_move(const struct namespace *ns, uint32_t slot);
-/* The entry is about to be claimed.  If it is to be copied from a primary that
- * is not stored yet, claims that first.  If the primary has steps, `out` is its
- * path, which orders the copy behind them; otherwise `out` is empty. */
+/* Called before the entry is claimed.  If it will be copied from a primary that
+ * is not persisted yet, claims the primary first.  If the primary has pending
+ * operations, `out` is set to its path, which orders the copy after them.
+ * Otherwise `out` is empty. */
 void links_claim_source(struct namespace *ns, uint32_t slot,
 			struct storage_path *out);
 
 /*
  * unlink.c
  *
- * Before a name is removed or gets other content, it leaves its group.  Another
- * slot may have the name afterwards; that slot is returned.  For a directory,
- * all names below it leave their groups.
+ * A name must leave its link group before it is removed or gets different
+ * content.  Afterwards a different slot may hold the name, and these functions
+ * return that slot.  For a directory, all names below it leave their groups.
  */
 
 /* For a name that acached does not delete in the storage. */
 uint32_t links_split(struct namespace *ns, uint32_t slot) MUST_CHECK;
-/* For a name that it does delete or replace there.  If the object is the only
- * stored copy of the file, a step first moves it to another name. */
+/* For a name that acached deletes or replaces in the storage.  If its object is
+ * the only stored copy of the file, it is first moved to another name. */
 uint32_t links_unlink(struct namespace *ns, uint32_t slot) MUST_CHECK;
-/* Whether links_unlink() is possible; -ENOSPC, or -EAGAIN if too many moves
- * wait.  With `cache_only`, whether links_split() would keep every file
- * readable; -EAGAIN until other names are persisted. */
+/* Checks that links_unlink() is possible: returns -ENOSPC, or -EAGAIN if too
+ * many moves are pending.  With `cache_only`, checks that links_split() would
+ * leave every file readable: returns -EAGAIN until other names are
+ * persisted. */
 int links_may_unlink(const struct namespace *ns, uint32_t slot,
 		     bool cache_only);

@@ -1,6 +1,9 @@
 /*
- * A hash table from the ino of an entry to its link group.  It is created by
- * the first link, doubles when it is full, and is freed with its last group.
+ * The hash table that maps an entry's ino to its link group, the set of all
+ * hard links to one file.
+ *
+ * The first link creates the table.  It doubles when it is full, and is freed
+ * with its last group.
  */
 
 #include "core/namespace/link_table.h"
@@ -14,7 +17,7 @@ struct link_group {
 };
 
 struct link_member {
-	struct links links; /* in its group */
+	struct list_links links; /* in its group */
 	uint64_t ino;
 	uint32_t group;
 	uint32_t next; /* in its bucket */
@@ -31,7 +34,7 @@ static size_t table_size(uint32_t bits)
 	return sizeof(struct link_table) + (sizeof(uint32_t) << bits);
 }
 
-/* NULL: no file has several names. */
+/* Returns NULL if no file has several names. */
 static struct link_table *table_of(const struct namespace *ns)
 {
 	const uint32_t ref =
@@ -50,7 +53,7 @@ static uint32_t *bucket_of(struct link_table *t, uint64_t ino)
 	return &t->bucket[ino * UINT64_C(0x9e3779b97f4a7c15) >> (64 - t->bits)];
 }
 
-/* The reference to the member, or the 0 at the end of its bucket. */
+/* Returns the link to the member, or the 0 that ends its bucket. */
 static uint32_t *member_find(const struct namespace *ns, uint64_t ino)
 {
 	uint32_t *at = bucket_of(table_of(ns), ino);
@@ -101,7 +104,7 @@ uint32_t link_count(const struct namespace *ns, uint32_t slot)
 
 /* ---- changes ---- */
 
-/* The size at which the table has room for two more members. */
+/* Returns the log2 of the table size that fits two more members. */
 static uint32_t bits_needed(const struct link_table *t)
 {
 	if (!t)
@@ -109,7 +112,7 @@ static uint32_t bits_needed(const struct link_table *t)
 	return t->n + 2 > UINT32_C(1) << t->bits ? t->bits + 1 : t->bits;
 }
 
-uint64_t link_table_room(const struct namespace *ns)
+uint64_t link_table_space(const struct namespace *ns)
 {
 	const struct link_table *t = table_of(ns);
 	const uint32_t bits = bits_needed(t);
@@ -127,7 +130,7 @@ static void bucket_insert(struct namespace *ns, uint32_t ref)
 	t->n++;
 }
 
-static void table_make_room(struct namespace *ns)
+static void table_grow(struct namespace *ns)
 {
 	uint32_t *root = &writing_of(ns)->upgraded.link_table, next;
 	const struct link_table *old = table_of(ns);
@@ -179,7 +182,7 @@ static void member_remove(struct namespace *ns, uint32_t slot)
 
 void link_table_join(struct namespace *ns, uint32_t primary, uint32_t slot)
 {
-	table_make_room(ns);
+	table_grow(ns);
 	if (!is_linked(ns, primary))
 		member_add(ns,
 			   arena_alloc(&ns->arena, sizeof(struct link_group)),
@@ -238,7 +241,7 @@ static void check_secondary(struct table_check *c, uint32_t primary,
 	const struct inode *p = inode_at(c->ns, primary);
 	const struct inode *i = inode_at(c->ns, slot);
 	const struct attrs *a = attrs_of(c->ns, p), *b = attrs_of(c->ns, i);
-	const struct lag *l = lag_of(c->ns, slot);
+	const struct dirty_state *l = dirty_of(c->ns, slot);
 	const uint64_t id = inode_id(c->ns, slot);
 
 	check_that(c,
@@ -247,7 +250,7 @@ static void check_secondary(struct table_check *c, uint32_t primary,
 			   p->mtime_ns == i->mtime_ns,
 		   id, "hard links of one file have different attributes");
 	check_that(c, !b->xattrs && !(l && l->staged.draft), id,
-		   "a hard link has content of its own");
+		   "a secondary hard link has its own draft or xattrs");
 }
 
 /* `ref` is the first member of its group. */
@@ -267,7 +270,7 @@ static void check_group(struct table_check *c, uint32_t ref)
 				    !inode_lookup_ino(c->ns, m->ino, &slot) &&
 				    is_linked(c->ns, slot) &&
 				    !is_dir(c->ns, slot),
-			    m->ino, "a link group has a name that is gone"))
+			    m->ino, "a link group has a removed name"))
 			continue;
 		if (primary)
 			check_secondary(c, primary, slot);
@@ -275,7 +278,7 @@ static void check_group(struct table_check *c, uint32_t ref)
 			primary = slot;
 	}
 	check_that(c, n == g->n && n >= 2, ino,
-		   "a link group counts its names wrong");
+		   "a link group has a wrong count of names");
 	c->grouped += n;
 	c->groups++;
 }
@@ -290,12 +293,13 @@ static uint64_t check_entries(struct table_check *c)
 		if (!inode_at(ns, slot)->attrs ||
 		    !own_has(ns, slot, OWN_LINKED | OWN_LINKS_BELOW))
 			continue;
-		check_that(c,
-			   is_cut_off(ns, slot) ||
-				   own_has(ns, inode_at(ns, slot)->parent,
-					   OWN_LINKS_BELOW),
-			   inode_id(ns, slot),
-			   "a directory does not know of a hard link below it");
+		check_that(
+			c,
+			is_cut_off(ns, slot) ||
+				own_has(ns, inode_at(ns, slot)->parent,
+					OWN_LINKS_BELOW),
+			inode_id(ns, slot),
+			"a directory is not marked as containing a hard link");
 		if (!is_linked(ns, slot))
 			continue;
 		n++;
@@ -329,7 +333,7 @@ uint64_t link_table_check(const struct namespace *ns,
 				check_group(&c, ref);
 		}
 	check_that(&c, c.members == t->n && c.grouped == t->n && linked == t->n,
-		   0, "hard links are counted wrong");
+		   0, "the count of hard links is wrong");
 	return arena_round(table_size(t->bits)) +
 	       c.members * arena_round(sizeof(struct link_member)) +
 	       c.groups * arena_round(sizeof(struct link_group));

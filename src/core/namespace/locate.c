@@ -1,11 +1,12 @@
 /*
- * Where things are in a storage that is behind renames.
+ * Finds where an entry currently is in its storage while renames are still
+ * being written back.
  *
- * The namespace has the paths that the storage will have after all moves.  A
- * path is led back through the moves that have not ended, the last one first,
- * to where its bytes are now; or forth, from a move to the entry.  Moves that
- * have ended never lie in between, since they end in the order of their
- * overlaps.
+ * The namespace has the paths that the storage will have after all pending
+ * moves.  To find an entry's data, its path is traced backward through those
+ * moves, latest first.  To find the entry that a move carries, the path is
+ * traced forward.  Ended moves can be ignored, because overlapping moves end in
+ * order.
  */
 
 #include <errno.h>
@@ -14,12 +15,13 @@
 #include "base/path.h"
 #include "core/namespace/written.h"
 
-static const struct step *move_at(const struct namespace *ns, uint32_t ref)
+static const struct persist_op *move_at(const struct namespace *ns,
+					uint32_t ref)
 {
 	return ref ? at_ref(ns, ref) : NULL;
 }
 
-static bool lies_in(const struct storage_path *p, schema_bytes top)
+static bool path_is_within(const struct storage_path *p, schema_bytes top)
 {
 	return p->len >= top.len &&
 	       (p->len == top.len || p->bytes[top.len] == '/') &&
@@ -37,11 +39,11 @@ bool storage_path_replace_top(struct storage_path *p, size_t n,
 	return true;
 }
 
-const struct step *move_into(const struct namespace *ns, uint32_t mount,
-			     const struct storage_path *p,
-			     const struct step *later)
+const struct persist_op *move_into(const struct namespace *ns, uint32_t mount,
+				   const struct storage_path *p,
+				   const struct persist_op *later)
 {
-	const struct step *s = move_at(
+	const struct persist_op *s = move_at(
 		ns, persist_ops_above_path(ns, mount, path_bytes(p)).move_in);
 
 	if (!s || !later || s->number < later->number)
@@ -49,16 +51,18 @@ const struct step *move_into(const struct namespace *ns, uint32_t mount,
 	s = later;
 	do
 		s = move_at(ns, s->moves.before);
-	while (s && (s->mount != mount || !lies_in(p, step_to(s))));
+	while (s &&
+	       (s->mount != mount || !path_is_within(p, persist_op_to(s))));
 	return s;
 }
 
-/* Where the entry is `now`, and the move that takes it from there, or NULL. */
-static int lead_back(const struct namespace *ns, uint32_t slot,
-		     struct storage_path *now, const struct step **move)
+/* Sets `now` to the entry's current path in the storage, and `move` to the
+ * pending move that takes it from there, or NULL. */
+static int trace_back(const struct namespace *ns, uint32_t slot,
+		      struct storage_path *now, const struct persist_op **move)
 {
 	const uint32_t mount = mount_of(ns, slot)->id;
-	const struct step *s;
+	const struct persist_op *s;
 
 	*move = NULL;
 	if (!storage_path_of(ns, slot, now))
@@ -66,7 +70,8 @@ static int lead_back(const struct namespace *ns, uint32_t slot,
 	if (!ns->image->writing || !writing_of(ns)->n_moves)
 		return 0;
 	while ((s = move_into(ns, mount, now, *move))) {
-		if (!storage_path_replace_top(now, s->to_len, step_path(s)))
+		if (!storage_path_replace_top(now, s->to_len,
+					      persist_op_path(s)))
 			return -ENAMETOOLONG;
 		*move = s;
 	}
@@ -85,9 +90,9 @@ static int locate(const struct namespace *ns, uint32_t slot,
 {
 	const struct content c = inode_content(ns, slot, strings->version);
 	const struct mount *m = mount_of(ns, slot);
-	const struct lag *l = lag_of(ns, slot);
+	const struct dirty_state *l = dirty_of(ns, slot);
 	struct storage_path path;
-	const struct step *move;
+	const struct persist_op *move;
 	int rv;
 
 	*out = (struct file_info){
@@ -108,18 +113,18 @@ static int locate(const struct namespace *ns, uint32_t slot,
 	}
 	if (!m)
 		return 0;
-	if (is_unput(ns, slot)) {
+	if (is_unpersisted(ns, slot)) {
 		if (storage_path_of(ns, slot, &path))
 			out->path = put_path(strings->path, &path);
 		return 0;
 	}
-	rv = lead_back(ns, slot, &path, &move);
+	rv = trace_back(ns, slot, &path, &move);
 	if (rv)
 		return rv;
 	out->path = put_path(strings->path, &path);
-	out->changing = move || (l && l->step);
-	if (move &&
-	    storage_path_replace_top(&path, move->path_len, step_to(move)))
+	out->changing = move || (l && l->op);
+	if (move && storage_path_replace_top(&path, move->path_len,
+					     persist_op_to(move)))
 		out->next_path = put_path(strings->next_path, &path);
 	return 0;
 }
@@ -157,9 +162,9 @@ uint32_t entry_at(const struct namespace *ns, uint32_t mount, schema_bytes path)
 	return slot;
 }
 
-/* Where `p`, as it is after the step `s`, is after all moves. */
-static bool lead_forth(const struct namespace *ns, const struct step *s,
-		       struct storage_path *p)
+/* Applies all moves after the operation `s` to the path `p`. */
+static bool trace_forward(const struct namespace *ns,
+			  const struct persist_op *s, struct storage_path *p)
 {
 	const uint32_t mount = s->mount;
 	const uint64_t after = s->number;
@@ -170,42 +175,42 @@ static bool lead_forth(const struct namespace *ns, const struct step *s,
 	while (persist_ops_above_path(ns, mount, path_bytes(p)).moves_out) {
 		while ((s = move_at(ns, next)) &&
 		       (s->number < after || s->mount != mount ||
-			!lies_in(p, step_path(s))))
+			!path_is_within(p, persist_op_path(s))))
 			next = s->moves.behind;
 		if (!s)
 			break;
 		next = s->moves.behind;
-		if (!storage_path_replace_top(p, s->path_len, step_to(s)))
+		if (!storage_path_replace_top(p, s->path_len, persist_op_to(s)))
 			return false;
 	}
 	return true;
 }
 
-uint32_t entry_after_moves(const struct namespace *ns, const struct step *s,
-			   schema_bytes path)
+uint32_t entry_after_moves(const struct namespace *ns,
+			   const struct persist_op *s, schema_bytes path)
 {
 	struct storage_path p = { .len = 0 };
 
-	if (!storage_path_replace_top(&p, 0, path) || !lead_forth(ns, s, &p))
+	if (!storage_path_replace_top(&p, 0, path) || !trace_forward(ns, s, &p))
 		return 0;
 	return entry_at(ns, s->mount, path_bytes(&p));
 }
 
-uint32_t entry_moved_by(const struct namespace *ns, const struct step *s,
+uint32_t entry_moved_by(const struct namespace *ns, const struct persist_op *s,
 			schema_bytes below)
 {
 	struct storage_path p = { .len = 0 };
-	const struct step *move;
+	const struct persist_op *move;
 	uint32_t slot;
 
 	if (!below.len || !storage_path_replace_top(&p, 0, below) ||
 	    !storage_path_replace_top(&p, 0, (schema_bytes){ "/", 1 }) ||
-	    !storage_path_replace_top(&p, 0, step_to(s)) ||
-	    !lead_forth(ns, s, &p))
+	    !storage_path_replace_top(&p, 0, persist_op_to(s)) ||
+	    !trace_forward(ns, s, &p))
 		return 0;
 	slot = entry_at(ns, s->mount, path_bytes(&p));
 	/* Another entry may have taken its place. */
-	if (!slot || lead_back(ns, slot, &p, &move) || move != s ||
+	if (!slot || trace_back(ns, slot, &p, &move) || move != s ||
 	    p.len != s->path_len + 1 + below.len ||
 	    memcmp(p.bytes + s->path_len + 1, below.ptr, below.len) != 0)
 		return 0;

@@ -178,13 +178,13 @@ static int check_mount(const struct namespace *ns, const struct mount_record *r)
 	    r->uri.len == 0 || r->uri.len > URI_LIMIT)
 		return -EINVAL;
 	/* 4,096 bytes of path are 2,048 directories at most. */
-	return tree_has_room(ns, (UINT64_C(4) << 20) + (size_t)options, 0)
+	return tree_has_space(ns, (UINT64_C(4) << 20) + (size_t)options, 0)
 		       ? 0
 		       : -ENOSPC;
 }
 
 /* Whether the storage lacks something of the namespace. */
-static bool mount_lags(const struct namespace *ns, const struct mount *m)
+static bool mount_is_dirty(const struct namespace *ns, const struct mount *m)
 {
 	return m->writable &&
 	       (backlog_of_mount(ns, m) || persist_ops_of_mount(ns, m->id));
@@ -204,7 +204,7 @@ static int mount_existing(struct namespace *ns, const struct mount_record *r,
 		if (m->uri_len != r->uri.len ||
 		    memcmp(at_ref(ns, m->uri), r->uri.ptr, r->uri.len) != 0)
 			return -EBUSY;
-		if (!options_take_writes(&r->options) && mount_lags(ns, m))
+		if (!options_take_writes(&r->options) && mount_is_dirty(ns, m))
 			return -EINPROGRESS;
 		set_options(ns, m, &r->options);
 		set_owner(m, r, c);
@@ -310,7 +310,7 @@ int unmount_apply(struct namespace *ns, const struct unmount_record *r,
 	if (d->mounts_below)
 		return -EBUSY;
 	ref = attrs_of(ns, inode_at(ns, slot))->mount;
-	if (mount_lags(ns, at_ref(ns, ref))) {
+	if (mount_is_dirty(ns, at_ref(ns, ref))) {
 		if (!r->force)
 			return -EINPROGRESS;
 		persist_ops_drop_mount(ns, v.mount);

@@ -110,23 +110,30 @@ int namespace_open(struct namespace **out, void *arena, size_t size,
 
 	if (image_len < sizeof(*im) ||
 	    memcmp(im->magic, magic, sizeof(magic)) != 0)
-		return err_set(err, -EBADMSG, "not an image of a namespace");
+		return err_set(err, -EBADMSG,
+			       "the data is not a namespace checkpoint");
 	if (im->version < TREE_OLDEST || im->version > TREE_VERSION ||
 	    im->byte_order != BYTE_ORDER_MARK)
 		return err_set(err, -EPROTONOSUPPORT,
-			       "an image of version %u, not %u, or of another "
-			       "byte order",
+			       "the namespace checkpoint has an unsupported "
+			       "byte order or format (its format is %u; "
+			       "this release supports up to %u)",
 			       im->version, TREE_VERSION);
 	if (!totals_ok(im, image_len))
 		return err_set(err, -EBADMSG,
-			       "a damaged image: its totals do not agree");
+			       "the namespace checkpoint is damaged: "
+			       "its totals are inconsistent");
 	if (size < LEAST_ARENA || image_len > size - LEAST_ARENA / 2)
-		return err_set(err, -ENOSPC,
-			       "an image of %zu bytes has no room in %zu",
-			       image_len, size);
+		return err_set(
+			err, -ENOSPC,
+			"the namespace needs %zu bytes, which do not fit "
+			"into the %zu bytes reserved for it",
+			image_len, size);
 	ns = handle(arena, size);
 	if (!is_dir(ns, ROOT_SLOT))
-		return err_set(err, -EBADMSG, "a damaged image: no root");
+		return err_set(err, -EBADMSG,
+			       "the namespace checkpoint is damaged: "
+			       "it has no root directory");
 	if (im->version < TREE_UNWRITTEN)
 		im->version = TREE_UNWRITTEN;
 	*out = ns;
@@ -303,8 +310,8 @@ static void view_own(const struct namespace *ns, uint32_t slot,
 	out->flags |= o->attrs.xattrs ? ATTR_HAS_XATTRS : 0;
 	out->flags |= o->flags & OWN_ASSUMED ? ATTR_UNCHECKED : 0;
 	out->flags |= o->flags & ATTR_GROWTH;
-	if (o->lag)
-		out->staged = staged_view(&lag_of(ns, slot)->staged);
+	if (o->dirty)
+		out->staged = staged_view(&dirty_of(ns, slot)->staged);
 	if (o->flags & OWN_LINKED)
 		view_links(ns, slot, out);
 }

@@ -89,8 +89,8 @@ struct namespace_result {
  * image too, but for -EAGAIN.
  *
  * -EAGAIN: a directory that is to go is not known in full; a listing is of a
- * directory that steps hide (core/namespace/persist_ops.h); too many moves
- * wait.
+ * directory that persist operations hide (core/namespace/persist_ops.h); too
+ * many moves are pending.
  */
 void namespace_apply(struct namespace *ns, const struct journal_record *record,
 		     struct namespace_result *res);

@@ -1,10 +1,12 @@
 /*
- * The paths that steps have, as a tree, and what they hide.
+ * An index of the storage paths that persist operations refer to.  It tells
+ * where the storage is out of date and must not be consulted.
  *
- * A node is there for each such path and for those above it, from the making of
- * the step until it is settled.  It is found by the one above it and its name,
- * in a hash table.  So whether any step overlaps a path takes one look for each
- * of its names, however many steps there are.
+ * The index is a tree with a node for each such path and each of its ancestors.
+ * A node exists from the creation of an operation until it is settled
+ * (persist_ops.h).  Nodes are in a hash table keyed by parent and name.
+ * Testing a path for overlap thus takes one lookup per component, however many
+ * operations there are.
  */
 
 #include <string.h>
@@ -76,15 +78,15 @@ uint32_t node_get(struct namespace *ns, uint32_t mount, schema_bytes path)
 	return ref;
 }
 
-/* A new directory has nothing in the storage that could be found again. */
-static void dir_list_anew(struct namespace *ns, uint32_t dir)
+/* Forces a new listing, unless the directory is not in the storage yet. */
+static void dir_mark_incomplete(struct namespace *ns, uint32_t dir)
 {
 	struct own *o = own_of(ns, dir);
 
-	if (own_has(ns, dir, OWN_UNPLACED))
+	if (own_has(ns, dir, OWN_NOT_STORED))
 		return;
 	if (o)
-		o->flags |= OWN_DOUBTED;
+		o->flags |= OWN_LISTING_STALE;
 	dir_of(ns, dir)->complete_ms = 0;
 	note_new_name(ns, dir);
 }
@@ -100,17 +102,17 @@ void node_put(struct namespace *ns, uint32_t ref)
 		while (*at != ref)
 			at = &node_of(ns, *at)->next;
 		*at = n->next;
-		if (inode_lookup(ns, n->doubted, &dir) == 0)
-			dir_list_anew(ns, dir);
+		if (inode_lookup(ns, n->stale_dir, &dir) == 0)
+			dir_mark_incomplete(ns, dir);
 		dir = n->up;
 		arena_free(&ns->arena, ref, node_bytes(n->name_len));
 		ref = dir;
 	}
 }
 
-static uint64_t number_of(const struct namespace *ns, uint32_t step)
+static uint64_t number_of(const struct namespace *ns, uint32_t op)
 {
-	return step ? ((const struct step *)at_ref(ns, step))->number : 0;
+	return op ? ((const struct persist_op *)at_ref(ns, op))->number : 0;
 }
 
 struct persist_ops_above persist_ops_above_path(const struct namespace *ns,
@@ -145,7 +147,7 @@ struct persist_ops_above persist_ops_above_dir(const struct namespace *ns,
 
 	if (!m || !ns->image->writing)
 		return a;
-	/* One whose path is too long is in no step, and cannot be listed. */
+	/* A path that is too long has no operation, and cannot be listed. */
 	if (writing_of(ns)->made > writing_of(ns)->settled &&
 	    storage_path_of(ns, dir, &path))
 		a = persist_ops_above_path(ns, m->id, path_bytes(&path));
@@ -153,19 +155,20 @@ struct persist_ops_above persist_ops_above_dir(const struct namespace *ns,
 	return a;
 }
 
-void dir_doubt_later(struct namespace *ns, uint32_t dir, schema_bytes name)
+void dir_invalidate_on_settle(struct namespace *ns, uint32_t dir,
+			      schema_bytes name)
 {
 	const uint32_t up = persist_ops_above_dir(ns, dir).node;
 	const uint32_t node = up ? node_below(ns, up, name) : 0;
 
 	if (node)
-		node_of(ns, node)->doubted = inode_id(ns, dir);
+		node_of(ns, node)->stale_dir = inode_id(ns, dir);
 }
 
-void dir_doubt(struct namespace *ns, uint32_t dir, schema_bytes name)
+void dir_invalidate(struct namespace *ns, uint32_t dir, schema_bytes name)
 {
-	dir_list_anew(ns, dir);
-	dir_doubt_later(ns, dir, name);
+	dir_mark_incomplete(ns, dir);
+	dir_invalidate_on_settle(ns, dir, name);
 }
 
 static uint32_t dir_by_id(const struct namespace *ns, uint64_t id)

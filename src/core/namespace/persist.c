@@ -1,11 +1,13 @@
 /*
- * What the leader says of persisting: PERSIST and MOVED.
+ * Applies the journal records in which the leader reports the progress of
+ * write-back: `persist` and `moved`.
  *
- * A claim turns an entry that is due into a step.  The end of the step takes
- * the entry out of the backlog, unless it has changed meanwhile, and gives it
- * the version that the storage has for it now, under the id that it had.
+ * A claim creates a persist operation for a queued entry (persist_ops.h).  When
+ * the operation ends, the entry leaves the backlog unless it has changed in the
+ * meantime.  It keeps its id, and records the version that it now has in the
+ * storage.
  *
- * In an arena that is full, what has room is done and the rest is left.
+ * If the arena is full, a record is applied as far as space allows.
  */
 
 #include <errno.h>
@@ -14,10 +16,11 @@
 #include "core/namespace/format.h"
 
 #define PERSIST_BATCH 1000
-#define END_ROOM      (UINT64_C(16) << 10) /* a name, a version, a target */
+#define END_SPACE     (UINT64_C(16) << 10) /* a name, a version, a target */
 
-/* A step that left the bytes alone has given them `version` in place of `was`.
- * If that is not the entry's, the two may be other bytes. */
+/* A move or attribute change has turned the stored version `was` into
+ * `version`.  If `was` is not the version that the entry knows, the content may
+ * differ, so the entry becomes OWN_UNSURE. */
 static void follow_version(struct namespace *ns, uint32_t slot,
 			   schema_bytes was, schema_bytes version)
 {
@@ -35,10 +38,11 @@ static void follow_version(struct namespace *ns, uint32_t slot,
 		own_of(ns, slot)->flags |= OWN_UNSURE;
 }
 
-/* The same for a step of the file itself.  If its only attempt has found
- * another version than the one that was known for sure, that is not ours. */
-static void follow_step(struct namespace *ns, uint32_t slot,
-			const struct persist_op_end *end)
+/* The same for an operation on the file itself.  If the version was known for
+ * certain and the only attempt found a different one, another writer made
+ * it. */
+static void follow_op(struct namespace *ns, uint32_t slot,
+		      const struct persist_op_end *end)
 {
 	const bool was_sure = !own_has(ns, slot, OWN_UNSURE);
 
@@ -62,14 +66,14 @@ void stored_below(struct namespace *ns, uint32_t slot)
 		slot = inode_at(ns, slot)->parent;
 		if (!own_has(ns, slot, OWN_JOURNAL_ONLY))
 			continue;
-		sums_leave(ns, slot);
+		sums_subtract(ns, slot);
 		set_journal_only(ns, slot, false);
-		sums_enter(ns, slot);
+		sums_add(ns, slot);
 		note_attrs(ns, slot);
 	}
 }
 
-static void put_done(struct namespace *ns, uint32_t slot, struct lag *l,
+static void put_done(struct namespace *ns, uint32_t slot, struct dirty_state *l,
 		     const struct persist_op_end *end)
 {
 	struct own *o = own_of(ns, slot);
@@ -79,12 +83,13 @@ static void put_done(struct namespace *ns, uint32_t slot, struct lag *l,
 	if (is_dir(ns, slot)) {
 		dir_of(ns, slot)->flags &= (uint8_t)~DIR_TIME_OURS;
 	} else if (!(l->needs & NEEDS_PUT)) {
-		l->staged = (struct draft_place){ 0 };
+		l->staged = (struct stored_draft){ 0 };
 		inode_set_version(ns, slot, end->version);
 	}
 }
 
-static void put_not_storable(struct namespace *ns, uint32_t slot, struct lag *l)
+static void put_not_storable(struct namespace *ns, uint32_t slot,
+			     struct dirty_state *l)
 {
 	struct own *o = own_of(ns, slot);
 
@@ -97,26 +102,26 @@ static void put_not_storable(struct namespace *ns, uint32_t slot, struct lag *l)
 		/* The file that it has replaced is still there. */
 		l->needs |= NEEDS_PUT;
 	} else if (mode_is_file(o->attrs.mode)) {
-		o->flags |= OWN_UNPLACED;
+		o->flags |= OWN_NOT_STORED;
 		l->needs |= NEEDS_PUT;
 		l->refused = true;
 	} else {
-		o->flags |= OWN_UNPLACED;
+		o->flags |= OWN_NOT_STORED;
 		set_journal_only(ns, slot, true);
 		l->needs = 0;
 	}
 }
 
-/* The end of the put, or of the new attributes, that has claimed an entry. */
+/* Handles the end of the put or attribute change that has claimed an entry. */
 static void claim_ended(struct namespace *ns, uint32_t slot,
 			const struct persist_op_end *end)
 {
 	struct own *o = own_of(ns, slot);
-	struct lag *l = lag_of(ns, slot);
+	struct dirty_state *l = dirty_of(ns, slot);
 	const bool put = l->claimed & NEEDS_PUT,
 		   done = end->result == PERSIST_OP_DONE;
 
-	sums_leave(ns, slot);
+	sums_subtract(ns, slot);
 	if (end->result == PERSIST_OP_GIVEN_UP) {
 		l->needs |= l->claimed;
 		o->flags |= put ? 0 : OWN_UNSURE;
@@ -128,23 +133,24 @@ static void claim_ended(struct namespace *ns, uint32_t slot,
 			put_done(ns, slot, l, end);
 		else if (done && !(l->needs & NEEDS_PUT) &&
 			 (end->version.len || !namespace_is_upgraded(ns)))
-			follow_step(ns, slot, end);
+			follow_op(ns, slot, end);
 	}
 	o->flags |= OWN_OWNER;
 	if (done && end->has_attrs)
 		o->flags &= ~(uint32_t)OWN_OWNER;
-	l->step = 0;
+	l->op = 0;
 	l->claimed = 0;
-	backlog_sort(ns, slot);
-	sums_enter(ns, slot);
+	backlog_requeue(ns, slot);
+	sums_add(ns, slot);
 	note_attrs(ns, slot);
 	if (put && done)
 		stored_below(ns, slot);
 }
 
-/* What was not moved or deleted is found again where it was. */
-static void storage_wins(struct namespace *ns, uint32_t mount,
-			 schema_bytes path)
+/* Invalidates the parent of `path`, so that an object that was not moved or
+ * deleted is discovered again. */
+static void invalidate_parent_of(struct namespace *ns, uint32_t mount,
+				 schema_bytes path)
 {
 	const char *bytes = path.ptr;
 	size_t at = path.len;
@@ -154,74 +160,77 @@ static void storage_wins(struct namespace *ns, uint32_t mount,
 		at--;
 	dir = entry_at(ns, mount, (schema_bytes){ bytes, at });
 	if (dir && is_dir(ns, dir))
-		dir_doubt(ns, dir, (schema_bytes){ bytes + at, path.len - at });
+		dir_invalidate(ns, dir,
+			       (schema_bytes){ bytes + at, path.len - at });
 }
 
 /* A worker that has not found the upload reports no version. */
-static bool has_lost_spill(const struct namespace *ns, const struct step *s,
-			   uint32_t slot, const struct persist_op_end *end)
+static bool has_lost_spill(const struct namespace *ns,
+			   const struct persist_op *s, uint32_t slot,
+			   const struct persist_op_end *end)
 {
-	return step_moves_spill(s) && end->result != PERSIST_OP_CONFLICT &&
-	       !end->version.len && inode_id(ns, slot) == s->id;
+	return persist_op_moves_spill(s) &&
+	       end->result != PERSIST_OP_CONFLICT && !end->version.len &&
+	       inode_id(ns, slot) == s->id;
 }
 
-static void end_one(struct namespace *ns, struct step *s,
+static void end_one(struct namespace *ns, struct persist_op *s,
 		    const struct persist_op_end *end)
 {
 	uint32_t slot;
-	const bool there = inode_lookup_ino(ns, s->ino, &slot) == 0;
-	const struct lag *l;
+	const bool exists = inode_lookup_ino(ns, s->ino, &slot) == 0;
+	const struct dirty_state *l;
 
-	if (there && has_lost_spill(ns, s, slot, end)) {
-		/* Without room the step stays, and the leader ends it again. */
-		if (!tree_has_room(ns, CONFLICT_ROOM, 0))
+	if (exists && has_lost_spill(ns, s, slot, end)) {
+		/* Without space it stays pending, and the leader retries. */
+		if (!tree_has_space(ns, CONFLICT_SPACE, 0))
 			return;
 		conflict_lose_spill(ns, s, slot);
 		persist_op_end(ns, s);
 		return;
 	}
-	if (!there)
-		condition_replaced_step_ended(ns, s, end);
+	if (!exists)
+		condition_replaced_op_ended(ns, s, end);
 	if (condition_end_cleanup(ns, s, end)) {
 		if (end->mode)
-			storage_wins(ns, s->mount, step_path(s));
-	} else if (there && condition_end_adopted(ns, slot, s, end)) {
+			invalidate_parent_of(ns, s->mount, persist_op_path(s));
+	} else if (exists && condition_end_adopted(ns, slot, s, end)) {
 		persist_op_end(ns, s);
 		return;
 	} else if (end->result == PERSIST_OP_CONFLICT) {
 		conflict_resolve(ns, s, end);
 		return;
-	} else if (there) {
-		condition_step_ended(ns, slot, s, end);
+	} else if (exists) {
+		condition_op_ended(ns, slot, s, end);
 	}
 	if (s->kind == PERSIST_OP_PUT || s->kind == PERSIST_OP_ATTRS) {
-		l = there ? lag_of(ns, slot) : NULL;
-		if (l && l->step == s->number)
+		l = exists ? dirty_of(ns, slot) : NULL;
+		if (l && l->op == s->number)
 			claim_ended(ns, slot, end);
 	} else if (end->result == PERSIST_OP_GIVEN_UP) {
-		storage_wins(ns, s->mount, step_path(s));
+		invalidate_parent_of(ns, s->mount, persist_op_path(s));
 		if (s->kind == PERSIST_OP_MOVE)
-			storage_wins(ns, s->mount, step_to(s));
-	} else if (s->kind == PERSIST_OP_MOVE && there && !is_unput(ns, slot) &&
-		   inode_id(ns, slot) == s->id) {
-		if (step_moves_spill(s))
+			invalidate_parent_of(ns, s->mount, persist_op_to(s));
+	} else if (s->kind == PERSIST_OP_MOVE && exists &&
+		   !is_unpersisted(ns, slot) && inode_id(ns, slot) == s->id) {
+		if (persist_op_moves_spill(s))
 			inode_set_version(ns, slot, end->version);
 		else
-			follow_step(ns, slot, end);
+			follow_op(ns, slot, end);
 		if (end->version.len && !is_dir(ns, slot))
 			stored_below(ns, slot);
 	}
 	persist_op_end(ns, s);
 }
 
-static void want(struct namespace *ns, uint64_t ino)
+static void request_persist(struct namespace *ns, uint64_t ino)
 {
-	struct lag *l;
+	struct dirty_state *l;
 	uint32_t slot;
 
 	if (inode_lookup_ino(ns, ino, &slot) || !mount_of(ns, slot))
 		return;
-	l = lag_of(ns, slot);
+	l = dirty_of(ns, slot);
 	if (!l)
 		return;
 	if (persistence_of(ns, slot) == NOT_PERSISTED)
@@ -229,7 +238,7 @@ static void want(struct namespace *ns, uint64_t ino)
 	if (l->type == WRITE_MUST_CACHE)
 		l->type = WRITE_ASYNC_THROUGH;
 	l->writing = l->refused = false;
-	backlog_sort(ns, slot);
+	backlog_requeue(ns, slot);
 }
 
 static bool persist_ok(const struct persist_record *r)
@@ -251,33 +260,33 @@ static bool persist_ok(const struct persist_record *r)
 int persist_apply(struct namespace *ns, const struct persist_record *r)
 {
 	bool full = false, any = r->wanted.n > 0;
-	const struct lag *l;
-	struct step *s;
+	const struct dirty_state *l;
+	struct persist_op *s;
 	uint32_t slot;
 
 	if (!persist_ok(r))
 		return -EINVAL;
 	for (size_t i = 0; i < r->ends.n && !full; i++) {
-		s = step_find(ns, r->ends.at[i].step);
-		full = !tree_has_room(ns, END_ROOM, 0);
+		s = persist_op_find(ns, r->ends.at[i].step);
+		full = !tree_has_space(ns, END_SPACE, 0);
 		if (!s || full)
 			continue;
 		end_one(ns, s, &r->ends.at[i]);
 		any = true;
 	}
 	for (size_t i = 0; i < r->wanted.n; i++)
-		want(ns, r->wanted.at[i]);
+		request_persist(ns, r->wanted.at[i]);
 	for (size_t i = 0; i < r->claimed.n && !full; i++) {
 		if (inode_lookup_ino(ns, r->claimed.at[i], &slot))
 			continue;
-		l = lag_of(ns, slot);
+		l = dirty_of(ns, slot);
 		if (!l || l->backlog != BACKLOG_QUEUED)
 			continue;
-		/* Its end needs room too. */
-		full = !tree_has_room(
-			ns, persist_ops_room(ns, slot) + CHANGE_ROOM / 2, 0);
+		/* Reserve space for the operation's end too. */
+		full = !tree_has_space(
+			ns, persist_op_space(ns, slot) + CHANGE_SPACE / 2, 0);
 		if (!full)
-			step_claim(ns, slot);
+			persist_op_claim(ns, slot);
 		any |= !full;
 	}
 	return full && !any ? -ENOSPC : 0;
@@ -285,7 +294,7 @@ int persist_apply(struct namespace *ns, const struct persist_record *r)
 
 int moved_apply(struct namespace *ns, const struct moved_record *r)
 {
-	const struct step *s = step_find(ns, r->step);
+	const struct persist_op *s = persist_op_find(ns, r->step);
 	uint32_t slot;
 
 	if (r->were.n != r->paths.n || r->versions.n != r->paths.n)
@@ -297,16 +306,16 @@ int moved_apply(struct namespace *ns, const struct moved_record *r)
 		return -ENOENT;
 	for (size_t i = 0; i < r->paths.n; i++) {
 		slot = entry_moved_by(ns, s, r->paths.at[i]);
-		if (slot && tree_has_room(ns, END_ROOM, 0))
+		if (slot && tree_has_space(ns, END_SPACE, 0))
 			condition_follow(ns, slot, r->were.at[i],
 					 r->versions.at[i]);
-		/* One that is left out becomes a new version when it is found.
-		 */
-		if (!slot || is_dir(ns, slot) || is_unput(ns, slot) ||
-		    !tree_has_room(ns, persist_ops_room(ns, slot) + CHANGE_ROOM,
-				   0))
+		/* A file that is skipped here gets a new id when it is next
+		 * seen in the storage. */
+		if (!slot || is_dir(ns, slot) || is_unpersisted(ns, slot) ||
+		    !tree_has_space(
+			    ns, persist_op_space(ns, slot) + CHANGE_SPACE, 0))
 			continue;
-		/* The copy has the time at which it was made. */
+		/* The copied object has a new mtime; keep the original one. */
 		inode_own(ns, slot)->flags |= OWN_TIME;
 		follow_version(ns, slot, r->were.at[i], r->versions.at[i]);
 	}

@@ -1,9 +1,11 @@
 /*
- * The life of a step: it is made, it waits, it ends, and it is settled.
+ * The life cycle of a persist operation, which writes one change back to the
+ * storage: it is created, is pending, ends, and is settled (persist_ops.h).
  *
- * While it waits it is in a list by its number and in a hash table; a move is
- * in a list of moves too, which locate.c follows.  Its end puts it into a queue
- * that `settle` empties.  Until then it has the nodes of its paths.
+ * A pending operation is in a list ordered by number, and in a hash table.  A
+ * move is also in the list of moves, which locate.c follows.  An ended
+ * operation waits in a queue until a `settle` record frees it.  It holds
+ * references to its path nodes until then.
  */
 
 #include <string.h>
@@ -11,39 +13,39 @@
 #include "core/namespace/condition.h"
 #include "core/namespace/link_ops.h"
 
-#define LINKS offsetof(struct step, links)
-#define MOVES offsetof(struct step, moves)
+#define LINKS offsetof(struct persist_op, links)
+#define MOVES offsetof(struct persist_op, moves)
 
 static const schema_bytes no_path = { "", 0 };
 
-static struct step *step_at(const struct namespace *ns, uint32_t ref)
+static struct persist_op *op_at(const struct namespace *ns, uint32_t ref)
 {
 	return ref ? at_ref(ns, ref) : NULL;
 }
 
-static uint32_t *step_bucket(const struct namespace *ns, uint64_t number)
+static uint32_t *op_bucket(const struct namespace *ns, uint64_t number)
 {
-	return &writing_of(ns)->step_bucket[number & (STEP_BUCKETS - 1)];
+	return &writing_of(ns)->op_bucket[number & (OP_BUCKETS - 1)];
 }
 
-size_t step_size(const struct step *s)
+size_t persist_op_size(const struct persist_op *s)
 {
 	return sizeof(*s) + s->path_len + s->to_len + s->target_len;
 }
 
-struct step *step_find(const struct namespace *ns, uint64_t number)
+struct persist_op *persist_op_find(const struct namespace *ns, uint64_t number)
 {
-	struct step *s;
+	struct persist_op *s;
 
 	if (!ns->image->writing)
 		return NULL;
-	s = step_at(ns, *step_bucket(ns, number));
+	s = op_at(ns, *op_bucket(ns, number));
 	while (s && s->number != number)
-		s = step_at(ns, s->next);
+		s = op_at(ns, s->next);
 	return s;
 }
 
-uint64_t persist_ops_room(const struct namespace *ns, uint32_t slot)
+uint64_t persist_op_space(const struct namespace *ns, uint32_t slot)
 {
 	uint64_t depth = 1, len = 0;
 
@@ -52,37 +54,38 @@ uint64_t persist_ops_room(const struct namespace *ns, uint32_t slot)
 	return depth * (1024 + 2 * len) + 8 * PATH_BYTES_MAX;
 }
 
-static void step_link(struct namespace *ns, uint32_t ref)
+static void op_link(struct namespace *ns, uint32_t ref)
 {
 	struct writing *w = writing_of(ns);
-	struct step *s = step_at(ns, ref);
+	struct persist_op *s = op_at(ns, ref);
 
 	s->number = ++w->made;
-	s->next = *step_bucket(ns, s->number);
-	*step_bucket(ns, s->number) = ref;
+	s->next = *op_bucket(ns, s->number);
+	*op_bucket(ns, s->number) = ref;
 	chain_append(ns, &w->waiting, ref, LINKS);
-	s->node = node_get(ns, s->mount, step_path(s));
-	node_of(ns, s->node)->covers += step_covers(s);
+	s->node = node_get(ns, s->mount, persist_op_path(s));
+	node_of(ns, s->node)->covers += persist_op_covers(s);
 	if (s->kind != PERSIST_OP_MOVE)
 		return;
 	chain_append(ns, &w->moves, ref, MOVES);
 	w->n_moves++;
 	node_of(ns, s->node)->moves_out++;
-	s->to_node = node_get(ns, s->mount, step_to(s));
+	s->to_node = node_get(ns, s->mount, persist_op_to(s));
 	node_of(ns, s->to_node)->covers++;
 	node_of(ns, s->to_node)->move_in = ref;
 }
 
-static struct step *step_make_of(struct namespace *ns, uint32_t slot,
-				 enum persist_op_kind kind, schema_bytes path,
-				 schema_bytes to, struct content c)
+static struct persist_op *op_create_from(struct namespace *ns, uint32_t slot,
+					 enum persist_op_kind kind,
+					 schema_bytes path, schema_bytes to,
+					 struct content c)
 {
 	const struct own *o = own_of(ns, slot);
-	const struct lag *l = lag_of(ns, slot);
+	const struct dirty_state *l = dirty_of(ns, slot);
 	const uint32_t ref =
-		arena_alloc(&ns->arena, sizeof(struct step) + path.len +
+		arena_alloc(&ns->arena, sizeof(struct persist_op) + path.len +
 						to.len + c.target.len);
-	struct step *s = step_at(ns, ref);
+	struct persist_op *s = op_at(ns, ref);
 
 	s->kind = (uint8_t)kind;
 	s->type = l ? l->type : WRITE_ASYNC_THROUGH;
@@ -102,74 +105,76 @@ static struct step *step_make_of(struct namespace *ns, uint32_t slot,
 	memcpy(s->bytes, path.ptr, path.len);
 	memcpy(s->bytes + path.len, to.ptr, to.len);
 	memcpy(s->bytes + path.len + to.len, c.target.ptr, c.target.len);
-	step_link(ns, ref);
+	op_link(ns, ref);
 	return s;
 }
 
-static struct step *step_make(struct namespace *ns, uint32_t slot,
-			      enum persist_op_kind kind, schema_bytes path,
-			      schema_bytes to)
+static struct persist_op *op_create(struct namespace *ns, uint32_t slot,
+				    enum persist_op_kind kind,
+				    schema_bytes path, schema_bytes to)
 {
 	char version[VERSION_MAX];
 
-	return step_make_of(ns, slot, kind, path, to,
-			    inode_content(ns, slot, version));
+	return op_create_from(ns, slot, kind, path, to,
+			      inode_content(ns, slot, version));
 }
 
-/* Commands refuse what would have a path that is too long for a step. */
-static struct step *step_in_place(struct namespace *ns, uint32_t slot,
-				  enum persist_op_kind kind, schema_bytes to)
+/* Creates an operation on the entry's current path.  The path fits, because
+ * commands reject changes to entries with longer paths. */
+static struct persist_op *op_create_in_place(struct namespace *ns,
+					     uint32_t slot,
+					     enum persist_op_kind kind,
+					     schema_bytes to)
 {
 	struct storage_path path;
 	const bool fits = storage_path_of(ns, slot, &path);
 
 	assert(fits);
-	return step_make(ns, slot, kind, path_bytes(&path), to);
+	return op_create(ns, slot, kind, path_bytes(&path), to);
 }
 
 static void claim_one(struct namespace *ns, uint32_t slot, schema_bytes to)
 {
-	struct lag *l = lag_of(ns, slot);
+	struct dirty_state *l = dirty_of(ns, slot);
 
 	if (l->type == WRITE_MUST_CACHE) {
 		l->type = WRITE_ASYNC_THROUGH;
 		note_attrs(ns, slot);
 	}
-	l->step = step_in_place(ns, slot,
-				l->needs & NEEDS_PUT ? PERSIST_OP_PUT
-						     : PERSIST_OP_ATTRS,
-				to)
-			  ->number;
+	l->op = op_create_in_place(ns, slot,
+				   l->needs & NEEDS_PUT ? PERSIST_OP_PUT
+							: PERSIST_OP_ATTRS,
+				   to)
+			->number;
 	l->claimed = l->needs;
 	if (l->needs & NEEDS_PUT)
-		condition_claimed(ns, slot, l->step);
+		condition_claimed(ns, slot, l->op);
 	l->needs = 0;
 	l->renamed = false;
-	l->first = !is_placed(ns, slot);
-	own_of(ns, slot)->flags &= ~(uint32_t)OWN_UNPLACED;
-	backlog_sort(ns, slot);
+	l->first = !may_be_stored(ns, slot);
+	own_of(ns, slot)->flags &= ~(uint32_t)OWN_NOT_STORED;
+	backlog_requeue(ns, slot);
 }
 
-/* The directories above an entry that are still to be put, the top one first.
- */
+/* Claims the ancestors of an entry that still need a put, from the top down. */
 static void claim_above(struct namespace *ns, uint32_t slot)
 {
 	uint32_t dirs[PATH_BYTES_MAX / 2 + 1];
-	const struct lag *l;
+	const struct dirty_state *l;
 	size_t n = 0;
 
 	while (!tree_is_mount_point(ns, slot)) {
 		slot = inode_at(ns, slot)->parent;
-		l = lag_of(ns, slot);
+		l = dirty_of(ns, slot);
 		assert(n < ARRAY_SIZE(dirs));
-		if (l && !l->step && (l->needs & NEEDS_PUT))
+		if (l && !l->op && (l->needs & NEEDS_PUT))
 			dirs[n++] = slot;
 	}
 	while (n > 0)
 		claim_one(ns, dirs[--n], no_path);
 }
 
-void step_claim(struct namespace *ns, uint32_t slot)
+void persist_op_claim(struct namespace *ns, uint32_t slot)
 {
 	struct storage_path source;
 
@@ -178,37 +183,39 @@ void step_claim(struct namespace *ns, uint32_t slot)
 	claim_one(ns, slot, path_bytes(&source));
 }
 
-void step_move(struct namespace *ns, uint32_t slot, schema_bytes from,
-	       schema_bytes to)
+void persist_op_move(struct namespace *ns, uint32_t slot, schema_bytes from,
+		     schema_bytes to)
 {
 	claim_above(ns, slot);
-	step_make(ns, slot, PERSIST_OP_MOVE, from, to);
+	op_create(ns, slot, PERSIST_OP_MOVE, from, to);
 }
 
-/* A step that had claimed the entry goes on, and its end says nothing of it. */
-void step_put_anew(struct namespace *ns, uint32_t slot, schema_bytes from,
-		   schema_bytes to)
+/* An operation that had claimed the entry continues, but its end no longer
+ * affects the entry. */
+void persist_op_put_and_delete(struct namespace *ns, uint32_t slot,
+			       schema_bytes from, schema_bytes to)
 {
-	struct lag *l = lag_of(ns, slot);
+	struct dirty_state *l = dirty_of(ns, slot);
 
 	l->needs |= l->claimed;
 	claim_above(ns, slot);
 	claim_one(ns, slot, from);
-	step_leave(ns, slot, from, to);
+	persist_op_delete_source(ns, slot, from, to);
 }
 
-void step_leave(struct namespace *ns, uint32_t slot, schema_bytes from,
-		schema_bytes to)
+void persist_op_delete_source(struct namespace *ns, uint32_t slot,
+			      schema_bytes from, schema_bytes to)
 {
-	step_make(ns, slot, PERSIST_OP_DELETE, from, to);
+	op_create(ns, slot, PERSIST_OP_DELETE, from, to);
 }
 
-void step_delete(struct namespace *ns, uint32_t slot, enum persist_op_kind kind)
+void persist_op_delete(struct namespace *ns, uint32_t slot,
+		       enum persist_op_kind kind)
 {
-	step_in_place(ns, slot, kind, no_path);
+	op_create_in_place(ns, slot, kind, no_path);
 }
 
-void step_delete_version(struct namespace *ns, uint32_t slot)
+void persist_op_delete_version(struct namespace *ns, uint32_t slot)
 {
 	char version[VERSION_MAX];
 	struct content c = inode_content(ns, slot, version);
@@ -217,22 +224,23 @@ void step_delete_version(struct namespace *ns, uint32_t slot)
 
 	assert(fits);
 	c.target = c.version;
-	step_make_of(ns, slot, PERSIST_OP_DELETE, path_bytes(&path), no_path,
-		     c);
+	op_create_from(ns, slot, PERSIST_OP_DELETE, path_bytes(&path), no_path,
+		       c);
 }
 
-void step_set_aside(struct namespace *ns, uint32_t slot, schema_bytes source)
+void persist_op_set_aside(struct namespace *ns, uint32_t slot,
+			  schema_bytes source)
 {
-	step_in_place(ns, slot, PERSIST_OP_SET_ASIDE, source);
+	op_create_in_place(ns, slot, PERSIST_OP_SET_ASIDE, source);
 }
 
-void persist_op_end(struct namespace *ns, struct step *s)
+void persist_op_end(struct namespace *ns, struct persist_op *s)
 {
 	struct writing *w = writing_of(ns);
-	uint32_t *at = step_bucket(ns, s->number), ref;
+	uint32_t *at = op_bucket(ns, s->number), ref;
 
-	while (step_at(ns, *at) != s)
-		at = &step_at(ns, *at)->next;
+	while (op_at(ns, *at) != s)
+		at = &op_at(ns, *at)->next;
 	ref = *at;
 	*at = s->next;
 	chain_remove(ns, &w->waiting, ref, LINKS);
@@ -243,17 +251,18 @@ void persist_op_end(struct namespace *ns, struct step *s)
 	chain_remove(ns, &w->moves, ref, MOVES);
 	w->n_moves--;
 	node_of(ns, s->node)->moves_out--;
-	/* Those that led there before it overlap it, and have ended. */
+	/* Earlier moves to that path overlap this one, so they have ended. */
 	if (node_of(ns, s->to_node)->move_in == ref)
 		node_of(ns, s->to_node)->move_in = 0;
 }
 
-/* Puts `ref`, a copy of a member of the list, in that member's place. */
+/* Replaces a member of the list by `ref`, which is a copy of it. */
 static void chain_take_place(struct namespace *ns, struct chain *c,
 			     uint32_t ref, size_t at)
 {
-	const struct links *l = (const void *)((char *)at_ref(ns, ref) + at);
-	struct links *before, *behind;
+	const struct list_links *l =
+		(const void *)((char *)at_ref(ns, ref) + at);
+	struct list_links *before, *behind;
 
 	before =
 		l->before ? (void *)((char *)at_ref(ns, l->before) + at) : NULL;
@@ -263,19 +272,20 @@ static void chain_take_place(struct namespace *ns, struct chain *c,
 	*(behind ? &behind->before : &c->last) = ref;
 }
 
-void step_redirect(struct namespace *ns, struct step *s, schema_bytes to)
+void persist_op_redirect(struct namespace *ns, struct persist_op *s,
+			 schema_bytes to)
 {
 	const uint32_t ref =
 		arena_alloc(&ns->arena, sizeof(*s) + s->path_len + to.len);
-	uint32_t *at = step_bucket(ns, s->number), old;
-	struct step *n = step_at(ns, ref);
+	uint32_t *at = op_bucket(ns, s->number), old;
+	struct persist_op *n = op_at(ns, ref);
 
 	assert(s->kind == PERSIST_OP_MOVE && !s->target_len);
-	memcpy(n, s, offsetof(struct step, bytes) + s->path_len);
+	memcpy(n, s, offsetof(struct persist_op, bytes) + s->path_len);
 	memcpy(n->bytes + n->path_len, to.ptr, to.len);
 	n->to_len = (uint16_t)to.len;
-	while (step_at(ns, *at) != s)
-		at = &step_at(ns, *at)->next;
+	while (op_at(ns, *at) != s)
+		at = &op_at(ns, *at)->next;
 	old = *at;
 	*at = ref;
 	chain_take_place(ns, &writing_of(ns)->waiting, ref, LINKS);
@@ -287,20 +297,20 @@ void step_redirect(struct namespace *ns, struct step *s, schema_bytes to)
 	if (node_of(ns, s->to_node)->move_in == old)
 		node_of(ns, s->to_node)->move_in = 0;
 	node_put(ns, s->to_node);
-	arena_free(&ns->arena, old, step_size(s));
+	arena_free(&ns->arena, old, persist_op_size(s));
 }
 
-static void step_forget(struct namespace *ns, uint32_t ref)
+static void op_free(struct namespace *ns, uint32_t ref)
 {
-	const struct step *s = step_at(ns, ref);
+	const struct persist_op *s = op_at(ns, ref);
 
 	chain_remove(ns, &writing_of(ns)->unsettled, ref, LINKS);
-	node_of(ns, s->node)->covers -= step_covers(s);
+	node_of(ns, s->node)->covers -= persist_op_covers(s);
 	if (s->to_node)
 		node_of(ns, s->to_node)->covers--;
 	node_put(ns, s->node);
 	node_put(ns, s->to_node);
-	arena_free(&ns->arena, ref, step_size(s));
+	arena_free(&ns->arena, ref, persist_op_size(s));
 }
 
 int settle_apply(struct namespace *ns, const struct settle_record *r)
@@ -309,21 +319,21 @@ int settle_apply(struct namespace *ns, const struct settle_record *r)
 	const uint64_t ended = r->ended < w->ended ? r->ended : w->ended;
 
 	while (w->unsettled.first &&
-	       step_at(ns, w->unsettled.first)->end_order <= ended)
-		step_forget(ns, w->unsettled.first);
+	       op_at(ns, w->unsettled.first)->end_order <= ended)
+		op_free(ns, w->unsettled.first);
 	if (ended > w->settled)
 		w->settled = ended;
 	return 0;
 }
 
-/* The first step of a mount from `s` on, among those that wait. */
-static struct step *next_of_mount(const struct namespace *ns, uint32_t ref,
-				  uint32_t mount)
+/* Returns the mount's first pending operation, starting at `ref`. */
+static struct persist_op *next_of_mount(const struct namespace *ns,
+					uint32_t ref, uint32_t mount)
 {
-	struct step *s = step_at(ns, ref);
+	struct persist_op *s = op_at(ns, ref);
 
 	while (s && s->mount != mount)
-		s = step_at(ns, s->links.behind);
+		s = op_at(ns, s->links.behind);
 	return s;
 }
 
@@ -332,11 +342,11 @@ bool persist_ops_of_mount(const struct namespace *ns, uint32_t mount)
 	return next_of_mount(ns, writing_of(ns)->waiting.first, mount) != NULL;
 }
 
-/* They count as ended, and are settled with the others. */
+/* The operations count as ended, and are settled like any others. */
 void persist_ops_drop_mount(struct namespace *ns, uint32_t mount)
 {
 	uint32_t ref = writing_of(ns)->waiting.first;
-	struct step *s;
+	struct persist_op *s;
 
 	while ((s = next_of_mount(ns, ref, mount))) {
 		ref = s->links.behind;
@@ -346,7 +356,8 @@ void persist_ops_drop_mount(struct namespace *ns, uint32_t mount)
 
 /* ---- views ---- */
 
-static bool persist_op_view(const struct step *s, struct persist_op_view *out)
+static bool persist_op_view(const struct persist_op *s,
+			    struct persist_op_view *out)
 {
 	if (!s)
 		return false;
@@ -354,8 +365,8 @@ static bool persist_op_view(const struct step *s, struct persist_op_view *out)
 		.number = s->number,
 		.kind = s->kind,
 		.mount = s->mount,
-		.path = step_path(s),
-		.to = step_to(s),
+		.path = persist_op_path(s),
+		.to = persist_op_to(s),
 		.id = s->id,
 		.ino = s->ino,
 		.mode = s->mode,
@@ -373,27 +384,27 @@ static bool persist_op_view(const struct step *s, struct persist_op_view *out)
 bool persist_ops_get(const struct namespace *ns, uint64_t number,
 		     struct persist_op_view *out)
 {
-	return persist_op_view(step_find(ns, number), out);
+	return persist_op_view(persist_op_find(ns, number), out);
 }
 
 bool persist_ops_next(const struct namespace *ns, uint64_t after,
 		      struct persist_op_view *out)
 {
-	const struct step *s, *next = NULL;
+	const struct persist_op *s, *next = NULL;
 
 	if (!ns->image->writing || after >= writing_of(ns)->made)
 		return false;
-	s = step_at(ns, writing_of(ns)->waiting.first);
+	s = op_at(ns, writing_of(ns)->waiting.first);
 	if (!s || s->number > after)
 		return persist_op_view(s, out);
-	s = step_find(ns, after + 1);
+	s = persist_op_find(ns, after + 1);
 	if (s)
 		return persist_op_view(s, out);
-	s = step_find(ns, after);
+	s = persist_op_find(ns, after);
 	if (s)
-		return persist_op_view(step_at(ns, s->links.behind), out);
-	for (s = step_at(ns, writing_of(ns)->waiting.last); s->number > after;
-	     s = step_at(ns, s->links.before))
+		return persist_op_view(op_at(ns, s->links.behind), out);
+	for (s = op_at(ns, writing_of(ns)->waiting.last); s->number > after;
+	     s = op_at(ns, s->links.before))
 		next = s;
 	return persist_op_view(next, out);
 }

@@ -1,58 +1,60 @@
 /*
- * What storages lack of the namespace, and the steps that bring it there.
+ * Write-back: tracks the changes that the storages do not have yet, and the
+ * *persist operations* (put, move, delete and so on) that apply them there.
  *
- * A rename or a removal of something that a storage has becomes a step at once,
- * with the paths of that moment.  What is made, written or given attributes is
- * only due; it becomes a step when the leader claims it, with the path that it
- * has then.  So a temporary file costs the storage nothing.
+ * A created or modified entry first waits in a *backlog*. It gets an operation
+ * only when the leader *claims* it, with the path that it has at that time.  A
+ * short-lived temporary file therefore never reaches the storage.  Renaming or
+ * removing something that the storage has creates an operation immediately.
+ * Mount points, pipes and sockets get no operations.
  *
- * A file is not moved if the storage may have an older version of it: its
+ * A file is not moved if the storage may have an older version of it.  Its
  * rename becomes a put at the new path and a delete at the old one.  Each has
- * the other path as its `to`, which only orders it.  Such a put guards what may
- * be the only stored copy, and is given up only when its version has ended.
+ * the other path as its `to`, only to order them.  The delete may remove the
+ * only stored copy, so such a put is abandoned only if its version is obsolete.
  *
- * Whoever carries steps out keeps one rule: a step begins when the journal has
- * the end of each earlier one of its mount that it overlaps, which is when a
- * path of the one is, or lies below, a path of the other.  Then any step can be
- * done twice, as it may be by the next leader.
+ * Two operations *overlap* if a path of one equals, or is below, a path of the
+ * other.  The leader must not start an operation until the journal has the end
+ * of every earlier overlapping operation of the same mount.  This makes
+ * operations idempotent, so a new leader can safely repeat them.
  *
- * Until a step has ended and is settled, nothing that the storage says of its
- * paths is learned.  It is settled when each listing that began before its end
- * has had its last record, and each request for one name too.
+ * The namespace ignores what the storage reports about an operation's paths
+ * until the operation has ended and is *settled*. It is settled once all
+ * listings and lookups that began before its end have been journaled.
  *
- * A put or new attributes that were given up may have been done all the same.
- * After a move or a delete that was given up, the storage is right, and its
- * directories are listed anew.  Mount points, pipes and sockets get no steps.
+ * An abandoned put or attribute change may have taken effect anyway.  After an
+ * abandoned move or delete the storage's state wins, and the affected
+ * directories are listed again.
  *
- * Views are valid until the next apply.
+ * Views are valid until the next namespace_apply().
  */
 
 #pragma once
 
 #include "core/namespace/namespace.h"
 
-/* Renames beyond so many that wait are refused with -EAGAIN. */
+/* Renames fail with -EAGAIN while this many moves are pending. */
 #define MOVES_MAX 16384
 
 enum persist_op_kind {
-	PERSIST_OP_PUT,    /* a file, a directory or a link, by `mode` */
-	PERSIST_OP_ATTRS,  /* its owner, mode and time */
-	PERSIST_OP_MOVE,   /* to `to`; a directory with all below it */
-	PERSIST_OP_DELETE, /* a file, a link, or a directory if it is empty */
-	PERSIST_OP_DELETE_TREE, /* a directory with all below it */
-	/* A file gets the name NAME.conflict-ID; below a directory, the files
-	 * whose names the directory `to` has too. */
+	PERSIST_OP_PUT,    /* write a file, directory or link, by `mode` */
+	PERSIST_OP_ATTRS,  /* set the owner, mode and time */
+	PERSIST_OP_MOVE,   /* move to `to`; a directory with its contents */
+	PERSIST_OP_DELETE, /* a file, a link, or an empty directory */
+	PERSIST_OP_DELETE_TREE, /* a directory with its contents */
+	/* Rename a file to NAME.conflict-ID.  For a directory, do so for the
+	 * files whose names also exist in the directory `to`. */
 	PERSIST_OP_SET_ASIDE,
 };
 
-/* What a step is to move or delete may be missing, and so may directories above
- * what it makes. */
+/* A persist operation.  Its executor must tolerate a missing source for a move
+ * or delete, and missing parent directories of a target. */
 struct persist_op_view {
-	uint64_t number; /* ascends from 1 */
+	uint64_t number; /* increases from 1 */
 	enum persist_op_kind kind;
 	uint32_t mount;
-	schema_bytes path, to; /* below the root of the storage */
-	/* The entry as it was when the step was made. */
+	schema_bytes path, to; /* relative to the root of the storage */
+	/* The entry as it was when the operation was created. */
 	uint64_t id, ino;
 	uint32_t mode, uid, gid;
 	uint64_t length, mtime_ns;
@@ -61,25 +63,27 @@ struct persist_op_view {
 	enum write_type type;
 };
 
-/* The step with the least number above `after` that has not ended; false if
- * there is none.  Steps of a storage go when it is unmounted. */
+/* Gets the first pending operation with a number above `after`, or returns
+ * false.  Unmounting a storage discards its operations. */
 bool persist_ops_next(const struct namespace *ns, uint64_t after,
 		      struct persist_op_view *out);
 bool persist_ops_get(const struct namespace *ns, uint64_t number,
 		     struct persist_op_view *out);
 
-/* Each entry that a storage lacks, or has otherwise, is in one of these. */
+/* Every entry with unpersisted changes is in one of these lists. */
 enum backlog {
 	BACKLOG_NONE,
-	BACKLOG_QUEUED,  /* to be claimed; who became due first is first */
-	BACKLOG_CLAIMED, /* a step has it; due again after that if it changes */
-	/* must_cache; not committed yet, which alone is TO_BE_PERSISTED; a file
-	 * that the storage refuses; bytes in no mount. */
+	BACKLOG_QUEUED, /* ready to be claimed, oldest first */
+	/* Has an operation; queued again afterwards if it changes. */
+	BACKLOG_CLAIMED,
+	/* Not to be persisted for now; see enum hold_reason.  Of these entries,
+	 * only the uncommitted ones count as TO_BE_PERSISTED. */
 	BACKLOG_HELD,
 	BACKLOGS
 };
 
-/* Why an entry is in BACKLOG_HELD; the first that applies. */
+/* Why an entry is in BACKLOG_HELD.  The first reason that applies is
+ * reported. */
 enum hold_reason {
 	HELD_UNCOMMITTED,
 	HELD_NO_MOUNT,
@@ -88,51 +92,48 @@ enum hold_reason {
 };
 
 struct backlog_view {
-	uint64_t ino; /* in a removed tree namespace_get_ino() fails for it */
+	uint64_t ino; /* namespace_get_ino() fails if it is in a removed tree */
 	enum backlog backlog;
 	enum hold_reason resting;
-	uint64_t since_ms; /* when it came there, by the journal's clock */
-	/* namespace_totals.applied at the oldest change that is not persisted.
-	 */
+	uint64_t since_ms; /* when it entered this backlog, in journal time */
+	/* namespace_totals.applied at the oldest unpersisted change. */
 	uint64_t since;
 };
 
-/* The entry behind the one whose ino is `after`; the first if that one is not
- * in this backlog.  False at the end. */
+/* Gets the entry after the one with the ino `after`, or the first entry if that
+ * one is not in this backlog.  Returns false at the end. */
 bool backlog_next(const struct namespace *ns, enum backlog backlog,
 		  uint64_t after, struct backlog_view *out);
-/* False: it is in none. */
+/* Returns false if the entry is in no backlog. */
 bool backlog_get(const struct namespace *ns, uint64_t ino,
 		 struct backlog_view *out);
 
-/* Of an entry and all below it. */
+/* Totals for an entry and its descendants. */
 struct backlog_totals {
-	uint64_t entries;      /* that are in a backlog */
-	uint64_t files, bytes; /* that are staged */
-	uint64_t unstored; /* `entries`, and those that only the journal has */
+	uint64_t entries;      /* in a backlog */
+	uint64_t files, bytes; /* whose data is in a draft */
+	uint64_t unstored;     /* `entries`, plus those only in the journal */
 };
 
 struct backlog_totals backlog_below(const struct namespace *ns, uint64_t ino);
 
 struct persist_ops_totals {
-	uint64_t made, ended, settled; /* ever */
+	uint64_t made, ended, settled; /* counts over the cluster's life */
 };
 
 struct persist_ops_totals persist_ops_totals(const struct namespace *ns);
 
-/*
- * Whether the storage is behind the namespace in this directory as a whole, so
- * that it is of no use to ask it: the directory is new, or is being moved.
- * `learn` and `forget` in it are refused with -EAGAIN.  An answer that was
- * asked for before it came to be hidden says nothing, not even that a name is
- * missing.
- */
+/* Returns true if the directory is *hidden*: it is new or is being moved, so
+ * the storage's view of it is out of date.  `learn` and `forget` records for it
+ * fail with -EAGAIN.  The reply to a storage request from before it became
+ * hidden must be discarded, even a "not found". */
 bool persist_ops_hide_dir(const struct namespace *ns, uint64_t dir);
-/* Whether it is hidden and not known in full.  Other names are then found
- * by core/namespace/route.h, or when it is hidden no more.  In a hidden
- * directory that does not wait, the namespace has all that there is. */
+/* Returns true if the directory is hidden and its listing is incomplete.
+ * Unknown names must then be looked up through core/namespace/route.h, or after
+ * it stops being hidden.  For any other hidden directory, the namespace already
+ * has all entries. */
 bool persist_ops_dir_waits(const struct namespace *ns, uint64_t dir);
-/* Whether the directory is hidden, or this name in it, which may be there or
- * not; so is a name below which there is something that the storage lacks. */
+/* Returns true if the directory or this name in it is hidden, whether or not
+ * the name exists.  A name with unpersisted entries below it is hidden too. */
 bool persist_ops_hide_name(const struct namespace *ns, uint64_t dir,
 			   schema_bytes name);

@@ -1,19 +1,20 @@
 /*
- * Removes large directories a slice at a time.
+ * Frees large removed directory trees incrementally, so that no single command
+ * blocks the master for long.
  *
- * When a directory goes, its index of children is cut off and put on a list,
- * which takes the same time for three files and for a million.  From then on no
- * path leads there, and an id from there is stale: with a list that is not
- * empty, an inode counts only if its directory, and all above, still have it.
- * The inodes are freed from the list: the first with the same command, the rest
- * by records of their own, which the leader writes one after the other.
+ * Removing a directory detaches ("cuts off") its index of children and pushes
+ * it on a list, in constant time.  The children are then unreachable by path,
+ * and their ids are stale: while the list is not empty, an inode is valid only
+ * if it is still linked all the way up to the root.  The removing command frees
+ * the first batch of inodes.  The leader writes `reclaim` records, one at a
+ * time, to free the rest.
  *
- * None of this happens before the first such record: a journal that has none
- * was written by a release that freed all at once, and gives the same ids
- * again.
+ * This starts only with the first `reclaim` record.  A journal without one
+ * comes from a release that freed everything at once, and replaying it must
+ * assign the same ids.
  *
- * The list is a stack.  A directory that comes up has its own index put on top,
- * so the stack is never deeper than the tree was.
+ * The list is a stack.  When a subdirectory is reached, its index is pushed on
+ * top, so the stack is never deeper than the removed tree.
  */
 
 #include "core/namespace/index.h"

@@ -1,12 +1,17 @@
 /*
- * RENAME.
+ * Applies the `rename` journal record, and creates the persist operations that
+ * repeat the rename in the storage.
  *
- * What the storage may have is moved there by a step.  What it has not yet
- * costs nothing: it is put under the name that it has when it is claimed, and a
- * file that it replaces stays in the storage until then.  An older version is
- * never moved, since others would take it for the file: the present one is put
- * at once, and the older one deleted after that.  Two entries that the storage
- * has change places through a name of the step's own.
+ * An entry that the storage may have is moved there.  An entry that the storage
+ * does not have yet needs no move: it is put under the name that it has when
+ * the leader claims it, and a file that it replaces stays in the storage until
+ * then.
+ *
+ * An outdated stored version is never moved, because other readers of the
+ * storage would mistake it for the file.  Instead, the current version is put
+ * immediately, and the old one is deleted afterwards.
+ *
+ * Two stored entries are exchanged through a unique temporary name.
  */
 
 #include <errno.h>
@@ -22,10 +27,10 @@
 
 #define SWAP_NAME_MAX 48
 
-/* So many moves of a mount may wait, however many those of others are. */
+/* Each mount may have this many pending moves, even beyond MOVES_MAX. */
 #define MOVES_OF_EACH_MOUNT 256
 
-/* A name that stays as it is while entries move. */
+/* A copy of a name that stays valid while entries move. */
 struct name_copy {
 	schema_bytes name;
 	char bytes[PATH_NAME_MAX];
@@ -37,7 +42,7 @@ static void copy_name(struct name_copy *to, schema_bytes name)
 	to->name = (schema_bytes){ to->bytes, name.len };
 }
 
-/* Whether `slot` may take the place of `old`, as rename(2) has it. */
+/* Checks that `slot` may replace `old`, by the rules of rename(2). */
 static int may_replace(const struct namespace *ns, uint32_t slot, uint32_t old)
 {
 	if (is_read_only(ns, old))
@@ -46,14 +51,14 @@ static int may_replace(const struct namespace *ns, uint32_t slot, uint32_t old)
 		return is_dir(ns, slot) ? -ENOTDIR : 0;
 	if (!is_dir(ns, slot))
 		return -EISDIR;
-	return tree_is_mount_point(ns, old) ? -EBUSY : may_go_empty(ns, old);
+	return tree_is_mount_point(ns, old) ? -EBUSY : check_dir_empty(ns, old);
 }
 
 static bool has_too_many_moves(const struct namespace *ns, uint32_t slot)
 {
 	const struct writing *all = writing_of(ns);
 	const uint32_t mount = mount_of(ns, slot)->id;
-	const struct step *s;
+	const struct persist_op *s;
 	uint32_t own = 0;
 
 	if (all->n_moves < MOVES_MAX || !namespace_is_upgraded(ns))
@@ -66,10 +71,10 @@ static bool has_too_many_moves(const struct namespace *ns, uint32_t slot)
 	return own == MOVES_OF_EACH_MOUNT;
 }
 
-/* Whether the entry, with all below it, may get a name of that length in `dir`.
- */
-static int may_arrive(const struct namespace *ns, uint32_t slot, uint32_t dir,
-		      size_t name_len)
+/* Checks that the entry and its descendants can move into `dir` under a name of
+ * this length. */
+static int may_move_into(const struct namespace *ns, uint32_t slot,
+			 uint32_t dir, size_t name_len)
 {
 	const struct own_dir *d = own_dir_of(ns, slot);
 	const size_t below = d && dir_of(ns, slot)->n_children ? d->longest : 0;
@@ -82,16 +87,16 @@ static int may_arrive(const struct namespace *ns, uint32_t slot, uint32_t dir,
 		return -EXDEV;
 	if (len > path_length(ns, slot) && len + below > PATH_BYTES_MAX)
 		return -ENAMETOOLONG;
-	if (is_placed(ns, slot) && has_too_many_moves(ns, slot))
+	if (may_be_stored(ns, slot) && has_too_many_moves(ns, slot))
 		return -EAGAIN;
-	rv = may_stage(ns, dir, slot, sums_of(ns, slot).bytes);
+	rv = check_quota(ns, dir, slot, sums_of(ns, slot).bytes);
 	if (!rv)
 		rv = may_change(ns, slot);
 	return rv ? rv : may_change(ns, dir);
 }
 
-/* Where the entry of `from` goes. */
-static int follow_to_new_place(const struct namespace *ns,
+/* Resolves the destination of the rename. */
+static int resolve_destination(const struct namespace *ns,
 			       const struct rename_record *r,
 			       const struct target *from, struct target *to)
 {
@@ -108,7 +113,7 @@ static int follow_to_new_place(const struct namespace *ns,
 	}
 	if (to->more)
 		return -ENOENT;
-	return lies_below(ns, to->dir, from->slot) ? -EINVAL : 0;
+	return is_in_subtree(ns, to->dir, from->slot) ? -EINVAL : 0;
 }
 
 static void move_entry(struct namespace *ns, uint32_t slot, uint32_t dir,
@@ -118,59 +123,61 @@ static void move_entry(struct namespace *ns, uint32_t slot, uint32_t dir,
 	tree_move(ns, slot, dir, name);
 }
 
-/* The entry has its new name. */
-static void arrived(struct namespace *ns, uint32_t slot)
+/* Updates an entry that has just received its new name. */
+static void note_renamed(struct namespace *ns, uint32_t slot)
 {
-	struct lag *l;
+	struct dirty_state *l;
 
 	if (!ns->image->writing)
 		return;
-	/* A copy in the storage has the time at which it was made. */
+	/* A move by copying changes the stored mtime; keep ours. */
 	entry_changed(ns, slot)->flags |= OWN_TIME;
-	l = lag_of(ns, slot);
+	l = dirty_of(ns, slot);
 	if (!l)
 		return;
 	l->renamed = true;
 	l->refused = false;
-	backlog_sort(ns, slot);
+	backlog_requeue(ns, slot);
 }
 
-/* The checks have seen to it that it fits. */
-static void take_path(const struct namespace *ns, uint32_t slot,
-		      struct storage_path *out)
+/* Gets the entry's storage path.  Earlier checks guarantee that it fits. */
+static void get_storage_path(const struct namespace *ns, uint32_t slot,
+			     struct storage_path *out)
 {
 	const bool fits = storage_path_of(ns, slot, out);
 
 	assert(fits);
 }
 
-/* Whether a move could bring other bytes than the file's to its new name, where
- * a put is to bring these. */
+/* Returns true if the file awaits a put, and a move could bring outdated
+ * content to its new name. */
 static bool is_stored_older(const struct namespace *ns, uint32_t slot)
 {
-	const struct lag *l = lag_of(ns, slot);
+	const struct dirty_state *l = dirty_of(ns, slot);
 
-	return !is_dir(ns, slot) && is_unput(ns, slot) &&
+	return !is_dir(ns, slot) && is_unpersisted(ns, slot) &&
 	       l->type != WRITE_MUST_CACHE &&
 	       ((l->needs & NEEDS_PUT) || !l->first);
 }
 
-/* The storage follows an entry that was placed at `from`. */
-static void follow(struct namespace *ns, uint32_t slot,
-		   const struct storage_path *from,
-		   const struct storage_path *to)
+/* Creates the operations for a renamed entry that may be stored at `from`. */
+static void mirror_rename(struct namespace *ns, uint32_t slot,
+			  const struct storage_path *from,
+			  const struct storage_path *to)
 {
-	struct step *exclusive = condition_exclusive_put(ns, slot);
-	struct lag *l = lag_of(ns, slot);
+	struct persist_op *exclusive = condition_exclusive_put(ns, slot);
+	struct dirty_state *l = dirty_of(ns, slot);
 
 	if (l && l->writing) {
-		/* It has no version yet: what lies there, it has replaced. */
-		step_leave(ns, slot, path_bytes(from), path_bytes(to));
-		own_of(ns, slot)->flags |= OWN_UNPLACED;
+		/* It is uncommitted, so the object there is one it replaced. */
+		persist_op_delete_source(ns, slot, path_bytes(from),
+					 path_bytes(to));
+		own_of(ns, slot)->flags |= OWN_NOT_STORED;
 	} else if (exclusive || is_stored_older(ns, slot)) {
-		step_put_anew(ns, slot, path_bytes(from), path_bytes(to));
+		persist_op_put_and_delete(ns, slot, path_bytes(from),
+					  path_bytes(to));
 	} else {
-		step_move(ns, slot, path_bytes(from), path_bytes(to));
+		persist_op_move(ns, slot, path_bytes(from), path_bytes(to));
 	}
 	condition_leave_name(ns, exclusive);
 	if (l)
@@ -182,23 +189,23 @@ void rename_in_storage(struct namespace *ns, uint32_t slot,
 {
 	struct storage_path is;
 
-	arrived(ns, slot);
-	take_path(ns, slot, &is);
-	follow(ns, slot, was, &is);
+	note_renamed(ns, slot);
+	get_storage_path(ns, slot, &is);
+	mirror_rename(ns, slot, was, &is);
 }
 
-/* Removes what `slot` replaces; whether the storage keeps a file there until a
- * move or a put comes over it. */
+/* Removes `old`, which `slot` replaces.  Returns true if its object stays in
+ * the storage until a move or put overwrites it. */
 static bool remove_replaced(struct namespace *ns, uint32_t slot, uint32_t old)
 {
 	bool stays;
 
 	old = links_unlink(ns, old);
-	stays = is_placed(ns, old);
+	stays = may_be_stored(ns, old);
 	note_ended(ns, old);
-	if (stays && (is_dir(ns, old) ||
-		      (!is_placed(ns, slot) && !is_unput(ns, slot)))) {
-		step_delete(ns, old, PERSIST_OP_DELETE);
+	if (stays && (is_dir(ns, old) || (!may_be_stored(ns, slot) &&
+					  !is_unpersisted(ns, slot)))) {
+		persist_op_delete(ns, old, PERSIST_OP_DELETE);
 		stays = false;
 	}
 	rules_remove(ns, old);
@@ -211,8 +218,8 @@ static int rename_over(struct namespace *ns, const struct rename_record *r,
 {
 	const uint32_t slot = from->slot;
 	const bool merges =
-		r->unchecked && is_dir(ns, slot) && is_placed(ns, to->dir);
-	const bool placed = is_placed(ns, slot);
+		r->unchecked && is_dir(ns, slot) && may_be_stored(ns, to->dir);
+	const bool placed = may_be_stored(ns, slot);
 	struct new_condition condition;
 	struct storage_path was, is;
 	uint64_t made;
@@ -223,7 +230,7 @@ static int rename_over(struct namespace *ns, const struct rename_record *r,
 	    to->name.len > NEW_NAME_MAX)
 		rv = -ENAMETOOLONG;
 	if (!rv)
-		rv = may_arrive(ns, slot, to->dir, to->name.len);
+		rv = may_move_into(ns, slot, to->dir, to->name.len);
 	if (!rv && to->slot)
 		rv = may_change(ns, to->slot);
 	if (!rv && merges)
@@ -232,10 +239,10 @@ static int rename_over(struct namespace *ns, const struct rename_record *r,
 		rv = links_may_unlink(ns, to->slot, false);
 	if (rv)
 		return rv;
-	if (!tree_has_room(ns, CHANGE_ROOM, 1))
+	if (!tree_has_space(ns, CHANGE_SPACE, 1))
 		return -ENOSPC;
 	if (placed)
-		take_path(ns, slot, &was);
+		get_storage_path(ns, slot, &was);
 	condition_of_rename(ns, r, slot, to->slot, &condition);
 	taken = to->slot && remove_replaced(ns, slot, to->slot);
 	if (!taken && condition.kind == REQUIRES_VERSION) {
@@ -246,18 +253,18 @@ static int rename_over(struct namespace *ns, const struct rename_record *r,
 	}
 	made = persist_ops_totals(ns).made;
 	move_entry(ns, slot, to->dir, to->name);
-	arrived(ns, slot);
+	note_renamed(ns, slot);
 	if (merges)
 		unchecked_merge(ns, slot,
 				placed ? path_bytes(&was)
 				       : (schema_bytes){ "", 0 });
 	if (placed) {
-		take_path(ns, slot, &is);
-		follow(ns, slot, &was, &is);
+		get_storage_path(ns, slot, &is);
+		mirror_rename(ns, slot, &was, &is);
 	}
 	condition_after_rename(ns, slot, &condition, made);
 	if (taken)
-		own_of(ns, slot)->flags &= ~(uint32_t)OWN_UNPLACED;
+		own_of(ns, slot)->flags &= ~(uint32_t)OWN_NOT_STORED;
 	return 0;
 }
 
@@ -266,19 +273,19 @@ static int may_exchange(const struct namespace *ns, const struct target *a,
 {
 	int rv = is_read_only(ns, b->slot) ? -EROFS : may_leave(ns, b->slot);
 
-	if (!rv && lies_below(ns, a->dir, b->slot))
+	if (!rv && is_in_subtree(ns, a->dir, b->slot))
 		rv = -EINVAL;
 	if (!rv)
-		rv = may_arrive(ns, a->slot, b->dir, b->name.len);
+		rv = may_move_into(ns, a->slot, b->dir, b->name.len);
 	if (!rv)
-		rv = may_arrive(ns, b->slot, a->dir, a->name.len);
-	if (!rv && is_placed(ns, a->slot) && is_placed(ns, b->slot))
-		rv = may_arrive(ns, a->slot, a->dir, SWAP_NAME_MAX);
+		rv = may_move_into(ns, b->slot, a->dir, a->name.len);
+	if (!rv && may_be_stored(ns, a->slot) && may_be_stored(ns, b->slot))
+		rv = may_move_into(ns, a->slot, a->dir, SWAP_NAME_MAX);
 	return rv;
 }
 
-/* A path beside `p`, whose last name has `name_len` bytes, that no other step
- * and no other cluster has. */
+/* Builds a sibling path of `p` that is unique to this operation and cluster.
+ * `name_len` is the length of the last component of `p`. */
 static void swap_path(const struct namespace *ns, const struct storage_path *p,
 		      size_t name_len, struct storage_path *out)
 {
@@ -310,23 +317,24 @@ static int exchange(struct namespace *ns, const struct target *a,
 	move_entry(ns, a->slot, a->dir, aside);
 	move_entry(ns, b->slot, a->dir, of_a.name);
 	move_entry(ns, a->slot, b->dir, of_b.name);
-	arrived(ns, a->slot);
-	arrived(ns, b->slot);
+	note_renamed(ns, a->slot);
+	note_renamed(ns, b->slot);
 	if (!mount_of(ns, a->slot))
 		return 0;
-	take_path(ns, b->slot, &at_a);
-	take_path(ns, a->slot, &at_b);
+	get_storage_path(ns, b->slot, &at_a);
+	get_storage_path(ns, a->slot, &at_b);
 	swap = at_a;
-	if (is_placed(ns, a->slot) && is_placed(ns, b->slot)) {
-		/* Its put, if one is under way, is followed by this move. */
+	if (may_be_stored(ns, a->slot) && may_be_stored(ns, b->slot)) {
+		/* This move is ordered after any put in progress. */
 		conditions_drop(ns, a->slot);
 		swap_path(ns, &at_a, of_a.name.len, &swap);
-		step_move(ns, a->slot, path_bytes(&at_a), path_bytes(&swap));
+		persist_op_move(ns, a->slot, path_bytes(&at_a),
+				path_bytes(&swap));
 	}
-	if (is_placed(ns, b->slot))
-		follow(ns, b->slot, &at_b, &at_a);
-	if (is_placed(ns, a->slot))
-		follow(ns, a->slot, &swap, &at_b);
+	if (may_be_stored(ns, b->slot))
+		mirror_rename(ns, b->slot, &at_b, &at_a);
+	if (may_be_stored(ns, a->slot))
+		mirror_rename(ns, a->slot, &swap, &at_b);
 	conditions_drop(ns, a->slot);
 	conditions_drop(ns, b->slot);
 	return 0;
@@ -343,7 +351,7 @@ int rename_apply(struct namespace *ns, const struct rename_record *r,
 	if (!rv)
 		rv = may_leave(ns, from.slot);
 	if (!rv)
-		rv = follow_to_new_place(ns, r, &from, &to);
+		rv = resolve_destination(ns, r, &from, &to);
 	if (rv)
 		return rv;
 	res->id = inode_id(ns, link_primary(ns, from.slot));

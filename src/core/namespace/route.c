@@ -1,18 +1,24 @@
+/*
+ * Traces a directory back through its pending moves, to find where the storage
+ * has its entries now (route.h).
+ */
+
 #include "core/namespace/route.h"
 
 #include <string.h>
 
 #include "core/namespace/written.h"
 
-/* One of the paths that a directory has on its way.  Only the steps that were
- * made between `in` and `out` mean this directory by that path. */
+/* One of the successive paths of a directory.  The path refers to this
+ * directory only in operations that were created between the moves `in` and
+ * `out`. */
 struct leg {
 	uint32_t mount;
 	struct storage_path path;
-	const struct step *in, *out; /* pending moves, or NULL */
+	const struct persist_op *in, *out; /* pending moves, or NULL */
 };
 
-/* The path that the directory has in the namespace. */
+/* Gets the last leg, which is the directory's path in the namespace. */
 static bool leg_last(const struct namespace *ns, uint64_t dir, struct leg *leg)
 {
 	uint32_t slot;
@@ -27,18 +33,20 @@ static bool leg_last(const struct namespace *ns, uint64_t dir, struct leg *leg)
 	return true;
 }
 
-/* Goes to the leg before.  False: there is none, or its path is too long. */
+/* Goes to the previous leg.  Returns false if there is none or it is too
+ * long. */
 static bool leg_back(const struct namespace *ns, struct leg *leg)
 {
 	if (!leg->in || !storage_path_replace_top(&leg->path, leg->in->to_len,
-						  step_path(leg->in)))
+						  persist_op_path(leg->in)))
 		return false;
 	leg->out = leg->in;
 	leg->in = move_into(ns, leg->mount, &leg->path, leg->out);
 	return true;
 }
 
-static const struct step *step_or_null(const struct namespace *ns, uint32_t ref)
+static const struct persist_op *op_or_null(const struct namespace *ns,
+					   uint32_t ref)
 {
 	return ref ? at_ref(ns, ref) : NULL;
 }
@@ -56,27 +64,28 @@ static bool overlaps(schema_bytes a, schema_bytes b)
 	return is_at_or_below(a, b) || is_at_or_below(b, a);
 }
 
-/* Whether the step takes away what is at its path, during this leg. */
-static bool removes_during(const struct step *s, const struct leg *leg)
+/* Returns true if `s` removes the object at its path during this leg. */
+static bool removes_during(const struct persist_op *s, const struct leg *leg)
 {
-	return step_covers(s) && s->mount == leg->mount &&
+	return persist_op_covers(s) && s->mount == leg->mount &&
 	       (!leg->in || s->number > leg->in->number) &&
 	       (!leg->out || s->number < leg->out->number);
 }
 
-/* Whether the removal of an earlier entry at or above the path is pending. */
+/* Returns true if an earlier entry at or above the path is yet to be
+ * removed. */
 static bool is_obstructed(const struct namespace *ns, const struct leg *leg)
 {
 	const schema_bytes path = path_bytes(&leg->path);
 	const unsigned own = (leg->in != NULL) + (leg->out != NULL);
-	const struct step *s;
+	const struct persist_op *s;
 
 	if (persist_ops_above_path(ns, leg->mount, path).covers <= own)
 		return false;
-	for (s = step_or_null(ns, writing_of(ns)->waiting.first); s;
-	     s = step_or_null(ns, s->links.behind))
+	for (s = op_or_null(ns, writing_of(ns)->waiting.first); s;
+	     s = op_or_null(ns, s->links.behind))
 		if (removes_during(s, leg) &&
-		    is_at_or_below(path, step_path(s)))
+		    is_at_or_below(path, persist_op_path(s)))
 			return true;
 	return false;
 }
@@ -128,15 +137,15 @@ bool route_holds(const struct namespace *ns, uint64_t dir,
 bool route_reaches_target(const struct namespace *ns, const struct route *r)
 {
 	const schema_bytes target = { r->target, strlen(r->target) };
-	const struct step *move = step_find(ns, r->move), *s;
+	const struct persist_op *move = persist_op_find(ns, r->move), *s;
 
 	if (!move)
 		return false;
-	for (s = step_or_null(ns, move->links.before); s;
-	     s = step_or_null(ns, s->links.before))
+	for (s = op_or_null(ns, move->links.before); s;
+	     s = op_or_null(ns, s->links.before))
 		if (s->mount == move->mount &&
-		    (overlaps(step_path(s), target) ||
-		     overlaps(step_to(s), target)))
+		    (overlaps(persist_op_path(s), target) ||
+		     overlaps(persist_op_to(s), target)))
 			return false;
 	return true;
 }
@@ -164,16 +173,16 @@ bool route_may_have_removed(const struct namespace *ns, uint64_t dir,
 }
 
 static void each_removed_in(const struct namespace *ns, const struct leg *leg,
-			    const struct chain *steps, uint64_t ended,
+			    const struct chain *ops, uint64_t ended,
 			    void (*each)(void *owner, schema_bytes name),
 			    void *owner)
 {
 	const uint32_t up = leg_node(ns, leg);
 	const struct path_node *n;
-	const struct step *s;
+	const struct persist_op *s;
 
-	for (s = step_or_null(ns, up ? steps->first : 0); s;
-	     s = step_or_null(ns, s->links.behind)) {
+	for (s = op_or_null(ns, up ? ops->first : 0); s;
+	     s = op_or_null(ns, s->links.behind)) {
 		n = node_of(ns, s->node);
 		if (n->up == up && removes_during(s, leg) &&
 		    (!s->end_order || s->end_order > ended))

@@ -1,3 +1,7 @@
+/*
+ * Creates, finds, moves and frees the nodes of the policy tree (rule_tree.h).
+ */
+
 #include "core/namespace/rule_tree.h"
 
 #include <string.h>
@@ -37,7 +41,7 @@ uint32_t rule_below(const struct namespace *ns, uint32_t up, schema_bytes name)
 	return 0;
 }
 
-/* Puts it below `up`; 0: it is the root's. */
+/* Links a node below `up`, which is 0 for the root node. */
 static void link_rule(struct namespace *ns, uint32_t ref, uint32_t up,
 		      schema_bytes name)
 {
@@ -103,14 +107,14 @@ static void begin_table(struct namespace *ns)
 	rule_table(ns)->top = new_rule(ns, 0, no_name);
 }
 
-void rule_tidy(struct namespace *ns, uint32_t ref)
+void rule_prune(struct namespace *ns, uint32_t ref)
 {
 	struct rule *r;
 	uint32_t up;
 
 	for (; ref; ref = up) {
 		r = rule_at(ns, ref);
-		if (r->said.kinds || r->below)
+		if (r->values.kinds || r->below)
 			return;
 		up = r->up;
 		free_rule(ns, ref);
@@ -136,18 +140,18 @@ void rule_free_all(struct namespace *ns, uint32_t top)
 		free_rule(ns, ref);
 		ref = up;
 	}
-	r->said.kinds = 0;
-	rule_tidy(ns, top);
+	r->values.kinds = 0;
+	rule_prune(ns, top);
 }
 
-void rule_find_way(const struct namespace *ns, uint32_t slot,
-		   struct rule_way *w)
+void rule_chain_of(const struct namespace *ns, uint32_t slot,
+		   struct rule_chain *w)
 {
 	for (w->depth = 0; slot != ROOT_SLOT; slot = inode_at(ns, slot)->parent)
 		w->slot[w->depth++ % RULE_DEPTH] = slot;
 }
 
-uint32_t rule_way_at(const struct rule_way *w, unsigned i)
+uint32_t rule_chain_at(const struct rule_chain *w, unsigned i)
 {
 	if (i >= w->depth || i >= RULE_DEPTH)
 		return 0;
@@ -157,17 +161,17 @@ uint32_t rule_way_at(const struct rule_way *w, unsigned i)
 uint32_t rule_of(const struct namespace *ns, uint32_t slot)
 {
 	uint32_t ref;
-	struct rule_way w;
+	struct rule_chain w;
 	unsigned i;
 
 	if (!ns->image->rules)
 		return 0;
-	rule_find_way(ns, slot, &w);
+	rule_chain_of(ns, slot, &w);
 	ref = rule_table(ns)->top;
 	for (i = 0; ref && i < w.depth; i++)
-		ref = rule_way_at(&w, i)
+		ref = rule_chain_at(&w, i)
 			      ? rule_below(ns, ref,
-					   inode_name(ns, rule_way_at(&w, i)))
+					   inode_name(ns, rule_chain_at(&w, i)))
 			      : 0;
 	return ref;
 }
@@ -176,15 +180,15 @@ uint32_t rule_make(struct namespace *ns, uint32_t slot)
 {
 	uint32_t ref, below;
 	schema_bytes name;
-	struct rule_way w;
+	struct rule_chain w;
 	unsigned i;
 
 	if (!ns->image->rules)
 		begin_table(ns);
-	rule_find_way(ns, slot, &w);
+	rule_chain_of(ns, slot, &w);
 	ref = rule_table(ns)->top;
-	for (i = 0; rule_way_at(&w, i); i++, ref = below) {
-		name = inode_name(ns, rule_way_at(&w, i));
+	for (i = 0; rule_chain_at(&w, i); i++, ref = below) {
+		name = inode_name(ns, rule_chain_at(&w, i));
 		below = rule_below(ns, ref, name);
 		if (!below)
 			below = new_rule(ns, ref, name);
@@ -253,5 +257,5 @@ void rule_move(struct namespace *ns, uint32_t ref, uint32_t up,
 
 	unlink_rule(ns, ref);
 	link_rule(ns, ref, up, name);
-	rule_tidy(ns, was);
+	rule_prune(ns, was);
 }

@@ -1,9 +1,9 @@
 /*
- * The tree of paths with rules, for rules.c: where nodes are, not what they
- * say.
+ * The tree that stores path policies.  This module manages its nodes, and
+ * rules.c interprets their values.
  *
- * A node is there for each path that something is said of, and for those above.
- * It is found by the one above it and its name, in a hash table.
+ * There is a node for each path that has a policy, and for each of its
+ * ancestors.  Nodes are in a hash table keyed by parent and name.
  */
 
 #pragma once
@@ -20,41 +20,42 @@ static inline struct rule_table *rule_table(const struct namespace *ns)
 	return at_ref(ns, ns->image->rules);
 }
 
-/* The inodes on the way from the top to one; of a very deep one the last ones
- * are left out, where no rule can be. */
-#define RULE_DEPTH 2048 /* names of a path of 4,096 bytes */
+/* The maximum depth of a policy.  Deeper inodes are left out of a rule_chain.
+ */
+#define RULE_DEPTH 2048 /* components of a path of 4,096 bytes */
 
-struct rule_way {
+/* The chain of inodes from the root down to one inode. */
+struct rule_chain {
 	unsigned depth;
-	uint32_t slot[RULE_DEPTH]; /* the deepest first, over and over */
+	uint32_t slot[RULE_DEPTH]; /* a ring, filled deepest first */
 };
 
-void rule_find_way(const struct namespace *ns, uint32_t slot,
-		   struct rule_way *w);
-/* The i-th inode below the top; 0: there is none. */
-uint32_t rule_way_at(const struct rule_way *w, unsigned i);
+void rule_chain_of(const struct namespace *ns, uint32_t slot,
+		   struct rule_chain *w);
+/* Returns the i-th inode below the root, or 0 past the end. */
+uint32_t rule_chain_at(const struct rule_chain *w, unsigned i);
 
-/* The node of that name right below another; 0: there is none. */
+/* Returns the child of `up` with this name, or 0. */
 uint32_t rule_below(const struct namespace *ns, uint32_t up, schema_bytes name);
-/* The node of an inode's path; 0: it has none. */
+/* Returns the node for an inode's path, or 0. */
 uint32_t rule_of(const struct namespace *ns, uint32_t slot);
-/* The same; nodes that lack are made. */
+/* The same, but creates missing nodes. */
 uint32_t rule_make(struct namespace *ns, uint32_t slot);
-/* The node of a path, or, if it has none (*exact is false), the nearest above
- * it; 0: there is none at all. */
+/* Returns the node of a path or, with *exact false, of its nearest ancestor
+ * that has one.  Returns 0 if there are no policies. */
 uint32_t rule_find(const struct namespace *ns, const schema_bytes *path,
 		   bool *exact);
-/* Writes the path of a node; false: it is longer than that. */
+/* Writes a node's path.  Returns false if it does not fit. */
 bool rule_path(const struct namespace *ns, uint32_t ref, char *path,
 	       size_t size);
-/* The node after `ref` in the tree below `top`; 0: that was all. */
+/* Returns the node after `ref` in a walk of the subtree `top`; 0 at the end. */
 uint32_t rule_next(const struct namespace *ns, uint32_t ref, uint32_t top);
 
-/* Puts a node, with all below it, below another one by that name. */
+/* Moves a node and its subtree below `up`, under a new name. */
 void rule_move(struct namespace *ns, uint32_t ref, uint32_t up,
 	       schema_bytes name);
-/* Frees a node, and those above it, as far as they say nothing and lead
- * nowhere. */
-void rule_tidy(struct namespace *ns, uint32_t ref);
-/* Frees a node and all below it, and tidies up. */
+/* Frees a node and then its ancestors, while they have no policy or
+ * children. */
+void rule_prune(struct namespace *ns, uint32_t ref);
+/* Frees a node and its subtree, and prunes its ancestors. */
 void rule_free_all(struct namespace *ns, uint32_t top);

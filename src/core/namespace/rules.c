@@ -1,3 +1,8 @@
+/*
+ * Resolves the effective policies of a path, and applies the journal records
+ * that set a policy or expire a TTL (rules.h).
+ */
+
 #include "core/namespace/rules.h"
 
 #include <errno.h>
@@ -10,9 +15,11 @@
 
 #define MAX_RULES  100000
 #define PATH_LIMIT 4096
-#define RULES_ROOM (UINT64_C(2) << 20) /* the table, a path of nodes */
+#define RULES_SPACE                                              \
+	(UINT64_C(2) << 20) /* the table, and nodes for one path \
+			     */
 
-#define BUCKETS_A_LOOK (RULE_BUCKETS / 4)
+#define BUCKETS_PER_CALL (RULE_BUCKETS / 4)
 
 #define KIND(kind) (1U << (kind))
 #define GIVEN_ALL                                                      \
@@ -24,8 +31,9 @@ _Static_assert(IN_MEMORY == 1 << TIER_MEMORY && IN_SSD == 1 << TIER_SSD &&
 		       IN_HDD == 1 << TIER_HDD,
 	       "a tier is a bit");
 
-/* What is said nearer counts. */
-static void lay_over(struct said *all, const struct said *nearer)
+/* Overrides `all` with the policies of a more specific path. */
+static void override_with(struct rule_values *all,
+			  const struct rule_values *nearer)
 {
 	if (nearer->kinds & KIND(RULE_PIN)) {
 		all->pinned = nearer->pinned;
@@ -47,28 +55,28 @@ static void lay_over(struct said *all, const struct said *nearer)
 	all->kinds |= nearer->kinds;
 }
 
-/* What holds for an inode, and whose rule it is. */
-static void find_said(const struct namespace *ns, uint32_t slot,
-		      struct said *said, uint64_t by[RULE_KINDS])
+/* Computes an inode's effective policies, and the inodes they are set on. */
+static void find_effective(const struct namespace *ns, uint32_t slot,
+			   struct rule_values *values, uint64_t by[RULE_KINDS])
 {
 	uint32_t ref, at = ROOT_SLOT;
 	const struct rule *r;
-	struct rule_way w;
+	struct rule_chain w;
 	unsigned i, kind;
 
-	memset(said, 0, sizeof(*said));
+	memset(values, 0, sizeof(*values));
 	memset(by, 0, RULE_KINDS * sizeof(*by));
 	if (!ns->image->rules)
 		return;
-	rule_find_way(ns, slot, &w);
+	rule_chain_of(ns, slot, &w);
 	ref = rule_table(ns)->top;
 	for (i = 0; ref; i++) {
 		r = rule_at(ns, ref);
-		lay_over(said, &r->said);
+		override_with(values, &r->values);
 		for (kind = 0; kind < RULE_KINDS; kind++)
-			if (r->said.kinds & KIND(kind))
+			if (r->values.kinds & KIND(kind))
 				by[kind] = inode_id(ns, at);
-		at = rule_way_at(&w, i);
+		at = rule_chain_at(&w, i);
 		ref = at ? rule_below(ns, ref, inode_name(ns, at)) : 0;
 	}
 }
@@ -76,38 +84,38 @@ static void find_said(const struct namespace *ns, uint32_t slot,
 /* All names of a file share its cached blocks, so a pin of any name counts. */
 static bool has_pinned_name(const struct namespace *ns, uint32_t slot)
 {
-	struct said said = { 0 };
+	struct rule_values values = { 0 };
 	uint64_t by[RULE_KINDS];
 
 	if (!ns->image->rules || !is_linked(ns, slot))
 		return false;
-	for (slot = link_primary(ns, slot); slot && !said.pinned;
+	for (slot = link_primary(ns, slot); slot && !values.pinned;
 	     slot = link_next(ns, slot))
-		find_said(ns, slot, &said, by);
-	return said.pinned;
+		find_effective(ns, slot, &values, by);
+	return values.pinned;
 }
 
 int namespace_rules(const struct namespace *ns, uint64_t id, struct rules *out)
 {
 	uint64_t by[RULE_KINDS];
-	struct said said;
+	struct rule_values values;
 	uint32_t slot;
 	int rv = inode_lookup(ns, id, &slot);
 
 	if (rv)
 		return rv;
-	find_said(ns, slot, &said, by);
+	find_effective(ns, slot, &values, by);
 	*out = (struct rules){
-		.pinned = said.pinned || has_pinned_name(ns, slot),
-		.tiers = said.tiers,
-		.min = said.min,
-		.max = said.max,
-		.never = said.never,
-		.ttl_end_ms = said.ttl_end_ms,
-		.ttl_delete = said.ttl_delete,
-		.quota_dir = said.quota ? by[RULE_QUOTA] : 0,
-		.quota = said.quota,
-		.write_type = said.write_type,
+		.pinned = values.pinned || has_pinned_name(ns, slot),
+		.tiers = values.tiers,
+		.min = values.min,
+		.max = values.max,
+		.never = values.never,
+		.ttl_end_ms = values.ttl_end_ms,
+		.ttl_delete = values.ttl_delete,
+		.quota_dir = values.quota ? by[RULE_QUOTA] : 0,
+		.quota = values.quota,
+		.write_type = values.write_type,
 	};
 	return 0;
 }
@@ -115,10 +123,10 @@ int namespace_rules(const struct namespace *ns, uint64_t id, struct rules *out)
 uint32_t rules_quota(const struct namespace *ns, uint32_t slot, uint64_t *quota)
 {
 	uint64_t by[RULE_KINDS];
-	struct said said;
+	struct rule_values values;
 
-	find_said(ns, slot, &said, by);
-	*quota = said.quota;
+	find_effective(ns, slot, &values, by);
+	*quota = values.quota;
 	return (uint32_t)by[RULE_QUOTA];
 }
 
@@ -130,43 +138,45 @@ uint64_t namespace_ruled_ms(const struct namespace *ns)
 int namespace_ruled_by(const struct namespace *ns, uint64_t id,
 		       uint64_t by[RULE_KINDS])
 {
-	struct said said;
+	struct rule_values values;
 	uint32_t slot;
 	int rv = inode_lookup(ns, id, &slot);
 
 	if (!rv)
-		find_said(ns, slot, &said, by);
+		find_effective(ns, slot, &values, by);
 	return rv;
 }
 
 /* ---- commands ---- */
 
-/* All that is said from a node on upwards. */
-static struct said said_from(const struct namespace *ns, uint32_t ref)
+/* Returns the effective policies of a node, including inherited ones. */
+static struct rule_values effective_at(const struct namespace *ns, uint32_t ref)
 {
-	struct said all = { 0 }, farther;
+	struct rule_values all = { 0 }, farther;
 
 	for (; ref; ref = rule_at(ns, ref)->up) {
-		farther = rule_at(ns, ref)->said;
-		lay_over(&farther, &all);
+		farther = rule_at(ns, ref)->values;
+		override_with(&farther, &all);
 		all = farther;
 	}
 	return all;
 }
 
-/* A kind stays if it says something, or takes back what is said above. */
-static void set_kind(struct said *s, enum rule_kind kind, bool says)
+/* Marks a kind as set.  Callers keep it set for a zero value too, if that
+ * overrides an inherited policy. */
+static void set_kind(struct rule_values *s, enum rule_kind kind, bool is_set)
 {
-	s->kinds = (s->kinds & ~KIND(kind)) | (says ? KIND(kind) : 0);
+	s->kinds = (s->kinds & ~KIND(kind)) | (is_set ? KIND(kind) : 0);
 }
 
-/* -ERANGE: more copies are wanted than allowed. */
-static int say_copies(struct said *s, const struct said *above,
-		      const struct rule_record *r)
+/* Returns -ERANGE if the minimum number of replicas exceeds the maximum. */
+static int set_replication(struct rule_values *s,
+			   const struct rule_values *above,
+			   const struct rule_record *r)
 {
-	struct said all = *above;
+	struct rule_values all = *above;
 
-	lay_over(&all, s);
+	override_with(&all, s);
 	s->min = r->given & GIVEN_MIN ? r->rules.min : all.min;
 	s->max = r->given & GIVEN_MAX ? r->rules.max : all.max;
 	s->never = r->given & GIVEN_MAX ? r->rules.never : all.never;
@@ -178,8 +188,8 @@ static int say_copies(struct said *s, const struct said *above,
 	return 0;
 }
 
-static int say(struct said *s, const struct said *above,
-	       const struct rule_record *r)
+static int set_values(struct rule_values *s, const struct rule_values *above,
+		      const struct rule_record *r)
 {
 	if (r->given & GIVEN_PIN) {
 		s->pinned = r->rules.pinned;
@@ -201,13 +211,14 @@ static int say(struct said *s, const struct said *above,
 		s->write_type = r->rules.write_type;
 		set_kind(s, RULE_WRITE_TYPE, s->write_type);
 	}
-	return r->given & (GIVEN_MIN | GIVEN_MAX) ? say_copies(s, above, r) : 0;
+	return r->given & (GIVEN_MIN | GIVEN_MAX) ? set_replication(s, above, r)
+						  : 0;
 }
 
 int rule_apply(struct namespace *ns, const struct rule_record *r,
 	       uint64_t time_ms, struct namespace_result *res)
 {
-	struct said said = { 0 }, above;
+	struct rule_values values = { 0 }, above;
 	struct inode_view v;
 	bool there, exact;
 	uint32_t ref;
@@ -229,21 +240,21 @@ int rule_apply(struct namespace *ns, const struct rule_record *r,
 	if (there && r->rules.quota && !mode_is_dir(v.mode))
 		return -ENOTDIR;
 	if (exact)
-		said = rule_at(ns, ref)->said;
-	above = said_from(ns, exact ? rule_at(ns, ref)->up : ref);
-	rv = say(&said, &above, r);
+		values = rule_at(ns, ref)->values;
+	above = effective_at(ns, exact ? rule_at(ns, ref)->up : ref);
+	rv = set_values(&values, &above, r);
 	if (rv)
 		return rv;
-	if (!exact && said.kinds) {
-		if (!tree_has_room(ns, RULES_ROOM, 0) ||
+	if (!exact && values.kinds) {
+		if (!tree_has_space(ns, RULES_SPACE, 0) ||
 		    (ref && rule_table(ns)->n >= MAX_RULES))
 			return -ENOSPC;
 		ref = rule_make(ns, (uint32_t)v.id);
 		exact = true;
 	}
 	if (exact) {
-		rule_at(ns, ref)->said = said;
-		rule_tidy(ns, ref);
+		rule_at(ns, ref)->values = values;
+		rule_prune(ns, ref);
 	}
 	ns->image->ruled_ms = time_ms;
 	res->id = there ? v.id : 0;
@@ -258,7 +269,7 @@ void rules_move(struct namespace *ns, uint32_t slot, uint32_t dir,
 
 	if (!ref)
 		return;
-	/* Rules that have waited at the new path give way. */
+	/* Policies that were left at the new path are replaced. */
 	up = ns->image->writing ? rule_of(ns, dir) : 0;
 	waiting = up ? rule_below(ns, up, name) : 0;
 	if (waiting)
@@ -275,25 +286,25 @@ void rules_remove(struct namespace *ns, uint32_t slot)
 		rule_free_all(ns, ref);
 }
 
-/* ---- looking for rules ---- */
+/* ---- finding policies ---- */
 
-/* A place is a bucket and, in the lower half, how many rules of it were seen.
- */
+/* The cursor has a bucket in its upper half, and the number of that bucket's
+ * visited nodes in its lower half. */
 bool namespace_next_ruled(const struct namespace *ns, uint64_t *at,
 			  struct ruled_path *out)
 {
 	uint32_t bucket = (uint32_t)(*at >> 32), seen = (uint32_t)*at, ref, i;
-	const uint32_t end = (bucket / BUCKETS_A_LOOK + 1) * BUCKETS_A_LOOK;
+	const uint32_t end = (bucket / BUCKETS_PER_CALL + 1) * BUCKETS_PER_CALL;
 	const struct rule *r;
 
 	for (; ns->image->rules && bucket < end; bucket++, seen = 0) {
 		ref = rule_table(ns)->bucket[bucket];
 		for (i = 0; ref; ref = r->next, i++) {
 			r = rule_at(ns, ref);
-			out->pinned = (r->said.kinds & KIND(RULE_PIN)) &&
-				      r->said.pinned;
-			out->ttl_end_ms = r->said.kinds & KIND(RULE_TTL)
-						  ? r->said.ttl_end_ms
+			out->pinned = (r->values.kinds & KIND(RULE_PIN)) &&
+				      r->values.pinned;
+			out->ttl_end_ms = r->values.kinds & KIND(RULE_TTL)
+						  ? r->values.ttl_end_ms
 						  : 0;
 			if (i < seen || (!out->pinned && !out->ttl_end_ms) ||
 			    !rule_path(ns, ref, out->path, sizeof(out->path)))
@@ -311,32 +322,31 @@ bool namespace_has_pin(const struct namespace *ns, uint64_t id, char *path,
 		       size_t size)
 {
 	uint64_t by[RULE_KINDS];
-	struct said said;
+	struct rule_values values;
 	uint32_t slot, top, ref;
 
 	if (inode_lookup(ns, id, &slot))
 		return false;
-	find_said(ns, slot, &said, by);
-	if (said.pinned)
+	find_effective(ns, slot, &values, by);
+	if (values.pinned)
 		return namespace_path(ns, by[RULE_PIN], path, size) > 0;
 	top = rule_of(ns, slot);
 	for (ref = top; ref; ref = rule_next(ns, ref, top))
-		if ((rule_at(ns, ref)->said.kinds & KIND(RULE_PIN)) &&
-		    rule_at(ns, ref)->said.pinned)
+		if ((rule_at(ns, ref)->values.kinds & KIND(RULE_PIN)) &&
+		    rule_at(ns, ref)->values.pinned)
 			return rule_path(ns, ref, path, size);
 	return false;
 }
 
-/* ---- the end of a TTL ---- */
+/* ---- TTL expiry ---- */
 
 static bool has_ttl(const struct rule *r)
 {
-	return r->said.kinds & KIND(RULE_TTL);
+	return r->values.kinds & KIND(RULE_TTL);
 }
 
-/* Removes what exists in the cache only at and below a path, unless something
- * there has a TTL of its own.  Mounts and bytes that somebody has written stay,
- * and what leads to them. */
+/* Removes the cache-only entries at and below a path, unless a descendant has
+ * its own TTL.  Mounts, written data and their ancestors are kept. */
 static void remove_expired(struct namespace *ns, uint32_t slot, uint32_t ref,
 			   uint64_t time_ms)
 {
@@ -365,28 +375,28 @@ int expire_apply(struct namespace *ns, const struct expire_record *r,
 		 uint64_t time_ms, struct namespace_result *res)
 {
 	struct inode_view v;
-	struct said *said;
+	struct rule_values *values;
 	bool exact, deletes;
 	uint32_t ref = rule_find(ns, &r->path, &exact);
 	size_t rest;
 
 	if (!exact || !has_ttl(rule_at(ns, ref)) ||
-	    rule_at(ns, ref)->said.ttl_end_ms != r->ttl_end_ms)
+	    rule_at(ns, ref)->values.ttl_end_ms != r->ttl_end_ms)
 		return -ENOENT;
-	said = &rule_at(ns, ref)->said;
-	deletes = said->ttl_delete;
+	values = &rule_at(ns, ref)->values;
+	deletes = values->ttl_delete;
 	ns->image->ruled_ms = time_ms;
-	set_kind(said, RULE_TTL, false);
-	if (said->pinned)
-		set_kind(said, RULE_PIN, false);
+	set_kind(values, RULE_TTL, false);
+	if (values->pinned)
+		set_kind(values, RULE_PIN, false);
 	if (namespace_find(ns, r->path.ptr, r->path.len, &v, &rest) == 0) {
 		res->id = v.id;
 		if (deletes)
 			remove_expired(ns, (uint32_t)v.id, ref, time_ms);
 	}
-	/* It may have gone with what was removed. */
+	/* The removal may have freed the node. */
 	ref = rule_find(ns, &r->path, &exact);
 	if (exact)
-		rule_tidy(ns, ref);
+		rule_prune(ns, ref);
 	return 0;
 }

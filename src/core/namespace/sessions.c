@@ -1,11 +1,13 @@
-/* What the tree knows of leases (wire/leases.h): which clients have a session,
- * and what a command has changed for them. */
+/*
+ * The namespace's part in metadata leases (wire/leases.h).  It stores the list
+ * of client sessions, and collects the invalidations that each command causes.
+ */
 
 #include <errno.h>
 
 #include "core/namespace/link_table.h"
 
-/* The reference to that session, or the 0 at the end of the list. */
+/* Returns the link to that session, or the 0 that ends the list. */
 static uint32_t *session_link(const struct namespace *ns, uint64_t id)
 {
 	uint32_t *link = &ns->image->sessions;
@@ -31,7 +33,7 @@ int session_apply(struct namespace *ns, const struct session_record *r)
 		arena_free(&ns->arena, ref, sizeof(*s));
 		ns->image->n_sessions--;
 	} else if (!ref && !r->over) {
-		if (!tree_has_room(ns, sizeof(*s), 0))
+		if (!tree_has_space(ns, sizeof(*s), 0))
 			return -ENOSPC;
 		*link = arena_alloc(&ns->arena, sizeof(*s));
 		s = at_ref(ns, *link);
@@ -53,8 +55,8 @@ void namespace_sessions(const struct namespace *ns,
 	}
 }
 
-/* A listing says for each of its entries that the directory has a new name and
- * another time, so the last two changes are not repeated. */
+/* Skips a change that equals one of the last two.  Applying a listing would
+ * otherwise report a new name and a new directory time for every entry. */
 static void note_change(struct namespace *ns, struct change c)
 {
 	const struct change *old;
@@ -88,7 +90,7 @@ static void note_entry(struct namespace *ns, uint32_t slot, bool gone)
 void note_gone(struct namespace *ns, uint32_t slot)
 {
 	note_entry(ns, slot, true);
-	if (is_dir(ns, slot)) /* for who has it as the root of a mountpoint */
+	if (is_dir(ns, slot)) /* it may be the root of a mountpoint */
 		note_new_name(ns, slot);
 }
 

@@ -1,3 +1,5 @@
+/* Commits files that were uploaded while they were being written (spill.h). */
+
 #include "core/namespace/spill.h"
 
 #include <errno.h>
@@ -5,7 +7,8 @@
 
 #include "core/namespace/condition.h"
 
-_Static_assert(SPILL_PATH_BYTES == PATH_BYTES_MAX + 1, "it fits into a step");
+_Static_assert(SPILL_PATH_BYTES == PATH_BYTES_MAX + 1,
+	       "a spill path must fit into a persist operation");
 
 int spill_choose_dir(const struct namespace *ns, const struct inode_view *file,
 		     struct inode_view *dir)
@@ -63,7 +66,7 @@ ssize_t spill_path(const struct namespace *ns, const struct spilled *object,
 bool spill_is_moving(const struct namespace *ns, const struct spilled *object)
 {
 	const schema_bytes name = last_name(object->path);
-	const struct step *s;
+	const struct persist_op *s;
 	schema_bytes moved;
 	uint32_t ref;
 
@@ -71,7 +74,7 @@ bool spill_is_moving(const struct namespace *ns, const struct spilled *object)
 		return false;
 	for (ref = writing_of(ns)->moves.first; ref; ref = s->moves.behind) {
 		s = at_ref(ns, ref);
-		moved = last_name(step_path(s));
+		moved = last_name(persist_op_path(s));
 		if (moved.len == name.len &&
 		    memcmp(moved.ptr, name.ptr, name.len) == 0)
 			return true;
@@ -102,20 +105,21 @@ int spill_may_commit(const struct namespace *ns, uint32_t slot,
 		return (int)len;
 	if (writing_of(ns)->n_moves >= MOVES_MAX)
 		return -EAGAIN;
-	/* The hidden path may have as many nodes as that of the file. */
-	return tree_has_room(ns, CHANGE_ROOM + 2 * persist_ops_room(ns, slot),
-			     1)
+	/* The hidden path may need as many nodes as the file's path. */
+	return tree_has_space(ns, CHANGE_SPACE + 2 * persist_op_space(ns, slot),
+			      1)
 		       ? 0
 		       : -ENOSPC;
 }
 
 /*
- * A step that has claimed an earlier version goes on, before the move, and its
- * end says nothing of the entry.
+ * An operation that has claimed an earlier version still runs before the move,
+ * but its end no longer affects the entry.
  *
- * The object has the attributes that the file had when the upload began.  A
- * storage that renames gets the present ones by a step; in the others that
- * would be one more copy, so it is done only if somebody has changed them.
+ * The object has the attributes that the file had when the upload began.  On a
+ * storage with native renames, an operation then sets the current ones.  On
+ * other storages that would cost another copy, so it is done only if they have
+ * changed.
  */
 void spill_commit(struct namespace *ns, uint32_t slot,
 		  const struct spilled *object)
@@ -123,22 +127,22 @@ void spill_commit(struct namespace *ns, uint32_t slot,
 	char from[SPILL_PATH_BYTES];
 	const ssize_t len = spill_path(ns, object, from);
 	struct own *o = own_of(ns, slot);
-	struct lag *l = lag_of(ns, slot);
+	struct dirty_state *l = dirty_of(ns, slot);
 	struct storage_path to;
 	const bool fits = storage_path_of(ns, slot, &to);
 
 	assert(len > 0 && fits);
 	l->needs = object->dir ? NEEDS_ATTRS
 			       : (l->needs | l->claimed) & NEEDS_ATTRS;
-	l->step = 0;
+	l->op = 0;
 	l->claimed = 0;
 	l->first = false;
-	o->flags &= ~(uint32_t)(OWN_UNPLACED | OWN_UNSURE | OWN_FOREIGN |
+	o->flags &= ~(uint32_t)(OWN_NOT_STORED | OWN_UNSURE | OWN_FOREIGN |
 				OWN_JOURNAL_ONLY);
 	o->flags |= OWN_OWNER;
 	inode_set_version(ns, slot, object->version);
-	step_move(ns, slot, (schema_bytes){ from, (size_t)len },
-		  path_bytes(&to));
-	step_find(ns, writing_of(ns)->made)->staged.mark = MOVES_SPILL;
+	persist_op_move(ns, slot, (schema_bytes){ from, (size_t)len },
+			path_bytes(&to));
+	persist_op_find(ns, writing_of(ns)->made)->staged.mark = MOVES_SPILL;
 	condition_bind_move(ns, slot);
 }

@@ -1,3 +1,5 @@
+/* A resumable walk over a subtree of the namespace (subtree.h). */
+
 #include "core/namespace/subtree.h"
 
 #include <errno.h>
@@ -14,14 +16,14 @@ void subtree_start(struct subtree *s, uint64_t root)
 	s->root = root;
 }
 
-/* What was found is the next; a directory is gone into later. */
+/* Queues a directory, so that its contents are visited later. */
 static bool visit(struct subtree *s, const struct inode_view *v)
 {
 	if (mode_is_dir(v->mode)) {
-		if (s->n_dirs == s->room) {
-			s->room = s->room ? 2 * s->room : 64;
-			s->dirs =
-				mem_resize(s->dirs, s->room, sizeof(*s->dirs));
+		if (s->n_dirs == s->capacity) {
+			s->capacity = s->capacity ? 2 * s->capacity : 64;
+			s->dirs = mem_resize(s->dirs, s->capacity,
+					     sizeof(*s->dirs));
 		}
 		s->dirs[s->n_dirs++] = v->id;
 	}
@@ -47,7 +49,7 @@ bool subtree_next(struct subtree *s, const struct namespace *ns,
 		}
 		if (rv != -ESTALE || !s->after)
 			s->dir = 0;
-		s->after = 0; /* a place that was lost: again */
+		s->after = 0; /* a lost position restarts the directory */
 	}
 	return false;
 }

@@ -1,26 +1,27 @@
 /*
- * A walk over all that is known below an inode, in no order that means
- * anything, which may go on after the namespace has changed: what comes or goes
- * meanwhile is found or not, and a directory that loses its place is looked at
- * again.
+ * An iterator over all known entries below an inode, in no particular order.
+ *
+ * The walk can continue after the namespace has changed.  Entries that are
+ * added or removed meanwhile may or may not be visited.  If the position in a
+ * directory is lost, that directory is visited again from its start.
  */
 #pragma once
 
 #include "core/namespace/namespace.h"
 
 struct subtree {
-	uint64_t *dirs; /* still to be gone into */
-	size_t n_dirs, room;
-	uint64_t dir, after; /* where it is; 0: in none, at the beginning */
-	uint64_t root;       /* not visited yet; 0: it was */
+	uint64_t *dirs; /* directories that are still to be visited */
+	size_t n_dirs, capacity;
+	uint64_t dir, after; /* current directory and last child, or 0 */
+	uint64_t root;       /* 0 once the root has been visited */
 };
 
-/* `s` is zeroed, or the end of another walk. */
+/* `s` must be zeroed, or left over from an earlier walk. */
 void subtree_start(struct subtree *s, uint64_t root);
-/* Whether there was one more, the root being the first. */
+/* Gets the next entry, starting with the root.  Returns false at the end. */
 bool subtree_next(struct subtree *s, const struct namespace *ns,
 		  struct inode_view *out);
-/* Does not go into the directory that was the last one found. */
+/* Skips the contents of the directory that was just returned. */
 void subtree_skip(struct subtree *s);
-/* At any time. */
+/* Frees the iterator.  The walk need not be finished. */
 void subtree_end(struct subtree *s);

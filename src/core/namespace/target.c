@@ -1,3 +1,7 @@
+/*
+ * Path resolution and the checks that all modifying commands share (target.h).
+ */
+
 #include "core/namespace/target.h"
 
 #include <errno.h>
@@ -45,7 +49,7 @@ int target_follow(const struct namespace *ns, const struct path_at *at,
 		t->dir = t->slot;
 		t->name = name;
 		t->slot = tree_child(ns, t->dir, name.ptr, name.len);
-		/* A mount that takes writes may lie in one that does not. */
+		/* A writable mount may be nested in a read-only one. */
 		read_only = is_read_only(ns, t->dir) &&
 			    (!t->slot || is_read_only(ns, t->slot));
 	}
@@ -64,7 +68,7 @@ int target_find(const struct namespace *ns, const struct path_at *at,
 	return is_read_only(ns, t->slot) ? -EROFS : 0;
 }
 
-bool lies_below(const struct namespace *ns, uint32_t slot, uint32_t top)
+bool is_in_subtree(const struct namespace *ns, uint32_t slot, uint32_t top)
 {
 	while (slot != top && slot != ROOT_SLOT)
 		slot = inode_at(ns, slot)->parent;
@@ -85,16 +89,16 @@ int may_leave(const struct namespace *ns, uint32_t slot)
 	return slot == ROOT_SLOT || tree_leads_to_mount(ns, slot) ? -EBUSY : 0;
 }
 
-int may_go_empty(const struct namespace *ns, uint32_t slot)
+int check_dir_empty(const struct namespace *ns, uint32_t slot)
 {
 	const struct dir *d = dir_of(ns, slot);
 
 	if (d->n_children)
 		return -ENOTEMPTY;
-	/* The step deletes it only if it is empty in the storage too. */
+	/* The operation deletes it only if it is empty in the storage too. */
 	if (own_has(ns, slot, OWN_ASSUMED))
 		return 0;
-	return is_placed(ns, slot) && !d->complete_ms ? -EAGAIN : 0;
+	return may_be_stored(ns, slot) && !d->complete_ms ? -EAGAIN : 0;
 }
 
 int may_change(const struct namespace *ns, uint32_t slot)
@@ -103,18 +107,18 @@ int may_change(const struct namespace *ns, uint32_t slot)
 		return 0;
 	if (mount_of(ns, slot) && path_length(ns, slot) > PATH_BYTES_MAX)
 		return -ENAMETOOLONG;
-	return tree_has_room(ns, CHANGE_ROOM + persist_ops_room(ns, slot), 1)
+	return tree_has_space(ns, CHANGE_SPACE + persist_op_space(ns, slot), 1)
 		       ? 0
 		       : -ENOSPC;
 }
 
-int may_stage(const struct namespace *ns, uint32_t slot, uint32_t from,
-	      uint64_t bytes)
+int check_quota(const struct namespace *ns, uint32_t slot, uint32_t from,
+		uint64_t bytes)
 {
 	uint64_t quota;
 	const uint32_t dir = bytes ? rules_quota(ns, slot, &quota) : 0;
 
-	if (!dir || (from && lies_below(ns, from, dir)))
+	if (!dir || (from && is_in_subtree(ns, from, dir)))
 		return 0;
 	return sums_of(ns, dir).bytes + bytes > quota ? -EDQUOT : 0;
 }
@@ -124,7 +128,7 @@ void dir_left(struct namespace *ns, uint32_t dir)
 	const struct dir *d = dir_of(ns, dir);
 
 	if (!d->n_children && (d->flags & DIR_TIME_OURS) &&
-	    is_placed(ns, dir) && !tree_is_mount_point(ns, dir) &&
+	    may_be_stored(ns, dir) && !tree_is_mount_point(ns, dir) &&
 	    !own_has(ns, dir, OWN_JOURNAL_ONLY))
 		backlog_add(ns, dir, NEEDS_PUT);
 }

@@ -1,15 +1,18 @@
-/* Where the path of a command leads, and whether that may be changed. */
+/*
+ * Resolves the path in a namespace command, and checks that the entry may be
+ * changed.  Private to core/namespace.
+ */
 
 #pragma once
 
 #include "core/namespace/written.h"
 
 struct target {
-	uint32_t dir;      /* the last directory on the way */
-	uint32_t slot;     /* what has the name in it; 0: nothing */
-	schema_bytes name; /* the first one that is missing, if any is */
-	size_t end;        /* of the name in the path */
-	bool more;         /* names follow behind one that is missing */
+	uint32_t dir;      /* the last existing directory on the path */
+	uint32_t slot;     /* the entry with `name` in it, or 0 */
+	schema_bytes name; /* the first missing component, else the last */
+	size_t end;        /* offset of the end of `name` in the path */
+	bool more;         /* more components follow a missing one */
 };
 
 static inline bool is_read_only(const struct namespace *ns, uint32_t slot)
@@ -19,39 +22,43 @@ static inline bool is_read_only(const struct namespace *ns, uint32_t slot)
 	return m && !m->writable;
 }
 
-/* Follows the path until a name is missing.  -EROFS: it ends inside a mount
- * that takes no writes. */
+/* Resolves the path up to its first missing component.  Returns -EROFS if it
+ * ends inside a read-only mount. */
 int target_follow(const struct namespace *ns, const struct path_at *at,
 		  struct target *t) MUST_CHECK;
-/* The same to something that is there, and lies in no such mount. */
+/* The same, but the entry must exist and be writable. */
 int target_find(const struct namespace *ns, const struct path_at *at,
 		struct target *t) MUST_CHECK;
 
-bool lies_below(const struct namespace *ns, uint32_t slot, uint32_t top);
-/* The length of its absolute path; 0 for the root. */
+bool is_in_subtree(const struct namespace *ns, uint32_t slot, uint32_t top);
+/* Returns the length of the entry's absolute path, or 0 for the root. */
 size_t path_length(const struct namespace *ns, uint32_t slot);
 
-/* Whether it may leave its directory; -EBUSY. */
+/* Returns -EBUSY if the entry is the root, a mount point or an ancestor of
+ * one. */
 int may_leave(const struct namespace *ns, uint32_t slot);
-/* Whether a directory is empty; -ENOTEMPTY, or -EAGAIN if that is not known. */
-int may_go_empty(const struct namespace *ns, uint32_t slot);
-/* Whether a step can be made of it; -ENAMETOOLONG, -ENOSPC. */
+/* Returns -ENOTEMPTY if a directory has entries, or -EAGAIN if that is
+ * unknown. */
+int check_dir_empty(const struct namespace *ns, uint32_t slot);
+/* Checks that a persist operation can be created for the entry.  Returns
+ * -ENAMETOOLONG or -ENOSPC. */
 int may_change(const struct namespace *ns, uint32_t slot);
-/* Whether so many staged bytes may come to `slot`, from the entry `from` or, if
- * that is 0, anew; -EDQUOT. */
-int may_stage(const struct namespace *ns, uint32_t slot, uint32_t from,
-	      uint64_t bytes);
+/* Returns -EDQUOT if `bytes` more unpersisted bytes at `slot` would exceed a
+ * quota.  `from` is the entry that they are moved from, or 0 if they are
+ * new. */
+int check_quota(const struct namespace *ns, uint32_t slot, uint32_t from,
+		uint64_t bytes);
 
-/* A name has left the directory.  Where there are only keys, a directory goes
- * with the last of them, unless it is put. */
+/* Called after a name has left the directory.  In an object store a directory
+ * vanishes with its last key, so an emptied directory is queued for a put. */
 void dir_left(struct namespace *ns, uint32_t dir);
 
-/* rename.c: the storage follows an entry that it had at `was`, and that has
- * taken the place of another. */
+/* rename.c: creates the persist operations for an entry that was stored at
+ * `was`, and has taken the place of another entry. */
 void rename_in_storage(struct namespace *ns, uint32_t slot,
 		       const struct storage_path *was);
 
-/* entries.c: somebody gives it the owner, mode and time of `c`; `flags` say
- * which of them were given, as OWN_OWNER and OWN_TIME. */
+/* entries.c: sets the owner, mode and time from `c`.  `flags` has OWN_OWNER and
+ * OWN_TIME for those that the caller gave explicitly. */
 void entry_set_attrs(struct namespace *ns, uint32_t slot,
 		     const struct content *c, uint32_t flags);

@@ -47,7 +47,7 @@
 
 /* What has to be free for somebody to change an entry: more than 2,048 names of
  * a path take, and room for persisting to go on when changes are refused. */
-#define CHANGE_ROOM (UINT64_C(8) << 20)
+#define CHANGE_SPACE (UINT64_C(8) << 20)
 
 /*
  * A generation is (incarnation << 16 | change): a slot that is used again gets
@@ -136,7 +136,7 @@ struct job {
 	uint32_t recursive, verify;
 	/* Until it ends: each path behind its length, of 4 bytes. */
 	uint32_t paths, paths_size, n_paths;
-	uint32_t load; /* struct job_load; 0: nothing was said */
+	uint32_t load; /* struct job_load; 0: default options */
 };
 
 /* How a load goes, as in LOAD_OPTIONS; `hosts` and `excluded` are behind it. */
@@ -183,9 +183,9 @@ struct dedup_client {
 
 #define DEDUP_EARLIER_BYTES (DEDUP_WINDOW * sizeof(struct dedup_result))
 
-/* What is said of one path: rules.h.  Only what `kinds` names counts, a bit of
- * enum rule_kind each; else as in struct rules. */
-struct said {
+/* The policies that are set on one path (rules.h).  `kinds` has a bit for each
+ * enum rule_kind that is set.  The other fields are as in struct rules. */
+struct rule_values {
 	uint32_t kinds;
 	uint32_t pinned, tiers;
 	uint32_t min, max, never;
@@ -193,9 +193,9 @@ struct said {
 	uint64_t ttl_end_ms, quota;
 };
 
-/* A path that something is said of, or that leads to one. */
+/* A path that has a policy, or an ancestor of one. */
 struct rule {
-	struct said said;
+	struct rule_values values;
 	uint32_t up;             /* struct rule; 0: it is that of the root */
 	uint32_t below;          /* the first one right below it */
 	uint32_t beside, before; /* others below the same one */
@@ -242,7 +242,7 @@ struct image {
 	uint32_t segment[MAX_SEGMENTS];
 	uint32_t sliced; /* what is large is reclaimed by records of its own */
 	uint32_t rules;  /* struct rule_table; 0: there are none */
-	uint64_t ruled_ms;             /* when something was said last */
+	uint64_t ruled_ms;             /* when a policy last changed */
 	uint32_t sessions, n_sessions; /* struct lease_session */
 	uint32_t writing;              /* struct writing; 0: not yet */
 	uint32_t users;                /* users.c; 0: there never was one */
@@ -418,7 +418,7 @@ bool is_cut_off(const struct namespace *ns, uint32_t slot);
 int reclaim_apply(struct namespace *ns, const struct reclaim_record *r);
 
 /* Whether `bytes` more may be allocated, and `ids` more become stale. */
-bool tree_has_room(const struct namespace *ns, uint64_t bytes, uint64_t ids);
+bool tree_has_space(const struct namespace *ns, uint64_t bytes, uint64_t ids);
 
 /* dir_time.c: what a directory's time is, and what changes it. */
 

@@ -1,16 +1,18 @@
 /*
- * Changes that were made while the storage could not be asked for the new name.
+ * Handles names that are created while the storage is unreachable, and so
+ * cannot be checked for an existing object.
  *
- * The storage may have something there that nobody has seen.  It must be
- * neither overwritten nor hidden:
- *
- * A new directory does not count as known in full, so it is listed when the
- * storage is back.  A renamed directory is merged with the one in the storage
- * and listed again too.  Before one of its files, a new link or a new directory
- * takes the place of an unseen file, a step moves that file to another name.
+ * Such an object must be neither overwritten nor hidden:
+ * - A new directory is marked as incomplete, so it is listed once the storage
+ *   is back.
+ * - A renamed directory is merged with the one in the storage, and is listed
+ *   again too.
+ * - Before a file of a renamed directory, a new link or a new directory takes
+ *   the place of an unseen file, a persist operation moves that file to another
+ *   name.
  *
  * A regular file needs nothing here.  A create without O_TRUNC is conditional,
- * and any other create or rename of a file is meant to replace what is there.
+ * and any other create or rename of a file is meant to replace what exists.
  */
 
 #include <errno.h>
@@ -19,34 +21,36 @@
 #include "core/namespace/written.h"
 
 enum {
-	/* Entries of a renamed directory that one command looks at. */
+	/* The most entries of a renamed directory that one command visits. */
 	MERGED_MAX = 1 << 18,
-	/* More than a step takes beside its path, or a struct own_dir. */
-	ENTRY_ROOM = 1024,
+	/* Upper bound for an operation without its path, or a struct
+	 * own_dir. */
+	ENTRY_SPACE = 1024,
 };
 
 static const schema_bytes no_path = { "", 0 };
 
-/* The directory had every entry, unless the storage has one of its name. */
+/* Marks a directory as complete only if the storage has none of that name. */
 static void assume_dir(struct namespace *ns, uint32_t slot)
 {
 	struct own *o = inode_own(ns, slot);
 
-	o->flags &= ~(uint32_t)(OWN_NEW | OWN_UNPLACED);
-	o->flags |= OWN_ASSUMED | OWN_DOUBTED;
+	o->flags &= ~(uint32_t)(OWN_NEW | OWN_NOT_STORED);
+	o->flags |= OWN_ASSUMED | OWN_LISTING_STALE;
 	dir_of(ns, slot)->complete_ms = 0;
 }
 
-/* A listing shows the new name of an object only after the step. */
+/* The object's new name shows up only in a listing after the operation. */
 static void set_aside(struct namespace *ns, uint32_t slot, schema_bytes source)
 {
-	step_set_aside(ns, slot, source);
-	dir_doubt_later(ns, inode_at(ns, slot)->parent, inode_name(ns, slot));
+	persist_op_set_aside(ns, slot, source);
+	dir_invalidate_on_settle(ns, inode_at(ns, slot)->parent,
+				 inode_name(ns, slot));
 }
 
 void unchecked_created(struct namespace *ns, uint32_t slot)
 {
-	if (!is_placed(ns, inode_at(ns, slot)->parent))
+	if (!may_be_stored(ns, inode_at(ns, slot)->parent))
 		return;
 	if (is_dir(ns, slot))
 		assume_dir(ns, slot);
@@ -54,7 +58,7 @@ void unchecked_created(struct namespace *ns, uint32_t slot)
 		set_aside(ns, slot, no_path);
 }
 
-/* The first child of `dir` behind `after`, which may be 0; 0: there is none. */
+/* Returns the child of `dir` after `after` (0 for the first); 0 at the end. */
 static uint32_t next_child(const struct namespace *ns, uint32_t dir,
 			   uint32_t after)
 {
@@ -66,7 +70,7 @@ static uint32_t next_child(const struct namespace *ns, uint32_t dir,
 	return index_at(ns, &p);
 }
 
-/* The entry after `slot` at or below `top`, parents first; 0 at the end. */
+/* Returns the entry after `slot` in a pre-order walk of `top`; 0 at the end. */
 static uint32_t next_below(const struct namespace *ns, uint32_t top,
 			   uint32_t slot)
 {
@@ -79,26 +83,26 @@ static uint32_t next_below(const struct namespace *ns, uint32_t top,
 
 int unchecked_may_merge(const struct namespace *ns, uint32_t top)
 {
-	uint64_t room = CHANGE_ROOM, n = 0;
+	uint64_t space = CHANGE_SPACE, n = 0;
 
 	for (uint32_t slot = top; slot; slot = next_below(ns, top, slot)) {
 		if (++n > MERGED_MAX)
 			return -EIO;
 		if (is_dir(ns, slot))
-			room += ENTRY_ROOM;
-		else if (is_unput(ns, slot))
-			room += ENTRY_ROOM + 2 * PATH_BYTES_MAX;
+			space += ENTRY_SPACE;
+		else if (is_unpersisted(ns, slot))
+			space += ENTRY_SPACE + 2 * PATH_BYTES_MAX;
 	}
-	return tree_has_room(ns, room, 0) ? 0 : -ENOSPC;
+	return tree_has_space(ns, space, 0) ? 0 : -ENOSPC;
 }
 
-/* A file whose put is pending gets a step of its own: it need not be at
- * `source` when the step of the directory compares the two. */
+/* A file with a pending put gets its own operation, because it may not be at
+ * `source` when the directory's operation compares the two directories. */
 void unchecked_merge(struct namespace *ns, uint32_t top, schema_bytes source)
 {
 	inode_own(ns, top)->flags |= OWN_MERGED;
 	for (uint32_t slot = top; slot; slot = next_below(ns, top, slot)) {
-		if (!is_dir(ns, slot) && is_unput(ns, slot)) {
+		if (!is_dir(ns, slot) && is_unpersisted(ns, slot)) {
 			set_aside(ns, slot, no_path);
 		} else if (is_dir(ns, slot) && dir_of(ns, slot)->complete_ms) {
 			assume_dir(ns, slot);

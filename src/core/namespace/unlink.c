@@ -1,13 +1,14 @@
 /*
- * Takes a name out of its link group (links.h).
+ * Removes one name of a hard-linked file from its link group.  links.h explains
+ * the terms *primary* and *secondary*.
  *
- * A secondary just leaves.  The primary first changes places with a secondary,
- * its heir, which then leaves under the primary's old name.
+ * A secondary simply leaves the group.  The primary first swaps places with a
+ * secondary, its *heir*, which then leaves under the primary's old name.
  *
- * Usually the state in the storage stays with the name: version, dirty state
- * and steps.  That costs the storage nothing, so a temporary file that is
- * linked and unlinked is put once.  But if the heir has no object yet and the
- * primary has one, the primary is moved there as by a rename.
+ * Usually the storage state (version, dirty state and persist operations) stays
+ * with the name.  That needs no storage request, so a temporary file that is
+ * linked and unlinked is uploaded only once.  But if only the primary has an
+ * object so far, that object is moved to the heir's name as in a rename.
  */
 
 #include <errno.h>
@@ -24,33 +25,33 @@
 		(b) = kept;            \
 	} while (0)
 
-/* A secondary that does not lie at or below `top`, preferably one that the
- * storage has; 0 if there is none. */
+/* Returns a secondary outside the subtree `top`, preferably a persisted one, or
+ * 0 if there is none. */
 static uint32_t find_heir(const struct namespace *ns, uint32_t primary,
 			  uint32_t top)
 {
 	uint32_t heir = 0;
 
 	for (uint32_t slot = primary; (slot = link_next(ns, slot));) {
-		if (lies_below(ns, slot, top))
+		if (is_in_subtree(ns, slot, top))
 			continue;
-		if (!is_unput(ns, slot))
+		if (!is_unpersisted(ns, slot))
 			return slot;
 		heir = heir ? heir : slot;
 	}
 	return heir;
 }
 
-/* Whether the heir depends on the primary's object for its bytes. */
+/* Returns true if the heir depends on the primary's object for its data. */
 static bool needs_move(const struct namespace *ns, uint32_t primary,
 		       uint32_t heir)
 {
 	return mode_is_file(mode_of(ns, primary)) &&
-	       inode_at(ns, primary)->length && is_placed(ns, primary) &&
-	       is_unput(ns, heir);
+	       inode_at(ns, primary)->length && may_be_stored(ns, primary) &&
+	       is_unpersisted(ns, heir);
 }
 
-/* ---- changing places ---- */
+/* ---- swapping places ---- */
 
 static void seek_entry(const struct namespace *ns, uint32_t slot,
 		       struct index_place *p)
@@ -63,8 +64,8 @@ static void seek_entry(const struct namespace *ns, uint32_t slot,
 	assert(found);
 }
 
-/* Directory, name and stored version.  No index changes its shape, so a walk
- * through a directory keeps its place. */
+/* Swaps directory, name and stored version.  No index changes its shape, so a
+ * directory walk keeps its position. */
 static void swap_names(struct namespace *ns, uint32_t a, uint32_t b)
 {
 	struct index_place at_a, at_b;
@@ -81,10 +82,10 @@ static void swap_names(struct namespace *ns, uint32_t a, uint32_t b)
 	note_new_name(ns, inode_at(ns, b)->parent);
 }
 
-/* A step that was made for one of the two entries is for the other one now.  It
- * stays outdated if it was. */
-static void swap_step(const struct namespace *ns, struct step *s, uint32_t a,
-		      uint32_t b)
+/* Reassigns an operation from either entry to the other.  An outdated operation
+ * stays outdated. */
+static void swap_op(const struct namespace *ns, struct persist_op *s,
+		    uint32_t a, uint32_t b)
 {
 	if (s->ino != own_of(ns, a)->ino)
 		SWAP(uint32_t, a, b);
@@ -97,20 +98,22 @@ static void swap_step(const struct namespace *ns, struct step *s, uint32_t a,
 		s->id = 0;
 }
 
-static void swap_steps(struct namespace *ns, uint32_t a, uint32_t b)
+static void swap_ops(struct namespace *ns, uint32_t a, uint32_t b)
 {
-	const struct lag *lags[] = { lag_of(ns, a), lag_of(ns, b) };
-	struct step *s;
+	const struct dirty_state *dirty_states[] = { dirty_of(ns, a),
+						     dirty_of(ns, b) };
+	struct persist_op *s;
 
-	for (size_t i = 0; i < ARRAY_SIZE(lags); i++)
-		if (lags[i] && (s = step_find(ns, lags[i]->step)))
-			swap_step(ns, s, a, b);
+	for (size_t i = 0; i < ARRAY_SIZE(dirty_states); i++)
+		if (dirty_states[i] &&
+		    (s = persist_op_find(ns, dirty_states[i]->op)))
+			swap_op(ns, s, a, b);
 	if (!link_awaits_move(ns, a) && !link_awaits_move(ns, b))
 		return;
 	for (uint32_t ref = writing_of(ns)->moves.first; ref;
 	     ref = s->moves.behind) {
 		s = at_ref(ns, ref);
-		swap_step(ns, s, a, b);
+		swap_op(ns, s, a, b);
 	}
 }
 
@@ -122,22 +125,22 @@ static void swap_dirty_state(struct namespace *ns, uint32_t primary,
 	struct own *p = own_of(ns, primary), *h = own_of(ns, heir);
 	/* ATTR_GROWTH describes the content, the other flags the name. */
 	const uint32_t differ = (p->flags ^ h->flags) & ~ATTR_GROWTH;
-	struct lag *left, *taken;
+	struct dirty_state *left, *taken;
 
 	if (!p->attrs.mount)
-		return; /* the draft is all that there is */
-	swap_steps(ns, primary, heir);
+		return; /* outside mounts, there is only the draft */
+	swap_ops(ns, primary, heir);
 	p->flags ^= differ;
 	h->flags ^= differ;
-	SWAP(uint32_t, p->lag, h->lag);
-	left = lag_of(ns, heir);
-	taken = lag_of(ns, primary);
+	SWAP(uint32_t, p->dirty, h->dirty);
+	left = dirty_of(ns, heir);
+	taken = dirty_of(ns, primary);
 	if (left)
 		left->slot = heir;
 	if (taken)
 		taken->slot = primary;
-	if (left && is_unput(ns, primary))
-		SWAP(struct draft_place, left->staged, taken->staged);
+	if (left && is_unpersisted(ns, primary))
+		SWAP(struct stored_draft, left->staged, taken->staged);
 }
 
 /* The primary leaves its name to the heir, and takes the heir's. */
@@ -146,24 +149,25 @@ static void hand_over(struct namespace *ns, uint32_t primary, uint32_t heir,
 {
 	char version[VERSION_MAX];
 	const struct content c = inode_content(ns, primary, version);
-	/* A file that the storage lacks may be read only from its draft or the
-	 * cache.  With its old version, no other object is taken for it. */
-	const bool keeps_version = is_unput(ns, heir);
+	/* An unpersisted file must be read from its draft or the cache.
+	 * Keeping the old version stops another object from being mistaken for
+	 * it. */
+	const bool keeps_version = is_unpersisted(ns, heir);
 
-	sums_leave(ns, primary);
-	sums_leave(ns, heir);
+	sums_subtract(ns, primary);
+	sums_subtract(ns, heir);
 	if (with_state)
 		swap_dirty_state(ns, primary, heir);
 	swap_names(ns, primary, heir);
-	sums_enter(ns, primary);
-	sums_enter(ns, heir);
+	sums_add(ns, primary);
+	sums_add(ns, heir);
 	if (keeps_version)
 		inode_set_version(ns, primary, c.version);
 }
 
 static void move_to_heir(struct namespace *ns, uint32_t primary, uint32_t heir)
 {
-	const bool taken = is_placed(ns, heir);
+	const bool taken = may_be_stored(ns, heir);
 	const bool moved_over = link_awaits_move(ns, heir);
 	const uint64_t made = persist_ops_totals(ns).made;
 	struct new_condition condition;
@@ -178,9 +182,9 @@ static void move_to_heir(struct namespace *ns, uint32_t primary, uint32_t heir)
 	if (!moved_over)
 		condition_adopt_put(ns, primary, heir);
 	if (taken)
-		own_of(ns, primary)->flags &= ~(uint32_t)OWN_UNPLACED;
-	/* The steps of the rename remove the old object. */
-	own_of(ns, heir)->flags |= OWN_UNPLACED;
+		own_of(ns, primary)->flags &= ~(uint32_t)OWN_NOT_STORED;
+	/* The rename's operations remove the old object. */
+	own_of(ns, heir)->flags |= OWN_NOT_STORED;
 }
 
 /* ---- leaving ---- */
@@ -194,7 +198,7 @@ static void secondary_leave(struct namespace *ns, uint32_t slot)
 	entry_changed(ns, primary);
 }
 
-/* `slot` is `top` or lies below it, and all of `top` is about to go. */
+/* `slot` is in the subtree `top`, all of which is about to be removed. */
 static uint32_t name_leave(struct namespace *ns, uint32_t slot, uint32_t top,
 			   bool deleted)
 {
@@ -218,8 +222,8 @@ static uint32_t name_leave(struct namespace *ns, uint32_t slot, uint32_t top,
 	return heir;
 }
 
-/* The next linked entry at or below `top`, depth first, after the entry `after`
- * (0: the first).  Other mounts are left out.  0 at the end. */
+/* Returns the linked entry after `after` (0 for the first) in a depth-first
+ * walk of `top`, skipping other mounts.  Returns 0 at the end. */
 static uint32_t next_linked(const struct namespace *ns, uint32_t top,
 			    uint32_t after)
 {
@@ -267,18 +271,18 @@ uint32_t links_unlink(struct namespace *ns, uint32_t slot)
 
 int links_may_unlink(const struct namespace *ns, uint32_t top, bool cache_only)
 {
-	uint64_t room = 0;
+	uint64_t space = 0;
 	uint32_t heir;
 
 	for (uint32_t slot = 0; (slot = next_linked(ns, top, slot));) {
 		heir = link_primary(ns, slot) == slot ? find_heir(ns, slot, top)
 						      : 0;
 		if (heir && needs_move(ns, slot, heir))
-			room += persist_ops_room(ns, heir);
+			space += persist_op_space(ns, heir);
 	}
-	if (!room)
+	if (!space)
 		return 0;
 	if (cache_only || writing_of(ns)->n_moves >= MOVES_MAX)
 		return -EAGAIN;
-	return tree_has_room(ns, CHANGE_ROOM + room, 0) ? 0 : -ENOSPC;
+	return tree_has_space(ns, CHANGE_SPACE + space, 0) ? 0 : -ENOSPC;
 }

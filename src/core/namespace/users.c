@@ -1,7 +1,9 @@
 /*
- * Users are a list in the order of their making, and each has a list of its
- * tokens, the newest first.  Those that have expired go when their user gets
- * another.
+ * Stores the gateways' user accounts and delegation tokens in the namespace,
+ * and applies the `user` and `token` journal records.
+ *
+ * Users form a list in order of creation.  Each has a list of tokens, newest
+ * first.  Expired tokens are freed when their user is issued a new one.
  */
 
 #include "core/namespace/users.h"
@@ -14,27 +16,27 @@
 struct user_table {
 	uint64_t change; /* image.applied at the last change of a user */
 	uint64_t last_token;
-	uint32_t first, n; /* struct account */
-	uint32_t last_uid; /* that was given out; none comes twice */
+	uint32_t first, n; /* struct stored_user */
+	uint32_t last_uid; /* the last assigned uid; none is reused */
 	uint32_t pad;
 };
 
-/* Its groups follow, then its name, access key and sealed secret. */
-struct account {
+/* Followed by the groups, the name, the access key and the encrypted secret. */
+struct stored_user {
 	uint64_t keyed_ms;
 	uint32_t next;
-	uint32_t tokens, n_tokens; /* struct token */
+	uint32_t tokens, n_tokens; /* struct stored_token */
 	uint32_t uid, gid, rights;
 	uint16_t n_groups, name_len, key_len, sealed_len;
 	uint32_t groups[];
 };
 
-struct token {
+struct stored_token {
 	uint64_t number, expires_ms;
 	uint32_t next, pad;
 };
 
-#define ACCOUNT_ROOM 1024 /* more than the largest takes, with the table */
+#define ACCOUNT_SPACE 1024 /* enough for any account plus the table */
 
 static struct user_table *table_of(const struct namespace *ns)
 {
@@ -43,11 +45,11 @@ static struct user_table *table_of(const struct namespace *ns)
 
 static size_t account_size(const struct user_info *u)
 {
-	return sizeof(struct account) + u->groups.n * sizeof(uint32_t) +
+	return sizeof(struct stored_user) + u->groups.n * sizeof(uint32_t) +
 	       u->name.len + u->access_key.len + u->sealed.len;
 }
 
-static struct user_info account_view(const struct account *a)
+static struct user_info account_view(const struct stored_user *a)
 {
 	const char *name = (const char *)(a->groups + a->n_groups);
 
@@ -66,7 +68,7 @@ static struct user_info account_view(const struct account *a)
 static uint32_t account_new(struct namespace *ns, const struct user_info *u)
 {
 	const uint32_t ref = arena_alloc(&ns->arena, account_size(u));
-	struct account *a = at_ref(ns, ref);
+	struct stored_user *a = at_ref(ns, ref);
 	char *name = (char *)(a->groups + u->groups.n);
 
 	a->keyed_ms = u->keyed_ms;
@@ -85,7 +87,7 @@ static uint32_t account_new(struct namespace *ns, const struct user_info *u)
 	return ref;
 }
 
-/* No later checkpoint has its sealed secret. */
+/* Wipes the account, so that no later checkpoint has its encrypted secret. */
 static void account_free(struct namespace *ns, uint32_t ref)
 {
 	const struct user_info u = account_view(at_ref(ns, ref));
@@ -94,12 +96,12 @@ static void account_free(struct namespace *ns, uint32_t ref)
 	arena_free(&ns->arena, ref, account_size(&u));
 }
 
-/* The reference to that user, or the 0 at the end of the list. */
+/* Returns the link to that user, or the 0 that ends the list. */
 static uint32_t *account_link(const struct namespace *ns, schema_str name)
 {
 	uint32_t *link = &table_of(ns)->first;
 	struct user_info u;
-	struct account *a;
+	struct stored_user *a;
 
 	for (; *link; link = &a->next) {
 		a = at_ref(ns, *link);
@@ -110,7 +112,8 @@ static uint32_t *account_link(const struct namespace *ns, schema_str name)
 	return link;
 }
 
-static struct account *account_find(const struct namespace *ns, schema_str name)
+static struct stored_user *account_find(const struct namespace *ns,
+					schema_str name)
 {
 	const uint32_t ref = table_of(ns) ? *account_link(ns, name) : 0;
 
@@ -119,12 +122,12 @@ static struct account *account_find(const struct namespace *ns, schema_str name)
 
 /* ---- tokens ---- */
 
-/* The reference to that token, or the 0 at the end of the list. */
-static uint32_t *token_link(const struct namespace *ns, struct account *a,
+/* Returns the link to that token, or the 0 that ends the list. */
+static uint32_t *token_link(const struct namespace *ns, struct stored_user *a,
 			    uint64_t number)
 {
 	uint32_t *link = &a->tokens;
-	struct token *t;
+	struct stored_token *t;
 
 	for (; *link; link = &t->next) {
 		t = at_ref(ns, *link);
@@ -134,22 +137,23 @@ static uint32_t *token_link(const struct namespace *ns, struct account *a,
 	return link;
 }
 
-static void token_free(struct namespace *ns, struct account *a, uint32_t *link)
+static void token_free(struct namespace *ns, struct stored_user *a,
+		       uint32_t *link)
 {
 	const uint32_t ref = *link;
-	const struct token *t = at_ref(ns, ref);
+	const struct stored_token *t = at_ref(ns, ref);
 
 	*link = t->next;
 	a->n_tokens--;
 	arena_free(&ns->arena, ref, sizeof(*t));
 }
 
-/* Frees those that have expired by then. */
-static void tokens_prune(struct namespace *ns, struct account *a,
+/* Frees the tokens that have expired by `time_ms`. */
+static void tokens_prune(struct namespace *ns, struct stored_user *a,
 			 uint64_t time_ms)
 {
 	uint32_t *link = &a->tokens;
-	struct token *t;
+	struct stored_token *t;
 
 	while (*link) {
 		t = at_ref(ns, *link);
@@ -160,13 +164,13 @@ static void tokens_prune(struct namespace *ns, struct account *a,
 	}
 }
 
-static int token_issue(struct namespace *ns, struct account *a,
+static int token_issue(struct namespace *ns, struct stored_user *a,
 		       uint64_t expires_ms, struct namespace_result *res)
 {
-	struct token *t;
+	struct stored_token *t;
 	uint32_t ref;
 
-	if (!tree_has_room(ns, sizeof(*t), 0))
+	if (!tree_has_space(ns, sizeof(*t), 0))
 		return -ENOSPC;
 	tokens_prune(ns, a, ns->now_ms);
 	if (a->n_tokens >= USER_TOKENS_MAX)
@@ -184,8 +188,8 @@ static int token_issue(struct namespace *ns, struct account *a,
 int token_apply(struct namespace *ns, const struct token_record *r,
 		struct namespace_result *res)
 {
-	struct account *a = account_find(ns, r->user);
-	struct token *t;
+	struct stored_user *a = account_find(ns, r->user);
+	struct stored_token *t;
 	uint32_t *link;
 
 	if (r->deed < TOKEN_ISSUE || r->deed > TOKEN_CANCEL ||
@@ -210,15 +214,17 @@ int token_apply(struct namespace *ns, const struct token_record *r,
 uint64_t namespace_token(const struct namespace *ns, schema_str user,
 			 uint64_t number)
 {
-	struct account *a = account_find(ns, user);
+	struct stored_user *a = account_find(ns, user);
 	const uint32_t ref = a ? *token_link(ns, a, number) : 0;
 
-	return ref ? ((const struct token *)at_ref(ns, ref))->expires_ms : 0;
+	return ref ? ((const struct stored_token *)at_ref(ns, ref))->expires_ms
+		   : 0;
 }
 
 /* ---- users ---- */
 
-/* HTTP Basic takes a name or an access key, so no word is both. */
+/* HTTP Basic authentication accepts a name or an access key, so the two must be
+ * unique together. */
 static int check_unique(const struct namespace *ns, const struct user_record *r)
 {
 	const struct user_info *u = &r->user;
@@ -252,7 +258,7 @@ static int check_record(const struct namespace *ns, const struct user_record *r)
 		return 0;
 	if (!known && table_of(ns) && table_of(ns)->n >= USERS_MAX)
 		return -EUSERS;
-	if (!tree_has_room(ns, ACCOUNT_ROOM, 0))
+	if (!tree_has_space(ns, ACCOUNT_SPACE, 0))
 		return -ENOSPC;
 	return check_unique(ns, r);
 }
@@ -268,7 +274,7 @@ static bool number_is_taken(const struct namespace *ns, uint32_t number)
 	return false;
 }
 
-/* What a new user is in so far as the record does not say it. */
+/* Returns the defaults for the fields of a new user that the record omits. */
 static struct user_info user_defaults(struct namespace *ns,
 				      const struct user_record *r)
 {
@@ -310,7 +316,7 @@ static void account_replace(struct namespace *ns, uint32_t *link,
 			    const struct user_record *r)
 {
 	const uint32_t ref = *link;
-	struct account *old = at_ref(ns, ref), *a;
+	struct stored_user *old = at_ref(ns, ref), *a;
 	struct user_info u;
 
 	if (r->deed == USER_REMOVE || (r->given & USER_GIVEN_KEYS))
@@ -365,7 +371,7 @@ bool namespace_next_user(const struct namespace *ns, uint32_t *place,
 			 struct user_info *out)
 {
 	if (*place)
-		*place = ((const struct account *)at_ref(ns, *place))->next;
+		*place = ((const struct stored_user *)at_ref(ns, *place))->next;
 	else if (table_of(ns))
 		*place = table_of(ns)->first;
 	if (*place)
@@ -376,7 +382,7 @@ bool namespace_next_user(const struct namespace *ns, uint32_t *place,
 bool namespace_user(const struct namespace *ns, schema_str name,
 		    struct user_info *out)
 {
-	const struct account *a = account_find(ns, name);
+	const struct stored_user *a = account_find(ns, name);
 
 	if (a)
 		*out = account_view(a);
@@ -390,8 +396,8 @@ uint64_t check_users(const struct namespace *ns,
 	const struct user_table *table = table_of(ns);
 	uint64_t bytes = arena_round(sizeof(*table));
 	uint32_t place = 0, n = 0, n_tokens, ref;
-	const struct account *a;
-	const struct token *t;
+	const struct stored_user *a;
+	const struct stored_token *t;
 	struct user_info u;
 
 	if (!table)
@@ -399,17 +405,17 @@ uint64_t check_users(const struct namespace *ns,
 	for (; namespace_next_user(ns, &place, &u); n++) {
 		a = at_ref(ns, place);
 		if (user_fault(&u, UINT32_MAX))
-			found(owner, "a user is malformed", 0);
+			found(owner, "a user account is malformed", 0);
 		for (n_tokens = 0, ref = a->tokens; ref; ref = t->next) {
 			t = at_ref(ns, ref);
 			n_tokens++;
 		}
 		if (n_tokens != a->n_tokens)
-			found(owner, "a user's tokens are counted wrong", 0);
+			found(owner, "a user's token count is wrong", 0);
 		bytes += arena_round(account_size(&u)) +
 			 n_tokens * arena_round(sizeof(*t));
 	}
 	if (n != table->n)
-		found(owner, "users are counted wrong", 0);
+		found(owner, "the count of users is wrong", 0);
 	return bytes;
 }

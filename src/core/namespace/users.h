@@ -1,27 +1,28 @@
 /*
- * The users of the faces over HTTP in the tree, and their delegation tokens
- * (wire/users.h).  Secrets come sealed and stay so.
+ * Queries for the gateways' user accounts and delegation tokens (wire/users.h),
+ * which are stored in the namespace.
  *
- * A tree that never had a user has nothing of this, and keeps its format.
- * Pointers are into the arena, valid until the next apply.
+ * Secrets arrive encrypted and are stored that way.  A namespace that has never
+ * had a user keeps its older format.  Returned pointers point into the arena,
+ * and are valid until the next namespace_apply().
  */
 
 #pragma once
 
 #include "core/namespace/namespace.h"
 
-/* As USERS_REPLY has it. */
+/* Returns the version number of the user list; see `change` in USERS_REPLY. */
 uint64_t namespace_users_change(const struct namespace *ns);
 
-/* The user at *place, which is 0 for the first and moves on to the next; false
- * at the end. */
+/* Iterates over the users. *place is 0 to start.  Returns false at the end. */
 bool namespace_next_user(const struct namespace *ns, uint32_t *place,
 			 struct user_info *out);
 
-/* False: nobody has that name. */
+/* Returns false if there is no such user. */
 bool namespace_user(const struct namespace *ns, schema_str name,
 		    struct user_info *out);
 
-/* When a token expires or has expired, in ms since 1970; 0: it is not there. */
+/* Returns a token's expiry time in ms since 1970, which may be in the past, or
+ * 0 if the token does not exist. */
 uint64_t namespace_token(const struct namespace *ns, schema_str user,
 			 uint64_t number);

@@ -1,15 +1,17 @@
+/* Encodes and decodes the compact form of storage versions (version.h). */
+
 #include "core/namespace/version.h"
 
 #include <assert.h>
 #include <string.h>
 
 #define HEX_DIGITS 32
-#define HEX        0x80 /* and how many bytes follow the digits */
-#define NUMBERS    0xa0 /* and how many characters more than the least */
+#define HEX        0x80 /* plus the number of verbatim bytes */
+#define NUMBERS    0xa0 /* plus the number of characters beyond 32 */
 
-/* Up to 16 characters that take half a byte each: which they are, and of any
- * byte its place among them, from 1 on.  No branch depends on a digit: those of
- * a checksum are as good as random. */
+/* Up to 16 characters that are encoded in four bits each.  `place` maps a byte
+ * to its 1-based index, or 0.  The table avoids branching on digits, which are
+ * unpredictable in a checksum. */
 struct alphabet {
 	char characters[17];
 	uint8_t place[256];
@@ -63,7 +65,7 @@ static void unpack(char *to, const struct alphabet *a,
 					    : from[i / 2] >> 4];
 }
 
-/* The first byte of what is stored. */
+/* Returns the first byte of the encoding. */
 static unsigned char head_of(schema_bytes text)
 {
 	assert(text.len <= VERSION_MAX);

@@ -1,16 +1,15 @@
 /*
- * Versions of files as the tree stores them: in half the bytes where most are
- * digits, and always what under-storage said when they are read.
+ * A compact encoding for the version strings that storages report for files,
+ * such as ETags.
  *
- * A stored version begins with one byte:
+ * Common formats take about half the space, and decoding always returns the
+ * original string.  The first byte selects the encoding:
  *
- *	0 to 127	so many bytes follow, as they are
- *	128 to 159	32 hexadecimal digits, two a byte, then up to 31
- *			bytes as they are: an ETag of S3, alone or with "-"
- *			and its parts
- *	160 to 255	32 to 127 characters, two a byte, that are decimal
- *			digits, "-" or ".": what a local file's version is
- *			made of
+ * - 0 to 127: that many bytes follow verbatim.
+ * - 128 to 159: 32 hexadecimal digits, two per byte, then up to 31 bytes
+ *   verbatim.  This fits an S3 ETag, with or without "-" and a part count.
+ * - 160 to 255: 32 to 127 characters, two per byte, that are decimal digits,
+ *   "-" or ".".  This fits the version of a local file.
  */
 
 #pragma once
@@ -22,17 +21,17 @@
 
 #define VERSION_MAX 127 /* bytes */
 
-/* A stored one; valid as long as what it was found in. */
+/* Points to an encoded version, and is valid as long as that memory is. */
 struct stored_version {
 	const unsigned char *bytes;
 };
 
 size_t version_size(schema_bytes text);
-/* Writes version_size() bytes; where they end. */
+/* Encodes `text` into version_size() bytes, and returns their end. */
 unsigned char *version_put(unsigned char *to, schema_bytes text);
-/* Where a stored one ends. */
+/* Returns the end of an encoded version. */
 const unsigned char *version_end(struct stored_version v);
 
-/* What was stored; it lies in `buf` or where `v` does. */
+/* Decodes a version.  The result points into `buf` or into `v`. */
 schema_bytes version_text(struct stored_version v, char buf[VERSION_MAX]);
 bool version_is(struct stored_version v, schema_bytes text);

@@ -1,13 +1,20 @@
 /*
- * What writing adds to the inside of the namespace, for its own files only.
+ * The namespace's data structures for write-back: per-entry state, the backlog
+ * of unpersisted changes, and persist operations.  Private to core/namespace.
  *
- * An inode that nobody has changed shares its struct attrs with others.  One
- * that was changed, and each directory above it, has a struct own in their
- * place: 48 bytes for a file.  While its storage lags it has a struct lag too.
+ * Read persist_ops.h first; it explains the terms.  As in tree.h, an inode is
+ * identified by its *slot* number, and any other object by its *ref*, an offset
+ * into the arena.  These structs are stored in checkpoints, so their layout
+ * must not change.
  *
- * None of this exists before the first record that only a master which writes
- * can make (journal_record_needs()).  Until then records apply as they always
- * did, to the byte, and the image has the format that older masters read.
+ * An unmodified inode shares its struct attrs with other inodes.  An inode that
+ * was modified through acached, and every directory above it, has a private
+ * struct own instead, which takes 48 bytes for a file.  While it has
+ * unpersisted changes, it also has a struct dirty_state.
+ *
+ * None of this is allocated before the first journal record that requires write
+ * support (journal_record_needs()).  Until then, records produce exactly the
+ * same bytes as in older releases, and older masters can read the image.
  */
 
 #pragma once
@@ -15,150 +22,161 @@
 #include "core/namespace/persist_ops.h"
 #include "core/namespace/tree.h"
 
-#define NEW_NAME_MAX   255  /* bytes of a name that somebody gives */
-#define PATH_BYTES_MAX 4096 /* of its path, and of the paths of steps */
+#define NEW_NAME_MAX   255  /* bytes in a name that a user creates */
+#define PATH_BYTES_MAX 4096 /* bytes in its path, or in an operation's path */
 
-/* A list in the arena, and what its members have. */
+/* A doubly linked list in the arena.  Each member has a struct list_links. */
 struct chain {
 	uint32_t first, last;
 };
 
-struct links {
+struct list_links {
 	uint32_t before, behind;
 };
 
 enum own_flags {
-	/* The storage does not show its owner and mode, or its time. */
+	/* The entry's owner and mode (OWN_OWNER) or its time (OWN_TIME) are
+	 * recorded only in the journal, and override the storage's. */
 	OWN_OWNER = 1,
 	OWN_TIME = 2,
-	/* When all steps have ended, the storage has nothing at its path or
-	 * below.  Without this it may have the entry, an earlier version, or a
-	 * file that the entry has replaced. */
-	OWN_UNPLACED = 4,
-	/* A directory that was made here, until its put has ended. */
+	/* Once all operations have ended, the storage has nothing at or below
+	 * the entry's path.  Without this flag it may have the entry, an
+	 * earlier version of it, or a file that the entry has replaced. */
+	OWN_NOT_STORED = 4,
+	/* A directory created through acached whose put has not ended. */
 	OWN_NEW = 8,
-	/* The storage holds no such thing. */
+	/* The storage cannot represent this entry. */
 	OWN_JOURNAL_ONLY = 16,
-	/* A step may have changed its version in the storage, to one that is
-	 * not known.  The next one that is learned is still this entry. */
+	/* An operation may have given the stored object an unknown version.
+	 * The next version that is seen there still counts as this entry. */
 	OWN_UNSURE = 32,
-	/* A listing that is under way may lack a name of this directory. */
-	OWN_DOUBTED = 64,
-	/* Its last change has met a conflict, and a caller waits for it. */
+	/* A listing that is in progress may miss a name in this directory. */
+	OWN_LISTING_STALE = 64,
+	/* The last change has hit a conflict, and a caller is waiting for
+	 * it. */
 	OWN_CONFLICT = 128,
 	/* With OWN_UNSURE: the unknown version is another writer's. */
 	OWN_FOREIGN = 256,
 	/* It is one of several names of a file (link_table.h). */
 	OWN_LINKED = 1 << 16,
-	/* Such a name is, or once was, below this directory. */
+	/* A hard link is, or once was, below this directory. */
 	OWN_LINKS_BELOW = 1 << 17,
-	/* All higher bits are ATTR_GROWTH, of its present version. */
-	/* Of directories, until they are listed (unchecked.c).  ASSUMED: all of
-	 * its entries are known, unless the storage had one of its name.
-	 * MERGED: it was renamed to a name that could not be checked. */
+	/* All higher bits hold the ATTR_GROWTH of the current version. */
+	/* Set on directories until they are listed (unchecked.c).  ASSUMED: all
+	 * entries are known, unless the storage already had a directory of this
+	 * name.  MERGED: it was renamed to a name that could not be checked. */
 	OWN_ASSUMED = 1 << 14,
 	OWN_MERGED = 1 << 15,
 };
 
+/* The private attributes of a modified inode, or of an ancestor of one. */
 struct own {
 	struct attrs attrs; /* with `refs` of 0 */
 	uint64_t ino;
-	uint64_t ctime_ns; /* 0: it was not changed itself */
-	uint32_t lag;      /* struct lag; 0: it is in no backlog */
+	uint64_t ctime_ns; /* 0: only its descendants were modified */
+	uint32_t dirty;    /* struct dirty_state; 0: in no backlog */
 	uint32_t flags;
 };
 
-/* `entries` are in a backlog, `files` of `bytes` are staged, and `kept` are
- * those that no listing may remove. */
+/* Totals over a subtree, called its *sums*. `entries` counts entries in a
+ * backlog.  `files` and `bytes` count files whose data is in a draft.  `kept`
+ * counts entries that a listing of the storage must not remove. */
 struct sums_below {
 	uint64_t bytes;
 	uint32_t entries, files, kept;
 };
 
+/* The struct own of a directory, with the sums of everything below it. */
 struct own_dir {
 	struct own own;
 	uint64_t bytes;
 	uint32_t entries, files, kept; /* as in struct sums_below */
-	/* No path from here to an entry with a struct own is longer. */
+	/* Upper bound of the relative path length of any descendant that has a
+	 * struct own. */
 	uint32_t longest;
 };
 
-/* As struct staged. */
-struct draft_place {
+/* The location of unpersisted data; struct staged as stored in the arena. */
+struct stored_draft {
 	uint64_t draft, mark;
 	uint32_t n_workers, workers[DURABLE_MAX];
 };
 
 enum { NEEDS_PUT = 1, NEEDS_ATTRS = 2 };
 
-struct lag {
-	struct links links; /* in its backlog */
+/* The unpersisted changes of one entry. */
+struct dirty_state {
+	struct list_links links; /* in its backlog */
 	uint64_t since_ms, since;
-	uint64_t since_claim; /* `since` of what has changed after the claim */
-	uint64_t step;        /* that has claimed it; 0: none */
-	struct draft_place staged;
+	uint64_t since_claim; /* `since` for changes made after the claim */
+	/* Number of the operation that has claimed it, or 0. */
+	uint64_t op;
+	struct stored_draft staged;
 	uint32_t slot;
 	uint8_t backlog, type;
-	uint8_t claimed; /* what that step does for it */
-	uint8_t needs;   /* what no step does yet */
-	bool writing;    /* awaits its first commit, or one not COMMIT_HELD */
-	bool refused;    /* the storage takes no file of this name */
-	bool renamed;    /* since it was claimed */
-	bool first;      /* that step finds nothing where the entry is stored */
+	uint8_t claimed; /* NEEDS_*: the work of that operation */
+	uint8_t needs;   /* NEEDS_*: work that has no operation yet */
+	bool writing;    /* waits for a commit without COMMIT_HELD */
+	bool refused;    /* the storage rejects the file's name */
+	bool renamed;    /* renamed since it was claimed */
+	bool first;      /* that operation finds nothing at the entry's path */
 	uint32_t conditions; /* condition.h; in 0.2.0 this is padding */
 };
 
-/* As struct persist_op_view; its path, `to` and target follow. */
-struct step {
-	struct links links; /* among those that wait, or that have ended */
+/* A persist operation; see struct persist_op_view.  `bytes` holds the path,
+ * then `to`, then the link target. */
+struct persist_op {
+	struct list_links links; /* in the list of pending or of ended ones */
 	union {
-		struct links moves; /* among the moves that wait */
-		/* Of an exclusive put whose file has left the name: the number
-		 * of the step that deletes what it puts. */
+		struct list_links moves; /* in the list of pending moves */
+		/* For an exclusive put whose file has since left the name: the
+		 * number of the operation that deletes the uploaded object. */
 		uint64_t cleanup;
 	};
 	uint64_t number, id, ino, length, mtime_ns;
 	uint64_t end_order; /* 0: it has not ended */
-	struct draft_place staged;
+	struct stored_draft staged;
 	uint32_t mount, mode, uid, gid;
-	uint32_t next;          /* in its bucket, until it ends */
+	uint32_t next;          /* in its hash bucket, until it ends */
 	uint32_t node, to_node; /* struct path_node */
 	uint16_t path_len, to_len, target_len;
 	uint8_t kind, type;
 	char bytes[];
 };
 
-/* A path in a storage that a step has, or that leads to one, until the step is
- * settled.  The root of a storage has the id of its mount as its name. */
+/* A node in the tree of storage paths that unsettled operations refer to
+ * (path_nodes.c).  The root node of a storage is named by its mount id. */
 struct path_node {
-	/* The id of a directory that is listed anew when this node goes. */
-	uint64_t doubted;
+	/* The id of a directory to invalidate when this node is freed. */
+	uint64_t stale_dir;
 	uint32_t up, next;  /* `next`: in its bucket */
-	uint32_t uses;      /* nodes right below it, and steps that have it */
-	uint32_t covers;    /* those of the steps that move or delete */
-	uint32_t moves_out; /* moves from here that have not ended */
-	uint32_t move_in;   /* the last of those that lead here: struct step */
+	uint32_t uses;      /* reference count: child nodes and operations */
+	uint32_t covers;    /* how many of those operations move or delete */
+	uint32_t moves_out; /* pending moves from this path */
+	uint32_t move_in;   /* ref of the latest pending move to this path */
 	uint16_t name_len;
 	char name[];
 };
 
-#define STEP_BUCKETS 16384
+#define OP_BUCKETS   16384
 #define NODE_BUCKETS 65536
 
-/* The roots of what only an upgraded tree has (format.h).  In older trees they
- * are the zeros with which the arena has rounded up struct writing. */
+/* The refs of structures that exist only in the upgraded format (format.h).  In
+ * older images these bytes are zero, as padding after struct writing. */
 struct upgraded {
 	uint32_t conflicts;  /* conflicts.c; 0: there was none */
 	uint32_t link_table; /* link_table.c; 0: no file has several names */
 };
 
+/* The root of all write-back state. */
 struct writing {
 	uint64_t made, ended, settled; /* as in struct persist_ops_totals */
-	struct chain waiting, moves;   /* steps, by their numbers */
-	struct chain unsettled;        /* steps, by their ends */
+	struct chain waiting, moves;   /* pending operations, by number */
+	/* Ended operations, in order of ending. */
+	struct chain unsettled;
 	struct chain backlog[BACKLOGS];
 	uint32_t n_moves;
-	uint32_t step_bucket[STEP_BUCKETS];
+	uint32_t op_bucket[OP_BUCKETS];
 	uint32_t node_bucket[NODE_BUCKETS];
 	struct upgraded upgraded;
 };
@@ -171,7 +189,7 @@ static inline struct writing *writing_of(const struct namespace *ns)
 	return at_ref(ns, ns->image->writing);
 }
 
-/* NULL: it has none. */
+/* Returns NULL if the inode shares its attributes. */
 static inline struct own *own_of(const struct namespace *ns, uint32_t slot)
 {
 	struct attrs *a = attrs_of(ns, inode_at(ns, slot));
@@ -194,11 +212,12 @@ static inline bool own_has(const struct namespace *ns, uint32_t slot,
 	return o && (o->flags & flags);
 }
 
-static inline struct lag *lag_of(const struct namespace *ns, uint32_t slot)
+static inline struct dirty_state *dirty_of(const struct namespace *ns,
+					   uint32_t slot)
 {
 	const struct own *o = own_of(ns, slot);
 
-	return o && o->lag ? at_ref(ns, o->lag) : NULL;
+	return o && o->dirty ? at_ref(ns, o->dirty) : NULL;
 }
 
 static inline uint32_t mode_of(const struct namespace *ns, uint32_t slot)
@@ -206,7 +225,7 @@ static inline uint32_t mode_of(const struct namespace *ns, uint32_t slot)
 	return attrs_of(ns, inode_at(ns, slot))->mode;
 }
 
-/* NULL: it lies in none. */
+/* Returns NULL if the entry is outside all mounts. */
 static inline struct mount *mount_of(const struct namespace *ns, uint32_t slot)
 {
 	const uint32_t ref = attrs_of(ns, inode_at(ns, slot))->mount;
@@ -214,22 +233,22 @@ static inline struct mount *mount_of(const struct namespace *ns, uint32_t slot)
 	return ref ? at_ref(ns, ref) : NULL;
 }
 
-/* Whether a storage may have something at its path, when all steps have ended.
- * Then it may at the path of its directory too. */
-static inline bool is_placed(const struct namespace *ns, uint32_t slot)
+/* Returns true if the storage may have something at the entry's path once all
+ * operations have ended.  The same then holds for its parent directory. */
+static inline bool may_be_stored(const struct namespace *ns, uint32_t slot)
 {
-	return mount_of(ns, slot) && !own_has(ns, slot, OWN_UNPLACED);
+	return mount_of(ns, slot) && !own_has(ns, slot, OWN_NOT_STORED);
 }
 
-/* Whether the storage lacks the present version. */
-static inline bool is_unput(const struct namespace *ns, uint32_t slot)
+/* Returns true if the storage does not have the entry's current version. */
+static inline bool is_unpersisted(const struct namespace *ns, uint32_t slot)
 {
-	const struct lag *l = lag_of(ns, slot);
+	const struct dirty_state *l = dirty_of(ns, slot);
 
 	return l && ((l->needs | l->claimed) & NEEDS_PUT);
 }
 
-/* A path below the root of a storage. */
+/* A path relative to the root of a storage. */
 struct storage_path {
 	size_t len;
 	char bytes[PATH_BYTES_MAX + 1];
@@ -240,79 +259,88 @@ static inline schema_bytes path_bytes(const struct storage_path *p)
 	return (schema_bytes){ p->bytes, p->len };
 }
 
-/* namespace.c.  False: it is too long. */
+/* namespace.c.  Returns false if the path is too long. */
 bool storage_path_of(const struct namespace *ns, uint32_t slot,
 		     struct storage_path *out);
 
 /* inode.c */
 
 size_t own_size(uint32_t mode);
-/* Its struct own.  It gets one if need be, and so do the directories above. */
+/* Returns the inode's struct own, creating it and those of its ancestors if
+ * necessary. */
 struct own *inode_own(struct namespace *ns, uint32_t slot);
-/* It shares its attributes again, and loses all else that was its own.  It is
- * in no backlog, and nothing below it has a struct own. */
+/* Frees the inode's struct own, so that it shares its attributes again.  It
+ * must be in no backlog, and no descendant may have a struct own. */
 void inode_disown(struct namespace *ns, uint32_t slot);
-/* All that it is made of; the version lies in `buf` or in the arena. */
+/* Returns the inode's attributes.  The version points into `buf` or the
+ * arena. */
 struct content inode_content(const struct namespace *ns, uint32_t slot,
 			     char buf[VERSION_MAX]);
-/* The storage has another name for the same bytes; the id stays. */
+/* Records a new storage version for the same content.  The id stays the
+ * same. */
 void inode_set_version(struct namespace *ns, uint32_t slot,
 		       schema_bytes version);
-/* Puts a file that is in no index and has had its last generation into a new
- * slot, where its earlier ids lead from now on. */
+/* Moves a file that has used up its slot's generations to a new slot, which it
+ * returns.  Its earlier ids then resolve to the new slot.  The file must not be
+ * in a directory index. */
 uint32_t inode_succeed(struct namespace *ns, uint32_t slot);
-/* As inode_lookup(), for any id that the entry has had since it has its ino. */
+/* Like inode_lookup(), but accepts any id that the entry has had under its
+ * ino. */
 int inode_lookup_ino(const struct namespace *ns, uint64_t ino, uint32_t *slot);
-/* The same, and it may lie in what was cut off. */
+/* The same, but also finds entries in removed trees that await reclaiming. */
 int inode_find_ino(const struct namespace *ns, uint64_t ino, uint32_t *slot);
 
 /* change.c */
 
-/* The same file in a new slot: inode_succeed(). */
+/* Calls inode_succeed() and updates the directory index. */
 uint32_t tree_succeed(struct namespace *ns, uint32_t slot);
-/* Removes an entry but for what is kept at and below it, and what leads there.
- */
+/* Removes a subtree, except for its `kept` entries and their ancestors. */
 void tree_prune(struct namespace *ns, uint32_t slot);
 
 /* dir_time.c */
 
-/* The time of the command; a little later if `was` is of that millisecond. */
+/* Returns the time of the current command, or `was` plus 1 ns if `was` is in
+ * the same millisecond. */
 uint64_t time_after(const struct namespace *ns, uint64_t was);
-/* Somebody has changed the entry: its ctime, and leases. */
+/* Updates the ctime of a modified entry, and invalidates leases on it. */
 struct own *entry_changed(struct namespace *ns, uint32_t slot);
-/* Somebody has given the directory another name, or taken one. */
+/* Updates a directory's times after a name was added or removed. */
 void dir_written(struct namespace *ns, uint32_t slot);
 
 /* backlog.c */
 
-/* `at`: the offset of the struct links in what is listed. */
+/* `at` is the offset of the struct list_links within a member. */
 void chain_append(struct namespace *ns, struct chain *c, uint32_t ref,
 		  size_t at);
 void chain_remove(struct namespace *ns, struct chain *c, uint32_t ref,
 		  size_t at);
 
-struct staged staged_view(const struct draft_place *p);
-void staged_set_workers(struct draft_place *p, const schema_u32_array *workers);
+struct staged staged_view(const struct stored_draft *p);
+void staged_set_workers(struct stored_draft *p,
+			const schema_u32_array *workers);
 
-/* Of an entry and all below it; of the entry alone. */
+/* Return the sums of an entry with, and without, its descendants. */
 struct sums_below sums_of(const struct namespace *ns, uint32_t slot);
 struct sums_below sums_of_one(const struct namespace *ns, uint32_t slot);
-/* Takes an entry out of the sums of the directories above it, and puts it in.
- * Its place, its struct lag, OWN_JOURNAL_ONLY and the length of what is staged
- * change only in between. */
-void sums_leave(struct namespace *ns, uint32_t slot);
-void sums_enter(struct namespace *ns, uint32_t slot);
-/* All below the directory is about to be cut off. */
+/* Subtract an entry from the sums of its ancestors, and add it back.  Its
+ * location, its dirty state, OWN_JOURNAL_ONLY and its unpersisted length may
+ * change only between the two calls. */
+void sums_subtract(struct namespace *ns, uint32_t slot);
+void sums_add(struct namespace *ns, uint32_t slot);
+/* Called before all children of the directory are detached. */
 void sums_clear(struct namespace *ns, uint32_t dir);
 
-/* The storage lacks that of the entry; the caller ends with backlog_sort(). */
-struct lag *backlog_need(struct namespace *ns, uint32_t slot, uint8_t needs);
-/* Puts it into the backlog that its struct lag calls for, or frees that. */
-void backlog_sort(struct namespace *ns, uint32_t slot);
-/* Both, and the sums. */
+/* Marks an entry as dirty.  The caller must then call backlog_requeue(). */
+struct dirty_state *backlog_mark_dirty(struct namespace *ns, uint32_t slot,
+				       uint8_t needs);
+/* Moves an entry to the backlog that matches its dirty state, or frees that
+ * state if the entry is clean. */
+void backlog_requeue(struct namespace *ns, uint32_t slot);
+/* Calls both of the above, and updates the sums. */
 void backlog_add(struct namespace *ns, uint32_t slot, uint8_t needs);
 void backlog_drop(struct namespace *ns, struct own *o);
-/* How many entries of the mount itself are in a backlog. */
+/* Counts the entries of a mount that are in a backlog, without nested
+ * mounts. */
 uint64_t backlog_of_mount(const struct namespace *ns, const struct mount *m);
 enum persistence persistence_of(const struct namespace *ns, uint32_t slot);
 
@@ -325,131 +353,140 @@ static inline struct path_node *node_of(const struct namespace *ns,
 }
 
 size_t node_bytes(size_t name_len);
-/* The node of a path, with one use more. */
+/* Returns the node of a path, creating it if necessary, and takes a
+ * reference. */
 uint32_t node_get(struct namespace *ns, uint32_t mount, schema_bytes path);
 void node_put(struct namespace *ns, uint32_t ref);
-/* The node of that name right below `up`; 0: there is none. */
+/* Returns the child of `up` with this name, or 0. */
 uint32_t node_below(const struct namespace *ns, uint32_t up, schema_bytes name);
 
-/* What steps have at a path and above it. */
+/* Summarizes the operations on a path and on its ancestors. */
 struct persist_ops_above {
-	uint32_t node;    /* of the path itself; 0: none, and none below */
-	uint32_t move_in; /* the last move that leads there: struct step */
-	uint32_t covers;  /* how many moves and deletes have it */
+	uint32_t node;    /* the path's node; 0: no operation at or below it */
+	uint32_t move_in; /* ref of the latest move to any of them */
+	uint32_t covers;  /* number of moves and deletes */
 	bool moves_out, covered;
 };
 
 struct persist_ops_above persist_ops_above_path(const struct namespace *ns,
 						uint32_t mount,
 						schema_bytes path);
-/* The same for a directory, which is `covered` too if it is OWN_NEW. */
+/* The same for a directory.  OWN_NEW also counts as `covered`. */
 struct persist_ops_above persist_ops_above_dir(const struct namespace *ns,
 					       uint32_t dir);
-/* The storage may have this name, which the directory lacks: the directory is
- * listed anew, and once more when the steps of that name are settled. */
-void dir_doubt(struct namespace *ns, uint32_t dir, schema_bytes name);
-/* Only the second of these. */
-void dir_doubt_later(struct namespace *ns, uint32_t dir, schema_bytes name);
+/* Called when the storage may have a name that the directory lacks.  Marks the
+ * directory's listing as incomplete, now and again when the operations on that
+ * name are settled. */
+void dir_invalidate(struct namespace *ns, uint32_t dir, schema_bytes name);
+/* The same, but only when those operations are settled. */
+void dir_invalidate_on_settle(struct namespace *ns, uint32_t dir,
+			      schema_bytes name);
 
-/* steps.c */
+/* persist_ops.c */
 
-static inline schema_bytes step_path(const struct step *s)
+static inline schema_bytes persist_op_path(const struct persist_op *s)
 {
 	return (schema_bytes){ s->bytes, s->path_len };
 }
 
-static inline schema_bytes step_to(const struct step *s)
+static inline schema_bytes persist_op_to(const struct persist_op *s)
 {
 	return (schema_bytes){ s->bytes + s->path_len, s->to_len };
 }
 
-/* Whether it moves or deletes what is at its path. */
-static inline bool step_covers(const struct step *s)
+/* Returns true if the operation moves or deletes the object at its path. */
+static inline bool persist_op_covers(const struct persist_op *s)
 {
 	return s->kind == PERSIST_OP_MOVE || s->kind == PERSIST_OP_DELETE ||
 	       s->kind == PERSIST_OP_DELETE_TREE;
 }
 
-/* A move has no draft.  This `staged.mark` says that it moves the upload of a
- * spill (spill.h), which is the only copy of its file. */
+/* A move has no draft, so its `staged.mark` is used as a flag.  This value
+ * means that it moves a spilled upload (spill.h), the only copy of the file. */
 #define MOVES_SPILL 1
 
-static inline bool step_moves_spill(const struct step *s)
+static inline bool persist_op_moves_spill(const struct persist_op *s)
 {
 	return s->kind == PERSIST_OP_MOVE && s->staged.mark == MOVES_SPILL;
 }
 
-size_t step_size(const struct step *s);
-/* NULL: it has ended, or there is none. */
-struct step *step_find(const struct namespace *ns, uint64_t number);
-/* More than a step for an entry takes, with those for the directories above it
- * and their struct own. */
-uint64_t persist_ops_room(const struct namespace *ns, uint32_t slot);
-/* Makes a step of an entry that is in the backlog and has none. */
-void step_claim(struct namespace *ns, uint32_t slot);
-/* The entry, which has its new place, is moved in the storage. */
-void step_move(struct namespace *ns, uint32_t slot, schema_bytes from,
-	       schema_bytes to);
-/* The same for one that is to be put, and has no use for what lies at `from`.
- */
-void step_put_anew(struct namespace *ns, uint32_t slot, schema_bytes from,
-		   schema_bytes to);
-/* What lies at `from` is deleted, and the entry does not follow it to `to`. */
-void step_leave(struct namespace *ns, uint32_t slot, schema_bytes from,
-		schema_bytes to);
-/* The entry, which still has its place, is deleted there. */
-void step_delete(struct namespace *ns, uint32_t slot,
-		 enum persist_op_kind kind);
-/* The same for a file, but only if the storage still has the known version.
- * The step keeps that version as its target. */
-void step_delete_version(struct namespace *ns, uint32_t slot);
-/* What the storage has in the place of the entry gets another name.  Of a
- * directory, only what collides with the directory at `source`, if any. */
-void step_set_aside(struct namespace *ns, uint32_t slot, schema_bytes source);
-void persist_op_end(struct namespace *ns, struct step *s);
-/* A move that has changed nothing yet leads to `to` from now on.  `s` is freed.
- */
-void step_redirect(struct namespace *ns, struct step *s, schema_bytes to);
+size_t persist_op_size(const struct persist_op *s);
+/* Returns NULL if the operation has ended or never existed. */
+struct persist_op *persist_op_find(const struct namespace *ns, uint64_t number);
+/* Returns an upper bound of the arena space for an entry's operation, including
+ * the operations and the struct own of its ancestors. */
+uint64_t persist_op_space(const struct namespace *ns, uint32_t slot);
+/* Creates the operation for an unclaimed entry in the backlog. */
+void persist_op_claim(struct namespace *ns, uint32_t slot);
+/* Creates the move for an entry that has just been renamed. */
+void persist_op_move(struct namespace *ns, uint32_t slot, schema_bytes from,
+		     schema_bytes to);
+/* Handles the rename of a file that needs a put and cannot use the object at
+ * `from`: creates a put at `to`, and a delete at `from`. */
+void persist_op_put_and_delete(struct namespace *ns, uint32_t slot,
+			       schema_bytes from, schema_bytes to);
+/* Deletes the object at `from` instead of moving it to `to`. */
+void persist_op_delete_source(struct namespace *ns, uint32_t slot,
+			      schema_bytes from, schema_bytes to);
+/* Creates the delete for an entry that is still in its directory. */
+void persist_op_delete(struct namespace *ns, uint32_t slot,
+		       enum persist_op_kind kind);
+/* The same for a file, on condition that the storage still has the known
+ * version.  The operation stores that version in its target. */
+void persist_op_delete_version(struct namespace *ns, uint32_t slot);
+/* Renames whatever the storage has at the entry's path to a conflict name.  For
+ * a directory, renames only what collides with the directory `source`, if
+ * any. */
+void persist_op_set_aside(struct namespace *ns, uint32_t slot,
+			  schema_bytes source);
+void persist_op_end(struct namespace *ns, struct persist_op *s);
+/* Changes the target of a move that has had no effect yet.  Frees `s`. */
+void persist_op_redirect(struct namespace *ns, struct persist_op *s,
+			 schema_bytes to);
 bool persist_ops_of_mount(const struct namespace *ns, uint32_t mount);
 void persist_ops_drop_mount(struct namespace *ns, uint32_t mount);
 int settle_apply(struct namespace *ns, const struct settle_record *r);
 
 /* persist.c */
-/* The storage has the entry, and with it the directories above. */
+/* Records that an entry's ancestors exist in the storage, because it does. */
 void stored_below(struct namespace *ns, uint32_t slot);
 int persist_apply(struct namespace *ns, const struct persist_record *r);
 int moved_apply(struct namespace *ns, const struct moved_record *r);
 
-/* unchecked.c: the storage could not be asked for a new name. */
+/* unchecked.c: names that were created while the storage was unreachable. */
 
 void unchecked_created(struct namespace *ns, uint32_t slot);
-/* Whether the directory may get such a name; -ENOSPC, or -EIO if too many
- * entries are known below it. */
+/* Checks that a directory can be renamed to such a name.  Returns -ENOSPC, or
+ * -EIO if it has too many known descendants. */
 int unchecked_may_merge(const struct namespace *ns, uint32_t slot);
-/* The directory has got it, and is about to be moved from `source`, which is
- * empty if the storage does not have the directory. */
+/* Called after that rename, before the directory is moved from `source`.
+ * `source` is empty if the storage does not have the directory. */
 void unchecked_merge(struct namespace *ns, uint32_t top, schema_bytes source);
 
 /* locate.c */
 
-/* Puts `with` in place of the first `n` bytes; false: that is too long. */
+/* Replaces the first `n` bytes by `with`.  Returns false if that is too
+ * long. */
 bool storage_path_replace_top(struct storage_path *p, size_t n,
 			      schema_bytes with);
-/* The last move that leads to `p`, of those before `later` if that is given. */
-const struct step *move_into(const struct namespace *ns, uint32_t mount,
-			     const struct storage_path *p,
-			     const struct step *later);
-/* The entry that is to be at this path of a mount; 0: none is known. */
+/* Returns the latest pending move to `p` or an ancestor of it.  If `later` is
+ * given, considers only the moves before it. */
+const struct persist_op *move_into(const struct namespace *ns, uint32_t mount,
+				   const struct storage_path *p,
+				   const struct persist_op *later);
+/* Returns the entry at this path of a mount, or 0 if none is known. */
 uint32_t entry_at(const struct namespace *ns, uint32_t mount,
 		  schema_bytes path);
-/* The entry that is to be at the place to which later moves take `path`, as it
- * is after the step `s`; 0: none is known. */
-uint32_t entry_after_moves(const struct namespace *ns, const struct step *s,
-			   schema_bytes path);
-/* The entry that a step moves as `below` its directory; 0: none is known. */
-uint32_t entry_moved_by(const struct namespace *ns, const struct step *s,
+/* Takes `path` as it is after the operation `s`, applies all later moves, and
+ * returns the entry at the result, or 0 if none is known. */
+uint32_t entry_after_moves(const struct namespace *ns,
+			   const struct persist_op *s, schema_bytes path);
+/* Returns the entry that the directory move `s` carries at the relative path
+ * `below`, or 0 if none is known. */
+uint32_t entry_moved_by(const struct namespace *ns, const struct persist_op *s,
 			schema_bytes below);
-/* The present version of the entry is about to end: namespace_result.ended. */
+/* Records in namespace_result.ended that the current version is about to
+ * end. */
 void note_ended(struct namespace *ns, uint32_t slot);
 
 /* commit.c */
@@ -458,24 +495,26 @@ int commit_apply(struct namespace *ns, const struct commit_record *r,
 int restage_apply(struct namespace *ns, const struct restage_record *r,
 		  struct namespace_result *res);
 
-/* rules.c: the directory whose quota holds for an entry; 0: there is none. */
+/* rules.c: returns the directory whose quota applies to an entry, or 0. */
 uint32_t rules_quota(const struct namespace *ns, uint32_t slot,
 		     uint64_t *quota);
 
 /* xattrs.c */
 
-/* What those of an entry take. */
+/* Returns the arena bytes of an entry's extended attributes. */
 size_t xattrs_size(const struct namespace *ns, const struct own *o);
-/* More than it takes to hand the default ACL of a directory to one entry. */
-size_t xattrs_inherited_room(const struct namespace *ns, uint32_t dir);
-/* A new entry gets the default ACL of its directory, or loses `umask`. */
+/* Returns an upper bound of the space for one entry to inherit a default
+ * ACL. */
+size_t xattrs_inherited_space(const struct namespace *ns, uint32_t dir);
+/* Gives a new entry its directory's default ACL, or else applies `umask`. */
 void xattrs_inherit(struct namespace *ns, uint32_t slot, uint32_t umask);
-/* Its ACL, if it has one, follows its mode. */
+/* Updates the entry's ACL, if it has one, to match its mode. */
 void xattrs_follow_mode(struct namespace *ns, uint32_t slot);
 int set_xattr_apply(struct namespace *ns, const struct set_xattr_record *r,
 		    struct namespace_result *res);
 
-/* check_written.c: namespace_fsck() of all this; the bytes that it takes. */
+/* check_written.c: the part of namespace_fsck() for these structures.  Returns
+ * the arena bytes that they use. */
 uint64_t check_written(const struct namespace *ns,
 		       void (*found)(void *owner, const char *what,
 				     uint64_t id),

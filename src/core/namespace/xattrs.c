@@ -1,9 +1,11 @@
 /*
- * Extended attributes, which only the journal has, and the two that are ACLs.
+ * Extended attributes, including POSIX ACLs.  They are kept only in the
+ * journal, and never written to the storage.
  *
- * Those of an entry lie in one piece, which each change makes anew: its size,
- * and for each attribute a struct xattr_head, the name and the value.  A place
- * is an offset behind that size.
+ * An entry's attributes are in one allocation, which every change replaces.  It
+ * holds the total size and then, for each attribute, a struct xattr_head, the
+ * name and the value.  An iteration cursor (`place`) is an offset into these
+ * records.
  */
 
 #include <errno.h>
@@ -76,7 +78,7 @@ static bool same_name(schema_bytes a, schema_bytes b)
 	return a.len == b.len && memcmp(a.ptr, b.ptr, a.len) == 0;
 }
 
-/* Its `ptr` is NULL if there is none of that name. */
+/* The result's `ptr` is NULL if there is no such attribute. */
 static schema_bytes value_of(const struct xattr_list *l, schema_bytes name)
 {
 	struct xattr x;
@@ -87,8 +89,8 @@ static schema_bytes value_of(const struct xattr_list *l, schema_bytes name)
 	return (schema_bytes){ NULL, 0 };
 }
 
-/* Of those with other names: the bytes of names and values, and their number.
- */
+/* Returns the bytes of names and values of all attributes except `name`, and
+ * sets *n to their number. */
 static size_t others_bytes(const struct xattr_list *l, schema_bytes name,
 			   size_t *n)
 {
@@ -118,9 +120,9 @@ static void list_append(struct xattr_list *l, const struct xattr *x)
 	l->size += (uint32_t)sizeof(h) + h.name_len + h.value_len;
 }
 
-/* Sets the attribute, or takes that of its name `away`. */
+/* Sets the attribute, or removes it if `removes` is set. */
 static void xattr_store(struct namespace *ns, uint32_t slot,
-			const struct xattr *x, bool away)
+			const struct xattr *x, bool removes)
 {
 	struct own *o = own_of(ns, slot);
 	const struct xattr_list *old = list_of(ns, slot);
@@ -128,7 +130,7 @@ static void xattr_store(struct namespace *ns, uint32_t slot,
 	struct xattr other;
 	uint32_t ref = 0;
 
-	if (!away) {
+	if (!removes) {
 		bytes += x->name.len + x->value.len;
 		n++;
 	}
@@ -139,7 +141,7 @@ static void xattr_store(struct namespace *ns, uint32_t slot,
 	for (uint32_t place = 0; list_next(old, &place, &other);)
 		if (!same_name(other.name, x->name))
 			list_append(at_ref(ns, ref), &other);
-	if (!away)
+	if (!removes)
 		list_append(at_ref(ns, ref), x);
 	arena_free(&ns->arena, o->attrs.xattrs, xattrs_size(ns, o));
 	o->attrs.xattrs = ref;
@@ -158,7 +160,7 @@ void xattrs_follow_mode(struct namespace *ns, uint32_t slot)
 			acl.len, mode_of(ns, slot));
 }
 
-size_t xattrs_inherited_room(const struct namespace *ns, uint32_t dir)
+size_t xattrs_inherited_space(const struct namespace *ns, uint32_t dir)
 {
 	return 6 * value_of(list_of(ns, dir), default_name).len;
 }
@@ -190,8 +192,8 @@ static int may_add(const struct namespace *ns, uint32_t slot,
 								     : 0;
 }
 
-/* As in the kernel, a list without entries takes the ACL away, and it makes no
- * difference whether there was one. */
+/* As in the kernel, an empty list removes the ACL, and that succeeds even if
+ * there was none. */
 static int set_acl(struct namespace *ns, uint32_t slot,
 		   const struct set_xattr_record *r)
 {
@@ -222,17 +224,17 @@ static int set_acl(struct namespace *ns, uint32_t slot,
 static int set_plain(struct namespace *ns, uint32_t slot,
 		     const struct set_xattr_record *r)
 {
-	const bool away = r->how == XATTR_TAKE_AWAY;
+	const bool removes = r->how == XATTR_TAKE_AWAY;
 	const bool there = value_of(list_of(ns, slot), r->xattr.name).ptr;
 
 	if (there && r->how == XATTR_IF_NEW)
 		return -EEXIST;
-	if (!there && (away || r->how == XATTR_IF_THERE))
+	if (!there && (removes || r->how == XATTR_IF_THERE))
 		return -ENODATA;
-	if (!away && may_add(ns, slot, &r->xattr))
+	if (!removes && may_add(ns, slot, &r->xattr))
 		return -ENOSPC;
 	entry_changed(ns, slot);
-	xattr_store(ns, slot, &r->xattr, away);
+	xattr_store(ns, slot, &r->xattr, removes);
 	return 0;
 }
 

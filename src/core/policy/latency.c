@@ -1,12 +1,14 @@
+/* The latency histogram and the budget for hedged reads (latency.h). */
+
 #include "core/policy/latency.h"
 
-#define ENOUGH 100  /* reads, of which one is the longest */
-#define HALVED 4000 /* reads, after which each counts half */
+#define MIN_SAMPLES   100  /* samples needed for a 99th percentile */
+#define DECAY_SAMPLES 4000 /* samples at which all counts are halved */
 
-/* What a read costs beside its bytes, in bytes. */
+/* The fixed overhead of a read, expressed in bytes. */
 #define REQUEST (UINT64_C(16) << 10)
 
-/* 0, 1, 2, 3, 4-5, 6-7, 8-11, 12-15, 16-23, ... */
+/* The buckets, in ms: 0, 1, 2, 3, 4-5, 6-7, 8-11, 12-15, 16-23, ... */
 static unsigned slot_of(uint64_t ms)
 {
 	unsigned slot, bit;
@@ -30,7 +32,7 @@ void latency_count(struct latency *l, uint64_t ms)
 	unsigned i;
 
 	l->slots[slot_of(ms)]++;
-	if (++l->n < HALVED)
+	if (++l->n < DECAY_SAMPLES)
 		return;
 	l->n = 0;
 	for (i = 0; i < LATENCY_SLOTS; i++)
@@ -42,7 +44,7 @@ uint64_t latency_usual_ms(const struct latency *l, uint64_t unknown)
 	unsigned slot = LATENCY_SLOTS;
 	uint32_t longer = 0;
 
-	if (l->n < ENOUGH)
+	if (l->n < MIN_SAMPLES)
 		return unknown;
 	while (slot > 0) {
 		longer += l->slots[--slot];
@@ -54,12 +56,12 @@ uint64_t latency_usual_ms(const struct latency *l, uint64_t unknown)
 
 void hedge_budget_init(struct hedge_budget *b)
 {
-	b->bytes = SECOND_FIRST;
+	b->bytes = HEDGE_BUDGET_INITIAL;
 }
 
 void hedge_budget_earn(struct hedge_budget *b, uint64_t bytes)
 {
-	b->bytes += (bytes + REQUEST) / SECOND_PART;
+	b->bytes += (bytes + REQUEST) / HEDGE_RATIO;
 	if (b->bytes > SECOND_MOST)
 		b->bytes = SECOND_MOST;
 }

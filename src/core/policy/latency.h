@@ -1,10 +1,12 @@
 /*
- * How long reads usually take, and whether one that takes longer may be asked
- * of a second worker too.  Pure.
+ * Decides when a client may hedge a slow read, that is, send it to a second
+ * worker as well.
  *
- * What has been counted is halved now and then, so that it follows what goes
- * on.  Second reads have a budget: a part of all that is read.  So a cluster in
- * which everything is slow is not asked for everything twice.
+ * A histogram estimates the 99th percentile of read latency.  Its counts are
+ * halved periodically, so that it follows recent behavior.  Hedged reads also
+ * have a budget, which is a fraction of all bytes read.  This keeps them from
+ * doubling the load on a cluster that is slow everywhere.  The code does no
+ * I/O.
  */
 #pragma once
 
@@ -13,33 +15,33 @@
 
 #define LATENCY_SLOTS 24
 
-/* All zero: none was counted yet. */
+/* A latency histogram.  A zeroed struct is empty. */
 struct latency {
 	uint32_t n;
-	uint32_t slots[LATENCY_SLOTS]; /* by time, each about 1.4 times as long
-					  as the one before */
+	/* Each bucket is about 1.4 times as wide as the previous one. */
+	uint32_t slots[LATENCY_SLOTS];
 };
 
 void latency_count(struct latency *l, uint64_t ms);
-/* What 99 of 100 took at most; `unknown` if too few were counted to say. */
+/* Returns the 99th percentile, or `unknown` if there are too few samples. */
 uint64_t latency_usual_ms(const struct latency *l, uint64_t unknown);
 
-/* Bytes that may be asked for a second time. */
+/* The number of bytes that hedged reads may still request. */
 struct hedge_budget {
 	uint64_t bytes;
 };
 
-/* One read in so many may be asked for twice. */
-#define SECOND_PART 100
-/* As much at once, at most: a worker that hangs holds up all that it was asked
- * for. */
-#define SECOND_MOST  (UINT64_C(16) << 20)
-#define SECOND_FIRST (UINT64_C(2) << 20) /* before anything was read */
+/* One in this many reads may be hedged. */
+#define HEDGE_RATIO 100
+/* The maximum budget.  It allows a burst, because a hung worker stalls all of
+ * its outstanding reads at once. */
+#define SECOND_MOST          (UINT64_C(16) << 20)
+#define HEDGE_BUDGET_INITIAL (UINT64_C(2) << 20) /* the initial budget */
 
 void hedge_budget_init(struct hedge_budget *b);
-/* Bytes were read. */
+/* Adds to the budget after `bytes` were read. */
 void hedge_budget_earn(struct hedge_budget *b, uint64_t bytes);
-/* Whether they may be asked for again; then they are spent. */
+/* Deducts a hedged read and returns true, if the budget allows it. */
 bool hedge_budget_spend(struct hedge_budget *b, uint64_t bytes);
-/* They were spent, and nothing came of it. */
+/* Refunds the bytes of a hedged read that transferred nothing. */
 void hedge_budget_return(struct hedge_budget *b, uint64_t bytes);

@@ -1,17 +1,21 @@
+/*
+ * Tracks the heat of blocks, and sizes and places their replicas (replicas.h).
+ */
+
 #include "core/policy/replicas.h"
 
 #include <stddef.h>
 
 enum {
-	HOT_A_COPY = 48, /* uses of each, for which there are more */
-	WAITS_LONG = 3,  /* reads that a holder is busy with */
-	PLACES_MAX = 64, /* given out at once */
+	HOT_PER_REPLICA = 48, /* uses per replica that trigger more replicas */
+	WAITS_LONG = 3,  /* concurrent reads at which a worker counts as busy */
+	PLACES_MAX = 64, /* workers chosen in one call */
 };
 
 /* ---- heat ---- */
 
-/* What is left of `parts` after a time: 2^-x, for what is below one half-life
- * by the first terms of its series, in 16 bits. */
+/* Applies exponential decay to `parts`.  The fraction of a half-life uses the
+ * first terms of the series for 2^-x, in 16-bit fixed point. */
 static uint32_t cooled(uint32_t parts, uint64_t ms)
 {
 	const uint64_t halves = ms / REPLICAS_HALF_MS;
@@ -59,13 +63,15 @@ unsigned replicas_heat_now(const struct replicas_heat *h, uint64_t now_ms)
 	return parts_now(h, now_ms) / REPLICAS_USE;
 }
 
-/* ---- how many ---- */
+/* ---- the number of replicas ---- */
 
-/* As many as have half of the uses each that they had, or half of those for
- * which there would be more. */
+/* Returns the number of replicas to keep.  If the block has cooled, each
+ * remaining replica gets half of its peak uses, or half of HOT_PER_REPLICA if
+ * that is less. */
 static unsigned fewer(const struct replicas_block *b)
 {
-	const unsigned each = b->each > HOT_A_COPY ? HOT_A_COPY : b->each;
+	const unsigned each =
+		b->each > HOT_PER_REPLICA ? HOT_PER_REPLICA : b->each;
 
 	if (b->heat < REPLICAS_HOT / 4)
 		return 1;
@@ -85,7 +91,7 @@ static unsigned follow_heat(const struct replicas_block *b,
 		return b->copies;
 	if (b->waits >= WAITS_LONG * b->copies)
 		*why = REPLICAS_WAITS;
-	else if (b->heat >= HOT_A_COPY * b->copies)
+	else if (b->heat >= HOT_PER_REPLICA * b->copies)
 		*why = REPLICAS_HEAT;
 	else
 		return b->copies;
@@ -113,7 +119,7 @@ unsigned replicas_wanted(struct replicas_block *b, enum replicas_why *why)
 	return n;
 }
 
-/* ---- where ---- */
+/* ---- placement ---- */
 
 unsigned replicas_place(const struct replicas_worker *all, unsigned n_all,
 			uint32_t *out, unsigned n)

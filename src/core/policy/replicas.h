@@ -1,15 +1,18 @@
 /*
- * How many copies a block has, and on which workers.  Pure.
+ * Decides how many replicas a popular block should have, and on which workers.
  *
- * The home of a block decides, once a second.  It goes by heat: a use is an
- * open, or a second in which a client reads; what was counted halves every
- * REPLICAS_HALF_MS.  So who reads once is no heat, however much it is.
+ * The block's home worker decides once per second, based on *heat*: a count of
+ * uses that halves every REPLICAS_HALF_MS.  A use is an open, or one second in
+ * which one client reads.  A single pass by one reader therefore never makes a
+ * block hot, however much it reads.
  *
- * Copies double while readers wait for those that there are, or while each of
- * them has many uses; not when that is over already, as after all ranks of a
- * job have read a file once.  Some go when each has less than a quarter of the
- * uses that it had: so many that each has half of them again.  Between the two
- * is room: a load that stays the same moves nothing.
+ * The number of replicas doubles while reads queue up at the existing ones, or
+ * while each has many uses.  It does not grow if the heat is already falling,
+ * as after all ranks of a job have read a file once.  It shrinks when the uses
+ * per replica drop below a quarter of their peak, until they are back at half
+ * of it.  This hysteresis keeps the number stable under a constant load.
+ *
+ * The code does no I/O.
  */
 #pragma once
 
@@ -17,63 +20,65 @@
 #include <stdint.h>
 
 #define REPLICAS_HALF_MS 10000
-/* Uses: more than one client makes of a file that it reads for as long as it
- * likes. */
+/* The heat at which a block is hot.  One client cannot reach it, however long
+ * it reads. */
 #define REPLICAS_HOT 24
 
-/* What is left of the uses of a block.  All zero: none yet. */
+/* The decaying use count of a block.  A zeroed struct means no uses. */
 struct replicas_heat {
-	uint64_t at_ms; /* as of then */
-	uint32_t parts; /* of a use: REPLICAS_USE are one */
+	uint64_t at_ms; /* when `parts` was last updated */
+	uint32_t parts; /* fixed point: REPLICAS_USE is one use */
 	uint32_t second;
-	uint64_t readers; /* who has read in that second, a bit for some each */
+	uint64_t readers; /* hashed bitmap of the readers in `second` */
 };
 
 #define REPLICAS_USE 256
 
 void replicas_heat_add(struct replicas_heat *h, uint64_t now_ms, unsigned uses);
-/* One read; `reader` is any number that tells clients apart.  Of more than 64
- * in a second not all are counted. */
+/* Counts a read.  `reader` is any number that identifies the client.  At most
+ * 64 readers are counted per second. */
 void replicas_heat_read(struct replicas_heat *h, uint64_t now_ms,
 			uint64_t reader);
-/* In uses. */
+/* Returns the current heat, in uses. */
 unsigned replicas_heat_now(const struct replicas_heat *h, uint64_t now_ms);
 
-/* A block as its home sees it. */
+/* The state of a block, as its home worker knows it. */
 struct replicas_block {
-	unsigned copies; /* that of its home too, and those on their way */
-	unsigned min;    /* as a rule says; 0: one is enough */
-	unsigned max;    /* 0: no limit */
-	unsigned live;   /* workers that could have one */
-	unsigned heat;   /* uses, at all of its holders */
-	unsigned waits; /* reads that its holders are busy with, of all files */
-	/* replicas_wanted()'s: the most uses that each had, and all of them
-	 * when it was asked last. */
+	/* Replicas, including the home's and those being made. */
+	unsigned copies;
+	unsigned min;   /* from the policy; 0: one is enough */
+	unsigned max;   /* 0: no limit */
+	unsigned live;  /* workers that could hold a replica */
+	unsigned heat;  /* uses, summed over all replicas */
+	unsigned waits; /* reads in progress on those workers, for any file */
+	/* Maintained by replicas_wanted(): the peak uses per replica, and the
+	 * heat at the previous call. */
 	unsigned each, before;
 };
 
 enum replicas_why {
-	REPLICAS_ENOUGH, /* as many as there are */
-	REPLICAS_RULE,   /* a rule wants more, or fewer */
-	REPLICAS_WAITS,  /* readers wait for those that there are */
-	REPLICAS_HEAT,   /* each of them has many uses */
+	REPLICAS_ENOUGH, /* no change */
+	REPLICAS_RULE,   /* a policy requires more or fewer */
+	REPLICAS_WAITS,  /* reads queue up at the existing replicas */
+	REPLICAS_HEAT,   /* each replica has many uses */
 	REPLICAS_COOLED,
 };
 
-/* How many it is to have, its home's included, and why. */
+/* Returns the target number of replicas, including the home's, and why. */
 unsigned replicas_wanted(struct replicas_block *b, enum replicas_why *why);
 
 struct replicas_worker {
 	uint32_t id;
-	unsigned waits; /* reads that it is busy with */
-	unsigned heat;  /* uses of its copy, if it has one */
+	unsigned waits; /* reads in progress */
+	unsigned heat;  /* uses of its replica, if it has one */
 	bool holds;
 };
 
-/* The workers that are to get copies, `n` at most: those that are least busy;
- * among equals the first.  How many. */
+/* Chooses up to `n` workers for new replicas, and returns their number.  It
+ * prefers the least busy, and breaks ties by their order in `all`. */
 unsigned replicas_place(const struct replicas_worker *all, unsigned n_all,
 			uint32_t *out, unsigned n);
-/* The copy that goes first: the one that is used least; 0: there is none. */
+/* Returns the worker whose replica is used least and should be dropped first,
+ * or 0 if there is none. */
 uint32_t replicas_reclaimable(const struct replicas_worker *all,
 			      unsigned n_all);

@@ -30,6 +30,9 @@ check_PROGRAMS += %D%/test_ghosts
 	%D%/namespace_model.c %D%/namespace_model.h
 %C%_test_namespace_model_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_namespace_model_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+check_PROGRAMS += %D%/test_namespace_jobs
+%C%_test_namespace_jobs_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
+%C%_test_namespace_jobs_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
 check_PROGRAMS += %D%/test_placement
 %C%_test_placement_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_tiers
@@ -53,18 +56,32 @@ check_PROGRAMS += %D%/test_latency
 %C%_test_latency_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_latency_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
 check_PROGRAMS += %D%/test_links
-%C%_test_links_SOURCES = %D%/test_links.c \
+%C%_test_links_SOURCES = %D%/test_links.c %D%/links_fixture.h \
 	%D%/storage_model.c %D%/storage_model.h
 %C%_test_links_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_links_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+check_PROGRAMS += %D%/test_links_model
+%C%_test_links_model_SOURCES = %D%/test_links_model.c %D%/links_fixture.h \
+	%D%/storage_model.c %D%/storage_model.h
+%C%_test_links_model_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
+%C%_test_links_model_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
 check_PROGRAMS += %D%/test_writing_model
 %C%_test_writing_model_SOURCES = %D%/test_writing_model.c \
 	%D%/storage_model.c %D%/storage_model.h
 %C%_test_writing_model_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_writing_model_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
-check_PROGRAMS += %D%/test_writing
-%C%_test_writing_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
-%C%_test_writing_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+check_PROGRAMS += %D%/test_write_back
+%C%_test_write_back_SOURCES = %D%/test_write_back.c %D%/writing_fixture.h
+%C%_test_write_back_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
+%C%_test_write_back_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+check_PROGRAMS += %D%/test_write_limits
+%C%_test_write_limits_SOURCES = %D%/test_write_limits.c %D%/writing_fixture.h
+%C%_test_write_limits_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
+%C%_test_write_limits_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+check_PROGRAMS += %D%/test_xattrs
+%C%_test_xattrs_SOURCES = %D%/test_xattrs.c %D%/writing_fixture.h
+%C%_test_xattrs_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
+%C%_test_xattrs_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
 check_PROGRAMS += %D%/test_any_record
 %C%_test_any_record_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_any_record_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)

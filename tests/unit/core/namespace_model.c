@@ -1,3 +1,5 @@
+/* Implements the reference model of the namespace (namespace_model.h). */
+
 #include "namespace_model.h"
 
 #include "lib/test.h"
@@ -78,7 +80,7 @@ void m_drop_rival(int n)
 	nodes[n].rival = NULL;
 }
 
-/* All below, but mount points and what leads to them. */
+/* Removes all descendants, except mount points and their ancestors. */
 static void m_clear(int dir)
 {
 	int i;
@@ -189,7 +191,8 @@ static void m_learn_one(int dir, const struct learn_record *r,
 	if (n && !nodes[n].dir && !S_ISDIR(f->mode)) {
 		if (!m_same(&nodes[n], f)) {
 			m_stale(n);
-			nodes[n].id = 0; /* to be seen */
+			/* Taken from the real namespace later. */
+			nodes[n].id = 0;
 		}
 		m_set(&nodes[n], f);
 		nodes[n].seen = true;
@@ -283,7 +286,7 @@ static void m_made(int n, uint64_t now_ms)
 	nodes[n].made = true;
 }
 
-/* Here the uri is the path's own, so it is the same one again, or "other". */
+/* The URI is derived from the path, so it is either the same or "other". */
 int m_mount(const char *path, bool other, uint64_t now_ms)
 {
 	char copy[64], *name, *save;
@@ -371,8 +374,8 @@ int m_unmount(const char *path)
 	return 0;
 }
 
-/* Where a path leads: `node` -1 if nothing is there, and then `missing` names
- * are, the last of which is `name`. */
+/* The result of resolving a path.  If it does not exist, `node` is -1,
+ * `missing` counts the missing components, and `name` is the last. */
 struct place {
 	int dir, node, missing;
 	char name[8], path[64];
@@ -434,7 +437,7 @@ int m_create(const char *path, bool dir, bool parents, uint64_t now_ms)
 	return 0;
 }
 
-/* To something that may leave its directory. */
+/* Resolves a path to an entry that may be removed or renamed. */
 static int m_follow_to_entry(const char *path, struct place *p)
 {
 	int rv = m_follow(path, p);

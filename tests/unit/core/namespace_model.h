@@ -1,7 +1,9 @@
 /*
- * A model of the namespace that is slow and obvious: nodes in one array, found
- * by looking at all of them.  Each command returns the code that the
- * namespace's should, and adds to `stale` the ids that it should name.
+ * A simple, slow reference model of the namespace, for randomized tests.
+ *
+ * Nodes are in one array and are found by linear search.  Each command returns
+ * the code that the real namespace must return, and adds to `stale` the ids
+ * that it must report as stale.
  */
 #pragma once
 
@@ -19,24 +21,24 @@ struct node {
 	char name[16];
 	int mount; /* id; 0: none */
 	bool mount_point, made;
-	bool stays; /* a mount point that was there before the mount */
+	bool stays; /* a mount point that existed before the mount */
 	char version[40], target[8];
 	uint32_t mode, uid;
 	uint64_t length, mtime_ns, complete_ms, id;
 
-	bool sweeping;      /* directories: between first and last */
-	bool seen;          /* in its parent's sweep */
-	struct node *rival; /* a file of its name, found in that sweep */
+	bool sweeping;      /* directories: a listing is in progress */
+	bool seen;          /* found by the parent's current listing */
+	struct node *rival; /* a file of the same name in that listing */
 };
 
 extern struct node nodes[NODES]; /* the root is 0 */
-extern int top;                  /* above the highest ever used */
+extern int top;                  /* one past the highest node ever used */
 extern uint64_t stale[STALE];
 extern unsigned n_stale; /* to be set to 0 before a command */
 
-/* The number of an entry; 0: there is none. */
+/* Returns the index of a child, or 0 if there is none. */
 int m_child(int dir, const char *name);
-/* 0 and the node where a path leads, or a code. */
+/* Resolves a path to a node.  Returns 0 or an error code. */
 int m_find(const char *path, int *found);
 void m_drop_rival(int n);
 

@@ -1,3 +1,5 @@
+/* Implements the fake storage for tests of write-back (storage_model.h). */
+
 #include "lib/test.h"
 
 #include "storage_model.h"
@@ -153,7 +155,7 @@ static void set_attrs(struct objects *s, struct object *o,
 	memcpy(out->version, o->version, sizeof(out->version));
 }
 
-/* A file gets another version by a step that leaves its bytes alone. */
+/* Gives a file a new version without changing its content. */
 static void touch(struct objects *s, struct object *o, struct outcome *out)
 {
 	memcpy(out->was, o->version, sizeof(out->was));
@@ -202,10 +204,10 @@ static bool copy_one(struct objects *s, uint64_t step, const char *from,
 	return false;
 }
 
-bool storage_step(struct objects *s, const struct persist_op_view *step,
-		  struct outcome *out,
-		  void (*moved)(uint64_t step, const char *below,
-				const char *was, const char *version))
+bool storage_execute(struct objects *s, const struct persist_op_view *step,
+		     struct outcome *out,
+		     void (*moved)(uint64_t step, const char *below,
+				   const char *was, const char *version))
 {
 	char path[MODEL_PATH], to[MODEL_PATH];
 	struct object *o;

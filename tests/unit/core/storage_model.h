@@ -1,9 +1,10 @@
 /*
- * A set of paths with what lies there, for tests of writing: as the tree that
- * is expected, and as a storage that carries steps out.
+ * An in-memory set of paths and objects, for tests of write-back.
  *
- * Paths have no "/" at their ends, and "" is the root, which is not in the set.
- * Each change may move the objects of a set.
+ * Tests use one set as the expected namespace, and another as a fake storage
+ * that executes persist operations.  Paths have no leading or trailing "/".
+ * The root is "", and is not in the set.  Any change may invalidate pointers to
+ * objects.
  */
 
 #pragma once
@@ -19,8 +20,8 @@ struct object {
 	uint64_t content; /* the draft that it was written from; 0: empty */
 	uint64_t mtime_ns;
 	char version[24];
-	/* In the tree that is expected: its ids, once they are known, and the
-	 * value of its extended attribute, 0 for none. */
+	/* Only in the expected namespace: the ids, once known, and the value of
+	 * the extended attribute, or 0. */
 	uint64_t id, ino;
 	char xattr;
 };
@@ -28,7 +29,7 @@ struct object {
 struct objects {
 	struct object at[MODEL_OBJECTS];
 	size_t n;
-	bool flat; /* a storage that has only files, and no owners or times */
+	bool flat; /* an object store: only files, no owners or times */
 	unsigned versions;
 };
 
@@ -38,35 +39,36 @@ static inline uint64_t length_of(uint64_t content)
 }
 
 bool path_lies_in(const char *path, const char *top);
-/* `out` may be `dir`. */
+/* `out` may be the same buffer as `dir`. */
 void path_join(char *out, const char *dir, const char *name);
 
 struct object *objects_find(struct objects *s, const char *path);
 struct object *objects_add(struct objects *s, const char *path);
 bool objects_below(const struct objects *s, const char *path);
-/* With all below it. */
+/* These two include all descendants. */
 void objects_remove(struct objects *s, const char *path);
 void objects_move(struct objects *s, const char *from, const char *to);
 
-/* A file, a link or a directory with a new version, and those above it. */
+/* Writes a file, link or directory with a new version, and creates its
+ * parents. */
 struct object *storage_put(struct objects *s, const char *path, uint32_t mode,
 			   uint64_t content);
-/* What the storage says of a name; false: it has none.  The version lies in
- * `copy`, which is also the name's. */
+/* Looks up a name, and returns false if it is absent.  The name and version in
+ * `out` point into `copy`. */
 bool storage_stat(struct objects *s, const char *dir, const char *name,
 		  struct found *out, struct object *copy);
 
-/* What a step has done, until the journal has it. */
+/* The result of a persist operation, held until it is journaled. */
 struct outcome {
 	enum persist_op_result result;
 	char version[24], was[24];
 	bool has_attrs;
 };
 
-/* Carries a step out, which must be possible.  A flat storage moves only one
- * file of a directory a time: `moved` is told before the source goes, and false
- * says that there is more to do. */
-bool storage_step(struct objects *s, const struct persist_op_view *step,
-		  struct outcome *out,
-		  void (*moved)(uint64_t step, const char *below,
-				const char *was, const char *version));
+/* Executes a persist operation, which must be possible.  A flat storage moves
+ * one file of a directory per call, and calls `moved` before it deletes the
+ * source.  Returns false if there is more to do. */
+bool storage_execute(struct objects *s, const struct persist_op_view *step,
+		     struct outcome *out,
+		     void (*moved)(uint64_t step, const char *below,
+				   const char *was, const char *version));

@@ -1,6 +1,10 @@
 /*
- * Random records, most of which no leader would write: steps end in any order
- * and with any result, mounts come and go above and below what is written.
+ * Fuzzes the namespace with random journal records, and checks that it stays
+ * consistent.
+ *
+ * No correct leader would write most of these records.  Persist operations end
+ * in any order and with any result, and mounts appear and disappear around
+ * files that are being written.
  */
 
 #include "lib/test.h"
@@ -12,10 +16,10 @@
 #include "core/namespace/persist_ops.h"
 #include "lib/tree.h"
 
-/* Records are given with the fields that matter. */
+/* Record initializers list only the fields that matter. */
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers"
 
-/* The last kinds of apply_any() came with writing. */
+/* The last kinds in apply_any() require write support. */
 enum { NEW_KINDS = 9 };
 
 static struct tree t;
@@ -59,7 +63,7 @@ static struct path_at any_at(void)
 	return (struct path_at){ dir, bytes(any_text()) };
 }
 
-/* Without `writes`, one that a master which cannot write may have made. */
+/* Without `writes`, applies only records of releases without write support. */
 static void apply_any(bool writes)
 {
 	static const uint32_t workers[7],
@@ -173,8 +177,8 @@ static void no_record_damages_the_tree(void **state ATTR_UNUSED)
 	}
 }
 
-/* The sum is the one that the namespace gave before it could write, on a
- * little-endian machine.  The results are in the images. */
+/* The expected checksum comes from the release before write support, on a
+ * little-endian machine.  The images include the results of the commands. */
 static void older_records_give_the_same_image(void **state ATTR_UNUSED)
 {
 	uint64_t sum = 0;

@@ -1,7 +1,9 @@
 /*
- * Random conditional changes, against a model of a storage that another writer
- * uses too.  The test plays the leader and the workers, and carries steps out
- * late, twice, or not at all.
+ * Tests conditional write-back against a model of a storage that another writer
+ * changes too.
+ *
+ * The test acts as the leader and the workers.  It executes persist operations
+ * late, twice or not at all, in both random and fixed scenarios.
  */
 
 #include "lib/test.h"
@@ -18,7 +20,7 @@
 
 enum { SEEDS = 60, ACTIONS = 300, NAMES = 5, OBJECTS = 400, PATH = 200 };
 
-/* A content is a number, which is also its length. */
+/* A file's content is one number, which is also its length. */
 struct object {
 	char path[PATH], version[16];
 	uint64_t content, tag_step, mtime_ns;
@@ -30,9 +32,12 @@ static struct {
 	uint64_t random, contents;
 	unsigned versions;
 	struct object objects[OBJECTS];
-	bool keeps_theirs; /* no call is made that may replace their files */
-	bool keeps_times;  /* as a directory does, and no object store */
-	/* The first step has been carried out, and its end is on its way. */
+	/* Make no call that may replace the other writer's files. */
+	bool keeps_theirs;
+	/* The storage preserves mtimes, unlike an object store. */
+	bool keeps_times;
+	/* The first operation was executed, and its end is not journaled
+	 * yet. */
 	struct persist_op_end end;
 	char version[16], was[16];
 } m;
@@ -69,7 +74,7 @@ static int apply(struct journal_record *r)
 
 /* ---- the storage ---- */
 
-/* With an empty path, a free place. */
+/* An empty path finds a free element. */
 static struct object *stored(schema_bytes path)
 {
 	for (struct object *o = m.objects; o < m.objects + OBJECTS; o++)
@@ -104,7 +109,7 @@ static struct object *store(schema_bytes path, uint64_t content)
 	return o;
 }
 
-/* ---- steps ---- */
+/* ---- persist operations ---- */
 
 static bool is_met(const struct persist_op_condition *c, const struct object *o)
 {
@@ -150,7 +155,7 @@ static void write_object(const struct persist_op_view *s, struct object *source)
 	}
 }
 
-static void carry_out(const struct persist_op_view *s, bool flawless)
+static void execute_op(const struct persist_op_view *s, bool flawless)
 {
 	struct object *o = stored(s->path);
 	struct persist_op_condition c;
@@ -159,7 +164,7 @@ static void carry_out(const struct persist_op_view *s, bool flawless)
 	m.end = (struct persist_op_end){ .step = s->number };
 	m.version[0] = m.was[0] = '\0';
 	if (s->kind == PERSIST_OP_PUT && !flawless && !s->to.len && !rnd(6)) {
-		/* An attempt whose answer was lost may have come first. */
+		/* An earlier attempt may have run, and its reply been lost. */
 		if (persist_ops_condition(t.ns, s, &c, &tag_step) && rnd(2))
 			write_object(s, NULL);
 		m.end.result = PERSIST_OP_GIVEN_UP;
@@ -178,7 +183,7 @@ static void carry_out(const struct persist_op_view *s, bool flawless)
 	}
 }
 
-/* Takes the first step a little further; false: there is none. */
+/* Advances the first operation.  Returns false if there is none. */
 static bool work(bool flawless)
 {
 	struct persist_op_view s;
@@ -186,7 +191,7 @@ static bool work(bool flawless)
 	if (!persist_ops_next(t.ns, 0, &s))
 		return false;
 	if (m.end.step != s.number) {
-		carry_out(&s, flawless);
+		execute_op(&s, flawless);
 		return true;
 	}
 	m.end.version = bytes(m.version);
@@ -322,7 +327,7 @@ static void run(unsigned seed, bool others_write, bool keeps_theirs)
 		outcomes[conflicts_get(t.ns, n)->outcome]++;
 }
 
-/* The storage has each file of the tree, and nothing else. */
+/* Checks that the storage has exactly the files of the namespace. */
 static void expect_converged(void)
 {
 	struct inode_view v = { 0 };
@@ -346,9 +351,10 @@ static void run_alone(unsigned seed)
 	tree_close(&t);
 }
 
-static void our_own_steps_never_cause_a_conflict(void **state ATTR_UNUSED)
+static void our_own_operations_never_cause_a_conflict(void **state ATTR_UNUSED)
 {
-	/* These replace files whose earlier steps are still under way. */
+	/* These replace files whose earlier operations are still in
+	 * progress. */
 	static const unsigned rare[] = { 80, 100, 169, 208, 225, 379, 583 };
 
 	for (unsigned seed = 0; seed < SEEDS; seed++)
@@ -377,7 +383,8 @@ static void every_conflict_leaves_a_sound_tree(void **state ATTR_UNUSED)
 	assert_true(outcomes[CONFLICT_UNDO]);
 }
 
-/* As the gateway does for If-Match.  The new file is claimed at once. */
+/* Replaces a file as the S3 gateway does for If-Match, and claims the new
+ * one. */
 static void replace_version(struct path_at at)
 {
 	const struct path_at upload = { at.dir, bytes("upload") };
@@ -412,8 +419,8 @@ static void give_up(uint64_t step)
 	m.version[0] = m.was[0] = '\0';
 }
 
-/* The leader gives up the put of a replaced file unless it has begun.  Bit i of
- * `begun` says that the i-th of three such puts has. */
+/* The leader abandons the put of a replaced file unless it has started.  Bit i
+ * of `begun` means that the i-th of three such puts has started. */
 static void replace_thrice(unsigned begun)
 {
 	const struct path_at at = start_with_a_put();
@@ -443,7 +450,7 @@ static void replacing_faster_than_the_storage(void **state ATTR_UNUSED)
 	}
 }
 
-/* The file that is replaced last is moved into place behind another's put. */
+/* The last file to be replaced is moved into place after another file's put. */
 static void replacing_a_file_that_is_being_moved(void **state ATTR_UNUSED)
 {
 	const struct path_at at = start_with_a_put();
@@ -471,7 +478,7 @@ static void replacing_a_file_that_is_being_moved(void **state ATTR_UNUSED)
 }
 
 /* The other writer comes before the replaced file's put, or after it. */
-static void theirs_of_the_same_length_is_kept(void **state ATTR_UNUSED)
+static void a_foreign_file_of_the_same_length_is_kept(void **state ATTR_UNUSED)
 {
 	for (unsigned before = 0; before < 2; before++) {
 		const struct path_at at = start_with_a_put();
@@ -486,7 +493,7 @@ static void theirs_of_the_same_length_is_kept(void **state ATTR_UNUSED)
 		replace_version(at);
 		assert_true(persist_ops_next(t.ns, 0, &s));
 		work(true);
-		if (before) /* The step has gone on, and is given up now. */
+		if (before) /* The operation stayed pending; abandon it now. */
 			give_up(s.number);
 		while (claim() || work(true))
 			continue;
@@ -516,7 +523,7 @@ static void append(struct path_at at)
 	commit(v.ino, v.id);
 }
 
-/* As the leader reports an earlier attempt that may have taken effect. */
+/* Reports, like the leader, that an earlier attempt may have taken effect. */
 static void report_earlier_attempt(uint64_t length)
 {
 	m.end.mode = S_IFREG | 0600;
@@ -598,7 +605,7 @@ static void a_replaced_chmod_does_not_adopt_theirs(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_put_that_was_given_up_does_not_adopt_theirs(
+static void an_abandoned_put_does_not_adopt_a_foreign_file(
 	void **state ATTR_UNUSED)
 {
 	for (unsigned begun = 0; begun < 2; begun++) {
@@ -632,8 +639,8 @@ static void a_put_without_an_answer_is_known_by_its_time(
 	expect_no_conflict();
 }
 
-/* Bit 0: another writer has the name.  Bit 1: the put at the source is still
- * under way.  Bit 2: the file is replaced twice. */
+/* Bit 0: another writer has the name.  Bit 1: the put to the source is still in
+ * progress.  Bit 2: the file is replaced twice. */
 static void a_replaced_move_keeps_its_condition(void **state ATTR_UNUSED)
 {
 	for (unsigned how = 0; how < 8; how++) {
@@ -658,7 +665,7 @@ static void a_replaced_move_keeps_its_condition(void **state ATTR_UNUSED)
 		replace_version(to);
 		if (how & 4)
 			replace_version(to);
-		/* The leader gives up the puts of replaced files at `to`. */
+		/* The leader abandons the puts of replaced files at `to`. */
 		while (persist_ops_next(t.ns, 0, &s) &&
 		       s.length != m.contents) {
 			if (s.kind == PERSIST_OP_PUT && is("to", s.path))
@@ -676,15 +683,15 @@ static void a_replaced_move_keeps_its_condition(void **state ATTR_UNUSED)
 	}
 }
 
-TEST_MAIN(TEST(our_own_steps_never_cause_a_conflict),
+TEST_MAIN(TEST(our_own_operations_never_cause_a_conflict),
 	  TEST(a_chmod_or_move_does_not_adopt_theirs),
 	  TEST(a_repeated_chmod_causes_no_conflict),
 	  TEST(a_replaced_chmod_does_not_adopt_theirs),
-	  TEST(a_put_that_was_given_up_does_not_adopt_theirs),
+	  TEST(an_abandoned_put_does_not_adopt_a_foreign_file),
 	  TEST(a_put_without_an_answer_is_known_by_its_time),
 	  TEST(a_replaced_move_keeps_its_condition),
 	  TEST(replacing_a_file_that_is_being_moved),
-	  TEST(theirs_of_the_same_length_is_kept),
+	  TEST(a_foreign_file_of_the_same_length_is_kept),
 	  TEST(replacing_faster_than_the_storage),
 	  TEST(conditional_writes_never_replace_theirs),
 	  TEST(every_conflict_leaves_a_sound_tree))

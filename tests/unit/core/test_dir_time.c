@@ -1,3 +1,5 @@
+/* Tests how the namespace derives and updates the times of directories. */
+
 #include "lib/test.h"
 
 #include <string.h>
@@ -10,8 +12,8 @@
 
 static struct tree t;
 
-/* A mount at 1 s, and in it at 5 s a directory without a time, as those of
- * object storage are. */
+/* Mounts at 1 s.  At 5 s, adds a directory without a time, as in an object
+ * store. */
 static int setup(void **state ATTR_UNUSED)
 {
 	tree_open(&t, TREE_ARENA);
@@ -47,7 +49,8 @@ struct what {
 	uint32_t mode;
 };
 
-/* A record of a listing, or one name with neither `first` nor `last`. */
+/* Applies part of a listing, or a lookup if neither `first` nor `last` is
+ * set. */
 static void learn(const char *dir, bool first, bool last,
 		  const struct what *what, size_t n)
 {
@@ -81,7 +84,7 @@ static const struct what files[] = {
 	{ "c", "1", 2000 * MS, 0 },
 };
 
-static void it_is_when_it_was_first_seen(void **state ATTR_UNUSED)
+static void the_time_starts_as_when_it_was_first_seen(void **state ATTR_UNUSED)
 {
 	assert_int_equal(time_ms("/m/d"), 5000);
 	t.now_ms = 9000;
@@ -92,7 +95,7 @@ static void it_is_when_it_was_first_seen(void **state ATTR_UNUSED)
 	assert_int_equal(time_ms("/"), 1000);
 }
 
-static void once_listed_it_is_the_newest_files(void **state ATTR_UNUSED)
+static void a_listing_sets_the_time_of_the_newest_file(void **state ATTR_UNUSED)
 {
 	list("/m/d", files, 3);
 	assert_int_equal(time_ms("/m/d"), 4000);
@@ -104,7 +107,7 @@ static void once_listed_it_is_the_newest_files(void **state ATTR_UNUSED)
 	assert_int_equal(time_ms("/m"), 1000); /* there is no file in it */
 }
 
-static void it_grows_when_the_listing_changes(void **state ATTR_UNUSED)
+static void the_time_advances_when_the_listing_changes(void **state ATTR_UNUSED)
 {
 	const struct what newer = { "a", "2", 4000 * MS, 0 };
 	const struct what another = { "z", "1", 4000 * MS, 0 };
@@ -134,7 +137,7 @@ static void it_grows_when_the_listing_changes(void **state ATTR_UNUSED)
 	assert_int_equal(time_ms("/m"), 20000);
 }
 
-static void a_file_system_tells_it_itself(void **state ATTR_UNUSED)
+static void a_file_system_reports_the_time_itself(void **state ATTR_UNUSED)
 {
 	struct what dir = { "d", "", 7 * MS, S_IFDIR | 0755 };
 
@@ -163,7 +166,7 @@ static void times_before_1970_are_older(void **state ATTR_UNUSED)
 	assert_int_equal(time_ms("/m/d"), 9000);
 }
 
-static void mounts_change_what_they_lie_in(void **state ATTR_UNUSED)
+static void mounting_updates_the_time_of_the_parent(void **state ATTR_UNUSED)
 {
 	t.now_ms = 30000;
 	tree_mount(&t, "/n", "s3://y", 0);
@@ -181,8 +184,8 @@ static void forget_time(const char *path)
 	dir_of(t.ns, slot)->flags = 0;
 }
 
-/* The first program to write images of version 2 kept no such times. */
-static void an_image_without_them_has_some(void **state ATTR_UNUSED)
+/* The first release that wrote format 2 stored no directory times. */
+static void an_image_without_times_gets_defaults(void **state ATTR_UNUSED)
 {
 	t.now_ms = 6000;
 	tree_learn(&t, "/m", true, true, 0, "d/", "e/");
@@ -204,10 +207,10 @@ static void an_image_without_them_has_some(void **state ATTR_UNUSED)
 	assert_int_equal(time_ms("/m/d"), 7000);
 }
 
-TEST_MAIN(TEST_WITH(it_is_when_it_was_first_seen),
-	  TEST_WITH(once_listed_it_is_the_newest_files),
-	  TEST_WITH(it_grows_when_the_listing_changes),
-	  TEST_WITH(a_file_system_tells_it_itself),
+TEST_MAIN(TEST_WITH(the_time_starts_as_when_it_was_first_seen),
+	  TEST_WITH(a_listing_sets_the_time_of_the_newest_file),
+	  TEST_WITH(the_time_advances_when_the_listing_changes),
+	  TEST_WITH(a_file_system_reports_the_time_itself),
 	  TEST_WITH(times_before_1970_are_older),
-	  TEST_WITH(mounts_change_what_they_lie_in),
-	  TEST_WITH(an_image_without_them_has_some))
+	  TEST_WITH(mounting_updates_the_time_of_the_parent),
+	  TEST_WITH(an_image_without_times_gets_defaults))

@@ -1,4 +1,7 @@
-/* Entries that exist in the cache only. */
+/*
+ * Tests creating, renaming, removing and changing entries outside all mounts,
+ * which exist only in the cache.
+ */
 
 #include "lib/test.h"
 
@@ -190,7 +193,7 @@ static void a_rename_replaces_what_rename_replaces(void **state ATTR_UNUSED)
 	assert_string_equal(tree_names(&t, "/d"), "x ");
 }
 
-static void a_directory_may_get_it_into_itself(void **state ATTR_UNUSED)
+static void a_rename_can_move_into_a_directory(void **state ATTR_UNUSED)
 {
 	make_dir("/d", 0);
 	make_file("/f", 0);
@@ -203,7 +206,7 @@ static void a_directory_may_get_it_into_itself(void **state ATTR_UNUSED)
 	assert_string_equal(tree_names(&t, "/"), "d/ g ");
 }
 
-static void what_is_removed_is_gone(void **state ATTR_UNUSED)
+static void removed_entries_are_gone(void **state ATTR_UNUSED)
 {
 	uint64_t file;
 
@@ -225,7 +228,7 @@ static void what_is_removed_is_gone(void **state ATTR_UNUSED)
 	assert_string_equal(tree_names(&t, "/"), "");
 }
 
-static void a_listing_goes_on_where_a_name_was(void **state ATTR_UNUSED)
+static void a_listing_resumes_after_a_vanished_name(void **state ATTR_UNUSED)
 {
 	struct inode_view v;
 
@@ -267,7 +270,7 @@ static void attributes_are_set_one_by_one(void **state ATTR_UNUSED)
 	tree_apply(&t, &r, -ENOENT);
 }
 
-static void what_a_storage_has_stays(void **state ATTR_UNUSED)
+static void read_only_mounts_cannot_be_changed(void **state ATTR_UNUSED)
 {
 	struct journal_record r = {
 		.type = JOURNAL_set_attr,
@@ -290,7 +293,7 @@ static void what_a_storage_has_stays(void **state ATTR_UNUSED)
 	tree_apply(&t, &r, -EROFS);
 	r.set_attr.at = at("/a/m/f");
 	tree_apply(&t, &r, -EROFS);
-	/* What leads there stays where it is. */
+	/* The ancestors of a mount point cannot be moved or removed. */
 	take("/a", REMOVE_ALL, -EBUSY);
 	move("/a", "/b", -EBUSY);
 	make_file("/a/f", 0);
@@ -344,10 +347,10 @@ TEST_MAIN(TEST_WITH(directories_and_empty_files_are_made),
 	  TEST_WITH(a_path_may_begin_in_any_directory),
 	  TEST_WITH(a_renamed_entry_keeps_its_id),
 	  TEST_WITH(a_rename_replaces_what_rename_replaces),
-	  TEST_WITH(a_directory_may_get_it_into_itself),
-	  TEST_WITH(what_is_removed_is_gone),
-	  TEST_WITH(a_listing_goes_on_where_a_name_was),
+	  TEST_WITH(a_rename_can_move_into_a_directory),
+	  TEST_WITH(removed_entries_are_gone),
+	  TEST_WITH(a_listing_resumes_after_a_vanished_name),
 	  TEST_WITH(attributes_are_set_one_by_one),
-	  TEST_WITH(what_a_storage_has_stays),
+	  TEST_WITH(read_only_mounts_cannot_be_changed),
 	  TEST_WITH(a_mount_leaves_the_directory_that_it_was_given),
 	  TEST_WITH(a_retry_changes_nothing))

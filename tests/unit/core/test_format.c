@@ -1,4 +1,7 @@
-/* Which records end the possibility of a rollback (core/namespace/format.h). */
+/*
+ * Tests which journal records upgrade the namespace's format, and so prevent a
+ * rollback (core/namespace/format.h).
+ */
 
 #include "lib/test.h"
 

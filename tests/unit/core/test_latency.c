@@ -1,3 +1,5 @@
+/* Tests the read latency histogram and the budget for hedged reads. */
+
 #include "lib/test.h"
 
 #include "core/policy/latency.h"
@@ -8,7 +10,7 @@ static void count(struct latency *l, unsigned n, uint64_t ms)
 		latency_count(l, ms);
 }
 
-static void too_few_say_nothing(void **state ATTR_UNUSED)
+static void too_few_samples_give_no_estimate(void **state ATTR_UNUSED)
 {
 	struct latency l = { 0 };
 
@@ -30,7 +32,7 @@ static void one_in_a_hundred_may_take_longer(void **state ATTR_UNUSED)
 	assert_in_range(latency_usual_ms(&l, 0), 400, 600);
 }
 
-static void what_is_usual_is_known_to_a_half(void **state ATTR_UNUSED)
+static void the_estimate_is_within_fifty_percent(void **state ATTR_UNUSED)
 {
 	struct latency l;
 	uint64_t ms, usual;
@@ -46,7 +48,7 @@ static void what_is_usual_is_known_to_a_half(void **state ATTR_UNUSED)
 	assert_in_range(latency_usual_ms(&l, 0), 4000, 5000);
 }
 
-static void it_follows_what_goes_on(void **state ATTR_UNUSED)
+static void the_estimate_follows_recent_reads(void **state ATTR_UNUSED)
 {
 	struct latency l = { 0 };
 
@@ -57,8 +59,8 @@ static void it_follows_what_goes_on(void **state ATTR_UNUSED)
 	assert_in_range(latency_usual_ms(&l, 0), 200, 300);
 }
 
-/* Though every read takes too long. */
-static void a_part_of_what_is_read_is_asked_for_again(void **state ATTR_UNUSED)
+/* The budget limits hedging even if every read is slow. */
+static void only_a_fraction_of_reads_is_hedged(void **state ATTR_UNUSED)
 {
 	const uint64_t len = 64 << 10;
 	struct hedge_budget b;
@@ -73,7 +75,7 @@ static void a_part_of_what_is_read_is_asked_for_again(void **state ATTR_UNUSED)
 			100000 * len / 100 + SECOND_MOST);
 }
 
-static void what_came_to_nothing_is_given_back(void **state ATTR_UNUSED)
+static void unused_budget_is_refunded(void **state ATTR_UNUSED)
 {
 	struct hedge_budget b;
 	unsigned n = 0;
@@ -90,7 +92,9 @@ static void what_came_to_nothing_is_given_back(void **state ATTR_UNUSED)
 	assert_int_equal(b.bytes, SECOND_MOST);
 }
 
-TEST_MAIN(TEST(too_few_say_nothing), TEST(one_in_a_hundred_may_take_longer),
-	  TEST(what_is_usual_is_known_to_a_half), TEST(it_follows_what_goes_on),
-	  TEST(a_part_of_what_is_read_is_asked_for_again),
-	  TEST(what_came_to_nothing_is_given_back))
+TEST_MAIN(TEST(too_few_samples_give_no_estimate),
+	  TEST(one_in_a_hundred_may_take_longer),
+	  TEST(the_estimate_is_within_fifty_percent),
+	  TEST(the_estimate_follows_recent_reads),
+	  TEST(only_a_fraction_of_reads_is_hedged),
+	  TEST(unused_budget_is_refunded))

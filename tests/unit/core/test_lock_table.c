@@ -1,4 +1,7 @@
-/* The table of locks, beside a model that has a type for each byte. */
+/*
+ * Tests the byte-range lock table, partly against a model that stores a lock
+ * type for each byte.
+ */
 #include "lib/test.h"
 
 #include <string.h>
@@ -46,7 +49,7 @@ static bool covered(struct held_lock want)
 	return lock_table_covers(table, n, &want);
 }
 
-static void ranges_are_split_and_made_one(void **state ATTR_UNUSED)
+static void ranges_are_split_and_merged(void **state ATTR_UNUSED)
 {
 	set(lock_of(1, LOCK_EXCLUSIVE, 0, UINT64_MAX));
 	assert_true(covered(lock_of(1, LOCK_SHARED, 0, UINT64_MAX)));
@@ -61,7 +64,7 @@ static void ranges_are_split_and_made_one(void **state ATTR_UNUSED)
 	assert_int_equal(n, 0);
 }
 
-static void other_files_and_flock_are_not_in_the_way(void **state ATTR_UNUSED)
+static void other_files_and_flock_do_not_conflict(void **state ATTR_UNUSED)
 {
 	struct held_lock other = lock_of(2, LOCK_EXCLUSIVE, 0, 9);
 
@@ -97,7 +100,7 @@ static void same_as(uint32_t model[OWNERS][BYTES])
 	assert_int_equal(n, runs);
 }
 
-static void it_does_what_the_model_does(void **state ATTR_UNUSED)
+static void the_table_matches_the_model(void **state ATTR_UNUSED)
 {
 	uint32_t model[OWNERS][BYTES] = { 0 };
 	unsigned round, owner, first, last, type, o, b;
@@ -129,6 +132,6 @@ static void it_does_what_the_model_does(void **state ATTR_UNUSED)
 	}
 }
 
-TEST_MAIN(TEST_WITH(ranges_are_split_and_made_one),
-	  TEST_WITH(other_files_and_flock_are_not_in_the_way),
-	  TEST_WITH(it_does_what_the_model_does))
+TEST_MAIN(TEST_WITH(ranges_are_split_and_merged),
+	  TEST_WITH(other_files_and_flock_do_not_conflict),
+	  TEST_WITH(the_table_matches_the_model))

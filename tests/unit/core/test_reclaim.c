@@ -1,4 +1,7 @@
-/* Large directories are gone at once, and freed in slices. */
+/*
+ * Tests that a large directory disappears immediately when it is removed, while
+ * its memory is freed in batches.
+ */
 
 #include "lib/test.h"
 
@@ -14,7 +17,7 @@
 #define MANY 5000
 
 static struct tree t;
-static uint64_t longest_us; /* that a command has taken */
+static uint64_t longest_us; /* the duration of the slowest command */
 
 static int setup(void **state ATTR_UNUSED)
 {
@@ -83,7 +86,7 @@ static void take(const char *path)
 	apply(&r);
 }
 
-/* `n` files, 500 in each directory below `top`, which lies in a mount. */
+/* Adds `n` files below `top`, which is in a mount, with 500 per directory. */
 static void learn_many(const char *top, unsigned n)
 {
 	struct journal_record r = { .type = JOURNAL_learn };
@@ -118,7 +121,7 @@ static struct namespace_totals totals(void)
 	return out;
 }
 
-/* Frees the rest; how many ids became stale by that. */
+/* Reclaims the rest, and returns the number of ids that became stale. */
 static size_t reclaim_all(uint32_t slice)
 {
 	size_t stale = 0;
@@ -167,7 +170,7 @@ static void a_large_directory_is_gone_at_once(void **state ATTR_UNUSED)
 	free(ids);
 }
 
-/* Their directory stays: it is the root. */
+/* The mount point itself stays, because it is the root. */
 static void files_of_a_root_that_is_unmounted_are_gone(void **state ATTR_UNUSED)
 {
 	struct inode_view v;
@@ -186,7 +189,7 @@ static void files_of_a_root_that_is_unmounted_are_gone(void **state ATTR_UNUSED)
 	assert_string_equal(tree_names(&t, "/"), "0/ ");
 }
 
-/* What a release wrote gives the ids that it gave there. */
+/* Replaying an older release's journal must assign the same ids. */
 static void all_is_freed_at_once_before_the_first_slice(
 	void **state ATTR_UNUSED)
 {
@@ -197,7 +200,7 @@ static void all_is_freed_at_once_before_the_first_slice(
 	assert_int_equal(totals().inodes, 1);
 }
 
-/* In CPU time, since the machine may be busy. */
+/* Measures CPU time, because the machine may be busy. */
 static void no_command_on_a_million_files_takes_long(void **state ATTR_UNUSED)
 {
 	struct journal_record r = {

@@ -1,3 +1,8 @@
+/*
+ * Tests how many replicas a popular block gets and where they are placed,
+ * including a simulation of a large cluster.
+ */
+
 #include "lib/test.h"
 
 #include <stdio.h>
@@ -30,7 +35,7 @@ static void heat_halves_and_is_gone(void **state ATTR_UNUSED)
 }
 
 /* All ranks of a job read the same file once, at the same time. */
-static void a_burst_that_is_over_makes_no_copy(void **state ATTR_UNUSED)
+static void a_finished_burst_adds_no_replica(void **state ATTR_UNUSED)
 {
 	struct replicas_block b = { .copies = 1, .live = 100, .waits = 50 };
 	struct replicas_heat h = { 0 };
@@ -45,8 +50,8 @@ static void a_burst_that_is_over_makes_no_copy(void **state ATTR_UNUSED)
 	}
 }
 
-/* However much it is. */
-static void one_reader_is_no_heat_for_a_copy(void **state ATTR_UNUSED)
+/* One reader never makes a block hot, however much it reads. */
+static void one_reader_adds_no_replica(void **state ATTR_UNUSED)
 {
 	struct replicas_block b = { .copies = 1, .live = 100, .waits = 50 };
 	struct replicas_heat h = { 0 };
@@ -56,7 +61,7 @@ static void one_reader_is_no_heat_for_a_copy(void **state ATTR_UNUSED)
 	replicas_heat_add(&h, 0, 1);
 	for (ms = 0; ms < 600000; ms += 5) {
 		replicas_heat_read(&h, ms, 0x7fff1234);
-		if (ms % 3000 == 0) /* it says that it has the file open */
+		if (ms % 3000 == 0) /* it reports the file as open */
 			replicas_heat_add(&h, ms, 1);
 		b.heat = replicas_heat_now(&h, ms);
 		assert_int_equal(replicas_wanted(&b, &why), 1);
@@ -71,14 +76,14 @@ static void one_reader_is_no_heat_for_a_copy(void **state ATTR_UNUSED)
 	assert_int_equal(why, REPLICAS_WAITS);
 }
 
-static void rules_bound_the_copies(void **state ATTR_UNUSED)
+static void policies_limit_the_replicas(void **state ATTR_UNUSED)
 {
 	struct replicas_block b = { .copies = 1, .live = 4, .min = 3 };
 	enum replicas_why why;
 
 	assert_int_equal(replicas_wanted(&b, &why), 3);
 	assert_int_equal(why, REPLICAS_RULE);
-	b.min = 9; /* than there are workers */
+	b.min = 9; /* more than the number of workers */
 	assert_int_equal(replicas_wanted(&b, &why), 4);
 	b = (struct replicas_block){
 		.copies = 1, .live = 8, .max = 3, .heat = 9000, .waits = 100
@@ -96,7 +101,7 @@ static void rules_bound_the_copies(void **state ATTR_UNUSED)
 	assert_int_equal(replicas_wanted(&b, &why), 2); /* it has cooled */
 }
 
-static void the_least_busy_get_copies(void **state ATTR_UNUSED)
+static void the_least_busy_workers_get_replicas(void **state ATTR_UNUSED)
 {
 	static const struct replicas_worker all[] = {
 		{ .id = 1, .waits = 5 }, { .id = 2, .holds = true, .heat = 9 },
@@ -116,31 +121,30 @@ static void the_least_busy_get_copies(void **state ATTR_UNUSED)
 	assert_int_equal(replicas_reclaimable(all, 1), 0);
 }
 
-/*
- * 100 workers and 10,000 clients that read one block of 256 MiB again and
- * again, each from the worker on its own host if that has a copy, else from the
- * less busy of two.  A worker sends 1 GiB/s: 256 reads of 4 MiB, or a copy in a
- * second if it does nothing else.
- */
-#define WORKERS  100
-#define CLIENTS  10000
-#define STEP_MS  50
-#define A_SECOND 256 /* reads that a worker answers */
-#define COPY_MS  2000
-#define BLOCK    (UINT64_C(256) << 20)
+/* Simulates 100 workers and 10,000 clients that repeatedly read one block of
+ * 256 MiB.  Each client reads from the worker on its host if that has a
+ * replica, and otherwise from the less busy of two.  A worker sends 1 GiB/s,
+ * which is 256 reads of 4 MiB or one replica per second. */
+#define WORKERS          100
+#define CLIENTS          10000
+#define STEP_MS          50
+#define READS_PER_SECOND 256 /* reads that a worker serves per second */
+#define COPY_MS          2000
+#define BLOCK            (UINT64_C(256) << 20)
 
 static struct {
 	struct {
 		struct replicas_heat heat;
 		unsigned queue[2 * CLIENTS], head, n; /* clients that wait */
-		uint64_t here_ms; /* its copy is; 0: it has none */
+		/* When its replica is ready; 0: it has none. */
+		uint64_t here_ms;
 	} workers[WORKERS];
-	uint64_t thinks_until[CLIENTS]; /* 0: it waits */
+	uint64_t thinks_until[CLIENTS]; /* 0: waiting for a read */
 	unsigned random, copies, each, before;
 	uint64_t now_ms, answered;
 
 	uint64_t copied;
-	unsigned changes, turns; /* turns: from more to fewer, or back */
+	unsigned changes, turns; /* turns: reversals of direction */
 	int last;
 } sim;
 
@@ -184,7 +188,8 @@ static void worker_answers(unsigned w, unsigned thinks_ms)
 {
 	unsigned i, client;
 
-	for (i = 0; i < A_SECOND * STEP_MS / 1000 && sim.workers[w].n; i++) {
+	for (i = 0; i < READS_PER_SECOND * STEP_MS / 1000 && sim.workers[w].n;
+	     i++) {
 		client = sim.workers[w].queue[sim.workers[w].head];
 		sim.workers[w].head = (sim.workers[w].head + 1) % (2 * CLIENTS);
 		sim.workers[w].n--;
@@ -215,7 +220,7 @@ static void make_copies(unsigned wanted)
 		sim.workers[ids[i] - 1].here_ms = sim.now_ms + COPY_MS;
 	sim.copies += n;
 	sim.copied += n * BLOCK;
-	all[0].holds = false; /* the home keeps its own */
+	all[0].holds = false; /* the home always keeps its replica */
 	for (; sim.copies > wanted; sim.copies--) {
 		i = replicas_reclaimable(all, WORKERS) - 1;
 		all[i].holds = false;
@@ -239,7 +244,7 @@ static void home_decides(void)
 		if (!sim.workers[i].here_ms)
 			continue;
 		if (!has_copy(i))
-			return; /* one is on its way */
+			return; /* a replica is being made */
 		b.heat += replicas_heat_now(&sim.workers[i].heat, sim.now_ms);
 		b.waits += sim.workers[i].n;
 	}
@@ -255,7 +260,7 @@ static void home_decides(void)
 	make_copies(wanted);
 }
 
-/* Reads answered a second. */
+/* Returns the reads served per second. */
 static unsigned simulate(unsigned seconds, unsigned clients, unsigned thinks_ms)
 {
 	const uint64_t end_ms = sim.now_ms + seconds * 1000;
@@ -288,7 +293,7 @@ static void sim_begin(void)
 		sim.thinks_until[i] = sim.now_ms + 1 + draw(1000);
 }
 
-static void a_hot_block_has_enough_copies_soon(void **state ATTR_UNUSED)
+static void a_hot_block_soon_has_enough_replicas(void **state ATTR_UNUSED)
 {
 	unsigned one, all, seconds, enough = 0;
 
@@ -296,7 +301,7 @@ static void a_hot_block_has_enough_copies_soon(void **state ATTR_UNUSED)
 	one = all = simulate(1, CLIENTS, 1000);
 	for (seconds = 1; all < 9 * CLIENTS / 10 && seconds < 90; seconds++) {
 		all = simulate(1, CLIENTS, 1000);
-		if (!enough && sim.copies * A_SECOND >= CLIENTS)
+		if (!enough && sim.copies * READS_PER_SECOND >= CLIENTS)
 			enough = seconds;
 	}
 	printf("%u clients that read 1 block of 256 MiB once a second, %u "
@@ -324,7 +329,7 @@ static void a_hot_block_has_enough_copies_soon(void **state ATTR_UNUSED)
 	assert_int_equal(sim.turns, 1);
 }
 
-/* For all loads between none and more than fits. */
+/* Covers all loads from zero to overload. */
 static void a_load_that_stays_the_same_moves_nothing(void **state ATTR_UNUSED)
 {
 	unsigned clients, most = 0;
@@ -344,9 +349,8 @@ static void a_load_that_stays_the_same_moves_nothing(void **state ATTR_UNUSED)
 	assert_in_range(most, 0, 1);
 }
 
-TEST_MAIN(TEST(heat_halves_and_is_gone),
-	  TEST(a_burst_that_is_over_makes_no_copy),
-	  TEST(one_reader_is_no_heat_for_a_copy), TEST(rules_bound_the_copies),
-	  TEST(the_least_busy_get_copies),
-	  TEST(a_hot_block_has_enough_copies_soon),
+TEST_MAIN(TEST(heat_halves_and_is_gone), TEST(a_finished_burst_adds_no_replica),
+	  TEST(one_reader_adds_no_replica), TEST(policies_limit_the_replicas),
+	  TEST(the_least_busy_workers_get_replicas),
+	  TEST(a_hot_block_soon_has_enough_replicas),
 	  TEST(a_load_that_stays_the_same_moves_nothing))

@@ -1,5 +1,7 @@
-/* Rules of paths: which hold, what becomes of them, and that they are part of
- * the image. */
+/*
+ * Tests path policies (pin, TTL, quota, replication): inheritance, renames and
+ * removals, expiry, and survival in checkpoints.
+ */
 
 #include "lib/test.h"
 
@@ -72,7 +74,7 @@ static void create(const char *path, bool dir)
 	tree_apply(&t, &r, 0);
 }
 
-static void a_rule_binds_what_lies_below_and_what_appears_later(
+static void a_policy_covers_current_and_future_descendants(
 	void **state ATTR_UNUSED)
 {
 	pin("/s3/a", true);
@@ -84,7 +86,7 @@ static void a_rule_binds_what_lies_below_and_what_appears_later(
 	assert_true(is_pinned("/s3/a/c/new"));
 }
 
-static void the_nearer_rule_of_a_kind_holds(void **state ATTR_UNUSED)
+static void the_most_specific_policy_wins(void **state ATTR_UNUSED)
 {
 	pin("/s3", true);
 	pin("/s3/a", false);
@@ -97,7 +99,7 @@ static void the_nearer_rule_of_a_kind_holds(void **state ATTR_UNUSED)
 	assert_false(is_pinned("/s3/a/c"));
 }
 
-static void what_is_taken_back_leaves_no_trace(void **state ATTR_UNUSED)
+static void a_cleared_policy_leaves_no_trace(void **state ATTR_UNUSED)
 {
 	const uint64_t before = namespace_digest(t.ns);
 	struct namespace_totals totals;
@@ -119,7 +121,7 @@ static void what_is_taken_back_leaves_no_trace(void **state ATTR_UNUSED)
 	namespace_check(t.ns);
 }
 
-static void a_rule_says_whose_it_is(void **state ATTR_UNUSED)
+static void a_policy_reports_its_source(void **state ATTR_UNUSED)
 {
 	uint64_t by[RULE_KINDS];
 
@@ -135,7 +137,7 @@ static void a_rule_says_whose_it_is(void **state ATTR_UNUSED)
 			 tree_id(&t, "/s3/a"));
 }
 
-static void a_rule_waits_for_what_the_storage_loses(void **state ATTR_UNUSED)
+static void a_policy_survives_a_file_that_vanishes(void **state ATTR_UNUSED)
 {
 	pin("/s3/a", true);
 	pin("/s3/a/file", false);
@@ -148,7 +150,7 @@ static void a_rule_waits_for_what_the_storage_loses(void **state ATTR_UNUSED)
 	assert_false(is_pinned("/s3/a/file"));
 }
 
-static void it_can_be_taken_back_meanwhile(void **state ATTR_UNUSED)
+static void a_policy_on_a_missing_path_can_be_cleared(void **state ATTR_UNUSED)
 {
 	pin("/s3/a/file", true);
 	tree_forget(&t, "/s3", "a", 0);
@@ -156,8 +158,7 @@ static void it_can_be_taken_back_meanwhile(void **state ATTR_UNUSED)
 	say("/s3/a/file", GIVEN_PIN, (struct rules){ 0 }, -ENOENT);
 }
 
-static void rules_move_and_go_with_what_a_command_changes(
-	void **state ATTR_UNUSED)
+static void policies_follow_renames_and_removals(void **state ATTR_UNUSED)
 {
 	struct journal_record r = {
 		.type = JOURNAL_rename,
@@ -196,8 +197,7 @@ static void an_unmount_ends_the_rules_below(void **state ATTR_UNUSED)
 	assert_false(is_pinned("/s3"));
 }
 
-static void what_contradicts_is_refused_and_changes_nothing(
-	void **state ATTR_UNUSED)
+static void contradictory_policies_are_refused(void **state ATTR_UNUSED)
 {
 	say("/s3/a", GIVEN_MAX, (struct rules){ .max = 2 }, 0);
 	say("/s3/a", GIVEN_MIN, (struct rules){ .min = 3 }, -ERANGE);
@@ -225,7 +225,7 @@ static void expire(const char *path, uint64_t end_ms, int want)
 	tree_apply(&t, &r, want);
 }
 
-/* All whose TTL has ended by then, and their paths. */
+/* Collects the paths whose TTL has expired by that time. */
 static unsigned ended(uint64_t now_ms, struct ruled_path *last)
 {
 	struct ruled_path one;
@@ -261,8 +261,7 @@ static void a_ttl_ends_with_the_pin_of_its_path(void **state ATTR_UNUSED)
 	expire("/s3/a", 1000, -ENOENT);
 }
 
-static void an_end_that_deletes_takes_what_only_the_cache_has(
-	void **state ATTR_UNUSED)
+static void a_deleting_ttl_removes_cache_only_entries(void **state ATTR_UNUSED)
 {
 	const struct rules r = { .ttl_end_ms = 5, .ttl_delete = true };
 
@@ -316,7 +315,7 @@ static void rules_are_in_the_image(void **state ATTR_UNUSED)
 	assert_false(is_pinned("/s3/b"));
 }
 
-static void thousands_of_files_may_have_one(void **state ATTR_UNUSED)
+static void thousands_of_files_can_have_a_policy(void **state ATTR_UNUSED)
 {
 	char path[64];
 	int i;
@@ -370,7 +369,7 @@ static uint64_t cpu_us(void)
 	return (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
 }
 
-/* As the leader does who tells the holders. */
+/* Walks the files as the leader does when it sends policies to workers. */
 static void no_slice_of_a_million_files_takes_long(void **state ATTR_UNUSED)
 {
 	uint64_t began, took, longest = 0, pinned = 0, files = 0;
@@ -403,18 +402,18 @@ static void no_slice_of_a_million_files_takes_long(void **state ATTR_UNUSED)
 	assert_true(longest < 10000);
 }
 
-TEST_MAIN(TEST_WITH(a_rule_binds_what_lies_below_and_what_appears_later),
-	  TEST_WITH(the_nearer_rule_of_a_kind_holds),
-	  TEST_WITH(what_is_taken_back_leaves_no_trace),
-	  TEST_WITH(a_rule_says_whose_it_is),
-	  TEST_WITH(a_rule_waits_for_what_the_storage_loses),
-	  TEST_WITH(it_can_be_taken_back_meanwhile),
-	  TEST_WITH(rules_move_and_go_with_what_a_command_changes),
+TEST_MAIN(TEST_WITH(a_policy_covers_current_and_future_descendants),
+	  TEST_WITH(the_most_specific_policy_wins),
+	  TEST_WITH(a_cleared_policy_leaves_no_trace),
+	  TEST_WITH(a_policy_reports_its_source),
+	  TEST_WITH(a_policy_survives_a_file_that_vanishes),
+	  TEST_WITH(a_policy_on_a_missing_path_can_be_cleared),
+	  TEST_WITH(policies_follow_renames_and_removals),
 	  TEST_WITH(an_unmount_ends_the_rules_below),
-	  TEST_WITH(what_contradicts_is_refused_and_changes_nothing),
+	  TEST_WITH(contradictory_policies_are_refused),
 	  TEST_WITH(a_ttl_ends_with_the_pin_of_its_path),
-	  TEST_WITH(an_end_that_deletes_takes_what_only_the_cache_has),
+	  TEST_WITH(a_deleting_ttl_removes_cache_only_entries),
 	  TEST_WITH(a_pin_is_found_above_and_below),
 	  TEST_WITH(rules_are_in_the_image),
-	  TEST_WITH(thousands_of_files_may_have_one),
+	  TEST_WITH(thousands_of_files_can_have_a_policy),
 	  TEST_WITH(no_slice_of_a_million_files_takes_long))

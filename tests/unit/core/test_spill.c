@@ -1,4 +1,7 @@
-/* Commits of files whose bytes were uploaded while they were written. */
+/*
+ * Tests the commit of spilled files, which were uploaded to the storage while
+ * they were being written.
+ */
 
 #include "lib/test.h"
 
@@ -11,7 +14,7 @@
 #include "core/namespace/spill.h"
 #include "lib/tree.h"
 
-/* Records are given with the fields that matter. */
+/* Record initializers list only the fields that matter. */
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers"
 
 #define APPLY(want, name, ...)                                          \
@@ -59,8 +62,8 @@ static void end_first(enum persist_op_kind kind, const char *version,
 	APPLY(0, persist, .ends = { &end, 1 });
 }
 
-static void assert_lies_at(const char *path, const char *place,
-			   const char *version)
+static void assert_located_at(const char *path, const char *place,
+			      const char *version)
 {
 	const struct inode_view v = get(path);
 	struct file_strings strings;
@@ -106,10 +109,10 @@ static void it_is_read_under_its_hidden_name_until_it_is_moved(
 	assert_false(spill_is_moving(t.ns, &object));
 	commit_spilled("/m/d/f", object, 0);
 	assert_true(spill_is_moving(t.ns, &object));
-	assert_lies_at("/m/d/f", "d/.s", "up");
+	assert_located_at("/m/d/f", "d/.s", "up");
 	end_first(PERSIST_OP_MOVE, "copy", "up");
 	assert_false(spill_is_moving(t.ns, &object));
-	assert_lies_at("/m/d/f", "d/f", "copy");
+	assert_located_at("/m/d/f", "d/f", "copy");
 	assert_int_equal(get("/m/d/f").persistence, PERSISTED);
 	assert_false(persist_ops_next(t.ns, 0, &s));
 }
@@ -126,13 +129,13 @@ static void the_put_of_an_earlier_version_does_not_undo_it(
 	commit_spilled("/m/d/f",
 		       (struct spilled){ bytes("d/.s"), 0, bytes("up") }, 0);
 	end_first(PERSIST_OP_PUT, "earlier", "");
-	assert_lies_at("/m/d/f", "d/.s", "up");
+	assert_located_at("/m/d/f", "d/.s", "up");
 	end_first(PERSIST_OP_MOVE, "copy", "up");
-	assert_lies_at("/m/d/f", "d/f", "copy");
+	assert_located_at("/m/d/f", "d/f", "copy");
 }
 
-/* Workers of every release answer so when there is nothing to move. */
-static void the_writer_hears_of_an_object_that_is_gone(void **state ATTR_UNUSED)
+/* Workers of every release reply like this if there is nothing to move. */
+static void a_lost_upload_is_reported_to_the_writer(void **state ATTR_UNUSED)
 {
 	const uint64_t ino = get("/m/d/f").ino;
 	struct inode_view v;
@@ -156,9 +159,9 @@ static void the_object_follows_its_directory(void **state ATTR_UNUSED)
 
 	APPLY(0, rename, at("/m/d"), at("/m/e"));
 	commit_spilled("/m/e/f", object, 0);
-	assert_lies_at("/m/e/f", "d/.s", "up");
+	assert_located_at("/m/e/f", "d/.s", "up");
 	end_first(PERSIST_OP_MOVE, "", "");
-	assert_lies_at("/m/e/f", "e/.s", "up");
+	assert_located_at("/m/e/f", "e/.s", "up");
 	assert_true(spill_is_moving(t.ns, &object));
 }
 
@@ -190,7 +193,7 @@ static void no_upload_goes_where_the_storage_is_behind(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(it_is_read_under_its_hidden_name_until_it_is_moved),
 	  TEST_WITH(the_put_of_an_earlier_version_does_not_undo_it),
-	  TEST_WITH(the_writer_hears_of_an_object_that_is_gone),
+	  TEST_WITH(a_lost_upload_is_reported_to_the_writer),
 	  TEST_WITH(the_object_follows_its_directory),
 	  TEST_WITH(an_object_in_a_removed_directory_is_refused),
 	  TEST_WITH(no_upload_goes_where_the_storage_is_behind))

@@ -1,4 +1,4 @@
-/* Users and their tokens in the tree. */
+/* Tests the gateway user accounts and tokens that the namespace stores. */
 
 #include "lib/test.h"
 
@@ -37,7 +37,7 @@ static int apply(struct journal_record r)
 	return t.res.code;
 }
 
-/* With a `key` it gets that, and a secret made of it. */
+/* With a `key`, also sets that access key and a secret derived from it. */
 static int set_user(enum user_deed deed, const char *name, const char *key)
 {
 	struct user_record r = { .deed = deed, .user.name = str(name) };
@@ -103,7 +103,7 @@ static void only_a_user_makes_it_the_new_format(void **state ATTR_UNUSED)
 	assert_int_equal(u.keyed_ms, t.now_ms);
 }
 
-static void no_word_names_two_users(void **state ATTR_UNUSED)
+static void names_and_access_keys_are_unique(void **state ATTR_UNUSED)
 {
 	uint64_t change;
 
@@ -206,7 +206,7 @@ static void no_order_of_records_damages_the_tree(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(only_a_user_makes_it_the_new_format),
-	  TEST_WITH(no_word_names_two_users),
+	  TEST_WITH(names_and_access_keys_are_unique),
 	  TEST_WITH(there_is_a_limit_of_users),
 	  TEST_WITH(a_token_lasts_until_it_expires),
 	  TEST_WITH(expired_tokens_make_room_for_new_ones),

@@ -1,3 +1,5 @@
+/* Tests the compact encoding of storage version strings, such as ETags. */
+
 #include "lib/test.h"
 
 #include <string.h>
@@ -6,7 +8,7 @@
 
 #define MD5 "d41d8cd98f00b204e9800998ecf8427e"
 
-/* Stores it and reads it back; the bytes that it took. */
+/* Checks a round trip, and returns the encoded size. */
 static size_t stored(const void *text, size_t len)
 {
 	const schema_bytes v = { text, len };
@@ -39,7 +41,7 @@ static void the_digits_of_an_etag_take_half(void **state ATTR_UNUSED)
 	assert_int_equal(of(MD5 "-1234567890123456789012345678901"), 65);
 }
 
-static void so_do_those_of_a_local_file(void **state ATTR_UNUSED)
+static void the_digits_of_a_local_version_take_half(void **state ATTR_UNUSED)
 {
 	assert_int_equal(of("8126466-110000-1700000000.123456789-"
 			    "1700000001.123456789"),
@@ -49,7 +51,7 @@ static void so_do_those_of_a_local_file(void **state ATTR_UNUSED)
 			 1 + 29);
 }
 
-static void any_other_stays_as_it_is(void **state ATTR_UNUSED)
+static void other_versions_are_stored_verbatim(void **state ATTR_UNUSED)
 {
 	char most[VERSION_MAX];
 
@@ -68,7 +70,7 @@ static void any_other_stays_as_it_is(void **state ATTR_UNUSED)
 	assert_int_equal(stored(most, sizeof(most)), 65);
 }
 
-static void one_that_was_stored_as_it_is_is_read(void **state ATTR_UNUSED)
+static void a_verbatim_version_is_read(void **state ATTR_UNUSED)
 {
 	const struct stored_version v = { (const unsigned char *)"\x20" MD5 };
 	char buf[VERSION_MAX];
@@ -78,8 +80,8 @@ static void one_that_was_stored_as_it_is_is_read(void **state ATTR_UNUSED)
 	assert_ptr_equal(version_end(v), v.bytes + 33);
 }
 
-/* Every length, and one byte of any value in any place. */
-static void what_comes_back_is_what_went_in(void **state ATTR_UNUSED)
+/* Tries every length, and every byte value at every position. */
+static void every_version_survives_a_round_trip(void **state ATTR_UNUSED)
 {
 	static const char digits[] = "0123456789abcdef-.";
 	char text[VERSION_MAX];
@@ -100,7 +102,7 @@ static void what_comes_back_is_what_went_in(void **state ATTR_UNUSED)
 		}
 }
 
-static void another_one_differs(void **state ATTR_UNUSED)
+static void different_versions_compare_unequal(void **state ATTR_UNUSED)
 {
 	const schema_bytes v = { MD5, 32 };
 	unsigned char at[VERSION_MAX + 1];
@@ -116,6 +118,8 @@ static void another_one_differs(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST(the_digits_of_an_etag_take_half),
-	  TEST(so_do_those_of_a_local_file), TEST(any_other_stays_as_it_is),
-	  TEST(one_that_was_stored_as_it_is_is_read),
-	  TEST(what_comes_back_is_what_went_in), TEST(another_one_differs))
+	  TEST(the_digits_of_a_local_version_take_half),
+	  TEST(other_versions_are_stored_verbatim),
+	  TEST(a_verbatim_version_is_read),
+	  TEST(every_version_survives_a_round_trip),
+	  TEST(different_versions_compare_unequal))

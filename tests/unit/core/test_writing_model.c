@@ -1,12 +1,13 @@
 /*
- * Random changes in a mount that takes writes, beside a model of the tree and
- * one of the storage.
+ * Randomized test of write-back: applies random changes to a writable mount,
+ * and compares the result with models of the namespace and of the storage.
  *
- * The test plays the leader: it looks names up as late as it may, claims,
- * carries steps out in any order that is allowed, ends and settles them at
- * leisure, and learns listings long after it has asked for them.  After each of
- * these the namespace has to show what is expected, and to say where its bytes
- * are.  In the end the storage has to have it all.  SEED=n runs that one.
+ * The test acts as an adversarial leader.  It looks names up as late as
+ * possible, executes persist operations in any allowed order, ends and settles
+ * them after random delays, and applies listings long after requesting them.
+ * After each action the namespace must match the model and must locate every
+ * file's data.  At the end the storage must match too.  SEED=n runs a single
+ * seed.
  */
 
 #include "lib/test.h"
@@ -24,12 +25,13 @@ enum { SEEDS = 60, ACTIONS = 500, NAMES = 4, LISTINGS = 3, STEPS = 4096 };
 
 static const char *const names[NAMES] = { "a", "ab", "c", "\xff" };
 
-/* Each name is asked for at a time of its own, and learned at another. */
+/* A listing.  Each name is read from the storage and applied at separate
+ * times. */
 struct listing {
-	uint64_t dir; /* 0: none is under way */
+	uint64_t dir; /* 0: no listing is in progress */
 	uint64_t ended;
 	char path[MODEL_PATH];
-	bool known; /* in full, when it began */
+	bool known; /* the directory was complete at the start */
 	unsigned at;
 	bool asked, there;
 	bool seen[NAMES];
@@ -37,9 +39,9 @@ struct listing {
 	struct object copy;
 };
 
-/* A file as it was when it got a new name. */
+/* The state of a file at the time of its rename. */
 struct arrival {
-	uint64_t id; /* 0: the step was made for no such file */
+	uint64_t id; /* 0: the operation is not for a renamed file */
 	uint64_t content;
 	char path[MODEL_PATH];
 };
@@ -47,7 +49,8 @@ struct arrival {
 static struct tree t;
 static struct {
 	uint64_t random, drafts;
-	/* Steps are done again, and then do not know the version before. */
+	/* Operations are repeated, and then do not know the previous
+	 * version. */
 	bool twice;
 	struct objects wanted, storage;
 	struct listing listings[LISTINGS];
@@ -121,7 +124,8 @@ static int forget(uint64_t dir, schema_bytes name)
 	return apply(&r);
 }
 
-/* Makes a path known if it is there; false: that has to wait for a move. */
+/* Loads a path's metadata if it exists.  Returns false if a move blocks
+ * that. */
 static bool look_up(const char *path)
 {
 	const char *name = strrchr(path, '/') ? strrchr(path, '/') + 1 : path;
@@ -177,7 +181,7 @@ static int listing_end(struct listing *g)
 		if (g->known && !g->seen[i])
 			rv = forget(g->dir, bytes(names[i]));
 	}
-	/* Where there are only keys, an empty directory is missing. */
+	/* An object store has no empty directories. */
 	if (!rv && !any && m.storage.flat &&
 	    namespace_get(t.ns, g->dir, &v) == 0 && !v.is_mount_point)
 		forget(v.parent, v.name);
@@ -247,7 +251,7 @@ static void on_moved(uint64_t step, const char *below, const char *was,
 	assert_int_equal(apply(&r), 0);
 }
 
-static void end_step(uint64_t number, const struct outcome *o)
+static void end_op(uint64_t number, const struct outcome *o)
 {
 	const struct persist_op_end end = { number, o->result,
 					    bytes(o->version), bytes(o->was),
@@ -266,8 +270,8 @@ static bool is_present(uint64_t id)
 	return namespace_get(t.ns, id, &v) == 0;
 }
 
-/* A rename brings no older version to the new name, and the old name goes only
- * when the new one has the file. */
+/* A rename must not bring an older version to the new name, and the old name
+ * may be deleted only once the new one has the file. */
 static void check_arrival(const struct persist_op_view *s)
 {
 	const struct arrival *a = &m.arrivals[s->number];
@@ -281,8 +285,8 @@ static void check_arrival(const struct persist_op_view *s)
 	assert_int_equal(stored->content, a->content);
 }
 
-/* A move finds nothing if the first put of its file was given up. */
-static void carry_out(const struct persist_op_view *s)
+/* A move finds nothing if the file's first put was abandoned. */
+static void execute_op(const struct persist_op_view *s)
 {
 	char path[MODEL_PATH];
 	bool idle;
@@ -290,13 +294,13 @@ static void carry_out(const struct persist_op_view *s)
 	snprintf(path, sizeof(path), "%.*s", (int)s->path.len,
 		 (const char *)s->path.ptr);
 	idle = s->kind == PERSIST_OP_MOVE && !objects_find(&m.storage, path);
-	m.done[s->number] =
-		storage_step(&m.storage, s, &m.outcomes[s->number], on_moved);
+	m.done[s->number] = storage_execute(&m.storage, s,
+					    &m.outcomes[s->number], on_moved);
 	if (!idle)
 		check_arrival(s);
 }
 
-/* Takes one of the steps that may go on a little further; false: none waits. */
+/* Advances one runnable operation.  Returns false if none is pending. */
 static bool work(bool flawless)
 {
 	struct persist_op_view s = { 0 }, chosen;
@@ -314,15 +318,16 @@ static bool work(bool flawless)
 	    ((chosen.kind == PERSIST_OP_PUT &&
 	      !(chosen.to.len && is_present(chosen.id))) ||
 	     (chosen.kind == PERSIST_OP_ATTRS && (m.twice || !m.done[i]))))
-		end_step(i, &(struct outcome){ .result = PERSIST_OP_GIVEN_UP });
+		end_op(i, &(struct outcome){ .result = PERSIST_OP_GIVEN_UP });
 	else if (!m.done[i] || (m.twice && !flawless && rnd(3) == 0))
-		carry_out(&chosen);
+		execute_op(&chosen);
 	else
-		end_step(i, &m.outcomes[i]);
+		end_op(i, &m.outcomes[i]);
 	return true;
 }
 
-/* Claims one that is due, or wants one that rests; false: there is none. */
+/* Claims a queued entry, or requests a held one.  Returns false if there is
+ * none. */
 static bool take_from(enum backlog backlog)
 {
 	struct journal_record r = { .type = JOURNAL_persist };
@@ -361,7 +366,7 @@ static void any_entry(char *path)
 		  "");
 }
 
-/* A name in a directory that is there, and not too deep. */
+/* Picks a name in an existing directory that is not too deep. */
 static void any_place(char *path)
 {
 	any_entry(path);
@@ -370,7 +375,8 @@ static void any_place(char *path)
 	path_join(path, strlen(path) < 8 ? path : "", names[rnd(NAMES)]);
 }
 
-/* Whether it is a directory, known to be empty or not; false: that waits. */
+/* Loads enough to know if a directory is empty.  Returns false if it must
+ * wait. */
 static bool know_in_full(const char *path)
 {
 	struct listing g = { 0 };
@@ -389,7 +395,7 @@ static void change(struct journal_record *r, int want)
 	seen.changes += !want;
 }
 
-/* The times that it is given are those that the namespace has chosen. */
+/* The model copies the times that the namespace has chosen. */
 static void expect_as_made(const char *path)
 {
 	struct object *o = objects_find(&m.wanted, path);
@@ -522,7 +528,7 @@ static int rename_code(const char *from, const char *to, bool exchange)
 	return b && objects_below(&m.wanted, to) ? -ENOTEMPTY : 0;
 }
 
-/* Of the steps behind `made`.  Nothing is put of a file that rests. */
+/* Records the operations after `made`.  A held file must get no put. */
 static void expect_arrival(const char *path, uint64_t made)
 {
 	const struct object *o = objects_find(&m.wanted, path);
@@ -571,7 +577,7 @@ static void do_rename(void)
 	expect_arrival(from, made);
 }
 
-/* ---- what has to hold ---- */
+/* ---- invariants ---- */
 
 static void check_bytes(const struct object *o, const struct inode_view *v)
 {
@@ -622,7 +628,7 @@ static void check_entry(struct object *o, const struct inode_view *v)
 		check_bytes(o, v);
 }
 
-/* Nothing is shown that should not be, and nothing lacks that was known. */
+/* The namespace has no unexpected entry, and has lost no known one. */
 static void check_tree(void)
 {
 	struct namespace_totals totals;
@@ -733,7 +739,7 @@ static void begin(unsigned seed, bool flat)
 	}
 }
 
-/* `pace` says how far the storage lags. */
+/* `pace` controls how far the storage lags behind. */
 static void act(unsigned pace)
 {
 	struct listing *g = &m.listings[rnd(LISTINGS)];
@@ -822,15 +828,15 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void a_storage_of_keys_follows(void **state ATTR_UNUSED)
+static void an_object_store_catches_up(void **state ATTR_UNUSED)
 {
 	run_all(true);
 }
 
-static void a_storage_with_directories_follows(void **state ATTR_UNUSED)
+static void a_file_system_catches_up(void **state ATTR_UNUSED)
 {
 	run_all(false);
 }
 
-TEST_MAIN(TEST_WITH(a_storage_of_keys_follows),
-	  TEST_WITH(a_storage_with_directories_follows))
+TEST_MAIN(TEST_WITH(an_object_store_catches_up),
+	  TEST_WITH(a_file_system_catches_up))

@@ -1,3 +1,5 @@
+/* Tests the LZ4 compression of message bodies, including malformed input. */
+
 #include "lib/test.h"
 
 #include <stdio.h>
@@ -53,19 +55,19 @@ static void a_body_comes_back_as_it_was(void **state ATTR_UNUSED)
 	}
 }
 
-/* The bytes are the protocol. */
-static void it_travels_as_ever(void **state ATTR_UNUSED)
+/* These exact bytes are part of the protocol. */
+static void the_wire_format_is_stable(void **state ATTR_UNUSED)
 {
 	static const char bytes[] = "\xc6\0\0\0\x09\0\0\0\x04\x40\x93\7\xc2";
 	struct envelope e;
 
-	/* Four literals; the NUL behind the text is one. */
+	/* Four literals, the last of which is the string's NUL. */
 	assert_int_equal(get(bytes, sizeof(bytes), &e), 0);
 	assert_int_equal(e.body_len, 4);
 	assert_memory_equal(e.body, "\x93\7\xc2", 4);
 }
 
-static void what_gets_hardly_shorter_stays_as_it_is(void **state ATTR_UNUSED)
+static void incompressible_bodies_are_not_compressed(void **state ATTR_UNUSED)
 {
 	size_t i;
 
@@ -81,7 +83,7 @@ static void what_gets_hardly_shorter_stays_as_it_is(void **state ATTR_UNUSED)
 	assert_int_equal(compressed_put(f.body, 0, f.out), 0);
 }
 
-static void a_length_that_cannot_be_is_refused(void **state ATTR_UNUSED)
+static void an_impossible_length_is_refused(void **state ATTR_UNUSED)
 {
 	const size_t n = compressed_put(f.body, LEN, f.out);
 	struct envelope e;
@@ -101,7 +103,7 @@ static void a_length_that_cannot_be_is_refused(void **state ATTR_UNUSED)
 	assert_int_equal(get(f.out, n, &e), ERR_BAD_MESSAGE);
 }
 
-/* Five bytes do not become a mebibyte, and reserve none. */
+/* Five bytes cannot expand to 1 MiB, and must not allocate that much. */
 static void a_block_too_small_for_its_length_reserves_nothing(
 	void **state ATTR_UNUSED)
 {
@@ -113,7 +115,7 @@ static void a_block_too_small_for_its_length_reserves_nothing(
 	assert_memory_equal(&before, &f.zone, sizeof(before));
 }
 
-static void what_is_no_such_binary_is_refused(void **state ATTR_UNUSED)
+static void a_malformed_binary_is_refused(void **state ATTR_UNUSED)
 {
 	struct envelope e;
 
@@ -125,7 +127,7 @@ static void what_is_no_such_binary_is_refused(void **state ATTR_UNUSED)
 		ERR_BAD_MESSAGE);
 }
 
-/* ---- what it is for ---- */
+/* ---- a realistic listing ---- */
 
 #define ENTRIES 1000
 #define ROUNDS  200
@@ -142,7 +144,7 @@ static uint64_t any(uint64_t below)
 	return ((uint64_t)random() << 31 | (uint64_t)random()) % below;
 }
 
-/* Names as ImageNet has them, each with the ETag of S3 and one holder. */
+/* ImageNet-style names, each with an S3 ETag and one worker that caches it. */
 static void make_listing(void)
 {
 	struct name *n;
@@ -174,8 +176,8 @@ static double us_a_round(clock_t since)
 	return (double)(clock() - since) * 1e6 / CLOCKS_PER_SEC / ROUNDS;
 }
 
-/* Prints what it costs the server and the client, in microseconds. */
-static void a_listing_travels_in_two_thirds(void **state ATTR_UNUSED)
+/* Prints the server's and the client's CPU time, in microseconds. */
+static void a_listing_shrinks_to_two_thirds(void **state ATTR_UNUSED)
 {
 	const struct list_reply reply = { .entries = { entries, ENTRIES } };
 	double encode, compress, decompress, decode;
@@ -219,9 +221,10 @@ static void a_listing_travels_in_two_thirds(void **state ATTR_UNUSED)
 	msgpack_sbuffer_destroy(&buf);
 }
 
-TEST_MAIN(TEST_WITH(a_body_comes_back_as_it_was), TEST_WITH(it_travels_as_ever),
-	  TEST_WITH(what_gets_hardly_shorter_stays_as_it_is),
-	  TEST_WITH(a_length_that_cannot_be_is_refused),
+TEST_MAIN(TEST_WITH(a_body_comes_back_as_it_was),
+	  TEST_WITH(the_wire_format_is_stable),
+	  TEST_WITH(incompressible_bodies_are_not_compressed),
+	  TEST_WITH(an_impossible_length_is_refused),
 	  TEST_WITH(a_block_too_small_for_its_length_reserves_nothing),
-	  TEST_WITH(what_is_no_such_binary_is_refused),
-	  TEST_WITH(a_listing_travels_in_two_thirds))
+	  TEST_WITH(a_malformed_binary_is_refused),
+	  TEST_WITH(a_listing_shrinks_to_two_thirds))
