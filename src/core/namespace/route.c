@@ -96,7 +96,8 @@ static void copy_path(char *to, const struct storage_path *p)
 	to[p->len] = '\0';
 }
 
-bool route_find(const struct namespace *ns, uint64_t dir, struct route *out)
+bool route_find(const struct namespace *ns, uint64_t dir,
+		struct move_route *out)
 {
 	struct leg leg;
 
@@ -120,7 +121,7 @@ bool route_find(const struct namespace *ns, uint64_t dir, struct route *out)
 }
 
 bool route_holds(const struct namespace *ns, uint64_t dir,
-		 const struct route *r)
+		 const struct move_route *r)
 {
 	struct leg leg;
 
@@ -134,7 +135,8 @@ bool route_holds(const struct namespace *ns, uint64_t dir,
 	       memcmp(leg.path.bytes, r->source, leg.path.len) == 0;
 }
 
-bool route_reaches_target(const struct namespace *ns, const struct route *r)
+bool route_reaches_target(const struct namespace *ns,
+			  const struct move_route *r)
 {
 	const schema_bytes target = { r->target, strlen(r->target) };
 	const struct persist_op *move = persist_op_find(ns, r->move), *s;
@@ -191,7 +193,7 @@ static void each_removed_in(const struct namespace *ns, const struct leg *leg,
 }
 
 void route_each_removed(const struct namespace *ns, uint64_t dir,
-			const struct route *r,
+			const struct move_route *r,
 			void (*each)(void *owner, schema_bytes name),
 			void *owner)
 {

@@ -14,7 +14,7 @@
 
 #include "core/namespace/namespace.h"
 
-struct route {
+struct move_route {
 	/* The first pending move; 0 if none, and then there is no target. */
 	uint64_t move;
 	uint64_t ended; /* persist_ops_totals.ended when the route was found */
@@ -26,17 +26,19 @@ struct route {
 
 /* Returns false if `dir` is gone, or if the storage cannot be queried because
  * it still has an earlier directory of the same name. */
-bool route_find(const struct namespace *ns, uint64_t dir, struct route *out);
+bool route_find(const struct namespace *ns, uint64_t dir,
+		struct move_route *out);
 
 /* Returns true if the route is still valid, so that a storage reply that was
  * requested through it describes the directory.  Returns false if the move has
  * ended meanwhile, or another move is now first. */
 bool route_holds(const struct namespace *ns, uint64_t dir,
-		 const struct route *r);
+		 const struct move_route *r);
 
 /* Returns false if the move waits for an earlier operation at its target.  The
  * source then has every entry, and the target may hold another directory. */
-bool route_reaches_target(const struct namespace *ns, const struct route *r);
+bool route_reaches_target(const struct namespace *ns,
+			  const struct move_route *r);
 
 /* A quick test: false if route_each_removed() would not report this name. */
 bool route_may_have_removed(const struct namespace *ns, uint64_t dir,
@@ -44,6 +46,6 @@ bool route_may_have_removed(const struct namespace *ns, uint64_t dir,
 /* Reports the names that were removed or renamed out of the directory, and that
  * the storage may still have had when `r` was found.  Scans all operations. */
 void route_each_removed(const struct namespace *ns, uint64_t dir,
-			const struct route *r,
+			const struct move_route *r,
 			void (*each)(void *owner, schema_bytes name),
 			void *owner);

@@ -33,7 +33,7 @@ struct moving_op {
 	uint64_t key, dir;
 	uint32_t mount;
 	struct list waiters;
-	struct route route;
+	struct move_route route;
 	enum moving_side side;
 	uint64_t asked;          /* its place among all requests */
 	unsigned pages;          /* that a listing may still take */

@@ -66,7 +66,8 @@ def test_keys_come_from_a_file_and_belong_to_one_user(one, tmp_path):
     for text, told in (
             (keys.read_text(), "another user has that access key"),
             ("access_key=K\nsecret_key=hidden1\n", "8 characters"),
-            ("access_key=K/K\nsecret_key=hidden-too\n", "an access key has"),
+            ("access_key=K/K\nsecret_key=hidden-too\n",
+             "an access key must have"),
             ("access_key=K\nsecret_key=" + "hidden" * 22, "128 characters"),
             ("secret_key=hidden-too\n" * 2, "here is a second")):
         keys.write_text(text)
@@ -78,8 +79,9 @@ def test_keys_come_from_a_file_and_belong_to_one_user(one, tmp_path):
 
 @pytest.mark.parametrize("words, status, told", [
     ("add", 2, "needs a NAME"), ("adopt x", 2, "list, add"),
-    ("add a/b", 2, "a name has"), ("add 1000", 2, "a name has"),
-    ("add " + "x" * 65, 2, "a name has"),
+    ("add a/b", 2, "a user name must have"),
+    ("add 1000", 2, "a user name must have"),
+    ("add " + "x" * 65, 2, "a user name must have"),
     ("add x --uid -1", 2, "--uid is a number"),
     ("add x --uid 4294967296", 2, "--uid is a number"),
     ("add x --rights all", 2, "read, write and admin"),
