@@ -36,8 +36,8 @@ def pytest_configure(config):
     config.addinivalue_line("markers", "long: only in tests/run --long")
 
 
-# Not in tests/run --quick, which has four minutes: what takes longest, and what
-# has a like that is quicker.
+# Tests that tests/run --quick skips to stay within four minutes: the slowest
+# ones, and those that a quicker test covers nearly as well.
 SLOW = ("test_a_cold_epoch_waits_less_for_s3",
         "test_what_was_loaded_is_seen_at_once",
         "test_backing_files_that_are_not_what_the_index_says_are_named",
@@ -61,7 +61,7 @@ SLOW = ("test_a_cold_epoch_waits_less_for_s3",
         "test_a_long_list_costs_no_more_a_line",
         "test_more_empty_files_are_loaded_than_a_worker_remembers",
         "test_keys_that_expire_are_renewed_in_use",
-        "test_new_keys_hold_though_s3_is_away_and_wrong_ones_do_not",
+        "test_new_keys_are_kept_while_s3_is_down_and_wrong_ones_are_not",
         "test_a_million_objects_are_listed_while_others_are_served",
         "test_a_million_objects_are_compared",
         "test_a_mount_does_not_wait_for_the_storage_of_another",
@@ -69,19 +69,19 @@ SLOW = ("test_a_cold_epoch_waits_less_for_s3",
         "test_ls_has_the_columns_of_alluxio",
         "test_the_options_of_a_mount_change_while_it_is_read",
         "test_progress_is_printed_as_alluxio_did",
-        "test_top_tells_where_reads_come_from_and_what_is_busy",
+        "test_top_shows_the_sources_of_reads_and_the_busiest_files",
         "test_metrics_are_those_of_each_process", "test_ls_sorts",
         "test_du_has_the_columns_of_alluxio",
         "test_each_command_of_the_table_has_help_json_and_statuses",
-        "test_a_worker_that_hangs_is_told_and_not_waited_for",
-        "test_scrub_waits_no_longer_for_a_worker_that_hangs",
+        "test_a_worker_that_hangs_is_reported_and_not_waited_for",
+        "test_scrub_times_out_on_a_worker_that_hangs",
         "test_a_load_is_stopped", "test_a_list_of_paths_is_loaded",
         "test_what_is_damaged_on_disk_is_found_and_loaded_again",
         "test_the_doctor_names",
         "test_runbook",
         "test_explain_names_the_want_of_workers",
         "test_workers_share_what_is_cached",
-        "test_a_hot_file_is_read_from_copies",
+        "test_a_hot_file_is_read_from_replicas",
         "test_sixty_four_readers_in_four_mountpoints",
         "test_a_third_worker_takes_its_share_from_its_peers",
         "test_a_worker_that_is_away_costs_one_hop",
@@ -110,17 +110,17 @@ SLOW = ("test_a_cold_epoch_waits_less_for_s3",
         "test_listings_fail_too",
         "test_a_worker_that_is_killed_costs_no_error",
         "test_links_are_followed_inside_of_the_namespace",
-        "test_a_cluster_that_is_away_is_waited_for_as_long_as_one_wants",
+        "test_an_unreachable_cluster_is_waited_for_up_to_wait_ms",
         "test_everything_is_cached_afterwards",
-        "test_no_name_does_anything_to_a_terminal",
+        "test_no_name_can_control_a_terminal",
         "test_a_report_waits_once_for_all_that_are_gone",
-        "test_a_batch_ends_when_nobody_looks_at_it_any_more",
+        "test_a_batch_returns_only_after_the_library_has_released_it",
         "test_an_interrupted_run_leaves_nothing",
         "test_hosts_start_in_any_order",
-        "test_nor_does_a_storage_that_hangs_stop_it",
+        "test_a_restart_succeeds_while_the_storage_hangs",
         "test_keys_that_may_list_some_prefixes",
-        "test_copies_are_counted_once",
-        "test_a_load_leaves_one_line")
+        "test_replicas_are_counted_once",
+        "test_load_progress_stays_on_one_line")
 
 
 def pytest_collection_modifyitems(items):
@@ -130,7 +130,7 @@ def pytest_collection_modifyitems(items):
         if item.get_closest_marker("long") and \
                 not item.get_closest_marker("timeout"):
             raise pytest.UsageError(item.name + ": tests/run would end it "
-                                    "after 300 s; it wants a timeout")
+                                    "after 300 s; give it a timeout marker")
 
 
 def pytest_addoption(parser):
@@ -235,7 +235,8 @@ def clusters(workdir, program):
         c.destroy()
 
 
-# Scenarios that run in both forms; the others in one command.
+# Tests that run twice: with all roles in one command, and with a separate
+# process for each role.  Other tests use one command only.
 BOTH_WAYS = ("test_a_directory_is_read",
              "test_a_bucket_is_read",
              "test_nested_mounts",

@@ -1,4 +1,5 @@
-"""libacached as users have it: installed, linked, and read through."""
+"""libacached as users get it: installed, linked into programs, and used to read
+files."""
 
 import ctypes
 import errno
@@ -26,7 +27,7 @@ WARNINGS = ["-Wall", "-Wextra", "-Werror"]
 
 
 class Installed:
-    """`make install` below a directory of its own."""
+    """Runs `make install` into a temporary directory."""
 
     def __init__(self, build, top):
         subprocess.run(["make", "-C", build, "install", "DESTDIR=" + top],
@@ -69,7 +70,8 @@ def masters(cluster):
 
 
 def test_the_example_reads_a_bucket(served, installed, workdir):
-    """Linked to either library, by what pkg-config says."""
+    """Linked against the shared and the static library, with pkg-config's
+    flags."""
     sizes = {}
     for name in served.names:
         size = os.path.getsize(os.path.join(served.top, name))
@@ -88,7 +90,7 @@ def test_the_example_reads_a_bucket(served, installed, workdir):
             assert out == "%d files, %d bytes\n" % (len(of), sum(of))
 
 
-def test_the_program_of_the_page_does_what_it_says(served, installed, workdir):
+def test_the_example_in_the_manual_works(served, installed, workdir):
     with open(os.path.join(acached.TOP, "doc", "library.md")) as f:
         program = re.search("```c\n(.*?)```", f.read(), re.S).group(1)
     source = os.path.join(workdir, "page.c")
@@ -101,7 +103,7 @@ def test_the_program_of_the_page_does_what_it_says(served, installed, workdir):
     assert out == "/s3/%s: 100 bytes\n" % served.names[2]
 
 
-def test_the_header_is_cplusplus_too(installed, workdir):
+def test_the_header_compiles_as_cplusplus(installed, workdir):
     source = os.path.join(workdir, "a.cc")
     with open(source, "w") as f:
         f.write("#include <acached/acached.h>\n"
@@ -112,25 +114,25 @@ def test_the_header_is_cplusplus_too(installed, workdir):
     installed.run(made)
 
 
-def test_only_its_own_names_are_visible(installed):
+def test_only_public_symbols_are_exported(installed):
     with open(os.path.join(acached.TOP, "include/acached/acached.h")) as f:
         declared = set(re.findall(r"\b(acached_\w+)\(", re.sub(
             r"/\*.*?\*/", "", f.read(), flags=re.S)))
     shared = installed.run("nm", "-D", "--defined-only", installed.so)
     names = re.findall(r" [A-Z] (\S+)@@ACACHED_0$", shared, re.M)
     assert set(names) == declared
-    assert len(shared.splitlines()) == len(declared) + 1  # the version
+    assert len(shared.splitlines()) == len(declared) + 1  # the symbol version
     static = installed.run("nm", "-g", "--defined-only", installed.archive)
     assert set(re.findall(r" [A-Z] (\S+)$", static, re.M)) == declared
 
 
-def test_children_read_with_what_their_parent_has_made(served, installed):
+def test_forked_children_use_the_connection_of_their_parent(served, installed):
     installed.run(sys.executable, READER, installed.so, "/s3", served.top,
                   "--masters", masters(served.cluster), "--times", "3",
                   "--children", "3")
 
 
-def test_a_path_below_a_mountpoint_needs_no_more(served, installed):
+def test_a_path_below_a_mountpoint_needs_no_configuration(served, installed):
     installed.run(sys.executable, READER, installed.so, served.data,
                   served.top)
 
@@ -147,7 +149,7 @@ def test_a_thread_is_cancelled_after_its_call(installed, threads):
     installed.run(threads, "cancel")
 
 
-def test_a_batch_ends_when_nobody_looks_at_it_any_more(
+def test_a_batch_returns_only_after_the_library_has_released_it(
         served, installed, threads):
     path = "/s3/" + max(served.names, key=lambda n: os.path.getsize(
         os.path.join(served.top, n)))
@@ -178,7 +180,8 @@ def test_a_worker_that_is_killed_costs_no_error(served, opened):
 
 @pytest.fixture
 def opened(served, installed):
-    """opened(option=...): the cluster through the library, in this process."""
+    """opened(option=...) connects this process to the cluster through the
+    library."""
     made = []
 
     def connect(**options):
@@ -221,11 +224,11 @@ def test_names_and_attributes_are_those_of_the_mountpoint(served, opened):
         library.read_whole(os.path.join(served.top, served.names[1]))]
 
 
-def test_bytes_go_where_the_caller_wants_them(served, opened):
+def test_bytes_are_read_into_the_buffer_of_the_caller(served, opened):
     lib = opened()
     name = served.names[5]
     want = library.read_whole(os.path.join(served.top, name))
-    for _ in range(2):  # by the worker, then from its file
+    for _ in range(2):  # first via the worker, then from its cache file
         buf, item = lib.read_into("/s3/" + name, len(want) + 5)
         assert (buf, item.length, item.error) == (want + bytes(5), len(want),
                                                   0)
@@ -234,8 +237,8 @@ def test_bytes_go_where_the_caller_wants_them(served, opened):
                                               -errno.ENOBUFS)
 
 
-def test_what_a_newer_program_wants_is_not_left_out(installed, workdir):
-    """Else it might get other bytes than it asked for."""
+def test_unknown_fields_set_by_a_newer_program_are_refused(installed, workdir):
+    """Ignoring them could return other bytes than the program requested."""
     class Newer(ctypes.Structure):
         _fields_ = [("known", library.Item), ("later", ctypes.c_uint64)]
 
@@ -264,8 +267,8 @@ def test_over_tcp_the_key_is_needed(served, opened):
 
 
 def test_a_file_that_is_replaced_is_read_in_one_version(served, opened):
-    """What is not cached is found to be another by who reads it; what is open
-    stays what it was."""
+    """Reading an uncached file detects that it was replaced.  A file that is
+    already open keeps its version."""
     lib = opened()
     name = max(served.names, key=lambda n: os.path.getsize(
         os.path.join(served.top, n)))
@@ -318,14 +321,14 @@ def test_links_are_followed_inside_of_the_namespace(served, opened):
                      ("slash", "file/"), ("dot", "a/b/file/.")):
         os.symlink(to, os.path.join(top, link))
     served.cluster.fs("mount", "/links", "file://" + top)
-    time.sleep(2)  # what is younger is not cached
+    time.sleep(2)  # Younger files are not cached.
     want = library.read_whole(os.path.join(top, "a", "b", "file"))
     assert lib.read_many(["/links/" + n for n in (
         "file", "dir/file", "a/up", "self", "out", "above", "file/x",
         "dir/none")]) == [want] * 3 + [
             -errno.ELOOP, -errno.EXDEV, -errno.EXDEV, -errno.ENOTDIR,
             -errno.ENOENT]
-    # A ".." leads to the parent of what the name before it leads to.
+    # ".." is resolved after the preceding component, even if that is a link.
     assert lib.read_many(["/links/" + n for n in (
         "back", "via", "not-dir", "missing", "away")]) == [want] * 2 + [
             -errno.ENOTDIR, -errno.ENOENT, -errno.EXDEV]
@@ -335,8 +338,7 @@ def test_links_are_followed_inside_of_the_namespace(served, opened):
     assert list(lib.list("/links/dir")) == ["file"]
 
 
-def test_a_cluster_that_is_away_is_waited_for_as_long_as_one_wants(
-        served, opened):
+def test_an_unreachable_cluster_is_waited_for_up_to_wait_ms(served, opened):
     lib, patient = opened(wait_ms=300), opened(wait_ms=2 ** 64 - 1)
     paths = ["/s3/" + n for n in served.names]
     want = [library.read_whole(os.path.join(served.top, n))
@@ -344,7 +346,7 @@ def test_a_cluster_that_is_away_is_waited_for_as_long_as_one_wants(
     assert patient.read_many(paths) == want
 
     def is_connected():
-        """Who takes 300 ms to greet is away, too."""
+        """A handshake that takes over 300 ms also counts as a timeout."""
         found = lib.read_many(paths)
         assert all(f in (w, -errno.ETIMEDOUT) for f, w in zip(found, want))
         return found == want
@@ -353,7 +355,7 @@ def test_a_cluster_that_is_away_is_waited_for_as_long_as_one_wants(
     begun = time.monotonic()
     assert error_of(lib.stat, paths[0]) == errno.ETIMEDOUT
     assert lib.read_many(paths) == [-errno.ETIMEDOUT] * len(paths)
-    # A wait for each file would make 18 s, the default 30 s.
+    # A separate wait per file would take 18 s, and the default wait 30 s.
     assert time.monotonic() - begun < 12
     found = []
     reader = threading.Thread(target=lambda: found.append(
@@ -364,7 +366,7 @@ def test_a_cluster_that_is_away_is_waited_for_as_long_as_one_wants(
     assert found == [want]
 
 
-# Forks before the library is used: each child is the first to do so.
+# Forks before the library is used, so each child initializes it from scratch.
 AT_THE_LIMIT = """
 import os, resource, sys
 import library
@@ -388,7 +390,7 @@ for left in range(12):
 """
 
 
-def test_without_descriptors_there_is_an_error(installed):
+def test_running_out_of_descriptors_is_an_error(installed):
     installed.run(sys.executable, "-c", AT_THE_LIMIT, installed.so,
                   PYTHONPATH=os.path.dirname(READER))
 
@@ -409,8 +411,8 @@ def test_a_signal_ends_a_wait(served, installed):
     proc = pathlib.Path("/proc/%d" % reader.pid)
 
     def waits():
-        """Its first thread is in futex(2), of x86-64 or arm64, and not with
-        the operation of a mutex."""
+        """Whether its main thread is blocked in futex(2) (on x86-64 or arm64)
+        for something other than a mutex."""
         if "acached/0\n" not in (p.read_text()
                                  for p in proc.glob("task/*/comm")):
             return False

@@ -1,4 +1,5 @@
-"""contrib/python as users have it: installed by pip, and read through."""
+"""The Python package in contrib/python as users get it: installed by pip, and
+used to read files."""
 
 import concurrent.futures
 import ctypes
@@ -32,7 +33,7 @@ needs_torch = pytest.mark.skipif(not importlib.util.find_spec("torchvision"),
 
 @pytest.fixture(scope="module")
 def site(program, tmp_path_factory):
-    """The directory into which `pip install .` has put it."""
+    """The directory into which `pip install .` has installed the package."""
     top = tmp_path_factory.mktemp("python")
     shutil.copytree(os.path.join(acached.TOP, "contrib", "python"),
                     top / "source")
@@ -47,7 +48,7 @@ def site(program, tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def package(site):
-    """It goes by the name `package` here, since the harness has its own."""
+    """Imported as `package`, because tests/lib has a module named acached."""
     spec = importlib.util.spec_from_file_location(
         "package", site / "acached" / "__init__.py")
     module = sys.modules["package"] = importlib.util.module_from_spec(spec)
@@ -108,7 +109,8 @@ def wait_held(served, n):
     wait_for("%d GETs are held" % n, lambda: served.proxy.held() >= n, 120)
 
 
-def test_it_has_the_version_of_the_program_and_its_types(site, cluster):
+def test_the_package_has_the_version_of_the_program_and_type_hints(
+        site, cluster):
     version = cluster.run("--version").stdout.split()[1]
     assert (site / ("acached-%s.dist-info" % version)).is_dir()
     assert (site / "acached" / "py.typed").exists()
@@ -138,7 +140,7 @@ def test_a_batch_has_each_file_or_error_in_its_place(client, files):
         client.read_many(path)
 
 
-def test_memory_is_used_again_after_its_last_view_only(client, files):
+def test_a_buffer_is_reused_only_after_its_last_view_is_gone(client, files):
     def address_of(view):
         return ctypes.addressof(ctypes.c_char.from_buffer(view))
 
@@ -152,7 +154,7 @@ def test_memory_is_used_again_after_its_last_view_only(client, files):
     assert address_of(client.view_many([second])[0]) == address
 
 
-def test_a_file_does_what_one_in_memory_does(client, files):
+def test_a_file_behaves_like_bytesio(client, files):
     def read_into(file, n):
         buffer = bytearray(n)
         return file.readinto(buffer), buffer
@@ -202,7 +204,7 @@ def test_a_closed_cluster_lasts_as_long_as_its_calls_and_files(served, client):
     wait_for("the library's thread ends", lambda: engines() <= before)
 
 
-def test_there_is_room_for_descriptors_from_the_start(cluster, start_script):
+def test_the_descriptor_table_is_grown_in_advance(cluster, start_script):
     cluster.start()
     status = output_of(start_script(
         "import acached, resource\n"
@@ -219,7 +221,7 @@ print(acached.Cluster().read_many(sys.argv[1:])[0].hex())
 """
 
 
-def test_a_batch_goes_on_after_a_signal(served, files, start_script):
+def test_a_batch_continues_after_a_signal(served, files, start_script):
     path = next(iter(files))
     served.proxy.inject({"fault": "stall"})
     script = start_script(SIGNALLED, path)
@@ -271,7 +273,7 @@ def test_fsspec_reads_an_archive_by_a_link(package, cluster, tmp_path):
         assert zipfile.ZipFile(file).read("member") == b"content"
 
 
-def test_fsspec_takes_no_outage_for_a_missing_file(package, workdir):
+def test_fsspec_does_not_mistake_an_outage_for_a_missing_file(package, workdir):
     fs = file_system(masters="unix:%s/none" % workdir, wait=0.05)
     with fs.cluster:
         assert errno_of(fs.exists, "/a") == errno.ETIMEDOUT
@@ -319,8 +321,8 @@ def test_loaders_read_batches_at_once_forked_and_spawned(served, start_script):
 @pytest.mark.parametrize("section", [
     "Files and batches", "fsspec",
     pytest.param("PyTorch", marks=[needs_torch, pytest.mark.slow])])
-def test_the_examples_print_what_the_page_says(cluster, tmp_path, start_script,
-                                               section):
+def test_the_examples_print_what_the_manual_shows(
+        cluster, tmp_path, start_script, section):
     picture = min(glob.glob("/usr/share/openclipart/png/animals/*.png"))
     for name in ("cats", "dogs"):
         (tmp_path / "images" / name).mkdir(parents=True)

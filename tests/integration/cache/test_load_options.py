@@ -1,4 +1,5 @@
-"""fs load with copies, hosts and limits, and when the cache is too small."""
+"""`fs load` with replication, host selection and rate limits, and with a cache
+that is too small."""
 
 import os
 import re
@@ -15,7 +16,7 @@ MIB = 1 << 20
 
 
 def make_files(top, n, size):
-    """Old enough to be cached."""
+    """Creates files that are old enough to be cached."""
     os.makedirs(top)
     for i in range(n):
         path = os.path.join(top, "%02d" % i)
@@ -30,7 +31,7 @@ def start(cluster, workdir, *files, capacity="100M"):
                          "worker.capacity=" + capacity, mountpoint=False)
 
 
-def test_what_is_wrong_is_said_and_nothing_begins(cluster, workdir):
+def test_invalid_options_are_reported_and_no_job_starts(cluster, workdir):
     c = start(cluster, workdir, 2, 1000)
     empty = os.path.join(workdir, "empty")
     with open(empty, "w") as f:
@@ -58,7 +59,7 @@ def test_what_is_wrong_is_said_and_nothing_begins(cluster, workdir):
     assert "Cannot find load job" in p.stderr
 
 
-def test_what_does_not_fit_is_left_out(cluster, workdir):
+def test_files_that_do_not_fit_are_skipped(cluster, workdir):
     c = start(cluster, workdir, 12, 5 * MIB, capacity="40M")
     p = c.fs("load", "/", check=False)
     assert p.returncode == 3
@@ -73,7 +74,7 @@ def test_what_does_not_fit_is_left_out(cluster, workdir):
 
 
 def flat(value, name=""):
-    """(name, number) of all that is in JSON."""
+    """Yields (dotted name, value) for every number in a JSON value."""
     if isinstance(value, dict):
         for k, v in value.items():
             yield from flat(v, name + "." + k)
@@ -84,7 +85,7 @@ def flat(value, name=""):
         yield name, value
 
 
-def test_names_alone_then_bytes_at_a_rate(cluster, workdir):
+def test_metadata_only_and_bandwidth_limit(cluster, workdir):
     c = start(cluster, workdir, 8, MIB)
     assert c.fs("load", "/", "--metadata-only").stdout == \
         "/: 8 of 8 files, 0B\n"
@@ -92,7 +93,7 @@ def test_names_alone_then_bytes_at_a_rate(cluster, workdir):
     begin = time.monotonic()
     job = c.fs_json("load", "/", "--bandwidth", "4M", "--partial-listing")
     assert (job["state"], job["files"], job["files_done"]) == ("done", 8, 8)
-    assert 1.9 < time.monotonic() - begin < 15  # 16 s if they were bits
+    assert 1.9 < time.monotonic() - begin < 15  # 16 s if the limit were in bits
     assert "bandwidth: 4194304\tverify: false" in c.fs(
         "load", "/", "--progress").stdout
 
@@ -113,7 +114,8 @@ def three_hosts(make_hosts):
     return make_hosts(3)
 
 
-def test_copies_are_on_the_hosts_that_are_named(cluster, three_hosts, workdir):
+def test_replicas_are_loaded_on_the_selected_hosts(
+        cluster, three_hosts, workdir):
     top = os.path.join(workdir, "top")
     make_files(top, 10, 300000)
     cluster.master_node(listen=three_hosts.gateway + ":0")
@@ -123,7 +125,7 @@ def test_copies_are_on_the_hosts_that_are_named(cluster, three_hosts, workdir):
     cluster.fs("mount", "/data", "file://" + top)
 
     def wait_held(*want):
-        """Each worker has so many files."""
+        """Waits until the workers hold these numbers of files."""
         acached.wait_for("%s files" % (want,), lambda: want == tuple(
             sum(v for name, v in w.metrics().items()
                 if name.startswith("acached_tier_files")) for w in workers))
@@ -137,7 +139,7 @@ def test_copies_are_on_the_hosts_that_are_named(cluster, three_hosts, workdir):
     wait_held(10, 10, 10)
 
 
-def test_a_new_leader_goes_on_with_a_load(cluster, bucket, tree):
+def test_a_new_leader_resumes_a_load(cluster, bucket, tree):
     top, names = tree
     bucket.upload(top, names)
     masters = Masters(cluster).start_all()
@@ -155,6 +157,6 @@ def test_a_new_leader_goes_on_with_a_load(cluster, bucket, tree):
     out = p.communicate(timeout=60)[0]
     assert p.returncode == 0, out
     assert "%d of %d files" % (len(names), len(names)) in out
-    # What was there is passed; what was on its way may come again.
+    # Cached files are skipped; those in flight may be fetched again.
     assert proxy.counts()["objects"] <= len(names)
     assert proxy.gets() <= len(names) + 16

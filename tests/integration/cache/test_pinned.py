@@ -1,5 +1,5 @@
-"""What is pinned stays, and a quota keeps neighbours apart: counted by what S3
-is asked for."""
+"""Pinned files stay cached, and quotas isolate data sets from each other.  The
+tests verify this by counting the requests that reach S3."""
 
 import os
 import random
@@ -16,20 +16,20 @@ SIZE = 150000
 
 
 def key_of(target):
-    """The object of a request, without its bucket."""
+    """The object key of a request, without the bucket."""
     return urllib.parse.unquote(target.split("?")[0]).lstrip("/").split(
         "/", 1)[1]
 
 
 def pinned_bytes(cluster):
-    """Of all workers; None while one does not answer."""
+    """The sum over all workers, or None while one does not respond."""
     p = cluster.admin("metrics", check=False)
     return None if p.returncode else sum(map(int, re.findall(
         r"^acached_cache_pinned_bytes (\d+)$", p.stdout, re.M)))
 
 
 class Read:
-    """A data set below /s3 whose files S3 counts."""
+    """A data set below /s3, whose GETs the proxy counts."""
 
     def __init__(self, cluster, bucket, workdir, parts):
         self.cluster, self.proxy = cluster, bucket.proxy
@@ -44,18 +44,20 @@ class Read:
         bucket.upload(self.top, self.names)
 
     def wait_cached(self, part):
-        """A reader has its bytes before the worker has written them."""
+        """Needed because a reader gets its bytes before the worker has cached
+        them."""
         def is_cached():
             du, = self.cluster.fs_json("du", "/s3/" + part)
             return du["cached"] == du["bytes"] > 0
         acached.wait_for(part + " is cached", is_cached, 30)
 
     def kill_worker(self):
-        """Which forgets what it has fetched a moment ago and did not keep."""
+        """Drops the recently fetched data that the worker has in memory
+        only."""
         self.cluster.wait_restarted("worker", self.cluster.kill("worker"))
 
     def epoch(self, seed):
-        """How many files of each part came from S3."""
+        """Reads all files once; returns the number of GETs for each part."""
         acached.forget_pages(self.mounted, self.names)
         self.proxy.reset()
         acached.read_all(self.mounted, self.top, "--shuffle", seed)
@@ -65,9 +67,9 @@ class Read:
 
 
 @pytest.mark.parametrize("policy", ["retain", "lru"])
-def test_what_is_pinned_is_read_from_s3_once(cluster, bucket, workdir, policy,
-                                             capsys):
-    """60 % of a data set, over a cache of 75 %, and two restarts."""
+def test_pinned_files_are_read_from_s3_once(
+        cluster, bucket, workdir, policy, capsys):
+    """Pins 60 % of a data set in a cache that holds 75 %, with two restarts."""
     parts = {"kept": 120, "rest": 80}
     read = Read(cluster, bucket, workdir, parts)
     sets = ("--set", "worker.capacity=%d" % (150 * SIZE),
@@ -92,7 +94,7 @@ def test_what_is_pinned_is_read_from_s3_once(cluster, bucket, workdir, policy,
     assert all(40 <= e["rest"] <= 80 for e in epochs[1:]), epochs
 
 
-def test_what_is_pinned_later_stays_and_what_is_never_cached_is_not(
+def test_a_later_pin_holds_and_a_never_cache_policy_is_obeyed(
         cluster, bucket, workdir):
     read = Read(cluster, bucket, workdir, {"kept": 40, "rest": 80, "not": 5})
     cluster.start("--set", "worker.capacity=%d" % (90 * SIZE),
@@ -111,7 +113,7 @@ def test_what_is_pinned_later_stays_and_what_is_never_cached_is_not(
     cluster.fs("unpin", "/s3/kept")
     acached.wait_for("the worker has heard of it",
                      lambda: pinned_bytes(cluster) == 0)
-    # The others nearly fill the cache, and are read last.
+    # The other files nearly fill the cache, and are read last.
     acached.forget_pages(read.mounted, [n for n in read.names if "rest" in n])
     acached.read_all(cluster.at("s3", "rest"), os.path.join(read.top, "rest"))
     assert read.epoch(4)["kept"] > 20
@@ -120,7 +122,7 @@ def test_what_is_pinned_later_stays_and_what_is_never_cached_is_not(
 @pytest.mark.parametrize("policy", ["retain", "lru"])
 def test_a_scan_costs_a_neighbour_with_a_quota_nothing(
         cluster, bucket, workdir, policy, capsys):
-    """Each has room for 30 files; one has 24, the other ten times its share."""
+    """Each quota holds 30 files.  One data set has 24 files, the other 300."""
     read = Read(cluster, bucket, workdir, {"ours": 24, "theirs": 300})
     cluster.start("--set", "worker.capacity=%d" % (70 * SIZE),
                   "--set", "worker.evictor=" + policy)
@@ -143,7 +145,8 @@ def test_a_scan_costs_a_neighbour_with_a_quota_nothing(
 
 def test_nothing_pinned_is_lost_however_often_the_worker_dies(
         cluster, bucket, workdir):
-    """While others come and go, and more is pinned."""
+    """Meanwhile other files are cached and evicted, and more files are
+    pinned."""
     read = Read(cluster, bucket, workdir, {"kept": 40, "late": 20, "rest": 80})
     cluster.start("--set", "worker.capacity=%d" % (80 * SIZE),
                   "--set", "worker.evictor=lru")
@@ -164,9 +167,9 @@ def test_nothing_pinned_is_lost_however_often_the_worker_dies(
     assert got["kept"] == got["late"] == 0 < got["rest"], got
 
 
-def test_pins_of_a_worker_that_is_away_give_way_when_it_is_back(
+def test_pins_held_for_an_absent_worker_are_released_when_it_returns(
         cluster, bucket, workdir):
-    """Else the other one, full of them, had no room for its own."""
+    """Otherwise the stand-in, full of them, would have no space for its own."""
     read = Read(cluster, bucket, workdir, {"kept": 60, "rest": 60})
     size = ("--set", "worker.capacity=%d" % (48 * SIZE), "--set",
             "worker.evictor=lru")
@@ -188,7 +191,7 @@ def test_pins_of_a_worker_that_is_away_give_way_when_it_is_back(
         acached.wait_for("the fills have ended", lambda: not any(
             w.metrics()['acached_buffer_bytes{state="used"}'] for w in workers),
             seconds=40)
-        for w in workers:  # which forget what they did not cache
+        for w in workers:  # A restart drops data that is in memory only.
             w.kill()
             w.restart()
         cluster.wait_workers(2)

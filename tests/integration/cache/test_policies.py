@@ -1,4 +1,5 @@
-"""What people say of data: pin, setTtl, setReplication, setQuota."""
+"""The commands that set policies on paths: pin, setTtl, setReplication and
+setQuota."""
 
 import json
 import os
@@ -11,7 +12,7 @@ import acached
 
 @pytest.fixture
 def c(cluster, tree):
-    """A storage at /s with all of it cached, and 64 MB of cache."""
+    """A cluster with 64 MB of cache and a fully cached storage at /s."""
     cluster.start("--set", "worker.capacity=64M", mountpoint=False)
     cluster.fs("mount", "/s", "file://" + tree[0])
     cluster.source = tree[0]
@@ -42,7 +43,7 @@ def first(c):
                 if e.get("cached") == "all" and e["length"])
 
 
-def test_answers_are_those_of_alluxio(c):
+def test_the_output_matches_alluxio(c):
     for words, text in (
             (("pin", "/s/class0"),
              "File '/s/class0' was successfully pinned.\n"),
@@ -62,7 +63,7 @@ def test_answers_are_those_of_alluxio(c):
         assert c.fs(*words).stdout == text
 
 
-def test_rules_are_inherited_shown_and_kept_over_a_restart(c):
+def test_policies_are_inherited_shown_and_kept_over_a_restart(c):
     file = first(c)
     c.fs("pin", "/s/class0", "SSD", "hdd")
     c.fs("setQuota", "/s", "50M")
@@ -86,7 +87,7 @@ def test_rules_are_inherited_shown_and_kept_over_a_restart(c):
     assert "pin" in rules(c, "/s/class0")
 
 
-def test_what_is_pinned_is_freed_by_force_only(c):
+def test_a_pinned_file_is_freed_only_with_force(c):
     file = first(c)
     c.fs("pin", file)
     refused(c, file + " is pinned: unpin it first, or free it with -f",
@@ -97,7 +98,7 @@ def test_what_is_pinned_is_freed_by_force_only(c):
         c.fs("stat", "--json", file).stdout)["cached"] == "none")
 
 
-def test_a_ttl_drops_what_is_cached_and_nothing_else(c):
+def test_a_ttl_frees_the_cache_and_leaves_the_storage_alone(c):
     file = first(c)
     c.fs("mkdir", "-p", "/own/dir")
     c.fs("setTtl", "/s/class0", "1s")
@@ -113,7 +114,7 @@ def test_a_ttl_drops_what_is_cached_and_nothing_else(c):
         assert f.read(1)
 
 
-def test_what_cannot_be_is_refused_in_one_sentence(c):
+def test_invalid_policies_are_refused_with_one_message(c):
     for words, sentence in (
             (("pin", "/s", "tape"), "there is no tier tape"),
             (("setTtl", "/s", "-5"), "-5"),
@@ -157,13 +158,13 @@ def test_wrong_paths_and_numbers_change_nothing(c):
               ("fs", "pin", "/s", "ssd", "tape"), ("fs", "pin", "/s", "mem"),
               ("admin", "recommission", "7")]
     done = [c.run(*words, "--state", c.state, check=False) for words in wrong]
-    # A mistake of usage is followed by a line that names the help.
+    # A usage error is followed by a line that points to the help.
     assert not [p for p in done if p.returncode not in (1, 2) or
                 not 1 <= len(p.stderr.splitlines()) <= p.returncode]
     assert rules(c, first(c)) == {}
 
 
-def test_loads_that_overlap_say_so_and_stop_together(c):
+def test_overlapping_loads_are_reported_and_stop_together(c):
     def submit(path):
         return c.fs("load", "--submit", "--bandwidth", "1K", path).stderr
 

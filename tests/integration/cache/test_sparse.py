@@ -1,4 +1,4 @@
-"""The holes of sparse files take no room in the cache."""
+"""The holes of sparse files take no space in the cache."""
 
 import os
 import random

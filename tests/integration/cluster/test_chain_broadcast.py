@@ -1,5 +1,5 @@
-"""Hosts that start together read the same file, which no worker has yet.  How
-long that takes says `make bench BENCH=broadcast`."""
+"""Chain broadcast: hosts that start together read the same uncached file and
+relay it to each other.  `make bench BENCH=broadcast` measures the time."""
 
 import hashlib
 import random
@@ -12,7 +12,7 @@ HOSTS = 16
 RATE = "20mbit"
 
 
-def test_hosts_hand_on_a_cold_file_that_all_of_them_read(
+def test_hosts_relay_a_cold_file_that_all_of_them_read(
         cluster, make_hosts, rgw, bucket, capsys):
     hosts = make_hosts(HOSTS)
     for h in hosts.all:
@@ -34,6 +34,6 @@ def test_hosts_hand_on_a_cold_file_that_all_of_them_read(
               "the hosts %s times" % (HOSTS, seconds, fetched,
                                       " ".join("%.1f" % n for n in sent)))
     assert fetched < 1.1
-    # A home that served all of them would send it 15 times.
+    # A home worker that served every host would send the file 15 times.
     assert sent[-1] < 4
     assert HOSTS - 2 < sum(sent) < 2 * HOSTS

@@ -1,4 +1,4 @@
-"""Nodes whose clocks are set while they serve."""
+"""The cluster keeps working when the wall clocks of its nodes jump."""
 
 import datetime
 import os
@@ -11,7 +11,7 @@ from quorum import Clients, Masters, times
 DAY = 86400
 
 
-def test_clocks_that_jump_disturb_nobody(cluster, tree, workdir):
+def test_clock_jumps_disturb_nothing(cluster, tree, workdir):
     clocks = [Clock(os.path.join(workdir, "clock%d" % i)) for i in range(3)]
     masters = Masters(cluster, hosts=clocks).start_all()
     cluster.worker_node("worker", host=clocks[0])
@@ -30,7 +30,7 @@ def test_clocks_that_jump_disturb_nobody(cluster, tree, workdir):
             for clock in clocks:
                 clock.jump(days * DAY)
                 before = len(clients.history.adds)
-                time.sleep(0.5)  # more than an election would wait
+                time.sleep(0.5)  # longer than an election timeout
                 acached.read_all(fuse.at("data"), tree[0])
                 acached.wait_for("writes go on", lambda n=before: any(
                     end for _, _, end in clients.history.adds[n:]), 30)
@@ -40,11 +40,11 @@ def test_clocks_that_jump_disturb_nobody(cluster, tree, workdir):
         clients.end()
     clients.history.read(masters.mounts)
     assert clients.history.faults() == []
-    # A leader that stands still is replaced too, but not at each jump ahead, or
-    # at each one back.
+    # A stall can cause an election too, but not at every forward jump or at
+    # every backward jump.
     assert not {1, 400} <= disturbed and not {-1, -400} <= disturbed
     assert "lost" not in masters.run("admin", "report", check=False).stdout
-    # They were the clocks of these processes.
+    # Verify that the processes really used these clocks.
     clocks[2].jump(400 * DAY)
     now = datetime.datetime.utcnow()
     masters["third"].started.process.terminate()

@@ -1,7 +1,8 @@
-"""A worker that hangs holds up nobody who reads what another has too.
+"""Hedged reads: a hung worker does not delay reads of data that another worker
+also has.
 
-The figures of that, 99.9 % of reads within 150 ms at 2 % more bytes, are
-asserted on the simulated clock, in tests/unit/client/test_hedged_reads.c.
+The targets, 99.9 % of reads within 150 ms for 2 % more bytes, are asserted on
+the simulated clock in tests/unit/client/test_hedged_reads.c.
 """
 
 import os
@@ -17,16 +18,16 @@ import library
 
 KIB = 1 << 10
 FILES = 16
-SIZE = 6144 * KIB  # of which an open file keeps a part in memory
+SIZE = 6144 * KIB  # larger than the part that an open file keeps in memory
 LEN = 16 * KIB
 READS = 100000
 READERS = 4
-NOT_AWAY_S = 0.8  # For so long a worker that says nothing is not given up.
+NOT_AWAY_S = 0.8  # A silent worker is not considered unreachable for this long.
 
 
 class Reader(threading.Thread):
-    """Reads anywhere in the files, and notes when each read began and ended.
-    Never two pieces in order, behind which the library would read ahead."""
+    """Reads at random offsets and records when each read started and ended.  It
+    never reads two adjacent pieces, which would trigger read-ahead."""
 
     def __init__(self, files, contents, reads, seed):
         super().__init__()
@@ -44,18 +45,19 @@ class Reader(threading.Thread):
                 self.times.append((start, time.monotonic()))
                 if got != self.contents[i][at:at + LEN]:
                     self.wrong.append("file %d at %d" % (i, at))
-        except Exception as e:  # told by who has started us
+        except Exception as e:  # reported by the main thread
             self.wrong.append(repr(e))
 
 
 def sent(workers):
-    """Bytes that readers and other workers have got."""
+    """The bytes that the workers have sent to readers and to each other."""
     return sum(value for w in workers for name, value in w.metrics().items()
                if name.startswith("acached_read_bytes_total"))
 
 
 def copy_twice(workers, files, contents):
-    """Who stands in for a home that is away caches what is read meanwhile."""
+    """Creates second replicas: while a home worker is stopped, its stand-in
+    caches what is read."""
     for w in workers:
         w.signal(signal.SIGSTOP)
         try:
@@ -123,7 +125,8 @@ def test_a_worker_that_hangs_is_hardly_noticed(cluster, three_hosts, program,
                   len(took), len(frozen), took[len(took) * 99 // 100] * 1000,
                   took[len(took) * 999 // 1000] * 1000, took[-1] * 1000,
                   more * 100, meanwhile))
-    # Readers that waited for it would all be held up after some eight reads.
+    # Without hedging, every reader would be blocked after about eight reads.
     assert meanwhile[len(meanwhile) * 2 // 3] >= 40, meanwhile
-    # A third copy of everything, for when two are silent at once, is 6 %.
+    # A third replica of everything, made if two workers stall at once, adds 6
+    # %.
     assert more <= 0.1

@@ -1,4 +1,5 @@
-"""Three masters as processes: they join, die, come back and are replaced."""
+"""A quorum of three master processes: joining, crashing, restarting and being
+replaced."""
 
 import json
 import os
@@ -19,7 +20,7 @@ def masters(cluster):
 
 
 def refused(cluster, *argv):
-    """A master that does not start: its one sentence."""
+    """Starts a master that must fail; returns its one-line error."""
     p = cluster.run("--role=master", "--background", *argv, check=False)
     assert p.returncode == 1, p.stdout + p.stderr
     assert p.stderr.count("\n") == 1, p.stderr
@@ -28,7 +29,7 @@ def refused(cluster, *argv):
 
 def test_a_single_master_grows_into_three(masters, tree):
     top, names = tree
-    # Without any address of its own, as released programs start it.
+    # No listen address, as in released versions.
     only = masters["first"].start("master")
     only.cluster.run("fs", "mount", "--state", only.state, "/data",
                      "file://" + top)
@@ -42,7 +43,7 @@ def test_a_single_master_grows_into_three(masters, tree):
     masters.start("third", "--join", masters["second"].address)
     masters.wait_voters(3)
     assert masters.mounts() == {"/data"}
-    # raft has no address of the first one, which is there all the same.
+    # raft has no address for the first master, although it is running.
     second = masters["second"]
     second.kill()
     assert "is not gone" in refused(
@@ -106,7 +107,7 @@ def test_twenty_restarts_under_load(masters, tree):
     assert len(clients.history.adds) > 20
 
 
-@pytest.mark.long  # for who has PyTorch
+@pytest.mark.long  # needs PyTorch
 @pytest.mark.timeout(600)
 def test_a_pytorch_job_trains_while_masters_die(masters, cluster, workdir):
     pytest.importorskip("torch")
@@ -136,9 +137,9 @@ def test_a_pytorch_job_trains_while_masters_die(masters, cluster, workdir):
     assert deaths > 2
 
 
-def test_a_master_that_stops_hands_over(masters, tree):
-    """It gives that up if the other one takes half a second, as on a busy
-    disk, so one of three stops has to show it."""
+def test_a_stopping_leader_transfers_leadership(masters, tree):
+    """The transfer is abandoned after half a second, which a busy disk can
+    cause.  So it must succeed in only one of three stops."""
     masters.start_all()
     handed = []
     for i in range(3):
@@ -153,7 +154,7 @@ def test_a_master_that_stops_hands_over(masters, tree):
     assert masters.mounts() == {"/0", "/1", "/2"}
 
 
-def test_a_master_with_an_empty_disk_takes_its_own_place(masters, tree):
+def test_a_master_with_an_empty_disk_rejoins_at_its_old_address(masters, tree):
     masters.start_all()
     third = masters["third"]
     third.kill()
@@ -164,7 +165,7 @@ def test_a_master_with_an_empty_disk_takes_its_own_place(masters, tree):
     masters.run("admin", "quorum", "transfer", third.address)
     assert masters.leader() == "third"
     assert masters.mounts() == {"/meanwhile"}
-    # What it has is on its disk now.
+    # Its state is now on its own disk.
     third.kill()
     third.restart()
     masters.wait_voters(3)
@@ -186,14 +187,14 @@ def test_masters_are_removed_but_not_too_many(masters, tree):
     assert p.returncode == 1
     assert "of the 2 masters that would be left 1 answers" in p.stderr
     assert remove(dead).returncode == 0
-    assert remove(leader).returncode == 0  # which another one does
+    assert remove(leader).returncode == 0  # executed by another master
     masters.write("/still", tree[0])
-    # Who was removed goes on telling of the members that it knew last.
+    # A removed master keeps reporting the last membership that it knew.
     masters.cluster.master = masters[alive].address
     assert set(masters.quorum()) == {alive}
 
 
-def test_what_must_not_begin_is_refused(masters, cluster):
+def test_unsafe_starts_and_removals_are_refused(masters, cluster):
     masters.start("first")
     one = ["--state", os.path.join(cluster.dir, "one")]
     here = ["--set", "master.listen=" + masters["second"].address]
@@ -207,7 +208,7 @@ def test_what_must_not_begin_is_refused(masters, cluster):
     assert "another cluster key" in refused(
         cluster, *one, *here, *join, "--set", "cluster.key-file=" + other)
 
-    second = masters.start("second")  # a cluster of its own
+    second = masters.start("second")  # creates its own cluster
     os.kill(second.pid, signal.SIGTERM)
     assert second.started.process.wait(10) == 0
     cluster.started.remove(second.started)

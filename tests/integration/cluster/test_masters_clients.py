@@ -1,5 +1,5 @@
-"""Three masters, and who needs them: a worker and a mountpoint that were told
-the address of one, commands, and readers."""
+"""Workers, mountpoints, commands and readers keep working through failovers of
+three masters, even if they were given the address of only one."""
 
 import os
 import re
@@ -12,8 +12,8 @@ import pytest
 import acached
 from quorum import Masters, times
 
-# From an election until a worker is registered.  That it waits for no heartbeat
-# unit/worker/test_heartbeat.c shows, on a simulated clock.
+# The limit from an election until a worker has registered.  A unit test of the
+# heartbeat shows, on a simulated clock, that it does not wait for a heartbeat.
 FOLLOW_S = 5
 
 
@@ -24,7 +24,8 @@ def masters(cluster):
 
 @pytest.fixture
 def mounted(masters, tree):
-    """A mountpoint whose files are cached; it knows the third master only."""
+    """A mountpoint with cached files that knows only the third master's
+    address."""
     cluster = masters.cluster
     everywhere = cluster.master
     cluster.master = masters["third"].address
@@ -37,7 +38,7 @@ def mounted(masters, tree):
 
 
 def check_followed(worker, leader):
-    """The worker has registered soon after the last election."""
+    """Asserts that the worker registered soon after the last election."""
     elected = acached.wait_for("its term has begun",
                                lambda: times(leader, "master leads"))[-1]
 
@@ -50,7 +51,7 @@ def check_followed(worker, leader):
 
 
 def wait_heard(masters, top, names):
-    """Every master knows that the worker has the files."""
+    """Waits until every master knows that the worker has cached the files."""
     held = sum(os.path.getsize(os.path.join(top, name)) > 0 for name in names)
     acached.wait_for("all masters know what is cached", lambda: all(
         node.metrics("master")["acached_held_files"] == held
@@ -58,14 +59,16 @@ def wait_heard(masters, top, names):
 
 
 def kept_reports(leader):
-    """Whether the master has heard before it led what the worker has."""
+    """Whether the leader had the worker's block reports from its time as a
+    follower."""
     with open(leader.started.log) as f:
         return re.findall(r'event="worker registered" .*kept_reports=(\d)',
                           f.read())[-1] == "1"
 
 
 def wait_listed(fuse, name):
-    """What a mountpoint remembers is a second old at most."""
+    """Asserts that the name appears in time: cached metadata lasts 1 s at
+    most."""
     end = time.monotonic() + 2
 
     def listed():
@@ -77,7 +80,7 @@ def wait_listed(fuse, name):
 
 
 class Epochs(threading.Thread):
-    """Reads all files again and again, until end()."""
+    """Reads all files repeatedly until end() is called."""
 
     def __init__(self, *where):
         super().__init__(daemon=True)
@@ -122,14 +125,14 @@ def test_leaders_die_while_files_are_read(masters, mounted, tree):
     print("seconds to the next write:", *["%.2f" % s for s in seconds])
 
 
-def test_a_leader_that_says_nothing_is_left(masters, mounted, tree):
+def test_clients_leave_an_unresponsive_leader(masters, mounted, tree):
     worker, fuse = mounted
     leader = masters[masters.leader()]
     leader.signal(signal.SIGSTOP)
     try:
         seconds = masters.write("/meanwhile", tree[0])
         print("%.2f s to the next write" % seconds)
-        assert seconds < 10  # Then the handshake with it would be given up.
+        assert seconds < 10  # the handshake timeout
         wait_listed(fuse, "meanwhile")
         acached.read_all(fuse.at("data"), tree[0])
         check_followed(worker, masters[masters.leader()])

@@ -1,5 +1,5 @@
-"""Masters on hosts of their own whose network fails, and what clients on every
-side of it see."""
+"""Masters on separate simulated hosts under network faults.  What the clients
+on all sides observe must be linearizable."""
 
 import time
 
@@ -28,7 +28,7 @@ def flapping(host, others, seconds):
         time.sleep(0.2)
 
 
-def test_what_clients_see_of_a_failing_network_has_an_order(
+def test_operations_are_linearizable_under_network_faults(
         cluster, make_hosts, tree):
     hosts = make_hosts(3)
     masters = Masters(cluster, hosts=hosts).start_all()
@@ -54,13 +54,13 @@ def test_what_clients_see_of_a_failing_network_has_an_order(
     acached.wait_for("the connections are back", lambda: all(
         m.get("behind") == 0 and m.get("heard_ms", 1000) < 500
         for m in masters.quorum().values()), 30)
-    for name in masters.nodes:  # and each has all of it
+    for name in masters.nodes:  # and check that every master has all changes
         masters.run("admin", "quorum", "transfer", masters[name].address)
         clients.history.read(lambda: masters.mounts())
     assert clients.history.faults() == []
 
 
-def test_the_history_finds_what_is_wrong():
+def test_the_history_checker_detects_violations():
     def history(adds, reads):
         h = History()
         h.adds = adds

@@ -1,4 +1,5 @@
-"""A cluster that lost its state gives the numbers of its files to others."""
+"""A cluster that is recreated after losing its state reuses file IDs.  An old
+mountpoint must not read the new files under them."""
 
 import errno
 import os
@@ -11,7 +12,8 @@ import acached
 import data
 
 
-def test_no_file_is_read_as_that_of_a_cluster_made_anew(cluster, workdir):
+def test_an_old_mountpoint_reads_no_file_of_a_recreated_cluster(
+        cluster, workdir):
     old, new = (os.path.join(workdir, n) for n in ("old", "new"))
     for top, seed in ((old, 1), (new, 1000)):
         os.mkdir(top)
@@ -31,7 +33,7 @@ def test_no_file_is_read_as_that_of_a_cluster_made_anew(cluster, workdir):
         shutil.rmtree(os.path.join(cluster.state, role))
         cluster.spawn("--role=" + role, "--state", cluster.state).wait_ready()
     cluster.fs("mount", "/d", "file://" + new)
-    cluster.fs("ls", "/d")  # now there are files of the same numbers
+    cluster.fs("ls", "/d")  # Now other files have the same IDs.
 
     failed = 0
     for name, file in zip(names, files):
@@ -42,11 +44,11 @@ def test_no_file_is_read_as_that_of_a_cluster_made_anew(cluster, workdir):
         except OSError as e:
             assert e.errno == errno.ESTALE
             failed += 1
-    assert failed  # else nothing was asked of the new one
+    assert failed  # Otherwise no read reached the new cluster.
     with pytest.raises(OSError, match="Stale file handle"):
         os.stat(cluster.at("d", "f"))
 
-    # Mounted again it is that of the new one.
+    # A new mountpoint belongs to the new cluster.
     second = os.path.join(cluster.dir, "second")
     os.mkdir(second)
     cluster.spawn("--role=fuse", "--state", cluster.state, second).wait_ready()

@@ -1,4 +1,5 @@
-"""Copies follow the heat: hosts are network namespaces with slow links."""
+"""Replicas of hot files, minimum replication, decommissioning and rebalancing.
+The simulated hosts are network namespaces with slow links."""
 
 import glob
 import os
@@ -21,8 +22,8 @@ CLIENTS = 8
 
 
 class Readers:
-    """Clients that read one file again and again, each by a connection of its
-    own, and compare it."""
+    """Clients that repeatedly read and verify one file, each over its own
+    connection."""
 
     def __init__(self, so, masters, path, content):
         self.bytes = 0
@@ -49,11 +50,11 @@ class Readers:
                         break
             f.close()
             lib.disconnect()
-        except Exception as e:  # told by who has started us
+        except Exception as e:  # reported by the main thread
             self.wrong.append(repr(e))
 
     def rate(self, seconds):
-        """MiB a second of all, from now on."""
+        """The total throughput in MiB/s over the next `seconds`."""
         before, start = self.bytes, time.monotonic()
         time.sleep(seconds)
         return (self.bytes - before) / MIB / (time.monotonic() - start)
@@ -74,7 +75,7 @@ def library_of(program):
 
 
 def copies(cluster):
-    """How many workers readers are told of, and why."""
+    """The number of replicas that readers are directed to, and the reasons."""
     said = [text for w in cluster.report()["workers"]
             for text in w.get("copies", [])]
     found = re.search(r"(\d+) copies", said[0]) if said else None
@@ -83,15 +84,15 @@ def copies(cluster):
 
 
 def sent(hosts):
-    """Bytes that each has sent over its link."""
+    """The bytes that each host has sent over its link."""
     with open("/proc/net/dev") as f:
         links = dict(line.strip().split(":") for line in f if ":" in line)
     return [int(links[h.veth].split()[0]) for h in hosts.all]
 
 
 def busiest_share(hosts, readers):
-    """Of the next 64 MiB that are read: the part that the busiest link carries,
-    and MiB a second."""
+    """Over the next 64 MiB that are read: the busiest link's share of the
+    bytes, and the throughput in MiB/s."""
     before, first, start = sent(hosts), readers.bytes, time.monotonic()
     wait_for("reads go on", lambda: readers.bytes >= first + 64 * MIB, 60)
     rate = (readers.bytes - first) / MIB / (time.monotonic() - start)
@@ -107,10 +108,10 @@ def four_hosts(make_hosts):
     return hosts
 
 
-def test_a_hot_file_is_read_from_copies(cluster, four_hosts, program, workdir,
-                                        monkeypatch, capsys):
-    """Links are what limits readers: where none carries over 40 % of the bytes,
-    there is room for 2.5 times the rate of one."""
+def test_a_hot_file_is_read_from_replicas(
+        cluster, four_hosts, program, workdir, monkeypatch, capsys):
+    """The links limit the readers.  If none carries over 40 % of the bytes, the
+    cluster can deliver 2.5 times the rate of one link."""
     source = os.path.join(workdir, "source")
     os.mkdir(source)
     data.fill(os.path.join(source, "hot"), SIZE, 1)
@@ -132,7 +133,7 @@ def test_a_hot_file_is_read_from_copies(cluster, four_hosts, program, workdir,
     readers = Readers(library_of(program), cluster.master, "/data/hot",
                       content)
     try:
-        readers.rate(2)  # until all have begun
+        readers.rate(2)  # until all have started
         one = readers.rate(6)
         assert copies(cluster)[0] == 1
         cluster.fs("setReplication", "--max", HOSTS, "/data")
@@ -140,11 +141,11 @@ def test_a_hot_file_is_read_from_copies(cluster, four_hosts, program, workdir,
         wait_for("a copy on each host", lambda: copies(cluster)[0] == HOSTS,
                  90, 0.5)
         took = time.monotonic() - start
-        for _ in range(10):  # readers learn of the copies one after the other
+        for _ in range(10):  # Readers learn of the replicas one by one.
             share, all_of_them = busiest_share(four_hosts, readers)
             if share < 0.4:
                 break
-        # Over a link that is full a worker may answer too late for a command.
+        # Over a saturated link, a worker may reply too late for a command.
         why = wait_for("the report", lambda: copies(cluster)[1], 60)[0]
         wait_for("explain names them", explains("copies, on workers"), 60)
     finally:
@@ -160,7 +161,7 @@ def test_a_hot_file_is_read_from_copies(cluster, four_hosts, program, workdir,
 
 
 class Cached:
-    """Small files of a directory, cached by several workers."""
+    """A directory of small files, cached by several workers."""
 
     def __init__(self, cluster, workdir, workers, files=60):
         self.cluster = cluster
@@ -175,12 +176,12 @@ class Cached:
         cluster.fs("load", "/data")
 
     def held(self):
-        """How many files each live worker has."""
+        """The number of files on each live worker."""
         return [w["numbers"]["files"] for w in self.cluster.report()["workers"]
                 if w["live"] and "numbers" in w]
 
     def take_storage_away(self):
-        """From now on there is only what is cached."""
+        """Makes the storage unavailable, so only cached data can be read."""
         os.rename(self.source, self.source + ".away")
 
     def compare(self):
@@ -191,7 +192,7 @@ class Cached:
                 assert a.read() == b.read(), name
 
 
-def test_as_many_copies_as_a_rule_wants(cluster, workdir, capsys):
+def test_the_minimum_number_of_replicas_is_maintained(cluster, workdir, capsys):
     c = Cached(cluster, workdir, 3)
     assert sum(c.held()) == c.files
     c.take_storage_away()
@@ -243,13 +244,13 @@ def test_a_worker_that_is_gone_is_not_called_drained(cluster, workdir):
     assert cluster.workers()[gone]["decommissioned"]
 
 
-def test_the_last_worker_stays(cluster, workdir):
+def test_the_last_worker_cannot_be_decommissioned(cluster, workdir):
     Cached(cluster, workdir, 1, 3)
     p = cluster.admin("decommission", "1", check=False)
     assert p.returncode and "no other" in p.stderr
 
 
-def test_what_is_cached_moves_to_a_new_worker(cluster, workdir):
+def test_rebalance_moves_cached_files_to_a_new_worker(cluster, workdir):
     c = Cached(cluster, workdir, 1)
     c.workers.append(cluster.worker_node("worker2"))
     cluster.wait_workers(2)

@@ -1,4 +1,5 @@
-"""A worker that other hosts keep busy sends on several loops."""
+"""A worker that is busy serving other hosts sends from several event loops, and
+still detects corrupt data."""
 
 import glob
 import os
@@ -24,13 +25,13 @@ def tool(name):
 def rot(worker):
     for path in glob.glob(worker.state + "/worker/cache/*/*"):
         with open(path, "r+b") as f:
-            f.read()  # It is in the page cache now.
+            f.read()  # Bring it into the page cache.
             f.seek(0)
             f.write(b"rotten")
 
 
 def cached(cluster, tmp_path, size):
-    """A worker that has two files, and the list of them."""
+    """Returns a worker that has cached two files, and a list of their names."""
     top, names = tmp_path / "top", tmp_path / "names"
     top.mkdir()
     names.write_text("a\nb\n")
@@ -45,7 +46,7 @@ def cached(cluster, tmp_path, size):
 
 
 @pytest.mark.parametrize("size", (100000, MIB))
-def test_another_host_takes_no_rotten_byte(cluster, tmp_path, size):
+def test_a_remote_reader_accepts_no_corrupt_byte(cluster, tmp_path, size):
     worker, names = cached(cluster, tmp_path, size)
     argv = [tool("remote"), cluster.master, cluster.key, names, str(size),
             "1", "16", "0", "check"]
@@ -57,7 +58,7 @@ def test_another_host_takes_no_rotten_byte(cluster, tmp_path, size):
         "cached bytes are wrong") >= 2, 60)
 
 
-def test_a_busy_worker_finds_damage_and_stops_in_order(cluster, tmp_path):
+def test_a_busy_worker_detects_corruption_and_stops_cleanly(cluster, tmp_path):
     worker, names = cached(cluster, tmp_path, 8 * MIB)
     assert worker.metrics()["acached_send_loops"] == 0
     readers = []

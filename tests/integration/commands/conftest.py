@@ -11,7 +11,8 @@ import pytest
 
 @pytest.fixture(scope="module")
 def one(program):
-    """A cluster for tests that leave it as it is, over a directory at /."""
+    """A shared cluster with a directory at /. Tests must not change its
+    files."""
     top = tempfile.mkdtemp(prefix="ac-")
     source = os.path.join(top, "source")
     os.makedirs(os.path.join(source, "cli", "sub"))
@@ -22,7 +23,7 @@ def one(program):
         f.write("hello\n")
     open(os.path.join(source, "empty"), "w").close()
     os.mkdir(os.path.join(source, "void"))
-    for where, _, names in os.walk(source):  # what is new is not cached
+    for where, _, names in os.walk(source):  # New files are not cached.
         for name in names:
             os.utime(os.path.join(where, name), (2000, 2000))
     os.utime(os.path.join(source, "cli/big"), (1000, 1000))

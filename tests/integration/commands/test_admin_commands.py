@@ -12,7 +12,7 @@ import time
 import acached
 
 
-def test_log_levels_are_told_and_changed_while_it_runs(one):
+def test_log_levels_are_shown_and_changed_at_run_time(one):
     def levels(*words, **kw):
         return one.admin_json("logLevel", *words, **kw)
     before = levels()
@@ -67,7 +67,7 @@ def test_metrics_are_those_of_each_process(one):
     assert p.returncode == 1 and "worker[:ID]" in p.stderr
 
 
-def test_a_mountpoints_process_answers_too(cluster, tree):
+def test_a_fuse_process_answers_admin_commands_too(cluster, tree):
     cluster.start("--ufs", "file://" + tree[0])
     with open(cluster.at(tree[1][1]), "rb") as f:
         f.read()
@@ -83,7 +83,7 @@ def test_a_mountpoints_process_answers_too(cluster, tree):
 
 
 class Top:
-    """acached admin top --json: each interval as it comes."""
+    """Runs `acached admin top --json` and returns its output line by line."""
 
     def __init__(self, c, *words):
         self.process = subprocess.Popen(
@@ -105,7 +105,7 @@ class Top:
         self.process.stdout.close()
 
 
-def test_top_tells_where_reads_come_from_and_what_is_busy(served):
+def test_top_shows_the_sources_of_reads_and_the_busiest_files(served):
     c, names = served.cluster, served.names[1:]
     hot = names[4]
     with Top(c, "--json", "--interval", "0.3", "--lines", "3") as top:
@@ -116,7 +116,7 @@ def test_top_tells_where_reads_come_from_and_what_is_busy(served):
         def over(n=len(names)):
             ticks.append(json.loads(top.next()))
             return sum(t["opens"] for t in ticks) >= n
-        # A tick may have an open, and the next one its GET.
+        # An open and its GET may fall into different intervals.
         objects = served.proxy.counts()["objects"]
         acached.wait_for("all are opened and fetched", lambda: over() and sum(
             t["s3"]["requests"] for t in ticks) >= objects, 20, 0)
@@ -142,18 +142,19 @@ def test_top_tells_where_reads_come_from_and_what_is_busy(served):
         assert sum(t["ufs"]["reads"] for t in ticks) == 0
         assert all(abs(1 - t["misses"] / t["opens"] - t["hit_ratio"]) < 1e-5
                    for t in ticks if t["opens"])
-        # What is granted is opened without the worker, who hears of it later.
+        # A short-circuit open bypasses the worker, which learns of it later.
         acached.wait_for("it is busiest", lambda: json.loads(top.next())[
             "busiest"][0]["path"] == "/s3/" + hot, 20, 0)
         assert len(ticks[-1]["busiest"]) == 3
 
 
-def test_a_worker_that_hangs_is_told_and_not_waited_for(cluster, tree):
+def test_a_worker_that_hangs_is_reported_and_not_waited_for(cluster, tree):
     cluster.start("--ufs", "file://" + tree[0], mountpoint=False)
     worker = cluster.child("worker")
     os.kill(worker, signal.SIGSTOP)
     try:
-        # Side by side: after 9 s it is lost, and nobody asks it any more.
+        # Run both concurrently: after 9 s the worker is lost and no longer
+        # queried.
         with Top(cluster, "--json", "-n", "1", "-i", "0.1") as top:
             p = cluster.admin("metrics", "acached_inodes", check=False)
             tick = json.loads(top.next())
@@ -165,20 +166,21 @@ def test_a_worker_that_hangs_is_told_and_not_waited_for(cluster, tree):
         os.kill(worker, signal.SIGCONT)
 
 
-def test_scrub_waits_no_longer_for_a_worker_that_hangs(cluster, tree):
+def test_scrub_times_out_on_a_worker_that_hangs(cluster, tree):
     cluster.start("--ufs", "file://" + tree[0], mountpoint=False)
     worker = cluster.child("worker")
     os.kill(worker, signal.SIGSTOP)
     try:
         start = time.monotonic()
         p = cluster.admin("scrub", check=False)
-        assert time.monotonic() - start < 8  # it is not lost yet, either
+        # before the worker is declared lost
+        assert time.monotonic() - start < 8
         assert p.returncode == 1 and "worker:1: waited 3000 ms" in p.stderr
     finally:
         os.kill(worker, signal.SIGCONT)
 
 
-def test_top_is_lines_or_a_screen(one):
+def test_top_prints_lines_to_a_pipe_and_a_screen_to_a_terminal(one):
     one.fs("cat", "/cli/a.txt")
     p = one.admin("top", "-n", "2", "-i", "0.1")
     lines = p.stdout.splitlines()

@@ -1,4 +1,4 @@
-"""The commands that write: mounting for it, copying, moving, removing and
+"""The `fs` commands that write: writable mounts, copying, moving, removing and
 persisting."""
 
 import hashlib
@@ -18,8 +18,7 @@ ODD = [b"a b", b"-dash", b"100%s", b"new\nline", b"\xff\xfe", b"n" * 255]
 
 
 class Site:
-    """A cluster with writable storages at /a and /b, and a directory of this
-    machine."""
+    """A cluster with writable storages at /a and /b, plus a local directory."""
 
     def __init__(self, cluster, workdir):
         self.c = cluster
@@ -58,7 +57,8 @@ class Site:
             env=self.c.env(), **kw)
 
     def answered(self, answer, *words):
-        """The status of a command at a terminal, and what it showed."""
+        """Runs a command on a terminal and types `answer`.  Returns the exit
+        status and the output."""
         near, far = pty.openpty()
         p = self.spawn(*words, stdin=far, stdout=far, stderr=far)
         os.close(far)
@@ -81,7 +81,7 @@ def site(cluster, workdir):
 
 @pytest.fixture
 def apart(cluster, workdir):
-    """The master and the worker are processes that nobody restarts."""
+    """A Site whose master and worker run without a supervisor."""
     s = Site(cluster, workdir)
     s.master = cluster.master_node()
     s.worker = cluster.worker_node("w1")
@@ -97,7 +97,7 @@ def put(path, content):
 
 
 def make_tree(top):
-    """Files of all kinds of length and name, a hole, links, an empty
+    """Creates files of assorted sizes and names, a hole, links and an empty
     directory."""
     top = os.fsencode(top)
     for i, size in enumerate((0, 1, MIB - 1, MIB, 9 * MIB + 7)):
@@ -159,7 +159,7 @@ def test_only_an_update_changes_whether_a_mount_is_writable(site):
     site.refused("either", "updateMount", "--writable", "-r", "/r", status=2)
 
 
-def test_a_tree_goes_in_across_and_out_again(site):
+def test_a_tree_is_copied_in_between_mounts_and_out_again(site):
     tree = make_tree(site.here + "/t")
     want = content(tree)
     assert site.fs("copyFromLocal", "-Rp", tree, "/a").stdout == (
@@ -179,7 +179,7 @@ def test_a_tree_goes_in_across_and_out_again(site):
     assert os.stat(site.here + "/plain/holes").st_blocks * 512 < 2 * MIB
 
 
-def test_what_cannot_be_copied_is_told_in_one_sentence(site):
+def test_copy_errors_are_reported_in_one_message(site):
     f, g = site.file("d/f", b"old"), site.file("g", b"new")
     site.fs("copyFromLocal", site.here + "/d", "/a/d")
     for sentence, *words in (
@@ -212,7 +212,7 @@ def test_what_cannot_be_copied_is_told_in_one_sentence(site):
     assert "1 file of 3B that only the cache" in site.fs("persist", "/").stderr
 
 
-def test_write_types_say_when_the_storage_has_a_file(site):
+def test_the_write_type_decides_when_a_file_is_persisted(site):
     f = site.file("f")
     site.fs("mkdir", "/a/scratch")
     site.fs("setWriteType", "/a/scratch", "must_cache")
@@ -257,8 +257,9 @@ def test_entries_of_a_writable_mount_are_changed_in_its_storage(site):
     assert site.names("/a") == ["/a/d", "/a/d/e", "/a/d/g"]
 
 
-def test_what_was_just_persisted_is_found_again_at_once(site):
-    """For a tenth of a second after a step its path is not asked for."""
+def test_a_path_that_was_just_persisted_is_listed_again_at_once(site):
+    """For 0.1 s after a persist operation, its path is not looked up in the
+    storage."""
     for i in range(8):
         site.fs("mkdir", "/a/d%d" % i)
         site.fs("persist", "/a")
@@ -266,7 +267,7 @@ def test_what_was_just_persisted_is_found_again_at_once(site):
         assert site.names("/a") == ["/a/d%d" % k for k in range(i + 1)]
 
 
-def test_no_directory_goes_by_a_dot_or_an_empty_word(cluster):
+def test_rm_and_mv_refuse_dot_names_and_empty_arguments(cluster):
     cluster.start_writable()
     here = cluster.at("d", "e")
     put(here + "/f", b"kept")
@@ -287,7 +288,7 @@ def test_a_file_that_hides_its_length_is_not_copied_as_empty(site):
 
 
 @pytest.mark.parametrize("command", ["mv", "distributedMv", "distributedCp"])
-def test_a_slash_at_the_end_wants_a_directory(site, command):
+def test_a_trailing_slash_requires_a_directory(site, command):
     site.fs("touch", "/a/f")
     site.fs("mkdir", "/a/d")
     for to in "/a/none", "/b/none":
@@ -297,14 +298,14 @@ def test_a_slash_at_the_end_wants_a_directory(site, command):
     assert site.names("/b") == ["/b/new", "/b/new/f"]
 
 
-def test_an_empty_storage_is_no_surprise_to_who_will_write_it(site):
+def test_an_empty_storage_is_warned_of_only_if_read_only(site):
     uri = "file://" + site.here
     assert site.fs("mount", "--writable", "/c", uri).stderr == ""
     assert "there is nothing in" in site.fs("mount", "/d", uri).stderr
     site.refused("mounted read-only", "rm", "-R", "--cache-only", "/d")
 
 
-def test_what_would_lose_data_asks_or_needs_force(site):
+def test_commands_that_would_lose_data_ask_or_need_force(site):
     f = site.file("f")
     put(site.b + "/stored", b"1")
     site.fs("mkdir", "/a/d")
@@ -401,7 +402,7 @@ def test_workers_copy_a_tree(site):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("command", ["distributedCp", "distributedMv"])
-def test_a_job_goes_on_after_the_master_was_killed(apart, command):
+def test_a_job_resumes_after_the_master_is_killed(apart, command):
     s = apart
     want = content(make_tree(s.a + "/t"))
     s.worker.signal(signal.SIGSTOP)
@@ -468,7 +469,7 @@ def test_a_source_that_changes_leaves_no_file(site):
     assert os.listdir(site.here) == []
 
 
-def test_a_file_is_lost_while_its_worker_is_away(apart):
+def test_a_file_is_lost_while_its_worker_is_down(apart):
     s = apart
     s.fs("copyFromLocal", "--write-type", "must_cache", s.file("f"), "/a")
     p = s.c.run("stop", "--master", s.c.master, s.worker.state)
@@ -481,7 +482,8 @@ def test_a_file_is_lost_while_its_worker_is_away(apart):
     assert s.cat("/a/f") == b"content"
 
 
-def test_a_job_makes_durable_copies_or_waits_for_the_storage(cluster, workdir):
+def test_a_job_makes_durable_replicas_or_waits_for_the_storage(
+        cluster, workdir):
     s = Site(cluster, workdir)
     cluster.master_node("--set", "replication.durable=2")
     first = cluster.worker_node("w1")

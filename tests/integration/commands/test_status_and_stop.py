@@ -1,4 +1,5 @@
-"""What runs in a state directory: acached status, acached stop, acached.pid."""
+"""`acached status`, `acached stop` and acached.pid, which find and stop the
+processes of a state directory."""
 
 import json
 import os
@@ -11,7 +12,7 @@ import acached
 
 
 class Node:
-    """All roles in the background, as one command, and a way to add more."""
+    """Runs all roles in the background with one command; more can be added."""
 
     def __init__(self, cluster, tree):
         self.cluster = cluster
@@ -51,7 +52,7 @@ def node(cluster, tree):
     return Node(cluster, tree)
 
 
-def test_the_number_in_the_file_is_the_nodes_and_ends_all_of_it(node):
+def test_killing_the_pid_in_the_pid_file_stops_the_whole_node(node):
     first = node.pid()
     node.add()
     assert node.pid() == first
@@ -79,7 +80,7 @@ def test_an_unmounted_mountpoint_can_be_served_again_at_once(node):
     assert "--role=fuse" in p.stderr
 
 
-def test_status_tells_what_runs_and_how_well(node):
+def test_status_shows_the_processes_and_their_statistics(node):
     begin = time.time()
     node.add()
     acached.read_all(node.mountpoint, node.top)
@@ -97,19 +98,19 @@ def test_status_tells_what_runs_and_how_well(node):
     assert set(node.status(node.second)) == {node.second}
     text = node.cluster.run("status", node.state).stdout
     assert "% hits of" in text and node.second in text
-    # Where the state directory is configured, or the only one.
+    # Without an argument, it uses the configured or the only state directory.
     env = node.cluster.env(ACACHED_STATE_DIR=node.state)
     assert node.cluster.run("status", env=env).stdout.count("runs since") == 4
 
 
-def test_status_of_what_is_dead(node):
+def test_status_of_hung_and_dead_processes(node):
     child = node.cluster.child("worker")
-    os.kill(child, 19)  # SIGSTOP: it runs, and does not answer
+    os.kill(child, 19)  # SIGSTOP: alive but unresponsive
     found = node.status(node.state, status=3)
     assert not found["worker"]["answers"] and found["master"]["answers"]
     os.kill(child, 18)
     node.cluster.kill_tree()
-    # A child that was just being started ends a moment later.
+    # A child that was just being started exits a moment later.
     acached.wait_for("nothing runs", lambda: node.cluster.run(
         "status", node.state, check=False).returncode == 1)
     found = node.status(node.state, status=1)
@@ -130,14 +131,16 @@ def test_stop_ends_a_mountpoint_or_all(node):
     assert set(node.status(node.state)) == {"master", "worker",
                                             node.mountpoint}
     node.add()
-    # This one's command runs the master, without which the other is nothing.
+    # This mountpoint's command also runs the master, so the other one stops
+    # too.
     node.cluster.run("stop", node.mountpoint)
     node.nothing_is_left()
     p = node.cluster.run("stop", node.state)
     assert "Nothing runs" in p.stdout
 
 
-def test_stop_finds_separate_roles_and_refuses_what_is_none(cluster, workdir):
+def test_stop_finds_separate_roles_and_refuses_other_directories(
+        cluster, workdir):
     for role in "master", "worker":
         cluster.run("--role=" + role, "--state", cluster.state, "--background")
     cluster.run("--role=fuse", "--state", cluster.state, "--background",

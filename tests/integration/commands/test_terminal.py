@@ -1,4 +1,4 @@
-"""Commands as a person at a terminal sees them."""
+"""The behaviour of commands on an interactive terminal."""
 
 import fcntl
 import os
@@ -16,7 +16,7 @@ import acached
 
 
 class Terminal:
-    """A command at a terminal of its own, and what that shows."""
+    """Runs a command on its own pseudo-terminal and records the output."""
 
     def __init__(self, c, *argv, columns=100, rows=24):
         self.columns, self.rows = columns, rows
@@ -32,7 +32,7 @@ class Terminal:
 
     @staticmethod
     def own():
-        """In the child."""
+        """Runs in the child: makes the pty its controlling terminal."""
         fcntl.ioctl(0, termios.TIOCSCTTY, 0)
 
     def read(self):
@@ -54,7 +54,8 @@ class Terminal:
         return self.p.returncode
 
     def screen(self):
-        """The lines that it shows now, by the few sequences that we use."""
+        """The lines now on the screen.  Emulates only the escape sequences that
+        acached uses."""
         lines, row, column = [""], 0, 0
         text = self.read().decode().rpartition("\033[H\033[J")[2]
         for part in re.findall(r"\033\[K|[^\033]", text):
@@ -95,7 +96,7 @@ def terminal():
 
 
 @pytest.mark.parametrize("columns", [30, 100])
-def test_a_load_leaves_one_line(cluster, tree, terminal, columns):
+def test_load_progress_stays_on_one_line(cluster, tree, terminal, columns):
     cluster.start("--ufs", "file://" + tree[0], mountpoint=False)
     worker = cluster.child("worker")
     os.kill(worker, signal.SIGSTOP)  # so that there is progress to show
@@ -115,8 +116,8 @@ def test_a_load_leaves_one_line(cluster, tree, terminal, columns):
     assert "%" not in "".join(lines) and not "".join(lines[2:]), lines
 
 
-def test_who_interrupts_a_load_is_told_that_it_goes_on(cluster, tree,
-                                                       terminal):
+def test_an_interrupted_load_reports_that_its_job_continues(
+        cluster, tree, terminal):
     cluster.start("--ufs", "file://" + tree[0], mountpoint=False)
     worker = cluster.child("worker")
     os.kill(worker, signal.SIGSTOP)
@@ -149,8 +150,7 @@ def test_top_fits_and_q_ends_it(cluster, tree, terminal):
     assert termios.tcgetattr(t.far) == t.before
 
 
-def test_top_leaves_the_terminal_as_it_was_when_it_is_killed(
-        cluster, tree, terminal):
+def test_top_restores_the_terminal_when_it_is_killed(cluster, tree, terminal):
     cluster.start("--ufs", "file://" + tree[0], mountpoint=False)
     t = terminal(cluster, "admin", "top", "-i", "0.2", "--state",
                  cluster.state)

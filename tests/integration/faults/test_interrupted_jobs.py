@@ -1,9 +1,11 @@
-"""kill -9 of a worker, the leader or the command, at a random moment of a load,
-a drain or a replication.  Afterwards the work is done, masters and disks agree,
-what is pinned is there, and every byte is right.
+"""Jobs survive kill -9 of a worker, the leader or the command at a random
+moment of a load, a drain or a replication.
 
-Three masters and three workers run on hosts whose links are slow enough for a
-kill to meet the work.  CONVERGE_SEED chooses other moments and victims.
+Afterwards the job must be complete, the masters must agree with the workers'
+disks, pinned files must be cached, and every byte must be correct.
+
+Three masters and three workers run on hosts whose links are slow enough for the
+kill to hit the running job.  CONVERGE_SEED selects other moments and victims.
 """
 
 import itertools
@@ -20,13 +22,13 @@ from acached import s3_options, wait_for
 from quorum import Masters
 from s3proxy import S3Proxy
 
-MIB = 1 << 20  # also the size of a block
-FILLER = b"x" * MIB  # Zeros would take no room in a cache.
+MIB = 1 << 20  # also the block size
+FILLER = b"x" * MIB  # Zeros would take no space in the cache.
 SIZES = (1000, 100000, 300000, 700000, MIB) * 2 + (5 * MIB + 1, 9 * MIB)
 CAPACITY = 80 * MIB
 WORKS = ("load", "drain", "replication")
 VICTIMS = ("worker", "leader", "command")
-AWAY_S = 0.9  # of a worker's silence, after which another fetches in its place
+AWAY_S = 0.9  # A stand-in fetches for a worker that is silent this long.
 SEED = int(os.environ.get("CONVERGE_SEED", 1))
 
 
@@ -41,7 +43,7 @@ class Site:
                 content = self.rng.randbytes(size)
                 files["/s3/%s/%d" % (part, i)] = content
                 bucket.put("%s/%d" % (part, i), content)
-        # They are made early, since a file that is new is not cached.
+        # Create the filler files early, because a new file is not cached.
         self.fillers = os.path.join(cluster.dir, "fillers")
         os.mkdir(self.fillers)
         for i in range(4 * CAPACITY // MIB):
@@ -66,7 +68,7 @@ class Site:
         self.run("fs", "load", "/s3/kept")
 
     def json(self, *argv):
-        """{} if the cluster cannot say it now."""
+        """The command's JSON output, or {} if it currently fails."""
         return json.loads(self.run(*argv, "--json", check=False).stdout or "{}")
 
     def live(self):
@@ -74,14 +76,15 @@ class Site:
                 if w["live"] and "numbers" in w}
 
     def explained(self, path):
-        """By all three; a master that has just begun to lead lacks some."""
+        """Waits for data on all three workers; a new leader may lack some at
+        first."""
         def by_all():
             said = self.json("fs", "explain", path).get("workers", ())
             return len(said) == 3 and said
         return wait_for("all workers tell of " + path, by_all, 30)
 
     def fewest_copies(self, part, without=None):
-        """Of any block, as the workers themselves say."""
+        """The lowest replica count of any block, according to the workers."""
         counts = []
         for path, content in self.files[part].items():
             held = [w["blocks"] for w in self.explained(path)
@@ -100,8 +103,8 @@ class Site:
             lib.disconnect()
 
     def disturb(self, victim, *argv):
-        """Runs a command and kills the victim meanwhile, who comes back.  A
-        command that was killed is given again; any other has to end well."""
+        """Runs a command, and kills and restarts the victim meanwhile.  A
+        killed command is run again; otherwise the command must succeed."""
         node = self.masters[wait_for("a leader", self.masters.leader, 30)] \
             if victim == "leader" else self.workers[self.rng.randint(1, 3)]
         command = self.cluster.spawn(*argv, "--master", self.cluster.master)
@@ -122,7 +125,7 @@ class Site:
     def load(self, victim):
         self.disturb(victim, "fs", "load", "--bandwidth", "16M", "/s3/work")
         assert self.fewest_copies("work") >= 1
-        if victim == "lost worker":  # others have loaded its share
+        if victim == "lost worker":  # Other workers have loaded its share.
             self.run("admin", "rebalance")
 
     def drain(self, victim):
@@ -151,13 +154,13 @@ class Site:
                         if got != files[path]]
             took[part] = time.monotonic() - start
         fetched = [e for e in self.proxy.log("get") if "/kept/" in e[1]]
-        if fetched:  # right only beside a worker that stood still
+        if fetched:  # acceptable only if a worker stalled
             self.stood_in += 1
             assert took["kept"] >= AWAY_S and self.stood_in <= 2, fetched
         self.run("admin", "fsck")
 
     def flood(self):
-        """More than the caches hold is read through them."""
+        """Reads more data than the caches can hold."""
         names = os.listdir(self.fillers)
         self.run("fs", "mount", "/flood", "file://" + self.fillers)
         for host in self.hosts.all[:3]:
@@ -195,11 +198,11 @@ def site(cluster, rgw, bucket, monkeypatch):
 
 
 @pytest.mark.slow
-def test_each_work_survives_each_kill(site):
+def test_each_job_survives_each_kill(site):
     site.rounds(list(itertools.product(WORKS, VICTIMS)))
 
 
 @pytest.mark.long
 @pytest.mark.timeout(1800)
-def test_many_kills_and_workers_that_are_found_lost(site):
+def test_jobs_survive_many_kills_and_lost_workers(site):
     site.rounds(4 * list(itertools.product(WORKS, VICTIMS + ("lost worker",))))

@@ -1,4 +1,5 @@
-"""What memory the processes take: under load, when storage hangs, and idle."""
+"""The memory use of the processes: under load, while a storage hangs, and when
+idle."""
 
 import os
 import random
@@ -14,7 +15,7 @@ import data
 import readtree
 
 MIB = 1 << 20
-BESIDES = 40 * MIB  # a role's code, stacks, connections and tables
+BESIDES = 40 * MIB  # overhead per role: code, stacks, connections and tables
 
 
 def proc_bytes(pid, file, field):
@@ -130,7 +131,7 @@ def test_idle_processes_take_30_mib(cluster):
                      total(cluster, "Pss") <= 30 * MIB, 20, 0.2)
 
 
-def test_too_small_a_limit_is_refused_in_one_sentence(cluster):
+def test_too_small_a_limit_is_refused_with_one_message(cluster):
     p = cluster.run("--role=master,worker", "--state", cluster.state,
                     "--set", "memory.limit=63M", check=False)
     print(p.stderr)

@@ -1,6 +1,6 @@
-"""Nothing that was acknowledged is lost, whatever is killed or cut off.
+"""No acknowledged write is lost when processes are killed or hosts are cut off.
 
-CHECKER_SECONDS and CHECKER_SEED in the environment make another run of it.
+The environment variables CHECKER_SECONDS and CHECKER_SEED vary the run.
 """
 
 import os
@@ -21,8 +21,8 @@ SEED = int(os.environ.get("CHECKER_SEED", 15))
 
 
 class Faults:
-    """Three masters and three workers on three hosts, with two durable copies;
-    one fault at a time, which is mended before the next."""
+    """Three masters and three workers on three hosts, with two durable
+    replicas.  Injects one fault at a time and repairs it before the next."""
 
     def __init__(self, cluster, hosts, uri, endpoint):
         self.cluster = cluster
@@ -40,7 +40,7 @@ class Faults:
         self.done = []
 
     def pause(self):
-        """How long a fault lasts is part of it."""
+        """Lets the fault last for a random time."""
         time.sleep(self.random.choice((0.1, 0.5, 2, 4)))
 
     def kill_the_fuse_child(self):
@@ -135,7 +135,7 @@ def test_no_acknowledged_byte_is_lost(cluster, make_hosts, bucket, request,
         Bucket=bucket.name).get("Uploads")
 
 
-def test_the_checker_finds_what_is_lost_changed_or_back(workdir):
+def test_the_checker_detects_lost_changed_and_resurrected_files(workdir):
     c = Checker(workdir, "c", 1)
     for _ in range(100):
         c.do_something()
@@ -148,7 +148,7 @@ def test_the_checker_finds_what_is_lost_changed_or_back(workdir):
     assert len(c.faults_below(workdir)) == 3
 
 
-# Saves ever new checkpoints, and says the number of each that is saved.
+# Saves checkpoints in a loop, and prints the number of each saved one.
 SAVER = """
 import os, sys
 for n in range(int(sys.argv[1]), 1 << 30):
@@ -160,14 +160,14 @@ for n in range(int(sys.argv[1]), 1 << 30):
 
 
 def number_of(path):
-    """Of the checkpoint there, which is whole."""
+    """The number of the checkpoint at `path`; asserts that it is complete."""
     data = read(path)
     assert data and data == data[:8] * 200000
     return int.from_bytes(data[:8], "big")
 
 
 def kill_while_saving(cluster, rounds):
-    """The program is killed in each round, and with it one role or all."""
+    """Each round kills the program, and possibly one role or all of them."""
     rng = random.Random(SEED)
     cluster.start_writable()
     have = 0
@@ -176,7 +176,7 @@ def kill_while_saving(cluster, rounds):
                                  cwd=cluster.mountpoint, stdout=subprocess.PIPE,
                                  stderr=subprocess.DEVNULL)
         saved = int(saver.stdout.readline())
-        time.sleep(rng.uniform(0, 0.05))  # somewhere in one of the next
+        time.sleep(rng.uniform(0, 0.05))  # somewhere in a later save
         victim = rng.choice(("program", "fuse", "worker", "master", "all"))
         if victim == "all":
             cluster.kill_tree()
@@ -198,7 +198,8 @@ def kill_while_saving(cluster, rounds):
 
 
 def test_a_rename_whose_program_is_killed_leaves_no_second_name(cluster):
-    """The kernel would go on taking `model.tmp` for a name of the file."""
+    """Otherwise the kernel would still treat `model.tmp` as a name of the
+    file."""
     def renames():
         return node.metrics("fuse")['acached_fuse_upcalls_total{kind="other"}']
 

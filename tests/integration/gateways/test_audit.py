@@ -1,4 +1,5 @@
-"""The audit logs of the faces and of the master, and what the faces count."""
+"""The audit logs of the gateways and of the master, and the gateways' request
+metrics."""
 
 import base64
 import json
@@ -32,7 +33,7 @@ def matching(cluster, name, **fields):
 
 
 def line(cluster, name, **fields):
-    """Waits for the last line that has these fields."""
+    """Waits for a line with these fields, and returns the last such line."""
     try:
         return acached.wait_for("a line with %r" % fields, lambda: matching(
             cluster, name, **fields), 30)[-1]
@@ -46,7 +47,7 @@ def gateway(program):
                                 "--set", "api.web=0")
 
 
-def test_changes_are_told_and_reads_are_not(gateway):
+def test_changes_are_logged_and_reads_are_not(gateway):
     gateway.s3.put_object(Bucket="data", Key=ODD, Body=b"x" * 1234)
     gateway.s3.get_object(Bucket="data", Key=ODD)["Body"].read()
     gateway.s3.copy_object(Bucket="data", Key="copy",
@@ -65,7 +66,7 @@ def test_changes_are_told_and_reads_are_not(gateway):
         gateway.cluster.state, "audit/api.jsonl")).st_mode) == 0o600
 
 
-def test_refusals_are_told_without_secrets_signatures_or_tokens(gateway):
+def test_refusals_are_logged_without_secrets_signatures_or_tokens(gateway):
     cluster, secret = gateway.cluster, gateway.root["secret_key"]
     url = gateway.client(dict(gateway.root, secret_key="w" * 40)) \
         .generate_presigned_url("get_object", {"Bucket": "data", "Key": "k"})
@@ -91,7 +92,7 @@ def test_refusals_are_told_without_secrets_signatures_or_tokens(gateway):
             cluster, "master")
 
 
-def test_requests_are_counted_by_face_and_status(gateway):
+def test_requests_are_counted_by_gateway_and_status(gateway):
     def counted():
         return gateway.cluster.admin_json("metrics", "-t", "api",
                                           "acached_api_")["api"]
@@ -118,7 +119,7 @@ def test_requests_are_counted_by_face_and_status(gateway):
     acached.wait_for("they are counted", lambda: grown() == want, 30, 0.1)
 
 
-def test_the_master_tells_what_administers(gateway):
+def test_the_master_logs_administrative_operations(gateway):
     cluster = gateway.cluster
     os.mkdir(gateway.at("data/plain"))
     cluster.fs("pin", "/data/plain")
@@ -148,7 +149,7 @@ def test_the_master_tells_what_administers(gateway):
     assert "hush" not in text_of(cluster, "master")
 
 
-def test_all_is_told_if_that_is_asked_for_and_before_the_stop(cluster):
+def test_level_all_logs_everything_and_flushes_at_the_stop(cluster):
     gateway = s3_gateway.Gateway(cluster, "--set", "audit.level=all")
     odd = os.fsencode(gateway.at("data/d")) + b"/\xff\n"
     os.mkdir(gateway.at("data/d"))
@@ -176,14 +177,14 @@ def test_all_is_told_if_that_is_asked_for_and_before_the_stop(cluster):
                     user="boss", bytes_out=5)
 
 
-def test_none_is_written_if_none_is_wanted(cluster):
+def test_level_none_writes_no_log(cluster):
     gateway = s3_gateway.Gateway(cluster, "--set", "audit.level=none")
     gateway.s3.put_object(Bucket="data", Key="a", Body=b"a")
     cluster.stop()
     assert not os.path.exists(os.path.join(cluster.state, "audit"))
 
 
-def test_a_log_that_cannot_be_written_is_told_and_stops_nothing(cluster):
+def test_an_unwritable_log_is_reported_and_stops_nothing(cluster):
     cluster.start("--set", "audit.dir=/dev/null/audit", mountpoint=False)
     assert "warning: /dev/null/audit/master.jsonl: Not a directory" in \
         cluster.log_text()

@@ -1,5 +1,6 @@
-"""What all faces over HTTP stand on, seen through that of S3: permissions,
-coherence with mountpoints, downloads, limits, and the life of the process."""
+"""Behaviour common to all HTTP gateways, tested through the S3 gateway:
+permissions, coherence with mountpoints, downloads, limits, and starting and
+stopping."""
 
 import contextlib
 import http.client
@@ -18,7 +19,7 @@ import acached
 import s3_gateway
 
 MIB = 1 << 20
-LARGE = 48 * MIB  # more than the sockets and a download's queue hold
+LARGE = 48 * MIB  # more than the socket buffers and a download's queue hold
 ANN, STAFF = 4001, 4050
 
 
@@ -40,13 +41,13 @@ def write(path, content, mode=0o644):
 
 
 def get(gateway, name, **kw):
-    """The body, or the status of a refusal."""
+    """The body of a GET, or its status if it fails."""
     answer = gateway.ask("GET", "/data/" + name, **kw)
     return answer.body if answer.status in (200, 206) else answer.status
 
 
 def begin(gateway, target):
-    """A GET of which the head has come; it reads with a small window."""
+    """Starts a GET with a small receive window, and reads only the headers."""
     connection = http.client.HTTPConnection(gateway.address, timeout=60)
     connection.connect()
     connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 17)
@@ -57,7 +58,7 @@ def begin(gateway, target):
 
 
 def rest_of(answer):
-    """What still comes, and whether that was all of it."""
+    """Reads the rest of a reply; returns it and whether it was complete."""
     got = bytearray()
     with contextlib.suppress(ConnectionError, http.client.IncompleteRead):
         while part := answer.read(MIB):
@@ -94,7 +95,7 @@ def peak_memory(pid):
 
 
 class Apart(s3_gateway.Gateway):
-    """A master with the face, and workers that are processes of their own."""
+    """A master with the gateway, and workers as separate processes."""
 
     def __init__(self, cluster, workers, *more):
         self.cluster = cluster
@@ -109,7 +110,8 @@ class Apart(s3_gateway.Gateway):
                                      "--rights", "read,write")
 
     def store(self, name, content):
-        """It is too young to be cached for some seconds, and so is streamed."""
+        """Writes to the storage.  The file is streamed for some seconds,
+        because it is too young to be cached."""
         write(os.path.join(self.storage, name), content)
 
 
@@ -147,7 +149,7 @@ def test_links_are_followed_inside_of_the_namespace_only(gateway):
     assert get(gateway, "links/absolute") == get(gateway, "links/up") == 404
 
 
-def test_what_a_mountpoint_was_acknowledged_the_next_get_sees(gateway):
+def test_a_get_sees_the_last_write_acknowledged_to_a_mountpoint(gateway):
     path = gateway.at("data/turns/f")
     for i in range(30):
         content = b"%d" % i * (1 + i % 3 * 40000)
@@ -171,7 +173,8 @@ def test_a_warm_get_needs_neither_master_nor_worker(gateway):
     others = [gateway.cluster.child(role) for role in ("master", "worker")]
 
     def answers_alone():
-        """The lease lasts for seconds, so a machine that stalls tries anew."""
+        """A lease lasts only seconds, so this is retried if the machine
+        stalls."""
         assert get(gateway, "warm/f") == b"warm" * 25000
         with dial(gateway) as s:
             fields = gateway.sign("GET", "/data/warm/f")
@@ -190,7 +193,8 @@ def test_a_warm_get_needs_neither_master_nor_worker(gateway):
 
 
 @pytest.mark.slow
-def test_a_cold_get_costs_the_storage_what_a_read_does(gateway, bucket, large):
+def test_a_cold_get_costs_as_many_storage_requests_as_a_read(
+        gateway, bucket, large):
     sizes = {"a/b/small": 100000, "a/b/middle": 3 * MIB, "a/large": LARGE}
     for name, size in sizes.items():
         bucket.put(name, large[:size])
@@ -211,11 +215,11 @@ def test_a_cold_get_costs_the_storage_what_a_read_does(gateway, bucket, large):
     theirs = cost("theirs", by_mountpoint)
     ours = cost("ours", lambda path: gateway.ask("GET", "/" + path).body)
     assert ours["bytes"]["get"] == sum(sizes.values())
-    # They are the same when nothing stalls.
+    # The counts are equal unless something stalls.
     assert ours["requests"]["get"] <= 2 * theirs["requests"]["get"]
     assert ours["requests"].get("head", 0) <= theirs["requests"].get("head", 0)
 
-    # What the storage has replaced unseen is found by the read.
+    # The read detects an object that was replaced in the storage.
     bucket.put("late", b"one")
     gateway.cluster.fs("loadMetadata", "/ours/late")
     assert gateway.ask("HEAD", "/ours/late").status == 200
@@ -267,8 +271,8 @@ def test_a_version_that_is_replaced_is_sent_to_its_end(gateway, large):
 
 
 @pytest.mark.slow
-def test_a_version_that_the_storage_loses_breaks_its_answer_off(cluster, large):
-    """It is longer than what a worker fetches ahead."""
+def test_a_download_is_aborted_if_the_storage_loses_its_version(cluster, large):
+    """The file is longer than the worker's read-ahead."""
     gateway = Apart(cluster, 1)
     gateway.store("f", large)
     os.truncate(gateway.storage + "/f", 16 << 30)
@@ -296,7 +300,7 @@ def test_a_download_outlives_its_worker(cluster, large):
     assert peak_memory(api) - before < LARGE // 2
 
 
-def test_who_hangs_up_leaves_nothing_behind(gateway, large):
+def test_a_client_that_hangs_up_leaks_nothing(gateway, large):
     write(gateway.at("data/spark/f"), large)
     api = gateway.cluster.child("api")
     before = descriptors(api)
@@ -304,7 +308,7 @@ def test_who_hangs_up_leaves_nothing_behind(gateway, large):
         answer = begin(gateway, "/data/spark/f")
         assert answer.read(4096) == large[:4096]
         answer.close()
-    # Grants and connections to the worker stay.
+    # Grants and connections to the worker remain open.
     acached.wait_for("closed", lambda: descriptors(api) < before + 10, 25)
     assert get(gateway, "spark/f") == large
 
@@ -319,7 +323,7 @@ def test_who_hangs_up_leaves_nothing_behind(gateway, large):
     (b"PUT /data/x HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n",
      b"1000\r\n" + bytes(4096) + b"\r\n")],
     ids=["line", "field", "fields", "body", "chunks"])
-def test_what_is_endless_is_refused_early(gateway, first, again):
+def test_an_endless_request_is_refused_early(gateway, first, again):
     block = again * (MIB // len(again))
     with dial(gateway) as s, pytest.raises(ConnectionError):
         s.sendall(first)
@@ -342,8 +346,8 @@ def silent(gateway, n):
 
 
 @pytest.mark.parametrize("n", [1000, 9000])
-def test_connections_that_send_nothing_harm_nobody(gateway, n):
-    """A face takes 8,192 at most."""
+def test_idle_connections_do_not_block_other_clients(gateway, n):
+    """A gateway accepts at most 8,192 connections."""
     write(gateway.at("data/crowd/f"), b"served")
     api = gateway.cluster.child("api")
     before = descriptors(api)
@@ -373,8 +377,8 @@ def seconds_to_stop(pid):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("away", [None, "master", "worker"])
-def test_it_stops_within_a_second(cluster, large, away):
-    """A machine that stalls gets three tries."""
+def test_the_gateway_stops_within_a_second(cluster, large, away):
+    """Three attempts, in case the machine stalls."""
     gateway = Apart(cluster, 1)
     gateway.store("f", large)
     other = gateway.workers[0].pid if away == "worker" else \
@@ -398,14 +402,14 @@ def test_it_stops_within_a_second(cluster, large, away):
 
 
 def listening(gateway):
-    """The pid of the api, if it serves."""
+    """The PID of the api process if it is serving, else None."""
     with contextlib.suppress(ConnectionError):
         gateway.send("GET", "/")
         return gateway.master.child("api")
     return None
 
 
-def test_after_kill_9_it_is_back_on_its_port(cluster):
+def test_the_gateway_returns_on_its_port_after_kill_9(cluster):
     gateway = Apart(cluster, 1)
     assert gateway.address.startswith("127.0.0.1:")
     gateway.store("f", b"again")

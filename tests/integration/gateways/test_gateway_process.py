@@ -1,5 +1,5 @@
-"""The process of the faces over HTTP among the others: what commands say of it,
-its health, and how it is started."""
+"""The api process, which serves the HTTP gateways: how commands report it, its
+health check, and how it is started."""
 
 import json
 import os
@@ -31,7 +31,7 @@ def health(address):
         return e.code, e.read().decode()
 
 
-def test_commands_know_it_while_it_runs_and_only_then(cluster):
+def test_commands_show_the_api_process_only_while_it_runs(cluster):
     cluster.start(*PORTS, mountpoint=False)
     code, roles = status(cluster)
     assert (code, list(roles)) == (0, ["master", "worker", "api"])
@@ -73,7 +73,7 @@ def test_logs_and_configuration_are_those_of_each_process(cluster):
         "config", "-t", "master").stdout
 
 
-def test_it_is_not_healthy_while_no_master_answers(cluster):
+def test_the_health_check_fails_while_no_master_answers(cluster):
     cluster.start(*PORTS, mountpoint=False)
     address = cluster.ready["api.http"]
     acached.wait_for("it is well", lambda: health(address) == (200, "ok\n"), 30)
@@ -87,8 +87,8 @@ def test_it_is_not_healthy_while_no_master_answers(cluster):
 
 def test_two_units_share_a_state_directory_and_a_configuration(
         cluster, workdir):
-    """As systemd starts and stops them: both at once, each heard only by its
-    main process, and SIGTERM to that alone."""
+    """Mimics systemd: both units start at once, only a unit's main process may
+    send notifications, and only that process gets SIGTERM."""
     config = os.path.join(workdir, "acached.conf")
     with open(config, "w") as f:
         f.write("state.dir: %s\napi.s3: 0\napi.http: 0\n" % cluster.state)
@@ -109,7 +109,7 @@ def test_two_units_share_a_state_directory_and_a_configuration(
     code, roles = status(cluster)
     assert (code, list(roles)) == (0, ["master", "worker", "api"])
 
-    # The unit that has the faces has them again after its restart.
+    # The unit that serves the gateways serves them again after its restart.
     (unit,) = [u for u in units if u.pid == roles["api"]["pid"]]
     unit.process.terminate()
     assert unit.process.wait(30) == 0

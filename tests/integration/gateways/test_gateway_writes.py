@@ -1,5 +1,6 @@
-"""What all faces change by: who may do it, and that an upload is seen whole or
-not at all.  WebHDFS is the way in, as it has an operation for each."""
+"""Writes through any gateway: permission checks, and that an upload is visible
+completely or not at all.  The tests use WebHDFS, because it has an operation
+for each kind of write."""
 
 import concurrent.futures
 import hashlib
@@ -33,7 +34,7 @@ def user(cluster, root, name, uid, *more):
 
 
 def begin_upload(client, op, path, length, **more):
-    """A connection on which the head of the second step was sent."""
+    """Follows the redirect, sends only the headers, and returns the socket."""
     url = urllib.parse.urlsplit(
         client.ask(op, path, follow=False, **more).fields["Location"])
     c = socket.create_connection((url.hostname, url.port), timeout=60)
@@ -72,7 +73,7 @@ def test_an_upload_that_breaks_off_leaves_nothing(cluster, root):
     assert root.get("/old") == b"old"
 
 
-def test_of_two_who_make_a_file_at_once_one_is_refused(cluster, root):
+def test_one_of_two_concurrent_creates_is_refused(cluster, root):
     connections = [begin_upload(root, "CREATE", "/a/b", 1) for _ in range(2)]
     acached.wait_for("both are begun", lambda: len(unfinished(cluster)) == 2)
     for c, byte in zip(connections, (b"1", b"2")):
@@ -103,7 +104,7 @@ def test_an_upload_over_the_quota_leaves_the_old_file(cluster, root):
     assert os.listdir(cluster.at("d")) == ["f"] and root.get("/d/f") == b"old"
 
 
-def test_appends_at_once_are_all_kept_whole(root):
+def test_concurrent_appends_are_all_kept_whole(root):
     root.put("/log", b"")
     pieces = [bytes([65 + i]) * 300_000 for i in range(8)]
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
@@ -126,9 +127,9 @@ def test_the_write_type_may_wait_for_the_storage(cluster, root, kind):
 
 
 @pytest.mark.slow
-def test_a_bucket_gets_an_upload_once_and_by_its_name(cluster, bucket):
-    """With too few workers async_through waits for the storage as well.  A
-    machine that stalls for seconds before the rename gets three tries."""
+def test_a_bucket_gets_an_upload_once_and_under_its_final_name(cluster, bucket):
+    """With too few workers, async_through also waits for the storage.  Three
+    attempts, in case the machine stalls for seconds before the rename."""
     root = webhdfs.start(cluster, "--set", "replication.durable=2")
     cluster.mount_s3("/b", bucket.name, bucket.proxy.endpoint, "--writable")
 
@@ -159,7 +160,7 @@ def test_one_upload_too_many_is_refused_at_once(cluster, root):
                      30)
 
 
-def test_the_sticky_bit_keeps_what_is_anothers(cluster, root):
+def test_the_sticky_bit_protects_the_files_of_other_users(cluster, root):
     ann = user(cluster, root, "ann", 2001)
     bob = user(cluster, root, "bob", 2002)
     root.call("MKDIRS", "/tmp", permission="1777")
@@ -175,7 +176,7 @@ def test_the_sticky_bit_keeps_what_is_anothers(cluster, root):
     assert ann.call("DELETE", "/tmp/ann") == {"boolean": True}
 
 
-def test_a_tree_goes_only_if_all_of_it_may(cluster, root):
+def test_a_recursive_delete_needs_permission_for_the_whole_tree(cluster, root):
     ann = user(cluster, root, "ann", 2001)
     root.call("MKDIRS", "/home", permission="777")
     ann.put("/home/top/a/hers", b"1")
@@ -188,7 +189,7 @@ def test_a_tree_goes_only_if_all_of_it_may(cluster, root):
     assert ann.call("DELETE", "/home/top", recursive="true")["boolean"]
 
 
-def test_a_directory_with_anothers_upload_is_not_empty(cluster, root):
+def test_a_directory_with_an_upload_of_another_user_is_not_empty(cluster, root):
     ann = user(cluster, root, "ann", 2001)
     root.call("MKDIRS", "/home", permission="777")
     ann.call("MKDIRS", "/home/top")
@@ -201,7 +202,7 @@ def test_a_directory_with_anothers_upload_is_not_empty(cluster, root):
         assert status_on(c) == 201
 
 
-def test_a_tree_goes_while_others_remove_parts_of_it(cluster, root):
+def test_a_recursive_delete_tolerates_concurrent_deletes(cluster, root):
     ann = user(cluster, root, "ann", 2001)
     root.call("MKDIRS", "/home", permission="777")
     parts = ["/home/top/%03d" % i for i in range(100)]
@@ -237,7 +238,7 @@ def test_only_owners_change_attributes(cluster, root):
     assert bob.get("/d/f") == b"1"
 
 
-def test_who_may_only_read_changes_nothing_of_its_own(cluster, root):
+def test_a_read_only_user_cannot_change_its_own_files(cluster, root):
     reader = user(cluster, root, "reader", 2001, "--rights", "read")
     root.put("/d/f", b"1")
     for path in ("/d", "/d/f"):
@@ -253,7 +254,7 @@ def test_who_may_only_read_changes_nothing_of_its_own(cluster, root):
     assert reader.names("/d") == ["f"] and reader.get("/d/f") == b"1"
 
 
-def test_an_append_takes_privileges_away(cluster, root):
+def test_an_append_clears_the_setuid_bit(cluster, root):
     ann = user(cluster, root, "ann", 2001)
     root.put("/program", b"1")
     os.chmod(os.path.join(cluster.mountpoint, "program"), 0o4777)
@@ -263,7 +264,7 @@ def test_an_append_takes_privileges_away(cluster, root):
 
 
 def sealed(generation, length):
-    """Bytes that tell their generation, and whether they are whole."""
+    """Content that includes its generation number and a checksum."""
     body = b"%08d" % generation + os.urandom(length)
     return hashlib.sha256(body).digest() + body
 
@@ -274,8 +275,8 @@ def generation_of(data):
 
 
 @pytest.mark.slow
-def test_kills_lose_no_upload_and_show_no_part(cluster):
-    # A port that stays over the kills, at an address that no other test has.
+def test_kills_lose_no_upload_and_expose_no_partial_file(cluster):
+    # A fixed port survives the restarts; no other test uses this address.
     root = webhdfs.start(cluster, "--set", "api.webhdfs=127.0.16.1:9870")
     acknowledged = [0] * 4
     over = threading.Event()

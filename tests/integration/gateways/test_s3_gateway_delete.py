@@ -38,7 +38,7 @@ def test_a_prefix_ends_with_its_last_key(folder):
         assert len(folder.names()) == left, key
 
 
-def test_a_directory_that_somebody_cares_for_stays(folder, gateway):
+def test_an_explicitly_created_or_modified_directory_stays(folder, gateway):
     folder.put("marked/", b"")
     folder.put("unmarked/", b"")
     kept = ["marked", "owned", "private", "ruled"]
@@ -69,7 +69,7 @@ def test_a_directory_stays_for_keys_that_only_its_storage_knows(folder, gateway,
     gateway.cluster.fs("unmount", "/again")
 
 
-def test_keys_are_put_beside_the_removal_of_their_directory(folder):
+def test_puts_succeed_while_their_directory_is_being_removed(folder):
     def come_and_go(n):
         for _ in range(10):
             folder.put("a/b/%d" % n)
@@ -81,7 +81,7 @@ def test_keys_are_put_beside_the_removal_of_their_directory(folder):
     assert folder.names() == []
 
 
-def test_a_batch_tells_of_each_key(folder, gateway, alice):
+def test_delete_objects_reports_each_key(folder, gateway, alice):
     hers = gateway.client(alice)
     folder.put("his/k")
     mine = ["a/1", "a/<2>&", "b/c/3", "a/4"]

@@ -66,7 +66,7 @@ def test_a_multipart_upload_compares_when_it_completes(gateway):
     gateway.s3.put_object(**key, Body=b"old")
     parts = ("<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>%s"
              "</ETag></Part></CompleteMultipartUpload>" % etag(b"new")).encode()
-    # The last is a repetition, as after an answer that was lost.
+    # The last request is a retry, as after a lost reply.
     for tag, expected in ((b"other", FAILED), (b"old", OK), (b"old", OK)):
         assert ask(gateway, "POST", "parts?uploadId=" + upload,
                    {"If-Match": etag(tag)}, parts) == expected
@@ -136,7 +136,7 @@ def test_two_gateways_let_one_writer_of_a_version_win(cluster):
     assert os.listdir(cluster.storage) == []
 
 
-def test_the_condition_reaches_the_storage(gateway):
+def test_the_condition_is_also_checked_against_the_storage(gateway):
     os.mkdir(gateway.at(BUCKET, "through"))
     gateway.cluster.fs("setWriteType", "/%s/through" % BUCKET, "cache_through")
     assert ask(gateway, "PUT", "through/head", body=b"one") == OK

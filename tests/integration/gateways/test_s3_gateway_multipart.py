@@ -53,7 +53,7 @@ def test_the_attributes_of_an_object_list_its_parts(folder):
     assert refusal(parts_of, key="k", MaxParts=-1)[1] == "InvalidArgument"
 
 
-def test_parts_come_in_any_order_again_and_at_once(folder, gateway):
+def test_parts_may_be_sent_in_any_order_twice_and_concurrently(folder, gateway):
     upload = folder.begin("d/k", ContentType="text/x", Tagging="t=1")
     folder.part(upload, 10000, b"replaced")
     folder.part(upload, 5, b"left out")
@@ -109,7 +109,7 @@ def test_a_wrong_complete_leaves_the_upload_as_it_was(folder, gateway):
     assert folder.get("k") == FIVE + b"3"
 
 
-def test_the_checksum_of_an_upload_is_made_of_those_of_its_parts(folder):
+def test_the_checksum_of_an_upload_is_composed_from_its_parts(folder):
     upload = folder.begin("k", ChecksumAlgorithm="SHA256")
     assert refusal(folder.part, upload=upload, number=1, body=b"x",
                    ChecksumAlgorithm="CRC32")[1] == "InvalidRequest"

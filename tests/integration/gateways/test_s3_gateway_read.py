@@ -1,4 +1,4 @@
-"""The face of S3 as it is read: signatures, buckets, objects and listings."""
+"""Reading through the S3 gateway: signatures, buckets, objects and listings."""
 
 import concurrent.futures
 import datetime
@@ -16,7 +16,7 @@ from botocore.credentials import Credentials
 from s3_gateway import BUCKET, refusal
 
 BLOB = random.Random(1).randbytes(300_000)
-# In the order of S3, which is not that of their directories.
+# Sorted as S3 sorts keys, which differs from a directory walk.
 ORDER = ["a b", "a+b", "a-b/c", "a-c", "a.txt", "a/b-1", "a/b/c", "a/b/d/",
          "a/x", "a0", "e/", "odd/\x01\r<&>\"'%41", "odd/\u00e4\U0001f600", "z"]
 
@@ -50,7 +50,7 @@ def get(gateway, key, **more):
 
 
 def keys_of(s3, operation="list_objects_v2", bucket=BUCKET, **query):
-    """Keys and common prefixes of all pages."""
+    """The keys and common prefixes of all pages of a listing."""
     found = []
     for page in s3.get_paginator(operation).paginate(Bucket=bucket, **query):
         objects = page.get("Contents", []) + page.get("Versions", [])
@@ -65,7 +65,7 @@ def target_of(url):
 
 
 def signed_at(minutes):
-    """Has botocore sign as if it were so much later."""
+    """Shifts the clock with which botocore signs requests."""
     class Clock(datetime.datetime):
         @classmethod
         def utcnow(cls):
@@ -76,7 +76,7 @@ def signed_at(minutes):
 
 # signatures
 
-def test_who_is_not_known_is_told_the_mend(gateway):
+def test_authentication_errors_explain_the_fix(gateway):
     answer = gateway.send("GET", "/data/get/blob")
     assert code_of(answer) == (403, "AccessDenied")
     assert b"acached admin user add" in answer.body
@@ -99,7 +99,7 @@ def test_any_region_will_do(gateway):
         "x-amz-bucket-region"] == "moon-2"
 
 
-def test_a_signature_is_good_for_its_request_only(gateway):
+def test_a_signature_is_valid_only_for_its_request(gateway):
     fields = gateway.sign("GET", "/data/get/blob", {"Range": "bytes=0-1"})
     assert gateway.send("GET", "/data/get/blob", fields).body == BLOB[:2]
     for method, target, more in (("GET", "/data/get/empty", {}),
@@ -116,7 +116,7 @@ def test_a_signature_is_good_for_its_request_only(gateway):
     assert gateway.send("GET", "/data?prefix=a+b", fields).status == 403
 
 
-def test_a_signature_is_good_for_its_time_only(gateway):
+def test_a_signature_expires(gateway):
     def presigned(seconds):
         request = AWSRequest("GET", gateway.url + "/data/order/a%2Bb")
         botocore.auth.S3SigV4QueryAuth(
@@ -145,8 +145,7 @@ def test_a_host_under_the_domain_names_the_bucket(gateway):
 @pytest.mark.parametrize("method, query", [
     ("GET", "torrent"), ("PUT", "retention"), ("PUT", "legal-hold"),
     ("DELETE", "annotation"), ("PUT", "renameObject"), ("POST", "select")])
-def test_what_is_unknown_is_not_taken_for_something_else(
-        gateway, method, query):
+def test_an_unknown_subresource_is_not_implemented(gateway, method, query):
     answer = gateway.ask(method, "/data/order/z?" + query)
     assert code_of(answer) == (501, "NotImplemented")
     assert query.encode() in answer.body
@@ -259,7 +258,7 @@ def test_conditions(gateway):
                                fields).status == status
 
 
-def test_a_page_for_a_browser_runs_no_script(gateway):
+def test_an_html_object_cannot_run_scripts_in_a_browser(gateway):
     answer = get(gateway, "order/z", ResponseContentType="text/html",
                  ResponseContentDisposition="inline",
                  ResponseCacheControl="max-age=5")
@@ -286,12 +285,12 @@ def test_a_directory_is_an_object_with_its_slash_only(gateway):
 
 @pytest.mark.parametrize("key", ["order//z", "/order/z", "order/../order/z",
                                  "order/./z", ".acached-x/y", "n" * 300])
-def test_a_key_that_can_be_no_path_is_refused(gateway, key):
+def test_a_key_that_is_not_a_valid_path_is_refused(gateway, key):
     assert refusal(gateway.s3.get_object, Bucket=BUCKET, Key=key)[0] == 400
     assert keys_of(gateway.s3, Prefix=key) == []
 
 
-def test_an_etag_is_that_of_one_version_for_ever(gateway):
+def test_the_etag_of_a_version_never_changes(gateway):
     def etag():
         head = gateway.s3.head_object(Bucket=BUCKET, Key="etag/f")
         page = gateway.s3.list_objects(Bucket=BUCKET, Prefix="etag/")
@@ -340,7 +339,7 @@ def test_metadata_is_that_of_the_version_that_was_put(gateway):
     assert etag.endswith('-1"') and rest == ["application/octet-stream", {}]
 
 
-def test_an_object_of_parts_is_read_by_them(gateway):
+def test_a_multipart_object_is_read_by_part_number(gateway):
     parts = [b"a" * (5 << 20), b"tail"]
     at = {"Bucket": BUCKET, "Key": "meta/parts"}
     upload = gateway.s3.create_multipart_upload(**at)["UploadId"]
@@ -383,7 +382,7 @@ def test_bytes_and_etag_agree_while_an_object_is_replaced(gateway):
 
 @pytest.mark.parametrize("operation", ["list_objects", "list_objects_v2"])
 @pytest.mark.parametrize("size", [1, 3, 1000])
-def test_keys_come_in_the_order_of_their_bytes(gateway, operation, size):
+def test_keys_are_listed_in_byte_order(gateway, operation, size):
     def listed(prefix, **query):
         return [k[len("order/"):] for k in keys_of(
             gateway.s3, operation, Prefix="order/" + prefix,

@@ -1,4 +1,4 @@
-"""Real programs read through the face of S3."""
+"""Real client programs read through the S3 gateway."""
 
 import json
 import os
@@ -10,7 +10,7 @@ import pytest
 import s3_gateway
 from clients import Client
 
-# The largest is read in several ranges at once.
+# The largest file is read in several concurrent ranges.
 SIZES = {"a-b": 1, "a/x": 100_000, "a/y/\u00e4 +%20&=.bin": 5000, "empty": 0,
          "large": 20 << 20}
 FILES = {key: random.Random(size).randbytes(size)

@@ -40,7 +40,7 @@ def folder(gateway, request):
 # ---- PutObject ----
 
 @pytest.mark.parametrize("size", [0, 1, 3 * MIB + 1])
-def test_what_is_put_is_read_at_once_and_reaches_the_storage(
+def test_a_put_is_readable_at_once_and_reaches_the_storage(
         folder, gateway, size):
     key = "a/b c+\u00fc%/d"
     for body in (OTHER[:size + 1], FIVE[:size]):
@@ -63,7 +63,7 @@ def test_metadata_and_tags_belong_to_the_version(folder):
     assert folder.head("k")["Metadata"] == {} and folder.tags("k") == {}
 
 
-def test_of_those_who_put_if_there_is_none_one_wins(folder, gateway):
+def test_one_of_many_puts_with_if_none_match_wins(folder, gateway):
     def put(n):
         return code_of(
             gateway.ask("PUT", folder.target("k"), {"If-None-Match": "*"},
@@ -76,7 +76,7 @@ def test_of_those_who_put_if_there_is_none_one_wins(folder, gateway):
     assert folder.names() == ["k"]
 
 
-def test_what_is_wrong_or_cannot_be_honoured_changes_nothing(folder, gateway):
+def test_an_invalid_or_unsupported_put_changes_nothing(folder, gateway):
     folder.put("k", b"old")
     for field, value, expected in [
             ("Content-MD5", b64(bytes(16)), (400, "BadDigest")),
@@ -142,8 +142,8 @@ def test_a_key_with_a_slash_at_its_end_is_a_directory(folder):
 
 
 @pytest.mark.parametrize("with_trailer", [False, True])
-def test_signed_chunks_are_taken_only_as_they_were_signed(folder, gateway,
-                                                          with_trailer):
+def test_signed_chunks_are_accepted_only_unmodified(
+        folder, gateway, with_trailer):
     chunks = [b"a" * 65536, b"b" * 65536, FIVE[:MIB], b"end"]
     whole, target = b"".join(chunks), folder.target("k")
     trailer = with_trailer and "x-amz-checksum-crc32:" + crc32(whole)
@@ -193,7 +193,7 @@ def test_a_presigned_url_allows_only_what_was_signed(folder, gateway):
             ("PUT", url, {"x-amz-meta-a": "1"})]:
         assert gateway.send(method, target, fields).status == 403
 
-    # Two fields of one name have the signature of one with a comma.
+    # Two headers with the same name sign like one with a comma.
     url = presigned(gateway, folder.target("k"),
                     {"x-amz-copy-source": folder.target("a,b")})
     with send_head(
@@ -210,10 +210,11 @@ def test_a_presigned_url_allows_only_what_was_signed(folder, gateway):
     assert gateway.send("PUT", url, fields, b"new").status == 200
 
 
-# ---- who may read what is written ----
+# ---- permissions of written objects ----
 
 def ways_to_write(folder, s3, **more):
-    """Functions that each write a key by other operations."""
+    """Functions that write a key by PutObject, multipart upload and
+    CopyObject."""
     def in_parts(key):
         upload = folder.begin(key, s3, **more)
         folder.complete(upload, [folder.part(upload, 1, b"x", s3)], s3)
@@ -262,7 +263,7 @@ def test_an_object_has_the_acl_of_the_file_that_it_replaces(
                        "system.posix_acl_access") == acl(0)
 
 
-def test_a_file_that_is_closed_during_a_put_stays_so(folder, gateway):
+def test_a_chmod_during_a_put_is_preserved(folder, gateway):
     folder.put("k")
     fields = {**gateway.sign("PUT", folder.target("k"), body=b"new"),
               "Content-Length": 3}
@@ -274,7 +275,7 @@ def test_a_file_that_is_closed_during_a_put_stays_so(folder, gateway):
     assert folder.access("k")[0] == 0o600
 
 
-def test_what_is_written_as_private_is_for_its_owner_alone(folder):
+def test_a_private_object_is_readable_only_by_its_owner(folder):
     for n, write in enumerate(ways_to_write(folder, folder.s3, ACL="private")):
         folder.put("old")
         os.chmod(folder.path("old"), 0o644)
@@ -299,7 +300,7 @@ def test_a_new_copy_of_a_private_file_is_private(folder):
 
 # ---- CopyObject ----
 
-def test_a_copy_has_what_its_directives_say(folder):
+def test_a_copy_follows_its_metadata_and_tagging_directives(folder):
     folder.put("a b", FIVE, ContentType="text/x", Metadata={"a": "1"},
                Tagging="t=1", ChecksumAlgorithm="CRC32")
     source = folder.key("a b")
@@ -323,7 +324,7 @@ def test_a_copy_has_what_its_directives_say(folder):
     assert folder.tags("a b") == {"t": "1"} and folder.get("a b") == FIVE
 
 
-def test_a_copy_heeds_conditions_and_permissions(folder, gateway, alice):
+def test_a_copy_checks_conditions_and_permissions(folder, gateway, alice):
     folder.put("a")
     copy = {**folder.key("b"), "CopySource": folder.key("a")}
     for condition in ({"CopySourceIfMatch": '"other"'},
@@ -339,7 +340,8 @@ def test_a_copy_heeds_conditions_and_permissions(folder, gateway, alice):
 
 
 @pytest.mark.slow
-def test_a_slow_answer_is_blanks_and_then_a_result_or_a_reset(folder, gateway):
+def test_a_slow_reply_sends_blanks_and_then_a_result_or_a_reset(
+        folder, gateway):
     def ask(method, target, fields, body=b""):
         return send_head(gateway, method, target, {
             **gateway.sign(method, target, fields, body),
@@ -363,7 +365,7 @@ def test_a_slow_answer_is_blanks_and_then_a_result_or_a_reset(folder, gateway):
             answer.begin()
             assert answer.status == 200
             assert answer.readline().startswith(b"<?xml")
-        # Until then a failure has its own status.
+        # Before that, a failure still gets its own status.
         assert time.monotonic() - began > 20
         answers.pop().close()
         assert [answer.read(1) for answer in answers] == [b" "] * 2
@@ -371,7 +373,7 @@ def test_a_slow_answer_is_blanks_and_then_a_result_or_a_reset(folder, gateway):
         os.kill(worker, signal.SIGCONT)
     copied = ElementTree.fromstring(answers[0].read())
     assert copied.findtext("{*}ETag") == etag(FIVE) and folder.get("b") == FIVE
-    # Some clients take every complete 200 for a success.
+    # Some clients treat every complete 200 reply as a success.
     with pytest.raises((http.client.IncompleteRead, ConnectionError)) as cut:
         answers[1].read()
     assert not getattr(cut.value, "partial", b"").strip()
@@ -433,7 +435,7 @@ def test_a_listing_ignores_the_metadata_argument_of_minio(folder, gateway):
 
 # ---- tags, ACLs, refusals ----
 
-def test_tags_are_set_and_taken_away(folder):
+def test_tags_are_set_and_removed(folder):
     tags = [{"Key": "a&=", "Value": "<\u00fc +>"}, {"Key": "b", "Value": ""}]
     folder.put("k", Metadata={"m": "1"})
     folder.s3.put_object_tagging(**folder.key("k"), Tagging={"TagSet": tags})
@@ -452,8 +454,8 @@ def test_tags_are_set_and_taken_away(folder):
                    Bucket=BUCKET)[:2] == (404, "NoSuchTagSet")
 
 
-def test_an_acl_shows_who_may_read_and_can_only_take_that_away(folder, gateway,
-                                                               alice):
+def test_an_acl_shows_read_access_and_can_only_revoke_it(
+        folder, gateway, alice):
     s3, bucket = folder.s3, {"Bucket": "with-acl"}
     folder.put("k", ACL="bucket-owner-full-control")
     assert refusal(s3.create_bucket, **bucket,
@@ -489,7 +491,8 @@ def test_an_acl_shows_who_may_read_and_can_only_take_that_away(folder, gateway,
     assert os.stat(gateway.at("closed")).st_mode & 0o777 == 0o700
 
 
-def test_who_may_not_write_changes_nothing(folder, gateway, alice, workdir):
+def test_a_user_without_write_access_changes_nothing(
+        folder, gateway, alice, workdir):
     folder.put("his/k", b"old")
     os.mkdir(os.path.join(workdir, "his"))
     with open(os.path.join(workdir, "his", "k"), "wb") as f:

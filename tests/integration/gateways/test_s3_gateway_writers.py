@@ -1,4 +1,5 @@
-"""Programs that write through the face of S3, each as its users run it."""
+"""Real client programs write through the S3 gateway, each as its users run
+it."""
 
 import filecmp
 import os
@@ -91,7 +92,8 @@ def test_rclone_copies_checks_syncs_and_purges(gateway, source):
 
 @pytest.fixture
 def behind_tls(gateway, workdir):
-    """(URL, certificate) of a proxy: only by TLS does boto3 send trailers."""
+    """(URL, certificate) of a TLS proxy.  boto3 sends trailers only over
+    TLS."""
     if not shutil.which("openssl"):
         pytest.skip("openssl is not installed")
     cert, key = (os.path.join(workdir, n) for n in ("cert.pem", "key.pem"))
@@ -109,8 +111,8 @@ def behind_tls(gateway, workdir):
         proxy.kill()
 
 
-def test_a_current_boto3_sends_checksums_in_fields_and_trailers(gateway, source,
-                                                                behind_tls):
+def test_a_current_boto3_sends_checksums_in_headers_and_trailers(
+        gateway, source, behind_tls):
     with Client("boto3", env=gateway.env()) as client:
         for name, (url, cert) in (("http", (gateway.url, None)),
                                   ("https", behind_tls)):
@@ -174,7 +176,7 @@ def test_duckdb_copies_a_table_to_parquet(gateway):
             path=gateway.at(BUCKET, "table")) == [sum(range(100000))] * 2
 
 
-def test_a_bucket_behind_the_face_gets_no_parts(gateway, bucket, source):
+def test_a_bucket_behind_the_gateway_gets_no_parts(gateway, bucket, source):
     def stored():
         return [o["Key"] for o in bucket.s3.list_objects_v2(
             Bucket=bucket.name).get("Contents", [])]

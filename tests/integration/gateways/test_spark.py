@@ -1,4 +1,5 @@
-"""Real Spark and distcp, in one JVM on the host of one of two workers."""
+"""Real Spark and distcp against the gateways.  They share one JVM, which runs
+on the host of one of two workers."""
 
 import glob
 import os
@@ -54,7 +55,7 @@ def two(program):
 
 @pytest.fixture(scope="module")
 def spark(two):
-    """Java finds the names of the hosts in a file, and asks nobody."""
+    """Java resolves host names from a file, without DNS."""
     names = pathlib.Path(two.cluster.dir, "hosts")
     names.write_text("127.0.0.1 localhost\n" + "".join(
         "%s %s\n" % (h.address, h.name) for h in two.hosts.all))
@@ -64,7 +65,7 @@ def spark(two):
             "SPARK_HOME": clients.home("pyspark/pyspark")}) as c:
         c.run(START, seconds=240, settings={
             "spark.ui.enabled": "false",
-            # Without a cluster Spark would wait for the other host for ever.
+            # In local mode, Spark would wait for the other host forever.
             "spark.locality.wait": 0,
             "spark.sql.shuffle.partitions": 2,
             "spark.local.dir": c.dir.name,
@@ -104,7 +105,7 @@ def test_parquet_is_written_appended_to_and_overwritten(two, spark):
     assert write("append", 3000, 4000) == list(range(4000))
     assert write("overwrite", 10, 500) == list(range(10, 500))
 
-    # The storage gets the last table, and nothing of those before.
+    # The storage gets the last table, and nothing of the earlier ones.
     assert len(persisted(two, "table")) == 1 + 3 * 2
     assert not glob.glob(two.cluster.storage + "/table/_temporary")
     assert spark.run("result = ids(url)", url="file://%s/table" %
@@ -142,7 +143,7 @@ def test_tasks_prefer_the_hosts_of_their_blocks(two, spark):
     assert len(homes) == 8
     for preferred in (by_rdd, by_sql):
         assert list(map(set, preferred)) == list(map(set, homes))
-    # An executor here would register by that name.
+    # An executor on this host would register under that name.
     assert all((own in hosts) == ("host1" in hosts) for hosts in by_sql)
 
 
@@ -189,8 +190,8 @@ def test_distcp_copies_into_within_and_out_of_the_cache(two, distcp, workdir):
     assert two.fs.status("/b/d/big")["modificationTime"] == two.fs.status(
         "/a/d/big")["modificationTime"]
 
-    # Hadoop asks a source for a checksum in a way that its client of WebHDFS
-    # does not have, so only the length tells that this file is another one.
+    # Hadoop requests the source's checksum through a method that its WebHDFS
+    # client lacks, so only a different length marks a file as changed.
     files["a b/ü"] = b"not so small"
     two.fs.put("/a/a b/ü", files["a b/ü"], overwrite="true")
     two.fs.put("/b/surplus", b"x")
@@ -219,7 +220,7 @@ def hdfs(two, workdir):
 
 
 def test_distcp_from_hdfs_compares_checksums(two, distcp, hdfs):
-    """It fails if those of a copy and its source differ."""
+    """distcp fails if the checksums of a copy and its source differ."""
     files = {"small": b"small", "big": os.urandom(2 * BLOCK + 99)}
     for name, body in files.items():
         hdfs.put("data/" + name, body, blocksize=1 << 20)

@@ -1,4 +1,5 @@
-"""`admin user`, and what becomes of users in the journal."""
+"""`acached admin user`, and how users are kept in the journal and in
+backups."""
 
 import json
 import os
@@ -35,7 +36,7 @@ def test_a_secret_is_printed_once(one):
     assert users(one)["once"]["access_key"] == said["access_key"]
 
 
-def test_the_numbers_are_those_of_the_account_or_nobodys(one):
+def test_ids_come_from_the_system_account_or_are_allocated(one):
     account = pwd.getpwnam("daemon")
     made = one.add_user("daemon")
     assert (made["uid"], made["gid"], made["rights"]) == (
@@ -92,13 +93,13 @@ def test_keys_come_from_a_file_and_belong_to_one_user(one, tmp_path):
     ("set x --uid 1", 1, "there is no user x"),
     ("rotate x", 1, "there is no user x"),
     ("remove x", 1, "there is no user x")])
-def test_what_cannot_be_done_is_told(one, words, status, told):
+def test_invalid_user_commands_are_reported(one, words, status, told):
     p = one.admin("user", *words.split(), "--json", check=False)
     assert p.returncode == status
     assert told in p.stderr and told in json.loads(p.stdout)["error"]
 
 
-def test_the_key_of_another_cluster_makes_no_user(one, tmp_path):
+def test_the_key_of_another_cluster_cannot_add_a_user(one, tmp_path):
     acached.write_key(tmp_path / "cluster.key")
     p = one.run("admin", "user", "add", "foreign", "--master",
                 "unix:%s/master/sock" % one.state, "--state", tmp_path,

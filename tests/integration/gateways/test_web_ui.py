@@ -23,7 +23,7 @@ def web(program):
 
 # ---- the JSON ----
 
-def test_the_cluster_is_what_the_commands_say(web):
+def test_the_cluster_json_matches_the_commands(web):
     doc = web.cluster_when("both workers have told their tiers",
                            lambda d: d["cache"]["capacity"] == 768 << 20 and
                            not d["missing"])
@@ -41,7 +41,7 @@ def test_the_cluster_is_what_the_commands_say(web):
     assert doc["mounts"] == web.c.fs_json("mount")
 
 
-def test_entries_are_what_the_commands_say(web):
+def test_the_json_of_entries_matches_the_commands(web):
     doc = web.get("files", path="/s/many")
     more = {"name", "owner", "group", "permissions"}
     assert ([{k: v for k, v in e.items() if k not in more}
@@ -66,7 +66,7 @@ def test_pages_of_a_directory_have_each_name_once(web):
     assert re.findall(r"<bdi>(\d\d)</bdi>", web.page(following)) == pages[1]
 
 
-def test_no_page_tells_of_an_unfinished_upload_or_is_empty_for_it(web):
+def test_unfinished_uploads_are_hidden_and_cause_no_empty_page(web):
     for name in ("-a", ".acached-parts-1", ".acached-parts-2", "z"):
         os.makedirs(web.c.at("uploads", name))
     for limit in (1, 2):
@@ -101,7 +101,7 @@ def test_opens_show_as_hits_and_as_hot(web):
         1 - total["misses"] / total["opens"])
 
 
-def test_requests_to_s3_are_those_that_it_got_and_have_their_price(web, bucket):
+def test_s3_requests_are_counted_and_priced(web, bucket):
     for i in range(5):
         bucket.put("o%d" % i, bytes([i]) * 100000)
     web.c.mount_s3("/bucket", bucket.name, bucket.proxy.endpoint)
@@ -141,7 +141,7 @@ def test_a_tree_is_loaded_and_freed(web):
     wait_for("nothing is cached", lambda: cached() == {"none"}, 30)
 
 
-def test_what_is_pinned_is_freed_only_by_force(web):
+def test_a_pinned_file_is_freed_only_with_force(web):
     web.c.fs("load", "/s/pins")
     assert "pin" in web.post("pin", path="/s/pins")["rules"]
     assert web.entry("/s/pins/p")["rules"]["pin"]["by"] == "/s/pins"
@@ -152,7 +152,7 @@ def test_what_is_pinned_is_freed_only_by_force(web):
     assert web.c.fs_json("stat", "/s/pins")["rules"] == {}
 
 
-def test_what_only_the_cache_has_is_persisted(web):
+def test_a_cache_only_file_can_be_persisted(web):
     os.mkdir(web.c.at("s/kept"))
     web.c.fs("setWriteType", "/s/kept", "MUST_CACHE")
     put(web.c.at("s/kept/k"), b"k" * 777)
@@ -175,7 +175,7 @@ def test_a_job_is_cancelled(web):
     web.post("cancel", 404, id=job + 1000)
 
 
-def test_each_process_tells_its_log_and_configuration(web):
+def test_each_process_shows_its_log_and_configuration(web):
     names = ["master", "worker:1", "worker:2", "api",
              "fuse:" + web.c.mountpoint]
     web.when("processes", "all are named", lambda d: d["processes"] == names)
@@ -201,7 +201,7 @@ def test_a_log_level_is_set(web):
     assert levels() == {"all": "info"}
 
 
-def test_bad_requests_are_told_what_is_wrong(web):
+def test_bad_requests_get_a_specific_error(web):
     for query in ({"path": "s"}, {"path": "/s/../s"}, {"limit": 1001},
                   {"limit": "-1"}):
         web.get("files", 400, **query)
@@ -221,7 +221,7 @@ def test_bad_requests_are_told_what_is_wrong(web):
 
 
 @pytest.mark.slow
-def test_a_worker_that_hangs_is_named_and_reloads_do_not_reach_the_others(web):
+def test_a_hung_worker_is_named_and_reloads_share_one_survey(web):
     def calls():
         return web.c.second.metrics()["acached_rpcs_total"]
     before = calls()
@@ -232,7 +232,7 @@ def test_a_worker_that_hangs_is_named_and_reloads_do_not_reach_the_others(web):
 
     web.c.second.signal(signal.SIGSTOP)
     try:
-        # On a slow machine the master may have given it up first.
+        # On a slow machine the master may already have declared it lost.
         doc = web.cluster_when("it is missed", lambda d: d["workers"][1][
             "silent"] or not d["workers"][1]["live"])
         assert doc["workers"][0]["live"]
@@ -281,7 +281,7 @@ def test_each_of_three_masters_is_shown_and_one_that_is_gone_is_named(clusters):
 
 # ---- rights ----
 
-def test_strangers_are_told_how_to_make_a_user(web):
+def test_unauthenticated_clients_learn_how_to_add_a_user(web):
     for who in (Web(web.c, web.address), web.of("ada", "wrong"),
                 web.of("nobody", "x"), Web(web.c, web.address,
                                            "Bearer " + "0" * 64)):
@@ -293,7 +293,7 @@ def test_strangers_are_told_how_to_make_a_user(web):
         assert b"acached admin user add NAME" in answer.body
 
 
-def test_each_right_allows_its_own(web):
+def test_each_right_allows_only_its_own_requests(web):
     for name in ("cluster", "jobs", "files", "download"):
         web.of("will").get(name, 403, path="/s/hot/h")
     rita = web.of("rita")
@@ -308,7 +308,8 @@ def test_each_right_allows_its_own(web):
 
 
 def test_names_that_a_user_cannot_list_are_shown_nowhere(web):
-    """One directory is closed; the other can be passed, but not listed."""
+    """One directory is inaccessible; the other is searchable but not
+    readable."""
     paths = []
     for name, mode in (("closed", 0o700), ("unlisted", 0o711)):
         os.makedirs(web.c.at(name, "secret"))
@@ -341,7 +342,7 @@ def test_names_that_a_user_cannot_list_are_shown_nowhere(web):
     web.c.fs("unmount", "/closed/secret-mount")
 
 
-def test_another_site_changes_nothing(web):
+def test_cross_site_requests_change_nothing(web):
     ada = web.of("ada")
 
     def form(token, **headers):

@@ -77,7 +77,8 @@ def started_browser(web):
 
 @pytest.fixture
 def chromium(started_browser):
-    """Signed in as ada; no page may complain, or ask anybody but us."""
+    """Signed in as ada.  No page may log a console message or contact another
+    host."""
     b = started_browser
     yield b
     b.open("about:blank")
@@ -88,7 +89,8 @@ def chromium(started_browser):
 
 
 def visit(b, url, selector):
-    """Until the page has that: it may lack what was not told in time."""
+    """Reloads until the page has `selector`; data that arrived late may be
+    missing."""
     wait_for(selector, lambda: b.open(b.home + url) or b.texts(selector), 60)
 
 

@@ -43,7 +43,7 @@ def fs(started):
 
 
 def mounted(cluster, workdir, path, *more):
-    """A new directory, which is mounted at `path`."""
+    """Returns a new directory and a function that mounts it at `path`."""
     top = os.path.join(workdir, path.strip("/"))
     os.mkdir(top)
     return top, lambda: cluster.fs("mount", *more, path, "file://" + top)
@@ -54,7 +54,7 @@ def contents(path):
         return f.read()
 
 
-def test_what_is_written_is_read_everywhere_and_persisted(cluster, fs):
+def test_a_written_file_is_readable_everywhere_and_persisted(cluster, fs):
     fs.put("/w/file", iter((BYTES[:1000], BYTES[1000:])))  # in chunks
     fs.call("APPEND", "/w/file", b"more")
     assert contents(cluster.at("w/file")) == BYTES + b"more"
@@ -199,7 +199,8 @@ def test_odd_names_are_listed_and_lead_to_their_own_files(cluster, fs):
     assert [fs.get("/odd/" + name) for name in listed] == sorted(names)
     assert [fs.get(b"/odd/" + name) for name in (b"a:b", b"\xff")] == [
         b"a:b", b"\xff"]
-    assert fs.ask("DELETE", "/odd/\ufffdc3\ufffda9").json == FALSE  # not \u00e9
+    # must not match \u00e9
+    assert fs.ask("DELETE", "/odd/\ufffdc3\ufffda9").json == FALSE
     for i, name in enumerate(listed):
         batch = fs.call("LISTSTATUS_BATCH", "/odd", startAfter=name)
         assert len(batch["DirectoryListing"]["partialListing"]["FileStatuses"][
@@ -213,7 +214,7 @@ def test_odd_names_are_listed_and_lead_to_their_own_files(cluster, fs):
 
 @pytest.mark.parametrize("path", ["/a/../b", "/a/.", "/a/%2e%2e/b", "/a%00b",
                                   "/" + "x" * 2000, "/.acached-upload-1"])
-def test_what_is_no_path_is_refused(fs, path):
+def test_invalid_paths_are_refused(fs, path):
     url = fs.url("MKDIRS", "/PATH").replace("/PATH", path)
     assert webhdfs.request("PUT", url).status == 400
     url = fs.url("RENAME", "/none") + "&destination=" + path
@@ -267,8 +268,7 @@ def test_a_link_to_a_file_is_listed_with_the_length_of_the_file(cluster, fs):
     assert fs.names("/links") == ["file", "good", "loop", "lost"]
 
 
-def test_mounts_refuse_in_words_and_have_trash_of_their_own(cluster, fs,
-                                                            workdir):
+def test_mounts_explain_refusals_and_have_their_own_trash(cluster, fs, workdir):
     for path, more in (("/ro", ()), ("/rw", ("--writable",))):
         top, mount = mounted(cluster, workdir, path, *more)
         with open(top + "/f", "w"):
@@ -306,7 +306,7 @@ def test_acls_and_xattrs_are_those_of_the_mountpoint(cluster, fs):
         "XAttrs": [{"name": "user.k", "value": "0sAP8="}]}
 
 
-def test_what_acached_keeps_for_itself_is_out_of_reach(fs):
+def test_internal_xattrs_are_inaccessible(fs):
     fs.put("/sized", BYTES, blocksize=2 << 20)
     assert fs.status("/sized")["blockSize"] == 2 << 20
     assert fs.call("LISTXATTRS", "/sized") == {"XAttrNames": "[]"}
@@ -315,7 +315,7 @@ def test_what_acached_keeps_for_itself_is_out_of_reach(fs):
         assert answer.exception == "AccessControlException"
 
 
-def test_who_may_only_read_changes_nothing(fs):
+def test_a_read_only_user_changes_nothing(fs):
     fs.call("MKDIRS", "/open", permission="777")
     for name in "ab":
         fs.put("/open/" + name, b"x", permission="666")
@@ -347,7 +347,7 @@ def test_concat_takes_no_file_that_its_user_may_not_read_or_remove(fs):
     assert fs.names("/tmp") == ["closed", "mine", "readable"]
 
 
-def test_the_room_of_the_workers_and_what_acached_has_not(cluster, fs):
+def test_getstatus_and_unsupported_operations(cluster, fs):
     assert fs.call("GETSTATUS", "/")["FsStatus"]["capacity"] == sum(
         w["capacity"] for w in cluster.workers().values())
     for op in ("CREATESNAPSHOT", "SETECPOLICY", "GETSTORAGEPOLICY", "SETQUOTA"):
@@ -357,7 +357,7 @@ def test_the_room_of_the_workers_and_what_acached_has_not(cluster, fs):
     assert webhdfs.request("GET", "http://%s/" % fs.address).status == 404
 
 
-def test_fsspec_writes_reads_and_arranges(fs):
+def test_fsspec_writes_reads_and_manages_files(fs):
     pytest.importorskip("requests")
     module = pytest.importorskip("fsspec.implementations.webhdfs")
     address = urllib.parse.urlsplit(fs.uri)

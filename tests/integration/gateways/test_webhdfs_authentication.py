@@ -1,5 +1,5 @@
-"""Who asks by WebHDFS: names, secrets, tokens and Kerberos, with a real KDC and
-Hadoop's own client."""
+"""WebHDFS authentication by user name, secret, delegation token and Kerberos,
+with a real KDC and Hadoop's own client."""
 
 import base64
 import json
@@ -41,8 +41,8 @@ INVALID = (403, "InvalidToken")
 
 @pytest.fixture(scope="module")
 def two(program):
-    """Two api processes of a cluster: `simple` believes names, `secret` does
-    not.  `keys` are the header fields of users."""
+    """Two api processes of one cluster: `simple` trusts bare user names and
+    `secret` does not.  `keys` holds each user's authentication headers."""
     c = acached.Cluster(tempfile.mkdtemp(prefix="ac-"), program)
     try:
         os.makedirs(c.storage)
@@ -74,7 +74,7 @@ def test_a_bare_name_counts_in_simple_mode_only(two):
         assert answer.fields["WWW-Authenticate"].startswith("Basic ")
 
 
-def test_an_unknown_name_is_told_the_mend_and_is_known_at_once_after_it(two):
+def test_an_unknown_user_gets_the_fix_and_works_once_added(two):
     answer = ask(two.simple, "LISTSTATUS", **named("carol"))
     assert (answer.status, answer.exception) == DENIED
     assert "acached admin user add carol" in answer.message
@@ -89,11 +89,11 @@ def test_a_secret_goes_with_the_name_or_the_access_key(two):
     for fields in (basic("dave", dave["secret_key"][:-1]), basic("dave", ""),
                    basic("alice", dave["secret_key"]), basic("", ""),
                    {"Authorization": "Basic !"}):
-        # A name that would be believed is no way around a wrong secret.
+        # A trusted bare name does not override a wrong secret.
         assert user_of(two.simple, fields, **named("dave")) == UNKNOWN
 
 
-def test_only_an_admin_acts_for_others(two):
+def test_only_an_admin_may_impersonate_users(two):
     assert user_of(two.secret, two.keys["hue"], doas="bob") == "bob"
     assert user_of(two.simple, doAs="bob", **named("hue")) == "bob"
     assert user_of(two.secret, two.keys["hue"], doas="nobody-at-all") == DENIED
@@ -108,7 +108,7 @@ def test_only_an_admin_acts_for_others(two):
     assert user_of(two.secret, delegation=token) == "bob"
 
 
-def test_the_cookie_stands_for_the_login_that_earned_it(two):
+def test_a_cookie_is_only_as_strong_as_its_login(two):
     by_name = cookie_of(request("OPTIONS", WebHdfs(two.simple, "bob").url(
         "GETFILESTATUS", "/")))
     assert user_of(two.simple, by_name) == "bob"
@@ -124,7 +124,7 @@ def test_the_cookie_stands_for_the_login_that_earned_it(two):
             old, new)}) == UNKNOWN
 
 
-def test_a_redirect_is_good_everywhere_and_costs_no_record(two):
+def test_a_redirect_is_valid_everywhere_and_is_not_journaled(two):
     WebHdfs(two.simple, "alice").put("/all/f", b"hers", permission="600")
 
     def tokens():
@@ -140,7 +140,7 @@ def test_a_redirect_is_good_everywhere_and_costs_no_record(two):
 
 
 @pytest.mark.parametrize("by_token", [False, True])
-def test_a_redirect_is_good_for_its_operation_and_its_path_only(two, by_token):
+def test_a_redirect_is_valid_only_for_its_operation_and_path(two, by_token):
     keys = two.keys["alice"]
     if by_token:
         keys = {"X-Hadoop-Delegation-Token": token_of(two.secret, keys)}
@@ -161,7 +161,7 @@ def test_a_redirect_is_good_for_its_operation_and_its_path_only(two, by_token):
         assert second(*wrong).status == 403, wrong
 
 
-def test_a_token_got_by_a_bare_name_counts_only_where_that_does(two):
+def test_a_token_from_a_bare_name_is_valid_in_simple_mode_only(two):
     cookie = cookie_of(ask(two.simple, "LISTSTATUS", **named("bob")))
     for token in (token_of(two.simple, **named("bob")),
                   token_of(two.simple, cookie),
@@ -195,7 +195,7 @@ def test_on_loopback_no_bare_name_counts_under_a_foreign_domain(two):
         assert user_of(two.simple, {"Host": host}, **named("bob")) == "bob"
 
 
-def test_the_audit_log_names_who_acts_for_another(two):
+def test_the_audit_log_names_the_impersonating_user(two):
     url = ask(two.secret, "CREATE", two.keys["hue"], "/all/for",
               doas="bob").fields["Location"]
     assert request("PUT", url, b"his").status == 201
@@ -250,7 +250,7 @@ def test_a_token_that_was_changed_or_cut_is_refused(two):
 
 
 @pytest.mark.parametrize("verb", ["rotate", "remove"])
-def test_new_keys_or_removal_end_all_that_a_user_was_given(two, verb):
+def test_key_rotation_or_removal_revokes_all_tokens_and_cookies(two, verb):
     keys = basic(verb, two.cluster.add_user(verb)["secret_key"])
     token = token_of(two.secret, keys)
     answer = ask(two.secret, "CREATE", keys, "/all/" + verb)
@@ -267,14 +267,14 @@ def test_new_keys_or_removal_end_all_that_a_user_was_given(two, verb):
     two.cluster.admin("user", verb, verb)
     if verb == "remove":
         two.cluster.add_user(verb, "--uid", "0")
-    # One that is got at once is of the new keys.
+    # A token requested right afterwards is based on the new keys.
     fresh = token_of(two.simple, **named(verb))
     wait_for("all are refused",
              lambda: seen() == [UNKNOWN, UNKNOWN, INVALID, 403])
     assert user_of(two.simple, delegation=fresh) == verb
 
 
-def test_changed_rights_and_groups_come_to_hold(two):
+def test_changed_rights_and_groups_take_effect(two):
     two.cluster.add_user("erin")
     erin, hue = WebHdfs(two.simple, "erin"), WebHdfs(two.simple, "hue")
     hue.put("/all/team", b"ours", permission="640")
@@ -321,7 +321,7 @@ def test_tokens_outlive_the_leader_and_expire_by_its_clock(clusters):
     (["api.webhdfs-auth=kerberos"], "needs api.webhdfs-keytab"),
     (["api.webhdfs-keytab=/dev/null"], "api.webhdfs-auth=kerberos"),
     (["api.webhdfs-token-life=0"], "api.webhdfs-token-life")])
-def test_settings_that_cannot_work_end_the_start(clusters, settings, told):
+def test_invalid_settings_fail_the_start(clusters, settings, told):
     c = clusters()
     p = c.run("--role=master", "--state", c.state, "--set", "api.webhdfs=0",
               *(w for s in settings for w in ("--set", s)), check=False)
@@ -332,8 +332,8 @@ def test_settings_that_cannot_work_end_the_start(clusters, settings, told):
 @pytest.mark.parametrize("address, mode, warns", [
     ("0", "simple", False), ("0.0.0.0:0", "simple", True),
     ("0.0.0.0:0", "secret", False)])
-def test_believing_names_beyond_loopback_is_warned_of(clusters, address, mode,
-                                                      warns):
+def test_trusting_names_beyond_loopback_logs_a_warning(
+        clusters, address, mode, warns):
     c = clusters()
     c.master_node("--set", "api.webhdfs=" + address,
                   "--set", "api.webhdfs-auth=" + mode)
@@ -344,7 +344,7 @@ def test_believing_names_beyond_loopback_is_warned_of(clusters, address, mode,
 # Kerberos, and Hadoop's client
 
 class Realm(hadoop.SecureHadoop):
-    """Its KDC alone, and Hadoop's programs as clients."""
+    """Runs only the KDC, and Hadoop's programs as clients."""
 
     def configure(self, authentication):
         os.makedirs(self.conf)
@@ -366,7 +366,7 @@ class Realm(hadoop.SecureHadoop):
         return self.run(*argv)
 
     def curl(self, url, *more):
-        """The status, the fields of the last answer, its body."""
+        """Returns the status, and the headers and body of the last reply."""
         out = self.run("curl", "-sS", "--noproxy", "*", "--negotiate", "-u",
                        ":", "-D", "fields", "-w", "%{http_code}", *more, url)
         return (int(out[-3:]),
@@ -405,7 +405,7 @@ def java():
         pytest.skip("no Hadoop (contrib/install-deps --test)")
 
 
-def test_a_principal_is_the_user_of_its_first_name(realm):
+def test_a_principal_maps_to_the_user_of_its_first_component(realm):
     url = WebHdfs(realm.gateway, "hdfs").url("GETHOMEDIRECTORY", "/")
     answer = request("GET", url)
     assert answer.status == 401
@@ -423,7 +423,7 @@ def test_a_principal_is_the_user_of_its_first_name(realm):
     assert status == 403 and "acached admin user add bob" in body
 
 
-def test_what_is_no_fresh_ticket_is_refused(realm):
+def test_invalid_and_replayed_tickets_are_refused(realm):
     for wrong in ("!", "AAAA", "YIIC" * 500):
         assert user_of(realm.gateway,
                        {"Authorization": "Negotiate " + wrong}) == UNKNOWN
@@ -435,7 +435,7 @@ def test_what_is_no_fresh_ticket_is_refused(realm):
     assert user_of(realm.gateway, {"Authorization": used}) == UNKNOWN
 
 
-def test_a_namesake_of_a_trusted_realm_is_refused(realm):
+def test_the_same_name_in_a_trusted_realm_is_refused(realm):
     conf, (port,) = realm.dir / "krb5.conf", free_ports(1)
     os.mkdir(realm.dir / "other")
     conf.write_text(conf.read_text() + "[realms]" + hadoop.KRB5.format(
@@ -455,7 +455,7 @@ def test_a_namesake_of_a_trusted_realm_is_refused(realm):
     assert status == 401 and "alice@OTHER is not of the realm" in body
 
 
-def test_a_keytab_without_the_service_ends_the_start(realm, clusters):
+def test_a_keytab_without_the_service_fails_the_start(realm, clusters):
     c = clusters()
     p = c.run("--role=master", "--state", c.state, "--set", "api.webhdfs=0",
               "--set", "api.webhdfs-auth=kerberos", "--set",
@@ -503,7 +503,8 @@ def test_the_client_of_httpfs_logs_in_by_kerberos(realm, java):
 
 
 @pytest.mark.slow
-def test_hadoop_without_kerberos_comes_by_a_token(two, tmp_path, java):
+def test_hadoop_without_kerberos_authenticates_with_a_token(
+        two, tmp_path, java):
     WebHdfs(two.simple, "bob").put("/all/his", b"by a token", permission="600")
     client = Realm(tmp_path)
     client.configure("simple")

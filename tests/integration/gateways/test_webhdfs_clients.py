@@ -1,4 +1,4 @@
-"""Hadoop's own clients against the face of WebHDFS, in one JVM; and pyarrow."""
+"""Hadoop's own clients, in one JVM, and pyarrow against the WebHDFS gateway."""
 
 import glob
 import os
@@ -17,8 +17,8 @@ pytestmark = pytest.mark.slow
 
 BYTES = random.Random(3).randbytes((2 << 20) + 5)
 
-# Spark's bridge to Java, for there may be no compiler.  `said` gives the name
-# of the exception in place of a result.
+# Uses Spark's bridge to Java (py4j), because there may be no Java compiler.
+# `said` returns the name of the exception if a call fails.
 JVM = """
 import sys
 from py4j import java_gateway as j
@@ -95,7 +95,7 @@ def shell(jvm):
     return run
 
 
-def test_hadoop_fs_copies_and_arranges(fs, shell, workdir):
+def test_hadoop_fs_copies_and_manages_files(fs, shell, workdir):
     local = workdir + "/local"
     with open(local, "wb") as f:
         f.write(BYTES)

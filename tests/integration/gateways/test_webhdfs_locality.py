@@ -1,4 +1,5 @@
-"""WebHDFS over several hosts: where blocks are, and where clients are sent."""
+"""WebHDFS on several hosts: reported block locations, and where clients are
+redirected."""
 
 import os
 import signal
@@ -26,7 +27,7 @@ def home_of(s, block):
 
 
 def sent_from(host, method, url):
-    """HOST:PORT of the redirect that a client on that host gets."""
+    """The HOST:PORT to which a client on `host` is redirected."""
     return subprocess.run(
         host.argv(["curl", "-sS", "--noproxy", "*", "-X", method, "-o",
                    os.devnull, "-w", "%{redirect_url}", url]),
@@ -35,7 +36,7 @@ def sent_from(host, method, url):
 
 
 @pytest.mark.slow
-def test_blocks_are_cached_where_they_were_said_to_be(three):
+def test_blocks_are_cached_at_their_reported_locations(three):
     blocks = three.blocks("/big")
     assert [(b["offset"], b["length"]) for b in blocks] == [
         (at, min(BLOCK, len(BIG) - at)) for at in range(0, len(BIG), BLOCK)]
@@ -56,7 +57,7 @@ def test_blocks_are_cached_where_they_were_said_to_be(three):
     assert three.fs.get("/big") == BIG
 
 
-def test_both_forms_tell_the_blocks_of_a_range(three):
+def test_both_operations_return_the_blocks_of_a_range(three):
     def indexes(**more):
         old = three.fs.call("GET_BLOCK_LOCATIONS", "/big",
                             **more)["LocatedBlocks"]
@@ -75,7 +76,7 @@ def test_both_forms_tell_the_blocks_of_a_range(three):
     assert indexes(offset=len(BIG)) == []
 
 
-def test_what_has_no_blocks_or_too_many(three):
+def test_paths_with_no_blocks_or_too_many(three):
     three.store("dir/empty", b"")
     assert three.blocks("/dir/empty") == []
     for path, more, exception in (
@@ -94,7 +95,7 @@ def test_what_has_no_blocks_or_too_many(three):
     assert {b["hosts"][0] for b in blocks} == {"host1", "host2", "host3"}
 
 
-def test_who_may_not_read_learns_no_locations(three):
+def test_locations_need_read_permission(three):
     three.cluster.add_user("guest", "--uid", "4711", "--rights", "read")
     three.fs.put("/private", b"x", permission="600")
     assert three.fs.as_user("guest").ask(
@@ -122,7 +123,7 @@ def test_a_file_of_several_blocks_is_opened_on_the_readers_host(three):
                 home_of(three, last))
 
 
-def test_a_reader_takes_the_copy_on_its_own_host(three):
+def test_a_reader_uses_the_replica_on_its_own_host(three):
     three.fs.put("/copied", b"c" * 1000)
     three.cluster.fs("persist", "/copied")
     three.cluster.fs("setReplication", "--min", "3", "/copied")
@@ -133,7 +134,7 @@ def test_a_reader_takes_the_copy_on_its_own_host(three):
             "OPEN", "/copied")) == three.gateway_of(w)
 
 
-def test_a_client_that_has_failed_elsewhere_stays(three):
+def test_a_client_that_excludes_a_datanode_is_not_redirected(three):
     assert sent_to(
         three.fs.ask("OPEN", "/big", follow=False,
                      excludedatanodes=three.gateway_of(
@@ -141,7 +142,7 @@ def test_a_client_that_has_failed_elsewhere_stays(three):
 
 
 @pytest.mark.slow
-def test_nobody_is_sent_to_a_face_that_is_gone(three):
+def test_no_client_is_redirected_to_a_dead_gateway(three):
     gone = home_of(three, three.blocks("/big")[0])
     others = [w for w in three.workers if w is not gone]
     api = gone.child("api")
@@ -159,8 +160,8 @@ def test_nobody_is_sent_to_a_face_that_is_gone(three):
 
 
 @pytest.mark.slow
-def test_loopback_addresses_and_the_key_keep_clients_where_they_are(three):
-    """It comes last: the cluster is another one afterwards."""
+def test_loopback_addresses_and_redirect_off_prevent_redirects(three):
+    """Must run last, because it reconfigures the shared cluster."""
     first, *rest = three.workers
     for w in three.workers:
         w.kill()

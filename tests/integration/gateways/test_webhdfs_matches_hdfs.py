@@ -1,5 +1,5 @@
-"""Word for word: the same requests go to the real HDFS and to us, and the
-answers are compared but for ids and times."""
+"""Sends the same requests to a real HDFS and to the WebHDFS gateway.  The
+replies must be identical except for IDs and times."""
 
 import json
 import os
@@ -17,7 +17,7 @@ pytestmark = pytest.mark.slow
 
 BLOCK = 4 << 20
 BYTES = random.Random(1).randbytes(2 * BLOCK + 1000)
-# Ids and times; and what we do not know without listing a directory.
+# IDs and times, and the child count, which would need a directory listing.
 OWN = ("fileId", "accessTime", "modificationTime", "childrenNum",
        "modification_time")
 
@@ -47,11 +47,11 @@ def plain(value):
         return [plain(v) for v in value]
     if not isinstance(value, dict):
         return value
-    if "XAttrs" in value:  # They come in the order of a hash table.
+    if "XAttrs" in value:  # HDFS returns them in hash table order.
         return sorted(x["name"] + "=" + x["value"] for x in value["XAttrs"])
     if "XAttrNames" in value:
         return sorted(json.loads(value["XAttrNames"]))
-    if "message" in value:  # A data node adds its stack.
+    if "message" in value:  # A DataNode appends its stack trace.
         return {**value, "message": value["message"].split("\n")[0]}
     return {k: type(v) if k in OWN or k == "group" else plain(v)
             for k, v in value.items()}
@@ -69,8 +69,8 @@ def told(answer, words):
 
 
 class Same:
-    """Asks both servers below a directory of the test's own, for which "~"
-    stands in parameters, and gathers the differences."""
+    """Sends each request to both servers and collects the differences.  Paths
+    are below the test's own directory, which "~" stands for in parameters."""
 
     def __init__(self, servers, top):
         self.servers, self.top, self.differences = servers, top, []
@@ -290,7 +290,7 @@ def test_xattrs(same):
     same.check()
 
 
-def test_the_rest(same):
+def test_miscellaneous_operations(same):
     for op in ("GETHOMEDIRECTORY", "GETTRASHROOT", "GETSERVERDEFAULTS", "FOO",
                "GETSNAPSHOTTABLEDIRECTORYLIST", "GETTRASHROOTS"):
         same(op, "/f", user="bob")

@@ -1,5 +1,5 @@
-"""Mountpoints hold leases on directories: they ask nobody while nothing
-changes, and what a command has changed is seen when it returns."""
+"""Directory leases: a mountpoint does not contact the master while nothing
+changes, and a command's change is visible as soon as the command returns."""
 
 import ctypes
 import os
@@ -21,7 +21,7 @@ def read(path):
 
 @pytest.fixture
 def mounted(cluster, bucket):
-    """Starts a node with a bucket whose directory d it has read."""
+    """Starts a node with a mounted bucket, and reads the directory d once."""
     def start(*more):
         for name in ("changed", "gone", "same"):
             bucket.put("d/" + name, b"first")
@@ -37,7 +37,7 @@ def mounted(cluster, bucket):
 
 @pytest.mark.parametrize("command", [("ls", "-f"), ("syncMetadata",)])
 def test_a_change_is_pushed_to_the_kernel(cluster, bucket, mounted, command):
-    """By itself the kernel would keep all of it for an hour."""
+    """Without invalidation the kernel would cache all of it for an hour."""
     top = mounted("--set", "fuse.attr-ttl=1h")
     assert not os.path.exists(top + "/new")
     before = os.stat(top).st_mtime_ns
@@ -76,7 +76,8 @@ def test_each_command_is_seen_when_it_returns(cluster, bucket, mounted):
 
 
 def test_a_directory_that_is_rewound_has_the_new_name(cluster, mounted):
-    """os.listdir() would look at its time, and so tell the kernel."""
+    """Avoids os.listdir(), whose stat of the directory would alert the
+    kernel."""
     mounted()
     fd = os.open(cluster.mountpoint, os.O_RDONLY | os.O_DIRECTORY)
 
@@ -95,8 +96,8 @@ def test_a_directory_that_is_rewound_has_the_new_name(cluster, mounted):
         os.close(fd)
 
 
-def test_what_is_leased_needs_no_master(cluster, mounted):
-    """The kernel keeps nothing, so the mountpoint is asked for each name."""
+def test_a_leased_directory_needs_no_master(cluster, mounted):
+    """The kernel caches nothing, so each name reaches the fuse process."""
     top = mounted("--set", "fuse.attr-ttl=0")
     master = cluster.child("master")
     os.kill(master, signal.SIGSTOP)
@@ -121,8 +122,7 @@ def test_a_mountpoint_has_one_session_and_gives_it_back(cluster):
 
 
 class Watcher(threading.Thread):
-    """Looks at the size of a file again and again.  `least` is the size that
-    was acknowledged last."""
+    """Polls the size of a file.  `least` is the last acknowledged size."""
 
     def __init__(self, path):
         super().__init__(daemon=True)
@@ -145,7 +145,7 @@ class Watcher(threading.Thread):
 
 
 @pytest.mark.slow
-def test_nothing_old_is_seen_in_a_partition_or_a_fail_over(
+def test_nothing_stale_is_seen_in_a_partition_or_a_failover(
         cluster, make_hosts, workdir):
     source = os.path.join(workdir, "source")
     os.mkdir(source)
@@ -183,7 +183,7 @@ def test_nothing_old_is_seen_in_a_partition_or_a_fail_over(
             watcher.least = grow()
             print("\n    %s: answered after %.1f s" % (
                 [f.__name__ for f in faults], time.monotonic() - start))
-            masters.quorum()  # the watcher looks while the fault lasts
+            masters.quorum()  # Let the watcher poll during the fault.
             for mend in mends:
                 mend()
             enough = watcher.looks + 200

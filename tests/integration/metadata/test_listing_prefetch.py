@@ -1,4 +1,5 @@
-"""What is listed before anybody asks for it, counted in front of S3."""
+"""Listing prefetch: which directories the master lists in advance, counted by a
+proxy in front of S3."""
 
 import os
 

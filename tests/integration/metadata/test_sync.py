@@ -1,5 +1,5 @@
-"""What changes in under-storage is seen by itself: acached.sync.interval, and
-events of S3."""
+"""Changes in a storage are detected automatically, through
+acached.sync.interval and through S3 event notifications."""
 
 import json
 import os
@@ -17,7 +17,7 @@ KEY = "a-word-that-only-we-know"
 
 
 class Asking(threading.Thread):
-    """Asks for one name again and again."""
+    """Calls stat on one path repeatedly."""
 
     def __init__(self, path):
         super().__init__(daemon=True)
@@ -44,7 +44,7 @@ def read(cluster, path):
 
 
 @pytest.mark.parametrize("interval", ["0", "2s"])
-def test_a_mountpoint_is_in_step(cluster, bucket, interval):
+def test_a_mountpoint_follows_changes_in_the_storage(cluster, bucket, interval):
     for name in ("changed", "gone", "same"):
         bucket.put("d/" + name, b"first")
     cluster.start()
@@ -67,8 +67,10 @@ def test_a_mountpoint_is_in_step(cluster, bucket, interval):
     assert numbers["sync_mounts"] == (interval != "0")
 
 
-def test_nobody_else_keeps_what_is_old(cluster, bucket):
-    """While others look up names that stay, from the same mountpoint."""
+def test_lookups_of_other_names_do_not_keep_a_stale_entry_alive(
+        cluster, bucket):
+    """Other threads look up unchanged names on the same mountpoint
+    meanwhile."""
     for i in range(50):
         bucket.put("d/%d" % i, b"first")
     cluster.start()
@@ -79,7 +81,7 @@ def test_nobody_else_keeps_what_is_old(cluster, bucket):
     time.sleep(0.5)
     bucket.put("d/0", b"another content")
     start = time.monotonic()
-    # If their answers renewed this one, it would last for as long as they ask.
+    # If their replies renewed this entry, it would stay stale while they run.
     try:
         acached.wait_for("the new content", lambda: os.stat(
             cluster.at("s3/d/0")).st_size == 15)
@@ -105,7 +107,7 @@ def test_an_interval_is_an_option_like_others(cluster, bucket):
     assert "acached.sync" not in cluster.fs("mount").stdout
 
 
-def test_sync_metadata_says_what_it_found(cluster, bucket):
+def test_sync_metadata_reports_what_it_found(cluster, bucket):
     for name in ("a/changed", "a/gone", "b/c/same"):
         bucket.put(name, b"first")
     cluster.start(mountpoint=False)
@@ -131,7 +133,7 @@ def test_sync_metadata_says_what_it_found(cluster, bucket):
 
 @pytest.fixture
 def with_key(workdir):
-    """Arguments by which a master takes events."""
+    """The arguments that make a master accept events."""
     file = os.path.join(workdir, "events.key")
     with open(file, "w") as f:
         f.write(KEY + "\n")
@@ -140,14 +142,14 @@ def with_key(workdir):
 
 @pytest.fixture
 def events(cluster, with_key):
-    """A cluster that takes events; where they are posted."""
+    """Starts a cluster that accepts events; returns the URL to post them to."""
     address = "127.0.0.1:%d" % free_ports(1)[0]
     cluster.start("--set", "master.http=" + address, *with_key)
     return "http://%s/events" % address
 
 
 def post(url, body, **fields):
-    """The status and the sentence."""
+    """Returns the status and the body of the reply."""
     request = urllib.request.Request(url, body, fields, method="POST")
     try:
         with urllib.request.urlopen(request, timeout=20) as reply:
@@ -162,7 +164,7 @@ def event(bucket, *keys):
         for key in keys]}).encode()
 
 
-def test_who_has_no_key_tells_nothing(cluster, bucket, events):
+def test_events_without_the_key_are_refused(cluster, bucket, events):
     bucket.put("d/x", b"first")
     cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
     assert names(cluster, "s3/d") == ["x"]
@@ -183,7 +185,7 @@ def test_who_has_no_key_tells_nothing(cluster, bucket, events):
     assert len(bucket.proxy.log()) == 2
 
 
-def test_each_master_takes_events(cluster, bucket, with_key):
+def test_each_master_accepts_events(cluster, bucket, with_key):
     masters = Masters(cluster)
     masters.start("first", *with_key)
     for name in ("second", "third"):
@@ -201,7 +203,8 @@ def test_each_master_takes_events(cluster, bucket, with_key):
         assert name in masters.run("fs", "ls", "/s3/d").stdout
 
 
-def test_ceph_tells_of_changes(cluster, bucket, rgw, events):
+def test_notifications_from_ceph_update_the_namespace(
+        cluster, bucket, rgw, events):
     import boto3
 
     odd = "d/a b+c%20d.txt"
@@ -220,7 +223,7 @@ def test_ceph_tells_of_changes(cluster, bucket, rgw, events):
                 "Events": ["s3:ObjectCreated:*", "s3:ObjectRemoved:*"]}]})
     bucket.put("d/x", b"another content")
     bucket.put(odd, b"odd")
-    # The gateway answers an upload when the masters know of it.
+    # Ceph acknowledges an upload only after the masters have got its event.
     assert os.path.basename(odd) in cluster.fs("ls", "/s3/d").stdout
     bucket.put("e/f/g", b"deep")
     acached.wait_for("new names", lambda: names(cluster, "s3/d") == [

@@ -1,5 +1,5 @@
-"""Names are bytes, and people look at them at terminals: what does something
-there is written in another way, wherever a name may turn up."""
+"""File names are arbitrary bytes.  Wherever a name is printed, bytes that would
+control a terminal are escaped."""
 
 import json
 import os
@@ -9,7 +9,7 @@ import pytest
 
 import acached
 
-# What a terminal, or a reader of lines, must never be given.
+# Characters that must never reach a terminal or a line-based parser.
 HARMFUL = ("\x1b", "\x9b", "\u202e", "\x7f", "\r")
 
 ODD = {
@@ -24,7 +24,7 @@ ODD = {
 
 @pytest.fixture
 def odd(cluster, workdir):
-    """A cluster over a directory with such files, mounted by such a name."""
+    """A cluster with such files, under a mount whose name is just as odd."""
     top = os.path.join(os.fsencode(workdir), b"src\x1b[1m")
     os.mkdir(top)
     for name in ODD:
@@ -37,17 +37,17 @@ def odd(cluster, workdir):
 
 
 def ask(c, group, command, *words, status=0):
-    """All that a person sees of a command."""
+    """Runs a command; returns stdout and stderr, which must be harmless."""
     p = subprocess.run([c.program, group, command, "--state", c.state, *words],
                        env=c.env(), stdout=subprocess.PIPE,
                        stderr=subprocess.STDOUT, timeout=60, check=False)
-    text = p.stdout.decode()  # strictly
+    text = p.stdout.decode()  # must be valid UTF-8
     assert p.returncode == status, text
     assert not [c for c in HARMFUL if c in text], (command, text)
     return text
 
 
-def test_no_name_does_anything_to_a_terminal(odd):
+def test_no_name_can_control_a_terminal(odd):
     top = b"/m\x1b[1m/"
     shown = ask(odd, "fs", "ls", top)
     for name, text in ODD.items():
@@ -75,7 +75,7 @@ def test_no_name_does_anything_to_a_terminal(odd):
     assert r"/m\033[1m" in ask(odd, "fs", "unmount", top)
 
 
-def test_in_json_each_name_is_another_and_can_be_read_back(odd):
+def test_names_in_json_are_distinct_and_reversible(odd):
     text = ask(odd, "fs", "ls", "--json", b"/m\x1b[1m")
     paths = [e["path"].rpartition("/")[2] for e in json.loads(text)]
     assert sorted(paths) == sorted(
@@ -87,7 +87,7 @@ def test_in_json_each_name_is_another_and_can_be_read_back(odd):
         assert value, command
 
 
-def test_the_log_says_the_same(odd):
+def test_names_are_escaped_in_the_log(odd):
     ask(odd, "fs", "load", b"/m\x1b[1m")
     acached.wait_for("a line of the job",
                      lambda: "job ended" in odd.log_text())
@@ -96,7 +96,7 @@ def test_the_log_says_the_same(odd):
     assert r'path="/m\u001b[1m"' in text
 
 
-def test_what_a_log_names_is_nobodys_business(cluster):
+def test_log_files_are_not_world_readable(cluster):
     cluster.run("--role=master,worker", "--state", cluster.state,
                 "--background")
     logs = os.path.join(cluster.state, "log")

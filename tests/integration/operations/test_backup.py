@@ -1,4 +1,4 @@
-"""A backup of a cluster, and others that begin with it."""
+"""Backing up a cluster, and starting new clusters from the backup."""
 
 import os
 import re
@@ -29,14 +29,14 @@ def saved(cluster, bucket, tree, workdir):
 
 
 def other(clusters, cluster):
-    """A cluster that has nothing but the key of the first one."""
+    """A new cluster that shares only the key with the first one."""
     new = clusters("new")
     new.key = os.path.join(cluster.state, "cluster.key")
     return new
 
 
-def test_any_number_of_masters_begins_with_the_backup_of_any(clusters, tree,
-                                                             workdir):
+def test_a_backup_is_restored_to_a_different_number_of_masters(
+        clusters, tree, workdir):
     old, new = Masters(clusters("old"), 2), Masters(clusters("new"), 3)
     shutil.copy(old.cluster.key, new.cluster.key)
     file = os.path.join(workdir, "saved")
@@ -62,7 +62,8 @@ def test_any_number_of_masters_begins_with_the_backup_of_any(clusters, tree,
 
 
 def refuse(cluster, file, *sentence):
-    """It does not start, says why in one sentence, and leaves nothing."""
+    """Asserts that the restore fails with one error; returns the journal files
+    in the state directory."""
     p = cluster.run("--role=master", "--state", cluster.state, "--restore",
                     file, check=False)
     assert p.returncode == 1
@@ -75,8 +76,7 @@ def refuse(cluster, file, *sentence):
                   if f.startswith(("raft", "ckpt")))
 
 
-def test_another_cluster_begins_with_the_backup(clusters, cluster, saved,
-                                                tree):
+def test_another_cluster_starts_from_the_backup(clusters, cluster, saved, tree):
     top, _ = tree
     cluster.fs("unmount", "/local")  # after the backup was made
     new = other(clusters, cluster).start("--restore", saved)
@@ -85,19 +85,18 @@ def test_another_cluster_begins_with_the_backup(clusters, cluster, saved,
     acached.read_all(new.at("s3"), top)
     acached.read_all(new.at("local"), top)
 
-    # The old one goes on beside it.
+    # The old cluster keeps running alongside.
     acached.read_all(cluster.at("s3"), top)
     assert {m["path"] for m in cluster.fs_json("mount")} == {"/s3"}
 
-    # A master that dies comes back with what has changed since.
+    # A restarted master keeps the changes made since the restore.
     new.fs("unmount", "/local")
     new.wait_restarted("master", new.kill("master"))
     assert {m["path"] for m in new.fs_json("mount")} == {"/s3"}
     acached.read_all(new.at("s3"), top)
 
 
-def test_what_cannot_be_restored_changes_nothing(clusters, cluster, saved,
-                                                 workdir):
+def test_a_failed_restore_changes_nothing(clusters, cluster, saved, workdir):
     new = other(clusters, cluster)
     cut = os.path.join(workdir, "cut")
     with open(saved, "rb") as f, open(cut, "wb") as g:
@@ -114,7 +113,7 @@ def test_what_cannot_be_restored_changes_nothing(clusters, cluster, saved,
     new.key = os.path.join(workdir, "key")
     acached.write_key(new.key, "12" * 32)
     assert refuse(new, saved, saved, "another key") == []
-    new.key = None  # none is made, which could not be the right one
+    new.key = None  # No key is generated; it could not be the right one.
     p = new.run("--role=master", "--state", new.state, "--restore", saved,
                 check=False)
     assert p.returncode == 1 and "there is no cluster key" in p.stderr
@@ -124,7 +123,7 @@ def test_what_cannot_be_restored_changes_nothing(clusters, cluster, saved,
     assert "raft" in before
 
 
-def test_a_backup_replaces_no_file_unasked(cluster, saved, workdir):
+def test_a_backup_overwrites_a_file_only_with_force(cluster, saved, workdir):
     with open(saved, "rb") as f:
         before = f.read()
     assert acached.SECRET_KEY.encode() not in before
@@ -138,7 +137,7 @@ def test_a_backup_replaces_no_file_unasked(cluster, saved, workdir):
         assert f.read() != before
     assert not os.path.exists(saved + ".part")
 
-    # In a directory it gets a name, and through a pipe none.
+    # A backup into a directory gets a generated name; "-" writes to stdout.
     folder = os.path.join(workdir, "backups")
     os.mkdir(folder)
     cluster.admin("backup", folder)
@@ -147,7 +146,7 @@ def test_a_backup_replaces_no_file_unasked(cluster, saved, workdir):
                         cluster.report()["cluster"][:8], name)
 
     def both_are_the_same():
-        """All but when they were made, and its checksums."""
+        """Compares all but the creation time and the checksums."""
         piped = cluster.admin("backup", "-", text=False).stdout
         file = os.path.join(folder, name)
         with open(file, "rb") as f:
@@ -156,5 +155,5 @@ def test_a_backup_replaces_no_file_unasked(cluster, saved, workdir):
         cluster.admin("backup", "--force", file)
         return False
 
-    # Directories that are listed ahead change the tree between the two.
+    # Listing prefetch may change the tree between the two backups.
     acached.wait_for("the same of a tree at rest", both_are_the_same, 30)

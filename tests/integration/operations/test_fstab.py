@@ -1,4 +1,5 @@
-"""Lines of fstab(5), by mount(8) itself, and where its helper finds acached."""
+"""Mounting from fstab(5) with mount(8), and how the mount helper finds
+acached."""
 
 import os
 import shutil
@@ -12,8 +13,8 @@ import fstab
 
 @pytest.fixture
 def line(cluster, tree, workdir):
-    """line(SOURCE) writes a fstab of one line and mounts all of it; again,
-    too."""
+    """line(SOURCE) writes a one-line fstab and mounts it.  It may be called
+    repeatedly."""
     cluster.start("--ufs", "file://" + tree[0])
     where = os.path.join(workdir, "by fstab")
     os.mkdir(where)
@@ -46,7 +47,7 @@ def test_a_line_may_be_mounted_again(line, cluster, tree, source, shown):
         acached.read_all(line.where, os.path.join(tree[0], shown))
 
 
-def test_a_dead_mountpoint_is_mounted_anew_and_another_path_refused(
+def test_a_dead_mountpoint_is_remounted_and_another_path_refused(
         line, cluster, tree):
     assert line("none:/class1").returncode == 0
     p = line("none:/class0")
@@ -61,7 +62,7 @@ def test_a_dead_mountpoint_is_mounted_anew_and_another_path_refused(
 
 @pytest.mark.parametrize("link", [False, True])
 def test_the_helper_finds_the_program_beside_it(cluster, tree, workdir, link):
-    """Below a prefix that was chosen when it was installed."""
+    """The prefix was chosen at install time, not at build time."""
     prefix = os.path.join(workdir, "prefix")
     for d in "bin", "sbin", "mnt", "elsewhere":
         os.makedirs(os.path.join(prefix, d))

@@ -1,5 +1,5 @@
-"""contrib/prometheus and contrib/grafana, against promtool and a Prometheus
-that scrapes a real cluster."""
+"""The alerts in contrib/prometheus and the dashboard in contrib/grafana, tested
+with promtool and with a Prometheus that scrapes a real cluster."""
 
 import json
 import math
@@ -50,7 +50,7 @@ def promtool(*argv):
     assert p.returncode == 0, p.stdout + p.stderr
 
 
-def test_each_alert_says_what_to_do_and_where_more_is():
+def test_each_alert_has_a_description_and_a_runbook():
     sections = {re.sub(r"[^a-z -]", "", title.lower()).replace(" ", "-")
                 for title in re.findall(r"^### (.*)", read(os.path.join(
                     acached.TOP, "doc/operations.md")), re.M)}
@@ -62,8 +62,8 @@ def test_each_alert_says_what_to_do_and_where_more_is():
         assert said["runbook"].split("operations.md#")[1] in sections, name
 
 
-# A cluster that is well, a sample a minute for an hour; then what differs from
-# it for each alert to fire, and what comes near that and must wake nobody.
+# WELL is a healthy cluster, sampled every minute for an hour.  For each alert,
+# CASES has the deviation that must fire it and a near miss that must not.
 ROLES = {"m1": "master", "m2": "master", "w": "worker", "f": "fuse", "a": "api"}
 WELL = {
     **{(i, "up"): "1x60" for i in ROLES},
@@ -107,7 +107,7 @@ CASES = {
          ("a", 'acached_api_requests_total status="4xx"'): "0+500x60"}),
     "AcachedPersistingFails": (
         {("m1", "acached_persist_steps_failing"): "0x30 2x30"},
-        # That is what a master was left with when it ceased to lead.
+        # A stale value on a master that is no longer the leader.
         {("m2", "acached_persist_steps_failing"): "2x60"}),
     "AcachedWriteConflicts": (
         {("m1", "acached_persist_conflicts_total"): "0x55 2x5"},
@@ -145,7 +145,7 @@ def rule_test(name, series, firing):
 
 
 @needs_prometheus
-def test_each_alert_fires_alone_and_not_before_its_time(workdir):
+def test_each_alert_fires_alone_and_not_early(workdir):
     promtool("check", "config", SAMPLE)
     promtool("check", "rules", RULES)
     assert set(CASES) == set(alerts())
@@ -166,7 +166,7 @@ def test_each_alert_fires_alone_and_not_before_its_time(workdir):
 
 
 class Prometheus:
-    """By the sample, but quick: alerts fire as soon as they are true."""
+    """Runs with the sample configuration, but alerts fire without delay."""
 
     def __init__(self, top, targets):
         config = yaml.safe_load(read(SAMPLE))
@@ -219,8 +219,9 @@ class Prometheus:
 
 
 def queries():
-    """Those of the dashboard as Grafana sends them, and every selector in them
-    and in the rules: a sum hides one that finds nothing."""
+    """The dashboard's queries as Grafana sends them, plus each selector in them
+    and in the rules, because a sum would hide a selector that matches
+    nothing."""
     panels = json.loads(read(DASHBOARD))["panels"]
     found = {t["expr"].replace("$cluster", "main")
              .replace("$__rate_interval", "1m")
@@ -270,7 +271,7 @@ def test_a_real_cluster_fills_the_dashboard_and_a_dead_worker_alerts(
         acached.wait_for("every rule is evaluated, and none fires", lambda: all(
             r["health"] == "ok" and r["state"] == "inactive" for r in
             prometheus.api("rules")["groups"][0]["rules"]), 60, 0.2)
-        # What only that worker has could not be persisted: another alert.
+        # Unpersisted data on that worker would fire another alert.
         cluster.fs("persist", "/data")
         second.kill()
         acached.wait_for("its alert fires", lambda: prometheus.firing() == {

@@ -1,7 +1,7 @@
-"""State directories that released versions have written open whole.
+"""State directories written by released versions open without loss.
 
-Their storage is gone: every byte read here comes from what the directory keeps.
-tests/lib/released.py makes them.
+Their storage no longer exists, so every byte read here comes from the state
+directory.  tests/lib/released.py creates them.
 """
 
 import os
@@ -26,7 +26,7 @@ def read_everything(cluster):
 
 
 def directory_times(cluster):
-    """The release kept none of those in S3."""
+    """The released versions stored no times for directories in S3."""
     times = [os.stat(cluster.at(d)).st_mtime_ns
              for d in ("", "s3", "s3/a", "s3/a/b")]
     assert min(times) > 1700000000 * 10**9
@@ -39,7 +39,7 @@ def test_there_is_state_of_a_release():
 
 @pytest.mark.parametrize("how", ["stopped", "killed"])
 @pytest.mark.parametrize("name", released.names())
-def test_the_state_of_a_release_opens_whole(cluster, workdir, name, how):
+def test_the_state_of_a_release_opens_without_loss(cluster, workdir, name, how):
     released.unpack(name, os.path.join(workdir, "kept"))
     os.rename(os.path.join(workdir, "kept", how), cluster.state)
     cluster.key = os.path.join(workdir, "key")
@@ -50,7 +50,7 @@ def test_the_state_of_a_release_opens_whole(cluster, workdir, name, how):
     read_everything(cluster)
     times = directory_times(cluster)
     cluster.stop()
-    cluster.start()  # and what this version has made of it
+    cluster.start()  # and again, after this version has written the state
     read_everything(cluster)
     assert directory_times(cluster) == times
     cluster.stop()

@@ -1,7 +1,7 @@
-"""The state and the backup of a released cluster that has written open whole,
-and keep their format until the upgrade is finalized.
+"""The state and the backup of a released cluster that has accepted writes open
+without loss, and keep their format until the upgrade is finalized.
 
-tests/lib/released_quorum.py makes the state.
+tests/lib/released_quorum.py creates the state.
 """
 
 import json
@@ -13,12 +13,13 @@ import acached
 import released_quorum as kept
 
 RELEASE = "080668f"
-# What `fs stat` says of these changes as workers come and files are read.
+# These fields of `fs stat` change as workers register and files are read.
 VOLATILE = ("cached", "holders", "persistence")
 
 
 def assert_same(old, new, where=""):
-    """Every field of the release is still there, with its value."""
+    """Asserts that every field the release printed is still there, with the
+    same value."""
     if isinstance(old, dict):
         for key, value in old.items():
             if key not in VOLATILE:
@@ -40,7 +41,7 @@ def assert_files(site):
 
 
 @pytest.mark.parametrize("how", ["stopped", "killed"])
-def test_a_released_quorum_opens_whole_and_persists(cluster, rgw, how):
+def test_a_released_quorum_opens_without_loss_and_persists(cluster, rgw, how):
     site = kept.Site(cluster)
     archive = site.unpack(RELEASE, how)
     site.start_again()

@@ -1,4 +1,5 @@
-"""Under a service manager: what it is told, and what it keeps for us."""
+"""acached under systemd: its readiness notifications, and the descriptors that
+systemd stores so that a mountpoint survives a restart."""
 
 import array
 import os
@@ -15,8 +16,8 @@ UNITS = os.path.join(acached.TOP, "contrib/systemd")
 
 
 class Manager:
-    """As much of systemd as acached uses: NOTIFY_SOCKET and its store of
-    descriptors."""
+    """A fake of the parts of systemd that acached uses: NOTIFY_SOCKET and the
+    file descriptor store."""
 
     def __init__(self, path):
         self.path = path
@@ -47,7 +48,7 @@ class Manager:
             self.told.append(text)
 
     def start(self, cluster, *argv):
-        """Starts the service, and gives it what is kept."""
+        """Starts the service and passes it the stored descriptors."""
         s = cluster.spawn(*argv, env=cluster.env(NOTIFY_SOCKET=self.path),
                           fds=list(self.kept.items()))
         s.wait_ready()
@@ -73,7 +74,7 @@ def told(manager, what):
     acached.wait_for(what, lambda: what in manager.told)
 
 
-def test_systemd_is_told(cluster, manager):
+def test_systemd_is_notified(cluster, manager):
     s = manager.start(cluster, "--role=master,worker", "--state",
                       cluster.state)
     told(manager, "READY=1")
@@ -83,7 +84,8 @@ def test_systemd_is_told(cluster, manager):
 
 
 class Holder:
-    """A program that has files and directories open and reads on."""
+    """Stands for a program that has files and a directory open, and later
+    continues to read them."""
 
     def __init__(self, cluster, top, names):
         self.cluster, self.top = cluster, top
@@ -108,7 +110,8 @@ class Holder:
 
 
 @pytest.mark.parametrize("roles", ["one command", "fuse alone"])
-def test_a_killed_supervisor_ends_no_mountpoint(cluster, tree, manager, roles):
+def test_a_mountpoint_survives_a_killed_supervisor(
+        cluster, tree, manager, roles):
     top, names = tree
     if roles == "fuse alone":
         cluster.start("--ufs", "file://" + top, mountpoint=False)
@@ -140,8 +143,8 @@ def test_a_killed_supervisor_ends_no_mountpoint(cluster, tree, manager, roles):
     acached.wait_for("nothing is kept", lambda: not manager.kept)
 
 
-def test_what_is_kept_of_another_mountpoint_is_let_go(cluster, tree, manager,
-                                                      workdir):
+def test_stored_descriptors_of_another_mountpoint_are_released(
+        cluster, tree, manager, workdir):
     top, _ = tree
     argv = ["--role=master,worker,fuse", "--state", cluster.state, "--ufs",
             "file://" + top, cluster.mountpoint]
@@ -150,7 +153,7 @@ def test_what_is_kept_of_another_mountpoint_is_let_go(cluster, tree, manager,
     os.kill(s.pid, signal.SIGKILL)
     s.process.wait(10)
     cluster.started.remove(s)
-    # Another path of the namespace at the same mountpoint.
+    # Mount another path of the namespace at the same mountpoint.
     sub = next(n for n in sorted(os.listdir(top))
                if os.path.isdir(os.path.join(top, n)))
     manager.start(cluster, *argv, "/" + sub)
@@ -178,7 +181,7 @@ def test_only_the_same_profile_is_taken_over(cluster, tree, manager):
         return name, os.fstat(manager.kept[name]).st_ino
 
     general = memory_after_serving("general")
-    assert general[0].startswith("acached-memory-")  # as earlier versions do
+    assert general[0].startswith("acached-memory-")  # as in earlier versions
     dataset = memory_after_serving("dataset")
     assert memory_after_serving("dataset") == dataset != general
     assert memory_after_serving("general") not in (general, dataset)
@@ -193,11 +196,11 @@ def test_only_the_same_profile_is_taken_over(cluster, tree, manager):
 
 @pytest.mark.parametrize("unit", [
     name for name in sorted(os.listdir(UNITS)) if ".service" in name])
-def test_units_outlive_what_the_kernel_kills(unit):
+def test_units_survive_an_oom_kill(unit):
     with open(os.path.join(UNITS, unit)) as f:
         lines = f.read().split("\n")
     assert "OOMPolicy=continue" in lines
-    assert "KillMode=mixed" in lines  # The supervisor ends its children.
+    assert "KillMode=mixed" in lines  # The supervisor stops its children.
     if "--role=fuse" in "".join(lines):
         kept = [re.match(r"FileDescriptorStoreMax=(\d+)$", x) for x in lines]
         assert max(int(m.group(1)) for m in kept if m) >= 2

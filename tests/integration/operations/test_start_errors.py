@@ -1,4 +1,5 @@
-"""What a start does and says where something is missing or inherited."""
+"""How a start behaves, and what it reports, when a storage, a key, a master or
+disk space is missing, or when it inherits unusual descriptors."""
 
 import fcntl
 import os
@@ -16,7 +17,8 @@ from s3_keys import Key
 
 @pytest.fixture
 def up(cluster, bucket, tree):
-    """One command that mounts the bucket; it goes to the background."""
+    """A function that starts all roles in the background, with the bucket
+    mounted."""
     top, names = tree
     bucket.upload(top, names)
 
@@ -30,7 +32,7 @@ def up(cluster, bucket, tree):
 
 
 def end(cluster):
-    """SIGTERM, as `kill $(cat acached.pid)` has it."""
+    """Sends SIGTERM like `kill $(cat acached.pid)`, and waits for the exit."""
     with open(os.path.join(cluster.state, "acached.pid")) as f:
         os.kill(int(f.read()), signal.SIGTERM)
     acached.wait_for("the end", lambda: not cluster.pids(), 60)
@@ -38,7 +40,7 @@ def end(cluster):
 
 def end_somehow(cluster, how):
     if how == "killed":
-        # Readers are answered before the bytes are stored.
+        # Readers get their reply before the bytes are cached.
         acached.wait_for("all is cached", lambda: all(
             d["cached"] == d["bytes"]
             for d in cluster.fs_json("du", "-s", "/")), 30)
@@ -48,7 +50,7 @@ def end_somehow(cluster, how):
 
 
 @pytest.mark.parametrize("how", ["stopped", "killed"])
-def test_the_same_start_serves_what_is_cached_while_s3_is_away(
+def test_a_restart_serves_cached_files_while_s3_is_down(
         up, cluster, bucket, tree, how):
     here = bucket.server.endpoint
     p = up(here)
@@ -63,14 +65,14 @@ def test_the_same_start_serves_what_is_cached_while_s3_is_away(
         acached.read_all(cluster.mountpoint, tree[0], "--listing")
     finally:
         bucket.server.start_gateway()
-    # A start waits 5 s for the storage, whose first listing is its slowest.
+    # A start waits only 5 s for the storage, and Ceph's first listing is slow.
     bucket.s3.list_objects_v2(Bucket=bucket.name)
     end(cluster)
     assert not up(here).stderr
     end(cluster)
 
 
-def test_nor_does_a_storage_that_hangs_stop_it(up, cluster, bucket, tree):
+def test_a_restart_succeeds_while_the_storage_hangs(up, cluster, bucket, tree):
     up()
     acached.read_all(cluster.mountpoint, tree[0], "--listing")
     end(cluster)
@@ -83,7 +85,7 @@ def test_nor_does_a_storage_that_hangs_stop_it(up, cluster, bucket, tree):
     end(cluster)
 
 
-def test_new_keys_hold_though_s3_is_away_and_wrong_ones_do_not(
+def test_new_keys_are_kept_while_s3_is_down_and_wrong_ones_are_not(
         up, cluster, bucket, tree, rgw):
     here = bucket.server.endpoint
     old, new = Key(rgw, "old"), Key(rgw, "new")
@@ -115,13 +117,13 @@ def test_new_keys_hold_though_s3_is_away_and_wrong_ones_do_not(
 @pytest.mark.parametrize("given,said", [
     ([], "its options stay as they were"),
     (["s3.timeout=20s"], "the options that were given hold")])
-def test_options_that_are_not_given_again_outlast_a_storage_that_is_away(
+def test_omitted_options_are_kept_while_the_storage_is_down(
         up, cluster, bucket, tree, given, said):
     up()
     before = cluster.fs_json("mount")[0]["options"]
     end(cluster)
     bucket.proxy.inject({"fault": "status", "kind": "any"})
-    # Nobody but the proxy is asked, whatever is left of the options.
+    # Whatever options remain, requests must go to the proxy only.
     env = cluster.env(AWS_ENDPOINT_URL=bucket.proxy.endpoint,
                       AWS_ACCESS_KEY_ID="nobody", AWS_SECRET_ACCESS_KEY="no")
     p = up(options=["--option=" + o for o in given], env=env)
@@ -129,7 +131,7 @@ def test_options_that_are_not_given_again_outlast_a_storage_that_is_away(
     assert cluster.fs_json("mount")[0]["options"] == dict(
         before, **dict(o.split("=") for o in given))
     bucket.proxy.clear()
-    acached.read_all(cluster.mountpoint, tree[0])  # by the keys of before
+    acached.read_all(cluster.mountpoint, tree[0])  # with the earlier keys
     end(cluster)
 
 
@@ -170,7 +172,7 @@ def test_a_first_start_without_the_storage_is_refused(up, cluster, bucket):
     assert not acached.is_mounted(cluster.mountpoint)
 
 
-def test_a_lock_of_the_starter_is_not_held(cluster, workdir):
+def test_a_lock_inherited_from_the_caller_is_not_held(cluster, workdir):
     with open(os.path.join(workdir, "lock"), "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         cluster.run("--role=master,worker,fuse", "--state", cluster.state,
@@ -192,7 +194,7 @@ def test_a_start_with_closed_descriptors(cluster, tree):
     end(cluster)
 
 
-def test_files_may_come_from_a_shells_substitution(cluster, tree):
+def test_config_files_may_be_process_substitutions(cluster, tree):
     script = """p=$1; shift
         "$p" --config <(echo log.level: debug) \\
             --option-file <(echo uid=1234) "$@" &&
@@ -234,8 +236,8 @@ def test_a_key_file_may_be_a_descriptor(cluster, workdir, role):
 
 @pytest.fixture
 def other_host(cluster, workdir):
-    """start(role, key, master) of a node that has its own state directory and
-    this key file or none: a command that goes to the background."""
+    """start(role, key, master) starts a background node with its own state
+    directory, and with the given key file or none."""
     def start(role, key, master, **kw):
         env = cluster.env()
         env.pop("ACACHED_CLUSTER_KEY_FILE", None)
@@ -293,7 +295,8 @@ def test_hosts_start_in_any_order(cluster, other_host, tree, role):
 
 @pytest.fixture
 def small_disk(cluster):
-    """fill() and fill.end() of the one that the state directory is on."""
+    """Puts the state directory on a small disk.  fill() fills it, and
+    fill.end() frees the space."""
     os.mkdir(cluster.state)
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=56m", "none",
                     cluster.state], check=True)
@@ -309,7 +312,7 @@ def small_disk(cluster):
     return fill
 
 
-def test_a_full_state_disk_is_named_at_once(cluster, small_disk):
+def test_a_full_state_disk_is_reported_at_once(cluster, small_disk):
     def start(**kw):
         return cluster.run("--role=master,worker,fuse", "--state",
                            cluster.state, "--background", cluster.mountpoint,
@@ -319,13 +322,13 @@ def test_a_full_state_disk_is_named_at_once(cluster, small_disk):
     p = start(check=False)
     assert p.returncode == 1 and "No space left on device" in p.stderr
     assert cluster.state in p.stderr
-    assert time.monotonic() - begin < 20  # it was a minute
+    assert time.monotonic() - begin < 20  # This once took a minute.
     small_disk.end()
     start()
     end(cluster)
 
 
-def test_a_master_with_a_journal_waits_for_room(cluster, small_disk):
+def test_a_master_with_a_journal_waits_for_free_space(cluster, small_disk):
     def start():
         return cluster.spawn("--role=master,worker", "--state", cluster.state)
     start().wait_ready()
@@ -343,7 +346,8 @@ def test_a_master_with_a_journal_waits_for_room(cluster, small_disk):
     end(cluster)
     assert s.process.wait(10) == 0
     s = start_in_vain()
-    time.sleep(0.2)  # Else its first try for a segment may still succeed.
+    # Otherwise its first attempt to allocate a segment may still succeed.
+    time.sleep(0.2)
     small_disk.end()
     s.wait_ready()
     cluster.fs("mount", "/d", "file://" + cluster.mountpoint)
@@ -351,10 +355,10 @@ def test_a_master_with_a_journal_waits_for_room(cluster, small_disk):
 
 
 @pytest.mark.usefixtures("small_disk")
-def test_a_master_that_dies_on_a_full_disk_ends_no_node(cluster):
+def test_a_node_survives_a_master_crash_on_a_full_disk(cluster):
     s = cluster.spawn("--role=master,worker", "--state", cluster.state)
     s.wait_ready()
-    # Segments of the journal are made ahead, in the background.
+    # Journal segments are preallocated in the background.
     acached.wait_for("no room for another segment", lambda: shutil.disk_usage(
         cluster.state).free < 16 << 20, 30)
     os.kill(cluster.child("master"), signal.SIGKILL)

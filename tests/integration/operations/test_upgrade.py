@@ -1,4 +1,5 @@
-"""Programs of a release work with today's masters and are replaced in turns."""
+"""Rolling upgrades: processes of a release work with today's masters, are
+replaced one by one, and can be rolled back."""
 
 import pytest
 
@@ -7,7 +8,7 @@ import released
 import released_quorum
 from quorum import Clients, Masters
 
-# They build other programs.
+# These tests build other versions of acached.
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 
@@ -20,7 +21,7 @@ def old():
 
 
 def start_old(cluster, old, start, *argv):
-    """Starts a node of that release."""
+    """Calls `start` with the release's binary."""
     program, cluster.program = cluster.program, old
     try:
         return start(*argv)
@@ -37,7 +38,7 @@ def test_released_roles_work_with_new_masters_until_they_are_replaced(
                for name in ("one", "two")]
     reading = start_old(cluster, old, cluster.fuse_node, "reading")
     acached.read_all(reading.at("data"), top)
-    masters.run("fs", "pin", "/data")  # of which these workers know nothing
+    masters.run("fs", "pin", "/data")  # These workers do not support pins.
     assert "1 mounted, each answers" in cluster.run(
         "admin", "doctor", "--master", cluster.master, check=False).stdout
     masters[masters.leader()].kill()
@@ -52,7 +53,7 @@ def test_released_roles_work_with_new_masters_until_they_are_replaced(
     assert r["failed"] == 0, r["wrong"]
     new = cluster.fuse_node("new")
     acached.read_all(new.at("data"), top)
-    # A released command asks new masters, too.
+    # A released command works with new masters, too.
     p = cluster.run("fs", "ls", "--master", cluster.master, "/data")
     assert start_old(cluster, old, cluster.run, "fs", "ls", "--master",
                      cluster.master, "/data").stdout == p.stdout
@@ -127,6 +128,7 @@ def test_an_upgrade_is_rolled_back_until_it_is_finalized(cluster, rgw):
     cluster.program = release
     both = [site.masters.start(name, wait=False).started.process
             for name in ("first", "second")]
-    # The leader stops at the record, and the other may never see it committed.
+    # The leader stops at the new record, and the follower may never see it
+    # committed.
     acached.wait_for("a master of 0.2.0 refuses the state",
                      lambda: any(p.poll() == 1 for p in both), 60)

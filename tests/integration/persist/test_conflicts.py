@@ -1,4 +1,5 @@
-"""Another writer changes the storage while acached writes the same name."""
+"""Write conflicts: an external writer changes a file in the storage while
+acached writes the same name."""
 
 import ctypes
 import os
@@ -21,8 +22,8 @@ def rename_noreplace(old, new):
 
 
 def write_around_theirs(m, name, flags, sync=False):
-    """Without `sync`, close fails if the worker has not read the old bytes
-    before the other writer replaces them."""
+    """Without `sync`, close fails unless the worker has read the old bytes
+    before the external writer replaces them."""
     fd = os.open(m.at(name), os.O_WRONLY | flags)
     os.write(fd, b"ours")
     if sync:
@@ -116,7 +117,7 @@ def test_our_own_changes_are_no_conflict(clusters, bucket):
     m.expect({"b": b"123"})
 
 
-def test_an_upload_whose_answer_was_lost_is_no_conflict(clusters, bucket):
+def test_an_upload_whose_reply_was_lost_is_no_conflict(clusters, bucket):
     m = SharedBucket(clusters(), "async_through", bucket)
     bucket.proxy.inject({"fault": "stall", "kind": "put", "count": 1})
     put(m.at("log"), b"1", "xb")
@@ -130,7 +131,8 @@ def test_an_upload_whose_answer_was_lost_is_no_conflict(clusters, bucket):
     m.expect({"log": b"12"})
 
 
-def test_an_upload_that_was_given_up_is_told_from_theirs(cluster, bucket):
+def test_an_abandoned_upload_is_distinguished_from_an_external_one(
+        cluster, bucket):
     cluster.master_node()
     first = cluster.worker_node("first")
     cluster.fs("mount", "--writable", "/m", bucket.uri,
@@ -145,7 +147,7 @@ def test_an_upload_that_was_given_up_is_told_from_theirs(cluster, bucket):
     first.signal(signal.SIGSTOP)
     bucket.proxy.release()
     wait_for("they have landed", lambda: len(m.stored()) == 2)
-    bucket.put("taken", b"T")  # as long as ours
+    bucket.put("taken", b"T")  # the same length as ours
     first.kill()
     cluster.worker_node("second")
     for name in ("landed", "taken"):
@@ -167,7 +169,8 @@ def test_a_rename_or_link_that_waits_gets_eexist(clusters, bucket):
     assert m.cluster.log_text().count("our writer gets an error") == 2
 
 
-def test_a_rename_or_link_that_does_not_wait_is_set_aside(clusters, bucket):
+def test_a_rename_or_link_that_does_not_wait_becomes_a_conflict_file(
+        clusters, bucket):
     def link_and_unlink(old, new):
         os.link(old, new)
         os.unlink(old)
@@ -196,7 +199,7 @@ def test_removing_our_lock_file_leaves_theirs(clusters, bucket):
 
 @pytest.mark.long  # It builds the release.
 @pytest.mark.timeout(900)
-def test_a_worker_that_knows_no_conditions_is_given_none(clusters):
+def test_a_worker_without_conditional_writes_is_given_none(clusters):
     release, why = released.program("080668f")
     if not release:
         pytest.skip(why)

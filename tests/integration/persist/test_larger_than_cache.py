@@ -1,6 +1,8 @@
-"""Files that are larger than the cache, written as `through` or
-`cache_through`.  The storage is a directory; test_storages_write.py has the
-others."""
+"""Spilling: files larger than the cache are uploaded while they are written,
+with the write type `through` or `cache_through`.
+
+The storage is a directory; test_storages_write.py covers the other storages.
+"""
 
 import concurrent.futures
 import contextlib
@@ -17,7 +19,7 @@ from fileio import MIB, errno_of, get, noise, put
 
 CACHE = "worker.capacity=16M"
 BODY = noise(40 * MIB + 12345)
-HEAD = 30 * MIB  # After so many bytes a file has spilled.
+HEAD = 30 * MIB  # A file has started to spill after this many bytes.
 
 
 def hidden(storage):
@@ -48,7 +50,8 @@ class Site:
         return get(os.path.join(self.cluster.storage, name))
 
     def spilling(self, name, flags=os.O_RDWR):
-        """A descriptor to which BODY[:HEAD] was written."""
+        """Opens a file, writes BODY[:HEAD] so that it spills, and returns the
+        descriptor."""
         fd = os.open(self.a(name), flags | os.O_CREAT | os.O_TRUNC, 0o640)
         write(fd, BODY[:HEAD])
         assert hidden(self.cluster.storage)
@@ -89,7 +92,7 @@ def test_a_file_larger_than_the_cache_arrives_whole(cluster, site):
     assert there.st_mode & 0o777 == 0o604
     assert there.st_mtime_ns == os.stat(site.b("old")).st_mtime_ns
 
-    # A length that is set first, an early fsync, and holes.
+    # A length that is set in advance, an early fsync, and holes.
     fd = os.open(site.a("d/sparse"), os.O_WRONLY | os.O_CREAT | os.O_EXCL)
     os.ftruncate(fd, 50 * MIB)
     write(fd, BODY[:MIB])
@@ -124,7 +127,7 @@ def test_released_bytes_and_a_completed_upload_refuse_access(site):
     assert errno_of(os.close, fd) == "ESPIPE"
     site.assert_is("f", BODY)
 
-    # A shell looks only at the result of its write, not of its close.
+    # The write itself must fail, because a shell ignores the result of close.
     fd = os.open(site.b("f"), os.O_WRONLY | os.O_APPEND)
     assert errno_of(os.write, fd, b"more") == "ENOSPC"
     os.ftruncate(fd, 0)
@@ -180,7 +183,7 @@ def test_the_upload_follows_a_directory_that_is_merged(cluster, site):
     assert site.stored("e/theirs") == b"theirs"
 
 
-def test_close_fails_if_the_directory_has_left_outside(cluster, site):
+def test_close_fails_if_the_directory_was_renamed_in_the_storage(cluster, site):
     fd = spilling_in_stored_directory(site)
     os.rename(os.path.join(cluster.storage, "d"),
               os.path.join(cluster.storage, "e"))
@@ -199,7 +202,7 @@ def test_a_file_that_another_worker_can_hold_does_not_spill(cluster):
         site.assert_is(name, b"header" + BODY[6:HEAD])
 
 
-def test_a_file_that_fits_waits_for_room_and_does_not_spill(cluster, site):
+def test_a_file_that_fits_waits_for_space_and_does_not_spill(cluster, site):
     def archive():
         with open(site.a("zip"), "wb", buffering=0) as f:
             write(f.fileno(), BODY[:14 * MIB])
@@ -235,14 +238,15 @@ def test_a_killed_worker_keeps_the_old_version_and_leaves_nothing(site):
     site.assert_is("f", b"old")
 
 
-def test_the_upload_outlives_the_master_and_the_fuse_child(cluster):
+def test_the_upload_outlives_the_master_and_the_fuse_process(cluster):
     site = Site(cluster, 2, "--set", "replication.durable=2")
     fd = site.spilling("f")
     site.master.kill()
     site.master.argv += ["--set", "master.listen=" + cluster.master]
     site.master.restart()
     os.kill(site.nodes[0].child("fuse"), 9)
-    # So the kernel repeats a write that the killed process has not answered.
+    # This is how the kernel resends a write that the killed process did not
+    # answer.
     assert os.pwrite(fd, BODY[HEAD - 4096:HEAD], HEAD - 4096) == 4096
     write(fd, BODY[HEAD:])
     os.close(fd)
@@ -282,7 +286,7 @@ def test_a_refusal_of_the_bucket_keeps_the_old_version(cluster, bucket):
 
 @pytest.mark.long
 @pytest.mark.timeout(300)
-def test_files_that_fit_only_one_at_a_time_are_written_together(site):
+def test_files_that_fit_only_one_at_a_time_can_be_written_concurrently(site):
     body, half = BODY[:14 * MIB], threading.Barrier(3)
 
     def writer(name):

@@ -1,4 +1,5 @@
-"""Races in which a call could succeed although somebody's bytes are lost."""
+"""Races in which a call could report success although written bytes are
+lost."""
 
 import concurrent.futures
 import contextlib
@@ -32,8 +33,8 @@ def spill_keys(bucket):
 
 
 def close_until_held(m, pool, kind, key):
-    """Overwrites f with a file that spills.  The proxy holds the first request
-    of that kind and key."""
+    """Overwrites f with a file that spills, and closes it in `pool`.  The proxy
+    holds the first request of that kind and key."""
     fd = os.open(m.at("f"), os.O_WRONLY | os.O_TRUNC)
     assert os.write(fd, LARGE) == len(LARGE)
     m.bucket.proxy.inject(
@@ -63,7 +64,7 @@ def test_close_fails_if_the_spilled_upload_is_gone(
 
 @pytest.mark.long
 @pytest.mark.timeout(300)
-def test_a_spill_whose_move_got_no_answer_is_no_failure(clusters, bucket, pool):
+def test_a_spill_whose_move_got_no_reply_succeeds(clusters, bucket, pool):
     m = SharedBucket(clusters(), "through", bucket)
     put(m.at("f"), b"old")
     closed = close_until_held(m, pool, "delete", ".spill")
@@ -77,7 +78,7 @@ def test_a_spill_whose_move_got_no_answer_is_no_failure(clusters, bucket, pool):
     assert same
 
 
-def test_theirs_of_our_length_is_kept_after_a_lost_answer(clusters):
+def test_an_external_file_of_our_length_is_kept_after_a_lost_reply(clusters):
     m = SharedDirectory(clusters(), "async_through")
     for name in "ab":
         put(m.at(name), b"first ")
@@ -92,7 +93,7 @@ def test_theirs_of_our_length_is_kept_after_a_lost_answer(clusters):
     os.kill(worker, signal.SIGSTOP)
     for old, new in ("a", "taken"), ("b", "free"):
         m.cluster.fs("mv", "/m/" + old, "/m/" + new)
-        # As an attempt does whose answer is lost.
+        # Simulate an earlier attempt whose reply was lost.
         os.rename(os.path.join(m.cluster.storage, old),
                   os.path.join(m.cluster.storage, new))
     m.theirs("taken", b"theirs")
@@ -123,7 +124,7 @@ def test_a_delete_with_if_match_keeps_another_writers_file(cluster):
 
 
 class Relay:
-    """Passes connections on to a server, and can delay what clients send."""
+    """A TCP proxy that can hold back what clients send."""
 
     def __init__(self, address):
         host, port = address.rsplit(":", 1)
@@ -165,7 +166,8 @@ def test_no_commit_escapes_stop_persist(cluster, pool):
     cluster.master = master
     fd = os.open(at("f"), os.O_WRONLY | os.O_CREAT)
     os.write(fd, data)
-    relay.marker = struct.pack(">BI", 0xce, len(data))  # in the commit
+    # appears in the commit request
+    relay.marker = struct.pack(">BI", 0xce, len(data))
     closed = pool.submit(os.close, fd)
     assert relay.holds.wait(60)
     cluster.run("stop", "--persist", worker.state)

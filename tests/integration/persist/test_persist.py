@@ -1,5 +1,5 @@
-"""What was written reaches a real storage, whoever is killed on the way, and
-leaves nothing else there: no temporary name, no part of an upload."""
+"""Write-back: written data reaches a real storage whichever process is killed,
+and leaves no temporary name or partial upload there."""
 
 import json
 import os
@@ -49,8 +49,8 @@ class Writing:
         self.fs("persist", "--timeout", "50s", "/m", seconds=60)
 
     def wait_refused(self, path, why):
-        """`fs persist` fails, and names the cause once the storage was
-        tried."""
+        """Waits until `fs persist` names the cause of its failure, which it
+        knows after the first attempt."""
         def named():
             p = self.fs("persist", "--timeout", "500", path, check=False)
             assert p.returncode
@@ -78,8 +78,8 @@ def uploads(bucket):
 
 
 def hold_an_upload(w, bucket):
-    """Some parts of /m/large are in S3, and the next is held up; its bytes,
-    and the worker that puts them."""
+    """Starts persisting /m/large and stalls it after some parts.  Returns the
+    file's bytes and the uploading worker."""
     def requests(node):
         return node.metrics()['acached_ufs_requests_total{status="2xx"}']
 
@@ -115,7 +115,7 @@ def test_files_directories_and_renames_reach_a_directory(clusters, workdir):
 
 
 @pytest.mark.slow
-def test_another_worker_ends_the_put_of_one_that_is_killed(clusters, bucket):
+def test_another_worker_finishes_the_put_of_a_killed_one(clusters, bucket):
     w = Writing(clusters(), workers=2).mount(bucket)
     body, putting = hold_an_upload(w, bucket)
     putting.kill()
@@ -127,7 +127,7 @@ def test_another_worker_ends_the_put_of_one_that_is_killed(clusters, bucket):
 
 
 @pytest.mark.slow
-def test_the_next_leader_ends_a_put_and_a_rename_behind_it(clusters, bucket):
+def test_the_next_leader_finishes_a_put_and_a_queued_rename(clusters, bucket):
     w = Writing(clusters(), masters=3).mount(bucket)
     body, putting = hold_an_upload(w, bucket)
     w.fs("mv", "/m/large", "/m/renamed")
@@ -142,7 +142,7 @@ def test_the_next_leader_ends_a_put_and_a_rename_behind_it(clusters, bucket):
 
 
 @pytest.mark.slow
-def test_a_worker_that_stood_still_puts_no_old_bytes_over_new(clusters, bucket):
+def test_a_stalled_worker_does_not_overwrite_newer_bytes(clusters, bucket):
     w = Writing(clusters(), workers=2).mount(bucket)
     body = w.write("small", 10)
     w.persist()
@@ -153,14 +153,15 @@ def test_a_worker_that_stood_still_puts_no_old_bytes_over_new(clusters, bucket):
     w.fs("mv", "/m/small", "/m/large")
     w.persist()
     frozen.signal(signal.SIGCONT)
-    frozen.signal(signal.SIGTERM)  # It ends when all its requests have.
+    # It exits once all its requests have finished.
+    frozen.signal(signal.SIGTERM)
     frozen.started.process.wait(30)
     assert body_of(bucket, "large") == body
     assert not uploads(bucket)
 
 
 @pytest.mark.slow
-def test_a_storage_that_refuses_is_told_of_and_waited_for(clusters, bucket):
+def test_a_refusing_storage_is_reported_and_retried(clusters, bucket):
     w = Writing(clusters()).mount(bucket)
     bucket.proxy.inject({"fault": "status", "kind": "put", "status": 403})
     body = w.write("a", 1000)
@@ -174,8 +175,8 @@ def test_a_storage_that_refuses_is_told_of_and_waited_for(clusters, bucket):
 
 
 @pytest.mark.slow
-def test_a_directory_on_s3_is_renamed_at_once_and_copied_behind(clusters,
-                                                                bucket):
+def test_a_directory_on_s3_is_renamed_at_once_and_copied_later(
+        clusters, bucket):
     names = ["%d/%s/%d" % (i % 3, "x" * (i % 2 + 1), i) for i in range(60)]
     for name in names:
         bucket.put("d/" + name, name.encode())
@@ -195,7 +196,8 @@ def test_a_directory_on_s3_is_renamed_at_once_and_copied_behind(clusters,
     assert objects(bucket) == {key.replace("d/", "e/", 1): etag
                                for key, etag in before.items()}
     assert w.fs("cat", "/m/e/" + names[8]).stdout == names[8]
-    assert bucket.proxy.counts()["requests"]["post"] == 1  # all deletes
+    # one batch for all deletes
+    assert bucket.proxy.counts()["requests"]["post"] == 1
 
     w.fs("rm", "-R", "/m/e")
     w.persist()
@@ -214,7 +216,7 @@ def test_nothing_is_renamed_to_a_key_that_s3_cannot_hold(clusters, bucket):
 
 
 @pytest.mark.slow
-def test_a_key_that_s3_cannot_hold_holds_nothing_up(clusters, bucket):
+def test_a_key_that_s3_cannot_hold_blocks_nothing_else(clusters, bucket):
     bad = "d/" + os.fsdecode(b"caf\xe9")
     bucket.put("a", b"stays")
     w = Writing(clusters()).mount(bucket)

@@ -1,5 +1,6 @@
-"""How long written bytes are kept: on workers until the storage has them, in as
-many copies as wanted, and for who has a replaced file open."""
+"""Retention of written data: workers keep it, in the configured number of
+replicas, until it is persisted, and keep a replaced version while it is
+open."""
 
 import os
 import random
@@ -14,7 +15,7 @@ MIB = 1 << 20
 
 
 class Site:
-    """A master, workers by their ids, and a directory at /data."""
+    """A master, workers keyed by ID, and a directory mounted at /data."""
 
     def __init__(self, cluster, workdir, workers, capacity="256M", durable=1,
                  write_type="must_cache"):
@@ -75,7 +76,7 @@ class Site:
 
 
 @pytest.mark.slow
-def test_room_comes_back_when_files_are_persisted(cluster, workdir):
+def test_space_is_freed_when_files_are_persisted(cluster, workdir):
     s = Site(cluster, workdir, 1, "32M", write_type="async_through")
     files = {str(i): s.write(str(i), 8 * MIB) for i in range(12)}
     cluster.fs("persist", "/data")
@@ -88,7 +89,7 @@ def test_room_comes_back_when_files_are_persisted(cluster, workdir):
     wait_for("no draft is left", all_is_free, 20, 0.2)
 
 
-def test_free_and_its_kin_take_nothing_that_is_not_persisted(cluster, workdir):
+def test_free_and_replication_limits_keep_unpersisted_data(cluster, workdir):
     s = Site(cluster, workdir, 2)
     content = s.write("a", 5 * MIB)
     assert cluster.fs_json("free", "/data")[0]["bytes"] == 0
@@ -122,7 +123,7 @@ def test_a_file_is_lost_until_its_disk_is_back(cluster, workdir):
 
 
 @pytest.mark.slow
-def test_copies_are_made_again_after_a_loss(cluster, workdir):
+def test_replicas_are_recreated_after_a_loss(cluster, workdir):
     s = Site(cluster, workdir, 3, durable=2)
     content = s.write("a", 5 * MIB)
     first, second = s.stat("a")["holders"]
@@ -136,7 +137,7 @@ def test_copies_are_made_again_after_a_loss(cluster, workdir):
     assert s.stored("a") == content
 
 
-def test_a_drain_takes_along_what_is_not_persisted(cluster, workdir):
+def test_a_drain_moves_unpersisted_data(cluster, workdir):
     s = Site(cluster, workdir, 2)
     content = s.write("a", 5 * MIB)
     worker, = s.stat("a")["holders"]
@@ -147,7 +148,7 @@ def test_a_drain_takes_along_what_is_not_persisted(cluster, workdir):
 
 
 @pytest.mark.slow
-def test_a_drain_says_why_it_is_not_finished(cluster, workdir):
+def test_a_drain_reports_why_it_is_not_finished(cluster, workdir):
     s = Site(cluster, workdir, 1)
     content = s.write("a", 20 * MIB)
     s.workers[2] = cluster.worker_node("worker2", "--set", "worker.capacity=8M")
@@ -176,7 +177,7 @@ def unlink(path, _):
 @pytest.mark.slow
 @pytest.mark.parametrize("write_type", ["async_through", "cache_through"])
 def test_an_open_file_keeps_its_version(cluster, workdir, write_type):
-    """Whether it was staged, cached, or only in the storage."""
+    """Whether the version was unpersisted, cached, or only in the storage."""
     s = Site(cluster, workdir, 2, write_type=write_type)
     cluster.fs("mkdir", "/data/staged")
     cluster.fs("setWriteType", "/data/staged", "must_cache")
@@ -202,7 +203,7 @@ def test_an_open_file_keeps_its_version(cluster, workdir, write_type):
     wait_for("the storage has lost the old versions", lambda: all(
         s.stored(name) == (None if change is unlink else b"new")
         for name, (change, _) in files.items() if "staged" not in name), 30)
-    # A version that nobody had open would be forgotten after 4 s.
+    # A version that is not open anywhere would be dropped after 4 s.
     time.sleep(max(0, changed + 7 - time.monotonic()))
     for name, (change, content) in files.items():
         with opened[name] as f:

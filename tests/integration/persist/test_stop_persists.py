@@ -1,4 +1,5 @@
-"""An orderly stop persists what no other worker has, and says what is left."""
+"""A clean stop persists the data that no other worker has, and reports what
+remains unpersisted."""
 
 import contextlib
 import json
@@ -78,7 +79,7 @@ def test_a_signal_to_all_processes_at_once_persists(cluster, separate):
         mountpoint = cluster.start_writable()
     put(mountpoint.at("f"))
     for pid in sorted(cluster.pids()):
-        # Its supervisor may have ended it already.
+        # Its supervisor may have stopped it already.
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGTERM)
     assert not any(s.process.wait(60) for s in cluster.started)
@@ -86,7 +87,8 @@ def test_a_signal_to_all_processes_at_once_persists(cluster, separate):
 
 
 def test_a_supervised_master_waits_despite_two_signals(cluster, bucket):
-    """A signal to all processes causes a second one from the supervisor."""
+    """A signal to all processes is followed by a second one from the
+    supervisor."""
     cluster.start(mountpoint=False, separate=False)
     cluster.fs("mount", "--writable", "/m", bucket.uri,
                *s3_options(bucket.proxy.endpoint))
@@ -127,7 +129,7 @@ def test_a_stop_with_a_refusing_storage_reports_and_loses_nothing(
     on_s3(cluster, bucket, *limit)
     bucket.proxy.inject({"fault": "status", "kind": "put", "status": 403})
     copy_in(cluster, "/m/f")
-    # The proxy may reset a connection before its refusal is read.
+    # The proxy may reset a connection before its error reply is read.
     wait_for("the refusal is known",
              lambda: "403" in " ".join(cluster.report()["warnings"]), 90, 0.2)
     p = cluster.run("stop", "--persist", "--timeout", "1s", cluster.state,
@@ -159,8 +161,8 @@ def test_a_stop_ends_at_its_time_limit(cluster, bucket):
 
 @pytest.mark.long
 @pytest.mark.timeout(300)
-def test_nobody_kills_a_worker_that_persists_for_long(cluster, bucket):
-    """For longer than the supervisor lets a child drain."""
+def test_a_worker_that_persists_for_a_long_time_is_not_killed(cluster, bucket):
+    """It takes longer than the supervisor normally allows a child to stop."""
     on_s3(cluster, bucket, "--set", "worker.stop-timeout=10m")
     bucket.proxy.inject({"fault": "stall", "kind": "put"})
     copy_in(cluster, "/m/f")
@@ -175,7 +177,7 @@ def test_nobody_kills_a_worker_that_persists_for_long(cluster, bucket):
         Bucket=bucket.name, Key="f")["Body"].read() == DATA
 
 
-def test_stop_persist_takes_must_cache_files(cluster):
+def test_stop_persist_includes_must_cache_files(cluster):
     cluster.start_writable()
     must_cache(cluster, "f")
     p = cluster.run("stop", "--persist", cluster.state)

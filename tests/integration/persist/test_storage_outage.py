@@ -1,5 +1,5 @@
-"""A mountpoint over S3 while the bucket is down, or slow to move a
-directory."""
+"""Using a writable mountpoint while its S3 bucket is down, or while a renamed
+directory is still being copied there."""
 
 import os
 import subprocess
@@ -46,7 +46,7 @@ def shell(cluster, script, seconds=30):
 
 
 @pytest.mark.parametrize("fault", FAULTS)
-def test_a_job_goes_on_in_unlisted_directories(cluster, bucket, fault):
+def test_a_job_keeps_writing_in_unlisted_directories(cluster, bucket, fault):
     before = {"run/config": b"c", "run/old/unseen": b"u", "run/raw/0": b"r"}
     for key, body in before.items():
         bucket.put(key, body)
@@ -68,7 +68,7 @@ def test_a_job_goes_on_in_unlisted_directories(cluster, bucket, fault):
         "run/logs/a/b/log": b"3\n", "run/step-5/model": b"1\n"}
 
 
-def test_a_reader_is_not_told_that_an_unchecked_file_is_missing(
+def test_a_reader_gets_eio_for_a_name_that_could_not_be_checked(
         cluster, bucket):
     bucket.put("run/config", b"c")
     start(cluster, bucket, "--option", "s3.attempts=1")

@@ -1,5 +1,5 @@
-"""Commands and metrics tell what a storage lacks, and how much a writer can
-write; the backlog of one mount leaves space for the others."""
+"""Commands and metrics report unpersisted data and the space left for writers.
+One mount's backlog leaves space for the other mounts."""
 
 import errno
 import os
@@ -39,7 +39,7 @@ def mount_dir(cluster, name, *more):
     return top
 
 
-def test_fs_persist_names_all_that_the_storage_lacks(cluster, bucket):
+def test_fs_persist_names_every_unpersisted_entry(cluster, bucket):
     cluster.start("-o", "writable")
     cluster.mount_s3("/m", bucket.name, bucket.proxy.endpoint, "--writable")
     os.mkdir(cluster.at("m/d"))
@@ -62,7 +62,7 @@ def test_fs_persist_names_all_that_the_storage_lacks(cluster, bucket):
     assert cluster.fs_json("persist", "/m")[0]["unpersisted_entries"] == 2
 
 
-def test_df_shows_what_a_writer_gets(cluster):
+def test_df_shows_the_space_available_to_a_writer(cluster):
     cluster.start("-o", "writable", "--set", "worker.capacity=32M")
     mount_dir(cluster, "a", "--write-type", "must_cache")
     wait_available(cluster.at("a"), 31, 32)
@@ -179,7 +179,7 @@ def test_a_file_system_that_hangs_leaves_threads_for_other_mounts(
 
 @pytest.mark.long
 @pytest.mark.timeout(300)
-def test_a_bucket_that_hangs_shows_everywhere(cluster, bucket):
+def test_a_bucket_that_hangs_is_reported_everywhere(cluster, bucket):
     cluster.start("-o", "writable")
     cluster.mount_s3("/m", bucket.name, bucket.proxy.endpoint, "--writable")
     bucket.proxy.inject({"fault": "stall", "kind": "put"})

@@ -1,5 +1,5 @@
-"""The profiles of a mountpoint: what a file costs in each, and the snapshot
-that -o dataset keeps."""
+"""The mountpoint profiles `general` and `dataset`: the FUSE requests per file
+in each, and the snapshot that `-o dataset` keeps."""
 
 import ctypes
 import glob
@@ -26,8 +26,8 @@ def read(path):
 
 
 def forget(cluster):
-    """A remount has the kernel drop the names, inodes and pages of this one
-    file system.  Only root may."""
+    """Remounts, which makes the kernel drop the dentries, inodes and pages of
+    this file system only.  Needs root."""
     if ctypes.CDLL(None).mount(None, cluster.mountpoint.encode(), None,
                                MS_REMOUNT | MS_RDONLY, None):
         pytest.skip("needs root, to remount")
@@ -39,8 +39,8 @@ def kill_fuse(cluster):
 
 @pytest.mark.parametrize("profile, warm", [("dataset", ()),
                                            ("general", ("open", "release"))])
-def test_up_calls_of_a_c_reader(cluster, workdir, profile, warm):
-    """With general each name costs a lookup more once a fuse.attr-ttl."""
+def test_fuse_requests_of_a_c_reader(cluster, workdir, profile, warm):
+    """With `general`, each name also costs one lookup per fuse.attr-ttl."""
     reader = os.path.join(os.path.dirname(cluster.program), "tests", "bench",
                           "reader")
     if not os.path.exists(reader):
@@ -116,7 +116,7 @@ def test_a_dataset_keeps_what_it_has_shown(cluster, bucket):
     assert read(top + "listed/changed") == b"later"
 
 
-def test_a_long_listing_and_a_link_outlive_the_child(cluster, workdir):
+def test_a_long_listing_and_a_link_outlive_the_fuse_process(cluster, workdir):
     top = os.path.join(workdir, "source")
     names = ["%04d" % i for i in range(2500)]
     os.mkdir(top)
@@ -155,9 +155,9 @@ def test_reads_count_as_opens(serve):
     assert requests(cluster)["open"] < 10
 
 
-def test_reads_move_a_list_on(cluster, workdir):
-    """It is longer than what is fetched ahead, and has as many cached files
-    in between, of which the mountpoint sees no read."""
+def test_reads_advance_a_prefetch_list(cluster, workdir):
+    """The list is longer than the prefetch window.  It also contains as many
+    cached files, whose reads the mountpoint does not see."""
     top = os.path.join(workdir, "source")
     warm, cold = (["%s/%04d" % (d, i) for i in range(1100)] for d in "ab")
     for name in warm + cold:
@@ -179,8 +179,8 @@ def test_reads_move_a_list_on(cluster, workdir):
         acached.wait_for("the rest", lambda: fetched() >= len(cold), 30)
 
 
-def test_a_snapshot_is_of_one_cluster(cluster, workdir):
-    """Another one has the same numbers for other files."""
+def test_a_snapshot_belongs_to_one_cluster(cluster, workdir):
+    """Another cluster uses the same IDs for other files."""
     old, new = (os.path.join(workdir, n) for n in ("old", "new"))
     data.fill(old + "/f", 1000, 1)
     data.fill(new + "/f", 1000, 2)
@@ -206,9 +206,9 @@ def test_a_snapshot_is_of_one_cluster(cluster, workdir):
         read(cluster.at("f"))
 
 
-def test_a_warm_tree_asks_no_master(cluster):
-    """The kernel keeps no attributes here, so each stat comes up to the
-    mountpoint; it keeps listings all the same."""
+def test_a_warm_tree_needs_no_master(cluster):
+    """The kernel caches no attributes here, so each stat reaches the fuse
+    process.  It still caches listings."""
     storage = pages.Pages(20000)
     try:
         cluster.start(*HTTP, "--set", "master.http=127.0.0.1:0", "--set",
@@ -233,12 +233,12 @@ def test_a_warm_tree_asks_no_master(cluster):
     before, began = calls(), time.monotonic()
     for path in files[:3000]:
         os.stat(path)
-    # Leases are renewed meanwhile, and the worker reports.
+    # Allow for lease renewals and the worker's heartbeats.
     assert calls() - before < 20 + 10 * (time.monotonic() - began)
 
 
 def test_a_second_walk_needs_no_listings(cluster, bucket):
-    """Each directory gets another time during the first."""
+    """The first walk changes the mtime of each directory."""
     for i in range(40):
         bucket.put("%d/f" % i, b"")
     cluster.start(*HTTP)
@@ -252,8 +252,8 @@ def test_a_second_walk_needs_no_listings(cluster, bucket):
     assert cost_of(cluster, walk).get("readdirplus", 0) < 10
 
 
-def test_a_warm_open_asks_no_worker(cluster, workdir):
-    """The mountpoint has descriptors for a quarter of the files."""
+def test_a_warm_open_needs_no_worker(cluster, workdir):
+    """The mountpoint can keep descriptors for only a quarter of the files."""
     top = os.path.join(workdir, "source")
     names = data.make_tree(top, 400, sizes=(1000,))
     settle(top)

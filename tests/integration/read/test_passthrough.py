@@ -1,5 +1,5 @@
-"""The kernel reads large cached files by itself, and where it cannot, they are
-read all the same."""
+"""FUSE passthrough: the kernel reads large cached files directly from the
+cache.  Where it cannot, they are read through the fuse process."""
 
 import contextlib
 import glob
@@ -21,7 +21,7 @@ TIGHT = ("--set", "worker.capacity=8M", "--set", "worker.evictor=lru")
 
 
 class Host:
-    """A cluster of one host over a directory with these two files."""
+    """A one-host cluster over a directory with a small and a large file."""
 
     def __init__(self, cluster, workdir):
         self.cluster = cluster
@@ -29,12 +29,12 @@ class Host:
         self.source.mkdir()
         for name, content in BYTES.items():
             (self.source / name).write_bytes(content)
-        # They are made now, since what has just changed is not cached.
+        # Create these early, because a file that just changed is not cached.
         self.more = pathlib.Path(workdir, "more")
         self.more.mkdir()
         for i in range(8):
             with open(self.more / str(i), "wb") as f:
-                f.write(b"x" * 2000000)  # Zeros would take no room.
+                f.write(b"x" * 2000000)  # Zeros would take no space.
         self.files = contextlib.ExitStack()
 
     def start(self, *more, load=True):
@@ -70,7 +70,7 @@ class Host:
             "explain", "/large", check=False).stdout
 
     def crowd(self):
-        """Loads more than the cache holds, so that the worker wants room."""
+        """Loads more than the cache holds, so that the worker must evict."""
         self.cluster.fs("mount", "/more", self.more.as_uri())
         for name in os.listdir(self.more):
             self.cluster.fs("load", "/more/" + name)
@@ -103,7 +103,7 @@ def mapped(f):
         return m[:]
 
 
-def test_a_large_file_is_read_without_the_fuse_child(host):
+def test_a_large_file_is_read_without_the_fuse_process(host):
     host.start()
     f = host.open()
     assert host.opens("used") == 1
@@ -120,7 +120,7 @@ def test_a_large_file_is_read_without_the_fuse_child(host):
     assert os.pread(direct.fileno(), 1001, 7) == LARGE[7:1008]
 
 
-def test_opens_that_overlap_agree_also_over_a_crash(host):
+def test_overlapping_opens_use_the_same_mode_even_across_a_crash(host):
     def crash():
         host.cluster.wait_restarted("fuse", host.cluster.kill("fuse"))
 
@@ -138,7 +138,7 @@ def test_opens_that_overlap_agree_also_over_a_crash(host):
     assert (host.opens("used"), host.reads()) == (1, 0)
 
 
-def test_a_file_that_stays_open_is_granted_when_it_is_whole(host):
+def test_a_file_that_stays_open_is_granted_once_fully_cached(host):
     def needs_no_worker():
         before = host.sent_by_the_worker()
         os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
@@ -152,7 +152,7 @@ def test_a_file_that_stays_open_is_granted_when_it_is_whole(host):
     acached.wait_for("its descriptor is granted", needs_no_worker)
 
 
-def test_what_a_further_loop_reads_is_granted_too(host):
+def test_a_file_read_by_an_additional_loop_is_granted_too(host):
     def raises(count, at):
         before = count()
         assert os.pread(f.fileno(), 4096, at) == LARGE[at:at + 4096]
@@ -161,14 +161,14 @@ def test_what_a_further_loop_reads_is_granted_too(host):
     host.start("--set", "fuse.loops=2", load=False)
     f = host.open(flags=os.O_DIRECT)
     host.cluster.fs("load", "/")
-    # A read at the beginning chooses the loop for those that follow.
+    # A read at offset 0 selects the loop for the following reads.
     acached.wait_for("the other loop reads", lambda: raises(
         lambda: host.metric("acached_fuse_handed_total"), 0), 30)
     acached.wait_for("its descriptor is granted", lambda: not raises(
         host.sent_by_the_worker, 5 << 19), 30)
 
 
-def test_an_open_file_passes_on_when_its_room_is_wanted(host):
+def test_an_open_file_keeps_passthrough_under_cache_pressure(host):
     host.start(*TIGHT)
     with host.open():
         host.crowd()
@@ -190,7 +190,7 @@ def test_the_space_of_an_open_file_counts_after_a_crash(host, role):
     acached.wait_for("it is given back", lambda: not host.is_granted(), 30)
 
 
-def test_a_freed_file_is_read_on_and_leaves_with_its_reader(host, workdir):
+def test_a_freed_file_stays_readable_until_it_is_closed(host, workdir):
     disk = os.path.join(workdir, "disk")
     os.mkdir(disk)
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64m", "none", disk],
@@ -221,7 +221,7 @@ def test_a_new_open_does_not_read_what_was_found_damaged(host, crowded):
     acached.wait_for("right bytes", lambda: content(host.open()) == LARGE)
 
 
-def test_a_backing_file_that_was_cut_short_is_not_passed(host):
+def test_a_truncated_backing_file_is_not_used_for_passthrough(host):
     host.start()
     host.open().close()
     os.truncate(host.backing(), 1000)
@@ -247,7 +247,7 @@ def test_a_cache_on_overlayfs_is_read_without_passthrough(host, workdir):
 
 
 class UserNamespace:
-    """Who runs in it may mount FUSE, and lacks the machine's CAP_SYS_ADMIN."""
+    """A process in it may mount FUSE, but lacks the host's CAP_SYS_ADMIN."""
 
     @staticmethod
     def argv(argv):

@@ -1,5 +1,5 @@
-"""Each child is killed again and again under readers that compare every byte,
-in each mode in which a mountpoint can serve a file."""
+"""Each process is killed repeatedly while readers verify every byte, in each
+mode in which a mountpoint can serve a file."""
 
 import mmap
 import os
@@ -33,16 +33,16 @@ def by_mapping(fd, _):
     with mmap.mmap(fd, 0, mmap.MAP_SHARED, mmap.PROT_READ) as m:
         copy = os.memfd_create("copy")
         try:
-            # A fault in a system call lets other threads run, and if it fails
-            # it is an error and not SIGBUS.
+            # Copy in a system call: its page faults let other threads run, and
+            # a failure is an error instead of SIGBUS.
             return os.pread(copy, os.write(copy, m), 0)
         finally:
             os.close(copy)
 
 
 class Reader(threading.Thread):
-    """Reads files at random.  It keeps the last `held` open and reads them
-    again later, so that opens overlap and outlive crashes."""
+    """Reads random files.  It keeps the last `held` ones open and rereads them,
+    so that opens overlap and outlive crashes."""
 
     def __init__(self, want, way, held):
         super().__init__(daemon=True)
@@ -106,7 +106,7 @@ def test_no_kill_is_seen_in_any_mode(serve, mode, rounds):
                 cluster.wait_restarted(role, cluster.kill(role))
                 for r in readers:
                     r.goes_on()
-            # The supervisor gives up a child that dies 60 times in a minute.
+            # The supervisor gives up on a child that dies 60 times in a minute.
             time.sleep(max(0, began + 1.2 - time.monotonic()))
     finally:
         for r in readers:
@@ -118,7 +118,8 @@ def test_no_kill_is_seen_in_any_mode(serve, mode, rounds):
                                            sum(r.files for r in readers)))
 
 
-# Without read-ahead the kernel waits for the READ itself, and interrupts it.
+# Without read-ahead the kernel waits for the READ synchronously, so it can
+# interrupt it.
 TOUCH = """
 import mmap, os, sys
 m = mmap.mmap(os.open(sys.argv[1], os.O_RDONLY), 0, prot=mmap.PROT_READ)
@@ -127,7 +128,7 @@ m[0]
 """
 
 
-def test_further_loops_read_and_are_interrupted(serve):
+def test_additional_loops_read_and_can_be_interrupted(serve):
     served = serve("--set", "fuse.loops=3")
     cluster = served.cluster
     cluster.fs("setReplication", "--max", "0", "/s3")
@@ -186,7 +187,7 @@ def test_a_direct_reader_is_killed_while_s3_hangs(serve, profile):
         subprocess.Popen([sys.executable, "-c", READ_DIRECT, path])
         for _ in range(3)]
     try:
-        # Each of them has four or five READs under way at once.
+        # Each reader has four or five READs in flight.
         acached.wait_for("all of them wait", lambda: reads() >= 12, 30)
         ended[0].kill()
         ended[1].terminate()

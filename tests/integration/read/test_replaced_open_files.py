@@ -1,5 +1,5 @@
-"""Files that are open when there is another version of them, or none: what is
-cached of the old one is read to its end."""
+"""An open file that is replaced or deleted in the storage can still be read to
+its end from the cache."""
 
 import os
 
@@ -12,7 +12,7 @@ SIZE = 300000
 
 
 class Opened:
-    """A descriptor of m/s3/f, all of which is cached."""
+    """An open descriptor of the fully cached file /s3/f."""
 
     def __init__(self, cluster, bucket, workdir):
         top = os.path.join(workdir, "source")
@@ -36,7 +36,8 @@ class Opened:
         return s.st_ino, s.st_size, s.st_mtime_ns, s.st_mode, s.st_uid
 
     def look_again(self):
-        """Has the new state seen everywhere."""
+        """Reloads the metadata and waits until the mountpoint shows the
+        change."""
         self.cluster.fs("loadMetadata", "/s3")
 
         def seen():
@@ -47,7 +48,7 @@ class Opened:
         acached.wait_for("another version, or none", seen, 15, 0.1)
 
     def check(self):
-        """Read as programs do, and past the kernel's page cache."""
+        """Reads the file twice, the second time without the page cache."""
         for _ in range(2):
             assert self.stat() == self.attributes
             os.lseek(self.fd, 0, os.SEEK_SET)
@@ -81,8 +82,8 @@ def test_an_open_file_that_is_deleted_is_read_to_its_end(opened, bucket):
     opened.check()
 
 
-def test_an_open_file_survives_its_end_and_a_crash(opened, bucket):
-    """Each role dies once while the only copy of the bytes is the cache's."""
+def test_a_replaced_open_file_survives_crashes(opened, bucket):
+    """Each role is killed while the cache has the only copy of the bytes."""
     bucket.put("f", b"new")
     opened.look_again()
     for role in ("fuse", "worker", "master", "fuse"):

@@ -1,4 +1,5 @@
-"""Times of directories and files, as programs go by them."""
+"""The mtime and ctime of directories and files, on which programs such as tar
+and Python's importer depend."""
 
 import os
 import subprocess
@@ -30,7 +31,8 @@ def modified(cluster, path):
     return os.stat(cluster.at("s3", path)).st_mtime_ns
 
 
-def test_a_directory_of_s3_is_as_old_as_its_newest_change(cluster, bucket):
+def test_the_mtime_of_an_s3_directory_is_that_of_its_newest_change(
+        cluster, bucket):
     before = time.time_ns()
     bucket.put("d/e/one", b"1")
     start(cluster, bucket)
@@ -45,7 +47,7 @@ def test_a_directory_of_s3_is_as_old_as_its_newest_change(cluster, bucket):
     file = modified(cluster, "d/e/one")
     acached.wait_for("its newest file's time",
                      lambda: modified(cluster, "d/e") == file)
-    # Else tar says that it was changed while it was read.
+    # Otherwise tar would report "file changed as we read it".
     assert os.stat(cluster.at("s3", "d/e")).st_ctime_ns == changed
     bucket.put("d/e/two", b"2")
     cluster.fs("loadMetadata", "/s3/d/e")

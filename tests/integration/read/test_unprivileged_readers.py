@@ -1,4 +1,5 @@
-"""Users who may read a mountpoint, and have no part in its cluster."""
+"""Commands for users who can read a mountpoint but have no access to its
+cluster."""
 
 import json
 import os
@@ -14,7 +15,7 @@ import acached
 
 @pytest.fixture
 def nobody(cluster, workdir, tree):
-    """nobody(argument...) runs acached as a user who owns nothing here."""
+    """nobody(argument...) runs acached as the unprivileged user nobody."""
     if os.geteuid() != 0 or not shutil.which("setpriv"):
         pytest.skip("needs root, to be somebody else")
     program = os.path.join(workdir, "acached")
@@ -35,8 +36,7 @@ def nobody(cluster, workdir, tree):
 
 @pytest.fixture
 def old_tree(tree):
-    """The tree, when its files can be cached: what a directory's files were
-    changed to just now is not."""
+    """The tree, once its files are old enough to be cached."""
     top, names = tree
     newest = max(os.stat(os.path.join(top, n)).st_ctime for n in names)
     acached.wait_for("files that are old enough to be cached",
@@ -44,8 +44,8 @@ def old_tree(tree):
     return tree
 
 
-def test_who_may_read_files_may_load_and_explain_them(cluster, nobody,
-                                                      old_tree):
+def test_a_user_may_load_and_explain_the_files_that_it_can_read(
+        cluster, nobody, old_tree):
     top, names = old_tree
     secret = os.path.join(top, names[0])
     os.chmod(secret, 0o600)
@@ -65,22 +65,22 @@ def test_who_may_read_files_may_load_and_explain_them(cluster, nobody,
     assert names[0] in nobody("fs", "load", where, status=3).stderr
     acached.wait_for("what was read is written to the cache",
                      lambda: du()["cached"] == size - hidden, 30)
-    # By somebody who may: it was not loaded.
+    # Check as a privileged user that the unreadable file was not loaded.
     assert cluster.fs_json("explain", "/" + names[0])["workers"][0][
         "present"] == 0
     last = os.path.join(where, names[-1])
     said = nobody("fs", "explain", last).stdout
     n = os.path.getsize(os.path.join(top, names[-1]))
     assert "%d of %d bytes cached" % (n, n) in said
-    assert "last open" not in said  # it would be that of the command
+    assert "last open" not in said  # It would be the command's own open.
     nobody("fs", "explain", os.path.join(where, names[0]), status=1)
-    # The cluster itself stays closed.
+    # The cluster itself remains inaccessible.
     nobody("fs", "free", where, status=1)
     nobody("fs", "du", "--state", cluster.state, "/", status=1)
 
 
-def test_a_link_to_what_is_meant_is_followed(cluster, nobody, old_tree,
-                                             workdir):
+def test_a_symlink_into_the_mountpoint_is_followed(
+        cluster, nobody, old_tree, workdir):
     top, names = old_tree
     cluster.start("--ufs", "file://" + top)
 
@@ -99,7 +99,7 @@ def test_a_link_to_what_is_meant_is_followed(cluster, nobody, old_tree,
         assert said["files"] == files
 
 
-def test_copies_are_counted_once(cluster, nobody, old_tree):
+def test_replicas_are_counted_once(cluster, nobody, old_tree):
     top, names = old_tree
     cluster.master_node("--ufs", "file://" + top)
     cluster.worker_node("one")
@@ -108,7 +108,8 @@ def test_copies_are_counted_once(cluster, nobody, old_tree):
     cluster.fs("load", "/")
     cluster.worker_node("two")
     cluster.wait_workers(2)
-    cluster.fs("load", "/")  # what is the new one's now, it gets
+    # The new worker gets the files that are now its share.
+    cluster.fs("load", "/")
 
     def bytes_of(name):
         workers = cluster.fs_json("explain", "/" + name)["workers"]
@@ -123,7 +124,7 @@ def test_copies_are_counted_once(cluster, nobody, old_tree):
     assert not said["why"]
 
 
-def test_a_worker_that_hangs_holds_nobody_up(cluster, nobody, old_tree):
+def test_a_hung_worker_does_not_block_du(cluster, nobody, old_tree):
     top, names = old_tree
     cluster.master_node("--ufs", "file://" + top)
     cluster.worker_node("one")
@@ -133,5 +134,6 @@ def test_a_worker_that_hangs_holds_nobody_up(cluster, nobody, old_tree):
     two.signal(signal.SIGSTOP)
     said = json.loads(nobody("fs", "du", "--json", fuse.mountpoint).stdout)
     assert said[0]["files"] == len(names)
-    # Who has given up is less patient for a while, with others too.
+    # A timeout would shorten the mountpoint's later waits, also for other
+    # users.
     assert "gave up waiting for a worker" not in fuse.started.tail()

@@ -1,5 +1,8 @@
-"""What only Azure has; test_storages.py has the rest.  The server is Azurite
-with TLS.  Tokens and hierarchical accounts come from azure_fakes.py."""
+"""Features specific to Azure; test_storages.py covers the rest.
+
+The server is Azurite with TLS.  azure_fakes.py provides tokens and hierarchical
+accounts.
+"""
 
 import errno
 import gzip
@@ -51,7 +54,8 @@ def issuer():
 
 
 class Driver(S3Driver):
-    """Of its settings those in capitals are its whole environment."""
+    """Settings in upper case are its entire environment; the others are
+    options."""
 
     def __init__(self, top, uri, settings):
         self.top, self.uri, self.command_line = top, uri, []
@@ -178,7 +182,7 @@ def test_a_cluster_renews_tokens_and_shows_none(azurite, driver, issuer,
         cluster.fs("mount", "/" + way, d.uri,
                    *(word for o in d.options for word in ("--option", o)))
         assert cluster.fs("cat", "/%s/first" % way).stdout == "1"
-    issuer.earlier = issuer.assertion  # a question may be on its way
+    issuer.earlier = issuer.assertion  # A request may be in flight.
     issuer.assertion = "the.next.token"
     pathlib.Path(workdir, "next").write_text(issuer.assertion)
     os.rename(workdir + "/next", workdir + "/assertion")
@@ -191,7 +195,7 @@ def test_a_cluster_renews_tokens_and_shows_none(azurite, driver, issuer,
                 if any(secret.encode() in said for secret in secrets)]
 
 
-def test_a_public_container_needs_nothing(azurite, driver):
+def test_a_public_container_needs_no_credentials(azurite, driver):
     azurite.call("PUT", "public", "restype=container",
                  fields={"blob-public-access": "container"})
     d = driver("", "", container="public")

@@ -1,5 +1,5 @@
-"""Which part of a bucket is mounted: what people mistype, and how they mend
-it."""
+"""Mounting a prefix of a bucket: common typing mistakes, and how to correct
+them."""
 
 import os
 
@@ -10,7 +10,8 @@ import acached
 
 @pytest.fixture
 def up(cluster, bucket, tree):
-    """up(uri, argument...) is the one-line start, in the background."""
+    """up(uri, argument...) starts all roles in the background and returns
+    stderr."""
     top, names = tree
     bucket.upload(top, names, "train/")
 
@@ -24,7 +25,8 @@ def up(cluster, bucket, tree):
     return start
 
 
-def test_a_prefix_with_a_typo_is_told_and_mended(cluster, bucket, tree, up):
+def test_a_mistyped_prefix_is_reported_and_can_be_replaced(
+        cluster, bucket, tree, up):
     said = up(bucket.uri + "/trian")
     assert "warning: " in said and bucket.uri + "/trian" in said
     assert os.listdir(cluster.mountpoint) == []
@@ -34,7 +36,7 @@ def test_a_prefix_with_a_typo_is_told_and_mended(cluster, bucket, tree, up):
     assert "--replace" in said
     assert up(bucket.uri + "/train", "--replace") == ""
     acached.read_all(cluster.mountpoint, tree[0])
-    # While it runs, the command says the same.
+    # `fs mount` on a running cluster gives the same advice.
     p = cluster.fs("mount", "/", bucket.uri, *acached.s3_options(
         bucket.proxy.endpoint), check=False)
     assert p.returncode == 1 and "--replace" in p.stderr
@@ -44,7 +46,7 @@ def test_a_prefix_with_a_typo_is_told_and_mended(cluster, bucket, tree, up):
                      ["train"])
 
 
-def test_a_replacement_that_cannot_be_read_leaves_what_is_there(
+def test_an_unreadable_replacement_leaves_the_mount_unchanged(
         cluster, bucket, tree, up):
     up(bucket.uri + "/train")
     p = cluster.fs("mount", "--replace", "/", "s3://no-such-bucket",
@@ -74,20 +76,20 @@ def test_a_replacement_is_listed_once(cluster, bucket, tree, up):
     acached.read_all(cluster.at("train"), tree[0])
 
 
-def test_a_slash_at_the_end_is_the_same_prefix(cluster, bucket, tree, up):
+def test_a_trailing_slash_is_the_same_prefix(cluster, bucket, tree, up):
     for uri in "/train", "/train/", "/train":
         assert up(bucket.uri + uri) == ""
         acached.read_all(cluster.mountpoint, tree[0])
         cluster.run("stop", cluster.state)
 
 
-def test_one_object_is_no_prefix(bucket, tree, up):
+def test_an_object_cannot_be_mounted_as_a_prefix(bucket, tree, up):
     uri = bucket.uri + "/train/" + tree[1][0]
     said = up(uri, check=False)
     assert uri in said and "is one object" in said
 
 
-def test_one_file_is_no_directory(cluster, tree):
+def test_a_file_cannot_be_mounted_as_a_directory(cluster, tree):
     top, names = tree
     cluster.start()
     p = cluster.fs("mount", "/x", "file://" + os.path.join(top, names[0]),

@@ -1,6 +1,6 @@
-"""What only gs:// has: its identities, gzip, generations, HMAC keys.
+"""Features specific to gs://: credentials, gzip, generations and HMAC keys.
 
-test_storages.py has the rest.
+test_storages.py covers the rest.
 """
 
 import gzip
@@ -33,7 +33,8 @@ def gcs(tmp_path_factory):
 
 
 def readers_of(gcs, cluster, name, options):
-    """Mounts and reads a new directory; returns whom the storage has seen."""
+    """Mounts and reads a new directory; returns the identities that the storage
+    saw."""
     gcs.put(name + "/f", name.encode())
     top = mounted(cluster, name, gcs.guarded(name, options))
     assert (top / "f").read_bytes() == name.encode()
@@ -135,7 +136,7 @@ def test_the_generation_is_the_version(gcs, cluster):
         (top / "replaced").read_bytes) == b"new", WAIT_S)
 
 
-def test_hmac_keys_go_by_the_xml_api(bucket, cluster):
+def test_hmac_keys_use_the_xml_api(bucket, cluster):
     bucket.put("a/d/f", b"by XML")
     bucket.put("b/d/f", b"by XML")
     cluster.start()

@@ -1,7 +1,7 @@
-"""What only HDFS has; test_storages.py has the rest.
+"""Features specific to HDFS; test_storages.py covers the rest.
 
-One real cluster serves all: two name nodes, Kerberos and TLS.  Fakes stand for
-the servers that it does not have.
+All tests share one real cluster with two NameNodes, Kerberos and TLS.  Fakes
+stand in for other servers, such as routers.
 """
 
 import concurrent.futures
@@ -35,7 +35,7 @@ OLD, NEW = b"old " * 1000, b"new " * 1000
 
 
 class Driver(S3Driver):
-    """Its commands run one after the other, unless `env` says otherwise."""
+    """Runs its commands sequentially, unless `env` is changed."""
 
     def __init__(self, top, uri, **options):
         super().__init__(None, top, uri=uri, endpoint="none",
@@ -44,7 +44,7 @@ class Driver(S3Driver):
                         for name, value in options.items()]
 
     def whole(self, path, version=None):
-        """The bytes, or the code."""
+        """The bytes of a file, or the error code."""
         result, data, _ = self.read(
             path, version or self.stat(path).version, 0, 1 << 20)
         return result if result < 0 else data
@@ -87,7 +87,7 @@ def lake(secure_hadoop, monkeypatch):
 
 @pytest.fixture
 def driver(lake, workdir):
-    """Makes a Driver of the real cluster."""
+    """A function that creates a Driver for the real cluster."""
     def make(path, user="alice", scheme="hdfs", **options):
         if user:
             options["keytab_file"] = lake.keytab(user)
@@ -108,7 +108,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         status, headers, body = self.server.answer(asked)
         if isinstance(body, dict):
             body = json.dumps(body).encode()
-        self.close_connection = True  # That is where the body ends.
+        self.close_connection = True  # Closing marks the end of the body.
         with contextlib.suppress(OSError):
             self.send_response(status)
             for field in {**headers, "Connection": "close"}.items():
@@ -122,7 +122,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 @pytest.fixture
 def fake():
-    """Starts a server that says answer(query, header fields and "target")."""
+    """A function that starts a server which replies with answer(request).  The
+    request is a dict of the query, the headers and "target"."""
     with contextlib.ExitStack() as stack:
         def start(answer):
             s = stack.enter_context(http.server.ThreadingHTTPServer(
@@ -159,7 +160,8 @@ def redirect(asked, url, more=""):
 
 
 def by_address(server):
-    """Its URL, as if it were on another host than the other fakes."""
+    """Its URL by IP address, so it appears to be on another host than the other
+    fakes."""
     return "http://127.0.0.1:%d" % server.server_port
 
 
@@ -167,9 +169,9 @@ def opens(server):
     return [asked for asked in server.asked if asked["op"] == "OPEN"]
 
 
-# ---- who asks ----
+# ---- authentication ----
 
-def test_hdfs_checks_who_asks(lake, driver, workdir):
+def test_hdfs_enforces_the_permissions_of_the_user(lake, driver, workdir):
     lake.put("bobs/f", OLD, permission="600")
     lake.call("PUT", "bobs/f", "SETOWNER", owner="bob")
     tickets = workdir + "/tickets"
@@ -202,7 +204,7 @@ def test_many_reads_cost_the_name_node_one_token(lake, driver):
     d = driver("open")
     before = lake.count_tokens()
     assert d.read_often("f", d.stat("f").version, 40) == [len(OLD)] * 40
-    assert lake.count_tokens() == before + 2  # Counting takes one too.
+    assert lake.count_tokens() == before + 2  # Counting uses a token too.
 
 
 def test_a_token_is_text_or_what_fetchdt_writes(lake, driver, workdir):
@@ -252,7 +254,7 @@ def test_cookies_and_issued_tokens_are_replaced_when_they_expire(driver, fake):
     assert not any({"Authorization", "Cookie"} & set(a) for a in data.asked)
 
 
-def test_a_silent_kdc_holds_up_no_other_mount(lake, cluster, workdir):
+def test_a_silent_kdc_blocks_no_other_mount(lake, cluster, workdir):
     os.makedirs(workdir + "/local/d")
     cluster.start(mountpoint=False)
     kdc = lake.processes["kdc"]
@@ -310,8 +312,8 @@ def rewrite_in_place(lake, path):
     ("swapped", OLD), ("deleted", ENOENT)], ids=lambda value: str(value)[:11])
 def test_a_change_during_the_read_shows_no_other_bytes(lake, driver, fake,
                                                        change, seen):
-    """A gateway makes the change after the name was found unchanged, right
-    before the bytes are read.  A swap is undone right after."""
+    """A proxy makes the change after the driver has checked the name, just
+    before it reads the bytes.  A swap is undone right afterwards."""
     path, looked = change + "/f", threading.Event()
     lake.put(path, OLD)
     lake.put(path + "2", NEW)
@@ -346,7 +348,8 @@ def test_a_file_in_the_trash_is_gone(lake, driver):
     assert driver("moved").whole("f", version) == ENOENT
 
 
-def test_the_checksum_finds_what_keeps_inode_time_and_length(lake, driver):
+def test_the_checksum_detects_a_change_that_keeps_inode_time_and_length(
+        lake, driver):
     lake.put("sums/f", OLD)
     lake.put("sums/empty", b"")
     lake.put("sums/private", OLD, permission="600")
@@ -365,7 +368,7 @@ def test_the_checksum_finds_what_keeps_inode_time_and_length(lake, driver):
 
 
 def test_a_snapshot_keeps_its_bytes(lake, cluster):
-    """Its files are read by name, so odd names reach the data node."""
+    """Its files are read by name, so odd names reach the DataNode."""
     files = {key: key.encode() for keys, _, becomes in table() for key in keys
              if becomes == "shown" and "/" not in key and ":" not in key}
     files.update({"f": OLD, "gone": OLD, "a;b": b"a;b", "a": b"a",
@@ -421,7 +424,7 @@ def test_small_reads_skip_the_redirect_and_leave_a_bad_data_node(fake, workdir):
 
 
 def test_a_bad_data_node_is_left_though_the_name_node_insists(fake, workdir):
-    """Hadoop does, if its data nodes have host names."""
+    """Hadoop keeps choosing it if its DataNodes have host names."""
     bad, good = fake(lambda _: refused(403, "IOException")), fake(one_file)
     name = fake(lambda asked: redirect(
         asked, by_address(good) if "/v1/?" in asked["target"] else bad.url))
@@ -451,14 +454,14 @@ def test_an_old_server_lists_without_pages(fake, workdir):
     assert names(Driver(workdir, old.uri).list("", 1)) == ["a", "b"]
 
 
-def test_a_page_that_comes_again_ends_the_listing(fake, workdir):
+def test_a_repeated_page_ends_the_listing(fake, workdir):
     server = fake(lambda asked: (200, {}, {"DirectoryListing": {
         "partialListing": {"FileStatuses": {"FileStatus": [FILE]}},
         "remainingEntries": 1}}))
     assert "same page again" in Driver(workdir, server.uri).list().error()
 
 
-# ---- fail-over ----
+# ---- failover ----
 
 def test_all_calls_leave_a_silent_name_node_at_once(fake, workdir):
     with socket.create_server(("127.0.0.1", 0)) as silent:
@@ -474,7 +477,7 @@ def test_all_calls_leave_a_silent_name_node_at_once(fake, workdir):
 
 
 def test_an_unusable_name_node_is_passed_over(lake, driver, fake):
-    """Neither a principal nor the certificate is for 127.0.0.1."""
+    """No principal and no certificate is valid for 127.0.0.1."""
     for bad in ("127.0.0.1:%d" % lake.ports["nn1"],
                 "https://127.0.0.1:%d" % lake.tls_ports["nn1"],
                 fake(lambda _: (401, {}, b"")).url):
@@ -482,10 +485,11 @@ def test_an_unusable_name_node_is_passed_over(lake, driver, fake):
         assert d.list().results[0] == 0, bad
 
 
-def test_an_observer_is_not_believed(lake, driver):
+def test_an_observer_name_node_is_not_trusted(lake, driver):
     lake.run(*lake.java("tools.DFSHAAdmin", "-transitionToObserver", "nn1"))
     try:
-        # A file would need the data node, whose token the observer refuses.
+        # Use a directory: a file needs the DataNode, whose token the observer
+        # refuses.
         lake.call("PUT", "late/f", "MKDIRS")
         d = driver("late")
         d.env["ACACHED_PARALLEL"] = "8"
@@ -511,7 +515,7 @@ def test_writes_find_the_active_name_node_with_kerberos(lake, workdir):
     assert alice.do("put", "d/g", file=alice.source).code == -errno.EACCES
 
 
-# This comes last, since it leaves one name node.
+# This must run last, because it leaves only one NameNode.
 def test_a_name_node_killed_in_mid_epoch_costs_no_error(lake, cluster):
     files = {"d%d/f%d" % (i // 8, i): random.Random(i).randbytes(
         5 << 20 if i % 16 == 15 else 100000) for i in range(48)}
@@ -533,7 +537,7 @@ def test_a_name_node_killed_in_mid_epoch_costs_no_error(lake, cluster):
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
         epoch = pool.map(is_right, range(len(files)), shuffled)
         assert killed.wait(WAIT_S)
-        # cluster.log_text() would walk into the mountpoint, and wait there.
+        # cluster.log_text() would walk into the mountpoint and block there.
         wait_for("a pause", lambda: any(
             "it is sent again" in started.tail(1 << 20)
             for started in cluster.started), WAIT_S, 0.1)

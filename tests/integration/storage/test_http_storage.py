@@ -1,6 +1,7 @@
-"""What is special to web servers, on nginx, Apache and lighttpd.
+"""Features specific to HTTP and WebDAV storages, tested on nginx, Apache and
+lighttpd.
 
-test_storages.py has what holds for every storage.
+test_storages.py covers the behaviour of all storages.
 """
 
 import contextlib
@@ -62,7 +63,7 @@ class WebDriver(S3Driver):
         return found
 
     def get(self, path):
-        """(result, bytes or None, all answers) of the whole file."""
+        """Reads the whole file; returns (result, bytes or None, all output)."""
         entry = self.stat(path)
         return self.read(path, entry.version, 0, entry.size)
 
@@ -104,7 +105,7 @@ def test_each_kind_of_listing_is_exact_and_paged(servers, driver, cls, scheme,
     assert d.read("d%/a b", found["a b"].version, 0, 9)[0] == ERR_CHANGED
 
 
-def test_all_pages_come_of_one_request(nginx, driver):
+def test_all_pages_come_from_one_request(nginx, driver):
     nginx.put_entries("many", ["%d" % i for i in range(2500)])
     a = driver(nginx.uri("json", "many")).list()
     assert (len(a.entries[0]), a.rest[0][0], a.sent) == (2500, "3", 1)
@@ -161,8 +162,8 @@ def test_a_password_in_the_uri_is_not_repeated(nginx, driver):
 
 def test_a_file_rewritten_within_its_second_is_not_read_old(nginx, proxy,
                                                             driver):
-    """The proxy dates the first answer to the second of the file, and gives it
-    the bytes that the file had earlier in that second."""
+    """The proxy gives the first reply a Date equal to the file's mtime, and the
+    bytes that the file had earlier in that second."""
     nginx.put("young/f", b"new")
     date = time.strftime("%a, %d %b %Y %H:%M:%S GMT", time.gmtime(
         (nginx.files / "young/f").stat().st_mtime))
@@ -173,7 +174,7 @@ def test_a_file_rewritten_within_its_second_is_not_read_old(nginx, proxy,
     assert time.monotonic() - began >= 2
 
 
-def test_a_file_of_the_future_is_not_cached(nginx, cluster):
+def test_a_file_with_a_future_mtime_is_not_cached(nginx, cluster):
     nginx.put("future/f", b"soon")
     os.utime(nginx.files / "future/f", (time.time() + 3600,) * 2)
     mounted(cluster.start(), "m", nginx.mount("future", nginx.port))
@@ -182,7 +183,7 @@ def test_a_file_of_the_future_is_not_cached(nginx, cluster):
         "explain", "/m/f").stdout)
 
 
-def test_a_file_without_time_and_etag_needs_a_promise(nginx, driver):
+def test_a_file_without_time_and_etag_needs_http_version_size(nginx, driver):
     nginx.put("b/f", b"bare")
     uri = nginx.uri("bare", "b")
     assert "http.version=size" in driver(uri).get("f")[2].error()
@@ -212,8 +213,8 @@ def test_reads_need_no_head(nginx, driver, recheck):
 # ---- servers without ranges ----
 
 def read_in_parts(d):
-    """Reads LARGE, one part after the other; how many requests that took
-    beside the HEAD that ends each read."""
+    """Reads LARGE in parts, one at a time.  Returns the number of requests, not
+    counting the HEAD that ends each read."""
     offsets = [part * 4 * MIB for part in (3, 0, 10, 1, 2, 9, 4, 8, 5, 7, 6)]
     version = d.stat("f").version
     d.env["ACACHED_PARALLEL"] = "1"
@@ -230,12 +231,12 @@ def read_in_parts(d):
 @pytest.mark.parametrize("cls, scheme", [
     (Nginx, "https"), (Apache, "webdav"), (Lighttpd, "http")])
 def test_without_ranges_a_file_is_downloaded_once(servers, driver, cls, scheme):
-    """The first request finds that out, and is given up."""
+    """The first request discovers that, and is aborted."""
     assert read_in_parts(driver(
         servers[cls].uri("whole", "large", scheme))) == 2
 
 
-def test_a_download_that_breaks_begins_again(nginx, proxy, driver):
+def test_a_broken_download_restarts(nginx, proxy, driver):
     proxy.inject({"fault": "short-body", "after": 1, "count": 1})
     assert read_in_parts(driver(
         nginx.uri("whole", "large", port=proxy.port))) == 3
@@ -251,7 +252,7 @@ def test_a_download_that_fails_says_why(nginx, proxy, driver, workdir):
 
 
 def test_a_mountpoint_reads_without_ranges(nginx, proxy, cluster, workdir):
-    """A mount may end while its download is under way."""
+    """A mount may be removed during its download."""
     mount = Mount(nginx.uri("whole", "large", port=proxy.port),
                   {"http.spool-dir": workdir})
     same = (mounted(cluster.start(), "m", mount) / "f").read_bytes() == LARGE
@@ -266,7 +267,8 @@ def test_a_mountpoint_reads_without_ranges(nginx, proxy, cluster, workdir):
 # ---- lists of URLs ----
 
 def test_a_list_names_files_wherever_they_are(servers, nginx, cluster):
-    """/moved leads to another origin, which refuses HEAD and credentials."""
+    """/moved redirects to another origin, which refuses HEAD and
+    credentials."""
     apache = servers[Apache]
     nginx.put_all({"l/d/a b": b"ab", "l/c": b"c", "l/e": b"", "l/no": b"no"})
     apache.put("far", b"far")
@@ -283,13 +285,14 @@ def test_a_list_names_files_wherever_they_are(servers, nginx, cluster):
                               b"127.0.0.1:%d/plain/far" % apache.port: b"far"}
     assert not (top / "no").exists()
     assert (nginx.top / "access.log").read_text().count(
-        "GET /locked/l/urls.txt") <= 3  # The mount's check gets it too.
+        # The check at mount time also fetches it.
+        "GET /locked/l/urls.txt") <= 3
     assert "sig=" not in cluster.log_text()
 
 
 @pytest.mark.parametrize("local", [False, True])
 def test_a_name_that_gets_another_url_has_changed(nginx, cluster, local):
-    """Both files have one size, time and ETag."""
+    """Both files have the same size, time and ETag."""
     nginx.put_all({"c/1": b"one", "c/2": b"two", "c/list": b"1 f\n1 gone"})
     for name in "12":
         os.utime(nginx.files / "c" / name, (1e9, 1e9))

@@ -1,4 +1,5 @@
-"""file:// over a mounted disk, NFS and CephFS, while another client writes."""
+"""file:// storages on a mounted disk, NFS and CephFS, while another client
+writes to them."""
 
 import errno
 import os
@@ -26,7 +27,7 @@ def fs(request, program):
     if missing:
         pytest.skip("%s missing (contrib/install-deps --test)" % missing)
     made = request.param(tempfile.mkdtemp(prefix="ac-fs-"))
-    # No signal ends a wait for FUSE, but the end of its connection does.
+    # Signals cannot interrupt a hung FUSE request; aborting the connection can.
     limit = threading.Timer(LIMIT_S, made.kill)
     limit.start()
     try:

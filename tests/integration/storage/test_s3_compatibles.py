@@ -45,7 +45,8 @@ def read_tree(top):
 
 
 def quick_start(cluster, dialect, endpoint, bucket=BUCKET):
-    """Runs the lines of the manual against `endpoint`; all that they mount."""
+    """Runs the manual's quick start against `endpoint`; returns the mounted
+    files."""
     lines = doctable.block(DOC, "### " + HEADINGS[dialect])
     script = re.sub(r"--option s3\.endpoint=\S+", "", "\n".join(lines))
     script, mounts = re.subn(r"://\S+", "://%s --option s3.endpoint=%s" % (
@@ -59,7 +60,8 @@ def quick_start(cluster, dialect, endpoint, bucket=BUCKET):
 
 
 @pytest.mark.parametrize("dialect", s3_dialects.MANNERS)
-def test_a_relative_is_read_and_refuses_nothing(dialect, fake, cluster):
+def test_a_compatible_service_is_read_without_any_refusal(
+        dialect, fake, cluster):
     server = fake(dialect)
     if server.manner.checksum:
         server.damage_once.add("train/0001.jpg")
@@ -67,21 +69,22 @@ def test_a_relative_is_read_and_refuses_nothing(dialect, fake, cluster):
     assert not server.refused and not server.damage_once
 
 
-def test_the_checksum_of_an_object_is_not_held_against_a_range(fake, cluster):
+def test_the_checksum_of_an_object_is_not_applied_to_a_range(fake, cluster):
     server = fake("oss")
     server.objects["large"] = bytes(range(251)) * 40000
     assert quick_start(cluster, "oss", server.endpoint) == server.objects
 
 
 def fill(client, bucket):
-    """The empty one is last: boto's next request to MinIO would wait 30 s."""
+    """Puts the empty object last: after it, boto's next request to MinIO would
+    wait 30 s."""
     for key, body in sorted(FILES.items(), key=lambda item: not item[1]):
         client.put_object(Bucket=bucket, Key=key, Body=body, **(
             {"ContentEncoding": "gzip"} if key.endswith(".gz") else {}))
 
 
 def test_cephs_gateway_is_read_in_each_dialect(rgw, bucket, cluster):
-    """It takes the bucket in the host too, and has both listings."""
+    """Ceph accepts virtual-hosted requests too, and both listing versions."""
     fill(bucket.s3, bucket.name)
     assert quick_start(cluster, "rgw", rgw.endpoint, bucket.name) == FILES
     for scheme in "s3a", "oss", "cosn", "obs", "r2":
@@ -101,13 +104,14 @@ def test_minio_itself_is_read(cluster, workdir, request):
                   "127.0.0.1:%d" % port, server.dir + "/data"], port, {
         "MINIO_ROOT_USER": ACCESS_KEY, "MINIO_ROOT_PASSWORD": SECRET_KEY,
         "MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "HOME": server.dir})
-    client = Rgw(workdir).client(endpoint, attempts=9)  # 503 while it starts
+    # It returns 503 while it starts.
+    client = Rgw(workdir).client(endpoint, attempts=9)
     client.create_bucket(Bucket=BUCKET)
     fill(client, BUCKET)
     assert quick_start(cluster, "minio", endpoint) == FILES
 
 
-# The dialect, the URI, and the options behind their common beginning.
+# (dialect, URI, common prefix of the options, the options without it)
 ALIASES = [
     ("minio", "s3a://{bucket}", "fs.s3a.", "access.key={id} secret.key=other "
      "bucket.{bucket}.secret.key={secret} endpoint={host} list.version=1 "
@@ -160,7 +164,7 @@ def test_a_vendor_gets_its_own_variables_and_not_amazons(fake, cluster):
         mount("obs").stderr
 
 
-def test_a_secret_that_all_would_see_is_refused(cluster):
+def test_a_secret_in_a_visible_place_is_refused(cluster):
     cluster.start(mountpoint=False)
     endpoint = "--option=s3.endpoint=http://127.0.0.1:%d" % free_ports(1)[0]
     mount = ["fs", "mount", "--state", cluster.state, "--no-check", "/m"]
@@ -176,7 +180,7 @@ def test_a_secret_that_all_would_see_is_refused(cluster):
         assert "hid" not in p.stdout + p.stderr
 
 
-def test_one_option_of_a_start_may_have_the_lines_of_a_file(fake, cluster):
+def test_one_option_may_hold_the_lines_of_a_file(fake, cluster):
     cluster.start(
         "--ufs", "s3://" + BUCKET,
         "--option=s3.endpoint=" + fake("minio").endpoint,
@@ -185,7 +189,7 @@ def test_one_option_of_a_start_may_have_the_lines_of_a_file(fake, cluster):
     assert read_tree(cluster.mountpoint) == FILES
 
 
-def test_a_relative_path_is_completed_unless_each_role_has_its_own(
+def test_a_relative_path_is_made_absolute_unless_it_is_per_role(
         fake, cluster, workdir):
     for name in "keys", "authority":
         pathlib.Path(workdir, name).touch()
@@ -199,7 +203,7 @@ def test_a_relative_path_is_completed_unless_each_role_has_its_own(
     assert options["s3.ca-file"] == os.path.realpath(workdir) + "/authority"
 
 
-def test_a_buckets_name_is_not_taken_for_a_refusal(cluster):
+def test_a_bucket_name_is_not_mistaken_for_an_error_text(cluster):
     cluster.start(mountpoint=False)
     words = ["/m", "s3://certificates", "--option=s3.attempts=1",
              *acached.s3_options("http://127.0.0.1:%d" % free_ports(1)[0])]

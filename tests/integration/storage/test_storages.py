@@ -1,6 +1,7 @@
-"""What holds for every storage, each on its real server (tests/lib/storages).
+"""Read behaviour that every storage must have, tested on each real server
+(tests/lib/storages).
 
-One of them alone: -k NAME.
+Use -k NAME to select one storage.
 """
 
 import concurrent.futures
@@ -49,7 +50,7 @@ def proxy(storage):
 
 @pytest.fixture
 def closed_port():
-    """It is ours, and refuses connections."""
+    """A port that is reserved for this test and refuses connections."""
     with socket.socket() as s:
         s.bind(("127.0.0.1", 0))
         yield s.getsockname()[1]
@@ -71,7 +72,7 @@ def test_files_are_fetched_once(storage, proxy, cluster):
     mark = storage.mark_of("once/d0/f100000") or "f100000"
     assert sum(mark in entry[1] for entry in proxy.log("get")) == 1
     assert not (top / "d0/none").exists()
-    cluster.fs("load", "/m")  # This waits for what is still being stored.
+    cluster.fs("load", "/m")  # This waits for cache writes that are in flight.
     acached.forget_pages(top, files)
     proxy.reset()
     assert walk(bytes(top))[0] == wanted
@@ -102,8 +103,8 @@ def test_a_changed_file_is_never_mixed_with_the_old(storage, cluster):
 
 
 def test_odd_names_are_shown_as_they_are(storage, cluster):
-    """They are the files that S3's table shows.  The directory of the mount
-    takes four of the 1,024 bytes of a key."""
+    """Uses the keys that the manual's table for S3 lists as shown.  The mount's
+    directory takes four of a key's 1,024 bytes."""
     keys = [key[:1020] for keys, _, becomes in table() for key in keys
             if becomes == "shown" and not key.endswith("/") and
             key not in storage.names_left_out]
@@ -160,7 +161,8 @@ def check_real_listing(storage, proxy, cluster, n):
 
 
 def test_100000_entries_are_listed(storage, proxy, cluster):
-    """Where a fake lists them, the real server shows that it has such pages."""
+    """If a fake lists them, a smaller listing checks the real server's
+    paging."""
     cluster.start()
     if not storage.fake_listing:
         check_real_listing(storage, proxy, cluster, 100000)
@@ -182,7 +184,7 @@ def test_100000_entries_are_listed(storage, proxy, cluster):
 
 REGIONS = "only S3 signs for a region"
 CLOCKS = "the proxy feigns a clock by signing again, which it can for S3 only"
-# These rows are executed by test_fault_table.py alone.
+# Only test_fault_table.py executes these rows.
 ONLY_S3 = {
     "400 from now on: the keys have expired, at Amazon":
         "only Amazon says so by 400",
@@ -195,7 +197,7 @@ ONLY_S3 = {
 
 
 class Fault(FaultRow):
-    """A row of S3's table, with a mount of its own of another storage."""
+    """A row of the S3 fault table, applied to its own mount of any storage."""
 
     def __init__(self, storage, number, cells):
         super().__init__(number, cells)
@@ -206,7 +208,7 @@ class Fault(FaultRow):
         if not self.is_as_s3:
             self.sees = storage.faults_otherwise[self.what][0]
         self.top = None
-        self.mark = self.name  # The proxy knows its requests by this.
+        self.mark = self.name  # identifies its requests to the proxy
 
     def prepare(self, cluster, port):
         storage = self.storage
@@ -215,7 +217,8 @@ class Fault(FaultRow):
         if "count" not in self.injected:
             mount = impatient(storage, mount)
         if self.what == "a listing with wrong bytes":
-            # The byte may be of a chunk's length, and then the body stalls.
+            # The corrupt byte may be in a chunk length, which makes the body
+            # stall.
             mount = mount.but({storage.prefix + ".timeout": "3s"})
         for option in self.options:
             name, value = option.removeprefix("s3").split("=")
@@ -241,12 +244,12 @@ class Fault(FaultRow):
                                  s3proxy_faults.Rule(fault).code))
             fault["headers"] = {**fault["headers"], **headers}
         elif (fault["fault"], self.kind) == ("wrong-bytes", "list"):
-            fault["at"] = 0  # No other byte is syntax in every format.
+            fault["at"] = 0  # Only the first byte is syntax in every format.
         return fault
 
     def is_true(self, sees, took, requests):
-        """The fault was met, what it broke was asked for again, and not without
-        end.  No time is too long."""
+        """Whether the fault was hit and the request retried a bounded number of
+        times.  There is no upper limit on the time."""
         least = 1 + self.injected.get("after", 0)
         if self.is_as_s3 and sees.startswith("the "):
             least += self.injected.get("count", 0)
@@ -286,9 +289,9 @@ def test_the_fault_table_holds(storage, proxy, cluster, closed_port):
             r.top)[0] in ("the bytes", "the names"), WAIT_S, 0.1)
 
 
-# ---- options, and what is said of them ----
+# ---- options and error messages ----
 
-def test_no_driver_passes_for_want_of_cases():
+def test_every_driver_defines_cases_for_these_tests():
     for prefix in {cls.prefix for cls in ALL.values()}:
         for cases in ("aliases", "secrets", "mistakes", "diagnoses"):
             assert any(getattr(cls, cases) != getattr(storages.Storage, cases)
@@ -306,7 +309,7 @@ def test_options_have_the_names_of_hadoop_and_alluxio_too(storage, cluster):
 
 
 def said_of_failures(storage, proxy, cluster, mount):
-    """(where, text) of what commands say while the storage fails."""
+    """Yields (command, output) of commands that run while the storage fails."""
     for fault in (refusal(storage, 403, "AccessDenied"), {"fault": "reset"}):
         proxy.inject({**fault, "kind": "any"})
         for words in (["fs", "cat", "/unread"], ["fs", "explain", "/unread"],
@@ -318,7 +321,7 @@ def said_of_failures(storage, proxy, cluster, mount):
     proxy.clear()
 
 
-def test_secrets_are_nowhere(storage, proxy, clusters):
+def test_secrets_are_never_exposed(storage, proxy, clusters):
     storage.put_all({"secrets/" + name: name.encode()
                      for name in ("first", "d/later", "unread")})
     for i, (mount, texts) in enumerate(storage.secrets("secrets", proxy.port)):
@@ -336,7 +339,7 @@ def test_secrets_are_nowhere(storage, proxy, clusters):
         c.stop()
 
 
-def test_a_mount_with_a_usual_mistake_names_it(storage, cluster, closed_port):
+def test_a_mount_with_a_common_mistake_names_it(storage, cluster, closed_port):
     storage.put("mistakes/f", b"x")
     cluster.start(mountpoint=False)
     away = impatient(storage, storage.mount("mistakes", closed_port))
@@ -372,7 +375,7 @@ def test_the_quick_start_works(storage, cluster, workdir):
     assert len(lines) <= 5
     script = "\n".join(lines)
     ours = storage.quick_start("quick")
-    # What is not replaced might name a host that is not ours.
+    # Text that is not replaced might name an external host.
     assert all(text in script for text in ours), script
     ours = {"/mnt/acached": cluster.mountpoint, **ours}
     script = re.sub("|".join(map(re.escape, sorted(ours, key=len)[::-1])),
@@ -387,7 +390,7 @@ def test_the_quick_start_works(storage, cluster, workdir):
     assert set(files.values()) == {b"a picture"}
 
 
-# This comes last, since the emulators are slow once they hold so much.
+# This runs last, because the emulators are slow once they hold so many entries.
 @pytest.mark.long
 @pytest.mark.timeout(3600)
 def test_100000_entries_are_listed_by_the_slow_servers(storage, proxy, cluster):

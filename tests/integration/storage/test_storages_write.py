@@ -1,8 +1,8 @@
-"""What holds for writing to every storage, each on its real server
-(tests/lib/storages), by the drivers alone (tests/lib/ufs_tool) and through a
-mountpoint.
+"""Write behaviour that every writable storage must have, tested on each real
+server (tests/lib/storages).  The tests call the drivers directly
+(tests/lib/ufs_tool) and write through a mountpoint.
 
-One of them alone: -k NAME.
+Use -k NAME to select one storage.
 """
 
 import base64
@@ -54,7 +54,7 @@ RENAMING = ("file", "hdfs")
 
 @pytest.fixture(scope="module")
 def server_of():
-    """Each server is started once, whichever tests want it in which order."""
+    """Starts each server once, regardless of the order of the tests."""
     with contextlib.ExitStack() as stack:
         yield functools.cache(
             lambda cls: stack.enter_context(storages.running(cls)))
@@ -94,7 +94,7 @@ def noise(size, seed=1):
 
 
 def leftovers(storage, top):
-    """What a put has left that listings do not show."""
+    """The leftovers of puts, which listings do not show."""
     if storage.name == "file":
         return [name for _, _, names in os.walk(os.path.join(storage.dir, top))
                 for name in names if name.startswith(".acached-")]
@@ -136,9 +136,10 @@ def test_a_put_that_fails_leaves_the_old_file(storage, top, driver):
     driver.assert_is("f", b"old", version)
 
 
-def test_what_a_dead_put_left_is_hidden_and_discarded(storage, top, driver):
+def test_the_leftovers_of_a_killed_put_are_hidden_and_discarded(
+        storage, top, driver):
     version = driver.put("f", b"old").version
-    # By then something has been sent, since no more fits into its memory.
+    # Larger than the driver's buffers, so something has been sent when it dies.
     size = {"s3": 65, "azure": 65, "gcs": 33}.get(storage.name, 40) * MIB
     driver.run(driver.line("put", "f", file=driver.file_of(bytes(size)),
                            die_at=size - 1), status=9)
@@ -180,15 +181,15 @@ def when(condition, tag):
 
 
 @pytest.mark.parametrize("size", [0, 5, 8 * MIB + 1])
-def test_a_put_keeps_to_its_condition(storage, top, driver, size):
+def test_a_put_honours_its_condition(storage, top, driver, size):
     name, body = "f%d" % size, noise(size)
     file = driver.file_of(body)
     assert driver.do("put", name, file=file, **when("1", 1)).code == CONFLICT
     assert driver.stat(name) == -errno.ENOENT
     first = driver.put(name, body, **when("absent", 2)).version
-    # Another attempt at the same write is no conflict.
+    # A retry of the same write is not a conflict.
     assert driver.put(name, body, **when("absent", 2)).version == first
-    # Another write is, even with the same bytes.
+    # A different write is a conflict, even with the same bytes.
     refused = driver.do("put", name, file=file,
                         **{**when("absent", 3), "mtime_ns": 10**18})
     assert refused.code == CONFLICT and "another writer" in refused.why
@@ -202,7 +203,7 @@ def test_a_put_keeps_to_its_condition(storage, top, driver, size):
     assert leftovers(storage, top) == []
 
 
-def test_a_move_keeps_to_its_condition(storage, driver):
+def test_a_move_honours_its_condition(storage, driver):
     verb = "rename" if storage.name in RENAMING else "copy"
     old = driver.put("to", b"older").version
     theirs = driver.put("to", b"theirs").version
@@ -248,7 +249,7 @@ def test_files_are_removed_many_at_a_time(driver):
     assert list(driver.list("x")) == ["stays"]
 
 
-def test_directories_are_made_where_they_are_wanted(storage, driver):
+def test_directories_are_created_where_supported_or_configured(storage, driver):
     if storage.name not in RENAMING:
         for verb, mode in ("make", "40755"), ("set_attrs", "100644"):
             assert driver.do(verb, "d", mode=mode).code == -errno.EOPNOTSUPP
@@ -278,7 +279,7 @@ def test_a_name_that_cannot_be_stored_is_refused(storage, driver):
 
 
 @only(*(name for name in ALL if name != "file"))
-def test_refusals_that_pass_are_outlasted(storage, top, proxy, workdir):
+def test_transient_errors_are_retried(storage, top, proxy, workdir):
     driver = WriteDriver(storage.writable(top, proxy.port), workdir)
     status, headers, text = storage.refusal(500, "InternalError")
     for size in 1000, 17 * MIB:
@@ -408,7 +409,8 @@ def test_blocks_of_another_program_stop_no_upload(storage, top, driver):
 
 
 @only("azure")
-def test_a_marker_with_a_slash_goes_with_its_directory(storage, top, driver):
+def test_a_marker_with_a_slash_is_removed_with_its_directory(
+        storage, top, driver):
     storage.put(top + "/d/", b"")
     assert list(driver.list()) == ["d"]
     driver.must("remove", "d", mode="40000")
@@ -434,7 +436,7 @@ def test_only_writes_get_a_token_that_may_write(storage, driver):
     assert google_auth.WRITE in [t[1] for t in storage.auth.tokens.values()]
 
 
-# ---- those with directories ----
+# ---- storages with real directories ----
 
 @only(*RENAMING)
 def test_directories_are_renamed_and_attributes_set(driver):
@@ -456,7 +458,7 @@ def test_directories_are_renamed_and_attributes_set(driver):
 
 # ---- S3 ----
 
-def test_a_refusal_before_the_end_of_the_body_is_heard(workdir):
+def test_an_error_reply_before_the_end_of_the_body_is_received(workdir):
     """The server closes with bytes unread, which resets the connection."""
     text = b"<Error><Code>QuotaExceeded</Code></Error>"
 
@@ -501,7 +503,7 @@ def test_uploads_of_other_keys_are_not_discarded(storage, top, driver):
 
 
 @only("s3")
-def test_a_completion_whose_answer_is_lost(storage, top, proxy, workdir):
+def test_a_completion_whose_reply_is_lost(storage, top, proxy, workdir):
     driver = WriteDriver(storage.writable(top, proxy.port), workdir)
     proxy.inject({"fault": "reset-body", "kind": "post", "after": 1,
                   "count": 1})

@@ -1,4 +1,5 @@
-"""The bench harness works.  tests/run --long tries every bench."""
+"""A quick check of the benchmark harness.  `tests/run --long` tries every
+benchmark."""
 
 import pytest
 import rgw

@@ -1,5 +1,5 @@
-"""Entries that exist in the cache only: commands change them, and mountpoints
-show them."""
+"""Entries that exist only in the cache, outside any mount: commands change
+them, and mountpoints show them."""
 
 import errno
 import json
@@ -12,7 +12,7 @@ import acached
 
 @pytest.fixture
 def mixed(cluster, tree):
-    """A storage at /s, and nothing beside it."""
+    """A cluster whose only mount is a read-only storage at /s."""
     cluster.start()
     cluster.fs("mount", "/s", "file://" + tree[0])
     cluster.name = sorted(os.listdir(tree[0]))[0]
@@ -80,7 +80,7 @@ def test_permissions_and_owners_are_changed(mixed):
         assert c.fs(*words, check=False).returncode == 2
 
 
-def test_what_lies_around_a_mount_is_changed(mixed):
+def test_recursive_changes_skip_a_read_only_mount(mixed):
     c = mixed
     c.fs("mkdir", "-p", "/a/before/x", "/a/then/y")
     c.fs("mount", "/a/mount", c.fs_json("mount")[0]["uri"])
@@ -92,7 +92,7 @@ def test_what_lies_around_a_mount_is_changed(mixed):
     refused(c, "something is mounted below it", "rm", "-R", "/a")
 
 
-def test_what_a_storage_has_is_not_changed(mixed):
+def test_entries_of_a_read_only_mount_cannot_be_changed(mixed):
     c = mixed
     stored = "/s/" + c.name
     for words in (["mkdir", "/s/new"], ["touch", "/s/new"], ["rm", stored],
@@ -105,7 +105,7 @@ def test_what_a_storage_has_is_not_changed(mixed):
     assert "a storage has it" in json.loads(p.stdout)["error"]
 
 
-def test_a_mountpoint_shows_them_and_does_not_write(mixed):
+def test_a_read_only_mountpoint_shows_cache_only_entries(mixed):
     c = mixed
     assert sorted(os.listdir(c.at())) == ["s"]
     c.fs("mkdir", "/d")
@@ -124,7 +124,7 @@ def test_a_mountpoint_shows_them_and_does_not_write(mixed):
     acached.wait_for("it is gone", lambda: not os.path.exists(c.at("d")))
 
 
-def test_they_outlive_a_crash(mixed):
+def test_cache_only_entries_outlive_a_crash(mixed):
     c = mixed
     c.fs("mkdir", "-p", "/a/b")
     c.fs("touch", "/a/b/f")

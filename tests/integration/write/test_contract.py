@@ -1,7 +1,8 @@
-"""Seeded random calls on three real mountpoints, checked against a model of the
-contract (tests/lib/contract.py).
+"""Seeded random system calls on three real mountpoints, checked against a model
+of the consistency guarantees (tests/lib/contract.py).
 
-CONTRACT_SEEDS=FIRST-LAST selects the seeds of the long test."""
+CONTRACT_SEEDS=FIRST-LAST selects the seeds of the long test.
+"""
 
 import os
 import signal
@@ -11,8 +12,8 @@ import pytest
 
 STEPS = 250
 WRITE_TYPES = ["async_through", "cache_through", "through"]
-# A change waits until other hosts have dropped the name.  The kernel's caches
-# still last for dozens of calls.
+# A change waits until the other hosts have dropped the name, so the TTL is
+# short.  The kernel's caches still last for dozens of calls.
 OPTIONS = ("-o", "writable", "--set", "fuse.attr-ttl=150ms")
 
 
@@ -29,7 +30,8 @@ def run_seed(nodes, seed, disturbed=False):
             cluster.fs("persist", "/" + name)
             return "persist"
         host = random.randrange(len(nodes))
-        os.stat(nodes[host].at(name))  # waits for a child that is starting
+        # waits for a fuse process that is starting
+        os.stat(nodes[host].at(name))
         os.kill(nodes[host].child("fuse"), signal.SIGKILL)
         return "kill the fuse child of %d" % host
 
@@ -42,7 +44,7 @@ def run_seed(nodes, seed, disturbed=False):
 
 
 def check_seeds(cluster, nodes, seeds, disturbed=False):
-    """In the end the storage has the same files as the model."""
+    """Runs the seeds; afterwards the storage must have the model's files."""
     wanted = {}
     for seed in seeds:
         wanted.update(run_seed(nodes, seed, disturbed))

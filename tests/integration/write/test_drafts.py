@@ -1,4 +1,5 @@
-"""What is written, on real workers and disks, before a storage has it."""
+"""Drafts, the written bytes that workers hold until they are persisted, when a
+worker dies or its disk is full."""
 
 import os
 import random
@@ -45,7 +46,7 @@ def test_a_reader_waits_for_the_worker_that_has_the_bytes(cluster, workdir):
 
 
 @pytest.mark.slow
-def test_a_disk_that_is_full_refuses_and_keeps_what_it_has(cluster, workdir):
+def test_a_full_disk_refuses_writes_and_keeps_its_drafts(cluster, workdir):
     disk = os.path.join(workdir, "disk")
     os.makedirs(disk)
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=12m", "none", disk],

@@ -1,5 +1,5 @@
-"""Calls that the kernel does not retry, or not again, end as on a local disk
-and not with ESTALE."""
+"""Races between hosts in calls that the kernel does not retry after ESTALE, or
+has retried already.  They must end as on a local disk, and not with ESTALE."""
 
 import contextlib
 import itertools
@@ -22,7 +22,8 @@ def shared(program):
     cluster = acached.Cluster(tempfile.mkdtemp(prefix="ac-"), program)
     try:
         cluster.start_writable_nodes(1, 0)
-        # No change waits for a mountpoint whose kernel keeps names for 600 s.
+        # A change does not wait for a mountpoint whose kernel caches names for
+        # 600 s.
         yield [cluster.fuse_node(name, "-o", "writable,acl", "--set",
                                  "fuse.attr-ttl=" + ttl)
                for name, ttl in (("a", "100ms"), ("b", "100ms"),
@@ -33,7 +34,7 @@ def shared(program):
 
 @pytest.fixture
 def dirs(shared):
-    """A new directory, as each of three mountpoints shows it."""
+    """A new directory, as a path on each of the three mountpoints."""
     name = "d%d" % next(numbers)
     os.mkdir(shared[0].at(name))
     os.chmod(shared[0].at(name), 0o777)
@@ -41,7 +42,7 @@ def dirs(shared):
 
 
 def creator(uid, mode, flags=0, check=lambda st: None):
-    """Opens a lock file as that user, and removes it."""
+    """An action that opens a lock file as user `uid`, and removes it."""
     def create(directory, i):
         if not i:
             os.chdir(directory)
@@ -136,7 +137,7 @@ def test_fstat_of_a_path_descriptor_while_the_kernel_has_the_name(dirs):
         os.close(fd)
 
 
-def test_a_listing_goes_on_behind_a_moved_entry_after_a_restart(shared, dirs):
+def test_a_listing_continues_after_a_moved_entry_and_a_restart(shared, dirs):
     """The long names do not fit into one getdents(2)."""
     a, b, _ = dirs
     names = ["%0200d" % i for i in range(200)]

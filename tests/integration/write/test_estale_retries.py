@@ -1,5 +1,5 @@
-"""The kernel's retry after ESTALE loses no write and skips no check of
-permissions, also for callers whose process IDs the mountpoint cannot see."""
+"""The kernel's retry after ESTALE loses no write and skips no permission check,
+also for callers whose process IDs the mountpoint cannot see."""
 
 import contextlib
 import itertools
@@ -17,7 +17,8 @@ numbers = itertools.count()
 
 
 class OwnPidNamespace:
-    """A host for fuse_node().  Requests of the tests have the process ID 0."""
+    """A `host` for fuse_node() to which the tests' requests appear with PID
+    0."""
     address = "127.0.0.1"
 
     @staticmethod
@@ -28,7 +29,8 @@ class OwnPidNamespace:
 @pytest.fixture(scope="module")
 def shared(program):
     cluster = acached.Cluster(tempfile.mkdtemp(prefix="ac-"), program)
-    # No change waits for a mountpoint whose kernel keeps names this long.
+    # A change does not wait for a mountpoint whose kernel caches names this
+    # long.
     long_ttl = ("-o", "writable", "--set", "fuse.attr-ttl=600s")
     try:
         cluster.start_writable_nodes(1, 0)
@@ -45,7 +47,7 @@ def shared(program):
 
 @pytest.fixture
 def dirs(shared):
-    """A new directory, as each mountpoint shows it."""
+    """A new directory, as a path on each mountpoint."""
     name = "d%d" % next(numbers)
     os.mkdir(shared[1]["a"].at(name))
     return {key: node.at(name) for key, node in shared[1].items()}
@@ -89,8 +91,8 @@ def test_callers_without_a_process_id_win_or_lose_races_cleanly(dirs):
                 (use, dirs["hidden"], 0)) == {"ok"}
 
 
-def test_squashed_root_is_judged_by_the_latest_mode(dirs):
-    """O_PATH stops a call between its lookup and its open."""
+def test_squashed_root_is_checked_against_the_latest_mode(dirs):
+    """O_PATH separates the lookup from the open."""
     path = dirs["a"] + "/f"
     put(path, b"public")
     os.chmod(path, 0o666)
@@ -145,9 +147,9 @@ def test_the_library_reads_a_file_that_is_replaced_all_the_time(shared, dirs):
                 (read, None, 0)) == {"ok"}
 
 
-def test_a_cached_listing_goes_on_behind_moved_entries(dirs):
-    """A queue of files: another host takes each as soon as it is listed.  The
-    long names do not fit into one getdents(2)."""
+def test_a_cached_listing_continues_after_moved_entries(dirs):
+    """A queue of files: another host moves each one away as soon as it is
+    listed.  The long names do not fit into one getdents(2)."""
     a, b = dirs["a"], dirs["visible"]
     names = ["%0200d" % i for i in range(400)]
     os.mkdir(a + "/in")

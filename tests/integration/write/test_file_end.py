@@ -1,5 +1,5 @@
-"""A file whose size is likely to change is read past the page cache, where a
-read at its end could find zeros."""
+"""A file whose size is likely to change is read without the page cache, in
+which a read at its end could find zeros."""
 
 import mmap
 import os
@@ -28,7 +28,8 @@ def shared(program):
 
 
 def count_upcalls(node, fd):
-    """Of ten reads, after a mapping has filled the page cache."""
+    """The READ requests for ten reads, after a mapping has filled the page
+    cache."""
     wait_for("the size", lambda: os.fstat(fd).st_size == len(LINES), 60)
     wait_for("the lines", lambda: os.pread(fd, 99, 0) == LINES, 60)
     with mmap.mmap(fd, 0, mmap.MAP_SHARED, mmap.PROT_READ) as m:

@@ -21,8 +21,7 @@ from two_mountpoints import child_of
 
 @pytest.mark.slow
 @pytest.mark.parametrize("kernel", ["resends", "does not resend"])
-def test_a_child_that_is_killed_loses_nothing_and_does_nothing_twice(
-        clusters, kernel):
+def test_a_killed_fuse_process_loses_and_repeats_nothing(clusters, kernel):
     c = clusters()
     if kernel != "resends":
         env = c.env
@@ -95,7 +94,7 @@ def test_a_child_that_is_killed_loses_nothing_and_does_nothing_twice(
         assert get(b.at(name)) == get(a.at(name)) == data, name
 
 
-def test_an_append_to_what_has_changed_in_the_storage_is_not_dropped(clusters):
+def test_an_append_to_a_file_changed_in_the_storage_is_not_dropped(clusters):
     c = clusters()
     a, = c.start_writable_nodes(1, 1)[1]
     put(os.path.join(c.storage, "f"), b"old")
@@ -108,7 +107,8 @@ def test_an_append_to_what_has_changed_in_the_storage_is_not_dropped(clusters):
 
 
 def edit_at_random(rng, path, model, held):
-    """Opens the file somehow, changes it and `model` alike, and compares."""
+    """Opens the file with random flags, makes the same edits to it and to
+    `model`, and compares them."""
     flags = rng.choice([os.O_RDWR, os.O_RDWR | os.O_TRUNC, os.O_WRONLY,
                         os.O_WRONLY | os.O_APPEND, os.O_RDWR | os.O_APPEND])
     fd = os.open(path, flags)
@@ -144,7 +144,7 @@ def edit_at_random(rng, path, model, held):
 
 
 @pytest.mark.slow
-def test_hosts_take_turns_at_a_file_while_their_children_are_killed(clusters):
+def test_hosts_alternate_on_a_file_while_fuse_processes_are_killed(clusters):
     nodes = clusters().start_writable_nodes()[1]
     rng = random.Random(int(os.environ.get("POSIX_SEED", 1)))
     model = bytearray()
@@ -191,7 +191,7 @@ def test_an_unmount_waits_for_the_commit_of_a_mapping(clusters):
     assert get(b.at("f")) == b"new"
 
 
-def test_a_stop_commits_what_is_dirty(clusters):
+def test_a_stop_commits_dirty_data(clusters):
     c = clusters()
     a, b = c.start_writable_nodes()[1]
     holder = subprocess.Popen(

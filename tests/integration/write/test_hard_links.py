@@ -32,7 +32,7 @@ def sh(script, cwd):
 
 
 class Place:
-    """A new directory, as two mountpoints show it and as it is stored."""
+    """A new directory, with its paths on two mountpoints and in the storage."""
 
     def __init__(self, cluster, nodes):
         self.cluster, self.nodes = cluster, nodes
@@ -130,7 +130,7 @@ def test_a_lock_holds_under_every_name(d):
             fcntl.flock(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
 
 
-def test_what_link_refuses(d, workdir):
+def test_the_errors_of_link(d, workdir):
     put(d.a("f"), b"x")
     assert not os.path.exists(d.b("g"))
     put(d.a("g"), b"y")
@@ -150,7 +150,7 @@ def test_rename_between_names_of_one_file_does_nothing(d):
     assert sorted(os.listdir(d.b())) == ["f", "g"]
 
 
-def test_symbolic_links_and_pipes_get_names_too(d):
+def test_symbolic_links_and_pipes_can_be_hard_linked(d):
     os.symlink("target", d.a("s"))
     os.mkfifo(d.a("p"))
     for name in "sp":
@@ -325,7 +325,8 @@ class OverS3:
 
     @contextlib.contextmanager
     def costs(self, **expected):
-        """Exactly these requests change the bucket."""
+        """Asserts that the block causes exactly these requests to the
+        bucket."""
         self.bucket.proxy.reset()
         yield
         self.persist()
@@ -338,11 +339,11 @@ class OverS3:
         assert {k: v for k, v in seen.items() if v} == expected
 
 
-def test_s3_gets_one_object_a_name_by_copies(clusters, bucket):
+def test_s3_gets_one_object_per_name_through_copies(clusters, bucket):
     s3 = OverS3(clusters(), bucket)
     body = random.Random(1).randbytes(MIB)
     bucket.put("theirs", body)
-    # What must_cache has written waits, however slow this machine is.
+    # must_cache defers all persisting, however slow this machine is.
     s3.cluster.fs("setWriteType", "/", "must_cache")
     with s3.costs(puts=1):
         put(s3.at("0.json#1"), body)
@@ -365,8 +366,7 @@ def test_s3_gets_one_object_a_name_by_copies(clusters, bucket):
 
 @pytest.mark.long
 @pytest.mark.timeout(300)
-def test_links_outlast_a_killed_master_and_a_storage_that_is_away(clusters,
-                                                                 bucket):
+def test_links_outlast_a_killed_master_and_a_storage_outage(clusters, bucket):
     body = random.Random(2).randbytes(MIB)
     bucket.put("old", body)
     s3 = OverS3(clusters(), bucket)

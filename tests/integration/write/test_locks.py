@@ -1,4 +1,4 @@
-"""flock(2) and the locks of fcntl(2) hold between writable mountpoints."""
+"""flock(2) and fcntl(2) locks are enforced across writable mountpoints."""
 
 import errno
 import fcntl
@@ -14,7 +14,7 @@ import acached
 import pytest
 from quorum import Masters
 
-# Runs each line that it reads, and prints its value or the name of its errno.
+# Evaluates each input line, and prints its value or the name of its errno.
 PROGRAM = """
 import errno, os, signal, struct, sys
 from fcntl import *
@@ -134,7 +134,7 @@ def test_another_close_ends_posix_locks_and_no_others(nodes, programs):
     assert holder("os.close(r)") == other("lockf(fd, LOCK_EX)") == DONE
 
 
-def test_ranges_and_who_is_in_the_way(nodes, programs):
+def test_byte_ranges_and_the_holder_reported_by_getlk(nodes, programs):
     holder = programs(nodes[0])
     assert holder("lockf(fd, LOCK_EX, 100, 0)") == DONE
     assert holder("lockf(fd, LOCK_SH, 20, 40)") == DONE
@@ -160,13 +160,13 @@ def test_a_wait_ends_by_a_signal_or_with_the_lock(nodes, programs):
         waiter.begin("flock(fd, LOCK_SH)")
         waiter.wait_blocked()
         assert holder("flock(fd, LOCK_SH)") == waiter.answer() == DONE
-        # Two that want more do not wait for each other.
+        # Two concurrent lock upgrades do not deadlock.
         waiter.begin("flock(fd, LOCK_EX), flock(fd, LOCK_UN)")
         assert holder("flock(fd, LOCK_EX), flock(fd, LOCK_UN)") == \
             waiter.answer() == "(None, None)"
 
 
-def test_who_locks_sees_what_the_last_holder_wrote(nodes, programs):
+def test_a_new_lock_holder_sees_the_writes_of_the_last_one(nodes, programs):
     """Neither of them closes or syncs the file."""
     both = [programs(n) for n in nodes]
     content = b"old"
@@ -204,8 +204,8 @@ def test_sqlite_counts_right_from_two_mountpoints(nodes):
 
 
 @pytest.mark.slow
-def test_locks_outlive_the_fuse_child_and_the_leader(cluster, workdir,
-                                                     programs):
+def test_locks_outlive_the_fuse_process_and_the_leader(
+        cluster, workdir, programs):
     masters = Masters(cluster).start_all()
     nodes = mount_twice(cluster, workdir)
     holder, waiter = (programs(n) for n in nodes)
@@ -222,7 +222,7 @@ def test_locks_outlive_the_fuse_child_and_the_leader(cluster, workdir,
 
 
 @pytest.mark.slow
-def test_no_count_is_lost_while_children_are_killed(nodes, programs):
+def test_no_count_is_lost_while_fuse_processes_are_killed(nodes, programs):
     counters = [programs(n) for n in nodes * 2]
     assert counters[0]("os.pwrite(fd, b'000', 0), os.fsync(fd)") == "(3, None)"
     for node in nodes * 2:
@@ -237,7 +237,7 @@ def test_no_count_is_lost_while_children_are_killed(nodes, programs):
 
 
 @pytest.mark.slow
-def test_a_holder_that_was_away_gets_eio_and_writes_nothing(nodes, programs):
+def test_a_holder_that_was_stalled_gets_eio_and_writes_nothing(nodes, programs):
     holder, waiter = (programs(n) for n in nodes)
     assert holder("flock(fd, LOCK_EX), os.write(fd, b'late')") == "(None, 4)"
     nodes[0].signal(signal.SIGSTOP)
@@ -256,7 +256,7 @@ def test_a_holder_that_was_away_gets_eio_and_writes_nothing(nodes, programs):
     assert programs(nodes[0])("flock(fd, LOCK_EX)") == DONE
 
 
-def test_a_read_only_mountpoint_keeps_its_locks_to_itself(cluster, nodes):
+def test_locks_on_a_read_only_mountpoint_are_local(cluster, nodes):
     reader = cluster.fuse_node("r")
     with open(reader.at("f")) as one, open(reader.at("f")) as same, \
             open(nodes[0].at("f")) as other:

@@ -21,7 +21,7 @@ USED = 'passthrough_total{outcome="used"}'
 
 @pytest.fixture(scope="module")
 def shared(program):
-    """Two writable mountpoints, of which the first commits soon, and a
+    """Two writable mountpoints, the first with a short commit interval, and a
     read-only one."""
     c = acached.Cluster(tempfile.mkdtemp(prefix="ac-"), program)
     try:
@@ -43,7 +43,7 @@ def wait_content(path, want):
 
 
 def let_commits_pass(two):
-    """Returns after two background commits, each begun after the last."""
+    """Waits for two consecutive background commits."""
     fd = os.open(two.a("clock"), NEW)
     try:
         os.fsync(fd)
@@ -136,7 +136,7 @@ def test_an_open_during_a_background_commit_publishes_nothing(two):
 @pytest.mark.long
 @pytest.mark.timeout(600)
 def test_a_large_log_reaches_the_storage_at_a_limited_rate(two):
-    """40 MiB are put every 40 s, or when the file is closed."""
+    """A 40 MiB log is persisted every 40 s, or when it is closed."""
     data = noise(MIB) * 40
     with open(two.a("log"), "ab", buffering=0) as f:
         f.write(data)
@@ -172,7 +172,7 @@ def test_a_file_outgrows_the_cache_after_a_background_commit(cluster):
 
 
 def test_background_commits_fall_between_write_calls(two):
-    """Each call takes three requests."""
+    """Each write call takes three FUSE requests."""
     record = noise(2 * MIB + 12345)
     sizes = set()
     with open(two.a("f"), "ab", buffering=0) as f:
@@ -214,7 +214,7 @@ def test_a_descriptor_on_another_host_follows_appends(two, opened, host, size):
 
 @pytest.mark.parametrize("host", [1, 2], ids=["writable", "read-only"])
 def test_a_follower_sees_an_append_soon_after_its_commit(two, opened, host):
-    """The promise is 2 s.  A busy machine may stall a single round."""
+    """The guarantee is 2 s.  A busy machine may stall a single round."""
     log = opened(two.a("log"), APPEND | os.O_SYNC)
     os.write(log, noise(MIB))
     fd = opened(two.nodes[host].at(two.name, "log"), os.O_RDONLY)
@@ -258,8 +258,8 @@ def test_a_follower_beside_a_writer_sees_the_appends_of_both_hosts(two, opened):
 @pytest.mark.parametrize("write_type, size", [("cache_through", 10),
                                               ("async_through", 16 * MIB)])
 def test_a_reader_beside_an_idle_writer_follows(two, opened, write_type, size):
-    """After these background commits the writer's close still has to see to the
-    storage."""
+    """After these background commits, the writer's close still has to persist
+    the file."""
     put(two.a("log"), b"")
     os.setxattr(two.a("log"), "user.acached.write_type", write_type.encode())
     with open(two.a("log"), "ab", buffering=0) as log:

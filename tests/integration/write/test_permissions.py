@@ -1,4 +1,5 @@
-"""Who may write at all, who may do what, and extended attributes."""
+"""Which mountpoints are writable, permission checks (modes, ACLs, root squash),
+and extended attributes."""
 
 import errno
 import os
@@ -26,7 +27,7 @@ def outcome(call, *args):
 
 
 def as_user(uid, call, *args, groups=()):
-    """The outcome in a process of that user, whose group has its number."""
+    """The outcome in a process with `uid` as its user and group ID."""
     pid = os.fork()
     if pid == 0:
         number = 255
@@ -51,7 +52,7 @@ def append(path):
 
 
 def make(path, mode, uid=0, gid=0):
-    """A file, or a directory if the path ends in a slash."""
+    """Creates a file, or a directory if the path ends in a slash."""
     if path.endswith("/"):
         os.mkdir(path)
     else:
@@ -75,8 +76,8 @@ def storage(workdir):
 
 @pytest.fixture
 def mountpoints(cluster, storage, monkeypatch):
-    """mountpoints(OPTIONS, ...) starts one with each.  The first is the working
-    directory, so that users need no rights to what lies above it."""
+    """mountpoints(OPTIONS, ...) starts one mountpoint per argument.  The first
+    becomes the working directory, so users need no access to its parents."""
     def start(*options):
         cluster.master_node()
         cluster.worker_node("w")
@@ -90,7 +91,7 @@ def mountpoints(cluster, storage, monkeypatch):
     return start
 
 
-# who may write at all
+# writable mountpoints
 
 def test_only_writable_makes_a_mountpoint_writable(cluster, storage, workdir):
     cluster.start("--ufs", "file://" + storage, "-o", "writable")
@@ -172,7 +173,7 @@ def test_extended_attributes_are_seen_everywhere(mountpoints):
     assert outcome(os.getxattr, without.at("f"), "user.b") == "ENOTSUP"
 
 
-# who may do what
+# permission checks
 
 def test_owner_group_mode_and_sticky_bit(mountpoints):
     mountpoints("writable")
@@ -272,7 +273,7 @@ def test_acls_are_checked_and_inherited(mountpoints):
     os.setxattr("d", DEFAULT, acl(BOB, 7))
     os.mkdir("d/e")
     append("d/e/f")
-    assert owner_and_mode("d/e/f")[2] == 0o660  # whatever the umask is
+    assert owner_and_mode("d/e/f")[2] == 0o660  # regardless of the umask
     assert as_user(BOB, append, "d/e/f") == "ok"
     assert as_user(ANN, os.listdir, "d/e") == "EACCES"
     os.removexattr(other.at("d/e/f"), ACCESS)
@@ -299,8 +300,9 @@ CALLS = [
 ]
 
 
-def test_squashed_root_can_do_what_nobody_can(mountpoints, monkeypatch):
-    """The kernel judges the user nobody, and we judge root."""
+def test_squashed_root_has_the_rights_of_the_user_nobody(
+        mountpoints, monkeypatch):
+    """The kernel checks the user nobody, and acached checks root."""
     squashed, plain = mountpoints("writable,acl,root_squash", "writable,acl")
     outcomes = []
     for top, run in ("a", outcome), ("b", lambda *c: as_user(NOBODY, *c)):
@@ -313,7 +315,8 @@ def test_squashed_root_can_do_what_nobody_can(mountpoints, monkeypatch):
             make(plain.at(top, name), mode, ANN, ANN)
         os.setxattr(plain.at(top, "granted"), ACCESS, acl(NOBODY, 4))
         monkeypatch.chdir(squashed.at(top))
-        assert as_user(ANN, read, "closed/f") == "ok"  # the kernel knows it now
+        # The kernel has cached it now.
+        assert as_user(ANN, read, "closed/f") == "ok"
         outcomes.append([(call, run(*call)) for call in CALLS])
         assert owner_and_mode("all/mine") == (NOBODY, NOBODY, 0o600)
         assert owner_and_mode("open") == (ANN, ANN, 0o777)
@@ -321,7 +324,7 @@ def test_squashed_root_can_do_what_nobody_can(mountpoints, monkeypatch):
     assert {o for _, o in outcomes[0]} == {"ok", "EACCES", "EPERM"}
 
 
-def test_squashed_root_makes_no_program_of_another_group(mountpoints):
+def test_squashed_root_creates_no_setgid_file_of_another_group(mountpoints):
     _, plain = mountpoints("writable,root_squash", "writable")
     make(plain.at("d/"), 0o2777, ANN, ANN)
     os.close(os.open("d/created", os.O_WRONLY | os.O_CREAT, 0o2750))

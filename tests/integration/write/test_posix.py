@@ -30,7 +30,7 @@ def as_nobody(code, *args):
 # the calls
 
 @pytest.mark.parametrize("size", [0, 1, 4097, 5 * MIB + 3])
-def test_what_is_closed_is_on_every_host_and_then_in_the_storage(two, size):
+def test_a_closed_file_is_on_every_host_and_then_in_the_storage(two, size):
     data = noise(size)
     put(two.a("f"), data)
     assert get(two.b("f")) == data
@@ -148,14 +148,14 @@ def test_renames_replace_refuse_and_exchange(two):
     assert errno_of(os.rename, two.a("f"), two.a("e")) == "ENOTEMPTY"
 
 
-def test_a_rename_takes_along_what_is_not_closed_yet(two, opened):
+def test_a_rename_commits_data_that_is_not_closed_yet(two, opened):
     put(two.a("f"), b"old")
     os.write(opened(two.a("tmp"), os.O_WRONLY | os.O_CREAT), b"new")
     os.rename(two.a("tmp"), two.a("f"))
     assert get(two.b("f")) == b"new"
 
 
-def test_an_unlinked_file_goes_on_being_read_and_written(two, opened):
+def test_an_unlinked_file_can_still_be_read_and_written(two, opened):
     data = noise(3 * MIB)
     fd = os.open(two.a("f"), os.O_RDWR | os.O_CREAT)
     reader = opened(two.a("f"), os.O_RDONLY)
@@ -224,7 +224,7 @@ def test_a_time_set_before_the_close_outlives_commit_and_persist(two, ns):
 @pytest.mark.parametrize("change", ["open(p, 'ab').write(b'x')",
                                     "open(p, 'r+b').write(b'x')",
                                     "open(p, 'wb')", "os.truncate(p, 1)"])
-def test_a_file_that_others_change_is_set_user_id_no_more(two, change):
+def test_a_change_by_another_user_clears_set_user_id(two, change):
     put(two.a("f"), b"program")
     os.chmod(two.a("f"), 0o6777)
     p = as_nobody("import os, sys; p = sys.argv[1]; " + change, two.a("f"))
@@ -295,7 +295,7 @@ def test_other_mounts_give_erofs_and_exdev(two, workdir):
         two.cluster.fs("unmount", two.path(name))
 
 
-def test_a_file_has_4_tib_at_most(two, opened):
+def test_a_file_is_limited_to_4_tib(two, opened):
     fd = opened(two.a("f"), os.O_RDWR | os.O_CREAT)
     assert errno_of(os.pwrite, fd, b"x", 1 << 42) == "EFBIG"
     assert errno_of(os.ftruncate, fd, (1 << 42) + 1) == "EFBIG"

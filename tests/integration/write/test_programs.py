@@ -28,7 +28,7 @@ def needs_module(*names):
 
 
 def sh(script, cwd, seconds=150, **env):
-    """What it prints; it says nothing on stderr unless it fails."""
+    """Runs a script that must succeed, and returns its standard output."""
     p = subprocess.run(["bash", "-euo", "pipefail", "-c", script], cwd=cwd,
                        env={**os.environ, **env}, stdin=subprocess.DEVNULL,
                        capture_output=True, text=True, timeout=seconds)
@@ -145,9 +145,10 @@ def test_pip_installs_into_a_target(hosts):
        "--no-build-isolation --no-cache-dir --target site ./project",
        hosts.here, PYTHON=sys.executable)
     hosts.assert_same_everywhere()
-    assert python("import importlib.metadata as m, sys; sys.path[:0] = ['site']"
-                  "\nprint(m.distribution('acached').locate_file('').resolve())",
-                  hosts.there) == os.path.join(hosts.there, "site") + "\n"
+    assert python(
+        "import importlib.metadata as m, sys; sys.path[:0] = ['site']"
+        "\nprint(m.distribution('acached').locate_file('').resolve())",
+        hosts.there) == os.path.join(hosts.there, "site") + "\n"
 
 
 def make_project(top, n=4):
@@ -276,7 +277,8 @@ def test_sed_edits_in_place(hosts):
 @needs("vim.tiny")
 @pytest.mark.parametrize("backupcopy", ["yes", "no"])
 def test_an_editor_saves(hosts, backupcopy):
-    """Over the file, or by renaming it; with a swap file beside it."""
+    """By overwriting the file or by renaming it, with a swap file next to
+    it."""
     sh("printf 'a\\nb\\n' >f; vim.tiny -u NONE -i NONE -Nes -c "
        "'set writebackup backupskip= updatecount=1 backupcopy=%s' "
        "-c '1s/a/A/' -c w -c '2s/b/B/' -c wq f" % backupcopy, hosts.here)

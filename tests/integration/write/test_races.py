@@ -23,7 +23,8 @@ def shared(program):
     cluster = acached.Cluster(tempfile.mkdtemp(prefix="ac-"), program)
     try:
         cluster.start_writable_nodes(1, 0)
-        # Most tests wait once for the kernel to drop a name.
+        # A short TTL, because most tests wait once for the kernel to drop a
+        # name.
         yield cluster, [cluster.fuse_node(name, "-o", "writable", "--set",
                                           "fuse.attr-ttl=400ms")
                         for name in "abc"]
@@ -34,7 +35,7 @@ def shared(program):
 
 @pytest.fixture
 def dirs(shared):
-    """A new directory, as each of three mountpoints shows it."""
+    """A new directory, as a path on each of the three mountpoints."""
     name = "d%d" % next(numbers)
     os.mkdir(shared[1][0].at(name))
     return [node.at(name) for node in shared[1]]
@@ -178,7 +179,7 @@ def test_a_file_has_no_links_once_another_host_has_removed_it(dirs, flags):
 
 
 def test_a_version_that_was_replaced_after_its_lookup_is_opened(dirs):
-    """O_PATH stops a call between its lookup and its open."""
+    """O_PATH separates the lookup from the open."""
     a, b, _ = dirs
     save(a, 0)
     found = os.open(b + "/f", os.O_PATH)
@@ -196,8 +197,9 @@ def test_a_version_that_was_replaced_after_its_lookup_is_opened(dirs):
 @pytest.mark.parametrize("changer", [0, 1], ids=["other-host", "same-host"])
 def test_a_new_writer_reads_a_file_that_only_the_storage_had(shared, dirs,
                                                              changer):
-    """No worker has heard of the open when the file is renamed over.  It is
-    also too young to be cached, as names are not lent where others write."""
+    """No worker knows of the open when the file is renamed over.  The file is
+    also too young to be cached, and names are not leased where other hosts
+    write."""
     cluster, name = shared[0], os.path.basename(dirs[0])
     cluster.fs("setWriteType", "/" + name, "through")
     save(dirs[0], 0)
@@ -232,8 +234,8 @@ def test_a_rename_shows_the_file_that_it_has_moved(shared, dirs):
 
 @contextlib.contextmanager
 def lock_and_remove(path):
-    """A lock file that its holder removes: a waiter has to see by st_nlink
-    that it has locked a file without a name."""
+    """A lock file that its holder removes.  A waiter must see from st_nlink
+    that it has locked an unlinked file."""
     while True:
         fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC)
         try:

@@ -1,5 +1,6 @@
-"""A file that is open on one host while another one changes it: the page cache
-shows no wrong byte, appended records stay whole, and a stop ends all waits."""
+"""A file that is open on one host while another host changes it: the page cache
+shows no wrong byte, appended records stay whole, and a stop releases all
+waiting programs."""
 
 import fcntl
 import mmap
@@ -48,7 +49,7 @@ for size in [5000, 100, 9000, 70000, 4096, 12289] * 3:
 @pytest.mark.parametrize("access", [os.O_WRONLY, os.O_RDWR])
 def test_synchronous_records_longer_than_a_page_stay_whole(two, opened, access):
     put(two.a("f"), b"first\n")
-    for at in two.a, two.b:  # So the page cache is in use on both.
+    for at in two.a, two.b:  # Use the page cache on both hosts.
         opened(at("f"), os.O_RDWR)
     writers = [python(RECORDS, at("f"), access, letter)
                for at, letter in ((two.a, "a"), (two.b, "b"))]
@@ -118,8 +119,9 @@ def test_a_host_that_appends_without_pause_starves_no_other(two, opened):
     assert get(two.a("f")).count(b"|") == 5 and sorted(passed)[3] < 100
 
 
-def test_a_log_that_another_host_cuts_shows_nothing_beyond_its_end(two, opened):
-    """Each append tells the kernel a size that is too large again."""
+def test_a_log_truncated_by_another_host_shows_nothing_beyond_its_end(
+        two, opened):
+    """Each append again gives the kernel a size that is too large."""
     put(two.a("f"), b"x" * 300000)
     held = opened(two.a("f"), os.O_RDWR)
     appender = python(APPENDER, two.a("f"), stdin=subprocess.PIPE)
@@ -181,7 +183,7 @@ def test_a_read_after_a_lock_does_not_end_at_an_older_size(two, opened):
 
 @pytest.mark.parametrize("call", ["pwrite", "fallocate", "ftruncate", "cut"])
 def test_extending_from_a_stale_size_clears_no_byte(two, opened, call):
-    """The kernel takes what lies behind its size of 48 for a hole."""
+    """The kernel treats everything beyond its cached size of 48 as a hole."""
     put(two.a("f"), b"." * 48)
     fd = opened(two.a("f"), os.O_RDWR)
     want = bytearray(noise(3000))
@@ -212,8 +214,8 @@ os.pread(fd, 10, 0)
 
 
 def test_a_stop_releases_programs_that_an_invalidation_waits_for(clusters):
-    """A READ locks a page and is never answered.  The helper that invalidates
-    the page waits for it, and keeps /dev/fuse open."""
+    """A READ locks a page and is never answered.  The helper process that
+    invalidates the page waits for it, and keeps /dev/fuse open."""
     c = clusters()
     (worker,), (a, b) = c.start_writable_nodes()
     put(b.at("f"), noise(20000))

@@ -36,8 +36,8 @@ def test_a_synchronous_write_is_committed_when_it_returns(two, opened):
 
 
 def test_a_synchronous_write_does_not_wait_for_its_own_page(two):
-    """The kernel keeps a page locked that is written in part, and a commit over
-    the version of another host drops all pages."""
+    """The kernel keeps a partly written page locked, and a commit on top of
+    another host's version invalidates all pages."""
     put(two.a("f"), b"." * 10000)
     subprocess.run([sys.executable, "-c", """if True:
         import os, sys
@@ -62,7 +62,7 @@ def test_a_descriptor_of_an_earlier_version_commits_the_file(two, opened, call):
     assert get(two.b("f")) == b"three"
 
 
-def test_a_lock_by_such_a_descriptor_shows_writers_the_latest(two, opened):
+def test_a_lock_on_an_older_descriptor_shows_writers_the_latest(two, opened):
     put(two.a("f"), b"one")
     early = opened(two.a("f"), os.O_RDONLY)
     put(two.b("f"), b"two")
@@ -78,13 +78,13 @@ def test_other_hosts_keep_the_old_content_until_the_close(two):
     with open(two.a("f"), "wb", buffering=0) as f:
         f.write(b"new")
         assert get(two.a("f")) == b"new"
-        subprocess.run(["true"], check=True)  # closes what it has inherited
+        subprocess.run(["true"], check=True)  # closes its inherited descriptors
         assert get(two.b("f")) == b"old content"
     assert get(two.b("f")) == b"new"
 
 
 @pytest.mark.parametrize("shell", ["sh", "bash"])
-def test_so_they_do_while_a_shell_redirects_into_the_file(two, shell):
+def test_other_hosts_keep_the_old_content_during_a_shell_redirect(two, shell):
     put(two.a("f"), b"old\n")
     subprocess.run([shell, "-c", 'cat "$1" > "$0"; cat "$1" "$1" > "$0"',
                     two.a("f"), two.b("f")], check=True, timeout=30)
@@ -105,7 +105,7 @@ def test_a_close_commits_what_another_thread_has_written(two, opened):
         assert get(two.b("f")) == b"onetwo"
 
 
-def test_a_write_past_the_page_cache_leaves_no_old_page(two):
+def test_a_write_that_bypasses_the_page_cache_leaves_no_stale_page(two):
     put(two.a("f"), b"." * 10000)
     assert get(two.a("f")) == b"." * 10000
     fd = os.open(two.a("f"), os.O_WRONLY)
@@ -134,7 +134,8 @@ def test_hosts_that_write_in_turns_never_see_old_pages(two, opened):
     put(two.a("f"), bytes(8192))
     for i in range(1, 12):
         here, there = (two.a, two.b) if i % 2 else (two.b, two.a)
-        if i == 6:  # from now on a writer keeps one node for all
+        # From now on an open writer keeps one FUSE node for all versions.
+        if i == 6:
             opened(two.a("f"), os.O_RDWR)
         put(here("f"), bytes([i]) * (8192 + i // 3), "r+b")
         assert os.stat(there("f")).st_size == 8192 + i // 3
@@ -201,8 +202,9 @@ def test_appends_of_two_hosts_are_all_kept(two, keep_open):
 
 @pytest.mark.parametrize("grown", [-9000, -260, 260, 9000])
 @pytest.mark.parametrize("size", [10, 20000])
-def test_an_append_behind_another_hosts_end_is_read_at_once(two, grown, size):
-    """The kernel puts it into its pages at the end that it knew last."""
+def test_an_append_after_another_hosts_end_is_read_at_once(two, grown, size):
+    """The kernel puts the append into its pages at the last size that it
+    knew."""
     put(two.a("f"), noise(50000))
     with open(two.a("f"), "r+b", buffering=0) as held:
         for i in range(20):
@@ -219,8 +221,9 @@ def test_an_append_behind_another_hosts_end_is_read_at_once(two, grown, size):
                 os.close(fd)
 
 
-def test_appends_in_a_row_behind_another_hosts_end_are_read_at_once(two):
-    """The next one locks the page at which the drop of the last one waits."""
+def test_repeated_appends_after_another_hosts_end_are_read_at_once(two):
+    """The next append locks the page for which the last one's invalidation
+    waits."""
     put(two.a("f"), noise(5000))
     with open(two.a("f"), "r+b", buffering=0) as held:
         for i in range(1, 9):
@@ -236,8 +239,8 @@ def test_appends_in_a_row_behind_another_hosts_end_are_read_at_once(two):
                 os.close(fd)
 
 
-def test_a_shared_log_is_read_at_once_by_who_appends(two):
-    """Each fsync lays its line over that of the other host."""
+def test_an_appender_reads_a_shared_log_correctly_at_once(two):
+    """Each fsync commits its line on top of the other host's line."""
     put(two.a("f"), b"")
     want = b""
     with open(two.a("f"), "a+b", buffering=0) as f:
@@ -253,7 +256,7 @@ def test_a_shared_log_is_read_at_once_by_who_appends(two):
             os.fsync(fd)
 
 
-def test_an_append_with_o_sync_is_read_behind_that_of_another_host(two):
+def test_an_append_with_o_sync_is_read_after_that_of_another_host(two):
     put(two.a("f"), b"first\n")
     want = b"first\n"
     fd = os.open(two.a("f"), os.O_RDWR | os.O_APPEND | os.O_SYNC)
@@ -278,7 +281,7 @@ while time.monotonic() < end:
 
 
 @pytest.mark.slow
-def test_who_follows_a_log_of_two_hosts_reads_no_zeros(two):
+def test_a_follower_of_a_log_of_two_hosts_reads_no_zeros(two):
     put(two.a("f"), b"x")
     with open(two.a("f"), "r+b", buffering=0) as f:
         writers = [subprocess.Popen([sys.executable, "-c", APPENDER, at("f")])
@@ -358,7 +361,7 @@ def test_processes_share_a_database_with_a_write_ahead_log(two):
     db.close()
 
 
-def test_a_name_of_another_host_is_seen_in_a_directory_known_in_full(two):
+def test_a_name_from_another_host_appears_in_a_fully_cached_directory(two):
     for i in range(3):
         put(two.a("mine%d" % i), b"")
         assert not os.path.exists(two.a("theirs%d" % i))

@@ -10,12 +10,13 @@ from fileio import MIB, get
 from two_mountpoints import child_of
 
 
-def test_a_change_is_one_call_and_asks_nothing_first(clusters):
+def test_a_change_is_one_call_without_a_lookup_first(clusters):
     c = clusters()
     master = c.master_node("--set", "master.http=127.0.0.1:0")
     c.worker_node("w")
     c.wait_workers(1)
-    node = c.fuse_node("f", "-o", "writable")  # no storage: nothing persists
+    # No storage, so nothing is persisted.
+    node = c.fuse_node("f", "-o", "writable")
 
     def counts():
         return {**node.metrics("fuse"),
@@ -26,7 +27,7 @@ def test_a_change_is_one_call_and_asks_nothing_first(clusters):
         for i in range(100):
             steps(node.at("d/%d" % i))
         more = {k: v - before[k] for k, v in counts().items()}
-        beats = 20 + 30 * (time.monotonic() - began)  # of the worker
+        beats = 20 + 30 * (time.monotonic() - began)  # the worker's heartbeats
         return (more["calls"] - beats) / 100, more
 
     def untar(path):
@@ -52,7 +53,7 @@ def test_a_change_is_one_call_and_asks_nothing_first(clusters):
     assert costs(lambda path: os.unlink(path + "x"))[0] < 1.5
 
 
-def test_a_write_of_1_mib_is_one_up_call(two):
+def test_a_write_of_1_mib_is_one_fuse_request(two):
     before = two.count("upcalls_total")
     with open(two.a("f"), "wb", buffering=0) as f, mmap.mmap(-1, MIB) as pages:
         for _ in range(32):

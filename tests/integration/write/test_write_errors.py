@@ -1,5 +1,5 @@
-"""What a program that writes through a mountpoint gets from each write type, a
-full cache, a quota, and a disk that fails.  The storage is a directory."""
+"""What a program that writes through a mountpoint observes with each write
+type, a full cache, a quota, and a failing disk.  The storage is a directory."""
 
 import errno
 import glob
@@ -38,7 +38,7 @@ def fits(path, data):
     return True
 
 
-def test_each_write_type_leaves_the_bytes_where_it_says(cluster, site):
+def test_each_write_type_leaves_the_bytes_where_documented(cluster, site):
     def fact(kind, name):
         return os.getxattr(site.b(kind, "f"), "user.acached." + name).decode()
 
@@ -84,8 +84,8 @@ def test_a_full_cache_gives_enospc_until_a_file_is_removed(site):
     assert get(site.b("more")) == more and get(site.b("0")) == files["0"]
 
 
-def test_a_close_tells_that_the_close_of_a_child_has_failed(cluster, site):
-    """The child that has written is not waited for yet, and so still there."""
+def test_a_close_reports_the_failed_close_of_a_child(cluster, site):
+    """The child that wrote is not reaped yet, so its PID still exists."""
     os.mkdir(site.a("d"))
     cluster.fs("setQuota", "/d", "1M")
     put(site.a("d/f"), b"")
@@ -111,7 +111,8 @@ def test_a_quota_counts_all_files_and_leaves_them_whole(cluster, site):
 
 @pytest.fixture
 def drafts_disk(cluster, workdir, site):
-    """What is below the worker's drafts, whose folder comes with the first."""
+    """Puts a FaultFs under the worker's drafts directory, which the first draft
+    creates."""
     put(site.a("first"), b"x")
     folder, = glob.glob(site.disk + "/**/drafts-*", recursive=True)
     os.unlink(site.a("first"))
