@@ -147,7 +147,7 @@ static void stat_node(struct fs *fs, const struct node *n, struct stat *st)
 	const struct attr a = node_attr(n);
 
 	fill_stat(&a, st);
-	if (n->s.removed)
+	if (node_is_removed(n))
 		st->st_nlink = 0;
 	pages_hide_length(fs, n);
 }
@@ -193,7 +193,7 @@ void fs_reserve_node(struct fs *fs, pid_t thread, const struct attr *a)
 	} else if (!n) {
 		n = nodes_add(&fs->nodes, a->id, a);
 	}
-	if (n && !n->s.removed)
+	if (n && !node_is_removed(n))
 		nodes_bind(&fs->nodes, n, true);
 	retry_expect_writer(&fs->retries, thread, attr_ino(a));
 }
@@ -266,13 +266,14 @@ static void log_eio(struct fs *fs, uint64_t node, const char *what, int code,
 		fs->logged = 0;
 	}
 	if (fs->logged++ < LOGGED_A_SECOND)
-		log_warn("request failed",
+		log_warn("FUSE request failed",
 			 "request=%s node=%" PRIu64 " code=%d error=\"%s\"",
 			 what, node, code,
 			 err && err->msg[0] ? err->msg : err_text(code));
 	else if (fs->logged == LOGGED_A_SECOND + 1)
-		log_warn("more requests fail", "logged_a_second=%d",
-			 LOGGED_A_SECOND);
+		log_warn("further failed FUSE requests are not logged in this "
+			 "second",
+			 "limit_per_second=%d", LOGGED_A_SECOND);
 }
 
 void fs_reply_error(fuse_req_t req, uint64_t node, const char *what, int code,

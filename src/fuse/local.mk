@@ -27,6 +27,7 @@ libfuse_a_SOURCES += %D%/metadata/setattr.c
 libfuse_a_SOURCES += %D%/metadata/squash_rules.c %D%/metadata/squash_rules.h
 libfuse_a_SOURCES += %D%/metadata/xattr.c %D%/metadata/xattr.h
 libfuse_a_SOURCES += %D%/metadata/xattr_virtual.c
+libfuse_a_SOURCES += %D%/nodes/node.c %D%/nodes/node.h
 libfuse_a_SOURCES += %D%/nodes/nodes.c %D%/nodes/nodes.h
 libfuse_a_SOURCES += %D%/nodes/open_files.c %D%/nodes/open_files.h
 libfuse_a_SOURCES += %D%/prefetch/control_file.c %D%/prefetch/control_file.h

@@ -1,7 +1,11 @@
 /*
- * Each node that is written or has moved gets a record of what the kernel may
- * have cached, so most direct writes need no invalidation.  Stale ranges are
- * merged while one runs.  The record goes with the node's last descriptor.
+ * Invalidates stale ranges of the kernel's page cache, and delays replies until
+ * that is done.  page_cache.h explains the numbered rules.
+ *
+ * Each node that is written or has changed version gets a record of the range
+ * that the kernel may have cached, so most direct writes need no invalidation.
+ * Stale ranges are merged while an invalidation runs.  The record is freed with
+ * the node's last descriptor.
  *
  * A cached append still occurs after fcntl(F_SETFL), and before Linux 6.6 on a
  * descriptor that has to allow shared mappings.  If it lands at another offset
@@ -10,9 +14,9 @@
  * If the page was evicted since that read, the invalidation cannot end before
  * the reply.  The write then fails, which makes the kernel discard its pages.
  *
- * The same goes for a write behind the end that the kernel knows.  Newer
- * kernels take the gap for a hole, and clear it in the page that holds that
- * end.
+ * The same applies to a write beyond the end of file that the kernel knows.
+ * Newer kernels treat the gap as a hole, and zero it in the page that contains
+ * the old end.
  */
 #include "fuse/coherence/page_cache.h"
 
@@ -46,23 +50,25 @@ struct cache {
 	/* The kernel's size may be too small, but is at least this; or
 	 * NO_LIMIT. */
 	uint64_t size_floor;
-	unsigned unmarked;    /* direct writes whose range is not stale yet */
-	uint64_t old_version; /* for which pages_old can be cleared; or 0 */
-	bool moved;           /* to a version of another host, while open */
-	bool size_untold;     /* The kernel has not asked since that move. */
-	bool cached_appends;  /* There have been some. */
-	bool spoiled; /* The cached write under way has left wrong bytes. */
+	unsigned unmarked; /* direct writes whose range is not stale yet */
+	/* The version whose outdated pages are being invalidated, or 0. */
+	uint64_t old_version;
+	bool moved;          /* to a version of another host, while open */
+	bool size_untold;    /* No GETATTR has arrived since that move. */
+	bool cached_appends; /* An append has used the page cache. */
+	bool spoiled; /* The cached write in flight has left wrong bytes. */
 
 	uint64_t stale_from, stale_to; /* of the next invalidation; or empty */
 	bool running;
 	struct invalidation invalidation;
-	struct list next_waiters, waiters; /* for the next, and for this one */
+	/* Waiting for the next invalidation, and for the running one. */
+	struct list next_waiters, waiters;
 
 	struct oversize oversize;
 	struct list paused; /* writes that wait for the end of its pause */
 };
 
-/* A request on its way through this file. */
+/* A request that may have to wait for an invalidation. */
 struct waiter {
 	struct cache *cache;
 	struct pages_io io;
@@ -110,7 +116,8 @@ void pages_take_over(struct fs *fs)
 
 	while ((slot = map_next(&fs->nodes.by_id, &at))) {
 		n = slot->value;
-		if (n->s.pages_old && open_files_count(&fs->open, n->s.id).all)
+		if (node_has_outdated_pages(n) &&
+		    open_files_count(&fs->open, n->s.id).all)
 			old[count++] = n;
 	}
 	while (count)
@@ -200,7 +207,7 @@ static void cache_mark_stale(struct cache *c, uint64_t from, uint64_t to,
 		c->stale_from = from;
 	if (to > c->stale_to)
 		c->stale_to = to;
-	n->dropping = true;
+	node_pages_event(n, PAGES_INVALIDATION_QUEUED);
 }
 
 /* The kernel is about to extend the file to `offset` or beyond.  It reads no
@@ -254,10 +261,11 @@ static void cache_note_clean(struct cache *c)
 	if (!c->unmarked)
 		c->safe_size = NO_LIMIT;
 	if (n)
-		n->dropping = false;
-	/* Without an open it may have taken a later version meanwhile. */
+		node_pages_event(n, PAGES_INVALIDATIONS_DONE);
+	/* A node that is not open may have adopted a later version meanwhile.
+	 */
 	if (n && c->old_version == n->s.version) {
-		n->s.pages_old = false;
+		node_pages_event(n, PAGES_DROPPED);
 		nodes_save(&c->fs->nodes, n);
 	}
 	c->old_version = 0;
@@ -300,7 +308,7 @@ static void cache_invalidate(struct cache *c)
 			 c->fs->loop, cache_on_invalidated);
 }
 
-/* Starts what can start.  It may free `c`. */
+/* Resumes paused writes and starts the next invalidation.  May free `c`. */
 static void cache_advance(struct cache *c)
 {
 	c->refs++;
@@ -347,7 +355,7 @@ static void waiter_succeed(struct waiter *w)
 	waiter_end(w, 0);
 }
 
-/* Resumes it when all that is stale now has been invalidated. */
+/* Calls `resume` when all ranges that are stale now have been invalidated. */
 static void waiter_await(struct waiter *w, void (*resume)(struct waiter *w))
 {
 	struct cache *c = w->cache;
@@ -392,7 +400,7 @@ void pages_moved(struct fs *fs, struct node *n, uint64_t old_size,
 void pages_adopt(struct fs *fs, struct node *n, const struct attr *a)
 {
 	const uint64_t old_size = n->s.size;
-	const bool extends = !n->s.edited && attr_extends(a, n->s.version);
+	const bool extends = !node_is_dirty(n) && attr_extends(a, n->s.version);
 
 	nodes_adopt(&fs->nodes, n, a);
 	nodes_save(&fs->nodes, n);
@@ -401,7 +409,7 @@ void pages_adopt(struct fs *fs, struct node *n, const struct attr *a)
 
 void pages_wait(struct fs *fs, struct node *n, fs_done_fn done, void *arg)
 {
-	if (n->dropping)
+	if (node_is_invalidating(n))
 		waiter_await(
 			waiter_new(cache_get(fs, n->s.id), NULL, done, arg),
 			waiter_succeed);
@@ -454,7 +462,8 @@ void pages_note_truncation(struct fs *fs, fuse_ino_t node)
 	c->size_floor = NO_LIMIT;
 }
 
-/* A dirty page of a mapping is written back, and goes, only after the reply. */
+/* The kernel writes back and drops a dirty mapped page only after the reply, so
+ * the wait needs a timeout. */
 static void truncation_on_deadline(struct timer *t)
 {
 	waiter_succeed(container_of(t, struct waiter, deadline));
@@ -530,12 +539,12 @@ void pages_collect(struct fs *fs, fuse_ino_t node)
 		cache_collect(c);
 }
 
-/* Unless an invalidation is due, the descriptor was opened when the pages were
- * old already, and that open has dropped them. */
+/* Unless an invalidation is pending, the pages were already outdated when this
+ * descriptor was opened, and that open has dropped them. */
 void pages_released(struct fs *fs, struct node *n)
 {
-	if (n->s.pages_old && !n->dropping) {
-		n->s.pages_old = false;
+	if (n->pages == NODE_PAGES_OUTDATED) {
+		node_pages_event(n, PAGES_DROPPED);
 		nodes_save(&fs->nodes, n);
 	}
 	pages_collect(fs, n->s.id);
@@ -583,7 +592,8 @@ void *pages_read_begins(struct fs *fs, const struct pages_io *io,
 
 /* ---- writes ---- */
 
-/* Where the bytes are in the file.  The kernel sends one append at a time. */
+/* The real offset of the written bytes.  The kernel sends one append at a time.
+ */
 static uint64_t write_offset(const struct waiter *w)
 {
 	const struct node *n = nodes_get(&w->cache->fs->nodes, w->io.node);

@@ -1,8 +1,10 @@
 /*
- * When all goes well the lease says that the node's version is the latest, and
- * nobody is asked.  Else the master tells that version, with the plan for a
- * writer of it.  If the node's pen has edits by then, or has committed
- * meanwhile, all begins again after its commit.
+ * Moves an open node to the latest version of its file.
+ *
+ * Usually a lease guarantees that the node's version is the latest, and no call
+ * is needed.  Otherwise the master returns the latest version, together with a
+ * write plan for it.  If the node has been edited or committed in the meantime,
+ * the procedure starts again after that commit.
  */
 #include "fuse/coherence/revalidate.h"
 
@@ -17,8 +19,10 @@
 #include "fuse/write/write_handle.h"
 
 enum {
-	ASKS = 2, /* by then a commit has brought what there was at the start */
-	WANTED_MS = 5000,
+	/* After this many calls, a commit has merged every version that existed
+	 * when the revalidation began. */
+	ASKS = 2,
+	WANTED_MS = 5000, /* how long a new node waits for its writer */
 };
 
 struct following {
@@ -47,7 +51,7 @@ static void end_following(struct following *f, int code)
 
 	if (!code && f->anew)
 		pen_run(f->fs, f->node, &empty, f->done, f->arg);
-	else if (!code && !f->writes && n && n->dropping)
+	else if (!code && !f->writes && n && node_is_invalidating(n))
 		pages_wait(f->fs, n, f->done, f->arg);
 	else
 		f->done(f->arg, code);
@@ -65,8 +69,9 @@ static void on_committed(void *arg, int result)
 		follow(arg);
 }
 
-/* The later version may have been the pen's own.  To commit again for that
- * would send a half-written file to the storage.  This ask does not count. */
+/* The later version may have come from our own background commit.  Committing
+ * again would send a half-written file to the storage, so just ask again; this
+ * call does not count against ASKS. */
 static void on_background_ended(void *arg, int result)
 {
 	struct following *f = arg;
@@ -93,7 +98,8 @@ static int send_to_bound(const struct following *f, const struct attr *a)
 	return -ESTALE;
 }
 
-/* The node that the kernel gets when it looks the name up again. */
+/* Leaves the node to its readers, and binds a new one that the kernel gets when
+ * it repeats the lookup. */
 static int split_off(const struct following *f, const struct attr *a)
 {
 	struct fs *fs = f->fs;
@@ -114,7 +120,7 @@ static int begin_to_write(struct following *f, const struct plan_write_reply *p)
 	struct fs *fs = f->fs;
 	const struct node *bound =
 		nodes_of_file(&fs->nodes, attr_ino(&p->attr));
-	const enum pen_start start = f->anew ? PEN_ANEW : PEN_GOES_ON;
+	const enum pen_start start = f->anew ? START_TRUNCATING : PEN_GOES_ON;
 	struct node *n;
 
 	if (bound && bound->s.id != f->node)
@@ -129,7 +135,6 @@ static int begin_to_write(struct following *f, const struct plan_write_reply *p)
 	if (!n)
 		return -ENFILE;
 	nodes_bind(&fs->nodes, n, true);
-	n->s.unopened = f->anew;
 	f->anew = false;
 	return pen_open(fs, n, &p->attr, &p->plan, start);
 }
@@ -165,7 +170,7 @@ static int move_readers(struct following *f, const struct attr *a)
 		return -ENFILE;
 	pages_adopt(f->fs, n, a);
 	nodes_bind(&f->fs->nodes, n,
-		   n->s.bound || !nodes_of_file(&f->fs->nodes, n->s.ino));
+		   node_is_bound(n) || !nodes_of_file(&f->fs->nodes, n->s.ino));
 	return 0;
 }
 
@@ -184,7 +189,7 @@ static void on_plan(struct cluster_call *call, int code, const void *reply)
 		code = -ESTALE;
 	if (!code && f->writes && !(p->attr.flags & ATTR_WRITABLE))
 		code = -EROFS;
-	if (code) { /* what has no later version stays as it is */
+	if (code) { /* A node without a later version stays as it is. */
 		if ((code == -ESTALE && pen) ||
 		    (!f->writes && (code == -ESTALE || code == -EROFS)))
 			code = 0;
@@ -194,7 +199,7 @@ static void on_plan(struct cluster_call *call, int code, const void *reply)
 	} else if (!pen) {
 		end_following(f, f->writes ? begin_to_write(f, p)
 					   : move_readers(f, &p->attr));
-	} else if (p->attr.id == f->version || n->s.anew) {
+	} else if (p->attr.id == f->version || node_was_emptied(n)) {
 		end_following(f, 0);
 	} else if (pen_is_dirty(pen)) {
 		if (!pen_await_background(pen, on_background_ended, f))
@@ -212,11 +217,12 @@ static void follow(struct following *f)
 	const bool unsure = has_pen && pen_is_committing(n->pen);
 
 	f->version = fs_id(f->fs, f->node);
-	if (f->writes && n && n->s.removed) {
+	if (f->writes && n && node_is_removed(n)) {
 		end_following(f, write_unlinked(f));
 		return;
 	}
-	if ((has_pen && (f->anew || n->s.anew || n->s.removed)) ||
+	if ((has_pen &&
+	     (f->anew || node_was_emptied(n) || node_is_removed(n))) ||
 	    ((has_pen || !f->writes) &&
 	     (f->asked >= ASKS ||
 	      (!unsure && known_attrs(f->fs, f->version))))) {

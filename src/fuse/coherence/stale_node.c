@@ -1,16 +1,18 @@
+/* Chooses between ESTALE and the last known attributes for a node that the
+ * master no longer has. */
 #include "fuse/coherence/stale_node.h"
 
 #include <errno.h>
 
 #include "fuse/coherence/intent.h"
 
-/* A cluster that was made anew refuses the connection with ESTALE too. */
+/* A re-created cluster also refuses the connection with ESTALE. */
 bool gone_is_reported(const struct request *r, int code)
 {
 	return code == -ESTALE && r->call.heard && r->fs->leases;
 }
 
-/* The flags of an open file are lost when the fuse child is replaced. */
+/* The flags of an open file are lost when the fuse process restarts. */
 static bool gone_is_handled(const struct fs *fs, fuse_ino_t node,
 			    struct attr *last)
 {
@@ -60,8 +62,8 @@ void gone_announce_readers(struct fs *fs, uint64_t id)
 
 	if ((open_files_count(&fs->open, node).all ||
 	     retry_has_found(&fs->retries, node)) &&
-	    !(n && n->s.anew) && gone_is_handled(fs, node, &a) && a.id == id &&
-	    S_ISREG(a.mode) && a.length)
+	    !(n && node_was_emptied(n)) && gone_is_handled(fs, node, &a) &&
+	    a.id == id && S_ISREG(a.mode) && a.length)
 		client_opened(fs->o.client,
 			      &(struct client_file){ id, a.length }, 1);
 }
@@ -77,7 +79,7 @@ bool gone_refuses_open(fuse_req_t req, fuse_ino_t node)
 	       gone_refuse(req, node);
 }
 
-/* `live`: the file's latest version; NULL if the master cannot tell it. */
+/* `live` is the file's latest version, or NULL if the master has none. */
 static void gone_reply_attr(struct request *r, const struct attr *live,
 			    bool unlinked)
 {
@@ -117,7 +119,7 @@ static void gone_probe_fail(struct request *r, int code)
 	gone_reply_attr(r, NULL, removed || code == ERR_CHANGED);
 }
 
-/* The id of a version ends with a commit too, so the file is asked for. */
+/* A commit also makes a version id stale, so ask for the file by its ino. */
 bool gone_getattr(struct request *r)
 {
 	static const struct request_ops probe = { "getattr", NULL,
@@ -154,7 +156,7 @@ struct node *gone_unlinked_node(struct fs *fs, fuse_ino_t node)
 	if (!n && fs_known(fs, node, &last))
 		n = nodes_add(&fs->nodes, node, &last);
 	if (n) {
-		n->s.removed = true;
+		node_mark_removed(n);
 		nodes_save(&fs->nodes, n);
 	}
 	return n;

@@ -1,3 +1,4 @@
+/* Polls the master for appends that other hosts make to files open here. */
 #include "fuse/coherence/tail.h"
 
 #include <errno.h>
@@ -11,7 +12,7 @@
 
 enum {
 	ROUND_MS = 200,
-	/* Between commits that are made to show the appends of other hosts. */
+	/* Interval of the commits that merge the appends of other hosts. */
 	HURRY_MS = 1000,
 };
 
@@ -37,7 +38,7 @@ struct tail {
 	fuse_ino_t node;
 	enum tail_state state;
 	uint64_t version; /* of the node when the master was asked */
-	uint64_t next_ms; /* It is not asked before. */
+	uint64_t next_ms; /* earliest time of the next poll */
 	struct cluster_call call;
 	struct list link;
 };
@@ -67,7 +68,7 @@ static void tail_move(struct tail *t, const struct plan_write_reply *latest)
 		return;
 	if (n->pen) {
 		fs->tails->pens->move(fs, n, latest);
-	} else if (!n->s.bound ||
+	} else if (!node_is_bound(n) ||
 		   !retry_awaits_writer(&fs->retries, n->s.ino)) {
 		nodes_bind(&fs->nodes, n, false);
 		pages_adopt(fs, n, &latest->attr);
@@ -89,7 +90,7 @@ static void tail_on_latest(struct cluster_call *call, int code,
 	if (code || !attr_extends(&p->attr, t->version)) {
 		t->state = code == -EAGAIN ? TAIL_WATCHING : TAIL_ENDED;
 	} else if (tail_has_edits(t)) {
-		/* Its own edits have to be laid over the new version. */
+		/* A commit must apply the local edits to the new version. */
 		t->fs->tails->pens->hurry(n->pen);
 		t->next_ms = loop_now_ms(t->fs->loop) + HURRY_MS;
 	} else if (!pages_should_stay(t->fs, t->node)) {
@@ -126,9 +127,9 @@ static bool tail_should_ask(const struct tail *t, uint64_t version)
 	const struct node *n = nodes_get(&t->fs->nodes, t->node);
 
 	if ((t->state == TAIL_ENDED && t->version == version) ||
-	    loop_now_ms(t->fs->loop) < t->next_ms || (n && n->s.removed))
+	    loop_now_ms(t->fs->loop) < t->next_ms || (n && node_is_removed(n)))
 		return false;
-	/* Writers alone wait for their next commit. */
+	/* Without readers, the next regular commit is soon enough. */
 	if (tail_has_edits(t) && opens.all == opens.writers)
 		return false;
 	return !known_attrs(t->fs, version) && !fs_has_backing(t->fs, t->node);
@@ -193,7 +194,9 @@ static void tail_version_read(struct open_files *o, struct client_file *file)
 	const struct node *n = nodes_get(&fs->nodes, file->id);
 
 	if (n)
-		*file = (struct client_file){ n->s.anew ? 0 : n->s.version,
+		*file = (struct client_file){ node_was_emptied(n)
+						      ? 0
+						      : n->s.version,
 					      n->s.version_length };
 }
 
@@ -204,11 +207,13 @@ int tails_start(struct fs *fs, struct err *err)
 	size_t at = 0;
 
 	if (rv == -EPROTO)
-		return err_set(err, rv,
-			       "the mountpoint was made by another version of "
-			       "this program: unmount it and mount it again");
+		return err_set(
+			err, rv,
+			"the mountpoint was created by an incompatible "
+			"version of acached: unmount it and mount it again");
 	if (rv)
-		return err_set(err, rv, "memory of the mountpoint: %s",
+		return err_set(err, rv,
+			       "cannot map the mountpoint's memory file: %s",
 			       err_text(rv));
 	fs->open.reads = tail_version_read;
 	pages_init(fs);

@@ -1,10 +1,10 @@
 /*
- * SETATTR: truncating, and changing mode, owner and time.
+ * The handler for SETATTR: truncate, chmod, chown and utimes.
  *
- * In this order, each only if it is asked for: the file gets a pen and is cut,
- * what has to be is committed, the master is told the rest.  A time that is set
- * on a file with edits stays here until their commit.  Times of access are not
- * kept.
+ * The steps run in this order, each only if needed: open a write handle,
+ * truncate, commit, and send the remaining attributes to the master.  An mtime
+ * that is set on a file with uncommitted edits is sent with their commit.
+ * Access times are not stored.
  */
 
 #include <errno.h>
@@ -31,7 +31,7 @@ struct setting {
 	uint64_t size;
 };
 
-/* The mode that the file is left with, as in Linux; 0: it stays. */
+/* The mode without the set-ID bits that Linux would clear; 0: unchanged. */
 static uint32_t mode_after_change(const struct request *r)
 {
 	uint32_t dropped = S_ISUID;
@@ -62,7 +62,7 @@ bool setattr_drops_privileges(struct request *r)
 		nodes_save(&r->fs->nodes, n);
 	}
 	session_expire_attrs(r->fs->o.device, r->node);
-	if (n && n->s.removed)
+	if (n && node_is_removed(n))
 		return false;
 	r->may_be_gone = true;
 	change_call(r, client_set_attr(
@@ -72,7 +72,7 @@ bool setattr_drops_privileges(struct request *r)
 	return true;
 }
 
-/* Of a file that has no name only this mountpoint knows. */
+/* The attributes of a removed file exist only on this mountpoint. */
 static void set_removed(struct request *r, struct node *n)
 {
 	const struct client_set_attr *set = &((struct setting *)r->more)->set;
@@ -91,8 +91,8 @@ static void set_removed(struct request *r, struct node *n)
 	fs_reply_attr(r->req, r->node, &nothing, (struct lease_stamp){ 0 });
 }
 
-/* tar(1) gives each file the owner and mode that it has.  Its commit changes
- * ctime anyway. */
+/* Omits attributes that do not change, as tar(1) sets them on every file.  The
+ * pending commit updates ctime anyway. */
 static void leave_out_same(struct client_set_attr *set, const struct attr *a)
 {
 	if (((set->mode ^ a->mode) & 07777) == 0)
@@ -113,10 +113,10 @@ static void tell_master(struct request *r, struct client_set_attr *set)
 		set->given |= GIVEN_MODE;
 		set->mode = mode;
 	}
-	if (k && n && n->s.edited)
+	if (k && n && node_is_dirty(n))
 		leave_out_same(set, &k->attr);
 	set->at = change_at(r);
-	if (n && n->s.removed)
+	if (n && node_is_removed(n))
 		set_removed(r, n);
 	else if (k && !set->given && (k->attr.flags & ATTR_WRITABLE))
 		fs_reply_attr(r->req, r->node, &k->attr, k->stamp);
@@ -124,7 +124,7 @@ static void tell_master(struct request *r, struct client_set_attr *set)
 		change_call(r, client_set_attr(set));
 }
 
-/* The node of a reader may be an earlier version than the master tells of. */
+/* A reader's node may be an earlier version than the one in the reply. */
 static void reply_told(struct request *r, const struct set_attr_reply *p)
 {
 	struct attr a = p->attr, its;
@@ -142,7 +142,7 @@ static void reply_told(struct request *r, const struct set_attr_reply *p)
 	}
 }
 
-/* A commit that is under way would undo a time that the master has before. */
+/* A pending commit would overwrite an mtime that reached the master first. */
 static bool needs_commit(struct request *r, struct setting *s)
 {
 	struct node *n = nodes_get(&r->fs->nodes, r->node);
@@ -213,7 +213,7 @@ static void setattr_fail(struct request *r, int code)
 	}
 }
 
-/* What 64 bits cannot tell is the nearest that they can. */
+/* Clamps a time that does not fit in 64 bits of nanoseconds. */
 static uint64_t time_of(const struct timespec *t)
 {
 	const int64_t most = INT64_MAX / TIME_NS_S - 1;

@@ -105,7 +105,7 @@ static void xattrs_answer(struct request *r, const void *reply)
 	const struct xattr *x = r->text ? xattr_find(reply, r->text) : NULL;
 	const struct node *n = nodes_get(&r->fs->nodes, r->node);
 
-	if (x && n && n->s.removed && !strcmp(r->text, ACL_ACCESS))
+	if (x && n && node_is_removed(n) && !strcmp(r->text, ACL_ACCESS))
 		reply_removed_acl(r, x->value, n->s.mode);
 	else if (x)
 		xattr_reply(r->req, r->size, x->value.ptr, x->value.len);

@@ -1,3 +1,7 @@
+/*
+ * Implements the node table.  Each stored entry has two copies and a counter
+ * that selects the valid one, so a kill during a save loses only that save.
+ */
 #include "fuse/nodes/nodes.h"
 
 #include <errno.h>
@@ -15,22 +19,21 @@
 /* In the memory file. */
 struct node_table {
 	uint32_t layout;
-	_Atomic uint32_t end; /* no entry from here on was ever used */
-	uint64_t last_alias;
+	_Atomic uint32_t end; /* Entries from this index on were never used. */
+	uint64_t last_alias;  /* counter for ids that belong to no version */
 	struct node_entry {
-		_Atomic uint64_t
-			saves; /* the last one went to copies[saves % 2] */
+		_Atomic uint64_t saves; /* copies[saves % 2] is valid. */
 		struct node_state copies[2];
 	} at[NODES_MAX];
 };
 
 _Static_assert(sizeof(struct node_table) <= MEMORY_WRITERS - MEMORY_NODES,
-	       "it does not fit");
+	       "the node table overlaps the next region");
 
 static void index_node(struct nodes *t, struct node *n)
 {
 	map_put(&t->by_id, n->s.id, n);
-	if (!n->s.bound)
+	if (!node_is_bound(n))
 		return;
 	map_put(&t->by_ino, n->s.ino, n);
 	map_put(&t->by_version, n->s.version, n);
@@ -39,7 +42,7 @@ static void index_node(struct nodes *t, struct node *n)
 static void unindex_node(struct nodes *t, const struct node *n)
 {
 	map_remove(&t->by_id, n->s.id);
-	if (!n->s.bound)
+	if (!node_is_bound(n))
 		return;
 	map_remove(&t->by_ino, n->s.ino);
 	map_remove(&t->by_version, n->s.version);
@@ -63,6 +66,7 @@ int nodes_init(struct nodes *t, const struct open_files *open, int memory)
 		e = &t->table->at[i];
 		n = mem_alloc(sizeof(*n));
 		n->s = e->copies[e->saves % 2];
+		node_decode_flags(n);
 		n->place = i;
 		list_push_back(&t->all, &n->link);
 		index_node(t, n);
@@ -108,6 +112,7 @@ void nodes_save(struct nodes *t, struct node *n)
 	struct node_entry *e = &t->table->at[n->place];
 	const uint64_t saves = e->saves + 1;
 
+	node_encode_flags(n);
 	e->copies[saves % 2] = n->s;
 	atomic_store_explicit(&e->saves, saves, memory_order_release);
 	put_last(t, n);
@@ -131,7 +136,8 @@ static struct node *take_entry(struct nodes *t)
 	}
 	for (i = 0; i < NODES_MAX; i++) {
 		n = list_entry(t->all.next, struct node, link);
-		if (!n->s.memory && !n->dropping && !is_open(t, n)) {
+		if (!n->s.memory && !node_is_invalidating(n) &&
+		    !is_open(t, n)) {
 			unindex_node(t, n);
 			n->wanted_ms = 0;
 			return n;
@@ -141,8 +147,9 @@ static struct node *take_entry(struct nodes *t)
 	return NULL;
 }
 
-static void take_attrs(struct node_state *s, const struct attr *a)
+static void take_attrs(struct node *n, const struct attr *a)
 {
+	struct node_state *s = &n->s;
 	const uint64_t ctime_ns = a->ctime_ns ? a->ctime_ns : a->mtime_ns;
 
 	s->mode = a->mode;
@@ -151,12 +158,12 @@ static void take_attrs(struct node_state *s, const struct attr *a)
 	s->other_names = (uint16_t)a->other_names;
 	if (a->id != s->version)
 		return;
-	if (!s->edited) {
+	if (!node_is_dirty(n)) {
 		s->size = a->length;
 		s->mtime_ns = a->mtime_ns;
 	}
-	if (ctime_ns != s->told_ctime_ns)
-		s->ctime_ns = s->told_ctime_ns = ctime_ns;
+	if (ctime_ns != s->master_ctime_ns)
+		s->ctime_ns = s->master_ctime_ns = ctime_ns;
 }
 
 struct node *nodes_add(struct nodes *t, uint64_t id, const struct attr *a)
@@ -171,7 +178,8 @@ struct node *nodes_add(struct nodes *t, uint64_t id, const struct attr *a)
 		.version = a->id,
 		.version_length = a->length,
 	};
-	take_attrs(&n->s, a);
+	node_decode_flags(n); /* resets the states of a reused entry */
+	take_attrs(n, a);
 	index_node(t, n);
 	nodes_save(t, n);
 	if (n->place == t->table->end)
@@ -182,7 +190,7 @@ struct node *nodes_add(struct nodes *t, uint64_t id, const struct attr *a)
 void nodes_bind(struct nodes *t, struct node *n, bool bound)
 {
 	unindex_node(t, n);
-	n->s.bound = bound;
+	n->binding = bound ? NODE_BOUND : NODE_UNBOUND;
 	index_node(t, n);
 	nodes_save(t, n);
 }
@@ -199,17 +207,17 @@ void nodes_move(struct nodes *t, struct node *n, uint64_t version,
 void nodes_adopt(struct nodes *t, struct node *n, const struct attr *a)
 {
 	nodes_move(t, n, a->id, a->length);
-	n->s.pages_old = true;
-	n->s.edited = false;
-	take_attrs(&n->s, a);
+	node_pages_event(n, PAGES_CONTENT_REPLACED);
+	node_set_content(n, NODE_CLEAN);
+	take_attrs(n, a);
 }
 
-/* The ids of a file's versions ascend. */
+/* Later versions of a file have higher ids, so a late reply is ignored. */
 void nodes_learn(struct nodes *t, struct node *n, const struct attr *a)
 {
-	if (a->id < n->s.version || n->s.removed)
+	if (a->id < n->s.version || node_is_removed(n))
 		return;
-	take_attrs(&n->s, a);
+	take_attrs(n, a);
 	nodes_save(t, n);
 }
 
@@ -223,7 +231,7 @@ struct node *nodes_meet(struct nodes *t, const struct attr *a)
 		else
 			nodes_adopt(t, n, a);
 	}
-	if (!n || !n->s.bound)
+	if (!n || !node_is_bound(n))
 		n = nodes_get(t, a->id);
 	if (n)
 		nodes_learn(t, n, a);

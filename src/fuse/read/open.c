@@ -1,4 +1,4 @@
-/* Opening and closing files. */
+/* Handlers for the FUSE requests that open a file for reading and close it. */
 
 #include <errno.h>
 #include <fcntl.h>
@@ -14,7 +14,7 @@
 #include "runtime/metrics.h"
 
 /* A descriptor with passthrough can never see what is written later.  A file
- * that was written so lately may well be written again. */
+ * that was written this recently is likely to be written again. */
 #define YOUNG_NS (10 * TIME_NS_S)
 
 /* An OPEN that waits: for the master, if the attributes of the file are not
@@ -25,7 +25,7 @@ struct opening {
 	struct fuse_file_info fi;
 	fuse_ino_t node;
 	uint64_t unique;
-	bool asking; /* `getattr` runs; else `open` does */
+	bool asking; /* `getattr` is in flight; otherwise `open` is. */
 	struct cluster_call getattr;
 	struct client_open open;
 };
@@ -37,7 +37,7 @@ static bool is_young(const struct fs *fs, const struct attr *a)
 	       fs_time_ns() + YOUNG_NS - a->mtime_ns < 2 * YOUNG_NS;
 }
 
-/* The handle is for the end: a node id is all that a read needs. */
+/* The file handle is needed only for RELEASE; a READ needs just the node id. */
 void fs_reply_open(fuse_req_t req, fuse_ino_t node,
 		   const struct fuse_file_info *fi, uint64_t unique)
 {
@@ -65,13 +65,13 @@ void fs_reply_open(fuse_req_t req, fuse_ino_t node,
 		o.never |= n->pen != NULL;
 		o.not_first |= loop_now_ms(fs->loop) < n->wanted_ms;
 		o.direct |= n->pen && pages_are_shared(fs, node);
-		o.pages_old = n->s.pages_old;
+		o.pages_old = node_has_outdated_pages(n);
 	}
 	passthrough_reply_open(&fs->passthrough, req, &o);
 }
 
-/* On the kernel's last attempt a version that has ended since the lookup is
- * opened all the same: the master keeps it for its readers. */
+/* On the kernel's last attempt, a version that was replaced after the lookup is
+ * opened anyway: the master retains it for its readers. */
 static bool opens_ended(const struct opening *o, fuse_req_t req)
 {
 	struct fs *fs = o->fs;
@@ -109,7 +109,7 @@ static void open_at_worker(struct opening *o)
 	client_open(o->fs->o.client, &o->open, on_open);
 }
 
-/* A file can be opened without its attributes, but not if it is no more. */
+/* The open can proceed without attributes, unless the version is stale. */
 static void on_attr(struct cluster_call *call, int code, const void *reply)
 {
 	struct opening *o = container_of(call, struct opening, getattr);
@@ -149,7 +149,7 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	struct attr a;
 	const bool known = fs_known_node(fs, ino, &a);
 
-	/* The kernel has not heard of the handle that it got then. */
+	/* The kernel never received the previous process's file handle. */
 	if (resent)
 		passthrough_release(&fs->passthrough, ino,
 				    open_files_inherited(&fs->open, unique));

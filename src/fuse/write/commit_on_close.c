@@ -1,3 +1,4 @@
+/* Inspects the closing process to decide whether its close(2) commits. */
 #include "fuse/write/commit_on_close.h"
 
 #include <errno.h>
@@ -13,17 +14,17 @@
 
 enum {
 	SHELL_FDS = 10,
-	/* A process in execve(2) cannot be looked at until its close ends. */
+	/* /proc blocks for a process in execve(2) until its close returns. */
 	LOOK_MS = 500,
 };
 
-/* A look at the descriptors of a process, on a pool. */
+/* A scan of a process's descriptors, which runs on a thread pool. */
 struct look {
 	struct fs *fs;
 	fuse_ino_t node;
 	uint64_t ino;
 	pid_t pid;
-	fs_done_fn done; /* NULL: the close has gone on */
+	fs_done_fn done; /* NULL: the scan timed out, and the close continued */
 	void *arg;
 	struct task task;
 	struct timer limit;
@@ -53,7 +54,8 @@ static bool is_thread_of(pid_t process, pid_t thread)
 	return tgkill(process, thread, 0) == 0 || errno != ESRCH;
 }
 
-/* Of a thread that has ended nothing can be told, nor of the kernel's own. */
+/* Whether the process `pid` certainly made none of the edits.  That is unknown
+ * if an author has exited or is a kernel thread. */
 static bool is_bystander(const struct node *n, pid_t pid)
 {
 	unsigned i;
@@ -67,13 +69,14 @@ static bool is_bystander(const struct node *n, pid_t pid)
 	return is_thread_of(pid, pid);
 }
 
-/* Asks no file system, and so not this one. */
+/* Uses cached attributes only, so it sends no request to this mountpoint. */
 static bool identify(const char *path, struct statx *out)
 {
 	return statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, STATX_INO, out) == 0;
 }
 
-/* Whether it has the file open for writing: the link's mode tells that. */
+/* Whether the process has the file open for writing, which the mode of the link
+ * in /proc shows. */
 static ssize_t look_on_pool(struct task *t)
 {
 	const struct look *l = container_of(t, struct look, task);
@@ -126,9 +129,11 @@ void closing_commit(struct fs *fs, fuse_ino_t node, pid_t pid, fs_done_fn done,
 		done(arg, 0);
 		return;
 	}
-	if (!dirty || !n->s.anew || n->s.size || pid <= 0 ||
+	if (!dirty || !node_was_emptied(n) || n->s.size || pid <= 0 ||
 	    !fs->o.mountpoint) {
-		if (dirty) /* its author may close no more, and this may fail */
+		/* This commit may fail, and the author may never close again.
+		 */
+		if (dirty)
 			n->n_authors = NODE_AUTHORS + 1;
 		fs_commit(fs, node, done, arg);
 		return;

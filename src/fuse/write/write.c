@@ -1,12 +1,14 @@
 /*
- * Files that are being written: opening, writing, reading, syncing, closing.
+ * Handlers for the FUSE requests on files that are being written: open, write,
+ * read, fallocate, fsync and close.
  *
- * The kernel holds back no written byte except those of mappings.  Appends
- * bypass its page cache (direct I/O), which keeps each write(2) in one piece
- * and caches nothing at a stale offset.  So does a write-only descriptor of a
- * file that nobody has open through the cache, which saves a copy, and so does
- * every later open of either file.  Before Linux 6.6 a direct descriptor allows
- * no shared mapping, so only write-only appenders are direct there.
+ * The kernel sends every write at once, except writes through a mapping.
+ * Appends bypass the page cache (direct I/O), which keeps each write(2) in one
+ * piece and caches nothing at a stale offset.  A write-only descriptor is also
+ * direct if no other descriptor of the file uses the page cache, which saves a
+ * copy.  While a file has a direct writer, every later open is direct too.
+ * Before Linux 6.6 a direct descriptor allows no shared mapping, so only
+ * write-only appenders are direct there.
  */
 
 #include <errno.h>
@@ -68,7 +70,8 @@ bool write_take_handle(struct request *r, struct node *n)
 	retry_end(&r->fs->retries, fuse_req_ctx(r->req)->pid);
 	if (r->fi.flags & (O_TRUNC | O_CREAT))
 		closing_note_author(r->fs, n->s.id, fuse_req_ctx(r->req)->pid);
-	n->s.unopened = false;
+	if (n->base == NODE_BASE_TRUNCATING)
+		node_set_base(n, NODE_BASE_EMPTY);
 	nodes_save(&r->fs->nodes, n);
 	return true;
 }
@@ -78,14 +81,15 @@ void write_reply_open(struct request *r, const struct node *n,
 {
 	struct open_files *open = &r->fs->open;
 	const bool direct = open_files_how(open, r->fi.fh) & OPEN_DIRECT;
-	/* Then the kernel drops the pages now, and the writes need not. */
+	/* If the kernel drops the pages now, writes need not invalidate them.
+	 */
 	const bool empties = (direct || (r->fi.flags & O_APPEND)) &&
 			     open_files_count(open, n->s.id).all == 1 &&
 			     open_files_knows_all(open);
 	const struct fuse_file_info fi = {
 		.fh = r->fi.fh,
 		.direct_io = direct,
-		.keep_cache = !n->s.pages_old && !empties,
+		.keep_cache = !node_has_outdated_pages(n) && !empties,
 	};
 	const int rv = entry ? fuse_reply_create(r->req, entry, &fi)
 			     : fuse_reply_open(r->req, &fi);
@@ -94,8 +98,9 @@ void write_reply_open(struct request *r, const struct node *n,
 		pages_note_empty(r->fs, n->s.id);
 	if ((r->fi.flags & O_TRUNC) && !rv)
 		pages_note_truncation(r->fs, n->s.id);
-	/* It was interrupted, unless a process before has answered: only the
-	 * kernel knows that, and then does not send it again. */
+	/* ENOENT means that the open was interrupted, or that the previous
+	 * process has already replied.  Only the kernel knows which, and it
+	 * does not resend a request that was answered. */
 	if (rv == -ENOENT &&
 	    (r->resent || !open_files_inherited(open, r->unique)))
 		open_files_remove(open, fi.fh);
@@ -119,7 +124,7 @@ static void open_answer(struct request *r, const void *reply ATTR_UNUSED)
 
 static void open_privileged(struct request *r, const void *reply);
 
-/* The pen may have ended meanwhile. */
+/* The write handle may have been closed during the invalidation. */
 static void open_dropped(struct request *r, const void *reply)
 {
 	if (written_node(r->req, r->node))
@@ -128,14 +133,15 @@ static void open_dropped(struct request *r, const void *reply)
 		open_privileged(r, reply);
 }
 
-/* The program must find the length of the version that it has opened. */
+/* Waits for invalidations, so that the program sees the size of the version
+ * that it has opened. */
 static void open_followed(struct request *r, const void *reply)
 {
 	static const struct request_ops next = { "open", NULL, open_dropped,
 						 NULL };
 	struct node *n = nodes_get(&r->fs->nodes, r->node);
 
-	if (n->dropping && !(r->fi.flags & O_TRUNC)) {
+	if (node_is_invalidating(n) && !(r->fi.flags & O_TRUNC)) {
 		r->ops = &next;
 		pages_wait(r->fs, n, request_go_on, request_hold(r));
 	} else {
@@ -143,7 +149,8 @@ static void open_followed(struct request *r, const void *reply)
 	}
 }
 
-/* The bits go first: a pen without a handle would not wait for the master. */
+/* Runs after the set-user-ID and set-group-ID bits were cleared.  A write
+ * handle without a file handle would be closed during that call. */
 static void open_privileged(struct request *r, const void *reply ATTR_UNUSED)
 {
 	static const struct request_ops next = { "open", open_ask,
@@ -221,9 +228,9 @@ static void reply_removed(fuse_req_t req, const struct attr *a)
 	fuse_reply_attr(req, &st, 0);
 }
 
-/* The kernel ignores the size in a reply during which the node has moved.  So a
- * read (which names its handle) first gets the size of the last move, or it
- * would end at one from before that. */
+/* The kernel ignores the size in a reply if the node changed version during the
+ * request.  So a GETATTR for a read (which has `fi`) first gets the size from
+ * the last change of version; otherwise the read would end at an older size. */
 static void write_getattr(fuse_req_t req, fuse_ino_t ino,
 			  struct fuse_file_info *fi)
 {
@@ -238,7 +245,7 @@ static void write_getattr(fuse_req_t req, fuse_ino_t ino,
 		pages_note_size_told(fs_of(req), ino, fuse_req_ctx(req)->pid);
 	if (k && k->removed)
 		reply_removed(req, &k->attr);
-	else if (n && n->s.removed &&
+	else if (n && node_is_removed(n) &&
 		 open_files_count(&fs_of(req)->open, ino).all)
 		fs_reply_attr(req, ino, &nothing, (struct lease_stamp){ 0 });
 	else if (n && n->pen && !stays && !pen_is_dirty(n->pen) &&
@@ -250,7 +257,7 @@ static void write_getattr(fuse_req_t req, fuse_ino_t ino,
 
 /* ---- reading and writing ---- */
 
-/* While the handler runs: the bytes of a write are the kernel's request's. */
+/* Must run inside the handler, while the request's bytes are still valid. */
 static void work_ask(struct request *r)
 {
 	pen_run(r->fs, r->node, r->work, request_go_on, request_hold(r));
@@ -326,8 +333,8 @@ static void read_not_refreshed(struct request *r, int code ATTR_UNUSED)
 	read_refreshed(r, NULL);
 }
 
-/* No GETATTR comes before a direct read beyond the end, so it looks for a later
- * version itself. */
+/* The kernel sends no GETATTR before a direct read beyond the end of the file,
+ * so such a read checks for a later version itself. */
 static void write_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 		       struct fuse_file_info *fi)
 {
@@ -394,8 +401,8 @@ static void write_applied(struct request *r, const void *reply)
 		write_committed(r, reply);
 }
 
-/* The kernel ends a request at 256 pages.  A cached one also ends with a page
- * that it fills only in part. */
+/* Whether the kernel may have split the write(2) after this request.  It splits
+ * at 256 pages, and a cached write also after a partly filled page. */
 static bool write_may_continue(const struct request *r)
 {
 	const uint64_t page = (uint64_t)getpagesize();
@@ -461,7 +468,7 @@ static void write_write(fuse_req_t req, fuse_ino_t ino, const char *buf,
 	request_start(r);
 }
 
-/* ---- fallocate: files are sparse, and no room is set aside ---- */
+/* ---- fallocate: files are sparse, and no space is reserved ---- */
 
 static void extend_answer(struct request *r, const void *reply ATTR_UNUSED)
 {
@@ -547,7 +554,8 @@ static void write_flush(fuse_req_t req, fuse_ino_t ino,
 		fuse_reply_err(req, 0);
 }
 
-/* An earlier commit may have merged, and not waited for the stale pages. */
+/* An earlier commit may have merged another host's changes without waiting for
+ * the invalidation of the stale pages. */
 static void synced(struct request *r, const void *reply)
 {
 	static const struct request_ops next = { "fsync", NULL, answer_done,
@@ -555,7 +563,7 @@ static void synced(struct request *r, const void *reply)
 	struct node *n = nodes_get(&r->fs->nodes, r->node);
 
 	r->ops = &next;
-	if (n && n->dropping)
+	if (n && node_is_invalidating(n))
 		pages_wait(r->fs, n, request_go_on, request_hold(r));
 	else
 		answer_done(r, reply);

@@ -1,12 +1,14 @@
 /*
- * When all goes well: an edit gives the node its new time and size, and a
- * commit its new version.  After each operation the pen sees whether anybody
- * still needs it.
+ * Implements write handles: runs the edits and commits of a file that is open
+ * for writing, and keeps its node up to date.
  *
- * The node is saved before the writer does what follows from it, and the next
- * process takes size and version from the writer.  A last commit that fails is
- * made again for as long as a role is missing; after any other failure the node
- * is its last version again.
+ * An edit updates the node's mtime and size, and a commit its version.  After
+ * each operation the handle checks whether it is still needed.
+ *
+ * The node is saved before the writer acts, and after a crash the next process
+ * takes size and version from the writer.  The final commit is retried for as
+ * long as it times out because a master or worker is unreachable.  After any
+ * other failure the node reverts to its last committed version.
  */
 #include "fuse/write/write_handle.h"
 
@@ -24,18 +26,20 @@
 #define LOG_MODULE "fuse"
 #include "runtime/log.h"
 
-/* Beyond this the pen that was written to longest ago sheds its memory. */
+/* When all handles together use more memory than this, the least recently
+ * written one releases its buffers. */
 #define WEIGHT_MAX (UINT64_C(128) << 20)
 
 struct pens {
 	struct pen_memory memory;
 	size_t n;
-	struct list heavy; /* pens with a weight; who wrote last is last */
-	uint64_t weight;   /* of them all */
+	struct list
+		heavy;   /* handles with a weight, least recently used first */
+	uint64_t weight; /* their sum */
 
-	/* Of pens_finish(). */
+	/* State of pens_finish(). */
 	struct fs *fs;
-	size_t finishing; /* commits that are under way */
+	size_t finishing; /* commits in flight */
 	struct task last;
 	bool unmounted;
 	void (*finished)(void *fs);
@@ -43,22 +47,21 @@ struct pens {
 
 struct pen {
 	struct fs *fs;
-	struct node *node; /* NULL: that has another, and this one ends */
+	struct node *node; /* NULL: this handle was replaced, and is closing */
 	struct writer *writer;
 	struct writeback *writeback;
 	uint32_t memory;
-	uint64_t weight; /* bytes of it that may be touched */
+	uint64_t weight; /* upper bound of the bytes of memory in use */
 	struct list heavy;
-	unsigned ops, commits; /* that are under way, and of them commits */
-	/* Edits that were begun, and how many of them before the last commit.
-	 */
+	unsigned ops, commits; /* in flight; `ops` includes the commits */
+	/* The number of edits started, and its value at the last commit. */
 	uint64_t edits, committing;
-	/* Appends wait for commits, after which the end may be another. */
+	/* Appends wait for commits, which may move the end of the file. */
 	struct list appends;
 	bool mapped; /* a mapping was written since the last commit began */
-	bool in_background; /* A background commit is under way. */
-	bool given_up;      /* its last commit has failed */
-	int logged;         /* the failure that the log has last */
+	bool in_background; /* A background commit is in flight. */
+	bool given_up;      /* The final commit has failed. */
+	int logged;         /* the error that was logged last */
 };
 
 struct pen_op {
@@ -68,9 +71,9 @@ struct pen_op {
 	void *arg;
 	uint64_t unique;   /* of an append */
 	struct list link;  /* in `appends` */
-	void *copy;        /* of its bytes while it is there */
-	uint64_t edits;    /* before a commit */
-	int result;        /* of the edit that waits for a shed */
+	void *copy;        /* of the bytes of a queued append */
+	uint64_t edits;    /* the number of edits that a commit covers */
+	int result;        /* of the edit that waits for WRITER_SHED */
 	bool briefly;      /* a commit that does not wait for pages */
 	bool may_continue; /* of an edit, as in writeback.h */
 };
@@ -96,7 +99,7 @@ static void op_end(struct pen_op *o, ssize_t result)
 
 	if (result < 0 && result != p->logged && p->node) {
 		p->logged = (int)result;
-		log_warn("writing fails", "ino=%" PRIu64 " error=\"%s\"",
+		log_warn("cannot write file", "ino=%" PRIu64 " error=\"%s\"",
 			 p->node->s.ino,
 			 o->op.err.msg[0] ? o->op.err.msg
 					  : err_text((int)result));
@@ -137,7 +140,7 @@ static void on_shed(struct writer_op *op, ssize_t result)
 	op_end(o, o->result);
 }
 
-/* The edit is answered when another pen has made up for its memory. */
+/* Delays the reply to the edit until an idle handle has released its memory. */
 static void make_room(struct pen_op *edit, int result)
 {
 	struct pens *pens = edit->pen->fs->pens;
@@ -149,7 +152,8 @@ static void make_room(struct pen_op *edit, int result)
 		p = list_entry(l, struct pen, heavy);
 		if (p->ops)
 			continue;
-		set_weight(p, p->weight); /* the next, if this one fails */
+		/* Requeue it, so that another is tried if this fails. */
+		set_weight(p, p->weight);
 		o = op_new(p, edit->done, edit->arg);
 		edit->done = NULL;
 		o->result = result;
@@ -190,7 +194,7 @@ static void run_edit(struct pen_op *o)
 		n->s.appended_end = end + o->op.len;
 	}
 	p->edits++;
-	n->s.edited = true;
+	node_set_content(n, NODE_DIRTY);
 	n->s.mtime_ns = n->s.ctime_ns = fs_time_ns();
 	nodes_save(&p->fs->nodes, n);
 	o->op.done = on_edited;
@@ -250,9 +254,10 @@ bool pen_set_time(struct fs *fs, struct node *n, uint64_t mtime_ns)
 {
 	const struct pen *p = n->pen;
 
-	/* To a commit 0 is the present. */
-	if (!n->s.removed && (!p || !mtime_ns || p->edits == p->committing ||
-			      !writer_is_dirty(p->writer)))
+	/* A commit treats an mtime of 0 as the current time. */
+	if (!node_is_removed(n) &&
+	    (!p || !mtime_ns || p->edits == p->committing ||
+	     !writer_is_dirty(p->writer)))
 		return false;
 	n->s.mtime_ns = mtime_ns;
 	n->s.ctime_ns = fs_time_ns();
@@ -270,9 +275,10 @@ static void take_version(struct pen_op *o)
 
 	known_take_commit(fs, n->s.version, o->op.committed);
 	nodes_move(&fs->nodes, n, a->id, a->length);
-	n->s.told_ctime_ns = a->ctime_ns ? a->ctime_ns : a->mtime_ns;
-	n->s.anew = false;
-	n->s.pages_old |= o->op.merged;
+	n->s.master_ctime_ns = a->ctime_ns ? a->ctime_ns : a->mtime_ns;
+	node_set_base(n, NODE_BASE_VERSION);
+	if (o->op.merged)
+		node_pages_event(n, PAGES_CONTENT_REPLACED);
 }
 
 static void on_committed(struct writer_op *op, ssize_t result)
@@ -287,14 +293,14 @@ static void on_committed(struct writer_op *op, ssize_t result)
 		p->in_background = false;
 	if (op->committed)
 		take_version(o);
-	else if (result < 0) /* it may have been made all the same */
+	else if (result < 0) /* The master may have applied it anyway. */
 		leases_doubt(p->fs->leases, n->s.version);
 	else if (writer_is_dirty(p->writer) && !op->background)
-		n->s.removed = true;
-	if (!op->committed && !n->s.removed && writer_is_dirty(p->writer))
+		node_mark_removed(n);
+	if (!op->committed && !node_is_removed(n) && writer_is_dirty(p->writer))
 		writeback_schedule(p->writeback);
 	if (!writer_is_dirty(p->writer) && p->edits == o->edits)
-		n->s.edited = false;
+		node_set_content(n, NODE_CLEAN);
 	n->s.size = writer_length(p->writer);
 	nodes_save(&p->fs->nodes, n);
 	if (op->merged)
@@ -328,7 +334,7 @@ static void commit(struct pen *p, bool briefly, fs_done_fn done, void *arg)
 {
 	struct pen_op *o;
 
-	if (!p || p->node->s.removed || !pen_is_dirty(p)) {
+	if (!p || node_is_removed(p->node) || !pen_is_dirty(p)) {
 		done(arg, 0);
 		return;
 	}
@@ -344,7 +350,7 @@ void pen_commit_in_background(struct fs *fs, fuse_ino_t node, bool upgraded)
 	struct pen *p = n ? n->pen : NULL;
 	struct pen_op *o;
 
-	if (!p || n->s.removed ||
+	if (!p || node_is_removed(n) ||
 	    !writer_may_commit_in_background(p->writer, upgraded))
 		return;
 	if (p->commits || lock_session(fs, n->s.ino)) {
@@ -403,7 +409,7 @@ void pen_commit_briefly(struct fs *fs, fuse_ino_t node, fs_done_fn done,
 	commit_node(fs, node, true, done, arg);
 }
 
-/* ---- the life of a pen ---- */
+/* ---- opening and closing a write handle ---- */
 
 static struct pen *pen_new(struct fs *fs, struct node *n, struct writer *w,
 			   uint32_t memory)
@@ -422,15 +428,17 @@ static struct pen *pen_new(struct fs *fs, struct node *n, struct writer *w,
 	return p;
 }
 
-/* What was not committed is no more. */
+/* Detaches the write handle from the node, and discards uncommitted edits. */
 static void leave_node(struct fs *fs, struct node *n, bool dirty)
 {
 	n->pen = NULL;
 	n->s.memory = 0;
 	n->s.size = n->s.version_length;
 	n->n_authors = 0;
-	n->s.edited = n->s.anew = n->s.unopened = false;
-	n->s.pages_old |= dirty;
+	node_set_content(n, NODE_CLEAN);
+	node_set_base(n, NODE_BASE_VERSION);
+	if (dirty)
+		node_pages_event(n, PAGES_CONTENT_REPLACED);
 	nodes_save(&fs->nodes, n);
 	if (dirty)
 		pages_drop(fs, n, NULL, NULL);
@@ -441,7 +449,8 @@ static void pen_close(struct pen *p)
 {
 	if (p->node)
 		leave_node(p->fs, p->node,
-			   p->node->s.edited && writer_is_dirty(p->writer));
+			   node_is_dirty(p->node) &&
+				   writer_is_dirty(p->writer));
 	writeback_free(p->writeback);
 	writer_close(p->writer);
 	set_weight(p, 0);
@@ -465,10 +474,11 @@ static void settle(struct pen *p)
 		return;
 	if (p->node)
 		opens = open_files_count(&p->fs->open, p->node->s.id);
-	if (opens.writers || (opens.all && p->node->s.removed))
+	if (opens.writers || (opens.all && node_is_removed(p->node)))
 		p->given_up = false;
-	else if (p->node && !p->node->s.removed && !p->node->s.unopened &&
-		 !p->given_up && writer_is_dirty(p->writer))
+	else if (p->node && !node_is_removed(p->node) &&
+		 p->node->base != NODE_BASE_TRUNCATING && !p->given_up &&
+		 writer_is_dirty(p->writer))
 		commit(p, true, on_last_commit, p);
 	else
 		pen_close(p);
@@ -478,15 +488,22 @@ static void on_mapping_committed(void *arg ATTR_UNUSED, int result ATTR_UNUSED)
 {
 }
 
-/* No FLUSH follows what a mapping has written after the close. */
+/* No FLUSH follows writes through a mapping after close(2), so commit here. */
 void pen_settle(struct node *n)
 {
 	struct pen *p = n->pen;
 
-	if (p && p->mapped && !n->s.removed && pen_is_dirty(p))
+	if (p && p->mapped && !node_is_removed(n) && pen_is_dirty(p))
 		commit(p, true, on_mapping_committed, NULL);
 	else if (p)
 		settle(p);
+}
+
+static enum node_base base_of(enum pen_start start)
+{
+	if (start == START_TRUNCATING)
+		return NODE_BASE_TRUNCATING;
+	return start == PEN_ANEW ? NODE_BASE_EMPTY : NODE_BASE_VERSION;
 }
 
 int pen_open(struct fs *fs, struct node *n, const struct attr *a,
@@ -497,13 +514,13 @@ int pen_open(struct fs *fs, struct node *n, const struct attr *a,
 		.attr = a,
 		.plan = &ours,
 		.session = fs->o.lease_session,
-		.anew = start == PEN_ANEW,
+		.anew = base_of(start) != NODE_BASE_VERSION,
 		.created = start == PEN_CREATED,
 		.owes_storage = n->pen && writer_owes_storage(n->pen->writer),
 	};
 	const bool other = a->id != n->s.version;
 	const bool extends =
-		!o.anew && !n->s.edited && attr_extends(a, n->s.version);
+		!o.anew && !node_is_dirty(n) && attr_extends(a, n->s.version);
 	const uint64_t old_size = n->s.size;
 	struct pen *old = n->pen, *p;
 	uint32_t memory;
@@ -518,10 +535,10 @@ int pen_open(struct fs *fs, struct node *n, const struct attr *a,
 		nodes_adopt(&fs->nodes, n, a);
 	n->s.memory = memory + 1;
 	n->s.size = writer_length(p->writer);
-	n->s.anew = o.anew;
-	n->s.edited = start != PEN_GOES_ON;
-	p->edits = n->s.edited;
-	if (n->s.edited)
+	node_set_base(n, base_of(start));
+	node_set_content(n, start == PEN_GOES_ON ? NODE_CLEAN : NODE_DIRTY);
+	p->edits = node_is_dirty(n);
+	if (node_is_dirty(n))
 		n->s.mtime_ns = n->s.ctime_ns = fs_time_ns();
 	n->wanted_ms = 0;
 	nodes_save(&fs->nodes, n);
@@ -540,7 +557,7 @@ bool pens_exist(const struct fs *fs)
 	return fs->pens->n != 0;
 }
 
-/* ---- the first and the last moments of a process ---- */
+/* ---- startup and shutdown ---- */
 
 static void resume(struct fs *fs, struct node *n)
 {
@@ -549,31 +566,32 @@ static void resume(struct fs *fs, struct node *n)
 		fs->o.client, pen_memory_at(&fs->pens->memory, memory));
 
 	if (!w) {
-		log_error("what was being written is lost",
+		log_error("uncommitted writes are lost",
 			  "ino=%" PRIu64 " why=\"%s\"", n->s.ino,
-			  "another version of this program has begun it");
+			  "they were buffered by an incompatible version of "
+			  "acached");
 		leave_node(fs, n, true);
 		return;
 	}
 	pen_memory_claim(&fs->pens->memory, memory);
 	set_weight(pen_new(fs, n, w, memory), writer_length(w));
 	n->s.size = writer_length(w);
-	n->s.edited = writer_is_dirty(w);
-	if (n->s.edited)
+	node_set_content(n, writer_is_dirty(w) ? NODE_DIRTY : NODE_CLEAN);
+	if (node_is_dirty(n))
 		writeback_schedule(n->pen->writeback);
 	n->n_authors = NODE_AUTHORS + 1;
 	if (n->s.size < n->s.appended_end)
 		n->s.appended = 0;
 	if (writer_version(w) != n->s.version) { /* perhaps a merged one */
 		nodes_move(&fs->nodes, n, writer_version(w), n->s.size);
-		n->s.anew = false;
-		n->s.pages_old = true;
+		node_set_base(n, NODE_BASE_VERSION);
+		node_pages_event(n, PAGES_CONTENT_REPLACED);
 	}
 	nodes_save(&fs->nodes, n);
 }
 
-/* The ids of the nodes, which a walk of the table would miss or meet twice
- * while they are saved. */
+/* Returns a copy of all node ids.  Iterating over the table while nodes are
+ * updated could skip a node or visit it twice. */
 static uint64_t *all_nodes(const struct fs *fs, size_t *n)
 {
 	uint64_t *ids = mem_array(fs->nodes.by_id.used + 1, sizeof(*ids));
@@ -609,7 +627,8 @@ int pens_init(struct fs *fs)
 	return 0;
 }
 
-/* The next process goes on with those that are open, if there is one. */
+/* Handles are closed only after an unmount; else the next process resumes them.
+ */
 static void close_all(struct task *t)
 {
 	struct pens *pens = container_of(t, struct pens, last);

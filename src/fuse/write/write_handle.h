@@ -1,80 +1,87 @@
 /*
- * Pens: the writers (client/writer.h) of the nodes that are open for writing,
- * one a node for all its descriptors.
+ * Write handles.  A node (the kernel's inode) that is open for writing has one
+ * write handle, shared by all its descriptors.  The handle owns the writer
+ * (client/writer.h) that buffers and commits the edits.
  *
- * While a node has one, all its reads go through it.  It ends by itself when
- * the last descriptor that writes is closed and all is committed; that of a
- * removed file with the last descriptor of any kind.  Its memory outlives the
- * process, and the next one goes on there.
+ * While a node has a write handle, all its reads go through it.  The handle
+ * closes itself when the last writing descriptor is closed and everything is
+ * committed; for a removed file, when the last descriptor of any kind is
+ * closed.  Its memory survives a restart of the fuse process, and the next
+ * process resumes it.
  *
- * Each `done` may come at once.
+ * Every `done` callback may be called before the function returns.
  */
 #pragma once
 
 #include "client/writer.h"
 #include "fuse/fs.h"
 
-/* Takes over those of a process before; 0, or -errno. */
+/* Resumes the write handles of the previous process.  Returns 0 or -errno. */
 int pens_init(struct fs *fs) MUST_CHECK;
-/* Before the process ends: commits what is dirty. */
+/* Commits all dirty files before the process exits. */
 void pens_finish(struct fs *fs, bool unmounted, void (*done)(void *fs));
 bool pens_exist(const struct fs *fs);
 
 enum pen_start {
 	PEN_GOES_ON, /* with the content of the version */
-	PEN_CREATED, /* the same, and a first commit is owed */
-	PEN_ANEW,    /* empty, and replaces whatever there is then */
+	PEN_CREATED, /* the same, but a commit is needed even without edits */
+	PEN_ANEW, /* empty; the commit replaces whichever version is latest */
+	/* Like PEN_ANEW, for an open that has no file handle yet. */
+	START_TRUNCATING,
 };
 
-/* Gives the node a pen for the version `a`, in place of one without edits that
- * it may have; pen_settle() follows.  -ENFILE: there are too many. */
+/* Gives the node a write handle for the version `a`.  It replaces an existing
+ * handle, which must have no edits.  Call pen_settle() afterwards.  Returns
+ * -ENFILE if there are too many write handles. */
 int pen_open(struct fs *fs, struct node *n, const struct attr *a,
 	     const struct write_plan *plan, enum pen_start start) MUST_CHECK;
-/* Descriptors of the node may have been closed, or the one that it was given a
- * pen for was never opened. */
+/* Commits and closes the node's write handle if no descriptor needs it.  Call
+ * it after a close, and after an open that may have failed. */
 void pen_settle(struct node *n);
 
-/* Whether it has, or is about to have, what the master does not know. */
+/* Whether a commit is needed or in flight. */
 bool pen_is_dirty(const struct pen *p);
-/* The same, but a pen that only has to see to the storage does not count. */
+/* The same, but false if a commit would only wait for the storage. */
 bool pen_has_edits(const struct pen *p);
-/* The master may have a later version than the node, and no lease tells of it.
- */
+/* If true, the master may have a later version than the node, and no lease
+ * invalidation will report it. */
 bool pen_is_committing(const struct pen *p);
 
 struct pen_work {
-	/* Not WRITER_COMMIT.  An append goes to the end, whatever `offset` the
-	 * kernel takes for that. */
+	/* Not WRITER_COMMIT.  An append goes to the real end of the file,
+	 * whatever `offset` the kernel assumed. */
 	enum writer_verb verb;
 	uint64_t offset, len;
 	void *buf;
-	uint64_t unique;   /* of an append's request, which is made once */
+	uint64_t unique;   /* FUSE request number; detects a resent append */
 	bool mapped;       /* the bytes were written to a mapping */
 	bool may_continue; /* as in writeback.h */
 };
 
-/* `done` gets the result of the writer; -EIO if the node has no pen. */
+/* Runs a read or an edit.  `done` gets the writer's result, or -EIO if the node
+ * has no write handle. */
 void pen_run(struct fs *fs, fuse_ino_t node, const struct pen_work *work,
 	     fs_done_fn done, void *arg);
 
-/* The node by which the file of `node` is being written: another one if readers
- * have kept `node` as it was.  `node` itself if there is none. */
+/* Returns the node through which the file of `node` is being written.  That is
+ * another node if readers have kept `node` at an old version.  Returns `node`
+ * if the file is not being written. */
 fuse_ino_t pen_node(const struct fs *fs, fuse_ino_t node);
 
-/* Commits what the pen of the node's file has, if it has one. */
+/* Commits the edits of the node's file, if it has a write handle. */
 void fs_commit(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg);
-/* The same for a caller that must not wait in pages_wait(). */
+/* Commits the node itself, and does not call pages_wait() afterwards. */
 void pen_commit_briefly(struct fs *fs, fuse_ino_t node, fs_done_fn done,
 			void *arg);
 
 /* For writeback.h.  `upgraded`: as in struct write_plan. */
 void pen_commit_in_background(struct fs *fs, fuse_ino_t node, bool upgraded);
-/* If a background commit is under way, returns true and calls `done` after it.
- */
+/* If a background commit is in flight, returns true and calls `done` after that
+ * commit. */
 bool pen_await_background(struct pen *p, fs_done_fn done, void *arg);
-/* The next background commit is due now, if it has only appends. */
+/* Makes the next background commit due now, if all edits are appends. */
 void pen_hurry(struct pen *p);
 
-/* Whether the next commit will carry this time, unless the file is written
- * before; if not, the master has to be told. */
+/* Sets the mtime locally if the next commit can carry it; a later write still
+ * overrides it.  False: the caller must send the time to the master. */
 bool pen_set_time(struct fs *fs, struct node *n, uint64_t mtime_ns);

@@ -75,7 +75,7 @@ static void a_late_answer_takes_no_node_back(void **state ATTR_UNUSED)
 	assert_ptr_equal(meet(0), n);
 	assert_int_equal(node_attr(n).length, 100);
 	assert_int_equal(node_attr(n).mtime_ns, 1001);
-	assert_false(n->s.pages_old);
+	assert_false(node_has_outdated_pages(n));
 }
 
 static void an_idle_node_takes_the_version_of_another_host(
@@ -84,7 +84,7 @@ static void an_idle_node_takes_the_version_of_another_host(
 	struct node *n = written(INO);
 
 	assert_ptr_equal(meet(2), n);
-	assert_true(n->s.pages_old);
+	assert_true(node_has_outdated_pages(n));
 	assert_int_equal(node_attr(n).length, 200);
 	assert_ptr_equal(nodes_of_version(&t, version(INO, 2).id), n);
 	assert_null(nodes_of_version(&t, version(INO, 1).id));
@@ -109,7 +109,7 @@ static void a_node_with_a_writer_stays_the_one_of_its_file(
 
 	open_node(n);
 	n->s.memory = 1;
-	n->s.edited = true;
+	node_set_content(n, NODE_DIRTY);
 	n->s.size = 7;
 	assert_ptr_equal(meet(1), n);
 	assert_ptr_equal(meet(2), n);
@@ -129,6 +129,66 @@ static void the_next_process_finds_what_was_saved(void **state ATTR_UNUSED)
 	assert_int_equal(nodes_get(&t, alias)->s.version, a.id);
 	assert_null(nodes_of_file(&t, 6));
 	assert_int_not_equal(nodes_add(&t, 0, &a)->s.id, alias);
+}
+
+static struct node *after_restart(uint64_t id)
+{
+	nodes_close(&t);
+	assert_int_equal(nodes_init(&t, &open, memory), 0);
+	return nodes_get(&t, id);
+}
+
+static void states_survive_a_restart_except_invalidations(
+	void **state ATTR_UNUSED)
+{
+	struct node *n = written(INO);
+
+	n->s.memory = 1;
+	node_set_content(n, NODE_DIRTY);
+	node_set_base(n, NODE_BASE_TRUNCATING);
+	node_pages_event(n, PAGES_CONTENT_REPLACED);
+	node_pages_event(n, PAGES_INVALIDATION_QUEUED);
+	assert_int_equal(n->pages, NODE_PAGES_OUTDATED_INVALIDATING);
+	nodes_save(&t, n);
+	n = after_restart(INO);
+	assert_int_equal(n->binding, NODE_BOUND);
+	assert_int_equal(n->presence, NODE_LINKED);
+	assert_int_equal(n->content, NODE_DIRTY);
+	assert_int_equal(n->base, NODE_BASE_TRUNCATING);
+	assert_int_equal(n->pages, NODE_PAGES_OUTDATED);
+
+	node_set_base(n, NODE_BASE_EMPTY);
+	node_mark_removed(n);
+	node_pages_event(n, PAGES_DROPPED);
+	nodes_save(&t, n);
+	n = after_restart(INO);
+	assert_int_equal(n->presence, NODE_REMOVED);
+	assert_int_equal(n->base, NODE_BASE_EMPTY);
+	assert_int_equal(n->pages, NODE_PAGES_VALID);
+}
+
+/* Release 0.2.0 stores six booleans from byte 96 of struct node_state on. */
+static void the_flags_of_release_0_2_0_keep_their_meaning(
+	void **state ATTR_UNUSED)
+{
+	enum { BOUND, REMOVED, EDITED, ANEW, UNOPENED, PAGES_OLD, FLAGS };
+	struct node n = { 0 };
+	uint8_t *stored = (uint8_t *)&n.s + 96, old[FLAGS];
+
+	for (unsigned bits = 0; bits < 1 << FLAGS; bits++) {
+		for (unsigned i = 0; i < FLAGS; i++)
+			stored[i] = old[i] = bits >> i & 1;
+		node_decode_flags(&n);
+		assert_int_equal(node_is_bound(&n), old[BOUND]);
+		assert_int_equal(node_is_removed(&n), old[REMOVED]);
+		assert_int_equal(node_is_dirty(&n), old[EDITED]);
+		assert_int_equal(node_was_emptied(&n), old[ANEW]);
+		assert_int_equal(node_has_outdated_pages(&n), old[PAGES_OLD]);
+		old[UNOPENED] &= old[ANEW]; /* needs a truncation to discard */
+		assert_int_equal(n.base == NODE_BASE_TRUNCATING, old[UNOPENED]);
+		node_encode_flags(&n);
+		assert_memory_equal(stored, old, FLAGS);
+	}
 }
 
 static void only_nodes_that_nobody_uses_make_room(void **state ATTR_UNUSED)
@@ -151,4 +211,6 @@ TEST_MAIN(TEST_WITH(a_late_answer_takes_no_node_back),
 	  TEST_WITH(readers_keep_their_node_and_version),
 	  TEST_WITH(a_node_with_a_writer_stays_the_one_of_its_file),
 	  TEST_WITH(the_next_process_finds_what_was_saved),
+	  TEST_WITH(states_survive_a_restart_except_invalidations),
+	  TEST(the_flags_of_release_0_2_0_keep_their_meaning),
 	  TEST_WITH(only_nodes_that_nobody_uses_make_room))
