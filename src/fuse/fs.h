@@ -11,6 +11,11 @@
  * of the namespace.  Files that are written here are the exception (nodes.h),
  * and have handlers of their own (writable.h).
  *
+ * Folders: session/ talks to the kernel; nodes/ has the tables that survive a
+ * restart; read/, write/ and metadata/ have the handlers; coherence/ keeps
+ * caches consistent with other hosts; dataset/ and prefetch/ implement
+ * -o dataset and prefetch lists.
+ *
  * All on the loop's thread, but for reads of granted files, which a pool
  * answers itself, and those that further loops do (loops.h).
  */

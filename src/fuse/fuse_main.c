@@ -148,7 +148,7 @@ static void on_mounted(void *owner)
 	int rv = readahead_set(s->env->mountpoint, READAHEAD_KIB, NULL, NULL);
 
 	if (rv)
-		log_info("read-ahead stays as it is",
+		log_info("cannot set the kernel's read-ahead size",
 			 "mountpoint=%s why=\"%s\"", s->env->mountpoint,
 			 err_text(rv));
 }
@@ -181,7 +181,7 @@ static void start_client(struct server *s)
 	struct err err = { 0 };
 
 	if (secret_key_load(s->key, s->env->key_file, false, &err))
-		fail("no cluster key", &err);
+		fail("cannot load the cluster key", &err);
 	if (workpool_new(&o.disk, "disk", DISK_THREADS)) {
 		err_set(&err, -EAGAIN, "cannot start threads");
 		fail("cannot start", &err);
@@ -254,7 +254,7 @@ static void open_snapshot(struct server *s)
 		if (anew)
 			unlink(file);
 	} else if (snapshot_open(&s->fs_options.snapshot, file, anew, &err)) {
-		fail("cannot keep the snapshot of -o dataset", &err);
+		fail("cannot open the snapshot file for -o dataset", &err);
 	}
 	free(file);
 }
@@ -314,7 +314,7 @@ static void on_path(struct cluster_call *call, int code, const void *reply)
 		code = err_set(&call->err, -ENOTDIR, "not a directory");
 	if (code) {
 		err_wrap(&call->err, code, "%s", s->env->path);
-		fail("cannot show this path", &call->err);
+		fail("cannot mount this namespace path", &call->err);
 	}
 	s->fs_options.root = stat->attr.id;
 	start_session(s);
@@ -342,7 +342,7 @@ static void on_master(struct cluster_call *call, int code,
 		      const void *reply ATTR_UNUSED)
 {
 	struct server *s = container_of(call, struct server, call);
-	static const char refused[] = "no master takes this mountpoint";
+	static const char refused[] = "the masters refuse this mountpoint";
 
 	if (code == -ETIMEDOUT) {
 		ask_master(s);
@@ -363,8 +363,8 @@ static void on_master(struct cluster_call *call, int code,
 static void on_no_master(struct timer *t)
 {
 	struct server *s = container_of(t, struct server, patience);
-	char *what = mem_printf("no master answers yet, the mountpoint goes on "
-				"trying: %s",
+	char *what = mem_printf("no master answers yet, the mountpoint keeps "
+				"retrying: %s",
 				s->call.err.msg);
 
 	role_warn(s->env, what);
@@ -410,7 +410,7 @@ int fuse_main(const struct role_env *env)
 	start_client(s);
 	start_rpc(s);
 	if (http_admin_start(&s->admin, s->loop, env->config->fuse_http, &err))
-		fail("cannot listen", &err);
+		fail("cannot listen on the fuse.http address", &err);
 	if (env->starts > 0) { /* there are programs that wait */
 		start_session(s);
 	} else {

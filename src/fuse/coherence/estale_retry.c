@@ -1,3 +1,4 @@
+/* Keeps a short-lived record for each thread that got an ESTALE reply. */
 #include "fuse/coherence/estale_retry.h"
 
 #include <stdlib.h>
@@ -15,7 +16,8 @@ struct retry {
 	uint64_t writes_until_ms;
 };
 
-/* Thread 0 makes many calls at once, so its last lookup says too little. */
+/* Thread 0 stands for many concurrent threads, so its last lookup is not
+ * enough: each node that it uses gets a record. */
 struct retry_node {
 	struct list link;
 	uint64_t node, until_ms;

@@ -1,5 +1,6 @@
 /*
- * Tracks the kernel's retries after ESTALE.
+ * Tracks which system calls the kernel is retrying after an ESTALE reply, so
+ * that ESTALE does not reach the program.
  *
  * A system call that takes a path gets to its node by a cached name or by a
  * LOOKUP, and another host may replace that node before the next request.  If
@@ -16,7 +17,7 @@
  * the kernel may not cache the name of a file that such a thread looks up: its
  * next call then begins with a lookup of its own.
  *
- * On one loop.
+ * Use it from one event loop only.
  */
 #pragma once
 
@@ -60,9 +61,10 @@ bool retry_has_found(struct retries *t, uint64_t node);
 /* The thread's call has succeeded. */
 void retry_end(struct retries *t, pid_t thread);
 
-/* The refused thread comes back to open the file `ino` for writing.  Until then
- * the file must keep its node, as if it were open for writing already. */
+/* Records that the refused thread will retry to open the file `ino` for
+ * writing. Until then the file must keep its node, as if it were already open.
+ */
 void retry_expect_writer(struct retries *t, pid_t thread, uint64_t ino);
 bool retry_expects_writer(struct retries *t, uint64_t ino);
-/* The same without thread 0, of which it is not known when it has come back. */
+/* The same, but ignores thread 0, whose retry cannot be recognized. */
 bool retry_awaits_writer(struct retries *t, uint64_t ino);

@@ -1,3 +1,4 @@
+/* Reads /proc/PID/syscall to classify the system call behind a FUSE request. */
 #include "fuse/coherence/intent.h"
 
 #include <fcntl.h>

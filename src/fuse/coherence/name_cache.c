@@ -1,9 +1,12 @@
+/* Checks cached names against their leases, and updates them after changes
+ * made through this mountpoint. */
 #include "fuse/coherence/name_cache.h"
 
 #include <string.h>
 
-/* Others may write into the storage unseen.  So a missing name is asked for
- * again when nothing was made in its directory for so long. */
+/* Other programs may write directly to the storage.  So a directory's cached
+ * names count as complete only for this long after its last listing or local
+ * change. */
 enum { COMPLETE_MS = 5000 };
 
 static bool is_complete(const struct fs *fs, uint64_t dir)
@@ -55,18 +58,18 @@ void known_listed(struct fs *fs, uint64_t dir, struct lease_stamp stamp)
 		names_set_complete(&fs->names, dir, stamp);
 }
 
-/* ---- own changes ---- */
+/* ---- changes made through this mountpoint ---- */
 
-/* What a change has done to one entry. */
+/* The effect of a change on one entry. */
 struct mending {
 	struct fs *fs;
-	const struct attr *attr; /* of it afterwards; NULL: not told */
+	const struct attr *attr; /* after the change; NULL if unknown */
 	struct lease_stamp stamp;
-	uint64_t left; /* the position at which it has left its name; or 0 */
+	uint64_t left; /* lease position at which it lost its name, or 0 */
 };
 
-/* Before the leases know of the change: drops what is not true even so, as it
- * would look true with a new stamp. */
+/* Runs before the leases learn of the change.  Drops an entry that is already
+ * invalid, because a new stamp would make it look valid. */
 static void drop_untrue(void *arg, uint64_t dir, struct known_name *k)
 {
 	const struct mending *m = arg;
@@ -146,8 +149,8 @@ void known_take_commit(struct fs *fs, uint64_t from,
 	mend_entry(&m, p->attr.id);
 }
 
-/* Only of a directory that we have made is it known that the master keeps it in
- * step with its storage. */
+/* The name gets a lasting lease only in a directory that we created: only there
+ * do we know that the master stays in sync with the storage. */
 void known_name_changed(struct fs *fs, uint64_t dir, const char *name,
 			const struct attr *a, struct lease_stamp stamp)
 {

@@ -1,37 +1,41 @@
 /*
- * What a mountpoint knows of names without asking: names.h, under the leases of
- * client/leases.h.
+ * The mountpoint's cache of names and attributes, which saves calls to the
+ * master.  Entries are stored in client/names.h, and are valid while their
+ * lease is (client/leases.h).
  *
- * A change of others ends what was known of it.  One of our own is worked into
- * what is known instead, so that the next one needs no question first.
+ * A change by another client invalidates the affected entries.  A change
+ * through this mountpoint updates them instead, so the next operation needs no
+ * lookup.
  */
 #pragma once
 
 #include "fuse/fs.h"
 
-/* What is true of that name, with an id of 0 if it is not there; NULL: the
- * master has to be asked. */
+/* Returns the valid cached entry for the name; an id of 0 means that the name
+ * does not exist.  NULL is a cache miss. */
 const struct known_name *known_name(const struct fs *fs, uint64_t dir,
 				    const char *name);
 /* The same for the attributes of a version. */
 const struct known_name *known_attrs(const struct fs *fs, uint64_t id);
 
-/* A listing has just put all names of the directory into names.h. */
+/* Call when a listing has put all names of the directory into the cache. */
 void known_listed(struct fs *fs, uint64_t dir, struct lease_stamp stamp);
 
-/* Takes what one of our changes has done to entries that were there before it.
- * Returns the stamp of attributes that have come with it. */
+/* Applies the result of a local change to the entries that existed before it.
+ * Returns the lease stamp for the attributes in its reply. */
 struct lease_stamp known_take(struct fs *fs, const struct applied *a);
-/* The same for a commit, which has ended the version `from`. */
+/* The same for a commit, which has replaced the version `from`. */
 void known_take_commit(struct fs *fs, uint64_t from,
 		       const struct commit_reply *p);
-/* That change has made the name, or taken it away if `a` is NULL. */
+/* Records that a local change created the name, or removed it if `a` is NULL.
+ */
 void known_name_changed(struct fs *fs, uint64_t dir, const char *name,
 			const struct attr *a, struct lease_stamp stamp);
-/* It has given the name to an entry that is not known. */
+/* Records that the name now refers to an entry with unknown attributes. */
 void known_name_unknown(struct fs *fs, uint64_t dir, const char *name);
-/* It has removed an entry that is no file, before known_name_changed(): pipes
- * and directories may be open, and the kernel tells of neither. */
+/* Keeps the attributes of a removed entry that is not a regular file: pipes and
+ * directories may be open without the kernel reporting it.  Call it before
+ * known_name_changed(). */
 void known_removed(struct fs *fs, uint64_t id);
-/* It has made this directory. */
+/* Records that a local change created this directory, which is thus empty. */
 void known_empty(struct fs *fs, uint64_t dir, const struct applied *a);

@@ -1,5 +1,10 @@
-/* Time is counted in ticks of a timer, so a stall of this process, during which
- * READs queue up unseen, does not count as quiet. */
+/*
+ * Decides whether a short READ may succeed while the kernel's file size may be
+ * too large; oversize.h explains the problem.
+ *
+ * Time is counted in timer ticks, so a stall of this process, during which
+ * READs queue up unseen, does not count as quiet time.
+ */
 #include "fuse/coherence/oversize.h"
 
 #include <errno.h>
@@ -8,7 +13,9 @@
 enum {
 	QUIET_TICKS = 5,
 	TICK_MS = OVERSIZE_QUIET_MS / QUIET_TICKS,
-	PARKED_TICKS = 4 * QUIET_TICKS, /* Then it fails, quiet or not. */
+	/* A parked READ fails after this long, even if the node is not quiet.
+	 */
+	PARKED_TICKS = 4 * QUIET_TICKS,
 };
 
 static void oversize_on_tick(struct timer *t);
@@ -125,8 +132,8 @@ void oversize_invalidation_begins(struct oversize *o)
 	o->invalidation_began = o->disturbances;
 }
 
-/* One that has run for the whole quiet time has sent its notification long ago.
- * It may have waited for a READ that has failed, whose retry is under way. */
+/* An invalidation that ran for the whole quiet time sent its notification long
+ * ago.  It may have waited for a failed READ, whose retry is now in flight. */
 void oversize_invalidation_ends(struct oversize *o, bool to_the_end)
 {
 	o->invalidating = false;

@@ -1,14 +1,14 @@
 /*
- * Protects cached reads while the kernel's size of a node may be larger than
- * the file, because another host has made it shorter.
+ * Keeps reads through the page cache from returning false zeros after another
+ * host has shortened a file, while the kernel still has the old, larger size.
  *
- * FUSE cannot tell the kernel of a smaller size.  The kernel takes it from a
- * READ that ends short, unless a write has ended or a notification has come
- * while that READ was under way.  In that case it shows zeros up to its size.
+ * FUSE has no notification for a smaller size.  The kernel learns it from a
+ * short READ, unless that READ was *disturbed*: a write ended or a notification
+ * arrived while it was in flight.  Then the kernel shows zeros up to its size.
  *
- * So a short READ succeeds only if neither can have happened.  Otherwise writes
- * and invalidations pause, and the READ fails once the node is quiet.  Failed
- * read-ahead is not seen by the program: the kernel sends a new READ.
+ * So a short READ succeeds only if it cannot have been disturbed.  Otherwise
+ * writes and invalidations pause, and the READ fails once the node is quiet.
+ * The program does not see a failed read-ahead: the kernel sends a new READ.
  *
  * A notification cannot have disturbed a READ that is queued after it.  The end
  * of a write is not reported.  It is known when the same thread sends another
@@ -33,7 +33,7 @@ struct oversize_queue {
 
 struct oversize {
 	const struct oversize_queue *queue;
-	/* The pause may have ended.  It may free `o` if that is idle. */
+	/* Called when the pause may have ended.  May free `o` if it is idle. */
 	void (*resumed)(struct oversize *o);
 	bool suspected;  /* The kernel's size may be too large. */
 	bool end_cached; /* A short READ has filled the last page with zeros. */
@@ -41,10 +41,11 @@ struct oversize {
 	/* private */
 	uint64_t disturbances;
 	bool invalidating;
-	uint64_t invalidation_began; /* `disturbances` then */
+	uint64_t invalidation_began; /* the value of `disturbances` then */
 	uint64_t notice_drains; /* queue->drains at the last notification */
-	unsigned write_ticks, notice_ticks,
-		guard_ticks;  /* until each is over */
+	/* Ticks until a write, a notification and a guarded read are assumed to
+	 * have completed in the kernel. */
+	unsigned write_ticks, notice_ticks, guard_ticks;
 	pid_t writer, reader; /* of write_ticks and guard_ticks */
 	unsigned guarded;     /* READs under way that must not be disturbed */
 	struct list parked;   /* READs that will fail */
@@ -55,7 +56,7 @@ struct oversize {
  * is still too large if the READ has begun behind the end of the file. */
 enum oversize_end { READ_FULL, READ_TO_END, READ_BEHIND_END };
 
-/* A cached READ; the caller's memory until `done`. */
+/* A cached READ.  The caller keeps it allocated until `done`. */
 struct oversize_read {
 	pid_t thread;
 	void (*done)(struct oversize_read *r, int result);
@@ -69,7 +70,7 @@ struct oversize_read {
 
 void oversize_init(struct oversize *o, const struct oversize_queue *queue,
 		   void (*resumed)(struct oversize *o));
-/* Only while it is idle. */
+/* `o` must be idle. */
 void oversize_close(struct oversize *o);
 bool oversize_is_idle(const struct oversize *o);
 
@@ -85,8 +86,9 @@ void oversize_invalidation_ends(struct oversize *o, bool to_the_end);
  * will take the size. */
 bool oversize_size_told(struct oversize *o, pid_t thread);
 
-/* No write may end, and no invalidation begin.  The second is true also while
- * READs wait for quiet; a write whose invalidation is done goes before them. */
+/* While either is true, no write may end and no invalidation may begin.  The
+ * second is also true while READs wait for quiet; a write whose invalidation is
+ * complete checks only the first, and so overtakes those READs. */
 bool oversize_is_guarding(const struct oversize *o);
 bool oversize_is_paused(const struct oversize *o);
 

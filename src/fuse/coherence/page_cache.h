@@ -1,8 +1,9 @@
 /*
- * Keeps the kernel's page cache of a node right when the node's content changes
- * without it: by a direct write, or by a move to a version of another host.
+ * Keeps the kernel's page cache of a node (an inode) coherent when the content
+ * changes without passing through that cache: by a direct write, or by a
+ * *move*, in which the node switches to a version from another host.
  *
- * Three rules do that:
+ * There are three rules:
  *
  * 1. Stale pages are invalidated before the kernel learns a larger size, which
  *    would expose the zeros behind the old end.  So a direct write is answered,
@@ -18,27 +19,29 @@
  * So a reader is direct if the size is likely to change (open.c).  A cached
  * append would fill that page in place, but it defeats rule 3, and for longer.
  *
- * The invalidations of a node run one at a time.  Each `done` may come at once.
+ * The invalidations of a node run one at a time.  Every `done` callback may be
+ * called before the function returns.
  */
 #pragma once
 
 #include "fuse/fs.h"
 
 void pages_init(struct fs *fs);
-/* Invalidates what a process before has left stale. */
+/* Invalidates the stale pages that the previous process left behind. */
 void pages_take_over(struct fs *fs);
 
-/* The node had `old_size` bytes and now has other content, of which the first
- * `kept` bytes are the same.  n->s.pages_old is set, so that the next open
- * invalidates a node that is not open now. */
+/* Call after a move.  The node had `old_size` bytes, of which the first `kept`
+ * are unchanged.  The caller has marked its pages as outdated, so that the next
+ * open invalidates a node that is not open now. */
 void pages_moved(struct fs *fs, struct node *n, uint64_t old_size,
 		 uint64_t kept);
-/* nodes_adopt() and that, for a node that has no uncommitted edits. */
+/* nodes_adopt() and pages_moved(), for a node without uncommitted edits. */
 void pages_adopt(struct fs *fs, struct node *n, const struct attr *a);
 /* Calls `done` when no stale page is left.  A truncation must not wait for
  * this, as it blocks writeback, nor a cached write, as it locks a page. */
 void pages_wait(struct fs *fs, struct node *n, fs_done_fn done, void *arg);
-/* Both, when nothing is known of the old content.  `done` may be NULL. */
+/* pages_moved() and pages_wait(), when nothing is known about the old content.
+ * `done` may be NULL. */
 void pages_drop(struct fs *fs, struct node *n, fs_done_fn done, void *arg);
 
 /* Before a reply with the node's attributes: makes the kernel ignore a size
@@ -46,11 +49,12 @@ void pages_drop(struct fs *fs, struct node *n, fs_done_fn done, void *arg);
 void pages_hide_length(struct fs *fs, const struct node *n);
 /* For a GETATTR: whether it is the first one since the node has moved. */
 bool pages_take_untold_size(struct fs *fs, fuse_ino_t node);
-/* A GETATTR is being answered at once. */
+/* Call when a GETATTR is answered without waiting. */
 void pages_note_size_told(struct fs *fs, fuse_ino_t node, pid_t thread);
 /* The kernel is about to set the size itself, with no write under way. */
 void pages_note_truncation(struct fs *fs, fuse_ino_t node);
-/* The same for a SETATTR that has cut the file, and goes on with `done`. */
+/* The same for a SETATTR that has truncated the file; it continues in `done`.
+ */
 void pages_truncated(struct fs *fs, fuse_ino_t node, fs_done_fn done,
 		     void *arg);
 /* The last step of a fallocate(2) that may raise the kernel's size to `size`.
@@ -64,17 +68,17 @@ void pages_note_thread(struct fs *fs, fuse_ino_t node, pid_t thread);
 void pages_note_drained(void *fs);
 /* The kernel was told to expire the node's attributes. */
 void pages_note_expiry(struct fs *fs, fuse_ino_t node);
-/* Whether a move that no program has asked for should be put off: it would
- * disturb rule 3, or misplace an append that is not direct. */
+/* Whether a move that no program has asked for should be postponed: it would
+ * break rule 3, or misplace an append that is not direct. */
 bool pages_should_stay(const struct fs *fs, fuse_ino_t node);
-/* Whether the node has moved under the descriptors that are open. */
+/* Whether the node has moved while its current descriptors were open. */
 bool pages_are_shared(const struct fs *fs, fuse_ino_t node);
 
 /* The only open of the node is being answered without FOPEN_KEEP_CACHE. */
 void pages_note_empty(struct fs *fs, fuse_ino_t node);
 /* A descriptor of the node was closed. */
 void pages_released(struct fs *fs, struct node *n);
-/* The node may have neither a pen nor a descriptor any more. */
+/* Frees the node's record if it has no write handle or descriptor any more. */
 void pages_collect(struct fs *fs, fuse_ino_t node);
 
 /* A READ or WRITE as the kernel has sent it; not the writeback of a mapping. */
@@ -86,10 +90,11 @@ struct pages_io {
 	bool append;
 };
 
-/* Notes a cached READ up to `end` that is not served by a pen. */
+/* Records a cached READ up to `end` that no write handle serves. */
 void pages_note_read(struct fs *fs, fuse_ino_t node, uint64_t end);
-/* Around pen_run() for a cached READ: it gets pages_read_ends(), and as its
- * argument what this returns.  -EAGAIN: the READ has to fail, for rule 3. */
+/* These wrap pen_run() for a cached READ: pass it pages_read_ends() as the
+ * callback, and the result of pages_read_begins() as the argument.  `done` gets
+ * -EAGAIN if rule 3 requires the READ to fail. */
 void *pages_read_begins(struct fs *fs, const struct pages_io *io,
 			fs_done_fn done, void *arg);
 void pages_read_ends(void *begun, int result);
@@ -97,6 +102,6 @@ void pages_read_ends(void *begun, int result);
 void *pages_write_begins(struct fs *fs, const struct pages_io *io,
 			 fs_done_fn done, void *arg);
 void pages_write_ends(void *begun, int result);
-/* The last step of that WRITE, which `done` has to answer. */
+/* The last step of a WRITE.  `done` must send the reply. */
 void pages_finish_write(struct fs *fs, const struct pages_io *io,
 			fs_done_fn done, void *arg);

@@ -1,27 +1,30 @@
 /*
- * Brings a node to the latest version of its file, though descriptors of it are
- * open: close-to-open for a file that is being written here, and what a lock
- * promises.
+ * Revalidates an open node (the kernel's inode): moves it to the latest version
+ * of its file.  This provides close-to-open consistency for a file that is
+ * being written on this mountpoint, and lets the new holder of a lock see the
+ * writes of earlier holders.
  *
- * What a pen has is committed first, over what another host has made.  A node
- * that the kernel reads from a backing file can follow nothing.
+ * Uncommitted local edits are committed first, on top of the other host's
+ * version.  A node that uses passthrough cannot change version.
  *
- * Each `done` may come at once.
+ * Every `done` callback may be called before the function returns.
  */
 #pragma once
 
 #include "fuse/coherence/tail.h"
 
-/* For an open for writing: when `done` comes with 0 the node has a pen, which
- * stays if that takes a handle or begins an operation.  `anew`: the file is
- * empty then.  -ESTALE: the kernel is to look the name up again, as the file
- * was removed, or readers keep this node as it is.  On the last attempt of
- * `thread` (estale_retry.h) the removed file is opened, or the readers move
- * along. */
+/* Prepares an open for writing.  If `done` gets 0, the node has a write handle,
+ * which stays open only if `done` allocates a file handle or starts an
+ * operation.  With `anew` the file is truncated.
+ *
+ * -ESTALE asks the kernel to repeat the lookup, because the file was removed or
+ * readers keep this node at its old version.  On the last attempt of `thread`
+ * (estale_retry.h) the removed file is opened instead, or the readers move to
+ * the new version too. */
 void follow_to_write(struct fs *fs, fuse_ino_t node, pid_t thread, bool anew,
 		     fs_done_fn done, void *arg);
 
-/* Afterwards the descriptors that are open see the latest version. */
+/* After `done`, the node's open descriptors see the latest version. */
 void fs_refresh(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg);
 
 /* For tails_use_pens(). */

@@ -1,43 +1,46 @@
 /*
- * Answers requests for a node that the master no longer has: its entry was
- * removed or renamed over, or its file has a later version.
+ * Answers FUSE requests for a stale node: an inode that the kernel still uses
+ * but the master no longer has, because its entry was removed or renamed over,
+ * or its file has a later version.
  *
- * ESTALE is only a way to make the kernel look a name up again
- * (estale_retry.h).  When that cannot help, the answer is that of a local disk:
- * an unlinked file can be opened, read and examined, and has no links; an
- * unlinked directory is empty, and takes no new names.
+ * ESTALE serves only to make the kernel repeat the lookup (estale_retry.h).
+ * When that cannot help, we behave like a local file system: an unlinked file
+ * can be opened, read and examined, and has a link count of 0; an unlinked
+ * directory is empty, and accepts no new names.
  *
- * Files of read-only mounts are left out.  Only their storage replaces them,
- * and nothing keeps their old bytes.
+ * This does not apply to files on read-only mounts.  They are replaced only in
+ * their storage, and nothing retains their old bytes.
  */
 #pragma once
 
 #include "fuse/request.h"
 
-/* The version `id` has just ended, or is about to.  If it is open here, its
- * workers are told now: they may not have heard of that open yet, and the
- * storage keeps the version only for readers that they know. */
+/* Call when the version `id` has just been, or is about to be, replaced or
+ * removed.  If it is open here, the open is reported to its workers at once:
+ * they may not know of it yet, and a version is retained in the storage only
+ * for readers that they know. */
 void gone_announce_readers(struct fs *fs, uint64_t id);
 
-/* Whether an OPEN for reading is to be answered with ESTALE, because the
- * version has ended since the lookup and may not be kept. */
+/* Whether an OPEN for reading must fail with ESTALE, because the version was
+ * replaced or removed after the lookup and may not be retained. */
 bool gone_refuses_open(fuse_req_t req, fuse_ino_t node);
 
-/* Whether `code` is the master's answer that a node of the request has ended.
- */
+/* Whether `code` is the master's reply that a node of the request is stale. */
 bool gone_is_reported(const struct request *r, int code);
 
-/* Whether a request for the ended node has to be served from the attributes
- * that it had last.  If not, the caller answers ESTALE. */
+/* Whether a request for the stale node must be served from its last known
+ * attributes.  If not, the caller replies ESTALE. */
 bool gone_must_serve(fuse_req_t req, fuse_ino_t node);
 
 /* Answers a GETATTR after gone_is_reported().  False: the node is not of a kind
  * that is handled here, and the request is not answered. */
 bool gone_getattr(struct request *r);
 
-/* Marks the node as removed on a writable mountpoint, with an entry in nodes.h
- * that keeps further changes.  NULL: it is not known, or there is no room. */
+/* Marks the node as removed on a writable mountpoint, and gives it an entry in
+ * the node table to hold further changes.  Returns NULL if its attributes are
+ * unknown or the table is full. */
 struct node *gone_unlinked_node(struct fs *fs, fuse_ino_t node);
 
-/* Fails a request about a name in the directory `dir`. */
+/* Fails a request for a name in the directory `dir`.  ESTALE becomes ENOENT if
+ * the kernel would not retry. */
 void gone_fail_in(struct request *r, fuse_ino_t dir, int code);

@@ -1,12 +1,12 @@
 /*
- * Lets open descriptors see what other hosts append, on writable and read-only
- * mountpoints alike.
+ * Lets open descriptors see the data that other hosts append, as `tail -f`
+ * needs, on both writable and read-only mountpoints.
  *
  * An open node is watched from the first change of its version on.  While its
- * lease holds, that costs no call.  Otherwise the master is asked, a few times
- * a second at most, and the node moves to the latest version if that only adds
- * to the old one (attr_extends()).  After any other change it keeps its
- * version.
+ * lease is valid, that costs no call.  Otherwise the master is polled, at most
+ * a few times per second, and the node moves to the latest version if that only
+ * appends to the old one (attr_extends()).  After any other change the node
+ * keeps its version.
  *
  * The move does not wait for the next read, because the kernel ignores the size
  * in a reply during which pages were invalidated.
@@ -15,27 +15,28 @@
 
 #include "fuse/fs.h"
 
-/* After fs_init(), except for -o dataset.  Sets up the table of nodes, and
- * watches those that a process before has left open. */
+/* Call after fs_init(), except with -o dataset.  Sets up the node table, and
+ * watches the nodes that were open under the previous process. */
 int tails_start(struct fs *fs, struct err *err) MUST_CHECK;
 
-/* How a writable mountpoint treats a node that has a pen (write_handle.h). */
+/* Callbacks of a writable mountpoint, for nodes that have a write handle. */
 struct tail_pens {
 	bool (*has_edits)(const struct pen *p);
 	void (*hurry)(struct pen *p);
-	/* Moves it, as it has no edits, to a version that extends its own. */
+	/* Moves a node without edits to a version that extends its own. */
 	void (*move)(struct fs *fs, struct node *n,
 		     const struct plan_write_reply *latest);
 };
 
 void tails_use_pens(struct fs *fs, const struct tail_pens *pens);
-/* Before the process gives up its leases and ends. */
+/* Call before the process releases its leases and exits. */
 void tails_stop(struct fs *fs);
 
-/* The node's version may have ended.  Does nothing unless the node is open. */
+/* Call when the node's version may have been replaced.  Does nothing unless the
+ * node is open. */
 void tail_watch(struct fs *fs, fuse_ino_t node);
 
-/* Whether the file has lately grown as a log does.  It is opened without
- * passthrough then, with which a descriptor could not follow it, and bypasses
- * the page cache. */
+/* Whether the file was recently appended to, like a log.  Such a file is opened
+ * with direct I/O and without passthrough, because a passthrough descriptor
+ * could not follow it. */
 bool tail_is_growing(const struct attr *a);

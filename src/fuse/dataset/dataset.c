@@ -1,9 +1,13 @@
 /*
- * Every answer comes from the snapshot.  What that lacks is asked of the master
- * and added first, so of two answers about one name the first holds.
+ * The FUSE handlers of a mountpoint with -o dataset, whose view of the
+ * namespace never changes.
  *
- * A directory is taken in whole and sealed before its first entry is shown.  If
- * that fails or the process is killed, the next readdir begins it again.
+ * Every reply comes from the snapshot (snapshot.h).  A missing entry is fetched
+ * from the master and added first, so the first result for a name is final.
+ *
+ * A directory is listed completely and marked as complete before its first
+ * entry is returned.  If that fails or the process is killed, the next readdir
+ * starts over.
  */
 #include "fuse/dataset/dataset.h"
 
@@ -20,7 +24,7 @@
 
 enum { DOTS = 2 }; /* "." and ".." have the first offsets */
 
-_Static_assert(SNAPSHOT_ROOT == FUSE_ROOT_ID, "nodes are the kernel's");
+_Static_assert(SNAPSHOT_ROOT == FUSE_ROOT_ID, "the root ids must match");
 
 static struct snapshot *snapshot_of(fuse_req_t req)
 {
@@ -42,7 +46,7 @@ static struct fuse_entry_param kernel_entry(fuse_req_t req,
 
 /* ---- names ---- */
 
-/* Answers, unless the snapshot leaves open whether there is such a name. */
+/* Replies and returns true if the snapshot knows whether the name exists. */
 static bool reply_name(fuse_req_t req, fuse_ino_t dir, const char *name)
 {
 	struct fuse_entry_param e = { .entry_timeout = TTL_S };
@@ -64,7 +68,7 @@ static void name_ask(struct request *r)
 				      0, 0));
 }
 
-/* A listing may have brought the name, whatever has become of our call. */
+/* A listing may have added the name meanwhile, even if our call failed. */
 static void name_end(struct request *r, int code)
 {
 	if (reply_name(r->req, r->node, r->text))
@@ -169,7 +173,7 @@ static bool entry_at(const struct snapshot *s, uint64_t dir, uint64_t offset,
 	return true;
 }
 
-/* Answers if the directory is sealed. */
+/* Replies and returns true if the directory's listing is complete. */
 static bool reply_listing(const struct request *r)
 {
 	const struct snapshot *s = r->fs->o.snapshot;
@@ -257,9 +261,10 @@ static void dataset_readdirplus(fuse_req_t req, fuse_ino_t dir, size_t size,
 		request_start(r);
 }
 
-/* ---- the profile ---- */
+/* ---- setup ---- */
 
-/* The kernel never asks again, and keeps pages and listings over each open. */
+/* After ENOSYS the kernel sends no further opens, and keeps its cached pages
+ * and listings across them. */
 static void dataset_open(fuse_req_t req, fuse_ino_t node ATTR_UNUSED,
 			 struct fuse_file_info *fi ATTR_UNUSED)
 {

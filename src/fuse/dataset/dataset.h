@@ -1,16 +1,16 @@
 /*
- * The profile `-o dataset`: a mountpoint on which nothing changes that it has
- * shown (snapshot.h).  So the kernel may keep everything for good, and opens
- * files and directories without asking.  It holds no leases, and no command
- * waits for it.
+ * The mount option `-o dataset`: once the mountpoint has shown a name, that
+ * name and its version never change (snapshot.h).  The kernel can therefore
+ * cache everything indefinitely, and opens files and directories without a FUSE
+ * request.  The mountpoint holds no leases, so no change ever waits for it.
  */
 #pragma once
 
 #include "fuse/fs.h"
 
-/* Replaces those of fs_ops() that differ; they need fs_options.snapshot. */
+/* Overrides some handlers of fs_ops().  They need fs_options.snapshot. */
 void dataset_ops(struct fuse_lowlevel_ops *ops);
 
-/* From now on, and as long as the process lives, workers keep what they have
- * cached of versions that the snapshot has and under-storage has no more. */
+/* Until the process exits, makes workers retain the cached blocks of versions
+ * that are in the snapshot but no longer in the storage. */
 void dataset_keep_versions(struct fs *fs);

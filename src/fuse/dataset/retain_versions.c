@@ -1,12 +1,13 @@
 /*
- * Has workers keep the old versions that a snapshot shows.
+ * Makes workers retain the old file versions that a mountpoint with -o dataset
+ * still shows.
  *
- * It has too many files to name them as open ones are named.  So every few
- * seconds each worker is asked which versions it is about to drop, page by
- * page, and hears with the next call which of them are ours.
+ * Its snapshot has too many files to report them all as open.  Instead, every
+ * few seconds each worker is asked, page by page, which versions it is about to
+ * drop.  The next call tells it which of those are in the snapshot.
  *
- * What fails is tried again in the next round; a worker waits for ten.  While
- * no master answers, the workers are those that it named last.
+ * A failed call is retried in the next round; a worker waits for ten rounds.
+ * While no master is reachable, the last known list of workers is used.
  */
 #include "fuse/dataset/dataset.h"
 
@@ -23,7 +24,7 @@ struct keeper {
 	bool calling; /* the master is being asked for the workers */
 };
 
-/* The round of one worker. */
+/* The state of the current round for one worker. */
 struct keeping {
 	struct fs *fs;
 	uint32_t worker;

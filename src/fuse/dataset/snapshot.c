@@ -1,11 +1,14 @@
 /*
- * Records are appended, and found by two hash tries, one of names and one of
- * nodes: the first bits of a hash choose a root, and two more the way on from
- * each record that is not the one.  So nothing is ever moved or hashed again,
- * and a record enters a trie by one store.
+ * The file format of a dataset snapshot: an append-only, crash-safe index of
+ * names.
  *
- * A record is written, then named as the newest, then linked.  Who opens the
- * file links the newest again.
+ * Records are found through two hash tries, one by name and one by node.  The
+ * first bits of the hash select a root, and at each record that does not match,
+ * two more bits select a child.  Nothing is ever moved or rehashed, and a
+ * single store links a record into a trie.
+ *
+ * A record is written, then recorded as the newest, then linked.  Opening the
+ * file links the newest record again, in case a kill interrupted that step.
  */
 #include "fuse/dataset/snapshot.h"
 
@@ -25,7 +28,7 @@
 
 enum {
 	MAGIC = 0x61637331, /* "acs1": the layout of the file */
-	UNIT = 16,          /* a reference counts these; 0 refers to nothing */
+	UNIT = 16, /* bytes; references are offsets in units, and 0 is null */
 	ROOTS = 1 << 16,
 	WAYS = 4,
 	GROWTH = 4 << 20,
@@ -33,7 +36,7 @@ enum {
 
 struct head {
 	uint32_t magic;
-	uint32_t end; /* of what is used */
+	uint32_t end; /* of the used part, in units */
 	uint32_t newest;
 	uint32_t reserved;
 	uint8_t cluster[16];
@@ -47,7 +50,7 @@ struct record {
 	uint32_t mode, uid, gid;
 	uint32_t sibling; /* was added to the directory before this one */
 	uint32_t last_child;
-	uint32_t listing; /* not 0: the directory is sealed */
+	uint32_t listing; /* not 0: the directory is complete */
 	uint32_t name_len, target_len;
 	char text[]; /* the name, a NUL, the target */
 };
@@ -70,7 +73,7 @@ static void *at(const struct snapshot *s, uint32_t ref)
 	return ref ? s->all + (size_t)ref * UNIT : NULL;
 }
 
-/* A store that keeps its place among those before and after it. */
+/* A store that the compiler cannot reorder with other stores. */
 static void publish(uint32_t *place, uint32_t value)
 {
 	atomic_signal_fence(memory_order_seq_cst);
@@ -83,7 +86,7 @@ static uint64_t node_of(const struct record *r)
 	return r->parent ? r->id : SNAPSHOT_ROOT;
 }
 
-/* The reference to that node's record, or the 0 where it belongs. */
+/* Returns the link to the node's record, or the null link where it belongs. */
 static uint32_t *node_link(const struct snapshot *s, uint64_t node)
 {
 	uint64_t hash = XXH3_64bits(&node, sizeof(node));
@@ -122,7 +125,7 @@ static struct record *record_of(const struct snapshot *s, uint64_t node)
 
 /* ---- adding ---- */
 
-/* The blocks are taken first: a full disk would else end us by SIGBUS. */
+/* Allocates the disk blocks first, so that a full disk causes no SIGBUS. */
 static int grow(struct snapshot *s, size_t least)
 {
 	const size_t size = (least / GROWTH + 1) * GROWTH;
@@ -140,7 +143,7 @@ static int grow(struct snapshot *s, size_t least)
 	return 0;
 }
 
-/* Takes so many bytes, all zero.  Records may be at other addresses then. */
+/* Allocates zeroed bytes.  This may move the mapping, and thus all records. */
 static int allocate(struct snapshot *s, size_t bytes, uint32_t *ref)
 {
 	const uint64_t end = (uint64_t)s->head->end + (bytes + UNIT - 1) / UNIT;
@@ -154,7 +157,7 @@ static int allocate(struct snapshot *s, size_t bytes, uint32_t *ref)
 	return rv;
 }
 
-/* What was renamed has two records; its node is the first of them. */
+/* A renamed entry has two records; its node refers to the first. */
 static void link_newest(struct snapshot *s)
 {
 	const uint32_t ref = s->head->newest;
@@ -254,7 +257,7 @@ int snapshot_seal(struct snapshot *s, uint64_t dir)
 	return 0;
 }
 
-/* ---- looking ---- */
+/* ---- lookups ---- */
 
 static bool entry_of(const struct record *r, struct snapshot_entry *out)
 {

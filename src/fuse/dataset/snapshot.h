@@ -1,14 +1,14 @@
 /*
- * The names that a mountpoint has shown, each with the version that it had
- * then.  What is added once never changes, and a directory that was sealed gets
- * no more names.
+ * The snapshot of a mountpoint with -o dataset: every name that it has shown,
+ * with the version that the name had at that time.  An entry never changes, and
+ * a directory that is marked as complete gets no more names.
  *
- * It lies in a mapped file, about 120 bytes a name, so that the kernel decides
- * how much of it is in memory.  The process may be killed between any two
- * instructions, and the next one goes on with the file.  Nothing is synced: the
- * file is of no use after the mountpoint has ended.
+ * The snapshot is a memory-mapped file of about 120 bytes per name, so the
+ * kernel decides how much of it stays in memory.  The process may be killed at
+ * any instruction, and the next one continues with the same file.  The file is
+ * never synced, because it is useless after an unmount.
  *
- * A node is the id of an entry, or SNAPSHOT_ROOT.  On one thread.
+ * A node is the id of an entry, or SNAPSHOT_ROOT.  Not thread-safe.
  */
 #pragma once
 
@@ -19,27 +19,27 @@ enum { SNAPSHOT_ROOT = 1 };
 
 struct snapshot;
 
-/* What it points to is valid until the next change of the snapshot. */
+/* Its pointers are valid until the snapshot next changes. */
 struct snapshot_entry {
 	const char *name;
-	uint64_t parent;  /* a node; the root is its own */
+	uint64_t parent;  /* a node; the root is its own parent */
 	struct attr attr; /* without a version; the root's id is 0 at first */
 	bool sealed;
 };
 
-/* Begins an empty one if `anew`, else the file must be there. */
+/* Creates an empty snapshot if `anew`; otherwise the file must exist. */
 int snapshot_open(struct snapshot **out, const char *file, bool anew,
 		  struct err *err) MUST_CHECK;
 void snapshot_close(struct snapshot *s);
 /* Removes the file; this process can go on using it. */
 void snapshot_unlink(const struct snapshot *s);
 
-/* 16 bytes that outlive the process, zeros at first: for the id of the cluster
- * whose ids these are.  The pointer stays valid. */
+/* Returns 16 stored bytes, initially zero, for the id of the cluster that the
+ * entries came from.  The pointer stays valid. */
 uint8_t *snapshot_cluster(struct snapshot *s);
 
-/* Each of these three does nothing the second time.  They fail with -ESTALE if
- * `dir` is not known, and as the disk does. */
+/* These three are idempotent.  The last two return -ESTALE if `dir` is unknown,
+ * or the error from extending the file. */
 void snapshot_set_root(struct snapshot *s, const struct attr *a);
 int snapshot_add(struct snapshot *s, uint64_t dir, schema_bytes name,
 		 const struct attr *a) MUST_CHECK;

@@ -1,3 +1,5 @@
+/* Sends a FUSE request's change to the master, and applies the reply to the
+ * name cache. */
 #include "fuse/metadata/change.h"
 
 #include <errno.h>
@@ -45,8 +47,8 @@ static const struct applied *applied_of(const struct request *r,
 	}
 }
 
-/* The leases do not tell of own changes.  So nothing is known any more after
- * one whose end is unknown. */
+/* Leases do not report our own changes.  So if the outcome of one is unknown,
+ * everything that is cached must be invalidated. */
 static void on_changed(struct request *r, int code, const void *reply)
 {
 	r->wait.binding = false;
@@ -56,8 +58,8 @@ static void on_changed(struct request *r, int code, const void *reply)
 		leases_doubt_all(r->fs->leases);
 }
 
-/* The change may end the file with that name.  Leases do not tell of our own
- * changes, and the reply would come too late for its readers. */
+/* The change may remove or replace the file with that name.  Leases do not
+ * report our own changes, and the reply would come too late for its readers. */
 static void announce_readers(struct fs *fs, const struct path_at *at)
 {
 	const struct known_name *k =

@@ -1,34 +1,35 @@
 /*
- * A request of the kernel that changes something: request.h, with one change at
- * the master.
+ * FUSE requests that modify the namespace.  This extends request.h with one
+ * change at the master.
  *
- * That is applied once, though the kernel may send the request to one process
- * after the other.  What it has done is in the leases and in what is known
- * (name_cache.h) before `answer` comes, with the stamp of its attributes in
- * r->stamp.
+ * The change is applied exactly once, even if the kernel resends the request to
+ * a restarted fuse process.  The leases and the name cache (name_cache.h) are
+ * updated before `answer` is called, and r->stamp is the lease stamp of the
+ * returned attributes.
  *
- * Only the end of the program interrupts such a request: neither `answer` nor
- * `fail` comes then.  Not even that does while the master has the change.  The
- * kernel would keep names that it has made wrong, and let the next program in
- * before it has happened.
+ * Such a request is interrupted only if the program exits; neither `answer` nor
+ * `fail` is called then.  While the change is in flight to the master, it is
+ * not interrupted at all.  Otherwise the kernel would keep names that the
+ * change has invalidated, and would let the next program proceed before it is
+ * applied.
  */
 #pragma once
 
 #include "fuse/request.h"
 
-/* As request_new(), while the handler runs; request_start() follows. */
+/* Like request_new().  Call it inside the handler, then request_start(). */
 struct request *change_new(fuse_req_t req, const struct request_ops *ops,
 			   fuse_ino_t node, const char *text);
 
-/* In the place of request_call(), once a request: a create, rename, remove,
- * set_attr or set_xattr of client/operations.h. */
+/* Replaces request_call(), at most once per request, for a create, link,
+ * rename, remove, set_attr or set_xattr of client/operations.h. */
 void change_call(struct request *r, struct client_operation change);
 
-/* A further change after the first was refused.  The next process may make it
- * once more, so it must be idempotent. */
+/* Sends a further change after the first was refused.  The next process may
+ * repeat it, so it must be idempotent. */
 void change_call_again(struct request *r, struct client_operation change);
 
-/* The entry of the request's node, whichever version it has by now. */
+/* Addresses the entry of the request's node, whatever its current version. */
 struct client_at change_at(const struct request *r);
 
 /* Whether the caller is in the group.  If its supplementary groups cannot be

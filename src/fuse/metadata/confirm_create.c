@@ -1,3 +1,4 @@
+/* Holds a link or rename request until the storage has the new name. */
 #include "fuse/metadata/confirm_create.h"
 
 #include <errno.h>

@@ -1,3 +1,5 @@
+/* Opens the existing file when a CREATE loses the race for its name to another
+ * host: looks the name up, checks permissions, and opens the file. */
 #include "fuse/metadata/create_race.h"
 
 #include <errno.h>
@@ -20,9 +22,8 @@ enum { ATTEMPTS_MAX = 1000 };
 struct create_race {
 	void (*create_again)(struct request *r);
 	fuse_ino_t node; /* of the existing file */
-	struct attr dir; /* its id is 0 until it was asked for */
-	/* The ACL is valid for a file with the ino, mode and owner of `file`.
-	 */
+	struct attr dir; /* Its id is 0 until it has been fetched. */
+	/* `acl` is valid for a file with this ino, mode and owner. */
 	struct attr file;
 	size_t acl_len;
 	char acl[];
@@ -41,7 +42,7 @@ static void race_leave_to_kernel(struct request *r)
 	fuse_reply_err(r->req, ESTALE);
 }
 
-/* The kernel may keep neither the name nor the attributes. */
+/* The reply has TTLs of 0, so the kernel caches neither name nor attributes. */
 static void race_opened(struct request *r, const void *reply ATTR_UNUSED)
 {
 	const struct create_race *c = r->more;
@@ -121,7 +122,7 @@ static bool race_has_acl_of(const struct create_race *c, const struct attr *a)
 	       c->file.uid == a->uid && c->file.gid == a->gid;
 }
 
-/* Root that is squashed has become nobody in the request. */
+/* With root squash, a request from root already has the uid of `nobody`. */
 static void race_identify(const struct request *r, struct caller *caller)
 {
 	const struct fuse_ctx *who = fuse_req_ctx(r->req);

@@ -1,6 +1,7 @@
 /*
- * Making, removing and renaming entries, each by one change at the master
- * (change.h), and waiting until the storage has those of a directory.
+ * Handlers for the FUSE requests that create, remove and rename directory
+ * entries, each with one change at the master (change.h).  Also fsync of a
+ * directory, which waits until its entries are persisted.
  */
 
 #include <errno.h>
@@ -16,10 +17,10 @@
 #include "fuse/write/writable.h"
 #include "fuse/write/write_handle.h"
 
-/* A storage that has failed for so long is waited for no more. */
+/* fsync of a directory gives up when the storage has failed for this long. */
 enum { TROUBLE_MS = 30000 };
 
-/* The kernel may keep a name this much longer than it was told. */
+/* The kernel may cache a name this much longer than its TTL. */
 enum { KERNEL_TICKS_MS = 100 };
 
 static struct client_at name_of(const struct request *r)
@@ -27,7 +28,7 @@ static struct client_at name_of(const struct request *r)
 	return (struct client_at){ request_id(r), r->text };
 }
 
-/* What was known of the name is wrong. */
+/* Invalidates the cached name, which the master's reply has contradicted. */
 static void doubt_name(const struct request *r, uint64_t dir, const char *name)
 {
 	const struct known_name *k = known_name(r->fs, dir, name);
@@ -44,10 +45,10 @@ void entry_fail(struct request *r, int code)
 	gone_fail_in(r, r->node, code);
 }
 
-/* ---- making ---- */
+/* ---- creating ---- */
 
-/* r->kind is the mode, r->more the target of a link, r->plus that it is opened.
- */
+/* r->kind is the mode, r->more the target of a symbolic link, and r->plus is
+ * set if the new file is also opened. */
 static struct client_operation make_operation(const struct request *r)
 {
 	const struct fuse_ctx *who = fuse_req_ctx(r->req);
@@ -60,7 +61,7 @@ static struct client_operation make_operation(const struct request *r)
 		.umask = who->umask,
 		.target = r->more,
 		.writing = r->plus,
-		/* Only O_TRUNC says that any file of this name may go. */
+		/* Only O_TRUNC permits replacing an existing file. */
 		.exclusive = (r->fi.flags & O_EXCL) || !(r->fi.flags & O_TRUNC),
 	});
 }
@@ -70,7 +71,8 @@ static void make_ask(struct request *r)
 	change_call(r, make_operation(r));
 }
 
-/* False, and answered: the request has come again, and what it made is gone. */
+/* Caches the new entry.  Replies ESTALE and returns false if the request was
+ * resent and the entry has been removed since. */
 static bool take_made(struct request *r, const struct create_reply *p)
 {
 	if (!p->attr.mode) {
@@ -127,8 +129,9 @@ static void entries_symlink(fuse_req_t req, const char *target,
 	make(req, parent, name, S_IFLNK | 0777, target);
 }
 
-/* The node is there already if the request has come again.  The handle is
- * first: the next process would commit a pen that has none. */
+/* The node already exists if the request was resent.  The file handle is taken
+ * first: after a crash, the next process would commit a write handle that has
+ * no file handle. */
 static void create_answer(struct request *r, const void *reply)
 {
 	const struct create_reply *p = reply;
@@ -166,7 +169,7 @@ static void create_again(struct request *r)
 	change_call_again(r, make_operation(r));
 }
 
-/* Another host may have been quicker. */
+/* Another host may have created the name first. */
 static void create_fail(struct request *r, int code)
 {
 	if (code == -EEXIST && !(r->fi.flags & O_EXCL)) {
@@ -190,7 +193,7 @@ static void entries_create(fuse_req_t req, fuse_ino_t parent, const char *name,
 
 /* ---- removing ---- */
 
-/* Who has the version open goes on with it, on this mountpoint alone. */
+/* Open descriptors keep working, but their edits stay on this mountpoint. */
 static void note_removed(struct fs *fs, uint64_t id)
 {
 	const struct attr *a = open_files_get(&fs->open, id);
@@ -201,7 +204,7 @@ static void note_removed(struct fs *fs, uint64_t id)
 		n = nodes_add(&fs->nodes, id, a);
 	if (!n)
 		return;
-	n->s.removed = true;
+	node_mark_removed(n);
 	nodes_save(&fs->nodes, n);
 }
 
@@ -246,14 +249,14 @@ static void entries_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 struct renaming {
 	fuse_ino_t from, to; /* the directories */
 	enum client_rename how;
-	bool another;         /* as renamed_another() has found */
+	bool another;         /* the result of renamed_another() */
 	struct request *held; /* while `loan_end` runs */
 	struct timer loan_end;
 	char name[]; /* the new one */
 };
 
-/* The name has the entry `id` from now on.  Without its attributes the master
- * is asked for it, and it does not count as missing. */
+/* Records that the name now refers to the entry `id`.  If its attributes are
+ * not cached, the next lookup goes to the master. */
 static void note_renamed(struct request *r, uint64_t dir, const char *name,
 			 uint64_t id)
 {
@@ -374,8 +377,9 @@ static void committed_answer(struct request *r, const void *reply ATTR_UNUSED)
 	rename_ask(r);
 }
 
-/* Who writes a file and renames it means what he has written, though he has
- * not closed it yet, or its mapping is only being committed. */
+/* A program that writes a file and renames it expects the new name to have the
+ * written data, even if the file is still open or its mapping is still being
+ * committed. */
 static void commit_source(struct request *r, const struct attr *a)
 {
 	static const struct request_ops next = { "rename", rename_ask,
@@ -397,7 +401,7 @@ static void source_answer(struct request *r, const void *reply)
 
 static void source_fail(struct request *r, int code)
 {
-	if (code == -ENOENT) /* the request may have come again */
+	if (code == -ENOENT) /* The request may have been resent. */
 		rename_ask(r);
 	else
 		rename_fail(r, code);
@@ -440,7 +444,8 @@ static void entries_rename(fuse_req_t req, fuse_ino_t parent, const char *name,
 		 : flags & RENAME_NOREPLACE ? CLIENT_RENAME_KEEP
 					    : CLIENT_RENAME_OVER;
 	memcpy(m->name, new_name, len);
-	/* Node 1 may have to be found. */
+	/* Prefer the root as the request's node, so that its id gets resolved.
+	 */
 	r = change_new(req, &ops,
 		       new_parent == FUSE_ROOT_ID ? new_parent : parent, name);
 	r->more = m;
@@ -479,7 +484,8 @@ static void plan_ask(struct request *r)
 	request_call(r, client_plan_write(request_id(r)));
 }
 
-/* Each change is in the journal when it returns. */
+/* Every change is already in the master's journal, so only write types that
+ * write through have to wait for the storage. */
 static void plan_answer(struct request *r, const void *reply)
 {
 	static const struct request_ops next = { "fsyncdir", NULL,

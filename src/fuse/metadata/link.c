@@ -1,6 +1,7 @@
 /*
- * LINK.  All names of a file have the same id at the master, so the kernel gets
- * one node for them, with one page cache and one writer.
+ * The handler for LINK, which creates a hard link.  All names of a file have
+ * the same id at the master, so the kernel gets one node for them, with one
+ * page cache and one writer.
  *
  * The request's node is the new directory, its text the new name, and its
  * `offset` the node of the file.

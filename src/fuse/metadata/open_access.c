@@ -1,3 +1,5 @@
+/* Reads a caller's groups and capabilities from /proc, and applies the
+ * permission rules of open(2) to them. */
 #include "fuse/metadata/open_access.h"
 
 #include <fcntl.h>
@@ -103,7 +105,9 @@ static bool is_capable(const struct caller *c, unsigned capability)
 	return c->capabilities >> capability & 1;
 }
 
-/* A further group can only take away what the file grants to others. */
+/* For a caller with unknown groups: whether access is granted both with and
+ * without membership.  A further group can only reduce the rights of "other".
+ */
 static bool is_granted_in_any_group(const struct caller *c,
 				    const struct attr *file, schema_bytes acl,
 				    unsigned wanted)

@@ -1,6 +1,6 @@
 /*
- * The permission checks of open(2), for a file that is opened in the answer to
- * CREATE.  The kernel makes none then.
+ * The permission checks of open(2), for an existing file that is opened in the
+ * reply to a FUSE CREATE request.  The kernel checks nothing in that case.
  */
 #pragma once
 
@@ -17,21 +17,23 @@ struct caller {
 
 enum verdict { VERDICT_ALLOWED, VERDICT_DENIED, VERDICT_UNKNOWN };
 
-/* `thread` is 0 if it is in another PID namespace.  caller_close() follows. */
+/* `thread` is 0 if it is in another PID namespace.  Free with caller_close().
+ */
 void caller_init(struct caller *c, pid_t thread, uid_t uid, gid_t gid);
 void caller_close(struct caller *c);
 
-/* Whether it may open the regular file with these flags.  `acl` is the value of
- * system.posix_acl_access, or empty.  Pure. */
+/* Whether the caller may open the regular file with these flags.  `acl` is the
+ * value of system.posix_acl_access, or empty.  Does no I/O. */
 enum verdict caller_may_open(const struct caller *c, const struct attr *file,
 			     schema_bytes acl, int flags);
 
-/* The mode that the file has after the caller has truncated it.  Pure. */
+/* The file's mode after the caller has truncated it.  Does no I/O. */
 uint32_t caller_mode_after_truncation(const struct caller *c,
 				      const struct attr *file);
 
 /* The sysctl fs.protected_regular, or -1 if it cannot be read. */
 int caller_protection_level(void);
-/* Whether that level lets it open the file in `dir` with O_CREAT.  Pure. */
+/* Whether that level lets the caller open the existing file in `dir` with
+ * O_CREAT.  Does no I/O. */
 enum verdict caller_may_reuse(const struct caller *c, const struct attr *file,
 			      const struct attr *dir, int level);

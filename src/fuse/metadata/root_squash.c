@@ -1,8 +1,10 @@
 /*
- * When all goes well the attributes of the entries that a request is about are
- * leased, and it is judged and handled at once.  Else it waits while the master
- * is asked for them, and for ACLs, one after the other.  What cannot be learned
- * fails the request.
+ * Checks each FUSE request from root against the rights of the user `nobody`.
+ *
+ * Usually the attributes of the entries involved are cached under a lease, and
+ * the request is checked and handled at once.  Otherwise it waits while the
+ * attributes and ACLs are fetched from the master, one call at a time.  If they
+ * cannot be fetched, the request fails.
  */
 #include "fuse/metadata/root_squash.h"
 
@@ -92,8 +94,8 @@ static void on_latest(struct cluster_call *call, int code, const void *reply)
 		check_end(c, fuse_errno(code));
 }
 
-/* The id of a version ends with a commit too.  The request then acts on the
- * file's latest version, so that one's mode and ACL count. */
+/* A commit also makes a version id stale.  The request then acts on the file's
+ * latest version, so the mode and ACL of that version apply. */
 static void on_getattr(struct cluster_call *call, int code, const void *reply)
 {
 	struct check *c = container_of(call, struct check, call);

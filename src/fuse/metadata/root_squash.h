@@ -1,10 +1,10 @@
 /*
- * -o root_squash: root acts as nobody.
+ * Root squash (-o root_squash): root has only the rights of the user `nobody`.
  *
- * The kernel lets root do everything, so each of its requests is checked here
- * before a handler sees it.  For that the kernel keeps no names on such a
- * mountpoint: else root would pass directories that others have looked into.
- * On the loop's thread.
+ * The kernel lets root do everything, so each request from root is checked here
+ * before its handler runs.  The kernel must not cache names on such a
+ * mountpoint, or root could traverse directories that other users have looked
+ * up.  Runs on the event loop's thread.
  */
 #pragma once
 

@@ -1,7 +1,7 @@
 /*
- * Extended attributes: user.* and ACLs, which the master keeps (xattr.c), and
- * user.acached.*, which tell of the cache (xattr_virtual.c).  On the loop's
- * thread.
+ * Extended attributes.  The master stores user.* and ACLs (xattr.c).  The
+ * virtual attributes user.acached.* report the state of the cache
+ * (xattr_virtual.c).  Runs on the event loop's thread.
  */
 #pragma once
 
@@ -9,11 +9,11 @@
 
 #define XATTR_OWN "user.acached."
 
-/* NULL: it has none of that name. */
+/* Returns NULL if there is no attribute of that name. */
 const struct xattr *xattr_find(const struct xattrs_reply *all,
 			       const char *name);
 
-/* Answers with a value or a list, to who has room for `size` bytes. */
+/* Replies with a value or a list; the caller's buffer has `size` bytes. */
 void xattr_reply(fuse_req_t req, size_t size, const void *at, size_t len);
 
 /* The handlers for names that begin with XATTR_OWN; a `value` of NULL removes.

@@ -1,11 +1,12 @@
 /*
- * The extended attributes user.acached.*: of files version, ufs (where it lies
- * in under-storage) and cached; of all entries persistence and write_type.  The
- * last can be set, which makes a rule for the path.
+ * The virtual extended attributes user.acached.*, which report the state of the
+ * cache.  Files have `version`, `ufs` (their location in the storage) and
+ * `cached`.  All entries have `persistence` and `write_type`.  Only
+ * `write_type` can be set, which creates a policy for the path.
  *
- * For the first three the master is asked three times, since under-storage is
- * known by path, and a node's path by its mount; then the worker that has the
- * file.
+ * The first three take three calls to the master: for the node's mount and its
+ * path in that mount, for the mount's path, and a stat of the full path.
+ * `cached` then also queries the worker that holds the file.
  */
 
 #include <errno.h>
@@ -30,7 +31,7 @@ static const char *const names[XATTRS] = {
 	XATTR_OWN "persistence", XATTR_OWN "write_type",
 };
 
-/* XATTRS: there is no such one. */
+/* Returns XATTRS for an unknown name. */
 static unsigned kind_of(const char *name)
 {
 	unsigned kind = 0;
@@ -69,7 +70,7 @@ static void explain_answer(struct request *r, const void *reply)
 	reply_word(r, p->complete ? "all" : p->present ? "part" : "none");
 }
 
-/* It knows better than the master, who hears of it now and then. */
+/* The worker's answer is current; the master has only its last block report. */
 static void ask_holder(struct request *r, uint32_t worker)
 {
 	static const struct request_ops next = {
@@ -83,7 +84,7 @@ static void ask_holder(struct request *r, uint32_t worker)
 	request_call(r, client_explain(worker, request_id(r), false));
 }
 
-/* By path; the node may be an older version of what is there now. */
+/* The stat was by path, so it may describe a later version than the node. */
 static void stat_answer(struct request *r, const void *reply)
 {
 	const struct stat_reply *p = reply;
@@ -161,7 +162,7 @@ static void file_answer(struct request *r, const void *reply)
 	mounts_ask(r);
 }
 
-/* The plan is of the file's present version, whichever the node has. */
+/* The plan describes the file's latest version, whichever the node has. */
 static void plan_ask(struct request *r)
 {
 	request_call(r, client_plan_write(request_id(r)));
@@ -185,7 +186,7 @@ static void attr_answer(struct request *r, const void *reply)
 	reply_word(r, persistence_name(p->attr.persistence));
 }
 
-/* What takes no writes has no write type, but may wait to be persisted. */
+/* A read-only entry has no write type, but may still be unpersisted. */
 static void plan_fail(struct request *r, int code)
 {
 	static const struct request_ops next = {
@@ -232,7 +233,7 @@ void xattr_own_get(fuse_req_t req, fuse_ino_t node, const char *name,
 	request_start(r);
 }
 
-/* ---- setting the write type, which r->kind is ---- */
+/* ---- setting the write type, which is in r->kind ---- */
 
 static void rule_answer(struct request *r, const void *reply ATTR_UNUSED)
 {

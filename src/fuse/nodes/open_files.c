@@ -1,3 +1,7 @@
+/*
+ * Implements the table of open files: one stored entry per file handle, and an
+ * index by version that each process rebuilds at startup.
+ */
 #include "fuse/nodes/open_files.h"
 
 #include <errno.h>
@@ -11,18 +15,19 @@
 #define LOG_MODULE "fuse"
 #include "runtime/log.h"
 
-/* A handle is a number that grows, and the index of its entry. */
+/* A handle is a sequence number, followed by the index of its entry. */
 #define INDEX_BITS    18
 #define INDEX(handle) ((uint32_t)((handle) & ((UINT64_C(1) << INDEX_BITS) - 1)))
-_Static_assert(OPEN_FILES_MAX == 1 << INDEX_BITS, "an index is that long");
+_Static_assert(OPEN_FILES_MAX == 1 << INDEX_BITS, "INDEX_BITS is wrong");
 
-/* In the memory file; it may only grow at the end, and keeps its size. */
+/* Stored in the memory file.  Existing fields must keep their offsets and
+ * sizes, so add new ones only at the end. */
 struct open_table {
 	uint64_t last;        /* the number of the last handle */
-	_Atomic uint32_t end; /* no entry from here on was ever used */
-	uint32_t overflowed;  /* an open was not remembered */
+	_Atomic uint32_t end; /* Entries from this index on were never used. */
+	uint32_t overflowed;  /* An open was not recorded. */
 	_Atomic int32_t last_backing;
-	/* It is noted before an entry with this backing comes or goes. */
+	/* Set before an entry with this backing file is added or removed. */
 	_Atomic int32_t loose_backing;
 	uint32_t reserved[10];
 	struct open_entry {
@@ -38,7 +43,7 @@ struct open_table {
 };
 
 _Static_assert(sizeof(struct open_table) <= MEMORY_LONG_REQUESTS / 2,
-	       "it does not fit");
+	       "the table of open files overlaps the next region");
 
 /* A version that is open, once or several times. */
 struct open_file {
@@ -162,8 +167,9 @@ static struct open_table *map_table(int memory, off_t offset)
 
 	if (t)
 		return t;
-	log_warn("the next process will not know what is open", "errno=%d",
-		 errno);
+	log_warn("cannot map the table of open files; it will not survive a "
+		 "restart of the fuse process",
+		 "errno=%d", errno);
 	t = mmap(NULL, sizeof(*t), PROT_READ | PROT_WRITE,
 		 MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 	if (t == MAP_FAILED)

@@ -1,14 +1,16 @@
 /*
- * The files that programs have open on a mountpoint, each with the attributes
- * of its version: the master forgets them as soon as there is another one.
+ * The table of files that programs have open on a mountpoint.  It keeps the
+ * attributes of each open version, because the master discards them as soon as
+ * the file has a newer version.
  *
- * Workers are told of them every few seconds, so that they keep what they have
- * of a version for as long as it is read.
+ * The open versions are reported to the workers every few seconds, so that the
+ * workers retain their cached blocks for as long as the version is being read.
  *
- * The table lies in memory that outlives the process.  Who is killed between
- * taking a handle and answering the kernel leaves an entry, which the next
- * process finds when the kernel sends the request again; before Linux 6.9 it
- * goes with the mountpoint.  On one loop.
+ * The table is in the memory file, so it survives a restart of the fuse
+ * process.  A process that is killed between allocating a file handle and
+ * replying leaves an entry behind.  The next process finds it when the kernel
+ * resends the request; before Linux 6.9 it stays until the unmount.  Use the
+ * table from one event loop only.
  */
 #pragma once
 
@@ -19,18 +21,18 @@
 #include "base/map.h"
 #include "client/client.h"
 
-/* More are opened all the same, and not remembered. */
+/* Further opens succeed, but are not recorded. */
 enum { OPEN_FILES_MAX = 1 << 18 };
 
-/* The file from which the kernel reads an open one: passthrough.h. */
+/* The cached file that the kernel reads directly; see passthrough.h. */
 struct backing {
 	int32_t id;      /* The kernel's number for it; 0: there is none. */
-	uint32_t worker; /* It has granted the file. */
+	uint32_t worker; /* the worker that granted the file */
 	uint64_t device, inode;
 };
 
-/* How a file is open. */
-enum { OPEN_WRITES = 1, OPEN_DIRECT = 2 /* past the kernel's page cache */ };
+/* Flags of a file handle.  OPEN_DIRECT bypasses the kernel's page cache. */
+enum { OPEN_WRITES = 1, OPEN_DIRECT = 2 };
 
 struct open_counts {
 	size_t all, writers, direct, direct_writers;
@@ -42,50 +44,51 @@ struct open_files {
 	struct open_table *table;
 	struct map by_id;     /* struct open_file */
 	struct map inherited; /* entries of earlier processes, by request */
-	uint32_t *unused;     /* entries of the table below table->end */
+	uint32_t *unused;     /* indexes of free entries below table->end */
 	size_t n_unused, room;
 	struct timer timer;
-	bool telling; /* `timer` runs */
-	/* Where an id may be that of a node which stands for another version:
-	 * makes `file` that, or gives it the id 0 if none is read.  Or NULL. */
+	bool telling; /* `timer` is running. */
+	/* Optional.  file->id is a node id, and the node may represent another
+	 * version (nodes.h).  The callback sets `file` to that version, or its
+	 * id to 0 if the node reads no version. */
 	void (*reads)(struct open_files *o, struct client_file *file);
 };
 
-/* The table lies from `offset` on in the file `memory`, which grows; what a
- * process before has left there is taken over. */
+/* Maps the table at `offset` of the file `memory`, extending the file if
+ * necessary, and loads the entries that the previous process left. */
 void open_files_init(struct open_files *o, struct loop *loop,
 		     struct client *client, int memory, off_t offset);
 void open_files_close(struct open_files *o);
 
-/* A handle for the kernel, never one that was used before; 0: there are too
- * many.  The bytes of version and target are not kept; with mode 0 only the id
- * is known.  All opens of a file have the same `backing`.  `unique` is the
- * number of the request. */
+/* Returns a file handle that was never used before, or 0 if the table is full.
+ * a->version and a->target are not kept; a mode of 0 means that only the id is
+ * known.  All opens of a file must have the same `backing`.  `unique` is the
+ * number of the FUSE request. */
 uint64_t open_files_add(struct open_files *o, const struct attr *a,
 			struct backing backing, uint64_t unique);
-/* It is open as `how` says, by OPEN_WRITES and OPEN_DIRECT; else by neither. */
+/* Set and get a handle's OPEN_WRITES and OPEN_DIRECT flags, at first 0. */
 void open_files_mark(struct open_files *o, uint64_t handle, unsigned how);
 unsigned open_files_how(const struct open_files *o, uint64_t handle);
-/* The handle that a process before has taken for this request, or 0. */
+/* The handle that an earlier process allocated for this request, or 0. */
 uint64_t open_files_inherited(const struct open_files *o, uint64_t unique);
-/* One that is not there is no matter: a request may come twice.  Returns the id
- * of a backing file that no open needs any more, or 0. */
+/* Idempotent, because a request may be resent.  Returns the id of a backing
+ * file that no open needs any more, or 0. */
 int32_t open_files_remove(struct open_files *o, uint64_t handle);
 
-/* NULL: nobody has it open, or its attributes are not known. */
+/* NULL: the file is not open, or its attributes are unknown. */
 const struct attr *open_files_get(const struct open_files *o, uint64_t id);
 struct open_counts open_files_count(const struct open_files *o, uint64_t id);
-/* The version that is read by who has `id` open. */
+/* The version that is read through the open node `id`. */
 uint64_t open_files_version(struct open_files *o, uint64_t id);
-/* NULL: nobody has it open. */
+/* NULL: the file is not open. */
 const struct backing *open_files_backing(const struct open_files *o,
 					 uint64_t id);
-/* The ids of the files that have a backing, for the caller to free. */
+/* The ids of the files that have a backing file.  The caller frees them. */
 uint64_t *open_files_backed(const struct open_files *o, size_t *n);
-/* At the start: a backing file that no open needs, and that the process before
- * may have had no time to close; or 0. */
+/* For use at startup: a backing file that no open needs, and that the previous
+ * process may have been killed before closing; or 0. */
 int32_t open_files_loose_backing(const struct open_files *o);
 /* The greatest id of a backing file that any process has added. */
 int32_t open_files_last_backing(const struct open_files *o);
-/* False from the first open on that was not remembered. */
+/* False once any open could not be recorded. */
 bool open_files_knows_all(const struct open_files *o);

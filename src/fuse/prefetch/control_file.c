@@ -1,3 +1,5 @@
+/* Serves the hidden directory `.acached`, and opens the named pipes through
+ * which programs send prefetch lists. */
 #include "fuse/prefetch/control_file.h"
 
 #include <errno.h>
@@ -18,8 +20,8 @@
 #define DIR_NAME  ".acached"
 #define FILE_NAME "prefetch"
 
-/* Nodes that no id of the master's reaches: the directory, and the pipes behind
- * it. */
+/* The directory's node id; the pipes have the following ones.  The master never
+ * assigns ids this high. */
 #define DIR_NODE UINT64_C(0xffffffffffff0000)
 
 enum {
@@ -36,7 +38,7 @@ struct control {
 	unsigned last;
 };
 
-/* A child that opens pipes. */
+/* A child process that opens pipes. */
 struct opener {
 	struct control *control;
 	struct watch *watch;
@@ -87,8 +89,8 @@ static bool send_fd(int sock, int fd)
 	return sendmsg(sock, &msg, MSG_NOSIGNAL) == 1;
 }
 
-/* In the child of a process with threads: system calls only.  It must not keep
- * /dev/fuse open. */
+/* Runs after fork() in a threaded process, so it may use only system calls.  It
+ * must not keep /dev/fuse open. */
 static void open_all(struct opener *o, int sock)
 {
 	char *number = o->path + strlen(o->path) - 2;
@@ -110,7 +112,7 @@ static void open_all(struct opener *o, int sock)
 	_exit(0);
 }
 
-/* The next descriptor, or -1; false: none will come. */
+/* Sets *fd to the next descriptor, or -1.  False: the child has finished. */
 static bool receive_fd(int sock, int *fd)
 {
 	char byte, control[CMSG_SPACE(sizeof(int))];
@@ -158,7 +160,7 @@ static void on_opened(void *owner, int sock, unsigned events ATTR_UNUSED)
 	o->next++;
 }
 
-/* Those from `from` to before `to`; whether somebody does it. */
+/* Starts a child that opens the pipes [from, to).  Returns false on failure. */
 static bool open_pipes(struct control *c, unsigned from, unsigned to, bool new)
 {
 	struct opener *o;
@@ -179,7 +181,8 @@ static bool open_pipes(struct control *c, unsigned from, unsigned to, bool new)
 		open_all(o, sp[1]);
 	close(sp[1]);
 	if (o->pid < 0) {
-		log_warn("cannot read the control file", "error=\"%m\"");
+		log_warn("cannot fork to open the prefetch control file",
+			 "error=\"%m\"");
 		close(sp[0]);
 		free(o->path);
 		free(o);
@@ -197,7 +200,7 @@ void control_take_over(struct control *c)
 	(void)open_pipes(c, 0, PIPES, false);
 }
 
-/* ---- what the kernel asks ---- */
+/* ---- FUSE requests ---- */
 
 static void fill_stat(struct stat *st, fuse_ino_t node)
 {

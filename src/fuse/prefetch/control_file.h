@@ -1,19 +1,19 @@
 /*
- * The control file of a mountpoint, `.acached/prefetch`: what programs write to
- * it comes out of a pipe here.
+ * The control file `.acached/prefetch` of a mountpoint, to which programs write
+ * the paths that they are going to read.
  *
- * The kernel lets nobody write to a file of a read-only file system, but to a
- * named pipe, which it serves by itself.  So the control file is one.  Each
- * time its name is looked up it is another, of PIPES: each program that opens
- * it has one for itself, whose end here says when it closes it, or is gone.
- * Writers wait while nobody reads.
+ * On a read-only file system the kernel forbids writes to regular files, but
+ * allows them to named pipes, which it implements itself.  So the control file
+ * is a named pipe.  Each lookup returns a different one out of PIPES, so each
+ * program has its own, and the reading end shows when that program closes it or
+ * exits.  Writers block while the pipe is not being read.
  *
- * The reading end has to be opened by path, through the mountpoint.  A thread
- * of this process that waited there would keep it from being replaced when it
- * is killed, so a child does it and sends the descriptor.
+ * The reading end must be opened by path, through the mountpoint.  A thread
+ * blocked in that open would keep a killed fuse process from being replaced, so
+ * a child process opens the pipe and passes the descriptor back.
  *
- * `.acached` is in no listing, and where the data has something of that name it
- * is what everybody sees.  On the loop's thread.
+ * `.acached` appears in no listing, and a real entry of that name takes
+ * precedence.  Runs on the event loop's thread.
  */
 #pragma once
 
@@ -23,28 +23,28 @@
 
 struct control;
 
-/* `fd` is the reading end of a pipe, which does not block; the owner closes it
- * before control_closed().  A program is about to open the other end if it is
- * `new`; else one may have it open, or nobody ever will. */
+/* `fd` is the non-blocking reading end of a pipe.  The owner closes it and then
+ * calls control_closed().  If `new`, a program is about to open the writing
+ * end. Otherwise the pipe is from before a restart, and may have no writer. */
 typedef void (*control_fn)(void *owner, unsigned pipe, int fd, bool new);
 
-/* `mountpoint` must stay. */
+/* `mountpoint` must stay valid. */
 struct control *control_new(struct loop *loop, const char *mountpoint,
 			    control_fn opened, void *owner);
 void control_closed(struct control *c, unsigned pipe);
-/* Another process served the mountpoint before: what programs have open goes on
- * here. */
+/* After a restart of the fuse process, reopens the pipes that programs may
+ * still have open. */
 void control_take_over(struct control *c);
 
-/* Whether the node, or the name in it unless that is NULL, leads to the control
- * file or is it: the master knows nothing of these. */
+/* Whether the node, or `name` in it if not NULL, is the control file or its
+ * directory.  The master does not know these nodes. */
 bool control_is_for_all(fuse_ino_t node, const char *name);
 
-/* Each answers requests that are about the control file, else it is false.
- * EAGAIN: all pipes are in use, or just being taken over. */
+/* Each replies and returns true if the request is for the control file or its
+ * directory.  The reply is EAGAIN if all pipes are in use or being reopened. */
 bool control_lookup(struct control *c, fuse_req_t req, fuse_ino_t parent,
 		    const char *name);
-/* There is no such name in the data. */
+/* Call when the namespace has no entry of that name. */
 bool control_lookup_missing(struct control *c, fuse_req_t req,
 			    fuse_ino_t parent, const char *name);
 bool control_getattr(fuse_req_t req, fuse_ino_t ino);

@@ -1,9 +1,12 @@
 /*
- * When all goes well: a line is read from the pipe when there is room for a
- * file more.  The master says what the path is; then the worker of the file
- * fetches it, and keeps it until we cancel that call: when it has been read.
+ * Reads prefetch lists from their pipes, and has workers fetch the listed
+ * files.
  *
- * What can fail: everything, and then the read of the file says so.
+ * A line is read whenever the list is below its limits.  The master resolves
+ * the path.  Then the file's worker fetches it, and holds it until we cancel
+ * that call, which we do once the program has read the file.
+ *
+ * Failures are ignored: the program's own read reports them.
  */
 
 #include "fuse/prefetch/prefetch.h"
@@ -24,25 +27,27 @@
 #define LOG_MODULE "fuse"
 #include "runtime/log.h"
 
-/* What a list may have fetched and not read yet: enough for loaders with
- * several processes, each with a batch of its own.  Workers have limits of
- * their own. */
+/* Limit on a list's prefetched but unread bytes.  It is enough for
+ * multi-process data loaders with one batch per process.  Workers have their
+ * own limits. */
 #define BYTES (UINT64_C(256) << 20)
-/* Of each file, the beginning: from there on reading in order goes ahead. */
+/* Only this much of each file is prefetched; read-ahead covers the rest. */
 #define ONE (UINT64_C(16) << 20)
 
 enum {
-	FILES = 1024,
-	CALLS = 2048,   /* of all lists; a worker takes 4,096 of one client */
-	NAMING = 64,    /* files that the master is being asked for */
-	OPENED = 16384, /* remembered; a power of two */
-	STRAYS = 32,    /* opens of other files, until a full list moves on */
-	WARM = 256,     /* files in turn that were cached, and then only ... */
-	LOOK = 16,      /* ... one of so many is looked at, until one was not */
+	FILES = 1024,   /* prefetched but unread, per list */
+	CALLS = 2048,   /* for all lists; a worker accepts 4,096 per client */
+	NAMING = 64,    /* path lookups in flight, per list */
+	OPENED = 16384, /* recent opens that are remembered; a power of two */
+	STRAYS = 32, /* opens of unlisted files before a full list advances */
+	/* After WARM consecutive files were already cached, only one file in
+	 * LOOK is checked, until one is not cached. */
+	WARM = 256,
+	LOOK = 16,
 	TICK_MS = 500,
-	CONNECT_MS = 2000,  /* for a program that has looked up the file */
-	READING_MS = 10000, /* from open to close; then it is no more kept */
-	IDLE_MS = 60000,    /* without an open, and a complete list is over */
+	CONNECT_MS = 2000,  /* timeout from the pipe's lookup to its open */
+	READING_MS = 10000, /* An opened file is held for at most this long. */
+	IDLE_MS = 60000,    /* A complete list ends if no file is opened. */
 	LINE = 4096,
 };
 
@@ -51,11 +56,11 @@ struct prefetch {
 	struct prefetch_options o;
 	struct list orders;
 	struct map by_id;    /* struct ahead */
-	struct list reading; /* those that were opened, first ones first */
-	unsigned calls;      /* that keep files */
+	struct list reading; /* opened files, oldest first */
+	unsigned calls;      /* fetch calls in flight */
 	struct timer tick;
 	bool ticking;
-	/* Files that were opened last, by id, and when. */
+	/* Recently opened files, hashed by id. */
 	struct opened {
 		uint64_t id, ms;
 	} * opened;
@@ -68,20 +73,20 @@ struct order {
 	unsigned pipe;
 	int fd;
 	struct watch *watch;
-	uint64_t begun_ms, read_ms; /* a file of it was opened last */
-	bool connected;             /* there is, or was, a program */
+	uint64_t begun_ms, read_ms; /* its start, and its latest open */
+	bool connected;             /* A program has opened the pipe. */
 	bool complete;
 	bool over;
 
-	char buf[LINE]; /* read from the pipe, and not looked at */
+	char buf[LINE]; /* read from the pipe, not yet parsed */
 	size_t len;
-	bool too_long; /* the line that `buf` begins with */
+	bool too_long; /* The current line is too long, and is skipped. */
 
 	struct list files; /* not opened yet, in order */
 	unsigned n, naming;
 	uint64_t bytes;
-	unsigned warm;              /* the last so many were cached */
-	unsigned strays;            /* other files opened while it was full */
+	unsigned warm;   /* consecutive files that were already cached */
+	unsigned strays; /* other files opened while it was full */
 	unsigned named, read, lost; /* lines; files opened; no such file */
 };
 
@@ -97,7 +102,7 @@ struct ahead {
 		AHEAD_FETCHING, /* the worker fetches or keeps it */
 		AHEAD_THERE,    /* it is cached, or cannot be fetched */
 	} state;
-	bool gone; /* freed when the call is over */
+	bool gone; /* dropped; freed when its call completes */
 	struct cluster_call name;
 	struct client_ahead fetch;
 };
@@ -119,7 +124,7 @@ static void ahead_leave_order(struct ahead *a)
 	a->order = NULL;
 }
 
-/* Forgets it; the worker lets go of what it keeps. */
+/* Drops the file from its list, and lets the worker release it. */
 static void ahead_drop(struct ahead *a)
 {
 	struct prefetch *p = a->p;
@@ -198,7 +203,7 @@ static void on_named(struct cluster_call *call, int code, const void *reply)
 	order_go_on(o);
 }
 
-/* `line` from the mountpoint on, or NULL: it may lead out of it. */
+/* Returns `line` relative to the mountpoint, or NULL if it contains "..". */
 static const char *inside(const struct prefetch *p, const char *line)
 {
 	const size_t len = strlen(p->o.mountpoint);
@@ -245,7 +250,7 @@ static void take_line(struct order *o, const char *line)
 
 /* ---- a list ---- */
 
-/* It is as far ahead as it may be. */
+/* Whether the list has reached a prefetch limit. */
 static bool is_full(const struct order *o)
 {
 	return o->n >= FILES || o->bytes >= BYTES || o->p->calls >= CALLS;
@@ -261,7 +266,7 @@ static void order_end(struct order *o)
 	struct prefetch *p = o->p;
 
 	if (o->connected)
-		log_info("a list of files to prefetch has ended",
+		log_info("prefetch list ended",
 			 "files=%u read=%u unread=%u unknown=%u", o->named,
 			 o->read, o->n, o->lost);
 	while (!list_empty(&o->files))
@@ -273,8 +278,8 @@ static void order_end(struct order *o)
 	free(o);
 }
 
-/* The next line, without its end, is taken out of `buf`; whether there was a
- * whole one. */
+/* Consumes the next line of `buf`.  Returns false if it has no complete line.
+ */
 static bool next_line(struct order *o)
 {
 	char *end = memchr(o->buf, '\n', o->len);
@@ -296,7 +301,7 @@ static bool next_line(struct order *o)
 	return true;
 }
 
-/* Whether something came. */
+/* Returns whether any bytes were read. */
 static bool read_more(struct order *o)
 {
 	const ssize_t n = read(o->fd, o->buf + o->len, sizeof(o->buf) - o->len);
@@ -308,7 +313,7 @@ static bool read_more(struct order *o)
 	return n > 0;
 }
 
-/* As far as there is room; may be called from within. */
+/* Processes lines until a limit is reached.  Reentrant. */
 static void order_go_on(struct order *o)
 {
 	while (!o->over && has_room(o) && (next_line(o) || read_more(o)))
@@ -327,7 +332,7 @@ static void on_readable(void *owner, int fd ATTR_UNUSED,
 		order_end(o);
 }
 
-/* While a list is full nothing is read from its pipe. */
+/* The pipe of a full list is not read, so poll it to detect a hangup. */
 static bool is_over(struct order *o, uint64_t now_ms)
 {
 	struct pollfd p = { .fd = o->fd };
@@ -391,8 +396,8 @@ void prefetch_list(struct prefetch *p, unsigned pipe, int fd, bool new)
 
 /* ---- the reader ---- */
 
-/* Files are opened that a full list does not have: he has left out what it has.
- * The older half makes room. */
+/* The program opens files that are not in the full list, so it has probably
+ * skipped the prefetched ones.  Drops the older half to advance the list. */
 static void order_stray(struct order *o)
 {
 	unsigned n;

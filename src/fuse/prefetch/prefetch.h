@@ -1,14 +1,15 @@
 /*
- * Lists of files that will be read: what programs write to the control file
- * (control_file.h), a path a line, in the order in which they will read them.
+ * Prefetches the files that a program has announced it will read.  The program
+ * writes their paths to the control file (control_file.h), one per line, in the
+ * order in which it will read them.
  *
- * The next files of a list are fetched by their workers and kept there, as many
- * as FILES and BYTES in prefetch.c allow.  The files that are opened say where
- * the reader is; he may leave some out, and read in several places at once, as
- * loaders with several processes do.  A list is forgotten, and what was fetched
- * for it let go, when the program closes the file or is gone.
+ * Workers fetch and hold the next files of each list, up to the limits FILES
+ * and BYTES in prefetch.c.  Opens show how far the reader has got.  It may skip
+ * files, or read at several positions at once, as multi-process data loaders
+ * do. When the program closes the control file or exits, the list is discarded
+ * and its files are released.
  *
- * On the loop's thread.
+ * Runs on the event loop's thread.
  */
 #pragma once
 
@@ -21,26 +22,28 @@ struct prefetch;
 
 struct prefetch_options {
 	struct client *client;
-	const char *path; /* of the namespace, that the mountpoint shows */
-	const char *mountpoint; /* where paths may begin */
-	/* Opens are not seen, nor what is read from the page cache; so a list
-	 * does not wait for the reader at files that are cached. */
+	const char *path;       /* the namespace directory that is mounted */
+	const char *mountpoint; /* optional prefix of the paths in a list */
+	/* Set if opens and page cache hits are invisible (-o dataset).  A list
+	 * then does not wait for the reader at files that are already cached.
+	 */
 	bool reads_only;
-	/* A list is over: its pipe is closed. */
+	/* Called when a list has ended and its pipe was closed. */
 	void (*closed)(void *owner, unsigned pipe);
 	void *owner;
 };
 
-/* The options are copied, what they point to must stay. */
+/* The options are copied, but the objects they point to must stay valid. */
 struct prefetch *prefetch_new(struct loop *loop,
 			      const struct prefetch_options *o);
 
-/* A list comes from the pipe `fd`, which is ours until closed(): soon if it is
- * `new`; else there may be a program that has it open. */
+/* Reads a list from the pipe `fd`, and closes `fd` before calling closed().  If
+ * `new`, a program is about to open the pipe; otherwise one may have it open.
+ */
 void prefetch_list(struct prefetch *p, unsigned pipe, int fd, bool new);
 
-/* Somebody opens a file; somebody who had it open closes it. */
+/* Call when a program opens or closes the file `id`. */
 void prefetch_opened(struct prefetch *p, uint64_t id);
 void prefetch_released(struct prefetch *p, uint64_t id);
-/* With `reads_only`: somebody begins to read a file. */
+/* With `reads_only`: call when a program starts to read the file. */
 void prefetch_read(struct prefetch *p, uint64_t id, bool cached);

@@ -1,3 +1,5 @@
+/* Postpones the worker's `open` call until a file's first READ, and reports
+ * files that were closed without a READ in batches. */
 #include "fuse/read/deferred_open.h"
 
 #include <stdlib.h>
@@ -24,7 +26,8 @@ static struct unopened_slot *slot_of(struct fs *fs, uint64_t id)
 	return &fs->unopened.slots[id % UNOPENED_SLOTS];
 }
 
-/* A file that the kernel can read by itself is worth asking for its grant. */
+/* A file that qualifies for passthrough is never deferred: it needs its grant
+ * at the open. */
 void unopened_count(struct fs *fs, uint64_t id, bool cached)
 {
 	struct client_grant *g = client_grant_get(fs->o.client, id);
@@ -106,8 +109,8 @@ static bool counts_as_open(struct fs *fs, uint64_t id, off_t off)
 	return true;
 }
 
-/* Errors are left to the read: a version that is no more cannot be opened, and
- * yet is read as far as it is cached. */
+/* Errors are left to the read: a replaced version cannot be opened, but its
+ * cached blocks can still be read. */
 static void on_open(struct client_open *open, int code)
 {
 	struct first_read *f = container_of(open, struct first_read, open);

@@ -1,15 +1,18 @@
 /*
- * Files that are open without their worker knowing.  It is told before their
- * first read, for heat and for a grant, and then a hit or miss is counted.
+ * Deferred opens: files that a program has opened without their worker being
+ * notified.  The worker is notified before the first READ, so that it can
+ * record the access and grant a short-circuit read; a hit or miss is counted
+ * then.
  *
- * With -o dataset that is every file, since the kernel says nothing of opens.
- * A read counts as one if it is at the beginning of its file, or if none has
- * counted for ten seconds; lists of files to prefetch move on with it.  What
- * the page cache answers is seen by nobody.
+ * With -o dataset every open is deferred, because the kernel reports no opens.
+ * A READ counts as an open if it is at offset 0, or if no READ of the file has
+ * counted for ten seconds; it also advances the prefetch lists.  Reads that the
+ * page cache serves are not seen at all.
  *
- * Else it is a small file that was cached whole at its last open and that has
- * no grant, as on another host: the page cache may have it.  If it is closed
- * without a read, its worker hears of that within a second.
+ * Otherwise an open is deferred for a small file that was fully cached at its
+ * last open and has no grant, for example because its worker is on another
+ * host.  The page cache may still have such a file.  If it is closed without a
+ * READ, the open is reported to the worker within one second.
  */
 #pragma once
 
@@ -20,27 +23,28 @@ struct fs;
 
 enum { UNOPENED_SLOTS = 1 << 12, UNOPENED_UNTOLD = 1 << 10 };
 
-/* All zeros at first. */
+/* Initialize it to zeros. */
 struct unopened {
-	/* By id: the reads that have counted last, or the deferred opens. */
+	/* Hashed by id: the deferred opens, or with -o dataset the READs that
+	 * last counted as opens. */
 	struct unopened_slot {
 		uint64_t id, until_ms;
 	} slots[UNOPENED_SLOTS];
 
 	struct client_file untold[UNOPENED_UNTOLD];
 	size_t n_untold;
-	struct timer tell; /* runs while there are any */
+	struct timer tell; /* runs while n_untold > 0 */
 };
 
-/* Counts an open that a worker has answered, or a grant. */
+/* Counts an open that a worker or an existing grant has served. */
 void unopened_count(struct fs *fs, uint64_t id, bool cached);
-/* Whether an OPEN may be answered without asking; then it counts as that. */
+/* Returns true, and records the open, if it needs no call to the worker. */
 bool unopened_defer(struct fs *fs, uint64_t id);
 void unopened_release(struct fs *fs, uint64_t id);
 
-/* The handler of READ, which goes on with fs_read(). */
+/* The handler for READ.  Completes a deferred open, then calls fs_read(). */
 void unopened_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
 		   struct fuse_file_info *fi);
-/* A worker has answered a read up to `end`.  With -o dataset that of a file's
- * last byte counts as its close. */
+/* Call when a worker has served a read up to `end`.  With -o dataset, reading
+ * the last byte of a file counts as closing it. */
 void unopened_read_done(struct fs *fs, uint64_t id, uint64_t end);

@@ -1,9 +1,10 @@
 /*
- * What is cached of an open file (wire/file_cached.h).
+ * The ioctl that reports how much of an open file is cached
+ * (wire/file_cached.h).
  *
- * Each live worker is asked, one after the other, since the master hears of
- * what was cached just now a little later; who does not answer at once has
- * nothing.
+ * It queries each live worker in turn, because the master learns of newly
+ * cached blocks only after a delay.  A worker that does not reply promptly
+ * counts as having nothing.
  */
 
 #include <errno.h>
@@ -15,12 +16,12 @@
 #include "fuse/request.h"
 #include "wire/file_cached.h"
 
-/* The answer as it grows: the request's `text`. */
+/* The result collected so far; stored in the request's `text`. */
 struct asking {
 	struct file_cached out;
 	size_t n, next, n_blocks;
-	/* The ids of `n` workers; then of each block the bytes that the one
-	 * has that has most: several may have copies. */
+	/* The ids of `n` workers.  Then, for each block, the cached bytes of
+	 * its most complete replica. */
 	uint64_t at[];
 };
 

@@ -1,3 +1,5 @@
+/* Starts extra read threads as the CPU load grows, and passes READ requests to
+ * them. */
 #include "fuse/read/loops.h"
 
 #include <pthread.h>
@@ -51,7 +53,7 @@ struct loops *loops_new(struct loop *first, const struct loops_options *o)
 	return l;
 }
 
-/* ---- how many ---- */
+/* ---- choosing a loop ---- */
 
 static void on_ready_look(struct timer *t)
 {
@@ -126,7 +128,7 @@ static struct read_loop *choose_loop(struct loops *l,
 
 	if (l->o.most > 1)
 		adapt_to_load(l);
-	/* Who begins the file again is a new reader. */
+	/* A read at offset 0 is treated as a new reader. */
 	if (!p->on || p->stretch != stretch || r->offset == 0)
 		*p = (struct place){ stretch, &l->at[l->turn++ % l->used] };
 	return atomic_load(&p->on->ready) ? p->on : &l->at[0];

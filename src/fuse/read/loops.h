@@ -1,14 +1,15 @@
 /*
- * Further loops for the READs that workers answer.
+ * Spreads the READ requests that workers serve over several event loops.
  *
- * Such a READ costs two copies, out of a socket and into the kernel, and one
- * core makes some gigabytes of them a second.  So the first loop, which takes
- * all of the kernel's requests, hands reads to others, each a thread with a
- * client and connections of its own.  One more is used for each half of a core
- * that the loops keep busy.  The reads of one stretch of a file stay on one
- * loop, so that its worker sees one reader who goes in order.
+ * Such a READ costs two copies, from a socket and into the kernel, which limits
+ * one core to a few gigabytes per second.  So the first loop, which receives
+ * all FUSE requests, hands reads to other loops.  Each is a thread with its own
+ * client and connections.  One more loop is used for every half core that the
+ * loops keep busy.  Reads of the same 256 MiB of a file stay on one loop, so
+ * that the worker sees one sequential reader.
  *
- * All functions are for the first loop.  The threads end with the process.
+ * Call all functions on the first loop.  The threads run until the process
+ * exits.
  */
 #pragma once
 
@@ -18,28 +19,28 @@ struct loops;
 
 struct loops_options {
 	struct client *client;      /* of the first loop */
-	const char *const *masters; /* They must stay. */
-	unsigned most;              /* The first one counts. */
-	bool always;                /* All are used, however idle they are. */
+	const char *const *masters; /* must stay valid */
+	unsigned most; /* maximum number of loops, including the first */
+	bool always;   /* Use all loops regardless of load. */
 };
 
 struct loops *loops_new(struct loop *first, const struct loops_options *o);
 
-/* The caller's memory until `done`, all zero at first. */
+/* The caller zeroes it, and keeps it allocated until `done`. */
 struct loops_read {
 	struct client_read read;
-	/* `n` bytes have come.  On any loop. */
+	/* Called on any loop when `n` bytes have arrived. */
 	void (*arrived)(struct loops_read *r, size_t n);
-	/* At last, on the first loop, with the result of client_read(). */
+	/* Called last, on the first loop, with the result of client_read(). */
 	void (*done)(struct loops_read *r, ssize_t n);
 
 	/* private */
 	struct read_loop *on;
 	struct task work, cancel;
-	unsigned away; /* So many of these two have not come back. */
+	unsigned away; /* how many of these two tasks are outstanding */
 	ssize_t n;
 };
 
 void loops_read(struct loops *l, struct loops_read *r);
-/* Once at most. */
+/* Call it at most once per read. */
 void loops_cancel(struct loops_read *r);

@@ -1,3 +1,4 @@
+/* Reads with RWF_NOWAIT, and remembers the file systems that reject it. */
 #include "fuse/read/nowait.h"
 
 #include <errno.h>

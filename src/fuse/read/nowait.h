@@ -1,8 +1,9 @@
 /*
- * Reads that come out of the page cache, or not at all.
+ * Non-blocking reads of local files (RWF_NOWAIT), which succeed only if the
+ * data is in the page cache.
  *
- * Some file systems cannot say "not now" (RWF_NOWAIT); each is asked once.  On
- * one loop.
+ * Some file systems do not support the flag; each is tried only once.  Use it
+ * from one event loop only.
  */
 #pragma once
 
@@ -11,11 +12,11 @@
 #include <sys/types.h>
 
 struct nowait {
-	dev_t unable[8]; /* the last ones that were found */
-	unsigned n;      /* ever found */
+	dev_t unable[8]; /* the latest devices found to lack support */
+	unsigned n;      /* how many were ever found */
 };
 
-/* `device`: st_dev of the file.  -EAGAIN: not all of it is there, or the file
- * system cannot tell. */
+/* `device` is the file's st_dev.  Returns -EAGAIN if the range is not fully in
+ * the page cache, or if the file system lacks RWF_NOWAIT. */
 ssize_t nowait_read(struct nowait *n, int fd, dev_t device, void *buf,
 		    size_t len, uint64_t offset);

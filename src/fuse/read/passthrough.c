@@ -1,3 +1,5 @@
+/* Registers cached files with the kernel as backing files for FUSE passthrough,
+ * and holds their grants while they are open. */
 #include "fuse/read/passthrough.h"
 
 #include <errno.h>
@@ -35,9 +37,9 @@ static bool is_backing(const struct backing *b, const struct stat *st)
 	return b->id && b->device == st->st_dev && b->inode == st->st_ino;
 }
 
-/* ---- grants that a crash has ended ---- */
+/* ---- renewing grants after a crash ---- */
 
-/* Holds the client's grant of the file, if the kernel reads that very copy. */
+/* Holds the client's grant if it is for the same file that the kernel reads. */
 static void hold_again(struct passthrough *p, uint64_t id)
 {
 	const struct backing *b = open_files_backing(p->open, id);
@@ -118,8 +120,8 @@ void passthrough_init(struct passthrough *p)
 		backing_close(p, last + 1); /* The kernel counts upwards. */
 }
 
-/* Makes the granted file the backing of the node, or sees that it is that
- * already. Returns what is to be counted. */
+/* Registers the granted file as the node's backing file, unless it already is.
+ * Returns the metric that counts the outcome. */
 static enum metric back_by(const struct passthrough *p,
 			   const struct passthrough_open *o,
 			   const struct client_grant *g, struct backing *b)
@@ -148,8 +150,8 @@ static enum metric back_by(const struct passthrough *p,
 	return METRIC_passthrough_used;
 }
 
-/* Whether this open is read from *b, which is that of the other opens or none
- * at first. */
+/* Whether this open uses passthrough.  On entry *b is the backing file of the
+ * other opens, or zeroed; it is set if a new one is registered. */
 static bool passes(struct passthrough *p, fuse_req_t req,
 		   const struct passthrough_open *o, struct backing *b)
 {
@@ -186,7 +188,7 @@ void passthrough_reply_open(struct passthrough *p, fuse_req_t req,
 
 	if (!o->never && passes(p, req, o, &b))
 		out.flags |= OPEN_PASSTHROUGH;
-	else if (b.id) /* It has to be named, but the reads come to us. */
+	else if (b.id) /* Name the backing file, but serve the reads here. */
 		out.flags |= OPEN_PASSTHROUGH | FOPEN_DIRECT_IO;
 	else if (direct)
 		out.flags |= FOPEN_DIRECT_IO;

@@ -1,13 +1,15 @@
 /*
- * Passthrough: the kernel reads and maps a granted file by itself, with no
- * up-call and no second copy in the page cache (Linux 6.9, and CAP_SYS_ADMIN).
+ * FUSE passthrough: the kernel reads and maps a worker's cached file (the
+ * *backing file*) directly, with no FUSE request and no second copy in the page
+ * cache.  It needs Linux 6.9 and CAP_SYS_ADMIN.
  *
- * The kernel fails an open with EIO unless all opens of a node that overlap
- * name the same backing file, or none does.  So the first open decides, and
- * open_files.h remembers it for the next process too.  Whatever stands in the
- * way, the file is read through the page cache, and a metric says why.
+ * The kernel fails an open with EIO unless all concurrent opens of a node name
+ * the same backing file, or none does.  So the first open decides, and
+ * open_files.h records the choice, also for the next fuse process.  If
+ * passthrough is not possible, the file is read through the page cache, and a
+ * metric counts the reason.
  *
- * On the loop of the mountpoint.
+ * Runs on the mountpoint's event loop.
  */
 #pragma once
 
@@ -18,22 +20,23 @@ struct passthrough {
 	struct open_files *open;
 	struct client *client;
 	int device;     /* of /dev/fuse */
-	uint64_t least; /* Smaller files go without; 0: all do. */
+	uint64_t least; /* minimum file size; 0 disables passthrough */
 
-	/* The grants of open files, by id: their space counts at the worker. */
+	/* The grants of open files, by id.  Holding them makes the worker
+	 * account for their space. */
 	struct map held;
 
-	/* Grants end with a crash of their worker or of this process.  So they
-	 * are looked at in rounds, and asked for again one after the other. */
+	/* A crash of the worker or of this process ends a grant.  So grants are
+	 * checked periodically, and requested again one at a time. */
 	struct timer next_round;
 	uint64_t *round; /* The ids that are left; NULL between rounds. */
 	size_t n_round;
-	uint64_t asked; /* `ask` is for this one */
+	uint64_t asked; /* the id that `ask` is for */
 	struct client_grant_ask ask;
 };
 
-/* The fields above `held` are set.  Closes a backing file that a process before
- * had no time to note, or to close. */
+/* The caller has set the fields above `held`.  Closes any backing file that the
+ * previous process was killed before recording or closing. */
 void passthrough_init(struct passthrough *p);
 
 /* An OPEN that is to be answered. */
@@ -41,16 +44,16 @@ struct passthrough_open {
 	fuse_ino_t node;
 	struct attr attr; /* of the version that the node stands for */
 	uint64_t unique;  /* of session_unique() */
-	/* It gets no backing file that other opens do not have; and with
-	 * `never` it does not read from theirs. */
+	/* not_first: use a backing file only if other opens already do.
+	 * never: do not read from a backing file even then. */
 	bool not_first, never;
-	/* Without a backing file it bypasses the page cache, if the kernel can
-	 * map it all the same. */
+	/* Without a backing file, bypass the page cache, provided that the
+	 * kernel can map files opened for direct I/O. */
 	bool direct;
-	bool pages_old; /* The open drops the pages that are there. */
+	bool pages_old; /* The open must drop the cached pages. */
 };
 
-/* Answers it, one way or the other. */
+/* Replies to the OPEN, with passthrough if possible. */
 void passthrough_reply_open(struct passthrough *p, fuse_req_t req,
 			    const struct passthrough_open *o);
 void passthrough_release(struct passthrough *p, uint64_t id, uint64_t handle);

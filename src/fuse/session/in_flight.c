@@ -60,7 +60,9 @@ void journal_keep(struct journal *j, struct journal_long *more,
 		j->last = head->unique;
 		return;
 	}
-	log_warn("too many requests to keep", "slots=%d", JOURNAL_SLOTS);
+	log_warn("too many FUSE requests in flight; this one will not survive "
+		 "a restart of the fuse process",
+		 "slots=%d", JOURNAL_SLOTS);
 }
 
 void journal_keep_if_new(struct journal *j, struct journal_long *more,

@@ -1,6 +1,7 @@
 /*
- * Requests of the kernel that were read and not answered, for kernels that do
- * not send them again to the next process (before Linux 6.9).
+ * A log of the FUSE requests that were read but not yet answered.  The next
+ * fuse process replays it on kernels that cannot resend requests (before Linux
+ * 6.9).
  *
  * It lies in memory that outlives the process, which may be killed between any
  * two instructions: a request is kept before it is worked on and forgotten
@@ -27,7 +28,7 @@ struct journal {
 	} slots[JOURNAL_SLOTS];
 };
 
-/* Of a long request.  The slot in the journal has its head. */
+/* Holds long requests.  Their headers are also in the ordinary slots. */
 struct journal_long {
 	_Atomic uint64_t uniques[JOURNAL_LONG_SLOTS]; /* 0: free */
 	_Alignas(4096) char requests[JOURNAL_LONG_SLOTS][JOURNAL_LONG_REQUEST];

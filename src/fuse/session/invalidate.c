@@ -1,3 +1,5 @@
+/* Sends a page cache invalidation to the kernel from a short-lived helper
+ * process; invalidate.h explains why. */
 #include "fuse/session/invalidate.h"
 
 #include <errno.h>

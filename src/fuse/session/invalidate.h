@@ -1,18 +1,18 @@
 /*
  * Invalidates a range of a node's page cache, off the event loop.
  *
- * The kernel waits for each locked page, so for our own reply to a READ or
- * WRITE, and no signal ends that wait.  A thread in that state would keep this
- * process from being killed and replaced, so a helper process sends the
- * notification.  The supervisor aborts the connection at the end of a stop,
- * which releases any helper that is left.
+ * The kernel waits for each locked page, and thus for our own reply to a READ
+ * or WRITE; no signal interrupts that wait.  A thread in that state would keep
+ * the fuse process from being killed and restarted, so a helper process sends
+ * the notification.  At the end of a stop the supervisor aborts the FUSE
+ * connection, which releases any remaining helper.
  */
 #pragma once
 
 #include "fuse/session/session.h"
 #include "runtime/workpool.h"
 
-/* The caller's memory until `done`. */
+/* The caller keeps it allocated until `done`. */
 struct invalidation {
 	int device;
 	fuse_ino_t node;

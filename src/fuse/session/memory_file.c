@@ -1,3 +1,5 @@
+/* Maps regions of the shared memory that survives a restart of the fuse
+ * process. */
 #include "fuse/session/memory_file.h"
 
 #include <sys/mman.h>

@@ -1,17 +1,20 @@
 /*
- * The memory file of a mountpoint, which outlives the process that serves it:
- * where its parts lie.  Only the pages that are touched take memory.
+ * The layout of a mountpoint's memory file: shared memory that the supervisor
+ * holds open, so that its contents survive a restart of the fuse process.  The
+ * file is sparse: only pages that were touched use memory.
  */
 #pragma once
 
 #include <stdint.h>
 #include <sys/types.h>
 
-/* The session's is first (session.h), and then the table of open files. */
+/* Offsets of the regions.  The session's region (session.h) and the table of
+ * open files come before these. */
 #define MEMORY_LONG_REQUESTS (INT64_C(64) << 20)
 #define MEMORY_NODES         (INT64_C(256) << 20)
 #define MEMORY_LOCKS         (INT64_C(768) << 20)
 #define MEMORY_WRITERS       (INT64_C(1) << 30)
 
-/* Maps a part, for which the file grows if need be.  NULL, with errno. */
+/* Maps a region, extending the file if necessary.  On failure returns NULL and
+ * sets errno. */
 void *memory_file_map(int memory, off_t offset, size_t len);

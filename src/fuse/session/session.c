@@ -46,7 +46,7 @@ struct memory {
 	char answer[INIT_MAX];
 	struct journal journal;
 	/* Requests are read to here, so that none is lost on the way to the
-	 * journal.  As large as libfuse says it must be. */
+	 * in-flight log.  As large as libfuse says it must be. */
 	_Alignas(4096) char rx[(1 << 20) + 4096];
 	/* Changes are numbered without gaps; the last ones have the uniques of
 	 * their requests here. */
@@ -282,8 +282,9 @@ static ssize_t answer_init(struct session *s, int fd, struct iovec *iov, int n)
 	m->answer_len = (uint32_t)len;
 	s->journaled = !kernel_resends(s);
 	if (s->journaled)
-		log_info("requests are kept over restarts by ourselves",
-			 "why=\"%s\"", "the kernel cannot resend");
+		log_info("recording FUSE requests to replay them after a "
+			 "restart",
+			 "why=\"%s\"", "the kernel cannot resend requests");
 	if (s->o.mounted)
 		s->o.mounted(s->o.owner);
 	return (ssize_t)len;
@@ -414,7 +415,7 @@ void session_handle(struct session *s, void *request, size_t len)
 	fuse_session_process_buf(s->fuse, &buf);
 }
 
-/* A request, just read or found in the journal. */
+/* A request, just read or replayed from the in-flight log. */
 static void process(struct session *s, void *request, size_t len)
 {
 	const struct fuse_in_header *head = head_of(request);
@@ -426,7 +427,7 @@ static void process(struct session *s, void *request, size_t len)
 		atomic_fetch_add(&s->in_flight, 1);
 	if (!s->o.writable && is_write(head))
 		session_refuse(s, request, EROFS);
-	else if (len < head->len) /* the journal had no room for it */
+	else if (len < head->len) /* the log had no space for it */
 		session_refuse(s, request, EIO);
 	else if (!s->o.screen || !s->o.screen(s->o.owner, s, request, len))
 		session_handle(s, request, len);
@@ -450,7 +451,7 @@ static void on_readable(void *owner, int fd, unsigned events ATTR_UNUSED)
 		}
 		if (n < (ssize_t)sizeof(struct fuse_in_header)) {
 			if (n >= 0 || errno != ENODEV)
-				log_error("cannot read requests",
+				log_error("cannot read FUSE requests",
 					  "n=%zd errno=%d", n, errno);
 			session_stop(s);
 			s->o.ended(s->o.owner);
@@ -475,9 +476,10 @@ static int replay_init(struct session *s, struct err *err)
 	s->replaying = false;
 	s->journaled = !kernel_resends(s);
 	if (s->refused)
-		return err_set(err, -EPROTO,
-			       "the mountpoint was made by another version of "
-			       "this program: unmount it and mount it again");
+		return err_set(
+			err, -EPROTO,
+			"the mountpoint was created by an incompatible "
+			"version of acached: unmount it and mount it again");
 	return 0;
 }
 
@@ -504,7 +506,8 @@ static void take_over(struct session *s)
 					    m->rx, rx->len);
 		journal_replay(&m->journal, s->long_requests, replay_one, s);
 	} else if (write(s->device, &ask, sizeof(ask)) < 0) {
-		log_warn("cannot have requests sent again", "errno=%d", errno);
+		log_warn("cannot make the kernel resend FUSE requests",
+			 "errno=%d", errno);
 	}
 }
 
@@ -516,15 +519,18 @@ static int map_memory(struct session *s, struct err *err)
 
 	if (fstat(s->o.memory, &st) || (st.st_size < (off_t)sizeof(*m) &&
 					ftruncate(s->o.memory, sizeof(*m))))
-		return err_set(err, -errno, "memory of the mountpoint: %m");
+		return err_set(err, -errno,
+			       "cannot map the mountpoint's memory file: %m");
 	m = mmap(NULL, sizeof(*m), PROT_READ | PROT_WRITE,
 		 MAP_SHARED | MAP_POPULATE, s->o.memory, 0);
 	if (m == MAP_FAILED)
-		return err_set(err, -errno, "memory of the mountpoint: %m");
+		return err_set(err, -errno,
+			       "cannot map the mountpoint's memory file: %m");
 	if (m->magic && m->magic != MEMORY_MAGIC)
-		return err_set(err, -EPROTO,
-			       "the mountpoint was made by another version of "
-			       "this program: unmount it and mount it again");
+		return err_set(
+			err, -EPROTO,
+			"the mountpoint was created by an incompatible "
+			"version of acached: unmount it and mount it again");
 	m->magic = MEMORY_MAGIC;
 	s->memory = m;
 	if (s->o.writable)
@@ -554,9 +560,11 @@ static int open_fuse(struct session *s, struct err *err)
 		return err_set(err, -errno, "/dev/fuse: %m");
 	s->fuse = fuse_session_new(&args, s->o.ops, sizeof(*s->o.ops), s);
 	if (!s->fuse)
-		return err_set(err, -EINVAL, "libfuse refuses to start");
+		return err_set(err, -EINVAL,
+			       "cannot create the libfuse session");
 	return fuse_session_custom_io(s->fuse, &io, s->device)
-		       ? err_set(err, -EINVAL, "libfuse refuses to start")
+		       ? err_set(err, -EINVAL,
+				 "cannot create the libfuse session")
 		       : 0;
 }
 

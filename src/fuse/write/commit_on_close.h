@@ -1,23 +1,27 @@
 /*
- * Which close(2) commits.  The kernel tells of each, and not whether it is the
- * last.  Two kinds would show other hosts a file that is half written, and are
- * left out:
+ * Decides whether a close(2) commits the file, that is, publishes its edits as
+ * a new version.
  *
- * - that of a process which has written none of what is uncommitted, as a child
- *   closes what it has inherited;
- * - that of a shell which has emptied the file for `command > file`, and keeps
- *   it open under another number.
+ * The kernel reports every close, but not whether it is the last one.  Two
+ * kinds of close would show a half-written file to other hosts, so they do not
+ * commit:
  *
- * Where the process cannot be looked at, the close commits.  So does each one
- * after a close whose commit has not succeeded yet.
+ * - a close by a process that made none of the uncommitted edits, such as a
+ *   child that closes an inherited descriptor;
+ * - a close by a shell that has truncated the file for `command > file`, and
+ *   still has it open under another descriptor number.
+ *
+ * If the process cannot be inspected, the close commits.  So does every close
+ * after one whose commit has not succeeded yet.
  */
 #pragma once
 
 #include "fuse/fs.h"
 
-/* The thread `pid` is about to change the content of the node. */
+/* Records that the thread `pid` is about to edit the node. */
 void closing_note_author(struct fs *fs, fuse_ino_t node, pid_t pid);
 
-/* It closes a descriptor for writing; as fs_commit(). */
+/* The thread `pid` closes a writing descriptor.  Calls fs_commit(), or `done`
+ * with 0 if this close must not commit. */
 void closing_commit(struct fs *fs, fuse_ino_t node, pid_t pid, fs_done_fn done,
 		    void *arg);

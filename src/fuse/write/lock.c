@@ -1,16 +1,18 @@
 /*
- * When all goes well: a request that may give something up has the file
- * committed; then the lock is tried, and waited for if the program wants that;
- * and if it is got the node is brought to the latest version, after that by
- * which the file is being written if that is another.
+ * Handlers for the FUSE requests that take, test and release file locks.
  *
- * Only the wait for another holder ends by any signal; all else goes on until
- * the program has ended.  A commit that fails is the answer, but keeps nobody
- * from unlocking.
+ * A request that may release or downgrade a lock first commits the file.  Then
+ * it tries the lock, and waits for it if the call is blocking.  Once it has the
+ * lock, it revalidates the node through which the file is being written (if
+ * that is another one), and then its own node.
  *
- * The kernel unlocks nothing when files are closed.  So a FLUSH ends the locks
- * of fcntl(2) that the process has on the file, and a RELEASE all that were
- * taken through its handle.  Handles that only read have no FLUSH.
+ * Any signal interrupts the wait for another holder; the other steps continue
+ * unless the program exits.  If the commit fails, the request returns that
+ * error, but an unlock still takes effect.
+ *
+ * The kernel releases no locks when a file is closed.  So FLUSH releases the
+ * process's fcntl(2) locks on the file, and RELEASE all locks that were taken
+ * through its file handle.  Read-only handles get no FLUSH.
  */
 #include "fuse/write/lock.h"
 
@@ -26,7 +28,7 @@
 #include "fuse/session/wait.h"
 #include "fuse/write/write_handle.h"
 
-/* The handlers that ours stand before. */
+/* The handlers that lock_ops() has wrapped. */
 static struct fuse_lowlevel_ops inner;
 
 struct locking {
@@ -34,9 +36,9 @@ struct locking {
 	struct wait wait; /* its `req` is NULL when the program has ended */
 	fuse_ino_t node;
 	struct lock_op op;
-	bool sleeps;         /* until the lock can be had */
-	enum lock_type type; /* that is wanted */
-	bool running;        /* `op` is */
+	bool sleeps;         /* The call blocks until the lock is free. */
+	enum lock_type type; /* requested */
+	bool running;        /* `op` is in flight. */
 	int failure;         /* of the commit before an unlock */
 	struct fuse_file_info fi;
 };
@@ -96,7 +98,7 @@ static void on_unlocked(struct lock_op *op, int code)
 	locking_end(k, k->failure ? k->failure : code);
 }
 
-/* Who cannot be shown the latest version must not believe to have the lock. */
+/* If the latest version cannot be shown, release the lock and fail. */
 static void on_refreshed(void *arg, int result)
 {
 	struct locking *k = arg;
@@ -108,8 +110,8 @@ static void on_refreshed(void *arg, int result)
 		locking_end(k, 0);
 }
 
-/* The leases may not have told yet that an earlier holder has committed, or has
- * removed the file: then the lock comes with no version. */
+/* An earlier holder may have committed or removed the file before the lease
+ * invalidation has arrived.  The lock of a removed file carries no version. */
 static void refresh(struct locking *k, fuse_ino_t node, fs_done_fn done)
 {
 	const uint64_t version = fs_id(k->fs, node);
@@ -265,7 +267,7 @@ static void lock_getlk(fuse_req_t req, fuse_ino_t node,
 	locking_start(req, node, fi, &op, false);
 }
 
-/* Without a handle nothing would end the lock. */
+/* Without a file handle, no RELEASE would ever free the lock. */
 static void set_lock(fuse_req_t req, fuse_ino_t node,
 		     const struct fuse_file_info *fi, const struct lock_op *op,
 		     bool sleeps)
@@ -321,7 +323,7 @@ static void lock_release(fuse_req_t req, fuse_ino_t node,
 		inner.release(req, node, fi);
 }
 
-/* Answers if locks of the file are lost. */
+/* Replies EIO and returns true if this host has lost a lock on the file. */
 static bool refuses(fuse_req_t req, fuse_ino_t node)
 {
 	const struct fs *fs = fs_of(req);

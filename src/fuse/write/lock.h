@@ -1,20 +1,21 @@
 /*
- * flock(2) and the locks of fcntl(2) on a writable mountpoint, which hold
- * across the cluster (client/locks.h).  On others the kernel keeps them.
+ * Cluster-wide flock(2) and fcntl(2) locks on a writable mountpoint
+ * (client/locks.h).  On a read-only mountpoint the kernel handles locks
+ * locally.
  *
- * What was written through the mountpoint is committed before a lock of the
- * file is given up, and who gets one sees what the holders before have written.
- * On the loop's thread.
+ * Writes through this mountpoint are committed before a lock on the file is
+ * released, and a new holder sees everything that earlier holders wrote.  Runs
+ * on the event loop's thread.
  */
 #pragma once
 
 #include "fuse/fs.h"
 
-/* Takes over the locks of a process before.  0, or -errno. */
+/* Takes over the locks of the previous process.  Returns 0 or -errno. */
 int lock_start(struct fs *fs) MUST_CHECK;
-/* Sets its handlers, and puts itself before those that `ops` has for closing,
- * writing and syncing. */
+/* Installs the lock handlers, and wraps the handlers that `ops` already has for
+ * FLUSH, RELEASE, WRITE and FSYNC. */
 void lock_ops(struct fuse_lowlevel_ops *ops);
 
-/* For a commit of that file: as locks_session(). */
+/* The lock session to send with a commit of the file; see locks_session(). */
 uint64_t lock_session(const struct fs *fs, uint64_t ino);

@@ -1,3 +1,4 @@
+/* Sets up a writable mountpoint: threads, locks, write handles and handlers. */
 #include "fuse/write/writable.h"
 
 #include <errno.h>
@@ -7,8 +8,8 @@
 #include "fuse/write/lock.h"
 #include "fuse/write/write_handle.h"
 
-/* The calls that carry written bytes are on the heap, which keeps so much for
- * the next ones: the first touch of a page costs more than the copy. */
+/* Calls that carry written bytes are allocated on the heap.  malloc keeps this
+ * much freed memory for reuse, as a page fault costs more than the copy. */
 #define HEAP_KEEPS (16 << 20)
 
 enum { SLOW_THREADS = 3 };
@@ -26,7 +27,8 @@ int writable_start(struct fs *fs, struct fuse_lowlevel_ops *ops,
 	if (!rv)
 		rv = pens_init(fs);
 	if (rv)
-		return err_set(err, rv, "memory of the mountpoint: %s",
+		return err_set(err, rv,
+			       "cannot map the mountpoint's memory file: %s",
 			       err_text(rv));
 	tails_use_pens(fs, &follow_pens);
 	entries_ops(ops);

@@ -1,17 +1,18 @@
 /*
- * The handlers of a mountpoint with -o writable, in the place of some of fs.h.
- * What concerns no file that is being written here they pass on to those.
+ * The FUSE handlers of a mountpoint with -o writable.  They replace some of the
+ * read-only handlers of fs.h, and delegate to those for files that are not
+ * being written on this mountpoint.
  */
 #pragma once
 
 #include "fuse/metadata/change.h"
 
-/* After fs_init() and fs_ops().  Goes on with what a process before was
- * writing. */
+/* Call after fs_init() and fs_ops().  Installs the handlers, and resumes the
+ * writes of the previous process. */
 int writable_start(struct fs *fs, struct fuse_lowlevel_ops *ops,
 		   struct err *err) MUST_CHECK;
 
-/* For the handlers, by file. */
+/* Shared between the handlers, grouped by source file. */
 
 void entries_ops(struct fuse_lowlevel_ops *ops);
 /* Answers a failed change of the name r->text in the request's directory. */
@@ -21,16 +22,17 @@ void fs_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent,
 	     const char *name);
 
 void write_ops(struct fuse_lowlevel_ops *ops);
-/* Gives r->fi a handle for writing, or the one that a process before has taken
- * for the request; false: too many are open. */
+/* Sets r->fi.fh to a new file handle for writing, or to the one that an earlier
+ * process allocated for this request.  False: too many files are open. */
 bool write_take_handle(struct request *r, struct node *n) MUST_CHECK;
-/* Answers an OPEN with it, or a CREATE with its `entry`. */
+/* Replies with that handle: to a CREATE if `entry` is given, else to an OPEN.
+ */
 void write_reply_open(struct request *r, const struct node *n,
 		      const struct fuse_entry_param *entry);
 
 void fs_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_set,
 		struct fuse_file_info *fi);
-/* The request has changed the content of its file.  True: the master is told
- * first that this is set-user-ID and set-group-ID no more, and then r->ops gets
- * its answer again. */
+/* Call when a request changes a file's content.  Returns true if the file must
+ * lose its set-user-ID or set-group-ID bit: a call to the master has then been
+ * started, and r->ops->answer runs again when it completes. */
 bool setattr_drops_privileges(struct request *r);

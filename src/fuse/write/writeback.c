@@ -1,3 +1,4 @@
+/* The timer and state machine that start a file's background commits. */
 #include "fuse/write/writeback.h"
 
 #include <stdlib.h>
@@ -6,20 +7,21 @@
 #include "client/operations.h"
 #include "fuse/write/write_handle.h"
 
-/* How long no request must have come before we take a write call for ended. */
+/* A write(2) is assumed to be complete after this long without a request. */
 enum {
 	/* After a request that the kernel had no reason to cut short, except in
 	 * a writev(2) of more than 256 segments. */
 	GAP_MS = 20,
-	GAP_AWAITED_MS = 3000, /* Then a busy writer needs no such gap. */
-	LONG_GAP_MS = 1000,    /* After any other request. */
+	/* A commit that is overdue by this much does not wait for GAP_MS. */
+	GAP_AWAITED_MS = 3000,
+	LONG_GAP_MS = 1000, /* After any other request. */
 };
 
 enum writeback_state {
 	WRITEBACK_CLEAN,
 	WRITEBACK_WAITING, /* for the interval */
-	WRITEBACK_ASKING,  /* the master */
-	WRITEBACK_DUE,     /* and waits for a gap */
+	WRITEBACK_ASKING,  /* The call to the master is in flight. */
+	WRITEBACK_DUE,     /* waiting for a gap between writes */
 };
 
 struct writeback {
@@ -27,16 +29,16 @@ struct writeback {
 	fuse_ino_t node;
 	enum writeback_state state;
 	struct timer timer;
-	struct writeback_call *call; /* while it is asking */
-	bool upgraded;               /* as the master has answered */
+	struct writeback_call *call; /* in state WRITEBACK_ASKING */
+	bool upgraded;               /* from the master's write plan */
 	uint64_t due_ms;
 
-	unsigned edits; /* under way */
+	unsigned edits; /* in flight */
 	bool may_continue;
 	uint64_t edited_ms;
 };
 
-/* It outlives a writeback that no longer wants the answer. */
+/* Allocated separately, because a cancelled call may outlive its owner. */
 struct writeback_call {
 	struct cluster_call call;
 	struct writeback *owner; /* or NULL */

@@ -1,5 +1,6 @@
 /*
- * Decides when a pen commits in the background, as a local disk writes back.
+ * Schedules background commits of a file that stays open for writing, like the
+ * write-back of a local file system.
  *
  * A commit is due fuse.commit-interval after the first uncommitted edit.  The
  * master is asked first, so that writes never queue behind a commit while it is
@@ -19,8 +20,9 @@ void writeback_free(struct writeback *w);
 void writeback_edit_begins(struct writeback *w);
 /* `may_continue`: another request of the same write call may follow. */
 void writeback_edit_ends(struct writeback *w, bool may_continue);
-/* A commit of all edits so far has begun. */
+/* Call when a commit of all edits so far has started. */
 void writeback_reset(struct writeback *w);
-/* Edits are left uncommitted: a commit is due after the interval, or now. */
+/* For uncommitted edits: the first makes a commit due after the interval, and
+ * the second cuts that interval short. */
 void writeback_schedule(struct writeback *w);
 void writeback_hurry(struct writeback *w);

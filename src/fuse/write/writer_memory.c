@@ -1,3 +1,4 @@
+/* Allocates the writers' buffer slots, and releases pages with madvise(2). */
 #include "fuse/write/writer_memory.h"
 
 #include <errno.h>

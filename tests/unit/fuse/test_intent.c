@@ -1,4 +1,4 @@
-/* What /proc tells of the caller of a lookup. */
+/* Tests how /proc is used to find the system call behind a FUSE request. */
 
 #include "lib/test.h"
 

@@ -1,3 +1,4 @@
+/* Tests the table of written nodes: binding, states, eviction and restarts. */
 #include "lib/test.h"
 
 #include <sys/mman.h>

@@ -1,3 +1,4 @@
+/* Tests non-blocking reads from the page cache, with a mock of preadv2(2). */
 #include "lib/test.h"
 
 #include <errno.h>

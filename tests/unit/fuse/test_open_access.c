@@ -1,4 +1,4 @@
-/* The permission checks for a file that is opened in the answer to CREATE. */
+/* Tests the permission checks for an existing file that CREATE opens. */
 
 #include "lib/test.h"
 

@@ -1,3 +1,4 @@
+/* Tests the table of open files, alone and on a real mountpoint. */
 #include "lib/test.h"
 
 #include <errno.h>

@@ -1,3 +1,4 @@
+/* Tests that killing the fuse process leaks no passthrough backing file. */
 #include "lib/test.h"
 
 #include <fcntl.h>
@@ -14,7 +15,7 @@
 
 static struct mounted m;
 
-/* Where the next child that is started is killed. */
+/* The point at which the next fuse process is killed. */
 static enum death { NOWHERE, BEFORE_ANSWER, BEFORE_CLOSE } death;
 static bool answered;
 

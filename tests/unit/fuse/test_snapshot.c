@@ -1,3 +1,4 @@
+/* Tests the snapshot file of -o dataset, also with kills and a full disk. */
 #include "lib/test.h"
 
 #include <errno.h>
@@ -60,7 +61,7 @@ static uint64_t find(uint64_t parent, const char *name)
 	return snapshot_find(s, parent, name, &e) ? e.attr.id : 0;
 }
 
-/* The root has those below `end` and no others, however they are asked for. */
+/* Checks that the root has exactly the entries numbered below `end`. */
 static void check_numbered(uint64_t end)
 {
 	uint64_t id;
