@@ -158,33 +158,33 @@ void fs_stat_node(struct fs *fs, fuse_ino_t node, const struct attr *a,
 	struct node *n = nodes_get(&fs->nodes, node);
 
 	if (n) {
-		nodes_learn(&fs->nodes, n, a);
+		nodes_update(&fs->nodes, n, a);
 		stat_node(fs, n, st);
 	} else {
 		fs_stat(fs, a, st);
 	}
 }
 
-/* As nodes_meet().  A writer that was sent to look the name up again must find
- * the node that was bound for it, so that one takes the new version even if
- * readers have it open. */
-static struct node *meet_node(struct fs *fs, const struct attr *a)
+/* As nodes_resolve().  A writer that was sent to look the name up again must
+ * find the node that was bound for it, so that one takes the new version even
+ * if readers have it open. */
+static struct node *resolve_node(struct fs *fs, const struct attr *a)
 {
 	struct node *n = nodes_of_file(&fs->nodes, attr_ino(a));
 
-	if (n && a->id > n->s.version && !n->pen &&
+	if (n && a->id > n->s.version && !n->write_handle &&
 	    retry_expects_writer(&fs->retries, n->s.ino) &&
 	    !fs_has_backing(fs, n->s.id)) {
 		nodes_adopt(&fs->nodes, n, a);
 		nodes_save(&fs->nodes, n);
 		pages_drop(fs, n, NULL, NULL);
 	}
-	return nodes_meet(&fs->nodes, a);
+	return nodes_resolve(&fs->nodes, a);
 }
 
 void fs_reserve_node(struct fs *fs, pid_t thread, const struct attr *a)
 {
-	struct node *n = meet_node(fs, a);
+	struct node *n = resolve_node(fs, a);
 
 	if (fs_has_backing(fs, n ? n->s.id : a->id)) {
 		if (n)
@@ -203,7 +203,7 @@ void fs_reserve_node(struct fs *fs, pid_t thread, const struct attr *a)
 void fs_entry(struct fs *fs, uint64_t dir, const struct attr *a,
 	      struct lease_stamp stamp, struct fuse_entry_param *e)
 {
-	const struct node *n = S_ISREG(a->mode) ? meet_node(fs, a) : NULL;
+	const struct node *n = S_ISREG(a->mode) ? resolve_node(fs, a) : NULL;
 	const bool lent = !fs->o.root_squash && /* root_squash.h */
 			  (!is_writable_file(a) ||
 			   !leases_are_in_the_way(fs->leases, dir));
@@ -335,7 +335,7 @@ static const struct fuse_lowlevel_ops handlers = {
 	.getattr = fs_getattr,
 	.readlink = fs_readlink,
 	.open = fs_open,
-	.read = unopened_read,
+	.read = deferred_open_read,
 	.release = fs_release,
 	.opendir = fs_opendir,
 	.readdir = fs_readdir,
@@ -402,7 +402,7 @@ static bool on_changed(void *owner, uint64_t id)
 	const bool expired =
 		session_expire_attrs(fs->o.device, fs_node(fs, id));
 
-	gone_announce_readers(fs, id);
+	stale_announce_readers(fs, id);
 	tail_watch(fs, id);
 	if (n) {
 		tail_watch(fs, n->s.id);

@@ -93,13 +93,13 @@ struct fs {
 	struct tails *tails;
 
 	/* Of a writable mountpoint. */
-	struct pens *pens;
+	struct write_handles *write_handles;
 	struct workpool *slow; /* for what may wait for our own answers */
 
 	struct names names;
 	struct leases *leases; /* NULL where there is a snapshot */
 	struct retries retries;
-	struct unopened unopened;
+	struct deferred_opens deferred_opens;
 	struct locks *locks; /* of a writable mountpoint (lock.h) */
 
 	void *hot; /* for reads answered on the loop */

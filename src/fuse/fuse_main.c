@@ -97,7 +97,7 @@ static void leave(struct server *s)
 {
 	tails_stop(&s->fs);
 	if (s->fs_options.writable)
-		pens_finish(&s->fs, s->unmounted, on_committed);
+		write_handles_finish(&s->fs, s->unmounted, on_committed);
 	else
 		on_committed(&s->fs);
 }
@@ -294,7 +294,7 @@ static void start_session(struct server *s)
 	fs_init(&s->fs, s->loop, &s->fs_options);
 	if (s->fs_options.snapshot) {
 		dataset_ops(&ops);
-		dataset_keep_versions(&s->fs);
+		dataset_retain_versions(&s->fs);
 	} else {
 		start_nodes(s, &ops);
 	}

@@ -52,9 +52,10 @@ struct request {
 	bool plus;
 	unsigned kind, asked;
 	uint32_t mount;
-	const struct pen_work *work; /* until request_start() returns */
-	void *more;                  /* is freed with the request */
-	void *buffer; /* from buffer_get(`size`), and put with the request */
+	const struct write_handle_work
+		*work; /* until request_start() returns */
+	void *more;    /* is freed with the request */
+	void *buffer;  /* from buffer_get(`size`), and put with the request */
 };
 
 /* `text`: copied, NULL for none. */

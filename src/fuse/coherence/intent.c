@@ -10,7 +10,7 @@
 #include <sys/utsname.h>
 
 /* A system call, as /proc shows it. */
-struct call {
+struct syscall_info {
 	long number;
 	unsigned long long args[4];
 };
@@ -31,7 +31,8 @@ static bool may_deadlock(void)
 }
 
 /* False: the call is not known, and *instead is the answer. */
-static bool read_call(pid_t thread, struct call *call, enum intent *instead)
+static bool read_call(pid_t thread, struct syscall_info *call,
+		      enum intent *instead)
 {
 	char path[32], line[256], *at;
 	bool has_line;
@@ -70,7 +71,7 @@ static enum intent intent_of_open(unsigned long long flags)
 enum intent intent_of(pid_t thread)
 {
 	enum intent instead;
-	struct call call;
+	struct syscall_info call;
 
 	if (!read_call(thread, &call, &instead))
 		return instead;
@@ -114,7 +115,7 @@ enum intent intent_of_getattr(pid_t thread, uint64_t ino)
 {
 	unsigned long long flags = 0;
 	enum intent instead;
-	struct call call;
+	struct syscall_info call;
 
 	if (!read_call(thread, &call, &instead))
 		return instead;

@@ -13,7 +13,7 @@
 #include <sys/types.h>
 
 /* A handler gives up after this many INTENT_RUNNING results. */
-enum { INTENT_LOOKS = 1000 };
+enum { INTENT_MAX_TRIES = 1000 };
 
 enum intent {
 	/* Also if /proc does not show the call: the thread is in another PID

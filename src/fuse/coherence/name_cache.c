@@ -18,8 +18,8 @@ static bool is_complete(const struct fs *fs, uint64_t dir)
 }
 
 /* `dir` is 0 if only the attributes are meant. */
-static bool entry_holds(const struct fs *fs, uint64_t dir,
-			const struct known_name *k)
+static bool entry_is_valid(const struct fs *fs, uint64_t dir,
+			   const struct known_name *k)
 {
 	struct lease_stamp named = k->stamp;
 
@@ -29,28 +29,29 @@ static bool entry_holds(const struct fs *fs, uint64_t dir,
 		leases_hold_but_own(fs->leases, lease_listing(dir), named));
 }
 
-const struct known_name *known_name(const struct fs *fs, uint64_t dir,
-				    const char *name)
+const struct known_name *name_cache_lookup(const struct fs *fs, uint64_t dir,
+					   const char *name)
 {
 	static const struct known_name missing;
 	const struct known_name *k =
 		names_get(&fs->names, dir, name, strlen(name));
 
 	if (k && k->attr.id)
-		return entry_holds(fs, dir, k) ? k : NULL;
+		return entry_is_valid(fs, dir, k) ? k : NULL;
 	if (k && leases_hold_but_own(fs->leases, lease_listing(dir), k->stamp))
 		return k;
 	return fs->o.writable && is_complete(fs, dir) ? &missing : NULL;
 }
 
-const struct known_name *known_attrs(const struct fs *fs, uint64_t id)
+const struct known_name *name_cache_attrs(const struct fs *fs, uint64_t id)
 {
 	const struct known_name *k = names_get_id(&fs->names, id);
 
-	return k && k->stamp.position && entry_holds(fs, 0, k) ? k : NULL;
+	return k && k->stamp.position && entry_is_valid(fs, 0, k) ? k : NULL;
 }
 
-void known_listed(struct fs *fs, uint64_t dir, struct lease_stamp stamp)
+void name_cache_note_listing(struct fs *fs, uint64_t dir,
+			     struct lease_stamp stamp)
 {
 	stamp.lasting = false;
 	if (!is_complete(fs, dir) &&
@@ -61,7 +62,7 @@ void known_listed(struct fs *fs, uint64_t dir, struct lease_stamp stamp)
 /* ---- changes made through this mountpoint ---- */
 
 /* The effect of a change on one entry. */
-struct mending {
+struct entry_update {
 	struct fs *fs;
 	const struct attr *attr; /* after the change; NULL if unknown */
 	struct lease_stamp stamp;
@@ -70,18 +71,18 @@ struct mending {
 
 /* Runs before the leases learn of the change.  Drops an entry that is already
  * invalid, because a new stamp would make it look valid. */
-static void drop_untrue(void *arg, uint64_t dir, struct known_name *k)
+static void drop_if_invalid(void *arg, uint64_t dir, struct known_name *k)
 {
-	const struct mending *m = arg;
+	const struct entry_update *m = arg;
 
-	if (!entry_holds(m->fs, dir, k))
+	if (!entry_is_valid(m->fs, dir, k))
 		k->stamp = (struct lease_stamp){ 0 };
 }
 
 /* The answers to two changes may come in either order. */
-static void mend(void *arg, uint64_t dir, struct known_name *k)
+static void update_name(void *arg, uint64_t dir, struct known_name *k)
 {
-	const struct mending *m = arg;
+	const struct entry_update *m = arg;
 	const uint64_t named = k->named ? k->named : k->stamp.position;
 
 	if (dir && named < m->left) {
@@ -95,11 +96,11 @@ static void mend(void *arg, uint64_t dir, struct known_name *k)
 	}
 }
 
-static void mend_entry(struct mending *m, uint64_t id)
+static void update_entry(struct entry_update *m, uint64_t id)
 {
 	const struct known_name *k;
 
-	names_each_of(&m->fs->names, id, mend, m);
+	names_each_of(&m->fs->names, id, update_name, m);
 	k = names_get_id(&m->fs->names, id);
 	if (m->attr && (!k || k->stamp.position < m->stamp.position))
 		names_put(&m->fs->names, id, "", 0, m->attr, m->stamp);
@@ -115,14 +116,15 @@ static const struct attr *attr_among(const struct applied *a, uint64_t id)
 	return NULL;
 }
 
-struct lease_stamp known_take(struct fs *fs, const struct applied *a)
+struct lease_stamp name_cache_apply(struct fs *fs, const struct applied *a)
 {
-	struct mending m = { .fs = fs };
+	struct entry_update m = { .fs = fs };
 	const struct change *c;
 	size_t i;
 
 	for (i = 0; i < a->changes.n; i++)
-		names_each_of(&fs->names, a->changes.at[i].id, drop_untrue, &m);
+		names_each_of(&fs->names, a->changes.at[i].id, drop_if_invalid,
+			      &m);
 	m.stamp = leases_take_own(fs->leases, a);
 	for (i = 0; i < a->changes.n; i++) {
 		c = &a->changes.at[i];
@@ -131,28 +133,28 @@ struct lease_stamp known_take(struct fs *fs, const struct applied *a)
 			 : m.stamp.position ? m.stamp.position
 					    : UINT64_MAX;
 		if (c->id)
-			mend_entry(&m, c->id);
+			update_entry(&m, c->id);
 	}
 	return m.stamp;
 }
 
-void known_take_commit(struct fs *fs, uint64_t from,
-		       const struct commit_reply *p)
+void name_cache_apply_commit(struct fs *fs, uint64_t from,
+			     const struct commit_reply *p)
 {
-	struct mending m = { .fs = fs, .attr = &p->attr };
+	struct entry_update m = { .fs = fs, .attr = &p->attr };
 
-	names_each_of(&fs->names, from, drop_untrue, &m);
+	names_each_of(&fs->names, from, drop_if_invalid, &m);
 	m.stamp = leases_take_own(fs->leases, &p->applied);
 	m.left = m.stamp.position ? 0 : UINT64_MAX;
 	leases_pass_loan(fs->leases, from, p->attr.id);
 	names_renew(&fs->names, from, &p->attr);
-	mend_entry(&m, p->attr.id);
+	update_entry(&m, p->attr.id);
 }
 
 /* The name gets a lasting lease only in a directory that we created: only there
  * do we know that the master stays in sync with the storage. */
-void known_name_changed(struct fs *fs, uint64_t dir, const char *name,
-			const struct attr *a, struct lease_stamp stamp)
+void name_cache_set(struct fs *fs, uint64_t dir, const char *name,
+		    const struct attr *a, struct lease_stamp stamp)
 {
 	struct lease_stamp complete = names_complete(&fs->names, dir);
 
@@ -169,9 +171,9 @@ void known_name_changed(struct fs *fs, uint64_t dir, const char *name,
 			  &(struct attr){ 0 }, (struct lease_stamp){ 0 });
 }
 
-void known_name_unknown(struct fs *fs, uint64_t dir, const char *name)
+void name_cache_invalidate(struct fs *fs, uint64_t dir, const char *name)
 {
-	known_name_changed(fs, dir, name, NULL, (struct lease_stamp){ 0 });
+	name_cache_set(fs, dir, name, NULL, (struct lease_stamp){ 0 });
 	names_set_complete(&fs->names, dir, (struct lease_stamp){ 0 });
 }
 
@@ -181,7 +183,7 @@ static void mark_removed(void *arg ATTR_UNUSED, uint64_t dir ATTR_UNUSED,
 	k->removed = true;
 }
 
-void known_removed(struct fs *fs, uint64_t id)
+void name_cache_note_removed(struct fs *fs, uint64_t id)
 {
 	const struct known_name *k = names_get_id(&fs->names, id);
 	struct attr a;
@@ -193,7 +195,8 @@ void known_removed(struct fs *fs, uint64_t id)
 	names_each_of(&fs->names, id, mark_removed, NULL);
 }
 
-void known_empty(struct fs *fs, uint64_t dir, const struct applied *a)
+void name_cache_note_empty_dir(struct fs *fs, uint64_t dir,
+			       const struct applied *a)
 {
 	if (!a->all)
 		names_set_complete(

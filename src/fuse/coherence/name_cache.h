@@ -13,29 +13,31 @@
 
 /* Returns the valid cached entry for the name; an id of 0 means that the name
  * does not exist.  NULL is a cache miss. */
-const struct known_name *known_name(const struct fs *fs, uint64_t dir,
-				    const char *name);
+const struct known_name *name_cache_lookup(const struct fs *fs, uint64_t dir,
+					   const char *name);
 /* The same for the attributes of a version. */
-const struct known_name *known_attrs(const struct fs *fs, uint64_t id);
+const struct known_name *name_cache_attrs(const struct fs *fs, uint64_t id);
 
 /* Call when a listing has put all names of the directory into the cache. */
-void known_listed(struct fs *fs, uint64_t dir, struct lease_stamp stamp);
+void name_cache_note_listing(struct fs *fs, uint64_t dir,
+			     struct lease_stamp stamp);
 
 /* Applies the result of a local change to the entries that existed before it.
  * Returns the lease stamp for the attributes in its reply. */
-struct lease_stamp known_take(struct fs *fs, const struct applied *a);
+struct lease_stamp name_cache_apply(struct fs *fs, const struct applied *a);
 /* The same for a commit, which has replaced the version `from`. */
-void known_take_commit(struct fs *fs, uint64_t from,
-		       const struct commit_reply *p);
+void name_cache_apply_commit(struct fs *fs, uint64_t from,
+			     const struct commit_reply *p);
 /* Records that a local change created the name, or removed it if `a` is NULL.
  */
-void known_name_changed(struct fs *fs, uint64_t dir, const char *name,
-			const struct attr *a, struct lease_stamp stamp);
+void name_cache_set(struct fs *fs, uint64_t dir, const char *name,
+		    const struct attr *a, struct lease_stamp stamp);
 /* Records that the name now refers to an entry with unknown attributes. */
-void known_name_unknown(struct fs *fs, uint64_t dir, const char *name);
+void name_cache_invalidate(struct fs *fs, uint64_t dir, const char *name);
 /* Keeps the attributes of a removed entry that is not a regular file: pipes and
  * directories may be open without the kernel reporting it.  Call it before
- * known_name_changed(). */
-void known_removed(struct fs *fs, uint64_t id);
+ * name_cache_set(). */
+void name_cache_note_removed(struct fs *fs, uint64_t id);
 /* Records that a local change created this directory, which is thus empty. */
-void known_empty(struct fs *fs, uint64_t dir, const struct applied *a);
+void name_cache_note_empty_dir(struct fs *fs, uint64_t dir,
+			       const struct applied *a);

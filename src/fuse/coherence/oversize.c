@@ -143,7 +143,7 @@ void oversize_invalidation_ends(struct oversize *o, bool to_the_end)
 		oversize_notified(o);
 }
 
-bool oversize_size_told(struct oversize *o, pid_t thread)
+bool oversize_size_reported(struct oversize *o, pid_t thread)
 {
 	oversize_note_thread(o, thread);
 	if (!oversize_is_quiet(o))

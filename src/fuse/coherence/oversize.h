@@ -84,7 +84,7 @@ void oversize_invalidation_begins(struct oversize *o);
 void oversize_invalidation_ends(struct oversize *o, bool to_the_end);
 /* A GETATTR has arrived and is answered at once.  Returns whether the kernel
  * will take the size. */
-bool oversize_size_told(struct oversize *o, pid_t thread);
+bool oversize_size_reported(struct oversize *o, pid_t thread);
 
 /* While either is true, no write may end and no invalidation may begin.  The
  * second is also true while READs wait for quiet; a write whose invalidation is

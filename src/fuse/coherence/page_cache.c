@@ -36,12 +36,12 @@ enum { THREADS = 8, LOCKED_PAGE_MS = 5000 };
 #define NO_LIMIT UINT64_MAX
 
 struct pages {
-	struct map caches;     /* struct cache, by node */
+	struct map caches;     /* struct node_cache, by node */
 	struct workpool *pool; /* NULL until the first invalidation */
 	struct oversize_queue queue;
 };
 
-struct cache {
+struct node_cache {
 	struct fs *fs;
 	fuse_ino_t node;
 	unsigned refs;       /* requests and callbacks that use it */
@@ -53,9 +53,9 @@ struct cache {
 	unsigned unmarked; /* direct writes whose range is not stale yet */
 	/* The version whose outdated pages are being invalidated, or 0. */
 	uint64_t old_version;
-	bool moved;          /* to a version of another host, while open */
-	bool size_untold;    /* No GETATTR has arrived since that move. */
-	bool cached_appends; /* An append has used the page cache. */
+	bool moved;           /* to a version of another host, while open */
+	bool size_unreported; /* No GETATTR has arrived since that move. */
+	bool cached_appends;  /* An append has used the page cache. */
 	bool spoiled; /* The cached write in flight has left wrong bytes. */
 
 	uint64_t stale_from, stale_to; /* of the next invalidation; or empty */
@@ -69,18 +69,18 @@ struct cache {
 };
 
 /* A request that may have to wait for an invalidation. */
-struct waiter {
-	struct cache *cache;
+struct page_waiter {
+	struct node_cache *cache;
 	struct pages_io io;
 	fs_done_fn done;
 	void *arg;
-	void (*resume)(struct waiter *w); /* when it leaves its list */
+	void (*resume)(struct page_waiter *w); /* when it leaves its list */
 	struct list link;
 	struct timer deadline;
 	struct oversize_read read;
 };
 
-static void cache_advance(struct cache *c);
+static void cache_advance(struct node_cache *c);
 
 static uint64_t page_floor(uint64_t offset)
 {
@@ -125,19 +125,19 @@ void pages_take_over(struct fs *fs)
 	free(old);
 }
 
-static struct cache *cache_find(const struct fs *fs, fuse_ino_t node)
+static struct node_cache *cache_find(const struct fs *fs, fuse_ino_t node)
 {
 	return map_get(&fs->pages->caches, node);
 }
 
 static void cache_on_resumed(struct oversize *o)
 {
-	cache_advance(container_of(o, struct cache, oversize));
+	cache_advance(container_of(o, struct node_cache, oversize));
 }
 
-static struct cache *cache_get(struct fs *fs, fuse_ino_t node)
+static struct node_cache *cache_get(struct fs *fs, fuse_ino_t node)
 {
-	struct cache *c = cache_find(fs, node);
+	struct node_cache *c = cache_find(fs, node);
 
 	if (c)
 		return c;
@@ -153,24 +153,24 @@ static struct cache *cache_get(struct fs *fs, fuse_ino_t node)
 	return c;
 }
 
-static bool cache_is_stale(const struct cache *c)
+static bool cache_is_stale(const struct node_cache *c)
 {
 	return c->running || c->stale_from < c->stale_to;
 }
 
-static uint64_t cache_size(const struct cache *c)
+static uint64_t cache_size(const struct node_cache *c)
 {
 	const struct node *n = nodes_get(&c->fs->nodes, c->node);
 
 	return n ? n->s.size : 0;
 }
 
-static void cache_collect(struct cache *c)
+static void cache_collect(struct node_cache *c)
 {
 	struct fs *fs = c->fs;
 	const struct node *n = nodes_get(&fs->nodes, c->node);
 
-	if (c->refs || cache_is_stale(c) || (n && n->pen) ||
+	if (c->refs || cache_is_stale(c) || (n && n->write_handle) ||
 	    open_files_count(&fs->open, c->node).all ||
 	    !oversize_is_idle(&c->oversize))
 		return;
@@ -181,7 +181,7 @@ static void cache_collect(struct cache *c)
 	free(c);
 }
 
-static void cache_note_filled(struct cache *c, uint64_t end)
+static void cache_note_filled(struct node_cache *c, uint64_t end)
 {
 	if (end > c->cached_end)
 		c->cached_end = end;
@@ -189,7 +189,7 @@ static void cache_note_filled(struct cache *c, uint64_t end)
 
 /* Adds a range to the next invalidation.  With `whole` that includes pages that
  * are not known to be valid, so it waits for every READ under way. */
-static void cache_mark_stale(struct cache *c, uint64_t from, uint64_t to,
+static void cache_mark_stale(struct node_cache *c, uint64_t from, uint64_t to,
 			     bool whole)
 {
 	struct node *n = nodes_get(&c->fs->nodes, c->node);
@@ -212,7 +212,7 @@ static void cache_mark_stale(struct cache *c, uint64_t from, uint64_t to,
 
 /* The kernel is about to extend the file to `offset` or beyond.  It reads no
  * page behind its end, so the page that it may clear is the last cached one. */
-static bool cache_mark_gap(struct cache *c, uint64_t offset)
+static bool cache_mark_gap(struct node_cache *c, uint64_t offset)
 {
 	if (offset <= c->size_floor || c->cached_end <= c->size_floor ||
 	    c->cached_end == NO_LIMIT ||
@@ -223,7 +223,7 @@ static bool cache_mark_gap(struct cache *c, uint64_t offset)
 }
 
 /* The kernel's size will be `size` at least. */
-static void cache_raise_floor(struct cache *c, uint64_t size)
+static void cache_raise_floor(struct node_cache *c, uint64_t size)
 {
 	if (size >= cache_size(c))
 		c->size_floor = NO_LIMIT;
@@ -231,7 +231,7 @@ static void cache_raise_floor(struct cache *c, uint64_t size)
 		c->size_floor = size;
 }
 
-static void cache_limit_size(struct cache *c, uint64_t size)
+static void cache_limit_size(struct node_cache *c, uint64_t size)
 {
 	if (size < c->safe_size)
 		c->safe_size = size;
@@ -242,17 +242,17 @@ static void cache_limit_size(struct cache *c, uint64_t size)
 static void cache_resume_all(struct list *waiters)
 {
 	struct list taken, *l;
-	struct waiter *w;
+	struct page_waiter *w;
 
 	list_take(&taken, waiters);
 	while ((l = list_pop_front(&taken))) {
-		w = list_entry(l, struct waiter, link);
+		w = list_entry(l, struct page_waiter, link);
 		w->resume(w);
 	}
 }
 
 /* Lifts the limits of rule 1 if nothing is stale. */
-static void cache_note_clean(struct cache *c)
+static void cache_note_clean(struct node_cache *c)
 {
 	struct node *n = nodes_get(&c->fs->nodes, c->node);
 
@@ -273,7 +273,8 @@ static void cache_note_clean(struct cache *c)
 
 static void cache_on_invalidated(struct task *t)
 {
-	struct cache *c = container_of(t, struct cache, invalidation.task);
+	struct node_cache *c =
+		container_of(t, struct node_cache, invalidation.task);
 
 	c->running = false;
 	oversize_invalidation_ends(&c->oversize,
@@ -294,7 +295,7 @@ static struct workpool *pages_pool(struct pages *pages)
 	return pages->pool;
 }
 
-static void cache_invalidate(struct cache *c)
+static void cache_invalidate(struct node_cache *c)
 {
 	c->invalidation = (struct invalidation){ .device = c->fs->o.device,
 						 .node = c->node,
@@ -309,7 +310,7 @@ static void cache_invalidate(struct cache *c)
 }
 
 /* Resumes paused writes and starts the next invalidation.  May free `c`. */
-static void cache_advance(struct cache *c)
+static void cache_advance(struct node_cache *c)
 {
 	c->refs++;
 	if (!oversize_is_paused(&c->oversize))
@@ -322,10 +323,11 @@ static void cache_advance(struct cache *c)
 	cache_collect(c);
 }
 
-static struct waiter *waiter_new(struct cache *c, const struct pages_io *io,
-				 fs_done_fn done, void *arg)
+static struct page_waiter *waiter_new(struct node_cache *c,
+				      const struct pages_io *io,
+				      fs_done_fn done, void *arg)
 {
-	struct waiter *w = mem_alloc(sizeof(*w));
+	struct page_waiter *w = mem_alloc(sizeof(*w));
 
 	w->cache = c;
 	if (io)
@@ -338,9 +340,9 @@ static struct waiter *waiter_new(struct cache *c, const struct pages_io *io,
 	return w;
 }
 
-static void waiter_end(struct waiter *w, int result)
+static void waiter_end(struct page_waiter *w, int result)
 {
-	struct cache *c = w->cache;
+	struct node_cache *c = w->cache;
 
 	list_remove(&w->link);
 	loop_timer_stop(&w->deadline);
@@ -350,15 +352,16 @@ static void waiter_end(struct waiter *w, int result)
 	cache_advance(c);
 }
 
-static void waiter_succeed(struct waiter *w)
+static void waiter_succeed(struct page_waiter *w)
 {
 	waiter_end(w, 0);
 }
 
 /* Calls `resume` when all ranges that are stale now have been invalidated. */
-static void waiter_await(struct waiter *w, void (*resume)(struct waiter *w))
+static void waiter_await(struct page_waiter *w,
+			 void (*resume)(struct page_waiter *w))
 {
-	struct cache *c = w->cache;
+	struct node_cache *c = w->cache;
 
 	w->resume = resume;
 	if (!cache_is_stale(c)) {
@@ -376,11 +379,11 @@ static void waiter_await(struct waiter *w, void (*resume)(struct waiter *w))
 void pages_moved(struct fs *fs, struct node *n, uint64_t old_size,
 		 uint64_t kept)
 {
-	struct cache *c = cache_get(fs, n->s.id);
+	struct node_cache *c = cache_get(fs, n->s.id);
 
 	session_expire_attrs(fs->o.device, n->s.id);
 	c->oversize.suspected |= n->s.size < old_size;
-	c->size_untold = true;
+	c->size_unreported = true;
 	if (old_size == UINT64_MAX)
 		c->size_floor = 0;
 	else if (old_size < c->size_floor)
@@ -426,7 +429,7 @@ void pages_drop(struct fs *fs, struct node *n, fs_done_fn done, void *arg)
 
 void pages_hide_length(struct fs *fs, const struct node *n)
 {
-	struct cache *c = cache_find(fs, n->s.id);
+	struct node_cache *c = cache_find(fs, n->s.id);
 
 	if (!c || n->s.size <= c->safe_size)
 		return;
@@ -434,27 +437,28 @@ void pages_hide_length(struct fs *fs, const struct node *n)
 	oversize_notified(&c->oversize);
 }
 
-bool pages_take_untold_size(struct fs *fs, fuse_ino_t node)
+bool pages_take_unreported_size(struct fs *fs, fuse_ino_t node)
 {
-	struct cache *c = cache_find(fs, node);
-	const bool untold = c && c->size_untold;
+	struct node_cache *c = cache_find(fs, node);
+	const bool unreported = c && c->size_unreported;
 
-	if (untold && !cache_is_stale(c))
-		c->size_untold = false;
-	return untold;
+	if (unreported && !cache_is_stale(c))
+		c->size_unreported = false;
+	return unreported;
 }
 
-void pages_note_size_told(struct fs *fs, fuse_ino_t node, pid_t thread)
+void pages_note_size_reported(struct fs *fs, fuse_ino_t node, pid_t thread)
 {
-	struct cache *c = cache_find(fs, node);
+	struct node_cache *c = cache_find(fs, node);
 
-	if (c && !cache_is_stale(c) && oversize_size_told(&c->oversize, thread))
+	if (c && !cache_is_stale(c) &&
+	    oversize_size_reported(&c->oversize, thread))
 		c->size_floor = NO_LIMIT;
 }
 
 void pages_note_truncation(struct fs *fs, fuse_ino_t node)
 {
-	struct cache *c = cache_find(fs, node);
+	struct node_cache *c = cache_find(fs, node);
 
 	if (!c)
 		return;
@@ -466,15 +470,15 @@ void pages_note_truncation(struct fs *fs, fuse_ino_t node)
  * the wait needs a timeout. */
 static void truncation_on_deadline(struct timer *t)
 {
-	waiter_succeed(container_of(t, struct waiter, deadline));
+	waiter_succeed(container_of(t, struct page_waiter, deadline));
 }
 
 /* The kernel leaves its pages alone if the new size is the one that it has. */
 void pages_truncated(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg)
 {
-	struct cache *c = cache_find(fs, node);
+	struct node_cache *c = cache_find(fs, node);
 	const bool stale = c && cache_mark_gap(c, NO_LIMIT);
-	struct waiter *w;
+	struct page_waiter *w;
 
 	pages_note_truncation(fs, node);
 	if (!stale) {
@@ -490,7 +494,7 @@ void pages_truncated(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg)
 void pages_before_extension(struct fs *fs, fuse_ino_t node, uint64_t size,
 			    fs_done_fn done, void *arg)
 {
-	struct cache *c = cache_get(fs, node);
+	struct node_cache *c = cache_get(fs, node);
 
 	(void)cache_mark_gap(c, size);
 	waiter_await(waiter_new(c, NULL, done, arg), waiter_succeed);
@@ -498,7 +502,7 @@ void pages_before_extension(struct fs *fs, fuse_ino_t node, uint64_t size,
 
 void pages_note_thread(struct fs *fs, fuse_ino_t node, pid_t thread)
 {
-	struct cache *c = cache_find(fs, node);
+	struct node_cache *c = cache_find(fs, node);
 
 	if (c)
 		oversize_note_thread(&c->oversize, thread);
@@ -506,22 +510,22 @@ void pages_note_thread(struct fs *fs, fuse_ino_t node, pid_t thread)
 
 void pages_note_expiry(struct fs *fs, fuse_ino_t node)
 {
-	struct cache *c = cache_find(fs, node);
+	struct node_cache *c = cache_find(fs, node);
 
 	if (c)
 		oversize_notified(&c->oversize);
 }
 
-bool pages_should_stay(const struct fs *fs, fuse_ino_t node)
+bool pages_should_postpone_move(const struct fs *fs, fuse_ino_t node)
 {
-	const struct cache *c = cache_find(fs, node);
+	const struct node_cache *c = cache_find(fs, node);
 
 	return c && (c->cached_appends || oversize_is_paused(&c->oversize));
 }
 
 bool pages_are_shared(const struct fs *fs, fuse_ino_t node)
 {
-	const struct cache *c = cache_find(fs, node);
+	const struct node_cache *c = cache_find(fs, node);
 
 	return c && c->moved;
 }
@@ -533,7 +537,7 @@ void pages_note_empty(struct fs *fs, fuse_ino_t node)
 
 void pages_collect(struct fs *fs, fuse_ino_t node)
 {
-	struct cache *c = cache_find(fs, node);
+	struct node_cache *c = cache_find(fs, node);
 
 	if (c)
 		cache_collect(c);
@@ -554,7 +558,7 @@ void pages_released(struct fs *fs, struct node *n)
 
 void pages_note_read(struct fs *fs, fuse_ino_t node, uint64_t end)
 {
-	struct cache *c = cache_find(fs, node);
+	struct node_cache *c = cache_find(fs, node);
 
 	if (c)
 		cache_note_filled(c, page_ceil(end));
@@ -562,12 +566,12 @@ void pages_note_read(struct fs *fs, fuse_ino_t node, uint64_t end)
 
 static void pages_on_read_allowed(struct oversize_read *r, int result)
 {
-	waiter_end(container_of(r, struct waiter, read), result);
+	waiter_end(container_of(r, struct page_waiter, read), result);
 }
 
 void pages_read_ends(void *begun, int result)
 {
-	struct waiter *w = begun;
+	struct page_waiter *w = begun;
 	enum oversize_end end = READ_FULL;
 
 	if (result >= 0 && (uint64_t)result < w->io.len)
@@ -579,8 +583,8 @@ void pages_read_ends(void *begun, int result)
 void *pages_read_begins(struct fs *fs, const struct pages_io *io,
 			fs_done_fn done, void *arg)
 {
-	struct cache *c = cache_get(fs, io->node);
-	struct waiter *w = waiter_new(c, io, done, arg);
+	struct node_cache *c = cache_get(fs, io->node);
+	struct page_waiter *w = waiter_new(c, io, done, arg);
 
 	cache_note_filled(c, page_ceil(io->offset + io->len));
 	w->read.thread = io->thread;
@@ -594,7 +598,7 @@ void *pages_read_begins(struct fs *fs, const struct pages_io *io,
 
 /* The real offset of the written bytes.  The kernel sends one append at a time.
  */
-static uint64_t write_offset(const struct waiter *w)
+static uint64_t write_offset(const struct page_waiter *w)
 {
 	const struct node *n = nodes_get(&w->cache->fs->nodes, w->io.node);
 
@@ -603,8 +607,8 @@ static uint64_t write_offset(const struct waiter *w)
 
 void pages_write_ends(void *begun, int result)
 {
-	struct waiter *w = begun;
-	struct cache *c = w->cache;
+	struct page_waiter *w = begun;
+	struct node_cache *c = w->cache;
 	const struct pages_io *io = &w->io;
 	const uint64_t at = write_offset(w);
 	const bool gap = !io->append && cache_mark_gap(c, io->offset);
@@ -636,7 +640,7 @@ void pages_write_ends(void *begun, int result)
 void *pages_write_begins(struct fs *fs, const struct pages_io *io,
 			 fs_done_fn done, void *arg)
 {
-	struct cache *c = cache_get(fs, io->node);
+	struct node_cache *c = cache_get(fs, io->node);
 
 	oversize_note_thread(&c->oversize, io->thread);
 	if (io->cached && io->append) {
@@ -652,12 +656,12 @@ void *pages_write_begins(struct fs *fs, const struct pages_io *io,
 }
 
 /* Whether the reply will make the kernel's size larger than the file. */
-static bool write_overshoots(const struct waiter *w)
+static bool write_overshoots(const struct page_waiter *w)
 {
 	return w->io.offset + w->io.len > cache_size(w->cache);
 }
 
-static void write_answer(struct waiter *w, int result)
+static void write_answer(struct page_waiter *w, int result)
 {
 	struct oversize *o = &w->cache->oversize;
 
@@ -668,9 +672,9 @@ static void write_answer(struct waiter *w, int result)
 	waiter_end(w, result);
 }
 
-static void write_finish(struct waiter *w);
+static void write_finish(struct page_waiter *w);
 
-static void write_on_invalidated(struct waiter *w)
+static void write_on_invalidated(struct page_waiter *w)
 {
 	const struct oversize *o = &w->cache->oversize;
 
@@ -681,9 +685,9 @@ static void write_on_invalidated(struct waiter *w)
 		write_answer(w, 0);
 }
 
-static void write_finish(struct waiter *w)
+static void write_finish(struct page_waiter *w)
 {
-	struct cache *c = w->cache;
+	struct node_cache *c = w->cache;
 
 	if (oversize_is_paused(&c->oversize) &&
 	    !(w->io.cached && (w->io.append || c->spoiled))) {
@@ -705,13 +709,14 @@ static void write_finish(struct waiter *w)
 
 static void write_on_deadline(struct timer *t)
 {
-	write_answer(container_of(t, struct waiter, deadline), -EIO);
+	write_answer(container_of(t, struct page_waiter, deadline), -EIO);
 }
 
 void pages_finish_write(struct fs *fs, const struct pages_io *io,
 			fs_done_fn done, void *arg)
 {
-	struct waiter *w = waiter_new(cache_get(fs, io->node), io, done, arg);
+	struct page_waiter *w =
+		waiter_new(cache_get(fs, io->node), io, done, arg);
 
 	if (io->cached && w->cache->spoiled)
 		loop_timer_start(fs->loop, &w->deadline, LOCKED_PAGE_MS,

@@ -48,9 +48,9 @@ void pages_drop(struct fs *fs, struct node *n, fs_done_fn done, void *arg);
  * that rule 1 forbids.  stat(2) still returns it. */
 void pages_hide_length(struct fs *fs, const struct node *n);
 /* For a GETATTR: whether it is the first one since the node has moved. */
-bool pages_take_untold_size(struct fs *fs, fuse_ino_t node);
+bool pages_take_unreported_size(struct fs *fs, fuse_ino_t node);
 /* Call when a GETATTR is answered without waiting. */
-void pages_note_size_told(struct fs *fs, fuse_ino_t node, pid_t thread);
+void pages_note_size_reported(struct fs *fs, fuse_ino_t node, pid_t thread);
 /* The kernel is about to set the size itself, with no write under way. */
 void pages_note_truncation(struct fs *fs, fuse_ino_t node);
 /* The same for a SETATTR that has truncated the file; it continues in `done`.
@@ -70,7 +70,7 @@ void pages_note_drained(void *fs);
 void pages_note_expiry(struct fs *fs, fuse_ino_t node);
 /* Whether a move that no program has asked for should be postponed: it would
  * break rule 3, or misplace an append that is not direct. */
-bool pages_should_stay(const struct fs *fs, fuse_ino_t node);
+bool pages_should_postpone_move(const struct fs *fs, fuse_ino_t node);
 /* Whether the node has moved while its current descriptors were open. */
 bool pages_are_shared(const struct fs *fs, fuse_ino_t node);
 
@@ -92,9 +92,9 @@ struct pages_io {
 
 /* Records a cached READ up to `end` that no write handle serves. */
 void pages_note_read(struct fs *fs, fuse_ino_t node, uint64_t end);
-/* These wrap pen_run() for a cached READ: pass it pages_read_ends() as the
- * callback, and the result of pages_read_begins() as the argument.  `done` gets
- * -EAGAIN if rule 3 requires the READ to fail. */
+/* These wrap write_handle_run() for a cached READ: pass it pages_read_ends() as
+ * the callback, and the result of pages_read_begins() as the argument.  `done`
+ * gets -EAGAIN if rule 3 requires the READ to fail. */
 void *pages_read_begins(struct fs *fs, const struct pages_io *io,
 			fs_done_fn done, void *arg);
 void pages_read_ends(void *begun, int result);

@@ -21,77 +21,78 @@
 enum {
 	/* After this many calls, a commit has merged every version that existed
 	 * when the revalidation began. */
-	ASKS = 2,
-	WANTED_MS = 5000, /* how long a new node waits for its writer */
+	CALLS_MAX = 2,
+	WRITER_EXPECTED_MS =
+		5000, /* how long a new node waits for its writer */
 };
 
-struct following {
+struct revalidation {
 	struct fs *fs;
 	fuse_ino_t node;
-	bool writes, anew;
+	bool writes, truncates;
 	pid_t thread; /* that opens it for writing */
 	fs_done_fn done;
 	void *arg;
 	struct cluster_call call;
 	uint64_t version; /* of the node when the master was asked */
-	unsigned asked;
+	unsigned calls;
 };
 
-static void follow(struct following *f);
+static void revalidate(struct revalidation *f);
 
-static struct node *node_of(const struct following *f)
+static struct node *node_of(const struct revalidation *f)
 {
 	return nodes_get(&f->fs->nodes, f->node);
 }
 
-static void end_following(struct following *f, int code)
+static void revalidation_end(struct revalidation *f, int code)
 {
-	const struct pen_work empty = { .verb = WRITER_RESIZE };
+	const struct write_handle_work empty = { .verb = WRITER_RESIZE };
 	struct node *n = node_of(f);
 
-	if (!code && f->anew)
-		pen_run(f->fs, f->node, &empty, f->done, f->arg);
+	if (!code && f->truncates)
+		write_handle_run(f->fs, f->node, &empty, f->done, f->arg);
 	else if (!code && !f->writes && n && node_is_invalidating(n))
 		pages_wait(f->fs, n, f->done, f->arg);
 	else
 		f->done(f->arg, code);
 	n = node_of(f);
 	if (n)
-		pen_settle(n);
+		write_handle_settle(n);
 	free(f);
 }
 
 static void on_committed(void *arg, int result)
 {
 	if (result < 0)
-		end_following(arg, result);
+		revalidation_end(arg, result);
 	else
-		follow(arg);
+		revalidate(arg);
 }
 
 /* The later version may have come from our own background commit.  Committing
  * again would send a half-written file to the storage, so just ask again; this
- * call does not count against ASKS. */
+ * call does not count against CALLS_MAX. */
 static void on_background_ended(void *arg, int result)
 {
-	struct following *f = arg;
+	struct revalidation *f = arg;
 
-	f->asked--;
+	f->calls--;
 	on_committed(f, result);
 }
 
-static bool has_backing(const struct following *f)
+static bool has_backing(const struct revalidation *f)
 {
 	return fs_has_backing(f->fs, f->node);
 }
 
-static bool may_refuse(const struct following *f)
+static bool may_refuse(const struct revalidation *f)
 {
 	return retry_refuse(&f->fs->retries, f->thread, f->node);
 }
 
 /* The retry must find the node that is bound to the file now. */
-static int send_to_bound(const struct following *f, const struct attr *a)
+static int send_to_bound(const struct revalidation *f, const struct attr *a)
 {
 	(void)may_refuse(f);
 	retry_expect_writer(&f->fs->retries, f->thread, attr_ino(a));
@@ -100,7 +101,7 @@ static int send_to_bound(const struct following *f, const struct attr *a)
 
 /* Leaves the node to its readers, and binds a new one that the kernel gets when
  * it repeats the lookup. */
-static int split_off(const struct following *f, const struct attr *a)
+static int split_off(const struct revalidation *f, const struct attr *a)
 {
 	struct fs *fs = f->fs;
 	struct node *n = node_of(f);
@@ -110,17 +111,20 @@ static int split_off(const struct following *f, const struct attr *a)
 	n = nodes_add(&fs->nodes, 0, a);
 	if (!n)
 		return -ENFILE;
-	n->wanted_ms = loop_now_ms(fs->loop) + WANTED_MS;
+	n->writer_expected_until_ms =
+		loop_now_ms(fs->loop) + WRITER_EXPECTED_MS;
 	nodes_bind(&fs->nodes, n, true);
 	return send_to_bound(f, a);
 }
 
-static int begin_to_write(struct following *f, const struct plan_write_reply *p)
+static int begin_to_write(struct revalidation *f,
+			  const struct plan_write_reply *p)
 {
 	struct fs *fs = f->fs;
 	const struct node *bound =
 		nodes_of_file(&fs->nodes, attr_ino(&p->attr));
-	const enum pen_start start = f->anew ? START_TRUNCATING : PEN_GOES_ON;
+	const enum write_handle_start start =
+		f->truncates ? START_TRUNCATING : START_FROM_VERSION;
 	struct node *n;
 
 	if (bound && bound->s.id != f->node)
@@ -135,31 +139,32 @@ static int begin_to_write(struct following *f, const struct plan_write_reply *p)
 	if (!n)
 		return -ENFILE;
 	nodes_bind(&fs->nodes, n, true);
-	f->anew = false;
-	return pen_open(fs, n, &p->attr, &p->plan, start);
+	f->truncates = false;
+	return write_handle_open(fs, n, &p->attr, &p->plan, start);
 }
 
 /* The file was removed after the lookup.  Nothing of it is ever committed. */
-static int write_unlinked(struct following *f)
+static int write_unlinked(struct revalidation *f)
 {
 	static const struct write_plan plan = { .type = WRITE_MUST_CACHE };
-	const enum pen_start start = f->anew ? PEN_ANEW : PEN_GOES_ON;
+	const enum write_handle_start start =
+		f->truncates ? START_EMPTY : START_FROM_VERSION;
 	struct node *n;
 	struct attr a;
 
 	if (may_refuse(f) || has_backing(f))
 		return -ESTALE;
-	n = gone_unlinked_node(f->fs, f->node);
+	n = stale_unlinked_node(f->fs, f->node);
 	if (!n)
 		return -ESTALE;
-	if (n->pen)
+	if (n->write_handle)
 		return 0;
 	a = node_attr(n);
-	f->anew = false;
-	return pen_open(f->fs, n, &a, &plan, start);
+	f->truncates = false;
+	return write_handle_open(f->fs, n, &a, &plan, start);
 }
 
-static int move_readers(struct following *f, const struct attr *a)
+static int move_readers(struct revalidation *f, const struct attr *a)
 {
 	struct node *n;
 
@@ -176,13 +181,13 @@ static int move_readers(struct following *f, const struct attr *a)
 
 static void on_plan(struct cluster_call *call, int code, const void *reply)
 {
-	struct following *f = container_of(call, struct following, call);
+	struct revalidation *f = container_of(call, struct revalidation, call);
 	const struct plan_write_reply *p = reply;
 	struct node *n = node_of(f);
-	struct pen *pen = n ? n->pen : NULL;
+	struct write_handle *write_handle = n ? n->write_handle : NULL;
 
 	if (code == -ESTALE && call->heard && f->writes) {
-		end_following(f, write_unlinked(f));
+		revalidation_end(f, write_unlinked(f));
 		return;
 	}
 	if (code == -ENOENT || code == ERR_CHANGED)
@@ -190,79 +195,85 @@ static void on_plan(struct cluster_call *call, int code, const void *reply)
 	if (!code && f->writes && !(p->attr.flags & ATTR_WRITABLE))
 		code = -EROFS;
 	if (code) { /* A node without a later version stays as it is. */
-		if ((code == -ESTALE && pen) ||
+		if ((code == -ESTALE && write_handle) ||
 		    (!f->writes && (code == -ESTALE || code == -EROFS)))
 			code = 0;
-		end_following(f, code);
+		revalidation_end(f, code);
 	} else if (f->version != fs_id(f->fs, f->node)) {
-		follow(f);
-	} else if (!pen) {
-		end_following(f, f->writes ? begin_to_write(f, p)
-					   : move_readers(f, &p->attr));
+		revalidate(f);
+	} else if (!write_handle) {
+		revalidation_end(f, f->writes ? begin_to_write(f, p)
+					      : move_readers(f, &p->attr));
 	} else if (p->attr.id == f->version || node_was_emptied(n)) {
-		end_following(f, 0);
-	} else if (pen_is_dirty(pen)) {
-		if (!pen_await_background(pen, on_background_ended, f))
-			pen_commit_briefly(f->fs, f->node, on_committed, f);
+		revalidation_end(f, 0);
+	} else if (write_handle_is_dirty(write_handle)) {
+		if (!write_handle_await_background(write_handle,
+						   on_background_ended, f))
+			write_handle_commit_no_wait(f->fs, f->node,
+						    on_committed, f);
 	} else {
-		end_following(
-			f, pen_open(f->fs, n, &p->attr, &p->plan, PEN_GOES_ON));
+		revalidation_end(f,
+				 write_handle_open(f->fs, n, &p->attr, &p->plan,
+						   START_FROM_VERSION));
 	}
 }
 
-static void follow(struct following *f)
+static void revalidate(struct revalidation *f)
 {
 	const struct node *n = node_of(f);
-	const bool has_pen = n && n->pen;
-	const bool unsure = has_pen && pen_is_committing(n->pen);
+	const bool has_write_handle = n && n->write_handle;
+	const bool unsure =
+		has_write_handle && write_handle_is_committing(n->write_handle);
 
 	f->version = fs_id(f->fs, f->node);
 	if (f->writes && n && node_is_removed(n)) {
-		end_following(f, write_unlinked(f));
+		revalidation_end(f, write_unlinked(f));
 		return;
 	}
-	if ((has_pen &&
-	     (f->anew || node_was_emptied(n) || node_is_removed(n))) ||
-	    ((has_pen || !f->writes) &&
-	     (f->asked >= ASKS ||
-	      (!unsure && known_attrs(f->fs, f->version))))) {
-		end_following(f, 0);
+	if ((has_write_handle &&
+	     (f->truncates || node_was_emptied(n) || node_is_removed(n))) ||
+	    ((has_write_handle || !f->writes) &&
+	     (f->calls >= CALLS_MAX ||
+	      (!unsure && name_cache_attrs(f->fs, f->version))))) {
+		revalidation_end(f, 0);
 		return;
 	}
-	f->asked++;
+	f->calls++;
 	client_run(f->fs->o.client, &f->call,
 		   client_plan_write(fs_ino(f->fs, f->node)), on_plan);
 }
 
-void follow_to_write(struct fs *fs, fuse_ino_t node, pid_t thread, bool anew,
-		     fs_done_fn done, void *arg)
+void revalidate_for_write(struct fs *fs, fuse_ino_t node, pid_t thread,
+			  bool truncates, fs_done_fn done, void *arg)
 {
-	const struct following f = { .fs = fs,
-				     .node = node,
-				     .writes = true,
-				     .thread = thread,
-				     .anew = anew,
-				     .done = done,
-				     .arg = arg };
+	const struct revalidation f = { .fs = fs,
+					.node = node,
+					.writes = true,
+					.thread = thread,
+					.truncates = truncates,
+					.done = done,
+					.arg = arg };
 
-	follow(mem_copy(&f, sizeof(f)));
+	revalidate(mem_copy(&f, sizeof(f)));
 }
 
-void fs_refresh(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg)
+void revalidate_node(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg)
 {
-	const struct following f = {
+	const struct revalidation f = {
 		.fs = fs, .node = node, .done = done, .arg = arg
 	};
 
-	follow(mem_copy(&f, sizeof(f)));
+	revalidate(mem_copy(&f, sizeof(f)));
 }
 
 static void follow_appends(struct fs *fs, struct node *n,
 			   const struct plan_write_reply *latest)
 {
-	if (!pen_open(fs, n, &latest->attr, &latest->plan, PEN_GOES_ON))
-		pen_settle(n);
+	if (!write_handle_open(fs, n, &latest->attr, &latest->plan,
+			       START_FROM_VERSION))
+		write_handle_settle(n);
 }
 
-const struct tail_pens follow_pens = { pen_has_edits, pen_hurry,
-				       follow_appends };
+const struct tail_writer_ops revalidate_tail_ops = { write_handle_has_edits,
+						     write_handle_expedite,
+						     follow_appends };

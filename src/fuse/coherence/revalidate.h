@@ -15,17 +15,18 @@
 
 /* Prepares an open for writing.  If `done` gets 0, the node has a write handle,
  * which stays open only if `done` allocates a file handle or starts an
- * operation.  With `anew` the file is truncated.
+ * operation.  With `truncates` the file is truncated.
  *
  * -ESTALE asks the kernel to repeat the lookup, because the file was removed or
  * readers keep this node at its old version.  On the last attempt of `thread`
  * (estale_retry.h) the removed file is opened instead, or the readers move to
  * the new version too. */
-void follow_to_write(struct fs *fs, fuse_ino_t node, pid_t thread, bool anew,
-		     fs_done_fn done, void *arg);
+void revalidate_for_write(struct fs *fs, fuse_ino_t node, pid_t thread,
+			  bool truncates, fs_done_fn done, void *arg);
 
 /* After `done`, the node's open descriptors see the latest version. */
-void fs_refresh(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg);
+void revalidate_node(struct fs *fs, fuse_ino_t node, fs_done_fn done,
+		     void *arg);
 
-/* For tails_use_pens(). */
-extern const struct tail_pens follow_pens;
+/* For tails_set_writer_ops(). */
+extern const struct tail_writer_ops revalidate_tail_ops;

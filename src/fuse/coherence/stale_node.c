@@ -7,14 +7,14 @@
 #include "fuse/coherence/intent.h"
 
 /* A re-created cluster also refuses the connection with ESTALE. */
-bool gone_is_reported(const struct request *r, int code)
+bool stale_is_reported(const struct request *r, int code)
 {
 	return code == -ESTALE && r->call.heard && r->fs->leases;
 }
 
 /* The flags of an open file are lost when the fuse process restarts. */
-static bool gone_is_handled(const struct fs *fs, fuse_ino_t node,
-			    struct attr *last)
+static bool stale_is_handled(const struct fs *fs, fuse_ino_t node,
+			     struct attr *last)
 {
 	if (!fs->leases || node == FUSE_ROOT_ID ||
 	    !fs_known_node(fs, node, last))
@@ -23,38 +23,38 @@ static bool gone_is_handled(const struct fs *fs, fuse_ino_t node,
 	       (fs->o.writable && open_files_get(&fs->open, node));
 }
 
-static bool gone_refuse(fuse_req_t req, fuse_ino_t node)
+static bool stale_refuse(fuse_req_t req, fuse_ino_t node)
 {
 	return retry_refuse(&fs_of(req)->retries, fuse_req_ctx(req)->pid, node);
 }
 
 /* The kernel does not retry a call on a descriptor, and fstat(2) and fchmod(2)
  * look like stat(2) and chmod(2) to us. */
-static bool gone_is_open(const struct fs *fs, fuse_ino_t node)
+static bool stale_is_open(const struct fs *fs, fuse_ino_t node)
 {
 	const struct node *n = nodes_get(&fs->nodes, node);
 
-	return open_files_count(&fs->open, node).all || (n && n->pen) ||
-	       fs_dirs_is_open(fs, node);
+	return open_files_count(&fs->open, node).all ||
+	       (n && n->write_handle) || fs_dirs_is_open(fs, node);
 }
 
 /* If the kernel has not cached the name, the node has come from a lookup in the
  * same system call, or from a descriptor that we do not know (O_PATH, the
  * working directory). */
-bool gone_must_serve(fuse_req_t req, fuse_ino_t node)
+bool stale_must_serve(fuse_req_t req, fuse_ino_t node)
 {
 	struct fs *fs = fs_of(req);
 	const uint64_t id = fs_id(fs, node);
 	struct attr last;
 
-	if (!gone_is_handled(fs, node, &last))
+	if (!stale_is_handled(fs, node, &last))
 		return false;
 	leases_doubt(fs->leases, id);
-	return gone_is_open(fs, node) || !leases_is_lent(fs->leases, id) ||
-	       !gone_refuse(req, node);
+	return stale_is_open(fs, node) || !leases_is_lent(fs->leases, id) ||
+	       !stale_refuse(req, node);
 }
 
-void gone_announce_readers(struct fs *fs, uint64_t id)
+void stale_announce_readers(struct fs *fs, uint64_t id)
 {
 	const struct node *n = nodes_of_version(&fs->nodes, id);
 	const fuse_ino_t node = n ? n->s.id : id;
@@ -62,13 +62,13 @@ void gone_announce_readers(struct fs *fs, uint64_t id)
 
 	if ((open_files_count(&fs->open, node).all ||
 	     retry_has_found(&fs->retries, node)) &&
-	    !(n && node_was_emptied(n)) && gone_is_handled(fs, node, &a) &&
+	    !(n && node_was_emptied(n)) && stale_is_handled(fs, node, &a) &&
 	    a.id == id && S_ISREG(a.mode) && a.length)
 		client_opened(fs->o.client,
 			      &(struct client_file){ id, a.length }, 1);
 }
 
-bool gone_refuses_open(fuse_req_t req, fuse_ino_t node)
+bool stale_refuses_open(fuse_req_t req, fuse_ino_t node)
 {
 	struct fs *fs = fs_of(req);
 	const uint64_t id = fs_id(fs, node);
@@ -76,12 +76,12 @@ bool gone_refuses_open(fuse_req_t req, fuse_ino_t node)
 
 	return fs->leases && k && (k->attr.flags & ATTR_WRITABLE) &&
 	       leases_changed_since(fs->leases, id, k->stamp) &&
-	       gone_refuse(req, node);
+	       stale_refuse(req, node);
 }
 
 /* `live` is the file's latest version, or NULL if the master has none. */
-static void gone_reply_attr(struct request *r, const struct attr *live,
-			    bool unlinked)
+static void stale_reply_attr(struct request *r, const struct attr *live,
+			     bool unlinked)
 {
 	struct attr last, a;
 	struct stat st;
@@ -102,45 +102,45 @@ static void gone_reply_attr(struct request *r, const struct attr *live,
 	fuse_reply_attr(r->req, &st, 0);
 }
 
-static void gone_probe_answer(struct request *r, const void *reply)
+static void stale_probe_answer(struct request *r, const void *reply)
 {
-	gone_reply_attr(r, &((const struct plan_write_reply *)reply)->attr,
-			false);
+	stale_reply_attr(r, &((const struct plan_write_reply *)reply)->attr,
+			 false);
 }
 
 /* A file that its storage has replaced (ERR_CHANGED) has no name either, but
  * its writer must get an error from the commit. */
-static void gone_probe_fail(struct request *r, int code)
+static void stale_probe_fail(struct request *r, int code)
 {
-	const bool removed = gone_is_reported(r, code);
+	const bool removed = stale_is_reported(r, code);
 
 	if (removed && nodes_get(&r->fs->nodes, r->node))
-		gone_unlinked_node(r->fs, r->node);
-	gone_reply_attr(r, NULL, removed || code == ERR_CHANGED);
+		stale_unlinked_node(r->fs, r->node);
+	stale_reply_attr(r, NULL, removed || code == ERR_CHANGED);
 }
 
 /* A commit also makes a version id stale, so ask for the file by its ino. */
-bool gone_getattr(struct request *r)
+bool stale_getattr(struct request *r)
 {
 	static const struct request_ops probe = { "getattr", NULL,
-						  gone_probe_answer,
-						  gone_probe_fail };
+						  stale_probe_answer,
+						  stale_probe_fail };
 	enum intent intent = INTENT_OTHER;
 	struct attr last;
 
-	if (!gone_is_handled(r->fs, r->node, &last))
+	if (!stale_is_handled(r->fs, r->node, &last))
 		return false;
-	if (!gone_is_open(r->fs, r->node) &&
+	if (!stale_is_open(r->fs, r->node) &&
 	    leases_is_lent(r->fs->leases, request_id(r)))
 		intent = intent_of_getattr(fuse_req_ctx(r->req)->pid,
 					   attr_ino(&last));
-	if (intent == INTENT_RUNNING && ++r->asked < INTENT_LOOKS) {
+	if (intent == INTENT_RUNNING && ++r->asked < INTENT_MAX_TRIES) {
 		r->ops->ask(r);
 	} else if (intent != INTENT_FSTAT &&
-		   !gone_must_serve(r->req, r->node)) {
+		   !stale_must_serve(r->req, r->node)) {
 		fuse_reply_err(r->req, ESTALE);
 	} else if (!S_ISREG(last.mode)) {
-		gone_reply_attr(r, NULL, true);
+		stale_reply_attr(r, NULL, true);
 	} else {
 		r->ops = &probe;
 		request_call(r, client_plan_write(attr_ino(&last)));
@@ -148,7 +148,7 @@ bool gone_getattr(struct request *r)
 	return true;
 }
 
-struct node *gone_unlinked_node(struct fs *fs, fuse_ino_t node)
+struct node *stale_unlinked_node(struct fs *fs, fuse_ino_t node)
 {
 	struct node *n = nodes_get(&fs->nodes, node);
 	struct attr last;
@@ -162,9 +162,9 @@ struct node *gone_unlinked_node(struct fs *fs, fuse_ino_t node)
 	return n;
 }
 
-void gone_fail_in(struct request *r, fuse_ino_t dir, int code)
+void stale_fail_in(struct request *r, fuse_ino_t dir, int code)
 {
-	if (gone_is_reported(r, code) && !gone_refuse(r->req, dir))
+	if (stale_is_reported(r, code) && !stale_refuse(r->req, dir))
 		code = -ENOENT;
 	fs_reply_error(r->req, dir, r->ops->name, code, &r->call.err);
 }

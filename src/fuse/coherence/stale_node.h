@@ -19,28 +19,28 @@
  * removed.  If it is open here, the open is reported to its workers at once:
  * they may not know of it yet, and a version is retained in the storage only
  * for readers that they know. */
-void gone_announce_readers(struct fs *fs, uint64_t id);
+void stale_announce_readers(struct fs *fs, uint64_t id);
 
 /* Whether an OPEN for reading must fail with ESTALE, because the version was
  * replaced or removed after the lookup and may not be retained. */
-bool gone_refuses_open(fuse_req_t req, fuse_ino_t node);
+bool stale_refuses_open(fuse_req_t req, fuse_ino_t node);
 
 /* Whether `code` is the master's reply that a node of the request is stale. */
-bool gone_is_reported(const struct request *r, int code);
+bool stale_is_reported(const struct request *r, int code);
 
 /* Whether a request for the stale node must be served from its last known
  * attributes.  If not, the caller replies ESTALE. */
-bool gone_must_serve(fuse_req_t req, fuse_ino_t node);
+bool stale_must_serve(fuse_req_t req, fuse_ino_t node);
 
-/* Answers a GETATTR after gone_is_reported().  False: the node is not of a kind
- * that is handled here, and the request is not answered. */
-bool gone_getattr(struct request *r);
+/* Answers a GETATTR after stale_is_reported().  False: the node is not of a
+ * kind that is handled here, and the request is not answered. */
+bool stale_getattr(struct request *r);
 
 /* Marks the node as removed on a writable mountpoint, and gives it an entry in
  * the node table to hold further changes.  Returns NULL if its attributes are
  * unknown or the table is full. */
-struct node *gone_unlinked_node(struct fs *fs, fuse_ino_t node);
+struct node *stale_unlinked_node(struct fs *fs, fuse_ino_t node);
 
 /* Fails a request for a name in the directory `dir`.  ESTALE becomes ENOENT if
  * the kernel would not retry. */
-void gone_fail_in(struct request *r, fuse_ino_t dir, int code);
+void stale_fail_in(struct request *r, fuse_ino_t dir, int code);

@@ -13,7 +13,7 @@
 enum {
 	ROUND_MS = 200,
 	/* Interval of the commits that merge the appends of other hosts. */
-	HURRY_MS = 1000,
+	EXPEDITE_MS = 1000,
 };
 
 /* TensorBoard's writers flush every two minutes. */
@@ -21,7 +21,8 @@ enum {
 
 struct tails {
 	struct fs *fs;
-	const struct tail_pens *pens; /* NULL on a read-only mountpoint */
+	const struct tail_writer_ops
+		*write_handles; /* NULL on a read-only mountpoint */
 	struct map by_node;
 	struct list all;
 	struct timer round;
@@ -53,7 +54,8 @@ static bool tail_has_edits(const struct tail *t)
 {
 	const struct node *n = nodes_get(&t->fs->nodes, t->node);
 
-	return n && n->pen && t->fs->tails->pens->has_edits(n->pen);
+	return n && n->write_handle &&
+	       t->fs->tails->write_handles->has_edits(n->write_handle);
 }
 
 /* Readers are left with a node of their own: a new open of this one could find
@@ -66,8 +68,8 @@ static void tail_move(struct tail *t, const struct plan_write_reply *latest)
 
 	if (!n || fs_has_backing(fs, t->node))
 		return;
-	if (n->pen) {
-		fs->tails->pens->move(fs, n, latest);
+	if (n->write_handle) {
+		fs->tails->write_handles->move(fs, n, latest);
 	} else if (!node_is_bound(n) ||
 		   !retry_awaits_writer(&fs->retries, n->s.ino)) {
 		nodes_bind(&fs->nodes, n, false);
@@ -91,9 +93,9 @@ static void tail_on_latest(struct cluster_call *call, int code,
 		t->state = code == -EAGAIN ? TAIL_WATCHING : TAIL_ENDED;
 	} else if (tail_has_edits(t)) {
 		/* A commit must apply the local edits to the new version. */
-		t->fs->tails->pens->hurry(n->pen);
-		t->next_ms = loop_now_ms(t->fs->loop) + HURRY_MS;
-	} else if (!pages_should_stay(t->fs, t->node)) {
+		t->fs->tails->write_handles->expedite(n->write_handle);
+		t->next_ms = loop_now_ms(t->fs->loop) + EXPEDITE_MS;
+	} else if (!pages_should_postpone_move(t->fs, t->node)) {
 		tail_move(t, p);
 	}
 }
@@ -132,7 +134,8 @@ static bool tail_should_ask(const struct tail *t, uint64_t version)
 	/* Without readers, the next regular commit is soon enough. */
 	if (tail_has_edits(t) && opens.all == opens.writers)
 		return false;
-	return !known_attrs(t->fs, version) && !fs_has_backing(t->fs, t->node);
+	return !name_cache_attrs(t->fs, version) &&
+	       !fs_has_backing(t->fs, t->node);
 }
 
 static void tail_check(struct tail *t)
@@ -227,9 +230,10 @@ int tails_start(struct fs *fs, struct err *err)
 	return 0;
 }
 
-void tails_use_pens(struct fs *fs, const struct tail_pens *pens)
+void tails_set_writer_ops(struct fs *fs,
+			  const struct tail_writer_ops *write_handles)
 {
-	fs->tails->pens = pens;
+	fs->tails->write_handles = write_handles;
 }
 
 void tails_stop(struct fs *fs)

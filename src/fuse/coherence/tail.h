@@ -20,15 +20,16 @@
 int tails_start(struct fs *fs, struct err *err) MUST_CHECK;
 
 /* Callbacks of a writable mountpoint, for nodes that have a write handle. */
-struct tail_pens {
-	bool (*has_edits)(const struct pen *p);
-	void (*hurry)(struct pen *p);
+struct tail_writer_ops {
+	bool (*has_edits)(const struct write_handle *p);
+	void (*expedite)(struct write_handle *p);
 	/* Moves a node without edits to a version that extends its own. */
 	void (*move)(struct fs *fs, struct node *n,
 		     const struct plan_write_reply *latest);
 };
 
-void tails_use_pens(struct fs *fs, const struct tail_pens *pens);
+void tails_set_writer_ops(struct fs *fs,
+			  const struct tail_writer_ops *write_handles);
 /* Call before the process releases its leases and exits. */
 void tails_stop(struct fs *fs);
 

@@ -54,7 +54,8 @@ static bool reply_name(fuse_req_t req, fuse_ino_t dir, const char *name)
 
 	if (snapshot_find(snapshot_of(req), dir, name, &found))
 		e = kernel_entry(req, &found.attr);
-	else if (!snapshot_get(snapshot_of(req), dir, &found) || !found.sealed)
+	else if (!snapshot_get(snapshot_of(req), dir, &found) ||
+		 !found.complete)
 		return false;
 	else if (control_lookup_missing(fs_of(req)->control, req, dir, name))
 		return true;
@@ -183,7 +184,7 @@ static bool reply_listing(const struct request *r)
 	size_t len = 0, n;
 	char *buf;
 
-	if (!snapshot_get(s, r->node, &found) || !found.sealed)
+	if (!snapshot_get(s, r->node, &found) || !found.complete)
 		return false;
 	buf = buffer_get(r->size);
 	while (entry_at(s, r->node, offset++, &found)) {
@@ -228,7 +229,7 @@ static void page_answer(struct request *r, const void *reply)
 	for (i = 0; i < p->entries.n && !rv; i++)
 		rv = snapshot_add(s, r->node, e[i].name, &e[i].attr);
 	if (!rv && !p->more)
-		rv = snapshot_seal(s, r->node);
+		rv = snapshot_complete(s, r->node);
 	if (reply_listing(r))
 		return;
 	if (rv || !i)

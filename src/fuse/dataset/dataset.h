@@ -13,4 +13,4 @@ void dataset_ops(struct fuse_lowlevel_ops *ops);
 
 /* Until the process exits, makes workers retain the cached blocks of versions
  * that are in the snapshot but no longer in the storage. */
-void dataset_keep_versions(struct fs *fs);
+void dataset_retain_versions(struct fs *fs);

@@ -16,16 +16,16 @@
 #include "base/mem.h"
 #include "client/operations.h"
 
-struct keeper {
+struct retainer {
 	struct fs *fs;
 	struct timer round;
-	struct map workers; /* struct keeping, by id */
+	struct map workers; /* struct retain_round, by id */
 	struct cluster_call call;
 	bool calling; /* the master is being asked for the workers */
 };
 
 /* The state of the current round for one worker. */
-struct keeping {
+struct retain_round {
 	struct fs *fs;
 	uint32_t worker;
 	bool live;
@@ -35,7 +35,7 @@ struct keeping {
 
 static void on_stale(struct cluster_call *call, int code, const void *reply)
 {
-	struct keeping *k = container_of(call, struct keeping, call);
+	struct retain_round *k = container_of(call, struct retain_round, call);
 	const struct stale_reply *p = reply;
 	struct snapshot_entry e;
 	uint64_t *ours;
@@ -57,24 +57,24 @@ static void on_stale(struct cluster_call *call, int code, const void *reply)
 
 static void on_workers(struct cluster_call *call, int code, const void *reply)
 {
-	struct keeper *keeper = container_of(call, struct keeper, call);
+	struct retainer *retainer = container_of(call, struct retainer, call);
 	const struct workers_reply *p = reply;
 	struct map_slot *slot;
-	struct keeping *k;
+	struct retain_round *k;
 	size_t i, at = 0;
 
-	keeper->calling = false;
+	retainer->calling = false;
 	if (code)
 		return;
-	while ((slot = map_next(&keeper->workers, &at)))
-		((struct keeping *)slot->value)->live = false;
+	while ((slot = map_next(&retainer->workers, &at)))
+		((struct retain_round *)slot->value)->live = false;
 	for (i = 0; i < p->workers.n; i++) {
-		k = map_get(&keeper->workers, p->workers.at[i].id);
+		k = map_get(&retainer->workers, p->workers.at[i].id);
 		if (!k) {
 			k = mem_alloc(sizeof(*k));
-			k->fs = keeper->fs;
+			k->fs = retainer->fs;
 			k->worker = p->workers.at[i].id;
-			map_put(&keeper->workers, k->worker, k);
+			map_put(&retainer->workers, k->worker, k);
 		}
 		k->live = p->workers.at[i].live;
 	}
@@ -82,13 +82,13 @@ static void on_workers(struct cluster_call *call, int code, const void *reply)
 
 static void on_round(struct timer *t)
 {
-	struct keeper *keeper = container_of(t, struct keeper, round);
-	struct client *client = keeper->fs->o.client;
+	struct retainer *retainer = container_of(t, struct retainer, round);
+	struct client *client = retainer->fs->o.client;
 	struct map_slot *slot;
-	struct keeping *k;
+	struct retain_round *k;
 	size_t at = 0;
 
-	while ((slot = map_next(&keeper->workers, &at))) {
+	while ((slot = map_next(&retainer->workers, &at))) {
 		k = slot->value;
 		if (!k->live || k->calling)
 			continue;
@@ -96,18 +96,19 @@ static void on_round(struct timer *t)
 		client_run(client, &k->call,
 			   client_stale(k->worker, 0, NULL, 0), on_stale);
 	}
-	if (!keeper->calling)
-		client_run(client, &keeper->call, client_workers(), on_workers);
-	keeper->calling = true;
-	loop_timer_start(keeper->fs->loop, t, CLIENT_IN_USE_MS, on_round);
+	if (!retainer->calling)
+		client_run(client, &retainer->call, client_workers(),
+			   on_workers);
+	retainer->calling = true;
+	loop_timer_start(retainer->fs->loop, t, CLIENT_IN_USE_MS, on_round);
 }
 
-void dataset_keep_versions(struct fs *fs)
+void dataset_retain_versions(struct fs *fs)
 {
-	struct keeper *keeper = mem_alloc(sizeof(*keeper));
+	struct retainer *retainer = mem_alloc(sizeof(*retainer));
 
-	keeper->fs = fs;
-	map_init(&keeper->workers);
-	list_init(&keeper->round.link);
-	on_round(&keeper->round);
+	retainer->fs = fs;
+	map_init(&retainer->workers);
+	list_init(&retainer->round.link);
+	on_round(&retainer->round);
 }

@@ -34,7 +34,7 @@ enum {
 	GROWTH = 4 << 20,
 };
 
-struct head {
+struct snapshot_head {
 	uint32_t magic;
 	uint32_t end; /* of the used part, in units */
 	uint32_t newest;
@@ -43,7 +43,7 @@ struct head {
 	uint32_t by_name[ROOTS], by_node[ROOTS];
 };
 
-struct record {
+struct snapshot_record {
 	uint32_t by_name[WAYS], by_node[WAYS];
 	uint64_t parent; /* 0: this is the root */
 	uint64_t id, length, mtime_ns;
@@ -55,7 +55,7 @@ struct record {
 	char text[]; /* the name, a NUL, the target */
 };
 
-struct listing {
+struct snapshot_listing {
 	uint32_t n;
 	uint32_t children[];
 };
@@ -63,7 +63,8 @@ struct listing {
 struct snapshot {
 	char *file;
 	int fd;
-	struct head *head; /* has a mapping of its own, which never moves */
+	struct snapshot_head
+		*head; /* has a mapping of its own, which never moves */
 	char *all;
 	size_t size;
 };
@@ -81,7 +82,7 @@ static void publish(uint32_t *place, uint32_t value)
 	atomic_signal_fence(memory_order_seq_cst);
 }
 
-static uint64_t node_of(const struct record *r)
+static uint64_t node_of(const struct snapshot_record *r)
 {
 	return r->parent ? r->id : SNAPSHOT_ROOT;
 }
@@ -91,7 +92,7 @@ static uint32_t *node_link(const struct snapshot *s, uint64_t node)
 {
 	uint64_t hash = XXH3_64bits(&node, sizeof(node));
 	uint32_t *link = &s->head->by_node[hash % ROOTS];
-	struct record *r;
+	struct snapshot_record *r;
 
 	for (hash /= ROOTS; (r = at(s, *link)); hash /= WAYS) {
 		if (node_of(r) == node)
@@ -107,7 +108,7 @@ static uint32_t *name_link(const struct snapshot *s, uint64_t dir,
 {
 	uint64_t hash = XXH3_64bits_withSeed(name, len, dir);
 	uint32_t *link = &s->head->by_name[hash % ROOTS];
-	struct record *r;
+	struct snapshot_record *r;
 
 	for (hash /= ROOTS; (r = at(s, *link)); hash /= WAYS) {
 		if (r->parent == dir && r->name_len == len &&
@@ -118,7 +119,8 @@ static uint32_t *name_link(const struct snapshot *s, uint64_t dir,
 	return link;
 }
 
-static struct record *record_of(const struct snapshot *s, uint64_t node)
+static struct snapshot_record *record_of(const struct snapshot *s,
+					 uint64_t node)
 {
 	return at(s, *node_link(s, node));
 }
@@ -161,7 +163,7 @@ static int allocate(struct snapshot *s, size_t bytes, uint32_t *ref)
 static void link_newest(struct snapshot *s)
 {
 	const uint32_t ref = s->head->newest;
-	const struct record *r = at(s, ref);
+	const struct snapshot_record *r = at(s, ref);
 	uint32_t *link = node_link(s, node_of(r));
 
 	if (!*link)
@@ -172,7 +174,7 @@ static void link_newest(struct snapshot *s)
 	publish(&record_of(s, r->parent)->last_child, ref);
 }
 
-static void set_attr(struct record *r, const struct attr *a)
+static void set_attr(struct snapshot_record *r, const struct attr *a)
 {
 	r->length = a->length;
 	r->mtime_ns = a->mtime_ns;
@@ -185,7 +187,7 @@ static void set_attr(struct record *r, const struct attr *a)
 
 void snapshot_set_root(struct snapshot *s, const struct attr *a)
 {
-	struct record *root = record_of(s, SNAPSHOT_ROOT);
+	struct snapshot_record *root = record_of(s, SNAPSHOT_ROOT);
 
 	if (!root->id)
 		set_attr(root, a);
@@ -194,9 +196,9 @@ void snapshot_set_root(struct snapshot *s, const struct attr *a)
 int snapshot_add(struct snapshot *s, uint64_t dir, schema_bytes name,
 		 const struct attr *a)
 {
-	const struct record *parent = record_of(s, dir);
+	const struct snapshot_record *parent = record_of(s, dir);
 	uint32_t ref, sibling;
-	struct record *r;
+	struct snapshot_record *r;
 	int rv;
 
 	if (!parent)
@@ -223,19 +225,19 @@ int snapshot_add(struct snapshot *s, uint64_t dir, schema_bytes name,
 
 static int compare_names(const void *a, const void *b, void *snapshot)
 {
-	const struct record *x = at(snapshot, *(const uint32_t *)a);
-	const struct record *y = at(snapshot, *(const uint32_t *)b);
+	const struct snapshot_record *x = at(snapshot, *(const uint32_t *)a);
+	const struct snapshot_record *y = at(snapshot, *(const uint32_t *)b);
 
 	return strcmp(x->text, y->text);
 }
 
 /* The names are sorted, so that hosts agree on their order whatever each has
  * looked up before. */
-int snapshot_seal(struct snapshot *s, uint64_t dir)
+int snapshot_complete(struct snapshot *s, uint64_t dir)
 {
-	const struct record *r = record_of(s, dir);
+	const struct snapshot_record *r = record_of(s, dir);
 	uint32_t n = 0, child, ref;
-	struct listing *l;
+	struct snapshot_listing *l;
 	int rv;
 
 	if (!r)
@@ -259,13 +261,14 @@ int snapshot_seal(struct snapshot *s, uint64_t dir)
 
 /* ---- lookups ---- */
 
-static bool entry_of(const struct record *r, struct snapshot_entry *out)
+static bool entry_of(const struct snapshot_record *r,
+		     struct snapshot_entry *out)
 {
 	if (!r)
 		return false;
 	out->name = r->text;
 	out->parent = r->parent ? r->parent : SNAPSHOT_ROOT;
-	out->sealed = r->listing != 0;
+	out->complete = r->listing != 0;
 	out->attr = (struct attr){
 		.id = r->id,
 		.length = r->length,
@@ -293,8 +296,8 @@ bool snapshot_find(const struct snapshot *s, uint64_t dir, const char *name,
 bool snapshot_child(const struct snapshot *s, uint64_t dir, uint64_t index,
 		    struct snapshot_entry *out)
 {
-	const struct record *r = record_of(s, dir);
-	const struct listing *l = r ? at(s, r->listing) : NULL;
+	const struct snapshot_record *r = record_of(s, dir);
+	const struct snapshot_listing *l = r ? at(s, r->listing) : NULL;
 
 	return l && index < l->n && entry_of(at(s, l->children[index]), out);
 }
@@ -308,18 +311,19 @@ static void *map_file(int fd, size_t size)
 	return p == MAP_FAILED ? NULL : p;
 }
 
-static int load_file(struct snapshot *s, bool anew)
+static int load_file(struct snapshot *s, bool create)
 {
 	struct stat st;
 	int rv;
 
-	if (anew)
+	if (create)
 		snapshot_unlink(s);
 	s->fd = open(s->file,
-		     O_RDWR | O_CLOEXEC | (anew ? O_CREAT | O_EXCL : 0), 0600);
+		     O_RDWR | O_CLOEXEC | (create ? O_CREAT | O_EXCL : 0),
+		     0600);
 	if (s->fd < 0)
 		return -errno;
-	rv = anew ? -posix_fallocate(s->fd, 0, GROWTH) : 0;
+	rv = create ? -posix_fallocate(s->fd, 0, GROWTH) : 0;
 	if (rv)
 		return rv;
 	if (fstat(s->fd, &st) || st.st_size < GROWTH)
@@ -329,11 +333,11 @@ static int load_file(struct snapshot *s, bool anew)
 	s->all = map_file(s->fd, s->size);
 	if (!s->head || !s->all)
 		return -ENOMEM;
-	if (anew) { /* the root's record is all zeros */
+	if (create) { /* the root's record is all zeros */
 		s->head->magic = MAGIC;
 		s->head->newest = sizeof(*s->head) / UNIT;
-		s->head->end =
-			s->head->newest + sizeof(struct record) / UNIT + 1;
+		s->head->end = s->head->newest +
+			       sizeof(struct snapshot_record) / UNIT + 1;
 	}
 	if (s->head->magic != MAGIC || s->head->end > s->size / UNIT)
 		return -EBADMSG;
@@ -341,14 +345,14 @@ static int load_file(struct snapshot *s, bool anew)
 	return 0;
 }
 
-int snapshot_open(struct snapshot **out, const char *file, bool anew,
+int snapshot_open(struct snapshot **out, const char *file, bool create,
 		  struct err *err)
 {
 	struct snapshot *s = mem_alloc(sizeof(*s));
 	int rv;
 
 	s->file = mem_str(file);
-	rv = load_file(s, anew);
+	rv = load_file(s, create);
 	if (rv) {
 		snapshot_close(s);
 		return err_set(err, rv, "%s: %s", file, err_text(rv));

@@ -24,11 +24,11 @@ struct snapshot_entry {
 	const char *name;
 	uint64_t parent;  /* a node; the root is its own parent */
 	struct attr attr; /* without a version; the root's id is 0 at first */
-	bool sealed;
+	bool complete;
 };
 
-/* Creates an empty snapshot if `anew`; otherwise the file must exist. */
-int snapshot_open(struct snapshot **out, const char *file, bool anew,
+/* Creates an empty snapshot if `create`; otherwise the file must exist. */
+int snapshot_open(struct snapshot **out, const char *file, bool create,
 		  struct err *err) MUST_CHECK;
 void snapshot_close(struct snapshot *s);
 /* Removes the file; this process can go on using it. */
@@ -43,7 +43,7 @@ uint8_t *snapshot_cluster(struct snapshot *s);
 void snapshot_set_root(struct snapshot *s, const struct attr *a);
 int snapshot_add(struct snapshot *s, uint64_t dir, schema_bytes name,
 		 const struct attr *a) MUST_CHECK;
-int snapshot_seal(struct snapshot *s, uint64_t dir) MUST_CHECK;
+int snapshot_complete(struct snapshot *s, uint64_t dir) MUST_CHECK;
 
 /* Each returns whether there is such an entry. */
 bool snapshot_get(const struct snapshot *s, uint64_t node,

@@ -53,7 +53,7 @@ static void on_changed(struct request *r, int code, const void *reply)
 {
 	r->wait.binding = false;
 	if (!code)
-		r->stamp = known_take(r->fs, applied_of(r, reply));
+		r->stamp = name_cache_apply(r->fs, applied_of(r, reply));
 	else if (!r->call.heard)
 		leases_doubt_all(r->fs->leases);
 }
@@ -66,7 +66,7 @@ static void announce_readers(struct fs *fs, const struct path_at *at)
 		names_get(&fs->names, at->dir, at->path.ptr, at->path.len);
 
 	if (k && k->attr.id)
-		gone_announce_readers(fs, k->attr.id);
+		stale_announce_readers(fs, k->attr.id);
 }
 
 static void change_send(struct request *r, struct client_operation change,

@@ -50,7 +50,7 @@ static void race_opened(struct request *r, const void *reply ATTR_UNUSED)
 	const struct attr a = node_attr(n);
 	struct fuse_entry_param e = { .ino = c->node };
 
-	if (!write_take_handle(r, n)) {
+	if (!write_take_file_handle(r, n)) {
 		fuse_reply_err(r->req, ENFILE);
 		return;
 	}
@@ -72,7 +72,7 @@ static void race_lookup_failed(struct request *r, int code)
 	void (*create_again)(struct request *) = c->create_again;
 
 	if (code != -ENOENT) {
-		gone_fail_in(r, r->node, code);
+		stale_fail_in(r, r->node, code);
 		return;
 	}
 	free(c);
@@ -144,8 +144,9 @@ static void race_open(struct request *r, const struct attr *a)
 	retry_note_lookup(&r->fs->retries, thread_of(r), r->node, e.ino,
 			  (schema_bytes){ 0 });
 	r->ops = &next;
-	follow_to_write(r->fs, c->node, thread_of(r), r->fi.flags & O_TRUNC,
-			request_go_on, request_hold(r));
+	revalidate_for_write(r->fs, c->node, thread_of(r),
+			     r->fi.flags & O_TRUNC, request_go_on,
+			     request_hold(r));
 }
 
 static void race_decide(struct request *r, const struct attr *a,

@@ -335,7 +335,7 @@ static void load(struct fs *fs, struct dir *d, const struct list_reply *p,
 		*name++ = '\0';
 	}
 	if (fs->o.writable && !after && !p->more)
-		known_listed(fs, p->id, d->stamp);
+		name_cache_note_listing(fs, p->id, d->stamp);
 	d->n = p->entries.n;
 	d->next = 0;
 	d->id = p->id;
@@ -396,7 +396,7 @@ static void readdir_answer(struct request *r, const void *reply)
  * go on from, ESTALE may also mean that the place in the listing is lost. */
 static void readdir_fail(struct request *r, int code)
 {
-	if (gone_is_reported(r, code) && (!after_of(r) || name_before(r)))
+	if (stale_is_reported(r, code) && (!after_of(r) || name_before(r)))
 		code = -ENOENT;
 	fs_reply_error(r->req, r->node, "readdir", code, &r->call.err);
 }
@@ -524,7 +524,7 @@ static void opendir_answer(struct request *r, const void *reply)
 static void opendir_fail(struct request *r, int code)
 {
 	if (code == -EACCES || code == -EPERM ||
-	    (gone_is_reported(r, code) && gone_must_serve(r->req, r->node)))
+	    (stale_is_reported(r, code) && stale_must_serve(r->req, r->node)))
 		reply_opendir(r->req, request_id(r), &r->fi, NULL);
 	else
 		fs_reply_error(r->req, r->node, "opendir", code, &r->call.err);

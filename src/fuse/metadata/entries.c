@@ -18,7 +18,7 @@
 #include "fuse/write/write_handle.h"
 
 /* fsync of a directory gives up when the storage has failed for this long. */
-enum { TROUBLE_MS = 30000 };
+enum { STORAGE_FAILURE_MS = 30000 };
 
 /* The kernel may cache a name this much longer than its TTL. */
 enum { KERNEL_TICKS_MS = 100 };
@@ -29,9 +29,10 @@ static struct client_at name_of(const struct request *r)
 }
 
 /* Invalidates the cached name, which the master's reply has contradicted. */
-static void doubt_name(const struct request *r, uint64_t dir, const char *name)
+static void invalidate_name(const struct request *r, uint64_t dir,
+			    const char *name)
 {
-	const struct known_name *k = known_name(r->fs, dir, name);
+	const struct known_name *k = name_cache_lookup(r->fs, dir, name);
 
 	if (k)
 		leases_doubt(r->fs->leases,
@@ -41,8 +42,8 @@ static void doubt_name(const struct request *r, uint64_t dir, const char *name)
 void entry_fail(struct request *r, int code)
 {
 	if (code == -EEXIST || code == -ENOENT)
-		doubt_name(r, request_id(r), r->text);
-	gone_fail_in(r, r->node, code);
+		invalidate_name(r, request_id(r), r->text);
+	stale_fail_in(r, r->node, code);
 }
 
 /* ---- creating ---- */
@@ -73,15 +74,15 @@ static void make_ask(struct request *r)
 
 /* Caches the new entry.  Replies ESTALE and returns false if the request was
  * resent and the entry has been removed since. */
-static bool take_made(struct request *r, const struct create_reply *p)
+static bool cache_created(struct request *r, const struct create_reply *p)
 {
 	if (!p->attr.mode) {
 		fuse_reply_err(r->req, ESTALE);
 		return false;
 	}
-	known_name_changed(r->fs, request_id(r), r->text, &p->attr, r->stamp);
+	name_cache_set(r->fs, request_id(r), r->text, &p->attr, r->stamp);
 	if (S_ISDIR(p->attr.mode) && !(p->attr.flags & ATTR_UNCHECKED))
-		known_empty(r->fs, p->attr.id, &p->applied);
+		name_cache_note_empty_dir(r->fs, p->attr.id, &p->applied);
 	return true;
 }
 
@@ -90,7 +91,7 @@ static void make_answer(struct request *r, const void *reply)
 	const struct create_reply *p = reply;
 	struct fuse_entry_param e;
 
-	if (!take_made(r, p))
+	if (!cache_created(r, p))
 		return;
 	fs_entry(r->fs, request_id(r), &p->attr, r->stamp, &e);
 	fuse_reply_entry(r->req, &e);
@@ -135,19 +136,20 @@ static void entries_symlink(fuse_req_t req, const char *target,
 static void create_answer(struct request *r, const void *reply)
 {
 	const struct create_reply *p = reply;
-	const enum pen_start start =
-		r->fi.flags & O_TRUNC ? PEN_ANEW : PEN_CREATED;
+	const enum write_handle_start start =
+		r->fi.flags & O_TRUNC ? START_EMPTY : START_CREATED;
 	struct nodes *nodes = &r->fs->nodes;
 	struct fuse_entry_param e;
 	struct node *n;
 
-	if (!take_made(r, p))
+	if (!cache_created(r, p))
 		return;
-	n = nodes_meet(nodes, &p->attr);
+	n = nodes_resolve(nodes, &p->attr);
 	if (!n)
 		n = nodes_add(nodes, p->attr.id, &p->attr);
-	if (!n || !write_take_handle(r, n) ||
-	    (!n->pen && pen_open(r->fs, n, &p->attr, &p->plan, start))) {
+	if (!n || !write_take_file_handle(r, n) ||
+	    (!n->write_handle &&
+	     write_handle_open(r->fs, n, &p->attr, &p->plan, start))) {
 		open_files_remove(&r->fs->open, r->fi.fh);
 		fuse_reply_err(r->req, ENFILE);
 		return;
@@ -155,7 +157,7 @@ static void create_answer(struct request *r, const void *reply)
 	nodes_bind(nodes, n, true);
 	fs_entry(r->fs, request_id(r), &p->attr, r->stamp, &e);
 	write_reply_open(r, n, &e);
-	pen_settle(n);
+	write_handle_settle(n);
 }
 
 static void create_fail(struct request *r, int code);
@@ -173,7 +175,7 @@ static void create_again(struct request *r)
 static void create_fail(struct request *r, int code)
 {
 	if (code == -EEXIST && !(r->fi.flags & O_EXCL)) {
-		doubt_name(r, request_id(r), r->text);
+		invalidate_name(r, request_id(r), r->text);
 		create_race_open(r, create_again);
 	} else {
 		entry_fail(r, code);
@@ -199,7 +201,7 @@ static void note_removed(struct fs *fs, uint64_t id)
 	const struct attr *a = open_files_get(&fs->open, id);
 	struct node *n = nodes_of_version(&fs->nodes, id);
 
-	known_removed(fs, id);
+	name_cache_note_removed(fs, id);
 	if (!n && a && !nodes_get(&fs->nodes, id))
 		n = nodes_add(&fs->nodes, id, a);
 	if (!n)
@@ -218,7 +220,7 @@ static void remove_answer(struct request *r, const void *reply)
 	const struct remove_reply *p = reply;
 
 	note_removed(r->fs, p->id);
-	known_name_changed(r->fs, request_id(r), r->text, NULL, r->stamp);
+	name_cache_set(r->fs, request_id(r), r->text, NULL, r->stamp);
 	fuse_reply_err(r->req, 0);
 }
 
@@ -246,7 +248,7 @@ static void entries_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 /* ---- renaming ---- */
 
 /* The request's `more`. */
-struct renaming {
+struct rename_state {
 	fuse_ino_t from, to; /* the directories */
 	enum client_rename how;
 	bool another;         /* the result of renamed_another() */
@@ -260,14 +262,14 @@ struct renaming {
 static void note_renamed(struct request *r, uint64_t dir, const char *name,
 			 uint64_t id)
 {
-	const struct known_name *k = known_attrs(r->fs, id);
+	const struct known_name *k = name_cache_attrs(r->fs, id);
 	struct attr a;
 
 	if (k) {
 		a = k->attr;
-		known_name_changed(r->fs, dir, name, &a, r->stamp);
+		name_cache_set(r->fs, dir, name, &a, r->stamp);
 	} else {
-		known_name_unknown(r->fs, dir, name);
+		name_cache_invalidate(r->fs, dir, name);
 	}
 }
 
@@ -278,7 +280,7 @@ static void rename_reply(struct request *r, const void *reply ATTR_UNUSED)
 
 static void rename_on_loan_end(struct timer *t)
 {
-	request_go_on(container_of(t, struct renaming, loan_end)->held, 0);
+	request_go_on(container_of(t, struct rename_state, loan_end)->held, 0);
 }
 
 /* Whether the kernel may have cached the old name with another entry than the
@@ -299,7 +301,7 @@ static void rename_reply_later(struct request *r)
 {
 	static const struct request_ops last = { "rename", NULL, rename_reply,
 						 NULL };
-	struct renaming *m = r->more;
+	struct rename_state *m = r->more;
 
 	r->ops = &last;
 	m->held = request_hold(r);
@@ -309,11 +311,11 @@ static void rename_reply_later(struct request *r)
 
 static void rename_confirmed(struct request *r, int code)
 {
-	const struct renaming *m = r->more;
+	const struct rename_state *m = r->more;
 
 	if (code) {
-		known_name_unknown(r->fs, fs_id(r->fs, m->from), r->text);
-		known_name_unknown(r->fs, fs_id(r->fs, m->to), m->name);
+		name_cache_invalidate(r->fs, fs_id(r->fs, m->from), r->text);
+		name_cache_invalidate(r->fs, fs_id(r->fs, m->to), m->name);
 		fs_reply_error(r->req, r->node, "rename", code, &r->call.err);
 	} else if (m->another) {
 		rename_reply_later(r);
@@ -325,7 +327,7 @@ static void rename_confirmed(struct request *r, int code)
 static void rename_answer(struct request *r, const void *reply)
 {
 	const struct rename_reply *p = reply;
-	struct renaming *m = r->more;
+	struct rename_state *m = r->more;
 	const uint64_t from = fs_id(r->fs, m->from);
 	const struct change *c;
 	size_t i;
@@ -338,9 +340,9 @@ static void rename_answer(struct request *r, const void *reply)
 			note_removed(r->fs, c->id);
 	}
 	if (m->how == CLIENT_RENAME_EXCHANGE)
-		known_name_unknown(r->fs, from, r->text);
+		name_cache_invalidate(r->fs, from, r->text);
 	else
-		known_name_changed(r->fs, from, r->text, NULL, r->stamp);
+		name_cache_set(r->fs, from, r->text, NULL, r->stamp);
 	note_renamed(r, fs_id(r->fs, m->to), m->name, p->id);
 	if (p->unconfirmed)
 		confirm_start(r, p->id, rename_confirmed);
@@ -350,20 +352,20 @@ static void rename_answer(struct request *r, const void *reply)
 
 static void rename_fail(struct request *r, int code)
 {
-	const struct renaming *m = r->more;
+	const struct rename_state *m = r->more;
 
 	if (code == -EEXIST || code == -ENOENT) {
-		doubt_name(r, fs_id(r->fs, m->from), r->text);
-		doubt_name(r, fs_id(r->fs, m->to), m->name);
+		invalidate_name(r, fs_id(r->fs, m->from), r->text);
+		invalidate_name(r, fs_id(r->fs, m->to), m->name);
 	}
-	gone_fail_in(r, m->to, code);
+	stale_fail_in(r, m->to, code);
 }
 
 static void rename_ask(struct request *r)
 {
 	static const struct request_ops last = { "rename", rename_ask,
 						 rename_answer, rename_fail };
-	const struct renaming *m = r->more;
+	const struct rename_state *m = r->more;
 	const struct client_at from = { fs_id(r->fs, m->from), r->text };
 	const struct client_at to = { fs_id(r->fs, m->to), m->name };
 
@@ -388,8 +390,8 @@ static void commit_source(struct request *r, const struct attr *a)
 
 	r->ops = &next;
 	if (n)
-		pen_commit_briefly(r->fs, n->s.id, request_go_on,
-				   request_hold(r));
+		write_handle_commit_no_wait(r->fs, n->s.id, request_go_on,
+					    request_hold(r));
 	else
 		rename_ask(r);
 }
@@ -409,12 +411,13 @@ static void source_fail(struct request *r, int code)
 
 static void source_ask(struct request *r)
 {
-	const uint64_t dir = fs_id(r->fs, ((struct renaming *)r->more)->from);
+	const uint64_t dir =
+		fs_id(r->fs, ((struct rename_state *)r->more)->from);
 	const size_t len = strlen(r->text);
 	const struct known_name *k =
 		names_get(&r->fs->names, dir, r->text, len);
 
-	if (!pens_exist(r->fs))
+	if (!write_handles_exist(r->fs))
 		rename_ask(r);
 	else if (k && k->attr.id)
 		commit_source(r, &k->attr);
@@ -429,7 +432,7 @@ static void entries_rename(fuse_req_t req, fuse_ino_t parent, const char *name,
 	static const struct request_ops ops = { "rename", source_ask,
 						source_answer, source_fail };
 	const size_t len = strlen(new_name) + 1;
-	struct renaming *m;
+	struct rename_state *m;
 	struct request *r;
 
 	if (flags & ~(unsigned)(RENAME_NOREPLACE | RENAME_EXCHANGE)) {
@@ -464,7 +467,7 @@ static void persist_answer(struct request *r, const void *reply)
 		r->offset = p->trouble ? now_ms : 0;
 	if (p->done)
 		fuse_reply_err(r->req, 0);
-	else if (p->trouble && now_ms - r->offset >= TROUBLE_MS)
+	else if (p->trouble && now_ms - r->offset >= STORAGE_FAILURE_MS)
 		fs_reply_error(r->req, r->node, "fsyncdir", -(int)p->trouble,
 			       NULL);
 	else

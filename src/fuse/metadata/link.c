@@ -21,7 +21,7 @@ static void link_confirmed(struct request *r, int code)
 	struct fuse_entry_param e;
 
 	if (code) {
-		known_name_unknown(r->fs, request_id(r), r->text);
+		name_cache_invalidate(r->fs, request_id(r), r->text);
 		fs_reply_error(r->req, r->node, "link", code, &r->call.err);
 		return;
 	}
@@ -40,7 +40,7 @@ static void link_answer(struct request *r, const void *reply)
 		fuse_reply_err(r->req, ESTALE);
 		return;
 	}
-	known_name_changed(r->fs, request_id(r), r->text, &p->attr, r->stamp);
+	name_cache_set(r->fs, request_id(r), r->text, &p->attr, r->stamp);
 	if (write_type_waits(p->type) && S_ISREG(p->attr.mode)) {
 		r->more = kept = mem_copy(&p->attr, sizeof(p->attr));
 		kept->version = kept->target = (schema_bytes){ 0 };
@@ -79,8 +79,8 @@ static void link_committed(struct request *r, const void *reply ATTR_UNUSED)
  * new name must never show less than what was written. */
 static void link_commit(struct request *r)
 {
-	pen_commit_briefly(r->fs, pen_node(r->fs, r->offset), request_go_on,
-			   request_hold(r));
+	write_handle_commit_no_wait(r->fs, write_handle_node(r->fs, r->offset),
+				    request_go_on, request_hold(r));
 }
 
 void fs_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent,

@@ -93,12 +93,12 @@ static void lookup_answer(struct request *r, const void *reply)
 	 * master to go to sleep.  In the end it counts as a reader. */
 	if (p->unchecked &&
 	    (intent == INTENT_READING || intent == INTENT_RUNNING)) {
-		r->plus =
-			intent == INTENT_READING || ++r->asked >= INTENT_LOOKS;
+		r->plus = intent == INTENT_READING ||
+			  ++r->asked >= INTENT_MAX_TRIES;
 		lookup_ask(r);
 		return;
 	}
-	if (intent == INTENT_RUNNING && ++r->asked < INTENT_LOOKS) {
+	if (intent == INTENT_RUNNING && ++r->asked < INTENT_MAX_TRIES) {
 		lookup_ask(r);
 		return;
 	}
@@ -120,7 +120,7 @@ static void lookup_fail(struct request *r, int code)
 	if (code == -ENOENT)
 		lookup_answer(r, &(struct lookup_reply){ 0 });
 	else
-		gone_fail_in(r, r->node, code);
+		stale_fail_in(r, r->node, code);
 }
 
 /* The name cache has no targets, and a retry needs the target in case the link
@@ -140,7 +140,7 @@ void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 		lookup_fail,
 	};
 	const struct known_name *k =
-		known_name(fs_of(req), fs_id(fs_of(req), parent), name);
+		name_cache_lookup(fs_of(req), fs_id(fs_of(req), parent), name);
 	const enum intent intent =
 		k ? retry_intent(req, &k->attr) : INTENT_OTHER;
 
@@ -182,12 +182,12 @@ static void getattr_fail(struct request *r, int code)
 	struct attr last;
 	struct stat st;
 
-	if (gone_is_reported(r, code))
+	if (stale_is_reported(r, code))
 		tail_watch(r->fs, r->node);
-	if (gone_is_reported(r, code) && gone_getattr(r))
+	if (stale_is_reported(r, code) && stale_getattr(r))
 		return;
 	if (fs_known_node(r->fs, r->node, &last) && S_ISREG(last.mode) &&
-	    (last.flags & ATTR_WRITABLE) && (a || (n && n->pen))) {
+	    (last.flags & ATTR_WRITABLE) && (a || (n && n->write_handle))) {
 		fs_reply_attr(r->req, r->node, &last,
 			      (struct lease_stamp){ 0 });
 		return;
@@ -211,7 +211,7 @@ void fs_getattr(fuse_req_t req, fuse_ino_t ino,
 		getattr_fail,
 	};
 	const struct fs *fs = fs_of(req);
-	const struct known_name *k = known_attrs(fs, fs_id(fs, ino));
+	const struct known_name *k = name_cache_attrs(fs, fs_id(fs, ino));
 
 	if (k)
 		fs_reply_attr(req, ino, &k->attr, k->stamp);
@@ -235,10 +235,10 @@ static void readlink_fail(struct request *r, int code)
 	const char *target = retry_link_target(
 		&r->fs->retries, fuse_req_ctx(r->req)->pid, r->node);
 
-	if (target && gone_is_reported(r, code))
+	if (target && stale_is_reported(r, code))
 		fuse_reply_readlink(r->req, target);
 	else
-		gone_fail_in(r, r->node, code);
+		stale_fail_in(r, r->node, code);
 }
 
 void fs_readlink(fuse_req_t req, fuse_ino_t ino)

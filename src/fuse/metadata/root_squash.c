@@ -155,7 +155,7 @@ static void check_next(struct check *c)
 		client_run(client, &c->call,
 			   client_lookup(id, s->name, strlen(s->name), 0, 0),
 			   on_lookup);
-	else if ((k = known_attrs(c->fs, id)))
+	else if ((k = name_cache_attrs(c->fs, id)))
 		take_attr(c, &k->attr);
 	else
 		client_run(client, &c->call, client_getattr(id, 0), on_getattr);
@@ -171,9 +171,9 @@ bool squash_screen(void *fs, struct session *s, void *request, size_t len)
 		return false;
 	nobody_drops_privileges(request);
 	if (!nobody_subjects(head, subjects) ||
-	    control_is_for_all(head->nodeid, head->opcode == FUSE_LOOKUP
-						     ? (const char *)(head + 1)
-						     : NULL))
+	    control_is_own_node(head->nodeid, head->opcode == FUSE_LOOKUP
+						      ? (const char *)(head + 1)
+						      : NULL))
 		return false;
 	c = mem_alloc(sizeof(*c));
 	c->fs = fs;

@@ -21,13 +21,20 @@
 #include "fuse/write/writable.h"
 #include "fuse/write/write_handle.h"
 
-enum setattr_step { TAKE_PEN, CUT, INVALIDATE, COMMIT, TELL_MASTER, TOLD };
+enum setattr_step {
+	OPEN_WRITE_HANDLE,
+	TRUNCATE,
+	INVALIDATE,
+	COMMIT,
+	SEND_TO_MASTER,
+	REPLY
+};
 
 /* The request's `more`. */
-struct setting {
+struct setattr_state {
 	enum setattr_step step; /* the next one */
 	struct client_set_attr set;
-	bool cuts, by_path;
+	bool truncates, by_path;
 	uint64_t size;
 };
 
@@ -75,7 +82,8 @@ bool setattr_drops_privileges(struct request *r)
 /* The attributes of a removed file exist only on this mountpoint. */
 static void set_removed(struct request *r, struct node *n)
 {
-	const struct client_set_attr *set = &((struct setting *)r->more)->set;
+	const struct client_set_attr *set =
+		&((struct setattr_state *)r->more)->set;
 	const struct attr nothing = { 0 };
 
 	if (set->given & GIVEN_MODE)
@@ -103,9 +111,9 @@ static void leave_out_same(struct client_set_attr *set, const struct attr *a)
 		set->given &= ~(unsigned)GIVEN_GID;
 }
 
-static void tell_master(struct request *r, struct client_set_attr *set)
+static void send_to_master(struct request *r, struct client_set_attr *set)
 {
-	const struct known_name *k = known_attrs(r->fs, request_id(r));
+	const struct known_name *k = name_cache_attrs(r->fs, request_id(r));
 	struct node *n = nodes_get(&r->fs->nodes, r->node);
 	const uint32_t mode = mode_after_change(r);
 
@@ -125,7 +133,7 @@ static void tell_master(struct request *r, struct client_set_attr *set)
 }
 
 /* A reader's node may be an earlier version than the one in the reply. */
-static void reply_told(struct request *r, const struct set_attr_reply *p)
+static void reply_with_result(struct request *r, const struct set_attr_reply *p)
 {
 	struct attr a = p->attr, its;
 
@@ -143,58 +151,63 @@ static void reply_told(struct request *r, const struct set_attr_reply *p)
 }
 
 /* A pending commit would overwrite an mtime that reached the master first. */
-static bool needs_commit(struct request *r, struct setting *s)
+static bool needs_commit(struct request *r, struct setattr_state *s)
 {
 	struct node *n = nodes_get(&r->fs->nodes, r->node);
 
 	if (s->set.given & GIVEN_TIME)
-		closing_note_author(r->fs, r->node, fuse_req_ctx(r->req)->pid);
+		commit_on_close_note_author(r->fs, r->node,
+					    fuse_req_ctx(r->req)->pid);
 	if ((s->set.given & GIVEN_TIME) && n &&
-	    pen_set_time(r->fs, n, s->set.mtime_ns))
+	    write_handle_set_time(r->fs, n, s->set.mtime_ns))
 		s->set.given &= ~(unsigned)GIVEN_TIME;
-	return (s->set.given & GIVEN_TIME) || (s->cuts && s->by_path);
+	return (s->set.given & GIVEN_TIME) || (s->truncates && s->by_path);
 }
 
 static void setattr_answer(struct request *r, const void *reply)
 {
-	struct setting *s = r->more;
-	const struct pen_work cut = { .verb = WRITER_RESIZE,
-				      .offset = s->size };
+	struct setattr_state *s = r->more;
+	const struct write_handle_work truncation = { .verb = WRITER_RESIZE,
+						      .offset = s->size };
 
 	switch (s->step++) {
-	case TAKE_PEN:
-		follow_to_write(r->fs, r->node, fuse_req_ctx(r->req)->pid,
-				false, request_go_on, request_hold(r));
+	case OPEN_WRITE_HANDLE:
+		revalidate_for_write(r->fs, r->node, fuse_req_ctx(r->req)->pid,
+				     false, request_go_on, request_hold(r));
 		break;
-	case CUT:
+	case TRUNCATE:
 		retry_end(&r->fs->retries, fuse_req_ctx(r->req)->pid);
-		closing_note_author(r->fs, r->node, fuse_req_ctx(r->req)->pid);
-		pen_run(r->fs, r->node, &cut, request_go_on, request_hold(r));
+		commit_on_close_note_author(r->fs, r->node,
+					    fuse_req_ctx(r->req)->pid);
+		write_handle_run(r->fs, r->node, &truncation, request_go_on,
+				 request_hold(r));
 		break;
 	case INVALIDATE:
 		pages_truncated(r->fs, r->node, request_go_on, request_hold(r));
 		break;
 	case COMMIT:
 		if (needs_commit(r, s))
-			pen_commit_briefly(r->fs, r->node, request_go_on,
-					   request_hold(r));
+			write_handle_commit_no_wait(
+				r->fs, r->node, request_go_on, request_hold(r));
 		else
 			request_go_on(request_hold(r), 0);
 		break;
-	case TELL_MASTER:
-		tell_master(r, &s->set);
+	case SEND_TO_MASTER:
+		send_to_master(r, &s->set);
 		break;
-	case TOLD:
-		reply_told(r, reply);
+	case REPLY:
+		reply_with_result(r, reply);
 		break;
 	}
 }
 
 static void setattr_ask(struct request *r)
 {
-	struct setting *s = r->more;
+	struct setattr_state *s = r->more;
 
-	s->step = !s->cuts ? COMMIT : s->by_path ? TAKE_PEN : CUT;
+	s->step = !s->truncates ? COMMIT
+		  : s->by_path  ? OPEN_WRITE_HANDLE
+				: TRUNCATE;
 	setattr_answer(r, NULL);
 }
 
@@ -203,9 +216,9 @@ static void setattr_fail(struct request *r, int code)
 {
 	struct node *n = NULL;
 
-	if (((struct setting *)r->more)->step == TOLD &&
-	    gone_is_reported(r, code) && gone_must_serve(r->req, r->node))
-		n = gone_unlinked_node(r->fs, r->node);
+	if (((struct setattr_state *)r->more)->step == REPLY &&
+	    stale_is_reported(r, code) && stale_must_serve(r->req, r->node))
+		n = stale_unlinked_node(r->fs, r->node);
 	if (n) {
 		set_removed(r, n);
 	} else {
@@ -229,7 +242,7 @@ void fs_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_set,
 	static const struct request_ops ops = { "setattr", setattr_ask,
 						setattr_answer, setattr_fail };
 	struct request *r = change_new(req, &ops, ino, NULL);
-	struct setting *s = mem_alloc(sizeof(*s));
+	struct setattr_state *s = mem_alloc(sizeof(*s));
 
 	s->set = (struct client_set_attr){
 		.given = (to_set & FUSE_SET_ATTR_MODE ? GIVEN_MODE : 0) |
@@ -243,7 +256,7 @@ void fs_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_set,
 				    ? fs_time_ns()
 				    : time_of(&st->st_mtim),
 	};
-	s->cuts = to_set & FUSE_SET_ATTR_SIZE;
+	s->truncates = to_set & FUSE_SET_ATTR_SIZE;
 	s->by_path = !fi;
 	s->size = (uint64_t)st->st_size;
 	r->more = s;

@@ -24,7 +24,7 @@
 
 /* A writable mountpoint lists none of its own: cp -a would try to set them. */
 static const char own_listed[] =
-	XATTR_OWN "version\0" XATTR_OWN "ufs\0" XATTR_OWN "cached";
+	XATTR_VIRTUAL "version\0" XATTR_VIRTUAL "ufs\0" XATTR_VIRTUAL "cached";
 
 static bool begins_with(const char *name, const char *prefix)
 {
@@ -121,7 +121,7 @@ static void xattrs_ask(struct request *r)
 }
 
 /* The entry was removed.  If it had an ACL, the master would have sent that. */
-static void gone_fail(struct request *r, int code)
+static void stale_fail(struct request *r, int code)
 {
 	if (code == -ESTALE)
 		xattrs_answer(r, &(struct xattrs_reply){ 0 });
@@ -131,8 +131,8 @@ static void gone_fail(struct request *r, int code)
 
 static void xattrs_fail(struct request *r, int code)
 {
-	if (gone_is_reported(r, code) && gone_must_serve(r->req, r->node))
-		gone_fail(r, code);
+	if (stale_is_reported(r, code) && stale_must_serve(r->req, r->node))
+		stale_fail(r, code);
 	else
 		fs_reply_error(r->req, r->node, "getxattr", code, &r->call.err);
 }
@@ -169,10 +169,10 @@ static void attr_fail(struct request *r, int code)
 		"getxattr",
 		xattrs_ask,
 		xattrs_answer,
-		gone_fail,
+		stale_fail,
 	};
 
-	if (gone_is_reported(r, code) && gone_must_serve(r->req, r->node)) {
+	if (stale_is_reported(r, code) && stale_must_serve(r->req, r->node)) {
 		r->ops = &ops;
 		xattrs_ask(r);
 	} else {
@@ -191,13 +191,13 @@ static void read_kept(fuse_req_t req, fuse_ino_t node, const char *name,
 	};
 	const struct fs *fs = fs_of(req);
 	const struct known_name *k =
-		fs->leases ? known_attrs(fs, fs_id(fs, node)) : NULL;
+		fs->leases ? name_cache_attrs(fs, fs_id(fs, node)) : NULL;
 	struct request *r =
 		request_new(req, k ? &with_xattrs : &ops, node, name);
 
 	r->size = size;
 	r->kind = k ? k->attr.mode : 0;
-	if (control_is_for_all(node, NULL) ||
+	if (control_is_own_node(node, NULL) ||
 	    (k && !(k->attr.flags & ATTR_HAS_XATTRS))) {
 		xattrs_answer(r, &(struct xattrs_reply){ 0 });
 		request_free(r);
@@ -210,8 +210,8 @@ void fs_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
 {
 	const struct fs *fs = fs_of(req);
 
-	if (begins_with(name, XATTR_OWN))
-		xattr_own_get(req, ino, name, size);
+	if (begins_with(name, XATTR_VIRTUAL))
+		xattr_virtual_get(req, ino, name, size);
 	else if (is_kept(fs, name) && !fs->o.snapshot)
 		read_kept(req, ino, name, size);
 	else
@@ -269,7 +269,7 @@ static void set_answer(struct request *r, const void *reply)
 static void set_fail(struct request *r, int code)
 {
 	if ((code == -ENODATA && !begins_with(r->text, "user.")) ||
-	    (gone_is_reported(r, code) && gone_must_serve(r->req, r->node)))
+	    (stale_is_reported(r, code) && stale_must_serve(r->req, r->node)))
 		fuse_reply_err(r->req, 0);
 	else
 		fs_reply_error(r->req, r->node, "setxattr", code, &r->call.err);
@@ -304,8 +304,8 @@ void fs_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
 {
 	if (flags == (XATTR_CREATE | XATTR_REPLACE))
 		fuse_reply_err(req, EINVAL);
-	else if (begins_with(name, XATTR_OWN))
-		xattr_own_set(req, ino, name, value, size);
+	else if (begins_with(name, XATTR_VIRTUAL))
+		xattr_virtual_set(req, ino, name, value, size);
 	else
 		change_kept(req, ino, name, (schema_bytes){ value, size },
 			    (enum xattr_how)flags);
@@ -313,8 +313,8 @@ void fs_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name,
 
 void fs_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name)
 {
-	if (begins_with(name, XATTR_OWN))
-		xattr_own_set(req, ino, name, NULL, 0);
+	if (begins_with(name, XATTR_VIRTUAL))
+		xattr_virtual_set(req, ino, name, NULL, 0);
 	else
 		change_kept(req, ino, name, (schema_bytes){ "", 0 },
 			    XATTR_TAKE_AWAY);

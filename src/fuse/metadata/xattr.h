@@ -7,7 +7,7 @@
 
 #include "fuse/request.h"
 
-#define XATTR_OWN "user.acached."
+#define XATTR_VIRTUAL "user.acached."
 
 /* Returns NULL if there is no attribute of that name. */
 const struct xattr *xattr_find(const struct xattrs_reply *all,
@@ -16,9 +16,10 @@ const struct xattr *xattr_find(const struct xattrs_reply *all,
 /* Replies with a value or a list; the caller's buffer has `size` bytes. */
 void xattr_reply(fuse_req_t req, size_t size, const void *at, size_t len);
 
-/* The handlers for names that begin with XATTR_OWN; a `value` of NULL removes.
+/* The handlers for names that begin with XATTR_VIRTUAL; a `value` of NULL
+ * removes.
  */
-void xattr_own_get(fuse_req_t req, fuse_ino_t node, const char *name,
-		   size_t size);
-void xattr_own_set(fuse_req_t req, fuse_ino_t node, const char *name,
-		   const char *value, size_t len);
+void xattr_virtual_get(fuse_req_t req, fuse_ino_t node, const char *name,
+		       size_t size);
+void xattr_virtual_set(fuse_req_t req, fuse_ino_t node, const char *name,
+		       const char *value, size_t len);

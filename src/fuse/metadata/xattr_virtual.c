@@ -27,8 +27,9 @@ enum {
 };
 
 static const char *const names[XATTRS] = {
-	XATTR_OWN "version",     XATTR_OWN "ufs",        XATTR_OWN "cached",
-	XATTR_OWN "persistence", XATTR_OWN "write_type",
+	XATTR_VIRTUAL "version",    XATTR_VIRTUAL "ufs",
+	XATTR_VIRTUAL "cached",     XATTR_VIRTUAL "persistence",
+	XATTR_VIRTUAL "write_type",
 };
 
 /* Returns XATTRS for an unknown name. */
@@ -48,7 +49,7 @@ static void file_fail(struct request *r, int code)
 {
 	if (code == -EISDIR || code == -ENODEV ||
 	    ((code == -ESTALE || code == -ENOENT) &&
-	     gone_must_serve(r->req, r->node)))
+	     stale_must_serve(r->req, r->node)))
 		code = -ENODATA;
 	fs_reply_error(r->req, r->node, "getxattr", code, &r->call.err);
 }
@@ -204,8 +205,8 @@ static void plan_fail(struct request *r, int code)
 	}
 }
 
-void xattr_own_get(fuse_req_t req, fuse_ino_t node, const char *name,
-		   size_t size)
+void xattr_virtual_get(fuse_req_t req, fuse_ino_t node, const char *name,
+		       size_t size)
 {
 	static const struct request_ops by_path = {
 		"getxattr",
@@ -275,8 +276,8 @@ static void present_answer(struct request *r, const void *reply)
 	request_call(r, client_paths(&p->attr.id, 1));
 }
 
-void xattr_own_set(fuse_req_t req, fuse_ino_t node, const char *name,
-		   const char *value, size_t len)
+void xattr_virtual_set(fuse_req_t req, fuse_ino_t node, const char *name,
+		       const char *value, size_t len)
 {
 	static const struct request_ops ops = {
 		"setxattr",

@@ -102,9 +102,10 @@ struct node {
 	enum node_base base;
 	enum node_pages pages;
 
-	struct pen *pen; /* NULL unless the node is being written */
+	struct write_handle
+		*write_handle; /* NULL unless the node is being written */
 	/* An open for writing is expected until this time; 0: none is. */
-	uint64_t wanted_ms;
+	uint64_t writer_expected_until_ms;
 	/* The threads that made the uncommitted edits (commit_on_close.h).  A
 	 * count above NODE_AUTHORS means that any thread may have. */
 	pid_t authors[NODE_AUTHORS];

@@ -139,7 +139,7 @@ static struct node *take_entry(struct nodes *t)
 		if (!n->s.memory && !node_is_invalidating(n) &&
 		    !is_open(t, n)) {
 			unindex_node(t, n);
-			n->wanted_ms = 0;
+			n->writer_expected_until_ms = 0;
 			return n;
 		}
 		put_last(t, n);
@@ -213,7 +213,7 @@ void nodes_adopt(struct nodes *t, struct node *n, const struct attr *a)
 }
 
 /* Later versions of a file have higher ids, so a late reply is ignored. */
-void nodes_learn(struct nodes *t, struct node *n, const struct attr *a)
+void nodes_update(struct nodes *t, struct node *n, const struct attr *a)
 {
 	if (a->id < n->s.version || node_is_removed(n))
 		return;
@@ -221,7 +221,7 @@ void nodes_learn(struct nodes *t, struct node *n, const struct attr *a)
 	nodes_save(t, n);
 }
 
-struct node *nodes_meet(struct nodes *t, const struct attr *a)
+struct node *nodes_resolve(struct nodes *t, const struct attr *a)
 {
 	struct node *n = nodes_of_file(t, attr_ino(a));
 
@@ -234,7 +234,7 @@ struct node *nodes_meet(struct nodes *t, const struct attr *a)
 	if (!n || !node_is_bound(n))
 		n = nodes_get(t, a->id);
 	if (n)
-		nodes_learn(t, n, a);
+		nodes_update(t, n, a);
 	return n;
 }
 

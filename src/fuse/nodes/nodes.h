@@ -64,10 +64,10 @@ void nodes_adopt(struct nodes *t, struct node *n, const struct attr *a);
 
 /* Updates the node from attributes that the master returned for any version of
  * its file. */
-void nodes_learn(struct nodes *t, struct node *n, const struct attr *a);
+void nodes_update(struct nodes *t, struct node *n, const struct attr *a);
 /* Returns the node for a lookup that found `a`, after adopting or unbinding as
  * described above.  NULL: the node id is a->id, and needs no entry. */
-struct node *nodes_meet(struct nodes *t, const struct attr *a);
+struct node *nodes_resolve(struct nodes *t, const struct attr *a);
 /* The attributes that programs see, with the id of the node's version. */
 struct attr node_attr(const struct node *n);
 

@@ -52,9 +52,9 @@ struct open_file {
 	struct open_counts opens;
 };
 
-static void tell_later(struct open_files *o, uint64_t delay_ms);
+static void schedule_report(struct open_files *o, uint64_t delay_ms);
 
-static void on_tell(struct timer *t)
+static void on_report(struct timer *t)
 {
 	struct open_files *o = container_of(t, struct open_files, timer);
 	struct client_file *files;
@@ -62,7 +62,7 @@ static void on_tell(struct timer *t)
 	struct map_slot *slot;
 	size_t at = 0, n = 0;
 
-	o->telling = false;
+	o->report_scheduled = false;
 	if (o->by_id.used == 0)
 		return;
 	files = mem_array(o->by_id.used, sizeof(*files));
@@ -77,15 +77,15 @@ static void on_tell(struct timer *t)
 	}
 	client_in_use(o->client, files, n);
 	free(files);
-	tell_later(o, CLIENT_IN_USE_MS);
+	schedule_report(o, CLIENT_IN_USE_MS);
 }
 
-static void tell_later(struct open_files *o, uint64_t delay_ms)
+static void schedule_report(struct open_files *o, uint64_t delay_ms)
 {
-	if (o->telling)
+	if (o->report_scheduled)
 		return;
-	o->telling = true;
-	loop_timer_start(o->loop, &o->timer, delay_ms, on_tell);
+	o->report_scheduled = true;
+	loop_timer_start(o->loop, &o->timer, delay_ms, on_report);
 }
 
 static void note_open(struct open_files *o, const struct attr *a,
@@ -121,9 +121,10 @@ static void count_how(struct open_files *o, const struct open_entry *e,
 
 static void note_unused(struct open_files *o, uint32_t index)
 {
-	if (o->n_unused == o->room) {
-		o->room = o->room ? 2 * o->room : 64;
-		o->unused = mem_resize(o->unused, o->room, sizeof(*o->unused));
+	if (o->n_unused == o->capacity) {
+		o->capacity = o->capacity ? 2 * o->capacity : 64;
+		o->unused =
+			mem_resize(o->unused, o->capacity, sizeof(*o->unused));
 	}
 	o->unused[o->n_unused++] = index;
 }
@@ -158,7 +159,7 @@ static void take_over(struct open_files *o)
 		count_how(o, e, 1);
 	}
 	if (o->by_id.used)
-		tell_later(o, 0);
+		schedule_report(o, 0);
 }
 
 static struct open_table *map_table(int memory, off_t offset)
@@ -241,7 +242,7 @@ uint64_t open_files_add(struct open_files *o, const struct attr *a,
 	handle = ++t->last << INDEX_BITS | i;
 	atomic_store(&e->handle, handle);
 	note_open(o, a, backing);
-	tell_later(o, CLIENT_IN_USE_MS);
+	schedule_report(o, CLIENT_IN_USE_MS);
 	return handle;
 }
 

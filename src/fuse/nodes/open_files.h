@@ -45,9 +45,9 @@ struct open_files {
 	struct map by_id;     /* struct open_file */
 	struct map inherited; /* entries of earlier processes, by request */
 	uint32_t *unused;     /* indexes of free entries below table->end */
-	size_t n_unused, room;
+	size_t n_unused, capacity;
 	struct timer timer;
-	bool telling; /* `timer` is running. */
+	bool report_scheduled; /* `timer` is running. */
 	/* Optional.  file->id is a node id, and the node may represent another
 	 * version (nodes.h).  The callback sets `file` to that version, or its
 	 * id to 0 if the node reads no version. */

@@ -39,7 +39,7 @@ struct control {
 };
 
 /* A child process that opens pipes. */
-struct opener {
+struct pipe_opener {
 	struct control *control;
 	struct watch *watch;
 	int sock;
@@ -91,7 +91,7 @@ static bool send_fd(int sock, int fd)
 
 /* Runs after fork() in a threaded process, so it may use only system calls.  It
  * must not keep /dev/fuse open. */
-static void open_all(struct opener *o, int sock)
+static void open_all(struct pipe_opener *o, int sock)
 {
 	char *number = o->path + strlen(o->path) - 2;
 	unsigned i;
@@ -132,7 +132,7 @@ static bool receive_fd(int sock, int *fd)
 	return true;
 }
 
-static void opener_end(struct opener *o)
+static void opener_end(struct pipe_opener *o)
 {
 	for (; o->next < o->end; o->next++)
 		control_closed(o->control, o->next);
@@ -145,7 +145,7 @@ static void opener_end(struct opener *o)
 
 static void on_opened(void *owner, int sock, unsigned events ATTR_UNUSED)
 {
-	struct opener *o = owner;
+	struct pipe_opener *o = owner;
 	struct control *c = o->control;
 	int fd;
 
@@ -163,7 +163,7 @@ static void on_opened(void *owner, int sock, unsigned events ATTR_UNUSED)
 /* Starts a child that opens the pipes [from, to).  Returns false on failure. */
 static bool open_pipes(struct control *c, unsigned from, unsigned to, bool new)
 {
-	struct opener *o;
+	struct pipe_opener *o;
 	unsigned i;
 	int sp[2];
 
@@ -269,7 +269,7 @@ static bool is_ours(fuse_ino_t ino)
 	return ino >= DIR_NODE && ino <= DIR_NODE + PIPES;
 }
 
-bool control_is_for_all(fuse_ino_t node, const char *name)
+bool control_is_own_node(fuse_ino_t node, const char *name)
 {
 	return is_ours(node) ||
 	       (node == FUSE_ROOT_ID && name && strcmp(name, DIR_NAME) == 0);

@@ -38,7 +38,7 @@ void control_take_over(struct control *c);
 
 /* Whether the node, or `name` in it if not NULL, is the control file or its
  * directory.  The master does not know these nodes. */
-bool control_is_for_all(fuse_ino_t node, const char *name);
+bool control_is_own_node(fuse_ino_t node, const char *name);
 
 /* Each replies and returns true if the request is for the control file or its
  * directory.  The reply is EAGAIN if all pipes are in use or being reopened. */

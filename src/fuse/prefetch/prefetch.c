@@ -32,18 +32,18 @@
  * own limits. */
 #define BYTES (UINT64_C(256) << 20)
 /* Only this much of each file is prefetched; read-ahead covers the rest. */
-#define ONE (UINT64_C(16) << 20)
+#define FILE_BYTES (UINT64_C(16) << 20)
 
 enum {
-	FILES = 1024,   /* prefetched but unread, per list */
-	CALLS = 2048,   /* for all lists; a worker accepts 4,096 per client */
-	NAMING = 64,    /* path lookups in flight, per list */
+	FILES = 1024, /* prefetched but unread, per list */
+	CALLS = 2048, /* for all lists; a worker accepts 4,096 per client */
+	RESOLVING_MAX = 64, /* path lookups in flight, per list */
 	OPENED = 16384, /* recent opens that are remembered; a power of two */
 	STRAYS = 32, /* opens of unlisted files before a full list advances */
 	/* After WARM consecutive files were already cached, only one file in
-	 * LOOK is checked, until one is not cached. */
+	 * SAMPLE is checked, until one is not cached. */
 	WARM = 256,
-	LOOK = 16,
+	SAMPLE = 16,
 	TICK_MS = 500,
 	CONNECT_MS = 2000,  /* timeout from the pipe's lookup to its open */
 	READING_MS = 10000, /* An opened file is held for at most this long. */
@@ -54,8 +54,8 @@ enum {
 struct prefetch {
 	struct loop *loop;
 	struct prefetch_options o;
-	struct list orders;
-	struct map by_id;    /* struct ahead */
+	struct list lists;
+	struct map by_id;    /* struct prefetch_file */
 	struct list reading; /* opened files, oldest first */
 	unsigned calls;      /* fetch calls in flight */
 	struct timer tick;
@@ -67,7 +67,7 @@ struct prefetch {
 };
 
 /* One list. */
-struct order {
+struct prefetch_list {
 	struct prefetch *p;
 	struct list link;
 	unsigned pipe;
@@ -83,7 +83,7 @@ struct order {
 	bool too_long; /* The current line is too long, and is skipped. */
 
 	struct list files; /* not opened yet, in order */
-	unsigned n, naming;
+	unsigned n, resolving;
 	uint64_t bytes;
 	unsigned warm;   /* consecutive files that were already cached */
 	unsigned strays; /* other files opened while it was full */
@@ -91,51 +91,52 @@ struct order {
 };
 
 /* A file of a list. */
-struct ahead {
+struct prefetch_file {
 	struct prefetch *p;
-	struct order *order; /* NULL: it was opened, or the list is over */
-	struct list link;    /* in order->files, or reading */
+	struct prefetch_list
+		*list;    /* NULL: it was opened, or the list is over */
+	struct list link; /* in list->files, or reading */
 	uint64_t opened_ms;
 	uint64_t len;
 	enum {
-		AHEAD_NAMING,   /* the master is being asked */
-		AHEAD_FETCHING, /* the worker fetches or keeps it */
-		AHEAD_THERE,    /* it is cached, or cannot be fetched */
+		FILE_RESOLVING, /* the master is being asked */
+		FILE_FETCHING,  /* the worker fetches or keeps it */
+		FILE_DONE,      /* it is cached, or cannot be fetched */
 	} state;
 	bool gone; /* dropped; freed when its call completes */
 	struct cluster_call name;
 	struct client_ahead fetch;
 };
 
-static void order_go_on(struct order *o);
+static void prefetch_list_advance(struct prefetch_list *o);
 
 /* ---- the files of a list ---- */
 
-static void ahead_leave_order(struct ahead *a)
+static void file_leave_list(struct prefetch_file *a)
 {
-	struct order *o = a->order;
+	struct prefetch_list *o = a->list;
 
 	list_remove(&a->link);
 	if (!o)
 		return;
 	o->n--;
 	o->bytes -= a->len;
-	o->naming -= a->state == AHEAD_NAMING;
-	a->order = NULL;
+	o->resolving -= a->state == FILE_RESOLVING;
+	a->list = NULL;
 }
 
 /* Drops the file from its list, and lets the worker release it. */
-static void ahead_drop(struct ahead *a)
+static void file_drop(struct prefetch_file *a)
 {
 	struct prefetch *p = a->p;
 
-	ahead_leave_order(a);
+	file_leave_list(a);
 	if (map_get(&p->by_id, a->fetch.id) == a)
 		map_remove(&p->by_id, a->fetch.id);
 	a->gone = true;
-	if (a->state == AHEAD_NAMING)
+	if (a->state == FILE_RESOLVING)
 		client_cancel(&a->name);
-	else if (a->state == AHEAD_FETCHING)
+	else if (a->state == FILE_FETCHING)
 		client_ahead_cancel(&a->fetch);
 	else
 		free(a);
@@ -143,18 +144,19 @@ static void ahead_drop(struct ahead *a)
 
 static void on_fetched(struct client_ahead *fetch)
 {
-	struct ahead *a = container_of(fetch, struct ahead, fetch);
-	struct order *o = a->order;
+	struct prefetch_file *a =
+		container_of(fetch, struct prefetch_file, fetch);
+	struct prefetch_list *o = a->list;
 
 	a->p->calls--;
-	a->state = AHEAD_THERE;
+	a->state = FILE_DONE;
 	if (o)
 		o->warm = fetch->was_cached ? o->warm + 1 : 0;
 	if (a->gone) {
 		free(a);
 	} else if (o && fetch->was_cached && a->p->o.reads_only) {
-		ahead_drop(a);
-		order_go_on(o);
+		file_drop(a);
+		prefetch_list_advance(o);
 	}
 }
 
@@ -164,7 +166,7 @@ static struct opened *opened_slot(const struct prefetch *p, uint64_t id)
 }
 
 /* Whether it is a file that is still to be read, and not in a list already. */
-static bool is_wanted(const struct order *o, const struct attr *a)
+static bool is_wanted(const struct prefetch_list *o, const struct attr *a)
 {
 	const struct opened *last = opened_slot(o->p, a->id);
 
@@ -173,38 +175,39 @@ static bool is_wanted(const struct order *o, const struct attr *a)
 	       !map_get(&o->p->by_id, a->id);
 }
 
-static void on_named(struct cluster_call *call, int code, const void *reply)
+static void on_resolved(struct cluster_call *call, int code, const void *reply)
 {
-	struct ahead *a = container_of(call, struct ahead, name);
+	struct prefetch_file *a =
+		container_of(call, struct prefetch_file, name);
 	const struct stat_reply *r = reply;
-	struct order *o = a->order;
+	struct prefetch_list *o = a->list;
 
 	if (a->gone) {
 		free(a);
 		return;
 	}
-	o->naming--;
-	a->state = AHEAD_THERE;
+	o->resolving--;
+	a->state = FILE_DONE;
 	if (code)
 		o->lost++;
 	if (code || !is_wanted(o, &r->attr)) {
-		ahead_drop(a);
-		order_go_on(o);
+		file_drop(a);
+		prefetch_list_advance(o);
 		return;
 	}
-	a->len = r->attr.length < ONE ? r->attr.length : ONE;
+	a->len = r->attr.length < FILE_BYTES ? r->attr.length : FILE_BYTES;
 	o->bytes += a->len;
 	a->fetch.id = r->attr.id;
 	a->fetch.len = a->len;
 	map_put(&a->p->by_id, r->attr.id, a);
-	a->state = AHEAD_FETCHING;
+	a->state = FILE_FETCHING;
 	a->p->calls++;
 	client_fetch_ahead(a->p->o.client, &a->fetch, on_fetched);
-	order_go_on(o);
+	prefetch_list_advance(o);
 }
 
 /* Returns `line` relative to the mountpoint, or NULL if it contains "..". */
-static const char *inside(const struct prefetch *p, const char *line)
+static const char *relative_path(const struct prefetch *p, const char *line)
 {
 	const size_t len = strlen(p->o.mountpoint);
 	const char *at;
@@ -219,11 +222,11 @@ static const char *inside(const struct prefetch *p, const char *line)
 	return line + strspn(line, "/");
 }
 
-static void take_line(struct order *o, const char *line)
+static void take_line(struct prefetch_list *o, const char *line)
 {
 	const struct prefetch *p = o->p;
-	const char *name = inside(p, line);
-	struct ahead *a;
+	const char *name = relative_path(p, line);
+	struct prefetch_file *a;
 	char *path;
 
 	if (line[0] == PREFETCH_END && !line[1])
@@ -231,7 +234,7 @@ static void take_line(struct order *o, const char *line)
 	if (o->complete || !*line)
 		return;
 	o->named++;
-	if (o->warm >= WARM && o->named % LOOK)
+	if (o->warm >= WARM && o->named % SAMPLE)
 		return;
 	if (!name) {
 		o->lost++;
@@ -239,29 +242,30 @@ static void take_line(struct order *o, const char *line)
 	}
 	a = mem_alloc(sizeof(*a));
 	a->p = o->p;
-	a->order = o;
+	a->list = o;
 	list_push_back(&o->files, &a->link);
 	o->n++;
-	o->naming++;
+	o->resolving++;
 	path = mem_printf("%s/%s", p->o.path[1] ? p->o.path : "", name);
-	client_run(p->o.client, &a->name, client_stat(path, false), on_named);
+	client_run(p->o.client, &a->name, client_stat(path, false),
+		   on_resolved);
 	free(path);
 }
 
 /* ---- a list ---- */
 
 /* Whether the list has reached a prefetch limit. */
-static bool is_full(const struct order *o)
+static bool is_full(const struct prefetch_list *o)
 {
 	return o->n >= FILES || o->bytes >= BYTES || o->p->calls >= CALLS;
 }
 
-static bool has_room(const struct order *o)
+static bool can_take_more(const struct prefetch_list *o)
 {
-	return !o->complete && o->naming < NAMING && !is_full(o);
+	return !o->complete && o->resolving < RESOLVING_MAX && !is_full(o);
 }
 
-static void order_end(struct order *o)
+static void prefetch_list_end(struct prefetch_list *o)
 {
 	struct prefetch *p = o->p;
 
@@ -270,7 +274,8 @@ static void order_end(struct order *o)
 			 "files=%u read=%u unread=%u unknown=%u", o->named,
 			 o->read, o->n, o->lost);
 	while (!list_empty(&o->files))
-		ahead_drop(list_entry(o->files.next, struct ahead, link));
+		file_drop(
+			list_entry(o->files.next, struct prefetch_file, link));
 	list_remove(&o->link);
 	watch_free(o->watch);
 	close(o->fd);
@@ -280,7 +285,7 @@ static void order_end(struct order *o)
 
 /* Consumes the next line of `buf`.  Returns false if it has no complete line.
  */
-static bool next_line(struct order *o)
+static bool next_line(struct prefetch_list *o)
 {
 	char *end = memchr(o->buf, '\n', o->len);
 	size_t len;
@@ -302,7 +307,7 @@ static bool next_line(struct order *o)
 }
 
 /* Returns whether any bytes were read. */
-static bool read_more(struct order *o)
+static bool read_more(struct prefetch_list *o)
 {
 	const ssize_t n = read(o->fd, o->buf + o->len, sizeof(o->buf) - o->len);
 
@@ -314,26 +319,26 @@ static bool read_more(struct order *o)
 }
 
 /* Processes lines until a limit is reached.  Reentrant. */
-static void order_go_on(struct order *o)
+static void prefetch_list_advance(struct prefetch_list *o)
 {
-	while (!o->over && has_room(o) && (next_line(o) || read_more(o)))
+	while (!o->over && can_take_more(o) && (next_line(o) || read_more(o)))
 		;
-	watch_set(o->watch, !o->over && has_room(o) ? WATCH_READ : 0);
+	watch_set(o->watch, !o->over && can_take_more(o) ? WATCH_READ : 0);
 }
 
 static void on_readable(void *owner, int fd ATTR_UNUSED,
 			unsigned events ATTR_UNUSED)
 {
-	struct order *o = owner;
+	struct prefetch_list *o = owner;
 
 	o->connected = true;
-	order_go_on(o);
+	prefetch_list_advance(o);
 	if (o->over)
-		order_end(o);
+		prefetch_list_end(o);
 }
 
 /* The pipe of a full list is not read, so poll it to detect a hangup. */
-static bool is_over(struct order *o, uint64_t now_ms)
+static bool is_over(struct prefetch_list *o, uint64_t now_ms)
 {
 	struct pollfd p = { .fd = o->fd };
 
@@ -351,31 +356,31 @@ static void on_tick(struct timer *t)
 	struct prefetch *p = container_of(t, struct prefetch, tick);
 	const uint64_t now_ms = loop_now_ms(p->loop);
 	struct list *l, *next;
-	struct ahead *a;
-	struct order *o;
+	struct prefetch_file *a;
+	struct prefetch_list *o;
 
 	while (!list_empty(&p->reading)) {
-		a = list_entry(p->reading.next, struct ahead, link);
+		a = list_entry(p->reading.next, struct prefetch_file, link);
 		if (now_ms - a->opened_ms < READING_MS)
 			break;
-		ahead_drop(a);
+		file_drop(a);
 	}
-	for (l = p->orders.next; l != &p->orders; l = next) {
+	for (l = p->lists.next; l != &p->lists; l = next) {
 		next = l->next;
-		o = list_entry(l, struct order, link);
+		o = list_entry(l, struct prefetch_list, link);
 		if (is_over(o, now_ms))
-			order_end(o);
+			prefetch_list_end(o);
 		else
-			order_go_on(o);
+			prefetch_list_advance(o);
 	}
-	p->ticking = !list_empty(&p->orders) || !list_empty(&p->reading);
+	p->ticking = !list_empty(&p->lists) || !list_empty(&p->reading);
 	if (p->ticking)
 		loop_timer_start(p->loop, t, TICK_MS, on_tick);
 }
 
 void prefetch_list(struct prefetch *p, unsigned pipe, int fd, bool new)
 {
-	struct order *o = mem_alloc(sizeof(*o));
+	struct prefetch_list *o = mem_alloc(sizeof(*o));
 
 	o->p = p;
 	o->pipe = pipe;
@@ -383,12 +388,12 @@ void prefetch_list(struct prefetch *p, unsigned pipe, int fd, bool new)
 	o->watch = watch_new(p->loop, fd, on_readable, o);
 	o->begun_ms = o->read_ms = loop_now_ms(p->loop);
 	list_init(&o->files);
-	list_push_back(&p->orders, &o->link);
+	list_push_back(&p->lists, &o->link);
 	if (!new && !read_more(o) && !o->connected) {
-		order_end(o);
+		prefetch_list_end(o);
 		return;
 	}
-	order_go_on(o);
+	prefetch_list_advance(o);
 	if (!p->ticking)
 		loop_timer_start(p->loop, &p->tick, TICK_MS, on_tick);
 	p->ticking = true;
@@ -398,7 +403,7 @@ void prefetch_list(struct prefetch *p, unsigned pipe, int fd, bool new)
 
 /* The program opens files that are not in the full list, so it has probably
  * skipped the prefetched ones.  Drops the older half to advance the list. */
-static void order_stray(struct order *o)
+static void prefetch_list_stray(struct prefetch_list *o)
 {
 	unsigned n;
 
@@ -406,34 +411,36 @@ static void order_stray(struct order *o)
 		return;
 	o->strays = 0;
 	for (n = (o->n + 1) / 2; n > 0; n--)
-		ahead_drop(list_entry(o->files.next, struct ahead, link));
-	order_go_on(o);
+		file_drop(
+			list_entry(o->files.next, struct prefetch_file, link));
+	prefetch_list_advance(o);
 }
 
 void prefetch_opened(struct prefetch *p, uint64_t id)
 {
 	struct list *l;
-	struct order *o;
-	struct ahead *a;
+	struct prefetch_list *o;
+	struct prefetch_file *a;
 
-	if (list_empty(&p->orders))
+	if (list_empty(&p->lists))
 		return;
 	*opened_slot(p, id) = (struct opened){ id, loop_now_ms(p->loop) };
 	a = map_get(&p->by_id, id);
 	if (!a) {
-		for (l = p->orders.next; l != &p->orders; l = l->next)
-			order_stray(list_entry(l, struct order, link));
+		for (l = p->lists.next; l != &p->lists; l = l->next)
+			prefetch_list_stray(
+				list_entry(l, struct prefetch_list, link));
 		return;
 	}
-	o = a->order;
+	o = a->list;
 	if (!o) /* opened again */
 		return;
 	o->strays = 0;
 	o->read++;
 	o->read_ms = a->opened_ms = loop_now_ms(p->loop);
-	ahead_leave_order(a);
+	file_leave_list(a);
 	list_push_back(&p->reading, &a->link);
-	order_go_on(o);
+	prefetch_list_advance(o);
 }
 
 void prefetch_read(struct prefetch *p, uint64_t id, bool cached)
@@ -444,10 +451,10 @@ void prefetch_read(struct prefetch *p, uint64_t id, bool cached)
 
 void prefetch_released(struct prefetch *p, uint64_t id)
 {
-	struct ahead *a = map_get(&p->by_id, id);
+	struct prefetch_file *a = map_get(&p->by_id, id);
 
-	if (a && !a->order)
-		ahead_drop(a);
+	if (a && !a->list)
+		file_drop(a);
 }
 
 struct prefetch *prefetch_new(struct loop *loop,
@@ -458,7 +465,7 @@ struct prefetch *prefetch_new(struct loop *loop,
 	p->loop = loop;
 	p->o = *o;
 	p->opened = mem_array(OPENED, sizeof(*p->opened));
-	list_init(&p->orders);
+	list_init(&p->lists);
 	list_init(&p->reading);
 	list_init(&p->tick.link);
 	map_init(&p->by_id);

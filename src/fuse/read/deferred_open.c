@@ -9,7 +9,7 @@
 #include "fuse/session/wait.h"
 #include "runtime/metrics.h"
 
-enum { OPEN_MS = 10000, TELL_MS = 250, DEFER_MAX = 1 << 20 };
+enum { OPEN_MS = 10000, REPORT_MS = 250, DEFER_MAX = 1 << 20 };
 
 /* A READ that waits for the worker's answer to `open`. */
 struct first_read {
@@ -21,14 +21,14 @@ struct first_read {
 	struct fuse_file_info fi;
 };
 
-static struct unopened_slot *slot_of(struct fs *fs, uint64_t id)
+static struct deferred_open_slot *slot_of(struct fs *fs, uint64_t id)
 {
-	return &fs->unopened.slots[id % UNOPENED_SLOTS];
+	return &fs->deferred_opens.slots[id % DEFERRED_OPEN_SLOTS];
 }
 
 /* A file that qualifies for passthrough is never deferred: it needs its grant
  * at the open. */
-void unopened_count(struct fs *fs, uint64_t id, bool cached)
+void deferred_open_count(struct fs *fs, uint64_t id, bool cached)
 {
 	struct client_grant *g = client_grant_get(fs->o.client, id);
 	const uint64_t length = fs_length(fs, id), least = fs->o.passthrough;
@@ -49,44 +49,46 @@ void unopened_count(struct fs *fs, uint64_t id, bool cached)
 
 /* ---- opens that are deferred ---- */
 
-bool unopened_defer(struct fs *fs, uint64_t id)
+bool deferred_open_defer(struct fs *fs, uint64_t id)
 {
 	const struct known_name *k = names_get_id(&fs->names, id);
-	struct unopened_slot *slot = slot_of(fs, id);
+	struct deferred_open_slot *slot = slot_of(fs, id);
 
 	if (!k || !k->warm || !k->stamp.position ||
 	    !leases_hold(fs->leases, id, k->stamp))
 		return false;
 	if (slot->id)
-		unopened_release(fs, slot->id);
+		deferred_open_release(fs, slot->id);
 	slot->id = id;
 	return true;
 }
 
-static void tell_workers(struct timer *t)
+static void report_to_workers(struct timer *t)
 {
-	struct fs *fs = container_of(t, struct fs, unopened.tell);
+	struct fs *fs = container_of(t, struct fs, deferred_opens.report_timer);
 
-	client_opened(fs->o.client, fs->unopened.untold, fs->unopened.n_untold);
-	fs->unopened.n_untold = 0;
+	client_opened(fs->o.client, fs->deferred_opens.unreported,
+		      fs->deferred_opens.n_unreported);
+	fs->deferred_opens.n_unreported = 0;
 }
 
-void unopened_release(struct fs *fs, uint64_t id)
+void deferred_open_release(struct fs *fs, uint64_t id)
 {
-	struct unopened *u = &fs->unopened;
+	struct deferred_opens *u = &fs->deferred_opens;
 
 	if (slot_of(fs, id)->id != id)
 		return;
 	slot_of(fs, id)->id = 0;
 	metric_add(METRIC_opens_local, 1);
-	if (!u->n_untold) {
-		list_init(&u->tell.link);
-		loop_timer_start(fs->loop, &u->tell, TELL_MS, tell_workers);
+	if (!u->n_unreported) {
+		list_init(&u->report_timer.link);
+		loop_timer_start(fs->loop, &u->report_timer, REPORT_MS,
+				 report_to_workers);
 	}
-	u->untold[u->n_untold++] = (struct client_file){ .id = id };
-	if (u->n_untold == UNOPENED_UNTOLD) {
-		loop_timer_stop(&u->tell);
-		tell_workers(&u->tell);
+	u->unreported[u->n_unreported++] = (struct client_file){ .id = id };
+	if (u->n_unreported == DEFERRED_OPEN_BATCH) {
+		loop_timer_stop(&u->report_timer);
+		report_to_workers(&u->report_timer);
 	}
 }
 
@@ -94,7 +96,7 @@ void unopened_release(struct fs *fs, uint64_t id)
 
 static bool counts_as_open(struct fs *fs, uint64_t id, off_t off)
 {
-	struct unopened_slot *slot = slot_of(fs, id);
+	struct deferred_open_slot *slot = slot_of(fs, id);
 	const uint64_t now_ms = loop_now_ms(fs->loop);
 	const bool noted = slot->id == id;
 
@@ -105,7 +107,7 @@ static bool counts_as_open(struct fs *fs, uint64_t id, off_t off)
 	}
 	if (off && noted && now_ms < slot->until_ms)
 		return false;
-	*slot = (struct unopened_slot){ id, now_ms + OPEN_MS };
+	*slot = (struct deferred_open_slot){ id, now_ms + OPEN_MS };
 	return true;
 }
 
@@ -119,7 +121,8 @@ static void on_open(struct client_open *open, int code)
 	wait_over(&f->wait);
 	if (req) {
 		if (!code)
-			unopened_count(fs_of(req), open->id, open->complete);
+			deferred_open_count(fs_of(req), open->id,
+					    open->complete);
 		fuse_req_interrupt_func(req, NULL, NULL);
 		fs_read(req, f->node, f->size, f->off, &f->fi);
 	}
@@ -131,8 +134,8 @@ static void on_cancel(struct wait *w)
 	client_open_cancel(&container_of(w, struct first_read, wait)->open);
 }
 
-void unopened_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
-		   struct fuse_file_info *fi)
+void deferred_open_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
+			struct fuse_file_info *fi)
 {
 	struct fs *fs = fs_of(req);
 	const uint64_t id = fs_id(fs, node);
@@ -141,7 +144,7 @@ void unopened_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
 
 	if (!opens || client_grant_open(fs->o.client, id)) {
 		if (opens)
-			unopened_count(fs, id, true);
+			deferred_open_count(fs, id, true);
 		fs_read(req, node, size, off, fi);
 		return;
 	}
@@ -160,7 +163,7 @@ void unopened_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
 	client_open(fs->o.client, &f->open, on_open);
 }
 
-void unopened_read_done(struct fs *fs, uint64_t id, uint64_t end)
+void deferred_open_read_done(struct fs *fs, uint64_t id, uint64_t end)
 {
 	if (fs->o.snapshot && end >= fs_length(fs, id))
 		prefetch_released(fs->prefetch, id);

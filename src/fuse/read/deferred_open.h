@@ -21,30 +21,30 @@
 
 struct fs;
 
-enum { UNOPENED_SLOTS = 1 << 12, UNOPENED_UNTOLD = 1 << 10 };
+enum { DEFERRED_OPEN_SLOTS = 1 << 12, DEFERRED_OPEN_BATCH = 1 << 10 };
 
 /* Initialize it to zeros. */
-struct unopened {
+struct deferred_opens {
 	/* Hashed by id: the deferred opens, or with -o dataset the READs that
 	 * last counted as opens. */
-	struct unopened_slot {
+	struct deferred_open_slot {
 		uint64_t id, until_ms;
-	} slots[UNOPENED_SLOTS];
+	} slots[DEFERRED_OPEN_SLOTS];
 
-	struct client_file untold[UNOPENED_UNTOLD];
-	size_t n_untold;
-	struct timer tell; /* runs while n_untold > 0 */
+	struct client_file unreported[DEFERRED_OPEN_BATCH];
+	size_t n_unreported;
+	struct timer report_timer; /* runs while n_unreported > 0 */
 };
 
 /* Counts an open that a worker or an existing grant has served. */
-void unopened_count(struct fs *fs, uint64_t id, bool cached);
+void deferred_open_count(struct fs *fs, uint64_t id, bool cached);
 /* Returns true, and records the open, if it needs no call to the worker. */
-bool unopened_defer(struct fs *fs, uint64_t id);
-void unopened_release(struct fs *fs, uint64_t id);
+bool deferred_open_defer(struct fs *fs, uint64_t id);
+void deferred_open_release(struct fs *fs, uint64_t id);
 
 /* The handler for READ.  Completes a deferred open, then calls fs_read(). */
-void unopened_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
-		   struct fuse_file_info *fi);
+void deferred_open_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
+			struct fuse_file_info *fi);
 /* Call when a worker has served a read up to `end`.  With -o dataset, reading
  * the last byte of a file counts as closing it. */
-void unopened_read_done(struct fs *fs, uint64_t id, uint64_t end);
+void deferred_open_read_done(struct fs *fs, uint64_t id, uint64_t end);

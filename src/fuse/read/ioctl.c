@@ -17,7 +17,7 @@
 #include "wire/file_cached.h"
 
 /* The result collected so far; stored in the request's `text`. */
-struct asking {
+struct cached_query {
 	struct file_cached out;
 	size_t n, next, n_blocks;
 	/* The ids of `n` workers.  Then, for each block, the cached bytes of
@@ -25,14 +25,15 @@ struct asking {
 	uint64_t at[];
 };
 
-static struct asking *asking_of(const struct request *r)
+static struct cached_query *query_of(const struct request *r)
 {
 	return (void *)r->text;
 }
 
 static void ask_next_worker(struct request *r);
 
-static struct asking *add_blocks(struct asking *a, const schema_u64_array *has)
+static struct cached_query *add_blocks(struct cached_query *a,
+				       const schema_u64_array *has)
 {
 	uint64_t *most;
 	size_t i;
@@ -56,7 +57,7 @@ static struct asking *add_blocks(struct asking *a, const schema_u64_array *has)
 static void worker_answer(struct request *r, const void *reply)
 {
 	const struct explain_reply *p = reply;
-	struct asking *a = add_blocks(asking_of(r), &p->blocks);
+	struct cached_query *a = add_blocks(query_of(r), &p->blocks);
 
 	r->text = (void *)a;
 	if (!a->out.why[0])
@@ -78,7 +79,7 @@ static void ask_next_worker(struct request *r)
 		worker_answer,
 		worker_fail,
 	};
-	struct asking *a = asking_of(r);
+	struct cached_query *a = query_of(r);
 
 	if (a->next == a->n) {
 		fuse_reply_ioctl(r->req, 0, &a->out, sizeof(a->out));
@@ -97,7 +98,7 @@ static void workers_ask(struct request *r)
 static void workers_answer(struct request *r, const void *reply)
 {
 	const struct workers_reply *p = reply;
-	struct asking *a =
+	struct cached_query *a =
 		mem_alloc(sizeof(*a) + p->workers.n * sizeof(a->at[0]));
 	size_t i;
 

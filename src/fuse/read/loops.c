@@ -14,7 +14,7 @@
 enum {
 	SAMPLE_MS = 100,
 	BUSY_PERCENT = 50,
-	READY_LOOK_MS = 20,
+	READY_CHECK_MS = 20,
 	STRETCH_BITS = 28, /* 256 MiB, the usual block */
 	PLACE_BITS = 10,
 };
@@ -25,17 +25,17 @@ struct read_loop {
 	clockid_t cpu; /* of its thread */
 	/* Its client knows the workers, so no read waits for a master. */
 	atomic_bool ready;
-	struct timer look;
+	struct timer ready_timer;
 };
 
 struct loops {
 	struct loops_options o;
-	unsigned started, used, turn;
+	unsigned started, used, next_loop;
 	uint64_t sampled_ms, cpu_ms;
-	struct place {
+	struct loop_affinity {
 		uint64_t stretch;
 		struct read_loop *on;
-	} places[1 << PLACE_BITS];
+	} affinities[1 << PLACE_BITS];
 	struct read_loop at[];
 };
 
@@ -55,21 +55,21 @@ struct loops *loops_new(struct loop *first, const struct loops_options *o)
 
 /* ---- choosing a loop ---- */
 
-static void on_ready_look(struct timer *t)
+static void on_ready_check(struct timer *t)
 {
-	struct read_loop *rl = container_of(t, struct read_loop, look);
+	struct read_loop *rl = container_of(t, struct read_loop, ready_timer);
 
 	if (client_knows_workers(rl->client))
 		atomic_store(&rl->ready, true);
 	else
-		loop_timer_start(rl->loop, t, READY_LOOK_MS, on_ready_look);
+		loop_timer_start(rl->loop, t, READY_CHECK_MS, on_ready_check);
 }
 
 static void *read_loop_main(void *arg)
 {
 	struct read_loop *rl = arg;
 
-	loop_timer_start(rl->loop, &rl->look, 0, on_ready_look);
+	loop_timer_start(rl->loop, &rl->ready_timer, 0, on_ready_check);
 	loop_uv_run(rl->loop);
 	return NULL;
 }
@@ -85,7 +85,7 @@ static bool start_read_loop(const struct loops *l, struct read_loop *rl)
 		return false;
 	transport_real_init(rl->loop);
 	rl->client = client_twin(l->o.client, rl->loop, l->o.masters);
-	list_init(&rl->look.link);
+	list_init(&rl->ready_timer.link);
 	if (pthread_create(&thread, NULL, read_loop_main, rl))
 		return false;
 	pthread_setname_np(thread, "read");
@@ -124,13 +124,14 @@ static struct read_loop *choose_loop(struct loops *l,
 {
 	const uint64_t stretch = (r->id ^ r->offset >> STRETCH_BITS << 48) *
 				 UINT64_C(0x9e3779b97f4a7c15);
-	struct place *p = &l->places[stretch >> (64 - PLACE_BITS)];
+	struct loop_affinity *p = &l->affinities[stretch >> (64 - PLACE_BITS)];
 
 	if (l->o.most > 1)
 		adapt_to_load(l);
 	/* A read at offset 0 is treated as a new reader. */
 	if (!p->on || p->stretch != stretch || r->offset == 0)
-		*p = (struct place){ stretch, &l->at[l->turn++ % l->used] };
+		*p = (struct loop_affinity){ stretch,
+					     &l->at[l->next_loop++ % l->used] };
 	return atomic_load(&p->on->ready) ? p->on : &l->at[0];
 }
 
@@ -141,9 +142,9 @@ static bool is_first(const struct read_loop *rl)
 	return rl->loop == rl->first;
 }
 
-static void came_back(struct loops_read *r)
+static void task_returned(struct loops_read *r)
 {
-	if (--r->away == 0)
+	if (--r->outstanding == 0)
 		r->done(r, r->n);
 }
 
@@ -152,7 +153,7 @@ static void on_work_back(struct task *t)
 	struct loops_read *r = container_of(t, struct loops_read, work);
 
 	client_grant_late(r->on->first_client, &r->read);
-	came_back(r);
+	task_returned(r);
 }
 
 static void on_client_read(struct client_read *read, ssize_t n)
@@ -163,7 +164,7 @@ static void on_client_read(struct client_read *read, ssize_t n)
 	if (n >= 0)
 		r->arrived(r, (size_t)n);
 	if (is_first(r->on))
-		came_back(r);
+		task_returned(r);
 	else
 		loop_post(r->on->first, &r->work, on_work_back);
 }
@@ -178,7 +179,7 @@ static void on_work(struct task *t)
 void loops_read(struct loops *l, struct loops_read *r)
 {
 	r->on = choose_loop(l, &r->read);
-	r->away = 1;
+	r->outstanding = 1;
 	if (is_first(r->on)) {
 		on_work(&r->work);
 		return;
@@ -189,7 +190,7 @@ void loops_read(struct loops *l, struct loops_read *r)
 
 static void on_cancel_back(struct task *t)
 {
-	came_back(container_of(t, struct loops_read, cancel));
+	task_returned(container_of(t, struct loops_read, cancel));
 }
 
 /* The read may have ended by now. */
@@ -207,6 +208,6 @@ void loops_cancel(struct loops_read *r)
 		client_read_cancel(&r->read);
 		return;
 	}
-	r->away++;
+	r->outstanding++;
 	loop_post(r->on->loop, &r->cancel, on_cancel);
 }

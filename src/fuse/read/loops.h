@@ -37,7 +37,7 @@ struct loops_read {
 	/* private */
 	struct read_loop *on;
 	struct task work, cancel;
-	unsigned away; /* how many of these two tasks are outstanding */
+	unsigned outstanding; /* how many of these two tasks are outstanding */
 	ssize_t n;
 };
 

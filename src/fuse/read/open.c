@@ -19,7 +19,7 @@
 
 /* An OPEN that waits: for the master, if the attributes of the file are not
  * known, then for the worker. */
-struct opening {
+struct pending_open {
 	struct fs *fs;
 	struct wait wait;
 	struct fuse_file_info fi;
@@ -62,17 +62,18 @@ void fs_reply_open(fuse_req_t req, fuse_ino_t node,
 	/* A cached read is not safe while the size changes (page_cache.h). */
 	o.direct = grows || empty || open_files_count(&fs->open, node).writers;
 	if (n) {
-		o.never |= n->pen != NULL;
-		o.not_first |= loop_now_ms(fs->loop) < n->wanted_ms;
-		o.direct |= n->pen && pages_are_shared(fs, node);
-		o.pages_old = node_has_outdated_pages(n);
+		o.never |= n->write_handle != NULL;
+		o.not_first |=
+			loop_now_ms(fs->loop) < n->writer_expected_until_ms;
+		o.direct |= n->write_handle && pages_are_shared(fs, node);
+		o.pages_outdated = node_has_outdated_pages(n);
 	}
 	passthrough_reply_open(&fs->passthrough, req, &o);
 }
 
 /* On the kernel's last attempt, a version that was replaced after the lookup is
  * opened anyway: the master retains it for its readers. */
-static bool opens_ended(const struct opening *o, fuse_req_t req)
+static bool opens_ended(const struct pending_open *o, fuse_req_t req)
 {
 	struct fs *fs = o->fs;
 	struct attr a;
@@ -83,7 +84,7 @@ static bool opens_ended(const struct opening *o, fuse_req_t req)
 
 static void on_open(struct client_open *open, int code)
 {
-	struct opening *o = container_of(open, struct opening, open);
+	struct pending_open *o = container_of(open, struct pending_open, open);
 	fuse_req_t req = o->wait.req;
 
 	wait_over(&o->wait);
@@ -93,13 +94,13 @@ static void on_open(struct client_open *open, int code)
 	} else if (req && code) {
 		fs_reply_error(req, o->node, "open", code, &open->err);
 	} else if (req) {
-		unopened_count(o->fs, open->id, open->complete);
+		deferred_open_count(o->fs, open->id, open->complete);
 		fs_reply_open(req, o->node, &o->fi, o->unique);
 	}
 	free(o);
 }
 
-static void open_at_worker(struct opening *o)
+static void open_at_worker(struct pending_open *o)
 {
 	struct attr a;
 
@@ -112,7 +113,8 @@ static void open_at_worker(struct opening *o)
 /* The open can proceed without attributes, unless the version is stale. */
 static void on_attr(struct cluster_call *call, int code, const void *reply)
 {
-	struct opening *o = container_of(call, struct opening, getattr);
+	struct pending_open *o =
+		container_of(call, struct pending_open, getattr);
 	const struct getattr_reply *p = reply;
 	struct stat st;
 
@@ -131,7 +133,7 @@ static void on_attr(struct cluster_call *call, int code, const void *reply)
 
 static void on_open_cancel(struct wait *w)
 {
-	struct opening *o = container_of(w, struct opening, wait);
+	struct pending_open *o = container_of(w, struct pending_open, wait);
 
 	if (o->asking)
 		client_cancel(&o->getattr);
@@ -145,7 +147,7 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	bool resent;
 	const uint64_t unique = session_unique(req, &resent);
 	const uint64_t id = fs_id(fs, ino);
-	struct opening *o;
+	struct pending_open *o;
 	struct attr a;
 	const bool known = fs_known_node(fs, ino, &a);
 
@@ -163,11 +165,11 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 		fs_reply_open(req, ino, fi, unique);
 		return;
 	}
-	if (unopened_defer(fs, id)) {
+	if (deferred_open_defer(fs, id)) {
 		fs_reply_open(req, ino, fi, unique);
 		return;
 	}
-	if (gone_refuses_open(req, ino)) {
+	if (stale_refuses_open(req, ino)) {
 		fuse_reply_err(req, ESTALE);
 		return;
 	}
@@ -193,7 +195,7 @@ void fs_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
 	const uint64_t id = fs_id(fs_of(req), ino);
 
-	unopened_release(fs_of(req), id);
+	deferred_open_release(fs_of(req), id);
 	prefetch_released(fs_of(req)->prefetch, id);
 	passthrough_release(&fs_of(req)->passthrough, ino, fi->fh);
 	fuse_reply_err(req, 0);

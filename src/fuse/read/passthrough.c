@@ -192,7 +192,7 @@ void passthrough_reply_open(struct passthrough *p, fuse_req_t req,
 		out.flags |= OPEN_PASSTHROUGH | FOPEN_DIRECT_IO;
 	else if (direct)
 		out.flags |= FOPEN_DIRECT_IO;
-	if (!b.id && !o->pages_old)
+	if (!b.id && !o->pages_outdated)
 		out.flags |= FOPEN_KEEP_CACHE;
 	out.backing = b.id;
 	a.id = o->node;

@@ -50,7 +50,7 @@ struct passthrough_open {
 	/* Without a backing file, bypass the page cache, provided that the
 	 * kernel can map files opened for direct I/O. */
 	bool direct;
-	bool pages_old; /* The open must drop the cached pages. */
+	bool pages_outdated; /* The open must drop the cached pages. */
 };
 
 /* Replies to the OPEN, with passthrough if possible. */

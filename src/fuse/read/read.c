@@ -75,7 +75,7 @@ static void on_read(struct loops_read *r, ssize_t n)
 	fuse_req_t req = rd->wait.req;
 
 	wait_over(&rd->wait);
-	unopened_read_done(rd->fs, rd->id, rd->offset + rd->len);
+	deferred_open_read_done(rd->fs, rd->id, rd->offset + rd->len);
 	if (req)
 		fs_reply_error(req, rd->node, "read", (int)n, &r->read.err);
 	metric_observe_us(METRIC_fuse_read_us, now_us() - rd->began_us);

@@ -10,41 +10,42 @@
  * mountpoint gets them, lies in one of a few long ones.  If these are all in
  * use, its head alone is kept, so that the next process can fail it.
  *
- * journal_forget() on any thread, the rest on the loop's.
+ * in_flight_forget() on any thread, the rest on the loop's.
  */
 #pragma once
 
 #include <stddef.h>
 #include <stdint.h>
 
-enum { JOURNAL_SLOTS = 4096, JOURNAL_REQUEST = 504 };
-enum { JOURNAL_LONG_SLOTS = 128, JOURNAL_LONG_REQUEST = (1 << 20) + 4096 };
+enum { IN_FLIGHT_SLOTS = 4096, IN_FLIGHT_REQUEST = 504 };
+enum { IN_FLIGHT_LONG_SLOTS = 128, IN_FLIGHT_LONG_REQUEST = (1 << 20) + 4096 };
 
-struct journal {
+struct in_flight_log {
 	uint64_t last; /* the highest unique that was ever kept */
-	struct journal_slot {
+	struct in_flight_slot {
 		_Atomic uint64_t unique; /* 0: free */
-		char request[JOURNAL_REQUEST];
-	} slots[JOURNAL_SLOTS];
+		char request[IN_FLIGHT_REQUEST];
+	} slots[IN_FLIGHT_SLOTS];
 };
 
 /* Holds long requests.  Their headers are also in the ordinary slots. */
-struct journal_long {
-	_Atomic uint64_t uniques[JOURNAL_LONG_SLOTS]; /* 0: free */
-	_Alignas(4096) char requests[JOURNAL_LONG_SLOTS][JOURNAL_LONG_REQUEST];
+struct in_flight_long {
+	_Atomic uint64_t uniques[IN_FLIGHT_LONG_SLOTS]; /* 0: free */
+	_Alignas(4096) char requests[IN_FLIGHT_LONG_SLOTS]
+				    [IN_FLIGHT_LONG_REQUEST];
 };
 
 /* `more` may be NULL in each: then there are no long slots. */
-void journal_keep(struct journal *j, struct journal_long *more,
-		  const void *request, size_t len);
+void in_flight_keep(struct in_flight_log *j, struct in_flight_long *more,
+		    const void *request, size_t len);
 /* What was read last, unless it got that far before. */
-void journal_keep_if_new(struct journal *j, struct journal_long *more,
-			 const void *request, size_t len);
-void journal_forget(struct journal *j, struct journal_long *more,
-		    uint64_t unique);
+void in_flight_keep_if_new(struct in_flight_log *j, struct in_flight_long *more,
+			   const void *request, size_t len);
+void in_flight_forget(struct in_flight_log *j, struct in_flight_long *more,
+		      uint64_t unique);
 
 /* `fn` may answer at once.  `len` is less than the head says if the rest is
  * lost. */
-void journal_replay(struct journal *j, struct journal_long *more,
-		    void (*fn)(void *owner, void *request, size_t len),
-		    void *owner);
+void in_flight_replay(struct in_flight_log *j, struct in_flight_long *more,
+		      void (*fn)(void *owner, void *request, size_t len),
+		      void *owner);

@@ -44,7 +44,7 @@ struct memory {
 	uint32_t padding;
 	char init[INIT_MAX];
 	char answer[INIT_MAX];
-	struct journal journal;
+	struct in_flight_log in_flight_log;
 	/* Requests are read to here, so that none is lost on the way to the
 	 * in-flight log.  As large as libfuse says it must be. */
 	_Alignas(4096) char rx[(1 << 20) + 4096];
@@ -54,7 +54,7 @@ struct memory {
 };
 
 _Static_assert(sizeof(struct memory) <= SESSION_MEMORY, "it does not fit");
-_Static_assert(sizeof(struct journal_long) <=
+_Static_assert(sizeof(struct in_flight_long) <=
 		       MEMORY_NODES - MEMORY_LONG_REQUESTS,
 	       "nor do they");
 
@@ -64,11 +64,11 @@ struct session {
 	struct fuse_session *fuse;
 	struct watch *watch;
 	struct memory *memory;
-	struct journal_long *long_requests; /* NULL unless they are kept */
+	struct in_flight_long *long_requests; /* NULL unless they are kept */
 	struct session_options o;
-	bool replaying; /* INIT's answer is not the kernel's business */
-	bool refused;   /* it differs from what the kernel was told */
-	bool journaled; /* the kernel cannot resend */
+	bool replaying;     /* INIT's answer is not the kernel's business */
+	bool refused;       /* it differs from what the kernel was told */
+	bool logs_requests; /* the kernel cannot resend */
 	const struct fuse_in_header *request; /* whose handler runs */
 	uint64_t inherited; /* no later request has had a change before us */
 	atomic_uint in_flight;
@@ -280,8 +280,8 @@ static ssize_t answer_init(struct session *s, int fd, struct iovec *iov, int n)
 	memcpy(m->answer, answer, len);
 	atomic_signal_fence(memory_order_seq_cst);
 	m->answer_len = (uint32_t)len;
-	s->journaled = !kernel_resends(s);
-	if (s->journaled)
+	s->logs_requests = !kernel_resends(s);
+	if (s->logs_requests)
 		log_info("recording FUSE requests to replay them after a "
 			 "restart",
 			 "why=\"%s\"", "the kernel cannot resend requests");
@@ -303,9 +303,9 @@ static ssize_t io_writev(int fd, struct iovec *iov, int n, void *userdata)
 	rv = writev(fd, iov, n);
 	if (!head->unique || (head->unique & UNIQUE_INTERRUPT))
 		return rv; /* a notification; or "ask again" to INTERRUPT */
-	if (s->journaled)
-		journal_forget(&s->memory->journal, s->long_requests,
-			       head->unique);
+	if (s->logs_requests)
+		in_flight_forget(&s->memory->in_flight_log, s->long_requests,
+				 head->unique);
 	if (head->error && head->error != -ENOENT && head->error != -ENOSYS)
 		metric_add(METRIC_upcall_errors, 1);
 	atomic_fetch_sub(&s->in_flight, 1);
@@ -457,9 +457,9 @@ static void on_readable(void *owner, int fd, unsigned events ATTR_UNUSED)
 			s->o.ended(s->o.owner);
 			break;
 		}
-		if (s->journaled && is_answered(head_of(m->rx)))
-			journal_keep(&m->journal, s->long_requests, m->rx,
-				     (size_t)n);
+		if (s->logs_requests && is_answered(head_of(m->rx)))
+			in_flight_keep(&m->in_flight_log, s->long_requests,
+				       m->rx, (size_t)n);
 		process(s, m->rx, (size_t)n);
 	}
 	metric_set(METRIC_upcalls_in_flight, atomic_load(&s->in_flight));
@@ -474,7 +474,7 @@ static int replay_init(struct session *s, struct err *err)
 	s->replaying = true;
 	fuse_session_process_buf(s->fuse, &buf);
 	s->replaying = false;
-	s->journaled = !kernel_resends(s);
+	s->logs_requests = !kernel_resends(s);
 	if (s->refused)
 		return err_set(
 			err, -EPROTO,
@@ -500,11 +500,12 @@ static void take_over(struct session *s)
 
 	if (!m->init_len && rx->len && rx->opcode == FUSE_INIT)
 		process(s, m->rx, rx->len); /* was read, and no more */
-	if (s->journaled) {
+	if (s->logs_requests) {
 		if (rx->len && is_answered(rx) && rx->opcode != FUSE_INIT)
-			journal_keep_if_new(&m->journal, s->long_requests,
-					    m->rx, rx->len);
-		journal_replay(&m->journal, s->long_requests, replay_one, s);
+			in_flight_keep_if_new(&m->in_flight_log,
+					      s->long_requests, m->rx, rx->len);
+		in_flight_replay(&m->in_flight_log, s->long_requests,
+				 replay_one, s);
 	} else if (write(s->device, &ask, sizeof(ask)) < 0) {
 		log_warn("cannot make the kernel resend FUSE requests",
 			 "errno=%d", errno);

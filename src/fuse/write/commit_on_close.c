@@ -15,11 +15,11 @@
 enum {
 	SHELL_FDS = 10,
 	/* /proc blocks for a process in execve(2) until its close returns. */
-	LOOK_MS = 500,
+	SCAN_TIMEOUT_MS = 500,
 };
 
 /* A scan of a process's descriptors, which runs on a thread pool. */
-struct look {
+struct fd_scan {
 	struct fs *fs;
 	fuse_ino_t node;
 	uint64_t ino;
@@ -27,17 +27,17 @@ struct look {
 	fs_done_fn done; /* NULL: the scan timed out, and the close continued */
 	void *arg;
 	struct task task;
-	struct timer limit;
+	struct timer timeout;
 };
 
-void closing_note_author(struct fs *fs, fuse_ino_t node, pid_t pid)
+void commit_on_close_note_author(struct fs *fs, fuse_ino_t node, pid_t pid)
 {
 	struct node *n = nodes_get(&fs->nodes, node);
 	unsigned i;
 
 	if (!n)
 		return;
-	if (!n->pen || !pen_is_dirty(n->pen))
+	if (!n->write_handle || !write_handle_is_dirty(n->write_handle))
 		n->n_authors = 0;
 	for (i = 0; i < n->n_authors && i < NODE_AUTHORS; i++)
 		if (n->authors[i] == pid)
@@ -77,9 +77,9 @@ static bool identify(const char *path, struct statx *out)
 
 /* Whether the process has the file open for writing, which the mode of the link
  * in /proc shows. */
-static ssize_t look_on_pool(struct task *t)
+static ssize_t scan_on_pool(struct task *t)
 {
-	const struct look *l = container_of(t, struct look, task);
+	const struct fd_scan *l = container_of(t, struct fd_scan, task);
 	struct statx ours, its;
 	struct stat link;
 	char path[48];
@@ -98,19 +98,19 @@ static ssize_t look_on_pool(struct task *t)
 	return false;
 }
 
-static void on_look_too_long(struct timer *t)
+static void on_scan_timeout(struct timer *t)
 {
-	struct look *l = container_of(t, struct look, limit);
+	struct fd_scan *l = container_of(t, struct fd_scan, timeout);
 
 	fs_commit(l->fs, l->node, l->done, l->arg);
 	l->done = NULL;
 }
 
-static void on_looked(struct task *t)
+static void on_scanned(struct task *t)
 {
-	struct look *l = container_of(t, struct look, task);
+	struct fd_scan *l = container_of(t, struct fd_scan, task);
 
-	loop_timer_stop(&l->limit);
+	loop_timer_stop(&l->timeout);
 	if (l->done && t->status > 0)
 		l->done(l->arg, 0);
 	else if (l->done)
@@ -118,12 +118,13 @@ static void on_looked(struct task *t)
 	free(l);
 }
 
-void closing_commit(struct fs *fs, fuse_ino_t node, pid_t pid, fs_done_fn done,
-		    void *arg)
+void commit_on_close(struct fs *fs, fuse_ino_t node, pid_t pid, fs_done_fn done,
+		     void *arg)
 {
 	struct node *n = nodes_get(&fs->nodes, node);
-	const bool dirty = n && n->pen && pen_is_dirty(n->pen);
-	struct look *l;
+	const bool dirty =
+		n && n->write_handle && write_handle_is_dirty(n->write_handle);
+	struct fd_scan *l;
 
 	if (dirty && is_bystander(n, pid)) {
 		done(arg, 0);
@@ -139,13 +140,14 @@ void closing_commit(struct fs *fs, fuse_ino_t node, pid_t pid, fs_done_fn done,
 		return;
 	}
 	l = mem_alloc(sizeof(*l));
-	*l = (struct look){ .fs = fs,
-			    .node = node,
-			    .ino = n->s.ino,
-			    .pid = pid,
-			    .done = done,
-			    .arg = arg };
-	list_init(&l->limit.link);
-	loop_timer_start(fs->loop, &l->limit, LOOK_MS, on_look_too_long);
-	workpool_submit(fs->slow, fs->loop, &l->task, look_on_pool, on_looked);
+	*l = (struct fd_scan){ .fs = fs,
+			       .node = node,
+			       .ino = n->s.ino,
+			       .pid = pid,
+			       .done = done,
+			       .arg = arg };
+	list_init(&l->timeout.link);
+	loop_timer_start(fs->loop, &l->timeout, SCAN_TIMEOUT_MS,
+			 on_scan_timeout);
+	workpool_submit(fs->slow, fs->loop, &l->task, scan_on_pool, on_scanned);
 }

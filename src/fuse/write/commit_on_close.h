@@ -19,9 +19,9 @@
 #include "fuse/fs.h"
 
 /* Records that the thread `pid` is about to edit the node. */
-void closing_note_author(struct fs *fs, fuse_ino_t node, pid_t pid);
+void commit_on_close_note_author(struct fs *fs, fuse_ino_t node, pid_t pid);
 
 /* The thread `pid` closes a writing descriptor.  Calls fs_commit(), or `done`
  * with 0 if this close must not commit. */
-void closing_commit(struct fs *fs, fuse_ino_t node, pid_t pid, fs_done_fn done,
-		    void *arg);
+void commit_on_close(struct fs *fs, fuse_ino_t node, pid_t pid, fs_done_fn done,
+		     void *arg);

@@ -31,19 +31,19 @@
 /* The handlers that lock_ops() has wrapped. */
 static struct fuse_lowlevel_ops inner;
 
-struct locking {
+struct fuse_lock_request {
 	struct fs *fs;
 	struct wait wait; /* its `req` is NULL when the program has ended */
 	fuse_ino_t node;
 	struct lock_op op;
-	bool sleeps;         /* The call blocks until the lock is free. */
+	bool blocking;       /* The call blocks until the lock is free. */
 	enum lock_type type; /* requested */
 	bool running;        /* `op` is in flight. */
 	int failure;         /* of the commit before an unlock */
 	struct fuse_file_info fi;
 };
 
-static void locking_end(struct locking *k, int code)
+static void locking_end(struct fuse_lock_request *k, int code)
 {
 	fuse_req_t req = k->wait.req;
 
@@ -59,8 +59,8 @@ static void locking_end(struct locking *k, int code)
 	free(k);
 }
 
-static void run(struct locking *k, enum lock_verb verb, enum lock_type type,
-		void (*done)(struct lock_op *op, int code))
+static void run(struct fuse_lock_request *k, enum lock_verb verb,
+		enum lock_type type, void (*done)(struct lock_op *op, int code))
 {
 	if (!k->wait.req && type != LOCK_NONE) {
 		locking_end(k, -EINTR);
@@ -73,9 +73,10 @@ static void run(struct locking *k, enum lock_verb verb, enum lock_type type,
 	locks_run(k->fs->locks, &k->op);
 }
 
-static struct locking *locking_of(struct lock_op *op)
+static struct fuse_lock_request *locking_of(struct lock_op *op)
 {
-	struct locking *k = container_of(op, struct locking, op);
+	struct fuse_lock_request *k =
+		container_of(op, struct fuse_lock_request, op);
 
 	k->running = false;
 	return k;
@@ -83,7 +84,8 @@ static struct locking *locking_of(struct lock_op *op)
 
 static void on_cancel(struct wait *w)
 {
-	struct locking *k = container_of(w, struct locking, wait);
+	struct fuse_lock_request *k =
+		container_of(w, struct fuse_lock_request, wait);
 
 	if (k->running)
 		locks_cancel(&k->op);
@@ -93,7 +95,7 @@ static void on_cancel(struct wait *w)
 
 static void on_unlocked(struct lock_op *op, int code)
 {
-	struct locking *k = locking_of(op);
+	struct fuse_lock_request *k = locking_of(op);
 
 	locking_end(k, k->failure ? k->failure : code);
 }
@@ -101,7 +103,7 @@ static void on_unlocked(struct lock_op *op, int code)
 /* If the latest version cannot be shown, release the lock and fail. */
 static void on_refreshed(void *arg, int result)
 {
-	struct locking *k = arg;
+	struct fuse_lock_request *k = arg;
 
 	k->failure = result < 0 ? result : 0;
 	if (k->failure)
@@ -112,7 +114,8 @@ static void on_refreshed(void *arg, int result)
 
 /* An earlier holder may have committed or removed the file before the lease
  * invalidation has arrived.  The lock of a removed file carries no version. */
-static void refresh(struct locking *k, fuse_ino_t node, fs_done_fn done)
+static void refresh(struct fuse_lock_request *k, fuse_ino_t node,
+		    fs_done_fn done)
 {
 	const uint64_t version = fs_id(k->fs, node);
 
@@ -120,12 +123,12 @@ static void refresh(struct locking *k, fuse_ino_t node, fs_done_fn done)
 		leases_doubt(k->fs->leases, version);
 		session_expire_attrs(k->fs->o.device, node);
 	}
-	fs_refresh(k->fs, node, done, k);
+	revalidate_node(k->fs, node, done, k);
 }
 
-static void on_pen_refreshed(void *arg, int result)
+static void on_writer_refreshed(void *arg, int result)
 {
-	struct locking *k = arg;
+	struct fuse_lock_request *k = arg;
 
 	if (result < 0)
 		on_refreshed(k, result);
@@ -135,25 +138,25 @@ static void on_pen_refreshed(void *arg, int result)
 
 static void on_locked(struct lock_op *op, int code)
 {
-	struct locking *k = locking_of(op);
-	const fuse_ino_t written = pen_node(k->fs, k->node);
+	struct fuse_lock_request *k = locking_of(op);
+	const fuse_ino_t written = write_handle_node(k->fs, k->node);
 
 	if (code)
 		locking_end(k, code);
 	else if (written != k->node)
-		refresh(k, written, on_pen_refreshed);
+		refresh(k, written, on_writer_refreshed);
 	else
 		refresh(k, k->node, on_refreshed);
 }
 
 static void on_signal(fuse_req_t req ATTR_UNUSED, void *arg)
 {
-	on_cancel(&((struct locking *)arg)->wait);
+	on_cancel(&((struct fuse_lock_request *)arg)->wait);
 }
 
 static void sleep_for_lock(struct lock_op *op, int code ATTR_UNUSED)
 {
-	struct locking *k = locking_of(op);
+	struct fuse_lock_request *k = locking_of(op);
 	fuse_req_t req = k->wait.req;
 
 	wait_over(&k->wait);
@@ -166,9 +169,9 @@ static void sleep_for_lock(struct lock_op *op, int code ATTR_UNUSED)
  * two holders would wait for each other. */
 static void on_tried(struct lock_op *op, int code)
 {
-	struct locking *k = locking_of(op);
+	struct fuse_lock_request *k = locking_of(op);
 
-	if (code != -EAGAIN || !k->sleeps)
+	if (code != -EAGAIN || !k->blocking)
 		on_locked(op, code);
 	else if (op->lock.range.flock)
 		run(k, LOCKS_TRY, LOCK_NONE, sleep_for_lock);
@@ -178,7 +181,7 @@ static void on_tried(struct lock_op *op, int code)
 
 static void on_committed(void *arg, int result)
 {
-	struct locking *k = arg;
+	struct fuse_lock_request *k = arg;
 
 	k->failure = result < 0 ? result : 0;
 	if (k->type == LOCK_NONE)
@@ -191,7 +194,7 @@ static void on_committed(void *arg, int result)
 
 static void on_tested(struct lock_op *op, int code)
 {
-	struct locking *k = locking_of(op);
+	struct fuse_lock_request *k = locking_of(op);
 	const struct range_lock *r = &op->in_the_way.range;
 	struct flock found = { .l_type = F_UNLCK };
 	fuse_req_t req = code && code != -EAGAIN ? NULL : wait_take(&k->wait);
@@ -237,15 +240,15 @@ static struct lock_op op_of(fuse_req_t req, fuse_ino_t node,
 
 static void locking_start(fuse_req_t req, fuse_ino_t node,
 			  const struct fuse_file_info *fi,
-			  const struct lock_op *op, bool sleeps)
+			  const struct lock_op *op, bool blocking)
 {
-	struct locking *k = mem_alloc(sizeof(*k));
+	struct fuse_lock_request *k = mem_alloc(sizeof(*k));
 
 	k->fs = fs_of(req);
 	k->node = node;
 	k->op = *op;
 	k->fi = *fi;
-	k->sleeps = sleeps;
+	k->blocking = blocking;
 	k->type = op->lock.range.type;
 	k->wait.steadfast = true;
 	if (wait_init(&k->wait, k->fs->loop, req, on_cancel))
@@ -270,20 +273,20 @@ static void lock_getlk(fuse_req_t req, fuse_ino_t node,
 /* Without a file handle, no RELEASE would ever free the lock. */
 static void set_lock(fuse_req_t req, fuse_ino_t node,
 		     const struct fuse_file_info *fi, const struct lock_op *op,
-		     bool sleeps)
+		     bool blocking)
 {
 	if (fi->fh)
-		locking_start(req, node, fi, op, sleeps);
+		locking_start(req, node, fi, op, blocking);
 	else
 		fuse_reply_err(req, ENOLCK);
 }
 
 static void lock_setlk(fuse_req_t req, fuse_ino_t node,
-		       struct fuse_file_info *fi, struct flock *l, int sleeps)
+		       struct fuse_file_info *fi, struct flock *l, int blocking)
 {
 	const struct lock_op op = op_of(req, node, fi, l);
 
-	set_lock(req, node, fi, &op, sleeps);
+	set_lock(req, node, fi, &op, blocking);
 }
 
 static void lock_flock(fuse_req_t req, fuse_ino_t node,
@@ -324,7 +327,7 @@ static void lock_release(fuse_req_t req, fuse_ino_t node,
 }
 
 /* Replies EIO and returns true if this host has lost a lock on the file. */
-static bool refuses(fuse_req_t req, fuse_ino_t node)
+static bool fail_if_lock_lost(fuse_req_t req, fuse_ino_t node)
 {
 	const struct fs *fs = fs_of(req);
 	const bool lost = locks_lost(fs->locks, fs_ino(fs, node));
@@ -337,14 +340,14 @@ static bool refuses(fuse_req_t req, fuse_ino_t node)
 static void lock_write(fuse_req_t req, fuse_ino_t node, const char *buf,
 		       size_t size, off_t off, struct fuse_file_info *fi)
 {
-	if (!refuses(req, node))
+	if (!fail_if_lock_lost(req, node))
 		inner.write(req, node, buf, size, off, fi);
 }
 
 static void lock_fsync(fuse_req_t req, fuse_ino_t node, int datasync,
 		       struct fuse_file_info *fi)
 {
-	if (!refuses(req, node))
+	if (!fail_if_lock_lost(req, node))
 		inner.fsync(req, node, datasync, fi);
 }
 

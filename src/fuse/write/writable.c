@@ -25,12 +25,12 @@ int writable_start(struct fs *fs, struct fuse_lowlevel_ops *ops,
 		return err_set(err, -EAGAIN, "cannot start threads");
 	rv = lock_start(fs);
 	if (!rv)
-		rv = pens_init(fs);
+		rv = write_handles_init(fs);
 	if (rv)
 		return err_set(err, rv,
 			       "cannot map the mountpoint's memory file: %s",
 			       err_text(rv));
-	tails_use_pens(fs, &follow_pens);
+	tails_set_writer_ops(fs, &revalidate_tail_ops);
 	entries_ops(ops);
 	write_ops(ops);
 	lock_ops(ops);

@@ -28,7 +28,7 @@ static struct node *written_node(fuse_req_t req, fuse_ino_t node)
 {
 	struct node *n = nodes_get(&fs_of(req)->nodes, node);
 
-	return n && n->pen ? n : NULL;
+	return n && n->write_handle ? n : NULL;
 }
 
 static void answer_done(struct request *r, const void *reply ATTR_UNUSED)
@@ -51,7 +51,7 @@ static bool goes_direct(const struct request *r, fuse_ino_t node)
 		open_files_knows_all(&r->fs->open));
 }
 
-bool write_take_handle(struct request *r, struct node *n)
+bool write_take_file_handle(struct request *r, struct node *n)
 {
 	struct open_files *open = &r->fs->open;
 	struct attr a = node_attr(n);
@@ -69,7 +69,8 @@ bool write_take_handle(struct request *r, struct node *n)
 		return false;
 	retry_end(&r->fs->retries, fuse_req_ctx(r->req)->pid);
 	if (r->fi.flags & (O_TRUNC | O_CREAT))
-		closing_note_author(r->fs, n->s.id, fuse_req_ctx(r->req)->pid);
+		commit_on_close_note_author(r->fs, n->s.id,
+					    fuse_req_ctx(r->req)->pid);
 	if (n->base == NODE_BASE_TRUNCATING)
 		node_set_base(n, NODE_BASE_EMPTY);
 	nodes_save(&r->fs->nodes, n);
@@ -108,15 +109,16 @@ void write_reply_open(struct request *r, const struct node *n,
 
 static void open_ask(struct request *r)
 {
-	follow_to_write(r->fs, r->node, fuse_req_ctx(r->req)->pid,
-			r->fi.flags & O_TRUNC, request_go_on, request_hold(r));
+	revalidate_for_write(r->fs, r->node, fuse_req_ctx(r->req)->pid,
+			     r->fi.flags & O_TRUNC, request_go_on,
+			     request_hold(r));
 }
 
 static void open_answer(struct request *r, const void *reply ATTR_UNUSED)
 {
 	struct node *n = nodes_get(&r->fs->nodes, r->node);
 
-	if (write_take_handle(r, n))
+	if (write_take_file_handle(r, n))
 		write_reply_open(r, n, NULL);
 	else
 		fuse_reply_err(r->req, ENFILE);
@@ -168,7 +170,7 @@ static void open_begin(struct request *r)
 
 static void refresh_ask(struct request *r)
 {
-	fs_refresh(r->fs, r->node, request_go_on, request_hold(r));
+	revalidate_node(r->fs, r->node, request_go_on, request_hold(r));
 }
 
 static void reader_answer(struct request *r, const void *reply ATTR_UNUSED)
@@ -238,18 +240,21 @@ static void write_getattr(fuse_req_t req, fuse_ino_t ino,
 						getattr_answer, getattr_fail };
 	const struct node *n = nodes_get(&fs_of(req)->nodes, ino);
 	const struct known_name *k = names_get_id(&fs_of(req)->names, ino);
-	const bool stays = n && pages_take_untold_size(fs_of(req), ino) && fi;
+	const bool stays =
+		n && pages_take_unreported_size(fs_of(req), ino) && fi;
 	const struct attr nothing = { 0 };
 
-	if (n && n->pen && known_attrs(fs_of(req), n->s.version))
-		pages_note_size_told(fs_of(req), ino, fuse_req_ctx(req)->pid);
+	if (n && n->write_handle && name_cache_attrs(fs_of(req), n->s.version))
+		pages_note_size_reported(fs_of(req), ino,
+					 fuse_req_ctx(req)->pid);
 	if (k && k->removed)
 		reply_removed(req, &k->attr);
 	else if (n && node_is_removed(n) &&
 		 open_files_count(&fs_of(req)->open, ino).all)
 		fs_reply_attr(req, ino, &nothing, (struct lease_stamp){ 0 });
-	else if (n && n->pen && !stays && !pen_is_dirty(n->pen) &&
-		 !known_attrs(fs_of(req), n->s.version))
+	else if (n && n->write_handle && !stays &&
+		 !write_handle_is_dirty(n->write_handle) &&
+		 !name_cache_attrs(fs_of(req), n->s.version))
 		request_start(change_new(req, &ops, ino, NULL));
 	else
 		fs_getattr(req, ino, fi);
@@ -260,7 +265,8 @@ static void write_getattr(fuse_req_t req, fuse_ino_t ino,
 /* Must run inside the handler, while the request's bytes are still valid. */
 static void work_ask(struct request *r)
 {
-	pen_run(r->fs, r->node, r->work, request_go_on, request_hold(r));
+	write_handle_run(r->fs, r->node, r->work, request_go_on,
+			 request_hold(r));
 }
 
 /* Only direct I/O names a lock owner. */
@@ -284,17 +290,18 @@ static struct pages_io io_of(const struct request *r)
 static void read_ask(struct request *r)
 {
 	const struct pages_io io = io_of(r);
-	const struct pen_work work = { .verb = WRITER_READ,
-				       .offset = r->offset,
-				       .len = r->size,
-				       .buf = r->buffer };
+	const struct write_handle_work work = { .verb = WRITER_READ,
+						.offset = r->offset,
+						.len = r->size,
+						.buf = r->buffer };
 
 	if (io.cached)
-		pen_run(r->fs, r->node, &work, pages_read_ends,
-			pages_read_begins(r->fs, &io, request_go_on,
-					  request_hold(r)));
+		write_handle_run(r->fs, r->node, &work, pages_read_ends,
+				 pages_read_begins(r->fs, &io, request_go_on,
+						   request_hold(r)));
 	else
-		pen_run(r->fs, r->node, &work, request_go_on, request_hold(r));
+		write_handle_run(r->fs, r->node, &work, request_go_on,
+				 request_hold(r));
 }
 
 static void read_answer(struct request *r, const void *reply)
@@ -323,8 +330,8 @@ static void read_refreshed(struct request *r, const void *reply ATTR_UNUSED)
 		read_ask(r);
 	} else {
 		fuse_req_interrupt_func(r->req, NULL, NULL);
-		unopened_read(r->req, r->node, r->size, (off_t)r->offset,
-			      &r->fi);
+		deferred_open_read(r->req, r->node, r->size, (off_t)r->offset,
+				   &r->fi);
 	}
 }
 
@@ -347,12 +354,13 @@ static void write_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	if (!n) {
 		if (is_cached(fi))
 			pages_note_read(fs_of(req), ino, (uint64_t)off + size);
-		unopened_read(req, ino, size, off, fi);
+		deferred_open_read(req, ino, size, off, fi);
 		return;
 	}
 	r = change_new(req, &read_ops, ino, NULL);
 	if (!is_cached(fi) && (uint64_t)off + size > n->s.size &&
-	    !pen_is_dirty(n->pen) && !known_attrs(r->fs, n->s.version))
+	    !write_handle_is_dirty(n->write_handle) &&
+	    !name_cache_attrs(r->fs, n->s.version))
 		r->ops = &refreshing;
 	r->fi = *fi;
 	r->offset = (uint64_t)off;
@@ -365,7 +373,8 @@ static void write_ask(struct request *r)
 {
 	const struct pages_io io = io_of(r);
 
-	pen_run(r->fs, r->node, r->work, pages_write_ends,
+	write_handle_run(
+		r->fs, r->node, r->work, pages_write_ends,
 		pages_write_begins(r->fs, &io, request_go_on, request_hold(r)));
 }
 
@@ -395,8 +404,8 @@ static void write_applied(struct request *r, const void *reply)
 		return;
 	r->ops = &next;
 	if ((r->fi.flags & O_DSYNC) && !is_cached(&r->fi))
-		pen_commit_briefly(r->fs, r->node, request_go_on,
-				   request_hold(r));
+		write_handle_commit_no_wait(r->fs, r->node, request_go_on,
+					    request_hold(r));
 	else
 		write_committed(r, reply);
 }
@@ -420,7 +429,8 @@ static void mapped_answer(struct request *r, const void *reply)
 
 /* A mapping cannot extend a file.  Its pages reach beyond the end if another
  * host has made the file shorter. */
-static void write_back_mapping(struct request *r, struct pen_work *work)
+static void write_back_mapping(struct request *r,
+			       struct write_handle_work *work)
 {
 	static const struct request_ops ops = { "write", work_ask,
 						mapped_answer, NULL };
@@ -435,7 +445,7 @@ static void write_back_mapping(struct request *r, struct pen_work *work)
 		work->len = n->s.size - work->offset;
 	work->mapped = true;
 	r->ops = &ops;
-	closing_note_author(r->fs, r->node, 0);
+	commit_on_close_note_author(r->fs, r->node, 0);
 	request_start(r);
 }
 
@@ -445,7 +455,7 @@ static void write_write(fuse_req_t req, fuse_ino_t ino, const char *buf,
 	static const struct request_ops ops = { "write", write_ask,
 						write_applied, NULL };
 	struct request *r = change_new(req, &ops, ino, NULL);
-	struct pen_work work = {
+	struct write_handle_work work = {
 		.verb = WRITER_WRITE,
 		.offset = (uint64_t)off,
 		.len = size,
@@ -464,7 +474,7 @@ static void write_write(fuse_req_t req, fuse_ino_t ino, const char *buf,
 	if (fi->flags & O_APPEND)
 		work.verb = WRITER_APPEND;
 	work.may_continue = write_may_continue(r);
-	closing_note_author(r->fs, ino, fuse_req_ctx(req)->pid);
+	commit_on_close_note_author(r->fs, ino, fuse_req_ctx(req)->pid);
 	request_start(r);
 }
 
@@ -484,15 +494,16 @@ static void extend_ask(struct request *r)
 {
 	static const struct request_ops last = { "fallocate", NULL,
 						 extend_answer, NULL };
-	const struct pen_work work = { .verb = WRITER_RESIZE,
-				       .offset = r->offset };
+	const struct write_handle_work work = { .verb = WRITER_RESIZE,
+						.offset = r->offset };
 	const struct node *n = nodes_get(&r->fs->nodes, r->node);
 
 	r->ops = &last;
 	if ((r->kind & FALLOC_FL_KEEP_SIZE) || (n && r->offset <= n->s.size))
 		extend_answer(r, NULL);
 	else
-		pen_run(r->fs, r->node, &work, request_go_on, request_hold(r));
+		write_handle_run(r->fs, r->node, &work, request_go_on,
+				 request_hold(r));
 }
 
 static void zeroed_answer(struct request *r, const void *reply ATTR_UNUSED)
@@ -511,7 +522,8 @@ static void write_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t off,
 	const struct node *n = nodes_get(&fs_of(req)->nodes, ino);
 	const uint64_t size = n ? n->s.size : 0,
 		       end = (uint64_t)off + (uint64_t)len;
-	struct pen_work work = { .verb = WRITER_ZERO, .offset = (uint64_t)off };
+	struct write_handle_work work = { .verb = WRITER_ZERO,
+					  .offset = (uint64_t)off };
 	struct request *r;
 
 	if (mode & ~(ZEROES | FALLOC_FL_KEEP_SIZE)) {
@@ -521,7 +533,7 @@ static void write_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t off,
 	if ((mode & ZEROES) && work.offset < size)
 		work.len = (end < size ? end : size) - work.offset;
 	r = change_new(req, work.len ? &zero : &extend, ino, NULL);
-	closing_note_author(r->fs, ino, fuse_req_ctx(req)->pid);
+	commit_on_close_note_author(r->fs, ino, fuse_req_ctx(req)->pid);
 	r->kind = (unsigned)mode;
 	r->offset = end;
 	r->work = &work;
@@ -537,8 +549,8 @@ static void commit_ask(struct request *r)
 
 static void flush_ask(struct request *r)
 {
-	closing_commit(r->fs, r->node, fuse_req_ctx(r->req)->pid, request_go_on,
-		       request_hold(r));
+	commit_on_close(r->fs, r->node, fuse_req_ctx(r->req)->pid,
+			request_go_on, request_hold(r));
 }
 
 static void write_flush(fuse_req_t req, fuse_ino_t ino,
@@ -590,7 +602,7 @@ static void write_release(fuse_req_t req, fuse_ino_t ino,
 	if (!n)
 		return;
 	pages_released(fs, n);
-	pen_settle(n);
+	write_handle_settle(n);
 }
 
 void write_ops(struct fuse_lowlevel_ops *ops)

@@ -30,14 +30,14 @@
  * written one releases its buffers. */
 #define WEIGHT_MAX (UINT64_C(128) << 20)
 
-struct pens {
-	struct pen_memory memory;
+struct write_handles {
+	struct writer_memory memory;
 	size_t n;
 	struct list
 		heavy;   /* handles with a weight, least recently used first */
 	uint64_t weight; /* their sum */
 
-	/* State of pens_finish(). */
+	/* State of write_handles_finish(). */
 	struct fs *fs;
 	size_t finishing; /* commits in flight */
 	struct task last;
@@ -45,7 +45,7 @@ struct pens {
 	void (*finished)(void *fs);
 };
 
-struct pen {
+struct write_handle {
 	struct fs *fs;
 	struct node *node; /* NULL: this handle was replaced, and is closing */
 	struct writer *writer;
@@ -60,42 +60,43 @@ struct pen {
 	struct list appends;
 	bool mapped; /* a mapping was written since the last commit began */
 	bool in_background; /* A background commit is in flight. */
-	bool given_up;      /* The final commit has failed. */
+	bool commit_failed; /* The final commit has failed. */
 	int logged;         /* the error that was logged last */
 };
 
-struct pen_op {
+struct write_handle_op {
 	struct writer_op op;
-	struct pen *pen;
+	struct write_handle *write_handle;
 	fs_done_fn done;
 	void *arg;
-	uint64_t unique;   /* of an append */
-	struct list link;  /* in `appends` */
-	void *copy;        /* of the bytes of a queued append */
-	uint64_t edits;    /* the number of edits that a commit covers */
-	int result;        /* of the edit that waits for WRITER_SHED */
-	bool briefly;      /* a commit that does not wait for pages */
-	bool may_continue; /* of an edit, as in writeback.h */
+	uint64_t unique;     /* of an append */
+	struct list link;    /* in `appends` */
+	void *copy;          /* of the bytes of a queued append */
+	uint64_t edits;      /* the number of edits that a commit covers */
+	int result;          /* of the edit that waits for WRITER_SHED */
+	bool skip_page_wait; /* a commit that does not wait for pages */
+	bool may_continue;   /* of an edit, as in writeback.h */
 };
 
-static void settle(struct pen *p);
+static void settle(struct write_handle *p);
 
 /* ---- operations ---- */
 
-static struct pen_op *op_new(struct pen *p, fs_done_fn done, void *arg)
+static struct write_handle_op *op_new(struct write_handle *p, fs_done_fn done,
+				      void *arg)
 {
-	struct pen_op *o = mem_alloc(sizeof(*o));
+	struct write_handle_op *o = mem_alloc(sizeof(*o));
 
-	o->pen = p;
+	o->write_handle = p;
 	o->done = done;
 	o->arg = arg;
 	p->ops++;
 	return o;
 }
 
-static void op_end(struct pen_op *o, ssize_t result)
+static void op_end(struct write_handle_op *o, ssize_t result)
 {
-	struct pen *p = o->pen;
+	struct write_handle *p = o->write_handle;
 
 	if (result < 0 && result != p->logged && p->node) {
 		p->logged = (int)result;
@@ -114,42 +115,46 @@ static void op_end(struct pen_op *o, ssize_t result)
 
 static void on_read(struct writer_op *op, ssize_t result)
 {
-	op_end(container_of(op, struct pen_op, op), result);
+	op_end(container_of(op, struct write_handle_op, op), result);
 }
 
-static void set_weight(struct pen *p, uint64_t weight)
+static void set_weight(struct write_handle *p, uint64_t weight)
 {
-	struct pens *pens = p->fs->pens;
+	struct write_handles *write_handles = p->fs->write_handles;
 
-	pens->weight -= p->weight;
+	write_handles->weight -= p->weight;
 	p->weight = weight < WRITER_MEMORY ? weight : WRITER_MEMORY;
-	pens->weight += p->weight;
+	write_handles->weight += p->weight;
 	list_remove(&p->heavy);
 	if (weight)
-		list_push_back(&pens->heavy, &p->heavy);
+		list_push_back(&write_handles->heavy, &p->heavy);
 }
 
 static void on_shed(struct writer_op *op, ssize_t result)
 {
-	struct pen_op *o = container_of(op, struct pen_op, op);
+	struct write_handle_op *o =
+		container_of(op, struct write_handle_op, op);
 
 	if (result == 0) {
-		pen_memory_trim(&o->pen->fs->pens->memory, o->pen->memory);
-		set_weight(o->pen, 0);
+		writer_memory_trim(&o->write_handle->fs->write_handles->memory,
+				   o->write_handle->memory);
+		set_weight(o->write_handle, 0);
 	}
 	op_end(o, o->result);
 }
 
 /* Delays the reply to the edit until an idle handle has released its memory. */
-static void make_room(struct pen_op *edit, int result)
+static void reclaim_memory(struct write_handle_op *edit, int result)
 {
-	struct pens *pens = edit->pen->fs->pens;
-	struct pen_op *o;
+	struct write_handles *write_handles =
+		edit->write_handle->fs->write_handles;
+	struct write_handle_op *o;
 	struct list *l;
-	struct pen *p;
+	struct write_handle *p;
 
-	for (l = pens->heavy.next; l != &pens->heavy; l = l->next) {
-		p = list_entry(l, struct pen, heavy);
+	for (l = write_handles->heavy.next; l != &write_handles->heavy;
+	     l = l->next) {
+		p = list_entry(l, struct write_handle, heavy);
 		if (p->ops)
 			continue;
 		/* Requeue it, so that another is tried if this fails. */
@@ -166,25 +171,28 @@ static void make_room(struct pen_op *edit, int result)
 
 static void on_edited(struct writer_op *op, ssize_t result)
 {
-	struct pen_op *o = container_of(op, struct pen_op, op);
-	struct node *n = o->pen->node;
+	struct write_handle_op *o =
+		container_of(op, struct write_handle_op, op);
+	struct node *n = o->write_handle->node;
 
-	n->s.size = writer_length(o->pen->writer);
-	writeback_edit_ends(o->pen->writeback, o->may_continue);
+	n->s.size = writer_length(o->write_handle->writer);
+	writeback_edit_ends(o->write_handle->writeback, o->may_continue);
 	if (result < 0 && op->verb == WRITER_APPEND) {
 		n->s.appended = 0;
-		nodes_save(&o->pen->fs->nodes, n);
+		nodes_save(&o->write_handle->fs->nodes, n);
 	}
 	if (result > 0)
-		set_weight(o->pen, o->pen->weight + (uint64_t)result);
-	if (result > 0 && o->pen->fs->pens->weight > WEIGHT_MAX)
-		make_room(o, (int)result);
+		set_weight(o->write_handle,
+			   o->write_handle->weight + (uint64_t)result);
+	if (result > 0 &&
+	    o->write_handle->fs->write_handles->weight > WEIGHT_MAX)
+		reclaim_memory(o, (int)result);
 	op_end(o, result);
 }
 
-static void run_edit(struct pen_op *o)
+static void run_edit(struct write_handle_op *o)
 {
-	struct pen *p = o->pen;
+	struct write_handle *p = o->write_handle;
 	struct node *n = p->node;
 	const uint64_t end = writer_length(p->writer);
 
@@ -202,13 +210,14 @@ static void run_edit(struct pen_op *o)
 	writer_run(p->writer, &o->op);
 }
 
-void pen_run(struct fs *fs, fuse_ino_t node, const struct pen_work *work,
-	     fs_done_fn done, void *arg)
+void write_handle_run(struct fs *fs, fuse_ino_t node,
+		      const struct write_handle_work *work, fs_done_fn done,
+		      void *arg)
 {
 	const struct node *n = nodes_get(&fs->nodes, node);
 	const bool appends = work->verb == WRITER_APPEND;
-	struct pen *p = n ? n->pen : NULL;
-	struct pen_op *o;
+	struct write_handle *p = n ? n->write_handle : NULL;
+	struct write_handle_op *o;
 
 	if (!p || (appends && n->s.appended == work->unique)) {
 		done(arg, p ? (int)work->len : -EIO);
@@ -233,26 +242,26 @@ void pen_run(struct fs *fs, fuse_ino_t node, const struct pen_work *work,
 	}
 }
 
-bool pen_is_dirty(const struct pen *p)
+bool write_handle_is_dirty(const struct write_handle *p)
 {
 	return p->commits || p->edits != p->committing ||
 	       writer_is_dirty(p->writer);
 }
 
-bool pen_has_edits(const struct pen *p)
+bool write_handle_has_edits(const struct write_handle *p)
 {
 	return p->commits || p->edits != p->committing ||
 	       writer_has_edits(p->writer);
 }
 
-bool pen_is_committing(const struct pen *p)
+bool write_handle_is_committing(const struct write_handle *p)
 {
 	return p->commits != 0;
 }
 
-bool pen_set_time(struct fs *fs, struct node *n, uint64_t mtime_ns)
+bool write_handle_set_time(struct fs *fs, struct node *n, uint64_t mtime_ns)
 {
-	const struct pen *p = n->pen;
+	const struct write_handle *p = n->write_handle;
 
 	/* A commit treats an mtime of 0 as the current time. */
 	if (!node_is_removed(n) &&
@@ -267,13 +276,13 @@ bool pen_set_time(struct fs *fs, struct node *n, uint64_t mtime_ns)
 
 /* ---- commits ---- */
 
-static void take_version(struct pen_op *o)
+static void take_version(struct write_handle_op *o)
 {
 	const struct attr *a = &o->op.committed->attr;
-	struct fs *fs = o->pen->fs;
-	struct node *n = o->pen->node;
+	struct fs *fs = o->write_handle->fs;
+	struct node *n = o->write_handle->node;
 
-	known_take_commit(fs, n->s.version, o->op.committed);
+	name_cache_apply_commit(fs, n->s.version, o->op.committed);
 	nodes_move(&fs->nodes, n, a->id, a->length);
 	n->s.master_ctime_ns = a->ctime_ns ? a->ctime_ns : a->mtime_ns;
 	node_set_base(n, NODE_BASE_VERSION);
@@ -283,8 +292,9 @@ static void take_version(struct pen_op *o)
 
 static void on_committed(struct writer_op *op, ssize_t result)
 {
-	struct pen_op *o = container_of(op, struct pen_op, op);
-	struct pen *p = o->pen;
+	struct write_handle_op *o =
+		container_of(op, struct write_handle_op, op);
+	struct write_handle *p = o->write_handle;
 	struct node *n = p->node;
 	const uint64_t old_size = n->s.size;
 	struct list *l;
@@ -305,19 +315,19 @@ static void on_committed(struct writer_op *op, ssize_t result)
 	nodes_save(&p->fs->nodes, n);
 	if (op->merged)
 		pages_moved(p->fs, n, old_size, 0);
-	if (op->merged && !o->briefly && result >= 0) {
+	if (op->merged && !o->skip_page_wait && result >= 0) {
 		pages_wait(p->fs, n, o->done, o->arg);
 		o->done = NULL;
 	}
 	p->commits--;
 	while (!p->commits && (l = list_pop_front(&p->appends)))
-		run_edit(list_entry(l, struct pen_op, link));
+		run_edit(list_entry(l, struct write_handle_op, link));
 	op_end(o, result);
 }
 
-static void run_commit(struct pen_op *o)
+static void run_commit(struct write_handle_op *o)
 {
-	struct pen *p = o->pen;
+	struct write_handle *p = o->write_handle;
 
 	o->op.verb = WRITER_COMMIT;
 	o->op.mtime_ns = p->node->s.mtime_ns;
@@ -330,25 +340,27 @@ static void run_commit(struct pen_op *o)
 	writer_run(p->writer, &o->op);
 }
 
-static void commit(struct pen *p, bool briefly, fs_done_fn done, void *arg)
+static void commit(struct write_handle *p, bool skip_page_wait, fs_done_fn done,
+		   void *arg)
 {
-	struct pen_op *o;
+	struct write_handle_op *o;
 
-	if (!p || node_is_removed(p->node) || !pen_is_dirty(p)) {
+	if (!p || node_is_removed(p->node) || !write_handle_is_dirty(p)) {
 		done(arg, 0);
 		return;
 	}
 	o = op_new(p, done, arg);
-	o->briefly = briefly;
+	o->skip_page_wait = skip_page_wait;
 	run_commit(o);
 }
 
 /* A program that holds a lock decides itself when its edits are complete. */
-void pen_commit_in_background(struct fs *fs, fuse_ino_t node, bool upgraded)
+void write_handle_commit_in_background(struct fs *fs, fuse_ino_t node,
+				       bool upgraded)
 {
 	const struct node *n = nodes_get(&fs->nodes, node);
-	struct pen *p = n ? n->pen : NULL;
-	struct pen_op *o;
+	struct write_handle *p = n ? n->write_handle : NULL;
+	struct write_handle_op *o;
 
 	if (!p || node_is_removed(n) ||
 	    !writer_may_commit_in_background(p->writer, upgraded))
@@ -358,63 +370,64 @@ void pen_commit_in_background(struct fs *fs, fuse_ino_t node, bool upgraded)
 		return;
 	}
 	o = op_new(p, NULL, NULL);
-	o->briefly = o->op.background = o->op.storage_later = true;
+	o->skip_page_wait = o->op.background = o->op.storage_later = true;
 	p->in_background = true;
 	run_commit(o);
 }
 
 /* Operations end in order, so an empty read ends after the commit. */
-bool pen_await_background(struct pen *p, fs_done_fn done, void *arg)
+bool write_handle_await_background(struct write_handle *p, fs_done_fn done,
+				   void *arg)
 {
-	const struct pen_work nothing = { .verb = WRITER_READ };
+	const struct write_handle_work nothing = { .verb = WRITER_READ };
 
 	if (!p->in_background)
 		return false;
-	pen_run(p->fs, p->node->s.id, &nothing, done, arg);
+	write_handle_run(p->fs, p->node->s.id, &nothing, done, arg);
 	return true;
 }
 
-void pen_hurry(struct pen *p)
+void write_handle_expedite(struct write_handle *p)
 {
 	if (writer_only_appends(p->writer))
 		writeback_hurry(p->writeback);
 }
 
-fuse_ino_t pen_node(const struct fs *fs, fuse_ino_t node)
+fuse_ino_t write_handle_node(const struct fs *fs, fuse_ino_t node)
 {
 	const struct node *n = nodes_of_file(&fs->nodes, fs_ino(fs, node));
 
-	return n && n->pen ? n->s.id : node;
+	return n && n->write_handle ? n->s.id : node;
 }
 
-static void commit_node(struct fs *fs, fuse_ino_t node, bool briefly,
+static void commit_node(struct fs *fs, fuse_ino_t node, bool skip_page_wait,
 			fs_done_fn done, void *arg)
 {
 	const struct node *n = nodes_get(&fs->nodes, node);
 
-	if (n && !n->pen && open_files_count(&fs->open, node).writers)
+	if (n && !n->write_handle && open_files_count(&fs->open, node).writers)
 		done(arg, -EIO); /* it could not be taken over */
 	else
-		commit(n ? n->pen : NULL, briefly, done, arg);
+		commit(n ? n->write_handle : NULL, skip_page_wait, done, arg);
 }
 
 void fs_commit(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg)
 {
-	commit_node(fs, pen_node(fs, node), false, done, arg);
+	commit_node(fs, write_handle_node(fs, node), false, done, arg);
 }
 
-void pen_commit_briefly(struct fs *fs, fuse_ino_t node, fs_done_fn done,
-			void *arg)
+void write_handle_commit_no_wait(struct fs *fs, fuse_ino_t node,
+				 fs_done_fn done, void *arg)
 {
 	commit_node(fs, node, true, done, arg);
 }
 
 /* ---- opening and closing a write handle ---- */
 
-static struct pen *pen_new(struct fs *fs, struct node *n, struct writer *w,
-			   uint32_t memory)
+static struct write_handle *write_handle_new(struct fs *fs, struct node *n,
+					     struct writer *w, uint32_t memory)
 {
-	struct pen *p = mem_alloc(sizeof(*p));
+	struct write_handle *p = mem_alloc(sizeof(*p));
 
 	p->fs = fs;
 	p->node = n;
@@ -423,15 +436,15 @@ static struct pen *pen_new(struct fs *fs, struct node *n, struct writer *w,
 	p->memory = memory;
 	list_init(&p->appends);
 	list_init(&p->heavy);
-	fs->pens->n++;
-	n->pen = p;
+	fs->write_handles->n++;
+	n->write_handle = p;
 	return p;
 }
 
 /* Detaches the write handle from the node, and discards uncommitted edits. */
-static void leave_node(struct fs *fs, struct node *n, bool dirty)
+static void detach_from_node(struct fs *fs, struct node *n, bool dirty)
 {
-	n->pen = NULL;
+	n->write_handle = NULL;
 	n->s.memory = 0;
 	n->s.size = n->s.version_length;
 	n->n_authors = 0;
@@ -445,28 +458,28 @@ static void leave_node(struct fs *fs, struct node *n, bool dirty)
 	pages_collect(fs, n->s.id);
 }
 
-static void pen_close(struct pen *p)
+static void write_handle_close(struct write_handle *p)
 {
 	if (p->node)
-		leave_node(p->fs, p->node,
-			   node_is_dirty(p->node) &&
-				   writer_is_dirty(p->writer));
+		detach_from_node(p->fs, p->node,
+				 node_is_dirty(p->node) &&
+					 writer_is_dirty(p->writer));
 	writeback_free(p->writeback);
 	writer_close(p->writer);
 	set_weight(p, 0);
-	pen_memory_give(&p->fs->pens->memory, p->memory);
-	p->fs->pens->n--;
+	writer_memory_free(&p->fs->write_handles->memory, p->memory);
+	p->fs->write_handles->n--;
 	free(p);
 }
 
 static void on_last_commit(void *arg, int result)
 {
-	struct pen *p = arg;
+	struct write_handle *p = arg;
 
-	p->given_up = result < 0 && result != -ETIMEDOUT;
+	p->commit_failed = result < 0 && result != -ETIMEDOUT;
 }
 
-static void settle(struct pen *p)
+static void settle(struct write_handle *p)
 {
 	struct open_counts opens = { 0 };
 
@@ -475,13 +488,13 @@ static void settle(struct pen *p)
 	if (p->node)
 		opens = open_files_count(&p->fs->open, p->node->s.id);
 	if (opens.writers || (opens.all && node_is_removed(p->node)))
-		p->given_up = false;
+		p->commit_failed = false;
 	else if (p->node && !node_is_removed(p->node) &&
-		 p->node->base != NODE_BASE_TRUNCATING && !p->given_up &&
+		 p->node->base != NODE_BASE_TRUNCATING && !p->commit_failed &&
 		 writer_is_dirty(p->writer))
 		commit(p, true, on_last_commit, p);
 	else
-		pen_close(p);
+		write_handle_close(p);
 }
 
 static void on_mapping_committed(void *arg ATTR_UNUSED, int result ATTR_UNUSED)
@@ -489,25 +502,26 @@ static void on_mapping_committed(void *arg ATTR_UNUSED, int result ATTR_UNUSED)
 }
 
 /* No FLUSH follows writes through a mapping after close(2), so commit here. */
-void pen_settle(struct node *n)
+void write_handle_settle(struct node *n)
 {
-	struct pen *p = n->pen;
+	struct write_handle *p = n->write_handle;
 
-	if (p && p->mapped && !node_is_removed(n) && pen_is_dirty(p))
+	if (p && p->mapped && !node_is_removed(n) && write_handle_is_dirty(p))
 		commit(p, true, on_mapping_committed, NULL);
 	else if (p)
 		settle(p);
 }
 
-static enum node_base base_of(enum pen_start start)
+static enum node_base base_of(enum write_handle_start start)
 {
 	if (start == START_TRUNCATING)
 		return NODE_BASE_TRUNCATING;
-	return start == PEN_ANEW ? NODE_BASE_EMPTY : NODE_BASE_VERSION;
+	return start == START_EMPTY ? NODE_BASE_EMPTY : NODE_BASE_VERSION;
 }
 
-int pen_open(struct fs *fs, struct node *n, const struct attr *a,
-	     const struct write_plan *plan, enum pen_start start)
+int write_handle_open(struct fs *fs, struct node *n, const struct attr *a,
+		      const struct write_plan *plan,
+		      enum write_handle_start start)
 {
 	struct write_plan ours = *plan;
 	struct writer_options o = {
@@ -515,32 +529,34 @@ int pen_open(struct fs *fs, struct node *n, const struct attr *a,
 		.plan = &ours,
 		.session = fs->o.lease_session,
 		.anew = base_of(start) != NODE_BASE_VERSION,
-		.created = start == PEN_CREATED,
-		.owes_storage = n->pen && writer_owes_storage(n->pen->writer),
+		.created = start == START_CREATED,
+		.owes_storage = n->write_handle &&
+				writer_owes_storage(n->write_handle->writer),
 	};
 	const bool other = a->id != n->s.version;
 	const bool extends =
 		!o.anew && !node_is_dirty(n) && attr_extends(a, n->s.version);
 	const uint64_t old_size = n->s.size;
-	struct pen *old = n->pen, *p;
+	struct write_handle *old = n->write_handle, *p;
 	uint32_t memory;
 
-	if (!pen_memory_take(&fs->pens->memory, &memory))
+	if (!writer_memory_alloc(&fs->write_handles->memory, &memory))
 		return -ENFILE;
 	if (fs->o.write_type != WRITE_INHERITED)
 		ours.type = fs->o.write_type;
-	o.memory = pen_memory_at(&fs->pens->memory, memory);
-	p = pen_new(fs, n, writer_new(fs->o.client, &o), memory);
+	o.memory = writer_memory_at(&fs->write_handles->memory, memory);
+	p = write_handle_new(fs, n, writer_new(fs->o.client, &o), memory);
 	if (other)
 		nodes_adopt(&fs->nodes, n, a);
 	n->s.memory = memory + 1;
 	n->s.size = writer_length(p->writer);
 	node_set_base(n, base_of(start));
-	node_set_content(n, start == PEN_GOES_ON ? NODE_CLEAN : NODE_DIRTY);
+	node_set_content(n,
+			 start == START_FROM_VERSION ? NODE_CLEAN : NODE_DIRTY);
 	p->edits = node_is_dirty(n);
 	if (node_is_dirty(n))
 		n->s.mtime_ns = n->s.ctime_ns = fs_time_ns();
-	n->wanted_ms = 0;
+	n->writer_expected_until_ms = 0;
 	nodes_save(&fs->nodes, n);
 	if (other) /* The kernel empties the file itself. */
 		pages_moved(fs, n, o.anew ? 0 : old_size,
@@ -552,9 +568,9 @@ int pen_open(struct fs *fs, struct node *n, const struct attr *a,
 	return 0;
 }
 
-bool pens_exist(const struct fs *fs)
+bool write_handles_exist(const struct fs *fs)
 {
-	return fs->pens->n != 0;
+	return fs->write_handles->n != 0;
 }
 
 /* ---- startup and shutdown ---- */
@@ -563,22 +579,23 @@ static void resume(struct fs *fs, struct node *n)
 {
 	const uint32_t memory = n->s.memory - 1;
 	struct writer *w = writer_resume(
-		fs->o.client, pen_memory_at(&fs->pens->memory, memory));
+		fs->o.client,
+		writer_memory_at(&fs->write_handles->memory, memory));
 
 	if (!w) {
 		log_error("uncommitted writes are lost",
 			  "ino=%" PRIu64 " why=\"%s\"", n->s.ino,
 			  "they were buffered by an incompatible version of "
 			  "acached");
-		leave_node(fs, n, true);
+		detach_from_node(fs, n, true);
 		return;
 	}
-	pen_memory_claim(&fs->pens->memory, memory);
-	set_weight(pen_new(fs, n, w, memory), writer_length(w));
+	writer_memory_claim(&fs->write_handles->memory, memory);
+	set_weight(write_handle_new(fs, n, w, memory), writer_length(w));
 	n->s.size = writer_length(w);
 	node_set_content(n, writer_is_dirty(w) ? NODE_DIRTY : NODE_CLEAN);
 	if (node_is_dirty(n))
-		writeback_schedule(n->pen->writeback);
+		writeback_schedule(n->write_handle->writeback);
 	n->n_authors = NODE_AUTHORS + 1;
 	if (n->s.size < n->s.appended_end)
 		n->s.appended = 0;
@@ -603,16 +620,16 @@ static uint64_t *all_nodes(const struct fs *fs, size_t *n)
 	return ids;
 }
 
-int pens_init(struct fs *fs)
+int write_handles_init(struct fs *fs)
 {
 	struct node *n;
 	uint64_t *ids;
 	size_t count, i;
 	int rv;
 
-	fs->pens = mem_alloc(sizeof(*fs->pens));
-	list_init(&fs->pens->heavy);
-	rv = pen_memory_init(&fs->pens->memory, fs->o.memory);
+	fs->write_handles = mem_alloc(sizeof(*fs->write_handles));
+	list_init(&fs->write_handles->heavy);
+	rv = writer_memory_init(&fs->write_handles->memory, fs->o.memory);
 	if (rv)
 		return rv;
 	ids = all_nodes(fs, &count);
@@ -620,10 +637,10 @@ int pens_init(struct fs *fs)
 		n = nodes_get(&fs->nodes, ids[i]);
 		if (n->s.memory)
 			resume(fs, n);
-		pen_settle(n);
+		write_handle_settle(n);
 	}
 	free(ids);
-	pen_memory_sweep(&fs->pens->memory);
+	writer_memory_sweep(&fs->write_handles->memory);
 	return 0;
 }
 
@@ -631,40 +648,41 @@ int pens_init(struct fs *fs)
  */
 static void close_all(struct task *t)
 {
-	struct pens *pens = container_of(t, struct pens, last);
-	struct fs *fs = pens->fs;
+	struct write_handles *write_handles =
+		container_of(t, struct write_handles, last);
+	struct fs *fs = write_handles->fs;
 	size_t count, i;
 	uint64_t *ids = all_nodes(fs, &count);
-	struct pen *p;
+	struct write_handle *p;
 
-	for (i = 0; i < count && pens->unmounted; i++) {
-		p = nodes_get(&fs->nodes, ids[i])->pen;
+	for (i = 0; i < count && write_handles->unmounted; i++) {
+		p = nodes_get(&fs->nodes, ids[i])->write_handle;
 		if (p && !p->ops)
-			pen_close(p);
+			write_handle_close(p);
 	}
 	free(ids);
-	writers_finish(fs->o.client, pens->finished, fs);
+	writers_finish(fs->o.client, write_handles->finished, fs);
 }
 
 static void on_finished(void *arg, int result ATTR_UNUSED)
 {
 	struct fs *fs = arg;
 
-	if (--fs->pens->finishing == 0)
-		loop_post(fs->loop, &fs->pens->last, close_all);
+	if (--fs->write_handles->finishing == 0)
+		loop_post(fs->loop, &fs->write_handles->last, close_all);
 }
 
-void pens_finish(struct fs *fs, bool unmounted, void (*done)(void *fs))
+void write_handles_finish(struct fs *fs, bool unmounted, void (*done)(void *fs))
 {
 	size_t count, i;
 	uint64_t *ids = all_nodes(fs, &count);
 
-	fs->pens->fs = fs;
-	fs->pens->unmounted = unmounted;
-	fs->pens->finished = done;
-	fs->pens->finishing = count + 1;
+	fs->write_handles->fs = fs;
+	fs->write_handles->unmounted = unmounted;
+	fs->write_handles->finished = done;
+	fs->write_handles->finishing = count + 1;
 	for (i = 0; i < count; i++)
-		pen_commit_briefly(fs, ids[i], on_finished, fs);
+		write_handle_commit_no_wait(fs, ids[i], on_finished, fs);
 	on_finished(fs, 0);
 	free(ids);
 }

@@ -17,37 +17,40 @@
 #include "fuse/fs.h"
 
 /* Resumes the write handles of the previous process.  Returns 0 or -errno. */
-int pens_init(struct fs *fs) MUST_CHECK;
+int write_handles_init(struct fs *fs) MUST_CHECK;
 /* Commits all dirty files before the process exits. */
-void pens_finish(struct fs *fs, bool unmounted, void (*done)(void *fs));
-bool pens_exist(const struct fs *fs);
+void write_handles_finish(struct fs *fs, bool unmounted,
+			  void (*done)(void *fs));
+bool write_handles_exist(const struct fs *fs);
 
-enum pen_start {
-	PEN_GOES_ON, /* with the content of the version */
-	PEN_CREATED, /* the same, but a commit is needed even without edits */
-	PEN_ANEW, /* empty; the commit replaces whichever version is latest */
-	/* Like PEN_ANEW, for an open that has no file handle yet. */
+enum write_handle_start {
+	START_FROM_VERSION, /* with the content of the version */
+	START_CREATED, /* the same, but a commit is needed even without edits */
+	START_EMPTY,   /* empty; the commit replaces whichever version is latest
+			*/
+	/* Like START_EMPTY, for an open that has no file handle yet. */
 	START_TRUNCATING,
 };
 
 /* Gives the node a write handle for the version `a`.  It replaces an existing
- * handle, which must have no edits.  Call pen_settle() afterwards.  Returns
- * -ENFILE if there are too many write handles. */
-int pen_open(struct fs *fs, struct node *n, const struct attr *a,
-	     const struct write_plan *plan, enum pen_start start) MUST_CHECK;
+ * handle, which must have no edits.  Call write_handle_settle() afterwards.
+ * Returns -ENFILE if there are too many write handles. */
+int write_handle_open(struct fs *fs, struct node *n, const struct attr *a,
+		      const struct write_plan *plan,
+		      enum write_handle_start start) MUST_CHECK;
 /* Commits and closes the node's write handle if no descriptor needs it.  Call
  * it after a close, and after an open that may have failed. */
-void pen_settle(struct node *n);
+void write_handle_settle(struct node *n);
 
 /* Whether a commit is needed or in flight. */
-bool pen_is_dirty(const struct pen *p);
+bool write_handle_is_dirty(const struct write_handle *p);
 /* The same, but false if a commit would only wait for the storage. */
-bool pen_has_edits(const struct pen *p);
+bool write_handle_has_edits(const struct write_handle *p);
 /* If true, the master may have a later version than the node, and no lease
  * invalidation will report it. */
-bool pen_is_committing(const struct pen *p);
+bool write_handle_is_committing(const struct write_handle *p);
 
-struct pen_work {
+struct write_handle_work {
 	/* Not WRITER_COMMIT.  An append goes to the real end of the file,
 	 * whatever `offset` the kernel assumed. */
 	enum writer_verb verb;
@@ -60,28 +63,31 @@ struct pen_work {
 
 /* Runs a read or an edit.  `done` gets the writer's result, or -EIO if the node
  * has no write handle. */
-void pen_run(struct fs *fs, fuse_ino_t node, const struct pen_work *work,
-	     fs_done_fn done, void *arg);
+void write_handle_run(struct fs *fs, fuse_ino_t node,
+		      const struct write_handle_work *work, fs_done_fn done,
+		      void *arg);
 
 /* Returns the node through which the file of `node` is being written.  That is
  * another node if readers have kept `node` at an old version.  Returns `node`
  * if the file is not being written. */
-fuse_ino_t pen_node(const struct fs *fs, fuse_ino_t node);
+fuse_ino_t write_handle_node(const struct fs *fs, fuse_ino_t node);
 
 /* Commits the edits of the node's file, if it has a write handle. */
 void fs_commit(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg);
 /* Commits the node itself, and does not call pages_wait() afterwards. */
-void pen_commit_briefly(struct fs *fs, fuse_ino_t node, fs_done_fn done,
-			void *arg);
+void write_handle_commit_no_wait(struct fs *fs, fuse_ino_t node,
+				 fs_done_fn done, void *arg);
 
 /* For writeback.h.  `upgraded`: as in struct write_plan. */
-void pen_commit_in_background(struct fs *fs, fuse_ino_t node, bool upgraded);
+void write_handle_commit_in_background(struct fs *fs, fuse_ino_t node,
+				       bool upgraded);
 /* If a background commit is in flight, returns true and calls `done` after that
  * commit. */
-bool pen_await_background(struct pen *p, fs_done_fn done, void *arg);
+bool write_handle_await_background(struct write_handle *p, fs_done_fn done,
+				   void *arg);
 /* Makes the next background commit due now, if all edits are appends. */
-void pen_hurry(struct pen *p);
+void write_handle_expedite(struct write_handle *p);
 
 /* Sets the mtime locally if the next commit can carry it; a later write still
  * overrides it.  False: the caller must send the time to the master. */
-bool pen_set_time(struct fs *fs, struct node *n, uint64_t mtime_ns);
+bool write_handle_set_time(struct fs *fs, struct node *n, uint64_t mtime_ns);

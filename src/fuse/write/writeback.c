@@ -78,7 +78,7 @@ static void writeback_on_gap(struct timer *t)
 	struct writeback *w = container_of(t, struct writeback, timer);
 
 	w->state = WRITEBACK_CLEAN;
-	pen_commit_in_background(w->fs, w->node, w->upgraded);
+	write_handle_commit_in_background(w->fs, w->node, w->upgraded);
 }
 
 static void writeback_await_gap(struct writeback *w)

@@ -8,8 +8,8 @@
 #include "fuse/session/in_flight.h"
 
 static struct fixture {
-	struct journal *j;
-	struct journal_long *more;
+	struct in_flight_log *j;
+	struct in_flight_long *more;
 	unsigned replayed, lost, may_lose;
 	uint64_t sum;
 } f;
@@ -37,7 +37,7 @@ static void keep(uint64_t unique, size_t len)
 	head->unique = unique;
 	head->len = (uint32_t)len;
 	memset(request + sizeof(*head), (int)unique, len - sizeof(*head));
-	journal_keep(f.j, f.more, request, len);
+	in_flight_keep(f.j, f.more, request, len);
 }
 
 static void on_replay(void *owner, void *request, size_t len)
@@ -52,14 +52,14 @@ static void on_replay(void *owner, void *request, size_t len)
 		f.lost++;
 	f.replayed++;
 	f.sum += head->unique;
-	journal_forget(f.j, f.more, head->unique);
+	in_flight_forget(f.j, f.more, head->unique);
 }
 
 static void replay(void)
 {
 	f.replayed = f.lost = 0;
 	f.sum = 0;
-	journal_replay(f.j, f.more, on_replay, &f);
+	in_flight_replay(f.j, f.more, on_replay, &f);
 	assert_int_equal(f.lost, f.may_lose);
 }
 
@@ -68,7 +68,7 @@ static void what_was_not_answered_comes_again_once(void **state ATTR_UNUSED)
 	keep(2, 48);
 	keep(4, 504);
 	keep(6, 100);
-	journal_forget(f.j, f.more, 4);
+	in_flight_forget(f.j, f.more, 4);
 	replay();
 	assert_int_equal(f.replayed, 2);
 	assert_int_equal(f.sum, 8);
@@ -79,7 +79,7 @@ static void what_was_not_answered_comes_again_once(void **state ATTR_UNUSED)
 /* An old request that hangs keeps its slot; its place's next user moves on. */
 static void a_place_in_use_is_gone_round(void **state ATTR_UNUSED)
 {
-	const uint64_t lap = 2 * JOURNAL_SLOTS;
+	const uint64_t lap = 2 * IN_FLIGHT_SLOTS;
 	uint64_t i;
 
 	for (i = 0; i < 64; i++)
@@ -92,14 +92,14 @@ static void a_place_in_use_is_gone_round(void **state ATTR_UNUSED)
 static void a_thousand_that_hang_do_not_crowd_others_out(
 	void **state ATTR_UNUSED)
 {
-	const uint64_t lap = 2 * JOURNAL_SLOTS;
+	const uint64_t lap = 2 * IN_FLIGHT_SLOTS;
 	uint64_t i;
 
 	for (i = 0; i < 1024; i++)
 		keep(2 + 2 * i, 48);
 	keep(2 + lap, 48);
 	keep(4 + lap, 48);
-	journal_forget(f.j, f.more, 2 + lap);
+	in_flight_forget(f.j, f.more, 2 + lap);
 	replay();
 	assert_int_equal(f.replayed, 1025);
 	assert_int_equal(f.sum, 1024 * 1025 + 4 + lap);
@@ -111,15 +111,15 @@ static void only_the_last_read_may_be_missing(void **state ATTR_UNUSED)
 	struct fuse_in_header *head = (void *)request;
 
 	keep(20, 48);
-	journal_forget(f.j, f.more, 20);
+	in_flight_forget(f.j, f.more, 20);
 	head->len = sizeof(request);
 	head->unique = 20; /* was read, kept, answered */
-	journal_keep_if_new(f.j, f.more, request, sizeof(request));
+	in_flight_keep_if_new(f.j, f.more, request, sizeof(request));
 	replay();
 	assert_int_equal(f.replayed, 0);
 	head->unique = 22; /* was read */
 	request[47] = 22;
-	journal_keep_if_new(f.j, f.more, request, sizeof(request));
+	in_flight_keep_if_new(f.j, f.more, request, sizeof(request));
 	replay();
 	assert_int_equal(f.replayed, 1);
 }
@@ -129,13 +129,13 @@ static void long_requests_come_whole_or_are_known_to_be_lost(
 {
 	uint64_t i;
 
-	for (i = 1; i <= JOURNAL_LONG_SLOTS + 2; i++)
+	for (i = 1; i <= IN_FLIGHT_LONG_SLOTS + 2; i++)
 		keep(2 * i, 600);
-	journal_forget(f.j, f.more, 2);
+	in_flight_forget(f.j, f.more, 2);
 	keep(1000, 600);
 	f.may_lose = 2;
 	replay();
-	assert_int_equal(f.replayed, JOURNAL_LONG_SLOTS + 2);
+	assert_int_equal(f.replayed, IN_FLIGHT_LONG_SLOTS + 2);
 }
 
 TEST_MAIN(TEST_WITH(long_requests_come_whole_or_are_known_to_be_lost),

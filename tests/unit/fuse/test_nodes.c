@@ -46,7 +46,7 @@ static struct node *meet(uint64_t number)
 {
 	const struct attr a = version(INO, number);
 
-	return nodes_meet(&t, &a);
+	return nodes_resolve(&t, &a);
 }
 
 /* The file's first version is opened, and committed as the second. */
@@ -58,7 +58,7 @@ static struct node *written(uint64_t ino)
 	assert_non_null(n);
 	nodes_bind(&t, n, true);
 	nodes_move(&t, n, second.id, second.length);
-	nodes_learn(&t, n, &second);
+	nodes_update(&t, n, &second);
 	return n;
 }
 
@@ -68,7 +68,7 @@ static uint64_t open_node(const struct node *n)
 			      (struct backing){ 0 }, 0);
 }
 
-static void a_late_answer_takes_no_node_back(void **state ATTR_UNUSED)
+static void a_late_reply_does_not_revert_a_node(void **state ATTR_UNUSED)
 {
 	struct node *n = written(INO);
 
@@ -103,8 +103,7 @@ static void readers_keep_their_node_and_version(void **state ATTR_UNUSED)
 	assert_int_equal(node_attr(n).length, 100);
 }
 
-static void a_node_with_a_writer_stays_the_one_of_its_file(
-	void **state ATTR_UNUSED)
+static void a_node_with_a_writer_stays_bound(void **state ATTR_UNUSED)
 {
 	struct node *n = written(INO);
 
@@ -192,7 +191,7 @@ static void the_flags_of_release_0_2_0_keep_their_meaning(
 	}
 }
 
-static void only_nodes_that_nobody_uses_make_room(void **state ATTR_UNUSED)
+static void only_unused_nodes_are_evicted(void **state ATTR_UNUSED)
 {
 	uint64_t ino;
 
@@ -207,11 +206,11 @@ static void only_nodes_that_nobody_uses_make_room(void **state ATTR_UNUSED)
 	assert_non_null(nodes_of_file(&t, 5));
 }
 
-TEST_MAIN(TEST_WITH(a_late_answer_takes_no_node_back),
+TEST_MAIN(TEST_WITH(a_late_reply_does_not_revert_a_node),
 	  TEST_WITH(an_idle_node_takes_the_version_of_another_host),
 	  TEST_WITH(readers_keep_their_node_and_version),
-	  TEST_WITH(a_node_with_a_writer_stays_the_one_of_its_file),
+	  TEST_WITH(a_node_with_a_writer_stays_bound),
 	  TEST_WITH(the_next_process_finds_what_was_saved),
 	  TEST_WITH(states_survive_a_restart_except_invalidations),
 	  TEST(the_flags_of_release_0_2_0_keep_their_meaning),
-	  TEST_WITH(only_nodes_that_nobody_uses_make_room))
+	  TEST_WITH(only_unused_nodes_are_evicted))

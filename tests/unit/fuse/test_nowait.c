@@ -34,7 +34,7 @@ static ssize_t read_some(struct nowait *n, int fd, size_t len)
 	return nowait_read(n, fd, (dev_t)fd, buf, len, 0);
 }
 
-static void a_file_system_that_cannot_is_asked_once(void **state ATTR_UNUSED)
+static void an_unsupported_file_system_is_tried_once(void **state ATTR_UNUSED)
 {
 	struct nowait n = { 0 };
 
@@ -46,7 +46,7 @@ static void a_file_system_that_cannot_is_asked_once(void **state ATTR_UNUSED)
 	assert_int_equal(asked, 1);
 }
 
-static void others_go_on_being_asked(void **state ATTR_UNUSED)
+static void supported_file_systems_are_still_tried(void **state ATTR_UNUSED)
 {
 	struct nowait n = { 0 };
 	int fd;
@@ -59,5 +59,5 @@ static void others_go_on_being_asked(void **state ATTR_UNUSED)
 	assert_int_equal(read_some(&n, ABLE, 5), 5);
 }
 
-TEST_MAIN(TEST(a_file_system_that_cannot_is_asked_once),
-	  TEST(others_go_on_being_asked))
+TEST_MAIN(TEST(an_unsupported_file_system_is_tried_once),
+	  TEST(supported_file_systems_are_still_tried))

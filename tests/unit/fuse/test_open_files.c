@@ -99,7 +99,7 @@ static void the_next_process_knows_what_is_open(void **state ATTR_UNUSED)
 	assert_true(!is_open(1) && !is_open(3) && is_open(4));
 }
 
-static void one_too_many_is_not_remembered(void **state ATTR_UNUSED)
+static void an_open_beyond_the_limit_is_not_recorded(void **state ATTR_UNUSED)
 {
 	uint64_t first = add(1), id;
 
@@ -167,6 +167,6 @@ static void an_open_file_keeps_its_attributes(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(a_file_is_open_until_its_last_close),
 	  TEST_WITH(the_next_process_knows_what_is_open),
-	  TEST_WITH(one_too_many_is_not_remembered),
+	  TEST_WITH(an_open_beyond_the_limit_is_not_recorded),
 	  cmocka_unit_test_setup_teardown(an_open_file_keeps_its_attributes,
 					  setup_mounted, teardown_mounted))

@@ -66,7 +66,7 @@ static void check_numbered(uint64_t end)
 {
 	uint64_t id;
 
-	assert_int_equal(snapshot_seal(s, SNAPSHOT_ROOT), 0);
+	assert_int_equal(snapshot_complete(s, SNAPSHOT_ROOT), 0);
 	for (id = FIRST_ID; id < end; id++) {
 		assert_true(
 			snapshot_child(s, SNAPSHOT_ROOT, id - FIRST_ID, &e));
@@ -90,7 +90,7 @@ static void a_name_keeps_its_first_version(void **state ATTR_UNUSED)
 	assert_int_equal(find(SNAPSHOT_ROOT, "a"), 0);
 }
 
-static void a_sealed_directory_is_sorted_and_final(void **state ATTR_UNUSED)
+static void a_complete_directory_is_sorted_and_final(void **state ATTR_UNUSED)
 {
 	assert_int_equal(add_numbered(3), 0);
 	assert_int_equal(add_numbered(4), 0);
@@ -141,7 +141,7 @@ static void a_file_that_cannot_grow_loses_nothing(void **state ATTR_UNUSED)
 	check_numbered(id + 1);
 }
 
-static void a_successor_wants_the_file_as_it_was(void **state ATTR_UNUSED)
+static void a_missing_or_corrupt_file_is_refused(void **state ATTR_UNUSED)
 {
 	struct snapshot *other;
 
@@ -152,7 +152,7 @@ static void a_successor_wants_the_file_as_it_was(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(a_name_keeps_its_first_version),
-	  TEST_WITH(a_sealed_directory_is_sorted_and_final),
+	  TEST_WITH(a_complete_directory_is_sorted_and_final),
 	  TEST_WITH(a_snapshot_survives_kill_9_at_any_time),
 	  TEST_WITH(a_file_that_cannot_grow_loses_nothing),
-	  TEST_WITH(a_successor_wants_the_file_as_it_was))
+	  TEST_WITH(a_missing_or_corrupt_file_is_refused))
