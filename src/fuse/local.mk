@@ -52,6 +52,6 @@ libfuse_a_SOURCES += %D%/write/writable.c %D%/write/writable.h
 libfuse_a_SOURCES += %D%/write/write.c
 libfuse_a_SOURCES += %D%/write/write_handle.c %D%/write/write_handle.h
 libfuse_a_SOURCES += %D%/write/writeback.c %D%/write/writeback.h
-libfuse_a_SOURCES += %D%/write/writer_memory.c %D%/write/writer_memory.h
+libfuse_a_SOURCES += %D%/write/writer_slots.c %D%/write/writer_slots.h
 libfuse_a_CFLAGS = $(AM_CFLAGS) $(FUSE_CFLAGS) $(MSGPACK_CFLAGS)
 EXTRA_DIST += doc/errors.md

@@ -50,6 +50,6 @@ bool snapshot_get(const struct snapshot *s, uint64_t node,
 		  struct snapshot_entry *out);
 bool snapshot_find(const struct snapshot *s, uint64_t dir, const char *name,
 		   struct snapshot_entry *out);
-/* The entries of a sealed directory count from 0, in the order of strcmp(). */
+/* The entries of a complete directory are numbered from 0 in strcmp() order. */
 bool snapshot_child(const struct snapshot *s, uint64_t dir, uint64_t index,
 		    struct snapshot_entry *out);

@@ -81,7 +81,7 @@ struct node_state {
 	uint64_t size, mtime_ns, ctime_ns, master_ctime_ns;
 	uint32_t mode, uid, gid;
 
-	uint32_t memory; /* 1 + its slot in writer_memory.h; 0: no writer */
+	uint32_t memory; /* 1 + its slot in writer_slots.h; 0: no writer */
 	/* The last append: its FUSE request number, and its end offset. */
 	uint64_t appended, appended_end;
 

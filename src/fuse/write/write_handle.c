@@ -21,7 +21,7 @@
 #include "fuse/coherence/page_cache.h"
 #include "fuse/write/lock.h"
 #include "fuse/write/writeback.h"
-#include "fuse/write/writer_memory.h"
+#include "fuse/write/writer_slots.h"
 
 #define LOG_MODULE "fuse"
 #include "runtime/log.h"
@@ -31,7 +31,7 @@
 #define WEIGHT_MAX (UINT64_C(128) << 20)
 
 struct write_handles {
-	struct writer_memory memory;
+	struct writer_slots memory;
 	size_t n;
 	struct list
 		heavy;   /* handles with a weight, least recently used first */
@@ -136,8 +136,8 @@ static void on_shed(struct writer_op *op, ssize_t result)
 		container_of(op, struct write_handle_op, op);
 
 	if (result == 0) {
-		writer_memory_trim(&o->write_handle->fs->write_handles->memory,
-				   o->write_handle->memory);
+		writer_slots_trim(&o->write_handle->fs->write_handles->memory,
+				  o->write_handle->memory);
 		set_weight(o->write_handle, 0);
 	}
 	op_end(o, o->result);
@@ -467,7 +467,7 @@ static void write_handle_close(struct write_handle *p)
 	writeback_free(p->writeback);
 	writer_close(p->writer);
 	set_weight(p, 0);
-	writer_memory_free(&p->fs->write_handles->memory, p->memory);
+	writer_slots_free(&p->fs->write_handles->memory, p->memory);
 	p->fs->write_handles->n--;
 	free(p);
 }
@@ -540,11 +540,11 @@ int write_handle_open(struct fs *fs, struct node *n, const struct attr *a,
 	struct write_handle *old = n->write_handle, *p;
 	uint32_t memory;
 
-	if (!writer_memory_alloc(&fs->write_handles->memory, &memory))
+	if (!writer_slots_alloc(&fs->write_handles->memory, &memory))
 		return -ENFILE;
 	if (fs->o.write_type != WRITE_INHERITED)
 		ours.type = fs->o.write_type;
-	o.memory = writer_memory_at(&fs->write_handles->memory, memory);
+	o.memory = writer_slots_at(&fs->write_handles->memory, memory);
 	p = write_handle_new(fs, n, writer_new(fs->o.client, &o), memory);
 	if (other)
 		nodes_adopt(&fs->nodes, n, a);
@@ -580,7 +580,7 @@ static void resume(struct fs *fs, struct node *n)
 	const uint32_t memory = n->s.memory - 1;
 	struct writer *w = writer_resume(
 		fs->o.client,
-		writer_memory_at(&fs->write_handles->memory, memory));
+		writer_slots_at(&fs->write_handles->memory, memory));
 
 	if (!w) {
 		log_error("uncommitted writes are lost",
@@ -590,7 +590,7 @@ static void resume(struct fs *fs, struct node *n)
 		detach_from_node(fs, n, true);
 		return;
 	}
-	writer_memory_claim(&fs->write_handles->memory, memory);
+	writer_slots_claim(&fs->write_handles->memory, memory);
 	set_weight(write_handle_new(fs, n, w, memory), writer_length(w));
 	n->s.size = writer_length(w);
 	node_set_content(n, writer_is_dirty(w) ? NODE_DIRTY : NODE_CLEAN);
@@ -629,7 +629,7 @@ int write_handles_init(struct fs *fs)
 
 	fs->write_handles = mem_alloc(sizeof(*fs->write_handles));
 	list_init(&fs->write_handles->heavy);
-	rv = writer_memory_init(&fs->write_handles->memory, fs->o.memory);
+	rv = writer_slots_init(&fs->write_handles->memory, fs->o.memory);
 	if (rv)
 		return rv;
 	ids = all_nodes(fs, &count);
@@ -640,7 +640,7 @@ int write_handles_init(struct fs *fs)
 		write_handle_settle(n);
 	}
 	free(ids);
-	writer_memory_sweep(&fs->write_handles->memory);
+	writer_slots_sweep(&fs->write_handles->memory);
 	return 0;
 }
 

@@ -1,5 +1,5 @@
 /* Allocates the writers' buffer slots, and releases pages with madvise(2). */
-#include "fuse/write/writer_memory.h"
+#include "fuse/write/writer_slots.h"
 
 #include <errno.h>
 #include <sys/mman.h>
@@ -8,39 +8,39 @@
 #include "client/writer.h"
 #include "fuse/session/memory_file.h"
 
-int writer_memory_init(struct writer_memory *m, int memory)
+int writer_slots_init(struct writer_slots *m, int memory)
 {
 	m->bytes = memory_file_map(memory, MEMORY_WRITERS,
 				   (size_t)WRITER_SLOTS * WRITER_MEMORY);
 	return m->bytes ? 0 : -errno;
 }
 
-void *writer_memory_at(const struct writer_memory *m, uint32_t number)
+void *writer_slots_at(const struct writer_slots *m, uint32_t number)
 {
 	return m->bytes + (size_t)number * WRITER_MEMORY;
 }
 
-void writer_memory_claim(struct writer_memory *m, uint32_t number)
+void writer_slots_claim(struct writer_slots *m, uint32_t number)
 {
 	m->used[number] = true;
 }
 
-static void give_back(struct writer_memory *m, uint32_t first, uint32_t n)
+static void give_back(struct writer_slots *m, uint32_t first, uint32_t n)
 {
-	(void)madvise(writer_memory_at(m, first), (size_t)n * WRITER_MEMORY,
+	(void)madvise(writer_slots_at(m, first), (size_t)n * WRITER_MEMORY,
 		      MADV_REMOVE);
 }
 
-void writer_memory_trim(struct writer_memory *m, uint32_t number)
+void writer_slots_trim(struct writer_slots *m, uint32_t number)
 {
 	const size_t page = (size_t)getpagesize();
 	const size_t head = (WRITER_HEAD + page - 1) / page * page;
 
-	(void)madvise((char *)writer_memory_at(m, number) + head,
+	(void)madvise((char *)writer_slots_at(m, number) + head,
 		      WRITER_MEMORY - head, MADV_REMOVE);
 }
 
-void writer_memory_sweep(struct writer_memory *m)
+void writer_slots_sweep(struct writer_slots *m)
 {
 	uint32_t first = 0, i;
 
@@ -53,7 +53,7 @@ void writer_memory_sweep(struct writer_memory *m)
 	}
 }
 
-bool writer_memory_alloc(struct writer_memory *m, uint32_t *number)
+bool writer_slots_alloc(struct writer_slots *m, uint32_t *number)
 {
 	if (m->n_warm) {
 		*number = m->warm[--m->n_warm];
@@ -68,7 +68,7 @@ bool writer_memory_alloc(struct writer_memory *m, uint32_t *number)
 	return true;
 }
 
-void writer_memory_free(struct writer_memory *m, uint32_t number)
+void writer_slots_free(struct writer_slots *m, uint32_t number)
 {
 	if (m->n_warm < WRITER_SLOTS_WARM) {
 		m->warm[m->n_warm++] = number;

@@ -16,7 +16,7 @@
 
 enum { WRITER_SLOTS = 1 << 15, WRITER_SLOTS_WARM = 8 };
 
-struct writer_memory {
+struct writer_slots {
 	char *bytes;
 	bool used[WRITER_SLOTS];
 	uint32_t warm[WRITER_SLOTS_WARM], n_warm; /* count as used */
@@ -25,13 +25,13 @@ struct writer_memory {
 
 /* Returns 0 or -errno.  At startup, claim each slot that the previous process
  * was using, then sweep to release the pages of all others. */
-int writer_memory_init(struct writer_memory *m, int memory) MUST_CHECK;
-void writer_memory_claim(struct writer_memory *m, uint32_t number);
-void writer_memory_sweep(struct writer_memory *m);
+int writer_slots_init(struct writer_slots *m, int memory) MUST_CHECK;
+void writer_slots_claim(struct writer_slots *m, uint32_t number);
+void writer_slots_sweep(struct writer_slots *m);
 
 /* Returns false if all slots are in use. */
-bool writer_memory_alloc(struct writer_memory *m, uint32_t *number) MUST_CHECK;
-void writer_memory_free(struct writer_memory *m, uint32_t number);
+bool writer_slots_alloc(struct writer_slots *m, uint32_t *number) MUST_CHECK;
+void writer_slots_free(struct writer_slots *m, uint32_t number);
 /* Releases the slot's pages after the first WRITER_HEAD bytes. */
-void writer_memory_trim(struct writer_memory *m, uint32_t number);
-void *writer_memory_at(const struct writer_memory *m, uint32_t number);
+void writer_slots_trim(struct writer_slots *m, uint32_t number);
+void *writer_slots_at(const struct writer_slots *m, uint32_t number);
