@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "core/ownership.h"
 
 /* ---- reading /proc ---- */
 
@@ -146,9 +147,7 @@ uint32_t caller_mode_after_truncation(const struct caller *c,
 		return file->mode;
 	for (size_t i = 0; i < c->who.n_groups; i++)
 		member |= c->who.groups[i] == file->gid;
-	if (member && !(file->mode & S_IXGRP))
-		return file->mode & ~(uint32_t)S_ISUID;
-	return file->mode & ~(uint32_t)(S_ISUID | S_ISGID);
+	return ownership_mode_after_write(file->mode, member);
 }
 
 enum verdict caller_may_reuse(const struct caller *c, const struct attr *file,

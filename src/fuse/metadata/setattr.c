@@ -13,6 +13,7 @@
 
 #include "base/mem.h"
 #include "base/time_ns.h"
+#include "core/ownership.h"
 #include "fuse/coherence/name_cache.h"
 #include "fuse/coherence/page_cache.h"
 #include "fuse/coherence/revalidate.h"
@@ -41,15 +42,17 @@ struct setattr_state {
 /* The mode without the set-ID bits that Linux would clear; 0: unchanged. */
 static uint32_t mode_after_change(const struct request *r)
 {
-	uint32_t dropped = S_ISUID;
+	bool in_group;
+	uint32_t mode;
 	struct attr a;
 
 	if (!r->drops_privileges || !fs_known_node(r->fs, r->node, &a))
 		return 0;
-	if ((a.mode & S_ISGID) &&
-	    ((a.mode & S_IXGRP) || !change_may_keep_group_id(r, a.gid)))
-		dropped |= S_ISGID;
-	return a.mode & dropped ? a.mode & ~dropped : 0;
+	/* Membership is read from /proc, so check it only where it matters. */
+	in_group = (a.mode & S_ISGID) && !(a.mode & S_IXGRP) &&
+		   change_may_keep_group_id(r, a.gid);
+	mode = ownership_mode_after_write(a.mode, in_group);
+	return mode != a.mode ? mode : 0;
 }
 
 bool setattr_drops_privileges(struct request *r)
