@@ -1,23 +1,25 @@
 /*
- * The file system that a mountpoint shows: handlers for the kernel's requests,
- * over client/.
+ * The file system that a mountpoint shows: handlers for FUSE requests, built on
+ * client/.
  *
- * Nothing blocks: a handler answers at once, or starts calls and answers in
- * their callbacks; an INTERRUPT answers EINTR and cancels them.  A node id is
- * the master's id of (inode, version), which any later process understands
- * without having handed it out; the kernel's page cache stays right because a
- * new version is another node.  Reads need no more than that; what is open is
- * remembered for its attributes (open_files.h).  Node 1 is the directory `path`
- * of the namespace.  Files that are written here are the exception (nodes.h),
- * and have handlers of their own (writable.h).
+ * No handler blocks: it replies at once, or starts calls and replies from their
+ * callbacks.  An INTERRUPT cancels the calls and replies EINTR.
+ *
+ * A node (the kernel's inode) has the master's id of one version of a file, so
+ * a restarted fuse process understands ids that it never handed out.  A new
+ * version is a different node, which keeps the kernel's page cache correct.
+ * Reads need only the id; open files are recorded for their attributes
+ * (open_files.h).  Node 1 is the namespace directory `path`.  Files that are
+ * written here keep one node across versions (nodes.h), and have their own
+ * handlers (writable.h).
  *
  * Folders: session/ talks to the kernel; nodes/ has the tables that survive a
  * restart; read/, write/ and metadata/ have the handlers; coherence/ keeps
  * caches consistent with other hosts; dataset/ and prefetch/ implement
  * -o dataset and prefetch lists.
  *
- * All on the loop's thread, but for reads of granted files, which a pool
- * answers itself, and those that further loops do (loops.h).
+ * Everything runs on the event loop's thread, except reads of granted files,
+ * which a thread pool serves, and reads on additional loops (loops.h).
  */
 #pragma once
 

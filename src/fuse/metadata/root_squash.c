@@ -19,7 +19,7 @@
 #include "fuse/metadata/xattr.h"
 #include "fuse/session/errors.h"
 
-struct check {
+struct squash_check_state {
 	struct fs *fs;
 	struct session *session;
 	struct fuse_in_header *request; /* a copy */
@@ -31,9 +31,9 @@ struct check {
 	struct cluster_call call;
 };
 
-static void check_next(struct check *c);
+static void check_next(struct squash_check_state *c);
 
-static void check_end(struct check *c, int refusal)
+static void check_end(struct squash_check_state *c, int refusal)
 {
 	if (refusal)
 		session_refuse(c->session, c->request, refusal);
@@ -43,15 +43,16 @@ static void check_end(struct check *c, int refusal)
 	free(c);
 }
 
-static void take_rights(struct check *c, schema_bytes acl)
+static void take_rights(struct squash_check_state *c, schema_bytes acl)
 {
-	c->rights[c->known++] = nobody_rights(&c->attr, acl);
+	c->rights[c->known++] = squash_rights(&c->attr, acl);
 	check_next(c);
 }
 
 static void on_xattrs(struct cluster_call *call, int code, const void *reply)
 {
-	struct check *c = container_of(call, struct check, call);
+	struct squash_check_state *c =
+		container_of(call, struct squash_check_state, call);
 	const struct xattr *acl = code ? NULL : xattr_find(reply, ACL_ACCESS);
 
 	if (code && code != -ESTALE)
@@ -60,7 +61,7 @@ static void on_xattrs(struct cluster_call *call, int code, const void *reply)
 		take_rights(c, acl ? acl->value : (schema_bytes){ 0 });
 }
 
-static void take_attr(struct check *c, const struct attr *a)
+static void take_attr(struct squash_check_state *c, const struct attr *a)
 {
 	c->attr = *a;
 	if (c->fs->o.acl && (a->flags & ATTR_HAS_XATTRS))
@@ -71,7 +72,7 @@ static void take_attr(struct check *c, const struct attr *a)
 }
 
 /* The last attributes of a node do not say whether it had an ACL. */
-static void take_removed(struct check *c)
+static void take_removed(struct squash_check_state *c)
 {
 	c->attr.flags |= ATTR_HAS_XATTRS;
 	take_attr(c, &c->attr);
@@ -81,7 +82,8 @@ static void take_removed(struct check *c)
  * 0.1.0 lacks the call, and commits nothing. */
 static void on_latest(struct cluster_call *call, int code, const void *reply)
 {
-	struct check *c = container_of(call, struct check, call);
+	struct squash_check_state *c =
+		container_of(call, struct squash_check_state, call);
 	const struct plan_write_reply *p = reply;
 
 	if (!code)
@@ -98,7 +100,8 @@ static void on_latest(struct cluster_call *call, int code, const void *reply)
  * latest version, so the mode and ACL of that version apply. */
 static void on_getattr(struct cluster_call *call, int code, const void *reply)
 {
-	struct check *c = container_of(call, struct check, call);
+	struct squash_check_state *c =
+		container_of(call, struct squash_check_state, call);
 	const struct getattr_reply *p = reply;
 	const fuse_ino_t node = c->subjects[c->known].node;
 
@@ -114,7 +117,8 @@ static void on_getattr(struct cluster_call *call, int code, const void *reply)
 /* If the directory was removed, the request's handler deals with that. */
 static void on_lookup(struct cluster_call *call, int code, const void *reply)
 {
-	struct check *c = container_of(call, struct check, call);
+	struct squash_check_state *c =
+		container_of(call, struct squash_check_state, call);
 	const struct lookup_reply *p = reply;
 
 	if (code && code != -ENOENT && code != -ESTALE)
@@ -125,7 +129,8 @@ static void on_lookup(struct cluster_call *call, int code, const void *reply)
 
 static void on_root(struct cluster_call *call, int code, const void *reply)
 {
-	struct check *c = container_of(call, struct check, call);
+	struct squash_check_state *c =
+		container_of(call, struct squash_check_state, call);
 	const struct stat_reply *p = reply;
 
 	if (code) {
@@ -136,7 +141,7 @@ static void on_root(struct cluster_call *call, int code, const void *reply)
 	check_next(c);
 }
 
-static void check_next(struct check *c)
+static void check_next(struct squash_check_state *c)
 {
 	const struct subject *s = &c->subjects[c->known];
 	struct client *client = c->fs->o.client;
@@ -144,7 +149,7 @@ static void check_next(struct check *c)
 	uint64_t id;
 
 	if (c->known == c->n) {
-		check_end(c, nobody_judge(c->request, c->rights));
+		check_end(c, squash_check(c->request, c->rights));
 		return;
 	}
 	id = fs_id(c->fs, s->node);
@@ -165,12 +170,12 @@ bool squash_screen(void *fs, struct session *s, void *request, size_t len)
 {
 	const struct fuse_in_header *head = request;
 	struct subject subjects[SUBJECTS_MAX];
-	struct check *c;
+	struct squash_check_state *c;
 
 	if (head->uid != 0)
 		return false;
-	nobody_drops_privileges(request);
-	if (!nobody_subjects(head, subjects) ||
+	squash_drop_privileges(request);
+	if (!squash_subjects(head, subjects) ||
 	    control_is_own_node(head->nodeid, head->opcode == FUSE_LOOKUP
 						      ? (const char *)(head + 1)
 						      : NULL))
@@ -180,7 +185,7 @@ bool squash_screen(void *fs, struct session *s, void *request, size_t len)
 	c->session = s;
 	c->request = mem_copy(request, len);
 	c->len = len;
-	c->n = nobody_subjects(c->request, c->subjects);
+	c->n = squash_subjects(c->request, c->subjects);
 	check_next(c);
 	return true;
 }

@@ -1,3 +1,5 @@
+/* Applies the POSIX permission checks for the user `nobody` to raw FUSE
+ * requests, for -o root_squash. */
 #include "fuse/metadata/squash_rules.h"
 
 #include <errno.h>
@@ -12,12 +14,13 @@
 
 #define OPEN_TO_EXECUTE 040 /* the kernel's __FMODE_EXEC */
 
-struct rights nobody_rights(const struct attr *a, schema_bytes acl)
+struct rights squash_rights(const struct attr *a, schema_bytes acl)
 {
 	static const struct access_who nobody = { NOBODY, NOBODY, NULL, 0 };
 	struct rights r = { a->mode, a->uid, a->gid, 0 };
 
-	/* It has one group, so what is granted singly is granted together. */
+	/* The user has one group, so rights granted singly also hold together.
+	 */
 	for (unsigned bit = X_OK; bit <= R_OK; bit <<= 1)
 		if (access_is_granted(&nobody, a, acl, bit))
 			r.granted |= bit;
@@ -39,7 +42,7 @@ static unsigned rename_subjects(const struct fuse_in_header *request,
 	return 4;
 }
 
-/* Who has a file open for writing may change its length and time. */
+/* A descriptor that is open for writing may change the size and mtime. */
 static bool only_resizes_open_file(const struct fuse_setattr_in *in)
 {
 	return (in->valid & FATTR_FH) && (in->valid & FATTR_SIZE) &&
@@ -62,7 +65,7 @@ static bool is_users_xattr(const struct fuse_in_header *request)
 	return strncmp(xattr_name(request), "user.", 5) == 0;
 }
 
-unsigned nobody_subjects(const struct fuse_in_header *request,
+unsigned squash_subjects(const struct fuse_in_header *request,
 			 struct subject out[SUBJECTS_MAX])
 {
 	const void *body = request + 1;
@@ -107,7 +110,7 @@ static int needs_owner(const struct rights *r)
 	return r->uid == NOBODY ? 0 : EPERM;
 }
 
-static int judge_open(const struct fuse_open_in *in, const struct rights *file)
+static int check_open(const struct fuse_open_in *in, const struct rights *file)
 {
 	const unsigned mode = in->flags & O_ACCMODE;
 	unsigned wanted = mode == O_WRONLY ? 0 : R_OK;
@@ -119,9 +122,9 @@ static int judge_open(const struct fuse_open_in *in, const struct rights *file)
 	return needs(file, wanted);
 }
 
-/* The entry, if it is there, leaves the directory, for another if it `moves`.
- */
-static int judge_removal(const struct rights *dir, const struct rights *entry,
+/* Checks that `entry`, if it exists, may be removed from `dir`.  `moves`: it is
+ * renamed into another directory. */
+static int check_removal(const struct rights *dir, const struct rights *entry,
 			 bool moves)
 {
 	if (needs(dir, W_OK | X_OK))
@@ -132,19 +135,19 @@ static int judge_removal(const struct rights *dir, const struct rights *entry,
 	return moves && S_ISDIR(entry->mode) ? needs(entry, W_OK) : 0;
 }
 
-static int judge_rename(const struct fuse_in_header *request,
+static int check_rename(const struct fuse_in_header *request,
 			const struct rights *of)
 {
 	const struct fuse_rename2_in *in = (const void *)(request + 1);
 	const bool moves = in->newdir != request->nodeid;
 	const bool both = request->opcode == FUSE_RENAME2 &&
 			  (in->flags & RENAME_EXCHANGE);
-	const int refusal = judge_removal(&of[0], &of[1], moves);
+	const int refusal = check_removal(&of[0], &of[1], moves);
 
-	return refusal ? refusal : judge_removal(&of[2], &of[3], moves && both);
+	return refusal ? refusal : check_removal(&of[2], &of[3], moves && both);
 }
 
-static int judge_setattr(struct fuse_setattr_in *in, const struct rights *r)
+static int check_setattr(struct fuse_setattr_in *in, const struct rights *r)
 {
 	const bool sets_time =
 		((in->valid & FATTR_ATIME) && !(in->valid & FATTR_ATIME_NOW)) ||
@@ -168,14 +171,15 @@ static int judge_setattr(struct fuse_setattr_in *in, const struct rights *r)
 	return in->valid & (FATTR_ATIME | FATTR_MTIME) ? needs(r, W_OK) : 0;
 }
 
-static int judge_new_file(uint32_t *mode, const struct rights *dir)
+static int check_new_file(uint32_t *mode, const struct rights *dir)
 {
 	*mode = ownership_mode_of_new_file(*mode, OWNERSHIP_OF(dir),
 					   dir->gid == NOBODY);
 	return needs(dir, W_OK | X_OK);
 }
 
-static int judge(struct fuse_in_header *request, const struct rights *of)
+static int check_request(struct fuse_in_header *request,
+			 const struct rights *of)
 {
 	void *body = request + 1;
 
@@ -186,15 +190,15 @@ static int judge(struct fuse_in_header *request, const struct rights *of)
 	case FUSE_GETXATTR:
 		return needs(of, R_OK);
 	case FUSE_OPEN:
-		return judge_open(body, of);
+		return check_open(body, of);
 	case FUSE_UNLINK:
 	case FUSE_RMDIR:
-		return judge_removal(&of[0], &of[1], false);
+		return check_removal(&of[0], &of[1], false);
 	case FUSE_RENAME:
 	case FUSE_RENAME2:
-		return judge_rename(request, of);
+		return check_rename(request, of);
 	case FUSE_SETATTR:
-		return judge_setattr(body, of);
+		return check_setattr(body, of);
 	case FUSE_SETXATTR:
 	case FUSE_REMOVEXATTR:
 		if (!is_users_xattr(request))
@@ -203,26 +207,26 @@ static int judge(struct fuse_in_header *request, const struct rights *of)
 			return EPERM;
 		return needs(of, W_OK);
 	case FUSE_CREATE:
-		return judge_new_file(&((struct fuse_create_in *)body)->mode,
+		return check_new_file(&((struct fuse_create_in *)body)->mode,
 				      of);
 	case FUSE_MKNOD:
-		return judge_new_file(&((struct fuse_mknod_in *)body)->mode,
+		return check_new_file(&((struct fuse_mknod_in *)body)->mode,
 				      of);
-	default: /* it makes another entry */
+	default: /* The request creates some other kind of entry. */
 		return needs(of, W_OK | X_OK);
 	}
 }
 
-int nobody_judge(struct fuse_in_header *request, const struct rights *of)
+int squash_check(struct fuse_in_header *request, const struct rights *of)
 {
-	const int refusal = judge(request, of);
+	const int refusal = check_request(request, of);
 
 	if (!refusal)
 		request->uid = request->gid = NOBODY;
 	return refusal;
 }
 
-void nobody_drops_privileges(struct fuse_in_header *request)
+void squash_drop_privileges(struct fuse_in_header *request)
 {
 	union {
 		struct fuse_write_in write;

@@ -1,6 +1,7 @@
 /*
- * What the user nobody may do, who has the group of that name and no other: the
- * checks of the kernel, which makes none for root.  Pure.
+ * The permission checks for root squash: whether the user `nobody`, whose only
+ * group is `nobody`, may make a FUSE request.  They repeat the kernel's checks,
+ * which it skips for root.  Does no I/O.
  */
 #pragma once
 
@@ -13,14 +14,14 @@
 #define ACL_ACCESS  "system.posix_acl_access"
 #define ACL_DEFAULT "system.posix_acl_default"
 
-/* What the rights to an entry depend on.  A `mode` of 0: it is not there. */
+/* The access rights to an entry.  A `mode` of 0: the entry does not exist. */
 struct rights {
 	uint32_t mode, uid, gid;
-	unsigned granted; /* to nobody: R_OK | W_OK | X_OK */
+	unsigned granted; /* to the user `nobody`: R_OK | W_OK | X_OK */
 };
 
 /* `acl`: the value of ACL_ACCESS, or empty. */
-struct rights nobody_rights(const struct attr *a, schema_bytes acl);
+struct rights squash_rights(const struct attr *a, schema_bytes acl);
 
 /* A node, or a name in it. */
 struct subject {
@@ -30,15 +31,15 @@ struct subject {
 
 enum { SUBJECTS_MAX = 4 };
 
-/* The entries on which it depends whether a request of the kernel is allowed;
- * how many, which is 0 if it always is. */
-unsigned nobody_subjects(const struct fuse_in_header *request,
+/* Finds the entries whose rights decide whether the request is allowed. Returns
+ * their number, which is 0 if the request is always allowed. */
+unsigned squash_subjects(const struct fuse_in_header *request,
 			 struct subject out[SUBJECTS_MAX]);
 
-/* 0, EACCES or EPERM, by the rights to those entries, in their order.  What is
- * allowed is changed as if nobody had asked for it. */
-int nobody_judge(struct fuse_in_header *request, const struct rights *of);
+/* Returns 0, EACCES or EPERM.  `of` has the rights to those entries, in the
+ * same order.  An allowed request is rewritten as if it came from `nobody`. */
+int squash_check(struct fuse_in_header *request, const struct rights *of);
 
-/* If the request changes a file's bytes, it now says that the file is to lose
- * set-user-ID and set-group-ID, which the kernel spares root. */
-void nobody_drops_privileges(struct fuse_in_header *request);
+/* Marks a request that changes a file's content so that it clears set-user-ID
+ * and set-group-ID.  The kernel does not clear them for root. */
+void squash_drop_privileges(struct fuse_in_header *request);

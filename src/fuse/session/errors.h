@@ -14,50 +14,56 @@
 
 /* code, errno, cause */
 #define FUSE_ERRORS(E)                                                         \
-	E(-ENOENT, ENOENT, "there is no such name")                            \
-	E(-ENOTDIR, ENOTDIR, "a part of the path is no directory")             \
-	E(-EISDIR, EISDIR, "it is a directory")                                \
-	E(-EACCES, EACCES, "under-storage refuses to give it to us")           \
-	E(-EPERM, EPERM, "under-storage does not allow it")                    \
-	E(-ENAMETOOLONG, ENAMETOOLONG, "a name of more than 255 bytes")        \
+	E(-ENOENT, ENOENT, "the name does not exist")                          \
+	E(-ENOTDIR, ENOTDIR, "a path component is not a directory")            \
+	E(-EISDIR, EISDIR, "the path is a directory")                          \
+	E(-EACCES, EACCES, "the storage denies access to acached")             \
+	E(-EPERM, EPERM, "the storage forbids the operation")                  \
+	E(-ENAMETOOLONG, ENAMETOOLONG, "a name is over 255 bytes")             \
 	E(-ELOOP, ELOOP, "too many symbolic links")                            \
-	E(-EINVAL, EINVAL, "it is not a symbolic link, or a bad argument")     \
-	E(-EROFS, EROFS, "a change: mountpoint or mount is read-only")         \
-	E(-EEXIST, EEXIST, "the name is there already")                        \
+	E(-EINVAL, EINVAL, "invalid argument, or not a symbolic link")         \
+	E(-EROFS, EROFS, "the mountpoint or the mount is read-only")           \
+	E(-EEXIST, EEXIST, "the name already exists")                          \
 	E(-ENOTEMPTY, ENOTEMPTY, "the directory is not empty")                 \
-	E(-EXDEV, EXDEV, "a rename or link from one mount into another")       \
-	E(-EMLINK, EMLINK, "the file has 1,000 names already")                 \
-	E(-EBUSY, EBUSY, "it is a mount point, or leads to one")               \
-	E(-EDQUOT, EDQUOT, "more than a quota would wait to be persisted")     \
-	E(-EFBIG, EFBIG, "over 4 TiB, or a large file's upload is complete")   \
-	E(-ESPIPE, ESPIPE, "these bytes of a large file have left the cache")  \
-	E(-EILSEQ, EILSEQ, "the storage cannot hold that name")                \
-	E(-ESTALE, ESTALE, "that version of the file is no more")              \
-	E(ERR_CHANGED, ESTALE, "under-storage has another version by now")     \
+	E(-EXDEV, EXDEV, "a rename or link crosses two mounts")                \
+	E(-EMLINK, EMLINK, "the file already has 1,000 hard links")            \
+	E(-EBUSY, EBUSY, "the directory is a mount or contains one")           \
+	E(-EDQUOT, EDQUOT, "unpersisted data would exceed a quota")            \
+	E(-EFBIG, EFBIG,                                                       \
+	  "the file would exceed 4 TiB, or its spill upload is complete")      \
+	E(-ESPIPE, ESPIPE,                                                     \
+	  "these bytes of a spilled file have left the cache")                 \
+	E(-EILSEQ, EILSEQ, "the storage does not support that name")           \
+	E(-ESTALE, ESTALE, "that version of the file no longer exists")        \
+	E(ERR_CHANGED, ESTALE, "the file has changed in the storage")          \
 	E(ERR_CONFLICT, ESTALE, "another writer has changed the file")         \
 	E(ERR_STALE_LEASE, ESTALE, "the lease has expired")                    \
-	E(-ETIMEDOUT, ETIMEDOUT, "a role is missing, and was waited for")      \
-	E(ERR_NOT_LEADER, ETIMEDOUT, "no master was the leader all that time") \
+	E(-ETIMEDOUT, ETIMEDOUT,                                               \
+	  "a master or worker was unreachable until the timeout")              \
+	E(ERR_NOT_LEADER, ETIMEDOUT, "there was no leader until the timeout")  \
 	E(ERR_WRONG_EPOCH, ETIMEDOUT,                                          \
-	  "the set of workers changed all that time")                          \
-	E(-EINTR, EINTR, "a signal ended the wait")                            \
-	E(-ECANCELED, EINTR, "a signal ended the wait; or we are ending")      \
+	  "the set of workers kept changing until the timeout")                \
+	E(-EINTR, EINTR, "a signal interrupted the wait")                      \
+	E(-ECANCELED, EINTR,                                                   \
+	  "a signal interrupted the wait, or the fuse process is stopping")    \
 	E(-EIO, EIO,                                                           \
-	  "under-storage failed after all retries, or its bytes stay wrong")   \
-	E(-EBADMSG, EIO, "the bytes stay wrong: their checksum says so")       \
+	  "the storage failed or sent corrupt data, after all retries")        \
+	E(-EBADMSG, EIO, "the data repeatedly failed its checksum")            \
 	E(ERR_NO_WORKER, ENOSPC,                                               \
-	  "no worker has room, and none can do without")                       \
-	E(ERR_NOT_ADMITTED, ENOSPC, "no worker wants to cache it")             \
-	E(ERR_BAD_MESSAGE, EPROTO, "master or worker talk another protocol")   \
-	E(-EPROTO, EPROTO, "master or worker talk another protocol")           \
+	  "no worker has free space, and the cache cannot be bypassed")        \
+	E(ERR_NOT_ADMITTED, ENOSPC, "no worker admits the data to its cache")  \
+	E(ERR_BAD_MESSAGE, EPROTO,                                             \
+	  "a master or worker uses an incompatible protocol")                  \
+	E(-EPROTO, EPROTO, "a master or worker uses an incompatible protocol") \
 	E(-ENOSPC, ENOSPC, "a disk is full")                                   \
-	E(-ENOMEM, ENOMEM, "there is no memory")                               \
-	E(-EMFILE, ENFILE, "we, not the program, have no descriptor left")     \
-	E(-ENFILE, ENFILE, "the system has no descriptor left")                \
-	E(-ENODATA, ENODATA, "there is no such extended attribute")            \
-	E(-ERANGE, ERANGE, "the buffer for an extended attribute is short")    \
-	E(-EOPNOTSUPP, EOPNOTSUPP, "the file system has no such operation")    \
-	E(-ENOSYS, ENOSYS, "the file system has no such operation")
+	E(-ENOMEM, ENOMEM, "out of memory")                                    \
+	E(-EMFILE, ENFILE, "the fuse process is out of file descriptors")      \
+	E(-ENFILE, ENFILE, "the system is out of file descriptors")            \
+	E(-ENODATA, ENODATA, "the extended attribute does not exist")          \
+	E(-ERANGE, ERANGE,                                                     \
+	  "the buffer is too small for the extended attribute")                \
+	E(-EOPNOTSUPP, EOPNOTSUPP, "the operation is not supported")           \
+	E(-ENOSYS, ENOSYS, "the operation is not supported")
 
 /* A positive errno for a negative code. */
 int fuse_errno(int code);

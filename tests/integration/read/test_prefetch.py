@@ -126,7 +126,7 @@ def test_a_list_ends_with_its_program(served):
     assert program.stdout.readline() and program.poll() is None
     program.kill()
     program.wait()
-    acached.wait_for("the list has ended", lambda: "prefetch has ended" in
+    acached.wait_for("the list has ended", lambda: "prefetch list ended" in
                      served.cluster.log_text(), 30)
     acached.wait_for("its pipe is closed", lambda: subprocess.run(
         ["umount", served.cluster.at()], check=False).returncode == 0)
@@ -244,9 +244,9 @@ def test_a_job_that_is_killed_leaves_no_list(served):
     job.stdout.readline()
     os.kill(job.pid, signal.SIGKILL)
     job.wait()
-    ended = served.cluster.log_text().count("prefetch has ended")
+    ended = served.cluster.log_text().count("prefetch list ended")
     acached.wait_for("its list has ended", lambda: served.cluster.log_text(
-        ).count("prefetch has ended") > ended or ended)
+        ).count("prefetch list ended") > ended or ended)
 
 
 def cold_epoch(cluster, bucket, workdir, name, *more):
