@@ -259,8 +259,8 @@ static void open_snapshot(struct server *s)
 	free(file);
 }
 
-/* Nodes that are written or followed stand for other versions than their ids.
- */
+/* Nodes that are written or followed stand for other versions than
+ * their ids. */
 static void start_nodes(struct server *s, struct fuse_lowlevel_ops *ops)
 {
 	struct err err = { 0 };

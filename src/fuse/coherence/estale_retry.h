@@ -62,8 +62,8 @@ bool retry_has_found(struct retries *t, uint64_t node);
 void retry_end(struct retries *t, pid_t thread);
 
 /* Records that the refused thread will retry to open the file `ino` for
- * writing. Until then the file must keep its node, as if it were already open.
- */
+ * writing. Until then the file must keep its node, as if it were
+ * already open. */
 void retry_expect_writer(struct retries *t, pid_t thread, uint64_t ino);
 bool retry_expects_writer(struct retries *t, uint64_t ino);
 /* The same, but ignores thread 0, whose retry cannot be recognized. */

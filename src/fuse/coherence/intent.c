@@ -57,8 +57,8 @@ static bool read_call(pid_t thread, struct syscall_info *call,
 	return true;
 }
 
-/* Programs probe a destination with O_PATH or O_DIRECTORY before they make it.
- */
+/* Programs probe a destination with O_PATH or O_DIRECTORY before they
+ * make it. */
 static enum intent intent_of_open(unsigned long long flags)
 {
 	if (flags & (O_PATH | O_DIRECTORY))

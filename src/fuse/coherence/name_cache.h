@@ -28,8 +28,8 @@ struct lease_stamp name_cache_apply(struct fs *fs, const struct applied *a);
 /* The same for a commit, which has replaced the version `from`. */
 void name_cache_apply_commit(struct fs *fs, uint64_t from,
 			     const struct commit_reply *p);
-/* Records that a local change created the name, or removed it if `a` is NULL.
- */
+/* Records that a local change created the name, or removed it if `a`
+ * is NULL. */
 void name_cache_set(struct fs *fs, uint64_t dir, const char *name,
 		    const struct attr *a, struct lease_stamp stamp);
 /* Records that the name now refers to an entry with unknown attributes. */

@@ -13,8 +13,8 @@
 enum {
 	QUIET_TICKS = 5,
 	TICK_MS = OVERSIZE_QUIET_MS / QUIET_TICKS,
-	/* A parked READ fails after this long, even if the node is not quiet.
-	 */
+	/* A parked READ fails after this long, even if the node is
+	 * not quiet. */
 	PARKED_TICKS = 4 * QUIET_TICKS,
 };
 

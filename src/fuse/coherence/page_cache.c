@@ -262,8 +262,8 @@ static void cache_note_clean(struct node_cache *c)
 		c->safe_size = NO_LIMIT;
 	if (n)
 		node_pages_event(n, PAGES_INVALIDATIONS_DONE);
-	/* A node that is not open may have adopted a later version meanwhile.
-	 */
+	/* A node that is not open may have adopted a later
+	 * version meanwhile. */
 	if (n && c->old_version == n->s.version) {
 		node_pages_event(n, PAGES_DROPPED);
 		nodes_save(&c->fs->nodes, n);
@@ -596,8 +596,8 @@ void *pages_read_begins(struct fs *fs, const struct pages_io *io,
 
 /* ---- writes ---- */
 
-/* The real offset of the written bytes.  The kernel sends one append at a time.
- */
+/* The real offset of the written bytes.  The kernel sends one append at
+ * a time. */
 static uint64_t write_offset(const struct page_waiter *w)
 {
 	const struct node *n = nodes_get(&w->cache->fs->nodes, w->io.node);

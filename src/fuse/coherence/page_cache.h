@@ -53,16 +53,16 @@ bool pages_take_unreported_size(struct fs *fs, fuse_ino_t node);
 void pages_note_size_reported(struct fs *fs, fuse_ino_t node, pid_t thread);
 /* The kernel is about to set the size itself, with no write under way. */
 void pages_note_truncation(struct fs *fs, fuse_ino_t node);
-/* The same for a SETATTR that has truncated the file; it continues in `done`.
- */
+/* The same for a SETATTR that has truncated the file; it continues
+ * in `done`. */
 void pages_truncated(struct fs *fs, fuse_ino_t node, fs_done_fn done,
 		     void *arg);
-/* The last step of a fallocate(2) that may raise the kernel's size to `size`.
- */
+/* The last step of a fallocate(2) that may raise the kernel's size
+ * to `size`. */
 void pages_before_extension(struct fs *fs, fuse_ino_t node, uint64_t size,
 			    fs_done_fn done, void *arg);
-/* The thread syncs or closes the node, so its reads and writes have returned.
- */
+/* The thread syncs or closes the node, so its reads and writes
+ * have returned. */
 void pages_note_thread(struct fs *fs, fuse_ino_t node, pid_t thread);
 /* As session_options.drained. */
 void pages_note_drained(void *fs);

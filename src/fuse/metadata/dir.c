@@ -110,8 +110,8 @@ static struct dir *dir_new(struct fs *fs, uint64_t handle)
 	return d;
 }
 
-/* Who has the directory open may rewind it, of which the kernel tells nobody.
- */
+/* Who has the directory open may rewind it, of which the kernel
+ * tells nobody. */
 void fs_dirs_changed(void *owner, uint64_t dir)
 {
 	const struct fs *fs = owner;

@@ -447,8 +447,8 @@ static void entries_rename(fuse_req_t req, fuse_ino_t parent, const char *name,
 		 : flags & RENAME_NOREPLACE ? CLIENT_RENAME_KEEP
 					    : CLIENT_RENAME_OVER;
 	memcpy(m->name, new_name, len);
-	/* Prefer the root as the request's node, so that its id gets resolved.
-	 */
+	/* Prefer the root as the request's node, so that its id
+	 * gets resolved. */
 	r = change_new(req, &ops,
 		       new_parent == FUSE_ROOT_ID ? new_parent : parent, name);
 	r->more = m;

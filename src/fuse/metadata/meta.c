@@ -329,8 +329,8 @@ static void space_answer(struct request *r, const void *reply)
 	statfs_reply(r, reply);
 }
 
-/* A master of release 0.2.0 lacks the call, and the root may have been removed.
- */
+/* A master of release 0.2.0 lacks the call, and the root may have
+ * been removed. */
 static void space_fail(struct request *r, int code)
 {
 	if (code == -EOPNOTSUPP || code == -ENOENT)

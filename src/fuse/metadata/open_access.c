@@ -107,8 +107,8 @@ static bool is_capable(const struct caller *c, unsigned capability)
 }
 
 /* For a caller with unknown groups: whether access is granted both with and
- * without membership.  A further group can only reduce the rights of "other".
- */
+ * without membership.  A further group can only reduce the rights
+ * of "other". */
 static bool is_granted_in_any_group(const struct caller *c,
 				    const struct attr *file, schema_bytes acl,
 				    unsigned wanted)

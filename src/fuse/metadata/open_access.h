@@ -17,8 +17,8 @@ struct caller {
 
 enum verdict { VERDICT_ALLOWED, VERDICT_DENIED, VERDICT_UNKNOWN };
 
-/* `thread` is 0 if it is in another PID namespace.  Free with caller_close().
- */
+/* `thread` is 0 if it is in another PID namespace.  Free
+ * with caller_close(). */
 void caller_init(struct caller *c, pid_t thread, uid_t uid, gid_t gid);
 void caller_close(struct caller *c);
 

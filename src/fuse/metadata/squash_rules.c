@@ -19,8 +19,8 @@ struct rights squash_rights(const struct attr *a, schema_bytes acl)
 	static const struct access_who nobody = { NOBODY, NOBODY, NULL, 0 };
 	struct rights r = { a->mode, a->uid, a->gid, 0 };
 
-	/* The user has one group, so rights granted singly also hold together.
-	 */
+	/* The user has one group, so rights granted singly also
+	 * hold together. */
 	for (unsigned bit = X_OK; bit <= R_OK; bit <<= 1)
 		if (access_is_granted(&nobody, a, acl, bit))
 			r.granted |= bit;

@@ -17,8 +17,8 @@ const struct xattr *xattr_find(const struct xattrs_reply *all,
 void xattr_reply(fuse_req_t req, size_t size, const void *at, size_t len);
 
 /* The handlers for names that begin with XATTR_VIRTUAL; a `value` of NULL
- * removes.
- */
+
+ * * removes. */
 void xattr_virtual_get(fuse_req_t req, fuse_ino_t node, const char *name,
 		       size_t size);
 void xattr_virtual_set(fuse_req_t req, fuse_ino_t node, const char *name,

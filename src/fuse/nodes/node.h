@@ -44,8 +44,7 @@ enum node_base {
 	NODE_BASE_VERSION,
 	/* Like EMPTY, but the truncation is discarded if the open fails. */
 	NODE_BASE_TRUNCATING,
-	NODE_BASE_EMPTY, /* No byte of `version` is readable through the node.
-			  */
+	NODE_BASE_EMPTY, /* No byte of `version` is readable. */
 };
 
 /* The kernel's page cache of the node; see coherence/page_cache.h. */

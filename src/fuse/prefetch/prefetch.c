@@ -93,9 +93,8 @@ struct prefetch_list {
 /* A file of a list. */
 struct prefetch_file {
 	struct prefetch *p;
-	struct prefetch_list
-		*list;    /* NULL: it was opened, or the list is over */
-	struct list link; /* in list->files, or reading */
+	struct prefetch_list *list; /* NULL: opened, or the list has ended */
+	struct list link;           /* in list->files, or reading */
 	uint64_t opened_ms;
 	uint64_t len;
 	enum {
@@ -283,8 +282,8 @@ static void prefetch_list_end(struct prefetch_list *o)
 	free(o);
 }
 
-/* Consumes the next line of `buf`.  Returns false if it has no complete line.
- */
+/* Consumes the next line of `buf`.  Returns false if it has no
+ * complete line. */
 static bool next_line(struct prefetch_list *o)
 {
 	char *end = memchr(o->buf, '\n', o->len);

@@ -25,8 +25,8 @@ struct prefetch_options {
 	const char *path;       /* the namespace directory that is mounted */
 	const char *mountpoint; /* optional prefix of the paths in a list */
 	/* Set if opens and page cache hits are invisible (-o dataset).  A list
-	 * then does not wait for the reader at files that are already cached.
-	 */
+	 * then does not wait for the reader at files that are
+	 * already cached. */
 	bool reads_only;
 	/* Called when a list has ended and its pipe was closed. */
 	void (*closed)(void *owner, unsigned pipe);
@@ -38,8 +38,8 @@ struct prefetch *prefetch_new(struct loop *loop,
 			      const struct prefetch_options *o);
 
 /* Reads a list from the pipe `fd`, and closes `fd` before calling closed().  If
- * `new`, a program is about to open the pipe; otherwise one may have it open.
- */
+ * `new`, a program is about to open the pipe; otherwise one may have
+ * it open. */
 void prefetch_list(struct prefetch *p, unsigned pipe, int fd, bool new);
 
 /* Call when a program opens or closes the file `id`. */

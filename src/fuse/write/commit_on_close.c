@@ -132,8 +132,8 @@ void commit_on_close(struct fs *fs, fuse_ino_t node, pid_t pid, fs_done_fn done,
 	}
 	if (!dirty || !node_was_emptied(n) || n->s.size || pid <= 0 ||
 	    !fs->o.mountpoint) {
-		/* This commit may fail, and the author may never close again.
-		 */
+		/* This commit may fail, and the author may never
+		 * close again. */
 		if (dirty)
 			n->n_authors = NODE_AUTHORS + 1;
 		fs_commit(fs, node, done, arg);

@@ -31,7 +31,7 @@
 /* The handlers that lock_ops() has wrapped. */
 static struct fuse_lowlevel_ops inner;
 
-struct fuse_lock_request {
+struct pending_lock {
 	struct fs *fs;
 	struct wait wait; /* its `req` is NULL when the program has ended */
 	fuse_ino_t node;
@@ -43,7 +43,7 @@ struct fuse_lock_request {
 	struct fuse_file_info fi;
 };
 
-static void locking_end(struct fuse_lock_request *k, int code)
+static void pending_lock_end(struct pending_lock *k, int code)
 {
 	fuse_req_t req = k->wait.req;
 
@@ -59,11 +59,11 @@ static void locking_end(struct fuse_lock_request *k, int code)
 	free(k);
 }
 
-static void run(struct fuse_lock_request *k, enum lock_verb verb,
+static void run(struct pending_lock *k, enum lock_verb verb,
 		enum lock_type type, void (*done)(struct lock_op *op, int code))
 {
 	if (!k->wait.req && type != LOCK_NONE) {
-		locking_end(k, -EINTR);
+		pending_lock_end(k, -EINTR);
 		return;
 	}
 	k->op.verb = verb;
@@ -73,10 +73,9 @@ static void run(struct fuse_lock_request *k, enum lock_verb verb,
 	locks_run(k->fs->locks, &k->op);
 }
 
-static struct fuse_lock_request *locking_of(struct lock_op *op)
+static struct pending_lock *pending_lock_of(struct lock_op *op)
 {
-	struct fuse_lock_request *k =
-		container_of(op, struct fuse_lock_request, op);
+	struct pending_lock *k = container_of(op, struct pending_lock, op);
 
 	k->running = false;
 	return k;
@@ -84,8 +83,7 @@ static struct fuse_lock_request *locking_of(struct lock_op *op)
 
 static void on_cancel(struct wait *w)
 {
-	struct fuse_lock_request *k =
-		container_of(w, struct fuse_lock_request, wait);
+	struct pending_lock *k = container_of(w, struct pending_lock, wait);
 
 	if (k->running)
 		locks_cancel(&k->op);
@@ -95,27 +93,26 @@ static void on_cancel(struct wait *w)
 
 static void on_unlocked(struct lock_op *op, int code)
 {
-	struct fuse_lock_request *k = locking_of(op);
+	struct pending_lock *k = pending_lock_of(op);
 
-	locking_end(k, k->failure ? k->failure : code);
+	pending_lock_end(k, k->failure ? k->failure : code);
 }
 
 /* If the latest version cannot be shown, release the lock and fail. */
 static void on_refreshed(void *arg, int result)
 {
-	struct fuse_lock_request *k = arg;
+	struct pending_lock *k = arg;
 
 	k->failure = result < 0 ? result : 0;
 	if (k->failure)
 		run(k, LOCKS_TRY, LOCK_NONE, on_unlocked);
 	else
-		locking_end(k, 0);
+		pending_lock_end(k, 0);
 }
 
 /* An earlier holder may have committed or removed the file before the lease
  * invalidation has arrived.  The lock of a removed file carries no version. */
-static void refresh(struct fuse_lock_request *k, fuse_ino_t node,
-		    fs_done_fn done)
+static void refresh(struct pending_lock *k, fuse_ino_t node, fs_done_fn done)
 {
 	const uint64_t version = fs_id(k->fs, node);
 
@@ -128,7 +125,7 @@ static void refresh(struct fuse_lock_request *k, fuse_ino_t node,
 
 static void on_writer_refreshed(void *arg, int result)
 {
-	struct fuse_lock_request *k = arg;
+	struct pending_lock *k = arg;
 
 	if (result < 0)
 		on_refreshed(k, result);
@@ -138,11 +135,11 @@ static void on_writer_refreshed(void *arg, int result)
 
 static void on_locked(struct lock_op *op, int code)
 {
-	struct fuse_lock_request *k = locking_of(op);
+	struct pending_lock *k = pending_lock_of(op);
 	const fuse_ino_t written = write_handle_node(k->fs, k->node);
 
 	if (code)
-		locking_end(k, code);
+		pending_lock_end(k, code);
 	else if (written != k->node)
 		refresh(k, written, on_writer_refreshed);
 	else
@@ -151,12 +148,12 @@ static void on_locked(struct lock_op *op, int code)
 
 static void on_signal(fuse_req_t req ATTR_UNUSED, void *arg)
 {
-	on_cancel(&((struct fuse_lock_request *)arg)->wait);
+	on_cancel(&((struct pending_lock *)arg)->wait);
 }
 
 static void sleep_for_lock(struct lock_op *op, int code ATTR_UNUSED)
 {
-	struct fuse_lock_request *k = locking_of(op);
+	struct pending_lock *k = pending_lock_of(op);
 	fuse_req_t req = k->wait.req;
 
 	wait_over(&k->wait);
@@ -169,7 +166,7 @@ static void sleep_for_lock(struct lock_op *op, int code ATTR_UNUSED)
  * two holders would wait for each other. */
 static void on_tried(struct lock_op *op, int code)
 {
-	struct fuse_lock_request *k = locking_of(op);
+	struct pending_lock *k = pending_lock_of(op);
 
 	if (code != -EAGAIN || !k->blocking)
 		on_locked(op, code);
@@ -181,20 +178,20 @@ static void on_tried(struct lock_op *op, int code)
 
 static void on_committed(void *arg, int result)
 {
-	struct fuse_lock_request *k = arg;
+	struct pending_lock *k = arg;
 
 	k->failure = result < 0 ? result : 0;
 	if (k->type == LOCK_NONE)
 		run(k, k->op.verb, LOCK_NONE, on_unlocked);
 	else if (k->failure)
-		locking_end(k, k->failure);
+		pending_lock_end(k, k->failure);
 	else
 		run(k, LOCKS_TRY, k->type, on_tried);
 }
 
 static void on_tested(struct lock_op *op, int code)
 {
-	struct fuse_lock_request *k = locking_of(op);
+	struct pending_lock *k = pending_lock_of(op);
 	const struct range_lock *r = &op->in_the_way.range;
 	struct flock found = { .l_type = F_UNLCK };
 	fuse_req_t req = code && code != -EAGAIN ? NULL : wait_take(&k->wait);
@@ -210,7 +207,7 @@ static void on_tested(struct lock_op *op, int code)
 		};
 	if (req)
 		fuse_reply_lock(req, &found);
-	locking_end(k, code);
+	pending_lock_end(k, code);
 }
 
 /* ---- handlers ---- */
@@ -238,11 +235,11 @@ static struct lock_op op_of(fuse_req_t req, fuse_ino_t node,
 	};
 }
 
-static void locking_start(fuse_req_t req, fuse_ino_t node,
-			  const struct fuse_file_info *fi,
-			  const struct lock_op *op, bool blocking)
+static void pending_lock_start(fuse_req_t req, fuse_ino_t node,
+			       const struct fuse_file_info *fi,
+			       const struct lock_op *op, bool blocking)
 {
-	struct fuse_lock_request *k = mem_alloc(sizeof(*k));
+	struct pending_lock *k = mem_alloc(sizeof(*k));
 
 	k->fs = fs_of(req);
 	k->node = node;
@@ -267,7 +264,7 @@ static void lock_getlk(fuse_req_t req, fuse_ino_t node,
 	struct lock_op op = op_of(req, node, fi, l);
 
 	op.verb = LOCKS_TEST;
-	locking_start(req, node, fi, &op, false);
+	pending_lock_start(req, node, fi, &op, false);
 }
 
 /* Without a file handle, no RELEASE would ever free the lock. */
@@ -276,7 +273,7 @@ static void set_lock(fuse_req_t req, fuse_ino_t node,
 		     bool blocking)
 {
 	if (fi->fh)
-		locking_start(req, node, fi, op, blocking);
+		pending_lock_start(req, node, fi, op, blocking);
 	else
 		fuse_reply_err(req, ENOLCK);
 }
@@ -309,7 +306,7 @@ static void lock_flush(fuse_req_t req, fuse_ino_t node,
 	const struct lock_op op = op_of(req, node, fi, &unlock_all);
 
 	if (locks_concern(fs_of(req)->locks, &op))
-		locking_start(req, node, fi, &op, false);
+		pending_lock_start(req, node, fi, &op, false);
 	else
 		inner.flush(req, node, fi);
 }
@@ -321,7 +318,7 @@ static void lock_release(fuse_req_t req, fuse_ino_t node,
 
 	op.verb = LOCKS_RELEASE;
 	if (locks_concern(fs_of(req)->locks, &op))
-		locking_start(req, node, fi, &op, false);
+		pending_lock_start(req, node, fi, &op, false);
 	else
 		inner.release(req, node, fi);
 }

@@ -25,8 +25,8 @@ void write_ops(struct fuse_lowlevel_ops *ops);
 /* Sets r->fi.fh to a new file handle for writing, or to the one that an earlier
  * process allocated for this request.  False: too many files are open. */
 bool write_take_file_handle(struct request *r, struct node *n) MUST_CHECK;
-/* Replies with that handle: to a CREATE if `entry` is given, else to an OPEN.
- */
+/* Replies with that handle: to a CREATE if `entry` is given, else to
+ * an OPEN. */
 void write_reply_open(struct request *r, const struct node *n,
 		      const struct fuse_entry_param *entry);
 

@@ -82,8 +82,8 @@ void write_reply_open(struct request *r, const struct node *n,
 {
 	struct open_files *open = &r->fs->open;
 	const bool direct = open_files_how(open, r->fi.fh) & OPEN_DIRECT;
-	/* If the kernel drops the pages now, writes need not invalidate them.
-	 */
+	/* If the kernel drops the pages now, writes need not
+	 * invalidate them. */
 	const bool empties = (direct || (r->fi.flags & O_APPEND)) &&
 			     open_files_count(open, n->s.id).all == 1 &&
 			     open_files_knows_all(open);

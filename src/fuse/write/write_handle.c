@@ -33,8 +33,8 @@
 struct write_handles {
 	struct writer_slots memory;
 	size_t n;
-	struct list
-		heavy;   /* handles with a weight, least recently used first */
+	/* The handles with a weight, least recently written first. */
+	struct list heavy;
 	uint64_t weight; /* their sum */
 
 	/* State of write_handles_finish(). */
@@ -644,8 +644,8 @@ int write_handles_init(struct fs *fs)
 	return 0;
 }
 
-/* Handles are closed only after an unmount; else the next process resumes them.
- */
+/* Handles are closed only after an unmount; else the next process
+ * resumes them. */
 static void close_all(struct task *t)
 {
 	struct write_handles *write_handles =

@@ -26,8 +26,7 @@ bool write_handles_exist(const struct fs *fs);
 enum write_handle_start {
 	START_FROM_VERSION, /* with the content of the version */
 	START_CREATED, /* the same, but a commit is needed even without edits */
-	START_EMPTY,   /* empty; the commit replaces whichever version is latest
-			*/
+	START_EMPTY,   /* empty; the commit replaces any version */
 	/* Like START_EMPTY, for an open that has no file handle yet. */
 	START_TRUNCATING,
 };
