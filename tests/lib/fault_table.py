@@ -62,8 +62,8 @@ class FaultRow:
         started = time.monotonic()
         try:
             if self.kind == "list":
-                told = os.listdir(os.path.join(top, self.dir)) == ["o"]
-                sees = "the names" if told else "other names"
+                reported = os.listdir(os.path.join(top, self.dir)) == ["o"]
+                sees = "the names" if reported else "other names"
             else:
                 sees = self.read(os.path.join(top, self.key))
         except OSError as e:

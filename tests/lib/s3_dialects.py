@@ -49,20 +49,20 @@ AMAZON_CRC32 = ("x-amz-checksum-crc32", lambda b: in_base64(zlib.crc32(b)))
 
 # `path_refusal`: the error code for path-style requests.  `checksum`: a header
 # and the function for its value.  `lacks`: unsupported listing parameters.
-Manner = collections.namedtuple(
+Dialect = collections.namedtuple(
     "Manner", "region path_refusal checksum lacks decompresses etag",
     defaults=(None, None, (), False, str.lower))
-MANNERS = {
-    "oss": Manner("cn-hangzhou", "SecondLevelDomainForbidden",
-                  ("x-oss-hash-crc64ecma", crc64ecma), etag=str.upper),
-    "cos": Manner("ap-guangzhou", "PathStyleDomainForbidden",
-                  ("x-cos-hash-crc64ecma", crc64ecma), ("list-type",)),
-    "obs": Manner("cn-north-4", "VirtualHostDomainRequired",
-                  lacks=("list-type", "encoding-type")),
-    "r2": Manner("auto", checksum=AMAZON_CRC32, decompresses=True),
-    "gcs": Manner("auto", checksum=("x-goog-hash", google_hash),
-                  decompresses=True),
-    "minio": Manner("us-east-1", checksum=AMAZON_CRC32),
+DIALECTS = {
+    "oss": Dialect("cn-hangzhou", "SecondLevelDomainForbidden",
+                   ("x-oss-hash-crc64ecma", crc64ecma), etag=str.upper),
+    "cos": Dialect("ap-guangzhou", "PathStyleDomainForbidden",
+                   ("x-cos-hash-crc64ecma", crc64ecma), ("list-type",)),
+    "obs": Dialect("cn-north-4", "VirtualHostDomainRequired",
+                   lacks=("list-type", "encoding-type")),
+    "r2": Dialect("auto", checksum=AMAZON_CRC32, decompresses=True),
+    "gcs": Dialect("auto", checksum=("x-goog-hash", google_hash),
+                   decompresses=True),
+    "minio": Dialect("us-east-1", checksum=AMAZON_CRC32),
 }
 
 
@@ -98,8 +98,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def find_key(self, path):
         bucket, in_host, _ = self.headers["Host"].partition(".localhost")
         if not in_host:
-            if self.server.manner.path_refusal:
-                raise Refusal(403, self.server.manner.path_refusal)
+            if self.server.traits.path_refusal:
+                raise Refusal(403, self.server.traits.path_refusal)
             bucket, _, path = path.partition("/")
         if bucket != self.server.bucket:
             raise Refusal(404, "NoSuchBucket")
@@ -111,7 +111,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         parts = sigv4.parts_of(self.headers["Authorization"])
         names = parts["SignedHeaders"]
         scope, signature = sigv4.signature(
-            SECRET_KEY, self.headers["x-amz-date"], self.server.manner.region,
+            SECRET_KEY, self.headers["x-amz-date"], self.server.traits.region,
             "\n".join(
                 [self.command, path, "&".join(sorted(query.split("&")))] +
                 ["%s:%s" % (n, self.headers[n]) for n in names.split(";")] +
@@ -121,9 +121,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
             raise Refusal(403, "SignatureDoesNotMatch")
 
     def get(self, key):
-        server, manner = self.server, self.server.manner
+        server, traits = self.server, self.server.traits
         asked = "x-amz-checksum-mode" in self.headers
-        if asked and manner.checksum != AMAZON_CRC32:
+        if asked and traits.checksum != AMAZON_CRC32:
             raise Refusal(400, "InvalidArgument")
         if key not in server.objects:
             raise Refusal(404, "NoSuchKey")
@@ -131,11 +131,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if self.headers.get("If-Match", fields["ETag"]) != fields["ETag"]:
             raise Refusal(412, "PreconditionFailed")
         if key.endswith(".gz"):
-            if manner.decompresses and "Accept-Encoding" not in self.headers:
+            if traits.decompresses and "Accept-Encoding" not in self.headers:
                 return 200, fields, gzip.decompress(body)
             fields["Content-Encoding"] = "gzip"
-        if manner.checksum and asked == (manner.checksum == AMAZON_CRC32):
-            fields[manner.checksum[0]] = manner.checksum[1](body)
+        if traits.checksum and asked == (traits.checksum == AMAZON_CRC32):
+            fields[traits.checksum[0]] = traits.checksum[1](body)
         if self.command == "GET" and key in server.damage_once:
             server.damage_once.remove(key)
             body = body[::-1]
@@ -148,7 +148,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def listing(self, query):
         objects, prefix = self.server.objects, query.get("prefix", "")
-        if set(query) & set(self.server.manner.lacks):
+        if set(query) & set(self.server.traits.lacks):
             raise Refusal(501, "NotImplemented")
         after = bytes.fromhex(query.get("continuation-token", "")).decode() \
             if "list-type" in query else query.get("marker", "")
@@ -188,7 +188,7 @@ class Fake(http.server.ThreadingHTTPServer):
 
     def __init__(self, dialect, bucket, objects):
         super().__init__(("127.0.0.1", 0), Handler)
-        self.manner = MANNERS[dialect]
+        self.traits = DIALECTS[dialect]
         self.bucket = bucket
         self.objects = dict(objects)
         self.endpoint = "http://localhost:%d" % self.server_address[1]
@@ -198,7 +198,7 @@ class Fake(http.server.ThreadingHTTPServer):
                          daemon=True).start()
 
     def etag(self, key):
-        return '"%s"' % self.manner.etag(
+        return '"%s"' % self.traits.etag(
             hashlib.md5(self.objects[key]).hexdigest())
 
     def close(self):

@@ -71,8 +71,8 @@ class Rule:
             return parts["Credential"].split("/")[2] == self.region
         stamp = header(head, b"x-amz-date").decode()
         wanted = sigv4.now(self.seconds).replace(tzinfo=None)
-        told = datetime.datetime.strptime(stamp, sigv4.STAMP)
-        return abs((told - wanted).total_seconds()) < MAX_SKEW_S
+        reported = datetime.datetime.strptime(stamp, sigv4.STAMP)
+        return abs((reported - wanted).total_seconds()) < MAX_SKEW_S
 
     def fields(self, ranged=False):
         """The extra headers.  As in real storages, a range has no checksum."""

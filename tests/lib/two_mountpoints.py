@@ -37,5 +37,5 @@ class Two:
                    if name in k)
 
 
-def child_of(node):
+def fuse_pid(node):
     return wait_for("a fuse process", lambda: node.child("fuse"))

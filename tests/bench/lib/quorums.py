@@ -83,10 +83,10 @@ class Etcd(Quorum):
                 with urllib.request.urlopen(
                         "http://%s/v3/maintenance/status" % address, b"{}",
                         timeout=2) as r:
-                    told = json.load(r)
+                    reported = json.load(r)
             except OSError:
                 continue
-            if told.get("leader", "0") == told["header"]["member_id"]:
+            if reported.get("leader", "0") == reported["header"]["member_id"]:
                 return address
         return None
 

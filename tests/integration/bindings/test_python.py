@@ -117,10 +117,10 @@ def test_the_package_has_the_version_of_the_program_and_type_hints(
 
 
 def test_a_missing_library_is_explained(start_script):
-    said, = output_of(start_script(
+    output, = output_of(start_script(
         "import acached\ntry: acached.Cluster()\n"
         "except ImportError as e: print(e)", LIBACACHED="/none.so"))
-    assert "/none.so" in said and "ldconfig" in said
+    assert "/none.so" in output and "ldconfig" in output
 
 
 def test_a_batch_has_each_file_or_error_in_its_place(client, files):

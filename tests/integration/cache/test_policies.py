@@ -31,10 +31,10 @@ def rules(c, path):
     return json.loads(c.fs("stat", "--json", path).stdout)["rules"]
 
 
-def refused(c, sentence, *words, status=1):
+def refused(c, message, *words, status=1):
     p = c.fs(*words, check=False)
     assert p.returncode == status, p
-    assert sentence in p.stderr, p.stderr
+    assert message in p.stderr, p.stderr
     assert len(p.stderr.splitlines()) <= 2, p.stderr
 
 
@@ -115,7 +115,7 @@ def test_a_ttl_frees_the_cache_and_leaves_the_storage_alone(c):
 
 
 def test_invalid_policies_are_refused_with_one_message(c):
-    for words, sentence in (
+    for words, message in (
             (("pin", "/s", "tape"), "there is no tier tape"),
             (("setTtl", "/s", "-5"), "-5"),
             (("setTtl", "/s", "0"), "0 is no time"),
@@ -128,7 +128,7 @@ def test_invalid_policies_are_refused_with_one_message(c):
             (("setReplication", "--min", "3", "--max", "2", "/s"),
              "the minimum, 3, is above the maximum, 2"),
             (("setQuota", "/s", "much"), "much is no size")):
-        refused(c, sentence, *words, status=2)
+        refused(c, message, *words, status=2)
     refused(c, "/s/none", "pin", "/s/none")
     refused(c, "only a directory has a quota", "setQuota", first(c), "1G")
     c.fs("setReplication", "--max", "2", "/s")

@@ -22,7 +22,7 @@ SIZE = 6144 * KIB  # larger than the part that an open file keeps in memory
 LEN = 16 * KIB
 READS = 100000
 READERS = 4
-NOT_AWAY_S = 0.8  # A silent worker is not considered unreachable for this long.
+TOLERATED_S = 0.8  # A silent worker counts as reachable for this long.
 
 
 class Reader(threading.Thread):
@@ -104,7 +104,7 @@ def test_a_worker_that_hangs_is_hardly_noticed(cluster, three_hosts, program,
         since, seconds = time.monotonic(), chance.uniform(0.1, 2)
         time.sleep(seconds)
         w.signal(signal.SIGCONT)
-        frozen.append((since, since + min(seconds, NOT_AWAY_S)))
+        frozen.append((since, since + min(seconds, TOLERATED_S)))
         time.sleep(chance.uniform(0.1, 2))
     for r in readers:
         r.join()

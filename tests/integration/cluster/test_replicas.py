@@ -74,13 +74,13 @@ def library_of(program):
     return found[0]
 
 
-def copies(cluster):
+def replicas(cluster):
     """The number of replicas that readers are directed to, and the reasons."""
-    said = [text for w in cluster.report()["workers"]
-            for text in w.get("copies", [])]
-    found = re.search(r"(\d+) copies", said[0]) if said else None
-    return (int(found.group(1)) - said[0].count("coming") if found else 1,
-            said)
+    output = [text for w in cluster.report()["workers"]
+              for text in w.get("copies", [])]
+    found = re.search(r"(\d+) copies", output[0]) if output else None
+    return (int(found.group(1)) - output[0].count("coming") if found else 1,
+            output)
 
 
 def sent(hosts):
@@ -135,10 +135,10 @@ def test_a_hot_file_is_read_from_replicas(
     try:
         readers.rate(2)  # until all have started
         one = readers.rate(6)
-        assert copies(cluster)[0] == 1
+        assert replicas(cluster)[0] == 1
         cluster.fs("setReplication", "--max", HOSTS, "/data")
         start = time.monotonic()
-        wait_for("a copy on each host", lambda: copies(cluster)[0] == HOSTS,
+        wait_for("a copy on each host", lambda: replicas(cluster)[0] == HOSTS,
                  90, 0.5)
         took = time.monotonic() - start
         for _ in range(10):  # Readers learn of the replicas one by one.
@@ -146,7 +146,7 @@ def test_a_hot_file_is_read_from_replicas(
             if share < 0.4:
                 break
         # Over a saturated link, a worker may reply too late for a command.
-        why = wait_for("the report", lambda: copies(cluster)[1], 60)[0]
+        why = wait_for("the report", lambda: replicas(cluster)[1], 60)[0]
         wait_for("explain names them", explains("copies, on workers"), 60)
     finally:
         readers.end()
@@ -156,7 +156,7 @@ def test_a_hot_file_is_read_from_replicas(
               % (CLIENTS, RATE, one, all_of_them, HOSTS, took, 100 * share,
                  why))
     assert share < 0.4
-    wait_for("the copies are spare", lambda: copies(cluster)[0] == 1, 120, 1)
+    wait_for("the copies are spare", lambda: replicas(cluster)[0] == 1, 120, 1)
     wait_for("explain says so", explains("a spare copy"), 30)
 
 
@@ -180,7 +180,7 @@ class Cached:
         return [w["numbers"]["files"] for w in self.cluster.report()["workers"]
                 if w["live"] and "numbers" in w]
 
-    def take_storage_away(self):
+    def remove_storage(self):
         """Makes the storage unavailable, so only cached data can be read."""
         os.rename(self.source, self.source + ".away")
 
@@ -195,7 +195,7 @@ class Cached:
 def test_the_minimum_number_of_replicas_is_maintained(cluster, workdir, capsys):
     c = Cached(cluster, workdir, 3)
     assert sum(c.held()) == c.files
-    c.take_storage_away()
+    c.remove_storage()
     start = time.monotonic()
     cluster.fs("setReplication", "--min", "2", "/data")
     wait_for("two copies of each", lambda: sum(c.held()) == 2 * c.files, 40)
@@ -213,7 +213,7 @@ def test_the_minimum_number_of_replicas_is_maintained(cluster, workdir, capsys):
 
 def test_a_worker_is_decommissioned_and_comes_back(cluster, workdir):
     c = Cached(cluster, workdir, 3)
-    c.take_storage_away()
+    c.remove_storage()
     assert "may be stopped" in cluster.admin("decommission", "1").stdout
     assert cluster.workers()[1]["decommissioned"]
     c.workers[0].kill()
@@ -254,7 +254,7 @@ def test_rebalance_moves_cached_files_to_a_new_worker(cluster, workdir):
     c = Cached(cluster, workdir, 1)
     c.workers.append(cluster.worker_node("worker2"))
     cluster.wait_workers(2)
-    c.take_storage_away()
+    c.remove_storage()
     start = time.monotonic()
     cluster.admin("rebalance", "--rate", "1M")
     took = time.monotonic() - start

@@ -22,7 +22,7 @@ def tool(name):
     return path
 
 
-def rot(worker):
+def corrupt(worker):
     for path in glob.glob(worker.state + "/worker/cache/*/*"):
         with open(path, "r+b") as f:
             f.read()  # Bring it into the page cache.
@@ -52,7 +52,7 @@ def test_a_remote_reader_accepts_no_corrupt_byte(cluster, tmp_path, size):
             "1", "16", "0", "check"]
     assert not subprocess.run(argv, check=True, timeout=60,
                               capture_output=True).stderr.count(b"wrong")
-    rot(worker)
+    corrupt(worker)
     subprocess.run(argv, check=True, timeout=60)
     wait_for("the damage is dropped", lambda: cluster.log_text().count(
         "cached bytes are wrong") >= 2, 60)
@@ -73,7 +73,7 @@ def test_a_busy_worker_detects_corruption_and_stops_cleanly(cluster, tmp_path):
         load = read(MIB, 200000, "drop")
         wait_for("several loops send",
                  lambda: worker.metrics()["acached_send_loops"] > 1, 60)
-        rot(worker)
+        corrupt(worker)
         assert read(128 << 10, 500, "check").wait(60) == 0
         wait_for("the damage is found", lambda: cluster.log_text().count(
             "cached bytes are wrong") >= 2, 60)

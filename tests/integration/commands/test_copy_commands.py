@@ -36,10 +36,10 @@ class Site:
     def file(self, name, content=b"content"):
         return put(os.path.join(self.here, name), content)
 
-    def refused(self, sentence, *words, status=1):
+    def refused(self, message, *words, status=1):
         p = self.fs(*words, check=False)
         assert p.returncode == status, p
-        assert sentence in p.stderr, p.stderr
+        assert message in p.stderr, p.stderr
         assert p.stderr.count("\n") == 1, p.stderr
 
     def names(self, path):
@@ -164,9 +164,9 @@ def test_a_tree_is_copied_in_between_mounts_and_out_again(site):
     want = content(tree)
     assert site.fs("copyFromLocal", "-Rp", tree, "/a").stdout == (
         "Copied %s to /a/t\n" % tree)
-    told = site.c.fs_json("cp", "-R", "-p", "/a/t", "/b/u")
-    assert told == [{"from": "/a/t", "to": "/b/u", "files": 13,
-                     "bytes": told[0]["bytes"], "complete": True}]
+    reported = site.c.fs_json("cp", "-R", "-p", "/a/t", "/b/u")
+    assert reported == [{"from": "/a/t", "to": "/b/u", "files": 13,
+                         "bytes": reported[0]["bytes"], "complete": True}]
     site.fs("copyToLocal", "-p", "--thread", "2", "/b/u", site.here + "/out")
     site.fs("cp", "-R", "/a/t/.", "file://" + site.here + "/plain")
     assert site.fs("persist", "/a", "/b").stdout == (
@@ -182,7 +182,7 @@ def test_a_tree_is_copied_in_between_mounts_and_out_again(site):
 def test_copy_errors_are_reported_in_one_message(site):
     f, g = site.file("d/f", b"old"), site.file("g", b"new")
     site.fs("copyFromLocal", site.here + "/d", "/a/d")
-    for sentence, *words in (
+    for message, *words in (
             ("/a/d/f is there already; --force", "copyFromLocal", g, "/a/d/f"),
             (f + " is there already", "copyToLocal", "/a/d/f", f),
             ("/a/d is a directory; -R", "cp", "/a/d", "/b"),
@@ -196,7 +196,7 @@ def test_copy_errors_are_reported_in_one_message(site):
             ("/a/none: No such file", "cp", "/a/none", "/b"),
             ("/none: No such file", "copyFromLocal", site.here + "/none", "/b"),
             ("name too long", "cp", "/a/d/f", "/b/" + "n" * 256)):
-        site.refused(sentence, *words)
+        site.refused(message, *words)
     site.refused("both on this machine", "copyToLocal", "file://" + f, g,
                  status=2)
     assert site.names("/a") == ["/a/d", "/a/d/f"] and site.names("/b") == []
@@ -225,8 +225,8 @@ def test_the_write_type_decides_when_a_file_is_persisted(site):
     assert site.c.fs_json("ls", "/a/scratch")[0]["persistence"] == (
         "NOT_PERSISTED")
     assert site.c.fs_json("stat", "/a")["unpersisted_bytes"] == 7
-    told = site.fs("explain", "/a/scratch/f").stdout
-    assert "NOT_PERSISTED: " in told and "never cached" not in told
+    reported = site.fs("explain", "/a/scratch/f").stdout
+    assert "NOT_PERSISTED: " in reported and "never cached" not in reported
     assert hashlib.md5(b"content").hexdigest() in site.fs(
         "checksum", "/a/scratch/f").stdout
     assert "1 file of 7B is not persisted" in site.fs(
@@ -311,7 +311,7 @@ def test_commands_that_would_lose_data_ask_or_need_force(site):
     site.fs("mkdir", "/a/d")
     for name in ("/a/d/f", "/a/g", "/a/h"):
         site.fs("copyFromLocal", "--write-type", "must_cache", f, name)
-    for sentence, *words in (
+    for message, *words in (
             ("1 file of 7B that is not persisted", "rm", "-R", "/a/d"),
             ("not persisted would be lost; --force", "rm", "/a/g"),
             ("not persisted", "rm", "--cache-only", "/a/g"),
@@ -319,7 +319,7 @@ def test_commands_that_would_lose_data_ask_or_need_force(site):
             ("/ is the root", "rm", "-R", "/"),
             ("not in its storage yet", "unmount", "/a"),
             ("only the cache would have", "mv", "/b/stored", "/stored")):
-        site.refused(sentence, *words)
+        site.refused(message, *words)
     status, shown = site.answered(b"\n", "rm", "/a/g")
     assert status == 1 and "Go on? [y/N]" in shown
     assert site.names("/a") == ["/a/d", "/a/d/f", "/a/g", "/a/h"]
@@ -387,13 +387,14 @@ def test_workers_copy_a_tree(site):
     site.fs("copyFromLocal", "--write-type", "must_cache", site.file("staged"),
             "/a/t")
     want.update(content(site.here))
-    told = site.c.fs_json("distributedCp", "--write-type", "cache_through",
-                          "/a/t", "/b")
-    assert (told["state"], told["files_done"]) == ("done", 14)
+    reported = site.c.fs_json("distributedCp", "--write-type", "cache_through",
+                              "/a/t", "/b")
+    assert (reported["state"], reported["files_done"]) == ("done", 14)
     assert site.state("/b/t/d/e/4") == "PERSISTED"
     site.fs("persist", "/b")
     assert content(site.b + "/t") == want
-    assert "done: 14 of 14 files" in site.fs("getCmdStatus", told["id"]).stdout
+    assert "done: 14 of 14 files" in site.fs("getCmdStatus",
+                                             reported["id"]).stdout
     site.refused("/b/t/run is there already", "distributedCp", "/a/t/staged",
                  "/b/t/run")
     site.fs("distributedCp", "--force", "/a/t/staged", "/b/t/run")
@@ -418,8 +419,8 @@ def test_a_job_resumes_after_the_master_is_killed(apart, command):
     s.master.start("master", "--set", "master.listen=" + s.c.master)
     acached.wait_for("the end", lambda: s.c.fs_json(
         "getCmdStatus", job["id"])["state"] != "running", 60, 0.1)
-    told = s.c.fs_json("getCmdStatus", job["id"])
-    assert (told["state"], told["error"]) == ("done", "")
+    reported = s.c.fs_json("getCmdStatus", job["id"])
+    assert (reported["state"], reported["error"]) == ("done", "")
     s.fs("persist", "/a", "/b")
     assert content(s.b + "/t") == want
     assert (os.listdir(s.a) == []) == (command == "distributedMv")

@@ -28,7 +28,7 @@ SIZES = (1000, 100000, 300000, 700000, MIB) * 2 + (5 * MIB + 1, 9 * MIB)
 CAPACITY = 80 * MIB
 WORKS = ("load", "drain", "replication")
 VICTIMS = ("worker", "leader", "command")
-AWAY_S = 0.9  # A stand-in fetches for a worker that is silent this long.
+SILENCE_S = 0.9  # A stand-in fetches for a worker that is silent this long.
 SEED = int(os.environ.get("CONVERGE_SEED", 1))
 
 
@@ -79,11 +79,11 @@ class Site:
         """Waits for data on all three workers; a new leader may lack some at
         first."""
         def by_all():
-            said = self.json("fs", "explain", path).get("workers", ())
-            return len(said) == 3 and said
+            output = self.json("fs", "explain", path).get("workers", ())
+            return len(output) == 3 and output
         return wait_for("all workers tell of " + path, by_all, 30)
 
-    def fewest_copies(self, part, without=None):
+    def fewest_replicas(self, part, without=None):
         """The lowest replica count of any block, according to the workers."""
         counts = []
         for path, content in self.files[part].items():
@@ -124,7 +124,7 @@ class Site:
 
     def load(self, victim):
         self.disturb(victim, "fs", "load", "--bandwidth", "16M", "/s3/work")
-        assert self.fewest_copies("work") >= 1
+        assert self.fewest_replicas("work") >= 1
         if victim == "lost worker":  # Other workers have loaded its share.
             self.run("admin", "rebalance")
 
@@ -133,18 +133,18 @@ class Site:
         worker = self.rng.randint(1, 3)
         self.disturb(victim, "admin", "decommission", str(worker))
         for part in self.files:
-            assert self.fewest_copies(part, without=worker) >= 1, part
+            assert self.fewest_replicas(part, without=worker) >= 1, part
         self.run("admin", "recommission", worker)
 
     def replication(self, victim):
         self.run("fs", "load", "/s3/work")
         self.disturb(victim, "fs", "setReplication", "--min", "2", "/s3/work")
         wait_for("two copies of each block",
-                 lambda: self.fewest_copies("work") >= 2, 40, 0.2)
+                 lambda: self.fewest_replicas("work") >= 2, 40, 0.2)
         self.run("fs", "setReplication", "--min", "0", "/s3/work")
 
     def check(self, *parts):
-        assert self.fewest_copies("kept") >= 1
+        assert self.fewest_replicas("kept") >= 1
         self.proxy.reset()
         took = {}
         for part in parts:
@@ -156,7 +156,7 @@ class Site:
         fetched = [e for e in self.proxy.log("get") if "/kept/" in e[1]]
         if fetched:  # acceptable only if a worker stalled
             self.stood_in += 1
-            assert took["kept"] >= AWAY_S and self.stood_in <= 2, fetched
+            assert took["kept"] >= SILENCE_S and self.stood_in <= 2, fetched
         self.run("admin", "fsck")
 
     def flood(self):
@@ -177,7 +177,7 @@ class Site:
             getattr(self, work)(victim)
             self.check("kept", "work")
         self.flood()
-        assert self.fewest_copies("work") == 0
+        assert self.fewest_replicas("work") == 0
         self.check("kept")
 
 

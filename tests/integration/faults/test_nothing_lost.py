@@ -43,9 +43,9 @@ class Faults:
         """Lets the fault last for a random time."""
         time.sleep(self.random.choice((0.1, 0.5, 2, 4)))
 
-    def kill_the_fuse_child(self):
+    def kill_the_fuse_process(self):
         for _ in range(3):
-            child = acached.wait_for("a fuse child",
+            child = acached.wait_for("a fuse process",
                                      lambda: self.writing.child("fuse"))
             os.kill(child, signal.SIGKILL)
             time.sleep(self.random.uniform(0.3, 1.2))
@@ -76,7 +76,7 @@ class Faults:
 
     def run(self, seconds):
         end = time.monotonic() + seconds
-        kinds = [self.kill_the_fuse_child, self.kill_a_worker,
+        kinds = [self.kill_the_fuse_process, self.kill_a_worker,
                  self.kill_the_leader, self.unplug_a_host, self.cut_one_way]
         while time.monotonic() < end:
             for fault in self.random.sample(kinds, len(kinds)):

@@ -140,7 +140,7 @@ def test_permissions_are_those_of_the_mountpoint(gateway):
 def test_links_are_followed_inside_of_the_namespace_only(gateway):
     write(gateway.at("data/links/real/f"), b"linked")
     outside = os.path.join(gateway.cluster.dir, "outside")
-    write(outside, b"not for the face")
+    write(outside, b"not to be served")
     for name, to in (("dir", "real"), ("file", "../links/dir/f"),
                      ("absolute", outside), ("up", "../../../outside")):
         os.symlink(to, gateway.at("data/links", name))

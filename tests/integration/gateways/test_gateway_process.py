@@ -99,9 +99,9 @@ def test_two_units_share_a_state_directory_and_a_configuration(
         env = cluster.env(NOTIFY_SOCKET=manager.getsockname())
         units = [cluster.spawn("--role=" + role, "--config", config, env=env)
                  for role in ("master", "worker")]
-        told = [manager.recvmsg(100, 100) for _ in units]
+        reported = [manager.recvmsg(100, 100) for _ in units]
         assert {(text, int.from_bytes(control[0][2][:4], "little"))
-                for text, control, _, _ in told} == {
+                for text, control, _, _ in reported} == {
                     (b"READY=1", unit.pid) for unit in units}
     ready = [unit.wait_ready() for unit in units]
     (address,) = [r["api.http"] for r in ready if "api.http" in r]

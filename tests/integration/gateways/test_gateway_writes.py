@@ -155,7 +155,7 @@ def test_one_upload_too_many_is_refused_at_once(cluster, root):
     assert "%d uploads" % UPLOADS_MAX in answer.message
     for c in held:
         c.close()
-    acached.wait_for("there is room again",
+    acached.wait_for("uploads are accepted again",
                      lambda: root.ask("CREATE", "/late", b"1").status == 201,
                      30)
 
@@ -263,7 +263,7 @@ def test_an_append_clears_the_setuid_bit(cluster, root):
         cluster.mountpoint, "program")).st_mode & 0o7777 == 0o777)
 
 
-def sealed(generation, length):
+def checksummed(generation, length):
     """Content that includes its generation number and a checksum."""
     body = b"%08d" % generation + os.urandom(length)
     return hashlib.sha256(body).digest() + body
@@ -287,7 +287,7 @@ def test_kills_lose_no_upload_and_expose_no_partial_file(cluster):
             tried += 1
             try:
                 if root.ask("CREATE", path,
-                            sealed(tried, random.choice((9, 2 << 20))),
+                            checksummed(tried, random.choice((9, 2 << 20))),
                             overwrite="true").status == 201:
                     acknowledged[i] = tried
                 answer = root.ask("OPEN", path)

@@ -355,10 +355,10 @@ def test_a_multipart_object_is_read_by_part_number(gateway):
         answer = gateway.s3.get_object(**at, PartNumber=n)
         assert (answer["Body"].read(), answer["PartsCount"]) == (body, 2)
     assert refusal(gateway.s3.get_object, **at, PartNumber=3)[0] == 416
-    told = gateway.s3.get_object_attributes(
+    reported = gateway.s3.get_object_attributes(
         **at, ObjectAttributes=["ObjectParts", "ObjectSize"])
-    assert (told["ObjectParts"]["TotalPartsCount"], told["ObjectSize"]) == (
-        2, sum(map(len, parts)))
+    assert (reported["ObjectParts"]["TotalPartsCount"],
+            reported["ObjectSize"]) == (2, sum(map(len, parts)))
 
 
 def test_bytes_and_etag_agree_while_an_object_is_replaced(gateway):

@@ -27,13 +27,13 @@ def users(c):
 
 
 def test_a_secret_is_printed_once(one):
-    said = dict(line.split("=") for line in one.admin(
+    output = dict(line.split("=") for line in one.admin(
         "user add", "once").stdout.splitlines() if "=" in line)
     assert user_of(one.ready["api.webhdfs"],
-                   basic(said["access_key"], said["secret_key"])) == "once"
+                   basic(output["access_key"], output["secret_key"])) == "once"
     for words in (["list"], ["list", "--json"], ["set", "once", "--uid", "9"]):
-        assert said["secret_key"] not in one.admin("user", *words).stdout
-    assert users(one)["once"]["access_key"] == said["access_key"]
+        assert output["secret_key"] not in one.admin("user", *words).stdout
+    assert users(one)["once"]["access_key"] == output["access_key"]
 
 
 def test_ids_come_from_the_system_account_or_are_allocated(one):
@@ -64,7 +64,7 @@ def test_keys_come_from_a_file_and_belong_to_one_user(one, tmp_path):
     assert "secret_key" not in one.add_user("own", "--keys", keys)
     assert user_of(one.ready["api.webhdfs"], basic("MINE",
                                                    "a/b+c=d:e f")) == "own"
-    for text, told in (
+    for text, message in (
             (keys.read_text(), "another user has that access key"),
             ("access_key=K\nsecret_key=hidden1\n", "8 characters"),
             ("access_key=K/K\nsecret_key=hidden-too\n",
@@ -73,12 +73,12 @@ def test_keys_come_from_a_file_and_belong_to_one_user(one, tmp_path):
             ("secret_key=hidden-too\n" * 2, "here is a second")):
         keys.write_text(text)
         p = one.admin("user add", "second", "--keys", keys, check=False)
-        assert p.returncode == 1 and told in p.stderr
+        assert p.returncode == 1 and message in p.stderr
         assert "hidden" not in p.stderr
     assert "second" not in users(one)
 
 
-@pytest.mark.parametrize("words, status, told", [
+@pytest.mark.parametrize("words, status, message", [
     ("add", 2, "needs a NAME"), ("adopt x", 2, "list, add"),
     ("add a/b", 2, "a user name must have"),
     ("add 1000", 2, "a user name must have"),
@@ -93,10 +93,10 @@ def test_keys_come_from_a_file_and_belong_to_one_user(one, tmp_path):
     ("set x --uid 1", 1, "there is no user x"),
     ("rotate x", 1, "there is no user x"),
     ("remove x", 1, "there is no user x")])
-def test_invalid_user_commands_are_reported(one, words, status, told):
+def test_invalid_user_commands_are_reported(one, words, status, message):
     p = one.admin("user", *words.split(), "--json", check=False)
     assert p.returncode == status
-    assert told in p.stderr and told in json.loads(p.stdout)["error"]
+    assert message in p.stderr and message in json.loads(p.stdout)["error"]
 
 
 def test_the_key_of_another_cluster_cannot_add_a_user(one, tmp_path):

@@ -133,9 +133,9 @@ def test_a_tree_is_loaded_and_freed(web):
     job = web.post("load", path="/s/data")["id"]
     wait_for("the job is done", lambda: web.get("jobs", id=job)["jobs"][0][
         "state"] == "done", 40)
-    [told] = web.get("jobs", id=job)["jobs"]
-    assert (told["path"], told["files_done"], told["bytes_done"]) == (
-        "/s/data", 2, 9300001)
+    [reported] = web.get("jobs", id=job)["jobs"]
+    assert (reported["path"], reported["files_done"],
+            reported["bytes_done"]) == ("/s/data", 2, 9300001)
     wait_for("all is cached", lambda: cached() == {"all"}, 30)
     assert web.post("free", path="/s/data")["files"] == 2
     wait_for("nothing is cached", lambda: cached() == {"none"}, 30)
@@ -193,9 +193,9 @@ def test_each_process_shows_its_log_and_configuration(web):
 def test_a_log_level_is_set(web):
     def levels():
         return web.c.admin_json("logLevel", "--target", "worker:2")["worker:2"]
-    told = web.post("log-level", process="worker:2", module="store",
-                    level="warn")
-    assert told["levels"] == levels() == {"all": "info", "store": "warn"}
+    reported = web.post("log-level", process="worker:2", module="store",
+                        level="warn")
+    assert reported["levels"] == levels() == {"all": "info", "store": "warn"}
     web.post("log-level", 400, process="worker:2", level="loud")
     web.post("log-level", process="worker:2", level="info")
     assert levels() == {"all": "info"}

@@ -201,14 +201,16 @@ def test_the_audit_log_names_the_impersonating_user(two):
     assert request("PUT", url, b"his").status == 201
     ask(two.secret, "DELETE", two.keys["alice"], "/all/for", doas="bob")
 
-    def told():
+    def reported():
         with open(two.audit) as f:
             lines = map(json.loads, f.read().split("\n")[:-1])
         return {(x.get("user"), x.get("claimed"), x.get("agent"), x["status"])
                 for x in lines}
-    wait_for("three lines", lambda: os.path.exists(two.audit) and told() >= {
-        ("bob", None, "hue", 307), ("bob", None, "hue", 201),
-        (None, "bob", "alice", 403)})
+
+    wait_for(
+        "three lines", lambda: os.path.exists(two.audit) and reported() >= {
+            ("bob", None, "hue", 307), ("bob", None, "hue", 201),
+            (None, "bob", "alice", 403)})
 
 
 def test_a_token_is_renewed_by_its_renewer_and_ends_everywhere(two):
@@ -317,16 +319,16 @@ def test_tokens_outlive_the_leader_and_expire_by_its_clock(clusters):
     assert user_of(lasting, **named("alice")) == "alice"
 
 
-@pytest.mark.parametrize("settings, told", [
+@pytest.mark.parametrize("settings, reported", [
     (["api.webhdfs-auth=kerberos"], "needs api.webhdfs-keytab"),
     (["api.webhdfs-keytab=/dev/null"], "api.webhdfs-auth=kerberos"),
     (["api.webhdfs-token-life=0"], "api.webhdfs-token-life")])
-def test_invalid_settings_fail_the_start(clusters, settings, told):
+def test_invalid_settings_fail_the_start(clusters, settings, reported):
     c = clusters()
     p = c.run("--role=master", "--state", c.state, "--set", "api.webhdfs=0",
               *(w for s in settings for w in ("--set", s)), check=False)
     assert p.returncode != 0
-    assert told in p.stderr.splitlines()[-1]
+    assert reported in p.stderr.splitlines()[-1]
 
 
 @pytest.mark.parametrize("address, mode, warns", [

@@ -57,7 +57,7 @@ def plain(value):
             for k, v in value.items()}
 
 
-def told(answer, words):
+def reported(answer, words):
     if not answer.body or "json" not in answer.fields["Content-Type"]:
         return answer.status, answer.body
     value = plain(answer.json)
@@ -78,8 +78,8 @@ class Same:
     def __call__(self, op, path="", body=None, user="hdfs", words=True, **more):
         more = {k.replace("_", "."): v.replace("~", self.top)
                 if isinstance(v, str) else v for k, v in more.items()}
-        real, ours = (told(s.as_user(user).ask(op, self.top + path, body,
-                                               **more), words)
+        real, ours = (reported(s.as_user(user).ask(op, self.top + path, body,
+                                                   **more), words)
                       for s in self.servers)
         if real != ours:
             self.differences.append("%s %s %s\n  HDFS: %.900r\n  we:   %.900r" %

@@ -127,7 +127,7 @@ class Watcher(threading.Thread):
     def __init__(self, path):
         super().__init__(daemon=True)
         self.path = path
-        self.least = self.seen = self.looks = 0
+        self.least = self.seen = self.polls = 0
         self.wrong = []
         self.over = threading.Event()
         self.start()
@@ -141,7 +141,7 @@ class Watcher(threading.Thread):
                 self.wrong.append(e)
             if self.seen < least:
                 self.wrong.append((self.seen, least))
-            self.looks += 1
+            self.polls += 1
 
 
 @pytest.mark.slow
@@ -178,16 +178,16 @@ def test_nothing_stale_is_seen_in_a_partition_or_a_failover(
     try:
         for faults in ([], [kill_leader], [cut_off], [freeze],
                        [cut_off, kill_leader]):
-            mends = [fault() for fault in faults]
+            repairs = [fault() for fault in faults]
             start = time.monotonic()
             watcher.least = grow()
             print("\n    %s: answered after %.1f s" % (
                 [f.__name__ for f in faults], time.monotonic() - start))
             masters.quorum()  # Let the watcher poll during the fault.
-            for mend in mends:
-                mend()
-            enough = watcher.looks + 200
-            acached.wait_for("looks", lambda n=enough: watcher.looks > n, 30)
+            for repair in repairs:
+                repair()
+            enough = watcher.polls + 200
+            acached.wait_for("polls", lambda n=enough: watcher.polls > n, 30)
             assert watcher.seen == watcher.least
     finally:
         watcher.over.set()

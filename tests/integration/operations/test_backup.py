@@ -20,10 +20,10 @@ def saved(cluster, bucket, tree, workdir):
     cluster.fs("mount", "/local", "file://" + top)
     acached.read_all(cluster.at("s3"), top)
     file = os.path.join(workdir, "saved")
-    said = cluster.admin_json("backup", file)
-    assert said["file"] == file
-    assert said["bytes"] == os.path.getsize(file)
-    assert said["cluster"] == cluster.report()["cluster"]
+    output = cluster.admin_json("backup", file)
+    assert output["file"] == file
+    assert output["bytes"] == os.path.getsize(file)
+    assert output["cluster"] == cluster.report()["cluster"]
     assert os.stat(file).st_mode & 0o777 == 0o600
     return file
 
@@ -61,7 +61,7 @@ def test_a_backup_is_restored_to_a_different_number_of_masters(
     assert old.mounts() == {"/data", "/later"}
 
 
-def refuse(cluster, file, *sentence):
+def refuse(cluster, file, *message):
     """Asserts that the restore fails with one error; returns the journal files
     in the state directory."""
     p = cluster.run("--role=master", "--state", cluster.state, "--restore",
@@ -69,7 +69,7 @@ def refuse(cluster, file, *sentence):
     assert p.returncode == 1
     errors = [line for line in p.stderr.splitlines() if "error=" in line]
     assert len(errors) == 1, p.stderr
-    for s in sentence:
+    for s in message:
         assert s in errors[0]
     master = os.path.join(cluster.state, "master")
     return sorted(f for f in os.listdir(master)

@@ -54,12 +54,12 @@ def test_each_alert_has_a_description_and_a_runbook():
     sections = {re.sub(r"[^a-z -]", "", title.lower()).replace(" ", "-")
                 for title in re.findall(r"^### (.*)", read(os.path.join(
                     acached.TOP, "doc/operations.md")), re.M)}
-    told = read(os.path.join(acached.TOP, "doc/monitoring.md"))
-    assert set(re.findall(r"`(Acached\w+)`", told)) == set(alerts())
+    reported = read(os.path.join(acached.TOP, "doc/monitoring.md"))
+    assert set(re.findall(r"`(Acached\w+)`", reported)) == set(alerts())
     for name, rule in alerts().items():
-        said = rule["annotations"]
-        assert said["summary"] and said["description"], name
-        assert said["runbook"].split("operations.md#")[1] in sections, name
+        output = rule["annotations"]
+        assert output["summary"] and output["description"], name
+        assert output["runbook"].split("operations.md#")[1] in sections, name
 
 
 # WELL is a healthy cluster, sampled every minute for an hour.  For each alert,

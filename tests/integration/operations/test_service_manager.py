@@ -21,7 +21,7 @@ class Manager:
 
     def __init__(self, path):
         self.path = path
-        self.told = []
+        self.notified = []
         self.kept = {}  # descriptor by name
         self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self.socket.bind(path)
@@ -39,13 +39,13 @@ class Manager:
             self.take(text.decode(), fds)
 
     def take(self, text, fds):
-        said = dict(line.split("=", 1) for line in text.split("\n"))
-        if "FDSTORE" in said:
-            self.kept[said["FDNAME"]] = fds[0]
-        elif "FDSTOREREMOVE" in said:
-            os.close(self.kept.pop(said["FDNAME"]))
+        output = dict(line.split("=", 1) for line in text.split("\n"))
+        if "FDSTORE" in output:
+            self.kept[output["FDNAME"]] = fds[0]
+        elif "FDSTOREREMOVE" in output:
+            os.close(self.kept.pop(output["FDNAME"]))
         else:
-            self.told.append(text)
+            self.notified.append(text)
 
     def start(self, cluster, *argv):
         """Starts the service and passes it the stored descriptors."""
@@ -70,16 +70,16 @@ def manager(workdir):
     made.close()
 
 
-def told(manager, what):
-    acached.wait_for(what, lambda: what in manager.told)
+def notified(manager, what):
+    acached.wait_for(what, lambda: what in manager.notified)
 
 
 def test_systemd_is_notified(cluster, manager):
     s = manager.start(cluster, "--role=master,worker", "--state",
                       cluster.state)
-    told(manager, "READY=1")
+    notified(manager, "READY=1")
     s.process.terminate()
-    told(manager, "STOPPING=1")
+    notified(manager, "STOPPING=1")
     assert not manager.kept
 
 
@@ -167,10 +167,10 @@ def test_only_the_same_profile_is_taken_over(cluster, tree, manager):
     cluster.start("--ufs", "file://" + top, mountpoint=False)
 
     def memory_after_serving(profile):
-        manager.told.clear()
+        manager.notified.clear()
         s = manager.start(cluster, "--role=fuse", "--state", cluster.state,
                           "-o", profile, cluster.mountpoint)
-        told(manager, "READY=1")
+        notified(manager, "READY=1")
         acached.read_all(cluster.mountpoint, top)
         below = acached.descendants(s.pid)
         os.kill(s.pid, signal.SIGKILL)

@@ -114,11 +114,11 @@ def test_new_keys_are_kept_while_s3_is_down_and_wrong_ones_are_not(
         new.remove()
 
 
-@pytest.mark.parametrize("given,said", [
+@pytest.mark.parametrize("given,output", [
     ([], "its options stay as they were"),
     (["s3.timeout=20s"], "the options that were given hold")])
 def test_omitted_options_are_kept_while_the_storage_is_down(
-        up, cluster, bucket, tree, given, said):
+        up, cluster, bucket, tree, given, output):
     up()
     before = cluster.fs_json("mount")[0]["options"]
     end(cluster)
@@ -127,7 +127,7 @@ def test_omitted_options_are_kept_while_the_storage_is_down(
     env = cluster.env(AWS_ENDPOINT_URL=bucket.proxy.endpoint,
                       AWS_ACCESS_KEY_ID="nobody", AWS_SECRET_ACCESS_KEY="no")
     p = up(options=["--option=" + o for o in given], env=env)
-    assert said in p.stderr
+    assert output in p.stderr
     assert cluster.fs_json("mount")[0]["options"] == dict(
         before, **dict(o.split("=") for o in given))
     bucket.proxy.clear()
@@ -304,9 +304,9 @@ def small_disk(cluster):
 
     def fill():
         with open(file, "wb") as f:
-            room = os.statvfs(cluster.state)
+            vfs = os.statvfs(cluster.state)
             os.posix_fallocate(f.fileno(), 0,
-                               room.f_bavail * room.f_bsize - (8 << 20))
+                               vfs.f_bavail * vfs.f_bsize - (8 << 20))
 
     fill.end = lambda: os.unlink(file)
     return fill
@@ -337,7 +337,7 @@ def test_a_master_with_a_journal_waits_for_free_space(cluster, small_disk):
 
     def start_in_vain():
         s = start()
-        acached.wait_for("the journal has found no room",
+        acached.wait_for("the journal waits for space",
                          lambda: "journal waits for room" in s.tail(), 30)
         assert "No space left on device" in s.tail()
         return s
@@ -359,7 +359,7 @@ def test_a_node_survives_a_master_crash_on_a_full_disk(cluster):
     s = cluster.spawn("--role=master,worker", "--state", cluster.state)
     s.wait_ready()
     # Journal segments are preallocated in the background.
-    acached.wait_for("no room for another segment", lambda: shutil.disk_usage(
+    acached.wait_for("too full for a segment", lambda: shutil.disk_usage(
         cluster.state).free < 16 << 20, 30)
     os.kill(cluster.child("master"), signal.SIGKILL)
     acached.wait_for("the master", lambda: "child ready again" in s.tail(), 30)

@@ -76,8 +76,8 @@ class Host:
             self.cluster.fs("load", "/more/" + name)
 
     def doctor(self):
-        said = self.cluster.admin("doctor", "--json", check=False).stdout
-        return {f["check"]: f for f in json.loads(said)}["passthrough"]
+        output = self.cluster.admin("doctor", "--json", check=False).stdout
+        return {f["check"]: f for f in json.loads(output)}["passthrough"]
 
     def backing(self):
         (path,) = [p for p in glob.glob(self.cluster.state + "/*/cache/*/*")

@@ -35,7 +35,7 @@ class Opened:
         s = os.fstat(self.fd)
         return s.st_ino, s.st_size, s.st_mtime_ns, s.st_mode, s.st_uid
 
-    def look_again(self):
+    def reload(self):
         """Reloads the metadata and waits until the mountpoint shows the
         change."""
         self.cluster.fs("loadMetadata", "/s3")
@@ -70,7 +70,7 @@ def opened(cluster, bucket, workdir):
 
 def test_an_open_file_that_is_replaced_is_read_to_its_end(opened, bucket):
     bucket.put("f", b"new")
-    opened.look_again()
+    opened.reload()
     opened.check()
     with open(opened.path, "rb") as f:
         assert f.read() == b"new"
@@ -78,14 +78,14 @@ def test_an_open_file_that_is_replaced_is_read_to_its_end(opened, bucket):
 
 def test_an_open_file_that_is_deleted_is_read_to_its_end(opened, bucket):
     bucket.s3.delete_object(Bucket=bucket.name, Key="f")
-    opened.look_again()
+    opened.reload()
     opened.check()
 
 
 def test_a_replaced_open_file_survives_crashes(opened, bucket):
     """Each role is killed while the cache has the only copy of the bytes."""
     bucket.put("f", b"new")
-    opened.look_again()
+    opened.reload()
     for role in ("fuse", "worker", "master", "fuse"):
         old = opened.cluster.kill(role)
         opened.cluster.wait_restarted(role, old)

@@ -69,10 +69,10 @@ def test_a_user_may_load_and_explain_the_files_that_it_can_read(
     assert cluster.fs_json("explain", "/" + names[0])["workers"][0][
         "present"] == 0
     last = os.path.join(where, names[-1])
-    said = nobody("fs", "explain", last).stdout
+    output = nobody("fs", "explain", last).stdout
     n = os.path.getsize(os.path.join(top, names[-1]))
-    assert "%d of %d bytes cached" % (n, n) in said
-    assert "last open" not in said  # It would be the command's own open.
+    assert "%d of %d bytes cached" % (n, n) in output
+    assert "last open" not in output  # It would be the command's own open.
     nobody("fs", "explain", os.path.join(where, names[0]), status=1)
     # The cluster itself remains inaccessible.
     nobody("fs", "free", where, status=1)
@@ -85,8 +85,8 @@ def test_a_symlink_into_the_mountpoint_is_followed(
     cluster.start("--ufs", "file://" + top)
 
     def all_cached(link):
-        said = json.loads(nobody("fs", "du", "--json", link).stdout)[0]
-        return said["cached"] == said["bytes"] > 0 and said
+        output = json.loads(nobody("fs", "du", "--json", link).stdout)[0]
+        return output["cached"] == output["bytes"] > 0 and output
 
     for name, to in ("data", ""), ("file", names[-1]):
         link = os.path.join(workdir, name)
@@ -94,9 +94,9 @@ def test_a_symlink_into_the_mountpoint_is_followed(
         files = len(names) if name == "data" else 1
         assert json.loads(nobody("fs", "load", "--json", link).stdout)[
             "files"] == files
-        said = acached.wait_for("what was read is written to the cache",
-                                lambda link=link: all_cached(link), 30)
-        assert said["files"] == files
+        output = acached.wait_for("what was read is written to the cache",
+                                  lambda link=link: all_cached(link), 30)
+        assert output["files"] == files
 
 
 def test_replicas_are_counted_once(cluster, nobody, old_tree):
@@ -118,10 +118,10 @@ def test_replicas_are_counted_once(cluster, nobody, old_tree):
     size = {n: os.path.getsize(os.path.join(top, n)) for n in names}
     twice = [n for n in names if bytes_of(n) == 2 * size[n] > 0]
     assert twice
-    said = json.loads(nobody("fs", "explain", "--json",
-                             os.path.join(mounted, twice[0])).stdout)
-    assert said["present"] == size[twice[0]]
-    assert not said["why"]
+    output = json.loads(nobody("fs", "explain", "--json",
+                               os.path.join(mounted, twice[0])).stdout)
+    assert output["present"] == size[twice[0]]
+    assert not output["why"]
 
 
 def test_a_hung_worker_does_not_block_du(cluster, nobody, old_tree):
@@ -132,8 +132,8 @@ def test_a_hung_worker_does_not_block_du(cluster, nobody, old_tree):
     fuse = cluster.fuse_node("fuse")
     cluster.wait_workers(2)
     two.signal(signal.SIGSTOP)
-    said = json.loads(nobody("fs", "du", "--json", fuse.mountpoint).stdout)
-    assert said[0]["files"] == len(names)
+    output = json.loads(nobody("fs", "du", "--json", fuse.mountpoint).stdout)
+    assert output[0]["files"] == len(names)
     # A timeout would shorten the mountpoint's later waits, also for other
     # users.
     assert "gave up waiting for a worker" not in fuse.started.tail()

@@ -152,14 +152,14 @@ def test_each_scheme_has_tls_and_verifies_it(driver, scheme):
     (POD + "AZURE_CLIENT_SECRET={secret}", "not public"),
     ("AZURE_STORAGE_ACCOUNT=other AZURE_STORAGE_KEY={key}", "not public")])
 def test_an_identity_that_fails_is_named(driver, issuer, settings, words):
-    said = driver(settings + " azure.attempts=1").list().error()
-    assert words in said and "mistyped" not in said
+    output = driver(settings + " azure.attempts=1").list().error()
+    assert words in output and "mistyped" not in output
     assert not issuer.issued
 
 
 def test_a_sas_in_the_uri_is_refused_and_not_repeated(driver):
-    said = driver("", "one?" + sas()).list().refused
-    assert "as azure.sas" in said and "sig=" not in said
+    output = driver("", "one?" + sas()).list().refused
+    assert "as azure.sas" in output and "sig=" not in output
 
 
 def test_a_token_serves_all_and_is_replaced_when_refused(driver, issuer):
@@ -191,8 +191,8 @@ def test_a_cluster_renews_tokens_and_shows_none(azurite, driver, issuer,
     issuer.earlier = None
     assert cluster.fs("cat", "/workload/later").stdout == "2"
     secrets = [SECRET[:6], issuer.assertion, *issuer.issued]
-    assert not [where for where, said in exposed_texts(cluster)
-                if any(secret.encode() in said for secret in secrets)]
+    assert not [where for where, output in exposed_texts(cluster)
+                if any(secret.encode() in output for secret in secrets)]
 
 
 def test_a_public_container_needs_no_credentials(azurite, driver):

@@ -27,13 +27,13 @@ def up(cluster, bucket, tree):
 
 def test_a_mistyped_prefix_is_reported_and_can_be_replaced(
         cluster, bucket, tree, up):
-    said = up(bucket.uri + "/trian")
-    assert "warning: " in said and bucket.uri + "/trian" in said
+    output = up(bucket.uri + "/trian")
+    assert "warning: " in output and bucket.uri + "/trian" in output
     assert os.listdir(cluster.mountpoint) == []
     cluster.run("stop", cluster.state)
-    said = up(bucket.uri + "/train", check=False)
-    assert bucket.uri + "/trian is mounted there" in said
-    assert "--replace" in said
+    output = up(bucket.uri + "/train", check=False)
+    assert bucket.uri + "/trian is mounted there" in output
+    assert "--replace" in output
     assert up(bucket.uri + "/train", "--replace") == ""
     acached.read_all(cluster.mountpoint, tree[0])
     # `fs mount` on a running cluster gives the same advice.
@@ -85,8 +85,8 @@ def test_a_trailing_slash_is_the_same_prefix(cluster, bucket, tree, up):
 
 def test_an_object_cannot_be_mounted_as_a_prefix(bucket, tree, up):
     uri = bucket.uri + "/train/" + tree[1][0]
-    said = up(uri, check=False)
-    assert uri in said and "is one object" in said
+    output = up(uri, check=False)
+    assert uri in output and "is one object" in output
 
 
 def test_a_file_cannot_be_mounted_as_a_directory(cluster, tree):

@@ -152,5 +152,5 @@ def test_hmac_keys_use_the_xml_api(bucket, cluster):
         top = mounted(cluster, name, mount)
         assert os.listdir(top) == ["d"]
         assert (top / "d/f").read_bytes() == b"by XML"
-    assert not [where for where, said in exposed_texts(cluster)
-                if SECRET_KEY.encode() in said]
+    assert not [where for where, output in exposed_texts(cluster)
+                if SECRET_KEY.encode() in output]

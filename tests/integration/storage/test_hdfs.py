@@ -231,8 +231,8 @@ def test_a_new_token_in_the_file_needs_no_new_mount(lake, cluster, workdir):
         file.write_text(token + "\n")
         assert pathlib.Path(cluster.at("%d/f" % i)).read_bytes() == OLD
         lake.cancel(token)
-    assert not [where for where, said in exposed_texts(cluster)
-                for token in tokens if token.encode() in said]
+    assert not [where for where, output in exposed_texts(cluster)
+                for token in tokens if token.encode() in output]
 
 
 def test_cookies_and_issued_tokens_are_replaced_when_they_expire(driver, fake):
@@ -314,7 +314,7 @@ def test_a_change_during_the_read_shows_no_other_bytes(lake, driver, fake,
                                                        change, seen):
     """A proxy makes the change after the driver has checked the name, just
     before it reads the bytes.  A swap is undone right afterwards."""
-    path, looked = change + "/f", threading.Event()
+    path, checked = change + "/f", threading.Event()
     lake.put(path, OLD)
     lake.put(path + "2", NEW)
 
@@ -324,14 +324,14 @@ def test_a_change_during_the_read_shows_no_other_bytes(lake, driver, fake,
 
     def gateway(asked):
         if asked["op"] == "OPEN":
-            looked.wait(10)
+            checked.wait(10)
             {"overwritten": lambda: lake.put(path, NEW),
              "rewritten": lambda: rewrite_in_place(lake, path),
              "deleted": lambda: lake.call("DELETE", path, "DELETE"),
              "swapped": swap}[change]()
         status, location, body = hadoop.request(
             "GET", "http://" + lake.address(lake.port) + asked["target"])
-        looked.set()
+        checked.set()
         if location:
             status, _, body = hadoop.request("GET", location)
             if change == "swapped":

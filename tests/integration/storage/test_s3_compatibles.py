@@ -59,11 +59,11 @@ def quick_start(cluster, dialect, endpoint, bucket=BUCKET):
     return read_tree(cluster.at("pictures"))
 
 
-@pytest.mark.parametrize("dialect", s3_dialects.MANNERS)
+@pytest.mark.parametrize("dialect", s3_dialects.DIALECTS)
 def test_a_compatible_service_is_read_without_any_refusal(
         dialect, fake, cluster):
     server = fake(dialect)
-    if server.manner.checksum:
+    if server.traits.checksum:
         server.damage_once.add("train/0001.jpg")
     assert quick_start(cluster, dialect, server.endpoint) == FILES
     assert not server.refused and not server.damage_once
@@ -140,7 +140,7 @@ def test_the_options_of_hadoop_and_alluxio_work(fake, cluster):
         cluster.fs("mount", "/%d" % i, *(w.format(
             bucket=BUCKET, id=ACCESS_KEY, secret=SECRET_KEY,
             url=server.endpoint, host=server.endpoint[len("http://"):],
-            region=server.manner.region) for w in words))
+            region=server.traits.region) for w in words))
         assert read_tree(cluster.at(str(i))) == FILES
     shown = cluster.fs("mount").stdout + cluster.log_text()
     assert ACCESS_KEY not in shown and SECRET_KEY not in shown
@@ -157,7 +157,7 @@ def test_a_vendor_gets_its_own_variables_and_not_amazons(fake, cluster):
         return cluster.fs(
             "mount", "/" + dialect, "%s://%s" % (dialect, BUCKET), "--option",
             "s3.endpoint=" + server.endpoint, "--option",
-            "s3.region=" + server.manner.region, check=False)
+            "s3.region=" + server.traits.region, check=False)
 
     assert mount("oss").returncode == 0
     assert "obs://%s/: 403 AccessDenied; no keys were found" % BUCKET in \
@@ -169,14 +169,14 @@ def test_a_secret_in_a_visible_place_is_refused(cluster):
     endpoint = "--option=s3.endpoint=http://127.0.0.1:%d" % free_ports(1)[0]
     mount = ["fs", "mount", "--state", cluster.state, "--no-check", "/m"]
     start = ["--role=master", "--state", cluster.state + "2", "--ufs"]
-    for words, sentence in (
+    for words, message in (
             ([*mount, "s3a://id:hid/den@bucket", endpoint], "password"),
             ([*mount, "s3://bucket", endpoint + "?sig=hid"], "password"),
             ([*start, "s3://id:hid@bucket", endpoint], "password"),
             ([*start, "s3://bucket", endpoint,
               "--option=aws.secretKey=a\nhid="], "one line")):
         p = cluster.run(*words, check=False)
-        assert p.returncode == 2 and sentence in p.stderr, p
+        assert p.returncode == 2 and message in p.stderr, p
         assert "hid" not in p.stdout + p.stderr
 
 

@@ -308,7 +308,7 @@ def test_options_have_the_names_of_hadoop_and_alluxio_too(storage, cluster):
         cluster.fs("unmount", "/m%d" % i)
 
 
-def said_of_failures(storage, proxy, cluster, mount):
+def output_on_failure(storage, proxy, cluster, mount):
     """Yields (command, output) of commands that run while the storage fails."""
     for fault in (refusal(storage, 403, "AccessDenied"), {"fault": "reset"}):
         proxy.inject({**fault, "kind": "any"})
@@ -330,23 +330,24 @@ def test_secrets_are_never_exposed(storage, proxy, clusters):
         c = clusters("c%d" % i)
         c.start("--set", "log.level=debug", "--ufs", *mount.words())
         assert c.fs("cat", "/first").stdout == "first"
-        seen = [*said_of_failures(storage, proxy, c, mount), *exposed_texts(c)]
+        seen = [*output_on_failure(storage, proxy, c, mount), *exposed_texts(c)]
         c.stop()
         c.start()
         assert c.fs("cat", "/d/later").stdout == "d/later"
-        assert not [(where, text) for where, said in [*seen, *exposed_texts(c)]
-                    for text in texts if text.encode() in said]
+        assert not [(where, text)
+                    for where, output in [*seen, *exposed_texts(c)]
+                    for text in texts if text.encode() in output]
         c.stop()
 
 
 def test_a_mount_with_a_common_mistake_names_it(storage, cluster, closed_port):
     storage.put("mistakes/f", b"x")
     cluster.start(mountpoint=False)
-    away = impatient(storage, storage.mount("mistakes", closed_port))
+    unreachable = impatient(storage, storage.mount("mistakes", closed_port))
     misspelt = storage.prefix + ".atempts"
     for mount, words in [*storage.mistakes("mistakes"),
-                         (away, str(closed_port)),
-                         (away.but({misspelt: 1}), misspelt)]:
+                         (unreachable, str(closed_port)),
+                         (unreachable.but({misspelt: 1}), misspelt)]:
         p = cluster.fs("mount", "/m", *mount.words(), check=False)
         assert p.returncode and words in p.stderr, (mount, p.stderr)
 
@@ -361,10 +362,10 @@ def test_the_doctor_names_what_went_wrong_later(storage, proxy, cluster):
               words) for code, words in storage.diagnoses.items()]
     for fault, words in [*cases, ({"fault": "reset"}, "")]:
         proxy.inject({**fault, "kind": "any"})
-        said = doctor.ask()["storage"]
-        assert said["level"] == "problem" and said["mend"], said
-        assert "/patient" in said["found"], said
-        assert words in said["found"] + said["mend"], said
+        output = doctor.ask()["storage"]
+        assert output["level"] == "problem" and output["mend"], output
+        assert "/patient" in output["found"], output
+        assert words in output["found"] + output["mend"], output
     proxy.clear()
     assert doctor.ask()["storage"]["level"] == "ok"
 

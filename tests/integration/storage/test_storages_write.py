@@ -364,12 +364,12 @@ def test_what_a_mountpoint_writes_is_persisted(storage, top, driver, cluster):
         driver.assert_is(path, body, driver.stat(path).version)
     assert leftovers(storage, top) == []
 
-    def looks():
+    def stats():
         return {name: (s.st_ino, s.st_mode, s.st_size, s.st_mtime_ns,
                        json.loads(cluster.fs("stat", "--json", "/m/new/" +
                                              name).stdout)["id"])
                 for name in files for s in [(at / "new" / name).stat()]}
-    before = looks()
+    before = stats()
     for name in "new/theirs", "new/sub/theirs":
         driver.put(name, b"")
 
@@ -377,7 +377,7 @@ def test_what_a_mountpoint_writes_is_persisted(storage, top, driver, cluster):
             cluster.fs("loadMetadata", "-R", "/m")
             return "theirs" in os.listdir((at / name).parent)
         acached.wait_for("a refresh that is believed", is_learned, 60, 0.2)
-    assert looks() == before
+    assert stats() == before
     assert os.listdir(at) == ["new"]
     assert all((at / "new" / name).read_bytes() == body
                for name, body in files.items())

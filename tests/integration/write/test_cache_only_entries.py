@@ -19,10 +19,10 @@ def mixed(cluster, tree):
     return cluster
 
 
-def refused(c, sentence, *words):
+def refused(c, message, *words):
     p = c.fs(*words, check=False)
     assert p.returncode == 1, p
-    assert sentence in p.stderr, p.stderr
+    assert message in p.stderr, p.stderr
 
 
 def listed(c, path):

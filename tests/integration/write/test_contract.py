@@ -33,7 +33,7 @@ def run_seed(nodes, seed, disturbed=False):
         # waits for a fuse process that is starting
         os.stat(nodes[host].at(name))
         os.kill(nodes[host].child("fuse"), signal.SIGKILL)
-        return "kill the fuse child of %d" % host
+        return "kill the fuse process of %d" % host
 
     os.mkdir(nodes[0].at(name))
     if disturbed:

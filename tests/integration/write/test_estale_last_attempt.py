@@ -149,7 +149,7 @@ def test_a_listing_continues_after_a_moved_entry_and_a_restart(shared, dirs):
         if not seen:
             old = shared[1].child("fuse")
             os.kill(old, signal.SIGKILL)
-            acached.wait_for("a new fuse child", lambda old=old: shared[
+            acached.wait_for("a new fuse process", lambda old=old: shared[
                 1].child("fuse") not in (None, old))
         seen.append(entry.name)
         os.rename(a + "/in/" + entry.name, a + "/" + entry.name)

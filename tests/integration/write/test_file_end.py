@@ -27,7 +27,7 @@ def shared(program):
         c.remove()
 
 
-def count_upcalls(node, fd):
+def count_reads(node, fd):
     """The READ requests for ten reads, after a mapping has filled the page
     cache."""
     wait_for("the size", lambda: os.fstat(fd).st_size == len(LINES), 60)
@@ -50,7 +50,7 @@ def test_only_empty_and_growing_files_bypass_the_page_cache(two, opened, host):
     fds = [opened(node.at(two.name, name), os.O_RDONLY)
            for name in ("idle", "empty", "growing")]
     put(two.a("empty"), LINES, "ab")
-    assert [count_upcalls(node, fd) for fd in fds] == [0, 10, 10]
+    assert [count_reads(node, fd) for fd in fds] == [0, 10, 10]
 
 
 def test_a_reader_beside_a_writer_bypasses_the_page_cache(two, opened):
@@ -58,12 +58,12 @@ def test_a_reader_beside_a_writer_bypasses_the_page_cache(two, opened):
     node = two.nodes[0]
     put(two.a("f"), LINES)
     writer = opened(two.a("f"), os.O_RDWR)
-    assert count_upcalls(node, writer) == 0
+    assert count_reads(node, writer) == 0
     before = node.metrics("fuse")[READS]
     reader = opened(two.a("f"), os.O_RDONLY)
     assert os.pread(writer, len(LINES), 0) == LINES
     assert node.metrics("fuse")[READS] == before
-    assert count_upcalls(node, reader) == 10
+    assert count_reads(node, reader) == 10
     with mmap.mmap(writer, 0) as m:
         m[:3] = b"ONE"
         assert os.pread(reader, 4, 0) == b"ONE\n"

@@ -16,7 +16,7 @@ import pytest
 from acached import wait_for
 from fileio import MIB, errno_of, get, noise, put
 from syscalls import checked, libc
-from two_mountpoints import child_of
+from two_mountpoints import fuse_pid
 
 
 @pytest.mark.slow
@@ -83,7 +83,7 @@ def test_a_killed_fuse_process_loses_and_repeats_nothing(clusters, kernel):
             before = list(rounds)
             wait_for("all go on", lambda: failures or all(
                 now > was + 2 for now, was in zip(rounds, before)), 60, 0.001)
-            os.kill(child_of(a), signal.SIGKILL)
+            os.kill(fuse_pid(a), signal.SIGKILL)
     finally:
         over.set()
         for t in threads:
@@ -156,7 +156,7 @@ def test_hosts_alternate_on_a_file_while_fuse_processes_are_killed(clusters):
         path = nodes[k].at("f")
         if i % 25 == 10:
             killer = threading.Timer(rng.random() / 100, os.kill,
-                                     (child_of(nodes[k]), signal.SIGKILL))
+                                     (fuse_pid(nodes[k]), signal.SIGKILL))
             killer.start()
         if rng.randrange(8) == 0:
             held[k] = (os.open(path, os.O_RDWR) if held[k] is None else

@@ -237,13 +237,13 @@ def test_a_link_whose_source_is_lost_can_be_removed(d):
     os.link(d.a("a"), d.a("b"))
     put(d.stored("a"), b"theirs")
 
-    def tells_the_way_out():
-        told = d.cluster.fs("persist", "--timeout", "2s", "/" + d.name,
-                            check=False)
-        assert told.returncode != 0, told.stderr
-        return "remove or overwrite" in told.stderr
+    def suggests_the_fix():
+        reported = d.cluster.fs("persist", "--timeout", "2s", "/" + d.name,
+                                check=False)
+        assert reported.returncode != 0, reported.stderr
+        return "remove or overwrite" in reported.stderr
 
-    wait_for("fs persist tells the way out", tells_the_way_out, 30)
+    wait_for("fs persist tells the way out", suggests_the_fix, 30)
     os.unlink(d.a("b"))
     d.fs("persist")
     assert os.listdir(d.stored()) == ["a"]

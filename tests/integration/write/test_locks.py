@@ -142,9 +142,9 @@ def test_byte_ranges_and_the_holder_reported_by_getlk(nodes, programs):
         with open(node.at("f"), "r+b") as f:
             fcntl.lockf(f, fcntl.LOCK_SH | fcntl.LOCK_NB, 20, 40)
             fcntl.lockf(f, fcntl.LOCK_EX | fcntl.LOCK_NB, 0, 100)
-            told = fcntl.fcntl(f, fcntl.F_GETLK, struct.pack(
+            reported = fcntl.fcntl(f, fcntl.F_GETLK, struct.pack(
                 "hhqqi4x", fcntl.F_RDLCK, 0, 50, 20, 0))
-            assert struct.unpack("hhqqi4x", told) == (
+            assert struct.unpack("hhqqi4x", reported) == (
                 fcntl.F_WRLCK, 0, 60, 40, pid)
 
 

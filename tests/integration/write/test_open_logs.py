@@ -176,13 +176,13 @@ def test_background_commits_fall_between_write_calls(two):
     record = noise(2 * MIB + 12345)
     sizes = set()
     with open(two.a("f"), "ab", buffering=0) as f:
-        def write_and_look():
+        def write_and_stat():
             if f.tell() < 40 * MIB:
                 f.write(record)
             sizes.add(os.stat(two.b("f")).st_size)
             return max(sizes) > 40 * MIB
 
-        wait_for("all commits", write_and_look, 60, 0.03)
+        wait_for("all commits", write_and_stat, 60, 0.03)
     assert {size % len(record) for size in sizes} == {0}
 
 

@@ -172,8 +172,8 @@ def test_make_builds_what_has_changed_and_no_more(hosts):
     hosts.assert_same_everywhere()
     there = os.path.join(hosts.there, "p")
     sh("make -q", top)
-    said = sh("make -q; sed -i 's/return 1/return 7/' f1.c; make", there)
-    assert "f1.c" in said and "f2.c" not in said
+    output = sh("make -q; sed -i 's/return 1/return 7/' f1.c; make", there)
+    assert "f1.c" in output and "f2.c" not in output
     assert sh("make -q; ./main", top) == "7"
 
 
@@ -298,11 +298,11 @@ def test_fio_verifies_random_writes(hosts):
 
 @needs("dbench")
 def test_dbench_meets_no_error(hosts):
-    said = sh("dbench -t 8 -D . 3 2>&1", hosts.here)
-    assert "Throughput" in said
-    assert not [line for line in said.splitlines()
+    output = sh("dbench -t 8 -D . 3 2>&1", hosts.here)
+    assert "Throughput" in output
+    assert not [line for line in output.splitlines()
                 if "fail" in line.lower().replace("failed to create barrier",
-                                                  "")], said[-2000:]
+                                                  "")], output[-2000:]
     hosts.assert_same_everywhere()
 
 

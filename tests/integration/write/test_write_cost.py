@@ -7,7 +7,7 @@ import time
 
 import pytest
 from fileio import MIB, get
-from two_mountpoints import child_of
+from two_mountpoints import fuse_pid
 
 
 def test_a_change_is_one_call_without_a_lookup_first(clusters):
@@ -63,7 +63,7 @@ def test_a_write_of_1_mib_is_one_fuse_request(two):
 
 @pytest.mark.slow
 def test_many_open_files_take_little_memory(two, opened):
-    memory = "/proc/%d/fd/6" % child_of(two.nodes[0])
+    memory = "/proc/%d/fd/6" % fuse_pid(two.nodes[0])
     assert "memfd" in os.readlink(memory)
     before = os.stat(memory).st_blocks * 512
     fds = [opened(two.a(str(i)), os.O_RDWR | os.O_CREAT) for i in range(300)]

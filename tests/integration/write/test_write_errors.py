@@ -80,7 +80,7 @@ def test_a_full_cache_gives_enospc_until_a_file_is_removed(site):
     wait_for("the old version", lambda: get(site.a("0")) == files["0"], 40, 0.1)
     os.unlink(site.a("1"))
     os.unlink(site.a("2"))
-    wait_for("room", lambda: fits(site.a("more"), more), 40, 0.5)
+    wait_for("free space", lambda: fits(site.a("more"), more), 40, 0.5)
     assert get(site.b("more")) == more and get(site.b("0")) == files["0"]
 
 
@@ -105,7 +105,7 @@ def test_a_quota_counts_all_files_and_leaves_them_whole(cluster, site):
     assert errno_of(os.truncate, site.a("d/f"), 2 * MIB) == "EDQUOT"
     assert get(site.a("d/f")) == get(site.b("d/f")) == data
     os.unlink(site.a("d/f"))
-    wait_for("room", lambda: fits(site.b("d/g"), data))
+    wait_for("free space", lambda: fits(site.b("d/g"), data))
     assert get(site.a("d/g")) == data
 
 
