@@ -1,42 +1,72 @@
 /*
- * libacached reads the files of an acached cluster without a mountpoint.
+ * libacached: reads the files of an acached cluster directly, without a FUSE
+ * mountpoint.
  *
+ *	struct acached_item items[] = { { .path = "/images/1.png" },
+ *					{ .path = "/images/2.png" } };
  *	struct acached *cluster;
- *	struct acached_item items[64] = { { .path = "/images/1.png" }, ... };
  *
- *	if (acached_connect(NULL, 0, &cluster))
+ *	if (acached_connect(NULL, 0, &cluster) != 0 ||
+ *	    acached_read_many(cluster, items, sizeof(items[0]), 2) != 0)
  *		errx(1, "%s", acached_error());
- *	acached_read_many(cluster, items, sizeof(items[0]), 64);
+ *	for (int i = 0; i < 2; i++) {
+ *		decode(items[i].buf, items[i].length);
+ *		acached_free(items[i].buf);
+ *	}
+ *	acached_disconnect(cluster);
  *
- * Errors: a function that can fail returns 0 or more if all went well, and else
- * a negative errno: -ENOENT is "there is no such file".  acached_error() gives
- * the sentence.  Whatever asks the cluster may also return
+ * Compile and link with `pkg-config --cflags --libs acached`.  All lengths and
+ * offsets are in bytes.
  *
- *	-ENOTCONN   no cluster was found
- *	-ENOKEY     it wants its key, and that was not found
- *	-ETIMEDOUT  a master or a worker is away, and was waited for
- *	-EACCES     the cluster does not take us, or its storage does not
- *	-EIO        the storage failed, after all retries
- *	-EINTR      a signal handler ran, and there was no answer for a second
- *	-EMFILE     the program has no descriptors left for us
- *	-EAGAIN     nor a thread
+ * Errors
  *
- * Threads: any thread may call any function at any time, and waits until the
- * call is done.  Exceptions are named: what ends an object, and listings.  One
- * that is cancelled ends after the call.
+ * A function that can fail returns 0 or a positive value on success, and a
+ * negative errno value on failure, such as -ENOENT for a missing file.
+ * acached_error() returns the message.  In addition to the errors listed with
+ * it, any function that contacts the cluster can return:
  *
- * Fork: a child may use whatever its parent has made.  It makes connections of
- * its own, when it needs them first; those of the parent go on.
+ *	-ENOTCONN   No cluster was found.
+ *	-ENOKEY     The cluster key is required but was not found.
+ *	-ETIMEDOUT  A master or worker stayed unreachable (see `wait_ms`).
+ *	-EACCES     The cluster or its storage denied access.
+ *	-EIO        The storage failed, even after retries.
+ *	-EINTR      A signal handler ran, and no reply arrived within a second.
+ *	-EMFILE     The process has run out of file descriptors.
+ *	-EAGAIN     The library could not start a thread.
  *
- * Versions: no file is ever a mixture of two contents.  If one is replaced in
- * its storage while it is open, its old content goes on as far as that is
- * cached, and then there is -ESTALE.
+ * Paths
  *
- * Lengths and offsets are bytes.  Structs may get more fields at their ends in
- * later versions, so whoever passes one also says how large his is, by sizeof.
- * What a later version adds is zero for those who do not know it.  So all that
- * a caller does not set must be zero: -EINVAL if a field is set that this
- * version of the library does not know.
+ * A path such as "/images/1.png" refers to the cluster's namespace.  A path
+ * below an acached mountpoint on this host refers to the file visible there; it
+ * is read from that mountpoint's cluster, unless the options specify `masters`
+ * or `state_dir`.  "acached:/PATH" always refers to the namespace, whatever is
+ * mounted.  A relative path that is not below a mountpoint fails with -EINVAL.
+ *
+ * Symbolic links are followed.  A link that leads out of the namespace fails
+ * with -EXDEV.  In a path that you pass, ".." removes the preceding name, even
+ * if that name is a symbolic link.
+ *
+ * Consistency
+ *
+ * Reads never mix two versions of a file.  If an open file is replaced in its
+ * storage, reads return the old content as far as it is cached, and fail with
+ * -ESTALE for the rest.
+ *
+ * Threads and fork
+ *
+ * All functions block until they are done.  They are thread-safe, except where
+ * noted: closing an object, and reading a listing.  Thread cancellation is
+ * deferred until the function returns.
+ *
+ * After fork(), the child can use every object that the parent created.  The
+ * child opens its own connections on first use; the parent's are unaffected.
+ *
+ * Compatibility
+ *
+ * Later versions may append fields to the structs, so you pass the size of your
+ * struct (sizeof) with it.  Fields beyond that size are taken to be zero.  Zero
+ * every field that you do not set: a call fails with -EINVAL if a field that
+ * this version of the library does not know is nonzero.
  */
 #ifndef ACACHED_ACACHED_H
 #define ACACHED_ACACHED_H
@@ -48,145 +78,164 @@
 extern "C" {
 #endif
 
-/* A cluster as this program reaches it. */
+/* ---- connecting ---- */
+
+/* A handle for a cluster. */
 struct acached;
 
-/* Which cluster it is, and how it is waited for; 0 and NULL: as usual. */
+/* Selects a cluster.  In each field, 0 or NULL means the default. */
 struct acached_options {
-	/* Addresses of masters: "HOST:PORT[,HOST:PORT...]" or "unix:/PATH". */
+	/* Master addresses: "HOST:PORT[,HOST:PORT...]" or "unix:/PATH". */
 	const char *masters;
-	const char *state_dir;   /* of a master on this host */
-	const char *config_file; /* instead of /etc/acached/acached.conf */
-	/* How long a call waits for a master or a worker that is away, in
-	 * milliseconds; 0: 30,000; UINT64_MAX: for ever. */
+	/* The state directory of a master on this host. */
+	const char *state_dir;
+	/* The configuration file; by default /etc/acached/acached.conf. */
+	const char *config_file;
+	/* How long a call waits for an unreachable master or worker, in
+	 * milliseconds.  The default is 30,000; UINT64_MAX waits forever. */
 	uint64_t wait_ms;
 };
 
 /*
- * Says which cluster is meant.  It is found as the program acached does it: by
- * the masters that are named, else those of the environment's ACACHED_MASTER,
- * else by the state directory that is named, else by the configuration, else in
- * the usual state directory.
+ * Creates a handle in *out; release it with acached_disconnect().  `size` is
+ * sizeof(*options).  Pass NULL and 0 for the defaults.
  *
- * That is done when a call needs it first, and so are connections, so this
- * never waits.  `options` may be NULL, with a size of 0.  *out is for
- * acached_disconnect().  -EINVAL: an option is not known to this version.
+ * The cluster is located as by the acached command, using the first of:
+ *
+ *	1. options->masters
+ *	2. the environment variable ACACHED_MASTER
+ *	3. options->state_dir
+ *	4. the configuration file
+ *	5. the default state directory
+ *
+ * This function never blocks: the first call that needs the cluster locates it
+ * and connects.  Returns 0, or -EINVAL if an option is unknown to this version.
  */
 int acached_connect(const struct acached_options *options, size_t size,
 		    struct acached **out);
 
-/* Frees it; NULL is no matter.  Nobody may be using it, and its files and
- * listings are closed before. */
+/* Frees the handle; does nothing for NULL.  Close its files and listings first,
+ * and make sure that no other thread is using it. */
 void acached_disconnect(struct acached *cluster);
 
-/*
- * Paths are those of the cluster's namespace, "/images/1.png".  A path below a
- * mountpoint of acached on this host is the file that is seen there, of the
- * mountpoint's cluster unless one was named; "acached:/PATH" is one of the
- * namespace whatever is mounted.  Symbolic links are followed, but not out of
- * the namespace: -EXDEV.  A relative path that lies below no mountpoint is
- * -EINVAL.  ".." takes the name before it away, be that a link or not.
- */
+/* ---- attributes ---- */
 
 struct acached_stat {
-	uint64_t length;  /* bytes */
-	int64_t mtime_ns; /* of the last change, since 1970, UTC */
-	/* Another number for each content that a file ever has. */
+	uint64_t length;
+	int64_t mtime_ns; /* modification time: nanoseconds since 1970, UTC */
+	/* Identifies the content: each content of a file has a new number. */
 	uint64_t version;
-	uint32_t mode; /* type and permissions, as st_mode of stat(2) */
+	uint32_t mode; /* file type and permissions, as st_mode in stat(2) */
 	uint32_t uid, gid;
-	uint32_t reserved; /* 0 */
+	uint32_t reserved; /* always 0 */
 };
 
-/* -ENOENT, -ENOTDIR, -ELOOP, -ENAMETOOLONG: as stat(2). */
+/* Gets the attributes of `path`.  `size` is sizeof(*out).  Returns 0, or fails
+ * like stat(2) with -ENOENT, -ENOTDIR, -ELOOP or -ENAMETOOLONG. */
 int acached_stat(struct acached *cluster, const char *path,
 		 struct acached_stat *out, size_t size);
 
-/* ---- many small files ---- */
+/* ---- reading many files at once ---- */
 
-/* A file that is wanted whole, and what came of it. */
+/* One file for acached_read_many(). */
 struct acached_item {
+	/* Input: the file to read. */
 	const char *path;
-	/* Where the bytes go, and how many there is room for; after an error
-	 * they mean nothing.  NULL: to memory that the library makes and puts
-	 * here, which is for acached_free(); an empty file leaves NULL.  Set it
-	 * anew before the item is used again. */
+	/*
+	 * Input: your buffer and its capacity.  After an error, the contents of
+	 * the buffer are undefined.
+	 *
+	 * If `buf` is NULL, the library allocates a buffer and stores it here;
+	 * release it with acached_free().  `buf` stays NULL for an empty file
+	 * and after an error.  Reset `buf` before you reuse the item.
+	 */
 	void *buf;
 	uint64_t room;
 
-	/* Of the file; if that is more than there is room for, nothing was read
-	 * and `error` is -ENOBUFS. */
+	/* Output: the length of the file.  If it exceeds `room` of your buffer,
+	 * nothing is read and `error` is -ENOBUFS. */
 	uint64_t length;
-	int32_t error; /* 0, or a negative errno; then there is nothing to free
-			*/
-	int32_t reserved; /* 0 */
+	/* Output: 0, or a negative errno value. */
+	int32_t error;
+	int32_t reserved; /* must be 0 */
 };
 
 /*
- * Reads whole files, many at a time, and returns when all are done.  `size` is
+ * Reads `n` whole files in parallel, and returns when all are done.  `size` is
  * sizeof(items[0]).
  *
- * Returns how many could not be read, 0 if all is well; their `error` says why,
- * as of acached_open() and acached_read(), and acached_error() has the sentence
- * of the first of them.  A file that is replaced meanwhile is read anew;
- * -ESTALE only if that happens again and again.
+ * Returns the number of files that could not be read, so 0 means success.  The
+ * `error` of each failed item is as for acached_open() and acached_read(), and
+ * acached_error() describes the first failure.  A file that is replaced during
+ * the call is read again; -ESTALE means that it was replaced repeatedly.
  *
- * -EINVAL: `size` is another struct's, or a field is set that is not known.  No
- * item was touched then.
+ * Returns -EINVAL, without modifying any item, if `size` is too small or an
+ * unknown field is nonzero.
  */
 int64_t acached_read_many(struct acached *cluster, struct acached_item *items,
 			  size_t size, size_t n);
 
-/* Frees what acached_read_many() has made; NULL is no matter.  Up to 64 MiB are
- * kept for the next batch. */
+/* Releases a buffer that acached_read_many() allocated; does nothing for NULL.
+ * The library keeps up to 64 MiB of released buffers for reuse. */
 void acached_free(void *buf);
 
-/* ---- one file ---- */
+/* ---- reading parts of a file ---- */
 
+/* An open file.  It refers to the version that was current at the open. */
 struct acached_file;
 
-/* -ENOENT, -ENOTDIR, -EISDIR, -ELOOP, -ENAMETOOLONG: as open(2).  *out is for
- * acached_close(). */
+/* Opens a file for reading; close *out with acached_close().  Returns 0, or
+ * fails like open(2) with -ENOENT, -ENOTDIR, -EISDIR, -ELOOP or
+ * -ENAMETOOLONG. */
 int acached_open(struct acached *cluster, const char *path,
 		 struct acached_file **out);
 
-/* Reads `len` bytes from `offset` on: returns how many there were, fewer only
- * at the end of the file.  -ESTALE: the file was replaced or deleted, and this
- * part of it is not cached. */
+/*
+ * Reads up to `len` bytes at `offset`, like pread(2).  Returns the number of
+ * bytes read, which is less than `len` only at the end of the file.
+ *
+ * -ESTALE: the file was replaced or deleted, and this range is not cached.
+ */
 int64_t acached_read(struct acached_file *file, void *buf, size_t len,
 		     uint64_t offset);
 
-/* Of the content that was opened; asks nobody. */
+/* Gets the attributes of the opened version, without contacting the cluster.
+ * `size` is sizeof(*out).  Returns 0. */
 int acached_fstat(const struct acached_file *file, struct acached_stat *out,
 		  size_t size);
 
-/* NULL is no matter.  Nobody may be reading it. */
+/* Closes the file; does nothing for NULL.  No read may be in progress. */
 void acached_close(struct acached_file *file);
 
-/* ---- directories ---- */
+/* ---- listing directories ---- */
 
+/* A listing in progress.  Only one thread at a time may use it. */
 struct acached_list;
 
-/* Begins to list a directory.  -ENOENT, -ENOTDIR: as opendir(3).  *out is for
- * acached_list_close(). */
+/* Starts listing a directory; close *out with acached_list_close().  Returns 0,
+ * or fails like opendir(3) with -ENOENT or -ENOTDIR. */
 int acached_list(struct acached *cluster, const char *path,
 		 struct acached_list **out);
 
 /*
- * The next entry, in no order that means something: returns 1, or 0 after the
- * last one.  "." and ".." are left out.  *name is valid until the next call for
- * this listing.  `out` may be NULL, with a size of 0; of a symbolic link it is
- * the link's own.  One thread at a time.
+ * Gets the next entry.  Returns 1 for an entry, 0 at the end of the directory,
+ * or a negative errno value.  The order is unspecified, and "." and ".." are
+ * omitted.
+ *
+ * *name is valid until the next call on this listing.  *out receives the
+ * entry's attributes; for a symbolic link, those of the link itself.  `size` is
+ * sizeof(*out).  Pass NULL and 0 if you need only the name.
  */
 int acached_list_next(struct acached_list *list, const char **name,
 		      struct acached_stat *out, size_t size);
 
-void acached_list_close(struct acached_list *list); /* NULL is no matter */
+/* Closes the listing; does nothing for NULL. */
+void acached_list_close(struct acached_list *list);
 
 /* ---- errors ---- */
 
-/* The sentence of the last failure in this thread, never NULL; valid until the
- * thread calls the library again. */
+/* Returns the message for the last failure in the calling thread, never NULL.
+ * It is valid until this thread calls the library again. */
 const char *acached_error(void);
 
 #ifdef __cplusplus

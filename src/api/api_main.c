@@ -1,10 +1,10 @@
 /*
- * The process of the faces over HTTP: a child of the supervisor, beside a
- * master or a worker.
+ * Starts and stops the `api` process, which serves the S3 and WebHDFS gateways
+ * and the web UI.  The supervisor runs it alongside a master or a worker.
  *
- * At SIGTERM all connections are reset.  Nothing that was acknowledged depends
- * on this process, so it waits only a moment for unfinished uploads to be
- * cleared away, and ends by _exit().
+ * SIGTERM resets all connections.  No acknowledged write depends on this
+ * process, so it waits only briefly for unfinished uploads to be removed, and
+ * then calls _exit().
  */
 
 #include <errno.h>
@@ -37,32 +37,32 @@
 #include "runtime/log.h"
 
 enum {
-	CONNECTIONS = 8192, /* of a face */
+	CONNECTIONS = 8192, /* per service */
 	MAX_GRANTS = 1 << 17,
 	THREADS = 4,
-	STOP_MS = 500,
-	AUDIT_MS = 300, /* behind that, for its last lines */
-	STOP_LOOK_MS = 2,
+	STOP_MS = 500,  /* timeout of a clean shutdown */
+	AUDIT_MS = 300, /* additional time to flush the audit log */
+	STOP_POLL_MS = 2,
 };
 
-struct listener {
+struct service_listener {
 	const struct api_service *service;
-	const char *address; /* "": it is off */
+	const char *address; /* "": the service is disabled */
 	struct http *http;
 	void *state;
 };
 
-static struct process {
+static struct api_process {
 	struct api api;
 	struct rpc_identity identity;
 	uint8_t key[SECRET_KEY_LEN];
-	struct listener listeners[3];
+	struct service_listener listeners[3];
 	struct http_admin admin;
 	struct api_health health;
-	struct rpc_server *rpc; /* what every process answers, nothing else */
+	struct rpc_server *rpc; /* only the calls that every process serves */
 	struct watch *signals;
-	struct timer look, limit; /* while it stops */
-	unsigned leaving;         /* parts that have not stopped yet */
+	struct timer drain_poll, stop_timeout; /* used during shutdown */
+	unsigned stops_pending; /* shutdown tasks that have not finished */
 } process;
 
 static void fail(const char *what, const struct err *err)
@@ -71,59 +71,61 @@ static void fail(const char *what, const struct err *err)
 	_exit(EXIT_FAILURE);
 }
 
-/* ---- the end ---- */
+/* ---- shutdown ---- */
 
-static void leave(void)
+static void exit_process(void)
 {
 	audit_close(process.api.audit, AUDIT_MS);
 	_exit(EXIT_SUCCESS);
 }
 
-/* The leases end, and beside that the requests and then the writers. */
-static void on_left(void *api ATTR_UNUSED)
+/* Shutdown has two parallel tasks.  One releases the leases; the other waits
+ * for the requests and then for the writers. */
+static void on_stopped(void *api ATTR_UNUSED)
 {
-	if (--process.leaving == 0)
-		leave();
+	if (--process.stops_pending == 0)
+		exit_process();
 }
 
-static void on_limit(struct timer *t ATTR_UNUSED)
+static void on_stop_timeout(struct timer *t ATTR_UNUSED)
 {
-	leave();
+	exit_process();
 }
 
-static void on_look(struct timer *t)
+static void on_drain_poll(struct timer *t)
 {
 	struct api *api = &process.api;
 
 	if (api->active_requests > 0 || api->uploads > 0)
-		loop_timer_start(api->loop, t, STOP_LOOK_MS, on_look);
+		loop_timer_start(api->loop, t, STOP_POLL_MS, on_drain_poll);
 	else
-		writers_finish(api->client, on_left, api);
+		writers_finish(api->client, on_stopped, api);
 }
 
 static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 {
-	struct process *p = owner;
+	struct api_process *p = owner;
 	struct signalfd_siginfo info;
 	size_t i;
 
 	if (read(fd, &info, sizeof(info)) != sizeof(info))
 		return;
-	log_info("api stops", "requests=%u", p->api.active_requests);
+	log_info("api stopping", "requests=%u", p->api.active_requests);
 	watch_set(p->signals, 0);
 	for (i = 0; i < ARRAY_SIZE(p->listeners); i++)
 		if (p->listeners[i].http)
 			http_stop(p->listeners[i].http);
-	loop_timer_start(p->api.loop, &p->limit, STOP_MS, on_limit);
-	p->leaving = 2;
-	files_stop(p->api.files, on_left);
-	on_look(&p->look);
+	loop_timer_start(p->api.loop, &p->stop_timeout, STOP_MS,
+			 on_stop_timeout);
+	p->stops_pending = 2;
+	files_stop(p->api.files, on_stopped);
+	on_drain_poll(&p->drain_poll);
 }
 
-/* ---- the beginning ---- */
+/* ---- startup ---- */
 
-/* Before there are threads: they inherit that it is blocked. */
-static void watch_signals(struct process *p)
+/* Runs before any thread starts, so that threads inherit the signal mask. */
+static void watch_signals(struct api_process *p)
 {
 	struct err err = { 0 };
 	sigset_t set;
@@ -135,14 +137,15 @@ static void watch_signals(struct process *p)
 	fd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
 	if (fd < 0) {
 		err_set(&err, -errno, "signalfd: %m");
-		fail("api not started", &err);
+		fail("cannot start the api process", &err);
 	}
 	p->signals = watch_new(p->api.loop, fd, on_signal, p);
 	watch_set(p->signals, WATCH_READ);
 }
 
-/* Descriptors: a quarter for grants, an eighth for each face's connections,
- * and as many again for the files that these are sent. */
+/* The descriptor limit divided by `part`, up to `most`.  Grants get a quarter.
+ * Each service gets an eighth for its connections, and as many again for the
+ * files that it sends on them. */
 static unsigned share_of_descriptors(unsigned part, unsigned most)
 {
 	struct rlimit files;
@@ -152,7 +155,7 @@ static unsigned share_of_descriptors(unsigned part, unsigned most)
 	return (unsigned)(files.rlim_cur / part);
 }
 
-static void start_client(struct process *p)
+static void start_client(struct api_process *p)
 {
 	struct client_options o = {
 		.masters = p->api.env->masters,
@@ -161,10 +164,10 @@ static void start_client(struct process *p)
 	struct err err = { 0 };
 
 	if (secret_key_load(p->key, p->api.env->key_file, false, &err))
-		fail("no cluster key", &err);
+		fail("cannot load the cluster key", &err);
 	if (workpool_new(&p->api.pool, "disk", THREADS)) {
 		err_set(&err, -EAGAIN, "cannot start threads");
-		fail("api not started", &err);
+		fail("cannot start the api process", &err);
 	}
 	p->identity =
 		(struct rpc_identity){ .role = RPC_CLIENT, .key = p->key };
@@ -175,8 +178,8 @@ static void start_client(struct process *p)
 	p->api.users = users_new(&p->api);
 }
 
-/* For acached admin: the faces do well without it. */
-static void start_rpc(struct process *p)
+/* Listens for `acached admin`.  The services work without this socket. */
+static void start_rpc(struct api_process *p)
 {
 	const struct rpc_service service = { .name = "api" };
 	char *address = mem_printf("unix:%s/sock", p->api.env->dir);
@@ -190,15 +193,16 @@ static void start_rpc(struct process *p)
 
 static void on_request(void *owner, struct http_exchange *ex)
 {
-	const struct listener *l = owner;
+	const struct service_listener *l = owner;
 
 	l->service->serve(l->state, ex);
 }
 
-/* Where the process before this one served the face, if the kernel chose its
- * port: clients know no other.  To be freed; or NULL. */
-static char *address_before(const struct role_env *env,
-			    const struct listener *l)
+/* If the configured port is 0, returns the address at which this service
+ * listened before the process was restarted, because clients still use it.
+ * Otherwise returns NULL.  The caller frees the result. */
+static char *previous_address(const struct role_env *env,
+			      const struct service_listener *l)
 {
 	char *path, *key, *line, *address = NULL;
 	struct textfile file = { 0 };
@@ -219,7 +223,7 @@ static char *address_before(const struct role_env *env,
 	return address;
 }
 
-static void start_service(struct process *p, struct listener *l)
+static void start_service(struct api_process *p, struct service_listener *l)
 {
 	const struct http_route routes[] = {
 		{ l->service->route, on_request, l }, { 0 }
@@ -228,7 +232,7 @@ static void start_service(struct process *p, struct listener *l)
 		.connections = share_of_descriptors(8, CONNECTIONS),
 		.head_bytes = l->service->head_bytes,
 	};
-	char *before = address_before(p->api.env, l);
+	char *before = previous_address(p->api.env, l);
 	struct err err = { 0 };
 	int rv = before ? http_start_with(&limits, &l->http, p->api.loop,
 					  before, routes, NULL)
@@ -243,23 +247,24 @@ static void start_service(struct process *p, struct listener *l)
 			l->service->open(&p->api, http_address(l->http), &err);
 	if (!l->state) {
 		err_wrap(&err, err.code, "api.%s", l->service->name);
-		fail("api not started", &err);
+		fail("cannot start the api process", &err);
 	}
 }
 
-static void start_services(struct process *p)
+static void start_services(struct api_process *p)
 {
 	const struct config *c = p->api.env->config;
 	struct text ready = { 0 };
 	struct err err = { 0 };
-	struct listener *l;
+	struct service_listener *l;
 
-	p->listeners[0] = (struct listener){ .service = &s3_service,
-					     .address = c->api_s3 };
-	p->listeners[1] = (struct listener){ .service = &web_service,
-					     .address = c->api_web };
-	p->listeners[2] = (struct listener){ .service = &webhdfs_service,
-					     .address = c->api_webhdfs };
+	p->listeners[0] = (struct service_listener){ .service = &s3_service,
+						     .address = c->api_s3 };
+	p->listeners[1] = (struct service_listener){ .service = &web_service,
+						     .address = c->api_web };
+	p->listeners[2] =
+		(struct service_listener){ .service = &webhdfs_service,
+					   .address = c->api_webhdfs };
 
 	text_add(&ready, " ");
 	for (l = p->listeners; l < p->listeners + ARRAY_SIZE(p->listeners);
@@ -275,7 +280,7 @@ static void start_services(struct process *p)
 	p->admin.health = api_health;
 	p->admin.owner = &p->health;
 	if (http_admin_start(&p->admin, p->api.loop, c->api_http, &err))
-		fail("api not started", &err);
+		fail("cannot start the api process", &err);
 	if (p->admin.http)
 		text_addf(&ready, " api.http=%s", http_address(p->admin.http));
 	role_ready(p->api.env, ready.at + 1);
@@ -284,7 +289,7 @@ static void start_services(struct process *p)
 
 int api_main(const struct role_env *env)
 {
-	struct process *p = &process;
+	struct api_process *p = &process;
 
 	p->api.env = env;
 	p->api.loop = loop_uv_new();

@@ -1,4 +1,5 @@
-/* /healthz of the process `api`: it is well while a master answers it. */
+/* The /healthz endpoint of the `api` process, which is healthy as long as the
+ * leading master replies. */
 #pragma once
 
 #include "client/operations.h"
@@ -8,13 +9,13 @@ struct api_health {
 	struct loop *loop;
 	struct client *client;
 	struct cluster_call call;
-	struct timer pause;
-	bool asking;
-	uint64_t asked_ms;
-	struct err last; /* how the question before has ended */
+	struct timer poll_timer;
+	bool in_flight;
+	uint64_t sent_ms;
+	struct err last; /* result of the previous call */
 };
 
-/* Asks the master that leads once a second, until the process ends. */
+/* Polls the leader once per second until the process exits. */
 void api_health_start(struct api_health *h, struct loop *loop,
 		      struct client *client);
 

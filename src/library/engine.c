@@ -1,3 +1,7 @@
+/*
+ * The background threads of libacached: starts and stops them, runs jobs on
+ * them, and keeps them safe across fork().
+ */
 #include "library/engine.h"
 
 #include <errno.h>
@@ -23,13 +27,13 @@
 enum {
 	MAX_MASTERS = 16,
 	MAX_GRANTS = 1 << 14,
-	PATIENCE_S = 1, /* after a signal */
+	SIGNAL_GRACE_S = 1, /* how long a call keeps waiting after a signal */
 };
 
-/* ---- forks ---- */
+/* ---- fork ---- */
 
 static struct mutex lock = { PTHREAD_MUTEX_INITIALIZER };
-/* With the lock. */
+/* Protected by `lock`. */
 static struct list engines = { &engines, &engines };
 static atomic_uint forks;
 
@@ -59,7 +63,7 @@ static void on_pause(struct task *t)
 	struct engine *e = container_of(t, struct engine, pause);
 
 	sem_post(&e->paused);
-	engine_must_wait(&e->go_on);
+	engine_must_wait(&e->resume);
 }
 
 static void before_fork(void)
@@ -83,12 +87,12 @@ static void after_fork_in_parent(void)
 
 	memory_unlock();
 	for (; at != &engines; at = at->next)
-		sem_post(&list_entry(at, struct engine, link)->go_on);
+		sem_post(&list_entry(at, struct engine, link)->resume);
 	mutex_unlock(&lock);
 }
 
-/* Their threads are not here.  Their memory stays as it is: others of the
- * parent's threads may have been about to change it. */
+/* The engines' threads do not exist in the child.  Their memory is not freed,
+ * because other threads of the parent may have been modifying it. */
 static void after_fork_in_child(void)
 {
 	struct list *link;
@@ -97,7 +101,7 @@ static void after_fork_in_child(void)
 	memory_unlock();
 	while ((link = list_pop_front(&engines))) {
 		e = list_entry(link, struct engine, link);
-		files_abandon(e); /* some twice, which is no matter */
+		files_abandon(e); /* closing some twice is harmless here */
 		client_abandon(e->client);
 		transport_real_abandon(e->loop);
 		loop_uv_abandon(e->loop);
@@ -118,7 +122,7 @@ static void on_ended(struct task *t ATTR_UNUSED)
 {
 }
 
-/* Its thread gets none of the program's signals. */
+/* The thread blocks all signals, leaving them to the application. */
 static int start_thread(struct engine *e)
 {
 	sigset_t all, before;
@@ -133,7 +137,7 @@ static int start_thread(struct engine *e)
 	return rv;
 }
 
-/* Most descriptors are the program's. */
+/* Grants may use a quarter of the process's descriptor limit. */
 static unsigned max_grants(void)
 {
 	struct rlimit files;
@@ -144,9 +148,9 @@ static unsigned max_grants(void)
 }
 
 /*
- * Makes room for the grants in the process's table of descriptors.  Once there
- * is a second thread, the kernel waits for an RCU grace period each time that
- * it doubles the table, and the first batches would wait with it.
+ * Grows the process's descriptor table ahead of time, to fit the grants.  Once
+ * a process has a second thread, the kernel waits for an RCU grace period each
+ * time it doubles the table, which would stall the first batches.
  */
 static void grow_descriptor_table(void)
 {
@@ -182,12 +186,12 @@ static void make_client(struct engine *e, bool has_key, uint64_t wait_ms)
 	free(addresses);
 }
 
-static void on_tell(struct timer *t)
+static void on_in_use_timer(struct timer *t)
 {
-	struct engine *e = container_of(t, struct engine, tell);
+	struct engine *e = container_of(t, struct engine, in_use_timer);
 
-	files_tell(e);
-	loop_timer_start(e->loop, t, CLIENT_IN_USE_MS, on_tell);
+	files_report_open(e);
+	loop_timer_start(e->loop, t, CLIENT_IN_USE_MS, on_in_use_timer);
 }
 
 static void prepare_process(void)
@@ -202,22 +206,24 @@ static void prepare_process(void)
 				 after_fork_in_child));
 }
 
-/* A socket of our own needs no key.  -ENOKEY: there is none. */
+/* Loads the cluster key, which a Unix socket does not need.  -ENOKEY: the key
+ * is needed but missing. */
 static int find_key(uint8_t *key, const char *masters, const char *key_file,
 		    bool *has_key, struct err *err)
 {
-	int rv = key_file ? secret_key_load(key, key_file, false, err)
-			  : err_set(err, -ENOKEY,
-				    "the cluster key is needed: set "
-				    "cluster.key-file, or name the state "
-				    "directory of the cluster");
+	int rv = key_file
+			 ? secret_key_load(key, key_file, false, err)
+			 : err_set(err, -ENOKEY,
+				   "the cluster key is needed: set "
+				   "cluster.key-file, or specify the cluster's "
+				   "state directory");
 
 	*has_key = rv == 0;
 	if (masters[strspn(masters, ",")] == '\0')
-		return err_set(err, -EINVAL, "no master is named");
+		return err_set(err, -EINVAL, "the list of masters is empty");
 	if (!rv || strncmp(masters, "unix:", 5) == 0)
 		return 0;
-	/* Else it would be said of the file that is wanted. */
+	/* -ENOENT would suggest that the requested file is missing. */
 	return err->code = rv == -ENOENT ? -ENOKEY : rv;
 }
 
@@ -231,7 +237,7 @@ struct engine *engine_new(const char *masters, const char *key_file,
 	if (find_key(e->key, masters, key_file, &has_key, err) == 0) {
 		e->loop = loop_uv_try_new();
 		if (!e->loop)
-			err_set(err, -errno, "cannot start: %m");
+			err_set(err, -errno, "cannot start an event loop: %m");
 	}
 	if (!e->loop) {
 		free(e);
@@ -242,12 +248,13 @@ struct engine *engine_new(const char *masters, const char *key_file,
 	list_init(&e->open);
 	list_init(&e->idle);
 	sem_init(&e->paused, 0, 0);
-	sem_init(&e->go_on, 0, 0);
-	/* Without threads: callers read what is granted to us. */
+	sem_init(&e->resume, 0, 0);
+	/* No disk threads: the calling threads read granted files. */
 	lock_must(workpool_new(&e->disk, "disk", 0));
 	make_client(e, has_key, wait_ms);
 	grow_descriptor_table();
-	loop_timer_start(e->loop, &e->tell, CLIENT_IN_USE_MS, on_tell);
+	loop_timer_start(e->loop, &e->in_use_timer, CLIENT_IN_USE_MS,
+			 on_in_use_timer);
 	if (start_thread(e)) {
 		err_set(err, -EAGAIN, "cannot start a thread");
 		engine_free(e);
@@ -271,7 +278,7 @@ void engine_free(struct engine *e)
 		loop_post(e->loop, &e->stop, on_stop);
 		workpool_close(e->thread);
 	}
-	loop_timer_stop(&e->tell);
+	loop_timer_stop(&e->in_use_timer);
 	client_close(e->client);
 	transport_real_close(e->loop);
 	loop_uv_free(e->loop);
@@ -279,7 +286,7 @@ void engine_free(struct engine *e)
 	while ((link = list_pop_front(&e->idle)))
 		free(link);
 	sem_destroy(&e->paused);
-	sem_destroy(&e->go_on);
+	sem_destroy(&e->resume);
 	secret_wipe(e->key, sizeof(e->key));
 	free(e->masters);
 	free(e);
@@ -298,28 +305,28 @@ bool engine_wait(sem_t *s)
 		if (until.tv_sec)
 			continue;
 		clock_gettime(CLOCK_MONOTONIC, &until);
-		until.tv_sec += PATIENCE_S;
+		until.tv_sec += SIGNAL_GRACE_S;
 	}
 	return true;
 }
 
 static void on_begin(struct task *t)
 {
-	struct job *job = container_of(t, struct job, task);
+	struct engine_job *job = container_of(t, struct engine_job, task);
 
 	job->begin(job);
 }
 
 static void on_job_stop(struct task *t)
 {
-	struct job *job = container_of(t, struct job, stop);
+	struct engine_job *job = container_of(t, struct engine_job, stop);
 
 	if (!job->done)
 		job->cancel(job);
 	sem_post(&job->woken);
 }
 
-void job_run(struct engine *e, struct job *job)
+void engine_job_run(struct engine *e, struct engine_job *job)
 {
 	job->engine = e;
 	job->done = false;
@@ -333,7 +340,7 @@ void job_run(struct engine *e, struct job *job)
 	sem_destroy(&job->woken);
 }
 
-void job_done(struct job *job)
+void engine_job_done(struct engine_job *job)
 {
 	job->done = true;
 	sem_post(&job->woken);

@@ -1,10 +1,11 @@
 /*
- * A thread that runs the client of one cluster, and those who wait for it.
+ * The engine of libacached: a background thread that runs the event loop and
+ * the client for one cluster.
  *
- * Whatever belongs to the client is touched on that thread alone: callers send
- * it jobs.  A fork holds it between two tasks, so that the child finds all
- * engines as they were and can close what it has inherited; it uses none of
- * them, and makes its own.
+ * Only the engine's thread touches the client.  Application threads submit jobs
+ * to it and wait.  During fork(), every engine is paused between two tasks, so
+ * the child sees consistent state and can close the descriptors that it has
+ * inherited.  The child never uses its parent's engines; it creates new ones.
  */
 #pragma once
 
@@ -16,45 +17,50 @@
 struct engine {
 	struct loop *loop;
 	struct client *client;
-	char *masters;    /* addresses, with commas between */
-	struct list open; /* struct acached_file; on the loop */
-	struct list idle; /* struct op of fetch.c, to be used again; likewise */
-	struct list mine; /* in the struct acached whose it is */
+	char *masters; /* comma-separated addresses */
+	/* Engine thread only: */
+	struct list open; /* struct acached_file */
+	struct list idle; /* struct fetch_op of fetch.c, kept for reuse */
+
+	struct list owner_link; /* in the list of the owning struct acached */
 
 	/* private */
-	struct list link; /* in all engines of this process */
+	struct list link; /* in the list of all engines of this process */
 	struct workpool *thread, *disk;
 	struct task run, stop;
-	struct timer tell; /* workers what is open */
+	struct timer in_use_timer; /* reports open files to workers */
 	uint8_t key[SECRET_KEY_LEN];
-	struct task pause; /* for a fork */
-	sem_t paused, go_on;
+	struct task pause; /* during fork() */
+	sem_t paused, resume;
 };
 
-/* Both with the lock.  Never waits for the cluster.  NULL with *err: no thread
- * or descriptors, or a cluster that wants a key which cannot be read. */
+/* Call with engine_lock() held.  Does not wait for the cluster.  Returns NULL
+ * and sets *err if threads or descriptors have run out, or if the cluster key
+ * is needed and cannot be read. */
 struct engine *engine_new(const char *masters, const char *key_file,
 			  uint64_t wait_ms, struct err *err);
-/* Ends its thread; nobody waits for it. */
+/* Stops the thread and frees the engine.  Call with engine_lock() held, when no
+ * job is running. */
 void engine_free(struct engine *e);
 
-/* Another number in each process: what was made when it was another one is the
- * parent's. */
+/* A number that changes in the child at each fork().  An object created under
+ * another number was inherited from a parent. */
 unsigned engine_process(void);
 
-/* The lock of what callers share: which engines there are, and whose.  Held
- * while another thread forks; never taken by an engine's thread. */
+/* The global lock for the state that application threads share: the engines and
+ * their owners.  It is held during fork().  Engine threads never take it. */
 void engine_lock(void);
 void engine_unlock(void);
 
 /* ---- jobs ---- */
 
-/* Something that is done on an engine's thread while the caller waits.  The
- * caller's memory. */
-struct job {
-	void (*begin)(struct job *job);
-	/* A signal ended the wait: job_done() comes soon, once. */
-	void (*cancel)(struct job *job);
+/* An operation that runs on an engine's thread while the caller waits.  The
+ * caller owns the memory. */
+struct engine_job {
+	void (*begin)(struct engine_job *job);
+	/* A signal interrupted the wait: call engine_job_done() soon, exactly
+	 * once. */
+	void (*cancel)(struct engine_job *job);
 
 	/* private */
 	struct engine *engine;
@@ -63,13 +69,13 @@ struct job {
 	bool done;
 };
 
-/* Returns after job_done(). */
-void job_run(struct engine *e, struct job *job);
-/* On the engine's thread, last: the job is the caller's again. */
-void job_done(struct job *job);
+/* Runs the job, and returns after engine_job_done() has been called. */
+void engine_job_run(struct engine *e, struct engine_job *job);
+/* Completes a job.  The engine's thread must not touch it afterwards. */
+void engine_job_done(struct engine_job *job);
 
-/* Waits for a semaphore; false: a signal handler ran, and nothing came for a
- * second after that. */
+/* Waits for a semaphore.  Returns false if a signal handler ran and the
+ * semaphore was not posted within the next second. */
 bool engine_wait(sem_t *s);
-/* The same, whatever comes. */
+/* Waits for a semaphore, ignoring signals. */
 void engine_must_wait(sem_t *s);

@@ -1,22 +1,22 @@
 /*
- * Fetches files by their paths.
+ * Looks up, opens and reads batches of files for libacached.
  *
- * When all goes well: the engine's thread asks the master for all paths at once
- * (window permitting), then tells the worker that each file is opened.  What
- * lies on this host is given to the caller as a descriptor, and the caller's
- * thread reads it; the bytes of the others are read by the engine's.
+ * The engine's thread looks up the paths at the master in parallel, within a
+ * window, and then opens each file at its worker.  For a file cached on this
+ * host the worker returns a grant (a descriptor), which the calling thread
+ * reads.  The engine's thread reads all other files from their workers.
  *
- * What can fail: a file is replaced on the way; then under-storage is asked for
- * its name, and it begins anew.  A descriptor cannot be read; then its worker
- * is asked for the bytes.  A signal comes; then all that is not done is
- * cancelled.
+ * Failures: if a file is replaced meanwhile, its path is revalidated against
+ * the storage and the fetch restarts.  If a descriptor cannot be read, the data
+ * is requested from the worker.  A signal cancels all unfinished items.
  *
- * A fetch is on one side at a time: in an `op` on the engine's thread, or in
- * `given`, for the caller.
+ * An item belongs to one thread at a time: to the engine's while it has a
+ * fetch_op, and to the caller's while it is in the list `granted`.
  *
- * The batch lies on the caller's stack.  Whatever the engine's thread says with
- * `news` is followed by a run of on_turn(), which is the last to touch it; the
- * caller leaves when that has run, and he has taken all that woke him.
+ * The batch is on the caller's stack.  Whenever the engine's thread sets
+ * `wake_caller`, batch_advance() runs afterwards and is the last to touch the
+ * batch.  The caller returns only after that, and after it has consumed every
+ * post of the semaphore.
  */
 
 #include "library/fetch.h"
@@ -34,55 +34,55 @@
 #include "runtime/lock.h"
 
 enum {
-	MAX_FILES = 256, /* of one caller's, in flight */
-	MAX_VERSIONS = 5,
-	/* On a writable mount, where an attempt fails only if another change
-	 * was made meanwhile. */
+	MAX_FILES = 256,  /* in flight per batch */
+	MAX_VERSIONS = 5, /* attempts for a file that turns out to be stale */
+	/* The same on a writable mount, where an attempt fails only if another
+	 * write has completed meanwhile. */
 	MAX_CHANGES = 1000,
 };
-#define MAX_BYTES  (64u << 20) /* likewise */
-#define READ_BYTES (4u << 20)  /* of a file at once */
+#define MAX_BYTES  (64u << 20) /* in flight per batch */
+#define READ_BYTES (4u << 20)  /* per read */
 
-/* What one caller waits for. */
-struct batch {
+/* The state of one call of fetch_all(). */
+struct fetch_batch {
 	struct engine *engine;
 	enum fetch_what what;
-	struct fetch *items;
+	struct fetch_item *items;
 	size_t n;
 
-	/* The engine's thread's. */
-	size_t next;     /* the first item that was not begun */
-	uint64_t bytes;  /* of the files that workers are asked for */
+	/* Engine thread only. */
+	size_t next;     /* the first item not yet started */
+	uint64_t bytes;  /* being read from workers */
 	struct list ops; /* in flight */
 	bool stopped;
-	size_t failed_at; /* the first item that failed, which *err is about */
+	size_t failed_at; /* the first failed item, which *err describes */
 	struct err *err;
-	struct task turn;
+	struct task advance;
 
-	/* With the mutex. */
+	/* Protected by `mutex`. */
 	struct mutex mutex;
 	size_t n_done;
 	bool all_begun;
-	struct list given;             /* items that the caller shall read */
-	struct list back;              /* those that he could not */
-	bool stop;                     /* he has had enough */
-	bool news;                     /* on_turn() will wake him */
-	bool turn_wanted, turn_posted; /* on_turn() looks at all of this */
-	unsigned n_woken;              /* how often `woken` was posted */
+	struct list granted;       /* items for the caller to read */
+	struct list failed_grants; /* items that the caller could not read */
+	bool stop;                 /* the caller was interrupted */
+	bool wake_caller;          /* batch_advance() must wake the caller */
+	bool advance_wanted, advance_posted; /* of batch_advance() */
+	unsigned n_woken;                    /* number of posts of `woken` */
 	sem_t woken;
 };
 
-/* A fetch on the engine's thread. */
-struct op {
+/* The state of one item while the engine's thread works on it. */
+struct fetch_op {
 	struct list link;
-	struct batch *batch;
-	struct fetch *item;
+	struct fetch_batch *batch;
+	struct fetch_item *item;
 	unsigned versions, changes;
 	uint64_t stale;        /* the id of the last version that was stale */
 	struct path_walk walk; /* its path is item->path */
 	bool name_by_name;     /* searching the path's directories for a link */
-	uint64_t wanted;       /* bytes from the file's beginning */
-	bool made;             /* the buffer is ours */
+	uint64_t wanted;       /* bytes to read, from the start of the file */
+	bool owns_buf;         /* item->buf was allocated here */
 	enum { OP_STAT, OP_OPEN, OP_READ } at;
 	union {
 		struct cluster_call stat;
@@ -96,39 +96,38 @@ static bool is_stale(int code)
 	return code == -ESTALE || code == ERR_CHANGED;
 }
 
-/* ---- between the two sides ---- */
+/* ---- handing items between the threads ---- */
 
-static void on_turn(struct task *t);
+static void batch_advance(struct task *t);
 
-/* Has on_turn() run soon. */
-static void post_turn(struct batch *b)
+/* Schedules batch_advance() on the engine's thread. */
+static void batch_schedule(struct fetch_batch *b)
 {
 	bool post;
 
 	mutex_lock(&b->mutex);
-	post = !b->turn_posted;
-	b->turn_posted = b->turn_wanted = true;
+	post = !b->advance_posted;
+	b->advance_posted = b->advance_wanted = true;
 	mutex_unlock(&b->mutex);
 	if (post)
-		loop_post(b->engine->loop, &b->turn, on_turn);
+		loop_post(b->engine->loop, &b->advance, batch_advance);
 }
 
-static void op_free(struct op *op)
+static void op_free(struct fetch_op *op)
 {
 	list_remove(&op->link);
 	list_push_back(op->batch->engine->idle.next, &op->link);
 }
 
-/* It is over: by `code`, or with what was wanted.  `err` may lie in the op, or
- * be NULL. */
-static void op_end(struct op *op, int code, const struct err *err)
+/* Completes the item with `code`.  `err` may point into `op`, or be NULL. */
+static void op_end(struct fetch_op *op, int code, const struct err *err)
 {
-	struct fetch *item = op->item;
-	struct batch *b = op->batch;
+	struct fetch_item *item = op->item;
+	struct fetch_batch *b = op->batch;
 	size_t at = (size_t)(item - b->items);
 
 	item->code = code;
-	if (code && op->made) {
+	if (code && op->owns_buf) {
 		memory_put(item->buf);
 		item->buf = NULL;
 	}
@@ -141,31 +140,31 @@ static void op_end(struct op *op, int code, const struct err *err)
 	op_free(op);
 	mutex_lock(&b->mutex);
 	b->n_done++;
-	b->news = true;
+	b->wake_caller = true;
 	mutex_unlock(&b->mutex);
-	post_turn(b);
+	batch_schedule(b);
 }
 
-/* The caller reads it. */
-static void op_give(struct op *op)
+/* Hands the item to the calling thread, which reads it from its grant. */
+static void op_hand_to_caller(struct fetch_op *op)
 {
-	struct batch *b = op->batch;
+	struct fetch_batch *b = op->batch;
 
 	mutex_lock(&b->mutex);
-	list_push_back(&b->given, &op->item->link);
-	b->news = true;
+	list_push_back(&b->granted, &op->item->link);
+	b->wake_caller = true;
 	mutex_unlock(&b->mutex);
 	op_free(op);
-	post_turn(b);
+	batch_schedule(b);
 }
 
-/* ---- bytes, from a worker ---- */
+/* ---- reading from a worker ---- */
 
-static void op_stat(struct op *op, bool refresh);
-static void op_read(struct op *op);
+static void op_stat(struct fetch_op *op, bool refresh);
+static void op_read(struct fetch_op *op);
 
-/* There is another version by now. */
-static void op_begin_anew(struct op *op, int code, const struct err *err)
+/* The version is stale: looks up the path again, unless no retries are left. */
+static void op_restart(struct fetch_op *op, int code, const struct err *err)
 {
 	const struct attr *a = &op->item->attr;
 	const bool changed = (a->flags & ATTR_WRITABLE) && a->id != op->stale &&
@@ -179,20 +178,20 @@ static void op_begin_anew(struct op *op, int code, const struct err *err)
 	}
 	if (op->at == OP_READ)
 		op->batch->bytes -= op->wanted;
-	if (op->made)
+	if (op->owns_buf)
 		memory_put(op->item->buf);
-	if (op->made)
+	if (op->owns_buf)
 		op->item->buf = NULL;
-	op->made = false;
+	op->owns_buf = false;
 	op_stat(op, true);
 }
 
 static void on_read(struct client_read *read, ssize_t n)
 {
-	struct op *op = container_of(read, struct op, read);
+	struct fetch_op *op = container_of(read, struct fetch_op, read);
 
 	if (is_stale((int)n)) {
-		op_begin_anew(op, (int)n, &read->err);
+		op_restart(op, (int)n, &read->err);
 		return;
 	}
 	if (n <= 0) {
@@ -206,9 +205,9 @@ static void on_read(struct client_read *read, ssize_t n)
 		op_end(op, 0, NULL);
 }
 
-static void op_read(struct op *op)
+static void op_read(struct fetch_op *op)
 {
-	const struct fetch *item = op->item;
+	const struct fetch_item *item = op->item;
 	const uint64_t left = op->wanted - item->got;
 
 	if (op->batch->stopped) {
@@ -225,9 +224,9 @@ static void op_read(struct op *op)
 	client_read(op->batch->engine->client, &op->read, on_read);
 }
 
-static void op_read_first(struct op *op)
+static void op_read_first(struct fetch_op *op)
 {
-	struct fetch *item = op->item;
+	struct fetch_item *item = op->item;
 
 	op->at = OP_READ;
 	op->wanted = item->attr.length;
@@ -237,7 +236,7 @@ static void op_read_first(struct op *op)
 	item->got = 0;
 	if (!item->buf) {
 		item->buf = memory_get(op->wanted);
-		op->made = true;
+		op->owns_buf = true;
 	}
 	if (item->buf)
 		op_read(op);
@@ -247,9 +246,9 @@ static void op_read_first(struct op *op)
 
 /* ---- opening ---- */
 
-static void op_opened(struct op *op)
+static void op_opened(struct fetch_op *op)
 {
-	struct fetch *item = op->item;
+	struct fetch_item *item = op->item;
 
 	if (!item->by_worker)
 		item->grant = client_grant_get(op->batch->engine->client,
@@ -259,24 +258,24 @@ static void op_opened(struct op *op)
 	else if (op->batch->what == FETCH_OPEN)
 		op_end(op, 0, NULL);
 	else
-		op_give(op);
+		op_hand_to_caller(op);
 }
 
 static void on_open(struct client_open *open, int code)
 {
-	struct op *op = container_of(open, struct op, open);
+	struct fetch_op *op = container_of(open, struct fetch_op, open);
 
 	if (is_stale(code))
-		op_begin_anew(op, code, &open->err);
+		op_restart(op, code, &open->err);
 	else if (code)
 		op_end(op, code, &open->err);
 	else
 		op_opened(op);
 }
 
-static void op_open(struct op *op)
+static void op_open(struct fetch_op *op)
 {
-	const struct fetch *item = op->item;
+	const struct fetch_item *item = op->item;
 	struct client *c = op->batch->engine->client;
 
 	if (client_grant_open(c, item->attr.id)) {
@@ -289,11 +288,11 @@ static void op_open(struct op *op)
 	client_open(c, &op->open, on_open);
 }
 
-/* ---- the path ---- */
+/* ---- resolving the path ---- */
 
-static void op_found(struct op *op)
+static void op_found(struct fetch_op *op)
 {
-	const struct fetch *item = op->item;
+	const struct fetch_item *item = op->item;
 	const mode_t mode = item->attr.mode;
 
 	if (op->batch->what == FETCH_STAT)
@@ -309,7 +308,7 @@ static void op_found(struct op *op)
 }
 
 /* Continues after a step of op->walk that has returned `code`. */
-static void op_walk_on(struct op *op, int code)
+static void op_walk_on(struct fetch_op *op, int code)
 {
 	struct err err;
 
@@ -327,7 +326,7 @@ static void op_walk_on(struct op *op, int code)
 }
 
 /* Length of the prefix of the path that the master is asked to stat. */
-static size_t op_asked(const struct op *op)
+static size_t op_lookup_len(const struct fetch_op *op)
 {
 	return op->name_by_name ? path_walk_name_end(&op->walk)
 				: path_walk_lookup_end(&op->walk);
@@ -337,10 +336,10 @@ static size_t op_asked(const struct op *op)
  * path is a link.  The names are then looked up one by one, from the root. */
 static void on_stat(struct cluster_call *call, int code, const void *reply)
 {
-	struct op *op = container_of(call, struct op, stat);
+	struct fetch_op *op = container_of(call, struct fetch_op, stat);
 	const struct stat_reply *r = reply;
-	struct fetch *item = op->item;
-	const size_t end = op_asked(op);
+	struct fetch_item *item = op->item;
+	const size_t end = op_lookup_len(op);
 
 	if (code == -ENOTDIR && !op->name_by_name) {
 		op->name_by_name = true;
@@ -365,10 +364,10 @@ static void on_stat(struct cluster_call *call, int code, const void *reply)
 	}
 }
 
-static void op_stat(struct op *op, bool refresh)
+static void op_stat(struct fetch_op *op, bool refresh)
 {
 	struct client *c = op->batch->engine->client;
-	const size_t len = op_asked(op);
+	const size_t len = op_lookup_len(op);
 	char *dir;
 
 	if (op->batch->stopped) {
@@ -382,9 +381,9 @@ static void op_stat(struct op *op, bool refresh)
 	free(dir);
 }
 
-/* ---- all of them ---- */
+/* ---- the batch ---- */
 
-static void op_cancel(struct op *op)
+static void op_cancel(struct fetch_op *op)
 {
 	switch (op->at) {
 	case OP_STAT:
@@ -398,11 +397,11 @@ static void op_cancel(struct op *op)
 	}
 }
 
-static struct op *op_new(struct batch *b, struct fetch *item)
+static struct fetch_op *op_new(struct fetch_batch *b, struct fetch_item *item)
 {
 	struct list *link = list_pop_front(&b->engine->idle);
-	struct op *op = link ? list_entry(link, struct op, link)
-			     : mem_alloc(sizeof(*op));
+	struct fetch_op *op = link ? list_entry(link, struct fetch_op, link)
+				   : mem_alloc(sizeof(*op));
 
 	op->batch = b;
 	op->item = item;
@@ -410,13 +409,13 @@ static struct op *op_new(struct batch *b, struct fetch *item)
 	op->stale = 0;
 	path_walk_start(&op->walk, item->path);
 	op->name_by_name = false;
-	op->made = false;
+	op->owns_buf = false;
 	op->at = OP_STAT;
 	list_push_back(&b->ops, &op->link);
 	return op;
 }
 
-static void cancel_all(struct batch *b)
+static void cancel_all(struct fetch_batch *b)
 {
 	struct list ops, *link;
 
@@ -424,18 +423,20 @@ static void cancel_all(struct batch *b)
 	list_take(&ops, &b->ops);
 	while ((link = list_pop_front(&ops))) {
 		list_push_back(&b->ops, link);
-		op_cancel(list_entry(link, struct op, link));
+		op_cancel(list_entry(link, struct fetch_op, link));
 	}
 }
 
-/* Takes up what the caller has left, and begins what there is room for. */
-static void begin_some(struct batch *b, size_t in_flight, struct list *back)
+/* Takes over the items that the caller could not read, and starts new items
+ * until the window is full. */
+static void batch_start_items(struct fetch_batch *b, size_t in_flight,
+			      struct list *failed_grants)
 {
-	struct fetch *item;
+	struct fetch_item *item;
 	struct list *link;
 
-	while ((link = list_pop_front(back))) {
-		item = list_entry(link, struct fetch, link);
+	while ((link = list_pop_front(failed_grants))) {
+		item = list_entry(link, struct fetch_item, link);
 		item->by_worker = true;
 		op_read_first(op_new(b, item));
 	}
@@ -445,42 +446,43 @@ static void begin_some(struct batch *b, size_t in_flight, struct list *back)
 		op_stat(op_new(b, &b->items[b->next++]), false);
 }
 
-static void on_turn(struct task *t)
+static void batch_advance(struct task *t)
 {
-	struct batch *b = container_of(t, struct batch, turn);
-	struct list back;
+	struct fetch_batch *b = container_of(t, struct fetch_batch, advance);
+	struct list failed_grants;
 	size_t in_flight;
-	bool stop, again, tell;
+	bool stop, again, wake;
 
 	mutex_lock(&b->mutex);
-	b->turn_wanted = false;
-	list_take(&back, &b->back);
+	b->advance_wanted = false;
+	list_take(&failed_grants, &b->failed_grants);
 	in_flight = b->next - b->n_done;
 	stop = b->stop && !b->stopped;
 	mutex_unlock(&b->mutex);
 
 	if (stop)
 		cancel_all(b);
-	begin_some(b, in_flight, &back);
+	batch_start_items(b, in_flight, &failed_grants);
 
-	/* With the last look at the batch the caller may free it. */
+	/* Once the mutex is released, the caller may free the batch unless it
+	 * is still due to be woken or this task is posted again. */
 	mutex_lock(&b->mutex);
 	b->all_begun = b->next == b->n;
-	again = b->turn_posted = b->turn_wanted;
-	tell = b->news || b->n_done == b->n;
-	b->news = false;
-	b->n_woken += tell;
+	again = b->advance_posted = b->advance_wanted;
+	wake = b->wake_caller || b->n_done == b->n;
+	b->wake_caller = false;
+	b->n_woken += wake;
 	mutex_unlock(&b->mutex);
 	if (again)
-		loop_post(b->engine->loop, t, on_turn);
-	if (tell)
+		loop_post(b->engine->loop, t, batch_advance);
+	if (wake)
 		sem_post(&b->woken);
 }
 
-/* ---- the caller's side ---- */
+/* ---- the calling thread ---- */
 
-/* False: its worker shall be asked. */
-static bool read_granted(struct fetch *item)
+/* Returns false if the data has to be read from the worker instead. */
+static bool read_granted(struct fetch_item *item)
 {
 	const size_t len = item->attr.length;
 	void *buf = item->buf ? item->buf : memory_get(len);
@@ -499,50 +501,50 @@ static bool read_granted(struct fetch *item)
 	return false;
 }
 
-/* Reads what was given to us, in the order in which that came. */
-static void read_given(struct batch *b)
+/* Reads the granted items, in the order in which they arrived. */
+static void read_granted_items(struct fetch_batch *b)
 {
-	struct list given, back, *link;
+	struct list granted, failed_grants, *link;
 	size_t n = 0;
 	bool more;
 
 	mutex_lock(&b->mutex);
-	list_take(&given, &b->given);
+	list_take(&granted, &b->granted);
 	mutex_unlock(&b->mutex);
-	if (list_empty(&given))
+	if (list_empty(&granted))
 		return;
-	list_init(&back);
-	while ((link = list_pop_front(&given))) {
-		if (read_granted(list_entry(link, struct fetch, link)))
+	list_init(&failed_grants);
+	while ((link = list_pop_front(&granted))) {
+		if (read_granted(list_entry(link, struct fetch_item, link)))
 			n++;
 		else
-			list_push_back(&back, link);
+			list_push_back(&failed_grants, link);
 	}
 	mutex_lock(&b->mutex);
 	b->n_done += n;
-	more = !b->all_begun || !list_empty(&back);
-	while ((link = list_pop_front(&back)))
-		list_push_back(&b->back, link);
+	more = !b->all_begun || !list_empty(&failed_grants);
+	while ((link = list_pop_front(&failed_grants)))
+		list_push_back(&b->failed_grants, link);
 	mutex_unlock(&b->mutex);
 	if (more)
-		post_turn(b);
+		batch_schedule(b);
 }
 
-static bool is_over(struct batch *b, unsigned n_woken)
+static bool is_over(struct fetch_batch *b, unsigned n_woken)
 {
 	bool over;
 
 	mutex_lock(&b->mutex);
-	over = b->n_done == b->n && !b->news && !b->turn_posted &&
+	over = b->n_done == b->n && !b->wake_caller && !b->advance_posted &&
 	       b->n_woken == n_woken;
 	mutex_unlock(&b->mutex);
 	return over;
 }
 
-void fetch_all(struct engine *e, enum fetch_what what, struct fetch *items,
+void fetch_all(struct engine *e, enum fetch_what what, struct fetch_item *items,
 	       size_t n, struct err *err)
 {
-	struct batch b = {
+	struct fetch_batch b = {
 		.engine = e,
 		.what = what,
 		.items = items,
@@ -553,22 +555,22 @@ void fetch_all(struct engine *e, enum fetch_what what, struct fetch *items,
 	unsigned n_woken = 0;
 
 	list_init(&b.ops);
-	list_init(&b.given);
-	list_init(&b.back);
+	list_init(&b.granted);
+	list_init(&b.failed_grants);
 	mutex_init(&b.mutex);
 	sem_init(&b.woken, 0, 0);
-	post_turn(&b);
+	batch_schedule(&b);
 	do {
 		if (!b.stop && !engine_wait(&b.woken)) {
 			mutex_lock(&b.mutex);
 			b.stop = true;
 			mutex_unlock(&b.mutex);
-			post_turn(&b);
+			batch_schedule(&b);
 		}
 		if (b.stop)
 			engine_must_wait(&b.woken);
 		n_woken++;
-		read_given(&b);
+		read_granted_items(&b);
 	} while (!is_over(&b, n_woken));
 	sem_destroy(&b.woken);
 	mutex_close(&b.mutex);

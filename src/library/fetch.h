@@ -1,38 +1,41 @@
 /*
- * Fetches files by their paths, many at a time: what they are, and their bytes.
+ * Looks up, opens and reads batches of files by path.  Every function of
+ * libacached that takes a path uses this.
  */
 #pragma once
 
 #include "library/engine.h"
 
-/* How far a path is followed. */
+/* How much to fetch of each file. */
 enum fetch_what {
 	FETCH_STAT,  /* its attributes */
-	FETCH_OPEN,  /* and its descriptor, or its first bytes */
-	FETCH_BYTES, /* and all its bytes */
+	FETCH_OPEN,  /* also a local descriptor, or else its first bytes */
+	FETCH_BYTES, /* also all its bytes */
 };
 
-#define FETCH_FIRST (256u << 10) /* bytes that come with FETCH_OPEN */
+#define FETCH_FIRST (256u << 10) /* bytes that FETCH_OPEN reads */
 
-/* One path, and what came of it. */
-struct fetch {
-	char *path; /* of the namespace; fetch_all() may put another there */
-	/* For the bytes, and how many there is room for; NULL: memory is made,
-	 * the caller's if it goes well. */
+/* One path and its result. */
+struct fetch_item {
+	/* A namespace path from malloc().  Following a link reallocates it. */
+	char *path;
+	/* The buffer and its capacity.  If NULL, one is allocated with
+	 * memory_get(), and the caller owns it on success. */
 	void *buf;
 	uint64_t room;
 
-	int code;         /* 0, or what went wrong */
-	struct attr attr; /* without the bytes of version and target */
-	uint64_t got;     /* bytes at `buf` */
-	/* FETCH_OPEN: the descriptor, if it lies on this host; the caller's. */
+	int code;         /* 0, or a negative error code */
+	struct attr attr; /* `version` and `target` are empty */
+	uint64_t got;     /* bytes in `buf` */
+	/* FETCH_OPEN: a descriptor of the file, if it is cached on this host.
+	 * The caller releases it. */
 	struct client_grant *grant;
 
 	/* private */
 	struct list link;
-	bool by_worker; /* its descriptor could not be read */
+	bool by_worker; /* reading from the descriptor failed */
 };
 
-/* Waits until all are done.  *err is about the first of them that failed. */
-void fetch_all(struct engine *e, enum fetch_what what, struct fetch *items,
+/* Blocks until all items are done.  *err describes the first failed item. */
+void fetch_all(struct engine *e, enum fetch_what what, struct fetch_item *items,
 	       size_t n, struct err *err);

@@ -1,15 +1,16 @@
 /*
- * Open files.
+ * Open files of libacached: acached_open(), acached_read() and acached_close().
  *
- * What lies on this host is read from the descriptor that its worker has lent,
- * by any number of threads at once and without the engine.  One that was not
- * used for a while is given back, since its worker cannot use the room as long
- * as we have it; the next read asks for it again.
+ * A file that is cached on this host is read from a grant, a descriptor passed
+ * by its worker.  Any number of threads can read it at once, without the engine
+ * (the library's background thread).  An idle grant is returned, because the
+ * worker cannot reuse the space while it is held; the next read requests it
+ * again.
  *
- * All else is read through the engine.  Who reads small pieces in order gets
- * them out of a window, which is read at once and grows.  The first window
- * comes with the opening, where a version that is no more can still be replaced
- * by the next one.
+ * All other reads go through the engine.  Small sequential reads are served
+ * from a read-ahead window, which is filled by one read and grows each time.
+ * The first window is read by the open, where a stale version can still be
+ * replaced by the current one.
  */
 
 #include "library/file.h"
@@ -33,20 +34,20 @@ struct acached_file {
 	char *masters;
 	struct attr attr;
 
-	/* Whose engine it is: another process's is none of ours, and then the
-	 * rest is as the parent had it.  file_enter() sees to that. */
+	/* engine_process() of `engine`.  After a fork, the fields below still
+	 * describe the parent until file_adopt() resets them. */
 	atomic_uint process;
 	struct engine *engine;
 	struct task open, close;
-	struct list link; /* in engine->open, on its thread */
+	struct list link; /* in engine->open; engine thread only */
 
-	/* Set and taken away on the engine's thread; taken away when nobody
-	 * reads, and then `readers` is -1. */
+	/* Only the engine's thread sets and clears `grant`.  It clears it only
+	 * when no thread is reading, and sets `readers` to -1 meanwhile. */
 	_Atomic(struct client_grant *) grant;
 	atomic_int readers;
-	atomic_bool used; /* since files_tell() looked */
+	atomic_bool used; /* read since the last files_report_open() */
 
-	/* Belongs to the thread that has set `window_taken`. */
+	/* The read-ahead window, owned by the holder of `window_taken`. */
 	atomic_flag window_taken;
 	char *window;
 	uint64_t window_at;
@@ -70,7 +71,7 @@ static void drop_grant(struct acached_file *f)
 		client_grant_put(g);
 }
 
-/* In a child: what a thread of the parent was about to change is left alone. */
+/* After a fork: abandons the window if a thread of the parent was using it. */
 static void inherit_window(struct acached_file *f)
 {
 	if (atomic_flag_test_and_set(&f->window_taken)) {
@@ -96,18 +97,18 @@ static void on_close(struct task *t)
 	file_free(f);
 }
 
-static void give_back_idle(struct acached_file *f)
+static void release_idle_grant(struct acached_file *f)
 {
-	int nobody = 0;
+	int no_readers = 0;
 
 	if (atomic_exchange(&f->used, false) ||
-	    !atomic_compare_exchange_strong(&f->readers, &nobody, -1))
+	    !atomic_compare_exchange_strong(&f->readers, &no_readers, -1))
 		return;
 	drop_grant(f);
 	atomic_store(&f->readers, 0);
 }
 
-void files_tell(struct engine *e)
+void files_report_open(struct engine *e)
 {
 	struct client_file *files;
 	struct acached_file *f;
@@ -122,7 +123,7 @@ void files_tell(struct engine *e)
 	for (at = e->open.next, n = 0; at != &e->open; at = at->next) {
 		f = list_entry(at, struct acached_file, link);
 		files[n++] = (struct client_file){ f->attr.id, f->attr.length };
-		give_back_idle(f);
+		release_idle_grant(f);
 	}
 	client_in_use(e->client, files, n);
 	free(files);
@@ -145,12 +146,12 @@ void files_abandon(struct engine *e)
 int acached_open(struct acached *c, const char *path, struct acached_file **out)
 {
 	LIBRARY_DEFERS_CANCEL;
-	struct mounts *mounts = library_mounts(c);
-	struct fetch item = { 0 };
+	struct mountpoint_snapshot *mounts = library_mounts(c);
+	struct fetch_item item = { 0 };
 	struct acached_file *f;
 	struct engine *e;
 	struct err err;
-	int rv = library_place(c, mounts, path, &e, &item.path);
+	int rv = library_resolve(c, mounts, path, &e, &item.path);
 
 	*out = NULL;
 	library_mounts_put(mounts);
@@ -195,8 +196,8 @@ int acached_fstat(const struct acached_file *f, struct acached_stat *out,
 	return 0;
 }
 
-/* Makes a file of the parent's one of this process. */
-static int file_enter(struct acached_file *f)
+/* After a fork: attaches an inherited file to an engine of this process. */
+static int file_adopt(struct acached_file *f)
 {
 	struct engine *e;
 	int rv;
@@ -221,7 +222,7 @@ static int file_enter(struct acached_file *f)
 
 /* ---- reading ---- */
 
-/* From the descriptor; false: there is none, or it is damaged. */
+/* Returns false if the file has no grant, or reading from it fails. */
 static bool read_granted(struct acached_file *f, void *buf, size_t len,
 			 uint64_t offset)
 {
@@ -242,48 +243,48 @@ static bool read_granted(struct acached_file *f, void *buf, size_t len,
 	return n == (ssize_t)len;
 }
 
-struct reading {
-	struct job job;
+struct read_job {
+	struct engine_job job;
 	struct acached_file *file;
-	bool lent; /* there is a descriptor now: the caller tries that first */
+	bool got_grant; /* a grant was obtained, which the caller tries first */
 	struct client_read read;
 	ssize_t n;
 };
 
 static void on_read(struct client_read *read, ssize_t n)
 {
-	struct reading *r = container_of(read, struct reading, read);
+	struct read_job *r = container_of(read, struct read_job, read);
 
 	r->n = n;
-	job_done(&r->job);
+	engine_job_done(&r->job);
 }
 
-static void begin_reading(struct job *job)
+static void begin_reading(struct engine_job *job)
 {
-	struct reading *r = container_of(job, struct reading, job);
+	struct read_job *r = container_of(job, struct read_job, job);
 	struct acached_file *f = r->file;
 	struct client *c = f->engine->client;
 
-	if (!r->lent && !atomic_load(&f->grant)) {
+	if (!r->got_grant && !atomic_load(&f->grant)) {
 		atomic_store(&f->grant, client_grant_get(c, f->attr.id));
-		r->lent = atomic_load(&f->grant) != NULL;
-		if (r->lent) {
-			job_done(job);
+		r->got_grant = atomic_load(&f->grant) != NULL;
+		if (r->got_grant) {
+			engine_job_done(job);
 			return;
 		}
 	}
 	client_read(c, &r->read, on_read);
 }
 
-static void cancel_reading(struct job *job)
+static void cancel_reading(struct engine_job *job)
 {
-	client_read_cancel(&container_of(job, struct reading, job)->read);
+	client_read_cancel(&container_of(job, struct read_job, job)->read);
 }
 
 static int64_t read_by_engine(struct acached_file *f, void *buf, size_t len,
 			      uint64_t offset)
 {
-	struct reading r = {
+	struct read_job r = {
 		.job = { .begin = begin_reading, .cancel = cancel_reading },
 		.file = f,
 		.read = {
@@ -295,11 +296,11 @@ static int64_t read_by_engine(struct acached_file *f, void *buf, size_t len,
 		},
 	};
 
-	job_run(f->engine, &r.job);
-	if (r.lent) {
+	engine_job_run(f->engine, &r.job);
+	if (r.got_grant) {
 		if (read_granted(f, buf, len, offset))
 			return (int64_t)len;
-		job_run(f->engine, &r.job);
+		engine_job_run(f->engine, &r.job);
 	}
 	if (r.n == (ssize_t)len)
 		return r.n;
@@ -307,7 +308,7 @@ static int64_t read_by_engine(struct acached_file *f, void *buf, size_t len,
 			    r.n < 0 ? &r.read.err : NULL, "read");
 }
 
-/* Reads a window that begins at `offset`: twice the last one. */
+/* Reads a new window at `offset`, twice as large as the previous one. */
 static int64_t fill_window(struct acached_file *f, uint64_t offset, size_t len)
 {
 	const uint64_t left = f->attr.length - offset;
@@ -330,8 +331,8 @@ static int64_t fill_window(struct acached_file *f, uint64_t offset, size_t len)
 	return n;
 }
 
-/* Who goes on where the window ends gets another; who jumps about, or wants
- * much at once, gets what he wants. */
+/* A read that continues at the end of the window triggers read-ahead.  Random
+ * and large reads fetch only the requested bytes. */
 static int64_t read_by_window(struct acached_file *f, char *buf, size_t len,
 			      uint64_t offset)
 {
@@ -364,7 +365,7 @@ int64_t acached_read(struct acached_file *f, void *buf, size_t len,
 	LIBRARY_DEFERS_CANCEL;
 	const uint64_t left =
 		f->attr.length > offset ? f->attr.length - offset : 0;
-	int64_t n = file_enter(f);
+	int64_t n = file_adopt(f);
 
 	if (len > left)
 		len = (size_t)left;

@@ -1,11 +1,12 @@
-/* Open files, as an engine sees them. */
+/* Maintenance of libacached's open files, called by its background thread. */
 #pragma once
 
 #include "library/engine.h"
 
-/* Comes every CLIENT_IN_USE_MS on the engine's thread: tells workers what is
- * open, and gives back descriptors that were not used since. */
-void files_tell(struct engine *e);
+/* Runs every CLIENT_IN_USE_MS on the engine's thread.  Reports the open files
+ * to their workers, and returns descriptors that were not used since the last
+ * run. */
+void files_report_open(struct engine *e);
 
-/* In a child that was forked: closes the descriptors of the parent's files. */
+/* In the child after fork(): closes the descriptors of the parent's files. */
 void files_abandon(struct engine *e);

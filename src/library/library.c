@@ -1,3 +1,7 @@
+/*
+ * The cluster handle of libacached (struct acached): creates and frees it, maps
+ * each path to the cluster that serves it, and records errors.
+ */
 #include "library/library.h"
 
 #include <errno.h>
@@ -10,24 +14,24 @@
 #include "launch/find.h"
 
 /*
- * A cluster that was named serves all paths.  Else each path below a mountpoint
- * is served by that one's masters, and the others by those that are found
- * without a hint.
+ * If the options specify a cluster, it serves all paths.  Otherwise a path
+ * below a mountpoint is served by that mountpoint's masters, and any other path
+ * by the default cluster.
  */
 struct acached {
 	char *masters, *state_dir, *config_file; /* as given, or NULL */
 	uint64_t wait_ms;
 
-	/* With the engines' lock. */
-	unsigned process;    /* whose the rest is: engine_process() */
-	struct list engines; /* by engine->mine */
-	char *usual;         /* masters; NULL: not found yet */
-	struct mounts *mounts;
+	/* Protected by engine_lock(). */
+	unsigned process; /* engine_process() that the fields below are for */
+	struct list engines;   /* linked by engine->owner_link */
+	char *default_masters; /* NULL until they are located */
+	struct mountpoint_snapshot *mounts;
 };
 
-struct mounts {
+struct mountpoint_snapshot {
 	struct mountpoints *table;
-	unsigned users; /* with the engines' lock */
+	unsigned users; /* reference count; protected by engine_lock() */
 };
 
 /* ---- errors ---- */
@@ -56,7 +60,7 @@ int library_fail(int code, const struct err *err, const char *what)
 	return err_set(&last, code, "%s", e.msg[0] ? e.msg : err_text(code));
 }
 
-bool library_knows(const void *s, size_t size, size_t known)
+bool library_tail_is_zero(const void *s, size_t size, size_t known)
 {
 	const char *at = s;
 
@@ -97,8 +101,8 @@ void library_stat(const struct attr *a, struct acached_stat *out, size_t size)
 
 /* ---- mountpoints ---- */
 
-/* With the lock. */
-static void put_mounts(struct mounts *m)
+/* Call with engine_lock() held. */
+static void put_mounts(struct mountpoint_snapshot *m)
 {
 	if (--m->users > 0)
 		return;
@@ -106,15 +110,16 @@ static void put_mounts(struct mounts *m)
 	free(m);
 }
 
-void library_mounts_put(struct mounts *m)
+void library_mounts_put(struct mountpoint_snapshot *m)
 {
 	engine_lock();
 	put_mounts(m);
 	engine_unlock();
 }
 
-/* With the lock.  What is the parent's stays where it is; engine.c says why. */
-static void enter(struct acached *c)
+/* After a fork: drops the parent's engines and mountpoints without freeing them
+ * (see engine.c).  Call with engine_lock() held. */
+static void reset_after_fork(struct acached *c)
 {
 	if (c->process == engine_process())
 		return;
@@ -123,12 +128,12 @@ static void enter(struct acached *c)
 	c->mounts = NULL;
 }
 
-struct mounts *library_mounts(struct acached *c)
+struct mountpoint_snapshot *library_mounts(struct acached *c)
 {
-	struct mounts *m;
+	struct mountpoint_snapshot *m;
 
 	engine_lock();
-	enter(c);
+	reset_after_fork(c);
 	if (c->mounts && mountpoints_changed(c->mounts->table)) {
 		put_mounts(c->mounts);
 		c->mounts = NULL;
@@ -146,21 +151,22 @@ struct mounts *library_mounts(struct acached *c)
 
 /* ---- engines ---- */
 
-/* With the lock. */
+/* Call with engine_lock() held. */
 static struct engine *find_engine(const struct acached *c, const char *masters)
 {
 	struct engine *e;
 	struct list *at;
 
 	for (at = c->engines.next; at != &c->engines; at = at->next) {
-		e = list_entry(at, struct engine, mine);
+		e = list_entry(at, struct engine, owner_link);
 		if (strcmp(e->masters, masters) == 0)
 			return e;
 	}
 	return NULL;
 }
 
-/* With the lock.  `masters` NULL: those that were named, or are found. */
+/* Call with engine_lock() held.  If `masters` is NULL, uses the cluster from
+ * the options, or else the default cluster. */
 static int get_engine(struct acached *c, const char *masters,
 		      struct engine **out, struct err *err)
 {
@@ -172,26 +178,26 @@ static int get_engine(struct acached *c, const char *masters,
 	struct found_cluster found;
 	int rv;
 
-	*out = masters    ? find_engine(c, masters)
-	       : c->usual ? find_engine(c, c->usual)
-			  : NULL;
+	*out = masters              ? find_engine(c, masters)
+	       : c->default_masters ? find_engine(c, c->default_masters)
+				    : NULL;
 	if (*out)
 		return 0;
 	rv = find_cluster(&hints, &found, err);
-	if (rv == -ENOENT) /* which would be said of the file */
+	if (rv == -ENOENT) /* It would suggest that the file is missing. */
 		rv = -ENOTCONN;
 	if (rv)
 		return rv;
 	if (!masters) {
-		free(c->usual);
-		c->usual = mem_str(found.masters);
+		free(c->default_masters);
+		c->default_masters = mem_str(found.masters);
 	}
 	*out = find_engine(c, found.masters);
 	if (!*out) {
 		*out = engine_new(found.masters, found.key_file, c->wait_ms,
 				  err);
 		if (*out)
-			list_push_back(&c->engines, &(*out)->mine);
+			list_push_back(&c->engines, &(*out)->owner_link);
 		else
 			rv = err->code;
 	}
@@ -205,39 +211,40 @@ int library_engine(struct acached *c, const char *masters, struct engine **out)
 	int rv;
 
 	engine_lock();
-	enter(c);
+	reset_after_fork(c);
 	rv = get_engine(c, masters, out, &err);
 	engine_unlock();
 	return rv ? library_fail(rv, &err, NULL) : 0;
 }
 
-/* The limits of open(2). */
+/* Applies the same length limits as open(2). */
 static int check_lengths(const char *path, struct err *err)
 {
 	const char *at = path;
 	size_t n;
 
 	if (strnlen(path, PATH_MAX) == PATH_MAX)
-		return err_set(err, -ENAMETOOLONG, "a path of %d bytes or more",
-			       PATH_MAX);
+		return err_set(err, -ENAMETOOLONG,
+			       "the path is longer than %d bytes",
+			       PATH_MAX - 1);
 	for (; *at; at += n) {
 		at += strspn(at, "/");
 		n = strcspn(at, "/");
 		if (n > NAME_MAX)
 			return err_set(err, -ENAMETOOLONG,
-				       "%s: a name of more than %d bytes", path,
-				       NAME_MAX);
+				       "%s: a name is longer than %d bytes",
+				       path, NAME_MAX);
 	}
 	return 0;
 }
 
-int library_place(struct acached *c, const struct mounts *m, const char *path,
-		  struct engine **engine, char **out)
+int library_resolve(struct acached *c, const struct mountpoint_snapshot *m,
+		    const char *path, struct engine **engine, char **out)
 {
 	const struct mountpoint *at;
 	struct err err;
 	int rv = path ? check_lengths(path, &err)
-		      : err_set(&err, -EINVAL, "there is no path");
+		      : err_set(&err, -EINVAL, "the path is NULL");
 
 	*out = NULL;
 	if (!rv)
@@ -256,7 +263,7 @@ int library_place(struct acached *c, const struct mounts *m, const char *path,
 	return library_fail(rv, &err, NULL);
 }
 
-/* ---- the object ---- */
+/* ---- the handle ---- */
 
 static char *copy(const char *s)
 {
@@ -272,15 +279,15 @@ int acached_connect(const struct acached_options *options, size_t size,
 	*out = NULL;
 	if (options)
 		memcpy(&o, options, size < sizeof(o) ? size : sizeof(o));
-	if (options && !library_knows(options, size, sizeof(o)))
+	if (options && !library_tail_is_zero(options, size, sizeof(o)))
 		return library_fail(-EINVAL, NULL,
-				    "an option that this libacached is too old "
-				    "for");
+				    "struct acached_options sets a field that "
+				    "needs a newer libacached");
 	c = mem_alloc(sizeof(*c));
 	c->masters = copy(o.masters);
 	c->state_dir = copy(o.state_dir);
 	c->config_file = copy(o.config_file);
-	/* It is added to the time. */
+	/* Clamped so that adding it to the current time cannot overflow. */
 	c->wait_ms = o.wait_ms < INT64_MAX ? o.wait_ms : INT64_MAX;
 	c->process = engine_process();
 	list_init(&c->engines);
@@ -296,13 +303,13 @@ void acached_disconnect(struct acached *c)
 	if (!c)
 		return;
 	engine_lock();
-	enter(c);
+	reset_after_fork(c);
 	while ((link = list_pop_front(&c->engines)))
-		engine_free(list_entry(link, struct engine, mine));
+		engine_free(list_entry(link, struct engine, owner_link));
 	if (c->mounts)
 		put_mounts(c->mounts);
 	engine_unlock();
-	free(c->usual);
+	free(c->default_masters);
 	free(c->masters);
 	free(c->state_dir);
 	free(c->config_file);

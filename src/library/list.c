@@ -1,4 +1,4 @@
-/* Listings, a page of the master's at a time. */
+/* Directory listings of libacached, fetched from the master page by page. */
 
 #include <errno.h>
 #include <stdlib.h>
@@ -13,25 +13,25 @@
 struct acached_list {
 	struct acached *cluster;
 	char *masters, *path;
-	uint64_t id, after; /* of the directory, and of the page's last entry */
+	uint64_t id, after; /* ids of the directory and the page's last entry */
 
-	struct entry {
+	struct list_item {
 		char *name;
-		struct attr attr; /* without the bytes of version and target */
+		struct attr attr; /* do not use `version` and `target` */
 	} * at;
 	size_t n, next;
 	char *names;
 	bool more;
 };
 
-struct paging {
-	struct job job;
+struct list_job {
+	struct engine_job job;
 	struct cluster_call call;
 	struct acached_list *list;
 	int code;
 };
 
-/* Copies the master's page. */
+/* Copies a page out of the master's reply. */
 static void take_page(struct acached_list *l, const struct list_reply *p)
 {
 	const struct dirent *e;
@@ -46,7 +46,7 @@ static void take_page(struct acached_list *l, const struct list_reply *p)
 	l->names = name = mem_alloc(len);
 	for (i = 0; i < p->entries.n; i++) {
 		e = &p->entries.at[i];
-		l->at[i] = (struct entry){ name, e->attr };
+		l->at[i] = (struct list_item){ name, e->attr };
 		memcpy(name, e->name.ptr, e->name.len);
 		name += e->name.len + 1;
 		l->after = e->attr.id;
@@ -58,17 +58,17 @@ static void take_page(struct acached_list *l, const struct list_reply *p)
 
 static void on_page(struct cluster_call *call, int code, const void *reply)
 {
-	struct paging *p = container_of(call, struct paging, call);
+	struct list_job *p = container_of(call, struct list_job, call);
 
 	p->code = code;
 	if (!code)
 		take_page(p->list, reply);
-	job_done(&p->job);
+	engine_job_done(&p->job);
 }
 
-static void begin_paging(struct job *job)
+static void begin_paging(struct engine_job *job)
 {
-	struct paging *p = container_of(job, struct paging, job);
+	struct list_job *p = container_of(job, struct list_job, job);
 	const struct acached_list *l = p->list;
 	const struct client_list page = {
 		.id = l->id,
@@ -79,15 +79,16 @@ static void begin_paging(struct job *job)
 	client_run(job->engine->client, &p->call, client_list(&page), on_page);
 }
 
-static void cancel_paging(struct job *job)
+static void cancel_paging(struct engine_job *job)
 {
-	client_cancel(&container_of(job, struct paging, job)->call);
+	client_cancel(&container_of(job, struct list_job, job)->call);
 }
 
-/* The next page, by an engine of this process. */
+/* Fetches the next page.  The engine is looked up each time, because the
+ * process may have forked. */
 static int next_page(struct acached_list *l)
 {
-	struct paging p = {
+	struct list_job p = {
 		.job = { .begin = begin_paging, .cancel = cancel_paging },
 		.list = l,
 	};
@@ -96,19 +97,19 @@ static int next_page(struct acached_list *l)
 
 	if (rv)
 		return rv;
-	job_run(e, &p.job);
+	engine_job_run(e, &p.job);
 	return p.code ? library_fail(p.code, &p.call.err, l->path) : 0;
 }
 
 int acached_list(struct acached *c, const char *path, struct acached_list **out)
 {
 	LIBRARY_DEFERS_CANCEL;
-	struct mounts *mounts = library_mounts(c);
-	struct fetch dir = { 0 };
+	struct mountpoint_snapshot *mounts = library_mounts(c);
+	struct fetch_item dir = { 0 };
 	struct acached_list *l;
 	struct engine *e;
 	struct err err;
-	int rv = library_place(c, mounts, path, &e, &dir.path);
+	int rv = library_resolve(c, mounts, path, &e, &dir.path);
 
 	*out = NULL;
 	library_mounts_put(mounts);

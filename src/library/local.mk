@@ -12,9 +12,9 @@ liblibrary_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
 acachedincludedir = $(includedir)/acached
 acachedinclude_HEADERS = include/acached/acached.h
 
-# What programs link is one object: our folders' libraries, as far as they are
-# needed, with all names local but those of acached.h.  Each source was compiled
-# once, for the program too (which is why all code is position-independent).
+# Programs link a single object.  It contains the needed parts of the internal
+# libraries, with all symbols local except those of acached.h.  The library and
+# the acached binary share object files, so all code is position-independent.
 %D%/all.o: $(LIBRARY_LIBS_OWN)
 	$(AM_V_GEN)$(CC) -r -nostdlib -o $@.new -Wl,--whole-archive \
 		liblibrary.a -Wl,--no-whole-archive \
@@ -25,7 +25,7 @@ lib_LIBRARIES = libacached.a
 libacached_a_SOURCES =
 libacached_a_LIBADD = %D%/all.o
 
-# The name in programs changes with what breaks them.
+# Increase the number when a change breaks the ABI.
 LIBRARY_SONAME = libacached.so.0
 LIBRARY_SO = libacached.so.$(PACKAGE_VERSION)
 solibdir = $(libdir)
@@ -39,7 +39,7 @@ EXTRA_DIST += %D%/symbols.map
 
 pkgconfigdir = $(libdir)/pkgconfig
 pkgconfig_DATA = %D%/acached.pc
-# Each time: `make install prefix=DIR` may name another.
+# Always rebuilt, because `make install prefix=DIR` can change the prefix.
 %D%/acached.pc: %D%/acached.pc.in each-time
 	$(AM_V_at)$(MKDIR_P) $(@D) && sed -e 's|@prefix[@]|$(prefix)|' \
 		-e 's|@libdir[@]|$(libdir)|' \

@@ -1,5 +1,5 @@
-/* What takes paths and keeps nothing: attributes, and files that are read
- * whole. */
+/* The functions of libacached that take paths and keep no handle:
+ * acached_stat() and acached_read_many(). */
 
 #include <errno.h>
 #include <stdlib.h>
@@ -14,11 +14,11 @@ int acached_stat(struct acached *c, const char *path, struct acached_stat *out,
 		 size_t size)
 {
 	LIBRARY_DEFERS_CANCEL;
-	struct mounts *mounts = library_mounts(c);
-	struct fetch item = { 0 };
+	struct mountpoint_snapshot *mounts = library_mounts(c);
+	struct fetch_item item = { 0 };
 	struct engine *e;
 	struct err err;
-	int rv = library_place(c, mounts, path, &e, &item.path);
+	int rv = library_resolve(c, mounts, path, &e, &item.path);
 
 	library_mounts_put(mounts);
 	if (rv)
@@ -31,28 +31,30 @@ int acached_stat(struct acached *c, const char *path, struct acached_stat *out,
 	return 0;
 }
 
-/* Item `i` of a program that may know fewer fields than we, or more. */
+/* Item `i` of an array whose element size is that of the program's header. */
 static struct acached_item *item_at(struct acached_item *items, size_t size,
 				    size_t i)
 {
 	return (void *)((char *)items + i * size);
 }
 
-/* What acached_read_many() has of its items. */
-struct many {
-	struct fetch *at;
+/* The state of one call of acached_read_many(). */
+struct read_many {
+	struct fetch_item *at;
 	size_t n_failed;
-	struct err first; /* that failed */
+	struct err first; /* the first failure */
 };
 
-static void note_failure(struct many *m, const char *sentence, int code)
+static void note_failure(struct read_many *m, const char *message, int code)
 {
 	if (m->n_failed++ == 0)
-		err_set(&m->first, code, "%s", sentence);
+		err_set(&m->first, code, "%s", message);
 }
 
-/* Fetches those that one engine serves; without one there was a failure. */
-static void read_run(struct many *m, struct engine *e, size_t from, size_t to)
+/* Fetches the items [from, to) through `e`.  If `e` is NULL, they have already
+ * failed. */
+static void read_run(struct read_many *m, struct engine *e, size_t from,
+		     size_t to)
 {
 	struct err err;
 	size_t i;
@@ -64,12 +66,12 @@ static void read_run(struct many *m, struct engine *e, size_t from, size_t to)
 			note_failure(m, err.msg, m->at[i].code);
 }
 
-/* One run of items after the other, each of one engine: nearly always that is
- * all of them. */
-static void read_all(struct many *m, struct acached *c,
+/* Reads the items in consecutive runs that share an engine.  Usually all items
+ * form one run. */
+static void read_all(struct read_many *m, struct acached *c,
 		     struct acached_item *items, size_t size, size_t n)
 {
-	struct mounts *mounts = library_mounts(c);
+	struct mountpoint_snapshot *mounts = library_mounts(c);
 	struct engine *e = NULL, *next;
 	const struct acached_item *item;
 	size_t i, from = 0;
@@ -78,8 +80,8 @@ static void read_all(struct many *m, struct acached *c,
 		item = item_at(items, size, i);
 		m->at[i].buf = item->buf;
 		m->at[i].room = item->room;
-		m->at[i].code = library_place(c, mounts, item->path, &next,
-					      &m->at[i].path);
+		m->at[i].code = library_resolve(c, mounts, item->path, &next,
+						&m->at[i].path);
 		if (m->at[i].code)
 			next = NULL;
 		if (next != e) {
@@ -98,20 +100,21 @@ int64_t acached_read_many(struct acached *c, struct acached_item *items,
 			  size_t size, size_t n)
 {
 	LIBRARY_DEFERS_CANCEL;
-	struct many m = { 0 };
+	struct read_many m = { 0 };
 	struct acached_item *item;
 	size_t i;
 
 	if (size < sizeof(*item))
-		return library_fail(-EINVAL, NULL,
-				    "size is not that of struct acached_item");
+		return library_fail(
+			-EINVAL, NULL,
+			"size is less than sizeof(struct acached_item)");
 	for (i = 0; i < n; i++) {
 		item = item_at(items, size, i);
-		if (item->reserved || !library_knows(item, size, sizeof(*item)))
+		if (item->reserved ||
+		    !library_tail_is_zero(item, size, sizeof(*item)))
 			return library_fail(-EINVAL, NULL,
-					    "a field of struct acached_item "
-					    "that this libacached is too old "
-					    "for");
+					    "struct acached_item sets a field "
+					    "that needs a newer libacached");
 	}
 	m.at = mem_array(n, sizeof(*m.at));
 	read_all(&m, c, items, size, n);

@@ -1,3 +1,5 @@
+/* The buffer pool of libacached.  Freed buffers are kept in size classes, and
+ * the oldest are released when the pool exceeds its limit. */
 #include "library/memory.h"
 
 #include <stdint.h>
@@ -10,21 +12,22 @@
 #define KEPT_MAX  ((size_t)64 << 20)
 #define SMALLEST  ((size_t)4 << 10)
 
-/* In front of the bytes. */
-struct block {
-	_Alignas(ALIGNMENT) struct list peers; /* kept, of the same size */
-	struct list age;                       /* kept, the oldest first */
-	size_t size;                           /* with this */
+/* The header that precedes each buffer. */
+struct pool_block {
+	_Alignas(ALIGNMENT) struct list peers; /* free, in one size class */
+	struct list age;                       /* all free ones, oldest first */
+	size_t size;                           /* including this header */
 };
 
 static struct mutex mutex = { PTHREAD_MUTEX_INITIALIZER };
-/* With the mutex. */
-static struct list kept[64][4]; /* by the highest bit and the two below it */
+/* Protected by `mutex`.  A size class is selected by the highest bit of the
+ * size and the two bits below it. */
+static struct list kept[64][4];
 static struct list ages = { &ages, &ages };
 static size_t n_kept; /* bytes */
 
-/* The list for blocks of `*size`, which is rounded up: a quarter more is wasted
- * at most. */
+/* Rounds *size up to its size class, which wastes at most a quarter, and
+ * returns the free list of that class. */
 static struct list *list_for(size_t *size)
 {
 	unsigned high = 63 - (unsigned)__builtin_clzll(*size);
@@ -39,7 +42,7 @@ static struct list *list_for(size_t *size)
 	return l;
 }
 
-static void forget(struct block *b)
+static void forget(struct pool_block *b)
 {
 	list_remove(&b->peers);
 	list_remove(&b->age);
@@ -48,7 +51,7 @@ static void forget(struct block *b)
 
 void *memory_get(size_t size)
 {
-	struct block *b = NULL;
+	struct pool_block *b = NULL;
 	struct list *peers;
 
 	if (size > SIZE_MAX / 4)
@@ -57,8 +60,8 @@ void *memory_get(size_t size)
 	mutex_lock(&mutex);
 	peers = list_for(&size);
 	if (!list_empty(peers)) {
-		/* The last one: its bytes are in the CPU's cache. */
-		b = list_entry(peers->prev, struct block, peers);
+		/* The most recently freed buffer is still in the CPU cache. */
+		b = list_entry(peers->prev, struct pool_block, peers);
 		forget(b);
 	}
 	mutex_unlock(&mutex);
@@ -72,7 +75,7 @@ void *memory_get(size_t size)
 
 void memory_put(void *p)
 {
-	struct block *b = p ? (struct block *)p - 1 : NULL;
+	struct pool_block *b = p ? (struct pool_block *)p - 1 : NULL;
 	struct list old, *link;
 	size_t size;
 
@@ -85,13 +88,13 @@ void memory_put(void *p)
 	list_push_back(&ages, &b->age);
 	n_kept += size;
 	while (n_kept > KEPT_MAX) {
-		b = list_entry(ages.next, struct block, age);
+		b = list_entry(ages.next, struct pool_block, age);
 		forget(b);
 		list_push_back(&old, &b->age);
 	}
 	mutex_unlock(&mutex);
 	while ((link = list_pop_front(&old)))
-		free(list_entry(link, struct block, age));
+		free(list_entry(link, struct pool_block, age));
 }
 
 size_t memory_kept(void)

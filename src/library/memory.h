@@ -1,9 +1,9 @@
 /*
- * Memory for the bytes of files, used again.
+ * A pool of reusable buffers for the file contents that libacached returns.
  *
- * What malloc() gives back to the kernel after each batch costs a page fault
- * every 4 KiB when the next one comes: more than reading what is cached.  So
- * some of what was freed is kept.  Any thread.
+ * malloc() returns large blocks to the kernel after each batch.  The next batch
+ * would then take a page fault every 4 KiB, which costs more than reading the
+ * cached data.  The pool therefore keeps some freed buffers.  Thread-safe.
  */
 #pragma once
 
@@ -11,14 +11,14 @@
 
 #include "base/defs.h"
 
-/* Aligned as any type of C or SIMD wants it; not cleared.  NULL: there is none.
- */
+/* Returns an uninitialised buffer, aligned for any C or SIMD type, or NULL if
+ * memory has run out. */
 void *memory_get(size_t size) MUST_CHECK;
-void memory_put(void *p); /* NULL is no matter */
+void memory_put(void *p); /* does nothing for NULL */
 
-/* Bytes that were freed and are kept: 64 MiB at most. */
+/* Bytes of freed buffers in the pool; at most 64 MiB. */
 size_t memory_kept(void);
 
-/* Nobody changes anything in between: for a fork. */
+/* Hold the pool's lock across fork(). */
 void memory_lock(void);
 void memory_unlock(void);

@@ -1,6 +1,8 @@
 /*
- * Each change finds its entry with the permissions that it needs, and then asks
- * the master by the ids that were found: what is renamed meanwhile cannot lead
+ * Modifies the namespace as the user of an HTTP request.
+ *
+ * Each change first looks up its path and checks permissions.  It then calls
+ * the master with the ids that it found, so a concurrent rename cannot redirect
  * it to a directory that was not checked.
  */
 #include "api/files/change.h"
@@ -42,7 +44,7 @@ struct api_change {
 			uint64_t length;
 		} truncate;
 	};
-	bool exclusive; /* a directory that is there already is an error */
+	bool exclusive; /* an existing directory is an error */
 };
 
 static struct api_change *change_begin(struct api_request *req,
@@ -78,7 +80,7 @@ static struct client_at entry_of(const struct files_found *f)
 	return (struct client_at){ f->attr.id, "" };
 }
 
-/* ---- making ---- */
+/* ---- mkdir and symlink ---- */
 
 static void on_place(struct api_request *req, int code,
 		     const struct files_found *f)
@@ -86,7 +88,7 @@ static void on_place(struct api_request *req, int code,
 	struct api_change *c = req->change;
 
 	if (!code)
-		code = err_set(&req->err, -EEXIST, "%s is there already",
+		code = err_set(&req->err, -EEXIST, "%s already exists",
 			       f->path);
 	if (code == -EEXIST && S_ISDIR(c->create.mode) &&
 	    S_ISDIR(f->attr.mode) && !c->exclusive)
@@ -98,15 +100,16 @@ static void on_place(struct api_request *req, int code,
 	c->create.at = name_of(f);
 	c->create.uid = req->user->uid;
 	c->create.gid = req->user->gid;
-	/* Of two who make it at once, the master then refuses one. */
+	/* Without `parents`, the master refuses the second of two concurrent
+	 * creations. */
 	if (c->exclusive && !strchr(f->rest, '/'))
 		c->create.parents = false;
 	api_request_run(req, client_create(&c->create), on_changed);
 }
 
-/* A directory that is there wants no permission of the one above it. */
-static void on_looked(struct api_request *req, int code,
-		      const struct files_found *f)
+/* Write permission on the parent is needed only if the directory is missing. */
+static void on_mkdir_found(struct api_request *req, int code,
+			   const struct files_found *f)
 {
 	const struct files_query s = { .path = code == -ENOENT ? f->path : NULL,
 				       .parent_access = W_OK,
@@ -131,7 +134,7 @@ void change_mkdir(struct api_request *req, const char *path, uint32_t mode,
 	c->create.mode = S_IFDIR | (mode & 01777);
 	c->create.parents = true;
 	c->exclusive = flags & CHANGE_NEW;
-	files_find(req, &s, on_looked);
+	files_find(req, &s, on_mkdir_found);
 }
 
 void change_symlink(struct api_request *req, const char *path,
@@ -143,14 +146,14 @@ void change_symlink(struct api_request *req, const char *path,
 				       .creates = true };
 
 	change_begin(req, done)->create = (struct client_create){
-		.mode = S_IFLNK | 0755, /* for the parents: a link has none */
+		.mode = S_IFLNK | 0755, /* the permissions of new parents */
 		.target = target,
 		.parents = parents,
 	};
 	files_find(req, &s, on_place);
 }
 
-/* ---- removing ---- */
+/* ---- remove ---- */
 
 static void on_removable(struct api_request *req, int code)
 {
@@ -164,8 +167,8 @@ static void on_removable(struct api_request *req, int code)
 				on_changed);
 }
 
-static void on_doomed(struct api_request *req, int code,
-		      const struct files_found *f)
+static void on_remove_found(struct api_request *req, int code,
+			    const struct files_found *f)
 {
 	struct api_change *c = req->change;
 
@@ -173,8 +176,8 @@ static void on_doomed(struct api_request *req, int code,
 	if (!code)
 		code = owner_check_sticky(req, &f->parent, &f->attr, f->path);
 	if (!code && c->remove.what == REMOVE_ALL && !S_ISDIR(f->attr.mode))
-		c->remove.what =
-			REMOVE_FILE; /* and no directory in its place */
+		/* Spare a directory that replaces the file meanwhile. */
+		c->remove.what = REMOVE_FILE;
 	if (!code && c->remove.what == REMOVE_ALL && !c->remove.internal)
 		subtree_check_removal(req, f, on_removable);
 	else
@@ -192,10 +195,10 @@ void change_remove(struct api_request *req, const char *path,
 
 	c->remove.what = what;
 	c->remove.internal = s.internal;
-	files_find(req, &s, on_doomed);
+	files_find(req, &s, on_remove_found);
 }
 
-/* ---- renaming ---- */
+/* ---- rename ---- */
 
 static void on_confirmed(struct api_request *req, int code, const void *reply)
 {
@@ -320,7 +323,7 @@ static void on_attr_entry(struct api_request *req, int code,
 		return;
 	}
 	s->at = entry_of(f);
-	/* As in HDFS, who may write a file may set its time. */
+	/* As in HDFS, write permission is enough to set a file's time. */
 	if (s->given == GIVEN_TIME && f->attr.uid != req->user->uid)
 		files_check(req, &f->attr, f->path, W_OK, on_attr_allowed);
 	else
@@ -378,7 +381,7 @@ void change_xattr(struct api_request *req, const char *path, struct xattr xattr,
 	files_find(req, &s, on_xattr_entry);
 }
 
-/* ---- the length ---- */
+/* ---- truncate ---- */
 
 static void on_resized(struct api_request *req, int code)
 {

@@ -1,16 +1,20 @@
 /*
- * When all goes well the file is granted and its bytes are in the page cache,
- * and the answer is sent from its descriptor.  Else its worker is told of the
- * open, which may bring a grant.
+ * Sends a byte range of one version of a file as an HTTP response.
  *
- * All other bytes come by client_read(), from workers or from the granted file
- * on a disk thread, into a queue of parts that the connection empties.  The
- * answer begins when the first part is there.  The queue is as long as what the
- * client has taken so far, within limits, so who hangs up early has cost
- * little. It is the worker that fetches far ahead (worker/streams.h).
+ * In the fast path the process holds a grant (a descriptor of the cached file,
+ * passed by the local worker), the range is in the page cache, and the response
+ * is sent from that descriptor.  Without a grant the file is first opened at
+ * its worker, which may return one.
  *
- * What can fail: the open or the first part (the face is told), a later part
- * (the connection is reset), and the client, who may go at any time.
+ * All other data is read with client_read(), from workers or from the granted
+ * file on a disk thread, into a queue of parts that the connection drains.  The
+ * response starts when the first part arrives.  Read-ahead grows with the bytes
+ * sent so far, up to a limit, so an early disconnect wastes little.  Fetching
+ * far ahead from the storage is the worker's job (worker/fetch/streams.h).
+ *
+ * Failures: an error in the open or the first part goes to the `failed`
+ * callback; a later error resets the connection.  The client may disconnect at
+ * any time.
  */
 #include "api/files/download.h"
 
@@ -27,53 +31,54 @@
 enum {
 	PART_MIN = 256 << 10,
 	PART_MAX = 1 << 20,
-	AHEAD_MAX = 4 << 20, /* of one download */
-	/* Beyond so many bytes in all queues each has one short part. */
+	AHEAD_MAX = 4 << 20, /* read-ahead per download */
+	/* Above this total, each download queues only one small part. */
 	ALL_AHEAD_MAX = 128 << 20,
-	/* The page cache is asked on a disk thread about more bytes. */
-	QUICK_LOOK = 16 << 20,
-	STALE_PAUSE_MAX_MS = 1024, /* they double, so 2 s in all */
+	/* For longer ranges, the page cache is checked on a disk thread. */
+	INLINE_CHECK_MAX = 16 << 20,
+	STALE_PAUSE_MAX_MS = 1024, /* exponential backoff, 2 s in total */
 };
 
-struct part {
-	struct list link; /* in its sending's queue */
-	struct sending *sending;
+struct download_part {
+	struct list link; /* in the download's queue */
+	struct api_download *download;
 	struct client_read read;
-	size_t taken; /* by the connection */
+	size_t taken; /* bytes passed to the connection */
 	bool arrived;
 };
 
-/* The visit's memory. */
-struct sending {
+/* Freed with the request. */
+struct api_download {
 	struct api_request *request;
 	struct download_options d; /* without `attr` */
 	struct client_file file;
 	struct api_body_source source;
 
-	struct client_grant *grant; /* while it is looked at, or sent from */
-	struct task look;
+	struct client_grant *grant; /* held while checked or being sent */
+	struct task cache_check;
 
 	struct list link; /* in files->downloads while it has a queue */
 	struct list queue;
-	uint64_t asked, given; /* bytes of the answer so far */
-	bool answered, ended;
-	char *room; /* that the connection waits to have filled; or NULL */
-	size_t room_len;
+	uint64_t requested, sent; /* bytes requested and sent so far */
+	bool responded, ended;
+	char *out; /* the connection's buffer, waiting for data; or NULL */
+	size_t out_len;
 };
 
-static void sending_begin(struct sending *s)
+static void download_begin_response(struct api_download *s)
 {
-	s->answered = true;
+	s->responded = true;
 	if (s->d.begins)
 		s->d.begins(s->request);
 }
 
-/* ---- a failure before the answer ---- */
+/* ---- errors before the response starts ---- */
 
-/* A worker has found that the version is no more, and has told the master,
- * which asks the storage.  Until it knows, a search would find the same. */
-struct staleness {
-	struct sending *sending;
+/* A worker has found the version stale and reported it to the master, which is
+ * now checking the storage.  Until it has finished, a new lookup would find the
+ * same version, so poll the master before reporting -ESTALE. */
+struct stale_wait {
+	struct api_download *download;
 	struct cluster_call call;
 	struct timer pause;
 	unsigned retries;
@@ -81,10 +86,10 @@ struct staleness {
 
 static void on_version(struct cluster_call *call, int code, const void *reply);
 
-static void version_ask(struct timer *t)
+static void poll_version(struct timer *t)
 {
-	struct staleness *w = container_of(t, struct staleness, pause);
-	const struct sending *s = w->sending;
+	struct stale_wait *w = container_of(t, struct stale_wait, pause);
+	const struct api_download *s = w->download;
 
 	client_run(s->request->api->client, &w->call,
 		   client_getattr(s->file.id, 0), on_version);
@@ -93,8 +98,8 @@ static void version_ask(struct timer *t)
 static void on_version(struct cluster_call *call, int code,
 		       const void *reply ATTR_UNUSED)
 {
-	struct staleness *w = container_of(call, struct staleness, call);
-	struct sending *s = w->sending;
+	struct stale_wait *w = container_of(call, struct stale_wait, call);
+	struct api_download *s = w->download;
 	struct api_request *req = s->request;
 	const uint64_t pause_ms =
 		backoff_ms(w->retries++, 1, 2 * STALE_PAUSE_MAX_MS);
@@ -102,54 +107,55 @@ static void on_version(struct cluster_call *call, int code,
 	if (!code && pause_ms <= STALE_PAUSE_MAX_MS &&
 	    !api_request_is_abandoned(req)) {
 		loop_timer_start(req->api->loop, &w->pause, pause_ms,
-				 version_ask);
+				 poll_version);
 		return;
 	}
-	files_doubt(req->api->files, s->file.id);
+	files_invalidate(req->api->files, s->file.id);
 	s->d.failed(req, -ESTALE);
 	api_request_release(req);
 	free(w);
 }
 
-static void sending_fail(struct sending *s, int code, const struct err *err)
+static void download_fail(struct api_download *s, int code,
+			  const struct err *err)
 {
-	struct staleness *w;
+	struct stale_wait *w;
 
 	s->request->err = *err;
-	if (s->answered)
+	if (s->responded)
 		return;
 	if (err_errno(code) != ESTALE) {
 		s->d.failed(s->request, code);
 		return;
 	}
 	w = mem_alloc(sizeof(*w));
-	w->sending = s;
+	w->download = s;
 	api_request_hold(s->request);
-	version_ask(&w->pause);
+	poll_version(&w->pause);
 }
 
-/* ---- in parts ---- */
+/* ---- streaming in parts ---- */
 
-static void part_free(struct part *p)
+static void part_free(struct download_part *p)
 {
-	p->sending->request->api->files->download_bytes -= p->read.len;
+	p->download->request->api->files->download_bytes -= p->read.len;
 	buffer_put(p->read.buf, p->read.len);
 	free(p);
 }
 
-/* Parts that are still being read go when they come. */
-static void queue_end(struct sending *s)
+/* Parts with a read in flight are freed when the read completes. */
+static void queue_end(struct api_download *s)
 {
 	struct api_files *f = s->request->api->files;
 	struct list *link;
-	struct part *p;
+	struct download_part *p;
 
 	s->ended = true;
 	list_remove(&s->link);
 	if (list_empty(&f->downloads))
 		loop_timer_stop(&f->in_use);
 	while ((link = list_pop_front(&s->queue))) {
-		p = list_entry(link, struct part, link);
+		p = list_entry(link, struct download_part, link);
 		if (p->arrived)
 			part_free(p);
 		else
@@ -159,132 +165,138 @@ static void queue_end(struct sending *s)
 
 static void on_queue_ended(struct api_body_source *source)
 {
-	queue_end(container_of(source, struct sending, source));
+	queue_end(container_of(source, struct api_download, source));
 }
 
 static void on_part(struct client_read *read, ssize_t n);
 
-/* Parts end at multiples of their size, as the pages of checksums do. */
-static void queue_ask(struct sending *s)
+/* Parts end at multiples of their size, to align with checksummed pages. */
+static void queue_read_ahead(struct api_download *s)
 {
 	struct api *api = s->request->api;
-	const uint64_t ahead = s->given < AHEAD_MAX ? s->given : AHEAD_MAX;
+	const uint64_t ahead = s->sent < AHEAD_MAX ? s->sent : AHEAD_MAX;
 	uint64_t offset, len;
-	struct part *p;
-	bool crowded;
+	struct download_part *p;
+	bool over_budget;
 
-	while (s->asked < s->d.len) {
-		crowded = api->files->download_bytes >= ALL_AHEAD_MAX;
+	while (s->requested < s->d.len) {
+		over_budget = api->files->download_bytes >= ALL_AHEAD_MAX;
 		if (!list_empty(&s->queue) &&
-		    (crowded || s->asked - s->given >= ahead))
+		    (over_budget || s->requested - s->sent >= ahead))
 			return;
-		offset = s->d.offset + s->asked;
-		len = crowded || s->given < PART_MAX ? PART_MIN : PART_MAX;
-		len = s->d.len - s->asked <= len ? s->d.len - s->asked
-						 : len - offset % len;
+		offset = s->d.offset + s->requested;
+		len = over_budget || s->sent < PART_MAX ? PART_MIN : PART_MAX;
+		len = s->d.len - s->requested <= len ? s->d.len - s->requested
+						     : len - offset % len;
 		p = mem_alloc(sizeof(*p));
-		p->sending = s;
+		p->download = s;
 		p->read.id = s->file.id;
 		p->read.length = s->file.length;
 		p->read.offset = offset;
 		p->read.len = (size_t)len;
 		p->read.buf = buffer_get(p->read.len);
 		list_push_back(&s->queue, &p->link);
-		s->asked += len;
+		s->requested += len;
 		api->files->download_bytes += p->read.len;
 		api_request_hold(s->request);
 		client_read(api->client, &p->read, on_part);
 	}
 }
 
-/* Fills the room that waits, if the next bytes are there or never will be. */
-static void queue_give(struct sending *s)
+/* Completes a pending fill if the next part has arrived or the download has
+ * failed. */
+static void queue_deliver(struct api_download *s)
 {
-	struct part *p = list_entry(s->queue.next, struct part, link);
-	char *room = s->room;
+	struct download_part *p =
+		list_entry(s->queue.next, struct download_part, link);
+	char *out = s->out;
 	size_t n;
 
-	if (!room || (!s->ended && !p->arrived))
+	if (!out || (!s->ended && !p->arrived))
 		return;
-	s->room = NULL;
+	s->out = NULL;
 	if (s->ended) {
 		api_response_filled(s->request, -EIO);
 		return;
 	}
 	n = p->read.len - p->taken;
-	if (n > s->room_len)
-		n = s->room_len;
-	memcpy(room, (const char *)p->read.buf + p->taken, n);
+	if (n > s->out_len)
+		n = s->out_len;
+	memcpy(out, (const char *)p->read.buf + p->taken, n);
 	p->taken += n;
-	s->given += n;
+	s->sent += n;
 	if (p->taken == p->read.len) {
 		list_remove(&p->link);
 		part_free(p);
 	}
 	if (!api_request_is_abandoned(s->request))
-		queue_ask(s);
+		queue_read_ahead(s);
 	api_response_filled(s->request, (ssize_t)n);
 }
 
-static void on_room(struct api_body_source *source, char *room, size_t len)
+static void on_fill(struct api_body_source *source, char *out, size_t len)
 {
-	struct sending *s = container_of(source, struct sending, source);
+	struct api_download *s =
+		container_of(source, struct api_download, source);
 
-	s->room = room;
-	s->room_len = len;
-	queue_give(s);
+	s->out = out;
+	s->out_len = len;
+	queue_deliver(s);
 }
 
-static void queue_fail(struct sending *s, int code, const struct err *err)
+static void queue_fail(struct api_download *s, int code, const struct err *err)
 {
-	const struct err why = *err; /* it may be that of a part */
+	const struct err why = *err; /* queue_end() may free *err */
 
 	queue_end(s);
-	sending_fail(s, code, &why);
-	queue_give(s);
+	download_fail(s, code, &why);
+	queue_deliver(s);
 }
 
 static void on_part(struct client_read *read, ssize_t n)
 {
-	struct part *p = container_of(read, struct part, read);
-	struct sending *s = p->sending;
+	struct download_part *p =
+		container_of(read, struct download_part, read);
+	struct api_download *s = p->download;
 	struct api_request *req = s->request;
 
 	p->arrived = true;
 	if (n >= 0 && (size_t)n < read->len)
 		n = err_set(&read->err, -EIO,
-			    "the file ends before its length");
+			    "the file is shorter than its recorded length");
 	if (s->ended) {
 		part_free(p);
 	} else if (n < 0) {
 		queue_fail(s, (int)n, &read->err);
-	} else if (s->answered) {
-		queue_give(s);
+	} else if (s->responded) {
+		queue_deliver(s);
 	} else {
-		s->source = (struct api_body_source){ on_room, on_queue_ended };
-		sending_begin(s);
+		s->source = (struct api_body_source){ on_fill, on_queue_ended };
+		download_begin_response(s);
 		api_respond_stream(req, s->d.status, s->d.type, s->d.len,
 				   &s->source);
 	}
 	api_request_release(req);
 }
 
-/* Workers keep the versions that are being sent.  Who has hung up while a part
- * does not come is noticed here too. */
+/* Reports the versions being sent, so that workers keep them.  Also ends
+ * downloads whose client disconnected while a read was stalled. */
 static void on_in_use(struct timer *t)
 {
-	static const struct err gone = { -ECANCELED, "the client has gone" };
+	static const struct err gone = { -ECANCELED,
+					 "the client disconnected" };
 	struct api_files *f = container_of(t, struct api_files, in_use);
-	struct client_file *all = mem_array(f->api->active_requests + 1,
-					    sizeof(*all)); /* one each */
+	/* A request has at most one download. */
+	struct client_file *all =
+		mem_array(f->api->active_requests + 1, sizeof(*all));
 	struct list *at, *next;
-	struct sending *s;
+	struct api_download *s;
 	size_t n = 0;
 
 	loop_timer_start(f->api->loop, t, CLIENT_IN_USE_MS, on_in_use);
 	for (at = f->downloads.next; at != &f->downloads; at = next) {
 		next = at->next;
-		s = list_entry(at, struct sending, link);
+		s = list_entry(at, struct api_download, link);
 		if (api_request_is_abandoned(s->request))
 			queue_fail(s, gone.code, &gone);
 		else
@@ -294,7 +306,7 @@ static void on_in_use(struct timer *t)
 	free(all);
 }
 
-static void send_in_parts(struct sending *s)
+static void send_in_parts(struct api_download *s)
 {
 	struct api_files *f = s->request->api->files;
 
@@ -303,18 +315,20 @@ static void send_in_parts(struct sending *s)
 				 on_in_use);
 	list_push_back(&f->downloads, &s->link);
 	list_init(&s->queue);
-	queue_ask(s);
+	queue_read_ahead(s);
 }
 
-/* ---- from the granted file ---- */
+/* ---- sending from a granted descriptor ---- */
 
 static void on_file_sent(struct api_body_source *source)
 {
-	client_grant_put(container_of(source, struct sending, source)->grant);
+	client_grant_put(
+		container_of(source, struct api_download, source)->grant);
 }
 
-/* The loop would wait for the disk if the bytes were not `in_memory`. */
-static void send_granted(struct sending *s, bool in_memory)
+/* Uses sendfile only if the range is `in_memory`; otherwise it would block the
+ * event loop on the disk. */
+static void send_granted(struct api_download *s, bool in_memory)
 {
 	const int fd =
 		in_memory ? fcntl(client_grant_fd(s->grant), F_DUPFD_CLOEXEC, 0)
@@ -328,31 +342,33 @@ static void send_granted(struct sending *s, bool in_memory)
 	metric_add(METRIC_reads_local, 1);
 	metric_add(METRIC_bytes_local, s->d.len);
 	s->source.ended = on_file_sent;
-	sending_begin(s);
+	download_begin_response(s);
 	api_respond_file(s->request, s->d.status, s->d.type, fd, s->d.offset,
 			 s->d.len, &s->source);
 }
 
-/* Any thread. */
-static ssize_t look_in_memory(struct task *t)
+/* May run on any thread. */
+static ssize_t check_page_cache(struct task *t)
 {
-	const struct sending *s = container_of(t, struct sending, look);
+	const struct api_download *s =
+		container_of(t, struct api_download, cache_check);
 
 	return page_cache_seems_to_have(client_grant_fd(s->grant), s->d.offset,
 					s->d.len);
 }
 
-static void on_looked(struct task *t)
+static void on_page_cache_checked(struct task *t)
 {
-	struct sending *s = container_of(t, struct sending, look);
+	struct api_download *s =
+		container_of(t, struct api_download, cache_check);
 
 	send_granted(s, t->status > 0);
 	api_request_release(s->request);
 }
 
-/* ---- the open ---- */
+/* ---- opening ---- */
 
-static void send_opened(struct sending *s, bool cached)
+static void send_opened(struct api_download *s, bool cached)
 {
 	struct api *api = s->request->api;
 
@@ -363,27 +379,28 @@ static void send_opened(struct sending *s, bool cached)
 		   1);
 	if (!s->grant) {
 		send_in_parts(s);
-	} else if (s->d.len <= QUICK_LOOK) {
-		send_granted(s, look_in_memory(&s->look));
+	} else if (s->d.len <= INLINE_CHECK_MAX) {
+		send_granted(s, check_page_cache(&s->cache_check));
 	} else {
 		api_request_hold(s->request);
-		workpool_submit(api->pool, api->loop, &s->look, look_in_memory,
-				on_looked);
+		workpool_submit(api->pool, api->loop, &s->cache_check,
+				check_page_cache, on_page_cache_checked);
 	}
 }
 
-struct opening {
+struct download_open {
 	struct client_open open;
-	struct sending *sending;
+	struct api_download *download;
 };
 
 static void on_open(struct client_open *open, int code)
 {
-	struct opening *o = container_of(open, struct opening, open);
-	struct sending *s = o->sending;
+	struct download_open *o =
+		container_of(open, struct download_open, open);
+	struct api_download *s = o->download;
 
 	if (code)
-		sending_fail(s, code, &open->err);
+		download_fail(s, code, &open->err);
 	else
 		send_opened(s, open->complete);
 	api_request_release(s->request);
@@ -392,21 +409,21 @@ static void on_open(struct client_open *open, int code)
 
 void download_start(struct api_request *req, const struct download_options *d)
 {
-	struct sending *s = api_request_own(req, mem_alloc(sizeof(*s)));
-	struct opening *o;
+	struct api_download *s = api_request_own(req, mem_alloc(sizeof(*s)));
+	struct download_open *o;
 
 	s->request = req;
 	s->d = *d;
 	s->d.attr = NULL;
 	s->file = (struct client_file){ d->attr->id, d->attr->length };
 	if (!d->len || strcmp(req->head.method, "HEAD") == 0) {
-		sending_begin(s);
+		download_begin_response(s);
 		api_respond_stream(req, d->status, d->type, d->len, NULL);
 	} else if (client_grant_open(req->api->client, s->file.id)) {
 		send_opened(s, true);
 	} else {
 		o = mem_alloc(sizeof(*o));
-		o->sending = s;
+		o->download = s;
 		o->open.id = s->file.id;
 		o->open.length = s->file.length;
 		api_request_hold(req);

@@ -1,27 +1,30 @@
 /*
- * Answers a visit with bytes of one version of a file: by sendfile if it lies
- * whole on this host, else as they come from workers, a little ahead of the
- * client.  A client may hang up at any time, and little is read in vain.
+ * Sends a byte range of one version of a file as an HTTP response.
  *
- * If the version goes, or cannot be read, in the middle of the answer, the
- * connection is reset: nobody takes a part for the whole.
+ * A file that is fully cached on this host is sent with sendfile.  Other files
+ * are streamed from workers with a small read-ahead, so little is wasted if the
+ * client disconnects.
+ *
+ * If the version disappears or a read fails in the middle of the response, the
+ * connection is reset, so the client cannot mistake a part for the whole.
  */
 #pragma once
 
 #include "api/request/request.h"
 
 struct download_options {
-	const struct attr *attr; /* of a file; the caller has checked R_OK */
-	uint64_t offset, len;    /* within it */
+	const struct attr *attr; /* a file; the caller has checked R_OK */
+	uint64_t offset, len;    /* must be within the file */
 	unsigned status;
 	const char *type;
-	/* The first bytes can be read: the time for api_response_header().  Or
-	 * NULL. */
+	/* Optional.  Called when the first bytes are available, just before the
+	 * response starts; add headers with api_response_header() here. */
 	void (*begins)(struct api_request *req);
-	/* They cannot, and the visit is still to be answered.  -ESTALE: there
-	 * is another version by now, which another search will find. */
+	/* Called instead if they cannot be read; it must send the response.
+	 * -ESTALE: the file was replaced, and a new lookup will find it. */
 	api_request_fn failed;
 };
 
-/* `d` is copied; `type` stays as long as the visit.  A HEAD reads nothing. */
+/* `d` is copied; `type` must be valid as long as the request.  A HEAD request
+ * reads no data. */
 void download_start(struct api_request *req, const struct download_options *d);

@@ -1,20 +1,20 @@
 /*
- * What the master has said of names and extended attributes, for as long as
- * leases hold.
+ * The gateways' cache of directory entries and extended attributes, which are
+ * valid as long as their leases from the master.
  *
- * Nothing is lent, so a change is acknowledged as soon as it is heard of, and
- * an answer that the master does not promise to tell changes of is used only
- * once: that a name is missing, and what a mount wants its storage asked for in
- * time.
+ * Unlike a mountpoint, this process passes nothing on to another cache, so it
+ * acknowledges invalidations immediately.  Replies that the master will not
+ * invalidate are not cached: missing names, and entries that their mount
+ * revalidates against the storage periodically.
  */
 #include "api/files/files_state.h"
 
 #include <stdlib.h>
 
-enum { XATTRS_BYTES = 64 << 20 }; /* then the oldest make room */
+enum { XATTRS_BYTES = 64 << 20 }; /* above this, the oldest are evicted */
 
-/* Their names and values follow in the same memory. */
-struct kept_xattrs {
+/* The names and values follow `at` in the same allocation. */
+struct cached_xattrs {
 	struct list link;
 	uint64_t id;
 	struct lease_stamp stamp;
@@ -25,8 +25,8 @@ struct kept_xattrs {
 
 /* ---- names ---- */
 
-const struct attr *files_known(const struct api_files *f, uint64_t dir,
-			       const char *name, size_t len)
+const struct attr *files_cached(const struct api_files *f, uint64_t dir,
+				const char *name, size_t len)
 {
 	const struct known_name *k = names_get(&f->names, dir, name, len);
 
@@ -35,15 +35,15 @@ const struct attr *files_known(const struct api_files *f, uint64_t dir,
 		       : NULL;
 }
 
-void files_keep(struct api_files *f, uint64_t dir, schema_bytes name,
-		const struct attr *a, uint64_t leased, bool lasting)
+void files_cache_put(struct api_files *f, uint64_t dir, schema_bytes name,
+		     const struct attr *a, uint64_t leased, bool lasting)
 {
 	if (f->leases && leased && lasting)
 		names_put(&f->names, dir, name.ptr, name.len, a,
 			  leases_stamp(f->leases, dir, false, leased, true));
 }
 
-void files_doubt(struct api_files *f, uint64_t id)
+void files_invalidate(struct api_files *f, uint64_t id)
 {
 	if (f->leases)
 		leases_doubt(f->leases, id);
@@ -55,14 +55,15 @@ struct xattrs_call {
 	struct cluster_call call;
 	struct api_request *request;
 	uint64_t id;
-	/* That of the entry's attributes when the call began.  The answer is no
-	 * older, and whatever changes it changes them too. */
+	/* The stamp of the entry's attributes when the call started.  The reply
+	 * is at least as recent, and a change of the extended attributes also
+	 * invalidates the attributes. */
 	struct lease_stamp stamp;
 	files_xattrs_fn done;
 	void *arg;
 };
 
-static void xattrs_drop(struct api_files *f, struct kept_xattrs *k)
+static void xattrs_drop(struct api_files *f, struct cached_xattrs *k)
 {
 	map_remove(&f->xattrs, k->id);
 	list_remove(&k->link);
@@ -74,7 +75,7 @@ static void xattrs_trim(struct api_files *f, size_t bytes)
 {
 	while (f->xattrs_bytes > bytes)
 		xattrs_drop(f, list_entry(list_pop_front(&f->xattrs_by_age),
-					  struct kept_xattrs, link));
+					  struct cached_xattrs, link));
 }
 
 static const void *bytes_append(char **to, const void *from, size_t len)
@@ -86,10 +87,10 @@ static const void *bytes_append(char **to, const void *from, size_t len)
 	return at;
 }
 
-static void xattrs_keep(struct api_files *f, const struct xattrs_call *c,
-			const schema_xattr_array *all)
+static void xattrs_cache_put(struct api_files *f, const struct xattrs_call *c,
+			     const schema_xattr_array *all)
 {
-	struct kept_xattrs *k = map_get(&f->xattrs, c->id);
+	struct cached_xattrs *k = map_get(&f->xattrs, c->id);
 	size_t i, bytes = sizeof(*k);
 	struct xattr *x;
 	char *to;
@@ -117,11 +118,11 @@ static void xattrs_keep(struct api_files *f, const struct xattrs_call *c,
 	xattrs_trim(f, XATTRS_BYTES);
 }
 
-const schema_xattr_array *files_known_xattrs(const struct api_files *f,
-					     const struct attr *a)
+const schema_xattr_array *files_cached_xattrs(const struct api_files *f,
+					      const struct attr *a)
 {
 	static const schema_xattr_array none;
-	const struct kept_xattrs *k;
+	const struct cached_xattrs *k;
 
 	if (!(a->flags & ATTR_HAS_XATTRS))
 		return &none;
@@ -140,7 +141,7 @@ static void on_xattrs(struct cluster_call *call, int code, const void *reply)
 	if (code)
 		req->err = call->err;
 	else if (c->stamp.position)
-		xattrs_keep(req->api->files, c, &r->xattrs);
+		xattrs_cache_put(req->api->files, c, &r->xattrs);
 	c->done(req, code, code ? NULL : &r->xattrs, c->arg);
 	api_request_release(req);
 	free(c);
@@ -150,7 +151,7 @@ void files_xattrs(struct api_request *req, const struct attr *attr,
 		  files_xattrs_fn done, void *arg)
 {
 	const struct api_files *f = req->api->files;
-	const schema_xattr_array *known = files_known_xattrs(f, attr);
+	const schema_xattr_array *known = files_cached_xattrs(f, attr);
 	const struct known_name *name;
 	struct xattrs_call *c;
 
@@ -183,7 +184,7 @@ const struct xattr *files_xattr(const schema_xattr_array *xattrs,
 	return NULL;
 }
 
-/* ---- its life ---- */
+/* ---- startup and shutdown ---- */
 
 static bool on_changed(void *api ATTR_UNUSED, uint64_t id ATTR_UNUSED)
 {

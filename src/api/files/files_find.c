@@ -1,12 +1,13 @@
 /*
- * Goes along a path, and judges permissions.
+ * Resolves a path for an HTTP request and checks the user's permissions on it.
  *
- * When all goes well every name and ACL on the way is known, and the search
- * ends before it returns.  Else it waits for the master, one name after the
- * other as the kernel would, and goes on where it stood.
+ * If every name and ACL on the path is cached, the lookup completes before
+ * files_find() returns.  Otherwise it fetches them from the master one name at
+ * a time, as the kernel would.  core/path_walk.h handles symbolic links.
  *
- * What can fail: a directory goes while it is asked (the search begins again),
- * the master or the storage (their error is the answer), and the permissions.
+ * Failures: if a directory is removed during the lookup, the lookup restarts
+ * from the root.  Permission errors, and errors of the master or the storage,
+ * are returned to the caller.
  */
 #include "api/files/files_state.h"
 
@@ -22,13 +23,13 @@
 #include "core/path_walk.h"
 
 enum {
-	BEGINNINGS_MAX = 16,
-	WAITS = 1, /* in place of a code: the master is asked */
+	RESTARTS_MAX = 16,
+	PENDING = 1, /* returned in place of a code: a call is in flight */
 };
 
 /* ---- permissions ---- */
 
-static int judge_rights(struct api_request *req, bool reads, bool writes)
+static int check_user_rights(struct api_request *req, bool reads, bool writes)
 {
 	const unsigned lacking =
 		((reads ? USER_READ : 0U) | (writes ? USER_WRITE : 0U)) &
@@ -42,23 +43,22 @@ static int judge_rights(struct api_request *req, bool reads, bool writes)
 		       lacking & USER_WRITE ? "write" : "read");
 }
 
-/* The extended attributes that judge() needs; NULL: they are to be asked for.
- */
-static const schema_xattr_array *xattrs_to_judge(const struct api_request *req,
-						 const struct attr *a,
-						 unsigned access)
+/* The extended attributes that check_access() needs; NULL if not cached. */
+static const schema_xattr_array *xattrs_for_check(const struct api_request *req,
+						  const struct attr *a,
+						  unsigned access)
 {
 	static const schema_xattr_array none;
 
 	if (!access || req->user->uid == 0 || req->user->uid == a->uid)
 		return &none;
-	return files_known_xattrs(req->api->files, a);
+	return files_cached_xattrs(req->api->files, a);
 }
 
-/* `path`: the entry's, of which a length of 0 is the root. */
-static int judge(struct api_request *req, const struct attr *a,
-		 const schema_xattr_array *xattrs, schema_str path,
-		 unsigned access)
+/* `path` is the entry's path; a length of 0 means the root. */
+static int check_access(struct api_request *req, const struct attr *a,
+			const schema_xattr_array *xattrs, schema_str path,
+			unsigned access)
 {
 	const struct user *u = req->user;
 	const struct access_who who = { u->uid, u->gid, u->groups,
@@ -73,8 +73,8 @@ static int judge(struct api_request *req, const struct attr *a,
 	where = path.len ? api_request_own(req, mem_strn(path.ptr, path.len))
 			 : "/";
 	if ((access & W_OK) && !(a->flags & ATTR_WRITABLE))
-		return err_set(&req->err, -EROFS,
-			       "%s: its storage is mounted read-only", where);
+		return err_set(&req->err, -EROFS, "%s is on a read-only mount",
+			       where);
 	req->denial = (struct denial){ where, a->mode, a->uid, a->gid, access };
 	return err_set(
 		&req->err, -EACCES,
@@ -87,7 +87,7 @@ static int judge(struct api_request *req, const struct attr *a,
 				   : "execute");
 }
 
-struct check {
+struct access_check {
 	struct attr attr;
 	schema_str path;
 	unsigned access;
@@ -97,18 +97,19 @@ struct check {
 static void on_check_xattrs(struct api_request *req, int code,
 			    const schema_xattr_array *xattrs, void *arg)
 {
-	const struct check *c = arg;
+	const struct access_check *c = arg;
 
 	c->done(req,
-		code ? code : judge(req, &c->attr, xattrs, c->path, c->access));
+		code ? code
+		     : check_access(req, &c->attr, xattrs, c->path, c->access));
 }
 
 void files_check(struct api_request *req, const struct attr *attr,
 		 const char *path, unsigned access, api_request_fn done)
 {
-	const schema_xattr_array *xattrs = xattrs_to_judge(req, attr, access);
-	struct check c = { *attr, { path, strlen(path) }, access, done };
-	const int code = judge_rights(req, access & R_OK, access & W_OK);
+	const schema_xattr_array *xattrs = xattrs_for_check(req, attr, access);
+	struct access_check c = { *attr, { path, strlen(path) }, access, done };
+	const int code = check_user_rights(req, access & R_OK, access & W_OK);
 
 	if (code || xattrs) {
 		on_check_xattrs(req, code, xattrs, &c);
@@ -119,37 +120,37 @@ void files_check(struct api_request *req, const struct attr *attr,
 		     api_request_own(req, mem_copy(&c, sizeof(c))));
 }
 
-/* ---- a search ---- */
+/* ---- path lookup ---- */
 
-/* What it does next. */
-enum stage {
+/* The next step of a lookup. */
+enum walk_stage {
 	FIND_ROOT,
-	JUDGE_ENTRANCE, /* of found.parent */
-	FIND_NAME,      /* in it */
-	JUDGE_PARENT,   /* by parent_access */
-	JUDGE_ENTRY,    /* found.attr, by access */
+	CHECK_SEARCH, /* X_OK on found.parent */
+	FIND_NAME,    /* in found.parent */
+	CHECK_PARENT, /* parent_access on found.parent */
+	CHECK_ENTRY,  /* access on found.attr */
 	ENDED,
 };
 
-struct walk {
+struct files_walk {
 	struct api_request *request;
 	struct files_query s;
 	files_found_fn done;
 	struct files_found found;
-	enum stage stage;
+	enum walk_stage stage;
 
 	struct path_walk at; /* the resolved part is the path of found.parent */
-	unsigned beginnings;
+	unsigned restarts;
 };
 
 struct walk_call {
 	struct cluster_call call;
-	struct walk *walk;
+	struct files_walk *walk;
 };
 
 /* Refuses names that are too long or reserved, and "." and ".." unless `path`
  * is the target of a link. */
-static int check_names(struct walk *w, schema_bytes path, bool of_link)
+static int check_names(struct files_walk *w, schema_bytes path, bool of_link)
 {
 	struct err *err = &w->request->err;
 	size_t at = 0, len;
@@ -159,11 +160,12 @@ static int check_names(struct walk *w, schema_bytes path, bool of_link)
 	     at += len) {
 		if (len > FILES_NAME_MAX)
 			return err_set(err, -ENAMETOOLONG,
-				       "%s: a name has %d bytes at most",
+				       "%s: a name is longer than %d bytes",
 				       w->s.path, FILES_NAME_MAX);
 		if (!of_link && !path_name_ok(name, len))
 			return err_set(err, -EINVAL,
-				       "%s: \".\" and \"..\" are no names",
+				       "%s: \".\" and \"..\" are not allowed "
+				       "in a path",
 				       w->s.path);
 		if (!w->s.internal && temp_name_is_reserved(name, len))
 			return err_set(
@@ -175,7 +177,7 @@ static int check_names(struct walk *w, schema_bytes path, bool of_link)
 }
 
 /* The name that follows found.parent. */
-static schema_bytes walk_name(const struct walk *w)
+static schema_bytes walk_name(const struct files_walk *w)
 {
 	const size_t start = w->at.resolved + 1;
 
@@ -201,21 +203,20 @@ static void attr_copy(struct api_request *req, struct attr *to,
 			memcpy(bytes + version + 1, from->target.ptr, target);
 }
 
-static int walk_take_root(struct walk *w, const struct attr *root)
+static int walk_take_root(struct files_walk *w, const struct attr *root)
 {
 	path_walk_rewind(&w->at);
 	attr_copy(w->request, &w->found.parent, root);
-	w->stage = JUDGE_ENTRANCE;
+	w->stage = CHECK_SEARCH;
 	if (path_walk_at_end(&w->at)) {
 		w->found.attr = w->found.parent;
-		w->stage = JUDGE_PARENT;
+		w->stage = CHECK_PARENT;
 	}
 	return 0;
 }
 
-/* A link leads out of the namespace, where nothing is and nothing can be made.
- */
-static int walk_leave(struct walk *w)
+/* A link leaves the namespace: its target can be neither found nor created. */
+static int walk_leave(struct files_walk *w)
 {
 	return err_set(&w->request->err, w->s.parent_access ? -EXDEV : -ENOENT,
 		       "%s: a symbolic link leads out of the namespace",
@@ -223,7 +224,7 @@ static int walk_leave(struct walk *w)
 }
 
 /* Replaces the next name, which is a symbolic link, by its target. */
-static int walk_follow(struct walk *w, schema_bytes target)
+static int walk_follow(struct files_walk *w, schema_bytes target)
 {
 	const size_t parent = w->at.resolved;
 	const int code = path_walk_follow(&w->at, path_walk_name_end(&w->at),
@@ -243,7 +244,7 @@ static int walk_follow(struct walk *w, schema_bytes target)
 }
 
 /* `a` is the entry at the next name, with an id of 0 if it does not exist. */
-static int walk_take_entry(struct walk *w, const struct attr *a)
+static int walk_take_entry(struct files_walk *w, const struct attr *a)
 {
 	const size_t end = path_walk_name_end(&w->at);
 	int rv;
@@ -253,11 +254,11 @@ static int walk_take_entry(struct walk *w, const struct attr *a)
 	rv = a->id ? path_walk_advance(&w->at, end, S_ISDIR(a->mode)) : 1;
 	if (rv > 0) {
 		attr_copy(w->request, &w->found.attr, a);
-		w->stage = JUDGE_PARENT;
+		w->stage = CHECK_PARENT;
 		return 0;
 	}
 	attr_copy(w->request, &w->found.parent, a);
-	w->stage = JUDGE_ENTRANCE;
+	w->stage = CHECK_SEARCH;
 	if (!rv)
 		return 0;
 	w->at.resolved = end; /* found.parent is the file that is in the way */
@@ -266,7 +267,7 @@ static int walk_take_entry(struct walk *w, const struct attr *a)
 }
 
 /* The next name is a ".." from the target of a link. */
-static int walk_up(struct walk *w)
+static int walk_up(struct files_walk *w)
 {
 	if (path_walk_up(&w->at))
 		return walk_leave(w);
@@ -274,93 +275,97 @@ static int walk_up(struct walk *w)
 	return 0;
 }
 
-static void walk_on(struct walk *w, int code);
+static void walk_continue(struct files_walk *w, int code);
 
-/* The entry that the stage judges. */
-static const struct attr *walk_subject(const struct walk *w)
+/* The entry whose permissions the current stage checks. */
+static const struct attr *walk_subject(const struct files_walk *w)
 {
-	return w->stage == JUDGE_ENTRY ? &w->found.attr : &w->found.parent;
+	return w->stage == CHECK_ENTRY ? &w->found.attr : &w->found.parent;
 }
 
-/* An entry on the way has gone since the master told of it. */
-static int walk_again(struct walk *w)
+/* An entry on the path was removed after it had been looked up. */
+static int walk_restart(struct files_walk *w)
 {
-	files_doubt(w->request->api->files, walk_subject(w)->id);
+	files_invalidate(w->request->api->files, walk_subject(w)->id);
 	w->found = (struct files_found){ 0 };
 	w->stage = FIND_ROOT;
-	return ++w->beginnings < BEGINNINGS_MAX ? 0 : -ESTALE;
+	return ++w->restarts < RESTARTS_MAX ? 0 : -ESTALE;
 }
 
-static void on_answer(struct cluster_call *call, int code, const void *reply)
+static void on_walk_reply(struct cluster_call *call, int code,
+			  const void *reply)
 {
 	struct walk_call *c = container_of(call, struct walk_call, call);
 	const struct getattr_reply *root = reply;
 	const struct lookup_reply *entry = reply;
-	struct walk *w = c->walk;
+	struct files_walk *w = c->walk;
 	struct api_request *req = w->request;
 	struct api_files *f = req->api->files;
 
 	if (code)
 		req->err = call->err;
 	if (code == -ESTALE) {
-		code = walk_again(w);
+		code = walk_restart(w);
 	} else if (code == -ENOENT && w->stage == FIND_NAME) {
 		code = walk_take_entry(w, &(struct attr){ 0 });
 	} else if (code) {
 		err_wrap(&req->err, code, "%s", w->s.path);
 	} else if (w->stage == FIND_ROOT) {
-		files_keep(f, FILES_ROOT, (schema_bytes){ "", 0 }, &root->attr,
-			   root->leased, true);
+		files_cache_put(f, FILES_ROOT, (schema_bytes){ "", 0 },
+				&root->attr, root->leased, true);
 		code = walk_take_root(w, &root->attr);
 	} else {
-		files_keep(f, w->found.parent.id, walk_name(w), &entry->attr,
-			   entry->leased, entry->attr.id && entry->change);
+		files_cache_put(f, w->found.parent.id, walk_name(w),
+				&entry->attr, entry->leased,
+				entry->attr.id && entry->change);
 		code = walk_take_entry(w, &entry->attr);
 	}
-	walk_on(w, code);
+	walk_continue(w, code);
 	api_request_release(req);
 	free(c);
 }
 
-static int walk_ask(struct walk *w, struct client_operation operation)
+static int walk_call_master(struct files_walk *w,
+			    struct client_operation operation)
 {
 	struct walk_call *c = mem_alloc(sizeof(*c));
 
 	c->walk = w;
 	api_request_hold(w->request);
-	client_run(w->request->api->client, &c->call, operation, on_answer);
-	return WAITS;
+	client_run(w->request->api->client, &c->call, operation, on_walk_reply);
+	return PENDING;
 }
 
-static int walk_look_up(struct walk *w, schema_bytes name)
+static int walk_look_up(struct files_walk *w, schema_bytes name)
 {
 	const struct client_operation lookup =
 		client_lookup(w->found.parent.id, name.ptr, name.len, 0,
 			      w->request->api->files->session);
 
-	return walk_ask(w, w->s.creates ? client_lookup_to_write(
-						  lookup, WRITE_INHERITED)
-					: lookup);
+	return walk_call_master(
+		w, w->s.creates
+			   ? client_lookup_to_write(lookup, WRITE_INHERITED)
+			   : lookup);
 }
 
-static unsigned walk_access(const struct walk *w)
+static unsigned walk_access(const struct files_walk *w)
 {
-	if (w->stage == JUDGE_ENTRANCE)
+	if (w->stage == CHECK_SEARCH)
 		return X_OK;
-	if (w->stage == JUDGE_ENTRY)
+	if (w->stage == CHECK_ENTRY)
 		return w->s.access;
 	return w->s.parent_access ? w->s.parent_access | X_OK : 0;
 }
 
-static int walk_judge(struct walk *w, const schema_xattr_array *xattrs)
+static int walk_check(struct files_walk *w, const schema_xattr_array *xattrs)
 {
-	const schema_str path = { w->at.path, w->stage == JUDGE_ENTRY
+	const schema_str path = { w->at.path, w->stage == CHECK_ENTRY
 						      ? strlen(w->at.path)
 						      : w->at.resolved };
-	const int code = judge(w->request, walk_subject(w), xattrs, path,
-			       walk_access(w));
+	const int code = check_access(w->request, walk_subject(w), xattrs, path,
+				      walk_access(w));
 
-	if (!code && w->stage == JUDGE_PARENT && !w->found.attr.id)
+	if (!code && w->stage == CHECK_PARENT && !w->found.attr.id)
 		return err_set(&w->request->err, -ENOENT,
 			       "%s: no such file or directory", w->s.path);
 	w->stage++;
@@ -370,15 +375,15 @@ static int walk_judge(struct walk *w, const schema_xattr_array *xattrs)
 static void on_walk_xattrs(struct api_request *req ATTR_UNUSED, int code,
 			   const schema_xattr_array *xattrs, void *arg)
 {
-	struct walk *w = arg;
+	struct files_walk *w = arg;
 
 	if (code == -ESTALE || code == -ENOENT)
-		walk_on(w, walk_again(w));
+		walk_continue(w, walk_restart(w));
 	else
-		walk_on(w, code ? code : walk_judge(w, xattrs));
+		walk_continue(w, code ? code : walk_check(w, xattrs));
 }
 
-static int walk_step(struct walk *w)
+static int walk_step(struct files_walk *w)
 {
 	const struct api_files *f = w->request->api->files;
 	const schema_xattr_array *xattrs;
@@ -387,30 +392,31 @@ static int walk_step(struct walk *w)
 
 	switch (w->stage) {
 	case FIND_ROOT:
-		a = files_known(f, FILES_ROOT, "", 0);
+		a = files_cached(f, FILES_ROOT, "", 0);
 		return a ? walk_take_root(w, a)
-			 : walk_ask(w, client_getattr(FILES_ROOT, f->session));
+			 : walk_call_master(
+				   w, client_getattr(FILES_ROOT, f->session));
 	case FIND_NAME:
 		if (path_walk_at_dotdot(&w->at))
 			return walk_up(w);
 		name = walk_name(w);
-		a = files_known(f, w->found.parent.id, name.ptr, name.len);
+		a = files_cached(f, w->found.parent.id, name.ptr, name.len);
 		return a ? walk_take_entry(w, a) : walk_look_up(w, name);
 	default:
-		xattrs = xattrs_to_judge(w->request, walk_subject(w),
-					 walk_access(w));
+		xattrs = xattrs_for_check(w->request, walk_subject(w),
+					  walk_access(w));
 		if (xattrs)
-			return walk_judge(w, xattrs);
+			return walk_check(w, xattrs);
 		files_xattrs(w->request, walk_subject(w), on_walk_xattrs, w);
-		return WAITS;
+		return PENDING;
 	}
 }
 
-static void walk_on(struct walk *w, int code)
+static void walk_continue(struct files_walk *w, int code)
 {
 	while (!code && w->stage != ENDED)
 		code = walk_step(w);
-	if (code == WAITS)
+	if (code == PENDING)
 		return;
 	w->found.path = api_request_own(w->request, w->at.path);
 	w->found.rest = w->at.path + w->at.resolved;
@@ -425,8 +431,9 @@ void files_find(struct api_request *req, const struct files_query *s,
 	const bool reads = (s->access & R_OK) || !(writes || req->changes);
 	const size_t len = strlen(s->path);
 	/* A copy of the path follows the struct. */
-	struct walk *w = api_request_own(req, mem_alloc(sizeof(*w) + len + 1));
-	int code = judge_rights(req, reads, writes);
+	struct files_walk *w =
+		api_request_own(req, mem_alloc(sizeof(*w) + len + 1));
+	int code = check_user_rights(req, reads, writes);
 
 	w->request = req;
 	w->s = *s;
@@ -434,12 +441,14 @@ void files_find(struct api_request *req, const struct files_query *s,
 	w->done = done;
 	if (!code && s->path[0] != '/')
 		code = err_set(&req->err, -EINVAL,
-			       "\"%s\": a path begins with a slash", s->path);
+			       "\"%s\": a path must begin with a slash",
+			       s->path);
 	if (!code && len >= PATH_MAX)
 		code = err_set(&req->err, -ENAMETOOLONG,
-			       "a path has %d bytes at most", PATH_MAX - 1);
+			       "the path is longer than %d bytes",
+			       PATH_MAX - 1);
 	if (!code)
 		code = check_names(w, (schema_bytes){ s->path, len }, false);
 	path_walk_start(&w->at, mem_str(code ? "/" : s->path));
-	walk_on(w, code);
+	walk_continue(w, code);
 }

@@ -1,12 +1,14 @@
 /*
- * Pages of directories, without the faces' own names.
+ * Lists directories page by page for the gateways, omitting internal names.
  *
- * The master is asked for each page, and its entries are kept for the searches
- * that usually follow.  A mount with a freshness limit has its storage asked
- * when a listing begins, wherever that is, but not again for each page.
+ * Every page is fetched from the master, and its entries are cached for the
+ * lookups that usually follow.  On a mount with a sync interval, the master
+ * revalidates against the storage when a listing starts, at whatever name, but
+ * not for the following pages.
  *
- * Uploads that were left behind long ago are removed by the way; nobody waits
- * for that, and the next listing tries again if it fails.
+ * A listing also removes the temporary files of uploads that were abandoned a
+ * day ago or more.  It does not wait for the removal; if that fails, the next
+ * listing tries again.
  */
 #include "api/files/files_state.h"
 
@@ -19,7 +21,7 @@
 #include "base/time_ns.h"
 
 enum {
-	NEXT_PAGE_MS = 10000, /* after that a page begins another listing */
+	NEXT_PAGE_MS = 10000, /* a later page counts as a new listing */
 	LEFTOVER_S = 24 * 3600,
 	REMOVALS_MAX = 64,
 };
@@ -29,12 +31,13 @@ struct page_call {
 	struct api_request *request;
 	uint64_t dir;
 	uint32_t limit;
-	bool all; /* the faces' own names too */
+	bool all; /* include internal names */
 	files_list_fn done;
-	char after[FILES_NAME_MAX + 2]; /* a longer one has the same place */
+	/* Truncating a longer name does not change its place in the order. */
+	char after[FILES_NAME_MAX + 2];
 };
 
-struct removal {
+struct leftover_removal {
 	struct cluster_call call;
 	struct api_files *files;
 };
@@ -45,12 +48,13 @@ static void name_copy(char to[FILES_NAME_MAX + 1], schema_bytes name)
 		 (const char *)name.ptr);
 }
 
-/* ---- leftovers ---- */
+/* ---- abandoned uploads ---- */
 
 static void on_removed(struct cluster_call *call, int code ATTR_UNUSED,
 		       const void *reply ATTR_UNUSED)
 {
-	struct removal *r = container_of(call, struct removal, call);
+	struct leftover_removal *r =
+		container_of(call, struct leftover_removal, call);
 
 	r->files->removals--;
 	free(r);
@@ -60,7 +64,7 @@ static void remove_if_leftover(struct api_files *f, uint64_t dir,
 			       const struct dirent *e)
 {
 	char name[FILES_NAME_MAX + 1];
-	struct removal *r;
+	struct leftover_removal *r;
 
 	if (!temp_name_is_upload(e->name.ptr, e->name.len) ||
 	    !S_ISREG(e->attr.mode) || !(e->attr.flags & ATTR_WRITABLE) ||
@@ -79,10 +83,10 @@ static void remove_if_leftover(struct api_files *f, uint64_t dir,
 
 /* ---- pages ---- */
 
-/* Whether the page goes on with the one before, from some entry of that. */
+/* Whether this page continues the previous one, from one of its entries. */
 static bool is_next_page(const struct api_files *f, const struct page_call *c)
 {
-	const struct listing *l = &f->listings[c->dir % FILES_LISTINGS];
+	const struct listed_page *l = &f->listings[c->dir % FILES_LISTINGS];
 
 	return l->dir == c->dir &&
 	       loop_now_ms(f->api->loop) < l->at_ms + NEXT_PAGE_MS &&
@@ -94,7 +98,7 @@ static bool is_next_page(const struct api_files *f, const struct page_call *c)
 static void note_page(struct api_files *f, const struct page_call *c,
 		      const struct list_reply *page)
 {
-	struct listing *l = &f->listings[c->dir % FILES_LISTINGS];
+	struct listed_page *l = &f->listings[c->dir % FILES_LISTINGS];
 
 	l->dir = c->dir;
 	l->at_ms = loop_now_ms(f->api->loop);
@@ -105,14 +109,14 @@ static void note_page(struct api_files *f, const struct page_call *c,
 
 static void on_page(struct cluster_call *call, int code, const void *reply);
 
-/* With an id, whichever it is, the master goes on by the name and takes the
- * directory as it knows it. */
-static void page_ask(struct page_call *c, const char *after, bool goes_on)
+/* Any nonzero `after` id makes the master continue at `after_name` without
+ * revalidating the directory against the storage. */
+static void page_fetch(struct page_call *c, const char *after, bool continues)
 {
 	const struct api *api = c->request->api;
 	const struct client_list l = {
 		.id = c->dir,
-		.after = goes_on ? FILES_ROOT : 0,
+		.after = continues ? FILES_ROOT : 0,
 		.after_name = after,
 		.limit = c->limit,
 		.session = api->files->session,
@@ -121,8 +125,9 @@ static void page_ask(struct page_call *c, const char *after, bool goes_on)
 	client_run(api->client, &c->call, client_list(&l), on_page);
 }
 
-/* False: nothing of it is left, and the next one is asked for.  An older master
- * begins each listing with the first entry. */
+/* Returns false if filtering left the page empty and the next page has been
+ * requested.  Names up to c->after are filtered too, because an older master
+ * starts every listing at the first entry. */
 static bool page_take(struct page_call *c, const struct list_reply *reply)
 {
 	struct api_files *f = c->request->api->files;
@@ -135,15 +140,16 @@ static bool page_take(struct page_call *c, const struct list_reply *reply)
 	for (size_t i = 0; i < reply->entries.n; i++) {
 		e = &reply->entries.at[i];
 		name_copy(name, e->name);
-		files_keep(f, c->dir, e->name, &e->attr, reply->leased,
-			   reply->change);
+		files_cache_put(f, c->dir, e->name, &e->attr, reply->leased,
+				reply->change);
 		if (!c->all && temp_name_is_reserved(e->name.ptr, e->name.len))
 			remove_if_leftover(f, c->dir, e);
 		else if (strcmp(name, c->after) > 0)
 			shown[page.entries.n++] = *e;
 	}
 	if (!page.entries.n && page.more) {
-		page_ask(c, strcmp(name, c->after) > 0 ? name : c->after, true);
+		page_fetch(c, strcmp(name, c->after) > 0 ? name : c->after,
+			   true);
 		free(shown);
 		return false;
 	}
@@ -162,9 +168,10 @@ static void on_page(struct cluster_call *call, int code, const void *reply)
 	if (code)
 		req->err = call->err;
 	else if (api_request_is_abandoned(req))
-		code = err_set(&req->err, -ECANCELED, "the client has gone");
+		code = err_set(&req->err, -ECANCELED,
+			       "the client disconnected");
 	if (code == -ESTALE) {
-		files_doubt(req->api->files, c->dir);
+		files_invalidate(req->api->files, c->dir);
 		code = err_set(&req->err, -ENOENT, "the directory was removed");
 	}
 	if (code)
@@ -188,7 +195,7 @@ static void page_begin(struct api_request *req, const struct attr *dir,
 	c->done = done;
 	memcpy(c->after, after, strnlen(after, sizeof(c->after) - 1));
 	api_request_hold(req);
-	page_ask(c, c->after, is_next_page(req->api->files, c));
+	page_fetch(c, c->after, is_next_page(req->api->files, c));
 }
 
 void files_list(struct api_request *req, const struct attr *dir,

@@ -1,6 +1,7 @@
 /*
- * What the parts of files.h and download.h share: files.c keeps what the master
- * has said, files_find.c goes along paths, files_list.c through directories.
+ * The metadata cache and other private state behind files.h and download.h.
+ * files.c maintains the cache, files_find.c resolves paths, and files_list.c
+ * lists directories.
  */
 #pragma once
 
@@ -12,8 +13,8 @@
 
 enum { FILES_ROOT = 1, FILES_NAME_MAX = 255, FILES_LISTINGS = 64 };
 
-/* The page of a directory that was listed last. */
-struct listing {
+/* The most recently listed page of a directory. */
+struct listed_page {
 	uint64_t dir, at_ms;
 	char after[FILES_NAME_MAX + 1], last[FILES_NAME_MAX + 1];
 	bool more;
@@ -21,33 +22,34 @@ struct listing {
 
 struct api_files {
 	struct api *api;
-	struct leases *leases; /* NULL: they have ended, and nothing is kept */
-	uint64_t session;      /* then 0 */
+	struct leases *leases; /* NULL after files_stop(): nothing is cached */
+	uint64_t session;      /* 0 after files_stop() */
 	struct names names;
 
-	struct map xattrs;         /* struct kept_xattrs, by the entry's id */
-	struct list xattrs_by_age; /* the oldest first */
+	struct map xattrs;         /* struct cached_xattrs, by the entry's id */
+	struct list xattrs_by_age; /* oldest first */
 	size_t xattrs_bytes;
 
-	struct listing listings[FILES_LISTINGS]; /* by the directory's id */
-	unsigned removals;                       /* of old uploads, under way */
+	struct listed_page
+		listings[FILES_LISTINGS]; /* hashed by directory id */
+	unsigned removals;                /* of abandoned uploads, in flight */
 
-	struct list downloads; /* that read by client_read() */
-	struct timer in_use;   /* runs while there are any */
-	size_t download_bytes; /* in their buffers */
+	struct list downloads; /* those that use client_read() */
+	struct timer in_use;   /* runs while `downloads` is not empty */
+	size_t download_bytes; /* total size of their buffers */
 };
 
-/* What is known to be at that name, until the loop's next task; or NULL.  The
- * empty name is `dir` itself. */
-const struct attr *files_known(const struct api_files *f, uint64_t dir,
-			       const char *name, size_t len);
-/* Keeps an entry of an answer that has come with `leased`, and with a `change`
- * if it is `lasting`. */
-void files_keep(struct api_files *f, uint64_t dir, schema_bytes name,
-		const struct attr *a, uint64_t leased, bool lasting);
-/* That id is no more, though the master has not said so yet. */
-void files_doubt(struct api_files *f, uint64_t id);
+/* Returns the cached entry, valid until the loop runs its next task, or NULL.
+ * The empty name means `dir` itself. */
+const struct attr *files_cached(const struct api_files *f, uint64_t dir,
+				const char *name, size_t len);
+/* Caches an entry from a reply.  `leased` is the reply's field of that name.
+ * `lasting`: the reply had a `change`, so the master will invalidate it. */
+void files_cache_put(struct api_files *f, uint64_t dir, schema_bytes name,
+		     const struct attr *a, uint64_t leased, bool lasting);
+/* Invalidates an id that proved stale before the master reported it. */
+void files_invalidate(struct api_files *f, uint64_t id);
 
-/* As files_xattrs() if that needs no call; else NULL. */
-const schema_xattr_array *files_known_xattrs(const struct api_files *f,
-					     const struct attr *a);
+/* Returns the extended attributes, or NULL if they have to be fetched. */
+const schema_xattr_array *files_cached_xattrs(const struct api_files *f,
+					      const struct attr *a);

@@ -1,3 +1,5 @@
+/* Applies the ownership rules of core/ownership.h to the user of an HTTP
+ * request, and words the refusals. */
 #include "api/files/owner.h"
 
 #include <errno.h>
@@ -11,8 +13,8 @@ static int check_right(struct api_request *req)
 		return 0;
 	return err_set(
 		&req->err, -EACCES,
-		"the user %s lacks the right to write: see acached admin "
-		"user set",
+		"the user %s lacks the right to write: grant it with `acached "
+		"admin user set`",
 		req->user->name);
 }
 
@@ -33,8 +35,8 @@ int owner_check_superuser(struct api_request *req, const char *what)
 	if (req->user->uid == 0)
 		return check_right(req);
 	return err_set(&req->err, -EPERM,
-		       "only the superuser may %s, and %s has not uid 0", what,
-		       req->user->name);
+		       "only the superuser may %s, and %s does not have uid 0",
+		       what, req->user->name);
 }
 
 int owner_check_sticky(struct api_request *req, const struct attr *dir,
@@ -61,7 +63,7 @@ int owner_check_attr(struct api_request *req, const struct attr *entry,
 		req->user->uid, user_is_in_group(req->user, wanted.gid),
 		OWNERSHIP_OF(entry), &wanted);
 	if (verdict == OWNERSHIP_NEW_OWNER)
-		return owner_check_superuser(req, "give a file away");
+		return owner_check_superuser(req, "change the owner of a file");
 	if (verdict != OWNERSHIP_ALLOWED)
 		return err_set(&req->err, -EPERM, "%s is not in the group %s",
 			       req->user->name,

@@ -1,10 +1,11 @@
 /*
- * What only the owner of an entry may do, or uid 0, whatever its permissions
- * say: the rules of chmod(2), chown(2) and the sticky bit.
+ * Checks operations that only the owner of an entry, or uid 0, may perform,
+ * whatever its permission bits: chmod, chown, and removal from a sticky
+ * directory.  It applies core/ownership.h to the user of an HTTP request.
  *
- * Each returns 0, -EPERM, or -EACCES for a user without the right to write; it
- * sets req->err, and req->denial if the entry is the cause.  `path` stays as
- * long as the visit.
+ * Each function returns 0, -EPERM, or -EACCES if the user lacks the right
+ * USER_WRITE.  A failure sets req->err, and also req->denial if the entry is
+ * the cause.  `path` must be valid as long as the request.
  */
 #pragma once
 
@@ -13,13 +14,13 @@
 int owner_check(struct api_request *req, const struct attr *entry,
 		const char *path);
 
-/* `what` completes "only the superuser may". */
+/* `what` completes the message "only the superuser may ...". */
 int owner_check_superuser(struct api_request *req, const char *what);
 
-/* Whether the entry may lose its name in `dir`. */
+/* Checks that the entry may be removed from `dir`, renamed or replaced. */
 int owner_check_sticky(struct api_request *req, const struct attr *dir,
 		       const struct attr *entry, const char *path);
 
-/* Takes set-group-ID out of `s` where the user is not of that group. */
+/* Clears set-group-ID in `s` if the user is not in the file's group. */
 int owner_check_attr(struct api_request *req, const struct attr *entry,
 		     const char *path, struct client_set_attr *s);

@@ -1,7 +1,10 @@
 /*
- * Depth first, a page at a time: only the directories that were seen and not
- * yet listed are kept.  A directory's permissions count when its first page
- * shows that it is not empty.  One that has gone meanwhile is in nobody's way.
+ * Checks whether a user may remove everything below a directory.
+ *
+ * The tree is listed depth first, one page at a time, and only directories that
+ * are not yet listed are kept in memory.  A directory's permissions are checked
+ * when its first page shows that it is not empty.  A directory that is removed
+ * during the check is skipped.
  */
 #include "api/files/subtree.h"
 
@@ -18,13 +21,13 @@ struct subtree_dir {
 	struct subtree_dir *next;
 	struct attr attr;
 	char *path;
-	char *after; /* the last name that was listed; NULL: none */
+	char *after; /* the last name listed; NULL before the first page */
 	bool more;
 };
 
 struct subtree_check {
 	struct subtree_dir *current, *waiting;
-	int refusal; /* by the sticky bit, in the current page */
+	int refusal; /* sticky-bit error in the current page, or 0 */
 	api_request_fn done;
 };
 
@@ -53,7 +56,7 @@ static void next_dir(struct subtree_check *s)
 static void on_page(struct api_request *req, int code,
 		    const struct list_reply *page);
 
-static void on_judged(struct api_request *req, int code)
+static void on_dir_checked(struct api_request *req, int code)
 {
 	struct subtree_check *s = req->subtree;
 	const struct subtree_dir *d;
@@ -107,7 +110,7 @@ static void on_page(struct api_request *req, int code,
 
 	d->more = !code && page->more;
 	if (code || page->entries.n == 0) {
-		on_judged(req, code);
+		on_dir_checked(req, code);
 		return;
 	}
 	for (i = 0; i < page->entries.n && !s->refusal; i++)
@@ -117,9 +120,9 @@ static void on_page(struct api_request *req, int code,
 	d->after = mem_strn(last->name.ptr, last->name.len);
 	if (first)
 		files_check(req, &d->attr, d->path, R_OK | W_OK | X_OK,
-			    on_judged);
+			    on_dir_checked);
 	else
-		on_judged(req, 0);
+		on_dir_checked(req, 0);
 }
 
 void subtree_check_removal(struct api_request *req,
@@ -135,5 +138,5 @@ void subtree_check_removal(struct api_request *req,
 	*req->subtree = (struct subtree_check){ .done = done };
 	push_dir(req->subtree, &top->attr, mem_str(top->path));
 	next_dir(req->subtree);
-	on_judged(req, 0);
+	on_dir_checked(req, 0);
 }

@@ -1,18 +1,20 @@
 /*
- * When all goes well: a new file is made under a name of the faces' own, in the
- * nearest directory of its path that there is.  It is written and committed,
- * and gets its extended attribute.  Then the path is looked at again, the
- * directories that still lack are made, and one rename shows it.  If the
- * storage is to be waited for, that comes after the rename: so it gets the file
- * once, under its own name.  What is appended to is written in place, and the
- * commit shows it.
+ * Creates, commits and renames the file of a gateway upload.
  *
- * What can fail: a directory on the way is removed meanwhile, as S3's deletes
- * do with empty ones; then the path is looked at again.  Anything else ends the
- * upload, and the new file is removed before that is told.  That of a process
- * that was killed, or whose master was away for longer than it is waited for,
- * is removed by a listing (files.h).  If seconds pass between the commit and
- * the rename, the storage gets the file under its first name.
+ * A new file is created under a temporary name (core/temp_name.h) in the
+ * nearest existing ancestor of its path.  It is written and committed, and gets
+ * its extended attribute.  Then the path is looked up again, missing
+ * directories are created, and one rename makes the file visible.  If the write
+ * type waits for the storage, it does so after the rename, so the storage
+ * receives the file once, under its final name.  An append writes in place, and
+ * becomes visible at the commit.
+ *
+ * Failures: if a directory of the path is removed meanwhile (S3 deletes remove
+ * empty directories), the path is looked up again.  Any other error ends the
+ * upload, and the temporary file is removed before the error is reported.  If
+ * the process is killed, or the master stays unreachable until the timeout, a
+ * later listing removes the file (files_list.c).  If seconds pass between the
+ * commit and the rename, the file is persisted under its temporary name.
  */
 #include "api/files/upload_state.h"
 
@@ -28,7 +30,7 @@
 
 enum { TRIES = 8 };
 
-/* ---- steps, and the end ---- */
+/* ---- steps and clean-up ---- */
 
 static void close_writer(struct api_upload *u)
 {
@@ -37,7 +39,8 @@ static void close_writer(struct api_upload *u)
 	u->writer = NULL;
 }
 
-/* Whether there was a file to remove: then `done` comes. */
+/* Removes the temporary file.  Returns false, and does not call `done`, if
+ * there is none. */
 static bool discard(struct api_upload *u, struct api *api, cluster_done_fn done)
 {
 	const struct client_at at = { u->dir, u->name };
@@ -57,7 +60,7 @@ void upload_step_begin(struct api_upload *u, api_request_fn done)
 	api_request_hold(u->request);
 }
 
-static void step_tell(struct api_upload *u, int code)
+static void step_complete(struct api_upload *u, int code)
 {
 	struct api_request *req = u->request;
 	const api_request_fn done = u->done;
@@ -73,7 +76,7 @@ static void on_discarded(struct cluster_call *call, int code ATTR_UNUSED,
 	struct api_upload *u = container_of(call, struct api_upload, call);
 
 	u->request->err = u->err;
-	step_tell(u, u->failure);
+	step_complete(u, u->failure);
 }
 
 void upload_step_end(struct api_upload *u, int code)
@@ -81,11 +84,11 @@ void upload_step_end(struct api_upload *u, int code)
 	u->failure = code;
 	u->err = u->request->err;
 	if (!code || !discard(u, u->request->api, on_discarded))
-		step_tell(u, code);
+		step_complete(u, code);
 }
 
-static void on_left_behind(struct cluster_call *call, int code ATTR_UNUSED,
-			   const void *reply ATTR_UNUSED)
+static void upload_free(struct cluster_call *call, int code ATTR_UNUSED,
+			const void *reply ATTR_UNUSED)
 {
 	struct api_upload *u = container_of(call, struct api_upload, call);
 
@@ -93,16 +96,16 @@ static void on_left_behind(struct cluster_call *call, int code ATTR_UNUSED,
 	free(u);
 }
 
-/* The visit ends. */
+/* Runs when the request is freed. */
 static void upload_drop(void *upload)
 {
 	struct api_upload *u = upload;
 
-	if (!discard(u, u->api, on_left_behind))
-		on_left_behind(&u->call, 0, NULL);
+	if (!discard(u, u->api, upload_free))
+		upload_free(&u->call, 0, NULL);
 }
 
-/* Whether the code says that a directory has gone, and another try is left. */
+/* Whether `code` means that a directory was removed, and retries are left. */
 static bool may_retry(struct api_upload *u, int code)
 {
 	return (code == -ESTALE || code == -ENOENT) && ++u->tries < TRIES;
@@ -119,7 +122,7 @@ static void take_attr(struct api_upload *u, const struct attr *a)
 		u->attr.version.ptr = NULL;
 }
 
-/* Whether a new file may go where this was found. */
+/* Checks that the result of a lookup allows a new file at that path. */
 static int check_place(struct api_upload *u, int code,
 		       const struct files_found *f)
 {
@@ -127,14 +130,14 @@ static int check_place(struct api_upload *u, int code,
 
 	if (u->o.only && (code ? code == -ENOENT : f->attr.id != u->o.only))
 		return err_set(&req->err, ERR_CHANGED,
-			       "%s has changed meanwhile", u->o.path);
+			       "%s was changed by another client", u->o.path);
 	if (code)
 		return code == -ENOENT ? 0 : code;
 	if (S_ISDIR(f->attr.mode))
 		return err_set(&req->err, -EISDIR, "%s is a directory",
 			       f->path);
 	if (u->o.how == UPLOAD_NEW)
-		return err_set(&req->err, -EEXIST, "%s is there already",
+		return err_set(&req->err, -EEXIST, "%s already exists",
 			       f->path);
 	return owner_check_sticky(req, &f->parent, &f->attr, f->path);
 }
@@ -206,7 +209,7 @@ static void on_first_access(struct api_request *req, int code)
 	struct api_upload *u = req->upload;
 	uint64_t number;
 
-	/* A file that has gone is looked for again at the commit. */
+	/* If the old file was removed, the commit looks up the path again. */
 	if (code == -ESTALE || code == -ENOENT) {
 		u->access.mode &= u->place->attr.mode;
 	} else if (code) {
@@ -254,14 +257,16 @@ static void on_unprivileged(struct api_request *req, int code,
 				on_planned);
 }
 
-/* A file that is changed loses set-user-ID and set-group-ID, as by write(2). */
+/* Like write(2), an append clears set-user-ID and set-group-ID.  Unlike it, it
+ * makes no exception for members of the file's group. */
 static void on_existing(struct api_request *req, int code,
 			const struct files_found *f)
 {
 	const uint32_t mode = ownership_mode_after_write(f->attr.mode, false);
 
 	if (!code && !S_ISREG(f->attr.mode))
-		code = err_set(&req->err, -EISDIR, "%s is no file", f->path);
+		code = err_set(&req->err, -EISDIR, "%s is not a regular file",
+			       f->path);
 	if (!code)
 		req->upload->attr = f->attr;
 	if (code || mode == f->attr.mode || req->user->uid == 0) {
@@ -297,17 +302,19 @@ void upload_open(struct api_request *req, struct api_upload **out,
 	api_request_defer(req, upload_drop, u);
 	upload_step_begin(u, done);
 	if (++u->api->uploads > UPLOADS_MAX)
-		upload_step_end(u, err_set(&req->err, -EAGAIN,
-					   "this host takes %d uploads at a "
-					   "time: try again, or ask another",
-					   UPLOADS_MAX));
+		upload_step_end(u,
+				err_set(&req->err, -EAGAIN,
+					"this host has reached its limit of %d "
+					"concurrent uploads: retry later, or "
+					"use another host",
+					UPLOADS_MAX));
 	else if (o->how == UPLOAD_APPEND)
 		files_find(req, &s, on_existing);
 	else
 		find_place(u, on_first_place);
 }
 
-/* ---- committing, in the order in which it goes, from the end ---- */
+/* ---- committing; the callbacks are in reverse order ---- */
 
 static void commit(struct api_upload *u, bool storage_later,
 		   void (*done)(struct writer_op *op, ssize_t result))
@@ -325,7 +332,7 @@ static void on_stored(struct writer_op *op, ssize_t result)
 	if (result < 0)
 		u->request->err = op->err;
 	if (result == -EEXIST || result == ERR_CHANGED)
-		u->dir = u->undo_dir; /* the file has its first name again */
+		u->dir = u->undo_dir; /* a conflict has undone the rename */
 	close_writer(u);
 	upload_step_end(u, (int)result);
 }
@@ -333,7 +340,8 @@ static void on_stored(struct writer_op *op, ssize_t result)
 static void on_last_place(struct api_request *req, int code,
 			  const struct files_found *f);
 
-static void on_named(struct api_request *req, int code, const void *reply)
+static void on_upload_renamed(struct api_request *req, int code,
+			      const void *reply)
 {
 	const struct rename_reply *r = reply;
 	struct api_upload *u = req->upload;
@@ -357,7 +365,7 @@ static void on_parents(struct api_request *req, int code,
 
 	if (code == -EEXIST)
 		code = err_set(&req->err, -ENOTDIR,
-			       "%s: a file is in the place of its directory",
+			       "%s: a parent of this path is not a directory",
 			       u->o.path);
 	if (may_retry(u, code ? code : -ENOENT))
 		find_place(u, on_last_place);
@@ -365,8 +373,8 @@ static void on_parents(struct api_request *req, int code,
 		upload_step_end(u, code);
 	else
 		upload_step_end(u, err_set(&req->err, -EAGAIN,
-					   "%s: its directory is removed again "
-					   "and again",
+					   "%s: another client keeps removing "
+					   "its directory; retry the upload",
 					   u->o.path));
 }
 
@@ -384,7 +392,7 @@ static struct client_operation rename_of(const struct api_upload *u)
 		u->type);
 }
 
-static void on_access_given(struct api_request *req, int code)
+static void on_access_applied(struct api_request *req, int code)
 {
 	struct api_upload *u = req->upload;
 	const struct files_found *f = u->place;
@@ -395,7 +403,7 @@ static void on_access_given(struct api_request *req, int code)
 		return;
 	}
 	if (!slash) {
-		api_request_run(req, rename_of(u), on_named);
+		api_request_run(req, rename_of(u), on_upload_renamed);
 		return;
 	}
 	api_request_run(
@@ -414,15 +422,15 @@ static void on_access_given(struct api_request *req, int code)
 		on_parents);
 }
 
-/* Of many who write one file, each may find that of another gone.  What was
- * inherited before then stands, if anything was. */
+/* With many concurrent writers of one path, the file just found may already be
+ * replaced again.  Permissions inherited earlier, if any, are then kept. */
 static void on_last_access(struct api_request *req, int code)
 {
 	struct api_upload *u = req->upload;
 	const bool gone = code == -ESTALE || code == -ENOENT;
 
 	if (!code || (gone && u->access.is_inherited))
-		upload_access_give(u, on_access_given);
+		upload_access_apply(u, on_access_applied);
 	else if (may_retry(u, code))
 		find_place(u, on_last_place);
 	else

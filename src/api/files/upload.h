@@ -1,12 +1,13 @@
 /*
- * Writes a file for the user of a visit: from the body of the request, from
- * other files, or both.  Nobody sees any of it before the commit, and then all.
+ * Writes a file as the user of an HTTP request, from the request body, from
+ * other files, or both.  The data becomes visible atomically at the commit.
  *
- * A visit has one upload, and that one step at a time.  A step that fails has
- * ended it and left nothing behind, and so has the end of the visit before a
- * commit.  Only a commit that fails by its storage, or by a master that is
- * away, may have shown the file all the same.  Strings stay as long as the
- * visit; structs are copied.
+ * A request can have one upload, which runs one step (one function below) at a
+ * time.  If a step fails, or the request ends before the commit, the upload is
+ * aborted and leaves nothing behind.  The exception is a commit that fails
+ * because of the storage or an unreachable master: the file may be visible.
+ *
+ * Strings must be valid as long as the request; structs are copied.
  */
 #pragma once
 
@@ -14,68 +15,70 @@
 
 struct api_upload;
 
-/* Of one process, each with up to 5 MiB of memory; one more is -EAGAIN. */
+/* Concurrent uploads per process; more fail with -EAGAIN.  Each uses up to
+ * 5 MiB of memory. */
 #define UPLOADS_MAX 512
 
 enum upload_how {
-	UPLOAD_REPLACE, /* a file that is there; a directory is -EISDIR */
-	UPLOAD_NEW,     /* -EEXIST: something is there, now or at the commit */
-	UPLOAD_APPEND,  /* -ENOENT: it is not there */
+	UPLOAD_REPLACE, /* create or replace a file; -EISDIR for a directory */
+	UPLOAD_NEW,     /* -EEXIST if the path exists now or at the commit */
+	UPLOAD_APPEND,  /* -ENOENT if the file does not exist */
 };
 
-/* What a new file takes from the one that it replaces. */
+/* The attributes that a new file inherits from the file that it replaces. */
 enum upload_inherits {
 	UPLOAD_INHERITS_NOTHING,
-	UPLOAD_INHERITS_OWNER, /* and nobody else has a permission */
+	UPLOAD_INHERITS_OWNER, /* group and others get no permissions */
 	UPLOAD_INHERITS_ALL,   /* owner, group, permissions and ACL */
 };
 
 struct upload_options {
-	const char *path; /* the commit makes the directories that lack */
+	const char *path; /* the commit creates missing parent directories */
 	enum upload_how how;
-	/* UPLOAD_REPLACE: the id of the version to replace, ERR_CHANGED if
-	 * another is there at the commit; 0: any. */
+	/* For UPLOAD_REPLACE: if nonzero, the commit fails with ERR_CHANGED
+	 * unless the path still has the version with this id. */
 	uint64_t only;
 	uint32_t mode;                 /* the permissions of a new file */
-	enum upload_inherits inherits; /* as far as the user may */
-	enum write_type type;          /* 0: as is said of the path */
-	bool internal; /* the path may have the faces' own names */
+	enum upload_inherits inherits; /* as far as the user is permitted */
+	enum write_type type;          /* 0: use the path's policy */
+	bool internal; /* allow names with FILES_INTERNAL_PREFIX */
 };
 
-/* Sets *out before `done` comes. */
+/* Sets *out before `done` runs. */
 void upload_open(struct api_request *req, struct api_upload **out,
 		 const struct upload_options *o, api_request_fn done);
 
 /*
- * Sees bytes on their way, and picks those of the file from them.  Returns how
- * many of `len` it has consumed, one at least, and has pointed `bytes` at those
- * among them that are written, which may be none.  Or a negative code, with
- * req->err set, by which the step fails.
+ * Inspects the incoming bytes and selects those that belong in the file.
+ * Returns the number of bytes consumed (at least 1), and points `bytes` at the
+ * part of them to write, which may be empty.  To fail the step, it sets
+ * req->err and returns a negative code.
  */
 typedef ssize_t (*upload_filter_fn)(struct api_request *req, const char *data,
 				    size_t len, schema_bytes *bytes);
 
-/* Adds the body of the request.  `filter` may be NULL. */
+/* Appends the request body.  `filter` may be NULL. */
 void upload_body(struct api_upload *u, upload_filter_fn filter,
 		 api_request_fn done);
 
-/* Adds bytes of a version, of which the caller has checked R_OK.  -ESTALE: it
- * is no more. */
+/* Appends a range of the version `from`, on which the caller has checked R_OK.
+ * -ESTALE: that version no longer exists. */
 void upload_file(struct api_upload *u, const struct attr *from, uint64_t offset,
 		 uint64_t len, upload_filter_fn filter, api_request_fn done);
 
-/* Cuts the file, or lengthens it by zeros; before any bytes are added. */
+/* Truncates the file or extends it with zeros.  Call it before appending. */
 void upload_resize(struct api_upload *u, uint64_t length, api_request_fn done);
 
 /*
- * Ends when the file is as safe as its write type says.  `annotate`, or NULL,
- * is told the new version before anybody sees it, and returns an extended
- * attribute that it is to have, or one without a name; not for UPLOAD_APPEND.
+ * Commits the file; `done` runs when it is as durable as its write type
+ * requires.  The optional `annotate` receives the new version before it becomes
+ * visible, and returns an extended attribute to set on it, or one with an empty
+ * name for none.  `annotate` is not called for UPLOAD_APPEND.
  */
 typedef struct xattr (*upload_annotate_fn)(struct api_request *req,
 					   const struct attr *version);
 void upload_commit(struct api_upload *u, upload_annotate_fn annotate,
 		   api_request_fn done);
 
-/* Of the version that was committed. */
+/* The attributes of the committed version. */
 const struct attr *upload_attr(const struct api_upload *u);

@@ -1,10 +1,12 @@
 /*
- * Who may use a new file.  One that `inherits` has the permissions, the ACL and
- * the group of the file that it replaces, and if uid 0 writes it, the owner
- * too. Where the user may not give it that group, it grants nobody more for
- * that.
+ * Chooses and sets the owner and permissions of an uploaded file.
  *
- * This is chosen before the file is made, and again before it gets its name.
+ * With `inherits`, the file gets the mode, ACL and group of the file that it
+ * replaces, and also its owner if the user has uid 0.  If the user may not
+ * assign that group, the mode is reduced so that the different group gives no
+ * user additional access.
+ *
+ * The choice is made before the file is created, and again before the rename.
  */
 #include "api/files/upload_state.h"
 
@@ -63,17 +65,17 @@ void upload_access_choose(struct api_upload *u, api_request_fn done)
 		done(u->request, 0);
 }
 
-static void on_acl_given(struct api_request *req, int code,
-			 const void *reply ATTR_UNUSED)
+static void on_acl_set(struct api_request *req, int code,
+		       const void *reply ATTR_UNUSED)
 {
 	req->upload->access_done(req, code);
 }
 
-static void on_mode_given(struct api_request *req, int code, const void *reply)
+static void on_mode_set(struct api_request *req, int code, const void *reply)
 {
 	const struct set_attr_reply *r = reply;
 	struct api_upload *u = req->upload;
-	/* Without a value it takes the ACL away. */
+	/* An empty value removes the ACL. */
 	const struct xattr acl = {
 		{ ACL_ACCESS_NAME, sizeof(ACL_ACCESS_NAME) - 1 }, u->access.acl
 	};
@@ -91,7 +93,7 @@ static void on_mode_given(struct api_request *req, int code, const void *reply)
 	api_request_run(req,
 			client_set_xattr((struct client_at){ u->attr.id, "" },
 					 acl, XATTR_ANYHOW),
-			on_acl_given);
+			on_acl_set);
 }
 
 uint32_t upload_access_mode(const struct upload_access *a)
@@ -99,7 +101,7 @@ uint32_t upload_access_mode(const struct upload_access *a)
 	return a->acl.len ? a->mode & S_IRWXU : a->mode;
 }
 
-void upload_access_give(struct api_upload *u, api_request_fn done)
+void upload_access_apply(struct api_upload *u, api_request_fn done)
 {
 	const struct upload_access *a = &u->access;
 	const struct client_set_attr s = {
@@ -115,7 +117,7 @@ void upload_access_give(struct api_upload *u, api_request_fn done)
 		done(u->request, 0);
 	else if (u->attr.mode == (S_IFREG | s.mode) && u->attr.uid == s.uid &&
 		 u->attr.gid == s.gid)
-		on_mode_given(u->request, 0, NULL);
+		on_mode_set(u->request, 0, NULL);
 	else
-		api_request_run(u->request, client_set_attr(&s), on_mode_given);
+		api_request_run(u->request, client_set_attr(&s), on_mode_set);
 }

@@ -1,10 +1,11 @@
 /*
- * The bytes of an upload pass its filter and are gathered, so that the writer
- * gets few and large edits.  While the writer has no room and the buffer is
- * full nothing is taken, and the client or the reading waits.
+ * Copies the data of a gateway upload from its source to the file's writer.
  *
- * Whatever ends a step, it does so in feed_go_on(), and only when the writer
- * has answered.
+ * Data passes through the upload's filter into a buffer, so the writer gets few
+ * and large writes.  While the writer is busy and the buffer is full, no data
+ * is accepted, which applies backpressure to the client or the source file.
+ *
+ * A step always ends in feed_continue(), and only after the writer has replied.
  */
 #include "api/files/upload_state.h"
 
@@ -13,45 +14,45 @@
 #include <string.h>
 
 enum {
-	GATHERED = 256 << 10,
-	READ = 1 << 20, /* of a file at a time */
+	BUFFER_BYTES = 256 << 10,
+	READ = 1 << 20, /* bytes per read of a source file */
 };
 
 enum feed_step {
 	FEED_IDLE,
 	FEED_BODY,
 	FEED_FILE,
-	FEED_LAST, /* nothing more comes in this step */
+	FEED_LAST, /* no more data arrives in this step */
 };
 
-struct feed {
+struct upload_feed {
 	struct api_upload *upload;
 	enum feed_step step;
 	int failure;
 	upload_filter_fn filter;
-	void (*flushed)(
-		struct api_upload *u); /* ends the step instead; or NULL */
+	/* If set, called in place of ending a successful step. */
+	void (*flushed)(struct api_upload *u);
 
-	char *gathered;
-	size_t n_gathered;
-	bool writing; /* upload->op is under way */
-	bool inside;  /* writer_run() */
+	char *buffer;
+	size_t n_buffered;
+	bool writing; /* upload->op is in flight */
+	bool inside;  /* writer_run() has not returned yet */
 
 	struct api_body_sink sink;
 
-	/* read.buf has `n_read` bytes, of which `n_fed` are fed. */
+	/* read.buf holds `n_read` bytes, of which `n_fed` are consumed. */
 	struct client_read read;
 	size_t n_read, n_fed;
-	uint64_t left; /* to be read */
+	uint64_t left; /* bytes still to read */
 	bool reading;
 };
 
-static void feed_go_on(struct feed *f);
+static void feed_continue(struct upload_feed *f);
 
 static void on_written(struct writer_op *op, ssize_t result)
 {
 	struct api_upload *u = container_of(op, struct api_upload, op);
-	struct feed *f = u->feed;
+	struct upload_feed *f = u->feed;
 
 	f->writing = false;
 	if (result < 0 && !f->failure) {
@@ -59,10 +60,10 @@ static void on_written(struct writer_op *op, ssize_t result)
 		u->request->err = op->err;
 	}
 	if (!f->inside)
-		feed_go_on(f);
+		feed_continue(f);
 }
 
-static void feed_write(struct feed *f, struct writer_op op)
+static void feed_write(struct upload_feed *f, struct writer_op op)
 {
 	struct api_upload *u = f->upload;
 
@@ -73,34 +74,35 @@ static void feed_write(struct feed *f, struct writer_op op)
 	f->inside = false;
 }
 
-static void write_gathered(struct feed *f)
+static void write_buffer(struct upload_feed *f)
 {
 	const struct api_upload *u = f->upload;
 	const struct writer_op op = {
 		.verb = u->o.how == UPLOAD_APPEND ? WRITER_APPEND
 						  : WRITER_WRITE,
 		.offset = writer_length(u->writer),
-		.len = f->n_gathered,
-		.buf = f->gathered,
+		.len = f->n_buffered,
+		.buf = f->buffer,
 	};
 
-	f->n_gathered = 0;
+	f->n_buffered = 0;
 	feed_write(f, op);
 }
 
-/* Returns how many it has taken: fewer if it has failed, or has to wait. */
-static size_t feed_take(struct feed *f, const char *data, size_t len)
+/* Returns the bytes consumed: fewer than `len` after an error, or if the buffer
+ * is full. */
+static size_t feed_take(struct upload_feed *f, const char *data, size_t len)
 {
 	size_t taken = 0, room;
 	schema_bytes bytes;
 	ssize_t n;
 
 	while (taken < len && !f->failure) {
-		room = GATHERED - f->n_gathered;
+		room = BUFFER_BYTES - f->n_buffered;
 		if (room == 0 && f->writing)
 			break;
 		if (room == 0) {
-			write_gathered(f);
+			write_buffer(f);
 			continue;
 		}
 		bytes = (schema_bytes){ data + taken, len - taken < room
@@ -117,9 +119,8 @@ static size_t feed_take(struct feed *f, const char *data, size_t len)
 			break;
 		}
 		if (bytes.len)
-			memcpy(f->gathered + f->n_gathered, bytes.ptr,
-			       bytes.len);
-		f->n_gathered += bytes.len;
+			memcpy(f->buffer + f->n_buffered, bytes.ptr, bytes.len);
+		f->n_buffered += bytes.len;
 		taken += (size_t)n;
 	}
 	return taken;
@@ -127,7 +128,7 @@ static size_t feed_take(struct feed *f, const char *data, size_t len)
 
 static void on_read(struct client_read *read, ssize_t n)
 {
-	struct feed *f = container_of(read, struct feed, read);
+	struct upload_feed *f = container_of(read, struct upload_feed, read);
 	struct api_request *req = f->upload->request;
 
 	f->reading = false;
@@ -135,18 +136,19 @@ static void on_read(struct client_read *read, ssize_t n)
 		req->err = read->err;
 		f->failure = n == ERR_CHANGED ? -ESTALE : (int)n;
 	} else if ((size_t)n != read->len && !f->failure) {
-		f->failure = err_set(&req->err, -EIO,
-				     "the source ends before its length");
+		f->failure = err_set(
+			&req->err, -EIO,
+			"the source file is shorter than its recorded length");
 	} else if (n > 0) {
 		f->n_read = (size_t)n;
 		f->n_fed = 0;
 		f->left -= (size_t)n;
 		read->offset += (size_t)n;
 	}
-	feed_go_on(f);
+	feed_continue(f);
 }
 
-static void feed_from_file(struct feed *f)
+static void feed_from_file(struct upload_feed *f)
 {
 	struct api_request *req = f->upload->request;
 
@@ -157,8 +159,8 @@ static void feed_from_file(struct feed *f)
 	if (f->left == 0) {
 		f->step = FEED_LAST;
 	} else if (api_request_is_abandoned(req)) {
-		f->failure =
-			err_set(&req->err, -ECANCELED, "the client has gone");
+		f->failure = err_set(&req->err, -ECANCELED,
+				     "the client disconnected");
 	} else {
 		f->reading = true;
 		f->read.len = f->left < READ ? (size_t)f->left : READ;
@@ -166,7 +168,7 @@ static void feed_from_file(struct feed *f)
 	}
 }
 
-static void feed_go_on(struct feed *f)
+static void feed_continue(struct upload_feed *f)
 {
 	void (*const flushed)(struct api_upload * u) = f->flushed;
 
@@ -174,8 +176,8 @@ static void feed_go_on(struct feed *f)
 		api_request_resume_body(f->upload->request);
 	if (f->step == FEED_FILE && !f->failure && !f->reading)
 		feed_from_file(f);
-	if (flushed && !f->failure && !f->writing && f->n_gathered)
-		write_gathered(f);
+	if (flushed && !f->failure && !f->writing && f->n_buffered)
+		write_buffer(f);
 	if (f->step == FEED_IDLE || f->writing || f->reading ||
 	    (f->step != FEED_LAST && !f->failure))
 		return;
@@ -187,16 +189,16 @@ static void feed_go_on(struct feed *f)
 		upload_step_end(f->upload, f->failure);
 }
 
-static struct feed *feed_begin(struct api_upload *u, enum feed_step step,
-			       upload_filter_fn filter)
+static struct upload_feed *feed_begin(struct api_upload *u, enum feed_step step,
+				      upload_filter_fn filter)
 {
 	struct api_request *req = u->request;
 
 	if (!u->feed) {
 		u->feed = api_request_own(req, mem_alloc(sizeof(*u->feed)));
 		u->feed->upload = u;
-		u->feed->gathered =
-			api_request_own(req, mem_resize(NULL, GATHERED, 1));
+		u->feed->buffer =
+			api_request_own(req, mem_resize(NULL, BUFFER_BYTES, 1));
 	}
 	u->feed->step = step;
 	u->feed->filter = filter;
@@ -206,29 +208,29 @@ static struct feed *feed_begin(struct api_upload *u, enum feed_step step,
 static size_t body_take(struct api_body_sink *sink, const char *data,
 			size_t len)
 {
-	struct feed *f = container_of(sink, struct feed, sink);
+	struct upload_feed *f = container_of(sink, struct upload_feed, sink);
 	const size_t taken = feed_take(f, data, len);
 
 	if (f->failure)
-		feed_go_on(f);
+		feed_continue(f);
 	return taken;
 }
 
 static void body_ended(struct api_body_sink *sink, int code)
 {
-	struct feed *f = container_of(sink, struct feed, sink);
+	struct upload_feed *f = container_of(sink, struct upload_feed, sink);
 
 	if (f->failure)
 		return;
 	f->failure = code;
 	f->step = FEED_LAST;
-	feed_go_on(f);
+	feed_continue(f);
 }
 
 void upload_body(struct api_upload *u, upload_filter_fn filter,
 		 api_request_fn done)
 {
-	struct feed *f = feed_begin(u, FEED_BODY, filter);
+	struct upload_feed *f = feed_begin(u, FEED_BODY, filter);
 
 	upload_step_begin(u, done);
 	f->sink = (struct api_body_sink){ body_take, body_ended };
@@ -238,7 +240,7 @@ void upload_body(struct api_upload *u, upload_filter_fn filter,
 void upload_file(struct api_upload *u, const struct attr *from, uint64_t offset,
 		 uint64_t len, upload_filter_fn filter, api_request_fn done)
 {
-	struct feed *f = feed_begin(u, FEED_FILE, filter);
+	struct upload_feed *f = feed_begin(u, FEED_FILE, filter);
 	void *buf = f->read.buf;
 
 	upload_step_begin(u, done);
@@ -252,23 +254,23 @@ void upload_file(struct api_upload *u, const struct attr *from, uint64_t offset,
 	};
 	f->n_read = f->n_fed = 0;
 	f->left = len;
-	feed_go_on(f);
+	feed_continue(f);
 }
 
 void upload_resize(struct api_upload *u, uint64_t length, api_request_fn done)
 {
-	struct feed *f = feed_begin(u, FEED_LAST, NULL);
+	struct upload_feed *f = feed_begin(u, FEED_LAST, NULL);
 
 	upload_step_begin(u, done);
 	feed_write(f, (struct writer_op){ .verb = WRITER_RESIZE,
 					  .offset = length });
-	feed_go_on(f);
+	feed_continue(f);
 }
 
 void upload_flush(struct api_upload *u, void (*next)(struct api_upload *u))
 {
-	struct feed *f = feed_begin(u, FEED_LAST, NULL);
+	struct upload_feed *f = feed_begin(u, FEED_LAST, NULL);
 
 	f->flushed = next;
-	feed_go_on(f);
+	feed_continue(f);
 }

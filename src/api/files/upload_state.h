@@ -1,6 +1,7 @@
 /*
- * What the files of an upload share: upload.c opens it and gives the file its
- * name, upload_feed.c brings its bytes, upload_access.c its permissions.
+ * The private state of a gateway upload (upload.h).  upload.c creates, commits
+ * and renames the file, upload_feed.c writes its data, and upload_access.c sets
+ * its permissions.
  */
 #pragma once
 
@@ -8,56 +9,57 @@
 #include "client/writer.h"
 
 struct upload_access {
-	bool is_inherited; /* else it is what any new file gets */
+	bool is_inherited; /* false: the defaults for a new file */
 	uint32_t mode, uid, gid;
 	schema_bytes acl;
 };
 
 struct api_upload {
 	struct api *api;
-	struct api_request
-		*request; /* may end before the new file is removed */
+	/* May be freed before the temporary file has been removed. */
+	struct api_request *request;
 	struct upload_options o;
-	api_request_fn done; /* of the step under way; NULL: there is none */
+	api_request_fn done; /* of the running step; NULL between steps */
 
-	struct writer *writer; /* NULL: not yet, or not any more */
+	struct writer *writer; /* NULL before the open and after the close */
 	struct writer_op op;
-	struct attr attr; /* of the file, and in the end of its new version */
+	struct attr
+		attr; /* of the file; after the commit, of the new version */
 
-	/* A new file lies under this name in this directory until it is whole;
-	 * 0: there is no such file. */
+	/* Location of the temporary file; `dir` is 0 if none exists. */
 	uint64_t dir;
 	char name[TEMP_NAME_UPLOAD_SIZE];
-	unsigned tries; /* that found a directory gone */
+	unsigned tries; /* retries after a directory was removed */
 	enum write_type type;
-	/* `dir` as it was before a rename that a conflict would undo; or 0. */
+	/* `dir` before a rename that a conflict can still undo; or 0. */
 	uint64_t undo_dir;
 
-	const struct files_found *place; /* as it was looked at last */
-	struct upload_access access;     /* that the new file is to have */
-	bool has_acl;                    /* the new file, as it is */
+	const struct files_found *place; /* latest lookup of the final path */
+	struct upload_access access;     /* wanted for the new file */
+	bool has_acl;                    /* the new file currently has an ACL */
 	api_request_fn access_done;
 
 	upload_annotate_fn annotate;
 
-	struct feed *feed; /* upload_feed.c's; NULL: not needed so far */
+	struct upload_feed *feed; /* upload_feed.c allocates it on first use */
 
-	int failure; /* with which the step ends, when all is cleared away */
+	int failure; /* the step's error, reported after the clean-up */
 	struct err err;
 	struct cluster_call call;
 };
 
-/* A step holds the visit.  No operation of the writer is under way at its end.
- */
+/* A step holds a reference to the request.  It may end only when no writer
+ * operation is in flight. */
 void upload_step_begin(struct api_upload *u, api_request_fn done);
 void upload_step_end(struct api_upload *u, int code);
 
-/* Gives the writer what the feed still has; `next` comes unless that fails. */
+/* Passes the buffered data to the writer, then calls `next`.  An error ends the
+ * step instead. */
 void upload_flush(struct api_upload *u, void (*next)(struct api_upload *u));
 
-/* Lets u->access inherit from what is at u->place.  -ESTALE: that has gone. */
+/* Inherits u->access from the file at u->place.  -ESTALE: it was removed. */
 void upload_access_choose(struct api_upload *u, api_request_fn done);
-/* The mode that grants no more than `a` while the file lacks the ACL. */
+/* A mode that grants no more than `a` does, for use until the ACL is set. */
 uint32_t upload_access_mode(const struct upload_access *a);
-/* Gives u->access to the new file, where that differs. */
-void upload_access_give(struct api_upload *u, api_request_fn done);
+/* Applies u->access to the new file, if its attributes differ. */
+void upload_access_apply(struct api_upload *u, api_request_fn done);

@@ -1,7 +1,9 @@
 /*
- * Every visit is counted.  The audit log gets those that change something or
- * are refused, or all.  Neither the query nor a field of the request's head is
- * ever in a line: signatures and tokens travel there.
+ * Records finished HTTP requests in the metrics and the audit log.
+ *
+ * The metrics count every request.  The audit log gets requests that change
+ * something or are refused, or all requests if it is configured so.  Query
+ * strings and headers are never logged: they carry signatures and tokens.
  */
 #include "api/request/accounting.h"
 
@@ -13,7 +15,7 @@
 
 struct counters {
 	const char *service;
-	enum metric by_class[4]; /* of the status, from 2xx on */
+	enum metric by_class[4]; /* by status: 2xx, 3xx, 4xx, 5xx */
 	enum metric cut, refusals, in, out, us;
 };
 
@@ -51,7 +53,7 @@ static void count(const struct counters *c, const struct api_request *req,
 	metric_observe_us(c->us, us);
 }
 
-/* A request that fails early has only its method to say so. */
+/* An early failure has not set `changes`, so the method counts too. */
 static bool is_change(const struct api_request *req)
 {
 	const char *method = req->head.method;

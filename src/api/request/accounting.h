@@ -1,16 +1,15 @@
-/* What stays of a visit: its numbers in the metrics, and its line in the audit
- * log. */
+/* Records finished HTTP requests in the metrics and the audit log. */
 #pragma once
 
 #include "api/request/request.h"
 
-/* When it has ended, while all that it points to is still there. */
+/* Called when the request has ended, before its memory is freed. */
 void api_account_request(const struct api_request *req);
 
-/* A line of its own for one of several paths that a visit changes, with the
- * status that a request for it alone would have got. */
+/* Writes a separate audit line for one of several paths that a request changes.
+ * `status` is the HTTP status that a request for only this path would get. */
 void api_account_item(const struct api_request *req, const char *path,
 		      unsigned status);
 
-/* It has failed after "200 OK" was sent, and is accounted for by `status`. */
+/* Records `status` for a request that failed after "200 OK" was sent. */
 void api_account_as(struct api_request *req, unsigned status);

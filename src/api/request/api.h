@@ -1,11 +1,13 @@
 /*
- * The process `api`: what its faces share, and what a face is.
+ * The shared state of the `api` process, and the interface of its services: the
+ * S3 gateway, the WebHDFS gateway and the web UI.
  *
- * A face serves the namespace by one protocol over HTTP.  It is a client of the
- * cluster like any other, and holds the cluster's key: who may do what is
- * decided here, not by the master.
+ * A service exposes the namespace through one HTTP protocol.  The process is an
+ * ordinary client of the cluster and holds the cluster key, so permissions are
+ * enforced here and not by the master.
  *
- * One loop; all of api/ belongs to its thread unless a header says otherwise.
+ * The process has one event loop.  All code in api/ runs on that loop's thread
+ * unless its header states otherwise.
  */
 #pragma once
 
@@ -16,23 +18,23 @@
 struct api {
 	struct loop *loop;
 	const struct role_env *env;
-	const struct rpc_identity *identity; /* with the cluster's key */
+	const struct rpc_identity *identity; /* includes the cluster key */
 	struct client *client;
-	struct workpool *pool; /* for what blocks: disks, the system's names */
-	struct audit *audit;   /* runtime/audit.h; or NULL */
-	struct users *users;   /* api/request/users.h */
-	struct api_files *files;  /* api/files/files.h */
-	unsigned uploads;         /* that are not cleared away */
-	unsigned active_requests; /* that have not ended */
+	struct workpool *pool;   /* for blocking work: disks, name service */
+	struct audit *audit;     /* runtime/audit.h; NULL if disabled */
+	struct users *users;     /* api/request/users.h */
+	struct api_files *files; /* api/files/files.h */
+	unsigned uploads;        /* including those still being cleaned up */
+	unsigned active_requests;
 };
 
 struct api_service {
-	const char *name;  /* "s3": its key is api.s3 */
-	const char *route; /* of struct http_route */
-	size_t head_bytes; /* of struct http_limits */
-	/* It listens at `address`, HOST:PORT, and no request has come yet.
-	 * Returns its state, which lasts as long as the process; NULL: `err`
-	 * says what is wrong. */
+	const char *name;  /* "s3" for the configuration key api.s3 */
+	const char *route; /* see struct http_route */
+	size_t head_bytes; /* see struct http_limits */
+	/* Called once the service listens at `address` (HOST:PORT), before the
+	 * first request.  Returns its state, which lives as long as the
+	 * process, or NULL with `err` set. */
 	void *(*open)(struct api *api, const char *address, struct err *err);
 	void (*serve)(void *state, struct http_exchange *ex);
 };

@@ -1,5 +1,5 @@
-/* A thread of the pool makes new tables, and the loop puts them in the place of
- * the old ones. */
+/* Caches this host's user and group names.  A pool thread builds new tables,
+ * and the event loop swaps them in. */
 
 #include "api/request/host_names.h"
 
@@ -17,14 +17,14 @@ enum { REFRESH_MS = 60000, NAMES_MAX = 200000 };
 struct host_names {
 	struct loop *loop;
 	struct workpool *pool;
-	struct map names[HOST_KINDS]; /* by number */
-	struct map fresh[HOST_KINDS]; /* the pool's while `listing` is there */
+	struct map names[HOST_KINDS]; /* by uid or gid */
+	struct map fresh[HOST_KINDS]; /* the pool owns it during `listing` */
 	struct task listing;
 	struct timer refresh;
 };
 
-/* Of two names of a number the first counts, as for ls. */
-static void note(struct map *names, uint32_t id, const char *name)
+/* If an id has several names the first one wins, as in ls. */
+static void add_name(struct map *names, uint32_t id, const char *name)
 {
 	if (names->used < NAMES_MAX && !map_get(names, id))
 		map_put(names, id, mem_str(name));
@@ -37,17 +37,17 @@ static void read_files(struct map names[HOST_KINDS])
 	const struct group *g;
 
 	while (f && (p = fgetpwent(f)))
-		note(&names[HOST_ACCOUNT], p->pw_uid, p->pw_name);
+		add_name(&names[HOST_ACCOUNT], p->pw_uid, p->pw_name);
 	if (f)
 		fclose(f);
 	f = fopen("/etc/group", "re");
 	while (f && (g = fgetgrent(f)))
-		note(&names[HOST_GROUP], g->gr_gid, g->gr_name);
+		add_name(&names[HOST_GROUP], g->gr_gid, g->gr_name);
 	if (f)
 		fclose(f);
 }
 
-/* Nobody else in the process walks through these databases. */
+/* getpwent() and getgrent() are not thread-safe, but have no other caller. */
 static ssize_t list_all(struct task *t)
 {
 	struct host_names *h = container_of(t, struct host_names, listing);
@@ -56,18 +56,18 @@ static ssize_t list_all(struct task *t)
 
 	setpwent();
 	while ((p = getpwent()))
-		note(&h->fresh[HOST_ACCOUNT], p->pw_uid, p->pw_name);
+		add_name(&h->fresh[HOST_ACCOUNT], p->pw_uid, p->pw_name);
 	endpwent();
 	setgrent();
 	while ((g = getgrent()))
-		note(&h->fresh[HOST_GROUP], g->gr_gid, g->gr_name);
+		add_name(&h->fresh[HOST_GROUP], g->gr_gid, g->gr_name);
 	endgrent();
 	return 0;
 }
 
 static void on_refresh(struct timer *t);
 
-/* A listing without any name has failed, and changes nothing. */
+/* An empty result means that the enumeration failed: keep the old table. */
 static void on_listed(struct task *t)
 {
 	struct host_names *h = container_of(t, struct host_names, listing);

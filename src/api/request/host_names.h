@@ -1,7 +1,10 @@
 /*
- * The names of this host's accounts and groups, in memory, since asking the
- * system may block.  Those of /etc/passwd and /etc/group are there from the
- * start; all that the system can list come soon after, and anew each minute.
+ * An in-memory cache of this host's user and group names, needed because the
+ * system's name service may block.
+ *
+ * Names from /etc/passwd and /etc/group are available immediately.  All other
+ * names that the system can enumerate follow shortly, and the cache is
+ * refreshed every minute.
  */
 #pragma once
 
@@ -14,10 +17,11 @@ enum host_kind { HOST_ACCOUNT, HOST_GROUP, HOST_KINDS };
 
 struct host_names;
 
-/* It lasts as long as the process. */
+/* The cache lives as long as the process. */
 struct host_names *host_names_new(struct loop *loop, struct workpool *pool);
 
-/* NULL: it has none.  The name stays until the loop's next task. */
+/* Returns NULL if the id has no name.  The name is valid until the loop runs
+ * its next task. */
 const char *host_name_of(const struct host_names *h, enum host_kind kind,
 			 uint32_t id);
 bool host_id_of(const struct host_names *h, enum host_kind kind,

@@ -1,8 +1,11 @@
 /*
- * A visit is held by its exchange until that is over, by the answer that it
- * owes, by a piece of the answer that is being filled, and by each call that is
- * under way for it.  When the last lets go it is accounted for and freed, in a
- * task of its own.
+ * Manages the lifetime, body and response of an HTTP request to a gateway or to
+ * the web UI.
+ *
+ * A request is reference-counted.  References are held by the HTTP exchange
+ * until it ends, by the response until it starts, by a response buffer while it
+ * is being filled, and by each call in flight.  After the last release, a
+ * separate task records the request and frees it.
  */
 #include "api/request/request.h"
 
@@ -16,17 +19,17 @@
 #include "api/request/accounting.h"
 #include "codec/text.h"
 
-struct owned {
-	struct owned *next;
+struct request_cleanup {
+	struct request_cleanup *next;
 	void (*drop)(void *memory);
 	void *memory;
 };
 
-/* ---- its life ---- */
+/* ---- lifetime ---- */
 
 static void api_request_free(struct api_request *req)
 {
-	struct owned *o;
+	struct request_cleanup *o;
 
 	api_account_request(req);
 	if (req->kind->close)
@@ -61,9 +64,9 @@ void api_request_release(struct api_request *req)
 void api_request_defer(struct api_request *req, void (*drop)(void *memory),
 		       void *memory)
 {
-	struct owned *o = mem_alloc(sizeof(*o));
+	struct request_cleanup *o = mem_alloc(sizeof(*o));
 
-	*o = (struct owned){ req->owned, drop, memory };
+	*o = (struct request_cleanup){ req->owned, drop, memory };
 	req->owned = o;
 }
 
@@ -79,7 +82,7 @@ static void end_sink(struct api_request *req, int code)
 
 	req->sink = NULL;
 	if (sink && code)
-		err_set(&req->err, code, "the client has gone");
+		err_set(&req->err, code, "the client disconnected");
 	if (sink)
 		sink->ended(sink, code);
 }
@@ -108,13 +111,13 @@ static size_t on_take(void *owner, struct http_exchange *ex ATTR_UNUSED,
 }
 
 static void on_fill(void *owner, struct http_exchange *ex ATTR_UNUSED,
-		    char *room, size_t len)
+		    char *buf, size_t len)
 {
 	struct api_request *req = owner;
 
 	req->filling = true;
 	api_request_hold(req);
-	req->source->fill(req->source, room, len);
+	req->source->fill(req->source, buf, len);
 }
 
 static void on_over(void *owner, struct http_exchange *ex ATTR_UNUSED,
@@ -139,7 +142,7 @@ void *api_request_begin(struct api *api, struct http_exchange *ex,
 	req->api = api;
 	req->kind = kind;
 	req->ex = ex;
-	req->holds = 2;
+	req->holds = 2; /* the exchange and the response */
 	req->began_us = loop_clock_us(api->loop);
 	http_head_copy(&req->head, ex);
 	http_stream(ex, &stream, req);
@@ -152,7 +155,7 @@ bool api_request_is_abandoned(const struct api_request *req)
 	return req->over;
 }
 
-/* ---- the request ---- */
+/* ---- headers, query and body ---- */
 
 const char *api_request_header(const struct api_request *req, const char *name)
 {
@@ -175,9 +178,9 @@ const char *api_request_argument(const struct api_request *req,
 	return NULL;
 }
 
-/* Behind a proxy Host need not be what the browser knows us by, so Origin
- * counts only where nothing better is said.  "none": a person has typed the
- * URL. */
+/* Behind a proxy, Host may differ from the name that the browser used, so
+ * Origin is only a fallback for Sec-Fetch-Site.  The value "none" means that a
+ * person typed the URL. */
 bool api_request_is_cross_site(const struct api_request *req)
 {
 	const char *site = api_request_header(req, "Sec-Fetch-Site");
@@ -209,7 +212,7 @@ void api_request_stream_body(struct api_request *req,
 		http_more(req->ex);
 }
 
-struct body {
+struct buffered_body {
 	struct api_body_sink sink;
 	struct api_request *request;
 	struct text text;
@@ -219,14 +222,16 @@ struct body {
 
 static void body_ended(struct api_body_sink *sink, int code)
 {
-	const struct body b = *container_of(sink, struct body, sink);
+	const struct buffered_body b =
+		*container_of(sink, struct buffered_body, sink);
 	const char *bytes =
 		b.text.at ? api_request_own(b.request, b.text.at) : "";
 
 	b.request->sink = NULL;
 	if (code == -EFBIG)
 		err_set(&b.request->err, code,
-			"the body of this request has %zu bytes at most",
+			"the request body is larger than the limit of %zu "
+			"bytes",
 			b.limit);
 	b.done(b.request, code, bytes, code ? 0 : b.text.len);
 }
@@ -234,7 +239,8 @@ static void body_ended(struct api_body_sink *sink, int code)
 static size_t body_take(struct api_body_sink *sink, const char *data,
 			size_t len)
 {
-	struct body *b = container_of(sink, struct body, sink);
+	struct buffered_body *b =
+		container_of(sink, struct buffered_body, sink);
 
 	if (len > b->limit - b->text.len) {
 		body_ended(sink, -EFBIG);
@@ -248,9 +254,9 @@ void api_request_read_body(struct api_request *req, size_t limit,
 			   api_body_fn done)
 {
 	const char *length = api_request_header(req, "Content-Length");
-	struct body *b = api_request_own(req, mem_alloc(sizeof(*b)));
+	struct buffered_body *b = api_request_own(req, mem_alloc(sizeof(*b)));
 
-	*b = (struct body){
+	*b = (struct buffered_body){
 		.sink = { body_take, body_ended },
 		.request = req,
 		.limit = limit,
@@ -262,9 +268,9 @@ void api_request_read_body(struct api_request *req, size_t limit,
 		api_request_stream_body(req, &b->sink);
 }
 
-/* ---- the cluster ---- */
+/* ---- calls to the cluster ---- */
 
-struct asked {
+struct request_call {
 	struct cluster_call call;
 	struct api_request *request;
 	api_reply_fn done;
@@ -272,7 +278,7 @@ struct asked {
 
 static void on_reply(struct cluster_call *call, int code, const void *reply)
 {
-	struct asked *a = container_of(call, struct asked, call);
+	struct request_call *a = container_of(call, struct request_call, call);
 
 	if (code)
 		a->request->err = call->err;
@@ -284,7 +290,7 @@ static void on_reply(struct cluster_call *call, int code, const void *reply)
 void api_request_run(struct api_request *req, struct client_operation operation,
 		     api_reply_fn done)
 {
-	struct asked *a = mem_alloc(sizeof(*a));
+	struct request_call *a = mem_alloc(sizeof(*a));
 
 	a->request = req;
 	a->done = done;
@@ -292,11 +298,11 @@ void api_request_run(struct api_request *req, struct client_operation operation,
 	client_run(req->api->client, &a->call, operation, on_reply);
 }
 
-/* ---- the answer ---- */
+/* ---- the response ---- */
 
-/* Whether there is still a client to get it. */
-static bool begin_answer(struct api_request *req, unsigned status,
-			 struct api_body_source *source)
+/* Returns false if the client has disconnected. */
+static bool begin_response(struct api_request *req, unsigned status,
+			   struct api_body_source *source)
 {
 	assert(!req->status);
 	req->status = status;
@@ -311,7 +317,7 @@ static bool begin_answer(struct api_request *req, unsigned status,
 void api_respond(struct api_request *req, unsigned status, const char *type,
 		 char *body, size_t len)
 {
-	if (!begin_answer(req, status, NULL)) {
+	if (!begin_response(req, status, NULL)) {
 		free(body);
 		return;
 	}
@@ -323,7 +329,7 @@ void api_respond_file(struct api_request *req, unsigned status,
 		      const char *type, int fd, uint64_t offset, uint64_t len,
 		      struct api_body_source *source)
 {
-	if (!begin_answer(req, status, source)) {
+	if (!begin_response(req, status, source)) {
 		close(fd);
 		return;
 	}
@@ -335,7 +341,7 @@ void api_respond_stream(struct api_request *req, unsigned status,
 			const char *type, uint64_t len,
 			struct api_body_source *source)
 {
-	if (begin_answer(req, status, source))
+	if (begin_response(req, status, source))
 		http_answer_stream(req->ex, status, type, len);
 }
 

@@ -1,10 +1,11 @@
 /*
- * Keeps a copy of the master's users, with their secrets opened.
+ * Caches the master's list of gateway users, with their secrets decrypted, and
+ * authenticates requests against it.
  *
- * One call is under way at most.  Who looks for a user that is not known waits
- * for a call that begins after that, so a user is found as soon as the command
- * that made it has ended.  A visit gets a copy of its user, which no later
- * change touches.
+ * At most one call to the master is in flight.  A request for an unknown user
+ * waits for a call that starts after the request, so a user can be used as soon
+ * as the command that created it has finished.  Each request gets its own copy
+ * of its user, which later changes do not affect.
  */
 
 #include "api/request/users.h"
@@ -23,23 +24,22 @@
 #define LOG_MODULE "api"
 #include "runtime/log.h"
 
-enum { ASK_MS = 1000 };
+enum { POLL_MS = 1000 };
 
-/* A user with all that it points to. */
-struct account {
+/* A user together with the memory that its pointers refer to. */
+struct cached_user {
 	struct user user;
 	uint32_t groups[USER_GROUPS_MAX];
 	char name[USER_NAME_MAX + 1];
 	char access_key[USER_KEY_MAX + 1], secret[USER_KEY_MAX + 1];
 };
 
-/* A visit that waits for the master's answer. */
-struct waiter {
+/* A request that waits for the user list to be reloaded. */
+struct users_waiter {
 	struct list link;
 	struct api_request *request;
-	/* `code` is not 0 if the master was asked in vain; req->err says why.
-	 */
-	void (*go_on)(const struct waiter *w, int code);
+	/* If the reload failed, `code` is nonzero and request->err is set. */
+	void (*resume)(const struct users_waiter *w, int code);
 	enum users_by by;
 	const char *word, *secret;
 	users_fn found;
@@ -50,26 +50,27 @@ struct users {
 	struct api *api;
 	struct host_names *host;
 
-	uint64_t change; /* of the master's users, as they are here */
-	struct account *accounts;
+	uint64_t change; /* the master's change number for the cached list */
+	struct cached_user *accounts;
 	size_t n;
 	struct user **sorted[2]; /* by enum users_by */
-	/* By number the first user that has it as its uid, and the first that
-	 * has it as both uid and gid, and so lends that group its name. */
+	/* By uid: the first user with that uid.  By gid: the first user whose
+	 * uid and gid both equal it, which then names the group. */
 	struct map named[HOST_KINDS];
 
 	struct cluster_call call;
-	bool asking;
-	struct list waiting, answered_next; /* for the next call; for this */
-	struct timer next_ask;
+	bool in_flight;
+	struct list waiting;         /* for the next call */
+	struct list waiting_current; /* for the call in flight */
+	struct timer poll_timer;
 
-	struct map digits; /* names that are numbers, until `forget` runs */
+	struct map digits; /* ids formatted as names; freed by `forget` */
 	struct task forget;
 };
 
-/* ---- the copy ---- */
+/* ---- the cache ---- */
 
-static const struct user *account_bind(struct account *a)
+static const struct user *cached_user_bind(struct cached_user *a)
 {
 	a->user.name = a->name;
 	a->user.groups = a->groups;
@@ -78,21 +79,22 @@ static const struct user *account_bind(struct account *a)
 	return &a->user;
 }
 
-static bool account_open(struct account *a, const struct user_info *u,
-			 const uint8_t key[SECRET_KEY_LEN])
+static bool cached_user_decrypt(struct cached_user *a,
+				const struct user_info *u,
+				const uint8_t key[SECRET_KEY_LEN])
 {
 	if (user_fault(u, UINT32_MAX) ||
 	    u->sealed.len > USER_KEY_MAX + SECRET_OVERHEAD)
 		return false;
-	*a = (struct account){ .user = { .uid = u->uid,
-					 .gid = u->gid,
-					 .n_groups = u->groups.n,
-					 .rights = u->rights } };
+	*a = (struct cached_user){ .user = { .uid = u->uid,
+					     .gid = u->gid,
+					     .n_groups = u->groups.n,
+					     .rights = u->rights } };
 	for (size_t i = 0; i < u->groups.n; i++)
 		a->groups[i] = u->groups.at[i];
 	memcpy(a->name, u->name.ptr, u->name.len);
 	memcpy(a->access_key, u->access_key.ptr, u->access_key.len);
-	account_bind(a);
+	cached_user_bind(a);
 	return !secret_open(key, a->name, u->sealed.ptr, u->sealed.len,
 			    a->secret);
 }
@@ -148,21 +150,23 @@ static void take_users(struct users *us, const struct users_reply *r)
 	us->change = r->change;
 	secret_derive(us->api->identity->key, USER_SEAL_PURPOSE, key);
 	for (size_t i = 0; i < r->users.n; i++)
-		if (account_open(&us->accounts[us->n], &r->users.at[i], key))
+		if (cached_user_decrypt(&us->accounts[us->n], &r->users.at[i],
+					key))
 			us->n++;
 		else
-			log_warn("a user is left out",
-				 "name=%.*s why=\"its secret was sealed with "
-				 "another cluster key: acached admin user "
-				 "rotate\"",
-				 (int)r->users.at[i].name.len,
-				 r->users.at[i].name.ptr);
+			log_warn(
+				"ignoring a user",
+				"name=%.*s why=\"its secret was encrypted with "
+				"another cluster key; run acached admin user "
+				"rotate\"",
+				(int)r->users.at[i].name.len,
+				r->users.at[i].name.ptr);
 	secret_wipe(key, sizeof(key));
 	index_users(us);
 }
 
-static const struct user *known_user(const struct users *us, enum users_by by,
-				     const char *word)
+static const struct user *find_cached_user(const struct users *us,
+					   enum users_by by, const char *word)
 {
 	const struct user wanted = { .name = word, .access_key = word };
 	const struct user *key = &wanted;
@@ -176,17 +180,17 @@ static const struct user *known_user(const struct users *us, enum users_by by,
 static const struct user *copy_for(struct api_request *req,
 				   const struct user *u)
 {
-	return account_bind(
-		api_request_own(req, mem_copy(u, sizeof(struct account))));
+	return cached_user_bind(
+		api_request_own(req, mem_copy(u, sizeof(struct cached_user))));
 }
 
-/* ---- the master ---- */
+/* ---- polling the master ---- */
 
-static void ask_master(struct users *us);
+static void reload_users(struct users *us);
 
-static void on_next_ask(struct timer *t)
+static void on_poll_timer(struct timer *t)
 {
-	ask_master(container_of(t, struct users, next_ask));
+	reload_users(container_of(t, struct users, poll_timer));
 }
 
 static void on_users(struct cluster_call *call, int code, const void *reply)
@@ -197,45 +201,48 @@ static void on_users(struct cluster_call *call, int code, const void *reply)
 
 	if (!code && r->change != us->change)
 		take_users(us, r);
-	/* Nobody waits for an absent master twice. */
+	/* After an error, fail the queued requests too, so that none of them
+	 * waits for two timeouts. */
 	while (code && (link = list_pop_front(&us->waiting)))
-		list_push_back(&us->answered_next, link);
-	while ((link = list_pop_front(&us->answered_next))) {
-		const struct waiter *w = list_entry(link, struct waiter, link);
+		list_push_back(&us->waiting_current, link);
+	while ((link = list_pop_front(&us->waiting_current))) {
+		const struct users_waiter *w =
+			list_entry(link, struct users_waiter, link);
 
 		if (code)
 			w->request->err = call->err;
-		w->go_on(w, code);
+		w->resume(w, code);
 		api_request_release(w->request);
 	}
-	us->asking = false;
+	us->in_flight = false;
 	if (!list_empty(&us->waiting))
-		ask_master(us);
+		reload_users(us);
 	else if (code != -ECANCELED)
-		loop_timer_start(us->api->loop, &us->next_ask, ASK_MS,
-				 on_next_ask);
+		loop_timer_start(us->api->loop, &us->poll_timer, POLL_MS,
+				 on_poll_timer);
 }
 
-static void ask_master(struct users *us)
+static void reload_users(struct users *us)
 {
-	if (us->asking)
+	if (us->in_flight)
 		return;
-	us->asking = true;
-	loop_timer_stop(&us->next_ask);
-	list_take(&us->answered_next, &us->waiting);
+	us->in_flight = true;
+	loop_timer_stop(&us->poll_timer);
+	list_take(&us->waiting_current, &us->waiting);
 	client_run(us->api->client, &us->call, client_users(us->change),
 		   on_users);
 }
 
-/* The strings of `wish` stay for as long as its visit. */
-static void wait_for_master(const struct waiter *wish)
+/* The strings in `wish` must be valid as long as its request. */
+static void wait_for_master(const struct users_waiter *prototype)
 {
-	struct api_request *req = wish->request;
-	struct waiter *w = api_request_own(req, mem_copy(wish, sizeof(*w)));
+	struct api_request *req = prototype->request;
+	struct users_waiter *w =
+		api_request_own(req, mem_copy(prototype, sizeof(*w)));
 
 	api_request_hold(req);
 	list_push_back(&req->api->users->waiting, &w->link);
-	ask_master(req->api->users);
+	reload_users(req->api->users);
 }
 
 struct users *users_new(struct api *api)
@@ -247,36 +254,37 @@ struct users *users_new(struct api *api)
 	map_init(&us->digits);
 	for (int kind = 0; kind < HOST_KINDS; kind++)
 		map_init(&us->named[kind]);
-	list_init(&us->next_ask.link);
+	list_init(&us->poll_timer.link);
 	list_init(&us->waiting);
-	list_init(&us->answered_next);
-	ask_master(us);
+	list_init(&us->waiting_current);
+	reload_users(us);
 	return us;
 }
 
-static void tell_refreshed(const struct waiter *w, int code)
+static void finish_refresh(const struct users_waiter *w, int code)
 {
 	w->done(w->request, code);
 }
 
 void users_refresh(struct api_request *req, api_request_fn done)
 {
-	wait_for_master(&(struct waiter){
-		.request = req, .go_on = tell_refreshed, .done = done });
+	wait_for_master(&(struct users_waiter){
+		.request = req, .resume = finish_refresh, .done = done });
 }
 
-static void tell_found(const struct waiter *w, int code)
+static void finish_find(const struct users_waiter *w, int code)
 {
 	struct api_request *req = w->request;
-	const struct user *u = known_user(req->api->users, w->by, w->word);
+	const struct user *u =
+		find_cached_user(req->api->users, w->by, w->word);
 
 	if (!u && !code && w->by == USERS_BY_KEY)
 		code = err_set(&req->err, -ENOENT,
 			       "no user has that access key");
 	else if (!u && !code)
 		code = err_set(&req->err, -ENOENT,
-			       "there is no user %s: make it by `acached admin "
-			       "user add %s`",
+			       "there is no user %s: create it with `acached "
+			       "admin user add %s`",
 			       w->word, w->word);
 	w->found(req, code, code ? NULL : copy_for(req, u));
 }
@@ -284,75 +292,75 @@ static void tell_found(const struct waiter *w, int code)
 void users_find(struct api_request *req, enum users_by by, const char *word,
 		users_fn done)
 {
-	const struct user *u = known_user(req->api->users, by, word);
+	const struct user *u = find_cached_user(req->api->users, by, word);
 
 	if (u)
 		done(req, 0, copy_for(req, u));
 	else
-		wait_for_master(&(struct waiter){
+		wait_for_master(&(struct users_waiter){
 			.request = req,
-			.go_on = tell_found,
+			.resume = finish_find,
 			.by = by,
 			.word = api_request_own(req, mem_str(word)),
 			.found = done,
 		});
 }
 
-/* ---- the field Authorization ---- */
+/* ---- the Authorization header ---- */
 
-/* The user of that name or access key, if it has that secret. */
-static const struct user *proved_user(const struct waiter *w)
+/* The user with that name or access key, or NULL if the secret is wrong. */
+static const struct user *verified_user(const struct users_waiter *w)
 {
 	const struct users *us = w->request->api->users;
-	const struct user *u = known_user(us, USERS_BY_NAME, w->word);
+	const struct user *u = find_cached_user(us, USERS_BY_NAME, w->word);
 
 	if (!u)
-		u = known_user(us, USERS_BY_KEY, w->word);
+		u = find_cached_user(us, USERS_BY_KEY, w->word);
 	if (u && strlen(w->secret) == strlen(u->secret) &&
 	    secret_equal(u->secret, w->secret, strlen(u->secret)))
 		return u;
 	return NULL;
 }
 
-static void tell_admitted(const struct waiter *w, int code)
+static void finish_basic_auth(const struct users_waiter *w, int code)
 {
 	struct api_request *req = w->request;
-	const struct user *u = proved_user(w);
+	const struct user *u = verified_user(w);
 
 	if (!code && u)
 		req->user = copy_for(req, u);
 	else if (!code)
 		code = err_set(&req->err, -EKEYREJECTED,
-			       "the name or the secret is wrong");
+			       "wrong user name or secret");
 	w->done(req, code);
 }
 
-static void admit_basic(struct api_request *req, const char *encoded,
-			api_request_fn done)
+static void authenticate_basic(struct api_request *req, const char *encoded,
+			       api_request_fn done)
 {
-	struct waiter w = { .request = req,
-			    .go_on = tell_admitted,
-			    .done = done };
+	struct users_waiter w = { .request = req,
+				  .resume = finish_basic_auth,
+				  .done = done };
 	struct text pair = { 0 };
 	const bool decoded = base64_decode(&pair, encoded, strlen(encoded));
 	char *colon = strchr(api_request_own(req, pair.at), ':');
 
 	if (!decoded || !colon || strlen(pair.at) != pair.len) {
-		done(req,
-		     err_set(&req->err, -EKEYREJECTED,
-			     "Basic is followed by NAME:SECRET in base64"));
+		done(req, err_set(&req->err, -EKEYREJECTED,
+				  "invalid Authorization header: Basic must be "
+				  "followed by NAME:SECRET in base64"));
 		return;
 	}
 	*colon = '\0';
 	req->claimed = w.word = pair.at;
 	w.secret = colon + 1;
-	if (proved_user(&w))
-		tell_admitted(&w, 0);
-	else /* its keys may be newer than we know */
+	if (verified_user(&w))
+		finish_basic_auth(&w, 0);
+	else /* The user's keys may have changed since the last poll. */
 		wait_for_master(&w);
 }
 
-static int admit_bearer(struct api_request *req, const char *word)
+static int authenticate_bearer(struct api_request *req, const char *word)
 {
 	/* No user can have this name. */
 	static const struct user holder = { .name = "(cluster key)",
@@ -363,7 +371,7 @@ static int admit_bearer(struct api_request *req, const char *word)
 	req->claimed = holder.name;
 	if (!secret_key_is(req->api->identity->key, word))
 		return err_set(&req->err, -EKEYREJECTED,
-			       "that is not the key of this cluster");
+			       "the bearer token is not this cluster's key");
 	req->user = &holder;
 	return 0;
 }
@@ -384,14 +392,14 @@ void users_authenticate(struct api_request *req, api_request_fn done)
 	const char *bearer = users_credentials(req, "Bearer");
 
 	if (basic)
-		admit_basic(req, basic, done);
+		authenticate_basic(req, basic, done);
 	else if (bearer)
-		done(req, admit_bearer(req, bearer));
+		done(req, authenticate_bearer(req, bearer));
 	else
 		done(req,
 		     err_set(&req->err, -ENOKEY,
-			     "a user's name and secret are needed: `acached "
-			     "admin user add NAME` makes them"));
+			     "a user name and secret are required: create them "
+			     "with `acached admin user add NAME`"));
 }
 
 bool user_is_in_group(const struct user *u, uint32_t gid)
@@ -402,7 +410,7 @@ bool user_is_in_group(const struct user *u, uint32_t gid)
 	return u->gid == gid;
 }
 
-/* ---- names and numbers ---- */
+/* ---- names of uids and gids ---- */
 
 static void on_forget(struct task *t)
 {
@@ -432,7 +440,7 @@ static const char *name_of(struct users *us, enum host_kind kind, uint32_t id)
 static bool id_of(struct users *us, enum host_kind kind, const char *name,
 		  uint32_t *id)
 {
-	const struct user *u = known_user(us, USERS_BY_NAME, name);
+	const struct user *u = find_cached_user(us, USERS_BY_NAME, name);
 	unsigned long long number;
 	char *end;
 

@@ -1,10 +1,11 @@
+/* The buffer pool of libacached: reuse, size classes and the size limit. */
 #include "lib/test.h"
 
 #include <string.h>
 
 #include "library/memory.h"
 
-static void what_was_freed_is_used_again(void **state ATTR_UNUSED)
+static void freed_buffers_are_reused(void **state ATTR_UNUSED)
 {
 	char *a = memory_get(100000), *b = memory_get(100000), *c;
 
@@ -13,7 +14,7 @@ static void what_was_freed_is_used_again(void **state ATTR_UNUSED)
 	memset(b, 2, 100000);
 	memory_put(a);
 	memory_put(b);
-	c = memory_get(99000); /* nearly as much: the last one */
+	c = memory_get(99000); /* same size class: the last freed buffer */
 	assert_ptr_equal(c, b);
 	assert_ptr_equal(memory_get(100000), a);
 	memory_put(a);
@@ -21,7 +22,7 @@ static void what_was_freed_is_used_again(void **state ATTR_UNUSED)
 	memory_put(NULL);
 }
 
-/* Every size is wholly there, alone. */
+/* Each buffer has its full size and overlaps no other. */
 static void sizes_do_not_mix(void **state ATTR_UNUSED)
 {
 	static const size_t sizes[] = { 1,     4032,  4033,  5000,   8191,
@@ -43,7 +44,7 @@ static void sizes_do_not_mix(void **state ATTR_UNUSED)
 	}
 }
 
-static void more_than_some_is_not_kept(void **state ATTR_UNUSED)
+static void the_pool_has_a_size_limit(void **state ATTR_UNUSED)
 {
 	enum { N = 40, SIZE = 4 << 20 };
 	void *at[N];
@@ -57,5 +58,5 @@ static void more_than_some_is_not_kept(void **state ATTR_UNUSED)
 	assert_null(memory_get(SIZE_MAX - 10));
 }
 
-TEST_MAIN(TEST(what_was_freed_is_used_again), TEST(sizes_do_not_mix),
-	  TEST(more_than_some_is_not_kept))
+TEST_MAIN(TEST(freed_buffers_are_reused), TEST(sizes_do_not_mix),
+	  TEST(the_pool_has_a_size_limit))

@@ -1,3 +1,4 @@
+/* Implements api/request/request.h for unit tests, without an HTTP server. */
 #include "lib/test.h"
 
 #include "fake_request.h"
@@ -63,7 +64,7 @@ void api_respond_file(struct api_request *req ATTR_UNUSED,
 		      uint64_t len ATTR_UNUSED,
 		      struct api_body_source *source ATTR_UNUSED)
 {
-	fail_msg("nothing is granted");
+	fail_msg("unexpected sendfile: the tests provide no grants");
 }
 
 void api_response_filled(struct api_request *req, ssize_t n)

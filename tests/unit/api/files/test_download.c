@@ -1,4 +1,5 @@
-/* Downloads in parts; the test is the workers and the connection. */
+/* Streaming downloads of the gateways.  The test acts as the workers and as the
+ * client's connection. */
 #include "lib/test.h"
 
 #include <errno.h>
@@ -18,15 +19,15 @@ static struct fixture {
 	struct fake_request req;
 	int open_code, failed, begun;
 	size_t in_use;
-	bool master_knows; /* that the version is no more */
+	bool master_knows; /* that the version is stale */
 	struct task master;
 	struct cluster_call *call;
 	cluster_done_fn call_done;
 
-	struct client_read *reads[1024]; /* that wait for an answer */
+	struct client_read *reads[1024]; /* in flight */
 	size_t n_reads;
 	uint64_t asked; /* bytes */
-	char room[HTTP_PIECE];
+	char buf[HTTP_PIECE];
 } f;
 
 #define WRAP(type, name, ...)            \
@@ -92,8 +93,8 @@ WRAP(void, client_run, struct client *c ATTR_UNUSED, struct cluster_call *call,
 	loop_post(f.api.loop, &f.master, on_master);
 }
 
-/* Answers the read that was asked last, with its bytes if `code` is 0. */
-static void answer_last(int code)
+/* Completes the most recent read, with data if `code` is 0. */
+static void complete_last_read(int code)
 {
 	struct client_read *read;
 
@@ -127,28 +128,27 @@ static void start(struct api_request *req, uint64_t offset, uint64_t len)
 	sim_run(f.api.loop, 1);
 }
 
-static void offer_room(struct api_request *req, uint64_t left)
+static void offer_buffer(struct api_request *req, uint64_t left)
 {
 	req->filling = true;
-	req->source->fill(req->source, f.room,
-			  left < sizeof(f.room) ? (size_t)left
-						: sizeof(f.room));
+	req->source->fill(req->source, f.buf,
+			  left < sizeof(f.buf) ? (size_t)left : sizeof(f.buf));
 }
 
-/* Takes `len` bytes, which begin at `offset` of the file. */
+/* Receives `len` bytes and compares them with the file at `offset`. */
 static void take(struct fake_request *req, uint64_t offset, uint64_t len)
 {
 	while (!req->base.status)
-		answer_last(0);
+		complete_last_read(0);
 	for (; len;
 	     offset += (uint64_t)req->given, len -= (uint64_t)req->given) {
-		offer_room(&req->base, len);
+		offer_buffer(&req->base, len);
 		while (req->base.filling)
-			answer_last(0);
+			complete_last_read(0);
 		assert_true(req->given > 0);
-		assert_int_equal(fake_ufs_compare(ID, offset, f.room,
-						  (size_t)req->given),
-				 req->given);
+		assert_int_equal(
+			fake_ufs_compare(ID, offset, f.buf, (size_t)req->given),
+			req->given);
 	}
 }
 
@@ -175,7 +175,7 @@ static int teardown(void **state ATTR_UNUSED)
 {
 	while (f.n_reads) {
 		assert_int_equal(f.reads[f.n_reads - 1]->err.code, -ECANCELED);
-		answer_last(0);
+		complete_last_read(0);
 	}
 	assert_int_equal(f.files.download_bytes, 0);
 	assert_true(list_empty(&f.files.downloads));
@@ -185,7 +185,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void parts_leave_in_order_however_they_come(void **state ATTR_UNUSED)
+static void parts_are_sent_in_order(void **state ATTR_UNUSED)
 {
 	const uint64_t offset = 12345, len = 9 * MIB + 77;
 
@@ -207,7 +207,7 @@ static void a_head_reads_nothing(void **state ATTR_UNUSED)
 	assert_int_equal(f.asked, 0);
 }
 
-static void who_hangs_up_early_has_cost_little(void **state ATTR_UNUSED)
+static void an_early_disconnect_wastes_few_reads(void **state ATTR_UNUSED)
 {
 	start(&f.req.base, 0, LENGTH);
 	take(&f.req, 0, 4096);
@@ -215,7 +215,7 @@ static void who_hangs_up_early_has_cost_little(void **state ATTR_UNUSED)
 	assert_in_range(f.asked, 4096, MIB / 2);
 }
 
-static void a_long_one_reads_ahead_within_a_limit(void **state ATTR_UNUSED)
+static void read_ahead_is_limited(void **state ATTR_UNUSED)
 {
 	start(&f.req.base, 0, LENGTH);
 	take(&f.req, 0, 12 * MIB);
@@ -223,7 +223,7 @@ static void a_long_one_reads_ahead_within_a_limit(void **state ATTR_UNUSED)
 	hang_up(&f.req.base);
 }
 
-static void many_share_a_limit_and_all_go_on(void **state ATTR_UNUSED)
+static void downloads_share_a_memory_limit(void **state ATTR_UNUSED)
 {
 	static struct fake_request req[MANY];
 	size_t i;
@@ -238,7 +238,7 @@ static void many_share_a_limit_and_all_go_on(void **state ATTR_UNUSED)
 	for (i = 0; i < MANY; i++)
 		hang_up(&req[i].base);
 	while (f.n_reads)
-		answer_last(0);
+		complete_last_read(0);
 	for (i = 0; i < MANY; i++)
 		fake_request_close(&req[i]);
 }
@@ -252,10 +252,10 @@ static void a_failed_open_is_left_to_the_caller(void **state ATTR_UNUSED)
 	assert_int_equal(f.begun + f.req.base.status + f.asked, 0);
 }
 
-static void so_is_a_change_when_the_master_knows_it(void **state ATTR_UNUSED)
+static void a_stale_version_waits_for_the_master(void **state ATTR_UNUSED)
 {
 	start(&f.req.base, 0, LENGTH);
-	answer_last(ERR_CHANGED);
+	complete_last_read(ERR_CHANGED);
 	sim_run(f.api.loop, 300);
 	assert_int_equal(f.failed, 0);
 	f.master_knows = true;
@@ -264,20 +264,20 @@ static void so_is_a_change_when_the_master_knows_it(void **state ATTR_UNUSED)
 	assert_int_equal(f.begun + f.req.base.status, 0);
 }
 
-static void or_when_it_takes_too_long_to_learn_it(void **state ATTR_UNUSED)
+static void the_wait_for_the_master_times_out(void **state ATTR_UNUSED)
 {
 	start(&f.req.base, 0, LENGTH);
-	answer_last(ERR_CHANGED);
+	complete_last_read(ERR_CHANGED);
 	sim_run(f.api.loop, 2100);
 	assert_int_equal(f.failed, -ESTALE);
 }
 
-static void a_later_failure_breaks_the_answer_off(void **state ATTR_UNUSED)
+static void a_later_failure_aborts_the_response(void **state ATTR_UNUSED)
 {
 	start(&f.req.base, 0, LENGTH);
 	take(&f.req, 0, 5 * MIB);
-	answer_last(-ESTALE);
-	offer_room(&f.req.base, LENGTH);
+	complete_last_read(-ESTALE);
+	offer_buffer(&f.req.base, LENGTH);
 	assert_true(f.req.given < 0);
 	assert_int_equal(f.failed, 0);
 	hang_up(&f.req.base);
@@ -286,11 +286,11 @@ static void a_later_failure_breaks_the_answer_off(void **state ATTR_UNUSED)
 static void a_short_read_is_a_failure(void **state ATTR_UNUSED)
 {
 	start(&f.req.base, 0, LENGTH);
-	answer_last(100);
+	complete_last_read(100);
 	assert_int_equal(f.failed, -EIO);
 }
 
-static void workers_hear_of_it_while_it_lasts(void **state ATTR_UNUSED)
+static void the_file_is_reported_as_in_use(void **state ATTR_UNUSED)
 {
 	start(&f.req.base, 0, LENGTH);
 	take(&f.req, 0, 100);
@@ -301,26 +301,25 @@ static void workers_hear_of_it_while_it_lasts(void **state ATTR_UNUSED)
 	assert_int_equal(f.in_use, 3);
 }
 
-static void a_read_that_hangs_ends_with_its_client(void **state ATTR_UNUSED)
+static void a_disconnect_cancels_a_stalled_read(void **state ATTR_UNUSED)
 {
 	start(&f.req.base, 0, LENGTH);
 	take(&f.req, 0, HTTP_PIECE);
-	offer_room(&f.req.base, LENGTH);
+	offer_buffer(&f.req.base, LENGTH);
 	assert_true(f.req.base.filling);
 	hang_up(&f.req.base);
 	sim_run(f.api.loop, CLIENT_IN_USE_MS);
 	assert_false(f.req.base.filling);
 }
 
-TEST_MAIN(TEST_WITH(parts_leave_in_order_however_they_come),
-	  TEST_WITH(a_head_reads_nothing),
-	  TEST_WITH(who_hangs_up_early_has_cost_little),
-	  TEST_WITH(a_long_one_reads_ahead_within_a_limit),
-	  TEST_WITH(many_share_a_limit_and_all_go_on),
+TEST_MAIN(TEST_WITH(parts_are_sent_in_order), TEST_WITH(a_head_reads_nothing),
+	  TEST_WITH(an_early_disconnect_wastes_few_reads),
+	  TEST_WITH(read_ahead_is_limited),
+	  TEST_WITH(downloads_share_a_memory_limit),
 	  TEST_WITH(a_failed_open_is_left_to_the_caller),
-	  TEST_WITH(so_is_a_change_when_the_master_knows_it),
-	  TEST_WITH(or_when_it_takes_too_long_to_learn_it),
-	  TEST_WITH(a_later_failure_breaks_the_answer_off),
+	  TEST_WITH(a_stale_version_waits_for_the_master),
+	  TEST_WITH(the_wait_for_the_master_times_out),
+	  TEST_WITH(a_later_failure_aborts_the_response),
 	  TEST_WITH(a_short_read_is_a_failure),
-	  TEST_WITH(workers_hear_of_it_while_it_lasts),
-	  TEST_WITH(a_read_that_hangs_ends_with_its_client))
+	  TEST_WITH(the_file_is_reported_as_in_use),
+	  TEST_WITH(a_disconnect_cancels_a_stalled_read))

@@ -1,4 +1,5 @@
-/* Searches and listings against a real master, on the simulated net. */
+/* Path lookups, permissions and listings of the gateways, against a real master
+ * on a simulated network. */
 #include "lib/test.h"
 
 #include <errno.h>
@@ -37,7 +38,7 @@ static struct fixture {
 	struct sim_net *net;
 	struct fake_ufs *bucket;
 	struct sim_quorum masters;
-	struct client *other; /* of the api */
+	struct client *other; /* a second client, which makes the changes */
 	struct role_env env;
 	struct api api;
 	struct fake_request req;
@@ -57,7 +58,7 @@ static void finish(int code)
 	f.code = code;
 }
 
-/* How long it still took. */
+/* Waits for the operation; returns the simulated milliseconds that passed. */
 static uint64_t await(void)
 {
 	uint64_t ms;
@@ -84,7 +85,7 @@ static void command(struct client_operation operation)
 	assert_int_equal(f.code, 0);
 }
 
-/* It is Ann's, and of the group of the staff. */
+/* Creates an entry with the owner ANN and the group STAFF. */
 static void make(const char *path, uint32_t mode)
 {
 	command(client_create(&(struct client_create){
@@ -162,7 +163,7 @@ static void on_page(struct api_request *req ATTR_UNUSED, int code,
 	finish(code);
 }
 
-/* Of the directory that was found last. */
+/* Lists the directory that the last lookup found. */
 static const char *list(const char *after, uint32_t limit)
 {
 	files_list(&f.req.base, &f.found.attr, after, limit, on_page);
@@ -244,7 +245,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-/* ---- What is kept. ---- */
+/* ---- The metadata cache. ---- */
 
 static void a_warm_path_costs_no_call(void **state ATTR_UNUSED)
 {
@@ -265,7 +266,7 @@ static void a_warm_path_costs_no_call(void **state ATTR_UNUSED)
 			 fake_ufs_content(f.bucket, "a/b", &st.size));
 }
 
-static void what_was_acknowledged_is_seen(void **state ATTR_UNUSED)
+static void acknowledged_changes_are_visible(void **state ATTR_UNUSED)
 {
 	assert_int_equal(find(&bob, "/d/e/f", R_OK), 0);
 	set_mode("d/e/f", 0600);
@@ -279,7 +280,7 @@ static void what_was_acknowledged_is_seen(void **state ATTR_UNUSED)
 	assert_int_equal(find(&bob, "/d/g/f", 0), -ENOENT);
 }
 
-static void so_is_a_change_of_the_root(void **state ATTR_UNUSED)
+static void a_change_of_the_root_is_visible(void **state ATTR_UNUSED)
 {
 	assert_int_equal(find(&bob, "/d", 0), 0);
 	set_mode("", 0700);
@@ -300,7 +301,7 @@ static void extended_attributes_are_kept_until_they_change(
 	assert_string_equal(tag_of("/d/e/f"), "two");
 }
 
-static void a_freshness_limit_is_kept(void **state ATTR_UNUSED)
+static void the_sync_interval_is_honoured(void **state ATTR_UNUSED)
 {
 	fake_ufs_put(f.bucket, "a", 5);
 	mount_bucket("0");
@@ -321,7 +322,7 @@ static void a_freshness_limit_is_kept(void **state ATTR_UNUSED)
 
 /* ---- Paths. ---- */
 
-static void what_is_missing_has_a_place(void **state ATTR_UNUSED)
+static void a_missing_path_yields_its_nearest_ancestor(void **state ATTR_UNUSED)
 {
 	assert_int_equal(find_place(&ann, "/d/e/x/y"), -ENOENT);
 	assert_string_equal(f.found.rest, "x/y");
@@ -335,7 +336,7 @@ static void what_is_missing_has_a_place(void **state ATTR_UNUSED)
 	assert_int_equal(f.found.parent.id, f.found.attr.id);
 }
 
-static void what_is_no_path_is_refused(void **state ATTR_UNUSED)
+static void invalid_paths_are_refused(void **state ATTR_UNUSED)
 {
 	char path[5000] = "/";
 
@@ -382,7 +383,7 @@ static void links_are_followed_as_the_kernel_does(void **state ATTR_UNUSED)
 	assert_int_equal(find(&bob, "/d/up", R_OK), -EACCES);
 }
 
-static void no_link_leads_where_no_path_does(void **state ATTR_UNUSED)
+static void links_cannot_bypass_path_restrictions(void **state ATTR_UNUSED)
 {
 	make(".acached-x", S_IFREG | 0644);
 	make_link("own", ".acached-x");
@@ -425,7 +426,7 @@ static void a_long_target_is_not_a_loop(void **state ATTR_UNUSED)
 
 /* ---- Permissions. ---- */
 
-static void the_first_class_that_fits_decides(void **state ATTR_UNUSED)
+static void the_first_matching_class_decides(void **state ATTR_UNUSED)
 {
 	const struct user eve = { "eve", 7, 7, .rights = USER_READ };
 
@@ -488,7 +489,7 @@ static void an_acl_grants_and_refuses(void **state ATTR_UNUSED)
 	set_acl("d/e/f", ACL_USER, BOB, W_OK, R_OK);
 	assert_int_equal(find(&bob, "/d/e/f", W_OK), -EACCES);
 
-	/* One of his groups has to grant all of it. */
+	/* A single group of Bob's has to grant all requested bits. */
 	set_acl("d/e/f", ACL_GROUP, GUESTS, W_OK, 7);
 	assert_int_equal(find(&bob, "/d/e/f", 0), 0);
 	files_check(&f.req.base, &f.found.attr, "/d/e/f", R_OK | W_OK,
@@ -504,7 +505,7 @@ static void an_acl_grants_and_refuses(void **state ATTR_UNUSED)
 
 /* ---- Listings. ---- */
 
-static void a_listing_begins_behind_any_name(void **state ATTR_UNUSED)
+static void a_listing_starts_after_any_name(void **state ATTR_UNUSED)
 {
 	char after[400] = "";
 
@@ -526,7 +527,7 @@ static void a_listing_begins_behind_any_name(void **state ATTR_UNUSED)
 	assert_false(f.asked);
 }
 
-static void a_listing_asks_its_storage_once(void **state ATTR_UNUSED)
+static void a_listing_revalidates_once(void **state ATTR_UNUSED)
 {
 	uint64_t lists;
 
@@ -554,7 +555,7 @@ static void make_aged(const char *path, uint32_t mode, int hours)
 			(uint64_t)(time(NULL) - hours * 3600L) * TIME_NS_S }));
 }
 
-static int find_own(const char *path)
+static int find_internal(const char *path)
 {
 	return search(&boss,
 		      (struct files_query){ .path = path, .internal = true });
@@ -569,10 +570,10 @@ static void uploads_are_hidden_and_old_ones_removed(void **state ATTR_UNUSED)
 	assert_int_equal(find(&boss, "/d", R_OK), 0);
 	assert_string_equal(list("", 1), "e ");
 	sim_run(f.api.loop, 100);
-	assert_int_equal(find_own("/d/.acached-upload-old"), -ENOENT);
-	assert_int_equal(find_own("/d/.acached-other"), 0);
-	assert_int_equal(find_own("/d/.acached-upload-dir"), 0);
-	assert_int_equal(find_own("/d/.acached-upload-young"), 0);
+	assert_int_equal(find_internal("/d/.acached-upload-old"), -ENOENT);
+	assert_int_equal(find_internal("/d/.acached-other"), 0);
+	assert_int_equal(find_internal("/d/.acached-upload-dir"), 0);
+	assert_int_equal(find_internal("/d/.acached-upload-young"), 0);
 }
 
 static void a_listing_ends_with_its_directory_or_client(
@@ -587,20 +588,20 @@ static void a_listing_ends_with_its_directory_or_client(
 }
 
 TEST_MAIN(TEST_WITH(a_warm_path_costs_no_call),
-	  TEST_WITH(what_was_acknowledged_is_seen),
-	  TEST_WITH(so_is_a_change_of_the_root),
+	  TEST_WITH(acknowledged_changes_are_visible),
+	  TEST_WITH(a_change_of_the_root_is_visible),
 	  TEST_WITH(extended_attributes_are_kept_until_they_change),
-	  TEST_WITH(a_freshness_limit_is_kept),
-	  TEST_WITH(what_is_missing_has_a_place),
-	  TEST_WITH(what_is_no_path_is_refused),
+	  TEST_WITH(the_sync_interval_is_honoured),
+	  TEST_WITH(a_missing_path_yields_its_nearest_ancestor),
+	  TEST_WITH(invalid_paths_are_refused),
 	  TEST_WITH(links_are_followed_as_the_kernel_does),
-	  TEST_WITH(no_link_leads_where_no_path_does),
+	  TEST_WITH(links_cannot_bypass_path_restrictions),
 	  TEST_WITH(a_target_with_a_final_slash_must_be_a_directory),
 	  TEST_WITH(a_long_target_is_not_a_loop),
-	  TEST_WITH(the_first_class_that_fits_decides),
+	  TEST_WITH(the_first_matching_class_decides),
 	  TEST_WITH(rights_hold_for_uid_0_too),
 	  TEST_WITH(an_acl_grants_and_refuses),
-	  TEST_WITH(a_listing_begins_behind_any_name),
-	  TEST_WITH(a_listing_asks_its_storage_once),
+	  TEST_WITH(a_listing_starts_after_any_name),
+	  TEST_WITH(a_listing_revalidates_once),
 	  TEST_WITH(uploads_are_hidden_and_old_ones_removed),
 	  TEST_WITH(a_listing_ends_with_its_directory_or_client))
