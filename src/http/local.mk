@@ -5,6 +5,6 @@ libhttp_a_SOURCES = \
 	%D%/head.c \
 	%D%/http.c %D%/http.h \
 	%D%/internal.h \
-	%D%/patience.c \
+	%D%/timeouts.c \
 	%D%/strict.c %D%/strict.h
 libhttp_a_CFLAGS = $(AM_CFLAGS) $(MHD_CFLAGS)

@@ -10,7 +10,7 @@
 
 #include "base/mem.h"
 #include "launch/fuse_abort.h"
-#include "launch/fuse_keep.h"
+#include "launch/fuse_fdstore.h"
 #include "launch/fuse_mount.h"
 #include "launch/node.h"
 #include "launch/process.h"

@@ -16,8 +16,8 @@
 
 #include "base/mem.h"
 #include "http/http.h"
+#include "raw_client.h"
 #include "runtime/loop_uv.h"
-#include "talk.h"
 
 enum {
 	LARGE = 64 << 20,

@@ -1,4 +1,4 @@
-#include "launch/fuse_keep.h"
+#include "launch/fuse_fdstore.h"
 
 #include <stdio.h>
 #include <stdlib.h>
