@@ -1,8 +1,9 @@
 /*
- * A function for each audited call says what its request is about.  Values of
- * options and of attributes are never told, nor are the keys of users.
+ * Turns the master's calls into audit log lines, with one describe_*() function
+ * per audited call.
  *
- * A call that a client sends again, since its answer was lost, has two lines.
+ * Option values, extended attribute values and users' keys are never logged.  A
+ * call that a client retries after a lost reply is logged twice.
  */
 #include "master/audit_calls.h"
 
@@ -19,12 +20,12 @@
 #include "rpc/handshake.h"
 #include "wire/copy_job.h"
 
-/* A call that waits for its answer. */
-struct deed {
+/* An audited call that has not been answered yet. */
+struct audited_call {
 	struct audit *audit;
 	const struct namespace *tree; /* only while it is described */
 	uint64_t began_us;
-	const char *operation; /* NULL: it only asks, and gets no line */
+	const char *operation; /* NULL: a mere query, which is not logged */
 	char *path, *to;
 	char detail[1024];
 };
@@ -32,8 +33,9 @@ struct deed {
 #define COPY(s)  mem_strn((s).len ? (const char *)(s).ptr : "", (s).len)
 #define SHOWN(s) (int)(s).len, (s).len ? (const char *)(s).ptr : ""
 
-/* Adds a word to the detail, as far as there is room. */
-ATTR_PRINTF(2, 3) static void add_detail(struct deed *d, const char *fmt, ...)
+/* Appends a word to the detail, truncating it if the buffer is full. */
+ATTR_PRINTF(2, 3)
+static void add_detail(struct audited_call *d, const char *fmt, ...)
 {
 	size_t len = strlen(d->detail);
 	va_list ap;
@@ -45,8 +47,8 @@ ATTR_PRINTF(2, 3) static void add_detail(struct deed *d, const char *fmt, ...)
 	va_end(ap);
 }
 
-/* An entry that is no more is known by its number only. */
-static char *path_of(const struct deed *d, struct path_at at)
+/* An entry that no longer exists is shown as "#NUMBER". */
+static char *path_of(const struct audited_call *d, struct path_at at)
 {
 	const char *name = at.path.ptr;
 	char dir[PATH_MAX + 1];
@@ -62,9 +64,10 @@ static char *path_of(const struct deed *d, struct path_at at)
 			  name[0] == '/' ? "" : "/", SHOWN(at.path));
 }
 
-/* ---- what administers ---- */
+/* ---- administrative calls ---- */
 
-static void add_options(struct deed *d, schema_mount_option_array options)
+static void add_options(struct audited_call *d,
+			schema_mount_option_array options)
 {
 	size_t i;
 
@@ -72,7 +75,7 @@ static void add_options(struct deed *d, schema_mount_option_array options)
 		add_detail(d, "option=%.*s", SHOWN(options.at[i].key));
 }
 
-static void describe_mount(struct deed *d, const void *request)
+static void describe_mount(struct audited_call *d, const void *request)
 {
 	const struct mount_request *r = request;
 
@@ -82,7 +85,7 @@ static void describe_mount(struct deed *d, const void *request)
 	add_options(d, r->options);
 }
 
-static void describe_update_mount(struct deed *d, const void *request)
+static void describe_update_mount(struct audited_call *d, const void *request)
 {
 	const struct update_mount_request *r = request;
 	size_t i;
@@ -93,7 +96,7 @@ static void describe_update_mount(struct deed *d, const void *request)
 		add_detail(d, "unset=%.*s", SHOWN(r->unset.at[i]));
 }
 
-static void describe_unmount(struct deed *d, const void *request)
+static void describe_unmount(struct audited_call *d, const void *request)
 {
 	const struct unmount_request *r = request;
 
@@ -102,7 +105,7 @@ static void describe_unmount(struct deed *d, const void *request)
 		add_detail(d, "force");
 }
 
-static void describe_set_rule(struct deed *d, const void *request)
+static void describe_set_rule(struct audited_call *d, const void *request)
 {
 	const struct set_rule_request *r = request;
 	const struct rules *to = &r->rules;
@@ -123,7 +126,7 @@ static void describe_set_rule(struct deed *d, const void *request)
 		add_detail(d, "write_type=%s", write_type_name(to->write_type));
 }
 
-static void describe_submit_job(struct deed *d, const void *request)
+static void describe_submit_job(struct audited_call *d, const void *request)
 {
 	const struct submit_job_request *r = request;
 
@@ -134,14 +137,14 @@ static void describe_submit_job(struct deed *d, const void *request)
 		d->to = COPY(r->paths.at[COPY_JOB_TO]);
 }
 
-static void describe_cancel_job(struct deed *d, const void *request)
+static void describe_cancel_job(struct audited_call *d, const void *request)
 {
 	const struct cancel_job_request *r = request;
 
 	add_detail(d, "job=%" PRIu64, r->id);
 }
 
-static void describe_free(struct deed *d, const void *request)
+static void describe_free(struct audited_call *d, const void *request)
 {
 	const struct free_request *r = request;
 
@@ -150,7 +153,7 @@ static void describe_free(struct deed *d, const void *request)
 		add_detail(d, "force");
 }
 
-static void describe_decommission(struct deed *d, const void *request)
+static void describe_decommission(struct audited_call *d, const void *request)
 {
 	const struct decommission_request *r = request;
 
@@ -159,7 +162,7 @@ static void describe_decommission(struct deed *d, const void *request)
 	add_detail(d, "worker=%u", r->worker);
 }
 
-static void describe_replication(struct deed *d, const void *request)
+static void describe_replication(struct audited_call *d, const void *request)
 {
 	const struct replication_request *r = request;
 
@@ -167,21 +170,21 @@ static void describe_replication(struct deed *d, const void *request)
 	add_detail(d, "rate=%" PRIu64, r->rate);
 }
 
-static void describe_join(struct deed *d, const void *request)
+static void describe_join(struct audited_call *d, const void *request)
 {
 	const struct join_request *r = request;
 
 	add_detail(d, "master=%.*s", SHOWN(r->address));
 }
 
-static void describe_remove_member(struct deed *d, const void *request)
+static void describe_remove_member(struct audited_call *d, const void *request)
 {
 	const struct remove_member_request *r = request;
 
 	add_detail(d, "master=%.*s", SHOWN(r->member));
 }
 
-static void describe_hand_over(struct deed *d, const void *request)
+static void describe_hand_over(struct audited_call *d, const void *request)
 {
 	const struct hand_over_request *r = request;
 
@@ -189,7 +192,7 @@ static void describe_hand_over(struct deed *d, const void *request)
 		add_detail(d, "master=%.*s", SHOWN(r->member));
 }
 
-static void describe_upgrade(struct deed *d, const void *request)
+static void describe_upgrade(struct audited_call *d, const void *request)
 {
 	const struct upgrade_request *r = request;
 
@@ -197,26 +200,26 @@ static void describe_upgrade(struct deed *d, const void *request)
 		d->operation = NULL;
 }
 
-static void describe_backup(struct deed *d ATTR_UNUSED,
+static void describe_backup(struct audited_call *d ATTR_UNUSED,
 			    const void *request ATTR_UNUSED)
 {
 }
 
-static const char *word_of(uint32_t deed, const char *const words[4])
+static const char *operation_name(uint32_t deed, const char *const words[4])
 {
 	return words[deed < 4 ? deed : 0];
 }
 
-static void describe_set_user(struct deed *d, const void *request)
+static void describe_set_user(struct audited_call *d, const void *request)
 {
-	static const char *const deeds[] = {
+	static const char *const operations[] = {
 		"set_user", [USER_ADD] = "add_user",
 		[USER_CHANGE] = "change_user", [USER_REMOVE] = "remove_user"
 	};
 	const struct set_user_request *r = request;
 	size_t i;
 
-	d->operation = word_of(r->deed, deeds);
+	d->operation = operation_name(r->deed, operations);
 	add_detail(d, "name=%.*s", SHOWN(r->user.name));
 	if (r->given & USER_GIVEN_UID)
 		add_detail(d, "uid=%u", r->user.uid);
@@ -233,21 +236,21 @@ static void describe_set_user(struct deed *d, const void *request)
 		add_detail(d, "new_keys");
 }
 
-static void describe_set_token(struct deed *d, const void *request)
+static void describe_set_token(struct audited_call *d, const void *request)
 {
-	static const char *const deeds[] = {
+	static const char *const operations[] = {
 		"set_token", [TOKEN_ISSUE] = "issue_token",
 		[TOKEN_RENEW] = "renew_token", [TOKEN_CANCEL] = "cancel_token"
 	};
 	const struct set_token_request *r = request;
 
-	d->operation = word_of(r->deed, deeds);
+	d->operation = operation_name(r->deed, operations);
 	add_detail(d, "name=%.*s", SHOWN(r->user));
 }
 
-/* ---- what changes the namespace ---- */
+/* ---- namespace changes ---- */
 
-static void describe_create(struct deed *d, const void *request)
+static void describe_create(struct audited_call *d, const void *request)
 {
 	const struct create_request *r = request;
 
@@ -261,7 +264,7 @@ static void describe_create(struct deed *d, const void *request)
 	add_detail(d, "uid=%u gid=%u", r->uid, r->gid);
 }
 
-static void describe_rename(struct deed *d, const void *request)
+static void describe_rename(struct audited_call *d, const void *request)
 {
 	const struct rename_request *r = request;
 
@@ -272,7 +275,7 @@ static void describe_rename(struct deed *d, const void *request)
 	d->operation = "rename"; /* for rename_if too */
 }
 
-static void describe_link(struct deed *d, const void *request)
+static void describe_link(struct audited_call *d, const void *request)
 {
 	const struct link_request *r = request;
 
@@ -280,7 +283,7 @@ static void describe_link(struct deed *d, const void *request)
 	d->to = path_of(d, r->to);
 }
 
-static void describe_remove(struct deed *d, const void *request)
+static void describe_remove(struct audited_call *d, const void *request)
 {
 	const struct remove_request *r = request;
 
@@ -291,7 +294,7 @@ static void describe_remove(struct deed *d, const void *request)
 		add_detail(d, "cache_only");
 }
 
-static void describe_set_attr(struct deed *d, const void *request)
+static void describe_set_attr(struct audited_call *d, const void *request)
 {
 	const struct set_attr_request *r = request;
 
@@ -306,7 +309,7 @@ static void describe_set_attr(struct deed *d, const void *request)
 		add_detail(d, "mtime_ns=%" PRIu64, r->mtime_ns);
 }
 
-static void describe_set_xattr(struct deed *d, const void *request)
+static void describe_set_xattr(struct audited_call *d, const void *request)
 {
 	const struct set_xattr_request *r = request;
 
@@ -316,7 +319,7 @@ static void describe_set_xattr(struct deed *d, const void *request)
 	add_detail(d, "%.*s", SHOWN(r->xattr.name));
 }
 
-static void describe_commit(struct deed *d, const void *request)
+static void describe_commit(struct audited_call *d, const void *request)
 {
 	const struct commit_request *r = request;
 
@@ -324,10 +327,10 @@ static void describe_commit(struct deed *d, const void *request)
 	add_detail(d, "length=%" PRIu64, r->length);
 }
 
-/* ---- the line ---- */
+/* ---- writing the line ---- */
 
 static const struct audited {
-	void (*describe)(struct deed *d, const void *request);
+	void (*describe)(struct audited_call *d, const void *request);
 	bool administers;
 } audited[] = {
 #define ADMINISTERS(name) [MASTER_CALL_##name] = { describe_##name, true }
@@ -358,7 +361,7 @@ static const struct audited {
 	CHANGES(commit),
 };
 
-static void deed_free(struct deed *d)
+static void audited_call_free(struct audited_call *d)
 {
 	free(d->path);
 	free(d->to);
@@ -368,7 +371,7 @@ static void deed_free(struct deed *d)
 static void on_outcome(void *owner, const struct rpc_call *call, int code)
 {
 	const struct rpc_peer *peer = rpc_call_peer(call);
-	struct deed *d = owner;
+	struct audited_call *d = owner;
 	char uid[24];
 	const struct audit_event e = {
 		.via = rpc_role_name(peer->role),
@@ -389,13 +392,13 @@ static void on_outcome(void *owner, const struct rpc_call *call, int code)
 
 	snprintf(uid, sizeof(uid), "(uid %u)", peer->uid);
 	audit_write(d->audit, &e);
-	deed_free(d);
+	audited_call_free(d);
 }
 
 void audit_call(struct audit *a, const struct namespace *tree, unsigned number,
 		struct rpc_call *call, const void *request)
 {
-	struct deed *d;
+	struct audited_call *d;
 
 	if (number >= ARRAY_SIZE(audited) || !audited[number].describe ||
 	    !(audited[number].administers || audit_takes_all(a)))
@@ -409,5 +412,5 @@ void audit_call(struct audit *a, const struct namespace *tree, unsigned number,
 	if (d->operation)
 		rpc_call_on_outcome(call, on_outcome, d);
 	else
-		deed_free(d);
+		audited_call_free(d);
 }

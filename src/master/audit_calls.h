@@ -1,7 +1,9 @@
 /*
- * The master's audit log (runtime/audit.h): a line for each call that
- * administers the cluster, and with audit.level "all" for each that changes the
- * namespace.  The master that leads writes it, when the call is answered.
+ * Writes the master's audit log (runtime/audit.h).
+ *
+ * Each administrative call gets one line; with audit.level "all", so does each
+ * call that changes the namespace.  The leader writes the line when it answers
+ * the call.
  */
 #pragma once
 
@@ -9,7 +11,7 @@
 #include "rpc/server.h"
 #include "runtime/audit.h"
 
-/* Before call `number` of LEADER_CALLS is served: its paths are those that hold
- * in `tree` now. */
+/* Call before serving call `number` of LEADER_CALLS, because inode numbers are
+ * resolved to paths in `tree` now. */
 void audit_call(struct audit *a, const struct namespace *tree, unsigned number,
 		struct rpc_call *call, const void *request);

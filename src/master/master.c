@@ -122,7 +122,7 @@ static void check_block_size(struct master *m, uint64_t fixed)
 		return;
 	m->block_size_warning = mem_printf(
 		"block.size is %" PRIu64 " in the configuration, but %" PRIu64
-		" for this cluster: fixed when it began",
+		" for this cluster: it was fixed when the cluster was created",
 		m->o.block_size, fixed);
 	log_warn("block.size ignored", "configured=%" PRIu64 " fixed=%" PRIu64,
 		 m->o.block_size, fixed);
@@ -192,7 +192,8 @@ static void on_removed(void *owner)
 	struct master *m = owner;
 
 	if (!m->removed)
-		log_warn("removed", "effect=\"%s\"", master_removed_text);
+		log_warn("master removed", "effect=\"%s\"",
+			 master_removed_text);
 	m->removed = true;
 }
 
@@ -345,7 +346,7 @@ static void on_follows(void *owner, const char *leader)
 		return;
 	set_leader(m, leader);
 	if (m->term) {
-		log_info("master does not lead any more", "leader=%s",
+		log_info("no longer the leader", "leader=%s",
 			 leader ? leader : "unknown");
 		list_push_back(&m->past, &m->term->link);
 		term_end(m->term, 0, NULL, NULL);
@@ -616,7 +617,7 @@ static void stop_term(struct master *m, uint64_t drain_ms)
 
 static void on_heir(struct journal_heir *h, int code)
 {
-	log_info("before the end", "another_leads=%d", code == 0);
+	log_info("leadership transferred before shutdown", "ok=%d", code == 0);
 	stop_term(container_of(h, struct master, heir), DRAIN_MS);
 }
 
@@ -647,13 +648,13 @@ const char *master_address(const struct master *m, unsigned i)
 int master_health(const struct master *m, struct err *err)
 {
 	if (m->stopped)
-		return err_set(err, -ESHUTDOWN, "the master stops");
+		return err_set(err, -ESHUTDOWN, "the master is shutting down");
 	if (!m->serves)
-		return err_set(err, -EAGAIN, "the master does not serve yet");
+		return err_set(err, -EAGAIN, "the master is still starting");
 	if (m->removed)
 		return err_set(err, -EPERM, "%s", master_removed_text);
 	if (!m->term && !m->leader)
-		return err_set(err, ERR_NOT_LEADER, "no master leads");
+		return err_set(err, ERR_NOT_LEADER, "there is no leader");
 	return 0;
 }
 

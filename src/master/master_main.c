@@ -83,8 +83,8 @@ static void on_stopped(void *owner, bool clean)
 	struct process *p = owner;
 
 	if (!clean) {
-		log_warn("under-storage did not answer", "effect=\"%s\"",
-			 "ended without waiting");
+		log_warn("a storage did not respond", "effect=\"%s\"",
+			 "exiting without waiting for it");
 		audit_close(p->audit, AUDIT_MS);
 		_exit(p->status);
 	}
@@ -122,7 +122,7 @@ static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 
 	if (read(fd, &info, sizeof(info)) != sizeof(info))
 		return;
-	log_info("master stops", "signal=%" PRIu32, info.ssi_signo);
+	log_info("master stopping", "signal=%" PRIu32, info.ssi_signo);
 	/* Whoever signals all processes causes a second signal by the
 	 * supervisor, which is no sign of impatience. */
 	if (!list_empty(&p->linger.link) && p->env->ctl_fd >= 0)
@@ -136,7 +136,7 @@ static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 
 static void on_broken(void *owner ATTR_UNUSED, const struct err *err)
 {
-	log_error("master cannot go on", "error=\"%s\"", err->msg);
+	log_error("master cannot continue", "error=\"%s\"", err->msg);
 	_exit(EXIT_FAILURE);
 }
 
@@ -148,7 +148,7 @@ static int health(void *owner, struct err *err)
 
 	return p->master
 		       ? master_health(p->master, err)
-		       : err_set(err, -EAGAIN, "the master does not serve yet");
+		       : err_set(err, -EAGAIN, "the master is still starting");
 }
 
 static int start_http(struct process *p, struct err *err)
@@ -237,9 +237,10 @@ static void on_no_leader(struct timer *t)
 		loop_timer_start(p->loop, t, READY_MS, on_no_leader);
 		return;
 	}
-	what = mem_printf("no master leads yet, this one goes on trying%s%s",
-			  p->unheard.msg[0] ? ": " : "", p->unheard.msg);
-	log_warn("no master leads yet", "error=\"%s\"", p->unheard.msg);
+	what = mem_printf(
+		"there is no leader yet, this master keeps trying%s%s",
+		p->unheard.msg[0] ? ": " : "", p->unheard.msg);
+	log_warn("there is no leader yet", "error=\"%s\"", p->unheard.msg);
 	role_warn(p->env, what);
 	free(what);
 	say_ready(p);
@@ -306,7 +307,8 @@ static int open_loops(struct process *p, struct err *err)
 	if (!rv)
 		rv = workpool_new(&p->ufs_thread, "ufs-loop", 1);
 	if (rv)
-		return err_set(err, rv, "threads: %s", err_text(rv));
+		return err_set(err, rv, "cannot start threads: %s",
+			       err_text(rv));
 	workpool_submit(p->ufs_thread, p->loop, &p->ufs_task, run_ufs_loop,
 			on_nothing);
 	return 0;
@@ -315,9 +317,9 @@ static int open_loops(struct process *p, struct err *err)
 /* What is served by workers goes on meanwhile. */
 static void wait_for_room(struct process *p, const struct err *room)
 {
-	char *what = mem_printf("%s; it is waited for", room->msg);
+	char *what = mem_printf("%s; waiting for free space", room->msg);
 
-	log_warn("no room for the journal", "error=\"%s\"", room->msg);
+	log_warn("no disk space for the journal", "error=\"%s\"", room->msg);
 	role_warn(p->env, what);
 	free(what);
 }
@@ -394,23 +396,25 @@ static int choose_cluster(struct process *p, struct err *err)
 	const struct config *c = p->env->config;
 
 	if (member->empty && p->env->alone)
-		return err_set(err, -ENOENT,
-			       "%s has no master's state with which to go on "
-			       "alone",
-			       p->env->dir);
+		return err_set(
+			err, -ENOENT,
+			"%s contains no master state, so this master cannot "
+			"continue alone",
+			p->env->dir);
 	if (!member->empty)
 		return p->env->bootstrap && p->env->starts == 0
 			       ? err_set(err, -EEXIST,
-					 "%s has a master's state already: "
+					 "%s already contains master state: "
 					 "start it without --bootstrap",
 					 p->env->dir)
 			       : 0;
 	if (*c->master_join && !p->env->bootstrap)
 		return raft_disk_join(p->disk, err);
 	if (member->joins)
-		return err_set(err, -EINVAL,
-			       "this master was to join a cluster and has not "
-			       "yet: start it with --join");
+		return err_set(
+			err, -EINVAL,
+			"this master has not finished joining a cluster: "
+			"start it with --join");
 	if (names_other_hosts(c->master_addresses) && !p->env->bootstrap)
 		return err_set(err, -EINVAL,
 			       "master.addresses names several masters, and "

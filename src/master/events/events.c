@@ -1,3 +1,5 @@
+/* Authenticates and reads S3 event notifications over HTTP, and forwards them
+ * to the leader as `look_at` calls (events.h). */
 #include "master/events/events.h"
 
 #include <errno.h>
@@ -18,16 +20,16 @@ enum {
 	BODY_MAX = 256 << 10,
 	KEY_MIN = 16,
 	KEY_FILE_MAX = 4096,
-	LOOK_MS = 10000 /* as long as the leader may take */
+	CALL_TIMEOUT_MS = 10000 /* timeout of the call to the leader */
 };
 
 /* One request. */
-struct posted {
+struct event_request {
 	struct events *e;
-	struct http_exchange *ex; /* NULL: the client has gone */
+	struct http_exchange *ex; /* NULL once the exchange has ended */
 	char *body;
 	size_t len;
-	bool asking; /* `pending` is under way */
+	bool forwarding; /* `pending` is in flight */
 	struct rpc_pending pending;
 };
 
@@ -39,9 +41,9 @@ static void answer(struct http_exchange *ex, unsigned status, const char *what)
 		    strlen(text));
 }
 
-static void posted_free(struct posted *p)
+static void event_request_free(struct event_request *p)
 {
-	if (p->ex || p->asking)
+	if (p->ex || p->forwarding)
 		return;
 	free(p->body);
 	free(p);
@@ -58,7 +60,7 @@ static void forget_leader(struct events *e)
 	e->address = NULL;
 }
 
-/* NULL: nobody leads. */
+/* Returns NULL if there is no leader. */
 static struct rpc_client *find_leader(struct events *e)
 {
 	const struct master *m = e->stopped ? NULL : e->master;
@@ -74,20 +76,21 @@ static struct rpc_client *find_leader(struct events *e)
 	return e->leader;
 }
 
-static void on_looked(struct rpc_pending *pending, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_forwarded(struct rpc_pending *pending, int code,
+			 const void *reply ATTR_UNUSED)
 {
-	struct posted *p = container_of(pending, struct posted, pending);
+	struct event_request *p =
+		container_of(pending, struct event_request, pending);
 
-	p->asking = false;
+	p->forwarding = false;
 	if (p->ex && code)
 		answer(p->ex, 503, pending->err.msg);
 	else if (p->ex)
 		answer(p->ex, 200, "ok");
-	posted_free(p);
+	event_request_free(p);
 }
 
-static void hand_on(struct posted *p, const struct event *event)
+static void forward_event(struct event_request *p, const struct s3_event *event)
 {
 	const struct look_at_request req = {
 		.bucket = { event->bucket, strlen(event->bucket) },
@@ -97,32 +100,33 @@ static void hand_on(struct posted *p, const struct event *event)
 	struct rpc_client *leader = find_leader(p->e);
 
 	if (!leader) {
-		answer(p->ex, 503, "no master leads");
+		answer(p->ex, 503, "there is no leader");
 		return;
 	}
 	metric_add(METRIC_events, 1);
 	p->pending = (struct rpc_pending){
-		.deadline_ms = loop_now_ms(p->e->master->o.loop) + LOOK_MS,
+		.deadline_ms =
+			loop_now_ms(p->e->master->o.loop) + CALL_TIMEOUT_MS,
 		.fd = -1,
 	};
-	p->asking = true;
+	p->forwarding = true;
 	rpc_call(leader, RPC_MASTER_METHOD(look_at), &p->pending, &req,
-		 on_looked);
+		 on_forwarded);
 }
 
 /* ---- the request ---- */
 
-static void on_body(struct posted *p)
+static void on_body(struct event_request *p)
 {
-	struct event *event = mem_alloc(sizeof(*event));
+	struct s3_event *event = mem_alloc(sizeof(*event));
 	struct err err;
 
-	if (event_read(event, p->body, p->len, &err)) {
-		log_warn("event refused", "error=\"%s\"", err.msg);
+	if (s3_event_parse(event, p->body, p->len, &err)) {
+		log_warn("event rejected", "error=\"%s\"", err.msg);
 		answer(p->ex, 400, err.msg);
 	} else {
-		hand_on(p, event);
-		event_close(event);
+		forward_event(p, event);
+		s3_event_close(event);
 	}
 	free(event);
 }
@@ -130,12 +134,12 @@ static void on_body(struct posted *p)
 static size_t on_piece(void *owner, struct http_exchange *ex, const char *data,
 		       size_t len)
 {
-	struct posted *p = owner;
+	struct event_request *p = owner;
 
 	if (!len) {
 		on_body(p);
 	} else if (len > BODY_MAX - p->len) {
-		answer(ex, 413, "an event is 256 KiB at most");
+		answer(ex, 413, "the event is larger than 256 KiB");
 	} else {
 		p->body = mem_resize(p->body, p->len + len, 1);
 		memcpy(p->body + p->len, data, len);
@@ -147,13 +151,14 @@ static size_t on_piece(void *owner, struct http_exchange *ex, const char *data,
 static void on_over(void *owner, struct http_exchange *ex ATTR_UNUSED,
 		    bool complete ATTR_UNUSED)
 {
-	struct posted *p = owner;
+	struct event_request *p = owner;
 
 	p->ex = NULL;
-	posted_free(p);
+	event_request_free(p);
 }
 
-static bool knows_key(const struct events *e, const struct http_exchange *ex)
+static bool has_valid_key(const struct events *e,
+			  const struct http_exchange *ex)
 {
 	static const char bearer[] = "Bearer ";
 	const char *field = http_header(ex, "Authorization");
@@ -171,15 +176,17 @@ static void serve_events(void *owner, struct http_exchange *ex)
 						   .over = on_over };
 	const char *length = http_header(ex, "Content-Length");
 	struct events *e = owner;
-	struct posted *p;
+	struct event_request *p;
 
-	if (!knows_key(e, ex)) {
-		answer(ex, 403, "not the key of master.events-key-file");
+	if (!has_valid_key(e, ex)) {
+		answer(ex, 403,
+		       "the key is missing or does not match "
+		       "master.events-key-file");
 	} else if (strcmp(http_request(ex)->method, "POST") != 0) {
 		http_field(ex, "Allow", "POST");
-		answer(ex, 405, "events are posted");
+		answer(ex, 405, "send events with POST");
 	} else if (length && strtoull(length, NULL, 10) > BODY_MAX) {
-		answer(ex, 413, "an event is 256 KiB at most");
+		answer(ex, 413, "the event is larger than 256 KiB");
 	} else {
 		p = mem_alloc(sizeof(*p));
 		p->e = e;
@@ -189,7 +196,7 @@ static void serve_events(void *owner, struct http_exchange *ex)
 	}
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 int events_open(struct events *e, const char *key_file,
 		struct http_route *route, struct err *err)
@@ -209,10 +216,11 @@ int events_open(struct events *e, const char *key_file,
 	e->key = mem_str(line ? textfile_trim(line) : "");
 	textfile_close(&f);
 	if (strlen(e->key) < KEY_MIN)
-		return err_set(err, -EINVAL,
-			       "master.events-key-file: %s has a word of fewer "
-			       "than %d characters",
-			       key_file, KEY_MIN);
+		return err_set(
+			err, -EINVAL,
+			"master.events-key-file: the key in %s is shorter "
+			"than %d characters",
+			key_file, KEY_MIN);
 	*route = (struct http_route){ "POST /events", serve_events, e };
 	return 0;
 }

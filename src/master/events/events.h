@@ -1,11 +1,11 @@
 /*
- * POST /events on the master's HTTP port: an under-storage says which of its
- * objects have changed (event.h), and the leader looks at those.
+ * Serves POST /events on the master's HTTP port, where a storage reports
+ * changed objects (s3_event.h).  The leader then revalidates those objects.
  *
- * Who posts has to know the key of master.events-key-file, as ?key=... or after
- * "Authorization: Bearer".  Every master takes events and hands them to the one
- * that leads.  200 comes when what is known is right again; 503 means that they
- * have to be sent again.  Master's loop.
+ * The sender must present the key in master.events-key-file, as ?key=... or as
+ * "Authorization: Bearer ...".  Every master accepts events and forwards them
+ * to the leader.  Status 200 is sent once the metadata is up to date; after 503
+ * the sender must retry.  Runs on the master's loop.
  */
 #pragma once
 
@@ -15,18 +15,18 @@
 struct master;
 
 struct events {
-	struct master *master; /* NULL: it does not serve yet */
+	struct master *master; /* NULL until it has started */
 
 	/* private */
 	char *key;
 	struct rpc_client *leader; /* or NULL */
-	char *address;             /* where that is */
+	char *address;             /* of `leader` */
 	bool stopped;
 };
 
-/* The route has no path if there is no file: then nobody can. */
+/* Without a key file the endpoint is disabled, and `route` gets no path. */
 int events_open(struct events *e, const char *key_file,
 		struct http_route *route, struct err *err) MUST_CHECK;
-/* Nothing is handed on any more; the loop still turns. */
+/* Stops forwarding events.  The loop must still be running. */
 void events_stop(struct events *e);
 void events_close(struct events *e);

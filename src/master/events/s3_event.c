@@ -1,3 +1,4 @@
+/* Extracts the bucket and the object keys from an S3 event notification. */
 #include "master/events/s3_event.h"
 
 #include <errno.h>
@@ -15,7 +16,7 @@ static int digit(char c)
 	return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
-/* The key as it is if it came as in a URL; the caller's. */
+/* URL-decodes a key.  The caller frees the result. */
 static schema_bytes decode(const char *key, size_t len)
 {
 	char *out = mem_alloc(len + 1);
@@ -34,7 +35,7 @@ static schema_bytes decode(const char *key, size_t len)
 	return (schema_bytes){ out, n };
 }
 
-static void add_key(struct event *e, const char *key, size_t len)
+static void add_key(struct s3_event *e, const char *key, size_t len)
 {
 	const schema_bytes decoded = decode(key, len);
 
@@ -45,7 +46,7 @@ static void add_key(struct event *e, const char *key, size_t len)
 		e->keys[e->n++] = decoded;
 }
 
-static int add_record(struct event *e, const json_t *record, struct err *err)
+static int add_record(struct s3_event *e, const json_t *record, struct err *err)
 {
 	const json_t *s3 = json_object_get(record, "s3");
 	const json_t *key =
@@ -57,12 +58,13 @@ static int add_record(struct event *e, const json_t *record, struct err *err)
 
 	if (!bucket || !json_string_length(key))
 		return err_set(err, -EINVAL,
-			       "a record without s3.bucket.name or "
+			       "a record lacks s3.bucket.name or "
 			       "s3.object.key");
 	if (!e->bucket)
 		e->bucket = mem_str(bucket);
 	if (strcmp(e->bucket, bucket) != 0)
-		return err_set(err, -EINVAL, "records of several buckets");
+		return err_set(err, -EINVAL,
+			       "the records name several buckets");
 	if (e->n + 2 > EVENT_KEYS)
 		return err_set(err, -EINVAL, "more than %d records",
 			       EVENT_KEYS / 2);
@@ -71,7 +73,8 @@ static int add_record(struct event *e, const json_t *record, struct err *err)
 	return 0;
 }
 
-int event_read(struct event *e, const char *body, size_t len, struct err *err)
+int s3_event_parse(struct s3_event *e, const char *body, size_t len,
+		   struct err *err)
 {
 	json_error_t why;
 	json_t *all = json_loadb(body, len, 0, &why);
@@ -79,26 +82,26 @@ int event_read(struct event *e, const char *body, size_t len, struct err *err)
 	size_t i;
 	int rv = 0;
 
-	*e = (struct event){ 0 };
+	*e = (struct s3_event){ 0 };
 	if (!all)
-		rv = err_set(err, -EINVAL, "no JSON: line %d: %s", why.line,
-			     why.text);
+		rv = err_set(err, -EINVAL, "invalid JSON: line %d: %s",
+			     why.line, why.text);
 	else if (!json_array_size(records))
-		rv = err_set(err, -EINVAL, "no Records are in it");
+		rv = err_set(err, -EINVAL, "the event has no Records");
 	for (i = 0; !rv && i < json_array_size(records); i++)
 		rv = add_record(e, json_array_get(records, i), err);
 	json_decref(all);
 	if (rv)
-		event_close(e);
+		s3_event_close(e);
 	return rv;
 }
 
-void event_close(struct event *e)
+void s3_event_close(struct s3_event *e)
 {
 	size_t i;
 
 	for (i = 0; i < e->n; i++)
 		free((void *)(uintptr_t)e->keys[i].ptr);
 	free(e->bucket);
-	*e = (struct event){ 0 };
+	*e = (struct s3_event){ 0 };
 }

@@ -1,10 +1,10 @@
 /*
- * What S3 tells of a change: {"Records": [{"s3": {"bucket": {"name": ...},
- * "object": {"key": ...}}}]}, as Amazon and Ceph have it.
+ * Parses an S3 event notification, as sent by Amazon S3 and Ceph:
+ * {"Records": [{"s3": {"bucket": {"name": ...}, "object": {"key": ...}}}]}.
  *
- * Amazon encodes keys as in a URL, with + for a blank; gateways of Ceph do not,
- * or not always.  So a key that reads otherwise when it is decoded counts as
- * two: they are but places to look at.
+ * Amazon URL-encodes keys, with + for a space; Ceph's gateways do not always.
+ * If decoding changes a key, both forms are returned.  That is harmless,
+ * because the master only uses a key to check the storage.
  */
 #pragma once
 
@@ -15,14 +15,14 @@
 
 #define EVENT_KEYS 1000
 
-struct event {
-	char *bucket; /* all records are of this one */
+struct s3_event {
+	char *bucket; /* the same for all records */
 	schema_bytes keys[EVENT_KEYS];
 	size_t n;
-	bool removed; /* an object is gone, it says */
+	bool removed; /* some record reports a deleted object */
 };
 
-/* -EINVAL: it is something else, or too much; the sentence says what. */
-int event_read(struct event *e, const char *body, size_t len,
-	       struct err *err) MUST_CHECK;
-void event_close(struct event *e);
+/* -EINVAL: the body is not an event, or has too many records. */
+int s3_event_parse(struct s3_event *e, const char *body, size_t len,
+		   struct err *err) MUST_CHECK;
+void s3_event_close(struct s3_event *e);

@@ -1,3 +1,5 @@
+/* Forks a child, and collects its output and exit status on a pool thread
+ * (forked_task.h). */
 #include "master/inspect/forked_task.h"
 
 #include <errno.h>
@@ -9,7 +11,7 @@
 
 #include "base/mem.h"
 
-#define CHILD_S 600 /* a tree that leads in circles ends the copy */
+#define CHILD_S 600 /* timeout, in case a corrupt namespace has a cycle */
 
 static void child_main(struct forked_task *c, int fd, pid_t parent)
 {
@@ -23,7 +25,7 @@ static void child_main(struct forked_task *c, int fd, pid_t parent)
 	_exit(0);
 }
 
-/* In the master again. */
+/* In the parent. */
 
 static ssize_t read_text(struct task *t)
 {
@@ -41,7 +43,7 @@ static ssize_t read_text(struct task *t)
 		if (n > 0 && c->len < FORKED_TASK_TEXT)
 			c->len += (size_t)n;
 	} while (n > 0 || (n < 0 && errno == EINTR));
-	/* Its pid stays its own until the loop knows. */
+	/* Do not reap it here: the loop may still signal its pid. */
 	while (waitid(P_PID, (id_t)c->child, &info, WEXITED | WNOWAIT) < 0 &&
 	       errno == EINTR)
 		;

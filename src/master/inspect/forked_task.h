@@ -1,10 +1,11 @@
 /*
- * A look at the tree that takes long: in a copy of the process, made by fork(),
- * so that it sees the memory as it is now, the master goes on meanwhile, and a
- * tree that is damaged badly ends only the copy.
+ * Runs a long, read-only computation on the namespace in a forked child.
  *
- * What the copy writes to descriptor 0 comes back.  There it may neither
- * allocate nor lock.
+ * The child sees a snapshot of the master's memory, so the master keeps serving
+ * meanwhile, and a badly corrupted namespace crashes only the child.
+ *
+ * The child returns its result by writing to descriptor 0.  It must not
+ * allocate memory or take locks.
  */
 #pragma once
 
@@ -13,19 +14,19 @@
 #include "base/err.h"
 #include "runtime/workpool.h"
 
-#define FORKED_TASK_TEXT ((size_t)64 << 10) /* that comes back at most */
+#define FORKED_TASK_TEXT ((size_t)64 << 10) /* longer output is cut off */
 
 struct forked_task {
-	/* The caller's; its memory until `done`. */
+	/* Set by the caller, which keeps the struct valid until `done`. */
 	struct loop *loop;
-	struct workpool *pool;              /* one thread waits for the copy */
-	void (*run)(struct forked_task *c); /* in the copy */
+	struct workpool *pool;              /* one thread waits for the child */
+	void (*run)(struct forked_task *c); /* runs in the child */
 	void (*done)(struct forked_task *c);
 
-	/* What came out; text is the caller's to free. */
-	char *text; /* NUL behind it */
+	/* The result.  The caller frees `text`. */
+	char *text; /* NUL-terminated */
 	size_t len;
-	int status; /* as of waitpid() */
+	int status; /* from waitpid() */
 
 	/* private */
 	int fd;
@@ -33,7 +34,8 @@ struct forked_task {
 	struct task task;
 };
 
-/* On the loop's thread; `done` comes on the loop unless this fails. */
+/* Call on the loop's thread.  Unless this fails, `done` is called on the loop.
+ */
 int forked_task_start(struct forked_task *c, struct err *err) MUST_CHECK;
-/* `done` comes soon. */
+/* Kills the child.  `done` is still called. */
 void forked_task_cancel(struct forked_task *c);

@@ -10,7 +10,7 @@
 
 #include "base/mem.h"
 
-/* In the copy: nothing that allocates or locks. */
+/* In the child: nothing that allocates or locks. */
 
 static void say(char kind, const char *text)
 {
@@ -30,9 +30,9 @@ static void say_found(void *owner, const char *what, uint64_t id)
 		path[0] = '\0';
 	if (id)
 		snprintf(text, sizeof(text),
-			 "the tree: %s: %s (id %" PRIu64 ")", what, path, id);
+			 "namespace: %s: %s (id %" PRIu64 ")", what, path, id);
 	else
-		snprintf(text, sizeof(text), "the tree: %s", what);
+		snprintf(text, sizeof(text), "namespace: %s", what);
 	say('T', text);
 }
 
@@ -84,7 +84,7 @@ static void take_line(struct fsck *f, const char *line, size_t len)
 		return;
 	case 'C':
 		f->damaged_checkpoint = true;
-		add(f, mem_printf("a checkpoint is damaged, another is made: "
+		add(f, mem_printf("a checkpoint is damaged, writing a new one: "
 				  "%.*s",
 				  (int)len - 1, line + 1));
 		return;
@@ -101,11 +101,13 @@ static void on_looked(struct forked_task *copy)
 	for (; (end = strchr(line, '\n')); line = end + 1)
 		take_line(f, line, (size_t)(end - line));
 	if (WIFSIGNALED(copy->status))
-		add(f, mem_printf("the tree: damaged so that its check ended "
-				  "by signal %d",
-				  WTERMSIG(copy->status)));
+		add(f,
+		    mem_printf(
+			    "namespace: so damaged that its check was killed "
+			    "by signal %d",
+			    WTERMSIG(copy->status)));
 	else if (copy->status)
-		add(f, mem_str("the check could not begin"));
+		add(f, mem_str("the check could not be started"));
 	f->done(f);
 }
 

@@ -1,7 +1,7 @@
 /*
  * The master's part of `admin fsck`: the tree, and the checkpoints on disk.
  *
- * A copy of the process looks at them (forked_task.h) and says what it found in
+ * A forked child checks them (forked_task.h) and reports its findings as
  * lines.
  */
 #pragma once

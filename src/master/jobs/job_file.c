@@ -1,3 +1,5 @@
+/* Retries a job's operation on one file until it succeeds or reaches the
+ * attempt limit for its error (job_file.h). */
 #include "master/jobs/job_file.h"
 
 #include <errno.h>
@@ -6,10 +8,12 @@
 
 #include "base/mem.h"
 
-#define TRIES      5
-#define TRIES_GONE 30 /* while a worker is away */
-#define TRIES_PART 4  /* while it has cached a part only: 3 s */
-#define WAIT_MS    1000
+#define TRIES             5
+#define TRIES_UNREACHABLE 30 /* while a worker is unreachable */
+#define TRIES_PART                                                \
+	4 /* while a worker has cached only part of the file: 3 s \
+	   */
+#define WAIT_MS 1000
 
 void job_file_start(struct job *job, const struct inode_view *v, size_t size,
 		    void (*try)(struct job_file *f))
@@ -34,7 +38,7 @@ void job_file_try(struct job_file *f)
 	const struct jobs *jobs = f->job->jobs;
 	struct inode_view v;
 
-	if (jobs->stopping || /* the clients of the workers are closed */
+	if (jobs->stopping || /* the connections to the workers are closed */
 	    namespace_child(journal_namespace(jobs->o.journal), f->parent,
 			    f->name, f->name_len, &v)) {
 		job_file_end(f, 0, NULL);
@@ -60,7 +64,7 @@ static unsigned tries_for(int code)
 	case -ECANCELED:
 	case -EPIPE:
 	case -ETIMEDOUT:
-		return TRIES_GONE;
+		return TRIES_UNREACHABLE;
 	case ERR_NOT_ADMITTED:
 		return TRIES_PART;
 	default:

@@ -1,10 +1,11 @@
 /*
- * One file of a job, for kinds that have workers do something with it.
+ * Runs a job's operation on one file, with retries.
  *
- * Each try looks for the file by its name, since it may have a new version, and
- * calls the kind's try(), which asks the workers.  When they have answered, the
- * kind calls job_file_end(), job_file_try_later() or job_file_try(), once.  A
- * file that is no more has ended.
+ * Each attempt looks the file up by name, since it may have a new version, and
+ * calls the job kind's try(), which sends requests to workers.  When they have
+ * replied, the kind calls exactly one of job_file_end(), job_file_try_later()
+ * and job_file_try().  If the file no longer exists, the work ends without an
+ * error.
  */
 #pragma once
 
@@ -13,27 +14,27 @@
 struct job_file {
 	struct job *job;
 	struct list link;    /* in job->at_work */
-	uint64_t id, length; /* of the version that this try is about */
+	uint64_t id, length; /* of the version in this attempt */
 	uint64_t entry;      /* the id of its name; hard links share `id` */
 
 	/* private */
 	void (*try)(struct job_file *f);
 	struct timer next_try;
-	unsigned tries; /* that have failed */
+	unsigned tries; /* failed attempts */
 	uint64_t parent;
 	const char *name;
 	size_t name_len;
 };
 
-/* Begins a piece of work.  `size` is that of the kind's own struct for a file,
- * which begins with a struct job_file; the rest of it is zeroed. */
+/* Starts a piece of work.  `size` is that of the kind's per-file struct, which
+ * begins with a struct job_file; the rest of it is zeroed. */
 void job_file_start(struct job *job, const struct inode_view *v, size_t size,
 		    void (*try)(struct job_file *f));
-/* Tries again at once. */
+/* Starts another attempt immediately. */
 void job_file_try(struct job_file *f);
-/* Tries again in a second, longer if a worker is away, or gives it up: then
- * `code` and `text` are its failure. */
+/* Retries in a second, or fails the file with `code` and `text` after too many
+ * attempts.  More attempts are allowed while a worker is unreachable. */
 void job_file_try_later(struct job_file *f, int code, const char *text);
-/* Ends the piece of work and frees the struct.  With a `code` the file has
- * failed; else the kind has counted what was done. */
+/* Ends the piece of work and frees `f`.  A nonzero `code` counts the file as
+ * failed; a success must be counted by the kind. */
 void job_file_end(struct job_file *f, int code, const char *text);

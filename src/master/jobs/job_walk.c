@@ -1,3 +1,4 @@
+/* Resolves a job's paths, then walks them one after another (job_walk.h). */
 #include "master/jobs/job_walk.h"
 
 #include <assert.h>
@@ -12,15 +13,15 @@
 #define LOG_MODULE "master"
 #include "runtime/log.h"
 
-#define RESOLVE_AHEAD 64 /* paths that are looked for at once, by all jobs */
+#define RESOLVE_AHEAD 64 /* concurrent lookups, shared by all jobs */
 
-/* What a path names. */
+/* A resolved path. */
 struct job_root {
-	uint64_t id; /* 0: it is not there */
+	uint64_t id; /* 0: not found */
 	bool is_file;
 };
 
-/* Looks for one path. */
+/* The lookup of one path. */
 struct root_op {
 	struct job_walk *walk;
 	struct job_root *root;
@@ -102,7 +103,7 @@ static void resolve_next(struct job_walk *w)
 
 /* The walk. */
 
-/* Goes to the first root that is there, from `i` on. */
+/* Moves to the first existing root at or after index `i`. */
 static void go_to_root(struct job_walk *w, uint32_t i)
 {
 	w->found = job_walk_found(w);
@@ -119,7 +120,7 @@ static void go_to_root(struct job_walk *w, uint32_t i)
 	w->tree_open = true;
 }
 
-/* As tree_walk_next(), for a root that is a file too. */
+/* Like tree_walk_next(), but the root may also be a file. */
 static int next_of_root(struct job_walk *w, struct inode_view *out)
 {
 	const struct job_root *root = &w->roots[w->at_root];
@@ -139,11 +140,11 @@ static void leave_out_directory(struct job_walk *w, int code)
 	w->job->left_out++;
 	job_keep_error(w->job, code, why);
 	if (!w->again)
-		log_warn("directory left out", "job=%" PRIu64 " error=\"%s\"",
+		log_warn("directory skipped", "job=%" PRIu64 " error=\"%s\"",
 			 w->job->id, why);
 }
 
-/* Whether all paths have been looked for. */
+/* Starts more lookups.  Returns true when all have finished. */
 static bool find_roots(struct job_walk *w)
 {
 	while (w->next_path < w->n_roots &&

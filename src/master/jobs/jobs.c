@@ -51,7 +51,7 @@ int jobs_check(const struct jobs *j, const struct submit_job_request *req,
 	const struct job_kind *kind = find_kind(&req->kind);
 
 	if (!kind)
-		return err_set(err, -EINVAL, "there is no job \"%.*s\"",
+		return err_set(err, -EINVAL, "unknown kind of job \"%.*s\"",
 			       (int)req->kind.len, req->kind.ptr);
 	return kind->check ? kind->check(j, req, err) : 0;
 }
@@ -192,7 +192,8 @@ static void job_turn(struct job *job)
 		return;
 	}
 	if (!job->kind->close(job))
-		assert(!"a job waits for something after its last phase");
+		assert(!"a job still has a request in flight after its last "
+			"phase");
 	job_end(job);
 }
 
@@ -280,7 +281,7 @@ static void start_job(struct jobs *j, const struct job_info *info, bool resumed)
 		return;
 	if (!kind) { /* a newer master has begun it, and may go on */
 		log_warn("job of an unknown kind",
-			 "job=%" PRIu64 " kind=%.*s effect=\"it waits\"",
+			 "job=%" PRIu64 " kind=%.*s effect=\"it is not run\"",
 			 info->id, (int)info->kind.len, info->kind.ptr);
 		return;
 	}
@@ -292,7 +293,7 @@ static void start_job(struct jobs *j, const struct job_info *info, bool resumed)
 	list_init(&job->at_work);
 	list_push_back(&j->running, &job->link);
 	j->n_running++;
-	log_info("job begins", "job=%" PRIu64 " kind=%s path=%.*s", job->id,
+	log_info("job started", "job=%" PRIu64 " kind=%s path=%.*s", job->id,
 		 kind->name, (int)info->path.len, (const char *)info->path.ptr);
 	kind->begin(job, info);
 	job_go_on(job);

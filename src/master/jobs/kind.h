@@ -1,16 +1,17 @@
 /*
- * What a kind of job is made of.
+ * The interface between the job scheduler (jobs.c) and a kind of background
+ * job, such as load or copy.
  *
- * A job goes through phases.  In each of them jobs.c calls next() as long as
- * there is room, and that begins one piece of work after the other, mostly a
- * file; when all that was begun has ended, next_phase() begins another phase or
- * says that there is none.  Then the end is written into the journal.
+ * A job runs in phases.  In each phase, jobs.c calls next() while the job is
+ * below its concurrency limit, and next() starts one piece of work, usually one
+ * file. When all work has finished, next_phase() starts another phase or
+ * reports that there is none.  The result is then journalled.
  *
- * A job that ran when the master stopped begins again with its first phase:
- * what was done by then has to be passed quickly.
+ * A job that was running when the leader stopped restarts from its first phase,
+ * so a kind must skip finished work quickly.
  *
- * Where work comes from is the kind's own matter: job_walk.h walks over the
- * paths that a job names, and job_file.h has workers do something with a file.
+ * Each kind finds its own work.  job_walk.h walks the job's paths, and
+ * job_file.h runs and retries an operation on one file.
  */
 #pragma once
 
@@ -19,37 +20,39 @@
 struct job;
 
 struct job_kind {
-	const char *name; /* in calls and in the journal: stays as it is */
-	size_t size; /* of its own struct, which begins with a struct job */
+	const char
+		*name; /* used in calls and in the journal; never change it */
+	size_t size; /* of the kind's struct, which begins with a struct job */
 
-	/* As jobs_check(); NULL: there is nothing that could be wrong. */
+	/* Implements jobs_check().  NULL: every request is valid. */
 	int (*check)(const struct jobs *jobs,
 		     const struct submit_job_request *req, struct err *err);
 
-	/* Sets up the first phase.  `info` is what was submitted, and is valid
-	 * during the call. */
+	/* Sets up the first phase.  `info` is the submitted job, and is valid
+	 * only during the call. */
 	void (*begin)(struct job *job, const struct job_info *info);
 
-	/* Does the next piece of work of this phase, or begins it between
-	 * job_work_begin() and job_work_end().  1: there may be more; 0: that
-	 * was all; -EAGAIN: job_go_on() comes when there is more. */
+	/* Does the next piece of work, or starts it and brackets it with
+	 * job_work_begin() and job_work_end().  Returns 1 if there may be more,
+	 * 0 at the end of the phase, or -EAGAIN if job_go_on() will be called
+	 * when there is more. */
 	int (*next)(struct job *job);
 
-	/* All of a phase has ended.  False: it was the last one.  NULL: there
-	 * is only one. */
+	/* Called when all work of a phase has finished.  Returns false after
+	 * the last phase.  NULL: there is only one. */
 	bool (*next_phase)(struct job *job);
 
-	/* The job was cancelled: what is under way ends soon.  NULL: it is
-	 * waited for. */
+	/* Aborts the work in flight when the job is cancelled.  NULL: that work
+	 * runs to its end. */
 	void (*cancel)(struct job *job);
 
-	/* Frees what the struct holds; the job has ended, or was cancelled in
-	 * the middle of a phase, with no work under way.  False: next() waits
-	 * for an answer yet, and job_go_on() comes with it. */
+	/* Frees the kind's resources, after the last phase or after a
+	 * cancellation, with no work in flight.  Returns false if a request of
+	 * next() is still pending; job_go_on() is called when it completes. */
 	bool (*close)(struct job *job);
 };
 
-/* Each is in the file of its name, and has a row in jobs.c. */
+/* Each is defined in the file of its name, and listed in jobs.c. */
 extern const struct job_kind job_copy, job_move; /* both in copy.c */
 extern const struct job_kind job_load;
 extern const struct job_kind job_load_metadata;
@@ -58,45 +61,45 @@ struct job {
 	struct jobs *jobs;
 	const struct job_kind *kind;
 	uint64_t id;
-	bool resumed; /* it was begun in an earlier term */
+	bool resumed; /* it was started under an earlier leader */
 
-	/* Progress, which the kind counts: who asks for the job is told of it,
-	 * and the journal in the end.  One that has failed or left out anything
-	 * ends as "failed". */
-	uint64_t files, bytes; /* in all */
+	/* Progress, counted by the kind.  It is shown to clients, and
+	 * journalled at the end.  A job with failed or skipped items ends as
+	 * "failed". */
+	uint64_t files, bytes; /* totals */
 	uint64_t files_done, bytes_done;
 	uint64_t files_failed;
 	uint64_t left_out; /* paths and directories that could not be read */
-	bool verifying;    /* what was done is being checked */
-	uint64_t room;     /* as in JOB_INFO */
-	struct err err;    /* the first failure */
+	bool verifying;    /* the verification phase is running */
+	uint64_t room;  /* cache space, if the files do not fit; see JOB_INFO */
+	struct err err; /* the first failure */
 
-	struct list at_work; /* job_file.h's: files under way */
+	struct list at_work; /* the struct job_file in progress */
 
 	/* private to jobs.c */
 	struct list link;
-	unsigned under_way; /* pieces of work */
-	bool all_begun;     /* of this phase */
+	unsigned under_way; /* pieces of work in flight */
+	bool all_begun;     /* all work of this phase has been started */
 	bool cancelled;
-	bool ended; /* its end is on its way into the journal, */
-	bool over;  /* and is there, or never will be */
+	bool ended; /* its end record has been submitted */
+	bool over;  /* that record has been applied, or has failed */
 	struct task turn;
 	bool turn_posted;
 	struct journal_req end;
 };
 
-/* next() or close() is called again, on a later turn. */
+/* Schedules another call of next() or close() in a later loop iteration. */
 void job_go_on(struct job *job);
 
-/* A piece of work is under way from the one to the other. */
+/* Bracket a piece of asynchronous work. */
 void job_work_begin(struct job *job);
 void job_work_end(struct job *job);
 
-/* Keeps the first failure, for who asks why. */
+/* Records the job's error, unless it already has one. */
 void job_keep_error(struct job *job, int code, const char *text);
 
-/* Keeps what it has found until now, for who asks after its end too. */
+/* Records what the job's listings have found so far, for jobs_found(). */
 void job_keep_found(struct job *job, const struct loader_found *found);
 
-/* This job's part, one at least, of `all` that all jobs may have of a thing. */
+/* This job's equal share, at least 1, of a limit that all jobs share. */
 unsigned job_share(const struct job *job, unsigned all);

@@ -1,23 +1,24 @@
 /*
- * Jobs "load": have all files below some paths cached, each block by the worker
- * that is its home, or by the first ones in its order if there shall be copies;
- * with hosts named, only their workers count (load_where.h).
+ * The "load" job: preloads all files below some paths into the cache.
  *
- * When all goes well, files are counted first, for which directories that are
- * not known are listed; then the workers load every file, the first ones before
- * those that take a copy from them; then each is asked whether it has what it
- * loaded; and at last the job waits until the workers' reports name it all, so
- * that who asks the master then is told so.
+ * Each block is loaded by its home worker, and further replicas by the next
+ * workers in its placement order.  If the job names hosts, only their workers
+ * take part (load_targets.h).  The phases are:
  *
- * Files that take more than the workers have room for are loaded as far as they
- * fit, in the order of the walk: the others are left out, since they would only
- * come in the place of those.
+ * 1. Count the files, listing directories from the storage where needed.
+ * 2. Load each file: first one replica, then the others, which copy from it.
+ * 3. Check that the workers still have what they loaded.
+ * 4. Wait for the block reports, so that a query after the job sees the files.
  *
- * What can fail: a worker does not answer, or keeps only a part: it is asked
- * again (job_file.h).  The check finds a file lost, which a crash of its worker
- * may do: it is loaded once more, unless so many are lost that the cache must
- * be too small for them.  After a file that failed there is no check, but
- * the reports of the others are awaited all the same.
+ * If the files exceed the cache space, they are loaded in walk order as far as
+ * they fit.  The rest are skipped, since they would only evict the earlier
+ * ones.
+ *
+ * Failures: if a worker does not reply or keeps only part of a file, the file
+ * is retried (job_file.h).  A file that the check finds missing, for example
+ * after a worker crash, is loaded once more, unless so many are missing that
+ * the cache must be too small.  If any file has failed, phase 3 is skipped, but
+ * not phase 4.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -31,21 +32,23 @@
 #include "master/jobs/load_targets.h"
 #include "master/jobs/unreported.h"
 
-#define EXPLAIN_MS    30000
-#define REPORTS_MS    10  /* between two looks at the workers' reports */
-#define RELOADS_LEAST 256 /* files that are loaded once more, */
-#define RELOADS_SHARE 10  /* and this part of all files */
+#define EXPLAIN_MS 30000
+#define REPORTS_MS 10 /* polling interval for the block reports */
+/* At most RELOADS_LEAST files, plus 1/RELOADS_SHARE of all, are loaded again.
+ */
+#define RELOADS_LEAST 256
+#define RELOADS_SHARE 10
 
-struct load {
+struct load_job {
 	struct job job;
 	struct job_walk walk;
 	enum { COUNT, LOAD, CHECK, AWAIT_REPORTS } phase;
-	struct load_where where;
-	unsigned copies; /* of each block, one at least */
+	struct load_targets targets;
+	unsigned copies; /* replicas per block, at least 1 */
 	uint64_t bandwidth;
 	bool partial_listing, metadata_only;
-	bool verify;    /* the check compares with checksums */
-	uint64_t begun; /* bytes that the files take whose turn it was */
+	bool verify;    /* the check also verifies checksums */
+	uint64_t begun; /* cache space for the files started so far, in bytes */
 	uint64_t reloads;
 	struct unreported unreported;
 	struct timer reports_due;
@@ -54,27 +57,27 @@ struct load {
 /* A file that is being loaded or checked. */
 struct load_file {
 	struct job_file file;
-	struct home *homes;
+	struct load_call *homes;
 	unsigned n_homes, unanswered;
-	bool copying;   /* the first copy is there */
-	bool complete;  /* as far as they have answered */
-	bool full;      /* one of them has no room for it */
-	struct err err; /* their first failure in this try */
-	bool reloading; /* the check has found it lost */
+	bool copying;   /* the first replica is loaded */
+	bool complete;  /* according to the replies so far */
+	bool full;      /* a worker has no space for it */
+	struct err err; /* the first error of this attempt */
+	bool reloading; /* the check found it missing */
 	bool reloaded;
 };
 
-/* A worker that is to have some blocks of the file, and the call to it. */
-struct home {
+/* A worker that should have some blocks of the file, and the call to it. */
+struct load_call {
 	struct load_file *of;
 	uint32_t worker;
-	bool asked; /* and has not answered yet */
+	bool asked; /* the call is in flight */
 	struct rpc_pending pending;
 };
 
-static struct load *load_of(const struct load_file *f)
+static struct load_job *load_of(const struct load_file *f)
 {
-	return container_of(f->file.job, struct load, job);
+	return container_of(f->file.job, struct load_job, job);
 }
 
 static uint64_t block_size(const struct jobs *j)
@@ -85,7 +88,7 @@ static uint64_t block_size(const struct jobs *j)
 	return t.block_size;
 }
 
-/* When all homes have answered. */
+/* After all workers have replied. */
 
 static void file_loaded(struct load_file *f)
 {
@@ -94,9 +97,10 @@ static void file_loaded(struct load_file *f)
 	if (f->full && job->room) {
 		job_file_end(&f->file, -ENOSPC, "the cache is full");
 	} else if (!f->complete) {
-		/* A file that changed a moment ago is cached in the next. */
+		/* A file that has just changed is cached by the next attempt.
+		 */
 		job_file_try_later(&f->file, ERR_NOT_ADMITTED,
-				   "the worker does not keep all of it");
+				   "a worker did not cache the whole file");
 	} else if (!f->copying && load_of(f)->copies > 1) {
 		f->copying = true;
 		job_file_try(&f->file);
@@ -113,14 +117,14 @@ static void file_loaded(struct load_file *f)
 
 static void file_checked(struct load_file *f)
 {
-	struct load *l = load_of(f);
+	struct load_job *l = load_of(f);
 	const uint64_t most = RELOADS_LEAST + l->job.files / RELOADS_SHARE;
 
 	if (f->complete) {
 		job_file_end(&f->file, 0, NULL);
 	} else if (f->reloaded || l->reloads >= most) {
 		job_file_end(&f->file, -ENOSPC,
-			     "a file that was loaded is not cached any more");
+			     "a file that was loaded is no longer cached");
 	} else {
 		l->reloads++;
 		f->reloading = true;
@@ -133,13 +137,13 @@ static bool is_loading(const struct load_file *f)
 	return load_of(f)->phase == LOAD || f->reloading;
 }
 
-/* That are asked for now. */
+/* The number of replicas that the current attempt requests. */
 static unsigned copies_now(const struct load_file *f)
 {
 	return is_loading(f) && !f->copying ? 1 : load_of(f)->copies;
 }
 
-static void home_answered(struct home *h, int code, bool complete)
+static void home_answered(struct load_call *h, int code, bool complete)
 {
 	struct load_file *f = h->of;
 	struct workers *w = f->file.job->jobs->o.workers;
@@ -166,38 +170,40 @@ static void home_answered(struct home *h, int code, bool complete)
 		file_checked(f);
 }
 
-/* Calls to the homes. */
+/* Calls to the workers. */
 
 static void on_loaded(struct rpc_pending *pending, int code, const void *reply)
 {
-	struct home *h = container_of(pending, struct home, pending);
+	struct load_call *h = container_of(pending, struct load_call, pending);
 	const struct load_reply *r = reply;
 
 	h->of->full |= !code && r->full;
 	home_answered(h, code, !code && r->complete);
 }
 
-/* The workers that are to have the block; how many. */
-static unsigned find_keepers(const struct load_file *f, struct block_id block,
-			     uint32_t out[COPIES_MOST])
+/* Finds the workers that should have the block, and returns their number. */
+static unsigned find_block_workers(const struct load_file *f,
+				   struct block_id block,
+				   uint32_t out[LOAD_REPLICAS_MAX])
 {
-	return placement_order(load_where_now(&load_of(f)->where), block, out,
-			       copies_now(f));
+	return placement_order(load_targets_now(&load_of(f)->targets), block,
+			       out, copies_now(f));
 }
 
-static bool is_keeper(const struct home *h, struct block_id block)
+static bool should_have_block(const struct load_call *h, struct block_id block)
 {
-	uint32_t keepers[COPIES_MOST];
-	unsigned n = find_keepers(h->of, block, keepers);
+	uint32_t workers[LOAD_REPLICAS_MAX];
+	unsigned n = find_block_workers(h->of, block, workers);
 
 	while (n > 0)
-		if (keepers[--n] == h->worker)
+		if (workers[--n] == h->worker)
 			return true;
 	return false;
 }
 
-/* Whether a worker that says so has all the blocks that it is to have. */
-static bool has_its_blocks(const struct home *h, const struct explain_reply *r)
+/* Whether the reply lists all blocks that the worker should have. */
+static bool has_its_blocks(const struct load_call *h,
+			   const struct explain_reply *r)
 {
 	const struct jobs *j = h->of->file.job->jobs;
 	const uint64_t size = block_size(j), length = h->of->file.length;
@@ -205,7 +211,7 @@ static bool has_its_blocks(const struct home *h, const struct explain_reply *r)
 	uint64_t at, want;
 
 	for (at = 0; at < length; at += size, block.index++) {
-		if (!is_keeper(h, block))
+		if (!should_have_block(h, block))
 			continue;
 		want = length - at < size ? length - at : size;
 		if (block.index >= r->blocks.n ||
@@ -218,7 +224,7 @@ static bool has_its_blocks(const struct home *h, const struct explain_reply *r)
 static void on_explained(struct rpc_pending *pending, int code,
 			 const void *reply)
 {
-	struct home *h = container_of(pending, struct home, pending);
+	struct load_call *h = container_of(pending, struct load_call, pending);
 	const struct explain_reply *r = reply;
 	const bool shared = h->of->n_homes > 1;
 
@@ -227,16 +233,17 @@ static void on_explained(struct rpc_pending *pending, int code,
 		!code && (r->complete || (shared && has_its_blocks(h, r))));
 }
 
-/* What a file's info points to. */
-struct info_space {
+/* Buffers for the strings of a struct file_info. */
+struct info_buffers {
 	char path[2048];
 	char version[VERSION_MAX];
 };
 
-/* This saves the worker a call.  Where it is empty, the worker asks, and hears
- * of those who have some of the file too. */
+/* Describes the file in the request, which saves the worker a `file` call.  The
+ * result is empty if some worker has the file cached: the call then tells the
+ * loading worker where to copy from. */
 static struct file_info info_for_home(const struct load_file *f,
-				      struct info_space *space)
+				      struct info_buffers *space)
 {
 	const struct jobs *j = f->file.job->jobs;
 	const struct namespace *ns = journal_namespace(j->o.journal);
@@ -259,19 +266,19 @@ static struct file_info info_for_home(const struct load_file *f,
 	return info;
 }
 
-static void ask_home(struct home *h)
+static void call_home(struct load_call *h)
 {
 	const struct load_file *f = h->of;
 	const struct jobs *j = f->file.job->jobs;
 	struct workers *w = j->o.workers;
 	struct rpc_client *client = peer_rpc(&workers_get(w, h->worker)->peer);
-	const struct load *l = load_of(f);
-	struct info_space space;
+	const struct load_job *l = load_of(f);
+	struct info_buffers space;
 	struct load_request load = {
 		.id = f->file.id,
 		.epoch = w->epoch,
 		.copies = copies_now(f),
-		.workers = load_where_ids(&l->where),
+		.workers = load_targets_ids(&l->targets),
 		.job = l->job.id,
 		.bandwidth = l->bandwidth,
 	};
@@ -288,7 +295,7 @@ static void ask_home(struct home *h)
 			 on_loaded);
 		return;
 	}
-	if (!explain.verify) /* that takes as long as it takes */
+	if (!explain.verify) /* verifying checksums has no time limit */
 		h->pending.deadline_ms = loop_now_ms(j->o.loop) + EXPLAIN_MS;
 	rpc_call(client, RPC_WORKER_METHOD(explain), &h->pending, &explain,
 		 on_explained);
@@ -301,24 +308,25 @@ static void add_home(struct load_file *f, uint32_t worker)
 	for (i = 0; i < f->n_homes; i++)
 		if (f->homes[i].worker == worker)
 			return;
-	f->homes[f->n_homes++] = (struct home){ .of = f, .worker = worker };
+	f->homes[f->n_homes++] =
+		(struct load_call){ .of = f, .worker = worker };
 }
 
-/* One for each worker that is to have a block. */
+/* Lists each worker that should have at least one block. */
 static void find_homes(struct load_file *f)
 {
-	const unsigned n_workers = load_where_now(&load_of(f)->where)->n;
+	const unsigned n_workers = load_targets_now(&load_of(f)->targets)->n;
 	struct block_id block = { .file = f->file.id };
 	const uint64_t size = block_size(f->file.job->jobs);
-	uint32_t keepers[COPIES_MOST];
+	uint32_t workers[LOAD_REPLICAS_MAX];
 	uint64_t at = 0;
 	unsigned n;
 
 	f->homes = mem_array(n_workers, sizeof(*f->homes));
 	f->n_homes = 0;
 	do {
-		for (n = find_keepers(f, block, keepers); n > 0; n--)
-			add_home(f, keepers[n - 1]);
+		for (n = find_block_workers(f, block, workers); n > 0; n--)
+			add_home(f, workers[n - 1]);
 		at += size;
 		block.index++;
 	} while (at < f->file.length && f->n_homes < n_workers);
@@ -333,7 +341,8 @@ static void load_file_try(struct job_file *file)
 	if (!f->n_homes) {
 		free(f->homes);
 		f->homes = NULL;
-		job_file_try_later(file, ERR_NO_WORKER, "no worker is there");
+		job_file_try_later(file, ERR_NO_WORKER,
+				   "no worker is available");
 		return;
 	}
 	f->unanswered = f->n_homes;
@@ -341,20 +350,20 @@ static void load_file_try(struct job_file *file)
 	f->full = false;
 	f->err.code = 0;
 	for (i = 0; i < f->n_homes; i++)
-		ask_home(&f->homes[i]);
+		call_home(&f->homes[i]);
 }
 
-/* Room. */
+/* Cache space. */
 
-/* 0: it is not known. */
-static uint64_t room_now(struct load *l)
+/* Returns 0 if it is unknown. */
+static uint64_t space_now(struct load_job *l)
 {
-	load_where_now(&l->where);
-	return l->where.room;
+	load_targets_now(&l->targets);
+	return l->targets.room;
 }
 
-/* The files take more than there is room for. */
-static void tell_full(struct load *l, uint64_t room)
+/* Records that the files exceed the cache space. */
+static void report_full(struct load_job *l, uint64_t room)
 {
 	char takes[32], has[32], text[200];
 
@@ -362,19 +371,19 @@ static void tell_full(struct load *l, uint64_t room)
 	text_size(takes, sizeof(takes), l->job.bytes * l->copies);
 	text_size(has, sizeof(has), room);
 	snprintf(text, sizeof(text),
-		 "the workers have room for %s, and the files take %s%s", has,
+		 "the workers have space for %s, but the files need %s%s", has,
 		 takes, l->partial_listing ? " or more" : "");
 	job_keep_error(&l->job, -ENOSPC, text);
 }
 
-/* Takes room for a file; false: it does not fit. */
-static bool take_room(struct load *l, uint64_t length)
+/* Reserves space for a file.  Returns false if it does not fit. */
+static bool reserve_space(struct load_job *l, uint64_t length)
 {
-	const uint64_t room = room_now(l);
+	const uint64_t room = space_now(l);
 
 	if (room && l->begun + length * l->copies > room) {
 		if (!l->job.room)
-			tell_full(l, room);
+			report_full(l, room);
 		return false;
 	}
 	l->begun += length * l->copies;
@@ -386,12 +395,12 @@ static bool take_room(struct load *l, uint64_t length)
 static int load_check(const struct jobs *jobs,
 		      const struct submit_job_request *req, struct err *err)
 {
-	return load_where_check(jobs->o.workers, &req->load, err);
+	return load_targets_check(jobs->o.workers, &req->load, err);
 }
 
 static void load_begin(struct job *job, const struct job_info *info)
 {
-	struct load *l = container_of(job, struct load, job);
+	struct load_job *l = container_of(job, struct load_job, job);
 	const struct job_walk_options o = { .recursive = true };
 
 	l->verify = info->verify;
@@ -399,7 +408,7 @@ static void load_begin(struct job *job, const struct job_info *info)
 	l->bandwidth = info->load.bandwidth;
 	l->partial_listing = info->load.partial_listing;
 	l->metadata_only = info->load.metadata_only;
-	load_where_open(&l->where, job->jobs->o.workers, &info->load);
+	load_targets_open(&l->targets, job->jobs->o.workers, &info->load);
 	if (l->partial_listing && !l->metadata_only)
 		l->phase = LOAD;
 	job_walk_open(&l->walk, job, info, &o);
@@ -407,12 +416,12 @@ static void load_begin(struct job *job, const struct job_info *info)
 
 static void on_reports_due(struct timer *t)
 {
-	job_work_end(&container_of(t, struct load, reports_due)->job);
+	job_work_end(&container_of(t, struct load_job, reports_due)->job);
 }
 
-static void begin_file(struct load *l, const struct inode_view *v)
+static void begin_file(struct load_job *l, const struct inode_view *v)
 {
-	if (l->phase == LOAD && !take_room(l, v->length))
+	if (l->phase == LOAD && !reserve_space(l, v->length))
 		l->job.files_failed++;
 	else
 		job_file_start(&l->job, v, sizeof(struct load_file),
@@ -421,7 +430,7 @@ static void begin_file(struct load *l, const struct inode_view *v)
 
 static int load_next(struct job *job)
 {
-	struct load *l = container_of(job, struct load, job);
+	struct load_job *l = container_of(job, struct load_job, job);
 	struct inode_view v;
 	int rv;
 
@@ -443,28 +452,29 @@ static int load_next(struct job *job)
 	else if (v.length)
 		begin_file(l, &v);
 	else if (l->phase == LOAD)
-		job->files_done++; /* there is nothing of it to cache */
+		job->files_done++; /* an empty file needs no loading */
 	return rv;
 }
 
-/* Who waits for the load is told before it begins. */
-static void compare_room(struct load *l)
+/* Reports a lack of space before loading starts, so a waiting client sees it
+ * early. */
+static void check_space(struct load_job *l)
 {
-	const uint64_t room = room_now(l);
+	const uint64_t room = space_now(l);
 
 	if (room && l->job.bytes * l->copies > room)
-		tell_full(l, room);
+		report_full(l, room);
 }
 
 static bool load_next_phase(struct job *job)
 {
-	struct load *l = container_of(job, struct load, job);
+	struct load_job *l = container_of(job, struct load_job, job);
 
 	if (l->metadata_only)
 		return false;
 	if (l->phase < CHECK && job->files && !job->files_failed) {
 		if (l->phase == COUNT)
-			compare_room(l);
+			check_space(l);
 		l->phase++;
 		job->verifying = l->phase == CHECK;
 		job_walk_restart(&l->walk);
@@ -492,18 +502,18 @@ static void load_cancel(struct job *job)
 
 static bool load_close(struct job *job)
 {
-	struct load *l = container_of(job, struct load, job);
+	struct load_job *l = container_of(job, struct load_job, job);
 
 	if (!job_walk_close(&l->walk))
 		return false;
-	load_where_close(&l->where);
+	load_targets_close(&l->targets);
 	unreported_close(&l->unreported);
 	return true;
 }
 
 const struct job_kind job_load = {
 	.name = "load",
-	.size = sizeof(struct load),
+	.size = sizeof(struct load_job),
 	.check = load_check,
 	.begin = load_begin,
 	.next = load_next,

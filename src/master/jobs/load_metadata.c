@@ -1,6 +1,7 @@
 /*
- * Jobs "loadMetadata": ask under-storage again what is below some paths, and
- * count the files.  One phase, in which the walk does all the work.
+ * The "loadMetadata" job: refreshes the metadata below some paths from the
+ * storage, and counts the files.  It has one phase, in which the walk does all
+ * the work.
  */
 #include <sys/stat.h>
 

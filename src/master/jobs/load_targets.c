@@ -1,3 +1,5 @@
+/* Matches a load job's host lists against the workers' names and addresses
+ * (load_targets.h). */
 #include "master/jobs/load_targets.h"
 
 #include <errno.h>
@@ -7,12 +9,13 @@
 
 #include "base/mem.h"
 
-/* What a worker needs itself of its capacity: this part, and so much.  Files
- * that are loaded side by side and all lack the last of it would all fail. */
+/* A worker's overhead: 1/OWN_PART of its capacity plus OWN_BYTES.  Without this
+ * margin, all files that are loading in parallel when the cache fills would
+ * fail. */
 #define OWN_PART  32
 #define OWN_BYTES (UINT64_C(4) << 20)
 
-/* The next name of a list with commas, and its length; NULL: there is none. */
+/* Returns the next name of a comma-separated list, or NULL at the end. */
 static const char *next_name(const char **at, size_t *len)
 {
 	const char *name = *at + strspn(*at, ", ");
@@ -27,7 +30,7 @@ static bool is_name(const char *s, size_t s_len, const char *name, size_t len)
 	return s_len == len && memcmp(s, name, len) == 0;
 }
 
-/* The host of "HOST:PORT" or "[HOST]:PORT". */
+/* Whether `name` is the host in "HOST:PORT" or "[HOST]:PORT". */
 static bool is_address(const char *address, const char *name, size_t len)
 {
 	const char *colon = strrchr(address, ':');
@@ -63,17 +66,17 @@ static bool is_on_any(const struct known_worker *k, const char *names)
 	return false;
 }
 
-void load_where_open(struct load_where *w, const struct workers *workers,
-		     const struct load_options *o)
+void load_targets_open(struct load_targets *w, const struct workers *workers,
+		       const struct load_options *o)
 {
-	*w = (struct load_where){
+	*w = (struct load_targets){
 		.workers = workers,
 		.hosts = mem_strn(o->hosts.ptr, o->hosts.len),
 		.excluded = mem_strn(o->excluded.ptr, o->excluded.len),
 	};
 }
 
-void load_where_close(struct load_where *w)
+void load_targets_close(struct load_targets *w)
 {
 	free(w->hosts);
 	free(w->excluded);
@@ -81,7 +84,7 @@ void load_where_close(struct load_where *w)
 	free(w->chosen);
 }
 
-static bool takes_part(const struct load_where *w, uint32_t id)
+static bool takes_part(const struct load_targets *w, uint32_t id)
 {
 	const struct known_worker *k = workers_get(w->workers, id);
 
@@ -89,14 +92,14 @@ static bool takes_part(const struct load_where *w, uint32_t id)
 	       !is_on_any(k, w->excluded);
 }
 
-static uint64_t room_of(const struct known_worker *k)
+static uint64_t usable_space(const struct known_worker *k)
 {
 	const uint64_t own = k->capacity / OWN_PART + OWN_BYTES;
 
 	return k->capacity > own ? k->capacity - own : 0;
 }
 
-static struct worker_set choose(struct load_where *w,
+static struct worker_set choose(struct load_targets *w,
 				const struct worker_set *all)
 {
 	unsigned i, n = 0;
@@ -111,31 +114,31 @@ static struct worker_set choose(struct load_where *w,
 	return (struct worker_set){ all->epoch, w->chosen, n };
 }
 
-const struct worker_set *load_where_now(struct load_where *w)
+const struct worker_set *load_targets_now(struct load_targets *w)
 {
 	const struct worker_set all = workers_set(w->workers);
 	const uint64_t epoch = w->set.epoch;
 	unsigned i;
 
 	if (!w->hosts[0] && !w->excluded[0])
-		w->set = all; /* it may have moved */
+		w->set = all; /* its array may have been reallocated */
 	else if (epoch != all.epoch)
 		w->set = choose(w, &all);
 	if (epoch == all.epoch)
 		return &w->set;
 	w->room = 0;
 	for (i = 0; i < w->set.n; i++)
-		w->room +=
-			room_of(workers_get(w->workers, w->set.workers[i].id));
+		w->room += usable_space(
+			workers_get(w->workers, w->set.workers[i].id));
 	return &w->set;
 }
 
-schema_u32_array load_where_ids(const struct load_where *w)
+schema_u32_array load_targets_ids(const struct load_targets *w)
 {
 	return (schema_u32_array){ w->ids, w->ids ? w->set.n : 0 };
 }
 
-/* Whether each host that is named has a worker. */
+/* Checks that each named host has a worker. */
 static int check_hosts(const struct workers *workers, const char *names,
 		       struct err *err)
 {
@@ -148,39 +151,41 @@ static int check_hosts(const struct workers *workers, const char *names,
 				break;
 		if (i == workers->n)
 			return err_set(err, -EINVAL,
-				       "there is no worker on a host \"%.*s\"",
+				       "there is no worker on host \"%.*s\"",
 				       (int)len, name);
 	}
 	return 0;
 }
 
-int load_where_check(const struct workers *workers,
-		     const struct load_options *o, struct err *err)
+int load_targets_check(const struct workers *workers,
+		       const struct load_options *o, struct err *err)
 {
-	struct load_where w;
+	struct load_targets w;
 	unsigned n;
 	int rv;
 
-	if (o->copies > COPIES_MOST)
+	if (o->copies > LOAD_REPLICAS_MAX)
 		return err_set(err, -EINVAL,
-			       "%" PRIu32 " copies are more than the %d that a "
-			       "load can make",
-			       o->copies, COPIES_MOST);
+			       "%" PRIu32
+			       " replicas exceed the limit of %d for a "
+			       "load",
+			       o->copies, LOAD_REPLICAS_MAX);
 	if (!workers->n_live)
 		return 0;
-	load_where_open(&w, workers, o);
-	n = load_where_now(&w)->n;
+	load_targets_open(&w, workers, o);
+	n = load_targets_now(&w)->n;
 	rv = check_hosts(workers, w.hosts, err);
 	if (!rv)
 		rv = check_hosts(workers, w.excluded, err);
 	if (!rv && !n)
 		rv = err_set(err, -EINVAL,
-			     "no worker is alive that may take part");
+			     "no live worker is on the selected hosts");
 	else if (!rv && o->copies > n)
 		rv = err_set(err, -EINVAL,
-			     "%" PRIu32 " copies need as many workers, and "
-			     "%u may take part",
+			     "%" PRIu32
+			     " replicas need as many workers, but only "
+			     "%u can take part",
 			     o->copies, n);
-	load_where_close(&w);
+	load_targets_close(&w);
 	return rv;
 }

@@ -1,33 +1,35 @@
 /*
- * Which workers a load fills, and how much they have room for: all that are
- * alive, or those on some hosts.
+ * Selects the workers that a load job fills, and sums their cache space: all
+ * live workers, or those on the hosts that the job names.
  */
 #pragma once
 
 #include "master/workers/workers.h"
 
-#define COPIES_MOST 16 /* of a block: as placement_order() tells */
+#define LOAD_REPLICAS_MAX                                        \
+	16 /* replicas per block; the limit of placement_order() \
+	    */
 
-struct load_where {
+struct load_targets {
 	const struct workers *workers;
-	char *hosts, *excluded; /* as in LOAD_OPTIONS; "": none are named */
-	struct worker_set set;  /* of the epoch that was asked for last */
+	char *hosts, *excluded; /* as in LOAD_OPTIONS; "" if not given */
+	struct worker_set set;  /* as of the last load_targets_now() */
 	uint32_t *ids;          /* of its workers */
 	struct placement_worker *chosen;
 	uint64_t room; /* bytes that they can cache */
 };
 
-void load_where_open(struct load_where *w, const struct workers *workers,
-		     const struct load_options *o);
-void load_where_close(struct load_where *w);
+void load_targets_open(struct load_targets *w, const struct workers *workers,
+		       const struct load_options *o);
+void load_targets_close(struct load_targets *w);
 
-/* Those that are alive now; valid until the next call. */
-const struct worker_set *load_where_now(struct load_where *w);
-/* The same for LOAD_REQUEST: none, if all take part. */
-schema_u32_array load_where_ids(const struct load_where *w);
+/* The selected workers that are live now.  Valid until the next call. */
+const struct worker_set *load_targets_now(struct load_targets *w);
+/* Their ids, for LOAD_REQUEST.  Empty if all workers take part. */
+schema_u32_array load_targets_ids(const struct load_targets *w);
 
-/* Whether a load can go like that: -EINVAL if a host has no worker, or there
- * are fewer workers than copies.  While no worker is known at all it can: it
- * waits for them. */
-int load_where_check(const struct workers *workers,
-		     const struct load_options *o, struct err *err);
+/* Validates the options: -EINVAL if a named host has no worker, or if there are
+ * fewer workers than replicas.  While no worker is live, these two checks are
+ * skipped, and the job waits for workers. */
+int load_targets_check(const struct workers *workers,
+		       const struct load_options *o, struct err *err);

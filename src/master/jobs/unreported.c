@@ -1,17 +1,18 @@
+/* The list of files for which a job awaits a block report (unreported.h). */
 #include "master/jobs/unreported.h"
 
 #include <stdlib.h>
 
 #include "base/mem.h"
 
-/* The next heartbeat may have left before the file was cached.  The one after
- * it is made only when that was answered. */
+/* The next heartbeat may have been sent before the file was cached.  The one
+ * after it is built only once that has been answered. */
 #define HEARTBEATS_AWAITED 2
 
 struct unreported_file {
 	uint64_t file;
 	uint64_t
-		heartbeats; /* So many had come when the worker had the file. */
+		heartbeats; /* the worker's count when it had cached the file */
 	uint32_t worker;
 	bool whole;
 };
@@ -48,9 +49,9 @@ void unreported_add(struct unreported *u, const struct workers *w,
 
 	if (!is_awaited(&f, w))
 		return;
-	if (u->n == u->room && unreported_prune(u, w) >= u->room / 2) {
-		u->room = u->room ? 2 * u->room : 64;
-		u->at = mem_resize(u->at, u->room, sizeof(*u->at));
+	if (u->n == u->capacity && unreported_prune(u, w) >= u->capacity / 2) {
+		u->capacity = u->capacity ? 2 * u->capacity : 64;
+		u->at = mem_resize(u->at, u->capacity, sizeof(*u->at));
 	}
 	u->at[u->n++] = f;
 }

@@ -1,24 +1,25 @@
 /*
- * Files that workers have cached for a job, and that their reports do not name
- * yet.  A job ends only when there are none, so that who asks the master right
- * afterwards is told that they are cached.
+ * Tracks the files that workers have cached for a job, but have not yet listed
+ * in a block report.
  *
- * A report is not awaited from a worker that is lost, nor from one that has
- * reported since without naming the file, which it has evicted then.
+ * A job ends only when there are none left, so that a query right after the job
+ * shows the files as cached.  The job stops waiting for a worker that is lost,
+ * or that has since reported without the file, which means that it evicted the
+ * file.
  */
 #pragma once
 
 #include "master/workers/workers.h"
 
-/* It is empty when it is zeroed. */
+/* All zeros is empty. */
 struct unreported {
 	struct unreported_file *at;
-	size_t n, room;
+	size_t n, capacity;
 };
 
-/* The worker has just said that it has the `whole` file, or blocks of it. */
+/* The worker has just replied that it has the `whole` file, or some blocks. */
 void unreported_add(struct unreported *u, const struct workers *w,
 		    uint64_t file, uint32_t worker, bool whole);
-/* Forgets the files that are awaited no more, and returns how many are left. */
+/* Drops the files that are no longer awaited, and returns how many are left. */
 size_t unreported_prune(struct unreported *u, const struct workers *w);
 void unreported_close(struct unreported *u);

@@ -1,3 +1,5 @@
+/* Records recent namespace changes in a ring buffer, and selects those that a
+ * client has missed (change_log.h). */
 #include "master/leases/change_log.h"
 
 #include <stdlib.h>
@@ -18,8 +20,9 @@ void change_log_close(struct change_log *log)
 	free(log->authors);
 }
 
-/* `commands`: of how many since the last call the changes are known. */
-static void move_on(struct change_log *log, const struct namespace *ns,
+/* `commands` is the number of commands since the last call whose changes are
+ * known. If more were applied, the log has a gap. */
+static void advance(struct change_log *log, const struct namespace *ns,
 		    unsigned commands)
 {
 	struct namespace_totals totals;
@@ -37,7 +40,7 @@ void change_log_add(struct change_log *log, const struct namespace *ns,
 	struct change *at;
 	size_t i;
 
-	move_on(log, ns, 1);
+	advance(log, ns, 1);
 	if (res->changed_all)
 		log->from = log->position;
 	for (i = 0; i < res->n_changes; i++) {
@@ -50,7 +53,7 @@ void change_log_add(struct change_log *log, const struct namespace *ns,
 	}
 }
 
-void change_log_sign(struct change_log *log, uint64_t author)
+void change_log_set_author(struct change_log *log, uint64_t author)
 {
 	size_t back, i;
 
@@ -64,7 +67,7 @@ void change_log_sign(struct change_log *log, uint64_t author)
 
 void change_log_catch_up(struct change_log *log, const struct namespace *ns)
 {
-	move_on(log, ns, 0);
+	advance(log, ns, 0);
 }
 
 bool change_concerns(const struct change *c, const struct lease_set *held)

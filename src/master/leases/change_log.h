@@ -1,8 +1,11 @@
 /*
- * The last changes of the tree, by position (wire/leases.h).
+ * A ring buffer of the most recent namespace changes, from which clients'
+ * metadata caches are invalidated.
  *
- * Every master keeps them, so that the next leader can tell a client what it
- * has missed, and the client keeps all else.  Pure but for memory.
+ * Changes are ordered by position, a counter of the namespace (wire/leases.h).
+ * Every master keeps the log, so a new leader can send a client just the
+ * changes that it missed, and the client keeps the rest of its cache.  Does no
+ * I/O.
  */
 #pragma once
 
@@ -11,31 +14,35 @@
 enum { CHANGE_LOG_SIZE = 1 << 14 };
 
 struct change_log {
-	uint64_t position; /* of the tree */
+	uint64_t position; /* the current one of the namespace */
 	uint64_t from;     /* all changes after this position are in the ring */
-	uint64_t applied;  /* commands, by which a gap is noticed */
+	uint64_t applied;  /* number of commands applied, to detect a gap */
 	struct change *ring;
-	uint64_t *authors; /* of each the session that knows of it; or 0 */
-	uint64_t n;        /* that were ever put into it */
+	uint64_t *authors; /* per change, the session that made it; or 0 */
+	uint64_t n;        /* number of changes ever added */
 };
 
 void change_log_init(struct change_log *log);
 void change_log_close(struct change_log *log);
 
-/* A command with that result has made the tree what it is. */
+/* Call after each applied command, with its result. */
 void change_log_add(struct change_log *log, const struct namespace *ns,
 		    const struct namespace_result *res);
-/* The session has asked for the last command, and is answered what it did. */
-void change_log_sign(struct change_log *log, uint64_t author);
-/* The tree may have come from a checkpoint since the last command. */
+/* Attributes the last command to a session, which learns of its changes from
+ * the reply. */
+void change_log_set_author(struct change_log *log, uint64_t author);
+/* Detects whether a checkpoint has replaced the namespace since the last
+ * command. */
 void change_log_catch_up(struct change_log *log, const struct namespace *ns);
 
-/* Whether who has these leases must hear of it; NULL stands for all leases. */
+/* Whether the change affects one of these leases.  NULL stands for all leases.
+ */
 bool change_concerns(const struct change *c, const struct lease_set *held);
 
-/* Puts the changes after position `heard` that concern `held`, but for those
- * of `session` itself, into `out`, the newest first, and returns how many. *all
- * says that there were others, which are not known or more than `max`. */
+/* Copies the changes after position `heard` that affect `held` into `out`,
+ * newest first, and returns their number.  Omits the changes of `session`
+ * itself.  Sets *all if the result is incomplete, because changes have left the
+ * ring or exceed `max`; the client must then invalidate everything. */
 size_t change_log_since(const struct change_log *log, uint64_t heard,
 			uint64_t session, const struct lease_set *held,
 			struct change *out, size_t max, bool *all);

@@ -1,3 +1,5 @@
+/* Tracks the clients whose commits keep failing because another client
+ * committed first, and gives each a turn (commit_turns.h). */
 #include "master/leases/commit_turns.h"
 
 #include <stddef.h>

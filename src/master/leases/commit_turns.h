@@ -3,11 +3,12 @@
  *
  * A commit fails if its base is no longer the latest version.  Its client then
  * merges, which takes longer than the winner's next commit, so it could lose
- * for ever.  After a few losses in a row it gets a turn, during which the
+ * forever.  After a few losses in a row it gets a turn, during which the
  * commits of other clients to that file wait.  Turns are given in the order of
  * the first loss.
  *
- * Only the leader's memory has this, and no result depends on it.
+ * This state exists only in the leader's memory, and does not affect
+ * correctness.
  */
 #pragma once
 
@@ -21,7 +22,7 @@ struct commit_turns {
 	unsigned count;
 	struct commit_loser {
 		uint64_t ino, client;
-		uint64_t lost_ms; /* the last time */
+		uint64_t lost_ms; /* time of its last loss */
 		uint64_t turn_ms; /* how long its turn lasts from then */
 		unsigned losses;
 	} losers[COMMIT_TURNS_MAX];

@@ -1,11 +1,14 @@
 /*
- * When all goes well: a session is begun by a record in the journal, and each
- * renewal is kept for a second, so that its client hears at once of another
- * leader.  Locks are set and tested in memory.
+ * Grants file locks to mountpoints, and manages their lock sessions (locks.h).
  *
- * A session that is not renewed ends by another record.  Its locks go only when
- * that is applied: else the next leader might let it claim them again.  Calls
- * wait while the locks of any session of an earlier leader are not known.
+ * A session begins with a journal record.  Each renewal is a long poll that is
+ * answered after a second, so the client notices a change of leader at once.
+ * Locks are set and tested in memory.
+ *
+ * A session that is not renewed ends with another record.  Its locks are
+ * released only when that record is applied; otherwise the next leader might
+ * let the client reclaim them.  After an election, calls wait until every
+ * inherited session has reported its locks or has ended.
  */
 #include "master/leases/locks.h"
 
@@ -25,9 +28,10 @@ struct lock_session {
 	struct lock_keeper *k;
 	uint64_t id, sequence;
 	struct list link;
-	bool told;              /* all of its locks are known */
-	struct rpc_call *renew; /* which is not answered yet; or NULL */
-	struct timer timer;     /* until that answer, or else its end */
+	bool reported;          /* all of its locks are known */
+	struct rpc_call *renew; /* the pending renewal; or NULL */
+	struct timer
+		timer; /* answers the renewal, or else expires the session */
 	struct journal_req record;
 };
 
@@ -37,7 +41,7 @@ struct locked_file {
 	size_t n;
 };
 
-/* A call that cannot be answered yet, with one of the two requests. */
+/* A call that cannot be answered yet.  One of `set` and `test` is set. */
 struct waiting_call {
 	struct list link;
 	struct rpc_call *call;
@@ -47,10 +51,10 @@ struct waiting_call {
 
 /* ---- the locks ---- */
 
-/* Its type is LOCK_NONE if there is none. */
-static struct range_lock in_the_way(const struct lock_keeper *k,
-				    uint64_t session,
-				    const struct range_lock *locks, size_t n)
+/* Returns another session's conflicting lock, or one of type LOCK_NONE. */
+static struct range_lock find_conflict(const struct lock_keeper *k,
+				       uint64_t session,
+				       const struct range_lock *locks, size_t n)
 {
 	const struct held_lock *other = NULL;
 	struct held_lock want = { .owner = session };
@@ -120,7 +124,8 @@ static void drop_all_locks(struct lock_keeper *k, uint64_t session)
 static void fail_ended(struct rpc_call *call)
 {
 	rpc_fail(call, -ENOLCK,
-		 "its locks are lost: no master has heard of it for %d s",
+		 "the mountpoint's locks are lost: it did not reach a master "
+		 "for %d s",
 		 LEASE_MS / 1000);
 }
 
@@ -136,11 +141,12 @@ static void answer_set(struct lock_keeper *k, struct rpc_call *call,
 		return;
 	}
 	if (req->sequence <= s->sequence) {
-		rpc_fail(call, -ESTALE, "a later request has come first");
+		rpc_fail(call, -ESTALE,
+			 "the request was superseded by a later one");
 		return;
 	}
 	s->sequence = req->sequence;
-	reply.in_the_way = in_the_way(k, s->id, req->locks.at, req->locks.n);
+	reply.in_the_way = find_conflict(k, s->id, req->locks.at, req->locks.n);
 	if (reply.in_the_way.type == LOCK_NONE) {
 		drop_locks(k, s->id, req->ino);
 		add_locks(k, s->id, req->locks);
@@ -150,12 +156,12 @@ static void answer_set(struct lock_keeper *k, struct rpc_call *call,
 	rpc_reply(call, &reply);
 }
 
-/* False: it has to wait. */
+/* Returns false if the call has to wait. */
 static bool answer_test(struct lock_keeper *k, struct rpc_call *call,
 			const struct test_lock_request *req)
 {
 	const struct test_lock_reply reply = {
-		in_the_way(k, req->session, &req->lock, 1),
+		find_conflict(k, req->session, &req->lock, 1),
 	};
 
 	if (req->wait && reply.in_the_way.type != LOCK_NONE)
@@ -170,14 +176,14 @@ static void end_wait(struct waiting_call *w)
 	free(w);
 }
 
-/* Answers who can be answered now that locks of the file have gone, or of any
- * if it is 0.  Requests to set locks come first, as they may free some. */
+/* Retries the waiting calls after locks on `ino`, or on any file if it is 0,
+ * were released.  `set_locks` calls go first, because they may release more. */
 static void wake(struct lock_keeper *k, uint64_t ino)
 {
 	struct waiting_call *w;
 	struct list *l, *next;
 
-	if (k->untold)
+	if (k->unreported)
 		return;
 	for (l = k->waiting.next; !ino && l != &k->waiting; l = next) {
 		next = l->next;
@@ -212,7 +218,7 @@ static void begin_wait(struct lock_keeper *k, struct waiting_call what)
 	rpc_call_on_cancel(w->call, on_cancel, w);
 }
 
-static bool are_of_one_file(const struct set_locks_request *req)
+static bool locks_are_valid(const struct set_locks_request *req)
 {
 	size_t i;
 
@@ -227,10 +233,11 @@ void lock_keeper_set(struct lock_keeper *k, struct rpc_call *call,
 {
 	if (k->stopped) {
 		rpc_fail_err(call, -ESHUTDOWN, NULL);
-	} else if (!are_of_one_file(req)) {
-		rpc_fail(call, -EINVAL, "not up to %d locks of one file",
+	} else if (!locks_are_valid(req)) {
+		rpc_fail(call, -EINVAL,
+			 "a request may set at most %d locks, all on one file",
 			 LOCKS_OF_FILE_MAX);
-	} else if (k->untold) {
+	} else if (k->unreported) {
 		begin_wait(k,
 			   (struct waiting_call){ .call = call, .set = req });
 	} else {
@@ -244,12 +251,12 @@ void lock_keeper_test(struct lock_keeper *k, struct rpc_call *call,
 {
 	if (k->stopped)
 		rpc_fail_err(call, -ESHUTDOWN, NULL);
-	else if (k->untold || !answer_test(k, call, req))
+	else if (k->unreported || !answer_test(k, call, req))
 		begin_wait(k,
 			   (struct waiting_call){ .call = call, .test = req });
 }
 
-/* ---- the life of a session ---- */
+/* ---- sessions ---- */
 
 static struct lock_session *session_new(struct lock_keeper *k, uint64_t id)
 {
@@ -279,7 +286,7 @@ static void fail_renew(struct lock_session *s, int code)
 
 static void on_expired(struct timer *timer);
 
-/* From now on, though the loop's time may have stood still for a while. */
+/* Uses the clock, because the loop's cached time may be stale. */
 static void expire_later(struct lock_session *s)
 {
 	struct loop *loop = s->k->loop;
@@ -301,7 +308,7 @@ static void on_ended(struct journal_req *req,
 		expire_later(s);
 		return;
 	}
-	k->untold -= !s->told;
+	k->unreported -= !s->reported;
 	session_free(s);
 	wake(k, 0);
 }
@@ -324,7 +331,7 @@ static void on_expired(struct timer *timer)
 	struct lock_session *s =
 		container_of(timer, struct lock_session, timer);
 
-	log_info("the locks of a mountpoint that is away end",
+	log_info("releasing the locks of an unreachable mountpoint",
 		 "session=%016" PRIx64, s->id);
 	session_end(s);
 }
@@ -365,26 +372,28 @@ static void session_begin(struct lock_keeper *k, struct rpc_call *call)
 		.session = { s->id, false },
 	};
 
-	s->told = true;
+	s->reported = true;
 	s->renew = call;
 	k->records++;
 	journal_submit(k->journal, &r, &s->record, on_begun);
 }
 
-/* False: it claims what another one holds. */
-static bool take_told(struct lock_session *s,
-		      const struct renew_locks_request *req)
+/* Adopts the locks that a client reports.  Returns false if there are too many,
+ * or if one conflicts with another session's. */
+static bool adopt_locks(struct lock_session *s,
+			const struct renew_locks_request *req)
 {
 	struct lock_keeper *k = s->k;
 
 	if (req->locks.n > LOCKS_MAX ||
-	    in_the_way(k, s->id, req->locks.at, req->locks.n).type != LOCK_NONE)
+	    find_conflict(k, s->id, req->locks.at, req->locks.n).type !=
+		    LOCK_NONE)
 		return false;
 	s->sequence = req->sequence;
 	drop_all_locks(k, s->id);
 	add_locks(k, s->id, req->locks);
-	k->untold -= !s->told;
-	s->told = true;
+	k->unreported -= !s->reported;
+	s->reported = true;
 	wake(k, 0);
 	return true;
 }
@@ -396,9 +405,9 @@ static void session_renew(struct lock_session *s, struct rpc_call *call,
 
 	fail_renew(s, -EAGAIN);
 	s->renew = call;
-	if (req->leave || (req->tells && !overtaken && !take_told(s, req)))
+	if (req->leave || (req->tells && !overtaken && !adopt_locks(s, req)))
 		session_end(s);
-	else if (overtaken || !s->told)
+	else if (overtaken || !s->reported)
 		answer_renew(s, true);
 	else
 		loop_timer_start(s->k->loop, &s->timer, RENEW_WAIT_MS,
@@ -417,7 +426,8 @@ void lock_keeper_renew(struct lock_keeper *k, struct rpc_call *call,
 	else if (req->session)
 		fail_ended(call);
 	else if (k->sessions.used >= LOCK_SESSIONS_MAX)
-		rpc_fail(call, -EUSERS, "%d mountpoints hold locks already",
+		rpc_fail(call, -EUSERS,
+			 "the limit of %d mountpoints with locks is reached",
 			 LOCK_SESSIONS_MAX);
 	else
 		session_begin(k, call);
@@ -428,7 +438,7 @@ bool lock_keeper_has(const struct lock_keeper *k, uint64_t session)
 	return map_get(&k->sessions, session) != NULL;
 }
 
-/* ---- a term ---- */
+/* ---- lifecycle ---- */
 
 static void inherit(void *owner, uint64_t id)
 {
@@ -439,7 +449,7 @@ static void inherit(void *owner, uint64_t id)
 		return;
 	s = session_new(k, id);
 	map_put(&k->sessions, id, s);
-	k->untold++;
+	k->unreported++;
 	expire_later(s);
 }
 
@@ -448,7 +458,8 @@ void lock_keeper_init(struct lock_keeper *k, struct loop *loop,
 {
 	struct namespace_totals totals;
 
-	/* Each session is a command, so no later leader gives its number. */
+	/* Each session takes one command, so no later leader reuses its number.
+	 */
 	namespace_totals(journal_namespace(journal), &totals);
 	*k = (struct lock_keeper){ .loop = loop,
 				   .journal = journal,

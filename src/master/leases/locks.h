@@ -1,6 +1,9 @@
 /*
- * The locks that clients hold on files, as the master that leads knows them
- * (wire/locks.h).  Master's loop.
+ * The leader's table of the file locks that mountpoints hold (wire/locks.h).
+ *
+ * Each mountpoint holds its locks in a session, which it must renew.  Only the
+ * sessions are journalled; after an election, the mountpoints report their
+ * locks to the new leader.  Runs on the master's loop.
  */
 #pragma once
 
@@ -12,24 +15,25 @@ struct lock_keeper {
 	struct loop *loop;
 	struct journal *journal;
 	struct map sessions; /* by id */
-	struct list all;     /* the same, and those that end */
+	struct list all;     /* also those that are beginning or ending */
 	struct map files;    /* by ino; those that have locks */
 	struct list waiting; /* calls, the oldest first */
 	uint64_t last_number;
-	/* Sessions of an earlier leader whose locks are not known. */
-	unsigned untold;
-	unsigned records; /* on their way into the journal */
+	/* Sessions of an earlier leader that have not reported their locks. */
+	unsigned unreported;
+	unsigned records; /* journal requests in flight */
 	bool stopped;
 };
 
 void lock_keeper_init(struct lock_keeper *k, struct loop *loop,
 		      struct journal *journal);
-/* Fails what waits, and would from now on: it is asked of the next leader. */
+/* Fails waiting and future calls, which clients then retry at the next leader.
+ */
 void lock_keeper_stop(struct lock_keeper *k);
 bool lock_keeper_idle(const struct lock_keeper *k);
 void lock_keeper_close(struct lock_keeper *k); /* stopped and idle */
 
-/* These answer the calls of their names. */
+/* Serve the calls `renew_locks`, `set_locks` and `test_lock`. */
 void lock_keeper_renew(struct lock_keeper *k, struct rpc_call *call,
 		       const struct renew_locks_request *req);
 void lock_keeper_set(struct lock_keeper *k, struct rpc_call *call,
@@ -37,6 +41,6 @@ void lock_keeper_set(struct lock_keeper *k, struct rpc_call *call,
 void lock_keeper_test(struct lock_keeper *k, struct rpc_call *call,
 		      const struct test_lock_request *req);
 
-/* Whether the session lives.  Then a command that is submitted now is applied
- * before anybody else gets its locks. */
+/* Whether the session is alive.  If so, a command that is submitted now is
+ * applied before any other session can get its locks. */
 bool lock_keeper_has(const struct lock_keeper *k, uint64_t session);

@@ -1,12 +1,16 @@
 /*
- * When all goes well: the first `renew` of a client is answered when its
- * session is in the journal.  Each later one waits for a change in a directory
- * that it has a lease on, or for a second.  The next one acknowledges the
- * change, and the answers that were held back for it are sent.
+ * Sends metadata invalidations to clients, and holds replies until these are
+ * acknowledged (sessions.h).
  *
- * A client that says nothing for LEASE_MS has stopped using what it was told,
- * by its own clock.  Its session ends, which counts as an acknowledgement of
- * everything.  A connection that breaks says nothing about that.
+ * A client's first `renew` call is answered once its session is journalled.
+ * Each later one is a long poll, answered when a leased directory changes or
+ * after a second.  The next `renew` acknowledges the changes, which releases
+ * the replies that were held for them.
+ *
+ * A client that has not renewed for LEASE_MS has stopped using its cache, by
+ * its own clock.  Its session then ends, which counts as acknowledging
+ * everything.  A broken connection does not end a session, since the client may
+ * still use its cache.
  */
 #include "master/leases/sessions.h"
 
@@ -21,31 +25,33 @@
 
 enum {
 	RENEW_WAIT_MS = LEASE_MS / 5,
-	REPLY_CHANGES = 4096, /* more are not told one by one */
+	REPLY_CHANGES =
+		4096, /* beyond this, the client invalidates everything */
 };
 
-struct session {
+struct lease_session {
 	struct sessions *t;
 	uint64_t id;
 	struct list link, behind;
 	struct timer expiry; /* runs once the journal has the session */
-	uint64_t connection; /* by which it was renewed last */
+	uint64_t connection; /* of the last renewal */
 
 	struct journal_req record;
-	bool beginning; /* its record is on its way into the journal */
+	bool beginning; /* its record is not yet applied */
 
-	/* Positions: that of its record, of which a client that has not heard
-	 * may keep nothing; that of the last change that concerns it; and up to
-	 * which it has heard of changes, and has acknowledged them. */
-	uint64_t begun, owed, heard, done;
+	/* Positions in the change log. */
+	uint64_t begun; /* of its record; older cached data is invalid */
+	uint64_t owed;  /* of the last change that affects it */
+	uint64_t heard; /* it has received the changes up to here */
+	uint64_t done;  /* it has acknowledged the changes up to here */
 	struct rpc_call *renew; /* which waits for `reply`; or NULL */
 	struct timer reply;
-	uint64_t reply_by_ms; /* though there is no news */
-	uint64_t owed_before; /* `owed` until the last such change */
+	uint64_t reply_by_ms; /* even if nothing has changed */
+	uint64_t owed_before; /* the previous value of `owed` */
 
-	/* Leases of an earlier leader are missing in `held`.  What the client
-	 * says of them counts once it was asked: else it was meant for that
-	 * one. */
+	/* `inherited`: `held` lacks the leases granted by an earlier leader.
+	 * The client's list of them counts only after this leader has asked for
+	 * it; before that, it was meant for the earlier leader. */
 	bool inherited, asked_for_held;
 	struct lease_set held;
 };
@@ -53,19 +59,19 @@ struct session {
 struct held_answer {
 	struct list link;
 	struct rpc_call *call;
-	uint64_t position; /* of the tree when it was given */
+	uint64_t position; /* of the namespace when the reply was made */
 	/* The sessions that have yet to acknowledge it; NULL: all that are
 	 * behind. */
 	uint64_t *ids;
 	size_t n_ids;
 };
 
-/* ---- answers that are held back ---- */
+/* ---- held replies ---- */
 
-static bool is_seen(const struct sessions *t, struct held_answer *a,
-		    uint64_t seen_by_all)
+static bool is_acknowledged(const struct sessions *t, struct held_answer *a,
+			    uint64_t seen_by_all)
 {
-	const struct session *s;
+	const struct lease_session *s;
 
 	for (; a->n_ids; a->n_ids--) {
 		s = map_get(&t->by_id, a->ids[a->n_ids - 1]);
@@ -83,7 +89,7 @@ static void release_answers(struct sessions *t, uint64_t seen_by_all, int code)
 	list_take(&all, &t->answers);
 	while ((link = list_pop_front(&all))) {
 		a = list_entry(link, struct held_answer, link);
-		if (!is_seen(t, a, seen_by_all)) {
+		if (!is_acknowledged(t, a, seen_by_all)) {
 			list_push_back(&t->answers, link);
 			continue;
 		}
@@ -93,26 +99,26 @@ static void release_answers(struct sessions *t, uint64_t seen_by_all, int code)
 	}
 }
 
-static void on_look(struct timer *timer)
+static void on_release(struct timer *timer)
 {
-	struct sessions *t = container_of(timer, struct sessions, look);
+	struct sessions *t = container_of(timer, struct sessions, release);
 	uint64_t seen_by_all = UINT64_MAX;
-	const struct session *s;
+	const struct lease_session *s;
 	const struct list *l;
 
 	for (l = t->behind.next; l != &t->behind; l = l->next) {
-		s = list_entry(l, struct session, behind);
+		s = list_entry(l, struct lease_session, behind);
 		if (s->done < seen_by_all)
 			seen_by_all = s->done;
 	}
 	release_answers(t, seen_by_all, 0);
 }
 
-/* Once for all acknowledgements of a turn. */
-static void look_soon(struct sessions *t)
+/* Runs once for all acknowledgements of a loop iteration. */
+static void schedule_release(struct sessions *t)
 {
-	if (!list_empty(&t->answers) && list_empty(&t->look.link))
-		loop_timer_start(t->o.loop, &t->look, 0, on_look);
+	if (!list_empty(&t->answers) && list_empty(&t->release.link))
+		loop_timer_start(t->o.loop, &t->release, 0, on_release);
 }
 
 static void on_answer(void *owner, struct rpc_call *call)
@@ -144,23 +150,23 @@ static void on_change_answered(void *owner, struct rpc_call *call)
 	a->call = call;
 }
 
-static void pardon(struct sessions *t, uint64_t author);
+static void exempt_author(struct sessions *t, uint64_t author);
 
 void sessions_hold_change(struct sessions *t, struct rpc_call *call,
 			  uint64_t author, bool just_applied)
 {
 	const uint64_t position = t->o.log->position;
 	struct held_answer *a = NULL;
-	const struct session *s;
+	const struct lease_session *s;
 
 	if (t->stopped) {
 		sessions_hold_answer(t, call);
 		return;
 	}
 	if (just_applied && author)
-		pardon(t, author);
+		exempt_author(t, author);
 	for (struct list *l = t->behind.next; l != &t->behind; l = l->next) {
-		s = list_entry(l, struct session, behind);
+		s = list_entry(l, struct lease_session, behind);
 		if (s->id == author || (just_applied && s->owed < position))
 			continue;
 		if (!a) {
@@ -174,16 +180,17 @@ void sessions_hold_change(struct sessions *t, struct rpc_call *call,
 	}
 }
 
-/* ---- telling a client ---- */
+/* ---- sending invalidations ---- */
 
-static const struct lease_set *leases_of(const struct session *s)
+static const struct lease_set *leases_of(const struct lease_session *s)
 {
 	return s->inherited ? NULL : &s->held;
 }
 
-/* The client keeps nothing, or what it keeps is not of this session, or of a
- * journal whose end was lost with most of the masters. */
-static bool begins_anew(const struct session *s)
+/* Whether the client must start with an empty cache: it has none, or its cache
+ * is from an earlier session, or from journal entries that were lost together
+ * with a majority of the masters. */
+static bool needs_reset(const struct lease_session *s)
 {
 	return !s->heard || s->heard < s->begun ||
 	       s->heard > s->t->o.log->position;
@@ -191,14 +198,15 @@ static bool begins_anew(const struct session *s)
 
 static void on_reply_due(struct timer *timer)
 {
-	struct session *s = container_of(timer, struct session, reply);
+	struct lease_session *s =
+		container_of(timer, struct lease_session, reply);
 	const struct sessions_options *o = &s->t->o;
 	struct rpc_call *call = s->renew;
 	struct change changes[REPLY_CHANGES];
 	struct renew_reply reply = {
 		.position = o->log->position,
 		.changes.at = changes,
-		.all = begins_anew(s),
+		.all = needs_reset(s),
 		.tell_held = s->inherited,
 		.late = syncer_is_late(o->syncer),
 	};
@@ -212,21 +220,22 @@ static void on_reply_due(struct timer *timer)
 	rpc_reply(call, &reply);
 }
 
-static void plan_reply(struct session *s)
+static void plan_reply(struct lease_session *s)
 {
-	const bool news = begins_anew(s) || s->inherited || s->owed > s->heard;
+	const bool has_changes =
+		needs_reset(s) || s->inherited || s->owed > s->heard;
 	const uint64_t now_ms = loop_now_ms(s->t->o.loop);
 
 	loop_timer_stop(&s->reply);
 	if (s->renew && !s->beginning)
 		loop_timer_start(s->t->o.loop, &s->reply,
-				 news || now_ms > s->reply_by_ms
+				 has_changes || now_ms > s->reply_by_ms
 					 ? 0
 					 : s->reply_by_ms - now_ms,
 				 on_reply_due);
 }
 
-static void fail_renew(struct session *s, int code)
+static void fail_renew(struct lease_session *s, int code)
 {
 	struct rpc_call *call = s->renew;
 
@@ -236,7 +245,7 @@ static void fail_renew(struct session *s, int code)
 		rpc_fail_err(call, code, NULL);
 }
 
-static void fall_behind(struct session *s)
+static void fall_behind(struct lease_session *s)
 {
 	s->owed_before = s->owed;
 	s->owed = s->t->o.log->position;
@@ -245,12 +254,13 @@ static void fall_behind(struct session *s)
 	plan_reply(s);
 }
 
-/* The answer to a command tells its author, who has nothing to acknowledge. */
-static void pardon(struct sessions *t, uint64_t author)
+/* The author of a command learns of it from the reply, and need not acknowledge
+ * it. */
+static void exempt_author(struct sessions *t, uint64_t author)
 {
-	struct session *s = map_get(&t->by_id, author);
+	struct lease_session *s = map_get(&t->by_id, author);
 
-	change_log_sign(t->o.log, author);
+	change_log_set_author(t->o.log, author);
 	if (!s || s->owed != t->o.log->position)
 		return;
 	s->owed = s->owed_before;
@@ -261,7 +271,7 @@ static void pardon(struct sessions *t, uint64_t author)
 
 void sessions_applied(struct sessions *t, const struct namespace_result *res)
 {
-	struct session *s;
+	struct lease_session *s;
 	struct list *l;
 	bool concerns;
 	size_t i;
@@ -269,7 +279,7 @@ void sessions_applied(struct sessions *t, const struct namespace_result *res)
 	if (!res->n_changes && !res->changed_all)
 		return;
 	for (l = t->all.next; l != &t->all; l = l->next) {
-		s = list_entry(l, struct session, link);
+		s = list_entry(l, struct lease_session, link);
 		concerns = res->changed_all;
 		for (i = 0; !concerns && i < res->n_changes; i++)
 			concerns =
@@ -281,7 +291,7 @@ void sessions_applied(struct sessions *t, const struct namespace_result *res)
 
 uint64_t sessions_lease(struct sessions *t, uint64_t session, uint64_t key)
 {
-	struct session *s = map_get(&t->by_id, session);
+	struct lease_session *s = map_get(&t->by_id, session);
 
 	if (!s || s->beginning || t->stopped)
 		return 0;
@@ -292,7 +302,7 @@ uint64_t sessions_lease(struct sessions *t, uint64_t session, uint64_t key)
 bool sessions_has_lease(const struct sessions *t, uint64_t session,
 			uint64_t key)
 {
-	const struct session *s = map_get(&t->by_id, session);
+	const struct lease_session *s = map_get(&t->by_id, session);
 
 	return s && lease_set_has(&s->held, key);
 }
@@ -302,24 +312,24 @@ uint64_t sessions_position(const struct sessions *t)
 	return t->o.log->position;
 }
 
-bool sessions_have_heard(const struct sessions *t, uint64_t position)
+bool sessions_have_received(const struct sessions *t, uint64_t position)
 {
-	const struct session *s;
+	const struct lease_session *s;
 	const struct list *l;
 
 	for (l = t->behind.next; l != &t->behind; l = l->next) {
-		s = list_entry(l, struct session, behind);
+		s = list_entry(l, struct lease_session, behind);
 		if (s->heard < position && s->heard < s->owed)
 			return false;
 	}
 	return true;
 }
 
-/* ---- the life of a session ---- */
+/* ---- sessions ---- */
 
-static struct session *session_new(struct sessions *t, uint64_t id)
+static struct lease_session *session_new(struct sessions *t, uint64_t id)
 {
-	struct session *s = mem_alloc(sizeof(*s));
+	struct lease_session *s = mem_alloc(sizeof(*s));
 
 	s->t = t;
 	s->id = id;
@@ -331,20 +341,22 @@ static struct session *session_new(struct sessions *t, uint64_t id)
 	return s;
 }
 
-static void session_unlink(struct session *s, int code)
+static void session_unlink(struct lease_session *s, int code)
 {
 	fail_renew(s, code);
 	map_remove(&s->t->by_id, s->id);
 	list_remove(&s->link);
 	list_remove(&s->behind);
-	look_soon(s->t);
+	schedule_release(s->t);
 }
 
-/* An end that is not journalled costs the next leader a wait. */
+/* A failure is harmless: the next leader waits for the session to expire again.
+ */
 static void on_ended(struct journal_req *req,
 		     const struct namespace_result *res ATTR_UNUSED)
 {
-	struct session *s = container_of(req, struct session, record);
+	struct lease_session *s =
+		container_of(req, struct lease_session, record);
 
 	s->t->records--;
 	free(s);
@@ -352,22 +364,23 @@ static void on_ended(struct journal_req *req,
 
 static void on_expired(struct timer *timer)
 {
-	struct session *s = container_of(timer, struct session, expiry);
+	struct lease_session *s =
+		container_of(timer, struct lease_session, expiry);
 	struct journal_record r = {
 		.type = JOURNAL_session,
 		.session = { s->id, true },
 	};
 
 	if (!list_empty(&s->behind) && !list_empty(&s->t->answers))
-		log_info("changes have waited for a mountpoint that is away",
+		log_info("changes were delayed by an unreachable mountpoint",
 			 "session=%016" PRIx64, s->id);
 	session_unlink(s, -EAGAIN);
 	s->t->records++;
 	journal_submit(s->t->o.journal, &r, &s->record, on_ended);
 }
 
-/* From now on, though the loop's time may have stood still for a while. */
-static void expire_in(struct session *s, uint64_t ms)
+/* Uses the clock, because the loop's cached time may be stale. */
+static void expire_in(struct lease_session *s, uint64_t ms)
 {
 	struct loop *loop = s->t->o.loop;
 	const uint64_t at_ms = loop_clock_us(loop) / 1000 + ms;
@@ -381,7 +394,8 @@ static void expire_in(struct session *s, uint64_t ms)
 static void on_begun(struct journal_req *req,
 		     const struct namespace_result *res)
 {
-	struct session *s = container_of(req, struct session, record);
+	struct lease_session *s =
+		container_of(req, struct lease_session, record);
 
 	s->t->records--;
 	s->beginning = false;
@@ -396,9 +410,9 @@ static void on_begun(struct journal_req *req,
 	plan_reply(s);
 }
 
-static struct session *session_begin(struct sessions *t, uint64_t id)
+static struct lease_session *session_begin(struct sessions *t, uint64_t id)
 {
-	struct session *s = session_new(t, id);
+	struct lease_session *s = session_new(t, id);
 	struct journal_record r = {
 		.type = JOURNAL_session,
 		.session = { id, false },
@@ -410,17 +424,18 @@ static struct session *session_begin(struct sessions *t, uint64_t id)
 	return s;
 }
 
-static void take_renewal(struct session *s, const struct renew_request *req)
+static void take_renewal(struct lease_session *s,
+			 const struct renew_request *req)
 {
 	const uint8_t *held = req->held.ptr;
 	size_t i;
 
 	s->heard = req->heard;
-	if (req->done > s->done && !begins_anew(s))
+	if (req->done > s->done && !needs_reset(s))
 		s->done = req->done;
 	if (s->done >= s->owed)
 		list_remove(&s->behind);
-	look_soon(s->t);
+	schedule_release(s->t);
 	if (req->held.len != sizeof(s->held.bits) || !s->asked_for_held)
 		return;
 	for (i = 0; i < req->held.len; i++)
@@ -432,10 +447,11 @@ void sessions_renew(struct sessions *t, struct rpc_call *call,
 		    const struct renew_request *req)
 {
 	const uint64_t connection = rpc_session_number(rpc_call_session(call));
-	struct session *s = map_get(&t->by_id, req->session);
+	struct lease_session *s = map_get(&t->by_id, req->session);
 
 	if (req->leave_ms) {
-		/* The next process of the mountpoint may have it by now. */
+		/* A successor of the fuse process may have taken the session
+		 * over. */
 		if (s && s->connection == connection &&
 		    req->leave_ms < LEASE_MS)
 			expire_in(s, req->leave_ms);
@@ -443,11 +459,12 @@ void sessions_renew(struct sessions *t, struct rpc_call *call,
 		return;
 	}
 	if (!req->session) {
-		rpc_fail(call, -EINVAL, "0 is no session");
+		rpc_fail(call, -EINVAL, "0 is not a valid session id");
 		return;
 	}
 	if (!s && t->by_id.used >= SESSIONS_MAX) {
-		rpc_fail(call, -EUSERS, "%d mountpoints hold leases already",
+		rpc_fail(call, -EUSERS,
+			 "the limit of %d mountpoints with leases is reached",
 			 SESSIONS_MAX);
 		return;
 	}
@@ -462,11 +479,11 @@ void sessions_renew(struct sessions *t, struct rpc_call *call,
 	plan_reply(s);
 }
 
-/* ---- a term ---- */
+/* ---- lifecycle ---- */
 
 static void inherit(void *owner, uint64_t id)
 {
-	struct session *s;
+	struct lease_session *s;
 
 	if (is_lock_session(id))
 		return;
@@ -483,21 +500,21 @@ void sessions_init(struct sessions *t, const struct sessions_options *o)
 	list_init(&t->all);
 	list_init(&t->behind);
 	list_init(&t->answers);
-	list_init(&t->look.link);
+	list_init(&t->release.link);
 	change_log_catch_up(o->log, journal_namespace(o->journal));
 	namespace_sessions(journal_namespace(o->journal), inherit, t);
 }
 
 void sessions_stop(struct sessions *t)
 {
-	struct session *s;
+	struct lease_session *s;
 	struct list *l;
 
 	t->stopped = true;
-	loop_timer_stop(&t->look);
+	loop_timer_stop(&t->release);
 	release_answers(t, UINT64_MAX, -ESHUTDOWN);
 	for (l = t->all.next; l != &t->all; l = l->next) {
-		s = list_entry(l, struct session, link);
+		s = list_entry(l, struct lease_session, link);
 		loop_timer_stop(&s->expiry);
 		fail_renew(s, -ESHUTDOWN);
 	}
@@ -513,6 +530,6 @@ void sessions_close(struct sessions *t)
 	struct list *l;
 
 	while ((l = list_pop_front(&t->all)))
-		free(list_entry(l, struct session, link));
+		free(list_entry(l, struct lease_session, link));
 	map_close(&t->by_id);
 }

@@ -1,11 +1,13 @@
 /*
- * The clients that hold leases on directories, as the master that leads knows
- * them: it tells each what has changed there, and holds back answers until they
- * have acknowledged it (wire/leases.h).
+ * Keeps the clients' metadata caches coherent (wire/leases.h).
  *
- * The journal says which sessions there are, and no more.  A new leader takes
- * each of them to have missed something and to hold all leases, until it has
- * said otherwise or LEASE_MS are over.  Master's loop.
+ * A client has a session, in which it holds leases on directories.  The leader
+ * sends it invalidations for those directories, and holds the reply to each
+ * change until the affected clients have acknowledged them.
+ *
+ * The journal records only which sessions exist.  A new leader assumes that
+ * each has missed changes and holds every lease, until the client reports
+ * otherwise or LEASE_MS have passed.  Runs on the master's loop.
  */
 #pragma once
 
@@ -28,20 +30,21 @@ struct sessions {
 	struct sessions_options o;
 	struct map by_id;
 	struct list all;
-	struct list behind;  /* those that have something to acknowledge */
-	struct list answers; /* that are held back, the oldest first */
-	struct timer look;   /* whether some of these may go */
-	unsigned records;    /* on their way into the journal */
+	struct list behind;   /* sessions with unacknowledged changes */
+	struct list answers;  /* held replies, the oldest first */
+	struct timer release; /* sends those that no longer need to wait */
+	unsigned records;     /* journal requests in flight */
 	bool stopped;
 };
 
 void sessions_init(struct sessions *t, const struct sessions_options *o);
-/* Fails what waits, and would from now on: it is asked of the next leader. */
+/* Fails waiting and future calls, which clients then retry at the next leader.
+ */
 void sessions_stop(struct sessions *t);
 bool sessions_idle(const struct sessions *t);
 void sessions_close(struct sessions *t); /* stopped and idle */
 
-/* Answers the call `renew`. */
+/* Serves the `renew` call. */
 void sessions_renew(struct sessions *t, struct rpc_call *call,
 		    const struct renew_request *req);
 
@@ -53,19 +56,19 @@ bool sessions_has_lease(const struct sessions *t, uint64_t session,
 
 /* The position of the last command. */
 uint64_t sessions_position(const struct sessions *t);
-/* Whether every session has received the changes up to `position` that concern
+/* Whether every session has received the changes up to `position` that affect
  * it.  It need not have acknowledged them. */
-bool sessions_have_heard(const struct sessions *t, uint64_t position);
+bool sessions_have_received(const struct sessions *t, uint64_t position);
 
-/* For each command, when the log has it. */
+/* Call for each applied command, after change_log_add(). */
 void sessions_applied(struct sessions *t, const struct namespace_result *res);
 
-/* The answer to this call, whenever it is given, is not sent before all changes
- * until then are seen on every mountpoint. */
+/* Holds the reply to this call, whenever it is made, until all changes up to
+ * that moment are visible on every mountpoint. */
 void sessions_hold_answer(struct sessions *t, struct rpc_call *call);
-/* The same for a change that is answered at once, but it waits only for those
- * whom it concerns, and not for the session of its `author`.  `just_applied`:
- * it is the last command, of which `renew` will not tell the author; else it
- * may be any before. */
+/* Likewise for a change whose reply is made immediately.  Waits only for the
+ * affected sessions, and not for that of the `author`.  `just_applied`: the
+ * change is the last command, and the author gets no invalidation for it.
+ * Otherwise it may be any earlier command. */
 void sessions_hold_change(struct sessions *t, struct rpc_call *call,
 			  uint64_t author, bool just_applied);

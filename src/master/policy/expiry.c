@@ -1,3 +1,5 @@
+/* Finds expired TTLs, has the workers drop the cached data, and journals the
+ * expiry (expiry.h). */
 #include "master/policy/expiry.h"
 
 #include <errno.h>
@@ -7,22 +9,22 @@
 #define LOG_MODULE "master"
 #include "runtime/log.h"
 
-#define LOOK_MS  1000  /* at a quarter of the rules */
-#define AGAIN_MS 10000 /* a worker or the journal has failed */
-#define TELL_MS  10000 /* from one part of what a worker has to the next */
+#define SCAN_MS       1000  /* each scan covers a quarter of the policies */
+#define RETRY_MS      10000 /* after a failure of a worker or of the journal */
+#define REPORT_GAP_MS 10000 /* allowed between two parts of a block report */
 
 static const struct namespace *tree(const struct expiry *e)
 {
 	return journal_namespace(e->journal);
 }
 
-static void on_look(struct timer *timer);
+static void on_scan(struct timer *timer);
 
-static void look_in(struct expiry *e, uint64_t ms)
+static void schedule_scan(struct expiry *e, uint64_t ms)
 {
 	e->busy = false;
 	if (!e->stopped)
-		loop_timer_start(e->loop, &e->look, ms, on_look);
+		loop_timer_start(e->loop, &e->scan, ms, on_scan);
 }
 
 static void on_expired(struct journal_req *req,
@@ -37,8 +39,8 @@ static void on_expired(struct journal_req *req,
 			reports_ttl_missed(w->o.reports,
 					   (struct missed_ttl){ w->at[i]->id,
 								res->id, 0 });
-	/* -ENOENT: it has another TTL since. */
-	look_in(e, res->code && res->code != -ENOENT ? AGAIN_MS : 0);
+	/* -ENOENT: the TTL was changed meanwhile. */
+	schedule_scan(e, res->code && res->code != -ENOENT ? RETRY_MS : 0);
 }
 
 static void on_dropped(struct drop_below *d)
@@ -55,17 +57,17 @@ static void on_dropped(struct drop_below *d)
 		return;
 	}
 	if (d->code) {
-		log_warn("TTL not ended", "path=\"%s\" error=\"%s\"",
+		log_warn("cannot expire a TTL", "path=\"%s\" error=\"%s\"",
 			 e->ttl.path, d->err.msg);
-		look_in(e, AGAIN_MS);
+		schedule_scan(e, RETRY_MS);
 		return;
 	}
-	log_info("TTL ended", "path=\"%s\" files=%" PRIu64 " bytes=%" PRIu64,
+	log_info("TTL expired", "path=\"%s\" files=%" PRIu64 " bytes=%" PRIu64,
 		 e->ttl.path, d->files, d->bytes);
 	journal_submit(e->journal, &r, &e->req, on_expired);
 }
 
-/* Not what has a nearer TTL, or a nearer pin. */
+/* A file is exempt if a more specific path has a TTL or pins it. */
 static bool file_expires(struct drop_below *d, const struct inode_view *v)
 {
 	const struct expiry *e = container_of(d, struct expiry, drop);
@@ -79,7 +81,8 @@ static bool file_expires(struct drop_below *d, const struct inode_view *v)
 	       (!rules.pinned || by[RULE_PIN] == e->ruled_by[RULE_PIN]);
 }
 
-/* The TTL is gone by now, and so is a pin of the same path. */
+/* For a missed expiry: the TTL, and any pin on the same path, are already gone.
+ */
 static bool file_has_expired(struct drop_below *d, const struct inode_view *v)
 {
 	const struct expiry *e = container_of(d, struct expiry, drop);
@@ -98,10 +101,11 @@ static void on_missed_dropped(struct drop_below *d)
 	if (d->code)
 		reports_ttl_missed(e->workers->o.reports,
 				   (struct missed_ttl){ d->only, e->root, 0 });
-	look_in(e, d->code ? AGAIN_MS : 0);
+	schedule_scan(e, d->code ? RETRY_MS : 0);
 }
 
-/* Whether a worker is back that has missed the end of a TTL; it drops now. */
+/* If a worker that missed an expiry has returned, has it drop the data and
+ * returns true. */
 static bool drop_missed(struct expiry *e)
 {
 	struct reports *r = e->workers->o.reports;
@@ -130,8 +134,8 @@ static bool drop_missed(struct expiry *e)
 	return false;
 }
 
-/* Looks at a part of the rules. */
-static bool find_ended(struct expiry *e)
+/* Scans the next part of the policies for an expired TTL. */
+static bool find_expired(struct expiry *e)
 {
 	const struct workers_options *o = &e->workers->o;
 	const uint64_t now_ms = o->wall_ms(o->owner);
@@ -142,19 +146,19 @@ static bool find_ended(struct expiry *e)
 	return false;
 }
 
-static void on_look(struct timer *timer)
+static void on_scan(struct timer *timer)
 {
-	struct expiry *e = container_of(timer, struct expiry, look);
+	struct expiry *e = container_of(timer, struct expiry, scan);
 	struct inode_view v;
 	size_t rest;
 
 	if (loop_now_ms(e->loop) < e->not_before_ms) {
-		look_in(e, LOOK_MS);
+		schedule_scan(e, SCAN_MS);
 		return;
 	}
-	if (!find_ended(e)) {
+	if (!find_expired(e)) {
 		if (!drop_missed(e))
-			look_in(e, LOOK_MS);
+			schedule_scan(e, SCAN_MS);
 		return;
 	}
 	e->busy = true;
@@ -180,20 +184,20 @@ void expiry_init(struct expiry *e, struct loop *loop, struct journal *journal,
 		.journal = journal,
 		.workers = workers,
 	};
-	list_init(&e->look.link);
-	expiry_wait(e);
-	look_in(e, LOOK_MS);
+	list_init(&e->scan.link);
+	expiry_postpone(e);
+	schedule_scan(e, SCAN_MS);
 }
 
-void expiry_wait(struct expiry *e)
+void expiry_postpone(struct expiry *e)
 {
-	e->not_before_ms = loop_now_ms(e->loop) + TELL_MS;
+	e->not_before_ms = loop_now_ms(e->loop) + REPORT_GAP_MS;
 }
 
 void expiry_stop(struct expiry *e)
 {
 	e->stopped = true;
-	loop_timer_stop(&e->look);
+	loop_timer_stop(&e->scan);
 }
 
 bool expiry_idle(const struct expiry *e)

@@ -1,11 +1,11 @@
 /*
- * Ends TTLs, within seconds of their time.
+ * Expires TTL policies within seconds of their deadline.
  *
- * Whoever leads looks for those that are over, also since before it led: the
- * workers drop what they have below the path, and when all of them have, the
- * journal is told that the TTL is gone.  So one that is interrupted is done
- * again by the next leader.  A worker that is away drops its part when it is
- * back (struct missed_ttl).  Master's loop.
+ * The leader scans for expired TTLs, including those that expired before it was
+ * elected.  It has the workers drop their cached data below the path, and
+ * journals the expiry only when all live workers are done.  The next leader
+ * therefore repeats an interrupted expiry.  An unreachable worker drops its
+ * data when it returns (struct missed_ttl).  Runs on the master's loop.
  */
 #pragma once
 
@@ -18,13 +18,14 @@ struct expiry {
 	struct journal *journal;
 	struct workers *workers;
 
-	struct timer look;
-	uint64_t not_before_ms; /* loop's time: workers tell what they have */
-	uint64_t at;            /* the place among the rules */
-	bool busy;              /* with `ttl` */
+	struct timer scan;
+	uint64_t not_before_ms; /* loop time; block reports may be incomplete
+				   before */
+	uint64_t at;            /* cursor in the policies */
+	bool busy;              /* an expiry is in progress */
 	struct ruled_path ttl;
-	uint64_t root;                 /* what has its path */
-	uint64_t ruled_by[RULE_KINDS]; /* that */
+	uint64_t root;                 /* id of the entry at the TTL's path */
+	uint64_t ruled_by[RULE_KINDS]; /* where that entry's policies are set */
 	struct drop_below drop;
 	struct journal_req req;
 	bool stopped;
@@ -32,9 +33,9 @@ struct expiry {
 
 void expiry_init(struct expiry *e, struct loop *loop, struct journal *journal,
 		 struct workers *workers);
-/* A worker has registered, or told of many files: what it has may not be known
- * yet, and would stay. */
-void expiry_wait(struct expiry *e);
-/* Begins none any more; one may be under way. */
+/* Postpones expiry after a worker has registered or reported many files.  Its
+ * block report may be incomplete, and unreported files would stay cached. */
+void expiry_postpone(struct expiry *e);
+/* Starts no further expiry; one may still be in progress. */
 void expiry_stop(struct expiry *e);
 bool expiry_idle(const struct expiry *e);

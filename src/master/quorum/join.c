@@ -1,3 +1,5 @@
+/* Joins a cluster: a `quorum` call to any member finds the leader, and a `join`
+ * call to the leader adds this master (join.h). */
 #include "master/quorum/join.h"
 
 #include <errno.h>
@@ -7,30 +9,30 @@
 #include "base/mem.h"
 #include "rpc/method.h"
 
-#define ANSWER_MS 3000
-#define RETRY_MS  500
+#define CALL_TIMEOUT_MS 3000
+#define RETRY_MS        500
 
 static void on_retry(struct timer *t)
 {
 	join_begin(container_of(t, struct join, retry));
 }
 
-static void hang_up(struct join *j)
+static void disconnect(struct join *j)
 {
 	rpc_client_close(j->rpc);
 	j->rpc = NULL;
 	j->busy = false;
 }
 
-static void failed(struct join *j, int code, const struct err *err)
+static void attempt_failed(struct join *j, int code, const struct err *err)
 {
 	const struct err why = *err;
-	const bool heard = j->pending.answered;
+	const bool answered = j->pending.answered;
 
-	hang_up(j);
+	disconnect(j);
 	if (j->stopped)
 		return;
-	if (!heard && (code == -EACCES || code == -EPROTO)) {
+	if (!answered && (code == -EACCES || code == -EPROTO)) {
 		j->done(j->owner, code, &why);
 		return;
 	}
@@ -39,14 +41,14 @@ static void failed(struct join *j, int code, const struct err *err)
 	j->waits(j->owner, &why);
 }
 
-static void ask(struct join *j, const char *address,
-		const struct rpc_method *method, const void *request,
-		rpc_done_fn done)
+static void send_call(struct join *j, const char *address,
+		      const struct rpc_method *method, const void *request,
+		      rpc_done_fn done)
 {
 	j->busy = true;
 	j->rpc = rpc_client_new(j->loop, address, j->identity);
 	j->pending = (struct rpc_pending){
-		.deadline_ms = loop_now_ms(j->loop) + ANSWER_MS,
+		.deadline_ms = loop_now_ms(j->loop) + CALL_TIMEOUT_MS,
 		.fd = -1,
 	};
 	rpc_call(j->rpc, method, &j->pending, request, done);
@@ -58,15 +60,15 @@ static void on_joined(struct rpc_pending *p, int code,
 	struct join *j = container_of(p, struct join, pending);
 
 	if (code) {
-		failed(j, code, &p->err);
+		attempt_failed(j, code, &p->err);
 		return;
 	}
-	hang_up(j);
+	disconnect(j);
 	if (!j->stopped)
 		j->done(j->owner, 0, NULL);
 }
 
-/* Where the leader is; to be freed.  NULL: not known. */
+/* Returns the leader's address, which the caller frees; NULL if unknown. */
 static char *leader_of(const struct quorum_reply *r)
 {
 	const struct member_info *m;
@@ -80,26 +82,28 @@ static char *leader_of(const struct quorum_reply *r)
 	return NULL;
 }
 
-/* Whether a member is of their cluster. */
-static void compare(struct join *j, const struct quorum_reply *r)
+/* For a master that is already a member: checks that the reply is from its own
+ * cluster. */
+static void check_cluster_id(struct join *j, const struct quorum_reply *r)
 {
 	static const uint8_t unknown[16];
 	struct err err;
 
 	if (r->cluster.len != 16 || memcmp(r->cluster.ptr, unknown, 16) == 0 ||
 	    memcmp(j->identity->cluster, unknown, 16) == 0) {
-		err_set(&err, ERR_NOT_LEADER, "no master leads there yet");
-		failed(j, ERR_NOT_LEADER, &err);
+		err_set(&err, ERR_NOT_LEADER, "that cluster has no leader yet");
+		attempt_failed(j, ERR_NOT_LEADER, &err);
 		return;
 	}
-	hang_up(j);
+	disconnect(j);
 	if (memcmp(r->cluster.ptr, j->identity->cluster, 16) == 0) {
 		j->done(j->owner, 0, NULL);
 		return;
 	}
 	err_set(&err, -EPROTO,
-		"%s belongs to another cluster than this master: a new one "
-		"needs a state directory of its own",
+		"%s belongs to a different cluster than this master: to join "
+		"it, "
+		"use a new state directory",
 		j->any[j->next]);
 	j->done(j->owner, -EPROTO, &err);
 }
@@ -115,21 +119,21 @@ static void on_quorum(struct rpc_pending *p, int code, const void *reply)
 	char *leader;
 
 	if (code || j->stopped) {
-		failed(j, code, &p->err);
+		attempt_failed(j, code, &p->err);
 		return;
 	}
 	if (j->member) {
-		compare(j, reply);
+		check_cluster_id(j, reply);
 		return;
 	}
 	leader = leader_of(reply);
 	if (!leader) {
-		err_set(&err, ERR_NOT_LEADER, "no master leads there yet");
-		failed(j, ERR_NOT_LEADER, &err);
+		err_set(&err, ERR_NOT_LEADER, "that cluster has no leader yet");
+		attempt_failed(j, ERR_NOT_LEADER, &err);
 		return;
 	}
-	hang_up(j);
-	ask(j, leader, RPC_MASTER_METHOD(join), &req, on_joined);
+	disconnect(j);
+	send_call(j, leader, RPC_MASTER_METHOD(join), &req, on_joined);
 	free(leader);
 }
 
@@ -139,7 +143,8 @@ void join_begin(struct join *j)
 
 	if (!j->any[j->next])
 		j->next = 0;
-	ask(j, j->any[j->next], RPC_MASTER_METHOD(quorum), &req, on_quorum);
+	send_call(j, j->any[j->next], RPC_MASTER_METHOD(quorum), &req,
+		  on_quorum);
 }
 
 bool join_stop(struct join *j)

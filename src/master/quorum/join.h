@@ -1,36 +1,39 @@
 /*
- * A master that becomes a member: it finds who leads, and asks to be taken.
+ * Adds this master to an existing cluster: finds the leader, and sends it a
+ * `join` call.
  *
- * Any member that is named knows who leads.  It goes on until it is taken;
- * asked again, the leader says that it is one.  Master's loop.
+ * The configured addresses are tried in turn, since any member knows the
+ * leader. Attempts repeat until one succeeds; `join` is idempotent.  Runs on
+ * the master's loop.
  */
 #pragma once
 
 #include "rpc/client.h"
 
 struct join {
-	/* the caller's; all of it must stay */
+	/* Set by the owner, and valid until the join has stopped. */
 	struct loop *loop;
 	const struct rpc_identity *identity;
 	uint64_t id;
 	const char *address;    /* where other masters reach this one */
 	const char *const *any; /* addresses of members, NULL-terminated */
-	bool member;            /* it is one: it only sees whether of theirs */
+	bool member; /* already a member: only compare the cluster ids */
 	void *owner;
-	/* 0: it is a member.  -EACCES, -EPROTO: it never will be, as it has
-	 * another key, cluster or version. */
+	/* 0: this master is a member.  -EACCES, -EPROTO: it cannot join,
+	 * because its key, cluster id or protocol version differs. */
 	void (*done)(void *owner, int code, const struct err *err);
-	/* Nobody has taken it yet; comes after each attempt. */
+	/* Called after each failed attempt that will be retried. */
 	void (*waits)(void *owner, const struct err *err);
 
 	/* private */
 	bool busy, stopped;
-	unsigned next; /* of `any` */
+	unsigned next; /* index in `any` */
 	struct rpc_client *rpc;
 	struct rpc_pending pending;
 	struct timer retry;
 };
 
 void join_begin(struct join *j);
-/* No callback comes any more.  False: it is busy still, for a moment. */
+/* Suppresses all callbacks.  Returns false while a call is still being
+ * cancelled; call it again shortly. */
 bool join_stop(struct join *j);

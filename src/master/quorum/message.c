@@ -1,3 +1,4 @@
+/* Converts between libraft's messages and their wire format (wire/quorum.h). */
 #include "master/quorum/message.h"
 
 #include <stdlib.h>
@@ -5,7 +6,7 @@
 
 #include "base/mem.h"
 
-/* libraft wants entries to begin at multiples of it. */
+/* The alignment that libraft requires of entries. */
 #define ALIGN 8
 
 /* ---- writing ---- */
@@ -96,7 +97,7 @@ static void put_fields(struct quorum_message *q, const struct raft_message *m)
 
 void message_write(const struct raft_message *m, msgpack_sbuffer *out)
 {
-	/* All of them begin with version and term. */
+	/* Every message type begins with the version and the term. */
 	struct quorum_message q = {
 		.type = (enum quorum_type)m->type,
 		.version = m->append_entries.version,
@@ -121,7 +122,7 @@ static size_t aligned(size_t len)
 	return (len + ALIGN - 1) / ALIGN * ALIGN;
 }
 
-static void *must_have(void *p)
+static void *check_alloc(void *p)
 {
 	if (!p)
 		abort(); /* no memory */
@@ -152,8 +153,8 @@ static int get_entries(struct raft_append_entries *to,
 	}
 	if (n == 0)
 		return 0;
-	at = must_have(raft_malloc(size));
-	to->entries = must_have(raft_malloc(n * sizeof(*to->entries)));
+	at = check_alloc(raft_malloc(size));
+	to->entries = check_alloc(raft_malloc(n * sizeof(*to->entries)));
 	to->n_entries = (unsigned)n;
 	for (i = 0; i < n; i++) {
 		e = &from->entries.at[i];
@@ -186,7 +187,7 @@ static int get_snapshot(struct raft_install_snapshot *to,
 	    raft_configuration_decode(&conf, &to->conf))
 		return ERR_BAD_MESSAGE;
 	to->data.len = from->data.len;
-	to->data.base = must_have(raft_malloc(to->data.len));
+	to->data.base = check_alloc(raft_malloc(to->data.len));
 	memcpy(to->data.base, from->data.ptr, to->data.len);
 	return 0;
 }
@@ -250,7 +251,7 @@ int message_read(struct raft_message *m, const void *buf, size_t len,
 		m->append_entries.term = q.term;
 		rv = get_fields(m, &q);
 		if (rv)
-			err_set(err, rv, "a message of raft's makes no sense");
+			err_set(err, rv, "malformed raft message");
 	}
 	msgpack_zone_destroy(&zone);
 	return rv;

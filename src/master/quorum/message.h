@@ -1,9 +1,9 @@
 /*
- * A message of raft's as bytes, and back.
+ * Serializes libraft's messages for the network, and parses them.
  *
- * What is read is made as raft_uv would have it, since raft frees it: the data
- * of all entries in one batch.  Source: uvDecodeEntriesBatch() and recvCb() of
- * libraft 0.22.1.
+ * libraft frees a parsed message, so it is allocated the way raft_uv would
+ * allocate it, with the data of all entries in one batch.  Source:
+ * uvDecodeEntriesBatch() and recvCb() of libraft 0.22.1.
  */
 #pragma once
 
@@ -13,6 +13,6 @@
 
 void message_write(const struct raft_message *m, msgpack_sbuffer *out);
 
-/* Sets all but who it is from.  ERR_BAD_MESSAGE: it makes no sense. */
+/* Sets all fields except the sender's.  ERR_BAD_MESSAGE: it is malformed. */
 int message_read(struct raft_message *m, const void *buf, size_t len,
 		 struct err *err) MUST_CHECK;

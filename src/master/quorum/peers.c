@@ -1,3 +1,5 @@
+/* Sends raft messages to the other masters in pieces, reassembles theirs, and
+ * tracks their addresses and last contact (peers.h). */
 #include "master/quorum/peers.h"
 
 #include <errno.h>
@@ -13,50 +15,50 @@
 #define LOG_MODULE "raft"
 #include "runtime/log.h"
 
-#define PIECE     ((size_t)512 << 10) /* of a message, in one call */
-#define ANSWER_MS 10000
-/* Without any answer for so long a connection is made anew: what TCP still
- * tries to send after an outage may wait for seconds. */
+#define PIECE           ((size_t)512 << 10) /* of a message, in one call */
+#define CALL_TIMEOUT_MS 10000
+/* Reconnect after this long without a reply.  After an outage, TCP's
+ * retransmission backoff could delay the old connection for seconds. */
 #define STUCK_MS 1000
-/* On their way to one member: what comes on top is lost.  One message is let
- * through whatever its size. */
+/* Limits on what is in flight to one member; further messages are dropped.  A
+ * single message may exceed them. */
 #define BYTES_MAX   ((size_t)8 << 20)
 #define CALLS_MAX   256
-#define MESSAGE_MAX ((size_t)256 << 20) /* that is put together */
+#define MESSAGE_MAX ((size_t)256 << 20) /* after reassembly */
 
-/* A member, by the id that raft has of it. */
+/* Another master, identified by its raft id. */
 struct peer_master {
 	struct list link;
 	raft_id id;
 
-	char *told; /* where it says that it is; NULL: it has not spoken */
+	char *announced; /* the address that it announced; or NULL */
 	uint64_t heard_ms;
 	uint32_t records;
 	uint64_t followed_ms, followed_term; /* see peers_followed_ms() */
 
-	/* What goes to it. */
+	/* Outgoing. */
 	char *address;
 	struct rpc_client *rpc;
-	uint64_t moved_ms; /* it was connected, or has answered */
-	size_t bytes;      /* under way */
+	uint64_t progress_ms; /* time of the connect or of the last reply */
+	size_t bytes;         /* in flight */
 	unsigned calls;
 
-	/* What comes from it: the message that is being put together. */
+	/* Incoming: the message that is being reassembled. */
 	uint64_t number;
 	char *in;
-	size_t in_len, in_room;
+	size_t in_len, in_capacity;
 };
 
 struct peers {
 	struct peers_options o;
 	struct list all;
 	uint64_t number; /* of the last message that was sent */
-	unsigned calls;  /* under way, to all */
+	unsigned calls;  /* in flight, to all members */
 	bool closed;
 };
 
-/* NULL: nothing went to it or came from it. */
-static struct peer_master *known(const struct peers *p, raft_id id)
+/* Returns NULL if there has been no contact with the member. */
+static struct peer_master *lookup_peer(const struct peers *p, raft_id id)
 {
 	struct peer_master *m;
 	struct list *l;
@@ -69,9 +71,9 @@ static struct peer_master *known(const struct peers *p, raft_id id)
 	return NULL;
 }
 
-static struct peer_master *find(struct peers *p, raft_id id)
+static struct peer_master *get_peer(struct peers *p, raft_id id)
 {
-	struct peer_master *m = known(p, id);
+	struct peer_master *m = lookup_peer(p, id);
 
 	if (m)
 		return m;
@@ -81,21 +83,21 @@ static struct peer_master *find(struct peers *p, raft_id id)
 	return m;
 }
 
-/* What they said before we were started. */
-static void read_told(struct peers *p)
+/* Loads the addresses that were announced before this process started. */
+static void load_addresses(struct peers *p)
 {
 	FILE *f = p->o.file ? fopen(p->o.file, "re") : NULL;
 	char address[300];
 	raft_id id;
 
 	while (f && fscanf(f, "%16llx %299s", &id, address) == 2)
-		if (!find(p, id)->told)
-			find(p, id)->told = mem_str(address);
+		if (!get_peer(p, id)->announced)
+			get_peer(p, id)->announced = mem_str(address);
 	if (f)
 		fclose(f);
 }
 
-static void keep_told(const struct peers *p)
+static void save_addresses(const struct peers *p)
 {
 	char *fresh = p->o.file ? mem_printf("%s.new", p->o.file) : NULL;
 	FILE *f = fresh ? fopen(fresh, "we") : NULL;
@@ -104,12 +106,12 @@ static void keep_told(const struct peers *p)
 
 	for (l = p->all.next; f && l != &p->all; l = l->next) {
 		m = list_entry(l, struct peer_master, link);
-		if (m->told)
-			fprintf(f, "%016llx %s\n", m->id, m->told);
+		if (m->announced)
+			fprintf(f, "%016llx %s\n", m->id, m->announced);
 	}
 	if (fresh && (!f || fclose(f) != 0 || rename(fresh, p->o.file) < 0))
-		log_warn("addresses of masters not kept", "file=%s why=\"%m\"",
-			 p->o.file);
+		log_warn("cannot save the masters' addresses",
+			 "file=%s error=\"%m\"", p->o.file);
 	free(fresh);
 }
 
@@ -119,13 +121,14 @@ struct peers *peers_new(const struct peers_options *o)
 
 	p->o = *o;
 	list_init(&p->all);
-	/* Others may have a part of a message of our last life. */
+	/* Avoid the numbers of our previous process, of whose last message a
+	 * peer may still hold a part. */
 	p->number = loop_now_ms(o->loop) << 20;
-	read_told(p);
+	load_addresses(p);
 	return p;
 }
 
-static void free_if_over(struct peers *p)
+static void free_if_closed(struct peers *p)
 {
 	struct peer_master *m;
 	struct list *link;
@@ -134,7 +137,7 @@ static void free_if_over(struct peers *p)
 		return;
 	while ((link = list_pop_front(&p->all))) {
 		m = list_entry(link, struct peer_master, link);
-		free(m->told);
+		free(m->announced);
 		free(m->address);
 		free(m->in);
 		free(m);
@@ -154,21 +157,22 @@ void peers_close(struct peers *p)
 			rpc_client_close(m->rpc);
 		m->rpc = NULL;
 	}
-	free_if_over(p);
+	free_if_closed(p);
 }
 
 /* ---- sending ---- */
 
-struct sending {
+struct raft_send {
 	struct rpc_pending pending;
 	struct peers *peers;
 	struct peer_master *to;
 	size_t len;
-	uint64_t term;    /* in which we lead; 0: it is no word of a leader */
-	uint64_t sent_ms; /* or later */
+	uint64_t term;    /* our term as leader; 0 if the call cannot renew the
+			     lease */
+	uint64_t sent_ms; /* it was sent at this time or later */
 };
 
-static void note_follower(struct sending *s, const struct raft_reply *reply)
+static void note_follower(struct raft_send *s, const struct raft_reply *reply)
 {
 	struct peer_master *m = s->to;
 
@@ -183,7 +187,7 @@ static void note_follower(struct sending *s, const struct raft_reply *reply)
 
 static void on_sent(struct rpc_pending *pending, int code, const void *reply)
 {
-	struct sending *s = container_of(pending, struct sending, pending);
+	struct raft_send *s = container_of(pending, struct raft_send, pending);
 	struct peers *p = s->peers;
 
 	if (!code)
@@ -191,25 +195,25 @@ static void on_sent(struct rpc_pending *pending, int code, const void *reply)
 	else if (pending->answered && code == -EPERM && !p->closed)
 		p->o.removed(p->o.owner);
 	if (!code || pending->answered)
-		s->to->moved_ms = loop_now_ms(p->o.loop);
+		s->to->progress_ms = loop_now_ms(p->o.loop);
 	s->to->bytes -= s->len;
 	s->to->calls--;
 	p->calls--;
 	free(s);
-	free_if_over(p);
+	free_if_closed(p);
 }
 
-/* A member may have moved since raft's configuration was made, and the founder
- * of a cluster may have had no address: who speaks is reached where he says. */
+/* The announced address wins over the raft configuration: the member may have
+ * moved, and the first master of a cluster may have had no address. */
 static bool connect_to(struct peers *p, struct peer_master *m,
 		       const char *address)
 {
 	const uint64_t now_ms = loop_now_ms(p->o.loop);
 
-	if (m->told)
-		address = m->told;
+	if (m->announced)
+		address = m->announced;
 	if (m->rpc && strcmp(m->address, address) == 0 &&
-	    (!m->calls || now_ms - m->moved_ms < STUCK_MS))
+	    (!m->calls || now_ms - m->progress_ms < STUCK_MS))
 		return true;
 	if (!strchr(address, ':'))
 		return false;
@@ -218,7 +222,7 @@ static bool connect_to(struct peers *p, struct peer_master *m,
 	free(m->address);
 	m->address = mem_str(address);
 	m->rpc = rpc_client_new(p->o.loop, address, p->o.identity);
-	m->moved_ms = now_ms;
+	m->progress_ms = now_ms;
 	return true;
 }
 
@@ -235,7 +239,7 @@ static void send_piece(struct peers *p, struct peer_master *to, const char *at,
 		.more = more,
 		.records = JOURNAL_LAST,
 	};
-	struct sending *s = mem_alloc(sizeof(*s));
+	struct raft_send *s = mem_alloc(sizeof(*s));
 
 	s->peers = p;
 	s->to = to;
@@ -243,9 +247,9 @@ static void send_piece(struct peers *p, struct peer_master *to, const char *at,
 	s->term = more ? 0 : term;
 	s->sent_ms = loop_now_ms(p->o.loop);
 	s->pending.fd = -1;
-	s->pending.deadline_ms = loop_now_ms(p->o.loop) + ANSWER_MS;
+	s->pending.deadline_ms = loop_now_ms(p->o.loop) + CALL_TIMEOUT_MS;
 	if (!to->calls)
-		to->moved_ms = loop_now_ms(p->o.loop);
+		to->progress_ms = loop_now_ms(p->o.loop);
 	to->bytes += len;
 	to->calls++;
 	p->calls++;
@@ -260,7 +264,7 @@ void peers_send(struct peers *p, const struct raft_message *m)
 
 	if (p->closed)
 		return;
-	to = find(p, m->server_id);
+	to = get_peer(p, m->server_id);
 	if (!connect_to(p, to, m->server_address) || to->bytes > BYTES_MAX ||
 	    to->calls > CALLS_MAX)
 		return;
@@ -280,7 +284,8 @@ void peers_send(struct peers *p, const struct raft_message *m)
 
 /* ---- receiving ---- */
 
-/* Adds a piece; false: it does not belong to what there is, which is lost. */
+/* Appends a piece.  If it does not continue the current message, drops that
+ * message and returns false. */
 static bool add_piece(struct peer_master *m, const struct raft_request *req)
 {
 	if (req->offset == 0) {
@@ -293,37 +298,39 @@ static bool add_piece(struct peer_master *m, const struct raft_request *req)
 		m->number = 0;
 		return false;
 	}
-	if (m->in_len + req->piece.len > m->in_room) {
-		m->in_room = 2 * (m->in_len + req->piece.len);
-		m->in = mem_resize(m->in, m->in_room, 1);
+	if (m->in_len + req->piece.len > m->in_capacity) {
+		m->in_capacity = 2 * (m->in_len + req->piece.len);
+		m->in = mem_resize(m->in, m->in_capacity, 1);
 	}
 	memcpy(m->in + m->in_len, req->piece.ptr, req->piece.len);
 	m->in_len += req->piece.len;
 	return true;
 }
 
-/* A large one came once, while we were behind. */
-static void forget_large(struct peer_master *m)
+/* Resets the buffer, and frees it if it is large.  Large messages occur only
+ * while catching up. */
+static void reset_buffer(struct peer_master *m)
 {
 	m->in_len = 0;
-	if (m->in_room <= 2 * PIECE)
+	if (m->in_capacity <= 2 * PIECE)
 		return;
 	free(m->in);
 	m->in = NULL;
-	m->in_room = 0;
+	m->in_capacity = 0;
 }
 
-static void hear(struct peers *p, struct peer_master *from,
-		 const schema_str *address)
+static void note_address(struct peers *p, struct peer_master *from,
+			 const schema_str *address)
 {
-	const schema_str told = { from->told,
-				  from->told ? strlen(from->told) : 0 };
+	const schema_str announced = { from->announced,
+				       from->announced ? strlen(from->announced)
+						       : 0 };
 
-	if (from->told && schema_str_same(&told, address))
+	if (from->announced && schema_str_same(&announced, address))
 		return;
-	free(from->told);
-	from->told = mem_strn(address->ptr, address->len);
-	keep_told(p);
+	free(from->announced);
+	from->announced = mem_strn(address->ptr, address->len);
+	save_addresses(p);
 }
 
 static void receive(struct peers *p, struct peer_master *from,
@@ -333,15 +340,15 @@ static void receive(struct peers *p, struct peer_master *from,
 	struct err err;
 
 	if (message_read(&m, buf, len, &err)) {
-		log_warn("message of another master",
+		log_warn("invalid message from another master",
 			 "from=%016" PRIx64 " error=\"%s\"", req->from,
 			 err.msg);
 		return;
 	}
-	hear(p, from, &req->address);
+	note_address(p, from, &req->address);
 	from->heard_ms = loop_now_ms(p->o.loop);
 	m.server_id = req->from;
-	m.server_address = from->told;
+	m.server_address = from->announced;
 	p->o.receive(p->o.owner, &m);
 }
 
@@ -351,18 +358,20 @@ void peers_take(struct peers *p, struct rpc_call *call,
 	struct raft_reply reply = { .taken = true };
 	struct peer_master *m;
 
-	/* The one that it knew was another, in the same place. */
+	/* The sender may mean an earlier member that had this address. */
 	if (p->closed || req->to != p->o.self) {
-		rpc_fail(call, -ENXIO, "no such member is here");
+		rpc_fail(call, -ENXIO,
+			 "this master has a different member id, or is "
+			 "stopping");
 		return;
 	}
-	m = find(p, req->from);
+	m = get_peer(p, req->from);
 	m->records = req->records;
 	if (!req->more && req->offset == 0) {
 		receive(p, m, req, req->piece.ptr, req->piece.len);
 	} else if (add_piece(m, req) && !req->more) {
 		receive(p, m, req, m->in, m->in_len);
-		forget_large(m);
+		reset_buffer(m);
 	}
 	reply.follows = p->o.follows(p->o.owner, req->from);
 	rpc_reply(call, &reply);
@@ -371,23 +380,23 @@ void peers_take(struct peers *p, struct rpc_call *call,
 const char *peers_address(const struct peers *p, raft_id id,
 			  const char *configured)
 {
-	const struct peer_master *m = known(p, id);
+	const struct peer_master *m = lookup_peer(p, id);
 
-	if (m && m->told)
-		return m->told;
+	if (m && m->announced)
+		return m->announced;
 	return strchr(configured, ':') ? configured : NULL;
 }
 
 uint32_t peers_records(const struct peers *p, raft_id id)
 {
-	const struct peer_master *m = known(p, id);
+	const struct peer_master *m = lookup_peer(p, id);
 
 	return m ? m->records : 0;
 }
 
 uint64_t peers_silent_ms(const struct peers *p, raft_id id)
 {
-	const struct peer_master *m = known(p, id);
+	const struct peer_master *m = lookup_peer(p, id);
 
 	return m && m->heard_ms ? loop_now_ms(p->o.loop) - m->heard_ms
 				: UINT64_MAX;
@@ -395,7 +404,7 @@ uint64_t peers_silent_ms(const struct peers *p, raft_id id)
 
 uint64_t peers_followed_ms(const struct peers *p, raft_id id, uint64_t term)
 {
-	const struct peer_master *m = known(p, id);
+	const struct peer_master *m = lookup_peer(p, id);
 
 	return m && m->followed_term == term ? m->followed_ms : 0;
 }

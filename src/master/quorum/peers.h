@@ -1,10 +1,10 @@
 /*
- * The other masters, as raft's messages reach them.
+ * The transport for raft messages between masters.
  *
- * A message goes as calls `raft`, in pieces that fit in one, to where the
- * member says that it is, or to the address that raft's configuration has of
- * it.  What cannot go is lost, as raft expects: it says it again.  Master's
- * loop.
+ * A message is sent as one or more `raft` calls.  The destination is the
+ * address that the member last announced, or else its address in the raft
+ * configuration. A message that cannot be sent is dropped; raft retransmits it.
+ * Runs on the master's loop.
  */
 #pragma once
 
@@ -19,47 +19,48 @@ struct peers_options {
 	struct loop *loop;
 	const struct rpc_identity *identity;
 	raft_id self;
-	const char *address; /* where others reach us */
-	/* Keeps where members say that they are, a line "ID ADDRESS" each; or
-	 * NULL. */
-	const char *file;
-	/* A message has come; it is the owner's, as journal_receive() has it.
+	const char *address; /* where other masters reach this one */
+	/* Stores the announced addresses, one "ID ADDRESS" per line; or NULL.
 	 */
+	const char *file;
+	/* Delivers a message, and passes ownership as journal_receive()
+	 * expects. */
 	void (*receive)(void *owner, struct raft_message *m);
-	/* The term in which that member leads us; 0: it does not. */
+	/* Returns the term in which this master follows `leader`, or 0. */
 	uint64_t (*follows)(void *owner, raft_id leader);
-	/* A member has said that it follows us. */
+	/* A member has acknowledged this master as its leader. */
 	void (*followed)(void *owner);
-	/* The leader has said that we are no member (any more). */
+	/* The leader has replied that this master is not a member. */
 	void (*removed)(void *owner);
 	void *owner;
 };
 
-/* What `o` points to must stay. */
+/* Everything that `o` points to must outlive the result. */
 struct peers *peers_new(const struct peers_options *o);
-/* Nothing more is sent or received; it is freed once its calls have ended. */
+/* Stops sending and receiving.  `p` is freed once its calls have ended. */
 void peers_close(struct peers *p);
 
-/* What it refers to may go when this returns. */
+/* Copies the message, which the caller may free afterwards. */
 void peers_send(struct peers *p, const struct raft_message *m);
 
-/* Where a member is reached, of which raft's configuration says `configured`;
- * NULL: not known.  Valid during the turn. */
+/* Returns a member's address, given its address in the raft configuration; NULL
+ * if unknown.  Valid for this loop iteration. */
 const char *peers_address(const struct peers *p, raft_id id,
 			  const char *configured);
 
-/* The highest type of a journal record that this member can apply; 0: it has
- * not spoken. */
+/* The highest journal record type that the member can apply; 0 if it has sent
+ * nothing yet. */
 uint32_t peers_records(const struct peers *p, raft_id id);
 
-/* Milliseconds since a message of that member has come; UINT64_MAX: none has.
+/* Milliseconds since the member's last message; UINT64_MAX if there was none.
  */
 uint64_t peers_silent_ms(const struct peers *p, raft_id id);
 
-/* When the last of our messages went that kept this member from voting for
- * another one in that term: it said that it follows us.  0: none. */
+/* The send time of the last message for which the member acknowledged this
+ * master as the leader of `term`; 0 if none.  The member votes for no other
+ * master within the election timeout from then. */
 uint64_t peers_followed_ms(const struct peers *p, raft_id id, uint64_t term);
 
-/* Answers a call `raft`, of a master. */
+/* Serves a `raft` call.  The caller must have been verified to be a master. */
 void peers_take(struct peers *p, struct rpc_call *call,
 		const struct raft_request *req);

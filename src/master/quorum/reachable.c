@@ -1,3 +1,4 @@
+/* Tests an address by opening and closing a TCP connection. */
 #include "master/quorum/reachable.h"
 
 #include <errno.h>
@@ -23,7 +24,7 @@ static bool is_connected(int fd)
 bool address_is_reachable(const char *address)
 {
 	struct addrinfo *to;
-	bool there = false;
+	bool connected = false;
 	int fd, rv;
 
 	if (!strchr(address, ':') ||
@@ -31,9 +32,9 @@ bool address_is_reachable(const char *address)
 		return false;
 	rv = socket_connect_tcp(to, &fd);
 	if (!rv || rv == -EINPROGRESS) {
-		there = !rv || is_connected(fd);
+		connected = !rv || is_connected(fd);
 		close(fd);
 	}
 	freeaddrinfo(to);
-	return there;
+	return connected;
 }

@@ -1,7 +1,8 @@
-/* Whether somebody is at an address, before there is a loop to ask on. */
+/* A blocking check that a server accepts TCP connections, for use before the
+ * event loop runs. */
 #pragma once
 
 #include <stdbool.h>
 
-/* "HOST:PORT"; blocks for two seconds at most, and the resolver. */
+/* `address` is "HOST:PORT".  Blocks for name resolution plus at most 2 s. */
 bool address_is_reachable(const char *address);

@@ -1,10 +1,10 @@
 /*
- * Finds the staged versions that need a repair.
+ * Finds unpersisted files that have too few replicas (durable.h).
  *
- * When all goes well: a look goes through the backlogs, a slice a turn, and has
- * the workers that have registered since the last one asked for their drafts.
+ * A scan walks the backlogs of unpersisted files, one slice per loop iteration.
+ * On the way it audits the workers that have registered since the last scan.
  *
- * What can fail: a worker's answer; then there is another look.
+ * Failures: if a worker does not reply, another scan follows.
  */
 #include "master/retention/durable.h"
 
@@ -12,14 +12,14 @@
 
 #include "base/mem.h"
 
-#define SLICE     1000 /* files looked at in a turn */
-#define JOINED_MS 100  /* until a worker has heard that it is registered */
-#define AGAIN_MS  2000
-#define LATE_MS   60000 /* from the seal of a draft to its commit */
-#define ASK_MS    30000
+#define SLICE           1000 /* files per loop iteration */
+#define JOINED_MS       100 /* for the registration reply to reach the worker */
+#define RETRY_MS        2000
+#define LATE_MS         60000 /* allowed from the sync of a draft to its commit */
+#define CALL_TIMEOUT_MS 30000
 
-/* Where the look goes: files move on in this direction, or are checked as they
- * move. */
+/* The scan order.  A file either moves between backlogs in this direction, or
+ * is checked when it moves, so none is missed. */
 static const enum backlog stages[] = {
 	BACKLOG_NONE,
 	BACKLOG_HELD,
@@ -27,24 +27,24 @@ static const enum backlog stages[] = {
 	BACKLOG_CLAIMED,
 };
 
-/* What is to be asked of one worker. */
-struct audit {
+/* The check that one worker has the drafts that are listed for it. */
+struct draft_audit {
 	struct known_worker *worker;
-	bool due;    /* the next look asks for its drafts */
-	bool active; /* this one does */
-	bool late;   /* and so does the one after durable.late */
+	bool due;    /* the next scan audits it */
+	bool active; /* the current scan audits it */
+	bool late;   /* the scan after durable.late audits it again */
 	struct draft_info batch[SLICE];
 	size_t n;
 
-	/* Of one that is decommissioned. */
+	/* For a decommissioned worker. */
 	bool counting, counted;
 	uint64_t open_drafts;
 };
 
-struct audit_call {
+struct draft_audit_call {
 	struct rpc_pending pending;
 	struct durable *d;
-	struct audit *audit;
+	struct draft_audit *audit;
 };
 
 static const struct namespace *tree(const struct durable *d)
@@ -57,9 +57,9 @@ static struct loop *loop_of(const struct durable *d)
 	return d->repairs.workers->o.loop;
 }
 
-/* ---- asking workers ---- */
+/* ---- audits ---- */
 
-static struct audit *audit_of(const struct durable *d, uint32_t worker)
+static struct draft_audit *audit_of(const struct durable *d, uint32_t worker)
 {
 	size_t i;
 
@@ -69,25 +69,26 @@ static struct audit *audit_of(const struct durable *d, uint32_t worker)
 	return NULL;
 }
 
-static void audit_ask(struct durable *d, struct audit *a,
-		      const struct drafts_lacking_request *req,
-		      rpc_done_fn done)
+static void audit_call_worker(struct durable *d, struct draft_audit *a,
+			      const struct drafts_lacking_request *req,
+			      rpc_done_fn done)
 {
-	struct audit_call *c = mem_alloc(sizeof(*c));
+	struct draft_audit_call *c = mem_alloc(sizeof(*c));
 
 	c->d = d;
 	c->audit = a;
 	c->pending.fd = -1;
-	c->pending.deadline_ms = loop_now_ms(loop_of(d)) + ASK_MS;
+	c->pending.deadline_ms = loop_now_ms(loop_of(d)) + CALL_TIMEOUT_MS;
 	rpc_call(peer_rpc(&a->worker->peer), RPC_WORKER_METHOD(drafts_lacking),
 		 &c->pending, req, done);
 }
 
 static void on_audited(struct rpc_pending *p, int code, const void *reply)
 {
-	struct audit_call *c = container_of(p, struct audit_call, pending);
+	struct draft_audit_call *c =
+		container_of(p, struct draft_audit_call, pending);
 	const struct drafts_lacking_reply *r = reply;
-	struct audit *a = c->audit;
+	struct draft_audit *a = c->audit;
 	struct durable *d = c->d;
 	struct inode_view v;
 	size_t i;
@@ -101,12 +102,12 @@ static void on_audited(struct rpc_pending *p, int code, const void *reply)
 		peer_unreached(&a->worker->peer, p, code);
 	if (code && a->worker->live) {
 		a->due = true;
-		durable_look(d, AGAIN_MS);
+		durable_schedule_scan(d, RETRY_MS);
 	}
 	free(c);
 }
 
-static void audit_send(struct durable *d, struct audit *a)
+static void audit_send(struct durable *d, struct draft_audit *a)
 {
 	const struct drafts_lacking_request req = {
 		.drafts = { a->batch, a->n },
@@ -114,15 +115,17 @@ static void audit_send(struct durable *d, struct audit *a)
 
 	if (a->n && a->worker->live) {
 		d->auditing++;
-		audit_ask(d, a, &req, on_audited);
+		audit_call_worker(d, a, &req, on_audited);
 	}
 	a->n = 0;
 }
 
-/* A worker of a release that cannot write has no drafts. */
+/* An error reply comes from a release without write support, which has no
+ * drafts. */
 static void on_counted(struct rpc_pending *p, int code, const void *reply)
 {
-	struct audit_call *c = container_of(p, struct audit_call, pending);
+	struct draft_audit_call *c =
+		container_of(p, struct draft_audit_call, pending);
 	const struct drafts_lacking_reply *r = reply;
 
 	c->d->counting--;
@@ -134,7 +137,7 @@ static void on_counted(struct rpc_pending *p, int code, const void *reply)
 	free(c);
 }
 
-static bool is_draining(const struct audit *a)
+static bool is_draining(const struct draft_audit *a)
 {
 	return a->worker->live && a->worker->retired;
 }
@@ -142,7 +145,7 @@ static bool is_draining(const struct audit *a)
 static void count_open_drafts(struct durable *d)
 {
 	const struct drafts_lacking_request req = { .count = true };
-	struct audit *a;
+	struct draft_audit *a;
 	size_t i;
 
 	for (i = 0; i < d->n_audits && !d->stopped; i++) {
@@ -152,7 +155,7 @@ static void count_open_drafts(struct durable *d)
 			continue;
 		a->counting = true;
 		d->counting++;
-		audit_ask(d, a, &req, on_counted);
+		audit_call_worker(d, a, &req, on_counted);
 	}
 }
 
@@ -160,7 +163,7 @@ struct durable_state durable_state(struct durable *d)
 {
 	struct durable_state state = {
 		.settled = d->begun && !d->stage && !d->auditing &&
-			   list_empty(&d->turn.link),
+			   list_empty(&d->scan.link),
 		.only = d->repairs.state,
 	};
 	size_t i;
@@ -174,12 +177,12 @@ struct durable_state durable_state(struct durable *d)
 	return state;
 }
 
-/* ---- the look ---- */
+/* ---- the scan ---- */
 
-static void look_at(struct durable *d, uint64_t ino)
+static void scan_file(struct durable *d, uint64_t ino)
 {
 	struct inode_view v;
-	struct audit *a;
+	struct draft_audit *a;
 	size_t i;
 
 	if (namespace_get_ino(tree(d), ino, &v) || !v.staged.draft)
@@ -199,9 +202,9 @@ static void look_at(struct durable *d, uint64_t ino)
 	}
 }
 
-static void on_turn(struct timer *t)
+static void scan_slice(struct timer *t)
 {
-	struct durable *d = container_of(t, struct durable, turn);
+	struct durable *d = container_of(t, struct durable, scan);
 	struct backlog_view now;
 	size_t i;
 
@@ -210,21 +213,22 @@ static void on_turn(struct timer *t)
 		d->audits[i]->due = false;
 	}
 	d->stage += !d->stage;
-	/* It may have gone to the end of its backlog since the last turn. */
+	/* The cursor's file may have moved to the end of its backlog meanwhile.
+	 */
 	if (d->at.ino && (!backlog_get(tree(d), d->at.ino, &now) ||
 			  now.since_ms != d->at.since_ms))
 		d->at.ino = 0;
 	for (i = 0; i < SLICE && d->stage < ARRAY_SIZE(stages); i++) {
 		if (backlog_next(tree(d), stages[d->stage], d->at.ino,
 				 &d->at)) {
-			look_at(d, d->at.ino);
+			scan_file(d, d->at.ino);
 		} else {
 			d->stage++;
 			d->at.ino = 0;
 		}
 	}
 	if (d->stage < ARRAY_SIZE(stages)) {
-		loop_timer_start(loop_of(d), &d->turn, 1, on_turn);
+		loop_timer_start(loop_of(d), &d->scan, 1, scan_slice);
 		return;
 	}
 	d->stage = 0;
@@ -232,7 +236,7 @@ static void on_turn(struct timer *t)
 		audit_send(d, d->audits[i]);
 	count_open_drafts(d);
 	if (d->again)
-		durable_look(d, AGAIN_MS);
+		durable_schedule_scan(d, RETRY_MS);
 	d->again = false;
 }
 
@@ -244,18 +248,18 @@ void durable_check(struct durable *d, uint64_t ino)
 		repairs_check(&d->repairs, &v);
 }
 
-void durable_look(struct durable *d, uint64_t delay_ms)
+void durable_schedule_scan(struct durable *d, uint64_t delay_ms)
 {
 	if (delay_ms < JOINED_MS)
 		delay_ms = JOINED_MS;
 	d->begun = true;
 	d->again |= d->stage != 0;
 	if (d->stopped || d->stage ||
-	    (!list_empty(&d->turn.link) &&
-	     d->turn.at_ms <= loop_now_ms(loop_of(d)) + delay_ms))
+	    (!list_empty(&d->scan.link) &&
+	     d->scan.at_ms <= loop_now_ms(loop_of(d)) + delay_ms))
 		return;
-	loop_timer_stop(&d->turn);
-	loop_timer_start(loop_of(d), &d->turn, delay_ms, on_turn);
+	loop_timer_stop(&d->scan);
+	loop_timer_start(loop_of(d), &d->scan, delay_ms, scan_slice);
 }
 
 static void on_late(struct timer *t)
@@ -267,18 +271,18 @@ static void on_late(struct timer *t)
 		d->audits[i]->due |= d->audits[i]->late;
 		d->audits[i]->late = false;
 	}
-	durable_look(d, 0);
+	durable_schedule_scan(d, 0);
 }
 
 void durable_registered(struct durable *d, uint32_t worker)
 {
-	struct audit *a = audit_of(d, worker);
+	struct draft_audit *a = audit_of(d, worker);
 
 	if (!a) {
 		a = mem_alloc(sizeof(*a));
 		a->worker = workers_get(d->repairs.workers, worker);
 		d->audits = mem_resize(d->audits, d->n_audits + 1,
-				       sizeof(struct audit *));
+				       sizeof(struct draft_audit *));
 		d->audits[d->n_audits++] = a;
 	}
 	a->due = a->late = true;
@@ -287,24 +291,24 @@ void durable_registered(struct durable *d, uint32_t worker)
 	if (!d->stopped)
 		loop_timer_start(loop_of(d), &d->late, LATE_MS, on_late);
 	if (d->begun)
-		durable_look(d, 0);
+		durable_schedule_scan(d, 0);
 }
 
-/* ---- the ends ---- */
+/* ---- lifecycle ---- */
 
 void durable_init(struct durable *d, struct journal *journal,
 		  struct workers *workers, unsigned copies)
 {
 	*d = (struct durable){ 0 };
 	repairs_init(&d->repairs, journal, workers, copies);
-	list_init(&d->turn.link);
+	list_init(&d->scan.link);
 	list_init(&d->late.link);
 }
 
 void durable_stop(struct durable *d)
 {
 	d->stopped = true;
-	loop_timer_stop(&d->turn);
+	loop_timer_stop(&d->scan);
 	loop_timer_stop(&d->late);
 	repairs_stop(&d->repairs);
 }

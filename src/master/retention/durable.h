@@ -1,10 +1,10 @@
 /*
- * Keeps what is staged on as many workers as `replication.durable` says, and
- * keeps true what the tree says of them.
+ * Keeps unpersisted data on as many workers as `replication.durable` requires.
  *
- * After a change of the workers all that is staged is looked through, and a
- * worker that has registered is asked whether it still has its drafts.  What is
- * found wanting is repaired (repairs.h).  Master's loop.
+ * When the worker set changes, all unpersisted files are scanned for missing
+ * replicas.  A worker that has registered is also audited: it is asked whether
+ * it still has the drafts that the namespace lists for it.  Missing replicas
+ * and wrong lists are repaired (repairs.h).  Runs on the master's loop.
  */
 #pragma once
 
@@ -13,19 +13,22 @@
 
 struct durable {
 	struct repairs repairs;
-	bool begun; /* by the first durable_look(): the workers are back */
+	bool begun; /* since the first durable_schedule_scan(), when the workers
+		     * are back
+		     */
 	bool stopped;
 
-	/* The look through all that is staged. */
-	struct timer turn;
-	unsigned stage; /* which backlog it is in, from 1; 0: there is none */
+	/* The scan of all unpersisted files. */
+	struct timer scan;
+	unsigned stage; /* the backlog being scanned, from 1; 0: no scan runs */
 	struct backlog_view at;
-	bool again; /* Another one follows. */
+	bool again; /* another scan must follow this one */
 
-	struct audit **audits; /* of each worker that has registered */
+	struct draft_audit **audits; /* one per worker that has registered */
 	size_t n_audits;
-	struct timer late; /* for commits that were on their way then */
-	unsigned auditing, counting; /* calls under way */
+	struct timer late;           /* a second audit, for commits in flight at
+					registration */
+	unsigned auditing, counting; /* calls in flight */
 };
 
 void durable_init(struct durable *d, struct journal *journal,
@@ -34,20 +37,20 @@ void durable_stop(struct durable *d);
 bool durable_idle(const struct durable *d);
 void durable_close(struct durable *d);
 
-/* The workers have changed.  With some delay, what is back by then is not
- * copied in vain. */
-void durable_look(struct durable *d, uint64_t delay_ms);
-/* It may have lost drafts while it was away. */
+/* Schedules a scan after a change of the workers.  The delay avoids copying the
+ * data of a worker that is only restarting. */
+void durable_schedule_scan(struct durable *d, uint64_t delay_ms);
+/* Schedules an audit: the worker may have lost drafts while it was down. */
 void durable_registered(struct durable *d, uint32_t worker);
-/* A file may lack copies. */
+/* Checks one file for missing replicas. */
 void durable_check(struct durable *d, uint64_t ino);
 
-/* Why decommissioned workers may not be stopped yet. */
+/* What keeps decommissioned workers from being stopped. */
 struct durable_state {
-	bool settled; /* The numbers are whole. */
-	struct repairs_state only;
+	bool settled;              /* the numbers are complete */
+	struct repairs_state only; /* data that only these workers have */
 	uint64_t open_drafts;
 };
 
-/* For who asks again and again: each time the open drafts are counted anew. */
+/* Meant to be polled: each call starts a new count of the open drafts. */
 struct durable_state durable_state(struct durable *d);

@@ -1,4 +1,5 @@
-/* A queue of the versions that have ended, which each record shortens. */
+/* A queue of recently overwritten or removed file versions, limited by age and
+ * by length. */
 #include "master/retention/ended_log.h"
 
 #include <stdlib.h>

@@ -1,8 +1,10 @@
 /*
- * The versions that have ended lately, and where their bytes were.
+ * A log of the file versions that were recently overwritten or removed, with
+ * the location of their bytes.
  *
- * Every master keeps them, also while it reads its log: so the next one that
- * leads goes on caring for their readers (replaced.h).  Master's loop.
+ * Every master keeps this log, also while it replays the journal, so that a new
+ * leader can keep these versions readable for clients that still have them open
+ * (replaced.h).  Runs on the master's loop.
  */
 #pragma once
 
@@ -25,9 +27,10 @@ struct ended_note {
 
 void ended_log_init(struct ended_log *log);
 void ended_log_close(struct ended_log *log);
-/* For each record that is applied; `ended` may be NULL. */
+/* Call for each applied record, also to expire old notes.  `ended` may be NULL.
+ */
 void ended_log_add(struct ended_log *log, uint64_t time_ms,
 		   const struct file_info *ended);
 
-/* With all that it points to, for one free(). */
+/* Returns a deep copy in one allocation. */
 struct file_info *file_info_copy(const struct file_info *info);

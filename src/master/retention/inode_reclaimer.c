@@ -1,13 +1,15 @@
+/* Submits `reclaim` records, one at a time, until all removed inodes are freed.
+ */
 #include "master/retention/inode_reclaimer.h"
 
-/* Inodes a slice: with the workers' copies of them, about a millisecond. */
+/* Inodes per slice: about 1 ms of work, including their cached replicas. */
 #define SLICE 2000
 
-#define AGAIN_MS 10000 /* a full disk, or a master that is too old for it */
+#define RETRY_MS 10000 /* after a full disk, or while a master is too old */
 
-static void on_again(struct timer *t)
+static void on_retry(struct timer *t)
 {
-	reclaimer_look(container_of(t, struct reclaimer, again));
+	reclaimer_run(container_of(t, struct reclaimer, retry));
 }
 
 static void on_slice(struct journal_req *req,
@@ -17,25 +19,25 @@ static void on_slice(struct journal_req *req,
 
 	r->waiting = false;
 	if (!res->code)
-		reclaimer_look(r);
+		reclaimer_run(r);
 	else if (!r->stopped)
-		loop_timer_start(r->loop, &r->again, AGAIN_MS, on_again);
+		loop_timer_start(r->loop, &r->retry, RETRY_MS, on_retry);
 }
 
 void reclaimer_init(struct reclaimer *r, struct loop *loop,
 		    struct journal *journal)
 {
 	*r = (struct reclaimer){ .loop = loop, .journal = journal };
-	list_init(&r->again.link);
+	list_init(&r->retry.link);
 }
 
 void reclaimer_stop(struct reclaimer *r)
 {
 	r->stopped = true;
-	loop_timer_stop(&r->again);
+	loop_timer_stop(&r->retry);
 }
 
-void reclaimer_look(struct reclaimer *r)
+void reclaimer_run(struct reclaimer *r)
 {
 	struct journal_record record = {
 		.type = JOURNAL_reclaim,
@@ -43,7 +45,7 @@ void reclaimer_look(struct reclaimer *r)
 	};
 	struct namespace_totals totals;
 
-	if (r->waiting || r->stopped || !list_empty(&r->again.link))
+	if (r->waiting || r->stopped || !list_empty(&r->retry.link))
 		return;
 	namespace_totals(journal_namespace(r->journal), &totals);
 	if (!totals.to_reclaim)

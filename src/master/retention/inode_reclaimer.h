@@ -1,6 +1,8 @@
 /*
- * Has the journal free what was removed and is large, a slice an entry, so that
- * nobody waits for more than one of them.  Master's loop.
+ * Frees the inodes of large removed directory trees in the background.
+ *
+ * Each `reclaim` journal record frees one slice, so no other request waits for
+ * more than one slice.  Runs on the master's loop.
  */
 #pragma once
 
@@ -11,15 +13,15 @@ struct reclaimer {
 	struct journal *journal;
 	struct journal_req slice;
 	bool waiting;       /* for `slice` */
-	struct timer again; /* the journal refused the last one */
+	struct timer retry; /* retry after the journal rejected a slice */
 	bool stopped;
 };
 
 void reclaimer_init(struct reclaimer *r, struct loop *loop,
 		    struct journal *journal);
-/* Begins none any more; one may be under way. */
+/* Submits no further slice; one may still be in flight. */
 void reclaimer_stop(struct reclaimer *r);
 
-/* Goes on if there is something to free: when a term begins, and after each
- * command. */
-void reclaimer_look(struct reclaimer *r);
+/* Submits a slice if there is anything to free.  Call it when a term begins,
+ * and after each command. */
+void reclaimer_run(struct reclaimer *r);

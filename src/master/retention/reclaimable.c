@@ -1,7 +1,8 @@
 /*
- * Tells workers of spare drafts: one call at a time for each, with all that has
- * come meanwhile.  After a call that was not answered, or with more than one
- * can take, the next says "all".
+ * Sends workers the ids of drafts that they may be able to delete.
+ *
+ * One call per worker is in flight, and ids are batched meanwhile.  After an
+ * unanswered call or an overflow of the batch, the next call covers all drafts.
  */
 #include "master/retention/reclaimable.h"
 
@@ -11,142 +12,147 @@
 
 #define DRAFTS_MAX 50000
 #define CALL_MS    10000
-#define AGAIN_MS   1000
+#define RETRY_MS   1000
 
-/* What one worker has not been told yet. */
-struct spare_news {
-	struct reclaimable *spare;
+/* The pending notification for one worker. */
+struct reclaim_notice {
+	struct reclaimable *owner;
 	struct known_worker *worker;
 	uint64_t *drafts;
-	size_t n, room;
+	size_t n, capacity;
 	bool all;
-	struct timer soon;
+	struct timer timer;
 	struct rpc_pending pending;
 	bool calling;
 };
 
-static void on_soon(struct timer *t);
+static void send_notice(struct timer *t);
 
-static void tell_after(struct spare_news *news, uint64_t ms)
+static void schedule_notice(struct reclaim_notice *notice, uint64_t ms)
 {
-	if (!news->spare->stopped && !news->calling &&
-	    list_empty(&news->soon.link) && (news->n || news->all))
-		loop_timer_start(news->spare->workers->o.loop, &news->soon, ms,
-				 on_soon);
+	if (!notice->owner->stopped && !notice->calling &&
+	    list_empty(&notice->timer.link) && (notice->n || notice->all))
+		loop_timer_start(notice->owner->workers->o.loop, &notice->timer,
+				 ms, send_notice);
 }
 
-static void on_told(struct rpc_pending *p, int code,
-		    const void *reply ATTR_UNUSED)
+static void on_notice_sent(struct rpc_pending *p, int code,
+			   const void *reply ATTR_UNUSED)
 {
-	struct spare_news *news = container_of(p, struct spare_news, pending);
+	struct reclaim_notice *notice =
+		container_of(p, struct reclaim_notice, pending);
 
-	news->calling = false;
-	news->spare->calls--;
+	notice->calling = false;
+	notice->owner->calls--;
 	if (!p->answered) {
-		peer_unreached(&news->worker->peer, p, code);
-		news->all = true;
+		peer_unreached(&notice->worker->peer, p, code);
+		notice->all = true;
 	}
-	tell_after(news, code ? AGAIN_MS : 0);
+	schedule_notice(notice, code ? RETRY_MS : 0);
 }
 
-static void on_soon(struct timer *t)
+static void send_notice(struct timer *t)
 {
-	struct spare_news *news = container_of(t, struct spare_news, soon);
+	struct reclaim_notice *notice =
+		container_of(t, struct reclaim_notice, timer);
 	const struct drafts_spare_request req = {
-		.drafts = { news->drafts, news->n },
-		.all = news->all,
+		.drafts = { notice->drafts, notice->n },
+		.all = notice->all,
 	};
 
-	news->n = 0;
-	news->all = false;
-	if (!news->worker->live)
+	notice->n = 0;
+	notice->all = false;
+	if (!notice->worker->live)
 		return;
-	news->calling = true;
-	news->spare->calls++;
-	news->pending = (struct rpc_pending){
+	notice->calling = true;
+	notice->owner->calls++;
+	notice->pending = (struct rpc_pending){
 		.deadline_ms =
-			loop_now_ms(news->spare->workers->o.loop) + CALL_MS,
+			loop_now_ms(notice->owner->workers->o.loop) + CALL_MS,
 		.fd = -1,
 	};
-	rpc_call(peer_rpc(&news->worker->peer), RPC_WORKER_METHOD(drafts_spare),
-		 &news->pending, &req, on_told);
+	rpc_call(peer_rpc(&notice->worker->peer),
+		 RPC_WORKER_METHOD(drafts_spare), &notice->pending, &req,
+		 on_notice_sent);
 }
 
-static struct spare_news *news_of(struct reclaimable *s,
-				  struct known_worker *worker)
+static struct reclaim_notice *notice_for(struct reclaimable *s,
+					 struct known_worker *worker)
 {
-	struct spare_news *news;
+	struct reclaim_notice *notice;
 	size_t i;
 
 	for (i = 0; i < s->n; i++)
 		if (s->at[i]->worker == worker)
 			return s->at[i];
-	news = mem_alloc(sizeof(*news));
-	news->spare = s;
-	news->worker = worker;
-	list_init(&news->soon.link);
-	s->at = mem_resize(s->at, s->n + 1, sizeof(struct spare_news *));
-	s->at[s->n++] = news;
-	return news;
+	notice = mem_alloc(sizeof(*notice));
+	notice->owner = s;
+	notice->worker = worker;
+	list_init(&notice->timer.link);
+	s->at = mem_resize(s->at, s->n + 1, sizeof(struct reclaim_notice *));
+	s->at[s->n++] = notice;
+	return notice;
 }
 
-void spare_tell(struct reclaimable *s, const struct staged *staged)
+void reclaimable_notify(struct reclaimable *s, const struct staged *staged)
 {
 	struct known_worker *worker;
-	struct spare_news *news;
+	struct reclaim_notice *notice;
 	size_t i;
 
 	for (i = 0; i < staged->workers.n; i++) {
 		worker = workers_get(s->workers, staged->workers.at[i]);
 		if (!worker || !worker->live)
 			continue;
-		news = news_of(s, worker);
-		if (news->n == DRAFTS_MAX) {
-			news->all = true;
+		notice = notice_for(s, worker);
+		if (notice->n == DRAFTS_MAX) {
+			notice->all = true;
 			continue;
 		}
-		if (news->n == news->room) {
-			news->room = news->room ? 2 * news->room : 64;
-			news->drafts = mem_resize(news->drafts, news->room,
-						  sizeof(*news->drafts));
+		if (notice->n == notice->capacity) {
+			notice->capacity =
+				notice->capacity ? 2 * notice->capacity : 64;
+			notice->drafts =
+				mem_resize(notice->drafts, notice->capacity,
+					   sizeof(*notice->drafts));
 		}
-		news->drafts[news->n++] = staged->draft;
-		tell_after(news, 0);
+		notice->drafts[notice->n++] = staged->draft;
+		schedule_notice(notice, 0);
 	}
 }
 
-void spare_tell_all(struct reclaimable *s)
+void reclaimable_notify_all(struct reclaimable *s)
 {
-	struct spare_news *news;
+	struct reclaim_notice *notice;
 	size_t i;
 
 	for (i = 0; i < s->workers->n; i++) {
-		news = news_of(s, s->workers->at[i]);
-		news->all = true;
-		tell_after(news, 0);
+		notice = notice_for(s, s->workers->at[i]);
+		notice->all = true;
+		schedule_notice(notice, 0);
 	}
 }
 
-void spare_init(struct reclaimable *s, struct workers *workers)
+void reclaimable_init(struct reclaimable *s, struct workers *workers)
 {
 	*s = (struct reclaimable){ .workers = workers };
 }
 
-void spare_stop(struct reclaimable *s)
+void reclaimable_stop(struct reclaimable *s)
 {
 	size_t i;
 
 	s->stopped = true;
 	for (i = 0; i < s->n; i++)
-		loop_timer_stop(&s->at[i]->soon);
+		loop_timer_stop(&s->at[i]->timer);
 }
 
-bool spare_idle(const struct reclaimable *s)
+bool reclaimable_idle(const struct reclaimable *s)
 {
 	return !s->calls;
 }
 
-void spare_close(struct reclaimable *s)
+void reclaimable_close(struct reclaimable *s)
 {
 	size_t i;
 

@@ -1,8 +1,9 @@
 /*
- * Tells workers which of their drafts may be spare by now, so that they ask.
+ * Notifies workers that some of their drafts may no longer be needed.
  *
- * One that is not live is told nothing: it asks about all that it has when it
- * registers.  Master's loop.
+ * The notification is a hint: the worker confirms it with a `keep` call before
+ * it deletes anything.  A worker that is not live is not notified, because it
+ * checks all its drafts when it registers.  Runs on the master's loop.
  */
 #pragma once
 
@@ -10,17 +11,17 @@
 
 struct reclaimable {
 	struct workers *workers;
-	struct spare_news **at; /* of each worker that was ever told */
+	struct reclaim_notice **at; /* one per worker that was ever notified */
 	size_t n;
 	unsigned calls;
 	bool stopped;
 };
 
-void spare_init(struct reclaimable *s, struct workers *workers);
-/* The workers of that draft are told soon. */
-void spare_tell(struct reclaimable *s, const struct staged *staged);
-/* Any draft of any worker may be. */
-void spare_tell_all(struct reclaimable *s);
-void spare_stop(struct reclaimable *s);
-bool spare_idle(const struct reclaimable *s);
-void spare_close(struct reclaimable *s);
+void reclaimable_init(struct reclaimable *s, struct workers *workers);
+/* Queues a notification for the workers that hold this draft. */
+void reclaimable_notify(struct reclaimable *s, const struct staged *staged);
+/* Has every worker check all its drafts. */
+void reclaimable_notify_all(struct reclaimable *s);
+void reclaimable_stop(struct reclaimable *s);
+bool reclaimable_idle(const struct reclaimable *s);
+void reclaimable_close(struct reclaimable *s);

@@ -1,11 +1,12 @@
 /*
- * Gives staged versions their copies again.
+ * Repairs unpersisted file versions that have lost replicas (repairs.h).
  *
- * When all goes well: the repair of a file goes in steps, each of which begins
- * with the tree as it is.  The record `restage` takes out who has lost the
- * draft; or a worker answers `draft_copy`, and `restage` puts it in.
+ * A repair runs in steps, and each step rereads the file from the namespace.  A
+ * step either journals a `restage` record that removes the workers that have
+ * lost the draft, or sends `draft_copy` to a new worker and then journals its
+ * addition.
  *
- * What can fail: a step, which is tried again later; a copy on the next worker.
+ * Failures: a failed step is retried later; a failed copy, on the next worker.
  */
 #include "master/retention/repairs.h"
 
@@ -17,9 +18,9 @@
 #define LOG_MODULE "master"
 #include "runtime/log.h"
 
-#define SLICE     1000 /* files looked at in a turn */
+#define SLICE     1000 /* files per loop iteration */
 #define PARALLEL  16
-#define AGAIN_MS  2000 /* and a millisecond for each file that waits */
+#define RETRY_MS  2000 /* plus 1 ms per file under repair */
 #define ORDER_MAX 16
 
 enum repair_state { REPAIR_QUEUED, REPAIR_RUNS, REPAIR_FAILED };
@@ -30,14 +31,15 @@ struct repair {
 	uint64_t ino;
 	enum repair_state state;
 
-	/* What workers have said of the version `id`: these do not have it, and
-	 * that one may, though it is not on its list. */
+	/* Reports about version `id`: the workers in `lacking` do not have it,
+	 * and `offered` may have it although it is not on the version's list.
+	 */
 	uint64_t id;
 	uint32_t lacking[DURABLE_MAX], offered;
 	unsigned n_lacking;
 
-	unsigned failures; /* of copies; each time another worker is asked */
-	/* What it adds to repairs.state. */
+	unsigned failures; /* failed copies; selects the next target */
+	/* This file's contribution to repairs.state. */
 	struct {
 		uint64_t files, bytes, failed;
 	} counted;
@@ -71,22 +73,24 @@ static bool is_listed(const struct inode_view *v, uint32_t worker)
 	return is_among(worker, v->staged.workers.at, v->staged.workers.n);
 }
 
-/* ---- what a version lacks ---- */
+/* ---- counting replicas ---- */
 
-/* Of a worker, the best first. */
-enum standing { STAYS, LEAVES, IS_AWAY, STANDINGS };
+/* The state of a worker, in order of preference. */
+enum worker_standing { IN_SERVICE, LEAVING, UNREACHABLE, STANDINGS };
 
-static enum standing standing_of(const struct repairs *all, uint32_t worker)
+static enum worker_standing standing_of(const struct repairs *all,
+					uint32_t worker)
 {
 	const struct known_worker *k = workers_get(all->workers, worker);
 
 	if (!k || !k->live)
-		return IS_AWAY;
-	return workers_weight(k) ? STAYS : LEAVES;
+		return UNREACHABLE;
+	return workers_weight(k) ? IN_SERVICE : LEAVING;
 }
 
-static unsigned count_copies(const struct repairs *all,
-			     const struct inode_view *v, enum standing standing)
+static unsigned count_replicas(const struct repairs *all,
+			       const struct inode_view *v,
+			       enum worker_standing standing)
 {
 	unsigned n = 0;
 	size_t i;
@@ -96,11 +100,13 @@ static unsigned count_copies(const struct repairs *all,
 	return n;
 }
 
-/* One at least, though no worker may be there to take it. */
-static bool lacks_copies(const struct repairs *all, const struct inode_view *v)
+/* The goal is capped by the number of workers in service, but is at least one.
+ */
+static bool lacks_replicas(const struct repairs *all,
+			   const struct inode_view *v)
 {
 	const struct worker_set set = workers_set(all->workers);
-	const unsigned have = count_copies(all, v, STAYS);
+	const unsigned have = count_replicas(all, v, IN_SERVICE);
 	unsigned staying = 0, i;
 
 	if (have >= all->copies)
@@ -112,19 +118,19 @@ static bool lacks_copies(const struct repairs *all, const struct inode_view *v)
 
 static bool has_source(const struct repairs *all, const struct inode_view *v)
 {
-	return count_copies(all, v, IS_AWAY) < v->staged.workers.n;
+	return count_replicas(all, v, UNREACHABLE) < v->staged.workers.n;
 }
 
 /* ---- one file ---- */
 
-static void on_next(struct timer *t);
+static void run_queued_repairs(struct timer *t);
 
-/* `v`: its file, or NULL if it is to count no more. */
+/* Updates repairs.state for the file `v`; NULL removes its contribution. */
 static void repair_count(struct repair *r, const struct inode_view *v)
 {
 	struct repairs_state *s = &r->all->state;
-	const bool counts = v && !count_copies(r->all, v, STAYS) &&
-			    count_copies(r->all, v, LEAVES);
+	const bool counts = v && !count_replicas(r->all, v, IN_SERVICE) &&
+			    count_replicas(r->all, v, LEAVING);
 
 	s->files -= r->counted.files;
 	s->bytes -= r->counted.bytes;
@@ -140,7 +146,8 @@ static void repair_count(struct repair *r, const struct inode_view *v)
 static void repair_soon(struct repairs *all)
 {
 	if (!all->stopped && list_empty(&all->next.link))
-		loop_timer_start(loop_of(all), &all->next, 0, on_next);
+		loop_timer_start(loop_of(all), &all->next, 0,
+				 run_queued_repairs);
 }
 
 static void repair_queue(struct repair *r)
@@ -151,8 +158,8 @@ static void repair_queue(struct repair *r)
 	repair_soon(r->all);
 }
 
-/* What was said of an earlier version is void. */
-static void repair_follow(struct repair *r, const struct inode_view *v)
+/* Discards reports about an earlier version. */
+static void repair_sync_version(struct repair *r, const struct inode_view *v)
 {
 	if (r->id != v->id)
 		r->n_lacking = r->offered = 0;
@@ -171,7 +178,7 @@ static struct repair *repair_of(struct repairs *all, const struct inode_view *v)
 		list_init(&r->link);
 		map_put(&all->by_ino, v->ino, r);
 	}
-	repair_follow(r, v);
+	repair_sync_version(r, v);
 	if (r->state != REPAIR_RUNS)
 		repair_queue(r);
 	return r;
@@ -201,11 +208,11 @@ static void repair_later(struct repair *r)
 	list_push_back(&all->failed, &r->link);
 	if (!all->stopped && list_empty(&all->retry.link))
 		loop_timer_start(loop_of(all), &all->retry,
-				 AGAIN_MS + all->by_ino.used, on_retry);
+				 RETRY_MS + all->by_ino.used, on_retry);
 }
 
-/* A step that has failed may be of no use any more: the next finds out. */
-static void repair_step_over(struct repair *r, int code)
+/* A failed step may have become unnecessary; the next step finds that out. */
+static void repair_step_done(struct repair *r, int code)
 {
 	struct repairs *all = r->all;
 
@@ -220,10 +227,11 @@ static void repair_step_over(struct repair *r, int code)
 static void on_restaged(struct journal_req *req,
 			const struct namespace_result *res)
 {
-	repair_step_over(container_of(req, struct repair, req), res->code);
+	repair_step_done(container_of(req, struct repair, req), res->code);
 }
 
-/* Journals its list without those that lack it, and with `added` unless 0. */
+/* Journals the version's worker list without the workers that lack the draft,
+ * and with `added` unless it is 0. */
 static void repair_restage(struct repair *r, const struct inode_view *v,
 			   uint32_t added)
 {
@@ -264,15 +272,15 @@ static void on_copied(struct rpc_pending *p, int code,
 			       code);
 	if (all->stopped || namespace_get(tree(all), r->copied_id, &v) ||
 	    !v.staged.draft) {
-		repair_step_over(r, 0);
+		repair_step_done(r, 0);
 	} else if (code) {
 		if (!r->failures++)
-			log_warn("draft not copied",
+			log_warn("cannot replicate a draft",
 				 "file=%" PRIu64 " worker=%" PRIu32
 				 " error=\"%s\"",
 				 v.id, r->target, p->err.msg);
 		repair_count(r, &v);
-		repair_step_over(r, code);
+		repair_step_done(r, code);
 	} else {
 		repair_restage(r, &v, r->target);
 	}
@@ -289,19 +297,20 @@ static void repair_copy(struct repair *r, const struct inode_view *v,
 	size_t i;
 
 	for (i = 0; i < v->staged.workers.n && i < DURABLE_MAX; i++)
-		if (standing_of(r->all, v->staged.workers.at[i]) != IS_AWAY)
+		if (standing_of(r->all, v->staged.workers.at[i]) != UNREACHABLE)
 			from[req.from.workers.n++] = v->staged.workers.at[i];
 	if (!req.from.workers.n)
 		from[req.from.workers.n++] = target;
 	r->copied_id = v->id;
 	r->target = target;
-	/* The call ends when its worker is lost. */
+	/* No timeout: the call fails when the worker is declared lost. */
 	r->pending = (struct rpc_pending){ .fd = -1 };
 	rpc_call(peer_rpc(&workers_get(r->all->workers, target)->peer),
 		 RPC_WORKER_METHOD(draft_copy), &r->pending, &req, on_copied);
 }
 
-/* By the order of its first block, so that its home has it; 0: nobody. */
+/* Follows the placement order of the first block, so that its home worker gets
+ * a replica.  Returns 0 if no worker is left. */
 static uint32_t choose_target(const struct repair *r,
 			      const struct inode_view *v)
 {
@@ -317,7 +326,8 @@ static uint32_t choose_target(const struct repair *r,
 	return others ? order[r->failures % others] : 0;
 }
 
-/* Whether a step is under way now; else `r` waits, or is no more. */
+/* Returns true if a step was started.  Otherwise `r` waits for a retry, or has
+ * been freed. */
 static bool repair_step(struct repair *r)
 {
 	struct repairs *all = r->all;
@@ -329,7 +339,7 @@ static bool repair_step(struct repair *r)
 		repair_end(r);
 		return false;
 	}
-	repair_follow(r, &v);
+	repair_sync_version(r, &v);
 	r->state = REPAIR_RUNS;
 	for (i = 0; i < r->n_lacking; i++)
 		if (is_listed(&v, r->lacking[i])) {
@@ -339,9 +349,9 @@ static bool repair_step(struct repair *r)
 	r->n_lacking = 0;
 	target = r->offered;
 	r->offered = 0;
-	if (is_listed(&v, target) || standing_of(all, target) == IS_AWAY)
+	if (is_listed(&v, target) || standing_of(all, target) == UNREACHABLE)
 		target = 0;
-	if (!lacks_copies(all, &v) || (!target && !has_source(all, &v))) {
+	if (!lacks_replicas(all, &v) || (!target && !has_source(all, &v))) {
 		repair_end(r);
 		return false;
 	}
@@ -357,7 +367,7 @@ static bool repair_step(struct repair *r)
 	return false;
 }
 
-static void on_next(struct timer *t)
+static void run_queued_repairs(struct timer *t)
 {
 	struct repairs *all = container_of(t, struct repairs, next);
 	struct list *link;
@@ -374,11 +384,11 @@ static void on_next(struct timer *t)
 		repair_soon(all);
 }
 
-/* ---- what is found out ---- */
+/* ---- reports ---- */
 
 void repairs_check(struct repairs *all, const struct inode_view *v)
 {
-	if (v->staged.draft && lacks_copies(all, v) && has_source(all, v))
+	if (v->staged.draft && lacks_replicas(all, v) && has_source(all, v))
 		repair_of(all, v);
 }
 
@@ -392,19 +402,19 @@ void repairs_lacking(struct repairs *all, const struct inode_view *v,
 		r->lacking[r->n_lacking++] = worker;
 }
 
-void repairs_told(struct repairs *all, const struct inode_view *v,
-		  uint32_t worker, const struct draft_info *draft)
+void repairs_reported(struct repairs *all, const struct inode_view *v,
+		      uint32_t worker, const struct draft_info *draft)
 {
 	if (is_listed(v, worker)) {
 		if (draft->damaged)
 			repairs_lacking(all, v, worker);
 	} else if (!draft->damaged && draft->mark >= v->staged.mark &&
-		   lacks_copies(all, v)) {
+		   lacks_replicas(all, v)) {
 		repair_of(all, v)->offered = worker;
 	}
 }
 
-/* ---- the ends ---- */
+/* ---- lifecycle ---- */
 
 void repairs_init(struct repairs *all, struct journal *journal,
 		  struct workers *workers, unsigned copies)

@@ -1,10 +1,12 @@
 /*
- * Staged versions that lack copies, or whose list of workers is not true.
+ * Restores the replicas of unpersisted file versions, and corrects the list of
+ * workers that the namespace keeps for each.
  *
- * A worker that does not have the draft is taken from the list, which may leave
- * the file LOST.  A version with too few copies on live workers that stay is
- * copied to another.  Workers that are away or decommissioned remain on the
- * list, behind the others.  Master's loop.
+ * A worker that does not have the version's draft is removed from the list; if
+ * it was the last, the file becomes LOST.  A version with too few replicas on
+ * live workers in service is copied to another worker.  Unreachable and
+ * decommissioned workers stay at the end of the list.  Runs on the master's
+ * loop.
  */
 #pragma once
 
@@ -24,22 +26,23 @@ struct repairs {
 
 	struct repairs_state {
 		uint64_t files, bytes; /* only on decommissioned workers */
-		uint64_t failed; /* files of these that could not be copied */
+		uint64_t failed; /* those of the files that could not be copied
+				  */
 	} state;
 };
 
-/* `copies`: so many workers are to have each version; 0: one. */
+/* `copies` is the required number of replicas; 0 means 1. */
 void repairs_init(struct repairs *all, struct journal *journal,
 		  struct workers *workers, unsigned copies);
 void repairs_stop(struct repairs *all);
 bool repairs_idle(const struct repairs *all);
 void repairs_close(struct repairs *all);
 
-/* A file may lack copies. */
+/* Queues a repair if the file has too few replicas. */
 void repairs_check(struct repairs *all, const struct inode_view *v);
-/* A worker does not have the draft that `v` is staged in. */
+/* The worker does not have the draft that holds `v`. */
 void repairs_lacking(struct repairs *all, const struct inode_view *v,
 		     uint32_t worker);
-/* A worker tells of its copy of that draft. */
-void repairs_told(struct repairs *all, const struct inode_view *v,
-		  uint32_t worker, const struct draft_info *draft);
+/* The worker has reported its replica of the draft that holds `v`. */
+void repairs_reported(struct repairs *all, const struct inode_view *v,
+		      uint32_t worker, const struct draft_info *draft);

@@ -1,16 +1,17 @@
 /*
- * Keeps replaced versions readable.
+ * Keeps overwritten and removed file versions readable while they are open
+ * (replaced.h).
  *
- * When all goes well: the workers are asked in rounds, all at once, whether
- * anybody has these versions open.  Most are not, and are forgotten when their
- * time is over.  Of one that is, the homes of its blocks are asked to `load`
- * it, and it is asked about each second until it is closed.  A mountpoint that
- * hears of the end of a version that it has open tells the workers at once, so
- * the first question waits until the mountpoints have heard.
+ * In each round, all workers are polled in parallel for readers of these
+ * versions. Most have none, and are forgotten after REPLACED_MS.  An open
+ * version is loaded by the home workers of its blocks, and is polled every
+ * second until it is closed. A mountpoint reports an open version to the
+ * workers as soon as it learns of the replacement, so the first poll waits for
+ * the invalidations to arrive.
  *
- * What can fail: a worker does not answer, and then nothing is forgotten for a
- * while; a load fails, and is tried a few times more while the
- * storage keeps the version.  A reader of what is gone gets ESTALE.
+ * Failures: while a worker does not reply, nothing is forgotten for up to 30 s.
+ * A failed load is retried a few times while the storage still has the version.
+ * A reader of a version that is gone gets ESTALE.
  */
 #include "master/retention/replaced.h"
 
@@ -21,16 +22,17 @@
 #include "base/mem.h"
 #include "core/namespace/subtree.h"
 
-#define VERSIONS_MAX (1 << 18) /* More are not remembered. */
-#define ROUND_MAX    10000     /* versions */
-#define ANSWER_MS    1000
-#define READ_MS      1000  /* from one question to the next, while it is open */
-#define UNKNOWN_MS   30000 /* that a silent worker may know of a reader */
-#define HEARING_MS   500   /* that a silent mountpoint delays a question */
-#define LOADS_MAX    3     /* of one version */
+#define VERSIONS_MAX    (1 << 18) /* further versions are not remembered */
+#define ROUND_MAX       10000     /* versions */
+#define POLL_TIMEOUT_MS 1000
+#define READ_MS         1000 /* polling interval for an open version */
+#define UNKNOWN_MS      30000 /* a silent worker may have a reader for this long */
+#define INVALIDATION_WAIT_MS \
+	500         /* longest delay of a poll by a silent mountpoint */
+#define LOADS_MAX 3 /* attempts per version */
 
-/* What is not longer is loaded if it may be open; else only when a client has
- * named it after its end. */
+/* A version up to this size is loaded if it may be open.  A larger one is
+ * loaded only if a client has reported it open after it was replaced. */
 #define SMALL_BYTES (UINT64_C(256) << 20)
 
 enum readers { READERS_NONE, READERS_PERHAPS, READERS_CERTAIN };
@@ -39,19 +41,19 @@ struct old_version {
 	struct list link;
 	struct file_info *info;
 	uint64_t ended_ms;
-	uint64_t position; /* of its end */
-	uint64_t named_ms; /* when it was last known to be open, or its end */
-	uint64_t due_ms;   /* of the next question */
-	uint64_t until_ms; /* It is not forgotten before. */
-	enum readers readers; /* as this round has it */
+	uint64_t position; /* of its replacement, in the change log */
+	uint64_t named_ms; /* when it was last known to be open, or ended_ms */
+	uint64_t due_ms;   /* of the next poll */
+	uint64_t until_ms; /* it is remembered at least until then */
+	enum readers readers; /* the result of the current round */
 	bool holds[HOLDS];
 
-	unsigned tries;   /* to load it */
-	unsigned loading; /* calls of the last try that are not answered */
-	bool loaded;      /* None of them has failed. */
+	unsigned tries;   /* attempts to load it */
+	unsigned loading; /* calls of the last attempt still in flight */
+	bool loaded;      /* none of those calls has failed */
 };
 
-/* A call to one worker; `version` is NULL for the question of a round. */
+/* A call to one worker.  `version` is set for a load, and NULL for a poll. */
 struct replaced_call {
 	struct rpc_pending pending;
 	struct replaced *r;
@@ -69,9 +71,9 @@ static const struct namespace *tree(const struct replaced *r)
 	return r->workers->o.tree(r->workers->o.owner);
 }
 
-/* ---- what a version holds ---- */
+/* ---- holds on persist operations and drafts ---- */
 
-static void count(struct map *counts, uint64_t key, int by)
+static void adjust_count(struct map *counts, uint64_t key, int by)
 {
 	unsigned *n = map_get(counts, key);
 
@@ -84,7 +86,7 @@ static void count(struct map *counts, uint64_t key, int by)
 		free(map_remove(counts, key));
 }
 
-/* FNV-1a.  Two paths with one key only make a step wait in vain. */
+/* FNV-1a.  A collision only delays a persist operation needlessly. */
 static uint64_t key_with(uint64_t key, uint8_t byte)
 {
 	return (key ^ byte) * UINT64_C(0x100000001b3);
@@ -100,8 +102,9 @@ static uint64_t key_of(uint32_t mount, schema_bytes path, size_t len)
 	return key;
 }
 
-/* A directory's move that is due already does not wait: with each further
- * version below it, it would wait longer. */
+/* Sets or clears the hold on the version's path and its ancestors.  `next_path`
+ * is used if a directory move is already queued: holding that move would delay
+ * it again for each further version below it. */
 static void set_hold(struct replaced *r, struct old_version *v,
 		     enum replaced_hold hold, bool holds)
 {
@@ -114,25 +117,24 @@ static void set_hold(struct replaced *r, struct old_version *v,
 	v->holds[hold] = holds;
 	for (len = 1; len <= path.len; len++)
 		if (len == path.len || ((const char *)path.ptr)[len] == '/')
-			count(&r->paths[hold],
-			      key_of(v->info->mount, path, len),
-			      holds ? 1 : -1);
+			adjust_count(&r->paths[hold],
+				     key_of(v->info->mount, path, len),
+				     holds ? 1 : -1);
 }
 
-bool replaced_holds(const struct replaced *r,
-		    const struct persist_op_view *step, bool hurried)
+bool replaced_holds(const struct replaced *r, const struct persist_op_view *op,
+		    bool hurried)
 {
 	const struct map *paths =
 		&r->paths[hurried ? HOLD_HURRIED : HOLD_PATIENT];
-	const bool is_dir = S_ISDIR(step->mode);
+	const bool is_dir = S_ISDIR(op->mode);
 
-	if (!paths->used || (is_dir && step->kind != PERSIST_OP_MOVE &&
-			     step->kind != PERSIST_OP_DELETE_TREE))
+	if (!paths->used || (is_dir && op->kind != PERSIST_OP_MOVE &&
+			     op->kind != PERSIST_OP_DELETE_TREE))
 		return false;
-	return map_get(paths,
-		       key_of(step->mount, step->path, step->path.len)) ||
-	       (!is_dir && step->kind == PERSIST_OP_MOVE &&
-		map_get(paths, key_of(step->mount, step->to, step->to.len)));
+	return map_get(paths, key_of(op->mount, op->path, op->path.len)) ||
+	       (!is_dir && op->kind == PERSIST_OP_MOVE &&
+		map_get(paths, key_of(op->mount, op->to, op->to.len)));
 }
 
 bool replaced_is_in(const struct replaced *r, uint64_t draft)
@@ -154,9 +156,9 @@ static void version_forget(struct replaced *r, struct old_version *v)
 	set_hold(r, v, HOLD_HURRIED, false);
 	set_hold(r, v, HOLD_PATIENT, false);
 	if (staged->draft) {
-		count(&r->drafts, staged->draft, -1);
+		adjust_count(&r->drafts, staged->draft, -1);
 		if (!r->stopped && !replaced_is_in(r, staged->draft))
-			spare_tell(r->spare, staged);
+			reclaimable_notify(r->reclaimable, staged);
 	}
 	list_remove(&v->link);
 	map_remove(&r->by_id, v->info->id);
@@ -192,7 +194,7 @@ static void on_loaded(struct rpc_pending *p, int code, const void *reply)
 	free(c);
 	r->loads--;
 	v->loaded &= !code && loaded->complete;
-	if (lost) /* The storage has another version already. */
+	if (lost) /* the storage already has another version */
 		set_hold(r, v, HOLD_PATIENT, false);
 	if (--v->loading)
 		return;
@@ -240,7 +242,7 @@ static bool wants_load(const struct old_version *v)
 		v->info->length <= SMALL_BYTES);
 }
 
-/* ---- rounds ---- */
+/* ---- polling for readers ---- */
 
 static void on_round(struct timer *t);
 
@@ -278,7 +280,7 @@ static void version_queue(struct replaced *r, struct old_version *v,
 	list_push_back(&r->queues[queue], &v->link);
 }
 
-/* All workers have said what they know of its readers. */
+/* Decides what to do with a version at the end of a round. */
 static void version_answered(struct replaced *r, struct old_version *v)
 {
 	const uint64_t age_ms = now_ms(r) - v->ended_ms;
@@ -286,7 +288,7 @@ static void version_answered(struct replaced *r, struct old_version *v)
 		r->round_failed && now_ms(r) < v->named_ms + UNKNOWN_MS;
 	struct inode_view there;
 
-	/* It lay in a tree that was not removed after all. */
+	/* It was in a tree whose removal failed. */
 	if (age_ms >= REPLACED_MS && !v->loading &&
 	    !namespace_get(tree(r), v->info->id, &there)) {
 		version_forget(r, v);
@@ -302,7 +304,7 @@ static void version_answered(struct replaced *r, struct old_version *v)
 		set_hold(r, v, HOLD_PATIENT, false);
 	if (v->readers == READERS_CERTAIN)
 		v->named_ms = now_ms(r);
-	/* A worker that restarts has to hear of its readers again. */
+	/* A restarted worker needs time to learn of its readers again. */
 	if (v->readers == READERS_CERTAIN || unknown)
 		v->until_ms = now_ms(r) + REPLACED_MS;
 
@@ -352,8 +354,9 @@ static void on_readers(struct rpc_pending *p, int code, const void *reply)
 
 static bool is_too_early(const struct replaced *r, const struct old_version *v)
 {
-	return now_ms(r) < v->ended_ms + HEARING_MS &&
-	       !r->audience.has_heard(r->audience.owner, v->position);
+	return now_ms(r) < v->ended_ms + INVALIDATION_WAIT_MS &&
+	       !r->invalidations.has_received(r->invalidations.owner,
+					      v->position);
 }
 
 static void on_round(struct timer *t)
@@ -382,7 +385,7 @@ static void on_round(struct timer *t)
 	for (i = 0; req.ids.n && i < set.n; i++) {
 		r->unanswered++;
 		c = call_new(r, set.workers[i].id, NULL);
-		c->pending.deadline_ms = now_ms(r) + ANSWER_MS;
+		c->pending.deadline_ms = now_ms(r) + POLL_TIMEOUT_MS;
 		rpc_call(peer_rpc(&c->worker->peer), RPC_WORKER_METHOD(readers),
 			 &c->pending, &req, on_readers);
 	}
@@ -391,7 +394,7 @@ static void on_round(struct timer *t)
 		round_end(r);
 }
 
-/* ---- the ends ---- */
+/* ---- entry points and lifecycle ---- */
 
 void replaced_add(struct replaced *r, const struct file_info *ended)
 {
@@ -400,18 +403,19 @@ void replaced_add(struct replaced *r, const struct file_info *ended)
 	if (r->stopped || map_get(&r->by_id, ended->id))
 		return;
 	if (!ended->length || r->by_id.used == VERSIONS_MAX) {
-		spare_tell(r->spare, &ended->staged);
+		reclaimable_notify(r->reclaimable, &ended->staged);
 		return;
 	}
 	v = mem_alloc(sizeof(*v));
 	v->info = file_info_copy(ended);
-	v->info->rules = (struct rules){ 0 }; /* no quota keeps it out */
+	v->info->rules =
+		(struct rules){ 0 }; /* no quota may prevent its load */
 	v->ended_ms = v->named_ms = now_ms(r);
 	v->until_ms = v->ended_ms + REPLACED_MS;
-	v->position = r->audience.position(r->audience.owner);
+	v->position = r->invalidations.position(r->invalidations.owner);
 	map_put(&r->by_id, ended->id, v);
 	if (ended->staged.draft) {
-		count(&r->drafts, ended->staged.draft, 1);
+		adjust_count(&r->drafts, ended->staged.draft, 1);
 		version_queue(r, v, QUEUE_UNREAD);
 	} else {
 		set_hold(r, v, HOLD_HURRIED, true);
@@ -457,13 +461,14 @@ void replaced_crowded(struct replaced *r)
 }
 
 void replaced_init(struct replaced *r, struct workers *workers,
-		   struct reclaimable *spare, struct audience audience)
+		   struct reclaimable *reclaimable,
+		   struct invalidation_progress invalidations)
 {
 	unsigned i;
 
 	*r = (struct replaced){ .workers = workers,
-				.spare = spare,
-				.audience = audience };
+				.reclaimable = reclaimable,
+				.invalidations = invalidations };
 	for (i = 0; i < QUEUES; i++)
 		list_init(&r->queues[i]);
 	list_init(&r->asked);

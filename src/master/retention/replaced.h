@@ -1,13 +1,13 @@
 /*
- * Versions that were overwritten, renamed over or removed through acached, for
- * who still has them open.
+ * Keeps a file version readable for clients that still have it open after it
+ * was overwritten, renamed over or removed through acached.
  *
- * Each is remembered until no worker knows of a reader, and for REPLACED_MS at
- * least, since clients name what they have open only every few seconds.  So
- * long workers learn where its bytes are, and its draft stays.  One that is
- * open is loaded into the cache, where it outlasts this master
- * (worker/in_use.h); until then steps wait that would destroy it in its
- * storage.  Master's loop.
+ * A replaced version is remembered until no worker knows of a reader, and for
+ * at least REPLACED_MS, because clients report their open files only every few
+ * seconds.  During that time workers can look up its location, and its draft is
+ * retained.  An open version is loaded into the cache, where it survives a
+ * change of leader (see the worker's in_use.h).  Persist operations that would
+ * destroy it in the storage are held until then.  Runs on the master's loop.
  */
 #pragma once
 
@@ -16,66 +16,73 @@
 #include "master/retention/ended_log.h"
 #include "master/retention/reclaimable.h"
 
-/* How far the mountpoints have heard of changes, by the positions of leases. */
-struct audience {
+/* Tells whether the mountpoints have received the invalidations up to a
+ * position in the change log (leases/sessions.h). */
+struct invalidation_progress {
 	uint64_t (*position)(void *owner); /* of the last change */
-	bool (*has_heard)(void *owner, uint64_t position);
+	bool (*has_received)(void *owner, uint64_t position);
 	void *owner;
 };
 
 #define REPLACED_MS 4000
-/* Steps wait so long at most, if somebody waits for them and if nobody does. */
+/* The longest hold on a persist operation, with and without a waiting client.
+ */
 #define REPLACED_HURRIED_MS 2000
 #define REPLACED_PATIENT_MS 300000
 
-#define REPLACED_TREE_MAX 10000 /* entries that are looked at, in 10 ms */
+#define REPLACED_TREE_MAX 10000 /* entries visited in a removed tree: 10 ms */
 
 enum replaced_hold { HOLD_HURRIED, HOLD_PATIENT, HOLDS };
 
-/* Versions wait in these for the next question, each in the order of time. */
+/* Where versions wait for the next poll of the workers.  Each is ordered by
+ * time. */
 enum replaced_queue {
-	QUEUE_NEW,    /* A step may wait for the answer. */
-	QUEUE_UNREAD, /* No reader is known, but one may yet be named. */
-	QUEUE_READ,
+	QUEUE_NEW,    /* a persist operation may be waiting for the result */
+	QUEUE_UNREAD, /* no reader is known, but one may still be reported */
+	QUEUE_READ,   /* polled every second */
 	QUEUES
 };
 
 struct replaced {
 	struct workers *workers;
-	struct reclaimable *spare;
-	struct audience audience;
+	struct reclaimable *reclaimable;
+	struct invalidation_progress invalidations;
 	struct map by_id;
-	/* How many versions lie in a draft, and at or below a path. */
+	/* The number of versions per draft, and at or below each path. */
 	struct map drafts, paths[HOLDS];
 
 	struct list queues[QUEUES];
-	struct list asked; /* of the round that is under way */
+	struct list asked; /* the versions in the current round of polling */
 	unsigned unanswered;
 	bool round_failed; /* a worker has not answered */
 	struct timer round;
-	unsigned loads; /* calls under way */
+	unsigned loads; /* calls in flight */
 	uint64_t crowded_until_ms;
 	bool stopped;
 };
 
 void replaced_init(struct replaced *r, struct workers *workers,
-		   struct reclaimable *spare, struct audience audience);
+		   struct reclaimable *reclaimable,
+		   struct invalidation_progress invalidations);
 void replaced_stop(struct replaced *r);
 bool replaced_idle(const struct replaced *r);
 void replaced_close(struct replaced *r);
 
-/* This version has just ended. */
+/* Call when a version has just been replaced. */
 void replaced_add(struct replaced *r, const struct file_info *ended);
-/* These have ended before this master began to lead. */
+/* Adds the versions that were replaced before this master became leader. */
 void replaced_resume(struct replaced *r, const struct ended_log *log);
-/* A tree is about to be removed, by a record that names none of its files. */
+/* Call before a recursive removal, whose record does not list the files. */
 void replaced_add_tree(struct replaced *r, uint64_t root);
-/* Writers are short of room: no step waits for what could not be loaded. */
+/* Writers are short of cache space: releases the holds of versions that could
+ * not be loaded. */
 void replaced_crowded(struct replaced *r);
-/* Where its bytes are, valid during the turn; NULL: it is not remembered. */
+/* Returns the version's location, valid for this loop iteration; NULL if it is
+ * not remembered. */
 const struct file_info *replaced_get(const struct replaced *r, uint64_t id);
-/* Whether one of them is staged in this draft. */
+/* Whether this draft holds a remembered version. */
 bool replaced_is_in(const struct replaced *r, uint64_t draft);
-/* Whether a step should not begin yet.  `hurried`: somebody waits for it. */
-bool replaced_holds(const struct replaced *r,
-		    const struct persist_op_view *step, bool hurried);
+/* Whether a persist operation must be held.  `hurried`: a client waits for it.
+ */
+bool replaced_holds(const struct replaced *r, const struct persist_op_view *op,
+		    bool hurried);

@@ -1,9 +1,11 @@
 /*
- * Knows which drafts are needed, and has workers told when that may have ended.
+ * Tracks which drafts are still needed, and notifies workers when one may be
+ * released (retention.h).
  *
- * The tree says what a file is staged in, but not which steps name a draft: the
- * keeper follows them as they are made and end.  After the last it remembers
- * which version the draft was, until its workers have asked.
+ * The namespace maps a file to its draft, but not a draft to the persist
+ * operations that refer to it.  This module builds that index as operations are
+ * created and finish.  After the last one it remembers which version the draft
+ * held, until the draft's workers have asked about it.
  */
 #include "master/retention/retention.h"
 
@@ -13,25 +15,26 @@
 #include "base/mem.h"
 #include "core/namespace/rules.h"
 
-/* A draft whose writer has died is closed and asked about within this time. */
+/* Within this time, even a dead writer's draft is closed and asked about. */
 #define PERSISTED_MS (2 * (uint64_t)DRAFT_SILENT_MS)
 
-/* A step that puts a staged version, and has not ended. */
-struct staged_step {
+/* An unfinished persist operation that uploads a version from a draft. */
+struct draft_op {
 	uint64_t number, id, ino, draft, mark;
 	enum write_type type;
 };
 
-struct named_draft {
+struct tracked_draft {
 	uint64_t draft;
-	unsigned steps; /* that name it */
+	unsigned ops; /* persist operations that refer to it */
 	uint32_t workers[DURABLE_MAX];
-	size_t n_workers; /* that have not been let go of it */
+	size_t n_workers; /* that have not released it yet */
 
 	/* The version that was persisted from it last; 0: none. */
 	uint64_t id, mark;
 	enum write_type type;
-	struct list link; /* in keeper.persisted, while no step names it */
+	struct list
+		link; /* in retention.persisted, while it has no operations */
 	uint64_t until_ms;
 };
 
@@ -40,14 +43,15 @@ static const struct namespace *tree(const struct retention *k)
 	return journal_namespace(k->journal);
 }
 
-static void forget_draft(struct retention *k, struct named_draft *d)
+static void forget_draft(struct retention *k, struct tracked_draft *d)
 {
 	list_remove(&d->link);
 	map_remove(&k->drafts, d->draft);
 	free(d);
 }
 
-static void take_workers(struct named_draft *d, const schema_u32_array *workers)
+static void take_workers(struct tracked_draft *d,
+			 const schema_u32_array *workers)
 {
 	for (d->n_workers = 0;
 	     d->n_workers < workers->n && d->n_workers < DURABLE_MAX;
@@ -55,12 +59,12 @@ static void take_workers(struct named_draft *d, const schema_u32_array *workers)
 		d->workers[d->n_workers] = workers->at[d->n_workers];
 }
 
-/* ---- steps ---- */
+/* ---- persist operations ---- */
 
-static void step_made(struct retention *k, const struct persist_op_view *v)
+static void op_created(struct retention *k, const struct persist_op_view *v)
 {
-	struct named_draft *d = map_get(&k->drafts, v->staged.draft);
-	const struct staged_step step = {
+	struct tracked_draft *d = map_get(&k->drafts, v->staged.draft);
+	const struct draft_op op = {
 		.number = v->number,
 		.id = v->id,
 		.ino = v->ino,
@@ -76,55 +80,57 @@ static void step_made(struct retention *k, const struct persist_op_view *v)
 		map_put(&k->drafts, d->draft, d);
 	}
 	list_remove(&d->link);
-	d->steps++;
+	d->ops++;
 	take_workers(d, &v->staged.workers);
-	map_put(&k->steps, v->number, mem_copy(&step, sizeof(step)));
+	map_put(&k->ops, v->number, mem_copy(&op, sizeof(op)));
 }
 
-static void follow_steps(struct retention *k)
+static void index_new_ops(struct retention *k)
 {
 	struct persist_op_view v = { .number = k->seen.made };
 
 	while (persist_ops_next(tree(k), v.number, &v))
 		if (v.staged.draft)
-			step_made(k, &v);
+			op_created(k, &v);
 }
 
 static void forget_old_drafts(struct retention *k)
 {
-	struct named_draft *d;
+	struct tracked_draft *d;
 
 	while (!list_empty(&k->persisted)) {
-		d = list_entry(k->persisted.next, struct named_draft, link);
+		d = list_entry(k->persisted.next, struct tracked_draft, link);
 		if (d->until_ms > loop_now_ms(k->workers->o.loop))
 			return;
 		forget_draft(k, d);
 	}
 }
 
-static void step_may_have_ended(struct retention *k, uint64_t number)
+static void op_may_have_ended(struct retention *k, uint64_t number)
 {
-	struct staged_step *step = map_get(&k->steps, number);
-	struct named_draft *d;
+	struct draft_op *op = map_get(&k->ops, number);
+	struct tracked_draft *d;
 	struct persist_op_view there;
 	struct inode_view v;
 
-	if (!step || persist_ops_get(tree(k), number, &there))
+	if (!op || persist_ops_get(tree(k), number, &there))
 		return;
-	d = map_get(&k->drafts, step->draft);
-	if (!namespace_get(tree(k), step->id, &v) && !v.staged.draft) {
-		d->id = step->id;
-		d->mark = step->mark;
-		d->type = step->type;
+	d = map_get(&k->drafts, op->draft);
+	if (!namespace_get(tree(k), op->id, &v) && !v.staged.draft) {
+		d->id = op->id;
+		d->mark = op->mark;
+		d->type = op->type;
 	}
-	/* It may have changed its backlog behind the back of a scan. */
-	durable_check(&k->durable, step->ino);
-	spare_tell(&k->spare, &(struct staged){
-				      .draft = d->draft,
-				      .workers = { d->workers, d->n_workers },
-			      });
-	free(map_remove(&k->steps, number));
-	if (--d->steps)
+	/* The file may have moved to a backlog that a running scan has passed.
+	 */
+	durable_check(&k->durable, op->ino);
+	reclaimable_notify(&k->reclaimable,
+			   &(struct staged){
+				   .draft = d->draft,
+				   .workers = { d->workers, d->n_workers },
+			   });
+	free(map_remove(&k->ops, number));
+	if (--d->ops)
 		return;
 	d->until_ms = loop_now_ms(k->workers->o.loop) + PERSISTED_MS;
 	list_push_back(&k->persisted, &d->link);
@@ -133,16 +139,16 @@ static void step_may_have_ended(struct retention *k, uint64_t number)
 	forget_old_drafts(k);
 }
 
-static void any_step_may_have_ended(struct retention *k)
+static void any_op_may_have_ended(struct retention *k)
 {
-	uint64_t *numbers = mem_array(k->steps.used + 1, sizeof(*numbers));
+	uint64_t *numbers = mem_array(k->ops.used + 1, sizeof(*numbers));
 	const struct map_slot *slot;
 	size_t at = 0, n = 0;
 
-	while ((slot = map_next(&k->steps, &at)))
+	while ((slot = map_next(&k->ops, &at)))
 		numbers[n++] = slot->key;
 	while (n > 0)
-		step_may_have_ended(k, numbers[--n]);
+		op_may_have_ended(k, numbers[--n]);
 	free(numbers);
 }
 
@@ -150,7 +156,7 @@ static void any_step_may_have_ended(struct retention *k)
 
 static void restaged(struct retention *k, uint64_t id)
 {
-	struct named_draft *d;
+	struct tracked_draft *d;
 	struct inode_view v;
 
 	if (namespace_get(tree(k), id, &v))
@@ -160,7 +166,7 @@ static void restaged(struct retention *k, uint64_t id)
 		take_workers(d, &v.staged.workers);
 }
 
-/* Such a record does not say which versions it has ended. */
+/* Such a record does not list the versions that it removes. */
 static bool removes_a_tree(const struct journal_record *record,
 			   const struct namespace_result *res)
 {
@@ -177,19 +183,19 @@ void retention_applied(struct retention *k, const struct journal_record *record,
 	size_t i;
 
 	if (now.made != k->seen.made)
-		follow_steps(k);
+		index_new_ops(k);
 	if (record->type == JOURNAL_persist)
 		for (i = 0; i < record->persist.ends.n; i++)
-			step_may_have_ended(k, record->persist.ends.at[i].step);
+			op_may_have_ended(k, record->persist.ends.at[i].step);
 	else if (record->type == JOURNAL_unmount || now.ended != k->seen.ended)
-		any_step_may_have_ended(k);
+		any_op_may_have_ended(k);
 	k->seen = now;
 
 	if (res->ended)
 		replaced_add(&k->replaced, res->ended);
 	if (removes_a_tree(record, res))
-		spare_tell_all(&k->spare);
-	/* Of the other types the writer waits for the storage. */
+		reclaimable_notify_all(&k->reclaimable);
+	/* With the other write types, the writer waits for the storage. */
 	if (record->type == JOURNAL_commit &&
 	    (record->commit.type == WRITE_ASYNC_THROUGH ||
 	     record->commit.type == WRITE_MUST_CACHE))
@@ -198,11 +204,11 @@ void retention_applied(struct retention *k, const struct journal_record *record,
 		restaged(k, record->restage.id);
 }
 
-/* ---- what workers ask ---- */
+/* ---- the workers' `keep` calls ---- */
 
-/* A worker that is to leave caches nothing more. */
+/* A decommissioned worker caches nothing new. */
 static bool stays_cached(const struct retention *k, uint32_t worker,
-			 const struct named_draft *d, struct file_info *as)
+			 const struct tracked_draft *d, struct file_info *as)
 {
 	const struct known_worker *w = workers_get(k->workers, worker);
 	struct inode_view v;
@@ -221,65 +227,66 @@ static bool stays_cached(const struct retention *k, uint32_t worker,
 	return true;
 }
 
-bool retention_lets_go(struct retention *k, uint32_t worker,
-		       struct draft_info *d, struct file_info *as)
+bool retention_may_release(struct retention *k, uint32_t worker,
+			   struct draft_info *d, struct file_info *as)
 {
-	struct named_draft *named = map_get(&k->drafts, d->draft);
+	struct tracked_draft *tracked = map_get(&k->drafts, d->draft);
 	struct inode_view v;
 	size_t i;
 
 	if (!namespace_get_ino(tree(k), d->ino, &v) &&
 	    v.staged.draft == d->draft) {
-		repairs_told(&k->durable.repairs, &v, worker, d);
+		repairs_reported(&k->durable.repairs, &v, worker, d);
 		return false;
 	}
-	if (d->open || (named && named->steps) ||
+	if (d->open || (tracked && tracked->ops) ||
 	    replaced_is_in(&k->replaced, d->draft))
 		return false;
 	d->id = 0;
-	for (i = 0; named && i < named->n_workers; i++) {
-		if (named->workers[i] != worker)
+	for (i = 0; tracked && i < tracked->n_workers; i++) {
+		if (tracked->workers[i] != worker)
 			continue;
-		if (!d->damaged && stays_cached(k, worker, named, as)) {
-			d->id = named->id;
-			d->mark = named->mark;
+		if (!d->damaged && stays_cached(k, worker, tracked, as)) {
+			d->id = tracked->id;
+			d->mark = tracked->mark;
 		}
-		named->workers[i] = named->workers[--named->n_workers];
-		if (!named->n_workers)
-			forget_draft(k, named);
+		tracked->workers[i] = tracked->workers[--tracked->n_workers];
+		if (!tracked->n_workers)
+			forget_draft(k, tracked);
 		break;
 	}
 	return true;
 }
 
-/* ---- the ends ---- */
+/* ---- lifecycle ---- */
 
 void retention_init(struct retention *k, struct journal *journal,
-		    struct workers *workers, struct audience audience,
+		    struct workers *workers,
+		    struct invalidation_progress invalidations,
 		    unsigned durable)
 {
 	*k = (struct retention){ .journal = journal, .workers = workers };
-	map_init(&k->steps);
+	map_init(&k->ops);
 	map_init(&k->drafts);
 	list_init(&k->persisted);
-	spare_init(&k->spare, workers);
-	replaced_init(&k->replaced, workers, &k->spare, audience);
+	reclaimable_init(&k->reclaimable, workers);
+	replaced_init(&k->replaced, workers, &k->reclaimable, invalidations);
 	durable_init(&k->durable, journal, workers, durable);
-	follow_steps(k);
+	index_new_ops(k);
 	k->seen = persist_ops_totals(tree(k));
 }
 
 void retention_stop(struct retention *k)
 {
-	spare_stop(&k->spare);
+	reclaimable_stop(&k->reclaimable);
 	replaced_stop(&k->replaced);
 	durable_stop(&k->durable);
 }
 
 bool retention_idle(const struct retention *k)
 {
-	return spare_idle(&k->spare) && replaced_idle(&k->replaced) &&
-	       durable_idle(&k->durable);
+	return reclaimable_idle(&k->reclaimable) &&
+	       replaced_idle(&k->replaced) && durable_idle(&k->durable);
 }
 
 static void free_values(struct map *m)
@@ -296,7 +303,7 @@ void retention_close(struct retention *k)
 {
 	durable_close(&k->durable);
 	replaced_close(&k->replaced);
-	spare_close(&k->spare);
-	free_values(&k->steps);
+	reclaimable_close(&k->reclaimable);
+	free_values(&k->ops);
 	free_values(&k->drafts);
 }

@@ -1,12 +1,14 @@
 /*
- * The keeper: how long workers keep what was written (wire/retention.h).
+ * Decides how long workers keep drafts, the bytes of written files that they
+ * hold until these are persisted (wire/retention.h).
  *
- * A draft is needed while the present version of its file is staged in it,
- * while a step that has not ended is, and while somebody may read a replaced
- * version from it (replaced.h).  Until then it has its copies (durable.h).
+ * A draft is needed while it holds the current version of its file, while an
+ * unfinished persist operation refers to it, and while a client may read a
+ * replaced version from it (replaced.h).  Until it is persisted, its replicas
+ * are maintained (durable.h).
  *
- * Soft: the next master that leads finds all in the tree, and what was replaced
- * lately in ended_log.h.  Master's loop.
+ * This state is not journalled.  A new leader rebuilds it from the namespace
+ * and from ended_log.h.  Runs on the master's loop.
  */
 #pragma once
 
@@ -22,29 +24,32 @@ struct retention {
 	/* private */
 	struct journal *journal;
 	struct workers *workers;
-	struct reclaimable spare;
-	struct map steps;               /* that name a draft, by number */
+	struct reclaimable reclaimable;
+	struct map
+		ops; /* persist operations that refer to a draft, by number */
 	struct persist_ops_totals seen; /* as of the last record */
-	struct map drafts;              /* that these name, or have named */
-	struct list persisted; /* The latter; the oldest is the first. */
+	struct map drafts;              /* that they refer to, or used to */
+	struct list persisted; /* drafts with no operation left, oldest first */
 };
 
-/* When the term begins, before any further record is applied.  `durable`: so
- * many workers are to have what is staged. */
+/* Call when the term begins, before any further record is applied.  `durable`
+ * is the required number of replicas of unpersisted data. */
 void retention_init(struct retention *k, struct journal *journal,
-		    struct workers *workers, struct audience audience,
+		    struct workers *workers,
+		    struct invalidation_progress invalidations,
 		    unsigned durable);
-/* Begins nothing more; what is under way ends when the workers are stopped. */
+/* Starts no more calls.  Those in flight end with workers_stop(). */
 void retention_stop(struct retention *k);
 bool retention_idle(const struct retention *k);
 void retention_close(struct retention *k);
 
-/* For each record that has changed the tree. */
+/* Call for each record that has changed the namespace. */
 void retention_applied(struct retention *k, const struct journal_record *record,
 		       const struct namespace_result *res);
 
-/* Whether a worker may drop this draft, which is right only while no other
- * master can lead.  If so `d->id` and `d->mark` say as which version it stays
- * cached, and `as` what that is; or `d->id` is 0. */
-bool retention_lets_go(struct retention *k, uint32_t worker,
-		       struct draft_info *d, struct file_info *as);
+/* Whether a worker may release this draft.  The answer is valid only under the
+ * leader lease.  If true, `d->id` and `d->mark` give the version as which the
+ * data stays cached, and `as` describes that version; `d->id` is 0 if it is
+ * deleted. */
+bool retention_may_release(struct retention *k, uint32_t worker,
+			   struct draft_info *d, struct file_info *as);

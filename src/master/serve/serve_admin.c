@@ -116,17 +116,18 @@ static void report_term(struct report *r, struct term *t)
 	r->reply.numbers.n +=
 		term_part(t, skipped, r->numbers + r->reply.numbers.n);
 	if (skipped)
-		r->warnings[r->reply.warnings.n++] = str_of(
-			"names of under-storage are not shown "
-			"(ufs_names_skipped); the log says which and why");
+		r->warnings[r->reply.warnings.n++] =
+			str_of("some names in a storage are not shown "
+			       "(ufs_names_skipped); the log lists them with "
+			       "the reason");
 	n = quorum_warnings(t->o.owner, r->masters, MASTERS_SAID);
 	for (i = 0; i < n; i++)
 		r->warnings[r->reply.warnings.n++] = str_of(r->masters[i]);
 	if (syncer_numbers(&t->syncer).slow_mount)
 		r->warnings[r->reply.warnings.n++] = str_of(
-			"a mount takes longer to be compared than its "
-			"acached.sync.interval: what is older is looked at "
-			"when it is used");
+			"syncing a mount takes longer than its "
+			"acached.sync.interval: older metadata is revalidated "
+			"on access");
 	for (i = 0; i < r->n_persisting; i++)
 		r->warnings[r->reply.warnings.n++] = str_of(r->persisting[i]);
 	if (t->workers.n_live == 0)
@@ -346,5 +347,5 @@ void serve_leader(void *role, struct rpc_call *call,
 	if (leader)
 		rpc_reply(call, &reply);
 	else
-		rpc_fail(call, ERR_NOT_LEADER, "no master leads");
+		rpc_fail(call, ERR_NOT_LEADER, "there is no leader");
 }

@@ -1,5 +1,5 @@
-/* Answers `acached admin backup`: takes a checkpoint, whose bytes the command
- * then reads as another master would (transfer.c). */
+/* Serves `acached admin backup`: writes a checkpoint, which the command then
+ * downloads with `checkpoint` calls (serve_checkpoint.c). */
 
 #include <errno.h>
 #include <stdlib.h>
@@ -9,7 +9,7 @@
 #include "master/journal/backup.h"
 #include "master/serve/serve.h"
 
-#define KEEP_MS 3000 /* for the first piece to be asked for */
+#define KEEP_MS 3000 /* keeps the checkpoint until the download starts */
 
 struct backup_op {
 	struct journal_save save;
@@ -30,7 +30,7 @@ static void on_saved(struct journal_save *s, int code, uint64_t index)
 	};
 
 	if (code) {
-		rpc_fail(op->call, code, "no checkpoint can be written: %s",
+		rpc_fail(op->call, code, "cannot write a checkpoint: %s",
 			 err_text(code));
 	} else {
 		journal_keep_checkpoint(m->journal, KEEP_MS);

@@ -186,7 +186,7 @@ static void on_turn(struct task *t)
 	else if (rv)
 		check_fail(op,
 			   err_set(&err, -EAGAIN,
-				   "the directory changed meanwhile"),
+				   "the directory changed during the check"),
 			   &err);
 	else
 		loop_post(op->term->o.loop, &op->turn, on_turn);

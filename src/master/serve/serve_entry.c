@@ -1,10 +1,12 @@
 /*
- * Answers the calls that change entries (wire/entries.h).
+ * Serves the calls that change the namespace: create, rename, link, remove, set
+ * attributes, and commit a written file (wire/entries.h).
  *
- * Each is one command of the journal.  Before it the storage is asked for what
- * the tree has to know (groundwork.h); after it the answer waits until the
- * other mountpoints that it concerns have heard of it.  A command for which it
- * is too early, as too many renames wait for their storage, is made again.
+ * Each call becomes one journal command.  First, the metadata that the command
+ * depends on is loaded from the storage (metadata/precheck.h).  After the
+ * command is applied, the reply is held until the other affected mountpoints
+ * have invalidated their caches.  A command that fails with -EAGAIN, because
+ * too many renames are waiting to be persisted, is retried.
  */
 
 #include <errno.h>
@@ -19,10 +21,10 @@
 #include "master/metadata/write_plan.h"
 #include "master/serve/serve.h"
 
-enum { AGAIN_MS = 50, PATIENCE_MS = 30000, SETTLING_MS = 5000 };
+enum { RETRY_MS = 50, RETRY_LIMIT_MS = 30000, SETTLING_MS = 5000 };
 
-/* What the reply is made of. */
-struct outcome {
+/* The values from which the reply is built. */
+struct entry_outcome {
 	uint64_t id;
 	struct attr attr;
 	struct applied applied;
@@ -32,17 +34,18 @@ struct outcome {
 struct entry_op {
 	struct term *term;
 	struct rpc_call *call;
-	uint64_t session, came_ms;
-	bool takes_turns;             /* as commit_turns.h says */
-	uint64_t persist_ops_ended;   /* when it came */
+	uint64_t session, arrived_ms;
+	bool takes_turns;             /* see leases/commit_turns.h */
+	uint64_t persist_ops_ended;   /* their total when the call arrived */
 	struct journal_record record; /* points into the request */
 	struct precheck precheck;
 	struct journal_req journal;
 	struct timer again;
-	unsigned counted; /* bit i: in `commits` of the commit's i-th worker */
+	unsigned counted; /* bit i: counted in `commits` of the draft's i-th
+			     worker */
 };
 
-static void lay_groundwork(struct entry_op *op);
+static void run_precheck(struct entry_op *op);
 
 static struct namespace *tree(const struct term *t)
 {
@@ -53,56 +56,58 @@ static const char *refusal_text(const struct entry_op *op, int code)
 {
 	switch (code) {
 	case -EROFS:
-		return "a storage has it that is mounted read-only: `acached "
-		       "fs "
-		       "updateMount --writable` changes that";
+		return "the path is on a read-only mount: make it writable "
+		       "with "
+		       "`acached fs updateMount --writable`";
 	case -EBUSY:
-		return "it is the top, or something is mounted below it";
+		return "the path is the root directory, or has a mount at or "
+		       "below it";
 	case -ENOLINK:
-		return "the directory to which it was being uploaded has been "
-		       "removed: write it again";
+		return "the directory to which the file was being uploaded has "
+		       "been removed: write the file again";
 	case -EXDEV:
-		return "the two lie in different mounts";
+		return "the source and the destination are on different mounts";
 	case -EDQUOT:
-		return "more than the quota of its directory would wait to be "
-		       "persisted";
+		return "the unpersisted data would exceed the directory's "
+		       "quota";
 	case -EIO:
 		return "the storage is down, and the directory has too many "
-		       "entries to be renamed without it: try again when it "
-		       "is back";
+		       "entries to be renamed without it: try again when the "
+		       "storage is back";
 	case -EAGAIN:
-		return "too many changes wait for the storage: `acached fs "
+		return "too many changes are waiting to be persisted: `acached "
+		       "fs "
 		       "persist` shows why";
 	case -EOPNOTSUPP:
 		return op->record.type == JOURNAL_set_xattr
-			       ? "it cannot have that attribute, or a master "
-				 "of "
-				 "this cluster is too old for it"
-			       : "a master of this cluster is too old for it: "
-				 "update all of them first";
+			       ? "the attribute is not supported on this path, "
+				 "or a master is too old for it"
+			       : "a master is too old for this operation: "
+				 "upgrade all masters first";
 	case ERR_CHANGED:
-		return "somebody else has written it meanwhile";
+		return "another writer has changed the file";
 	default:
 		return err_text(code);
 	}
 }
 
-/* Who hears that its file was removed drops what it has written, without an
- * error.  So a file that its storage has replaced gets another code. */
+/* On -ESTALE a writer assumes that its file was removed, and silently discards
+ * its data.  A file that was replaced in the storage therefore gets another
+ * code. */
 static void fail_stale(const struct term *t, struct rpc_call *call,
 		       uint64_t ino)
 {
 	if (namespace_was_replaced(tree(t), ino) ||
 	    conflicts_error(tree(t), ino))
 		rpc_fail(call, ERR_CHANGED,
-			 "it was changed in its storage meanwhile");
+			 "the file was changed in the storage in the meantime");
 	else
 		rpc_fail_err(call, -ESTALE, NULL);
 }
 
-/* By the time of a retry the entry may have another version, or be gone.  A
- * writer must not take that version for its own. */
-static void describe(const struct entry_op *op, struct outcome *o,
+/* Fills in the attributes for the reply.  On a retry the entry may be gone, or
+ * have a newer version, which a writer must not mistake for its own. */
+static void describe(const struct entry_op *op, struct entry_outcome *o,
 		     char version[VERSION_MAX])
 {
 	const enum journal_type type = op->record.type;
@@ -129,7 +134,7 @@ static void describe(const struct entry_op *op, struct outcome *o,
 	o->applied.position = lease_on(t, op->session, v.parent, false);
 }
 
-static void reply(struct entry_op *op, const struct outcome *o)
+static void reply(struct entry_op *op, const struct entry_outcome *o)
 {
 	switch (op->record.type) {
 	case JOURNAL_create:
@@ -165,8 +170,8 @@ static void reply(struct entry_op *op, const struct outcome *o)
 	}
 }
 
-/* Of the entries that have changed and are still there, as far as the session
- * will hear of their next change; without versions. */
+/* Collects the attributes, without versions, of the changed entries that still
+ * exist and that the session has a lease on. */
 static size_t attrs_of_changes(const struct entry_op *op,
 			       const struct change *changes, size_t n,
 			       struct attr *out)
@@ -187,8 +192,8 @@ static size_t attrs_of_changes(const struct entry_op *op,
 	return found;
 }
 
-/* A mountpoint takes each other entry that its rename has made `gone` for a
- * removed file.  One with more names is not. */
+/* A mountpoint treats any other entry that its rename marks `gone` as a removed
+ * file.  That is wrong for a file that has further hard links. */
 static bool survives_rename(const struct entry_op *op, uint64_t renamed,
 			    uint64_t id)
 {
@@ -204,10 +209,11 @@ static void succeed(struct entry_op *op, const struct namespace_result *res)
 	const size_t n = op->session ? res->n_changes : 0;
 	struct change *changes = mem_array(n + 1, sizeof(*changes));
 	struct attr *attrs = mem_array(n + 1, sizeof(*attrs));
-	struct outcome o = {
+	struct entry_outcome o = {
 		.id = res->id,
 		.applied = { .changes = { changes, n },
-			     /* Those of an earlier attempt are not known. */
+			     /* The changes of an earlier attempt are unknown.
+			      */
 			     .all = res->changed_all || res->repeated },
 	};
 	struct term *t = op->term;
@@ -236,9 +242,9 @@ static void succeed(struct entry_op *op, const struct namespace_result *res)
 	free(attrs);
 }
 
-static void on_again(struct timer *timer)
+static void on_retry(struct timer *timer)
 {
-	lay_groundwork(container_of(timer, struct entry_op, again));
+	run_precheck(container_of(timer, struct entry_op, again));
 }
 
 static void on_changed(struct journal_req *journal,
@@ -255,8 +261,8 @@ static void on_changed(struct journal_req *journal,
 	if (res->code == -EAGAIN && t->state != TERM_SERVES) {
 		rpc_fail_err(op->call, -ESHUTDOWN, NULL);
 	} else if (res->code == -EAGAIN &&
-		   loop_now_ms(t->o.loop) - op->came_ms < PATIENCE_MS) {
-		loop_timer_start(t->o.loop, &op->again, AGAIN_MS, on_again);
+		   loop_now_ms(t->o.loop) - op->arrived_ms < RETRY_LIMIT_MS) {
+		loop_timer_start(t->o.loop, &op->again, RETRY_MS, on_retry);
 		return;
 	} else if (res->code == -ESTALE && op->record.type == JOURNAL_commit) {
 		fail_stale(t, op->call, op->record.commit.ino);
@@ -272,9 +278,9 @@ static void on_changed(struct journal_req *journal,
 	free(op);
 }
 
-/* What leaves the cache only is to be found in its storage again, which is not
- * asked for a name until the steps there are settled
- * (core/namespace/persist_ops.h). */
+/* An entry that is removed only from the cache should be found in the storage
+ * again.  But a name is not looked up there until its persist operations have
+ * settled (core/namespace/persist_ops.h), so the removal waits for that. */
 static bool awaits_settling(const struct entry_op *op)
 {
 	const struct journal_record *r = &op->record;
@@ -284,7 +290,7 @@ static bool awaits_settling(const struct entry_op *op)
 	return r->type == JOURNAL_remove && r->remove.cache_only &&
 	       t->state == TERM_SERVES &&
 	       persist_ops_totals(tree(t)).settled < op->persist_ops_ended &&
-	       loop_now_ms(t->o.loop) - op->came_ms < SETTLING_MS &&
+	       loop_now_ms(t->o.loop) - op->arrived_ms < SETTLING_MS &&
 	       !precheck_follow(tree(t), &r->remove.at, &v, NULL) &&
 	       persist_ops_hide_name(tree(t), v.parent, v.name);
 }
@@ -295,12 +301,13 @@ static bool awaits_turn(const struct entry_op *op)
 	const uint64_t now_ms = loop_now_ms(t->o.loop);
 
 	return op->takes_turns && t->state == TERM_SERVES &&
-	       now_ms - op->came_ms < COMMIT_TURN_MAX_MS &&
+	       now_ms - op->arrived_ms < COMMIT_TURN_MAX_MS &&
 	       commit_turns_must_wait(&t->commit_turns, op->record.commit.ino,
 				      op->record.stamp.client, now_ms);
 }
 
-/* False: each worker with the draft is fenced, so none would persist it. */
+/* Counts the commit as in flight on the draft's workers.  Returns false if all
+ * of them are fenced, so that none would persist it. */
 static bool commit_begin(struct entry_op *op)
 {
 	const struct staged *staged = &op->record.commit.staged;
@@ -332,7 +339,7 @@ static void on_committed(struct journal_req *req,
 	on_changed(req, res);
 }
 
-static void on_groundwork(struct precheck *g, int code, const struct err *err)
+static void on_precheck(struct precheck *g, int code, const struct err *err)
 {
 	struct entry_op *op = container_of(g, struct entry_op, precheck);
 	struct journal_record *r = &op->record;
@@ -345,7 +352,7 @@ static void on_groundwork(struct precheck *g, int code, const struct err *err)
 		return;
 	}
 	if (awaits_settling(op) || awaits_turn(op)) {
-		loop_timer_start(t->o.loop, &op->again, AGAIN_MS, on_again);
+		loop_timer_start(t->o.loop, &op->again, RETRY_MS, on_retry);
 		return;
 	}
 	if (r->type == JOURNAL_commit && !commit_begin(op)) {
@@ -375,7 +382,7 @@ static void on_groundwork(struct precheck *g, int code, const struct err *err)
 		       op->counted ? on_committed : on_changed);
 }
 
-static void lay_groundwork(struct entry_op *op)
+static void run_precheck(struct entry_op *op)
 {
 	const struct journal_stamp *stamp = &op->record.stamp;
 
@@ -385,11 +392,11 @@ static void lay_groundwork(struct entry_op *op)
 			       on_changed);
 	else
 		precheck_start(&op->precheck, &op->term->loader, &op->record,
-			       on_groundwork);
+			       on_precheck);
 }
 
-/* Whether it may have been applied, too long ago for its result to be known.  A
- * commit whose base is still there was not. */
+/* Whether the command may have been applied so long ago that its result is
+ * forgotten.  A commit whose base version still exists was not applied. */
 static bool is_too_late(const struct term *t, struct origin origin,
 			const struct journal_record *r)
 {
@@ -409,8 +416,9 @@ static void start_change(struct term *t, struct rpc_call *call,
 
 	if (is_too_late(t, origin, record)) {
 		rpc_fail(call, -ETIME,
-			 "it was sent again so late that the master does not "
-			 "know what became of it: look whether it was done");
+			 "the request was retried too late for the master to "
+			 "know its "
+			 "result: check whether it took effect");
 		return;
 	}
 	op = mem_alloc(sizeof(*op));
@@ -418,13 +426,13 @@ static void start_change(struct term *t, struct rpc_call *call,
 	op->call = call;
 	op->session = session;
 	op->takes_turns = takes_turns;
-	op->came_ms = loop_now_ms(t->o.loop);
+	op->arrived_ms = loop_now_ms(t->o.loop);
 	op->persist_ops_ended = persist_ops_totals(tree(t)).ended;
 	op->record = *record;
 	op->record.stamp.client = origin.client;
 	op->record.stamp.sequence = origin.sequence;
 	list_init(&op->again.link);
-	lay_groundwork(op);
+	run_precheck(op);
 }
 
 static void change(struct term *t, struct rpc_call *call, struct origin origin,
@@ -448,7 +456,7 @@ void serve_create(void *role, struct rpc_call *call, const void *request)
 	change(role, call, req->origin, req->session, &r);
 }
 
-/* Whether the caller will wait until the storage has followed the rename. */
+/* Whether the caller will wait until the rename is persisted. */
 static bool is_awaited(const struct term *t, const struct rename_request *req)
 {
 	struct inode_view v;
@@ -477,7 +485,7 @@ void serve_rename(void *role, struct rpc_call *call, const void *request)
 	change(role, call, req->origin, req->session, &r);
 }
 
-/* Its request has the same table. */
+/* Its request has the same fields as that of `rename`. */
 void serve_rename_if(void *role, struct rpc_call *call, const void *request)
 {
 	serve_rename(role, call, request);
@@ -537,20 +545,22 @@ void serve_commit(void *role, struct rpc_call *call, const void *request)
 			    req->mtime_ns, req->type, req->spilled },
 	};
 	const struct term *t = role;
-	/* A delay is safe only with a base, and with no lock to outlast. */
+	/* Delaying is safe only with a base version, and with no lock that
+	 * could expire meanwhile. */
 	const bool takes_turns = req->base && !req->lock_session;
 
 	if (namespace_is_upgraded(tree(t)))
 		r.commit.flags = req->flags;
 	if (req->lock_session && !lock_keeper_has(&t->locks, req->lock_session))
-		rpc_fail(call, -ENOLCK,
-			 "it was written under a lock that is lost");
+		rpc_fail(
+			call, -ENOLCK,
+			"the file was written under a lock that has been lost");
 	else
 		start_change(role, call, req->origin, req->session, &r,
 			     takes_turns);
 }
 
-/* ---- what a writer asks first ---- */
+/* ---- queries ---- */
 
 void serve_plan_write(void *role, struct rpc_call *call, const void *request)
 {

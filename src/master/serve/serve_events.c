@@ -1,5 +1,5 @@
-/* Answers call look_at: who says that objects have changed.  One key is looked
- * at after the other. */
+/* Serves the `look_at` call, which carries the object keys of an S3 event
+ * notification.  The keys are revalidated against the storage one at a time. */
 
 #include <stdlib.h>
 
@@ -9,39 +9,39 @@
 
 #define KEYS_MAX 1000
 
-struct look_at {
+struct look_at_op {
 	struct term *term;
 	struct rpc_call *call;
 	const struct look_at_request *req;
-	size_t next; /* key */
+	size_t next; /* index of the next key */
 	struct look_at_reply reply;
 	struct key_look look;
 };
 
-static void look_on(struct look_at *op);
+static void revalidate_next(struct look_at_op *op);
 
-static void on_looked(struct key_look *k, int code)
+static void on_revalidated(struct key_look *k, int code)
 {
-	struct look_at *op = container_of(k, struct look_at, look);
+	struct look_at_op *op = container_of(k, struct look_at_op, look);
 
 	op->reply.asked += k->asked;
 	if (!code) {
-		look_on(op);
+		revalidate_next(op);
 		return;
 	}
-	rpc_fail(op->call, code, "under-storage was not reached: %s",
+	rpc_fail(op->call, code, "cannot reach the storage: %s",
 		 err_text(code));
 	free(op);
 }
 
-static void look_on(struct look_at *op)
+static void revalidate_next(struct look_at_op *op)
 {
 	const struct look_at_request *req = op->req;
 
 	if (op->next < req->keys.n && op->next < KEYS_MAX) {
 		key_look_start(&op->look, &op->term->loader, req->bucket,
 			       req->keys.at[op->next++], req->removed,
-			       on_looked);
+			       on_revalidated);
 		return;
 	}
 	rpc_reply(op->call, &op->reply);
@@ -50,11 +50,11 @@ static void look_on(struct look_at *op)
 
 void serve_look_at(void *role, struct rpc_call *call, const void *request)
 {
-	struct look_at *op = mem_alloc(sizeof(*op));
+	struct look_at_op *op = mem_alloc(sizeof(*op));
 
 	op->term = role;
 	op->call = call;
 	op->req = request;
 	sessions_hold_answer(&op->term->sessions, call);
-	look_on(op);
+	revalidate_next(op);
 }

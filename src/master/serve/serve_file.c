@@ -1,5 +1,5 @@
-/* Calls about files by their ids: where their bytes are, their paths, and
- * whether under-storage still has them. */
+/* Serves the calls that identify files by id: `file` (where its bytes are),
+ * `paths`, and `suspect` (whether it has changed in the storage). */
 
 #include <errno.h>
 #include <stdlib.h>
@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "master/serve/serve.h"
 
-#define FILE_HOLDERS 4 /* told to a worker that wants the file */
+#define FILE_HOLDERS 4 /* most workers listed as having the file cached */
 
 static struct namespace *tree(const struct term *t)
 {
@@ -17,7 +17,7 @@ static struct namespace *tree(const struct term *t)
 
 /* file */
 
-/* What a worker is told of files. */
+/* The file descriptions in one reply. */
 struct file_infos {
 	struct file_info at[1 + NEXT_MAX];
 	struct file_strings strings[1 + NEXT_MAX];
@@ -39,7 +39,8 @@ static int add_file(struct term *t, struct file_infos *infos,
 	return 0;
 }
 
-/* Files behind it in its directory, for who will ask for them soon. */
+/* Adds the files that follow it in its directory, which the caller will
+ * probably need next. */
 static void add_next(struct term *t, struct file_infos *infos,
 		     const struct inode_view *file, uint32_t wanted)
 {
@@ -66,7 +67,7 @@ void serve_file(void *role, struct rpc_call *call, const void *request)
 	int rv = namespace_get(tree(t), req->id, &v);
 
 	infos.n = 0;
-	if (!rv && v.id != v.file_id) /* a cursor, and no version */
+	if (!rv && v.id != v.file_id) /* the id of a name, not of a version */
 		rv = -ESTALE;
 	if (!rv)
 		rv = add_file(t, &infos, &v);
@@ -121,35 +122,36 @@ void serve_paths(void *role, struct rpc_call *call, const void *request)
 
 /* suspect */
 
-struct suspect {
+struct suspect_op {
 	struct term *term;
 	struct rpc_call *call;
 	uint64_t id;
-	bool older; /* `wait` is for a request that began before */
+	bool older; /* `wait` joined a request that was already in flight */
 	struct loader_wait wait;
 };
 
 static void on_suspect(struct loader_wait *w, int code, const struct err *err);
 
-/* Whether that is a request which began before. */
-static bool ask_for(struct suspect *op, const struct inode_view *v)
+/* Returns true if it joined a storage request that was already in flight. */
+static bool stat_in_storage(struct suspect_op *op, const struct inode_view *v)
 {
 	return loader_stat(&op->term->loader, v->parent, v->name.ptr,
 			   v->name.len, false, &op->wait, on_suspect);
 }
 
-/* Who joined an older request asks again, unless that has found another version
- * already: of a file that many read, a change is asked about once. */
+/* A request that was already in flight may have missed the change, so repeat it
+ * unless it found a new version.  A change to a file with many readers thus
+ * costs one storage request. */
 static void on_suspect(struct loader_wait *w, int code, const struct err *err)
 {
-	struct suspect *op = container_of(w, struct suspect, wait);
+	struct suspect_op *op = container_of(w, struct suspect_op, wait);
 	struct suspect_reply reply;
 	struct inode_view v;
 
 	reply.changed = namespace_get(tree(op->term), op->id, &v) != 0;
 	if (op->older && !reply.changed) {
 		op->older = false;
-		ask_for(op, &v);
+		stat_in_storage(op, &v);
 		return;
 	}
 	if (code && code != -ENOENT && !reply.changed)
@@ -165,7 +167,7 @@ void serve_suspect(void *role, struct rpc_call *call, const void *request)
 	const struct suspect_reply changed = { true }, same = { false };
 	struct term *t = role;
 	struct inode_view v;
-	struct suspect *op;
+	struct suspect_op *op;
 
 	if (namespace_get(tree(t), req->id, &v)) {
 		rpc_reply(call, &changed);
@@ -179,5 +181,5 @@ void serve_suspect(void *role, struct rpc_call *call, const void *request)
 	op->term = t;
 	op->call = call;
 	op->id = req->id;
-	op->older = ask_for(op, &v);
+	op->older = stat_in_storage(op, &v);
 }

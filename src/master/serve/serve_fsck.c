@@ -53,7 +53,7 @@ void serve_fsck_tree(void *role, struct rpc_call *call, const void *request)
 	int rv;
 
 	if (m->fscking) {
-		rpc_fail(call, -EBUSY, "another check is under way");
+		rpc_fail(call, -EBUSY, "another check is already running");
 		return;
 	}
 	op = mem_alloc(sizeof(*op));

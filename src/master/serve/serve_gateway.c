@@ -1,10 +1,12 @@
 /*
- * Answers the calls of wire/gateways.h, on the master's loop.
+ * Serves the calls that register gateways, choose one for a client, and locate
+ * a file's blocks for Hadoop (wire/gateways.h).
  *
- * A block is read through its home, so that is named first, whether it has the
- * block yet or not.  Reports name files, not blocks: another worker is known to
- * have a block if it has the whole file or its draft, or has some of the file
- * and is meant to have a copy of that block.
+ * A block is read through its home worker, so that worker is listed first even
+ * if it has not cached the block yet.  Block reports name files, not blocks.
+ * Another worker is therefore listed only if it has the whole file or its
+ * draft, or if it has part of the file and placement assigns it a replica of
+ * the block.
  */
 
 #include <errno.h>
@@ -15,11 +17,11 @@
 
 #define HOLDERS 64
 
-/* What is known of who has a file. */
-struct spread {
+/* The workers that hold a file. */
+struct file_location {
 	struct worker_set set;
 	uint64_t file, block_size, blocks;
-	unsigned copies; /* of each block, by the rules */
+	unsigned copies; /* replicas per block, from the policy */
 	uint32_t holders[HOLDERS];
 	bool whole[HOLDERS];
 	unsigned n_holders;
@@ -33,7 +35,8 @@ static bool is_among(uint32_t worker, const uint32_t *workers, size_t n)
 	return false;
 }
 
-static int spread_find(struct spread *s, const struct term *t, uint64_t file)
+static int locate_file(struct file_location *s, const struct term *t,
+		       uint64_t file)
 {
 	const struct namespace *ns = journal_namespace(t->o.journal);
 	struct namespace_totals totals;
@@ -62,14 +65,14 @@ static int spread_find(struct spread *s, const struct term *t, uint64_t file)
 	return 0;
 }
 
-static unsigned spread_workers(const struct spread *s, uint32_t block,
-			       uint32_t out[BLOCK_HOSTS_EACH])
+static unsigned block_workers(const struct file_location *s, uint32_t block,
+			      uint32_t out[BLOCK_HOSTS_EACH])
 {
-	const unsigned meant = placement_order(
+	const unsigned assigned = placement_order(
 		&s->set, (struct block_id){ s->file, block }, out, s->copies);
 	unsigned i, n = 0;
 
-	for (i = 0; i < meant; i++)
+	for (i = 0; i < assigned; i++)
 		if (i == 0 || is_among(out[i], s->holders, s->n_holders))
 			out[n++] = out[i];
 	for (i = 0; i < s->n_holders && n < BLOCK_HOSTS_EACH; i++)
@@ -80,7 +83,7 @@ static unsigned spread_workers(const struct spread *s, uint32_t block,
 
 void serve_announce_face(void *role, struct rpc_call *call, const void *req)
 {
-	/* Clients are sent there with their credentials. */
+	/* Clients will send their credentials to this gateway. */
 	if (require_cluster_key(call))
 		gateways_announce(&((struct term *)role)->gateways, call, req);
 }
@@ -89,21 +92,21 @@ void serve_choose_face(void *role, struct rpc_call *call, const void *request)
 {
 	const struct choose_face_request *req = request;
 	struct choose_face_reply reply;
-	struct gateway_query wish = { 0 };
+	struct gateway_query query = { 0 };
 	struct term *t = role;
-	struct spread s;
+	struct file_location s;
 	char *address;
 
-	if (req->id && spread_find(&s, t, req->id) == 0) {
-		wish.n = spread_workers(&s,
+	if (req->id && locate_file(&s, t, req->id) == 0) {
+		query.n = block_workers(&s,
 					(uint32_t)(req->offset / s.block_size),
-					wish.workers);
-		/* Hadoop's client opens a file at its beginning, and keeps that
-		 * face wherever it seeks.  A task that was placed beside a
-		 * later block would get it by way of the first one's host. */
-		wish.own_host = req->offset == 0 && s.blocks > 1;
+					query.workers);
+		/* Hadoop's client opens a file at offset 0, and keeps that
+		 * gateway after a seek.  A task scheduled next to a later block
+		 * would then read it through the first block's host. */
+		query.own_host = req->offset == 0 && s.blocks > 1;
 	}
-	address = gateways_choose(&t->gateways, req, &wish);
+	address = gateways_choose(&t->gateways, req, &query);
 	reply.address = str_of(address ? address : "");
 	rpc_reply(call, &reply);
 	free(address);
@@ -118,14 +121,14 @@ void serve_block_hosts(void *role, struct rpc_call *call, const void *request)
 	uint32_t workers[BLOCK_HOSTS_EACH];
 	struct block_host *hosts;
 	struct term *t = role;
-	struct spread s;
+	struct file_location s;
 	uint64_t block;
 	unsigned i, n;
 	int rv;
 
 	if (wait_for_reports(t, call, request, serve_block_hosts))
 		return;
-	rv = spread_find(&s, t, req->id);
+	rv = locate_file(&s, t, req->id);
 	if (rv) {
 		rpc_fail_err(call, rv, NULL);
 		return;
@@ -133,7 +136,7 @@ void serve_block_hosts(void *role, struct rpc_call *call, const void *request)
 	hosts = mem_array(most * BLOCK_HOSTS_EACH + 1, sizeof(*hosts));
 	for (block = req->first; block < s.blocks && block - req->first < most;
 	     block++) {
-		n = spread_workers(&s, (uint32_t)block, workers);
+		n = block_workers(&s, (uint32_t)block, workers);
 		for (i = 0; i < n; i++) {
 			hosts[reply.hosts.n] =
 				gateways_host_of(&t->gateways, workers[i]);

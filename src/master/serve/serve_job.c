@@ -29,7 +29,7 @@ static void on_submitted(struct journal_req *journal,
 	const struct submit_job_reply reply = { res->id };
 
 	if (res->code) {
-		rpc_fail(op->call, res->code, "job not begun: %s",
+		rpc_fail(op->call, res->code, "cannot start the job: %s",
 			 err_text(res->code));
 	} else {
 		jobs_start(&op->term->jobs, res->id);
@@ -106,7 +106,8 @@ void serve_job_found(void *role, struct rpc_call *call, const void *request)
 	struct job_found_reply reply;
 
 	if (!found) {
-		rpc_fail(call, -ENOENT, "nothing is known of that job");
+		rpc_fail(call, -ENOENT,
+			 "the leader has no results for that job");
 		return;
 	}
 	reply = (struct job_found_reply){ .requests = found->pages,
@@ -128,11 +129,13 @@ static void on_cancelled(struct journal_req *journal,
 	const struct cancel_job_reply reply = { true };
 
 	if (res->code == -ENOENT || res->code == -EALREADY)
-		rpc_fail(op->call, -ENOENT, "no such job runs");
+		rpc_fail(op->call, -ENOENT, "no such job is running");
 	else if (res->code)
-		rpc_fail(op->call, res->code,
-			 "the job stops, but begins again with the master: %s",
-			 err_text(res->code));
+		rpc_fail(
+			op->call, res->code,
+			"the job is stopping, but will restart with the master "
+			"because the cancellation was not journalled: %s",
+			err_text(res->code));
 	else
 		rpc_reply(op->call, &reply);
 	free(op);

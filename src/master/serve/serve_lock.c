@@ -1,4 +1,5 @@
-/* Answers the calls of wire/locks.h, on the master's loop. */
+/* Serves the file lock calls (wire/locks.h) by passing them to leases/locks.c.
+ */
 
 #include "master/serve/serve.h"
 

@@ -26,8 +26,9 @@
 
 #define PATH_BYTES 4096
 
-#define NOT_PERSISTED_TEXT \
-	"its storage lacks changes: `acached fs persist` brings them there"
+#define NOT_PERSISTED_TEXT                                                     \
+	"the mount has unpersisted changes: write them back with `acached fs " \
+	"persist`"
 
 /* Changes of the mount table go into the journal one after the other: an update
  * is made of what the mount is when its turn comes. */
@@ -147,7 +148,7 @@ static const char *mount_error_text(int code)
 	switch (code) {
 	case -EEXIST:
 	case -ENOTEMPTY:
-		return "there is something of that name already";
+		return "the path already exists";
 	case -ENOENT:
 		return "nothing is mounted there";
 	case -EINVAL:
@@ -155,8 +156,8 @@ static const char *mount_error_text(int code)
 	case -EINPROGRESS:
 		return NOT_PERSISTED_TEXT;
 	case -EOPNOTSUPP:
-		return "a master of this cluster is too old for it: update all "
-		       "of them first";
+		return "a master is too old for this operation: upgrade all "
+		       "masters first";
 	default:
 		return err_text(code);
 	}
@@ -359,7 +360,7 @@ static void mount_refuse(struct mount_op *op, struct storage_req *probe)
 	if (strncmp(probe->err.msg, "mount ", 6) != 0)
 		err_wrap(&probe->err, probe->code, "mount %.*s", (int)uri->len,
 			 uri->ptr);
-	log_warn("mount refused", "error=\"%s\"", probe->err.msg);
+	log_warn("mount rejected", "error=\"%s\"", probe->err.msg);
 	rpc_fail_err(op->call, probe->code, &probe->err);
 	mount_end(op);
 }
@@ -394,7 +395,7 @@ static void on_probed(struct storage_req *probe)
 	if (!probe->code && !probe->writes && wants_writing(op->req))
 		probe->code = err_set(&probe->err, -EROFS,
 				      "acached cannot write to this kind of "
-				      "storage: leave out --writable");
+				      "storage: omit --writable");
 	if (probe->distant) {
 		op->root = probe->page;
 		probe->page = (struct storage_page){ 0 };
@@ -423,8 +424,8 @@ static int check_options(const struct mount_request *req, struct err *err)
 		o = &req->options.at[i];
 		if (o->value.len && option_is_secret(o->key.ptr, o->key.len))
 			return err_set(err, -EINVAL,
-				       "option %.*s is a secret and came "
-				       "unsealed",
+				       "option %.*s is a secret, but was sent "
+				       "unencrypted",
 				       (int)o->key.len, o->key.ptr);
 	}
 	return own_options_read(req->options.at, req->options.n, &own, err);
@@ -560,7 +561,7 @@ static void on_unmounted(struct journal_req *journal,
 			 res->code == -EINVAL  ? "nothing is mounted there"
 			 : res->code == -EBUSY ? "there are mounts below it"
 			 : res->code == -EINPROGRESS ? NOT_PERSISTED_TEXT
-				 ", --force gives them up"
+				 ", or discard them with --force"
 						     : err_text(res->code));
 	else
 		rpc_reply(op->call, &reply);
@@ -635,7 +636,8 @@ void serve_mounts(void *role, struct rpc_call *call, const void *request)
 
 	if (req->keys && !rpc_call_peer(call)->has_key) {
 		rpc_fail(call, -EACCES,
-			 "only holders of the cluster key get storage keys");
+			 "only holders of the cluster key may read storage "
+			 "credentials");
 		return;
 	}
 	namespace_totals(tree(t), &totals);

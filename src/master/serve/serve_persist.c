@@ -1,6 +1,7 @@
 /*
- * Answers who waits for persisting, and the workers that carry it out
- * (wire/persist.h, master/persist/persister.h).
+ * Serves the calls about persisting (write-back to the storage): those of
+ * clients that wait for it, and those of the workers that execute it.  See
+ * wire/persist.h and master/persist/persister.h.
  */
 
 #include <errno.h>
@@ -15,16 +16,17 @@
 
 /* ---- persist ---- */
 
-struct persist_op {
+struct persist_call {
 	struct term *term;
 	struct rpc_call *call;
 	struct resolve resolve;
 	struct persist_wait wait;
 };
 
-/* Whether it has told a writer of a conflict, and freed `op`.  The writer's
- * mountpoint first learns what has become of the names. */
-static bool fail_by_conflict(struct persist_op *op, uint64_t ino)
+/* If the caller is the writer of a file in conflict, fails the call, frees `op`
+ * and returns true.  The reply is held until the writer's mountpoint has
+ * received the resulting name changes. */
+static bool fail_by_conflict(struct persist_call *op, uint64_t ino)
 {
 	const int code =
 		op->wait.by_writer
@@ -35,7 +37,8 @@ static bool fail_by_conflict(struct persist_op *op, uint64_t ino)
 	if (!code)
 		return false;
 	sessions_hold_answer(&op->term->sessions, op->call);
-	rpc_fail(op->call, code, "another writer has %s it in the storage",
+	rpc_fail(op->call, code,
+		 "another writer has %s the file in the storage",
 		 code == -EEXIST ? "created" : "changed");
 	free(op);
 	return true;
@@ -44,7 +47,7 @@ static bool fail_by_conflict(struct persist_op *op, uint64_t ino)
 static void on_waited(struct persist_wait *wait,
 		      const struct persist_reply *reply)
 {
-	struct persist_op *op = container_of(wait, struct persist_op, wait);
+	struct persist_call *op = container_of(wait, struct persist_call, wait);
 
 	if (reply && fail_by_conflict(op, wait->ino))
 		return;
@@ -56,8 +59,9 @@ static void on_waited(struct persist_wait *wait,
 	free(op);
 }
 
-/* `v` is the entry, unless `code` says why there is none. */
-static void wait_at(struct persist_op *op, int code, const struct inode_view *v)
+/* `v` is valid only if `code` is 0. */
+static void wait_at(struct persist_call *op, int code,
+		    const struct inode_view *v)
 {
 	if (code) {
 		rpc_fail(op->call, code, "%s", err_text(code));
@@ -70,7 +74,7 @@ static void wait_at(struct persist_op *op, int code, const struct inode_view *v)
 
 static void on_resolved(struct resolve *r, int code, const struct err *err)
 {
-	struct persist_op *op = container_of(r, struct persist_op, resolve);
+	struct persist_call *op = container_of(r, struct persist_call, resolve);
 
 	if (!code) {
 		wait_at(op, 0, &r->at);
@@ -80,7 +84,7 @@ static void on_resolved(struct resolve *r, int code, const struct err *err)
 	free(op);
 }
 
-static void wait_below(struct persist_op *op, uint64_t dir, schema_bytes rest)
+static void wait_below(struct persist_call *op, uint64_t dir, schema_bytes rest)
 {
 	struct term *t = op->term;
 	char path[2 * PATH_BYTES];
@@ -107,7 +111,7 @@ static void wait_below(struct persist_op *op, uint64_t dir, schema_bytes rest)
 void serve_persist(void *role, struct rpc_call *call, const void *request)
 {
 	const struct persist_request *req = request;
-	struct persist_op *op = mem_alloc(sizeof(*op));
+	struct persist_call *op = mem_alloc(sizeof(*op));
 	struct term *t = role;
 	struct inode_view v;
 	const int rv = namespace_get_ino(journal_namespace(t->o.journal),
@@ -143,8 +147,9 @@ static bool is_worker(struct rpc_call *call)
 
 	if (peer->has_key && peer->role == RPC_WORKER)
 		return true;
-	rpc_fail(call, -EACCES,
-		 "only workers that hold the cluster key write to storages");
+	rpc_fail(
+		call, -EACCES,
+		"only workers that hold the cluster key may write to storages");
 	return false;
 }
 
@@ -182,7 +187,8 @@ static void on_moved(struct journal_req *journal,
 	const struct moved_reply reply = { .taken = true };
 
 	if (res->code)
-		rpc_fail(op->call, res->code, "the copies were not noted: %s",
+		rpc_fail(op->call, res->code,
+			 "cannot journal the copied objects: %s",
 			 err_text(res->code));
 	else
 		rpc_reply(op->call, &reply);
@@ -202,7 +208,7 @@ void serve_moved(void *role, struct rpc_call *call, const void *request)
 	if (!is_worker(call))
 		return;
 	if (!persister_moved(&t->persister, req)) {
-		rpc_fail(call, -ESTALE, "the step is another's by now");
+		rpc_fail(call, -ESTALE, "the persist operation was reassigned");
 		return;
 	}
 	op = mem_alloc(sizeof(*op));

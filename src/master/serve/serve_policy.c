@@ -42,8 +42,8 @@ static void reject_replica_limits(const struct rule_op *op)
 	if (req->given & GIVEN_MAX)
 		now.max = req->rules.max;
 	rpc_fail(op->call, -EINVAL,
-		 "the minimum of copies, %u, is above the maximum, %u", now.min,
-		 now.max);
+		 "the minimum number of replicas, %u, exceeds the maximum, %u",
+		 now.min, now.max);
 }
 
 static void on_rule_set(struct journal_req *journal,
@@ -55,15 +55,16 @@ static void on_rule_set(struct journal_req *journal,
 	if (res->code == -ERANGE)
 		reject_replica_limits(op);
 	else if (res->code == -ENOTDIR)
-		rpc_fail(op->call, res->code, "only a directory has a quota");
+		rpc_fail(op->call, res->code,
+			 "a quota can be set only on a directory");
 	else if (res->code == -ENOSPC)
 		rpc_fail(op->call, res->code,
-			 "too many paths have a rule: say it of the directory "
-			 "above them");
+			 "too many paths have a policy: set it on a common "
+			 "parent directory");
 	else if (res->code == -EOPNOTSUPP)
 		rpc_fail(op->call, res->code,
-			 "a master of this cluster is too old for it: update "
-			 "all of them first");
+			 "a master is too old for this operation: upgrade "
+			 "all masters first");
 	else if (res->code)
 		rpc_fail(op->call, res->code, "%s", err_text(res->code));
 	/* If this is a retry, the path may have been removed meanwhile. */
@@ -107,7 +108,8 @@ static void on_space_measured(struct pin_space *space)
 	text_size(pinned, sizeof(pinned), space->pinned);
 	text_size(has, sizeof(has), capacity);
 	rpc_fail(op->call, -ENOSPC,
-		 "it does not fit: %s would be pinned, %s are already, and the "
+		 "not enough cache space: the pin needs %s, %s are already "
+		 "pinned, and the "
 		 "workers have %s%s",
 		 below, pinned, has, space->tiers ? " in these tiers" : "");
 	free(op);
@@ -145,7 +147,7 @@ void serve_set_rule(void *role, struct rpc_call *call, const void *request)
 	if (wait_for_reports(role, call, request, serve_set_rule))
 		return;
 	if (req->ttl_ms > TTL_MAX_MS) {
-		rpc_fail(call, -EINVAL, "a TTL is 100 years at most");
+		rpc_fail(call, -EINVAL, "a TTL cannot exceed 100 years");
 		return;
 	}
 	op = mem_alloc(sizeof(*op));

@@ -29,7 +29,8 @@ bool require_master(struct rpc_call *call)
 
 	if (peer->has_key && peer->role == RPC_MASTER)
 		return true;
-	rpc_fail(call, -EACCES, "only masters of this cluster may");
+	rpc_fail(call, -EACCES,
+		 "only masters of this cluster may make this call");
 	return false;
 }
 
@@ -37,7 +38,7 @@ bool require_cluster_key(struct rpc_call *call)
 {
 	if (rpc_call_peer(call)->has_key)
 		return true;
-	rpc_fail(call, -EACCES, "the cluster key is needed for that");
+	rpc_fail(call, -EACCES, "this operation requires the cluster key");
 	return false;
 }
 
@@ -60,7 +61,8 @@ void serve_raft(void *role, struct rpc_call *call, const void *request)
 	if (!require_master(call))
 		return;
 	if (m->term && !is_member(m, req->from))
-		rpc_fail(call, -EPERM, "that master is no member");
+		rpc_fail(call, -EPERM,
+			 "the sender is not a member of the quorum");
 	else
 		peers_take(m->peers, call, req);
 }
@@ -130,15 +132,16 @@ unsigned quorum_warnings(const struct master *m, char (*texts)[QUORUM_WARNING],
 
 	for (i = 0; n < max && journal_member(m->journal, i, &member); i++) {
 		if (compare_has_diverged(&m->compare, member.id))
-			what = "has another tree than most: replace it";
+			what = "has a namespace that differs from the "
+			       "majority's: replace it";
 		else if (!member_responds(&m->roster, &member))
-			what = "does not answer";
+			what = "does not respond";
 		else if (!member.votes)
-			what = "has to catch up before it votes";
+			what = "is catching up and cannot vote yet";
 		else
 			continue;
 		snprintf(texts[n++], QUORUM_WARNING,
-			 "the master %016llx at %.200s %s", member.id,
+			 "the master %016llx at %.190s %s", member.id,
 			 member_address(&m->roster, &member), what);
 	}
 	return n;
@@ -287,8 +290,8 @@ static int find_member(struct term *t, schema_str name,
 
 static void no_such_member(struct rpc_call *call, schema_str name)
 {
-	rpc_fail(call, -ENOENT, "no master of the quorum is %.*s",
-		 (int)name.len, name.ptr);
+	rpc_fail(call, -ENOENT, "the quorum has no master %.*s", (int)name.len,
+		 name.ptr);
 }
 
 /* Fails the call unless the remaining voters have a responsive majority and no
@@ -307,18 +310,20 @@ static int check_removal(struct term *t, const struct journal_member *gone,
 		there += member_responds(&m->roster, &other);
 	}
 	if (m->removing) {
-		rpc_fail(call, -EBUSY, "another master is just being removed");
+		rpc_fail(call, -EBUSY,
+			 "another master is being removed: try again later");
 		return -EBUSY;
 	}
 	if (!gone->votes || there > voters / 2)
 		return 0;
 	if (!voters)
-		rpc_fail(call, -EBUSY, "it is the last master that votes");
+		rpc_fail(call, -EBUSY, "cannot remove the last voting master");
 	else
 		rpc_fail(call, -EBUSY,
-			 "of the %u masters that would be left %s, and %u are "
+			 "of the %u masters that would remain, %s, but %u are "
 			 "needed",
-			 voters, there == 1 ? "1 answers" : "too few answer",
+			 voters,
+			 there == 1 ? "only 1 responds" : "too few respond",
 			 voters / 2 + 1);
 	return -EBUSY;
 }
@@ -378,7 +383,8 @@ void serve_join(void *role, struct rpc_call *call, const void *request)
 		return;
 	replaces = find_replaced(t, req, &old);
 	if (replaces && old.self) {
-		rpc_fail(call, -EADDRINUSE, "the master that leads is there");
+		rpc_fail(call, -EADDRINUSE,
+			 "the leader already uses this address");
 		return;
 	}
 	if (replaces && check_removal(t, &old, call))
@@ -493,7 +499,7 @@ void serve_hand_over(void *role, struct rpc_call *call, const void *request)
 	op->heir.done = on_handed_over;
 	rv = journal_hand_over(t->o.journal, &op->heir);
 	if (rv == -ENOENT) {
-		rpc_fail(call, rv, "no other master votes");
+		rpc_fail(call, rv, "there is no other voting master");
 		op_free(op);
 	} else if (rv) {
 		fail(op, rv);

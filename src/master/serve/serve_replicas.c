@@ -1,4 +1,5 @@
-/* Answers who takes workers out of service, and who has blocks moved. */
+/* Serves the calls that decommission a worker, start a rebalance, and report
+ * the progress of replication. */
 
 #include <errno.h>
 #include <inttypes.h>
@@ -21,7 +22,8 @@ static void on_decommissioned(struct journal_req *journal,
 	const struct decommission_reply reply = { .done = true };
 
 	if (res->code == -ENOENT)
-		rpc_fail(op->call, res->code, "there was never such a worker");
+		rpc_fail(op->call, res->code,
+			 "no such worker has ever registered");
 	else if (res->code)
 		rpc_fail(op->call, res->code, "%s", err_text(res->code));
 	else
@@ -29,7 +31,7 @@ static void on_decommissioned(struct journal_req *journal,
 	free(op);
 }
 
-/* Whether any other caches what comes. */
+/* Whether another worker remains that accepts new blocks. */
 static bool others_stay(const struct term *t, uint32_t worker)
 {
 	const struct worker_set set = workers_set(&t->workers);
@@ -57,8 +59,9 @@ void serve_decommission(void *role, struct rpc_call *call, const void *request)
 		return;
 	if (!req->back && !others_stay(t, req->worker)) {
 		rpc_fail(call, -EBUSY,
-			 "worker %" PRIu32 " stays: there is no other that "
-			 "could take what it has",
+			 "cannot decommission worker %" PRIu32
+			 ": there is no other "
+			 "worker to take over its data",
 			 req->worker);
 		return;
 	}
@@ -78,10 +81,10 @@ void serve_replication(void *role, struct rpc_call *call, const void *request)
 		return;
 	if (req->rebalance)
 		replicator_rebalance(&t->replicator, req->rate);
-	const struct durable_state staged =
+	const struct durable_state unpersisted =
 		durable_state(&t->retention.durable);
 	const struct replication_reply reply = {
-		.settled = s->settled && staged.settled,
+		.settled = s->settled && unpersisted.settled,
 		.looked = !t->replicator.looking,
 		.rule_files = s->rule_files,
 		.retire_files = s->retire_files,
@@ -89,10 +92,10 @@ void serve_replication(void *role, struct rpc_call *call, const void *request)
 		.move_files = s->move_files,
 		.move_bytes = s->move_bytes,
 		.failed = s->failed,
-		.unpersisted_files = staged.only.files,
-		.unpersisted_bytes = staged.only.bytes,
-		.unpersisted_failed = staged.only.failed,
-		.open_drafts = staged.open_drafts,
+		.unpersisted_files = unpersisted.only.files,
+		.unpersisted_bytes = unpersisted.only.bytes,
+		.unpersisted_failed = unpersisted.only.failed,
+		.open_drafts = unpersisted.open_drafts,
 	};
 	rpc_reply(call, &reply);
 }

@@ -1,4 +1,5 @@
-/* Answers workers that ask which of their drafts are needed no more. */
+/* Serves the `keep` call, with which a worker finds out which of its drafts
+ * (the bytes of written files) it may delete or turn into cached files. */
 
 #include <errno.h>
 #include <stdlib.h>
@@ -30,7 +31,7 @@ void serve_keep(void *role, struct rpc_call *call, const void *request)
 	if (!require_cluster_key(call))
 		return;
 	if (!is_our_cluster(t, req->cluster)) {
-		rpc_fail(call, -EPROTO, "the drafts are of another cluster");
+		rpc_fail(call, -EPROTO, "the drafts belong to another cluster");
 		return;
 	}
 	if (req->crowded) {
@@ -42,8 +43,8 @@ void serve_keep(void *role, struct rpc_call *call, const void *request)
 	for (i = 0; i < n; i++) {
 		d = &unneeded[reply.unneeded.n];
 		*d = req->drafts.at[i];
-		if (!retention_lets_go(&t->retention, req->worker, d,
-				       &cached[reply.cached.n]))
+		if (!retention_may_release(&t->retention, req->worker, d,
+					   &cached[reply.cached.n]))
 			continue;
 		reply.unneeded.n++;
 		reply.cached.n += d->id != 0;

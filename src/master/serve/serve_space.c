@@ -10,7 +10,7 @@
 #include "master/metadata/write_plan.h"
 #include "master/serve/serve.h"
 
-/* A worker with less takes no file that is worth mentioning. */
+/* A worker with less free space counts as full. */
 #define USABLE_BYTES (UINT64_C(1) << 20)
 
 /* The caller frees the array. */
@@ -60,7 +60,7 @@ void serve_draft_mounts(void *role, struct rpc_call *call, const void *request)
 	free(stalled);
 }
 
-/* A mount as it competes for the workers' space. */
+/* A mount's use of the workers' space for drafts. */
 struct mount_use {
 	bool shares;    /* with another writable mount */
 	uint64_t bytes; /* unpersisted, in the whole cluster */
@@ -92,9 +92,10 @@ static uint64_t available_on(const struct known_worker *k, struct mount_use use)
 }
 
 /*
- * A file lies on the worker of the writer's host, so the sum over the cluster
- * would promise too much.  Without such a worker, and for further replicas, any
- * other one that is not full may be chosen: the smallest of these counts.
+ * A file is written to the worker on the writer's host, so the sum over the
+ * cluster would promise too much.  If there is no such worker, and for further
+ * replicas, any other worker that is not full may be chosen, so the one with
+ * the least free space counts.
  */
 static uint64_t available_for(const struct term *t, schema_str host,
 			      struct mount_use use, unsigned durable)

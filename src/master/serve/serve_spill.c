@@ -1,4 +1,5 @@
-/* Answers workers that spill drafts to a storage (wire/drafts.h). */
+/* Serves the calls of workers that spill a file, that is, upload it to the
+ * storage while it is still being written (wire/drafts.h). */
 
 #include <errno.h>
 
@@ -24,7 +25,7 @@ void serve_spill_place(void *role, struct rpc_call *call, const void *request)
 	if (rv < 0) {
 		rpc_fail(call, (int)rv, "%s",
 			 rv == -ESTALE  ? "the file was removed"
-			 : rv == -EROFS ? "the file lies in no writable mount"
+			 : rv == -EROFS ? "the file is not on a writable mount"
 					: err_text((int)rv));
 		return;
 	}
@@ -52,7 +53,8 @@ void serve_spill_state(void *role, struct rpc_call *call, const void *request)
 	len = spill_path(ns, &req->object, path);
 	if (len > 0)
 		reply.path = (schema_bytes){ path, (size_t)len };
-	/* Until its directory has arrived, `path` is not true yet. */
+	/* `path` is not valid until a pending move of its directory has
+	 * finished. */
 	reply.moving = spill_is_moving(ns, &req->object) ||
 		       spill_dir_is_moving(ns, &req->object);
 	rpc_reply(call, &reply);

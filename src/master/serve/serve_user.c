@@ -1,5 +1,6 @@
-/* Answers the calls about users and their tokens (wire/users.h), for who holds
- * the cluster key.  A secret is opened here only to see that others can. */
+/* Serves the calls about gateway users and their tokens (wire/users.h).  All
+ * require the cluster key.  A secret is decrypted here only to verify that the
+ * gateways will be able to. */
 
 #include <errno.h>
 #include <stdlib.h>
@@ -39,12 +40,13 @@ static void refuse(const struct user_op *op, int code)
 		rpc_fail(op->call, code, "another user has that access key");
 	else if (code == -EUSERS)
 		rpc_fail(op->call, code,
-			 "a cluster has %d users at most: remove one",
+			 "the cluster has reached the limit of %d users: "
+			 "remove one",
 			 USERS_MAX);
 	else if (code == -EDQUOT)
 		rpc_fail(op->call, code,
-			 "%s has %d delegation tokens, which is the most: "
-			 "cancel some, or end all by `acached admin user "
+			 "%s has reached the limit of %d delegation tokens: "
+			 "cancel some, or revoke all with `acached admin user "
 			 "rotate %s`",
 			 op->name, USER_TOKENS_MAX, op->name);
 	else if (code == -EKEYEXPIRED)
@@ -52,7 +54,8 @@ static void refuse(const struct user_op *op, int code)
 			 "the token has expired, or was cancelled");
 	else if (code == -EOPNOTSUPP)
 		rpc_fail(op->call, code,
-			 "a master is too old to know users: upgrade all");
+			 "a master is too old to support users: upgrade all "
+			 "masters");
 	else
 		rpc_fail(op->call, code, "%s", err_text(code));
 }
@@ -95,9 +98,10 @@ static void on_user_set(struct journal_req *journal,
 	free(op);
 }
 
-/* A command on this host is trusted without proving its key, which may be that
- * of another cluster. */
-static bool secret_opens(const struct term *t, const struct user_info *u)
+/* Whether the cluster key decrypts the user's secret.  A local command is
+ * trusted without proving its key, so it may have used that of another cluster.
+ */
+static bool secret_decrypts(const struct term *t, const struct user_info *u)
 {
 	uint8_t key[SECRET_KEY_LEN], secret[USER_KEY_MAX];
 	char *name = mem_strn(u->name.ptr, u->name.len);
@@ -128,9 +132,9 @@ void serve_set_user(void *role, struct rpc_call *call, const void *request)
 	if (fault)
 		rpc_fail(call, -EINVAL, "%s", fault);
 	else if ((req->given & USER_GIVEN_KEYS) &&
-		 !secret_opens(role, &req->user))
+		 !secret_decrypts(role, &req->user))
 		rpc_fail(call, -EACCES,
-			 "the secret was sealed with the key of another "
+			 "the secret was encrypted with the key of another "
 			 "cluster: check cluster.key-file");
 	else
 		submit(role, call, &r, req->user.name, on_user_set);

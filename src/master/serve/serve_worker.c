@@ -41,7 +41,7 @@ static void reply_registered(struct term *t, struct rpc_call *call,
 	reply.heard = workers_register(&t->workers, id, req);
 	heeder_registered(&t->heeder, id);
 	durable_registered(&t->retention.durable, id);
-	expiry_wait(&t->expiry);
+	expiry_postpone(&t->expiry);
 	worker_wait_on_register(t);
 	namespace_totals(journal_namespace(t->o.journal), &totals);
 	reply.epoch = t->workers.epoch;
@@ -59,7 +59,7 @@ static void on_registered(struct journal_req *journal,
 		container_of(journal, struct register_op, journal);
 
 	if (res->code)
-		rpc_fail(op->call, res->code, "worker not registered: %s",
+		rpc_fail(op->call, res->code, "cannot register the worker: %s",
 			 err_text(res->code));
 	else
 		reply_registered(op->term, op->call, op->req,
@@ -79,7 +79,7 @@ void serve_register_worker(void *role, struct rpc_call *call,
 	if (!may_register(call))
 		return;
 	if (req->uuid.len != UUID_LEN) {
-		rpc_fail(call, -EINVAL, "a worker's uuid has %d bytes",
+		rpc_fail(call, -EINVAL, "a worker's uuid must have %d bytes",
 			 UUID_LEN);
 		return;
 	}
@@ -108,7 +108,7 @@ void serve_heartbeat(void *role, struct rpc_call *call, const void *request)
 	heeder_reported(&t->heeder, req);
 	replicator_reported(&t->replicator, &req->complete);
 	if (req->added.n + req->complete.n >= WORKERS_MANY_FILES)
-		expiry_wait(&t->expiry);
+		expiry_postpone(&t->expiry);
 	reply.mounts = t->mount_changes;
 	rpc_reply(call, &reply);
 	worker_wait_on_heartbeat(t);

@@ -6,19 +6,19 @@
 #include <string.h>
 
 const char master_removed_text[] =
-	"this master was removed from its cluster: stop it";
+	"this master was removed from the cluster: stop it";
 
 void master_refuse(const struct master *m, struct rpc_call *call)
 {
 	if (m->stopped)
-		rpc_fail(call, -ESHUTDOWN, "the master is going down");
+		rpc_fail(call, -ESHUTDOWN, "the master is shutting down");
 	else if (m->removed)
 		rpc_fail(call, ERR_NOT_LEADER, "%s", master_removed_text);
 	else if (m->leader)
-		rpc_fail(call, ERR_NOT_LEADER, "the master that leads is at %s",
+		rpc_fail(call, ERR_NOT_LEADER, "the leader is at %s",
 			 m->leader);
 	else
-		rpc_fail(call, ERR_NOT_LEADER, "no master leads yet");
+		rpc_fail(call, ERR_NOT_LEADER, "there is no leader yet");
 }
 
 const char *own_address(const struct master *m)

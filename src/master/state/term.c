@@ -48,7 +48,7 @@ static void on_workers_changed(void *owner)
 	if (t->worker_wait.registering)
 		return;
 	replicator_look(&t->replicator, RESTART_MS);
-	durable_look(&t->retention.durable, RESTART_MS);
+	durable_schedule_scan(&t->retention.durable, RESTART_MS);
 }
 
 /* Reactions to applied records. */
@@ -62,7 +62,7 @@ void term_applied(struct term *t, const struct journal_record *record,
 		return;
 	sessions_applied(&t->sessions, res);
 	retention_applied(&t->retention, record, res);
-	reclaimer_look(&t->reclaimer);
+	reclaimer_run(&t->reclaimer);
 	persister_applied(&t->persister, record);
 	namespace_totals(tree(t), &totals);
 	metric_set(METRIC_inodes, totals.inodes);
@@ -70,7 +70,7 @@ void term_applied(struct term *t, const struct journal_record *record,
 		workers_retire(&t->workers, record->decommission.worker,
 			       !record->decommission.back);
 	if (record->type == JOURNAL_decommission)
-		durable_look(&t->retention.durable, 0);
+		durable_schedule_scan(&t->retention.durable, 0);
 	if (record->type == JOURNAL_decommission ||
 	    record->type == JOURNAL_rule)
 		replicator_look(&t->replicator, 0);
@@ -131,14 +131,14 @@ static void probe_mounts(struct term *t)
 	}
 }
 
-static uint64_t audience_position(void *sessions)
+static uint64_t invalidation_position(void *sessions)
 {
 	return sessions_position(sessions);
 }
 
-static bool audience_has_heard(void *sessions, uint64_t position)
+static bool invalidations_received(void *sessions, uint64_t position)
 {
-	return sessions_have_heard(sessions, position);
+	return sessions_have_received(sessions, position);
 }
 
 /* Startup. */
@@ -199,8 +199,9 @@ static void init_parts(struct term *t)
 	journal_numbers(t->o.journal, &numbers);
 	workers_lead(&t->workers, numbers.begun);
 	retention_init(&t->retention, t->o.journal, &t->workers,
-		       (struct audience){ audience_position, audience_has_heard,
-					  &t->sessions },
+		       (struct invalidation_progress){ invalidation_position,
+						       invalidations_received,
+						       &t->sessions },
 		       t->o.durable);
 	heeder_init(&t->heeder, t->o.loop, &t->workers);
 	expiry_init(&t->expiry, t->o.loop, t->o.journal, &t->workers);
@@ -250,10 +251,10 @@ struct term *term_begin(const struct term_options *o)
 	worker_wait_begin(t);
 	probe_mounts(t);
 	syncer_look(&t->syncer);
-	reclaimer_look(&t->reclaimer);
+	reclaimer_run(&t->reclaimer);
 	namespace_totals(tree(t), &totals);
 	metric_set(METRIC_inodes, totals.inodes);
-	log_info("master leads", "inodes=%" PRIu64 " mounts=%" PRIu64,
+	log_info("elected leader", "inodes=%" PRIu64 " mounts=%" PRIu64,
 		 totals.inodes, totals.mounts);
 	return t;
 }

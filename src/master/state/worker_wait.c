@@ -51,7 +51,7 @@ static bool in_progress(const struct worker_wait *w)
 static void end_registration(struct term *t)
 {
 	t->worker_wait.registering = false;
-	durable_look(&t->retention.durable, 0);
+	durable_schedule_scan(&t->retention.durable, 0);
 	replicator_look(&t->replicator, 0);
 	resume_calls(t, &t->worker_wait.calls);
 }

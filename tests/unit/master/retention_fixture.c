@@ -1,3 +1,5 @@
+/* A simulated cluster with real worker stores, and helpers that write, read and
+ * persist files in it, for the tests of master/retention. */
 #include "retention_fixture.h"
 
 #include <errno.h>

@@ -1,7 +1,8 @@
 /*
- * A master, workers with real stores, and a bucket that takes writes at /data,
- * on the simulated net.  Workers are numbered from 1, as their ids are.  The
- * writer is played by hand, so that a test says which workers get a draft.
+ * A test cluster on the simulated network: a master, workers with real stores,
+ * and a writable bucket mounted at /data.  Workers are numbered from 1, like
+ * their ids. The test makes the writer's calls itself, so it chooses the
+ * workers of each draft.
  */
 #pragma once
 
@@ -15,7 +16,7 @@
 
 #define KIB      UINT64_C(1024)
 #define MIB      (KIB * KIB)
-#define ON(n)    (1u << (n)) /* a worker in a set of them */
+#define ON(n)    (1u << (n)) /* worker n in a bit mask */
 #define PROMPTLY 300         /* ms */
 
 struct fixture {
@@ -31,14 +32,15 @@ struct fixture {
 
 extern struct fixture f;
 
-/* One version of a file: fake_ufs_bytes() tells its bytes by `content`. */
+/* One version of a file.  fake_ufs_bytes() generates its bytes from `content`.
+ */
 struct written {
 	char path[64];
 	uint64_t ino, id, draft, mark, length, content;
 	unsigned on;
 };
 
-/* `durable` copies; each worker has `capacity` bytes. */
+/* `durable` is the number of replicas; each worker has `capacity` bytes. */
 void cluster_begin(unsigned durable, uint64_t capacity);
 int teardown(void **state);
 void run(uint64_t ms);
@@ -52,35 +54,37 @@ void run(uint64_t ms);
 		assert_true(condition);                             \
 	} while (0)
 
-/* Any call, to the master if `worker` is 0: its code.  `size` bytes of the
- * answer are copied to `reply`; what they point to is gone. */
+/* Calls a worker, or the master if `worker` is 0, and returns the code.  Copies
+ * `size` bytes of the reply to `reply`; pointers in it are invalid. */
 int ask(unsigned worker, const struct rpc_method *method, const void *request,
 	void *reply, size_t size);
 struct origin next_origin(void);
 struct path_at at_path(const char *path);
 
-/* Makes the file if it is not there, and seals new content on these workers. */
+/* Creates the file if needed, and writes and syncs a draft on these workers. */
 struct written draft_file(const char *path, uint64_t length, unsigned on);
-/* Seals other content of that length in the same draft. */
+/* Writes and syncs new content of the same length in the same draft. */
 void draft_again(struct written *w);
 void commit(struct written *w, enum write_type type);
 void close_draft(const struct written *w);
 /* Drafts, commits and closes. */
 struct written write_file(const char *path, uint64_t length, unsigned on,
 			  enum write_type type);
-/* An object that the bucket has, and the master knows. */
+/* Puts an object into the bucket, and has the master look it up. */
 struct written put_object(const char *name, uint64_t length);
 void remove_path(const char *path, enum remove_what what);
 void rename_path(const char *from, const char *to);
-/* Asks until the storage has it. */
+/* Waits until the path is persisted. */
 void persist(const char *path);
 
 struct stat_reply stat_of(const char *path);
-/* The workers that the tree names for its present version, as by ON(). */
+/* The ON() mask of the workers that the namespace lists for its current
+ * version. */
 unsigned staged_on(const struct written *w);
 /* The running workers that have its draft. */
 unsigned drafted_on(const struct written *w);
-/* Reads all of it by a worker, and compares it: 0, or the error. */
+/* Reads the whole version through a worker and verifies it.  Returns the code.
+ */
 int read_by(unsigned worker, const struct written *w);
 bool bucket_has(const char *name, const struct written *w);
 

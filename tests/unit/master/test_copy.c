@@ -1,5 +1,5 @@
-/* The jobs that copy and move, to a directory in no mount: no storage is waited
- * for. */
+/* Tests the copy and move jobs.  The destination is outside any mount, so
+ * nothing waits for a storage. */
 
 #include "jobs_fixture.h"
 
@@ -91,7 +91,7 @@ static void workers_copy_each_file_by_one_call(void **state ATTR_UNUSED)
 	assert_int_equal(fake_ufs_numbers(f.bucket)->reads, 0);
 }
 
-static void a_copy_into_itself_does_not_begin(void **state ATTR_UNUSED)
+static void a_copy_into_itself_is_rejected(void **state ATTR_UNUSED)
 {
 	assert_int_equal(try_copy(COPY_JOB, "/data", "/data/x", "keep"),
 			 -EINVAL);
@@ -102,7 +102,7 @@ static void a_copy_into_itself_does_not_begin(void **state ATTR_UNUSED)
 	assert_int_equal(try_copy(COPY_JOB, "/data", "x", "keep"), -EINVAL);
 }
 
-static void a_file_that_is_there_is_replaced_only_if_told(
+static void an_existing_file_is_replaced_only_on_request(
 	void **state ATTR_UNUSED)
 {
 	uint64_t first;
@@ -132,7 +132,7 @@ static void another_worker_is_asked_after_one_has_failed(
 	assert_int_equal(written("/copy"), FILES / 3);
 }
 
-static void a_source_whose_copy_fails_stays(void **state ATTR_UNUSED)
+static void a_source_is_kept_if_its_copy_fails(void **state ATTR_UNUSED)
 {
 	worker_register(0);
 	wait_for(copy(COPY_JOB, "/data/1", "/from"));
@@ -241,22 +241,22 @@ static void move_with_ends(void (*end)(struct sim_master *s))
 	assert_true(round > 6);
 }
 
-static void a_move_goes_on_after_any_crash(void **state ATTR_UNUSED)
+static void a_move_resumes_after_any_crash(void **state ATTR_UNUSED)
 {
 	move_with_ends(sim_master_crash);
 }
 
-static void a_move_goes_on_after_any_stop(void **state ATTR_UNUSED)
+static void a_move_resumes_after_any_stop(void **state ATTR_UNUSED)
 {
 	move_with_ends(sim_master_stop);
 }
 
 TEST_MAIN(TEST_WITH(workers_copy_each_file_by_one_call),
-	  TEST_WITH(a_copy_into_itself_does_not_begin),
-	  TEST_WITH(a_file_that_is_there_is_replaced_only_if_told),
+	  TEST_WITH(a_copy_into_itself_is_rejected),
+	  TEST_WITH(an_existing_file_is_replaced_only_on_request),
 	  TEST_WITH(another_worker_is_asked_after_one_has_failed),
-	  TEST_WITH(a_source_whose_copy_fails_stays),
+	  TEST_WITH(a_source_is_kept_if_its_copy_fails),
 	  TEST_WITH(a_file_that_is_taken_out_of_a_move_is_not_removed),
 	  TEST_WITH(a_draft_that_takes_long_is_kept_open),
-	  TEST_WITH(a_move_goes_on_after_any_crash),
-	  TEST_WITH(a_move_goes_on_after_any_stop))
+	  TEST_WITH(a_move_resumes_after_any_crash),
+	  TEST_WITH(a_move_resumes_after_any_stop))

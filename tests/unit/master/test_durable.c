@@ -1,4 +1,5 @@
-/* Copies of what is not persisted, with a real master and real workers. */
+/* Tests the replication of unpersisted data, with a real master and real
+ * workers. */
 
 #include "retention_fixture.h"
 
@@ -39,7 +40,7 @@ static void a_lost_worker_is_replaced(void **state ATTR_UNUSED)
 	assert_within(PROMPTLY, !drafted_on(&w));
 }
 
-static void for_a_restart_nothing_is_copied(void **state ATTR_UNUSED)
+static void a_worker_restart_copies_nothing(void **state ATTR_UNUSED)
 {
 	cluster_begin(2, 32 * MIB);
 	const struct written w =
@@ -55,7 +56,7 @@ static void for_a_restart_nothing_is_copied(void **state ATTR_UNUSED)
 	assert_int_equal(staged_on(&w), w.on);
 }
 
-static void the_next_leader_makes_the_copies(void **state ATTR_UNUSED)
+static void the_next_leader_restores_the_replicas(void **state ATTR_UNUSED)
 {
 	struct written all[2500]; /* more than a slice */
 	char name[32];
@@ -78,7 +79,7 @@ static void the_next_leader_makes_the_copies(void **state ATTR_UNUSED)
 		assert_int_equal(drafted_on(&all[i]), 0);
 }
 
-static void lost_ends_when_the_draft_is_back(void **state ATTR_UNUSED)
+static void a_lost_file_recovers_with_its_draft(void **state ATTR_UNUSED)
 {
 	cluster_begin(1, 32 * MIB);
 	const struct written w =
@@ -107,7 +108,7 @@ static void lost_ends_when_the_draft_is_back(void **state ATTR_UNUSED)
 	assert_true(bucket_has("a", &w));
 }
 
-static void a_worker_with_an_empty_disk_counts_no_more(void **state ATTR_UNUSED)
+static void a_wiped_worker_is_no_replica(void **state ATTR_UNUSED)
 {
 	cluster_begin(3, 32 * MIB);
 	const struct written w =
@@ -124,7 +125,8 @@ static void a_worker_with_an_empty_disk_counts_no_more(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(2, &w), 0);
 }
 
-static void nor_does_it_for_a_commit_that_comes_late(void **state ATTR_UNUSED)
+static void a_wiped_worker_is_no_replica_of_a_late_commit(
+	void **state ATTR_UNUSED)
 {
 	cluster_begin(1, 32 * MIB);
 	struct written w = draft_file("/data/a", SIZE, ON(1));
@@ -149,7 +151,7 @@ static int flip(const char *path, const struct stat *st, int type,
 	return 0;
 }
 
-static void a_damaged_copy_is_made_again(void **state ATTR_UNUSED)
+static void a_damaged_replica_is_repaired(void **state ATTR_UNUSED)
 {
 	cluster_begin(3, 32 * MIB);
 	const struct written w =
@@ -193,7 +195,7 @@ static bool is_drained(void)
 	return r.settled && !r.unpersisted_files && !r.open_drafts;
 }
 
-static void a_drain_takes_the_drafts_along(void **state ATTR_UNUSED)
+static void a_drain_moves_the_drafts(void **state ATTR_UNUSED)
 {
 	cluster_begin(1, 32 * MIB);
 	const struct written w =
@@ -206,7 +208,7 @@ static void a_drain_takes_the_drafts_along(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(2, &w), 0);
 }
 
-static void a_drain_waits_for_who_writes_there(void **state ATTR_UNUSED)
+static void a_drain_waits_for_open_drafts(void **state ATTR_UNUSED)
 {
 	cluster_begin(1, 32 * MIB);
 	struct written w = draft_file("/data/a", SIZE, ON(1));
@@ -224,7 +226,7 @@ static void a_drain_waits_for_who_writes_there(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(2, &w), 0);
 }
 
-static void a_drain_says_what_nobody_takes(void **state ATTR_UNUSED)
+static void a_drain_reports_drafts_that_it_cannot_move(void **state ATTR_UNUSED)
 {
 	cluster_begin(1, 32 * MIB);
 	const struct written w =
@@ -245,12 +247,12 @@ static void a_drain_says_what_nobody_takes(void **state ATTR_UNUSED)
 #define TEST_ENDING(fn) cmocka_unit_test_teardown(fn, teardown)
 
 TEST_MAIN(TEST_ENDING(a_lost_worker_is_replaced),
-	  TEST_ENDING(for_a_restart_nothing_is_copied),
-	  TEST_ENDING(the_next_leader_makes_the_copies),
-	  TEST_ENDING(lost_ends_when_the_draft_is_back),
-	  TEST_ENDING(a_worker_with_an_empty_disk_counts_no_more),
-	  TEST_ENDING(nor_does_it_for_a_commit_that_comes_late),
-	  TEST_ENDING(a_damaged_copy_is_made_again),
-	  TEST_ENDING(a_drain_takes_the_drafts_along),
-	  TEST_ENDING(a_drain_waits_for_who_writes_there),
-	  TEST_ENDING(a_drain_says_what_nobody_takes))
+	  TEST_ENDING(a_worker_restart_copies_nothing),
+	  TEST_ENDING(the_next_leader_restores_the_replicas),
+	  TEST_ENDING(a_lost_file_recovers_with_its_draft),
+	  TEST_ENDING(a_wiped_worker_is_no_replica),
+	  TEST_ENDING(a_wiped_worker_is_no_replica_of_a_late_commit),
+	  TEST_ENDING(a_damaged_replica_is_repaired),
+	  TEST_ENDING(a_drain_moves_the_drafts),
+	  TEST_ENDING(a_drain_waits_for_open_drafts),
+	  TEST_ENDING(a_drain_reports_drafts_that_it_cannot_move))

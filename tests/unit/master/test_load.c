@@ -1,4 +1,5 @@
-/* Loads that are to go in some way: copies, hosts, room. */
+/* Tests the load job's options (replicas, hosts) and its handling of a full
+ * cache. */
 
 #include "jobs_fixture.h"
 
@@ -33,7 +34,7 @@ static void workers_begin(void)
 	worker_register(1);
 }
 
-static void each_worker_has_its_copy(void **state ATTR_UNUSED)
+static void each_worker_has_its_replica(void **state ATTR_UNUSED)
 {
 	const struct load_options how = { .copies = 2 };
 
@@ -84,7 +85,7 @@ static void a_load_keeps_to_its_hosts_after_a_crash(void **state ATTR_UNUSED)
 	assert_int_equal(w->has.used, FILES);
 }
 
-static void what_cannot_go_is_not_begun(void **state ATTR_UNUSED)
+static void an_impossible_load_is_rejected(void **state ATTR_UNUSED)
 {
 	const struct load_options cases[] = {
 		{ .copies = 3 },
@@ -138,7 +139,7 @@ static void put_large_files(void)
 	fake_ufs_put(f.bucket, "large/c", UINT64_C(600) << 20);
 }
 
-static void what_does_not_fit_is_left_out(void **state ATTR_UNUSED)
+static void files_that_do_not_fit_are_skipped(void **state ATTR_UNUSED)
 {
 	const struct load_options how = { 0 }, late = { .partial_listing = 1 };
 
@@ -225,8 +226,7 @@ static void no_report_of_a_lost_worker_is_awaited(void **state ATTR_UNUSED)
 	assert_string_equal(f.state, "done");
 }
 
-static void files_are_loaded_while_others_are_looked_for(
-	void **state ATTR_UNUSED)
+static void loading_overlaps_with_listing(void **state ATTR_UNUSED)
 {
 	const struct load_options how = { .partial_listing = true };
 	const struct fake_ufs_faults slow = { .min_ms = 500, .max_ms = 500 };
@@ -244,7 +244,7 @@ static void files_are_loaded_while_others_are_looked_for(
 	assert_int_equal(f.done, FILES);
 }
 
-static void names_alone_are_learned(void **state ATTR_UNUSED)
+static void metadata_only_loads_no_data(void **state ATTR_UNUSED)
 {
 	const struct load_options how = { .metadata_only = true };
 	struct namespace_totals t;
@@ -260,14 +260,14 @@ static void names_alone_are_learned(void **state ATTR_UNUSED)
 	assert_int_equal(t.files, FILES);
 }
 
-TEST_MAIN(TEST_WITH(each_worker_has_its_copy),
+TEST_MAIN(TEST_WITH(each_worker_has_its_replica),
 	  TEST_WITH(only_workers_on_these_hosts_load),
 	  TEST_WITH(a_load_keeps_to_its_hosts_after_a_crash),
-	  TEST_WITH(what_cannot_go_is_not_begun),
+	  TEST_WITH(an_impossible_load_is_rejected),
 	  TEST_WITH(the_share_of_a_lost_worker_goes_to_the_others),
-	  TEST_WITH(what_does_not_fit_is_left_out),
+	  TEST_WITH(files_that_do_not_fit_are_skipped),
 	  TEST_WITH(a_load_waits_for_a_late_report),
 	  TEST_WITH(a_load_that_left_files_out_waits_too),
 	  TEST_WITH(no_report_of_a_lost_worker_is_awaited),
-	  TEST_WITH(files_are_loaded_while_others_are_looked_for),
-	  TEST_WITH(names_alone_are_learned))
+	  TEST_WITH(loading_overlaps_with_listing),
+	  TEST_WITH(metadata_only_loads_no_data))

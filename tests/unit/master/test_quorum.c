@@ -1,4 +1,5 @@
-/* Three masters, each a simulated process with a disk of its own. */
+/* Tests elections, membership changes and catch-up in a quorum of three
+ * masters, each a simulated process with its own disk. */
 
 #include "lib/test.h"
 
@@ -132,7 +133,7 @@ static void all_members_have_the_same_tree(void **state ATTR_UNUSED)
 	assert_int_equal(digest(2), digest(0));
 }
 
-static void another_leads_when_the_leader_has_crashed(void **state ATTR_UNUSED)
+static void a_crashed_leader_is_replaced(void **state ATTR_UNUSED)
 {
 	uint64_t before;
 
@@ -178,7 +179,7 @@ static uint64_t installs(unsigned i)
 	return n.installs;
 }
 
-static void who_was_away_too_long_gets_a_checkpoint(void **state ATTR_UNUSED)
+static void a_follower_far_behind_gets_a_checkpoint(void **state ATTR_UNUSED)
 {
 	struct journal_numbers n;
 
@@ -198,8 +199,7 @@ static void who_was_away_too_long_gets_a_checkpoint(void **state ATTR_UNUSED)
 }
 
 /* Else the two that are left would wait for it for ever. */
-static void who_fetches_from_a_leader_that_dies_asks_the_next(
-	void **state ATTR_UNUSED)
+static void a_download_restarts_at_the_next_leader(void **state ATTR_UNUSED)
 {
 	unsigned ms;
 
@@ -219,7 +219,7 @@ static void who_fetches_from_a_leader_that_dies_asks_the_next(
 }
 
 /* Though a checkpoint was taken meanwhile. */
-static void who_was_away_for_a_moment_gets_the_log(void **state ATTR_UNUSED)
+static void a_follower_slightly_behind_gets_the_log(void **state ATTR_UNUSED)
 {
 	struct journal_numbers before, after;
 
@@ -236,7 +236,7 @@ static void who_was_away_for_a_moment_gets_the_log(void **state ATTR_UNUSED)
 	assert_int_equal(installs(2), 0);
 }
 
-static void so_does_who_comes_with_an_empty_disk(void **state ATTR_UNUSED)
+static void a_master_with_an_empty_disk_catches_up(void **state ATTR_UNUSED)
 {
 	sim_master_crash(&f.q.at[2]);
 	mount_many();
@@ -251,7 +251,7 @@ static void so_does_who_comes_with_an_empty_disk(void **state ATTR_UNUSED)
 }
 
 /* Member 2 votes, does not know it yet, and is needed. */
-static void who_does_not_know_that_it_votes_does(void **state ATTR_UNUSED)
+static void a_member_unaware_of_its_promotion_votes(void **state ATTR_UNUSED)
 {
 	unsigned ms, i;
 
@@ -281,7 +281,7 @@ static void join(unsigned i, unsigned through)
 	f.q.at[i].join[0] = NULL;
 }
 
-static void who_was_removed_is_told(void **state ATTR_UNUSED)
+static void a_removed_master_is_notified(void **state ATTR_UNUSED)
 {
 	struct err err;
 
@@ -294,7 +294,7 @@ static void who_was_removed_is_told(void **state ATTR_UNUSED)
 	assert_int_equal(master_health(master(2), &err), 0);
 }
 
-static void who_joins_asks_any_member(void **state ATTR_UNUSED)
+static void a_master_joins_through_any_member(void **state ATTR_UNUSED)
 {
 	assert_int_equal(change(2, false), 0);
 	sim_master_crash(&f.q.at[2]);
@@ -308,7 +308,7 @@ static void who_joins_asks_any_member(void **state ATTR_UNUSED)
 }
 
 /* It is another one, in the same place. */
-static void who_lost_its_disk_takes_its_own_place(void **state ATTR_UNUSED)
+static void a_wiped_master_replaces_its_old_member(void **state ATTR_UNUSED)
 {
 	sim_master_crash(&f.q.at[2]);
 	sim_disk_free(f.q.at[2].disk);
@@ -321,7 +321,7 @@ static void who_lost_its_disk_takes_its_own_place(void **state ATTR_UNUSED)
 	assert_int_equal(digest(2), digest(0));
 }
 
-static void who_stops_hands_over_first(void **state ATTR_UNUSED)
+static void a_stopping_leader_transfers_leadership(void **state ATTR_UNUSED)
 {
 	unsigned ms;
 
@@ -480,7 +480,7 @@ static void the_format_stays_while_a_master_is_older(void **state ATTR_UNUSED)
 }
 
 /* Member 2 says that it knows writing, and no users. */
-static void no_user_is_made_while_a_master_knows_none(void **state ATTR_UNUSED)
+static void users_need_support_by_all_masters(void **state ATTR_UNUSED)
 {
 	const struct rpc_identity identity = { .role = RPC_MASTER, .key = key };
 	const struct raft_request req = { .from = 3,
@@ -595,7 +595,7 @@ static void end_reading(struct reader *r)
 
 /* It lacks entries, so it cannot lead, and has seen later terms than the one
  * that can, which needs its vote. */
-static void who_is_behind_and_in_a_later_term_votes(void **state ATTR_UNUSED)
+static void a_lagging_member_in_a_later_term_votes(void **state ATTR_UNUSED)
 {
 	sim_master_crash(&f.q.at[2]);
 	assert_int_equal(mount_at("/a"), 0);
@@ -606,7 +606,7 @@ static void who_is_behind_and_in_a_later_term_votes(void **state ATTR_UNUSED)
 	assert_int_equal(leader(), 1);
 }
 
-static void who_was_cut_off_answers_nothing_old(void **state ATTR_UNUSED)
+static void a_partitioned_leader_serves_no_stale_reads(void **state ATTR_UNUSED)
 {
 	struct reader r = { 0 };
 
@@ -617,7 +617,7 @@ static void who_was_cut_off_answers_nothing_old(void **state ATTR_UNUSED)
 }
 
 /* SIGSTOP, and what others have said meanwhile has not been read. */
-static void nor_does_who_stood_still(void **state ATTR_UNUSED)
+static void a_paused_leader_serves_no_stale_reads(void **state ATTR_UNUSED)
 {
 	struct reader r = { 0 };
 
@@ -631,7 +631,7 @@ static void nor_does_who_stood_still(void **state ATTR_UNUSED)
 }
 
 /* A message of the leader that ends early, and says that all is committed. */
-static void what_is_committed_stays_so(void **state ATTR_UNUSED)
+static void committed_entries_stay_committed(void **state ATTR_UNUSED)
 {
 	struct journal *j = master(1)->journal;
 	struct raft_message m = {
@@ -658,8 +658,7 @@ static void on_led(struct journal_heir *h, int code)
 	h->id = 0;
 }
 
-static void who_learns_of_a_change_late_can_make_the_next(
-	void **state ATTR_UNUSED)
+static void a_late_learner_can_change_the_membership(void **state ATTR_UNUSED)
 {
 	struct journal_heir heir = { .id = 2, .done = on_led };
 
@@ -719,7 +718,7 @@ static void equal_trees_raise_no_alarm(void **state ATTR_UNUSED)
 	assert_int_equal(odd_ones(), 0);
 }
 
-static void a_master_with_another_tree_is_named(void **state ATTR_UNUSED)
+static void a_diverged_follower_is_reported(void **state ATTR_UNUSED)
 {
 	char texts[MASTERS][QUORUM_WARNING];
 	struct master *m = master(leader());
@@ -732,14 +731,14 @@ static void a_master_with_another_tree_is_named(void **state ATTR_UNUSED)
 	assert_non_null(strstr(texts[0], sim_address(3)));
 }
 
-static void so_is_a_leader_with_another_tree(void **state ATTR_UNUSED)
+static void a_diverged_leader_is_reported(void **state ATTR_UNUSED)
 {
 	plant_difference(leader());
 	assert_int_equal(odd_ones(), 1);
 	assert_int_equal(master(leader())->compare.diverged[0], leader() + 1);
 }
 
-static void trees_are_compared_by_themselves_too(void **state ATTR_UNUSED)
+static void namespaces_are_compared_periodically(void **state ATTR_UNUSED)
 {
 	struct compare *c = &master(leader())->compare;
 
@@ -786,7 +785,7 @@ static void hand_over(unsigned from, unsigned to)
 }
 
 /* It answers a message of an older term: what it has is not told by that. */
-static void a_leader_that_leads_again_does_not_overrate_who_fetches(
+static void a_reelected_leader_does_not_count_a_download(
 	void **state ATTR_UNUSED)
 {
 	unsigned ms;
@@ -810,7 +809,7 @@ static void a_leader_that_leads_again_does_not_overrate_who_fetches(
 }
 
 /* libraft keeps a change that it could not submit. */
-static void a_moment_without_room_keeps_nobody_from_joining(
+static void a_briefly_full_disk_does_not_prevent_a_join(
 	void **state ATTR_UNUSED)
 {
 	unsigned i, ms;
@@ -828,7 +827,7 @@ static void a_moment_without_room_keeps_nobody_from_joining(
 }
 
 /* A dead one is not asked to lead, though a command is in flight. */
-static void who_is_there_is_asked_to_lead(void **state ATTR_UNUSED)
+static void leadership_goes_to_a_responsive_master(void **state ATTR_UNUSED)
 {
 	static struct journal_heir heir = { .done = on_heir };
 	struct journal_record r = { .type = JOURNAL_mount };
@@ -851,29 +850,29 @@ static void who_is_there_is_asked_to_lead(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(equal_trees_raise_no_alarm),
-	  TEST_WITH(a_master_with_another_tree_is_named),
-	  TEST_WITH(so_is_a_leader_with_another_tree),
-	  TEST_WITH(trees_are_compared_by_themselves_too),
+	  TEST_WITH(a_diverged_follower_is_reported),
+	  TEST_WITH(a_diverged_leader_is_reported),
+	  TEST_WITH(namespaces_are_compared_periodically),
 	  TEST_WITH(all_members_have_the_same_tree),
-	  TEST_WITH(another_leads_when_the_leader_has_crashed),
-	  TEST_WITH(who_was_away_too_long_gets_a_checkpoint),
-	  TEST_WITH(who_fetches_from_a_leader_that_dies_asks_the_next),
-	  TEST_WITH(who_was_away_for_a_moment_gets_the_log),
-	  TEST_WITH(so_does_who_comes_with_an_empty_disk),
-	  TEST_WITH(who_does_not_know_that_it_votes_does),
-	  TEST_WITH(who_was_removed_is_told),
-	  TEST_WITH(who_joins_asks_any_member),
-	  TEST_WITH(who_lost_its_disk_takes_its_own_place),
-	  TEST_WITH(who_stops_hands_over_first),
+	  TEST_WITH(a_crashed_leader_is_replaced),
+	  TEST_WITH(a_follower_far_behind_gets_a_checkpoint),
+	  TEST_WITH(a_download_restarts_at_the_next_leader),
+	  TEST_WITH(a_follower_slightly_behind_gets_the_log),
+	  TEST_WITH(a_master_with_an_empty_disk_catches_up),
+	  TEST_WITH(a_member_unaware_of_its_promotion_votes),
+	  TEST_WITH(a_removed_master_is_notified),
+	  TEST_WITH(a_master_joins_through_any_member),
+	  TEST_WITH(a_wiped_master_replaces_its_old_member),
+	  TEST_WITH(a_stopping_leader_transfers_leadership),
 	  TEST_WITH(a_disk_that_fails_ends_its_master_only),
 	  TEST_WITH(a_command_that_a_master_does_not_know_is_refused),
-	  TEST_WITH(no_user_is_made_while_a_master_knows_none),
+	  TEST_WITH(users_need_support_by_all_masters),
 	  TEST_WITH(the_format_stays_while_a_master_is_older),
-	  TEST_WITH(who_is_behind_and_in_a_later_term_votes),
-	  TEST_WITH(who_was_cut_off_answers_nothing_old),
-	  TEST_WITH(a_leader_that_leads_again_does_not_overrate_who_fetches),
-	  TEST_WITH(a_moment_without_room_keeps_nobody_from_joining),
-	  TEST_WITH(who_is_there_is_asked_to_lead),
-	  TEST_WITH(nor_does_who_stood_still),
-	  TEST_WITH(what_is_committed_stays_so),
-	  TEST_WITH(who_learns_of_a_change_late_can_make_the_next))
+	  TEST_WITH(a_lagging_member_in_a_later_term_votes),
+	  TEST_WITH(a_partitioned_leader_serves_no_stale_reads),
+	  TEST_WITH(a_reelected_leader_does_not_count_a_download),
+	  TEST_WITH(a_briefly_full_disk_does_not_prevent_a_join),
+	  TEST_WITH(leadership_goes_to_a_responsive_master),
+	  TEST_WITH(a_paused_leader_serves_no_stale_reads),
+	  TEST_WITH(committed_entries_stay_committed),
+	  TEST_WITH(a_late_learner_can_change_the_membership))

@@ -1,4 +1,5 @@
-/* Open readers of replaced files, with a real master and real workers. */
+/* Tests that open files stay readable after they are overwritten or removed,
+ * with a real master and real workers. */
 
 #include "retention_fixture.h"
 
@@ -68,7 +69,7 @@ static void a_draft_stays_for_its_reader(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(1, &old), -ESTALE);
 }
 
-static void an_earlier_mark_of_a_draft_is_read(void **state ATTR_UNUSED)
+static void an_earlier_version_in_a_draft_is_readable(void **state ATTR_UNUSED)
 {
 	struct written w = draft_file("/data/a", SIZE, ON(2)), old;
 
@@ -83,7 +84,7 @@ static void an_earlier_mark_of_a_draft_is_read(void **state ATTR_UNUSED)
 	assert_readable(&w);
 }
 
-static void what_is_open_is_fetched_before_it_goes(void **state ATTR_UNUSED)
+static void an_open_file_is_loaded_before_its_removal(void **state ATTR_UNUSED)
 {
 	const struct written old = put_object("d/a", SIZE);
 
@@ -95,7 +96,7 @@ static void what_is_open_is_fetched_before_it_goes(void **state ATTR_UNUSED)
 	assert_int_equal(fake_ufs_numbers(f.bucket)->bytes, SIZE);
 }
 
-static void so_it_is_before_an_overwrite_that_waits(void **state ATTR_UNUSED)
+static void an_open_file_is_loaded_before_an_overwrite(void **state ATTR_UNUSED)
 {
 	const struct written old = put_object("a", SIZE);
 	struct written w;
@@ -108,7 +109,8 @@ static void so_it_is_before_an_overwrite_that_waits(void **state ATTR_UNUSED)
 	assert_readable(&old);
 }
 
-static void and_before_a_rename_over_it(void **state ATTR_UNUSED)
+static void an_open_file_is_loaded_before_a_rename_over_it(
+	void **state ATTR_UNUSED)
 {
 	const struct written old = put_object("d/a", SIZE);
 	const struct written other = put_object("d/b", MIB);
@@ -119,7 +121,8 @@ static void and_before_a_rename_over_it(void **state ATTR_UNUSED)
 	assert_readable(&old);
 }
 
-static void and_before_its_directory_moves(void **state ATTR_UNUSED)
+static void an_open_file_is_loaded_before_a_directory_move(
+	void **state ATTR_UNUSED)
 {
 	const struct written old = put_object("d/a", SIZE);
 	const struct written w =
@@ -132,7 +135,7 @@ static void and_before_its_directory_moves(void **state ATTR_UNUSED)
 	assert_readable(&w);
 }
 
-static void what_is_not_open_is_not_fetched(void **state ATTR_UNUSED)
+static void a_closed_file_is_not_loaded(void **state ATTR_UNUSED)
 {
 	const struct written old = put_object("a", SIZE);
 
@@ -142,7 +145,7 @@ static void what_is_not_open_is_not_fetched(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(1, &old), -ESTALE);
 }
 
-static void and_keeps_nobody_waiting(void **state ATTR_UNUSED)
+static void a_closed_file_delays_no_persisting(void **state ATTR_UNUSED)
 {
 	const struct written old = put_object("a", SIZE);
 	const struct written w =
@@ -154,7 +157,7 @@ static void and_keeps_nobody_waiting(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(1, &old), -ESTALE);
 }
 
-static void what_finds_no_room_delays_for_a_while(void **state ATTR_UNUSED)
+static void a_load_without_space_delays_for_a_while(void **state ATTR_UNUSED)
 {
 	const struct written old = put_object("a", 128 * MIB);
 
@@ -188,7 +191,7 @@ static void an_open_version_outlasts_the_leader(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(home_of(&old), &old), 0);
 }
 
-static void the_next_leader_cares_for_readers(void **state ATTR_UNUSED)
+static void the_next_leader_serves_open_versions(void **state ATTR_UNUSED)
 {
 	const struct written stored = put_object("a", SIZE);
 	const struct written staged =
@@ -218,14 +221,14 @@ static void files_of_a_removed_tree_are_read_too(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(a_draft_stays_for_its_reader),
-	  TEST_WITH(an_earlier_mark_of_a_draft_is_read),
-	  TEST_WITH(what_is_open_is_fetched_before_it_goes),
-	  TEST_WITH(so_it_is_before_an_overwrite_that_waits),
-	  TEST_WITH(and_before_a_rename_over_it),
-	  TEST_WITH(and_before_its_directory_moves),
-	  TEST_WITH(what_is_not_open_is_not_fetched),
-	  TEST_WITH(and_keeps_nobody_waiting),
-	  TEST_WITH(what_finds_no_room_delays_for_a_while),
+	  TEST_WITH(an_earlier_version_in_a_draft_is_readable),
+	  TEST_WITH(an_open_file_is_loaded_before_its_removal),
+	  TEST_WITH(an_open_file_is_loaded_before_an_overwrite),
+	  TEST_WITH(an_open_file_is_loaded_before_a_rename_over_it),
+	  TEST_WITH(an_open_file_is_loaded_before_a_directory_move),
+	  TEST_WITH(a_closed_file_is_not_loaded),
+	  TEST_WITH(a_closed_file_delays_no_persisting),
+	  TEST_WITH(a_load_without_space_delays_for_a_while),
 	  TEST_WITH(an_open_version_outlasts_the_leader),
-	  TEST_WITH(the_next_leader_cares_for_readers),
+	  TEST_WITH(the_next_leader_serves_open_versions),
 	  TEST_WITH(files_of_a_removed_tree_are_read_too))

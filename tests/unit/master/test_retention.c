@@ -1,4 +1,5 @@
-/* When drafts go, with a real master and real workers. */
+/* Tests when workers release the drafts of written files, with a real master
+ * and real workers. */
 
 #include "retention_fixture.h"
 
@@ -39,7 +40,7 @@ static void a_persisted_draft_becomes_a_cached_file(void **state ATTR_UNUSED)
 	assert_int_equal(fake_ufs_numbers(f.bucket)->reads, 0);
 }
 
-static void what_is_written_through_is_not_cached(void **state ATTR_UNUSED)
+static void a_through_write_is_not_cached(void **state ATTR_UNUSED)
 {
 	struct written w = draft_file("/data/a", SIZE, ON(1));
 
@@ -65,7 +66,7 @@ static void an_open_draft_stays_and_is_cached_later(void **state ATTR_UNUSED)
 	assert_within(PROMPTLY, !drafted_on(&w) && cached_on(1, &w) == SIZE);
 }
 
-static void a_draft_that_was_given_up_goes(void **state ATTR_UNUSED)
+static void an_abandoned_draft_is_deleted(void **state ATTR_UNUSED)
 {
 	const struct written kept =
 		write_file("/data/a", SIZE, ON(1), WRITE_MUST_CACHE);
@@ -76,7 +77,7 @@ static void a_draft_that_was_given_up_goes(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(1, &kept), 0);
 }
 
-static void of_a_dead_writer_only_the_committed_stays(void **state ATTR_UNUSED)
+static void a_dead_writer_leaves_only_committed_data(void **state ATTR_UNUSED)
 {
 	struct written committed = draft_file("/data/a", SIZE, ON(1));
 	const struct written w = draft_file("/data/b", SIZE, ON(1));
@@ -89,7 +90,7 @@ static void of_a_dead_writer_only_the_committed_stays(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(2, &committed), 0);
 }
 
-static void a_draft_stays_while_a_step_names_it(void **state ATTR_UNUSED)
+static void a_persist_operation_retains_its_draft(void **state ATTR_UNUSED)
 {
 	const struct written w =
 		write_file("/data/a", SIZE, ON(1), WRITE_ASYNC_THROUGH);
@@ -113,7 +114,7 @@ static void a_draft_stays_while_a_step_names_it(void **state ATTR_UNUSED)
 	assert_within(PROMPTLY, !drafted_on(&w));
 }
 
-static void drafts_of_replaced_and_removed_files_go(void **state ATTR_UNUSED)
+static void drafts_of_replaced_files_are_deleted(void **state ATTR_UNUSED)
 {
 	const struct written all[] = {
 		write_file("/data/a", SIZE, ON(1), WRITE_MUST_CACHE),
@@ -131,7 +132,7 @@ static void drafts_of_replaced_and_removed_files_go(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(3, &w), 0);
 }
 
-static void drafts_below_a_removed_tree_go(void **state ATTR_UNUSED)
+static void drafts_below_a_removed_tree_are_deleted(void **state ATTR_UNUSED)
 {
 	const struct written w =
 		write_file("/data/d/e/a", SIZE, ON(1), WRITE_MUST_CACHE);
@@ -159,7 +160,7 @@ static void a_worker_that_was_away_catches_up(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(1, &kept), 0);
 }
 
-static void no_master_of_another_cluster_drops_any(void **state ATTR_UNUSED)
+static void a_foreign_master_deletes_no_draft(void **state ATTR_UNUSED)
 {
 	const struct draft_info info = { .draft = 7, .ino = 7 };
 	const struct keep_request req = {
@@ -196,7 +197,7 @@ static void assert_still_staged(const struct written *w)
 	run(2000);
 }
 
-static void nothing_that_frees_the_cache_takes_a_draft(void **state ATTR_UNUSED)
+static void freeing_the_cache_keeps_drafts(void **state ATTR_UNUSED)
 {
 	const struct written w =
 		write_file("/data/a", 3 * MIB, ON(1) | ON(2), WRITE_MUST_CACHE);
@@ -228,7 +229,7 @@ static void nothing_that_frees_the_cache_takes_a_draft(void **state ATTR_UNUSED)
 	assert_within(PROMPTLY, !drafted_on(&w));
 }
 
-static void a_crowded_worker_hurries_persisting(void **state ATTR_UNUSED)
+static void a_full_worker_speeds_up_persisting(void **state ATTR_UNUSED)
 {
 	struct written w =
 		write_file("/data/a", SIZE, ON(1), WRITE_ASYNC_THROUGH);
@@ -241,7 +242,7 @@ static void a_crowded_worker_hurries_persisting(void **state ATTR_UNUSED)
 	assert_within(1500, bucket_has("b", &w));
 }
 
-static void more_is_written_than_a_worker_has_room_for(void **state ATTR_UNUSED)
+static void writes_can_exceed_a_workers_capacity(void **state ATTR_UNUSED)
 {
 	struct written all[24];
 	char name[32];
@@ -260,15 +261,15 @@ static void more_is_written_than_a_worker_has_room_for(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(a_persisted_draft_becomes_a_cached_file),
-	  TEST_WITH(what_is_written_through_is_not_cached),
+	  TEST_WITH(a_through_write_is_not_cached),
 	  TEST_WITH(an_open_draft_stays_and_is_cached_later),
-	  TEST_WITH(a_draft_that_was_given_up_goes),
-	  TEST_WITH(of_a_dead_writer_only_the_committed_stays),
-	  TEST_WITH(a_draft_stays_while_a_step_names_it),
-	  TEST_WITH(drafts_of_replaced_and_removed_files_go),
-	  TEST_WITH(drafts_below_a_removed_tree_go),
+	  TEST_WITH(an_abandoned_draft_is_deleted),
+	  TEST_WITH(a_dead_writer_leaves_only_committed_data),
+	  TEST_WITH(a_persist_operation_retains_its_draft),
+	  TEST_WITH(drafts_of_replaced_files_are_deleted),
+	  TEST_WITH(drafts_below_a_removed_tree_are_deleted),
 	  TEST_WITH(a_worker_that_was_away_catches_up),
-	  TEST_WITH(no_master_of_another_cluster_drops_any),
-	  TEST_WITH(nothing_that_frees_the_cache_takes_a_draft),
-	  TEST_WITH(a_crowded_worker_hurries_persisting),
-	  TEST_WITH(more_is_written_than_a_worker_has_room_for))
+	  TEST_WITH(a_foreign_master_deletes_no_draft),
+	  TEST_WITH(freeing_the_cache_keeps_drafts),
+	  TEST_WITH(a_full_worker_speeds_up_persisting),
+	  TEST_WITH(writes_can_exceed_a_workers_capacity))

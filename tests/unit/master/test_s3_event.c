@@ -1,4 +1,4 @@
-/* Events of S3, as Amazon and Ceph post them. */
+/* Tests the parsing of S3 event notifications from Amazon S3 and Ceph. */
 
 #include "lib/test.h"
 
@@ -13,12 +13,12 @@
 	"{\"eventVersion\":\"2.2\",\"s3\":{\"bucket\":{\"name\":" bucket \
 	"},\"object\":{\"key\":" key ",\"size\":7}}}"
 
-static struct event e;
+static struct s3_event e;
 static struct err err;
 
 static int read_text(const char *text)
 {
-	return event_read(&e, text, strlen(text), &err);
+	return s3_event_parse(&e, text, strlen(text), &err);
 }
 
 static void has_key(size_t i, const char *key)
@@ -28,7 +28,7 @@ static void has_key(size_t i, const char *key)
 	assert_memory_equal(e.keys[i].ptr, key, strlen(key));
 }
 
-static void all_its_keys_are_told(void **state ATTR_UNUSED)
+static void all_keys_are_returned(void **state ATTR_UNUSED)
 {
 	assert_int_equal(
 		read_text("{\"Records\":[" RECORD(
@@ -39,11 +39,11 @@ static void all_its_keys_are_told(void **state ATTR_UNUSED)
 	assert_int_equal(e.n, 2);
 	has_key(0, "a/1.png");
 	has_key(1, "a/2.png");
-	event_close(&e);
+	s3_event_close(&e);
 }
 
 /* Who encodes keys and who does not cannot be told apart. */
-static void a_key_that_may_be_encoded_is_two(void **state ATTR_UNUSED)
+static void an_encoded_key_yields_both_forms(void **state ATTR_UNUSED)
 {
 	assert_int_equal(read_text("{\"Records\":[" RECORD(
 				 "\"b\"", "\"a+b%2Fc%C3%A4%zz%2\"") "]}"),
@@ -51,10 +51,10 @@ static void a_key_that_may_be_encoded_is_two(void **state ATTR_UNUSED)
 	assert_int_equal(e.n, 2);
 	has_key(0, "a+b%2Fc%C3%A4%zz%2");
 	has_key(1, "a b/c\xc3\xa4%zz%2");
-	event_close(&e);
+	s3_event_close(&e);
 }
 
-static void what_is_no_event_is_refused(void **state ATTR_UNUSED)
+static void a_malformed_event_is_rejected(void **state ATTR_UNUSED)
 {
 	static const char *const texts[] = {
 		"",
@@ -80,7 +80,7 @@ static void what_is_no_event_is_refused(void **state ATTR_UNUSED)
 	}
 }
 
-static void too_many_are_refused(void **state ATTR_UNUSED)
+static void too_many_records_are_rejected(void **state ATTR_UNUSED)
 {
 	char *text = mem_alloc(200 * 600), *to = text;
 	int i;
@@ -95,5 +95,6 @@ static void too_many_are_refused(void **state ATTR_UNUSED)
 	free(text);
 }
 
-TEST_MAIN(TEST(all_its_keys_are_told), TEST(a_key_that_may_be_encoded_is_two),
-	  TEST(what_is_no_event_is_refused), TEST(too_many_are_refused))
+TEST_MAIN(TEST(all_keys_are_returned), TEST(an_encoded_key_yields_both_forms),
+	  TEST(a_malformed_event_is_rejected),
+	  TEST(too_many_records_are_rejected))

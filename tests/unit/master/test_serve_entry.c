@@ -1,4 +1,5 @@
-/* Calls that change entries which exist in the cache only. */
+/* Tests the calls that change namespace entries which exist only in the cache.
+ */
 
 #include "master_fixture.h"
 
@@ -121,8 +122,7 @@ static void an_entry_is_made_moved_changed_and_removed(void **state ATTR_UNUSED)
 	assert_int_equal(getattr(id), -ESTALE);
 }
 
-static void what_a_storage_has_is_refused_with_a_reason(
-	void **state ATTR_UNUSED)
+static void a_read_only_mount_rejects_changes(void **state ATTR_UNUSED)
 {
 	fake_ufs_put(f.bucket, "x", 1);
 	assert_int_equal(mount("/m"), 0);
@@ -154,7 +154,7 @@ static uint64_t n_inodes(void)
 	return totals.inodes;
 }
 
-static void what_is_large_is_freed_after_the_answer(void **state ATTR_UNUSED)
+static void a_large_tree_is_freed_after_the_reply(void **state ATTR_UNUSED)
 {
 	const struct unmount_request req = { { 9, 1000000 }, str("/m"), false };
 
@@ -178,7 +178,7 @@ static void what_is_large_is_freed_after_the_answer(void **state ATTR_UNUSED)
 	namespace_check(master_namespace(f.master.master));
 }
 
-TEST_MAIN(TEST_WITH(what_is_large_is_freed_after_the_answer),
+TEST_MAIN(TEST_WITH(a_large_tree_is_freed_after_the_reply),
 	  TEST_WITH(an_entry_is_made_moved_changed_and_removed),
-	  TEST_WITH(what_a_storage_has_is_refused_with_a_reason),
+	  TEST_WITH(a_read_only_mount_rejects_changes),
 	  TEST_WITH(entries_outlive_a_crash))

@@ -1,4 +1,4 @@
-/* Events of S3: keys that somebody says have changed. */
+/* Tests how the master revalidates the keys named in S3 event notifications. */
 
 #include "master_fixture.h"
 
@@ -37,7 +37,7 @@ static size_t n_known(const char *path)
 	return await() ? 0 : f.n;
 }
 
-static void an_event_is_a_place_to_look_at(void **state ATTR_UNUSED)
+static void an_event_revalidates_its_key(void **state ATTR_UNUSED)
 {
 	uint64_t id;
 
@@ -61,7 +61,7 @@ static void an_event_is_a_place_to_look_at(void **state ATTR_UNUSED)
 	assert_int_equal(n_known("/data/a"), 2);
 }
 
-static void what_nobody_knows_is_left_alone(void **state ATTR_UNUSED)
+static void an_event_for_an_uncached_path_is_ignored(void **state ATTR_UNUSED)
 {
 	uint64_t stats;
 
@@ -80,7 +80,7 @@ static void what_nobody_knows_is_left_alone(void **state ATTR_UNUSED)
 	assert_int_equal(n_stats(), stats + 2); /* by stat_path() */
 }
 
-static void a_name_that_was_not_there_is_seen_at_once(void **state ATTR_UNUSED)
+static void an_event_clears_a_negative_entry(void **state ATTR_UNUSED)
 {
 	fake_ufs_put(f.bucket, "a/x", 1);
 	assert_int_equal(mount("/data"), 0);
@@ -115,7 +115,8 @@ static void directories_come_and_go_with_their_files(void **state ATTR_UNUSED)
 	assert_int_equal(n_known("/data"), 1);
 }
 
-static void only_what_the_prefix_has_is_looked_at(void **state ATTR_UNUSED)
+static void keys_outside_the_mounted_prefix_are_ignored(
+	void **state ATTR_UNUSED)
 {
 	fake_ufs_put(f.bucket, "a/x", 1);
 	assert_int_equal(mount("/data"), 0);
@@ -129,7 +130,7 @@ static void only_what_the_prefix_has_is_looked_at(void **state ATTR_UNUSED)
 	assert_int_equal(f.n, 1);
 }
 
-static void who_cannot_be_asked_is_an_error(void **state ATTR_UNUSED)
+static void an_unreachable_storage_is_an_error(void **state ATTR_UNUSED)
 {
 	fake_ufs_put(f.bucket, "a/x", 1);
 	assert_int_equal(mount("/data"), 0);
@@ -139,9 +140,9 @@ static void who_cannot_be_asked_is_an_error(void **state ATTR_UNUSED)
 	assert_int_equal(look_at("a/x"), 0);
 }
 
-TEST_MAIN(TEST_WITH(an_event_is_a_place_to_look_at),
-	  TEST_WITH(what_nobody_knows_is_left_alone),
-	  TEST_WITH(a_name_that_was_not_there_is_seen_at_once),
+TEST_MAIN(TEST_WITH(an_event_revalidates_its_key),
+	  TEST_WITH(an_event_for_an_uncached_path_is_ignored),
+	  TEST_WITH(an_event_clears_a_negative_entry),
 	  TEST_WITH(directories_come_and_go_with_their_files),
-	  TEST_WITH(only_what_the_prefix_has_is_looked_at),
-	  TEST_WITH(who_cannot_be_asked_is_an_error))
+	  TEST_WITH(keys_outside_the_mounted_prefix_are_ignored),
+	  TEST_WITH(an_unreachable_storage_is_an_error))

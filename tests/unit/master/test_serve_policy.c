@@ -1,4 +1,5 @@
-/* Rules of paths: who is told, what a pin needs, and how a TTL ends. */
+/* Tests path policies: how workers are notified, the space check for pins, and
+ * the expiry of TTLs. */
 
 #include "jobs_fixture.h"
 
@@ -67,7 +68,7 @@ static int free_path(const char *path, bool force)
 	return await();
 }
 
-static void a_holder_is_told_of_a_change(void **state ATTR_UNUSED)
+static void a_holder_is_notified_of_a_change(void **state ATTR_UNUSED)
 {
 	uint64_t file = stat_path("/data/0/0/f", false);
 	uint64_t other = stat_path("/data/1/1/f", false);
@@ -87,7 +88,7 @@ static void a_holder_is_told_of_a_change(void **state ATTR_UNUSED)
 	assert_false(knows_pin(0, file));
 }
 
-static void who_reports_later_hears_it_too(void **state ATTR_UNUSED)
+static void a_later_holder_is_notified_too(void **state ATTR_UNUSED)
 {
 	uint64_t file = stat_path("/data/0/0/f", false);
 
@@ -115,7 +116,7 @@ static void register_life(int n, uint64_t life)
 	assert_int_equal(await(), 0);
 }
 
-static void who_was_away_hears_of_all_that_it_has(void **state ATTR_UNUSED)
+static void a_returning_worker_gets_all_its_policies(void **state ATTR_UNUSED)
 {
 	uint64_t file = stat_path("/data/0/0/f", false);
 	const struct heartbeat_request req = {
@@ -141,7 +142,7 @@ static void who_was_away_hears_of_all_that_it_has(void **state ATTR_UNUSED)
 	assert_true(knows_pin(0, file));
 }
 
-static void what_is_pinned_is_freed_by_force_only(void **state ATTR_UNUSED)
+static void pinned_data_is_freed_only_by_force(void **state ATTR_UNUSED)
 {
 	uint64_t file = stat_path("/data/0/0/f", false);
 
@@ -261,7 +262,7 @@ static void come_back_with(uint64_t file)
 	sim_run(f.loop, 50);
 }
 
-static void a_worker_that_restarts_is_told_at_once(void **state ATTR_UNUSED)
+static void a_restarted_worker_is_notified_at_once(void **state ATTR_UNUSED)
 {
 	const uint64_t file = pinned_file();
 
@@ -273,8 +274,7 @@ static void a_worker_that_restarts_is_told_at_once(void **state ATTR_UNUSED)
 	assert_false(knows_pin(0, file));
 }
 
-static void a_change_is_told_after_hours_and_by_the_next_leader(
-	void **state ATTR_UNUSED)
+static void notifications_survive_hours_and_elections(void **state ATTR_UNUSED)
 {
 	const uint64_t file = pinned_file();
 
@@ -288,8 +288,7 @@ static void a_change_is_told_after_hours_and_by_the_next_leader(
 	assert_false(knows_pin(0, file));
 }
 
-static void a_worker_without_the_files_hears_of_a_change(
-	void **state ATTR_UNUSED)
+static void a_worker_without_the_files_is_notified(void **state ATTR_UNUSED)
 {
 	worker_register(0);
 	sim_run(f.loop, 100);
@@ -321,15 +320,15 @@ static void a_ttl_ends_for_a_worker_that_was_away(void **state ATTR_UNUSED)
 	assert_int_equal(f.workers[1].drops, 0);
 }
 
-TEST_MAIN(TEST_WITH(a_holder_is_told_of_a_change),
-	  TEST_WITH(who_reports_later_hears_it_too),
-	  TEST_WITH(who_was_away_hears_of_all_that_it_has),
-	  TEST_WITH(what_is_pinned_is_freed_by_force_only),
+TEST_MAIN(TEST_WITH(a_holder_is_notified_of_a_change),
+	  TEST_WITH(a_later_holder_is_notified_too),
+	  TEST_WITH(a_returning_worker_gets_all_its_policies),
+	  TEST_WITH(pinned_data_is_freed_only_by_force),
 	  TEST_WITH(a_pin_that_does_not_fit_is_refused),
 	  TEST_WITH(a_ttl_ends_within_a_minute),
 	  TEST_WITH(a_ttl_that_ended_without_masters_is_ended_by_the_next),
 	  TEST_WITH(contradictions_are_refused_with_the_numbers),
-	  TEST_WITH(a_worker_that_restarts_is_told_at_once),
-	  TEST_WITH(a_change_is_told_after_hours_and_by_the_next_leader),
-	  TEST_WITH(a_worker_without_the_files_hears_of_a_change),
+	  TEST_WITH(a_restarted_worker_is_notified_at_once),
+	  TEST_WITH(notifications_survive_hours_and_elections),
+	  TEST_WITH(a_worker_without_the_files_is_notified),
 	  TEST_WITH(a_ttl_ends_for_a_worker_that_was_away))

@@ -1,4 +1,4 @@
-/* The calls about users and tokens. */
+/* Tests the master's calls about gateway users and tokens. */
 
 #include "master_fixture.h"
 
@@ -68,7 +68,7 @@ static void all_users_fit_into_one_answer(void **state ATTR_UNUSED)
 	assert_int_equal(count_users(0), USERS_MAX);
 }
 
-static void users_are_told_only_after_a_change(void **state ATTR_UNUSED)
+static void users_are_sent_only_after_a_change(void **state ATTR_UNUSED)
 {
 	assert_int_equal(add_user(1, key), 0);
 	assert_int_equal(count_users(0), 1);
@@ -77,7 +77,7 @@ static void users_are_told_only_after_a_change(void **state ATTR_UNUSED)
 	assert_int_equal(count_users(f.id), 2);
 }
 
-static void a_retry_is_no_second_user(void **state ATTR_UNUSED)
+static void adding_a_user_is_idempotent(void **state ATTR_UNUSED)
 {
 	assert_int_equal(add_user(1, key), 0);
 	f.sequence--;
@@ -85,7 +85,7 @@ static void a_retry_is_no_second_user(void **state ATTR_UNUSED)
 	assert_int_equal(add_user(1, key), -EEXIST);
 }
 
-static void a_secret_that_nobody_can_open_is_refused(void **state ATTR_UNUSED)
+static void an_undecryptable_secret_is_rejected(void **state ATTR_UNUSED)
 {
 	const uint8_t other[SECRET_KEY_LEN] = "of another cluster";
 
@@ -94,6 +94,6 @@ static void a_secret_that_nobody_can_open_is_refused(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(all_users_fit_into_one_answer),
-	  TEST_WITH(users_are_told_only_after_a_change),
-	  TEST_WITH(a_retry_is_no_second_user),
-	  TEST_WITH(a_secret_that_nobody_can_open_is_refused))
+	  TEST_WITH(users_are_sent_only_after_a_change),
+	  TEST_WITH(adding_a_user_is_idempotent),
+	  TEST_WITH(an_undecryptable_secret_is_rejected))

@@ -1,5 +1,5 @@
-/* Changes in a mount that takes writes: what its storage is asked, and when
- * they are answered.  There is no worker, so nothing is persisted. */
+/* Tests changes in a writable mount: which storage requests they cause, and
+ * when they are answered.  There is no worker, so nothing is persisted. */
 
 #include "master_fixture.h"
 
@@ -123,8 +123,7 @@ static void the_removal_of_one_version_spares_a_later_one(
 	assert_int_equal(stat_path("/m/f", false), -ENOENT);
 }
 
-static void what_only_the_storage_knew_is_not_made_again(
-	void **state ATTR_UNUSED)
+static void a_name_in_the_storage_is_not_created_again(void **state ATTR_UNUSED)
 {
 	assert_int_equal(mount_writable(NULL), 0);
 	fake_ufs_put(f.bucket, "a/b/x", 1);
@@ -137,7 +136,7 @@ static void what_only_the_storage_knew_is_not_made_again(
 	assert_int_equal(move("/m/d", "/m/fuller"), -ENOTEMPTY);
 }
 
-static void what_is_new_costs_the_storage_no_question(void **state ATTR_UNUSED)
+static void a_new_directory_needs_no_storage_request(void **state ATTR_UNUSED)
 {
 	uint64_t asked;
 
@@ -168,7 +167,7 @@ static void a_directory_that_only_the_journal_has_is_listed_and_removed(
 	assert_int_equal(take("/m/e", REMOVE_DIRECTORY), 0);
 }
 
-static void what_left_the_cache_only_does_not_count_as_missing(
+static void a_cache_only_removal_leaves_no_negative_entry(
 	void **state ATTR_UNUSED)
 {
 	assert_int_equal(mount_writable(NULL), 0);
@@ -183,7 +182,7 @@ static void what_left_the_cache_only_does_not_count_as_missing(
 	assert_int_equal(create("/m/x", S_IFREG), -EEXIST);
 }
 
-static void what_was_removed_is_not_found_again(void **state ATTR_UNUSED)
+static void a_removed_file_is_not_found_again(void **state ATTR_UNUSED)
 {
 	fake_ufs_put(f.bucket, "x", 1);
 	assert_int_equal(mount_writable(NULL), 0);
@@ -200,7 +199,7 @@ static int plan_write(uint64_t ino)
 	return await();
 }
 
-static void what_its_storage_has_replaced_does_not_count_as_removed(
+static void a_file_replaced_in_the_storage_is_not_removed(
 	void **state ATTR_UNUSED)
 {
 	uint64_t ino;
@@ -231,8 +230,7 @@ static void a_moved_directory_is_not_shown_in_part(void **state ATTR_UNUSED)
 	assert_int_equal(f.n, 2);
 }
 
-static void a_directory_that_is_written_is_asked_only_for_what_is_missed(
-	void **state ATTR_UNUSED)
+static void a_written_directory_looks_up_only_misses(void **state ATTR_UNUSED)
 {
 	char path[16];
 	uint64_t asked;
@@ -276,7 +274,7 @@ static void an_old_listing_does_not_let_a_foreign_file_be_overwritten(
 	assert_true(n_stats() - asked < 20);
 }
 
-static void writing_goes_on_while_the_storage_is_away(void **state ATTR_UNUSED)
+static void writing_continues_during_a_storage_outage(void **state ATTR_UNUSED)
 {
 	uint64_t asked;
 
@@ -295,7 +293,7 @@ static void writing_goes_on_while_the_storage_is_away(void **state ATTR_UNUSED)
 	assert_int_equal(create("/m/unlisted/y", S_IFREG), 0);
 }
 
-static void the_nearest_write_type_holds(void **state ATTR_UNUSED)
+static void the_most_specific_write_type_wins(void **state ATTR_UNUSED)
 {
 	assert_int_equal(mount_writable("sometimes"), -EINVAL);
 	assert_int_equal(mount_writable(NULL), 0);
@@ -342,8 +340,7 @@ static void a_storage_that_cannot_write_is_not_mounted_writable(
 	assert_non_null(strstr(f.text, "leave out --writable"));
 }
 
-static void a_repeated_commit_is_not_told_a_later_version(
-	void **state ATTR_UNUSED)
+static void a_retried_commit_returns_no_later_version(void **state ATTR_UNUSED)
 {
 	uint64_t ino, first;
 
@@ -368,8 +365,7 @@ static void on_ignored(struct rpc_pending *p ATTR_UNUSED, int code ATTR_UNUSED,
 {
 }
 
-static void a_retry_right_behind_its_first_attempt_is_told_so(
-	void **state ATTR_UNUSED)
+static void an_immediate_retry_is_recognized(void **state ATTR_UNUSED)
 {
 	const struct create_request req = { .origin = { 7, 1 },
 					    .at = at("/m/f"),
@@ -405,8 +401,7 @@ static bool is_answered_at_once(const char *path, uint64_t session)
 	return false;
 }
 
-static void a_change_waits_only_for_others_whom_it_concerns(
-	void **state ATTR_UNUSED)
+static void a_change_waits_only_for_affected_clients(void **state ATTR_UNUSED)
 {
 	assert_int_equal(mount_writable(NULL), 0);
 	assert_int_equal(create("/m/a", S_IFDIR), 0);
@@ -475,19 +470,19 @@ static void a_client_that_keeps_losing_gets_a_turn(void **state ATTR_UNUSED)
 TEST_MAIN(
 	TEST_WITH(a_client_that_keeps_losing_gets_a_turn),
 	TEST_WITH(the_removal_of_one_version_spares_a_later_one),
-	TEST_WITH(what_only_the_storage_knew_is_not_made_again),
-	TEST_WITH(what_is_new_costs_the_storage_no_question),
+	TEST_WITH(a_name_in_the_storage_is_not_created_again),
+	TEST_WITH(a_new_directory_needs_no_storage_request),
 	TEST_WITH(a_directory_that_only_the_journal_has_is_listed_and_removed),
-	TEST_WITH(what_left_the_cache_only_does_not_count_as_missing),
-	TEST_WITH(what_was_removed_is_not_found_again),
-	TEST_WITH(what_its_storage_has_replaced_does_not_count_as_removed),
+	TEST_WITH(a_cache_only_removal_leaves_no_negative_entry),
+	TEST_WITH(a_removed_file_is_not_found_again),
+	TEST_WITH(a_file_replaced_in_the_storage_is_not_removed),
 	TEST_WITH(a_moved_directory_is_not_shown_in_part),
-	TEST_WITH(a_directory_that_is_written_is_asked_only_for_what_is_missed),
+	TEST_WITH(a_written_directory_looks_up_only_misses),
 	TEST_WITH(an_old_listing_does_not_let_a_foreign_file_be_overwritten),
-	TEST_WITH(writing_goes_on_while_the_storage_is_away),
-	TEST_WITH(the_nearest_write_type_holds),
+	TEST_WITH(writing_continues_during_a_storage_outage),
+	TEST_WITH(the_most_specific_write_type_wins),
 	TEST_WITH(a_late_retry_is_not_applied_again),
 	TEST_WITH(a_storage_that_cannot_write_is_not_mounted_writable),
-	TEST_WITH(a_repeated_commit_is_not_told_a_later_version),
-	TEST_WITH(a_retry_right_behind_its_first_attempt_is_told_so),
-	TEST_WITH(a_change_waits_only_for_others_whom_it_concerns))
+	TEST_WITH(a_retried_commit_returns_no_later_version),
+	TEST_WITH(an_immediate_retry_is_recognized),
+	TEST_WITH(a_change_waits_only_for_affected_clients))

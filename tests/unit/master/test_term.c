@@ -1,4 +1,4 @@
-/* A master that leads, stops to lead, and leads again, in one process. */
+/* Tests a master that loses and regains leadership within one process. */
 
 #include "jobs_fixture.h"
 
@@ -42,7 +42,7 @@ static void begin_term(void)
 	f.master.master->term = term_begin(&options);
 }
 
-static void a_job_goes_on_in_the_next_term(void **state ATTR_UNUSED)
+static void a_job_resumes_in_the_next_term(void **state ATTR_UNUSED)
 {
 	struct fake_worker *w = &f.workers[0];
 	uint64_t job;
@@ -81,7 +81,7 @@ static void begin_stat(const char *path)
 	rpc_call(f.client, RPC_MASTER_METHOD(stat), &f.pending, &req, on_any);
 }
 
-static void what_is_under_way_has_time_to_end(void **state ATTR_UNUSED)
+static void work_in_flight_is_drained(void **state ATTR_UNUSED)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 500, .max_ms = 500 };
 
@@ -96,7 +96,7 @@ static void what_is_under_way_has_time_to_end(void **state ATTR_UNUSED)
 }
 
 /* Another master may have led meanwhile, and have learned something newer. */
-static void an_answer_to_the_last_term_is_not_learned(void **state ATTR_UNUSED)
+static void a_storage_reply_to_an_old_term_is_ignored(void **state ATTR_UNUSED)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 500, .max_ms = 500 };
 	struct namespace *tree = master_namespace(f.master.master);
@@ -117,6 +117,6 @@ static void an_answer_to_the_last_term_is_not_learned(void **state ATTR_UNUSED)
 	assert_int_not_equal(namespace_digest(tree), before);
 }
 
-TEST_MAIN(TEST_WITH(a_job_goes_on_in_the_next_term),
-	  TEST_WITH(what_is_under_way_has_time_to_end),
-	  TEST_WITH(an_answer_to_the_last_term_is_not_learned))
+TEST_MAIN(TEST_WITH(a_job_resumes_in_the_next_term),
+	  TEST_WITH(work_in_flight_is_drained),
+	  TEST_WITH(a_storage_reply_to_an_old_term_is_ignored))
