@@ -1,15 +1,16 @@
 /*
- * Jobs "distributedCp" and "distributedMv" (wire/copy_job.h).
+ * The "distributedCp" and "distributedMv" jobs, which copy or move a directory
+ * tree within the namespace (wire/copy_job.h).  The phases are:
  *
- * When all goes well, files are counted first, for which directories that are
- * not known are listed.  Then each entry is copied (copy_entry.c), a directory
- * before what is in it.  Then the job waits for the storage where it has to; a
- * move removes each source as its copy is safe, if it is still the version that
- * was copied.  At last directories get their times, the deepest first, and
- * those of a move go if they are empty.
+ * 1. Count the files, listing directories from the storage where needed.
+ * 2. Copy each entry (copy_entry.c), a directory before its contents.
+ * 3. Wait for the copies that must be persisted.  A move removes each source
+ * once its copy is safe, if the source is still the version that was copied.
+ * 4. Set the directories' mtimes, deepest first.  A move removes the source
+ *    directories that are empty.
  *
- * What fails is counted, and the rest goes on.  A storage that is away is
- * waited for, until the job is cancelled.
+ * Failures: a failed entry is counted, and the job continues.  The job waits
+ * for an unreachable storage until it is cancelled.
  */
 #include "master/jobs/copy.h"
 
@@ -23,10 +24,10 @@
 #include "base/time_ns.h"
 #include "wire/copy_job.h"
 
-#define LOOK_MS 50 /* whether the storage has a copy by now */
+#define POLL_MS 50 /* polling interval while a copy is being persisted */
 
-/* Files under way take this part of the caches at most. */
-#define ROOM_SHARE 8
+/* Files in flight take at most 1/SPACE_SHARE of the cache capacity. */
+#define SPACE_SHARE 8
 
 static struct copy_job *copy_of(struct job *job)
 {
@@ -38,10 +39,10 @@ static struct namespace *tree(const struct copy_job *c)
 	return journal_namespace(c->job.jobs->o.journal);
 }
 
-/* The beginning. */
+/* Setup. */
 
-/* Paths are compared by their bytes, so there is one way to write each. */
-static bool is_plain(schema_bytes path)
+/* Paths are compared bytewise, so only the canonical form is accepted. */
+static bool is_canonical(schema_bytes path)
 {
 	return path_ok(path.ptr, path.len) &&
 	       !memmem(path.ptr, path.len, "//", 2) &&
@@ -53,16 +54,17 @@ static int copy_check(const struct jobs *jobs ATTR_UNUSED,
 {
 	const schema_bytes *from = &req->path, *to = req->paths.at;
 
-	if (req->paths.n != COPY_JOB_WORDS || !is_plain(*from) ||
-	    !is_plain(to[COPY_JOB_TO]))
+	if (req->paths.n != COPY_JOB_WORDS || !is_canonical(*from) ||
+	    !is_canonical(to[COPY_JOB_TO]))
 		return err_set(
 			err, -EINVAL,
-			"a copy wants two absolute paths, and how it goes");
+			"a copy job needs two absolute paths and its options");
 	if (from->len == 1 || (to->len >= from->len &&
 			       memcmp(to->ptr, from->ptr, from->len) == 0 &&
 			       (to->len == from->len ||
 				((const char *)to->ptr)[from->len] == '/')))
-		return err_set(err, -EINVAL, "%.*s cannot go into itself",
+		return err_set(err, -EINVAL,
+			       "cannot copy or move %.*s into itself",
 			       (int)from->len, (const char *)from->ptr);
 	return 0;
 }
@@ -79,8 +81,7 @@ static void copy_begin(struct job *job, const struct job_info *info)
 
 	for (i = 0; i < COPY_JOB_WORDS; i++) {
 		if (namespace_job_path(tree(c), job->id, &place, &word))
-			word = info->path; /* copy_check() lets no such job
-					      begin */
+			word = info->path; /* ruled out by copy_check() */
 		words[i] = mem_strn(word.ptr, word.len);
 	}
 	c->from = mem_strn(info->path.ptr, info->path.len);
@@ -92,7 +93,7 @@ static void copy_begin(struct job *job, const struct job_info *info)
 	c->started_ns = info->started_ms * TIME_NS_MS;
 	free(words[COPY_JOB_TYPE]);
 	free(words[COPY_JOB_IF_THERE]);
-	list_init(&c->look_again.link);
+	list_init(&c->poll.link);
 	job_walk_open(&c->walk, job, info, &o);
 }
 
@@ -112,9 +113,10 @@ static int count_next(struct copy_job *c)
 
 void copy_job_note(struct copy_job *c, const struct copied *copied)
 {
-	if (c->n_copied == c->room) {
-		c->room = c->room ? 2 * c->room : 64;
-		c->copied = mem_resize(c->copied, c->room, sizeof(*c->copied));
+	if (c->n_copied == c->capacity) {
+		c->capacity = c->capacity ? 2 * c->capacity : 64;
+		c->copied =
+			mem_resize(c->copied, c->capacity, sizeof(*c->copied));
 	}
 	c->copied[c->n_copied++] = *copied;
 }
@@ -132,12 +134,13 @@ int copy_job_source_path(const struct copy_job *c, uint64_t id,
 	return 0;
 }
 
-/* For its directory, or for room: half-written files cannot be persisted, so
- * too many of them would wait for each other. */
+/* Whether the entry must wait for its parent directory, or for cache space.
+ * Partly written files cannot be persisted, so too many of them would deadlock.
+ */
 static bool must_wait(const struct copy_job *c, const struct inode_view *v)
 {
 	const struct worker_set set = workers_set(c->job.jobs->o.workers);
-	uint64_t bytes = 0, room = 0;
+	uint64_t bytes = 0, capacity = 0;
 	const struct job_file *f;
 	const struct list *l;
 	unsigned i;
@@ -149,8 +152,8 @@ static bool must_wait(const struct copy_job *c, const struct inode_view *v)
 		bytes += f->length;
 	}
 	for (i = 0; i < set.n; i++)
-		room += set.workers[i].weight;
-	return bytes && bytes + v->length > room / ROOM_SHARE;
+		capacity += set.workers[i].weight;
+	return bytes && bytes + v->length > capacity / SPACE_SHARE;
 }
 
 static int entries_next(struct copy_job *c)
@@ -171,16 +174,16 @@ static int entries_next(struct copy_job *c)
 	return 1;
 }
 
-/* What is left to do when all is copied. */
+/* The phases after copying. */
 
-struct last_change {
+struct final_change {
 	struct journal_req journal;
 	struct copy_job *job;
 	uint64_t source; /* that is being removed; or 0 */
 };
 
-static void source_stays(struct copy_job *c, uint64_t source, int code,
-			 const char *why)
+static void report_source_kept(struct copy_job *c, uint64_t source, int code,
+			       const char *why)
 {
 	char path[PATH_BYTES];
 	struct inode_view v;
@@ -188,22 +191,25 @@ static void source_stays(struct copy_job *c, uint64_t source, int code,
 
 	if (namespace_get_ino(tree(c), source, &v) ||
 	    namespace_path(tree(c), v.id, path, sizeof(path)) < 0)
-		return; /* it is gone all the same */
-	err_set(&err, code, "%s stays: %s", path, why);
+		return; /* it is gone anyway */
+	err_set(&err, code, "%s was not removed: %s", path, why);
 	job_keep_error(&c->job, code, err.msg);
 	c->job.files_failed++;
 }
 
-/* A directory that stays for a file that has failed is no failure more. */
+/* A directory that is not empty because a file has failed is not counted as a
+ * further failure. */
 static void on_changed(struct journal_req *req,
 		       const struct namespace_result *res)
 {
-	struct last_change *l = container_of(req, struct last_change, journal);
+	struct final_change *l =
+		container_of(req, struct final_change, journal);
 	struct copy_job *c = l->job;
 
 	if (res->code && l->source &&
 	    !(res->code == -ENOTEMPTY && c->job.err.code))
-		source_stays(c, l->source, res->code, err_text(res->code));
+		report_source_kept(c, l->source, res->code,
+				   err_text(res->code));
 	free(l);
 	job_work_end(&c->job);
 }
@@ -211,7 +217,7 @@ static void on_changed(struct journal_req *req,
 static void change(struct copy_job *c, struct journal_record *r,
 		   uint64_t source)
 {
-	struct last_change *l = mem_alloc(sizeof(*l));
+	struct final_change *l = mem_alloc(sizeof(*l));
 
 	l->job = c;
 	l->source = source;
@@ -219,8 +225,8 @@ static void change(struct copy_job *c, struct journal_record *r,
 	journal_submit(c->job.jobs->o.journal, r, &l->journal, on_changed);
 }
 
-/* The record names the path and the version, so that it spares what a record
- * before it renames or writes. */
+/* The record names both the path and the version, so it removes nothing that an
+ * earlier record has renamed or rewritten. */
 static void remove_source(struct copy_job *c, const struct copied *k)
 {
 	struct journal_record r = { .type = JOURNAL_remove };
@@ -228,8 +234,8 @@ static void remove_source(struct copy_job *c, const struct copied *k)
 	const char *path = k->link_path ? k->link_path : found;
 
 	if (!k->link_path && copy_job_source_path(c, k->source, found)) {
-		source_stays(c, k->source, -ESTALE,
-			     "it was changed or moved meanwhile");
+		report_source_kept(c, k->source, -ESTALE,
+				   "it was changed or moved during the job");
 		return;
 	}
 	r.remove.at =
@@ -239,9 +245,9 @@ static void remove_source(struct copy_job *c, const struct copied *k)
 	change(c, &r, k->source);
 }
 
-static void on_look_again(struct timer *t)
+static void on_poll(struct timer *t)
 {
-	job_go_on(&container_of(t, struct copy_job, look_again)->job);
+	job_schedule(&container_of(t, struct copy_job, poll)->job);
 }
 
 static int settle_next(struct copy_job *c)
@@ -257,9 +263,9 @@ static int settle_next(struct copy_job *c)
 	if (is_safe && k->awaited && copy.mount &&
 	    copy.persistence != PERSISTED) {
 		if (copy.persistence == TO_BE_PERSISTED) {
-			loop_timer_stop(&c->look_again);
-			loop_timer_start(c->job.jobs->o.loop, &c->look_again,
-					 LOOK_MS, on_look_again);
+			loop_timer_stop(&c->poll);
+			loop_timer_start(c->job.jobs->o.loop, &c->poll, POLL_MS,
+					 on_poll);
 			return -EAGAIN;
 		}
 		is_safe = false;
@@ -270,13 +276,13 @@ static int settle_next(struct copy_job *c)
 	if (is_safe)
 		remove_source(c, k);
 	else
-		source_stays(c, k->source, -ESTALE,
-			     "its copy is gone, or not persisted");
+		report_source_kept(c, k->source, -ESTALE,
+				   "its copy is missing or not persisted");
 	return 1;
 }
 
-/* Records are applied in their order, so a directory need not wait for those in
- * it. */
+/* Records are applied in order, so a directory need not wait for the records of
+ * its contents. */
 static int directories_next(struct copy_job *c)
 {
 	struct journal_record r = { .type = JOURNAL_set_attr };
@@ -315,8 +321,9 @@ static int copy_next(struct job *job)
 	}
 }
 
-/* The walk has all that is below a directory, but not that itself.  False:
- * there is no source, which a move may have seen to under the last leader. */
+/* Starts with the source directory itself, which the walk does not return.
+ * Returns false if the source does not exist.  That is no error for a move that
+ * finished under the previous leader. */
 static bool begin_entries(struct copy_job *c)
 {
 	struct inode_view v;
@@ -369,7 +376,7 @@ static bool copy_close(struct job *job)
 
 	if (!job_walk_close(&c->walk))
 		return false;
-	loop_timer_stop(&c->look_again);
+	loop_timer_stop(&c->poll);
 	for (size_t i = 0; i < c->n_copied; i++)
 		free(c->copied[i].link_path);
 	free(c->copied);

@@ -1,5 +1,5 @@
-/* What the job that copies (copy.c) shares with the work on one of its entries
- * (copy_entry.c). */
+/* The state of a copy or move job, shared by its phases (copy.c) and the code
+ * that copies one entry (copy_entry.c). */
 #pragma once
 
 #include "master/jobs/job_file.h"
@@ -7,16 +7,16 @@
 
 #define PATH_BYTES 4097
 
-/* An entry whose copy is made, and of which something is left to do. */
+/* An entry that has been copied, and that a later phase must visit. */
 struct copied {
 	uint64_t source;   /* the id of the version that was copied */
 	uint64_t ino;      /* of the copy */
-	uint64_t mtime_ns; /* that a directory is to get; 0: it keeps its own */
-	/* Owned.  Of a source with several names, the one that was copied: the
-	 * id stands for all.  Else NULL. */
+	uint64_t mtime_ns; /* to set on a directory; 0: leave it unchanged */
+	/* Owned.  If the source has hard links, the name that was copied, since
+	 * they share the id.  Otherwise NULL. */
 	char *link_path;
 	bool is_directory;
-	bool awaited; /* the storage is to have it before the job goes on */
+	bool awaited; /* the job waits until the copy is persisted */
 };
 
 struct copy_job {
@@ -26,20 +26,22 @@ struct copy_job {
 	bool replace, move;
 	uint64_t started_ns;
 
-	/* copy.c's */
+	/* private to copy.c */
 	enum { COPY_COUNT, COPY_ENTRIES, COPY_SETTLE, COPY_DIRECTORIES } phase;
 	struct job_walk walk;
-	uint64_t held;         /* the ino of an entry whose turn it is; or 0 */
-	struct copied *copied; /* each directory before what is in it */
-	size_t n_copied, room, at;
-	struct timer look_again;
+	uint64_t held; /* ino of the next entry, if it had to wait; or 0 */
+	struct copied *copied; /* each directory precedes its contents */
+	size_t n_copied, capacity, at;
+	struct timer poll;
 };
 
+/* Appends to `c->copied`, and takes ownership of `link_path`. */
 void copy_job_note(struct copy_job *c, const struct copied *copied);
-/* Where the version `id` is now; -ENOENT: not at or below `from` any more. */
+/* Gets the current path of version `id`.  -ENOENT: it is no longer at or below
+ * `from`. */
 int copy_job_source_path(const struct copy_job *c, uint64_t id,
 			 char path[PATH_BYTES]);
 
-/* Begins a piece of work, which is a struct job_file. */
+/* Starts copying one entry, as a struct job_file. */
 void copy_entry_start(struct copy_job *c, const struct inode_view *source);
 void copy_entry_cancel(struct job_file *f);

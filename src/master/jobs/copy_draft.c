@@ -1,7 +1,11 @@
 /*
- * Workers that have bytes of the source are chosen first, then others by the
- * order of the new file.  While one of them still fetches, all are told now and
- * then that the draft is open, or those that have sealed it would drop it.
+ * Chooses the workers for the draft of a copied file, and has them fill it
+ * (copy_draft.h).
+ *
+ * Workers that have data of the source are preferred, then others in the new
+ * file's placement order.  While any of them is still fetching, all get
+ * keep-alives for the draft; otherwise those that have finished would delete it
+ * as abandoned.
  */
 #include "master/jobs/copy_draft.h"
 
@@ -12,16 +16,17 @@
 #include "runtime/secret.h"
 
 #define CANDIDATES 16
-#define USE_MS     2000 /* for an answer that nothing depends on */
+#define USE_MS     2000 /* timeout of `draft_use`, whose result is ignored */
 
-/* Outlives the draft, as a piece of the job's work. */
+/* A `draft_use` call.  It may outlive the draft, so it counts as work of the
+ * job. */
 struct use_call {
 	struct job *job;
 	struct rpc_pending pending;
 };
 
-static void on_told(struct rpc_pending *pending, int code ATTR_UNUSED,
-		    const void *reply ATTR_UNUSED)
+static void on_use_sent(struct rpc_pending *pending, int code ATTR_UNUSED,
+			const void *reply ATTR_UNUSED)
 {
 	struct use_call *u = container_of(pending, struct use_call, pending);
 
@@ -29,7 +34,7 @@ static void on_told(struct rpc_pending *pending, int code ATTR_UNUSED,
 	free(u);
 }
 
-static void tell_use(struct copy_draft *d, bool open)
+static void send_draft_use(struct copy_draft *d, bool open)
 {
 	const struct jobs *j = d->job->jobs;
 	const struct draft_use_request req = {
@@ -50,35 +55,37 @@ static void tell_use(struct copy_draft *d, bool open)
 		u->pending.deadline_ms = loop_now_ms(j->o.loop) + USE_MS;
 		job_work_begin(d->job);
 		rpc_call(peer_rpc(&k->peer), RPC_WORKER_METHOD(draft_use),
-			 &u->pending, &req, on_told);
+			 &u->pending, &req, on_use_sent);
 	}
 }
 
-static void note_silence(struct copy_draft *d)
+static void check_keepalive_gap(struct copy_draft *d)
 {
 	const uint64_t now_ms = loop_now_ms(d->job->jobs->o.loop);
 
-	if (now_ms - d->told_ms > DRAFT_SILENT_MS / 4 && !d->err.code)
-		err_set(&d->err, -ETIMEDOUT, "the master stood still");
-	d->told_ms = now_ms;
+	if (now_ms - d->keepalive_ms > DRAFT_SILENT_MS / 4 && !d->err.code)
+		err_set(&d->err, -ETIMEDOUT,
+			"the master was paused for too long to keep the draft "
+			"open");
+	d->keepalive_ms = now_ms;
 }
 
-static void on_open_due(struct timer *t)
+static void on_keepalive(struct timer *t)
 {
-	struct copy_draft *d = container_of(t, struct copy_draft, tell_open);
+	struct copy_draft *d = container_of(t, struct copy_draft, keepalive);
 	const struct jobs *j = d->job->jobs;
 	size_t i;
 
-	note_silence(d);
-	tell_use(d, true);
+	check_keepalive_gap(d);
+	send_draft_use(d, true);
 	for (i = 0; i < d->staged.workers.n; i++)
 		if (d->calls[i].asked &&
 		    !workers_get(j->o.workers, d->workers[i])->live)
 			rpc_cancel(&d->calls[i].pending);
-	loop_timer_start(j->o.loop, t, DRAFT_OPEN_MS, on_open_due);
+	loop_timer_start(j->o.loop, t, DRAFT_OPEN_MS, on_keepalive);
 }
 
-static void on_sealed(struct rpc_pending *pending, int code,
+static void on_synced(struct rpc_pending *pending, int code,
 		      const void *reply ATTR_UNUSED)
 {
 	struct copy_draft_call *c =
@@ -95,19 +102,20 @@ static void on_sealed(struct rpc_pending *pending, int code,
 		err_set(&d->err, code, "%s",
 			pending->err.msg[0] ? pending->err.msg
 					    : err_text(code));
-		d->shunned = worker;
+		d->last_failed = worker;
 		copy_draft_cancel(d);
 	}
 	if (--d->unanswered)
 		return;
-	loop_timer_stop(&d->tell_open);
-	note_silence(d);
+	loop_timer_stop(&d->keepalive);
+	check_keepalive_gap(d);
 	d->done(d, d->err.code);
 }
 
-/* Takes those of `ids` that can have it, until there are `durable`. */
+/* Adds the eligible workers in `ids`, except `but`, until there are `durable`.
+ */
 static void choose(struct copy_draft *d, const uint32_t *ids, size_t n,
-		   unsigned durable, uint32_t but)
+		   unsigned durable, uint32_t excluded)
 {
 	size_t *chosen = &d->staged.workers.n, i;
 	const struct known_worker *k;
@@ -116,7 +124,7 @@ static void choose(struct copy_draft *d, const uint32_t *ids, size_t n,
 		k = workers_get(d->job->jobs->o.workers, *ids);
 		for (i = 0; i < *chosen && d->workers[i] != *ids;)
 			i++;
-		if (i == *chosen && *ids != but && k && k->live &&
+		if (i == *chosen && *ids != excluded && k && k->live &&
 		    workers_weight(k))
 			d->workers[(*chosen)++] = *ids;
 	}
@@ -133,11 +141,11 @@ static void choose_workers(struct copy_draft *d,
 
 	d->staged = (struct staged){ .mark = 1, .workers.at = d->workers };
 	choose(d, source->staged.workers.at, source->staged.workers.n, durable,
-	       d->shunned);
+	       d->last_failed);
 	n = workers_holders(w, source->id, ids, CANDIDATES);
-	choose(d, ids, n, durable, d->shunned);
+	choose(d, ids, n, durable, d->last_failed);
 	n = placement_order(&set, (struct block_id){ ino, 0 }, ids, CANDIDATES);
-	choose(d, ids, n, durable, d->shunned);
+	choose(d, ids, n, durable, d->last_failed);
 	choose(d, ids, n, durable, 0);
 }
 
@@ -162,13 +170,14 @@ int copy_draft_start(struct copy_draft *d, const struct inode_view *source,
 	d->err.code = 0;
 	choose_workers(d, source, ino, durable);
 	if (!d->staged.workers.n)
-		return err_set(&d->err, ERR_NO_WORKER, "no worker is there");
+		return err_set(&d->err, ERR_NO_WORKER,
+			       "no worker is available");
 	while (!req.draft)
 		secret_random(&req.draft, sizeof(req.draft));
 	d->staged.draft = req.draft;
 	d->unanswered = (unsigned)d->staged.workers.n;
-	d->told_ms = loop_now_ms(j->o.loop);
-	loop_timer_start(j->o.loop, &d->tell_open, DRAFT_OPEN_MS, on_open_due);
+	d->keepalive_ms = loop_now_ms(j->o.loop);
+	loop_timer_start(j->o.loop, &d->keepalive, DRAFT_OPEN_MS, on_keepalive);
 	for (i = 0; i < d->staged.workers.n; i++) {
 		c = &d->calls[i];
 		*c = (struct copy_draft_call){ .of = d,
@@ -177,7 +186,7 @@ int copy_draft_start(struct copy_draft *d, const struct inode_view *source,
 		rpc_call(peer_rpc(&workers_get(j->o.workers, d->workers[i])
 					   ->peer),
 			 RPC_WORKER_METHOD(draft_write), &c->pending, &req,
-			 on_sealed);
+			 on_synced);
 	}
 	return 0;
 }
@@ -193,5 +202,5 @@ void copy_draft_cancel(struct copy_draft *d)
 
 void copy_draft_close(struct copy_draft *d)
 {
-	tell_use(d, false);
+	send_draft_use(d, false);
 }

@@ -1,6 +1,8 @@
 /*
- * Has workers make a draft whose content is a version of another file, so that
- * no byte passes the master: one call each, whose base is that version.
+ * Has workers copy a file version into a new draft, for the copy and move jobs.
+ *
+ * Each worker gets one `draft_write` call with that version as its base, and
+ * fetches the data itself, so no data passes through the master.
  */
 #pragma once
 
@@ -11,12 +13,13 @@ struct copy_draft;
 struct copy_draft_call {
 	struct copy_draft *of;
 	struct rpc_pending pending;
-	bool asked; /* and has not answered yet */
+	bool asked; /* the call is in flight */
 };
 
 struct copy_draft {
 	struct job *job;
-	/* Comes once, later.  0: `workers` have sealed it, as `staged`. */
+	/* Called once, asynchronously.  0: the workers have synced the draft
+	 * that `staged` describes. */
 	void (*done)(struct copy_draft *d, int code);
 	struct staged staged;
 	struct err err;
@@ -25,16 +28,19 @@ struct copy_draft {
 	uint32_t workers[DURABLE_MAX];
 	struct copy_draft_call calls[DURABLE_MAX];
 	unsigned unanswered;
-	uint32_t shunned; /* has failed the last time, and is the last choice */
-	struct timer tell_open;
-	uint64_t told_ms;
+	uint32_t last_failed; /* the worker that failed last; it is the last
+			       * choice
+			       */
+	struct timer keepalive;
+	uint64_t keepalive_ms;
 };
 
-/* For the file `ino`, on `durable` workers or as many as there are.
- * ERR_NO_WORKER: there is none, and `done` does not come. */
+/* Creates the draft for file `ino` on up to `durable` workers.  ERR_NO_WORKER:
+ * no worker is available, and `done` is not called. */
 int copy_draft_start(struct copy_draft *d, const struct inode_view *source,
 		     uint64_t ino, unsigned durable) MUST_CHECK;
-/* If it is under way, `done` comes soon. */
+/* Cancels the calls in flight, if any; `done` is then called soon. */
 void copy_draft_cancel(struct copy_draft *d);
-/* After `done`: no commit of it is on its way. */
+/* Closes the draft on its workers.  Call it after `done`, when no commit of the
+ * draft is in flight. */
 void copy_draft_close(struct copy_draft *d);

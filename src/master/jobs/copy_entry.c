@@ -1,14 +1,15 @@
 /*
- * Copies one entry of a job, by the records that a client's calls would make.
+ * Copies one file, symlink or directory for a copy or move job, with the
+ * journal records that a client's calls would produce.
  *
- * When all goes well: the destination is looked for, in its storage too.  A
- * directory is made there.  Anything else is made under a temporary name, gets
- * its extended attributes, gets its bytes (copy_draft.h) or only its time, and
- * is renamed.  The temporary name is the same for the next leader, who goes on
- * with that entry; a copy that is whole already it passes.
+ * The destination is looked up first, also in its storage.  A directory is
+ * created in place.  Any other entry is created under a temporary name, gets
+ * its extended attributes, then its data (copy_draft.h) or only its mtime, and
+ * is renamed.  The temporary name is deterministic, so a new leader resumes the
+ * same entry.  It skips copies that are already complete.
  *
- * After a failure the temporary entry is removed.  Then it is tried again from
- * the beginning (job_file.h), unless that is of no use.
+ * Failures: the temporary entry is removed, and the copy is retried from the
+ * start (job_file.h) unless the error is permanent.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -25,14 +26,14 @@
 
 struct copy_entry {
 	struct job_file file;
-	char *to, *temporary; /* NULL: it is a directory, made under its own
-				 name */
+	char *to;
+	char *temporary; /* NULL for a directory, which is created in place */
 	uint32_t mode;
 	uint64_t mtime_ns;
 	bool from_stored;
 	char *link_path; /* as in struct copied */
 
-	uint64_t ino; /* of what was made; 0: nothing yet */
+	uint64_t ino; /* of the created entry; 0: none yet */
 	struct write_plan plan;
 	bool awaited;
 	uint32_t next_xattr;
@@ -72,7 +73,7 @@ static struct path_at at_path(const char *path)
 	return (struct path_at){ NAMESPACE_ROOT, { path, strlen(path) } };
 }
 
-/* The end of a try. */
+/* Ending an attempt. */
 
 static void forget_paths(struct copy_entry *e)
 {
@@ -104,7 +105,7 @@ static void entry_done(struct copy_entry *e)
 	job_file_end(&e->file, 0, NULL);
 }
 
-static bool is_final(int code)
+static bool is_permanent(int code)
 {
 	return code == -EEXIST || code == -EROFS || code == -ENOTDIR ||
 	       code == -EISDIR || code == -ENOENT || code == -ENAMETOOLONG ||
@@ -117,7 +118,7 @@ static void entry_failed(struct copy_entry *e)
 	const struct err err = e->err;
 
 	forget_paths(e);
-	if (is_final(err.code))
+	if (is_permanent(err.code))
 		job_file_end(&e->file, err.code, err.msg);
 	else
 		job_file_try_later(&e->file, err.code, err.msg);
@@ -129,13 +130,13 @@ static void on_discarded(struct journal_req *req,
 	entry_failed(entry_of(req));
 }
 
-/* `why`: NULL if the code says all. */
+/* `why` may be NULL, for the standard text of `code`. */
 static void give_up(struct copy_entry *e, int code, const char *why)
 {
 	struct journal_record r = { .type = JOURNAL_remove };
 
 	if (code == -EEXIST)
-		err_set(&e->err, code, "%s is there already", e->to);
+		err_set(&e->err, code, "%s already exists", e->to);
 	else
 		err_set(&e->err, code, "%s: %s", e->to,
 			why ? why : err_text(code));
@@ -148,9 +149,11 @@ static void give_up(struct copy_entry *e, int code, const char *why)
 	submit(e, &r, on_discarded);
 }
 
-/* Whether the try goes on after a step that has ended with `code`: *source is
- * still the version that it began with. */
-static bool goes_on(struct copy_entry *e, int code, struct inode_view *source)
+/* Checks the result of a step, and that the source is still the same version,
+ * which it returns in *source.  Otherwise ends the attempt and returns false.
+ */
+static bool may_continue(struct copy_entry *e, int code,
+			 struct inode_view *source)
 {
 	if (!code && (e->file.job->cancelled || e->file.job->jobs->stopping))
 		code = -ECANCELED;
@@ -160,13 +163,13 @@ static bool goes_on(struct copy_entry *e, int code, struct inode_view *source)
 	}
 	if (namespace_get(tree(e), e->file.id, source)) {
 		give_up(e, -ESTALE,
-			"its source has changed while it was copied");
+			"the source changed while it was being copied");
 		return false;
 	}
 	return true;
 }
 
-/* The steps, the last one first. */
+/* The steps, in reverse order. */
 
 static void on_renamed(struct journal_req *req,
 		       const struct namespace_result *res)
@@ -177,7 +180,7 @@ static void on_renamed(struct journal_req *req,
 		entry_done(entry_of(req));
 }
 
-static void on_groundwork(struct precheck *g, int code, const struct err *err)
+static void on_precheck(struct precheck *g, int code, const struct err *err)
 {
 	struct copy_entry *e = container_of(g, struct copy_entry, precheck);
 
@@ -187,8 +190,8 @@ static void on_groundwork(struct precheck *g, int code, const struct err *err)
 		submit(e, &e->rename, on_renamed);
 }
 
-static void on_whole(struct journal_req *req,
-		     const struct namespace_result *res)
+static void on_filled(struct journal_req *req,
+		      const struct namespace_result *res)
 {
 	struct copy_entry *e = entry_of(req);
 
@@ -203,16 +206,17 @@ static void on_whole(struct journal_req *req,
 			    .keep = !job_of(e)->replace },
 	};
 	precheck_start(&e->precheck, e->file.job->jobs->o.loader, &e->rename,
-		       on_groundwork);
+		       on_precheck);
 }
 
-/* What this master has not seen applied the next leader may apply yet. */
+/* If leadership was lost, the next leader may still apply the commit, so the
+ * draft must stay open. */
 static void on_committed(struct journal_req *req,
 			 const struct namespace_result *res)
 {
 	if (res->code != -ESHUTDOWN && res->code != ERR_NOT_LEADER)
 		copy_draft_close(&entry_of(req)->draft);
-	on_whole(req, res);
+	on_filled(req, res);
 }
 
 static void on_drafted(struct copy_draft *d, int code)
@@ -262,23 +266,24 @@ static void fill(struct copy_entry *e, const struct inode_view *source)
 		r.set_attr.given = GIVEN_TIME;
 		r.set_attr.mtime_ns = e->mtime_ns;
 	}
-	submit(e, &r, on_whole);
+	submit(e, &r, on_filled);
 }
 
-/* After the entry was made, and after each of its extended attributes. */
-static void on_dressed(struct journal_req *req,
-		       const struct namespace_result *res)
+/* Called after the entry was created, and after each extended attribute was
+ * set. */
+static void copy_next_xattr(struct journal_req *req,
+			    const struct namespace_result *res)
 {
 	struct copy_entry *e = entry_of(req);
 	struct journal_record r = { .type = JOURNAL_set_xattr };
 	struct inode_view source;
 
-	if (!goes_on(e, res->code, &source))
+	if (!may_continue(e, res->code, &source))
 		return;
 	r.set_xattr.at.dir = e->ino;
 	if (namespace_next_xattr(tree(e), source.id, &e->next_xattr,
 				 &r.set_xattr.xattr))
-		submit(e, &r, on_dressed);
+		submit(e, &r, copy_next_xattr);
 	else if (S_ISDIR(e->mode))
 		entry_done(e);
 	else
@@ -301,10 +306,11 @@ static void on_created(struct journal_req *req,
 		made.code = -EEXIST;
 	if (!made.code)
 		e->ino = v.ino;
-	on_dressed(req, &made);
+	copy_next_xattr(req, &made);
 }
 
-/* What leaves a storage is to be in the other one, whatever its write type. */
+/* Chooses the write type.  A file that is moved out of a storage must be
+ * persisted in the destination's, whatever the write type there. */
 static void plan_copy(struct copy_entry *e, const struct inode_view *beside)
 {
 	const struct copy_job *c = job_of(e);
@@ -320,17 +326,17 @@ static void plan_copy(struct copy_entry *e, const struct inode_view *beside)
 		      e->plan.type == WRITE_THROUGH);
 }
 
-/* Whether a leader before this one has made `there` of the source. */
+/* Whether `there` is a copy of the source that an earlier leader made. */
 static bool is_copy(const struct copy_entry *e, const struct inode_view *source,
-		    const struct inode_view *there)
+		    const struct inode_view *existing)
 {
 	const uint64_t started_ns = job_of(e)->started_ns;
 
-	return e->file.job->resumed && there->mode == source->mode &&
-	       there->length == source->length &&
-	       there->mtime_ns == source->mtime_ns &&
-	       (int64_t)there->ctime_ns >= (int64_t)started_ns &&
-	       (int64_t)source->ctime_ns < (int64_t)there->ctime_ns;
+	return e->file.job->resumed && existing->mode == source->mode &&
+	       existing->length == source->length &&
+	       existing->mtime_ns == source->mtime_ns &&
+	       (int64_t)existing->ctime_ns >= (int64_t)started_ns &&
+	       (int64_t)source->ctime_ns < (int64_t)existing->ctime_ns;
 }
 
 static void create(struct copy_entry *e, const struct inode_view *source)
@@ -351,27 +357,29 @@ static void create(struct copy_entry *e, const struct inode_view *source)
 	submit(e, &r, on_created);
 }
 
-static void on_looked(struct resolve *r, int code, const struct err *err)
+static void on_destination_resolved(struct resolve *r, int code,
+				    const struct err *err)
 {
 	struct copy_entry *e = container_of(r, struct copy_entry, resolve);
-	struct inode_view source, there;
+	struct inode_view source, existing;
 	size_t rest;
 
 	if (code && code != -ENOENT) {
 		give_up(e, code, err->msg);
 		return;
 	}
-	if (!goes_on(e, 0, &source))
+	if (!may_continue(e, 0, &source))
 		return;
-	code = namespace_find(tree(e), e->to, strlen(e->to), &there, &rest);
-	plan_copy(e, &there); /* or the directory above it */
-	if (!code && (S_ISDIR(e->mode) ? S_ISDIR(there.mode)
-				       : is_copy(e, &source, &there))) {
-		e->ino = there.ino;
+	code = namespace_find(tree(e), e->to, strlen(e->to), &existing, &rest);
+	plan_copy(e,
+		  &existing); /* if it does not exist, its parent directory */
+	if (!code && (S_ISDIR(e->mode) ? S_ISDIR(existing.mode)
+				       : is_copy(e, &source, &existing))) {
+		e->ino = existing.ino;
 		if (!e->file.job->resumed)
 			e->mtime_ns = 0;
 		entry_done(e);
-	} else if (!code && (S_ISDIR(e->mode) || S_ISDIR(there.mode) ||
+	} else if (!code && (S_ISDIR(e->mode) || S_ISDIR(existing.mode) ||
 			     !job_of(e)->replace)) {
 		give_up(e, -EEXIST, NULL);
 	} else {
@@ -379,8 +387,8 @@ static void on_looked(struct resolve *r, int code, const struct err *err)
 	}
 }
 
-/* Where the copy of `source` is to be; -ENOENT: that has left what is copied.
- */
+/* Computes the destination paths.  -ENOENT: `source` has been moved out of the
+ * tree that is being copied. */
 static int find_paths(struct copy_entry *e, const struct inode_view *source)
 {
 	const struct copy_job *c = job_of(e);
@@ -410,7 +418,7 @@ static void copy_entry_try(struct job_file *f)
 		rv = find_paths(e, &source);
 	if (rv) {
 		err_set(&err, rv, "an entry of %s: %s", job_of(e)->from,
-			rv == -ENOENT ? "it was moved while it was copied"
+			rv == -ENOENT ? "it was moved while it was being copied"
 				      : err_text(rv));
 		job_file_end(f, rv, err.msg);
 		return;
@@ -421,7 +429,7 @@ static void copy_entry_try(struct job_file *f)
 	e->ino = 0;
 	e->next_xattr = 0;
 	resolve_start(&e->resolve, f->job->jobs->o.loader, e->to, strlen(e->to),
-		      false, on_looked);
+		      false, on_destination_resolved);
 }
 
 void copy_entry_start(struct copy_job *c, const struct inode_view *source)

@@ -36,7 +36,7 @@ static struct namespace *tree(const struct job_walk *w)
 
 static void on_tree(struct tree_walk *t)
 {
-	job_go_on(container_of(t, struct job_walk, tree)->job);
+	job_schedule(container_of(t, struct job_walk, tree)->job);
 }
 
 void job_walk_open(struct job_walk *w, struct job *job,
@@ -82,7 +82,7 @@ static void on_resolved(struct resolve *r, int code, const struct err *err)
 	w->resolving--;
 	free(op->path);
 	free(op);
-	job_go_on(w->job);
+	job_schedule(w->job);
 }
 
 static void resolve_next(struct job_walk *w)

@@ -42,12 +42,12 @@ void job_walk_open(struct job_walk *w, struct job *job,
 		   const struct job_info *info,
 		   const struct job_walk_options *o);
 /* Returns 1 with the next inode in *out, 0 at the end, or -EAGAIN if it has to
- * wait and will call job_go_on(). */
+ * wait and will call job_schedule(). */
 int job_walk_next(struct job_walk *w, struct inode_view *out);
 /* The changes that its storage listings have found so far. */
 struct loader_found job_walk_found(const struct job_walk *w);
 /* Restarts the walk for another phase.  Failed listings are tried again. */
 void job_walk_restart(struct job_walk *w);
-/* Returns false if a request is still in flight; job_go_on() is called when it
- * completes. */
+/* Returns false if a request is still in flight; job_schedule() is called when
+ * it completes. */
 bool job_walk_close(struct job_walk *w);

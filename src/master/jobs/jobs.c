@@ -144,9 +144,9 @@ unsigned job_share(const struct job *job, unsigned all)
 /* For one piece of work always: its end has the job go on. */
 static bool has_room(const struct job *job)
 {
-	return !job->under_way ||
-	       (job->under_way < job_share(job, JOBS_PARALLEL) &&
-		job->jobs->under_way < JOBS_PARALLEL);
+	return !job->in_flight ||
+	       (job->in_flight < job_share(job, JOBS_PARALLEL) &&
+		job->jobs->in_flight < JOBS_PARALLEL);
 }
 
 /* Begins work as far as there is room; whether all of the phase has begun. */
@@ -163,7 +163,7 @@ static bool begin_work(struct job *job)
 			return true;
 	}
 	if (has_room(job))
-		job_go_on(job);
+		job_schedule(job);
 	return false;
 }
 
@@ -174,7 +174,7 @@ static void job_turn(struct job *job)
 	if (job->ended)
 		return;
 	if (stopping || job->cancelled) {
-		if (job->under_way || !job->kind->close(job))
+		if (job->in_flight || !job->kind->close(job))
 			return;
 		if (stopping)
 			job_free(job);
@@ -184,11 +184,11 @@ static void job_turn(struct job *job)
 	}
 	if (!job->all_begun)
 		job->all_begun = begin_work(job);
-	if (!job->all_begun || job->under_way)
+	if (!job->all_begun || job->in_flight)
 		return;
 	if (job->kind->next_phase && job->kind->next_phase(job)) {
 		job->all_begun = false;
-		job_go_on(job);
+		job_schedule(job);
 		return;
 	}
 	if (!job->kind->close(job))
@@ -208,7 +208,7 @@ static void on_turn(struct task *t)
 		job_turn(job);
 }
 
-void job_go_on(struct job *job)
+void job_schedule(struct job *job)
 {
 	if (job->turn_posted)
 		return;
@@ -220,15 +220,15 @@ void job_go_on(struct job *job)
 
 void job_work_begin(struct job *job)
 {
-	job->under_way++;
-	job->jobs->under_way++;
+	job->in_flight++;
+	job->jobs->in_flight++;
 }
 
 void job_work_end(struct job *job)
 {
-	job->under_way--;
-	job->jobs->under_way--;
-	job_go_on(job);
+	job->in_flight--;
+	job->jobs->in_flight--;
+	job_schedule(job);
 }
 
 void job_keep_error(struct job *job, int code, const char *text)
@@ -264,7 +264,7 @@ void jobs_stop(struct jobs *j)
 
 	j->stopping = true;
 	for (link = j->running.next; link != &j->running; link = link->next)
-		job_go_on(list_entry(link, struct job, link));
+		job_schedule(list_entry(link, struct job, link));
 }
 
 bool jobs_idle(const struct jobs *j)
@@ -296,7 +296,7 @@ static void start_job(struct jobs *j, const struct job_info *info, bool resumed)
 	log_info("job started", "job=%" PRIu64 " kind=%s path=%.*s", job->id,
 		 kind->name, (int)info->path.len, (const char *)info->path.ptr);
 	kind->begin(job, info);
-	job_go_on(job);
+	job_schedule(job);
 }
 
 void jobs_start(struct jobs *j, uint64_t id)
@@ -332,7 +332,7 @@ void jobs_cancel(struct jobs *j, uint64_t id, const struct origin *origin,
 		job->cancelled = true;
 		if (job->kind->cancel)
 			job->kind->cancel(job);
-		job_go_on(job);
+		job_schedule(job);
 		r = end_record(job);
 	} else {
 		r = end_record(&other);

@@ -34,7 +34,7 @@ struct jobs {
 	struct jobs_options o;
 	struct list running;
 	unsigned n_running;
-	unsigned under_way; /* pieces of work of all of them */
+	unsigned in_flight; /* pieces of work of all of them */
 	bool stopping;
 	struct job_found found[JOBS_FOUND]; /* of the last ones, by id */
 };

@@ -34,8 +34,8 @@ struct job_kind {
 
 	/* Does the next piece of work, or starts it and brackets it with
 	 * job_work_begin() and job_work_end().  Returns 1 if there may be more,
-	 * 0 at the end of the phase, or -EAGAIN if job_go_on() will be called
-	 * when there is more. */
+	 * 0 at the end of the phase, or -EAGAIN if job_schedule() will be
+	 * called when there is more. */
 	int (*next)(struct job *job);
 
 	/* Called when all work of a phase has finished.  Returns false after
@@ -48,7 +48,8 @@ struct job_kind {
 
 	/* Frees the kind's resources, after the last phase or after a
 	 * cancellation, with no work in flight.  Returns false if a request of
-	 * next() is still pending; job_go_on() is called when it completes. */
+	 * next() is still pending; job_schedule() is called when it completes.
+	 */
 	bool (*close)(struct job *job);
 };
 
@@ -78,7 +79,7 @@ struct job {
 
 	/* private to jobs.c */
 	struct list link;
-	unsigned under_way; /* pieces of work in flight */
+	unsigned in_flight; /* pieces of work in flight */
 	bool all_begun;     /* all work of this phase has been started */
 	bool cancelled;
 	bool ended; /* its end record has been submitted */
@@ -89,7 +90,7 @@ struct job {
 };
 
 /* Schedules another call of next() or close() in a later loop iteration. */
-void job_go_on(struct job *job);
+void job_schedule(struct job *job);
 
 /* Bracket a piece of asynchronous work. */
 void job_work_begin(struct job *job);

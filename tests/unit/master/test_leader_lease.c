@@ -1,0 +1,110 @@
+/* Tests that a leader that has been replaced without knowing it serves no stale
+ * reads. */
+
+#include "quorum_fixture.h"
+
+/* Who asks a master for its mounts, again and again. */
+struct reader {
+	struct rpc_pending pending;
+	struct rpc_client *rpc;
+	uint64_t begun_ms;   /* 0: it does not ask */
+	uint64_t written_ms; /* there is a mount since then; 0: there is none */
+	unsigned answers, stale;
+};
+
+static void on_mounts(struct rpc_pending *p, int code, const void *reply)
+{
+	struct reader *r = container_of(p, struct reader, pending);
+	const struct mounts_reply *m = reply;
+
+	if (!code && r->written_ms && r->begun_ms > r->written_ms)
+		r->stale += m->mounts.n == 0;
+	r->answers += !code;
+	r->begun_ms = 0;
+}
+
+static void run_reader(struct reader *r)
+{
+	const struct mounts_request req = { 0 };
+
+	if (!r->begun_ms) {
+		r->begun_ms = loop_now_ms(f.loop);
+		r->pending = (struct rpc_pending){ .fd = -1 };
+		rpc_call(r->rpc, RPC_MASTER_METHOD(mounts), &r->pending, &req,
+			 on_mounts);
+	}
+	sim_run(f.loop, 1);
+}
+
+/* Between masters 0 and the others. */
+static void part(bool parted)
+{
+	sim_net_part(f.net, f.q.at[0].loop, f.q.at[1].loop, parted);
+	sim_net_part(f.net, f.q.at[0].loop, f.q.at[2].loop, parted);
+}
+
+/* Another master leads and has a new mount, of which master 0 does not know. */
+static void lead_elsewhere(struct reader *r)
+{
+	unsigned ms, next = 0;
+
+	for (ms = 0; ms < ELECT_MS && !next; ms++) {
+		run_reader(r);
+		next = master(1)->term ? 1 : master(2)->term ? 2 : 0;
+	}
+	assert_int_not_equal(next, 0);
+	assert_int_equal(mount_by(next, "/new"), 0);
+	r->written_ms = loop_now_ms(f.loop);
+}
+
+static void begin_to_read(struct reader *r)
+{
+	static const struct rpc_identity identity = { .role = RPC_CLIENT,
+						      .key = key };
+	unsigned ms;
+
+	r->rpc = rpc_client_new(f.loop, sim_address(1), &identity);
+	for (ms = 0; ms < 100; ms++)
+		run_reader(r);
+	assert_true(r->answers > 10);
+}
+
+static void end_reading(struct reader *r)
+{
+	unsigned ms;
+
+	for (ms = 0; ms < ELECT_MS; ms++)
+		run_reader(r);
+	assert_int_equal(r->stale, 0);
+	rpc_client_close(r->rpc);
+	part(false);
+	sim_run(f.loop, ELECT_MS);
+	assert_int_equal(digest(0), digest(leader()));
+}
+
+static void a_partitioned_leader_serves_no_stale_reads(void **state ATTR_UNUSED)
+{
+	struct reader r = { 0 };
+
+	begin_to_read(&r);
+	part(true);
+	lead_elsewhere(&r);
+	end_reading(&r);
+}
+
+/* SIGSTOP, and what others have said meanwhile has not been read. */
+static void a_paused_leader_serves_no_stale_reads(void **state ATTR_UNUSED)
+{
+	struct reader r = { 0 };
+
+	begin_to_read(&r);
+	sim_stop(f.q.at[0].loop);
+	lead_elsewhere(&r);
+	run_reader(&r);
+	part(true);
+	sim_continue(f.q.at[0].loop);
+	end_reading(&r);
+}
+
+TEST_MAIN(TEST_WITH(a_partitioned_leader_serves_no_stale_reads),
+	  TEST_WITH(a_paused_leader_serves_no_stale_reads))

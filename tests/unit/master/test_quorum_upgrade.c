@@ -1,0 +1,173 @@
+/* Tests a quorum in which one master runs an older release: the leader must not
+ * journal a record that it cannot apply. */
+
+#include "quorum_fixture.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "core/namespace/format.h"
+
+static void on_told(struct rpc_pending *p ATTR_UNUSED, int code ATTR_UNUSED,
+		    const void *reply ATTR_UNUSED)
+{
+}
+
+/* Member 2 says that it knows no more than mounts. */
+static void a_command_that_a_master_does_not_know_is_refused(
+	void **state ATTR_UNUSED)
+{
+	const struct rpc_identity identity = { .role = RPC_MASTER, .key = key };
+	const struct raft_request req = { .from = 3,
+					  .to = 1,
+					  .piece = { "?", 1 },
+					  .records = JOURNAL_mount };
+	struct rpc_client *old =
+		rpc_client_new(f.loop, sim_address(1), &identity);
+	const struct create_request create = {
+		.at = { 1, { "/d", 2 } },
+		.mode = S_IFDIR | 0755,
+	};
+	const struct mount_option writable = {
+		.key = { WRITABLE_OPTION, strlen(WRITABLE_OPTION) },
+		.value = { "true", 4 },
+	};
+	struct journal_record writes = {
+		.type = JOURNAL_mount,
+		.mount = { .path = { "/w", 2 },
+			   .uri = { "s3://w", 6 },
+			   .options = { &writable, 1 } },
+	};
+	struct journal_record r = { .type = JOURNAL_worker };
+	struct journal_numbers before, after;
+	struct rpc_pending pending = { .fd = -1 };
+	struct command c = { 0 };
+
+	sim_master_crash(&f.q.at[2]);
+	rpc_call(old, RPC_MASTER_METHOD(raft), &pending, &req, on_told);
+	sim_run(f.loop, 100);
+	r.worker.uuid = (schema_bytes){ key, 16 };
+	journal_submit(master(0)->journal, &r, &c.req, on_done);
+	sim_run(f.loop, 100);
+	assert_int_equal(c.code, -EOPNOTSUPP);
+	pending = (struct rpc_pending){ .fd = -1 };
+	rpc_call(old, RPC_MASTER_METHOD(create), &pending, &create, on_told);
+	sim_run(f.loop, 100);
+	assert_non_null(strstr(pending.err.msg, "too old"));
+	assert_int_equal(mount_at("/a"), 0);
+	journal_submit(master(0)->journal, &writes, &c.req, on_done);
+	sim_run(f.loop, 100);
+	assert_int_equal(c.code, -EOPNOTSUPP);
+	start(2);
+	sim_run(f.loop, 1000);
+	journal_submit(master(0)->journal, &r, &c.req, on_done);
+	sim_run(f.loop, 100);
+	assert_int_equal(c.code, 0);
+
+	/* A record at which an old master stops comes first. */
+	journal_numbers(master(0)->journal, &before);
+	journal_submit(master(0)->journal, &writes, &c.req, on_done);
+	sim_run(f.loop, 100);
+	assert_int_equal(c.code, 0);
+	journal_numbers(master(0)->journal, &after);
+	assert_int_equal(after.records, before.records + 2);
+	assert_true(
+		namespace_is_upgraded(journal_namespace(master(0)->journal)));
+	rpc_client_close(old);
+}
+
+/* Member 2 says that it is of release 0.2.0. */
+static void the_format_stays_while_a_master_is_older(void **state ATTR_UNUSED)
+{
+	const struct rpc_identity identity = { .role = RPC_MASTER, .key = key };
+	const struct raft_request req = { .from = 3,
+					  .to = 1,
+					  .piece = { "?", 1 },
+					  .records = JOURNAL_token };
+	struct rpc_client *old =
+		rpc_client_new(f.loop, sim_address(1), &identity);
+	const struct mount_option writable = {
+		.key = { WRITABLE_OPTION, strlen(WRITABLE_OPTION) },
+		.value = { "true", 4 },
+	};
+	struct journal_record mount = {
+		.type = JOURNAL_mount,
+		.mount = { .path = { "/w", 2 },
+			   .uri = { "s3://w", 6 },
+			   .options = { &writable, 1 } },
+	};
+	struct journal_record upgrade = { .type = JOURNAL_upgrade };
+	struct journal *leader = master(0)->journal;
+	struct rpc_pending pending = { .fd = -1 };
+	struct command c = { 0 };
+
+	sim_master_crash(&f.q.at[2]);
+	rpc_call(old, RPC_MASTER_METHOD(raft), &pending, &req, on_told);
+	sim_run(f.loop, 100);
+	journal_submit(leader, &upgrade, &c.req, on_done);
+	sim_run(f.loop, 100);
+	assert_int_equal(c.code, -EOPNOTSUPP);
+	journal_submit(leader, &mount, &c.req, on_done);
+	sim_run(f.loop, 100);
+	assert_int_equal(c.code, 0);
+	assert_false(namespace_is_upgraded(journal_namespace(leader)));
+
+	/* New masters alone do not change the format, nor does another mount.
+	 */
+	start(2);
+	sim_run(f.loop, 1000);
+	mount.mount.path = (schema_str){ "/x", 2 };
+	mount.mount.uri = (schema_str){ "s3://x", 6 };
+	journal_submit(leader, &mount, &c.req, on_done);
+	sim_run(f.loop, 100);
+	assert_int_equal(c.code, 0);
+	assert_false(namespace_is_upgraded(journal_namespace(leader)));
+
+	journal_submit(leader, &upgrade, &c.req, on_done);
+	sim_run(f.loop, 1000);
+	assert_int_equal(c.code, 0);
+	for (unsigned i = 0; i < 3; i++)
+		assert_true(namespace_is_upgraded(
+			journal_namespace(master(i)->journal)));
+	rpc_client_close(old);
+}
+
+/* Member 2 says that it knows writing, and no users. */
+static void users_need_support_by_all_masters(void **state ATTR_UNUSED)
+{
+	const struct rpc_identity identity = { .role = RPC_MASTER, .key = key };
+	const struct raft_request req = { .from = 3,
+					  .to = 1,
+					  .piece = { "?", 1 },
+					  .records = JOURNAL_settle };
+	struct rpc_client *old =
+		rpc_client_new(f.loop, sim_address(1), &identity);
+	struct journal_record r = {
+		.type = JOURNAL_user,
+		.user = { USER_ADD,
+			  USER_GIVEN_KEYS,
+			  { .name = { "ann", 3 },
+			    .access_key = { "KEY", 3 },
+			    .sealed = { "?", 1 } } },
+	};
+	struct rpc_pending pending = { .fd = -1 };
+	struct command c = { 0 };
+
+	sim_master_crash(&f.q.at[2]);
+	rpc_call(old, RPC_MASTER_METHOD(raft), &pending, &req, on_told);
+	sim_run(f.loop, 100);
+	journal_submit(master(0)->journal, &r, &c.req, on_done);
+	sim_run(f.loop, 100);
+	assert_int_equal(c.code, -EOPNOTSUPP);
+	start(2);
+	sim_run(f.loop, 1000);
+	journal_submit(master(0)->journal, &r, &c.req, on_done);
+	sim_run(f.loop, 100);
+	assert_int_equal(c.code, 0);
+	rpc_client_close(old);
+}
+
+TEST_MAIN(TEST_WITH(a_command_that_a_master_does_not_know_is_refused),
+	  TEST_WITH(the_format_stays_while_a_master_is_older),
+	  TEST_WITH(users_need_support_by_all_masters))
