@@ -1,3 +1,5 @@
+/* Checks the namespace and the checkpoints in a forked child, for `admin fsck`,
+ * and collects the findings. */
 #include "master/inspect/fsck.h"
 
 #include <errno.h>

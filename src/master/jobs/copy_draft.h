@@ -28,8 +28,7 @@ struct copy_draft {
 	uint32_t workers[DURABLE_MAX];
 	struct copy_draft_call calls[DURABLE_MAX];
 	unsigned unanswered;
-	uint32_t last_failed; /* the worker that failed last; it is the last
-			       * choice
+	uint32_t last_failed; /* this worker is the last choice
 			       */
 	struct timer keepalive;
 	uint64_t keepalive_ms;

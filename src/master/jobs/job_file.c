@@ -10,10 +10,8 @@
 
 #define TRIES             5
 #define TRIES_UNREACHABLE 30 /* while a worker is unreachable */
-#define TRIES_PART                                                \
-	4 /* while a worker has cached only part of the file: 3 s \
-	   */
-#define WAIT_MS 1000
+#define TRIES_PART        4  /* while only a part is cached: 3 s */
+#define WAIT_MS           1000
 
 void job_file_start(struct job *job, const struct inode_view *v, size_t size,
 		    void (*try)(struct job_file *f))

@@ -6,9 +6,7 @@
 
 #include "master/workers/workers.h"
 
-#define LOAD_REPLICAS_MAX                                        \
-	16 /* replicas per block; the limit of placement_order() \
-	    */
+#define LOAD_REPLICAS_MAX 16 /* the limit of placement_order() */
 
 struct load_targets {
 	const struct workers *workers;

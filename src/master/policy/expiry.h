@@ -19,8 +19,7 @@ struct expiry {
 	struct workers *workers;
 
 	struct timer scan;
-	uint64_t not_before_ms; /* loop time; block reports may be incomplete
-				   before */
+	uint64_t not_before_ms; /* loop time; see expiry_postpone() */
 	uint64_t at;            /* cursor in the policies */
 	bool busy;              /* an expiry is in progress */
 	struct ruled_path ttl;

@@ -48,7 +48,7 @@ static void send_digest(struct compare *c)
 		if (member.leads)
 			break;
 	if (!member.leads || member.self)
-		return; /* the leader has changed, and will start its own round
+		return; /* a new leader will start its own round
 			 */
 	c->state = COMPARE_SENDING;
 	c->pending = (struct rpc_pending){

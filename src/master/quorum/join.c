@@ -102,8 +102,7 @@ static void check_cluster_id(struct join *j, const struct quorum_reply *r)
 	}
 	err_set(&err, -EPROTO,
 		"%s belongs to a different cluster than this master: to join "
-		"it, "
-		"use a new state directory",
+		"it, use a new state directory",
 		j->any[j->next]);
 	j->done(j->owner, -EPROTO, &err);
 }

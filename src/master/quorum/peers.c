@@ -167,8 +167,7 @@ struct raft_send {
 	struct peers *peers;
 	struct peer_master *to;
 	size_t len;
-	uint64_t term;    /* our term as leader; 0 if the call cannot renew the
-			     lease */
+	uint64_t term;    /* as leader; 0: it cannot renew the lease */
 	uint64_t sent_ms; /* it was sent at this time or later */
 };
 

@@ -13,8 +13,7 @@
 
 struct durable {
 	struct repairs repairs;
-	bool begun; /* since the first durable_schedule_scan(), when the workers
-		     * are back
+	bool begun; /* by the first scan, once the workers are back
 		     */
 	bool stopped;
 
@@ -26,8 +25,7 @@ struct durable {
 
 	struct draft_audit **audits; /* one per worker that has registered */
 	size_t n_audits;
-	struct timer late;           /* a second audit, for commits in flight at
-					registration */
+	struct timer late;           /* second audit, for late commits */
 	unsigned auditing, counting; /* calls in flight */
 };
 

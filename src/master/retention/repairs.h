@@ -26,8 +26,8 @@ struct repairs {
 
 	struct repairs_state {
 		uint64_t files, bytes; /* only on decommissioned workers */
-		uint64_t failed; /* those of the files that could not be copied
-				  */
+		uint64_t failed;       /* those that could not be copied
+					*/
 	} state;
 };
 

@@ -6,7 +6,7 @@
  * at least REPLACED_MS, because clients report their open files only every few
  * seconds.  During that time workers can look up its location, and its draft is
  * retained.  An open version is loaded into the cache, where it survives a
- * change of leader (see the worker's in_use.h).  Persist operations that would
+ * change of leader (worker/fetch/in_use.h).  Persist operations that would
  * destroy it in the storage are held until then.  Runs on the master's loop.
  */
 #pragma once

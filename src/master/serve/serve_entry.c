@@ -41,8 +41,7 @@ struct entry_op {
 	struct precheck precheck;
 	struct journal_req journal;
 	struct timer again;
-	unsigned counted; /* bit i: counted in `commits` of the draft's i-th
-			     worker */
+	unsigned counted; /* bit i: in `commits` of the i-th worker */
 };
 
 static void run_precheck(struct entry_op *op);
@@ -57,8 +56,7 @@ static const char *refusal_text(const struct entry_op *op, int code)
 	switch (code) {
 	case -EROFS:
 		return "the path is on a read-only mount: make it writable "
-		       "with "
-		       "`acached fs updateMount --writable`";
+		       "with `acached fs updateMount --writable`";
 	case -EBUSY:
 		return "the path is the root directory, or has a mount at or "
 		       "below it";
@@ -76,8 +74,7 @@ static const char *refusal_text(const struct entry_op *op, int code)
 		       "storage is back";
 	case -EAGAIN:
 		return "too many changes are waiting to be persisted: `acached "
-		       "fs "
-		       "persist` shows why";
+		       "fs persist` shows why";
 	case -EOPNOTSUPP:
 		return op->record.type == JOURNAL_set_xattr
 			       ? "the attribute is not supported on this path, "
@@ -417,8 +414,7 @@ static void start_change(struct term *t, struct rpc_call *call,
 	if (is_too_late(t, origin, record)) {
 		rpc_fail(call, -ETIME,
 			 "the request was retried too late for the master to "
-			 "know its "
-			 "result: check whether it took effect");
+			 "know its result: check whether it took effect");
 		return;
 	}
 	op = mem_alloc(sizeof(*op));

@@ -26,9 +26,9 @@
 
 #define PATH_BYTES 4096
 
-#define NOT_PERSISTED_TEXT                                                     \
-	"the mount has unpersisted changes: write them back with `acached fs " \
-	"persist`"
+#define NOT_PERSISTED_TEXT                                         \
+	"the mount has unpersisted changes: write them back with " \
+	"`acached fs persist`"
 
 /* Changes of the mount table go into the journal one after the other: an update
  * is made of what the mount is when its turn comes. */

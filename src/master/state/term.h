@@ -57,8 +57,7 @@ struct term {
 
 	struct mounts mounts;
 	uint64_t mount_changes;  /* changes with each mount and unmount */
-	struct list mount_turns; /* serve_mount.c's queue; the head is being
-				    journalled */
+	struct list mount_turns; /* queued mount table changes */
 	struct loader loader;
 	struct syncer syncer;
 	struct sessions sessions;

@@ -46,11 +46,11 @@ def test_invalid_options_are_reported_and_no_job_starts(cluster, workdir):
             (2, "caches nothing", "--metadata-only", "--verify"),
             (1, "there is no host in it", "--host-file", empty),
             (1, "No such file", "--excluded-host-file", empty + ".none"),
-            (1, "2 copies need as many workers, and 1 may take part",
+            (1, "2 replicas need as many workers, but only 1 can take part",
              "--replication", "2"),
-            (1, 'no worker on a host "nosuch"', "--hosts", "nosuch"),
-            (1, 'no worker on a host "nosuch"', "--excluded-hosts", "nosuch"),
-            (1, "no worker is alive that may take part",
+            (1, 'no worker on host "nosuch"', "--hosts", "nosuch"),
+            (1, 'no worker on host "nosuch"', "--excluded-hosts", "nosuch"),
+            (1, "no live worker is on the selected hosts",
              "--excluded-hosts", os.uname().nodename)):
         p = c.fs("load", "/", *words, check=False)
         assert p.returncode == status and why in p.stderr, (words, p.stderr)

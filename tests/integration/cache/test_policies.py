@@ -130,9 +130,10 @@ def test_invalid_policies_are_refused_with_one_message(c):
             (("setQuota", "/s", "much"), "much is no size")):
         refused(c, message, *words, status=2)
     refused(c, "/s/none", "pin", "/s/none")
-    refused(c, "only a directory has a quota", "setQuota", first(c), "1G")
+    refused(c, "a quota can be set only on a directory",
+            "setQuota", first(c), "1G")
     c.fs("setReplication", "--max", "2", "/s")
-    refused(c, "the minimum of copies, 3, is above the maximum, 2",
+    refused(c, "the minimum number of replicas, 3, exceeds the maximum, 2",
             "setReplication", "--min", "3", "/s/class0")
     assert rules(c, "/s/class0") == {"copies": {"min": 0, "max": 2, "by": "/s"}}
 
@@ -181,6 +182,6 @@ def test_a_pin_of_more_than_fits_is_refused(c, workdir):
     with open(workdir + "/more/large", "wb") as f:
         f.truncate(100 << 20)
     c.fs("mount", "/l", "file://" + workdir + "/more")
-    refused(c, "it does not fit: ", "pin", "/l/large")
+    refused(c, "not enough cache space: ", "pin", "/l/large")
     refused(c, "and the workers have 64.00MB", "pin", "/l/large")
     assert rules(c, "/l/large") == {}

@@ -19,7 +19,7 @@ def test_clock_jumps_disturb_nothing(cluster, tree, workdir):
     clients = Clients(masters, tree[0])
 
     def elections():
-        return sum(len(times(node, "master leads"))
+        return sum(len(times(node, "elected leader"))
                    for node in masters.nodes.values())
 
     disturbed = set()
@@ -49,5 +49,5 @@ def test_clock_jumps_disturb_nothing(cluster, tree, workdir):
     now = datetime.datetime.utcnow()
     masters["third"].started.process.terminate()
     [stopped] = acached.wait_for("its log says so", lambda: times(
-        masters["third"], "master stops"), 30)
+        masters["third"], "master stopping"), 30)
     assert (stopped - now).days in (399, 400)

@@ -148,7 +148,7 @@ def test_a_stopping_leader_transfers_leadership(masters, tree):
         print("%.2f s to the next write" % masters.write("/%d" % i, tree[0]))
         assert leader.started.process.wait(30) == 0
         masters.cluster.started.remove(leader.started)
-        handed.append("another_leads=1" in leader.started.tail())
+        handed.append('before shutdown" ok=1' in leader.started.tail())
         leader.restart()
     assert any(handed)
     assert masters.mounts() == {"/0", "/1", "/2"}
@@ -185,7 +185,7 @@ def test_masters_are_removed_but_not_too_many(masters, tree):
                      lambda: masters.quorum()[dead].get("heard_ms", 0) > 2000)
     p = remove(alive)
     assert p.returncode == 1
-    assert "of the 2 masters that would be left 1 answers" in p.stderr
+    assert "2 masters that would remain, only 1 responds" in p.stderr
     assert remove(dead).returncode == 0
     assert remove(leader).returncode == 0  # executed by another master
     masters.write("/still", tree[0])
@@ -213,10 +213,10 @@ def test_unsafe_starts_and_removals_are_refused(masters, cluster):
     assert second.started.process.wait(10) == 0
     cluster.started.remove(second.started)
     own = ["--state", second.state]
-    assert "has a master's state already" in refused(
+    assert "already contains master state" in refused(
         cluster, *own, *here, "--bootstrap")
     assert "belongs to another cluster" in refused(cluster, *own, *here, *join)
     last = masters.run("admin", "quorum", "remove", masters["first"].address,
                        check=False)
     assert last.returncode == 1
-    assert "the last master that votes" in last.stderr
+    assert "the last voting master" in last.stderr

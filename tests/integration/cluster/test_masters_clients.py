@@ -40,7 +40,7 @@ def mounted(masters, tree):
 def check_followed(worker, leader):
     """Asserts that the worker registered soon after the last election."""
     elected = acached.wait_for("its term has begun",
-                               lambda: times(leader, "master leads"))[-1]
+                               lambda: times(leader, "elected leader"))[-1]
 
     def registered():
         return [t for t in times(worker, "registered") if t >= elected]

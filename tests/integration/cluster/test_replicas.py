@@ -231,7 +231,7 @@ def test_a_worker_is_decommissioned_and_comes_back(cluster, workdir):
     for wrong in ("0", "-1", "x", "99999999999"):
         assert cluster.admin("decommission", wrong, check=False).returncode
     p = cluster.admin("decommission", "77", check=False)
-    assert "never such a worker" in p.stderr
+    assert "no such worker has ever registered" in p.stderr
 
 
 def test_a_worker_that_is_gone_is_not_called_drained(cluster, workdir):

@@ -302,7 +302,7 @@ def test_an_empty_storage_is_warned_of_only_if_read_only(site):
     uri = "file://" + site.here
     assert site.fs("mount", "--writable", "/c", uri).stderr == ""
     assert "there is nothing in" in site.fs("mount", "/d", uri).stderr
-    site.refused("mounted read-only", "rm", "-R", "--cache-only", "/d")
+    site.refused("on a read-only mount", "rm", "-R", "--cache-only", "/d")
 
 
 def test_commands_that_would_lose_data_ask_or_need_force(site):
@@ -375,7 +375,8 @@ def test_a_source_stays_until_the_storage_has_its_copy(site, command):
     site.fs("copyFromLocal", "-f", site.file("changed", b"new"), "/a/t")
     os.unlink(site.b + "/d")
     site.fs("persist", "/b")
-    assert " stays: " in p.communicate(timeout=60)[1]
+    kept = " stays: " if command == "mv" else " was not removed: "
+    assert kept in p.communicate(timeout=60)[1]
     assert p.returncode == 3
     assert site.names("/a") == ["/a/t", "/a/t/changed"]
     assert site.cat("/a/t/changed") == b"new"
@@ -395,7 +396,7 @@ def test_workers_copy_a_tree(site):
     assert content(site.b + "/t") == want
     assert "done: 14 of 14 files" in site.fs("getCmdStatus",
                                              reported["id"]).stdout
-    site.refused("/b/t/run is there already", "distributedCp", "/a/t/staged",
+    site.refused("/b/t/run already exists", "distributedCp", "/a/t/staged",
                  "/b/t/run")
     site.fs("distributedCp", "--force", "/a/t/staged", "/b/t/run")
     assert site.cat("/b/t/run") == b"content"

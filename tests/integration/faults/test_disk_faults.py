@@ -53,7 +53,7 @@ def test_a_journal_that_cannot_be_written_stops_the_master_only(
         acached.wait_for("the master to end", lambda: not acached.alive(old))
     finally:
         journal_disk.heal()
-    said = re.findall(r"master cannot go on.*", cluster.log_text())
+    said = re.findall(r"master cannot continue.*", cluster.log_text())
     assert said and said[0].endswith(
         "the log cannot be written: Input/output error\""), said
     acached.read_all(cluster.mountpoint, top)

@@ -174,7 +174,7 @@ def test_events_without_the_key_are_refused(cluster, bucket, events):
         assert post(url, body)[0] == 403
     assert post(events, body, Authorization="Basic " + KEY)[0] == 403
     there = events + "?key=" + KEY
-    assert post(there, b"{}") == (400, "no Records are in it\n")
+    assert post(there, b"{}") == (400, "the event has no Records\n")
     assert post(there, b"x" * (300 << 10))[0] == 413
     with pytest.raises(urllib.error.HTTPError) as e:
         urllib.request.urlopen(there, timeout=20)

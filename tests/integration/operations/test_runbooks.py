@@ -204,7 +204,7 @@ def kill_master(site, number):
 def a_master_that_died(site):
     three_masters(site)
     kill_master(site, 3)
-    acached.wait_for("the loss", lambda: "does not answer" in
+    acached.wait_for("the loss", lambda: "does not respond" in
                      site.cluster.admin("report", check=False).stdout, 20, 0.2)
 
 

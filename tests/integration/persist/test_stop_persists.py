@@ -101,7 +101,8 @@ def test_a_supervised_master_waits_despite_two_signals(cluster, bucket):
     for n in 1, 2:
         os.kill(master, signal.SIGTERM)
         wait_for("the master has the signal",
-                 lambda n=n: cluster.log_text().count("master stops") >= n, 30)
+                 lambda n=n: cluster.log_text().count("master stopping") >= n,
+                 30)
     bucket.proxy.clear()
     assert cluster.started[0].process.wait(60) == 0
     assert "unpersisted data" not in cluster.log_text()

@@ -89,7 +89,7 @@ def test_recursive_changes_skip_a_read_only_mount(mixed):
     for name in ("/a", "/a/before", "/a/before/x", "/a/then", "/a/then/y"):
         assert c.fs_json("stat", name)["mode"] == "0700", name
     assert c.fs_json("stat", "/a/mount")["mode"] == mode
-    refused(c, "something is mounted below it", "rm", "-R", "/a")
+    refused(c, "has a mount at or below it", "rm", "-R", "/a")
 
 
 def test_entries_of_a_read_only_mount_cannot_be_changed(mixed):
@@ -98,11 +98,11 @@ def test_entries_of_a_read_only_mount_cannot_be_changed(mixed):
     for words in (["mkdir", "/s/new"], ["touch", "/s/new"], ["rm", stored],
                   ["rm", "-R", "/s"], ["mv", stored, "/x"],
                   ["chmod", "600", stored], ["chown", "1", "/s"]):
-        refused(c, "a storage has it", *words)
+        refused(c, "is on a read-only mount", *words)
     refused(c, "", "rm", "-R", "/")
     assert listed(c, stored)[0][1] == "PERSISTED"
     p = c.fs("rm", "--json", stored, check=False)
-    assert "a storage has it" in json.loads(p.stdout)["error"]
+    assert "is on a read-only mount" in json.loads(p.stdout)["error"]
 
 
 def test_a_read_only_mountpoint_shows_cache_only_entries(mixed):

@@ -110,7 +110,7 @@ static void what_is_wrong_in_the_tree_is_said_with_its_path(
 	assert_non_null(strstr(f.fsck.findings[1],
 			       "wrong count of mount points: /a ("));
 	assert_string_equal(f.fsck.findings[2],
-			    "the tree: the count of mounts is wrong");
+			    "namespace: the count of mounts is wrong");
 }
 
 static void a_tree_that_leads_nowhere_ends_only_the_check(

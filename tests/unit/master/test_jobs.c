@@ -193,7 +193,7 @@ static void a_file_cached_in_part_is_tried_again(void **state ATTR_UNUSED)
 	f.workers[0].parts = 1000;
 	wait_for(submit("load", "/data/1/1/f", false));
 	assert_string_equal(f.state, "failed");
-	assert_non_null(strstr(f.error, "does not keep"));
+	assert_non_null(strstr(f.error, "did not cache the whole"));
 }
 
 static void a_load_that_cannot_be_done_fails_and_says_why(
@@ -214,7 +214,7 @@ static void what_is_not_complete_in_the_end_is_seen(void **state ATTR_UNUSED)
 	wait_for(submit("load", "/data", false));
 	assert_string_equal(f.state, "failed");
 	assert_int_equal(f.failed, FILES);
-	assert_non_null(strstr(f.error, "not cached any more"));
+	assert_non_null(strstr(f.error, "no longer cached"));
 }
 
 static void a_job_submitted_again_after_a_crash_is_the_same(

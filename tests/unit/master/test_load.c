@@ -59,7 +59,7 @@ static void only_workers_on_these_hosts_load(void **state ATTR_UNUSED)
 	assert_int_equal(f.workers[0].loads, 0);
 	assert_int_equal(f.workers[1].has.used, FILES);
 	assert_int_equal(load("/data", &other), -EINVAL);
-	assert_non_null(strstr(f.pending.err.msg, "no worker on a host \"x\""));
+	assert_non_null(strstr(f.pending.err.msg, "no worker on host \"x\""));
 }
 
 /* The one that goes on has to know it too. */
@@ -152,8 +152,8 @@ static void files_that_do_not_fit_are_skipped(void **state ATTR_UNUSED)
 	assert_int_equal(f.done, 1);
 	assert_int_equal(f.failed, 2);
 	assert_int_equal(f.workers[0].has.used, 1);
-	assert_non_null(strstr(f.error, "room for 988.00MB"));
-	assert_non_null(strstr(f.error, "take 1.76GB"));
+	assert_non_null(strstr(f.error, "space for 988.00MB"));
+	assert_non_null(strstr(f.error, "need 1.76GB"));
 	assert_int_equal(load("/data/large", &late), 0);
 	wait_for(job);
 	assert_int_equal(f.done, 1);

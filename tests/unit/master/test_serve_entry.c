@@ -127,7 +127,7 @@ static void a_read_only_mount_rejects_changes(void **state ATTR_UNUSED)
 	fake_ufs_put(f.bucket, "x", 1);
 	assert_int_equal(mount("/m"), 0);
 	assert_int_equal(create("/m/new", S_IFREG | 0644), -EROFS);
-	assert_non_null(strstr(f.text, "a storage has it"));
+	assert_non_null(strstr(f.text, "is on a read-only mount"));
 	assert_int_equal(take("/m/x", REMOVE_ALL), -EROFS);
 	assert_int_equal(move("/m/x", "/x"), -EROFS);
 	assert_int_equal(set_mode("/m", 0700), -EROFS);

@@ -170,9 +170,9 @@ static void a_pin_that_does_not_fit_is_refused(void **state ATTR_UNUSED)
 	worker_register(1);
 	assert_int_equal(pin("/data/large", true), 0);
 	assert_int_equal(pin("/data/more", true), -ENOSPC);
-	assert_string_equal(f.error,
-			    "it does not fit: 1.00GB would be pinned, 1.50GB "
-			    "are already, and the workers have 2.00GB");
+	assert_string_equal(
+		f.error, "not enough cache space: the pin needs 1.00GB, 1.50GB "
+			 "are already pinned, and the workers have 2.00GB");
 	assert_int_equal(pin("/data", true), -ENOSPC);
 	assert_int_equal(pin("/data/large", true), 0);
 	assert_int_equal(pin("/data/large/a", false), 0);
@@ -231,8 +231,9 @@ static void contradictions_are_refused_with_the_numbers(
 	assert_int_equal(
 		say("/data/0", GIVEN_MIN, (struct rules){ .min = 3 }, 0),
 		-EINVAL);
-	assert_string_equal(f.error, "the minimum of copies, 3, is above the "
-				     "maximum, 2");
+	assert_string_equal(f.error,
+			    "the minimum number of replicas, 3, exceeds the "
+			    "maximum, 2");
 	assert_int_equal(pin("/data/no", true), -ENOENT);
 	assert_int_equal(say("/data/0/0/f", GIVEN_QUOTA,
 			     (struct rules){ .quota = 5 }, 0),

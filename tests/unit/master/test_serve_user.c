@@ -64,7 +64,7 @@ static void all_users_fit_into_one_answer(void **state ATTR_UNUSED)
 	for (unsigned i = 0; i < USERS_MAX; i++)
 		assert_int_equal(add_user(i, key), 0);
 	assert_int_equal(add_user(USERS_MAX, key), -EUSERS);
-	assert_non_null(strstr(f.text, "1000 users at most"));
+	assert_non_null(strstr(f.text, "limit of 1000 users"));
 	assert_int_equal(count_users(0), USERS_MAX);
 }
 

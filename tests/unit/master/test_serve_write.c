@@ -337,7 +337,7 @@ static void a_storage_that_cannot_write_is_not_mounted_writable(
 {
 	fake_ufs_set_read_only(f.bucket);
 	assert_int_equal(mount_writable(NULL), -EROFS);
-	assert_non_null(strstr(f.text, "leave out --writable"));
+	assert_non_null(strstr(f.text, "omit --writable"));
 }
 
 static void a_retried_commit_returns_no_later_version(void **state ATTR_UNUSED)
