@@ -43,7 +43,7 @@ static void leave_out_stale(const struct worker *w, struct store_fsck *f)
 	size_t i, n = 0;
 
 	for (i = 0; i < f->n_ids; i++)
-		if (!in_use_is_stale(w, f->ids[i]))
+		if (!in_use_is_stale(&w->fetcher, f->ids[i]))
 			f->ids[n++] = f->ids[i];
 	f->n_ids = n;
 }
@@ -56,7 +56,7 @@ static void on_checked(struct store_fsck *f)
 	op->call = NULL;
 	leave_out_stale(op->w, f);
 	reply_page(op, call, 0);
-	worker_end(op->w);
+	env_release(&op->w->env);
 }
 
 static void start(struct worker *w, struct rpc_call *call)
@@ -65,9 +65,9 @@ static void start(struct worker *w, struct rpc_call *call)
 	w->fsck = mem_alloc(sizeof(*w->fsck));
 	w->fsck->w = w;
 	w->fsck->call = call;
-	w->fsck->fsck.loop = w->loop;
-	worker_begin(w);
-	store_fsck(w->store, &w->fsck->fsck, on_checked);
+	w->fsck->fsck.loop = w->env.loop;
+	env_hold(&w->env);
+	store_fsck(w->env.store, &w->fsck->fsck, on_checked);
 }
 
 void serve_fsck_store(void *role, struct rpc_call *call, const void *request)

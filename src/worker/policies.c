@@ -8,20 +8,6 @@
 
 #include "worker/state.h"
 
-/* What a rule has kept out of the store may go there when it is read again. */
-static void forget_never_cached(struct worker *w)
-{
-	struct list *l, *next;
-	struct fetch *fetch;
-
-	for (l = w->fetches.kept.next; l != &w->fetches.kept; l = next) {
-		next = l->next;
-		fetch = list_entry(l, struct fetch, queue);
-		if (fetch->outcome == OUTCOME_NEVER && !fetch->file->ahead)
-			fetch_forget(fetch);
-	}
-}
-
 void serve_heed(void *role, struct rpc_call *call, const void *request)
 {
 	const struct heed_request *req = request;
@@ -31,21 +17,19 @@ void serve_heed(void *role, struct rpc_call *call, const void *request)
 	struct file *f;
 	size_t i;
 
-	if (req->others) {
-		w->files.rule_changes++;
-		forget_never_cached(w);
-	}
+	if (req->others)
+		files_note_policy_change(&w->fetcher);
 	for (i = 0; i < req->ids.n && i < req->rules.n; i++) {
-		copies_ruled(w, req->ids.at[i], &req->rules.at[i]);
+		copies_ruled(&w->replicator, req->ids.at[i], &req->rules.at[i]);
 		rules = file_rules(&req->rules.at[i]);
-		f = map_get(&w->files.by_id, req->ids.at[i]);
+		f = file_find(&w->fetcher, req->ids.at[i]);
 		if (f)
 			f->rules = rules;
-		if (!store_set_rules(w->store, req->ids.at[i], &rules))
+		if (!store_set_rules(w->env.store, req->ids.at[i], &rules))
 			continue;
 		reply.files++;
 		if (rules.pinned)
-			pins_look_at(w, req->ids.at[i]);
+			pins_look_at(&w->replicator, req->ids.at[i]);
 	}
 	rpc_reply(call, &reply);
 }

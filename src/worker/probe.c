@@ -63,9 +63,10 @@ void serve_worker_probe(void *role, struct rpc_call *call, const void *request)
 {
 	const struct worker_probe_request *req = request;
 	struct probe *p = mem_alloc(sizeof(*p));
+	struct worker *w = role;
 
 	p->call = call;
 	p->wait.done = on_probe_mount;
 	rpc_call_on_cancel(call, on_probe_cancel, p);
-	mount_get_current(role, &p->wait, req->mount);
+	mount_get_current(&w->mounts, &p->wait, req->mount);
 }

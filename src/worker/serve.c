@@ -4,41 +4,9 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "runtime/metrics.h"
+#include "store/drafts.h"
+#include "worker/heartbeat/tiers.h"
 #include "worker/state.h"
-
-/* ---- release ---- */
-
-static void serve_release(void *role, struct rpc_call *call,
-			  const void *request)
-{
-	const struct release_request *req = request;
-	struct release_reply reply = { 0 };
-	struct worker *w = role;
-	size_t i;
-
-	for (i = 0; i < req->ids.n; i++)
-		reply.released += grant_release(role, rpc_call_session(call),
-						req->ids.at[i]);
-	if (req->opened.n)
-		throttle_note_reader(w, THROTTLE_READ_MS);
-	if (req->in_use.n)
-		throttle_note_reader(w, THROTTLE_IN_USE_MS);
-	metric_add(METRIC_opens_told, req->opened.n);
-	for (i = 0; i < req->opened.n; i++) {
-		store_touch(w->store, req->opened.at[i]);
-		in_use_opened(w, req->opened.at[i]);
-		busiest_note(w, req->opened.at[i]);
-		scans_note_use(w, req->opened.at[i]);
-		copies_note_open(w, req->opened.at[i]);
-	}
-	for (i = 0; i < req->in_use.n; i++) {
-		in_use_open(w, req->in_use.at[i]);
-		scans_note_use(w, req->in_use.at[i]);
-		copies_note_open(w, req->in_use.at[i]);
-	}
-	rpc_reply(call, &reply);
-}
 
 /* ---- drop, explain, report ---- */
 
@@ -54,15 +22,16 @@ static void serve_drop(void *role, struct rpc_call *call, const void *request)
 
 	for (i = 0; i < req->ids.n; i++) {
 		if (req->stale) {
-			in_use_stale(w, req->ids.at[i], true);
+			in_use_stale(&w->fetcher, req->ids.at[i], true);
 			continue;
 		}
-		freed = store_drop(w->store, req->ids.at[i]);
+		freed = store_drop(w->env.store, req->ids.at[i]);
 		reply.files += freed > 0;
 		reply.bytes += freed;
 		if (freed)
-			history_note(w, req->ids.at[i], OUTCOME_FREED);
-		file_drop(w, req->ids.at[i]);
+			history_note(&w->fetcher, req->ids.at[i],
+				     OUTCOME_FREED);
+		file_drop(&w->fetcher, req->ids.at[i]);
 	}
 	rpc_reply(call, &reply);
 }
@@ -73,7 +42,7 @@ static uint64_t bytes_in(struct worker *w, uint64_t file, uint64_t at,
 	uint64_t sum = 0, n;
 
 	while (at < end) {
-		n = store_present(w->store, file, at, end - at);
+		n = store_present(w->env.store, file, at, end - at);
 		sum += n;
 		at += n ? n : STORE_PAGE;
 	}
@@ -84,7 +53,7 @@ static uint64_t bytes_in(struct worker *w, uint64_t file, uint64_t at,
 static schema_u64_array list_blocks(struct worker *w, uint64_t file,
 				    uint64_t size)
 {
-	uint64_t block = w->control.block_size, at, end, *bytes;
+	uint64_t block = w->env.block_size, at, end, *bytes;
 	size_t n = 0;
 
 	if (!block)
@@ -104,14 +73,14 @@ static schema_str str_of(const char *s)
 
 void explain(struct worker *w, struct rpc_call *call, uint64_t id)
 {
-	const struct history_entry *r = history_get(&w->history, id);
+	const struct history_entry *r = history_get(&w->fetcher.history, id);
 	char open[HISTORY_TEXT], why[HISTORY_TEXT], copies[COPIES_TEXT];
 	struct store_file_state st = { .dir = "" };
 	struct explain_reply reply = { 0 };
 
 	/* An empty file has nothing to cache. */
-	if (store_file_state(w->store, id, &st))
-		st.complete = st.verified = file_is_empty(w, id);
+	if (store_file_state(w->env.store, id, &st))
+		st.complete = st.verified = file_is_empty(&w->fetcher, id);
 	reply.length = st.size;
 	reply.present = st.present;
 	reply.complete = st.complete;
@@ -120,14 +89,14 @@ void explain(struct worker *w, struct rpc_call *call, uint64_t id)
 	reply.tier = str_of(st.dir[0] ? tier_name(st.tier) : "");
 	reply.dir = str_of(st.dir);
 	reply.blocks = list_blocks(w, id, st.size);
-	history_last_open(w, id, open);
+	history_last_open(&w->fetcher, id, open);
 	reply.last_open = str_of(open);
 	reply.last_open_ms = r ? r->open_ms : 0;
-	reply.home = control_keeps(w, (struct block_id){ .file = id }, 0);
-	history_state(w, id, why);
+	reply.home = env_is_home(&w->env, (struct block_id){ .file = id }, 0);
+	history_state(&w->fetcher, id, why);
 	if (!st.complete)
 		reply.why = str_of(why);
-	copies_explain(w, id, copies);
+	copies_explain(&w->replicator, id, copies);
 	reply.copies = str_of(copies);
 	rpc_reply(call, &reply);
 	free((uint64_t *)(uintptr_t)reply.blocks.at);
@@ -155,7 +124,7 @@ static schema_str_array list_copies(const struct worker *w, char **texts)
 	*texts = mem_array(COPIES_REPORTED, COPIES_TEXT);
 	for (; n < COPIES_REPORTED; n++) {
 		text = *texts + n * COPIES_TEXT;
-		if (!copies_next(w, &at, text))
+		if (!copies_next(&w->replicator, &at, text))
 			break;
 		all[n] = str_of(text);
 	}
@@ -171,8 +140,8 @@ static void serve_worker_report(void *role, struct rpc_call *call,
 	struct store_totals t;
 	char *texts;
 
-	store_draft_totals(w->store, &drafts);
-	store_totals(w->store, &t);
+	store_draft_totals(w->env.store, &drafts);
+	store_totals(w->env.store, &t);
 	tiers_numbers(&t, &tiers);
 	const struct named_number own[] = {
 		{ str_of("capacity"), t.capacity },
@@ -184,13 +153,14 @@ static void serve_worker_report(void *role, struct rpc_call *call,
 		{ str_of("evictions"), t.evictions },
 		{ str_of("evicted bytes"), t.evicted_bytes },
 		{ str_of("not admitted"), t.not_admitted },
-		{ str_of("bytes being fetched"), w->fetches.shares.bytes },
+		{ str_of("bytes being fetched"),
+		  w->fetcher.fetches.shares.bytes },
 		{ str_of("directories out of service"), t.dirs_failed },
 		{ str_of("memory of cached files"), t.memory_used },
-		{ str_of("copies made elsewhere"), w->copies.made },
-		{ str_of("bytes of them"), w->copies.made_bytes },
-		{ str_of("copies that have cooled"), w->copies.cooled },
-		{ str_of("copies kept for others"), w->copies.kept.used },
+		{ str_of("copies made elsewhere"), w->replicator.made },
+		{ str_of("bytes of them"), w->replicator.made_bytes },
+		{ str_of("copies that have cooled"), w->replicator.cooled },
+		{ str_of("copies kept for others"), w->replicator.kept.used },
 		{ str_of("drafts"), drafts.drafts },
 		{ str_of("bytes of drafts"), drafts.bytes },
 	};
@@ -221,8 +191,8 @@ static void serve_scrub(void *role, struct rpc_call *call, const void *request)
 	struct worker *w = role;
 
 	if (req->start)
-		store_scrub(w->store, req->rate);
-	store_scrub_state(w->store, &st);
+		store_scrub(w->env.store, req->rate);
+	store_scrub_state(w->env.store, &st);
 	const struct scrub_reply reply = {
 		.running = st.running,
 		.passes = st.passes,
@@ -234,33 +204,63 @@ static void serve_scrub(void *role, struct rpc_call *call, const void *request)
 	rpc_reply(call, &reply);
 }
 
+/* ---- calls that a module serves ---- */
+
+/* Defines forward_NAME(), which passes a call to the module's serve_NAME(). */
+#define FORWARD(name, module)                                                  \
+	static void forward_##name(void *role, struct rpc_call *call,          \
+				   const void *request)                        \
+	{                                                                      \
+		serve_##name(&((struct worker *)role)->module, call, request); \
+	}
+
+FORWARD(open, reads)
+FORWARD(read, reads)
+FORWARD(release, reads)
+FORWARD(busiest, reads)
+FORWARD(load, loads)
+FORWARD(known_set, heartbeat)
+FORWARD(copy, replicator)
+FORWARD(busy, replicator)
+FORWARD(fetch_ahead, fetcher)
+FORWARD(stale, fetcher)
+FORWARD(readers, fetcher)
+FORWARD(carry_out, executor)
+FORWARD(drafts_spare, drafts)
+FORWARD(drafts_lacking, drafts)
+FORWARD(draft_write, drafts)
+FORWARD(draft_read, drafts)
+FORWARD(draft_edits, drafts)
+FORWARD(draft_use, drafts)
+FORWARD(draft_copy, drafts)
+
 const rpc_handler worker_handlers[] = {
-	[WORKER_CALL_open] = serve_open,
-	[WORKER_CALL_read] = serve_read,
-	[WORKER_CALL_release] = serve_release,
-	[WORKER_CALL_load] = serve_load,
+	[WORKER_CALL_open] = forward_open,
+	[WORKER_CALL_read] = forward_read,
+	[WORKER_CALL_release] = forward_release,
+	[WORKER_CALL_load] = forward_load,
 	[WORKER_CALL_drop] = serve_drop,
 	[WORKER_CALL_explain] = serve_explain,
 	[WORKER_CALL_worker_report] = serve_worker_report,
-	[WORKER_CALL_busiest] = serve_busiest,
+	[WORKER_CALL_busiest] = forward_busiest,
 	[WORKER_CALL_scrub] = serve_scrub,
-	[WORKER_CALL_known_set] = serve_known_set,
+	[WORKER_CALL_known_set] = forward_known_set,
 	[WORKER_CALL_fsck_store] = serve_fsck_store,
 	[WORKER_CALL_heed] = serve_heed,
-	[WORKER_CALL_copy] = serve_copy,
-	[WORKER_CALL_busy] = serve_busy,
-	[WORKER_CALL_fetch_ahead] = serve_fetch_ahead,
-	[WORKER_CALL_carry_out] = serve_carry_out,
-	[WORKER_CALL_carry_out_if] = serve_carry_out, /* the same tables */
-	[WORKER_CALL_stale] = serve_stale,
-	[WORKER_CALL_drafts_spare] = serve_drafts_spare,
-	[WORKER_CALL_drafts_lacking] = serve_drafts_lacking,
-	[WORKER_CALL_readers] = serve_readers,
+	[WORKER_CALL_copy] = forward_copy,
+	[WORKER_CALL_busy] = forward_busy,
+	[WORKER_CALL_fetch_ahead] = forward_fetch_ahead,
+	[WORKER_CALL_carry_out] = forward_carry_out,
+	[WORKER_CALL_carry_out_if] = forward_carry_out, /* the same tables */
+	[WORKER_CALL_stale] = forward_stale,
+	[WORKER_CALL_drafts_spare] = forward_drafts_spare,
+	[WORKER_CALL_drafts_lacking] = forward_drafts_lacking,
+	[WORKER_CALL_readers] = forward_readers,
 	[WORKER_CALL_worker_probe] = serve_worker_probe,
-	[WORKER_CALL_draft_write] = serve_draft_write,
-	[WORKER_CALL_draft_read] = serve_draft_read,
-	[WORKER_CALL_draft_edits] = serve_draft_edits,
-	[WORKER_CALL_draft_use] = serve_draft_use,
-	[WORKER_CALL_draft_copy] = serve_draft_copy,
+	[WORKER_CALL_draft_write] = forward_draft_write,
+	[WORKER_CALL_draft_read] = forward_draft_read,
+	[WORKER_CALL_draft_edits] = forward_draft_edits,
+	[WORKER_CALL_draft_use] = forward_draft_use,
+	[WORKER_CALL_draft_copy] = forward_draft_copy,
 };
 const unsigned worker_n_handlers = ARRAY_SIZE(worker_handlers);

@@ -9,27 +9,9 @@
 
 struct worker;
 
-void serve_open(void *role, struct rpc_call *call, const void *request);
-void serve_read(void *role, struct rpc_call *call, const void *request);
-void serve_load(void *role, struct rpc_call *call, const void *request);
-void serve_fetch_ahead(void *role, struct rpc_call *call, const void *request);
-void serve_busiest(void *role, struct rpc_call *call, const void *request);
-void serve_known_set(void *role, struct rpc_call *call, const void *request);
-void serve_stale(void *role, struct rpc_call *call, const void *request);
-void serve_readers(void *role, struct rpc_call *call, const void *request);
 void serve_worker_probe(void *role, struct rpc_call *call, const void *request);
 void serve_heed(void *role, struct rpc_call *call, const void *request);
 void serve_fsck_store(void *role, struct rpc_call *call, const void *request);
-void serve_draft_write(void *role, struct rpc_call *call, const void *request);
-void serve_draft_read(void *role, struct rpc_call *call, const void *request);
-void serve_draft_edits(void *role, struct rpc_call *call, const void *request);
-void serve_draft_use(void *role, struct rpc_call *call, const void *request);
-void serve_draft_copy(void *role, struct rpc_call *call, const void *request);
-
-/* What is fetched in between is worth more than what was not wanted since:
- * w->load.number is that of the load. */
-void load_begin(struct worker *w);
-void load_end(struct worker *w);
 
 /* By WORKER_CALL_... */
 extern const rpc_handler worker_handlers[];

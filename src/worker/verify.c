@@ -50,7 +50,7 @@ static void verify_end(struct verify_op *op)
 	free(op);
 	w->verifies.running--;
 	verify_begin(w);
-	worker_end(w);
+	env_release(&w->env);
 }
 
 /* What was damaged is no more: the answer tells. */
@@ -65,10 +65,10 @@ static void on_page(struct store_req *req, ssize_t n ATTR_UNUSED)
 /* Reads the next page that is present; answers when there is none. */
 static void verify_next(struct verify_op *op)
 {
-	struct store *s = op->w->store;
+	struct store *s = op->w->env.store;
 	uint64_t left;
 
-	while (op->at < op->size && !op->cancelled && !op->w->stopping) {
+	while (op->at < op->size && !op->cancelled && !op->w->env.stopping) {
 		left = op->size - op->at < STORE_PAGE ? op->size - op->at
 						      : STORE_PAGE;
 		if (store_present(s, op->id, op->at, left) < left) {
@@ -76,7 +76,7 @@ static void verify_next(struct verify_op *op)
 			continue;
 		}
 		op->store = (struct store_req){
-			.loop = op->w->loop,
+			.loop = op->w->env.loop,
 			.file = op->id,
 			.file_size = op->size,
 			.offset = op->at,
@@ -99,13 +99,13 @@ void verify(struct worker *w, struct rpc_call *call, uint64_t id)
 	struct verify_op *op = mem_alloc(sizeof(*op));
 	struct store_file_state st = { 0 };
 
-	if (store_file_state(w->store, id, &st))
+	if (store_file_state(w->env.store, id, &st))
 		st.size = 0;
 	op->w = w;
 	op->call = call;
 	op->id = id;
 	op->size = st.size;
-	worker_begin(w);
+	env_hold(&w->env);
 	rpc_call_on_cancel(call, on_cancel, op);
 	list_push_back(&w->verifies.waiting, &op->link);
 	verify_begin(w);

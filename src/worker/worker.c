@@ -1,9 +1,12 @@
+/*
+ * Starts and stops a worker, and connects its modules (state.h).  An event that
+ * one module must pass to a higher one arrives here as a callback.
+ */
+
 #include "worker/worker.h"
 
-#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "base/mem.h"
 #include "worker/fetch/sources.h"
@@ -22,19 +25,234 @@
  * waiting, or asks another. */
 #define MASTER_MS 5000
 
-uint64_t worker_wall_ms(const struct worker *w)
-{
-	struct timespec now;
+/* ---- events of the cluster ---- */
 
-	if (w->o.wall_ms)
-		return w->o.wall_ms();
-	clock_gettime(CLOCK_REALTIME, &now);
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+static void on_call_begun(void *owner)
+{
+	env_hold(&((struct worker *)owner)->env);
 }
 
-static void on_lost(void *role, struct rpc_session *s)
+static void on_call_ended(void *owner)
 {
-	grants_lost(role, s);
+	env_release(&((struct worker *)owner)->env);
+}
+
+static void on_workers_learned(void *owner, const struct workers_reply *reply)
+{
+	struct worker *w = owner;
+
+	if (known_set_update(&w->heartbeat, reply))
+		pins_set_changed(&w->replicator);
+	copies_set_changed(&w->replicator);
+}
+
+static void on_new_leader(void *owner)
+{
+	control_led(&((struct worker *)owner)->heartbeat);
+}
+
+static void on_peer_unreachable(void *owner, uint32_t peer)
+{
+	sources_peer_away(&((struct worker *)owner)->fetcher, peer);
+}
+
+static void on_session_lost(void *role, struct rpc_session *s)
+{
+	grants_lost(&((struct worker *)role)->reads, s);
+}
+
+/* ---- events of the heartbeat module ---- */
+
+static void bind_cluster(struct worker *w, const uint8_t *cluster)
+{
+	const bool same = memcmp(store_cluster(w->env.store), cluster, 16) == 0;
+	const bool was_foreign = store_bind(w->env.store, cluster);
+
+	if (!same)
+		drafting_bound(&w->drafts);
+	/* Disconnects the old cluster's clients, whose ids mean other files. */
+	rpc_server_joined(w->server, cluster);
+	if (!was_foreign)
+		return;
+	log_warn("the cache was another cluster's", "effect=%s", "emptied");
+	copies_forget(&w->replicator);
+	fetcher_forget_files(&w->fetcher);
+	mounts_forget_all(&w->mounts);
+}
+
+static void on_registered(void *owner, const uint8_t *cluster)
+{
+	struct worker *w = owner;
+
+	if (cluster)
+		bind_cluster(w, cluster);
+	if (w->o.registered)
+		w->o.registered(w->o.owner);
+	keeping_registered(&w->drafts);
+}
+
+static void on_unheard(void *owner, int code, const struct err *err)
+{
+	const struct worker *w = owner;
+
+	if (w->o.unheard)
+		w->o.unheard(w->o.owner, code, err);
+}
+
+static void on_store_changed(void *owner, uint64_t file, enum store_change what)
+{
+	struct worker *w = owner;
+
+	history_note_store_change(&w->fetcher, file, what);
+	if (what == STORE_REMOVED)
+		copies_removed(&w->replicator, file);
+}
+
+static void on_heartbeat_sending(void *owner)
+{
+	drafting_count(&((struct worker *)owner)->drafts);
+}
+
+static void on_heartbeat_reply(void *owner, const struct heartbeat_reply *reply)
+{
+	struct worker *w = owner;
+
+	mounts_note_changes(&w->mounts, reply->mounts);
+	drafts_heartbeat(&w->drafts);
+}
+
+/* ---- events of the fetch and write modules ---- */
+
+static void on_cache_changed(void *owner)
+{
+	control_news(&((struct worker *)owner)->heartbeat);
+}
+
+static void on_policy_changed(void *owner, uint64_t file,
+			      const struct rules *rules)
+{
+	copies_ruled(&((struct worker *)owner)->replicator, file, rules);
+}
+
+static void on_draft_damaged(void *owner, uint64_t draft)
+{
+	keeping_note(&((struct worker *)owner)->drafts, draft);
+}
+
+static bool get_draft_touched(void *owner, uint64_t draft, uint64_t *ms)
+{
+	const struct worker *w = owner;
+	struct draft_state st;
+
+	if (!drafts_get(&w->drafts, draft, &st))
+		return false;
+	*ms = st.touched_ms;
+	return true;
+}
+
+static void on_pinned(void *owner, uint64_t file)
+{
+	pins_look_at(&((struct worker *)owner)->replicator, file);
+}
+
+/* ---- startup ---- */
+
+static void on_idle(struct worker_env *env);
+
+static void open_cluster(struct worker *w)
+{
+	const struct cluster_options o = {
+		.loop = w->o.loop,
+		.identity = &w->identity,
+		.masters = w->o.masters,
+		.host = w->o.host,
+		.wait_ms = MASTER_MS,
+		.answer_ms = MASTER_MS,
+		.owner = w,
+		.hold = on_call_begun,
+		.release = on_call_ended,
+		.learned = on_workers_learned,
+		.led = on_new_leader,
+		.away = on_peer_unreachable,
+	};
+
+	cluster_init(&w->cluster, &o);
+}
+
+static void init_common(struct worker *w)
+{
+	const struct fetch_limits limits = {
+		.max_fetching = w->o.max_fetching,
+		.max_kept = w->o.max_kept,
+		.max_filling = w->o.max_filling,
+		.max_ahead = w->o.max_ahead,
+	};
+	const struct mounts_options mounts = {
+		.key = w->identity.key,
+		.pool = w->o.pool,
+		.mount_pool = w->o.mount_pool,
+		.owner = w->o.owner,
+		.own = w->o.own,
+		.open_ufs = w->o.open_ufs,
+	};
+
+	w->env = (struct worker_env){
+		.loop = w->o.loop,
+		.store = w->o.store,
+		.cluster = &w->cluster,
+		.wall_ms = w->o.wall_ms,
+		.idle = on_idle,
+	};
+	budget_open(&w->budget, w->o.memory, &limits);
+	open_mounts_init(&w->mounts, &w->env, &mounts);
+}
+
+static void init_read_path(struct worker *w)
+{
+	const struct fetcher_options fetcher = {
+		.budget = &w->budget,
+		.mounts = &w->mounts,
+		.scan_rate = w->o.scan_rate,
+		.owner = w,
+		.cached = on_cache_changed,
+		.policy_changed = on_policy_changed,
+		.draft_damaged = on_draft_damaged,
+		.draft_touched = get_draft_touched,
+	};
+	const struct reads_options reads = {
+		.budget = &w->budget,
+		.fetcher = &w->fetcher,
+		.loads = &w->loads,
+		.replicator = &w->replicator,
+	};
+
+	fetcher_init(&w->fetcher, &w->env, &fetcher);
+	loads_init(&w->loads, &w->env, &w->fetcher,
+		   w->budget.limits.max_fetching);
+	copies_start(&w->replicator, &w->env, &w->fetcher, &w->loads);
+	reads_init(&w->reads, &w->env, &reads);
+}
+
+static void init_write_path(struct worker *w)
+{
+	const struct drafts_options drafts = {
+		.budget = &w->budget,
+		.mounts = &w->mounts,
+		.fetcher = &w->fetcher,
+		.spill_dir = w->o.spill_dir,
+		.pool = w->o.pool,
+		.owner = w,
+		.pinned = on_pinned,
+		.removed = on_cache_changed,
+	};
+	const struct executor_options executor = {
+		.budget = &w->budget,
+		.mounts = &w->mounts,
+		.drafts = &w->drafts,
+	};
+
+	drafting_open(&w->drafts, &w->env, &drafts);
+	persisting_open(&w->executor, &w->env, &executor);
 }
 
 static int listen_all(struct worker *w, struct err *err)
@@ -62,41 +280,28 @@ static void start_server(struct worker *w)
 		.handlers = worker_handlers,
 		.n_methods = worker_n_handlers,
 		.role = w,
-		.lost = on_lost,
+		.lost = on_session_lost,
 	};
 
-	w->server = rpc_server_new(w->loop, &service, &w->identity);
-	rpc_server_joined(w->server, store_cluster(w->store));
+	w->server = rpc_server_new(w->env.loop, &service, &w->identity);
+	rpc_server_joined(w->server, store_cluster(w->env.store));
 }
 
-static void hold(void *owner)
+static void start_heartbeat(struct worker *w)
 {
-	worker_begin(owner);
-}
-
-static void release(void *owner)
-{
-	worker_end(owner);
-}
-
-static void open_cluster(struct worker *w)
-{
-	const struct cluster_options o = {
-		.loop = w->loop,
-		.identity = &w->identity,
-		.masters = w->o.masters,
+	const struct heartbeat_options o = {
+		.uuid = w->o.uuid,
 		.host = w->o.host,
-		.wait_ms = MASTER_MS,
-		.answer_ms = MASTER_MS,
+		.addresses = w->addresses,
 		.owner = w,
-		.hold = hold,
-		.release = release,
-		.learned = control_learned,
-		.led = control_led,
-		.away = sources_peer_away,
+		.registered = on_registered,
+		.unheard = on_unheard,
+		.store_changed = on_store_changed,
+		.sending = on_heartbeat_sending,
+		.replied = on_heartbeat_reply,
 	};
 
-	cluster_init(&w->cluster, &o);
+	control_start(&w->heartbeat, &w->env, &o);
 }
 
 int worker_start(struct worker **out, const struct worker_options *o,
@@ -106,28 +311,14 @@ int worker_start(struct worker **out, const struct worker_options *o,
 	int rv;
 
 	w->o = *o;
-	w->loop = o->loop;
-	w->store = o->store;
 	w->identity = *o->identity;
 	w->identity.lanes = o->lanes ? o->lanes : 1;
 	open_cluster(w);
-	list_init(&w->mounts.waiting);
-	list_init(&w->files.idle);
-	list_init(&w->streams.all);
-	list_init(&w->reads.waiting);
+	init_common(w);
+	init_read_path(w);
+	init_write_path(w);
 	list_init(&w->verifies.waiting);
-	list_init(&w->patience.link);
-	listeners_init(&w->control.listeners);
-	in_use_start(w);
-	keeping_start(w);
-	copies_start(w);
-	yield_init(&w->yield, w->loop);
-	budget_open(w);
-	persisting_open(w);
-	fetches_open(w);
-	drafting_open(w);
-	prefetch_open(w);
-	throttle_open(w);
+	list_init(&w->stop_timeout.link);
 	start_server(w);
 	rv = listen_all(w, err);
 	if (rv) {
@@ -135,8 +326,8 @@ int worker_start(struct worker **out, const struct worker_options *o,
 		worker_free(w);
 		return rv;
 	}
-	store_on_let_go(w->store, grants_let_go, w);
-	control_start(w);
+	store_on_let_go(w->env.store, grants_let_go, &w->reads);
+	start_heartbeat(w);
 	*out = w;
 	return 0;
 }
@@ -154,31 +345,26 @@ static void on_all_over(struct task *t)
 
 	if (w->given_up)
 		return;
-	loop_timer_stop(&w->patience);
+	loop_timer_stop(&w->stop_timeout);
 	w->stopped(w->stopped_owner, true);
 }
 
-void worker_begin(struct worker *w)
+static void on_idle(struct worker_env *env)
 {
-	w->busy++;
-}
+	struct worker *w = container_of(env, struct worker, env);
 
-void worker_end(struct worker *w)
-{
-	assert(w->busy > 0);
-	if (--w->busy == 0 && w->served)
-		loop_post(w->loop, &w->stop_task, on_all_over);
+	loop_post(env->loop, &w->stop_task, on_all_over);
 }
 
 /* A system call that hangs. */
 static void on_given_up(struct timer *t)
 {
-	struct worker *w = container_of(t, struct worker, patience);
+	struct worker *w = container_of(t, struct worker, stop_timeout);
 
-	if (!w->busy)
+	if (!w->env.busy)
 		return;
 	w->given_up = true;
-	log_warn("worker stops without what hangs", "left=%u", w->busy);
+	log_warn("worker stops without what hangs", "left=%u", w->env.busy);
 	w->stopped(w->stopped_owner, false);
 }
 
@@ -187,55 +373,56 @@ static void on_drained(void *owner)
 {
 	struct worker *w = owner;
 
-	loop_timer_stop(&w->patience);
+	loop_timer_stop(&w->stop_timeout);
 	rpc_server_close(w->server);
-	store_on_let_go(w->store, NULL, NULL);
-	grants_close(w);
-	worker_begin(w);
-	fetches_stop(w);
-	control_stop(w);
-	copies_stop(w);
-	yield_stop(&w->yield);
+	store_on_let_go(w->env.store, NULL, NULL);
+	reads_stop(&w->reads);
+	env_hold(&w->env);
+	fetches_stop(&w->fetcher);
+	control_stop(&w->heartbeat);
+	copies_stop(&w->replicator);
 	cluster_stop(&w->cluster);
-	w->served = true;
-	in_use_forget(w);
-	loop_timer_start(w->loop, &w->patience, GIVE_UP_MS, on_given_up);
-	worker_end(w);
+	w->env.drained = true;
+	in_use_forget(&w->fetcher);
+	loop_timer_start(w->env.loop, &w->stop_timeout, GIVE_UP_MS,
+			 on_given_up);
+	env_release(&w->env);
 }
 
 /* Somebody takes no answer. */
 static void on_last(struct timer *t)
 {
-	on_drained(container_of(t, struct worker, patience));
+	on_drained(container_of(t, struct worker, stop_timeout));
 }
 
-static void on_impatience(struct timer *t)
+static void on_stop_timeout(struct timer *t)
 {
-	struct worker *w = container_of(t, struct worker, patience);
+	struct worker *w = container_of(t, struct worker, stop_timeout);
 
-	fetches_stop(w);
+	fetches_stop(&w->fetcher);
 	cluster_stop(&w->cluster);
-	loop_timer_start(w->loop, &w->patience, LAST_MS, on_last);
+	loop_timer_start(w->env.loop, &w->stop_timeout, LAST_MS, on_last);
 }
 
-static void on_left(struct worker *w)
+static void on_left(void *owner)
 {
+	struct worker *w = owner;
+
 	rpc_server_drain(w->server, on_drained, w);
 }
 
 void worker_stop(struct worker *w, void (*stopped)(void *owner, bool all),
 		 void *owner)
 {
-	w->stopping = true;
-	keeping_stop(w);
+	w->env.stopping = true;
 	w->stopped = stopped;
 	w->stopped_owner = owner;
-	prefetch_stop(w);
-	drafting_stop(w);
-	persisting_stop(w);
-	streams_stop(w);
-	loop_timer_start(w->loop, &w->patience, PATIENCE_MS, on_impatience);
-	control_leave(w, on_left);
+	fetcher_stop_readahead(&w->fetcher);
+	drafting_stop(&w->drafts);
+	persisting_stop(&w->executor);
+	loop_timer_start(w->env.loop, &w->stop_timeout, PATIENCE_MS,
+			 on_stop_timeout);
+	control_leave(&w->heartbeat, on_left);
 }
 
 void worker_free(struct worker *w)
@@ -243,20 +430,14 @@ void worker_free(struct worker *w)
 	char **a;
 
 	fsck_close(w);
-	drafting_close(w);
-	copies_close(w);
-	mounts_close(w);
-	files_close(w);
-	in_use_forget(w);
-	shares_close(&w->fetches.shares);
-	persisting_close(w);
-	budget_close(w);
-	history_close(&w->history);
-	busiest_close(&w->busiest);
-	pins_close(w);
-	keeping_close(w);
-	passing_close(w);
-	control_close(w);
+	drafting_close(&w->drafts);
+	copies_close(&w->replicator);
+	mounts_close(&w->mounts);
+	fetcher_close(&w->fetcher);
+	persisting_close(&w->executor);
+	reads_close(&w->reads);
+	budget_close(&w->budget);
+	control_close(&w->heartbeat);
 	cluster_close(&w->cluster);
 	for (a = w->addresses; *a; a++)
 		free(*a);

@@ -23,7 +23,7 @@
 #include "runtime/secret.h"
 #include "runtime/watch.h"
 #include "worker/persist/flush.h"
-#include "worker/worker.h"
+#include "worker/state.h"
 
 #define LOG_MODULE "worker"
 #include "runtime/log.h"
@@ -121,7 +121,7 @@ static void begin_to_stop(struct process *p)
 	if (o.all)
 		o.limit_ms = limit_ms ? limit_ms : UINT64_MAX;
 	p->stopping = true;
-	p->flush = flush_start(p->worker, &o);
+	p->flush = flush_start(&p->worker->env, &o);
 }
 
 /* Under a supervisor a second signal is no sign of impatience: whoever signals

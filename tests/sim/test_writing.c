@@ -8,9 +8,9 @@
 
 #include "base/mem.h"
 #include "lib/sim.h"
+#include "lib/worker_drafts.h"
 #include "sim/seeds.h"
 #include "sim/writing.h"
-#include "worker/write/drafts.h"
 
 #define LOG_MODULE "sim"
 #include "runtime/log.h"
@@ -267,7 +267,7 @@ static void check_end(struct writing *sim)
 	/* Where nothing has failed, writers have said what is closed. */
 	sim_run(sim->near, sim->calm ? 1000 : DRAFT_SILENT_MS + 30000);
 	for (i = 0; i < N_WORKERS; i++) {
-		free(drafts_list(sim->workers[i].worker, &n));
+		n = worker_count_drafts(sim->workers[i].worker);
 		if (n)
 			fail("worker %u still has %zu drafts", i + 1, n);
 	}

@@ -24,13 +24,15 @@
 #include "runtime/loop.h"
 #include "worker/common/shares.h"
 
-struct fetch;
-struct worker;
+/* Limits on the buffers of fetches; see struct worker_options. */
+struct fetch_limits {
+	uint64_t max_fetching, max_kept, max_filling, max_ahead;
+};
 
 struct budget {
-	uint64_t held, max_held; /* buffers of fetches */
-	uint64_t sending;        /* those of them that answers are sent from */
-	uint64_t disk_ms; /* when a fill ended last, or the only one began */
+	struct fetch_limits limits;
+	/* Buffers of fetches and uploads.  Their owners add to `held`. */
+	uint64_t held, max_held;
 
 	struct shares reads;
 	bool granting; /* A caller further up is waking the reads that wait. */
@@ -44,26 +46,15 @@ struct read_buffer {
 	void (*granted)(struct read_buffer *b);
 };
 
-/* Also sets those limits of the worker's options that are 0. */
-void budget_open(struct worker *w);
-void budget_close(struct worker *w);
-
-/* Whether there is memory for another fetch, and disks keep up or hang. */
-bool budget_admits_fetch(const struct worker *w);
-/* Forgets kept ranges until there is memory for another fetch, if it can. */
-void budget_make_room(struct worker *w);
-/* Whether disks hang with all the memory that fills may have; those that
- * somebody has `ordered`, by a pin or a load, may have twice as much. */
-bool budget_disks_hang(const struct worker *w, bool ordered);
-
-/* Whether an answer may be sent from the buffer of `fetch`, which then stays
- * until budget_sent(). */
-bool budget_send(struct fetch *fetch);
-void budget_sent(struct fetch *fetch);
+/* Divides `memory`, or the default amount if that is 0.  Limits that are 0 are
+ * derived from it. */
+void budget_open(struct budget *budget, uint64_t memory,
+		 const struct fetch_limits *limits);
+void budget_close(struct budget *budget);
 
 /* Returns true if `b` has its `len` bytes now; else `granted` is called when it
  * has.  Reads that the same thing may hold up name the same `party`. */
-bool read_buffer_take(struct worker *w, struct read_buffer *b, uint64_t party,
-		      size_t len);
+bool read_buffer_take(struct budget *budget, struct read_buffer *b,
+		      uint64_t party, size_t len);
 /* Gives it back, or ends the wait, or does nothing if it was never taken. */
-void read_buffer_close(struct worker *w, struct read_buffer *b);
+void read_buffer_close(struct budget *budget, struct read_buffer *b);

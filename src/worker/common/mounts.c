@@ -8,13 +8,14 @@
  * What can fail: the master, or opening a mount; who waits for it is told.
  */
 
+#include "worker/common/mounts.h"
+
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/mem.h"
 #include "runtime/secret.h"
-#include "worker/state.h"
 
 #define LOG_MODULE "worker"
 #include "runtime/log.h"
@@ -63,17 +64,17 @@ static void free_options(struct ufs_option *options, unsigned n)
 }
 
 /* The value in clear, the caller's. */
-static int unseal(struct worker *w, const struct mount_option *o,
+static int unseal(struct mounts *mounts, const struct mount_option *o,
 		  const char *key, char **out, struct err *err)
 {
 	uint8_t purpose[SECRET_KEY_LEN];
 	int rv;
 
-	if (o->sealed.len < SECRET_OVERHEAD || !w->identity.key)
+	if (o->sealed.len < SECRET_OVERHEAD || !mounts->o.key)
 		return err_set(err, -EACCES,
 			       "option %s: no cluster key opens it", key);
 	*out = mem_alloc(o->sealed.len - SECRET_OVERHEAD + 1);
-	secret_derive(w->identity.key, "options", purpose);
+	secret_derive(mounts->o.key, "options", purpose);
 	rv = secret_open(purpose, key, o->sealed.ptr, o->sealed.len, *out);
 	secret_wipe(purpose, sizeof(purpose));
 	if (!rv)
@@ -83,7 +84,7 @@ static int unseal(struct worker *w, const struct mount_option *o,
 		       key);
 }
 
-static int clear_options(struct worker *w, const struct mount_info *m,
+static int clear_options(struct mounts *mounts, const struct mount_info *m,
 			 struct ufs_option *options, unsigned *n,
 			 struct err *err)
 {
@@ -96,7 +97,7 @@ static int clear_options(struct worker *w, const struct mount_info *m,
 		key = mem_strn(o->key.ptr, o->key.len);
 		rv = 0;
 		if (o->sealed.len)
-			rv = unseal(w, o, key, &value, err);
+			rv = unseal(mounts, o, key, &value, err);
 		else
 			value = mem_strn(o->value.ptr, o->value.len);
 		if (rv) {
@@ -108,36 +109,37 @@ static int clear_options(struct worker *w, const struct mount_info *m,
 	return 0;
 }
 
-static struct workpool *pool_for(struct worker *w, const struct mount_info *m)
+static struct workpool *pool_for(struct mounts *mounts,
+				 const struct mount_info *m)
 {
 	static const char scheme[] = "file:";
 	struct workpool *pool = NULL;
 
-	if (w->o.mount_pool && m->uri.len >= strlen(scheme) &&
+	if (mounts->o.mount_pool && m->uri.len >= strlen(scheme) &&
 	    memcmp(m->uri.ptr, scheme, strlen(scheme)) == 0)
-		pool = w->o.mount_pool(w->o.owner, m->id);
-	return pool ? pool : w->o.pool;
+		pool = mounts->o.mount_pool(mounts->o.owner, m->id);
+	return pool ? pool : mounts->o.pool;
 }
 
-static int open_ufs(struct worker *w, const struct mount_info *m,
+static int open_ufs(struct mounts *mounts, const struct mount_info *m,
 		    struct ufs **out, struct err *err)
 {
 	struct ufs_env env = {
-		.loop = w->loop,
-		.pool = pool_for(w, m),
-		.own = w->o.own,
+		.loop = mounts->loop,
+		.pool = pool_for(mounts, m),
+		.own = mounts->o.own,
 	};
 	struct ufs_option *options = mem_array(m->options.n, sizeof(*options));
 	char *uri = mem_strn(m->uri.ptr, m->uri.len);
 	unsigned n = 0;
 	int rv;
 
-	rv = clear_options(w, m, options, &n, err);
+	rv = clear_options(mounts, m, options, &n, err);
 	env.options = options;
 	env.n_options = n;
 	if (!rv)
-		rv = (w->o.open_ufs ? w->o.open_ufs : ufs_open)(out, &env, uri,
-								err);
+		rv = (mounts->o.open_ufs ? mounts->o.open_ufs
+					 : ufs_open)(out, &env, uri, err);
 	free_options(options, n);
 	free(uri);
 	return rv;
@@ -171,17 +173,17 @@ static void mount_retire(struct mount *m)
 /* Opens a mount as the master has it now, unless it is that already.  Who uses
  * the one before goes on with it.  `refusals` gets, by its id, the sentence why
  * it cannot be opened. */
-static void mount_learn(struct worker *w, const struct mount_info *info,
+static void mount_learn(struct mounts *mounts, const struct mount_info *info,
 			struct map *refusals)
 {
-	struct mount *old = map_get(&w->mounts.by_id, info->id), *m;
+	struct mount *old = map_get(&mounts->by_id, info->id), *m;
 	uint64_t d = digest_mount(info);
 	struct err err = { 0 };
 	struct ufs *ufs;
 
 	if (old && old->digest == d)
 		return;
-	if (open_ufs(w, info, &ufs, &err)) {
+	if (open_ufs(mounts, info, &ufs, &err)) {
 		log_warn("mount not usable", "path=%.*s error=\"%s\"",
 			 (int)info->path.len, info->path.ptr, err.msg);
 		map_put(refusals, info->id, mem_str(err.msg));
@@ -190,15 +192,15 @@ static void mount_learn(struct worker *w, const struct mount_info *info,
 	m = mem_alloc(sizeof(*m));
 	*m = (struct mount){ .id = info->id, .ufs = ufs, .digest = d };
 	m->writable = is_writable(info);
-	map_put(&w->mounts.by_id, m->id, m);
+	map_put(&mounts->by_id, m->id, m);
 	if (old)
 		mount_retire(old);
 }
 
-static void mount_answer(struct worker *w, struct mount_wait *wait, int code,
-			 const struct err *err, const char *refusal)
+static void mount_answer(struct mounts *mounts, struct mount_wait *wait,
+			 int code, const struct err *err, const char *refusal)
 {
-	struct mount *m = map_get(&w->mounts.by_id, wait->id);
+	struct mount *m = map_get(&mounts->by_id, wait->id);
 	struct err none = { 0 };
 
 	if (m) {
@@ -216,11 +218,11 @@ static void mount_answer(struct worker *w, struct mount_wait *wait, int code,
 	wait->done(wait, NULL, code, err);
 }
 
-static void mounts_ask(struct worker *w);
+static void mounts_ask(struct mounts *mounts);
 
 static void on_mounts(struct cluster_call *call, int code, const void *reply)
 {
-	struct worker *w = container_of(call, struct worker, mounts.call);
+	struct mounts *mounts = container_of(call, struct mounts, call);
 	const struct mounts_reply *r = reply;
 	struct list waiting, *link;
 	struct map refusals = { 0 };
@@ -229,83 +231,87 @@ static void on_mounts(struct cluster_call *call, int code, const void *reply)
 	size_t i;
 
 	for (i = 0; !code && i < r->mounts.n; i++)
-		mount_learn(w, &r->mounts.at[i], &refusals);
-	w->mounts.asking = false;
-	code = control_code(call, code);
+		mount_learn(mounts, &r->mounts.at[i], &refusals);
+	mounts->asking = false;
+	code = env_master_error(call, code);
 	if (code) /* with the next heartbeat */
-		w->control.mounts = 0;
-	list_take(&waiting, &w->mounts.waiting);
+		mounts->changes = 0;
+	list_take(&waiting, &mounts->waiting);
 	while ((link = list_pop_front(&waiting))) {
 		wait = list_entry(link, struct mount_wait, link);
-		mount_answer(w, wait, code, &call->err,
+		mount_answer(mounts, wait, code, &call->err,
 			     map_get(&refusals, wait->id));
 	}
 	for (i = 0; (slot = map_next(&refusals, &i));)
 		free(slot->value);
 	map_close(&refusals);
-	if (w->mounts.changed && !code && !w->stopping)
-		mounts_ask(w);
+	if (mounts->changed && !code && !mounts->env->stopping)
+		mounts_ask(mounts);
 }
 
-static void mounts_ask(struct worker *w)
+static void mounts_ask(struct mounts *mounts)
 {
 	const struct mounts_request req = { .keys = true };
 
-	if (w->mounts.asking)
+	if (mounts->asking)
 		return;
-	w->mounts.asking = true;
-	w->mounts.asked_ms = loop_now_ms(w->loop);
-	w->mounts.changed = false;
-	cluster_ask(&w->cluster, &w->mounts.call, &(struct cluster_how){ 0 },
+	mounts->asking = true;
+	mounts->asked_ms = loop_now_ms(mounts->loop);
+	mounts->changed = false;
+	cluster_ask(mounts->cluster, &mounts->call, &(struct cluster_how){ 0 },
 		    RPC_MASTER_METHOD(mounts), &req, on_mounts);
 }
 
-static void mount_await(struct worker *w, struct mount_wait *wait)
+static void mount_await(struct mounts *mounts, struct mount_wait *wait)
 {
-	list_push_back(&w->mounts.waiting, &wait->link);
-	mounts_ask(w);
+	list_push_back(&mounts->waiting, &wait->link);
+	mounts_ask(mounts);
 }
 
-void mounts_changed(struct worker *w)
+void mounts_note_changes(struct mounts *mounts, uint64_t changes)
 {
-	if (w->mounts.by_id.used == 0 && !w->mounts.asking)
+	if (mounts->changes == changes)
 		return;
-	w->mounts.changed = true;
-	mounts_ask(w);
+	mounts->changes = changes;
+	if (mounts->by_id.used == 0 && !mounts->asking)
+		return;
+	mounts->changed = true;
+	mounts_ask(mounts);
 }
 
-void mount_get(struct worker *w, struct mount_wait *wait, uint32_t id)
+void mount_get(struct mounts *mounts, struct mount_wait *wait, uint32_t id)
 {
 	wait->id = id;
-	if (map_get(&w->mounts.by_id, id))
-		mount_answer(w, wait, 0, NULL, NULL);
+	if (map_get(&mounts->by_id, id))
+		mount_answer(mounts, wait, 0, NULL, NULL);
 	else
-		mount_await(w, wait);
+		mount_await(mounts, wait);
 }
 
-void mount_get_current(struct worker *w, struct mount_wait *wait, uint32_t id)
+void mount_get_current(struct mounts *mounts, struct mount_wait *wait,
+		       uint32_t id)
 {
 	wait->id = id;
-	mount_await(w, wait);
+	mount_await(mounts, wait);
 }
 
-bool mount_refresh(struct worker *w, struct mount_wait *wait,
+bool mount_refresh(struct mounts *mounts, struct mount_wait *wait,
 		   struct mount *refused)
 {
-	const uint64_t now_ms = loop_now_ms(w->loop);
+	const uint64_t now_ms = loop_now_ms(mounts->loop);
 	/* For this mount, and the answer is still to come. */
 	const bool asking =
-		w->mounts.asking && refused->checked_ms >= w->mounts.asked_ms;
+		mounts->asking && refused->checked_ms >= mounts->asked_ms;
 
-	if (map_get(&w->mounts.by_id, refused->id) != refused) {
-		mount_get(w, wait, refused->id);
+	if (map_get(&mounts->by_id, refused->id) != refused) {
+		mount_get(mounts, wait, refused->id);
 		return true;
 	}
 	if (!asking && now_ms < refused->checked_ms + RECHECK_MS)
 		return false;
 	refused->checked_ms = now_ms;
 	wait->id = refused->id;
-	mount_await(w, wait);
+	mount_await(mounts, wait);
 	return true;
 }
 
@@ -315,23 +321,39 @@ void mount_put(struct mount *m)
 		mount_free(m);
 }
 
-void mounts_forget_all(struct worker *w)
+void mounts_forget_all(struct mounts *mounts)
 {
 	struct map_slot *slot;
 	size_t at = 0;
 
-	while ((slot = map_next(&w->mounts.by_id, &at))) {
-		mount_retire(map_remove(&w->mounts.by_id, slot->key));
+	while ((slot = map_next(&mounts->by_id, &at))) {
+		mount_retire(map_remove(&mounts->by_id, slot->key));
 		at = 0;
 	}
 }
 
-void mounts_close(struct worker *w)
+bool mount_path_is_missing(int code)
+{
+	return code == -ENOENT || code == -ENOTDIR || code == -ENAMETOOLONG ||
+	       code == -EILSEQ;
+}
+
+void open_mounts_init(struct mounts *mounts, struct worker_env *env,
+		      const struct mounts_options *o)
+{
+	mounts->env = env;
+	mounts->loop = env->loop;
+	mounts->cluster = env->cluster;
+	mounts->o = *o;
+	list_init(&mounts->waiting);
+}
+
+void mounts_close(struct mounts *mounts)
 {
 	struct map_slot *slot;
 	size_t at = 0;
 
-	while ((slot = map_next(&w->mounts.by_id, &at)))
+	while ((slot = map_next(&mounts->by_id, &at)))
 		mount_free(slot->value);
-	map_close(&w->mounts.by_id);
+	map_close(&mounts->by_id);
 }

@@ -23,8 +23,8 @@
 #include "base/mem.h"
 #include "runtime/buffer.h"
 #include "runtime/metrics.h"
+#include "worker/fetch/fetcher.h"
 #include "worker/fetch/sources.h"
-#include "worker/state.h"
 
 #define KEEP_MS 10000
 /* A draft that is not persisted so long after its last edit may stay long. */
@@ -34,8 +34,8 @@
 #define FILLS_MAX 20
 #define RETRY_MS  100 /* Disks may have turned out to hang meanwhile. */
 
-static void begin_queued(struct worker *w);
-static void retry_queued(struct worker *w, uint64_t delay_ms);
+static void begin_queued(struct fetcher *fetcher);
+static void retry_queued(struct fetcher *fetcher, uint64_t delay_ms);
 static void on_filled(struct store_req *req, ssize_t result);
 
 /* ---- who waits for it ---- */
@@ -60,14 +60,14 @@ void fetch_get(struct fetch *fetch)
 
 void fetch_put(struct fetch *fetch)
 {
-	struct worker *w = fetch->file->w;
+	struct fetcher *fetcher = fetch->file->fetcher;
 
-	if (w->fetches.short_of_memory)
-		retry_queued(w, 0);
+	if (fetcher->fetches.short_of_memory)
+		retry_queued(fetcher, 0);
 	if (--fetch->refs)
 		return;
 	if (fetch->buf)
-		w->budget.held -= buffer_cost(fetch->len);
+		fetcher->budget->held -= buffer_cost(fetch->len);
 	buffer_put(fetch->buf, fetch->len);
 	file_put(fetch->file);
 	free(fetch->tried.path);
@@ -134,21 +134,21 @@ static void fetch_wake(struct fetch *fetch, bool all, int code,
 /* Of what is not kept. */
 static void fetch_end(struct fetch *fetch, int code, const struct err *err)
 {
-	struct worker *w = fetch->file->w;
+	struct fetcher *fetcher = fetch->file->fetcher;
 
 	fetch->state = FETCH_ENDED;
 	list_remove(&fetch->queue);
 	list_remove(&fetch->link);
 	fetch_wake(fetch, true, code, err);
 	fetch_put(fetch);
-	worker_end(w);
+	env_release(fetcher->env);
 }
 
 void fetch_forget(struct fetch *fetch)
 {
-	struct worker *w = fetch->file->w;
+	struct fetcher *fetcher = fetch->file->fetcher;
 
-	w->fetches.kept_bytes -= fetch->len;
+	fetcher->fetches.kept_bytes -= fetch->len;
 	loop_timer_stop(&fetch->forget);
 	fetch->state = FETCH_ENDED;
 	list_remove(&fetch->queue);
@@ -161,16 +161,16 @@ static void on_kept_long(struct timer *t)
 	struct fetch *fetch = container_of(t, struct fetch, forget);
 
 	if (fetch->file->ahead)
-		loop_timer_start(fetch->file->w->loop, t, KEEP_MS,
+		loop_timer_start(fetch->file->fetcher->loop, t, KEEP_MS,
 				 on_kept_long);
 	else
 		fetch_forget(fetch);
 }
 
-void fetches_trim(struct worker *w)
+void fetches_trim(struct fetcher *fetcher)
 {
-	struct fetches *all = &w->fetches;
-	const uint64_t room = all->max_kept + w->prefetch.bytes;
+	struct fetches *all = &fetcher->fetches;
+	const uint64_t room = all->max_kept + fetcher->prefetch.bytes;
 	struct list *l, *next;
 	struct fetch *fetch;
 
@@ -187,11 +187,11 @@ void fetches_trim(struct worker *w)
  * what was kept for longest.  Who waits for the end of the fetch goes on. */
 static void fetch_keep(struct fetch *fetch, enum outcome outcome)
 {
-	struct worker *w = fetch->file->w;
-	struct fetches *all = &w->fetches;
+	struct fetcher *fetcher = fetch->file->fetcher;
+	struct fetches *all = &fetcher->fetches;
 
 	history_note_file(fetch->file, outcome, 0);
-	if (w->stopping) {
+	if (fetcher->env->stopping) {
 		fetch_end(fetch, 0, NULL);
 		return;
 	}
@@ -201,9 +201,9 @@ static void fetch_keep(struct fetch *fetch, enum outcome outcome)
 	list_remove(&fetch->queue);
 	list_push_back(&all->kept, &fetch->queue);
 	all->kept_bytes += fetch->len;
-	loop_timer_start(w->loop, &fetch->forget, KEEP_MS, on_kept_long);
-	fetches_trim(w);
-	worker_end(w);
+	loop_timer_start(fetcher->loop, &fetch->forget, KEEP_MS, on_kept_long);
+	fetches_trim(fetcher);
+	env_release(fetcher->env);
 	fetch_wake(fetch, true, 0, NULL);
 	fetch_put(fetch);
 }
@@ -213,7 +213,7 @@ static void fetch_keep(struct fetch *fetch, enum outcome outcome)
 static bool is_here(const struct file *f, uint64_t at)
 {
 	return fetch_find(f, at) ||
-	       store_present(f->w->store, f->id, at, 1) > 0;
+	       store_present(f->fetcher->store, f->id, at, 1) > 0;
 }
 
 static uint64_t least(uint64_t a, uint64_t b)
@@ -227,7 +227,7 @@ static void choose_range(const struct file *f, uint64_t at, uint64_t end,
 			 uint64_t *from, uint64_t *to)
 {
 	const bool small = f->length <= FETCH_UNIT;
-	uint64_t block = f->w->control.block_size, start = 0, stop;
+	uint64_t block = f->fetcher->env->block_size, start = 0, stop;
 
 	*from = at / STORE_PAGE * STORE_PAGE;
 	stop = least(small ? f->length : end, f->length);
@@ -250,15 +250,15 @@ static void choose_range(const struct file *f, uint64_t at, uint64_t end,
  * wait for each other. */
 static void fetch_queue(struct fetch *fetch)
 {
-	struct worker *w = fetch->file->w;
+	struct fetcher *fetcher = fetch->file->fetcher;
 
-	fetch->started_ms = loop_now_ms(w->loop);
+	fetch->started_ms = loop_now_ms(fetcher->loop);
 	fetch->turn.background = fetch_is_background(fetch);
 	fetch->turn.leaves = fetch->relayed ? FETCH_UNIT : 0;
-	shares_wait(&w->fetches.shares, &fetch->turn,
+	shares_wait(&fetcher->fetches.shares, &fetch->turn,
 		    (uint64_t)fetch->relayed << 32 | fetch->file->mount,
 		    buffer_cost(fetch->len));
-	begin_queued(w);
+	begin_queued(fetcher);
 	if (fetch->state == FETCH_QUEUED)
 		metric_add(METRIC_fetch_waits, 1);
 }
@@ -275,7 +275,7 @@ static struct fetch *fetch_new(struct file *f, uint64_t at, uint64_t end,
 			       uint32_t instead_of, bool background)
 {
 	struct fetch *fetch = mem_alloc(sizeof(*fetch));
-	struct worker *w = f->w;
+	struct fetcher *fetcher = f->fetcher;
 	uint64_t delay_ms;
 
 	choose_range(f, at, end, &fetch->offset, &fetch->end);
@@ -287,18 +287,20 @@ static struct fetch *fetch_new(struct file *f, uint64_t at, uint64_t end,
 	fetch->len = (size_t)(fetch->end - fetch->offset);
 	fetch->instead_of = instead_of;
 	fetch->background = background;
-	fetch->relayed = !control_keeps(w, fetch_block(fetch), instead_of);
-	fetch->cancelled = w->fetches.stopped;
+	fetch->relayed =
+		!env_is_home(fetcher->env, fetch_block(fetch), instead_of);
+	fetch->cancelled = fetcher->fetches.stopped;
 	list_init(&fetch->waiting);
 	list_init(&fetch->queue);
 	list_init(&fetch->holders.link);
 	list_push_back(&f->fetches, &fetch->link);
-	worker_begin(w);
+	env_hold(fetcher->env);
 	fetch->state = FETCH_QUEUED;
-	delay_ms = scans_delay_ms(w, &f->rules, fetch->len);
+	delay_ms = scans_delay_ms(fetcher, &f->rules, fetch->len);
 	if (delay_ms && !fetch->cancelled) {
-		list_push_back(&w->fetches.delayed, &fetch->queue);
-		loop_timer_start(w->loop, &fetch->again, delay_ms, on_delayed);
+		list_push_back(&fetcher->fetches.delayed, &fetch->queue);
+		loop_timer_start(fetcher->loop, &fetch->again, delay_ms,
+				 on_delayed);
 	} else {
 		fetch_queue(fetch);
 	}
@@ -324,7 +326,8 @@ void fetch_missing(struct file *f, uint64_t at, uint64_t end,
 	end = least(end, f->length);
 	while (at < end) {
 		if (!skip_store)
-			at += store_present(f->w->store, f->id, at, end - at);
+			at += store_present(f->fetcher->store, f->id, at,
+					    end - at);
 		if (at >= end)
 			break;
 		fetch = fetch_find(f, at);
@@ -336,7 +339,7 @@ void fetch_missing(struct file *f, uint64_t at, uint64_t end,
 
 struct block_id fetch_block(const struct fetch *fetch)
 {
-	uint64_t size = fetch->file->w->control.block_size;
+	uint64_t size = fetch->file->fetcher->env->block_size;
 
 	return (struct block_id){
 		.file = fetch->file->id,
@@ -345,26 +348,26 @@ struct block_id fetch_block(const struct fetch *fetch)
 }
 
 /* Begins those whose turn it is; returns whether others wait for memory. */
-static bool begin_admitted(struct worker *w)
+static bool begin_admitted(struct fetcher *fetcher)
 {
 	struct share_wait *turn;
 	struct fetch *fetch;
 
-	while (!list_empty(&w->fetches.shares.hungry)) {
+	while (!list_empty(&fetcher->fetches.shares.hungry)) {
 		/* After a stop they only begin in order to fail. */
-		if (!w->fetches.stopped && !budget_admits_fetch(w))
+		if (!fetcher->fetches.stopped && !budget_admits_fetch(fetcher))
 			return true;
-		turn = shares_next(&w->fetches.shares);
+		turn = shares_next(&fetcher->fetches.shares);
 		if (!turn)
 			break;
 		fetch = container_of(turn, struct fetch, turn);
 		fetch->state = FETCH_LOCATING;
 		fetch->buf = buffer_get(fetch->len);
-		w->budget.held += buffer_cost(fetch->len);
-		list_push_back(&w->fetches.active, &fetch->queue);
+		fetcher->budget->held += buffer_cost(fetch->len);
+		list_push_back(&fetcher->fetches.active, &fetch->queue);
 		/* Or it is wanted here all the same: a copy is made. */
-		fetch->is_home |=
-			control_keeps(w, fetch_block(fetch), fetch->instead_of);
+		fetch->is_home |= env_is_home(fetcher->env, fetch_block(fetch),
+					      fetch->instead_of);
 		source_ask(fetch);
 	}
 	return false;
@@ -373,29 +376,31 @@ static bool begin_admitted(struct worker *w)
 /* Kept ranges are forgotten from a timer only, when nobody points to them. */
 static void on_retry(struct timer *t)
 {
-	struct worker *w = container_of(t, struct worker, fetches.retry);
+	struct fetcher *fetcher =
+		container_of(t, struct fetcher, fetches.retry);
 
-	w->fetches.short_of_memory = false;
-	while (begin_admitted(w)) {
-		budget_make_room(w);
-		if (!budget_admits_fetch(w)) {
-			retry_queued(w, RETRY_MS);
+	fetcher->fetches.short_of_memory = false;
+	while (begin_admitted(fetcher)) {
+		budget_make_room(fetcher);
+		if (!budget_admits_fetch(fetcher)) {
+			retry_queued(fetcher, RETRY_MS);
 			return;
 		}
 	}
 }
 
-static void retry_queued(struct worker *w, uint64_t delay_ms)
+static void retry_queued(struct fetcher *fetcher, uint64_t delay_ms)
 {
-	w->fetches.short_of_memory = true;
-	loop_timer_stop(&w->fetches.retry);
-	loop_timer_start(w->loop, &w->fetches.retry, delay_ms, on_retry);
+	fetcher->fetches.short_of_memory = true;
+	loop_timer_stop(&fetcher->fetches.retry);
+	loop_timer_start(fetcher->loop, &fetcher->fetches.retry, delay_ms,
+			 on_retry);
 }
 
-static void begin_queued(struct worker *w)
+static void begin_queued(struct fetcher *fetcher)
 {
-	if (begin_admitted(w))
-		retry_queued(w, 0);
+	if (begin_admitted(fetcher))
+		retry_queued(fetcher, 0);
 }
 
 /* ---- what its source says ---- */
@@ -408,11 +413,11 @@ void fetch_progress(struct fetch *fetch, size_t got)
 
 void fetch_failed(struct fetch *fetch, int code, const struct err *err)
 {
-	struct worker *w = fetch->file->w;
+	struct fetcher *fetcher = fetch->file->fetcher;
 
 	fetch->state = FETCH_ENDED;
-	shares_done(&w->fetches.shares, &fetch->turn);
-	begin_queued(w);
+	shares_done(&fetcher->fetches.shares, &fetch->turn);
+	begin_queued(fetcher);
 	fetch_end(fetch, code, err);
 }
 
@@ -421,18 +426,20 @@ void fetch_failed(struct fetch *fetch, int code, const struct err *err)
 static bool is_cached_soon(const struct fetch *fetch)
 {
 	const struct file *f = fetch->file;
-	struct draft_state st;
+	const struct fetcher *fetcher = f->fetcher;
+	uint64_t touched_ms;
 
 	return f->staged.draft && !f->must_cache && !fetch->load &&
 	       fetch->source == SOURCE_LOCAL &&
-	       drafts_get(f->w, f->staged.draft, &st) &&
-	       loop_now_ms(f->w->loop) < st.touched_ms + PERSISTED_MS;
+	       fetcher->o.draft_touched(fetcher->o.owner, f->staged.draft,
+					&touched_ms) &&
+	       loop_now_ms(fetcher->loop) < touched_ms + PERSISTED_MS;
 }
 
 /* OUTCOME_CACHED: the range goes into the store; else why it does not. */
 static enum outcome fetch_outcome(const struct fetch *fetch)
 {
-	const struct worker *w = fetch->file->w;
+	const struct fetcher *fetcher = fetch->file->fetcher;
 
 	if (fetch->file->dropped)
 		return OUTCOME_FREED;
@@ -445,24 +452,25 @@ static enum outcome fetch_outcome(const struct fetch *fetch)
 		return OUTCOME_NEVER;
 	if (is_cached_soon(fetch))
 		return OUTCOME_STAGED;
-	if (w->stopping)
+	if (fetcher->env->stopping)
 		return OUTCOME_NEW;
 	/* What waits for a disk is in memory, and readers do not wait for it:
 	 * where it takes less than comes, the rest is not cached, and what is
 	 * pinned only if there is twice as much of it.  A load waits, unless
 	 * the disks hang. */
-	if (!fetch->load &&
-	    w->fetches.filling + fetch->len >
-		    w->fetches.max_filling * (fetch->file->rules.pinned + 1))
+	if (!fetch->load && fetcher->fetches.filling + fetch->len >
+				    fetcher->fetches.max_filling *
+					    (fetch->file->rules.pinned + 1))
 		return OUTCOME_BEHIND;
-	if (budget_disks_hang(w, fetch->load || fetch->file->rules.pinned))
+	if (budget_disks_hang(fetcher,
+			      fetch->load || fetch->file->rules.pinned))
 		return OUTCOME_BEHIND;
 	return OUTCOME_CACHED;
 }
 
 void fetch_arrived(struct fetch *fetch)
 {
-	struct worker *w = fetch->file->w;
+	struct fetcher *fetcher = fetch->file->fetcher;
 	enum outcome outcome;
 
 	fetch->state = FETCH_ARRIVED;
@@ -470,20 +478,21 @@ void fetch_arrived(struct fetch *fetch)
 	fetch->complete = true;
 	streams_note_arrival(fetch);
 	metric_observe_us(METRIC_fill_us,
-			  (loop_now_ms(w->loop) - fetch->started_ms) * 1000);
-	shares_done(&w->fetches.shares, &fetch->turn);
-	begin_queued(w);
+			  (loop_now_ms(fetcher->loop) - fetch->started_ms) *
+				  1000);
+	shares_done(&fetcher->fetches.shares, &fetch->turn);
+	begin_queued(fetcher);
 	fetch_wake(fetch, false, 0, NULL);
 	outcome = fetch_outcome(fetch);
 	if (outcome != OUTCOME_CACHED) {
 		fetch_keep(fetch, outcome);
 		return;
 	}
-	if (!w->fetches.filling)
-		w->budget.disk_ms = loop_now_ms(w->loop);
-	w->fetches.filling += fetch->len;
+	if (!fetcher->fetches.filling)
+		fetcher->fetches.disk_ms = loop_now_ms(fetcher->loop);
+	fetcher->fetches.filling += fetch->len;
 	fetch->fill = (struct store_req){
-		.loop = w->loop,
+		.loop = fetcher->loop,
 		.file = fetch->file->id,
 		.file_size = fetch->file->length,
 		.offset = fetch->offset,
@@ -492,68 +501,82 @@ void fetch_arrived(struct fetch *fetch)
 		.load = fetch->load,
 		.rules = fetch->file->rules,
 	};
-	store_fill(w->store, &fetch->fill, on_filled);
+	store_fill(fetcher->store, &fetch->fill, on_filled);
 }
 
 static void on_fill_again(struct timer *t)
 {
 	struct fetch *fetch = container_of(t, struct fetch, again);
 
-	store_fill(fetch->file->w->store, &fetch->fill, on_filled);
+	store_fill(fetch->file->fetcher->store, &fetch->fill, on_filled);
 }
 
 static void on_filled(struct store_req *req, ssize_t result)
 {
 	struct fetch *fetch = container_of(req, struct fetch, fill);
 	const struct file *f = fetch->file;
-	struct worker *w = f->w;
+	struct fetcher *fetcher = f->fetcher;
 	struct store_totals t;
 
-	if (result == -ENOSPC && f->rules.pinned && !w->stopping &&
+	if (result == -ENOSPC && f->rules.pinned && !fetcher->env->stopping &&
 	    fetch->fills++ < FILLS_MAX) {
-		loop_timer_start(w->loop, &fetch->again, FILL_MS,
+		loop_timer_start(fetcher->loop, &fetch->again, FILL_MS,
 				 on_fill_again);
 		return;
 	}
-	w->fetches.filling -= fetch->len;
-	w->budget.disk_ms = loop_now_ms(w->loop);
+	fetcher->fetches.filling -= fetch->len;
+	fetcher->fetches.disk_ms = loop_now_ms(fetcher->loop);
 	if (result == ERR_NOT_ADMITTED) {
 		fetch_keep(fetch, OUTCOME_NOT_ADMITTED);
 		return;
 	}
 	if (result < 0) {
-		store_totals(w->store, &t);
+		store_totals(fetcher->store, &t);
 		fetch_keep(fetch, result == -ENOSPC && !t.dirs_failed
 					  ? OUTCOME_NO_ROOM
 					  : OUTCOME_DISK);
 		return;
 	}
-	if (f->dropped && !in_use_is_stale(w, f->id))
-		store_drop(w->store, f->id);
+	if (f->dropped && !in_use_is_stale(fetcher, f->id))
+		store_drop(fetcher->store, f->id);
 	else
 		history_note_file(f, OUTCOME_CACHED, 0);
-	control_news(w);
+	fetcher->o.cached(fetcher->o.owner);
 	fetch_end(fetch, 0, NULL);
 }
 
 /* ---- all of a worker's ---- */
 
-void fetches_open(struct worker *w)
+void fetches_forget_never_cached(struct fetcher *fetcher)
 {
-	const struct worker_options *o = &w->o;
+	struct list *l, *next;
+	struct fetch *fetch;
 
-	shares_open(&w->fetches.shares, o->max_fetching);
-	w->fetches.max_kept = o->max_kept;
-	w->fetches.max_filling = o->max_filling;
-	list_init(&w->fetches.retry.link);
-	list_init(&w->fetches.delayed);
-	list_init(&w->fetches.active);
-	list_init(&w->fetches.kept);
+	for (l = fetcher->fetches.kept.next; l != &fetcher->fetches.kept;
+	     l = next) {
+		next = l->next;
+		fetch = list_entry(l, struct fetch, queue);
+		if (fetch->outcome == OUTCOME_NEVER && !fetch->file->ahead)
+			fetch_forget(fetch);
+	}
 }
 
-void fetches_stop(struct worker *w)
+void fetches_open(struct fetcher *fetcher)
 {
-	struct fetches *all = &w->fetches;
+	const struct fetch_limits *o = &fetcher->budget->limits;
+
+	shares_open(&fetcher->fetches.shares, o->max_fetching);
+	fetcher->fetches.max_kept = o->max_kept;
+	fetcher->fetches.max_filling = o->max_filling;
+	list_init(&fetcher->fetches.retry.link);
+	list_init(&fetcher->fetches.delayed);
+	list_init(&fetcher->fetches.active);
+	list_init(&fetcher->fetches.kept);
+}
+
+void fetches_stop(struct fetcher *fetcher)
+{
+	struct fetches *all = &fetcher->fetches;
 	struct share_wait *turn;
 	struct list *l, *next;
 	struct err err = { 0 };

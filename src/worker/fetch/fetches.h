@@ -11,9 +11,9 @@
 #include "wire/messages.h"
 #include "worker/common/mounts.h"
 #include "worker/common/shares.h"
+#include "worker/fetch/broadcast_fetch.h"
 #include "worker/fetch/files.h"
 #include "worker/fetch/history.h"
-#include "worker/replicas/broadcast.h"
 
 #define FETCH_UNIT  (UINT64_C(4) << 20) /* bytes of one fetch, at most */
 #define PEERS_ASKED 3                   /* at most, for one fetch */
@@ -118,6 +118,10 @@ struct fetches {
 	struct list kept;     /* the first is the first to be forgotten */
 	uint64_t kept_bytes, max_kept;
 	uint64_t filling, max_filling; /* bytes that wait for disks */
+	uint64_t disk_ms;   /* when a write to the store last ended, or the only
+			       one began */
+	uint64_t sending;   /* bytes of the buffers that replies are being sent
+			       from */
 	struct timer retry; /* It runs while fetches wait for memory. */
 	bool short_of_memory;
 	bool stopped; /* what is begun from now on is cancelled at once */
@@ -145,7 +149,7 @@ void fetch_get(struct fetch *fetch);
 void fetch_put(struct fetch *fetch);
 /* Forgets what is kept beyond its room, but for what calls of fetch_ahead
  * keep. */
-void fetches_trim(struct worker *w);
+void fetches_trim(struct fetcher *fetcher);
 /* Whether somebody reads what it brings. */
 bool fetch_is_read(const struct fetch *fetch);
 /* Whether a load job has started it, and no client waits for it. */
@@ -159,7 +163,11 @@ void fetch_progress(struct fetch *fetch, size_t got);
 void fetch_arrived(struct fetch *fetch);
 void fetch_failed(struct fetch *fetch, int code, const struct err *err);
 
-void fetches_open(struct worker *w);
+/* Discards the ranges that a "never cache" policy has kept out of the store, so
+ * that they can be cached when they are read again. */
+void fetches_forget_never_cached(struct fetcher *fetcher);
+
+void fetches_open(struct fetcher *fetcher);
 /* Ends all that are under way or will be begun, soon, and forgets those that
  * are kept. */
-void fetches_stop(struct worker *w);
+void fetches_stop(struct fetcher *fetcher);

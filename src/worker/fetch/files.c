@@ -17,7 +17,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "worker/state.h"
+#include "worker/fetch/fetcher.h"
 
 /* Files that nobody uses but are still known. */
 #define MAX_IDLE 65536
@@ -41,22 +41,22 @@ struct store_rules file_rules(const struct rules *said)
 	};
 }
 
-struct file *file_get(struct worker *w, uint64_t id)
+struct file *file_get(struct fetcher *fetcher, uint64_t id)
 {
-	struct file *f = map_get(&w->files.by_id, id);
+	struct file *f = map_get(&fetcher->files.by_id, id);
 
 	if (!f) {
 		f = mem_alloc(sizeof(*f));
-		f->w = w;
+		f->fetcher = fetcher;
 		f->id = id;
 		list_init(&f->link);
 		list_init(&f->waiting);
 		list_init(&f->fetches);
 		list_init(&f->streams);
-		map_put(&w->files.by_id, id, f);
+		map_put(&fetcher->files.by_id, id, f);
 	} else if (f->users == 0) {
 		list_remove(&f->link);
-		w->files.n_idle--;
+		fetcher->files.n_idle--;
 	}
 	f->users++;
 	return f;
@@ -64,8 +64,8 @@ struct file *file_get(struct worker *w, uint64_t id)
 
 static void forget(struct file *f)
 {
-	if (map_get(&f->w->files.by_id, f->id) == f)
-		map_remove(&f->w->files.by_id, f->id);
+	if (map_get(&f->fetcher->files.by_id, f->id) == f)
+		map_remove(&f->fetcher->files.by_id, f->id);
 	free(f->why);
 	free(f->path);
 	free(f->next_path);
@@ -74,7 +74,7 @@ static void forget(struct file *f)
 
 void file_put(struct file *f)
 {
-	struct files *files = &f->w->files;
+	struct files *files = &f->fetcher->files;
 
 	if (--f->users)
 		return;
@@ -221,7 +221,7 @@ static void on_file(struct cluster_call *call, int code, const void *reply)
 	struct err err;
 	size_t i;
 
-	code = control_code(call, code);
+	code = env_master_error(call, code);
 	if (!code && !f->has_info)
 		code = learn(f, &r->file, &call->err);
 	else if (code == -ENOENT)
@@ -232,9 +232,9 @@ static void on_file(struct cluster_call *call, int code, const void *reply)
 	}
 	/* Files that will be wanted soon, if none knows better. */
 	for (i = 0; !code && i < r->next.n; i++) {
-		if (map_get(&f->w->files.by_id, r->next.at[i].id))
+		if (map_get(&f->fetcher->files.by_id, r->next.at[i].id))
 			continue;
-		next = file_get(f->w, r->next.at[i].id);
+		next = file_get(f->fetcher, r->next.at[i].id);
 		(void)learn(next, &r->next.at[i], &err);
 		next->rule_changes = ask->rule_changes;
 		file_put(next);
@@ -253,17 +253,18 @@ static void on_holders(struct cluster_call *call, int code, const void *reply)
 	const struct file_reply *r = reply;
 
 	/* A call of heed that came meanwhile may be newer than the answer. */
-	if (!code && ask->rule_changes == f->w->files.rule_changes) {
+	if (!code && ask->rule_changes == f->fetcher->files.rule_changes) {
 		f->rules = file_rules(&r->file.rules);
-		copies_ruled(f->w, f->id, &r->file.rules);
+		f->fetcher->o.policy_changed(f->fetcher->o.owner, f->id,
+					     &r->file.rules);
 	}
 	f->rule_changes = ask->rule_changes;
 	if (!code)
 		learn_again(f, r);
 	else
-		f->epoch = f->w->cluster.set.live.epoch;
+		f->epoch = f->fetcher->cluster->set.live.epoch;
 	f->asking = false;
-	code = control_code(call, code);
+	code = env_master_error(call, code);
 	tell_all(f, code == -ENOENT ? -ESTALE : code, &call->err);
 	ask_over(ask);
 }
@@ -281,9 +282,9 @@ static void ask_master(struct file *f, const struct file_request *req,
 	f->users++;
 	ask = mem_alloc(sizeof(*ask));
 	ask->file = f;
-	ask->rule_changes = f->w->files.rule_changes;
-	cluster_ask(&f->w->cluster, &ask->call, how, RPC_MASTER_METHOD(file),
-		    req, done);
+	ask->rule_changes = f->fetcher->files.rule_changes;
+	cluster_ask(f->fetcher->cluster, &ask->call, how,
+		    RPC_MASTER_METHOD(file), req, done);
 }
 
 static void ask_again(struct file *f)
@@ -303,10 +304,10 @@ void file_ask_again(struct file *f, struct file_wait *wait)
 
 bool file_ask_holders(struct file *f, struct file_wait *wait)
 {
-	const struct cluster *c = &f->w->cluster;
+	const struct cluster *c = f->fetcher->cluster;
 
 	if (c->stopped ||
-	    (f->rule_changes == f->w->files.rule_changes &&
+	    (f->rule_changes == f->fetcher->files.rule_changes &&
 	     (f->epoch >= c->set.live.epoch || c->set.live.n < 2)))
 		return true;
 	list_push_back(&f->waiting, &wait->link);
@@ -317,16 +318,16 @@ bool file_ask_holders(struct file *f, struct file_wait *wait)
 void file_take_info(struct file *f, const struct file_info *info,
 		    uint64_t epoch)
 {
-	const struct worker *w = f->w;
+	const struct fetcher *fetcher = f->fetcher;
 	struct err err;
 
 	/* While we register, ids may still be those of another cluster. */
 	if (!info->id || info->id != f->id || f->has_info || f->asking ||
-	    !w->control.id || epoch != w->cluster.set.live.epoch ||
+	    !fetcher->env->id || epoch != fetcher->cluster->set.live.epoch ||
 	    learn(f, info, &err))
 		return;
 	f->epoch = epoch;
-	f->rule_changes = w->files.rule_changes;
+	f->rule_changes = fetcher->files.rule_changes;
 }
 
 bool file_ask_info(struct file *f, struct file_wait *wait)
@@ -334,7 +335,7 @@ bool file_ask_info(struct file *f, struct file_wait *wait)
 	const struct cluster_how how = { 0 };
 	const struct file_request req = {
 		.id = f->id,
-		.next = f->w->cluster.set.live.n < 2 ? NEXT : 0,
+		.next = f->fetcher->cluster->set.live.n < 2 ? NEXT : 0,
 	};
 
 	if (f->has_info)
@@ -349,62 +350,74 @@ void file_failed(struct file *f, int code, const struct err *err)
 	free(f->why);
 	f->why = mem_str(err->msg);
 	f->failed = code;
-	f->failed_ms = loop_now_ms(f->w->loop);
+	f->failed_ms = loop_now_ms(f->fetcher->loop);
 }
 
 int file_failure(const struct file *f, struct err *err)
 {
-	if (!f->failed || loop_now_ms(f->w->loop) >= f->failed_ms + FAILED_MS)
+	if (!f->failed ||
+	    loop_now_ms(f->fetcher->loop) >= f->failed_ms + FAILED_MS)
 		return 0;
 	return err_set(err, f->failed, "%s", f->why);
 }
 
-bool file_is_known(const struct worker *w, uint64_t id)
+struct file *file_find(const struct fetcher *fetcher, uint64_t id)
 {
-	return map_get(&w->files.by_id, id) != NULL;
+	return map_get(&fetcher->files.by_id, id);
 }
 
-bool file_is_empty(const struct worker *w, uint64_t id)
+void files_note_policy_change(struct fetcher *fetcher)
 {
-	const struct file *f = map_get(&w->files.by_id, id);
+	fetcher->files.rule_changes++;
+	fetches_forget_never_cached(fetcher);
+}
+
+bool file_is_known(const struct fetcher *fetcher, uint64_t id)
+{
+	return map_get(&fetcher->files.by_id, id) != NULL;
+}
+
+bool file_is_empty(const struct fetcher *fetcher, uint64_t id)
+{
+	const struct file *f = map_get(&fetcher->files.by_id, id);
 
 	return f && f->has_info && f->length == 0;
 }
 
 /* Who uses it goes on with it, but nothing of that is cached. */
-void file_drop(struct worker *w, uint64_t id)
+void file_drop(struct fetcher *fetcher, uint64_t id)
 {
-	struct file *f = map_get(&w->files.by_id, id);
+	struct file *f = map_get(&fetcher->files.by_id, id);
 
 	if (!f)
 		return;
-	map_remove(&w->files.by_id, id);
+	map_remove(&fetcher->files.by_id, id);
 	f->dropped = true;
 	if (f->users)
 		return;
 	list_remove(&f->link);
-	w->files.n_idle--;
+	fetcher->files.n_idle--;
 	forget(f);
 }
 
-void files_forget(struct worker *w)
+void files_forget(struct fetcher *fetcher)
 {
-	uint64_t *ids = mem_array(w->files.by_id.used, sizeof(*ids));
+	uint64_t *ids = mem_array(fetcher->files.by_id.used, sizeof(*ids));
 	struct map_slot *slot;
 	size_t at = 0, n = 0;
 
-	while ((slot = map_next(&w->files.by_id, &at)))
+	while ((slot = map_next(&fetcher->files.by_id, &at)))
 		ids[n++] = slot->key;
 	while (n > 0)
-		file_drop(w, ids[--n]);
+		file_drop(fetcher, ids[--n]);
 	free(ids);
 }
 
-void files_close(struct worker *w)
+void files_close(struct fetcher *fetcher)
 {
 	struct list *link;
 
-	while ((link = list_pop_front(&w->files.idle)))
+	while ((link = list_pop_front(&fetcher->files.idle)))
 		forget(list_entry(link, struct file, link));
-	map_close(&w->files.by_id);
+	map_close(&fetcher->files.by_id);
 }

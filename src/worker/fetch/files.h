@@ -11,13 +11,13 @@
 #include "ufs/ufs.h"
 #include "worker/fetch/weights.h"
 
-struct worker;
+struct fetcher;
 
 #define FILE_HOLDERS 4
 #define FILE_STAGED  (2 * DURABLE_MAX)
 
 struct file {
-	struct worker *w;
+	struct fetcher *fetcher;
 	struct list link; /* in files.idle, when nobody uses it */
 	uint64_t id;
 	unsigned users;
@@ -83,8 +83,13 @@ struct files {
 /* What the store has to know of what people say. */
 struct store_rules file_rules(const struct rules *said);
 /* Stays until file_put(). */
-struct file *file_get(struct worker *w, uint64_t id);
+struct file *file_get(struct fetcher *fetcher, uint64_t id);
 void file_put(struct file *f);
+/* Returns the file without taking a reference, or NULL if it is unknown. */
+struct file *file_find(const struct fetcher *fetcher, uint64_t id);
+/* Some policy has changed: each file's is looked up again before its next
+ * fetch. */
+void files_note_policy_change(struct fetcher *fetcher);
 /* The master has sent this info unasked, and knew of no holders in the set of
  * `epoch`.  It is passed over unless that is our set, and this file. */
 void file_take_info(struct file *f, const struct file_info *info,
@@ -107,11 +112,11 @@ void file_failed(struct file *f, int code, const struct err *err);
 /* 0: it has not failed just now. */
 int file_failure(const struct file *f, struct err *err);
 /* Whether anybody has asked for it, lately at least. */
-bool file_is_known(const struct worker *w, uint64_t id);
+bool file_is_known(const struct fetcher *fetcher, uint64_t id);
 /* Its info is here, and says that it has no bytes. */
-bool file_is_empty(const struct worker *w, uint64_t id);
+bool file_is_empty(const struct fetcher *fetcher, uint64_t id);
 /* Its version is no more, or it was dropped. */
-void file_drop(struct worker *w, uint64_t id);
+void file_drop(struct fetcher *fetcher, uint64_t id);
 /* All ids mean other files from now on. */
-void files_forget(struct worker *w);
-void files_close(struct worker *w);
+void files_forget(struct fetcher *fetcher);
+void files_close(struct fetcher *fetcher);

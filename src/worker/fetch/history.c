@@ -12,7 +12,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "worker/state.h"
+#include "worker/fetch/fetcher.h"
 
 /* The entry of the file's slot: of this version, of another, or of another
  * file. */
@@ -56,26 +56,26 @@ static uint32_t path_sum(const struct file *f)
 	return crc32c(mount, f->path, strlen(f->path)) | 1;
 }
 
-void history_note_open(struct worker *w, uint64_t file, bool complete,
+void history_note_open(struct fetcher *fetcher, uint64_t file, bool complete,
 		       bool partly)
 {
-	struct history_entry *r = history_entry(&w->history, file);
+	struct history_entry *r = history_entry(&fetcher->history, file);
 
-	r->open_ms = worker_wall_ms(w);
-	r->open_loop_ms = loop_now_ms(w->loop);
+	r->open_ms = env_wall_ms(fetcher->env);
+	r->open_loop_ms = loop_now_ms(fetcher->loop);
 	r->hit = complete;
 	r->outcome_at_open = partly ? OUTCOME_CACHED : r->outcome;
 	r->error_at_open = r->error;
 }
 
-void history_note(struct worker *w, uint64_t file, enum outcome outcome)
+void history_note(struct fetcher *fetcher, uint64_t file, enum outcome outcome)
 {
-	history_entry(&w->history, file)->outcome = outcome;
+	history_entry(&fetcher->history, file)->outcome = outcome;
 }
 
 void history_note_file(const struct file *f, enum outcome outcome, int error)
 {
-	struct history_entry *r = history_entry(&f->w->history, f->id);
+	struct history_entry *r = history_entry(&f->fetcher->history, f->id);
 
 	r->outcome = outcome;
 	r->error = error;
@@ -87,6 +87,36 @@ const struct history_entry *history_get(const struct history *h, uint64_t file)
 	const struct history_entry *r = find_slot(h, file);
 
 	return r && r->file == file ? r : NULL;
+}
+
+/* The store tells what became of a file later than fetches do: it may be
+ * something else by now. */
+static void outcome_replace(struct fetcher *fetcher, uint64_t file,
+			    enum outcome from, enum outcome to)
+{
+	const struct history_entry *r = history_get(&fetcher->history, file);
+
+	if (r && r->outcome == from)
+		history_note(fetcher, file, to);
+}
+
+void history_note_store_change(struct fetcher *fetcher, uint64_t file,
+			       enum store_change what)
+{
+	switch (what) {
+	case STORE_ADDED:
+		outcome_replace(fetcher, file, OUTCOME_EVICTED, OUTCOME_CACHED);
+		outcome_replace(fetcher, file, OUTCOME_DAMAGED, OUTCOME_CACHED);
+		break;
+	case STORE_COMPLETE:
+		break;
+	case STORE_DAMAGED:
+		history_note(fetcher, file, OUTCOME_DAMAGED);
+		break;
+	case STORE_REMOVED:
+		outcome_replace(fetcher, file, OUTCOME_CACHED, OUTCOME_EVICTED);
+		break;
+	}
 }
 
 static const char *const outcome_texts[] = {
@@ -118,10 +148,10 @@ static void say(char out[HISTORY_TEXT], const struct history_entry *r,
 		 outcome == OUTCOME_FAILED ? err_text(error) : "");
 }
 
-void history_last_open(const struct worker *w, uint64_t file,
+void history_last_open(const struct fetcher *fetcher, uint64_t file,
 		       char out[HISTORY_TEXT])
 {
-	const struct history_entry *r = history_get(&w->history, file);
+	const struct history_entry *r = history_get(&fetcher->history, file);
 	char why[HISTORY_TEXT];
 
 	out[0] = '\0';
@@ -131,20 +161,20 @@ void history_last_open(const struct worker *w, uint64_t file,
 		snprintf(out, HISTORY_TEXT, "hit");
 		return;
 	}
-	say(why, r, map_get(&w->files.by_id, file), r->outcome_at_open,
+	say(why, r, map_get(&fetcher->files.by_id, file), r->outcome_at_open,
 	    r->error_at_open);
 	snprintf(out, HISTORY_TEXT, "miss: %.*s", HISTORY_TEXT - 7, why);
 }
 
-void history_state(const struct worker *w, uint64_t file,
+void history_state(const struct fetcher *fetcher, uint64_t file,
 		   char out[HISTORY_TEXT])
 {
 	static const struct history_entry unknown;
-	const struct history_entry *r = history_get(&w->history, file);
+	const struct history_entry *r = history_get(&fetcher->history, file);
 
 	if (!r)
 		r = &unknown;
-	say(out, r, map_get(&w->files.by_id, file), r->outcome, r->error);
+	say(out, r, map_get(&fetcher->files.by_id, file), r->outcome, r->error);
 }
 
 void history_close(struct history *h)

@@ -11,9 +11,10 @@
 #include <stdint.h>
 
 #include "base/map.h"
+#include "store/store.h"
 
 struct file;
-struct worker;
+struct fetcher;
 
 #define HISTORY_MAX 65536
 
@@ -55,16 +56,18 @@ struct history {
 
 enum { HISTORY_TEXT = 160 };
 
-void history_note_open(struct worker *w, uint64_t file, bool complete,
+void history_note_open(struct fetcher *fetcher, uint64_t file, bool complete,
 		       bool partly);
-void history_note(struct worker *w, uint64_t file, enum outcome outcome);
+void history_note(struct fetcher *fetcher, uint64_t file, enum outcome outcome);
 /* Of a file whose info is here; `error` of OUTCOME_FAILED, else 0. */
 void history_note_file(const struct file *f, enum outcome outcome, int error);
+void history_note_store_change(struct fetcher *fetcher, uint64_t file,
+			       enum store_change what);
 const struct history_entry *history_get(const struct history *h, uint64_t file);
 /* "hit", "miss: " and why, or "" if no open is remembered. */
-void history_last_open(const struct worker *w, uint64_t file,
+void history_last_open(const struct fetcher *fetcher, uint64_t file,
 		       char out[HISTORY_TEXT]);
 /* Why a file that is not complete is not. */
-void history_state(const struct worker *w, uint64_t file,
+void history_state(const struct fetcher *fetcher, uint64_t file,
 		   char out[HISTORY_TEXT]);
 void history_close(struct history *h);

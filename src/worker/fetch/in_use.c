@@ -16,7 +16,7 @@
 
 #include "base/mem.h"
 #include "runtime/metrics.h"
-#include "worker/state.h"
+#include "worker/fetch/fetcher.h"
 
 /* Ten times as long as clients take to say it again (CLIENT_IN_USE_MS). */
 #define KEEP_MS 30000
@@ -41,46 +41,46 @@ struct version {
 
 static void on_end(struct timer *t);
 
-static void end_later(struct worker *w)
+static void end_later(struct fetcher *fetcher)
 {
-	struct in_use *u = &w->in_use;
+	struct in_use *u = &fetcher->in_use;
 	const struct version *v;
-	uint64_t now_ms = loop_now_ms(w->loop);
+	uint64_t now_ms = loop_now_ms(fetcher->loop);
 
-	if (list_empty(&u->all) || u->waiting || w->served)
+	if (list_empty(&u->all) || u->waiting || fetcher->env->drained)
 		return;
 	u->waiting = true;
 	v = list_entry(u->all.next, struct version, link);
-	loop_timer_start(w->loop, &u->timer,
+	loop_timer_start(fetcher->loop, &u->timer,
 			 v->until_ms > now_ms ? v->until_ms - now_ms : 0,
 			 on_end);
 }
 
 static void on_end(struct timer *t)
 {
-	struct worker *w = container_of(t, struct worker, in_use.timer);
-	struct in_use *u = &w->in_use;
+	struct fetcher *fetcher = container_of(t, struct fetcher, in_use.timer);
+	struct in_use *u = &fetcher->in_use;
 	struct version *v;
 	unsigned i;
 
 	u->waiting = false;
 	for (i = 0; i < ENDS_A_TURN && !list_empty(&u->all); i++) {
 		v = list_entry(u->all.next, struct version, link);
-		if (v->until_ms > loop_now_ms(w->loop))
+		if (v->until_ms > loop_now_ms(fetcher->loop))
 			break;
 		list_remove(&v->link);
 		map_remove(&u->by_file, v->file);
 		if (v->stale)
-			store_drop(w->store, v->file);
+			store_drop(fetcher->store, v->file);
 		free(v);
 	}
-	end_later(w);
+	end_later(fetcher);
 }
 
 /* What is known of it, from now on for KEEP_MS. */
-static struct version *renew(struct worker *w, uint64_t file)
+static struct version *renew(struct fetcher *fetcher, uint64_t file)
 {
-	struct in_use *u = &w->in_use;
+	struct in_use *u = &fetcher->in_use;
 	struct version *v = map_get(&u->by_file, file);
 
 	if (v) {
@@ -90,54 +90,53 @@ static struct version *renew(struct worker *w, uint64_t file)
 		v->file = file;
 		map_put(&u->by_file, file, v);
 	}
-	v->until_ms = loop_now_ms(w->loop) + KEEP_MS;
+	v->until_ms = loop_now_ms(fetcher->loop) + KEEP_MS;
 	list_push_back(&u->all, &v->link);
-	end_later(w);
+	end_later(fetcher);
 	return v;
 }
 
-static void set_eviction(struct worker *w, const struct version *v)
+static void set_eviction(struct fetcher *fetcher, const struct version *v)
 {
-	store_set_eviction(w->store, v->file,
+	store_set_eviction(fetcher->store, v->file,
 			   !v->stale ? STORE_EVICTS_BY_POLICY
 			   : v->open ? STORE_EVICTS_NEVER
 				     : STORE_EVICTS_FIRST);
 }
 
-void in_use_open(struct worker *w, uint64_t file)
+void in_use_open(struct fetcher *fetcher, uint64_t file)
 {
-	struct version *v = renew(w, file);
+	struct version *v = renew(fetcher, file);
 
 	metric_add(METRIC_old_versions_kept, v->stale && !v->open);
 	v->open = true;
 	if (v->stale)
-		set_eviction(w, v);
+		set_eviction(fetcher, v);
 }
 
-void in_use_stale(struct worker *w, uint64_t file, bool sure)
+void in_use_stale(struct fetcher *fetcher, uint64_t file, bool sure)
 {
 	struct store_file_state st;
-	struct version *v = map_get(&w->in_use.by_file, file);
+	struct version *v = map_get(&fetcher->in_use.by_file, file);
 
-	file_drop(w, file);
+	file_drop(fetcher, file);
 	if (v)
 		v->sure |= sure;
-	if ((v && v->stale) || store_file_state(w->store, file, &st))
+	if ((v && v->stale) || store_file_state(fetcher->store, file, &st))
 		return; /* it was said before, or nothing of it is here */
 	if (!v)
-		v = renew(w, file);
+		v = renew(fetcher, file);
 	metric_add(METRIC_old_versions_kept, v->open);
 	v->stale = true;
 	v->sure = sure;
-	set_eviction(w, v);
+	set_eviction(fetcher, v);
 }
 
 /* What somebody has named a short while ago is left out. */
-void serve_stale(void *role, struct rpc_call *call, const void *request)
+void serve_stale(struct fetcher *fetcher, struct rpc_call *call,
+		 const struct stale_request *req)
 {
-	const struct stale_request *req = request;
-	struct worker *w = role;
-	const uint64_t soon_ms = loop_now_ms(w->loop) + KEEP_MS * 3 / 4;
+	const uint64_t soon_ms = loop_now_ms(fetcher->loop) + KEEP_MS * 3 / 4;
 	uint64_t ids[STALE_PAGE];
 	struct stale_reply reply = { .ids.at = ids };
 	const struct map_slot *slot;
@@ -145,9 +144,9 @@ void serve_stale(void *role, struct rpc_call *call, const void *request)
 	size_t i, at = (size_t)req->from;
 
 	for (i = 0; i < req->in_use.n; i++)
-		in_use_open(w, req->in_use.at[i]);
+		in_use_open(fetcher, req->in_use.at[i]);
 	for (i = 0; i < STALE_PAGE; i++) {
-		slot = map_next(&w->in_use.by_file, &at);
+		slot = map_next(&fetcher->in_use.by_file, &at);
 		if (!slot)
 			break;
 		v = slot->value;
@@ -164,57 +163,57 @@ static size_t open_slot(uint64_t file)
 	return (file * UINT64_C(0x9e3779b97f4a7c15) >> 40) % IN_USE_OPENS;
 }
 
-void in_use_opened(struct worker *w, uint64_t file)
+void in_use_opened(struct fetcher *fetcher, uint64_t file)
 {
-	w->in_use.opens[open_slot(file)] =
-		(struct in_use_open){ file, loop_now_ms(w->loop) };
+	fetcher->in_use.opens[open_slot(file)] =
+		(struct in_use_open){ file, loop_now_ms(fetcher->loop) };
 }
 
 /* Whether a client may not have had its turn yet to name it. */
-static bool was_just_opened(const struct worker *w, uint64_t file)
+static bool was_just_opened(const struct fetcher *fetcher, uint64_t file)
 {
-	const struct history_entry *h = history_get(&w->history, file);
-	const struct in_use_open *o = &w->in_use.opens[open_slot(file)];
-	const uint64_t now_ms = loop_now_ms(w->loop);
+	const struct history_entry *h = history_get(&fetcher->history, file);
+	const struct in_use_open *o = &fetcher->in_use.opens[open_slot(file)];
+	const uint64_t now_ms = loop_now_ms(fetcher->loop);
 
 	return (o->file == file && o->at_ms + UNNAMED_MS > now_ms) ||
 	       (h && h->open_ms && h->open_loop_ms + UNNAMED_MS > now_ms);
 }
 
 /* The master asks only about versions that have ended, and loads them next. */
-static void note_replaced(struct worker *w, const uint64_t *ids, size_t n)
+static void note_replaced(struct fetcher *fetcher, const uint64_t *ids,
+			  size_t n)
 {
 	struct file *f;
 	size_t i;
 
 	for (i = 0; i < n; i++) {
-		f = map_get(&w->files.by_id, ids[i]);
+		f = map_get(&fetcher->files.by_id, ids[i]);
 		if (f)
 			f->replaced = true;
 	}
 }
 
-void serve_readers(void *role, struct rpc_call *call, const void *request)
+void serve_readers(struct fetcher *fetcher, struct rpc_call *call,
+		   const struct readers_request *req)
 {
-	const struct readers_request *req = request;
 	uint64_t *ids = mem_array(req->ids.n + 1, sizeof(*ids)), ago_ms;
 	uint32_t *named_ms = mem_array(req->ids.n + 1, sizeof(*named_ms));
-	const struct worker *w = role;
 	const struct version *v;
 	size_t i, n = 0;
 
 	for (i = 0; i < req->ids.n; i++) {
 		ids[n] = req->ids.at[i];
-		v = map_get(&w->in_use.by_file, ids[n]);
-		ago_ms = v && v->open
-				 ? loop_now_ms(w->loop) + KEEP_MS - v->until_ms
-				 : UINT64_MAX;
+		v = map_get(&fetcher->in_use.by_file, ids[n]);
+		ago_ms = v && v->open ? loop_now_ms(fetcher->loop) + KEEP_MS -
+						v->until_ms
+				      : UINT64_MAX;
 		if (ago_ms < READERS_MS)
 			named_ms[n++] = (uint32_t)ago_ms;
-		else if (was_just_opened(w, ids[n]))
+		else if (was_just_opened(fetcher, ids[n]))
 			named_ms[n++] = UINT32_MAX;
 	}
-	note_replaced(role, ids, n);
+	note_replaced(fetcher, ids, n);
 	rpc_reply(call, &(struct readers_reply){ { ids, n }, { named_ms, n } });
 	free(ids);
 	free(named_ms);
@@ -222,7 +221,7 @@ void serve_readers(void *role, struct rpc_call *call, const void *request)
 
 struct suspicion {
 	struct cluster_call call;
-	struct worker *w;
+	struct fetcher *fetcher;
 	uint64_t file;
 };
 
@@ -231,52 +230,52 @@ static void on_suspected(struct cluster_call *call, int code, const void *reply)
 {
 	struct suspicion *s = container_of(call, struct suspicion, call);
 	const struct suspect_reply *r = reply;
-	struct worker *w = s->w;
-	struct version *v = map_get(&w->in_use.by_file, s->file);
+	struct fetcher *fetcher = s->fetcher;
+	struct version *v = map_get(&fetcher->in_use.by_file, s->file);
 
 	if (!code && r->changed) {
-		in_use_stale(w, s->file, true);
+		in_use_stale(fetcher, s->file, true);
 	} else if (v && v->stale && !v->sure) {
 		v->stale = false;
-		set_eviction(w, v);
+		set_eviction(fetcher, v);
 	}
 	free(s);
 }
 
-void in_use_suspect(struct worker *w, uint64_t file)
+void in_use_suspect(struct fetcher *fetcher, uint64_t file)
 {
 	const struct suspect_request req = { .id = file };
 	struct suspicion *s = mem_alloc(sizeof(*s));
 
-	s->w = w;
+	s->fetcher = fetcher;
 	s->file = file;
-	cluster_ask(&w->cluster, &s->call, &(struct cluster_how){ 0 },
+	cluster_ask(fetcher->cluster, &s->call, &(struct cluster_how){ 0 },
 		    RPC_MASTER_METHOD(suspect), &req, on_suspected);
-	in_use_stale(w, file, false);
+	in_use_stale(fetcher, file, false);
 }
 
-bool in_use_is_stale(const struct worker *w, uint64_t file)
+bool in_use_is_stale(const struct fetcher *fetcher, uint64_t file)
 {
-	const struct version *v = map_get(&w->in_use.by_file, file);
+	const struct version *v = map_get(&fetcher->in_use.by_file, file);
 
 	return v && v->stale;
 }
 
-void in_use_start(struct worker *w)
+void in_use_start(struct fetcher *fetcher)
 {
-	map_init(&w->in_use.by_file);
-	list_init(&w->in_use.all);
-	list_init(&w->in_use.timer.link);
+	map_init(&fetcher->in_use.by_file);
+	list_init(&fetcher->in_use.all);
+	list_init(&fetcher->in_use.timer.link);
 }
 
-void in_use_forget(struct worker *w)
+void in_use_forget(struct fetcher *fetcher)
 {
 	struct list *link;
 
-	loop_timer_stop(&w->in_use.timer);
-	w->in_use.waiting = false;
-	while ((link = list_pop_front(&w->in_use.all)))
+	loop_timer_stop(&fetcher->in_use.timer);
+	fetcher->in_use.waiting = false;
+	while ((link = list_pop_front(&fetcher->in_use.all)))
 		free(list_entry(link, struct version, link));
-	map_close(&w->in_use.by_file);
-	map_init(&w->in_use.by_file);
+	map_close(&fetcher->in_use.by_file);
+	map_init(&fetcher->in_use.by_file);
 }

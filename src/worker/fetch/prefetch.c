@@ -20,7 +20,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "worker/state.h"
+#include "worker/fetch/fetcher.h"
 
 #define MAX_ONE (UINT64_C(16) << 20) /* then reading in order fetches more */
 
@@ -28,7 +28,7 @@ enum { MAX_FETCHING = 128 }; /* calls */
 
 /* One call of fetch_ahead. */
 struct ahead {
-	struct worker *w;
+	struct fetcher *fetcher;
 	struct rpc_call *call;
 	uint64_t id, len, epoch;
 	uint64_t stream_at, window; /* as the request has them */
@@ -45,31 +45,31 @@ struct ahead {
 	struct fetch_wait fetched;
 };
 
-static void begin_waiting(struct worker *w);
+static void begin_waiting(struct fetcher *fetcher);
 
 static void fetching_over(struct ahead *a)
 {
 	if (a->fetching)
-		a->w->prefetch.fetching--;
+		a->fetcher->prefetch.fetching--;
 	a->fetching = false;
 }
 
 /* After its answer. */
 static void ahead_end(struct ahead *a)
 {
-	struct worker *w = a->w;
+	struct fetcher *fetcher = a->fetcher;
 
 	list_remove(&a->link);
 	fetching_over(a);
 	if (a->file) {
-		w->prefetch.bytes -= a->len;
+		fetcher->prefetch.bytes -= a->len;
 		a->file->ahead--;
-		fetches_trim(w);
+		fetches_trim(fetcher);
 		file_put(a->file);
 	}
 	free(a);
-	begin_waiting(w);
-	worker_end(w);
+	begin_waiting(fetcher);
+	env_release(fetcher->env);
 }
 
 static void ahead_fail(struct ahead *a, int code, const struct err *err)
@@ -111,7 +111,7 @@ static void ahead_step(struct ahead *a)
 	struct fetch *fetch;
 
 	while (a->at < a->len) {
-		a->at += store_present(a->w->store, f->id, a->at,
+		a->at += store_present(a->fetcher->store, f->id, a->at,
 				       a->len - a->at);
 		if (a->at >= a->len)
 			break;
@@ -134,7 +134,7 @@ static void ahead_step(struct ahead *a)
 		return;
 	}
 	fetching_over(a);
-	begin_waiting(a->w);
+	begin_waiting(a->fetcher);
 }
 
 /* The file and the workers are known. */
@@ -145,10 +145,11 @@ static void ahead_fetch(struct ahead *a)
 	if (a->window)
 		streams_expect(a->file, a->stream_at, a->window);
 	if (a->len > f->length) {
-		a->w->prefetch.bytes -= a->len - f->length;
+		a->fetcher->prefetch.bytes -= a->len - f->length;
 		a->len = f->length;
 	}
-	a->fetched_some = store_present(a->w->store, f->id, 0, a->len) < a->len;
+	a->fetched_some =
+		store_present(a->fetcher->store, f->id, 0, a->len) < a->len;
 	fetch_missing(a->file, 0, a->len, 0, false);
 	ahead_step(a);
 }
@@ -168,20 +169,20 @@ static void on_info(struct file_wait *wait, int code, const struct err *err)
 		return;
 	}
 	a->set.done = on_set;
-	if (control_wait(a->w, &a->set, a->epoch))
+	if (env_wait_for_epoch(a->fetcher->env, &a->set, a->epoch))
 		ahead_fetch(a);
 }
 
 static void ahead_begin(struct ahead *a)
 {
-	struct prefetch *p = &a->w->prefetch;
+	struct prefetch *p = &a->fetcher->prefetch;
 
 	list_remove(&a->link);
 	list_push_back(&p->begun, &a->link);
 	p->bytes += a->len;
 	p->fetching++;
 	a->fetching = true;
-	a->file = file_get(a->w, a->id);
+	a->file = file_get(a->fetcher, a->id);
 	a->file->ahead++;
 	a->info.done = on_info;
 	if (file_ask_info(a->file, &a->info))
@@ -189,9 +190,9 @@ static void ahead_begin(struct ahead *a)
 }
 
 /* In the order in which they came, as far as there is room. */
-static void begin_waiting(struct worker *w)
+static void begin_waiting(struct fetcher *fetcher)
 {
-	struct prefetch *p = &w->prefetch;
+	struct prefetch *p = &fetcher->prefetch;
 	struct ahead *a;
 
 	if (p->starting)
@@ -216,41 +217,40 @@ static void on_cancel(void *owner)
 	ahead_fail(a, -ECANCELED, NULL);
 }
 
-void serve_fetch_ahead(void *role, struct rpc_call *call, const void *request)
+void serve_fetch_ahead(struct fetcher *fetcher, struct rpc_call *call,
+		       const struct fetch_ahead_request *req)
 {
-	const struct fetch_ahead_request *req = request;
 	const struct fetch_ahead_reply none = { 0 };
-	struct worker *w = role;
 	struct ahead *a;
 
-	if (w->stopping) {
+	if (fetcher->env->stopping) {
 		rpc_reply(call, &none);
 		return;
 	}
 	a = mem_alloc(sizeof(*a));
-	a->w = w;
+	a->fetcher = fetcher;
 	a->call = call;
 	a->id = req->id;
 	a->len = req->len < MAX_ONE ? req->len : MAX_ONE;
-	if (a->len > w->prefetch.max_bytes)
-		a->len = w->prefetch.max_bytes;
+	if (a->len > fetcher->prefetch.max_bytes)
+		a->len = fetcher->prefetch.max_bytes;
 	a->epoch = req->epoch;
 	a->stream_at = req->stream_at;
 	a->window = req->window;
 	list_init(&a->info.link);
 	list_init(&a->set.link);
 	list_init(&a->fetched.link);
-	list_push_back(&w->prefetch.waiting, &a->link);
-	worker_begin(w);
+	list_push_back(&fetcher->prefetch.waiting, &a->link);
+	env_hold(fetcher->env);
 	rpc_call_on_cancel(call, on_cancel, a);
-	begin_waiting(w);
+	begin_waiting(fetcher);
 }
 
-void prefetch_open(struct worker *w)
+void prefetch_open(struct fetcher *fetcher)
 {
-	list_init(&w->prefetch.waiting);
-	list_init(&w->prefetch.begun);
-	w->prefetch.max_bytes = w->o.max_ahead;
+	list_init(&fetcher->prefetch.waiting);
+	list_init(&fetcher->prefetch.begun);
+	fetcher->prefetch.max_bytes = fetcher->budget->limits.max_ahead;
 }
 
 /* The calls end as if they had been cancelled, but with an answer. */
@@ -267,9 +267,9 @@ static void stop_all(struct list *calls)
 	}
 }
 
-void prefetch_stop(struct worker *w)
+void prefetch_stop(struct fetcher *fetcher)
 {
-	w->prefetch.starting = true; /* none begins any more */
-	stop_all(&w->prefetch.waiting);
-	stop_all(&w->prefetch.begun);
+	fetcher->prefetch.starting = true; /* none begins any more */
+	stop_all(&fetcher->prefetch.waiting);
+	stop_all(&fetcher->prefetch.begun);
 }

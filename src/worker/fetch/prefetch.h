@@ -9,8 +9,10 @@
 #include <stdint.h>
 
 #include "base/list.h"
+#include "rpc/server.h"
+#include "wire/messages.h"
 
-struct worker;
+struct fetcher;
 
 struct prefetch {
 	struct list waiting; /* calls whose turn has not come */
@@ -21,6 +23,9 @@ struct prefetch {
 	bool starting;       /* by who has called us */
 };
 
-void prefetch_open(struct worker *w);
+void prefetch_open(struct fetcher *fetcher);
 /* Answers all calls; those that come from now on are answered at once. */
-void prefetch_stop(struct worker *w);
+void prefetch_stop(struct fetcher *fetcher);
+
+void serve_fetch_ahead(struct fetcher *fetcher, struct rpc_call *call,
+		       const struct fetch_ahead_request *req);

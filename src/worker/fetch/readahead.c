@@ -10,7 +10,7 @@
  * jumps much is; so the ends of the last reads are remembered.
  */
 
-#include "worker/state.h"
+#include "worker/fetch/fetcher.h"
 
 /* More bytes than these, read in order, make a stream: from the start of a
  * file, from elsewhere, and within weights. */
@@ -18,29 +18,29 @@
 #define STREAM_ELSEWHERE  FETCH_UNIT
 #define STREAM_TENSOR     (FETCH_UNIT / 4)
 
-static struct read_end *read_end_slot(struct worker *w, uint64_t file,
+static struct read_end *read_end_slot(struct fetcher *fetcher, uint64_t file,
 				      uint64_t at)
 {
 	uint64_t hash = (file ^ at << 20) * UINT64_C(0x9e3779b97f4a7c15);
 
-	return &w->read_ends[hash >> 52];
+	return &fetcher->read_ends[hash >> 52];
 }
 
-uint64_t read_follows(struct worker *w, uint64_t file, uint64_t offset,
+uint64_t read_follows(struct fetcher *fetcher, uint64_t file, uint64_t offset,
 		      size_t len)
 {
-	const struct read_end *last = read_end_slot(w, file, offset);
+	const struct read_end *last = read_end_slot(fetcher, file, offset);
 	uint64_t run =
 		last->file == file && last->offset == offset ? last->run : 0;
 
-	*read_end_slot(w, file, offset + len) =
+	*read_end_slot(fetcher, file, offset + len) =
 		(struct read_end){ file, offset + len, run + len };
 	return run;
 }
 
 uint64_t ahead_part_size(const struct file *f)
 {
-	const uint64_t block = f->w->control.block_size;
+	const uint64_t block = f->fetcher->env->block_size;
 
 	return block && block < FETCH_UNIT ? block : FETCH_UNIT;
 }
@@ -54,7 +54,7 @@ uint64_t ahead_part_end(const struct file *f, uint64_t at)
 
 struct block_id ahead_block(const struct file *f, uint64_t at)
 {
-	const uint64_t size = f->w->control.block_size;
+	const uint64_t size = f->fetcher->env->block_size;
 
 	return (struct block_id){
 		.file = f->id,
@@ -62,23 +62,24 @@ struct block_id ahead_block(const struct file *f, uint64_t at)
 	};
 }
 
-uint64_t ahead_budget(const struct worker *w)
+uint64_t ahead_budget(const struct fetcher *fetcher)
 {
-	return w->fetches.shares.max / 2;
+	return fetcher->fetches.shares.max / 2;
 }
 
 bool ahead_has_room(const struct file *f)
 {
-	const struct worker *w = f->w;
+	const struct fetcher *fetcher = f->fetcher;
 
-	return w->fetches.shares.bytes + FETCH_UNIT <= ahead_budget(w) &&
-	       !scans_is_slowed(w, &f->rules);
+	return fetcher->fetches.shares.bytes + FETCH_UNIT <=
+		       ahead_budget(fetcher) &&
+	       !scans_is_slowed(fetcher, &f->rules);
 }
 
 uint64_t read_until(const struct file *f, uint64_t offset, size_t len,
 		    uint64_t run)
 {
-	const uint64_t end = offset + len, block = f->w->control.block_size;
+	const uint64_t end = offset + len, block = f->fetcher->env->block_size;
 	const uint64_t begun = offset - run, read = run + len;
 	const uint64_t part_end = ahead_part_end(f, end - 1);
 
@@ -102,17 +103,17 @@ static bool is_stream(const struct file *f, uint64_t begun, uint64_t run,
 							   : STREAM_ELSEWHERE);
 }
 
-void read_ahead(struct worker *w, uint64_t file, uint64_t offset, size_t len,
-		uint64_t run, bool first)
+void read_ahead(struct fetcher *fetcher, uint64_t file, uint64_t offset,
+		size_t len, uint64_t run, bool first)
 {
-	struct file *f = map_get(&w->files.by_id, file);
+	struct file *f = map_get(&fetcher->files.by_id, file);
 	const uint64_t begun = offset - run;
 
 	/* A file becomes known with its first miss. */
-	if (!f || !f->has_info || f->length <= FETCH_UNIT || w->stopping ||
-	    !len || offset >= f->length)
+	if (!f || !f->has_info || f->length <= FETCH_UNIT ||
+	    fetcher->env->stopping || !len || offset >= f->length)
 		return;
-	file_get(w, file);
+	file_get(fetcher, file);
 	if (first)
 		weights_note_read(f, offset, len);
 	if (!f->weights.sweep && !streams_follow(f, offset, len) &&

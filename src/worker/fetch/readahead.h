@@ -13,7 +13,7 @@
 #include "core/policy/placement.h"
 
 struct file;
-struct worker;
+struct fetcher;
 
 enum { READ_ENDS = 1 << 12 };
 
@@ -24,15 +24,15 @@ struct read_end {
 
 /* Notes a read; the bytes that were read in order just before it, 0: it is the
  * first of its kind. */
-uint64_t read_follows(struct worker *w, uint64_t file, uint64_t offset,
+uint64_t read_follows(struct fetcher *fetcher, uint64_t file, uint64_t offset,
 		      size_t len);
 /* Where to stop fetching for a read that follows `run` others. */
 uint64_t read_until(const struct file *f, uint64_t offset, size_t len,
 		    uint64_t run);
 /* These bytes are being read here: starts the units that come next, perhaps.
  * A read may be told of again; then `first` is false. */
-void read_ahead(struct worker *w, uint64_t file, uint64_t offset, size_t len,
-		uint64_t run, bool first);
+void read_ahead(struct fetcher *fetcher, uint64_t file, uint64_t offset,
+		size_t len, uint64_t run, bool first);
 
 /* The rest is for streams.c and weights.c. */
 
@@ -41,7 +41,7 @@ uint64_t ahead_part_size(const struct file *f);
 uint64_t ahead_part_end(const struct file *f, uint64_t at);
 struct block_id ahead_block(const struct file *f, uint64_t at);
 /* Returns the bytes that reading ahead may take in all. */
-uint64_t ahead_budget(const struct worker *w);
+uint64_t ahead_budget(const struct fetcher *fetcher);
 /* Returns whether another unit would begin at once.  One that has to wait would
  * hold up what readers ask for after it. */
 bool ahead_has_room(const struct file *f);

@@ -16,7 +16,7 @@
 /* No fetch is delayed for longer, so that no read runs into its deadline. */
 #define SCANS_DELAY_MAX_MS 5000
 
-struct worker;
+struct fetcher;
 
 struct scans {
 	uint64_t neighbour;          /* This group was used last, */
@@ -25,10 +25,11 @@ struct scans {
 };
 
 /* Somebody has opened the file, or still has it open. */
-void scans_note_use(struct worker *w, uint64_t file);
+void scans_note_use(struct fetcher *fetcher, uint64_t file);
 /* Returns whether the rate applies to a file with these rules now. */
-bool scans_is_slowed(const struct worker *w, const struct store_rules *rules);
+bool scans_is_slowed(const struct fetcher *fetcher,
+		     const struct store_rules *rules);
 /* How long a fetch of `len` bytes of a file with these rules has to wait.  The
  * bytes count as fetched. */
-uint64_t scans_delay_ms(struct worker *w, const struct store_rules *rules,
-			uint64_t len);
+uint64_t scans_delay_ms(struct fetcher *fetcher,
+			const struct store_rules *rules, uint64_t len);

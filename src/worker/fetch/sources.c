@@ -26,7 +26,9 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "worker/state.h"
+#include "store/drafts.h"
+#include "worker/fetch/draft_reader.h"
+#include "worker/fetch/fetcher.h"
 
 #define LOG_MODULE "worker"
 #include "runtime/log.h"
@@ -62,14 +64,14 @@ static void on_holders(struct file_wait *wait, int code ATTR_UNUSED,
 }
 
 /* The worker, if it can be asked for that. */
-static struct peer *usable_peer(const struct worker *w,
+static struct peer *usable_peer(const struct fetcher *fetcher,
 				const struct fetch *fetch, uint32_t id)
 {
-	struct peer *p = peer_set_get_live(&w->cluster.set, id);
+	struct peer *p = peer_set_get_live(&fetcher->cluster->set, id);
 	unsigned i;
 
-	if (!p || id == w->control.id || id == fetch->instead_of || p->away ||
-	    !peer_has_address(p))
+	if (!p || id == fetcher->env->id || id == fetch->instead_of ||
+	    p->away || !peer_has_address(p))
 		return NULL;
 	for (i = 0; i < fetch->n_asked; i++)
 		if (fetch->asked[i] == id)
@@ -80,24 +82,27 @@ static struct peer *usable_peer(const struct worker *w,
 /* The next worker that may have the range: who is to be asked for a copy, its
  * home, who the master says holds
  * some of the file, the home before.  NULL: nobody else. */
-static struct peer *next_peer(const struct worker *w, struct fetch *fetch)
+static struct peer *next_peer(const struct fetcher *fetcher,
+			      struct fetch *fetch)
 {
-	const struct peer_set *set = &w->cluster.set;
+	const struct peer_set *set = &fetcher->cluster->set;
 	const struct block_id block = fetch_block(fetch);
 	const struct file *f = fetch->file;
 	struct peer *p;
 	unsigned i;
 
-	if (!w->control.id || fetch->n_asked == PEERS_ASKED)
+	if (!fetcher->env->id || fetch->n_asked == PEERS_ASKED)
 		return NULL;
-	p = usable_peer(w, fetch, f->copy_from);
+	p = usable_peer(fetcher, fetch, f->copy_from);
 	if (!p)
-		p = usable_peer(w, fetch, placement_home(&set->live, block));
+		p = usable_peer(fetcher, fetch,
+				placement_home(&set->live, block));
 	for (i = 0; i < f->n_holders && !p; i++)
 		if (f->holders[i].lacks != block.index + 1)
-			p = usable_peer(w, fetch, f->holders[i].worker);
+			p = usable_peer(fetcher, fetch, f->holders[i].worker);
 	if (!p)
-		p = usable_peer(w, fetch, peer_set_home_before(set, block));
+		p = usable_peer(fetcher, fetch,
+				peer_set_home_before(set, block));
 	if (p)
 		fetch->asked[fetch->n_asked++] = p->id;
 	return p;
@@ -107,26 +112,27 @@ static struct peer *next_peer(const struct worker *w, struct fetch *fetch)
  * the file is awaited, to read under-storage. */
 static void source_next(struct fetch *fetch)
 {
-	struct worker *w = fetch->file->w;
+	struct fetcher *fetcher = fetch->file->fetcher;
 	const struct read_request req = {
 		.id = fetch->file->id,
 		.offset = fetch->offset + fetch->got,
 		.len = (uint32_t)(fetch->len - fetch->got),
-		.epoch = w->cluster.set.live.epoch,
+		.epoch = fetcher->cluster->set.live.epoch,
 		.peer = true,
 	};
 	const struct file *f = fetch->file;
 	struct store_draft_state st;
-	const bool is_here = f->staged.draft &&
-			     store_draft_state_at(w->store, f->staged.draft,
-						  f->staged.mark, &st) &&
-			     !st.damaged;
+	const bool is_here =
+		f->staged.draft &&
+		store_draft_state_at(fetcher->store, f->staged.draft,
+				     f->staged.mark, &st) &&
+		!st.damaged;
 	struct peer *peer;
 
 	if (!is_here && passing_ask(fetch))
 		return;
 	fetch->kept = fetch->got;
-	peer = fetch->cancelled || is_here ? NULL : next_peer(w, fetch);
+	peer = fetch->cancelled || is_here ? NULL : next_peer(fetcher, fetch);
 	if (!peer && f->staged.draft) {
 		fetch->source = is_here ? SOURCE_LOCAL : SOURCE_PEER;
 		source_read_draft(fetch);
@@ -135,14 +141,15 @@ static void source_next(struct fetch *fetch)
 	if (!peer) {
 		fetch->source = SOURCE_UFS;
 		fetch->mount_wait.done = on_mount;
-		mount_get(w, &fetch->mount_wait, fetch->file->mount);
+		mount_get(fetcher->mounts, &fetch->mount_wait,
+			  fetch->file->mount);
 		return;
 	}
 	fetch->state = FETCH_FROM_PEER;
 	fetch->asking = peer->id;
 	fetch->source = SOURCE_PEER;
 	fetch->peer = (struct rpc_pending){
-		.deadline_ms = loop_now_ms(w->loop) + PEER_MS,
+		.deadline_ms = loop_now_ms(fetcher->loop) + PEER_MS,
 		.data = fetch->buf + fetch->kept,
 		.data_len = req.len,
 		.lane = (uint32_t)(req.id + req.offset / FETCH_UNIT),
@@ -162,7 +169,7 @@ static void on_peer(struct rpc_pending *p, int code,
 	struct fetch *fetch = container_of(p, struct fetch, peer);
 	const uint32_t worker = fetch->asked[fetch->n_asked - 1];
 	struct file *f = fetch->file;
-	struct peer *peer = peer_set_get(&f->w->cluster.set, worker);
+	struct peer *peer = peer_set_get(&f->fetcher->cluster->set, worker);
 	unsigned i;
 
 	fetch->state = FETCH_LOCATING;
@@ -182,13 +189,13 @@ static void on_peer(struct rpc_pending *p, int code,
 	source_next(fetch);
 }
 
-void sources_peer_away(void *worker, uint32_t peer)
+void sources_peer_away(struct fetcher *fetcher, uint32_t peer)
 {
-	struct worker *w = worker;
 	struct fetch *fetch;
 	struct list *l;
 
-	for (l = w->fetches.active.next; l != &w->fetches.active; l = l->next) {
+	for (l = fetcher->fetches.active.next; l != &fetcher->fetches.active;
+	     l = l->next) {
 		fetch = list_entry(l, struct fetch, queue);
 		if (fetch->state == FETCH_FROM_PEER && fetch->asking == peer)
 			rpc_cancel(&fetch->peer);
@@ -268,7 +275,7 @@ static void source_changed(struct fetch *changed)
 	if (f->dropped)
 		return;
 	history_note_file(f, OUTCOME_CHANGED, 0);
-	in_use_suspect(f->w, f->id);
+	in_use_suspect(f->fetcher, f->id);
 	for (l = f->fetches.next; l != &f->fetches; l = next) {
 		next = l->next;
 		fetch = list_entry(l, struct fetch, link);
@@ -290,7 +297,7 @@ static void ufs_failed(struct fetch *fetch, int code, struct err *err)
 	if (is_miss(code)) {
 		source_changed(fetch);
 		code = -ESTALE;
-	} else if (code == -ECANCELED && !f->w->stopping) {
+	} else if (code == -ECANCELED && !f->fetcher->env->stopping) {
 		code = -ESTALE; /* by source_changed() */
 	}
 	if (code != -ESTALE)
@@ -329,7 +336,7 @@ static void on_ufs(struct ufs_req *req, ssize_t n)
 	/* Refused: on_mount() comes again, with the keys that the master has
 	 * now, unless these are they. */
 	again = (code == -EACCES || code == -EPERM) && !fetch->cancelled &&
-		mount_refresh(f->w, &fetch->mount_wait, mount);
+		mount_refresh(f->fetcher->mounts, &fetch->mount_wait, mount);
 	mount_put(mount);
 	if (again)
 		return;
@@ -379,7 +386,7 @@ static void source_read_draft(struct fetch *fetch)
 	fetch->state = FETCH_FROM_DRAFT;
 	fetch->tried.moves = f->moves;
 	fetch->tried.staged = true;
-	staged_fetch(f->w, &s->read);
+	staged_fetch(f->fetcher, &s->read);
 }
 
 /* ---- bytes that were not where they should be ---- */
@@ -408,25 +415,25 @@ static void on_own_store(struct store_req *req, ssize_t n)
 /* A draft that was here may have become the cached file meanwhile. */
 static void source_again(struct fetch *fetch)
 {
-	struct worker *w = fetch->file->w;
+	struct fetcher *fetcher = fetch->file->fetcher;
 
 	fetch->n_asked = 0;
 	fetch->tried.at_next = false;
 	fetch->fill = (struct store_req){
-		.loop = w->loop,
+		.loop = fetcher->loop,
 		.file = fetch->file->id,
 		.offset = fetch->offset + fetch->kept,
 		.buf = fetch->buf + fetch->kept,
 		.len = fetch->len - fetch->kept,
 	};
-	if (store_present(w->store, fetch->file->id, fetch->fill.offset,
+	if (store_present(fetcher->store, fetch->file->id, fetch->fill.offset,
 			  fetch->fill.len) < fetch->fill.len) {
 		source_next(fetch);
 		return;
 	}
 	fetch->state = FETCH_FROM_DRAFT;
 	fetch->source = SOURCE_LOCAL;
-	store_read(w->store, &fetch->fill, on_own_store);
+	store_read(fetcher->store, &fetch->fill, on_own_store);
 }
 
 /* The master names the place that was tried. */
@@ -474,7 +481,7 @@ static void on_asked_again(struct file_wait *wait, int code,
 	} else if (may_go_on && f->next_path && f->version.len &&
 		   !fetch->tried.at_next) {
 		fetch->tried.at_next = true;
-		mount_get(f->w, &fetch->mount_wait, f->mount);
+		mount_get(f->fetcher->mounts, &fetch->mount_wait, f->mount);
 	} else if (f->replaced && may_go_on) {
 		source_believe(fetch);
 	} else {

@@ -9,6 +9,7 @@
 #include <stdint.h>
 
 struct fetch;
+struct fetcher;
 
 /* It is the fetch's turn: from now on its buffer is filled. */
 void source_ask(struct fetch *fetch);
@@ -17,4 +18,4 @@ void source_go_on(struct fetch *fetch);
 /* The fetch fails soon, if it has not all its bytes by then. */
 void source_cancel(struct fetch *fetch);
 /* That worker is away: what it is asked for is got elsewhere. */
-void sources_peer_away(void *worker, uint32_t peer);
+void sources_peer_away(struct fetcher *fetcher, uint32_t peer);

@@ -17,7 +17,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "worker/state.h"
+#include "worker/fetch/fetcher.h"
 
 #define FIRST_WINDOW (4 * FETCH_UNIT)
 #define GAIN         3 /* Some fetches take so much longer than the quickest. */
@@ -77,7 +77,7 @@ static void stream_hold(struct stream *s, struct fetch *fetch)
 	fetch_get(fetch);
 	h->fetch = fetch;
 	list_push_back(&s->holds, &h->link);
-	s->file->w->streams.held_bytes += fetch->len;
+	s->file->fetcher->streams.held_bytes += fetch->len;
 }
 
 static void stream_release_before(struct stream *s, uint64_t offset)
@@ -89,19 +89,20 @@ static void stream_release_before(struct stream *s, uint64_t offset)
 		if (fetch->end > offset)
 			break;
 		free(list_entry(list_pop_front(&s->holds), struct hold, link));
-		s->file->w->streams.held_bytes -= fetch->len;
+		s->file->fetcher->streams.held_bytes -= fetch->len;
 		fetch_put(fetch);
 	}
 }
 
-struct fetch *streams_find_fetch(const struct worker *w, uint64_t file,
+struct fetch *streams_find_fetch(const struct fetcher *fetcher, uint64_t file,
 				 uint64_t at)
 {
 	const struct list *l, *h, *holds;
 	const struct file *f;
 	struct fetch *fetch;
 
-	f = w->streams.held_bytes ? map_get(&w->files.by_id, file) : NULL;
+	f = fetcher->streams.held_bytes ? map_get(&fetcher->files.by_id, file)
+					: NULL;
 	if (!f)
 		return NULL;
 	for (l = f->streams.next; l != &f->streams; l = l->next) {
@@ -123,7 +124,7 @@ static void stream_end(struct stream *s)
 	loop_timer_stop(&s->idle);
 	list_remove(&s->link);
 	list_remove(&s->of_file);
-	s->file->w->streams.n--;
+	s->file->fetcher->streams.n--;
 	stream_release_before(s, UINT64_MAX);
 	file_put(s->file);
 	free(s);
@@ -135,8 +136,8 @@ static bool stream_holds_uncached(const struct stream *s)
 	const struct list *h;
 
 	for (h = s->holds.next; h != &s->holds; h = h->next)
-		if (!store_present(f->w->store, f->id, held_fetch(h)->offset,
-				   1))
+		if (!store_present(f->fetcher->store, f->id,
+				   held_fetch(h)->offset, 1))
 			return true;
 	return false;
 }
@@ -144,7 +145,7 @@ static bool stream_holds_uncached(const struct stream *s)
 static void on_idle(struct timer *t)
 {
 	struct stream *s = container_of(t, struct stream, idle);
-	struct loop *loop = s->file->w->loop;
+	struct loop *loop = s->file->fetcher->loop;
 
 	if (s->file->dropped ||
 	    loop_now_ms(loop) - s->read_ms >=
@@ -157,26 +158,26 @@ static void on_idle(struct timer *t)
 static struct stream *stream_new(struct file *f, uint64_t begun, uint64_t at)
 {
 	struct stream *s = mem_alloc(sizeof(*s));
-	struct worker *w = f->w;
+	struct fetcher *fetcher = f->fetcher;
 
-	s->file = file_get(w, f->id);
+	s->file = file_get(fetcher, f->id);
 	s->begun = begun;
 	s->reached = s->asked = s->sized_at = at;
 	s->window = FIRST_WINDOW;
-	s->read_ms = s->sized_ms = loop_now_ms(w->loop);
+	s->read_ms = s->sized_ms = loop_now_ms(fetcher->loop);
 	list_init(&s->holds);
 	list_push_back(&f->streams, &s->of_file);
-	list_push_back(&w->streams.all, &s->link);
-	w->streams.n++;
-	loop_timer_start(w->loop, &s->idle, IDLE_MS, on_idle);
+	list_push_back(&fetcher->streams.all, &s->link);
+	fetcher->streams.n++;
+	loop_timer_start(fetcher->loop, &s->idle, IDLE_MS, on_idle);
 	return s;
 }
 
-void streams_stop(struct worker *w)
+void streams_stop(struct fetcher *fetcher)
 {
 	struct list *l;
 
-	while ((l = list_pop_front(&w->streams.all)))
+	while ((l = list_pop_front(&fetcher->streams.all)))
 		stream_end(list_entry(l, struct stream, link));
 }
 
@@ -190,7 +191,7 @@ static void on_home_told(struct cluster_call *call, int code ATTR_UNUSED,
 
 static void stream_tell_home(const struct stream *s)
 {
-	struct cluster *cluster = &s->file->w->cluster;
+	struct cluster *cluster = s->file->fetcher->cluster;
 	const struct cluster_how how = {
 		.target = CLUSTER_WORKER_NOW,
 		.worker = placement_home(&cluster->set.live,
@@ -213,18 +214,19 @@ static void stream_tell_home(const struct stream *s)
 static bool stream_fetch_next(struct stream *s)
 {
 	struct file *f = s->file;
-	struct worker *w = f->w;
+	struct fetcher *fetcher = f->fetcher;
 	const uint64_t end = ahead_part_end(f, s->asked);
 	struct fetch *fetch;
 
-	s->asked += store_present(w->store, f->id, s->asked, end - s->asked);
+	s->asked +=
+		store_present(fetcher->store, f->id, s->asked, end - s->asked);
 	if (s->asked >= end)
 		return true;
-	if (w->streams.held_bytes + FETCH_UNIT > ahead_budget(w))
+	if (fetcher->streams.held_bytes + FETCH_UNIT > ahead_budget(fetcher))
 		return false;
 	fetch = fetch_find(f, s->asked);
 	if (!fetch)
-		fetch = streams_find_fetch(w, f->id, s->asked);
+		fetch = streams_find_fetch(fetcher, f->id, s->asked);
 	if (!fetch && !ahead_has_room(f))
 		return false;
 	if (!fetch)
@@ -246,13 +248,13 @@ static void stream_fetch(struct stream *s, uint64_t offset, uint64_t until)
 		block = ahead_block(f, s->asked);
 		passed_on =
 			block.index == here.index && f->length >= PASSING_LEAST;
-		if (passed_on || control_keeps(f->w, block, 0)) {
+		if (passed_on || env_is_home(f->fetcher->env, block, 0)) {
 			if (!stream_fetch_next(s))
 				return;
-		} else if (control_keeps(f->w, here, 0)) {
+		} else if (env_is_home(f->fetcher->env, here, 0)) {
 			stream_tell_home(s);
 			s->asked = (block.index + UINT64_C(1)) *
-				   f->w->control.block_size;
+				   f->fetcher->env->block_size;
 		} else {
 			return;
 		}
@@ -266,10 +268,10 @@ static void stream_fetch(struct stream *s, uint64_t offset, uint64_t until)
  */
 static uint64_t stream_reach(const struct stream *s)
 {
-	const struct worker *w = s->file->w;
-	const uint64_t share = ahead_budget(w) / w->streams.n;
-	const bool eager =
-		!s->begun && control_keeps(w, ahead_block(s->file, 0), 0);
+	const struct fetcher *fetcher = s->file->fetcher;
+	const uint64_t share = ahead_budget(fetcher) / fetcher->streams.n;
+	const bool eager = !s->begun && env_is_home(fetcher->env,
+						    ahead_block(s->file, 0), 0);
 	const uint64_t earned = (s->reached - s->begun) * (eager ? 4 : 1);
 	const uint64_t reach =
 		least(s->window, share - least(share, FETCH_UNIT));
@@ -280,7 +282,7 @@ static uint64_t stream_reach(const struct stream *s)
 void streams_note_arrival(const struct fetch *fetch)
 {
 	struct file *f = fetch->file;
-	const uint64_t now_ms = loop_now_ms(f->w->loop);
+	const uint64_t now_ms = loop_now_ms(f->fetcher->loop);
 	const uint64_t took_ms = now_ms - fetch->started_ms + 1;
 
 	if (fetch->len < ahead_part_size(f) / 2 ||
@@ -298,7 +300,7 @@ static void stream_size_window(struct stream *s)
 	if (bytes < s->window)
 		return;
 	s->window = least(GAIN * s->file->quickest_ms * (bytes / ms),
-			  least(2 * s->window, ahead_budget(s->file->w)));
+			  least(2 * s->window, ahead_budget(s->file->fetcher)));
 	if (s->window < FIRST_WINDOW)
 		s->window = FIRST_WINDOW;
 	s->sized_at = s->reached;
@@ -307,7 +309,7 @@ static void stream_size_window(struct stream *s)
 
 static void stream_advance(struct stream *s, uint64_t offset, size_t len)
 {
-	s->read_ms = loop_now_ms(s->file->w->loop);
+	s->read_ms = loop_now_ms(s->file->fetcher->loop);
 	if (s->reached < offset + len)
 		s->reached = offset + len;
 	if (s->asked < offset)
@@ -351,7 +353,7 @@ static bool is_cached_ahead(const struct file *f, uint64_t offset)
 {
 	const uint64_t len = least(FIRST_WINDOW, f->length - offset);
 
-	return store_present(f->w->store, f->id, offset, len) == len;
+	return store_present(f->fetcher->store, f->id, offset, len) == len;
 }
 
 void streams_start(struct file *f, uint64_t begun, uint64_t offset, size_t len)
@@ -368,16 +370,16 @@ void streams_start(struct file *f, uint64_t begun, uint64_t offset, size_t len)
 
 void streams_expect(struct file *f, uint64_t offset, uint64_t window)
 {
-	struct worker *w = f->w;
+	struct fetcher *fetcher = f->fetcher;
 	struct stream *s;
 
-	if (w->stopping || f->dropped || offset >= f->length ||
-	    !control_keeps(w, ahead_block(f, offset), 0) ||
+	if (fetcher->env->stopping || f->dropped || offset >= f->length ||
+	    !env_is_home(fetcher->env, ahead_block(f, offset), 0) ||
 	    stream_find(f, offset, 0) || is_cached_ahead(f, offset))
 		return;
 	s = stream_new(f, offset, offset);
 	s->trusted = true;
-	s->window = least(window, ahead_budget(w));
+	s->window = least(window, ahead_budget(fetcher));
 	stream_fetch(s, offset,
-		     offset + least(stream_reach(s), w->control.block_size));
+		     offset + least(stream_reach(s), fetcher->env->block_size));
 }

@@ -19,7 +19,7 @@
 
 struct fetch;
 struct file;
-struct worker;
+struct fetcher;
 
 struct streams {
 	struct list all;
@@ -38,9 +38,9 @@ void streams_start(struct file *f, uint64_t begun, uint64_t offset, size_t len);
 void streams_expect(struct file *f, uint64_t offset, uint64_t window);
 /* Returns a complete fetch with the byte at `at` that a stream holds, or NULL.
  */
-struct fetch *streams_find_fetch(const struct worker *w, uint64_t file,
+struct fetch *streams_find_fetch(const struct fetcher *fetcher, uint64_t file,
 				 uint64_t at);
 /* Learns from a fetch that has just become complete how long one takes. */
 void streams_note_arrival(const struct fetch *fetch);
 /* Ends all streams.  Their fetches go on. */
-void streams_stop(struct worker *w);
+void streams_stop(struct fetcher *fetcher);

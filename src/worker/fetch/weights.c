@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "worker/state.h"
+#include "worker/fetch/fetcher.h"
 
 /* A sweep begins after so many jumps, when one part in SHARE has been read.  To
  * copy one tensor takes up to three: memcpy() looks at both ends first. */
@@ -56,7 +56,7 @@ bool weights_is_tensor_read(const struct file *f, size_t len)
 
 static bool has_paused(const struct file *f)
 {
-	return loop_now_ms(f->w->loop) >= f->weights.end_ms + PAUSE_MS;
+	return loop_now_ms(f->fetcher->loop) >= f->weights.end_ms + PAUSE_MS;
 }
 
 /* Starts the next range that is missing; NULL if there is none. */
@@ -69,8 +69,8 @@ static struct fetch *sweep_next(struct sweep *s)
 	while (s->left && !started) {
 		end = ahead_part_end(f, s->at);
 		n = end - s->at;
-		if (control_keeps(f->w, ahead_block(f, s->at), 0))
-			n = store_present(f->w->store, f->id, s->at, n);
+		if (env_is_home(f->fetcher->env, ahead_block(f, s->at), 0))
+			n = store_present(f->fetcher->store, f->id, s->at, n);
 		if (!n) {
 			fetch = fetch_find(f, s->at);
 			if (!fetch)
@@ -92,14 +92,15 @@ static void sweep_step(struct sweep *s)
 	struct file *f = s->file;
 	struct lane *lane;
 
-	if (f->weights.refused || f->dropped || f->w->stopping || has_paused(f))
+	if (f->weights.refused || f->dropped || f->fetcher->env->stopping ||
+	    has_paused(f))
 		s->left = 0;
 	for (lane = s->lanes; lane < s->lanes + LANES && s->busy < s->width;
 	     lane++) {
 		if (lane->fetch)
 			continue;
 		/* The rest of the budget is for what readers wait for. */
-		if (s->busy * FETCH_UNIT >= ahead_budget(f->w) / 2 ||
+		if (s->busy * FETCH_UNIT >= ahead_budget(f->fetcher) / 2 ||
 		    !ahead_has_room(f))
 			break;
 		lane->fetch = sweep_next(s);
@@ -126,9 +127,10 @@ static void on_fetched(struct fetch_wait *wait, int code,
 	struct sweep *s = lane->sweep;
 	struct file *f = s->file;
 
-	if (code || !store_present(f->w->store, f->id, lane->fetch->offset, 1))
+	if (code ||
+	    !store_present(f->fetcher->store, f->id, lane->fetch->offset, 1))
 		f->weights.refused = true;
-	if (loop_now_ms(f->w->loop) - lane->fetch->started_ms >
+	if (loop_now_ms(f->fetcher->loop) - lane->fetch->started_ms >
 	    SLOW * f->quickest_ms)
 		s->width -= s->width > LANES_LEAST;
 	else
@@ -141,10 +143,10 @@ static void on_fetched(struct fetch_wait *wait, int code,
 /* A file that the cache cannot hold would push out its own first parts. */
 static bool may_fit(const struct file *f)
 {
-	const uint64_t workers = f->w->cluster.set.live.n;
+	const uint64_t workers = f->fetcher->cluster->set.live.n;
 	struct store_totals totals;
 
-	store_totals(f->w->store, &totals);
+	store_totals(f->fetcher->store, &totals);
 	return !f->rules.never &&
 	       (!f->rules.quota || f->length < f->rules.quota) &&
 	       f->length / (workers ? workers : 1) < totals.capacity;
@@ -159,7 +161,7 @@ static void fetch_tensor(struct file *f, uint64_t offset)
 
 	for (i = 0; i < TENSOR_PARTS && at < f->length; i++) {
 		if (!ahead_has_room(f) ||
-		    !control_keeps(f->w, ahead_block(f, at), 0))
+		    !env_is_home(f->fetcher->env, ahead_block(f, at), 0))
 			return;
 		fetch_missing(f, at, at + part, 0, false);
 		if (f->weights.backwards && !at)
@@ -172,7 +174,7 @@ static void sweep_start(struct file *f, uint64_t offset)
 {
 	struct sweep *s = mem_alloc(sizeof(*s));
 
-	s->file = file_get(f->w, f->id);
+	s->file = file_get(f->fetcher, f->id);
 	s->at = offset / STORE_PAGE * STORE_PAGE;
 	s->left = f->length;
 	s->width = LANES_FIRST;
@@ -186,7 +188,7 @@ void weights_note_read(struct file *f, uint64_t offset, size_t len)
 	bool jumped, backwards, moved;
 
 	if (!weights_is_tensor_read(f, len) ||
-	    !control_keeps(f->w, ahead_block(f, offset), 0))
+	    !env_is_home(f->fetcher->env, ahead_block(f, offset), 0))
 		return;
 	if (has_paused(f))
 		*seen = (struct weights){ .sweep = seen->sweep };
@@ -200,7 +202,7 @@ void weights_note_read(struct file *f, uint64_t offset, size_t len)
 	seen->backwards = backwards;
 	seen->start = offset;
 	seen->end = offset + len;
-	seen->end_ms = loop_now_ms(f->w->loop);
+	seen->end_ms = loop_now_ms(f->fetcher->loop);
 
 	if (moved && (backwards || seen->sweep))
 		fetch_tensor(f, offset);

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "worker/state.h"
+#include "worker/heartbeat/heartbeat.h"
 
 #define LOG_MODULE "worker"
 #include "runtime/log.h"
@@ -55,42 +55,38 @@ static struct worker_info copy_info(const struct worker_info *from)
 	};
 }
 
-void control_learned(void *worker, const struct workers_reply *reply)
+bool known_set_update(struct heartbeat *hb, const struct workers_reply *reply)
 {
 	struct worker_info *infos =
 		mem_array(reply->workers.n + 1, sizeof(*infos));
-	struct worker *w = worker;
-	struct known_set_reply *known = &w->control.known_set;
-	const struct worker_set *live = &w->cluster.set.live;
+	struct known_set_reply *known = &hb->known_set;
+	const struct worker_set *live = &hb->cluster->set.live;
+	const bool is_new = reply->epoch != known->epoch;
 	uint64_t capacity = 0;
 	size_t i;
 
 	for (i = 0; i < live->n; i++)
 		capacity += live->workers[i].weight;
-	store_set_cluster_capacity(w->store, capacity);
-	if (reply->epoch != known->epoch) {
+	store_set_cluster_capacity(hb->store, capacity);
+	if (is_new)
 		log_info("workers changed", "epoch=%" PRIu64 " live=%u",
-			 reply->epoch, w->cluster.set.live.n);
-		pins_set_changed(w);
-	}
+			 reply->epoch, hb->cluster->set.live.n);
 	for (i = 0; i < reply->workers.n; i++)
 		infos[i] = copy_info(&reply->workers.at[i]);
 	known_set_free(known);
 	*known = (struct known_set_reply){
 		.epoch = reply->epoch,
 		.workers = { infos, reply->workers.n },
-		.block_size = w->control.block_size,
+		.block_size = hb->env->block_size,
 	};
-	copies_set_changed(w);
+	return is_new;
 }
 
-void serve_known_set(void *role, struct rpc_call *call,
-		     const void *request ATTR_UNUSED)
+void serve_known_set(struct heartbeat *hb, struct rpc_call *call,
+		     const struct known_set_request *req ATTR_UNUSED)
 {
-	const struct worker *w = role;
-
-	if (w->control.known_set.epoch)
-		rpc_reply(call, &w->control.known_set);
+	if (hb->known_set.epoch)
+		rpc_reply(call, &hb->known_set);
 	else
 		rpc_fail(call, ERR_NO_WORKER, "the workers are not known yet");
 }

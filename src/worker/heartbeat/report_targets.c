@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "worker/state.h"
+#include "worker/heartbeat/heartbeat.h"
 
 #define SILENCE_MS 3000 /* then it is told that there is nothing new */
 #define ANSWER_MS  5000
@@ -27,9 +27,9 @@ void listeners_close(struct listeners *l)
 		forget(list_entry(l->all.next, struct listener, link));
 }
 
-static struct listener *get(struct worker *w, uint64_t master)
+static struct listener *get(struct heartbeat *hb, uint64_t master)
 {
-	struct listeners *all = &w->control.listeners;
+	struct listeners *all = &hb->listeners;
 	struct listener *l;
 	struct list *at;
 
@@ -41,20 +41,20 @@ static struct listener *get(struct worker *w, uint64_t master)
 	l = mem_alloc(sizeof(*l));
 	l->master = master;
 	l->away = true;
-	l->w = w;
+	l->hb = hb;
 	news_init(&l->news);
 	list_push_back(&all->all, &l->link);
 	return l;
 }
 
-void listeners_lead(struct worker *w, uint64_t master, uint64_t heard)
+void listeners_lead(struct heartbeat *hb, uint64_t master, uint64_t heard)
 {
-	struct listener *l = get(w, master);
+	struct listener *l = get(hb, master);
 
 	if (l->asked)
 		rpc_cancel(&l->call);
 	news_go_on(&l->news, heard);
-	w->control.listeners.leader = l;
+	hb->listeners.leader = l;
 }
 
 void listeners_add(struct listeners *l, uint64_t file, enum store_change what)
@@ -74,23 +74,23 @@ static void on_told(struct rpc_pending *p, int code, const void *reply)
 {
 	struct listener *l = container_of(p, struct listener, call);
 	const struct holds_reply *r = reply;
-	struct worker *w = l->w;
+	struct heartbeat *hb = l->hb;
 
 	l->asked = false;
 	l->away = code != 0;
 	news_answered(&l->news, !code && !r->report);
 	if (code) {
 		/* That would be in memory for long, unless it leads now. */
-		if (news_lists(&l->news) && l != w->control.listeners.leader)
+		if (news_lists(&l->news) && l != hb->listeners.leader)
 			news_go_on(&l->news, 0);
 	} else if (r->report) {
 		news_go_on(&l->news, 0);
 		l->next_ms = 0;
-	} else if (news_count(&l->news) && !w->control.stopped &&
-		   l != w->control.listeners.leader) {
+	} else if (news_count(&l->news) && !hb->stopped &&
+		   l != hb->listeners.leader) {
 		tell(l); /* it did not fit in one report */
 	}
-	worker_end(w);
+	env_release(hb->env);
 }
 
 /* A list of all takes memory: one master after the other gets it. */
@@ -107,32 +107,32 @@ static bool may_list(const struct listeners *all)
 /* One that is away is asked whether it is back before all is listed for it. */
 static void tell(struct listener *l)
 {
-	struct worker *w = l->w;
-	struct rpc_client *rpc = masters_member(&w->cluster.masters, l->master);
-	struct holds_request req = { .worker = w->control.id,
-				     .life = w->control.life };
+	struct heartbeat *hb = l->hb;
+	struct rpc_client *rpc =
+		masters_member(&hb->cluster->masters, l->master);
+	struct holds_request req = { .worker = hb->env->id, .life = hb->life };
 	uint64_t *ids;
 
-	if (!rpc || !w->control.id ||
-	    (l->news.all_due && !l->away && !may_list(&w->control.listeners)))
+	if (!rpc || !hb->env->id ||
+	    (l->news.all_due && !l->away && !may_list(&hb->listeners)))
 		return;
 	if (!l->away)
-		news_list_all(&l->news, w->store);
+		news_list_all(&l->news, hb->store);
 	ids = news_report(&l->news, &req);
 	l->asked = true;
-	l->next_ms = loop_now_ms(w->loop) + SILENCE_MS;
+	l->next_ms = loop_now_ms(hb->loop) + SILENCE_MS;
 	l->call = (struct rpc_pending){
-		.deadline_ms = loop_now_ms(w->loop) + ANSWER_MS, .fd = -1
+		.deadline_ms = loop_now_ms(hb->loop) + ANSWER_MS, .fd = -1
 	};
-	worker_begin(w);
+	env_hold(hb->env);
 	rpc_call(rpc, RPC_MASTER_METHOD(holds), &l->call, &req, on_told);
 	free(ids);
 }
 
 /* One that is a master no more is forgotten. */
-static void forget_past(struct worker *w)
+static void forget_past(struct heartbeat *hb)
 {
-	struct listeners *all = &w->control.listeners;
+	struct listeners *all = &hb->listeners;
 	struct listener *l;
 	struct list *at, *next;
 
@@ -140,24 +140,24 @@ static void forget_past(struct worker *w)
 		next = at->next;
 		l = list_entry(at, struct listener, link);
 		if (!l->asked && l != all->leader &&
-		    !masters_member(&w->cluster.masters, l->master))
+		    !masters_member(&hb->cluster->masters, l->master))
 			forget(l);
 	}
 }
 
-void listeners_tell(struct worker *w)
+void listeners_tell(struct heartbeat *hb)
 {
-	const struct masters *m = &w->cluster.masters;
-	uint64_t now_ms = loop_now_ms(w->loop);
+	const struct masters *m = &hb->cluster->masters;
+	uint64_t now_ms = loop_now_ms(hb->loop);
 	struct listener *l;
 	unsigned i;
 
-	forget_past(w);
+	forget_past(hb);
 	for (i = 0; i < m->n; i++) {
 		if (!m->at[i]->id)
 			continue;
-		l = get(w, m->at[i]->id);
-		if (l == w->control.listeners.leader || l->asked ||
+		l = get(hb, m->at[i]->id);
+		if (l == hb->listeners.leader || l->asked ||
 		    ((l->away || !news_count(&l->news)) && l->next_ms > now_ms))
 			continue;
 		tell(l);

@@ -9,7 +9,7 @@
 #include "rpc/client.h"
 #include "worker/heartbeat/block_report.h"
 
-struct worker;
+struct heartbeat;
 
 struct listener {
 	struct list link;
@@ -21,7 +21,7 @@ struct listener {
 	bool asked;       /* by `call`, which is not answered yet */
 	bool away;        /* it did not answer the last call, or had none */
 	uint64_t next_ms; /* when it is told again, if nothing changes */
-	struct worker *w;
+	struct heartbeat *hb;
 };
 
 struct listeners {
@@ -33,8 +33,8 @@ void listeners_init(struct listeners *l);
 void listeners_close(struct listeners *l);
 
 /* We are registered with this master. */
-void listeners_lead(struct worker *w, uint64_t master, uint64_t heard);
+void listeners_lead(struct heartbeat *hb, uint64_t master, uint64_t heard);
 /* For each of them. */
 void listeners_add(struct listeners *l, uint64_t file, enum store_change what);
 /* Tells those that do not lead, if it is time. */
-void listeners_tell(struct worker *w);
+void listeners_tell(struct heartbeat *hb);

@@ -4,7 +4,8 @@
 #include <string.h>
 
 #include "runtime/metrics.h"
-#include "worker/state.h"
+#include "worker/heartbeat/heartbeat.h"
+#include "worker/heartbeat/tiers.h"
 
 /* The row of a tier. */
 #define ROW(first, t) ((enum metric)(METRIC_##first##_memory + (t)-TIER_MEMORY))
@@ -24,13 +25,13 @@ static void count_tier(enum tier t, const struct store_tier *now,
 		   now->demoted_bytes - was->demoted_bytes);
 }
 
-void tiers_count(struct worker *w, const struct store_totals *t)
+void tiers_count(struct heartbeat *hb, const struct store_totals *t)
 {
 	enum tier i;
 
 	for (i = TIER_FASTEST; i < N_TIERS; i++)
-		count_tier(i, &t->tiers[i], &w->counted[i]);
-	memcpy(w->counted, t->tiers, sizeof(w->counted));
+		count_tier(i, &t->tiers[i], &hb->counted[i]);
+	memcpy(hb->counted, t->tiers, sizeof(hb->counted));
 	metric_set(METRIC_memory_capacity, t->memory_capacity);
 	metric_set(METRIC_memory_used, t->memory_used);
 }

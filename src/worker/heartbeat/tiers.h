@@ -4,7 +4,7 @@
 #include "store/store.h"
 #include "wire/messages.h"
 
-struct worker;
+struct heartbeat;
 
 /* Named by tier, of those that there are. */
 struct tier_numbers {
@@ -14,7 +14,7 @@ struct tier_numbers {
 };
 
 /* The metrics, since the last time. */
-void tiers_count(struct worker *w, const struct store_totals *t);
+void tiers_count(struct heartbeat *hb, const struct store_totals *t);
 /* `infos` has room for N_TIERS. */
 schema_tier_info_array tiers_infos(const struct store_totals *totals,
 				   struct tier_info *infos);

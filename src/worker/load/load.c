@@ -17,11 +17,11 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "worker/state.h"
+#include "worker/load/loads.h"
 
 /* One call of load. */
 struct loader {
-	struct worker *w;
+	struct loads *loads;
 	struct rpc_call *call;
 	struct file *file;
 	uint64_t at; /* present up to here, as far as it is ours */
@@ -54,29 +54,29 @@ enum { LOAD_AHEAD = 4 }; /* units under way at once */
 static void load_step(struct loader *l);
 static void load_go_on(struct loader *l);
 
-void load_begin(struct worker *w)
+void load_begin(struct loads *loads)
 {
-	if (!w->load.calls &&
-	    (!w->load.number ||
-	     loop_now_ms(w->loop) > w->load.ended_ms + LOAD_GAP_MS))
-		w->load.number++;
-	w->load.calls++;
+	if (!loads->calls &&
+	    (!loads->number ||
+	     loop_now_ms(loads->loop) > loads->ended_ms + LOAD_GAP_MS))
+		loads->number++;
+	loads->calls++;
 }
 
-void load_end(struct worker *w)
+void load_end(struct loads *loads)
 {
-	w->load.calls--;
-	w->load.ended_ms = loop_now_ms(w->loop);
+	loads->calls--;
+	loads->ended_ms = loop_now_ms(loads->loop);
 }
 
 static void loader_end(struct loader *l)
 {
-	struct worker *w = l->w;
+	struct loads *loads = l->loads;
 
-	load_end(w);
-	throttle_leave(w, &l->yielding);
+	load_end(loads);
+	throttle_leave(loads, &l->yielding);
 	if (l->pace)
-		pace_put(&w->load.paces, l->pace);
+		pace_put(&loads->paces, l->pace);
 	if (l->file) {
 		l->file->copy_from = 0;
 		file_put(l->file);
@@ -84,7 +84,7 @@ static void loader_end(struct loader *l)
 	free(l->ids);
 	free(l->chosen);
 	free(l);
-	worker_end(w);
+	env_release(loads->env);
 }
 
 static void load_fail(struct loader *l, int code, const struct err *err)
@@ -128,7 +128,7 @@ static void on_cached(struct fetch_wait *wait, int code, const struct err *err)
 		return;
 	}
 	/* A range that has come and is not there will not be. */
-	l->complete = store_present(l->w->store, l->file->id, l->at, 1) > 0;
+	l->complete = store_present(l->loads->store, l->file->id, l->at, 1) > 0;
 	if (l->complete)
 		load_step(l);
 	else
@@ -140,8 +140,8 @@ static void on_cached(struct fetch_wait *wait, int code, const struct err *err)
 static bool is_ours(const struct loader *l, struct block_id block,
 		    uint32_t *first)
 {
-	const struct worker_set *live = &l->w->cluster.set.live;
-	const uint32_t self = l->w->control.id;
+	const struct worker_set *live = &l->loads->cluster->set.live;
+	const uint32_t self = l->loads->env->id;
 	const struct worker_set chosen = { live->epoch, l->chosen,
 					   l->n_chosen };
 	uint32_t order[16];
@@ -163,7 +163,8 @@ static bool is_ours(const struct loader *l, struct block_id block,
 /* The next byte from `at` on that is ours to cache and not there. */
 static uint64_t load_next(const struct loader *l, uint64_t at)
 {
-	const uint64_t size = l->file->length, block = l->w->control.block_size;
+	const uint64_t size = l->file->length,
+		       block = l->loads->env->block_size;
 	struct block_id id = { .file = l->file->id };
 	uint32_t first;
 	uint64_t end;
@@ -174,7 +175,8 @@ static uint64_t load_next(const struct loader *l, uint64_t at)
 			      ? at + block - at % block
 			      : size;
 		if (is_ours(l, id, &first))
-			at += store_present(l->w->store, id.file, at, end - at);
+			at += store_present(l->loads->store, id.file, at,
+					    end - at);
 		else
 			at = end;
 		if (at < end)
@@ -190,14 +192,14 @@ static unsigned load_units(const struct loader *l)
 		l->pace ? l->pace->limiter.rate / MOMENTS / FETCH_UNIT
 			: LOAD_AHEAD;
 
-	if (l->yields && throttle_has_readers(l->w))
+	if (l->yields && throttle_has_readers(l->loads))
 		return 1;
 	return n < 1 ? 1 : n < LOAD_AHEAD ? (unsigned)n : LOAD_AHEAD;
 }
 
 static struct fetch *load_fetch(struct loader *l, uint64_t at)
 {
-	const uint64_t block = l->w->control.block_size;
+	const uint64_t block = l->loads->env->block_size;
 	const struct block_id id = {
 		.file = l->file->id,
 		.index = block ? (uint32_t)(at / block) : 0,
@@ -235,7 +237,7 @@ static void load_ahead(struct loader *l)
 		}
 		if (!fetch)
 			fetch = load_fetch(l, at);
-		fetch->load = l->w->load.number;
+		fetch->load = l->loads->number;
 		fetch->is_home = true; /* a copy is kept as well */
 		at = fetch->end;
 	}
@@ -262,12 +264,12 @@ static void load_step(struct loader *l)
 {
 	l->at = load_next(l, l->at);
 	if (l->yields && l->at < l->file->length) {
-		throttle_leave(l->w, &l->yielding);
+		throttle_leave(l->loads, &l->yielding);
 		l->yielding.mount = l->file->mount;
 		l->yielding.bytes = l->file->length - l->at < FETCH_UNIT
 					    ? l->file->length - l->at
 					    : FETCH_UNIT;
-		if (!throttle_take(l->w, &l->yielding))
+		if (!throttle_take(l->loads, &l->yielding))
 			return;
 	}
 	/* Who is through need not wait, unless nobody else knows what is owed.
@@ -303,7 +305,7 @@ static void load_go_on(struct loader *l)
 /* Those of the ids that there are. */
 static void load_choose(struct loader *l)
 {
-	const struct worker_set *live = &l->w->cluster.set.live;
+	const struct worker_set *live = &l->loads->cluster->set.live;
 	unsigned i;
 	size_t k;
 
@@ -319,7 +321,7 @@ static void load_choose(struct loader *l)
 /* The file and the set are known: we know what is ours. */
 static void load_start(struct loader *l)
 {
-	const uint64_t ours = l->w->cluster.set.live.epoch;
+	const uint64_t ours = l->loads->cluster->set.live.epoch;
 	struct err err;
 
 	if (l->epoch && l->epoch < ours)
@@ -348,7 +350,7 @@ static void on_load_info(struct file_wait *wait, int code,
 
 	if (code)
 		load_fail(l, code, err);
-	else if (control_wait(l->w, &l->set, l->epoch))
+	else if (env_wait_for_epoch(l->loads->env, &l->set, l->epoch))
 		load_start(l);
 }
 
@@ -363,20 +365,19 @@ static void on_load_cancel(void *owner)
 	load_fail(l, -ECANCELED, NULL);
 }
 
-void serve_load(void *role, struct rpc_call *call, const void *request)
+void serve_load(struct loads *loads, struct rpc_call *call,
+		const struct load_request *req)
 {
-	const struct load_request *req = request;
 	struct loader *l = mem_alloc(sizeof(*l));
-	struct worker *w = role;
 
-	l->w = w;
+	l->loads = loads;
 	l->call = call;
 	l->epoch = req->epoch;
 	l->copies = req->copies ? req->copies : 1;
 	l->n_ids = req->workers.n;
 	l->ids = mem_copy(req->workers.at, l->n_ids * sizeof(*l->ids));
 	if (req->bandwidth)
-		l->pace = pace_get(&w->load.paces, w->loop, req->job,
+		l->pace = pace_get(&loads->paces, loads->loop, req->job,
 				   req->bandwidth);
 	l->background = l->cached.background = req->job != 0;
 	l->yields = req->job && !req->bandwidth;
@@ -389,14 +390,26 @@ void serve_load(void *role, struct rpc_call *call, const void *request)
 	list_init(&l->set.link);
 	list_init(&l->info.link);
 	list_init(&l->cached.link);
-	l->file = file_get(w, req->id);
+	l->file = file_get(loads->fetcher, req->id);
 	/* Who could name a path could have any object cached as this file. */
 	if (rpc_call_peer(call)->has_key)
 		file_take_info(l->file, &req->file, req->epoch);
 	l->info.done = on_load_info;
-	worker_begin(w);
-	load_begin(w);
+	env_hold(loads->env);
+	load_begin(loads);
 	rpc_call_on_cancel(call, on_load_cancel, l);
 	if (file_ask_info(l->file, &l->info))
 		on_load_info(&l->info, 0, NULL);
+}
+
+void loads_init(struct loads *loads, struct worker_env *env,
+		struct fetcher *fetcher, uint64_t max_fetching)
+{
+	loads->env = env;
+	loads->loop = env->loop;
+	loads->store = env->store;
+	loads->cluster = env->cluster;
+	loads->fetcher = fetcher;
+	loads->max_fetching = max_fetching;
+	throttle_open(loads);
 }

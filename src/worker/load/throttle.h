@@ -22,7 +22,7 @@
 #define THROTTLE_READ_MS   2000
 #define THROTTLE_IN_USE_MS 4000
 
-struct worker;
+struct loads;
 
 struct throttle {
 	uint64_t readers_until_ms;
@@ -39,12 +39,12 @@ struct throttle_turn {
 	void (*begin)(struct throttle_turn *turn);
 };
 
-void throttle_open(struct worker *w);
+void throttle_open(struct loads *loads);
 /* A client reads, and is assumed to go on for `ms`. */
-void throttle_note_reader(struct worker *w, uint64_t ms);
-bool throttle_has_readers(const struct worker *w);
+void throttle_note_reader(struct loads *loads, uint64_t ms);
+bool throttle_has_readers(const struct loads *loads);
 
 /* Returns true if the turn is taken at once; else `begin` comes when it is. */
-bool throttle_take(struct worker *w, struct throttle_turn *turn);
+bool throttle_take(struct loads *loads, struct throttle_turn *turn);
 /* Ends the turn or the wait for it, if there is one.  Calls back nobody. */
-void throttle_leave(struct worker *w, struct throttle_turn *turn);
+void throttle_leave(struct loads *loads, struct throttle_turn *turn);

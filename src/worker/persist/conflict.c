@@ -12,7 +12,7 @@
 
 #include "base/time_ns.h"
 #include "core/namespace/persist_ops.h"
-#include "worker/state.h"
+#include "worker/persist/execution.h"
 
 bool carry_condition_ok(const struct persist_op_condition *c)
 {

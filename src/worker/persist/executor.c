@@ -20,7 +20,7 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "core/namespace/persist_ops.h"
-#include "worker/state.h"
+#include "worker/persist/execution.h"
 #include "worker/write/drafts.h"
 
 enum {
@@ -31,8 +31,8 @@ enum {
 	SMALL_BYTES = 1 << 20, /* Such puts do not wait for larger ones. */
 };
 
-static void permit_ask(struct worker *w);
-static void grant_memory(struct worker *w);
+static void permit_ask(struct executor *executor);
+static void grant_memory(struct executor *executor);
 
 /* ---- requests to the storage ---- */
 
@@ -60,7 +60,7 @@ static bool op_begin(struct carry_op *op, bool writes, carry_op_fn done)
 	op->done = done;
 	list_init(&op->link);
 	if (c->cancelled.code)
-		loop_post(c->w->loop, &op->task, on_op_cancelled);
+		loop_post(c->executor->loop, &op->task, on_op_cancelled);
 	else
 		list_push_back(&c->ops, &op->link);
 	return !c->cancelled.code;
@@ -70,7 +70,8 @@ static bool may_publish(struct ufs_write *write)
 {
 	struct carry *c = container_of(write, struct carry_op, write)->carry;
 
-	return loop_clock_us(c->w->loop) < atomic_load(&c->permitted_until_us);
+	return loop_clock_us(c->executor->loop) <
+	       atomic_load(&c->permitted_until_us);
 }
 
 static void on_written(struct ufs_write *write, int code)
@@ -113,16 +114,10 @@ void carry_look(struct carry_op *op,
 		return;
 	if (ufs->ops->write->check_path(ufs, op->look.path, NULL)) {
 		list_remove(&op->link);
-		loop_post(op->carry->w->loop, &op->task, on_impossible);
+		loop_post(op->carry->executor->loop, &op->task, on_impossible);
 		return;
 	}
 	fn(ufs, &op->look, on_looked);
-}
-
-bool carry_is_missing(int code)
-{
-	return code == -ENOENT || code == -ENOTDIR || code == -ENAMETOOLONG ||
-	       code == -EILSEQ;
 }
 
 /* ---- the end of a step ---- */
@@ -149,7 +144,7 @@ static void reply_end(struct carry *c, int code, const struct err *err)
 	if (code == -ECANCELED && c->cancelled.code)
 		err = &c->cancelled;
 	if (code) {
-		err_set(&told, code, "worker %u: %s", c->w->control.id,
+		err_set(&told, code, "worker %u: %s", c->executor->env->id,
 			err->code ? err->msg : err_text(code));
 		reply.trouble = (uint32_t)err_errno(code);
 		reply.why = (schema_str){ told.msg, strlen(told.msg) };
@@ -159,29 +154,28 @@ static void reply_end(struct carry *c, int code, const struct err *err)
 
 void carry_end(struct carry *c, int code, const struct err *err)
 {
-	struct worker *w = c->w;
-	struct persisting *p = &w->persisting;
+	struct executor *executor = c->executor;
 
 	list_remove(&c->link);
-	p->advanced |= !code;
+	executor->advanced |= !code;
 	if (c->state == CARRY_RUNNING && c->turn.len) {
-		w->budget.held -= c->turn.len;
-		shares_done(&p->memory, &c->turn);
+		executor->budget->held -= c->turn.len;
+		shares_done(&executor->memory, &c->turn);
 	}
 	if (c->holds_draft)
-		drafts_let_go(w, c->req->staged.draft);
+		drafts_let_go(executor->drafts, c->req->staged.draft);
 	if (c->mount)
 		mount_put(c->mount);
 	reply_end(c, code, err);
 	free(c->path);
 	free(c->to);
 	free(c);
-	if (list_empty(&p->carries)) {
-		loop_timer_stop(&p->renewal);
-		loop_timer_stop(&p->expiry);
+	if (list_empty(&executor->carries)) {
+		loop_timer_stop(&executor->renewal);
+		loop_timer_stop(&executor->expiry);
 	}
-	grant_memory(w);
-	worker_end(w);
+	grant_memory(executor);
+	env_release(executor->env);
 }
 
 static void on_carry_dropped(struct task *t)
@@ -202,9 +196,9 @@ static void carry_cancel(struct carry *c, const char *why)
 	err_set(&c->cancelled, -ECANCELED, "%s", why);
 	atomic_store(&c->permitted_until_us, 0);
 	if (c->state == CARRY_WAITING)
-		shares_cancel(&c->w->persisting.memory, &c->turn);
+		shares_cancel(&c->executor->memory, &c->turn);
 	if (c->state == CARRY_WAITING || c->state == CARRY_ASKING)
-		loop_post(c->w->loop, &c->task, on_carry_dropped);
+		loop_post(c->executor->loop, &c->task, on_carry_dropped);
 	if (c->telling)
 		cluster_cancel(c->telling);
 	for (l = c->ops.next; l != &c->ops; l = next) {
@@ -222,17 +216,18 @@ static void carry_cancel(struct carry *c, const char *why)
 static void carry_run(struct carry *c)
 {
 	c->state = CARRY_RUNNING;
-	c->w->budget.held += c->turn.len;
+	c->executor->budget->held += c->turn.len;
 	carry_step(c);
 }
 
 /* Readers do not keep puts from going on, one at a time at least. */
-static void grant_memory(struct worker *w)
+static void grant_memory(struct executor *executor)
 {
-	struct shares *memory = &w->persisting.memory;
+	struct shares *memory = &executor->memory;
 	struct share_wait *turn;
 
-	while ((!memory->bytes || w->budget.held < w->budget.max_held) &&
+	while ((!memory->bytes ||
+		executor->budget->held < executor->budget->max_held) &&
 	       (turn = shares_next(memory)))
 		carry_run(container_of(turn, struct carry, turn));
 }
@@ -251,30 +246,30 @@ static void carry_permitted(struct carry *c)
 	const uint64_t party = (uint64_t)req->mount << 2 | req->urgent << 1 |
 			       (req->length <= SMALL_BYTES);
 
-	atomic_store(&c->permitted_until_us, c->w->persisting.until_us);
+	atomic_store(&c->permitted_until_us, c->executor->until_us);
 	if ((!req->staged.draft && !req->source.id) || !req->length) {
 		carry_run(c);
 		return;
 	}
 	c->state = CARRY_WAITING;
-	shares_wait(&c->w->persisting.memory, &c->turn, party,
+	shares_wait(&c->executor->memory, &c->turn, party,
 		    put_bytes(req->length));
-	grant_memory(c->w);
+	grant_memory(c->executor);
 }
 
 /* ---- permits ---- */
 
 static void on_renewal(struct timer *t)
 {
-	struct worker *w = container_of(t, struct worker, persisting.renewal);
+	struct executor *executor = container_of(t, struct executor, renewal);
 
-	permit_ask(w);
-	grant_memory(w);
+	permit_ask(executor);
+	grant_memory(executor);
 }
 
 static void on_expiry(struct timer *t)
 {
-	struct persisting *p = container_of(t, struct persisting, expiry);
+	struct executor *p = container_of(t, struct executor, expiry);
 	struct carry *c;
 	struct list *l;
 
@@ -286,26 +281,27 @@ static void on_expiry(struct timer *t)
 	}
 }
 
-static uint64_t permit_left_ms(const struct worker *w)
+static uint64_t permit_left_ms(const struct executor *executor)
 {
-	const uint64_t now_us = loop_clock_us(w->loop);
-	const uint64_t until_us = w->persisting.until_us;
+	const uint64_t now_us = loop_clock_us(executor->loop);
+	const uint64_t until_us = executor->until_us;
 
 	return until_us > now_us ? (until_us - now_us) / 1000 : 0;
 }
 
 /* Starts the timers that do not run. */
-static void permit_watch(struct worker *w)
+static void permit_watch(struct executor *executor)
 {
-	struct persisting *p = &w->persisting;
-	const uint64_t left_ms = permit_left_ms(w);
+	const uint64_t left_ms = permit_left_ms(executor);
 
-	if (list_empty(&p->carries) || w->stopping)
+	if (list_empty(&executor->carries) || executor->env->stopping)
 		return;
-	if (list_empty(&p->renewal.link) && !p->asking)
-		loop_timer_start(w->loop, &p->renewal, RENEW_MS, on_renewal);
-	if (list_empty(&p->expiry.link) && left_ms)
-		loop_timer_start(w->loop, &p->expiry, left_ms, on_expiry);
+	if (list_empty(&executor->renewal.link) && !executor->asking)
+		loop_timer_start(executor->loop, &executor->renewal, RENEW_MS,
+				 on_renewal);
+	if (list_empty(&executor->expiry.link) && left_ms)
+		loop_timer_start(executor->loop, &executor->expiry, left_ms,
+				 on_expiry);
 }
 
 static bool is_unwanted(const struct carry *c, const struct permit_reply *r)
@@ -322,8 +318,9 @@ static bool is_unwanted(const struct carry *c, const struct permit_reply *r)
  * it came. */
 static bool heed_permit(struct carry *c, const struct permit_reply *r)
 {
-	const struct persisting *p = &c->w->persisting;
-	const bool good = r->permit == c->req->permit && permit_left_ms(c->w);
+	const struct executor *p = c->executor;
+	const bool good =
+		r->permit == c->req->permit && permit_left_ms(c->executor);
 
 	if (c->cancelled.code || c->state == CARRY_MOUNTING)
 		return false;
@@ -342,20 +339,20 @@ static bool heed_permit(struct carry *c, const struct permit_reply *r)
 
 static void on_permit(struct cluster_call *call, int code, const void *reply)
 {
-	struct worker *w = container_of(call, struct worker, persisting.ask);
-	struct persisting *p = &w->persisting;
+	struct executor *executor = container_of(call, struct executor, ask);
 	const struct permit_reply *r = reply;
 	bool again = false;
 	struct carry *c;
 	struct list *l;
 
-	p->asking = false;
+	executor->asking = false;
 	if (!code) {
-		p->permit = r->permit;
-		p->until_us = p->asked_us + FENCING_LEASE_MS * UINT64_C(1000);
-		loop_timer_stop(&p->expiry);
+		executor->permit = r->permit;
+		executor->until_us =
+			executor->asked_us + FENCING_LEASE_MS * UINT64_C(1000);
+		loop_timer_stop(&executor->expiry);
 	}
-	for (l = p->carries.next; l != &p->carries; l = l->next) {
+	for (l = executor->carries.next; l != &executor->carries; l = l->next) {
 		c = list_entry(l, struct carry, link);
 		if (!code)
 			again |= heed_permit(c, r);
@@ -363,8 +360,8 @@ static void on_permit(struct cluster_call *call, int code, const void *reply)
 			carry_cancel(c, call->err.msg);
 	}
 	if (again)
-		permit_ask(w);
-	permit_watch(w);
+		permit_ask(executor);
+	permit_watch(executor);
 }
 
 static bool take_progress(struct carry *c)
@@ -384,7 +381,7 @@ static bool take_progress(struct carry *c)
 
 /* The steps that have advanced since the last time, for the caller to free.  A
  * step that waits for memory advances with those that have it. */
-static uint64_t *list_advanced(struct persisting *p, size_t *n)
+static uint64_t *list_advanced(struct executor *p, size_t *n)
 {
 	uint64_t *steps;
 	struct carry *c;
@@ -414,31 +411,30 @@ static uint64_t *list_advanced(struct persisting *p, size_t *n)
 /* A permit counts from the attempt that is answered. */
 static void prepare_ask(struct cluster_call *call)
 {
-	struct worker *w = container_of(call, struct worker, persisting.ask);
-	struct permit_request req = { .worker = w->control.id,
+	struct executor *executor = container_of(call, struct executor, ask);
+	struct permit_request req = { .worker = executor->env->id,
 				      .reports_progress = true };
-	uint64_t *advanced = list_advanced(&w->persisting, &req.advanced.n);
+	uint64_t *advanced = list_advanced(executor, &req.advanced.n);
 
 	req.advanced.at = advanced;
-	w->persisting.asks++;
-	w->persisting.asked_us = loop_clock_us(w->loop);
+	executor->asks++;
+	executor->asked_us = loop_clock_us(executor->loop);
 	cluster_encode(call, &req);
 	free(advanced);
 }
 
-static void permit_ask(struct worker *w)
+static void permit_ask(struct executor *executor)
 {
 	const struct cluster_how how = { .target = CLUSTER_MASTER,
 					 .answer_ms = ANSWER_MS,
 					 .prepare = prepare_ask };
-	struct persisting *p = &w->persisting;
 
-	if (p->asking || w->stopping)
+	if (executor->asking || executor->env->stopping)
 		return;
-	p->asking = true;
-	loop_timer_stop(&p->renewal);
-	cluster_ask(&w->cluster, &p->ask, &how, RPC_MASTER_METHOD(permit), NULL,
-		    on_permit);
+	executor->asking = true;
+	loop_timer_stop(&executor->renewal);
+	cluster_ask(executor->cluster, &executor->ask, &how,
+		    RPC_MASTER_METHOD(permit), NULL, on_permit);
 }
 
 /* ---- the call ---- */
@@ -447,7 +443,7 @@ static void on_mount(struct mount_wait *wait, struct mount *m, int code,
 		     const struct err *err)
 {
 	struct carry *c = container_of(wait, struct carry, mount_wait);
-	struct worker *w = c->w;
+	struct executor *executor = c->executor;
 	struct err refusal;
 
 	c->mount = m;
@@ -462,15 +458,15 @@ static void on_mount(struct mount_wait *wait, struct mount *m, int code,
 		carry_end(c, code, &refusal);
 		return;
 	}
-	if (c->req->permit == w->persisting.permit &&
-	    permit_left_ms(w) > FENCING_LEASE_MS / 2) {
-		permit_watch(w);
+	if (c->req->permit == executor->permit &&
+	    permit_left_ms(executor) > FENCING_LEASE_MS / 2) {
+		permit_watch(executor);
 		carry_permitted(c);
 		return;
 	}
 	c->state = CARRY_ASKING;
-	c->asks = w->persisting.asks;
-	permit_ask(w);
+	c->asks = executor->asks;
+	permit_ask(executor);
 }
 
 static void on_caller_gone(void *owner)
@@ -513,11 +509,10 @@ static bool is_step(const struct carry_out_request *req)
 	       is_path_below(req->path);
 }
 
-void serve_carry_out(void *role, struct rpc_call *call, const void *request)
+void serve_carry_out(struct executor *executor, struct rpc_call *call,
+		     const struct carry_out_request *req)
 {
 	const struct rpc_peer *peer = rpc_call_peer(call);
-	const struct carry_out_request *req = request;
-	struct worker *w = role;
 	struct carry *c;
 
 	if (!peer->has_key || peer->role != RPC_MASTER) {
@@ -529,45 +524,50 @@ void serve_carry_out(void *role, struct rpc_call *call, const void *request)
 		return;
 	}
 	c = mem_alloc(sizeof(*c));
-	c->w = w;
+	c->executor = executor;
 	c->call = call;
 	c->req = req;
 	c->path = path_copy(req->path);
 	c->to = path_copy(req->to);
 	carry_take_condition(c);
-	c->holds_draft = req->staged.draft && drafts_hold(w, req->staged.draft);
+	c->holds_draft = req->staged.draft &&
+			 drafts_hold(executor->drafts, req->staged.draft);
 	c->mount_wait.done = on_mount;
 	list_init(&c->ops);
-	list_push_back(&w->persisting.carries, &c->link);
-	worker_begin(w);
+	list_push_back(&executor->carries, &c->link);
+	env_hold(executor->env);
 	rpc_call_on_cancel(call, on_caller_gone, c);
-	if (w->stopping)
+	if (executor->env->stopping)
 		carry_cancel(c, "it stops");
-	mount_get(w, &c->mount_wait, req->mount);
+	mount_get(executor->mounts, &c->mount_wait, req->mount);
 }
 
-void persisting_open(struct worker *w)
+void persisting_open(struct executor *executor, struct worker_env *env,
+		     const struct executor_options *o)
 {
-	struct persisting *p = &w->persisting;
-
-	list_init(&p->carries);
-	list_init(&p->renewal.link);
-	list_init(&p->expiry.link);
-	shares_open(&p->memory, w->budget.max_held / 2);
+	executor->env = env;
+	executor->loop = env->loop;
+	executor->cluster = env->cluster;
+	executor->budget = o->budget;
+	executor->mounts = o->mounts;
+	executor->drafts = o->drafts;
+	list_init(&executor->carries);
+	list_init(&executor->renewal.link);
+	list_init(&executor->expiry.link);
+	shares_open(&executor->memory, executor->budget->max_held / 2);
 }
 
-void persisting_stop(struct worker *w)
+void persisting_stop(struct executor *executor)
 {
-	struct persisting *p = &w->persisting;
 	struct list *l;
 
-	loop_timer_stop(&p->renewal);
-	loop_timer_stop(&p->expiry);
-	for (l = p->carries.next; l != &p->carries; l = l->next)
+	loop_timer_stop(&executor->renewal);
+	loop_timer_stop(&executor->expiry);
+	for (l = executor->carries.next; l != &executor->carries; l = l->next)
 		carry_cancel(list_entry(l, struct carry, link), "it stops");
 }
 
-void persisting_close(struct worker *w)
+void persisting_close(struct executor *executor)
 {
-	shares_close(&w->persisting.memory);
+	shares_close(&executor->memory);
 }

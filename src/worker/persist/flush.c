@@ -15,7 +15,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "worker/state.h"
+#include "store/drafts.h"
 
 #define LOG_MODULE "worker"
 #include "runtime/log.h"
@@ -37,7 +37,7 @@ enum {
 };
 
 struct flush {
-	struct worker *w;
+	struct worker_env *env;
 	struct flush_options o;
 	struct stop_status status;
 	struct cluster_call call;
@@ -62,7 +62,7 @@ static uint64_t count_drafts(const struct flush *f)
 {
 	struct store_draft_totals t;
 
-	store_draft_totals(f->w->store, &t);
+	store_draft_totals(f->env->store, &t);
 	return t.drafts;
 }
 
@@ -83,7 +83,8 @@ static void flush_log(const struct flush *f)
 			 s->files, s->bytes, s->pending, s->why);
 	else if (s->known && count_drafts(f))
 		log_info("all that only this worker has is persisted",
-			 "ms=%" PRIu64, loop_now_ms(f->w->loop) - f->begun_ms);
+			 "ms=%" PRIu64,
+			 loop_now_ms(f->env->loop) - f->begun_ms);
 }
 
 /* `why` is used unless a master has told a better cause. */
@@ -108,11 +109,11 @@ static void on_retry(struct timer *t)
 
 static void flush_unanswered(struct flush *f, int code)
 {
-	const uint64_t now_ms = loop_now_ms(f->w->loop);
+	const uint64_t now_ms = loop_now_ms(f->env->loop);
 
 	if (code != -EOPNOTSUPP && (count_drafts(f) || f->status.pending) &&
 	    now_ms < f->answered_ms + part_ms(f, MASTERLESS_PART)) {
-		loop_timer_start(f->w->loop, &f->retry, RETRY_MS, on_retry);
+		loop_timer_start(f->env->loop, &f->retry, RETRY_MS, on_retry);
 		return;
 	}
 	snprintf(f->status.why, sizeof(f->status.why),
@@ -133,7 +134,7 @@ static void flush_take(struct flush *f, const struct flush_worker_reply *r)
 	snprintf(f->status.why, sizeof(f->status.why), "%.*s", (int)r->why.len,
 		 r->why.len ? r->why.ptr : "");
 	f->since = r->since;
-	f->answered_ms = loop_now_ms(f->w->loop);
+	f->answered_ms = loop_now_ms(f->env->loop);
 	if (!r->failing)
 		f->hopeful_ms = f->answered_ms;
 	if (r->pending && !f->waited)
@@ -175,7 +176,7 @@ static void on_flushed(struct cluster_call *call, int code, const void *reply)
 
 static void flush_ask(struct flush *f)
 {
-	const struct flush_worker_request req = { f->w->control.id, f->o.all,
+	const struct flush_worker_request req = { f->env->id, f->o.all,
 						  f->since };
 	const struct cluster_how how = {
 		.once = true,
@@ -189,7 +190,7 @@ static void flush_ask(struct flush *f)
 		return;
 	}
 	f->calling = true;
-	cluster_ask(&f->w->cluster, &f->call, &how,
+	cluster_ask(f->env->cluster, &f->call, &how,
 		    RPC_MASTER_METHOD(flush_worker), &req, on_flushed);
 }
 
@@ -204,26 +205,26 @@ static void on_tick(struct timer *t)
 {
 	struct flush *f = container_of(t, struct flush, tick);
 
-	loop_timer_start(f->w->loop, &f->tick, TICK_MS, on_tick);
+	loop_timer_start(f->env->loop, &f->tick, TICK_MS, on_tick);
 	f->o.status(f->o.owner, &f->status);
 	/* The first answer is due now, and says what is left. */
-	if (loop_now_ms(f->w->loop) - f->begun_ms >= f->o.limit_ms &&
+	if (loop_now_ms(f->env->loop) - f->begun_ms >= f->o.limit_ms &&
 	    (f->status.known ||
-	     loop_now_ms(f->w->loop) - f->begun_ms > BRIEF_ANSWER_MS))
+	     loop_now_ms(f->env->loop) - f->begun_ms > BRIEF_ANSWER_MS))
 		cut_short(f, "the time for persisting is up");
 }
 
-struct flush *flush_start(struct worker *w, const struct flush_options *o)
+struct flush *flush_start(struct worker_env *env, const struct flush_options *o)
 {
 	struct flush *f = mem_alloc(sizeof(*f));
 
-	f->w = w;
+	f->env = env;
 	f->o = *o;
-	f->begun_ms = f->answered_ms = f->hopeful_ms = loop_now_ms(w->loop);
+	f->begun_ms = f->answered_ms = f->hopeful_ms = loop_now_ms(env->loop);
 	if (!o->limit_ms)
 		f->cut_short = "worker.stop-timeout is 0";
-	loop_timer_start(w->loop, &f->tick, TICK_MS, on_tick);
-	loop_timer_start(w->loop, &f->retry, 0, on_retry);
+	loop_timer_start(env->loop, &f->tick, TICK_MS, on_tick);
+	loop_timer_start(env->loop, &f->retry, 0, on_retry);
 	return f;
 }
 

@@ -8,8 +8,8 @@
 #pragma once
 
 #include "launch/stop_files.h"
+#include "worker/common/env.h"
 
-struct worker;
 struct flush;
 
 struct flush_options {
@@ -24,6 +24,7 @@ struct flush_options {
 
 /* Ends when nothing is left, at the limit, or earlier if nothing can make
  * progress.  It logs what is left. */
-struct flush *flush_start(struct worker *w, const struct flush_options *o);
+struct flush *flush_start(struct worker_env *env,
+			  const struct flush_options *o);
 /* Ends it within a second. */
 void flush_cancel(struct flush *f);

@@ -13,7 +13,8 @@
 
 #include "base/mem.h"
 #include "wire/persist_errors.h"
-#include "worker/state.h"
+#include "worker/persist/execution.h"
+#include "worker/write/draft_base.h"
 
 struct link_put {
 	struct carry_op op;
@@ -49,7 +50,7 @@ static void on_source_read(struct draft_base *base, int code,
 	struct source_read *r = container_of(base, struct source_read, base);
 
 	r->code = code;
-	loop_post(base->w->loop, &r->task, source_read_end);
+	loop_post(base->drafts->loop, &r->task, source_read_end);
 }
 
 static void source_pull(struct ufs_write *write, struct ufs_pull *pull)
@@ -60,7 +61,7 @@ static void source_pull(struct ufs_write *write, struct ufs_pull *pull)
 
 	r->pull = pull;
 	r->base = (struct draft_base){
-		.w = c->w,
+		.drafts = c->executor->drafts,
 		.staged = c->req->source.staged,
 		.version = c->req->source.id,
 		.length = c->req->length,
@@ -108,7 +109,7 @@ static void link_upload(struct link_put *p)
 static void on_link_copied(struct carry_op *op, int code)
 {
 	const bool source_is_gone =
-		code == ERR_CHANGED || carry_is_missing(code);
+		code == ERR_CHANGED || mount_path_is_missing(code);
 
 	if (!code || code == ERR_CONFLICT || code == -ECANCELED ||
 	    op->write.unsure ||

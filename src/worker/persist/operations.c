@@ -24,7 +24,7 @@
 #include "core/namespace/persist_ops.h"
 #include "ufs/ufs_temporary.h"
 #include "wire/persist_errors.h"
-#include "worker/state.h"
+#include "worker/persist/execution.h"
 #include "worker/write/drafts.h"
 
 struct step {
@@ -109,7 +109,7 @@ static void take_answer(struct carry_op *op)
 /* Of several, the leader tries each by itself. */
 static void on_removed(struct carry_op *op, int code)
 {
-	const bool absent = carry_is_missing(code) || code == -EISDIR;
+	const bool absent = mount_path_is_missing(code) || code == -EISDIR;
 
 	step_end(op, absent && op->write.n_paths == 1 ? 0 : code);
 }
@@ -136,7 +136,7 @@ static void remove_paths(struct carry_op *op, uint32_t type)
 static void on_delete_target(struct carry_op *op, int code)
 {
 	if (code) {
-		step_end(op, carry_is_missing(code) ? 0 : code);
+		step_end(op, mount_path_is_missing(code) ? 0 : code);
 	} else if (ufs_version_equal(&op->look.stat.version,
 				     &op->carry->condition.version)) {
 		remove_paths(op, S_IFREG);
@@ -182,7 +182,7 @@ static void pull_bytes(struct ufs_write *write, struct ufs_pull *pull)
 		.len = pull->len,
 		.done = on_pulled,
 	};
-	staged_read(op->carry->w, &p->read);
+	staged_read(op->carry->executor->drafts, &p->read);
 }
 
 static void on_put(struct carry_op *op, int code)
@@ -225,7 +225,8 @@ static void put_entry(struct carry_op *op)
 /* What the storage does not take stays in the journal. */
 static void on_attrs_set(struct carry_op *op, int code)
 {
-	if (carry_is_missing(code) || code == -EOPNOTSUPP || code == -EPERM)
+	if (mount_path_is_missing(code) || code == -EOPNOTSUPP ||
+	    code == -EPERM)
 		step_end(op, 0);
 	else
 		on_put(op, code);
@@ -287,7 +288,7 @@ static void on_spill_stamped(struct carry_op *op, int code)
  * that changes meanwhile, the step fails and is tried again. */
 static void on_spill_target(struct carry_op *op, int code)
 {
-	if (code && !carry_is_missing(code)) {
+	if (code && !mount_path_is_missing(code)) {
 		step_end(op, code);
 		return;
 	}
@@ -319,14 +320,14 @@ static void on_spill_sought(struct carry_op *op, int code)
 	if (!code && carry_is_own_file(op->carry, &op->look.stat, req->length,
 				       req->mtime_ns))
 		op->carry->version = op->look.stat.version;
-	step_end(op, carry_is_missing(code) ? 0 : code);
+	step_end(op, mount_path_is_missing(code) ? 0 : code);
 }
 
 static void on_spill_source(struct carry_op *op, int code)
 {
 	const struct ufs_stat *found = &op->look.stat;
 
-	if (code && !carry_is_missing(code)) {
+	if (code && !mount_path_is_missing(code)) {
 		step_end(op, code);
 		return;
 	}
@@ -349,7 +350,7 @@ static void on_source(struct carry_op *op, int code)
 	const bool is_dir = S_ISDIR(op->carry->req->mode);
 
 	if (code || S_ISDIR(found->mode) != is_dir) {
-		step_end(op, carry_is_missing(code) ? 0 : code);
+		step_end(op, mount_path_is_missing(code) ? 0 : code);
 		return;
 	}
 	step_prepare(op);
@@ -367,7 +368,7 @@ static void on_source(struct carry_op *op, int code)
 
 static void on_conflicting(struct carry_op *op, int code)
 {
-	if (code && !carry_is_missing(code)) {
+	if (code && !mount_path_is_missing(code)) {
 		step_end(op, code);
 		return;
 	}

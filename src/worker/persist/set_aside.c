@@ -15,7 +15,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "worker/state.h"
+#include "worker/persist/execution.h"
 
 enum { PAGE = 1000, STEM_MAX = 255 - sizeof(".conflict-01234567") + 1 };
 
@@ -77,7 +77,7 @@ static void on_pair_done(struct carry_op *op, int code)
 {
 	struct aside *a = aside_of(op);
 
-	if (code && !carry_is_missing(code)) {
+	if (code && !mount_path_is_missing(code)) {
 		aside_end(a, code);
 		return;
 	}

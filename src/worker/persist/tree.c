@@ -23,7 +23,7 @@
 #include "core/namespace/persist_ops.h"
 #include "ufs/ufs_temporary.h"
 #include "wire/persist_errors.h"
-#include "worker/state.h"
+#include "worker/persist/execution.h"
 
 enum {
 	LISTS = 8,   /* requests at a time */
@@ -209,7 +209,7 @@ static void on_listed(struct carry_op *op, int code)
 	} else {
 		keep_dir(r->tree, dir);
 	}
-	request_end(op, carry_is_missing(code) ? 0 : code);
+	request_end(op, mount_path_is_missing(code) ? 0 : code);
 }
 
 static void list_some(struct tree *t)
@@ -352,7 +352,7 @@ static void tell_copies(struct tree *t)
 			(schema_bytes){ e->version.bytes, e->version.len };
 	}
 	const struct moved_request req = {
-		.worker = c->w->control.id,
+		.worker = c->executor->env->id,
 		.permit = c->req->permit,
 		.step = c->req->step,
 		.paths = { paths, n },
@@ -361,8 +361,8 @@ static void tell_copies(struct tree *t)
 	};
 	t->requests++;
 	c->telling = &t->tell;
-	cluster_ask(&c->w->cluster, &t->tell, &how, RPC_MASTER_METHOD(moved),
-		    &req, on_told);
+	cluster_ask(c->executor->cluster, &t->tell, &how,
+		    RPC_MASTER_METHOD(moved), &req, on_told);
 	free(paths);
 }
 

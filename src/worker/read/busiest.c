@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "worker/state.h"
+#include "worker/read/reads.h"
 
 #define LAST_OPENS 4096 /* that are remembered */
 #define REPLY_MAX  1000
@@ -18,14 +18,14 @@ struct recent_open {
 	uint64_t file, ms;
 };
 
-void busiest_note(struct worker *w, uint64_t file)
+void busiest_note(struct reads *reads, uint64_t file)
 {
-	struct busiest *b = &w->busiest;
+	struct busiest *b = &reads->busiest;
 
 	if (!b->ring)
 		b->ring = mem_array(LAST_OPENS, sizeof(*b->ring));
 	b->ring[b->next++ % LAST_OPENS] =
-		(struct recent_open){ file, loop_now_ms(w->loop) };
+		(struct recent_open){ file, loop_now_ms(reads->loop) };
 }
 
 static int by_id(const void *a, const void *b)
@@ -71,18 +71,17 @@ static size_t sum_opens(struct heat *at, size_t n)
 	return n ? last + 1 : 0;
 }
 
-void serve_busiest(void *role, struct rpc_call *call, const void *request)
+void serve_busiest(struct reads *reads, struct rpc_call *call,
+		   const struct busiest_request *req)
 {
-	const struct busiest_request *req = request;
 	struct heat *files = mem_array(LAST_OPENS, sizeof(*files));
 	struct busiest_reply reply = { .files = { files, 0 } };
-	struct worker *w = role;
-	const uint64_t now = loop_now_ms(w->loop);
+	const uint64_t now = loop_now_ms(reads->loop);
 	const uint64_t last = req->last_ms ? req->last_ms : LAST_MS;
 	size_t n, limit;
 
-	reply.opens =
-		take_recent(&w->busiest, now > last ? now - last : 0, files);
+	reply.opens = take_recent(&reads->busiest, now > last ? now - last : 0,
+				  files);
 	n = sum_opens(files, reply.opens);
 	qsort(files, n, sizeof(*files), by_opens);
 	limit = req->limit && req->limit < REPLY_MAX ? req->limit : REPLY_MAX;

@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct worker;
+struct reads;
 
 /* The last opens. */
 struct busiest {
@@ -16,5 +16,5 @@ struct busiest {
 	size_t next;              /* ever noted */
 };
 
-void busiest_note(struct worker *w, uint64_t file);
+void busiest_note(struct reads *reads, uint64_t file);
 void busiest_close(struct busiest *b);

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "worker/state.h"
+#include "worker/read/reads.h"
 
 struct held {
 	struct rpc_session *session;
@@ -19,7 +19,7 @@ struct held {
 
 /* Ids that the store wants back, on their way to the loop. */
 struct let_go {
-	struct worker *w;
+	struct reads *reads;
 	struct task task;
 	size_t n;
 	uint64_t ids[];
@@ -30,52 +30,52 @@ static uint64_t key_of(const struct rpc_session *s)
 	return (uint64_t)(uintptr_t)s;
 }
 
-int grant_take(struct worker *w, struct rpc_session *s, uint64_t file,
+int grant_take(struct reads *reads, struct rpc_session *s, uint64_t file,
 	       bool check)
 {
-	struct held *h = map_get(&w->grants.sessions, key_of(s));
-	int fd = check ? store_grant(w->store, file)
-		       : store_try_grant(w->store, file);
+	struct held *h = map_get(&reads->grants.sessions, key_of(s));
+	int fd = check ? store_grant(reads->store, file)
+		       : store_try_grant(reads->store, file);
 
 	if (fd < 0)
 		return fd;
 	if (!h) {
 		h = mem_alloc(sizeof(*h));
 		h->session = s;
-		map_put(&w->grants.sessions, key_of(s), h);
+		map_put(&reads->grants.sessions, key_of(s), h);
 	}
 	if (map_put(&h->files, file, h))
-		store_release(w->store, file);
+		store_release(reads->store, file);
 	return fd;
 }
 
-bool grant_release(struct worker *w, struct rpc_session *s, uint64_t file)
+bool grant_release(struct reads *reads, struct rpc_session *s, uint64_t file)
 {
-	struct held *h = map_get(&w->grants.sessions, key_of(s));
+	struct held *h = map_get(&reads->grants.sessions, key_of(s));
 
 	if (!h || !map_remove(&h->files, file))
 		return false;
-	store_release(w->store, file);
+	store_release(reads->store, file);
 	return true;
 }
 
-static void free_held(struct worker *w, struct held *h)
+static void free_held(struct reads *reads, struct held *h)
 {
 	struct map_slot *slot;
 	size_t at = 0;
 
 	while ((slot = map_next(&h->files, &at)))
-		store_release(w->store, slot->key);
+		store_release(reads->store, slot->key);
 	map_close(&h->files);
 	free(h);
 }
 
-void grants_lost(struct worker *w, struct rpc_session *s)
+void grants_lost(struct reads *reads, struct rpc_session *s)
 {
-	struct held *h = map_remove(&w->grants.sessions, key_of(s));
+	struct held *h = map_remove(&reads->grants.sessions, key_of(s));
 
 	if (h)
-		free_held(w, h);
+		free_held(reads, h);
 }
 
 static void notify(struct held *h, const uint64_t *ids, size_t n, bool for_room)
@@ -94,12 +94,12 @@ static void notify(struct held *h, const uint64_t *ids, size_t n, bool for_room)
 
 /* Whether the copy that was granted is the one that the store still serves.  It
  * grants no other while one that it has dropped is held. */
-static bool is_still_cached(struct worker *w, uint64_t file)
+static bool is_still_cached(struct reads *reads, uint64_t file)
 {
 	struct store_file_state st;
 
-	return store_file_state(w->store, file, &st) == 0 && st.granted &&
-	       !in_use_is_stale(w, file);
+	return store_file_state(reads->store, file, &st) == 0 && st.granted &&
+	       !in_use_is_stale(reads->fetcher, file);
 }
 
 static void ask(struct held *h, const struct let_go *l)
@@ -110,7 +110,7 @@ static void ask(struct held *h, const struct let_go *l)
 	for (i = 0; i < l->n; i++) {
 		if (!map_get(&h->files, l->ids[i]))
 			continue;
-		if (is_still_cached(l->w, l->ids[i]))
+		if (is_still_cached(l->reads, l->ids[i]))
 			ids[--first_cached] = l->ids[i];
 		else
 			ids[n_gone++] = l->ids[i];
@@ -125,32 +125,32 @@ static void ask(struct held *h, const struct let_go *l)
 static void on_let_go(struct task *t)
 {
 	struct let_go *l = container_of(t, struct let_go, task);
-	struct worker *w = l->w;
+	struct reads *reads = l->reads;
 	struct map_slot *slot;
 	size_t at = 0;
 
-	while ((slot = map_next(&w->grants.sessions, &at)))
+	while ((slot = map_next(&reads->grants.sessions, &at)))
 		ask(slot->value, l);
 	free(l);
 }
 
 void grants_let_go(void *owner, const uint64_t *files, size_t n)
 {
-	struct worker *w = owner;
+	struct reads *reads = owner;
 	struct let_go *l = mem_alloc(sizeof(*l) + n * sizeof(*files));
 
-	l->w = w;
+	l->reads = reads;
 	l->n = n;
 	memcpy(l->ids, files, n * sizeof(*files));
-	loop_post(w->loop, &l->task, on_let_go);
+	loop_post(reads->loop, &l->task, on_let_go);
 }
 
-void grants_close(struct worker *w)
+void grants_close(struct reads *reads)
 {
 	struct map_slot *slot;
 	size_t at = 0;
 
-	while ((slot = map_next(&w->grants.sessions, &at)))
-		free_held(w, slot->value);
-	map_close(&w->grants.sessions);
+	while ((slot = map_next(&reads->grants.sessions, &at)))
+		free_held(reads, slot->value);
+	map_close(&reads->grants.sessions);
 }

@@ -13,7 +13,7 @@
 #include "base/map.h"
 
 struct rpc_session;
-struct worker;
+struct reads;
 
 struct grants {
 	struct map sessions; /* of rpc_session: struct held */
@@ -21,11 +21,11 @@ struct grants {
 
 /* A descriptor for this session, the caller's, or a negative code; `check`: of
  * store_grant(), else of store_try_grant(). */
-int grant_take(struct worker *w, struct rpc_session *s, uint64_t file,
+int grant_take(struct reads *reads, struct rpc_session *s, uint64_t file,
 	       bool check);
 /* Whether the session held it. */
-bool grant_release(struct worker *w, struct rpc_session *s, uint64_t file);
-void grants_lost(struct worker *w, struct rpc_session *s);
+bool grant_release(struct reads *reads, struct rpc_session *s, uint64_t file);
+void grants_lost(struct reads *reads, struct rpc_session *s);
 /* The store's: any thread. */
 void grants_let_go(void *owner, const uint64_t *files, size_t n);
-void grants_close(struct worker *w);
+void grants_close(struct reads *reads);

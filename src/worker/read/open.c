@@ -17,7 +17,7 @@
 
 #include "base/mem.h"
 #include "runtime/metrics.h"
-#include "worker/state.h"
+#include "worker/read/reads.h"
 
 /* What is not longer is compared with its checksums before the answer, if that
  * was not done since the start: that takes less than to send its bytes. */
@@ -27,7 +27,7 @@
 
 /* A call of open that waits for what the master knows of the file. */
 struct opener {
-	struct worker *w;
+	struct reads *reads;
 	struct rpc_call *call;
 	struct file *file;
 	struct file_wait info;
@@ -36,12 +36,13 @@ struct opener {
 static void answer_unknown(struct opener *o, int code, const struct err *err)
 {
 	const struct block_id first = { .file = o->file->id };
-	struct worker *w = o->w;
+	struct reads *reads = o->reads;
 	uint32_t copies[COPIES_MAX];
 	const struct open_reply reply = {
 		.length = o->file->length,
 		.complete = o->file->length == 0,
-		.copies = { copies, passing_copies(w, first, o->call, copies) },
+		.copies = { copies, passing_copies(reads->replicator, first,
+						   o->call, copies) },
 	};
 
 	/* An empty file lacks nothing, which is how clients count it too. */
@@ -52,12 +53,13 @@ static void answer_unknown(struct opener *o, int code, const struct err *err)
 		rpc_fail_err(o->call, code, err);
 	} else {
 		if (reply.complete)
-			history_note_open(w, o->file->id, true, true);
+			history_note_open(reads->fetcher, o->file->id, true,
+					  true);
 		rpc_reply(o->call, &reply);
 	}
 	file_put(o->file);
 	free(o);
-	worker_end(w);
+	env_release(reads->env);
 }
 
 static void on_info(struct file_wait *wait, int code, const struct err *err)
@@ -76,16 +78,17 @@ static void on_open_cancel(void *owner)
 
 /* Nothing of it is here: its length comes from the master, who is asked what
  * the read that follows needs to know too. */
-static void open_unknown(struct worker *w, struct rpc_call *call, uint64_t id)
+static void open_unknown(struct reads *reads, struct rpc_call *call,
+			 uint64_t id)
 {
 	struct opener *o = mem_alloc(sizeof(*o));
 
-	o->w = w;
+	o->reads = reads;
 	o->call = call;
-	o->file = file_get(w, id);
+	o->file = file_get(reads->fetcher, id);
 	o->info.done = on_info;
 	list_init(&o->info.link);
-	worker_begin(w);
+	env_hold(reads->env);
 	if (file_ask_info(o->file, &o->info))
 		answer_unknown(o, 0, NULL);
 	else
@@ -117,7 +120,7 @@ static void answer(struct rpc_call *call, struct open_reply *reply, int fd)
 
 /* A call of open that waits for the file to be compared. */
 struct checker {
-	struct worker *w;
+	struct reads *reads;
 	struct rpc_call *call;
 	struct open_reply reply;
 	struct store_req store;
@@ -133,7 +136,7 @@ static void on_check_cancel(void *owner)
 static void on_checked(struct store_req *req, ssize_t n)
 {
 	struct checker *c = container_of(req, struct checker, store);
-	struct worker *w = c->w;
+	struct reads *reads = c->reads;
 	struct store_file_state st = { 0 };
 	int fd = -1;
 
@@ -141,33 +144,34 @@ static void on_checked(struct store_req *req, ssize_t n)
 		store_return(&c->loan);
 	else /* it may have been damaged */
 		c->reply.complete =
-			!store_file_state(w->store, req->file, &st) &&
+			!store_file_state(reads->store, req->file, &st) &&
 			st.complete;
-	if (n >= 0 && !c->cancelled && !w->served)
-		fd = grant_take(w, rpc_call_session(c->call), req->file, false);
+	if (n >= 0 && !c->cancelled && !reads->env->drained)
+		fd = grant_take(reads, rpc_call_session(c->call), req->file,
+				false);
 	answer(c->call, &c->reply, fd);
 	free(c);
-	worker_end(w);
+	env_release(reads->env);
 }
 
-static void check_first(struct worker *w, struct rpc_call *call, uint64_t id,
+static void check_first(struct reads *reads, struct rpc_call *call, uint64_t id,
 			const struct open_reply *reply)
 {
 	struct checker *c = mem_alloc(sizeof(*c));
 
-	c->w = w;
+	c->reads = reads;
 	c->call = call;
 	c->reply = *reply;
 	c->reply.copies.n = 0; /* the caller's */
-	c->store.loop = w->loop;
+	c->store.loop = reads->loop;
 	c->store.file = id;
 	c->store.len = reply->length;
-	worker_begin(w);
+	env_hold(reads->env);
 	rpc_call_on_cancel(call, on_check_cancel, c);
-	store_lend(w->store, &c->store, &c->loan, on_checked);
+	store_lend(reads->store, &c->store, &c->loan, on_checked);
 }
 
-static void open_here(struct worker *w, struct rpc_call *call,
+static void open_here(struct reads *reads, struct rpc_call *call,
 		      const struct open_request *req,
 		      const struct store_file_state *st)
 {
@@ -177,55 +181,87 @@ static void open_here(struct worker *w, struct rpc_call *call,
 	struct open_reply reply = {
 		.length = st->size,
 		.complete = st->complete,
-		.copies = { copies, passing_copies(w, first, call, copies) },
+		.copies = { copies, passing_copies(reads->replicator, first,
+						   call, copies) },
 	};
 	int fd = -1;
 
 	if (st->complete && req->grant && rpc_call_peer(call)->local)
-		fd = grant_take(w, rpc_call_session(call), req->id, !small);
+		fd = grant_take(reads, rpc_call_session(call), req->id, !small);
 	if (fd == -EAGAIN && small && !st->verified)
-		check_first(w, call, req->id, &reply);
+		check_first(reads, call, req->id, &reply);
 	else
 		answer(call, &reply, fd);
 }
 
 /* For somebody who has it open: the descriptor, if it can be had by now. */
-static void grant_late(struct worker *w, struct rpc_call *call, uint64_t id)
+static void grant_late(struct reads *reads, struct rpc_call *call, uint64_t id)
 {
-	const int fd = rpc_call_peer(call)->local
-			       ? grant_take(w, rpc_call_session(call), id, true)
-			       : -1;
+	const int fd =
+		rpc_call_peer(call)->local
+			? grant_take(reads, rpc_call_session(call), id, true)
+			: -1;
 
 	send_reply(call, &(struct open_reply){ 0 }, fd);
 }
 
-void serve_open(void *role, struct rpc_call *call, const void *request)
+void serve_open(struct reads *reads, struct rpc_call *call,
+		const struct open_request *req)
 {
-	const struct open_request *req = request;
 	struct store_file_state st = { 0 };
-	struct worker *w = role;
-	int rv = store_file_state(w->store, req->id, &st);
+	int rv = store_file_state(reads->store, req->id, &st);
 
 	/* It is for who had it open before; the kernel looks the name up again
 	 * and finds the new one. */
-	if (in_use_is_stale(w, req->id)) {
+	if (in_use_is_stale(reads->fetcher, req->id)) {
 		rpc_fail(call, -ESTALE, "open: %s", err_text(-ESTALE));
 		return;
 	}
 	if (req->again) {
-		grant_late(w, call, req->id);
+		grant_late(reads, call, req->id);
 		return;
 	}
-	store_touch(w->store, req->id);
-	in_use_opened(w, req->id);
-	history_note_open(w, req->id, st.complete, st.present > 0);
-	throttle_note_reader(w, THROTTLE_READ_MS);
-	busiest_note(w, req->id);
-	scans_note_use(w, req->id);
-	copies_note_open(w, req->id);
+	store_touch(reads->store, req->id);
+	in_use_opened(reads->fetcher, req->id);
+	history_note_open(reads->fetcher, req->id, st.complete, st.present > 0);
+	throttle_note_reader(reads->loads, THROTTLE_READ_MS);
+	busiest_note(reads, req->id);
+	scans_note_use(reads->fetcher, req->id);
+	copies_note_open(reads->replicator, req->id);
 	if (rv == 0) {
-		open_here(w, call, req, &st);
+		open_here(reads, call, req, &st);
 		return;
 	}
-	open_unknown(w, call, req->id);
+	open_unknown(reads, call, req->id);
+}
+
+/* ---- release ---- */
+
+void serve_release(struct reads *reads, struct rpc_call *call,
+		   const struct release_request *req)
+{
+	struct release_reply reply = { 0 };
+	size_t i;
+
+	for (i = 0; i < req->ids.n; i++)
+		reply.released += grant_release(reads, rpc_call_session(call),
+						req->ids.at[i]);
+	if (req->opened.n)
+		throttle_note_reader(reads->loads, THROTTLE_READ_MS);
+	if (req->in_use.n)
+		throttle_note_reader(reads->loads, THROTTLE_IN_USE_MS);
+	metric_add(METRIC_opens_told, req->opened.n);
+	for (i = 0; i < req->opened.n; i++) {
+		store_touch(reads->store, req->opened.at[i]);
+		in_use_opened(reads->fetcher, req->opened.at[i]);
+		busiest_note(reads, req->opened.at[i]);
+		scans_note_use(reads->fetcher, req->opened.at[i]);
+		copies_note_open(reads->replicator, req->opened.at[i]);
+	}
+	for (i = 0; i < req->in_use.n; i++) {
+		in_use_open(reads->fetcher, req->in_use.at[i]);
+		scans_note_use(reads->fetcher, req->in_use.at[i]);
+		copies_note_open(reads->replicator, req->in_use.at[i]);
+	}
+	rpc_reply(call, &reply);
 }

@@ -27,7 +27,7 @@
 
 #include "base/mem.h"
 #include "runtime/metrics.h"
-#include "worker/state.h"
+#include "worker/read/reads.h"
 
 #define MAX_READ (16u << 20) /* bytes of one call */
 
@@ -52,7 +52,7 @@ enum reader_state {
 
 /* One call of read, until its bytes have left. */
 struct reader {
-	struct worker *w;
+	struct reads *reads;
 	struct rpc_call *call;
 	uint64_t caller; /* the same for all connections of a client */
 	uint64_t id, offset, epoch;
@@ -100,7 +100,7 @@ struct reader {
 
 /* The way of a call, in this order. */
 static void on_admitted(struct yield_wait *wait);
-static void begin_readers(struct worker *w);
+static void begin_readers(struct reads *reads);
 static void reader_step(struct reader *r);
 static bool reader_offer(struct reader *r);
 static void on_lent(struct store_req *req, ssize_t n);
@@ -131,7 +131,7 @@ static void on_cancel(void *owner)
 
 static struct block_id reader_block(const struct reader *r)
 {
-	const uint64_t size = r->w->control.block_size;
+	const uint64_t size = r->reads->env->block_size;
 
 	return (struct block_id){
 		.file = r->id,
@@ -139,11 +139,10 @@ static struct block_id reader_block(const struct reader *r)
 	};
 }
 
-void serve_read(void *role, struct rpc_call *call, const void *request)
+void serve_read(struct reads *reads, struct rpc_call *call,
+		const struct read_request *req)
 {
-	const struct read_request *req = request;
 	struct read_reply reply = { 0 };
-	struct worker *w = role;
 	struct reader *r;
 
 	if (req->len > MAX_READ || req->offset > INT64_MAX) {
@@ -152,15 +151,15 @@ void serve_read(void *role, struct rpc_call *call, const void *request)
 		return;
 	}
 	if (req->asker) {
-		reply.ask = passing_last(w, req->id, req->offset, req->range,
-					 req->asker);
+		reply.ask = passing_last(reads->replicator, req->id,
+					 req->offset, req->range, req->asker);
 		if (reply.ask) {
 			rpc_reply(call, &reply);
 			return;
 		}
 	}
 	r = mem_alloc(sizeof(*r));
-	r->w = w;
+	r->reads = reads;
 	r->call = call;
 	r->caller = rpc_call_caller(call);
 	r->id = req->id;
@@ -173,25 +172,24 @@ void serve_read(void *role, struct rpc_call *call, const void *request)
 	r->instead_of = req->instead_of;
 	r->ahead = !req->peer && !req->instead_of;
 	if (!r->peer)
-		r->run = read_follows(w, r->id, r->offset, r->len);
+		r->run = read_follows(reads->fetcher, r->id, r->offset, r->len);
 	list_init(&r->link);
 	list_init(&r->admitted.link);
 	list_init(&r->info.link);
 	list_init(&r->set.link);
 	list_init(&r->fetched.link);
-	worker_begin(w);
+	env_hold(reads->env);
 	rpc_call_on_cancel(call, on_cancel, r);
 	if (!r->peer) {
-		throttle_note_reader(w, THROTTLE_READ_MS);
-		w->copies.reads++;
-		copies_note_read(w, reader_block(r), call);
+		throttle_note_reader(reads->loads, THROTTLE_READ_MS);
+		copies_note_read(reads->replicator, reader_block(r), call);
 		r->yields = !rpc_call_peer(call)->local;
 	} else if (rpc_call_peer(call)->role == RPC_WORKER) {
 		r->ends_yield = req->range <= req->len;
-		yield_begin(&w->yield, r->id);
+		yield_begin(&reads->yield, r->id);
 	}
 	r->admitted.done = on_admitted;
-	if (!r->yields || yield_admits(&w->yield, r->id, &r->admitted))
+	if (!r->yields || yield_admits(&reads->yield, r->id, &r->admitted))
 		on_admitted(&r->admitted);
 }
 
@@ -199,37 +197,37 @@ static void on_admitted(struct yield_wait *wait)
 {
 	struct reader *r = container_of(wait, struct reader, admitted);
 
-	list_push_back(&r->w->reads.waiting, &r->link);
-	begin_readers(r->w);
+	list_push_back(&r->reads->waiting, &r->link);
+	begin_readers(r->reads);
 }
 
 /* In the order in which they came, as far as there is room for their bytes. One
  * that needs more than there is waits until nothing else is read. */
-static void begin_readers(struct worker *w)
+static void begin_readers(struct reads *reads)
 {
 	struct reader *r;
 
-	if (w->reads.starting) /* by who has called us */
+	if (reads->starting) /* by who has called us */
 		return;
-	w->reads.starting = true;
-	while (!list_empty(&w->reads.waiting)) {
-		r = list_entry(w->reads.waiting.next, struct reader, link);
-		if (w->reads.bytes && w->reads.bytes + r->len > MAX_READING)
+	reads->starting = true;
+	while (!list_empty(&reads->waiting)) {
+		r = list_entry(reads->waiting.next, struct reader, link);
+		if (reads->bytes && reads->bytes + r->len > MAX_READING)
 			break;
 		list_remove(&r->link);
 		r->bytes = r->len;
-		w->reads.bytes += r->bytes;
+		reads->bytes += r->bytes;
 		reader_step(r);
 	}
-	w->reads.starting = false;
+	reads->starting = false;
 }
 
 /* He may have to wait for long, so others begin.  He may be gone afterwards. */
 static void reader_stand_aside(struct reader *r)
 {
-	r->w->reads.bytes -= r->bytes;
+	r->reads->bytes -= r->bytes;
 	r->bytes = 0;
-	begin_readers(r->w);
+	begin_readers(r->reads);
 }
 
 /* ---- a buffer of his own ---- */
@@ -246,8 +244,10 @@ static bool is_stored(const struct reader *r)
 {
 	struct store_file_state st;
 
-	return store_present(r->w->store, r->id, r->offset, r->len) == r->len ||
-	       (store_file_state(r->w->store, r->id, &st) == 0 && st.complete);
+	return store_present(r->reads->store, r->id, r->offset, r->len) ==
+		       r->len ||
+	       (store_file_state(r->reads->store, r->id, &st) == 0 &&
+		st.complete);
 }
 
 static void on_buffer(struct read_buffer *b)
@@ -265,13 +265,14 @@ static bool reader_take_buffer(struct reader *r, bool all_here)
 	if (all_here) {
 		which = r->caller;
 	} else {
-		f = map_get(&r->w->files.by_id, r->id);
+		f = file_find(r->reads->fetcher, r->id);
 		party = r->peer ? PARTY_PEER_MOUNT : PARTY_MOUNT;
 		which = f && f->has_info ? f->mount : 0;
 	}
 	r->buf.granted = on_buffer;
 	/* Sessions are counted from 1, so the shift loses nothing of them. */
-	if (read_buffer_take(r->w, &r->buf, which << 2 | party, r->len))
+	if (read_buffer_take(r->reads->budget, &r->buf, which << 2 | party,
+			     r->len))
 		return true;
 	reader_stand_aside(r);
 	return false;
@@ -282,11 +283,11 @@ static bool reader_take_buffer(struct reader *r, bool all_here)
 /* Whether there is more to do at once. */
 static bool read_stored(struct reader *r)
 {
-	struct store *s = r->w->store;
+	struct store *s = r->reads->store;
 	ssize_t n;
 
 	r->store = (struct store_req){
-		.loop = r->w->loop,
+		.loop = r->reads->loop,
 		.file = r->id,
 		.offset = r->offset + r->done,
 		.len = r->len - r->done,
@@ -352,11 +353,11 @@ static void on_read(struct store_req *req, ssize_t n)
 /* Whether we may fetch for this call; else it waits or has failed. */
 static bool may_fetch(struct reader *r)
 {
-	const uint64_t ours = r->w->cluster.set.live.epoch;
+	const uint64_t ours = r->reads->cluster->set.live.epoch;
 	struct err err;
 
 	if (r->peer &&
-	    !(r->passes && control_keeps(r->w, reader_block(r), 0))) {
+	    !(r->passes && env_is_home(r->reads->env, reader_block(r), 0))) {
 		reader_fail(r, -ENOENT, NULL);
 		return false;
 	}
@@ -367,7 +368,7 @@ static bool may_fetch(struct reader *r)
 	if (!r->asked_set) {
 		r->asked_set = true;
 		r->set.done = on_set;
-		if (!control_wait(r->w, &r->set, r->epoch))
+		if (!env_wait_for_epoch(r->reads->env, &r->set, r->epoch))
 			return false;
 	}
 	if (r->epoch && r->epoch < ours) {
@@ -400,7 +401,7 @@ static bool read_fetch(struct reader *r, struct fetch *fetch)
 		return false;
 	}
 	bytes = fetch->buf + (at - fetch->offset);
-	fetch->use.read_ms = loop_now_ms(r->w->loop);
+	fetch->use.read_ms = loop_now_ms(r->reads->loop);
 	r->unsettled |= fetch->unsettled;
 	if (fetch->source > r->source)
 		r->source = fetch->source;
@@ -421,7 +422,7 @@ static bool read_fetch(struct reader *r, struct fetch *fetch)
 static void reader_look_ahead(struct reader *r)
 {
 	if (r->ahead)
-		read_ahead(r->w, r->id, r->offset, r->len, r->run,
+		read_ahead(r->reads->fetcher, r->id, r->offset, r->len, r->run,
 			   !r->looked_ahead);
 	r->looked_ahead = true;
 }
@@ -435,12 +436,12 @@ static bool read_missing(struct reader *r)
 
 	/* Of a file that nobody has asked for here nothing is on its way. */
 	if (!f && r->peer && !r->passes && !r->done &&
-	    !file_is_known(r->w, r->id)) {
+	    !file_is_known(r->reads->fetcher, r->id)) {
 		reader_fail(r, -ENOENT, NULL);
 		return false;
 	}
 	if (!f) {
-		f = r->file = file_get(r->w, r->id);
+		f = r->file = file_get(r->reads->fetcher, r->id);
 		r->info.done = on_info;
 		if (!file_ask_info(f, &r->info))
 			return false;
@@ -514,12 +515,13 @@ static void reader_step(struct reader *r)
 			reader_answer(r, r->buf.at);
 			return;
 		}
-		held = streams_find_fetch(r->w, r->id, r->offset + r->done);
+		held = streams_find_fetch(r->reads->fetcher, r->id,
+					  r->offset + r->done);
 		if (held)
 			more = read_fetch(r, held);
 		else if (!r->skip_store &&
-			 store_present(r->w->store, r->id, r->offset + r->done,
-				       1) > 0)
+			 store_present(r->reads->store, r->id,
+				       r->offset + r->done, 1) > 0)
 			more = read_stored(r);
 		else
 			more = read_missing(r);
@@ -540,15 +542,15 @@ static void count_answer(const struct reader *r)
 
 static bool is_rest_cached(const struct reader *r)
 {
-	const uint64_t block = r->w->control.block_size;
+	const uint64_t block = r->reads->env->block_size;
 	struct store_file_state st;
 	uint64_t rest;
 
-	if (!block || store_file_state(r->w->store, r->id, &st))
+	if (!block || store_file_state(r->reads->store, r->id, &st))
 		return false;
 	if (st.complete)
 		return true;
-	rest = store_present(r->w->store, r->id, r->offset, block);
+	rest = store_present(r->reads->store, r->id, r->offset, block);
 	return rest >= block - r->offset % block || r->offset + rest == st.size;
 }
 
@@ -560,15 +562,16 @@ static struct read_reply begin_answer(struct reader *r,
 		.source = r->source,
 		.copies = { copies,
 			    r->peer ? 0
-				    : passing_copies(r->w, reader_block(r),
-						     r->call, copies) },
-		.waits = r->w->copies.reads,
+				    : passing_copies(r->reads->replicator,
+						     reader_block(r), r->call,
+						     copies) },
+		.waits = r->reads->replicator->reads,
 		.unsettled = r->unsettled,
 		.rest_cached = is_rest_cached(r),
 	};
 
 	reader_look_ahead(r);
-	r->answered_ms = loop_now_ms(r->w->loop);
+	r->answered_ms = loop_now_ms(r->reads->loop);
 	return reply;
 }
 
@@ -577,7 +580,7 @@ static int on_offer_taken(struct rpc_offer *offer)
 {
 	struct reader *r = container_of(offer, struct reader, offer);
 
-	if (store_try_lend(r->w->store, &r->store, &r->loan) < 0)
+	if (store_try_lend(r->reads->store, &r->store, &r->loan) < 0)
 		return -1;
 	r->lent = true;
 	count_answer(r);
@@ -608,7 +611,7 @@ static bool reader_offer(struct reader *r)
 	struct read_reply reply;
 
 	if (r->offered || r->done || r->len < OFFER_LEAST ||
-	    store_present(r->w->store, r->id, r->offset, r->len) < r->len)
+	    store_present(r->reads->store, r->id, r->offset, r->len) < r->len)
 		return false;
 	r->offered = true;
 	r->offer = (struct rpc_offer){
@@ -621,7 +624,7 @@ static bool reader_offer(struct reader *r)
 	reply.sums.at = sums;
 	if (r->checks)
 		reply.sums.n =
-			store_sums(r->w->store, &r->store, sums, MAX_SUMS);
+			store_sums(r->reads->store, &r->store, sums, MAX_SUMS);
 	r->store.sums_sent = reply.sums.n > 0;
 	if (!rpc_offer_file(r->call, &reply, &r->offer))
 		return false;
@@ -655,23 +658,24 @@ static void reader_fail(struct reader *r, int code, const struct err *err)
 static void reader_end(void *owner)
 {
 	struct reader *r = owner;
-	struct worker *w = r->w;
+	struct reads *reads = r->reads;
 
-	w->reads.bytes -= r->bytes;
-	w->copies.reads -= !r->peer;
+	reads->bytes -= r->bytes;
+	if (!r->peer)
+		copies_note_read_end(reads->replicator);
 	if (r->yields && r->answered_ms)
-		yield_note_answer(&w->yield, r->id,
-				  loop_now_ms(w->loop) - r->answered_ms);
+		yield_note_answer(&reads->yield, r->id,
+				  loop_now_ms(reads->loop) - r->answered_ms);
 	if (r->ends_yield)
-		yield_end(&w->yield, r->id);
+		yield_end(&reads->yield, r->id);
 	if (r->lent)
 		store_return(&r->loan);
 	if (r->sending)
 		budget_sent(r->sending);
 	if (r->file)
 		file_put(r->file);
-	read_buffer_close(w, &r->buf);
+	read_buffer_close(reads->budget, &r->buf);
 	free(r);
-	begin_readers(w);
-	worker_end(w);
+	begin_readers(reads);
+	env_release(reads->env);
 }

@@ -16,12 +16,8 @@
 
 #include "core/policy/placement.h"
 
-struct fetch;
 struct rpc_call;
-struct worker;
-
-/* What is shorter is sent to each. */
-#define PASSING_LEAST (UINT64_C(8) << 20)
+struct replicator;
 
 /* All zero at first. */
 struct passing {
@@ -29,28 +25,14 @@ struct passing {
 	struct shared_block *blocks; /* or NULL */
 };
 
-void passing_close(struct worker *w);
+void passing_close(struct replicator *replicator);
 
 /* A client opens or reads the block: the workers that he is told of.  Those
  * that have copies (copies_list()); else the one on his host, if he is to read
  * through that.  How many. */
-unsigned passing_copies(struct worker *w, struct block_id block,
+unsigned passing_copies(struct replicator *replicator, struct block_id block,
 			const struct rpc_call *call, uint32_t *out);
 /* The worker `asker` wants `len` bytes from there on, and passes them on from
  * now on.  Whom it is to ask for them; 0: us. */
-uint32_t passing_last(struct worker *w, uint64_t file, uint64_t offset,
-		      uint32_t len, uint32_t asker);
-
-/* ---- who passes on ---- */
-
-enum passing_step {
-	PASSING_NOT_ASKED,
-	PASSING_ASKS,      /* the home, whom to ask */
-	PASSING_FOLLOWS,   /* the worker that the home has named */
-	PASSING_FROM_HOME, /* it had to be the home */
-	PASSING_OVER,      /* others are asked, as for any range */
-};
-
-/* Whether the fetch gets its bytes this way; source_go_on() comes if that
- * fails. */
-bool passing_ask(struct fetch *fetch);
+uint32_t passing_last(struct replicator *replicator, uint64_t file,
+		      uint64_t offset, uint32_t len, uint32_t asker);

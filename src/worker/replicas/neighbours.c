@@ -4,26 +4,26 @@
 
 #include "base/mem.h"
 #include "worker/replicas/plans.h"
-#include "worker/state.h"
+#include "worker/replicas/replicator.h"
 
 #define OTHERS 8 /* that have no copy and are asked each time */
 #define ASK_MS 2000
 
-struct neighbour *neighbour_get(struct worker *w, uint32_t id)
+struct neighbour *neighbour_get(struct replicator *replicator, uint32_t id)
 {
-	struct neighbour *n = map_get(&w->copies.neighbours, id);
+	struct neighbour *n = map_get(&replicator->neighbours, id);
 
 	if (!n) {
 		n = mem_alloc(sizeof(*n));
 		n->id = id;
-		map_put(&w->copies.neighbours, id, n);
+		map_put(&replicator->neighbours, id, n);
 	}
 	return n;
 }
 
 struct busy_ask {
 	struct cluster_call call;
-	struct worker *w;
+	struct replicator *replicator;
 	uint64_t *ids;
 	uint32_t *blocks;
 	size_t n, room;
@@ -32,7 +32,7 @@ struct busy_ask {
 static void on_busy(struct cluster_call *call, int code, const void *reply)
 {
 	struct busy_ask *ask = container_of(call, struct busy_ask, call);
-	struct worker *w = ask->w;
+	struct replicator *replicator = ask->replicator;
 	const struct busy_reply *r = reply;
 	struct neighbour *n;
 	struct copy_at *at;
@@ -40,13 +40,14 @@ static void on_busy(struct cluster_call *call, int code, const void *reply)
 	size_t i;
 
 	if (!code) {
-		n = neighbour_get(w, call->worker);
+		n = neighbour_get(replicator, call->worker);
 		n->waits = r->waits;
-		n->heard_ms = loop_now_ms(w->loop);
+		n->heard_ms = loop_now_ms(replicator->loop);
 	}
 	for (i = 0; !code && i < ask->n && i < r->uses.n; i++) {
 		p = planned_find(
-			w, (struct block_id){ ask->ids[i], ask->blocks[i] });
+			replicator,
+			(struct block_id){ ask->ids[i], ask->blocks[i] });
 		at = p ? copy_find(p, call->worker) : NULL;
 		if (!at || !at->here)
 			continue;
@@ -61,11 +62,12 @@ static void on_busy(struct cluster_call *call, int code, const void *reply)
 }
 
 /* The question for a worker, to which blocks are added until it is sent. */
-static struct busy_ask *ask_for(struct worker *w, struct neighbour *n)
+static struct busy_ask *ask_for(struct replicator *replicator,
+				struct neighbour *n)
 {
 	if (!n->ask) {
 		n->ask = mem_alloc(sizeof(*n->ask));
-		n->ask->w = w;
+		n->ask->replicator = replicator;
 	}
 	return n->ask;
 }
@@ -82,7 +84,7 @@ static void ask_of_block(struct busy_ask *ask, struct block_id block)
 	ask->blocks[ask->n++] = block.index;
 }
 
-static void send_ask(struct worker *w, struct neighbour *n)
+static void send_ask(struct replicator *replicator, struct neighbour *n)
 {
 	const struct cluster_how how = {
 		.target = CLUSTER_WORKER_NOW,
@@ -95,35 +97,37 @@ static void send_ask(struct worker *w, struct neighbour *n)
 					  { ask->blocks, ask->n } };
 
 	n->ask = NULL;
-	cluster_ask(&w->cluster, &ask->call, &how, RPC_WORKER_METHOD(busy),
-		    &req, on_busy);
+	cluster_ask(replicator->cluster, &ask->call, &how,
+		    RPC_WORKER_METHOD(busy), &req, on_busy);
 }
 
 /* Those that have copies, and some others.  Each worker begins with others than
  * the rest do, or all would have the same few make their copies. */
-void neighbours_ask(struct worker *w)
+void neighbours_ask(struct replicator *replicator)
 {
-	const struct worker_set *live = &w->cluster.set.live;
-	struct copies *c = &w->copies;
-	const unsigned first = c->next_asked + w->control.id * OTHERS;
+	const struct worker_set *live = &replicator->cluster->set.live;
+	const unsigned first =
+		replicator->next_asked + replicator->env->id * OTHERS;
 	const struct planned *p;
 	struct neighbour *n;
 	struct list *l;
 	unsigned i;
 
-	for (l = c->planned.next; l != &c->planned; l = l->next) {
+	for (l = replicator->planned.next; l != &replicator->planned;
+	     l = l->next) {
 		p = list_entry(l, struct planned, link);
 		for (i = 0; i < p->n; i++) {
-			n = neighbour_get(w, p->at[i].worker);
-			ask_of_block(ask_for(w, n), p->block);
+			n = neighbour_get(replicator, p->at[i].worker);
+			ask_of_block(ask_for(replicator, n), p->block);
 		}
 	}
 	for (i = 0; i < live->n; i++) {
-		n = neighbour_get(w, live->workers[(first + i) % live->n].id);
-		if (i < OTHERS && n->id != w->control.id)
-			ask_for(w, n);
+		n = neighbour_get(replicator,
+				  live->workers[(first + i) % live->n].id);
+		if (i < OTHERS && n->id != replicator->env->id)
+			ask_for(replicator, n);
 		if (n->ask)
-			send_ask(w, n);
+			send_ask(replicator, n);
 	}
-	c->next_asked += OTHERS;
+	replicator->next_asked += OTHERS;
 }

@@ -9,50 +9,52 @@
 
 #include <stdlib.h>
 
-#include "worker/state.h"
+#include "worker/replicas/replicator.h"
 
 #define A_TURN 1000
 
-void pins_look_at(struct worker *w, uint64_t file)
+void pins_look_at(struct replicator *replicator, uint64_t file)
 {
-	if (in_use_is_stale(w, file) || map_get(&w->copies.kept, file))
+	if (in_use_is_stale(replicator->fetcher, file) ||
+	    map_get(&replicator->kept, file))
 		return; /* others say what becomes of it */
-	store_set_eviction(w->store, file,
-			   copies_has_own_block(w, file)
+	store_set_eviction(replicator->store, file,
+			   copies_has_own_block(replicator, file)
 				   ? STORE_EVICTS_BY_POLICY
 				   : STORE_EVICTS_UNPINNED);
 }
 
 static void on_turn(struct task *turn)
 {
-	struct worker *w = container_of(turn, struct worker, pins.turn);
-	struct pins *p = &w->pins;
+	struct replicator *replicator =
+		container_of(turn, struct replicator, pins.turn);
+	struct pins *p = &replicator->pins;
 	unsigned i;
 
-	for (i = 0; i < A_TURN && p->n > 0 && !w->stopping; i++)
-		pins_look_at(w, p->files[--p->n]);
-	if (p->n > 0 && !w->stopping) {
-		loop_post(w->loop, &p->turn, on_turn);
+	for (i = 0; i < A_TURN && p->n > 0 && !replicator->env->stopping; i++)
+		pins_look_at(replicator, p->files[--p->n]);
+	if (p->n > 0 && !replicator->env->stopping) {
+		loop_post(replicator->loop, &p->turn, on_turn);
 		return;
 	}
 	p->posted = false;
-	worker_end(w);
+	env_release(replicator->env);
 }
 
-void pins_set_changed(struct worker *w)
+void pins_set_changed(struct replicator *replicator)
 {
-	struct pins *p = &w->pins;
+	struct pins *p = &replicator->pins;
 
 	free(p->files);
-	p->n = store_list_pinned(w->store, &p->files);
-	if (!p->n || p->posted || w->stopping)
+	p->n = store_list_pinned(replicator->store, &p->files);
+	if (!p->n || p->posted || replicator->env->stopping)
 		return;
 	p->posted = true;
-	worker_begin(w);
-	loop_post(w->loop, &p->turn, on_turn);
+	env_hold(replicator->env);
+	loop_post(replicator->loop, &p->turn, on_turn);
 }
 
-void pins_close(struct worker *w)
+void pins_close(struct replicator *replicator)
 {
-	free(w->pins.files);
+	free(replicator->pins.files);
 }

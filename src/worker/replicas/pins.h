@@ -11,7 +11,7 @@
 
 #include "runtime/loop.h"
 
-struct worker;
+struct replicator;
 
 struct pins {
 	uint64_t *files; /* still to be looked at */
@@ -21,7 +21,7 @@ struct pins {
 };
 
 /* A file that is here is pinned, or no longer. */
-void pins_look_at(struct worker *w, uint64_t file);
+void pins_look_at(struct replicator *replicator, uint64_t file);
 /* There are other workers: blocks have other homes. */
-void pins_set_changed(struct worker *w);
-void pins_close(struct worker *w);
+void pins_set_changed(struct replicator *replicator);
+void pins_close(struct replicator *replicator);

@@ -28,9 +28,11 @@ struct planned {
 };
 
 /* NULL: it is not planned. */
-struct planned *planned_find(const struct worker *w, struct block_id block);
-void planned_add(struct worker *w, struct block_id block, unsigned uses);
-void planned_forget(struct worker *w, struct planned *p);
+struct planned *planned_find(const struct replicator *replicator,
+			     struct block_id block);
+void planned_add(struct replicator *replicator, struct block_id block,
+		 unsigned uses);
+void planned_forget(struct replicator *replicator, struct planned *p);
 /* NULL: that worker has none. */
 struct copy_at *copy_find(struct planned *p, uint32_t worker);
 void copy_remove(struct planned *p, struct copy_at *at);
@@ -48,7 +50,7 @@ struct neighbour {
 };
 
 /* One that was not heard of yet too. */
-struct neighbour *neighbour_get(struct worker *w, uint32_t id);
+struct neighbour *neighbour_get(struct replicator *replicator, uint32_t id);
 /* How busy they are, and how much the copies that they have are used: those
  * that have some, and a few others in turn. */
-void neighbours_ask(struct worker *w);
+void neighbours_ask(struct replicator *replicator);

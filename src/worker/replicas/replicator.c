@@ -21,7 +21,6 @@
 #include "base/mem.h"
 #include "runtime/metrics.h"
 #include "worker/replicas/plans.h"
-#include "worker/state.h"
 
 #define LOG_MODULE "worker"
 #include "runtime/log.h"
@@ -31,25 +30,25 @@
 
 #define NO_ROOM_MS 60000 /* who had none gets no copy for so long */
 
-static void start_tick(struct worker *w);
+static void start_tick(struct replicator *replicator);
 
 /* ---- what is planned ---- */
 
 /* Nobody needs copies of a version that is no more. */
-static bool is_ours(const struct worker *w, struct block_id block)
+static bool is_ours(const struct replicator *replicator, struct block_id block)
 {
-	const struct worker_set *live = &w->cluster.set.live;
+	const struct worker_set *live = &replicator->cluster->set.live;
 
-	return w->control.id && live->n > 1 &&
-	       !in_use_is_stale(w, block.file) &&
-	       placement_home(live, block) == w->control.id;
+	return replicator->env->id && live->n > 1 &&
+	       !in_use_is_stale(replicator->fetcher, block.file) &&
+	       placement_home(live, block) == replicator->env->id;
 }
 
 /* Blocks of ours that are used enough to ask about others.  Whether any block
  * is warm at all. */
-static bool plan_hot(struct worker *w, uint64_t now_ms)
+static bool plan_hot(struct replicator *replicator, uint64_t now_ms)
 {
-	const struct warm_block *at = w->copies.heat.at;
+	const struct warm_block *at = replicator->heat.at;
 	const struct warm_block *end = at + (at ? HEAT_BLOCKS : 0);
 	bool warm = false;
 	unsigned uses;
@@ -57,10 +56,12 @@ static bool plan_hot(struct worker *w, uint64_t now_ms)
 	for (; at < end; at++) {
 		uses = replicas_heat_now(&at->heat, now_ms);
 		warm |= uses > 0;
-		if (uses < REPLICAS_HOT / 2 || !is_ours(w, at->block) ||
-		    planned_find(w, at->block) || !copy_is_here(w, at->block))
+		if (uses < REPLICAS_HOT / 2 ||
+		    !is_ours(replicator, at->block) ||
+		    planned_find(replicator, at->block) ||
+		    !copy_is_here(replicator, at->block))
 			continue;
-		planned_add(w, at->block, uses);
+		planned_add(replicator, at->block, uses);
 	}
 	return warm;
 }
@@ -69,7 +70,7 @@ static bool plan_hot(struct worker *w, uint64_t now_ms)
 
 struct making {
 	struct cluster_call call;
-	struct worker *w;
+	struct replicator *replicator;
 	struct block_id block;
 	bool spare; /* nothing is made: it is only told */
 };
@@ -78,8 +79,8 @@ static void on_made(struct cluster_call *call, int code, const void *reply)
 {
 	struct making *m = container_of(call, struct making, call);
 	const struct copy_reply *r = reply;
-	struct worker *w = m->w;
-	struct planned *p = planned_find(w, m->block);
+	struct replicator *replicator = m->replicator;
+	struct planned *p = planned_find(replicator, m->block);
 	struct copy_at *at = p ? copy_find(p, call->worker) : NULL;
 
 	if (m->spare) {
@@ -87,12 +88,12 @@ static void on_made(struct cluster_call *call, int code, const void *reply)
 		return;
 	}
 	if (!code && r->complete) {
-		w->copies.made++;
+		replicator->made++;
 		metric_add(METRIC_copies_made, 1);
-		w->copies.made_bytes += r->fetched;
+		replicator->made_bytes += r->fetched;
 	} else if (!code) {
-		neighbour_get(w, call->worker)->no_room_ms =
-			loop_now_ms(w->loop) + NO_ROOM_MS;
+		neighbour_get(replicator, call->worker)->no_room_ms =
+			loop_now_ms(replicator->loop) + NO_ROOM_MS;
 	}
 	if (at && !at->here) {
 		if (!code && r->complete) {
@@ -105,8 +106,8 @@ static void on_made(struct cluster_call *call, int code, const void *reply)
 	free(m);
 }
 
-static void ask_copy(struct worker *w, const struct planned *p, uint32_t worker,
-		     uint32_t from, bool spare)
+static void ask_copy(struct replicator *replicator, const struct planned *p,
+		     uint32_t worker, uint32_t from, bool spare)
 {
 	const struct cluster_how how = {
 		.target = CLUSTER_WORKER_NOW,
@@ -121,11 +122,11 @@ static void ask_copy(struct worker *w, const struct planned *p, uint32_t worker,
 	};
 	struct making *m = mem_alloc(sizeof(*m));
 
-	m->w = w;
+	m->replicator = replicator;
 	m->block = p->block;
 	m->spare = spare;
-	cluster_ask(&w->cluster, &m->call, &how, RPC_WORKER_METHOD(copy), &req,
-		    on_made);
+	cluster_ask(replicator->cluster, &m->call, &how,
+		    RPC_WORKER_METHOD(copy), &req, on_made);
 }
 
 /* As the master has told: nothing has to be sent there, perhaps. */
@@ -141,11 +142,11 @@ static bool has_some(const struct file *f, uint32_t worker)
 
 /* What is known of the workers that could have a copy; how many.  Each block
  * begins with another one: where none is busy, copies go to all of them. */
-static unsigned list_workers(struct worker *w, struct planned *p,
+static unsigned list_workers(struct replicator *replicator, struct planned *p,
 			     struct replicas_worker *out)
 {
-	const uint64_t now_ms = loop_now_ms(w->loop);
-	const struct worker_set *live = &w->cluster.set.live;
+	const uint64_t now_ms = loop_now_ms(replicator->loop);
+	const struct worker_set *live = &replicator->cluster->set.live;
 	const unsigned first =
 		(unsigned)((p->block.file + p->block.index) % live->n);
 	const struct placement_worker *other;
@@ -155,9 +156,9 @@ static unsigned list_workers(struct worker *w, struct planned *p,
 
 	for (i = 0; i < live->n; i++) {
 		other = &live->workers[(first + i) % live->n];
-		if (other->id == w->control.id || !other->weight)
+		if (other->id == replicator->env->id || !other->weight)
 			continue;
-		n = neighbour_get(w, other->id);
+		n = neighbour_get(replicator, other->id);
 		at = copy_find(p, n->id);
 		if (at || (n->heard_ms && now_ms < n->heard_ms + FRESH_MS &&
 			   now_ms >= n->no_room_ms))
@@ -173,8 +174,9 @@ static unsigned list_workers(struct worker *w, struct planned *p,
 	return k;
 }
 
-static void make_copies(struct worker *w, struct planned *p, unsigned more,
-			const struct replicas_worker *all, unsigned n_all)
+static void make_copies(struct replicator *replicator, struct planned *p,
+			unsigned more, const struct replicas_worker *all,
+			unsigned n_all)
 {
 	const unsigned had = p->n;
 	uint32_t ids[COPIES_MAX], from;
@@ -186,15 +188,16 @@ static void make_copies(struct worker *w, struct planned *p, unsigned more,
 	for (i = 0; i < n; i++) {
 		/* Each that has one sends one. */
 		from = i % (had + 1) ? p->at[i % (had + 1) - 1].worker
-				     : w->control.id;
+				     : replicator->env->id;
 		p->at[p->n++] = (struct copy_at){ .worker = ids[i] };
 		p->coming++;
-		ask_copy(w, p, ids[i], from, false);
+		ask_copy(replicator, p, ids[i], from, false);
 	}
 }
 
-static void spare_copies(struct worker *w, struct planned *p, unsigned fewer,
-			 struct replicas_worker *all, unsigned n_all)
+static void spare_copies(struct replicator *replicator, struct planned *p,
+			 unsigned fewer, struct replicas_worker *all,
+			 unsigned n_all)
 {
 	uint32_t id;
 	unsigned i;
@@ -203,34 +206,36 @@ static void spare_copies(struct worker *w, struct planned *p, unsigned fewer,
 		for (i = 0; i < n_all; i++)
 			all[i].holds &= all[i].id != id;
 		copy_remove(p, copy_find(p, id));
-		ask_copy(w, p, id, 0, true);
-		w->copies.cooled++;
+		ask_copy(replicator, p, id, 0, true);
+		replicator->cooled++;
 		metric_add(METRIC_copies_spared, 1);
 	}
 }
 
 /* Who has left, or was lost, has no copy any more, and will make none. */
-static void forget_lost(const struct worker *w, struct planned *p)
+static void forget_lost(const struct replicator *replicator, struct planned *p)
 {
 	unsigned i;
 
 	for (i = p->n; i-- > 0;)
-		if (!peer_set_get_live(&w->cluster.set, p->at[i].worker))
+		if (!peer_set_get_live(&replicator->cluster->set,
+				       p->at[i].worker))
 			copy_remove(p, &p->at[i]);
 }
 
-static void decide_known(struct worker *w, struct planned *p, uint64_t now_ms)
+static void decide_known(struct replicator *replicator, struct planned *p,
+			 uint64_t now_ms)
 {
 	struct replicas_worker *all;
 	enum replicas_why why;
 	unsigned i, n, wanted;
 
-	all = mem_array(w->cluster.set.live.n + 1, sizeof(*all));
-	n = list_workers(w, p, all);
+	all = mem_array(replicator->cluster->set.live.n + 1, sizeof(*all));
+	n = list_workers(replicator, p, all);
 	p->state.copies = p->n + 1;
 	p->state.live = n < COPIES_MAX ? n + 1 : COPIES_MAX + 1;
-	p->state.heat = heat_uses(&w->copies.heat, p->block, now_ms);
-	p->state.waits = w->copies.reads;
+	p->state.heat = heat_uses(&replicator->heat, p->block, now_ms);
+	p->state.waits = replicator->reads;
 	for (i = 0; i < n; i++) {
 		p->state.heat += all[i].heat;
 		p->state.waits += all[i].holds ? all[i].waits : 0;
@@ -245,109 +250,126 @@ static void decide_known(struct worker *w, struct planned *p, uint64_t now_ms)
 			 p->state.heat, p->state.waits, copies_reason(why));
 	}
 	if (wanted > p->state.copies)
-		make_copies(w, p, wanted - p->state.copies, all, n);
+		make_copies(replicator, p, wanted - p->state.copies, all, n);
 	else
-		spare_copies(w, p, p->state.copies - wanted, all, n);
+		spare_copies(replicator, p, p->state.copies - wanted, all, n);
 	free(all);
 	if (!p->n && p->state.heat < REPLICAS_HOT / 2)
-		planned_forget(w, p);
+		planned_forget(replicator, p);
 }
 
-static void decide(struct worker *w, struct planned *p, uint64_t now_ms)
+static void decide(struct replicator *replicator, struct planned *p,
+		   uint64_t now_ms)
 {
-	forget_lost(w, p);
-	if (!copy_is_here(w, p->block))
-		planned_forget(w, p); /* it was dropped */
+	forget_lost(replicator, p);
+	if (!copy_is_here(replicator, p->block))
+		planned_forget(replicator, p); /* it was dropped */
 	else if (!p->file->has_info && list_empty(&p->info.link))
-		planned_forget(w, p); /* nobody could say: it is asked again */
+		planned_forget(replicator,
+			       p); /* nobody could say: it is asked again */
 	else if (!p->coming && p->file->has_info)
-		decide_known(w, p, now_ms);
+		decide_known(replicator, p, now_ms);
 }
 
 /* ---- when ---- */
 
 static void on_tick(struct timer *t)
 {
-	struct worker *w = container_of(t, struct worker, copies.tick);
-	const uint64_t now_ms = loop_now_ms(w->loop);
-	struct copies *c = &w->copies;
+	struct replicator *replicator =
+		container_of(t, struct replicator, tick);
+	const uint64_t now_ms = loop_now_ms(replicator->loop);
 	struct list *l, *next;
 	struct planned *p;
 	bool warm;
 
-	c->ticking = false;
-	if (w->stopping)
+	replicator->ticking = false;
+	if (replicator->env->stopping)
 		return;
-	for (l = c->planned.next; l != &c->planned; l = next) {
+	for (l = replicator->planned.next; l != &replicator->planned;
+	     l = next) {
 		next = l->next;
 		p = list_entry(l, struct planned, link);
-		if (is_ours(w, p->block))
-			decide(w, p, now_ms);
+		if (is_ours(replicator, p->block))
+			decide(replicator, p, now_ms);
 		else if (!p->coming)
-			planned_forget(w, p); /* it is another's now */
+			planned_forget(replicator, p); /* it is another's now */
 	}
-	warm = plan_hot(w, now_ms);
-	if (!list_empty(&c->planned))
-		neighbours_ask(w);
-	if (warm || !list_empty(&c->planned))
-		start_tick(w);
+	warm = plan_hot(replicator, now_ms);
+	if (!list_empty(&replicator->planned))
+		neighbours_ask(replicator);
+	if (warm || !list_empty(&replicator->planned))
+		start_tick(replicator);
 }
 
-static void start_tick(struct worker *w)
+static void start_tick(struct replicator *replicator)
 {
-	if (w->copies.ticking || w->stopping)
+	if (replicator->ticking || replicator->env->stopping)
 		return;
-	w->copies.ticking = true;
-	loop_timer_start(w->loop, &w->copies.tick, TICK_MS, on_tick);
+	replicator->ticking = true;
+	loop_timer_start(replicator->loop, &replicator->tick, TICK_MS, on_tick);
 }
 
-void copies_note_open(struct worker *w, uint64_t file)
+void copies_note_open(struct replicator *replicator, uint64_t file)
 {
-	heat_opened(&w->copies.heat, file, loop_now_ms(w->loop));
-	start_tick(w);
+	heat_opened(&replicator->heat, file, loop_now_ms(replicator->loop));
+	start_tick(replicator);
 }
 
-void copies_note_read(struct worker *w, struct block_id block,
+void copies_note_read(struct replicator *replicator, struct block_id block,
 		      const struct rpc_call *call)
 {
-	heat_read(&w->copies.heat, block, call, loop_now_ms(w->loop));
-	start_tick(w);
+	replicator->reads++;
+	heat_read(&replicator->heat, block, call,
+		  loop_now_ms(replicator->loop));
+	start_tick(replicator);
 }
 
-void copies_start(struct worker *w)
+void copies_note_read_end(struct replicator *replicator)
 {
-	list_init(&w->copies.planned);
-	list_init(&w->copies.tick.link);
-	map_init(&w->copies.by_block);
-	map_init(&w->copies.kept);
-	map_init(&w->copies.neighbours);
+	replicator->reads--;
 }
 
-void copies_stop(struct worker *w)
+void copies_start(struct replicator *replicator, struct worker_env *env,
+		  struct fetcher *fetcher, struct loads *loads)
 {
-	loop_timer_stop(&w->copies.tick);
+	replicator->env = env;
+	replicator->loop = env->loop;
+	replicator->store = env->store;
+	replicator->cluster = env->cluster;
+	replicator->fetcher = fetcher;
+	replicator->loads = loads;
+	list_init(&replicator->planned);
+	list_init(&replicator->tick.link);
+	map_init(&replicator->by_block);
+	map_init(&replicator->kept);
+	map_init(&replicator->neighbours);
 }
 
-void copies_forget(struct worker *w)
+void copies_stop(struct replicator *replicator)
 {
-	struct copies *c = &w->copies;
-
-	while (!list_empty(&c->planned))
-		planned_forget(
-			w, list_entry(c->planned.next, struct planned, link));
-	map_close(&c->kept);
-	map_init(&c->kept);
-	heat_close(&c->heat);
+	loop_timer_stop(&replicator->tick);
 }
 
-void copies_close(struct worker *w)
+void copies_forget(struct replicator *replicator)
+{
+	while (!list_empty(&replicator->planned))
+		planned_forget(replicator, list_entry(replicator->planned.next,
+						      struct planned, link));
+	map_close(&replicator->kept);
+	map_init(&replicator->kept);
+	heat_close(&replicator->heat);
+}
+
+void copies_close(struct replicator *replicator)
 {
 	struct map_slot *slot;
 	size_t at = 0;
 
-	copies_forget(w);
-	map_close(&w->copies.by_block);
-	while ((slot = map_next(&w->copies.neighbours, &at)))
+	copies_forget(replicator);
+	map_close(&replicator->by_block);
+	while ((slot = map_next(&replicator->neighbours, &at)))
 		free(slot->value);
-	map_close(&w->copies.neighbours);
+	map_close(&replicator->neighbours);
+	pins_close(replicator);
+	passing_close(replicator);
 }

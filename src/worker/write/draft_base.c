@@ -13,7 +13,8 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "worker/state.h"
+#include "worker/write/draft.h"
+#include "worker/write/draft_base.h"
 
 #define AHEAD (4 * FETCH_UNIT)
 
@@ -21,16 +22,16 @@ static void read_version(struct draft_base *base);
 
 void draft_base_open(struct draft_base *base)
 {
-	base->holds =
-		base->staged.draft && drafts_hold(base->w, base->staged.draft);
+	base->holds = base->staged.draft &&
+		      drafts_hold(base->drafts, base->staged.draft);
 	if (base->version)
-		in_use_open(base->w, base->version);
+		in_use_open(base->drafts->fetcher, base->version);
 }
 
 void draft_base_close(struct draft_base *base)
 {
 	if (base->holds)
-		drafts_let_go(base->w, base->staged.draft);
+		drafts_let_go(base->drafts, base->staged.draft);
 	if (base->file)
 		file_put(base->file);
 }
@@ -57,7 +58,7 @@ void draft_base_read(struct draft_base *base)
 	base->got = 0;
 	base->hole = 0;
 	if (base->version)
-		in_use_open(base->w, base->version);
+		in_use_open(base->drafts->fetcher, base->version);
 	if (!base->staged.draft || base->staged_failed) {
 		read_version(base);
 		return;
@@ -69,7 +70,7 @@ void draft_base_read(struct draft_base *base)
 		.len = base->len,
 		.done = on_staged,
 	};
-	staged_fetch(base->w, &base->read);
+	staged_fetch(base->drafts->fetcher, &base->read);
 }
 
 static void on_read(struct store_req *req, ssize_t n)
@@ -110,7 +111,7 @@ static bool read_missing(struct draft_base *base)
 	struct err err;
 
 	if (!base->file && base->version)
-		base->file = file_get(base->w, base->version);
+		base->file = file_get(base->drafts->fetcher, base->version);
 	base->info.done = on_info;
 	if (base->file && !file_ask_info(base->file, &base->info))
 		return false;
@@ -143,19 +144,20 @@ static bool read_missing(struct draft_base *base)
 
 static void read_version(struct draft_base *base)
 {
-	struct worker *w = base->w;
+	struct drafts *drafts = base->drafts;
 
 	while (base->got < base->len) {
 		base->store = (struct store_req){
-			.loop = w->loop,
+			.loop = drafts->loop,
 			.file = base->version,
 			.offset = base->offset + base->got,
 			.buf = base->buf + base->got,
 			.len = base->len - base->got,
 		};
-		if (!base->skip_store && store_present(w->store, base->version,
-						       base->store.offset, 1)) {
-			store_read(w->store, &base->store, on_read);
+		if (!base->skip_store &&
+		    store_present(drafts->store, base->version,
+				  base->store.offset, 1)) {
+			store_read(drafts->store, &base->store, on_read);
 			return;
 		}
 		if (!read_missing(base))

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "worker/state.h"
+#include "worker/write/draft.h"
 
 enum {
 	ASK_PERCENT = 50, /* of the space; limits begin at 75 */
@@ -28,9 +28,9 @@ struct shared_draft {
 	struct list link;
 };
 
-static struct draft_shares *shares_of(struct worker *w)
+static struct draft_shares *shares_of(struct drafts *drafts)
 {
-	return &w->drafting.shares;
+	return &drafts->shares;
 }
 
 static struct shared_draft *draft_get(struct draft_shares *all, uint64_t id,
@@ -78,13 +78,13 @@ static void draft_forget(struct draft_shares *all, struct shared_draft *d)
 	free(map_remove(&all->drafts, d->id));
 }
 
-void draft_shares_update(struct worker *w, uint64_t draft)
+void draft_shares_update(struct drafts *drafts, uint64_t draft)
 {
-	struct draft_shares *all = shares_of(w);
+	struct draft_shares *all = shares_of(drafts);
 	struct shared_draft *d = map_get(&all->drafts, draft);
 	struct store_draft_state st;
 
-	if (!store_draft_state(w->store, draft, &st)) {
+	if (!store_draft_state(drafts->store, draft, &st)) {
 		if (d)
 			draft_forget(all, d);
 		return;
@@ -95,9 +95,10 @@ void draft_shares_update(struct worker *w, uint64_t draft)
 	d->bytes = st.bytes;
 }
 
-void draft_shares_progress(struct worker *w, uint64_t draft)
+void draft_shares_progress(struct drafts *drafts, uint64_t draft)
 {
-	const struct shared_draft *d = map_get(&shares_of(w)->drafts, draft);
+	const struct shared_draft *d =
+		map_get(&shares_of(drafts)->drafts, draft);
 
 	if (d && d->share)
 		d->share->stuck_ms = 0;
@@ -105,7 +106,7 @@ void draft_shares_progress(struct worker *w, uint64_t draft)
 
 /* ---- asking the leader ---- */
 
-static void shares_ask(struct worker *w);
+static void shares_ask(struct drafts *drafts);
 
 static void take_answer(struct draft_shares *all,
 			const struct draft_mounts_reply *r)
@@ -135,32 +136,31 @@ static void take_answer(struct draft_shares *all,
 
 static void on_mounts(struct cluster_call *call, int code, const void *reply)
 {
-	struct worker *w =
-		container_of(call, struct worker, drafting.shares.call);
-	struct draft_shares *all = shares_of(w);
+	struct drafts *drafts = container_of(call, struct drafts, shares.call);
+	struct draft_shares *all = shares_of(drafts);
 
 	if (code)
-		all->failed_until_ms = loop_now_ms(w->loop) + FAILED_MS;
+		all->failed_until_ms = loop_now_ms(drafts->loop) + FAILED_MS;
 	else
 		take_answer(all, reply);
 	free(all->asked);
 	all->asked = NULL;
 	if (!code && !list_empty(&all->unknown))
-		shares_ask(w);
-	draft_changes_retry(w);
+		shares_ask(drafts);
+	draft_changes_retry(drafts);
 }
 
 /* The newest drafts first, as their writers may be waiting. */
-static void shares_ask(struct worker *w)
+static void shares_ask(struct drafts *drafts)
 {
 	const struct cluster_how how = { .once = true, .answer_ms = ANSWER_MS };
-	struct draft_shares *all = shares_of(w);
+	struct draft_shares *all = shares_of(drafts);
 	uint64_t inos[KEEP_DRAFTS_MAX];
 	const struct shared_draft *d;
 	struct list *l;
 	size_t n = 0;
 
-	if (all->asked || w->drafting.stopped)
+	if (all->asked || drafts->stopped)
 		return;
 	all->asked = mem_array(KEEP_DRAFTS_MAX, sizeof(*all->asked));
 	for (l = all->unknown.prev; l != &all->unknown && n < KEEP_DRAFTS_MAX;
@@ -170,20 +170,20 @@ static void shares_ask(struct worker *w)
 		inos[n++] = d->ino;
 	}
 	all->n_asked = n;
-	cluster_ask(&w->cluster, &all->call, &how,
+	cluster_ask(drafts->cluster, &all->call, &how,
 		    RPC_MASTER_METHOD(draft_mounts),
 		    &(struct draft_mounts_request){ { inos, n } }, on_mounts);
 }
 
-void draft_shares_beat(struct worker *w)
+void draft_shares_beat(struct drafts *drafts)
 {
 	struct store_draft_totals t;
 
-	store_draft_totals(w->store, &t);
+	store_draft_totals(drafts->store, &t);
 	if (t.bytes &&
 	    (t.bytes * 100 >= (t.bytes + t.free) * ASK_PERCENT ||
 	     t.drafts * 100 >= (t.drafts + t.free_drafts) * ASK_PERCENT))
-		shares_ask(w);
+		shares_ask(drafts);
 }
 
 /* ---- admission ---- */
@@ -197,17 +197,17 @@ static uint64_t note_refusal(struct mount_share *share, uint64_t now_ms)
 	return now_ms - share->stuck_ms;
 }
 
-static bool may_grow(struct worker *w, uint64_t draft, uint64_t ino,
+static bool may_grow(struct drafts *drafts, uint64_t draft, uint64_t ino,
 		     uint64_t bytes, struct share_refusal *why)
 {
-	const uint64_t now_ms = loop_now_ms(w->loop);
-	struct draft_shares *all = shares_of(w);
+	const uint64_t now_ms = loop_now_ms(drafts->loop);
+	struct draft_shares *all = shares_of(drafts);
 	const uint64_t more = all->admitted + bytes;
 	struct store_draft_totals t;
 	struct shared_draft *d;
 	uint64_t limit, most_drafts;
 
-	store_draft_totals(w->store, &t);
+	store_draft_totals(drafts->store, &t);
 	limit = t.free > more ? MOUNT_SHARE * (t.free - more) : 0;
 	most_drafts = MOUNT_SHARE * t.free_drafts;
 	if (!bytes || (t.bytes + more <= limit && t.drafts <= most_drafts))
@@ -215,10 +215,10 @@ static bool may_grow(struct worker *w, uint64_t draft, uint64_t ino,
 	if (all->answered && all->n_writable < 2)
 		return true;
 	d = draft_get(all, draft, ino);
-	if (!d->share && (w->drafting.stopped || now_ms < all->failed_until_ms))
+	if (!d->share && (drafts->stopped || now_ms < all->failed_until_ms))
 		return true;
 	if (!d->share) {
-		shares_ask(w);
+		shares_ask(drafts);
 		return false;
 	}
 	/* A draft that has bytes has its tables already. */
@@ -232,24 +232,24 @@ static bool may_grow(struct worker *w, uint64_t draft, uint64_t ino,
 	return false;
 }
 
-bool draft_shares_admit(struct worker *w, uint64_t draft, uint64_t ino,
+bool draft_shares_admit(struct drafts *drafts, uint64_t draft, uint64_t ino,
 			uint64_t bytes, struct share_refusal *why)
 {
 	*why = (struct share_refusal){ 0 };
-	if (!may_grow(w, draft, ino, bytes, why))
+	if (!may_grow(drafts, draft, ino, bytes, why))
 		return false;
-	shares_of(w)->admitted += bytes;
+	shares_of(drafts)->admitted += bytes;
 	return true;
 }
 
-void draft_shares_written(struct worker *w, uint64_t bytes)
+void draft_shares_written(struct drafts *drafts, uint64_t bytes)
 {
-	shares_of(w)->admitted -= bytes;
+	shares_of(drafts)->admitted -= bytes;
 }
 
-void draft_shares_open(struct worker *w)
+void draft_shares_open(struct drafts *drafts)
 {
-	list_init(&shares_of(w)->unknown);
+	list_init(&shares_of(drafts)->unknown);
 }
 
 static void free_values(struct map *m)
@@ -262,8 +262,8 @@ static void free_values(struct map *m)
 	map_close(m);
 }
 
-void draft_shares_close(struct worker *w)
+void draft_shares_close(struct drafts *drafts)
 {
-	free_values(&shares_of(w)->drafts);
-	free_values(&shares_of(w)->mounts);
+	free_values(&shares_of(drafts)->drafts);
+	free_values(&shares_of(drafts)->mounts);
 }

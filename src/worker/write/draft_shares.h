@@ -12,7 +12,7 @@
 #include "base/map.h"
 #include "cluster/call.h"
 
-struct worker;
+struct drafts;
 
 struct draft_shares {
 	struct map drafts;   /* struct shared_draft, by draft */
@@ -28,15 +28,15 @@ struct draft_shares {
 	uint64_t failed_until_ms; /* no write waits for the leader until then */
 };
 
-void draft_shares_open(struct worker *w);
-void draft_shares_close(struct worker *w);
+void draft_shares_open(struct drafts *drafts);
+void draft_shares_close(struct drafts *drafts);
 /* After each heartbeat. */
-void draft_shares_beat(struct worker *w);
+void draft_shares_beat(struct drafts *drafts);
 
 /* The draft may have changed its size in the store, or left it. */
-void draft_shares_update(struct worker *w, uint64_t draft);
+void draft_shares_update(struct drafts *drafts, uint64_t draft);
 /* Its upload has advanced. */
-void draft_shares_progress(struct worker *w, uint64_t draft);
+void draft_shares_progress(struct drafts *drafts, uint64_t draft);
 
 struct share_refusal {
 	uint64_t stuck_ms; /* The mount has been over its share without
@@ -47,6 +47,6 @@ struct share_refusal {
 
 /* Whether the draft of the file `ino` may grow by so many bytes.  If so, call
  * draft_shares_written() afterwards; if not, ask again soon. */
-bool draft_shares_admit(struct worker *w, uint64_t draft, uint64_t ino,
+bool draft_shares_admit(struct drafts *drafts, uint64_t draft, uint64_t ino,
 			uint64_t bytes, struct share_refusal *why);
-void draft_shares_written(struct worker *w, uint64_t bytes);
+void draft_shares_written(struct drafts *drafts, uint64_t bytes);

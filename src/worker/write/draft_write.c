@@ -22,7 +22,8 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "worker/state.h"
+#include "worker/write/draft.h"
+#include "worker/write/draft_base.h"
 #include "worker/write/retention.h"
 
 #define ROOM_RETRY_MS 250 /* Files that were in use may be evicted by now. */
@@ -93,11 +94,12 @@ static struct draft_change *change_new(struct rpc_call *call)
 	return c;
 }
 
-static void change_queue(struct worker *w, struct draft_change *c, uint64_t id)
+static void change_queue(struct drafts *drafts, struct draft_change *c,
+			 uint64_t id)
 {
-	c->draft = drafting_called(w, id, c->by_writer);
+	c->draft = drafting_called(drafts, id, c->by_writer);
 	c->req.draft = id;
-	worker_begin(w);
+	env_hold(drafts->env);
 	rpc_call_on_cancel(c->call, on_cancel, c);
 	list_push_back(&c->draft->calls, &c->link);
 	drafting_go_on(c->draft);
@@ -131,9 +133,9 @@ static int check_write(const struct draft_write_request *req, struct err *err)
 	return 0;
 }
 
-void serve_draft_write(void *role, struct rpc_call *call, const void *request)
+void serve_draft_write(struct drafts *drafts, struct rpc_call *call,
+		       const struct draft_write_request *req)
 {
-	const struct draft_write_request *req = request;
 	struct draft_change *c;
 	size_t bytes = 0, i;
 	struct err err;
@@ -142,34 +144,34 @@ void serve_draft_write(void *role, struct rpc_call *call, const void *request)
 		rpc_fail_err(call, err.code, &err);
 		return;
 	}
-	if (!drafting_is_bound(role, call))
+	if (!drafting_is_bound(drafts, call))
 		return;
 	for (i = 0; i < req->edits.n; i++)
 		bytes += req->edits.at[i].bytes.len;
 	rpc_call_is_bulk(call, bytes);
-	if (spill_write(role, call, req))
+	if (spill_write(drafts, call, req))
 		return;
 	c = change_new(call);
 	c->write = req;
 	c->by_writer = true;
-	change_queue(role, c, req->draft);
+	change_queue(drafts, c, req->draft);
 }
 
-void serve_draft_copy(void *role, struct rpc_call *call, const void *request)
+void serve_draft_copy(struct drafts *drafts, struct rpc_call *call,
+		      const struct draft_copy_request *req)
 {
-	const struct draft_copy_request *req = request;
 	struct draft_change *c;
 
 	if (!req->from.draft) {
 		rpc_fail(call, -EINVAL, "draft_copy: malformed");
 		return;
 	}
-	if (!drafting_is_bound(role, call))
+	if (!drafting_is_bound(drafts, call))
 		return;
 	c = change_new(call);
 	c->copy = req;
 	c->by_writer = rpc_call_peer(call)->role != RPC_MASTER;
-	change_queue(role, c, req->from.draft);
+	change_queue(drafts, c, req->from.draft);
 }
 
 /* ---- the beginning ---- */
@@ -178,7 +180,7 @@ static void change_open_base(struct draft_change *c)
 {
 	struct draft_base *base = mem_alloc(sizeof(*base));
 
-	base->w = c->draft->w;
+	base->drafts = c->draft->drafts;
 	base->owner = c;
 	base->done = on_base;
 	if (c->start.outgrown) {
@@ -201,7 +203,7 @@ static void begin_write(struct draft_change *c)
 	struct store_draft_state st;
 
 	if (req->first > 1 ||
-	    store_draft_state(c->draft->w->store, req->draft, &st)) {
+	    store_draft_state(c->draft->drafts->store, req->draft, &st)) {
 		change_write(c);
 		return;
 	}
@@ -222,7 +224,7 @@ static bool begin_outgrown(struct draft_change *c)
 	struct store_draft_state st;
 
 	if (c->preparing ||
-	    !store_draft_state(c->draft->w->store, c->draft->id, &st))
+	    !store_draft_state(c->draft->drafts->store, c->draft->id, &st))
 		return false;
 	c->start = (struct store_draft_start){
 		.draft = c->draft->id,
@@ -231,7 +233,7 @@ static bool begin_outgrown(struct draft_change *c)
 		.length = st.length,
 		.outgrown = true,
 	};
-	if (store_draft_begin(c->draft->w->store, &c->start, NULL) < 0)
+	if (store_draft_begin(c->draft->drafts->store, &c->start, NULL) < 0)
 		return false;
 	change_take_base(c);
 	return true;
@@ -241,7 +243,7 @@ static bool begin_outgrown(struct draft_change *c)
 static void begin_copy(struct draft_change *c)
 {
 	const struct staged *from = &c->copy->from;
-	struct store *s = c->draft->w->store;
+	struct store *s = c->draft->drafts->store;
 	struct store_draft_state st, last;
 	const bool here =
 		store_draft_state_at(s, from->draft, from->mark, &st) &&
@@ -278,13 +280,13 @@ void draft_change_begin(struct list *link)
 {
 	struct draft_change *c = list_entry(link, struct draft_change, link);
 
-	loop_post(c->draft->w->loop, &c->turn, on_turn);
+	loop_post(c->draft->drafts->loop, &c->turn, on_turn);
 }
 
 static void change_prepare(struct draft_change *c)
 {
 	const int rv =
-		store_draft_begin(c->draft->w->store, &c->start, &c->err);
+		store_draft_begin(c->draft->drafts->store, &c->start, &c->err);
 
 	c->preparing = rv >= 0;
 	if (rv < 0)
@@ -323,13 +325,13 @@ static void change_read_base(struct draft_change *c)
 {
 	struct draft_base *base = c->base;
 	const uint64_t left = base->length - base->offset;
-	struct worker *w = c->draft->w;
+	struct drafts *drafts = c->draft->drafts;
 
 	if (!left) {
 		change_write(c);
 		return;
 	}
-	if (w->drafting.stopped) {
+	if (drafts->stopped) {
 		change_end(c, err_set(&c->err, -ESHUTDOWN, "the worker stops"),
 			   NULL);
 		return;
@@ -342,7 +344,7 @@ static void change_read_base(struct draft_change *c)
 	base->len = FETCH_UNIT - base->offset % FETCH_UNIT;
 	base->len = base->len < left ? base->len : (size_t)left;
 	c->buf = (struct read_buffer){ .granted = on_buffer };
-	if (read_buffer_take(w, &c->buf, PARTY_BASES, base->len))
+	if (read_buffer_take(drafts->budget, &c->buf, PARTY_BASES, base->len))
 		on_buffer(&c->buf);
 }
 
@@ -354,9 +356,9 @@ static void change_filled(struct draft_change *c)
 
 	base->offset += base->len + (base->hole < left ? base->hole : left);
 	c->filling = false;
-	read_buffer_close(base->w, &c->buf);
+	read_buffer_close(base->drafts->budget, &c->buf);
 	c->buf.len = 0;
-	loop_post(base->w->loop, &c->turn, on_next_range);
+	loop_post(base->drafts->loop, &c->turn, on_next_range);
 }
 
 static void on_base(struct draft_base *base, int code, const struct err *err)
@@ -430,7 +432,7 @@ static bool change_admit(struct draft_change *c)
 	for (i = 0; i < c->req.n_edits; i++)
 		if (c->req.edits[i].kind == STORE_WRITE)
 			bytes += c->req.edits[i].len;
-	if (!draft_shares_admit(c->draft->w, c->draft->id,
+	if (!draft_shares_admit(c->draft->drafts, c->draft->id,
 				c->write ? c->write->ino : c->copy->ino, bytes,
 				&c->refusal))
 		return false;
@@ -441,39 +443,39 @@ static bool change_admit(struct draft_change *c)
 static void change_store(struct draft_change *c)
 {
 	if (!change_admit(c))
-		loop_post(c->draft->w->loop, &c->turn, on_over_share);
+		loop_post(c->draft->drafts->loop, &c->turn, on_over_share);
 	else if (c->filling)
-		store_draft_fill(c->draft->w->store, &c->req, on_stored);
+		store_draft_fill(c->draft->drafts->store, &c->req, on_stored);
 	else
-		store_draft_write(c->draft->w->store, &c->req, on_stored);
+		store_draft_write(c->draft->drafts->store, &c->req, on_stored);
 }
 
 /* In the order in which they came to wait. */
 static void on_room(struct timer *t)
 {
-	struct drafting *all = container_of(t, struct drafting, room);
+	struct drafts *all = container_of(t, struct drafts, room);
 	struct list *l;
 
 	while ((l = list_pop_front(&all->roomless)))
 		change_store(list_entry(l, struct draft_change, roomless));
 }
 
-void draft_changes_retry(struct worker *w)
+void draft_changes_retry(struct drafts *drafts)
 {
-	loop_timer_stop(&w->drafting.room);
-	on_room(&w->drafting.room);
+	loop_timer_stop(&drafts->room);
+	on_room(&drafts->room);
 }
 
-void draft_changes_progress(struct worker *w, bool freed)
+void draft_changes_progress(struct drafts *drafts, bool freed)
 {
-	w->drafting.stuck_ms = 0;
+	drafts->stuck_ms = 0;
 	if (freed)
-		draft_changes_retry(w);
+		draft_changes_retry(drafts);
 }
 
 static void change_stop_waiting(struct draft_change *c)
 {
-	c->draft->w->drafting.n_roomless -= c->roomless_ms != 0;
+	c->draft->drafts->n_roomless -= c->roomless_ms != 0;
 	c->roomless_ms = 0;
 }
 
@@ -482,11 +484,11 @@ static void change_stop_waiting(struct draft_change *c)
 static bool change_spill(struct draft_change *c)
 {
 	struct worker_draft *d = c->draft;
-	struct worker *w = d->w;
+	struct drafts *drafts = d->drafts;
 	struct list *l, *next;
 
 	if (!c->write || c->preparing || c->cancelled ||
-	    !spill_begin(w, c->write, &c->req.err))
+	    !spill_begin(drafts, c->write, &c->req.err))
 		return false;
 	for (l = d->calls.next; l != &d->calls; l = next) {
 		next = l->next;
@@ -495,11 +497,11 @@ static bool change_spill(struct draft_change *c)
 			continue;
 		change_stop_waiting(c);
 		rpc_call_on_cancel(c->call, NULL, NULL);
-		spill_write(w, c->call, c->write);
+		spill_write(drafts, c->call, c->write);
 		list_remove(&c->link);
 		free(c->edits);
 		free(c);
-		worker_end(w);
+		env_release(drafts->env);
 	}
 	d->busy = false;
 	drafting_go_on(d);
@@ -509,49 +511,48 @@ static bool change_spill(struct draft_change *c)
 /* Open drafts that together fill the store would wait for each other. */
 static bool change_is_in_the_way(const struct draft_change *c)
 {
-	struct worker *w = c->draft->w;
+	struct drafts *drafts = c->draft->drafts;
 	struct store_draft_totals totals;
 	struct store_draft_state st;
 
-	if (!spills_have_memory(w) ||
-	    !store_draft_state(w->store, c->draft->id, &st))
+	if (!spills_have_memory(drafts) ||
+	    !store_draft_state(drafts->store, c->draft->id, &st))
 		return false;
-	store_draft_totals(w->store, &totals);
+	store_draft_totals(drafts->store, &totals);
 	return st.bytes >= totals.bytes / SPILL_SHARE;
 }
 
 /* `stuck_ms`: for how long persisting has made no room for it. */
 static void change_await_room(struct draft_change *c, uint64_t stuck_ms)
 {
-	struct worker *w = c->draft->w;
-	struct drafting *all = &w->drafting;
-	const uint64_t now_ms = loop_now_ms(w->loop) + 1;
+	struct drafts *drafts = c->draft->drafts;
+	const uint64_t now_ms = loop_now_ms(drafts->loop) + 1;
 	const bool in_vain = stuck_ms >= ROOM_STUCK_MS && c->roomless_ms &&
 			     now_ms >= c->roomless_ms + ROOM_LEAST_MS;
 
 	c->err = c->req.err;
 	if (!c->roomless_ms) {
 		c->roomless_ms = now_ms;
-		all->n_roomless++;
+		drafts->n_roomless++;
 	}
-	if (all->stopped) {
+	if (drafts->stopped) {
 		change_end(c, err_set(&c->err, -ESHUTDOWN, "the worker stops"),
 			   NULL);
 	} else if (c->cancelled) {
 		change_end(c, -ECANCELED, NULL);
 	} else if (in_vain && change_is_in_the_way(c) && change_spill(c)) {
 		return;
-	} else if (in_vain && !spills_are_beginning(w)) {
+	} else if (in_vain && !spills_are_beginning(drafts)) {
 		err_set(&c->err, -ENOSPC,
 			"%s, and persisting has made no room for %" PRIu64
 			" s: see `acached fs persist`",
 			c->req.err.msg, stuck_ms / 1000);
 		change_end(c, -ENOSPC, NULL);
 	} else {
-		list_push_back(&all->roomless, &c->roomless);
-		if (list_empty(&all->room.link))
-			loop_timer_start(w->loop, &all->room, ROOM_RETRY_MS,
-					 on_room);
+		list_push_back(&drafts->roomless, &c->roomless);
+		if (list_empty(&drafts->room.link))
+			loop_timer_start(drafts->loop, &drafts->room,
+					 ROOM_RETRY_MS, on_room);
 	}
 }
 
@@ -560,7 +561,7 @@ static void on_over_share(struct task *t)
 	struct draft_change *c = container_of(t, struct draft_change, turn);
 	const struct share_refusal *why = &c->refusal;
 	const bool crowds = why->stalled && why->stuck_ms >= ROOM_LEAST_MS &&
-			    c->draft->w->drafting.n_roomless > STALLED_WAITING;
+			    c->draft->drafts->n_roomless > STALLED_WAITING;
 
 	err_set(&c->req.err, -ENOSPC,
 		why->hopeless
@@ -578,24 +579,23 @@ static void on_over_share(struct task *t)
 }
 
 /* The store is full: returns for how long it has been without progress. */
-static uint64_t note_store_full(struct worker *w)
+static uint64_t note_store_full(struct drafts *drafts)
 {
-	struct drafting *all = &w->drafting;
-	const uint64_t now_ms = loop_now_ms(w->loop) + 1;
+	const uint64_t now_ms = loop_now_ms(drafts->loop) + 1;
 
-	if (!all->stuck_ms || now_ms > all->lacked_ms + ROOM_STUCK_MS)
-		all->stuck_ms = now_ms;
-	all->lacked_ms = now_ms;
-	return now_ms - all->stuck_ms;
+	if (!drafts->stuck_ms || now_ms > drafts->lacked_ms + ROOM_STUCK_MS)
+		drafts->stuck_ms = now_ms;
+	drafts->lacked_ms = now_ms;
+	return now_ms - drafts->stuck_ms;
 }
 
 static void on_stored(struct store_draft_req *req, int code)
 {
 	struct draft_change *c = container_of(req, struct draft_change, req);
 
-	draft_shares_written(c->draft->w, c->admitted);
+	draft_shares_written(c->draft->drafts, c->admitted);
 	if (code == -ENOSPC && !req->hopeless) {
-		change_await_room(c, note_store_full(c->draft->w));
+		change_await_room(c, note_store_full(c->draft->drafts));
 		return;
 	}
 	change_stop_waiting(c);
@@ -616,11 +616,11 @@ static void change_answer(struct draft_change *c)
 	const struct draft_write_reply written = { .mark = c->req.mark,
 						   .length = c->req.length };
 	struct worker_draft *d = c->draft;
-	struct worker *w = d->w;
+	struct drafts *drafts = d->drafts;
 
-	d->touched_ms = loop_now_ms(w->loop);
+	d->touched_ms = loop_now_ms(drafts->loop);
 	if (c->copy || !d->open)
-		keeping_note(w, d->id);
+		keeping_note(drafts, d->id);
 	if (c->code)
 		rpc_fail_err(c->call, c->code, &c->err);
 	else if (c->write)
@@ -632,7 +632,7 @@ static void change_answer(struct draft_change *c)
 	free(c);
 	d->busy = false;
 	drafting_go_on(d);
-	worker_end(w);
+	env_release(drafts->env);
 }
 
 static void on_abandoned(struct store_draft_req *req, int code ATTR_UNUSED)
@@ -643,7 +643,7 @@ static void on_abandoned(struct store_draft_req *req, int code ATTR_UNUSED)
 /* Without `err` the sentence is the call's own, if it has one. */
 static void change_end(struct draft_change *c, int code, const struct err *err)
 {
-	struct worker *w = c->draft->w;
+	struct drafts *drafts = c->draft->drafts;
 
 	c->code = code;
 	if (code && err)
@@ -651,12 +651,12 @@ static void change_end(struct draft_change *c, int code, const struct err *err)
 	if (code && c->err.code != code)
 		err_set(&c->err, code, "%s", err_text(code));
 	change_stop_waiting(c);
-	read_buffer_close(w, &c->buf);
+	read_buffer_close(drafts->budget, &c->buf);
 	if (c->base)
 		draft_base_close(c->base);
 	free(c->base);
 	if (c->preparing)
-		store_draft_abandon(w->store, &c->req, on_abandoned);
+		store_draft_abandon(drafts->store, &c->req, on_abandoned);
 	else
 		change_answer(c);
 }

@@ -16,7 +16,7 @@
 
 #include "base/mem.h"
 #include "runtime/metrics.h"
-#include "worker/state.h"
+#include "worker/write/draft.h"
 #include "worker/write/retention.h"
 
 #define ENDING_MAX      4 /* at a time, so that seals do not queue behind them */
@@ -31,28 +31,27 @@ struct draft_chore {
 };
 
 static void on_silence(struct timer *t);
-static void end_next(struct worker *w);
+static void end_next(struct drafts *drafts);
 
-static struct worker_draft *find(const struct worker *w, uint64_t id)
+static struct worker_draft *find(const struct drafts *drafts, uint64_t id)
 {
-	return map_get(&w->drafting.by_id, id);
+	return map_get(&drafts->by_id, id);
 }
 
 /* ---- open and closed ---- */
 
-static void await_silence(struct worker *w)
+static void await_silence(struct drafts *drafts)
 {
-	struct drafting *all = &w->drafting;
-	const uint64_t now_ms = loop_now_ms(w->loop);
+	const uint64_t now_ms = loop_now_ms(drafts->loop);
 	uint64_t due_ms;
 
-	if (all->stopped || list_empty(&all->open) ||
-	    !list_empty(&all->silence.link))
+	if (drafts->stopped || list_empty(&drafts->open) ||
+	    !list_empty(&drafts->silence.link))
 		return;
-	due_ms = list_entry(all->open.next, struct worker_draft, heard)
+	due_ms = list_entry(drafts->open.next, struct worker_draft, heard)
 			 ->heard_ms +
 		 DRAFT_SILENT_MS;
-	loop_timer_start(w->loop, &all->silence,
+	loop_timer_start(drafts->loop, &drafts->silence,
 			 due_ms > now_ms ? due_ms - now_ms : 0, on_silence);
 }
 
@@ -62,38 +61,37 @@ static void set_open(struct worker_draft *d)
 	d->open = true;
 	d->dropped = false;
 	list_remove(&d->leaving);
-	d->heard_ms = loop_now_ms(d->w->loop);
+	d->heard_ms = loop_now_ms(d->drafts->loop);
 	list_remove(&d->heard);
-	list_push_back(&d->w->drafting.open, &d->heard);
-	await_silence(d->w);
+	list_push_back(&d->drafts->open, &d->heard);
+	await_silence(d->drafts);
 }
 
 static void set_closed(struct worker_draft *d)
 {
 	d->open = false;
-	d->touched_ms = loop_now_ms(d->w->loop);
+	d->touched_ms = loop_now_ms(d->drafts->loop);
 	list_remove(&d->heard);
-	keeping_note(d->w, d->id);
+	keeping_note(d->drafts, d->id);
 }
 
 static void on_silence(struct timer *t)
 {
-	struct worker *w = container_of(t, struct worker, drafting.silence);
+	struct drafts *drafts = container_of(t, struct drafts, silence);
 	struct worker_draft *d;
 
-	while (!list_empty(&w->drafting.open)) {
-		d = list_entry(w->drafting.open.next, struct worker_draft,
-			       heard);
-		if (d->heard_ms + DRAFT_SILENT_MS > loop_now_ms(w->loop))
+	while (!list_empty(&drafts->open)) {
+		d = list_entry(drafts->open.next, struct worker_draft, heard);
+		if (d->heard_ms + DRAFT_SILENT_MS > loop_now_ms(drafts->loop))
 			break;
 		set_closed(d);
 	}
-	await_silence(w);
+	await_silence(drafts);
 }
 
-void drafting_release(struct worker *w, uint64_t id)
+void drafting_release(struct drafts *drafts, uint64_t id)
 {
-	struct worker_draft *d = find(w, id);
+	struct worker_draft *d = find(drafts, id);
 
 	if (!d)
 		return;
@@ -102,57 +100,57 @@ void drafting_release(struct worker *w, uint64_t id)
 	drafting_go_on(d);
 }
 
-void serve_draft_use(void *role, struct rpc_call *call, const void *request)
+void serve_draft_use(struct drafts *drafts, struct rpc_call *call,
+		     const struct draft_use_request *req)
 {
-	const struct draft_use_request *req = request;
 	struct worker_draft *d;
 	size_t i;
 
 	for (i = 0; i < req->open.n; i++) {
-		d = find(role, req->open.at[i]);
-		if (spill_heard(role, req->open.at[i]) || !d)
+		d = find(drafts, req->open.at[i]);
+		if (spill_heard(drafts, req->open.at[i]) || !d)
 			continue;
 		set_open(d);
 		drafting_go_on(d);
 	}
 	for (i = 0; i < req->closed.n; i++) {
-		spill_closed(role, req->closed.at[i]);
-		drafting_release(role, req->closed.at[i]);
+		spill_closed(drafts, req->closed.at[i]);
+		drafting_release(drafts, req->closed.at[i]);
 	}
 	rpc_reply(call, &(struct draft_use_reply){ true });
 }
 
-static struct worker_draft *draft_new(struct worker *w, uint64_t id)
+static struct worker_draft *draft_new(struct drafts *drafts, uint64_t id)
 {
 	struct worker_draft *d = mem_alloc(sizeof(*d));
 
-	d->w = w;
+	d->drafts = drafts;
 	d->id = id;
-	d->touched_ms = loop_now_ms(w->loop);
+	d->touched_ms = loop_now_ms(drafts->loop);
 	list_init(&d->calls);
 	list_init(&d->heard);
 	list_init(&d->leaving);
-	map_put(&w->drafting.by_id, id, d);
+	map_put(&drafts->by_id, id, d);
 	return d;
 }
 
-bool drafting_is_bound(struct worker *w, struct rpc_call *call)
+bool drafting_is_bound(struct drafts *drafts, struct rpc_call *call)
 {
-	if (!store_is_bound(w->store))
+	if (!store_is_bound(drafts->store))
 		rpc_fail(call, -ESHUTDOWN, "the worker has met no master yet");
-	return store_is_bound(w->store);
+	return store_is_bound(drafts->store);
 }
 
-struct worker_draft *drafting_called(struct worker *w, uint64_t id,
+struct worker_draft *drafting_called(struct drafts *drafts, uint64_t id,
 				     bool by_writer)
 {
-	struct worker_draft *d = find(w, id);
+	struct worker_draft *d = find(drafts, id);
 
 	if (!d)
-		d = draft_new(w, id);
+		d = draft_new(drafts, id);
 	d->dropped = false;
 	list_remove(&d->leaving);
-	d->touched_ms = loop_now_ms(w->loop);
+	d->touched_ms = loop_now_ms(drafts->loop);
 	if (by_writer)
 		set_open(d);
 	else
@@ -169,7 +167,7 @@ static struct draft_chore *chore_new(struct worker_draft *d)
 	c->draft = d;
 	c->req.draft = d->id;
 	d->busy = true;
-	worker_begin(d->w);
+	env_hold(d->drafts->env);
 	return c;
 }
 
@@ -177,12 +175,12 @@ static void on_chore_done(struct store_draft_req *req, int code ATTR_UNUSED)
 {
 	struct draft_chore *c = container_of(req, struct draft_chore, req);
 	struct worker_draft *d = c->draft;
-	struct worker *w = d->w;
+	struct drafts *drafts = d->drafts;
 
 	free(c);
 	d->busy = d->ending = false;
 	drafting_go_on(d);
-	worker_end(w);
+	env_release(drafts->env);
 }
 
 /* A write without edits opens it again. */
@@ -192,32 +190,32 @@ static void note_openness(struct worker_draft *d)
 
 	c->req.first = 1;
 	if (d->open)
-		store_draft_write(d->w->store, &c->req, on_chore_done);
+		store_draft_write(d->drafts->store, &c->req, on_chore_done);
 	else
-		store_draft_close(d->w->store, &c->req, on_chore_done);
+		store_draft_close(d->drafts->store, &c->req, on_chore_done);
 }
 
 void drafting_go_on(struct worker_draft *d)
 {
-	struct worker *w = d->w;
+	struct drafts *drafts = d->drafts;
 	struct store_draft_state st;
 
 	if (d->busy)
 		return;
-	draft_shares_update(w, d->id);
+	draft_shares_update(drafts, d->id);
 	if (!list_empty(&d->calls)) {
 		d->busy = true;
 		draft_change_begin(d->calls.next);
-	} else if (!store_draft_state(w->store, d->id, &st)) {
+	} else if (!store_draft_state(drafts->store, d->id, &st)) {
 		list_remove(&d->heard);
 		list_remove(&d->leaving);
 		if (!d->holds)
-			free(map_remove(&w->drafting.by_id, d->id));
-	} else if (w->served) {
+			free(map_remove(&drafts->by_id, d->id));
+	} else if (drafts->env->drained) {
 		return;
 	} else if (d->dropped && !d->holds && list_empty(&d->leaving)) {
-		list_push_back(&w->drafting.leaving, &d->leaving);
-		end_next(w);
+		list_push_back(&drafts->leaving, &d->leaving);
+		end_next(drafts);
 	} else if (d->note_due && !d->dropped) {
 		d->note_due = false;
 		if (st.closed == d->open)
@@ -229,15 +227,16 @@ void drafting_go_on(struct worker_draft *d)
 
 static void on_ended(struct store_draft_req *req, int code)
 {
-	struct worker *w = container_of(req, struct draft_chore, req)->draft->w;
+	struct drafts *drafts =
+		container_of(req, struct draft_chore, req)->draft->drafts;
 
-	w->drafting.ending--;
-	draft_shares_update(w, req->draft);
+	drafts->ending--;
+	draft_shares_update(drafts, req->draft);
 	if (req->file && req->rules.pinned)
-		pins_look_at(w, req->file);
-	draft_changes_progress(w, true);
-	control_news(w);
-	end_next(w);
+		drafts->o.pinned(drafts->o.owner, req->file);
+	draft_changes_progress(drafts, true);
+	drafts->o.removed(drafts->o.owner);
+	end_next(drafts);
 	on_chore_done(req, code);
 }
 
@@ -245,10 +244,10 @@ static void end_in_store(struct draft_chore *c)
 {
 	struct worker_draft *d = c->draft;
 
-	read_buffer_close(d->w, &c->buf);
+	read_buffer_close(d->drafts->budget, &c->buf);
 	if (!d->dropped || d->holds) {
-		d->w->drafting.ending--;
-		end_next(d->w);
+		d->drafts->ending--;
+		end_next(d->drafts);
 		on_chore_done(&c->req, 0);
 		return;
 	}
@@ -257,7 +256,7 @@ static void end_in_store(struct draft_chore *c)
 	c->req.mark = d->as.mark;
 	c->req.file = d->as.file;
 	c->req.rules = d->as.rules;
-	store_draft_drop(d->w->store, &c->req, on_ended);
+	store_draft_drop(d->drafts->store, &c->req, on_ended);
 }
 
 static void cache_next(struct draft_chore *c);
@@ -283,7 +282,7 @@ static void on_cache_read(struct store_draft_req *req, int code)
 		return;
 	}
 	c->fill = (struct store_req){
-		.loop = d->w->loop,
+		.loop = d->drafts->loop,
 		.file = d->as.file,
 		.file_size = req->length,
 		.offset = req->offset,
@@ -291,25 +290,25 @@ static void on_cache_read(struct store_draft_req *req, int code)
 		.len = req->len,
 		.rules = d->as.rules,
 	};
-	store_fill(d->w->store, &c->fill, on_cached);
+	store_fill(d->drafts->store, &c->fill, on_cached);
 }
 
 /* Writers that wait for room come before a copy. */
 static void cache_next(struct draft_chore *c)
 {
 	struct store_draft_req *req = &c->req;
-	struct worker *w = c->draft->w;
+	struct drafts *drafts = c->draft->drafts;
 
-	req->offset += store_present(w->store, c->draft->as.file, req->offset,
-				     UINT64_MAX);
-	if (req->offset >= req->length || w->drafting.stopped ||
-	    w->drafting.n_roomless) {
+	req->offset += store_present(drafts->store, c->draft->as.file,
+				     req->offset, UINT64_MAX);
+	if (req->offset >= req->length || drafts->stopped ||
+	    drafts->n_roomless) {
 		end_in_store(c);
 		return;
 	}
 	req->buf = c->buf.at;
 	req->len = c->buf.len;
-	store_draft_read(w->store, req, on_cache_read);
+	store_draft_read(drafts->store, req, on_cache_read);
 }
 
 static void on_cache_buffer(struct read_buffer *b)
@@ -321,10 +320,10 @@ static void on_cache_buffer(struct read_buffer *b)
 static void end_draft(struct worker_draft *d)
 {
 	struct draft_chore *c = chore_new(d);
-	struct store *s = d->w->store;
+	struct store *s = d->drafts->store;
 	struct store_draft_state st;
 
-	d->w->drafting.ending++;
+	d->drafts->ending++;
 	if (!d->as.file || !store_draft_state_at(s, d->id, d->as.mark, &st) ||
 	    !st.length || st.length > 2 * st.bytes + FETCH_UNIT ||
 	    store_draft_is_plain(s, d->id, d->as.mark)) {
@@ -334,25 +333,24 @@ static void end_draft(struct worker_draft *d)
 	c->req.mark = d->as.mark;
 	c->req.length = st.length;
 	c->buf.granted = on_cache_buffer;
-	if (read_buffer_take(d->w, &c->buf, PARTY_CACHING,
+	if (read_buffer_take(d->drafts->budget, &c->buf, PARTY_CACHING,
 			     st.length < FETCH_UNIT ? st.length : FETCH_UNIT))
 		cache_next(c);
 }
 
-static void end_next(struct worker *w)
+static void end_next(struct drafts *drafts)
 {
-	struct drafting *all = &w->drafting;
 	struct list *l;
 
-	while (all->ending < ENDING_MAX && !all->stopped &&
-	       (l = list_pop_front(&all->leaving)))
+	while (drafts->ending < ENDING_MAX && !drafts->stopped &&
+	       (l = list_pop_front(&drafts->leaving)))
 		end_draft(list_entry(l, struct worker_draft, leaving));
 }
 
-void drafts_drop(struct worker *w, uint64_t draft, uint64_t mark,
+void drafts_drop(struct drafts *drafts, uint64_t draft, uint64_t mark,
 		 const struct file_info *as)
 {
-	struct worker_draft *d = find(w, draft);
+	struct worker_draft *d = find(drafts, draft);
 	struct store_draft_state st;
 
 	if (!d || d->open || d->dropped || d->ending || !list_empty(&d->calls))
@@ -360,8 +358,9 @@ void drafts_drop(struct worker *w, uint64_t draft, uint64_t mark,
 	d->dropped = true;
 	d->as.file = 0;
 	if (as && as->rules.write_type == WRITE_THROUGH) {
-		store_drop(w->store, as->id);
-	} else if (as && store_draft_state_at(w->store, draft, mark, &st) &&
+		store_drop(drafts->store, as->id);
+	} else if (as &&
+		   store_draft_state_at(drafts->store, draft, mark, &st) &&
 		   st.length == as->length) {
 		d->as.mark = mark;
 		d->as.rules = file_rules(&as->rules);
@@ -372,33 +371,34 @@ void drafts_drop(struct worker *w, uint64_t draft, uint64_t mark,
 
 /* ---- for the rest of the worker ---- */
 
-bool drafts_hold(struct worker *w, uint64_t draft)
+bool drafts_hold(struct drafts *drafts, uint64_t draft)
 {
-	struct worker_draft *d = find(w, draft);
+	struct worker_draft *d = find(drafts, draft);
 	struct store_draft_state st;
 
-	if (!d || d->ending || !store_draft_state(w->store, draft, &st))
+	if (!d || d->ending || !store_draft_state(drafts->store, draft, &st))
 		return false;
 	d->holds++;
 	list_remove(&d->leaving);
 	return true;
 }
 
-void drafts_let_go(struct worker *w, uint64_t draft)
+void drafts_let_go(struct drafts *drafts, uint64_t draft)
 {
-	struct worker_draft *d = find(w, draft);
+	struct worker_draft *d = find(drafts, draft);
 
 	d->holds--;
 	drafting_go_on(d);
 }
 
-bool drafts_get(const struct worker *w, uint64_t draft, struct draft_state *out)
+bool drafts_get(const struct drafts *drafts, uint64_t draft,
+		struct draft_state *out)
 {
-	const struct worker_draft *d = find(w, draft);
+	const struct worker_draft *d = find(drafts, draft);
 	struct store_draft_state st;
 
 	if (!d || d->dropped || d->ending ||
-	    !store_draft_state(w->store, draft, &st))
+	    !store_draft_state(drafts->store, draft, &st))
 		return false;
 	*out = (struct draft_state){
 		.draft = draft,
@@ -412,42 +412,42 @@ bool drafts_get(const struct worker *w, uint64_t draft, struct draft_state *out)
 	return true;
 }
 
-struct draft_state *drafts_list(const struct worker *w, size_t *n)
+struct draft_state *drafts_list(const struct drafts *drafts, size_t *n)
 {
-	const struct map *all = &w->drafting.by_id;
+	const struct map *all = &drafts->by_id;
 	struct draft_state *states = mem_array(all->used + 1, sizeof(*states));
 	const struct map_slot *slot;
 	size_t at = 0;
 
 	*n = 0;
 	while ((slot = map_next(all, &at)))
-		*n += drafts_get(w, slot->key, &states[*n]);
+		*n += drafts_get(drafts, slot->key, &states[*n]);
 	return states;
 }
 
-bool drafts_are_crowded(const struct worker *w)
+bool drafts_are_crowded(const struct drafts *drafts)
 {
 	struct store_draft_totals t;
 
-	store_draft_totals(w->store, &t);
-	return t.percent >= CROWDED_PERCENT || w->drafting.n_roomless;
+	store_draft_totals(drafts->store, &t);
+	return t.percent >= CROWDED_PERCENT || drafts->n_roomless;
 }
 
 /* ---- all of a worker's ---- */
 
-void drafting_count(const struct worker *w)
+void drafting_count(const struct drafts *drafts)
 {
 	struct store_draft_totals t;
 
-	store_draft_totals(w->store, &t);
+	store_draft_totals(drafts->store, &t);
 	metric_set(METRIC_drafts, t.drafts);
 	metric_set(METRIC_draft_bytes, t.bytes);
-	metric_set(METRIC_writes_roomless, w->drafting.n_roomless);
+	metric_set(METRIC_writes_roomless, drafts->n_roomless);
 }
 
-void drafting_bound(struct worker *w)
+void drafting_bound(struct drafts *drafts)
 {
-	const struct map *all = &w->drafting.by_id;
+	const struct map *all = &drafts->by_id;
 	uint64_t *ids = mem_array(all->used + 1, sizeof(*ids));
 	struct store_draft_state st;
 	const struct map_slot *slot;
@@ -457,51 +457,67 @@ void drafting_bound(struct worker *w)
 	while ((slot = map_next(all, &at)))
 		ids[n++] = slot->key;
 	while (n > 0)
-		if ((d = find(w, ids[--n])))
+		if ((d = find(drafts, ids[--n])))
 			drafting_go_on(d);
 	free(ids);
-	for (n = store_list_drafts(w->store, &ids); n > 0;) {
-		if (find(w, ids[--n]))
+	for (n = store_list_drafts(drafts->store, &ids); n > 0;) {
+		if (find(drafts, ids[--n]))
 			continue;
-		d = draft_new(w, ids[n]);
-		draft_shares_update(w, d->id);
-		if (store_draft_state(w->store, d->id, &st) && !st.closed)
+		d = draft_new(drafts, ids[n]);
+		draft_shares_update(drafts, d->id);
+		if (store_draft_state(drafts->store, d->id, &st) && !st.closed)
 			set_open(d);
 	}
 	free(ids);
 }
 
-void drafting_open(struct worker *w)
+void drafts_heartbeat(struct drafts *drafts)
 {
-	struct drafting *all = &w->drafting;
-
-	list_init(&all->open);
-	list_init(&all->silence.link);
-	list_init(&all->leaving);
-	list_init(&all->roomless);
-	list_init(&all->room.link);
-	draft_shares_open(w);
-	drafting_bound(w);
-	spills_open(w);
+	keeping_beat(drafts);
+	draft_shares_beat(drafts);
 }
 
-void drafting_stop(struct worker *w)
+void drafting_open(struct drafts *drafts, struct worker_env *env,
+		   const struct drafts_options *o)
 {
-	w->drafting.stopped = true;
-	loop_timer_stop(&w->drafting.silence);
-	draft_changes_progress(w, true);
-	spills_stop(w);
+	drafts->env = env;
+	drafts->loop = env->loop;
+	drafts->store = env->store;
+	drafts->cluster = env->cluster;
+	drafts->budget = o->budget;
+	drafts->mounts = o->mounts;
+	drafts->fetcher = o->fetcher;
+	drafts->o = *o;
+	keeping_start(drafts);
+	list_init(&drafts->open);
+	list_init(&drafts->silence.link);
+	list_init(&drafts->leaving);
+	list_init(&drafts->roomless);
+	list_init(&drafts->room.link);
+	draft_shares_open(drafts);
+	drafting_bound(drafts);
+	spills_open(drafts);
 }
 
-void drafting_close(struct worker *w)
+void drafting_stop(struct drafts *drafts)
+{
+	keeping_stop(drafts);
+	drafts->stopped = true;
+	loop_timer_stop(&drafts->silence);
+	draft_changes_progress(drafts, true);
+	spills_stop(drafts);
+}
+
+void drafting_close(struct drafts *drafts)
 {
 	struct map_slot *slot;
 	size_t at = 0;
 
-	loop_timer_stop(&w->drafting.silence);
-	while ((slot = map_next(&w->drafting.by_id, &at)))
+	loop_timer_stop(&drafts->silence);
+	while ((slot = map_next(&drafts->by_id, &at)))
 		free(slot->value);
-	map_close(&w->drafting.by_id);
-	draft_shares_close(w);
-	spills_close(w);
+	map_close(&drafts->by_id);
+	draft_shares_close(drafts);
+	spills_close(drafts);
+	keeping_close(drafts);
 }

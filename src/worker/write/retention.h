@@ -10,7 +10,7 @@
 #include "cluster/cluster.h"
 #include "rpc/server.h"
 
-struct worker;
+struct drafts;
 
 struct keeping {
 	/* The drafts to ask about: each once, in the order of their coming. */
@@ -29,17 +29,18 @@ struct keeping {
 	bool stopped;
 };
 
-void keeping_start(struct worker *w);
+void keeping_start(struct drafts *drafts);
 /* The master is asked about this draft soon: it was closed, is damaged, or has
  * come as a copy. */
-void keeping_note(struct worker *w, uint64_t draft);
+void keeping_note(struct drafts *drafts, uint64_t draft);
 /* The worker has registered, and may have missed what a master had to say. */
-void keeping_registered(struct worker *w);
+void keeping_registered(struct drafts *drafts);
 /* A master that leads has answered a heartbeat. */
-void keeping_beat(struct worker *w);
-void keeping_stop(struct worker *w);
-void keeping_close(struct worker *w);
+void keeping_beat(struct drafts *drafts);
+void keeping_stop(struct drafts *drafts);
+void keeping_close(struct drafts *drafts);
 
-void serve_drafts_spare(void *role, struct rpc_call *call, const void *request);
-void serve_drafts_lacking(void *role, struct rpc_call *call,
-			  const void *request);
+void serve_drafts_spare(struct drafts *drafts, struct rpc_call *call,
+			const struct drafts_spare_request *req);
+void serve_drafts_lacking(struct drafts *drafts, struct rpc_call *call,
+			  const struct drafts_lacking_request *req);

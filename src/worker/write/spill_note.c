@@ -33,7 +33,7 @@
 #include "runtime/workpool.h"
 #include "ufs/ufs_temporary.h"
 #include "wire/persist_errors.h"
-#include "worker/state.h"
+#include "worker/write/draft.h"
 
 #define LOG_MODULE "worker"
 #include "runtime/log.h"
@@ -49,11 +49,11 @@ enum {
 
 static void clean_up_begin(struct spill_note *n);
 
-struct spill_note *spill_note_new(struct worker *w)
+struct spill_note *spill_note_new(struct drafts *drafts)
 {
 	struct spill_note *n = mem_alloc(sizeof(*n));
 
-	n->w = w;
+	n->drafts = drafts;
 	list_init(&n->link);
 	list_init(&n->pause.link);
 	return n;
@@ -74,14 +74,14 @@ void spill_note_free(struct spill_note *n)
 static char *note_file(const struct spill_note *n, bool complete)
 {
 	return mem_printf("%s/%016" PRIx64 "-%016" PRIx64 ".%s",
-			  n->w->o.spill_dir, n->draft, n->tag,
+			  n->drafts->o.spill_dir, n->draft, n->tag,
 			  complete ? "complete" : "begun");
 }
 
 static ssize_t save_work(struct task *t)
 {
 	const struct spill_note *n = container_of(t, struct spill_note, task);
-	const char *dir = n->w->o.spill_dir;
+	const char *dir = n->drafts->o.spill_dir;
 	char *file = note_file(n, false);
 	char *text = mem_printf("%" PRIu32 " %" PRIu64 " %s", n->mount, n->dir,
 				n->path);
@@ -132,7 +132,7 @@ void spill_note_save(struct spill_note *n, spill_note_fn done, void *owner)
 {
 	n->saved = done;
 	n->owner = owner;
-	workpool_submit(n->w->o.pool, n->w->loop, &n->task, save_work,
+	workpool_submit(n->drafts->o.pool, n->drafts->loop, &n->task, save_work,
 			on_saved);
 }
 
@@ -140,8 +140,8 @@ void spill_note_complete(struct spill_note *n, spill_note_fn done, void *owner)
 {
 	n->saved = done;
 	n->owner = owner;
-	workpool_submit(n->w->o.pool, n->w->loop, &n->task, complete_work,
-			on_saved);
+	workpool_submit(n->drafts->o.pool, n->drafts->loop, &n->task,
+			complete_work, on_saved);
 }
 
 /* ---- following the directory ---- */
@@ -158,7 +158,7 @@ static void ask_state(struct spill_note *n, cluster_done_fn done)
 			    .dir = n->dir },
 	};
 
-	cluster_ask(&n->w->cluster, &n->call,
+	cluster_ask(n->drafts->cluster, &n->call,
 		    &(struct cluster_how){ .target = CLUSTER_MASTER },
 		    RPC_MASTER_METHOD(spill_state), &req, done);
 }
@@ -175,10 +175,10 @@ static void on_locate_state(struct cluster_call *call, int code,
 		free(n->present_path);
 		n->present_path = mem_strn(r->path.ptr, r->path.len);
 		n->located(n, 0);
-	} else if (n->given_up || loop_now_ms(n->w->loop) > n->until_ms) {
+	} else if (n->given_up || loop_now_ms(n->drafts->loop) > n->until_ms) {
 		n->located(n, -ETIMEDOUT);
 	} else {
-		loop_timer_start(n->w->loop, &n->pause, LOCATE_PAUSE_MS,
+		loop_timer_start(n->drafts->loop, &n->pause, LOCATE_PAUSE_MS,
 				 on_locate_due);
 	}
 }
@@ -193,7 +193,7 @@ static void locate(struct spill_note *n,
 		   void (*then)(struct spill_note *n, int code))
 {
 	n->located = then;
-	n->until_ms = loop_now_ms(n->w->loop) + DRAFT_SILENT_MS;
+	n->until_ms = loop_now_ms(n->drafts->loop) + DRAFT_SILENT_MS;
 	ask_state(n, on_locate_state);
 }
 
@@ -225,7 +225,7 @@ static void on_followed(struct ufs_write *write, int code)
 
 	if (!code)
 		take_present_path(n);
-	if (code && !carry_is_missing(code))
+	if (code && !mount_path_is_missing(code))
 		n->saved(n->owner, code);
 	else
 		locate(n, on_follow_located);
@@ -239,7 +239,8 @@ static void on_looked(struct ufs_req *look, ssize_t result)
 	if (!code)
 		*n->version = look->stat.version;
 	ufs_req_close(look);
-	if (!carry_is_missing(code) || n->given_up || n->misses++ == MISSES) {
+	if (!mount_path_is_missing(code) || n->given_up ||
+	    n->misses++ == MISSES) {
 		n->saved(n->owner, code);
 	} else if (strcmp(written_path(n), n->present_path) == 0) {
 		locate(n, on_follow_located);
@@ -281,17 +282,17 @@ static void on_pause_over(struct timer *t)
 
 static void clean_up_later(struct spill_note *n, uint64_t ms)
 {
-	if (!n->w->drafting.spills.stopped)
-		loop_timer_start(n->w->loop, &n->pause, ms, on_pause_over);
+	if (!n->drafts->spills.stopped)
+		loop_timer_start(n->drafts->loop, &n->pause, ms, on_pause_over);
 }
 
 static void on_note_removed(struct task *t)
 {
 	struct spill_note *n = container_of(t, struct spill_note, task);
-	struct worker *w = n->w;
+	struct drafts *drafts = n->drafts;
 
 	spill_note_free(n);
-	worker_end(w);
+	env_release(drafts->env);
 }
 
 /* `again`: another attempt may do better. */
@@ -299,23 +300,23 @@ static void clean_up_end(struct spill_note *n, bool again,
 			 const struct err *err)
 {
 	const uint64_t pause_ms = (uint64_t)PAUSE_MS * ++n->failures;
-	struct worker *w = n->w;
+	struct drafts *drafts = n->drafts;
 
 	if (n->storage)
 		mount_put(n->storage);
 	n->storage = NULL;
-	if (again || (err && w->drafting.spills.stopped)) {
+	if (again || (err && drafts->spills.stopped)) {
 		clean_up_later(n, pause_ms < LONGEST_PAUSE_MS
 					  ? pause_ms
 					  : LONGEST_PAUSE_MS);
-		worker_end(w);
+		env_release(drafts->env);
 		return;
 	}
 	if (err)
 		log_warn("an unfinished upload may be left in the storage",
 			 "mount=%" PRIu32 " path=%s error=\"%s\"", n->mount,
 			 n->path, err->msg);
-	workpool_submit(w->o.pool, w->loop, &n->task, remove_work,
+	workpool_submit(drafts->o.pool, drafts->loop, &n->task, remove_work,
 			on_note_removed);
 }
 
@@ -330,7 +331,7 @@ static void on_object_removed(struct ufs_write *write, int code)
 {
 	struct spill_note *n = container_of(write, struct spill_note, write);
 
-	if (carry_is_missing(code))
+	if (mount_path_is_missing(code))
 		code = 0;
 	if (code || strcmp(n->present_path, written_path(n)) == 0) {
 		clean_up_end(n, may_pass(code), code ? &write->err : NULL);
@@ -346,7 +347,7 @@ static void on_discarded(struct ufs_write *write, int code)
 	struct spill_note *n = container_of(write, struct spill_note, write);
 	struct ufs *ufs = n->storage->ufs;
 
-	if (may_pass(code) || n->w->drafting.spills.stopped) {
+	if (may_pass(code) || n->drafts->spills.stopped) {
 		clean_up_end(n, true, NULL);
 		return;
 	}
@@ -377,8 +378,8 @@ static void on_clean_up_mount(struct mount_wait *wait, struct mount *m,
 	if (!m) {
 		clean_up_end(n, code != -ENODEV || n->failures < NO_MOUNT_TRIES,
 			     err);
-	} else if (n->w->drafting.spills.stopped || !m->ufs->ops->write) {
-		clean_up_end(n, n->w->drafting.spills.stopped, NULL);
+	} else if (n->drafts->spills.stopped || !m->ufs->ops->write) {
+		clean_up_end(n, n->drafts->spills.stopped, NULL);
 	} else {
 		discard(n);
 	}
@@ -397,28 +398,28 @@ static void on_spill_state(struct cluster_call *call, int code,
 	free(n->present_path);
 	n->present_path = mem_strn(r->path.ptr, r->path.len);
 	n->mount_wait.done = on_clean_up_mount;
-	mount_get(n->w, &n->mount_wait, n->mount);
+	mount_get(n->drafts->mounts, &n->mount_wait, n->mount);
 }
 
 static void clean_up_begin(struct spill_note *n)
 {
 	n->complete = false;
-	worker_begin(n->w);
+	env_hold(n->drafts->env);
 	ask_state(n, on_spill_state);
 }
 
 void spill_note_clean_up(struct spill_note *n)
 {
-	list_push_back(&n->w->drafting.spills.notes, &n->link);
+	list_push_back(&n->drafts->spills.notes, &n->link);
 	clean_up_later(n, 0);
 }
 
 /* ---- the notes of the last process ---- */
 
 /* One that is cut short was being saved: its upload has not begun. */
-static void note_load(struct worker *w, const char *file, const char *name)
+static void note_load(struct drafts *drafts, const char *file, const char *name)
 {
-	struct spill_note *n = spill_note_new(w);
+	struct spill_note *n = spill_note_new(drafts);
 	const int fd = open(file, O_RDONLY | O_CLOEXEC);
 	char text[NOTE_BYTES];
 	const ssize_t len =
@@ -439,13 +440,13 @@ static void note_load(struct worker *w, const char *file, const char *name)
 	}
 	n->path = mem_str(text + at + 1);
 	n->complete = strstr(name, ".complete") != NULL;
-	list_push_back(&w->drafting.spills.notes, &n->link);
+	list_push_back(&drafts->spills.notes, &n->link);
 	clean_up_later(n, n->complete ? DRAFT_SILENT_MS : 0);
 }
 
-void spill_notes_load(struct worker *w)
+void spill_notes_load(struct drafts *drafts)
 {
-	char *const top[] = { (char *)(uintptr_t)w->o.spill_dir, NULL };
+	char *const top[] = { (char *)(uintptr_t)drafts->o.spill_dir, NULL };
 	FTS *walk =
 		top[0] ? fts_open(top, FTS_PHYSICAL | FTS_NOCHDIR, NULL) : NULL;
 	const FTSENT *e;
@@ -454,16 +455,16 @@ void spill_notes_load(struct worker *w)
 		return;
 	while ((e = fts_read(walk)))
 		if (e->fts_info == FTS_F)
-			note_load(w, e->fts_path, e->fts_name);
+			note_load(drafts, e->fts_path, e->fts_name);
 	fts_close(walk);
 }
 
-void spill_notes_closed(struct worker *w, uint64_t draft)
+void spill_notes_closed(struct drafts *drafts, uint64_t draft)
 {
 	struct spill_note *n;
 	struct list *l;
 
-	for (l = w->drafting.spills.notes.next; l != &w->drafting.spills.notes;
+	for (l = drafts->spills.notes.next; l != &drafts->spills.notes;
 	     l = l->next) {
 		n = list_entry(l, struct spill_note, link);
 		if (n->draft != draft || !n->complete)
@@ -473,18 +474,18 @@ void spill_notes_closed(struct worker *w, uint64_t draft)
 	}
 }
 
-void spill_notes_stop(struct worker *w)
+void spill_notes_stop(struct drafts *drafts)
 {
 	struct list *l;
 
-	for (l = w->drafting.spills.notes.next; l != &w->drafting.spills.notes;
+	for (l = drafts->spills.notes.next; l != &drafts->spills.notes;
 	     l = l->next)
 		loop_timer_stop(&list_entry(l, struct spill_note, link)->pause);
 }
 
-void spill_notes_close(struct worker *w)
+void spill_notes_close(struct drafts *drafts)
 {
-	while (!list_empty(&w->drafting.spills.notes))
-		spill_note_free(list_entry(w->drafting.spills.notes.next,
+	while (!list_empty(&drafts->spills.notes))
+		spill_note_free(list_entry(drafts->spills.notes.next,
 					   struct spill_note, link));
 }

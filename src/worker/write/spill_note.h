@@ -12,7 +12,7 @@ struct spill_note;
 typedef void (*spill_note_fn)(void *owner, int code);
 
 struct spill_note {
-	struct worker *w;
+	struct drafts *drafts;
 	uint64_t draft, tag;
 	uint32_t mount;
 	uint64_t dir; /* as in struct spilled */
@@ -43,7 +43,7 @@ struct spill_note {
 };
 
 /* The caller fills in the public fields. */
-struct spill_note *spill_note_new(struct worker *w);
+struct spill_note *spill_note_new(struct drafts *drafts);
 void spill_note_free(struct spill_note *n);
 
 /* Makes the note durable, before the upload begins. */
@@ -63,8 +63,8 @@ void spill_note_follow(struct spill_note *n, struct ufs *ufs,
 void spill_note_clean_up(struct spill_note *n);
 
 /* Takes over the notes of the last process. */
-void spill_notes_load(struct worker *w);
+void spill_notes_load(struct drafts *drafts);
 /* The writer of the draft will send no commit. */
-void spill_notes_closed(struct worker *w, uint64_t draft);
-void spill_notes_stop(struct worker *w);
-void spill_notes_close(struct worker *w);
+void spill_notes_closed(struct drafts *drafts, uint64_t draft);
+void spill_notes_stop(struct drafts *drafts);
+void spill_notes_close(struct drafts *drafts);

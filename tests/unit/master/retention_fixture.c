@@ -261,12 +261,11 @@ unsigned staged_on(const struct written *w)
 
 unsigned drafted_on(const struct written *w)
 {
-	struct draft_state st;
 	unsigned on = 0, i;
 
 	for (i = 1; i <= N_WORKERS; i++)
 		if (f.workers[i].loop &&
-		    drafts_get(f.workers[i].worker, w->draft, &st))
+		    worker_has_draft(f.workers[i].worker, w->draft))
 			on |= ON(i);
 	return on;
 }

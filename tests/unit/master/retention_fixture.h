@@ -11,8 +11,8 @@
 
 #include "core/namespace/persist_ops.h"
 #include "lib/sim.h"
+#include "lib/worker_drafts.h"
 #include "sim/sim.h"
-#include "worker/write/drafts.h"
 
 #define KIB      UINT64_C(1024)
 #define MIB      (KIB * KIB)

@@ -9,7 +9,7 @@
 
 #include "base/mem.h"
 #include "runtime/metrics.h"
-#include "worker/write/drafts.h"
+#include "worker/state.h"
 
 #define CALL (512 * KIB) /* bytes of one draft_write */
 
@@ -118,7 +118,7 @@ static void persist(unsigned node, uint64_t id)
 	use(node, was.draft, false);
 	f.files[id].staged = (struct staged){ 0 };
 	say_file(&info, id);
-	drafts_drop(f.nodes[node].worker, was.draft, was.mark, &info);
+	drafts_drop(&f.nodes[node].worker->drafts, was.draft, was.mark, &info);
 	run(100);
 }
 
@@ -160,14 +160,14 @@ static bool has(unsigned node, uint64_t draft)
 {
 	struct draft_state st;
 
-	return drafts_get(f.nodes[node].worker, draft, &st);
+	return drafts_get(&f.nodes[node].worker->drafts, draft, &st);
 }
 
 static struct draft_state state_of(unsigned node, uint64_t draft)
 {
 	struct draft_state st;
 
-	assert_true(drafts_get(f.nodes[node].worker, draft, &st));
+	assert_true(drafts_get(&f.nodes[node].worker->drafts, draft, &st));
 	return st;
 }
 
@@ -261,7 +261,7 @@ static void a_draft_is_open_until_it_is_closed_or_silent(void **s ATTR_UNUSED)
 	stage(0, 1, 10, false);
 	stage(0, 2, 10, false);
 	stage(0, 3, 10, false);
-	drafts_drop(f.nodes[0].worker, 1, 1, NULL);
+	drafts_drop(&f.nodes[0].worker->drafts, 1, 1, NULL);
 	use(0, 2, false);
 	use(0, 3, false);
 	use(0, 3, true);
@@ -426,11 +426,11 @@ static void what_is_written_through_does_not(void **state ATTR_UNUSED)
 static void a_draft_that_is_held_stays(void **state ATTR_UNUSED)
 {
 	stage(0, 1, 10, false);
-	assert_true(drafts_hold(f.nodes[0].worker, 1));
-	assert_false(drafts_hold(f.nodes[0].worker, 2));
+	assert_true(drafts_hold(&f.nodes[0].worker->drafts, 1));
+	assert_false(drafts_hold(&f.nodes[0].worker->drafts, 2));
 	persist(0, 1);
 	assert_int_equal(read_draft(0, 1, 1, 1, 0, 10), 10);
-	drafts_let_go(f.nodes[0].worker, 1);
+	drafts_let_go(&f.nodes[0].worker->drafts, 1);
 	run(10);
 	assert_int_equal(read_draft(0, 1, 1, 1, 0, 10), -ENODATA);
 	assert_int_equal(in_store(1), 10);
@@ -455,11 +455,11 @@ static void fill_with_drafts(void)
 {
 	f.capacity = 6 * MIB + 400 * KIB;
 	restart(0);
-	assert_false(drafts_are_crowded(f.nodes[0].worker));
+	assert_false(drafts_are_crowded(&f.nodes[0].worker->drafts));
 	stage(0, 1, 2 * MIB, false);
 	stage(0, 2, 2 * MIB, false);
 	stage(0, 3, 2 * MIB, false);
-	assert_true(drafts_are_crowded(f.nodes[0].worker));
+	assert_true(drafts_are_crowded(&f.nodes[0].worker->drafts));
 	put_file(4, MIB);
 }
 
@@ -527,7 +527,7 @@ static void a_writer_is_refused_when_persisting_stands(void **s ATTR_UNUSED)
 	for (i = 0; i < 10; i++) {
 		assert_int_equal(a.calls, i > 8);
 		read.offset = i < 6 ? i : 0;
-		staged_read(f.nodes[0].worker, &read);
+		staged_read(&f.nodes[0].worker->drafts, &read);
 		run(i < 6 ? 10000 : 4000);
 	}
 	assert_int_equal(a.code, -ENOSPC);

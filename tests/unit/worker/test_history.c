@@ -5,7 +5,7 @@
 #include <errno.h>
 
 #include "lib/sim.h"
-#include "worker/state.h"
+#include "worker/fetch/fetcher.h"
 
 static uint64_t now;
 
@@ -14,32 +14,33 @@ static uint64_t wall_ms(void)
 	return now;
 }
 
-static struct worker w;
+static struct worker_env env = { .wall_ms = wall_ms };
+static struct fetcher fetcher;
 
 static int setup(void **state ATTR_UNUSED)
 {
-	w = (struct worker){ .o = { .wall_ms = wall_ms }, .loop = sim_new() };
+	fetcher = (struct fetcher){ .env = &env, .loop = sim_new() };
 	now = 1000;
 	return 0;
 }
 
 static int teardown(void **state ATTR_UNUSED)
 {
-	history_close(&w.history);
-	sim_free(w.loop);
+	history_close(&fetcher.history);
+	sim_free(fetcher.loop);
 	return 0;
 }
 
 static const struct history_entry *get(uint64_t file)
 {
-	return history_get(&w.history, file);
+	return history_get(&fetcher.history, file);
 }
 
 static void assert_last_open(uint64_t file, const char *wanted)
 {
 	char said[HISTORY_TEXT];
 
-	history_last_open(&w, file, said);
+	history_last_open(&fetcher, file, said);
 	assert_string_equal(said, wanted);
 }
 
@@ -47,26 +48,26 @@ static void the_last_open_is_remembered(void **state ATTR_UNUSED)
 {
 	assert_null(get(5));
 	assert_last_open(5, "");
-	history_note_open(&w, 5, false, false);
+	history_note_open(&fetcher, 5, false, false);
 	assert_last_open(5, "miss: never cached since the worker started");
 	assert_int_equal(get(5)->open_ms, 1000);
 	now = 2000;
-	history_note(&w, 5, OUTCOME_CACHED);
-	history_note_open(&w, 5, true, true);
+	history_note(&fetcher, 5, OUTCOME_CACHED);
+	history_note_open(&fetcher, 5, true, true);
 	assert_last_open(5, "hit");
 	assert_int_equal(get(5)->open_ms, 2000);
 }
 
 static void a_miss_has_its_reason(void **state ATTR_UNUSED)
 {
-	history_note(&w, 1, OUTCOME_NOT_ADMITTED);
-	history_note_open(&w, 1, false, false);
+	history_note(&fetcher, 1, OUTCOME_NOT_ADMITTED);
+	history_note_open(&fetcher, 1, false, false);
 	assert_last_open(1,
 			 "miss: not admitted, what is kept is read as often");
-	history_note(&w, 2, OUTCOME_EVICTED);
-	history_note_open(&w, 2, false, false);
+	history_note(&fetcher, 2, OUTCOME_EVICTED);
+	history_note_open(&fetcher, 2, false, false);
 	assert_last_open(2, "miss: evicted to make room");
-	history_note_open(&w, 3, false, true);
+	history_note_open(&fetcher, 3, false, true);
 	assert_last_open(3, "miss: not complete");
 }
 
@@ -75,17 +76,19 @@ static void what_became_of_it_later_does_not_change_the_last_open(
 {
 	char now_says[HISTORY_TEXT];
 
-	history_note(&w, 1, OUTCOME_EVICTED);
-	history_note_open(&w, 1, false, false);
-	history_note(&w, 1, OUTCOME_FREED);
+	history_note(&fetcher, 1, OUTCOME_EVICTED);
+	history_note_open(&fetcher, 1, false, false);
+	history_note(&fetcher, 1, OUTCOME_FREED);
 	assert_last_open(1, "miss: evicted to make room");
-	history_state(&w, 1, now_says);
+	history_state(&fetcher, 1, now_says);
 	assert_string_equal(now_says, "freed by a command");
 }
 
 static struct file make_file(uint64_t id, char *path)
 {
-	struct file f = { .w = &w, .id = id, .has_info = true, .path = path };
+	struct file f = {
+		.fetcher = &fetcher, .id = id, .has_info = true, .path = path
+	};
 
 	return f;
 }
@@ -100,19 +103,19 @@ static void a_version_is_told_from_another_file_in_its_slot(
 	struct file other = make_file(ID(3, 7), (char[]){ "a/c" });
 
 	history_note_file(&first, OUTCOME_CACHED, 0);
-	history_note_open(&w, second.id, false, false);
+	history_note_open(&fetcher, second.id, false, false);
 	assert_null(get(first.id));
 	/* Whose path it is is learned by the read. */
 	assert_last_open(second.id,
 			 "miss: never cached since the worker started");
-	map_put(&w.files.by_id, second.id, &second);
+	map_put(&fetcher.files.by_id, second.id, &second);
 	assert_last_open(second.id, "miss: changed in under-storage");
 	history_note_file(&second, OUTCOME_CACHED, 0);
-	map_put(&w.files.by_id, other.id, &other);
-	history_note_open(&w, other.id, false, false);
+	map_put(&fetcher.files.by_id, other.id, &other);
+	history_note_open(&fetcher, other.id, false, false);
 	assert_last_open(other.id,
 			 "miss: never cached since the worker started");
-	map_close(&w.files.by_id);
+	map_close(&fetcher.files.by_id);
 }
 
 static void a_fetch_that_failed_says_how(void **state ATTR_UNUSED)
@@ -120,7 +123,7 @@ static void a_fetch_that_failed_says_how(void **state ATTR_UNUSED)
 	struct file f = make_file(9, (char[]){ "x" });
 
 	history_note_file(&f, OUTCOME_FAILED, -EACCES);
-	history_note_open(&w, 9, false, false);
+	history_note_open(&fetcher, 9, false, false);
 	assert_last_open(9, "miss: its fetch failed: Permission denied");
 }
 
@@ -129,12 +132,12 @@ static void as_many_as_promised(void **state ATTR_UNUSED)
 	uint64_t i;
 
 	for (i = 1; i <= HISTORY_MAX + 10; i++)
-		history_note_open(&w, i, true, true);
+		history_note_open(&fetcher, i, true, true);
 	for (i = 1; i <= 10; i++)
 		assert_null(get(i));
 	for (; i <= HISTORY_MAX + 10; i++)
 		assert_non_null(get(i));
-	assert_int_equal(w.history.by_slot.used, HISTORY_MAX);
+	assert_int_equal(fetcher.history.by_slot.used, HISTORY_MAX);
 }
 
 TEST_MAIN(TEST_WITH(the_last_open_is_remembered),

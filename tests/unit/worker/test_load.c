@@ -220,7 +220,7 @@ static void a_load_leaves_connections_to_readers(void **state ATTR_UNUSED)
 
 static void a_load_leaves_memory_to_readers(void **state ATTR_UNUSED)
 {
-	f.nodes[0].worker->o.max_fetching = 8 * MIB;
+	f.nodes[0].worker->loads.max_fetching = 8 * MIB;
 	assert_int_equal(most_requests(7, 0), 2 * MIB / (256 * KIB));
 }
 
@@ -233,7 +233,7 @@ static void a_load_with_a_bandwidth_does_not_yield(void **state ATTR_UNUSED)
  * with a bandwidth. */
 static void all_reads_of_a_load_are_background(void **state ATTR_UNUSED)
 {
-	f.nodes[0].worker->fetches.shares.max = 2 * MIB;
+	f.nodes[0].worker->fetcher.fetches.shares.max = 2 * MIB;
 	load_many(7, 100 * MIB);
 	run(5000);
 	assert_int_equal(n_loaded, MANY);

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "lib/sim.h"
-#include "worker/common/mounts.h"
+#include "worker/state.h"
 
 static void a_small_file_is_fetched_once_and_whole(void **state ATTR_UNUSED)
 {
@@ -305,7 +305,9 @@ static void keys_that_were_just_asked_for_are_not_awaited(
 	slow.req->done(slow.req, -EACCES);
 	run(100);
 	assert_int_equal(slow.reads, reads + 1);
-	mounts_changed(f.nodes[0].worker);
+	/* As if a heartbeat had reported a change to the mounts. */
+	mounts_note_changes(&f.nodes[0].worker->mounts,
+			    f.nodes[0].worker->mounts.changes++);
 	slow.req->done(slow.req, -EACCES);
 	run(100);
 	assert_int_equal(slow.reads, reads + 1);

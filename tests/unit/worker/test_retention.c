@@ -5,7 +5,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "worker/write/drafts.h"
+#include "worker/state.h"
 
 #define DRAFT 77
 
@@ -90,7 +90,7 @@ static bool is_here(uint64_t draft)
 {
 	struct draft_state st;
 
-	return drafts_get(f.nodes[0].worker, draft, &st);
+	return drafts_get(&f.nodes[0].worker->drafts, draft, &st);
 }
 
 static void without_drafts_nothing_is_asked(void **state ATTR_UNUSED)

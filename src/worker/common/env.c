@@ -1,0 +1,72 @@
+/* Implements env.h: the worker's clock, shutdown count and block placement. */
+
+#include "worker/common/env.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <time.h>
+
+/* How long a request waits for a newer set of workers. */
+#define EPOCH_TIMEOUT_MS 1000
+
+uint64_t env_wall_ms(const struct worker_env *env)
+{
+	struct timespec now;
+
+	if (env->wall_ms)
+		return env->wall_ms();
+	clock_gettime(CLOCK_REALTIME, &now);
+	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+void env_hold(struct worker_env *env)
+{
+	env->busy++;
+}
+
+void env_release(struct worker_env *env)
+{
+	assert(env->busy > 0);
+	if (--env->busy == 0 && env->drained)
+		env->idle(env);
+}
+
+bool env_is_home(const struct worker_env *env, struct block_id block,
+		 uint32_t instead_of)
+{
+	const struct worker_set *set = &env->cluster->set.live;
+	const uint32_t self = env->id;
+	uint32_t order[2] = { 0 };
+	unsigned n;
+
+	if (!self || !set->n)
+		return true;
+	n = placement_order(set, block, order, 2);
+	return n == 0 || order[0] == self ||
+	       (n == 2 && order[0] == instead_of && order[1] == self);
+}
+
+void env_note_epoch(struct worker_env *env, uint64_t epoch)
+{
+	/* The set is of no use before we know our own id in it. */
+	if (epoch > env->cluster->set.live.epoch && env->id)
+		cluster_refresh(env->cluster);
+}
+
+bool env_wait_for_epoch(struct worker_env *env, struct peer_set_wait *wait,
+			uint64_t epoch)
+{
+	if (epoch <= env->cluster->set.live.epoch || env->cluster->stopped)
+		return true;
+	peer_set_wait(&env->cluster->set, wait, EPOCH_TIMEOUT_MS);
+	env_note_epoch(env, epoch);
+	return false;
+}
+
+int env_master_error(struct cluster_call *call, int code)
+{
+	if (!code || call->heard || code == -ECANCELED)
+		return code;
+	return err_set(&call->err, -ESHUTDOWN,
+		       "the worker reaches no master: %s", call->err.msg);
+}

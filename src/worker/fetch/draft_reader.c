@@ -1,0 +1,164 @@
+/*
+ * Reads a range of a draft from the local store, or else from the other workers
+ * that hold the draft.
+ *
+ * If a worker fails, the next one continues at the same offset.  If all fail,
+ * the least final error is reported: unreachable, then damaged, then missing.
+ */
+
+#include "worker/fetch/draft_reader.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "store/drafts.h"
+#include "worker/fetch/fetcher.h"
+
+#define ANSWER_MS 15000
+
+struct staged_reader {
+	struct fetcher *fetcher;
+	struct staged_read *read;
+	size_t got;
+	int code; /* if no other worker has it */
+	struct store_draft_req local;
+	struct cluster_call call;
+	size_t next, n_workers;
+	uint32_t workers[];
+};
+
+static void ask_worker(struct staged_reader *r);
+
+static void reader_end(struct staged_reader *r, int code)
+{
+	struct staged_read *read = r->read;
+	struct fetcher *fetcher = r->fetcher;
+
+	free(r);
+	read->done(read, code);
+	env_release(fetcher->env);
+}
+
+static void note_failure(struct staged_reader *r, int code,
+			 const struct err *err, uint32_t worker)
+{
+	if (code != -ENODATA && code != -EIO)
+		code = -EHOSTUNREACH;
+	if (r->code == -EHOSTUNREACH || (r->code == -EIO && code == -ENODATA))
+		return;
+	r->code = code;
+	err_set(&r->read->err, code, "worker %" PRIu32 ": %s", worker,
+		err->msg);
+}
+
+/* The content is to have all that is asked for. */
+static int check_length(struct staged_reader *r, uint64_t length,
+			struct err *err)
+{
+	const struct staged_read *read = r->read;
+
+	r->read->length = length;
+	if (read->offset + read->len <= length)
+		return 0;
+	return err_set(err, -EIO,
+		       "draft %016" PRIx64 " has %" PRIu64
+		       " bytes, not %" PRIu64,
+		       read->from.draft, length, read->offset + read->len);
+}
+
+static void on_worker(struct cluster_call *call, int code, const void *reply)
+{
+	struct staged_reader *r =
+		container_of(call, struct staged_reader, call);
+	const struct draft_read_reply *answer = reply;
+
+	if (!code)
+		code = check_length(r, answer->length, &call->err);
+	if (!code && call->pending.data_got != call->pending.data_len)
+		code = err_set(&call->err, -EIO, "draft_read: a short answer");
+	if (code) {
+		note_failure(r, code, &call->err, r->workers[r->next++]);
+		ask_worker(r);
+		return;
+	}
+	r->got += call->pending.data_got;
+	r->read->hole = answer->hole;
+	if (r->got < r->read->len)
+		ask_worker(r);
+	else
+		reader_end(r, 0);
+}
+
+static void ask_worker(struct staged_reader *r)
+{
+	const struct staged_read *read = r->read;
+	const size_t left = read->len - r->got;
+	const struct draft_read_request req = {
+		.draft = read->from.draft,
+		.mark = read->from.mark,
+		.offset = read->offset + r->got,
+		.len = left < DRAFT_READ_MAX ? (uint32_t)left : DRAFT_READ_MAX,
+	};
+	struct cluster_how how = {
+		.target = CLUSTER_WORKER_NOW,
+		.once = true,
+		.answer_ms = ANSWER_MS,
+		.data = req.len ? (char *)read->buf + r->got : NULL,
+		.data_len = req.len,
+	};
+
+	while (r->next < r->n_workers &&
+	       r->workers[r->next] == r->fetcher->env->id)
+		r->next++;
+	if (r->next == r->n_workers) {
+		reader_end(r, r->code);
+		return;
+	}
+	how.worker = r->workers[r->next];
+	cluster_ask(r->fetcher->cluster, &r->call, &how,
+		    RPC_WORKER_METHOD(draft_read), &req, on_worker);
+}
+
+static void on_local(struct store_draft_req *req, int code)
+{
+	struct staged_reader *r =
+		container_of(req, struct staged_reader, local);
+
+	if (!code)
+		code = check_length(r, req->length, &req->err);
+	if (!code) {
+		r->read->hole = req->hole;
+		reader_end(r, 0);
+		return;
+	}
+	if (code == -EIO)
+		r->fetcher->o.draft_damaged(r->fetcher->o.owner, req->draft);
+	note_failure(r, code, &req->err, r->fetcher->env->id);
+	ask_worker(r);
+}
+
+void staged_fetch(struct fetcher *fetcher, struct staged_read *read)
+{
+	const size_t n = read->from.workers.n;
+	struct staged_reader *r =
+		mem_alloc(sizeof(*r) + n * sizeof(r->workers[0]));
+
+	r->fetcher = fetcher;
+	r->read = read;
+	r->n_workers = n;
+	if (n)
+		memcpy(r->workers, read->from.workers.at,
+		       n * sizeof(r->workers[0]));
+	r->local = (struct store_draft_req){
+		.draft = read->from.draft,
+		.mark = read->from.mark,
+		.offset = read->offset,
+		.buf = read->buf,
+		.len = read->len,
+	};
+	env_hold(fetcher->env);
+	store_draft_read(fetcher->store, &r->local, on_local);
+}

@@ -1,0 +1,40 @@
+/* Sets up and tears down the parts of the fetch module. */
+
+#include "worker/fetch/fetcher.h"
+
+void fetcher_init(struct fetcher *fetcher, struct worker_env *env,
+		  const struct fetcher_options *o)
+{
+	fetcher->env = env;
+	fetcher->loop = env->loop;
+	fetcher->store = env->store;
+	fetcher->cluster = env->cluster;
+	fetcher->budget = o->budget;
+	fetcher->mounts = o->mounts;
+	fetcher->o = *o;
+	list_init(&fetcher->files.idle);
+	list_init(&fetcher->streams.all);
+	in_use_start(fetcher);
+	fetches_open(fetcher);
+	prefetch_open(fetcher);
+}
+
+void fetcher_forget_files(struct fetcher *fetcher)
+{
+	files_forget(fetcher);
+	in_use_forget(fetcher);
+}
+
+void fetcher_stop_readahead(struct fetcher *fetcher)
+{
+	prefetch_stop(fetcher);
+	streams_stop(fetcher);
+}
+
+void fetcher_close(struct fetcher *fetcher)
+{
+	files_close(fetcher);
+	in_use_forget(fetcher);
+	shares_close(&fetcher->fetches.shares);
+	history_close(&fetcher->history);
+}

@@ -1,0 +1,79 @@
+/*
+ * The fetch module brings byte ranges of files into this worker's cache, from
+ * other workers or from the storage, on demand or ahead of readers.
+ *
+ *	files.h            metadata of the files being fetched
+ *	fetches.h          ranges in flight, shared by all their readers
+ *	memory.h           admission against the memory budget
+ *	sources.h          choice of a peer, a draft or the storage
+ *	broadcast_fetch.h  receiving in a chain broadcast
+ *	draft_reader.h     reading bytes that are not persisted yet
+ *	readahead.h        read-ahead, with streams.h and weights.h
+ *	prefetch.h         read-ahead that a client requests
+ *	scans.h            rate limit for data sets over their quota
+ *	in_use.h           old versions that clients still have open
+ *	history.h          why opens were hits or misses
+ *
+ * Runs on the worker's loop.
+ */
+#pragma once
+
+#include "worker/common/budget.h"
+#include "worker/common/env.h"
+#include "worker/common/mounts.h"
+#include "worker/fetch/fetches.h"
+#include "worker/fetch/files.h"
+#include "worker/fetch/history.h"
+#include "worker/fetch/in_use.h"
+#include "worker/fetch/memory.h"
+#include "worker/fetch/prefetch.h"
+#include "worker/fetch/readahead.h"
+#include "worker/fetch/scans.h"
+#include "worker/fetch/streams.h"
+
+struct fetcher_options {
+	struct budget *budget;
+	struct mounts *mounts;
+	uint64_t scan_rate; /* bytes per second, see scans.h; 0: no limit */
+
+	void *owner;
+	/* A range has been written to the store. */
+	void (*cached)(void *owner);
+	/* The master has sent the current policy of a known file. */
+	void (*policy_changed)(void *owner, uint64_t file,
+			       const struct rules *rules);
+	/* A read has found a local draft damaged. */
+	void (*draft_damaged)(void *owner, uint64_t draft);
+	/* Gets the loop time at which a local draft last changed.  Returns
+	 * false if the draft is not here. */
+	bool (*draft_touched)(void *owner, uint64_t draft, uint64_t *ms);
+};
+
+struct fetcher {
+	struct worker_env *env;
+	struct loop *loop;
+	struct store *store;
+	struct cluster *cluster;
+	struct budget *budget;
+	struct mounts *mounts;
+	struct fetcher_options o;
+
+	struct files files;
+	struct fetches fetches;
+	struct read_end read_ends[READ_ENDS]; /* hashed by file and offset */
+	struct streams streams;
+	struct prefetch prefetch;
+	struct scans scans;
+	struct in_use in_use;
+	struct history history;
+};
+
+/* `fetcher` must be zeroed.  The options are copied. */
+void fetcher_init(struct fetcher *fetcher, struct worker_env *env,
+		  const struct fetcher_options *o);
+/* The worker has joined another cluster, in which file ids mean other files. */
+void fetcher_forget_files(struct fetcher *fetcher);
+/* Ends prefetching and read-ahead at shutdown.  Fetches continue until
+ * fetches_stop(). */
+void fetcher_stop_readahead(struct fetcher *fetcher);
+void fetcher_close(struct fetcher *fetcher);

@@ -1,0 +1,44 @@
+/*
+ * The load module preloads files into this worker's cache, for `acached fs
+ * load` and for other jobs of the master.
+ *
+ *	load.c       the `load` call
+ *	job_limit.h  the bandwidth limit of a job
+ *	throttle.h   priority of readers over jobs without such a limit
+ *
+ * Runs on the worker's loop.
+ */
+#pragma once
+
+#include "worker/fetch/fetcher.h"
+#include "worker/load/job_limit.h"
+#include "worker/load/throttle.h"
+
+struct loads {
+	struct worker_env *env;
+	struct loop *loop;
+	struct store *store;
+	struct cluster *cluster;
+	struct fetcher *fetcher;
+	uint64_t max_fetching; /* bytes of all fetches in flight, at most */
+
+	/* Calls that follow each other closely count as one load. */
+	uint64_t number;   /* of the latest load */
+	unsigned calls;    /* in flight */
+	uint64_t ended_ms; /* when the last call ended */
+	struct pace *paces;
+	struct throttle throttle;
+};
+
+/* `loads` must be zeroed. */
+void loads_init(struct loads *loads, struct worker_env *env,
+		struct fetcher *fetcher, uint64_t max_fetching);
+
+/* Bracket a call that preloads data.  Its fetches carry `number`, which lets
+ * the store prefer their bytes to those that were not used since the load
+ * began. */
+void load_begin(struct loads *loads);
+void load_end(struct loads *loads);
+
+void serve_load(struct loads *loads, struct rpc_call *call,
+		const struct load_request *req);

@@ -1,0 +1,29 @@
+/* Sets up and tears down the parts of the read module. */
+
+#include "worker/read/reads.h"
+
+void reads_init(struct reads *reads, struct worker_env *env,
+		const struct reads_options *o)
+{
+	reads->env = env;
+	reads->loop = env->loop;
+	reads->store = env->store;
+	reads->cluster = env->cluster;
+	reads->budget = o->budget;
+	reads->fetcher = o->fetcher;
+	reads->loads = o->loads;
+	reads->replicator = o->replicator;
+	list_init(&reads->waiting);
+	yield_init(&reads->yield, reads->loop);
+}
+
+void reads_stop(struct reads *reads)
+{
+	grants_close(reads);
+	yield_stop(&reads->yield);
+}
+
+void reads_close(struct reads *reads)
+{
+	busiest_close(&reads->busiest);
+}

@@ -1,0 +1,61 @@
+/*
+ * The read module serves the calls with which clients and other workers open
+ * and read files.
+ *
+ *	open.c     the `open` and `release` calls
+ *	read.c     the `read` call
+ *	grants.h   descriptors passed to clients for short-circuit reads
+ *	busiest.h  statistics of the most opened files
+ *	yield.h    priority of replication over readers on a saturated link
+ *
+ * Runs on the worker's loop.
+ */
+#pragma once
+
+#include "worker/fetch/fetcher.h"
+#include "worker/load/loads.h"
+#include "worker/read/busiest.h"
+#include "worker/read/grants.h"
+#include "worker/read/yield.h"
+#include "worker/replicas/replicator.h"
+
+struct reads_options {
+	struct budget *budget;
+	struct fetcher *fetcher;
+	struct loads *loads;           /* slowed down while clients read */
+	struct replicator *replicator; /* counts the uses of each block */
+};
+
+struct reads {
+	struct worker_env *env;
+	struct loop *loop;
+	struct store *store;
+	struct cluster *cluster;
+	struct budget *budget;
+	struct fetcher *fetcher;
+	struct loads *loads;
+	struct replicator *replicator;
+
+	uint64_t bytes;      /* requested by the `read` calls in progress */
+	struct list waiting; /* calls that would exceed the limit on `bytes` */
+	bool starting;       /* A caller up the stack is starting them. */
+	struct grants grants;
+	struct busiest busiest;
+	struct yield yield;
+};
+
+/* `reads` must be zeroed. */
+void reads_init(struct reads *reads, struct worker_env *env,
+		const struct reads_options *o);
+/* Releases all grants and stops the timers, once the RPC server is closed. */
+void reads_stop(struct reads *reads);
+void reads_close(struct reads *reads);
+
+void serve_open(struct reads *reads, struct rpc_call *call,
+		const struct open_request *req);
+void serve_read(struct reads *reads, struct rpc_call *call,
+		const struct read_request *req);
+void serve_release(struct reads *reads, struct rpc_call *call,
+		   const struct release_request *req);
+void serve_busiest(struct reads *reads, struct rpc_call *call,
+		   const struct busiest_request *req);

@@ -1,0 +1,86 @@
+/*
+ * The state of one spill: the upload of a file that does not fit into the
+ * cache, while it is being written.  Private to the files that spill.h lists.
+ */
+#pragma once
+
+#include "ufs/ufs_parts.h"
+#include "worker/write/draft.h"
+#include "worker/write/spill_note.h"
+
+#define UPLOAD_BYTES (UINT64_C(64) << 20) /* of memory, as a rule */
+#define TAIL_BYTES   (UINT64_C(1) << 20)  /* the longest write of a client */
+
+enum spill_state {
+	SPILL_PREPARING, /* the master, the mount, the note */
+	SPILL_SENDING,
+	SPILL_ENDING, /* The put has all bytes. */
+	SPILL_COMPLETE,
+	SPILL_FAILED,
+};
+
+/* A call of draft_write that waits. */
+struct spill_call {
+	struct list link;
+	struct rpc_call *call;
+	const struct draft_write_request *req;
+};
+
+struct spill {
+	struct list link;
+	struct drafts *drafts;
+	uint64_t draft;
+	enum spill_state state;
+	bool busy; /* A callback of the preparation or of the put will come. */
+	bool closed; /* by the writer, or by its silence */
+	struct timer silence;
+	struct list calls;
+	struct err err; /* why there was no room; later why it has failed */
+
+	uint64_t mark, length; /* of the last edit that was taken */
+	/* The store has the bytes before `stored`, at this mark. */
+	uint64_t stored, stored_mark;
+	bool holds, reading;
+	struct staged_read read;
+	uint64_t given;   /* bytes that are in parts */
+	uint64_t in_edit; /* of them, those of the edit behind `mark` */
+	char *tail; /* the last of them, each at its offset modulo TAIL_BYTES */
+
+	struct cluster_call place;
+	struct mount_wait mount_wait;
+	struct mount *mount;
+	struct spill_note *note;
+	struct ufs_write put;
+	bool putting;
+	void (*located)(struct ufs_write *put);
+	struct ufs_pull *pulls[UFS_PARTS_WIDTH]; /* open, in their order */
+	unsigned n_pulls;
+};
+
+/* spill.c */
+
+/* Fails the spill and its waiting calls.  If the upload has not begun, the
+ * draft stays as it was and no longer counts as spilling. */
+void spill_fail(struct spill *s, int code, const char *why);
+/* Drops the hold on the part of the draft that is in the store. */
+void spill_let_go_of_store(struct spill *s);
+/* Releases what the spill no longer needs.  May free `s`. */
+void spill_settle(struct spill *s);
+
+/* spill_upload.c */
+
+/* Reserves memory, prepares the upload and starts it. */
+void spill_upload_start(struct spill *s, uint64_t ino);
+
+/* spill_edits.c */
+
+/* Feeds the upload and answers waiting calls, as far as the state allows. */
+void spill_go_on(struct spill *s);
+/* Returns the end of the draft's written bytes.  The rest is a hole, for
+ * example if the writer set the length first. */
+uint64_t spill_written_end(struct store *store, uint64_t draft,
+			   const struct store_draft_state *st);
+/* Returns whether the edits after number `mark` write some bytes, and change
+ * nothing before `end` or before an earlier one of these edits. */
+bool spill_is_sequential(const struct draft_write_request *req, uint64_t mark,
+			 uint64_t end);

@@ -1,0 +1,14 @@
+/*
+ * Inspects the drafts (unpersisted files) of a worker, for simulations.  They
+ * cannot include worker/state.h, as they have their own struct cluster.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct worker;
+
+bool worker_has_draft(const struct worker *w, uint64_t draft);
+size_t worker_count_drafts(const struct worker *w);
