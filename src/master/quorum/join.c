@@ -101,7 +101,7 @@ static void check_cluster_id(struct join *j, const struct quorum_reply *r)
 		return;
 	}
 	err_set(&err, -EPROTO,
-		"%s belongs to a different cluster than this master: to join "
+		"%s belongs to another cluster than this master: to join "
 		"it, use a new state directory",
 		j->any[j->next]);
 	j->done(j->owner, -EPROTO, &err);
