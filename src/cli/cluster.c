@@ -51,10 +51,10 @@ int cli_need_key(struct cli *cli)
 	if (cli->has_key)
 		return 0;
 	if (!cli->key_file)
-		return err_set(&cli->err, -ENOKEY,
-			       "the cluster key is needed: set "
-			       "cluster.key-file, or name the cluster by "
-			       "--state");
+		return err_set(
+			&cli->err, -ENOKEY,
+			"the cluster key is required: set cluster.key-file, or "
+			"select the cluster with --state");
 	rv = secret_key_load(cli->key, cli->key_file, false, &cli->err);
 	cli->has_key = rv == 0;
 	return rv;
@@ -108,7 +108,7 @@ int cli_connect(struct cli *cli)
 	if (cli_need_key(cli) && strncmp(found.masters, "unix:", 5) != 0) {
 		free(found.masters);
 		return err_wrap(&cli->err, cli->err.code, "%s",
-				"cannot prove who we are");
+				"cannot authenticate to the cluster");
 	}
 	cli->err = (struct err){ 0 };
 	cli->cluster = mem_str(found.masters);
@@ -202,7 +202,7 @@ int cli_call_within(struct cli *cli, uint64_t ms,
 	loop_timer_stop(&w.limit);
 	if (rv == -ECANCELED)
 		rv = err_set(&cli->err, -ETIMEDOUT,
-			     "no answer within %" PRIu64 " s", ms / 1000);
+			     "no reply within %" PRIu64 " s", ms / 1000);
 	return rv;
 }
 

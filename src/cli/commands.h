@@ -1,6 +1,6 @@
 /*
- * The table of commands, from which come help, manual pages, completion, and
- * what is refused as misuse.  Private to cli/.
+ * The tables of commands and their options.  Option parsing, help, manual pages
+ * and shell completion are all driven by these tables.  Private to cli/.
  */
 
 #pragma once
@@ -43,14 +43,22 @@ enum {
 	OPT_METADATA_ONLY,
 };
 
-extern const struct cli_flag cli_common[];
-extern const struct cli_command cli_commands[]; /* ends with a NULL group */
+#define EXIT_STATUS_DEFAULT "0 on success, 1 on failure, 2 on a usage error."
 
-/* NULL: there is none. */
+extern const struct cli_flag cli_common[];
+extern const struct cli_flag cli_no_flags[];
+
+/* Each table ends with a row whose group is NULL. */
+extern const struct cli_command cli_fs_commands[], cli_admin_commands[];
+
+/* Returns the table of "fs" or "admin", or an empty one for any other word. */
+const struct cli_command *cli_commands(const char *group);
+
+/* Returns NULL if there is no such command. */
 const struct cli_command *cli_find(const char *group, const char *name);
 
-/* The command that a word which is none was probably meant to be, of `group` or
- * (NULL, or if that has none) of any; NULL: none is near. */
+/* Returns the command that a misspelled `word` most resembles, or NULL.
+ * Commands of `group`, which may be NULL, are preferred. */
 const struct cli_command *cli_nearest(const char *group, const char *word);
 
 void cli_help_command(FILE *out, const struct cli_command *c);

@@ -1,35 +1,70 @@
-/* Help, manual pages and completion, from the table of commands. */
+/* Generates help, manual pages and shell completion from the command tables. */
 
 #include <ctype.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "base/mem.h"
 #include "cli/commands.h"
 
-#define WIDTH 79
+#define WIDTH         79
+#define OPTION_COLUMN 28 /* where the help of an option starts */
 
-/* Prints words in lines of WIDTH; for a manual page what roff would take for
- * its own is escaped. */
-static void wrap(FILE *out, const char *text, bool roff)
+static void print_word(FILE *out, const char *word, size_t len, bool roff)
 {
-	size_t len, column = 0;
 	const char *c;
 
-	for (; *text; text += len + strspn(text + len, " ")) {
-		len = strcspn(text, " ");
-		if (column && column + 1 + len > WIDTH) {
-			fputc('\n', out);
-			column = 0;
+	for (c = word; c < word + len; c++)
+		fprintf(out, roff && (*c == '-' || *c == '\\') ? "\\%c" : "%c",
+			*c);
+}
+
+/* Word-wraps `text`, in which "\n" separates paragraphs.  The cursor is at
+ * column `indent`, and further lines are indented as far.  With `roff`, the
+ * output is escaped for a manual page. */
+static void wrap(FILE *out, const char *text, size_t indent, bool roff)
+{
+	size_t len, column = indent;
+
+	for (; *text; text += len + strspn(text + len, " \n")) {
+		len = strcspn(text, " \n");
+		if (column > indent && column + 1 + len > WIDTH) {
+			fprintf(out, "\n%*s", (int)indent, "");
+			column = indent;
 		}
-		if (column)
+		if (column > indent) {
 			fputc(' ', out);
-		for (c = text; c < text + len; c++)
-			fprintf(out,
-				roff && (*c == '-' || *c == '\\') ? "\\%c"
-								  : "%c",
-				*c);
-		column += len + (column > 0);
+			column++;
+		}
+		print_word(out, text, len, roff);
+		column += len;
+		if (text[len] == '\n') {
+			fprintf(out, "\n%s\n%*s", roff ? ".PP" : "",
+				(int)indent, "");
+			column = indent;
+		}
 	}
 	fputc('\n', out);
+}
+
+/* Prints `text` with an initial capital and a full stop. */
+static void print_sentence(FILE *out, const char *text, bool roff)
+{
+	char *sentence =
+		mem_printf("%c%s.", toupper((unsigned char)text[0]), text + 1);
+
+	wrap(out, sentence, 0, roff);
+	free(sentence);
+}
+
+static void print_statuses(FILE *out, const struct cli_command *c, bool roff)
+{
+	char *text =
+		mem_printf("Exit status: %s",
+			   c->statuses ? c->statuses : EXIT_STATUS_DEFAULT);
+
+	wrap(out, text, 0, roff);
+	free(text);
 }
 
 /* Help. */
@@ -48,34 +83,49 @@ static void print_flags(FILE *out, const struct cli_flag *flags)
 			 flags->name ? "--" : "",
 			 flags->name ? flags->name : "", flags->arg ? " " : "",
 			 flags->arg ? flags->arg : "");
-		fprintf(out, "  %-32s %s\n", left, flags->help);
+		if (strlen(left) + 4 > OPTION_COLUMN)
+			fprintf(out, "  %s\n%*s", left, OPTION_COLUMN, "");
+		else
+			fprintf(out, "  %-*s", OPTION_COLUMN - 2, left);
+		wrap(out, flags->help, OPTION_COLUMN, false);
 	}
 }
 
 void cli_help_command(FILE *out, const struct cli_command *c)
 {
-	fprintf(out, "usage: acached %s %s [OPTION...]%s%s\n%s\n\n", c->group,
-		c->name, *c->synopsis ? " " : "", c->synopsis, c->summary);
+	fprintf(out, "usage: acached %s %s [OPTION...]%s%s\n\n", c->group,
+		c->name, *c->synopsis ? " " : "", c->synopsis);
+	print_sentence(out, c->summary, false);
 	if (c->details) {
-		wrap(out, c->details, false);
 		fputc('\n', out);
+		wrap(out, c->details, 0, false);
 	}
+	if (c->flags->letter)
+		fputs("\nOptions:\n", out);
 	print_flags(out, c->flags);
+	fputs("\nCommon options:\n", out);
 	print_flags(out, cli_common);
+	fputc('\n', out);
+	print_statuses(out, c, false);
 }
 
 void cli_help_group(FILE *out, const char *group)
 {
 	const struct cli_command *c;
 
-	fprintf(out, "usage: acached %s COMMAND [OPTION...] [ARGUMENT...]\n\n",
+	fprintf(out,
+		"usage: acached %s COMMAND [OPTION...] "
+		"[ARGUMENT...]\n\nCommands:\n",
 		group);
-	for (c = cli_commands; c->group; c++)
-		if (strcmp(c->group, group) == 0)
-			fprintf(out, "  %-16s %-12s %s\n", c->name, c->synopsis,
-				c->summary);
-	fputs("\nFor all of them, before the command or behind it:\n", out);
+	for (c = cli_commands(group); c->group; c++)
+		fprintf(out, "  %-17s %s\n", c->name, c->summary);
+	fputs("\nCommon options, which may come before or after the command:\n",
+	      out);
 	print_flags(out, cli_common);
+	fprintf(out,
+		"\nRun `acached %s COMMAND --help` for the arguments and "
+		"options of a command.\n",
+		group);
 }
 
 static json_t *commands_json(const char *group, const struct cli_command *only)
@@ -83,8 +133,8 @@ static json_t *commands_json(const char *group, const struct cli_command *only)
 	json_t *all = json_array();
 	const struct cli_command *c;
 
-	for (c = cli_commands; c->group; c++)
-		if (strcmp(c->group, group) == 0 && (!only || c == only))
+	for (c = cli_commands(group); c->group; c++)
+		if (!only || c == only)
 			json_array_append_new(
 				all,
 				json_pack("{s:s, s:s, s:s}", "command", c->name,
@@ -111,16 +161,6 @@ int cmd_help(struct cli *cli, int argc, char **argv)
 
 /* Manual pages: acached-fs(1), acached-admin(1). */
 
-/* A sentence: `text` with a capital and a full stop. */
-static void man_sentence(FILE *out, const char *text)
-{
-	char line[256];
-
-	snprintf(line, sizeof(line), "%c%s.", toupper((unsigned char)text[0]),
-		 text + 1);
-	wrap(out, line, true);
-}
-
 static void man_flags(FILE *out, const struct cli_flag *f)
 {
 	for (; f->letter; f++) {
@@ -137,7 +177,7 @@ static void man_flags(FILE *out, const struct cli_flag *f)
 		if (f->arg)
 			fprintf(out, " \\fI%s\\fR", f->arg);
 		fputc('\n', out);
-		man_sentence(out, f->help);
+		print_sentence(out, f->help, true);
 	}
 }
 
@@ -146,51 +186,79 @@ static void man_command(FILE *out, const struct cli_command *c)
 	fprintf(out, ".SS %s%s%s%s\n", c->name,
 		c->flags->letter ? " [OPTION...]" : "", *c->synopsis ? " " : "",
 		c->synopsis);
-	man_sentence(out, c->summary);
-	if (c->details)
-		wrap(out, c->details, true);
+	print_sentence(out, c->summary, true);
+	if (c->details) {
+		fputs(".PP\n", out);
+		wrap(out, c->details, 0, true);
+	}
 	man_flags(out, c->flags);
+	if (c->statuses) {
+		fputs(".PP\n", out);
+		print_statuses(out, c, true);
+	}
 }
+
+static const char man_description[] =
+	".SH DESCRIPTION\n"
+	"These commands connect to a running cluster. By default they find it "
+	"through the configuration file or the default state directory; use\n"
+	".B \\-\\-master\nor\n.B \\-\\-state\nto select another cluster.\n"
+	".PP\n"
+	"An absolute path refers to the namespace, the tree in which acached "
+	"presents all mounted storages. A relative path, or a path below an "
+	"acached mountpoint on this host, refers to that file in the "
+	"mountpoint's cluster. See\n"
+	".BR acached (1)\nfor details.\n";
+
+static const char man_conventions[] =
+	".SH EXIT STATUS\n"
+	"Unless the description of a command says otherwise:\n"
+	".TP\n.B 0\nSuccess.\n"
+	".TP\n.B 1\nFailure.\n"
+	".TP\n.B 2\nUsage error.\n"
+	".TP\n.B 3\nPartial success.\n"
+	".PP\n"
+	"Each error is one line on standard error that names the command, the "
+	"path and\nthe cause. With\n"
+	".BR \\-\\-json ,\n"
+	"a command that fails also prints {\"error\": ...} on standard "
+	"output.\n"
+	".SH FILE NAMES\n"
+	"File names are printed unchanged, except that each byte of a control "
+	"character\nor of invalid UTF\\-8 is written as the octal escape "
+	"\\eooo. With\n"
+	".BR \\-\\-json ,\n"
+	"each invalid byte is written as U+FFFD followed by two hexadecimal "
+	"digits.\n";
 
 int cli_man(FILE *out, const char *group)
 {
+	const bool is_fs = strcmp(group, "fs") == 0;
 	const struct cli_command *c;
 
 	fprintf(out,
-		".\\\" from the table of src/cli/commands.c: make doc\n"
+		".\\\" Generated from src/cli/commands_%s.c by make doc.\n"
 		".TH ACACHED\\-%s 1 \"\" acached \"User commands\"\n"
 		".SH NAME\nacached\\-%s \\- %s\n"
 		".SH SYNOPSIS\n.B acached %s\n.I COMMAND\n"
-		".RI [ OPTION \\&...]\n.RI [ ARGUMENT \\&...]\n"
-		".SH DESCRIPTION\n",
-		strcmp(group, "fs") == 0 ? "FS" : "ADMIN", group,
-		strcmp(group, "fs") == 0 ? "work with files of acached"
-					 : "run a cluster of acached",
+		".RI [ OPTION \\&...]\n.RI [ ARGUMENT \\&...]\n",
+		group, is_fs ? "FS" : "ADMIN", group,
+		is_fs ? "manage files, mounts and cached data in acached"
+		      : "operate and inspect an acached cluster",
 		group);
-	fputs("How a path is written, and how the cluster is found, is in\n"
-	      ".BR acached (1).\n.SH COMMANDS\n",
-	      out);
-	for (c = cli_commands; c->group; c++)
-		if (strcmp(c->group, group) == 0)
-			man_command(out, c);
-	fputs(".SH OPTIONS OF ALL COMMANDS\n"
-	      "They may stand before the command, too, and before the group:\n"
+	fputs(man_description, out);
+	fputs(".SH COMMANDS\n", out);
+	for (c = cli_commands(group); c->group; c++)
+		man_command(out, c);
+	fputs(".SH COMMON OPTIONS\n"
+	      "Every command accepts these options. They may also come before "
+	      "the command\nor its group, as in\n"
 	      ".BR \"acached \\-\\-state DIR fs ls /\" .\n",
 	      out);
 	man_flags(out, cli_common);
-	fputs(".SH EXIT STATUS\n0 done, 1 failed, 2 misused, 3 partly done.\n"
-	      "A failure is one line on standard error: the command, the path, "
-	      "and why;\nwith\n.B \\-\\-json\nalso {\"error\": ...} on "
-	      "standard "
-	      "output.\n"
-	      ".SH NAMES\nThey are printed as they are. Only what would do "
-	      "something to a terminal, and\nbytes that are no UTF\\-8, are "
-	      "written as \\eooo, a byte each. With\n.B \\-\\-json\na byte "
-	      "that is no UTF\\-8 is U+FFFD and its two hexadecimal digits.\n"
-	      ".SH SEE ALSO\n",
-	      out);
-	fprintf(out, ".BR acached (1),\n.BR acached\\-%s (1)\n",
-		strcmp(group, "fs") == 0 ? "admin" : "fs");
+	fputs(man_conventions, out);
+	fprintf(out, ".SH SEE ALSO\n.BR acached (1),\n.BR acached\\-%s (1)\n",
+		is_fs ? "admin" : "fs");
 	return CLI_DONE;
 }
 
@@ -250,9 +318,8 @@ int cli_complete(FILE *out, int argc, char **argv)
 		argv += skipped;
 	}
 	if (argc == 2) {
-		for (c = cli_commands; c->group; c++)
-			if (strcmp(c->group, group) == 0 &&
-			    strncmp(c->name, last, strlen(last)) == 0)
+		for (c = cli_commands(group); c->group; c++)
+			if (strncmp(c->name, last, strlen(last)) == 0)
 				fprintf(out, "%s\n", c->name);
 		return CLI_DONE;
 	}

@@ -83,9 +83,10 @@ int jobs_look(struct cli *cli, struct jobs_seen *seen)
 	rv = cli_call(cli, client_jobs(seen->n == 1 ? seen->ids[0] : 0),
 		      on_jobs, seen);
 	if (!rv && seen->found < seen->n)
-		rv = err_set(&cli->err, -ENOENT,
-			     "%zu of %zu jobs are not known any more",
-			     seen->n - seen->found, seen->n);
+		rv = err_set(
+			&cli->err, -ENOENT,
+			"%zu of %zu jobs are no longer known to the master",
+			seen->n - seen->found, seen->n);
 	return rv;
 }
 
@@ -97,8 +98,8 @@ static void warn_of_room(struct cli *cli, const struct jobs_seen *s)
 	text_size(takes, sizeof(takes), s->takes);
 	text_size(room, sizeof(room), s->room);
 	cli_warn(cli,
-		 "the files take %s, and the workers have room for %s: what "
-		 "does not fit is left out",
+		 "the files need %s, but the workers have space for only %s: "
+		 "files that do not fit will be skipped",
 		 takes, room);
 	fflush(cli->errors);
 }
@@ -118,15 +119,16 @@ static void catch_interrupt(const struct cli *cli, const struct jobs_seen *seen,
 			    unsigned columns)
 {
 	snprintf(on_interrupt, sizeof(on_interrupt),
-		 "%sacached %s %s: job %llu%s on in the cluster%s\n",
+		 "%sacached %s %s: job %llu%s in the background%s\n",
 		 columns ? "\r\033[K" : "", cli->group, cli->command->name,
 		 (unsigned long long)seen->ids[0],
-		 seen->n > 1 ? " and those after it go" : " goes",
+		 seen->n > 1 ? " and the following jobs continue"
+			     : " continues",
 		 cli->command->run == cmd_load
-			 ? "; the same command with --progress tells how far "
-			   "it is, with --stop it ends it"
-			 : "; `acached fs getCmdStatus` tells how far it is, "
-			   "with --stop it ends it");
+			 ? "; repeat the command with --progress to check on "
+			   "it, or with --stop to cancel it"
+			 : "; use `acached fs getCmdStatus` to check on it, "
+			   "and add --stop to cancel it");
 	if (signal(SIGINT, interrupted) == SIG_IGN) /* by who started us */
 		signal(SIGINT, SIG_IGN);
 }
@@ -216,7 +218,7 @@ int jobs_finish(struct cli *cli, const char *path, const struct jobs_seen *s)
 	char done[32];
 
 	if (status != CLI_DONE)
-		cli_fail(cli, "%s: job %llu %s, %llu left out%s%s", path,
+		cli_fail(cli, "%s: job %llu %s, %llu skipped%s%s", path,
 			 (unsigned long long)s->ids[0], jobs_state(s),
 			 (unsigned long long)s->failed, s->error[0] ? ": " : "",
 			 s->error);

@@ -1,3 +1,8 @@
+/*
+ * Implements persist_wait.h: polls the master until a path has been written
+ * back to its storage, and reports the entries that cannot be.
+ */
+
 #include "cli/persist_wait.h"
 
 #include <errno.h>
@@ -8,23 +13,24 @@
 #include "cli/progress.h"
 #include "cli/text.h"
 
-struct waiting {
+struct persist_wait {
 	struct progress progress;
 	const char *path;
-	uint64_t since;
+	uint64_t since; /* from the last reply, for the next request */
 	bool done;
-	char left[64];
-	struct err trouble;  /* the last that was told */
-	bool troubled;       /* it still holds */
+	char left[64];       /* the remaining work, as text */
+	struct err error;    /* the error that was reported last */
+	bool failing;        /* the last reply also had an error */
 	uint64_t sum;        /* of the counts in the last reply */
-	uint64_t changed_ms; /* when it changed, or nothing was wrong */
+	uint64_t changed_ms; /* last reply with progress or without an error */
 };
 
-/* A trouble is told when it is another than before. */
+/* Shows progress.  An error is reported only if its code differs from that of
+ * the previous one. */
 static int on_persist(void *arg, const void *reply)
 {
 	const struct persist_reply *r = reply;
-	struct waiting *w = arg;
+	struct persist_wait *w = arg;
 	const int code = r->trouble       ? -(int)r->trouble
 			 : r->stalled.len ? -ETIME
 					  : 0;
@@ -33,22 +39,22 @@ static int on_persist(void *arg, const void *reply)
 
 	w->done = r->done;
 	w->since = r->since;
-	w->troubled = code;
+	w->failing = code;
 	if (r->done)
 		return 0;
 	if (!code || sum != w->sum)
 		w->changed_ms = loop_now_ms(w->progress.cli->loop);
 	w->sum = sum;
-	if (code && code != w->trouble.code) {
+	if (code && code != w->error.code) {
 		if (r->trouble)
-			err_set(&w->trouble, code, "%.*s", (int)r->why.len,
+			err_set(&w->error, code, "%.*s", (int)r->why.len,
 				r->why.ptr);
 		else
-			err_set(&w->trouble, code, "no progress: %.*s",
+			err_set(&w->error, code, "no progress: %.*s",
 				(int)r->stalled.len, r->stalled.ptr);
 		progress_clear(&w->progress);
-		cli_warn(w->progress.cli, "%s%s", TEXT_PATH(w->trouble.msg),
-			 r->trouble ? "; it is tried again" : "");
+		cli_warn(w->progress.cli, "%s%s", TEXT_PATH(w->error.msg),
+			 r->trouble ? "; retrying" : "");
 	}
 	text_size(bytes, sizeof(bytes), r->bytes);
 	snprintf(w->left, sizeof(w->left), "%" PRIu64 " %s and %s", r->entries,
@@ -56,24 +62,24 @@ static int on_persist(void *arg, const void *reply)
 	if (r->moved)
 		snprintf(moved, sizeof(moved),
 			 ", %" PRIu64 " files moved so far", r->moved);
-	progress_say(&w->progress, "%s to be persisted%s: %s", w->left, moved,
-		     TEXT_PATH(w->path));
+	progress_print(&w->progress, "%s to be persisted%s: %s", w->left, moved,
+		       TEXT_PATH(w->path));
 	return 0;
 }
 
-static bool has_time(const struct waiting *w, uint64_t end_ms,
-		     uint64_t patience_ms)
+static bool has_time(const struct persist_wait *w, uint64_t end_ms,
+		     uint64_t stall_ms)
 {
 	const uint64_t now_ms = loop_now_ms(w->progress.cli->loop);
 
 	return (!end_ms || now_ms < end_ms) &&
-	       (!patience_ms || now_ms < w->changed_ms + patience_ms);
+	       (!stall_ms || now_ms < w->changed_ms + stall_ms);
 }
 
 static int wait_until(struct cli *cli, const char *path, bool all,
-		      uint64_t end_ms, uint64_t patience_ms)
+		      uint64_t end_ms, uint64_t stall_ms)
 {
-	struct waiting w = { .path = path };
+	struct persist_wait w = { .path = path };
 	int rv = cli_connect(cli);
 
 	if (rv)
@@ -82,68 +88,69 @@ static int wait_until(struct cli *cli, const char *path, bool all,
 	do
 		rv = cli_call(cli, client_persist(cli_at(path), all, w.since),
 			      on_persist, &w);
-	while (!rv && !w.done && has_time(&w, end_ms, patience_ms));
+	while (!rv && !w.done && has_time(&w, end_ms, stall_ms));
 	progress_clear(&w.progress);
 	if (rv || w.done)
 		return rv;
-	return err_set(
-		&cli->err, -ETIMEDOUT,
-		"%s: the time is up with %s left, and persisting goes on%s%s",
-		path, w.left, w.troubled ? ": " : "",
-		w.troubled ? w.trouble.msg : "");
+	return err_set(&cli->err, -ETIMEDOUT,
+		       "%s: timed out with %s left; persisting continues in "
+		       "the background%s%s",
+		       path, w.left, w.failing ? ": " : "",
+		       w.failing ? w.error.msg : "");
 }
 
-int persisting_wait(struct cli *cli, const char *path, bool all,
-		    uint64_t end_ms)
+int persist_wait(struct cli *cli, const char *path, bool all, uint64_t end_ms)
 {
 	return wait_until(cli, path, all, end_ms, 0);
 }
 
-int persisting_try(struct cli *cli, const char *path, uint64_t end_ms,
-		   uint64_t patience_ms)
+int persist_wait_unless_stalled(struct cli *cli, const char *path,
+				uint64_t end_ms, uint64_t stall_ms)
 {
-	return wait_until(cli, path, true, end_ms, patience_ms);
+	return wait_until(cli, path, true, end_ms, stall_ms);
 }
 
-/* ---- what waiting does not persist ---- */
+/* ---- entries that waiting does not persist ---- */
 
-struct naming {
+struct unstored_report {
 	struct cli *cli;
 	struct unstored *out;
 	uint64_t ino;
 	bool in_mount;
-	uint64_t files, bytes; /* that only the cache has */
+	uint64_t files, bytes; /* unpersisted */
 };
 
 static const char *reason_text(uint32_t reason, uint32_t mode)
 {
 	switch (reason) {
 	case UNSTORED_NO_MOUNT:
-		return "it lies in no mount; move it into one";
+		return "it is outside all mounts; move it into a mount";
 	case UNSTORED_UNCOMMITTED:
-		return "its writer has not closed or synced it; name the file "
-		       "itself to persist it as it is";
+		return "its writer has not closed or synced it; run persist on "
+		       "the file itself to persist its current contents";
 	case UNSTORED_REFUSED:
-		return "the storage takes no file of this name; rename it";
+		return "the storage does not accept this file name; rename the "
+		       "file";
 	default:
-		return S_ISLNK(mode) ? "the storage holds no symbolic links"
+		return S_ISLNK(mode)
+			       ? "the storage does not support symbolic links"
 		       : S_ISDIR(mode)
-			       ? "the storage holds no directory "
-				 "without a file in it"
-			       : "the storage holds no entry of this type";
+			       ? "the storage does not support empty "
+				 "directories"
+			       : "the storage does not support this file type";
 	}
 }
 
 static int on_unstored(void *arg, const void *reply)
 {
 	const struct unstored_reply *r = reply;
-	struct naming *n = arg;
+	struct unstored_report *n = arg;
 	size_t i;
 
 	for (i = 0; i < r->paths.n && i < r->modes.n && i < r->reasons.n; i++) {
 		if (r->reasons.at[i] == UNSTORED_CONFLICT) {
 			cli_warn(n->cli,
-				 "%s has lost its name in a conflict with "
+				 "%s was renamed because of a conflict with "
 				 "another writer of the storage: merge or "
 				 "remove it",
 				 TEXT_SHOWN(r->paths.at[i]));
@@ -168,7 +175,7 @@ static int on_unstored(void *arg, const void *reply)
 static int on_stat(void *arg, const void *reply)
 {
 	const struct stat_reply *r = reply;
-	struct naming *n = arg;
+	struct unstored_report *n = arg;
 
 	n->ino = r->attr.ino ? r->attr.ino : r->attr.id;
 	n->in_mount = r->mount_path.len;
@@ -177,15 +184,15 @@ static int on_stat(void *arg, const void *reply)
 	if (n->in_mount || S_ISDIR(r->attr.mode))
 		return 0;
 	return err_set(&n->cli->err, -ENODEV,
-		       "%.*s lies in no mount, so no storage can have it: move "
-		       "it into one",
+		       "%.*s cannot be persisted because it is outside all "
+		       "mounts: move it into a mount",
 		       (int)r->path.len, (const char *)r->path.ptr);
 }
 
-int persisting_name_unstored(struct cli *cli, const char *path,
-			     struct unstored *out)
+int persist_report_unstored(struct cli *cli, const char *path,
+			    struct unstored *out)
 {
-	struct naming n = { .cli = cli, .out = out };
+	struct unstored_report n = { .cli = cli, .out = out };
 	char files[64];
 	int rv = cli_call(cli, client_stat(path, false), on_stat, &n);
 
@@ -199,13 +206,13 @@ int persisting_name_unstored(struct cli *cli, const char *path,
 	text_files(files, sizeof(files), n.files, n.bytes);
 	if (!rv && !n.in_mount && n.files)
 		cli_warn(cli,
-			 "%s has %s that only the cache has: in no mount, or "
-			 "written meanwhile",
+			 "%s has %s only in the cache: outside all mounts, or "
+			 "written while this command ran",
 			 TEXT_PATH(path), files);
 	else if (!rv && out->waiting)
 		cli_warn(cli,
-			 "%" PRIu64 " %s below %s changed meanwhile and %s not "
-			 "persisted yet",
+			 "%" PRIu64 " %s below %s changed while this command "
+			 "ran and %s not persisted yet",
 			 out->waiting, out->waiting == 1 ? "entry" : "entries",
 			 TEXT_PATH(path), out->waiting == 1 ? "is" : "are");
 	return rv;

@@ -1,28 +1,32 @@
-/* Commands that wait for a storage to have what was written. */
+/* Lets a command wait until written files have been persisted, that is, written
+ * back to their storage. */
 
 #pragma once
 
 #include "cli/cli.h"
 
-/* Waits for what is to be persisted at and below `path`, with `all` for what is
- * NOT_PERSISTED too, and shows what is left meanwhile and
- * what holds it up.  -ETIMEDOUT at `end_ms` of the loop's time, unless that is
- * 0.  On failure cli->err has the sentence. */
-int persisting_wait(struct cli *cli, const char *path, bool all,
-		    uint64_t end_ms);
-/* The same with `all`; it also fails once persisting has failed or stalled for
- * `patience_ms` with no change in what is left. */
-int persisting_try(struct cli *cli, const char *path, uint64_t end_ms,
-		   uint64_t patience_ms);
+/*
+ * Waits until the entries at and below `path` are persisted, and meanwhile
+ * shows progress and errors.  With `all`, NOT_PERSISTED entries (must_cache
+ * files) are persisted too.  Returns -ETIMEDOUT at the loop time `end_ms`,
+ * unless that is 0. On failure cli->err has the message.
+ */
+int persist_wait(struct cli *cli, const char *path, bool all, uint64_t end_ms);
+/* Like persist_wait() with `all`, but also gives up once persisting has
+ * failed or stalled for `stall_ms` without progress.  0 means no such limit. */
+int persist_wait_unless_stalled(struct cli *cli, const char *path,
+				uint64_t end_ms, uint64_t stall_ms);
 
-/* What the storage lacks at and below a path after a wait. */
+/* Counts the entries at and below a path that are still unpersisted after a
+ * wait. */
 struct unstored {
-	uint64_t entries;  /* that it will not get by waiting */
-	uint64_t stranded; /* those that are closed files without a storage */
-	uint64_t waiting;  /* entries that were changed meanwhile */
+	uint64_t entries;  /* cannot be persisted, however long one waits */
+	uint64_t stranded; /* of those: files in no mount, or with a refused
+			      name */
+	uint64_t waiting;  /* changed during the wait */
 };
 
-/* Warns of each such entry by its path.  -ENODEV: `path` is a file in no mount.
- */
-int persisting_name_unstored(struct cli *cli, const char *path,
-			     struct unstored *out);
+/* Prints a warning for each entry that cannot be persisted, and fills *out.
+ * Returns -ENODEV if `path` is a file outside all mounts. */
+int persist_report_unstored(struct cli *cli, const char *path,
+			    struct unstored *out);

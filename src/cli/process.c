@@ -160,10 +160,10 @@ int processes_find(struct cli *cli, const char *target, struct processes *out)
 		find_mountpoints(&s);
 	}
 	if (out->n == 0)
-		return err_set(
-			&cli->err, -ENOENT,
-			"%s: there is no such process; want " PROCESS_TARGETS,
-			target);
+		return err_set(&cli->err, -ENOENT,
+			       "%s: no such process; valid targets "
+			       "are " PROCESS_TARGETS,
+			       target);
 	return 0;
 }
 

@@ -1,3 +1,6 @@
+/* Implements progress.h: formats progress lines and limits how often they are
+ * printed. */
+
 #include "cli/progress.h"
 
 #include <inttypes.h>
@@ -6,7 +9,7 @@
 #include "cli/terminal.h"
 #include "cli/text.h"
 
-/* From one line to the next, at a terminal and elsewhere. */
+/* Minimum time between updates on a terminal, and in a file or pipe. */
 #define TERMINAL_MS 100
 #define LINE_MS     5000
 
@@ -24,21 +27,21 @@ uint64_t progress_took_ms(const struct progress *p)
 	return loop_now_ms(p->cli->loop) - p->start_ms;
 }
 
-void progress_say(struct progress *p, const char *fmt, ...)
+void progress_print(struct progress *p, const char *fmt, ...)
 {
 	const uint64_t now = progress_took_ms(p);
 	char line[512];
 	va_list ap;
 
-	if (p->columns ? p->shown && now - p->said_ms < TERMINAL_MS
-		       : now - p->said_ms < LINE_MS)
+	if (p->columns ? p->shown && now - p->printed_ms < TERMINAL_MS
+		       : now - p->printed_ms < LINE_MS)
 		return;
-	p->said_ms = now;
+	p->printed_ms = now;
 	p->shown = p->columns > 0;
 	va_start(ap, fmt);
 	vsnprintf(line, sizeof(line), fmt, ap);
 	va_end(ap);
-	if (p->columns) /* a line that is wrapped could not be erased */
+	if (p->columns) /* Truncate: a wrapped line could not be erased. */
 		fprintf(p->cli->errors, "\r\033[K%.*s", (int)p->columns - 1,
 			line);
 	else
@@ -58,12 +61,13 @@ void progress_count(struct progress *p, const struct progress_count *c,
 	text_size(done, sizeof(done), c->bytes_done);
 	text_size(all, sizeof(all), c->bytes);
 	text_size(per_s, sizeof(per_s), rate);
-	progress_say(p,
-		     "%3u%% %" PRIu64 "/%" PRIu64
-		     " files, %s of %s, %s/s, ETA %" PRIu64 " s%s",
-		     c->bytes ? (unsigned)(c->bytes_done * 100 / c->bytes) : 0,
-		     c->files_done, c->files, done, all, per_s,
-		     rate ? left / rate : 0, more);
+	progress_print(p,
+		       "%3u%% %" PRIu64 "/%" PRIu64
+		       " files, %s of %s, %s/s, ETA %" PRIu64 " s%s",
+		       c->bytes ? (unsigned)(c->bytes_done * 100 / c->bytes)
+				: 0,
+		       c->files_done, c->files, done, all, per_s,
+		       rate ? left / rate : 0, more);
 }
 
 void progress_clear(struct progress *p)

@@ -1,3 +1,5 @@
+/* Implements terminal.h with ioctl(2), termios and ANSI escape sequences. */
+
 #include "cli/terminal.h"
 
 #include <errno.h>
@@ -12,17 +14,18 @@
 #include "base/utf8.h"
 #include "runtime/watch.h"
 
-/* One a process, as signals are. */
+/* Global, because the signal handler must restore the terminal. */
 static struct {
 	struct termios before;
-	int fd; /* the terminal opened anew: a loop makes its descriptors
-		 * non-blocking, and the shell has the other */
+	/* The terminal, opened a second time: the loop makes its descriptors
+	 * non-blocking, and standard input is shared with the shell. */
+	int fd;
 	struct watch *watch; /* NULL: not open */
 	void (*quit)(void *arg);
 	void *arg;
 } keys;
 
-static const int deadly[] = { SIGINT, SIGTERM, SIGHUP, SIGQUIT };
+static const int fatal_signals[] = { SIGINT, SIGTERM, SIGHUP, SIGQUIT };
 
 static struct winsize size_of(FILE *f)
 {
@@ -40,7 +43,7 @@ unsigned terminal_columns(FILE *f)
 	return isatty(fileno(f)) ? size_of(f).ws_col : 0;
 }
 
-/* How many bytes of a line fit into `columns`. */
+/* Returns how many bytes of a UTF-8 line fit into `columns`. */
 static size_t fitting(const char *line, size_t len, unsigned columns)
 {
 	unsigned used = 0;
@@ -49,7 +52,7 @@ static size_t fitting(const char *line, size_t len, unsigned columns)
 	for (at = 0; at < len; at += n) {
 		n = utf8_length(line + at, len - at);
 		n += n == 0;
-		used += n > 2 ? 2 : 1; /* those of Asia and emoji are wide */
+		used += n > 2 ? 2 : 1; /* CJK characters and emoji are wide */
 		if (used > columns)
 			break;
 	}
@@ -81,14 +84,15 @@ bool terminal_agrees(FILE *f, const char *sentence)
 {
 	char answer[64];
 
-	fprintf(f, "%s.  Go on? [y/N] ", sentence);
+	fprintf(f, "%s.  Continue? [y/N] ", sentence);
 	fflush(f);
 	return fgets(answer, sizeof(answer), stdin) &&
 	       (strcasecmp(answer, "y\n") == 0 ||
 		strcasecmp(answer, "yes\n") == 0);
 }
 
-/* Not from the background, where that would stop us. */
+/* Restores the terminal's settings, except from a background job, which would
+ * be stopped by SIGTTOU. */
 static void restore(void)
 {
 	if (tcgetpgrp(STDIN_FILENO) == getpgrp())
@@ -126,8 +130,8 @@ void terminal_open(struct loop *loop, void (*quit)(void *arg), void *arg)
 		return;
 	keys.quit = quit;
 	keys.arg = arg;
-	for (i = 0; i < ARRAY_SIZE(deadly); i++)
-		signal(deadly[i], on_signal);
+	for (i = 0; i < ARRAY_SIZE(fatal_signals); i++)
+		signal(fatal_signals[i], on_signal);
 	now = keys.before;
 	now.c_lflag &= ~(tcflag_t)(ICANON | ECHO);
 	tcsetattr(STDIN_FILENO, TCSANOW, &now);
@@ -145,6 +149,6 @@ void terminal_close(void)
 	keys.watch = NULL;
 	close(keys.fd);
 	restore();
-	for (i = 0; i < ARRAY_SIZE(deadly); i++)
-		signal(deadly[i], SIG_DFL);
+	for (i = 0; i < ARRAY_SIZE(fatal_signals); i++)
+		signal(fatal_signals[i], SIG_DFL);
 }

@@ -1,4 +1,5 @@
-/* What a command shows at a terminal, and hears from it. */
+/* Terminal support for commands: full-screen output, confirmation prompts, and
+ * quitting with the q key. */
 
 #pragma once
 
@@ -7,23 +8,23 @@
 
 #include "runtime/loop.h"
 
-/* Columns of the terminal that `f` is; 0: it is none. */
+/* Returns the width of the terminal, or 0 if `f` is not a terminal. */
 unsigned terminal_columns(FILE *f);
 
-/* Shows lines in place of all that the terminal showed: of each as much as fits
- * into its width, and as many as fit into its height. */
+/* Clears the screen and prints `lines`, truncated to the terminal's width and
+ * height. */
 void terminal_show(FILE *f, const char *lines);
 
-/* Whether somebody sees `f` and types our standard input. */
+/* Returns whether both `f` and standard input are terminals. */
 bool terminal_can_ask(FILE *f);
-/* Shows a sentence, and asks whether to go on. */
+/* Prints `sentence` and asks whether to continue.  Returns true for yes. */
 bool terminal_agrees(FILE *f, const char *sentence);
 
 /*
- * The keys of the terminal that standard input is, as they are pressed and
- * without showing them, until terminal_close() or a signal ends the process.
- * `quit` is called on the loop for q and the end of input; never if standard
- * input is no terminal, or one that belongs to another command.
+ * Reads single key presses from standard input, without echo, until
+ * terminal_close() or a fatal signal restores the terminal.  Calls `quit` on
+ * the loop when q is pressed or the input ends.  Does nothing if standard input
+ * is not a terminal, or if the process is not in the foreground.
  */
 void terminal_open(struct loop *loop, void (*quit)(void *arg), void *arg);
 void terminal_close(void);

@@ -1,3 +1,6 @@
+/* Implements cluster.h: converts the master's replies about the cluster to
+ * JSON. */
+
 #include "show/cluster.h"
 
 #include <inttypes.h>
@@ -76,7 +79,7 @@ void worker_json_add(json_t *worker, const struct worker_report_reply *r)
 	json_object_set_new(worker, "copies", text_json_strings(&r->copies));
 }
 
-/* `index`: how far the master is that has answered. */
+/* `index` is the journal index of the master that sent the reply. */
 static json_t *json_member(const struct quorum_reply *q,
 			   const struct member_info *m, uint64_t index)
 {
@@ -87,7 +90,7 @@ static json_t *json_member(const struct quorum_reply *q,
 			      : m->votes         ? "follower"
 						 : "joins");
 
-	/* Only the leader knows how the others are. */
+	/* Only the leader knows the state of other masters. */
 	if (q->self != q->leader && m->id != q->self)
 		return o;
 	json_object_set_new(

@@ -1,3 +1,6 @@
+/* Implements counts.h: parses selected metrics from the Prometheus text format
+ * and sums them. */
+
 #include "show/counts.h"
 
 #include <stdlib.h>
@@ -57,7 +60,8 @@ void counts_read(struct sample_numbers *to, const struct metrics_reply *m)
 	}
 }
 
-/* A process that was started again has counted anew. */
+/* A counter that has decreased was reset by a restart, so its whole value is
+ * new. */
 void counts_add(struct sample_numbers *to, const struct sample_numbers *before,
 		const struct sample_numbers *now)
 {

@@ -1,11 +1,12 @@
-/* What a process has counted of reads and storages, out of its metrics. */
+/* Extracts read, cache and storage statistics from the metrics of processes and
+ * sums them, for `admin top`, `acached status` and the web UI. */
 
 #pragma once
 
 #include "show/json.h"
 
-/* Sums over processes; the first ones are counters, the others are as of now.
- */
+/* The metrics that are extracted.  Those before SAMPLE_COUNTERS are counters;
+ * the others are gauges. */
 enum sample_number {
 	READS_LOCAL,
 	READS_PEER,
@@ -42,16 +43,19 @@ struct sample_numbers {
 	uint64_t at[SAMPLE_NUMBERS];
 };
 
-/* Sets those that the reply has. */
+/* Copies the metrics that the reply contains into `to`; leaves the others
+ * unchanged. */
 void counts_read(struct sample_numbers *to, const struct metrics_reply *m);
-/* Adds what a process has counted since it had `before`, or, if that is NULL,
- * only what is as of now. */
+/* Adds one process to the sums in `to`: its gauges, and the increase of its
+ * counters from `before` to `now`.  If `before` is NULL, adds only the gauges.
+ */
 void counts_add(struct sample_numbers *to, const struct sample_numbers *before,
 		const struct sample_numbers *now);
 
 uint64_t counts_opens(const struct sample_numbers *n);
 uint64_t counts_ufs_errors(const struct sample_numbers *n);
 uint64_t counts_ufs_requests(const struct sample_numbers *n);
-/* "reads" and "bytes", by two of enum sample_number. */
+/* Returns {"reads": ..., "bytes": ...}.  Both arguments are values of enum
+ * sample_number. */
 json_t *counts_source_json(const struct sample_numbers *n, int reads,
 			   int bytes);

@@ -1,3 +1,6 @@
+/* Implements entry.h: converts the attributes and policies of files and
+ * directories to JSON. */
+
 #include "show/entry.h"
 
 #include <string.h>
@@ -124,10 +127,10 @@ json_t *text_json_attr(const struct attr *a)
 json_t *dirent_json(const struct dirent *e, const struct rules *rules,
 		    const char *path)
 {
-	const schema_bytes_array nobody = { NULL, 0 };
+	const schema_bytes_array no_origins = { NULL, 0 };
 	json_t *o = text_json_attr(&e->attr);
 
-	json_object_set_new(o, "rules", rules_json(rules, &nobody));
+	json_object_set_new(o, "rules", rules_json(rules, &no_origins));
 	json_object_set_new(o, "path", text_json(path, strlen(path)));
 	if (!S_ISDIR(e->attr.mode) && e->cached <= CACHED_ALL)
 		json_object_set_new(o, "cached",

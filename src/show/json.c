@@ -1,3 +1,6 @@
+/* Implements json.h: builds JSON strings from arbitrary bytes, and JSON numbers
+ * from 64-bit integers. */
+
 #include "show/json.h"
 
 #include <stdlib.h>

@@ -1,9 +1,11 @@
 /*
- * `admin backup` brings a checkpoint of the leader here, piece by piece, into a
- * file that gets its name when it is whole.
+ * Implements `admin backup`, which downloads a checkpoint of the masters'
+ * metadata from the leader.
  *
- * Another leader has not got that checkpoint, and one that is read slowly may
- * be gone before its end: then it begins anew.
+ * The checkpoint is fetched in pieces into FILE.part, which is renamed when it
+ * is complete.  The checkpoint can disappear during the download: a new leader
+ * does not have it, and an old one is eventually deleted.  The download then
+ * restarts.
  */
 
 #include <errno.h>
@@ -23,34 +25,35 @@
 
 #define PIECE    ((size_t)1 << 20)
 #define ATTEMPTS 3
-#define SHOW_MS  500 /* between two looks at the progress */
+#define SHOW_MS  500 /* between progress updates */
 #define END_MAX  4096
 
-struct backup {
+struct backup_command {
 	struct cli *cli;
-	const char *dest; /* as given */
-	bool replace;     /* a file that is there */
+	const char *dest; /* the argument */
+	bool replace;     /* overwrite an existing file */
 	char *file;       /* NULL: standard output, or not known yet */
-	char *part;       /* what it is called until it is whole */
+	char *part;       /* temporary name until the file is complete */
 	int fd;           /* -1: not open yet */
 
-	/* What the master said. */
-	uint64_t index;
-	char cluster[33];
-	uint8_t end[END_MAX];
+	/* From the master's reply. */
+	uint64_t index;       /* the last journal entry in the checkpoint */
+	char cluster[33];     /* cluster ID in hexadecimal */
+	uint8_t end[END_MAX]; /* trailer, written after the checkpoint */
 	size_t end_len;
 
 	uint64_t size, done; /* bytes of the checkpoint */
 	char *piece;
-	bool gone;         /* the checkpoint, before its end */
-	uint64_t shown_ms; /* when the progress was looked at last */
-	bool shown;        /* at all */
+	bool gone;         /* the checkpoint disappeared during the download */
+	uint64_t shown_ms; /* time of the last progress update */
+	bool shown;        /* progress was shown at least once */
 };
 
-/* ---- where to ---- */
+/* ---- the output file ---- */
 
-/* In a directory it is called by its cluster and the time. */
-static char *name_of(const struct backup *b)
+/* Returns the file name.  In a directory, the file is named after the cluster
+ * and the time. */
+static char *name_of(const struct backup_command *b)
 {
 	const time_t now = time(NULL);
 	struct stat st;
@@ -65,23 +68,24 @@ static char *name_of(const struct backup *b)
 			  when);
 }
 
-static int open_file(struct backup *b)
+static int open_file(struct backup_command *b)
 {
 	struct stat st;
 
 	b->file = name_of(b);
 	b->part = mem_printf("%s.part", b->file);
 	if (stat(b->file, &st) == 0 && !(b->replace && S_ISREG(st.st_mode)))
-		return err_set(&b->cli->err, -EEXIST, "%s is there already%s",
-			       b->file,
-			       S_ISREG(st.st_mode) ? "; --force replaces it"
-						   : ", and is no file");
+		return err_set(
+			&b->cli->err, -EEXIST, "%s already exists%s", b->file,
+			S_ISREG(st.st_mode) ? "; use --force to overwrite it"
+					    : " and is not a regular file");
 	b->fd = open(b->part, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
 	return b->fd < 0 ? err_set(&b->cli->err, -errno, "%s: %m", b->part) : 0;
 }
 
-/* 0, or why the file is not what it should be. */
-static int close_file(struct backup *b, int rv)
+/* Syncs and renames the file if `rv` is 0; removes it on any error.  Returns 0
+ * or the first error. */
+static int close_file(struct backup_command *b, int rv)
 {
 	if (b->fd < 0 || !b->file)
 		return rv;
@@ -99,17 +103,17 @@ static int close_file(struct backup *b, int rv)
 	return rv;
 }
 
-/* ---- what ---- */
+/* ---- the download ---- */
 
-static int on_begun(void *arg, const void *reply)
+static int on_backup_started(void *arg, const void *reply)
 {
 	const struct backup_reply *r = reply;
-	struct backup *b = arg;
+	struct backup_command *b = arg;
 	size_t i;
 
 	if (r->end.len > sizeof(b->end) || r->cluster.len != 16)
 		return err_set(&b->cli->err, ERR_BAD_MESSAGE,
-			       "the master's answer makes no sense");
+			       "the master sent a malformed reply");
 	for (i = 0; i < r->cluster.len; i++)
 		snprintf(b->cluster + 2 * i, 3, "%02x",
 			 ((const uint8_t *)r->cluster.ptr)[i]);
@@ -124,13 +128,13 @@ static int on_begun(void *arg, const void *reply)
 
 static int on_piece(void *arg, const void *reply)
 {
-	struct backup *b = arg;
+	struct backup_command *b = arg;
 
 	b->size = ((const struct checkpoint_reply *)reply)->size;
 	return 0;
 }
 
-static int put(struct backup *b, const void *data, size_t len)
+static int write_all(struct backup_command *b, const void *data, size_t len)
 {
 	const char *at = data;
 	ssize_t n;
@@ -146,7 +150,7 @@ static int put(struct backup *b, const void *data, size_t len)
 	return 0;
 }
 
-static void show_progress(struct backup *b)
+static void show_progress(struct backup_command *b)
 {
 	const uint64_t now = loop_now_ms(b->cli->loop);
 	const bool over = b->done >= b->size;
@@ -163,7 +167,7 @@ static void show_progress(struct backup *b)
 	b->shown = true;
 }
 
-static int bring_piece(struct backup *b)
+static int download_piece(struct backup_command *b)
 {
 	struct cli *cli = b->cli;
 	int rv = cli_call(cli,
@@ -173,9 +177,9 @@ static int bring_piece(struct backup *b)
 	b->gone = rv == -ENOENT;
 	if (!rv && !cli->data_got)
 		rv = err_set(&cli->err, ERR_BAD_MESSAGE,
-			     "the checkpoint ends too early");
+			     "the checkpoint is truncated");
 	if (!rv)
-		rv = put(b, b->piece, cli->data_got);
+		rv = write_all(b, b->piece, cli->data_got);
 	if (!rv) {
 		b->done += cli->data_got;
 		show_progress(b);
@@ -183,27 +187,28 @@ static int bring_piece(struct backup *b)
 	return rv;
 }
 
-/* One attempt. */
-static int bring(struct backup *b)
+/* Makes one attempt to download the whole backup. */
+static int download(struct backup_command *b)
 {
-	int rv = cli_call(b->cli, client_backup(), on_begun, b);
+	int rv = cli_call(b->cli, client_backup(), on_backup_started, b);
 
 	if (!rv && b->fd < 0)
 		rv = open_file(b);
 	do
-		rv = rv ? rv : bring_piece(b);
+		rv = rv ? rv : download_piece(b);
 	while (!rv && b->done < b->size);
-	return rv ? rv : put(b, b->end, b->end_len);
+	return rv ? rv : write_all(b, b->end, b->end_len);
 }
 
-/* What went to standard output cannot be taken back. */
-static bool can_begin_anew(struct backup *b)
+/* Truncates the file for another attempt.  Fails if data has already gone to
+ * standard output. */
+static bool rewind_output(struct backup_command *b)
 {
 	return b->done == 0 || (b->file && ftruncate(b->fd, 0) == 0 &&
 				lseek(b->fd, 0, SEEK_SET) == 0);
 }
 
-static int say_done(struct backup *b)
+static int print_result(struct backup_command *b)
 {
 	const uint64_t bytes = b->size + b->end_len;
 	char size[32];
@@ -226,22 +231,23 @@ static int say_done(struct backup *b)
 int cmd_backup(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 {
 	const bool to_stdout = strcmp(argv[0], "-") == 0;
-	struct backup b = { .cli = cli,
-			    .dest = argv[0],
-			    .replace = cli_flag(cli, 'f') > 0,
-			    .fd = to_stdout ? STDOUT_FILENO : -1 };
+	struct backup_command b = { .cli = cli,
+				    .dest = argv[0],
+				    .replace = cli_flag(cli, 'f') > 0,
+				    .fd = to_stdout ? STDOUT_FILENO : -1 };
 	unsigned i = 0;
 	int rv;
 
 	if (to_stdout && (cli->json || isatty(STDOUT_FILENO)))
-		return cli_misuse(cli, "- is for a pipe or a file, and without "
-				       "--json");
+		return cli_misuse(
+			cli, "DEST - requires standard output to be a pipe or "
+			     "a file, and cannot be used with --json");
 	b.piece = mem_resize(NULL, PIECE, 1);
 	do
-		rv = bring(&b);
-	while (rv && b.gone && ++i < ATTEMPTS && can_begin_anew(&b));
+		rv = download(&b);
+	while (rv && b.gone && ++i < ATTEMPTS && rewind_output(&b));
 	rv = close_file(&b, rv);
-	rv = rv ? cli_failed(cli) : say_done(&b);
+	rv = rv ? cli_failed(cli) : print_result(&b);
 	free(b.piece);
 	free(b.file);
 	free(b.part);

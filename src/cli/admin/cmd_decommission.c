@@ -1,5 +1,11 @@
-/* `admin decommission` and `recommission` take a worker out of what is cached
- * and back, `admin rebalance` moves what is cached to where it belongs. */
+/*
+ * Implements `admin decommission`, `recommission` and `rebalance`.
+ *
+ * Decommissioning copies a worker's data to other workers so that it can be
+ * stopped, and recommissioning returns it to service.  Rebalancing moves cached
+ * blocks to the workers that hashing assigns them to.  The master directs the
+ * copying; these commands start it and poll its progress.
+ */
 
 #include <errno.h>
 #include <stdlib.h>
@@ -9,21 +15,22 @@
 #include "cli/cli.h"
 #include "cli/text.h"
 
-#define LOOK_MS  500
-#define STUCK_MS 15000 /* three times in a row nothing more was copied */
+#define POLL_MS 500
+#define STUCK_MS \
+	15000 /* give up after three rounds of copying without progress */
 
-struct look {
+struct drain_progress {
 	struct cli *cli;
-	uint32_t worker; /* that is drained; 0: blocks are rebalanced */
-	bool live;       /* that worker */
-	uint64_t epoch;
+	uint32_t worker; /* the worker being drained; 0 when rebalancing */
+	bool live;       /* whether that worker is live */
+	uint64_t epoch;  /* changes with the set of workers */
 	struct replication_reply last;
 };
 
 static int on_workers(void *arg, const void *reply)
 {
 	const struct workers_reply *r = reply;
-	struct look *l = arg;
+	struct drain_progress *l = arg;
 	size_t i;
 
 	l->epoch = r->epoch;
@@ -36,20 +43,20 @@ static int on_workers(void *arg, const void *reply)
 
 static int on_replication(void *arg, const void *reply)
 {
-	struct look *l = arg;
+	struct drain_progress *l = arg;
 
 	l->last = *(const struct replication_reply *)reply;
 	return 0;
 }
 
 static void print_left(struct cli *cli, const char *what, uint64_t files,
-		       uint64_t bytes, uint64_t *said)
+		       uint64_t bytes, uint64_t *printed)
 {
 	char size[32];
 
-	if (cli->json || files == *said)
+	if (cli->json || files == *printed)
 		return;
-	*said = files;
+	*printed = files;
 	text_size(size, sizeof(size), bytes);
 	fprintf(cli->errors, "%llu files, %s %s\n", (unsigned long long)files,
 		size, what);
@@ -62,10 +69,10 @@ static void pause_ms(unsigned ms)
 	nanosleep(&t, NULL);
 }
 
-/* Asks how far it is.  That counts only while the workers stay the same: one
- * that is away has nothing to drain, and a new leader knows of no rebalancing.
- */
-static int look_once(struct look *l, uint64_t rate)
+/* Polls the progress.  The reply is discarded if the epoch has changed, because
+ * a worker that is down appears to have nothing to drain.  Rebalancing (`rate`
+ * > 0) is then requested again, because a new leader does not know about it. */
+static int poll_progress(struct drain_progress *l, uint64_t rate)
 {
 	const uint64_t epoch = l->epoch;
 	int rv = cli_call(l->cli, client_replication(), on_replication, l);
@@ -78,57 +85,63 @@ static int look_once(struct look *l, uint64_t rate)
 	return rate ? cli_call(l->cli, client_rebalance(rate), NULL, NULL) : 0;
 }
 
-/* What would be lost if the worker were stopped now comes before all else. */
-static int await_unpersisted(struct look *l)
+/* Waits until the worker holds no data that stopping it would lose: files being
+ * written, or the only replica of unpersisted files.  Returns an exit status.
+ */
+static int await_unpersisted(struct drain_progress *l)
 {
 	const struct replication_reply *r = &l->last;
-	uint64_t said = 0, stuck_ms = 0, open = 0;
+	uint64_t printed = 0, stuck_ms = 0, open = 0;
 	bool stuck;
 
-	for (;; pause_ms(LOOK_MS)) {
-		if (look_once(l, 0))
+	for (;; pause_ms(POLL_MS)) {
+		if (poll_progress(l, 0))
 			return cli_failed(l->cli);
 		if (!r->unpersisted_files && !r->open_drafts)
 			return CLI_DONE;
 		if (r->unpersisted_files)
-			print_left(l->cli, "are only there, and not persisted",
+			print_left(l->cli,
+				   "are unpersisted and only on this worker",
 				   r->unpersisted_files, r->unpersisted_bytes,
-				   &said);
+				   &printed);
 		else if (r->open_drafts != open && !l->cli->json)
 			fprintf(l->cli->errors,
-				"%llu files are being written there\n",
+				"%llu files are being written on this worker\n",
 				(unsigned long long)r->open_drafts);
 		stuck = r->unpersisted_failed == r->unpersisted_files &&
 			r->open_drafts >= open;
 		open = r->open_drafts;
-		stuck_ms = stuck ? stuck_ms + LOOK_MS : 0;
+		stuck_ms = stuck ? stuck_ms + POLL_MS : 0;
 		if (stuck_ms > STUCK_MS)
 			break;
 	}
 	if (r->unpersisted_files)
 		cli_fail(l->cli,
 			 "worker %u must not be stopped: %llu files are not "
-			 "persisted, and no other worker takes them; make room "
-			 "there, or use `acached fs persist`",
+			 "persisted and cannot be copied to another worker; "
+			 "free space on the other workers, or run `acached fs "
+			 "persist`",
 			 l->worker, (unsigned long long)r->unpersisted_files);
 	else
 		cli_fail(l->cli,
 			 "worker %u must not be stopped: %llu files are being "
-			 "written there; ask again when they are closed",
+			 "written on it; run this command again when they are "
+			 "closed",
 			 l->worker, (unsigned long long)r->open_drafts);
 	return CLI_PARTLY;
 }
 
-/* Until all is copied from `worker`, or moved at `rate`, or no more can be. */
+/* Waits until `worker` is drained or, if `rate` is not 0, until rebalancing has
+ * finished.  Gives up if copying is stuck.  Returns an exit status. */
 static int await_copies(struct cli *cli, uint32_t worker, uint64_t rate)
 {
-	struct look l = { .cli = cli, .worker = worker };
+	struct drain_progress l = { .cli = cli, .worker = worker };
 	const bool moves = rate > 0;
-	uint64_t said = 0, files, bytes, stuck = 0;
+	uint64_t printed = 0, files, bytes, stuck = 0;
 	int rv;
 
 	for (;;) {
-		if (look_once(&l, rate))
+		if (poll_progress(&l, rate))
 			return cli_failed(cli);
 		if (!moves &&
 		    (l.last.unpersisted_files || l.last.open_drafts)) {
@@ -139,28 +152,29 @@ static int await_copies(struct cli *cli, uint32_t worker, uint64_t rate)
 		files = moves ? l.last.move_files : l.last.retire_files;
 		bytes = moves ? l.last.move_bytes : l.last.retire_bytes;
 		if (l.last.settled && !moves && !l.live) {
-			cli_fail(
-				cli,
-				"worker %u is decommissioned, but it is not "
-				"running: what only it has could not be copied",
-				worker);
+			cli_fail(cli,
+				 "worker %u is decommissioned, but it is not "
+				 "running: data that only this worker holds "
+				 "could not be copied",
+				 worker);
 			return CLI_PARTLY;
 		}
 		if (l.last.settled && !files)
 			return CLI_DONE;
 		if (!l.last.settled && l.last.looked)
 			print_left(cli,
-				   moves ? "are not at home" : "are only there",
-				   files, bytes, &said);
+				   moves ? "are not on their home workers"
+					 : "are only on this worker",
+				   files, bytes, &printed);
 		stuck = l.last.failed && l.last.failed >= files ? stuck + 1 : 0;
-		if (stuck * LOOK_MS > STUCK_MS) {
+		if (stuck * POLL_MS > STUCK_MS) {
 			fprintf(cli->errors,
-				"%llu files cannot be copied: is there room on "
-				"the other workers?\n",
+				"%llu files cannot be copied: check that the "
+				"other workers have free space\n",
 				(unsigned long long)files);
 			return CLI_PARTLY;
 		}
-		pause_ms(LOOK_MS);
+		pause_ms(POLL_MS);
 	}
 }
 
@@ -174,11 +188,10 @@ static int parse_worker(struct cli *cli, const char *text, uint32_t *id)
 	n = strtoul(number, &end, 10);
 	if (errno || *end || end == number || *number == '-' || !n ||
 	    n > UINT32_MAX)
-		return cli_misuse(
-			cli,
-			"not the id of a worker: \"%s\"; admin report "
-			"names them",
-			text);
+		return cli_misuse(cli,
+				  "\"%s\" is not a worker ID; `acached admin "
+				  "report` lists the IDs",
+				  text);
 	*id = (uint32_t)n;
 	return CLI_DONE;
 }
@@ -201,10 +214,10 @@ static int decommission(struct cli *cli, const char *worker, bool back)
 					      "decommissioned", !back));
 	else
 		fprintf(cli->out, "worker %u %s\n", id,
-			back ? "caches again"
-			: cli_flag(cli, 'n')
-				? "is being emptied"
-				: "may be stopped: others have what it has");
+			back                 ? "is back in service"
+			: cli_flag(cli, 'n') ? "is being drained"
+					     : "may be stopped: other workers "
+					       "hold all of its data");
 	return CLI_DONE;
 }
 
@@ -226,7 +239,10 @@ int cmd_rebalance(struct cli *cli, int argc ATTR_UNUSED,
 	int rv = CLI_DONE;
 
 	if (text && (text_parse_size(text, &rate) || !rate))
-		return cli_misuse(cli, "no rate: \"%s\"", text);
+		return cli_misuse(cli,
+				  "--rate %s: expected a positive number of "
+				  "bytes per second, such as 100M",
+				  text);
 	if (cli_flag(cli, 's'))
 		rate = 0;
 	if (cli_call(cli, client_rebalance(rate), NULL, NULL))
@@ -239,10 +255,11 @@ int cmd_rebalance(struct cli *cli, int argc ATTR_UNUSED,
 		cli_print_json(cli,
 			       json_pack("{s:b}", "rebalancing", rate > 0));
 	else if (!rate)
-		fprintf(cli->out, "no more is moved\n");
+		fprintf(cli->out, "rebalancing has stopped\n");
 	else if (cli_flag(cli, 'n'))
-		fprintf(cli->out, "what is cached is being moved\n");
+		fprintf(cli->out, "rebalancing has started\n");
 	else
-		fprintf(cli->out, "what is cached is where it belongs\n");
+		fprintf(cli->out,
+			"all cached blocks are on their home workers\n");
 	return CLI_DONE;
 }

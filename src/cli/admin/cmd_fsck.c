@@ -37,9 +37,9 @@ struct fsck {
 enum kind { GONE, UNTOLD, NOT_THERE, N_KINDS };
 
 static const char *const kinds[N_KINDS] = {
-	[GONE] = "is held, but no version of a file any more",
-	[UNTOLD] = "is held, but the master does not know",
-	[NOT_THERE] = "is not held, but the master thinks so",
+	[GONE] = "is cached, but is no longer a version of any file",
+	[UNTOLD] = "is cached, but the master has no record of that",
+	[NOT_THERE] = "is not cached, but the master records it as cached",
 };
 
 /* One look at a worker. */
@@ -330,7 +330,7 @@ static void say_findings(struct fsck *f)
 		json_object_set_new(f->json, "findings", list);
 		cli_print_json(f->cli, f->json);
 	} else if (f->found) {
-		fprintf(f->cli->out, "%llu wrong\n",
+		fprintf(f->cli->out, "problems found: %llu\n",
 			(unsigned long long)f->found);
 	} else {
 		fputs("nothing is wrong\n", f->cli->out);
@@ -347,8 +347,8 @@ static int on_compared(void *arg, const void *reply)
 
 	for (i = 0; i < r->differ.n; i++, f->found++)
 		strings_add(&f->findings,
-			    mem_printf("the master at %.*s has another tree "
-				       "than most",
+			    mem_printf("the namespace of the master at %.*s "
+				       "differs from that of the majority",
 				       (int)r->differ.at[i].len,
 				       r->differ.at[i].ptr));
 	if (f->json)
@@ -357,8 +357,8 @@ static int on_compared(void *arg, const void *reply)
 	else if (r->masters > 1)
 		fprintf(f->cli->out, "%llu masters: %s\n",
 			(unsigned long long)r->masters,
-			r->differ.n ? "not all have the same tree"
-				    : "all have the same tree");
+			r->differ.n ? "not all have the same namespace"
+				    : "all have the same namespace");
 	return 0;
 }
 

@@ -65,10 +65,10 @@ int cmd_journal(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 	int rv = 0;
 
 	if (strcmp(argv[0], "dump") != 0)
-		return cli_misuse(cli, "\"%s\": only dump is known", argv[0]);
+		return cli_misuse(cli, "expected dump, not \"%s\"", argv[0]);
 	d.after = after ? strtoull(after, &end, 10) : 0;
 	if (after && (!after[0] || *end))
-		return cli_misuse(cli, "--after %s: want a number", after);
+		return cli_misuse(cli, "--after %s: expected a number", after);
 	while (d.more && !rv)
 		rv = cli_call(cli, client_journal(d.after), on_dump, &d);
 	if (rv && !cli->n_items)

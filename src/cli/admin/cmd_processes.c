@@ -94,7 +94,7 @@ int cmd_log_level(struct cli *cli, int argc ATTR_UNUSED,
 	if (cli_choice(cli, 'l') == CLI_NO_SUCH_CHOICE)
 		return CLI_USAGE;
 	if (module && !level)
-		return cli_misuse(cli, "--logName is for setting a --level");
+		return cli_misuse(cli, "--logName requires --level");
 	return ask_all(&r, client_log_level(module, level), on_levels);
 }
 
@@ -126,8 +126,8 @@ int cmd_logs(struct cli *cli, int argc ATTR_UNUSED, char **argv ATTR_UNUSED)
 	const unsigned long n = given ? strtoul(given, &end, 10) : LINES;
 
 	if (n == 0 || n > UINT32_MAX || (end && *end))
-		return cli_misuse(cli, "--lines %s: want a number from 1 on",
-				  given);
+		return cli_misuse(
+			cli, "--lines %s: expected a number, 1 or more", given);
 	return ask_all(&r, client_log_lines((uint32_t)n), on_lines);
 }
 
@@ -166,7 +166,7 @@ int cmd_config_in_use(struct cli *cli)
 
 	if (cli_flag(cli, 'e') || cli_flag(cli, 's'))
 		return cli_misuse(
-			cli, "--target goes with neither --explain nor --set");
+			cli, "--target cannot be used with --explain or --set");
 	return ask_all(&r, client_settings(), on_settings);
 }
 
@@ -235,6 +235,6 @@ int cmd_metrics(struct cli *cli, int argc, char **argv)
 	struct round r = { .cli = cli, .name = argc ? argv[0] : NULL };
 
 	if (!is_metric(&r))
-		return cli_misuse(cli, "no metric begins with %s", r.name);
+		return cli_misuse(cli, "no metric name begins with %s", r.name);
 	return ask_all(&r, client_metrics(), on_metrics);
 }

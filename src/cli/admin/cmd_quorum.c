@@ -1,5 +1,6 @@
-/* `admin quorum` shows the masters, and changes who is one and which leads; `fs
- * masterInfo` names them as Alluxio did. */
+/* Implements `admin quorum`, which lists, adds and removes masters and
+ * transfers the leadership, and `fs masterInfo`, which lists the masters in
+ * Alluxio's format. */
 
 #include <errno.h>
 #include <inttypes.h>
@@ -11,10 +12,10 @@
 #include "cli/text.h"
 #include "show/cluster.h"
 
-#define ANSWER_MS 2000
+#define TIMEOUT_MS 2000
 
-/* What a master says of the others; its strings are copies. */
-struct quorum {
+/* One master's view of the quorum.  The strings are owned by this struct. */
+struct quorum_view {
 	uint64_t self, leader, term;
 	uint8_t cluster[16];
 	struct quorum_member {
@@ -26,7 +27,7 @@ struct quorum {
 	json_t *json; /* of the members */
 };
 
-static void quorum_free(struct quorum *q)
+static void quorum_free(struct quorum_view *q)
 {
 	size_t i;
 
@@ -34,13 +35,13 @@ static void quorum_free(struct quorum *q)
 		free(q->members[i].address);
 	free(q->members);
 	json_decref(q->json);
-	*q = (struct quorum){ 0 };
+	*q = (struct quorum_view){ 0 };
 }
 
 static int on_quorum(void *arg, const void *reply)
 {
 	const struct quorum_reply *r = reply;
-	struct quorum *q = arg;
+	struct quorum_view *q = arg;
 	size_t i;
 
 	quorum_free(q);
@@ -66,7 +67,8 @@ static int on_quorum(void *arg, const void *reply)
 	return 0;
 }
 
-static const struct quorum_member *find(const struct quorum *q, uint64_t id)
+static const struct quorum_member *find(const struct quorum_view *q,
+					uint64_t id)
 {
 	size_t i;
 
@@ -76,8 +78,9 @@ static const struct quorum_member *find(const struct quorum *q, uint64_t id)
 	return NULL;
 }
 
-/* Any master knows who is one; the leader also how they are. */
-static int ask(struct cli *cli, struct quorum *q)
+/* Fetches the view of any master, then that of the leader if it can be reached.
+ * Every master knows the members, but only the leader knows their state. */
+static int fetch_quorum(struct cli *cli, struct quorum_view *q)
 {
 	const struct quorum_member *leader;
 	char *address;
@@ -89,33 +92,34 @@ static int ask(struct cli *cli, struct quorum *q)
 	if (!leader || !*leader->address)
 		return 0;
 	address = mem_str(leader->address);
-	cli_call_at(cli, address, ANSWER_MS, client_quorum(), on_quorum, q);
+	cli_call_at(cli, address, TIMEOUT_MS, client_quorum(), on_quorum, q);
 	free(address);
 	return 0;
 }
 
 /* ---- info ---- */
 
-static const char *role_of(const struct quorum *q,
+static const char *role_of(const struct quorum_view *q,
 			   const struct quorum_member *m)
 {
 	return m->id == q->leader ? "leader" : m->votes ? "follower" : "joins";
 }
 
-/* Only the leader knows how the others are. */
-static bool is_known(const struct quorum *q, const struct quorum_member *m)
+/* A follower knows only its own state; the leader knows that of all masters. */
+static bool is_known(const struct quorum_view *q, const struct quorum_member *m)
 {
 	return q->self == q->leader || m->id == q->self;
 }
 
-static uint64_t behind(const struct quorum *q, const struct quorum_member *m)
+static uint64_t behind(const struct quorum_view *q,
+		       const struct quorum_member *m)
 {
 	const struct quorum_member *self = find(q, q->self);
 
 	return self && self->index > m->index ? self->index - m->index : 0;
 }
 
-static void print_member(struct cli *cli, const struct quorum *q,
+static void print_member(struct cli *cli, const struct quorum_view *q,
 			 const struct quorum_member *m)
 {
 	char entries[24] = "?", heard[24] = "?";
@@ -134,10 +138,10 @@ static void print_member(struct cli *cli, const struct quorum *q,
 
 static int info(struct cli *cli)
 {
-	struct quorum q = { 0 };
+	struct quorum_view q = { 0 };
 	size_t i;
 
-	if (ask(cli, &q))
+	if (fetch_quorum(cli, &q))
 		return cli_failed(cli);
 	if (cli->json) {
 		cli_print_json(cli, json_pack("{s:o, s:O}", "term",
@@ -150,7 +154,8 @@ static int info(struct cli *cli)
 			print_member(cli, &q, &q.members[i]);
 	}
 	if (!q.leader)
-		cli_warn(cli, "no master leads: too few answer each other");
+		cli_warn(cli, "there is no leader: a majority of the masters "
+			      "must be able to reach each other");
 	quorum_free(&q);
 	return CLI_DONE;
 }
@@ -160,11 +165,11 @@ int cmd_master_info(struct cli *cli, int argc ATTR_UNUSED,
 {
 	json_t *all = json_array();
 	const struct quorum_member *leader;
-	struct quorum q = { 0 };
+	struct quorum_view q = { 0 };
 	const char *address, *comma = "";
 	size_t i;
 
-	if (ask(cli, &q)) {
+	if (fetch_quorum(cli, &q)) {
 		json_decref(all);
 		return cli_failed(cli);
 	}
@@ -218,25 +223,27 @@ static int on_removed(void *arg, const void *reply)
 	if (cli->json)
 		cli_print_json(cli, json_pack("{s:s}", "removed", id));
 	else
-		fprintf(cli->out, "%s is no master of this cluster\n", id);
+		fprintf(cli->out, "%s is no longer a master of this cluster\n",
+			id);
 	return 0;
 }
 
 static int add(struct cli *cli, const char *address)
 {
 	static const uint8_t none[16];
-	struct quorum ours = { 0 }, theirs = { 0 };
+	struct quorum_view ours = { 0 }, theirs = { 0 };
 	int rv = cli_call(cli, client_quorum(), on_quorum, &ours);
 
 	if (rv)
 		return cli_failed(cli);
-	rv = cli_call_at(cli, address, ANSWER_MS, client_quorum(), on_quorum,
+	rv = cli_call_at(cli, address, TIMEOUT_MS, client_quorum(), on_quorum,
 			 &theirs);
 	if (!rv && memcmp(theirs.cluster, none, 16) != 0 &&
 	    memcmp(theirs.cluster, ours.cluster, 16) != 0)
-		rv = err_set(&cli->err, -ESTALE,
-			     "it is the master of another cluster: start one "
-			     "with --join in an empty state directory");
+		rv = err_set(
+			&cli->err, -ESTALE,
+			"this master belongs to another cluster; start a new "
+			"master with --join and an empty state directory");
 	if (!rv)
 		rv = cli_call(cli, client_add_master(theirs.self, address),
 			      on_added, cli);
@@ -254,7 +261,8 @@ static int on_leader(void *arg, const void *reply)
 		cli_print_json(cli, json_pack("{s:o}", "leader",
 					      TEXT_JSON(r->leader)));
 	else
-		fprintf(cli->out, "%s leads\n", TEXT_SHOWN(r->leader));
+		fprintf(cli->out, "%s is now the leader\n",
+			TEXT_SHOWN(r->leader));
 	return 0;
 }
 
@@ -274,13 +282,13 @@ int cmd_quorum(struct cli *cli, int argc, char **argv)
 	if (strcmp(what, "transfer") == 0)
 		return run(cli, client_hand_over(master), on_leader);
 	if (strcmp(what, "add") != 0 && strcmp(what, "remove") != 0)
-		return cli_misuse(cli,
-				  "info, add, remove or transfer, not "
-				  "\"%s\"",
-				  argc > 1 ? argv[1] : what);
+		return cli_misuse(
+			cli,
+			"expected info, add, remove or transfer, not \"%s\"",
+			argc > 1 ? argv[1] : what);
 	if (!*master)
-		return cli_misuse(cli,
-				  "which master? see acached admin quorum");
+		return cli_misuse(cli, "MASTER is required; `acached admin "
+				       "quorum` lists the masters");
 	return strcmp(what, "add") == 0
 		       ? add(cli, master)
 		       : run(cli, client_remove_master(master), on_removed);

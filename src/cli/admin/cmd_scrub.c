@@ -48,7 +48,7 @@ static void on_state(void *arg, const void *reply)
 		a->p->name,
 		r->running  ? "running"
 		: r->passes ? "idle"
-			    : "not run since the start",
+			    : "not run since the worker started",
 		(unsigned long long)r->files, bytes, left,
 		(unsigned long long)r->damaged);
 }
@@ -100,13 +100,17 @@ int cmd_scrub(struct cli *cli, int argc, char **argv)
 	uint64_t bytes = 0; /* a second */
 
 	if (argc && !start && strcmp(argv[0], "status") != 0)
-		return cli_misuse(cli, "start or status, not \"%s\"", argv[0]);
+		return cli_misuse(cli, "expected start or status, not \"%s\"",
+				  argv[0]);
 	if (target && strncmp(target, "worker", strlen("worker")) != 0)
-		return cli_misuse(cli, "--target is worker or worker:ID");
+		return cli_misuse(cli, "--target must be worker or worker:ID");
 	if (rate && !start)
-		return cli_misuse(cli, "--rate is for start");
+		return cli_misuse(cli, "--rate can only be used with start");
 	if (rate && (text_parse_size(rate, &bytes) || !bytes))
-		return cli_misuse(cli, "no rate: \"%s\"", rate);
+		return cli_misuse(cli,
+				  "--rate %s: expected a positive number of "
+				  "bytes per second, such as 100M",
+				  rate);
 	cli->wait_ms = WAIT_MS;
 	return ask_workers(cli, target ? target : "worker", start, bytes);
 }

@@ -186,7 +186,7 @@ static void print_busiest(const struct top *t, FILE *out)
 	size_t i;
 
 	if (t->n_busy)
-		fprintf(out, "\nbusiest, by opens of the last %u s\n",
+		fprintf(out, "\nbusiest files, by opens in the last %u s\n",
 			BUSIEST_MS / 1000);
 	for (i = 0; i < t->n_busy; i++) {
 		const char *path = t->busy[i].path ? t->busy[i].path : "?";
@@ -210,16 +210,16 @@ static void print_screen(const struct top *t)
 	fprintf(out, "  %u workers, %u mountpoints here", t->sample.n_workers,
 		t->sample.n_mountpoints);
 	if (t->sample.silent)
-		fprintf(out, ", %u do not answer", t->sample.silent);
+		fprintf(out, ", %u not responding", t->sample.silent);
 	fprintf(out, "  %s", TEXT_PATH(t->cli->cluster));
-	fprintf(out, "\n\nreads, by %s\n",
+	fprintf(out, "\n\nreads, counted by %s\n",
 		t->sample.n_mountpoints ? "mountpoints here" : "workers");
 	print_source(t, out, "local", READS_LOCAL, BYTES_LOCAL);
 	print_source(t, out, "peer", READS_PEER, BYTES_PEER);
 	print_source(t, out, "under-storage", READS_UFS, BYTES_UFS);
 	print_hits(t, out);
 	fprintf(out,
-		"S3 requests      %10.1f/s %12s   %llu failed, %llu again\n",
+		"S3 requests      %10.1f/s %12s   %llu failed, %llu retried\n",
 		rate(t, counts_ufs_requests(s)), size_rate(t, s->at[UFS_BYTES]),
 		(unsigned long long)counts_ufs_errors(s),
 		(unsigned long long)s->at[UFS_RETRIES]);
@@ -376,8 +376,8 @@ static int take_number(struct cli *cli, int letter, double most, double *out)
 	n = strtod(text, &end);
 	if (end == text || *end || !(n > 0) || n > most)
 		return cli_misuse(cli,
-				  "\"%s\": want a number above 0, %g at "
-				  "most",
+				  "\"%s\": expected a number greater than 0 "
+				  "and at most %g",
 				  text, most);
 	*out = n;
 	return 0;

@@ -61,8 +61,8 @@ int cmd_upgrade(struct cli *cli, int argc, char **argv)
 	int rv;
 
 	if (!finalize && strcmp(action, "status") != 0)
-		return cli_misuse(cli, "status or finalize, not \"%s\"",
-				  action);
+		return cli_misuse(
+			cli, "expected status or finalize, not \"%s\"", action);
 	rv = cli_call(cli, client_upgrade(finalize), upgrade_on_reply, &c);
 	if (rv == -EOPNOTSUPP)
 		rv = err_set(&cli->err, rv,

@@ -1,10 +1,11 @@
 /*
- * The side of a copy that is the namespace.
+ * Reads and writes the namespace for the file copier (side.h).
  *
- * A file is read in the version that the walk has found.  One that is written
- * is created, gets its bytes by a writer, is committed and then renamed.  As
- * cache_through the commit does not wait for the storage, which is waited
- * for at the end: so that gets it once, under its own name.
+ * A source file is read in the version that the listing found.  A destination
+ * file is created under a temporary name, written, committed and then renamed.
+ * With the write type cache_through, the commit does not wait for the storage;
+ * the copy waits at its end instead.  The storage thus receives each file once,
+ * under its final name.
  */
 
 #include <errno.h>
@@ -35,13 +36,13 @@ static int describe(void *arg, const struct dirent *e)
 	return 0;
 }
 
-static int cluster_look(struct cli *cli, const char *path,
+static int cluster_stat(struct cli *cli, const char *path,
 			struct copy_item *out)
 {
 	const int rv = list_self(cli, path, false, describe, out);
 	const struct err why = cli->err;
 
-	return rv ? copy_explain(&cli->err, rv, path, why.msg) : 0;
+	return rv ? copy_set_error(&cli->err, rv, path, why.msg) : 0;
 }
 
 static int take_mode(void *mode, const void *reply)
@@ -50,25 +51,26 @@ static int take_mode(void *mode, const void *reply)
 	return 0;
 }
 
-/* A copy into the cluster goes on while the storage is down. */
-static int cluster_look_to_write(struct cli *cli, const char *path,
+/* Unlike an ordinary stat, this lets a copy into the cluster proceed while the
+ * storage is down. */
+static int cluster_stat_to_write(struct cli *cli, const char *path,
 				 uint32_t *mode)
 {
 	const int rv =
 		cli_call(cli, client_stat_to_write(path), take_mode, mode);
 	const struct err why = cli->err;
 
-	return rv ? copy_explain(&cli->err, rv, path, why.msg) : 0;
+	return rv ? copy_set_error(&cli->err, rv, path, why.msg) : 0;
 }
 
-struct walking {
+struct source_walk {
 	struct copy *copy;
 	struct copy_root *root;
 };
 
 static int on_walked(void *arg, const struct dirent *e, const char *path)
 {
-	const struct walking *w = arg;
+	const struct source_walk *w = arg;
 	struct copy_item item;
 
 	describe(&item, e);
@@ -78,7 +80,7 @@ static int on_walked(void *arg, const struct dirent *e, const char *path)
 
 static int cluster_walk(struct copy *c, struct copy_root *root)
 {
-	struct walking walking = { c, root };
+	struct source_walk walking = { c, root };
 	struct list_walk w = {
 		.cli = c->cli,
 		.recursive = true,
@@ -207,7 +209,7 @@ static int cluster_finish(struct copy *c, const struct copy_item *item,
 
 static void cluster_open(struct copy_file *f)
 {
-	copy_file_staged(f, 0, NULL);
+	copy_file_stage_done(f, 0, NULL);
 }
 
 static void on_read(struct client_read *read, ssize_t n)
@@ -242,17 +244,17 @@ static struct copy_file *file_of(struct cluster_call *call)
 	return container_of(call, struct copy_file, call);
 }
 
-static void ask(struct copy_file *f, struct client_operation operation,
-		cluster_done_fn done)
+static void start_call(struct copy_file *f, struct client_operation operation,
+		       cluster_done_fn done)
 {
 	f->call = (struct cluster_call){ 0 };
 	client_run(f->copy->cli->client, &f->call, operation, done);
 }
 
-static void on_staged(struct cluster_call *call, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_stage_done(struct cluster_call *call, int code,
+			  const void *reply ATTR_UNUSED)
 {
-	copy_file_staged(file_of(call), code, call->err.msg);
+	copy_file_stage_done(file_of(call), code, call->err.msg);
 }
 
 static void on_created(struct cluster_call *call, int code, const void *reply)
@@ -262,7 +264,7 @@ static void on_created(struct cluster_call *call, int code, const void *reply)
 	struct write_plan plan;
 
 	if (code) {
-		on_staged(call, code, NULL);
+		on_stage_done(call, code, NULL);
 		return;
 	}
 	f->has_temporary = true;
@@ -281,27 +283,30 @@ static void on_created(struct cluster_call *call, int code, const void *reply)
 				       .plan = &plan,
 				       .anew = true,
 			       });
-	copy_file_staged(f, 0, NULL);
+	copy_file_stage_done(f, 0, NULL);
 }
 
-static void on_looked(struct cluster_call *call, int code,
-		      const void *reply ATTR_UNUSED)
+static void on_destination_stat(struct cluster_call *call, int code,
+				const void *reply ATTR_UNUSED)
 {
 	struct copy_file *f = file_of(call);
 
 	if (code == -ENOENT)
-		ask(f, create_like(f->copy, f->item, f->temporary), on_created);
+		start_call(f, create_like(f->copy, f->item, f->temporary),
+			   on_created);
 	else
-		copy_file_staged(f, code ? code : -EEXIST, call->err.msg);
+		copy_file_stage_done(f, code ? code : -EEXIST, call->err.msg);
 }
 
-/* The rename at the end would refuse too, but after all bytes. */
+/* Checks for an existing file first.  The final rename would also fail, but
+ * only after all data was copied. */
 static void cluster_create(struct copy_file *f)
 {
 	if (f->item->root->merges && !f->copy->replace)
-		ask(f, client_stat_to_write(f->to), on_looked);
+		start_call(f, client_stat_to_write(f->to), on_destination_stat);
 	else
-		ask(f, create_like(f->copy, f->item, f->temporary), on_created);
+		start_call(f, create_like(f->copy, f->item, f->temporary),
+			   on_created);
 }
 
 static void on_written(struct writer_op *op, ssize_t result)
@@ -334,15 +339,15 @@ static void on_committed(struct writer_op *op, ssize_t result)
 	struct copy_file *f = container_of(op, struct copy_file, commit);
 
 	if (result < 0) {
-		copy_file_staged(f, (int)result, op->err.msg);
+		copy_file_stage_done(f, (int)result, op->err.msg);
 		return;
 	}
 	close_writer(f);
-	ask(f,
-	    client_rename(cli_at(f->temporary), cli_at(f->to),
-			  f->copy->replace ? CLIENT_RENAME_OVER
-					   : CLIENT_RENAME_KEEP),
-	    on_staged);
+	start_call(f,
+		   client_rename(cli_at(f->temporary), cli_at(f->to),
+				 f->copy->replace ? CLIENT_RENAME_OVER
+						  : CLIENT_RENAME_KEEP),
+		   on_stage_done);
 }
 
 static void on_resized(struct writer_op *op, ssize_t result)
@@ -350,7 +355,7 @@ static void on_resized(struct writer_op *op, ssize_t result)
 	struct copy_file *f = container_of(op, struct copy_file, resize);
 
 	if (result < 0) {
-		copy_file_staged(f, (int)result, op->err.msg);
+		copy_file_stage_done(f, (int)result, op->err.msg);
 		return;
 	}
 	f->commit = (struct writer_op){
@@ -362,7 +367,7 @@ static void on_resized(struct writer_op *op, ssize_t result)
 	writer_run(f->writer, &f->commit);
 }
 
-static void cluster_keep(struct copy_file *f)
+static void cluster_commit(struct copy_file *f)
 {
 	f->resize = (struct writer_op){
 		.verb = WRITER_RESIZE,
@@ -378,12 +383,13 @@ static void cluster_keep(struct copy_file *f)
 static void cluster_discard(struct copy_file *f)
 {
 	close_writer(f);
-	ask(f, client_remove(cli_at(f->temporary), REMOVE_FILE), on_staged);
+	start_call(f, client_remove(cli_at(f->temporary), REMOVE_FILE),
+		   on_stage_done);
 }
 
 const struct copy_side copy_cluster = {
-	.look = cluster_look,
-	.look_to_write = cluster_look_to_write,
+	.stat = cluster_stat,
+	.stat_to_write = cluster_stat_to_write,
 	.walk = cluster_walk,
 	.make = cluster_make,
 	.finish = cluster_finish,
@@ -392,6 +398,6 @@ const struct copy_side copy_cluster = {
 	.cancel_read = cluster_cancel_read,
 	.create = cluster_create,
 	.write = cluster_write,
-	.keep = cluster_keep,
+	.commit = cluster_commit,
 	.discard = cluster_discard,
 };

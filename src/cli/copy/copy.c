@@ -1,9 +1,12 @@
 /*
- * Runs a copy: finds its items, makes directories and links one after the
- * other, keeps `parallel` files under way (copy_file.c), and at last finishes
- * directories, the deepest first.
+ * Runs a copy of files and directory trees (see copy.h).
  *
- * A failure that the next file would have too, such as a full cache, stops it.
+ * It lists the source, creates directories and symbolic links one at a time,
+ * copies up to `parallel` files at once (file.c), and finally sets the
+ * attributes of the directories, deepest first.
+ *
+ * An error that would also hit the next file, such as a full cache, stops the
+ * whole copy.
  */
 
 #include <errno.h>
@@ -22,7 +25,8 @@
 
 #define TICK_MS      100
 #define DISK_THREADS 8
-#define ROOM_SHARE   4 /* files under way take this part of a worker at most */
+/* Files in flight may fill at most a quarter of the smallest worker. */
+#define CAPACITY_DIVISOR 4
 
 /* Paths. */
 
@@ -52,7 +56,7 @@ char *copy_temporary(const char *path)
 	return temp_name_for_copy(path, number);
 }
 
-static bool lies_in(const char *path, const char *dir)
+static bool is_within(const char *path, const char *dir)
 {
 	const size_t len = path_trimmed(dir, strlen(dir));
 
@@ -62,11 +66,13 @@ static bool lies_in(const char *path, const char *dir)
 int copy_refuse_itself(struct cli *cli, const char *from, const char *to)
 {
 	if (strcmp(from, to) == 0)
-		return err_set(&cli->err, -EINVAL, "%s is its own destination",
-			       from);
-	if (lies_in(to, from))
 		return err_set(&cli->err, -EINVAL,
-			       "%s cannot go into itself, to %s", from, to);
+			       "%s is both the source and the destination",
+			       from);
+	if (is_within(to, from))
+		return err_set(&cli->err, -EINVAL,
+			       "cannot copy or move %s into itself, to %s",
+			       from, to);
 	return 0;
 }
 
@@ -75,9 +81,9 @@ int copy_is_directory(struct cli *cli, const struct copy_place *place)
 	struct copy_item there = { 0 };
 	const struct copy_side *side = place->side;
 	const int rv =
-		side->look_to_write
-			? side->look_to_write(cli, place->path, &there.mode)
-			: side->look(cli, place->path, &there);
+		side->stat_to_write
+			? side->stat_to_write(cli, place->path, &there.mode)
+			: side->stat(cli, place->path, &there);
 
 	free(there.target);
 	return rv ? rv : S_ISDIR(there.mode);
@@ -103,12 +109,13 @@ int copy_destination(struct cli *cli, const char *from, bool content,
 	return 0;
 }
 
-int copy_explain(struct err *err, int code, const char *path, const char *why)
+int copy_set_error(struct err *err, int code, const char *path, const char *why)
 {
 	if (code == -EEXIST)
-		return err_set(err, code,
-			       "%s is there already; --force replaces files",
-			       path);
+		return err_set(
+			err, code,
+			"%s already exists; use --force to overwrite files",
+			path);
 	if (!why || !*why)
 		why = err_text(code);
 	if (strstr(why, path))
@@ -116,7 +123,7 @@ int copy_explain(struct err *err, int code, const char *path, const char *why)
 	return err_set(err, code, "%s: %s", path, why);
 }
 
-/* What is to be copied. */
+/* The list of items. */
 
 void copy_found(struct copy *c, struct copy_root *root, const char *path,
 		const struct copy_item *item)
@@ -124,9 +131,9 @@ void copy_found(struct copy *c, struct copy_root *root, const char *path,
 	const char *top = root->from.path;
 	struct copy_item *i;
 
-	if (c->n_items == c->room) {
-		c->room = c->room ? 2 * c->room : 64;
-		c->items = mem_resize(c->items, c->room, sizeof(*c->items));
+	if (c->n_items == c->capacity) {
+		c->capacity = c->capacity ? 2 * c->capacity : 64;
+		c->items = mem_resize(c->items, c->capacity, sizeof(*c->items));
 	}
 	i = &c->items[c->n_items++];
 	*i = *item;
@@ -139,8 +146,9 @@ void copy_found(struct copy *c, struct copy_root *root, const char *path,
 	}
 }
 
-/* Whether anything is at `to`, or else whether its directory is there. */
-static int look_at_destination(struct cli *cli, const struct copy_place *to)
+/* Returns 1 if `to` exists, 0 if only its parent directory does, or an error.
+ */
+static int stat_destination(struct cli *cli, const struct copy_place *to)
 {
 	const char *slash = memrchr(to->path, '/',
 				    path_trimmed(to->path, strlen(to->path)));
@@ -156,7 +164,8 @@ static int look_at_destination(struct cli *cli, const struct copy_place *to)
 	free(above.path);
 	if (rv == -ENOENT)
 		return err_set(&cli->err, rv,
-			       "%s: there is no directory above it", to->path);
+			       "%s: the parent directory does not exist",
+			       to->path);
 	return rv < 0 ? rv : 0;
 }
 
@@ -165,15 +174,16 @@ int copy_add(struct copy *c, const struct copy_place *from,
 {
 	struct copy_item top = { 0 };
 	struct copy_root *root;
-	int rv = from->side->look(c->cli, from->path, &top);
+	int rv = from->side->stat(c->cli, from->path, &top);
 
 	if (!rv && S_ISDIR(top.mode) && !c->recursive)
 		rv = err_set(&c->cli->err, -EISDIR,
-			     "%s is a directory; -R copies it", from->path);
+			     "%s is a directory; use -R to copy it",
+			     from->path);
 	if (!rv && from->side == to->side)
 		rv = copy_refuse_itself(c->cli, from->path, to->path);
 	if (!rv)
-		rv = look_at_destination(c->cli, to);
+		rv = stat_destination(c->cli, to);
 	if (rv < 0) {
 		free(top.target);
 		return rv;
@@ -212,10 +222,10 @@ void copy_close(struct copy *c)
 
 /* Failures and signals. */
 
-static void leave_out(struct copy *c, struct copy_item *item,
+static void skip_item(struct copy *c, struct copy_item *item,
 		      const struct err *err)
 {
-	item->state = COPY_LEFT_OUT;
+	item->state = COPY_SKIPPED;
 	item->root->incomplete = true;
 	if (c->stopping)
 		return;
@@ -225,24 +235,24 @@ static void leave_out(struct copy *c, struct copy_item *item,
 		      err_errno(err->code) == ENOSPC || err->code == -EDQUOT;
 }
 
-static const int deadly[] = { SIGINT, SIGTERM, SIGHUP };
+static const int fatal_signals[] = { SIGINT, SIGTERM, SIGHUP };
 static volatile sig_atomic_t caught;
 
-/* A second one ends the process at once. */
+/* A second signal terminates the process at once. */
 static void on_signal(int number)
 {
 	caught = number;
 	signal(number, SIG_DFL);
 }
 
-/* Those that who started us ignores stay so. */
+/* Signals that the parent process set to be ignored stay ignored. */
 static void handle_signals(void (*handler)(int))
 {
 	size_t i;
 
-	for (i = 0; i < ARRAY_SIZE(deadly); i++)
-		if (signal(deadly[i], handler) == SIG_IGN)
-			signal(deadly[i], SIG_IGN);
+	for (i = 0; i < ARRAY_SIZE(fatal_signals); i++)
+		if (signal(fatal_signals[i], handler) == SIG_IGN)
+			signal(fatal_signals[i], SIG_IGN);
 }
 
 static void on_tick(struct timer *t)
@@ -261,13 +271,13 @@ static void on_tick(struct timer *t)
 
 /* Directories and links. */
 
-static void leave_out_below(struct copy *c, const struct copy_item *dir)
+static void skip_below(struct copy *c, const struct copy_item *dir)
 {
 	struct copy_item *i = &c->items[dir - c->items];
 
 	for (; i < c->items + c->n_items && i->root == dir->root; i++)
-		if (lies_in(i->below, dir->below))
-			i->state = COPY_LEFT_OUT;
+		if (is_within(i->below, dir->below))
+			i->state = COPY_SKIPPED;
 }
 
 static void make_item(struct copy *c, struct copy_item *item)
@@ -275,20 +285,21 @@ static void make_item(struct copy *c, struct copy_item *item)
 	const bool can = S_ISDIR(item->mode) || S_ISLNK(item->mode);
 	char *path = can ? copy_to_path(item) : copy_from_path(item);
 	struct err err;
-	const int rv = can ? item->root->to.side->make(c, item, path)
-			   : err_set(&c->cli->err, -EINVAL,
-				     "it is no file, directory or link");
+	const int rv =
+		can ? item->root->to.side->make(c, item, path)
+		    : err_set(&c->cli->err, -EINVAL,
+			      "not a regular file, directory or symbolic link");
 
 	item->state = rv == 1 ? COPY_MERGED : COPY_MADE;
 	if (rv == -EEXIST && S_ISDIR(item->mode))
-		err_set(&err, rv, "%s is there already, and is no directory",
+		err_set(&err, rv, "%s already exists and is not a directory",
 			path);
 	else if (rv < 0)
-		copy_explain(&err, rv, path, c->cli->err.msg);
+		copy_set_error(&err, rv, path, c->cli->err.msg);
 	if (rv < 0)
-		leave_out(c, item, &err);
+		skip_item(c, item, &err);
 	if (rv < 0 && S_ISDIR(item->mode))
-		leave_out_below(c, item);
+		skip_below(c, item);
 	free(path);
 }
 
@@ -299,16 +310,16 @@ static void finish_item(struct copy *c, struct copy_item *item)
 	struct err err;
 
 	if (rv) {
-		copy_explain(&err, rv, path, c->cli->err.msg);
-		leave_out(c, item, &err);
+		copy_set_error(&err, rv, path, c->cli->err.msg);
+		skip_item(c, item, &err);
 	}
 	free(path);
 }
 
 /* Files. */
 
-/* Half-written files cannot be persisted, so too many of them would fill a
- * worker and wait for each other. */
+/* Limits the bytes in flight.  Partly written files cannot be persisted, so too
+ * many of them would fill a worker and wait for each other's space. */
 static int on_workers(void *arg, const void *reply)
 {
 	const schema_worker_info_array *all =
@@ -318,8 +329,8 @@ static int on_workers(void *arg, const void *reply)
 
 	for (w = all->at; w < all->at + all->n; w++)
 		if (w->live && w->capacity &&
-		    w->capacity / ROOM_SHARE < c->most_bytes)
-			c->most_bytes = w->capacity / ROOM_SHARE;
+		    w->capacity / CAPACITY_DIVISOR < c->max_bytes_in_flight)
+			c->max_bytes_in_flight = w->capacity / CAPACITY_DIVISOR;
 	return 0;
 }
 
@@ -330,16 +341,16 @@ static void begin_files(struct copy *c)
 
 	for (; c->next < c->n_items && !c->stopping; c->next++) {
 		item = &c->items[c->next];
-		if (item->state != COPY_WAITS)
+		if (item->state != COPY_PENDING)
 			continue;
-		if (c->at_work == c->parallel ||
-		    (c->at_work &&
-		     c->bytes_at_work + item->length > c->most_bytes))
+		if (c->in_flight == c->parallel ||
+		    (c->in_flight && c->bytes_in_flight + item->length >
+					     c->max_bytes_in_flight))
 			return;
 		while (f->item)
 			f++;
-		c->at_work++;
-		c->bytes_at_work += f->counted = item->length;
+		c->in_flight++;
+		c->bytes_in_flight += f->counted = item->length;
 		copy_file_start(f, c, item);
 	}
 }
@@ -350,18 +361,18 @@ void copy_file_ended(struct copy_file *f)
 
 	if (f->err.code) {
 		c->count.bytes_done -= f->bytes_done;
-		leave_out(c, f->item, &f->err);
+		skip_item(c, f->item, &f->err);
 	} else {
 		c->count.files_done++;
 		f->item->state = COPY_MADE;
 		f->item->root->files++;
 		f->item->root->bytes += f->item->length;
 	}
-	c->at_work--;
-	c->bytes_at_work -= f->counted;
+	c->in_flight--;
+	c->bytes_in_flight -= f->counted;
 	f->item = NULL;
 	begin_files(c);
-	if (!c->at_work)
+	if (!c->in_flight)
 		loop_uv_stop(c->cli->loop);
 }
 
@@ -369,7 +380,7 @@ static void on_writers_finished(void *owner)
 {
 	struct copy *c = owner;
 
-	c->at_work--;
+	c->in_flight--;
 	loop_uv_stop(c->cli->loop);
 }
 
@@ -385,15 +396,15 @@ static void copy_files(struct copy *c)
 	if (!c->parallel)
 		c->parallel = COPY_PARALLEL;
 	c->files = mem_array(c->parallel, sizeof(*c->files));
-	c->most_bytes = UINT64_MAX;
+	c->max_bytes_in_flight = UINT64_MAX;
 	if (c->count.files > 1 && c->roots[0]->to.side == &copy_cluster)
 		cli_call(c->cli, client_workers(), on_workers, c);
 	begin_files(c);
-	while (c->at_work)
+	while (c->in_flight)
 		loop_uv_run(c->cli->loop);
-	c->at_work++;
+	c->in_flight++;
 	writers_finish(c->cli->client, on_writers_finished, c);
-	while (c->at_work)
+	while (c->in_flight)
 		loop_uv_run(c->cli->loop);
 	for (i = 0; i < c->parallel; i++)
 		copy_file_close(&c->files[i]);
@@ -410,7 +421,7 @@ static void wait_for_storages(struct copy *c)
 	for (i = 0; i < c->n_roots && !c->stopping; i++) {
 		root = c->roots[i];
 		if (root->through && root->files &&
-		    persisting_wait(c->cli, root->to.path, false, 0)) {
+		    persist_wait(c->cli, root->to.path, false, 0)) {
 			cli_failed_at(c->cli, root->to.path);
 			root->incomplete = true;
 		}
@@ -426,12 +437,12 @@ void copy_run(struct copy *c)
 	handle_signals(on_signal);
 	loop_timer_start(c->cli->loop, &c->tick, TICK_MS, on_tick);
 	for (i = 0; i < c->n_items && !c->stopping; i++)
-		if (c->items[i].state == COPY_WAITS &&
+		if (c->items[i].state == COPY_PENDING &&
 		    !S_ISREG(c->items[i].mode))
 			make_item(c, &c->items[i]);
 	copy_files(c);
 	for (i = c->n_items; i-- > 0;) {
-		if (c->items[i].state == COPY_WAITS || c->stopping)
+		if (c->items[i].state == COPY_PENDING || c->stopping)
 			c->items[i].root->incomplete = true;
 		else if (c->items[i].state == COPY_MADE)
 			finish_item(c, &c->items[i]);
@@ -442,7 +453,7 @@ void copy_run(struct copy *c)
 	if (caught) {
 		cli_fail(c->cli,
 			 "interrupted: %" PRIu64 " of %" PRIu64
-			 " files are copied",
+			 " files were copied",
 			 c->count.files_done, c->count.files);
 		raise(caught);
 	}

@@ -1,11 +1,12 @@
 /*
- * Copies files and trees between this machine and the namespace, or within the
- * namespace, through the command.
+ * Copies files and directory trees between this host and the namespace, or
+ * within the namespace.  The data passes through the command's own process.
  *
- * All that is to be copied is found first, so that a copy never meets itself.
- * Then directories and links are made, and then the files, several at a time.
- * A file is written under a temporary name, and gets its own when it is whole.
- * What fails is told, and the rest goes on.
+ * The source is listed completely first, so that a copy never copies its own
+ * output.  Directories and symbolic links are created next, and then the files
+ * are copied in parallel.  Each file is written under a temporary name and
+ * renamed when it is complete.  A failed item is reported, and the copy
+ * continues with the others.
  */
 
 #pragma once
@@ -13,85 +14,91 @@
 #include "cli/cli.h"
 #include "cli/progress.h"
 
-#define COPY_PARALLEL     16 /* files at a time */
+#define COPY_PARALLEL     16 /* default number of files in flight */
 #define COPY_PARALLEL_MAX 256
 
 struct copy_side;
 extern const struct copy_side copy_local, copy_cluster;
 
+/* A path, on this host (copy_local) or in the namespace (copy_cluster). */
 struct copy_place {
 	const struct copy_side *side;
 	char *path;
 };
 
-/* One argument of the command, and what becomes of it. */
+/* One source argument with its destination and its result. */
 struct copy_root {
 	struct copy_place from, to;
-	bool merges;     /* something is at `to` already */
-	bool incomplete; /* not all of it is copied */
-	bool through;    /* its write type wants the storage to be waited for */
-	uint64_t files, bytes; /* that are copied */
+	bool merges;     /* `to` existed before the copy */
+	bool incomplete; /* some of it was not copied */
+	bool through;    /* the write type requires waiting until persisted */
+	uint64_t files, bytes; /* copied so far */
 };
 
-/* A file, a directory or a link of the source. */
+/* A file, directory or symbolic link of the source. */
 struct copy_item {
 	struct copy_root *root;
 	char *below;  /* "" for the root itself, else "/NAME/NAME" */
-	char *target; /* of a link */
-	uint64_t id;  /* in the namespace */
+	char *target; /* of a symbolic link */
+	uint64_t id;  /* file ID, if the source is in the namespace */
 	uint64_t length, mtime_ns;
 	uint32_t mode, uid, gid;
 	bool has_xattrs;
-	enum { COPY_WAITS, COPY_MADE, COPY_MERGED, COPY_LEFT_OUT } state;
+	/* COPY_MERGED: the directory already existed at the destination. */
+	enum { COPY_PENDING, COPY_MADE, COPY_MERGED, COPY_SKIPPED } state;
 };
 
 struct copy {
-	struct cli *cli; /* connected */
+	struct cli *cli; /* must be connected */
 	bool recursive;
-	bool replace;  /* files and links that are there */
-	bool preserve; /* owner, mode, time; in the namespace xattrs too */
+	bool replace;  /* overwrite existing files and links */
+	bool preserve; /* owner, mode, time; in the namespace also xattrs */
 	enum write_type type;
 	unsigned parallel; /* 0: COPY_PARALLEL */
 
 	struct copy_root **roots;
 	size_t n_roots;
-	struct copy_item *items; /* each directory before what is in it */
+	struct copy_item *items; /* each directory precedes its contents */
 	size_t n_items;
 
 	/* private */
-	size_t room, next;
+	size_t capacity, next;
 	uint32_t umask;
 	struct workpool *disk;
 	struct progress progress;
 	struct progress_count count;
 	struct timer tick;
-	struct copy_file
-		*files; /* `parallel` of them, while files are copied */
-	unsigned at_work;
-	uint64_t bytes_at_work, most_bytes;
-	bool stopping; /* no file is begun, and those under way are given up */
+	struct copy_file *files; /* `parallel` slots, while copying files */
+	unsigned in_flight;
+	uint64_t bytes_in_flight, max_bytes_in_flight;
+	bool stopping; /* start no more files, and cancel those in flight */
 };
 
-/* Whether a directory is there: 1, 0 for anything else, -ENOENT, or another
- * code.  cli->err has the sentence. */
+/* Returns 1 for a directory, 0 for any other entry, or -ENOENT or another error
+ * with a message in cli->err. */
 int copy_is_directory(struct cli *cli, const struct copy_place *place);
 
-/* Where `from` goes if it is copied to `to`: into it if that is a directory,
- * unless only its `content` is meant.  out->path is to be freed. */
+/* Computes the final path of a copy of `from`.  If `to` is a directory, the
+ * copy goes into it, unless `content` is set (FROM/.).  The caller frees
+ * out->path. */
 int copy_destination(struct cli *cli, const char *from, bool content,
 		     const struct copy_place *to, struct copy_place *out);
-/* -EINVAL and a sentence, if `to` is `from` or lies in it. */
+/* Returns -EINVAL, with a message in cli->err, if `to` is `from` or is below
+ * it. */
 int copy_refuse_itself(struct cli *cli, const char *from, const char *to);
 
-/* Finds all at and below `from`, which is to be at `to`; both are copied.  On
- * failure cli->err has the sentence. */
+/* Adds `from` and everything below it to the copy; `to` is its final path. Both
+ * places are duplicated, so the caller keeps its own.  On failure cli->err has
+ * the message. */
 int copy_add(struct copy *c, const struct copy_place *from,
 	     const struct copy_place *to);
-/* Copies what was added.  After SIGINT, SIGTERM or SIGHUP it takes temporary
- * files away, and the signal ends the process. */
+/* Copies everything that was added; the results are in `roots`.  On SIGINT,
+ * SIGTERM or SIGHUP it removes its temporary files and then raises the signal
+ * again, which terminates the process. */
 void copy_run(struct copy *c);
 void copy_close(struct copy *c);
 
-/* The path of an item, and that of its copy; to be freed. */
+/* Return the source and the destination path of an item.  The caller frees
+ * them. */
 char *copy_from_path(const struct copy_item *item);
 char *copy_to_path(const struct copy_item *item);

@@ -1,12 +1,12 @@
 /*
- * Copies one file.
+ * Copies the data of one file, as an asynchronous state machine.
  *
- * When all goes well: the source is opened and a temporary file is made. Chunks
- * are read ahead, and written in their order; those of zeros are left as holes.
- * Then the temporary file gets its name.
+ * It opens the source and creates a temporary file.  Chunks are read ahead and
+ * written in order; chunks of zeros are skipped and become holes.  Finally the
+ * temporary file is renamed to the destination.
  *
- * After the first failure, or when the copy stops, nothing more is begun; when
- * what is under way has ended, the temporary file is taken away.
+ * After the first error, or when the copy stops, no new I/O starts.  Once the
+ * I/O in flight has completed, the temporary file is removed.
  */
 
 #include <errno.h>
@@ -17,28 +17,28 @@
 #include "base/mem.h"
 #include "cli/copy/side.h"
 
-static void on_turn(struct task *t);
+static void copy_file_advance(struct task *t);
 
-static void post_turn(struct copy_file *f)
+static void schedule_advance(struct copy_file *f)
 {
-	if (f->turn_posted)
+	if (f->advance_posted)
 		return;
-	f->turn_posted = true;
-	loop_post(f->copy->cli->loop, &f->turn, on_turn);
+	f->advance_posted = true;
+	loop_post(f->copy->cli->loop, &f->advance_task, copy_file_advance);
 }
 
-static void keep_failure(struct copy_file *f, int code, const char *path,
+static void record_error(struct copy_file *f, int code, const char *path,
 			 const char *why)
 {
 	if (code < 0 && !f->err.code)
-		copy_explain(&f->err, code, path, why);
+		copy_set_error(&f->err, code, path, why);
 }
 
-void copy_file_staged(struct copy_file *f, int code, const char *why)
+void copy_file_stage_done(struct copy_file *f, int code, const char *why)
 {
-	keep_failure(f, code, f->stage == FILE_OPEN ? f->from : f->to, why);
-	f->staging = false;
-	post_turn(f);
+	record_error(f, code, f->stage == FILE_OPEN ? f->from : f->to, why);
+	f->stage_running = false;
+	schedule_advance(f);
 }
 
 static void chunk_free(struct copy_chunk *chunk)
@@ -53,17 +53,18 @@ void copy_chunk_done(struct copy_chunk *chunk, ssize_t n, const char *why)
 	struct copy_file *f = chunk->file;
 
 	if (chunk->state == CHUNK_WRITING) {
-		keep_failure(f, (int)n, f->to, why);
+		record_error(f, (int)n, f->to, why);
 		chunk_free(chunk);
 	} else {
 		if (n == -ESTALE || n == ERR_CHANGED ||
 		    (n >= 0 && (size_t)n != chunk->len))
-			keep_failure(f, -ESTALE, f->from,
-				     "it has changed while it was copied");
-		keep_failure(f, (int)n, f->from, why);
+			record_error(
+				f, -ESTALE, f->from,
+				"the file changed while it was being copied");
+		record_error(f, (int)n, f->from, why);
 		chunk->state = CHUNK_READ;
 	}
-	post_turn(f);
+	schedule_advance(f);
 }
 
 static struct copy_chunk *chunk_at(struct copy_file *f, uint64_t offset)
@@ -110,8 +111,9 @@ static void begin_reads(struct copy_file *f)
 	}
 }
 
-/* Whether no more bytes are to come. */
-static bool move_bytes(struct copy_file *f)
+/* Starts the reads and writes that are possible.  Returns true when none is in
+ * flight and none remains to be started. */
+static bool transfer_chunks(struct copy_file *f)
 {
 	const struct copy_chunk *chunk;
 
@@ -138,32 +140,33 @@ static void file_end(struct copy_file *f)
 	copy_file_ended(f);
 }
 
-static void on_turn(struct task *t)
+static void copy_file_advance(struct task *t)
 {
-	struct copy_file *f = container_of(t, struct copy_file, turn);
+	struct copy_file *f = container_of(t, struct copy_file, advance_task);
 	const struct copy_side *to = f->item->root->to.side;
 
-	f->turn_posted = false;
-	if (f->staging)
+	f->advance_posted = false;
+	if (f->stage_running)
 		return;
-	if (f->copy->stopping && f->stage < FILE_KEEP)
-		keep_failure(f, -ECANCELED, f->from, NULL);
+	if (f->copy->stopping && f->stage < FILE_COMMIT)
+		record_error(f, -ECANCELED, f->from, NULL);
 	if (f->stage == FILE_CREATE)
-		f->stage = FILE_MOVE;
-	if (f->stage == FILE_MOVE && (!move_bytes(f) || f->turn_posted))
+		f->stage = FILE_TRANSFER;
+	if (f->stage == FILE_TRANSFER &&
+	    (!transfer_chunks(f) || f->advance_posted))
 		return;
-	f->staging = true;
+	f->stage_running = true;
 	if (f->err.code && f->has_temporary && f->stage != FILE_DISCARD) {
 		f->stage = FILE_DISCARD;
 		to->discard(f);
-	} else if (f->err.code || f->stage == FILE_KEEP) {
+	} else if (f->err.code || f->stage == FILE_COMMIT) {
 		file_end(f);
 	} else if (f->stage == FILE_OPEN) {
 		f->stage = FILE_CREATE;
 		to->create(f);
 	} else {
-		f->stage = FILE_KEEP;
-		to->keep(f);
+		f->stage = FILE_COMMIT;
+		to->commit(f);
 	}
 }
 
@@ -180,7 +183,7 @@ void copy_file_start(struct copy_file *f, struct copy *c,
 	f->read_to = f->written_to = f->bytes_done = 0;
 	f->err.code = 0;
 	f->stage = FILE_OPEN;
-	f->staging = true;
+	f->stage_running = true;
 	item->root->from.side->open(f);
 }
 

@@ -1,5 +1,8 @@
-/* The side of a copy that is this machine.  Files are opened, read and written
- * on threads.  An argument that is a link is followed; those below it are not.
+/*
+ * Reads and writes files on this host for the file copier (side.h).
+ *
+ * File I/O runs on a thread pool.  A symbolic link is followed only if it was
+ * given as an argument; links below a directory are copied as links.
  */
 
 #include <errno.h>
@@ -31,7 +34,7 @@ static void describe(const struct stat *st, struct copy_item *out)
 	out->gid = st->st_gid;
 }
 
-static int local_look(struct cli *cli, const char *path, struct copy_item *out)
+static int local_stat(struct cli *cli, const char *path, struct copy_item *out)
 {
 	struct stat st;
 
@@ -91,8 +94,10 @@ static int local_walk(struct copy *c, struct copy_root *root)
 	return rv;
 }
 
-/* Where the file system cannot refuse to replace, the look before has to do. */
-static int give_name(const char *temporary, const char *path, bool replace)
+/* Renames the temporary file.  If the file system lacks RENAME_NOREPLACE, falls
+ * back to a check beforehand, which is not atomic. */
+static int rename_into_place(const char *temporary, const char *path,
+			     bool replace)
 {
 	struct stat st;
 
@@ -113,7 +118,7 @@ static int make_link(const struct copy *c, const char *target, const char *path)
 	char *temporary = copy_temporary(path);
 	int rv = symlink(target, temporary) < 0
 			 ? -errno
-			 : give_name(temporary, path, c->replace);
+			 : rename_into_place(temporary, path, c->replace);
 
 	if (rv)
 		unlink(temporary);
@@ -121,7 +126,7 @@ static int make_link(const struct copy *c, const char *target, const char *path)
 	return rv;
 }
 
-/* It can be written until it is finished. */
+/* The directory stays writable for its owner until local_finish(). */
 static int make_directory(const struct copy_item *item, const char *path)
 {
 	struct stat st;
@@ -145,8 +150,9 @@ static int local_make(struct copy *c, const struct copy_item *item,
 	return rv < 0 ? failed(c->cli, rv, path) : rv;
 }
 
-/* Who may not give a file away keeps it, without the bits that would have it
- * run as him. */
+/* Sets owner, mode and time.  If the owner cannot be changed, the setuid and
+ * setgid bits are dropped, since the file would otherwise run as the user who
+ * copied it. */
 static int preserve(const struct copy_item *item, const char *path)
 {
 	const struct timespec times[] = {
@@ -186,18 +192,19 @@ static struct copy_file *file_of(struct task *t)
 	return container_of(t, struct copy_file, task);
 }
 
-static void on_staged(struct task *t)
+static void on_stage_done(struct task *t)
 {
-	copy_file_staged(file_of(t), (int)t->status, NULL);
+	copy_file_stage_done(file_of(t), (int)t->status, NULL);
 }
 
 static void stage(struct copy_file *f, task_work_fn work)
 {
 	workpool_submit(f->copy->disk, f->copy->cli->loop, &f->task, work,
-			on_staged);
+			on_stage_done);
 }
 
-/* It may be another than the walk has seen, and a pipe must not hold us up. */
+/* The file may have been replaced since the listing.  O_NONBLOCK keeps the open
+ * from hanging if it is now a FIFO. */
 static ssize_t open_work(struct task *t)
 {
 	struct copy_file *f = file_of(t);
@@ -217,11 +224,11 @@ static ssize_t open_work(struct task *t)
 
 static void on_opened(struct task *t)
 {
-	copy_file_staged(
+	copy_file_stage_done(
 		file_of(t), (int)t->status,
 		t->status == -EOVERFLOW
-			? "it is longer than it says, as files of /proc "
-			  "are; copy it with cp(1) first"
+			? "the file has data but reports a size of 0, as files "
+			  "in /proc do; copy it with cp(1) first"
 			: NULL);
 }
 
@@ -284,7 +291,7 @@ static void local_transfer(struct copy_chunk *chunk)
 			on_chunk);
 }
 
-static ssize_t keep_work(struct task *t)
+static ssize_t commit_work(struct task *t)
 {
 	struct copy_file *f = file_of(t);
 	int rv = ftruncate(f->to_fd, (off_t)f->item->length) < 0 ? -errno : 0;
@@ -294,12 +301,13 @@ static ssize_t keep_work(struct task *t)
 	f->to_fd = -1;
 	if (!rv && f->copy->preserve)
 		rv = preserve(f->item, f->temporary);
-	return rv ? rv : give_name(f->temporary, f->to, f->copy->replace);
+	return rv ? rv
+		  : rename_into_place(f->temporary, f->to, f->copy->replace);
 }
 
-static void local_keep(struct copy_file *f)
+static void local_commit(struct copy_file *f)
 {
-	stage(f, keep_work);
+	stage(f, commit_work);
 }
 
 static ssize_t discard_work(struct task *t)
@@ -318,7 +326,7 @@ static void local_discard(struct copy_file *f)
 }
 
 const struct copy_side copy_local = {
-	.look = local_look,
+	.stat = local_stat,
 	.walk = local_walk,
 	.make = local_make,
 	.finish = local_finish,
@@ -326,6 +334,6 @@ const struct copy_side copy_local = {
 	.read = local_transfer,
 	.create = local_create,
 	.write = local_transfer,
-	.keep = local_keep,
+	.commit = local_commit,
 	.discard = local_discard,
 };

@@ -1,6 +1,8 @@
 /*
- * What a copy (copy.h) needs of the place that it reads or writes, and the way
- * of one file from the one to the other (copy_file.c).
+ * The internal interface of the file copier (copy.h).  A "side" is a place that
+ * files are copied from or to: this host (local.c) or the namespace
+ * (cluster.c). This header defines the operations of a side, and the state of
+ * one file while it is being copied (file.c).
  */
 
 #pragma once
@@ -9,7 +11,7 @@
 #include "client/writer.h"
 
 #define COPY_CHUNK  (1 << 20)
-#define COPY_CHUNKS 8 /* of one file, under way at a time */
+#define COPY_CHUNKS 8 /* in flight per file */
 
 struct copy_chunk {
 	struct copy_file *file;
@@ -22,94 +24,107 @@ struct copy_chunk {
 	struct writer_op write;
 };
 
-/* A place for one file after the other; its memory stays between them. */
+/* A slot that copies one file at a time.  Its buffers are reused for the next
+ * file. */
 struct copy_file {
 	struct copy *copy;
-	struct copy_item *item; /* NULL: the place is free */
-	uint64_t counted;       /* in the copy's `bytes_at_work` */
+	struct copy_item *item; /* NULL: the slot is free */
+	uint64_t counted;       /* its share of copy->bytes_in_flight */
 	char *from, *to, *temporary;
-	/* The temporary file is there, or may be. */
+	/* The temporary file exists, or may exist. */
 	bool has_temporary;
 	bool storage_later; /* as in struct writer_op */
 
-	/* copy_local's */
+	/* Used by local.c. */
 	int from_fd, to_fd;
 	struct task task;
 
-	/* copy_cluster's */
+	/* Used by cluster.c. */
 	struct cluster_call call;
 	struct writer *writer;
 	void *writer_memory;
 	struct writer_op resize, commit;
 
-	/* copy_file.c's */
+	/* Used by file.c. */
 	enum {
 		FILE_OPEN,
 		FILE_CREATE,
-		FILE_MOVE,
-		FILE_KEEP,
+		FILE_TRANSFER,
+		FILE_COMMIT,
 		FILE_DISCARD
 	} stage;
-	bool staging; /* the side has not ended the stage yet */
+	bool stage_running; /* a side is still working on the stage */
 	struct copy_chunk chunks[COPY_CHUNKS];
-	uint64_t read_to, written_to; /* as far as that has begun */
+	uint64_t read_to, written_to; /* end of the I/O started so far */
 	uint64_t bytes_done;
 	struct err err; /* the first failure */
-	struct task turn;
-	bool turn_posted;
+	struct task advance_task;
+	bool advance_posted;
 };
 
 struct copy_side {
-	/* These wait; on failure cli->err has the sentence. */
+	/* Synchronous operations.  On failure cli->err has the message. */
 
-	/* What is at a path; out->target is the caller's. */
-	int (*look)(struct cli *cli, const char *path, struct copy_item *out);
-	/* The mode of what is at a destination, where that may be asked in
-	 * another way than by `look`; or NULL. */
-	int (*look_to_write)(struct cli *cli, const char *path, uint32_t *mode);
-	/* Calls copy_found() for all below a root's directory. */
+	/* Describes the entry at `path`.  The caller frees out->target. */
+	int (*stat)(struct cli *cli, const char *path, struct copy_item *out);
+	/* Gets the mode of a destination.  If NULL, `stat` is used instead. */
+	int (*stat_to_write)(struct cli *cli, const char *path, uint32_t *mode);
+	/* Calls copy_found() for every entry below the root's directory. */
 	int (*walk)(struct copy *c, struct copy_root *root);
-	/* Makes a directory or a link; 1: that directory is there already. */
+	/* Creates a directory or a symbolic link.  Returns 1 if the directory
+	 * already exists. */
 	int (*make)(struct copy *c, const struct copy_item *item,
 		    const char *path);
-	/* Gives a copy what it could not have before all was written. */
+	/* Sets the attributes that could not be set until all data was written.
+	 */
 	int (*finish)(struct copy *c, const struct copy_item *item,
 		      const char *path);
 
-	/* These end by copy_file_staged() or copy_chunk_done(), at any time. */
+	/* Asynchronous operations.  Reads and writes complete with
+	 * copy_chunk_done(), the others with copy_file_stage_done(), possibly
+	 * before they return. */
 
-	void (*open)(struct copy_file *f); /* the source; may renew the item */
+	/* Opens the source, and may update the item's attributes. */
+	void (*open)(struct copy_file *f);
 	void (*read)(struct copy_chunk *chunk);
-	void (*cancel_read)(
-		struct copy_chunk *chunk);   /* NULL: it ends soon anyway */
-	void (*create)(struct copy_file *f); /* the temporary file */
+	/* May be NULL if reads always finish quickly. */
+	void (*cancel_read)(struct copy_chunk *chunk);
+	/* Creates the temporary file. */
+	void (*create)(struct copy_file *f);
 	void (*write)(struct copy_chunk *chunk);
-	/* Gives it the item's length, since zeros are not written, and its
-	 * name. */
-	void (*keep)(struct copy_file *f);
+	/* Extends the temporary file to the item's length, because chunks of
+	 * zeros are not written, and renames it to its final name. */
+	void (*commit)(struct copy_file *f);
+	/* Removes the temporary file. */
 	void (*discard)(struct copy_file *f);
 };
 
-/* For the sides. */
+/* Functions for the sides. */
 
-/* `item` is copied, and its `target` taken. */
+/* Appends a duplicate of `item` to the list, and takes ownership of its
+ * `target`. */
 void copy_found(struct copy *c, struct copy_root *root, const char *path,
 		const struct copy_item *item);
-/* A name that nothing has, in the directory of `path`; to be freed. */
+/* Returns a unique temporary name in the directory of `path`.  The caller frees
+ * it. */
 char *copy_temporary(const char *path);
-/* `why`: the sentence of a failure; NULL: the code says all. */
-void copy_file_staged(struct copy_file *f, int code, const char *why);
-/* `n`: bytes, or a code. */
+/* Completes a stage.  `why` is the error message, or NULL to use the text of
+ * `code`. */
+void copy_file_stage_done(struct copy_file *f, int code, const char *why);
+/* Completes a read or a write.  `n` is the number of bytes, or an error. */
 void copy_chunk_done(struct copy_chunk *chunk, ssize_t n, const char *why);
 
-/* Between copy.c and copy_file.c. */
+/* The interface between copy.c and file.c. */
 
-/* copy_file_ended() comes on a later turn, with f->err. */
+/* Starts to copy `item`.  copy_file_ended() is called in a later loop
+ * iteration, with the result in f->err. */
 void copy_file_start(struct copy_file *f, struct copy *c,
 		     struct copy_item *item);
-/* The copy is stopping: reads that wait for a worker are given up. */
+/* Cancels the reads that are waiting for a worker, because the copy is
+ * stopping. */
 void copy_file_stop(struct copy_file *f);
 void copy_file_ended(struct copy_file *f);
 void copy_file_close(struct copy_file *f);
-/* Sets `err` to what is said of a failure at `path`. */
-int copy_explain(struct err *err, int code, const char *path, const char *why);
+/* Sets `err` to the message for a failure at `path`.  Returns `code`. */
+int copy_set_error(struct err *err, int code, const char *path,
+		   const char *why);

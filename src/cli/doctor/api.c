@@ -1,5 +1,8 @@
-/* The faces over HTTP of this machine, if it has any: whether their process
- * answers, and who can reach them. */
+/*
+ * The `api` check of `admin doctor`.  If this host runs the S3 gateway, the
+ * WebHDFS gateway or the web UI, it checks that their process responds, and
+ * warns if they serve unencrypted HTTP to other hosts.
+ */
 
 #include <stdlib.h>
 #include <string.h>
@@ -8,45 +11,45 @@
 #include "cli/doctor/doctor.h"
 #include "cli/process.h"
 
-#define ANSWER_MS 3000
+#define TIMEOUT_MS 3000
 
-static bool is_face(const char *key)
+static bool is_gateway_key(const char *key)
 {
 	return strcmp(key, "api.s3") == 0 || strcmp(key, "api.web") == 0 ||
 	       strcmp(key, "api.webhdfs") == 0;
 }
 
-/* A port alone is one of the loopback address. */
-static bool is_loopback(const char *door)
+/* An address that is only a port number listens on loopback. */
+static bool is_loopback(const char *address)
 {
-	return !strchr(door, ':') || strncmp(door, "127.", 4) == 0 ||
-	       strncmp(door, "[::1]:", 6) == 0 ||
-	       strncmp(door, "localhost:", 10) == 0;
+	return !strchr(address, ':') || strncmp(address, "127.", 4) == 0 ||
+	       strncmp(address, "[::1]:", 6) == 0 ||
+	       strncmp(address, "localhost:", 10) == 0;
 }
 
 static int on_settings(void *arg, const void *reply)
 {
 	const struct settings_reply *r = reply;
 	struct finding *f = arg;
-	char *key, *door;
+	char *key, *address;
 	size_t i;
 
 	FOUND(f, GOOD, NULL,
-	      "it answers, and only this machine reaches its faces");
+	      "the gateway process responds, and serves only this host");
 	for (i = 0; i < r->settings.n; i++) {
 		key = mem_strn(r->settings.at[i].name.ptr,
 			       r->settings.at[i].name.len);
-		door = mem_strn(r->settings.at[i].value.ptr,
-				r->settings.at[i].value.len);
-		if (is_face(key) && !is_loopback(door))
+		address = mem_strn(r->settings.at[i].value.ptr,
+				   r->settings.at[i].value.len);
+		if (is_gateway_key(key) && !is_loopback(address))
 			FOUND(f, WARN,
-			      "have a proxy with TLS before it, unless its "
+			      "put a TLS proxy in front of it, unless the "
 			      "network is trusted",
-			      "%s serves other machines at %.200s, and HTTP is "
+			      "%s serves other hosts at %.200s, and HTTP is "
 			      "not encrypted",
-			      key, door);
+			      key, address);
 		free(key);
-		free(door);
+		free(address);
 	}
 	return 0;
 }
@@ -55,12 +58,11 @@ void doctor_api(struct cli *cli, struct finding *f)
 {
 	char *address = process_api_address(cli);
 
-	if (address && cli_call_at(cli, address, ANSWER_MS, client_settings(),
+	if (address && cli_call_at(cli, address, TIMEOUT_MS, client_settings(),
 				   on_settings, f))
 		FOUND(f, BAD,
-		      "see its log; it is started again if it is killed",
-		      "the process of the faces over HTTP does not answer: "
-		      "%.300s",
+		      "check its log; if you kill the process, it is restarted",
+		      "the gateway process does not respond: %.300s",
 		      cli->err.msg);
 	free(address);
 }

@@ -73,25 +73,26 @@ static int on_report(void *arg, const void *reply)
 	for (i = 0; i < r->workers.n; i++)
 		live += r->workers.at[i].live;
 	if (live == 0)
-		FOUND(f, BAD, "start one: acached --role=worker",
-		      "the master answers, but no worker is alive");
+		FOUND(f, BAD, "start one with `acached --role=worker`",
+		      "the master responds, but there are no live workers");
 	else if (alone)
 		FOUND(f, BAD,
-		      "set its worker.listen to an address of the network",
-		      "worker %u on %.*s serves on loopback only, where other "
+		      "set its worker.listen to an address that they can reach",
+		      "worker %u on %.*s listens on loopback only, so other "
 		      "hosts cannot reach it",
 		      alone->id, (int)alone->host.len, alone->host.ptr);
 	else if (live < r->workers.n)
-		FOUND(f, WARN, "see `acached admin report` and start it again",
-		      "the master answers, %zu of %zu workers do not",
+		FOUND(f, WARN,
+		      "find them with `acached admin report` and restart them",
+		      "the master responds, but %zu of %zu workers do not",
 		      r->workers.n - live, r->workers.n);
 	else if (is_persisting_stalled(r))
 		FOUND(f, BAD,
-		      "`acached admin report` names the mount and the cause",
-		      "written data does not reach its storage");
+		      "run `acached admin report` to see the mount and the "
+		      "cause",
+		      "written data is not being persisted to its storage");
 	else
-		FOUND(f, GOOD, NULL,
-		      "the master answers, and so do all %zu workers",
+		FOUND(f, GOOD, NULL, "the master and all %zu workers respond",
 		      r->workers.n);
 	return 0;
 }
@@ -102,10 +103,13 @@ void doctor_cluster(struct cli *cli, struct finding *f)
 
 	if (rv == -EACCES || rv == -EPERM || rv == -ENOKEY)
 		FOUND(f, BAD,
-		      "copy cluster.key of a master here, or name the file by "
-		      "cluster.key-file",
-		      "the cluster refuses us: %.200s", cli->err.msg);
+		      "copy cluster.key from a master to this host, or set "
+		      "cluster.key-file to its path",
+		      "cannot authenticate to the cluster: %.200s",
+		      cli->err.msg);
 	else if (rv)
-		FOUND(f, WARN, "start it, or name it by --master or --state",
-		      "no cluster answers: %.200s", cli->err.msg);
+		FOUND(f, WARN,
+		      "start the cluster, or select it with --master or "
+		      "--state",
+		      "cannot reach a cluster: %.200s", cli->err.msg);
 }

@@ -37,14 +37,13 @@ static json_t *to_json(const char *check, const struct finding *f)
 	return json_pack("{s:s, s:s, s:o, s:s}", "check", check, "level",
 			 levels[f->level], "found",
 			 text_json(f->what, strlen(f->what)), "mend",
-			 f->mend ? f->mend : "");
+			 f->fix ? f->fix : "");
 }
 
 static void print(struct cli *cli, const char *check, const struct finding *f)
 {
 	fprintf(cli->out, "%-8s %-12s %s%s%s\n", levels[f->level], check,
-		TEXT_PATH(f->what), f->mend ? "; " : "",
-		f->mend ? f->mend : "");
+		TEXT_PATH(f->what), f->fix ? "; " : "", f->fix ? f->fix : "");
 	fflush(cli->out); /* the next may take a while */
 }
 

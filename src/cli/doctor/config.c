@@ -33,16 +33,17 @@ void doctor_config(struct cli *cli, struct finding *f)
 
 	if (config_load(&c, cli->config_file, NULL, &err)) {
 		FOUND(f, BAD,
-		      "mend that line (acached admin config --explain lists "
-		      "all keys)",
+		      "correct the setting (`acached admin config --explain` "
+		      "lists all keys)",
 		      "%.230s", err.msg);
 		return;
 	}
 	config_close(&c);
 	if (access(file, F_OK) == 0)
-		FOUND(f, GOOD, NULL, "%.200s is well formed", file);
+		FOUND(f, GOOD, NULL, "%.200s is valid", file);
 	else
-		FOUND(f, GOOD, NULL, "no file, the defaults hold");
+		FOUND(f, GOOD, NULL,
+		      "no configuration file; using the defaults");
 }
 
 /* The key of the state directory at hand; to be freed. */
@@ -69,14 +70,15 @@ void doctor_key(struct cli *cli, struct finding *f)
 
 	if (access(file, F_OK) < 0)
 		FOUND(f, GOOD, NULL,
-		      "%.150s is not there, the first start makes it", file);
+		      "%.150s does not exist; the first start creates it",
+		      file);
 	else if (secret_key_load(key, file, false, &err))
 		FOUND(f, BAD,
-		      "chmod 600 and chown it, or copy the cluster's key here "
-		      "again",
+		      "fix the file's owner and mode (chmod 600), or copy the "
+		      "cluster key to this host again",
 		      "%.230s", err.msg);
 	else
-		FOUND(f, GOOD, NULL, "%.150s is a key", file);
+		FOUND(f, GOOD, NULL, "%.150s is a valid key", file);
 	secret_wipe(key, sizeof(key));
 	free(file);
 }
@@ -136,11 +138,10 @@ static bool check_port(struct cli *cli, const char *endpoint, struct finding *f)
 	if (fd == -EADDRINUSE && is_own_port(cli, endpoint))
 		return true;
 	FOUND(f, BAD,
-	      fd == -EADDRINUSE
-		      ? "end the process that listens there (ss -ltnp shows "
-			"it), or configure another port"
-		      : "configure an address of this machine, and a port that "
-			"this user may listen on",
+	      fd == -EADDRINUSE ? "stop the process that uses the port (`ss "
+				  "-ltnp` shows it), or configure another port"
+				: "configure an address of this host, and a "
+				  "port that this user may listen on",
 	      "%.230s", err.msg);
 	return false;
 }
@@ -152,7 +153,7 @@ void doctor_ports(struct cli *cli, struct finding *f)
 	char **at;
 
 	if (!load(cli, &c)) {
-		FOUND(f, WARN, "mend the configuration first", "not known");
+		FOUND(f, WARN, "fix the configuration first", "not checked");
 		return;
 	}
 	const config_list lists[] = {
@@ -165,7 +166,7 @@ void doctor_ports(struct cli *cli, struct finding *f)
 			    NULL },
 	};
 	FOUND(f, GOOD, NULL,
-	      "none is configured, the kernel chooses free ones");
+	      "no ports are configured; the kernel chooses free ones");
 	for (i = 0; i < ARRAY_SIZE(lists); i++)
 		for (at = lists[i]; at && *at && f->level == GOOD; at++) {
 			if ((*at)[0] == '\0' || !check_port(cli, *at, f))
@@ -197,11 +198,11 @@ static bool is_usable(const char *path, struct finding *f)
 	existing(dir);
 	if (stat(dir, &st) < 0 || access(dir, W_OK) < 0)
 		FOUND(f, BAD,
-		      "choose a directory that this user may write, or mount "
-		      "its disk writable",
+		      "choose a directory that this user can write to, or "
+		      "mount its file system read-write",
 		      "%.200s: %m", dir);
 	else if (!S_ISDIR(st.st_mode))
-		FOUND(f, BAD, "choose another, or move the file away",
+		FOUND(f, BAD, "choose another path, or move the file away",
 		      "%.200s is not a directory", dir);
 	else
 		FOUND(f, GOOD, NULL, "%.200s", path);
@@ -236,11 +237,12 @@ void doctor_state(struct cli *cli, struct finding *f)
 	free_mib = (unsigned long long)fs.f_bavail * fs.f_frsize >> 20;
 	if (in_memory(dir))
 		FOUND(f, WARN, "choose a state.dir on a disk",
-		      "%.150s lies in memory: mounts are lost when the machine "
-		      "restarts",
+		      "%.150s is on a file system in memory, so the mounts are "
+		      "lost when the host restarts",
 		      dir);
 	else if (free_mib < LEAST_FREE_MIB)
-		FOUND(f, WARN, "make room, or choose another state.dir",
+		FOUND(f, WARN,
+		      "free some disk space, or choose another state.dir",
 		      "only %llu MiB free for %.150s", free_mib, dir);
 	else
 		FOUND(f, GOOD, NULL, "%llu MiB free for %.150s", free_mib, dir);
@@ -259,8 +261,8 @@ static bool check_dirs(const struct config_dirs *dirs, struct finding *f)
 	if (!cache_space_check(dirs, &err))
 		return true;
 	FOUND(f, BAD,
-	      "configure less room in worker.dirs or worker.capacity, or "
-	      "another disk for each directory",
+	      "reduce the capacity in worker.dirs or worker.capacity, or put "
+	      "each directory on its own disk",
 	      "%.230s", err.msg);
 	return false;
 }
@@ -279,12 +281,12 @@ void doctor_cache(struct cli *cli, struct finding *f)
 			dirs = c.worker_dirs;
 		if (check_dirs(&dirs, f) && c.worker_dirs.n)
 			FOUND(f, GOOD, NULL,
-			      "%u directories, with room for all", dirs.n);
+			      "%u directories, each with enough space", dirs.n);
 		else if (f->level == GOOD)
 			FOUND(f, GOOD, NULL, "in the state directory");
 		config_close(&c);
 	} else {
-		FOUND(f, WARN, "mend the configuration first", "not known");
+		FOUND(f, WARN, "fix the configuration first", "not checked");
 	}
 	free(own.path);
 	free(state);

@@ -1,6 +1,6 @@
 /*
  * The checks of `acached admin doctor`: what would make acached slow, or keep
- * it from working, and the mend.  A check looks and changes nothing; one that
+ * it from working, and the fix.  A check looks and changes nothing; one that
  * has nothing to look at says nothing.
  */
 #pragma once
@@ -11,8 +11,8 @@ enum level { GOOD, WARN, BAD };
 
 struct finding {
 	enum level level;
-	char what[4000];  /* It holds the sentences of several mounts. */
-	const char *mend; /* constant; NULL where there is nothing to mend */
+	char what[4000]; /* It holds the sentences of several mounts. */
+	const char *fix; /* constant; NULL where there is nothing to fix */
 };
 
 /* A check that says more than once is to be known by the worst: later words
@@ -20,7 +20,7 @@ struct finding {
 #define FOUND(f, l, m, ...)                                          \
 	do {                                                         \
 		(f)->level = (l);                                    \
-		(f)->mend = (m);                                     \
+		(f)->fix = (m);                                      \
 		snprintf((f)->what, sizeof((f)->what), __VA_ARGS__); \
 	} while (0)
 

@@ -32,41 +32,44 @@ void doctor_kernel(struct cli *cli ATTR_UNUSED, struct finding *f)
 		FOUND(f, GOOD, NULL, "Linux %s", u.release);
 	else
 		FOUND(f, WARN,
-		      "use Linux 6.9 or later: it sends requests again when "
-		      "the process of a mountpoint dies; before, we keep each",
+		      "use Linux 6.9 or later, which resends pending requests "
+		      "after a fuse process crashes; on older kernels acached "
+		      "must keep a copy of each request",
 		      "Linux %s", u.release);
 }
 
 void doctor_fuse(struct cli *cli ATTR_UNUSED, struct finding *f)
 {
-	static const char mend[] =
-		"modprobe fuse; in a container, pass --device /dev/fuse; else "
-		"let this user open it";
+	static const char fix[] =
+		"run `modprobe fuse`, check that this user may open the "
+		"device, and in a container pass --device /dev/fuse";
 	int fd = open("/dev/fuse", O_RDWR | O_CLOEXEC);
 	struct stat st;
 
 	if (fd < 0) {
-		FOUND(f, BAD, mend, "/dev/fuse: %m");
+		FOUND(f, BAD, fix, "/dev/fuse: %m");
 		return;
 	}
 	if (fstat(fd, &st) == 0 && S_ISCHR(st.st_mode) &&
 	    st.st_rdev == makedev(10, 229))
 		FOUND(f, GOOD, NULL, "/dev/fuse can be opened");
 	else
-		FOUND(f, BAD, mend, "/dev/fuse is not the kernel's device");
+		FOUND(f, BAD, fix, "/dev/fuse is not the FUSE device");
 	close(fd);
 }
 
 void doctor_fusermount(struct cli *cli ATTR_UNUSED, struct finding *f)
 {
 	if (geteuid() == 0)
-		FOUND(f, GOOD, NULL, "root mounts by itself");
+		FOUND(f, GOOD, NULL, "root does not need fusermount3");
 	else if (access("/usr/bin/fusermount3", X_OK) == 0 ||
 		 access("/bin/fusermount3", X_OK) == 0)
 		FOUND(f, GOOD, NULL, "fusermount3 is installed");
 	else
-		FOUND(f, BAD, "apt-get install fuse3",
-		      "fusermount3 is not installed, and we are not root");
+		FOUND(f, BAD,
+		      "install it, for example with `apt-get install fuse3`",
+		      "fusermount3 is not installed, and users other than root "
+		      "need it to mount");
 }
 
 void doctor_descriptors(struct cli *cli ATTR_UNUSED, struct finding *f)
@@ -80,8 +83,8 @@ void doctor_descriptors(struct cli *cli ATTR_UNUSED, struct finding *f)
 	else
 		FOUND(f, WARN,
 		      "raise the hard limit to 65536 or more (LimitNOFILE= in "
-		      "the unit, or limits.conf)",
-		      "only %llu open descriptors",
+		      "the systemd unit, or limits.conf)",
+		      "the limit is only %llu open descriptors",
 		      (unsigned long long)l.rlim_max);
 }
 
@@ -91,8 +94,8 @@ void doctor_clock(struct cli *cli ATTR_UNUSED, struct finding *f)
 
 	if (adjtimex(&t) < 0 || t.status & STA_UNSYNC)
 		FOUND(f, WARN,
-		      "run chrony or systemd-timesyncd: storages refuse "
-		      "requests that are 15 minutes off",
+		      "run chrony or systemd-timesyncd, because storages "
+		      "reject requests if the clock is off by 15 minutes",
 		      "the clock is not synchronised");
 	else
 		FOUND(f, GOOD, NULL, "the clock is synchronised");
@@ -110,11 +113,11 @@ void doctor_memory(struct cli *cli ATTR_UNUSED, struct finding *f)
 	}
 	if (mode == 2)
 		FOUND(f, WARN,
-		      "sysctl vm.overcommit_memory=1: a master forks to write "
-		      "its checkpoints",
-		      "memory is not overcommitted");
+		      "run `sysctl vm.overcommit_memory=1`, because a master "
+		      "forks to write its checkpoints",
+		      "memory overcommit is disabled");
 	else
-		FOUND(f, GOOD, NULL, "memory may be overcommitted");
+		FOUND(f, GOOD, NULL, "memory overcommit is enabled");
 }
 
 /* Adds one more that does not work to those that are named. */
@@ -124,7 +127,8 @@ static void add_broken(struct finding *f, const char *point, const char *how)
 
 	if (f->level == BAD)
 		snprintf(names, sizeof(names), "%.110s, ", f->what);
-	FOUND(f, BAD, "start acached on it again, or umount -l it",
+	FOUND(f, BAD,
+	      "start acached on it again, or remove it with `umount -l`",
 	      "%.113s%.110s %s", names, point, how);
 }
 
@@ -169,7 +173,7 @@ void doctor_mountpoints(struct cli *cli ATTR_UNUSED, struct finding *f)
 		if (code == ENOTCONN || code == ECONNABORTED)
 			add_broken(f, point, "is dead");
 		else if (code == ETIMEDOUT)
-			add_broken(f, point, "does not answer");
+			add_broken(f, point, "does not respond");
 		else if (f->level == GOOD)
 			FOUND(f, GOOD, NULL,
 			      "%u acached mountpoints, all alive", ours);

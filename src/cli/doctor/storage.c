@@ -1,7 +1,11 @@
 /*
- * `admin doctor` has each mounted under-storage listed by the master, and then
- * by each worker, whose host may lack a file, a variable or a file system that
- * the master's has.  What is wrong and its mend is the driver's sentence.
+ * The `storage` check of `admin doctor`: tests that every mounted storage can
+ * be listed.
+ *
+ * The master lists each storage first, and then each worker does, because a
+ * worker's host may lack a file, an environment variable or a file system that
+ * the master's host has.  The storage driver's error message gives the cause
+ * and the fix.
  */
 
 #include <errno.h>
@@ -13,34 +17,35 @@
 
 #define PROBE_MS 30000
 
-#define MEND_OPTIONS                                                     \
-	"mend its endpoint, credentials or permissions: mount the same " \
-	"address again with other options"
-#define MEND_HOST                                                             \
-	"give that host the files, environment, mounts and network that the " \
-	"master has"
+#define FIX_OPTIONS                                                          \
+	"fix the endpoint, credentials or permissions by mounting the same " \
+	"URI again with corrected options"
+#define FIX_HOST                                                        \
+	"give that host the same files, environment, file systems and " \
+	"network access as the master's host"
 
 /* A mount with its path, or a worker with its host. */
-struct named {
+struct probe_target {
 	uint32_t id;
 	char *name;
-	bool silent; /* The worker is not waited for a second time. */
+	bool timed_out; /* the worker timed out; skip it for further mounts */
 };
 
-struct names {
-	struct named *at;
+struct probe_targets {
+	struct probe_target *at;
 	size_t n;
 };
 
-static void names_add(struct names *all, uint32_t id, const schema_str *name)
+static void targets_add(struct probe_targets *all, uint32_t id,
+			const schema_str *name)
 {
 	all->at = mem_resize(all->at, all->n + 1, sizeof(*all->at));
 	all->at[all->n++] =
-		(struct named){ .id = id,
-				.name = mem_strn(name->ptr, name->len) };
+		(struct probe_target){ .id = id,
+				       .name = mem_strn(name->ptr, name->len) };
 }
 
-static void names_close(struct names *all)
+static void targets_close(struct probe_targets *all)
 {
 	size_t i;
 
@@ -55,7 +60,7 @@ static int on_mounts(void *arg, const void *reply)
 	size_t i;
 
 	for (i = 0; i < r->mounts.n; i++)
-		names_add(arg, r->mounts.at[i].id, &r->mounts.at[i].path);
+		targets_add(arg, r->mounts.at[i].id, &r->mounts.at[i].path);
 	return 0;
 }
 
@@ -66,28 +71,29 @@ static int on_workers(void *arg, const void *reply)
 
 	for (i = 0; i < r->workers.n; i++)
 		if (r->workers.at[i].live)
-			names_add(arg, r->workers.at[i].id,
-				  &r->workers.at[i].host);
+			targets_add(arg, r->workers.at[i].id,
+				    &r->workers.at[i].host);
 	return 0;
 }
 
-/* Adds to what was found of other mounts.  `worker` is NULL for the master. */
+/* Appends to the findings for other mounts.  `worker` is NULL for the master.
+ */
 static void add_finding(struct finding *f, enum level level,
-			const struct named *mount, const struct named *worker,
-			const char *sentence)
+			const struct probe_target *mount,
+			const struct probe_target *worker, const char *message)
 {
 	const size_t len = strlen(f->what);
 	char who[128] = "";
 
 	if (level > f->level) {
 		f->level = level;
-		f->mend = worker ? MEND_HOST : MEND_OPTIONS;
+		f->fix = worker ? FIX_HOST : FIX_OPTIONS;
 	}
 	if (worker)
 		snprintf(who, sizeof(who), "worker %u on %.100s: ", worker->id,
 			 worker->name);
 	snprintf(f->what + len, sizeof(f->what) - len, "%s%s: %s%s",
-		 len ? " | " : "", mount->name, who, sentence);
+		 len ? " | " : "", mount->name, who, message);
 }
 
 static int on_probed(void *arg, const void *reply)
@@ -102,35 +108,38 @@ static int on_worker_probed(void *arg, const void *reply)
 	return 0;
 }
 
-/* Tells of the first worker that fails: mostly the others have the same. */
-static void probe_mount(struct cli *cli, const struct named *mount,
-			struct names *workers, struct finding *f)
+/* Reports only the first worker that fails, since the others usually fail for
+ * the same reason. */
+static void probe_mount(struct cli *cli, const struct probe_target *mount,
+			struct probe_targets *workers, struct finding *f)
 {
 	bool has_names = false, empty = false;
-	struct named *w;
+	struct probe_target *w;
 	size_t i;
 	int rv = cli_call_within(cli, PROBE_MS, client_probe(mount->id),
 				 on_probed, &has_names);
 
 	if (rv)
 		add_finding(f, BAD, mount, NULL,
-			    rv == -ETIMEDOUT ? "the storage says nothing"
+			    rv == -ETIMEDOUT ? "the storage does not respond"
 					     : cli->err.msg);
 	for (i = 0; !rv && i < workers->n; i++) {
 		w = &workers->at[i];
-		if (w->silent)
+		if (w->timed_out)
 			continue;
 		rv = cli_call_within(cli, PROBE_MS,
 				     client_worker_probe(w->id, mount->id),
 				     on_worker_probed, &empty);
-		w->silent = rv == -ETIMEDOUT;
+		w->timed_out = rv == -ETIMEDOUT;
 		if (!rv && empty && has_names)
 			rv = err_set(&cli->err, -ENOENT,
-				     "it is empty there, and not for the "
-				     "master: is its file system mounted?");
-		/* An older worker has no such call.  The rest is a warning,
-		 * since the cluster may serve all the same: the worker may be
-		 * out of our reach only, or have keys that do not list. */
+				     "the storage is empty on this worker but "
+				     "not on the master; check that its file "
+				     "system is mounted");
+		/* Older workers do not support the probe.  Other errors are
+		 * only warnings, because the cluster may still work: the worker
+		 * may be unreachable only from this host, or its credentials
+		 * may allow reading but not listing. */
 		if (rv == -EOPNOTSUPP)
 			rv = 0;
 		else if (rv)
@@ -140,19 +149,20 @@ static void probe_mount(struct cli *cli, const struct named *mount,
 
 void doctor_storage(struct cli *cli, struct finding *f)
 {
-	struct names mounts = { 0 }, workers = { 0 };
+	struct probe_targets mounts = { 0 }, workers = { 0 };
 	size_t i;
 
 	if (cli_call(cli, client_report(), on_workers, &workers) ||
 	    cli_call(cli, client_mounts(), on_mounts, &mounts))
-		FOUND(f, WARN, "start the cluster first", "not known");
+		FOUND(f, WARN, "start the cluster first", "not checked");
 	else if (mounts.n == 0)
-		FOUND(f, WARN, "acached fs mount /PATH URI",
+		FOUND(f, WARN,
+		      "mount a storage with `acached fs mount /PATH URI`",
 		      "nothing is mounted");
 	for (i = 0; i < mounts.n; i++)
 		probe_mount(cli, &mounts.at[i], &workers, f);
 	if (f->level == GOOD)
-		FOUND(f, GOOD, NULL, "%zu mounted, each answers", mounts.n);
-	names_close(&mounts);
-	names_close(&workers);
+		FOUND(f, GOOD, NULL, "%zu mounted, all reachable", mounts.n);
+	targets_close(&mounts);
+	targets_close(&workers);
 }

@@ -48,8 +48,8 @@ static int print_part(void *arg, const char *path)
 static int print_files(struct part *p, int argc, char **argv)
 {
 	if (p->cli->json)
-		return cli_misuse(p->cli,
-				  "--json: a file's content is no JSON");
+		return cli_misuse(p->cli, "--json cannot be used with commands "
+					  "that print the contents of files");
 	return cli_each_path(p->cli, argc, argv, print_part, p);
 }
 
@@ -67,8 +67,8 @@ static int print_end(struct part *p, int argc, char **argv)
 	p->bytes = END_BYTES;
 	if (bytes && text_parse_size(bytes, &p->bytes))
 		return cli_misuse(p->cli,
-				  "--bytes %s: want a number, or one with K, "
-				  "M, G or T",
+				  "--bytes %s: expected a number, optionally "
+				  "followed by K, M, G or T",
 				  bytes);
 	return print_files(p, argc, argv);
 }

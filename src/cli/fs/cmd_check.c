@@ -118,8 +118,8 @@ static int on_root(void *arg, const void *reply)
 	text_files(files, sizeof(files), r->unpersisted_files,
 		   r->unpersisted_bytes);
 	if (r->unpersisted_files)
-		cli_warn(c->cli, "%s %s not persisted, and not compared", files,
-			 r->unpersisted_files > 1 ? "are" : "is");
+		cli_warn(c->cli, "%s %s not persisted and will not be compared",
+			 files, r->unpersisted_files > 1 ? "are" : "is");
 	return 0;
 }
 

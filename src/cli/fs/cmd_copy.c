@@ -1,5 +1,9 @@
-/* `fs cp`, `fs copyFromLocal`, `fs copyToLocal` and `fs distributedCp`: what
- * their words mean.  The copying is in copy.h, or a job of the master. */
+/*
+ * Implements `fs cp`, `fs copyFromLocal`, `fs copyToLocal` and `fs
+ * distributedCp`.  This file parses the arguments and prints the result.  The
+ * data is copied by cli/copy/ or, for distributedCp, by a job on the master
+ * (copy_plan.h).
+ */
 
 #include <errno.h>
 #include <stdlib.h>
@@ -8,12 +12,13 @@
 #include "base/mem.h"
 #include "cli/commands.h"
 #include "cli/copy/copy.h"
-#include "cli/fs/copy_job.h"
+#include "cli/fs/copy_plan.h"
 #include "cli/text.h"
 
 #define LOCAL_SCHEME "file://"
 
-/* `side`: what a word without a scheme means.  The command's status. */
+/* Parses a source or destination.  `side` applies unless `word` starts with
+ * file://.  Returns an exit status. */
 static int take_place(struct cli *cli, const char *word,
 		      const struct copy_side *side, struct copy_place *out)
 {
@@ -21,7 +26,8 @@ static int take_place(struct cli *cli, const char *word,
 
 	if (strncmp(word, LOCAL_SCHEME, n) == 0) {
 		if (word[n] != '/')
-			return cli_misuse(cli, "%s: want " LOCAL_SCHEME "/PATH",
+			return cli_misuse(cli,
+					  "%s: expected " LOCAL_SCHEME "/PATH",
 					  word);
 		side = &copy_local;
 		word += n;
@@ -43,7 +49,7 @@ static int take_options(struct cli *cli, struct copy *c)
 	if (threads &&
 	    (text_parse_size(threads, &n) || !n || n > COPY_PARALLEL_MAX))
 		return cli_misuse(cli,
-				  "--thread %s: want a number from 1 to %d",
+				  "--thread %s: expected a number from 1 to %d",
 				  threads, COPY_PARALLEL_MAX);
 	c->parallel = (unsigned)n;
 	c->replace = cli_flag(cli, 'f');
@@ -62,8 +68,8 @@ static bool means_content(const char *word)
 	return ends_with(word, "/.") || strcmp(word, ".") == 0;
 }
 
-/* Several sources, and a destination that ends with a slash, want a directory.
- */
+/* Checks that `to` is a directory if it has to be: with several sources, or
+ * with a trailing slash. */
 static int check_destination(struct cli *cli, const struct copy_place *to,
 			     bool is_directory)
 {
@@ -74,7 +80,8 @@ static int check_destination(struct cli *cli, const struct copy_place *to,
 	rv = copy_is_directory(cli, to);
 	if (rv == 0 || rv == -ENOENT)
 		return err_set(&cli->err, -ENOTDIR,
-			       "%s is no directory to copy into", to->path);
+			       "cannot copy into %s: not a directory",
+			       to->path);
 	return rv < 0 ? rv : 0;
 }
 
@@ -98,12 +105,14 @@ static int on_copied(void *arg, const void *reply)
 	const struct stat_reply *r = reply;
 
 	if (!r->mount_path.len)
-		cli_warn(arg, "%s lies in no mount, so only the cache has it",
+		cli_warn(arg,
+			 "%s is outside all mounts, so it exists only in the "
+			 "cache",
 			 TEXT_SHOWN(r->path));
 	return 0;
 }
 
-static void tell_copied(struct cli *cli, const struct copy_root *r)
+static void print_copied(struct cli *cli, const struct copy_root *r)
 {
 	const char *from = r->from.path, *to = r->to.path;
 
@@ -122,7 +131,7 @@ static void tell_copied(struct cli *cli, const struct copy_root *r)
 			TEXT_PATH(to));
 }
 
-/* `places` are those of `argv`, of which the last is the destination. */
+/* `places` holds the parsed `argv`; the last one is the destination. */
 static int copy_places(struct copy *c, int argc, char **argv,
 		       const struct copy_place *places)
 {
@@ -145,14 +154,15 @@ static int copy_places(struct copy *c, int argc, char **argv,
 		any |= !c->roots[i]->incomplete || c->roots[i]->files;
 	}
 	for (i = 0; any && i < c->n_roots; i++)
-		tell_copied(c->cli, c->roots[i]);
+		print_copied(c->cli, c->roots[i]);
 	return cli_end_paths(c->cli, all   ? CLI_DONE
 				     : any ? CLI_PARTLY
 					   : CLI_FAILED);
 }
 
-static int copy_words(struct cli *cli, int argc, char **argv,
-		      const struct copy_side *from, const struct copy_side *to)
+static int copy_arguments(struct cli *cli, int argc, char **argv,
+			  const struct copy_side *from,
+			  const struct copy_side *to)
 {
 	struct copy_place *places = mem_array((size_t)argc, sizeof(*places));
 	struct copy c = {
@@ -169,8 +179,8 @@ static int copy_words(struct cli *cli, int argc, char **argv,
 		if (places[i].side == &copy_local &&
 		    places[argc - 1].side == &copy_local)
 			rv = cli_misuse(cli,
-					"%s and %s are both on this machine, "
-					"which is for cp(1)",
+					"%s and %s are both local paths; use "
+					"cp(1) instead",
 					argv[i], argv[argc - 1]);
 	if (!rv)
 		rv = copy_places(&c, argc, argv, places);
@@ -183,17 +193,17 @@ static int copy_words(struct cli *cli, int argc, char **argv,
 
 int cmd_cp(struct cli *cli, int argc, char **argv)
 {
-	return copy_words(cli, argc, argv, &copy_cluster, &copy_cluster);
+	return copy_arguments(cli, argc, argv, &copy_cluster, &copy_cluster);
 }
 
 int cmd_copy_from_local(struct cli *cli, int argc, char **argv)
 {
-	return copy_words(cli, argc, argv, &copy_local, &copy_cluster);
+	return copy_arguments(cli, argc, argv, &copy_local, &copy_cluster);
 }
 
 int cmd_copy_to_local(struct cli *cli, int argc, char **argv)
 {
-	return copy_words(cli, argc, argv, &copy_cluster, &copy_local);
+	return copy_arguments(cli, argc, argv, &copy_cluster, &copy_local);
 }
 
 static int copy_by_job(struct cli *cli, const char *from, const char *to,
@@ -202,14 +212,14 @@ static int copy_by_job(struct cli *cli, const char *from, const char *to,
 	const int overwrite = cli_choice(cli, OPT_OVERWRITE);
 	struct client_copy how = { .replace = cli_flag(cli, 'f') ||
 					      overwrite == 0 };
-	struct moving m;
+	struct copy_plan m;
 	int rv;
 
 	if (overwrite == CLI_NO_SUCH_CHOICE)
 		return CLI_USAGE;
-	rv = moving_open(&m, cli, from, to, content);
-	rv = rv ? cli_failed(cli) : moving_run_job(&m, &how);
-	moving_close(&m);
+	rv = copy_plan_open(&m, cli, from, to, content);
+	rv = rv ? cli_failed(cli) : copy_plan_run_job(&m, &how);
+	copy_plan_close(&m);
 	return rv;
 }
 
@@ -220,7 +230,7 @@ int cmd_distributed_cp(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 
 	if (!rv)
 		rv = cli_path(cli, argv[1], &to);
-	if (!rv && moving_check_slash(cli, from, to, argv[1]))
+	if (!rv && copy_plan_check_slash(cli, from, to, argv[1]))
 		rv = cli_failed(cli);
 	if (!rv)
 		rv = copy_by_job(cli, from, to, means_content(argv[0]));

@@ -1,4 +1,5 @@
-/* Commands that change entries: mkdir, touch, chmod, chown. */
+/* Implements the commands that create entries in the namespace or change their
+ * attributes: `fs mkdir`, `touch`, `chmod` and `chown`. */
 
 #include <errno.h>
 #include <grp.h>
@@ -15,16 +16,16 @@
 
 /* mkdir, touch */
 
-struct creating {
+struct create_command {
 	struct cli *cli;
 	uint32_t mode;
 	bool parents;
-	const char *text;
+	const char *text; /* success message; %s is the path */
 };
 
 static int create_one(void *arg, const char *path)
 {
-	const struct creating *c = arg;
+	const struct create_command *c = arg;
 	const struct client_create what = {
 		.at = cli_at(path),
 		.mode = c->mode,
@@ -40,8 +41,9 @@ static int create_one(void *arg, const char *path)
 	rv = cli_call(c->cli, client_create(&what), NULL, NULL);
 	if (rv == -ENOENT)
 		return err_set(&c->cli->err, rv,
-			       "%s: there is no directory above it%s", path,
-			       S_ISDIR(c->mode) ? "; -p makes it" : "");
+			       "%s: the parent directory does not exist%s",
+			       path,
+			       S_ISDIR(c->mode) ? "; use -p to create it" : "");
 	if (!rv)
 		cli_tell_done(c->cli, c->text, path);
 	return rv;
@@ -49,7 +51,7 @@ static int create_one(void *arg, const char *path)
 
 int cmd_mkdir(struct cli *cli, int argc, char **argv)
 {
-	struct creating c = {
+	struct create_command c = {
 		.cli = cli,
 		.mode = S_IFDIR | (0777 & ~cli_umask()),
 		.parents = cli_flag(cli, 'p'),
@@ -62,7 +64,7 @@ int cmd_mkdir(struct cli *cli, int argc, char **argv)
 
 int cmd_touch(struct cli *cli, int argc, char **argv)
 {
-	struct creating c = {
+	struct create_command c = {
 		.cli = cli,
 		.mode = S_IFREG | (0666 & ~cli_umask()),
 		.text = "%s has been created",
@@ -74,29 +76,29 @@ int cmd_touch(struct cli *cli, int argc, char **argv)
 
 /* chmod, chown */
 
-struct changing {
+struct set_attr_command {
 	struct cli *cli;
 	struct client_set_attr what;
-	char *text;
+	char *text; /* success message; %s is the path */
 
-	/* What is below and not changed yet. */
 	const char *listed; /* the directory that is being listed */
-	struct below {
+	/* With -R: a stack of the entries that remain to be changed. */
+	struct pending_entry {
 		uint64_t id;
-		char *dir; /* its path; NULL: no directory */
+		char *dir; /* its path if it is a directory, else NULL */
 	} * below;
-	size_t n, room;
+	size_t n, capacity;
 };
 
 static int keep_entry(void *arg, const struct dirent *e)
 {
-	struct changing *c = arg;
+	struct set_attr_command *c = arg;
 
-	if (c->n == c->room) {
-		c->room = c->room ? 2 * c->room : 256;
-		c->below = mem_resize(c->below, c->room, sizeof(*c->below));
+	if (c->n == c->capacity) {
+		c->capacity = c->capacity ? 2 * c->capacity : 256;
+		c->below = mem_resize(c->below, c->capacity, sizeof(*c->below));
 	}
-	c->below[c->n++] = (struct below){
+	c->below[c->n++] = (struct pending_entry){
 		.id = e->attr.id,
 		.dir = S_ISDIR(e->attr.mode) ? list_join(c->listed, &e->name)
 					     : NULL,
@@ -104,7 +106,7 @@ static int keep_entry(void *arg, const struct dirent *e)
 	return 0;
 }
 
-static int list_below(struct changing *c, const char *path)
+static int list_below(struct set_attr_command *c, const char *path)
 {
 	int rv;
 
@@ -113,12 +115,12 @@ static int list_below(struct changing *c, const char *path)
 	return rv == -ENOTDIR || rv == -ENOENT ? 0 : rv;
 }
 
-/* What has gone meanwhile needs no change.  What a read-only storage has gets
- * none, and is not even listed. */
-static int change_below(struct changing *c, const char *path)
+/* Changes everything below `path`.  Skips entries that were removed meanwhile,
+ * and read-only mounts, which are not even listed. */
+static int change_below(struct set_attr_command *c, const char *path)
 {
 	int rv = list_below(c, path);
-	struct below b;
+	struct pending_entry b;
 
 	while (c->n) {
 		b = c->below[--c->n];
@@ -138,7 +140,7 @@ static int change_below(struct changing *c, const char *path)
 
 static int change_one(void *arg, const char *path)
 {
-	struct changing *c = arg;
+	struct set_attr_command *c = arg;
 	int rv;
 
 	c->what.at = cli_at(path);
@@ -150,8 +152,8 @@ static int change_one(void *arg, const char *path)
 	return rv;
 }
 
-/* All paths but the first argument, which says what. */
-static int change_all(struct changing *c, int argc, char **argv)
+/* argv[0] is the mode or the owner; the other arguments are paths. */
+static int change_all(struct set_attr_command *c, int argc, char **argv)
 {
 	int rv = cli_each_path(c->cli, argc - 1, argv + 1, change_one, c);
 
@@ -162,11 +164,11 @@ static int change_all(struct changing *c, int argc, char **argv)
 
 int cmd_chmod(struct cli *cli, int argc, char **argv)
 {
-	struct changing c = { .cli = cli, .what.given = GIVEN_MODE };
+	struct set_attr_command c = { .cli = cli, .what.given = GIVEN_MODE };
 	const size_t digits = strspn(argv[0], "01234567");
 
 	if (argv[0][digits] || digits < 1 || digits > 4)
-		return cli_misuse(cli, "%s is no octal mode such as 755",
+		return cli_misuse(cli, "%s is not an octal mode such as 755",
 				  argv[0]);
 	c.what.mode = (uint32_t)strtoul(argv[0], NULL, 8);
 	c.text = mem_printf("Changed permission of %%s to %s", argv[0]);
@@ -185,8 +187,10 @@ static bool parse_id(const char *s, uint32_t *id)
 	return true;
 }
 
-/* "OWNER", "OWNER:GROUP" or ":GROUP": names of this machine, or numbers. */
-static int parse_owner(struct cli *cli, const char *s, struct changing *c)
+/* Parses "OWNER", "OWNER:GROUP" or ":GROUP".  Each part is a number or a name
+ * on this host. */
+static int parse_owner(struct cli *cli, const char *s,
+		       struct set_attr_command *c)
 {
 	char *owner = mem_copy(s, strlen(s) + 1), *group = strchr(owner, ':');
 	const struct passwd *user = NULL;
@@ -200,26 +204,28 @@ static int parse_owner(struct cli *cli, const char *s, struct changing *c)
 		if (user)
 			c->what.uid = user->pw_uid;
 		else
-			rv = cli_misuse(cli, "there is no user %s", owner);
+			rv = cli_misuse(cli, "no such user on this host: %s",
+					owner);
 	}
 	if (!rv && group && *group && !parse_id(group, &c->what.gid)) {
 		g = getgrnam(group);
 		if (g)
 			c->what.gid = g->gr_gid;
 		else
-			rv = cli_misuse(cli, "there is no group %s", group);
+			rv = cli_misuse(cli, "no such group on this host: %s",
+					group);
 	}
 	c->what.given =
 		(*owner ? GIVEN_UID : 0) | (group && *group ? GIVEN_GID : 0);
 	if (!rv && !c->what.given)
-		rv = cli_misuse(cli, "neither an owner nor a group is given");
+		rv = cli_misuse(cli, "expected an owner, a group or both");
 	free(owner);
 	return rv;
 }
 
 int cmd_chown(struct cli *cli, int argc, char **argv)
 {
-	struct changing c = { .cli = cli };
+	struct set_attr_command c = { .cli = cli };
 	int rv = parse_owner(cli, argv[0], &c);
 
 	if (rv)

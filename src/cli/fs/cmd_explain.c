@@ -148,17 +148,17 @@ static int on_explain(void *arg, const void *reply)
 	}
 	if (keeps_written(p, r)) {
 		fprintf(out,
-			"worker %u%s: has all %llu bytes as they were written, "
-			"and does not evict them\n",
-			p->worker, r->home ? ", its home" : "",
+			"worker %u%s: holds all %llu bytes as unpersisted "
+			"data, which is never evicted\n",
+			p->worker, r->home ? " (home worker)" : "",
 			(unsigned long long)p->length);
 		return 0;
 	}
 	fprintf(out, "worker %u%s: %llu of %llu bytes cached%s%s%s", p->worker,
-		r->home ? ", its home" : "", (unsigned long long)r->present,
+		r->home ? " (home worker)" : "", (unsigned long long)r->present,
 		(unsigned long long)p->length, r->complete ? ", complete" : "",
 		r->verified ? ", verified" : "",
-		r->granted ? ", granted to a reader" : "");
+		r->granted ? ", granted to a local reader" : "");
 	if (r->tier.len)
 		fprintf(out, ", in %s (%s)", TEXT_SHOWN(r->tier),
 			TEXT_SHOWN(r->dir));
@@ -175,7 +175,7 @@ static int on_explain(void *arg, const void *reply)
 		fprintf(out, "  last open, %s: %s\n", when,
 			TEXT_SHOWN(r->last_open));
 	} else {
-		fprintf(out, "  last open: not remembered\n");
+		fprintf(out, "  last open: none recorded\n");
 	}
 	return 0;
 }
@@ -219,7 +219,7 @@ static int explain_workers(struct cli *cli, struct place *p)
 	if (rv)
 		return cli_failed(cli);
 	if (live.n == 0 && !p->json)
-		fprintf(cli->out, "no worker is alive\n");
+		fprintf(cli->out, "there are no live workers\n");
 	return failed ? CLI_PARTLY : CLI_DONE;
 }
 
@@ -230,15 +230,20 @@ static void explain_persistence(const struct place *p)
 
 	if (p->persistence == LOST)
 		fprintf(out,
-			"%s: the storage lacks it, and no worker that has it "
-			"is alive; it is back when one of them is\n",
+			"%s: the file is not in the storage, and all workers "
+			"that hold it are down; it is readable again when one "
+			"of them returns\n",
 			name);
 	else if (p->persistence == TO_BE_PERSISTED)
-		fprintf(out, "%s: the storage is about to get it\n", name);
+		fprintf(out,
+			"%s: the file is waiting to be written to the "
+			"storage\n",
+			name);
 	else if (p->persistence == NOT_PERSISTED)
 		fprintf(out, "%s: %s\n", name,
-			*p->uri ? "the storage gets it by `acached fs persist`"
-				: "it lies in no mount");
+			*p->uri ? "run `acached fs persist` to write the file "
+				  "to the storage"
+				: "the file is outside all mounts");
 }
 
 int cmd_explain(struct cli *cli, int argc ATTR_UNUSED, char **argv)
@@ -246,8 +251,8 @@ int cmd_explain(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 	struct place p = { .cli = cli };
 	int rv;
 
-	if (reader_is_meant(cli, argv[0]))
-		return reader_explain(cli, argv[0]);
+	if (via_mountpoint_needed(cli, argv[0]))
+		return via_mountpoint_explain(cli, argv[0]);
 	cli->wait_ms = EXPLAIN_WAIT_MS;
 	rv = cli_stat(cli, argv[0], on_place, &p);
 

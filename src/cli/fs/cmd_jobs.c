@@ -37,7 +37,7 @@ int cmd_job_status(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 	int rv = 0;
 
 	if (!isdigit((unsigned char)argv[0][0]) || *end || !id)
-		return cli_misuse(cli, "%s is no number of a job", argv[0]);
+		return cli_misuse(cli, "%s is not a job ID", argv[0]);
 	if (cli_flag(cli, OPT_STOP))
 		rv = cli_call(cli, client_cancel_job(id), NULL, NULL);
 	if (!rv)
@@ -50,7 +50,7 @@ int cmd_job_status(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 	text_size(all, sizeof(all), seen.bytes);
 	fprintf(cli->out,
 		"Job %" PRIu64 " %s: %" PRIu64 " of %" PRIu64
-		" files, %s of %s, %" PRIu64 " left out%s%s\n",
+		" files, %s of %s, %" PRIu64 " skipped%s%s\n",
 		id, jobs_state(&seen), seen.files_done, seen.files, done, all,
 		seen.failed, seen.error[0] ? ": " : "", TEXT_PATH(seen.error));
 	return CLI_DONE;

@@ -81,7 +81,8 @@ static int read_list(struct load *l)
 		rv = add_line(l, line);
 	textfile_close(&f);
 	if (!rv && l->n_paths == 0)
-		rv = cli_fail(l->cli, "%s: there is no path in it", l->name);
+		rv = cli_fail(l->cli, "%s: the list contains no paths",
+			      l->name);
 	return rv;
 }
 
@@ -173,8 +174,8 @@ static int warn_of_overlap(void *arg, const void *reply)
 			(is_within(path, l->name) || is_within(l->name, path));
 		if (found)
 			cli_warn(l->cli,
-				 "job %llu is loading %s already: both go on, "
-				 "each with its own options",
+				 "job %llu is already loading %s; both jobs "
+				 "continue, each with its own options",
 				 (unsigned long long)j->id, path);
 		free(path);
 	}
@@ -424,13 +425,14 @@ int cmd_load(struct cli *cli, int argc, char **argv)
 	int rv = 0;
 
 	if ((argc == 1) == l.is_list)
-		return cli_misuse(cli, "want a PATH, or --index FILE");
+		return cli_misuse(cli, "expected either PATH or --index FILE");
 	if (asks + stops + (cli_flag(cli, 's') > 0) > 1)
-		return cli_misuse(cli, "only one of --submit, --progress and "
-				       "--stop");
+		return cli_misuse(
+			cli,
+			"give only one of --submit, --progress and --stop");
 	if (!index && !asks && !stops && !cli_flag(cli, 's') &&
-	    !load_options_given(cli) && reader_is_meant(cli, argv[0]))
-		return reader_load(cli, argv[0]);
+	    !load_options_given(cli) && via_mountpoint_needed(cli, argv[0]))
+		return via_mountpoint_load(cli, argv[0]);
 	if (index)
 		l.name = strcmp(index, "-") == 0 ? mem_str("-")
 						 : realpath(index, NULL);

@@ -194,8 +194,8 @@ int cmd_du(struct cli *cli, int argc, char **argv)
 {
 	struct sum sum = { .cli = cli };
 
-	if (reader_is_meant(cli, argv[0]))
-		return reader_du(cli, argc, argv);
+	if (via_mountpoint_needed(cli, argv[0]))
+		return via_mountpoint_du(cli, argc, argv);
 	return cli_end_items(cli, cli_each_path(cli, argc, argv, du_one, &sum));
 }
 

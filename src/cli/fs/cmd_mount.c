@@ -108,8 +108,8 @@ static int on_mounted(void *arg, const void *reply)
 	if (r->empty && !mount_options_writable((schema_mount_option_array){
 				m->options->at, m->options->n }))
 		cli_warn(m->cli,
-			 "there is nothing in %s: is the prefix right? "
-			 "--replace mounts another one",
+			 "%s is empty: check the prefix, and use --replace to "
+			 "mount a different URI",
 			 m->uri);
 	return 0;
 }
@@ -126,9 +126,8 @@ static void keep_how_it_writes(struct mounted *m, const struct mount_info *was)
 
 	if (writable ? cli_flag(m->cli, 'r') : mount_options_writable(given))
 		cli_warn(m->cli,
-			 "%s was mounted before and stays %s: `acached fs "
-			 "updateMount "
-			 "--%s %s` changes that",
+			 "%s is already mounted and stays %s; to change that, "
+			 "run `acached fs updateMount --%s %s`",
 			 TEXT_PATH(m->uri), writable ? "writable" : "read-only",
 			 writable ? "readonly" : "writable",
 			 TEXT_PATH(m->path));
@@ -183,16 +182,23 @@ static int mount_or_replace(struct cli *cli, uint64_t ms,
 		return rv;
 	if (!cli_flag(cli, OPT_REPLACE))
 		return err_set(&cli->err, rv,
-			       "%s; --replace mounts %s in its place",
+			       "%s; use --replace to mount %s instead",
 			       cli->err.msg, m->uri);
 	rv = cli_call(cli, client_unmount(what->path), NULL, NULL);
 	again.unchecked = true;
 	return rv ? rv : ask_mount(cli, ms, &again, m);
 }
 
-/* Whether the storage is away and could not say that options are wrong.  A
- * bucket that is not there and a certificate that is refused have the code of
- * that, but their sentences tell. */
+/*
+ * Returns whether a mount failed because the storage is unreachable, rather
+ * than because it rejected the options.
+ *
+ * A missing bucket and a rejected certificate also give -EIO, so they are
+ * recognized by their messages.  These come from the drivers
+ * (ufs/s3/s3_error.c, ufs/gcs/gcs_json.c, ufs/azure/azure_error.c) and from
+ * libcurl.  Masters of release 0.2.0 send these exact words, so never remove
+ * one.
+ */
 static bool is_away(int code, const struct err *err)
 {
 	static const char *const refusals[] = {
@@ -295,7 +301,8 @@ static int call_mount(struct cli *cli, const struct client_mount *what,
 		return mount_or_replace(cli, 0, what, m);
 	rv = mount_or_replace(cli, kept.id ? KEEP_MS : FIRST_MS, what, m);
 	if (rv == -ETIMEDOUT)
-		err_wrap(&cli->err, rv, "%s: the storage says nothing", m->uri);
+		err_wrap(&cli->err, rv, "%s: the storage does not respond",
+			 m->uri);
 	if (!rv || !kept.id || rv == -EINVAL)
 		return rv;
 	kept.updated = m->has_own_options && is_away(rv, &cli->err);
@@ -304,9 +311,9 @@ static int call_mount(struct cli *cli, const struct client_mount *what,
 		if (rv)
 			return rv;
 	}
-	cli_warn(cli, "%s: what is cached of it is served, and %s: %s", m->uri,
-		 kept.updated ? "the options that were given hold"
-			      : "its options stay as they were",
+	cli_warn(cli, "%s: serving cached data %s: %s", m->uri,
+		 kept.updated ? "with the new, unchecked options"
+			      : "with the previous options",
 		 cli->err.msg);
 	return on_mounted(m, &kept);
 }
@@ -346,15 +353,16 @@ int cmd_mount(struct cli *cli, int argc, char **argv)
 	int rv;
 
 	if (argc == 1)
-		return cli_misuse(cli, "want PATH and URI, or nothing");
+		return cli_misuse(
+			cli, "expected both PATH and URI, or no arguments");
 	if (argc == 0)
 		return cli_call(cli, client_mounts(), on_mounts, cli)
 			       ? cli_failed(cli)
 			       : CLI_DONE;
 	if (!strstr(argv[1], "://"))
-		return cli_misuse(cli,
-				  "\"%s\" is no URI such as s3://BUCKET/PREFIX",
-				  argv[1]);
+		return cli_misuse(
+			cli, "\"%s\" is not a URI such as s3://BUCKET/PREFIX",
+			argv[1]);
 	if (option_uri_has_secret(argv[1], strlen(argv[1])))
 		return cli_misuse(cli, "the URI " OPTION_URI_HAS_SECRET);
 	rv = cli_path(cli, argv[0], &path);
@@ -421,7 +429,8 @@ static int on_mounts_to_update(void *arg, const void *reply)
 			if (v->flag->letter == 'u' &&
 			    !mount_options_find(m->options, v->value))
 				return err_set(&u->cli->err, -ENOENT,
-					       "%s: no option %s is set there",
+					       "%s: the option %s is not set "
+					       "on this mount",
 					       u->path, v->value);
 		u->was_writable = mount_options_writable(m->options);
 	}
@@ -490,11 +499,10 @@ static int unmount(struct cli *cli, const char *path)
 		rv = cli_call(cli, client_unmount(path), NULL, NULL);
 	if (rv != -EINPROGRESS)
 		return rv;
-	rv = cli_confirm(
-		cli,
-		"%s has changes that are not in its storage yet (`acached "
-		"fs persist` brings them there), and they would be lost",
-		path);
+	rv = cli_confirm(cli,
+			 "%s has unpersisted changes that would be lost (run "
+			 "`acached fs persist` to write them to the storage)",
+			 path);
 	return rv ? rv
 		  : cli_call(cli, client_unmount_by_force(path), NULL, NULL);
 }

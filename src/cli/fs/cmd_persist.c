@@ -1,4 +1,5 @@
-/* `fs persist` waits until under-storage has what was written. */
+/* Implements `fs persist`, which writes unpersisted files to their storage and
+ * waits until they are there. */
 
 #include <string.h>
 
@@ -6,13 +7,13 @@
 #include "cli/persist_wait.h"
 #include "cli/text.h"
 
-struct persist {
+struct persist_command {
 	struct cli *cli;
 	uint64_t limit_ms, end_ms; /* for all paths together; 0: none */
 };
 
-static void tell_partly(struct cli *cli, const char *path,
-			const struct unstored *u)
+static void print_partial(struct cli *cli, const char *path,
+			  const struct unstored *u)
 {
 	if (!cli->json) {
 		cli_tell_done(cli, "%s is persisted only in part", path);
@@ -27,7 +28,7 @@ static void tell_partly(struct cli *cli, const char *path,
 
 static int persist_one(void *arg, const char *path)
 {
-	struct persist *p = arg;
+	struct persist_command *p = arg;
 	struct unstored unstored;
 	int rv = cli_connect(p->cli);
 
@@ -35,11 +36,11 @@ static int persist_one(void *arg, const char *path)
 		return rv;
 	if (p->limit_ms && !p->end_ms)
 		p->end_ms = loop_now_ms(p->cli->loop) + p->limit_ms;
-	rv = persisting_wait(p->cli, path, true, p->end_ms);
+	rv = persist_wait(p->cli, path, true, p->end_ms);
 	if (!rv)
-		rv = persisting_name_unstored(p->cli, path, &unstored);
+		rv = persist_report_unstored(p->cli, path, &unstored);
 	if (!rv && (unstored.entries || unstored.waiting))
-		tell_partly(p->cli, path, &unstored);
+		print_partial(p->cli, path, &unstored);
 	else if (!rv)
 		cli_tell_done(p->cli, "%s is persisted", path);
 	return rv;
@@ -48,13 +49,14 @@ static int persist_one(void *arg, const char *path)
 int cmd_persist(struct cli *cli, int argc, char **argv)
 {
 	const char *limit = cli_flag_value(cli, 't');
-	struct persist p = { .cli = cli };
+	struct persist_command p = { .cli = cli };
 
 	if (limit && text_parse_time(limit, &p.limit_ms))
-		return cli_misuse(cli,
-				  "--timeout %s: want a time such as 90s, 30m, "
-				  "12h, or a number of milliseconds",
-				  limit);
+		return cli_misuse(
+			cli,
+			"--timeout %s: expected a duration such as 90s, 30m or "
+			"12h, or a number of milliseconds",
+			limit);
 	return cli_end_paths(cli,
 			     cli_each_path(cli, argc, argv, persist_one, &p));
 }

@@ -1,6 +1,9 @@
-/* Commands that say something of data, which then holds for all that lies below
- * the path: pin, unpin, setTtl, unsetTtl, setReplication, setQuota,
- * setWriteType, unsetWriteType. */
+/*
+ * Implements the commands that set or remove a policy on a path: `fs pin`,
+ * `unpin`, `setTtl`, `unsetTtl`, `setReplication`, `setQuota`, `setWriteType`
+ * and `unsetWriteType`.  A policy applies to everything below its path.  The
+ * code calls a policy a rule.
+ */
 
 #include <ctype.h>
 #include <errno.h>
@@ -11,41 +14,43 @@
 #include "cli/fs/policy_text.h"
 #include "cli/text.h"
 
-#define COPIES_MAX 1000
+#define REPLICAS_MAX 1000
 
-struct saying {
+struct policy_command {
 	struct cli *cli;
 	const char *path;
 	struct client_rule rule;
 };
 
-/* With --json the path and the rules that hold there now. */
-static int on_said(void *arg, const void *reply)
+/* With --json, prints the path and the policies that now apply to it. */
+static int on_policy_set(void *arg, const void *reply)
 {
 	const struct set_rule_reply *r = reply;
-	const schema_bytes_array nobody = { NULL, 0 };
-	const struct saying *s = arg;
+	const schema_bytes_array no_origins = { NULL, 0 };
+	const struct policy_command *s = arg;
 
 	if (!s->cli->json)
 		return 0;
 	return cli_print_json(
 		s->cli, json_pack("{s:o, s:o}", "path",
 				  text_json(s->path, strlen(s->path)), "rules",
-				  rules_json(&r->rules, &nobody)));
+				  rules_json(&r->rules, &no_origins)));
 }
 
-/* Says it of `arg`; without --json, `done` prints what became of it. */
-static int say(struct cli *cli, const char *arg, const struct client_rule *rule,
-	       void (*done)(const struct saying *s))
+/* Sets `rule` on the path `arg`.  Without --json, `done` prints the
+ * confirmation.  Returns the exit status. */
+static int set_policy(struct cli *cli, const char *arg,
+		      const struct client_rule *rule,
+		      void (*done)(const struct policy_command *s))
 {
-	struct saying s = { .cli = cli, .rule = *rule };
+	struct policy_command s = { .cli = cli, .rule = *rule };
 	char *path;
 	int rv = cli_path(cli, arg, &path);
 
 	if (rv)
 		return rv;
 	s.path = s.rule.path = path;
-	rv = cli_call(cli, client_set_rule(&s.rule), on_said, &s);
+	rv = cli_call(cli, client_set_rule(&s.rule), on_policy_set, &s);
 	if (rv)
 		rv = cli_failed_at(cli, arg);
 	else if (!cli->json)
@@ -54,7 +59,7 @@ static int say(struct cli *cli, const char *arg, const struct client_rule *rule,
 	return rv;
 }
 
-static void tell_pinned(const struct saying *s)
+static void print_pinned(const struct policy_command *s)
 {
 	fprintf(s->cli->out, "File '%s' was successfully %s.\n",
 		TEXT_PATH(s->path),
@@ -70,23 +75,23 @@ int cmd_pin(struct cli *cli, int argc, char **argv)
 	for (i = 1; i < argc; i++) {
 		tier = rules_tier(argv[i]);
 		if (!tier)
-			return cli_misuse(cli,
-					  "there is no tier %s, but memory, "
-					  "ssd and hdd",
-					  argv[i]);
+			return cli_misuse(
+				cli,
+				"%s is not a tier: expected memory, ssd or hdd",
+				argv[i]);
 		rule.rules.tiers |= tier;
 	}
-	return say(cli, argv[0], &rule, tell_pinned);
+	return set_policy(cli, argv[0], &rule, print_pinned);
 }
 
 int cmd_unpin(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 {
 	const struct client_rule rule = { .given = GIVEN_PIN };
 
-	return say(cli, argv[0], &rule, tell_pinned);
+	return set_policy(cli, argv[0], &rule, print_pinned);
 }
 
-static void tell_ttl(const struct saying *s)
+static void print_ttl(const struct policy_command *s)
 {
 	fprintf(s->cli->out,
 		"TTL of path '%s' was successfully set to %llu milliseconds, "
@@ -107,14 +112,14 @@ int cmd_set_ttl(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 		return cli_misuse(cli, "%s is more than 100 years", argv[1]);
 	if (rv)
 		return cli_misuse(cli,
-				  "%s is no time such as 90s, 30m, 12h, 7d, or "
-				  "a number of milliseconds",
+				  "%s is not a duration such as 90s, 30m, 12h "
+				  "or 7d, or a number of milliseconds",
 				  argv[1]);
 	rule.rules.ttl_delete = action == 1;
-	return say(cli, argv[0], &rule, tell_ttl);
+	return set_policy(cli, argv[0], &rule, print_ttl);
 }
 
-static void tell_no_ttl(const struct saying *s)
+static void print_no_ttl(const struct policy_command *s)
 {
 	fprintf(s->cli->out, "TTL of file '%s' was successfully removed.\n",
 		TEXT_PATH(s->path));
@@ -124,25 +129,26 @@ int cmd_unset_ttl(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 {
 	const struct client_rule rule = { .given = GIVEN_TTL };
 
-	return say(cli, argv[0], &rule, tell_no_ttl);
+	return set_policy(cli, argv[0], &rule, print_no_ttl);
 }
 
-/* A number of copies that was given as an option, or CLI_USAGE. */
-static int parse_copies(struct cli *cli, const char *s, uint32_t *out)
+/* Parses the value of --min or --max.  Returns 0 or CLI_USAGE. */
+static int parse_replicas(struct cli *cli, const char *s, uint32_t *out)
 {
 	char *end;
 	unsigned long n;
 
 	errno = 0;
 	n = strtoul(s, &end, 10);
-	if (!isdigit((unsigned char)s[0]) || *end || errno || n > COPIES_MAX)
-		return cli_misuse(cli, "%s is no number of copies from 0 to %d",
-				  s, COPIES_MAX);
+	if (!isdigit((unsigned char)s[0]) || *end || errno || n > REPLICAS_MAX)
+		return cli_misuse(cli,
+				  "%s is not a number of replicas from 0 to %d",
+				  s, REPLICAS_MAX);
 	*out = (uint32_t)n;
 	return 0;
 }
 
-static void tell_copies(const struct saying *s)
+static void print_replication(const struct policy_command *s)
 {
 	const struct rules *r = &s->rule.rules;
 
@@ -164,11 +170,11 @@ int cmd_set_replication(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 	int rv = 0;
 
 	if (!rule.given)
-		return cli_misuse(cli, "neither --min nor --max is given");
+		return cli_misuse(cli, "expected --min, --max or both");
 	if (min)
-		rv = parse_copies(cli, min, &rule.rules.min);
+		rv = parse_replicas(cli, min, &rule.rules.min);
 	if (!rv && max && strcmp(max, "-1") != 0) {
-		rv = parse_copies(cli, max, &rule.rules.max);
+		rv = parse_replicas(cli, max, &rule.rules.max);
 		rule.rules.never = !rule.rules.max;
 	}
 	if (rv)
@@ -178,10 +184,10 @@ int cmd_set_replication(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 		return cli_misuse(cli,
 				  "the minimum, %u, is above the maximum, %u",
 				  rule.rules.min, rule.rules.max);
-	return say(cli, argv[0], &rule, tell_copies);
+	return set_policy(cli, argv[0], &rule, print_replication);
 }
 
-static void tell_quota(const struct saying *s)
+static void print_quota(const struct policy_command *s)
 {
 	char size[32];
 
@@ -199,21 +205,22 @@ int cmd_set_quota(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 
 	if (strcmp(argv[1], "none") != 0 &&
 	    text_parse_size(argv[1], &rule.rules.quota))
-		return cli_misuse(cli,
-				  "%s is no size such as 500G, 2T, or none",
-				  argv[1]);
-	return say(cli, argv[0], &rule, tell_quota);
+		return cli_misuse(
+			cli,
+			"%s is not a size such as 500G or 2T, or the word none",
+			argv[1]);
+	return set_policy(cli, argv[0], &rule, print_quota);
 }
 
-static void tell_write_type(const struct saying *s)
+static void print_write_type(const struct policy_command *s)
 {
 	const enum write_type type = s->rule.rules.write_type;
 
 	if (type)
-		fprintf(s->cli->out, "%s is written as %s\n",
+		fprintf(s->cli->out, "%s now has the write type %s\n",
 			TEXT_PATH(s->path), write_type_name(type));
 	else
-		fprintf(s->cli->out, "%s has no write type of its own\n",
+		fprintf(s->cli->out, "%s now inherits its write type\n",
 			TEXT_PATH(s->path));
 }
 
@@ -225,12 +232,12 @@ int cmd_set_write_type(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 	if (cli_write_type_named(cli, argv[1], &type))
 		return CLI_USAGE;
 	rule.rules.write_type = type;
-	return say(cli, argv[0], &rule, tell_write_type);
+	return set_policy(cli, argv[0], &rule, print_write_type);
 }
 
 int cmd_unset_write_type(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 {
 	const struct client_rule rule = { .given = GIVEN_WRITE_TYPE };
 
-	return say(cli, argv[0], &rule, tell_write_type);
+	return set_policy(cli, argv[0], &rule, print_write_type);
 }

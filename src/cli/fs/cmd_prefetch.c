@@ -1,7 +1,10 @@
 /*
- * `fs prefetch` tells a mountpoint which files a program will read, and in
- * which order: it writes the list to the control file, which takes it as fast
- * as the program reads, and waits until that has read the last one.
+ * Implements `fs prefetch`, which gives a mountpoint the list of files that a
+ * program will read, in reading order.
+ *
+ * The command writes the list to the mountpoint's control file.  The fuse
+ * process consumes the list only as fast as the program reads the files, and
+ * closes its end after the last file has been read.
  */
 
 #include <errno.h>
@@ -21,18 +24,19 @@
 
 enum { OPEN_TRIES = 50 };
 
-struct telling {
+struct prefetch_command {
 	struct cli *cli;
-	const char *name;  /* of the list */
-	const char *given; /* the mountpoint, or NULL */
-	char *point;       /* the mountpoint, as it is called here */
-	char *control;     /* the control file in it */
+	const char *name;  /* file name of the list */
+	const char *given; /* the MOUNTPOINT argument, or NULL */
+	char *point;       /* path of the mountpoint for this process */
+	char *control;     /* path of its control file */
 	int fd;
 };
 
-/* A path in the mountpoint: the one that was given, else what the first line of
- * the list says, else where we are. */
-static int find_control(struct telling *t, const char *line)
+/* Finds the mountpoint and its control file.  It starts from the argument, else
+ * from `line` (the first of the list) if that is absolute, else from the
+ * working directory. */
+static int find_control(struct prefetch_command *t, const char *line)
 {
 	const char *in = t->given ? t->given : *line == '/' ? line : ".";
 	char *full = *in == '/' && !t->given ? mem_str(in) : realpath(in, NULL);
@@ -45,8 +49,8 @@ static int find_control(struct telling *t, const char *line)
 	free(full);
 	if (rv)
 		return cli_fail(t->cli,
-				"%s: not in a mountpoint of acached; name the "
-				"mountpoint behind the options",
+				"%s: not below an acached mountpoint; give the "
+				"mountpoint as an argument",
 				in);
 	t->control = mem_printf("%s/" PREFETCH_CONTROL, m.point);
 	t->point = m.point;
@@ -55,9 +59,9 @@ static int find_control(struct telling *t, const char *line)
 	return 0;
 }
 
-/* Waits until the mountpoint reads it, which may have been restarted just now.
- */
-static int open_control(struct telling *t)
+/* Opens or reopens the control file.  Retries for 5 s, because the fuse process
+ * may be restarting. */
+static int open_control(struct prefetch_command *t)
 {
 	const struct timespec pause = { .tv_nsec = 100000000 };
 	unsigned tries = 0;
@@ -72,9 +76,9 @@ static int open_control(struct telling *t)
 		       : 0;
 }
 
-/* A line whole; to the next process, if the one that served the mountpoint is
- * gone. */
-static int tell(struct telling *t, const char *line, size_t len)
+/* Writes one line.  If the fuse process has exited (EPIPE), writes the whole
+ * line again to its successor. */
+static int send_line(struct prefetch_command *t, const char *line, size_t len)
 {
 	size_t done = 0;
 	ssize_t n;
@@ -95,8 +99,10 @@ static int tell(struct telling *t, const char *line, size_t len)
 	return rv;
 }
 
-/* From the mountpoint on: in another container it may be mounted elsewhere. */
-static int tell_line(struct telling *t, char *line, size_t len)
+/* Sends one line of the list, unless it is blank or a comment.  The
+ * mountpoint's path is stripped, because the fuse process may see it at another
+ * path, for example in another container. */
+static int send_path(struct prefetch_command *t, char *line, size_t len)
 {
 	size_t skip;
 	int rv = 0;
@@ -115,14 +121,15 @@ static int tell_line(struct telling *t, char *line, size_t len)
 	if (strncmp(line, t->point, skip) != 0 || line[skip] != '/')
 		skip = 0;
 	line[len] = '\n'; /* in place of the final NUL */
-	return tell(t, line + skip, len + 1 - skip);
+	return send_line(t, line + skip, len + 1 - skip);
 }
 
-/* The mountpoint closes its end when all has been read. */
-static int wait_for_reader(struct telling *t)
+/* Ends the list and waits until the fuse process closes its end, which it does
+ * when all files have been read. */
+static int wait_for_reader(struct prefetch_command *t)
 {
 	const char end[] = { PREFETCH_END, '\n' };
-	const int rv = tell(t, end, sizeof(end));
+	const int rv = send_line(t, end, sizeof(end));
 	struct pollfd p = { .fd = t->fd };
 
 	while (!rv && poll(&p, 1, -1) <= 0)
@@ -132,7 +139,7 @@ static int wait_for_reader(struct telling *t)
 
 int cmd_prefetch(struct cli *cli, int argc, char **argv)
 {
-	struct telling t = {
+	struct prefetch_command t = {
 		.cli = cli,
 		.name = cli_flag_value(cli, 'l'),
 		.given = argc > 0 ? argv[0] : NULL,
@@ -145,17 +152,17 @@ int cmd_prefetch(struct cli *cli, int argc, char **argv)
 	int rv = 0;
 
 	if (!t.name)
-		return cli_misuse(cli, "--list FILE says what will be read");
+		return cli_misuse(cli, "--list FILE is required");
 	list = strcmp(t.name, "-") == 0 ? stdin : fopen(t.name, "re");
 	if (!list)
 		return cli_fail(cli, "%s: %s", t.name, strerror(errno));
-	signal(SIGPIPE, SIG_IGN); /* tell() goes on after EPIPE */
+	signal(SIGPIPE, SIG_IGN); /* send_line() handles EPIPE */
 	while (!rv && (n = getline(&line, &size, list)) >= 0)
-		rv = tell_line(&t, line, (size_t)n);
+		rv = send_path(&t, line, (size_t)n);
 	if (!rv && ferror(list))
-		rv = cli_fail(cli, "%s: cannot be read", t.name);
+		rv = cli_fail(cli, "%s: cannot read the list", t.name);
 	if (!rv && !t.control)
-		rv = cli_fail(cli, "%s: there is no path in it", t.name);
+		rv = cli_fail(cli, "%s: the list contains no paths", t.name);
 	if (!rv)
 		rv = wait_for_reader(&t);
 	free(line);

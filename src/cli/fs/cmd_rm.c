@@ -1,6 +1,10 @@
 /*
- * `fs rm`.  It asks before it removes bytes that no storage has, and before it
- * empties the root or a mount point, which themselves stay.
+ * Implements `fs rm`, which removes files and directories from the namespace
+ * and their storage.
+ *
+ * The command asks for confirmation before it removes unpersisted data, and
+ * before it empties / or the root of a mount.  Those directories themselves are
+ * never removed.
  */
 
 #include <errno.h>
@@ -13,18 +17,18 @@
 #include "cli/list.h"
 #include "cli/text.h"
 
-struct removing {
+struct rm_command {
 	struct cli *cli;
 	bool recursive, cache_only;
 
-	/* Of one argument. */
+	/* State for the current argument. */
 	const char *path;
-	bool is_top;  /* the root, or a mount point, that can be emptied */
-	char **below; /* what is in that */
+	bool is_top;  /* / or the root of a mount: only emptied */
+	char **below; /* the paths of its entries */
 	size_t n_below;
 };
 
-static int remove_path(const struct removing *r, const char *path)
+static int remove_path(const struct rm_command *r, const char *path)
 {
 	return cli_call(r->cli,
 			r->cache_only
@@ -35,17 +39,17 @@ static int remove_path(const struct removing *r, const char *path)
 			NULL, NULL);
 }
 
-/* What a look at the path tells. */
-struct found {
+/* The result of a stat of the path. */
+struct rm_target {
 	bool is_directory, is_mount_point, is_writable;
-	uint64_t files, bytes; /* that are not persisted */
+	uint64_t files, bytes; /* unpersisted */
 };
 
-static int on_found(void *arg, const void *reply)
+static int on_target_stat(void *arg, const void *reply)
 {
 	const struct stat_reply *s = reply;
 
-	*(struct found *)arg = (struct found){
+	*(struct rm_target *)arg = (struct rm_target){
 		.is_directory = S_ISDIR(s->attr.mode),
 		.is_mount_point = s->path.len == s->mount_path.len,
 		.is_writable = s->attr.flags & ATTR_WRITABLE,
@@ -55,16 +59,17 @@ static int on_found(void *arg, const void *reply)
 	return 0;
 }
 
-static int may_remove(struct removing *r)
+static int may_remove(struct rm_command *r)
 {
-	struct found f = { 0 };
+	struct rm_target f = { 0 };
 	char files[64], lost[128] = "";
-	int rv = cli_call(r->cli, client_stat(r->path, false), on_found, &f);
+	int rv = cli_call(r->cli, client_stat(r->path, false), on_target_stat,
+			  &f);
 
 	if (rv)
 		return rv;
 	if (!f.is_writable)
-		return 0; /* the master says why not */
+		return 0; /* the master will refuse, and give the reason */
 	if (f.is_directory && !r->recursive)
 		return -EISDIR;
 	r->is_top = f.is_mount_point || strcmp(r->path, "/") == 0;
@@ -75,12 +80,12 @@ static int may_remove(struct removing *r)
 	if (r->is_top)
 		return cli_confirm(
 			r->cli,
-			"%s is %s, and all in it would be removed%s%s%s",
+			"%s is %s, and everything in it would be removed%s%s%s",
 			r->path,
-			f.is_mount_point ? "a mount point" : "the root",
+			f.is_mount_point ? "the root of a mount" : "the root",
 			f.is_mount_point && !r->cache_only ? " from its storage"
 							   : "",
-			f.files ? ", with " : "", lost);
+			f.files ? ", including " : "", lost);
 	return f.files ? cli_confirm(r->cli, "%s: %s would be lost", r->path,
 				     lost)
 		       : 0;
@@ -88,7 +93,7 @@ static int may_remove(struct removing *r)
 
 static int keep_entry(void *arg, const struct dirent *e)
 {
-	struct removing *r = arg;
+	struct rm_command *r = arg;
 
 	if ((r->n_below & (r->n_below - 1)) == 0)
 		r->below = mem_resize(r->below, 2 * r->n_below + 1,
@@ -97,8 +102,8 @@ static int keep_entry(void *arg, const struct dirent *e)
 	return 0;
 }
 
-/* Other mounts stay as they are, and are told of. */
-static int remove_content(struct removing *r)
+/* Empties r->path.  Other mounts below it are reported and left unchanged. */
+static int remove_content(struct rm_command *r)
 {
 	int rv = list_directory(r->cli, r->path,
 				r->cache_only ? CLIENT_ENTRIES_KNOWN
@@ -125,7 +130,7 @@ static int remove_content(struct removing *r)
 
 static int remove_one(void *arg, const char *path)
 {
-	struct removing *r = arg;
+	struct rm_command *r = arg;
 	int rv = cli_connect(r->cli); /* -ENOENT: no cluster */
 
 	if (rv)
@@ -155,7 +160,7 @@ static int remove_one(void *arg, const char *path)
 
 int cmd_rm(struct cli *cli, int argc, char **argv)
 {
-	struct removing r = {
+	struct rm_command r = {
 		.cli = cli,
 		.recursive = cli_flag(cli, 'R') || cli_flag(cli, 'r'),
 		.cache_only = cli_flag(cli, OPT_CACHE_ONLY) ||

@@ -1,5 +1,6 @@
-/* `fs syncMetadata` has the master compare all that is below a path with
- * under-storage, and says what it has found. */
+/* Implements `fs syncMetadata`.  It submits a job that compares a directory
+ * tree with its storage, waits for the job, and prints how many entries are
+ * new, changed or gone. */
 
 #include <errno.h>
 #include <stdlib.h>
@@ -11,17 +12,15 @@
 #include "cli/text.h"
 
 #define POLL_MS 200
-#define LINE_MS                                                         \
-	5000 /* between lines of --progress, if nobody is at a terminal \
-	      */
+#define LINE_MS 5000 /* between lines of --progress without a terminal */
 
-struct sync {
+struct sync_command {
 	struct cli *cli;
 	const char *path;
 	uint64_t id; /* the job */
 	struct jobs_seen seen;
 	struct job_found_reply found;
-	bool forgotten; /* `found`, since another master leads now */
+	bool forgotten; /* `found` was lost in a change of leader */
 };
 
 static int on_found(void *arg, const void *reply)
@@ -30,7 +29,7 @@ static int on_found(void *arg, const void *reply)
 	return 0;
 }
 
-static int look(struct sync *s)
+static int poll_job(struct sync_command *s)
 {
 	int rv = jobs_look(s->cli, &s->seen);
 
@@ -41,7 +40,7 @@ static int look(struct sync *s)
 	return s->forgotten ? 0 : rv;
 }
 
-static void print_progress(const struct sync *s, unsigned columns)
+static void print_progress(const struct sync_command *s, unsigned columns)
 {
 	FILE *f = s->cli->errors;
 	char line[256];
@@ -60,17 +59,18 @@ static void print_progress(const struct sync *s, unsigned columns)
 	fflush(f);
 }
 
-static int watch(struct sync *s)
+static int watch(struct sync_command *s)
 {
 	const bool shown = cli_flag(s->cli, 'p');
 	const unsigned columns = terminal_columns(s->cli->errors);
-	uint64_t now = 0, said = 0, start = loop_now_ms(s->cli->loop);
+	uint64_t now = 0, printed_ms = 0, start = loop_now_ms(s->cli->loop);
 	int rv;
 
-	while (!(rv = look(s)) && s->seen.running) {
-		if (shown && (columns || !said || now - said >= LINE_MS)) {
+	while (!(rv = poll_job(s)) && s->seen.running) {
+		if (shown &&
+		    (columns || !printed_ms || now - printed_ms >= LINE_MS)) {
 			print_progress(s, columns);
-			said = now + 1;
+			printed_ms = now + 1;
 		}
 		now = loop_now_ms(s->cli->loop) - start;
 		cli_wait(s->cli, now < POLL_MS ? 10 : POLL_MS);
@@ -80,7 +80,7 @@ static int watch(struct sync *s)
 	return rv;
 }
 
-static int print_result(const struct sync *s)
+static int print_result(const struct sync_command *s)
 {
 	const uint64_t ms = s->seen.ended_ms - s->seen.started_ms;
 	const struct job_found_reply *f = &s->found;
@@ -99,7 +99,8 @@ static int print_result(const struct sync *s)
 		(unsigned long long)s->seen.files, (double)ms / 1e3);
 	if (!s->forgotten)
 		fprintf(s->cli->out,
-			" by %llu requests: %llu new, %llu changed, %llu gone",
+			" with %llu requests: %llu new, %llu changed, %llu "
+			"gone",
 			(unsigned long long)f->requests,
 			(unsigned long long)f->new,
 			(unsigned long long)f->changed,
@@ -110,7 +111,7 @@ static int print_result(const struct sync *s)
 
 int cmd_sync_metadata(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 {
-	struct sync s = { .cli = cli, .seen = { .n = 1 } };
+	struct sync_command s = { .cli = cli, .seen = { .n = 1 } };
 	char *path;
 	int rv = cli_path(cli, argv[0], &path);
 

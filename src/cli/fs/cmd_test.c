@@ -68,7 +68,8 @@ int cmd_test(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 	int rv;
 
 	if (cli->n_values != 1)
-		return cli_misuse(cli, "want one of -d, -e, -f, -s, -z");
+		return cli_misuse(
+			cli, "expected exactly one of -d, -e, -f, -s and -z");
 	rv = cli_path(cli, argv[0], &path);
 	if (rv)
 		return rv;

@@ -1,3 +1,5 @@
+/* Implements load_options.h: parses and validates the options of `fs load`. */
+
 #include "cli/fs/load_options.h"
 
 #include <errno.h>
@@ -9,9 +11,9 @@
 #include "cli/text.h"
 #include "runtime/textfile.h"
 
-#define MAX_HOSTS ((size_t)1 << 20) /* bytes of a file with hosts */
+#define MAX_HOSTS ((size_t)1 << 20) /* maximum size of a host file in bytes */
 
-/* Puts a host behind those that there are, with a comma between. */
+/* Appends `name` to a comma-separated list. */
 static void add_host(schema_str *hosts, const char *name)
 {
 	char *all = mem_printf("%.*s%s%s", (int)hosts->len,
@@ -37,11 +39,12 @@ static int read_hosts(struct cli *cli, const char *path, schema_str *hosts)
 	}
 	textfile_close(&f);
 	if (!hosts->len)
-		return cli_fail(cli, "%s: there is no host in it", path);
+		return cli_fail(cli, "%s: the file contains no hosts", path);
 	return 0;
 }
 
-/* Those of an option, and of the one that names a file. */
+/* Collects the hosts from `option` and from the file that `file_option` names.
+ */
 static int take_hosts(struct cli *cli, int option, int file_option,
 		      schema_str *hosts)
 {
@@ -54,13 +57,13 @@ static int take_hosts(struct cli *cli, int option, int file_option,
 	if (rv || !names)
 		return rv;
 	if (!names[strspn(names, ", ")])
-		return cli_misuse(cli, "want the name of a host, not \"%s\"",
+		return cli_misuse(cli, "expected a host name, not \"%s\"",
 				  names);
 	add_host(hosts, names);
 	return 0;
 }
 
-static int take_copies(struct cli *cli, uint32_t *copies)
+static int take_replication(struct cli *cli, uint32_t *copies)
 {
 	const char *s = cli_flag_value(cli, OPT_REPLICATION);
 	unsigned long n;
@@ -71,8 +74,8 @@ static int take_copies(struct cli *cli, uint32_t *copies)
 	n = strtoul(s, &end, 10);
 	if (s[0] < '0' || s[0] > '9' || *end || n < 1 || n > UINT32_MAX)
 		return cli_misuse(cli,
-				  "--replication %s: want a number of copies, "
-				  "1 or more",
+				  "--replication %s: expected a number of "
+				  "replicas, 1 or more",
 				  s);
 	*copies = (uint32_t)n;
 	return 0;
@@ -83,10 +86,11 @@ static int take_bandwidth(struct cli *cli, uint64_t *bandwidth)
 	const char *s = cli_flag_value(cli, OPT_BANDWIDTH);
 
 	if (s && (text_parse_size(s, bandwidth) || !*bandwidth))
-		return cli_misuse(cli,
-				  "--bandwidth %s: want bytes a second, 1 or "
-				  "more; K, M, G and T are units",
-				  s);
+		return cli_misuse(
+			cli,
+			"--bandwidth %s: expected a positive number of bytes "
+			"per second, optionally followed by K, M, G or T",
+			s);
 	return 0;
 }
 
@@ -107,9 +111,9 @@ int load_options_read(struct cli *cli, struct load_options *out)
 	out->partial_listing = cli_flag(cli, OPT_PARTIAL_LISTING) > 0;
 	out->metadata_only = cli_flag(cli, OPT_METADATA_ONLY) > 0;
 	if (out->metadata_only && cli_flag(cli, 'v'))
-		return cli_misuse(cli, "--metadata-only caches nothing that "
-				       "--verify could read");
-	rv = take_copies(cli, &out->copies);
+		return cli_misuse(cli, "--verify cannot be used with "
+				       "--metadata-only, which caches no data");
+	rv = take_replication(cli, &out->copies);
 	if (!rv)
 		rv = take_bandwidth(cli, &out->bandwidth);
 	if (!rv)

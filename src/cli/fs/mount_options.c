@@ -1,3 +1,6 @@
+/* Implements mount_options.h: parses --option and --option-file, and encrypts
+ * secret values. */
+
 #include "cli/fs/mount_options.h"
 
 #include <limits.h>
@@ -13,8 +16,8 @@
 
 enum { MAX_OPTION_FILE = 1 << 20 };
 
-static void seal(struct cli *cli, struct mount_option *o, const char *key,
-		 const char *value)
+static void encrypt_option(struct cli *cli, struct mount_option *o,
+			   const char *key, const char *value)
 {
 	const size_t len = strlen(value);
 	uint8_t purpose[SECRET_KEY_LEN];
@@ -34,13 +37,14 @@ static int take_number(struct cli *cli, const char *key, const char *value,
 	unsigned long n = strtoul(value, &end, base);
 
 	if (!value[0] || *end || n > UINT32_MAX)
-		return cli_misuse(cli, "%s=%s: want a number", key, value);
+		return cli_misuse(cli, "%s=%s: expected a number", key, value);
 	*out = (uint32_t)n;
 	return 0;
 }
 
-/* Masters and workers have other working directories than ours, so a file that
- * is found from here gets its whole path.  The value is the caller's. */
+/* Returns a copy of `value`, which the caller frees.  A relative path of an
+ * existing file is made absolute, because masters and workers have other
+ * working directories. */
 static char *value_for_cluster(const char *key, const char *value)
 {
 	char here[PATH_MAX];
@@ -51,7 +55,7 @@ static char *value_for_cluster(const char *key, const char *value)
 	return mem_str(value);
 }
 
-/* Takes `key`, and wipes `given` if it is a secret. */
+/* Takes ownership of `key`.  Overwrites `given` if it is a secret. */
 static int add_option(struct cli *cli, struct mount_options *to, char *key,
 		      char *given)
 {
@@ -71,23 +75,23 @@ static int add_option(struct cli *cli, struct mount_options *to, char *key,
 	if (cli_need_key(cli))
 		return cli_failed(cli);
 	value = value_for_cluster(key, given);
-	seal(cli, o, key, value);
+	encrypt_option(cli, o, key, value);
 	secret_wipe(value, strlen(value));
 	free(value);
 	memset(given, 'x', strlen(given));
 	return 0;
 }
 
-/* One "key=value", whose memory is wiped if it is a secret. */
+/* Parses one "key=value".  Overwrites the value in `text` if it is a secret. */
 static int take_option(struct cli *cli, struct mount_options *to, char *text)
 {
 	char *equals = strchr(text, '='), *key, *value;
 	int rv;
 
 	if (!equals || equals == text)
-		return cli_misuse(cli, "--option wants KEY=VALUE");
+		return cli_misuse(cli, "--option requires KEY=VALUE");
 	key = mem_strn(text, (size_t)(equals - text));
-	value = textfile_trim(equals + 1); /* scripts come with CRLF, too */
+	value = textfile_trim(equals + 1); /* a script may have CRLF endings */
 	if (strcmp(key, "uid") == 0 || strcmp(key, "gid") == 0) {
 		rv = take_number(cli, key, value, 10,
 				 key[0] == 'u' ? &to->uid : &to->gid);
@@ -104,7 +108,8 @@ static int take_option(struct cli *cli, struct mount_options *to, char *text)
 	return add_option(cli, to, key, value);
 }
 
-/* "key = value" of a file as "key=value"; NULL: the line has no =. */
+/* Converts the line "key = value" to a newly allocated "key=value".  Returns
+ * NULL if the line has no = or no key. */
 static char *join_line(char *line)
 {
 	char *equals = strchr(line, '='), *value;
@@ -133,7 +138,7 @@ static int take_file(struct cli *cli, struct mount_options *to,
 			continue;
 		option = join_line(line);
 		if (!option) {
-			rv = cli_misuse(cli, "%s:%u: KEY=VALUE is wanted", path,
+			rv = cli_misuse(cli, "%s:%u: expected KEY=VALUE", path,
 					f.line);
 			break;
 		}
@@ -182,7 +187,8 @@ int mount_options_take(struct cli *cli, struct mount_options *to)
 	int rv = cli_write_type(cli, &type);
 
 	if (cli_flag(cli, OPT_WRITABLE) && cli_flag(cli, 'r'))
-		return cli_misuse(cli, "either --writable or --readonly");
+		return cli_misuse(cli,
+				  "give only one of --writable and --readonly");
 
 	for (i = 0; i < cli->n_values && !rv; i++) {
 		const struct cli_value *v = &cli->values[i];

@@ -1,5 +1,6 @@
-/* The options that `fs mount` and `fs updateMount` were given, as they will
- * travel: secrets are sealed. */
+/* Collects the mount options of `fs mount` and `fs updateMount` in the form in
+ * which they are sent to the master.  Secret values are encrypted with the
+ * cluster key. */
 
 #pragma once
 
@@ -13,9 +14,10 @@ struct mount_options {
 	unsigned given; /* CLIENT_UID | ...: which of these were given */
 };
 
-/* Adds those of the command line.  The command's status; failures are told. */
+/* Adds the options from the command line to `to`.  Prints errors and returns an
+ * exit status. */
 int mount_options_take(struct cli *cli, struct mount_options *to);
-/* Sets one that is no secret, or with a `value` of NULL takes it out. */
+/* Sets an option that is not a secret, or removes it if `value` is NULL. */
 void mount_options_set(struct mount_options *to, const char *key,
 		       const char *value);
 void mount_options_free(struct mount_options *o);

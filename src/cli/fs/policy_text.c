@@ -1,3 +1,6 @@
+/* Implements policy_text.h: prints the policies of a path, and parses tier
+ * names. */
+
 #include "cli/fs/policy_text.h"
 
 #include <string.h>
@@ -30,7 +33,8 @@ static void print_tiers(struct cli *cli, uint32_t tiers)
 	}
 }
 
-/* The end of a line about a rule. */
+/* Ends the line of a policy.  If the policy is inherited, names the path on
+ * which it was set. */
 static void end_rule(struct cli *cli, const schema_bytes_array *ruled_by,
 		     enum rule_kind kind, const schema_bytes *path)
 {
@@ -55,7 +59,7 @@ void rules_print(struct cli *cli, const struct rules *r,
 	if (rules_have_replicas(r)) {
 		fprintf(cli->out, "%-12s", "copies:");
 		if (r->never)
-			fputs("none, it is never cached", cli->out);
+			fputs("none (never cached)", cli->out);
 		if (r->min)
 			fprintf(cli->out, "at least %u%s", r->min,
 				r->max ? ", " : "");

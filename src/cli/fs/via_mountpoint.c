@@ -1,3 +1,8 @@
+/*
+ * Implements via_mountpoint.h: walks a directory tree on a mountpoint with
+ * fts(3), and queries how much of each file is cached with FILE_CACHED_IOCTL.
+ */
+
 #include "cli/fs/via_mountpoint.h"
 
 #include <errno.h>
@@ -14,14 +19,14 @@
 #include "runtime/mountpoint.h"
 #include "wire/file_cached.h"
 
-/* So many files are fetched at a time, and this much of each before it is its
- * turn to be read. */
+/* A load keeps up to AHEAD files open, and starts read-ahead of the first
+ * AHEAD_BYTES of each before it reads them in order. */
 #define AHEAD       64
 #define AHEAD_BYTES (4 << 20)
 #define READ_BYTES  (1 << 20)
 
-/* Whether we may not even ask who serves this. */
-static bool is_closed(struct cli *cli, const char *masters)
+/* Returns whether this user lacks access to the cluster with these masters. */
+static bool is_inaccessible(struct cli *cli, const char *masters)
 {
 	const char *end = strchrnul(masters, ',');
 	char *sock;
@@ -37,7 +42,7 @@ static bool is_closed(struct cli *cli, const char *masters)
 	return closed;
 }
 
-bool reader_is_meant(struct cli *cli, const char *arg)
+bool via_mountpoint_needed(struct cli *cli, const char *arg)
 {
 	const struct mountpoint *m;
 	char *path;
@@ -51,15 +56,16 @@ bool reader_is_meant(struct cli *cli, const char *arg)
 		cli->mountpoints = mountpoints_read(NULL);
 	m = mountpoints_find(cli->mountpoints, path);
 	free(path);
-	return m && is_closed(cli, m->masters);
+	return m && is_inaccessible(cli, m->masters);
 }
 
-/* Files below a path, one after the other. */
-struct walk {
+/* A walk over the files below a path.  `visit` takes ownership of `fd`. */
+struct file_walk {
 	struct cli *cli;
-	int (*visit)(struct walk *w, const char *path, int fd, uint64_t size);
+	int (*visit)(struct file_walk *w, const char *path, int fd,
+		     uint64_t size);
 	uint64_t files, bytes, cached, failed;
-	struct ahead {
+	struct queued_file {
 		int fd;
 		uint64_t size;
 		char *path;
@@ -67,15 +73,15 @@ struct walk {
 	unsigned first, n; /* in `ahead`, a ring */
 };
 
-static void leave_out(struct walk *w, const char *path, int code)
+static void skip_file(struct file_walk *w, const char *path, int code)
 {
 	w->failed++;
 	fprintf(w->cli->errors, "acached fs %s: %s: %s\n",
 		w->cli->command->name, TEXT_PATH(path), strerror(code));
 }
 
-/* Of links only the one that was named itself is followed. */
-static void visit_file(struct walk *w, const char *path, uint64_t size,
+/* Follows a symbolic link only if it was `named` on the command line. */
+static void visit_file(struct file_walk *w, const char *path, uint64_t size,
 		       bool named)
 {
 	const int fd =
@@ -83,10 +89,10 @@ static void visit_file(struct walk *w, const char *path, uint64_t size,
 	const int rv = fd < 0 ? -errno : w->visit(w, path, fd, size);
 
 	if (rv)
-		leave_out(w, path, -rv);
+		skip_file(w, path, -rv);
 }
 
-static int walk(struct walk *w, const char *path)
+static int walk(struct file_walk *w, const char *path)
 {
 	char *const paths[] = { (char *)(uintptr_t)path, NULL };
 	FTS *tree = fts_open(
@@ -103,19 +109,19 @@ static int walk(struct walk *w, const char *path)
 				   e->fts_level == FTS_ROOTLEVEL);
 		else if (e->fts_info == FTS_DNR || e->fts_info == FTS_ERR ||
 			 e->fts_info == FTS_NS)
-			leave_out(w, e->fts_path, e->fts_errno);
+			skip_file(w, e->fts_path, e->fts_errno);
 	}
 	fts_close(tree);
 	return 0;
 }
 
-static int status_of(const struct walk *w)
+static int status_of(const struct file_walk *w)
 {
 	return !w->failed ? CLI_DONE : w->files ? CLI_PARTLY : CLI_FAILED;
 }
 
-static int count_cached(struct walk *w, const char *path ATTR_UNUSED, int fd,
-			uint64_t size)
+static int count_cached(struct file_walk *w, const char *path ATTR_UNUSED,
+			int fd, uint64_t size)
 {
 	struct file_cached c = { 0 };
 	const int rv = ioctl(fd, FILE_CACHED_IOCTL, &c) < 0 ? -errno : 0;
@@ -129,14 +135,14 @@ static int count_cached(struct walk *w, const char *path ATTR_UNUSED, int fd,
 	return 0;
 }
 
-int reader_du(struct cli *cli, int argc, char **argv)
+int via_mountpoint_du(struct cli *cli, int argc, char **argv)
 {
 	int i, rv, worst = CLI_DONE;
 	char bytes[32], cached[64];
-	struct walk w;
+	struct file_walk w;
 
 	for (i = 0; i < argc; i++) {
-		w = (struct walk){ .cli = cli, .visit = count_cached };
+		w = (struct file_walk){ .cli = cli, .visit = count_cached };
 		rv = walk(&w, argv[i]);
 		if (rv)
 			return cli_fail(cli, "%s: %s", argv[i], err_text(rv));
@@ -167,17 +173,17 @@ int reader_du(struct cli *cli, int argc, char **argv)
 	return cli_end_items(cli, worst);
 }
 
-/* Reads the file that has waited longest. */
-static void read_first(struct walk *w)
+/* Reads the oldest file in the ring to its end, and closes it. */
+static void read_first(struct file_walk *w)
 {
-	struct ahead *a = &w->ahead[w->first];
+	struct queued_file *a = &w->ahead[w->first];
 	static char buf[READ_BYTES];
 	ssize_t n;
 
 	while ((n = read(a->fd, buf, sizeof(buf))) > 0)
 		;
 	if (n < 0) {
-		leave_out(w, a->path, errno);
+		skip_file(w, a->path, errno);
 	} else {
 		w->files++;
 		w->bytes += a->size;
@@ -188,9 +194,12 @@ static void read_first(struct walk *w)
 	w->n--;
 }
 
-/* The kernel fetches what it is told of, many files at a time.  What it has in
- * memory need not be cached any more: that goes first. */
-static int load_file(struct walk *w, const char *path, int fd, uint64_t size)
+/* Queues a file unless it is fully cached, and starts read-ahead so that the
+ * kernel fetches many files in parallel.  The file's pages are dropped first:
+ * reads from the page cache would not reach the workers, which may have evicted
+ * the data. */
+static int load_file(struct file_walk *w, const char *path, int fd,
+		     uint64_t size)
 {
 	struct file_cached c = { 0 };
 
@@ -205,13 +214,13 @@ static int load_file(struct walk *w, const char *path, int fd, uint64_t size)
 	posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
 	posix_fadvise(fd, 0, AHEAD_BYTES, POSIX_FADV_WILLNEED);
 	w->ahead[(w->first + w->n++) % AHEAD] =
-		(struct ahead){ fd, size, mem_str(path) };
+		(struct queued_file){ fd, size, mem_str(path) };
 	return 0;
 }
 
-int reader_load(struct cli *cli, const char *path)
+int via_mountpoint_load(struct cli *cli, const char *path)
 {
-	struct walk w = { .cli = cli, .visit = load_file };
+	struct file_walk w = { .cli = cli, .visit = load_file };
 	const int rv = walk(&w, path);
 	char bytes[32];
 
@@ -228,13 +237,13 @@ int reader_load(struct cli *cli, const char *path)
 					      "failed", (json_int_t)w.failed));
 	else
 		fprintf(cli->out,
-			"%s: %llu files, %s, read by the mountpoint\n",
+			"%s: %llu files, %s, read through the mountpoint\n",
 			TEXT_PATH(path), (unsigned long long)w.files, bytes);
 	return status_of(&w);
 }
 
-/* Not what the last open was: that is ours. */
-int reader_explain(struct cli *cli, const char *path)
+/* Does not report the last open, which would be this command's own. */
+int via_mountpoint_explain(struct cli *cli, const char *path)
 {
 	const int fd = open(path, O_RDONLY | O_CLOEXEC);
 	struct file_cached c = { 0 };
@@ -250,7 +259,7 @@ int reader_explain(struct cli *cli, const char *path)
 		return cli_fail(cli, "%s: %s", path,
 				rv == ENOTTY ? "not a file" : strerror(rv));
 	if (c.present >= (uint64_t)st.st_size)
-		c.why[0] = '\0'; /* others have the rest */
+		c.why[0] = '\0'; /* other workers hold the rest */
 	if (cli->json)
 		return cli_print_json(
 			cli, json_pack("{s:o, s:I, s:I, s:s}", "path",

@@ -1,17 +1,19 @@
 /*
- * Commands for users who may read a mountpoint and have no part in its cluster:
- * they work on the files, so the kernel decides what is allowed.
+ * Runs `fs du`, `fs load` and `fs explain` for users who can read a mountpoint
+ * but have no access to its cluster.  These variants only open and read files
+ * on the mountpoint, so the kernel enforces the file permissions.
  */
 
 #pragma once
 
 #include "cli/cli.h"
 
-/* Whether `arg` lies below a mountpoint whose cluster is closed to us. */
-bool reader_is_meant(struct cli *cli, const char *arg);
+/* Returns whether `arg` is below a mountpoint whose cluster this user cannot
+ * access.  Always false for root, and with --master or --state. */
+bool via_mountpoint_needed(struct cli *cli, const char *arg);
 
-/* The same commands for such paths; the status.  What may not be read is told
- * and left out: CLI_PARTLY. */
-int reader_du(struct cli *cli, int argc, char **argv);
-int reader_load(struct cli *cli, const char *path);
-int reader_explain(struct cli *cli, const char *path);
+/* Each function returns the exit status.  Unreadable files are reported and
+ * skipped, which gives CLI_PARTLY if other files succeeded. */
+int via_mountpoint_du(struct cli *cli, int argc, char **argv);
+int via_mountpoint_load(struct cli *cli, const char *path);
+int via_mountpoint_explain(struct cli *cli, const char *path);

@@ -1,10 +1,10 @@
 /*
- * acached status: which roles and mountpoints run on this machine, since when,
- * and how well.
+ * Implements `acached status`, which lists the roles and mountpoints that run
+ * on this host.
  *
- * What runs is read from the locks of state directories (launch/node.h), so
- * the answer comes also when nobody answers; then each role is asked for its
- * numbers by its socket.
+ * The list comes from the lock files in the state directories (launch/node.h),
+ * so it includes processes that hang.  Each process is then queried for its
+ * metrics over its Unix socket.
  */
 
 #include <errno.h>
@@ -18,15 +18,16 @@
 #include "cli/text.h"
 #include "launch/role.h"
 
-struct status {
+struct status_command {
 	struct cli *cli;
-	const char *mountpoint; /* only this; NULL: all */
-	json_t *json;           /* NULL: text */
-	unsigned run, bad;      /* roles; bad: dead, or without an answer */
+	const char *mountpoint; /* show only this one; NULL: all */
+	json_t *json;           /* NULL: print text */
+	unsigned run;           /* number of running roles */
+	unsigned bad;           /* number of dead or unresponsive roles */
 };
 
-static bool ask(struct cli *cli, const struct node_role *r,
-		struct sample_numbers *out)
+static bool fetch_metrics(struct cli *cli, const struct node_role *r,
+			  struct sample_numbers *out)
 {
 	char *address = mem_printf("unix:%s/sock", r->folder);
 	const int rv = sample_ask(cli, address, out);
@@ -40,7 +41,8 @@ static double hit_ratio(const struct sample_numbers *n)
 	return 1 - (double)n->at[OPENS_MISS] / (double)counts_opens(n);
 }
 
-/* Where the faces over HTTP listen, by their keys; NULL for other roles. */
+/* Returns the listen addresses of the gateways and the web UI as a JSON object,
+ * by configuration key.  Returns NULL for other roles. */
 static json_t *addresses_of(const struct node_role *r)
 {
 	char *path, *line = NULL, *value;
@@ -107,17 +109,18 @@ static void print_role(struct cli *cli, const struct node_role *r,
 	fputs("  ", cli->out);
 	text_name(cli->out, name, strlen(name));
 	if (!r->runs) {
-		fputs(": dead; start acached on it again, or stop it\n",
+		fputs(": dead; start acached on it again, or remove it with "
+		      "`acached stop`\n",
 		      cli->out);
 		return;
 	}
 	localtime_r(&r->since, &tm);
 	strftime(since, sizeof(since), "%Y-%m-%d %H:%M:%S", &tm);
-	fprintf(cli->out, ": runs since %s, process %d", since, (int)r->pid);
+	fprintf(cli->out, ": running since %s, process %d", since, (int)r->pid);
 	if (n)
 		print_numbers(cli, r, n);
 	else
-		fputs(", does not answer", cli->out);
+		fputs(", not responding", cli->out);
 	fputc('\n', cli->out);
 }
 
@@ -151,11 +154,11 @@ static json_t *json_role(const char *dir, const struct node_role *r,
 	return o;
 }
 
-static void show_role(struct status *s, const char *dir,
+static void show_role(struct status_command *s, const char *dir,
 		      const struct node_role *r)
 {
 	struct sample_numbers numbers;
-	const bool answers = r->runs && ask(s->cli, r, &numbers);
+	const bool answers = r->runs && fetch_metrics(s->cli, r, &numbers);
 
 	s->run += r->runs;
 	s->bad += !answers;
@@ -166,7 +169,7 @@ static void show_role(struct status *s, const char *dir,
 		print_role(s->cli, r, answers ? &numbers : NULL);
 }
 
-static void show_node(struct status *s, const struct node *n)
+static void show_node(struct status_command *s, const struct node *n)
 {
 	const struct node_role *r;
 
@@ -183,7 +186,7 @@ static void show_node(struct status *s, const struct node *n)
 
 int cmd_status(struct cli *cli, int argc, char **argv)
 {
-	struct status s = { .cli = cli };
+	struct status_command s = { .cli = cli };
 	struct nodes all;
 	struct node n;
 	char **dir;
@@ -201,8 +204,8 @@ int cmd_status(struct cli *cli, int argc, char **argv)
 	if (s.json)
 		cli_print_json(cli, s.json);
 	if (rv == 0 && !s.run && !s.bad)
-		rv = cli_fail(cli, "nothing runs %s%s",
-			      all.dirs[0] ? "in " : "here",
+		rv = cli_fail(cli, "nothing is running %s%s",
+			      all.dirs[0] ? "in " : "on this host",
 			      all.dirs[0] ? all.dirs[0] : "");
 	nodes_free(&all);
 	return rv ? rv : !s.bad ? CLI_DONE : s.run ? CLI_PARTLY : CLI_FAILED;

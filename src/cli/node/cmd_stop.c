@@ -1,4 +1,11 @@
-/* acached stop: ends what runs in a state directory, or one mountpoint. */
+/*
+ * Implements `acached stop`, which stops the processes of a state directory (a
+ * node) or a single mountpoint.
+ *
+ * The command warns if the cluster still has unpersisted data.  With --persist
+ * it first waits for that data to be persisted, and fails if any is left
+ * afterwards.
+ */
 
 #include <errno.h>
 #include <inttypes.h>
@@ -12,12 +19,12 @@
 #include "launch/fuse_mount.h"
 #include "launch/stop_files.h"
 
-#define ASK_MS                                                        \
-	1000 /* a master that does not answer does not hold a stop up \
-	      */
+/* Kept short, so that an unresponsive master does not delay a stop. */
+#define QUERY_TIMEOUT_MS 1000
 
-/* --persist gives up after persisting has only failed for so long. */
-#define PATIENCE_MS 15000
+/* Without --timeout, --persist gives up after failing for this long without
+ * progress. */
+#define STALL_MS 15000
 
 struct unpersisted {
 	uint64_t files, bytes;
@@ -33,31 +40,32 @@ static int on_root(void *arg, const void *reply)
 	return 0;
 }
 
-/* Of the whole cluster; zeros if it is not known.  A node without a master is
- * of the cluster that is named or configured, not of one that runs beside it.
- */
-static struct unpersisted ask_unpersisted(const struct cli *cli,
-					  const struct node *n)
+/* Returns the unpersisted totals of the whole cluster, or zeros if they are
+ * unknown.  A node without a master belongs to the cluster that --master or the
+ * configuration names, never to another one found on this host. */
+static struct unpersisted query_unpersisted(const struct cli *cli,
+					    const struct node *n)
 {
-	struct cli asker = { .master = cli->master,
+	struct cli query = { .master = cli->master,
 			     .config_file = cli->config_file,
-			     .wait_ms = ASK_MS };
+			     .wait_ms = QUERY_TIMEOUT_MS };
 	const bool has_master = strcmp(n->roles[0].name, "master") == 0;
 	char *own = mem_printf("unix:%s/sock", n->roles[0].folder);
 	struct unpersisted u = { 0 };
 
 	if (has_master)
-		asker.master = own;
-	if (!cli_connect(&asker) &&
-	    (asker.master || strncmp(asker.cluster, "unix:", 5) != 0))
-		cli_call_within(&asker, ASK_MS, client_stat("/", false),
-				on_root, &u);
-	cli_close(&asker);
+		query.master = own;
+	if (!cli_connect(&query) &&
+	    (query.master || strncmp(query.cluster, "unix:", 5) != 0))
+		cli_call_within(&query, QUERY_TIMEOUT_MS,
+				client_stat("/", false), on_root, &u);
+	cli_close(&query);
 	free(own);
 	return u;
 }
 
-/* Whether the node's master or worker ends with what is stopped. */
+/* Returns whether stopping `point` (NULL: the whole node) also stops a master
+ * or a worker. */
 static bool ends_servers(const struct node *n, const char *point)
 {
 	const struct node_role *r =
@@ -66,7 +74,7 @@ static bool ends_servers(const struct node *n, const char *point)
 	return n->n && r && r->runs && node_rank(n, r->pid) != NODE_MOUNTPOINT;
 }
 
-/* Takes away the mountpoints that nobody serves. */
+/* Detaches mountpoints whose fuse process is dead: all of them, or `only`. */
 static void clear_dead(const struct node *n, const char *only)
 {
 	const struct node_role *r;
@@ -89,8 +97,9 @@ static void print_stopped(struct cli *cli, const char *what, bool ran,
 	text_files(files, sizeof(files), u.files, u.bytes);
 	if (u.files)
 		cli_warn(cli,
-			 "%s %s not persisted yet: keep the state directories "
-			 "and caches of the cluster, from which that goes on",
+			 "%s %s not persisted yet: keep the cluster's state "
+			 "and cache directories, so that persisting can "
+			 "continue from them",
 			 files, u.files > 1 ? "are" : "is");
 	if (cli->json) {
 		o = json_pack("{s:o, s:b}", "stopped",
@@ -105,15 +114,15 @@ static void print_stopped(struct cli *cli, const char *what, bool ran,
 		return;
 	}
 	fputs(ran     ? "Stopped "
-	      : *what ? "Nothing runs in "
-		      : "Nothing runs",
+	      : *what ? "Nothing is running in "
+		      : "Nothing is running",
 	      cli->out);
 	text_name(cli->out, what, strlen(what));
 	fputc('\n', cli->out);
 }
 
-/* The mountpoint, and if the command that serves it runs the cluster too, all
- * that needs that. */
+/* Stops a mountpoint.  If the command that serves it also runs a master or a
+ * worker, stops the whole node. */
 static int stop_mountpoint(struct cli *cli, const struct node *n,
 			   const char *point)
 {
@@ -138,7 +147,8 @@ static bool runs(const struct node *n, const char *role)
 	return false;
 }
 
-/* Nothing is persisted without a master, so this is for the whole cluster. */
+/* Persists the whole cluster, because nothing can be persisted once its master
+ * has stopped. */
 static int persist_cluster(struct cli *cli, const struct node *n,
 			   uint64_t limit_ms)
 {
@@ -151,15 +161,16 @@ static int persist_cluster(struct cli *cli, const struct node *n,
 	cli->master = own;
 	rv = cli_connect(cli);
 	if (!rv)
-		rv = persisting_try(cli, "/",
-				    limit_ms ? loop_now_ms(cli->loop) + limit_ms
-					     : 0,
-				    limit_ms ? 0 : PATIENCE_MS);
+		rv = persist_wait_unless_stalled(
+			cli, "/",
+			limit_ms ? loop_now_ms(cli->loop) + limit_ms : 0,
+			limit_ms ? 0 : STALL_MS);
 	if (!rv)
-		rv = persisting_name_unstored(cli, "/", &unstored);
+		rv = persist_report_unstored(cli, "/", &unstored);
 	if (!rv && unstored.stranded)
 		rv = err_set(&cli->err, -ENODEV,
-			     "no storage can take %" PRIu64 " of the files",
+			     "%" PRIu64
+			     " of the files cannot be persisted to any storage",
 			     unstored.stranded);
 	cli->master = named;
 	free(own);
@@ -167,16 +178,18 @@ static int persist_cluster(struct cli *cli, const struct node *n,
 	return rv ? err_set(&cli->err, rv, "not stopped: %s", cause.msg) : 0;
 }
 
-/* The worker persists what its mountpoints commit while they stop. */
+/* Handles --persist before the stop.  The worker gets a stop request, so that
+ * it also persists the files that mountpoints commit while they stop. */
 static int prepare_persist(struct cli *cli, const struct node *n,
 			   const char *point, uint64_t limit_ms)
 {
 	int rv = 0;
 
 	if (n->n && !ends_servers(n, point) && (point || n->roles[0].runs))
-		return err_set(&cli->err, -EINVAL,
-			       "--persist: neither a master nor a worker would "
-			       "stop; use `acached fs persist` instead");
+		return err_set(
+			&cli->err, -EINVAL,
+			"--persist applies only when a master or a worker "
+			"stops; use `acached fs persist` instead");
 	if (runs(n, "master"))
 		rv = persist_cluster(cli, n, limit_ms);
 	if (!rv && runs(n, "worker"))
@@ -193,11 +206,11 @@ static int check_persisted(struct cli *cli, const char *dir)
 	    (st.known && !st.files && !st.pending))
 		return 0;
 	if (!st.known)
-		return err_set(&cli->err, -EIO,
-			       "the worker has stopped, and it is not known "
-			       "whether all is persisted%s%s; start it and try "
-			       "again",
-			       st.why[0] ? ": " : "", st.why);
+		return err_set(
+			&cli->err, -EIO,
+			"the worker has stopped, and it is not known whether "
+			"everything was persisted%s%s; start it and try again",
+			st.why[0] ? ": " : "", st.why);
 	text_files(files, sizeof(files), st.files, st.bytes);
 	return err_set(&cli->err, -EIO,
 		       "the worker has stopped before %s persisted%s%s; keep "
@@ -233,7 +246,7 @@ static int stop_node(struct cli *cli, const struct node *n, const char *point,
 	int rv;
 
 	if (servers)
-		*u = ask_unpersisted(cli, n);
+		*u = query_unpersisted(cli, n);
 	rv = point ? stop_mountpoint(cli, n, point)
 		   : node_end(n->dir, NODE_MASTER, &cli->err);
 	if (servers && runs(n, "worker") && !stop_status_read(n->dir, &st) &&

@@ -1,3 +1,6 @@
+/* Implements nodes.h: resolves the argument of `acached status` and `acached
+ * stop` to state directories. */
+
 #include "cli/node/nodes.h"
 
 #include <errno.h>
@@ -25,7 +28,8 @@ static void free_dirs(char **dirs)
 	free(dirs);
 }
 
-/* Whether somebody chose the state directory that cli_state_dir() gives. */
+/* Returns whether the state directory was set explicitly, by --state or
+ * state.dir. */
 static bool is_named(struct cli *cli)
 {
 	struct config config;
@@ -38,8 +42,9 @@ static bool is_named(struct cli *cli)
 	return named;
 }
 
-/* The state directory whose master's own socket is the first address; or that
- * of other commands.  To be freed. */
+/* Guesses the state directory of a mountpoint from the addresses of its
+ * masters.  If the first is a master's Unix socket, returns the directory of
+ * that master, else cli_state_dir().  The caller frees it. */
 static char *likely_dir(struct cli *cli, const char *masters)
 {
 	const char *end = strstr(masters, "/master/sock");
@@ -49,7 +54,7 @@ static char *likely_dir(struct cli *cli, const char *masters)
 	return mem_strn(masters + 5, (size_t)(end - masters - 5));
 }
 
-/* The node that has the mountpoint, wherever its state is. */
+/* Searches all state directories for the one that serves the mountpoint. */
 static int find_by_mountpoint(struct cli *cli, const struct mountpoint *m,
 			      struct nodes *out)
 {
@@ -69,9 +74,9 @@ static int find_by_mountpoint(struct cli *cli, const struct mountpoint *m,
 	if (out->dirs)
 		return CLI_DONE;
 	return cli_fail(cli,
-			"%s: nobody serves this mountpoint, or another user "
-			"does; if it is dead, start acached on it again, or "
-			"umount -l it",
+			"%s: this mountpoint is dead or belongs to another "
+			"user; if it is dead, start acached on it again, or "
+			"remove it with `umount -l`",
 			m->point);
 }
 
@@ -84,7 +89,7 @@ static int find_by_argument(struct cli *cli, const char *arg, struct nodes *out)
 
 	out->certain = true;
 	if (fuse_mount_resolve(&at, arg, NULL))
-		return cli_fail(cli, "%s: there is no such directory", arg);
+		return cli_fail(cli, "%s: no such directory", arg);
 	if (mountpoint_of(at.point, NULL, &m) == 0) {
 		rv = find_by_mountpoint(cli, &m, out);
 		mountpoint_close(&m);
@@ -95,7 +100,7 @@ static int find_by_argument(struct cli *cli, const char *arg, struct nodes *out)
 	node_close(&n);
 	if (rv == -ENOENT)
 		rv = cli_fail(cli,
-			      "%s: is neither a mountpoint nor a state "
+			      "%s is neither a mountpoint nor a state "
 			      "directory of acached",
 			      arg);
 	else if (rv)

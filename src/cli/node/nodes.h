@@ -1,4 +1,5 @@
-/* The nodes of this machine that acached status and stop mean. */
+/* Selects the nodes that `acached status` and `acached stop` act on.  A node is
+ * a state directory on this host with the processes that run in it. */
 
 #pragma once
 
@@ -7,17 +8,17 @@
 
 struct nodes {
 	char **dirs;      /* state directories, NULL-terminated */
-	char *mountpoint; /* the argument is this one; or NULL */
-	/* The first of `dirs` is meant: it was named, by the argument, --state
-	 * or the configuration, or it is the default one and something runs
-	 * there.  Else `dirs` has whatever runs here. */
+	char *mountpoint; /* set if the argument was a mountpoint */
+	/* True if dirs[0] is clearly the intended node: the argument, --state
+	 * or the configuration named it, or it is the default directory and is
+	 * in use.  Otherwise `dirs` lists all nodes that run on this host. */
 	bool certain;
 };
 
 /*
- * `arg`: a state directory, a mountpoint, or NULL.  Nodes that were not named
- * are those of all users, or, if `own`, of ours.  A failure is told; the
- * command's status.  nodes_free() also after one.
+ * `arg` is a state directory, a mountpoint or NULL.  If no node is named, finds
+ * the nodes of all users or, with `own`, only those of this user.  Prints
+ * errors and returns an exit status.  Call nodes_free() in either case.
  */
 int nodes_find(struct cli *cli, const char *arg, bool own, struct nodes *out);
 void nodes_free(struct nodes *n);

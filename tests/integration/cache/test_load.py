@@ -243,7 +243,7 @@ def test_a_list_of_paths_is_loaded(served, workdir):
     with open(index, "w") as f:
         f.write("# nothing\n")
     p = c.fs("load", "--index", index, check=False)
-    assert p.returncode == 1 and "no path in it" in p.stderr
+    assert p.returncode == 1 and "contains no paths" in p.stderr
 
 
 def test_a_list_may_be_saved_in_any_form(served, workdir):

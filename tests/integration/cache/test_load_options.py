@@ -37,14 +37,14 @@ def test_invalid_options_are_reported_and_no_job_starts(cluster, workdir):
     with open(empty, "w") as f:
         f.write("# nobody\n")
     for status, why, *words in (
-            (2, "--replication -1: want a number", "--replication=-1"),
-            (2, "--replication 0: want a number", "--replication", "0"),
-            (2, "--replication 2x: want a number", "--replication", "2x"),
-            (2, "--bandwidth 0: want bytes", "--bandwidth", "0"),
-            (2, "--bandwidth fast: want bytes", "--bandwidth", "fast"),
-            (2, "want the name of a host", "--hosts", ","),
-            (2, "caches nothing", "--metadata-only", "--verify"),
-            (1, "there is no host in it", "--host-file", empty),
+            (2, "--replication -1: expected a number", "--replication=-1"),
+            (2, "--replication 0: expected a number", "--replication", "0"),
+            (2, "--replication 2x: expected a number", "--replication", "2x"),
+            (2, "--bandwidth 0: expected a positive", "--bandwidth", "0"),
+            (2, "--bandwidth fast: expected a positive", "--bandwidth", "fast"),
+            (2, "expected a host name", "--hosts", ","),
+            (2, "caches no data", "--metadata-only", "--verify"),
+            (1, "the file contains no hosts", "--host-file", empty),
             (1, "No such file", "--excluded-host-file", empty + ".none"),
             (1, "2 replicas need as many workers, but only 1 can take part",
              "--replication", "2"),
@@ -63,9 +63,9 @@ def test_files_that_do_not_fit_are_skipped(cluster, workdir):
     c = start(cluster, workdir, 12, 5 * MIB, capacity="40M")
     p = c.fs("load", "/", check=False)
     assert p.returncode == 3
-    assert re.search("warning: the files take 60.00MB, and the workers have "
-                     "room for 34.75MB", p.stderr)
-    left = int(re.search(r"(\d+) left out: ", p.stderr).group(1))
+    assert re.search("warning: the files need 60.00MB, but the workers have "
+                     "space for only 34.75MB", p.stderr)
+    left = int(re.search(r"(\d+) skipped: ", p.stderr).group(1))
     assert left == 6, p.stderr
     assert "%d of 12 files" % (12 - left) in p.stdout
     assert "(50%)" in c.fs("du", "/").stdout

@@ -116,18 +116,18 @@ def test_a_ttl_frees_the_cache_and_leaves_the_storage_alone(c):
 
 def test_invalid_policies_are_refused_with_one_message(c):
     for words, message in (
-            (("pin", "/s", "tape"), "there is no tier tape"),
+            (("pin", "/s", "tape"), "tape is not a tier"),
             (("setTtl", "/s", "-5"), "-5"),
-            (("setTtl", "/s", "0"), "0 is no time"),
+            (("setTtl", "/s", "0"), "0 is not a duration"),
             (("setTtl", "/s", "9" * 30), "is more than 100 years"),
-            (("setTtl", "/s", "5 parsecs"), "is no time such as"),
+            (("setTtl", "/s", "5 parsecs"), "is not a duration such as"),
             (("setTtl", "--action", "burn", "/s", "5"), "burn"),
-            (("setReplication", "/s"), "neither --min nor --max"),
-            (("setReplication", "--min", "-1", "/s"), "-1 is no number"),
-            (("setReplication", "--max", "9" * 30, "/s"), "is no number"),
+            (("setReplication", "/s"), "expected --min, --max or both"),
+            (("setReplication", "--min", "-1", "/s"), "-1 is not a number"),
+            (("setReplication", "--max", "9" * 30, "/s"), "is not a number"),
             (("setReplication", "--min", "3", "--max", "2", "/s"),
              "the minimum, 3, is above the maximum, 2"),
-            (("setQuota", "/s", "much"), "much is no size")):
+            (("setQuota", "/s", "much"), "much is not a size")):
         refused(c, message, *words, status=2)
     refused(c, "/s/none", "pin", "/s/none")
     refused(c, "a quota can be set only on a directory",
@@ -171,7 +171,7 @@ def test_overlapping_loads_are_reported_and_stop_together(c):
 
     c.fs("free", "/s")
     assert not submit("/s/class0")
-    assert "is loading /s/class0 already" in submit("/s/class0")
+    assert "is already loading /s/class0" in submit("/s/class0")
     assert not submit("/s/class1")
     assert len(submit("/s").splitlines()) == 1
     assert c.fs_json("load", "--stop", "/s/class0") == {"stopped": 2}

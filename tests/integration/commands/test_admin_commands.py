@@ -32,7 +32,7 @@ def test_log_levels_are_shown_and_changed_at_run_time(one):
             (["--level", "loud"], 2, "error|warn|info|debug"),
             (["--logName", "rpc"], 2, "--level"),
             (["-n", "stoer", "-l", "info"], 1, "no module of that name"),
-            (["-t", "worker:9"], 1, "there is no such process")):
+            (["-t", "worker:9"], 1, "worker:9: no such process")):
         p = one.admin("logLevel", *words, check=False)
         assert p.returncode == status and why in p.stderr, (words, p.stderr)
 
@@ -203,7 +203,8 @@ def test_top_prints_lines_to_a_pipe_and_a_screen_to_a_terminal(one):
     os.close(near)
     assert p.wait(10) == 0
     for part in (b"\033[H\033[J", b"1 workers, 0 mountpoints here",
-                 b"reads, by workers", b"under-storage", b"S3 requests"):
+                 b"reads, counted by workers", b"under-storage",
+                  b"S3 requests"):
         assert part in shown, shown
     for words in (["-n", "0"], ["-i", "soon"], ["-l", "1000"]):
         p = one.admin("top", *words, check=False)

@@ -402,7 +402,7 @@ def test_the_options_of_a_mount_change_while_it_is_read(served):
         assert "/none: nothing is mounted there" in p.stderr
         p = c.fs("updateMount", "/s3", "--unset", "s3.regoin", check=False)
         assert p.returncode == 1
-        assert "/s3: no option s3.regoin is set there" in p.stderr
+        assert "/s3: the option s3.regoin is not set" in p.stderr
         c.fs("updateMount", "/s3", "--unset", "s3.region", "--readonly")
         assert "s3.region" in mount["options"]
         assert "s3.region" not in c.fs_json("mount")[0]["options"]

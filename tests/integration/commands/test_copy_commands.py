@@ -154,9 +154,10 @@ def test_only_an_update_changes_whether_a_mount_is_writable(site):
     site.fs("mount", "/r", uri)
     assert writable() == {"/a": False, "/b": True, "/r": True}
     assert "acached.write-type=through" in site.fs("mount").stdout
-    site.refused("no write type", "updateMount", "--write-type", "x", "/r",
+    site.refused("not a write type", "updateMount", "--write-type", "x", "/r",
                  status=2)
-    site.refused("either", "updateMount", "--writable", "-r", "/r", status=2)
+    site.refused("only one of", "updateMount", "--writable", "-r", "/r",
+                 status=2)
 
 
 def test_a_tree_is_copied_in_between_mounts_and_out_again(site):
@@ -183,33 +184,35 @@ def test_copy_errors_are_reported_in_one_message(site):
     f, g = site.file("d/f", b"old"), site.file("g", b"new")
     site.fs("copyFromLocal", site.here + "/d", "/a/d")
     for message, *words in (
-            ("/a/d/f is there already; --force", "copyFromLocal", g, "/a/d/f"),
-            (f + " is there already", "copyToLocal", "/a/d/f", f),
-            ("/a/d is a directory; -R", "cp", "/a/d", "/b"),
-            ("/a/d cannot go into itself", "cp", "-R", "/a/d", "/a/d/e"),
-            ("/a/d cannot go into itself", "mv", "/a/d", "/a/d/e"),
-            ("/a cannot go into itself", "distributedCp", "/a", "/a/d"),
-            ("/a/d/f is its own destination", "cp", "-f", "/a/d/f", "/a/d"),
-            ("/a/x/f: there is no directory above", "cp", "/a/d/f", "/a/x/f"),
-            ("/a/d/f is no directory", "copyFromLocal", f, g, "/a/d/f"),
-            ("is no directory", "cp", "-R", "-f", "/a/d", "file://" + g),
+            ("/a/d/f already exists; use --force", "copyFromLocal", g,
+             "/a/d/f"),
+            (f + " already exists", "copyToLocal", "/a/d/f", f),
+            ("/a/d is a directory; use -R", "cp", "/a/d", "/b"),
+            ("/a/d into itself", "cp", "-R", "/a/d", "/a/d/e"),
+            ("/a/d into itself", "mv", "/a/d", "/a/d/e"),
+            ("/a into itself", "distributedCp", "/a", "/a/d"),
+            ("/a/d/f is both the source and", "cp", "-f", "/a/d/f", "/a/d"),
+            ("/a/x/f: the parent directory does not", "cp", "/a/d/f", "/a/x/f"),
+            ("/a/d/f: not a directory", "copyFromLocal", f, g, "/a/d/f"),
+            ("is not a directory", "cp", "-R", "-f", "/a/d", "file://" + g),
             ("/a/none: No such file", "cp", "/a/none", "/b"),
             ("/none: No such file", "copyFromLocal", site.here + "/none", "/b"),
             ("name too long", "cp", "/a/d/f", "/b/" + "n" * 256)):
         site.refused(message, *words)
-    site.refused("both on this machine", "copyToLocal", "file://" + f, g,
+    site.refused("are both local paths", "copyToLocal", "file://" + f, g,
                  status=2)
     assert site.names("/a") == ["/a/d", "/a/d/f"] and site.names("/b") == []
     site.fs("copyFromLocal", "--force", g, "/a/d/f")
     site.fs("copyToLocal", "--force", "/a/d/f", f)
     assert open(f, "rb").read() == b"new"
     os.mkfifo(site.here + "/d/pipe")
-    site.refused("pipe: it is no file", "copyFromLocal", site.here + "/d",
+    site.refused("pipe: not a regular file", "copyFromLocal", site.here + "/d",
                  "/b", status=3)
     assert site.names("/b") == ["/b/d", "/b/d/f"]
-    assert "only the cache has it" in site.fs("copyFromLocal", g, "/g").stderr
-    site.refused("/g lies in no mount", "persist", "/g")
-    assert "1 file of 3B that only the cache" in site.fs("persist", "/").stderr
+    assert "only in the cache" in site.fs("copyFromLocal", g, "/g").stderr
+    site.refused("/g cannot be persisted because it is outside all mounts",
+                 "persist", "/g")
+    assert "1 file of 3B only in the cache" in site.fs("persist", "/").stderr
 
 
 def test_the_write_type_decides_when_a_file_is_persisted(site):
@@ -282,7 +285,7 @@ def test_rm_and_mv_refuse_dot_names_and_empty_arguments(cluster):
 
 
 def test_a_file_that_hides_its_length_is_not_copied_as_empty(site):
-    site.refused("/proc/version: it is longer than it says", "copyFromLocal",
+    site.refused("/proc/version: the file has data but", "copyFromLocal",
                  "/proc/version", "/a")
     assert site.names("/a") == []
 
@@ -292,7 +295,7 @@ def test_a_trailing_slash_requires_a_directory(site, command):
     site.fs("touch", "/a/f")
     site.fs("mkdir", "/a/d")
     for to in "/a/none", "/b/none":
-        site.refused(to + " is no directory", command, "/a/f", to + "/")
+        site.refused(to + ": not a directory", command, "/a/f", to + "/")
     site.fs(command, "/a/f", "/a/d/")
     site.fs(command, "/a/d", "/b/new/")
     assert site.names("/b") == ["/b/new", "/b/new/f"]
@@ -301,7 +304,7 @@ def test_a_trailing_slash_requires_a_directory(site, command):
 def test_an_empty_storage_is_warned_of_only_if_read_only(site):
     uri = "file://" + site.here
     assert site.fs("mount", "--writable", "/c", uri).stderr == ""
-    assert "there is nothing in" in site.fs("mount", "/d", uri).stderr
+    assert uri + " is empty" in site.fs("mount", "/d", uri).stderr
     site.refused("on a read-only mount", "rm", "-R", "--cache-only", "/d")
 
 
@@ -313,15 +316,15 @@ def test_commands_that_would_lose_data_ask_or_need_force(site):
         site.fs("copyFromLocal", "--write-type", "must_cache", f, name)
     for message, *words in (
             ("1 file of 7B that is not persisted", "rm", "-R", "/a/d"),
-            ("not persisted would be lost; --force", "rm", "/a/g"),
+            ("not persisted would be lost; use --force", "rm", "/a/g"),
             ("not persisted", "rm", "--cache-only", "/a/g"),
-            ("/b is a mount point", "rm", "-R", "/b"),
+            ("/b is the root of a mount", "rm", "-R", "/b"),
             ("/ is the root", "rm", "-R", "/"),
-            ("not in its storage yet", "unmount", "/a"),
-            ("only the cache would have", "mv", "/b/stored", "/stored")):
+            ("has unpersisted changes", "unmount", "/a"),
+            ("would exist only in the cache", "mv", "/b/stored", "/stored")):
         site.refused(message, *words)
     status, shown = site.answered(b"\n", "rm", "/a/g")
-    assert status == 1 and "Go on? [y/N]" in shown
+    assert status == 1 and "Continue? [y/N]" in shown
     assert site.names("/a") == ["/a/d", "/a/d/f", "/a/g", "/a/h"]
     assert site.answered(b"y\n", "rm", "/a/g")[0] == 0
     site.fs("rm", "-R", "--force", "/a/d", "/a/none")
@@ -370,13 +373,12 @@ def test_a_source_stays_until_the_storage_has_its_copy(site, command):
     acached.wait_for("the copies", lambda: site.names("/b/d") == [
         "/b/d/t", "/b/d/t/changed", "/b/d/t/same"], 30)
     waited = site.fs("persist", "--timeout", "2s", "/b", check=False)
-    assert waited.returncode == 1 and "the time is up" in waited.stderr
+    assert waited.returncode == 1 and "timed out with" in waited.stderr
     assert p.poll() is None and site.cat("/a/t/same") == b"same"
     site.fs("copyFromLocal", "-f", site.file("changed", b"new"), "/a/t")
     os.unlink(site.b + "/d")
     site.fs("persist", "/b")
-    kept = " stays: " if command == "mv" else " was not removed: "
-    assert kept in p.communicate(timeout=60)[1]
+    assert " was not removed: " in p.communicate(timeout=60)[1]
     assert p.returncode == 3
     assert site.names("/a") == ["/a/t", "/a/t/changed"]
     assert site.cat("/a/t/changed") == b"new"
@@ -467,7 +469,7 @@ def test_a_source_that_changes_leaves_no_file(site):
     put(site.a + "/f", os.urandom(3 * MIB))
     site.fs("ls", "/a")
     put(site.a + "/f", b"another")
-    site.refused("/a/f: it has changed", "copyToLocal", "/a/f", site.here)
+    site.refused("/a/f: the file changed", "copyToLocal", "/a/f", site.here)
     assert os.listdir(site.here) == []
 
 

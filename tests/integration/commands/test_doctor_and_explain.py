@@ -148,7 +148,7 @@ def no_worker(d):
     d.cluster.started[1].process.kill()
     acached.wait_for("the loss of the worker", lambda: d.ask()["cluster"][
         "level"] != "ok", 120, 0.5)
-    yield d.ask(), "no worker is alive"
+    yield d.ask(), "no live workers"
 
 
 def a_worker_that_other_hosts_cannot_reach(d):
@@ -481,6 +481,6 @@ def test_explain_names_the_want_of_workers(clusters, tree):
     c = clusters()
     c.start("--ufs", "file://" + tree[0], separate=True)
     c.started[1].process.kill()
-    acached.wait_for("the loss of the worker", lambda: "no worker is alive" in
+    acached.wait_for("the loss of the worker", lambda: "no live workers" in
                      c.fs("explain", "/" + tree[1][0], check=False).stdout,
                      120, 0.5)

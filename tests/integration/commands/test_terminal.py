@@ -126,7 +126,7 @@ def test_an_interrupted_load_reports_that_its_job_continues(
         t.until(b" files, ")
         t.type(b"\x03")
         assert t.end() == -signal.SIGINT
-        assert re.search(r"job \d+ goes on", t.screen()[0]), t.screen()
+        assert re.search(r"job \d+ continues", t.screen()[0]), t.screen()
         assert "--stop" in "".join(t.screen())
     finally:
         os.kill(worker, signal.SIGCONT)

@@ -70,7 +70,7 @@ def test_keys_come_from_a_file_and_belong_to_one_user(one, tmp_path):
             ("access_key=K/K\nsecret_key=hidden-too\n",
              "an access key must have"),
             ("access_key=K\nsecret_key=" + "hidden" * 22, "128 characters"),
-            ("secret_key=hidden-too\n" * 2, "here is a second")):
+            ("secret_key=hidden-too\n" * 2, "found a second key")):
         keys.write_text(text)
         p = one.admin("user add", "second", "--keys", keys, check=False)
         assert p.returncode == 1 and message in p.stderr
@@ -83,13 +83,13 @@ def test_keys_come_from_a_file_and_belong_to_one_user(one, tmp_path):
     ("add a/b", 2, "a user name must have"),
     ("add 1000", 2, "a user name must have"),
     ("add " + "x" * 65, 2, "a user name must have"),
-    ("add x --uid -1", 2, "--uid is a number"),
-    ("add x --uid 4294967296", 2, "--uid is a number"),
+    ("add x --uid -1", 2, "--uid must be a number"),
+    ("add x --uid 4294967296", 2, "--uid must be a number"),
     ("add x --rights all", 2, "read, write and admin"),
     ("add x --gid no-such-group", 2, "no group"),
-    ("add x --groups " + "1," * 33, 2, "32 further groups"),
-    ("set x", 2, "set needs"), ("rotate x --uid 1", 2, "for add and set"),
-    ("list x", 2, "list shows all"),
+    ("add x --groups " + "1," * 33, 2, "32 supplementary groups"),
+    ("set x", 2, "set needs"), ("rotate x --uid 1", 2, "with add and set"),
+    ("list x", 2, "list takes no NAME"),
     ("set x --uid 1", 1, "there is no user x"),
     ("rotate x", 1, "there is no user x"),
     ("remove x", 1, "there is no user x")])

@@ -55,7 +55,7 @@ def test_a_backup_is_restored_to_a_different_number_of_masters(
     new.wait_voters(3)
     new.write("/more", tree[0])
     acached.wait_for("the one that came back is compared too", lambda:
-                     "3 masters: all have the same tree" in
+                     "3 masters: all have the same namespace" in
                      new.run("admin", "fsck", check=False).stdout, 60, 0.2)
     assert new.mounts() == {"/data", "/more"}
     assert old.mounts() == {"/data", "/later"}
@@ -128,7 +128,7 @@ def test_a_backup_overwrites_a_file_only_with_force(cluster, saved, workdir):
         before = f.read()
     assert acached.SECRET_KEY.encode() not in before
     p = cluster.admin("backup", saved, check=False)
-    assert p.returncode == 1 and "is there already" in p.stderr
+    assert p.returncode == 1 and "already exists" in p.stderr
     with open(saved, "rb") as f:
         assert f.read() == before
     cluster.fs("unmount", "/local")

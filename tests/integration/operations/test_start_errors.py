@@ -79,7 +79,7 @@ def test_a_restart_succeeds_while_the_storage_hangs(up, cluster, bucket, tree):
     bucket.proxy.inject({"fault": "stall", "kind": "any"})
     p = up(seconds=25)
     assert "warning: %s: " % bucket.uri in p.stderr
-    assert "the options that were given hold" in p.stderr
+    assert "with the new, unchecked options" in p.stderr
     acached.read_all(cluster.mountpoint, tree[0], "--listing")
     bucket.proxy.clear()
     end(cluster)
@@ -98,7 +98,7 @@ def test_new_keys_are_kept_while_s3_is_down_and_wrong_ones_are_not(
         bucket.server.kill_gateway()
         try:
             p = up(here, (new.id, new.secret))
-            assert "the options that were given hold" in p.stderr
+            assert "with the new, unchecked options" in p.stderr
         finally:
             bucket.server.start_gateway()
         assert "token" not in cluster.fs("mount").stdout
@@ -106,7 +106,7 @@ def test_new_keys_are_kept_while_s3_is_down_and_wrong_ones_are_not(
         acached.read_all(cluster.mountpoint, tree[0])  # nothing was cached
         end(cluster)
         p = up(here, (new.id, "wrong"))
-        assert "its options stay as they were" in p.stderr
+        assert "with the previous options" in p.stderr
         with open(cluster.at("more"), "rb") as f:
             assert f.read() == b"read with the keys of before"
         end(cluster)
@@ -115,8 +115,8 @@ def test_new_keys_are_kept_while_s3_is_down_and_wrong_ones_are_not(
 
 
 @pytest.mark.parametrize("given,output", [
-    ([], "its options stay as they were"),
-    (["s3.timeout=20s"], "the options that were given hold")])
+    ([], "with the previous options"),
+    (["s3.timeout=20s"], "with the new, unchecked options")])
 def test_omitted_options_are_kept_while_the_storage_is_down(
         up, cluster, bucket, tree, given, output):
     up()
@@ -143,7 +143,7 @@ def test_options_that_lead_to_another_storage_are_dropped(
     bucket.proxy.inject({"fault": "status", "status": 404,
                          "code": "NoSuchBucket", "kind": "any"})
     p = up(bucket.proxy.endpoint + "/")
-    assert "its options stay as they were" in p.stderr
+    assert "with the previous options" in p.stderr
     assert cluster.fs_json("mount") == before
     bucket.proxy.clear()
     acached.read_all(cluster.mountpoint, tree[0])
@@ -157,7 +157,7 @@ def test_an_endpoint_whose_certificate_is_refused_is_dropped(
     end(cluster)
     p = up(tls[0])
     assert "certificate" in p.stderr
-    assert "its options stay as they were" in p.stderr
+    assert "with the previous options" in p.stderr
     assert cluster.fs_json("mount") == before
     acached.read_all(cluster.mountpoint, tree[0])
     end(cluster)
@@ -373,4 +373,4 @@ def test_a_first_start_names_a_storage_that_hangs(up, cluster, bucket):
     p = up(check=False, seconds=120)
     assert p.returncode == 1
     assert "warning: mounting --ufs is not ready after" in p.stderr
-    assert "%s: the storage says nothing" % bucket.uri in p.stderr
+    assert "%s: the storage does not respond" % bucket.uri in p.stderr

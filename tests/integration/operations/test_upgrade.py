@@ -39,7 +39,7 @@ def test_released_roles_work_with_new_masters_until_they_are_replaced(
     reading = start_old(cluster, old, cluster.fuse_node, "reading")
     acached.read_all(reading.at("data"), top)
     masters.run("fs", "pin", "/data")  # These workers do not support pins.
-    assert "1 mounted, each answers" in cluster.run(
+    assert "1 mounted, all reachable" in cluster.run(
         "admin", "doctor", "--master", cluster.master, check=False).stdout
     masters[masters.leader()].kill()
     acached.read_all(reading.at("data"), top)

@@ -53,7 +53,7 @@ def test_a_late_conflict_keeps_both_versions_and_is_reported(clusters):
 
     assert "4 files were in conflict" in warnings()
     assert "/m/appended.conflict-" in m.cluster.log_text()
-    assert m.cluster.fs("persist", "/m").stderr.count("in a conflict") == 4
+    assert m.cluster.fs("persist", "/m").stderr.count("of a conflict") == 4
     assert "edited.conflict-" in m.cluster.fs("persist", "/m/edited").stderr
     for name in os.listdir(m.at()):
         if ".conflict-" in name:

@@ -191,5 +191,5 @@ def test_a_bucket_that_hangs_is_reported_everywhere(cluster, bucket):
     numbers = cluster.report()["numbers"]
     assert numbers["persist_stalled"] == 1
     assert numbers["unpersisted_age_seconds"] >= 20
-    assert "does not reach its storage" in cluster.admin(
+    assert "not being persisted to its storage" in cluster.admin(
         "doctor", check=False).stdout

@@ -198,8 +198,9 @@ def test_the_command_refuses_what_is_no_list(served, workdir):
         pass
     assert "--list" in failure()
     assert "No such file" in failure("--list", empty + "x")
-    assert "no path in it" in failure("--list", empty)
-    assert "not in a mountpoint" in failure("--list", __file__, workdir)
+    assert "contains no paths" in failure("--list", empty)
+    assert "not below an acached mountpoint" in failure(
+        "--list", __file__, workdir)
 
 
 def test_what_the_cache_refuses_is_there_for_its_reader(cluster, bucket,

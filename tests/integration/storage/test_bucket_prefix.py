@@ -61,7 +61,7 @@ def test_an_empty_prefix_replaces_nothing(cluster, bucket, tree, up):
     p = cluster.fs("mount", "--replace", "/", bucket.uri + "/trian",
                    *acached.s3_options(bucket.proxy.endpoint), check=False)
     assert p.returncode == 1
-    assert "there is nothing in %s/trian" % bucket.uri in p.stderr
+    assert "%s/trian is empty" % bucket.uri in p.stderr
     assert cluster.fs_json("mount") == before
     acached.read_all(cluster.mountpoint, tree[0])
 

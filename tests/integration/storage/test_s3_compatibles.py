@@ -208,5 +208,5 @@ def test_a_bucket_name_is_not_mistaken_for_an_error_text(cluster):
     words = ["/m", "s3://certificates", "--option=s3.attempts=1",
              *acached.s3_options("http://127.0.0.1:%d" % free_ports(1)[0])]
     cluster.fs("mount", "--no-check", *words)
-    assert "the options that were given hold" in cluster.fs(
+    assert "with the new, unchecked options" in cluster.fs(
         "mount", "--keep", *words).stderr

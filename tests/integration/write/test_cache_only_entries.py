@@ -43,7 +43,7 @@ def test_entries_are_made_moved_and_removed(mixed):
     assert listed(c, "/d") == [("-rw-r--r--", "NOT_PERSISTED", "/d/f")]
     refused(c, "/d: ", "mkdir", "/d")
     refused(c, "/d/f: ", "touch", "/d/f")
-    refused(c, "/x/y/z: there is no directory above it; -p makes it",
+    refused(c, "/x/y/z: the parent directory does not exist; use -p to",
             "mkdir", "/x/y/z")
     c.fs("mkdir", "-p", "/x/y/z", "/d")
     assert c.fs("mv", "/d/f", "/x/y").stdout == "Renamed /d/f to /x/y\n"

@@ -75,7 +75,7 @@ static void misuse_is_two_and_says_how(void **state ATTR_UNUSED)
 	assert_int_equal(run("fs", "ls --colour /"), CLI_USAGE);
 	assert_non_null(strstr(f.errors, "no such option: \"--colour\""));
 	assert_int_equal(run("fs", "mount /x nowhere"), CLI_USAGE);
-	assert_non_null(strstr(f.errors, "\"nowhere\" is no URI"));
+	assert_non_null(strstr(f.errors, "\"nowhere\" is not a URI"));
 	assert_int_equal(run("fs", "cat --json /x"), CLI_USAGE);
 }
 
@@ -92,7 +92,7 @@ static void no_cluster_is_said_at_once(void **state ATTR_UNUSED)
 	assert_non_null(strstr(f.errors, "no cluster runs in /nonexistent"));
 	assert_int_equal(run("fs", "mkdir --state /nonexistent /x"),
 			 CLI_FAILED);
-	assert_null(strstr(f.errors, "there is no directory"));
+	assert_null(strstr(f.errors, "parent directory"));
 }
 
 static void is_path(const char *arg, const char *want)
@@ -157,7 +157,7 @@ static void a_choice_completes_by_its_words(void **state ATTR_UNUSED)
 static void what_is_no_choice_is_misuse(void **state ATTR_UNUSED)
 {
 	assert_int_equal(run("fs", "checksum -a sha1 /x"), CLI_USAGE);
-	assert_non_null(strstr(f.errors, "--algorithm sha1: want one of "
+	assert_non_null(strstr(f.errors, "--algorithm sha1: expected one of "
 					 "md5|sha256|crc32c"));
 	assert_int_equal(run("fs", "test /x"), CLI_USAGE);
 	assert_int_equal(run("fs", "head -c 1.5 /x"), CLI_USAGE);

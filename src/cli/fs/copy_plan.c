@@ -1,4 +1,7 @@
-#include "cli/fs/copy_job.h"
+/* Implements copy_plan.h: checks the source and destination of a copy or move,
+ * and submits the job. */
+
+#include "cli/fs/copy_plan.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -11,14 +14,14 @@
 #include "cli/jobs.h"
 #include "cli/text.h"
 
-#define READ_ONLY                                                    \
-	"its storage is mounted read-only: `acached fs updateMount " \
-	"--writable` changes that"
+#define READ_ONLY                                                        \
+	"the path is on a read-only mount; use `acached fs updateMount " \
+	"--writable` to allow writes"
 
 static int on_from(void *arg, const void *reply)
 {
 	const struct stat_reply *r = reply;
-	struct moving *m = arg;
+	struct copy_plan *m = arg;
 
 	m->from_stored = r->mount_path.len;
 	m->from_writable = r->attr.flags & ATTR_WRITABLE;
@@ -26,22 +29,23 @@ static int on_from(void *arg, const void *reply)
 	return 0;
 }
 
-/* Of the destination, or of the directory above it. */
+/* Handles the stat of the destination or, if that does not exist, of its
+ * parent. */
 static int on_to(void *arg, const void *reply)
 {
 	const struct stat_reply *r = reply;
-	struct moving *m = arg;
+	struct copy_plan *m = arg;
 
 	m->to_stored = r->mount_path.len;
 	m->to_writable = r->attr.flags & ATTR_WRITABLE;
 	if (m->to_exists && S_ISDIR(r->attr.mode) != m->from_directory)
 		return err_set(&m->cli->err, -EEXIST,
-			       "%s is there already, and is %s directory",
-			       m->to.path, m->from_directory ? "no" : "a");
+			       "%s already exists and is %s directory",
+			       m->to.path, m->from_directory ? "not a" : "a");
 	return 0;
 }
 
-static int look_at_destination(struct moving *m)
+static int stat_destination(struct copy_plan *m)
 {
 	const char *to = m->to.path;
 	char *above;
@@ -56,8 +60,8 @@ static int look_at_destination(struct moving *m)
 	rv = cli_call(m->cli, client_stat(above, false), on_to, m);
 	free(above);
 	if (rv == -ENOENT)
-		err_set(&m->cli->err, rv, "%s: there is no directory above it",
-			to);
+		err_set(&m->cli->err, rv,
+			"%s: the parent directory does not exist", to);
 	return rv;
 }
 
@@ -68,8 +72,8 @@ static int is_directory(struct cli *cli, const char *path)
 		&(struct copy_place){ &copy_cluster, (char *)(uintptr_t)path });
 }
 
-int moving_check_slash(struct cli *cli, const char *from, const char *to,
-		       const char *word)
+int copy_plan_check_slash(struct cli *cli, const char *from, const char *to,
+			  const char *word)
 {
 	int rv;
 
@@ -81,18 +85,19 @@ int moving_check_slash(struct cli *cli, const char *from, const char *to,
 	rv = is_directory(cli, to);
 	if (rv == 0 || rv == -ENOENT)
 		return err_set(&cli->err, -ENOTDIR,
-			       "%s is no directory to go into", to);
+			       "cannot move or copy into %s: not a directory",
+			       to);
 	return rv < 0 ? rv : 0;
 }
 
-int moving_open(struct moving *m, struct cli *cli, const char *from,
-		const char *to, bool content)
+int copy_plan_open(struct copy_plan *m, struct cli *cli, const char *from,
+		   const char *to, bool content)
 {
 	const struct copy_place into = { &copy_cluster, (char *)(uintptr_t)to };
 	int rv;
 
-	*m = (struct moving){ .cli = cli,
-			      .from = { &copy_cluster, mem_str(from) } };
+	*m = (struct copy_plan){ .cli = cli,
+				 .from = { &copy_cluster, mem_str(from) } };
 	rv = cli_call(cli, client_stat(from, false), on_from, m);
 	if (rv)
 		return strstr(cli->err.msg, from)
@@ -102,10 +107,10 @@ int moving_open(struct moving *m, struct cli *cli, const char *from,
 	if (!rv)
 		rv = copy_refuse_itself(cli, from, m->to.path);
 	if (!rv)
-		rv = look_at_destination(m);
+		rv = stat_destination(m);
 	if (!rv && !m->to_writable)
 		rv = err_set(&cli->err, -EROFS, "%s: " READ_ONLY, m->to.path);
-	m->wants_storage = m->from_stored && m->to_stored;
+	m->must_persist = m->from_stored && m->to_stored;
 	return rv;
 }
 
@@ -113,7 +118,7 @@ static int on_mounts(void *arg, const void *reply)
 {
 	const schema_mount_info_array *all =
 		&((const struct mounts_reply *)reply)->mounts;
-	const struct moving *m = arg;
+	const struct copy_plan *m = arg;
 	const size_t len = strlen(m->from.path);
 	const struct mount_info *i;
 
@@ -129,7 +134,7 @@ static int on_mounts(void *arg, const void *reply)
 	return 0;
 }
 
-int moving_check(const struct moving *m)
+int copy_plan_check_move(const struct copy_plan *m)
 {
 	int rv;
 
@@ -137,18 +142,18 @@ int moving_check(const struct moving *m)
 		return err_set(&m->cli->err, -EROFS, "%s: " READ_ONLY,
 			       m->from.path);
 	if (m->to_exists)
-		return err_set(&m->cli->err, -EEXIST, "%s is there already",
+		return err_set(&m->cli->err, -EEXIST, "%s already exists",
 			       m->to.path);
 	rv = cli_call(m->cli, client_mounts(), on_mounts, (void *)(uintptr_t)m);
 	if (!rv && m->from_stored && !m->to_stored)
 		rv = cli_confirm(m->cli,
-				 "%s lies in no mount, so only the cache would "
-				 "have what was in %s",
+				 "%s is outside all mounts, so the contents of "
+				 "%s would exist only in the cache",
 				 m->to.path, m->from.path);
 	return rv;
 }
 
-int moving_run_job(const struct moving *m, struct client_copy *how)
+int copy_plan_run_job(const struct copy_plan *m, struct client_copy *how)
 {
 	struct cli *cli = m->cli;
 	uint64_t id;
@@ -168,13 +173,14 @@ int moving_run_job(const struct moving *m, struct client_copy *how)
 		return cli_print_json(cli,
 				      json_pack("{s:I}", "id", (json_int_t)id));
 	fprintf(cli->out,
-		"Submitted job %" PRIu64 ": `acached fs getCmdStatus %" PRIu64
-		"` tells how far it is\n",
+		"Submitted job %" PRIu64
+		": run `acached fs getCmdStatus %" PRIu64
+		"` to see its progress\n",
 		id, id);
 	return CLI_DONE;
 }
 
-void moving_close(struct moving *m)
+void copy_plan_close(struct copy_plan *m)
 {
 	free(m->from.path);
 	free(m->to.path);

@@ -1,0 +1,308 @@
+/*
+ * Defines the commands of `acached admin`: their options, their help texts and
+ * the functions in cli/admin/, cli/doctor/ and cli/node/ that run them.
+ * `make doc` generates acached-admin(1) from this table.
+ */
+
+#include "cli/commands.h"
+#include "cli/process.h"
+
+/* ---- text that several commands share ---- */
+
+#define DEFAULT_TARGETS                                                    \
+	"By default the command applies to the master, all live workers, " \
+	"and the mountpoints and gateways in the state directory on this " \
+	"host."
+
+#define EXIT_PROCESSES                                                       \
+	"0 on success, 1 on failure, 2 on a usage error, 3 if only some of " \
+	"the processes responded."
+
+/* ---- options ---- */
+
+static const struct cli_flag stop_flags[] = {
+	{ 'p', "persist", NULL,
+	  "wait until all files are persisted, including must_cache files, and "
+	  "fail if they cannot be; on a node with a master, this covers the "
+	  "whole cluster" },
+	{ 't', "timeout", "TIME",
+	  "with --persist, fail after TIME, such as 90s, 30m or 12h" },
+	{ 0 },
+};
+
+static const struct cli_flag backup_flags[] = {
+	{ 'f', "force", NULL, "overwrite an existing file" },
+	{ 0 },
+};
+
+static const struct cli_flag decommission_flags[] = {
+	{ 'n', "no-wait", NULL, "start copying and return without waiting" },
+	{ 0 },
+};
+
+static const struct cli_flag rebalance_flags[] = {
+	{ 'r', "rate", "BYTES",
+	  "move at most BYTES per second (default: 100M); BYTES may end in K, "
+	  "M, G or T" },
+	{ 's', "stop", NULL, "stop rebalancing" },
+	{ 'n', "no-wait", NULL,
+	  "start rebalancing and return without waiting" },
+	{ 0 },
+};
+
+static const struct cli_flag scrub_flags[] = {
+	{ 't', "target", "worker[:ID]",
+	  "select one worker (default: all live workers)" },
+	{ 'r', "rate", "BYTES",
+	  "with start, read at most BYTES per second from each cache directory "
+	  "(default: worker.scrub-rate); BYTES may end in K, M, G or T" },
+	{ 0 },
+};
+
+static const struct cli_flag config_flags[] = {
+	{ 'e', "explain", NULL, "also print the description of each key" },
+	{ 's', "set", "KEY=VALUE",
+	  "override a key, as --set does when you start a role" },
+	{ 't', "target", "PROCESS",
+	  "show the configuration of running processes: " PROCESS_TARGETS },
+	{ 0 },
+};
+
+static const struct cli_flag journal_flags[] = {
+	{ 'a', "after", "INDEX", "print only the entries after INDEX" },
+	{ 0 },
+};
+
+static const struct cli_flag log_level_flags[] = {
+	{ 'n', "logName", "MODULE",
+	  "set the level of one log module only, such as rpc, s3 or store" },
+	{ 't', "target", "PROCESS", "select processes: " PROCESS_TARGETS },
+	{ 'l', "level", "error|warn|info|debug",
+	  "log messages of this level and of more severe levels" },
+	{ 0 },
+};
+
+static const struct cli_flag logs_flags[] = {
+	{ 't', "target", "PROCESS", "select processes: " PROCESS_TARGETS },
+	{ 'n', "lines", "N",
+	  "print the last N lines of each log (default: 20)" },
+	{ 0 },
+};
+
+static const struct cli_flag metrics_flags[] = {
+	{ 't', "target", "PROCESS", "select processes: " PROCESS_TARGETS },
+	{ 0 },
+};
+
+static const struct cli_flag top_flags[] = {
+	{ 'i', "interval", "SECONDS",
+	  "update every SECONDS seconds (default: 2)" },
+	{ 'n', "count", "N", "exit after N updates (default: no limit)" },
+	{ 'l', "lines", "N", "show the N busiest files (default: 10)" },
+	{ 0 },
+};
+
+static const struct cli_flag user_flags[] = {
+	{ 'u', "uid", "NUMBER",
+	  "set the user ID, which owns the files that the user creates; 0 may "
+	  "access all files" },
+	{ 'g', "gid", "GROUP",
+	  "set the primary group, by number or by its name on this host" },
+	{ 'G', "groups", "GROUP,...", "set the supplementary groups" },
+	{ 'r', "rights", "RIGHT,...",
+	  "set the rights: any of read, write and admin, or none" },
+	{ 'k', "keys", "FILE",
+	  "with add or rotate, read the keys from FILE instead of generating "
+	  "them; FILE has the lines access_key=... and secret_key=...; - is "
+	  "standard input" },
+	{ 0 },
+};
+
+/* ---- commands ---- */
+
+const struct cli_command cli_admin_commands[] = {
+	/* group, name, synopsis, summary, details, exit statuses, options,
+	   minimum and maximum number of arguments, function */
+	{ "admin", "backup", "DEST", "save the masters' metadata to a file",
+	  "Writes the namespace and its mounts to the file DEST on this host. "
+	  "Credentials stay encrypted, and file data is not included. If DEST "
+	  "is a directory, the file is created in it and named after the "
+	  "cluster and the time. If DEST is -, the backup goes to standard "
+	  "output.\n"
+	  "To start a new cluster from a backup, run `acached --role=master "
+	  "--restore FILE`. This requires the same cluster key.",
+	  NULL, backup_flags, 1, 1, cmd_backup },
+	{ "admin", "config", "", "show the effective configuration",
+	  "Prints each configuration key with its value and the source of that "
+	  "value. By default these are the values that a process would get if "
+	  "you started it now. With --target they are the values that running "
+	  "processes use.",
+	  EXIT_PROCESSES, config_flags, 0, 0, cmd_config },
+	{ "admin", "decommission", "WORKER",
+	  "copy a worker's data to other workers so that it can stop",
+	  "WORKER is a worker ID, as shown by `acached admin report`. The "
+	  "worker receives no new blocks, and data that only this worker holds "
+	  "is copied to other workers. Reads are not disturbed.\n"
+	  "By default the command shows how much is left and waits until "
+	  "everything is copied. You can then stop the worker, and no data has "
+	  "to be fetched from the storage again. Use recommission to undo this "
+	  "command.",
+	  "0 on success, 1 on failure, 2 on a usage error, 3 if some data "
+	  "could not be copied, for example because the other workers have no "
+	  "free space.",
+	  decommission_flags, 1, 1, cmd_decommission },
+	{ "admin", "doctor", "",
+	  "check this host and the cluster for common problems",
+	  "Checks the kernel, FUSE, resource limits, the clock, the "
+	  "configuration, ports, directories, mountpoints, the cluster and its "
+	  "storages. Prints one line per check, marked ok, warning or problem. "
+	  "Each warning and problem ends with advice on how to fix it. The "
+	  "command changes nothing.",
+	  "0 if there is no problem (warnings do not count), 1 if there is a "
+	  "problem, 2 on a usage error.",
+	  cli_no_flags, 0, 0, cmd_doctor },
+	{ "admin", "fsck", "",
+	  "check the consistency of the masters and the workers",
+	  "Checks the master's namespace and checkpoints, and that all masters "
+	  "have the same namespace. On each worker, it checks the cache index "
+	  "and that the files to which the index refers exist. Finally, it "
+	  "checks that the master and the workers agree on which files are "
+	  "cached where.\n"
+	  "The command does not read cached data; use scrub for that. It "
+	  "changes nothing, except that a damaged checkpoint is rewritten.",
+	  "0 if nothing is wrong, 1 if a problem was found or on failure, 2 on "
+	  "a usage error, 3 if a process could not be checked.",
+	  cli_no_flags, 0, 0, cmd_fsck },
+	{ "admin", "help", "[COMMAND]",
+	  "list the commands, or show the help of one", NULL, NULL,
+	  cli_no_flags, 0, 1, cmd_help },
+	{ "admin", "journal", "dump", "print the masters' journal",
+	  "The journal is the log of changes to the namespace and the cluster. "
+	  "dump prints one line per record.",
+	  NULL, journal_flags, 1, 1, cmd_journal },
+	{ "admin", "logLevel", "",
+	  "show or change the log level of running processes",
+	  "Without --level, the command only shows the current levels. A "
+	  "change lasts until the process exits; to make it permanent, set "
+	  "log.level in the configuration.\n" DEFAULT_TARGETS,
+	  EXIT_PROCESSES, log_level_flags, 0, 0, cmd_log_level },
+	{ "admin", "logs", "",
+	  "print the latest log lines of running processes",
+	  "Each process keeps the last 128 KiB of its log in memory, so this "
+	  "works wherever the log is written.\n" DEFAULT_TARGETS,
+	  EXIT_PROCESSES, logs_flags, 0, 0, cmd_logs },
+	{ "admin", "metrics", "[NAME]",
+	  "print the metrics of running processes",
+	  "Prints the metrics in the Prometheus text format, with a \"# "
+	  "process\" line before those of each process. If you give NAME, only "
+	  "metrics whose names begin with NAME are printed.\n" DEFAULT_TARGETS,
+	  EXIT_PROCESSES, metrics_flags, 0, 1, cmd_metrics },
+	{ "admin", "quorum", "[info|add|remove|transfer] [MASTER]",
+	  "list, add or remove masters, or change the leader",
+	  "info (the default) shows each master's role, how many journal "
+	  "entries it is behind, and when the leader last heard from it. The "
+	  "role is leader, follower or joins. A joining master is still "
+	  "copying the journal and does not vote yet.\n"
+	  "add adds the running master at the address MASTER. A master that "
+	  "was started with --join adds itself.\n"
+	  "remove removes the master with the address or ID MASTER. It fails "
+	  "if too few of the remaining masters respond to form a majority.\n"
+	  "transfer makes MASTER the leader. Without MASTER, the current "
+	  "leader chooses its successor.",
+	  NULL, cli_no_flags, 0, 2, cmd_quorum },
+	{ "admin", "rebalance", "", "move cached blocks to their home workers",
+	  "Hashing assigns each block to a home worker, so adding workers "
+	  "changes the home of some blocks. Normally such a block moves when "
+	  "it is next read. This command moves all of them now, directly "
+	  "between workers. By default it waits until they have moved.",
+	  "0 on success, 1 on failure, 2 on a usage error, 3 if some blocks "
+	  "could not be moved.",
+	  rebalance_flags, 0, 0, cmd_rebalance },
+	{ "admin", "recommission", "WORKER",
+	  "return a decommissioned worker to service",
+	  "The worker receives new blocks again. WORKER is a worker ID, as "
+	  "shown by `acached admin report`.",
+	  NULL, cli_no_flags, 1, 1, cmd_recommission },
+	{ "admin", "report", "",
+	  "show the state of the cluster and its workers",
+	  "Prints the master's version, uptime and counters, the ID, state and "
+	  "cache usage of each worker, and any warnings.",
+	  "0 on success, 1 on failure, 2 on a usage error, 3 if a live worker "
+	  "did not respond.",
+	  cli_no_flags, 0, 0, cmd_report },
+	{ "admin", "scrub", "[start|status]",
+	  "check cached data for corruption",
+	  "A scrub reads all cached data from a worker's disks and verifies "
+	  "its checksums. Damaged data is dropped, logged by the worker and "
+	  "counted. It is fetched again when it is next read.\n"
+	  "status (the default) shows the progress of each worker. start "
+	  "starts a scrub on each worker that is not already running one, and "
+	  "does not wait for it.",
+	  EXIT_PROCESSES, scrub_flags, 0, 1, cmd_scrub },
+	{ "admin", "status", "[DIR|MOUNTPOINT]",
+	  "show the roles and mountpoints that run on this host",
+	  "For each state directory, lists its roles and mountpoints with "
+	  "their start times and process IDs. For a mountpoint it also shows "
+	  "the cache hit ratio of file opens. `acached status` is short for "
+	  "this command.\n"
+	  "Give a state directory DIR or a MOUNTPOINT to show only that one. "
+	  "If there is no argument, and neither --state nor state.dir is set, "
+	  "all state directories are shown.",
+	  "0 if all processes respond, 1 if nothing is running, 2 on a usage "
+	  "error, 3 if a mountpoint is dead or a process does not respond.",
+	  cli_no_flags, 0, 1, cmd_status },
+	{ "admin", "stop", "[DIR|MOUNTPOINT]",
+	  "stop the processes of a state directory, or a mountpoint",
+	  "Stops the mountpoints first and then the other roles, and returns "
+	  "when all have exited. Cached data is kept. `acached stop` is short "
+	  "for this command.\n"
+	  "Without an argument, the command uses the state directory given by "
+	  "--state or state.dir. Otherwise it uses the default state "
+	  "directory, or the only one in which you have running processes. If "
+	  "MOUNTPOINT was started by the same command as a master or a worker, "
+	  "everything in its state directory stops.\n"
+	  "Before it exits, a worker persists the files that no other worker "
+	  "holds, for up to worker.stop-timeout. The command warns if the "
+	  "cluster still has unpersisted data.",
+	  "0 on success or if nothing was running, 1 on failure, 2 on a usage "
+	  "error.",
+	  stop_flags, 0, 1, cmd_stop },
+	{ "admin", "top", "", "monitor reads, cache hits and the busiest files",
+	  "Shows read rates by source (local cache, another worker or the "
+	  "storage), the percentage of opens that found the file fully cached, "
+	  "requests to S3, and the files that were opened most often in the "
+	  "last minute.\n"
+	  "On a terminal the screen is refreshed until you press q. Otherwise "
+	  "the command prints one line per update. With --json it prints one "
+	  "object per update, with counts for the interval instead of rates.\n"
+	  "Reads and opens are counted by the mountpoints on this host or, if "
+	  "there are none, by the workers. Reads that the kernel serves from "
+	  "its page cache are not counted.",
+	  NULL, top_flags, 0, 0, cmd_top },
+	{ "admin", "upgrade", "[status|finalize]",
+	  "show or finalize the upgrade of the masters' format",
+	  "Upgraded masters keep writing the format of the previous release, "
+	  "so that you can roll back.\n"
+	  "status (the default) shows whether a rollback is still possible. "
+	  "finalize switches to the new format, which enables conflict "
+	  "detection and cannot be undone. It fails unless all masters run "
+	  "this release.",
+	  NULL, cli_no_flags, 0, 1, cmd_upgrade },
+	{ "admin", "user", "[list|add|set|rotate|remove] [NAME]",
+	  "manage the users of the gateways and the web UI",
+	  "These users authenticate to the S3 gateway, the WebHDFS gateway and "
+	  "the web UI. All actions require the cluster key. Secret keys are "
+	  "encrypted when they are sent and stored.\n"
+	  "list (the default) lists the users.\n"
+	  "add creates the user NAME and prints its access key and secret key. "
+	  "The secret key is shown only once. By default the user has the "
+	  "rights read and write, and the uid and gid of the account NAME on "
+	  "this host. If there is no such account, an unused number is "
+	  "assigned.\n"
+	  "set changes the attributes that you give as options.\n"
+	  "rotate replaces the user's keys, and revokes the old keys and all "
+	  "of the user's delegation tokens.\n"
+	  "remove deletes the user and keeps the user's files.",
+	  NULL, user_flags, 0, 2, cmd_user },
+	{ 0 },
+};
