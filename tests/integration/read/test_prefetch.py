@@ -1,4 +1,5 @@
-"""Files that are fetched because a program has said that it will read them."""
+"""Prefetch lists: a program announces the files that it will read, and acached
+fetches them in advance."""
 
 import fcntl
 import json
@@ -41,19 +42,19 @@ def control(served):
 def open_control(served):
     try:
         return os.open(control(served), os.O_WRONLY)
-    except BlockingIOError:  # the mountpoint was just restarted
+    except BlockingIOError:  # The fuse process was just restarted.
         return None
 
 
-def tell(served, names):
-    """The control file, open, with the list in it."""
+def submit_list(served, names):
+    """Writes the list to the control file and returns the open descriptor."""
     fd = acached.wait_for("the control file", lambda: open_control(served))
     os.write(fd, "".join("s3/%s\n" % n for n in names).encode())
     return fd
 
 
 def full(served):
-    """The names of the files that have bytes."""
+    """The names of the non-empty files."""
     return [n for n in served.names
             if os.path.getsize(os.path.join(served.top, n))]
 
@@ -65,7 +66,7 @@ def read(served, name):
 
 
 def epoch(directory, source, *more, seconds=120):
-    """Each line that epoch.py prints."""
+    """Runs epoch.py and returns its parsed output lines."""
     p = subprocess.run([PYTHON, EPOCH, directory, source, *more],
                        capture_output=True, text=True, check=False,
                        timeout=seconds)
@@ -75,7 +76,7 @@ def epoch(directory, source, *more, seconds=120):
 
 def test_a_list_is_fetched_before_it_is_read(served):
     names = full(served)
-    fd = tell(served, ["no such file", *names])
+    fd = submit_list(served, ["no such file", *names])
     acached.wait_for("all is fetched", lambda: gets(served) >= len(names))
     for name in names:
         read(served, name)
@@ -87,7 +88,7 @@ def test_a_list_is_fetched_when_its_worker_is_back(served):
     names = full(served)
     worker = served.cluster.child("worker")
     os.kill(worker, signal.SIGSTOP)
-    fd = tell(served, names)
+    fd = submit_list(served, names)
     acached.wait_for("it is missed", lambda: "worker is away" in
                      served.cluster.log_text(), 30)
     os.kill(worker, signal.SIGCONT)
@@ -106,7 +107,7 @@ def test_the_control_file_is_in_no_listing(served):
         os.open(served.cluster.at(".acached", "other"), os.O_RDONLY)
 
 
-def test_data_of_that_name_is_what_one_sees(served):
+def test_a_real_entry_hides_the_control_directory(served):
     served.cluster.fs("mkdir", "/.acached")
     acached.wait_for("it is the data's", lambda: not os.path.exists(
         control(served)))
@@ -114,12 +115,14 @@ def test_data_of_that_name_is_what_one_sees(served):
 
 
 def test_a_list_ends_with_its_program(served):
-    """Killed while the list is longer than what is fetched ahead."""
+    """The program is killed while its list is longer than the prefetch
+    window."""
     program = subprocess.Popen(
         [sys.executable, "-c", "import sys\n"
          "with open(sys.argv[1], 'w') as f:\n"
          "    while True:\n"
-         "        f.write('s3/no such file\\n' * 6000)\n"  # over a pipe's room
+         # more than a pipe holds
+         "        f.write('s3/no such file\\n' * 6000)\n"
          "        print(flush=True)",
          control(served)], stdout=subprocess.PIPE,
         preexec_fn=die_with_parent)
@@ -133,23 +136,23 @@ def test_a_list_ends_with_its_program(served):
 
 
 @pytest.mark.parametrize("role", ["fuse", "worker", "master"])
-def test_a_role_that_is_killed_hangs_nobody(served, role):
+def test_a_killed_role_hangs_no_reader(served, role):
     names = full(served)
-    fd = tell(served, names)
+    fd = submit_list(served, names)
     for name in names[:10]:
         read(served, name)
     old = served.cluster.kill(role)
     for name in names[10:20]:
         read(served, name)
     served.cluster.wait_restarted(role, old)
-    more = tell(served, names)
+    more = submit_list(served, names)
     for name in names[20:]:
         read(served, name)
     os.close(fd)
     os.close(more)
 
 
-def test_the_command_tells_a_list_and_ends_with_the_reader(served, workdir):
+def test_the_command_submits_a_list_and_ends_with_the_reader(served, workdir):
     names = full(served)
     path = os.path.join(workdir, "list")
     with open(path, "w") as f:
@@ -164,7 +167,8 @@ def test_the_command_tells_a_list_and_ends_with_the_reader(served, workdir):
     assert command.process.wait(10) == 0
 
 
-def test_the_command_goes_on_with_a_restarted_mountpoint(served, workdir):
+def test_the_command_continues_after_a_restart_of_the_mountpoint(
+        served, workdir):
     first, second = full(served)[:2]
     path = os.path.join(workdir, "list")
     os.mkfifo(path)
@@ -172,7 +176,7 @@ def test_the_command_goes_on_with_a_restarted_mountpoint(served, workdir):
     with open(path, "w", buffering=1) as f:
         print(os.path.join(served.data, first), file=f)
         acached.wait_for("the first is fetched", lambda: gets(served) >= 1)
-        # The next line is written while nobody serves the mountpoint.
+        # The next line is written while no process serves the mountpoint.
         supervisor = acached.parent_of(served.cluster.child("fuse"))
         os.kill(supervisor, signal.SIGSTOP)
         old = served.cluster.kill("fuse")
@@ -187,7 +191,7 @@ def test_the_command_goes_on_with_a_restarted_mountpoint(served, workdir):
     assert command.process.wait(10) == 0
 
 
-def test_the_command_refuses_what_is_no_list(served, workdir):
+def test_the_command_refuses_an_invalid_list(served, workdir):
     def failure(*argv, **kw):
         p = served.cluster.fs("prefetch", *argv, check=False, **kw)
         assert p.returncode != 0
@@ -203,9 +207,9 @@ def test_the_command_refuses_what_is_no_list(served, workdir):
         "--list", __file__, workdir)
 
 
-def test_what_the_cache_refuses_is_there_for_its_reader(cluster, bucket,
-                                                       workdir):
-    """A cache of a fifth of the data, full of other files."""
+def test_prefetched_files_that_the_cache_rejects_reach_their_reader(
+        cluster, bucket, workdir):
+    """The cache holds a fifth of the data, and is full of other files."""
     top = os.path.join(workdir, "large")
     served = Served(cluster, bucket, (top, data.make_tree(
         top, files=160, sizes=(300000,))))
@@ -215,7 +219,7 @@ def test_what_the_cache_refuses_is_there_for_its_reader(cluster, bucket,
     for name in filling:
         read(served, name)
     before = gets(served)
-    fd = tell(served, names)
+    fd = submit_list(served, names)
     acached.wait_for("all is fetched",
                      lambda: gets(served) == before + len(names), 60)
     for name in names:
@@ -225,16 +229,17 @@ def test_what_the_cache_refuses_is_there_for_its_reader(cluster, bucket,
 
 
 @needs_torch
-def test_a_sampler_gives_what_it_wraps(served):
-    """With several ranks and epochs, in a mountpoint and elsewhere."""
+def test_the_sampler_keeps_the_order_of_the_one_it_wraps(served):
+    """With several ranks and epochs, on a mountpoint and on a local
+    directory."""
     more = ("--ranks", "2", "--epochs", "2")
     plain = epoch(served.data, served.top, *more)
-    told = epoch(served.data, served.top, "--prefetch", *more)
+    announced = epoch(served.data, served.top, "--prefetch", *more)
     local = epoch(served.top, served.top, "--prefetch", *more)
     assert len(plain) == 4 and plain[0]["order"] != plain[1]["order"]
-    assert [p["order"] for p in plain] == [p["order"] for p in told]
+    assert [p["order"] for p in plain] == [p["order"] for p in announced]
     assert [p["order"] for p in plain] == [p["order"] for p in local]
-    assert not any(p["wrong"] for p in plain + told + local)
+    assert not any(p["wrong"] for p in plain + announced + local)
 
 
 @needs_torch
@@ -251,7 +256,7 @@ def test_a_job_that_is_killed_leaves_no_list(served):
 
 
 def cold_epoch(cluster, bucket, workdir, name, *more):
-    """Samples a second of files that nobody has read before."""
+    """The samples per second of an epoch over uncached files."""
     top = os.path.join(workdir, name)
     names = data.make_tree(top, files=500, sizes=(60000, 110000, 160000))
     bucket.upload(top, names, prefix=name + "/")
@@ -264,20 +269,20 @@ def cold_epoch(cluster, bucket, workdir, name, *more):
 
 @needs_torch
 def test_a_cold_epoch_waits_less_for_s3(cluster, bucket, workdir, capsys):
-    """20 ms before S3, two workers of the loader.  How much faster it is, is
-    printed; where others use the CPUs, which a cold epoch needs too, it may
-    take three rounds until it is at all."""
+    """Uses 20 ms of S3 latency and two loader workers, and prints the speedup.
+    A cold epoch also needs CPU, so on a busy machine it gets three attempts."""
     ratio = 0
     cluster.start()
     cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
     for n in range(3):
         without = cold_epoch(cluster, bucket, workdir, "without%d" % n)
-        told = cold_epoch(cluster, bucket, workdir, "with%d" % n, "--prefetch")
-        ratio = max(ratio, told / without)
+        announced = cold_epoch(cluster, bucket, workdir, "with%d" % n,
+                               "--prefetch")
+        ratio = max(ratio, announced / without)
         with capsys.disabled():
             print("\ncold epoch, %d ms before S3, 2 workers: %.0f samples/s, "
                   "with prefetching %.0f (%.1f times)" %
-                  (LATENCY_MS, without, told, told / without))
+                  (LATENCY_MS, without, announced, announced / without))
         if ratio >= 1.5:
             return
     assert ratio >= 1.5
