@@ -13,7 +13,7 @@ static void check_names(const struct keys_listing *l)
 {
 	struct keys_page page = { .module = "s3", .bucket = "b", .prefix = "" };
 	struct ufs_req req = { .path = "" };
-	struct keys_place place;
+	struct keys_cursor place;
 	struct err err;
 	size_t i;
 
@@ -21,7 +21,7 @@ static void check_names(const struct keys_listing *l)
 		for (i = 0; i < req.n_entries; i++)
 			assert(req.entries[i].name[0] &&
 			       !strchr(req.entries[i].name, '/'));
-		keys_place_read(&place, req.token);
+		keys_cursor_read(&place, req.token);
 		assert(place.pages == l->truncated);
 	}
 	keys_page_close(&page);

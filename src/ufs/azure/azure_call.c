@@ -146,8 +146,8 @@ static void azure_judge(struct http_call *c)
 	    (status == 401 || strcmp(op->reason, "AuthenticationFailed") == 0))
 		bearer_refused(a->bearer, &op->token, c);
 	else if (status == 403 && adopt_clock(op))
-		http_call_again(c);
-	else if (http_status_passes(status) || of_a_proxy ||
+		http_call_resend(c);
+	else if (http_status_is_transient(status) || of_a_proxy ||
 		 strcmp(op->reason, "Md5Mismatch") == 0)
 		http_call_retry(c);
 	else
@@ -191,7 +191,7 @@ static int azure_explain(struct http_call *c, int rv ATTR_UNUSED)
 
 static void azure_give_up(struct http_op *http)
 {
-	bearer_forget(&azure_op_of(http)->token);
+	bearer_cancel_wait(&azure_op_of(http)->token);
 }
 
 static void azure_op_free(struct http_op *http)
@@ -210,10 +210,10 @@ static void azure_op_free(struct http_op *http)
 
 static const struct http_op_ops azure_op_ops = {
 	.call.make = azure_make,
-	.call.judge = azure_judge,
+	.call.on_error = azure_judge,
 	.call.whole = azure_whole,
 	.call.explain = azure_explain,
-	.give_up = azure_give_up,
+	.cancel_wait = azure_give_up,
 	.free = azure_op_free,
 };
 
@@ -236,9 +236,9 @@ void azure_op_list(struct azure_op *op, const char *place, unsigned limit,
 		   http_op_fn then)
 {
 	struct text *q = &op->query;
-	struct keys_place from;
+	struct keys_cursor from;
 
-	keys_place_read(&from, place);
+	keys_cursor_read(&from, place);
 	text_clear(q);
 	text_add(q, "comp=list&delimiter=%2F&include=metadata");
 	if (from.len) {

@@ -246,15 +246,16 @@ int azure_identity_load(struct azure_config *c, const struct ufs_options *o,
 	return c->auth == AZURE_KEY ? 0 : load_application(c, o, err);
 }
 
-int azure_identity_ask(void *config, struct bearer_question *q, struct err *err)
+int azure_identity_ask(void *config, struct bearer_request *q, struct err *err)
 {
 	const struct azure_config *c = config;
 
 	text_add(&q->url, c->token_url);
 	if (c->auth == AZURE_MANAGED_IDENTITY) {
-		q->mend = "check that this machine has a managed identity, and "
-			  "azure.client-id; or give azure.key, azure.sas or, "
-			  "for a public container, azure.auth=none";
+		q->advice =
+			"check that this machine has a managed identity, and "
+			"azure.client-id; or give azure.key, azure.sas or, "
+			"for a public container, azure.auth=none";
 		bearer_add_field(q, c->identity_field, c->secret);
 		return 0;
 	}
@@ -266,13 +267,14 @@ int azure_identity_ask(void *config, struct bearer_question *q, struct err *err)
 	else
 		bearer_add_param(q, "resource", RESOURCE);
 	if (c->auth == AZURE_CLIENT_SECRET) {
-		q->mend = "check azure.client-secret (its value, not its id), "
-			  "azure.client-id and azure.tenant";
+		q->advice =
+			"check azure.client-secret (its value, not its id), "
+			"azure.client-id and azure.tenant";
 		bearer_add_param(q, "client_secret", c->secret);
 		return 0;
 	}
-	q->mend = "check azure.token-file, azure.tenant, and the federated "
-		  "credential of azure.client-id";
+	q->advice = "check azure.token-file, azure.tenant, and the federated "
+		    "credential of azure.client-id";
 	bearer_add_param(
 		q, "client_assertion_type",
 		"urn:ietf:params:oauth:client-assertion-type:jwt-bearer");

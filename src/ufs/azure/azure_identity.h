@@ -19,5 +19,4 @@ int azure_identity_load(struct azure_config *c, const struct ufs_options *o,
 			struct err *err) MUST_CHECK;
 
 /* The make() of bearer.h, for a `struct azure_config` that has a token_url. */
-int azure_identity_ask(void *config, struct bearer_question *q,
-		       struct err *err);
+int azure_identity_ask(void *config, struct bearer_request *q, struct err *err);

@@ -672,7 +672,7 @@ static void remove_one(struct ufs_part *part)
 	const char *path = x->http.w->paths[part->index];
 
 	if (check_path(&x->azure->ufs, path, NULL))
-		http_write_pass_over(part);
+		http_write_skip_part(part);
 	else if (S_ISDIR(x->http.w->stat.mode))
 		http_step_start(http_step_for(part, "HEAD", path),
 				on_marker_seen);

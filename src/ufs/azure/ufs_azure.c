@@ -215,7 +215,7 @@ static void search_start(struct azure_op *op, const char *end, http_op_fn then)
  * failed, or the page was empty and `then` will come with the next one. */
 static bool search_has_ended(struct azure_op *op, int rv, http_op_fn then)
 {
-	struct keys_place place;
+	struct keys_cursor place;
 
 	if (rv) {
 		on_listing_failed(op, rv);
@@ -223,9 +223,9 @@ static bool search_has_ended(struct azure_op *op, int rv, http_op_fn then)
 	}
 	if (!keys_listing_is_empty(&op->listing) || !op->listing.truncated)
 		return true;
-	keys_place_read(&place, op->place.len ? op->place.at : NULL);
-	if (keys_place_next(&op->place, &place, &op->listing,
-			    &op->http.call.err))
+	keys_cursor_read(&place, op->place.len ? op->place.at : NULL);
+	if (keys_cursor_next(&op->place, &place, &op->listing,
+			     &op->http.call.err))
 		http_op_answer(&op->http, -EIO);
 	else
 		azure_op_list(op, op->place.at, 1, then);

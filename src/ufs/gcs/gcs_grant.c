@@ -51,7 +51,7 @@ static int check_account(const json_t *json, struct err *err)
 	return rv;
 }
 
-static int ask_as_account(const struct grant *g, struct bearer_question *q,
+static int ask_as_account(const struct grant *g, struct bearer_request *q,
 			  struct err *err)
 {
 	char *jwt = sign_assertion(g, err);
@@ -61,21 +61,21 @@ static int ask_as_account(const struct grant *g, struct bearer_question *q,
 	text_add(&q->url, g->url);
 	bearer_add_param(q, "grant_type", OAUTH_URN "grant-type:jwt-bearer");
 	bearer_add_param(q, "assertion", jwt);
-	q->mend = "check that the service account still has this key, and "
-		  "this host's clock";
+	q->advice = "check that the service account still has this key, and "
+		    "this host's clock";
 	free(jwt);
 	return 0;
 }
 
 /* ---- users ---- */
 
-static void add_member(struct bearer_question *q, const struct grant *g,
+static void add_member(struct bearer_request *q, const struct grant *g,
 		       const char *name)
 {
 	bearer_add_param(q, name, gcs_json_text(g->json, name));
 }
 
-static int ask_as_user(const struct grant *g, struct bearer_question *q,
+static int ask_as_user(const struct grant *g, struct bearer_request *q,
 		       struct err *err ATTR_UNUSED)
 {
 	text_add(&q->url, g->url);
@@ -83,7 +83,7 @@ static int ask_as_user(const struct grant *g, struct bearer_question *q,
 	add_member(q, g, "client_id");
 	add_member(q, g, "client_secret");
 	add_member(q, g, "refresh_token");
-	q->mend = "run gcloud auth application-default login again";
+	q->advice = "run gcloud auth application-default login again";
 	return 0;
 }
 
@@ -110,7 +110,7 @@ static int check_workload(const json_t *json, struct err *err)
 }
 
 static void ask_for_subject(const json_t *source, const char *member,
-			    struct bearer_question *q)
+			    struct bearer_request *q)
 {
 	json_t *fields = json_object_get(source, "headers"), *value;
 	const char *name;
@@ -123,10 +123,10 @@ static void ask_for_subject(const json_t *source, const char *member,
 	}
 	q->member = member;
 	q->plain = !member;
-	q->mend = "check credential_source";
+	q->advice = "check credential_source";
 }
 
-static int ask_as_workload(const struct grant *g, struct bearer_question *q,
+static int ask_as_workload(const struct grant *g, struct bearer_request *q,
 			   struct err *err)
 {
 	const json_t *source = json_object_get(g->json, "credential_source");
@@ -151,8 +151,8 @@ static int ask_as_workload(const struct grant *g, struct bearer_question *q,
 	bearer_add_param(q, "scope", g->scope);
 	add_member(q, g, "audience");
 	add_member(q, g, "subject_token_type");
-	q->mend = "check the audience and the provider of the workload "
-		  "identity pool";
+	q->advice = "check the audience and the provider of the workload "
+		    "identity pool";
 	return 0;
 }
 
@@ -163,7 +163,7 @@ static const struct grant_type {
 	const char *url_member;
 	const char *needs[3];
 	int (*check)(const json_t *json, struct err *err);
-	int (*ask)(const struct grant *g, struct bearer_question *q,
+	int (*ask)(const struct grant *g, struct bearer_request *q,
 		   struct err *err);
 } grant_types[] = {
 	{ "service_account",
@@ -224,7 +224,7 @@ int gcs_grant_check(const json_t *credentials, struct err *err)
 }
 
 static void ask_to_impersonate(const json_t *credentials, const char *scope,
-			       struct bearer_question *q)
+			       struct bearer_request *q)
 {
 	char *delegates = json_dumps(json_object_get(credentials, "delegates"),
 				     JSON_COMPACT);
@@ -239,13 +239,13 @@ static void ask_to_impersonate(const json_t *credentials, const char *scope,
 		  scope, LIFE_S, delegates ? delegates : "[]");
 	q->member = "accessToken";
 	q->life_s = LIFE_S;
-	q->mend = "grant iam.serviceAccounts.getAccessToken on that account";
+	q->advice = "grant iam.serviceAccounts.getAccessToken on that account";
 	text_close(&authorization);
 	free(delegates);
 }
 
 int gcs_grant_ask(const json_t *credentials, const char *endpoint, bool writes,
-		  struct bearer_question *q, struct err *err)
+		  struct bearer_request *q, struct err *err)
 {
 	const bool impersonates = gcs_json_text(credentials, IMPERSONATION);
 	const char *scope = writes ? WRITE_SCOPE : READ_SCOPE;

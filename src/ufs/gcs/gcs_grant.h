@@ -24,4 +24,4 @@ int gcs_grant_check(const json_t *credentials, struct err *err) MUST_CHECK;
 /* The make() of bearer.h for credentials that were checked.  `endpoint`, unless
  * it is NULL, replaces the token server that they name. */
 int gcs_grant_ask(const json_t *credentials, const char *endpoint, bool writes,
-		  struct bearer_question *q, struct err *err) MUST_CHECK;
+		  struct bearer_request *q, struct err *err) MUST_CHECK;

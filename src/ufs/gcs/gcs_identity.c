@@ -214,7 +214,7 @@ void gcs_identity_close(struct gcs_identity *id)
 	free(id->metadata_url);
 }
 
-static int ask(struct gcs_identity *id, bool writes, struct bearer_question *q,
+static int ask(struct gcs_identity *id, bool writes, struct bearer_request *q,
 	       struct err *err)
 {
 	struct err unread = { 0 };
@@ -230,18 +230,18 @@ static int ask(struct gcs_identity *id, bool writes, struct bearer_question *q,
 		"%s/computeMetadata/v1/instance/service-accounts/default/token",
 		id->metadata_url);
 	bearer_add_field(q, "Metadata-Flavor", "Google");
-	q->mend =
+	q->advice =
 		"give this machine or pod a service account, or give "
 		"gs.credentials-file, or gs.anonymous=true for a public bucket";
 	return 0;
 }
 
-int gcs_identity_ask(void *identity, struct bearer_question *q, struct err *err)
+int gcs_identity_ask(void *identity, struct bearer_request *q, struct err *err)
 {
 	return ask(identity, false, q, err);
 }
 
-int gcs_identity_ask_to_write(void *identity, struct bearer_question *q,
+int gcs_identity_ask_to_write(void *identity, struct bearer_request *q,
 			      struct err *err)
 {
 	return ask(identity, true, q, err);

@@ -29,8 +29,7 @@ int gcs_identity_find(struct gcs_identity *id, const struct ufs_options *o,
 void gcs_identity_close(struct gcs_identity *id);
 
 /* The make() of bearer.h, for a `struct gcs_identity` that is somebody. */
-int gcs_identity_ask(void *identity, struct bearer_question *q,
-		     struct err *err);
+int gcs_identity_ask(void *identity, struct bearer_request *q, struct err *err);
 /* The same, of a token that may write too. */
-int gcs_identity_ask_to_write(void *identity, struct bearer_question *q,
+int gcs_identity_ask_to_write(void *identity, struct bearer_request *q,
 			      struct err *err);

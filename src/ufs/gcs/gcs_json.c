@@ -191,7 +191,7 @@ bool gcs_json_refusal(int status, const char *body,
 	json_t *json = json_loads(body, 0, NULL);
 	const char *message =
 		gcs_json_text(json_object_get(json, "error"), "message");
-	bool passes = http_status_passes(status), missing;
+	bool passes = http_status_is_transient(status), missing;
 	char quoted[MAX_MESSAGE];
 
 	if (!message) /* Downloads are refused in plain text. */

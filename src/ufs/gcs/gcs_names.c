@@ -56,11 +56,11 @@ static struct lookup *lookup_new(struct ufs *u, struct ufs_req *req,
 {
 	static const struct http_op_ops ops = {
 		.call = { .make = gcs_op_send,
-			  .judge = gcs_op_judge,
+			  .on_error = gcs_op_judge,
 			  .whole = lookup_parse,
 			  .explain = gcs_op_explain },
 		.free = lookup_free,
-		.give_up = gcs_op_give_up,
+		.cancel_wait = gcs_op_give_up,
 	};
 	struct lookup *l = mem_alloc(sizeof(*l));
 
@@ -72,13 +72,13 @@ static struct lookup *lookup_new(struct ufs *u, struct ufs_req *req,
 static void lookup_page(struct lookup *l, const char *token, unsigned max,
 			http_op_fn then)
 {
-	struct keys_place place;
+	struct keys_cursor place;
 
 	gcs_op_address(
 		&l->op, true,
 		"prettyPrint=false&delimiter=%2F&fields=" GCS_PAGE_FIELDS);
 	text_addf(&l->op.http.url, "&maxResults=%u", max);
-	keys_place_read(&place, token);
+	keys_cursor_read(&place, token);
 	if (place.len)
 		gcs_op_add_param(&l->op, "pageToken", place.at, place.len);
 	http_op_document(&l->op.http, then);
@@ -134,15 +134,15 @@ static void on_probed(struct http_op *http, int rv)
 {
 	struct lookup *l = lookup_of(http);
 	const struct keys_listing *found = &l->listing;
-	struct keys_place place;
+	struct keys_cursor place;
 
 	if (rv) {
 		http_op_answer(http, rv);
 	} else if (!keys_listing_is_empty(found) || !l->op.key.len) {
 		answer_directory(http);
 	} else if (found->truncated) {
-		keys_place_read(&place, l->place.at);
-		if (keys_place_next(&l->place, &place, found, &http->call.err))
+		keys_cursor_read(&place, l->place.at);
+		if (keys_cursor_next(&l->place, &place, found, &http->call.err))
 			http_op_answer(http, -EIO);
 		else
 			lookup_page(l, l->place.at, MAX_RESULTS, on_probed);

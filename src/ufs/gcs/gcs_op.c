@@ -34,7 +34,7 @@ void gcs_op_address(struct gcs_op *op, bool listing, const char *query)
 	struct text *url = &op->http.url;
 
 	op->listing = listing;
-	op->http.call.describes = !listing;
+	op->http.call.single_object = !listing;
 	text_clear(url);
 	text_addf(url, "%s/storage/v1/b/%s/o", c->endpoint, c->bucket);
 	if (!listing) {
@@ -68,7 +68,7 @@ void gcs_op_send(struct http_call *c)
 
 void gcs_op_give_up(struct http_op *http)
 {
-	bearer_forget(&container_of(http, struct gcs_op, http)->token);
+	bearer_cancel_wait(&container_of(http, struct gcs_op, http)->token);
 }
 
 void gcs_op_judge(struct http_call *c)

@@ -187,13 +187,13 @@ void gcs_read(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 {
 	static const struct http_op_ops ops = {
 		.call = { .make = download_make,
-			  .judge = gcs_op_judge,
+			  .on_error = gcs_op_judge,
 			  .check = download_check,
 			  .adapt = download_adapt,
 			  .whole = download_whole,
 			  .explain = gcs_op_explain },
 		.free = download_free,
-		.give_up = gcs_op_give_up,
+		.cancel_wait = gcs_op_give_up,
 	};
 	struct download *d = mem_alloc(sizeof(*d));
 

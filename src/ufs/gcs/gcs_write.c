@@ -158,10 +158,10 @@ static void step_start(struct http_step *http)
 {
 	static const struct http_op_ops ops = {
 		.call = { .make = step_make,
-			  .judge = step_judge,
+			  .on_error = step_judge,
 			  .explain = gcs_op_explain },
 		.free = op_free,
-		.give_up = gcs_op_give_up,
+		.cancel_wait = gcs_op_give_up,
 	};
 	struct step *s = container_of(http, struct step, http);
 	const struct gcs *g = write_of(http)->gcs;
@@ -176,7 +176,7 @@ static void step_start(struct http_step *http)
 				 strlen(g->config.user_project));
 	c->unsized = true;
 	/* A session that is gone looks like a proxy that has lost its way. */
-	c->max_attempts = http->write->tidying ? 2 : 0;
+	c->max_attempts = http->write->cleaning_up ? 2 : 0;
 	c->on_data = on_data;
 	c->done = on_done;
 	http_call_start(c);
@@ -418,7 +418,7 @@ static void on_chunks_ended(struct ufs_parts *parts, int code)
 		http_write_end(&x->http, code);
 		return;
 	}
-	http_write_tidy(&x->http, code);
+	http_write_begin_cleanup(&x->http, code);
 	s = http_step_new(&x->http, "DELETE", x->http.w->path);
 	text_add(&s->query, x->session);
 	http_step_add(s, "Content-Length", "0");
@@ -626,7 +626,7 @@ static void remove_one(struct ufs_part *part)
 	struct http_step *s;
 
 	if (check_path(&x->gcs->ufs, path, NULL)) {
-		http_write_pass_over(part);
+		http_write_skip_part(part);
 		return;
 	}
 	s = http_step_for(part, "DELETE", path);

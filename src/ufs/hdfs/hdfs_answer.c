@@ -174,8 +174,8 @@ static enum hdfs_refusal refusal_of(int status, const char *exception,
 	if (status == 403)
 		return exception[0] ? HDFS_PASSING : HDFS_DENIED;
 	/* Such a 404 is a proxy's, and says nothing of the file. */
-	return status == 404 || http_status_passes(status) ? HDFS_PASSING
-							   : HDFS_FINAL;
+	return status == 404 || http_status_is_transient(status) ? HDFS_PASSING
+								 : HDFS_FINAL;
 }
 
 static int code_of(enum hdfs_refusal refusal)

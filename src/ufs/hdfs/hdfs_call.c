@@ -115,7 +115,7 @@ static void call_pass_over(struct hdfs_call *c)
 	if (c->unusable == before)
 		call_pause(c);
 	else
-		http_call_again(&c->http);
+		http_call_resend(&c->http);
 }
 
 /* ---- the request ---- */
@@ -482,7 +482,7 @@ static void call_judge(struct http_call *http)
 		c->refusal = HDFS_FINAL;
 		http_call_end(http, http->err.code);
 	} else if (call_adapts(c)) {
-		http_call_again(http);
+		http_call_resend(http);
 	} else if (c->route == HDFS_PROBE && c->refusal != HDFS_STANDBY) {
 		call_probed(c);
 	} else if (c->refusal == HDFS_UNKNOWN_USER && call_is_at_name_node(c)) {
@@ -515,7 +515,7 @@ void hdfs_call_start(struct hdfs_call *c, struct hdfs_session *s,
 {
 	static const struct http_call_ops ops = {
 		.make = call_make,
-		.judge = call_judge,
+		.on_error = call_judge,
 		.whole = call_whole,
 		.explain = call_explain,
 	};

@@ -221,7 +221,7 @@ int hdfs_session_open(struct ufs **out, const struct ufs_env *env,
 	if (s->config.n_name_nodes > 1 &&
 	    !ufs_option_find(&o, "hdfs.attempts")) {
 		s->storage.attempts = UINT_MAX;
-		s->storage.patience_ms = FAILOVER_MS;
+		s->storage.idle_timeout_ms = FAILOVER_MS;
 	}
 	s->spnego = hdfs_spnego_new(env, &s->config);
 	list_init(&s->calls);

@@ -247,7 +247,7 @@ static void finish(struct write *x, int code)
 		return;
 	}
 	/* Only the source of a rename can be missing. */
-	http_write_tidy(&x->http, code == -ENOENT ? -EIO : code);
+	http_write_begin_cleanup(&x->http, code == -ENOENT ? -EIO : code);
 	ask(x, HDFS_DELETE, x->own_path, on_tidied);
 }
 
@@ -322,7 +322,7 @@ static void on_rival_summed(struct http_step *s, int code)
 		finish(x, ufs_write_check(w, &x->rival.version));
 	} else {
 		w->version = x->rival.version;
-		http_write_tidy(&x->http, 0);
+		http_write_begin_cleanup(&x->http, 0);
 		ask(x, HDFS_DELETE, x->own_path, on_tidied);
 	}
 }
@@ -788,7 +788,7 @@ static void remove_one(struct ufs_part *part)
 	const char *path = w->paths[part->index];
 
 	if (!path[0] || check_path(path, NULL))
-		http_write_pass_over(part);
+		http_write_skip_part(part);
 	else if (S_ISDIR(w->stat.mode))
 		ask_for_part(part, HDFS_STATUS, on_directory_seen);
 	else

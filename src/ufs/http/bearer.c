@@ -52,7 +52,7 @@ struct bearer {
 	struct timer due;
 	struct http_client *http;
 	struct http_req req;
-	struct bearer_question question;
+	struct bearer_request question;
 	const char **headers;
 	struct text answer;
 };
@@ -67,7 +67,7 @@ static void wipe_text(struct text *t)
 
 /* ---- questions ---- */
 
-void bearer_add_param(struct bearer_question *q, const char *name,
+void bearer_add_param(struct bearer_request *q, const char *name,
 		      const char *value)
 {
 	if (!value)
@@ -76,7 +76,7 @@ void bearer_add_param(struct bearer_question *q, const char *name,
 	text_encode(&q->body, value, strlen(value), false);
 }
 
-void bearer_add_field(struct bearer_question *q, const char *name,
+void bearer_add_field(struct bearer_request *q, const char *name,
 		      const char *value)
 {
 	text_addn(&q->fields, name, strcspn(name, "\r\n"));
@@ -98,7 +98,7 @@ static char *first_line(char *text)
 	return textfile_trim(text);
 }
 
-int bearer_add_file(struct bearer_question *q, const char *name,
+int bearer_add_file(struct bearer_request *q, const char *name,
 		    const char *path, const char *member, struct err *err)
 {
 	struct textfile f;
@@ -124,7 +124,7 @@ static void question_close(struct bearer *b)
 	wipe_text(&b->question.url);
 	wipe_text(&b->question.body);
 	wipe_text(&b->question.fields);
-	b->question = (struct bearer_question){ 0 };
+	b->question = (struct bearer_request){ 0 };
 	wipe_text(&b->answer);
 	free(b->headers);
 	b->headers = NULL;
@@ -174,7 +174,7 @@ static int explain_refusal(int status, const json_t *answer, struct err *err)
 	const char *code = json_is_object(error) ? member_text(error, "status")
 						 : json_string_value(error);
 	/* Azure's metadata service says 410 while it is being updated. */
-	const bool passes = http_status_passes(status) || status == 410;
+	const bool passes = http_status_is_transient(status) || status == 410;
 	const int rv = passes ? -EAGAIN : -EACCES;
 
 	if (!is_token(code) || strlen(code) > MAX_CODE)
@@ -189,7 +189,7 @@ static int explain_refusal(int status, const json_t *answer, struct err *err)
 static int read_answer(struct bearer *b, struct text *token, uint64_t *life,
 		       struct err *err)
 {
-	const struct bearer_question *q = &b->question;
+	const struct bearer_request *q = &b->question;
 	const int status = b->req.answer.status;
 	const char *found;
 	json_t *json;
@@ -212,7 +212,7 @@ static int read_answer(struct bearer *b, struct text *token, uint64_t *life,
 }
 
 /* Puts who was asked in front of the cause, and the mend behind it. */
-static void explain_failure(const struct bearer_question *q, struct err *err)
+static void explain_failure(const struct bearer_request *q, struct err *err)
 {
 	const char *host = q->url.len ? strstr(q->url.at, "://") : NULL;
 	const char *user_end;
@@ -226,8 +226,8 @@ static void explain_failure(const struct bearer_question *q, struct err *err)
 	} else {
 		err_wrap(err, err->code, "no token");
 	}
-	if (q->mend)
-		err_set(err, err->code, "%s; %s", err->msg, q->mend);
+	if (q->advice)
+		err_set(err, err->code, "%s; %s", err->msg, q->advice);
 }
 
 /* ---- fetching ---- */
@@ -279,7 +279,7 @@ static void fetch_fail(struct bearer *b, struct err *err)
 
 static void fetch_step(struct bearer *b, unsigned step, const char *previous)
 {
-	struct bearer_question *q = &b->question;
+	struct bearer_request *q = &b->question;
 	struct err err = { 0 };
 	size_t i, at = 0;
 
@@ -419,10 +419,10 @@ void bearer_refused(struct bearer *b, struct bearer_use *u, struct http_call *c)
 	if (u->number == b->number)
 		b->expires_ms = 0;
 	u->refused = true;
-	http_call_again(c);
+	http_call_resend(c);
 }
 
-void bearer_forget(struct bearer_use *u)
+void bearer_cancel_wait(struct bearer_use *u)
 {
 	if (u->waiting)
 		list_remove(&u->link);

@@ -7,7 +7,7 @@
  *
  *	make()		bearer_send() in the place of http_call_send()
  *	judge()		bearer_refused() for a 401
- *	cancelling	bearer_forget() before http_call_cancel()
+ *	cancelling	bearer_cancel_wait() before http_call_cancel()
  *
  * All on the storage's loop.  Source: RFC 6749, section 5, and RFC 6750.
  */
@@ -19,7 +19,7 @@ struct bearer;
 
 /* One request for a token.  Some take several, each of which trades the token
  * of the one before for another. */
-struct bearer_question {
+struct bearer_request {
 	unsigned step;        /* from 0 */
 	const char *previous; /* the token of the step before, or NULL */
 
@@ -30,7 +30,7 @@ struct bearer_question {
 	bool plain;         /* the answer is the token itself, and no JSON */
 	bool more;          /* another step follows */
 	unsigned life_s;    /* if the answer does not tell; 0: five minutes */
-	const char *mend;   /* what to do if it fails: "check azure.tenant" */
+	const char *advice; /* what to do if it fails: "check azure.tenant" */
 
 	/* private */
 	struct text fields; /* each ends in a NUL */
@@ -38,14 +38,14 @@ struct bearer_question {
 };
 
 /* Adds name=value to the form in the body; nothing if the value is NULL. */
-void bearer_add_param(struct bearer_question *q, const char *name,
+void bearer_add_param(struct bearer_request *q, const char *name,
 		      const char *value);
 /* Adds a header field. */
-void bearer_add_field(struct bearer_question *q, const char *name,
+void bearer_add_field(struct bearer_request *q, const char *name,
 		      const char *value);
 /* Adds to the form the token that a file has now: all of its text, or that
  * `member` of its JSON.  -EAGAIN, since somebody may be about to write it. */
-int bearer_add_file(struct bearer_question *q, const char *name,
+int bearer_add_file(struct bearer_request *q, const char *name,
 		    const char *path, const char *member,
 		    struct err *err) MUST_CHECK;
 
@@ -53,7 +53,7 @@ struct bearer_config {
 	struct loop *loop;
 	const char *ca_file; /* NULL: the system's */
 	/* Fills the question.  0, or a code: -EAGAIN if it may pass. */
-	int (*make)(void *owner, struct bearer_question *q, struct err *err);
+	int (*make)(void *owner, struct bearer_request *q, struct err *err);
 	void *owner;
 };
 
@@ -82,4 +82,4 @@ void bearer_refused(struct bearer *b, struct bearer_use *u,
 		    struct http_call *c);
 
 /* The call waits no longer, if it did. */
-void bearer_forget(struct bearer_use *u);
+void bearer_cancel_wait(struct bearer_use *u);

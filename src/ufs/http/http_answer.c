@@ -25,7 +25,7 @@ void http_answer_clear(struct http_answer *a)
 
 /* 501 and 505 say that it never will be served; what proxies in front of
  * storages have of their own (520 to 530) passes as theirs do. */
-bool http_status_passes(int status)
+bool http_status_is_transient(int status)
 {
 	return status == 408 || status == 429 ||
 	       (status >= 500 && status != 501 && status != 505);

@@ -22,7 +22,7 @@ struct http_answer {
 void http_answer_clear(struct http_answer *a);
 
 /* Whether the same request may succeed a little later. */
-bool http_status_passes(int status);
+bool http_status_is_transient(int status);
 /* What a refusal is to who asked for a file: -EACCES, -ENOENT, ERR_CHANGED,
  * else -EIO. */
 int http_status_code(int status);

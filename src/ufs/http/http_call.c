@@ -43,7 +43,7 @@ void http_storage_open(struct http_storage *s, const struct http_config *c,
 		.client = http_client_new(c),
 		.scheme = scheme,
 		.attempts = attempts,
-		.patience_ms = MAX_TOTAL_MS,
+		.idle_timeout_ms = MAX_TOTAL_MS,
 	};
 	secret_random(&s->random, sizeof(s->random));
 	s->random |= 1;
@@ -209,8 +209,8 @@ static enum metric priced_kind(const struct http_call *c)
 	if (strcmp(method, "HEAD") == 0)
 		return METRIC_ufs_head;
 	if (strcmp(method, "GET") == 0)
-		return c->listing && !c->describes ? METRIC_ufs_list
-						   : METRIC_ufs_get;
+		return c->listing && !c->single_object ? METRIC_ufs_list
+						       : METRIC_ufs_get;
 	if (strcmp(method, "PROPFIND") == 0)
 		return METRIC_ufs_list;
 	if (strcmp(method, "DELETE") == 0)
@@ -384,7 +384,7 @@ static void on_good(struct http_call *c)
 		err_set(&c->err, -EIO, "the body ended early");
 		http_call_broken(c);
 	} else if (rv && adapts(c)) {
-		http_call_again(c);
+		http_call_resend(c);
 	} else if (rv) {
 		http_call_end(c, rv);
 	} else if (c->behind_end) {
@@ -410,12 +410,12 @@ static void on_refusal(struct http_call *c)
 {
 	const int status = c->req.answer.status;
 
-	if (c->ops->judge) {
-		c->ops->judge(c);
+	if (c->ops->on_error) {
+		c->ops->on_error(c);
 		return;
 	}
 	err_set(&c->err, http_status_code(status), "%d", status);
-	if (http_status_passes(status))
+	if (http_status_is_transient(status))
 		http_call_retry(c);
 	else
 		http_call_end(c, c->err.code);
@@ -446,7 +446,7 @@ static void on_done(struct http_req *r, int rv)
 	else if (c->refused && is_miscounted(&r->answer))
 		http_call_retry(c);
 	else if (c->refused && adapts(c))
-		http_call_again(c);
+		http_call_resend(c);
 	else if (c->refused)
 		http_call_end(c, c->refused);
 	else if (rv)
@@ -473,7 +473,7 @@ void http_call_next(struct http_call *c)
 	http_call_attempt(c);
 }
 
-void http_call_again(struct http_call *c)
+void http_call_resend(struct http_call *c)
 {
 	if (c->cancelled)
 		return;
@@ -545,7 +545,7 @@ void http_call_retry(struct http_call *c)
 		return;
 	if (c->max_attempts && c->max_attempts < max)
 		max = c->max_attempts;
-	if (c->attempt >= max || now - c->since_ms >= s->patience_ms) {
+	if (c->attempt >= max || now - c->since_ms >= s->idle_timeout_ms) {
 		err_set(&c->err, c->err.code, "%s (%u attempts)", c->err.msg,
 			c->attempt);
 		c->done(c, c->err.code);

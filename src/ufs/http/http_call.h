@@ -32,7 +32,7 @@ struct http_storage {
 	unsigned attempts;  /* of a call, at most */
 	const char *uri;    /* of the mount, for http_op.h */
 	/* A call without a byte for so long ends; a driver may raise it. */
-	unsigned patience_ms;
+	unsigned idle_timeout_ms;
 
 	/* private */
 	uint64_t random;
@@ -63,7 +63,7 @@ struct http_call_ops {
 	/* NULL: by the status alone.  Or: the answer is no success,
 	 * `req.answer` and `refusal` have it; says in `err` what is wrong.
 	 * Redirects come here, too: see http_call_follow(). */
-	void (*judge)(struct http_call *c);
+	void (*on_error)(struct http_call *c);
 	/* NULL: the ETag must be `version`.  Or, for a storage that tells
 	 * versions in another way: looks at the head of each success before any
 	 * byte is taken.  Returns 0, or a code (ERR_CHANGED) that `err` has. */
@@ -96,9 +96,10 @@ struct http_call {
 	 * length, and how long it takes says nothing of how busy the storage
 	 * is. */
 	bool listing;
-	bool describes; /* That listing is of one object, and priced as a GET.
-			 */
-	bool unsized;   /* It may come without a length, but is no listing. */
+	bool single_object; /* That listing is of one object, and priced as a
+			     * GET.
+			     */
+	bool unsized; /* It may come without a length, but is no listing. */
 	unsigned max_attempts; /* 0: as the storage says, and never more */
 	/* Bytes of a good answer, the first of which is that at `from` +
 	 * `received`, what this attempt had before.  After a break those of a
@@ -165,15 +166,15 @@ void http_call_end(struct http_call *c, int rv);
 void http_call_retry(struct http_call *c);
 /* Once more at once, which is no attempt more: it was our mistake, and make()
  * knows better by now. */
-void http_call_again(struct http_call *c);
+void http_call_resend(struct http_call *c);
 /* For judge() and whole(), at once: the same, but nothing has gone wrong. */
 void http_call_next(struct http_call *c);
 /*
  * For judge(), at once.  False: the answer is no redirect, and nothing is done.
  * Else make() is called again, and its request goes to the new place whatever
  * `req.url` it sets; if that is `foreign`, without Authorization and Cookie.
- * Each retry, and http_call_again(), begins at the URL of make().  A circle, or
- * a step from https to http, ends the call.
+ * Each retry, and http_call_resend(), begins at the URL of make().  A circle,
+ * or a step from https to http, ends the call.
  */
 bool http_call_follow(struct http_call *c);
 /* The bytes that came are wrong, `err` says how: all of them once more, a

@@ -217,8 +217,8 @@ void http_op_cancel(struct ufs *u ATTR_UNUSED, struct ufs_req *req)
 
 	if (!op)
 		return;
-	if (op->ops->give_up)
-		op->ops->give_up(op);
+	if (op->ops->cancel_wait)
+		op->ops->cancel_wait(op);
 	http_call_cancel(&op->call);
 }
 

@@ -46,7 +46,7 @@ struct http_op_ops {
 	 * compares the versions. */
 	int (*read_stat)(struct http_op *op);
 	/* NULL, or: gives up what make() waits for, before a cancel. */
-	void (*give_up)(struct http_op *op);
+	void (*cancel_wait)(struct http_op *op);
 };
 
 struct http_op {

@@ -68,10 +68,10 @@ void http_write_end_soon(struct http_write *x, int code)
 	loop_post(x->ufs->env.loop, &x->w->task, on_end_due);
 }
 
-void http_write_tidy(struct http_write *x, int result)
+void http_write_begin_cleanup(struct http_write *x, int result)
 {
 	x->result = result;
-	x->tidying = true;
+	x->cleaning_up = true;
 }
 
 static void cancel_steps(struct http_write *x)
@@ -79,7 +79,7 @@ static void cancel_steps(struct http_write *x)
 	struct http_step *s;
 	struct list *l;
 
-	if (x->cancelled || x->tidying)
+	if (x->cancelled || x->cleaning_up)
 		return;
 	x->cancelled = true;
 	for (l = x->steps.next; l != &x->steps; l = l->next) {
@@ -131,7 +131,7 @@ static void on_passed_over(struct task *t)
 	ufs_part_done(container_of(t, struct ufs_part, task), 0);
 }
 
-void http_write_pass_over(struct ufs_part *part)
+void http_write_skip_part(struct ufs_part *part)
 {
 	loop_post(part->parts->loop, &part->task, on_passed_over);
 }
@@ -236,7 +236,7 @@ static bool always(struct http_upload *u ATTR_UNUSED)
 	return true;
 }
 
-void http_step_leaves_traces(struct http_step *s)
+void http_step_needs_cleanup(struct http_step *s)
 {
 	s->upload.may_publish = always;
 }
@@ -246,7 +246,7 @@ static void on_ready(struct task *t)
 	struct http_step *s = container_of(t, struct http_step, task);
 	struct http_write *x = s->write;
 
-	if (t->status || (x->cancelled && !x->tidying)) {
+	if (t->status || (x->cancelled && !x->cleaning_up)) {
 		http_step_end(s, -ECANCELED, NULL);
 		return;
 	}
@@ -336,7 +336,7 @@ void http_step_end(struct http_step *s, int code, const struct err *err)
 	list_remove(&s->link);
 	if (s->upload.may_publish == step_may_publish)
 		x->w->unsure |= s->upload.unsure;
-	if (code && err && !x->tidying && !ufs_parts_failed(&x->parts)) {
+	if (code && err && !x->cleaning_up && !ufs_parts_failed(&x->parts)) {
 		x->w->err = *err;
 		if (s->path && !ufs_is_temporary(s->path))
 			x->failed_path = s->path;

@@ -47,8 +47,8 @@ struct http_write {
 	 * if it likes, before ufs_parts_start(). */
 	struct ufs_parts parts;
 	struct http_publish publish;
-	/* From http_write_tidy() on: what the write is to end with. */
-	bool tidying;
+	/* From http_write_begin_cleanup() on: what the write is to end with. */
+	bool cleaning_up;
 	int result;
 
 	/* private */
@@ -94,7 +94,7 @@ void http_write_end(struct http_write *x, int code);
 void http_write_end_soon(struct http_write *x, int code);
 /* The write will end with `result`, and its sentence.  The steps from now on
  * only remove what it has left: they are not cancelled. */
-void http_write_tidy(struct http_write *x, int result);
+void http_write_begin_cleanup(struct http_write *x, int result);
 /* The `cancel` of ufs_write_ops. */
 void http_write_cancel(struct ufs *u, struct ufs_write *w);
 
@@ -108,7 +108,7 @@ static inline struct http_write *http_write_of(struct ufs_parts *parts)
 void http_write_each_path(struct http_write *x,
 			  void (*send)(struct ufs_part *part));
 /* For such a `send`: there is nothing to do for this path. */
-void http_write_pass_over(struct ufs_part *part);
+void http_write_skip_part(struct ufs_part *part);
 /* Ends a part.  A failure cancels the others. */
 void http_write_end_part(struct ufs_part *part, int code);
 /* An `ended` of ufs_parts that ends the write. */
@@ -133,7 +133,7 @@ bool http_step_add_md5(struct http_step *s);
 void http_step_publishes(struct http_step *s);
 /* The same for a step whose effect only has to be tidied up: `upload.unsure`
  * tells of it, and the write does not. */
-void http_step_leaves_traces(struct http_step *s);
+void http_step_needs_cleanup(struct http_step *s);
 /* `then` never comes before this returns. */
 void http_step_start(struct http_step *s, http_step_fn then);
 /* A `then` for a part, or the end of one.  A failure cancels the others. */

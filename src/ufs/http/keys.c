@@ -89,12 +89,12 @@ void keys_listing_close(struct keys_listing *l)
 /* Places: "PAGES EARLIER m|t LENGTH:TOKEN" and the names that are carried, each
  * behind the letter of its `enum taken`. */
 
-void keys_place_read(struct keys_place *p, const char *text)
+void keys_cursor_read(struct keys_cursor *p, const char *text)
 {
 	int used = 0;
 	char kind;
 
-	*p = (struct keys_place){ .at = "", .carried = "" };
+	*p = (struct keys_cursor){ .at = "", .carried = "" };
 	if (!text || !text[0])
 		return;
 	if (sscanf(text, "%u %" SCNx64 " %c %zu:%n", &p->pages, &p->earlier,
@@ -118,8 +118,8 @@ static uint64_t hash(uint64_t h, const char *s)
 
 /* A circle of any length is found in a few times its length: each page is
  * compared with that of the last power of two. */
-int keys_place_next(struct text *next, const struct keys_place *p,
-		    const struct keys_listing *l, struct err *err)
+int keys_cursor_next(struct text *next, const struct keys_cursor *p,
+		     const struct keys_listing *l, struct err *err)
 {
 	uint64_t this = hash(hash(UINT64_C(0xcbf29ce484222325), l->next),
 			     keys_listing_last(l));
@@ -392,10 +392,10 @@ static bool is_answer(const struct keys_page *page,
 int keys_page_take(struct keys_page *page, const struct keys_listing *l,
 		   struct ufs_req *req, struct err *err)
 {
-	struct keys_place place;
+	struct keys_cursor place;
 	size_t i;
 
-	keys_place_read(&place, req->token);
+	keys_cursor_read(&place, req->token);
 	if (!place.pages && req->path[0] && keys_listing_is_empty(l) &&
 	    !l->truncated)
 		return err_set(err, -ENOENT, "%s", err_text(-ENOENT));
@@ -403,7 +403,7 @@ int keys_page_take(struct keys_page *page, const struct keys_listing *l,
 		return err_set(err, -EIO,
 			       "listed keys that were not asked for");
 	if (l->truncated) {
-		if (keys_place_next(&page->next, &place, l, err))
+		if (keys_cursor_next(&page->next, &place, l, err))
 			return -EIO;
 		carry_all(page, l, place.carried);
 	}

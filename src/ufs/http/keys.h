@@ -2,9 +2,9 @@
  * A directory out of the listing of a store of flat keys: which keys are names
  * in it, and where the next page begins.
  *
- * A driver reads the request's token by keys_place_read(), asks its storage for
- * that page with the delimiter "/", parses the answer into a keys_listing, and
- * has keys_page_take() answer the request from it.
+ * A driver reads the request's token by keys_cursor_read(), asks its storage
+ * for that page with the delimiter "/", parses the answer into a keys_listing,
+ * and has keys_page_take() answer the request from it.
  *
  * A common prefix is a directory, and so is the first component of a key that
  * has more of them.  "dir/", by which some tools mark a directory, is not
@@ -59,7 +59,7 @@ const char *keys_listing_last(const struct keys_listing *l);
 void keys_listing_close(struct keys_listing *l);
 
 /* Where a page begins.  Between two pages it is a text, which has all of it. */
-struct keys_place {
+struct keys_cursor {
 	/* The `next` of the page before, without a NUL at its end. */
 	const char *at;
 	size_t len; /* 0: the first page */
@@ -71,11 +71,11 @@ struct keys_place {
 };
 
 /* Points into `text`; NULL or "" is the first page. */
-void keys_place_read(struct keys_place *p, const char *text);
+void keys_cursor_read(struct keys_cursor *p, const char *text);
 /* The place behind `l`, a page at `p` that is not the last.  -EIO with a
  * sentence: the storage has given that page before. */
-int keys_place_next(struct text *next, const struct keys_place *p,
-		    const struct keys_listing *l, struct err *err) MUST_CHECK;
+int keys_cursor_next(struct text *next, const struct keys_cursor *p,
+		     const struct keys_listing *l, struct err *err) MUST_CHECK;
 
 /* Zeroed for each page. */
 struct keys_page {

@@ -207,7 +207,7 @@ static void on_head(struct s3_call *call, int rv)
 	h->stat = NULL;
 	l->busy--;
 	if (rv && rv != ERR_CHANGED && !l->code &&
-	    (status / 100 != 4 || http_status_passes(status)))
+	    (status / 100 != 4 || http_status_is_transient(status)))
 		fail(l, err_set(&l->req->err, rv, "%s://%s/%s: %s",
 				l->s3->config.scheme, l->s3->config.bucket,
 				h->key, call->http.err.msg));

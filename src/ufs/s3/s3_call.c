@@ -93,7 +93,7 @@ static void on_keys_renewed(struct s3_keys_wait *w, int code,
 	if (code)
 		http_call_end(&call->http, call->http.err.code);
 	else
-		http_call_again(&call->http);
+		http_call_resend(&call->http);
 }
 
 /* Asks whether there are other keys than those that were refused. */
@@ -123,7 +123,7 @@ static void s3_call_refused(struct s3_call *call, const struct s3_error *e)
 				      s3->config.region);
 	passes = s3_error_passes(status, e);
 	if (s3_adapt(call, e))
-		http_call_again(&call->http);
+		http_call_resend(&call->http);
 	else if (passes)
 		http_call_retry(&call->http);
 	else if (!of_keys || !renew_keys(call))
@@ -184,7 +184,7 @@ static void on_done(struct http_call *http, int rv)
 
 static const struct http_call_ops ops = {
 	.make = s3_call_make,
-	.judge = s3_call_judge,
+	.on_error = s3_call_judge,
 	.adapt = s3_call_adapt,
 	.whole = s3_call_whole,
 	.explain = s3_call_explain,

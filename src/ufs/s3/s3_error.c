@@ -118,7 +118,7 @@ bool s3_error_passes(int status, const struct s3_error *e)
 {
 	const struct meaning *m = find_meaning(e);
 
-	return http_status_passes(status) || is_of_proxy(status, e) ||
+	return http_status_is_transient(status) || is_of_proxy(status, e) ||
 	       (m && m->kind == PASSES);
 }
 
@@ -183,8 +183,8 @@ static const char *find_advice(const struct s3_config *c, int status,
 		return m ? m->advice : NULL;
 	if (status == 403 || status == 401)
 		return "check that these keys may list and read this bucket";
-	return http_status_passes(status) || (status == 404 && e->silent) ||
-			       status == 412
+	return http_status_is_transient(status) ||
+			       (status == 404 && e->silent) || status == 412
 		       ? NULL
 		       : "check that s3.endpoint is an S3 server";
 }

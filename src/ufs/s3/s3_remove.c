@@ -23,7 +23,7 @@ static void remove_one(struct ufs_part *part)
 	struct s3_step *s;
 
 	if (s3_check_path(&x->s3->ufs, path, NULL)) {
-		http_write_pass_over(part);
+		http_write_skip_part(part);
 		return;
 	}
 	s = http_step_for(part, "DELETE", path);

@@ -67,9 +67,10 @@ static void finish(struct s3_write *x, struct http_step *failed, int code)
 		free(x->sweep->initiator);
 		free(x->sweep);
 	}
-	if (x->http.tidying)
+	if (x->http.cleaning_up)
 		code = x->http.result;
-	else if (status && !http_status_passes(status) && code != -ECANCELED)
+	else if (status && !http_status_is_transient(status) &&
+		 code != -ECANCELED)
 		code = 0;
 	http_write_end(&x->http, code);
 }
@@ -271,7 +272,7 @@ void s3_tidy_and_end(struct s3_write *x, int code)
 {
 	struct http_step *s;
 
-	http_write_tidy(&x->http, code);
+	http_write_begin_cleanup(&x->http, code);
 	if (x->upload_id) {
 		s = http_step_new(&x->http, "DELETE", x->target);
 		text_addf(&s->query, "uploadId=%s", x->upload_id);

@@ -360,7 +360,7 @@ static void begin_upload(struct s3_write *x, uint64_t size, uint64_t usual)
 	s->root = "InitiateMultipartUploadResult";
 	text_add(&s->http.query, "uploads=");
 	add_metadata(x, &s->http);
-	http_step_leaves_traces(&s->http);
+	http_step_needs_cleanup(&s->http);
 	http_step_start(&s->http, on_begun);
 }
 

@@ -9,7 +9,7 @@
 
 #include "base/mem.h"
 #include "codec/text.h"
-#include "ufs/s3/xml_mend.h"
+#include "ufs/s3/xml_repair.h"
 
 /* A key has at most 1,024 bytes, thrice that encoded, in &amp;s five times. */
 enum { MAX_TEXT = 16 << 10, MAX_DEPTH = 16 };
@@ -27,7 +27,7 @@ struct s3_xml {
 	bool ends; /* IsTruncated says that there is no other page */
 	char *marker;
 
-	struct xml_mend mend;
+	struct xml_repair repair;
 	struct keys_listing listing;
 	struct s3_error error;
 };
@@ -232,7 +232,7 @@ void s3_xml_free(struct s3_xml *x)
 {
 	clear(x);
 	text_close(&x->text);
-	xml_mend_close(&x->mend);
+	xml_repair_close(&x->repair);
 	XML_ParserFree(x->parser);
 	free(x);
 }
@@ -248,7 +248,7 @@ void s3_xml_reset(struct s3_xml *x)
 	x->wants_text = x->bad = x->whole = x->encoded = false;
 	x->ends = false;
 	text_clear(&x->text);
-	xml_mend_reset(&x->mend);
+	xml_repair_reset(&x->repair);
 }
 
 bool s3_xml_is_listing(const struct s3_xml *x)
@@ -261,7 +261,7 @@ int s3_xml_feed(struct s3_xml *x, const void *data, size_t len)
 	const char *at;
 	size_t n;
 
-	xml_mend(&x->mend, &data, &len);
+	xml_repair(&x->repair, &data, &len);
 	at = data;
 	for (; len && !x->bad; at += n, len -= n) {
 		n = len < (1u << 20) ? len : 1u << 20;

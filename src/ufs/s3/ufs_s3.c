@@ -268,7 +268,7 @@ static void add_param(struct text *t, const char *name, const char *value,
 /* Lists what has op->key in front, from `p` on (NULL: the beginning), up to the
  * next slash unless `deep`.  Parameters are in the order of their names. */
 static void start_list(struct op *op, unsigned max_keys, bool deep,
-		       const struct keys_place *p,
+		       const struct keys_cursor *p,
 		       void (*done)(struct s3_call *call, int rv))
 {
 	struct text *q = &op->query;
@@ -328,7 +328,7 @@ static void on_listed(struct s3_call *call, int result)
 static void s3_list(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 {
 	struct op *op = op_get(to_s3(u), req, done);
-	struct keys_place place;
+	struct keys_cursor place;
 
 	req->entries = NULL;
 	req->n_entries = 0;
@@ -336,7 +336,7 @@ static void s3_list(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 	req->more = false;
 	if (req->path[0])
 		text_add(&op->key, "/");
-	keys_place_read(&place, req->token);
+	keys_cursor_read(&place, req->token);
 	start_list(op,
 		   req->limit && req->limit < MAX_KEYS ? req->limit : MAX_KEYS,
 		   false, &place, on_listed);
@@ -372,14 +372,14 @@ static void on_probed(struct s3_call *call, int result);
 static void probe_on(struct op *op, const struct keys_listing *l)
 {
 	struct text *next = &op->page.next;
-	struct keys_place place;
+	struct keys_cursor place;
 
-	keys_place_read(&place, next->at);
-	if (keys_place_next(next, &place, l, &op->call.http.err)) {
+	keys_cursor_read(&place, next->at);
+	if (keys_cursor_next(next, &place, l, &op->call.http.err)) {
 		answer(op, -EIO);
 		return;
 	}
-	keys_place_read(&place, next->at);
+	keys_cursor_read(&place, next->at);
 	start_list(op, 1, true, &place, on_probed);
 }
 

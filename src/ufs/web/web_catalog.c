@@ -175,7 +175,7 @@ static void on_list_head(struct http_op *http, int rv)
 	struct web_op *op = web_op_of(http);
 	const int status = http->call.req.answer.status;
 	const bool away =
-		op->cancelled || !status || http_status_passes(status);
+		op->cancelled || !status || http_status_is_transient(status);
 
 	if (rv == WEB_ENOUGH || (rv && away))
 		on_list_got(http, rv);

@@ -258,7 +258,7 @@ static void judge_absence(struct web_op *op, int status)
 		memcpy(op->doubted_server,
 		       is_at_home(op) ? op->server : w->server,
 		       sizeof(op->server));
-		http_call_again(c);
+		http_call_resend(c);
 	}
 }
 
@@ -308,11 +308,11 @@ static void web_judge(struct http_call *c)
 		http_call_end(c, WEB_NO_SIZE);
 	} else if (op->ask == WEB_ASK_FIRST_BYTE && status == 416) {
 		op->ask = WEB_ASK_EMPTY;
-		http_call_again(c);
+		http_call_resend(c);
 	} else if (status == 404 || status == 410 ||
 		   (status == 403 && op->for_page && !op->doubt.code)) {
 		judge_absence(op, status);
-	} else if (http_status_passes(status)) {
+	} else if (http_status_is_transient(status)) {
 		op->doubt.code = 0;
 		http_call_retry(c);
 	} else {
@@ -356,7 +356,7 @@ static const struct http_op_ops web_op_ops = {
 		  .check = web_check,
 		  .adapt = web_adapt,
 		  .whole = web_whole,
-		  .judge = web_judge,
+		  .on_error = web_judge,
 		  .explain = web_explain },
 	.read_stat = keep_stat,
 	.free = web_op_free,

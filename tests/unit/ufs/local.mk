@@ -31,7 +31,7 @@ check_PROGRAMS += \
 	%D%/s3/test_s3_verify \
 	%D%/s3/test_s3_xml \
 	%D%/s3/test_ufs_s3 \
-	%D%/s3/test_xml_mend \
+	%D%/s3/test_xml_repair \
 	%D%/test_ufs_option \
 	%D%/test_ufs_parts \
 	%D%/test_ufs_write \
@@ -71,7 +71,7 @@ check_PROGRAMS += \
 %C%_s3_test_s3_verify_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_s3_test_s3_xml_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_s3_test_ufs_s3_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
-%C%_s3_test_xml_mend_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
+%C%_s3_test_xml_repair_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_test_ufs_write_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_test_ufs_parts_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_test_ufs_option_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)

@@ -29,7 +29,7 @@ static struct fixture {
 	bool free_when_done;
 } f;
 
-static int make_question(void *owner ATTR_UNUSED, struct bearer_question *q,
+static int make_question(void *owner ATTR_UNUSED, struct bearer_request *q,
 			 struct err *err ATTR_UNUSED)
 {
 	text_addf(&q->url, "http://me:hush@127.0.0.1:%d/token?key=hush",
@@ -37,7 +37,7 @@ static int make_question(void *owner ATTR_UNUSED, struct bearer_question *q,
 	bearer_add_param(q, "secret", "hush &");
 	bearer_add_param(q, "traded", q->previous);
 	q->more = q->step + 1 < f.steps;
-	q->mend = "check it";
+	q->advice = "check it";
 	return 0;
 }
 
@@ -68,7 +68,7 @@ static void on_done(struct http_call *c, int rv)
 static int setup(void **state ATTR_UNUSED)
 {
 	static const struct http_call_ops ops = { .make = make,
-						  .judge = judge };
+						  .on_error = judge };
 	struct http_config http = { .max_in_flight = 2,
 				    .connect_timeout_ms = 30000,
 				    .stall_s = 30 };
@@ -217,7 +217,7 @@ static void a_waiting_call_can_be_cancelled(void **state ATTR_UNUSED)
 	f.free_when_done = true;
 	f.running = 1;
 	http_call_start(&f.callers[0].call);
-	bearer_forget(&f.callers[0].use);
+	bearer_cancel_wait(&f.callers[0].use);
 	http_call_cancel(&f.callers[0].call);
 	loop_uv_run(f.loop);
 	assert_int_equal(f.callers[0].rv, -ECANCELED);

@@ -92,7 +92,7 @@ static const struct http_call_ops able = { .make = make,
 					   .adapt = adapt,
 					   .whole = whole };
 static const struct http_call_ops following = { .make = make_following,
-						.judge = follow };
+						.on_error = follow };
 
 static void init(const struct http_call_ops *ops)
 {

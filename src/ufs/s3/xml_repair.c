@@ -1,4 +1,4 @@
-#include "ufs/s3/xml_mend.h"
+#include "ufs/s3/xml_repair.h"
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -78,7 +78,7 @@ static void copy(struct text *out, const char *s, size_t len)
 	text_addn(out, s + from, at - from);
 }
 
-void xml_mend(struct xml_mend *m, const void **data, size_t *len)
+void xml_repair(struct xml_repair *m, const void **data, size_t *len)
 {
 	const char *s = *data;
 	size_t n = *len, cut;
@@ -104,12 +104,12 @@ void xml_mend(struct xml_mend *m, const void **data, size_t *len)
 	*len = n;
 }
 
-void xml_mend_reset(struct xml_mend *m)
+void xml_repair_reset(struct xml_repair *m)
 {
 	m->n_kept = 0;
 }
 
-void xml_mend_close(struct xml_mend *m)
+void xml_repair_close(struct xml_repair *m)
 {
 	text_close(&m->in);
 	text_close(&m->out);

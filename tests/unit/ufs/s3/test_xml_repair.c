@@ -2,15 +2,15 @@
 
 #include <string.h>
 
-#include "ufs/s3/xml_mend.h"
+#include "ufs/s3/xml_repair.h"
 
-static struct xml_mend m;
+static struct xml_repair m;
 static struct text out;
 
 static int teardown(void **state ATTR_UNUSED)
 {
-	xml_mend_close(&m);
-	m = (struct xml_mend){ 0 };
+	xml_repair_close(&m);
+	m = (struct xml_repair){ 0 };
 	text_close(&out);
 	return 0;
 }
@@ -24,7 +24,7 @@ static void feed(const char *s, size_t len)
 {
 	const void *data = s;
 
-	xml_mend(&m, &data, &len);
+	xml_repair(&m, &data, &len);
 	text_addn(&out, data, len);
 }
 

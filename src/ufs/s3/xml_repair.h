@@ -16,14 +16,14 @@
 enum { XML_MEND_KEPT = 10 };
 
 /* All 0 to begin. */
-struct xml_mend {
+struct xml_repair {
 	char kept[XML_MEND_KEPT];
 	size_t n_kept;
 	struct text in, out; /* of this piece */
 };
 
 /* Replaces a piece by what is to be parsed instead, valid until the next. */
-void xml_mend(struct xml_mend *m, const void **data, size_t *len);
+void xml_repair(struct xml_repair *m, const void **data, size_t *len);
 
-void xml_mend_reset(struct xml_mend *m);
-void xml_mend_close(struct xml_mend *m);
+void xml_repair_reset(struct xml_repair *m);
+void xml_repair_close(struct xml_repair *m);
