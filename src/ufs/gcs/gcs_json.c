@@ -153,6 +153,7 @@ static void quote(char to[MAX_MESSAGE], const char *message)
 
 static const char *mend_of(int status, const char *message, bool anonymous)
 {
+	/* cli/fs/cmd_mount.c matches "check the bucket's name". */
 	if (status == 404)
 		return "; check the bucket's name and gs.endpoint";
 	if (status == 400 && strcasestr(message, "requester pays"))
