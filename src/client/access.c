@@ -1,3 +1,5 @@
+/* Evaluates mode bits and POSIX ACLs as the Linux kernel does. */
+
 #include "client/access.h"
 
 #include <endian.h>
@@ -18,8 +20,8 @@ static bool has_all(unsigned bits, unsigned wanted)
 	return (bits & wanted) == wanted;
 }
 
-/* The bits of the group in a mode are the mask of its list, in which users come
- * before groups. */
+/* If an entry has an ACL, the group bits of its mode are the ACL's mask.  An
+ * ACL lists its user entries before its group entries. */
 bool access_is_granted(const struct access_who *who, const struct attr *a,
 		       schema_bytes acl, unsigned wanted)
 {

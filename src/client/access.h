@@ -1,6 +1,6 @@
 /*
- * What the permissions and the ACL of an entry grant to somebody, as Linux
- * decides it for who has no privileges.  Pure.
+ * Decides whether the mode bits and the POSIX ACL of a file or directory allow
+ * an access, as Linux does for an unprivileged user.  Does no I/O.
  */
 #pragma once
 
@@ -8,11 +8,12 @@
 
 struct access_who {
 	uint32_t uid, gid;
-	const uint32_t *groups; /* further ones */
+	const uint32_t *groups; /* supplementary groups */
 	size_t n_groups;
 };
 
-/* `acl`: the value of "system.posix_acl_access", or empty.  `wanted`: R_OK |
- * W_OK | X_OK, all of which one entry of the list has to grant. */
+/* `acl` is the value of the xattr "system.posix_acl_access", or empty.
+ * `wanted` is a combination of R_OK, W_OK and X_OK.  A single ACL entry must
+ * grant all of the wanted bits. */
 bool access_is_granted(const struct access_who *who, const struct attr *a,
 		       schema_bytes acl, unsigned wanted);

@@ -1,3 +1,5 @@
+/* Verifies the CRC32C checksums that a worker sends with the data of a read. */
+
 #include "client/checksums.h"
 
 #include <inttypes.h>
@@ -15,7 +17,8 @@ static void on_checked(struct cluster_call *call, int code ATTR_UNUSED,
 	free(call);
 }
 
-/* The reader may turn to a copy next, so this worker is asked on the side. */
+/* Sends the same read again, so that the worker verifies its cached data.  This
+ * is a separate call, because the reader's retry may go to another replica. */
 static void have_checked(const struct cluster_call *bad)
 {
 	const struct cluster_how how = {
@@ -31,7 +34,7 @@ static void have_checked(const struct cluster_call *bad)
 	};
 	struct cluster_call *call = mem_alloc(sizeof(*call));
 
-	log_warn("bytes of a worker are wrong, asked for again",
+	log_warn("checksum mismatch in data from a worker, retrying the read",
 		 "worker=%" PRIu32 " file=%" PRIu64 " offset=%" PRIu64,
 		 how.worker, req.id, req.offset);
 	cluster_ask(bad->cluster, call, &how, RPC_WORKER_METHOD(read), &req,

@@ -1,14 +1,15 @@
 /*
- * Checksums that come with the bytes of a read.
+ * Verifies the checksums that a worker sends with the data of a read.
  *
- * A worker would have to copy bytes out of its page cache only to check them.
- * The client has just received them, and does it for a third of that.
+ * The client does this because it is cheaper.  A worker would have to copy the
+ * data out of its page cache just to verify it.  The client has just received
+ * the data, and verifies it at a third of that cost.
  */
 #pragma once
 
 #include "cluster/call.h"
 
-/* Whether the bytes that `call` has brought agree with `sums`, or there are no
- * sums.  If not, its worker is made to check them, and drops what is damaged.
- */
+/* Returns true if the data that `call` received matches `sums`, or if `sums` is
+ * empty.  On a mismatch, also makes the worker verify that range and drop any
+ * corrupt data. */
 bool sums_agree(const struct cluster_call *call, const schema_u32_array *sums);

@@ -1,8 +1,9 @@
-/* Has workers fetch what will be read soon. */
+/* Prefetching: requests a worker to fetch the start of a file from its storage
+ * before a program reads it. */
 
 #include "client/internal.h"
 
-static void prepare(struct cluster_call *call)
+static void encode_fetch_ahead(struct cluster_call *call)
 {
 	const struct client_ahead *a =
 		container_of(call, struct client_ahead, call);
@@ -15,7 +16,8 @@ static void prepare(struct cluster_call *call)
 	cluster_encode(call, &req);
 }
 
-static void on_answer(struct cluster_call *call, int code, const void *reply)
+static void on_fetch_ahead_reply(struct cluster_call *call, int code,
+				 const void *reply)
 {
 	struct client_ahead *a = container_of(call, struct client_ahead, call);
 	const struct fetch_ahead_reply *r = reply;
@@ -31,12 +33,12 @@ void client_fetch_ahead(struct client *c, struct client_ahead *ahead,
 		.target = CLUSTER_HOME,
 		.file = ahead->id,
 		.endless = true,
-		.prepare = prepare,
+		.prepare = encode_fetch_ahead,
 	};
 
 	ahead->done = done;
 	cluster_ask(&c->cluster, &ahead->call, &how,
-		    RPC_WORKER_METHOD(fetch_ahead), NULL, on_answer);
+		    RPC_WORKER_METHOD(fetch_ahead), NULL, on_fetch_ahead_reply);
 }
 
 void client_ahead_cancel(struct client_ahead *ahead)

@@ -1,11 +1,17 @@
-/* Tells workers which of their files programs have open, or had. */
+/*
+ * Reports to workers which files programs have open, or have opened recently.
+ *
+ * A worker keeps an old version of a file while it is reported as open, and
+ * counts opens to decide what to evict.  Each file is reported only to the
+ * workers that serve its blocks, in one batch per worker.
+ */
 
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "client/internal.h"
 
-#define IDS_MAX 4096 /* of one call */
+#define IDS_MAX 4096 /* file ids per call */
 
 struct told {
 	uint32_t worker;
@@ -32,7 +38,7 @@ static void add(struct all_told *all, uint32_t worker, uint64_t file)
 	all->at[all->n++] = (struct told){ worker, file };
 }
 
-/* How many workers reads go to. */
+/* The number of workers that reads are currently sent to. */
 static size_t count_workers(const struct peer_set *set)
 {
 	const struct placement_worker *w = set->live.workers;
@@ -47,8 +53,8 @@ static size_t count_workers(const struct peer_set *set)
 	return there ? there : all;
 }
 
-/* Whoever answers a read of a block of it: of a long file that is soon
- * everybody, `n_workers`. */
+/* Adds each worker that serves a block of `f`.  For a large file the loop stops
+ * early, once all `n_workers` have been added. */
 static void add_workers(const struct peer_set *set, struct all_told *all,
 			const struct client_file *f, size_t n_workers)
 {

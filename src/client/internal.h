@@ -1,7 +1,10 @@
 /*
- * What the files of client/ share.  run.c runs operations, read.c reads, by
- * piece.c, grants.c keeps descriptors, in_use.c tells workers what is open.
- * writer.c writes, by draft.c and merge.c; open_drafts.c tells workers of that.
+ * Declarations shared by the files of client/.
+ *
+ * run.c sends operations.  read.c splits reads into pieces (piece.c).  grants.c
+ * caches the file descriptors of short-circuit reads.  in_use.c reports open
+ * files to workers.  writer.c writes files, with draft.c and merge.c, and
+ * open_drafts.c reports their drafts to workers.
  */
 #pragma once
 
@@ -15,7 +18,7 @@
 #define CLIENT_WAIT_MS  30000
 #define CLIENT_READ_MAX (4u << 20) /* bytes of one read call */
 
-/* Drafts that workers are to be told of. */
+/* A batch of drafts to report to their workers. */
 struct draft_uses {
 	struct draft_use {
 		uint32_t worker;
@@ -27,9 +30,9 @@ struct draft_uses {
 struct open_drafts {
 	struct list open; /* struct draft */
 	struct draft_uses closed;
-	struct timer tell_open, tell_closed;
-	unsigned calls;                /* that are made once, and under way */
-	void (*finished)(void *owner); /* of writers_finish(); or NULL */
+	struct timer open_timer, closed_timer;
+	unsigned calls; /* in flight, of those that are not retried */
+	void (*finished)(void *owner); /* from writers_finish(), or NULL */
 	void *finished_owner;
 };
 
@@ -78,7 +81,7 @@ struct draft;
 
 void open_drafts_init(struct client *c);
 void open_drafts_end(struct client *c);
-/* It is open until it leaves the list, by its `link`. */
+/* The draft counts as open until its `link` is removed from the list. */
 void open_drafts_add(struct client *c, struct draft *d);
 void open_drafts_close(struct client *c, uint32_t worker, uint64_t draft);
 

@@ -1,12 +1,17 @@
 /*
- * When all goes well a call `renew` is open at the master.  Its answer makes
- * the lease last until LEASE_MS after it was sent, and names changes: their
- * position is noted by key, so that earlier answers hold no more, in whichever
- * order they came.  The next call acknowledges them, or a later one does when
- * loans have to end first.
+ * Keeps a lease session with the master, and tracks which cached metadata the
+ * master has invalidated.
  *
- * Without an answer the lease runs out, and nothing holds until there is one.
- * That says what was missed, or that all is to be forgotten.
+ * One `renew` call is always pending at the master (a long poll).  Its reply
+ * extends the lease to LEASE_MS after the call was sent, and lists changes.
+ * The journal position of each change is recorded under the changed key, so
+ * every reply from an earlier position becomes invalid, whatever the order of
+ * arrival.  The next call acknowledges the changes.  If the kernel may still
+ * cache an affected entry, the acknowledgement waits until its TTL has expired.
+ *
+ * If no reply arrives, the lease expires and all cached metadata is invalid
+ * until the next reply.  That reply lists the missed changes, or invalidates
+ * everything.
  */
 #include "client/leases.h"
 
@@ -20,51 +25,52 @@
 #include "runtime/log.h"
 
 enum {
-	/* Clocks do not run alike, and the kernel counts a loan from when the
-	 * program that asked wakes up, in ticks. */
+	/* Safety margin.  Clocks drift, and the kernel starts a TTL only when
+	 * the calling program wakes up, and rounds it to ticks. */
 	SLACK_MS = 100,
-	RETRY_MS = 1000, /* after a refusal */
-	LEAVE_MS = 200,
-	IN_THE_WAY_MS = 10000,
+	RETRY_MS = 1000,       /* after the master has rejected a renewal */
+	LEAVE_MS = 200,        /* timeout of the call that ends the session */
+	IN_THE_WAY_MS = 10000, /* see leases_are_in_the_way() */
 };
 
-/* What is known of the keys of one slot. */
+/* Invalidation state, shared by all keys that hash to one slot. */
 struct key_state {
-	uint64_t changed;    /* answers before this position are wrong */
-	uint64_t by_others;  /* the same without our own changes */
-	uint64_t doubted_ms; /* those that came before this time may be */
-	uint64_t lent_until_ms;
-	uint64_t in_the_way_until_ms; /* of a listing */
+	uint64_t changed;    /* replies before this position are invalid */
+	uint64_t by_others;  /* the same, ignoring this session's changes */
+	uint64_t doubted_ms; /* replies received up to this time are invalid */
+	uint64_t lent_until_ms;       /* when the last kernel TTL expires */
+	uint64_t in_the_way_until_ms; /* only for the key of a listing */
 };
 
 struct leases {
 	struct loop *loop;
 	struct leases_options o;
-	uint64_t until_ms; /* the end of the lease */
-	bool unsupported;  /* by the masters */
-	bool refused;      /* as the log has said */
-	bool late;         /* as the last reply has it */
+	uint64_t until_ms; /* when the lease expires */
+	bool unsupported;  /* the masters are too old for leases */
+	bool refused;      /* a rejected renewal has been logged */
+	bool late;         /* renew_reply.late of the last reply */
 
-	struct key_state all; /* of every key */
+	struct key_state all; /* applies to every key */
 	struct key_state *keys;
 	struct lease_set held;
-	/* Is added to positions in stamps and states, so that they ascend
-	 * though those of a cluster that has lost the end of its journal do
-	 * not. */
+	/* Added to the positions in stamps and key states.  It keeps them
+	 * increasing when the cluster's positions go back, which happens if the
+	 * end of its journal is lost. */
 	uint64_t offset;
 
-	/* Changes up to `done` are acknowledged, those up to `next` will be
-	 * when `loans_end` fires, and those up to `heard` may be at
+	/* Journal positions.  Changes up to `done` are acknowledged.  Those up
+	 * to `next` will be when the timer `loans_end` fires.  Those up to
+	 * `received` have been received, and may be acknowledged at
 	 * `heard_due_ms`. */
-	uint64_t done, next, heard, heard_due_ms;
+	uint64_t done, next, received, heard_due_ms;
 	struct timer loans_end;
 
 	struct cluster_call call;
-	bool calling;   /* else `pause` runs */
-	bool tell_held; /* with the next call */
+	bool calling;   /* `call` is in flight; otherwise `pause` is running */
+	bool tell_held; /* the next call must include `held` */
 	uint64_t sent_ms;
 	struct timer pause;
-	void (*closed)(void *owner); /* not NULL: the session is being left */
+	void (*closed)(void *owner); /* not NULL while the session is closing */
 };
 
 static uint64_t now_ms(const struct leases *l)
@@ -83,7 +89,7 @@ static uint64_t ms_until(uint64_t at_ms, uint64_t now)
 	return at_ms > now ? at_ms - now : 0;
 }
 
-/* ---- answers that are kept ---- */
+/* ---- validity of cached replies ---- */
 
 struct lease_stamp leases_stamp(struct leases *l, uint64_t dir, bool listing,
 				uint64_t leased, bool lasting)
@@ -99,7 +105,8 @@ struct lease_stamp leases_stamp(struct leases *l, uint64_t dir, bool listing,
 	};
 }
 
-/* Until when the answer holds, unless a change is told; 0: no more. */
+/* The time until which the reply is valid if no change is reported, or 0 if it
+ * is already invalid. */
 static uint64_t holds_until(const struct leases *l, uint64_t key,
 			    struct lease_stamp stamp, bool but_own)
 {
@@ -193,8 +200,8 @@ void leases_doubt_all(struct leases *l)
 
 static void on_loans_ended(struct timer *t);
 
-/* Moves `done` on as far as loans allow; later changes do not put off the
- * acknowledgement of earlier ones. */
+/* Advances `done` as far as the kernel TTLs allow.  Later changes do not delay
+ * the acknowledgement of earlier ones. */
 static void acknowledge(struct leases *l)
 {
 	const uint64_t wait_ms =
@@ -202,12 +209,12 @@ static void acknowledge(struct leases *l)
 
 	if (!list_empty(&l->loans_end.link))
 		return;
-	l->next = l->heard;
+	l->next = l->received;
 	if (wait_ms)
 		loop_timer_start(l->loop, &l->loans_end, wait_ms,
 				 on_loans_ended);
 	else
-		l->done = l->heard;
+		l->done = l->received;
 }
 
 static void on_loans_ended(struct timer *t)
@@ -216,7 +223,7 @@ static void on_loans_ended(struct timer *t)
 
 	l->done = l->next;
 	acknowledge(l);
-	if (l->calling) /* the next call says it */
+	if (l->calling) /* Renew now, to send the acknowledgement. */
 		client_cancel(&l->call);
 }
 
@@ -273,8 +280,8 @@ static void take_reply(struct leases *l, const struct renew_reply *r)
 {
 	size_t i;
 
-	if (r->position < l->heard) {
-		l->offset += 2 * l->heard;
+	if (r->position < l->received) {
+		l->offset += 2 * l->received;
 		l->done = l->next = 0;
 	}
 	for (i = 0; i < r->changes.n; i++)
@@ -284,7 +291,7 @@ static void take_reply(struct leases *l, const struct renew_reply *r)
 		l->o.relisted(l->o.owner, 0);
 		raise_to(&l->heard_due_ms, l->all.lent_until_ms);
 	}
-	l->heard = r->position;
+	l->received = r->position;
 	l->until_ms = l->sent_ms + LEASE_MS - 2 * SLACK_MS;
 	l->tell_held = r->tell_held;
 	l->late = r->late;
@@ -314,7 +321,7 @@ static void renew(struct leases *l)
 {
 	const struct renew_request req = {
 		.session = l->o.session,
-		.heard = l->heard,
+		.heard = l->received,
 		.done = l->done,
 		.held = { l->held.bits,
 			  l->tell_held ? sizeof(l->held.bits) : 0 },
@@ -372,7 +379,7 @@ static void on_renewed(struct cluster_call *call, int code, const void *reply)
 		return;
 	}
 	if (!l->refused)
-		log_info("no leases on directories", "why=\"%s\"",
+		log_info("cannot get directory leases", "error=\"%s\"",
 			 call->err.msg);
 	l->refused = true;
 	l->unsupported = code == -EOPNOTSUPP;

@@ -1,14 +1,17 @@
 /*
- * Leases on directories, for a client that keeps what the master has told it:
- * says whether an answer is still true, without asking (wire/leases.h).
+ * Directory leases: lets a client check, without a call to the master, whether
+ * metadata that it has cached is still valid.  The protocol is in
+ * wire/leases.h.
  *
- * The client may lend answers to a cache that cannot be emptied on demand, as
- * the kernel's names are.  A loan ends within `loan_ms`, and before the lease
- * does; a change is acknowledged when the loans of what it changes have ended.
- * So nothing old is used even if this process is killed or stands still.
+ * The client may pass metadata on to a cache that it cannot invalidate on
+ * demand, such as the kernel's dentry cache.  It then gets a TTL for the entry
+ * from this module.  The TTL is at most `loan_ms`, and expires before the lease
+ * does.  A change is acknowledged to the master only after the TTLs of the
+ * affected entries have expired.  Stale metadata is therefore never used, even
+ * if this process is killed or stalls.
  *
- * With masters that are too old for leases an answer holds for `loan_ms`.
- * Belongs to the client's loop.
+ * If the masters are too old to support leases, a reply is valid for `loan_ms`.
+ * Call all functions on the client's loop.
  */
 #pragma once
 
@@ -18,73 +21,83 @@ struct leases;
 
 struct leases_options {
 	struct client *client;
-	uint64_t session; /* not 0, and no other running client's */
-	/* With more than LEASE_MS a loan is that long whatever happens, and no
-	 * change waits for it. */
+	uint64_t session; /* not 0, and unique among running clients */
+	/* The longest kernel TTL.  If it exceeds LEASE_MS, every TTL has this
+	 * length regardless of the lease, and changes do not wait for TTLs. */
 	uint64_t loan_ms;
-	bool successor; /* of a process of this session, whose loans may last */
-	/* The entry `id` has changed or is gone.  Returns true if its
-	 * attributes were taken back from who had borrowed them. */
+	/* An earlier process used this session, and the TTLs that it issued may
+	 * still be running. */
+	bool successor;
+	/* Called when the entry `id` has changed or was removed.  Returns true
+	 * if it has invalidated the entry's attributes in the kernel. */
 	bool (*changed)(void *owner, uint64_t id);
-	/* The directory has other names, or any may have if it is 0. */
+	/* Called when the names in directory `dir` have changed.  If `dir` is
+	 * 0, any directory may have changed. */
 	void (*relisted)(void *owner, uint64_t dir);
 	void *owner;
 };
 
 struct leases *leases_new(struct loop *loop, const struct leases_options *o);
-/* Ends the session as soon as the loans have, or at once if the borrower is
- * gone.  `closed` comes within 200 ms, and then `l` is freed. */
+/* Ends the session when the kernel TTLs have expired, or immediately if the
+ * kernel's cache no longer exists.  Calls `closed` within 200 ms, and then
+ * frees `l`. */
 void leases_close(struct leases *l, bool borrower_gone,
 		  void (*closed)(void *owner));
 
-/* To be kept with an answer.  All zero is one that holds no more. */
+/* Stored with each cached reply.  A zeroed stamp is invalid. */
 struct lease_stamp {
 	uint64_t position;
-	uint64_t at_ms   : 63; /* when it came */
-	uint64_t lasting : 1;  /* else it holds for `loan_ms` at most */
+	uint64_t at_ms   : 63; /* when the reply arrived */
+	uint64_t lasting : 1;  /* if 0, valid for `loan_ms` at most */
 };
 
-/* An answer about the directory `dir` has come with this `leased`; it tells of
- * its `listing` too, or only of entries. */
+/* Returns the stamp for a reply about directory `dir` that has just arrived.
+ * `leased` is the reply's field of that name.  `listing` is true if the reply
+ * also describes which names the directory has, not only single entries. */
 struct lease_stamp leases_stamp(struct leases *l, uint64_t dir, bool listing,
 				uint64_t leased, bool lasting);
 
-/* Whether what the answer said of `key` is still true: of the entry with that
- * id, or of lease_listing() of a directory. */
+/* Whether the reply with this stamp is still valid for `key`.  A key is the id
+ * of an entry, or lease_listing() of a directory. */
 bool leases_hold(const struct leases *l, uint64_t key,
 		 struct lease_stamp stamp);
-/* Whether a change of `key`, or of a key that shares its slot, is known to have
- * come after the answer. */
+/* Whether `key`, or a key in the same hash slot, is known to have changed after
+ * the reply. */
 bool leases_changed_since(const struct leases *l, uint64_t key,
 			  struct lease_stamp stamp);
-/* Lends it; for how many milliseconds, which may be none. */
+/* Returns the TTL in milliseconds, possibly 0, for which the kernel may cache
+ * the reply, and records it. */
 uint64_t leases_lend(struct leases *l, uint64_t key, struct lease_stamp stamp);
 
-/* Somebody has said that this version is no more, before the master did. */
+/* Invalidates the cached replies about version `id`.  For a caller that learns
+ * that the version is gone before the master reports it. */
 void leases_doubt(struct leases *l, uint64_t id);
-/* The same of every answer so far. */
+/* Invalidates all replies received so far. */
 void leases_doubt_all(struct leases *l);
 
-/* The same as leases_lend() for attributes alone, which `changed` takes back:
- * the end of the entry does not wait for them. */
+/* Like leases_lend(), for attributes only.  The `changed` callback can
+ * invalidate those, so the removal of the entry does not wait for this TTL. */
 uint64_t leases_lend_attrs(struct leases *l, uint64_t key,
 			   struct lease_stamp stamp);
-/* Whether a loan of leases_lend() may still last. */
+/* Whether a TTL from leases_lend() may still be running. */
 bool leases_is_lent(const struct leases *l, uint64_t key);
-/* Whether others have lately ended entries or versions in the directory.  The
- * next of them would wait for what is lent there. */
+/* Whether other clients have recently removed entries or replaced versions in
+ * the directory.  Their next change would have to wait for any TTL that is
+ * issued there. */
 bool leases_are_in_the_way(const struct leases *l, uint64_t dir);
 
 /*
- * Changes of this session itself.  The borrower knows of them, so `changed`
- * does not come, and nothing waits for loans.
+ * Changes made by this session.  The kernel already knows about them, so the
+ * `changed` callback is not called and nothing waits for a TTL.
  */
 
-/* Ends what the change has made untrue.  Returns the stamp of the attributes
- * that have come with it. */
+/* Invalidates the replies that the change has made stale.  Returns the stamp
+ * for the attributes in the change's own reply. */
 struct lease_stamp leases_take_own(struct leases *l, const struct applied *a);
-/* As leases_hold(), for who has mended the answer after each own change. */
+/* Like leases_hold(), for a caller that updates its cached reply after each of
+ * this session's changes. */
 bool leases_hold_but_own(const struct leases *l, uint64_t key,
 			 struct lease_stamp stamp);
-/* What was lent as the version `from` goes on as the version `to`. */
+/* Transfers the running TTL of version `from` to version `to`, because the
+ * kernel's entry now refers to that version. */
 void leases_pass_loan(struct leases *l, uint64_t from, uint64_t to);

@@ -1,15 +1,18 @@
 /*
- * When all goes well: an operation is checked against the table, and the master
- * is told all that the file's locks would be after it.  What gains something
- * gets into the table when the master has agreed, and what only gives up before
- * it is asked: so the master never knows of less than the table has.  A file
- * has one such call at a time.  Who waits asks the master to say when the way
- * is free, and then tries again.
+ * Keeps this client's table of file locks, and synchronizes it with the master.
  *
- * Whenever the master may know of more (after a call that failed, in the next
- * process) or of nothing (a new leader), the next renewal tells it the whole
- * table.  What was granted to an earlier request counts no more then, and is
- * asked for again.
+ * An operation is first checked against the local table.  The client then sends
+ * the master the complete set of locks that the file would have afterwards.  An
+ * operation that acquires a lock enters the table after the master has agreed.
+ * An operation that only releases or downgrades enters the table before the
+ * call.  The master therefore always knows at least the locks in the table.
+ * Each file has at most one such call in flight.  A blocking request waits at
+ * the master until the conflicting lock is released, and then retries.
+ *
+ * The master may know more locks than the table has (after a failed call or a
+ * restart of this process), or none at all (a new leader).  In those cases the
+ * next session renewal sends the whole table.  Locks granted to requests sent
+ * before that renewal are void, and are requested again.
  */
 #include "client/locks.h"
 
@@ -26,40 +29,41 @@
 #include "runtime/log.h"
 
 enum {
-	IDLE_MS = 3000, /* without locks, after which the session is left */
-	RETRY_MS = 200, /* after a refusal */
+	IDLE_MS = 3000, /* the session ends after this long without locks */
+	RETRY_MS = 200, /* after a failed renewal */
 };
 
 struct table {
-	uint64_t session; /* of those that are not lost; or 0 */
+	uint64_t session; /* of the locks that are not lost, or 0 */
 	uint64_t n, n_lost;
 	struct held_lock at[LOCKS_MAX + 2];
 };
 
-/* A change is made in the spare table, which then becomes the present one by a
- * single store. */
+/* The part that survives a restart of the process.  A change is made in the
+ * spare table, and a single store then makes that table the current one. */
 struct locks_memory {
 	uint64_t sequence; /* of the last request */
 	uint64_t present;
 	struct table tables[2];
 };
 
-_Static_assert(sizeof(struct locks_memory) <= LOCKS_MEMORY, "it does not fit");
+_Static_assert(sizeof(struct locks_memory) <= LOCKS_MEMORY,
+	       "LOCKS_MEMORY is too small");
 
 struct locks {
 	struct client *client;
 	struct loop *loop;
-	struct locks_memory *memory; /* NULL: closed */
+	struct locks_memory *memory; /* NULL after locks_close() */
 	struct list ops;
-	struct map setting; /* by ino: the operation that is LOCK_OP_SETTING */
-	struct timer turn;  /* of the operations that are queued */
+	struct map setting; /* ino -> the operation in LOCK_OP_SETTING */
+	struct timer turn;  /* runs the queued operations */
 	uint64_t used_ms;
 
 	struct cluster_call renewal;
 	bool renewing;
-	uint64_t renewed;       /* the session that `renewal` names */
-	bool tell;              /* the next renewal has the whole table */
-	uint64_t told_sequence; /* of the last one that had */
+	uint64_t renewed;       /* the session that `renewal` is renewing */
+	bool tell;              /* the next renewal sends the whole table */
+	uint64_t told_sequence; /* of the last renewal that sent it */
 	struct timer pause;
 };
 
@@ -98,7 +102,7 @@ static bool is_released(const struct held_lock *held, const struct lock_op *op)
 	       held->handle == op->lock.handle;
 }
 
-/* Makes the spare table what the present one is after the operation. */
+/* Fills the spare table with the result of applying `op` to the current one. */
 static const struct table *table_after(struct locks *l,
 				       const struct lock_op *op)
 {
@@ -117,7 +121,8 @@ static const struct table *table_after(struct locks *l,
 	return next;
 }
 
-/* Those of a file, or of all with 0, that are not lost; to be freed. */
+/* Returns the locks of file `ino`, or of all files if it is 0, except lost
+ * locks.  The caller frees the array. */
 static struct range_lock *ranges_of(const struct table *t, uint64_t ino,
 				    size_t *n)
 {
@@ -139,7 +144,8 @@ static bool fits(const struct table *t, uint64_t ino)
 	return t->n <= LOCKS_MAX && n <= LOCKS_OF_FILE_MAX;
 }
 
-/* One of the file's locks, which are all lost or none; or NULL. */
+/* Returns any lock of the file, or NULL.  Either all of a file's locks are lost
+ * or none is. */
 static const struct held_lock *any_of(const struct table *t, uint64_t ino)
 {
 	size_t i;
@@ -189,8 +195,8 @@ static void turn_soon(struct locks *l)
 		loop_timer_start(l->loop, &l->turn, 0, on_turn);
 }
 
-/* Those that a lock of this client has blocked on the file, or on any with 0,
- * look again. */
+/* Requeues the operations that are blocked by a lock of this client on file
+ * `ino`, or on any file if it is 0. */
 static void unblock(struct locks *l, uint64_t ino)
 {
 	struct lock_op *op;
@@ -216,8 +222,9 @@ static void session_ended(struct locks *l, uint64_t session)
 	if (!session || t->session != session)
 		return;
 	if (t->n > t->n_lost)
-		log_warn("locks are lost", "locks=%" PRIu64 " why=\"%s\"",
-			 t->n - t->n_lost, "no master has heard of us in time");
+		log_warn("file locks were lost",
+			 "locks=%" PRIu64 " reason=\"%s\"", t->n - t->n_lost,
+			 "the session was not renewed in time");
 	next->session = 0;
 	next->n = t->n;
 	for (i = 0; i < t->n; i++) {
@@ -230,7 +237,7 @@ static void session_ended(struct locks *l, uint64_t session)
 
 static void on_renewed(struct cluster_call *call, int code, const void *reply);
 
-/* Renews the session, leaves it if it is idle, or begins one. */
+/* Renews the session, ends it if it is idle, or starts one. */
 static void renew(struct locks *l)
 {
 	const struct table *t = present(l);
@@ -266,7 +273,8 @@ static void on_pause_over(struct timer *timer)
 		renew(l);
 }
 
-/* The master may know of locks that the table has not. */
+/* Sends the whole table again, because the master may know locks that the table
+ * does not have. */
 static void tell_again(struct locks *l)
 {
 	l->tell = true;
@@ -281,7 +289,7 @@ static void end_op(struct lock_op *op, int code)
 	op->done(op, code);
 }
 
-/* No session could be begun, which those that are queued wait for. */
+/* Fails the operations that wait for a session, which could not be started. */
 static void fail_queued(struct locks *l, int code)
 {
 	struct list *link, *next;
@@ -355,7 +363,8 @@ static void test_at_master(struct lock_op *op)
 	client_run(op->locks->client, &op->call, o, on_tested);
 }
 
-/* The master has agreed.  Other files may have filled the table meanwhile. */
+/* The master has granted the lock.  Locks on other files may have filled the
+ * table in the meantime. */
 static void take_grant(struct lock_op *op, uint64_t version)
 {
 	struct locks *l = op->locks;
@@ -384,7 +393,8 @@ static void on_set(struct cluster_call *call, int code, const void *reply)
 	if (op->given_up && code == -ENOLCK) {
 		end_op(op, -EIO);
 	} else if (code == -ESTALE || op->session != present(l)->session) {
-		return; /* it is asked again */
+		return; /* The operation is queued again, and will be retried.
+			 */
 	} else if (code) {
 		tell_again(l);
 		end_op(op, unlocks(op) ? 0 : code);
@@ -418,7 +428,7 @@ static void set_at_master(struct lock_op *op, const struct table *t)
 	free(all);
 }
 
-/* It gains nothing, so nothing is in its way. */
+/* Runs an operation that only releases or downgrades, and cannot conflict. */
 static void give_up(struct lock_op *op)
 {
 	struct locks *l = op->locks;
@@ -485,7 +495,8 @@ static void take_turn(struct lock_op *op)
 		gain(op);
 }
 
-/* A callback may add operations and cancel them, and ends no other. */
+/* A `done` callback may add or cancel operations, but never completes another
+ * one, so `next` stays valid. */
 static void on_turn(struct timer *timer)
 {
 	struct locks *l = container_of(timer, struct locks, turn);

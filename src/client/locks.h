@@ -1,13 +1,16 @@
 /*
- * The locks of the programs of one client, which hold across the cluster
- * (wire/locks.h).
+ * Cluster-wide file locks (fcntl and flock) for the programs that use one
+ * client.  The protocol is in wire/locks.h.
  *
- * They lie in `memory`.  If that outlives the process, the next one goes on
- * with them, wherever this one was killed; what had not ended then can be run
- * again.  If no master has heard of the client for LEASE_MS they are lost, and
- * others may have them: they stay here, as such, until they are unlocked.
+ * The lock table is kept in memory that the caller provides.  If that memory
+ * outlives the process, the next process takes over the locks, no matter when
+ * this one was killed.  It can safely repeat an unfinished operation.
  *
- * On the client's loop.
+ * If no master receives a renewal for LEASE_MS, the locks are lost and other
+ * clients may acquire them.  They stay in the table, marked as lost, until the
+ * program unlocks them.
+ *
+ * Call all functions on the client's loop.
  */
 #pragma once
 
@@ -18,57 +21,61 @@
 
 struct locks;
 
-/* `memory`: LOCKS_MEMORY bytes, zero at first.  Nothing is asked of the cluster
- * while no locks are used. */
+/* `memory` has LOCKS_MEMORY bytes, which are zero on first use.  No calls are
+ * made to the cluster while no locks are in use. */
 struct locks *locks_new(struct client *c, void *memory);
-/* No operation is under way.  The locks last for a successor, or run out.
- * Before client_close(); the memory is the caller's again at once. */
+/* Call before client_close(), with no operation in progress.  The locks remain
+ * for the next process, or expire.  The caller may reuse the memory at once. */
 void locks_close(struct locks *l);
 
 enum lock_verb {
-	LOCKS_TRY,  /* the owner gets `lock`, or unlocks with LOCK_NONE */
-	LOCKS_WAIT, /* the same when none is in the way any more */
-	LOCKS_TEST, /* only tells whether it could */
-	/* All locks on the file go that have the `handle` of `lock`. */
+	LOCKS_TRY,  /* acquires `lock`, or unlocks if its type is LOCK_NONE */
+	LOCKS_WAIT, /* the same, but blocks while another lock conflicts */
+	LOCKS_TEST, /* only checks for a conflicting lock */
+	/* Releases all locks on the file with the same `handle` as `lock`. */
 	LOCKS_RELEASE,
 };
 
-/* The caller's memory until `done`. */
+/* The caller owns this struct, and keeps it valid until `done` is called. */
 struct lock_op {
 	enum lock_verb verb;
 	struct held_lock lock;
-	/* Never before locks_run() returns.  -EAGAIN: a lock is in the way.
-	 * -EIO: locks of the file were lost; who unlocks has done so.  -ENOLCK:
-	 * beyond LOCKS_MAX or LOCKS_OF_FILE_MAX.  -ETIMEDOUT, -ECANCELED. */
+	/* Never called before locks_run() returns.  Errors:
+	 * -EAGAIN: another lock conflicts.
+	 * -EIO: the file's locks were lost.  An unlock still takes effect.
+	 * -ENOLCK: LOCKS_MAX or LOCKS_OF_FILE_MAX would be exceeded.
+	 * -ETIMEDOUT, -ECANCELED. */
 	void (*done)(struct lock_op *op, int code);
 
-	struct held_lock in_the_way; /* of another client: with a `pid` of 0 */
-	uint64_t version; /* the file's id when the lock was granted; or 0 */
+	/* The conflicting lock.  Its `pid` is 0 if another client holds it. */
+	struct held_lock in_the_way;
+	uint64_t version; /* of the file when the lock was granted, or 0 */
 
 	/* private */
 	struct locks *locks;
 	struct list link;
 	enum lock_op_state {
-		LOCK_OP_QUEUED,  /* until the file is free of LOCK_OP_SETTING */
-		LOCK_OP_SETTING, /* the master is told the file's locks */
-		LOCK_OP_TESTING, /* it is asked, or waited for */
-		LOCK_OP_BLOCKED, /* by a lock of this client */
+		LOCK_OP_QUEUED, /* runs when none is LOCK_OP_SETTING the file */
+		LOCK_OP_SETTING, /* sending the file's locks to the master */
+		LOCK_OP_TESTING, /* testing or waiting at the master */
+		LOCK_OP_BLOCKED, /* conflicts with a lock of this client */
 	} state;
-	bool given_up; /* the table has the change, which gains nothing */
+	bool given_up; /* a release or downgrade that is already in the table */
 	bool cancelled;
 	uint64_t session, sequence; /* of its last request */
 	struct cluster_call call;
 };
 
-/* Those of one file take effect in this order, unless they wait. */
+/* Operations on one file take effect in call order, unless they block. */
 void locks_run(struct locks *l, struct lock_op *op);
-/* It ends soon, perhaps as if it had not been cancelled.  Unlocking goes on. */
+/* The operation completes soon, and may still succeed.  An unlock is never
+ * cancelled. */
 void locks_cancel(struct lock_op *op);
 
-/* Whether the operation, which unlocks or releases, has anything to do. */
+/* Whether an unlock or release operation would have any work to do. */
 bool locks_concern(const struct locks *l, const struct lock_op *op);
-/* Whether locks of the file were lost, and are not unlocked yet. */
+/* Whether the file has lost locks that have not been unlocked yet. */
 bool locks_lost(const struct locks *l, uint64_t ino);
-/* For a commit of the file: the session of its locks, which has ended if they
- * are lost; 0: it has none. */
+/* The lock session to send with a commit of the file, or 0 if the file has no
+ * locks.  If its locks are lost, returns a session that has ended. */
 uint64_t locks_session(const struct locks *l, uint64_t ino);

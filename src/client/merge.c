@@ -1,7 +1,11 @@
 /*
- * Asks the master for the present version, and the writer's worker for its
- * edits, a page at a time.  The bytes of a write are read from the sealed
- * draft: where later edits have changed them, these will do so again.
+ * Replays a writer's uncommitted edits on top of a version of the file that
+ * another host has committed.
+ *
+ * The merge gets the current version from the master, and the list of edits
+ * from the writer's worker, one page at a time.  The data of each write is read
+ * from the final content of the writer's draft.  That is correct even where a
+ * later edit has overwritten the data, because that edit is replayed too.
  */
 #include "client/merge.h"
 
@@ -15,16 +19,16 @@
 struct merge {
 	struct draft *from;
 	struct draft onto;
-	void *memory;       /* of `onto`; NULL until that is begun */
-	merge_done_fn done; /* NULL once it has come */
+	void *memory;       /* of `onto`; NULL until `onto` is initialized */
+	merge_done_fn done; /* NULL once it has been called */
 	void *owner;
 	struct cluster_call call;
-	bool asking; /* `call` is under way */
+	bool asking; /* `call` is in flight */
 
-	uint64_t listed;    /* the writer's edits up to this one */
-	struct edit *edits; /* the last page of them */
+	uint64_t listed;    /* sequence number of the last edit listed */
+	struct edit *edits; /* the current page of edits */
 	size_t n_edits, at;
-	uint64_t shift; /* is added to offsets, modulo 2^64 */
+	uint64_t shift; /* added to each offset, modulo 2^64 */
 	char *buf;
 };
 
@@ -46,7 +50,8 @@ static void on_listed(struct cluster_call *call, int code, const void *reply)
 	m->asking = false;
 	if (!code && !r->edits.n)
 		code = err_set(&call->err, -EIO,
-			       "a worker has not all that was written");
+			       "cannot merge with another host's changes: the "
+			       "worker is missing some of the written data");
 	if (code) {
 		merge_end(m, code, &call->err);
 		return;
@@ -77,7 +82,7 @@ static size_t next_len(const struct edit *e)
 	return e->len < WRITE_BYTES_MAX ? e->len : WRITE_BYTES_MAX;
 }
 
-/* What lies behind the draft's end is cut off by a later edit. */
+/* A short read is harmless: a later edit truncates the missing part. */
 static void on_read(struct cluster_call *call, int code,
 		    const void *reply ATTR_UNUSED)
 {
@@ -126,7 +131,7 @@ static void merge_go_on(struct merge *m)
 			break;
 		}
 	}
-	if (rv == -ESTALE) { /* of the base, and not of the file */
+	if (rv == -ESTALE) { /* The base version is gone, not the file. */
 		m->onto.s.hollow = true;
 		rv = 0;
 	}
@@ -155,7 +160,7 @@ static void on_planned(struct cluster_call *call, int code, const void *reply)
 	m->buf = mem_resize(NULL, WRITE_BYTES_MAX, 1);
 	draft_init(&m->onto, m->from->client, writer_memory_init(m->memory), &s,
 		   on_moved);
-	/* A draft has one edit at least. */
+	/* A draft needs at least one edit. */
 	draft_add(&m->onto,
 		  &(struct edit){ .kind = EDIT_RESIZE, .offset = s.length });
 	m->listed = own->committed;

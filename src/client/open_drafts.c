@@ -1,5 +1,10 @@
-/* Tells workers which drafts are open, now and then, and which were closed,
- * some at a time. */
+/*
+ * Reports to workers which drafts (the data of files being written) are still
+ * open, and which have been closed and can be deleted.
+ *
+ * Open drafts are reported periodically, as a keep-alive.  Closed drafts are
+ * reported after a short delay, in batches.
+ */
 
 #include <stdlib.h>
 
@@ -8,8 +13,8 @@
 #include "client/internal.h"
 
 enum {
-	CLOSED_MS = 20, /* for others that are closed soon */
-	IDS_MAX = 4096, /* of one call */
+	CLOSED_MS = 20, /* delay for batching closed drafts */
+	IDS_MAX = 4096, /* drafts per call */
 	ANSWER_MS = 2000,
 };
 
@@ -29,7 +34,8 @@ static void tell_finished(struct open_drafts *o)
 	finished(o->finished_owner);
 }
 
-/* A worker that has not heard takes silence for the same, later. */
+/* Errors are ignored.  A worker eventually treats a draft that is no longer
+ * reported as closed. */
 static void on_told(struct cluster_call *call, int code ATTR_UNUSED,
 		    const void *reply ATTR_UNUSED)
 {
@@ -57,7 +63,7 @@ static int by_worker(const void *a, const void *b)
 	return (x->worker > y->worker) - (x->worker < y->worker);
 }
 
-/* Empties `uses`. */
+/* Sends one batch to each worker, and empties `uses`. */
 static void tell(struct client *c, struct draft_uses *uses, bool open)
 {
 	struct draft_use_request req = { 0 };
@@ -75,7 +81,8 @@ static void tell(struct client *c, struct draft_uses *uses, bool open)
 		if (i + 1 < uses->n && uses->at[i + 1].worker == how.worker &&
 		    told->n < IDS_MAX)
 			continue;
-		/* Who ends does not wait for a worker that is away. */
+		/* An exiting process does not wait for an unreachable worker.
+		 */
 		how.once = open || c->drafts.finished;
 		u = mem_alloc(sizeof(*u));
 		u->client = c;
@@ -91,7 +98,7 @@ static void tell(struct client *c, struct draft_uses *uses, bool open)
 
 static void on_open_due(struct timer *t)
 {
-	struct client *c = container_of(t, struct client, drafts.tell_open);
+	struct client *c = container_of(t, struct client, drafts.open_timer);
 	const struct list *all = &c->drafts.open;
 	struct draft_uses uses = { 0 };
 	const struct draft_place *p;
@@ -108,7 +115,7 @@ static void on_open_due(struct timer *t)
 
 static void on_closed_due(struct timer *t)
 {
-	struct client *c = container_of(t, struct client, drafts.tell_closed);
+	struct client *c = container_of(t, struct client, drafts.closed_timer);
 
 	tell(c, &c->drafts.closed, false);
 	tell_finished(&c->drafts);
@@ -117,14 +124,14 @@ static void on_closed_due(struct timer *t)
 void open_drafts_init(struct client *c)
 {
 	list_init(&c->drafts.open);
-	list_init(&c->drafts.tell_open.link);
-	list_init(&c->drafts.tell_closed.link);
+	list_init(&c->drafts.open_timer.link);
+	list_init(&c->drafts.closed_timer.link);
 }
 
 void open_drafts_end(struct client *c)
 {
-	loop_timer_stop(&c->drafts.tell_open);
-	loop_timer_stop(&c->drafts.tell_closed);
+	loop_timer_stop(&c->drafts.open_timer);
+	loop_timer_stop(&c->drafts.closed_timer);
 	free(c->drafts.closed.at);
 	c->drafts.closed = (struct draft_uses){ 0 };
 }
@@ -132,8 +139,8 @@ void open_drafts_end(struct client *c)
 void open_drafts_add(struct client *c, struct draft *d)
 {
 	list_push_back(&c->drafts.open, &d->link);
-	if (list_empty(&c->drafts.tell_open.link) && !c->closed)
-		loop_timer_start(c->loop, &c->drafts.tell_open, DRAFT_OPEN_MS,
+	if (list_empty(&c->drafts.open_timer.link) && !c->closed)
+		loop_timer_start(c->loop, &c->drafts.open_timer, DRAFT_OPEN_MS,
 				 on_open_due);
 }
 
@@ -142,8 +149,8 @@ void open_drafts_close(struct client *c, uint32_t worker, uint64_t draft)
 	if (c->closed)
 		return;
 	note(&c->drafts.closed, worker, draft);
-	if (list_empty(&c->drafts.tell_closed.link))
-		loop_timer_start(c->loop, &c->drafts.tell_closed, CLOSED_MS,
+	if (list_empty(&c->drafts.closed_timer.link))
+		loop_timer_start(c->loop, &c->drafts.closed_timer, CLOSED_MS,
 				 on_closed_due);
 }
 
@@ -151,6 +158,6 @@ void writers_finish(struct client *c, void (*done)(void *owner), void *owner)
 {
 	c->drafts.finished = done;
 	c->drafts.finished_owner = owner;
-	loop_timer_stop(&c->drafts.tell_closed);
-	loop_timer_start(c->loop, &c->drafts.tell_closed, 0, on_closed_due);
+	loop_timer_stop(&c->drafts.closed_timer);
+	loop_timer_start(c->loop, &c->drafts.closed_timer, 0, on_closed_due);
 }

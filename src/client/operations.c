@@ -651,17 +651,17 @@ struct client_operation client_token(const char *user, uint64_t number)
 /* Locality. */
 
 struct client_operation client_announce_gateway(
-	const struct client_gateway *face)
+	const struct client_gateway *gateway)
 {
 	return (struct client_operation){
 		.method = RPC_MASTER_METHOD(announce_face),
 		.endless = true,
 		.request.announce_face = {
-			.address = str_of(face->address),
-			.host = str_of(face->host),
-			.socket = str_of(face->socket),
-			.ips = face->ips,
-			.worker = face->worker,
+			.address = str_of(gateway->address),
+			.host = str_of(gateway->host),
+			.socket = str_of(gateway->socket),
+			.ips = gateway->ips,
+			.worker = gateway->worker,
 		},
 	};
 }

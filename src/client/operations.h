@@ -1,19 +1,20 @@
 /*
- * What can be asked of a cluster, in words of files.
+ * The requests that a client can send to the cluster: metadata, mounts,
+ * policies, jobs and administration.
  *
- * An operation is a value.  One function for each makes it, and client_run()
- * runs it:
+ * An operation is a plain value.  Each function below builds one, and
+ * client_run() sends it:
  *
  *     client_run(c, &call, client_stat("/data/a", false), on_stat);
  *
- * The reply that `on_stat` gets is the struct of wire/messages.h that the
- * function's comment names.  Strings and arrays in the arguments must live
- * until client_run() returns, not longer.
+ * The callback `on_stat` receives the reply struct (wire/messages.h) that is
+ * named in the function's comment.  Strings and arrays in the arguments need to
+ * stay valid only until client_run() returns.
  *
- * Every operation can end with -ETIMEDOUT, if who should answer was missing for
- * as long as the client waits, with -ECANCELED, and with -EACCES, if the
- * cluster refuses us.  What concerns a path ends with the codes of
- * doc/errors.md, which are those of open(2): -ENOENT, -ENOTDIR and so on.
+ * Every operation can fail with -ETIMEDOUT if the server was unreachable for
+ * the client's `wait_ms`, with -ECANCELED, or with -EACCES if the cluster
+ * rejects this client.  Operations on a path also fail with the codes of
+ * open(2), such as -ENOENT and -ENOTDIR; see doc/errors.md.
  */
 #pragma once
 
@@ -22,101 +23,103 @@
 
 struct client_operation;
 
-/* `done` comes once, and never before this returns.  `call` is the caller's
- * memory until then; client_cancel() ends it early.  What changes the tree is
- * applied once for each run, however often it has to be sent. */
+/* Calls `done` once, and never before this function returns.  The caller keeps
+ * `call` valid until then, and can end it early with client_cancel().  A change
+ * to the namespace is applied once per run, however often it is retried. */
 void client_run(struct client *c, struct cluster_call *call,
 		struct client_operation operation, cluster_done_fn done);
 
-/* A process that is asked by its address, as part of no cluster. */
+/* A single process, reached by its address and not through a cluster. */
 struct client_process {
 	struct loop *loop;
-	const struct rpc_identity *identity; /* its key must stay */
+	const struct rpc_identity *identity; /* its key must stay valid */
 	const char *address;
-	uint64_t answer_ms; /* then it ends with -ETIMEDOUT */
+	uint64_t answer_ms; /* timeout, after which the result is -ETIMEDOUT */
 };
 
-/* Asks that process, once, whoever the operation is for otherwise.  Not for
- * changes of the tree, and not to be cancelled. */
+/* Sends the operation to that process instead of its usual server, without
+ * retries.  Must not be used to change the namespace, and cannot be cancelled.
+ */
 void client_run_at(const struct client_process *process,
 		   struct cluster_call *call, struct client_operation operation,
 		   cluster_done_fn done);
 
 /*
- * Names and attributes.  Ids are those of versions (wire/messages.h): -ESTALE
- * if that version is no more.  `session` is that of client/leases.h for who
- * keeps the answer, else 0.
+ * Names and attributes.  An id identifies one version of an entry, and the
+ * operation fails with -ESTALE if that version no longer exists.  `session` is
+ * the lease session (client/leases.h) if the caller caches the reply, else 0.
  */
 
-/* What is at a path: struct stat_reply.  `refresh`: under-storage is asked
- * first, else only for what is not known. */
+/* Looks up a path: struct stat_reply.  With `refresh` the master first checks
+ * the storage.  Without it, the master does so only for unknown entries. */
 struct client_operation client_stat(const char *path, bool refresh);
 
 /* The attributes of a version: struct getattr_reply. */
 struct client_operation client_getattr(uint64_t id, uint64_t session);
 
-/* A name in a directory: struct lookup_reply, with up to `next` of the names
- * that are known to be behind it; if there is none, -ENOENT or, for a session,
- * an id of 0. */
+/* Looks up a name in a directory: struct lookup_reply, which also has up to
+ * `next` of the known entries that follow the name.  A missing name gives
+ * -ENOENT, or a reply with an id of 0 if `session` is set. */
 struct client_operation client_lookup(uint64_t directory, const char *name,
 				      size_t len, uint32_t next,
 				      uint64_t session);
 
-/* A lookup or stat of a name that the caller may be about to make.  While the
- * storage is down, it does not wait: a lookup is answered as `unchecked`, a
- * stat with -ENOENT.  `type` is the caller's own write type, or
- * WRITE_INHERITED. */
+/* A lookup or stat of a name that the caller may be about to create.  These do
+ * not wait for a storage that is down: the lookup's reply is then marked
+ * `unchecked`, and the stat fails with -ENOENT.  `type` is the caller's own
+ * write type, or WRITE_INHERITED. */
 struct client_operation client_lookup_to_write(struct client_operation lookup,
 					       enum write_type type);
 struct client_operation client_stat_to_write(const char *path);
 
-/* Which entries a listing has. */
+/* Where the entries of a listing come from. */
 enum client_entries {
-	CLIENT_ENTRIES_ALL,       /* under-storage is asked if need be */
-	CLIENT_ENTRIES_REFRESHED, /* under-storage is asked again */
-	CLIENT_ENTRIES_KNOWN,     /* under-storage is not asked */
+	CLIENT_ENTRIES_ALL,       /* the storage is listed if necessary */
+	CLIENT_ENTRIES_REFRESHED, /* the storage is always listed */
+	CLIENT_ENTRIES_KNOWN,     /* the storage is never listed */
 };
 
 struct client_list {
-	uint64_t id; /* of the directory; 0: `path` says which */
+	uint64_t id; /* of the directory; 0: use `path` */
 	const char *path;
-	uint64_t after; /* the id of the entry before; 0: from the first */
-	/* The name that it had, by which the place is found even if it was
-	 * renamed; NULL: not known.  With an `after` of 0 a listing begins
-	 * behind this name, which need not be there. */
+	uint64_t after; /* id of the last entry already listed; 0: none */
+	/* The name of that entry, or NULL if unknown.  It locates the position
+	 * even if the entry has been renamed.  If `after` is 0, the listing
+	 * starts after this name, which need not exist. */
 	const char *after_name;
-	uint32_t limit; /* entries of a page; 0: 1,000, which is the most */
+	uint32_t limit; /* entries per page; 0: the maximum of 1,000 */
 	enum client_entries entries;
-	bool rules;  /* the reply has them of each entry */
-	bool writer; /* as in LIST_REQUEST */
+	bool rules;  /* include the policies of each entry */
+	bool writer; /* see LIST_REQUEST */
 	uint64_t session;
 };
 
-/* A page of a directory, in the master's order: struct list_reply.  If it says
- * that there is `more`, the next page is after its last entry.  -ENOTDIR for a
- * file. */
+/* Lists one page of a directory, in the master's order: struct list_reply.  If
+ * `more` is set, the next page starts after the last entry.  Fails with
+ * -ENOTDIR for a file. */
 struct client_operation client_list(const struct client_list *l);
 
-/* Where a file lies in under-storage: struct file_reply, of whose `file` the
- * number of the mount and the path in it are meant.  The number is 0 for what
- * exists in the cache only.  -EISDIR for a directory. */
+/* Finds a file in its storage: struct file_reply, whose `file` has the number
+ * of the mount and the path within it.  The number is 0 for a file that exists
+ * only in the cache.  Fails with -EISDIR for a directory. */
 struct client_operation client_locate(uint64_t id);
 
-/* Where files lie in the namespace, 1,000 at most: struct paths_reply.  Of a
- * version that is no more the path is empty. */
+/* The namespace paths of up to 1,000 files: struct paths_reply.  The path is
+ * empty for a version that no longer exists. */
 struct client_operation client_paths(const uint64_t *ids, size_t n);
 
-/* What a directory, or a file, is in under-storage and is known to be
- * otherwise: struct check_reply.  Nothing is learned by it. */
+/* Reports how a directory or file differs between the storage and the
+ * namespace: struct check_reply.  The namespace is not updated. */
 struct client_operation client_check(const char *path);
 
 /*
- * Entries that exist in the cache only: what lies in no mount.  -EROFS: it is a
- * storage's.  -EBUSY: it is the root, or leads to a mount.  Else they fail as
- * the file system's calls: mkdir(2), rename(2) and so on.
+ * Changes to the namespace.  They fail with -EROFS on a read-only mount, and
+ * with -EBUSY for the root or a directory that leads to a mount.  Other errors
+ * are those of the matching system call, such as mkdir(2) or rename(2).
  */
 
-/* `path` from a directory on, as openat(2) has it; "": that entry itself. */
+/* A path relative to a directory, as in openat(2).  An empty path means the
+ * entry `directory` itself. */
 struct client_at {
 	uint64_t directory; /* the root is 1 */
 	const char *path;
@@ -126,24 +129,25 @@ struct client_create {
 	struct client_at at;
 	uint32_t mode; /* with type bits */
 	uint32_t uid, gid;
-	/* Directories that lack on the way are made too, and a directory that
-	 * is there already is no error. */
+	/* Create missing parent directories, and accept an existing directory,
+	 * as `mkdir -p` does. */
 	bool parents;
-	const char *target; /* of a link */
-	bool writing;       /* a writer will commit its first version */
+	const char *target; /* of a symbolic link */
+	bool writing;       /* a writer will commit the first version */
 	uint32_t umask;
-	/* A file does not replace one that others have put into the storage. */
+	/* Never overwrite a file that another program has put in the storage.
+	 */
 	bool exclusive;
 };
 
-/* Makes a directory or an empty file: struct create_reply. */
+/* Creates a directory, a link or an empty file: struct create_reply. */
 struct client_operation client_create(const struct client_create *c);
 
 enum client_rename {
-	CLIENT_RENAME_OVER, /* a file that is there, or an empty directory */
-	CLIENT_RENAME_KEEP, /* -EEXIST: something is there */
-	CLIENT_RENAME_INTO, /* the same, but a directory gets it into itself */
-	CLIENT_RENAME_EXCHANGE, /* the two change places */
+	CLIENT_RENAME_OVER, /* replaces a file or an empty directory */
+	CLIENT_RENAME_KEEP, /* fails with -EEXIST if the target exists */
+	CLIENT_RENAME_INTO, /* the same, but moves into a target directory */
+	CLIENT_RENAME_EXCHANGE, /* swaps the two entries */
 };
 
 /* Moves an entry, which keeps its id: struct rename_reply. */
@@ -151,16 +155,17 @@ struct client_operation client_rename(struct client_at from,
 				      struct client_at to,
 				      enum client_rename how);
 
-/* The same over the version `id` and no other: ERR_CHANGED. */
+/* Renames only if the target is still version `id`, and otherwise fails with
+ * ERR_CHANGED. */
 struct client_operation client_rename_over_version(struct client_at from,
 						   struct client_at to,
 						   uint64_t id);
-/* The caller of `rename` waits for the storage if the reply is `unconfirmed`
- * (client/storage_wait.h).  `type` may be WRITE_INHERITED. */
+/* Marks a rename whose caller will wait for the storage (client/storage_wait.h)
+ * if the reply is `unconfirmed`.  `type` may be WRITE_INHERITED. */
 struct client_operation client_rename_confirmed(struct client_operation rename,
 						enum write_type type);
 
-/* Removes an entry, with REMOVE_ALL all below it too: struct remove_reply. */
+/* Removes an entry, recursively with REMOVE_ALL: struct remove_reply. */
 struct client_operation client_remove(struct client_at at,
 				      enum remove_what what);
 
@@ -174,16 +179,16 @@ struct client_set_attr {
 /* Changes permissions, owner or time: struct set_attr_reply. */
 struct client_operation client_set_attr(const struct client_set_attr *s);
 
-/* Takes an entry and all below it out of the namespace, and leaves its storage
- * as it is: struct remove_reply. */
+/* Removes an entry recursively from the namespace, but not from its storage:
+ * struct remove_reply. */
 struct client_operation client_remove_cached(struct client_at at);
 
-/* Removes a file or a link if it is still the version `id`, else ERR_CHANGED:
- * struct remove_reply. */
+/* Removes a file or a link if it is still version `id`, and otherwise fails
+ * with ERR_CHANGED: struct remove_reply. */
 struct client_operation client_remove_version(struct client_at at, uint64_t id);
 
-/* Gives a file a further name, as link(2) does: struct link_reply.  `type` is
- * that of the new name, and may be WRITE_INHERITED. */
+/* Gives a file another name, as link(2) does: struct link_reply.  `type` is the
+ * write type of the new name, and may be WRITE_INHERITED. */
 struct client_operation client_link(struct client_at from, struct client_at to,
 				    enum write_type type);
 
@@ -191,89 +196,93 @@ struct client_operation client_link(struct client_at from, struct client_at to,
 struct client_operation client_set_xattr(struct client_at at,
 					 struct xattr xattr,
 					 enum xattr_how how);
-/* All that an entry has: struct xattrs_reply. */
+/* All extended attributes of an entry: struct xattrs_reply. */
 struct client_operation client_xattrs(uint64_t ino);
 
-/* What client/writer.h needs to write a file: struct plan_write_reply. */
+/* The attributes and write plan that a writer (client/writer.h) needs: struct
+ * plan_write_reply. */
 struct client_operation client_plan_write(uint64_t ino);
 
-/* Waits a second at most for the storage, as wire/persist.h has it: struct
+/* Waits up to one second for changes to be persisted (wire/persist.h): struct
  * persist_reply. */
 struct client_operation client_persist(struct client_at at, bool all,
 				       uint64_t since);
-/* What the storage lacks below an entry and will not get by waiting: struct
- * unstored_reply. */
+/* The unpersisted changes below an entry that will not be persisted just by
+ * waiting: struct unstored_reply. */
 struct client_operation client_unstored(uint64_t ino);
-/* The cache space for a writer of this client below an entry: struct
+/* The cache space available to this client for writing below an entry: struct
  * space_reply. */
 struct client_operation client_space(const struct client *c, uint64_t ino);
 
-/* One of the changes above, by who holds the leases of `session` and ends them
- * by the reply's `applied`.  Runs with the same `origin` are applied once, in
- * whichever process; with a client of 0 each run has its own. */
+/* Sends one of the changes above on behalf of a lease session.  The caller
+ * invalidates its own cache from the reply's `applied`.  Runs with the same
+ * `origin` are applied only once, even from different processes.  If
+ * `origin.client` is 0, each run gets a new origin. */
 struct client_operation client_change_as(struct client_operation change,
 					 uint64_t session,
 					 struct origin origin);
 
 /*
- * What is said of data.
+ * Policies: pin, TTL, quota, replication and write type.
  */
 
 struct client_rule {
 	const char *path;
-	unsigned given;     /* GIVEN_PIN | ...: what of `rules` counts */
-	struct rules rules; /* zeros take back what was said */
-	uint64_t ttl_ms;    /* from now on, in place of rules.ttl_end_ms */
+	unsigned given; /* GIVEN_PIN | ...: which fields of `rules` to set */
+	struct rules rules; /* a zero clears that policy */
+	uint64_t ttl_ms;    /* relative to now; replaces rules.ttl_end_ms */
 };
 
-/* Says it of a path and all that lies below it, now and later: struct
- * set_rule_reply, with the rules that hold there then. */
+/* Sets policies on a path and on all present and future entries below it:
+ * struct set_rule_reply, with the policies now in effect there. */
 struct client_operation client_set_rule(const struct client_rule *r);
 
 /*
  * Mounts.
  */
 
-/* All of them: struct mounts_reply, without the secrets of their options. */
+/* Lists all mounts: struct mounts_reply.  Secret options are left out. */
 struct client_operation client_mounts(void);
 
 struct client_mount {
 	const char *path, *uri;
-	schema_mount_option_array options; /* secrets are sealed */
-	uint32_t uid, gid;                 /* who owns its files */
-	uint32_t umask;                    /* the permissions that they lack */
-	bool unchecked; /* else one key is listed first, which must succeed */
+	schema_mount_option_array options; /* secrets are encrypted */
+	uint32_t uid, gid;                 /* the owner of the mount's files */
+	uint32_t umask;                    /* permission bits to clear */
+	bool unchecked; /* skip the test listing that must otherwise succeed */
 };
 
-/* Mounts, or updates the options if that URI is mounted there already: struct
- * mount_reply.  -EBUSY: another one is mounted there. */
+/* Mounts a storage, or updates the options if the same URI is already mounted
+ * at the path: struct mount_reply.  Fails with -EBUSY if another URI is. */
 struct client_operation client_mount(const struct client_mount *m);
 
 enum client_given { CLIENT_UID = 1, CLIENT_GID = 2, CLIENT_UMASK = 4 };
 
 struct client_mount_update {
 	const char *path;
-	schema_mount_option_array options; /* to be set; secrets are sealed */
-	schema_str_array unset;            /* names of options that go */
-	bool replace;                      /* all others go too */
+	schema_mount_option_array options; /* to set; secrets are encrypted */
+	schema_str_array unset;            /* names of options to remove */
+	bool replace;                      /* remove all other options too */
 	unsigned given; /* CLIENT_UID | ...: which of these are set */
 	uint32_t uid, gid, umask;
-	bool unchecked; /* as of a mount */
+	bool unchecked; /* see struct client_mount */
 };
 
-/* Changes options of what is mounted at a path: struct update_mount_reply. */
+/* Changes the options of the mount at a path: struct update_mount_reply. */
 struct client_operation client_update_mount(
 	const struct client_mount_update *u);
 
-/* No reply to speak of.  -EINVAL: nothing is mounted there; -EBUSY: there are
- * mounts below it; -EINPROGRESS: its storage lacks changes. */
+/* The reply is empty.  Fails with -EINVAL if nothing is mounted at the path,
+ * -EBUSY if there are mounts below it, or -EINPROGRESS if the mount has
+ * unpersisted changes. */
 struct client_operation client_unmount(const char *path);
-/* The same, and those changes are given up. */
+/* The same, but discards unpersisted changes. */
 struct client_operation client_unmount_by_force(const char *path);
 
-/* Whether the under-storage of a mount answers right now; its error if not. */
+/* Tests whether the master can reach the storage of a mount.  Fails with the
+ * storage's error if it cannot. */
 struct client_operation client_probe(uint32_t mount);
-/* The same for one worker: struct worker_probe_reply. */
+/* The same test from one worker: struct worker_probe_reply. */
 struct client_operation client_worker_probe(uint32_t worker, uint32_t mount);
 
 /*
@@ -281,112 +290,117 @@ struct client_operation client_worker_probe(uint32_t worker, uint32_t mount);
  */
 
 struct client_load {
-	const char *path; /* all below it is loaded */
-	/* If there are any, they are loaded instead, and `path` is but a name
-	 * for them.  512 KiB at most. */
+	const char *path; /* loaded recursively */
+	/* If not empty, these are loaded instead, and `path` is only a label.
+	 * At most 512 KiB in total. */
 	schema_bytes_array paths;
-	bool verify; /* what was loaded is read again and compared */
+	bool verify; /* read the loaded data again and compare it */
 	struct load_options how;
 };
 
-/* Begins to load files into the workers' caches: struct submit_job_reply.
- * -EINVAL: it cannot go like that. */
+/* Starts a job that loads files into the workers' caches: struct
+ * submit_job_reply.  Fails with -EINVAL if the options are invalid. */
 struct client_operation client_load(const struct client_load *l);
 
-/* Begins to load names and attributes from under-storage, of a directory or
- * all below it: struct submit_job_reply. */
+/* Starts a job that loads the names and attributes of a directory from its
+ * storage: struct submit_job_reply. */
 struct client_operation client_load_metadata(const char *path, bool recursive);
 
 struct client_copy {
-	const char *from, *to; /* `to` is the copy itself */
+	const char *from, *to; /* `to` names the copy, not its parent */
 	enum write_type type;
-	bool replace; /* files that are there */
-	bool move;    /* each source goes when its copy is safe */
+	bool replace; /* overwrite existing files */
+	bool move;    /* remove each source once its copy is durable */
 
 	/* private */
 	schema_bytes words[COPY_JOB_WORDS];
 };
 
-/* Begins to have workers copy a file or a tree: struct submit_job_reply.  `c`
- * lives as long as its strings.  -EINVAL: the one lies in the other. */
+/* Starts a job in which workers copy a file or a tree: struct submit_job_reply.
+ * `c` must stay valid as long as its strings.  Fails with -EINVAL if one path
+ * is inside the other. */
 struct client_operation client_copy(struct client_copy *c);
 
-/* How one job goes, or each if `id` is 0: struct jobs_reply.  -ENOENT: that one
- * is not known, or not any more. */
+/* The progress of one job, or of all jobs if `id` is 0: struct jobs_reply.
+ * Fails with -ENOENT if the job is unknown or has been forgotten. */
 struct client_operation client_jobs(uint64_t id);
 
-/* What a job of client_load_metadata() has found that was not known so: struct
- * job_found_reply.  -ENOENT: that is forgotten. */
+/* The differences that a client_load_metadata() job has found: struct
+ * job_found_reply.  Fails with -ENOENT if the master no longer has them. */
 struct client_operation client_job_found(uint64_t id);
 
-/* No reply to speak of.  -ENOENT: no such job runs. */
+/* The reply is empty.  Fails with -ENOENT if no such job is running. */
 struct client_operation client_cancel_job(uint64_t id);
 
 /*
  * Workers and their caches.
  */
 
-/* All workers, those that are lost too: struct workers_reply. */
+/* Lists all workers, including lost ones: struct workers_reply. */
 struct client_operation client_workers(void);
 
-/* Drops what is cached below a path: struct free_reply.  -EBUSY: some of it is
- * pinned, and `force` was not given. */
+/* Evicts the cached data below a path: struct free_reply.  Fails with -EBUSY if
+ * some of it is pinned and `force` is false. */
 struct client_operation client_free_cached(const char *path, bool force);
 
-/* What a worker has of a file: struct explain_reply.  `now`: fails after two
- * seconds without an answer, and at once if the worker is known to be away. */
+/* Which parts of a file a worker has cached: struct explain_reply.  With `now`,
+ * times out after two seconds, and fails immediately if the worker is known to
+ * be unreachable. */
 struct client_operation client_explain(uint32_t worker, uint64_t id, bool now);
 
-/* A page of the old versions that a worker will drop: struct stale_reply.  It
- * keeps those `in_use`.  Fails soon if the worker is away. */
+/* Lists a page of the old versions that a worker is going to drop: struct
+ * stale_reply.  The worker keeps the versions in `in_use`.  Fails fast if the
+ * worker is unreachable. */
 struct client_operation client_stale(uint32_t worker, uint64_t from,
 				     const uint64_t *in_use, size_t n);
 
-/* What a worker says of itself: struct worker_report_reply. */
+/* The status of a worker: struct worker_report_reply. */
 struct client_operation client_worker_report(uint32_t worker);
 
-/* The files that were opened most in the last `last_ms`, `limit` of them and
- * 1,000 at most: struct busiest_reply. */
+/* The `limit` files (at most 1,000) that were opened most often in the last
+ * `last_ms`: struct busiest_reply. */
 struct client_operation client_busiest(uint32_t worker, uint64_t last_ms,
 				       uint32_t limit);
 
-/* Takes a worker out of what is cached, or `back`: struct decommission_reply.
- */
+/* Decommissions a worker, or with `back` returns it to service: struct
+ * decommission_reply. */
 struct client_operation client_decommission(uint32_t worker, bool back);
-/* What copies are missing: struct replication_reply. */
+/* Reports missing replicas: struct replication_reply. */
 struct client_operation client_replication(void);
-/* The same, after blocks are moved to their homes, so many bytes a second, or
- * 0: no more. */
+/* The same, but first starts moving blocks to their home workers at `rate`
+ * bytes per second.  A rate of 0 stops the moving. */
 struct client_operation client_rebalance(uint64_t rate);
 
-/* How comparing what is cached with its checksums goes: struct scrub_reply.
- * `start`: it is begun first where it is not under way, at `rate` bytes a
- * second for each directory, or, if that is 0, as configured. */
+/* The progress of a scrub, which verifies cached data against its checksums:
+ * struct scrub_reply.  `start` first starts one in each cache directory that
+ * has none, at `rate` bytes per second each, or the configured rate if 0. */
 struct client_operation client_scrub(uint32_t worker, bool start,
 				     uint64_t rate);
 
-/* Compares a worker's index with its files, and lists these: struct
- * fsck_store_reply.  `at` is 0, and then `next` of the reply before, which only
- * goes on with the list. */
+/* Compares a worker's index with its cache files, and lists the files: struct
+ * fsck_store_reply.  Pass 0 as `at` first, and then the previous reply's
+ * `next`.  Only the first call compares; later calls continue the list. */
 struct client_operation client_fsck_store(uint32_t worker, uint64_t at);
 
-/* What the master thinks that a worker holds: struct holdings_reply with `ids`.
- * `at` is 0, and then `next` of the reply before. */
+/* Lists the files that a worker has according to the master: struct
+ * holdings_reply with `ids`.  Pass 0 as `at` first, and then the previous
+ * reply's `next`. */
 struct client_operation client_holdings(uint32_t worker, uint64_t at);
 
-/* What of these files, which a worker holds, the master thinks otherwise:
- * struct holdings_reply with `gone` and `untold`. */
+/* Compares files that a worker really has with the master's records: struct
+ * holdings_reply with `gone` and `untold`. */
 struct client_operation client_compare_holdings(uint32_t worker,
 						const uint64_t *ids, size_t n);
 
 /*
- * Users of the faces and their tokens, as wire/users.h tells it.
+ * Gateway users and their tokens; see wire/users.h.
  */
 
-/* All of them, unless their change is `known`: struct users_reply. */
+/* Lists all users, unless the list is still at revision `known`: struct
+ * users_reply. */
 struct client_operation client_users(uint64_t known);
 
-/* Adds, changes or removes one: struct set_user_reply. */
+/* Adds, changes or removes a user: struct set_user_reply. */
 struct client_operation client_set_user(enum user_deed deed, uint32_t given,
 					const struct user_info *user);
 
@@ -394,107 +408,108 @@ struct client_operation client_set_user(enum user_deed deed, uint32_t given,
 struct client_operation client_set_token(enum token_deed deed, const char *user,
 					 uint64_t number, uint64_t life_ms);
 
-/* How long it still lasts: struct token_reply. */
+/* The remaining lifetime of a token: struct token_reply. */
 struct client_operation client_token(const char *user, uint64_t number);
 
 /*
- * Locality, as wire/gateways.h has it.
+ * Data locality for gateways; see wire/gateways.h.
  */
 
 struct client_gateway {
-	const char *address; /* where it serves WebHDFS */
+	const char *address; /* of its WebHDFS server */
 	const char *host;
-	const char *socket; /* of the worker that may be beside it */
+	const char *socket; /* of the worker on the same host, if any */
 	schema_str_array ips;
-	uint32_t worker; /* as the last announcement was answered */
+	uint32_t worker; /* from the reply to the last announcement */
 };
 
-/* Keeps a face known for a second: struct announce_face_reply.  It waits for a
- * master until it is cancelled. */
+/* Registers a gateway with the master for about a second: struct
+ * announce_face_reply.  Waits for a master until it is cancelled. */
 struct client_operation client_announce_gateway(
-	const struct client_gateway *face);
+	const struct client_gateway *gateway);
 
-/* Where a client that has come from the numeric address `from` to a face shall
- * read a version, or write if `id` is 0: struct choose_face_reply. */
+/* Chooses the gateway at which an HTTP client should read version `id`, or
+ * write if `id` is 0: struct choose_face_reply.  `from` is that client's
+ * numeric address, and `asked` is the gateway that it has contacted. */
 struct client_operation client_choose_gateway(
 	const struct client_gateway *asked, const char *from, uint64_t id,
 	uint64_t offset);
 
-/* Who has `n` blocks from `first` on, BLOCK_HOSTS_BLOCKS at most, or will cache
- * them: struct block_hosts_reply. */
+/* The hosts that cache, or would cache, `n` blocks starting at `first`: struct
+ * block_hosts_reply.  `n` is at most BLOCK_HOSTS_BLOCKS. */
 struct client_operation client_block_hosts(uint64_t id, uint32_t first,
 					   uint32_t n);
 
 /*
- * The master itself.
+ * Masters.
  */
 
-/* The address of the master that leads: struct leader_reply. */
+/* The address of the leader: struct leader_reply. */
 struct client_operation client_leader(void);
 
-/* All masters, as the one that is asked knows them: struct quorum_reply. */
+/* Lists all masters, as the answering master sees them: struct quorum_reply. */
 struct client_operation client_quorum(void);
 
-/* A master that runs at an address becomes a member: struct join_reply. */
+/* Adds the master running at `address` to the quorum: struct join_reply. */
 struct client_operation client_add_master(uint64_t id, const char *address);
 
-/* `master`: its address, or its id in hexadecimal.  It is a member no more:
- * struct remove_member_reply.  -ENOENT: it was none; -EBUSY: those that would
- * be left could not go on. */
+/* Removes a master from the quorum: struct remove_member_reply.  `master` is
+ * its address, or its id in hexadecimal.  Fails with -ENOENT if it is not a
+ * member, or -EBUSY if the remaining masters could not form a majority. */
 struct client_operation client_remove_master(const char *master);
 
-/* That master leads from now on, or any other if it is "": struct
- * hand_over_reply.  -ENOENT: there is none that votes. */
+/* Transfers leadership to `master`, or to any other master if it is "": struct
+ * hand_over_reply.  Fails with -ENOENT if there is no such voting member. */
 struct client_operation client_hand_over(const char *master);
 
 /* Reports the masters' format, after finalizing the upgrade if that is asked
  * for and all masters are ready: struct upgrade_reply. */
 struct client_operation client_upgrade(bool finalize);
 
-/* Takes a checkpoint, of which a backup is made: struct backup_reply.  -EACCES
+/* Takes a checkpoint for a backup: struct backup_reply.  Fails with -EACCES
  * without the cluster key. */
 struct client_operation client_backup(void);
 
-/* Bytes of that checkpoint, by its index: struct checkpoint_reply, and up to
- * `len` in `to`, which must stay until the answer is there; fewer only at the
- * end, and 1 MiB at most.  -ENOENT: it is there no more. */
+/* Reads up to `len` bytes, at most 1 MiB, of the checkpoint with that index:
+ * struct checkpoint_reply.  `to` must stay valid until the reply.  The read is
+ * short only at the end.  Fails with -ENOENT if the checkpoint is gone. */
 struct client_operation client_checkpoint(uint64_t index, uint64_t offset,
 					  void *to, uint32_t len);
 
-/* What it says of the cluster: struct report_reply. */
+/* The status of the cluster: struct report_reply. */
 struct client_operation client_report(void);
 
-/* Entries of the journal behind number `after`, as JSON: struct
- * journal_dump_reply. */
+/* The journal entries after index `after`, as JSON: struct journal_dump_reply.
+ */
 struct client_operation client_journal(uint64_t after);
 
-/* Compares the trees of all masters: struct compare_reply. */
+/* Compares the namespaces of all masters: struct compare_reply. */
 struct client_operation client_compare_masters(void);
 
-/* Checks the tree and the checkpoints on disk: struct fsck_tree_reply. */
+/* Checks the namespace and the checkpoints on disk: struct fsck_tree_reply. */
 struct client_operation client_fsck_tree(void);
 
 /*
- * Any process; client_run() asks the master.
+ * Operations that every process serves.  client_run() sends them to the leader.
  */
 
-/* What it has counted, as Prometheus has it: struct metrics_reply. */
+/* The process's metrics in Prometheus format: struct metrics_reply. */
 struct client_operation client_metrics(void);
 
-/* What it logs: struct log_level_reply.  `level` is set first unless it is
- * NULL, of one module, or of all if that is NULL. */
+/* The log levels: struct log_level_reply.  If `level` is not NULL, first sets
+ * it for `module`, or for all modules if `module` is NULL. */
 struct client_operation client_log_level(const char *module, const char *level);
 
-/* The last `limit` lines of its log, or with 0 all that it has kept: struct
- * log_lines_reply.  -EACCES without the cluster key. */
+/* The last `limit` log lines, or all buffered lines if `limit` is 0: struct
+ * log_lines_reply.  Fails with -EACCES without the cluster key. */
 struct client_operation client_log_lines(uint32_t limit);
 
-/* Its configuration: struct settings_reply.  -EACCES without the cluster key.
- */
+/* The process's configuration: struct settings_reply.  Fails with -EACCES
+ * without the cluster key. */
 struct client_operation client_settings(void);
 
-/* One of these four, asked of a worker.  It fails after two seconds without an
- * answer, and at once if the worker is known to be away. */
+/* Directs one of these four operations to a worker.  It times out after two
+ * seconds, and fails immediately if the worker is known to be unreachable. */
 struct client_operation client_of_worker(uint32_t worker,
 					 struct client_operation operation);
 
@@ -504,11 +519,11 @@ struct client_operation client_of_worker(uint32_t worker,
 
 struct client_operation {
 	const struct rpc_method *method;
-	uint32_t worker; /* who is asked; 0: the master */
-	bool now;        /* a worker that does not answer at once fails it */
-	bool endless;    /* it waits for a master until it is cancelled */
-	bool changes;    /* the tree: the request begins with its origin */
-	void *data;      /* where raw bytes of the answer go; or NULL */
+	uint32_t worker; /* the server; 0: the leader */
+	bool now;        /* fail fast if the worker does not reply */
+	bool endless;    /* wait for a master until cancelled */
+	bool changes;    /* a mutation: the request starts with its origin */
+	void *data;      /* buffer for the reply's raw payload, or NULL */
 	size_t data_len;
 	union {
 		struct origin origin;

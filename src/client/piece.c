@@ -1,16 +1,20 @@
 /*
- * When all goes well: the worker that serves the block is asked, and its answer
- * goes straight to the reader's buffer.
+ * Reads a range of one block from a worker, and sends a hedged read to a second
+ * worker if the first is slow.
  *
- * If nothing comes for longer than such reads usually take
- * (core/policy/latency.h), a second worker is asked for what it has, with a
- * buffer of its own: a copy, or who would stand in for the home.  Who answers
- * first wins, and the other call is cancelled; only then the second one's bytes
- * are copied.  Where he has nothing the first is waited for, as long as it
- * takes.
+ * The primary request goes to the worker that serves the block.  Its reply is
+ * received directly into the reader's buffer.
  *
- * A home that has said nothing since it was asked last is not asked first: see
- * peer_is_mute().
+ * If no data arrives within the usual latency of such reads
+ * (core/policy/latency.h), a hedged request goes to a worker that has a
+ * replica, or that would replace the home worker.  That worker returns only
+ * cached data, which is received into a separate buffer.  The first reply wins
+ * and the other call is cancelled.  The hedge's data is copied to the reader's
+ * buffer only after the primary call has ended.  If the hedge finds nothing
+ * cached, the read waits for the primary request without a time limit.
+ *
+ * If the home worker has been silent since an earlier request (peer_is_mute()),
+ * the hedged request is sent first.
  */
 #include "client/piece.h"
 
@@ -22,25 +26,29 @@
 #include "client/internal.h"
 #include "runtime/metrics.h"
 
-#define UNKNOWN_MS 50 /* until enough were counted */
+/* The delay before a hedged read, for short reads; longer reads scale it. */
+#define UNKNOWN_MS 50 /* until there are enough latency samples */
 #define LATE_LEAST 10
 #define LATE_MOST  75
-#define LOOK_MS    10  /* for a sign of life */
-#define AGAIN_MS   100 /* then it is looked again */
+#define LOOK_MS    10  /* the wait for the reply to a ping */
+#define AGAIN_MS   100 /* between checks while no hedge can be sent */
 
-#define SHORT (128u << 10) /* bytes of a read */
+/* Read sizes in bytes that separate the three latency classes. */
+#define SHORT (128u << 10)
 #define LONG  (1u << 20)
 
-#define BUNDLED (512u << 10) /* bytes of a read that shares a request */
+#define BUNDLED (512u << 10) /* reads up to this size may share a frame */
 
-#define SECOND_ALONE_MS 1000 /* then the first is asked, at all events */
+/* If the hedge was sent first and takes this long, the primary request is sent
+ * even if the hedge budget is exhausted. */
+#define SECOND_ALONE_MS 1000
 
 struct second {
 	struct cluster_call call;
-	struct piece *piece; /* NULL: the first has answered before */
+	struct piece *piece; /* NULL if the primary request has won */
 	struct client *client;
 	uint64_t asked_ms;
-	bool beside; /* the first, and paid for by the budget */
+	bool beside; /* duplicates the primary, and is charged to the budget */
 	char *buf;
 	uint32_t len;
 };
@@ -71,7 +79,7 @@ static struct block_id piece_block(const struct piece *p)
 	};
 }
 
-/* Reads that are about as long: which of client.latency. */
+/* The size class of the read: an index into client.latency. */
 static unsigned piece_kind(const struct piece *p)
 {
 	return p->wanted <= SHORT ? 0 : p->wanted <= LONG ? 1 : 2;
@@ -93,8 +101,9 @@ static uint32_t *cached_slot(const struct piece *p)
 	return &c->cached_blocks[block_hash(p) % ARRAY_SIZE(c->cached_blocks)];
 }
 
-/* A worker reads ahead by the order of reads, so those of a block keep to one
- * connection.  Once it is cached they take all in turn. */
+/* Chooses the connection.  A worker's read-ahead depends on the order of reads,
+ * so all reads of a block use one connection.  Once the block is cached, reads
+ * are spread over all connections. */
 static uint32_t piece_lane(const struct piece *p)
 {
 	if (*cached_slot(p) != block_hash(p))
@@ -103,9 +112,9 @@ static uint32_t piece_lane(const struct piece *p)
 	return (uint32_t)(p->client->cached_bytes / CLIENT_READ_MAX);
 }
 
-/* ---- the end ---- */
+/* ---- completion ---- */
 
-/* Nobody is being asked any more. */
+/* No request may be in flight. */
 static void piece_end(struct piece *p, int code, const struct err *err)
 {
 	loop_timer_stop(&p->late);
@@ -142,7 +151,8 @@ static void count_answer(struct piece *p, struct cluster_call *call,
 	*cached_slot(p) = reply->rest_cached ? block_hash(p) : 0;
 	if (reply->rest_cached && p->offset >= CLIENT_READ_MAX / 2)
 		p->cached_by = call->worker;
-	/* Who has it from another worker may be there to pass it on. */
+	/* A worker that got the block from another worker may be relaying it in
+	 * a chain broadcast, so it still counts as a replica. */
 	if (call == &p->first)
 		cluster_told(call, &reply->copies, reply->waits,
 			     reply->source != SOURCE_UFS);
@@ -152,10 +162,10 @@ static void count_answer(struct piece *p, struct cluster_call *call,
 	metric_add(read_bytes[reply->source], bytes);
 }
 
-/* ---- the first worker ---- */
+/* ---- the primary request ---- */
 
-/* The first read of all is cut before the size of a block is known; so it is
- * cut again here. */
+/* A client's first read is split before the block size is known, so the length
+ * is limited again here. */
 static void prepare_first(struct cluster_call *call)
 {
 	struct piece *p = container_of(call, struct piece, first);
@@ -195,7 +205,7 @@ static void ask_first(struct piece *p)
 	start_late(p);
 }
 
-/* Nothing writes to the reader's buffer any more. */
+/* The primary call has ended, and no longer writes to the reader's buffer. */
 static void take_second(struct piece *p)
 {
 	struct second *s = p->second;
@@ -238,7 +248,7 @@ static void on_first(struct cluster_call *call, int code, const void *reply)
 	piece_came(p, call->pending.data_got);
 }
 
-/* ---- the second ---- */
+/* ---- the hedged request ---- */
 
 static void note_asked(struct piece *p, uint32_t worker)
 {
@@ -251,7 +261,7 @@ static void note_asked(struct piece *p, uint32_t worker)
 		p->asked[p->n_asked++] = worker;
 }
 
-/* Whether there is somebody to ask, and it may be done. */
+/* Returns false if no worker is left to try, or the budget is exhausted. */
 static bool ask_second(struct piece *p)
 {
 	struct client *c = p->client;
@@ -294,7 +304,7 @@ static bool ask_second(struct piece *p)
 	return true;
 }
 
-/* Who was asked has nothing, or is not there. */
+/* The hedge's worker does not have the data cached, or is unreachable. */
 static void second_failed(struct piece *p, int code, const struct err *err)
 {
 	p->second = NULL;
@@ -330,7 +340,7 @@ static void on_second(struct cluster_call *call, int code, const void *reply)
 		second_failed(p, code, &err);
 }
 
-/* ---- when it takes long ---- */
+/* ---- detecting a slow read ---- */
 
 static size_t piece_progress(const struct piece *p)
 {
@@ -345,7 +355,7 @@ static void start_timer(struct piece *p, uint64_t ms)
 	loop_timer_start(p->client->loop, &p->late, ms, on_late);
 }
 
-/* What is long may wait longer. */
+/* Larger reads get a longer delay. */
 static void start_late(struct piece *p)
 {
 	const unsigned longer = 2 * piece_kind(p);
@@ -358,7 +368,7 @@ static void start_late(struct piece *p)
 		start_timer(p, ms < least ? least : ms > most ? most : ms);
 }
 
-/* The one that was asked instead takes long too. */
+/* The hedge was sent in place of the primary request, and is slow too. */
 static void ask_first_beside(struct piece *p)
 {
 	struct client *c = p->client;
@@ -371,8 +381,9 @@ static void ask_first_beside(struct piece *p)
 		start_late(p);
 }
 
-/* Of one that is there, and busy or waiting itself, only what costs little is
- * asked of others too; and nothing of one that gets it from others. */
+/* Whether to hedge.  If the primary worker responds to pings, it is only busy
+ * or waiting for data.  Then only short reads are hedged, and only if that
+ * worker is the home worker, since any other may be fetching from its peers. */
 static bool is_worth_it(const struct piece *p, const struct peer *first)
 {
 	const struct worker_set *live = &p->client->cluster.set.live;
@@ -391,8 +402,8 @@ static void on_late(struct timer *t)
 		start_late(p);
 		return;
 	}
-	/* If it was us who stood still, the answer is read now; and who is
-	 * there answers the ping. */
+	/* First ping the worker and wait briefly.  If this process was the one
+	 * that stalled, the reply is read during that wait. */
 	peer = peer_set_get(&p->client->cluster.set, p->first.worker);
 	if (!p->looked) {
 		p->looked = true;
@@ -408,9 +419,9 @@ static void on_late(struct timer *t)
 	}
 }
 
-/* ---- the piece ---- */
+/* ---- starting and cancelling ---- */
 
-/* What it still lacks. */
+/* Requests the bytes that are still missing. */
 static void piece_ask(struct piece *p)
 {
 	const struct peer_set *set = &p->client->cluster.set;

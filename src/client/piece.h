@@ -1,7 +1,7 @@
 /*
- * A piece of a read: bytes of one block, from whoever serves it.  If that takes
- * longer than such reads usually do, another worker is asked too, and the first
- * answer counts (piece.c).
+ * Reads a byte range within one block (a piece of a larger read) from the
+ * worker that serves the block.  If the read takes longer than usual, a hedged
+ * read is sent to another worker, and the first reply wins.
  */
 #pragma once
 
@@ -9,11 +9,11 @@
 
 struct client;
 
-#define PIECE_ASKED 3 /* workers, at most */
+#define PIECE_ASKED 3 /* the most workers that one request is sent to */
 
 struct piece {
-	/* Set by the caller, whose memory it is until `done`, which comes once
-	 * and not before piece_start() returns. */
+	/* Set by the caller, which keeps the struct valid until `done`.  `done`
+	 * is called once, and never before piece_start() returns. */
 	struct client *client;
 	void *owner;
 	uint64_t file, offset;
@@ -23,25 +23,28 @@ struct piece {
 	void (*done)(struct piece *p, int code, const struct err *err);
 
 	size_t got;
-	uint32_t cached_by; /* As struct client_read has it. */
+	uint32_t cached_by; /* see struct client_read */
 
 	/* private */
-	uint32_t wanted; /* bytes behind `got`, by who is being asked */
+	uint32_t wanted; /* length of the request in flight, from `got` on */
 	bool cancelled;
-	bool came_wrong; /* From then on the worker checks, not we. */
+	/* A checksum did not match.  From now on the worker verifies the data,
+	 * instead of the client. */
+	bool came_wrong;
 	struct cluster_call first;
 	bool first_asked;
-	uint64_t first_ms;     /* then */
-	struct second *second; /* NULL: nobody else is being asked */
-	bool second_won;       /* the end of `first` is awaited */
-	uint32_t asked[PIECE_ASKED];
+	uint64_t first_ms;     /* when the primary request was sent */
+	struct second *second; /* NULL if no hedged read is in flight */
+	bool second_won;       /* waiting for the cancelled primary to end */
+	uint32_t asked[PIECE_ASKED]; /* workers tried so far */
 	unsigned n_asked;
 	struct timer late;
-	size_t late_got; /* bytes that had come when it was started */
-	bool looked;     /* it was late, and a moment later still is */
+	size_t late_got; /* bytes received when the timer was started */
+	bool looked;     /* the timer has fired once without progress */
 };
 
-/* How much of `len` bytes one piece may have: not across blocks. */
+/* How many of the `len` bytes at `offset` fit into one piece.  A piece never
+ * crosses a block boundary. */
 uint32_t piece_len(const struct client *c, uint64_t offset, size_t len);
 void piece_start(struct piece *p);
 void piece_cancel(struct piece *p);

@@ -1,6 +1,7 @@
 /*
- * Runs operations: asks the master or a worker, as often as it takes
- * (cluster/), or a process at an address, once.
+ * Sends an operation (client/operations.h) to the cluster.  client_run() sends
+ * it to the leader or a worker, with retries.  client_run_at() sends it once to
+ * the process at a given address.
  */
 
 #include <stddef.h>
@@ -8,9 +9,10 @@
 #include "client/internal.h"
 #include "client/operations.h"
 
-#define NOW_MS 2000 /* for an answer "now" */
+#define NOW_MS 2000 /* timeout of an operation that must fail fast */
 
-/* Every request that changes the tree begins as `request.origin` does. */
+/* Every mutating request starts with its origin, so client_run() can set it
+ * through `request.origin`. */
 #define ORIGIN_IS_FIRST(name) \
 	_Static_assert(offsetof(struct name##_request, origin) == 0, #name)
 

@@ -1,3 +1,5 @@
+/* Polls the master until a change has been persisted to its storage. */
+
 #include "client/storage_wait.h"
 
 #include <errno.h>
@@ -10,7 +12,8 @@ struct client_operation storage_wait_ask(const struct storage_wait *w,
 	return client_persist((struct client_at){ id, "" }, false, w->since);
 }
 
-/* Other errnos would mislead a program that closes a file, as ENODATA does. */
+/* Maps a storage error to one that close() may return.  Other values, such as
+ * ENODATA, would mislead the program. */
 static int code_of_trouble(uint32_t trouble)
 {
 	switch (trouble) {
@@ -44,6 +47,7 @@ int storage_wait_judge(const struct client *c, struct storage_wait *w, int code,
 	if (!r->trouble || now_ms - w->troubled_ms < c->cluster.o.wait_ms)
 		return -EINPROGRESS;
 	return err_set(err, code_of_trouble(r->trouble),
-		       "it is cached, but not in its storage yet: %.*s",
+		       "the change is in the cache, but could not be persisted "
+		       "to its storage yet: %.*s",
 		       (int)r->why.len, r->why.ptr);
 }

@@ -1,28 +1,31 @@
 /*
- * Waiting until a storage has a change, for the write types that do.
+ * Waits until a change has been persisted to its storage, as the synchronous
+ * write types require.
  *
- * The caller runs storage_wait_ask() and gives the result to
- * storage_wait_judge(), until that says something else than -EINPROGRESS.
+ * The caller runs the operation from storage_wait_ask() and passes the result
+ * to storage_wait_judge().  It repeats this while that returns -EINPROGRESS.
  */
 #pragma once
 
 #include "client/operations.h"
 
-/* Zeroed at first. */
+/* Initialize to zero. */
 struct storage_wait {
 	uint64_t since;
-	uint64_t troubled_ms; /* since when the storage fails; 0: it does not */
+	uint64_t troubled_ms; /* when the storage began to fail, or 0 */
 };
 
-/* `id`: any id of the file. */
+/* `id` is the id of any version of the file. */
 struct client_operation storage_wait_ask(const struct storage_wait *w,
 					 uint64_t id);
 
 /*
- * 0: the storage has it, or the file was removed.  -EINPROGRESS: ask again.
- * -EEXIST or ERR_CHANGED: another writer has the name in the storage.  A
- * storage that has failed for as long as a missing role is waited for gives its
- * own error, and persisting goes on.  `err` is that of the call.
+ * `code`, `reply` and `err` are the result of the call.  Returns:
+ * 0: the change is persisted, or the file was removed.
+ * -EINPROGRESS: poll again.
+ * -EEXIST or ERR_CHANGED: another writer has taken the name in the storage.
+ * The storage's own error, once it has been failing for the client's `wait_ms`.
+ * The cluster then keeps trying to persist the change.
  */
 int storage_wait_judge(const struct client *c, struct storage_wait *w, int code,
 		       const struct persist_reply *reply, struct err *err);

@@ -1,115 +1,130 @@
 /*
- * Writes one file: edits go to workers as a draft (wire/drafts.h), and a commit
- * makes a version of them, which all can read.
+ * Writes one file.  Writes, truncations and hole punches (together: edits) are
+ * sent to workers, which hold them as a draft (wire/drafts.h).  A commit turns
+ * the draft into a new version of the file, which every client can read.
  *
- * All that a writer has accepted lies with workers or in its `memory`.  If that
- * outlives the process, the next one goes on there, wherever this one was
- * killed.  Once bytes are lost, all further operations fail with -EIO.  After
- * any other failure what was accepted is still there, and can be committed.
+ * Every accepted edit is either on a worker or in the writer's `memory`.  If
+ * that memory outlives the process, the next process can resume the writer, no
+ * matter when this one was killed.  Once data has been lost, all further
+ * operations fail with -EIO.  After any other failure the accepted edits are
+ * intact, and can still be committed.
  *
- * On the client's loop.
+ * Call all functions on the client's loop.
  */
 #pragma once
 
 #include "client/client.h"
 
-/* Pages of it that a short file does not need stay untouched. */
+/* The size of a writer's memory.  A small file touches only a few pages. */
 #define WRITER_MEMORY (4 << 20)
-#define WRITER_HEAD   4096
+/* The leading part of that memory, which holds the writer's state. */
+#define WRITER_HEAD 4096
 
+/* From this file size on, background commits limit write-back. */
 #define WRITER_LARGE (UINT64_C(16) << 20)
 
 struct writer;
 
 struct writer_options {
-	void *memory; /* WRITER_MEMORY bytes, of any content; NULL: its own */
+	/* WRITER_MEMORY bytes, uninitialized.  NULL: the writer allocates them.
+	 */
+	void *memory;
 	/* From client_create() or client_plan_write(); both are copied. */
 	const struct attr *attr;
 	const struct write_plan *plan;
-	uint64_t session; /* of the caller's leases, or 0 */
-	/* It begins empty, and the first commit, which is made even if nothing
-	 * was written, replaces whatever version there is. */
+	uint64_t session; /* the caller's lease session, or 0 */
+	/* Start with an empty file, as O_TRUNC does.  The first commit replaces
+	 * any existing version, and is made even if nothing was written. */
 	bool anew;
-	/* The file is new and waits for a first commit, which is made even if
-	 * nothing was written, unless another host has made one. */
+	/* The file was just created.  The first commit is made even if nothing
+	 * was written, unless another host has committed the file. */
 	bool created;
-	/* It replaces a writer of which writer_owes_storage() is true. */
+	/* This writer replaces one for which writer_owes_storage() is true. */
 	bool owes_storage;
 };
 
 struct writer *writer_new(struct client *c, const struct writer_options *o);
-/* Goes on in the memory of a writer of a process that has ended; NULL if that
- * is of another layout. */
+/* Resumes a writer from the memory that an earlier process left behind.
+ * Returns NULL if the memory has a different layout. */
 struct writer *writer_resume(struct client *c, void *memory);
-/* No operation is under way.  What is not committed is given up, and the memory
- * is the caller's again at once. */
+/* No operation may be in progress.  Uncommitted edits are discarded.  The
+ * caller may reuse the memory at once. */
 void writer_close(struct writer *w);
 
-/* Before the process ends: workers are told at once of the writers that were
- * closed, and need not keep room for them.  `done` comes later. */
+/* Call before the process exits.  Reports closed writers to their workers
+ * immediately, so that these can free the space.  `done` is called later. */
 void writers_finish(struct client *c, void (*done)(void *owner), void *owner);
 
-/* The capacity of the smallest worker that takes writes, in bytes.  0: none is
- * known yet, and the master is asked. */
+/* The capacity in bytes of the smallest worker that accepts writes.  Returns 0
+ * if no worker is known yet, and then requests the list from the master. */
 uint64_t writers_least_capacity(struct client *c);
 
 uint64_t writer_length(const struct writer *w);
-/* The id of the version that it began with, or has committed last. */
+/* The id of the version that the writer last committed, or started from. */
 uint64_t writer_version(const struct writer *w);
-/* Whether a commit has anything to do. */
+/* Whether a commit would have any work to do. */
 bool writer_is_dirty(const struct writer *w);
-/* Whether it has edits that are not known to be committed. */
+/* Whether the writer has edits that are not known to be committed. */
 bool writer_has_edits(const struct writer *w);
 /* Whether the next commit will wait for the storage, even without edits. */
 bool writer_owes_storage(const struct writer *w);
-/* Whether all its uncommitted edits are WRITER_APPEND. */
+/* Whether all uncommitted edits are WRITER_APPEND. */
 bool writer_only_appends(const struct writer *w);
-/* Whether it has edits that may be committed though the program has not asked:
- * appends, and any edits of a new file.  A file that is being replaced or
- * changed in place keeps its old content.  `upgraded`: of the write plan. */
+/* Whether the writer has edits that may be committed before the program calls
+ * fsync or close: appends, and any edits of a new file.  A file that is being
+ * replaced or modified in place must keep its old content until then.
+ * `upgraded` is the write plan's field of that name. */
 bool writer_may_commit_in_background(const struct writer *w, bool upgraded);
 
 enum writer_verb {
 	WRITER_WRITE, /* `len` bytes of `buf` at `offset`, 1 MiB at most */
-	/* The same at the end, which `offset` is.  If another host has
-	 * committed meanwhile, they come behind what it has written. */
+	/* The same, where `offset` is the end of the file.  If another host
+	 * commits in the meantime, the data is placed after that host's. */
 	WRITER_APPEND,
-	WRITER_RESIZE, /* to `offset` */
-	WRITER_ZERO,   /* `len` bytes at `offset` */
-	WRITER_READ,   /* into `buf`; short only at the end */
-	/* Ends when all before it is as safe as the write type says.  If
-	 * another host has committed meanwhile, the edits are laid over its
-	 * version.  Of a file that was removed nothing is committed, and that
-	 * is no error; -ESTALE if it was changed in its storage. */
+	WRITER_RESIZE, /* sets the length to `offset` */
+	WRITER_ZERO,   /* zeroes `len` bytes at `offset` */
+	WRITER_READ,   /* into `buf`; short only at the end of the file */
+	/* Completes when all earlier edits are as durable as the write type
+	 * requires.  If another host has committed in the meantime, the edits
+	 * are merged into its version.  If the file was removed, nothing is
+	 * committed and the result is 0.  Fails with -ESTALE if the file was
+	 * changed directly in its storage. */
 	WRITER_COMMIT,
-	/* Ends when workers have all before it.  During its `done` only the
-	 * first WRITER_HEAD bytes of the memory matter. */
+	/* Completes when the workers have all earlier edits.  During `done`,
+	 * the caller may discard the memory after the first WRITER_HEAD bytes.
+	 */
 	WRITER_SHED,
 };
 
-/* The caller's memory until `done`. */
+/* The caller owns this struct, and keeps it valid until `done` is called. */
 struct writer_op {
 	enum writer_verb verb;
 	uint64_t offset, len;
-	void *buf; /* what is written is copied before writer_run() returns */
-	uint64_t mtime_ns; /* of a commit; 0: now */
-	/* Of a commit, from locks_session(): if these locks are lost, so is all
-	 * that is not committed. */
+	void *buf; /* data to write is copied before writer_run() returns */
+
+	/* The next four fields are for WRITER_COMMIT only. */
+	uint64_t mtime_ns; /* 0: the current time */
+	/* From locks_session().  If these locks are lost, all uncommitted edits
+	 * are lost too. */
 	uint64_t lock_session;
-	/* Of a commit: a wait for the storage is left to the next one, so that
-	 * the file can get its name in between. */
+	/* Leave the wait for the storage to the next commit, so that the file
+	 * can be renamed in between. */
 	bool storage_later;
-	/* Of a commit that the program has not asked for.  From WRITER_LARGE on
-	 * the storage gets appends at a limited rate, and other files not at
-	 * all, until a commit without this.  It may end without a version. */
+	/* The program has not requested this commit.  For a file of at least
+	 * WRITER_LARGE bytes, appends are then persisted at a limited rate and
+	 * other changes not at all, until the next explicit commit.  A
+	 * background commit may complete without creating a version. */
 	bool background;
-	/* `result`: bytes, 0, or -ENOSPC, -EDQUOT, -EFBIG, -ETIMEDOUT, -EIO.
-	 * May come before writer_run() returns, and may close the writer. */
+
+	/* `result` is a byte count, 0, or -ENOSPC, -EDQUOT, -EFBIG, -ETIMEDOUT
+	 * or -EIO.  May be called before writer_run() returns, and may close
+	 * the writer. */
 	void (*done)(struct writer_op *op, ssize_t result);
 
-	/* Of a commit, during `done`, also if it fails later: the master's
-	 * answer, NULL if it made no version; whether that has bytes of another
-	 * host. */
+	/* Results of a commit.  They are valid during `done`, even if a later
+	 * step failed.  `committed` is the master's reply, or NULL if no
+	 * version was created.  `merged`: that version includes another host's
+	 * data. */
 	const struct commit_reply *committed;
 	bool merged;
 	struct err err;
@@ -119,5 +134,6 @@ struct writer_op {
 	void *state;
 };
 
-/* Any number may be under way, and take effect in the order of these calls. */
+/* Queues an operation.  Any number may be in progress, and they take effect in
+ * call order. */
 void writer_run(struct writer *w, struct writer_op *op);

@@ -1,17 +1,18 @@
 /*
- * Calls that are tried again.
+ * Sends a call to a master or a worker, and retries it while the server is
+ * unavailable.
  *
- * When all goes well: find_server() chooses who is asked, the request is sent
- * and answered.  The set of workers is waited for first if it is not known.
+ * attempt() chooses the server and sends the request.  A call to a worker first
+ * waits for the worker set if that is not known yet.
  *
- * Who should answer may be missing (is_missing()).  Then the set of workers is
- * learned anew, or the worker is tried by another address, or the call waits
- * until it is known which master leads (masters.c); between two attempts are
- * pauses that grow.  All of that takes `wait_ms` of the cluster at most.  A
- * worker that turns out to be away loses its calls to the others that can
- * answer them (cluster_move_calls()), and so does a master when another leads.
+ * If the server is unavailable (is_missing()), the call refreshes the worker
+ * set, tries another address of the worker, or waits until the leader is known
+ * (masters.c).  Attempts are separated by exponential backoff, and take at most
+ * the cluster's `wait_ms` in total.  When a worker becomes unreachable, its
+ * calls move to other workers that can serve them (cluster_move_calls()).  When
+ * the leader changes, calls move to the new leader.
  *
- * Any other answer, a refusal too, is the caller's.
+ * Any other reply, including an error, is passed to the caller.
  */
 #include "cluster/call.h"
 
@@ -25,16 +26,17 @@
 #include "base/mem.h"
 #include "cluster/cluster.h"
 
-#define LOG_MODULE "client" /* for who asks by `admin log-level` */
+#define LOG_MODULE "client" /* the name in `admin log-level` */
 #include "runtime/log.h"
 
 #define RETRY_FIRST_MS 10
 #define RETRY_MAX_MS   500
-#define RETRY_NEAR_MS  200  /* of a worker: others have what it has */
-#define VAIN_MS        5000 /* after a wait in vain the next ones are ... */
-#define SHORT_WAIT_MS  1000 /* ... that long */
+#define RETRY_NEAR_MS  200 /* maximum for a worker, which has substitutes */
+/* For VAIN_MS after a call has timed out, calls wait only SHORT_WAIT_MS. */
+#define VAIN_MS       5000
+#define SHORT_WAIT_MS 1000
 
-/* ---- the request, kept to be sent again ---- */
+/* ---- the encoded request, kept for retries ---- */
 
 static int append(void *data, const char *bytes, size_t len)
 {
@@ -64,7 +66,7 @@ void cluster_encode(struct cluster_call *call, const void *request)
 	call->method->encode_request(request, &packer);
 }
 
-/* ---- the end ---- */
+/* ---- completion ---- */
 
 static void stop_waiting(struct cluster_call *call)
 {
@@ -93,7 +95,7 @@ static void on_finish(struct task *t)
 	finish(call, call->err.code, NULL);
 }
 
-/* For when the caller may be on the stack. */
+/* Completes the call from the loop, because the caller may be on the stack. */
 static void finish_soon(struct cluster_call *call, int code)
 {
 	if (call->err.code != code || !call->err.msg[0])
@@ -103,7 +105,7 @@ static void finish_soon(struct cluster_call *call, int code)
 	loop_post(call->cluster->o.loop, &call->task, on_finish);
 }
 
-/* Once, until it has answered again. */
+/* Logs only the first timeout, until that kind of server replies again. */
 static void log_missing(struct cluster_call *call)
 {
 	struct cluster *c = call->cluster;
@@ -132,10 +134,10 @@ static void time_out(struct cluster_call *call)
 
 	if (call->wait == CLUSTER_WAIT_SET) {
 		what = "the master";
-		last = call->cluster->ask.err;
+		last = call->cluster->refresh_call.err;
 	}
 	if (!last.msg[0])
-		err_set(&last, -ETIMEDOUT, "no answer");
+		err_set(&last, -ETIMEDOUT, "no reply");
 	call->heard = false;
 	call->err = last;
 	log_missing(call);
@@ -144,13 +146,13 @@ static void time_out(struct cluster_call *call)
 	finish(call, -ETIMEDOUT, NULL);
 }
 
-/* ---- waiting for who is missing ---- */
+/* ---- waiting for an unavailable server ---- */
 
 static void attempt(struct cluster_call *call);
 
-/* `wait_ms` are over.  Who is there and just takes his time may go on; if he is
- * missing later, that is another wait.  Unless answers have a limit: then it is
- * the last attempt. */
+/* `wait_ms` has passed.  A server that is connected and merely slow may finish
+ * the call, and a new wait starts if it becomes unavailable later.  But if each
+ * attempt has its own timeout, the current attempt is the last. */
 static void on_limit(struct timer *t)
 {
 	struct cluster_call *call = container_of(t, struct cluster_call, limit);
@@ -165,8 +167,8 @@ static void on_limit(struct timer *t)
 	}
 }
 
-/* Who waited in vain and asks again at once (the kernel does so for a read) has
- * waited already. */
+/* How long a new call may wait.  A caller that retries right after a timeout,
+ * as the kernel does for reads, does not wait for the full time again. */
 static uint64_t patience(const struct cluster *c, enum cluster_target target)
 {
 	const struct cluster_vain *vain = &c->vain[target];
@@ -207,7 +209,7 @@ static void retry_later(struct cluster_call *call)
 							  : RETRY_NEAR_MS;
 	uint64_t delay = backoff_ms(call->retries, RETRY_FIRST_MS, max);
 
-	/* cluster_follow_leader() ends it. */
+	/* cluster_follow_leader() ends this delay early. */
 	if (call->how.target == CLUSTER_MASTER && call->cluster->masters.tell)
 		delay = max;
 
@@ -235,23 +237,25 @@ static void on_set(struct peer_set_wait *wait, int code, const struct err *err)
 	finish(call, code, NULL);
 }
 
-/* `told`: call->worker has a newer one. */
-static void wait_for_set(struct cluster_call *call, bool told)
+/* `from_worker`: call->worker has a newer worker set, so request it from there.
+ */
+static void wait_for_set(struct cluster_call *call, bool from_worker)
 {
 	struct cluster *c = call->cluster;
 
 	call->wait = CLUSTER_WAIT_SET;
 	call->set_wait.done = on_set;
 	peer_set_wait(&c->set, &call->set_wait, 0);
-	if (told)
+	if (from_worker)
 		cluster_refresh_from(c, call->worker);
 	else
 		cluster_refresh(c);
 }
 
-/* ---- answers ---- */
+/* ---- replies ---- */
 
-/* Whether the answer means that who should answer is not there. */
+/* Whether the result means that the right server was not reached, so that the
+ * call should be retried. */
 static bool is_missing(const struct rpc_pending *p, int code)
 {
 	if (p->answered)
@@ -260,9 +264,9 @@ static bool is_missing(const struct rpc_pending *p, int code)
 	return !rpc_is_refusal(code);
 }
 
-/* Another leads, as is known by now; or nobody tells, and the masters are asked
- * one after the other without a pause, until each had its turn.  A call that is
- * made once ends with the first that does not answer. */
+/* Retries without a delay if a new leader is already known.  If the masters do
+ * not report their leader, tries each of them once without a delay.  A call
+ * with `once` ends at the first master that does not reply. */
 static bool ask_next_master(struct cluster_call *call)
 {
 	const struct masters *m = &call->cluster->masters;
@@ -277,7 +281,7 @@ static bool ask_next_master(struct cluster_call *call)
 	return true;
 }
 
-/* The next time by another way, if this one was not answered. */
+/* If the worker did not reply, the next attempt may use another address. */
 static void leave_worker(struct cluster_call *call, int code)
 {
 	struct cluster *c = call->cluster;
@@ -286,7 +290,7 @@ static void leave_worker(struct cluster_call *call, int code)
 	if (!call->heard) {
 		call->unreached++;
 		if (p && peer_unreached(p, &call->pending, code))
-			call->retries = 0; /* the next one at once */
+			call->retries = 0; /* try the next worker at once */
 	}
 	cluster_refresh(c);
 }
@@ -312,14 +316,14 @@ static void on_missing(struct cluster_call *call, int code)
 		retry_later(call);
 }
 
-/* Another than was asked shall answer. */
+/* The attempt was cancelled so that another server can take the call. */
 static void on_moved(struct cluster_call *call)
 {
 	if (call->how.target == CLUSTER_MASTER)
-		err_set(&call->err, -ETIMEDOUT, "another master leads now");
+		err_set(&call->err, -ETIMEDOUT, "the leader has changed");
 	else
 		err_set(&call->err, -ETIMEDOUT,
-			"worker %" PRIu32 " says nothing", call->worker);
+			"worker %" PRIu32 " is not responding", call->worker);
 	call->unreached++;
 	if (call->how.once)
 		finish(call, -ETIMEDOUT, NULL);
@@ -345,8 +349,8 @@ static struct block_id block_of(const struct cluster_call *call)
 	};
 }
 
-/* Who had a copy has lost it, perhaps of a version that only the home keeps for
- * its readers. */
+/* The worker no longer has its replica.  The version may be an old one that
+ * only the home worker keeps for its readers. */
 static void ask_home(struct cluster_call *call)
 {
 	known_copies_lost(&call->cluster->set.copies, block_of(call),
@@ -367,7 +371,7 @@ static void on_answer(struct rpc_pending *p, int code, const void *reply)
 	count_answered(call);
 	if (p->fd >= 0 && (cancelled || call->expired ||
 			   call->method != RPC_WORKER_METHOD(open))) {
-		close(p->fd); /* nobody asks for it */
+		close(p->fd); /* the caller does not expect a descriptor */
 		p->fd = -1;
 	}
 	if (call->how.target == CLUSTER_MASTER && !cancelled) {
@@ -390,9 +394,10 @@ static void on_answer(struct rpc_pending *p, int code, const void *reply)
 		on_moved(call);
 		return;
 	}
-	if (code == -ECANCELED && !call->heard) /* for another way to him */
+	/* The connection was closed to switch to another address. */
+	if (code == -ECANCELED && !call->heard)
 		code = err_set(&p->err, -ECONNRESET,
-			       "the connection was ended here");
+			       "the connection was closed locally");
 	if (missing) {
 		on_missing(call, code);
 		return;
@@ -407,13 +412,12 @@ static void on_answer(struct rpc_pending *p, int code, const void *reply)
 
 /* ---- an attempt ---- */
 
-/* Nobody is there whom we could ask. */
+/* No worker is available for the call. */
 static void on_nobody(struct cluster_call *call)
 {
 	err_set(&call->err, ERR_NO_WORKER, "%s",
-		call->how.target == CLUSTER_HOME
-			? "there is no worker that serves"
-			: "there is no such worker");
+		call->how.target == CLUSTER_HOME ? "no worker is available"
+						 : "there is no such worker");
 	cluster_refresh(call->cluster);
 	if (call->how.once)
 		finish_soon(call, ERR_NO_WORKER);
@@ -421,7 +425,7 @@ static void on_nobody(struct cluster_call *call)
 		retry_later(call);
 }
 
-/* It may have joined since the set was asked for. */
+/* Whether to refresh the set first, because the worker may have just joined. */
 static bool is_new(struct cluster_call *call)
 {
 	return call->how.target == CLUSTER_WORKER_NOW &&
@@ -429,8 +433,9 @@ static bool is_new(struct cluster_call *call)
 	       !call->retries++;
 }
 
-/* Who has a copy, until one was not reached; then the home, or who stands in
- * for it.  *home: as peer_set_choose() has it. */
+/* Chooses a worker with a replica, unless an attempt has already failed.  Then
+ * chooses the home worker or its substitute.  For *home see peer_set_choose().
+ */
 static struct peer *choose_for_block(struct cluster_call *call, uint32_t *home)
 {
 	struct peer_set *set = &call->cluster->set;
@@ -449,7 +454,7 @@ static struct peer *choose_for_block(struct cluster_call *call, uint32_t *home)
 	return p;
 }
 
-/* NULL: the call waits for the set of workers, or for somebody in it. */
+/* Returns NULL if the call now waits for the worker set or for a retry. */
 static struct rpc_client *find_worker(struct cluster_call *call)
 {
 	const struct peer_set *set = &call->cluster->set;
@@ -545,7 +550,7 @@ void cluster_ask(struct cluster *c, struct cluster_call *call,
 		attempt(call);
 }
 
-/* ---- from outside ---- */
+/* ---- acting on calls in progress ---- */
 
 void cluster_told(const struct cluster_call *call,
 		  const schema_u32_array *copies, unsigned waits, bool has)
@@ -563,7 +568,7 @@ void cluster_cancel(struct cluster_call *call)
 	case CLUSTER_WAIT_NOTHING:
 		return;
 	case CLUSTER_WAIT_ANSWER:
-		/* The limit could be reached before the callback comes. */
+		/* Otherwise the timer could fire before the callback. */
 		loop_timer_stop(&call->limit);
 		rpc_cancel(&call->pending);
 		return;
@@ -603,14 +608,14 @@ void cluster_hurry_calls(struct cluster *c, uint32_t worker)
 	}
 }
 
-/* Whether another can answer it too.  One that is alone is waited for. */
+/* Whether another server can take the call.  The only worker is waited for. */
 static bool can_move(const struct cluster *c, const struct cluster_call *call)
 {
 	if (call->wait != CLUSTER_WAIT_ANSWER || call->expired)
 		return false;
 	if (call->how.target == CLUSTER_HOME)
 		return c->set.live.n > 1 || call->how.once;
-	return call == &c->ask && call->how.target == CLUSTER_WORKER;
+	return call == &c->refresh_call && call->how.target == CLUSTER_WORKER;
 }
 
 void cluster_move_calls(struct cluster *c, uint32_t worker)

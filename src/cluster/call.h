@@ -1,10 +1,10 @@
 /*
- * Calls into the cluster that are tried again: to whichever master leads, to a
- * worker, or to whoever serves a block.
+ * Remote calls with retries: to the leader, to a given worker, or to whichever
+ * worker serves a block.
  *
- * A call waits for who should answer and is missing, trying again, for as long
- * as its cluster waits; then it ends with -ETIMEDOUT.  Who is there may take
- * his time.  What goes on meanwhile: call.c.
+ * While the server is unavailable, a call is retried for up to the cluster's
+ * `wait_ms`, and then fails with -ETIMEDOUT.  A server that is reachable may
+ * take any time to reply.  call.c describes the retries.
  */
 #pragma once
 
@@ -14,100 +14,105 @@
 struct cluster;
 struct cluster_call;
 
-/* `code` is 0 and `reply` valid during the callback, or `code` says what went
- * wrong and call->err has the sentence.  Comes once, never before the call
- * returns; the call may be freed or made again inside. */
+/* On success `code` is 0, and `reply` is valid during the callback.  On failure
+ * call->err has the message.  Called once, and never before cluster_ask()
+ * returns.  The callback may free or reuse the call. */
 typedef void (*cluster_done_fn)(struct cluster_call *call, int code,
 				const void *reply);
 
-/* Whom a call is for. */
+/* The server of a call. */
 enum cluster_target {
 	CLUSTER_MASTER,
 	CLUSTER_WORKER,
-	CLUSTER_WORKER_NOW, /* fails at once if it is known to be away */
-	CLUSTER_HOME,       /* the home of a block, or who stands in for it */
+	CLUSTER_WORKER_NOW, /* fails at once if known to be unreachable */
+	CLUSTER_HOME,       /* a block's home worker, or its substitute */
 };
 
-/* How a call is made.  What is left out is as usual. */
+/* The options of a call.  Zero is the default for each field. */
 struct cluster_how {
 	enum cluster_target target;
-	uint32_t worker;       /* CLUSTER_WORKER, CLUSTER_WORKER_NOW */
-	uint64_t file, offset; /* CLUSTER_HOME: in the block */
-	bool once;             /* not again if who should answer is missing */
-	bool endless;       /* who is missing is waited for without a limit */
-	uint64_t answer_ms; /* for the answer to each attempt */
-	void *data;         /* where raw bytes of the answer go */
-	size_t data_len;    /* room */
-	/* Comes before each attempt, when call->worker, ->instead_of and
-	 * ->epoch are known: may encode another request and set
+	uint32_t worker;       /* for CLUSTER_WORKER and CLUSTER_WORKER_NOW */
+	uint64_t file, offset; /* for CLUSTER_HOME: any byte of the block */
+	bool once;             /* do not retry if the server is unavailable */
+	bool endless;          /* retry without a time limit */
+	uint64_t answer_ms;    /* timeout of each attempt */
+	void *data;            /* buffer for the reply's raw payload */
+	size_t data_len;       /* its size */
+	/* Called before each attempt, when call->worker, ->instead_of and
+	 * ->epoch are set.  It may encode a new request and set
 	 * call->pending.data. */
 	void (*prepare)(struct cluster_call *call);
 };
 
-/* What a call waits for. */
+/* What a call is waiting for. */
 enum cluster_wait {
-	CLUSTER_WAIT_NOTHING, /* it is over, or about to tell so */
+	CLUSTER_WAIT_NOTHING, /* it has ended, or its callback is pending */
 	CLUSTER_WAIT_ANSWER,
-	CLUSTER_WAIT_RETRY, /* the pause between two attempts */
-	CLUSTER_WAIT_SET,   /* the workers are not known, or are others */
+	CLUSTER_WAIT_RETRY, /* the backoff between two attempts */
+	CLUSTER_WAIT_SET,   /* the worker set is unknown or outdated */
 };
 
 #define CLUSTER_REQUEST_SMALL 128
 
-/* The caller's memory, until the callback. */
+/* The caller owns this struct, and keeps it valid until the callback. */
 struct cluster_call {
 	cluster_done_fn done;
 	struct err err;
-	bool heard;          /* the code is from who was asked, not ours */
-	uint32_t worker;     /* who was asked last */
-	uint32_t instead_of; /* CLUSTER_HOME: the home, if that is away; or 0 */
-	uint64_t epoch;      /* of the set by which it was asked */
-	/* The last attempt: the bytes and the descriptor that came with it. */
+	bool heard;      /* the result came from the server, and is not local */
+	uint32_t worker; /* the worker of the last attempt */
+	/* For CLUSTER_HOME: the home worker if it is unreachable, else 0. */
+	uint32_t instead_of;
+	uint64_t epoch; /* of the worker set used for the last attempt */
+	/* The last attempt, with the payload and descriptor that it received.
+	 */
 	struct rpc_pending pending;
 
 	/* private */
 	struct cluster *cluster;
 	const struct rpc_method *method;
 	struct cluster_how how;
-	uint8_t *request; /* its bytes, to send again: `small` or on the heap */
+	uint8_t *request; /* encoded, for retries: `small` or on the heap */
 	size_t request_len, request_size;
 	uint8_t small[CLUSTER_REQUEST_SMALL];
 	enum cluster_wait wait;
-	unsigned passed;  /* masters that did not answer since the last pause */
-	unsigned retries; /* which make the pauses longer */
-	unsigned unreached;   /* attempts that found nobody there */
-	bool asked_copy;      /* not the block's home, nor instead of it */
-	bool no_copy;         /* one could not answer: the home is asked */
-	bool expired;         /* nobody was there in time */
-	bool moved;           /* another than was asked shall answer */
-	uint64_t deadline_ms; /* for who is missing; 0: nobody is */
-	uint64_t wait_ms;     /* until then */
+	unsigned passed;      /* masters tried since the last backoff */
+	unsigned retries;     /* determines the backoff */
+	unsigned unreached;   /* attempts that reached no server */
+	bool asked_copy;      /* this attempt went to a replica */
+	bool no_copy;         /* a replica failed; use the home worker */
+	bool expired;         /* no server was reached before the deadline */
+	bool moved;           /* cancelled to retry at another server */
+	uint64_t deadline_ms; /* for reaching a server; 0: not waiting */
+	uint64_t wait_ms;     /* the length of that wait */
 	struct peer_set_wait set_wait;
 	struct timer retry, limit;
 	struct task task;
 	struct list link;
 };
 
-/* `request` is of the method's request struct and is encoded at once; NULL:
- * how->prepare does that. */
+/* Starts a call.  `request` points to the method's request struct, and is
+ * encoded immediately.  If it is NULL, how->prepare must encode the request. */
 void cluster_ask(struct cluster *c, struct cluster_call *call,
 		 const struct cluster_how *how, const struct rpc_method *method,
 		 const void *request, cluster_done_fn done);
-/* The callback comes with -ECANCELED, or with the result if that was too
- * late. */
+/* The callback receives -ECANCELED, or the real result if the call had already
+ * completed. */
 void cluster_cancel(struct cluster_call *call);
-/* For how->prepare. */
+/* Encodes the request.  For use in how->prepare. */
 void cluster_encode(struct cluster_call *call, const void *request);
-/* What who has answered for a block says of it: see peer_set_told(). */
+/* Records the replica and load hints from a worker's reply about a block.  See
+ * peer_set_told(). */
 void cluster_told(const struct cluster_call *call,
 		  const schema_u32_array *copies, unsigned waits, bool has);
 
-/* From here on: for cluster.c. */
+/* The remaining functions are for cluster.c only. */
 
 void cluster_cancel_all(struct cluster *c);
-/* The worker is away: what others can answer too goes to them. */
+/* The worker is unreachable: moves its calls to other workers where possible.
+ */
 void cluster_move_calls(struct cluster *c, uint32_t worker);
-/* It is back, or away for good: what waits to ask it again does so at once. */
+/* Ends the backoff of the calls that wait for this worker, because it is
+ * reachable again or has been declared unreachable. */
 void cluster_hurry_calls(struct cluster *c, uint32_t worker);
-/* Another master leads: what others were asked is asked there, at once. */
+/* Resends the calls that wait for another master to the new leader. */
 void cluster_follow_leader(struct cluster *c);

@@ -1,3 +1,6 @@
+/* Keeps a process's worker set up to date, and redirects its calls when a
+ * worker becomes unreachable or the leader changes. */
+
 #include "cluster/cluster.h"
 
 #include <errno.h>
@@ -6,7 +9,7 @@
 
 #include "base/mem.h"
 
-#define LOG_MODULE "client" /* for who asks by `admin log-level` */
+#define LOG_MODULE "client" /* the name in `admin log-level` */
 #include "runtime/log.h"
 
 /* ---- the set of workers ---- */
@@ -21,7 +24,7 @@ static void learn(struct cluster *c, const struct workers_reply *set)
 static void on_workers(struct cluster_call *call, int code, const void *reply)
 {
 	struct cluster *c = call->cluster;
-	/* Who goes on may have this call made again. */
+	/* Copied, because a waiter's callback may reuse this call. */
 	const struct err err = call->err;
 
 	c->asking = false;
@@ -37,7 +40,7 @@ void cluster_refresh(struct cluster *c)
 	if (c->asking || c->stopped)
 		return;
 	c->asking = true;
-	cluster_ask(c, &c->ask, &(struct cluster_how){ 0 },
+	cluster_ask(c, &c->refresh_call, &(struct cluster_how){ 0 },
 		    RPC_MASTER_METHOD(workers), &req, on_workers);
 }
 
@@ -71,11 +74,11 @@ void cluster_refresh_from(struct cluster *c, uint32_t worker)
 	if (c->asking || c->stopped)
 		return;
 	c->asking = true;
-	cluster_ask(c, &c->ask, &how, RPC_WORKER_METHOD(known_set), &req,
-		    on_known_set);
+	cluster_ask(c, &c->refresh_call, &how, RPC_WORKER_METHOD(known_set),
+		    &req, on_known_set);
 }
 
-/* A worker is away, or back. */
+/* A worker has become unreachable, or reachable again. */
 static void on_turned(struct peer *p)
 {
 	struct cluster *c = container_of(p->env, struct cluster, env);
@@ -83,16 +86,17 @@ static void on_turned(struct peer *p)
 	struct list *at;
 
 	if (p->away) {
-		log_warn("worker is away", "worker=%" PRIu32 " of=%u", p->id,
-			 c->set.live.n);
+		log_warn("worker is unreachable",
+			 "worker=%" PRIu32 " workers=%u", p->id, c->set.live.n);
 		cluster_refresh(c);
 		if (c->o.away)
 			c->o.away(c->o.owner, p->id);
 	} else {
-		log_info("worker is back", "worker=%" PRIu32, p->id);
+		log_info("worker is reachable again", "worker=%" PRIu32, p->id);
 		cluster_hurry_calls(c, p->id);
 	}
-	/* What waits for one that is away may have somebody to go to now. */
+	/* Calls that wait for an unreachable worker may have a substitute now.
+	 */
 	for (at = c->set.peers.next; at != &c->set.peers; at = at->next) {
 		other = list_entry(at, struct peer, link);
 		if (other->away)
@@ -109,7 +113,7 @@ static void on_led(struct masters *m)
 		c->o.led(c->o.owner);
 }
 
-/* ---- all of it ---- */
+/* ---- setup and shutdown ---- */
 
 void cluster_init(struct cluster *c, const struct cluster_options *o)
 {

@@ -1,11 +1,13 @@
 /*
- * The cluster as one process reaches it: the masters, the workers that serve in
- * this epoch, and the calls to them.
+ * One process's connections to the cluster: the masters, the current set of
+ * workers, and the calls in flight to them.
  *
- * The set of workers is asked for by itself: when a call needs it, when
- * somebody refuses an old epoch, or is not reached.
+ * The worker set is refreshed automatically: when a call needs it, when a
+ * worker rejects an outdated epoch (the set's version number), and when a
+ * worker cannot be reached.
  *
- * Embedded in who uses it (a client, a worker); belongs to one loop.
+ * The struct is embedded in its owner, a client or a worker, and is used on one
+ * loop only.
  */
 #pragma once
 
@@ -15,22 +17,22 @@
 
 struct cluster_options {
 	struct loop *loop;
-	const struct rpc_identity *identity; /* must stay */
+	const struct rpc_identity *identity; /* must stay valid */
 	const char *const *masters;          /* addresses, NULL-terminated */
-	const char *host;                    /* our name */
-	uint64_t wait_ms;   /* how long a call waits for who is missing */
-	uint64_t answer_ms; /* for a master's answer to each attempt, which is
-			       asked again; 0: while it is there */
-
+	const char *host;                    /* the name of this host */
+	uint64_t wait_ms; /* how long a call waits for an unavailable server */
+	/* The timeout of each attempt at a master, after which the call is
+	 * retried.  0: no timeout while the master is reachable. */
+	uint64_t answer_ms;
 	void *owner;
-	/* Comes with each call, and after its callback: the owner, with the
-	 * cluster in it, stays until then. */
+	/* Reference counting for the owner, which contains the cluster.  `hold`
+	 * is called when a call starts, and `release` after its callback. */
 	void (*hold)(void *owner), (*release)(void *owner);
-	/* The rest may be NULL. */
+	/* The remaining callbacks may be NULL. */
 	void (*learned)(void *owner, const struct workers_reply *set);
-	void (*away)(void *owner, uint32_t worker); /* from now on */
-	void (*led)(void *owner); /* by a master that did not before */
-	/* As peer_env has them. */
+	void (*away)(void *owner, uint32_t worker); /* became unreachable */
+	void (*led)(void *owner);                   /* a new leader was found */
+	/* See struct peer_env. */
 	void (*lost)(void *owner, uint32_t worker);
 	void (*notice)(void *owner, uint32_t worker, unsigned number,
 		       const void *notice);
@@ -39,7 +41,7 @@ struct cluster_options {
 struct cluster {
 	struct peer_set set;
 	struct masters masters;
-	uint32_t self; /* the worker that we are, which sets it; or 0 */
+	uint32_t self; /* a worker sets this to its own id; otherwise 0 */
 	bool stopped;
 
 	/* private */
@@ -47,24 +49,24 @@ struct cluster {
 	char *host;
 	struct peer_env env;
 	struct list calls;
-	/* By target: waits that ended in vain since it last answered. */
+	/* For each kind of target: timeouts since its last reply. */
 	struct cluster_vain {
 		bool logged;
-		uint64_t at_ms; /* the last; 0: none */
+		uint64_t at_ms; /* time of the last timeout, or 0 */
 	} vain[CLUSTER_HOME + 1];
-	bool asking; /* for the set, by `ask` */
-	struct cluster_call ask;
+	bool asking; /* the request for the worker set is in flight */
+	struct cluster_call refresh_call;
 };
 
-/* The options are copied, and the strings in them. */
+/* Copies the options, including their strings. */
 void cluster_init(struct cluster *c, const struct cluster_options *o);
-/* Ends all calls with -ECANCELED, soon, and those that are made from now on. */
+/* Makes all present and future calls fail with -ECANCELED, asynchronously. */
 void cluster_stop(struct cluster *c);
-/* After cluster_stop() and the last callback. */
+/* Call after cluster_stop(), once the last callback has run. */
 void cluster_close(struct cluster *c);
 
-/* Asks a master for the set of workers, if that is not being done. */
+/* Requests the worker set from the leader, unless a refresh is in flight. */
 void cluster_refresh(struct cluster *c);
-/* The same of a worker that knows a newer one; and if it does not tell it, of a
- * master. */
+/* The same, but from a worker that has a newer set.  Falls back to the leader
+ * if that worker does not provide it. */
 void cluster_refresh_from(struct cluster *c, uint32_t worker);

@@ -1,16 +1,18 @@
 /*
- * When all goes well, the master that is asked first leads.  With the first
- * call it is asked who the others are, and every minute from then on.
+ * Finds the leader among the masters, and follows it when it changes.
  *
- * A call that finds no leader begins a search: every master is asked who leads.
- * One that knows a later leader than we do says so at once, one that leads too,
- * the others when they know, or after a second.  The first of these answers
- * ends the search.  If none comes, the next round begins after a pause that
- * grows, for as long as calls go on to fail.
+ * Normally the first master that is tried is the leader.  The client requests
+ * the list of members with its first call, and then about once a minute.
  *
- * A master that says nothing for 300 to 600 ms while a call waits for it begins
- * a search too.  The call stays where it is until another master is said to
- * lead in a later term: who is only slow loses nothing.
+ * A call that finds no leader starts a search, which queries every master.  The
+ * leader replies immediately, and so does a master that knows a leader of a
+ * later term.  The others reply when they learn of one, or when their wait
+ * times out.  The first reply that names a leader ends the search.  Otherwise
+ * the search repeats with exponential backoff, as long as calls keep failing.
+ *
+ * A search also starts if a master is silent for 300 to 600 ms while a call is
+ * waiting for it.  The call stays with that master until a leader of a later
+ * term is reported, so a leader that is merely slow keeps its calls.
  */
 #include "cluster/masters.h"
 
@@ -24,12 +26,12 @@
 #include "rpc/method.h"
 #include "runtime/secret.h"
 
-#define SILENT_MS      300  /* then others are asked who leads */
-#define ASK_MS         6000 /* they wait 5 s for a leader */
+#define SILENT_MS      300  /* silence after which a search starts */
+#define ASK_MS         6000 /* query timeout; masters wait 5 s for a leader */
 #define PAUSE_FIRST_MS 10
 #define PAUSE_MAX_MS   500
-#define WANTED_MS      2000 /* a search goes on for so long after a call */
-#define NEWS_MS        60000
+#define WANTED_MS      2000  /* a search lasts this long after a failed call */
+#define NEWS_MS        60000 /* between refreshes of the member list */
 
 static void seek(struct masters *m);
 
@@ -40,7 +42,7 @@ static bool begins(const char *s, const char *with)
 	return strncmp(s, with, strlen(with)) == 0;
 }
 
-/* Leads to this host, whoever says it. */
+/* Whether the address refers to whichever host uses it. */
 static bool is_of_this_host(const char *address)
 {
 	return begins(address, "unix:") || begins(address, "127.") ||
@@ -91,7 +93,7 @@ static void forget(struct masters *m, unsigned which)
 		free_address(a);
 }
 
-/* m->n: none. */
+/* Returns m->n if no address belongs to that master. */
 static unsigned find(const struct masters *m, uint64_t id)
 {
 	unsigned i;
@@ -137,7 +139,7 @@ static struct rpc_client *connection(struct master_address *a)
 	return a->rpc;
 }
 
-/* ---- what masters tell ---- */
+/* ---- replies to queries ---- */
 
 static bool is_member(const struct quorum_reply *r, uint64_t id)
 {
@@ -148,7 +150,7 @@ static bool is_member(const struct quorum_reply *r, uint64_t id)
 	return i < r->members.n;
 }
 
-/* It may be known by another address, which was answered. */
+/* Does nothing if the member has already replied at another address. */
 static void learn_member(struct masters *m, const struct member_info *info,
 			 bool from_here)
 {
@@ -163,7 +165,8 @@ static void learn_member(struct masters *m, const struct member_info *info,
 		for (i = 0; i < m->n && !a; i++)
 			if (strcmp(m->at[i]->address, address) == 0)
 				a = m->at[i];
-		if (!a && m->o.identity->key) /* it will be asked for */
+		if (!a &&
+		    m->o.identity->key) /* the master will require the key */
 			a = add(m, mem_str(address), false);
 	}
 	if (a)
@@ -171,7 +174,7 @@ static void learn_member(struct masters *m, const struct member_info *info,
 	free(address);
 }
 
-/* `by` is the address that this came from. */
+/* `by` is the address that the reply came from. */
 static void learn_members(struct masters *m, struct master_address *by,
 			  const struct quorum_reply *r)
 {
@@ -195,7 +198,7 @@ static void end_search(struct masters *m)
 	m->rounds = 0;
 	m->found_ms = loop_now_ms(m->o.loop);
 	loop_timer_stop(&m->round);
-	/* Else it would be looked for as long as we live. */
+	/* A silent master would otherwise be pinged for ever. */
 	for (i = 0; i < m->n; i++)
 		if (m->at[i]->silent && (i != m->current || !m->known))
 			disconnect(m->at[i]);
@@ -219,22 +222,22 @@ static void learn_leader(struct masters *m, const struct master_address *by,
 		return;
 	if (m->known && r->term <= m->term) {
 		if (by == current && r->leader == by->id)
-			end_search(m); /* it is only slow */
+			end_search(m); /* the leader is merely slow */
 		return;
 	}
 	leader = current->id == r->leader ? m->current : find(m, r->leader);
 	m->tell = leader < m->n;
-	if (!m->tell) /* its address is of no use here */
+	if (!m->tell) /* the leader's address is not usable from this host */
 		return;
 	m->term = r->term;
 	follow(m, leader);
-	if (m->at[leader]->silent) /* they do not know that yet */
+	if (m->at[leader]->silent) /* the others have not noticed yet */
 		seek(m);
 }
 
-/* ---- asking them ---- */
+/* ---- the search for the leader ---- */
 
-/* Between a half and all of it. */
+/* Returns a random delay between half of `ms` and `ms`. */
 static uint64_t spread(struct masters *m, uint64_t ms)
 {
 	m->random ^= m->random << 13;
@@ -256,16 +259,17 @@ static void on_told(struct rpc_pending *p, int code, const void *reply)
 		learn_members(m, a, reply);
 		learn_leader(m, a, reply);
 	} else if (p->answered || rpc_is_refusal(code)) {
-		m->tell = false; /* each call finds out what is wrong */
+		m->tell = false; /* let each call get the error itself */
 	} else {
-		a->id = 0; /* another may be there by now */
+		a->id = 0; /* a different master may have this address next */
 		if (code != -ECANCELED)
 			m->why = p->err;
 	}
 	m->o.release(m->o.owner);
 }
 
-/* `wait`: for a leader of a later term than we know of. */
+/* With `wait`, the master delays its reply until it knows a leader of a later
+ * term than ours. */
 static void ask(struct master_address *a, bool wait)
 {
 	const struct masters_options *o = &a->masters->o;
@@ -281,7 +285,7 @@ static void ask(struct master_address *a, bool wait)
 		 on_told);
 }
 
-/* Whether a call waits for the end of the search. */
+/* Whether any call is waiting for the result of the search. */
 static bool is_wanted(const struct masters *m)
 {
 	const struct master_address *current = m->at[m->current];
@@ -328,7 +332,7 @@ static void on_news(struct timer *t)
 	loop_timer_start(m->o.loop, t, spread(m, NEWS_MS), on_news);
 }
 
-/* ---- from outside ---- */
+/* ---- the interface ---- */
 
 void masters_init(struct masters *m, const struct masters_options *o)
 {
@@ -381,7 +385,8 @@ struct rpc_client *masters_member(struct masters *m, uint64_t id)
 	return i < m->n ? connection(m->at[i]) : NULL;
 }
 
-/* Who answers late may lead no more. */
+/* A late reply may come from a former leader, so it does not replace a known
+ * one. */
 void masters_answered(struct masters *m, const struct rpc_client *rpc)
 {
 	unsigned i;
@@ -413,7 +418,7 @@ void masters_failed(struct masters *m, const struct rpc_client *rpc)
 	if (m->stopped)
 		return;
 	m->wanted_ms = loop_now_ms(m->o.loop);
-	if (m->at[m->current]->rpc == rpc) { /* else it is known already */
+	if (m->at[m->current]->rpc == rpc) { /* otherwise already handled */
 		m->known = false;
 		m->current = (m->current + 1) % m->n;
 	}

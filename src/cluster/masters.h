@@ -1,16 +1,15 @@
 /*
- * The masters, one of which leads: who they are, where, and which of them that
- * is.
+ * Tracks the addresses of the masters, and which master is the leader.
  *
- * The addresses that were given are a beginning: any master that answers tells
- * the others.  Those given are never forgotten; those learned are when they are
- * members no more.
+ * The configured addresses are only seeds: any master that replies also lists
+ * the others.  Configured addresses are kept for ever.  Discovered addresses
+ * are dropped when their master leaves the quorum.
  *
- * When a call finds no leader, all masters are asked at once who leads, and
- * those that do not know answer as soon as they do.  So a process waits for an
- * election with one call to each master, however many calls of its own wait.
+ * When a call finds no leader, all masters are queried in parallel, and each
+ * replies as soon as it knows the leader.  A process therefore waits for an
+ * election with one call per master, however many of its own calls are waiting.
  *
- * Embedded in the cluster; belongs to its loop.
+ * The struct is embedded in struct cluster, and is used on its loop only.
  */
 #pragma once
 
@@ -20,65 +19,70 @@ struct masters;
 
 struct masters_options {
 	struct loop *loop;
-	const struct rpc_identity *identity; /* must stay */
-	const char *const *addresses;        /* NULL-terminated, one at least */
-	void *owner; /* the masters stay while it is held */
+	const struct rpc_identity *identity; /* must stay valid */
+	const char *const *addresses;        /* NULL-terminated, at least one */
+	void *owner; /* keeps struct masters valid while it is held */
 	void (*hold)(void *owner), (*release)(void *owner);
-	/* Who leads is known again, or is another: masters_rpc() goes there. */
+	/* Called when the leader has been found again or has changed.
+	 * masters_rpc() then returns the connection to it. */
 	void (*led)(struct masters *m);
 };
 
 /* One address of a master. */
 struct master_address {
 	char *address;
-	bool given;
-	uint64_t id;            /* of the member there; 0: not known */
-	struct rpc_client *rpc; /* NULL: not in use yet */
+	bool given;             /* configured, not discovered */
+	uint64_t id;            /* of the master at this address; 0: unknown */
+	struct rpc_client *rpc; /* NULL until first used */
 
 	/* private */
 	struct masters *masters;
-	bool silent;            /* though it is asked something */
-	struct rpc_pending ask; /* who leads */
-	bool asked;             /* by `ask`, which is not answered yet */
-	bool forgotten;         /* and freed with that answer */
+	bool silent;            /* not responding to a call in flight */
+	struct rpc_pending ask; /* the query for the leader */
+	bool asked;             /* that query is in flight */
+	bool forgotten;         /* removed; freed when the query ends */
 };
 
 struct masters {
 	struct masters_options o;
 	struct master_address **at;
 	unsigned n;
-	unsigned current; /* whom to ask */
-	bool known;       /* that one leads, as far as we know */
-	bool tell;        /* they tell where the leader is: no call guesses */
-	struct err why;   /* one of them was not reached last */
+	unsigned current; /* index of the master that calls are sent to */
+	bool known;       /* that master is believed to be the leader */
+	/* The masters report a usable leader address, so calls wait for the
+	 * search instead of trying each master. */
+	bool tell;
+	struct err why; /* the last error from an unreachable master */
 
 	/* private */
-	uint64_t term;      /* in which the one leads who was known last */
-	bool seeking;       /* a search is under way */
-	uint64_t wanted_ms; /* when a leader was last missed */
+	uint64_t term;      /* of the last known leader */
+	bool seeking;       /* a search is in progress */
+	uint64_t wanted_ms; /* when a call last found no leader */
 	uint64_t found_ms;  /* when the last search ended */
 	unsigned rounds;    /* of this search, for the backoff */
-	uint64_t random;    /* spreads what many processes do */
-	struct timer round; /* the next one */
-	struct timer news;  /* when the members are asked for again */
+	uint64_t random;    /* generator state for jitter */
+	struct timer round; /* starts the next round of the search */
+	struct timer news;  /* refreshes the member list */
 	bool stopped;
 };
 
 /* The addresses are copied. */
 void masters_init(struct masters *m, const struct masters_options *o);
-/* Fails their calls with -ECANCELED, later. */
+/* Closes the connections.  Their calls fail with -ECANCELED, asynchronously. */
 void masters_disconnect(struct masters *m);
 void masters_close(struct masters *m);
 
 /* The connection to m->current. */
 struct rpc_client *masters_rpc(struct masters *m);
-/* The connection to a master by its id, whether it leads or not; NULL: no
- * address of it is known. */
+/* The connection to the master with this id, leader or not.  Returns NULL if
+ * its address is unknown. */
 struct rpc_client *masters_member(struct masters *m, uint64_t id);
-/* Whether a call need not be sent anywhere: none leads that is known, and led()
- * will come.  To be asked at least once a second while a call waits. */
+/* Whether a call should wait instead of being sent: no leader is known, and the
+ * search will call led().  A waiting call must check this at least once per
+ * second, to keep the search running. */
 bool masters_tell(struct masters *m);
-/* Who answered a call by this connection leads. */
+/* Reports that the master on this connection has served a call as leader. */
 void masters_answered(struct masters *m, const struct rpc_client *rpc);
-/* Who was asked by it is not there, or does not lead. */
+/* Reports that the master on this connection is unreachable or not the leader.
+ */
 void masters_failed(struct masters *m, const struct rpc_client *rpc);

@@ -1,3 +1,6 @@
+/* Manages the connection to one worker: chooses among its addresses, and
+ * detects when it is unreachable. */
+
 #include "cluster/peer.h"
 
 #include <errno.h>
@@ -6,15 +9,20 @@
 
 #include "base/mem.h"
 
-#define GO_BACK_MS      5000  /* after this to a better address if idle */
-#define GO_BACK_BUSY_MS 30000 /* or at all events */
-#define STAY_LOCAL      20    /* refused connects, ... */
-#define REFUSED_MS      100   /* ... of which one in this time counts */
+/* After falling back to another address, retry the first one after this time if
+ * the connection is idle, or after the longer time even if it is busy. */
+#define GO_BACK_MS      5000
+#define GO_BACK_BUSY_MS 30000
+/* Stay with the unix socket for this many refused connections.  At most one
+ * refusal per REFUSED_MS is counted. */
+#define STAY_LOCAL 20
+#define REFUSED_MS 100
 
-/* Others would fetch what it has: it gets long enough to start again. */
+/* A worker counts as unreachable after failing for this long.  That is enough
+ * for a restart, so other workers do not needlessly fetch its blocks. */
 #define AWAY_MS   1000
-#define SILENT_MS 900 /* of one that is connected */
-/* What is tried in vain later than that is another time. */
+#define SILENT_MS 900 /* the same for a connected worker that is silent */
+/* Failures further apart than this count as separate outages. */
 #define FRESH_MS 3000
 
 void peer_init(struct peer *p, struct peer_env *env, uint32_t id)
@@ -144,8 +152,8 @@ void peer_close(struct peer *p)
 	free_addresses(p->addresses, p->n_addresses);
 }
 
-/* The first address is the best, if it is worth a look and nobody is held up by
- * it. */
+/* Whether to retry the first, preferred address.  Switching interrupts calls in
+ * flight, so a busy connection is kept for longer. */
 static bool shall_go_back(const struct peer *p)
 {
 	uint64_t moved = loop_now_ms(p->env->loop) - p->moved_ms;
@@ -178,7 +186,7 @@ struct rpc_client *peer_rpc(struct peer *p)
 	return p->rpc;
 }
 
-/* ---- when it says nothing ---- */
+/* ---- a worker that is silent ---- */
 
 bool peer_is_mute(const struct peer *p)
 {
@@ -195,9 +203,10 @@ void peer_doubt(struct peer *p, uint64_t asked_ms)
 		rpc_client_ping(p->rpc);
 }
 
-/* ---- when it is not reached ---- */
+/* ---- a worker that cannot be reached ---- */
 
-/* Whether it has been missing for so long that others shall be asked. */
+/* Records a failure.  Returns true if the worker has been failing for so long
+ * that other workers should take its calls. */
 static bool is_missing_long(struct peer *p)
 {
 	uint64_t now_ms = loop_now_ms(p->env->loop);
@@ -208,8 +217,8 @@ static bool is_missing_long(struct peer *p)
 	return now_ms - p->missing_ms >= AWAY_MS;
 }
 
-/* A socket file is there: its worker has been, and restarts soon.  However many
- * calls wait for it, a while counts once. */
+/* The socket file exists but refuses connections, so the worker is probably
+ * restarting.  Refusals are counted per interval, not per waiting call. */
 static bool is_restarting(struct peer *p, int code)
 {
 	uint64_t now_ms = loop_now_ms(p->env->loop);
@@ -225,7 +234,7 @@ static bool is_restarting(struct peer *p, int code)
 
 static void next_address(struct peer *p, int code)
 {
-	/* Others may have a connection by now. */
+	/* Another call may have connected in the meantime. */
 	if (p->n_addresses < 2 || rpc_client_is_ready(p->rpc) ||
 	    is_restarting(p, code))
 		return;
@@ -233,7 +242,7 @@ static void next_address(struct peer *p, int code)
 	p->refused = 0;
 	p->moved_ms = loop_now_ms(p->env->loop);
 	disconnect(p);
-	if (p->away) /* which is looked for by a connection */
+	if (p->away) /* only a connection can detect its return */
 		peer_rpc(p);
 }
 
@@ -241,7 +250,7 @@ bool peer_unreached(struct peer *p, const struct rpc_pending *call, int code)
 {
 	bool turned = false;
 
-	if (!p->rpc || p->rpc != call->client) /* it was by another way */
+	if (!p->rpc || p->rpc != call->client) /* an earlier connection */
 		return false;
 	if (is_missing_long(p) && p->env->turned && !p->away) {
 		rpc_client_doubt(p->rpc);

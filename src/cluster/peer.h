@@ -1,19 +1,20 @@
 /*
- * One worker, as it is reached from here.
+ * The connection from this process to one worker, and that worker's health.
  *
- * Of its addresses those count that lead there from this host: a unix socket
- * only on its own.  They are in the worker's order, best first; the first is
- * used until it has failed for long enough (peer_unreached()), then the next,
- * and after a while peer_rpc() looks at the first again.
+ * A worker lists its addresses in order of preference.  Unix sockets are used
+ * only on the worker's own host.  The first address is used until it has failed
+ * for long enough (peer_unreached()), and then the next one.  After a while,
+ * peer_rpc() tries the first address again.
  *
- * Who has others to ask meanwhile is told when a worker is away: one that says
- * nothing although it is asked, or was not reached for a second.  From then on
- * it is looked for, until it is heard of.
+ * A worker is *unreachable* (`away`) if it does not respond to calls, or if
+ * connecting has failed for a second.  The owner is notified, so that it can
+ * use other workers.  The worker is then probed until it responds.
  *
- * Long before that it may be mute: a call takes longer than usual, and nothing
- * was heard since it was made.  What others have too is asked of them first.
+ * Much earlier, a worker may be *suspect*: a call is taking longer than usual,
+ * and nothing has been received since it was sent.  Reads then try other
+ * replicas first.
  *
- * Belongs to one loop.
+ * Use on one loop only.
  */
 #pragma once
 
@@ -22,15 +23,15 @@
 
 struct peer;
 
-/* What all workers that one owner reaches have in common. */
+/* Settings and callbacks shared by all peers of one owner. */
 struct peer_env {
 	struct loop *loop;
 	const struct rpc_identity *identity;
-	const char *host; /* ours; NULL: no socket leads anywhere */
-	/* p->away has changed; NULL: nobody looks whether it is there. */
+	const char *host; /* this host; NULL: never use unix sockets */
+	/* Called when p->away has changed.  NULL disables health checks. */
 	void (*turned)(struct peer *p);
-	/* May be NULL: the connection is lost, or closed for another, and with
-	 * it what the worker held for us. */
+	/* May be NULL.  Called when the connection is lost or replaced.  The
+	 * worker then releases everything that it held for this process. */
 	void (*lost)(void *owner, uint32_t worker);
 	/* May be NULL: see rpc_notice_fn. */
 	void (*notice)(void *owner, uint32_t worker, unsigned number,
@@ -40,52 +41,54 @@ struct peer_env {
 
 struct peer {
 	uint32_t id;
-	bool away;
+	bool away; /* unreachable */
 
-	/* cluster/set.c's */
+	/* Maintained by cluster/set.c. */
 	struct list link;
 	bool live;
-	unsigned asked; /* calls for blocks that it has yet to answer */
-	/* Reads that it was busy with, as it said then. */
+	unsigned asked; /* this process's block calls in flight to the worker */
+	/* The length of the worker's read queue, as reported at `waits_ms`. */
 	unsigned waits;
 	uint64_t waits_ms;
 
 	/* private */
 	struct peer_env *env;
 	char **addresses;
-	unsigned n_addresses, current; /* the one in use */
-	unsigned refused;        /* times in a row that nobody listened there */
-	uint64_t refused_ms;     /* the last of them */
-	uint64_t moved_ms;       /* when the first address was left */
-	uint64_t missing_ms;     /* since when it is not reached; 0: it was */
-	uint64_t last_missed_ms; /* when that was tried last */
-	uint64_t doubted_ms;     /* it is mute until heard of after that */
-	struct rpc_client *rpc;  /* NULL: not in use yet */
+	unsigned n_addresses, current; /* `current` is the address in use */
+	unsigned refused;        /* consecutive refused connections to it */
+	uint64_t refused_ms;     /* time of the last one counted */
+	uint64_t moved_ms;       /* when the address was last switched */
+	uint64_t missing_ms;     /* start of the current outage, or 0 */
+	uint64_t last_missed_ms; /* time of the last failed attempt */
+	uint64_t doubted_ms;     /* suspect until data arrives after this */
+	struct rpc_client *rpc;  /* NULL until first used */
 };
 
-/* `env` must stay. */
+/* `env` must stay valid. */
 void peer_init(struct peer *p, struct peer_env *env, uint32_t id);
-/* Fails its calls with -ECANCELED, later; tells nobody. */
+/* The peer's calls fail with -ECANCELED, asynchronously.  No callback of
+ * struct peer_env is called. */
 void peer_close(struct peer *p);
-/* What the worker says of itself.  If other addresses lead there than before,
- * it is taken for another process. */
+/* Sets the host and addresses that the worker advertises.  If the usable
+ * addresses have changed, the worker is treated as a new process. */
 void peer_set_addresses(struct peer *p, schema_str host,
 			const schema_str_array *addresses);
-/* Forgets what was found out about it: it is new, or not wanted any more. */
+/* Disconnects and resets the health state, for a new or departed worker. */
 void peer_forget(struct peer *p);
-/* Whether any address leads there; else calls to it fail. */
+/* Whether the worker has an address usable from here.  If not, calls fail. */
 bool peer_has_address(const struct peer *p);
-/* Whether it listens on the host of `address`, HOST:PORT. */
+/* Whether the worker listens on the host of `address`, which is HOST:PORT. */
 bool peer_is_beside(const struct peer *p, const char *address);
-/* On this host, by its socket. */
+/* Whether the address in use is a unix socket on this host. */
 bool peer_is_local(const struct peer *p);
 
-/* The connection to call it by.  Another one the next time, perhaps. */
+/* The connection for the next call.  It may change, so do not store it. */
 struct rpc_client *peer_rpc(struct peer *p);
-/* A call that was made then takes longer than usual.  If the worker has said
- * nothing since, it is mute. */
+/* Reports that a call sent at `asked_ms` is taking longer than usual.  If
+ * nothing has been received since then, the worker becomes suspect. */
 void peer_doubt(struct peer *p, uint64_t asked_ms);
 bool peer_is_mute(const struct peer *p);
-/* This call was not answered, by `code`: the next one goes to another address,
- * perhaps.  Whether the worker is away now and was not before. */
+/* Reports that `call` failed with `code` without a reply.  The next call may
+ * use another address.  Returns true if the worker has just become unreachable.
+ */
 bool peer_unreached(struct peer *p, const struct rpc_pending *call, int code);

@@ -1,3 +1,6 @@
+/* A small direct-mapped cache from a block to the workers that have replicas of
+ * it.  Entries expire after HOLD_MS. */
+
 #include "cluster/replicas.h"
 
 #include <stdbool.h>
@@ -10,7 +13,7 @@
 
 struct told_copies {
 	struct block_id block;
-	unsigned n; /* 0: nothing is known */
+	unsigned n; /* 0: the slot is empty */
 	uint64_t until_ms;
 	uint32_t workers[COPIES_TOLD];
 };
@@ -21,7 +24,7 @@ void known_copies_close(struct known_copies *k)
 	k->told = NULL;
 }
 
-/* Where it is, if it is there: one block at a time has the place. */
+/* The block's slot, which may currently hold a different block. */
 static struct told_copies *place_of(const struct known_copies *k,
 				    struct block_id block)
 {

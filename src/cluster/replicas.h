@@ -1,9 +1,11 @@
 /*
- * Which workers have copies of a block beside its home, as that has told with
- * what it answered (open_reply.copies, read_reply.copies).
+ * Remembers which workers have extra replicas of a frequently read block.  The
+ * block's home worker lists them in its replies (open_reply.copies and
+ * read_reply.copies).
  *
- * A hint, for hot blocks: it holds for some seconds, and who is named may have
- * lost its copy; it then gets the bytes from others.  Belongs to one loop.
+ * The entries are only hints, and expire after a few seconds.  A listed worker
+ * may have lost its replica, and then fetches the data from other workers.  Use
+ * on one loop only.
  */
 #pragma once
 
@@ -11,19 +13,20 @@
 
 #include "core/policy/placement.h"
 
-#define COPIES_TOLD 16 /* of one block that are remembered */
+#define COPIES_TOLD 16 /* replicas remembered per block */
 
 struct known_copies {
-	struct told_copies *told; /* by block; NULL: none yet */
+	struct told_copies *told; /* hash table; NULL until the first hint */
 };
 
 void known_copies_close(struct known_copies *k);
-/* None: what was known of the block is forgotten. */
+/* Replaces the hint for the block.  If `n` is 0, removes it. */
 void known_copies_learn(struct known_copies *k, struct block_id block,
 			const uint32_t *workers, size_t n, uint64_t now_ms);
-/* That worker has lost its copy. */
+/* Removes a worker that no longer has its replica. */
 void known_copies_lost(struct known_copies *k, struct block_id block,
 		       uint32_t worker);
-/* Up to COPIES_TOLD, the home not among them; how many. */
+/* Stores up to COPIES_TOLD workers in `out`, and returns their number.  The
+ * home worker is not included. */
 unsigned known_copies_get(const struct known_copies *k, struct block_id block,
 			  uint64_t now_ms, uint32_t *out);

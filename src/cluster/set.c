@@ -1,3 +1,6 @@
+/* Stores the current set of workers, and chooses the worker to read a block
+ * from. */
+
 #include "cluster/set.h"
 
 #include <errno.h>
@@ -5,14 +8,14 @@
 
 #include "base/mem.h"
 
-#define BLOCK_SIZE (UINT64_C(256) << 20) /* until the master has said it */
+#define BLOCK_SIZE (UINT64_C(256) << 20) /* until the master reports it */
 #define MAX_ORDER  8                     /* workers tried for a block */
 
-/* After a change of the set the home before is asked, until the master is sure
- * to know who has what. */
+/* After the set changes, a block's previous home worker is still tried for this
+ * long.  By then the master knows which worker has which blocks. */
 #define BEFORE_MS 60000
 
-/* How long a worker is taken to be as busy as it said. */
+/* How long a queue length reported by a worker is trusted. */
 #define WAITS_MS 1000
 
 void peer_set_init(struct peer_set *s, struct peer_env *env)
@@ -54,7 +57,7 @@ void peer_set_close(struct peer_set *s)
 	free_workers(&s->before);
 }
 
-/* ---- who is there ---- */
+/* ---- membership ---- */
 
 struct peer *peer_set_get(const struct peer_set *s, uint32_t id)
 {
@@ -95,7 +98,7 @@ static void learn_peers(struct peer_set *s, const schema_worker_info_array *all)
 		p->live = info->live;
 		peer_set_addresses(p, info->host, &info->addresses);
 	}
-	/* Who has left is not looked for. */
+	/* Stop probing workers that have left the set. */
 	for (at = s->peers.next; at != &s->peers; at = at->next) {
 		p = list_entry(at, struct peer, link);
 		if (!p->live && p->away)
@@ -103,7 +106,7 @@ static void learn_peers(struct peer_set *s, const schema_worker_info_array *all)
 	}
 }
 
-/* `without`: a worker that is left out; or 0. */
+/* `without` is a worker to leave out, or 0. */
 static struct worker_set make_set(uint64_t epoch,
 				  const schema_worker_info_array *all,
 				  uint32_t without)
@@ -155,7 +158,7 @@ void peer_set_learn(struct peer_set *s, const struct workers_reply *reply,
 	s->live = fresh;
 }
 
-/* ---- who waits for another set ---- */
+/* ---- waiting for a new set ---- */
 
 static void on_patience(struct timer *t)
 {
@@ -211,7 +214,7 @@ void peer_set_go_on(struct peer_set *s, int code, const struct err *err)
 	}
 }
 
-/* ---- whose a block is ---- */
+/* ---- choosing a worker for a block ---- */
 
 struct peer *peer_set_choose(const struct peer_set *s, struct block_id block,
 			     unsigned unreached, uint32_t *home)
@@ -290,7 +293,7 @@ struct peer *peer_set_choose_hedge(const struct peer_set *s,
 	return NULL;
 }
 
-/* How many reads wait there, as far as is known. */
+/* An estimate of the number of reads queued at the worker. */
 static unsigned queue_of(const struct peer_set *s, const struct peer *p)
 {
 	const bool fresh = loop_now_ms(s->env->loop) < p->waits_ms + WAITS_MS;
@@ -298,7 +301,7 @@ static unsigned queue_of(const struct peer_set *s, const struct peer *p)
 	return fresh && p->waits > p->asked ? p->waits : p->asked;
 }
 
-/* Unless all are. */
+/* Removes suspect workers from the array, unless all are suspect. */
 static unsigned without_mute(struct peer **all, unsigned n)
 {
 	unsigned i, left = 0;

@@ -1,10 +1,10 @@
 /*
- * The workers of an epoch: who serves, which block is whose, and how each of
- * them is reached from here.
+ * The set of workers as one process knows it: which workers are live, which of
+ * them serves each block, and the connection to each.
  *
- * A set is learned whole, from the master or from a worker that knows a newer
- * one; cluster.c asks for it.  Connections outlive the set that they were made
- * for.
+ * The set is replaced as a whole, and each revision has a number, its epoch.
+ * cluster.c requests it from the master, or from a worker that has a newer one.
+ * Connections are kept when the set is replaced.
  */
 #pragma once
 
@@ -14,78 +14,82 @@
 #include "core/policy/placement.h"
 
 struct peer_set {
-	struct worker_set live;   /* .workers is NULL until they are known */
-	struct worker_set before; /* its workers were others until ... */
-	uint64_t changed_ms;      /* ... then */
+	struct worker_set live;   /* .workers is NULL until the set is known */
+	struct worker_set before; /* the set before the last change */
+	uint64_t changed_ms;      /* the time of that change */
 	uint64_t block_size;
 	struct known_copies copies;
 
 	/* private */
 	struct peer_env *env;
 	struct list peers;
-	struct map by_id;      /* the same */
+	struct map by_id;      /* id -> struct peer */
 	struct list waiting;   /* struct peer_set_wait */
-	struct timer patience; /* runs while one of them has a limit */
-	unsigned turn;         /* among copies */
+	struct timer patience; /* runs while a waiter has a timeout */
+	unsigned turn;         /* round-robin counter for choosing replicas */
 };
 
-/* `env` must stay. */
+/* `env` must stay valid. */
 void peer_set_init(struct peer_set *s, struct peer_env *env);
-/* Closes the connections; what is known of the workers stays. */
+/* Closes the connections, but keeps the placement of blocks. */
 void peer_set_disconnect(struct peer_set *s);
 void peer_set_close(struct peer_set *s);
 
-/* `self`: the worker that we are, or 0.  What it has just joined was the same
- * without it before. */
+/* Replaces the set.  `self` is this process's worker id, or 0.  A worker that
+ * has just joined assumes that the previous set was the same without it. */
 void peer_set_learn(struct peer_set *s, const struct workers_reply *reply,
 		    uint32_t self);
 
-/* Waits for the next set that is learned.  The caller's memory. */
+/* A wait for the next worker set.  The caller owns the struct. */
 struct peer_set_wait {
-	struct list link;  /* list_remove() ends the wait at any time */
-	uint64_t until_ms; /* 0: however long it takes */
-	/* `code`: why none was learned.  -ETIMEDOUT without `err`: not soon. */
+	struct list link;  /* list_remove() cancels the wait at any time */
+	uint64_t until_ms; /* the deadline; 0: none */
+	/* `code` is 0, or the error of the refresh.  If the wait itself timed
+	 * out, `code` is -ETIMEDOUT and `err` is NULL. */
 	void (*done)(struct peer_set_wait *wait, int code,
 		     const struct err *err);
 };
 
-/* `patience_ms` 0: however long it takes. */
+/* A `patience_ms` of 0 means no timeout. */
 void peer_set_wait(struct peer_set *s, struct peer_set_wait *wait,
 		   uint64_t patience_ms);
-/* Ends all waits. */
+/* Completes all waits with this result. */
 void peer_set_go_on(struct peer_set *s, int code, const struct err *err);
 
-/* NULL: there was never one of that id. */
+/* Returns NULL if no worker with this id has ever been in the set. */
 struct peer *peer_set_get(const struct peer_set *s, uint32_t id);
-/* The same among the live ones. */
+/* The same, but only for a live worker. */
 struct peer *peer_set_get_live(const struct peer_set *s, uint32_t id);
 /*
- * Whom to ask for a block: the first in its order that is not away.  If all
- * are, another one for each number `unreached`.  *home: who would be asked if
- * nobody were away.  NULL: there is nobody.
+ * Chooses the worker for a block: the first reachable one in the block's
+ * placement order.  If all are unreachable, `unreached` (the number of failed
+ * attempts) rotates through them.  Sets *home to the block's home worker.
+ * Returns NULL if there are no workers.
  */
 struct peer *peer_set_choose(const struct peer_set *s, struct block_id block,
 			     unsigned unreached, uint32_t *home);
 /*
- * Whom to ask for a block that has copies: who has one on this host, else the
- * less busy of two that have one.  NULL: no copy is known, or all are away.
+ * Chooses among the replicas of a block: the one on this host, or else the less
+ * busy of two.  Returns NULL if no replica is known or none is reachable.
  */
 struct peer *peer_set_choose_copy(struct peer_set *s, struct block_id block);
-/* Up to `max` live workers that have the block or should, and are not away: its
- * home, then those with copies, then who stands in for the home. */
+/* Lists up to `max` live, reachable workers that may have the block: its home
+ * worker, then known replicas, then the home worker's substitutes. */
 unsigned peer_set_who_has(const struct peer_set *s, struct block_id block,
 			  struct peer **out, unsigned max);
-/* Who is to be asked for a block if the first does not answer in time: the next
- * that has it or should, is none of `asked`, and talks.  NULL: nobody. */
+/* Chooses the worker for a hedged read: the first of peer_set_who_has() that is
+ * neither in `asked` nor suspect.  Returns NULL if there is none. */
 struct peer *peer_set_choose_hedge(const struct peer_set *s,
 				   struct block_id block, const uint32_t *asked,
 				   unsigned n_asked);
-/* What a worker has said with the bytes of a block: who else has it, if it is
- * the home, or that it passes it on itself, how many reads it is busy with, and
- * whether it `has` the block. */
+/* Records the hints in a worker's reply about a block.  `copies` lists the
+ * replicas if the worker is the home worker, or only the worker itself if it
+ * relays the block.  `waits` is the length of its read queue.  `has` is false
+ * if it does not have the block. */
 void peer_set_told(struct peer_set *s, struct block_id block, uint32_t worker,
 		   const schema_u32_array *copies, unsigned waits, bool has);
-/* The live worker on the host of that address, if it is not ours; or 0. */
+/* Returns a live, reachable worker on the host of `address`, or 0. */
 uint32_t peer_set_beside(const struct peer_set *s, const char *address);
-/* Whose the block was before the workers changed; 0 once that is long ago. */
+/* The block's home worker before the last change of the set.  Returns 0 if that
+ * change was more than a minute ago. */
 uint32_t peer_set_home_before(const struct peer_set *s, struct block_id block);

@@ -170,7 +170,8 @@ void rpc_reply_fd(struct rpc_call *call, const void *reply, int fd)
 	assert(call->session->conn.peer.local);
 	fd = fcntl(fd, F_DUPFD_CLOEXEC, 0);
 	if (fd < 0) {
-		rpc_fail(call, -errno, "%s: no descriptor to pass: %s",
+		rpc_fail(call, -errno,
+			 "%s: cannot pass the file descriptor: %s",
 			 call->method->name, err_text(-errno));
 		return;
 	}
@@ -279,7 +280,7 @@ void rpc_notify(struct rpc_session *s, unsigned number, const void *body,
 
 	packer.callback(packer.data, body, len);
 	if (out_finish(o, 0)) {
-		log_error("a notice is too long", "bytes=%zu", len);
+		log_error("notification is too long to send", "bytes=%zu", len);
 		out_free(o);
 		return;
 	}

@@ -1,3 +1,5 @@
+/* Packs several small calls into one frame, and unpacks such a frame. */
+
 #include "rpc/bundle.h"
 
 #include <stdlib.h>
@@ -29,7 +31,7 @@ struct out *bundle_make(struct list *frames)
 		out_free(calls[i]);
 	}
 	if (out_finish(bundle, 0))
-		abort(); /* The frames were short. */
+		abort(); /* Cannot happen: the frames are small. */
 	return bundle;
 }
 

@@ -1,17 +1,20 @@
 /*
- * Bundles: one request that carries many calls.
+ * Batches small RPC calls into a single frame, called a bundle.
  *
- * Each call keeps its id and gets an answer of its own.  So a file that has to
- * be fetched holds up no other, and each can fail or be cancelled alone.
+ * Each call keeps its id and gets its own reply.  A read that must wait for the
+ * storage therefore does not delay the others, and each call can fail or be
+ * cancelled independently.
  */
 #pragma once
 
 #include "rpc/out.h"
 
-/* Takes up to FRAME_BUNDLE_MAX short, finished frames off a list that is not
- * empty, and gives one to send in their place. */
+/* Removes up to FRAME_BUNDLE_MAX frames from the list, and returns one frame to
+ * send in their place.  The list must not be empty, and its frames must be
+ * small and finished. */
 struct out *bundle_make(struct list *frames);
 
-/* How many calls the bundle has, or ERR_BAD_MESSAGE.  They point into it. */
+/* Unpacks a bundle into `calls`, which point into it.  Returns their number, or
+ * ERR_BAD_MESSAGE. */
 int bundle_open(const struct envelope *bundle,
 		struct envelope calls[FRAME_BUNDLE_MAX]) MUST_CHECK;

@@ -179,8 +179,8 @@ static void on_deadline(struct timer *t)
 
 	unlink_call(p);
 	abandon(p->sent_by, id);
-	err_set(&p->err, -ETIMEDOUT, "%s: %s: no answer in time", c->address,
-		p->method->name);
+	err_set(&p->err, -ETIMEDOUT, "%s: %s: timed out waiting for the reply",
+		c->address, p->method->name);
 	p->done(p, -ETIMEDOUT, NULL);
 }
 
@@ -234,7 +234,7 @@ static int on_reply(struct rpc_lane *lane, struct frame *f, struct err *err)
 	if (f->e.extra & FRAME_COMPRESSED) {
 		rv = compressed_get(&f->e, &c->zone);
 		if (rv)
-			return err_set(err, rv, "%s: bad compression",
+			return err_set(err, rv, "%s: invalid compressed data",
 				       p->method->name);
 	}
 	rv = p->method->decode_reply(c->reply, f->e.body, f->e.body_len,
@@ -244,8 +244,10 @@ static int on_reply(struct rpc_lane *lane, struct frame *f, struct err *err)
 	unlink_call(p);
 	p->answered = true;
 	if (f->payload_len > p->data_len) {
-		rv = err_set(&p->err, -EMSGSIZE, "%s: %u bytes came for %zu",
-			     p->method->name, f->payload_len, p->data_len);
+		rv = err_set(
+			&p->err, -EMSGSIZE,
+			"%s: received %u bytes, but the buffer holds only %zu",
+			p->method->name, f->payload_len, p->data_len);
 	} else {
 		p->data_got = f->payload_len;
 		p->fd = f->fd;
@@ -321,7 +323,8 @@ static int on_frame(void *owner, struct frame *f, struct err *err)
 		rv = on_notice(c, f, err);
 		break;
 	default:
-		rv = err_set(err, ERR_BAD_MESSAGE, "kind %u is no client's",
+		rv = err_set(err, ERR_BAD_MESSAGE,
+			     "frame type %u is not valid for a client",
 			     f->e.kind);
 	}
 	release(c);
@@ -364,7 +367,8 @@ static void close_further_lanes(struct rpc_client *c)
 		lane = c->lanes[--c->n_lanes];
 		lane->ready = false;
 		if (lane->connected)
-			conn_close(&lane->conn, -ECANCELED, "closed here");
+			conn_close(&lane->conn, -ECANCELED,
+				   "connection closed locally");
 	}
 }
 
@@ -500,9 +504,10 @@ static void heard(struct rpc_client *c)
 static void gone(struct rpc_client *c)
 {
 	c->silent = 0;
-	log_warn("peer is silent", "address=%s silent_ms=%d", c->address,
+	log_warn("peer is not responding, closing the connection",
+		 "address=%s silent_ms=%d", c->address,
 		 SILENT_TICKS * KEEPALIVE_MS);
-	conn_close(&c->first.conn, -ECONNRESET, "silent for %d ms",
+	conn_close(&c->first.conn, -ECONNRESET, "no response for %d ms",
 		   SILENT_TICKS * KEEPALIVE_MS);
 }
 
@@ -633,13 +638,15 @@ void rpc_client_close(struct rpc_client *c)
 	while (!list_empty(&c->pending)) {
 		p = list_entry(c->pending.next, struct rpc_pending, link);
 		unlink_call(p);
-		err_set(&p->err, -ECANCELED, "%s: closed here", c->address);
+		err_set(&p->err, -ECANCELED, "%s: connection closed locally",
+			c->address);
 		post_end(p);
 	}
 	drop_waiting(c);
 	close_further_lanes(c);
 	if (c->first.connected)
-		conn_close(&c->first.conn, -ECANCELED, "closed here");
+		conn_close(&c->first.conn, -ECANCELED,
+			   "connection closed locally");
 	release(c);
 }
 

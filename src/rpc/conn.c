@@ -89,7 +89,7 @@ void conn_close(struct conn *c, int code, const char *fmt, ...)
 static void bad_frame(struct conn *c, const char *reason)
 {
 	metric_add(METRIC_bad_frames, 1);
-	log_warn("connection closed for a bad frame",
+	log_warn("connection closed because of an invalid frame",
 		 "peer=\"%s\" reason=\"%s\"", c->peer.address, reason);
 	conn_close(c, -EPROTO, "bad frame: %s", reason);
 }
@@ -124,7 +124,8 @@ static void dispatch(struct conn *c, struct frame *f)
 	if (c->phase != CONN_READY || f->e.kind <= FRAME_REFUSED) {
 		rv = handshake_frame(c, f);
 		if (rv)
-			err_set(&err, rv, "kind %u is out of place", f->e.kind);
+			err_set(&err, rv, "unexpected frame type %u",
+				f->e.kind);
 	} else if (f->e.kind == FRAME_PING) {
 		conn_send_bare(c, FRAME_PONG, f->e.id);
 	} else if (f->e.kind != FRAME_PONG) {
@@ -185,11 +186,11 @@ static void header_came(struct conn *c, size_t header, uint32_t payload)
 
 	c->frame.payload_len = payload;
 	if (envelope_get(&c->frame.e, at, header)) {
-		bad_frame(c, "bad envelope");
+		bad_frame(c, "invalid envelope");
 		return;
 	}
 	if (!take_fd(c, &c->frame)) {
-		bad_frame(c, "its descriptor did not come");
+		bad_frame(c, "the announced file descriptor is missing");
 		return;
 	}
 	c->header_len = FRAME_LENGTHS + header;
@@ -200,7 +201,7 @@ static void header_came(struct conn *c, size_t header, uint32_t payload)
 	}
 	if (c->phase != CONN_READY || c->server ||
 	    c->frame.e.kind != FRAME_REPLY) {
-		bad_frame(c, "raw bytes where there are none");
+		bad_frame(c, "unexpected payload");
 		return;
 	}
 	c->sink = c->ops->payload(c->owner, &c->frame);
@@ -242,7 +243,7 @@ static void parse(struct conn *c)
 	       (!c->ops->hungry || c->ops->hungry(c->owner))) {
 		frame_get_lengths(c->buf + c->start, &header, &payload);
 		if (header == 0 || header > header_max(c)) {
-			bad_frame(c, "length of the header");
+			bad_frame(c, "invalid header length");
 			return;
 		}
 		if (c->end - c->start < FRAME_LENGTHS + header) {
@@ -302,7 +303,7 @@ static void on_received(void *owner, size_t len, int fd)
 	if (fd >= 0 &&
 	    (c->phase != CONN_READY || c->server || c->n_fds == CONN_FDS)) {
 		close(fd);
-		bad_frame(c, "a descriptor that was not asked for");
+		bad_frame(c, "unexpected file descriptor");
 		return;
 	}
 	if (fd >= 0)

@@ -71,19 +71,23 @@ static int check(const struct rpc_identity *me, const struct hello *h,
 {
 	if (h->oldest > RPC_VERSION || h->version < RPC_OLDEST_VERSION)
 		return err_set(err, -EPROTO,
-			       "speaks protocol %u to %u, here it is %u to %u",
+			       "incompatible protocol versions: %u to %u "
+			       "offered, %u to %u supported",
 			       h->oldest, h->version, RPC_OLDEST_VERSION,
 			       RPC_VERSION);
 	if (h->nonce.len != CONN_NONCE_LEN ||
 	    (h->cluster.len != 0 && h->cluster.len != 16))
-		return err_set(err, -EPROTO, "bad hello");
+		return err_set(err, -EPROTO, "invalid handshake message");
 	if (h->cluster.len && is_known(me->cluster) &&
 	    memcmp(h->cluster.ptr, me->cluster, 16) != 0)
-		return err_set(err, -EPROTO, "belongs to another cluster");
+		return err_set(
+			err, -EPROTO,
+			"the two processes belong to different clusters");
 	if (h->cluster.len && me->joined && is_known(me->joined) &&
 	    memcmp(h->cluster.ptr, me->joined, 16) != 0)
 		return err_set(err, -ESTALE,
-			       "the cluster was made anew: mount it again");
+			       "the cluster was recreated: unmount and mount "
+			       "it again");
 	return 0;
 }
 
@@ -96,7 +100,7 @@ static int check_hello(const struct rpc_identity *me, const void *hello,
 	int rv;
 
 	if (!msgpack_zone_init(&zone, 1024))
-		return err_set(err, -ENOMEM, "no memory");
+		return err_set(err, -ENOMEM, "out of memory");
 	rv = hello_decode(&h, hello, len, &zone, err);
 	if (!rv)
 		rv = check(me, &h, err);
@@ -193,7 +197,7 @@ static void on_hello(struct conn *c, const struct envelope *e)
 	int rv;
 
 	if (e->body_len > CONN_HELLO_MAX) {
-		refuse(c, -EPROTO, "hello is too long");
+		refuse(c, -EPROTO, "the handshake message is too long");
 		return;
 	}
 	memcpy(heard, e->body, e->body_len);
@@ -201,7 +205,7 @@ static void on_hello(struct conn *c, const struct envelope *e)
 	rv = check_hello(c->me, e->body, e->body_len, &c->peer, &asked, &err);
 	if (!rv && (want || asked) && !c->me->key)
 		rv = err_set(&err, -EACCES,
-			     "the %s has no cluster key to prove itself by",
+			     "the %s has no cluster key to authenticate with",
 			     rpc_role_name(c->me->role));
 	if (rv) {
 		refuse(c, rv, err.msg);
@@ -234,7 +238,7 @@ static void on_proof(struct conn *c, const struct envelope *e)
 	if (good)
 		become_ready(c);
 	else
-		refuse(c, -EACCES, "holds another cluster key");
+		refuse(c, -EACCES, "the cluster keys do not match");
 }
 
 /* The other end gives a reason and closes. */
@@ -259,10 +263,10 @@ static void on_late(struct timer *t)
 	struct conn *c = container_of(t, struct conn, timer);
 
 	if (c->server)
-		log_warn("connection closed in its handshake",
+		log_warn("connection closed because its handshake timed out",
 			 "peer=\"%s\" waited_ms=%d", c->peer.address,
 			 CONN_HANDSHAKE_MS);
-	conn_close(c, -ETIMEDOUT, "no answer to our hello for %d ms",
+	conn_close(c, -ETIMEDOUT, "the handshake timed out after %d ms",
 		   CONN_HANDSHAKE_MS);
 }
 

@@ -1,3 +1,5 @@
+/* Measures a client's throughput to decide how many connections it opens. */
+
 #include "rpc/lanes.h"
 
 unsigned lanes_wanted(struct lanes_meter *m, uint64_t now_ms, size_t bytes,
@@ -6,7 +8,7 @@ unsigned lanes_wanted(struct lanes_meter *m, uint64_t now_ms, size_t bytes,
 	if (most > LANES_MAX)
 		most = LANES_MAX;
 	if (now_ms - m->since_ms >= LANES_WINDOW_MS) {
-		/* These bytes were on their way before the window began. */
+		/* These bytes were in flight before the new window began. */
 		*m = (struct lanes_meter){ .since_ms = now_ms };
 		return n;
 	}

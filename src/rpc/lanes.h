@@ -1,10 +1,11 @@
 /*
- * How many connections a client has to one server.
+ * Decides how many parallel TCP connections (lanes) a client opens to one
+ * server.
  *
- * One TCP connection is one core's work at each end and takes one path through
- * the network.  But where the link is the limit, more connections only take a
- * greater share of it from others.  So their number doubles only while each
- * carries more than 1 Gbit/s.
+ * A single connection is limited to one core at each end, and to one path
+ * through the network.  But if the link is the bottleneck, more connections
+ * only take bandwidth from other users.  The number of connections therefore
+ * doubles only while each of them carries more than 1 Gbit/s.
  */
 #pragma once
 
@@ -13,14 +14,14 @@
 
 #define LANES_MAX       16
 #define LANES_WINDOW_MS 100
-#define LANES_BYTES     (UINT64_C(16) << 20) /* a connection and window */
+#define LANES_BYTES     (UINT64_C(16) << 20) /* per connection and window */
 
-/* All zero at first. */
+/* Initialize to zero. */
 struct lanes_meter {
 	uint64_t since_ms, bytes;
 };
 
-/* `bytes` have come over one of `n` connections: how many there shall be, of
- * which the server takes `most`. */
+/* Records that `bytes` arrived on one of `n` connections.  Returns the number
+ * of connections to use.  `most` is the number that the server accepts. */
 unsigned lanes_wanted(struct lanes_meter *m, uint64_t now_ms, size_t bytes,
 		      unsigned n, unsigned most);

@@ -37,12 +37,12 @@ static int change_level(struct rpc_call *call,
 
 	if (rv)
 		rpc_fail(call, rv,
-			 rv == -ENOENT ? "%s: no module of that name logs"
-				       : "%s: %s is no level: error, warn, "
-					 "info, debug",
+			 rv == -ENOENT ? "%s: no such log module"
+				       : "%s: %s is not a log level: use "
+					 "error, warn, info or debug",
 			 module, level);
 	else
-		log_info("the log level was changed", "of=%s to=%s",
+		log_info("log level changed", "of=%s to=%s",
 			 *module ? module : "all", level);
 	free(module);
 	free(level);
@@ -71,7 +71,7 @@ static bool may_look(struct rpc_call *call)
 {
 	if (rpc_call_peer(call)->has_key)
 		return true;
-	rpc_fail(call, -EACCES, "the cluster key is needed for that");
+	rpc_fail(call, -EACCES, "this operation requires the cluster key");
 	return false;
 }
 

@@ -1,3 +1,6 @@
+/* Measures how much time an event loop spends sending, and moves that work to
+ * sender threads when the loop is busy. */
+
 #include "rpc/senders.h"
 
 #include <errno.h>
@@ -7,17 +10,18 @@
 #include "runtime/metrics.h"
 #include "runtime/workpool.h"
 
-#define WINDOW_MS 50 /* over which it is judged whether the loop is busy */
+#define WINDOW_MS 50 /* the interval over which the load is measured */
 
 struct senders {
 	struct loop *loop;
 	unsigned most, busy_percent;
 	bool closed;
-	unsigned jobs; /* that have not come back */
+	unsigned jobs; /* in progress on sender threads */
 
-	/* Since `window_ms`, flushing has taken `spent_us` of all threads. */
+	/* All threads together have spent `spent_us` sending since `window_ms`.
+	 */
 	uint64_t window_ms, spent_us;
-	bool busy; /* in the window before */
+	bool busy; /* the result of the previous window */
 
 	unsigned n;
 	struct sender {
@@ -58,8 +62,9 @@ static bool is_busy(struct senders *s)
 	return s->busy;
 }
 
-/* The first that is idle, so that few stay warm; else a new one, or the one
- * with the least to do.  False: no thread can be had. */
+/* Chooses the first idle sender, so that few threads are active.  If none is
+ * idle, starts a new one or takes the least loaded.  Returns false if there is
+ * no thread and none can be started. */
 static bool choose_sender(struct senders *s, unsigned *best)
 {
 	unsigned i;
@@ -70,7 +75,7 @@ static bool choose_sender(struct senders *s, unsigned *best)
 			*best = i;
 	if (s->n < s->most && (!s->n || s->at[*best].jobs) &&
 	    !workpool_new(&s->at[s->n].thread, "send", 1)) {
-		/* It shall not take the core from the loop that feeds it. */
+		/* It must not preempt the loop that gives it work. */
 		workpool_set_background(s->at[s->n].thread);
 		*best = s->n++;
 		metric_set(METRIC_senders, s->n);
@@ -78,7 +83,7 @@ static bool choose_sender(struct senders *s, unsigned *best)
 	return s->n > 0;
 }
 
-/* On any thread. */
+/* Runs on the loop or on a sender thread. */
 static ssize_t flush_work(struct task *t)
 {
 	struct send_job *job = container_of(t, struct send_job, task);

@@ -1,14 +1,13 @@
 /*
- * Further loops that do nothing but send.
+ * A pool of threads that send replies on behalf of a busy event loop.
  *
- * Nearly all that a cached read costs is in flushing a send queue: opening the
- * file, comparing checksums, sendfile.  A loop that is busy with that lends
- * whole queues to senders, each a thread that flushes one after the other and
- * gives them back.  Requests and all that is known about them stay on the loop,
- * so nothing else needs a lock.
+ * Almost all the cost of a cached read is in flushing the connection's send
+ * queue: opening the file, verifying checksums, and sendfile.  A busy loop
+ * hands whole queues to sender threads, which flush them and hand them back.
+ * All request state stays on the loop, so nothing else needs a lock.
  *
- * A sender is started when all others have work.  A loop with little to send
- * keeps its queues, which saves two wake-ups each.
+ * A new sender starts when all existing ones are busy.  A lightly loaded loop
+ * flushes its queues itself, which saves two wake-ups per flush.
  */
 #pragma once
 
@@ -16,10 +15,10 @@
 
 struct senders;
 
-/* A queue on its way to a sender and back.  The caller's memory. */
+/* The flush of one queue.  The caller owns the struct. */
 struct send_job {
 	struct send_queue *queue;
-	/* On the loop, with what send_queue_flush() has returned. */
+	/* Called on the loop with the result of send_queue_flush(). */
 	void (*done)(struct send_job *job, int code);
 
 	/* private */
@@ -31,10 +30,11 @@ struct send_job {
 
 struct senders *senders_new(struct loop *loop, unsigned most,
 			    unsigned busy_percent);
-/* Waits for the threads.  Jobs that are left end on the loop, those that did
- * not begin with -ECANCELED. */
+/* Joins the threads.  Remaining jobs complete on the loop, with -ECANCELED if
+ * they had not started. */
 void senders_close(struct senders *s);
 
-/* As send_queue_flush(), or -EINPROGRESS: the queue is a sender's until `done`.
- * `more`: the loop has other queues to flush. */
+/* Returns the result of send_queue_flush(), or -EINPROGRESS if a sender owns
+ * the queue until `done`.  `more` is true if the loop has other queues to
+ * flush. */
 int senders_flush(struct senders *s, struct send_job *job, bool more);

@@ -250,12 +250,12 @@ static int on_call(struct rpc_session *s, const struct frame *f,
 	metric_add(METRIC_rpcs, 1);
 	handler = find_handler(service, f->e.number, &method, &role);
 	if (!handler) {
-		rpc_fail(call, -EOPNOTSUPP, "the %s has no call %u",
+		rpc_fail(call, -EOPNOTSUPP, "the %s does not support call %u",
 			 service->name, f->e.number);
 		return 0;
 	}
 	if (s->server->draining || s->server->telling) {
-		rpc_fail(call, -ESHUTDOWN, "the %s is going down",
+		rpc_fail(call, -ESHUTDOWN, "the %s is shutting down",
 			 service->name);
 		return 0;
 	}
@@ -330,12 +330,13 @@ static void a_stranger(struct rpc_session *s)
 	oldest = list_entry(server->strangers.next, struct rpc_session,
 			    stranger);
 	if (!server->crowded)
-		log_warn("too many connections that do not prove who they are",
-			 "peer=\"%s\" ended=\"the oldest\"",
-			 oldest->conn.peer.address);
+		log_warn("too many unauthenticated connections, closing the "
+			 "oldest",
+			 "peer=\"%s\"", oldest->conn.peer.address);
 	server->crowded = true;
 	no_stranger(oldest);
-	conn_close(&oldest->conn, -EAGAIN, "too many in their handshake");
+	conn_close(&oldest->conn, -EAGAIN,
+		   "too many unauthenticated connections");
 }
 
 static void on_ready(void *owner)
@@ -362,8 +363,8 @@ static int on_frame(void *owner, struct frame *f, struct err *err)
 		on_cancel_frame(s, f->e.id);
 		return 0;
 	}
-	return err_set(err, ERR_BAD_MESSAGE, "kind %u is no server's",
-		       f->e.kind);
+	return err_set(err, ERR_BAD_MESSAGE,
+		       "frame type %u is not valid for a server", f->e.kind);
 }
 
 static void on_closed(void *owner, int code ATTR_UNUSED, const struct err *err)
@@ -443,8 +444,9 @@ int rpc_server_listen(struct rpc_server *s, const char *address, char *bound,
 	int rv;
 
 	if (s->n_listeners == MAX_LISTENERS)
-		return err_set(err, -E2BIG, "listen on %s: over %d addresses",
-			       address, MAX_LISTENERS);
+		return err_set(err, -E2BIG,
+			       "listen on %s: more than %d addresses", address,
+			       MAX_LISTENERS);
 	rv = t->ops->listen(t, address, on_accepted, s,
 			    &s->listeners[s->n_listeners], bound, err);
 	if (!rv)
@@ -496,18 +498,20 @@ void rpc_server_joined(struct rpc_server *s, const uint8_t cluster[16])
 	if (memcmp(s->identity.cluster, cluster, 16) == 0)
 		return;
 	memcpy(s->identity.cluster, cluster, 16);
-	close_sessions(s, 0, "this is another cluster now");
+	close_sessions(s, 0, "this process has joined a different cluster");
 }
 
 void rpc_server_close(struct rpc_server *s)
 {
 	stop_listening(s);
 	s->closed = true;
-	close_sessions(s, 0, "closed here");
+	close_sessions(s, 0, "connection closed locally");
 	check_end(s);
 }
 
 void rpc_server_disconnect(struct rpc_server *s)
 {
-	close_sessions(s, RPC_MASTER, "another is to be asked");
+	close_sessions(
+		s, RPC_MASTER,
+		"closed so that the client reconnects to another master");
 }

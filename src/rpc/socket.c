@@ -142,7 +142,8 @@ static int bound_unix(const char *path, char *bound, struct err *err)
 	free(full);
 	if (n < SOCKET_BOUND_LEN)
 		return 0;
-	return err_set(err, -ENAMETOOLONG, "path of %d bytes", n);
+	return err_set(err, -ENAMETOOLONG,
+		       "the socket path is too long (%d bytes)", n);
 }
 
 static int listen_unix(const char *path, char *bound, struct err *err)

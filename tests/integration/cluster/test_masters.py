@@ -205,7 +205,7 @@ def test_unsafe_starts_and_removals_are_refused(masters, cluster):
     assert "names several masters" in there
     other = cluster.dir + "/other.key"
     acached.write_key(other)
-    assert "another cluster key" in refused(
+    assert "cluster keys do not match" in refused(
         cluster, *one, *here, *join, "--set", "cluster.key-file=" + other)
 
     second = masters.start("second")  # creates its own cluster

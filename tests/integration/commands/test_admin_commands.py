@@ -31,7 +31,7 @@ def test_log_levels_are_shown_and_changed_at_run_time(one):
     for words, status, why in (
             (["--level", "loud"], 2, "error|warn|info|debug"),
             (["--logName", "rpc"], 2, "--level"),
-            (["-n", "stoer", "-l", "info"], 1, "no module of that name"),
+            (["-n", "stoer", "-l", "info"], 1, "no such log module"),
             (["-t", "worker:9"], 1, "worker:9: no such process")):
         p = one.admin("logLevel", *words, check=False)
         assert p.returncode == status and why in p.stderr, (words, p.stderr)

@@ -89,7 +89,7 @@ def test_a_list_is_fetched_when_its_worker_is_back(served):
     worker = served.cluster.child("worker")
     os.kill(worker, signal.SIGSTOP)
     fd = submit_list(served, names)
-    acached.wait_for("it is missed", lambda: "worker is away" in
+    acached.wait_for("it is missed", lambda: "worker is unreachable" in
                      served.cluster.log_text(), 30)
     os.kill(worker, signal.SIGCONT)
     acached.wait_for("all is fetched", lambda: gets(served) >= len(names), 30)

@@ -60,7 +60,7 @@ def test_a_full_disk_refuses_writes_and_keeps_its_drafts(cluster, workdir):
     assert "no disk: what is written is lost" in cluster.log_text()
     _, refused = write(cluster, workdir, "b", 10 * MIB, check=False)
     assert refused.returncode and disk + ": is full" in refused.stderr
-    assert "worker is away" not in refused.stderr
+    assert "worker is unreachable" not in refused.stderr
     worker.kill()
     worker.restart()
     assert read(cluster, "a").stdout == content

@@ -299,7 +299,8 @@ static void a_call_that_nobody_serves_is_refused(void **state ATTR_UNUSED)
 		 on_open);
 	rpc_pair_run(&f.pair, &f.done, 1);
 	assert_int_equal(f.code, -EOPNOTSUPP);
-	assert_string_equal(f.call.err.msg, "the worker has no call 5");
+	assert_string_equal(f.call.err.msg,
+			    "the worker does not support call 5");
 }
 
 static void raw_bytes_land_in_the_callers_buffer(void **state ATTR_UNUSED)
@@ -429,7 +430,8 @@ static void a_deadline_ends_a_call_at_both_ends(void **state ATTR_UNUSED)
 	f.call.deadline_ms = loop_now_ms(f.pair.client_loop) + 30;
 	assert_int_equal(open_and_wait(ID_HOLD), -ETIMEDOUT);
 	assert_true(loop_now_ms(f.pair.client_loop) >= f.call.deadline_ms);
-	assert_non_null(strstr(f.call.err.msg, "open: no answer in time"));
+	assert_non_null(strstr(f.call.err.msg,
+			       "open: timed out waiting for the reply"));
 	rpc_pair_run(&f.pair, &f.cancels, 1);
 }
 

@@ -139,7 +139,7 @@ static void another_key_is_refused_over_tcp(void **state)
 	rpc_pair_start(&f.pair, &service);
 	assert_int_equal(call(), local ? 0 : -EACCES);
 	if (!local)
-		says("holds another cluster key");
+		says("the cluster keys do not match");
 }
 
 static void a_client_without_a_key_is_refused_over_tcp(void **state)
@@ -170,7 +170,8 @@ static void another_cluster_is_refused(void **state ATTR_UNUSED)
 	memset(f.pair.client_me.cluster, 2, 16);
 	rpc_pair_start(&f.pair, &service);
 	assert_int_equal(call(), -EPROTO);
-	says("refused this client: belongs to another cluster");
+	says("refused this client: the two processes belong to different "
+	     "clusters");
 }
 
 static void who_does_not_know_his_cluster_takes_any(void **state ATTR_UNUSED)
@@ -216,7 +217,7 @@ static void another_user_without_the_key_is_refused(void **state)
 	f.pair.client_me.key = NULL;
 	rpc_pair_start(&f.pair, &service);
 	assert_int_equal(call_as_nobody(), -EACCES);
-	says("the client has no cluster key to prove itself by");
+	says("the client has no cluster key to authenticate with");
 }
 
 static void another_user_with_another_key_is_refused(void **state)
@@ -228,7 +229,7 @@ static void another_user_with_another_key_is_refused(void **state)
 	f.pair.client_me.key = other;
 	rpc_pair_start(&f.pair, &service);
 	assert_int_equal(call_as_nobody(), -EACCES);
-	says("refused this client: holds another cluster key");
+	says("refused this client: the cluster keys do not match");
 }
 
 static void another_user_may_prove_the_key(void **state)
@@ -411,7 +412,8 @@ static void another_version_is_refused_with_a_reason(void **state ATTR_UNUSED)
 	assert_int_equal(
 		failure_decode(&failure, e.body, e.body_len, &zone, NULL), 0);
 	assert_memory_equal(failure.message.ptr,
-			    "speaks protocol 99 to 99, here it is 1 to 1",
+			    "incompatible protocol versions: 99 to 99 offered, "
+			    "1 to 1 supported",
 			    failure.message.len);
 	msgpack_zone_destroy(&zone);
 }
@@ -697,7 +699,7 @@ static void a_reply_that_is_compressed_badly_fails_the_call(void **state)
 	answer_with(FRAME_REPLY, FRAME_COMPRESSED,
 		    "\xc6\0\0\0\7\0\0\0\3\x20\x91\7", 12, 0);
 	assert_int_equal(f.code, -EPROTO);
-	says("bad frame: open: bad compression");
+	says("bad frame: open: invalid compressed data");
 }
 
 static void a_call_from_a_server_fails_the_connection(void **state)
@@ -714,7 +716,7 @@ static void a_descriptor_that_does_not_come_fails_the_call(void **state)
 		return;
 	answer_with(FRAME_REPLY, FRAME_HAS_FD, "\x90", 1, 0);
 	assert_int_equal(f.code, -EPROTO);
-	says("its descriptor did not come");
+	says("the announced file descriptor is missing");
 }
 
 TEST_MAIN(ON_EACH(both_hold_the_key), ON_EACH(another_key_is_refused_over_tcp),

@@ -108,10 +108,11 @@ static void what_is_no_level_or_module_is_refused(void **state ATTR_UNUSED)
 {
 	levels_after("", "loud");
 	assert_int_equal(f.code, -EINVAL);
-	assert_non_null(strstr(f.text, "loud is no level: error, warn"));
+	assert_non_null(
+		strstr(f.text, "loud is not a log level: use error, warn"));
 	levels_after("stoer", "warn");
 	assert_int_equal(f.code, -ENOENT);
-	assert_non_null(strstr(f.text, "stoer: no module of that name logs"));
+	assert_non_null(strstr(f.text, "stoer: no such log module"));
 	assert_string_equal(levels_after("", ""), "=info ");
 }
 
