@@ -4,79 +4,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/map.h"
 #include "base/mem.h"
 #include "rpc/bundle.h"
-#include "rpc/conn.h"
-#include "rpc/lanes.h"
+#include "rpc/client_private.h"
 #include "rpc/method.h"
 #include "wire/compressed.h"
 
-#define LOG_MODULE "rpc"
-#include "runtime/log.h"
+#define ZONE_SIZE 4096
 
-#define ZONE_SIZE    4096
-#define KEEPALIVE_MS 5000
-#define SILENT_TICKS 3 /* then the peer is gone */
-
-/* Of clients that are watched. */
-#define WATCH_MS   300
-#define GONE_TICKS (SILENT_TICKS * KEEPALIVE_MS / WATCH_MS)
-
-/* One connection. */
-struct rpc_lane {
-	struct rpc_client *client;
-	bool connected; /* `conn` is in use */
-	bool ready;
-	struct conn conn;
-	struct list gathered; /* frames for the next bundle */
-	struct timer gathering;
-	/* Calls in flight, and for how long nothing has come
-	 * since conn.heard was `heard`. */
-	unsigned calls, heard;
-	uint64_t silent_ms;
-};
-
-struct rpc_client {
-	struct loop *loop;
-	char *address;
-	struct rpc_identity identity;
-	struct out_pool outs;
-	struct map calls;    /* by id: struct rpc_pending */
-	struct list pending; /* the same, oldest first */
-	struct list waiting; /* frames that wait for the handshake */
-	uint32_t last_id;
-	unsigned refs; /* our owner, the connection, posted callbacks */
-
-	bool closed;
-	struct rpc_lane first;
-	/* The first of these is `first`; others are made when needed and stay.
-	 * `n_lanes` were opened since `first` was. */
-	struct rpc_lane *lanes[LANES_MAX];
-	unsigned n_lanes;
-	struct lanes_meter meter;
-	struct rpc_identity beside; /* what further lanes say of themselves */
-
-	struct timer keepalive; /* runs while calls are in flight */
-	bool keeping;
-	unsigned heard; /* times_heard() when it was started */
-	int silent;     /* ticks without a word */
-
-	void (*watch)(void *owner, bool away); /* or NULL */
-	int away_ticks;                        /* without a word */
-	void *watch_owner;
-	bool away;
-
-	rpc_notice_fn notice;
-	void *notice_owner;
-	void (*lost)(void *owner);
-	void *lost_owner;
-
-	msgpack_zone zone;
-	void *reply; /* room for any reply or notice */
-};
-
-static void release(struct rpc_client *c)
+void rpc_client_unref(struct rpc_client *c)
 {
 	unsigned i;
 
@@ -138,7 +74,7 @@ static void on_posted_end(struct task *t)
 	struct rpc_client *c = p->client;
 
 	p->done(p, p->err.code, NULL);
-	release(c);
+	rpc_client_unref(c);
 }
 
 /* Ends it with p->err, soon. */
@@ -327,13 +263,11 @@ static int on_frame(void *owner, struct frame *f, struct err *err)
 			     "frame type %u is not valid for a client",
 			     f->e.kind);
 	}
-	release(c);
+	rpc_client_unref(c);
 	return rv;
 }
 
 /* ---- the connection ---- */
-
-static void heard(struct rpc_client *c);
 
 static void on_ready(void *owner)
 {
@@ -344,7 +278,7 @@ static void on_ready(void *owner)
 	lane->ready = true;
 	if (lane != &c->first)
 		return;
-	heard(c);
+	rpc_keepalive_reset(c);
 	while ((link = list_pop_front(&c->waiting)))
 		conn_send(&c->first.conn,
 			  list_entry(link, struct out, write.link));
@@ -385,7 +319,7 @@ static void on_closed(void *owner, int code, const struct err *err)
 	if (lane != &c->first) {
 		if (was_ready)
 			conn_close(&c->first.conn, code, "%s", err_text(code));
-		release(c);
+		rpc_client_unref(c);
 		return;
 	}
 	close_further_lanes(c);
@@ -406,7 +340,7 @@ static void on_closed(void *owner, int code, const struct err *err)
 		p = list_entry(link, struct rpc_pending, link);
 		p->done(p, code, NULL);
 	}
-	release(c);
+	rpc_client_unref(c);
 }
 
 static const struct conn_ops client_ops = {
@@ -416,29 +350,6 @@ static const struct conn_ops client_ops = {
 	.frame = on_frame,
 	.closed = on_closed,
 };
-
-static void on_keepalive(struct timer *t);
-
-static unsigned times_heard(const struct rpc_client *c)
-{
-	unsigned i, sum = 0;
-
-	for (i = 0; i < c->n_lanes; i++)
-		sum += c->lanes[i]->conn.heard;
-	return sum;
-}
-
-static uint64_t tick_ms(const struct rpc_client *c)
-{
-	return c->watch ? WATCH_MS : KEEPALIVE_MS;
-}
-
-static void start_keepalive(struct rpc_client *c)
-{
-	c->keeping = true;
-	c->heard = times_heard(c);
-	loop_timer_start(c->loop, &c->keepalive, tick_ms(c), on_keepalive);
-}
 
 static void lane_connect(struct rpc_client *c, struct rpc_lane *lane,
 			 const struct rpc_identity *me)
@@ -455,7 +366,7 @@ static void lane_connect(struct rpc_client *c, struct rpc_lane *lane,
 		  c->address, me, &c->outs, &client_ops, lane);
 }
 
-static void connect_now(struct rpc_client *c)
+void rpc_client_connect(struct rpc_client *c)
 {
 	c->heard = 0;
 	lane_connect(c, &c->first, &c->identity);
@@ -483,113 +394,6 @@ static void add_lanes(struct rpc_client *c, size_t bytes)
 		       sizeof(server->cluster));
 		lane_connect(c, *lane, &c->beside);
 	}
-}
-
-static void say_away(struct rpc_client *c, bool away)
-{
-	if (c->away == away)
-		return;
-	c->away = away;
-	c->watch(c->watch_owner, away);
-}
-
-/* A sign of life. */
-static void heard(struct rpc_client *c)
-{
-	c->silent = 0;
-	if (c->away)
-		say_away(c, false);
-}
-
-static void gone(struct rpc_client *c)
-{
-	c->silent = 0;
-	log_warn("peer is not responding, closing the connection",
-		 "address=%s silent_ms=%d", c->address,
-		 SILENT_TICKS * KEEPALIVE_MS);
-	conn_close(&c->first.conn, -ECONNRESET, "no response for %d ms",
-		   SILENT_TICKS * KEEPALIVE_MS);
-}
-
-/* Whether something was heard since the last tick.  Of who is watched the
- * handshake counts too; else it has a limit of its own. */
-static bool spoke(const struct rpc_client *c)
-{
-	if (!c->first.ready)
-		return !c->watch;
-	return times_heard(c) != c->heard;
-}
-
-static void watched_tick(struct rpc_client *c)
-{
-	if (c->silent == c->away_ticks)
-		say_away(c, true);
-	if (c->closed)
-		return;
-	if (!c->first.connected)
-		connect_now(c);
-	else if (c->silent >= GONE_TICKS && c->first.ready)
-		gone(c);
-	else if (c->silent && c->first.ready)
-		conn_send_bare(&c->first.conn, FRAME_PING, 0);
-}
-
-/* The network may lose one connection and carry the others. */
-static void lane_tick(struct rpc_client *c, struct rpc_lane *lane)
-{
-	if (!lane->ready || !lane->calls || lane->heard != lane->conn.heard)
-		lane->silent_ms = 0;
-	else
-		lane->silent_ms += tick_ms(c);
-	lane->heard = lane->conn.heard;
-	if (lane->silent_ms >= (uint64_t)SILENT_TICKS * KEEPALIVE_MS)
-		gone(c);
-	else if (lane->silent_ms)
-		conn_send_bare(&lane->conn, FRAME_PING, 0);
-}
-
-/* While calls are in flight: a peer that says nothing is asked, and one that
- * does not answer is gone.  Counted in ticks, not time, so that who was stopped
- * for a while first reads what has come. */
-static void on_keepalive(struct timer *t)
-{
-	struct rpc_client *c = container_of(t, struct rpc_client, keepalive);
-	bool has_spoken = spoke(c);
-	unsigned i;
-
-	c->keeping = false;
-	if (list_empty(&c->pending) && !c->away)
-		return;
-	start_keepalive(c);
-	c->refs++; /* a callback may close it */
-	for (i = 0; c->n_lanes > 1 && i < c->n_lanes; i++)
-		lane_tick(c, c->lanes[i]);
-	if (has_spoken)
-		heard(c);
-	else
-		c->silent++;
-	if (c->watch)
-		watched_tick(c);
-	else if (c->silent == SILENT_TICKS)
-		gone(c);
-	else if (c->silent)
-		conn_send_bare(&c->first.conn, FRAME_PING, 0);
-	release(c);
-}
-
-void rpc_client_watch(struct rpc_client *c, uint64_t silent_ms,
-		      void (*fn)(void *owner, bool away), void *owner)
-{
-	c->away_ticks = (int)((silent_ms + WATCH_MS - 1) / WATCH_MS);
-	c->watch = fn;
-	c->watch_owner = owner;
-}
-
-void rpc_client_doubt(struct rpc_client *c)
-{
-	if (!c->keeping)
-		start_keepalive(c);
-	say_away(c, true); /* which may close it */
 }
 
 /* ---- the client ---- */
@@ -647,7 +451,7 @@ void rpc_client_close(struct rpc_client *c)
 	if (c->first.connected)
 		conn_close(&c->first.conn, -ECANCELED,
 			   "connection closed locally");
-	release(c);
+	rpc_client_unref(c);
 }
 
 static uint32_t next_id(struct rpc_client *c)
@@ -708,14 +512,14 @@ static void submit(struct rpc_client *c, struct rpc_pending *p, struct out *o)
 		return;
 	}
 	if (!c->first.connected)
-		connect_now(c);
+		rpc_client_connect(c);
 	if (c->first.ready)
 		lane_send(p->sent_by, o, p->bundled);
 	else
 		list_push_back(&c->waiting, &o->write.link);
 	if (!c->keeping) {
 		c->silent = 0; /* it had nothing to say until now */
-		start_keepalive(c);
+		rpc_keepalive_start(c);
 	}
 }
 
@@ -754,21 +558,4 @@ bool rpc_client_is_ready(const struct rpc_client *c)
 bool rpc_client_is_idle(const struct rpc_client *c)
 {
 	return list_empty(&c->pending);
-}
-
-uint64_t rpc_client_heard_ms(const struct rpc_client *c)
-{
-	uint64_t last = 0;
-	unsigned i;
-
-	for (i = 0; i < c->n_lanes; i++)
-		if (c->lanes[i]->connected && c->lanes[i]->conn.heard_ms > last)
-			last = c->lanes[i]->conn.heard_ms;
-	return last;
-}
-
-void rpc_client_ping(struct rpc_client *c)
-{
-	if (c->first.ready)
-		conn_send_bare(&c->first.conn, FRAME_PING, 0);
 }

@@ -4,6 +4,7 @@ librpc_a_SOURCES = \
 	%D%/auth.h \
 	%D%/bundle.c %D%/bundle.h \
 	%D%/client.c %D%/client.h \
+	%D%/client_keepalive.c %D%/client_private.h \
 	%D%/conn.c %D%/conn.h \
 	%D%/handshake.c %D%/handshake.h \
 	%D%/lanes.c %D%/lanes.h \

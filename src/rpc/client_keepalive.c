@@ -1,0 +1,167 @@
+/*
+ * Detects a dead or unreachable server for an RPC client.
+ *
+ * While calls are in flight, a timer checks whether anything has been received.
+ * A silent server is pinged, and its connection is closed after 15 seconds. The
+ * owner can be notified much sooner with rpc_client_watch().
+ */
+#include "rpc/client_private.h"
+
+#include <errno.h>
+
+#define LOG_MODULE "rpc"
+#include "runtime/log.h"
+
+#define KEEPALIVE_MS 5000
+#define SILENT_TICKS 3 /* silent ticks before the connection is closed */
+
+/* The shorter tick of a client that uses rpc_client_watch(). */
+#define WATCH_MS   300
+#define GONE_TICKS (SILENT_TICKS * KEEPALIVE_MS / WATCH_MS)
+
+static void on_keepalive(struct timer *t);
+
+static unsigned times_heard(const struct rpc_client *c)
+{
+	unsigned i, sum = 0;
+
+	for (i = 0; i < c->n_lanes; i++)
+		sum += c->lanes[i]->conn.heard;
+	return sum;
+}
+
+static uint64_t tick_ms(const struct rpc_client *c)
+{
+	return c->watch ? WATCH_MS : KEEPALIVE_MS;
+}
+
+void rpc_keepalive_start(struct rpc_client *c)
+{
+	c->keeping = true;
+	c->heard = times_heard(c);
+	loop_timer_start(c->loop, &c->keepalive, tick_ms(c), on_keepalive);
+}
+
+static void set_unreachable(struct rpc_client *c, bool away)
+{
+	if (c->away == away)
+		return;
+	c->away = away;
+	c->watch(c->watch_owner, away);
+}
+
+void rpc_keepalive_reset(struct rpc_client *c)
+{
+	c->silent = 0;
+	if (c->away)
+		set_unreachable(c, false);
+}
+
+static void close_silent(struct rpc_client *c)
+{
+	c->silent = 0;
+	log_warn("peer is not responding, closing the connection",
+		 "address=%s silent_ms=%d", c->address,
+		 SILENT_TICKS * KEEPALIVE_MS);
+	conn_close(&c->first.conn, -ECONNRESET, "no response for %d ms",
+		   SILENT_TICKS * KEEPALIVE_MS);
+}
+
+/* Whether anything was received since the last tick.  A slow handshake counts
+ * as silence only for a watched client; otherwise its own timeout applies. */
+static bool has_received(const struct rpc_client *c)
+{
+	if (!c->first.ready)
+		return !c->watch;
+	return times_heard(c) != c->heard;
+}
+
+static void watched_tick(struct rpc_client *c)
+{
+	if (c->silent == c->away_ticks)
+		set_unreachable(c, true);
+	if (c->closed)
+		return;
+	if (!c->first.connected)
+		rpc_client_connect(c);
+	else if (c->silent >= GONE_TICKS && c->first.ready)
+		close_silent(c);
+	else if (c->silent && c->first.ready)
+		conn_send_bare(&c->first.conn, FRAME_PING, 0);
+}
+
+/* One connection may fail while the others work, so each is checked. */
+static void lane_tick(struct rpc_client *c, struct rpc_lane *lane)
+{
+	if (!lane->ready || !lane->calls || lane->heard != lane->conn.heard)
+		lane->silent_ms = 0;
+	else
+		lane->silent_ms += tick_ms(c);
+	lane->heard = lane->conn.heard;
+	if (lane->silent_ms >= (uint64_t)SILENT_TICKS * KEEPALIVE_MS)
+		close_silent(c);
+	else if (lane->silent_ms)
+		conn_send_bare(&lane->conn, FRAME_PING, 0);
+}
+
+/* Runs while calls are in flight.  Pings a silent peer, and closes the
+ * connection if it stays silent.  Silence is counted in ticks and not in time,
+ * so that a process that was suspended first reads the data that has arrived.
+ */
+static void on_keepalive(struct timer *t)
+{
+	struct rpc_client *c = container_of(t, struct rpc_client, keepalive);
+	bool received = has_received(c);
+	unsigned i;
+
+	c->keeping = false;
+	if (list_empty(&c->pending) && !c->away)
+		return;
+	rpc_keepalive_start(c);
+	c->refs++; /* a callback may close it */
+	for (i = 0; c->n_lanes > 1 && i < c->n_lanes; i++)
+		lane_tick(c, c->lanes[i]);
+	if (received)
+		rpc_keepalive_reset(c);
+	else
+		c->silent++;
+	if (c->watch)
+		watched_tick(c);
+	else if (c->silent == SILENT_TICKS)
+		close_silent(c);
+	else if (c->silent)
+		conn_send_bare(&c->first.conn, FRAME_PING, 0);
+	rpc_client_unref(c);
+}
+
+void rpc_client_watch(struct rpc_client *c, uint64_t silent_ms,
+		      void (*fn)(void *owner, bool away), void *owner)
+{
+	c->away_ticks = (int)((silent_ms + WATCH_MS - 1) / WATCH_MS);
+	c->watch = fn;
+	c->watch_owner = owner;
+}
+
+void rpc_client_doubt(struct rpc_client *c)
+{
+	if (!c->keeping)
+		rpc_keepalive_start(c);
+	set_unreachable(c, true); /* the callback may close the client */
+}
+
+uint64_t rpc_client_heard_ms(const struct rpc_client *c)
+{
+	uint64_t last = 0;
+	unsigned i;
+
+	for (i = 0; i < c->n_lanes; i++)
+		if (c->lanes[i]->connected && c->lanes[i]->conn.heard_ms > last)
+			last = c->lanes[i]->conn.heard_ms;
+	return last;
+}
+
+void rpc_client_ping(struct rpc_client *c)
+{
+	if (c->first.ready)
+		conn_send_bare(&c->first.conn, FRAME_PING, 0);
+}
