@@ -12,7 +12,10 @@ libclient_a_SOURCES = \
 	%D%/names.c %D%/names.h \
 	%D%/open_drafts.c \
 	%D%/locks.c %D%/locks.h \
-	%D%/operations.c %D%/operations.h \
+	%D%/operations.h %D%/operations_private.h \
+	%D%/operations_admin.c \
+	%D%/operations_cache.c \
+	%D%/operations_namespace.c \
 	%D%/piece.c %D%/piece.h \
 	%D%/read.c \
 	%D%/run.c \
