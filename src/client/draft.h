@@ -1,10 +1,14 @@
 /*
- * Gets the edits of a writer to workers (wire/drafts.h).
+ * Sends a file writer's edits to workers, which hold them as a draft
+ * (wire/drafts.h) until they are committed and persisted.
  *
- * Its owner asks whether a goal is reached: 0, -EINPROGRESS while the draft
- * works for it and `moved` will come, or why not, in `err` too.  After such a
- * failure nothing is lost unless `s.lost` says so, and the next question makes
- * another attempt.  On the client's loop.
+ * The owner polls for a goal with one of the draft_reach_*() functions.  These
+ * return 0 if the goal is reached, or -EINPROGRESS, in which case `moved` is
+ * called when it is worth polling again.  Any other result is an error, and is
+ * described in `err`.  An error loses no data unless `s.lost` is set, and the
+ * next poll retries.
+ *
+ * Call all functions on the client's loop.
  */
 #pragma once
 
@@ -12,82 +16,104 @@
 
 enum { DRAFT_SHUNNED = 8 };
 
-/* A seal counts for so long: the worker may drop a draft that is silent. */
+/* How long a sync is trusted.  A worker may drop a draft whose writer is
+ * silent.
+ */
 #define DRAFT_SEAL_MS (DRAFT_SILENT_MS / 4)
 
-/* How far one of the draft's workers has got, in numbers of edits. */
+/* The progress of one of the draft's workers, in edit sequence numbers. */
 struct feed {
 	uint64_t sent, taken, seal_sent, sealed;
-	uint64_t sealed_ms; /* when that was answered */
-	unsigned calls;
+	uint64_t sealed_ms; /* when the last sync was acknowledged */
+	unsigned calls;     /* in flight */
+};
+
+/* What the owner is waiting for.  The owner's last request sets this, so any
+ * goal may follow any other. */
+enum draft_goal {
+	WANT_NOTHING, /* edits are batched until a call is worthwhile */
+	WANT_TAKEN,   /* all edits are sent now */
+	WANT_SEALED,  /* and the workers sync them to disk */
+};
+
+/* Whether the worker uploads the draft to the storage while it is written. */
+enum draft_spill {
+	SPILL_NONE,
+	SPILL_OPEN,     /* only sequential writes are possible */
+	SPILL_COMPLETE, /* a sync has completed the upload; no more writes */
 };
 
 struct draft {
 	struct client *client;
 	struct writer_memory *memory;
-	struct writer_state s; /* the owner saves what it changes */
-	/* Never comes inside a call of the owner, and may close the draft. */
+	struct writer_state s; /* the owner saves its own changes to this */
+	/* Never called from within a draft function.  May close the draft. */
 	void (*moved)(struct draft *d);
 	struct err err;
-	struct list link; /* open_drafts.c's */
+	struct list link; /* in open_drafts.open */
 
 	/* private */
-	struct feed feeds[DURABLE_MAX]; /* of s.place.workers */
+	struct feed feeds[DURABLE_MAX]; /* parallel to s.place.workers */
 	struct list calls;
-	uint64_t frozen; /* edits up to this one may have left */
-	enum { WANT_NOTHING, WANT_TAKEN, WANT_SEALED } want;
-	int failed;                      /* nothing is sent until it is told */
-	uint32_t recruit;                /* is getting a copy; or 0 */
-	uint32_t shunned[DRAFT_SHUNNED]; /* workers that have failed it */
+	uint64_t frozen; /* edits up to this one may have been sent */
+	enum draft_goal want;
+	int failed; /* an error that stops sending until the owner receives it
+		     */
+	uint32_t recruit;                /* the worker making a replica, or 0 */
+	uint32_t shunned[DRAFT_SHUNNED]; /* workers that have failed */
 	unsigned n_shunned, restarts;
-	uint64_t workerless_ms; /* since when there is none to choose; or 0 */
+	uint64_t workerless_ms; /* when the wait for any worker began, or 0 */
 	struct peer_set_wait set_wait;
 	struct timer watch;
-	/* Not saved: the worker says it again with each answer. */
-	enum { SPILL_NONE, SPILL_OPEN, SPILL_COMPLETE } spill;
-	bool resumed;           /* The next write may repeat the last one. */
-	uint64_t written_end;   /* of the bytes that were written to it */
-	struct spilled spilled; /* its strings are the draft's */
+	/* Not saved, because the worker repeats it in every reply. */
+	enum draft_spill spill;
+	/* No edit has been added since a restart of the process, so the next
+	 * write may repeat the last one.  This can hold in any spill state. */
+	bool resumed;
+	uint64_t written_end;   /* the end offset of the data written so far */
+	struct spilled spilled; /* the draft owns its strings */
 };
 
-/* The state of a writer that begins with this version. */
+/* The initial state of a writer that starts from this version. */
 struct writer_state draft_first_state(const struct attr *attr,
 				      const struct write_plan *plan);
 
-/* Goes on from `s`, which it saves. */
+/* Starts or resumes from the state `s`, and saves it. */
 void draft_init(struct draft *d, struct client *c, struct writer_memory *m,
 		const struct writer_state *s, void (*moved)(struct draft *d));
-/* Tells the workers that it is closed, unless a commit may be on its way. */
+/* Reports the draft as closed to its workers, unless a commit is pending. */
 void draft_close(struct draft *d);
 
-/* An operation can be added. */
+/* Goal: the memory has space for one more operation. */
 int draft_reach_room(struct draft *d) MUST_CHECK;
-/* Whether that would be -EINPROGRESS; a failure is kept for who asks next. */
+/* Whether draft_reach_room() would return -EINPROGRESS.  An error is kept for
+ * the next draft_reach_*() call. */
 bool draft_is_congested(struct draft *d);
-/* Whether the draft can take that operation at all.  After -ESPIPE, for a
- * change of bytes that have spilled, nothing of the draft can be committed. */
+/* Checks that the draft can accept the operation.  -ESPIPE means that it would
+ * change data that has spilled.  The draft can then never be committed. */
 int draft_check_edit(struct draft *d, const struct edit *operation) MUST_CHECK;
 void draft_add(struct draft *d, const struct edit *operation);
 
-/* Each of its workers has all edits. */
+/* Goal: each of the draft's workers has acknowledged all edits. */
 int draft_reach_taken(struct draft *d) MUST_CHECK;
-/* The same, and the memory has none of them any more. */
+/* Goal: the same, and all edits are released from the memory. */
 int draft_reach_shed(struct draft *d) MUST_CHECK;
-/* They have them on disk, and are as many as `durable` if there are so many. */
+/* Goal: all edits are on disk on `durable` workers, or on as many workers as
+ * are available. */
 int draft_reach_sealed(struct draft *d) MUST_CHECK;
-/* Where the content after the last edit is, once that is so. */
+/* Where the content after the last edit is stored, once a goal is reached. */
 struct draft_place draft_place_now(const struct draft *d);
 
-/* Whether it goes to its storage while it is written (wire/drafts.h), as far as
- * its workers have answered.  Then a seal is its end. */
+/* Whether a worker has reported that it is uploading the draft to the storage
+ * while it is written (wire/drafts.h).  A sync then completes the upload. */
 bool draft_is_spilled(const struct draft *d);
-/* A commit of the sealed draft names its object, if it has spilled. */
+/* If the draft has spilled, makes the commit name the uploaded object. */
 void draft_fill_commit(const struct draft *d, struct commit_request *req);
 
-/* Reads that content, as the call draft_read does. */
+/* Reads the draft's current content with the `draft_read` call. */
 void draft_read(struct draft *d, struct cluster_call *call, uint64_t offset,
 		void *buf, size_t len, cluster_done_fn done);
 
-/* All edits are committed, as `s.version`: they need not be kept, and the next
- * ones go to another draft if this one is not as good. */
+/* Call when all edits have been committed as `s.version`.  Releases them from
+ * the memory, and starts a new draft if this one is not worth continuing. */
 void draft_committed(struct draft *d);

@@ -3,7 +3,9 @@ libclient_a_SOURCES = \
 	%D%/access.c %D%/access.h \
 	%D%/fetch_ahead.c \
 	%D%/client.c %D%/client.h \
-	%D%/draft.c %D%/draft.h \
+	%D%/draft.c %D%/draft.h %D%/draft_private.h \
+	%D%/draft_send.c \
+	%D%/draft_workers.c \
 	%D%/grants.c \
 	%D%/in_use.c \
 	%D%/internal.h \
@@ -20,7 +22,9 @@ libclient_a_SOURCES = \
 	%D%/read.c \
 	%D%/run.c \
 	%D%/checksums.c %D%/checksums.h \
-	%D%/writer.c %D%/writer.h \
+	%D%/writer.c %D%/writer.h %D%/writer_private.h \
+	%D%/writer_commit.c \
+	%D%/writer_state.c %D%/writer_state.h \
 	%D%/writer_memory.c %D%/writer_memory.h
 libclient_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
 libclient_a_SOURCES += %D%/storage_wait.c %D%/storage_wait.h

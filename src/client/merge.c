@@ -164,7 +164,7 @@ static void on_planned(struct cluster_call *call, int code, const void *reply)
 	draft_add(&m->onto,
 		  &(struct edit){ .kind = EDIT_RESIZE, .offset = s.length });
 	m->listed = own->committed;
-	if (own->only_appends) {
+	if (state_only_appends(own)) {
 		m->edits = mem_alloc(sizeof(*m->edits));
 		m->edits->offset = own->committed_length;
 		m->edits->len = own->length - own->committed_length;

@@ -1,6 +1,12 @@
-/* Two copies of the state, of which one counts; a ring of edits; and a ring of
- * their bytes.  That has sections of EDIT_BYTES_MAX, and no edit goes on in the
- * next one: so a file that is written in order leaves in whole pages. */
+/*
+ * Stores a writer's state and its buffered edits so that they survive a kill of
+ * the process.
+ *
+ * The memory holds two copies of the state, of which one is current, a ring of
+ * edits, and a ring with the data of those edits.  The data ring is divided
+ * into sections of EDIT_BYTES_MAX, and no edit crosses a section boundary.  As
+ * a result, a sequentially written file is sent to workers in whole pages.
+ */
 
 #include "client/writer_memory.h"
 
@@ -12,12 +18,12 @@
 #define RING_BYTES (7 * EDIT_BYTES_MAX)
 #define RING_EDITS 1024
 #define FILE_PAGE  4096
-/* That one operation may become. */
+/* The most edits that one operation can be split into. */
 #define OPERATION_EDITS (WRITE_BYTES_MAX / EDIT_BYTES_MAX + 1)
 
 struct kept_edit {
 	uint64_t kind, offset, len;
-	uint64_t at; /* writer_state.end before its bytes */
+	uint64_t at; /* writer_state.end before this edit's data was added */
 };
 
 struct writer_memory {
@@ -28,9 +34,10 @@ struct writer_memory {
 	_Alignas(64) char ring[RING_BYTES];
 };
 
-_Static_assert(sizeof(struct writer_memory) <= WRITER_MEMORY, "it fits");
+_Static_assert(sizeof(struct writer_memory) <= WRITER_MEMORY,
+	       "WRITER_MEMORY is too small");
 _Static_assert(offsetof(struct writer_memory, edits) <= WRITER_HEAD,
-	       "so does its state");
+	       "WRITER_HEAD is too small for the state");
 
 struct writer_memory *writer_memory_init(void *bytes)
 {
@@ -140,7 +147,8 @@ void writer_memory_release(struct writer_memory *m, struct writer_state *s,
 {
 	if (edit > s->released)
 		s->released = edit;
-	/* Who writes little at a time keeps to the first pages. */
+	/* Rewind the empty ring, so that small writes touch only its first
+	 * pages. */
 	if (s->released == s->last)
 		s->end = s->length % FILE_PAGE;
 	writer_memory_save(m, s);
@@ -169,13 +177,13 @@ struct edit writer_memory_edit(const struct writer_memory *m, uint64_t edit)
 struct staged place_as_staged(const struct draft_place *p)
 {
 	return (struct staged){ p->draft,
-				p->mark,
+				p->seq,
 				{ p->workers, p->n_workers } };
 }
 
 struct draft_place place_of_staged(const struct staged *s)
 {
-	struct draft_place p = { .draft = s->draft, .mark = s->mark };
+	struct draft_place p = { .draft = s->draft, .seq = s->mark };
 
 	for (; p.n_workers < s->workers.n && p.n_workers < DURABLE_MAX;
 	     p.n_workers++)

@@ -1,0 +1,298 @@
+/*
+ * Sends the edits of a draft (the data of a file being written) to its workers,
+ * and handles their replies.  Also copies a synced draft to more workers when
+ * it has too few replicas.  draft.c describes the rules.
+ */
+#include "client/draft_private.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "client/internal.h"
+
+enum {
+	FEED_CALLS = 6,   /* calls in flight to one worker */
+	CALL_EDITS = 128, /* this many edits fill a call, and trigger one */
+	RESTARTS =
+		3, /* new drafts between two syncs, after a worker lost data */
+};
+
+static struct draft_call *start_call(struct draft *d, uint32_t worker,
+				     const struct rpc_method *method,
+				     const void *request, cluster_done_fn done)
+{
+	const struct cluster_how how = { CLUSTER_WORKER, .worker = worker };
+	struct draft_call *c = mem_alloc(sizeof(*c));
+
+	c->draft = d;
+	c->worker = worker;
+	list_push_back(&d->calls, &c->link);
+	cluster_ask(&d->client->cluster, &c->call, &how, method, request, done);
+	draft_watch_workers(d);
+	return c;
+}
+
+/* The worker has lost data that it had acknowledged, or has different data. */
+static void on_worker_lost_data(struct draft *d, uint32_t worker)
+{
+	if (draft_drop_worker(d, worker))
+		return;
+	if (draft_can_restart(d) && d->restarts++ < RESTARTS) {
+		draft_reset(d);
+	} else {
+		d->s.lost = -EIO;
+		draft_fail(d, -EIO);
+	}
+	draft_save(d);
+}
+
+/* Whether the draft could continue elsewhere if this worker were full.  A large
+ * draft that restarted would soon fill the next worker too. */
+static bool has_space_elsewhere(const struct draft *d, uint32_t worker)
+{
+	const struct draft_place *p = &d->s.place;
+
+	for (unsigned i = 0; i < p->n_workers; i++)
+		if (p->workers[i] != worker &&
+		    draft_worker_is_up(d, p->workers[i]))
+			return true;
+	return draft_can_restart(d) && d->n_shunned < DRAFT_SHUNNED &&
+	       draft_next_worker(d) &&
+	       d->s.length <= writers_least_capacity(d->client) / 2;
+}
+
+/* A draft may spill if its write type waits for the storage and no commit is
+ * pending.  Spilling is the last resort, as the program may still seek back. */
+static bool may_spill(const struct draft *d, uint32_t worker)
+{
+	const struct writer_state *s = &d->s;
+
+	return (s->type == WRITE_THROUGH || s->type == WRITE_CACHE_THROUGH) &&
+	       !s->hollow && !s->diverged && !state_has_intent(s) &&
+	       !has_space_elsewhere(d, worker);
+}
+
+static void on_refused(struct draft *d, const struct draft_call *c, int code)
+{
+	d->err = c->call.err;
+	if (code == -ENODATA && !c->alone) {
+		draft_cancel_calls(
+			d, c->worker); /* a retry has reordered the calls */
+	} else if (code == -ENODATA) {
+		on_worker_lost_data(d, c->worker);
+	} else if (code == -ENOSPC && !c->may_spill &&
+		   may_spill(d, c->worker)) {
+		draft_cancel_calls(d, c->worker);
+	} else if (code == -ESTALE && draft_can_restart(d) && !d->s.hollow) {
+		d->s.diverged = true;
+		draft_reset(d);
+		draft_save(d);
+	} else if (code == -ECANCELED || !draft_drop_worker(d, c->worker)) {
+		draft_fail(d, code);
+	}
+}
+
+static schema_bytes bytes_copy(schema_bytes b)
+{
+	return (schema_bytes){ b.len ? mem_copy(b.ptr, b.len) : NULL, b.len };
+}
+
+static void on_spilling(struct draft *d, uint32_t worker,
+			const struct draft_write_reply *r)
+{
+	struct draft_place *p = &d->s.place;
+
+	if (p->n_workers > 1) {
+		for (unsigned i = 0; i < p->n_workers; i++) {
+			if (p->workers[i] == worker)
+				continue;
+			draft_cancel_calls(d, p->workers[i]);
+			draft_report_closed(d, p->workers[i]);
+		}
+		d->feeds[0] = *draft_feed_of(d, worker);
+		p->workers[0] = worker;
+		p->n_workers = 1;
+		draft_save(d);
+	}
+	if (r->released > d->written_end)
+		d->written_end = r->released;
+	if (d->spill == SPILL_NONE)
+		draft_set_spill(d, SPILL_OPEN);
+	if (!r->spilled.path.len)
+		return;
+	draft_set_spill(d, SPILL_COMPLETE);
+	draft_forget_spilled(d);
+	d->spilled =
+		(struct spilled){ bytes_copy(r->spilled.path), r->spilled.dir,
+				  bytes_copy(r->spilled.version) };
+}
+
+static void on_written(struct cluster_call *call, int code, const void *reply)
+{
+	struct draft_call *c = container_of(call, struct draft_call, call);
+	const struct draft_write_reply *r = reply;
+	struct draft *d = c->draft;
+	struct feed *f;
+
+	if (!d) {
+		free(c);
+		return;
+	}
+	list_remove(&c->link);
+	f = draft_feed_of(d, c->worker);
+	f->calls--;
+	if (code) {
+		on_refused(d, c, code);
+	} else if (c->seals && !d->s.hollow &&
+		   r->mark == c->last - d->s.before_draft &&
+		   r->length != c->length) {
+		on_worker_lost_data(d, c->worker);
+	} else {
+		f->taken = c->last > f->taken ? c->last : f->taken;
+		if (c->seals && c->last > f->sealed) {
+			f->sealed = c->last;
+			f->sealed_ms = loop_now_ms(d->client->loop);
+		}
+		if (r->spills)
+			on_spilling(d, c->worker, r);
+	}
+	free(c);
+	draft_continue(d);
+}
+
+/* The base is not needed if the first edit truncates the file to zero.  This
+ * matters because the base may be larger than any worker. */
+static bool needs_base(const struct draft *d)
+{
+	const struct writer_state *s = &d->s;
+	struct edit first;
+
+	if (s->hollow || !s->committed_length)
+		return false;
+	if (s->last == s->before_draft)
+		return true;
+	first = writer_memory_edit(d->memory, s->before_draft + 1);
+	return first.kind != EDIT_RESIZE || first.offset;
+}
+
+static void send_edits(struct draft *d, uint32_t worker, struct feed *f)
+{
+	const struct writer_state *s = &d->s;
+	struct edit edits[CALL_EDITS];
+	struct draft_write_request req = {
+		.draft = s->place.draft,
+		.ino = s->ino,
+		.first = f->sent + 1 - s->before_draft,
+		.edits.at = edits,
+		.may_spill = may_spill(d, worker),
+	};
+	/* Hold back the last edit if it may still grow and there are others to
+	 * send. */
+	const uint64_t until =
+		s->last - (!d->want && s->last - f->sent > 1 &&
+			   writer_memory_last_may_grow(d->memory, s));
+	struct draft_call *c;
+	size_t bytes = 0;
+
+	if (req.first == 1 && needs_base(d)) {
+		req.base = s->version;
+		req.base_length = s->committed_length;
+		req.base_staged = place_as_staged(&s->version_place);
+	}
+	for (; f->sent < until && req.edits.n < CALL_EDITS; f->sent++) {
+		edits[req.edits.n] = writer_memory_edit(d->memory, f->sent + 1);
+		bytes += edits[req.edits.n].bytes.len;
+		if (bytes > DRAFT_CALL_BYTES)
+			break;
+		req.edits.n++;
+	}
+	req.seal = d->want == WANT_SEALED && f->sent == s->last;
+	if (req.seal)
+		f->seal_sent = s->last;
+	if (f->sent > d->frozen)
+		d->frozen = f->sent;
+	c = start_call(d, worker, RPC_WORKER_METHOD(draft_write), &req,
+		       on_written);
+	c->last = f->sent;
+	c->length = s->length;
+	c->seals = req.seal;
+	c->may_spill = req.may_spill;
+	c->alone = !f->calls++;
+}
+
+/* Whether to send the edits after number `sent` now.  The first edit of a draft
+ * with a base is sent at once, so that the worker retains the base version
+ * while it still exists. */
+static bool is_due(const struct draft *d, uint64_t sent)
+{
+	const struct writer_state *s = &d->s;
+
+	return sent < s->last &&
+	       (d->want || s->last - sent >= CALL_EDITS ||
+		(sent == s->before_draft && s->committed_length) ||
+		writer_memory_bytes_behind(d->memory, s, sent) >=
+			EDIT_BYTES_MAX);
+}
+
+void draft_send(struct draft *d)
+{
+	struct draft_place *p = &d->s.place;
+	struct feed *f;
+
+	if (d->failed || d->s.lost)
+		return;
+	if (!p->draft && is_due(d, d->s.before_draft))
+		draft_choose_workers(d);
+	for (unsigned i = 0; i < p->n_workers; i++) {
+		f = &d->feeds[i];
+		while (f->calls < FEED_CALLS &&
+		       (is_due(d, f->sent) ||
+			(d->want == WANT_SEALED && f->seal_sent < d->s.last)))
+			send_edits(d, p->workers[i], f);
+	}
+	if (!list_empty(&d->calls))
+		draft_watch_workers(d);
+}
+
+static void on_copied(struct cluster_call *call, int code,
+		      const void *reply ATTR_UNUSED)
+{
+	struct draft_call *c = container_of(call, struct draft_call, call);
+	struct draft *d = c->draft;
+	struct feed *f;
+
+	list_remove(&c->link);
+	if (d && code) {
+		draft_drop_copy_target(d);
+	} else if (d) {
+		d->recruit = 0;
+		draft_add_worker(d, c->worker, c->last);
+		f = draft_feed_of(d, c->worker);
+		f->seal_sent = f->sealed = c->last;
+		f->sealed_ms = loop_now_ms(d->client->loop);
+		draft_save(d);
+	}
+	free(c);
+	if (d)
+		draft_continue(d);
+}
+
+bool draft_add_replica(struct draft *d)
+{
+	const struct draft_place place = draft_place_now(d);
+	const struct draft_copy_request req = { d->s.ino,
+						place_as_staged(&place) };
+
+	if (d->recruit)
+		return true;
+	if (place.n_workers >= d->s.durable || d->s.hollow ||
+	    d->spill != SPILL_NONE || d->n_shunned == DRAFT_SHUNNED)
+		return false;
+	d->recruit = draft_next_worker(d);
+	if (d->recruit)
+		start_call(d, d->recruit, RPC_WORKER_METHOD(draft_copy), &req,
+			   on_copied)
+			->last = d->s.last;
+	return d->recruit != 0;
+}
