@@ -19,7 +19,7 @@ static void on_checked(struct cluster_call *call, int code ATTR_UNUSED,
 
 /* Sends the same read again, so that the worker verifies its cached data.  This
  * is a separate call, because the reader's retry may go to another replica. */
-static void have_checked(const struct cluster_call *bad)
+static void request_verification(const struct cluster_call *bad)
 {
 	const struct cluster_how how = {
 		.target = CLUSTER_WORKER_NOW,
@@ -41,7 +41,8 @@ static void have_checked(const struct cluster_call *bad)
 		    on_checked);
 }
 
-bool sums_agree(const struct cluster_call *call, const schema_u32_array *sums)
+bool checksums_match(const struct cluster_call *call,
+		     const schema_u32_array *sums)
 {
 	const char *at = call->pending.data;
 	size_t i, len, left = call->pending.data_got;
@@ -53,6 +54,6 @@ bool sums_agree(const struct cluster_call *call, const schema_u32_array *sums)
 	}
 	if (!sums->n || (i == sums->n && !left))
 		return true;
-	have_checked(call);
+	request_verification(call);
 	return false;
 }

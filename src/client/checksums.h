@@ -12,4 +12,5 @@
 /* Returns true if the data that `call` received matches `sums`, or if `sums` is
  * empty.  On a mismatch, also makes the worker verify that range and drop any
  * corrupt data. */
-bool sums_agree(const struct cluster_call *call, const schema_u32_array *sums);
+bool checksums_match(const struct cluster_call *call,
+		     const schema_u32_array *sums);

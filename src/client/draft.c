@@ -69,7 +69,7 @@ struct writer_state draft_first_state(const struct attr *attr,
 			   : plan->durable > DURABLE_MAX ? DURABLE_MAX
 							 : plan->durable,
 		.version = attr->id,
-		.version_place = place_of_staged(&plan->staged),
+		.version_place = location_from_wire(&plan->staged),
 		.committed_length = attr->length,
 		.length = attr->length,
 	};
@@ -79,19 +79,20 @@ struct writer_state draft_first_state(const struct attr *attr,
 }
 
 void draft_init(struct draft *d, struct client *c, struct writer_memory *m,
-		const struct writer_state *s, void (*moved)(struct draft *d))
+		const struct writer_state *s,
+		void (*on_progress)(struct draft *d))
 {
 	*d = (struct draft){
 		.client = c,
 		.memory = m,
 		.s = *s,
-		.moved = moved,
+		.on_progress = on_progress,
 		.frozen = s->last,
 		.resumed = s->last > 0,
 		.set_wait.done = draft_on_worker_set,
 	};
 	for (unsigned i = 0; i < s->place.n_workers; i++)
-		d->feeds[i].sent = d->feeds[i].taken =
+		d->feeds[i].sent = d->feeds[i].acked =
 			s->released > s->before_draft ? s->released
 						      : s->before_draft;
 	list_init(&d->calls);
@@ -104,7 +105,7 @@ void draft_init(struct draft *d, struct client *c, struct writer_memory *m,
 
 void draft_close(struct draft *d)
 {
-	if (d->recruit)
+	if (d->copy_target)
 		draft_drop_copy_target(d);
 	draft_reset(d);
 	list_remove(&d->link);
@@ -114,12 +115,12 @@ void draft_close(struct draft *d)
 }
 
 /* The last edit that all workers have acknowledged, or have synced. */
-static uint64_t reached_by_all(const struct draft *d, bool sealed)
+static uint64_t reached_by_all(const struct draft *d, bool synced)
 {
 	uint64_t least = d->s.place.draft ? d->s.last : d->s.before_draft, one;
 
 	for (unsigned i = 0; i < d->s.place.n_workers; i++) {
-		one = sealed ? d->feeds[i].sealed : d->feeds[i].taken;
+		one = synced ? d->feeds[i].synced : d->feeds[i].acked;
 		least = one < least ? one : least;
 	}
 	return least;
@@ -141,20 +142,20 @@ static int take_failure(struct draft *d)
 			       "the data written since the last fsync or close "
 			       "is lost: its worker no longer has it");
 	if (code)
-		d->failed = d->n_shunned = d->restarts = 0;
+		d->failed = d->n_excluded = d->restarts = 0;
 	return code;
 }
 
 bool draft_is_congested(struct draft *d)
 {
-	if (writer_memory_has_room(d->memory, &d->s) || d->failed || d->s.lost)
+	if (writer_memory_has_space(d->memory, &d->s) || d->failed || d->s.lost)
 		return false;
 	writer_memory_release(d->memory, &d->s, reached_by_all(d, false));
 	draft_send(d);
-	return !writer_memory_has_room(d->memory, &d->s) && !d->failed;
+	return !writer_memory_has_space(d->memory, &d->s) && !d->failed;
 }
 
-int draft_reach_room(struct draft *d)
+int draft_reach_space(struct draft *d)
 {
 	return draft_is_congested(d) ? -EINPROGRESS : take_failure(d);
 }
@@ -168,7 +169,8 @@ static bool is_base_too_large(const struct draft *d,
 	const struct writer_state *s = &d->s;
 	bool known = false;
 
-	if (s->last > s->before_draft || s->hollow || s->version_place.draft ||
+	if (s->last > s->before_draft || s->baseless ||
+	    s->version_place.draft ||
 	    (operation->kind == EDIT_RESIZE && !operation->offset))
 		return false;
 	for (unsigned i = 0; i < live->n; i++) {
@@ -208,31 +210,31 @@ void draft_add(struct draft *d, const struct edit *operation)
 		    : operation->kind == EDIT_WRITE && end > d->written_end)
 		d->written_end = end;
 	d->resumed = false;
-	if (d->recruit)
+	if (d->copy_target)
 		draft_drop_copy_target(d);
 	d->want = WANT_NOTHING;
 	writer_memory_add(d->memory, &d->s, operation, d->frozen);
 	draft_send(d);
 }
 
-static int reach_goal(struct draft *d, bool sealed)
+static int reach_goal(struct draft *d, bool synced)
 {
 	int rv;
 
-	d->want = sealed ? WANT_SEALED : WANT_TAKEN;
+	d->want = synced ? WANT_SYNCED : WANT_ACKED;
 	draft_send(d);
 	rv = take_failure(d);
 	if (rv)
 		return rv;
-	return reached_by_all(d, sealed) < d->s.last ? -EINPROGRESS : 0;
+	return reached_by_all(d, synced) < d->s.last ? -EINPROGRESS : 0;
 }
 
-int draft_reach_taken(struct draft *d)
+int draft_reach_acked(struct draft *d)
 {
 	return reach_goal(d, false);
 }
 
-int draft_reach_shed(struct draft *d)
+int draft_reach_released(struct draft *d)
 {
 	const int rv = reach_goal(d, false);
 
@@ -241,15 +243,15 @@ int draft_reach_shed(struct draft *d)
 	return rv;
 }
 
-int draft_reach_sealed(struct draft *d)
+int draft_reach_synced(struct draft *d)
 {
 	const uint64_t now_ms = loop_now_ms(d->client->loop);
-	struct feed *f;
+	struct draft_feed *f;
 	int rv;
 
 	for (f = d->feeds; f < d->feeds + d->s.place.n_workers; f++)
-		if (!f->calls && now_ms - f->sealed_ms > DRAFT_SEAL_MS)
-			f->seal_sent = f->sealed = 0;
+		if (!f->calls && now_ms - f->synced_ms > DRAFT_SYNC_MS)
+			f->sync_sent = f->synced = 0;
 	rv = reach_goal(d, true);
 	if (rv)
 		return rv;
@@ -257,9 +259,9 @@ int draft_reach_sealed(struct draft *d)
 	return draft_add_replica(d) ? -EINPROGRESS : 0;
 }
 
-struct draft_place draft_place_now(const struct draft *d)
+struct draft_location draft_location_now(const struct draft *d)
 {
-	struct draft_place p = d->s.place;
+	struct draft_location p = d->s.place;
 
 	p.seq = d->s.last - d->s.before_draft;
 	return p;
@@ -281,7 +283,7 @@ void draft_fill_commit(const struct draft *d, struct commit_request *req)
 void draft_read(struct draft *d, struct cluster_call *call, uint64_t offset,
 		void *buf, size_t len, cluster_done_fn done)
 {
-	const struct draft_place p = draft_place_now(d);
+	const struct draft_location p = draft_location_now(d);
 	const struct draft_read_request req = { p.draft, p.seq, offset,
 						(uint32_t)len };
 	struct cluster_how how = { CLUSTER_WORKER, .worker = p.workers[0],
@@ -302,13 +304,13 @@ void draft_committed(struct draft *d)
 		/* The uploaded object must still be renamed to the file's name.
 		 */
 		s->owes_storage = true;
-		s->version_place = (struct draft_place){ 0 };
+		s->version_place = (struct draft_location){ 0 };
 		draft_leave_workers(d);
 	} else if (s->place.draft != s->version_place.draft ||
-		   !s->place.draft || d->n_shunned ||
+		   !s->place.draft || d->n_excluded ||
 		   s->draft_bytes > 2 * s->length + GARBAGE_BYTES)
 		draft_reset(d);
-	d->n_shunned = 0;
+	d->n_excluded = 0;
 	d->want = WANT_NOTHING;
 	writer_memory_release(d->memory, s, s->last);
 }

@@ -14,17 +14,17 @@
 
 #include "client/writer_memory.h"
 
-enum { DRAFT_SHUNNED = 8 };
+enum { DRAFT_EXCLUDED_MAX = 8 };
 
 /* How long a sync is trusted.  A worker may drop a draft whose writer is
  * silent.
  */
-#define DRAFT_SEAL_MS (DRAFT_SILENT_MS / 4)
+#define DRAFT_SYNC_MS (DRAFT_SILENT_MS / 4)
 
 /* The progress of one of the draft's workers, in edit sequence numbers. */
-struct feed {
-	uint64_t sent, taken, seal_sent, sealed;
-	uint64_t sealed_ms; /* when the last sync was acknowledged */
+struct draft_feed {
+	uint64_t sent, acked, sync_sent, synced;
+	uint64_t synced_ms; /* when the last sync was acknowledged */
 	unsigned calls;     /* in flight */
 };
 
@@ -32,8 +32,8 @@ struct feed {
  * goal may follow any other. */
 enum draft_goal {
 	WANT_NOTHING, /* edits are batched until a call is worthwhile */
-	WANT_TAKEN,   /* all edits are sent now */
-	WANT_SEALED,  /* and the workers sync them to disk */
+	WANT_ACKED,   /* all edits are sent now */
+	WANT_SYNCED,  /* and the workers sync them to disk */
 };
 
 /* Whether the worker uploads the draft to the storage while it is written. */
@@ -48,20 +48,20 @@ struct draft {
 	struct writer_memory *memory;
 	struct writer_state s; /* the owner saves its own changes to this */
 	/* Never called from within a draft function.  May close the draft. */
-	void (*moved)(struct draft *d);
+	void (*on_progress)(struct draft *d);
 	struct err err;
 	struct list link; /* in open_drafts.open */
 
 	/* private */
-	struct feed feeds[DURABLE_MAX]; /* parallel to s.place.workers */
+	struct draft_feed feeds[DURABLE_MAX]; /* parallel to s.place.workers */
 	struct list calls;
 	uint64_t frozen; /* edits up to this one may have been sent */
 	enum draft_goal want;
 	int failed; /* an error that stops sending until the owner receives it
 		     */
-	uint32_t recruit;                /* the worker making a replica, or 0 */
-	uint32_t shunned[DRAFT_SHUNNED]; /* workers that have failed */
-	unsigned n_shunned, restarts;
+	uint32_t copy_target; /* the worker making a replica, or 0 */
+	uint32_t excluded[DRAFT_EXCLUDED_MAX]; /* workers that have failed */
+	unsigned n_excluded, restarts;
 	uint64_t workerless_ms; /* when the wait for any worker began, or 0 */
 	struct peer_set_wait set_wait;
 	struct timer watch;
@@ -80,13 +80,14 @@ struct writer_state draft_first_state(const struct attr *attr,
 
 /* Starts or resumes from the state `s`, and saves it. */
 void draft_init(struct draft *d, struct client *c, struct writer_memory *m,
-		const struct writer_state *s, void (*moved)(struct draft *d));
+		const struct writer_state *s,
+		void (*on_progress)(struct draft *d));
 /* Reports the draft as closed to its workers, unless a commit is pending. */
 void draft_close(struct draft *d);
 
 /* Goal: the memory has space for one more operation. */
-int draft_reach_room(struct draft *d) MUST_CHECK;
-/* Whether draft_reach_room() would return -EINPROGRESS.  An error is kept for
+int draft_reach_space(struct draft *d) MUST_CHECK;
+/* Whether draft_reach_space() would return -EINPROGRESS.  An error is kept for
  * the next draft_reach_*() call. */
 bool draft_is_congested(struct draft *d);
 /* Checks that the draft can accept the operation.  -ESPIPE means that it would
@@ -95,14 +96,14 @@ int draft_check_edit(struct draft *d, const struct edit *operation) MUST_CHECK;
 void draft_add(struct draft *d, const struct edit *operation);
 
 /* Goal: each of the draft's workers has acknowledged all edits. */
-int draft_reach_taken(struct draft *d) MUST_CHECK;
+int draft_reach_acked(struct draft *d) MUST_CHECK;
 /* Goal: the same, and all edits are released from the memory. */
-int draft_reach_shed(struct draft *d) MUST_CHECK;
+int draft_reach_released(struct draft *d) MUST_CHECK;
 /* Goal: all edits are on disk on `durable` workers, or on as many workers as
  * are available. */
-int draft_reach_sealed(struct draft *d) MUST_CHECK;
+int draft_reach_synced(struct draft *d) MUST_CHECK;
 /* Where the content after the last edit is stored, once a goal is reached. */
-struct draft_place draft_place_now(const struct draft *d);
+struct draft_location draft_location_now(const struct draft *d);
 
 /* Whether a worker has reported that it is uploading the draft to the storage
  * while it is written (wire/drafts.h).  A sync then completes the upload. */

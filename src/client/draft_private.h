@@ -16,7 +16,7 @@ struct draft_call {
 	uint64_t last;   /* the last edit in the call */
 	uint64_t length; /* the expected file length, if the call syncs */
 	/* Properties of the request.  They never change. */
-	bool seals, may_spill;
+	bool syncs, may_spill;
 	bool alone; /* the worker had acknowledged all earlier edits */
 };
 
@@ -42,7 +42,7 @@ void draft_choose_workers(struct draft *d);
 /* Adds a worker that has the edits up to number `has`. */
 void draft_add_worker(struct draft *d, uint32_t worker, uint64_t has);
 /* NULL if the draft does not use that worker. */
-struct feed *draft_feed_of(struct draft *d, uint32_t worker);
+struct draft_feed *draft_feed_of(struct draft *d, uint32_t worker);
 /* Continues without a worker.  Returns false if that is impossible. */
 bool draft_drop_worker(struct draft *d, uint32_t worker);
 /* Abandons the copy to d->recruit. */

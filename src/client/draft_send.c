@@ -51,13 +51,13 @@ static void on_worker_lost_data(struct draft *d, uint32_t worker)
  * draft that restarted would soon fill the next worker too. */
 static bool has_space_elsewhere(const struct draft *d, uint32_t worker)
 {
-	const struct draft_place *p = &d->s.place;
+	const struct draft_location *p = &d->s.place;
 
 	for (unsigned i = 0; i < p->n_workers; i++)
 		if (p->workers[i] != worker &&
 		    draft_worker_is_up(d, p->workers[i]))
 			return true;
-	return draft_can_restart(d) && d->n_shunned < DRAFT_SHUNNED &&
+	return draft_can_restart(d) && d->n_excluded < DRAFT_EXCLUDED_MAX &&
 	       draft_next_worker(d) &&
 	       d->s.length <= writers_least_capacity(d->client) / 2;
 }
@@ -69,7 +69,7 @@ static bool may_spill(const struct draft *d, uint32_t worker)
 	const struct writer_state *s = &d->s;
 
 	return (s->type == WRITE_THROUGH || s->type == WRITE_CACHE_THROUGH) &&
-	       !s->hollow && !s->diverged && !state_has_intent(s) &&
+	       !s->baseless && !s->diverged && !state_has_intent(s) &&
 	       !has_space_elsewhere(d, worker);
 }
 
@@ -84,7 +84,7 @@ static void on_refused(struct draft *d, const struct draft_call *c, int code)
 	} else if (code == -ENOSPC && !c->may_spill &&
 		   may_spill(d, c->worker)) {
 		draft_cancel_calls(d, c->worker);
-	} else if (code == -ESTALE && draft_can_restart(d) && !d->s.hollow) {
+	} else if (code == -ESTALE && draft_can_restart(d) && !d->s.baseless) {
 		d->s.diverged = true;
 		draft_reset(d);
 		draft_save(d);
@@ -101,7 +101,7 @@ static schema_bytes bytes_copy(schema_bytes b)
 static void on_spilling(struct draft *d, uint32_t worker,
 			const struct draft_write_reply *r)
 {
-	struct draft_place *p = &d->s.place;
+	struct draft_location *p = &d->s.place;
 
 	if (p->n_workers > 1) {
 		for (unsigned i = 0; i < p->n_workers; i++) {
@@ -133,7 +133,7 @@ static void on_written(struct cluster_call *call, int code, const void *reply)
 	struct draft_call *c = container_of(call, struct draft_call, call);
 	const struct draft_write_reply *r = reply;
 	struct draft *d = c->draft;
-	struct feed *f;
+	struct draft_feed *f;
 
 	if (!d) {
 		free(c);
@@ -144,15 +144,15 @@ static void on_written(struct cluster_call *call, int code, const void *reply)
 	f->calls--;
 	if (code) {
 		on_refused(d, c, code);
-	} else if (c->seals && !d->s.hollow &&
+	} else if (c->syncs && !d->s.baseless &&
 		   r->mark == c->last - d->s.before_draft &&
 		   r->length != c->length) {
 		on_worker_lost_data(d, c->worker);
 	} else {
-		f->taken = c->last > f->taken ? c->last : f->taken;
-		if (c->seals && c->last > f->sealed) {
-			f->sealed = c->last;
-			f->sealed_ms = loop_now_ms(d->client->loop);
+		f->acked = c->last > f->acked ? c->last : f->acked;
+		if (c->syncs && c->last > f->synced) {
+			f->synced = c->last;
+			f->synced_ms = loop_now_ms(d->client->loop);
 		}
 		if (r->spills)
 			on_spilling(d, c->worker, r);
@@ -168,7 +168,7 @@ static bool needs_base(const struct draft *d)
 	const struct writer_state *s = &d->s;
 	struct edit first;
 
-	if (s->hollow || !s->committed_length)
+	if (s->baseless || !s->committed_length)
 		return false;
 	if (s->last == s->before_draft)
 		return true;
@@ -176,7 +176,7 @@ static bool needs_base(const struct draft *d)
 	return first.kind != EDIT_RESIZE || first.offset;
 }
 
-static void send_edits(struct draft *d, uint32_t worker, struct feed *f)
+static void send_edits(struct draft *d, uint32_t worker, struct draft_feed *f)
 {
 	const struct writer_state *s = &d->s;
 	struct edit edits[CALL_EDITS];
@@ -198,7 +198,7 @@ static void send_edits(struct draft *d, uint32_t worker, struct feed *f)
 	if (req.first == 1 && needs_base(d)) {
 		req.base = s->version;
 		req.base_length = s->committed_length;
-		req.base_staged = place_as_staged(&s->version_place);
+		req.base_staged = location_to_wire(&s->version_place);
 	}
 	for (; f->sent < until && req.edits.n < CALL_EDITS; f->sent++) {
 		edits[req.edits.n] = writer_memory_edit(d->memory, f->sent + 1);
@@ -207,16 +207,16 @@ static void send_edits(struct draft *d, uint32_t worker, struct feed *f)
 			break;
 		req.edits.n++;
 	}
-	req.seal = d->want == WANT_SEALED && f->sent == s->last;
+	req.seal = d->want == WANT_SYNCED && f->sent == s->last;
 	if (req.seal)
-		f->seal_sent = s->last;
+		f->sync_sent = s->last;
 	if (f->sent > d->frozen)
 		d->frozen = f->sent;
 	c = start_call(d, worker, RPC_WORKER_METHOD(draft_write), &req,
 		       on_written);
 	c->last = f->sent;
 	c->length = s->length;
-	c->seals = req.seal;
+	c->syncs = req.seal;
 	c->may_spill = req.may_spill;
 	c->alone = !f->calls++;
 }
@@ -231,14 +231,14 @@ static bool is_due(const struct draft *d, uint64_t sent)
 	return sent < s->last &&
 	       (d->want || s->last - sent >= CALL_EDITS ||
 		(sent == s->before_draft && s->committed_length) ||
-		writer_memory_bytes_behind(d->memory, s, sent) >=
+		writer_memory_bytes_after(d->memory, s, sent) >=
 			EDIT_BYTES_MAX);
 }
 
 void draft_send(struct draft *d)
 {
-	struct draft_place *p = &d->s.place;
-	struct feed *f;
+	struct draft_location *p = &d->s.place;
+	struct draft_feed *f;
 
 	if (d->failed || d->s.lost)
 		return;
@@ -248,7 +248,7 @@ void draft_send(struct draft *d)
 		f = &d->feeds[i];
 		while (f->calls < FEED_CALLS &&
 		       (is_due(d, f->sent) ||
-			(d->want == WANT_SEALED && f->seal_sent < d->s.last)))
+			(d->want == WANT_SYNCED && f->sync_sent < d->s.last)))
 			send_edits(d, p->workers[i], f);
 	}
 	if (!list_empty(&d->calls))
@@ -260,17 +260,17 @@ static void on_copied(struct cluster_call *call, int code,
 {
 	struct draft_call *c = container_of(call, struct draft_call, call);
 	struct draft *d = c->draft;
-	struct feed *f;
+	struct draft_feed *f;
 
 	list_remove(&c->link);
 	if (d && code) {
 		draft_drop_copy_target(d);
 	} else if (d) {
-		d->recruit = 0;
+		d->copy_target = 0;
 		draft_add_worker(d, c->worker, c->last);
 		f = draft_feed_of(d, c->worker);
-		f->seal_sent = f->sealed = c->last;
-		f->sealed_ms = loop_now_ms(d->client->loop);
+		f->sync_sent = f->synced = c->last;
+		f->synced_ms = loop_now_ms(d->client->loop);
 		draft_save(d);
 	}
 	free(c);
@@ -280,19 +280,19 @@ static void on_copied(struct cluster_call *call, int code,
 
 bool draft_add_replica(struct draft *d)
 {
-	const struct draft_place place = draft_place_now(d);
+	const struct draft_location place = draft_location_now(d);
 	const struct draft_copy_request req = { d->s.ino,
-						place_as_staged(&place) };
+						location_to_wire(&place) };
 
-	if (d->recruit)
+	if (d->copy_target)
 		return true;
-	if (place.n_workers >= d->s.durable || d->s.hollow ||
-	    d->spill != SPILL_NONE || d->n_shunned == DRAFT_SHUNNED)
+	if (place.n_workers >= d->s.durable || d->s.baseless ||
+	    d->spill != SPILL_NONE || d->n_excluded == DRAFT_EXCLUDED_MAX)
 		return false;
-	d->recruit = draft_next_worker(d);
-	if (d->recruit)
-		start_call(d, d->recruit, RPC_WORKER_METHOD(draft_copy), &req,
-			   on_copied)
+	d->copy_target = draft_next_worker(d);
+	if (d->copy_target)
+		start_call(d, d->copy_target, RPC_WORKER_METHOD(draft_copy),
+			   &req, on_copied)
 			->last = d->s.last;
-	return d->recruit != 0;
+	return d->copy_target != 0;
 }

@@ -40,13 +40,13 @@ static bool is_candidate(const struct draft *d, uint32_t worker)
 {
 	return draft_worker_is_up(d, worker) &&
 	       !is_among(worker, d->s.place.workers, d->s.place.n_workers) &&
-	       !is_among(worker, d->shunned, d->n_shunned);
+	       !is_among(worker, d->excluded, d->n_excluded);
 }
 
 uint32_t draft_next_worker(const struct draft *d)
 {
 	const struct peer_set *set = &d->client->cluster.set;
-	const struct draft_place *base = &d->s.version_place;
+	const struct draft_location *base = &d->s.version_place;
 	uint32_t order[CANDIDATES], with_base = 0;
 	unsigned i, n;
 
@@ -72,19 +72,20 @@ uint32_t draft_next_worker(const struct draft *d)
 
 static void exclude_worker(struct draft *d, uint32_t worker)
 {
-	if (d->n_shunned < DRAFT_SHUNNED)
-		d->shunned[d->n_shunned++] = worker;
+	if (d->n_excluded < DRAFT_EXCLUDED_MAX)
+		d->excluded[d->n_excluded++] = worker;
 }
 
 void draft_add_worker(struct draft *d, uint32_t worker, uint64_t has)
 {
-	struct draft_place *p = &d->s.place;
+	struct draft_location *p = &d->s.place;
 
-	d->feeds[p->n_workers] = (struct feed){ .sent = has, .taken = has };
+	d->feeds[p->n_workers] =
+		(struct draft_feed){ .sent = has, .acked = has };
 	p->workers[p->n_workers++] = worker;
 }
 
-struct feed *draft_feed_of(struct draft *d, uint32_t worker)
+struct draft_feed *draft_feed_of(struct draft *d, uint32_t worker)
 {
 	for (unsigned i = 0; i < d->s.place.n_workers; i++)
 		if (d->s.place.workers[i] == worker)
@@ -96,7 +97,7 @@ void draft_cancel_calls(struct draft *d, uint32_t worker)
 {
 	struct list *at, *next;
 	struct draft_call *c;
-	struct feed *f;
+	struct draft_feed *f;
 
 	for (at = d->calls.next; at != &d->calls; at = next) {
 		next = at->next;
@@ -110,11 +111,12 @@ void draft_cancel_calls(struct draft *d, uint32_t worker)
 	for (unsigned i = 0; i < d->s.place.n_workers; i++) {
 		f = &d->feeds[i];
 		if (!worker || d->s.place.workers[i] == worker)
-			*f = (struct feed){ f->taken,  f->taken,     f->sealed,
-					    f->sealed, f->sealed_ms, 0 };
+			*f = (struct draft_feed){ f->acked,     f->acked,
+						  f->synced,    f->synced,
+						  f->synced_ms, 0 };
 	}
-	if (!worker || worker == d->recruit)
-		d->recruit = 0;
+	if (!worker || worker == d->copy_target)
+		d->copy_target = 0;
 }
 
 void draft_report_closed(struct draft *d, uint32_t worker)
@@ -137,9 +139,9 @@ void draft_leave_workers(struct draft *d)
 	draft_cancel_calls(d, 0);
 	for (unsigned i = 0; i < d->s.place.n_workers; i++)
 		draft_report_closed(d, d->s.place.workers[i]);
-	d->s.place = (struct draft_place){ 0 };
+	d->s.place = (struct draft_location){ 0 };
 	d->s.before_draft = d->s.committed;
-	d->s.hollow = d->s.diverged;
+	d->s.baseless = d->s.diverged;
 	d->s.draft_bytes = 0;
 	draft_forget_spilled(d);
 }
@@ -157,9 +159,9 @@ bool draft_can_restart(const struct draft *d)
 
 bool draft_drop_worker(struct draft *d, uint32_t worker)
 {
-	struct draft_place *p = &d->s.place;
+	struct draft_location *p = &d->s.place;
 	const unsigned i = (unsigned)(draft_feed_of(d, worker) - d->feeds);
-	const unsigned behind = p->n_workers - i - 1;
+	const unsigned n_after = p->n_workers - i - 1;
 	bool another = false;
 
 	for (unsigned k = 0; k < p->n_workers; k++)
@@ -168,11 +170,11 @@ bool draft_drop_worker(struct draft *d, uint32_t worker)
 		draft_cancel_calls(d, worker);
 		draft_report_closed(d, worker);
 		memmove(p->workers + i, p->workers + i + 1,
-			behind * sizeof(*p->workers));
+			n_after * sizeof(*p->workers));
 		memmove(d->feeds + i, d->feeds + i + 1,
-			behind * sizeof(*d->feeds));
+			n_after * sizeof(*d->feeds));
 		p->n_workers--;
-	} else if (draft_can_restart(d) && d->n_shunned < DRAFT_SHUNNED &&
+	} else if (draft_can_restart(d) && d->n_excluded < DRAFT_EXCLUDED_MAX &&
 		   draft_next_worker(d)) {
 		draft_reset(d);
 	} else {
@@ -185,7 +187,7 @@ bool draft_drop_worker(struct draft *d, uint32_t worker)
 
 void draft_drop_copy_target(struct draft *d)
 {
-	const uint32_t worker = d->recruit;
+	const uint32_t worker = d->copy_target;
 
 	draft_cancel_calls(d, worker);
 	draft_report_closed(d, worker);
@@ -204,7 +206,7 @@ void draft_fail(struct draft *d, int code)
 void draft_continue(struct draft *d)
 {
 	draft_send(d);
-	d->moved(d);
+	d->on_progress(d);
 }
 
 void draft_on_worker_set(struct peer_set_wait *wait, int code ATTR_UNUSED,
@@ -220,7 +222,7 @@ static void on_watch(struct timer *t)
 {
 	struct draft *d = container_of(t, struct draft, watch);
 
-	if (d->recruit && !draft_worker_is_up(d, d->recruit))
+	if (d->copy_target && !draft_worker_is_up(d, d->copy_target))
 		draft_drop_copy_target(d);
 	for (unsigned i = 0; i < d->s.place.n_workers; i++)
 		if (d->feeds[i].calls &&
@@ -263,7 +265,7 @@ static void wait_for_workers(struct draft *d)
 
 void draft_choose_workers(struct draft *d)
 {
-	struct draft_place *p = &d->s.place;
+	struct draft_location *p = &d->s.place;
 	uint32_t worker;
 
 	while (p->n_workers < d->s.durable && (worker = draft_next_worker(d)))

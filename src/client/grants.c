@@ -396,7 +396,7 @@ static void on_open_answer(struct cluster_call *call, int code,
 		call->pending.fd = -1;
 	}
 	if (!code)
-		cluster_told(call, &r->copies, 0, true);
+		cluster_record_hints(call, &r->copies, 0, true);
 	loop_timer_stop(&open->limit);
 	if (open->late && code == -ECANCELED)
 		code = 0;

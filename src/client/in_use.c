@@ -13,17 +13,17 @@
 
 #define IDS_MAX 4096 /* file ids per call */
 
-struct told {
+struct file_report {
 	uint32_t worker;
 	uint64_t file;
 };
 
-struct all_told {
-	struct told *at;
-	size_t n, room;
+struct file_reports {
+	struct file_report *at;
+	size_t n, capacity;
 };
 
-static void add(struct all_told *all, uint32_t worker, uint64_t file)
+static void add_report(struct file_reports *all, uint32_t worker, uint64_t file)
 {
 	size_t i;
 
@@ -31,31 +31,31 @@ static void add(struct all_told *all, uint32_t worker, uint64_t file)
 	for (i = all->n; i > 0 && all->at[i - 1].file == file; i--)
 		if (all->at[i - 1].worker == worker)
 			return;
-	if (all->n == all->room) {
-		all->room = all->room ? 2 * all->room : 64;
-		all->at = mem_resize(all->at, all->room, sizeof(*all->at));
+	if (all->n == all->capacity) {
+		all->capacity = all->capacity ? 2 * all->capacity : 64;
+		all->at = mem_resize(all->at, all->capacity, sizeof(*all->at));
 	}
-	all->at[all->n++] = (struct told){ worker, file };
+	all->at[all->n++] = (struct file_report){ worker, file };
 }
 
 /* The number of workers that reads are currently sent to. */
 static size_t count_workers(const struct peer_set *set)
 {
 	const struct placement_worker *w = set->live.workers;
-	size_t there = 0, all = 0;
+	size_t reachable = 0, all = 0;
 
 	for (; w < set->live.workers + set->live.n; w++) {
 		if (!w->weight)
 			continue;
 		all++;
-		there += !peer_set_get(set, w->id)->away;
+		reachable += !peer_set_get(set, w->id)->away;
 	}
-	return there ? there : all;
+	return reachable ? reachable : all;
 }
 
 /* Adds each worker that serves a block of `f`.  For a large file the loop stops
  * early, once all `n_workers` have been added. */
-static void add_workers(const struct peer_set *set, struct all_told *all,
+static void add_workers(const struct peer_set *set, struct file_reports *all,
 			const struct client_file *f, size_t n_workers)
 {
 	const size_t before = all->n;
@@ -67,7 +67,7 @@ static void add_workers(const struct peer_set *set, struct all_told *all,
 	do {
 		p = peer_set_choose(set, block, 0, &home);
 		if (p)
-			add(all, p->id, f->id);
+			add_report(all, p->id, f->id);
 		block.index++;
 		at += set->block_size;
 	} while (at < f->length && all->n - before < n_workers);
@@ -75,18 +75,18 @@ static void add_workers(const struct peer_set *set, struct all_told *all,
 
 static int by_worker(const void *a, const void *b)
 {
-	const struct told *x = a, *y = b;
+	const struct file_report *x = a, *y = b;
 
 	return (x->worker > y->worker) - (x->worker < y->worker);
 }
 
-static void tell(struct client *c, const struct client_file *files, size_t n,
-		 bool in_use)
+static void report_files(struct client *c, const struct client_file *files,
+			 size_t n, bool in_use)
 {
 	const struct peer_set *set = &c->cluster.set;
 	struct release_request req = { 0 };
-	schema_u64_array *told = in_use ? &req.in_use : &req.opened;
-	struct all_told all = { 0 };
+	schema_u64_array *list = in_use ? &req.in_use : &req.opened;
+	struct file_reports all = { 0 };
 	uint64_t ids[IDS_MAX];
 	size_t i, n_workers;
 
@@ -99,24 +99,24 @@ static void tell(struct client *c, const struct client_file *files, size_t n,
 		add_workers(set, &all, &files[i], n_workers);
 	if (all.n)
 		qsort(all.at, all.n, sizeof(*all.at), by_worker);
-	told->at = ids;
+	list->at = ids;
 	for (i = 0; i < all.n; i++) {
-		ids[told->n++] = all.at[i].file;
+		ids[list->n++] = all.at[i].file;
 		if (i + 1 < all.n && all.at[i + 1].worker == all.at[i].worker &&
-		    told->n < IDS_MAX)
+		    list->n < IDS_MAX)
 			continue;
 		grants_tell(c, all.at[i].worker, &req);
-		told->n = 0;
+		list->n = 0;
 	}
 	free(all.at);
 }
 
 void client_in_use(struct client *c, const struct client_file *files, size_t n)
 {
-	tell(c, files, n, true);
+	report_files(c, files, n, true);
 }
 
 void client_opened(struct client *c, const struct client_file *files, size_t n)
 {
-	tell(c, files, n, false);
+	report_files(c, files, n, false);
 }

@@ -28,18 +28,19 @@ enum {
 	/* Safety margin.  Clocks drift, and the kernel starts a TTL only when
 	 * the calling program wakes up, and rounds it to ticks. */
 	SLACK_MS = 100,
-	RETRY_MS = 1000,       /* after the master has rejected a renewal */
-	LEAVE_MS = 200,        /* timeout of the call that ends the session */
-	IN_THE_WAY_MS = 10000, /* see leases_are_in_the_way() */
+	RETRY_MS = 1000,      /* after the master has rejected a renewal */
+	LEAVE_MS = 200,       /* timeout of the call that ends the session */
+	CONTENDED_MS = 10000, /* see leases_are_in_the_way() */
 };
 
 /* Invalidation state, shared by all keys that hash to one slot. */
 struct key_state {
-	uint64_t changed;    /* replies before this position are invalid */
-	uint64_t by_others;  /* the same, ignoring this session's changes */
-	uint64_t doubted_ms; /* replies received up to this time are invalid */
-	uint64_t lent_until_ms;       /* when the last kernel TTL expires */
-	uint64_t in_the_way_until_ms; /* only for the key of a listing */
+	uint64_t changed;        /* replies before this position are invalid */
+	uint64_t by_others;      /* the same, ignoring this session's changes */
+	uint64_t invalidated_ms; /* replies received up to this time are invalid
+				  */
+	uint64_t ttl_until_ms;   /* when the last kernel TTL expires */
+	uint64_t contended_until_ms; /* only for the key of a listing */
 };
 
 struct leases {
@@ -59,17 +60,17 @@ struct leases {
 	uint64_t offset;
 
 	/* Journal positions.  Changes up to `done` are acknowledged.  Those up
-	 * to `next` will be when the timer `loans_end` fires.  Those up to
+	 * to `next` will be when the timer `ack_timer` fires.  Those up to
 	 * `received` have been received, and may be acknowledged at
-	 * `heard_due_ms`. */
-	uint64_t done, next, received, heard_due_ms;
-	struct timer loans_end;
+	 * `ack_due_ms`. */
+	uint64_t done, next, received, ack_due_ms;
+	struct timer ack_timer;
 
 	struct cluster_call call;
 	bool calling;   /* `call` is in flight; otherwise `pause` is running */
 	bool tell_held; /* the next call must include `held` */
 	uint64_t sent_ms;
-	struct timer pause;
+	struct timer retry_timer;
 	void (*closed)(void *owner); /* not NULL while the session is closing */
 };
 
@@ -107,13 +108,14 @@ struct lease_stamp leases_stamp(struct leases *l, uint64_t dir, bool listing,
 
 /* The time until which the reply is valid if no change is reported, or 0 if it
  * is already invalid. */
-static uint64_t holds_until(const struct leases *l, uint64_t key,
+static uint64_t valid_until(const struct leases *l, uint64_t key,
 			    struct lease_stamp stamp, bool but_own)
 {
 	const struct key_state *k = &l->keys[lease_slot(key)];
 	const uint64_t at_ms = stamp.at_ms, brief_ms = at_ms + l->o.loan_ms;
 
-	if (at_ms <= k->doubted_ms || at_ms <= l->all.doubted_ms || l->closed)
+	if (at_ms <= k->invalidated_ms || at_ms <= l->all.invalidated_ms ||
+	    l->closed)
 		return 0;
 	if (l->unsupported)
 		return brief_ms;
@@ -127,7 +129,7 @@ static uint64_t holds_until(const struct leases *l, uint64_t key,
 
 bool leases_hold(const struct leases *l, uint64_t key, struct lease_stamp stamp)
 {
-	return now_ms(l) < holds_until(l, key, stamp, false);
+	return now_ms(l) < valid_until(l, key, stamp, false);
 }
 
 bool leases_changed_since(const struct leases *l, uint64_t key,
@@ -139,14 +141,14 @@ bool leases_changed_since(const struct leases *l, uint64_t key,
 bool leases_hold_but_own(const struct leases *l, uint64_t key,
 			 struct lease_stamp stamp)
 {
-	return now_ms(l) < holds_until(l, key, stamp, true);
+	return now_ms(l) < valid_until(l, key, stamp, true);
 }
 
 uint64_t leases_lend_attrs(struct leases *l, uint64_t key,
 			   struct lease_stamp stamp)
 {
 	const uint64_t now = now_ms(l);
-	uint64_t ms = ms_until(holds_until(l, key, stamp, false), now);
+	uint64_t ms = ms_until(valid_until(l, key, stamp, false), now);
 
 	if (!ms || !l->o.loan_ms)
 		return 0;
@@ -154,7 +156,7 @@ uint64_t leases_lend_attrs(struct leases *l, uint64_t key,
 		return l->unsupported ? ms : l->o.loan_ms;
 	if (ms > l->o.loan_ms)
 		ms = l->o.loan_ms;
-	raise_to(&l->all.lent_until_ms, now + ms + SLACK_MS);
+	raise_to(&l->all.ttl_until_ms, now + ms + SLACK_MS);
 	return ms;
 }
 
@@ -163,7 +165,7 @@ uint64_t leases_lend(struct leases *l, uint64_t key, struct lease_stamp stamp)
 	const uint64_t ms = leases_lend_attrs(l, key, stamp);
 
 	if (ms && l->o.loan_ms <= LEASE_MS)
-		raise_to(&l->keys[lease_slot(key)].lent_until_ms,
+		raise_to(&l->keys[lease_slot(key)].ttl_until_ms,
 			 now_ms(l) + ms + SLACK_MS);
 	return ms;
 }
@@ -171,55 +173,54 @@ uint64_t leases_lend(struct leases *l, uint64_t key, struct lease_stamp stamp)
 bool leases_is_lent(const struct leases *l, uint64_t key)
 {
 	return l->o.loan_ms > LEASE_MS || l->unsupported ||
-	       now_ms(l) < l->keys[lease_slot(key)].lent_until_ms;
+	       now_ms(l) < l->keys[lease_slot(key)].ttl_until_ms;
 }
 
 void leases_pass_loan(struct leases *l, uint64_t from, uint64_t to)
 {
-	raise_to(&l->keys[lease_slot(to)].lent_until_ms,
-		 l->keys[lease_slot(from)].lent_until_ms);
+	raise_to(&l->keys[lease_slot(to)].ttl_until_ms,
+		 l->keys[lease_slot(from)].ttl_until_ms);
 }
 
 bool leases_are_in_the_way(const struct leases *l, uint64_t dir)
 {
 	return loop_now_ms(l->loop) <
-	       l->keys[lease_slot(lease_listing(dir))].in_the_way_until_ms;
+	       l->keys[lease_slot(lease_listing(dir))].contended_until_ms;
 }
 
 void leases_doubt(struct leases *l, uint64_t id)
 {
-	l->keys[lease_slot(id)].doubted_ms = now_ms(l);
+	l->keys[lease_slot(id)].invalidated_ms = now_ms(l);
 }
 
 void leases_doubt_all(struct leases *l)
 {
-	l->all.doubted_ms = now_ms(l);
+	l->all.invalidated_ms = now_ms(l);
 }
 
 /* ---- changes ---- */
 
-static void on_loans_ended(struct timer *t);
+static void on_ttls_expired(struct timer *t);
 
 /* Advances `done` as far as the kernel TTLs allow.  Later changes do not delay
  * the acknowledgement of earlier ones. */
 static void acknowledge(struct leases *l)
 {
-	const uint64_t wait_ms =
-		ms_until(l->heard_due_ms, loop_now_ms(l->loop));
+	const uint64_t wait_ms = ms_until(l->ack_due_ms, loop_now_ms(l->loop));
 
-	if (!list_empty(&l->loans_end.link))
+	if (!list_empty(&l->ack_timer.link))
 		return;
 	l->next = l->received;
 	if (wait_ms)
-		loop_timer_start(l->loop, &l->loans_end, wait_ms,
-				 on_loans_ended);
+		loop_timer_start(l->loop, &l->ack_timer, wait_ms,
+				 on_ttls_expired);
 	else
 		l->done = l->received;
 }
 
-static void on_loans_ended(struct timer *t)
+static void on_ttls_expired(struct timer *t)
 {
-	struct leases *l = container_of(t, struct leases, loans_end);
+	struct leases *l = container_of(t, struct leases, ack_timer);
 
 	l->done = l->next;
 	acknowledge(l);
@@ -227,15 +228,15 @@ static void on_loans_ended(struct timer *t)
 		client_cancel(&l->call);
 }
 
-static void take_change(struct leases *l, const struct change *c)
+static void apply_change(struct leases *l, const struct change *c)
 {
 	const uint64_t position = c->position + l->offset;
 	struct key_state *k = &l->keys[lease_slot(c->id)];
 	struct key_state *listing = &l->keys[lease_slot(lease_listing(c->dir))];
 
 	if (c->gone)
-		listing->in_the_way_until_ms =
-			loop_now_ms(l->loop) + IN_THE_WAY_MS;
+		listing->contended_until_ms =
+			loop_now_ms(l->loop) + CONTENDED_MS;
 	if (!c->id || c->gone) {
 		raise_to(&listing->changed, position);
 		raise_to(&listing->by_others, position);
@@ -246,7 +247,7 @@ static void take_change(struct leases *l, const struct change *c)
 	raise_to(&k->changed, position);
 	raise_to(&k->by_others, position);
 	if (!l->o.changed(l->o.owner, c->id) || c->gone)
-		raise_to(&l->heard_due_ms, k->lent_until_ms);
+		raise_to(&l->ack_due_ms, k->ttl_until_ms);
 }
 
 struct lease_stamp leases_take_own(struct leases *l, const struct applied *a)
@@ -276,7 +277,7 @@ struct lease_stamp leases_take_own(struct leases *l, const struct applied *a)
 	return stamp;
 }
 
-static void take_reply(struct leases *l, const struct renew_reply *r)
+static void apply_reply(struct leases *l, const struct renew_reply *r)
 {
 	size_t i;
 
@@ -285,11 +286,11 @@ static void take_reply(struct leases *l, const struct renew_reply *r)
 		l->done = l->next = 0;
 	}
 	for (i = 0; i < r->changes.n; i++)
-		take_change(l, &r->changes.at[i]);
+		apply_change(l, &r->changes.at[i]);
 	if (r->all) {
 		raise_to(&l->all.changed, r->position + l->offset);
 		l->o.relisted(l->o.owner, 0);
-		raise_to(&l->heard_due_ms, l->all.lent_until_ms);
+		raise_to(&l->ack_due_ms, l->all.ttl_until_ms);
 	}
 	l->received = r->position;
 	l->until_ms = l->sent_ms + LEASE_MS - 2 * SLACK_MS;
@@ -303,7 +304,7 @@ static void take_reply(struct leases *l, const struct renew_reply *r)
 
 static void on_renewed(struct cluster_call *call, int code, const void *reply);
 
-static void ask_master(struct leases *l, struct renew_request req,
+static void send_renew(struct leases *l, struct renew_request req,
 		       cluster_done_fn done)
 {
 	const struct client_operation operation = {
@@ -327,12 +328,12 @@ static void renew(struct leases *l)
 			  l->tell_held ? sizeof(l->held.bits) : 0 },
 	};
 
-	ask_master(l, req, on_renewed);
+	send_renew(l, req, on_renewed);
 }
 
-static void on_pause_over(struct timer *t)
+static void on_retry(struct timer *t)
 {
-	renew(container_of(t, struct leases, pause));
+	renew(container_of(t, struct leases, retry_timer));
 }
 
 static void on_left(struct cluster_call *call, int code ATTR_UNUSED,
@@ -340,7 +341,7 @@ static void on_left(struct cluster_call *call, int code ATTR_UNUSED,
 {
 	struct leases *l = container_of(call, struct leases, call);
 
-	loop_timer_stop(&l->pause);
+	loop_timer_stop(&l->retry_timer);
 	l->closed(l->o.owner);
 	free(l->keys);
 	free(l);
@@ -348,7 +349,7 @@ static void on_left(struct cluster_call *call, int code ATTR_UNUSED,
 
 static void on_leave_unanswered(struct timer *t)
 {
-	client_cancel(&container_of(t, struct leases, pause)->call);
+	client_cancel(&container_of(t, struct leases, retry_timer)->call);
 }
 
 static void leave(struct leases *l)
@@ -356,11 +357,12 @@ static void leave(struct leases *l)
 	const struct renew_request req = {
 		.session = l->o.session,
 		.leave_ms =
-			1 + (uint32_t)ms_until(l->all.lent_until_ms, now_ms(l)),
+			1 + (uint32_t)ms_until(l->all.ttl_until_ms, now_ms(l)),
 	};
 
-	ask_master(l, req, on_left);
-	loop_timer_start(l->loop, &l->pause, LEAVE_MS, on_leave_unanswered);
+	send_renew(l, req, on_left);
+	loop_timer_start(l->loop, &l->retry_timer, LEAVE_MS,
+			 on_leave_unanswered);
 }
 
 static void on_renewed(struct cluster_call *call, int code, const void *reply)
@@ -373,7 +375,7 @@ static void on_renewed(struct cluster_call *call, int code, const void *reply)
 		return;
 	}
 	if (!code)
-		take_reply(l, reply);
+		apply_reply(l, reply);
 	if (!code || code == -ECANCELED) {
 		renew(l);
 		return;
@@ -384,8 +386,8 @@ static void on_renewed(struct cluster_call *call, int code, const void *reply)
 	l->refused = true;
 	l->unsupported = code == -EOPNOTSUPP;
 	l->until_ms = 0;
-	loop_timer_start(l->loop, &l->pause,
-			 l->unsupported ? LEASE_MS : RETRY_MS, on_pause_over);
+	loop_timer_start(l->loop, &l->retry_timer,
+			 l->unsupported ? LEASE_MS : RETRY_MS, on_retry);
 }
 
 struct leases *leases_new(struct loop *loop, const struct leases_options *o)
@@ -395,22 +397,22 @@ struct leases *leases_new(struct loop *loop, const struct leases_options *o)
 	l->loop = loop;
 	l->o = *o;
 	l->keys = mem_array(LEASE_SLOTS, sizeof(*l->keys));
-	list_init(&l->loans_end.link);
-	list_init(&l->pause.link);
+	list_init(&l->ack_timer.link);
+	list_init(&l->retry_timer.link);
 	if (o->successor && o->loan_ms <= LEASE_MS)
-		l->all.lent_until_ms = now_ms(l) + o->loan_ms + SLACK_MS;
+		l->all.ttl_until_ms = now_ms(l) + o->loan_ms + SLACK_MS;
 	renew(l);
 	return l;
 }
 
-void leases_close(struct leases *l, bool borrower_gone,
+void leases_close(struct leases *l, bool kernel_cache_gone,
 		  void (*closed)(void *owner))
 {
 	l->closed = closed;
-	if (borrower_gone)
-		l->all.lent_until_ms = 0;
-	loop_timer_stop(&l->loans_end);
-	loop_timer_stop(&l->pause);
+	if (kernel_cache_gone)
+		l->all.ttl_until_ms = 0;
+	loop_timer_stop(&l->ack_timer);
+	loop_timer_stop(&l->retry_timer);
 	if (l->calling)
 		client_cancel(&l->call);
 	else

@@ -41,7 +41,7 @@ struct leases *leases_new(struct loop *loop, const struct leases_options *o);
 /* Ends the session when the kernel TTLs have expired, or immediately if the
  * kernel's cache no longer exists.  Calls `closed` within 200 ms, and then
  * frees `l`. */
-void leases_close(struct leases *l, bool borrower_gone,
+void leases_close(struct leases *l, bool kernel_cache_gone,
 		  void (*closed)(void *owner));
 
 /* Stored with each cached reply.  A zeroed stamp is invalid. */

@@ -33,7 +33,7 @@ enum {
 	RETRY_MS = 200, /* after a failed renewal */
 };
 
-struct table {
+struct lock_snapshot {
 	uint64_t session; /* of the locks that are not lost, or 0 */
 	uint64_t n, n_lost;
 	struct held_lock at[LOCKS_MAX + 2];
@@ -43,8 +43,8 @@ struct table {
  * spare table, and a single store then makes that table the current one. */
 struct locks_memory {
 	uint64_t sequence; /* of the last request */
-	uint64_t present;
-	struct table tables[2];
+	uint64_t current;
+	struct lock_snapshot tables[2];
 };
 
 _Static_assert(sizeof(struct locks_memory) <= LOCKS_MEMORY,
@@ -55,39 +55,39 @@ struct locks {
 	struct loop *loop;
 	struct locks_memory *memory; /* NULL after locks_close() */
 	struct list ops;
-	struct map setting; /* ino -> the operation in LOCK_OP_SETTING */
-	struct timer turn;  /* runs the queued operations */
+	struct map setting;     /* ino -> the operation in LOCK_OP_SETTING */
+	struct timer run_timer; /* runs the queued operations */
 	uint64_t used_ms;
 
 	struct cluster_call renewal;
 	bool renewing;
-	uint64_t renewed;       /* the session that `renewal` is renewing */
-	bool tell;              /* the next renewal sends the whole table */
-	uint64_t told_sequence; /* of the last renewal that sent it */
-	struct timer pause;
+	uint64_t renewed;         /* the session that `renewal` is renewing */
+	bool resend;              /* the next renewal sends the whole table */
+	uint64_t resent_sequence; /* of the last renewal that sent it */
+	struct timer retry_timer;
 };
 
 /* ---- the table ---- */
 
-static struct table *present(const struct locks *l)
+static struct lock_snapshot *current(const struct locks *l)
 {
-	return &l->memory->tables[l->memory->present];
+	return &l->memory->tables[l->memory->current];
 }
 
-static struct table *spare(const struct locks *l)
+static struct lock_snapshot *spare(const struct locks *l)
 {
-	return &l->memory->tables[!l->memory->present];
+	return &l->memory->tables[!l->memory->current];
 }
 
-static void take_spare(struct locks *l)
+static void publish_spare(struct locks *l)
 {
-	struct table *t = spare(l);
+	struct lock_snapshot *t = spare(l);
 	size_t i;
 
 	for (i = 0, t->n_lost = 0; i < t->n; i++)
 		t->n_lost += t->at[i].lost;
 	atomic_signal_fence(memory_order_seq_cst);
-	l->memory->present = !l->memory->present;
+	l->memory->current = !l->memory->current;
 	atomic_signal_fence(memory_order_seq_cst);
 }
 
@@ -103,11 +103,11 @@ static bool is_released(const struct held_lock *held, const struct lock_op *op)
 }
 
 /* Fills the spare table with the result of applying `op` to the current one. */
-static const struct table *table_after(struct locks *l,
-				       const struct lock_op *op)
+static const struct lock_snapshot *table_after(struct locks *l,
+					       const struct lock_op *op)
 {
-	const struct table *t = present(l);
-	struct table *next = spare(l);
+	const struct lock_snapshot *t = current(l);
+	struct lock_snapshot *next = spare(l);
 	size_t i;
 
 	next->session = t->session;
@@ -123,7 +123,7 @@ static const struct table *table_after(struct locks *l,
 
 /* Returns the locks of file `ino`, or of all files if it is 0, except lost
  * locks.  The caller frees the array. */
-static struct range_lock *ranges_of(const struct table *t, uint64_t ino,
+static struct range_lock *ranges_of(const struct lock_snapshot *t, uint64_t ino,
 				    size_t *n)
 {
 	struct range_lock *all = mem_resize(NULL, t->n + 1, sizeof(*all));
@@ -135,7 +135,7 @@ static struct range_lock *ranges_of(const struct table *t, uint64_t ino,
 	return all;
 }
 
-static bool fits(const struct table *t, uint64_t ino)
+static bool fits(const struct lock_snapshot *t, uint64_t ino)
 {
 	size_t i, n = 0;
 
@@ -146,7 +146,8 @@ static bool fits(const struct table *t, uint64_t ino)
 
 /* Returns any lock of the file, or NULL.  Either all of a file's locks are lost
  * or none is. */
-static const struct held_lock *any_of(const struct table *t, uint64_t ino)
+static const struct held_lock *any_of(const struct lock_snapshot *t,
+				      uint64_t ino)
 {
 	size_t i;
 
@@ -158,7 +159,7 @@ static const struct held_lock *any_of(const struct table *t, uint64_t ino)
 
 bool locks_lost(const struct locks *l, uint64_t ino)
 {
-	const struct table *t = present(l);
+	const struct lock_snapshot *t = current(l);
 	const struct held_lock *held = t->n_lost ? any_of(t, ino) : NULL;
 
 	return held && held->lost;
@@ -166,16 +167,16 @@ bool locks_lost(const struct locks *l, uint64_t ino)
 
 uint64_t locks_session(const struct locks *l, uint64_t ino)
 {
-	const struct held_lock *held = any_of(present(l), ino);
+	const struct held_lock *held = any_of(current(l), ino);
 
 	if (!held)
 		return 0;
-	return held->lost ? lock_session_number(0) : present(l)->session;
+	return held->lost ? lock_session_number(0) : current(l)->session;
 }
 
 bool locks_concern(const struct locks *l, const struct lock_op *op)
 {
-	const struct table *t = present(l);
+	const struct lock_snapshot *t = current(l);
 	const struct held_lock *h;
 
 	for (h = t->at; h < t->at + t->n; h++)
@@ -187,12 +188,12 @@ bool locks_concern(const struct locks *l, const struct lock_op *op)
 	return map_get(&l->setting, op->lock.range.ino) != NULL;
 }
 
-static void on_turn(struct timer *timer);
+static void run_queued_ops(struct timer *timer);
 
-static void turn_soon(struct locks *l)
+static void schedule_queued_ops(struct locks *l)
 {
-	if (list_empty(&l->turn.link))
-		loop_timer_start(l->loop, &l->turn, 0, on_turn);
+	if (list_empty(&l->run_timer.link))
+		loop_timer_start(l->loop, &l->run_timer, 0, run_queued_ops);
 }
 
 /* Requeues the operations that are blocked by a lock of this client on file
@@ -208,15 +209,15 @@ static void unblock(struct locks *l, uint64_t ino)
 		    (!ino || op->lock.range.ino == ino))
 			op->state = LOCK_OP_QUEUED;
 	}
-	turn_soon(l);
+	schedule_queued_ops(l);
 }
 
 /* ---- the session ---- */
 
 static void session_ended(struct locks *l, uint64_t session)
 {
-	const struct table *t = present(l);
-	struct table *next = spare(l);
+	const struct lock_snapshot *t = current(l);
+	struct lock_snapshot *next = spare(l);
 	size_t i;
 
 	if (!session || t->session != session)
@@ -231,7 +232,7 @@ static void session_ended(struct locks *l, uint64_t session)
 		next->at[i] = t->at[i];
 		next->at[i].lost = true;
 	}
-	take_spare(l);
+	publish_spare(l);
 	unblock(l, 0);
 }
 
@@ -240,7 +241,7 @@ static void on_renewed(struct cluster_call *call, int code, const void *reply);
 /* Renews the session, ends it if it is idle, or starts one. */
 static void renew(struct locks *l)
 {
-	const struct table *t = present(l);
+	const struct lock_snapshot *t = current(l);
 	struct client_operation o = {
 		.method = RPC_MASTER_METHOD(renew_locks),
 		.request.renew_locks.session = t->session,
@@ -250,13 +251,13 @@ static void renew(struct locks *l)
 
 	req->leave = t->session && t->n == t->n_lost && list_empty(&l->ops) &&
 		     loop_now_ms(l->loop) - l->used_ms > IDLE_MS;
-	req->tells = t->session && l->tell;
+	req->tells = t->session && l->resend;
 	o.endless = t->session && !req->leave;
 	if (req->tells) {
 		req->locks.at = all = ranges_of(t, 0, &req->locks.n);
-		req->sequence = l->told_sequence = ++l->memory->sequence;
+		req->sequence = l->resent_sequence = ++l->memory->sequence;
 	}
-	l->tell = false;
+	l->resend = false;
 	l->renewing = true;
 	l->renewed = t->session;
 	if (req->leave)
@@ -265,19 +266,19 @@ static void renew(struct locks *l)
 	free(all);
 }
 
-static void on_pause_over(struct timer *timer)
+static void on_retry(struct timer *timer)
 {
-	struct locks *l = container_of(timer, struct locks, pause);
+	struct locks *l = container_of(timer, struct locks, retry_timer);
 
-	if (present(l)->session && !l->renewing)
+	if (current(l)->session && !l->renewing)
 		renew(l);
 }
 
 /* Sends the whole table again, because the master may know locks that the table
  * does not have. */
-static void tell_again(struct locks *l)
+static void resend_table(struct locks *l)
 {
-	l->tell = true;
+	l->resend = true;
 	if (l->renewing && l->renewed)
 		client_cancel(&l->renewal);
 }
@@ -316,19 +317,19 @@ static void on_renewed(struct cluster_call *call, int code, const void *reply)
 	if (!l->renewed && code)
 		fail_queued(l, code);
 	else if (!l->renewed)
-		present(l)->session = p->session;
+		current(l)->session = p->session;
 	else if (code == -ENOLCK)
 		session_ended(l, l->renewed);
 	else
-		l->tell |= code || p->tell;
-	turn_soon(l);
-	if (!present(l)->session)
+		l->resend |= code || p->tell;
+	schedule_queued_ops(l);
+	if (!current(l)->session)
 		return;
-	loop_timer_stop(&l->pause);
+	loop_timer_stop(&l->retry_timer);
 	if (!code || code == -ECANCELED)
 		renew(l);
 	else
-		loop_timer_start(l->loop, &l->pause, RETRY_MS, on_pause_over);
+		loop_timer_start(l->loop, &l->retry_timer, RETRY_MS, on_retry);
 }
 
 /* ---- operations ---- */
@@ -345,7 +346,7 @@ static void on_tested(struct cluster_call *call, int code, const void *reply)
 		end_op(op, p->in_the_way.type == LOCK_NONE ? 0 : -EAGAIN);
 	} else {
 		op->state = LOCK_OP_QUEUED;
-		turn_soon(op->locks);
+		schedule_queued_ops(op->locks);
 	}
 }
 
@@ -355,7 +356,7 @@ static void test_at_master(struct lock_op *op)
 	const struct client_operation o = {
 		.method = RPC_MASTER_METHOD(test_lock),
 		.endless = wait,
-		.request.test_lock = { present(op->locks)->session,
+		.request.test_lock = { current(op->locks)->session,
 				       op->lock.range, wait },
 	};
 
@@ -365,21 +366,21 @@ static void test_at_master(struct lock_op *op)
 
 /* The master has granted the lock.  Locks on other files may have filled the
  * table in the meantime. */
-static void take_grant(struct lock_op *op, uint64_t version)
+static void apply_grant(struct lock_op *op, uint64_t version)
 {
 	struct locks *l = op->locks;
 
 	if (!fits(table_after(l, op), op->lock.range.ino)) {
-		tell_again(l);
+		resend_table(l);
 		end_op(op, -ENOLCK);
 		return;
 	}
-	take_spare(l);
+	publish_spare(l);
 	op->version = version;
 	end_op(op, 0);
 }
 
-static void on_set(struct cluster_call *call, int code, const void *reply)
+static void on_locks_set(struct cluster_call *call, int code, const void *reply)
 {
 	struct lock_op *op = container_of(call, struct lock_op, call);
 	const struct set_locks_reply *p = reply;
@@ -390,19 +391,19 @@ static void on_set(struct cluster_call *call, int code, const void *reply)
 	unblock(l, op->lock.range.ino);
 	if (code == -ENOLCK)
 		session_ended(l, op->session);
-	if (op->given_up && code == -ENOLCK) {
+	if (op->released && code == -ENOLCK) {
 		end_op(op, -EIO);
-	} else if (code == -ESTALE || op->session != present(l)->session) {
+	} else if (code == -ESTALE || op->session != current(l)->session) {
 		return; /* The operation is queued again, and will be retried.
 			 */
 	} else if (code) {
-		tell_again(l);
+		resend_table(l);
 		end_op(op, unlocks(op) ? 0 : code);
-	} else if (op->given_up) {
+	} else if (op->released) {
 		end_op(op, 0);
 	} else if (p->in_the_way.type == LOCK_NONE) {
-		if (op->sequence > l->told_sequence)
-			take_grant(op, p->version);
+		if (op->sequence > l->resent_sequence)
+			apply_grant(op, p->version);
 	} else if (op->verb == LOCKS_TRY) {
 		op->in_the_way = (struct held_lock){ .range = p->in_the_way };
 		end_op(op, -EAGAIN);
@@ -411,7 +412,7 @@ static void on_set(struct cluster_call *call, int code, const void *reply)
 	}
 }
 
-static void set_at_master(struct lock_op *op, const struct table *t)
+static void set_at_master(struct lock_op *op, const struct lock_snapshot *t)
 {
 	struct locks *l = op->locks;
 	struct client_operation o = { .method = RPC_MASTER_METHOD(set_locks) };
@@ -424,18 +425,18 @@ static void set_at_master(struct lock_op *op, const struct table *t)
 	req->locks.at = all = ranges_of(t, req->ino, &req->locks.n);
 	op->state = LOCK_OP_SETTING;
 	map_put(&l->setting, req->ino, op);
-	client_run(l->client, &op->call, o, on_set);
+	client_run(l->client, &op->call, o, on_locks_set);
 	free(all);
 }
 
 /* Runs an operation that only releases or downgrades, and cannot conflict. */
-static void give_up(struct lock_op *op)
+static void release_lock(struct lock_op *op)
 {
 	struct locks *l = op->locks;
 	const uint64_t ino = op->lock.range.ino;
 	const bool lost = locks_lost(l, ino);
 
-	if (!op->given_up && !locks_concern(l, op)) {
+	if (!op->released && !locks_concern(l, op)) {
 		end_op(op, 0);
 		return;
 	}
@@ -443,19 +444,19 @@ static void give_up(struct lock_op *op)
 		end_op(op, -ENOLCK);
 		return;
 	}
-	take_spare(l);
-	op->given_up = true;
+	publish_spare(l);
+	op->released = true;
 	unblock(l, ino);
-	if (lost || !present(l)->session)
+	if (lost || !current(l)->session)
 		end_op(op, -EIO);
 	else
-		set_at_master(op, present(l));
+		set_at_master(op, current(l));
 }
 
-static void gain(struct lock_op *op)
+static void acquire_lock(struct lock_op *op)
 {
 	struct locks *l = op->locks;
-	const struct table *t = present(l);
+	const struct lock_snapshot *t = current(l);
 	const struct held_lock *other =
 		lock_table_conflict(t->at, t->n, &op->lock);
 
@@ -476,13 +477,13 @@ static void gain(struct lock_op *op)
 	}
 }
 
-static void take_turn(struct lock_op *op)
+static void run_op(struct lock_op *op)
 {
 	const struct locks *l = op->locks;
-	const struct table *t = present(l);
+	const struct lock_snapshot *t = current(l);
 	const uint64_t ino = op->lock.range.ino;
 
-	if (op->cancelled && !op->given_up)
+	if (op->cancelled && !op->released)
 		end_op(op, -ECANCELED);
 	else if (map_get(&l->setting, ino))
 		return;
@@ -490,16 +491,16 @@ static void take_turn(struct lock_op *op)
 		end_op(op, -EIO);
 	else if (op->verb != LOCKS_TEST &&
 		 (unlocks(op) || lock_table_covers(t->at, t->n, &op->lock)))
-		give_up(op);
+		release_lock(op);
 	else
-		gain(op);
+		acquire_lock(op);
 }
 
 /* A `done` callback may add or cancel operations, but never completes another
  * one, so `next` stays valid. */
-static void on_turn(struct timer *timer)
+static void run_queued_ops(struct timer *timer)
 {
-	struct locks *l = container_of(timer, struct locks, turn);
+	struct locks *l = container_of(timer, struct locks, run_timer);
 	struct list *link, *next;
 	struct lock_op *op;
 
@@ -507,7 +508,7 @@ static void on_turn(struct timer *timer)
 		next = link->next;
 		op = list_entry(link, struct lock_op, link);
 		if (op->state == LOCK_OP_QUEUED)
-			take_turn(op);
+			run_op(op);
 	}
 }
 
@@ -515,10 +516,10 @@ void locks_run(struct locks *l, struct lock_op *op)
 {
 	op->locks = l;
 	op->state = LOCK_OP_QUEUED;
-	op->given_up = op->cancelled = false;
+	op->released = op->cancelled = false;
 	op->version = 0;
 	list_push_back(&l->ops, &op->link);
-	turn_soon(l);
+	schedule_queued_ops(l);
 }
 
 void locks_cancel(struct lock_op *op)
@@ -530,7 +531,7 @@ void locks_cancel(struct lock_op *op)
 		client_cancel(&op->call);
 	} else {
 		op->state = LOCK_OP_QUEUED;
-		turn_soon(op->locks);
+		schedule_queued_ops(op->locks);
 	}
 }
 
@@ -543,19 +544,19 @@ struct locks *locks_new(struct client *c, void *memory)
 	l->memory = memory;
 	l->used_ms = loop_now_ms(l->loop);
 	list_init(&l->ops);
-	list_init(&l->turn.link);
-	list_init(&l->pause.link);
+	list_init(&l->run_timer.link);
+	list_init(&l->retry_timer.link);
 	map_init(&l->setting);
-	l->tell = true;
-	if (present(l)->session)
+	l->resend = true;
+	if (current(l)->session)
 		renew(l);
 	return l;
 }
 
 void locks_close(struct locks *l)
 {
-	loop_timer_stop(&l->turn);
-	loop_timer_stop(&l->pause);
+	loop_timer_stop(&l->run_timer);
+	loop_timer_stop(&l->retry_timer);
 	map_close(&l->setting);
 	l->memory = NULL;
 	if (l->renewing)

@@ -60,7 +60,7 @@ struct lock_op {
 		LOCK_OP_TESTING, /* testing or waiting at the master */
 		LOCK_OP_BLOCKED, /* conflicts with a lock of this client */
 	} state;
-	bool given_up; /* a release or downgrade that is already in the table */
+	bool released; /* a release or downgrade that is already in the table */
 	bool cancelled;
 	uint64_t session, sequence; /* of its last request */
 	struct cluster_call call;

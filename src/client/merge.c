@@ -23,7 +23,7 @@ struct merge {
 	merge_done_fn done; /* NULL once it has been called */
 	void *owner;
 	struct cluster_call call;
-	bool asking; /* `call` is in flight */
+	bool call_pending; /* `call` is in flight */
 
 	uint64_t listed;    /* sequence number of the last edit listed */
 	struct edit *edits; /* the current page of edits */
@@ -32,7 +32,7 @@ struct merge {
 	char *buf;
 };
 
-static void merge_go_on(struct merge *m);
+static void merge_continue(struct merge *m);
 
 static void merge_end(struct merge *m, int code, const struct err *err)
 {
@@ -47,7 +47,7 @@ static void on_listed(struct cluster_call *call, int code, const void *reply)
 	struct merge *m = container_of(call, struct merge, call);
 	const struct draft_edits_reply *r = reply;
 
-	m->asking = false;
+	m->call_pending = false;
 	if (!code && !r->edits.n)
 		code = err_set(&call->err, -EIO,
 			       "cannot merge with another host's changes: the "
@@ -61,7 +61,7 @@ static void on_listed(struct cluster_call *call, int code, const void *reply)
 	m->n_edits = r->edits.n;
 	m->at = 0;
 	m->listed += r->edits.n;
-	merge_go_on(m);
+	merge_continue(m);
 }
 
 static void list_edits(struct merge *m)
@@ -72,7 +72,7 @@ static void list_edits(struct merge *m)
 	const struct cluster_how how = { CLUSTER_WORKER,
 					 .worker = s->place.workers[0] };
 
-	m->asking = true;
+	m->call_pending = true;
 	cluster_ask(&m->from->client->cluster, &m->call, &how,
 		    RPC_WORKER_METHOD(draft_edits), &req, on_listed);
 }
@@ -94,7 +94,7 @@ static void on_read(struct cluster_call *call, int code,
 		.bytes = { m->buf, call->pending.data_got },
 	};
 
-	m->asking = false;
+	m->call_pending = false;
 	if (code) {
 		merge_end(m, code, &call->err);
 		return;
@@ -104,18 +104,19 @@ static void on_read(struct cluster_call *call, int code,
 	e->offset += next_len(e);
 	e->len -= next_len(e);
 	m->at += !e->len;
-	merge_go_on(m);
+	merge_continue(m);
 }
 
-static void merge_go_on(struct merge *m)
+static void merge_continue(struct merge *m)
 {
 	const struct edit *e;
 	int rv = 0;
 
-	while (m->done && !m->asking && !(rv = draft_reach_room(&m->onto))) {
+	while (m->done && !m->call_pending &&
+	       !(rv = draft_reach_space(&m->onto))) {
 		e = m->at < m->n_edits ? &m->edits[m->at] : NULL;
 		if (e && e->kind == EDIT_WRITE) {
-			m->asking = true;
+			m->call_pending = true;
 			draft_read(m->from, &m->call, e->offset, m->buf,
 				   next_len(e), on_read);
 		} else if (e) {
@@ -127,21 +128,21 @@ static void merge_go_on(struct merge *m)
 		} else if (m->listed < m->from->s.last) {
 			list_edits(m);
 		} else {
-			rv = draft_reach_sealed(&m->onto);
+			rv = draft_reach_synced(&m->onto);
 			break;
 		}
 	}
 	if (rv == -ESTALE) { /* The base version is gone, not the file. */
-		m->onto.s.hollow = true;
+		m->onto.s.baseless = true;
 		rv = 0;
 	}
-	if (m->done && !m->asking && rv != -EINPROGRESS)
+	if (m->done && !m->call_pending && rv != -EINPROGRESS)
 		merge_end(m, rv, &m->onto.err);
 }
 
-static void on_moved(struct draft *d)
+static void on_draft_progress(struct draft *d)
 {
-	merge_go_on(container_of(d, struct merge, onto));
+	merge_continue(container_of(d, struct merge, onto));
 }
 
 static void on_planned(struct cluster_call *call, int code, const void *reply)
@@ -159,7 +160,7 @@ static void on_planned(struct cluster_call *call, int code, const void *reply)
 	m->memory = mem_resize(NULL, WRITER_MEMORY, 1);
 	m->buf = mem_resize(NULL, WRITE_BYTES_MAX, 1);
 	draft_init(&m->onto, m->from->client, writer_memory_init(m->memory), &s,
-		   on_moved);
+		   on_draft_progress);
 	/* A draft needs at least one edit. */
 	draft_add(&m->onto,
 		  &(struct edit){ .kind = EDIT_RESIZE, .offset = s.length });
@@ -172,7 +173,7 @@ static void on_planned(struct cluster_call *call, int code, const void *reply)
 		m->listed = own->last;
 		m->shift = s.length - own->committed_length;
 	}
-	merge_go_on(m);
+	merge_continue(m);
 }
 
 struct merge *merge_start(struct draft *from, merge_done_fn done, void *owner)

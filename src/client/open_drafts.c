@@ -18,13 +18,13 @@ enum {
 	ANSWER_MS = 2000,
 };
 
-struct use_call {
+struct draft_use_call {
 	struct cluster_call call;
 	struct client *client;
 	bool awaited; /* by writers_finish() */
 };
 
-static void tell_finished(struct open_drafts *o)
+static void notify_if_finished(struct open_drafts *o)
 {
 	void (*finished)(void *owner) = o->finished;
 
@@ -36,18 +36,19 @@ static void tell_finished(struct open_drafts *o)
 
 /* Errors are ignored.  A worker eventually treats a draft that is no longer
  * reported as closed. */
-static void on_told(struct cluster_call *call, int code ATTR_UNUSED,
-		    const void *reply ATTR_UNUSED)
+static void on_reported(struct cluster_call *call, int code ATTR_UNUSED,
+			const void *reply ATTR_UNUSED)
 {
-	struct use_call *u = container_of(call, struct use_call, call);
+	struct draft_use_call *u =
+		container_of(call, struct draft_use_call, call);
 	struct open_drafts *o = &u->client->drafts;
 
 	o->calls -= u->awaited;
 	free(u);
-	tell_finished(o);
+	notify_if_finished(o);
 }
 
-static void note(struct draft_uses *uses, uint32_t worker, uint64_t draft)
+static void add_use(struct draft_uses *uses, uint32_t worker, uint64_t draft)
 {
 	if (uses->n == uses->room) {
 		uses->room = uses->room ? 2 * uses->room : 64;
@@ -64,22 +65,22 @@ static int by_worker(const void *a, const void *b)
 }
 
 /* Sends one batch to each worker, and empties `uses`. */
-static void tell(struct client *c, struct draft_uses *uses, bool open)
+static void report_drafts(struct client *c, struct draft_uses *uses, bool open)
 {
 	struct draft_use_request req = { 0 };
-	schema_u64_array *told = open ? &req.open : &req.closed;
+	schema_u64_array *list = open ? &req.open : &req.closed;
 	struct cluster_how how = { CLUSTER_WORKER, .answer_ms = ANSWER_MS };
 	uint64_t ids[IDS_MAX];
-	struct use_call *u;
+	struct draft_use_call *u;
 
 	if (uses->n)
 		qsort(uses->at, uses->n, sizeof(*uses->at), by_worker);
-	told->at = ids;
+	list->at = ids;
 	for (size_t i = 0; i < uses->n; i++) {
 		how.worker = uses->at[i].worker;
-		ids[told->n++] = uses->at[i].draft;
+		ids[list->n++] = uses->at[i].draft;
 		if (i + 1 < uses->n && uses->at[i + 1].worker == how.worker &&
-		    told->n < IDS_MAX)
+		    list->n < IDS_MAX)
 			continue;
 		/* An exiting process does not wait for an unreachable worker.
 		 */
@@ -89,8 +90,8 @@ static void tell(struct client *c, struct draft_uses *uses, bool open)
 		u->awaited = how.once;
 		c->drafts.calls += u->awaited;
 		cluster_ask(&c->cluster, &u->call, &how,
-			    RPC_WORKER_METHOD(draft_use), &req, on_told);
-		told->n = 0;
+			    RPC_WORKER_METHOD(draft_use), &req, on_reported);
+		list->n = 0;
 	}
 	free(uses->at);
 	*uses = (struct draft_uses){ 0 };
@@ -101,14 +102,14 @@ static void on_open_due(struct timer *t)
 	struct client *c = container_of(t, struct client, drafts.open_timer);
 	const struct list *all = &c->drafts.open;
 	struct draft_uses uses = { 0 };
-	const struct draft_place *p;
+	const struct draft_location *p;
 
 	for (struct list *l = all->next; l != all; l = l->next) {
 		p = &list_entry(l, struct draft, link)->s.place;
 		for (unsigned i = 0; i < p->n_workers; i++)
-			note(&uses, p->workers[i], p->draft);
+			add_use(&uses, p->workers[i], p->draft);
 	}
-	tell(c, &uses, true);
+	report_drafts(c, &uses, true);
 	if (!list_empty(all))
 		loop_timer_start(c->loop, t, DRAFT_OPEN_MS, on_open_due);
 }
@@ -117,8 +118,8 @@ static void on_closed_due(struct timer *t)
 {
 	struct client *c = container_of(t, struct client, drafts.closed_timer);
 
-	tell(c, &c->drafts.closed, false);
-	tell_finished(&c->drafts);
+	report_drafts(c, &c->drafts.closed, false);
+	notify_if_finished(&c->drafts);
 }
 
 void open_drafts_init(struct client *c)
@@ -148,7 +149,7 @@ void open_drafts_close(struct client *c, uint32_t worker, uint64_t draft)
 {
 	if (c->closed)
 		return;
-	note(&c->drafts.closed, worker, draft);
+	add_use(&c->drafts.closed, worker, draft);
 	if (list_empty(&c->drafts.closed_timer.link))
 		loop_timer_start(c->loop, &c->drafts.closed_timer, CLOSED_MS,
 				 on_closed_due);

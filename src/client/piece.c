@@ -13,8 +13,8 @@
  * buffer only after the primary call has ended.  If the hedge finds nothing
  * cached, the read waits for the primary request without a time limit.
  *
- * If the home worker has been silent since an earlier request (peer_is_mute()),
- * the hedged request is sent first.
+ * If the home worker has been silent since an earlier request
+ * (peer_is_suspect()), the hedged request is sent first.
  */
 #include "client/piece.h"
 
@@ -27,11 +27,11 @@
 #include "runtime/metrics.h"
 
 /* The delay before a hedged read, for short reads; longer reads scale it. */
-#define UNKNOWN_MS 50 /* until there are enough latency samples */
-#define LATE_LEAST 10
-#define LATE_MOST  75
-#define LOOK_MS    10  /* the wait for the reply to a ping */
-#define AGAIN_MS   100 /* between checks while no hedge can be sent */
+#define HEDGE_DEFAULT_MS 50 /* until there are enough latency samples */
+#define HEDGE_MIN_MS     10
+#define HEDGE_MAX_MS     75
+#define PING_WAIT_MS     10  /* the wait for the reply to a ping */
+#define RECHECK_MS       100 /* between checks while no hedge can be sent */
 
 /* Read sizes in bytes that separate the three latency classes. */
 #define SHORT (128u << 10)
@@ -41,23 +41,25 @@
 
 /* If the hedge was sent first and takes this long, the primary request is sent
  * even if the hedge budget is exhausted. */
-#define SECOND_ALONE_MS 1000
+#define HEDGE_ALONE_MS 1000
 
-struct second {
+struct hedge {
 	struct cluster_call call;
-	struct piece *piece; /* NULL if the primary request has won */
+	struct read_piece *piece; /* NULL if the primary request has won */
 	struct client *client;
-	uint64_t asked_ms;
-	bool beside; /* duplicates the primary, and is charged to the budget */
+	uint64_t sent_ms;
+	bool charged; /* duplicates the primary, and is charged to the budget */
 	char *buf;
 	uint32_t len;
 };
 
-static void piece_ask(struct piece *p);
-static void start_late(struct piece *p);
-static void on_late(struct timer *t);
-static void on_first(struct cluster_call *call, int code, const void *reply);
-static void on_second(struct cluster_call *call, int code, const void *reply);
+static void piece_request(struct read_piece *p);
+static void start_hedge_timer(struct read_piece *p);
+static void on_hedge_timer(struct timer *t);
+static void on_primary_reply(struct cluster_call *call, int code,
+			     const void *reply);
+static void on_hedge_reply(struct cluster_call *call, int code,
+			   const void *reply);
 
 uint32_t piece_len(const struct client *c, uint64_t offset, size_t len)
 {
@@ -69,7 +71,7 @@ uint32_t piece_len(const struct client *c, uint64_t offset, size_t len)
 	return (uint32_t)(len < max ? len : max);
 }
 
-static struct block_id piece_block(const struct piece *p)
+static struct block_id piece_block(const struct read_piece *p)
 {
 	const uint64_t at = p->offset + p->got;
 
@@ -80,12 +82,12 @@ static struct block_id piece_block(const struct piece *p)
 }
 
 /* The size class of the read: an index into client.latency. */
-static unsigned piece_kind(const struct piece *p)
+static unsigned size_class(const struct read_piece *p)
 {
 	return p->wanted <= SHORT ? 0 : p->wanted <= LONG ? 1 : 2;
 }
 
-static uint32_t block_hash(const struct piece *p)
+static uint32_t block_hash(const struct read_piece *p)
 {
 	const struct block_id b = piece_block(p);
 
@@ -94,7 +96,7 @@ static uint32_t block_hash(const struct piece *p)
 			  32);
 }
 
-static uint32_t *cached_slot(const struct piece *p)
+static uint32_t *cached_slot(const struct read_piece *p)
 {
 	struct client *c = p->client;
 
@@ -104,7 +106,7 @@ static uint32_t *cached_slot(const struct piece *p)
 /* Chooses the connection.  A worker's read-ahead depends on the order of reads,
  * so all reads of a block use one connection.  Once the block is cached, reads
  * are spread over all connections. */
-static uint32_t piece_lane(const struct piece *p)
+static uint32_t piece_lane(const struct read_piece *p)
 {
 	if (*cached_slot(p) != block_hash(p))
 		return block_hash(p);
@@ -115,23 +117,23 @@ static uint32_t piece_lane(const struct piece *p)
 /* ---- completion ---- */
 
 /* No request may be in flight. */
-static void piece_end(struct piece *p, int code, const struct err *err)
+static void piece_end(struct read_piece *p, int code, const struct err *err)
 {
-	loop_timer_stop(&p->late);
+	loop_timer_stop(&p->hedge_timer);
 	p->done(p, code, err);
 }
 
-static void piece_came(struct piece *p, size_t bytes)
+static void piece_received(struct read_piece *p, size_t bytes)
 {
 	p->got += bytes;
 	if (bytes == p->wanted && p->got < p->len && !p->cancelled)
-		piece_ask(p);
+		piece_request(p);
 	else
 		piece_end(p, 0, NULL);
 }
 
-static void count_answer(struct piece *p, struct cluster_call *call,
-			 const struct read_reply *reply, uint64_t asked_ms)
+static void record_reply(struct read_piece *p, struct cluster_call *call,
+			 const struct read_reply *reply, uint64_t sent_ms)
 {
 	static const enum metric reads[] = {
 		[SOURCE_LOCAL] = METRIC_reads_local,
@@ -145,17 +147,17 @@ static void count_answer(struct piece *p, struct cluster_call *call,
 	};
 	const size_t bytes = call->pending.data_got;
 
-	latency_count(&p->client->latency[piece_kind(p)],
-		      loop_now_ms(p->client->loop) - asked_ms);
+	latency_count(&p->client->latency[size_class(p)],
+		      loop_now_ms(p->client->loop) - sent_ms);
 	hedge_budget_earn(&p->client->hedge_budget, bytes);
 	*cached_slot(p) = reply->rest_cached ? block_hash(p) : 0;
 	if (reply->rest_cached && p->offset >= CLIENT_READ_MAX / 2)
 		p->cached_by = call->worker;
 	/* A worker that got the block from another worker may be relaying it in
 	 * a chain broadcast, so it still counts as a replica. */
-	if (call == &p->first)
-		cluster_told(call, &reply->copies, reply->waits,
-			     reply->source != SOURCE_UFS);
+	if (call == &p->primary)
+		cluster_record_hints(call, &reply->copies, reply->waits,
+				     reply->source != SOURCE_UFS);
 	if (reply->source >= ARRAY_SIZE(reads))
 		return;
 	metric_add(reads[reply->source], 1);
@@ -166,15 +168,15 @@ static void count_answer(struct piece *p, struct cluster_call *call,
 
 /* A client's first read is split before the block size is known, so the length
  * is limited again here. */
-static void prepare_first(struct cluster_call *call)
+static void prepare_primary(struct cluster_call *call)
 {
-	struct piece *p = container_of(call, struct piece, first);
+	struct read_piece *p = container_of(call, struct read_piece, primary);
 	struct read_request req = {
 		.id = p->file,
 		.offset = call->how.offset,
 		.epoch = call->epoch,
 		.instead_of = call->instead_of,
-		.checks = !p->came_wrong,
+		.checks = !p->checksum_failed,
 	};
 
 	p->wanted = piece_len(p->client, req.offset, p->len - p->got);
@@ -188,81 +190,82 @@ static void prepare_first(struct cluster_call *call)
 		metric_add(METRIC_hops, 1);
 }
 
-static void ask_first(struct piece *p)
+static void send_primary(struct read_piece *p)
 {
 	const struct cluster_how how = {
 		.target = CLUSTER_HOME,
 		.file = p->file,
 		.offset = p->offset + p->got,
-		.prepare = prepare_first,
+		.prepare = prepare_primary,
 	};
 
-	p->first_asked = true;
-	p->first_ms = loop_now_ms(p->client->loop);
-	p->first.pending.data_got = 0;
-	cluster_ask(&p->client->cluster, &p->first, &how,
-		    RPC_WORKER_METHOD(read), NULL, on_first);
-	start_late(p);
+	p->primary_pending = true;
+	p->primary_ms = loop_now_ms(p->client->loop);
+	p->primary.pending.data_got = 0;
+	cluster_ask(&p->client->cluster, &p->primary, &how,
+		    RPC_WORKER_METHOD(read), NULL, on_primary_reply);
+	start_hedge_timer(p);
 }
 
 /* The primary call has ended, and no longer writes to the reader's buffer. */
-static void take_second(struct piece *p)
+static void use_hedge_data(struct read_piece *p)
 {
-	struct second *s = p->second;
+	struct hedge *s = p->hedge;
 	const size_t bytes = s->call.pending.data_got;
 
-	p->second = NULL;
-	p->second_won = false;
+	p->hedge = NULL;
+	p->hedge_won = false;
 	memcpy(p->buf + p->got, s->buf, bytes);
 	free(s->buf);
 	free(s);
-	piece_came(p, bytes);
+	piece_received(p, bytes);
 }
 
-static void on_first(struct cluster_call *call, int code, const void *reply)
+static void on_primary_reply(struct cluster_call *call, int code,
+			     const void *reply)
 {
-	struct piece *p = container_of(call, struct piece, first);
+	struct read_piece *p = container_of(call, struct read_piece, primary);
 
-	p->first_asked = false;
-	if (p->second_won) {
+	p->primary_pending = false;
+	if (p->hedge_won) {
 		if (call->pending.data_got)
 			metric_add(METRIC_second_bytes, p->wanted);
-		take_second(p);
+		use_hedge_data(p);
 		return;
 	}
-	if (p->second) {
-		p->second->piece = NULL;
-		cluster_cancel(&p->second->call);
-		p->second = NULL;
+	if (p->hedge) {
+		p->hedge->piece = NULL;
+		cluster_cancel(&p->hedge->call);
+		p->hedge = NULL;
 	}
 	if (code) {
 		piece_end(p, code, &call->err);
 		return;
 	}
-	if (!sums_agree(call, &((const struct read_reply *)reply)->sums)) {
-		p->came_wrong = true;
-		piece_ask(p);
+	if (!checksums_match(call, &((const struct read_reply *)reply)->sums)) {
+		p->checksum_failed = true;
+		piece_request(p);
 		return;
 	}
-	count_answer(p, call, reply, p->first_ms);
-	piece_came(p, call->pending.data_got);
+	record_reply(p, call, reply, p->primary_ms);
+	piece_received(p, call->pending.data_got);
 }
 
 /* ---- the hedged request ---- */
 
-static void note_asked(struct piece *p, uint32_t worker)
+static void note_tried(struct read_piece *p, uint32_t worker)
 {
 	unsigned i;
 
-	for (i = 0; i < p->n_asked; i++)
-		if (p->asked[i] == worker)
+	for (i = 0; i < p->n_tried; i++)
+		if (p->tried[i] == worker)
 			return;
-	if (p->n_asked < PIECE_ASKED)
-		p->asked[p->n_asked++] = worker;
+	if (p->n_tried < PIECE_TRIES_MAX)
+		p->tried[p->n_tried++] = worker;
 }
 
 /* Returns false if no worker is left to try, or the budget is exhausted. */
-static bool ask_second(struct piece *p)
+static bool send_hedge(struct read_piece *p)
 {
 	struct client *c = p->client;
 	struct cluster_how how = {
@@ -279,20 +282,20 @@ static bool ask_second(struct piece *p)
 		.peer = true,
 	};
 	struct peer *peer = NULL;
-	struct second *s;
+	struct hedge *s;
 
-	if (p->n_asked < PIECE_ASKED)
+	if (p->n_tried < PIECE_TRIES_MAX)
 		peer = peer_set_choose_hedge(&c->cluster.set, piece_block(p),
-					     p->asked, p->n_asked);
-	if (!peer || (p->first_asked &&
+					     p->tried, p->n_tried);
+	if (!peer || (p->primary_pending &&
 		      !hedge_budget_spend(&c->hedge_budget, p->wanted)))
 		return false;
-	p->asked[p->n_asked++] = peer->id;
-	s = p->second = mem_alloc(sizeof(*s));
+	p->tried[p->n_tried++] = peer->id;
+	s = p->hedge = mem_alloc(sizeof(*s));
 	s->piece = p;
 	s->client = c;
-	s->asked_ms = loop_now_ms(c->loop);
-	s->beside = p->first_asked;
+	s->sent_ms = loop_now_ms(c->loop);
+	s->charged = p->primary_pending;
 	s->len = p->wanted;
 	s->buf = mem_resize(NULL, s->len, 1);
 	how.worker = peer->id;
@@ -300,35 +303,36 @@ static bool ask_second(struct piece *p)
 	how.data_len = s->len;
 	metric_add(METRIC_second_reads, 1);
 	cluster_ask(&c->cluster, &s->call, &how, RPC_WORKER_METHOD(read), &req,
-		    on_second);
+		    on_hedge_reply);
 	return true;
 }
 
 /* The hedge's worker does not have the data cached, or is unreachable. */
-static void second_failed(struct piece *p, int code, const struct err *err)
+static void hedge_failed(struct read_piece *p, int code, const struct err *err)
 {
-	p->second = NULL;
-	if (p->cancelled && !p->first_asked)
+	p->hedge = NULL;
+	if (p->cancelled && !p->primary_pending)
 		piece_end(p, code, err);
-	else if (!p->cancelled && !ask_second(p) && !p->first_asked)
-		ask_first(p);
+	else if (!p->cancelled && !send_hedge(p) && !p->primary_pending)
+		send_primary(p);
 }
 
-static void on_second(struct cluster_call *call, int code, const void *reply)
+static void on_hedge_reply(struct cluster_call *call, int code,
+			   const void *reply)
 {
-	struct second *s = container_of(call, struct second, call);
-	struct piece *p = s->piece;
+	struct hedge *s = container_of(call, struct hedge, call);
+	struct read_piece *p = s->piece;
 	struct err err;
 
-	if (code && call->heard && s->beside)
+	if (code && call->heard && s->charged)
 		hedge_budget_return(&s->client->hedge_budget, s->len);
 	if (p && !code) {
-		count_answer(p, call, reply, s->asked_ms);
-		p->second_won = true;
-		if (p->first_asked)
-			cluster_cancel(&p->first);
+		record_reply(p, call, reply, s->sent_ms);
+		p->hedge_won = true;
+		if (p->primary_pending)
+			cluster_cancel(&p->primary);
 		else
-			take_second(p);
+			use_hedge_data(p);
 		return;
 	}
 	if (call->pending.data_got)
@@ -337,121 +341,121 @@ static void on_second(struct cluster_call *call, int code, const void *reply)
 	free(s->buf);
 	free(s);
 	if (p)
-		second_failed(p, code, &err);
+		hedge_failed(p, code, &err);
 }
 
 /* ---- detecting a slow read ---- */
 
-static size_t piece_progress(const struct piece *p)
+static size_t piece_progress(const struct read_piece *p)
 {
-	return p->first_asked ? p->first.pending.data_got
-			      : p->second->call.pending.data_got;
+	return p->primary_pending ? p->primary.pending.data_got
+				  : p->hedge->call.pending.data_got;
 }
 
-static void start_timer(struct piece *p, uint64_t ms)
+static void start_timer(struct read_piece *p, uint64_t ms)
 {
-	loop_timer_stop(&p->late);
-	p->late_got = piece_progress(p);
-	loop_timer_start(p->client->loop, &p->late, ms, on_late);
+	loop_timer_stop(&p->hedge_timer);
+	p->got_at_timer = piece_progress(p);
+	loop_timer_start(p->client->loop, &p->hedge_timer, ms, on_hedge_timer);
 }
 
 /* Larger reads get a longer delay. */
-static void start_late(struct piece *p)
+static void start_hedge_timer(struct read_piece *p)
 {
-	const unsigned longer = 2 * piece_kind(p);
-	const uint64_t least = LATE_LEAST, most = LATE_MOST << longer;
-	uint64_t ms = 1 + latency_usual_ms(&p->client->latency[piece_kind(p)],
-					   UNKNOWN_MS << longer);
+	const unsigned longer = 2 * size_class(p);
+	const uint64_t least = HEDGE_MIN_MS, most = HEDGE_MAX_MS << longer;
+	uint64_t ms = 1 + latency_usual_ms(&p->client->latency[size_class(p)],
+					   HEDGE_DEFAULT_MS << longer);
 
-	p->looked = false;
+	p->pinged = false;
 	if (p->client->cluster.set.live.n != 1)
 		start_timer(p, ms < least ? least : ms > most ? most : ms);
 }
 
 /* The hedge was sent in place of the primary request, and is slow too. */
-static void ask_first_beside(struct piece *p)
+static void send_primary_too(struct read_piece *p)
 {
 	struct client *c = p->client;
-	struct second *s = p->second;
+	struct hedge *s = p->hedge;
 
-	s->beside = hedge_budget_spend(&c->hedge_budget, s->len);
-	if (s->beside || loop_now_ms(c->loop) >= s->asked_ms + SECOND_ALONE_MS)
-		ask_first(p);
+	s->charged = hedge_budget_spend(&c->hedge_budget, s->len);
+	if (s->charged || loop_now_ms(c->loop) >= s->sent_ms + HEDGE_ALONE_MS)
+		send_primary(p);
 	else
-		start_late(p);
+		start_hedge_timer(p);
 }
 
 /* Whether to hedge.  If the primary worker responds to pings, it is only busy
  * or waiting for data.  Then only short reads are hedged, and only if that
  * worker is the home worker, since any other may be fetching from its peers. */
-static bool is_worth_it(const struct piece *p, const struct peer *first)
+static bool should_hedge(const struct read_piece *p, const struct peer *primary)
 {
 	const struct worker_set *live = &p->client->cluster.set.live;
 
-	return peer_is_mute(first) ||
+	return peer_is_suspect(primary) ||
 	       (p->wanted <= SHORT &&
-		placement_home(live, piece_block(p)) == first->id);
+		placement_home(live, piece_block(p)) == primary->id);
 }
 
-static void on_late(struct timer *t)
+static void on_hedge_timer(struct timer *t)
 {
-	struct piece *p = container_of(t, struct piece, late);
+	struct read_piece *p = container_of(t, struct read_piece, hedge_timer);
 	struct peer *peer;
 
-	if (piece_progress(p) != p->late_got) {
-		start_late(p);
+	if (piece_progress(p) != p->got_at_timer) {
+		start_hedge_timer(p);
 		return;
 	}
 	/* First ping the worker and wait briefly.  If this process was the one
 	 * that stalled, the reply is read during that wait. */
-	peer = peer_set_get(&p->client->cluster.set, p->first.worker);
-	if (!p->looked) {
-		p->looked = true;
-		if (p->first_asked && peer)
-			peer_doubt(peer, p->first_ms);
-		start_timer(p, LOOK_MS << 2 * piece_kind(p));
-	} else if (!p->first_asked) {
-		ask_first_beside(p);
-	} else if (peer && !p->second) {
-		note_asked(p, peer->id);
-		if (!is_worth_it(p, peer) || !ask_second(p))
-			start_timer(p, AGAIN_MS);
+	peer = peer_set_get(&p->client->cluster.set, p->primary.worker);
+	if (!p->pinged) {
+		p->pinged = true;
+		if (p->primary_pending && peer)
+			peer_suspect(peer, p->primary_ms);
+		start_timer(p, PING_WAIT_MS << 2 * size_class(p));
+	} else if (!p->primary_pending) {
+		send_primary_too(p);
+	} else if (peer && !p->hedge) {
+		note_tried(p, peer->id);
+		if (!should_hedge(p, peer) || !send_hedge(p))
+			start_timer(p, RECHECK_MS);
 	}
 }
 
 /* ---- starting and cancelling ---- */
 
 /* Requests the bytes that are still missing. */
-static void piece_ask(struct piece *p)
+static void piece_request(struct read_piece *p)
 {
 	const struct peer_set *set = &p->client->cluster.set;
 	const struct peer *home;
 
 	home = peer_set_get(set, placement_home(&set->live, piece_block(p)));
 	p->wanted = piece_len(p->client, p->offset + p->got, p->len - p->got);
-	p->n_asked = 0;
-	if (home && peer_is_mute(home)) {
-		p->asked[p->n_asked++] = home->id;
-		if (ask_second(p)) {
-			start_late(p);
+	p->n_tried = 0;
+	if (home && peer_is_suspect(home)) {
+		p->tried[p->n_tried++] = home->id;
+		if (send_hedge(p)) {
+			start_hedge_timer(p);
 			return;
 		}
 	}
-	ask_first(p);
+	send_primary(p);
 }
 
-void piece_start(struct piece *p)
+void piece_start(struct read_piece *p)
 {
-	list_init(&p->late.link);
-	piece_ask(p);
+	list_init(&p->hedge_timer.link);
+	piece_request(p);
 }
 
-void piece_cancel(struct piece *p)
+void piece_cancel(struct read_piece *p)
 {
 	p->cancelled = true;
-	loop_timer_stop(&p->late);
-	if (p->first_asked)
-		cluster_cancel(&p->first);
-	else if (p->second)
-		cluster_cancel(&p->second->call);
+	loop_timer_stop(&p->hedge_timer);
+	if (p->primary_pending)
+		cluster_cancel(&p->primary);
+	else if (p->hedge)
+		cluster_cancel(&p->hedge->call);
 }

@@ -19,7 +19,7 @@ struct read_state {
 	unsigned left; /* pieces that have not ended */
 	int code;      /* the first failure */
 	unsigned n;
-	struct piece pieces[];
+	struct read_piece pieces[];
 };
 
 static void finish(struct read_state *s, ssize_t n)
@@ -73,7 +73,7 @@ static unsigned count_pieces(const struct client *c, uint64_t offset,
 	return n;
 }
 
-static void on_piece(struct piece *p, int code, const struct err *err)
+static void on_piece(struct read_piece *p, int code, const struct err *err)
 {
 	struct read_state *s = p->owner;
 
@@ -100,7 +100,7 @@ static void read_remote(struct client *c, struct client_read *read, size_t len)
 	uint64_t offset = read->offset;
 
 	for (i = 0; i < n; i++) {
-		s->pieces[i] = (struct piece){
+		s->pieces[i] = (struct read_piece){
 			.client = c,
 			.owner = s,
 			.file = read->id,

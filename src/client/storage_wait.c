@@ -14,7 +14,7 @@ struct client_operation storage_wait_ask(const struct storage_wait *w,
 
 /* Maps a storage error to one that close() may return.  Other values, such as
  * ENODATA, would mislead the program. */
-static int code_of_trouble(uint32_t trouble)
+static int errno_for_close(uint32_t trouble)
 {
 	switch (trouble) {
 	case EACCES:
@@ -42,11 +42,11 @@ int storage_wait_judge(const struct client *c, struct storage_wait *w, int code,
 	if (code)
 		return code;
 	w->since = r->since;
-	if (!r->trouble || !w->troubled_ms)
-		w->troubled_ms = r->trouble ? now_ms : 0;
-	if (!r->trouble || now_ms - w->troubled_ms < c->cluster.o.wait_ms)
+	if (!r->trouble || !w->failing_since_ms)
+		w->failing_since_ms = r->trouble ? now_ms : 0;
+	if (!r->trouble || now_ms - w->failing_since_ms < c->cluster.o.wait_ms)
 		return -EINPROGRESS;
-	return err_set(err, code_of_trouble(r->trouble),
+	return err_set(err, errno_for_close(r->trouble),
 		       "the change is in the cache, but could not be persisted "
 		       "to its storage yet: %.*s",
 		       (int)r->why.len, r->why.ptr);

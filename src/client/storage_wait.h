@@ -12,7 +12,7 @@
 /* Initialize to zero. */
 struct storage_wait {
 	uint64_t since;
-	uint64_t troubled_ms; /* when the storage began to fail, or 0 */
+	uint64_t failing_since_ms; /* when the storage began to fail, or 0 */
 };
 
 /* `id` is the id of any version of the file. */

@@ -94,7 +94,7 @@ static ssize_t run_edit(struct writer *w, struct writer_op *op)
 		rv = check_edit(s, op);
 		if (!rv)
 			rv = writer_draft_result(w, op,
-						 draft_reach_room(&w->draft));
+						 draft_reach_space(&w->draft));
 		if (rv)
 			return rv;
 		e.kind = writes                      ? EDIT_WRITE
@@ -157,10 +157,10 @@ static int start_read(struct writer *w, struct writer_op *op)
 
 	if (op->offset >= s->length || !op->len)
 		return 0;
-	rv = writer_draft_result(w, op, draft_reach_taken(&w->draft));
+	rv = writer_draft_result(w, op, draft_reach_acked(&w->draft));
 	if (rv)
 		return rv;
-	if (s->hollow)
+	if (s->baseless)
 		return err_set(&op->err, -ESTALE,
 			       "cannot read the file: the version that is "
 			       "being modified no longer exists");
@@ -216,8 +216,8 @@ void writer_advance(struct writer *w)
 		else if (op->verb == WRITER_COMMIT)
 			rv = writer_commit_run(w, op);
 		else if (op->verb == WRITER_SHED)
-			rv = writer_draft_result(w, op,
-						 draft_reach_shed(&w->draft));
+			rv = writer_draft_result(
+				w, op, draft_reach_released(&w->draft));
 		else
 			rv = run_edit(w, op);
 		if (rv == -EINPROGRESS)
@@ -260,7 +260,7 @@ void writer_run(struct writer *w, struct writer_op *op)
 
 /* ---- creating, closing and inspecting a writer ---- */
 
-static void on_moved(struct draft *d)
+static void on_draft_progress(struct draft *d)
 {
 	writer_advance(container_of(d, struct writer, draft));
 }
@@ -271,7 +271,7 @@ static struct writer *writer_alloc(struct client *c, void *memory,
 	struct writer *w = mem_alloc(sizeof(*w));
 
 	list_init(&w->ops);
-	draft_init(&w->draft, c, memory, s, on_moved);
+	draft_init(&w->draft, c, memory, s, on_draft_progress);
 	return w;
 }
 

@@ -134,7 +134,7 @@ static void apply_commit_reply(struct writer *w, const struct commit_reply *r)
 	s->committed_length = i.own_length;
 	s->diverged = i.merged;
 	if (i.edit < s->last) { /* The commit was resent after further edits. */
-		s->hollow &= i.length != 0; /* An empty base is not needed. */
+		s->baseless &= i.length != 0; /* An empty base is not needed. */
 		/* Only appends are known to lie after the new committed length.
 		 */
 		if (!state_only_appends(s))
@@ -207,12 +207,12 @@ static int check_intent(struct writer *w)
 	struct writer_state *s = &w->draft.s;
 	const uint64_t now_ms = loop_now_ms(w->draft.client->loop);
 
-	if (s->intent.merged && now_ms - s->intent.made_ms > DRAFT_SEAL_MS) {
+	if (s->intent.merged && now_ms - s->intent.made_ms > DRAFT_SYNC_MS) {
 		s->lost = -EIO;
 		save(w);
 	}
 	if (s->lost || (s->intent.place.draft && !s->intent.merged))
-		return draft_reach_sealed(&w->draft);
+		return draft_reach_synced(&w->draft);
 	return 0;
 }
 
@@ -225,7 +225,7 @@ static void send_intent(struct writer *w)
 		.session = s->session,
 		.ino = s->ino,
 		.base = s->intent.base,
-		.staged = place_as_staged(&s->intent.place),
+		.staged = location_to_wire(&s->intent.place),
 		.length = s->intent.length,
 		.mtime_ns = s->intent.mtime_ns,
 		.type = s->type,
@@ -289,7 +289,7 @@ static void save_intent(struct writer *w, const struct draft *d)
 					 writer_first_op(w)->background),
 	};
 	if (d->s.length)
-		s->intent.place = draft_place_now(d);
+		s->intent.place = draft_location_now(d);
 	save(w);
 }
 
@@ -303,7 +303,7 @@ static void on_merged(void *owner, int code, const struct draft *onto,
 		set_outcome(w, OUTCOME_REMOVED);
 	if (code == ERR_CHANGED)
 		code = refuse_replaced(&why);
-	if (!code && !onto->s.hollow) {
+	if (!code && !onto->s.baseless) {
 		save_intent(w, onto);
 	} else {
 		if (!code && onto->s.version != w->unreadable) {
@@ -347,7 +347,7 @@ static int wants_commit(struct writer *w, struct writer_op *op)
 			return 0;
 		if (w->phase == OP_SYNCING)
 			return 1;
-		rv = writer_draft_result(w, op, draft_reach_taken(&w->draft));
+		rv = writer_draft_result(w, op, draft_reach_acked(&w->draft));
 		if (rv || draft_is_spilled(&w->draft))
 			return rv;
 		writer_set_phase(w, OP_SYNCING);
@@ -379,7 +379,7 @@ int writer_commit_run(struct writer *w, struct writer_op *op)
 			s->lock_session = op->lock_session;
 		if (s->length || s->lost)
 			rv = writer_draft_result(w, op,
-						 draft_reach_sealed(&w->draft));
+						 draft_reach_synced(&w->draft));
 		if (rv)
 			return rv;
 		if (s->length && !state_replaces_file(s) &&

@@ -72,8 +72,8 @@ bool writer_memory_load(void *bytes, struct writer_state *out)
 	return true;
 }
 
-uint64_t writer_memory_bytes_behind(const struct writer_memory *m,
-				    const struct writer_state *s, uint64_t edit)
+uint64_t writer_memory_bytes_after(const struct writer_memory *m,
+				   const struct writer_state *s, uint64_t edit)
 {
 	assert(edit >= s->released);
 	if (edit == s->last)
@@ -81,12 +81,11 @@ uint64_t writer_memory_bytes_behind(const struct writer_memory *m,
 	return s->end - m->edits[(edit + 1) % RING_EDITS].at;
 }
 
-bool writer_memory_has_room(const struct writer_memory *m,
-			    const struct writer_state *s)
+bool writer_memory_has_space(const struct writer_memory *m,
+			     const struct writer_state *s)
 {
 	return s->last - s->released + OPERATION_EDITS <= RING_EDITS &&
-	       writer_memory_bytes_behind(m, s, s->released) +
-			       WRITE_BYTES_MAX <=
+	       writer_memory_bytes_after(m, s, s->released) + WRITE_BYTES_MAX <=
 		       RING_BYTES;
 }
 
@@ -130,7 +129,7 @@ static void add_write(struct writer_memory *m, struct writer_state *s,
 void writer_memory_add(struct writer_memory *m, struct writer_state *s,
 		       const struct edit *operation, uint64_t sent)
 {
-	assert(writer_memory_has_room(m, s));
+	assert(writer_memory_has_space(m, s));
 	assert(operation->bytes.len <= WRITE_BYTES_MAX);
 	if (operation->kind == EDIT_WRITE)
 		add_write(m, s, operation->offset, operation->bytes, sent);
@@ -174,16 +173,16 @@ struct edit writer_memory_edit(const struct writer_memory *m, uint64_t edit)
 	};
 }
 
-struct staged place_as_staged(const struct draft_place *p)
+struct staged location_to_wire(const struct draft_location *p)
 {
 	return (struct staged){ p->draft,
 				p->seq,
 				{ p->workers, p->n_workers } };
 }
 
-struct draft_place place_of_staged(const struct staged *s)
+struct draft_location location_from_wire(const struct staged *s)
 {
-	struct draft_place p = { .draft = s->draft, .seq = s->mark };
+	struct draft_location p = { .draft = s->draft, .seq = s->mark };
 
 	for (; p.n_workers < s->workers.n && p.n_workers < DURABLE_MAX;
 	     p.n_workers++)

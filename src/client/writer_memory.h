@@ -23,8 +23,8 @@ bool writer_memory_load(void *bytes, struct writer_state *out);
 void writer_memory_save(struct writer_memory *m, const struct writer_state *s);
 
 /* Whether there is space for one more operation of any size. */
-bool writer_memory_has_room(const struct writer_memory *m,
-			    const struct writer_state *s);
+bool writer_memory_has_space(const struct writer_memory *m,
+			     const struct writer_state *s);
 /* Adds an operation as one or more edits, and saves the state.  A write may be
  * coalesced with the last edit if that edit's number is above `sent`. */
 void writer_memory_add(struct writer_memory *m, struct writer_state *s,
@@ -40,9 +40,8 @@ bool writer_memory_last_may_grow(const struct writer_memory *m,
 /* Returns an edit that is still in memory.  Its data points into the ring. */
 struct edit writer_memory_edit(const struct writer_memory *m, uint64_t edit);
 /* The total size of the edits after number `edit`. */
-uint64_t writer_memory_bytes_behind(const struct writer_memory *m,
-				    const struct writer_state *s,
-				    uint64_t edit);
+uint64_t writer_memory_bytes_after(const struct writer_memory *m,
+				   const struct writer_state *s, uint64_t edit);
 
-struct staged place_as_staged(const struct draft_place *p);
-struct draft_place place_of_staged(const struct staged *s);
+struct staged location_to_wire(const struct draft_location *p);
+struct draft_location location_from_wire(const struct staged *s);

@@ -22,7 +22,7 @@
 #define ASSERT_TRANSITION(table, from, to) assert((table)[from] & TO(to))
 
 /* Where a draft is stored: a struct staged that owns its array of workers. */
-struct draft_place {
+struct draft_location {
 	uint64_t draft; /* the draft's random id */
 	uint64_t seq;   /* the last included edit, counted within the draft */
 	uint32_t workers[DURABLE_MAX], n_workers;
@@ -34,7 +34,7 @@ struct draft_place {
 struct commit_intent {
 	struct origin origin; /* origin.client is 0 if no commit is pending */
 	uint64_t base, length, mtime_ns;
-	struct draft_place place;
+	struct draft_location place;
 	/* The writer's last edit in the commit, and the length after that edit
 	 * without any merged data. */
 	uint64_t edit, own_length;
@@ -75,7 +75,7 @@ struct writer_state {
 
 	/* The version that the writer last committed, or started from. */
 	uint64_t version;
-	struct draft_place version_place;
+	struct draft_location version_place;
 	/* The last edit of the last commit, and the file's length after it. */
 	uint64_t committed, committed_length;
 
@@ -103,13 +103,13 @@ struct writer_state {
 
 	/* The current draft.  Its id is 0 until its workers are chosen.  Its
 	 * first edit is number `before_draft` + 1. */
-	struct draft_place place;
+	struct draft_location place;
 	uint64_t before_draft;
 	uint64_t draft_bytes; /* the total size of its edits */
 	/* The draft has only the edits, as its base version was unavailable.
 	 * This describes the draft, whereas `diverged` describes the version.
 	 */
-	bool hollow;
+	bool baseless;
 };
 
 enum first_commit state_first_commit(const struct writer_state *s);

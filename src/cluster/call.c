@@ -5,12 +5,12 @@
  * attempt() chooses the server and sends the request.  A call to a worker first
  * waits for the worker set if that is not known yet.
  *
- * If the server is unavailable (is_missing()), the call refreshes the worker
- * set, tries another address of the worker, or waits until the leader is known
- * (masters.c).  Attempts are separated by exponential backoff, and take at most
- * the cluster's `wait_ms` in total.  When a worker becomes unreachable, its
- * calls move to other workers that can serve them (cluster_move_calls()).  When
- * the leader changes, calls move to the new leader.
+ * If the server is unavailable (is_unavailable()), the call refreshes the
+ * worker set, tries another address of the worker, or waits until the leader is
+ * known (masters.c).  Attempts are separated by exponential backoff, and take
+ * at most the cluster's `wait_ms` in total.  When a worker becomes unreachable,
+ * its calls move to other workers that can serve them (cluster_move_calls()).
+ * When the leader changes, calls move to the new leader.
  *
  * Any other reply, including an error, is passed to the caller.
  */
@@ -31,10 +31,12 @@
 
 #define RETRY_FIRST_MS 10
 #define RETRY_MAX_MS   500
-#define RETRY_NEAR_MS  200 /* maximum for a worker, which has substitutes */
-/* For VAIN_MS after a call has timed out, calls wait only SHORT_WAIT_MS. */
-#define VAIN_MS       5000
-#define SHORT_WAIT_MS 1000
+#define RETRY_WORKER_MAX_MS \
+	200 /* maximum for a worker, which has substitutes */
+/* For TIMEOUT_MEMORY_MS after a call has timed out, calls wait only
+ * SHORT_WAIT_MS. */
+#define TIMEOUT_MEMORY_MS 5000
+#define SHORT_WAIT_MS     1000
 
 /* ---- the encoded request, kept for retries ---- */
 
@@ -106,15 +108,15 @@ static void finish_soon(struct cluster_call *call, int code)
 }
 
 /* Logs only the first timeout, until that kind of server replies again. */
-static void log_missing(struct cluster_call *call)
+static void log_timeout(struct cluster_call *call)
 {
 	struct cluster *c = call->cluster;
-	struct cluster_vain *vain = &c->vain[call->how.target];
+	struct cluster_timeouts *timeouts = &c->timeouts[call->how.target];
 
-	vain->at_ms = loop_now_ms(c->o.loop);
-	if (vain->logged)
+	timeouts->at_ms = loop_now_ms(c->o.loop);
+	if (timeouts->logged)
 		return;
-	vain->logged = true;
+	timeouts->logged = true;
 	if (call->how.target == CLUSTER_MASTER)
 		log_error("gave up waiting for the master",
 			  "waited_ms=%" PRIu64 " last=\"%s\"", call->wait_ms,
@@ -140,7 +142,7 @@ static void time_out(struct cluster_call *call)
 		err_set(&last, -ETIMEDOUT, "no reply");
 	call->heard = false;
 	call->err = last;
-	log_missing(call);
+	log_timeout(call);
 	err_set(&call->err, -ETIMEDOUT, "waited %" PRIu64 " ms for %s: %s",
 		call->wait_ms, what, last.msg);
 	finish(call, -ETIMEDOUT, NULL);
@@ -169,11 +171,13 @@ static void on_limit(struct timer *t)
 
 /* How long a new call may wait.  A caller that retries right after a timeout,
  * as the kernel does for reads, does not wait for the full time again. */
-static uint64_t patience(const struct cluster *c, enum cluster_target target)
+static uint64_t wait_limit_ms(const struct cluster *c,
+			      enum cluster_target target)
 {
-	const struct cluster_vain *vain = &c->vain[target];
+	const struct cluster_timeouts *timeouts = &c->timeouts[target];
 
-	if (vain->at_ms && loop_now_ms(c->o.loop) - vain->at_ms < VAIN_MS &&
+	if (timeouts->at_ms &&
+	    loop_now_ms(c->o.loop) - timeouts->at_ms < TIMEOUT_MEMORY_MS &&
 	    c->o.wait_ms > SHORT_WAIT_MS)
 		return SHORT_WAIT_MS;
 	return c->o.wait_ms;
@@ -186,7 +190,7 @@ static void start_limit(struct cluster_call *call)
 	if (call->deadline_ms || call->how.endless ||
 	    (call->how.once && call->how.answer_ms))
 		return;
-	call->wait_ms = patience(c, call->how.target);
+	call->wait_ms = wait_limit_ms(c, call->how.target);
 	call->deadline_ms = loop_now_ms(c->o.loop) + call->wait_ms;
 	loop_timer_start(c->o.loop, &call->limit, call->wait_ms, on_limit);
 }
@@ -206,11 +210,12 @@ static void retry_later(struct cluster_call *call)
 {
 	struct loop *loop = call->cluster->o.loop;
 	uint64_t max = call->how.target == CLUSTER_MASTER ? RETRY_MAX_MS
-							  : RETRY_NEAR_MS;
+							  : RETRY_WORKER_MAX_MS;
 	uint64_t delay = backoff_ms(call->retries, RETRY_FIRST_MS, max);
 
 	/* cluster_follow_leader() ends this delay early. */
-	if (call->how.target == CLUSTER_MASTER && call->cluster->masters.tell)
+	if (call->how.target == CLUSTER_MASTER &&
+	    call->cluster->masters.reports_leader)
 		delay = max;
 
 	if (is_late(call)) {
@@ -223,7 +228,8 @@ static void retry_later(struct cluster_call *call)
 	loop_timer_start(loop, &call->retry, delay, on_retry);
 }
 
-static void on_set(struct peer_set_wait *wait, int code, const struct err *err)
+static void on_worker_set(struct peer_set_wait *wait, int code,
+			  const struct err *err)
 {
 	struct cluster_call *call =
 		container_of(wait, struct cluster_call, set_wait);
@@ -244,7 +250,7 @@ static void wait_for_set(struct cluster_call *call, bool from_worker)
 	struct cluster *c = call->cluster;
 
 	call->wait = CLUSTER_WAIT_SET;
-	call->set_wait.done = on_set;
+	call->set_wait.done = on_worker_set;
 	peer_set_wait(&c->set, &call->set_wait, 0);
 	if (from_worker)
 		cluster_refresh_from(c, call->worker);
@@ -256,7 +262,7 @@ static void wait_for_set(struct cluster_call *call, bool from_worker)
 
 /* Whether the result means that the right server was not reached, so that the
  * call should be retried. */
-static bool is_missing(const struct rpc_pending *p, int code)
+static bool is_unavailable(const struct rpc_pending *p, int code)
 {
 	if (p->answered)
 		return code == ERR_NOT_LEADER || code == ERR_WRONG_EPOCH ||
@@ -267,10 +273,10 @@ static bool is_missing(const struct rpc_pending *p, int code)
 /* Retries without a delay if a new leader is already known.  If the masters do
  * not report their leader, tries each of them once without a delay.  A call
  * with `once` ends at the first master that does not reply. */
-static bool ask_next_master(struct cluster_call *call)
+static bool try_next_master(struct cluster_call *call)
 {
 	const struct masters *m = &call->cluster->masters;
-	bool more = m->known || (!m->tell && ++call->passed < m->n);
+	bool more = m->known || (!m->reports_leader && ++call->passed < m->n);
 
 	if (!more || is_late(call) || (call->how.once && !call->heard)) {
 		call->passed = 0;
@@ -282,7 +288,7 @@ static bool ask_next_master(struct cluster_call *call)
 }
 
 /* If the worker did not reply, the next attempt may use another address. */
-static void leave_worker(struct cluster_call *call, int code)
+static void note_worker_failure(struct cluster_call *call, int code)
 {
 	struct cluster *c = call->cluster;
 	struct peer *p = peer_set_get(&c->set, call->worker);
@@ -295,11 +301,11 @@ static void leave_worker(struct cluster_call *call, int code)
 	cluster_refresh(c);
 }
 
-static void on_missing(struct cluster_call *call, int code)
+static void on_unavailable(struct cluster_call *call, int code)
 {
 	call->err = call->pending.err;
 	if (call->how.target == CLUSTER_MASTER) {
-		if (ask_next_master(call))
+		if (try_next_master(call))
 			return;
 	} else if (code == ERR_WRONG_EPOCH && call->retries == 0 &&
 		   !call->how.once) {
@@ -308,7 +314,7 @@ static void on_missing(struct cluster_call *call, int code)
 		wait_for_set(call, true);
 		return;
 	} else {
-		leave_worker(call, code);
+		note_worker_failure(call, code);
 	}
 	if (call->how.once)
 		finish(call, code, NULL);
@@ -351,20 +357,20 @@ static struct block_id block_of(const struct cluster_call *call)
 
 /* The worker no longer has its replica.  The version may be an old one that
  * only the home worker keeps for its readers. */
-static void ask_home(struct cluster_call *call)
+static void retry_at_home(struct cluster_call *call)
 {
-	known_copies_lost(&call->cluster->set.copies, block_of(call),
-			  call->worker);
-	call->no_copy = true;
+	replica_hints_lost(&call->cluster->set.copies, block_of(call),
+			   call->worker);
+	call->skip_replicas = true;
 	attempt(call);
 }
 
-static void on_answer(struct rpc_pending *p, int code, const void *reply)
+static void on_reply(struct rpc_pending *p, int code, const void *reply)
 {
 	struct cluster_call *call =
 		container_of(p, struct cluster_call, pending);
 	struct cluster *c = call->cluster;
-	bool missing = code && is_missing(p, code);
+	bool missing = code && is_unavailable(p, code);
 	bool cancelled = call->wait == CLUSTER_WAIT_NOTHING || c->stopped;
 
 	call->heard = p->answered;
@@ -399,13 +405,13 @@ static void on_answer(struct rpc_pending *p, int code, const void *reply)
 		code = err_set(&p->err, -ECONNRESET,
 			       "the connection was closed locally");
 	if (missing) {
-		on_missing(call, code);
+		on_unavailable(call, code);
 		return;
 	}
-	c->vain[call->how.target] = (struct cluster_vain){ 0 };
+	c->timeouts[call->how.target] = (struct cluster_timeouts){ 0 };
 	call->err = p->err;
-	if (code && call->asked_copy)
-		ask_home(call);
+	if (code && call->sent_to_replica)
+		retry_at_home(call);
 	else
 		finish(call, code, reply);
 }
@@ -413,7 +419,7 @@ static void on_answer(struct rpc_pending *p, int code, const void *reply)
 /* ---- an attempt ---- */
 
 /* No worker is available for the call. */
-static void on_nobody(struct cluster_call *call)
+static void on_no_worker(struct cluster_call *call)
 {
 	err_set(&call->err, ERR_NO_WORKER, "%s",
 		call->how.target == CLUSTER_HOME ? "no worker is available"
@@ -441,9 +447,9 @@ static struct peer *choose_for_block(struct cluster_call *call, uint32_t *home)
 	struct peer_set *set = &call->cluster->set;
 	struct peer *p = NULL;
 
-	if (!call->unreached && !call->no_copy)
-		p = peer_set_choose_copy(set, block_of(call));
-	call->asked_copy =
+	if (!call->unreached && !call->skip_replicas)
+		p = peer_set_choose_replica(set, block_of(call));
+	call->sent_to_replica =
 		p && p->id != placement_home(&set->live, block_of(call));
 	if (p)
 		*home = p->id;
@@ -474,7 +480,7 @@ static struct rpc_client *find_worker(struct cluster_call *call)
 		p = peer_set_get(set, call->how.worker);
 	if (!p || !peer_has_address(p) ||
 	    (p->away && target == CLUSTER_WORKER_NOW)) {
-		on_nobody(call);
+		on_no_worker(call);
 		return NULL;
 	}
 	call->worker = p->id;
@@ -489,10 +495,10 @@ static void attempt(struct cluster_call *call)
 
 	if (call->how.target != CLUSTER_MASTER) {
 		rpc = find_worker(call);
-	} else if (call->how.once || !masters_tell(&c->masters)) {
+	} else if (call->how.once || !masters_await_leader(&c->masters)) {
 		rpc = masters_rpc(&c->masters);
 	} else {
-		call->err = c->masters.why;
+		call->err = c->masters.last_error;
 		retry_later(call);
 		return;
 	}
@@ -510,7 +516,7 @@ static void attempt(struct cluster_call *call)
 	if (!rpc_client_is_ready(rpc) || call->how.answer_ms)
 		start_limit(call);
 	rpc_call_encoded(rpc, call->method, &call->pending, call->request,
-			 call->request_len, on_answer);
+			 call->request_len, on_reply);
 }
 
 void cluster_ask(struct cluster *c, struct cluster_call *call,
@@ -530,7 +536,7 @@ void cluster_ask(struct cluster *c, struct cluster_call *call,
 	call->err.msg[0] = '\0';
 	call->heard = call->expired = false;
 	call->passed = call->retries = call->unreached = 0;
-	call->asked_copy = call->no_copy = false;
+	call->sent_to_replica = call->skip_replicas = false;
 	call->deadline_ms = 0;
 	call->pending.data = how->data;
 	call->pending.data_len = how->data_len;
@@ -552,11 +558,12 @@ void cluster_ask(struct cluster *c, struct cluster_call *call,
 
 /* ---- acting on calls in progress ---- */
 
-void cluster_told(const struct cluster_call *call,
-		  const schema_u32_array *copies, unsigned waits, bool has)
+void cluster_record_hints(const struct cluster_call *call,
+			  const schema_u32_array *copies, unsigned waits,
+			  bool has)
 {
-	peer_set_told(&call->cluster->set, block_of(call), call->worker, copies,
-		      waits, has);
+	peer_set_record_hints(&call->cluster->set, block_of(call), call->worker,
+			      copies, waits, has);
 }
 
 void cluster_cancel(struct cluster_call *call)
@@ -589,13 +596,13 @@ void cluster_cancel_all(struct cluster *c)
 	}
 }
 
-static void hurry(struct cluster_call *call)
+static void retry_now(struct cluster_call *call)
 {
 	loop_timer_stop(&call->retry);
 	loop_timer_start(call->cluster->o.loop, &call->retry, 0, on_retry);
 }
 
-void cluster_hurry_calls(struct cluster *c, uint32_t worker)
+void cluster_retry_now(struct cluster *c, uint32_t worker)
 {
 	struct cluster_call *call;
 	struct list *at;
@@ -604,7 +611,7 @@ void cluster_hurry_calls(struct cluster *c, uint32_t worker)
 		call = list_entry(at, struct cluster_call, link);
 		if (call->how.target == CLUSTER_HOME &&
 		    call->worker == worker && call->wait == CLUSTER_WAIT_RETRY)
-			hurry(call);
+			retry_now(call);
 	}
 }
 
@@ -623,7 +630,7 @@ void cluster_move_calls(struct cluster *c, uint32_t worker)
 	struct cluster_call *call;
 	struct list *at;
 
-	cluster_hurry_calls(c, worker);
+	cluster_retry_now(c, worker);
 	for (at = c->calls.next; at != &c->calls; at = at->next) {
 		call = list_entry(at, struct cluster_call, link);
 		if (call->worker != worker || !can_move(c, call))
@@ -644,7 +651,7 @@ void cluster_follow_leader(struct cluster *c)
 		if (call->how.target != CLUSTER_MASTER || call->expired)
 			continue;
 		if (call->wait == CLUSTER_WAIT_RETRY) {
-			hurry(call);
+			retry_now(call);
 		} else if (call->wait == CLUSTER_WAIT_ANSWER &&
 			   call->pending.client != leader) {
 			call->moved = true;

@@ -78,8 +78,8 @@ struct cluster_call {
 	unsigned passed;      /* masters tried since the last backoff */
 	unsigned retries;     /* determines the backoff */
 	unsigned unreached;   /* attempts that reached no server */
-	bool asked_copy;      /* this attempt went to a replica */
-	bool no_copy;         /* a replica failed; use the home worker */
+	bool sent_to_replica; /* this attempt went to a replica */
+	bool skip_replicas;   /* a replica failed; use the home worker */
 	bool expired;         /* no server was reached before the deadline */
 	bool moved;           /* cancelled to retry at another server */
 	uint64_t deadline_ms; /* for reaching a server; 0: not waiting */
@@ -101,9 +101,10 @@ void cluster_cancel(struct cluster_call *call);
 /* Encodes the request.  For use in how->prepare. */
 void cluster_encode(struct cluster_call *call, const void *request);
 /* Records the replica and load hints from a worker's reply about a block.  See
- * peer_set_told(). */
-void cluster_told(const struct cluster_call *call,
-		  const schema_u32_array *copies, unsigned waits, bool has);
+ * peer_set_record_hints(). */
+void cluster_record_hints(const struct cluster_call *call,
+			  const schema_u32_array *copies, unsigned waits,
+			  bool has);
 
 /* The remaining functions are for cluster.c only. */
 
@@ -113,6 +114,6 @@ void cluster_cancel_all(struct cluster *c);
 void cluster_move_calls(struct cluster *c, uint32_t worker);
 /* Ends the backoff of the calls that wait for this worker, because it is
  * reachable again or has been declared unreachable. */
-void cluster_hurry_calls(struct cluster *c, uint32_t worker);
+void cluster_retry_now(struct cluster *c, uint32_t worker);
 /* Resends the calls that wait for another master to the new leader. */
 void cluster_follow_leader(struct cluster *c);

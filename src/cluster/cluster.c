@@ -14,7 +14,7 @@
 
 /* ---- the set of workers ---- */
 
-static void learn(struct cluster *c, const struct workers_reply *set)
+static void apply_worker_set(struct cluster *c, const struct workers_reply *set)
 {
 	peer_set_learn(&c->set, set, c->self);
 	if (c->o.learned)
@@ -27,19 +27,19 @@ static void on_workers(struct cluster_call *call, int code, const void *reply)
 	/* Copied, because a waiter's callback may reuse this call. */
 	const struct err err = call->err;
 
-	c->asking = false;
+	c->refreshing = false;
 	if (!code)
-		learn(c, reply);
-	peer_set_go_on(&c->set, code, &err);
+		apply_worker_set(c, reply);
+	peer_set_end_waits(&c->set, code, &err);
 }
 
 void cluster_refresh(struct cluster *c)
 {
 	const struct workers_request req = { .epoch = c->set.live.epoch };
 
-	if (c->asking || c->stopped)
+	if (c->refreshing || c->stopped)
 		return;
-	c->asking = true;
+	c->refreshing = true;
 	cluster_ask(c, &c->refresh_call, &(struct cluster_how){ 0 },
 		    RPC_MASTER_METHOD(workers), &req, on_workers);
 }
@@ -49,14 +49,14 @@ static void on_known_set(struct cluster_call *call, int code, const void *reply)
 	const struct known_set_reply *r = reply;
 	struct cluster *c = call->cluster;
 
-	c->asking = false;
+	c->refreshing = false;
 	if (!code && r->epoch > c->set.live.epoch) {
-		learn(c, &(struct workers_reply){
-				 .epoch = r->epoch,
-				 .workers = r->workers,
-				 .block_size = r->block_size,
-			 });
-		peer_set_go_on(&c->set, 0, NULL);
+		apply_worker_set(c, &(struct workers_reply){
+					    .epoch = r->epoch,
+					    .workers = r->workers,
+					    .block_size = r->block_size,
+				    });
+		peer_set_end_waits(&c->set, 0, NULL);
 	} else {
 		cluster_refresh(c);
 	}
@@ -71,15 +71,15 @@ void cluster_refresh_from(struct cluster *c, uint32_t worker)
 		.once = true,
 	};
 
-	if (c->asking || c->stopped)
+	if (c->refreshing || c->stopped)
 		return;
-	c->asking = true;
+	c->refreshing = true;
 	cluster_ask(c, &c->refresh_call, &how, RPC_WORKER_METHOD(known_set),
 		    &req, on_known_set);
 }
 
 /* A worker has become unreachable, or reachable again. */
-static void on_turned(struct peer *p)
+static void on_health_changed(struct peer *p)
 {
 	struct cluster *c = container_of(p->env, struct cluster, env);
 	struct peer *other;
@@ -93,7 +93,7 @@ static void on_turned(struct peer *p)
 			c->o.away(c->o.owner, p->id);
 	} else {
 		log_info("worker is reachable again", "worker=%" PRIu32, p->id);
-		cluster_hurry_calls(c, p->id);
+		cluster_retry_now(c, p->id);
 	}
 	/* Calls that wait for an unreachable worker may have a substitute now.
 	 */
@@ -104,7 +104,7 @@ static void on_turned(struct peer *p)
 	}
 }
 
-static void on_led(struct masters *m)
+static void on_leader_found(struct masters *m)
 {
 	struct cluster *c = container_of(m, struct cluster, masters);
 
@@ -124,7 +124,7 @@ void cluster_init(struct cluster *c, const struct cluster_options *o)
 		.owner = o->owner,
 		.hold = o->hold,
 		.release = o->release,
-		.led = on_led,
+		.led = on_leader_found,
 	};
 
 	*c = (struct cluster){ .o = *o, .host = mem_str(o->host) };
@@ -132,7 +132,7 @@ void cluster_init(struct cluster *c, const struct cluster_options *o)
 		.loop = o->loop,
 		.identity = o->identity,
 		.host = c->host,
-		.turned = on_turned,
+		.health_changed = on_health_changed,
 		.lost = o->lost,
 		.notice = o->notice,
 		.owner = o->owner,
@@ -146,7 +146,7 @@ void cluster_stop(struct cluster *c)
 {
 	c->stopped = true;
 	cluster_cancel_all(c);
-	peer_set_go_on(&c->set, -ECANCELED, &(struct err){ 0 });
+	peer_set_end_waits(&c->set, -ECANCELED, &(struct err){ 0 });
 	masters_disconnect(&c->masters);
 	peer_set_disconnect(&c->set);
 }

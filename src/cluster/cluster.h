@@ -50,11 +50,11 @@ struct cluster {
 	struct peer_env env;
 	struct list calls;
 	/* For each kind of target: timeouts since its last reply. */
-	struct cluster_vain {
+	struct cluster_timeouts {
 		bool logged;
 		uint64_t at_ms; /* time of the last timeout, or 0 */
-	} vain[CLUSTER_HOME + 1];
-	bool asking; /* the request for the worker set is in flight */
+	} timeouts[CLUSTER_HOME + 1];
+	bool refreshing; /* the request for the worker set is in flight */
 	struct cluster_call refresh_call;
 };
 

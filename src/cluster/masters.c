@@ -26,36 +26,38 @@
 #include "rpc/method.h"
 #include "runtime/secret.h"
 
-#define SILENT_MS      300  /* silence after which a search starts */
-#define ASK_MS         6000 /* query timeout; masters wait 5 s for a leader */
-#define PAUSE_FIRST_MS 10
-#define PAUSE_MAX_MS   500
-#define WANTED_MS      2000  /* a search lasts this long after a failed call */
-#define NEWS_MS        60000 /* between refreshes of the member list */
+#define SILENT_MS          300 /* silence after which a search starts */
+#define QUERY_MS           6000 /* query timeout; masters wait 5 s for a leader */
+#define BACKOFF_FIRST_MS   10
+#define BACKOFF_MAX_MS     500
+#define WANTED_MS          2000 /* a search lasts this long after a failed call */
+#define MEMBERS_REFRESH_MS 60000 /* between refreshes of the member list */
 
-static void seek(struct masters *m);
+static void start_search(struct masters *m);
 
 /* ---- addresses ---- */
 
-static bool begins(const char *s, const char *with)
+static bool has_prefix(const char *s, const char *with)
 {
 	return strncmp(s, with, strlen(with)) == 0;
 }
 
 /* Whether the address refers to whichever host uses it. */
-static bool is_of_this_host(const char *address)
+static bool is_loopback(const char *address)
 {
-	return begins(address, "unix:") || begins(address, "127.") ||
-	       begins(address, "localhost:") || begins(address, "[::1]:") ||
-	       begins(address, "0.0.0.0:") || begins(address, "[::]:");
+	return has_prefix(address, "unix:") || has_prefix(address, "127.") ||
+	       has_prefix(address, "localhost:") ||
+	       has_prefix(address, "[::1]:") ||
+	       has_prefix(address, "0.0.0.0:") || has_prefix(address, "[::]:");
 }
 
-static struct master_address *add(struct masters *m, char *address, bool given)
+static struct master_address *add_address(struct masters *m, char *address,
+					  bool configured)
 {
 	struct master_address *a = mem_alloc(sizeof(*a));
 
 	a->address = address;
-	a->given = given;
+	a->configured = configured;
 	a->masters = m;
 	m->at = mem_resize(m->at, m->n + 1, sizeof(struct master_address *));
 	m->at[m->n++] = a;
@@ -76,7 +78,7 @@ static void free_address(struct master_address *a)
 	free(a);
 }
 
-static void forget(struct masters *m, unsigned which)
+static void remove_address(struct masters *m, unsigned which)
 {
 	struct master_address *a = m->at[which];
 
@@ -87,14 +89,14 @@ static void forget(struct masters *m, unsigned which)
 	if (m->current > which || m->current == m->n)
 		m->current--;
 	disconnect(a);
-	if (a->asked)
+	if (a->querying)
 		a->forgotten = true;
 	else
 		free_address(a);
 }
 
 /* Returns m->n if no address belongs to that master. */
-static unsigned find(const struct masters *m, uint64_t id)
+static unsigned find_address(const struct masters *m, uint64_t id)
 {
 	unsigned i;
 
@@ -114,7 +116,7 @@ static void on_lost(void *owner)
 		return;
 	m->known = false;
 	m->wanted_ms = loop_now_ms(m->o.loop);
-	seek(m);
+	start_search(m);
 }
 
 static void on_silent(void *owner, bool silent)
@@ -124,7 +126,7 @@ static void on_silent(void *owner, bool silent)
 
 	a->silent = silent;
 	if (silent && !m->stopped && m->at[m->current] == a)
-		seek(m);
+		start_search(m);
 }
 
 static struct rpc_client *connection(struct master_address *a)
@@ -158,16 +160,16 @@ static void learn_member(struct masters *m, const struct member_info *info,
 	char *address;
 	unsigned i;
 
-	if (!info->address.len || find(m, info->id) < m->n)
+	if (!info->address.len || find_address(m, info->id) < m->n)
 		return;
 	address = mem_strn(info->address.ptr, info->address.len);
-	if (from_here || !is_of_this_host(address)) {
+	if (from_here || !is_loopback(address)) {
 		for (i = 0; i < m->n && !a; i++)
 			if (strcmp(m->at[i]->address, address) == 0)
 				a = m->at[i];
 		if (!a &&
 		    m->o.identity->key) /* the master will require the key */
-			a = add(m, mem_str(address), false);
+			a = add_address(m, mem_str(address), false);
 	}
 	if (a)
 		a->id = info->id;
@@ -178,14 +180,14 @@ static void learn_member(struct masters *m, const struct member_info *info,
 static void learn_members(struct masters *m, struct master_address *by,
 			  const struct quorum_reply *r)
 {
-	bool from_here = is_of_this_host(by->address);
+	bool from_here = is_loopback(by->address);
 	unsigned i;
 
 	by->id = r->self;
 	for (i = m->n; i-- > 0;)
-		if (!m->at[i]->given && m->at[i] != by &&
+		if (!m->at[i]->configured && m->at[i] != by &&
 		    !is_member(r, m->at[i]->id))
-			forget(m, i);
+			remove_address(m, i);
 	for (i = 0; i < r->members.n; i++)
 		learn_member(m, &r->members.at[i], from_here);
 }
@@ -194,7 +196,7 @@ static void end_search(struct masters *m)
 {
 	unsigned i;
 
-	m->seeking = false;
+	m->searching = false;
 	m->rounds = 0;
 	m->found_ms = loop_now_ms(m->o.loop);
 	loop_timer_stop(&m->round);
@@ -225,20 +227,22 @@ static void learn_leader(struct masters *m, const struct master_address *by,
 			end_search(m); /* the leader is merely slow */
 		return;
 	}
-	leader = current->id == r->leader ? m->current : find(m, r->leader);
-	m->tell = leader < m->n;
-	if (!m->tell) /* the leader's address is not usable from this host */
+	leader = current->id == r->leader ? m->current
+					  : find_address(m, r->leader);
+	m->reports_leader = leader < m->n;
+	if (!m->reports_leader) /* the leader's address is not usable from this
+				   host */
 		return;
 	m->term = r->term;
 	follow(m, leader);
 	if (m->at[leader]->silent) /* the others have not noticed yet */
-		seek(m);
+		start_search(m);
 }
 
 /* ---- the search for the leader ---- */
 
 /* Returns a random delay between half of `ms` and `ms`. */
-static uint64_t spread(struct masters *m, uint64_t ms)
+static uint64_t jitter(struct masters *m, uint64_t ms)
 {
 	m->random ^= m->random << 13;
 	m->random ^= m->random >> 7;
@@ -246,12 +250,13 @@ static uint64_t spread(struct masters *m, uint64_t ms)
 	return ms / 2 + m->random % (ms / 2 + 1);
 }
 
-static void on_told(struct rpc_pending *p, int code, const void *reply)
+static void on_query_reply(struct rpc_pending *p, int code, const void *reply)
 {
-	struct master_address *a = container_of(p, struct master_address, ask);
+	struct master_address *a =
+		container_of(p, struct master_address, query);
 	struct masters *m = a->masters;
 
-	a->asked = false;
+	a->querying = false;
 	a->silent &= !p->answered;
 	if (a->forgotten) {
 		free_address(a);
@@ -259,30 +264,31 @@ static void on_told(struct rpc_pending *p, int code, const void *reply)
 		learn_members(m, a, reply);
 		learn_leader(m, a, reply);
 	} else if (p->answered || rpc_is_refusal(code)) {
-		m->tell = false; /* let each call get the error itself */
+		m->reports_leader =
+			false; /* let each call get the error itself */
 	} else {
 		a->id = 0; /* a different master may have this address next */
 		if (code != -ECANCELED)
-			m->why = p->err;
+			m->last_error = p->err;
 	}
 	m->o.release(m->o.owner);
 }
 
 /* With `wait`, the master delays its reply until it knows a leader of a later
  * term than ours. */
-static void ask(struct master_address *a, bool wait)
+static void query(struct master_address *a, bool wait)
 {
 	const struct masters_options *o = &a->masters->o;
 	const struct quorum_request req = { .wait = wait,
 					    .term = a->masters->term };
 
-	if (a->asked)
+	if (a->querying)
 		return;
-	a->asked = true;
-	a->ask.deadline_ms = loop_now_ms(o->loop) + ASK_MS;
+	a->querying = true;
+	a->query.deadline_ms = loop_now_ms(o->loop) + QUERY_MS;
 	o->hold(o->owner);
-	rpc_call(connection(a), RPC_MASTER_METHOD(quorum), &a->ask, &req,
-		 on_told);
+	rpc_call(connection(a), RPC_MASTER_METHOD(quorum), &a->query, &req,
+		 on_query_reply);
 }
 
 /* Whether any call is waiting for the result of the search. */
@@ -305,31 +311,32 @@ static void on_round(struct timer *t)
 	}
 	for (i = 0; i < m->n; i++)
 		if (!m->at[i]->silent)
-			ask(m->at[i], true);
+			query(m->at[i], true);
 	loop_timer_start(m->o.loop, &m->round,
-			 spread(m, backoff_ms(m->rounds++, PAUSE_FIRST_MS,
-					      PAUSE_MAX_MS)),
+			 jitter(m, backoff_ms(m->rounds++, BACKOFF_FIRST_MS,
+					      BACKOFF_MAX_MS)),
 			 on_round);
 }
 
-static void seek(struct masters *m)
+static void start_search(struct masters *m)
 {
-	bool again = loop_now_ms(m->o.loop) - m->found_ms < PAUSE_FIRST_MS;
+	bool again = loop_now_ms(m->o.loop) - m->found_ms < BACKOFF_FIRST_MS;
 
-	if (m->seeking || m->stopped)
+	if (m->searching || m->stopped)
 		return;
-	m->seeking = true;
-	loop_timer_start(m->o.loop, &m->round, again ? PAUSE_FIRST_MS : 0,
+	m->searching = true;
+	loop_timer_start(m->o.loop, &m->round, again ? BACKOFF_FIRST_MS : 0,
 			 on_round);
 }
 
-static void on_news(struct timer *t)
+static void on_members_timer(struct timer *t)
 {
-	struct masters *m = container_of(t, struct masters, news);
+	struct masters *m = container_of(t, struct masters, members_timer);
 
 	if (m->known)
-		ask(m->at[m->current], false);
-	loop_timer_start(m->o.loop, t, spread(m, NEWS_MS), on_news);
+		query(m->at[m->current], false);
+	loop_timer_start(m->o.loop, t, jitter(m, MEMBERS_REFRESH_MS),
+			 on_members_timer);
 }
 
 /* ---- the interface ---- */
@@ -342,9 +349,9 @@ void masters_init(struct masters *m, const struct masters_options *o)
 	secret_random(&m->random, sizeof(m->random));
 	m->random |= 1;
 	list_init(&m->round.link);
-	list_init(&m->news.link);
+	list_init(&m->members_timer.link);
 	for (a = o->addresses; *a; a++)
-		add(m, mem_str(*a), true);
+		add_address(m, mem_str(*a), true);
 	assert(m->n > 0);
 }
 
@@ -354,7 +361,7 @@ void masters_disconnect(struct masters *m)
 
 	m->stopped = true;
 	loop_timer_stop(&m->round);
-	loop_timer_stop(&m->news);
+	loop_timer_stop(&m->members_timer);
 	for (i = 0; i < m->n; i++)
 		disconnect(m->at[i]);
 }
@@ -374,13 +381,13 @@ struct rpc_client *masters_rpc(struct masters *m)
 	struct master_address *a = m->at[m->current];
 
 	if (!a->rpc)
-		ask(a, false);
+		query(a, false);
 	return connection(a);
 }
 
 struct rpc_client *masters_member(struct masters *m, uint64_t id)
 {
-	unsigned i = id && !m->stopped ? find(m, id) : m->n;
+	unsigned i = id && !m->stopped ? find_address(m, id) : m->n;
 
 	return i < m->n ? connection(m->at[i]) : NULL;
 }
@@ -400,14 +407,15 @@ void masters_answered(struct masters *m, const struct rpc_client *rpc)
 		m->known = true;
 		end_search(m);
 	}
-	if (list_empty(&m->news.link))
-		loop_timer_start(m->o.loop, &m->news, spread(m, NEWS_MS),
-				 on_news);
+	if (list_empty(&m->members_timer.link))
+		loop_timer_start(m->o.loop, &m->members_timer,
+				 jitter(m, MEMBERS_REFRESH_MS),
+				 on_members_timer);
 }
 
-bool masters_tell(struct masters *m)
+bool masters_await_leader(struct masters *m)
 {
-	if (m->known || !m->seeking || !m->tell)
+	if (m->known || !m->searching || !m->reports_leader)
 		return false;
 	m->wanted_ms = loop_now_ms(m->o.loop);
 	return true;
@@ -423,5 +431,5 @@ void masters_failed(struct masters *m, const struct rpc_client *rpc)
 		m->current = (m->current + 1) % m->n;
 	}
 	if (!m->known)
-		seek(m);
+		start_search(m);
 }

@@ -31,16 +31,16 @@ struct masters_options {
 /* One address of a master. */
 struct master_address {
 	char *address;
-	bool given;             /* configured, not discovered */
+	bool configured;        /* configured, not discovered */
 	uint64_t id;            /* of the master at this address; 0: unknown */
 	struct rpc_client *rpc; /* NULL until first used */
 
 	/* private */
 	struct masters *masters;
-	bool silent;            /* not responding to a call in flight */
-	struct rpc_pending ask; /* the query for the leader */
-	bool asked;             /* that query is in flight */
-	bool forgotten;         /* removed; freed when the query ends */
+	bool silent;              /* not responding to a call in flight */
+	struct rpc_pending query; /* the query for the leader */
+	bool querying;            /* that query is in flight */
+	bool forgotten;           /* removed; freed when the query ends */
 };
 
 struct masters {
@@ -51,18 +51,18 @@ struct masters {
 	bool known;       /* that master is believed to be the leader */
 	/* The masters report a usable leader address, so calls wait for the
 	 * search instead of trying each master. */
-	bool tell;
-	struct err why; /* the last error from an unreachable master */
+	bool reports_leader;
+	struct err last_error; /* the last error from an unreachable master */
 
 	/* private */
-	uint64_t term;      /* of the last known leader */
-	bool seeking;       /* a search is in progress */
-	uint64_t wanted_ms; /* when a call last found no leader */
-	uint64_t found_ms;  /* when the last search ended */
-	unsigned rounds;    /* of this search, for the backoff */
-	uint64_t random;    /* generator state for jitter */
-	struct timer round; /* starts the next round of the search */
-	struct timer news;  /* refreshes the member list */
+	uint64_t term;              /* of the last known leader */
+	bool searching;             /* a search is in progress */
+	uint64_t wanted_ms;         /* when a call last found no leader */
+	uint64_t found_ms;          /* when the last search ended */
+	unsigned rounds;            /* of this search, for the backoff */
+	uint64_t random;            /* generator state for jitter */
+	struct timer round;         /* starts the next round of the search */
+	struct timer members_timer; /* refreshes the member list */
 	bool stopped;
 };
 
@@ -80,7 +80,7 @@ struct rpc_client *masters_member(struct masters *m, uint64_t id);
 /* Whether a call should wait instead of being sent: no leader is known, and the
  * search will call led().  A waiting call must check this at least once per
  * second, to keep the search running. */
-bool masters_tell(struct masters *m);
+bool masters_await_leader(struct masters *m);
 /* Reports that the master on this connection has served a call as leader. */
 void masters_answered(struct masters *m, const struct rpc_client *rpc);
 /* Reports that the master on this connection is unreachable or not the leader.

@@ -20,8 +20,8 @@
 
 /* A worker counts as unreachable after failing for this long.  That is enough
  * for a restart, so other workers do not needlessly fetch its blocks. */
-#define AWAY_MS   1000
-#define SILENT_MS 900 /* the same for a connected worker that is silent */
+#define UNREACHABLE_MS 1000
+#define SILENT_MS      900 /* the same for a connected worker that is silent */
 /* Failures further apart than this count as separate outages. */
 #define FRESH_MS 3000
 
@@ -81,7 +81,7 @@ bool peer_has_address(const struct peer *p)
 	return p->n_addresses > 0;
 }
 
-bool peer_is_beside(const struct peer *p, const char *address)
+bool peer_is_on_host(const struct peer *p, const char *address)
 {
 	const char *colon = strrchr(address, ':');
 	unsigned i;
@@ -126,7 +126,7 @@ static void on_watch(void *owner, bool away)
 		return;
 	p->away = away;
 	p->missing_ms = 0;
-	p->env->turned(p);
+	p->env->health_changed(p);
 }
 
 static void disconnect(struct peer *p)
@@ -154,7 +154,7 @@ void peer_close(struct peer *p)
 
 /* Whether to retry the first, preferred address.  Switching interrupts calls in
  * flight, so a busy connection is kept for longer. */
-static bool shall_go_back(const struct peer *p)
+static bool should_retry_first(const struct peer *p)
 {
 	uint64_t moved = loop_now_ms(p->env->loop) - p->moved_ms;
 
@@ -166,7 +166,7 @@ struct rpc_client *peer_rpc(struct peer *p)
 {
 	const struct peer_env *env = p->env;
 
-	if (p->current > 0 && shall_go_back(p)) {
+	if (p->current > 0 && should_retry_first(p)) {
 		p->current = 0;
 		p->refused = 0;
 		disconnect(p);
@@ -179,7 +179,7 @@ struct rpc_client *peer_rpc(struct peer *p)
 	rpc_client_on_lost(p->rpc, on_lost, p);
 	if (env->notice)
 		rpc_client_on_notice(p->rpc, on_notice, p);
-	if (env->turned)
+	if (env->health_changed)
 		rpc_client_watch(p->rpc, SILENT_MS, on_watch, p);
 	if (p->away)
 		rpc_client_doubt(p->rpc);
@@ -188,18 +188,18 @@ struct rpc_client *peer_rpc(struct peer *p)
 
 /* ---- a worker that is silent ---- */
 
-bool peer_is_mute(const struct peer *p)
+bool peer_is_suspect(const struct peer *p)
 {
-	return p->doubted_ms && p->rpc && rpc_client_is_ready(p->rpc) &&
-	       rpc_client_heard_ms(p->rpc) <= p->doubted_ms;
+	return p->suspected_ms && p->rpc && rpc_client_is_ready(p->rpc) &&
+	       rpc_client_heard_ms(p->rpc) <= p->suspected_ms;
 }
 
-void peer_doubt(struct peer *p, uint64_t asked_ms)
+void peer_suspect(struct peer *p, uint64_t asked_ms)
 {
-	if (!p->rpc || peer_is_mute(p))
+	if (!p->rpc || peer_is_suspect(p))
 		return;
-	p->doubted_ms = asked_ms;
-	if (peer_is_mute(p))
+	p->suspected_ms = asked_ms;
+	if (peer_is_suspect(p))
 		rpc_client_ping(p->rpc);
 }
 
@@ -214,7 +214,7 @@ static bool is_missing_long(struct peer *p)
 	if (!p->missing_ms || now_ms - p->last_missed_ms > FRESH_MS)
 		p->missing_ms = now_ms;
 	p->last_missed_ms = now_ms;
-	return now_ms - p->missing_ms >= AWAY_MS;
+	return now_ms - p->missing_ms >= UNREACHABLE_MS;
 }
 
 /* The socket file exists but refuses connections, so the worker is probably
@@ -248,14 +248,14 @@ static void next_address(struct peer *p, int code)
 
 bool peer_unreached(struct peer *p, const struct rpc_pending *call, int code)
 {
-	bool turned = false;
+	bool health_changed = false;
 
 	if (!p->rpc || p->rpc != call->client) /* an earlier connection */
 		return false;
-	if (is_missing_long(p) && p->env->turned && !p->away) {
+	if (is_missing_long(p) && p->env->health_changed && !p->away) {
 		rpc_client_doubt(p->rpc);
-		turned = true;
+		health_changed = true;
 	}
 	next_address(p, code);
-	return turned;
+	return health_changed;
 }

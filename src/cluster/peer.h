@@ -29,7 +29,7 @@ struct peer_env {
 	const struct rpc_identity *identity;
 	const char *host; /* this host; NULL: never use unix sockets */
 	/* Called when p->away has changed.  NULL disables health checks. */
-	void (*turned)(struct peer *p);
+	void (*health_changed)(struct peer *p);
 	/* May be NULL.  Called when the connection is lost or replaced.  The
 	 * worker then releases everything that it held for this process. */
 	void (*lost)(void *owner, uint32_t worker);
@@ -60,7 +60,7 @@ struct peer {
 	uint64_t moved_ms;       /* when the address was last switched */
 	uint64_t missing_ms;     /* start of the current outage, or 0 */
 	uint64_t last_missed_ms; /* time of the last failed attempt */
-	uint64_t doubted_ms;     /* suspect until data arrives after this */
+	uint64_t suspected_ms;   /* suspect until data arrives after this */
 	struct rpc_client *rpc;  /* NULL until first used */
 };
 
@@ -78,7 +78,7 @@ void peer_forget(struct peer *p);
 /* Whether the worker has an address usable from here.  If not, calls fail. */
 bool peer_has_address(const struct peer *p);
 /* Whether the worker listens on the host of `address`, which is HOST:PORT. */
-bool peer_is_beside(const struct peer *p, const char *address);
+bool peer_is_on_host(const struct peer *p, const char *address);
 /* Whether the address in use is a unix socket on this host. */
 bool peer_is_local(const struct peer *p);
 
@@ -86,8 +86,8 @@ bool peer_is_local(const struct peer *p);
 struct rpc_client *peer_rpc(struct peer *p);
 /* Reports that a call sent at `asked_ms` is taking longer than usual.  If
  * nothing has been received since then, the worker becomes suspect. */
-void peer_doubt(struct peer *p, uint64_t asked_ms);
-bool peer_is_mute(const struct peer *p);
+void peer_suspect(struct peer *p, uint64_t asked_ms);
+bool peer_is_suspect(const struct peer *p);
 /* Reports that `call` failed with `code` without a reply.  The next call may
  * use another address.  Returns true if the worker has just become unreachable.
  */

@@ -11,73 +11,73 @@
 #define SLOTS   1024 /* a power of two */
 #define HOLD_MS 10000
 
-struct told_copies {
+struct replica_hint {
 	struct block_id block;
 	unsigned n; /* 0: the slot is empty */
 	uint64_t until_ms;
-	uint32_t workers[COPIES_TOLD];
+	uint32_t workers[REPLICA_HINTS_MAX];
 };
 
-void known_copies_close(struct known_copies *k)
+void replica_hints_close(struct replica_hints *k)
 {
-	free(k->told);
-	k->told = NULL;
+	free(k->slots);
+	k->slots = NULL;
 }
 
 /* The block's slot, which may currently hold a different block. */
-static struct told_copies *place_of(const struct known_copies *k,
+static struct replica_hint *slot_of(const struct replica_hints *k,
 				    struct block_id block)
 {
 	const uint64_t hash =
 		(block.file + block.index) * UINT64_C(0x9e3779b97f4a7c15);
 
-	return &k->told[(hash >> 32) % SLOTS];
+	return &k->slots[(hash >> 32) % SLOTS];
 }
 
-static bool is_of(const struct told_copies *t, struct block_id block)
+static bool slot_holds(const struct replica_hint *t, struct block_id block)
 {
 	return t->n && t->block.file == block.file &&
 	       t->block.index == block.index;
 }
 
-void known_copies_learn(struct known_copies *k, struct block_id block,
-			const uint32_t *workers, size_t n, uint64_t now_ms)
+void replica_hints_learn(struct replica_hints *k, struct block_id block,
+			 const uint32_t *workers, size_t n, uint64_t now_ms)
 {
-	struct told_copies *t;
+	struct replica_hint *t;
 
-	if (!k->told && !n)
+	if (!k->slots && !n)
 		return;
-	if (!k->told)
-		k->told = mem_array(SLOTS, sizeof(*k->told));
-	t = place_of(k, block);
-	if (!n && !is_of(t, block))
+	if (!k->slots)
+		k->slots = mem_array(SLOTS, sizeof(*k->slots));
+	t = slot_of(k, block);
+	if (!n && !slot_holds(t, block))
 		return;
 	t->block = block;
 	t->until_ms = now_ms + HOLD_MS;
-	for (t->n = 0; t->n < n && t->n < COPIES_TOLD; t->n++)
+	for (t->n = 0; t->n < n && t->n < REPLICA_HINTS_MAX; t->n++)
 		t->workers[t->n] = workers[t->n];
 }
 
-void known_copies_lost(struct known_copies *k, struct block_id block,
-		       uint32_t worker)
+void replica_hints_lost(struct replica_hints *k, struct block_id block,
+			uint32_t worker)
 {
-	struct told_copies *t = k->told ? place_of(k, block) : NULL;
+	struct replica_hint *t = k->slots ? slot_of(k, block) : NULL;
 	unsigned i;
 
-	if (!t || !is_of(t, block))
+	if (!t || !slot_holds(t, block))
 		return;
 	for (i = 0; i < t->n; i++)
 		if (t->workers[i] == worker)
 			t->workers[i--] = t->workers[--t->n];
 }
 
-unsigned known_copies_get(const struct known_copies *k, struct block_id block,
-			  uint64_t now_ms, uint32_t *out)
+unsigned replica_hints_get(const struct replica_hints *k, struct block_id block,
+			   uint64_t now_ms, uint32_t *out)
 {
-	const struct told_copies *t = k->told ? place_of(k, block) : NULL;
+	const struct replica_hint *t = k->slots ? slot_of(k, block) : NULL;
 	unsigned i;
 
-	if (!t || !is_of(t, block) || now_ms >= t->until_ms)
+	if (!t || !slot_holds(t, block) || now_ms >= t->until_ms)
 		return 0;
 	for (i = 0; i < t->n; i++)
 		out[i] = t->workers[i];

@@ -13,20 +13,20 @@
 
 #include "core/policy/placement.h"
 
-#define COPIES_TOLD 16 /* replicas remembered per block */
+#define REPLICA_HINTS_MAX 16 /* replicas remembered per block */
 
-struct known_copies {
-	struct told_copies *told; /* hash table; NULL until the first hint */
+struct replica_hints {
+	struct replica_hint *slots; /* hash table; NULL until the first hint */
 };
 
-void known_copies_close(struct known_copies *k);
+void replica_hints_close(struct replica_hints *k);
 /* Replaces the hint for the block.  If `n` is 0, removes it. */
-void known_copies_learn(struct known_copies *k, struct block_id block,
-			const uint32_t *workers, size_t n, uint64_t now_ms);
+void replica_hints_learn(struct replica_hints *k, struct block_id block,
+			 const uint32_t *workers, size_t n, uint64_t now_ms);
 /* Removes a worker that no longer has its replica. */
-void known_copies_lost(struct known_copies *k, struct block_id block,
-		       uint32_t worker);
-/* Stores up to COPIES_TOLD workers in `out`, and returns their number.  The
- * home worker is not included. */
-unsigned known_copies_get(const struct known_copies *k, struct block_id block,
-			  uint64_t now_ms, uint32_t *out);
+void replica_hints_lost(struct replica_hints *k, struct block_id block,
+			uint32_t worker);
+/* Stores up to REPLICA_HINTS_MAX workers in `out`, and returns their number.
+ * The home worker is not included. */
+unsigned replica_hints_get(const struct replica_hints *k, struct block_id block,
+			   uint64_t now_ms, uint32_t *out);

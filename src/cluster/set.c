@@ -24,7 +24,7 @@ void peer_set_init(struct peer_set *s, struct peer_env *env)
 	list_init(&s->peers);
 	map_init(&s->by_id);
 	list_init(&s->waiting);
-	list_init(&s->patience.link);
+	list_init(&s->wait_timer.link);
 }
 
 void peer_set_disconnect(struct peer_set *s)
@@ -51,7 +51,7 @@ static void free_workers(struct worker_set *set)
 void peer_set_close(struct peer_set *s)
 {
 	peer_set_disconnect(s);
-	known_copies_close(&s->copies);
+	replica_hints_close(&s->copies);
 	map_close(&s->by_id);
 	free_workers(&s->live);
 	free_workers(&s->before);
@@ -160,9 +160,9 @@ void peer_set_learn(struct peer_set *s, const struct workers_reply *reply,
 
 /* ---- waiting for a new set ---- */
 
-static void on_patience(struct timer *t)
+static void on_wait_timer(struct timer *t)
 {
-	struct peer_set *s = container_of(t, struct peer_set, patience);
+	struct peer_set *s = container_of(t, struct peer_set, wait_timer);
 	uint64_t now_ms = loop_now_ms(s->env->loop), next_ms = UINT64_MAX;
 	struct list late, *at, *next;
 	struct peer_set_wait *wait;
@@ -180,7 +180,7 @@ static void on_patience(struct timer *t)
 	}
 	if (next_ms != UINT64_MAX)
 		loop_timer_start(s->env->loop, t, next_ms - now_ms,
-				 on_patience);
+				 on_wait_timer);
 	while ((at = list_pop_front(&late))) {
 		wait = list_entry(at, struct peer_set_wait, link);
 		wait->done(wait, -ETIMEDOUT, NULL);
@@ -188,25 +188,26 @@ static void on_patience(struct timer *t)
 }
 
 void peer_set_wait(struct peer_set *s, struct peer_set_wait *wait,
-		   uint64_t patience_ms)
+		   uint64_t timeout_ms)
 {
 	uint64_t now_ms = loop_now_ms(s->env->loop);
 
 	list_push_back(&s->waiting, &wait->link);
-	wait->until_ms = patience_ms ? now_ms + patience_ms : 0;
-	if (!patience_ms || (!list_empty(&s->patience.link) &&
-			     s->patience.at_ms <= wait->until_ms))
+	wait->until_ms = timeout_ms ? now_ms + timeout_ms : 0;
+	if (!timeout_ms || (!list_empty(&s->wait_timer.link) &&
+			    s->wait_timer.at_ms <= wait->until_ms))
 		return;
-	loop_timer_stop(&s->patience);
-	loop_timer_start(s->env->loop, &s->patience, patience_ms, on_patience);
+	loop_timer_stop(&s->wait_timer);
+	loop_timer_start(s->env->loop, &s->wait_timer, timeout_ms,
+			 on_wait_timer);
 }
 
-void peer_set_go_on(struct peer_set *s, int code, const struct err *err)
+void peer_set_end_waits(struct peer_set *s, int code, const struct err *err)
 {
 	struct list waiting, *link;
 	struct peer_set_wait *wait;
 
-	loop_timer_stop(&s->patience);
+	loop_timer_stop(&s->wait_timer);
 	list_take(&waiting, &s->waiting);
 	while ((link = list_pop_front(&waiting))) {
 		wait = list_entry(link, struct peer_set_wait, link);
@@ -250,12 +251,13 @@ static unsigned add_peer_to(const struct peer_set *s, uint32_t id,
 	return n;
 }
 
-unsigned peer_set_who_has(const struct peer_set *s, struct block_id block,
-			  struct peer **out, unsigned max)
+unsigned peer_set_candidates(const struct peer_set *s, struct block_id block,
+			     struct peer **out, unsigned max)
 {
 	const uint64_t now_ms = loop_now_ms(s->env->loop);
-	uint32_t ids[COPIES_TOLD], order[MAX_ORDER];
-	const unsigned n_ids = known_copies_get(&s->copies, block, now_ms, ids);
+	uint32_t ids[REPLICA_HINTS_MAX], order[MAX_ORDER];
+	const unsigned n_ids =
+		replica_hints_get(&s->copies, block, now_ms, ids);
 	const unsigned n_order =
 		placement_order(&s->live, block, order, MAX_ORDER);
 	unsigned i, n = 0;
@@ -283,11 +285,11 @@ struct peer *peer_set_choose_hedge(const struct peer_set *s,
 				   struct block_id block, const uint32_t *asked,
 				   unsigned n_asked)
 {
-	struct peer *all[COPIES_TOLD];
-	unsigned i, n = peer_set_who_has(s, block, all, COPIES_TOLD);
+	struct peer *all[REPLICA_HINTS_MAX];
+	unsigned i, n = peer_set_candidates(s, block, all, REPLICA_HINTS_MAX);
 
 	for (i = 0; i < n; i++)
-		if (!peer_is_mute(all[i]) &&
+		if (!peer_is_suspect(all[i]) &&
 		    !is_one_of(all[i]->id, asked, n_asked))
 			return all[i];
 	return NULL;
@@ -302,43 +304,44 @@ static unsigned queue_of(const struct peer_set *s, const struct peer *p)
 }
 
 /* Removes suspect workers from the array, unless all are suspect. */
-static unsigned without_mute(struct peer **all, unsigned n)
+static unsigned without_suspects(struct peer **all, unsigned n)
 {
 	unsigned i, left = 0;
 
 	for (i = 0; i < n; i++)
-		if (!peer_is_mute(all[i]))
+		if (!peer_is_suspect(all[i]))
 			all[left++] = all[i];
 	return left ? left : n;
 }
 
-struct peer *peer_set_choose_copy(struct peer_set *s, struct block_id block)
+struct peer *peer_set_choose_replica(struct peer_set *s, struct block_id block)
 {
 	const uint64_t now_ms = loop_now_ms(s->env->loop);
-	struct peer *all[COPIES_TOLD + 1], *a, *b;
-	uint32_t ids[COPIES_TOLD];
-	unsigned n_ids = known_copies_get(&s->copies, block, now_ms, ids);
+	struct peer *all[REPLICA_HINTS_MAX + 1], *a, *b;
+	uint32_t ids[REPLICA_HINTS_MAX];
+	unsigned n_ids = replica_hints_get(&s->copies, block, now_ms, ids);
 	unsigned n, i;
 
 	if (!n_ids)
 		return NULL;
 	n = add_peer_to(s, placement_home(&s->live, block), all, 0, 1);
 	for (i = 0; i < n_ids; i++)
-		n = add_peer_to(s, ids[i], all, n, COPIES_TOLD + 1);
-	n = without_mute(all, n);
+		n = add_peer_to(s, ids[i], all, n, REPLICA_HINTS_MAX + 1);
+	n = without_suspects(all, n);
 	for (i = 0; i < n; i++)
 		if (peer_is_local(all[i]))
 			return all[i];
 	if (n < 2)
 		return n ? all[0] : NULL;
-	s->turn++;
-	a = all[s->turn % n];
-	b = all[(s->turn + 1 + s->turn / n % (n - 1)) % n];
+	s->round_robin++;
+	a = all[s->round_robin % n];
+	b = all[(s->round_robin + 1 + s->round_robin / n % (n - 1)) % n];
 	return queue_of(s, b) < queue_of(s, a) ? b : a;
 }
 
-void peer_set_told(struct peer_set *s, struct block_id block, uint32_t worker,
-		   const schema_u32_array *copies, unsigned waits, bool has)
+void peer_set_record_hints(struct peer_set *s, struct block_id block,
+			   uint32_t worker, const schema_u32_array *copies,
+			   unsigned waits, bool has)
 {
 	const uint64_t now_ms = loop_now_ms(s->env->loop);
 	struct peer *p = peer_set_get(s, worker);
@@ -349,10 +352,10 @@ void peer_set_told(struct peer_set *s, struct block_id block, uint32_t worker,
 	}
 	if (worker == placement_home(&s->live, block) ||
 	    (copies->n == 1 && copies->at[0] == worker))
-		known_copies_learn(&s->copies, block, copies->at, copies->n,
-				   now_ms);
+		replica_hints_learn(&s->copies, block, copies->at, copies->n,
+				    now_ms);
 	else if (!has)
-		known_copies_lost(&s->copies, block, worker);
+		replica_hints_lost(&s->copies, block, worker);
 }
 
 uint32_t peer_set_beside(const struct peer_set *s, const char *address)
@@ -362,7 +365,7 @@ uint32_t peer_set_beside(const struct peer_set *s, const char *address)
 
 	for (at = s->peers.next; at != &s->peers; at = at->next) {
 		p = list_entry(at, const struct peer, link);
-		if (p->live && !p->away && peer_is_beside(p, address))
+		if (p->live && !p->away && peer_is_on_host(p, address))
 			return p->id;
 	}
 	return 0;

@@ -18,15 +18,15 @@ struct peer_set {
 	struct worker_set before; /* the set before the last change */
 	uint64_t changed_ms;      /* the time of that change */
 	uint64_t block_size;
-	struct known_copies copies;
+	struct replica_hints copies;
 
 	/* private */
 	struct peer_env *env;
 	struct list peers;
-	struct map by_id;      /* id -> struct peer */
-	struct list waiting;   /* struct peer_set_wait */
-	struct timer patience; /* runs while a waiter has a timeout */
-	unsigned turn;         /* round-robin counter for choosing replicas */
+	struct map by_id;        /* id -> struct peer */
+	struct list waiting;     /* struct peer_set_wait */
+	struct timer wait_timer; /* runs while a waiter has a timeout */
+	unsigned round_robin;    /* round-robin counter for choosing replicas */
 };
 
 /* `env` must stay valid. */
@@ -50,11 +50,11 @@ struct peer_set_wait {
 		     const struct err *err);
 };
 
-/* A `patience_ms` of 0 means no timeout. */
+/* A `timeout_ms` of 0 means no timeout. */
 void peer_set_wait(struct peer_set *s, struct peer_set_wait *wait,
-		   uint64_t patience_ms);
+		   uint64_t timeout_ms);
 /* Completes all waits with this result. */
-void peer_set_go_on(struct peer_set *s, int code, const struct err *err);
+void peer_set_end_waits(struct peer_set *s, int code, const struct err *err);
 
 /* Returns NULL if no worker with this id has ever been in the set. */
 struct peer *peer_set_get(const struct peer_set *s, uint32_t id);
@@ -72,13 +72,13 @@ struct peer *peer_set_choose(const struct peer_set *s, struct block_id block,
  * Chooses among the replicas of a block: the one on this host, or else the less
  * busy of two.  Returns NULL if no replica is known or none is reachable.
  */
-struct peer *peer_set_choose_copy(struct peer_set *s, struct block_id block);
+struct peer *peer_set_choose_replica(struct peer_set *s, struct block_id block);
 /* Lists up to `max` live, reachable workers that may have the block: its home
  * worker, then known replicas, then the home worker's substitutes. */
-unsigned peer_set_who_has(const struct peer_set *s, struct block_id block,
-			  struct peer **out, unsigned max);
-/* Chooses the worker for a hedged read: the first of peer_set_who_has() that is
- * neither in `asked` nor suspect.  Returns NULL if there is none. */
+unsigned peer_set_candidates(const struct peer_set *s, struct block_id block,
+			     struct peer **out, unsigned max);
+/* Chooses the worker for a hedged read: the first of peer_set_candidates() that
+ * is neither in `asked` nor suspect.  Returns NULL if there is none. */
 struct peer *peer_set_choose_hedge(const struct peer_set *s,
 				   struct block_id block, const uint32_t *asked,
 				   unsigned n_asked);
@@ -86,8 +86,9 @@ struct peer *peer_set_choose_hedge(const struct peer_set *s,
  * replicas if the worker is the home worker, or only the worker itself if it
  * relays the block.  `waits` is the length of its read queue.  `has` is false
  * if it does not have the block. */
-void peer_set_told(struct peer_set *s, struct block_id block, uint32_t worker,
-		   const schema_u32_array *copies, unsigned waits, bool has);
+void peer_set_record_hints(struct peer_set *s, struct block_id block,
+			   uint32_t worker, const schema_u32_array *copies,
+			   unsigned waits, bool has);
 /* Returns a live, reachable worker on the host of `address`, or 0. */
 uint32_t peer_set_beside(const struct peer_set *s, const char *address);
 /* The block's home worker before the last change of the set.  Returns 0 if that

@@ -24,4 +24,4 @@ struct lanes_meter {
 /* Records that `bytes` arrived on one of `n` connections.  Returns the number
  * of connections to use.  `most` is the number that the server accepts. */
 unsigned lanes_wanted(struct lanes_meter *m, uint64_t now_ms, size_t bytes,
-		      unsigned n, unsigned most);
+		      unsigned n, unsigned max);

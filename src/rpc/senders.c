@@ -14,7 +14,7 @@
 
 struct senders {
 	struct loop *loop;
-	unsigned most, busy_percent;
+	unsigned max, busy_percent;
 	bool closed;
 	unsigned jobs; /* in progress on sender threads */
 
@@ -30,13 +30,13 @@ struct senders {
 	} at[];
 };
 
-struct senders *senders_new(struct loop *loop, unsigned most,
+struct senders *senders_new(struct loop *loop, unsigned max,
 			    unsigned busy_percent)
 {
-	struct senders *s = mem_alloc(sizeof(*s) + most * sizeof(s->at[0]));
+	struct senders *s = mem_alloc(sizeof(*s) + max * sizeof(s->at[0]));
 
 	s->loop = loop;
-	s->most = most;
+	s->max = max;
 	s->busy_percent = busy_percent;
 	return s;
 }
@@ -73,7 +73,7 @@ static bool choose_sender(struct senders *s, unsigned *best)
 	for (i = 1; i < s->n; i++)
 		if (s->at[i].jobs < s->at[*best].jobs)
 			*best = i;
-	if (s->n < s->most && (!s->n || s->at[*best].jobs) &&
+	if (s->n < s->max && (!s->n || s->at[*best].jobs) &&
 	    !workpool_new(&s->at[s->n].thread, "send", 1)) {
 		/* It must not preempt the loop that gives it work. */
 		workpool_set_background(s->at[s->n].thread);

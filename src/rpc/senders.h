@@ -28,7 +28,7 @@ struct send_job {
 	struct task task;
 };
 
-struct senders *senders_new(struct loop *loop, unsigned most,
+struct senders *senders_new(struct loop *loop, unsigned max,
 			    unsigned busy_percent);
 /* Joins the threads.  Remaining jobs complete on the loop, with -ECANCELED if
  * they had not started. */

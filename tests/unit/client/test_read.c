@@ -614,7 +614,7 @@ static void what_a_copy_lacks_is_read_at_home(void **state ATTR_UNUSED)
 	for (i = 0; i < 3; i++)
 		f.fake.worker[i].lacks = f.fake.worker[i].id == other;
 	peer_set_get(set, home)->live = false; /* so the copy is asked */
-	peer_set_told(set, block, home, &copies, 0, true);
+	peer_set_record_hints(set, block, home, &copies, 0, true);
 	read_and_compare(5, 0, 10, 10);
 	assert_int_equal(fake_reads(&f.fake), 3);
 	read_and_compare(5, 0, 10, 10); /* not asked again */

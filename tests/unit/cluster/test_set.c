@@ -19,7 +19,7 @@ static struct fixture {
 	int waited, code;
 } f;
 
-static void on_turned(struct peer *p ATTR_UNUSED)
+static void on_health_changed(struct peer *p ATTR_UNUSED)
 {
 }
 
@@ -41,7 +41,7 @@ static int setup(void **state ATTR_UNUSED)
 	f.env = (struct peer_env){ .loop = f.loop,
 				   .identity = &f.me,
 				   .host = "here",
-				   .turned = on_turned };
+				   .health_changed = on_health_changed };
 	peer_set_init(&f.set, &f.env);
 	f.addresses[0] = (schema_str){ "unix:/w", 7 };
 	f.addresses[1] = (schema_str){ "w:1", 3 };
@@ -156,7 +156,7 @@ static unsigned chosen(struct block_id block, uint32_t worker, unsigned times)
 	unsigned n = 0;
 
 	while (times--)
-		n += peer_set_choose_copy(&f.set, block)->id == worker;
+		n += peer_set_choose_replica(&f.set, block)->id == worker;
 	return n;
 }
 
@@ -170,28 +170,29 @@ static void copies_share_what_is_asked(void **state ATTR_UNUSED)
 	home = placement_home(&f.set.live, block);
 	a = ids[0] = home % N + 1;
 	b = ids[1] = a % N + 1;
-	assert_null(peer_set_choose_copy(&f.set, block));
-	peer_set_told(&f.set, block, a, &copies, 0, true); /* not the home */
-	assert_null(peer_set_choose_copy(&f.set, block));
-	peer_set_told(&f.set, block, home, &copies, 0, true);
-	assert_null(peer_set_choose_copy(&f.set, other));
+	assert_null(peer_set_choose_replica(&f.set, block));
+	peer_set_record_hints(&f.set, block, a, &copies, 0,
+			      true); /* not the home */
+	assert_null(peer_set_choose_replica(&f.set, block));
+	peer_set_record_hints(&f.set, block, home, &copies, 0, true);
+	assert_null(peer_set_choose_replica(&f.set, other));
 	assert_in_range(chosen(block, home, 300), 80, 120);
 	assert_in_range(chosen(block, a, 300), 80, 120);
 
 	/* Who is busier gets less, the busiest nothing. */
-	peer_set_told(&f.set, block, home, &copies, 9, true);
-	peer_set_told(&f.set, block, a, &copies, 5, true);
+	peer_set_record_hints(&f.set, block, home, &copies, 9, true);
+	peer_set_record_hints(&f.set, block, a, &copies, 5, true);
 	assert_int_equal(chosen(block, home, 300), 0);
 	assert_in_range(chosen(block, a, 300), 80, 120);
 	sim_run(f.loop, 1100);
 	assert_in_range(chosen(block, home, 300), 80, 120);
 
-	peer_set_told(&f.set, block, a, &copies, 0, false);
+	peer_set_record_hints(&f.set, block, a, &copies, 0, false);
 	assert_int_equal(chosen(block, a, 300), 0);
 	peer_set_get(&f.set, home)->away = true;
 	assert_int_equal(chosen(block, b, 300), 300);
 	sim_run(f.loop, 10000); /* nobody has said it again */
-	assert_null(peer_set_choose_copy(&f.set, block));
+	assert_null(peer_set_choose_replica(&f.set, block));
 }
 
 static void a_copy_on_this_host_is_asked(void **state ATTR_UNUSED)
@@ -206,7 +207,7 @@ static void a_copy_on_this_host_is_asked(void **state ATTR_UNUSED)
 	f.infos[local - 1].host = (schema_str){ "here", 4 };
 	learn(2, 0);
 	copies = (schema_u32_array){ &local, 1 };
-	peer_set_told(&f.set, block, home, &copies, 0, true);
+	peer_set_record_hints(&f.set, block, home, &copies, 0, true);
 	assert_int_equal(chosen(block, local, 10), 10);
 }
 
@@ -219,13 +220,13 @@ static void who_has_a_block_is_its_home_then_copies(void **state ATTR_UNUSED)
 
 	learn(1, 0);
 	assert_int_equal(placement_order(&f.set.live, block, order, N), N);
-	peer_set_told(&f.set, block, order[0], &copies, 0, true);
-	assert_int_equal(peer_set_who_has(&f.set, block, out, N), N);
+	peer_set_record_hints(&f.set, block, order[0], &copies, 0, true);
+	assert_int_equal(peer_set_candidates(&f.set, block, out, N), N);
 	assert_int_equal(out[0]->id, order[0]);
 	assert_int_equal(out[1]->id, order[2]);
 	assert_int_equal(out[2]->id, order[1]);
 	out[0]->away = true;
-	assert_int_equal(peer_set_who_has(&f.set, block, out, 1), 1);
+	assert_int_equal(peer_set_candidates(&f.set, block, out, 1), 1);
 	assert_int_equal(out[0]->id, order[2]);
 }
 
@@ -250,13 +251,13 @@ static void a_set_is_waited_for_as_long_as_one_likes(void **state ATTR_UNUSED)
 	assert_int_equal(f.code, -ETIMEDOUT);
 	sim_run(f.loop, 100000);
 	assert_int_equal(f.waited, 1);
-	peer_set_go_on(&f.set, 0, NULL);
+	peer_set_end_waits(&f.set, 0, NULL);
 	assert_int_equal(f.waited, 2);
 	assert_int_equal(f.code, 0);
 	peer_set_wait(&f.set, &short_wait, 1000);
 	list_remove(&short_wait.link);
 	sim_run(f.loop, 2000);
-	peer_set_go_on(&f.set, 0, NULL);
+	peer_set_end_waits(&f.set, 0, NULL);
 	assert_int_equal(f.waited, 2);
 }
 
