@@ -57,8 +57,7 @@ struct draft {
 	struct list calls;
 	uint64_t frozen; /* edits up to this one may have been sent */
 	enum draft_goal want;
-	int failed; /* an error that stops sending until the owner receives it
-		     */
+	int failed;           /* stops sending until the owner receives it */
 	uint32_t copy_target; /* the worker making a replica, or 0 */
 	uint32_t excluded[DRAFT_EXCLUDED_MAX]; /* workers that have failed */
 	unsigned n_excluded, restarts;

@@ -37,8 +37,7 @@ enum {
 struct key_state {
 	uint64_t changed;        /* replies before this position are invalid */
 	uint64_t by_others;      /* the same, ignoring this session's changes */
-	uint64_t invalidated_ms; /* replies received up to this time are invalid
-				  */
+	uint64_t invalidated_ms; /* earlier replies are invalid */
 	uint64_t ttl_until_ms;   /* when the last kernel TTL expires */
 	uint64_t contended_until_ms; /* only for the key of a listing */
 };

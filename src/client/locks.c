@@ -394,8 +394,7 @@ static void on_locks_set(struct cluster_call *call, int code, const void *reply)
 	if (op->released && code == -ENOLCK) {
 		end_op(op, -EIO);
 	} else if (code == -ESTALE || op->session != current(l)->session) {
-		return; /* The operation is queued again, and will be retried.
-			 */
+		return; /* It is queued again, and will be retried. */
 	} else if (code) {
 		resend_table(l);
 		end_op(op, unlocks(op) ? 0 : code);

@@ -135,8 +135,7 @@ static void apply_commit_reply(struct writer *w, const struct commit_reply *r)
 	s->diverged = i.merged;
 	if (i.edit < s->last) { /* The commit was resent after further edits. */
 		s->baseless &= i.length != 0; /* An empty base is not needed. */
-		/* Only appends are known to lie after the new committed length.
-		 */
+		/* Only appends are sure to follow the committed length. */
 		if (!state_only_appends(s))
 			state_set_edit_pattern(s, EDITS_OVERWRITE);
 		save(w);
@@ -178,8 +177,7 @@ static void on_committed(struct cluster_call *call, int code, const void *reply)
 		if (code == ERR_CHANGED &&
 		    state_first_commit(&w->draft.s) == FIRST_COMMIT_CREATES)
 			state_set_first_commit(&w->draft.s, FIRST_COMMIT_DONE);
-		/* The other host's commit decides when the file is persisted.
-		 */
+		/* The other host's commit now controls write-back. */
 		if (code == ERR_CHANGED && !state_has_edits(&w->draft.s))
 			w->draft.s.last_commit = LAST_BACKGROUND;
 		save(w);

@@ -1,4 +1,7 @@
-/* A client of the simulation of writing, and what it does. */
+/*
+ * A client in the write simulation (writing.h).  It randomly creates, writes,
+ * renames and removes its own files, and reads the files of all clients.
+ */
 
 #include <errno.h>
 #include <inttypes.h>
@@ -29,7 +32,7 @@ static struct name *name_new(struct author *a)
 	struct name *n = mem_alloc(sizeof(*n));
 
 	if (sim->n_names == NAMES_MAX)
-		fail("more names than thought");
+		fail("too many names: raise NAMES_MAX");
 	snprintf(n->path, sizeof(n->path), "/data/%u/%u", a->number,
 		 sim->n_names);
 	return sim->names[sim->n_names++] = n;
@@ -167,7 +170,7 @@ static void on_created(struct cluster_call *call, int code, const void *reply)
 	}
 	name_has_become(a->name, r->attr.ino ? r->attr.ino : r->attr.id,
 			r->attr.id);
-	/* The answer to a retry may have no plan. */
+	/* The reply to a retry may have no write plan. */
 	if (r->plan.durable)
 		write_begin(a, &r->attr, &r->plan);
 	else
@@ -185,7 +188,7 @@ static void on_planned(struct cluster_call *call, int code, const void *reply)
 		write_begin(a, &r->attr, &r->plan);
 }
 
-/* Or renamed, over `other`. */
+/* Also called after a rename onto `other`. */
 static void on_removed(struct cluster_call *call, int code,
 		       const void *reply ATTR_UNUSED)
 {
@@ -267,12 +270,12 @@ static void on_read(struct client_read *read, ssize_t n)
 
 	trace((uint64_t)n);
 	if (n < 0 && a->sim->calm)
-		fail("author %u cannot read what it has open, %" PRIu64
+		fail("author %u cannot read its open file %" PRIu64
 		     ": code %zd: %s",
 		     a->number, read->id, n, read->err.msg);
 	if (n >= 0 && ((uint64_t)n != a->expected.length ||
 		       memcmp(read->buf, a->expected.bytes, (size_t)n) != 0))
-		fail("author %u has read other bytes than those of %" PRIu64,
+		fail("author %u has read wrong data from version %" PRIu64,
 		     a->number, read->id);
 	a->sim->old_reads += n >= 0 && !is_present(a->sim, read->id);
 	free(read->buf);
@@ -326,7 +329,7 @@ static void open_next(struct timer *t)
 	client_open(a->client, &a->open, on_opened);
 }
 
-/* ---- the ends ---- */
+/* ---- starting and stopping ---- */
 
 void author_start(struct author *a)
 {
@@ -338,7 +341,7 @@ void author_start(struct author *a)
 	};
 	unsigned i;
 
-	/* The last one has no worker on its host. */
+	/* The last client has no worker on its host. */
 	snprintf(host, sizeof(host), "host%u", a->number + 1);
 	a->loop = sim_new_beside(a->sim->near);
 	sim_net_join(a->sim->net, a->loop);

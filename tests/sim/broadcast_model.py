@@ -1,9 +1,10 @@
 #!/usr/bin/python3
-"""Hosts read one file together: whom shall each ask for a range?
+"""Models many hosts reading one file at once, to compare broadcast topologies.
 
-Every host sends and receives at the same rate.  A host asks for one range after
-the other, in parts, and passes a part on when it is here.  Prints how long it
-takes until the last host has the file, one host alone being 1.
+Every host sends and receives at the same rate.  A host requests one range after
+another, in parts, and forwards each part as soon as it has arrived.  For each
+topology, prints the time until the last host has the file, relative to the time
+that a single host would need.
 """
 
 import heapq
@@ -14,7 +15,8 @@ MIB = 1 << 20
 RATE = 2.5e6
 FILE, RANGE = 32 * MIB, 4 * MIB
 
-# Of those who were sent the range, the home first, whom the next one asks.
+# Chooses the source of a range from the hosts that have already requested it.
+# The first of these is the home worker.
 WHOM = {
     "the home": lambda sent, chance: sent[0],
     "a binary tree": lambda sent, chance: sent[(len(sent) - 1) // 2],
@@ -26,8 +28,8 @@ WHOM = {
 def last_has_it(hosts, whom, part):
     chance, number = random.Random(1), itertools.count()
     parts, took = RANGE // part, part / RATE
-    sends, gets = [0.0] * hosts, [0.0] * hosts  # until then
-    # Host 0 is the home, and gets the file from the storage.
+    sends, gets = [0.0] * hosts, [0.0] * hosts  # busy until then
+    # Host 0 is the home worker, and reads the file from the storage.
     here = {(0, at): (at + 1) * took for at in range(FILE // part)}
     sent = [[0] for _ in range(FILE // RANGE)]
     waiting, events, end = {}, [], 0

@@ -1,5 +1,9 @@
-/* Stands where messages come in and commands are applied (--wrap), in all
- * masters at once. */
+/*
+ * Checks invariants across all masters of the quorum simulation (masters.h):
+ * one leader per term, and the same commands applied once each with the same
+ * result. It intercepts raft messages and applied commands with the linker's
+ * --wrap.
+ */
 
 #include <inttypes.h>
 #include <string.h>
@@ -13,8 +17,8 @@
 
 #define TERMS 4096
 
-/* What some master has applied first, by how many commands were before it; all
- * others must do the same. */
+/* A command as the first master applied it, indexed by its position.  All other
+ * masters must get the same result. */
 struct command {
 	uint64_t client, sequence, digest;
 	int code;
@@ -22,15 +26,15 @@ struct command {
 
 static struct command *commands;
 static uint64_t n_commands, room, again, lost;
-static raft_id leaders[TERMS]; /* of the terms */
+static raft_id leaders[TERMS]; /* by term */
 static unsigned loss;
 
-void watch_lose(unsigned per_million)
+void raft_drop_messages(unsigned per_million)
 {
 	loss = per_million;
 }
 
-void watch_describe(void)
+void invariants_describe(void)
 {
 	log_info("watched",
 		 "commands=%" PRIu64 " applied_again=%" PRIu64
@@ -38,7 +42,7 @@ void watch_describe(void)
 		 n_commands, again, lost);
 }
 
-/* ---- one leader a term ---- */
+/* ---- one leader per term ---- */
 
 void __real_journal_receive(struct journal *j, struct raft_message *m);
 void __wrap_journal_receive(struct journal *j, struct raft_message *m);
@@ -72,7 +76,7 @@ void __wrap_namespace_apply(struct namespace *ns,
 			    const struct journal_record *r,
 			    struct namespace_result *res);
 
-/* What commands of clients change here. */
+/* A digest of the mounts, which is all that the clients change here. */
 static uint64_t mounts_digest(const struct namespace *ns)
 {
 	struct mount_view v = { 0 };
@@ -104,7 +108,7 @@ static void compare(const struct command *mine, uint64_t at)
 		     " here and %" PRIx64 "/%" PRIu64 " there",
 		     at, mine->client, mine->sequence, c->client, c->sequence);
 	if (c->digest != mine->digest || c->code != mine->code)
-		fail("after command %" PRIu64 " there are two trees", at);
+		fail("after command %" PRIu64 " the namespaces differ", at);
 }
 
 void __wrap_namespace_apply(struct namespace *ns,

@@ -1,3 +1,9 @@
+/*
+ * Runs one seed of the quorum simulation (masters.h): starts masters and
+ * clients, restarts crashed masters, and finally checks that all masters
+ * converge.
+ */
+
 #include "sim/masters.h"
 
 #include <inttypes.h>
@@ -15,9 +21,9 @@
 
 #define STEPS     300
 #define STEP_MS   100
-#define AGREE_MS  60000 /* all must, when nothing fails any more */
-#define DOWN_MS   3000  /* who falls is down so long at most */
-#define A_LIFE    100   /* ids of two lives of a slot differ by so much */
+#define AGREE_MS  60000 /* to converge after the last fault */
+#define DOWN_MS   3000  /* the longest downtime after a crash */
+#define ID_STEP   100   /* added to a slot's id for each new disk */
 #define SETTLE_MS 1000
 
 /* ---- clients ---- */
@@ -67,7 +73,7 @@ static void slot_start(struct masters_sim *sim, unsigned i)
 	m->near = sim->near;
 	m->key = sim->key;
 	m->member = i + 1;
-	m->id = i + 1 + (raft_id)slot->life * A_LIFE;
+	m->id = i + 1 + (raft_id)slot->life * ID_STEP;
 	m->joins = i > 0 || slot->life > 0;
 	m->checkpoint_bytes = sim->checkpoint_bytes;
 	sim_disk_lies(m->disk, lie);
@@ -95,7 +101,7 @@ void slot_crash(struct masters_sim *sim, unsigned i, bool in_order)
 		return;
 	if (slot->paused) {
 		slot_pause(sim, i, false);
-		sim_run(sim->near, 1); /* it has the time of now again */
+		sim_run(sim->near, 1); /* let its clock catch up */
 	}
 	slot->master.torn = (unsigned)random_below(3);
 	if (in_order && !slot->master.broken)
@@ -104,7 +110,7 @@ void slot_crash(struct masters_sim *sim, unsigned i, bool in_order)
 		sim_master_crash(&slot->master);
 	slot->up_ms = loop_now_ms(sim->near) +
 		      (sim->calm ? 0 : random_below(DOWN_MS));
-	sim->falls++;
+	sim->crashes++;
 }
 
 static struct journal *journal_of(const struct masters_sim *sim, unsigned i)
@@ -129,9 +135,9 @@ unsigned masters_leader(const struct masters_sim *sim)
 	return found;
 }
 
-/* What those who look after the machines do: who fell is started again, who was
- * removed is replaced, who is new becomes a member. */
-static void tend(struct masters_sim *sim)
+/* Acts as the operator: restarts crashed masters, replaces removed ones, and
+ * adds new ones to the quorum. */
+static void act_as_operator(struct masters_sim *sim)
 {
 	struct slot *slot;
 	unsigned i;
@@ -157,7 +163,7 @@ static void tend(struct masters_sim *sim)
 	}
 }
 
-/* ---- the end ---- */
+/* ---- convergence ---- */
 
 static unsigned voters(struct journal *j)
 {
@@ -169,7 +175,7 @@ static unsigned voters(struct journal *j)
 	return n;
 }
 
-/* Why not, or NULL. */
+/* Returns why the masters have not converged, or NULL if they have. */
 static const char *disagreement(const struct masters_sim *sim)
 {
 	const unsigned leader = masters_leader(sim);
@@ -177,7 +183,7 @@ static const char *disagreement(const struct masters_sim *sim)
 	unsigned i;
 
 	if (leader == SLOTS)
-		return "nobody leads";
+		return "there is no leader";
 	first = journal_of(sim, leader);
 	if (sim->changer.what != CHANGE_NOTHING)
 		return "a change of members is under way";
@@ -191,12 +197,12 @@ static const char *disagreement(const struct masters_sim *sim)
 			return "a master does not vote";
 		if ((i == leader) !=
 		    (sim->slots[i].master.master->term != NULL))
-			return "who leads does not serve, or others do";
+			return "the leader is not serving, or a follower is";
 		if (raft_last_applied(&j->raft) !=
 		    raft_last_applied(&first->raft))
 			return "a master lags behind";
 		if (namespace_digest(j->ns) != namespace_digest(first->ns))
-			return "there are two trees";
+			return "the namespaces differ";
 	}
 	return NULL;
 }
@@ -216,12 +222,12 @@ static void step(struct masters_sim *sim, uint64_t ms)
 	unsigned i;
 
 	sim_run(sim->near, ms);
-	tend(sim);
+	act_as_operator(sim);
 	for (i = 0; i < N_WRITERS; i++)
-		writer_check(&sim->writers[i]);
+		mount_client_check(&sim->writers[i]);
 }
 
-/* Everybody ends what they do, and all masters get to the same tree. */
+/* Stops the clients, and waits until all masters have the same namespace. */
 static void agree(struct masters_sim *sim)
 {
 	const uint64_t until_ms = loop_now_ms(sim->near) + AGREE_MS;
@@ -263,7 +269,7 @@ static void start(struct masters_sim *sim)
 	for (i = 0; i < N_WRITERS; i++) {
 		sim->writers[i].sim = sim;
 		sim->writers[i].number = i + 1;
-		writer_start(&sim->writers[i]);
+		mount_client_start(&sim->writers[i]);
 	}
 }
 
@@ -272,7 +278,7 @@ static void stop(struct masters_sim *sim)
 	unsigned i;
 
 	for (i = 0; i < N_WRITERS; i++)
-		writer_close(&sim->writers[i]);
+		mount_client_close(&sim->writers[i]);
 	changer_close(&sim->changer);
 	for (i = 0; i < sim->n; i++) {
 		sim_master_stop(&sim->slots[i].master);
@@ -298,8 +304,9 @@ static void describe(struct masters_sim *sim)
 	log_info("simulated",
 		 "masters=%u operations=%" PRIu64 " term=%" PRIu64
 		 " changes=%u falls=%u",
-		 sim->n, done, journal_term(j), sim->changer.done, sim->falls);
-	watch_describe();
+		 sim->n, done, journal_term(j), sim->changer.done,
+		 sim->crashes);
+	invariants_describe();
 }
 
 void masters_run(uint64_t seed)
@@ -313,7 +320,7 @@ void masters_run(uint64_t seed)
 	sim->checkpoint_bytes = seed % 2 ? 4096 : 0;
 	start(sim);
 	for (i = 0; i < N_WRITERS; i++)
-		writer_go(&sim->writers[i]);
+		mount_client_go(&sim->writers[i]);
 	for (i = 0; i < STEPS; i++) {
 		step(sim, random_below(2 * STEP_MS));
 		masters_faults(sim);

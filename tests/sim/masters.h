@@ -1,11 +1,11 @@
 /*
- * The simulation of a quorum: three or five masters and those that ask them, in
- * one thread, over a net and disks that are simulated, on one clock.  All that
- * happens follows from the seed.
+ * A deterministic simulation of a quorum: three or five masters and their
+ * clients run in one thread, with a simulated network, disks and clock.  The
+ * seed determines everything that happens.
  *
- * What must hold: one leader a term, the same tree after the same commands,
- * every command applied once, and answers that one master could have given
- * (lib/history.h).  What does not hold ends the process by fail().
+ * It checks that each term has one leader, that the same commands produce the
+ * same namespace, that each command is applied once, and that the replies are
+ * linearizable (lib/history.h).  A violation ends the process through fail().
  */
 #pragma once
 
@@ -20,10 +20,10 @@
 
 struct masters_sim;
 
-/* writer.c: a client that mounts, changes, unmounts and looks, and writes down
- * what it was told. */
+/* mount_client.c: a client that mounts, updates, unmounts and lists, and
+ * records the replies. */
 
-struct writer {
+struct mount_client {
 	struct masters_sim *sim;
 	unsigned number; /* from 1 */
 	struct loop *loop;
@@ -35,18 +35,19 @@ struct writer {
 	/* the operation */
 	struct cluster_call call;
 	struct history_op op;
-	unsigned key; /* what it is about */
+	unsigned key; /* the path that it uses */
 };
 
-void writer_start(struct writer *w);
-void writer_go(struct writer *w); /* until `stopping`, then it gets idle */
-void writer_close(struct writer *w);
-/* Fails if it has been at one thing for too long. */
-void writer_check(const struct writer *w);
-/* Whether all that was written down can be so. */
+void mount_client_start(struct mount_client *w);
+void mount_client_go(
+	struct mount_client *w); /* until `stopping`; then it is idle */
+void mount_client_close(struct mount_client *w);
+/* Fails if an operation has been in progress for too long. */
+void mount_client_check(const struct mount_client *w);
+/* Fails unless the recorded history is linearizable. */
 void records_check(struct masters_sim *sim);
 
-/* changer.c: who changes the quorum, one thing at a time. */
+/* membership.c: a client that changes the quorum, one change at a time. */
 
 enum changer_what { CHANGE_NOTHING, CHANGE_ADD, CHANGE_REMOVE, HAND_OVER };
 
@@ -56,14 +57,14 @@ struct changer {
 	struct client *client;
 	struct cluster_call call;
 	struct timer timer;
-	enum changer_what what; /* is under way */
+	enum changer_what what; /* the change in progress */
 	unsigned slot;
 	uint64_t began_ms;
 	unsigned done;
 };
 
 void changer_start(struct changer *c);
-/* Unless something is under way. */
+/* Does nothing while another change is in progress. */
 void changer_begin(struct changer *c, enum changer_what what, unsigned slot);
 void changer_close(struct changer *c);
 
@@ -72,52 +73,52 @@ void changer_close(struct changer *c);
 /* A machine for a master. */
 struct slot {
 	struct sim_master master;
-	bool added;     /* it was one */
-	bool retired;   /* it was removed: another comes with an empty disk */
-	bool paused;    /* like by SIGSTOP */
-	unsigned life;  /* of its disk */
-	uint64_t up_ms; /* when who fell rises again */
+	bool added;     /* it has been added to the quorum */
+	bool retired;   /* removed; to be replaced with an empty disk */
+	bool paused;    /* as by SIGSTOP */
+	unsigned life;  /* how often its disk was replaced */
+	uint64_t up_ms; /* when a crashed master restarts */
 };
 
 struct masters_sim {
 	uint64_t seed;
-	unsigned n; /* masters that there should be */
+	unsigned n; /* the intended number of masters */
 	struct sim_net *net;
-	struct loop *near; /* nobody's, for the clock */
+	struct loop *near; /* of no process; provides the clock */
 	uint8_t key[32];
 	struct fake_ufs *storage[2];
 	struct slot slots[SLOTS];
-	struct writer writers[N_WRITERS];
+	struct mount_client writers[N_WRITERS];
 	struct changer changer;
 	uint64_t checkpoint_bytes;
-	bool calm; /* nothing fails any more */
-	unsigned falls;
+	bool calm; /* no more faults are injected */
+	unsigned crashes;
 };
 
 /* Runs a seed from beginning to end. */
 void masters_run(uint64_t seed);
-/* From now on; to see that it is found. */
+/* Makes the disks faulty, to test that the simulation detects it. */
 void masters_disks_lie(enum sim_disk_lie lie);
-/* A client that knows all addresses, on the net. */
+/* Creates a client that is configured with all addresses. */
 struct client *masters_client(struct masters_sim *sim, struct loop *l,
 			      uint64_t wait_ms);
 void masters_client_close(struct masters_sim *sim, struct loop *l,
 			  struct client *c);
-/* Which leads, in the newest term; SLOTS: none. */
+/* The slot of the leader with the newest term, or SLOTS if there is none. */
 unsigned masters_leader(const struct masters_sim *sim);
-/* A master falls, for a while. */
+/* Stops or crashes a master.  It restarts after a random delay. */
 void slot_crash(struct masters_sim *sim, unsigned i, bool in_order);
 void slot_pause(struct masters_sim *sim, unsigned i, bool paused);
 
 /* masters_faults.c */
 
-/* Something goes wrong, perhaps; called now and then. */
+/* May inject a random fault.  Called periodically. */
 void masters_faults(struct masters_sim *sim);
-/* Everything is repaired and runs. */
+/* Ends all faults. */
 void masters_repair(struct masters_sim *sim);
 
-/* watch.c: looks at every message and every command that is applied. */
+/* invariants.c: checks every raft message and every applied command. */
 
-/* Messages that get lost, of a million. */
-void watch_lose(unsigned per_million);
-void watch_describe(void);
+/* Sets how many raft messages per million are dropped. */
+void raft_drop_messages(unsigned per_million);
+void invariants_describe(void);

@@ -1,3 +1,9 @@
+/*
+ * Injects random faults into the quorum simulation (masters.h): partitions,
+ * lost messages, slow and failing disks, pauses, crashes and membership
+ * changes.
+ */
+
 #include <inttypes.h>
 
 #include "lib/sim.h"
@@ -6,9 +12,9 @@
 #define LOG_MODULE "sim"
 #include "runtime/log.h"
 
-/* What a seed does, for who replays it. */
-static void tell(const struct masters_sim *sim, const char *what,
-		 unsigned which)
+/* Logs a fault, to help with replaying a seed. */
+static void log_fault(const struct masters_sim *sim, const char *what,
+		      unsigned which)
 {
 	log_info("fault", "at_ms=%" PRIu64 " what=\"%s\" master=%u",
 		 loop_now_ms(sim->near), what, which + 1);
@@ -23,7 +29,7 @@ static unsigned some_master(struct masters_sim *sim)
 		       : (unsigned)random_below(sim->n);
 }
 
-static void net_weather(struct masters_sim *sim)
+static void randomize_network(struct masters_sim *sim)
 {
 	struct sim_net_faults f = { .min_ms = 0, .max_ms = 2 };
 
@@ -32,7 +38,8 @@ static void net_weather(struct masters_sim *sim)
 	if (random_once_in(3))
 		f.cut_per_million = (unsigned)random_below(20000);
 	sim_net_set(sim->net, &f);
-	watch_lose(random_once_in(2) ? (unsigned)random_below(200000) : 0);
+	raft_drop_messages(random_once_in(2) ? (unsigned)random_below(200000)
+					     : 0);
 }
 
 static void part(struct masters_sim *sim, struct loop *a, struct loop *b,
@@ -48,7 +55,7 @@ static void part(struct masters_sim *sim, struct loop *a, struct loop *b,
 		sim_net_part_way(sim->net, b, a, parted);
 }
 
-/* A master without the others; clients may still reach it. */
+/* Cuts a master off from the other masters, and optionally from the clients. */
 static void isolate(struct masters_sim *sim, unsigned which, bool clients)
 {
 	struct loop *l = sim->slots[which].master.loop;
@@ -74,7 +81,7 @@ static void rejoin_all(struct masters_sim *sim)
 	}
 }
 
-static void disk_weather(struct masters_sim *sim, unsigned which)
+static void randomize_disk(struct masters_sim *sim, unsigned which)
 {
 	struct sim_disk *d = sim->slots[which].master.disk;
 
@@ -87,7 +94,7 @@ static void disk_weather(struct masters_sim *sim, unsigned which)
 		sim_disk_fail_checkpoints(d, 1);
 }
 
-static void all_fall(struct masters_sim *sim)
+static void crash_all(struct masters_sim *sim)
 {
 	unsigned i;
 
@@ -103,22 +110,22 @@ static void wake_all(struct masters_sim *sim)
 		slot_pause(sim, i, false);
 }
 
-/* A change of members is asked for; or another fault that is rare. */
+/* A crash of all masters, a removal, or a leadership transfer. */
 static void rare_fault(struct masters_sim *sim, unsigned which)
 {
 	switch (random_below(8)) {
 	case 0:
-		tell(sim, "all crash", 0);
-		all_fall(sim);
+		log_fault(sim, "all crash", 0);
+		crash_all(sim);
 		break;
 	case 1:
 	case 2:
 	case 3:
-		tell(sim, "is to be removed", which);
+		log_fault(sim, "removal requested", which);
 		changer_begin(&sim->changer, CHANGE_REMOVE, which);
 		break;
 	default:
-		tell(sim, "is to lead", which);
+		log_fault(sim, "leadership transfer requested", which);
 		changer_begin(&sim->changer, HAND_OVER, which);
 	}
 }
@@ -130,28 +137,29 @@ void masters_faults(struct masters_sim *sim)
 	const bool twice = random_once_in(2);
 
 	if (what < 5) {
-		net_weather(sim);
+		randomize_network(sim);
 	} else if (what < 8) {
-		tell(sim, twice ? "alone" : "without masters", which);
+		log_fault(sim, twice ? "isolated" : "cut off from masters",
+			  which);
 		isolate(sim, which, twice);
 	} else if (what < 11) {
-		tell(sim, "without one other", which);
+		log_fault(sim, "cut off from one master", which);
 		part(sim, sim->slots[which].master.loop,
 		     sim->slots[random_below(sim->n)].master.loop, true);
 	} else if (what < 19) {
-		tell(sim, "all together again", 0);
+		log_fault(sim, "partitions healed", 0);
 		rejoin_all(sim);
 	} else if (what < 22) {
-		tell(sim, "paused", which);
+		log_fault(sim, "paused", which);
 		slot_pause(sim, which, true);
 	} else if (what < 30) {
-		tell(sim, "none paused", 0);
+		log_fault(sim, "none paused", 0);
 		wake_all(sim);
 	} else if (what < 34) {
-		tell(sim, twice ? "stops" : "crashes", which);
+		log_fault(sim, twice ? "stops" : "crashes", which);
 		slot_crash(sim, which, twice);
 	} else if (what < 38) {
-		disk_weather(sim, which);
+		randomize_disk(sim, which);
 	} else if (what < 43) {
 		rare_fault(sim, which);
 	}
@@ -164,7 +172,7 @@ void masters_repair(struct masters_sim *sim)
 	unsigned i;
 
 	sim_net_set(sim->net, &fair);
-	watch_lose(0);
+	raft_drop_messages(0);
 	rejoin_all(sim);
 	wake_all(sim);
 	for (i = 0; i < sim->n; i++) {

@@ -1,11 +1,16 @@
+/*
+ * The client that adds and removes masters and transfers leadership in the
+ * quorum simulation (masters.h).
+ */
+
 #include <errno.h>
 
 #include "lib/sim.h"
 #include "sim/masters.h"
 
-#define WAIT_MS     5000
-#define PATIENCE_MS 60000
-#define RETRY_MS    200
+#define WAIT_MS  5000
+#define HANG_MS  60000
+#define RETRY_MS 200
 
 static void ask(struct changer *c);
 
@@ -14,7 +19,7 @@ static void on_retry(struct timer *t)
 	ask(container_of(t, struct changer, timer));
 }
 
-/* What is not known to be done is asked for again, but for what was refused. */
+/* Retries a change until it is known to be done, or is refused. */
 static void on_done(struct cluster_call *call, int code,
 		    const void *reply ATTR_UNUSED)
 {
@@ -40,7 +45,7 @@ static void ask(struct changer *c)
 	const struct sim_master *m = &c->sim->slots[c->slot].master;
 	const char *address = sim_address(m->member);
 
-	if (loop_now_ms(c->loop) > c->began_ms + PATIENCE_MS && c->sim->calm)
+	if (loop_now_ms(c->loop) > c->began_ms + HANG_MS && c->sim->calm)
 		fail("master %u: a change does not end: %s", m->member,
 		     c->call.err.msg);
 	if (c->what == CHANGE_ADD)

@@ -1,3 +1,9 @@
+/*
+ * A client in the quorum simulation (masters.h).  It randomly mounts, updates,
+ * unmounts and lists, and records each reply.  The history of each path is then
+ * checked for linearizability.
+ */
+
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -8,11 +14,11 @@
 #include "lib/sim.h"
 #include "sim/masters.h"
 
-#define WAIT_MS     4000  /* of a client, for a master */
-#define PATIENCE_MS 30000 /* then it hangs */
-#define KEYS        3     /* in use at a time */
-#define KEY_OPS     50    /* then others are */
-#define KEYS_MAX    1024
+#define WAIT_MS  4000  /* how long a client waits for a master */
+#define HANG_MS  30000 /* longer counts as a hang */
+#define KEYS     3     /* in use at a time */
+#define KEY_OPS  50    /* operations before new keys are used */
+#define KEYS_MAX 1024
 
 enum { MOUNT, UPDATE, UNMOUNT, LOOK, STAT };
 
@@ -20,7 +26,7 @@ static const char *const names[] = { "mount", "update", "unmount", "look",
 				     "stat" };
 static const char *const uris[] = { "fake://a", "fake://b" };
 
-/* What happened to a path, "/k" and the key. */
+/* The history of one path, which is "/k" followed by the key. */
 static struct record {
 	struct history_op ops[HISTORY_MAX];
 	size_t n;
@@ -28,20 +34,21 @@ static struct record {
 
 static uint64_t moment, n_ops;
 
-static void write_down(unsigned key, const struct history_op *op)
+static void record_op(unsigned key, const struct history_op *op)
 {
 	struct record *r = records[key];
 
 	if (!r)
 		r = records[key] = mem_alloc(sizeof(*r));
 	if (r->n == HISTORY_MAX)
-		fail("too much happened to /k%u", key);
+		fail("the history of /k%u is too long", key);
 	r->ops[r->n++] = *op;
 }
 
-/* A mount point as an object: at[0] is 1 + the number of its URI, then come uid
- * and gid. */
-static bool mount_does(struct history_state *s, const struct history_op *op)
+/* The sequential model of a mount: at[0] is 1 + the index of its URI, and at[1]
+ * and at[2] are its uid and gid. */
+static bool mount_model_step(struct history_state *s,
+			     const struct history_op *op)
 {
 	const uint64_t uri = op->given[0] + 1;
 	const bool open = op->answered == HISTORY_OPEN;
@@ -105,16 +112,15 @@ void records_check(struct masters_sim *sim ATTR_UNUSED)
 		r = records[key];
 		if (!r)
 			continue;
-		switch (history_check(r->ops, r->n, mount_does, &stuck)) {
+		switch (history_check(r->ops, r->n, mount_model_step, &stuck)) {
 		case HISTORY_GOOD:
 			break;
 		case HISTORY_BAD:
 			show(r, stuck);
-			fail("no master could have answered so about /k%zu",
-			     key);
+			fail("the history of /k%zu is not linearizable", key);
 		case HISTORY_TOO_HARD:
 			show(r, stuck);
-			fail("too much happened at a time to /k%zu", key);
+			fail("too many concurrent operations on /k%zu", key);
 		}
 	}
 }
@@ -123,14 +129,14 @@ void records_check(struct masters_sim *sim ATTR_UNUSED)
 
 static void on_timer(struct timer *t);
 
-static void rest(struct writer *w)
+static void rest(struct mount_client *w)
 {
 	w->done++;
 	loop_timer_start(w->loop, &w->timer, random_below(60), on_timer);
 }
 
-/* Whether it was answered at all. */
-static bool note_answer(struct writer *w, int code, const struct err *err)
+/* Returns false if the operation timed out, so that its outcome is unknown. */
+static bool note_answer(struct mount_client *w, int code, const struct err *err)
 {
 	trace((uint64_t)code);
 	w->op.code = code;
@@ -147,19 +153,19 @@ static bool note_answer(struct writer *w, int code, const struct err *err)
 
 static void on_changed(struct cluster_call *call, int code, const void *reply)
 {
-	struct writer *w = container_of(call, struct writer, call);
+	struct mount_client *w = container_of(call, struct mount_client, call);
 	const struct mount_reply *mounted = reply;
 
 	note_answer(w, code, &call->err);
 	if (!code && w->op.what == MOUNT)
 		w->op.got[0] = mounted->updated;
-	write_down(w->key, &w->op);
+	record_op(w->key, &w->op);
 	rest(w);
 }
 
 static void on_stat(struct cluster_call *call, int code, const void *reply)
 {
-	struct writer *w = container_of(call, struct writer, call);
+	struct mount_client *w = container_of(call, struct mount_client, call);
 	const struct stat_reply *r = reply;
 
 	if (!code) {
@@ -167,11 +173,11 @@ static void on_stat(struct cluster_call *call, int code, const void *reply)
 		w->op.got[2] = r->attr.gid;
 	}
 	if (note_answer(w, code, &call->err))
-		write_down(w->key, &w->op);
+		record_op(w->key, &w->op);
 	rest(w);
 }
 
-/* One mount of the reply; false: it is not at this path. */
+/* Reads one mount of the reply.  Returns false if it is at another path. */
 static bool read_mount(const struct mount_info *m, const char *path,
 		       uint64_t got[])
 {
@@ -186,7 +192,7 @@ static bool read_mount(const struct mount_info *m, const char *path,
 
 static void on_looked(struct cluster_call *call, int code, const void *reply)
 {
-	struct writer *w = container_of(call, struct writer, call);
+	struct mount_client *w = container_of(call, struct mount_client, call);
 	const struct mounts_reply *r = reply;
 	struct history_op op;
 	char path[16];
@@ -200,13 +206,13 @@ static void on_looked(struct cluster_call *call, int code, const void *reply)
 			for (i = 0; i < r->mounts.n; i++)
 				if (read_mount(&r->mounts.at[i], path, op.got))
 					break;
-			write_down(w->key + k, &op);
+			record_op(w->key + k, &op);
 		}
 	rest(w);
 }
 
-/* No two commands write the same, so that it is seen whose it was. */
-static void begin_change(struct writer *w, const char *path)
+/* Each command writes unique values, so that a read identifies the command. */
+static void begin_change(struct mount_client *w, const char *path)
 {
 	const uint32_t uid = (uint32_t)(1000 + n_ops);
 	const uint32_t gid = (uint32_t)(500000 + n_ops);
@@ -238,7 +244,7 @@ static void on_timer(struct timer *t)
 {
 	static const unsigned kinds[] = { MOUNT, MOUNT, UPDATE, UPDATE, UNMOUNT,
 					  LOOK,  LOOK,  STAT,   STAT };
-	struct writer *w = container_of(t, struct writer, timer);
+	struct mount_client *w = container_of(t, struct mount_client, timer);
 	char path[16];
 
 	if (w->stopping) {
@@ -248,7 +254,7 @@ static void on_timer(struct timer *t)
 	w->began_ms = loop_now_ms(w->loop);
 	w->key = (unsigned)(n_ops++ / KEY_OPS) * KEYS;
 	if (w->key + KEYS > KEYS_MAX)
-		fail("more keys than thought");
+		fail("too many keys: raise KEYS_MAX");
 	w->op = (struct history_op){
 		.called = ++moment,
 		.what = kinds[random_below(ARRAY_SIZE(kinds))],
@@ -266,14 +272,14 @@ static void on_timer(struct timer *t)
 		begin_change(w, path);
 }
 
-void writer_check(const struct writer *w)
+void mount_client_check(const struct mount_client *w)
 {
-	if (!w->idle && loop_now_ms(w->loop) > w->began_ms + PATIENCE_MS)
+	if (!w->idle && loop_now_ms(w->loop) > w->began_ms + HANG_MS)
 		fail("client %u hangs: %s /k%u", w->number, names[w->op.what],
 		     w->key);
 }
 
-void writer_start(struct writer *w)
+void mount_client_start(struct mount_client *w)
 {
 	w->loop = sim_new_beside(w->sim->near);
 	w->client = masters_client(w->sim, w->loop, WAIT_MS);
@@ -281,14 +287,14 @@ void writer_start(struct writer *w)
 	list_init(&w->timer.link);
 }
 
-void writer_go(struct writer *w)
+void mount_client_go(struct mount_client *w)
 {
 	w->idle = w->stopping = false;
 	w->began_ms = loop_now_ms(w->loop);
 	loop_timer_start(w->loop, &w->timer, random_below(100), on_timer);
 }
 
-void writer_close(struct writer *w)
+void mount_client_close(struct mount_client *w)
 {
 	masters_client_close(w->sim, w->loop, w->client);
 }

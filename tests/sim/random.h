@@ -1,6 +1,6 @@
 /*
- * Numbers that follow from the seed, what happened as a number, and the end of
- * a seed that fails.
+ * Helpers for the deterministic simulations: seeded random numbers, a checksum
+ * of the events of a run, and the function that fails a run.
  */
 #pragma once
 
@@ -11,12 +11,13 @@
 
 void random_seed(uint64_t seed);
 uint64_t random_below(uint64_t n);
-/* Once in `n` times. */
+/* True with a probability of 1 in `n`. */
 bool random_once_in(uint64_t n);
 
-/* What happened so far, as a number: the same seed, the same number. */
+/* Adds an event to the checksum of the run.  The same seed must give the same
+ * sum. */
 void trace(uint64_t what);
 uint64_t trace_sum(void);
 
-/* Ends the process with a sentence: each seed has one of its own. */
+/* Prints the message and exits.  Each seed runs in its own process. */
 _Noreturn void fail(const char *fmt, ...) ATTR_PRINTF(1, 2);

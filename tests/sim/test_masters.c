@@ -1,4 +1,6 @@
-/* The simulation of three and five masters (masters.h). */
+/*
+ * Runs the quorum simulation (masters.h) with three and with five masters.
+ */
 
 #include "sim/masters.h"
 #include "sim/seeds.h"

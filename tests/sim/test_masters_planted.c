@@ -1,6 +1,7 @@
 /*
- * The simulation of several masters finds bugs that are planted: disks that
- * lie, and functions that are replaced when this program is linked (--wrap).
+ * Tests that the quorum simulation (masters.h) detects deliberately planted
+ * bugs: disks that lose synced data, and functions replaced at link time
+ * (--wrap).
  */
 
 #include "runtime/log.h"
@@ -12,8 +13,8 @@
 static enum {
 	NOTHING,
 	NOT_SYNCED,    /* entries are acknowledged before they are durable */
-	OLD_ANSWERS,   /* who led a while ago answers as if he led */
-	APPLIED_TWICE, /* retries are not known again */
+	OLD_ANSWERS,   /* a former leader still serves requests */
+	APPLIED_TWICE, /* retries are not deduplicated */
 } planted;
 
 struct dedup_result; /* core/namespace/tree.h */
@@ -57,7 +58,7 @@ int main(void)
 	static const char *const names[] = {
 		[NOTHING] = "without a bug nothing is found",
 		[NOT_SYNCED] = "entries acknowledged before they are durable",
-		[OLD_ANSWERS] = "answers of who does not lead any more",
+		[OLD_ANSWERS] = "replies from a former leader",
 		[APPLIED_TWICE] = "a retry applied twice",
 	};
 

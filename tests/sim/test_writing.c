@@ -1,4 +1,6 @@
-/* The simulation of writing (writing.h): what fails, and what holds in the end.
+/*
+ * Runs the write simulation (writing.h): injects crashes, partitions and lost
+ * disks while clients write, and then checks that no acknowledged data is lost.
  */
 
 #include <errno.h>
@@ -15,10 +17,10 @@
 #define LOG_MODULE "sim"
 #include "runtime/log.h"
 
-#define STEPS       150
-#define STEP_MS     600
-#define PATIENCE_MS 600000
-#define CAPACITY    (UINT64_C(128) << 20)
+#define STEPS    150
+#define STEP_MS  600
+#define HANG_MS  600000
+#define CAPACITY (UINT64_C(128) << 20)
 
 /* ---- calls that the simulation waits for ---- */
 
@@ -54,7 +56,7 @@ static ssize_t await(const struct writing *sim, const struct wait *w)
 	unsigned ms;
 
 	for (ms = 0; !w->done; ms += 10) {
-		if (ms > PATIENCE_MS)
+		if (ms > HANG_MS)
 			fail("a call hangs");
 		sim_run(sim->near, 10);
 	}
@@ -82,7 +84,7 @@ static struct loop *some_loop(const struct writing *sim)
 			      : sim->authors[i - 1 - N_WORKERS].loop;
 }
 
-static void two_part(struct writing *sim, uint64_t ms)
+static void partition_two(struct writing *sim, uint64_t ms)
 {
 	struct loop *a = some_loop(sim), *b = some_loop(sim);
 
@@ -97,7 +99,7 @@ static void two_part(struct writing *sim, uint64_t ms)
 	sim_net_part(sim->net, a, b, false);
 }
 
-static void master_falls(struct writing *sim)
+static void restart_master(struct writing *sim)
 {
 	if (random_once_in(3))
 		sim_master_stop(&sim->master);
@@ -107,7 +109,7 @@ static void master_falls(struct writing *sim)
 	sim_master_start(&sim->master);
 }
 
-static void change_weather(struct writing *sim)
+static void randomize_faults(struct writing *sim)
 {
 	const struct sim_net_faults net = {
 		.max_ms = (unsigned)random_below(30),
@@ -124,14 +126,14 @@ static void change_weather(struct writing *sim)
 	fake_ufs_set(sim->storage, &storage);
 }
 
-/* No disk is lost here. */
-static void storm_step(struct writing *sim)
+/* Injects one random fault, but never the loss of a disk. */
+static void inject_fault(struct writing *sim)
 {
 	struct sim_worker *w = &sim->workers[random_below(N_WORKERS)];
 	const uint64_t what = random_below(100);
 
 	if (what < 3)
-		master_falls(sim);
+		restart_master(sim);
 	else if (what < 5 && w->loop)
 		sim_worker_stop(w);
 	else if (what < 9 && w->loop)
@@ -139,14 +141,15 @@ static void storm_step(struct writing *sim)
 	else if (what < 24 && !w->loop)
 		sim_worker_start(w);
 	else if (what >= 96)
-		two_part(sim, 1 + random_below(14000));
+		partition_two(sim, 1 + random_below(14000));
 	else if (what >= 90)
-		two_part(sim, 0);
+		partition_two(sim, 0);
 	else if (what >= 84)
-		change_weather(sim);
+		randomize_faults(sim);
 }
 
-/* One of the two copies of whatever it had is gone for good. */
+/* A worker permanently loses its replica of all data.  One other replica is
+ * left. */
 static void disk_is_lost(struct writing *sim)
 {
 	struct sim_worker *w = &sim->workers[random_below(N_WORKERS)];
@@ -158,7 +161,7 @@ static void disk_is_lost(struct writing *sim)
 	sim_worker_start(w);
 }
 
-/* What people do, and may do at any time; it need not succeed. */
+/* Administrative commands, which may run at any time and may fail. */
 static void operator_step(const struct writing *sim)
 {
 	const uint32_t worker = 1 + (uint32_t)random_below(N_WORKERS);
@@ -181,7 +184,7 @@ static void faults_stop(struct writing *sim)
 			sim_worker_start(&sim->workers[i]);
 }
 
-/* ---- the end ---- */
+/* ---- final checks ---- */
 
 static bool is_same(struct content a, struct content b)
 {
@@ -222,13 +225,14 @@ static void check_names(const struct writing *sim, bool persisted)
 		has = read_name(sim, n, buf);
 		if (!is_same(has, n->is) &&
 		    !(n->changing && is_same(has, n->next)))
-			fail("%s is not what was acknowledged", n->path);
+			fail("%s does not have the acknowledged content",
+			     n->path);
 		len = fake_ufs_read(sim->storage, n->path + strlen("/data/"), 0,
 				    stored, FILE_MAX);
 		if (persisted &&
 		    !is_same(has, (struct content){ len < 0 ? NULL : stored,
 						    (uint64_t)len }))
-			fail("the storage has another %s", n->path);
+			fail("%s differs in the storage", n->path);
 	}
 	free(buf);
 	free(stored);
@@ -241,7 +245,7 @@ static void persist_all(const struct writing *sim)
 	unsigned i;
 
 	for (i = 0; !reply.done; i++)
-		if (i > PATIENCE_MS / 1000 ||
+		if (i > HANG_MS / 1000 ||
 		    ask(sim, client_persist(all, true, reply.since), &reply,
 			sizeof(reply)))
 			fail("%" PRIu64 " entries are not persisted",
@@ -257,14 +261,14 @@ static void check_end(struct writing *sim)
 	for (i = 0; i < N_AUTHORS; i++)
 		for (; sim->authors[i].changes || sim->authors[i].reads;
 		     ms += 100) {
-			if (ms > PATIENCE_MS)
+			if (ms > HANG_MS)
 				fail("author %u hangs", i + 1);
 			sim_run(sim->near, 100);
 		}
 	sim_run(sim->near, 40000);
 	check_names(sim, false);
 	persist_all(sim);
-	/* Where nothing has failed, writers have said what is closed. */
+	/* Without faults, the writers have reported all drafts as closed. */
 	sim_run(sim->near, sim->calm ? 1000 : DRAFT_SILENT_MS + 30000);
 	for (i = 0; i < N_WORKERS; i++) {
 		n = worker_count_drafts(sim->workers[i].worker);
@@ -368,7 +372,7 @@ static void writing_run(uint64_t seed)
 		if (loses_disks && i % 50 == 0)
 			disk_is_lost(sim);
 		if (!loses_disks && !sim->calm)
-			storm_step(sim);
+			inject_fault(sim);
 		if (!loses_disks)
 			operator_step(sim);
 	}

@@ -1,10 +1,11 @@
 /*
- * The simulation of writing: a master, three workers and clients that write,
- * rename and remove files of their own, and keep those of all open.
+ * A deterministic simulation of the write path: a master, three workers, and
+ * clients (authors) that write, rename and remove their own files and read the
+ * files of all.
  *
- * It promises that what was acknowledged is there in the end, in the namespace
- * and in the storage; that no reader gets a byte of another version, nor an
- * error while nothing fails; and that no draft stays behind.
+ * It checks that every acknowledged change ends up in the namespace and in the
+ * storage, that no reader gets data of another version, that no read fails
+ * unless a fault is injected, and that no draft is left on a worker.
  */
 #pragma once
 
@@ -16,7 +17,7 @@
 #define NAMES_MAX    4096
 #define FILE_MAX     (UINT64_C(3) << 20)
 
-/* What a file has; `bytes` is NULL if there is none. */
+/* A file's content.  `bytes` is NULL if the file does not exist. */
 struct content {
 	uint8_t *bytes;
 	uint64_t length;
@@ -26,8 +27,8 @@ struct name {
 	char path[32];
 	struct content is; /* as acknowledged */
 	uint64_t ino, id;
-	/* A change is under way, or was never answered: then the name is used
-	 * no more, and may have either. */
+	/* A change is in flight, or never got a reply.  In the latter case the
+	 * name is not used again, and may have either content. */
 	bool changing;
 	struct content next;
 };
@@ -39,17 +40,17 @@ struct author {
 	struct client *client;
 	struct name *names[AUTHOR_FILES];
 
-	/* What it changes, one thing at a time. */
+	/* The change in progress. */
 	struct timer rest;
 	struct name *name, *other;
 	struct cluster_call call;
 	struct writer *writer;
 	struct writer_op op;
 	struct content draft;
-	unsigned edits, commits; /* that are left */
+	unsigned edits, commits; /* still to be made */
 	bool anew, changes;
 
-	/* What it has open beside that. */
+	/* The file that it reads in parallel. */
 	struct timer reading, naming;
 	struct client_file file;
 	struct content expected;
@@ -59,7 +60,7 @@ struct author {
 };
 
 struct writing {
-	bool calm; /* nothing fails */
+	bool calm; /* no faults are injected */
 	bool stopping;
 	struct loop *near;
 	struct sim_net *net;
@@ -76,6 +77,7 @@ struct writing {
 /* author.c */
 
 void author_start(struct author *a);
-/* Until the simulation is `stopping`; then `changes` and `reads` end. */
+/* Runs until the simulation is `stopping`, and then clears `changes` and
+ * `reads`. */
 void author_go(struct author *a);
 void author_close(struct author *a);

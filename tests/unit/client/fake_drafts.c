@@ -1,3 +1,8 @@
+/*
+ * A fake master and fake workers for the tests of the file writer.  They serve
+ * the calls that write, sync, copy and commit drafts; see fake_drafts.h.
+ */
+
 #include "fake_drafts.h"
 
 #include <errno.h>
@@ -91,7 +96,7 @@ static void serve_plan_write(void *role, struct rpc_call *call,
 			  &(struct plan_write_reply){ fake_attr(f), f->plan });
 }
 
-/* Each worker that it names has sealed it. */
+/* Every worker that the commit names must have synced the draft. */
 static void take_version(struct fake_cluster *f,
 			 const struct commit_request *req)
 {
@@ -236,7 +241,7 @@ static void serve_draft_read(void *role, struct rpc_call *call,
 		       copy, len, free, copy);
 }
 
-/* Three at a time. */
+/* Returns three edits per page. */
 static void serve_draft_edits(void *role, struct rpc_call *call,
 			      const void *request)
 {
@@ -301,7 +306,7 @@ static const rpc_handler worker_handlers[] = {
 	[WORKER_CALL_draft_copy] = serve_draft_copy,
 };
 
-/* ---- all of them ---- */
+/* ---- the cluster ---- */
 
 void fake_process_start(struct fake_process *p)
 {

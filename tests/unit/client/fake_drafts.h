@@ -1,6 +1,7 @@
 /*
- * A simulated cluster of stand-ins for writers: a master that has one file, and
- * workers that keep drafts in memory, each process on its own loop.
+ * A fake cluster for the tests of the file writer: a master that has one file,
+ * and workers that keep drafts (data being written) in memory.  Each process
+ * has its own simulated loop.
  */
 #pragma once
 
@@ -21,18 +22,18 @@ struct fake_draft {
 	struct fake_draft *next;
 	uint64_t name, base_mark, mark, sealed;
 	struct content now;
-	struct edit *edits; /* behind `base_mark`, without their bytes */
+	struct edit *edits; /* after `base_mark`, without their data */
 	bool closed;
 };
 
 struct fake_process {
 	struct fake_cluster *cluster;
 	struct loop *loop;
-	struct rpc_server *server; /* NULL: it is down */
+	struct rpc_server *server; /* NULL while the process is down */
 	uint32_t id;               /* 0: the master */
 	char address[16];
 	struct fake_draft *drafts;
-	int refusal; /* of draft_write; or 0 */
+	int refusal; /* the error that draft_write returns, or 0 */
 	unsigned writes, copies;
 };
 
@@ -40,21 +41,21 @@ struct fake_cluster {
 	struct sim_net *net;
 	struct loop *loop; /* for its clock */
 	struct fake_process master, worker[FAKE_WORKERS];
-	unsigned n_workers; /* in the set */
+	unsigned n_workers; /* in the worker set */
 	struct write_plan plan;
 
-	/* The file.  Its versions before this one cannot be read. */
+	/* The file.  Only its current version can be read. */
 	uint64_t version;
 	struct content content;
-	unsigned sealed_on;     /* so many workers, when it was committed */
+	unsigned sealed_on;     /* workers that had synced the last commit */
 	uint8_t flags;          /* of that commit */
-	bool removed, replaced; /* the latter in its storage */
+	bool removed, replaced; /* `replaced`: directly in its storage */
 	struct {
 		struct origin origin;
 		struct attr attr;
 	} commits[FAKE_COMMITS];
 	unsigned n_commits;
-	bool forgetful; /* it cannot tell whether a commit has come before */
+	bool forgetful; /* the master cannot recognize a resent commit */
 
 	unsigned persists;      /* calls */
 	uint32_t storage_fails; /* with this errno; or 0 */
@@ -65,7 +66,7 @@ void fake_cluster_close(struct fake_cluster *f);
 
 void fake_process_start(struct fake_process *p);
 void fake_process_stop(struct fake_process *p);
-/* As after a power cut that has left nothing. */
+/* Simulates a power cut that loses all drafts. */
 void fake_process_forget(struct fake_process *p);
 unsigned fake_open_drafts(const struct fake_cluster *f);
 

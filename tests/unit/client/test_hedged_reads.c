@@ -1,4 +1,7 @@
-/* Reads that take too long are asked of a second worker too. */
+/*
+ * Tests hedged reads: a read that takes too long is also sent to a second
+ * worker.
+ */
 
 #include "lib/test.h"
 
@@ -96,7 +99,7 @@ static void begin(unsigned reads, unsigned readers)
 		next_read(&f.readers[i]);
 }
 
-/* What `part` in 1,000 reads took at most. */
+/* The latency within which `part` of 1,000 reads have completed. */
 static unsigned took(unsigned part)
 {
 	uint64_t longer = f.done * (1000 - part) / 1000;
@@ -114,7 +117,7 @@ static uint64_t sent(void)
 	return w[0].bytes + w[1].bytes + w[2].bytes;
 }
 
-/* One at a time, for 0.1 to 3 s, with as much between. */
+/* Suspends one worker at a time for 0.1 to 3 s, with similar pauses between. */
 static void freeze_at_random(void)
 {
 	const uint64_t now_ms = loop_now_ms(f.fake.loop);
@@ -151,8 +154,8 @@ static void a_worker_that_hangs_is_hardly_noticed(void **state ATTR_UNUSED)
 	assert_in_range(sent(), f.bytes, f.bytes + f.bytes / 50);
 }
 
-/* Each read takes longer than any read before it is asked for again. */
-static void a_slow_cluster_is_not_asked_for_everything_twice(
+/* Every read takes longer than the longest delay before a hedge. */
+static void a_slow_cluster_stays_within_the_hedge_budget(
 	void **state ATTR_UNUSED)
 {
 	const struct sim_net_faults slow = { 100, 400, 0 };
@@ -191,7 +194,7 @@ static void no_byte_is_wrong_whatever_fails(void **state ATTR_UNUSED)
 	assert_in_range(f.cancelled, 10, 20000);
 }
 
-/* Who has nothing is asked, and says so at once. */
+/* The hedges go to workers without the block, which refuse them at once. */
 static void a_home_that_fetches_is_waited_for(void **state ATTR_UNUSED)
 {
 	unsigned i;
@@ -212,6 +215,6 @@ static void a_home_that_fetches_is_waited_for(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(a_worker_that_hangs_is_hardly_noticed),
-	  TEST_WITH(a_slow_cluster_is_not_asked_for_everything_twice),
+	  TEST_WITH(a_slow_cluster_stays_within_the_hedge_budget),
 	  TEST_WITH(no_byte_is_wrong_whatever_fails),
 	  TEST_WITH(a_home_that_fetches_is_waited_for))

@@ -1,4 +1,8 @@
-/* Clients with leases and three real masters, on the simulated net. */
+/*
+ * Tests directory leases: a client caches metadata while another client changes
+ * it.  Three real masters run on the simulated network.
+ */
+
 #include "lib/test.h"
 
 #include <errno.h>
@@ -20,7 +24,7 @@ enum { MASTERS = 3, LOAN_MS = 1000, AT_ONCE_MS = 60 };
 
 static const uint8_t key[32] = "the key of the simulated cluster";
 
-/* What the holder was told of a name. */
+/* A lookup result that the lease holder has cached. */
 struct kept {
 	uint64_t dir, id, key;
 	struct lease_stamp stamp;
@@ -34,8 +38,8 @@ static struct fixture {
 	struct client *writer, *holder;
 	struct leases *leases;
 	uint64_t data;     /* the directory at which the bucket is mounted */
-	uint64_t told;     /* the id of which the holder heard last */
-	uint64_t relisted; /* and the directory */
+	uint64_t told;     /* the last entry invalidated at the holder */
+	uint64_t relisted; /* the last directory invalidated */
 
 	struct cluster_call call;
 	bool done;
@@ -104,7 +108,7 @@ static void on_done(struct cluster_call *call ATTR_UNUSED, int code,
 	f.code = code;
 }
 
-/* How long the call still took. */
+/* Waits for the call, and returns how long that took. */
 static uint64_t await(void)
 {
 	uint64_t ms;
@@ -160,7 +164,7 @@ static void begin_replace(const char *name)
 	client_run(f.writer, &f.call, client_stat(path, true), on_done);
 }
 
-/* Uploads an object and has the masters look at it; how long that took. */
+/* Uploads an object and has the masters refresh it.  Returns the time taken. */
 static uint64_t replace(const char *name)
 {
 	begin_replace(name);
@@ -223,7 +227,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void an_answer_holds_until_its_entry_changes(void **state ATTR_UNUSED)
+static void a_reply_is_valid_until_its_entry_changes(void **state ATTR_UNUSED)
 {
 	const struct kept a = look_up(f.data, "a"), b = look_up(f.data, "b");
 
@@ -235,7 +239,8 @@ static void an_answer_holds_until_its_entry_changes(void **state ATTR_UNUSED)
 	assert_true(holds(look_up(f.data, "a")));
 }
 
-static void a_missing_name_is_missing_until_it_comes(void **state ATTR_UNUSED)
+static void a_negative_reply_is_valid_until_the_name_exists(
+	void **state ATTR_UNUSED)
 {
 	struct kept none = look_up(f.data, "new");
 
@@ -245,14 +250,13 @@ static void a_missing_name_is_missing_until_it_comes(void **state ATTR_UNUSED)
 	assert_int_equal(f.relisted, f.data);
 	assert_false(holds(none));
 	none = look_up(f.data,
-		       "unseen"); /* under-storage may get it any time */
+		       "unseen"); /* it may appear in the storage at any time */
 	sim_run(f.loop, LOAN_MS);
 	assert_false(holds(none));
 }
 
-/* As in the first walk of a tree, where each directory has just been learned.
- */
-static void a_change_before_an_answer_leaves_it_true(void **state ATTR_UNUSED)
+/* As in the first walk of a tree, where each directory was just listed. */
+static void an_earlier_change_leaves_a_reply_valid(void **state ATTR_UNUSED)
 {
 	const struct client_create make = { .at = { 1, "x/y" },
 					    .mode = S_IFREG,
@@ -266,11 +270,11 @@ static void a_change_before_an_answer_leaves_it_true(void **state ATTR_UNUSED)
 	command(client_create(&make));
 	command(client_set_attr(&own));
 	y = look_up(look_up(1, "x").id, "y");
-	replace("a"); /* with which the earlier change is told */
+	replace("a"); /* this also reports the earlier change */
 	assert_true(holds(y));
 }
 
-static void a_change_waits_for_what_was_lent(void **state ATTR_UNUSED)
+static void a_change_waits_for_the_kernel_ttl(void **state ATTR_UNUSED)
 {
 	const struct kept a = look_up(f.data, "a");
 
@@ -282,7 +286,7 @@ static void a_change_waits_for_what_was_lent(void **state ATTR_UNUSED)
 	assert_in_range(await(), LOAN_MS - AT_ONCE_MS, LOAN_MS + 200);
 }
 
-static void attributes_that_are_lent_hold_nobody_up(void **state ATTR_UNUSED)
+static void an_attribute_ttl_delays_no_change(void **state ATTR_UNUSED)
 {
 	const struct kept a = look_up(f.data, "a");
 
@@ -310,8 +314,8 @@ static struct client_operation make_directory(const char *name)
 						      .mode = S_IFDIR | 0755 });
 }
 
-/* Nor do they put off the renewal, however many they are. */
-static void own_changes_are_not_told_again(void **state ATTR_UNUSED)
+/* Nor do they delay the renewal, however many there are. */
+static void own_changes_are_not_reported_back(void **state ATTR_UNUSED)
 {
 	const struct kept missing = look_up(1, "never"),
 			  a = look_up(f.data, "a");
@@ -339,7 +343,7 @@ static void own_changes_are_not_told_again(void **state ATTR_UNUSED)
 	assert_false(leases_hold_but_own(f.leases, missing.key, lasting));
 }
 
-static void who_is_cut_off_is_waited_for_once(void **state ATTR_UNUSED)
+static void a_partitioned_client_is_waited_for_once(void **state ATTR_UNUSED)
 {
 	const struct kept a = look_up(f.data, "a"), b = look_up(f.data, "b");
 
@@ -366,11 +370,12 @@ static void leases_outlive_their_leader(void **state ATTR_UNUSED)
 	assert_true(replace("a") < AT_ONCE_MS);
 	assert_false(holds(a));
 	assert_true(holds(b));
-	cut_off_holder(true); /* it has told which directories it holds */
+	cut_off_holder(true); /* it has reported its leases */
 	assert_true(replace("other/c") < AT_ONCE_MS);
 }
 
-static void a_new_leader_waits_for_who_is_cut_off(void **state ATTR_UNUSED)
+static void a_new_leader_waits_for_a_partitioned_client(
+	void **state ATTR_UNUSED)
 {
 	const struct kept a = look_up(f.data, "a");
 
@@ -380,7 +385,7 @@ static void a_new_leader_waits_for_who_is_cut_off(void **state ATTR_UNUSED)
 	assert_false(holds(a));
 }
 
-static void nobody_waits_for_who_has_left(void **state ATTR_UNUSED)
+static void a_closed_session_delays_no_change(void **state ATTR_UNUSED)
 {
 	look_up(f.data, "a");
 	stop_holder();
@@ -389,7 +394,7 @@ static void nobody_waits_for_who_has_left(void **state ATTR_UNUSED)
 	assert_true(replace("a") < LEASE_MS / 2);
 }
 
-static void a_successor_answers_for_earlier_loans(void **state ATTR_UNUSED)
+static void a_successor_honours_earlier_ttls(void **state ATTR_UNUSED)
 {
 	look_up(f.data, "a");
 	sim_net_crash(f.net, f.holder_loop);
@@ -398,7 +403,7 @@ static void a_successor_answers_for_earlier_loans(void **state ATTR_UNUSED)
 	assert_in_range(replace("a"), LOAN_MS - 100, LOAN_MS + 200);
 }
 
-static void nothing_holds_below_what_is_unmounted(void **state ATTR_UNUSED)
+static void an_unmount_invalidates_everything_below(void **state ATTR_UNUSED)
 {
 	const struct kept c = look_up(look_up(f.data, "other").id, "c");
 
@@ -426,7 +431,7 @@ static void more_changes_than_the_log_has_are_not_missed(
 			command(client_list(&again));
 	}
 	cut_off_holder(true);
-	sim_run(f.loop, 1100); /* its open call is answered, without news */
+	sim_run(f.loop, 1100); /* its pending renewal returns without changes */
 	begin_replace("a");
 	sim_run(f.loop, AT_ONCE_MS);
 	client_cancel(&f.call);
@@ -440,8 +445,8 @@ static void more_changes_than_the_log_has_are_not_missed(
 	assert_false(holds(a));
 }
 
-/* Whatever fails, and whenever: when a change is answered, the old answer holds
- * no more and no loan of it lasts. */
+/* Under any fault: once a change is acknowledged, the old reply is invalid and
+ * its kernel TTL has expired. */
 static void no_fault_lets_an_old_answer_outlive_a_change(
 	void **state ATTR_UNUSED)
 {
@@ -482,17 +487,17 @@ static void no_fault_lets_an_old_answer_outlive_a_change(
 	assert_true(held > 150);
 }
 
-TEST_MAIN(TEST_WITH(an_answer_holds_until_its_entry_changes),
-	  TEST_WITH(a_missing_name_is_missing_until_it_comes),
-	  TEST_WITH(a_change_before_an_answer_leaves_it_true),
-	  TEST_WITH(a_change_waits_for_what_was_lent),
-	  TEST_WITH(attributes_that_are_lent_hold_nobody_up),
-	  TEST_WITH(own_changes_are_not_told_again),
-	  TEST_WITH(who_is_cut_off_is_waited_for_once),
+TEST_MAIN(TEST_WITH(a_reply_is_valid_until_its_entry_changes),
+	  TEST_WITH(a_negative_reply_is_valid_until_the_name_exists),
+	  TEST_WITH(an_earlier_change_leaves_a_reply_valid),
+	  TEST_WITH(a_change_waits_for_the_kernel_ttl),
+	  TEST_WITH(an_attribute_ttl_delays_no_change),
+	  TEST_WITH(own_changes_are_not_reported_back),
+	  TEST_WITH(a_partitioned_client_is_waited_for_once),
 	  TEST_WITH(leases_outlive_their_leader),
-	  TEST_WITH(a_new_leader_waits_for_who_is_cut_off),
-	  TEST_WITH(nobody_waits_for_who_has_left),
-	  TEST_WITH(a_successor_answers_for_earlier_loans),
-	  TEST_WITH(nothing_holds_below_what_is_unmounted),
+	  TEST_WITH(a_new_leader_waits_for_a_partitioned_client),
+	  TEST_WITH(a_closed_session_delays_no_change),
+	  TEST_WITH(a_successor_honours_earlier_ttls),
+	  TEST_WITH(an_unmount_invalidates_everything_below),
 	  TEST_WITH(more_changes_than_the_log_has_are_not_missed),
 	  TEST_WITH(no_fault_lets_an_old_answer_outlive_a_change))

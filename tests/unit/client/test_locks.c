@@ -1,4 +1,8 @@
-/* Clients with locks and three real masters, on the simulated net. */
+/*
+ * Tests cluster-wide file locks between several clients.  Three real masters
+ * run on the simulated network.
+ */
+
 #include "lib/test.h"
 
 #include <errno.h>
@@ -76,7 +80,7 @@ static void begin(struct host *h, enum lock_verb verb, struct held_lock lock)
 	locks_run(h->locks, &h->op);
 }
 
-/* How long it still took. */
+/* Waits for the operation, and returns how long that took. */
 static uint64_t await(struct host *h)
 {
 	uint64_t ms;
@@ -169,7 +173,7 @@ static void a_lock_holds_against_all_other_owners(void **state ATTR_UNUSED)
 	assert_int_equal(run(a, LOCKS_TEST, whole(1, LOCK_EXCLUSIVE)), 0);
 }
 
-static void who_waits_gets_it_at_once(void **state ATTR_UNUSED)
+static void a_waiter_gets_a_released_lock_at_once(void **state ATTR_UNUSED)
 {
 	assert_int_equal(try(a, LOCK_EXCLUSIVE), 0);
 	begin(b, LOCKS_WAIT, whole(1, LOCK_SHARED));
@@ -200,7 +204,7 @@ static void a_cancelled_lock_leaves_nothing(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_new_leader_waits_until_all_have_told(void **state ATTR_UNUSED)
+static void a_new_leader_waits_for_all_lock_tables(void **state ATTR_UNUSED)
 {
 	assert_int_equal(try(a, LOCK_EXCLUSIVE), 0);
 	sim_stop(a->loop);
@@ -228,7 +232,7 @@ static void locks_outlast_a_long_time_without_masters(void **state ATTR_UNUSED)
 	assert_int_equal(try(a, LOCK_NONE), 0);
 }
 
-static void the_next_process_goes_on_with_them(void **state ATTR_UNUSED)
+static void the_next_process_takes_over_the_locks(void **state ATTR_UNUSED)
 {
 	assert_int_equal(try(a, LOCK_EXCLUSIVE), 0);
 	host_kill(a);
@@ -240,7 +244,7 @@ static void the_next_process_goes_on_with_them(void **state ATTR_UNUSED)
 	assert_int_equal(try(b, LOCK_SHARED), 0);
 }
 
-static void who_was_cut_off_finds_out(void **state ATTR_UNUSED)
+static void a_partitioned_client_learns_of_lost_locks(void **state ATTR_UNUSED)
 {
 	assert_int_equal(try(a, LOCK_EXCLUSIVE), 0);
 	assert_true(lock_keeper_has(keeper(), locks_session(a->locks, INO)));
@@ -249,7 +253,7 @@ static void who_was_cut_off_finds_out(void **state ATTR_UNUSED)
 	assert_in_range(await(b), LEASE_MS, LEASE_MS + 1100);
 	assert_false(lock_keeper_has(keeper(), locks_session(a->locks, INO)));
 	assert_int_equal(try(b, LOCK_NONE), 0);
-	restart_leader(); /* which must not let it claim them */
+	restart_leader(); /* the new leader must not restore them */
 	cut_off(a, false);
 	sim_run(f.loop, LEASE_MS);
 	assert_true(locks_lost(a->locks, INO));
@@ -292,7 +296,8 @@ static unsigned below(unsigned limit)
 	return (unsigned)(x >> 33) % limit;
 }
 
-/* Its program locks, holds for a while, and unlocks; whether it has got it. */
+/* The host's program locks, holds the lock for a while, and unlocks.  Returns
+ * whether it has acquired the lock. */
 static bool program_step(struct host *h)
 {
 	if (h->code == RUNS) {
@@ -342,11 +347,12 @@ static void there_are_never_two_holders(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(a_lock_holds_against_all_other_owners),
-	  TEST_WITH(who_waits_gets_it_at_once),
+	  TEST_WITH(a_waiter_gets_a_released_lock_at_once),
 	  TEST_WITH(a_cancelled_lock_leaves_nothing),
-	  TEST_WITH(a_new_leader_waits_until_all_have_told),
+	  TEST_WITH(a_new_leader_waits_for_all_lock_tables),
 	  TEST_WITH(locks_outlast_a_long_time_without_masters),
-	  TEST_WITH(the_next_process_goes_on_with_them),
-	  TEST_WITH(who_was_cut_off_finds_out), TEST_WITH(an_idle_session_ends),
+	  TEST_WITH(the_next_process_takes_over_the_locks),
+	  TEST_WITH(a_partitioned_client_learns_of_lost_locks),
+	  TEST_WITH(an_idle_session_ends),
 	  TEST_WITH(too_many_locks_are_refused),
 	  TEST_WITH(there_are_never_two_holders))

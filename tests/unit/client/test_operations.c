@@ -1,3 +1,7 @@
+/*
+ * Tests how the requests of client/operations.h are built and sent.
+ */
+
 #include "lib/test.h"
 
 #include <errno.h>
@@ -5,8 +9,7 @@
 #include "client/operations.h"
 #include "fake.h"
 
-static void a_listing_is_by_default_of_all_from_the_first(
-	void **state ATTR_UNUSED)
+static void a_listing_defaults_to_all_entries(void **state ATTR_UNUSED)
 {
 	const struct client_operation o =
 		client_list(&(struct client_list){ .id = 7 });
@@ -41,8 +44,8 @@ static void on_answer(struct cluster_call *call, int code, const void *reply)
 	call->done = NULL;
 }
 
-/* The same value may be run again: that is another change. */
-static void each_run_of_a_change_is_one(void **state ATTR_UNUSED)
+/* Running the same operation twice makes two separate changes. */
+static void each_run_of_a_change_has_its_own_origin(void **state ATTR_UNUSED)
 {
 	const struct client_operation mount =
 		client_mount(&(struct client_mount){ .path = "/a" });
@@ -88,8 +91,8 @@ static void a_process_is_asked_by_its_address(void **state ATTR_UNUSED)
 	fake_close(&f);
 }
 
-TEST_MAIN(TEST(a_listing_is_by_default_of_all_from_the_first),
+TEST_MAIN(TEST(a_listing_defaults_to_all_entries),
 	  TEST(a_mount_is_checked_unless_told_not_to),
 	  TEST(only_the_first_page_compares_the_store),
-	  TEST(each_run_of_a_change_is_one),
+	  TEST(each_run_of_a_change_has_its_own_origin),
 	  TEST(a_process_is_asked_by_its_address))

@@ -1,4 +1,8 @@
-/* Writers, against stand-ins for a master and workers. */
+/*
+ * Tests the file writer against a fake master and fake workers, including
+ * worker failures, write conflicts between hosts, and kills of the writing
+ * process.
+ */
 
 #include "lib/test.h"
 
@@ -13,7 +17,7 @@
 
 #define MIB (UINT64_C(1) << 20)
 
-/* A process that writes, and what the file should be by its own edits. */
+/* A writing process, and the content that its own edits should produce. */
 struct host {
 	struct loop *loop;
 	struct client *client;
@@ -82,7 +86,7 @@ static void close_file(struct host *h)
 	h->writer = NULL;
 }
 
-/* What the dying process does to be freed is not in the successor's memory. */
+/* Copies the memory first, so the old writer's cleanup does not affect it. */
 static void kill_and_resume(struct host *h)
 {
 	void *left = mem_copy(h->memory, WRITER_MEMORY);
@@ -104,7 +108,7 @@ static void on_done(struct writer_op *op, ssize_t result)
 	h->result = result;
 	h->committed = op->committed != NULL;
 	h->merged = op->merged;
-	if (op->committed) /* they would point into an answer that is gone */
+	if (op->committed) /* they would point into a freed reply */
 		assert_int_equal(op->committed->applied.attrs.n, 0);
 }
 
@@ -225,8 +229,7 @@ static void a_short_file_is_one_call_to_one_worker(void **state ATTR_UNUSED)
 	assert_int_equal(fake_open_drafts(&f), 0);
 }
 
-static void what_is_written_in_order_leaves_in_whole_pages(
-	void **state ATTR_UNUSED)
+static void sequential_writes_are_sent_in_whole_pages(void **state ATTR_UNUSED)
 {
 	const struct fake_draft *d;
 	uint64_t before;
@@ -277,8 +280,7 @@ static void limits_are_refused_at_once(void **state ATTR_UNUSED)
 	commit_model(&a);
 }
 
-static void a_full_worker_costs_nothing_that_was_accepted(
-	void **state ATTR_UNUSED)
+static void a_full_worker_loses_no_accepted_data(void **state ATTR_UNUSED)
 {
 	open_file(&a, true);
 	append(&a, 8 * MIB);
@@ -303,8 +305,7 @@ static void a_short_file_goes_to_another_worker(void **state ATTR_UNUSED)
 	assert_non_null(f.worker[1].drafts);
 }
 
-static void a_worker_that_is_lost_on_the_way_is_made_up_for(
-	void **state ATTR_UNUSED)
+static void a_worker_lost_during_a_write_is_replaced(void **state ATTR_UNUSED)
 {
 	f.n_workers = 3;
 	f.plan.durable = 2;
@@ -323,8 +324,7 @@ static void on_finished(void *owner)
 	((struct host *)owner)->done = true;
 }
 
-static void who_ends_does_not_wait_for_a_worker_that_hangs(
-	void **state ATTR_UNUSED)
+static void exit_does_not_wait_for_a_hung_worker(void **state ATTR_UNUSED)
 {
 	const uint64_t begin_ms = loop_now_ms(f.loop);
 
@@ -354,7 +354,7 @@ static void with_too_few_workers_the_storage_is_waited_for(
 	assert_int_equal(f.persists, 1);
 }
 
-static void a_storage_that_fails_is_told_and_waited_for_again(
+static void a_storage_error_is_returned_and_the_wait_repeated(
 	void **state ATTR_UNUSED)
 {
 	f.plan.type = WRITE_CACHE_THROUGH;
@@ -370,7 +370,7 @@ static void a_storage_that_fails_is_told_and_waited_for_again(
 	assert_int_equal(f.n_commits, 1);
 }
 
-static void a_commit_tells_only_troubles_that_a_write_can_have(
+static void a_commit_returns_only_errors_valid_for_a_write(
 	void **state ATTR_UNUSED)
 {
 	static const int told[][2] = {
@@ -399,7 +399,7 @@ static void bytes_that_are_lost_are_never_committed(void **state ATTR_UNUSED)
 	assert_int_equal(f.n_commits, 0);
 }
 
-static void what_memory_still_has_is_sent_again(void **state ATTR_UNUSED)
+static void edits_still_in_memory_are_resent(void **state ATTR_UNUSED)
 {
 	open_file(&a, true);
 	append(&a, MIB);
@@ -408,7 +408,7 @@ static void what_memory_still_has_is_sent_again(void **state ATTR_UNUSED)
 	commit_model(&a);
 }
 
-static void a_commit_long_after_its_seal_seals_again(void **state ATTR_UNUSED)
+static void a_commit_long_after_its_sync_syncs_again(void **state ATTR_UNUSED)
 {
 	open_file(&a, true);
 	append(&a, 100);
@@ -429,7 +429,7 @@ static void a_commit_that_the_master_has_forgotten_is_not_made_twice(
 	open_file(&a, true);
 	append(&a, 10);
 	f.forgetful = true;
-	commit_model(&a); /* the version shows that it had not come */
+	commit_model(&a); /* the unchanged version shows it was not applied */
 	append(&a, 10);
 	sim_net_set(f.net, &(struct sim_net_faults){ 3, 3, 0 });
 	start(&a, WRITER_COMMIT, 0, 0, NULL);
@@ -442,7 +442,8 @@ static void a_commit_that_the_master_has_forgotten_is_not_made_twice(
 	assert_file_is(a.model.bytes, a.model.len);
 }
 
-/* It is sent again with a base, and followers would keep the old pages. */
+/* The commit is resent with a base.  If it counted as an append, readers that
+ * follow the file would keep their old pages. */
 static void a_forgotten_replacement_is_no_append(void **state ATTR_UNUSED)
 {
 	open_file(&a, false);
@@ -474,7 +475,7 @@ static void appends_of_two_hosts_follow_each_other(void **state ATTR_UNUSED)
 	assert_file_is("0aabbbA", 7);
 }
 
-static void a_new_file_that_another_host_has_written_stays_so(
+static void an_empty_new_file_keeps_another_hosts_commit(
 	void **state ATTR_UNUSED)
 {
 	const struct attr attr = fake_attr(&f);
@@ -492,7 +493,7 @@ static void a_new_file_that_another_host_has_written_stays_so(
 	assert_file_is("b", 1);
 }
 
-/* The second begins on a version that is no more. */
+/* The second host starts from a version that no longer exists. */
 static void two_hosts_write_different_ranges(void **state ATTR_UNUSED)
 {
 	char byte;
@@ -532,8 +533,7 @@ static void a_merge_that_loses_its_base_is_no_removal(void **state ATTR_UNUSED)
 	assert_file_is("ab", 2);
 }
 
-static void a_merge_outlasts_versions_that_end_too_soon(
-	void **state ATTR_UNUSED)
+static void a_merge_survives_rapidly_replaced_versions(void **state ATTR_UNUSED)
 {
 	open_file(&a, false);
 	open_file(&b, false);
@@ -693,27 +693,27 @@ static void appends_of_hosts_that_are_killed_come_once_each(
 }
 
 TEST_MAIN(TEST_WITH(a_short_file_is_one_call_to_one_worker),
-	  TEST_WITH(what_is_written_in_order_leaves_in_whole_pages),
+	  TEST_WITH(sequential_writes_are_sent_in_whole_pages),
 	  TEST_WITH(an_empty_file_needs_no_worker),
 	  TEST_WITH(without_a_worker_a_commit_fails_and_can_be_made_later),
 	  TEST_WITH(limits_are_refused_at_once),
-	  TEST_WITH(a_full_worker_costs_nothing_that_was_accepted),
+	  TEST_WITH(a_full_worker_loses_no_accepted_data),
 	  TEST_WITH(a_short_file_goes_to_another_worker),
-	  TEST_WITH(a_worker_that_is_lost_on_the_way_is_made_up_for),
-	  TEST_WITH(who_ends_does_not_wait_for_a_worker_that_hangs),
+	  TEST_WITH(a_worker_lost_during_a_write_is_replaced),
+	  TEST_WITH(exit_does_not_wait_for_a_hung_worker),
 	  TEST_WITH(with_too_few_workers_the_storage_is_waited_for),
-	  TEST_WITH(a_storage_that_fails_is_told_and_waited_for_again),
-	  TEST_WITH(a_commit_tells_only_troubles_that_a_write_can_have),
+	  TEST_WITH(a_storage_error_is_returned_and_the_wait_repeated),
+	  TEST_WITH(a_commit_returns_only_errors_valid_for_a_write),
 	  TEST_WITH(bytes_that_are_lost_are_never_committed),
-	  TEST_WITH(what_memory_still_has_is_sent_again),
-	  TEST_WITH(a_commit_long_after_its_seal_seals_again),
+	  TEST_WITH(edits_still_in_memory_are_resent),
+	  TEST_WITH(a_commit_long_after_its_sync_syncs_again),
 	  TEST_WITH(a_commit_that_the_master_has_forgotten_is_not_made_twice),
 	  TEST_WITH(a_forgotten_replacement_is_no_append),
 	  TEST_WITH(appends_of_two_hosts_follow_each_other),
-	  TEST_WITH(a_new_file_that_another_host_has_written_stays_so),
+	  TEST_WITH(an_empty_new_file_keeps_another_hosts_commit),
 	  TEST_WITH(two_hosts_write_different_ranges),
 	  TEST_WITH(a_merge_that_loses_its_base_is_no_removal),
-	  TEST_WITH(a_merge_outlasts_versions_that_end_too_soon),
+	  TEST_WITH(a_merge_survives_rapidly_replaced_versions),
 	  TEST_WITH(a_removed_file_is_written_and_read_on),
 	  TEST_WITH(a_file_that_its_storage_has_replaced_is_not_committed),
 	  TEST_WITH(writes_that_wait_keep_their_bytes_and_order),

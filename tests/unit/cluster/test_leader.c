@@ -1,4 +1,8 @@
-/* A process and three real masters, of which it was told one address. */
+/*
+ * Tests that a client finds and follows the leader of three real masters when
+ * it is configured with the address of only one.
+ */
+
 #include "lib/test.h"
 
 #include <string.h>
@@ -48,7 +52,7 @@ static void close_cluster(void)
 	cluster_close(&f.cluster);
 }
 
-/* All it knows is where member `i` is. */
+/* The client knows only the address of member `i`. */
 static void know_only(unsigned i)
 {
 	const char *const addresses[] = { sim_address(i + 1), NULL };
@@ -107,7 +111,7 @@ static void ask(struct question *q, const struct rpc_method *method,
 		    request, on_answer);
 }
 
-/* A change of the tree: who leads has it agreed upon. */
+/* Changes the namespace, which requires a leader with a quorum. */
 static void mount(struct question *q, const char *path)
 {
 	const struct mount_request req = {
@@ -146,7 +150,8 @@ static void one_address_of_any_member_will_do(void **state ATTR_UNUSED)
 	answered_within(&q, 40);
 }
 
-static void who_was_idle_asks_the_new_leader_at_once(void **state ATTR_UNUSED)
+static void an_idle_client_calls_the_new_leader_at_once(
+	void **state ATTR_UNUSED)
 {
 	static struct question q;
 
@@ -189,7 +194,7 @@ static void part_leader(bool parted)
 			     parted);
 }
 
-/* Its machine is gone: the connections stay, and nothing answers. */
+/* The leader's machine dies: its connections stay open, but nothing replies. */
 static void a_silent_leader_is_left_as_soon_as_another_leads(
 	void **state ATTR_UNUSED)
 {
@@ -229,7 +234,7 @@ static void a_slow_leader_keeps_its_calls(void **state ATTR_UNUSED)
 	assert_int_equal(n->lists, lists + 1);
 }
 
-static void who_is_a_member_no_more_is_forgotten(void **state ATTR_UNUSED)
+static void a_removed_member_is_forgotten(void **state ATTR_UNUSED)
 {
 	static struct question q;
 
@@ -243,8 +248,8 @@ static void who_is_a_member_no_more_is_forgotten(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(one_address_of_any_member_will_do),
-	  TEST_WITH(who_was_idle_asks_the_new_leader_at_once),
+	  TEST_WITH(an_idle_client_calls_the_new_leader_at_once),
 	  TEST_WITH(a_call_outlives_its_leader),
 	  TEST_WITH(a_silent_leader_is_left_as_soon_as_another_leads),
 	  TEST_WITH(a_slow_leader_keeps_its_calls),
-	  TEST_WITH(who_is_a_member_no_more_is_forgotten))
+	  TEST_WITH(a_removed_member_is_forgotten))

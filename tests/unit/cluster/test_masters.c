@@ -1,5 +1,9 @@
-/* Three masters, of which one leads, or none for a while.  They tell nobody who
- * that is, like old ones, unless the test says so. */
+/*
+ * Tests how calls are retried among three fake masters, of which one or none is
+ * the leader.  By default the masters do not report their leader, like old
+ * releases.
+ */
+
 #include "lib/test.h"
 
 #include <errno.h>
@@ -15,7 +19,7 @@
 
 struct node {
 	struct loop *loop;
-	struct rpc_server *server; /* NULL: nobody listens */
+	struct rpc_server *server; /* NULL while the master is down */
 	bool leads, hangs;
 	unsigned calls;
 	struct rpc_call *held;
@@ -29,10 +33,10 @@ static struct fixture {
 	struct node masters[N_MASTERS];
 	struct cluster cluster;
 	struct cluster_call call;
-	int held; /* as the owner of the cluster is asked to stay */
+	int held; /* references held on the owner of the cluster */
 	int done, code;
-	/* What masters tell of the quorum; a term of 0: they do not know the
-	 * call. */
+	/* What the masters report about the quorum.  With a term of 0 they do
+	 * not support the call. */
 	struct quorum_reply quorum;
 } f;
 
@@ -70,13 +74,13 @@ static void serve_quorum(void *role, struct rpc_call *call, const void *request)
 	else if (!req->wait || (f.quorum.leader && f.quorum.term > req->term))
 		tell(n, call);
 	else {
-		if (n->waits) /* its caller has given it up */
+		if (n->waits) /* its caller has cancelled it */
 			rpc_fail(n->waits, -ECANCELED, "asked again");
 		n->waits = call;
 	}
 }
 
-/* Master `i` leads from now on; N_MASTERS: nobody. */
+/* Makes master `i` the leader, or none if `i` is N_MASTERS. */
 static void elect(unsigned i)
 {
 	static const struct member_info members[N_MASTERS] = {
@@ -242,15 +246,15 @@ static void connect_to_all(void)
 	f.masters[0].calls = f.masters[1].calls = f.masters[2].calls = 0;
 }
 
-static void who_does_not_lead_costs_no_pause(void **state ATTR_UNUSED)
+static void a_follower_is_skipped_without_backoff(void **state ATTR_UNUSED)
 {
 	connect_to_all();
 	f.masters[(f.cluster.masters.current + 2) % N_MASTERS].leads = true;
 	ask(false);
-	sim_run(f.loop, 6); /* there and back, three times */
+	sim_run(f.loop, 6); /* three round trips */
 	assert_int_equal(f.done, 1);
 	assert_int_equal(f.code, 0);
-	ask(false); /* who leads is known */
+	ask(false); /* the leader is now known */
 	sim_run(f.loop, 2);
 	assert_int_equal(f.done, 1);
 	assert_int_equal(f.masters[0].calls + f.masters[1].calls +
@@ -258,8 +262,7 @@ static void who_does_not_lead_costs_no_pause(void **state ATTR_UNUSED)
 			 4);
 }
 
-static void while_nobody_leads_they_are_asked_with_pauses(
-	void **state ATTR_UNUSED)
+static void without_a_leader_calls_back_off(void **state ATTR_UNUSED)
 {
 	ask(false);
 	sim_run(f.loop, 10000);
@@ -271,8 +274,7 @@ static void while_nobody_leads_they_are_asked_with_pauses(
 	assert_int_equal(f.code, 0);
 }
 
-static void one_that_is_down_is_passed_over_without_a_pause(
-	void **state ATTR_UNUSED)
+static void a_dead_master_is_skipped_without_backoff(void **state ATTR_UNUSED)
 {
 	connect_to_all();
 	f.masters[2].leads = true;
@@ -284,7 +286,7 @@ static void one_that_is_down_is_passed_over_without_a_pause(
 	assert_int_equal(f.code, 0);
 }
 
-static void a_call_that_is_made_once_finds_who_leads(void **state ATTR_UNUSED)
+static void a_call_without_retries_finds_the_leader(void **state ATTR_UNUSED)
 {
 	f.masters[2].leads = true;
 	ask(true);
@@ -299,7 +301,7 @@ static void a_call_that_is_made_once_finds_who_leads(void **state ATTR_UNUSED)
 	assert_true(f.call.heard);
 }
 
-/* Its caller knows better when to ask again, and is told why. */
+/* The caller decides when to retry, and receives the reason for the failure. */
 static void a_call_that_is_made_once_is_not_repeated(void **state ATTR_UNUSED)
 {
 	f.masters[1].leads = true;
@@ -315,7 +317,7 @@ static void a_call_that_is_made_once_is_not_repeated(void **state ATTR_UNUSED)
 	assert_int_equal(f.code, 0);
 }
 
-static void a_limit_for_answers_is_one_for_the_call(void **state ATTR_UNUSED)
+static void an_attempt_timeout_also_limits_the_call(void **state ATTR_UNUSED)
 {
 	unsigned i;
 
@@ -339,7 +341,8 @@ static void cancel_it(struct timer *t ATTR_UNUSED)
 	cluster_cancel(&f.call);
 }
 
-/* The answer that was not waited for comes on a later turn than the limit. */
+/* The cancelled call's callback runs in a later loop iteration than its
+ * timeout. */
 static void a_call_cancelled_when_its_time_is_up_ends_once(
 	void **state ATTR_UNUSED)
 {
@@ -382,8 +385,8 @@ static void ask_again(struct cluster_call *call, int code ATTR_UNUSED,
 		ask_worker(call, ask_again);
 }
 
-/* Who asks again at once takes nobody's reason away. */
-static void all_who_wait_for_the_workers_hear_why_they_are_not_known(
+/* A waiter that retries at once must not overwrite the error for the others. */
+static void all_waiters_get_the_error_of_a_failed_refresh(
 	void **state ATTR_UNUSED)
 {
 	ask_worker(&f.call, ask_again);
@@ -394,8 +397,7 @@ static void all_who_wait_for_the_workers_hear_why_they_are_not_known(
 	assert_string_not_equal(why, "");
 }
 
-static void who_was_waited_for_in_vain_is_not_asked_next(
-	void **state ATTR_UNUSED)
+static void a_master_that_timed_out_is_not_tried_next(void **state ATTR_UNUSED)
 {
 	close_cluster();
 	open_cluster(5000, 5000);
@@ -412,8 +414,7 @@ static void who_was_waited_for_in_vain_is_not_asked_next(
 	sim_net_part(f.net, f.loop, f.masters[0].loop, false);
 }
 
-static void one_that_says_nothing_is_left_when_another_leads(
-	void **state ATTR_UNUSED)
+static void a_silent_master_is_left_when_another_leads(void **state ATTR_UNUSED)
 {
 	elect(0);
 	ask(false);
@@ -430,7 +431,7 @@ static void one_that_says_nothing_is_left_when_another_leads(
 	sim_net_part(f.net, f.loop, f.masters[0].loop, false);
 }
 
-static void one_that_says_nothing_is_waited_for_while_it_leads(
+static void a_silent_master_is_waited_for_while_it_leads(
 	void **state ATTR_UNUSED)
 {
 	elect(0);
@@ -448,8 +449,7 @@ static void one_that_says_nothing_is_waited_for_while_it_leads(
 }
 
 /* The others have not noticed yet. */
-static void one_that_said_nothing_from_the_first_is_left_too(
-	void **state ATTR_UNUSED)
+static void a_master_silent_from_the_start_is_left_too(void **state ATTR_UNUSED)
 {
 	sim_net_part(f.net, f.loop, f.masters[0].loop, true);
 	elect(0);
@@ -463,7 +463,7 @@ static void one_that_said_nothing_from_the_first_is_left_too(
 	sim_net_part(f.net, f.loop, f.masters[0].loop, false);
 }
 
-/* Made anew, with the same address: our ids mean nothing there. */
+/* The cluster was recreated at the same address, so cached ids are invalid. */
 static void a_master_of_another_cluster_is_no_reason_to_wait(
 	void **state ATTR_UNUSED)
 {
@@ -501,7 +501,7 @@ static void on_one_of_many(struct cluster_call *call ATTR_UNUSED, int code,
 	f.done += !code;
 }
 
-/* However many calls wait, each master is asked once who leads. */
+/* However many calls wait, each master gets one query for the leader. */
 static void calls_wait_for_an_election_together(void **state ATTR_UNUSED)
 {
 	const struct getattr_request req = { .id = 1 };
@@ -525,9 +525,8 @@ static void calls_wait_for_an_election_together(void **state ATTR_UNUSED)
 	assert_int_equal(f.masters[1].calls, ARRAY_SIZE(many));
 }
 
-/* 127.0.0.1 is another host to whoever says it. */
-static void an_address_of_this_host_is_believed_from_this_host(
-	void **state ATTR_UNUSED)
+/* A loopback address that a remote master reports is not usable from here. */
+static void a_loopback_address_is_trusted_only_locally(void **state ATTR_UNUSED)
 {
 	static const uint8_t key[32] = "key";
 	static const char there[] = "there:1", here[] = "127.0.0.1:1";
@@ -557,7 +556,7 @@ static void an_address_of_this_host_is_believed_from_this_host(
 	assert_int_equal(f.cluster.masters.n, 1);
 }
 
-static void one_that_is_a_member_no_more_may_answer(void **state ATTR_UNUSED)
+static void a_removed_member_may_still_reply(void **state ATTR_UNUSED)
 {
 	static const uint8_t key[32] = "key";
 	const struct member_info both[] = {
@@ -592,19 +591,19 @@ static void one_that_is_a_member_no_more_may_answer(void **state ATTR_UNUSED)
 	assert_int_equal(f.code, 0);
 }
 
-TEST_MAIN(TEST_WITH(one_that_is_a_member_no_more_may_answer),
-	  TEST_WITH(one_that_says_nothing_is_left_when_another_leads),
-	  TEST_WITH(one_that_says_nothing_is_waited_for_while_it_leads),
-	  TEST_WITH(one_that_said_nothing_from_the_first_is_left_too),
+TEST_MAIN(TEST_WITH(a_removed_member_may_still_reply),
+	  TEST_WITH(a_silent_master_is_left_when_another_leads),
+	  TEST_WITH(a_silent_master_is_waited_for_while_it_leads),
+	  TEST_WITH(a_master_silent_from_the_start_is_left_too),
 	  TEST_WITH(a_master_of_another_cluster_is_no_reason_to_wait),
 	  TEST_WITH(calls_wait_for_an_election_together),
-	  TEST_WITH(an_address_of_this_host_is_believed_from_this_host),
-	  TEST_WITH(who_does_not_lead_costs_no_pause),
-	  TEST_WITH(while_nobody_leads_they_are_asked_with_pauses),
-	  TEST_WITH(one_that_is_down_is_passed_over_without_a_pause),
-	  TEST_WITH(a_call_that_is_made_once_finds_who_leads),
+	  TEST_WITH(a_loopback_address_is_trusted_only_locally),
+	  TEST_WITH(a_follower_is_skipped_without_backoff),
+	  TEST_WITH(without_a_leader_calls_back_off),
+	  TEST_WITH(a_dead_master_is_skipped_without_backoff),
+	  TEST_WITH(a_call_without_retries_finds_the_leader),
 	  TEST_WITH(a_call_that_is_made_once_is_not_repeated),
-	  TEST_WITH(a_limit_for_answers_is_one_for_the_call),
+	  TEST_WITH(an_attempt_timeout_also_limits_the_call),
 	  TEST_WITH(a_call_cancelled_when_its_time_is_up_ends_once),
-	  TEST_WITH(all_who_wait_for_the_workers_hear_why_they_are_not_known),
-	  TEST_WITH(who_was_waited_for_in_vain_is_not_asked_next))
+	  TEST_WITH(all_waiters_get_the_error_of_a_failed_refresh),
+	  TEST_WITH(a_master_that_timed_out_is_not_tried_next))

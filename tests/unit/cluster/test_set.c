@@ -1,4 +1,8 @@
-/* What is known of the workers, without a call to any. */
+/*
+ * Tests a process's view of the worker set, and its choice of a worker for a
+ * block.  No calls are made.
+ */
+
 #include "lib/test.h"
 
 #include <errno.h>
@@ -63,7 +67,7 @@ static int teardown(void **state ATTR_UNUSED)
 	return 0;
 }
 
-static void a_socket_leads_to_who_is_on_this_host(void **state ATTR_UNUSED)
+static void a_unix_socket_is_used_only_on_its_host(void **state ATTR_UNUSED)
 {
 	f.infos[0].host = (schema_str){ "here", 4 };
 	f.infos[1].addresses.n = 1; /* only its socket */
@@ -74,7 +78,7 @@ static void a_socket_leads_to_who_is_on_this_host(void **state ATTR_UNUSED)
 	assert_false(peer_is_local(peer_set_get(&f.set, 3)));
 }
 
-static void who_has_left_is_known_but_not_live(void **state ATTR_UNUSED)
+static void a_departed_worker_is_known_but_not_live(void **state ATTR_UNUSED)
 {
 	learn(1, 0);
 	assert_int_equal(f.set.live.n, N);
@@ -87,7 +91,7 @@ static void who_has_left_is_known_but_not_live(void **state ATTR_UNUSED)
 	assert_null(peer_set_get(&f.set, 77));
 }
 
-/* Blocks whose home was another before the last change. */
+/* The blocks whose home worker differed before the last change. */
 static unsigned count_moved(void)
 {
 	struct block_id block = { .file = 5 };
@@ -101,20 +105,21 @@ static unsigned count_moved(void)
 	return n;
 }
 
-static void the_home_before_is_remembered_for_a_minute(void **state ATTR_UNUSED)
+static void the_previous_home_is_remembered_for_a_minute(
+	void **state ATTR_UNUSED)
 {
 	learn(1, 0);
 	assert_int_equal(count_moved(), 0);
 	f.infos[2].live = false;
 	learn(2, 0);
 	assert_in_range(count_moved(), 10, 60);
-	learn(3, 0); /* of the same workers */
+	learn(3, 0); /* the same workers again */
 	assert_in_range(count_moved(), 10, 60);
 	sim_run(f.loop, 61000);
 	assert_int_equal(count_moved(), 0);
 }
 
-static void who_has_just_joined_moved_its_own_share(void **state ATTR_UNUSED)
+static void a_new_worker_knows_the_previous_homes(void **state ATTR_UNUSED)
 {
 	struct block_id block = { .file = 5 };
 
@@ -124,7 +129,7 @@ static void who_has_just_joined_moved_its_own_share(void **state ATTR_UNUSED)
 		assert_int_not_equal(peer_set_home_before(&f.set, block), 3);
 }
 
-static void who_is_away_is_stood_in_for(void **state ATTR_UNUSED)
+static void an_unreachable_worker_has_a_substitute(void **state ATTR_UNUSED)
 {
 	const struct block_id block = { .file = 5 };
 	uint32_t home, said, ids[N], order[N];
@@ -138,13 +143,13 @@ static void who_is_away_is_stood_in_for(void **state ATTR_UNUSED)
 	assert_int_equal(peer_set_choose(&f.set, block, 0, &said)->id,
 			 order[1]);
 	assert_int_equal(said, home);
-	/* All are: one after the other. */
+	/* If all are unreachable, they are tried in turn. */
 	for (i = 0; i < N; i++)
 		peer_set_get(&f.set, i + 1)->away = true;
 	for (i = 0; i < N; i++)
 		ids[i] = peer_set_choose(&f.set, block, i, &said)->id;
 	assert_memory_equal(ids, order, sizeof(ids));
-	/* Whom the master takes out is not looked for. */
+	/* A worker that the master has removed is no longer probed. */
 	f.infos[home - 1].live = false;
 	learn(2, 0);
 	assert_false(peer_set_get(&f.set, home)->away);
@@ -160,7 +165,7 @@ static unsigned chosen(struct block_id block, uint32_t worker, unsigned times)
 	return n;
 }
 
-static void copies_share_what_is_asked(void **state ATTR_UNUSED)
+static void replicas_share_the_reads(void **state ATTR_UNUSED)
 {
 	const struct block_id block = { .file = 5 }, other = { .file = 6 };
 	uint32_t ids[N], home, a, b;
@@ -179,7 +184,7 @@ static void copies_share_what_is_asked(void **state ATTR_UNUSED)
 	assert_in_range(chosen(block, home, 300), 80, 120);
 	assert_in_range(chosen(block, a, 300), 80, 120);
 
-	/* Who is busier gets less, the busiest nothing. */
+	/* A busier worker gets fewer reads, and the busiest gets none. */
 	peer_set_record_hints(&f.set, block, home, &copies, 9, true);
 	peer_set_record_hints(&f.set, block, a, &copies, 5, true);
 	assert_int_equal(chosen(block, home, 300), 0);
@@ -191,11 +196,11 @@ static void copies_share_what_is_asked(void **state ATTR_UNUSED)
 	assert_int_equal(chosen(block, a, 300), 0);
 	peer_set_get(&f.set, home)->away = true;
 	assert_int_equal(chosen(block, b, 300), 300);
-	sim_run(f.loop, 10000); /* nobody has said it again */
+	sim_run(f.loop, 10000); /* the hint expires */
 	assert_null(peer_set_choose_replica(&f.set, block));
 }
 
-static void a_copy_on_this_host_is_asked(void **state ATTR_UNUSED)
+static void a_local_replica_is_preferred(void **state ATTR_UNUSED)
 {
 	const struct block_id block = { .file = 5 };
 	schema_u32_array copies;
@@ -211,7 +216,7 @@ static void a_copy_on_this_host_is_asked(void **state ATTR_UNUSED)
 	assert_int_equal(chosen(block, local, 10), 10);
 }
 
-static void who_has_a_block_is_its_home_then_copies(void **state ATTR_UNUSED)
+static void candidates_are_the_home_and_then_replicas(void **state ATTR_UNUSED)
 {
 	const struct block_id block = { .file = 5 };
 	uint32_t order[N];
@@ -237,7 +242,7 @@ static void on_set(struct peer_set_wait *wait ATTR_UNUSED, int code,
 	f.code = code;
 }
 
-static void a_set_is_waited_for_as_long_as_one_likes(void **state ATTR_UNUSED)
+static void each_wait_for_a_set_has_its_own_timeout(void **state ATTR_UNUSED)
 {
 	struct peer_set_wait short_wait = { .done = on_set };
 	struct peer_set_wait long_wait = { .done = on_set };
@@ -261,12 +266,12 @@ static void a_set_is_waited_for_as_long_as_one_likes(void **state ATTR_UNUSED)
 	assert_int_equal(f.waited, 2);
 }
 
-TEST_MAIN(TEST_WITH(a_socket_leads_to_who_is_on_this_host),
-	  TEST_WITH(who_has_left_is_known_but_not_live),
-	  TEST_WITH(the_home_before_is_remembered_for_a_minute),
-	  TEST_WITH(who_has_just_joined_moved_its_own_share),
-	  TEST_WITH(who_is_away_is_stood_in_for),
-	  TEST_WITH(copies_share_what_is_asked),
-	  TEST_WITH(a_copy_on_this_host_is_asked),
-	  TEST_WITH(who_has_a_block_is_its_home_then_copies),
-	  TEST_WITH(a_set_is_waited_for_as_long_as_one_likes))
+TEST_MAIN(TEST_WITH(a_unix_socket_is_used_only_on_its_host),
+	  TEST_WITH(a_departed_worker_is_known_but_not_live),
+	  TEST_WITH(the_previous_home_is_remembered_for_a_minute),
+	  TEST_WITH(a_new_worker_knows_the_previous_homes),
+	  TEST_WITH(an_unreachable_worker_has_a_substitute),
+	  TEST_WITH(replicas_share_the_reads),
+	  TEST_WITH(a_local_replica_is_preferred),
+	  TEST_WITH(candidates_are_the_home_and_then_replicas),
+	  TEST_WITH(each_wait_for_a_set_has_its_own_timeout))

@@ -1,4 +1,9 @@
-/* Many reads at once: offers, bundles, lanes and senders. */
+/*
+ * Tests the RPC features for many concurrent reads: replies sent from files
+ * (offers), batched calls (bundles), parallel connections (lanes) and sender
+ * threads.
+ */
+
 #include "lib/test.h"
 
 #include <errno.h>
@@ -19,7 +24,7 @@
 
 enum { MIB = 1 << 20, CONTENT = 2 * MIB, CLIENTS = 4 };
 
-/* What the server does is chosen by the id that is read. */
+/* The id in a read selects the server's behaviour. */
 enum { SENT = 1, DECLINED, MISSING, HELD };
 
 struct served {
@@ -34,7 +39,7 @@ static struct fixture {
 	int file;
 	char content[CONTENT];
 	int asked, ended, failed;   /* by clients */
-	int offers;                 /* that are not done */
+	int offers;                 /* not yet completed */
 	uint64_t sessions, callers; /* a bit for each that was seen */
 	uint64_t last_offset;
 	bool overtaken;
@@ -116,7 +121,7 @@ static void on_read(struct rpc_pending *p, int code,
 	free(r);
 }
 
-/* Each read has an offset of its own, and wishes for another lane. */
+/* Each read has its own offset, and requests a different lane. */
 static struct rpc_pending *ask(struct rpc_client *c, uint64_t id, uint32_t len)
 {
 	const struct read_request req = { .id = id,
@@ -187,7 +192,7 @@ static int teardown(void **state ATTR_UNUSED)
 
 /* ---- bundles ---- */
 
-static void reads_of_one_turn_are_one_request(void **state ATTR_UNUSED)
+static void reads_of_one_loop_iteration_are_one_frame(void **state ATTR_UNUSED)
 {
 	const uint64_t before = metric_value(METRIC_rpc_bundles);
 
@@ -210,7 +215,7 @@ static void a_bundle_keeps_its_place(void **state ATTR_UNUSED)
 	wait_for_all();
 	assert_int_equal(f.failed, 1);
 	assert_false(f.overtaken);
-	ask_many(3, 1000); /* These are gathered when the client is closed. */
+	ask_many(3, 1000); /* Still unsent when the client is closed. */
 }
 
 static int open_bundle(uint8_t n, enum frame_kind kind)
@@ -236,7 +241,7 @@ static void a_bundle_has_a_limit_and_only_calls(void **state ATTR_UNUSED)
 
 /* ---- lanes ---- */
 
-/* 64 MiB; how many connections have carried them. */
+/* Reads 64 MiB, and returns how many connections carried the data. */
 static int stream(uint64_t pause_ms)
 {
 	f.sessions = f.callers = 0;
@@ -257,7 +262,7 @@ static void only_a_fast_link_gets_more_connections(void **state ATTR_UNUSED)
 	assert_int_equal(f.failed, 0);
 }
 
-static void lanes_fall_together_and_come_back(void **state ATTR_UNUSED)
+static void lanes_close_together_and_reopen(void **state ATTR_UNUSED)
 {
 	start(2);
 	assert_int_equal(stream(1), 2);
@@ -283,7 +288,7 @@ static void an_old_server_gets_plain_calls(void **state ATTR_UNUSED)
 
 /* ---- senders ---- */
 
-static void a_calm_loop_starts_no_sender(void **state ATTR_UNUSED)
+static void a_lightly_loaded_loop_starts_no_sender(void **state ATTR_UNUSED)
 {
 	transport_real_spread(f.pair.server_loop, 64, 100000);
 	start(1);
@@ -328,7 +333,7 @@ static void hold_a_sender(void)
 	rpc_pair_run(&f.pair, &f.offers, 4);
 }
 
-static void senders_work_side_by_side(void **state ATTR_UNUSED)
+static void senders_work_in_parallel(void **state ATTR_UNUSED)
 {
 	struct rpc_pair *p = &f.pair;
 	struct rpc_client *other;
@@ -344,7 +349,7 @@ static void senders_work_side_by_side(void **state ATTR_UNUSED)
 	rpc_client_close(other);
 }
 
-/* Ids may be those of another cluster by the time that the sender goes on. */
+/* By the time the sender continues, file ids may belong to another cluster. */
 static void nothing_is_sent_after_a_close(void **state ATTR_UNUSED)
 {
 	hold_a_sender();
@@ -358,12 +363,12 @@ static void nothing_is_sent_after_a_close(void **state ATTR_UNUSED)
 #define REAL(fn) \
 	PAIR_TEST(fn, PAIR_TCP, "(tcp)"), PAIR_TEST(fn, PAIR_UNIX, "(unix)")
 
-TEST_MAIN(ON_EACH(reads_of_one_turn_are_one_request),
+TEST_MAIN(ON_EACH(reads_of_one_loop_iteration_are_one_frame),
 	  ON_EACH(a_bundle_keeps_its_place),
 	  SIMULATED(a_bundle_has_a_limit_and_only_calls),
 	  SIMULATED(only_a_fast_link_gets_more_connections),
-	  SIMULATED(lanes_fall_together_and_come_back),
+	  SIMULATED(lanes_close_together_and_reopen),
 	  SIMULATED(an_old_server_gets_plain_calls),
-	  REAL(a_calm_loop_starts_no_sender),
+	  REAL(a_lightly_loaded_loop_starts_no_sender),
 	  REAL(senders_send_every_byte_in_its_place),
-	  REAL(senders_work_side_by_side), REAL(nothing_is_sent_after_a_close))
+	  REAL(senders_work_in_parallel), REAL(nothing_is_sent_after_a_close))
