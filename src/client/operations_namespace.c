@@ -129,7 +129,8 @@ struct client_operation client_rename(struct client_at from,
 			.from = { from.directory, bytes_of(from.path) },
 			.to = { to.directory, bytes_of(to.path) },
 			.into = how == CLIENT_RENAME_INTO,
-			.keep = how == CLIENT_RENAME_KEEP || how == CLIENT_RENAME_INTO,
+			.keep = how == CLIENT_RENAME_KEEP ||
+				how == CLIENT_RENAME_INTO,
 			.exchange = how == CLIENT_RENAME_EXCHANGE,
 		},
 	};

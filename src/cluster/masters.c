@@ -26,11 +26,11 @@
 #include "rpc/method.h"
 #include "runtime/secret.h"
 
-#define SILENT_MS          300 /* silence after which a search starts */
-#define QUERY_MS           6000 /* query timeout; masters wait 5 s for a leader */
+#define SILENT_MS          300  /* silence after which a search starts */
+#define QUERY_MS           6000 /* masters wait 5 s for a leader */
 #define BACKOFF_FIRST_MS   10
 #define BACKOFF_MAX_MS     500
-#define WANTED_MS          2000 /* a search lasts this long after a failed call */
+#define WANTED_MS          2000  /* search this long after a failed call */
 #define MEMBERS_REFRESH_MS 60000 /* between refreshes of the member list */
 
 static void start_search(struct masters *m);
