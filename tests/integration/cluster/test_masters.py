@@ -215,7 +215,8 @@ def test_unsafe_starts_and_removals_are_refused(masters, cluster):
     own = ["--state", second.state]
     assert "already contains master state" in refused(
         cluster, *own, *here, "--bootstrap")
-    assert "belong to different clusters" in refused(cluster, *own, *here, *join)
+    assert "belong to different clusters" in refused(
+        cluster, *own, *here, *join)
     last = masters.run("admin", "quorum", "remove", masters["first"].address,
                        check=False)
     assert last.returncode == 1
