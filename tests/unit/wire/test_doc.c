@@ -72,32 +72,31 @@ static void head(const char *title, const char *columns, const char *line)
 
 static void put_protocol(void)
 {
-	head("The connection's own messages", "| message | fields |",
-	     "|---|---|");
+	head("Connection messages", "| message | fields |", "|---|---|");
 	CONNECTION_MESSAGES(PUT_STRUCT)
-	head("Calls to the master that leads",
-	     "| number | call | request | reply |", "|---|---|---|---|");
+	head("Calls to the leader", "| number | call | request | reply |",
+	     "|---|---|---|---|");
 	LEADER_CALLS(PUT_CALL)
 	head("Calls to any master", "| number | call | request | reply |",
 	     "|---|---|---|---|");
 	MEMBER_CALLS(PUT_CALL)
-	head("What masters say to each other, in the pieces of `raft`",
+	head("Raft messages, carried by the `raft` call",
 	     "| type | message | fields |", "|---|---|---|");
 	QUORUM_MESSAGES(PUT_NUMBERED)
-	head("Structs in those", "| struct | fields |", "|---|---|");
+	head("Structs in Raft messages", "| struct | fields |", "|---|---|");
 	PUT_STRUCT(log_entry, LOG_ENTRY)
 	head("Calls to a worker", "| number | call | request | reply |",
 	     "|---|---|---|---|");
 	WORKER_CALLS(PUT_CALL)
-	head("Calls to any of them, and to a mountpoint's process",
-	     "| number | call | request | reply |", "|---|---|---|---|");
+	head("Calls to any process", "| number | call | request | reply |",
+	     "|---|---|---|---|");
 	PROCESS_CALLS(PUT_CALL)
-	head("Notices of a worker", "| number | notice | fields |",
+	head("Notices from a worker", "| number | notice | fields |",
 	     "|---|---|---|");
 	WORKER_NOTICES(PUT_NUMBERED)
-	head("Structs in them", "| struct | fields |", "|---|---|");
+	head("Structs", "| struct | fields |", "|---|---|");
 	STRUCTS(PUT_STRUCT)
-	head("Codes of our own", "| number | code | meaning |",
+	head("acached's own error codes", "| number | code | meaning |",
 	     "|---|---|---|");
 	ERR_MAP(PUT_ERROR)
 	fprintf(out, "\n");
@@ -107,7 +106,7 @@ static void put_journal(void)
 {
 	head("Records", "| type | record | fields |", "|---|---|---|");
 	JOURNAL_RECORDS(PUT_NUMBERED)
-	head("Structs in them", "| struct | fields |", "|---|---|");
+	head("Structs", "| struct | fields |", "|---|---|");
 	PUT_STRUCT(stamp, JOURNAL_STAMP)
 	PUT_STRUCT(found, FOUND)
 	PUT_STRUCT(path_at, PATH_AT)
