@@ -1,13 +1,11 @@
-"""Executes one row of the table of storage faults in the manual."""
+"""Executes one case of fault_cases.py."""
 
 import base64
 import errno
-import json
 import os
 import random
 import time
 
-import doctable
 import rgw as ceph
 
 SIZE = 100000
@@ -30,14 +28,13 @@ def crc32c(data):
 
 
 class FaultRow:
-    def __init__(self, number, cells):
-        self.what = cells["fault"]
-        self.injected = json.loads(doctable.code(cells["injected"])[0])
-        self.options = doctable.code(cells["options"])
-        self.sees = cells["what the program sees"]
-        self.least_s, self.most_s = map(
-            float, cells["after"].split()[0].split("–"))
-        self.requests = cells["requests"]
+    def __init__(self, number, case):
+        self.what = case.label
+        self.injected = case.injected
+        self.options = case.options
+        self.sees = case.sees
+        self.least_s, self.most_s = case.seconds
+        self.requests = case.requests
         self.kind = self.injected.get("kind", "get")
         self.dir = "%s/row-%02d-x" % (self.kind, number)
         self.key = self.dir + "/o"
@@ -84,14 +81,13 @@ class FaultRow:
         return "the bytes" if got == self.body else "other bytes"
 
     def is_true(self, sees, took, requests):
-        least, _, most = self.requests.partition("–")
-        most = int(most or least)
+        least, most = self.requests
         if "s3.timeout=1s" in self.options and "count" in self.injected:
             # The real server may be silent for a second too.
             most += int(took - self.least_s)
         return sees == self.sees and \
             self.least_s <= took <= self.most_s + SLACK_S and \
-            int(least) <= requests <= most
+            least <= requests <= most
 
     def is_true_twice(self, sees, took, requests):
         """Allows for a retry by the kernel after the remembered EIO expired."""

@@ -2,7 +2,6 @@
 
 import os
 
-import doctable
 import pytest
 
 EMPTY = "an empty component"
@@ -10,6 +9,42 @@ DOTS = "the component . or .."
 LONG = "a component of more than 255 bytes"
 TWICE = "a directory of the name of a file"
 MARKER = "bytes of the marker of a directory"
+
+# (example keys, description, outcome).  For keys that are not simply shown, the
+# description is the reason that the master logs.
+KEYS = [
+    (["a b", " x ", " ", "s p/in side"],
+     "spaces, also leading and trailing", "shown"),
+    (["a%20b", "a%b", "%2F", "%00", "a+b", "a#b", "a?b=c&d", "p%20q/%41+b",
+      "a;b:c,d=e@f$g!h"],
+     "characters that are special in URLs", "shown"),
+    (["quote\"'<>&", "back\\slash", "star*[a-z]{b}~", "$(x)", "-rf"],
+     "characters that are special in shells and markup", "shown"),
+    (["\u00fc\u20ac", "e\u0301", "\u00e9", "\u6f22/\u5b57", "\U0001f600",
+      "\ufffe", "\u2028/\uffff/x"],
+     "Unicode, composed and decomposed", "shown"),
+    (["new\nline", "\r\n", "tab\there", "\x01", "\x7f", "c\x02d/\x1f/f"],
+     "control characters", "shown"),
+    (["case", "CASE", "Case/x", "cASE/X", "cASE/x"],
+     "names that differ in case", "shown"),
+    ([("k" * 204 + "/") * 4 + "k" * 204, "l/" * 100 + "m" * 255,
+      "\u00e9" * 127 + "x"],
+     "keys of up to 1,024 bytes", "shown"),
+    ([".hidden", "...", "..../..x/x.."],
+     "leading dots, and more than two dots", "shown"),
+    (["mark/", "mark/sub/"],
+     "directory markers", "shown"),
+    (["a//b", "a//c", "t//", "/lead", "/", "//"],
+     EMPTY, "left out"),
+    ([".", "..", "./a", "../a", "d/.", "d/../e"],
+     DOTS, "left out"),
+    (["n" * 256, "long/" + "n" * 256 + "/x", "\u00e9" * 128],
+     LONG, "left out"),
+    (["both", "both/in", "both/in/deep"],
+     TWICE, "the file is shown"),
+    (["full/"],
+     MARKER, "an empty directory is shown"),
+]
 
 
 class Expected:
@@ -52,14 +87,6 @@ class Expected:
 def body(key):
     """Distinct bytes for each key.  Directory markers but full/ are empty."""
     return b"" if key.endswith(b"/") and key != b"full/" else b"<%s>" % key
-
-
-def table():
-    """The manual's table: [(example keys, description, outcome), …]"""
-    return [([eval(c, {"__builtins__": {}})  # pylint: disable=eval-used
-              for c in doctable.code(r["for example"])], r["keys"],
-             r["what becomes of them"])
-            for r in doctable.rows("under-storage.md", "### Odd keys")]
 
 
 def walk(top):

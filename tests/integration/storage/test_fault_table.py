@@ -1,14 +1,14 @@
-"""Executes the table of faults in doc/under-storage.md, row by row, all at
-once: each row has an object of its own.  When the fault is over, all is well.
+"""Injects every fault of fault_cases.py into S3 at the same time, each on its
+own object, and checks that reads succeed again when the fault has ended.
 """
 
 import concurrent.futures
 import os
 
 import acached
-import doctable
 import pytest
 import s3proxy
+from fault_cases import CASES
 from fault_table import FaultRow
 
 
@@ -63,8 +63,7 @@ class Stage:
 
 @pytest.mark.slow
 def test_each_row_of_the_table_is_true(cluster, bucket):
-    rows = [FaultRow(i, cells) for i, cells in enumerate(
-        doctable.rows("under-storage.md", "### Faults"))]
+    rows = [FaultRow(i, case) for i, case in enumerate(CASES)]
     stage = Stage(cluster, bucket, rows)
     wrong, twice = [], []
     try:

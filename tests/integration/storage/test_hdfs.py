@@ -22,7 +22,7 @@ import hadoop
 import pytest
 from acached import wait_for
 from exposure import exposed_texts
-from odd_keys import table
+from odd_keys import KEYS as ODD_KEYS
 from storages import Mount
 from storages.hdfs import Hdfs
 from ufs_read import (EACCES, ECANCELED, EIO, ENOENT, ERR_CHANGED, S3Driver,
@@ -369,7 +369,7 @@ def test_the_checksum_detects_a_change_that_keeps_inode_time_and_length(
 
 def test_a_snapshot_keeps_its_bytes(lake, cluster):
     """Its files are read by name, so odd names reach the DataNode."""
-    files = {key: key.encode() for keys, _, becomes in table() for key in keys
+    files = {key: key.encode() for keys, _, becomes in ODD_KEYS for key in keys
              if becomes == "shown" and "/" not in key and ":" not in key}
     files.update({"f": OLD, "gone": OLD, "a;b": b"a;b", "a": b"a",
                   "\u00e9": b"one", "e\u0301": b"two"})

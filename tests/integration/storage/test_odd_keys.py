@@ -1,5 +1,5 @@
 """Keys that are odd names: each is shown as it is, or left out with a warning.
-The keys are those of the table in doc/under-storage.md."""
+The keys are those of tests/lib/odd_keys.py."""
 
 import errno
 import os
@@ -7,7 +7,7 @@ import re
 import urllib.parse
 
 import pytest
-from odd_keys import (DOTS, EMPTY, Expected, LONG, MARKER, TWICE, body, table,
+from odd_keys import (DOTS, EMPTY, KEYS, LONG, MARKER, TWICE, Expected, body,
                       walk)
 
 
@@ -18,7 +18,7 @@ def skipped_in(log):
 
 @pytest.fixture
 def odd(cluster, bucket):
-    keys = [k for row in table() for k in row[0]]
+    keys = [k for row in KEYS for k in row[0]]
     assert len(keys) == len(set(keys)) > 50
     for k in keys:
         bucket.put(k, body(k.encode()))
@@ -28,8 +28,8 @@ def odd(cluster, bucket):
 
 
 def test_the_table_says_what_the_rules_say():
-    wanted = Expected([k for row in table() for k in row[0]])
-    for keys, what, becomes in table():
+    wanted = Expected([k for row in KEYS for k in row[0]])
+    for keys, what, becomes in KEYS:
         for key in (k.encode() for k in keys):
             reasons = {r for k, r in wanted.left_out.items()
                        if key == k or k[-1:] == b"/" and key.startswith(k)}

@@ -22,8 +22,9 @@ import s3proxy_faults
 import storages
 from doctor import Doctor
 from exposure import exposed_texts
+from fault_cases import CASES
 from fault_table import FaultRow
-from odd_keys import Expected, body, table, walk
+from odd_keys import KEYS, Expected, body, walk
 from storage_checks import WAIT_S, mounted, outcome, refusal
 
 pytestmark = pytest.mark.slow
@@ -103,9 +104,9 @@ def test_a_changed_file_is_never_mixed_with_the_old(storage, cluster):
 
 
 def test_odd_names_are_shown_as_they_are(storage, cluster):
-    """Uses the keys that the manual's table for S3 lists as shown.  The mount's
+    """Uses the keys that odd_keys.py lists as shown.  The mount's
     directory takes four of a key's 1,024 bytes."""
-    keys = [key[:1020] for keys, _, becomes in table() for key in keys
+    keys = [key[:1020] for keys, _, becomes in KEYS for key in keys
             if becomes == "shown" and not key.endswith("/") and
             key not in storage.names_left_out]
     assert len(keys) >= 25 and all(storage.names_left_out.values())
@@ -183,13 +184,13 @@ def test_100000_entries_are_listed(storage, proxy, cluster):
 # ---- faults ----
 
 REGIONS = "only S3 signs for a region"
-CLOCKS = "the proxy feigns a clock by signing again, which it can for S3 only"
+CLOCKS = "the proxy fakes a clock by signing again, which works only for S3"
 # Only test_fault_table.py executes these rows.
 ONLY_S3 = {
-    "400 from now on: the keys have expired, at Amazon":
-        "only Amazon says so by 400",
-    "400 for a HEAD, which says no reason": "it stands for a wrong region",
-    "it refuses to be asked for checksums": "only S3 is asked for them",
+    "400 always: expired credentials at Amazon":
+        "only Amazon reports this with 400",
+    "400 without a reason for a HEAD": "on S3 it means a wrong region",
+    "the checksum header is rejected": "only S3 gets that header",
     "the bucket is in another region, 301": REGIONS,
     "the bucket is in another region, 400": REGIONS,
     "our clock is two hours behind": CLOCKS,
@@ -199,8 +200,8 @@ ONLY_S3 = {
 class Fault(FaultRow):
     """A row of the S3 fault table, applied to its own mount of any storage."""
 
-    def __init__(self, storage, number, cells):
-        super().__init__(number, cells)
+    def __init__(self, storage, number, case):
+        super().__init__(number, case)
         self.storage = storage
         self.name = "row-%02d-x" % number
         self.dir, self.key = "d", "d/o"
@@ -216,7 +217,7 @@ class Fault(FaultRow):
         mount = storage.mount("faults/" + self.name, port)
         if "count" not in self.injected:
             mount = impatient(storage, mount)
-        if self.what == "a listing with wrong bytes":
+        if self.what == "a corrupt listing":
             # The corrupt byte may be in a chunk length, which makes the body
             # stall.
             mount = mount.but({storage.prefix + ".timeout": "3s"})
@@ -253,7 +254,7 @@ class Fault(FaultRow):
         least = 1 + self.injected.get("after", 0)
         if self.is_as_s3 and sees.startswith("the "):
             least += self.injected.get("count", 0)
-        most = 8 + 2 * int(self.requests.split("–")[-1])
+        most = 8 + 2 * self.requests[1]
         waited = took >= int(self.injected.get("headers", {}).get(
             "Retry-After", 0)) - 0.1
         return sees == self.sees and least <= requests <= most and waited
@@ -261,8 +262,7 @@ class Fault(FaultRow):
 
 def test_the_fault_table_holds(storage, proxy, cluster, closed_port):
     left_out = {**ONLY_S3, **storage.faults_left_out}
-    rows = [Fault(storage, i, cells)
-            for i, cells in enumerate(doctable.rows(DOC, "### Faults"))]
+    rows = [Fault(storage, i, case) for i, case in enumerate(CASES)]
     assert {*left_out, *storage.faults_otherwise} <= {r.what for r in rows}
     for what, why in left_out.items():
         assert why

@@ -51,10 +51,10 @@ class Storage:
     prefix = None  # the prefix of its options, like "s3" in s3.attempts
     needs = ()  # programs or absolute paths that must be installed
 
-    # Rows of the manual's fault table that do not apply: {first cell: reason}.
-    # test_storages.py lists the rows that apply to S3 only.
+    # Cases of fault_cases.py that do not apply: {label: reason}.
+    # test_storages.py lists the cases that apply to S3 only.
     faults_left_out = {}
-    # Rows with a different outcome: {first cell: (outcome, reason)}.
+    # Cases with a different outcome: {label: (outcome, reason)}.
     faults_otherwise = {}
     # Unusual keys that the server cannot store: {key: reason}.
     names_left_out = {}

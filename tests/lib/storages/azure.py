@@ -47,7 +47,8 @@ class Azure(Storage):
     bench_files = 1500
     diagnoses = {"ExpiredToken": "check azure.key", "AccessDenied": "firewall",
                  "NoSuchBucket": "check the container's name"}
-    faults_left_out = {"wrong bytes, a CRC32C": "Azure has no CRC32C"}
+    faults_left_out = {
+        "corrupt bytes with a CRC32C, once": "Azure has no CRC32C"}
     names_left_out = {
         "back\\slash": "it is stored with a slash",
         **dict.fromkeys(["\x01", "c\x02d/\x1f/f", "\ufffe", "\u2028/\uffff/x"],

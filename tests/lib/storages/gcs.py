@@ -37,8 +37,8 @@ class Gcs(Storage):
                  "AccessDenied": "roles/storage.objectViewer",
                  "NoSuchBucket": "check the bucket's name"}
     faults_otherwise = {
-        "the same of a HEAD, too large": ("the bytes", DOCUMENT),
-        "the same of a HEAD, too small": ("the bytes", DOCUMENT)}
+        "Content-Length of a HEAD too large": ("the bytes", DOCUMENT),
+        "Content-Length of a HEAD too small": ("the bytes", DOCUMENT)}
 
     def __init__(self, path):
         super().__init__(path)

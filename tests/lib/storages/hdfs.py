@@ -27,11 +27,11 @@ class Hdfs(Storage):
                  "NoSuchBucket": "dfs.webhdfs.enabled"}
     faults_left_out = {
         "the object is archived": "HDFS serves what is archived",
-        "the same of a HEAD, too large": NO_HEAD,
-        "the same of a HEAD, too small": NO_HEAD,
-        "wrong bytes, the storage has an MD5": NO_SUM,
-        "always wrong bytes, an MD5": NO_SUM,
-        "wrong bytes, a CRC32C": NO_SUM}
+        "Content-Length of a HEAD too large": NO_HEAD,
+        "Content-Length of a HEAD too small": NO_HEAD,
+        "corrupt bytes with an MD5, once": NO_SUM,
+        "corrupt bytes with an MD5, always": NO_SUM,
+        "corrupt bytes with a CRC32C, once": NO_SUM}
     names_left_out = {"a;b:c,d=e@f$g!h": "HDFS forbids the colon"}
 
     def __init__(self, path):

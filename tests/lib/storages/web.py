@@ -129,10 +129,11 @@ class Web(Storage):
     diagnoses = {"ExpiredToken": "http.password", "AccessDenied": "may read",
                  "NoSuchBucket": "check its URL"}
     faults_left_out = {
-        "wrong bytes, the storage has an MD5": NO_CHECKSUMS,
-        "always wrong bytes, an MD5": NO_CHECKSUMS,
-        "wrong bytes, a CRC32C": NO_CHECKSUMS,
-        "the bucket is gone": "its root is gone too; see test_http_storage.py"}
+        "corrupt bytes with an MD5, once": NO_CHECKSUMS,
+        "corrupt bytes with an MD5, always": NO_CHECKSUMS,
+        "corrupt bytes with a CRC32C, once": NO_CHECKSUMS,
+        "the bucket was deleted":
+            "its root is gone too; see test_http_storage.py"}
 
     program = None  # the command line, without the configuration file
     configuration = None
@@ -273,7 +274,8 @@ class Apache(Web):
     server_header = "Apache"
     heading = "## `webdav://`, `webdavs://`"
     faults_left_out = {**Web.faults_left_out, **dict.fromkeys(
-        ("the same of a HEAD, too large", "the same of a HEAD, too small"),
+        ("Content-Length of a HEAD too large",
+         "Content-Length of a HEAD too small"),
         "PROPFIND returns the size in its body")}
 
     def spawn(self, argv, port=None, env=None):
